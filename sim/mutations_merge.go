@@ -22,7 +22,7 @@ var mergeMutations = []mutation{
 	},
 	{
 		"merge-without-leases", "internal/replica/taker.go",
-		"err != nil || !mark.Follows(t.leases.states[id])", "err != nil || id != 0",
+		"err != nil || !state.Follows(t.leases.states[id])", "err != nil || id != 0",
 	},
 	{
 		"merge-keeps-events", "internal/replica/taker.go",

@@ -10,7 +10,7 @@ import (
 const leaseBytes = 8
 
 // LeaseMetaKey appends the key of a shard's metadata on a lease: in the system
-// shard its LeaseRecord, in a data shard its LeaseMark.
+// shard its LeaseRecord, in a data shard its LeaseState.
 func LeaseMetaKey(buf []byte, shard kv.ShardID, lease kv.LeaseID) []byte {
 	buf = MetaKey(buf, shard, KindLease)
 	return binary.BigEndian.AppendUint64(buf, uint64(lease))
@@ -134,22 +134,22 @@ func ParseLeaseRecord(b []byte) (LeaseRecord, error) {
 	return l, nil
 }
 
-// LeaseMark is a data shard's state of a lease: keys may be attached to it, or, with
+// LeaseState is a data shard's state of a lease: keys may be attached to it, or, with
 // Closing, no more keys may be.
-type LeaseMark struct {
+type LeaseState struct {
 	// GrantID tells the lease from earlier ones with the same ID.
 	GrantID uint64
 	Closing bool
 }
 
 // Follows reports whether m replaces old: it is of a later grant, or closes the same one.
-func (m LeaseMark) Follows(old LeaseMark) bool {
+func (m LeaseState) Follows(old LeaseState) bool {
 	return m.GrantID > old.GrantID || m.GrantID == old.GrantID && m.Closing && !old.Closing
 }
 
-// AppendLeaseMark appends the encoding of m: 0 or, closing, 1, and the GrantID as a
+// AppendLeaseState appends the encoding of m: 0 or, closing, 1, and the GrantID as a
 // uvarint.
-func AppendLeaseMark(buf []byte, m LeaseMark) []byte {
+func AppendLeaseState(buf []byte, m LeaseState) []byte {
 	closing := byte(0)
 	if m.Closing {
 		closing = 1
@@ -157,15 +157,15 @@ func AppendLeaseMark(buf []byte, m LeaseMark) []byte {
 	return binary.AppendUvarint(append(buf, closing), m.GrantID)
 }
 
-// ParseLeaseMark undoes AppendLeaseMark.
-func ParseLeaseMark(b []byte) (LeaseMark, error) {
+// ParseLeaseState undoes AppendLeaseState.
+func ParseLeaseState(b []byte) (LeaseState, error) {
 	if len(b) == 0 || b[0] > 1 {
-		return LeaseMark{}, corrupt("a mark of a lease with unknown flags", b)
+		return LeaseState{}, corrupt("a state of a lease with unknown flags", b)
 	}
 	in := reader{rest: b[1:]}
-	m := LeaseMark{Closing: b[0] == 1, GrantID: in.number(1, math.MaxUint64)}
+	m := LeaseState{Closing: b[0] == 1, GrantID: in.number(1, math.MaxUint64)}
 	if in.bad || len(in.rest) > 0 {
-		return LeaseMark{}, corrupt("a bad mark of a lease", b)
+		return LeaseState{}, corrupt("a bad state of a lease", b)
 	}
 	return m, nil
 }

@@ -38,15 +38,15 @@ func FuzzParseLeaseRecord(f *testing.F) {
 	})
 }
 
-func FuzzParseLeaseMark(f *testing.F) {
-	f.Add(AppendLeaseMark(nil, LeaseMark{GrantID: 300, Closing: true}))
+func FuzzParseLeaseState(f *testing.F) {
+	f.Add(AppendLeaseState(nil, LeaseState{GrantID: 300, Closing: true}))
 	f.Add([]byte{0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		m, err := ParseLeaseMark(b)
+		m, err := ParseLeaseState(b)
 		if refused(t, err) {
 			return
 		}
-		if again := AppendLeaseMark(nil, m); !bytes.Equal(again, b) {
+		if again := AppendLeaseState(nil, m); !bytes.Equal(again, b) {
 			t.Fatalf("%x came back as %x", b, again)
 		}
 	})
@@ -88,8 +88,8 @@ func TestLeaseMetaSpan(t *testing.T) {
 	}
 }
 
-func TestLeaseMarksFollow(t *testing.T) {
-	inOrder := []LeaseMark{
+func TestLeaseStatesFollow(t *testing.T) {
+	inOrder := []LeaseState{
 		{}, {GrantID: 1}, {GrantID: 1, Closing: true}, {GrantID: 2}, {GrantID: 9},
 	}
 	for i, a := range inOrder {
@@ -119,8 +119,8 @@ func encodeLease(
 			l.Shards = append(l.Shards, kv.ShardID(number(i)))
 		}
 		return AppendLeaseRecord(nil, l)
-	case "mark":
-		return AppendLeaseMark(nil, LeaseMark{GrantID: uint64(number(0)), Closing: len(args) > 1})
+	case "state":
+		return AppendLeaseState(nil, LeaseState{GrantID: uint64(number(0)), Closing: len(args) > 1})
 	}
 	return nil
 }

@@ -15,11 +15,11 @@ func (s *checkedShard) takeLease(suffix, value []byte) error {
 		_, err = keyspace.ParseLeaseRecord(value)
 		return err
 	}
-	if s.marks == nil {
-		s.marks = map[kv.LeaseID]bool{}
+	if s.leaseStates == nil {
+		s.leaseStates = map[kv.LeaseID]bool{}
 	}
-	s.marks[id] = true
-	_, err = keyspace.ParseLeaseMark(value)
+	s.leaseStates[id] = true
+	_, err = keyspace.ParseLeaseState(value)
 	return err
 }
 
@@ -29,7 +29,7 @@ func (c *checker) checkLeases(s *checkedShard) error {
 	last := kv.LeaseID(0)
 	return c.eachIn(keyspace.LeaseIndexSpans(s.id), func(key, _ []byte) error {
 		_, id, user, err := keyspace.ParseLeaseIndexKey(key)
-		if err != nil || id == last || s.marks[id] {
+		if err != nil || id == last || s.leaseStates[id] {
 			return nil // mvcc.Check has reported problems of the index itself
 		}
 		last = id

@@ -30,8 +30,8 @@ type checkedShard struct {
 	// taken says that a merge gave the keys to another shard. uncopied says that this
 	// shard still has a part of their history and leases.
 	taken, uncopied bool
-	// marks are the leases that keys may be attached to.
-	marks map[kv.LeaseID]bool
+	// leaseStates are the leases that keys may be attached to.
+	leaseStates map[kv.LeaseID]bool
 }
 
 // isEmpty reports whether the replica waits for its first snapshot. It can only vote.

@@ -162,10 +162,12 @@ var damages = []struct {
 	{"history of no shard", func(d *damage) {
 		d.set(keyspace.HistoryKey(nil, 9, 2, 0), []byte("k"))
 	}, "the history of shard s9"},
-	{"unmarked lease", func(d *damage) {
+	{"lease without a state", func(d *damage) {
 		d.del(keyspace.LeaseMetaKey(nil, 3, 5))
 	}, `leased" is attached to lease 5, which the shard was not told of`},
-	{"bad mark", func(d *damage) { d.set(keyspace.LeaseMetaKey(nil, 3, 5), []byte{7}) }, "flags"},
+	{"bad state of a lease", func(d *damage) {
+		d.set(keyspace.LeaseMetaKey(nil, 3, 5), []byte{7})
+	}, "flags"},
 	{"bad lease", func(d *damage) {
 		d.set(keyspace.LeaseMetaKey(nil, kv.SystemShard, 5), []byte{0})
 	}, "bad lease"},

@@ -44,9 +44,9 @@ type restoredLease struct {
 	shards []kv.ShardID
 }
 
-// restoredLife is the grant ID of all leases from a backup. It belongs to term 1, in
+// restoredGrantID is the grant ID of all leases from a backup. It belongs to term 1, in
 // which no leader grants leases.
-const restoredLife = 1 << 32
+const restoredGrantID = 1 << 32
 
 // restoreBatchBytes is the approximate size of a batch.
 const restoreBatchBytes = 1 << 20
@@ -222,7 +222,7 @@ func (r *restorer) writeKey(in engine.Ingest, k *kv.KeyValue) error {
 
 // writeLeases writes the leases' metadata of the system shard and the data shards.
 func (r *restorer) writeLeases() error {
-	mark := keyspace.AppendLeaseMark(nil, keyspace.LeaseMark{GrantID: restoredLife})
+	state := keyspace.AppendLeaseState(nil, keyspace.LeaseState{GrantID: restoredGrantID})
 	for _, id := range slices.Sorted(maps.Keys(r.leases)) {
 		l := r.leases[id]
 		for _, shard := range l.shards {
@@ -230,7 +230,7 @@ func (r *restorer) writeLeases() error {
 				continue
 			}
 			r.key = keyspace.LeaseMetaKey(r.key[:0], shard, id)
-			if err := r.set(r.key, mark); err != nil {
+			if err := r.set(r.key, state); err != nil {
 				return err
 			}
 		}
@@ -239,7 +239,7 @@ func (r *restorer) writeLeases() error {
 		}
 		r.key = keyspace.LeaseMetaKey(r.key[:0], kv.SystemShard, id)
 		r.value = keyspace.AppendLeaseRecord(r.value[:0], keyspace.LeaseRecord{
-			GrantID: restoredLife, TTLSeconds: l.granted, LeftMillis: l.granted * 1000,
+			GrantID: restoredGrantID, TTLSeconds: l.granted, LeftMillis: l.granted * 1000,
 			Shards: l.shards,
 		})
 		if err := r.set(r.key, r.value); err != nil {

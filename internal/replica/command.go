@@ -20,7 +20,7 @@ import (
 //	7  floor     revision uvarint: the compaction floor
 //	8  leases    batch uvarint, repeated: lease uvarint, length uvarint, record
 //	             (keyspace.LeaseRecord; empty for an ended lease)
-//	9  marks     repeated: lease uvarint, 0 active, 1 closing or 2 forgotten,
+//	9  states    repeated: lease uvarint, 0 active, 1 closing or 2 forgotten,
 //	             grantID uvarint
 //	10 alarm     seq uvarint, 1 to raise or 0 to clear, node uvarint, kind byte
 //	11 clear     a part of a range that a transaction deletes (clear.go)
@@ -44,15 +44,15 @@ const (
 	kindFloor   = 7
 	kindLeases  = 8
 
-	kindLeaseMarks = 9
-	kindAlarm      = 10
-	kindClear      = 11
-	kindRecord     = 12
-	kindMap        = 13
-	kindSplit      = 14
-	kindDivide     = 15
-	kindClearPut   = 16
-	kindMerge      = 17
+	kindLeaseStates = 9
+	kindAlarm       = 10
+	kindClear       = 11
+	kindRecord      = 12
+	kindMap         = 13
+	kindSplit       = 14
+	kindDivide      = 15
+	kindClearPut    = 16
+	kindMerge       = 17
 )
 
 // EntryKindMax is the highest kind of entry that this release can apply. A new kind is

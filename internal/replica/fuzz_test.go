@@ -33,7 +33,7 @@ func seedEntries() [][]byte {
 		}
 	}
 	return [][]byte{
-		appendMarks(nil, []leaseStateChange{{7, markActive, 1}, {8, markActive, 2}}),
+		appendLeaseStates(nil, []leaseStateChange{{7, leaseActive, 1}, {8, leaseActive, 2}}),
 		appendEffect([]byte{kindEffects}, effect{seq: 1, rev: 300, writes: []mvcc.Write{
 			{Key: []byte("a"), Value: []byte("v"), Create: 300, Version: 1, Lease: 7},
 			{Key: []byte("b"), Tombstone: true, PrevLease: 7},
@@ -43,7 +43,7 @@ func seedEntries() [][]byte {
 			txn: txn, commit: true, revision: 400, effect: part,
 			others: []wire.Part{{Shard: 4, PrepareIndex: 17, Effect: part}},
 		}),
-		appendMarks(nil, []leaseStateChange{{8, markClosing, 2}, {7, markForgotten, 1}}),
+		appendLeaseStates(nil, []leaseStateChange{{8, leaseClosing, 2}, {7, leaseForgotten, 1}}),
 		appendPrepare([]byte{kindPrepare}, somePrepare),
 		appendResolve([]byte{kindResolve}, &resolveRecord{
 			txn: somePrepare.txn, commit: true, revision: 401, effect: part,

@@ -28,7 +28,7 @@ type leaseIndex struct {
 	locks *locks
 	reads *reads
 	// states are the applied states.
-	states map[kv.LeaseID]keyspace.LeaseMark
+	states map[kv.LeaseID]keyspace.LeaseState
 	// attaching has the leases with a pending Attach.
 	attaching map[kv.LeaseID]*attaching
 	// changes are for the next log entry. waiting are the requests whose changes are
@@ -80,12 +80,12 @@ const leaseWaitsMax = 20_000
 
 // load reads the states from the engine.
 func (l *leaseIndex) load() error {
-	l.states = map[kv.LeaseID]keyspace.LeaseMark{}
+	l.states = map[kv.LeaseID]keyspace.LeaseState{}
 	if l.cfg.Shard == kv.SystemShard {
 		return nil
 	}
 	return l.eachLease(func(id kv.LeaseID, value []byte) error {
-		m, err := keyspace.ParseLeaseMark(value)
+		m, err := keyspace.ParseLeaseState(value)
 		l.states[id] = m
 		return err
 	})
@@ -125,10 +125,10 @@ func (l *leaseIndex) submit(now wire.Instant, from Origin, req *wire.Lease, out 
 		l.activate(from, req.ID, out)
 	case req.Op == wire.LeaseClose:
 		l.noteClosed(req)
-		l.requestState(now, from, leaseStateChange{req.ID, markClosing, req.GrantID}, out)
+		l.requestState(now, from, leaseStateChange{req.ID, leaseClosing, req.GrantID}, out)
 	case req.Op == wire.LeaseForget:
 		l.noteClosed(req)
-		l.requestState(now, from, leaseStateChange{req.ID, markForgotten, req.GrantID}, out)
+		l.requestState(now, from, leaseStateChange{req.ID, leaseForgotten, req.GrantID}, out)
 	case req.Op == wire.LeaseKeys:
 		l.submitKeys(now, from, req.ID, out)
 	default:
@@ -175,7 +175,7 @@ func (l *leaseIndex) attached(now wire.Instant, at Attach, resp *wire.Response, 
 		case resp.Lease == nil || resp.Lease.GrantID <= a.closed:
 			l.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 		default:
-			l.requestState(now, from, leaseStateChange{at.ID, markActive, resp.Lease.GrantID}, out)
+			l.requestState(now, from, leaseStateChange{at.ID, leaseActive, resp.Lease.GrantID}, out)
 		}
 	}
 }
@@ -193,10 +193,10 @@ func (l *leaseIndex) requestState(now wire.Instant, from Origin, m leaseStateCha
 // stateReached reports whether a lease has this state or a later one.
 func (l *leaseIndex) stateReached(m leaseStateChange) bool {
 	old, known := l.states[m.id]
-	if m.op == markForgotten {
+	if m.op == leaseForgotten {
 		return !known || old.GrantID > m.grantID
 	}
-	return !keyspace.LeaseMark{GrantID: m.grantID, Closing: m.op == markClosing}.Follows(old)
+	return !keyspace.LeaseState{GrantID: m.grantID, Closing: m.op == leaseClosing}.Follows(old)
 }
 
 // proposeChanges proposes the changes since the last call.
@@ -204,7 +204,7 @@ func (l *leaseIndex) proposeChanges(out *Output) {
 	if len(l.changes) == 0 {
 		return
 	}
-	data := appendMarks(nil, l.changes)
+	data := appendLeaseStates(nil, l.changes)
 	l.changes = nil
 	if l.role.serving && l.proposeEntry(data) {
 		return
@@ -223,7 +223,7 @@ func (l *leaseIndex) committed(now wire.Instant, out *Output) {
 		switch {
 		case !l.stateReached(w.leaseStateChange):
 			l.waiting = append(l.waiting, w)
-		case w.op == markActive && !l.Active(nil, w.id):
+		case w.op == leaseActive && !l.Active(nil, w.id):
 			l.answer(w.from, &wire.Response{Code: wire.CodeRetry}, out)
 		default:
 			l.answer(w.from, leaseResponse(w.id, w.grantID), out)
@@ -307,21 +307,21 @@ func (l *leaseIndex) stepDown(out *Output) {
 
 // apply stores states. A state that is older than the current one has no effect.
 func (l *leaseIndex) apply(b engine.Batch, _ *raftpb.Entry, body []byte) error {
-	marks, err := decodeMarks(body)
+	states, err := decodeLeaseStates(body)
 	if err != nil {
 		return err
 	}
-	for _, m := range marks {
+	for _, m := range states {
 		key := keyspace.LeaseMetaKey(nil, l.cfg.Shard, m.id)
 		old, known := l.states[m.id]
-		next := keyspace.LeaseMark{GrantID: m.grantID, Closing: m.op == markClosing}
+		next := keyspace.LeaseState{GrantID: m.grantID, Closing: m.op == leaseClosing}
 		switch {
-		case m.op == markForgotten && known && old.GrantID <= m.grantID:
+		case m.op == leaseForgotten && known && old.GrantID <= m.grantID:
 			delete(l.states, m.id)
 			err = b.Delete(key)
-		case m.op != markForgotten && next.Follows(old):
+		case m.op != leaseForgotten && next.Follows(old):
 			l.states[m.id] = next
-			err = b.Set(key, keyspace.AppendLeaseMark(nil, next))
+			err = b.Set(key, keyspace.AppendLeaseState(nil, next))
 		}
 		if err != nil {
 			return err
@@ -337,17 +337,17 @@ type leaseStateChange struct {
 	grantID uint64
 }
 
-// The states. A keyspace.LeaseMark has one of the first two.
+// The states. A keyspace.LeaseState has one of the first two.
 const (
-	markActive = iota
-	markClosing
-	markForgotten
-	marksEnd
+	leaseActive = iota
+	leaseClosing
+	leaseForgotten
+	leaseStatesEnd
 )
 
-func appendMarks(buf []byte, marks []leaseStateChange) []byte {
-	buf = append(buf, kindLeaseMarks)
-	for _, m := range marks {
+func appendLeaseStates(buf []byte, states []leaseStateChange) []byte {
+	buf = append(buf, kindLeaseStates)
+	for _, m := range states {
 		buf = binary.AppendUvarint(buf, uint64(m.id))
 		buf = append(buf, m.op)
 		buf = binary.AppendUvarint(buf, m.grantID)
@@ -355,12 +355,12 @@ func appendMarks(buf []byte, marks []leaseStateChange) []byte {
 	return buf
 }
 
-func decodeMarks(body []byte) ([]leaseStateChange, error) {
-	var marks []leaseStateChange
+func decodeLeaseStates(body []byte) ([]leaseStateChange, error) {
+	var states []leaseStateChange
 	for len(body) > 0 {
 		id, n := binary.Uvarint(body)
-		if n <= 0 || n >= len(body) || body[n] >= marksEnd {
-			return nil, fmt.Errorf("%w: log entry: mark %d of a lease", kv.ErrCorrupt, len(marks))
+		if n <= 0 || n >= len(body) || body[n] >= leaseStatesEnd {
+			return nil, fmt.Errorf("%w: log entry: state %d of a lease", kv.ErrCorrupt, len(states))
 		}
 		m := leaseStateChange{id: kv.LeaseID(id), op: body[n]}
 		body = body[n+1:]
@@ -368,9 +368,9 @@ func decodeMarks(body []byte) ([]leaseStateChange, error) {
 			return nil, fmt.Errorf("%w: log entry: grant ID of lease %d", kv.ErrCorrupt, id)
 		}
 		body = body[n:]
-		marks = append(marks, m)
+		states = append(states, m)
 	}
-	return marks, nil
+	return states, nil
 }
 
 // leaseResponse is the answer with a lease's GrantID.

@@ -59,8 +59,8 @@ func (s *story) attached() {
 	n.input(func(r *Replica, out *Output) { r.leaseIndex.attached(s.c.now, at, resp, out) })
 }
 
-// marks prints a replica's lease states, and the attached keys.
-func (s *story) marks() {
+// states prints a replica's lease states, and the attached keys.
+func (s *story) states() {
 	r := s.node().replica
 	for _, id := range slices.Sorted(maps.Keys(r.leaseIndex.states)) {
 		m := r.leaseIndex.states[id]
@@ -101,12 +101,12 @@ func TestLeaseEntriesRoundTrip(t *testing.T) {
 	if err != nil || batch != 300 || data[0] != kindLeases || !reflect.DeepEqual(back, changes) {
 		t.Errorf("batch %d, %+v, %v", batch, back, err)
 	}
-	marks := []leaseStateChange{
-		{7, markActive, 1}, {-1, markClosing, 1 << 40}, {9, markForgotten, 3},
+	states := []leaseStateChange{
+		{7, leaseActive, 1}, {-1, leaseClosing, 1 << 40}, {9, leaseForgotten, 3},
 	}
-	data = appendMarks(nil, marks)
-	got, err := decodeMarks(data[1:])
-	if err != nil || data[0] != kindLeaseMarks || !slices.Equal(got, marks) {
+	data = appendLeaseStates(nil, states)
+	got, err := decodeLeaseStates(data[1:])
+	if err != nil || data[0] != kindLeaseStates || !slices.Equal(got, states) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
@@ -115,7 +115,7 @@ func FuzzLeaseEntries(f *testing.F) {
 	f.Add(appendLeases(nil, 1, []LeaseChange{
 		{ID: 7, Record: &keyspace.LeaseRecord{GrantID: 1, TTLSeconds: 2}}, {ID: 8},
 	})[1:])
-	f.Add(appendMarks(nil, []leaseStateChange{{7, markForgotten, 9}})[1:])
+	f.Add(appendLeaseStates(nil, []leaseStateChange{{7, leaseForgotten, 9}})[1:])
 	f.Add([]byte{1, 7, 200})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		refused := func(err error) bool {
@@ -132,13 +132,13 @@ func FuzzLeaseEntries(f *testing.F) {
 		if !refused(err) && size > len(body) {
 			t.Fatal("more came out than went in")
 		}
-		marks, err := decodeMarks(body)
+		states, err := decodeLeaseStates(body)
 		if refused(err) {
 			return
 		}
-		again, err := decodeMarks(appendMarks(nil, marks)[1:])
-		if err != nil || !slices.Equal(again, marks) {
-			t.Fatalf("%+v came back as %+v, %v", marks, again, err)
+		again, err := decodeLeaseStates(appendLeaseStates(nil, states)[1:])
+		if err != nil || !slices.Equal(again, states) {
+			t.Fatalf("%+v came back as %+v, %v", states, again, err)
 		}
 	})
 }

@@ -340,7 +340,7 @@ func (s *Splits) applyDivide(b engine.Batch, e *raftpb.Entry, body []byte) error
 // applied revision and compaction floor.
 func (s *Splits) bootstrapChild(b engine.Batch, child placement.Descriptor) error {
 	for _, id := range slices.Sorted(maps.Keys(s.states.states)) {
-		value := keyspace.AppendLeaseMark(nil, s.states.states[id])
+		value := keyspace.AppendLeaseState(nil, s.states.states[id])
 		if err := b.Set(keyspace.LeaseMetaKey(nil, child.Shard, id), value); err != nil {
 			return err
 		}

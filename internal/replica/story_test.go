@@ -156,14 +156,14 @@ var commands = map[string]func(*story){
 	},
 	// install: a snapshot is installed in the engine, but its record is not in the log
 	// yet.
-	"install":  func(s *story) { s.node().install() },
-	"truncate": (*story).truncate,
-	"attached": (*story).attached,
-	"heard":    (*story).heard,
-	"locks":    (*story).locks,
-	"marks":    (*story).marks,
-	"show":     (*story).show,
-	"log":      (*story).log,
+	"install":     func(s *story) { s.node().install() },
+	"truncate":    (*story).truncate,
+	"attached":    (*story).attached,
+	"heard":       (*story).heard,
+	"locks":       (*story).locks,
+	"leasestates": (*story).states,
+	"show":        (*story).show,
+	"log":         (*story).log,
 }
 
 func (s *story) run() {

@@ -171,11 +171,11 @@ func (t *Taker) take(b engine.Batch, e *raftpb.Entry) error {
 // several shards, whose parts in other shards are applied already.
 func (t *Taker) takeRecords(b engine.Batch, giver *group) error {
 	err := giver.eachLease(func(id kv.LeaseID, value []byte) error {
-		mark, err := keyspace.ParseLeaseMark(value)
-		if err != nil || !mark.Follows(t.leases.states[id]) {
+		state, err := keyspace.ParseLeaseState(value)
+		if err != nil || !state.Follows(t.leases.states[id]) {
 			return err
 		}
-		t.leases.states[id] = mark
+		t.leases.states[id] = state
 		return b.Set(keyspace.LeaseMetaKey(nil, t.cfg.Shard, id), value)
 	})
 	if err != nil {
