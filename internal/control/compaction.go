@@ -117,7 +117,7 @@ func (c *compaction) runJob(now wire.Instant, sys *replica.Replica, j *compactJo
 			c.auto.done(now)
 			c.plane.cfg.Log.Info("compacted automatically", "revision", j.rev)
 		}
-		c.respondJob(j, wire.Response{UpkeepResponse: wire.UpkeepResponse{
+		c.respondJob(j, wire.Response{MaintenanceResponse: wire.MaintenanceResponse{
 			Compacted: &wire.Compacted{Floor: sys.Compacted(), Current: j.current},
 		}})
 		return true
@@ -209,7 +209,9 @@ func (c *compaction) tellFloor(
 	f.asking = true
 	call := &shardrpc.Call{
 		Shard: shard, Policy: shardrpc.Policy{Lifetime: floorTimeout},
-		Request: wire.Request{Upkeep: wire.Upkeep{Compact: &wire.Compact{Revision: floor}}},
+		Request: wire.Request{
+			Maintenance: wire.Maintenance{Compact: &wire.Compact{Revision: floor}},
+		},
 	}
 	call.Done = func(now wire.Instant, resp *wire.Response) {
 		switch {

@@ -90,7 +90,7 @@ func (s *statuses) ask(
 	}
 	id, answer := s.begin()
 	defer s.end(id, nil)
-	request := &wire.Request{ID: id, Upkeep: wire.Upkeep{Status: &wire.StatusRequest{}}}
+	request := &wire.Request{ID: id, Maintenance: wire.Maintenance{Status: &wire.StatusRequest{}}}
 	if t.Send(node, wire.Message{Request: request}) > 0 {
 		return kv.Status{}, errNotConnected
 	}

@@ -73,7 +73,7 @@ func (a *Alarms) submit(now wire.Instant, from Origin, req *wire.Alarm, out *Out
 }
 
 func (a *Alarms) response(changed bool) *wire.Response {
-	return &wire.Response{UpkeepResponse: wire.UpkeepResponse{Alarms: &wire.Alarms{
+	return &wire.Response{MaintenanceResponse: wire.MaintenanceResponse{Alarms: &wire.Alarms{
 		Changed: changed, Index: a.applied.Index, Term: a.role.term,
 		Raised: a.applied.Raised,
 	}}}

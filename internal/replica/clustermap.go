@@ -110,7 +110,7 @@ func (c *ClusterMap) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 		}
 	}
 	c.stored = &next
-	c.respond(e, seq, &wire.Response{UpkeepResponse: wire.UpkeepResponse{
+	c.respond(e, seq, &wire.Response{MaintenanceResponse: wire.MaintenanceResponse{
 		Map: &wire.MapResponse{Data: next.Encode()},
 	}})
 	return placement.ReplaceMap(b, next)

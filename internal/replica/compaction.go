@@ -75,7 +75,7 @@ func (c *Compaction) answerFloor(to Origin, out *Output) {
 		c.answer(to, &wire.Response{Code: wire.CodeRetry}, out)
 		return
 	}
-	c.answer(to, &wire.Response{UpkeepResponse: wire.UpkeepResponse{
+	c.answer(to, &wire.Response{MaintenanceResponse: wire.MaintenanceResponse{
 		Compacted: &wire.Compacted{Floor: c.state.compacted},
 	}}, out)
 }

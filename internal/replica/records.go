@@ -67,7 +67,7 @@ func (s *records) submit(now wire.Instant, from Origin, req *wire.RecordRequest,
 }
 
 func recordResponse(r kv.Record) *wire.Response {
-	return &wire.Response{UpkeepResponse: wire.UpkeepResponse{Record: &r}}
+	return &wire.Response{MaintenanceResponse: wire.MaintenanceResponse{Record: &r}}
 }
 
 // apply replaces a record, unless its version has changed since the proposal.

@@ -103,7 +103,8 @@ func (s *story) run() {
 		split, _ := strings.CutPrefix(words[2], "split=")
 		data := s.shardMap(s.number(words[1]), split).Encode()
 		s.client.Receive(s.now, kv.NodeID(s.number(words[0])), &wire.Response{
-			ID: s.mapID, UpkeepResponse: wire.UpkeepResponse{Map: &wire.MapResponse{Data: data}},
+			ID:                  s.mapID,
+			MaintenanceResponse: wire.MaintenanceResponse{Map: &wire.MapResponse{Data: data}},
 		})
 	case "shards": // shards: the ranges of the current map
 		for _, sh := range s.client.Map().Shards {

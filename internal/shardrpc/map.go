@@ -75,7 +75,7 @@ func (c *Client) requestMap(now wire.Instant) {
 		return
 	}
 	call.Shard = kv.SystemShard
-	call.Request = wire.Request{Upkeep: wire.Upkeep{
+	call.Request = wire.Request{Maintenance: wire.Maintenance{
 		Map: &wire.MapRequest{Known: c.shards.Version()},
 	}}
 	call.Policy = Policy{AnyReplica: true, Timeout: mapTimeout, Lifetime: mapLifetime}

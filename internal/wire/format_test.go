@@ -143,19 +143,19 @@ var samples = map[string]Message{
 		},
 		IDs: []kv.LeaseID{1, 128}, Shards: []kv.ShardID{0, 1},
 	}}},
-	"compact": {Request: &Request{ID: 9, Upkeep: Upkeep{Compact: &Compact{Revision: 3}}}},
-	"compacted": {Response: &Response{ID: 9, UpkeepResponse: UpkeepResponse{
+	"compact": {Request: &Request{ID: 9, Maintenance: Maintenance{Compact: &Compact{Revision: 3}}}},
+	"compacted": {Response: &Response{ID: 9, MaintenanceResponse: MaintenanceResponse{
 		Compacted: &Compacted{Floor: 3, Current: 4},
 	}}},
-	"alarm": {Request: &Request{ID: 9, Upkeep: Upkeep{Alarm: &Alarm{
+	"alarm": {Request: &Request{ID: 9, Maintenance: Maintenance{Alarm: &Alarm{
 		Op: AlarmClear, Alarm: kv.Alarm{Node: 3, Kind: kv.AlarmNoSpace},
 	}}}},
-	"alarms": {Response: &Response{ID: 9, UpkeepResponse: UpkeepResponse{Alarms: &Alarms{
+	"alarms": {Response: &Response{ID: 9, MaintenanceResponse: MaintenanceResponse{Alarms: &Alarms{
 		Changed: true, Index: 300, Term: 4,
 		Raised: []kv.Alarm{{Node: 3, Kind: kv.AlarmNoSpace}, {}},
 	}}}},
-	"status": {Request: &Request{ID: 9, Upkeep: Upkeep{Status: &StatusRequest{}}}},
-	"statusAnswer": {Response: &Response{ID: 9, UpkeepResponse: UpkeepResponse{
+	"status": {Request: &Request{ID: 9, Maintenance: Maintenance{Status: &StatusRequest{}}}},
+	"statusAnswer": {Response: &Response{ID: 9, MaintenanceResponse: MaintenanceResponse{
 		Status: &StatusResponse{Data: []byte("{}")},
 	}}},
 	"greeting": {Greeting: &Greeting{

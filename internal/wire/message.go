@@ -95,7 +95,7 @@ type Request struct {
 	PollEvents *PollEvents
 	Close      *Close
 	Lease      *Lease
-	Upkeep
+	Maintenance
 }
 
 // RangeAt is a range read at a revision that the sender took from the oracle after its
@@ -129,7 +129,7 @@ type Response struct {
 	EventBatch *EventBatch
 	Closed     *Closed
 	Lease      *LeaseResponse
-	UpkeepResponse
+	MaintenanceResponse
 }
 
 // OracleResponse assigns the revisions Base, Base+1, … Base+Count-1. Base-1 was the

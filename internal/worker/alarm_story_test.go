@@ -53,7 +53,7 @@ func (s *story) alarmAnswer(words []string) (wire.Response, bool) {
 			resp.Raised = append(resp.Raised, s.alarm([]string{word}))
 		}
 	}
-	return wire.Response{UpkeepResponse: wire.UpkeepResponse{Alarms: resp}}, true
+	return wire.Response{MaintenanceResponse: wire.MaintenanceResponse{Alarms: resp}}, true
 }
 
 func showAlarms(list []kv.Alarm) string {

@@ -81,13 +81,13 @@ func (cs *calls) route(now wire.Instant, c *call) {
 	case req.Txn != nil:
 		cs.routeTxn(now, c)
 	case req.Compact != nil:
-		cs.startUpkeep(now, c, wire.Upkeep{Compact: req.Compact})
+		cs.startMaintenance(now, c, wire.Maintenance{Compact: req.Compact})
 	case req.Alarm != nil:
-		cs.startUpkeep(now, c, wire.Upkeep{Alarm: req.Alarm})
+		cs.startMaintenance(now, c, wire.Maintenance{Alarm: req.Alarm})
 	case req.Record != nil:
-		cs.startUpkeep(now, c, wire.Upkeep{Record: req.Record})
+		cs.startMaintenance(now, c, wire.Maintenance{Record: req.Record})
 	case req.Map != nil:
-		cs.startUpkeep(now, c, wire.Upkeep{Map: req.Map})
+		cs.startMaintenance(now, c, wire.Maintenance{Map: req.Map})
 	case req.Lease != nil:
 		cs.askShard(now, c, c.leaseShard, wire.Request{Lease: req.Lease})
 	default:

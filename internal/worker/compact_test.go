@@ -89,7 +89,7 @@ func TestCompactionWaitsForAllShards(t *testing.T) {
 		t.Fatalf("%d shards are elsewhere", elsewhere)
 	}
 	s.submit(compactAt(1))
-	floor := wire.Response{UpkeepResponse: wire.UpkeepResponse{
+	floor := wire.Response{MaintenanceResponse: wire.MaintenanceResponse{
 		Compacted: &wire.Compacted{Floor: 1},
 	}}
 	answer := func(resp wire.Response) {

@@ -60,9 +60,9 @@ func peerRequests() []wire.Request {
 		{Shard: 1, Close: &wire.Close{Revision: 5}},
 		{Shard: 0, Lease: &wire.Lease{Op: wire.LeaseGrant, ID: 7, TTL: 5}},
 		{Shard: 1, Lease: &wire.Lease{Op: wire.LeaseClose, ID: 7, GrantID: 1}},
-		{Shard: 0, Upkeep: wire.Upkeep{Map: &wire.MapRequest{}}},
-		{Shard: 0, Upkeep: wire.Upkeep{Compact: &wire.Compact{Revision: 2}}},
-		{Shard: 0, Upkeep: wire.Upkeep{Alarm: &wire.Alarm{
+		{Shard: 0, Maintenance: wire.Maintenance{Map: &wire.MapRequest{}}},
+		{Shard: 0, Maintenance: wire.Maintenance{Compact: &wire.Compact{Revision: 2}}},
+		{Shard: 0, Maintenance: wire.Maintenance{Alarm: &wire.Alarm{
 			Op: wire.AlarmRaise, Alarm: kv.Alarm{Node: 1, Kind: kv.AlarmCorrupt},
 		}}},
 	}

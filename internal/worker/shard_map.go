@@ -60,13 +60,15 @@ func storedMap(e engine.Reader, known uint64) wire.Response {
 	case err != nil:
 		return wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
 	case m.Version() <= known:
-		return wire.Response{UpkeepResponse: wire.UpkeepResponse{Map: &wire.MapResponse{}}}
+		return wire.Response{
+			MaintenanceResponse: wire.MaintenanceResponse{Map: &wire.MapResponse{}},
+		}
 	}
 	return mapResponse(&m)
 }
 
 func mapResponse(m *placement.Map) wire.Response {
-	return wire.Response{UpkeepResponse: wire.UpkeepResponse{
+	return wire.Response{MaintenanceResponse: wire.MaintenanceResponse{
 		Map: &wire.MapResponse{Data: m.Encode()},
 	}}
 }

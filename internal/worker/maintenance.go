@@ -9,9 +9,9 @@ import (
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
-// startUpkeep sends a maintenance request to the system shard.
-func (cs *calls) startUpkeep(now wire.Instant, c *call, up wire.Upkeep) {
-	cs.askShard(now, c, kv.SystemShard, wire.Request{Upkeep: up})
+// startMaintenance sends a maintenance request to the system shard.
+func (cs *calls) startMaintenance(now wire.Instant, c *call, req wire.Maintenance) {
+	cs.askShard(now, c, kv.SystemShard, wire.Request{Maintenance: req})
 }
 
 // alarmDone answers a call with the alarms.

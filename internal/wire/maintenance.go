@@ -6,9 +6,9 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Upkeep has the maintenance requests: those that are not about keys or leases. It is
+// Maintenance has the maintenance requests: those that are not about keys or leases. It is
 // embedded in Request, of which one field is set.
-type Upkeep struct {
+type Maintenance struct {
 	// Map asks for the shard map.
 	Map     *MapRequest
 	Compact *Compact
@@ -18,8 +18,8 @@ type Upkeep struct {
 	Status *StatusRequest
 }
 
-// UpkeepResponse has the answers to Upkeep. It is embedded in Response.
-type UpkeepResponse struct {
+// MaintenanceResponse has the answers to Maintenance. It is embedded in Response.
+type MaintenanceResponse struct {
 	Map       *MapResponse
 	Compacted *Compacted
 	Alarms    *Alarms
