@@ -179,7 +179,7 @@ func (c *engineCursor) leave() bool {
 		return c.iter.First()
 	}
 	c.target = append(c.target[:0], c.prefix...)
-	return c.iter.Leave(keyspace.AfterVersions(c.target))
+	return c.iter.NextUserKey(keyspace.AfterVersions(c.target))
 }
 
 // stepsMax is how many steps advance tries before it seeks. The target is mostly near,

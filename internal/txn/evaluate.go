@@ -154,15 +154,15 @@ func (nothing) NewIter(_, _ []byte) (engine.Iterator, error) { return nowhere{},
 // nowhere is an empty iterator.
 type nowhere struct{}
 
-func (nowhere) Close() error         { return nil }
-func (nowhere) First() bool          { return false }
-func (nowhere) Last() bool           { return false }
-func (nowhere) SeekGE(_ []byte) bool { return false }
-func (nowhere) SeekLT(_ []byte) bool { return false }
-func (nowhere) Next() bool           { return false }
-func (nowhere) Leave(_ []byte) bool  { return false }
-func (nowhere) Prev() bool           { return false }
-func (nowhere) Key() []byte          { return nil }
-func (nowhere) Value() []byte        { return nil }
-func (nowhere) ValueBytes() int      { return 0 }
-func (nowhere) Error() error         { return nil }
+func (nowhere) Close() error              { return nil }
+func (nowhere) First() bool               { return false }
+func (nowhere) Last() bool                { return false }
+func (nowhere) SeekGE(_ []byte) bool      { return false }
+func (nowhere) SeekLT(_ []byte) bool      { return false }
+func (nowhere) Next() bool                { return false }
+func (nowhere) NextUserKey(_ []byte) bool { return false }
+func (nowhere) Prev() bool                { return false }
+func (nowhere) Key() []byte               { return nil }
+func (nowhere) Value() []byte             { return nil }
+func (nowhere) ValueBytes() int           { return 0 }
+func (nowhere) Error() error              { return nil }

@@ -113,7 +113,7 @@ func list(e engine.Engine, from []byte, n int) error {
 	for ok := it.First(); ok && n > 1; n-- {
 		past := bytes.Clone(it.Key()[:len(it.Key())-revisionBytes])
 		past[len(past)-1]++
-		ok = it.Leave(past)
+		ok = it.NextUserKey(past)
 	}
 	return it.Close()
 }

@@ -49,7 +49,7 @@ func Run(t *testing.T, s Subject) {
 		{"BatchIsUsedOnce", testBatchIsUsedOnce},
 		{"BatchOfManyMegabytes", testLargeBatch},
 		{"IterBounds", testIterBounds},
-		{"IterLeave", testIterLeave},
+		{"IterNextUserKey", testIterNextUserKey},
 		{"IterMoves", testIterMoves},
 		{"IterEnds", testIterEnds},
 		{"IterIsFrozen", testIterIsFrozen},

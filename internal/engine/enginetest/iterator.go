@@ -33,8 +33,8 @@ func testIterBounds(t *testing.T, s Subject) {
 	}
 }
 
-// testIterLeave leaves keys with few and with many versions, some of them deleted.
-func testIterLeave(t *testing.T, s Subject) {
+// testIterNextUserKey skips keys with few and with many versions, some of them deleted.
+func testIterNextUserKey(t *testing.T, s Subject) {
 	e := s.open(t)
 	names := []string{"a", "ab", "b", "c", "d"}
 	commit(t, e, func(b engine.Batch) {
@@ -62,7 +62,7 @@ func testIterLeave(t *testing.T, s Subject) {
 			left = append(left, name)
 			past := versionPrefix(name)
 			past[len(past)-1]++
-			ok = it.Leave(past)
+			ok = it.NextUserKey(past)
 		}
 		noError(t, it.Error())
 		noError(t, it.Close())

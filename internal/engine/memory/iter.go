@@ -65,12 +65,12 @@ func (i *iter) Next() bool {
 	}
 }
 
-// leaveSteps is how many steps are tried before a seek, which costs as much as many
+// nextUserKeySteps is how many steps are tried before a seek, which costs as much as many
 // steps: the target is mostly near.
-const leaveSteps = 4
+const nextUserKeySteps = 4
 
-func (i *iter) Leave(past []byte) bool {
-	for range leaveSteps {
+func (i *iter) NextUserKey(past []byte) bool {
+	for range nextUserKeySteps {
 		if !i.Next() || bytes.Compare(i.Key(), past) >= 0 {
 			return i.place == atKey
 		}

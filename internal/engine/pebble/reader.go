@@ -106,7 +106,7 @@ func (i iterator) SeekLT(key []byte) bool {
 	return i.Iterator.SeekLT(align(key))
 }
 
-func (i iterator) Leave(past []byte) bool {
+func (i iterator) NextUserKey(past []byte) bool {
 	if key := i.Key(); split(key) == len(key) {
 		return i.SeekGE(past)
 	}

@@ -20,7 +20,8 @@ const (
 	windowPairsMax = 256
 	windowGrowth   = 4
 	pairHeader     = 8
-	// Leave passes over so many versions or bytes of them before it seeks, which costs as much.
+	// NextUserKey steps over so many versions, or bytes of them, before it seeks.
+	// A seek costs as much.
 	passedMax      = 16
 	passedBytesMax = 32 << 10
 )
@@ -175,7 +176,7 @@ func (i *iterator) turn(back bool) bool {
 	return i.SeekGE(append(key, 0))
 }
 
-func (i *iterator) Leave(past []byte) bool {
+func (i *iterator) NextUserKey(past []byte) bool {
 	size := 0
 	for n := 0; n < passedMax && size < passedBytesMax && !i.back; n++ {
 		if !i.Next() {
