@@ -99,7 +99,7 @@ func (j *job) beginOnce(ctx context.Context, overwrite bool) error {
 }
 
 // refuseItself refuses a target that is the source.
-func (j *job) refuseItself(ctx context.Context, at standing) error {
+func (j *job) refuseItself(ctx context.Context, at sourceHead) error {
 	var st kv.Status
 	err := j.target.once(ctx, func(ctx context.Context) (err error) {
 		st, err = j.target.store.Status(ctx)
@@ -134,7 +134,7 @@ func (j *job) refuse(ctx context.Context, found bool, unreadable error) error {
 }
 
 // resume takes over the existing mark.
-func (j *job) resume(ctx context.Context, at standing) error {
+func (j *job) resume(ctx context.Context, at sourceHead) error {
 	next := j.target.mark
 	if next.Revision > at.revision {
 		return kv.Invalid("the source is at revision %d, but was imported up to %d before: "+
@@ -153,8 +153,8 @@ func (j *job) resume(ctx context.Context, at standing) error {
 }
 
 // present returns the source's current revision, after retries if necessary.
-func (j *job) present(ctx context.Context) (standing, error) {
-	var at standing
+func (j *job) present(ctx context.Context) (sourceHead, error) {
+	var at sourceHead
 	err := j.source.persist(ctx, "ask the source where it is",
 		func(ctx context.Context) (err error) {
 			at, err = j.source.head(ctx)

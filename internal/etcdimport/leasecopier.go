@@ -23,7 +23,7 @@ type leaseCopier struct {
 	all, follow bool
 
 	mu     sync.Mutex
-	leases map[kv.LeaseID]*held
+	leases map[kv.LeaseID]*copiedLease
 	// polls counts the started lists of the source's leases.
 	polls uint64
 	// lost says that a copy has ended too early: its keys are deleted.
@@ -32,8 +32,8 @@ type leaseCopier struct {
 	granted int64
 }
 
-// held is a copied lease.
-type held struct {
+// copiedLease is a lease of the source that the target has as well.
+type copiedLease struct {
 	ttl int64
 	due time.Time
 	// poll is the value of polls when the lease was copied: only a later list can show
@@ -47,7 +47,7 @@ type held struct {
 func newKeeper(o *Options, s *source, p *patience) *leaseCopier {
 	return &leaseCopier{
 		source: s, store: o.To, patience: p, all: len(o.Prefix) == 0, follow: o.Follow,
-		leases: map[kv.LeaseID]*held{},
+		leases: map[kv.LeaseID]*copiedLease{},
 	}
 }
 
@@ -211,7 +211,7 @@ func (k *leaseCopier) copy(ctx context.Context, ids []kv.LeaseID) error {
 // the keys will follow, and otherwise one with the shortest time to live.
 func (k *leaseCopier) grant(ctx context.Context, id kv.LeaseID) error {
 	k.mu.Lock()
-	h := &held{poll: k.polls}
+	h := &copiedLease{poll: k.polls}
 	k.mu.Unlock()
 	var err error
 	if h.ttl, err = k.source.granted(ctx, id); err != nil {

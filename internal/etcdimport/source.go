@@ -24,21 +24,21 @@ type source struct {
 // errSourceCompacted means that the source has compacted a needed revision.
 var errSourceCompacted = errors.New("the source compacted the revisions that were being read")
 
-// standing is the source's cluster ID and revision.
-type standing struct {
+// sourceHead is the source's cluster ID and revision.
+type sourceHead struct {
 	cluster  kv.ClusterID
 	revision kv.Revision
 }
 
 // head returns the source's current revision, with one attempt. All writes answered
 // before are at or below it.
-func (s *source) head(ctx context.Context) (standing, error) {
-	var at standing
+func (s *source) head(ctx context.Context) (sourceHead, error) {
+	var at sourceHead
 	err := s.once(ctx, func(ctx context.Context) error {
 		key, _ := bounds(s.keys)
 		resp, err := s.client.Get(ctx, key, clientv3.WithCountOnly())
 		if err == nil {
-			at = standing{kv.ClusterID(resp.Header.ClusterId), kv.Revision(resp.Header.Revision)}
+			at = sourceHead{kv.ClusterID(resp.Header.ClusterId), kv.Revision(resp.Header.Revision)}
 		}
 		return err
 	})

@@ -18,7 +18,7 @@ const advanceMax = 5000
 // work, and the next call continues.
 func (l *Lessor) Advance(now wire.Instant) (expired []kv.LeaseID) {
 	for n := 0; n < advanceMax && len(l.events) > 0 && l.events[0].at <= now; n++ {
-		h := l.events[0].held
+		h := l.events[0].lease
 		switch {
 		case l.leases[h.id] != h || h.revoking:
 			heap.Pop(&l.events)
@@ -42,24 +42,24 @@ func (l *Lessor) Advance(now wire.Instant) (expired []kv.LeaseID) {
 
 // next returns the time of the lease's next event. A renewal only makes it later, and
 // so needs no other event.
-func (h *held) next() wire.Instant { return min(h.deadline, h.checkpoint) }
+func (h *leaseState) next() wire.Instant { return min(h.deadline, h.checkpoint) }
 
 // event is a time to look at a lease.
 type event struct {
-	at   wire.Instant
-	held *held
+	at    wire.Instant
+	lease *leaseState
 }
 
 // events is a heap, with the first event on top; at equal times the lower ID comes
 // first.
 type events []event
 
-func (e *events) add(h *held) { heap.Push(e, event{at: h.next(), held: h}) }
+func (e *events) add(h *leaseState) { heap.Push(e, event{at: h.next(), lease: h}) }
 
 func (e events) Len() int { return len(e) }
 
 func (e events) Less(i, j int) bool {
-	return e[i].at < e[j].at || e[i].at == e[j].at && e[i].held.id < e[j].held.id
+	return e[i].at < e[j].at || e[i].at == e[j].at && e[i].lease.id < e[j].lease.id
 }
 
 func (e events) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
@@ -81,7 +81,7 @@ type Change struct {
 }
 
 // change puts a lease into the next batch.
-func (l *Lessor) change(h *held) {
+func (l *Lessor) change(h *leaseState) {
 	h.batch = l.batch
 	if !h.dirty {
 		h.dirty = true

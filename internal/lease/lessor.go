@@ -14,7 +14,7 @@ import (
 
 // Lessor knows all leases. Its zero value knows none.
 type Lessor struct {
-	leases map[kv.LeaseID]*held
+	leases map[kv.LeaseID]*leaseState
 	// events has one event for each lease that is not being revoked, at or before the
 	// time of its next expiry or checkpoint.
 	events events
@@ -27,8 +27,8 @@ type Lessor struct {
 	stats       Stats
 }
 
-// held is a lease.
-type held struct {
+// leaseState is what the lessor knows of a lease.
+type leaseState struct {
 	id      kv.LeaseID
 	grantID uint64
 	ttl     time.Duration
@@ -69,7 +69,7 @@ const leasesMax = 1_000_000
 // Lead forgets everything and begins a term. Load follows, with every record.
 func (l *Lessor) Lead(term uint64) {
 	*l = Lessor{
-		leases: map[kv.LeaseID]*held{}, batch: 1, lastGrantID: term << 32, stats: l.stats,
+		leases: map[kv.LeaseID]*leaseState{}, batch: 1, lastGrantID: term << 32, stats: l.stats,
 	}
 	l.stats.Revoking = 0
 }
@@ -77,7 +77,7 @@ func (l *Lessor) Lead(term uint64) {
 // Load takes up a lease as the log has it.
 func (l *Lessor) Load(now wire.Instant, id kv.LeaseID, r *keyspace.LeaseRecord) {
 	left := time.Duration(r.LeftMillis) * time.Millisecond
-	h := &held{
+	h := &leaseState{
 		id: id, grantID: r.GrantID, ttl: seconds(r.TTLSeconds), left: left,
 		deadline: after(now, left),
 		shards:   slices.Clone(r.Shards), revoking: r.Revoking,
@@ -104,7 +104,7 @@ func (l *Lessor) Grant(now wire.Instant, id kv.LeaseID, ttl int64) (batch uint64
 		return 0, fmt.Errorf("%w: there are %d leases already", kv.ErrTooManyRequests, leasesMax)
 	}
 	l.lastGrantID++
-	h := &held{id: id, grantID: l.lastGrantID, ttl: seconds(max(ttl, kv.LeaseTTLMin))}
+	h := &leaseState{id: id, grantID: l.lastGrantID, ttl: seconds(max(ttl, kv.LeaseTTLMin))}
 	l.leases[id] = h
 	l.stats.Granted++
 	h.renew(now)
@@ -215,14 +215,14 @@ func (l *Lessor) Stats() Stats {
 }
 
 // renew gives the lease its full time again.
-func (h *held) renew(now wire.Instant) {
+func (h *leaseState) renew(now wire.Instant) {
 	h.deadline, h.left = after(now, h.ttl), h.ttl
 	h.checkpoint = after(now, h.interval())
 }
 
 // interval lies between two checkpoints: how exactly a new leader knows the time
 // left.
-func (h *held) interval() time.Duration { return max(time.Second, h.ttl/10) }
+func (h *leaseState) interval() time.Duration { return max(time.Second, h.ttl/10) }
 
 // seconds is a duration of n seconds, at most the longest one there is.
 func seconds(n int64) time.Duration {

@@ -74,7 +74,7 @@ const (
 	RenewUnlogged
 	// SweepUnclosed sweeps where a write may still come.
 	SweepUnclosed
-	// EndUnclosed deletes a lease's keys although more may still be hung on it.
+	// EndUnclosed deletes a lease's keys although more may still be attached to it.
 	EndUnclosed
 	// ForgetFloor has a new leader believe that all shards have the floor.
 	ForgetFloor

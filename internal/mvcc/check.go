@@ -34,7 +34,7 @@ func Check(
 	r engine.Reader, shard kv.ShardID, keys kv.Range, compacted kv.Revision,
 ) iter.Seq2[Problem, error] {
 	return func(yield func(Problem, error) bool) {
-		a := auditor{
+		a := shardChecker{
 			reader: r, shard: shard, keys: keys, compacted: compacted,
 			yield: func(p Problem) bool { return yield(p, nil) },
 		}
@@ -44,8 +44,8 @@ func Check(
 	}
 }
 
-// auditor checks one shard.
-type auditor struct {
+// shardChecker checks one shard.
+type shardChecker struct {
 	reader    engine.Reader
 	shard     kv.ShardID
 	keys      kv.Range
@@ -56,7 +56,7 @@ type auditor struct {
 	versions, entries int
 }
 
-func (a *auditor) run() error {
+func (a *shardChecker) run() error {
 	if err := a.checkVersions(); err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (a *auditor) run() error {
 	return a.findForgotten()
 }
 
-func (a *auditor) report(key []byte, rev kv.Revision, format string, args ...any) error {
+func (a *shardChecker) report(key []byte, rev kv.Revision, format string, args ...any) error {
 	p := Problem{Key: bytes.Clone(key), Revision: rev, Text: fmt.Sprintf(format, args...)}
 	if !a.yield(p) {
 		return errStopped
@@ -82,7 +82,7 @@ func (a *auditor) report(key []byte, rev kv.Revision, format string, args ...any
 
 // eachVersion calls visit with every version, by ascending key and descending revision.
 // If damage is set, v has only the fields that could be decoded.
-func (a *auditor) eachVersion(visit func(v *version, damage error) error) error {
+func (a *shardChecker) eachVersion(visit func(v *version, damage error) error) error {
 	span := keyspace.VersionSpan(a.keys)
 	it, err := a.reader.NewIter(span.Start, span.End)
 	if err != nil {
@@ -107,7 +107,7 @@ func decodeVersion(key, value []byte) (v version, err error) {
 	return v, err
 }
 
-func (a *auditor) checkVersions() error {
+func (a *shardChecker) checkVersions() error {
 	// newer is the previous version in the engine's order.
 	var newer *version
 	err := a.eachVersion(func(v *version, damage error) error {
@@ -138,7 +138,7 @@ func (a *auditor) checkVersions() error {
 }
 
 // checkAlone checks a version by itself.
-func (a *auditor) checkAlone(v *version) error {
+func (a *shardChecker) checkAlone(v *version) error {
 	switch {
 	case v.Tombstone:
 		return nil
@@ -151,7 +151,7 @@ func (a *auditor) checkAlone(v *version) error {
 }
 
 // checkPair checks two successive versions of a key.
-func (a *auditor) checkPair(older, newer *version) error {
+func (a *shardChecker) checkPair(older, newer *version) error {
 	switch {
 	case newer.mod <= a.compacted:
 		return nil // there may have been others between them
@@ -175,7 +175,7 @@ func (a *auditor) checkPair(older, newer *version) error {
 }
 
 // checkOldest checks the oldest version of a key, nil if there is none.
-func (a *auditor) checkOldest(v *version) error {
+func (a *shardChecker) checkOldest(v *version) error {
 	switch {
 	case v == nil || v.mod <= a.compacted:
 		return nil
@@ -187,7 +187,7 @@ func (a *auditor) checkOldest(v *version) error {
 	return nil
 }
 
-func (a *auditor) checkHistory() error {
+func (a *shardChecker) checkHistory() error {
 	var rev kv.Revision
 	written := map[string]bool{}
 	for entry, err := range historyEntries(a.reader, a.shard, 0, 0) {
@@ -208,7 +208,7 @@ func (a *auditor) checkHistory() error {
 
 // unreadable records an error about stored bytes as a problem, and returns other
 // errors.
-func (a *auditor) unreadable(err error) error {
+func (a *shardChecker) unreadable(err error) error {
 	if errors.Is(err, kv.ErrCorrupt) {
 		return a.report(nil, 0, "the history ends here: %v", err)
 	}
@@ -217,7 +217,7 @@ func (a *auditor) unreadable(err error) error {
 
 // checkEntry checks a history entry. written has the keys of the previous entries of
 // its revision.
-func (a *auditor) checkEntry(entry historyEntry, written map[string]bool) error {
+func (a *shardChecker) checkEntry(entry historyEntry, written map[string]bool) error {
 	if entry.rev > a.compacted {
 		a.entries++
 	}
@@ -236,7 +236,7 @@ func (a *auditor) checkEntry(entry historyEntry, written map[string]bool) error 
 }
 
 // findForgotten reports versions without a history entry.
-func (a *auditor) findForgotten() error {
+func (a *shardChecker) findForgotten() error {
 	return a.eachVersion(func(v *version, _ error) error {
 		if v.mod <= a.compacted {
 			return nil

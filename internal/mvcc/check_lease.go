@@ -9,7 +9,7 @@ import (
 
 // checkIndexed checks that a key's newest version, if attached to a lease, is in the
 // lease index.
-func (a *auditor) checkIndexed(v *version) error {
+func (a *shardChecker) checkIndexed(v *version) error {
 	if v.Lease == 0 {
 		return nil
 	}
@@ -21,7 +21,7 @@ func (a *auditor) checkIndexed(v *version) error {
 }
 
 // checkIndex checks the entries of the lease index.
-func (a *auditor) checkIndex() error {
+func (a *shardChecker) checkIndex() error {
 	span := keyspace.LeaseIndexSpans(a.shard)
 	it, err := a.reader.NewIter(span.Start, span.End)
 	if err != nil {
@@ -38,7 +38,7 @@ func (a *auditor) checkIndex() error {
 	return it.Error()
 }
 
-func (a *auditor) checkIndexEntry(entry []byte, s *scratch) error {
+func (a *shardChecker) checkIndexEntry(entry []byte, s *scratch) error {
 	_, lease, key, err := keyspace.ParseLeaseIndexKey(entry)
 	if err != nil {
 		return a.report(nil, 0, "%v", err)

@@ -55,7 +55,7 @@ type evaluator struct {
 	layers
 	view   View
 	effect ownWrites
-	last   lastPoint
+	last   lookupCache
 	// path has the result of the compares of each transaction that runs, nested ones
 	// included, in order; step is the number that have run.
 	path       []bool

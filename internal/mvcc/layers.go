@@ -56,14 +56,14 @@ type layers struct {
 	// cleared are ranges that are empty below the overlay from a revision on.
 	cleared []Cleared
 	// last caches the last engine lookup, if set.
-	last    *lastPoint
+	last    *lookupCache
 	scratch *scratch
 	budget  *budget
 }
 
-// lastPoint caches the last engine lookup: a compare on a key is mostly followed by a
+// lookupCache caches the last engine lookup: a compare on a key is mostly followed by a
 // put.
-type lastPoint struct {
+type lookupCache struct {
 	v            version
 	known, found bool
 }
@@ -107,7 +107,7 @@ func (l *layers) stored(key []byte, withValue bool) (v version, found bool, err 
 		return l.last.v, l.last.found, nil
 	}
 	v, found, err = l.seek(key, withValue)
-	*l.last = lastPoint{v: v, known: err == nil, found: found}
+	*l.last = lookupCache{v: v, known: err == nil, found: found}
 	return v, found, err
 }
 

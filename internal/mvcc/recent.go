@@ -11,7 +11,7 @@ import (
 // belongs to one shard's replica and one goroutine. A nil Recent caches nothing.
 //
 // It always agrees with the engine as of the next commit: Apply updates it, and until
-// Settle it takes nothing from the engine, which doesn't have the batch yet.
+// Committed it takes nothing from the engine, which doesn't have the batch yet.
 //
 // It caches long values only of keys that are read: a put needs the previous revisions,
 // not the value.
@@ -22,8 +22,8 @@ type Recent struct {
 	young, old map[string]*remembered
 	bounds     RecentBounds
 	// bytes is the size of young; each generation has half of BytesMax.
-	bytes     int
-	unsettled bool
+	bytes       int
+	uncommitted bool
 	// through is the highest revision in the engine.
 	through kv.Revision
 	// listed caches whole ranges; nil if there are none.
@@ -97,14 +97,14 @@ func (r *Recent) Clear(through kv.Revision) {
 func (r *Recent) Len() int { return len(r.young) + len(r.old) }
 
 // Committed is called after the commit of all writes up to and including through.
-func (r *Recent) Committed(through kv.Revision) { r.unsettled, r.through = false, through }
+func (r *Recent) Committed(through kv.Revision) { r.uncommitted, r.through = false, through }
 
 // applied updates the cache for writes that were added to a batch.
 func (r *Recent) applied(rev kv.Revision, writes []Write) {
 	if r == nil {
 		return
 	}
-	r.unsettled = true
+	r.uncommitted = true
 	for i := range writes {
 		w := &writes[i]
 		v := inFlight(w, rev)
@@ -159,7 +159,7 @@ func (r *Recent) find(key []byte) *remembered {
 }
 
 // wants reports whether a read at a revision sees the newest version.
-func (r *Recent) wants(at kv.Revision) bool { return r != nil && !r.unsettled && at >= r.through }
+func (r *Recent) wants(at kv.Revision) bool { return r != nil && !r.uncommitted && at >= r.through }
 
 // learn caches the engine's version of key. read means that its value was needed.
 func (r *Recent) learn(v version, found, read bool) {

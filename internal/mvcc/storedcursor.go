@@ -83,7 +83,7 @@ func (c *storedCursor) enter() {
 		c.stored = nil
 		return
 	}
-	if known && !c.layers.recent.unsettled {
+	if known && !c.layers.recent.uncommitted {
 		c.gap = &gap{listed: c.listed, start: part.Start}
 		c.stored.gap = c.gap
 	}

@@ -151,7 +151,7 @@ var errNoSystemShard = kv.Invalid("data: the node has no copy of the system shar
 func readShardCopy(
 	e engine.Reader, g *raftlog.Group, shard kv.ShardID, id *member.Identity,
 ) (s ShardCopy, desc *placement.Descriptor, err error) {
-	own, err := replica.Held(e, shard, id.Node, id.ReplicaIncarnation())
+	own, err := replica.StoredID(e, shard, id.Node, id.ReplicaIncarnation())
 	if err != nil || own == 0 {
 		return s, nil, err
 	}

@@ -149,7 +149,7 @@ func hasCurrent(
 		return false, err
 	}
 	for _, shard := range shards {
-		held, err := replica.Held(e, shard, id.Node, id.ReplicaIncarnation())
+		held, err := replica.StoredID(e, shard, id.Node, id.ReplicaIncarnation())
 		if err != nil {
 			return false, err
 		}

@@ -104,9 +104,9 @@ func (b *hardState) proto() *raftpb.HardState {
 	return &raftpb.HardState{Term: new(b.term), Vote: new(b.vote), Commit: new(b.commit)}
 }
 
-// Held returns the ID of the shard's replica in the engine, 0 if there is none that belongs
+// StoredID returns the ID of the shard's replica in the engine, 0 if there is none that belongs
 // to this node's directory.
-func Held(
+func StoredID(
 	e engine.Reader, shard kv.ShardID, node kv.NodeID, inc kv.Incarnation,
 ) (kv.ReplicaID, error) {
 	st, err := loadState(e, shard)

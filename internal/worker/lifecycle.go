@@ -67,7 +67,7 @@ func storedShards(cfg *Config) ([]kv.ShardID, error) {
 	}
 	var list []kv.ShardID
 	for _, shard := range own {
-		held, err := replica.Held(cfg.Engine, shard, cfg.Node, cfg.Incarnation)
+		held, err := replica.StoredID(cfg.Engine, shard, cfg.Node, cfg.Incarnation)
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +112,7 @@ func (l *lifecycle) adopt(now wire.Instant, shard kv.ShardID, first bool) (bool,
 	if _, ok := l.replicas.byShard[shard]; ok {
 		return false, nil
 	}
-	held, err := replica.Held(l.cfg.Engine, shard, l.cfg.Node, l.cfg.Incarnation)
+	held, err := replica.StoredID(l.cfg.Engine, shard, l.cfg.Node, l.cfg.Incarnation)
 	switch {
 	case err != nil:
 		return false, err

@@ -59,16 +59,16 @@ func (v *Revisions) reserve(r *replica.Replica) {
 	if _, ok := r.Revisions().Needs(); !ok {
 		return
 	}
-	ticket := r.Revisions().Reserve()
+	reserved := r.Revisions().Reserve()
 	v.client.Add(oracle.RevisionRequest{
-		Count: ticket.Count(),
+		Count: reserved.Count(),
 		Granted: func(at wire.Instant, base kv.Revision) {
 			v.replicas.wake(r)
-			r.Revisions().Assign(at, ticket, base, v.replicas.out)
+			r.Revisions().Assign(at, reserved, base, v.replicas.out)
 		},
 		Lost: func(wire.Instant) {
 			v.replicas.wake(r)
-			r.Revisions().Cancel(ticket)
+			r.Revisions().Cancel(reserved)
 		},
 	})
 }

@@ -198,7 +198,7 @@ func (s *Snapshots) awaitsSplit(now wire.Instant, shard kv.ShardID) (bool, error
 		return false, nil
 	}
 	if _, ok := s.replicas.byShard[shard]; !ok {
-		held, err := replica.Held(s.cfg.Engine, shard, s.cfg.Node, s.cfg.Incarnation)
+		held, err := replica.StoredID(s.cfg.Engine, shard, s.cfg.Node, s.cfg.Incarnation)
 		if err != nil || held != 0 {
 			return true, err
 		}
