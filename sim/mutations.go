@@ -150,7 +150,7 @@ var mutations = []mutation{
 	},
 	{
 		"held-for-ever", "internal/replica/submit.go",
-		"r.queue.writesPaused = held", "r.queue.writesPaused = r.queue.writesPaused || held",
+		"r.queue.writesPaused = paused", "r.queue.writesPaused = r.queue.writesPaused || paused",
 	},
 	{
 		"sweep-under-readers", "internal/replica/sweep.go",

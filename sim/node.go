@@ -256,7 +256,7 @@ func (c *cluster) bounds() replica.Bounds {
 
 func (s Sizes) bounds() replica.Bounds {
 	return replica.Bounds{
-		QueueMax: 200, QueueBytesMax: 1 << 20, UnderWayBytesMax: 400,
+		QueueMax: 200, QueueBytesMax: 1 << 20, InFlightBytesMax: 400,
 		EntryBytesMax: 256, EffectBytesMax: 64 << 10, ClearedKeysMax: 2,
 		AnswerBytesMax: 1 << 20, PartKeysMax: s.Part, TurnBytesMax: 100 * s.Part,
 		LogKeepEntries: s.Tail, LogKeepBytes: 1 << 20, EventBytesMax: 2 << 10,

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 )
 
-// names of the objects around a place of a JSON text, the outermost first.
+// openNames has the names of the objects around a place of a JSON text, the outermost first.
 type openNames struct {
 	names [][]byte
 	// begins has for each object or array that is open where its names begin.

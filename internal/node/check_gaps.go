@@ -88,7 +88,7 @@ func (c *checker) checkLogs() error {
 // checkShardLog checks that the log, nil if missing, continues where the engine ends.
 // The engine may be ahead: a snapshot is installed there first, and may replace entries
 // that the log doesn't know to be committed. For the last entry it rarely does
-// (replica.mustKeep).
+// (mustSaveHard in package replica).
 func (c *checker) checkShardLog(s *checkedShard, g *raftlog.Group) error {
 	if g == nil {
 		if s.applied.Index > 1 && c.identity != nil && c.identity.Role == wire.RoleFounder {

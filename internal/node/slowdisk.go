@@ -26,7 +26,7 @@ type slowDisk struct {
 	// watched stops the health checks of the engine's files.
 	watched io.Closer
 	// reported says that the log's running operation has been counted. Only
-	// runDiskChecks uses it.
+	// space.run uses it.
 	reported bool
 
 	mu sync.Mutex // guards the fields below

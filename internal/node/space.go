@@ -29,7 +29,7 @@ type space struct {
 	// engineBehind says that the engine can't keep up with writes.
 	engineBehind atomic.Bool
 	// logged says that the lack of space has been logged, and not yet its end. Only
-	// runDiskChecks uses it.
+	// space.run uses it.
 	logged bool
 }
 

@@ -14,7 +14,7 @@ import (
 
 // clearings has the ranges that are being deleted in parts.
 type clearings struct {
-	idle
+	noops
 	*group
 	locks     *locks
 	queue     *queue

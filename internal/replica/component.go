@@ -28,14 +28,14 @@ type component interface {
 	pending() bool
 }
 
-// idle is for components that have nothing to do at some of these events.
-type idle struct{}
+// noops is embedded by components that have nothing to do at some of these events.
+type noops struct{}
 
-func (idle) load() error                     { return nil }
-func (idle) committed(wire.Instant, *Output) {}
-func (idle) tick(wire.Instant, *Output)      {}
-func (idle) stepDown(*Output)                {}
-func (idle) pending() bool                   { return false }
+func (noops) load() error                     { return nil }
+func (noops) committed(wire.Instant, *Output) {}
+func (noops) tick(wire.Instant, *Output)      {}
+func (noops) stepDown(*Output)                {}
+func (noops) pending() bool                   { return false }
 
 // applier applies the body of a log entry: it writes to the batch, and changes the
 // state in memory accordingly.

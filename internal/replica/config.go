@@ -50,9 +50,9 @@ type Bounds struct {
 	// QueueMax bounds the waiting requests, QueueBytesMax the size of their
 	// transactions and of these transactions' writes.
 	QueueMax, QueueBytesMax int
-	// UnderWayBytesMax bounds the proposed bytes that are not applied yet. One
+	// InFlightBytesMax bounds the proposed bytes that are not applied yet. One
 	// transaction may exceed it.
-	UnderWayBytesMax int
+	InFlightBytesMax int
 	// EntryBytesMax is the size at which a batch is split into entries.
 	EntryBytesMax int
 	// EffectBytesMax bounds the effect of one transaction in the log. A small request
@@ -99,7 +99,7 @@ const logWindowBytes = 8 << 20
 // DefaultBounds returns the limits of a real node.
 func DefaultBounds() Bounds {
 	return Bounds{
-		QueueMax: 5000, QueueBytesMax: 64 << 20, UnderWayBytesMax: logWindowBytes,
+		QueueMax: 5000, QueueBytesMax: 64 << 20, InFlightBytesMax: logWindowBytes,
 		EntryBytesMax:  1 << 20,
 		EffectBytesMax: 8 << 20, ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
 		PartKeysMax: 10_000, TurnBytesMax: 1 << 20,

@@ -10,7 +10,7 @@ import (
 // range can be counted without reading it. Applied writes update the counts. They are
 // not stored: at the start and after a snapshot, CountKeys counts again.
 type keyCounts struct {
-	idle
+	noops
 	*group
 }
 

@@ -15,7 +15,7 @@ import (
 
 // decisions has the outcomes of the transactions whose primary shard this is.
 type decisions struct {
-	idle
+	noops
 	*group
 	locks     *locks
 	prepares  *prepares

@@ -16,7 +16,7 @@ import (
 //	submit ──> waiting ──revision closed──> buffer: events, or none up to Want ──> EventBatch
 //	                  └────older events──> history, a part ───────────────────────────┘
 type eventFeed struct {
-	idle
+	noops
 	*group
 	closing *Closing
 	buffer  eventBuffer

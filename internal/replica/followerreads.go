@@ -18,7 +18,7 @@ import (
 //
 //	submit ──ask──> asked ──answered──> index known ──applied──> read
 type followerReads struct {
-	idle
+	noops
 	*group
 	reads     *reads
 	locks     *locks

@@ -10,7 +10,7 @@ import (
 // Giver gives the shard's keys to the shard before it, if the cluster's map plans that
 // merge (merge.go).
 type Giver struct {
-	idle
+	noops
 	*group
 	queue     *queue
 	clearings *clearings

@@ -22,7 +22,7 @@ import (
 // sends heartbeats of Raft, which make its followers active. A follower that can't be
 // idle refuses the shared heartbeat, which makes the leader active.
 type Idling struct {
-	idle
+	noops
 	*group
 	members    *Members
 	revisions  *Revisions

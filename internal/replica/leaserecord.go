@@ -19,7 +19,7 @@ type LeaseChange struct {
 // LeaseRecords has the records of leases, in the system shard. Its leader reads them at
 // the start of its term, and proposes their changes.
 type LeaseRecords struct {
-	idle
+	noops
 	*group
 	// batch is the last applied batch of this leader's term, 0 for none.
 	batch uint64

@@ -16,7 +16,7 @@ import (
 //	Prepare ──> locked ──applied──> answered ──Decide (primary), Resolve (others)──> released
 //	                                              └──> outcome ──confirmed, a while──> deleted
 type locks struct {
-	idle
+	noops
 	*group
 	queue     *queue
 	reads     *reads

@@ -19,7 +19,7 @@ import (
 // of the map, replaces those whose node lost its directory, promotes learners that have
 // caught up, and transfers the leadership to the preferred node.
 type Members struct {
-	idle
+	noops
 	*group
 	// peers has the nodes' current incarnations, 0 for a founder's first directory.
 	peers map[kv.NodeID]kv.Incarnation

@@ -13,7 +13,7 @@ import (
 // OracleMark is the revision up to which the oracle may assign revisions, in the system
 // shard. A new oracle starts above it.
 type OracleMark struct {
-	idle
+	noops
 	*group
 	mark kv.Revision
 }

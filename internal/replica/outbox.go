@@ -13,7 +13,7 @@ import (
 // outbox delivers Raft's output: records to the log, and messages to other nodes.
 // Messages that depend on a record wait until it is on stable storage.
 type outbox struct {
-	idle
+	noops
 	*group
 	revisions *Revisions
 	reads     *reads

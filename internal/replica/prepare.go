@@ -13,12 +13,12 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// heldMax bounds the transactions that hold locks.
-const heldMax = 4096
+// lockedTxnsMax bounds the transactions that hold locks.
+const lockedTxnsMax = 4096
 
 // prepares are the requests of transactions over several shards for locks.
 type prepares struct {
-	idle
+	noops
 	*group
 	locks      *locks
 	queue      *queue
@@ -59,7 +59,7 @@ func (p *prepares) submit(now wire.Instant, from Origin, req *wire.Prepare, out 
 	case req.Empty():
 		p.heardWaiter(now, req.Txn)
 		p.answer(from, &wire.Response{Code: wire.CodeAborted}, out)
-	case len(p.locks.order) >= heldMax:
+	case len(p.locks.order) >= lockedTxnsMax:
 		p.fail(from, kv.ErrTooManyRequests, out)
 	case p.locks.conflict(req.Locks) != nil || p.mustQueue(req) ||
 		p.locks.blocksPast(&req.MultiRead):

@@ -13,7 +13,7 @@ import (
 
 // proposals has the transactions in flight: proposed, but not answered.
 type proposals struct {
-	idle
+	noops
 	*group
 	queue *queue
 	feed  *eventFeed

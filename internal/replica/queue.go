@@ -45,7 +45,7 @@ func (it *pendingTxn) writes() bool { return len(it.eval.Writes) > 0 }
 //
 // Everything in evaluated and inflight that writes is in the overlay.
 type queue struct {
-	idle
+	noops
 	*group
 	proposals *proposals
 	revisions *Revisions
@@ -111,7 +111,7 @@ func (q *queue) unblock() { q.arrived, q.blocked = append(q.blocked, q.arrived..
 
 // hasLogRoom reports whether more may be proposed. Transactions wait before they are
 // evaluated, where they can still be refused, so that the log never has a long queue.
-func (q *queue) hasLogRoom() bool { return q.logBytes < q.cfg.Bounds.UnderWayBytesMax }
+func (q *queue) hasLogRoom() bool { return q.logBytes < q.cfg.Bounds.InFlightBytesMax }
 
 // evaluate evaluates the arrived transactions in order, as far as possible.
 func (q *queue) evaluate(out *Output) {

@@ -10,10 +10,11 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// read is a read on its way through the leader:
+// read is a read that the leader has not answered yet. It passes the lists of reads in
+// this order, and skips those where it need not wait:
 //
-//	needRevision ──assignRevision──> needWrites ──applied──> result
-//	result ──leader lease, or a quorum──> answered
+//	needRevision ──assignRevision──> blocked ──unlocked──> needWrites ──applied──> running
+//	running ──result──> awaitingLease ──askQuorum──> awaitingQuorum ──confirmed──> answered
 type read struct {
 	seq    uint64
 	origin Origin
@@ -45,7 +46,7 @@ type read struct {
 
 // reads has the unanswered reads, in one list for each reason to wait.
 type reads struct {
-	idle
+	noops
 	*group
 	queue   *queue
 	locks   *locks
@@ -336,11 +337,10 @@ func (s *reads) tick(now wire.Instant, out *Output) {
 // stepDown refuses all reads.
 func (s *reads) stepDown(out *Output) { s.refuseAll(out) }
 
-// refuseAll answers all reads that this replica does not lead.
+// refuseAll answers all reads with "not the leader".
 func (s *reads) refuseAll(out *Output) {
-	l := s
 	for _, list := range [][]*read{
-		l.needRevision, l.blocked, l.needWrites, l.running, l.awaitingLease, l.awaitingQuorum,
+		s.needRevision, s.blocked, s.needWrites, s.running, s.awaitingLease, s.awaitingQuorum,
 	} {
 		for _, rd := range list {
 			s.refuse(rd.origin, out)

@@ -14,10 +14,10 @@ const (
 	abortAfter = wire.Instant(time.Second)
 	// askEvery is the interval between two requests to another shard.
 	askEvery = wire.Instant(200 * time.Millisecond)
-	// forgetMax bounds the outcomes that one entry deletes, tellMax the outcomes sent
+	// forgetMax bounds the outcomes that one entry deletes, resendMax the outcomes sent
 	// again in one tick.
 	forgetMax = 1000
-	tellMax   = 500
+	resendMax = 500
 )
 
 // Ask is a request to the leader of another shard. ReceiveAnswer gets the answer. A
@@ -31,7 +31,7 @@ type Ask struct {
 // recovery finishes transactions over several shards: it sends outcomes to the other
 // shards, and aborts transactions whose coordinators are silent.
 type recovery struct {
-	idle
+	noops
 	*group
 	locks     *locks
 	prepares  *prepares
@@ -77,14 +77,14 @@ func (r *recovery) tick(now wire.Instant, out *Output) {
 func (r *recovery) tickOutcomes(now wire.Instant, out *Output) {
 	keep := wire.Instant(r.cfg.Timing.KeepOutcomes)
 	var old []wire.TxnID
-	told := 0
+	sent := 0
 	for _, o := range r.decisions.order {
 		if o.since == 0 {
 			o.since = now
 		}
 		switch {
-		case o.unresolved && told < tellMax && (o.asked == 0 || now >= o.asked+askEvery):
-			told++
+		case o.unresolved && sent < resendMax && (o.asked == 0 || now >= o.asked+askEvery):
+			sent++
 			r.resolveParticipants(now, o, out)
 		case o.unresolved:
 		case now > o.since+keep && !o.forgetting && len(old) < forgetMax:
@@ -184,8 +184,8 @@ func (r *recovery) receiveAnswer(ask *Ask, resp *wire.Response) {
 	if !r.canServe() || resp.Outcome == nil {
 		return
 	}
-	if told := ask.Request.Resolve; told != nil {
-		r.confirmedBy(told.Txn, ask.Shard)
+	if resolve := ask.Request.Resolve; resolve != nil {
+		r.confirmedBy(resolve.Txn, ask.Shard)
 		return
 	}
 	r.finishTxn(ask.Request.CheckTxn.Txn, resp.Outcome)

@@ -10,7 +10,7 @@ import (
 
 // Revisions assigns revisions to the transactions of a leader.
 type Revisions struct {
-	idle
+	noops
 	*group
 	queue     *queue
 	proposals *proposals

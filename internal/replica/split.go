@@ -30,7 +30,7 @@ import (
 // no requests until it has applied the entry. Otherwise other replicas could have
 // applied it, and the child could have new writes that this leader does not know.
 type Splits struct {
-	idle
+	noops
 	*group
 	queue     *queue
 	revisions *Revisions

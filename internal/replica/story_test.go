@@ -193,7 +193,7 @@ func (s *story) cluster() {
 	bounds := DefaultBounds()
 	bounds.LogKeepEntries = s.number("log-keep", bounds.LogKeepEntries)
 	bounds.EventBytesMax = int(s.number("ring", uint64(bounds.EventBytesMax)))
-	bounds.UnderWayBytesMax = int(s.number("under-way", uint64(bounds.UnderWayBytesMax)))
+	bounds.InFlightBytesMax = int(s.number("under-way", uint64(bounds.InFlightBytesMax)))
 	bounds.QueueMax = int(s.number("queue", uint64(bounds.QueueMax)))
 	bounds.AnswerBytesMax = int(s.number("answer-bytes", uint64(bounds.AnswerBytesMax)))
 	bounds.EffectBytesMax = int(s.number("effect-bytes", uint64(bounds.EffectBytesMax)))

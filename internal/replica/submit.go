@@ -106,8 +106,8 @@ func (r *Replica) Unanswered() bool { return r.proposals.unanswered() }
 // PauseWrites pauses or resumes the evaluation of transactions that may write, when the
 // engine can't keep up. They wait in the queue, which is bounded, so further ones are
 // refused. Reads and leases continue.
-func (r *Replica) PauseWrites(held bool, out *Output) {
-	r.queue.writesPaused = held
+func (r *Replica) PauseWrites(paused bool, out *Output) {
+	r.queue.writesPaused = paused
 	r.queue.evaluate(out)
 }
 

@@ -16,7 +16,7 @@ import (
 
 // Taker takes the keys of the next shard (merge.go).
 type Taker struct {
-	idle
+	noops
 	*group
 	revisions  *Revisions
 	decisions  *decisions
