@@ -223,7 +223,7 @@ func (b *bucket) RemoveUnfinished(ctx context.Context, before time.Time) error {
 			return b.explain(err)
 		}
 		for _, u := range found.Uploads {
-			_, ours := parseName(u.Key[min(len(b.at.prefix), len(u.Key)):])
+			ours := isOurs(u.Key[min(len(b.at.prefix), len(u.Key)):])
 			if !ours || !u.Initiated.Before(before) {
 				continue
 			}

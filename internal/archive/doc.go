@@ -16,7 +16,8 @@
 //  2. The newest backup of a cluster is never removed, however old it is. A cluster that
 //     was created again after it lost its disks counts as another one, even with the
 //     same ID.
-//  3. Nothing is removed that does not have the name of a backup.
+//  3. Nothing is removed that does not have the name of a backup, or of the history
+//     that follows one and goes with it.
 //  4. Only the endpoint of the address is contacted. Keys come from the environment and
 //     AWS's files, and are neither logged nor shown.
 package archive
@@ -46,7 +47,7 @@ type Archive interface {
 	Create(ctx context.Context, name string, size int64, fill func(io.Writer) error) error
 	// Open returns the content of a backup, and its size. The caller closes it.
 	Open(ctx context.Context, name string) (io.ReadCloser, int64, error)
-	// Remove removes a backup.
+	// Remove removes a backup, if it is there.
 	Remove(ctx context.Context, name string) error
 	// RemoveUnfinished removes the leftovers of unfinished backups, except those
 	// modified after before: they may still be in progress.
@@ -56,8 +57,8 @@ type Archive interface {
 // File is a whole backup in an archive.
 type File struct {
 	Name string
-	// Cluster is the cluster of the backup, Time when it began, and Revision the
-	// cluster's revision then, or a slightly earlier one.
+	// Cluster is the cluster of the backup, Time when it began, and Revision that of
+	// its keys. Earlier versions may have named a slightly lower one.
 	Cluster  kv.ClusterID
 	Time     time.Time
 	Revision kv.Revision

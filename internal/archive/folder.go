@@ -153,7 +153,7 @@ func (f *folder) RemoveUnfinished(_ context.Context, before time.Time) error {
 			continue
 		}
 		info, err := e.Info()
-		if _, ours := parseName(name[:end]); ours && err == nil && info.ModTime().Before(before) {
+		if isOurs(name[:end]) && err == nil && info.ModTime().Before(before) {
 			errs = append(errs, removeIfThere(filepath.Join(f.path, e.Name())))
 		}
 	}

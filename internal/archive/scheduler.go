@@ -24,6 +24,8 @@ type Plan struct {
 	Every time.Duration
 	// Keep is the age at which backups are removed, 0 for never.
 	Keep time.Duration
+	// History says that the changes between each two backups are kept as well.
+	History bool
 }
 
 // The bounds of the settings.
@@ -182,9 +184,9 @@ func (s *Scheduler) look(ctx context.Context, answers []kv.StatusAnswer) {
 		return
 	}
 	cluster := answers[0].Status.Cluster
-	err := s.list(ctx, cluster)
+	files, err := s.list(ctx, cluster)
 	if err == nil && s.isDue() {
-		err = s.make(ctx, cluster, s.size(answers))
+		err = s.make(ctx, cluster, s.size(answers), files)
 	}
 	if ctx.Err() != nil {
 		return
@@ -202,19 +204,18 @@ func (s *Scheduler) look(ctx context.Context, answers []kv.StatusAnswer) {
 	s.log.Error("the backup has failed", "to", s.plan.To, "err", err, "again_in", pause)
 }
 
-// list finds out which backup of the cluster is the newest.
-func (s *Scheduler) list(ctx context.Context, cluster kv.ClusterID) error {
+// list returns the backups of the cluster, and notes the newest.
+func (s *Scheduler) list(ctx context.Context, cluster kv.ClusterID) ([]File, error) {
 	files, err := s.plan.To.List(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	s.listed = true
+	files = slices.DeleteFunc(files, func(f File) bool { return f.Cluster != cluster })
 	for _, f := range files {
-		if f.Cluster == cluster {
-			s.saw(f.Time, f.Bytes)
-		}
+		s.saw(f.Time, f.Bytes)
 	}
-	return nil
+	return files, nil
 }
 
 func (s *Scheduler) isDue() bool {
@@ -238,28 +239,17 @@ func (s *Scheduler) size(answers []kv.StatusAnswer) int64 {
 	return stored
 }
 
-// make makes a backup and then removes old ones, so that there is always a whole one.
-func (s *Scheduler) make(ctx context.Context, cluster kv.ClusterID, size int64) error {
+// make makes a backup and then removes old ones, so that there is always a whole one. files
+// are the backups that are there.
+func (s *Scheduler) make(
+	ctx context.Context, cluster kv.ClusterID, size int64, files []File,
+) (err error) {
 	s.setRunning(true)
 	defer s.setRunning(false)
 	begun := time.Now().UTC().Truncate(time.Second)
-	now, err := retryingStore{s.cluster}.Range(ctx, kv.RangeRequest{Limit: 1})
-	if err != nil {
-		return err
-	}
-	name := NameOf(cluster, begun, now.Revision)
 	var sum backup.Summary
 	for range attempts {
-		err = s.plan.To.Create(ctx, name, size, func(w io.Writer) (err error) {
-			sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, backup.Options{
-				Time: begun,
-				Users: func(ctx context.Context) (*auth.Tables, error) {
-					return auth.ReadTables(ctx, s.cluster)
-				},
-			})
-			return err
-		})
-		if !errors.Is(err, kv.ErrCompacted) {
+		if sum, err = s.write(ctx, cluster, begun, size); !errors.Is(err, kv.ErrCompacted) {
 			break
 		}
 	}
@@ -267,12 +257,54 @@ func (s *Scheduler) make(ctx context.Context, cluster kv.ClusterID, size int64) 
 		return err
 	}
 	s.saw(begun, sum.Bytes)
-	s.log.Info("backup made", "to", s.plan.To, "name", name, "revision", int64(sum.Revision),
-		"keys", sum.Keys, "bytes", sum.Bytes, "took", time.Since(begun).Round(time.Millisecond))
-	if err := s.removeOld(ctx); err != nil {
-		return fmt.Errorf("the backup is made, but old ones can't be removed: %w", err)
+	s.log.Info("backup made", "to", s.plan.To, "name", NameOf(cluster, begun, sum.Revision),
+		"revision", int64(sum.Revision), "keys", sum.Keys, "bytes", sum.Bytes,
+		"took", time.Since(begun).Round(time.Millisecond))
+	if err = s.writeHistory(ctx, files, sum, size); err != nil {
+		err = fmt.Errorf("the backup is made, but not the history before it: %w", err)
 	}
-	return nil
+	if failed := s.removeOld(ctx); failed != nil {
+		failed = fmt.Errorf("the backup is made, but old ones can't be removed: %w", failed)
+		return errors.Join(err, failed)
+	}
+	return err
+}
+
+// write writes a backup as of the current revision.
+func (s *Scheduler) write(
+	ctx context.Context, cluster kv.ClusterID, begun time.Time, size int64,
+) (sum backup.Summary, err error) {
+	now, err := retryingStore{s.cluster}.Range(ctx, kv.RangeRequest{Limit: 1})
+	if err != nil {
+		return sum, err
+	}
+	opts := backup.Options{Time: begun, Revision: now.Revision, Users: s.users}
+	name := NameOf(cluster, begun, now.Revision)
+	err = s.plan.To.Create(ctx, name, size, func(w io.Writer) (err error) {
+		sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, opts)
+		return err
+	})
+	return sum, err
+}
+
+func (s *Scheduler) users(ctx context.Context) (*auth.Tables, error) {
+	return auth.ReadTables(ctx, s.cluster)
+}
+
+// writeHistory writes the changes between the cluster's last backup among files and the next
+// one, if the plan says so and there are any.
+func (s *Scheduler) writeHistory(
+	ctx context.Context, files []File, next backup.Summary, size int64,
+) error {
+	if !s.plan.History || len(files) == 0 || files[len(files)-1].Revision >= next.Revision {
+		return nil
+	}
+	last := files[len(files)-1]
+	return s.plan.To.Create(ctx, historyName(last.Name), size, func(w io.Writer) error {
+		_, err := backup.WriteHistory(ctx, retryingStore{s.cluster}, w, last.Revision, next,
+			backup.Options{Users: s.users})
+		return err
+	})
 }
 
 // removeOld removes expired and unfinished backups.
@@ -288,8 +320,11 @@ func (s *Scheduler) removeOld(ctx context.Context) error {
 		return err
 	}
 	for _, f := range expired(files, time.Now().Add(-s.plan.Keep)) {
-		if err := s.plan.To.Remove(ctx, f.Name); err != nil {
-			return err
+		// The history first: nothing would find it without its backup.
+		for _, name := range []string{historyName(f.Name), f.Name} {
+			if err := s.plan.To.Remove(ctx, name); err != nil {
+				return err
+			}
 		}
 		s.log.Info("old backup removed", "from", s.plan.To, "name", f.Name)
 	}

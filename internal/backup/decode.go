@@ -85,6 +85,16 @@ func decodeKey(d *decoder) kv.KeyValue {
 	return k
 }
 
+// decodeChange reads a change.
+func decodeChange(d *decoder) kv.Event {
+	deleted := d.revision("revision", 0)
+	if deleted == 0 {
+		return kv.Event{KV: decodeKey(d)}
+	}
+	key := d.bytes("key", 1, keyBytesMax)
+	return kv.Event{KV: kv.KeyValue{Key: key, ModRevision: deleted}, Deleted: true}
+}
+
 // decodeLease reads a lease.
 func decodeLease(d *decoder) kv.Lease {
 	var l kv.Lease
@@ -113,7 +123,7 @@ func decodeHeader(buf []byte) (h Header, format uint32, problem string) {
 	le := binary.LittleEndian
 	format = le.Uint32(buf[8:])
 	switch {
-	case string(buf[:8]) != magic:
+	case string(buf[:8]) != magic && string(buf[:8]) != historyMagic:
 		return h, 0, "this is not a backup"
 	case format != versionPlain && format != versionUsers:
 		return h, format, "unknown format"
@@ -123,7 +133,10 @@ func decodeHeader(buf []byte) (h Header, format uint32, problem string) {
 	h.Cluster = kv.ClusterID(le.Uint64(buf[16:]))
 	h.Revision = kv.Revision(le.Uint64(buf[24:]))
 	h.Time = milliTime(int64(le.Uint64(buf[32:])))
-	if h.Revision < kv.FirstRevision || h.Revision > kv.RevisionMax {
+	if string(buf[:8]) == historyMagic {
+		h.After, h.NextKeysCRC = kv.Revision(le.Uint64(buf[40:])), le.Uint32(buf[48:])
+	}
+	if h.After < 0 || h.Revision <= h.After || h.Revision > kv.RevisionMax {
 		return h, format, "the revision is out of bounds"
 	}
 	if !bytes.Equal(appendHeader(nil, h, format), buf) {

@@ -6,6 +6,12 @@
 //
 //	kv.Store ── Write ──> file ── Read ──> Sink: node.Restore, or nobody (a check)
 //
+// A history is a file of the same form with changes in place of keys: all between two
+// backups. Replay makes a backup as of any revision of it.
+//
+//	kv.Store ── WriteHistory ──> history ──┬── Replay ──> backup
+//	                   the backup before ──┘
+//
 // The file (docs/disk-format.md has it byte by byte):
 //
 //	header | users | keys … | leases … | end, padding | SHA-256
@@ -38,6 +44,10 @@ type Header struct {
 	Revision kv.Revision
 	// Time is when it was begun, to the millisecond.
 	Time time.Time
+	// After is 0 in a backup. A history has the changes above it, up to Revision. There the
+	// next backup was made, whose Summary.KeysCRC is NextKeysCRC.
+	After       kv.Revision
+	NextKeysCRC uint32
 }
 
 // Summary is a whole backup in a few numbers.
@@ -45,6 +55,8 @@ type Summary struct {
 	Header
 	Keys   int64
 	Leases int64
+	// KeysCRC is the CRC-32C of the records of all keys.
+	KeysCRC uint32
 	// Users counts the users, and AuthEnabled says that every request needs one.
 	Users       int
 	AuthEnabled bool

@@ -30,11 +30,18 @@ func (r *reader) foreign(head []byte) error {
 			return kv.Invalid("%s %s", r.name, f.what)
 		}
 	}
+	want, what := magic, "backup"
+	if r.isHistory {
+		want, what = historyMagic, "history"
+	}
 	switch {
+	case !r.isHistory && strings.HasPrefix(string(head), historyMagic):
+		return kv.Invalid("%s is no backup, but the changes that follow one: miruvor backup "+
+			"--from makes a backup of both", r.name)
 	case len(head) == 0:
 		return r.corrupt(0, "it is empty: what should have written it has failed")
-	case !strings.HasPrefix(magic, string(head[:min(len(magic), len(head))])):
-		return r.corrupt(0, "this is not a backup, it begins with %.32q", head)
+	case !strings.HasPrefix(want, string(head[:min(len(want), len(head))])):
+		return r.corrupt(0, "this is not a %s, it begins with %.32q", what, head)
 	}
 	return nil
 }

@@ -18,8 +18,11 @@ const (
 	versionUsers = 2
 )
 
-// magic begins the file.
-const magic = "MIRUBAK\n"
+// magic begins a backup, and historyMagic a history.
+const (
+	magic        = "MIRUBAK\n"
+	historyMagic = "MIRUHIS\n"
+)
 
 const (
 	headerBytes      = 64
@@ -60,18 +63,24 @@ const sealBytes = sha256.Size
 // appendHeader appends the first headerBytes of a file:
 //
 //	0   8  magic          32  8  time, Unix milliseconds
-//	8   4  version        40 20  zero
-//	12  4  zero           60  4  CRC-32C of all before
-//	16  8  cluster
-//	24  8  revision
+//	8   4  version        40  8  After, 0 in a backup
+//	12  4  zero           48  4  NextKeysCRC, 0 in a backup
+//	16  8  cluster        52  8  zero
+//	24  8  revision       60  4  CRC-32C of all before
 func appendHeader(buf []byte, h Header, version uint32) []byte {
 	start := len(buf)
-	buf = append(buf, magic...)
+	if h.After == 0 {
+		buf = append(buf, magic...)
+	} else {
+		buf = append(buf, historyMagic...)
+	}
 	buf = binary.LittleEndian.AppendUint32(buf, version)
 	buf = binary.LittleEndian.AppendUint32(buf, 0)
 	buf = binary.LittleEndian.AppendUint64(buf, uint64(h.Cluster))
 	buf = binary.LittleEndian.AppendUint64(buf, uint64(h.Revision))
 	buf = binary.LittleEndian.AppendUint64(buf, uint64(h.Time.UnixMilli()))
+	buf = binary.LittleEndian.AppendUint64(buf, uint64(h.After))
+	buf = binary.LittleEndian.AppendUint32(buf, h.NextKeysCRC)
 	buf = append(buf, make([]byte, headerBytes-4-(len(buf)-start))...)
 	return binary.LittleEndian.AppendUint32(buf, crc32.Checksum(buf[start:], castagnoli))
 }
@@ -117,6 +126,15 @@ func appendKey(buf []byte, k *kv.KeyValue) []byte {
 	buf = binary.AppendUvarint(buf, uint64(k.Version))
 	buf = binary.AppendUvarint(buf, uint64(k.Lease))
 	return appendBytes(buf, k.Value)
+}
+
+// appendChange appends the record of a change: 0 and the record of the key for a put, or the
+// revision, the length of the key and the key for a deletion.
+func appendChange(buf []byte, e *kv.Event) []byte {
+	if e.Deleted {
+		return appendBytes(binary.AppendUvarint(buf, uint64(e.KV.ModRevision)), e.KV.Key)
+	}
+	return appendKey(append(buf, 0), &e.KV)
 }
 
 // appendLease appends the record of a lease: ID, granted seconds, remaining seconds.

@@ -25,6 +25,9 @@ func FuzzRead(f *testing.F) {
 		case err != nil && !errors.Is(err, kv.ErrCorrupt) && !errors.Is(err, kv.ErrInvalid):
 			t.Error(err)
 		}
+		if _, err2 := ReadHistory("f", bytes.NewReader(file), Sink{}); err == nil && err2 == nil {
+			t.Error("it is both a backup and a history")
+		}
 	})
 }
 
@@ -64,6 +67,9 @@ func FuzzRecords(f *testing.F) {
 		CreateRevision: 3, ModRevision: 300, Version: 2, Lease: 9,
 	}))
 	f.Add(appendLease(nil, &kv.Lease{ID: 7, Granted: 60, TTL: 59}))
+	f.Add(appendChange(nil, &kv.Event{
+		KV: kv.KeyValue{Key: []byte("k"), ModRevision: 300}, Deleted: true,
+	}))
 	f.Add(appendEnd(nil, 300, 1, 64))
 	f.Add([]byte(`{"revision":1,"enabled":false,"users":[{"name":"ann"}]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -73,6 +79,9 @@ func FuzzRecords(f *testing.F) {
 			}
 		}
 		d := &decoder{buf: body}
+		e := decodeChange(d)
+		check("change", d, appendChange(nil, &e))
+		d = &decoder{buf: body}
 		k := decodeKey(d)
 		check("key", d, appendKey(nil, &k))
 		d = &decoder{buf: body}

@@ -21,6 +21,8 @@ type Sink struct {
 	Users func(*auth.Tables) error
 	// Key gets the keys, ascending.
 	Key func(*kv.KeyValue) error
+	// Change gets the changes of a history, by revision.
+	Change func(*kv.Event) error
 	// Lease gets the leases, by ID, after all keys. TTL is the remaining time.
 	Lease func(*kv.Lease) error
 	// Progress is called after each block with the number of bytes read.
@@ -50,6 +52,8 @@ type reader struct {
 	src  io.Reader
 	sink Sink
 	sum  hash.Hash
+	// isHistory says that the file is to be a history.
+	isHistory bool
 	// at is the offset of the next read.
 	at      int64
 	format  uint32
@@ -154,6 +158,9 @@ func (r *reader) next() error {
 		return r.corrupt(start, "the block's checksum does not match")
 	}
 	r.kind = h.kind
+	if r.kind == kindKeys {
+		r.summary.KeysCRC = crc32.Update(r.summary.KeysCRC, castagnoli, r.block)
+	}
 	return r.records(start+blockHeaderBytes, int(h.records))
 }
 
@@ -178,10 +185,12 @@ func (r *reader) records(start int64, count int) error {
 	for range count {
 		at := start + int64(len(r.block)-len(d.buf))
 		var err error
-		switch r.kind {
-		case kindKeys:
+		switch {
+		case r.kind == kindKeys && r.isHistory:
+			err = r.change(d)
+		case r.kind == kindKeys:
 			err = r.key(d)
-		case kindUsers:
+		case r.kind == kindUsers:
 			err = r.users(d)
 		default:
 			err = r.lease(d)

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"hash"
+	"hash/crc32"
 	"io"
 
 	"github.com/miruvor/miruvor/internal/auth"
@@ -22,6 +23,7 @@ type writer struct {
 	records uint32
 	keys    int64
 	leases  int64
+	keysCRC uint32
 	// head is a buffer.
 	head []byte
 }
@@ -58,12 +60,22 @@ func (b *writer) write(data []byte) error {
 
 // key adds a key, which must be above the previous one.
 func (b *writer) key(k *kv.KeyValue) error {
+	b.body = appendKey(b.body, k)
+	return b.addedKey(k)
+}
+
+// change adds a change to a history. Its revision must not be below the previous one's.
+func (b *writer) change(e *kv.Event) error {
+	b.body = appendChange(b.body, e)
+	return b.addedKey(&e.KV)
+}
+
+func (b *writer) addedKey(k *kv.KeyValue) error {
 	if len(k.Key) > keyBytesMax || len(k.Value) > valueBytesMax {
 		return fmt.Errorf("backup: %w: a key of %d bytes with a value of %d; "+
 			"a backup takes %d and %d", kv.ErrTooLarge, len(k.Key), len(k.Value),
 			keyBytesMax, valueBytesMax)
 	}
-	b.body = appendKey(b.body, k)
 	b.keys++
 	return b.added(kindKeys)
 }
@@ -94,6 +106,9 @@ func (b *writer) flush() error {
 	if len(b.body) == 0 {
 		return nil
 	}
+	if b.kind == kindKeys {
+		b.keysCRC = crc32.Update(b.keysCRC, castagnoli, b.body)
+	}
 	b.head = appendBlockHeader(b.head[:0], b.kind, b.records, b.body)
 	if err := b.write(b.head); err != nil {
 		return err
@@ -119,6 +134,6 @@ func (b *writer) finish(s *Summary) error {
 	if err := b.write(s.Checksum[:]); err != nil {
 		return err
 	}
-	s.Keys, s.Leases, s.Bytes = b.keys, b.leases, b.written
+	s.Keys, s.Leases, s.KeysCRC, s.Bytes = b.keys, b.leases, b.keysCRC, b.written
 	return nil
 }

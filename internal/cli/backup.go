@@ -23,6 +23,7 @@ type backupCommand struct {
 	*remote
 	format, output *choice
 	revision       int64
+	from           string
 }
 
 // The formats of a backup.
@@ -46,23 +47,28 @@ is enabled, that needs a user with the role root.
 
 --revision writes the keys as they were, as far as the history reaches: before somebody
 deleted too much, for example. Leases, users and roles are always those of now. Restore the
-file, or give it to miruvor import, which can bring back a part of the keys.
+file, or give it to miruvor import, which can bring back a part of the keys. With
+--from they come from the bucket or folder of nodes with --backup-history, and no cluster is
+needed; miruvor backup changes shows what is there.
 
 --format etcd writes a snapshot of etcd, as etcdctl snapshot save does, with the history
 since the last compaction. etcdutl snapshot restore makes an etcd of it.`,
 		Example: `  miruvor backup miruvor-monday.backup
   miruvor backup - | ssh elsewhere 'cat > miruvor.backup'
   miruvor backup before.backup --revision 81233
+  miruvor backup before.backup --revision 81233 --from s3://bucket/prefix
   miruvor backup etcd.snapshot --format etcd`,
 		Args: cobra.ExactArgs(1),
 		RunE: b.run,
 	}
 	b.remote = addRemote(cmd)
 	cmd.Flags().Int64Var(&b.revision, "revision", 0, "keys as of this revision, 0 for now")
+	cmd.Flags().StringVar(&b.from, "from", "",
+		"s3://BUCKET/PREFIX or a folder that has the revision")
 	addChoice(cmd, b.format, "format", "", "form of the file")
 	addChoice(cmd, b.output, "output", "o", "form of the answer")
 	cmd.AddGroup(&cobra.Group{ID: groupClient, Title: "Commands:"})
-	cmd.AddCommand(newBackupList())
+	cmd.AddCommand(newBackupList(), newBackupChanges())
 	return cmd
 }
 
@@ -72,6 +78,9 @@ func (b *backupCommand) run(cmd *cobra.Command, args []string) error {
 	}
 	if b.revision != 0 && b.format.value == formatEtcd {
 		return usagef("--revision is for backups of Miruvor: leave out --format etcd")
+	}
+	if b.from != "" {
+		return ended(cmd.Context(), b.fromArchive(cmd, args[0]))
 	}
 	client, err := b.open()
 	if err != nil {
@@ -92,6 +101,29 @@ func (b *backupCommand) run(cmd *cobra.Command, args []string) error {
 		return ended(cmd.Context(), err)
 	}
 	return printBackup(cmd.OutOrStdout(), b.output, args[0], sum)
+}
+
+// fromArchive writes a file from a backup and the history that follows it.
+func (b *backupCommand) fromArchive(cmd *cobra.Command, path string) error {
+	if b.revision == 0 {
+		return usagef("--from needs --revision; miruvor backup changes shows the revisions")
+	}
+	if path == standardInput {
+		return usagef("--from writes a file, not standard output")
+	}
+	past, err := archive.FindPast(cmd.Context(), b.from)
+	if err != nil {
+		return err
+	}
+	var sum backup.Summary
+	err = createWhole(path, func(file *os.File) (err error) {
+		sum, err = past.Write(cmd.Context(), file, kv.Revision(b.revision), filepath.Dir(path))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return printBackup(cmd.OutOrStdout(), b.output, path, sum)
 }
 
 // toOutput writes the backup to standard output, and nothing else.

@@ -13,6 +13,7 @@ import (
 type backupOptions struct {
 	to          string
 	every, keep time.Duration
+	history     bool
 }
 
 func (b *backupOptions) addFlags(flags *pflag.FlagSet) {
@@ -23,6 +24,8 @@ func (b *backupOptions) addFlags(flags *pflag.FlagSet) {
 	flags.DurationVar(&b.every, "backup-every", time.Hour, "time between two backups")
 	flags.DurationVar(&b.keep, "backup-keep", 7*24*time.Hour,
 		"age at which backups are removed, but never the last one;\n0 keeps all")
+	flags.BoolVar(&b.history, "backup-history", false,
+		"also keep all changes between two backups, to restore\nany revision")
 	flags.Lookup("backup-every").DefValue = "1h"
 	flags.Lookup("backup-keep").DefValue = "7d"
 }
@@ -36,5 +39,5 @@ func (b *backupOptions) plan() (archive.Plan, error) {
 	if err != nil {
 		return archive.Plan{}, fmt.Errorf("--backup-to: %w", err)
 	}
-	return archive.Plan{To: to, Every: b.every, Keep: b.keep}, nil
+	return archive.Plan{To: to, Every: b.every, Keep: b.keep, History: b.history}, nil
 }

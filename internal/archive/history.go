@@ -1,0 +1,173 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// historySuffix replaces nameSuffix in the name of the history that follows a backup.
+const historySuffix = ".history"
+
+func historyName(backup string) string {
+	return strings.TrimSuffix(backup, nameSuffix) + historySuffix
+}
+
+// isOurs reports whether a name is a backup's or a history's.
+func isOurs(name string) bool {
+	if stem, isHistory := strings.CutSuffix(name, historySuffix); isHistory {
+		name = stem + nameSuffix
+	}
+	_, ok := parseName(name)
+	return ok
+}
+
+// Past is what an archive has of one cluster: backups, and the histories that follow them.
+type Past struct {
+	in Archive
+	// files ascend by time and revision. There is one at least.
+	files []File
+}
+
+// FindPast returns the past of the cluster that made the newest backup in an archive. If the
+// address is a backup's, the past is that backup and its history.
+func FindPast(ctx context.Context, address string) (Past, error) {
+	if in, name, err := split(address); err == nil {
+		if f, ok := parseName(name); ok {
+			return Past{in, []File{f}}, nil
+		}
+	}
+	in, err := New(address)
+	if err != nil {
+		return Past{}, err
+	}
+	files, err := in.List(ctx)
+	if err != nil {
+		return Past{}, err
+	}
+	last, err := Latest(in.String(), files)
+	if err != nil {
+		return Past{}, err
+	}
+	files = slices.DeleteFunc(files, func(f File) bool { return f.Cluster != last.Cluster })
+	return Past{in, files}, nil
+}
+
+// errNoHistory is the error of a backup that no history follows.
+var errNoHistory = errors.New("no history follows the backup")
+
+func (p Past) openHistory(ctx context.Context, f File) (Backup, error) {
+	history, err := open(ctx, p.in, historyName(f.Name))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%w at revision %d, %s. Nodes with --backup-history write it with "+
+			"the next backup, unless it is compacted by then", errNoHistory, int64(f.Revision),
+			f.Name)
+	}
+	return history, err
+}
+
+// Write writes a backup as of a revision to w, from the backup before it and the history that
+// follows. A temporary file in dir gets as large as the two. After an error, the data in w is
+// not a valid backup.
+func (p Past) Write(
+	ctx context.Context, w io.Writer, at kv.Revision, dir string,
+) (backup.Summary, error) {
+	i := p.before(at)
+	f := p.files[i]
+	if f.Revision > at {
+		return backup.Summary{}, fmt.Errorf("revision %d is before the backup at %d, %s; choose "+
+			"an earlier one from miruvor backup list, if there is one", int64(at),
+			int64(f.Revision), f.Name)
+	}
+	start, err := open(ctx, p.in, f.Name)
+	if err != nil {
+		return backup.Summary{}, err
+	}
+	defer start.Close()
+	if f.Revision == at {
+		return copyBackup(w, start, at)
+	}
+	replay := backup.NewReplay(dir)
+	defer replay.Close()
+	if err := replay.Start(start.Name, start); err != nil {
+		return backup.Summary{}, err
+	}
+	history, err := p.openHistory(ctx, f)
+	if err != nil {
+		return backup.Summary{}, err
+	}
+	defer history.Close()
+	if err := replay.Continue(history.Name, history); err != nil {
+		return backup.Summary{}, err
+	}
+	return replay.Write(&endingWriter{ctx, w}, at)
+}
+
+// before returns the index of the newest backup at or below a revision, or else 0.
+func (p Past) before(at kv.Revision) int {
+	i := len(p.files) - 1
+	for i > 0 && p.files[i].Revision > at {
+		i--
+	}
+	return i
+}
+
+// copyBackup verifies and copies a backup that should be as of a revision. The name of one
+// by an earlier version may have a lower revision than its keys.
+func copyBackup(w io.Writer, from Backup, at kv.Revision) (backup.Summary, error) {
+	return backup.Read(from.Name, io.TeeReader(from, w), backup.Sink{
+		Begin: func(h backup.Header) error {
+			if h.Revision != at {
+				return fmt.Errorf("%s has the keys of revision %d", from.Name, int64(h.Revision))
+			}
+			return nil
+		},
+	})
+}
+
+// Changes visits the changes from a revision on, in their order, and calls missing for each
+// gap between two backups: its changes are above after, up to until. An event is valid during
+// the call only. It is an error if there is no history at all.
+func (p Past) Changes(
+	ctx context.Context, from kv.Revision, visit func(*kv.Event) error,
+	missing func(after, until kv.Revision),
+) error {
+	sink := backup.Sink{Change: func(e *kv.Event) error {
+		if e.KV.ModRevision < from {
+			return nil
+		}
+		return visit(e)
+	}}
+	var none error
+	found := false
+	for i := p.before(from - 1); i < len(p.files); i++ {
+		f := p.files[i]
+		history, err := p.openHistory(ctx, f)
+		if errors.Is(err, errNoHistory) {
+			none = err
+			if i+1 < len(p.files) && p.files[i+1].Revision > f.Revision {
+				missing(f.Revision, p.files[i+1].Revision)
+			}
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		found = true
+		_, err = backup.ReadHistory(history.Name, history, sink)
+		if err = errors.Join(err, history.Close()); err != nil {
+			return err
+		}
+	}
+	if !found {
+		return none
+	}
+	return nil
+}
