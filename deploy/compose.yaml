@@ -1,14 +1,13 @@
-# Three nodes on one machine, for trials and tests. Clients: localhost:2379, 22379 and 32379.
-#
-#   docker load -i dist/miruvor_*_amd64_image.tar
-#   docker compose -f deploy/compose.yaml up
-
+# Made from the Helm chart by tools/manifests.
+---
+# Nodes on one machine, for trials and tests. Clients: localhost:2379, 22379, 32379 and so on.
 name: miruvor
-
 x-node: &node
   image: miruvor:${MIRUVOR_VERSION:-0.1.0-dev}
   restart: unless-stopped
-  stop_grace_period: 30s
+  stop_grace_period: 60s
+  read_only: true
+  cap_drop: [ALL]
   environment: &settings
     MIRUVOR_CLIENT: :2379
     MIRUVOR_PEER: :2380
@@ -19,24 +18,28 @@ x-node: &node
     interval: 10s
     timeout: 15s
     start_period: 30s
-
 services:
   n1:
     <<: *node
-    environment: {<<: *settings, MIRUVOR_NAME: n1}
+    environment:
+      <<: *settings
+      MIRUVOR_NAME: n1
     ports: ["127.0.0.1:2379:2379"]
     volumes: ["n1:/var/lib/miruvor"]
   n2:
     <<: *node
-    environment: {<<: *settings, MIRUVOR_NAME: n2}
+    environment:
+      <<: *settings
+      MIRUVOR_NAME: n2
     ports: ["127.0.0.1:22379:2379"]
     volumes: ["n2:/var/lib/miruvor"]
   n3:
     <<: *node
-    environment: {<<: *settings, MIRUVOR_NAME: n3}
+    environment:
+      <<: *settings
+      MIRUVOR_NAME: n3
     ports: ["127.0.0.1:32379:2379"]
     volumes: ["n3:/var/lib/miruvor"]
-
 volumes:
   n1:
   n2:

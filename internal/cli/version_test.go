@@ -45,10 +45,11 @@ func TestTheVersionIsTheSameEverywhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	const compose, chart = "../../deploy/compose.yaml", "../../deploy/helm/miruvor/Chart.yaml"
+	const manifests = "../../deploy/kubernetes.yaml"
 	named := regexp.MustCompile(`(?:miruvor[:_]|_VERSION:-|(?m:^(?:appV|v)ersion: ))` +
-		`(\d+\.\d+\.\d+[-+.\w]*?)(?:_|}|\s|$)`)
+		`(\d+\.\d+\.\d+[-+.\w]*?)(?:_|}|"|\s|$)`)
 	count := map[string]int{}
-	for _, path := range append(pages, compose, chart, "../../README.md") {
+	for _, path := range append(pages, compose, manifests, chart, "../../README.md") {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

@@ -119,6 +119,46 @@ func TestTheChartTakesOldValues(t *testing.T) {
 	}
 }
 
+// TestManifestsAreTheCharts: tools/manifests was run after the last change of the chart.
+func TestManifestsAreTheCharts(t *testing.T) {
+	if _, err := exec.LookPath("helm"); err != nil {
+		t.Skip("helm is not installed")
+	}
+	dir := t.TempDir()
+	if out, err := exec.Command("../manifests", dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, name := range []string{"compose.yaml", "kubernetes.yaml"} {
+		diff := exec.Command("diff", filepath.Join("../../deploy", name), filepath.Join(dir, name))
+		if out, err := diff.CombinedOutput(); err != nil {
+			t.Errorf("run tools/manifests: %s: %v\n%s", name, err, out)
+		}
+	}
+}
+
+// TestObjectsNameTheirNamespace: the nodes' addresses have it, so in another one they would
+// never find each other.
+func TestObjectsNameTheirNamespace(t *testing.T) {
+	rendered := render(t, "--set", "serviceMonitor.enabled=true")
+	objects := strings.Count(rendered, "\nkind: ")
+	if named := strings.Count(rendered, "\n  namespace: \"db\"\n"); named != objects {
+		t.Errorf("%d of %d objects name it", named, objects)
+	}
+}
+
+func TestComposeTakesTheValues(t *testing.T) {
+	rendered := render(t, "--show-only", "templates/compose.yaml", "--set",
+		"compose=true,replicas=2,initialReplicas=1,settings.log-level=a$b,backup.to=s3://b/p")
+	for _, want := range []string{
+		"MIRUVOR_INITIAL_CLUSTER: n1=n1:2380\n", "MIRUVOR_JOIN: n1:2380\n", "127.0.0.1:22379:2379",
+		`MIRUVOR_LOG_LEVEL: "a$$b"`, `MIRUVOR_BACKUP_TO: "s3://b/p"`,
+	} {
+		if strings.Count(rendered, want) != 1 {
+			t.Errorf("%q is not once in\n%s", want, rendered)
+		}
+	}
+}
+
 // TestTheChartsNodesFindEachOther runs the command line of the pods: three that create the
 // cluster, and one that joins it.
 func TestTheChartsNodesFindEachOther(t *testing.T) {

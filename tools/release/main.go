@@ -101,6 +101,9 @@ func (r *release) makeAll(binaries []binary) (map[string][]byte, error) {
 		data, err := r.image(forLinux...)
 		add(fmt.Sprintf("miruvor_%s_image.tar", r.version), data, err)
 	}
+	for _, name := range []string{"compose.yaml", "kubernetes.yaml"} {
+		made[name] = r.assets[name]
+	}
 	data, err := r.chart()
 	add(fmt.Sprintf("miruvor-%s.tgz", r.version), data, err)
 	data, err = r.sbom(binaries)

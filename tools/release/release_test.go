@@ -52,7 +52,7 @@ func makeSmall(t *testing.T) map[string][]byte {
 
 func TestTheSameBytesAreMadeTwice(t *testing.T) {
 	first, second := makeSmall(t), makeSmall(t)
-	if len(first) != 12 {
+	if len(first) != 14 {
 		t.Errorf("%d files are made", len(first))
 	}
 	for name, data := range first {

@@ -74,6 +74,10 @@ serviceMonitor:
   interval: 30s
   labels: {}
 
+# For helm template --show-only templates/compose.yaml: a file for Docker Compose, of replicas,
+# initialReplicas, image, settings and backup.
+compose: false
+
 annotations: {}      # of the pods
 labels: {}           # of the pods
 nodeSelector: {}

@@ -32,6 +32,11 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | quote }}
 {{- else }}{{ . }}{{ end }}
 {{- end }}
 
+{{/* The variable of a setting. */}}
+{{- define "miruvor.variable" -}}
+MIRUVOR_{{ . | upper | replace "-" "_" }}
+{{- end }}
+
 {{/* Labels and the like: Kubernetes refuses those that are numbers, true or false. */}}
 {{- define "miruvor.texts" -}}
 {{- range $name, $value := . }}
@@ -115,7 +120,7 @@ volume finds the cluster at the pods that came later. */}}
   value: localhost:2379
 {{- end }}
 {{- range $setting, $value := .Values.settings }}
-- name: MIRUVOR_{{ $setting | upper | replace "-" "_" }}
+- name: {{ include "miruvor.variable" $setting }}
   value: {{ include "miruvor.text" $value | quote }}
 {{- end }}
 {{- end }}

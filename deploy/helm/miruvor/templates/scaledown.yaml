@@ -7,6 +7,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ $name }}-scale-down
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "miruvor.labels" . | nindent 4 }}
   annotations:
     helm.sh/hook: pre-upgrade

@@ -3,6 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ include "miruvor.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "miruvor.labels" . | nindent 4 }}
     {{- with .Values.serviceMonitor.labels }}{{ include "miruvor.texts" . | trim | nindent 4 }}{{ end }}

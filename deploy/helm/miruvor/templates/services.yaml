@@ -4,6 +4,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "miruvor.labels" . | nindent 4 }}
   {{- with .Values.service }}{{ with .annotations }}
   annotations: {{- include "miruvor.texts" . | trim | nindent 4 }}
@@ -23,6 +24,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-peers
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "miruvor.labels" . | nindent 4 }}
     app.kubernetes.io/component: peers

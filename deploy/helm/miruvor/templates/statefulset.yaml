@@ -10,6 +10,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "miruvor.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-peers
