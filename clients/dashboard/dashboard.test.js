@@ -185,20 +185,68 @@ test('a key at the end of a long list, by keyboard', async (t) => {
 })
 
 test('objects of Kubernetes', async (t) => {
-  const field = (n, bytes) =>
-    Buffer.concat([Buffer.from([(n << 3) | 2, bytes.length]), Buffer.from(bytes)])
-  await put(
-    '/registry/pods/default/web',
+  const field = (n, ...parts) => {
+    const bytes = Buffer.concat(parts.map((p) => Buffer.from(p)))
+    return Buffer.concat([Buffer.from([(n << 3) | 2, bytes.length]), bytes])
+  }
+  const integer = (n, value) => [n << 3, value]
+  const object = (kind) =>
     Buffer.concat([
       Buffer.from('k8s\0'),
-      field(1, Buffer.concat([field(1, 'v1'), field(2, 'Pod')])),
-      field(2, field(1, Buffer.concat([field(1, 'web'), field(3, 'default')]))),
-    ]),
+      field(1, field(1, 'v1'), field(2, kind)),
+      field(
+        2,
+        field(
+          1,
+          field(1, 'web'),
+          field(2),
+          field(8, integer(1, 61)),
+          field(11, field(1, 'tier'), field(2, '1')),
+        ),
+        field(
+          2,
+          field(2, field(1, 'a'), field(6, integer(3, 80))),
+          field(2, field(1, 'b')),
+          integer(11, 1),
+        ),
+        field(15, 'new'),
+      ),
+    ])
+  await put('/registry/pods/web', object('Pod'))
+  await put('/registry/others/web', object('Other'))
+  const metadata = `metadata:
+  name: web
+  creationTimestamp: 1970-01-01T00:01:01Z
+  labels:
+    tier: "1"`
+  const page = await open(t, '#/keys?prefix=/registry/&key=/registry/pods/web')
+  assert.equal(
+    await page.getByLabel('Value').textContent(),
+    `apiVersion: v1
+kind: Pod
+${metadata}
+spec:
+  containers:
+  - name: a
+    ports:
+    - containerPort: 80
+  - name: b
+  hostNetwork: true
+15: new`,
   )
-  const page = await open(t, '#/keys?key=/registry/pods/default/web')
-  await page.getByText('v1 Pod').waitFor()
-  await page.getByText('namespace default').waitFor()
   assert.equal(await page.getByRole('button', { name: 'Edit' }).count(), 0)
+  await page.getByRole('button', { name: '/registry/others/web' }).click()
+  await page.getByText('kind: Other').waitFor()
+  assert.ok((await page.getByLabel('Value').textContent()).includes(`${metadata}\n2:\n  2:\n`))
+})
+
+test('leases come and go while the page is open', async (t) => {
+  const page = await open(t, '#/leases')
+  await page.getByText('No leases').waitFor()
+  const { id } = await (await request('POST', 'v1/leases', '{"ttl":600}')).json()
+  await page.getByRole('rowheader', { name: String(id) }).waitFor()
+  await request('DELETE', `v1/leases/${id}`)
+  await page.getByText('No leases').waitFor()
 })
 
 test('a live watch', async (t) => {

@@ -1,10 +1,12 @@
 // Leases: which there are, and of each how long it lives and what is attached to it.
 
-import { element, number, plural, table } from './dom.js'
+import { element, number, plural, show, table } from './dom.js'
 import { fromJSON, keyText } from './bytes.js'
 import * as api from './api.js'
 
 const listedMax = 200
+// The page looks again after a pause, which is longer if the answers took long.
+const pauseMin = 2000
 
 export function leases(main) {
   const title = element('h1', {}, 'Leases')
@@ -12,14 +14,21 @@ export function leases(main) {
   const place = element('div')
   main.append(title, told, place)
   let ended = false
+  let timer
   const load = async () => {
+    const begin = Date.now()
+    if (!document.hidden || !timer) await draw()
+    if (!ended) timer = setTimeout(load, Math.max(pauseMin, 10 * (Date.now() - begin)))
+  }
+  const draw = async () => {
     try {
       const { leases: all } = await api.get('v1/leases')
       const listed = await Promise.all(all.slice(0, listedMax).map(look))
       if (ended) return
       title.textContent = all.length ? plural(all.length, 'lease') : 'No leases'
-      told.textContent = all.length > listedMax ? `The first ${listedMax} are listed.` : ''
-      place.replaceChildren(
+      show(told, all.length > listedMax && `The first ${listedMax} are listed.`)
+      show(
+        place,
         all.length
           ? table(
               'Time left and keys',
@@ -29,12 +38,13 @@ export function leases(main) {
           : '',
       )
     } catch (e) {
-      if (!ended && e.status !== 401) told.textContent = e.message
+      if (!ended && e.status !== 401) show(told, e.message)
     }
   }
   load()
   return () => {
     ended = true
+    clearTimeout(timer)
   }
 }
 

@@ -1,7 +1,12 @@
-// Protocol buffers without their schema: numbers of fields, and what is in them. Kubernetes
-// stores objects so, behind an envelope that names their kind.
+// Kubernetes stores objects as protocol buffers, behind an envelope that names their kind.
+//
+// kinds.js has a line for each message of the common kinds, the first for metadata. Its words
+// are the fields from number 1 on: a name alone for text, or NAME:TYPE. A type is the index of
+// another line, or a letter of scalars below. * in front makes it a list, and % a map.
+// Fields that it does not have are shown by their numbers.
 
 import { hex, text } from './bytes.js'
+import { kinds, messages } from './kinds.js'
 
 const magic = [0x6b, 0x38, 0x73, 0] // "k8s\0"
 
@@ -11,15 +16,14 @@ export function kubernetes(bytes) {
   const envelope = fields(bytes.subarray(4)) ?? []
   const type = fields(find(envelope, 1)) ?? []
   const raw = find(envelope, 2) ?? new Uint8Array()
-  const metadata = fields(find(fields(raw) ?? [], 1)) ?? []
-  const string = (list, number) => text(find(list, number) ?? new Uint8Array()) ?? ''
-  return {
-    apiVersion: string(type, 1),
-    kind: string(type, 2),
-    name: string(metadata, 1),
-    namespace: string(metadata, 3),
-    raw,
-  }
+  const string = (number) => text(find(type, number) ?? new Uint8Array()) ?? ''
+  return { apiVersion: string(1), kind: string(2), raw }
+}
+
+// describe writes an object much as kubectl get -o yaml does.
+export function describe({ apiVersion, kind, raw }) {
+  const words = messages[kinds[`${apiVersion} ${kind}`]] ?? 'metadata:0'
+  return [`apiVersion: ${apiVersion}`, `kind: ${kind}`, ...lines(raw, words, 0)].join('\n')
 }
 
 const find = (list, number) => list.find((f) => f.number === number && f.bytes)?.bytes
@@ -57,23 +61,75 @@ function fields(bytes) {
 }
 
 const printable = /^[^\p{C}]*$/u
-const depthMax = 12
+const plain = /^(?!true$|false$|null$)[a-z/][\w./-]*$/i
+const depthMax = 24
 
-// outline writes a message: a line for each field, with its number.
-export function outline(bytes, depth = 0) {
-  const indent = '  '.repeat(depth)
-  return (fields(bytes) ?? [])
-    .map((f) => {
-      const name = `${indent}${f.number}: `
-      if (f.value !== undefined) return name + f.value
-      const string = f.fixed ? undefined : text(f.bytes)
-      if (string !== undefined && printable.test(string.replace(/[\n\r\t]/g, ''))) {
-        return name + JSON.stringify(string)
-      }
-      if (!f.fixed && depth < depthMax && fields(f.bytes)) {
-        return `${name}{\n${outline(f.bytes, depth + 1)}\n${indent}}`
-      }
-      return name + Array.from(f.bytes, hex).join('')
-    })
-    .join('\n')
+// readable returns bytes as text, undefined if they are none.
+function readable(bytes) {
+  const string = text(bytes)
+  return printable.test(string?.replace(/[\n\r\t]/g, '') ?? '') ? string : undefined
+}
+
+function quoted(bytes = new Uint8Array()) {
+  const string = readable(bytes)
+  if (string === undefined) return '0x' + Array.from(bytes, hex).join('')
+  return plain.test(string) ? string : JSON.stringify(string)
+}
+
+const inner = (f, number) => fields(f.bytes)?.find((x) => x.number === number) ?? {}
+const integer = (f) => String(BigInt.asIntN(64, f.value ?? 0n))
+
+// scalars write the fields that are one value: text, a truth value, an integer, a time, text
+// that is wrapped in a message, either an integer or text.
+const scalars = {
+  s: (f) => quoted(f.bytes),
+  b: (f) => String(Boolean(f.value)),
+  i: integer,
+  t: (f) => {
+    const time = new Date(1000 * integer(inner(f, 1)) + integer(inner(f, 2)) / 1e6)
+    return time.toJSON()?.replace('.000', '') ?? quoted(f.bytes)
+  },
+  w: (f) => {
+    const { bytes } = inner(f, 1)
+    return (bytes && readable(bytes)) ?? quoted(bytes)
+  },
+  e: (f) => (inner(f, 1).value ? quoted(inner(f, 3).bytes) : integer(inner(f, 2))),
+}
+
+// content returns a field as one value, or as the lines of a message. Without a type, or if
+// the field does not fit it, the bytes decide.
+function content(f, type, depth) {
+  const isNumber = f.value !== undefined
+  if (scalars[type] && isNumber === 'bi'.includes(type)) return scalars[type](f)
+  if (isNumber) return integer(f)
+  const words = messages[type]
+  const isText = words === undefined && readable(f.bytes) !== undefined
+  if (isText || f.fixed || depth >= depthMax || !fields(f.bytes)) return quoted(f.bytes)
+  const list = lines(f.bytes, words ?? '', depth + 1)
+  return list.length ? list : '{}'
+}
+
+const word = /^(\w+)(?::([*%])?(\w+))?$/
+const indent = (line) => '  ' + line
+const named = (name, value) =>
+  Array.isArray(value) ? [`${name}:`, ...value.map(indent)] : [`${name}: ${value}`]
+
+// lines writes a message. Kubernetes stores empty text and times too: they are left out.
+function lines(bytes, words, depth) {
+  const known = words.split(' ')
+  return (fields(bytes) ?? []).flatMap((f, i, all) => {
+    const [, name, shape, type = 's'] = word.exec(known[f.number - 1] ?? '') ?? []
+    if (!name) return named(f.number, content(f, undefined, depth))
+    if (!shape) {
+      return f.bytes?.length === 0 && scalars[type] ? [] : named(name, content(f, type, depth))
+    }
+    const title = all[i - 1]?.number === f.number ? [] : [`${name}:`]
+    if (shape === '%') {
+      const entry = { bytes: new Uint8Array(), ...inner(f, 2) }
+      const key = quoted(inner(f, 1).bytes)
+      return [...title, ...named(key, content(entry, type, depth)).map(indent)]
+    }
+    const item = [content(f, type, depth)].flat()
+    return [...title, ...item.map((line, j) => (j ? '  ' : '- ') + line)]
+  })
 }

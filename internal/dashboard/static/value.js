@@ -2,7 +2,7 @@
 
 import { button, element, size } from './dom.js'
 import { hex, hexDump, text } from './bytes.js'
-import { kubernetes, outline } from './protobuf.js'
+import { describe, kubernetes } from './protobuf.js'
 
 // More of a value is shown only when somebody asks for it.
 const shownMax = 64 * 1024
@@ -10,19 +10,8 @@ const shownMax = 64 * 1024
 // forms are ways to show a value, the best first. Each returns undefined if it does not fit.
 const forms = {
   Kubernetes: (bytes) => {
-    const o = kubernetes(bytes)
-    return (
-      o &&
-      [
-        `${o.apiVersion} ${o.kind}`,
-        o.namespace && `namespace ${o.namespace}`,
-        o.name && `name ${o.name}`,
-        '',
-        outline(o.raw),
-      ]
-        .filter((l) => l !== undefined && l !== false)
-        .join('\n')
-    )
+    const object = kubernetes(bytes)
+    return object && describe(object)
   },
   JSON: (bytes) => {
     const string = text(bytes)
