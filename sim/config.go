@@ -62,8 +62,9 @@ type Sizes struct {
 	// Tail is how many log entries are kept for lagging followers; one further behind
 	// needs a snapshot.
 	Tail uint64
-	// Split is the size at which a shard is split, in bytes; 0 is never.
-	Split int64
+	// Split is the size at which a shard is split, in bytes; 0 is never. With it, Busy is
+	// the load at which it is split, and by which shards move.
+	Split, Busy int64
 	// Keep is how long the outcomes of transactions over several shards are kept at
 	// least, 0 for a real node's time. If it is set, clients time out sooner.
 	Keep time.Duration
@@ -254,7 +255,7 @@ func Random(seed uint64) Config {
 		cfg.Faults.Split = 500*time.Millisecond + time.Duration(rng.Int64N(int64(4*time.Second)))
 	}
 	if cfg.Faults.Remap == 0 && rng.IntN(2) == 0 {
-		cfg.Sizes.Split = 300 << rng.IntN(5)
+		cfg.Sizes.Split, cfg.Sizes.Busy = 300<<rng.IntN(5), int64(seed%5/3)
 	}
 	if !cfg.Faults.none() && cfg.Faults.Remap == 0 && rng.IntN(3) == 0 {
 		cfg.Faults.Merge = 500*time.Millisecond + time.Duration(rng.Int64N(int64(3*time.Second)))

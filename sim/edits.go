@@ -17,7 +17,7 @@ func (cfg *Config) fields() map[string]any {
 		"replicas": &shape.Replicas,
 		"segment":  &sizes.Segment, "window": (*int64)(&sizes.Window),
 		"part": &sizes.Part, "value": &sizes.Value, "tail": &sizes.Tail, "keep": &sizes.Keep,
-		"splitbytes": &sizes.Split, "idle": &sizes.Idle,
+		"splitbytes": &sizes.Split, "busy": &sizes.Busy, "idle": &sizes.Idle,
 
 		"clients": &l.Clients, "length": &l.Length, "watchers": &l.Watchers, "think": &l.Think,
 		"rest": &l.Rest, "keys": &l.Keys, "janitors": &l.Janitors, "keepers": &l.Keepers,

@@ -10,7 +10,22 @@ import (
 	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/worker"
 )
+
+// measured returns the status of some replicas, with their sizes and loads.
+func (n *node) measured(replicas *worker.Replicas) []kv.ShardStatus {
+	shards := replicas.Status()
+	var traffic map[kv.ShardID]kv.Traffic
+	if busy := n.c.cfg.Sizes.Busy; busy > 0 {
+		traffic = replicas.MeasureTraffic(n.now(), busy)
+	}
+	for i := range shards {
+		n.measure(&shards[i])
+		shards[i].Traffic = traffic[shards[i].ID]
+	}
+	return shards
+}
 
 // measure fills in the size of a shard, as a real node does (node/sizes.go), and its
 // middle key even if it is small.
@@ -29,21 +44,21 @@ func (n *node) measure(s *kv.ShardStatus) {
 	}
 }
 
-// splitGrown requests the split of a large shard, and checks that it is due.
+// splitGrown requests the split of a large or busy shard, and checks that it is due.
 func (n *node) splitGrown(m, next *placement.Map, grown *placement.Growth) {
 	c := n.c
 	if m.Version() == c.shards.Version() {
 		n.checkGrown(m, grown)
 	}
 	c.probe.struck(FaultGrowth)
-	c.trace.sayf("%v has %v split at %q, which has %d bytes", n.id, grown.Shard, grown.At,
-		grown.Bytes)
+	c.trace.sayf("%v has %v split at %q, which has %d bytes or the load %d", n.id, grown.Shard,
+		grown.At, grown.Bytes, grown.Load)
 	c.saved.noteShard(next.Shard(grown.Shard).Split.Child)
 	n.ask(next)
 }
 
-// checkGrown checks that a shard may be split: it is large, each part has a fair share
-// of it, and no other shard is changing.
+// checkGrown checks that a shard may be split: no other shard is changing. Unless it is
+// busy, it must be large, and each part must have a fair share of it.
 func (n *node) checkGrown(m *placement.Map, grown *placement.Growth) {
 	c := n.c
 	for _, s := range append([]placement.Shard{m.System}, m.Shards...) {
@@ -56,7 +71,7 @@ func (n *node) checkGrown(m *placement.Map, grown *placement.Growth) {
 			c.failf("%v is split while %v changes: %v, %v", grown.Shard, s.ID, m,
 				leader.Descriptor())
 		}
-		if s.ID != grown.Shard {
+		if s.ID != grown.Shard || grown.Load > 0 {
 			continue
 		}
 		below, above := s.Range, s.Range

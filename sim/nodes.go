@@ -125,6 +125,7 @@ func (n *node) look() {
 	if n.planner == nil {
 		n.planner = &placement.Planner{
 			Replicas: n.c.cfg.Shape.Replicas, SplitBytes: n.c.cfg.Sizes.Split,
+			SplitLoad: n.c.cfg.Sizes.Busy,
 		}
 		if n.c.cfg.grows() {
 			n.planner.ReplaceAfter, n.planner.Spread = lostAfter, true
@@ -168,10 +169,7 @@ func (n *node) answers() []kv.StatusAnswer {
 			continue
 		}
 		for _, t := range other.threads {
-			a.Status.Shards = append(a.Status.Shards, t.worker.Replicas().Status()...)
-		}
-		for i := range a.Status.Shards {
-			other.measure(&a.Status.Shards[i])
+			a.Status.Shards = append(a.Status.Shards, other.measured(t.worker.Replicas())...)
 		}
 		for _, third := range n.c.order {
 			a.Status.Nodes = append(a.Status.Nodes, kv.NodeStatus{

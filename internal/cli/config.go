@@ -223,8 +223,10 @@ func (o *startOptions) config() (instanceConfig, error) {
 			Upkeep: node.Upkeep{
 				Engine: storage.Name(o.service.engine.value), Zone: zone,
 				AutoCompaction: auto, QuotaBytes: o.service.quotaBytes, Backups: backups,
-				ReplaceAfter: o.placement.replaceAfter, AutoSplitBytes: o.placement.splitBytes(),
-				SnapshotRate: o.placement.snapshotRate,
+				ReplaceAfter:   o.placement.replaceAfter,
+				AutoSplitBytes: o.placement.splitAt(o.placement.autoSplitBytes),
+				AutoSplitLoad:  o.placement.splitAt(o.placement.autoSplitLoad),
+				SnapshotRate:   o.placement.snapshotRate,
 			},
 			Version: version(),
 		},

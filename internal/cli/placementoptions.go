@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // placementOptions are the settings of placement: the node's zone, when lost nodes are
@@ -17,6 +19,7 @@ type placementOptions struct {
 	labels         []string
 	autoSplit      bool
 	autoSplitBytes int64
+	autoSplitLoad  int64
 	snapshotRate   int64
 }
 
@@ -29,6 +32,8 @@ const (
 	// is not measured.
 	autoSplitBytesMin     = 16 << 20
 	autoSplitBytesDefault = 8 << 30
+	// autoSplitLoadMin leaves enough requests to tell where the load is.
+	autoSplitLoadMin = 100
 	// With snapshotRateMin, copying 8 GiB takes two and a half hours, with
 	// snapshotRateDefault less than five minutes.
 	snapshotRateMin     = 1 << 20
@@ -45,20 +50,23 @@ func (p *placementOptions) addFlags(cmd *cobra.Command) {
 			"spread over as many zones as there are")
 	flags.Lookup("label").DefValue = "" // instead of []
 	flags.BoolVar(&p.autoSplit, "auto-split", true,
-		"split a shard that has grown to --auto-split-bytes")
+		"split shards at --auto-split-bytes or --auto-split-load")
 	addSize(flags, &p.autoSplitBytes, "auto-split-bytes", autoSplitBytesDefault,
 		"size at which a shard is split, on the disk of a node")
+	flags.Int64Var(&p.autoSplitLoad, "auto-split-load", placement.BusyLoad,
+		"writes a second at which a shard is split, if another node has\n"+
+			"time for half of them. Four reads count as a write. 0: never")
 	addSize(flags, &p.snapshotRate, "snapshot-rate", snapshotRateDefault,
 		"bytes a second that the node sends at most to new copies of its\n"+
 			"shards, and to those that were away for long. 0: no limit")
 }
 
-// splitBytes returns the size at which shards are split, 0 for never.
-func (p *placementOptions) splitBytes() int64 {
+// splitAt returns a limit at which shards are split, or 0 if they never are.
+func (p *placementOptions) splitAt(limit int64) int64 {
 	if !p.autoSplit {
 		return 0
 	}
-	return p.autoSplitBytes
+	return limit
 }
 
 // zone returns the label zone.
@@ -84,6 +92,10 @@ func (p *placementOptions) check() error {
 	if p.autoSplitBytes < autoSplitBytesMin {
 		problems = append(problems, fmt.Errorf("--auto-split-bytes is %d, it must be at least "+
 			"16MiB; --auto-split=false has no shard split", p.autoSplitBytes))
+	}
+	if l := p.autoSplitLoad; l != 0 && l < autoSplitLoadMin {
+		problems = append(problems, fmt.Errorf("--auto-split-load is %d, it must be 0 or at least "+
+			"%d", l, autoSplitLoadMin))
 	}
 	if r := p.snapshotRate; r != 0 && r < snapshotRateMin {
 		problems = append(problems, fmt.Errorf("--snapshot-rate is %d, it must be 0 or at least "+

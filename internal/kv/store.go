@@ -151,11 +151,28 @@ type ShardStatus struct {
 	// Middle is the key that splits the shard into halves. It is set if the node finds
 	// the shard large enough for a split.
 	Middle []byte `json:"-"`
+	// Traffic has the requests that this replica served lately.
+	Traffic Traffic `json:"traffic,omitzero"`
 	// MergesInto is the shard that this one is to be merged into, 0 for none. It is filled by the
 	// shard's leader alone, as Replicas is.
 	MergesInto ShardID         `json:"merges_into,omitempty"`
 	Replicas   []ReplicaStatus `json:"replicas,omitempty"`
 }
+
+// Traffic has the requests a second to a shard.
+type Traffic struct {
+	Reads  int64 `json:"reads_per_second"`
+	Writes int64 `json:"writes_per_second"`
+	// Middle is the key that halves the load. It is set if the node finds the shard busy
+	// enough for a split.
+	Middle []byte `json:"middle_base64,omitempty"`
+}
+
+// ReadsPerWrite is how many reads take as much processor time as a write.
+const ReadsPerWrite = 4
+
+// Load returns the writes a second that would be as much work as all requests.
+func (t Traffic) Load() int64 { return t.Writes + t.Reads/ReadsPerWrite }
 
 // ReplicaStatus is a replica as its leader sees it.
 type ReplicaStatus struct {

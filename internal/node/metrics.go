@@ -120,6 +120,7 @@ func (s sink) sizes(z *shardSizes) {
 	defer z.mu.Unlock()
 	for id, size := range z.known {
 		s.put(shardBytes, float64(size.bytes), strconv.Itoa(int(id)))
+		s.put(shardLoad, float64(size.traffic.Load()), strconv.Itoa(int(id)))
 	}
 }
 

@@ -54,6 +54,9 @@ var (
 	shardBytes = declare("shard_bytes",
 		"About what the shard's keys take on this node's disk. It is split at auto-split-bytes.",
 		"shard")
+	shardLoad = declare("shard_load",
+		"Writes a second that this replica served lately, plus a quarter of its reads. "+
+			"It may be split at auto-split-load.", "shard")
 	shardLogBytes = declare("shard_log_bytes",
 		"Bytes of the shard's entries in the Raft log.", "shard")
 	shardCompacted = declare("shard_compacted_revision",

@@ -57,7 +57,7 @@ func (p *rebalancer) step(ctx context.Context) {
 		p.term, p.at = standing.Term, time.Time{}
 		p.planner = &placement.Planner{
 			Replicas: p.cfg.Cluster.Replicas, ReplaceAfter: p.cfg.ReplaceAfter,
-			SplitBytes: p.cfg.AutoSplitBytes,
+			SplitBytes: p.cfg.AutoSplitBytes, SplitLoad: p.cfg.AutoSplitLoad,
 		}
 	}
 	if time.Now().Before(p.at) {
@@ -118,9 +118,9 @@ func (p *rebalancer) logPlan(plan *mapPlan, err error) {
 			what := "copies should move to other nodes, and can't yet"
 			switch {
 			case plan.grown != nil:
-				what = "a shard has grown and should be split, and can't be yet"
+				what = "a shard is large or busy and should be split, and can't be yet"
 			case plan.shrunk != nil:
-				what = "two shards have shrunk and should be merged, and can't be yet"
+				what = "two small shards should be merged, and can't be yet"
 			}
 			p.log.Warn(what, "cause", text)
 			p.problem = text
@@ -128,12 +128,15 @@ func (p *rebalancer) logPlan(plan *mapPlan, err error) {
 		return
 	}
 	p.problem = ""
-	if grown := plan.grown; grown != nil {
+	if grown := plan.grown; grown != nil && grown.Load > 0 {
+		p.log.Info("splits a shard, because it is busy", "shard", grown.Shard,
+			"load", grown.Load, "limit", p.planner.SplitLoad, "at", string(grown.At))
+	} else if grown != nil {
 		p.log.Info("splits a shard, because it has grown", "shard", grown.Shard,
 			"bytes", grown.Bytes, "limit", p.planner.SplitBytes, "at", string(grown.At))
 	}
 	if shrunk := plan.shrunk; shrunk != nil {
-		p.log.Info("merges two shards, because they have shrunk", "shard", shrunk.Shard,
+		p.log.Info("merges two shards, because they are small and quiet", "shard", shrunk.Shard,
 			"into", shrunk.Into, "bytes", shrunk.Bytes)
 	}
 	for _, mv := range plan.moves {

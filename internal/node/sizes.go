@@ -14,8 +14,8 @@ import (
 	"github.com/miruvor/miruvor/internal/worker"
 )
 
-// shardSizes has the sizes of this node's shards on disk. They are measured in the
-// background, since that may take a while.
+// shardSizes has the sizes of this node's shards on disk, and their requests a second.
+// They are measured in the background, since that may take a while.
 type shardSizes struct {
 	// at is when the next measurement is due. Only runNodes uses it.
 	at time.Time
@@ -27,9 +27,10 @@ type shardSizes struct {
 // shardSize is the size of a shard with a range of keys. middle is the key that halves
 // it, nil if the shard is small.
 type shardSize struct {
-	keys   kv.Range
-	bytes  int64
-	middle []byte
+	keys    kv.Range
+	bytes   int64
+	middle  []byte
+	traffic kv.Traffic
 }
 
 const (
@@ -41,8 +42,8 @@ const (
 	bordersMax = 1024
 )
 
-// measure measures the shards of all threads, if that is due. For shards of splitBytes
-// or more it also finds the middle key, unless splitBytes is 0. Only runNodes calls it.
+// measure measures the shards of all threads, if that is due. For shards that should be
+// split it also finds the middle key. Only runNodes calls it.
 func (z *shardSizes) measure(
 	threads []*thread, e engine.Engine, cfg *Config, log *slog.Logger,
 ) {
@@ -53,8 +54,10 @@ func (z *shardSizes) measure(
 	known := map[kv.ShardID]shardSize{}
 	for _, t := range threads {
 		var shards []kv.ShardStatus
-		t.call(t.node.stopping, func(_ wire.Instant, w *worker.Worker) {
+		var traffic map[kv.ShardID]kv.Traffic
+		t.call(t.node.stopping, func(now wire.Instant, w *worker.Worker) {
 			shards = w.Replicas().Status()
+			traffic = w.Replicas().MeasureTraffic(now, cfg.AutoSplitLoad)
 		})
 		for i := range shards {
 			s := &shards[i]
@@ -66,6 +69,7 @@ func (z *shardSizes) measure(
 				log.Debug("a shard could not be measured", "shard", s.ID, "error", err)
 				continue
 			}
+			size.traffic = traffic[s.ID]
 			known[s.ID] = size
 		}
 	}
@@ -110,7 +114,7 @@ func (z *shardSizes) tell(shards []kv.ShardStatus) {
 		s := &shards[i]
 		size, ok := z.known[s.ID]
 		if ok && bytes.Equal(size.keys.Start, s.Start) && bytes.Equal(size.keys.End, s.End) {
-			s.Bytes, s.Middle = size.bytes, size.middle
+			s.Bytes, s.Middle, s.Traffic = size.bytes, size.middle, size.traffic
 		}
 	}
 }

@@ -1,8 +1,10 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"testing"
 	"time"
 
@@ -59,6 +61,46 @@ func TestGrownShardsAreSplit(t *testing.T) {
 		st, err := n.Status(t.Context())
 		if err != nil || len(st.Shards) != 2 {
 			return fmt.Errorf("%+v, %w", st.Shards, err)
+		}
+		return nil
+	})
+}
+
+// TestBusyShardIsSplit: a small shard with many writes is split in the middle of them, and
+// the parts get different leaders.
+func TestBusyShardIsSplit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes 15 seconds")
+	}
+	t.Parallel()
+	c := newClusterOf(t, 2, Cluster{Shards: 1, Replicas: 1}, Config{
+		Durability: DurabilityOS,
+		Upkeep: Upkeep{
+			AutoSplitBytes: 1 << 30, AutoSplitLoad: 10, ReplaceAfter: 10 * time.Second,
+		},
+		hooks: testHooks{sizesPause: time.Second},
+	})
+	c.awaitAll()
+	ctx, cancel := context.WithCancel(t.Context())
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	defer cancel()
+	for range 8 {
+		writers.Go(func() {
+			for ctx.Err() == nil {
+				key := fmt.Appendf(nil, "%03d", rand.IntN(1000))
+				_, _ = kv.Put(ctx, c.nodes[0], kv.PutRequest{Key: key}) // only the load matters
+				<-time.After(20 * time.Millisecond)
+			}
+		})
+	}
+	c.await("two shards on two nodes", func() error {
+		m := c.nodes[0].shards.Map()
+		if len(m.Shards) != 2 || m.Shards[0].Nodes[0] == m.Shards[1].Nodes[0] {
+			return fmt.Errorf("the map is %v", m)
+		}
+		if at := string(m.Shards[1].Range.Start); at < "100" || at > "900" {
+			t.Errorf("split at %s", at)
 		}
 		return nil
 	})

@@ -6,8 +6,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// mergePart bounds merges: two shards are merged if they have less than
-// SplitBytes/mergePart together. The merged shard is then far from its next split.
+// mergePart bounds merges: two shards are merged if together they have less than this
+// part of the size and the load for a split. The merged shard is then far from its next.
 const mergePart = 4
 
 // Shrinkage is a shard that is merged into the one before it, because both have shrunk.
@@ -17,9 +17,9 @@ type Shrinkage struct {
 	Bytes       int64
 }
 
-// Merge returns the map that merges two shards which have shrunk; nil if there are
-// none, or if the cluster is busy. It undoes only automatic splits: a border that an
-// operator has requested stays.
+// Merge returns the map that merges two shards which are small and quiet; nil if there
+// are none, or if the cluster is changing. It undoes only automatic splits: a border that
+// an operator has requested stays.
 func (p *Planner) Merge(m *Map, r *Reports) (Map, *Shrinkage) {
 	if p.SplitBytes == 0 || m.PlansMerge() || !r.isAtRest(m) {
 		return Map{}, nil
@@ -28,7 +28,8 @@ func (p *Planner) Merge(m *Map, r *Reports) (Map, *Shrinkage) {
 		before, s := &m.Shards[i-1], &m.Shards[i]
 		a, b := r.leaders[before.ID], r.leaders[s.ID]
 		if !s.Grown || !isMeasured(before, a) || !isMeasured(s, b) ||
-			a.Bytes+b.Bytes >= p.SplitBytes/mergePart {
+			a.Bytes+b.Bytes >= p.SplitBytes/mergePart ||
+			p.SplitLoad > 0 && !(p.loads.isQuiet(before) && p.loads.isQuiet(s)) {
 			continue
 		}
 		next, err := m.PlanMerge(s.Range.Start)

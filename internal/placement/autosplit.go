@@ -2,47 +2,83 @@ package placement
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Growth is a shard that is split because it has grown. Bytes is its size; about half
-// of that is in the keys from At on.
+// Growth is a shard that is split because it has grown, or is busy. Either Bytes is its
+// size or Load its load; about half of that is in the keys from At on.
 type Growth struct {
-	Shard kv.ShardID
-	Bytes int64
-	At    []byte
+	Shard       kv.ShardID
+	Bytes, Load int64
+	At          []byte
 }
 
-// Split returns the map that splits the largest shard, if that has at least SplitBytes;
-// nil if none has, or if the cluster is busy. There is one split at a time, and none
-// while copies move, a node is down or leaving, or a disk is getting full.
+// Split returns the map that splits the largest shard if that has at least SplitBytes, or
+// else the busiest if that has at least SplitLoad. The Growth is nil if there is none, or
+// if the cluster is changing: there is one split at a time, and none while copies move, a
+// node is down or leaving, or a disk is getting full.
 //
 // The parts do not need another split soon: the measured middle never leaves nearly
 // everything in one part.
 func (p *Planner) Split(m *Map, r *Reports) (Map, *Growth) {
-	if p.SplitBytes == 0 || len(m.Shards) >= ShardsMax || !r.isAtRest(m) {
+	if len(m.Shards) >= ShardsMax || !r.isAtRest(m) {
 		return Map{}, nil
 	}
-	var largest *kv.ShardStatus
-	for i := range m.Shards {
-		s := &m.Shards[i]
-		st := r.leaders[s.ID]
-		if st.Bytes >= p.SplitBytes && (largest == nil || st.Bytes > largest.Bytes) &&
-			isInside(s, st) && r.hasSpaceForSplit(s) {
-			largest = st
-		}
-	}
-	if largest == nil {
+	grown := cmp.Or(p.largest(m, r), p.busiest(m, r))
+	if grown == nil {
 		return Map{}, nil
 	}
-	next, err := m.PlanSplit(largest.Middle)
+	next, err := m.PlanSplit(grown.At)
 	if err != nil {
 		return Map{}, nil
 	}
-	next.Shard(largest.ID).Split.Grown = true
-	return next, &Growth{Shard: largest.ID, Bytes: largest.Bytes, At: largest.Middle}
+	next.Shard(grown.Shard).Split.Grown = true
+	return next, grown
+}
+
+// largest returns the largest of the shards that should be split for their size.
+func (p *Planner) largest(m *Map, r *Reports) (grown *Growth) {
+	for i := range m.Shards {
+		s := &m.Shards[i]
+		st := r.leaders[s.ID]
+		if p.SplitBytes > 0 && st.Bytes >= p.SplitBytes && r.canSplit(s, st.Middle) &&
+			(grown == nil || st.Bytes > grown.Bytes) {
+			grown = &Growth{Shard: s.ID, Bytes: st.Bytes, At: st.Middle}
+		}
+	}
+	return grown
+}
+
+// busiest returns the busiest of the shards that should be split for their load.
+//
+// A split makes each request more expensive. It pays only if a node has time to lead one
+// of the parts. The first split also ends revisions without gaps, so it needs more: a
+// node that has no work at all for lack of a copy.
+func (p *Planner) busiest(m *Map, r *Reports) (grown *Growth) {
+	if p.SplitLoad == 0 {
+		return nil
+	}
+	led := map[kv.NodeID]int64{}
+	for i := range m.Shards {
+		led[m.Shards[i].Nodes[0]] += r.traffic[m.Shards[i].ID].Load()
+	}
+	for i := range m.Shards {
+		s := &m.Shards[i]
+		traffic := r.leaders[s.ID].Traffic
+		load := traffic.Load()
+		helps := func(n Node) bool {
+			return n.State == NodeMember && led[n.ID] <= load/4 &&
+				(m.Oracle() == kv.SystemShard || !slices.Contains(s.Nodes, n.ID))
+		}
+		if load >= p.SplitLoad && (grown == nil || load > grown.Load) &&
+			r.canSplit(s, traffic.Middle) && slices.ContainsFunc(m.Nodes, helps) {
+			grown = &Growth{Shard: s.ID, Load: load, At: traffic.Middle}
+		}
+	}
+	return grown
 }
 
 // isAtRest reports whether all nodes are healthy, and all shards on their assigned
@@ -63,12 +99,13 @@ func (r *Reports) isAtRest(m *Map) bool {
 	return settled
 }
 
-// isInside reports whether a shard still has its measured range, and can be split at
-// its middle.
-func isInside(s *Shard, st *kv.ShardStatus) bool {
+// canSplit reports whether a shard still has its measured range, and can be split at a
+// key.
+func (r *Reports) canSplit(s *Shard, at []byte) bool {
+	st := r.leaders[s.ID]
 	return bytes.Equal(s.Range.Start, st.Start) && bytes.Equal(s.Range.End, st.End) &&
-		len(st.Middle) > 0 && !bytes.Equal(s.Range.Start, st.Middle) &&
-		s.Range.Contains(st.Middle)
+		len(at) > 0 && !bytes.Equal(s.Range.Start, at) && s.Range.Contains(at) &&
+		r.hasSpaceForSplit(s)
 }
 
 // hasSpaceForSplit reports whether all nodes of a shard have room for a split: it

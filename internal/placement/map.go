@@ -25,7 +25,7 @@ type Shard struct {
 	Splits uint64 `json:",omitempty"`
 	// Parent is the shard from which this one was split off, 0 for none.
 	Parent kv.ShardID `json:",omitempty"`
-	// Grown tells that the shard was split off because its parent had grown.
+	// Grown tells that the shard was split off because its parent was large or busy.
 	Grown bool `json:",omitempty"`
 	// Merge is set while a merge into the shard before it is planned.
 	Merge *Merge `json:",omitempty"`

@@ -20,8 +20,8 @@ type Planner struct {
 	ReplaceAfter time.Duration
 	// Spread turns balancing on. Otherwise only lost nodes are replaced.
 	Spread bool
-	// SplitBytes is the size at which a shard is split; 0 is never.
-	SplitBytes int64
+	// SplitBytes is the size at which a shard is split, SplitLoad the load; 0 is never.
+	SplitBytes, SplitLoad int64
 
 	// absent has the time since which a node has been unreachable, as this planner has
 	// seen it.
@@ -30,6 +30,7 @@ type Planner struct {
 	// zones has the last known zones of the nodes, for those that are down.
 	zones map[kv.NodeID]string
 	hand  handMoves
+	loads loads
 }
 
 // Move is a change of the nodes of one shard. From is 0 if the shard gets an additional
@@ -41,10 +42,11 @@ type Move struct {
 	Lost bool
 }
 
-// Look records which nodes are reachable. It must be called several times within
-// ReplaceAfter: after a longer gap a node may have been back meanwhile, so the waiting
-// starts again. It also starts again unless most nodes with copies are reachable.
+// Look records the load, and which nodes are reachable. It must be called several times
+// within ReplaceAfter: after a longer gap a node may have been back meanwhile, so the
+// waiting starts again. It also starts again unless most nodes with copies are reachable.
 func (p *Planner) Look(now wire.Instant, m *Map, r *Reports) {
+	p.loads.look(now, m, r, p.SplitLoad)
 	late := now-p.looked > wire.Instant(p.ReplaceAfter/2)
 	if p.absent == nil || late || !r.isMajority(m, func(n kv.NodeID) bool { return r.reached[n] }) {
 		p.absent = map[kv.NodeID]wire.Instant{}
@@ -153,8 +155,6 @@ type plan struct {
 	reports *Reports
 	lost    map[kv.NodeID]bool
 	shares  shares
-	// led counts the shards with keys that each node should lead.
-	led map[kv.NodeID]int
 	// targets are the nodes that can take a copy, the emptiest first.
 	targets []kv.NodeID
 	moves   []Move
@@ -163,8 +163,8 @@ type plan struct {
 
 // count computes the shares of the nodes, and the nodes that can take more.
 func (p *plan) count() {
-	p.shares = newShares(&p.Map, p.reports)
-	p.led, p.moved = map[kv.NodeID]int{}, map[kv.ShardID]bool{}
+	p.shares = copyShares(&p.Map, p.reports, &p.planner.loads)
+	p.moved = map[kv.ShardID]bool{}
 	incoming := map[kv.NodeID]int{}
 	p.all(func(s *Shard) {
 		st := p.reports.leaders[s.ID]
@@ -172,9 +172,6 @@ func (p *plan) count() {
 			if st != nil && !votesOn(st, id) {
 				incoming[id]++
 			}
-		}
-		if s.ID != kv.SystemShard {
-			p.led[s.Nodes[0]]++
 		}
 	})
 	for _, n := range p.Nodes {
@@ -184,7 +181,7 @@ func (p *plan) count() {
 		}
 	}
 	slices.SortStableFunc(p.targets, func(a, b kv.NodeID) int {
-		return cmp.Compare(p.shares.nodes[a], p.shares.nodes[b])
+		return cmp.Compare(p.shares.nodes[a].size, p.shares.nodes[b].size)
 	})
 }
 
@@ -210,8 +207,8 @@ func (p *plan) addCopies() {
 	})
 }
 
-// spread moves copies to other zones, and from fuller to emptier nodes. It moves a
-// leader's copy only if no other can move, and no shard that an operator has moved.
+// spread moves copies to other zones, and from fuller or busier nodes to others. It moves
+// a leader's copy only if no other can move, and no shard that an operator has moved.
 func (p *plan) spread(now wire.Instant) {
 	if !p.reports.areMeasured() {
 		return
@@ -226,8 +223,8 @@ func (p *plan) spread(now wire.Instant) {
 				return
 			}
 			before := p.sharing(s, from)
-			if p.moved[s.ID] || before == 0 && !p.shares.evens(s.ID, from, p.targets[0]) ||
-				!p.reports.isSettled(s) {
+			may := before > 0 || p.shares.hasLoad(s.ID) || p.shares.evens(s.ID, from, p.targets[0])
+			if p.moved[s.ID] || !may || !p.reports.isSettled(s) {
 				continue
 			}
 			p.move(s, from, func(to kv.NodeID) bool {
@@ -289,27 +286,25 @@ func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 	p.moves = append(p.moves, Move{Shard: s.ID, From: from, To: to, Lost: p.lost[from]})
 }
 
-// spreadLeaders makes nodes that lead few shards lead one more each, by moving them to
-// the first place in a shard's nodes.
+// spreadLeaders gives nodes that lead few shards, or quiet ones, one more each. It moves
+// them to the first place in a shard's nodes.
 func (p *plan) spreadLeaders() {
-	given := map[kv.NodeID]bool{}
+	led, given := leaderShares(&p.Map, &p.planner.loads), map[kv.NodeID]bool{}
 	for i := range p.Shards {
 		s := &p.Shards[i]
-		first := s.Nodes[0]
-		best := 0
+		first, best, most := s.Nodes[0], 0, 0.0
 		for at, id := range s.Nodes {
-			if p.led[id] < p.led[s.Nodes[best]] && !given[id] {
-				best = at
+			if gain := led.gain(s.ID, first, id); gain > most && !given[id] {
+				best, most = at, gain
 			}
 		}
-		to := s.Nodes[best]
-		if p.led[first] < p.led[to]+2 || p.moved[s.ID] || !p.reports.isSettled(s) {
+		if best == 0 || p.moved[s.ID] || !p.reports.isSettled(s) {
 			continue
 		}
+		to := s.Nodes[best]
 		s.Nodes = slices.Clone(s.Nodes)
 		s.Nodes[0], s.Nodes[best] = to, first
-		p.led[first]--
-		p.led[to]++
+		led.move(s.ID, first, to)
 		given[to] = true
 		p.moves = append(p.moves, Move{Shard: s.ID})
 	}

@@ -21,6 +21,7 @@ type world struct {
 	zones   map[kv.NodeID]string
 	full    map[kv.NodeID]bool
 	bytes   map[kv.ShardID]int64
+	traffic map[kv.ShardID]kv.Traffic
 	// copies counts the moved copies, planning is the planner's total time.
 	copies   int
 	planning time.Duration
@@ -74,7 +75,7 @@ func (w *world) reports() []kv.StatusAnswer {
 		answers = append(answers, a)
 	}
 	w.m.all(func(s *Shard) {
-		st := kv.ShardStatus{ID: s.ID, Term: 1, Bytes: w.bytes[s.ID]}
+		st := kv.ShardStatus{ID: s.ID, Term: 1, Bytes: w.bytes[s.ID], Traffic: w.traffic[s.ID]}
 		for _, id := range s.Nodes {
 			st.Replicas = append(st.Replicas, kv.ReplicaStatus{Node: id, Silent: w.down[id]})
 		}

@@ -16,6 +16,8 @@ type Reports struct {
 	leaders map[kv.ShardID]*kv.ShardStatus
 	// bytes has the sizes of the shards: the largest that a node reports.
 	bytes map[kv.ShardID]int64
+	// traffic has the requests to each shard, on all nodes together.
+	traffic map[kv.ShardID]kv.Traffic
 }
 
 // NewReports returns the reports in the nodes' answers, which must not change
@@ -24,6 +26,7 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 	r := &Reports{
 		answered: map[kv.NodeID]*kv.Status{}, reached: map[kv.NodeID]bool{},
 		leaders: map[kv.ShardID]*kv.ShardStatus{}, bytes: map[kv.ShardID]int64{},
+		traffic: map[kv.ShardID]kv.Traffic{},
 	}
 	for i := range answers {
 		if answers[i].Err != nil {
@@ -39,6 +42,10 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 		for j := range st.Shards {
 			s := &st.Shards[j]
 			r.bytes[s.ID] = max(r.bytes[s.ID], s.Bytes)
+			if sum := r.traffic[s.ID]; s.Traffic.Load() > 0 {
+				sum.Reads, sum.Writes = sum.Reads+s.Traffic.Reads, sum.Writes+s.Traffic.Writes
+				r.traffic[s.ID] = sum
+			}
 			known := r.leaders[s.ID]
 			if s.Replicas != nil && (known == nil || known.Term < s.Term) {
 				r.leaders[s.ID] = s

@@ -2,61 +2,104 @@ package placement
 
 import "github.com/miruvor/miruvor/internal/kv"
 
-// shares has the load of each node that has not left. A copy counts with its bytes plus
-// copyBytes, so that nodes with about equally many bytes also get equally many copies.
+// shares has what each node carries of all copies, or of all leaders.
+//
+// A shard moves only if that reduces the sum of the squares of all shares, sizes and
+// loads together. So the moves come to an end. A busy shard may go to a node that stores
+// more, which then gives up others.
 type shares struct {
-	nodes  map[kv.NodeID]int64
-	copies map[kv.ShardID]int64
-	total  int64
-	// slack is how much more than a copy's size the shares of two nodes must differ
-	// before the copy moves.
-	slack int64
+	nodes  map[kv.NodeID]weight
+	shards map[kv.ShardID]weight
+	total  weight
+	// slack is by how much more than a shard's weight the shares of two nodes must differ
+	// before the shard moves.
+	slack weight
 }
 
+// weight is a size and a load, in the same unit.
+type weight struct{ size, load float64 }
+
+func (w weight) plus(o weight) weight  { return weight{w.size + o.size, w.load + o.load} }
+func (w weight) minus(o weight) weight { return weight{w.size - o.size, w.load - o.load} }
+
 const (
+	// A copy counts with its bytes plus copyBytes, so that nodes with about equally many
+	// bytes also get equally many copies.
 	copyBytes = 64 << 20
-	// slackPart makes slack a twentieth of the average node's bytes.
-	slackPart = 20
+	// The slack is a twentieth of the average node's bytes, and a quarter of its load, which
+	// varies more.
+	slackPart     = 20
+	loadSlackPart = 4
+	// A copy of a shard that is busy with writes counts as much as busyBytes, and the
+	// leader of a busy shard as much as busyLeaders idle ones.
+	busyBytes   = 8 << 30
+	busyLeaders = 16
 )
 
-// newShares returns the shares of a map's nodes. It ignores the system shard, which is
-// small.
-func newShares(m *Map, r *Reports) shares {
-	s := shares{nodes: map[kv.NodeID]int64{}, copies: map[kv.ShardID]int64{}}
+// copyShares returns the shares of copies: their bytes, and the writes that each has to
+// apply. It ignores the system shard, which is small.
+func copyShares(m *Map, r *Reports, l *loads) shares {
+	s := shares{nodes: map[kv.NodeID]weight{}, shards: map[kv.ShardID]weight{}}
 	for _, n := range m.Nodes {
 		if n.State == NodeMember && r.answered[n.ID] != nil {
-			s.nodes[n.ID] = 0
+			s.nodes[n.ID] = weight{}
 		}
 	}
 	stored := int64(0)
 	for i := range m.Shards {
 		shard := &m.Shards[i]
 		size := r.bytes[shard.ID]
-		s.copies[shard.ID] = size + copyBytes
-		for _, id := range shard.Nodes {
-			s.nodes[id] += size + copyBytes
-			s.total += size + copyBytes
-			stored += size
-		}
+		s.add(shard.ID, shard.Nodes, weight{float64(size + copyBytes), busyBytes * l.writes(shard)})
+		stored += size * int64(len(shard.Nodes))
 	}
-	s.slack = max(copyBytes/2, stored/int64(max(1, len(s.nodes)))/slackPart)
+	count := float64(max(1, len(s.nodes)))
+	s.slack.size = max(copyBytes/2, float64(stored)/count/slackPart)
+	s.slack.load = s.total.load / count / loadSlackPart
 	return s
 }
 
-// move counts a copy on another node. Either may be 0 for none.
-func (s *shares) move(shard kv.ShardID, from, to kv.NodeID) {
-	for id, size := range map[kv.NodeID]int64{from: -s.copies[shard], to: s.copies[shard]} {
-		if id != 0 {
-			s.nodes[id] += size
-		}
+// leaderShares returns the shares of preferred leaders: their number, and all requests.
+func leaderShares(m *Map, l *loads) shares {
+	s := shares{nodes: map[kv.NodeID]weight{}, shards: map[kv.ShardID]weight{}}
+	for i := range m.Shards {
+		shard := &m.Shards[i]
+		s.add(shard.ID, shard.Nodes[:1], weight{1, busyLeaders * l.all(shard)})
+	}
+	s.slack.load = s.total.load / float64(len(s.nodes)) / loadSlackPart
+	return s
+}
+
+func (s *shares) add(shard kv.ShardID, nodes []kv.NodeID, w weight) {
+	s.shards[shard] = w
+	for _, id := range nodes {
+		s.nodes[id], s.total = s.nodes[id].plus(w), s.total.plus(w)
 	}
 }
 
-// evens reports whether a copy should move from a node above the average share to one
-// below. Each such move reduces the sum of the shares' squares, so the moves come to an
-// end. A large copy does not move for a small gain.
-func (s *shares) evens(shard kv.ShardID, from, to kv.NodeID) bool {
-	more, less, average := s.nodes[from], s.nodes[to], s.total/int64(max(1, len(s.nodes)))
-	size := s.copies[shard]
-	return more-less > size+max(size/2, s.slack) && more > average && less < average
+// move counts a shard on another node. from may be 0 for none.
+func (s *shares) move(shard kv.ShardID, from, to kv.NodeID) {
+	if from != 0 {
+		s.nodes[from] = s.nodes[from].minus(s.shards[shard])
+	}
+	s.nodes[to] = s.nodes[to].plus(s.shards[shard])
 }
+
+// gain is positive if a move makes the shares more equal by a margin. So a large or busy
+// shard does not move for little, nor back when the measurements change a little.
+func (s *shares) gain(shard kv.ShardID, from, to kv.NodeID) float64 {
+	w := s.shards[shard]
+	left := s.nodes[from].minus(s.nodes[to]).minus(w)
+	return w.size*(left.size-max(w.size/2, s.slack.size)) +
+		w.load*(left.load-max(w.load/2, s.slack.load))
+}
+
+// evens reports whether a copy should move: there is a gain, and it goes from a node above
+// the average to one below.
+func (s *shares) evens(shard kv.ShardID, from, to kv.NodeID) bool {
+	more, less, count := s.nodes[from], s.nodes[to], float64(len(s.nodes))
+	bySize := more.size*count > s.total.size && less.size*count < s.total.size
+	byLoad := more.load*count > s.total.load && less.load*count < s.total.load
+	return (bySize || byLoad && s.hasLoad(shard)) && s.gain(shard, from, to) > 0
+}
+
+func (s *shares) hasLoad(shard kv.ShardID) bool { return s.shards[shard].load > 0 }

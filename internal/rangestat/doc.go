@@ -1,4 +1,5 @@
-// Package rangestat counts the live keys of ranges without walking them.
+// Package rangestat has the statistics of a shard. An Index counts the live keys of ranges
+// without walking them. Traffic counts requests, and finds the key that halves the load.
 //
 // An Index divides the keys of a shard into blocks of neighbours, and has the number of
 // live keys of each, all in memory. Its owner reports every key that is created or
@@ -23,5 +24,5 @@
 //  2. Count returns exact numbers, or none.
 //  3. No key of a gap was live at its revision, or at any revision since.
 //
-// An Index is a plain data structure, used by one goroutine.
+// Both are plain data structures, used by one goroutine.
 package rangestat

@@ -26,9 +26,7 @@ type group struct {
 	raft   *raft.RawNode
 	state  state
 	recent *mvcc.Recent
-	keyTotals
-	// postponed is the number of ticks until CountKeys goes on.
-	postponed   int
+	statistics
 	role        role
 	leaderLease leaderLease
 	closed      closedTracker
@@ -43,11 +41,15 @@ type group struct {
 	unknownReplicas map[kv.ReplicaID]kv.NodeID
 }
 
-// keyTotals has the number of keys of each part of the shard, nil without counts.
-type keyTotals struct {
+// statistics describe the shard's keys and requests. They are not stored.
+type statistics struct {
+	// counts has the number of keys of each part of the shard, nil without counts.
 	counts *rangestat.Index
 	// countFailed tells that CountKeys found unreadable data.
 	countFailed bool
+	// postponed is the number of ticks until CountKeys goes on.
+	postponed int
+	traffic   traffic
 }
 
 // unknownReplicasMax is far more than the members of a shard.

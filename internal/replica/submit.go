@@ -10,6 +10,7 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 	if r.role.leader && usesLeader(req) {
 		r.idling.use(now)
 	}
+	r.traffic.note(now, r.role.leader, req)
 	switch {
 	case r.state.desc.HasGiven():
 		r.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)

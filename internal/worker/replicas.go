@@ -215,6 +215,16 @@ func (rs *Replicas) Status() []kv.ShardStatus {
 	return list
 }
 
+// MeasureTraffic returns the requests a second to each replica since the last call: see
+// Replica.MeasureTraffic.
+func (rs *Replicas) MeasureTraffic(now wire.Instant, busy int64) map[kv.ShardID]kv.Traffic {
+	all := make(map[kv.ShardID]kv.Traffic, len(rs.order))
+	for _, shard := range rs.order {
+		all[shard] = rs.byShard[shard].MeasureTraffic(now, busy)
+	}
+	return all
+}
+
 // Joining adds the nodes that should have a voter of a shard here, but don't have one
 // yet.
 func (rs *Replicas) Joining(nodes map[kv.NodeID]bool) {

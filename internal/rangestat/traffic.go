@@ -1,0 +1,136 @@
+package rangestat
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Traffic counts the requests to a shard, from one call of Measure to the next: a
+// window. While the shard is busy it also keeps a sample of their keys, to find the key
+// that halves the load. The zero value is ready for use.
+type Traffic struct {
+	reads, writes int64
+	// sampling tells that the last window was busy. seen counts the requests of which
+	// sample has a random choice.
+	sampling bool
+	seen     uint64
+	sample   []request
+	// middle has halved the load of the last held windows.
+	middle []byte
+	held   int
+}
+
+// request has the first and the last key of a request, and its share of the load.
+type request struct {
+	keys   kv.Range
+	weight int
+}
+
+const (
+	// With sampleMax requests, the share of a part is known within some 5 %.
+	sampleMax   = 256
+	sampleLeast = 32
+	// sampledKeyMax is the length to which keys are cut. Any prefix can be a border.
+	sampledKeyMax = 256
+	// heldLeast is for how many windows a key must halve the load. That rules out short
+	// bursts, and load that moves through the keys, as that of a log or an import does.
+	heldLeast = 5
+	// Each part must have 1/partLeast of the load, and at most 1/spanningMost may need both.
+	partLeast    = 4
+	spanningMost = 10
+)
+
+// Note counts a request. It calls keys only if the request is sampled, and copies them.
+func (t *Traffic) Note(write bool, keys func() kv.Range) {
+	weight := 1
+	if write {
+		t.writes++
+		weight = kv.ReadsPerWrite
+	} else {
+		t.reads++
+	}
+	if !t.sampling {
+		return
+	}
+	t.seen++
+	at := len(t.sample)
+	if at < sampleMax {
+		t.sample = append(t.sample, request{})
+	} else if at = int(scramble(t.seen) % t.seen); at >= sampleMax {
+		return
+	}
+	r := keys()
+	t.sample[at] = request{kv.Range{Start: cut(r.Start), End: cut(r.End)}, weight}
+}
+
+func cut(key []byte) []byte { return bytes.Clone(key[:min(len(key), sampledKeyMax)]) }
+
+// scramble stands in for a random number (a step of splitmix64).
+func scramble(z uint64) uint64 {
+	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
+	z = (z ^ z>>27) * 0x94d049bb133111eb
+	return z ^ z>>31
+}
+
+// Measure ends a window of some length, and returns its requests a second. The result
+// has a middle key once the load has been busy or more for several windows, and that key
+// has halved it in all of them. A busy of 0 is never.
+func (t *Traffic) Measure(window time.Duration, busy int64) kv.Traffic {
+	perSecond := func(n int64) int64 { return int64(float64(n) / window.Seconds()) }
+	result := kv.Traffic{Reads: perSecond(t.reads), Writes: perSecond(t.writes)}
+	if busy == 0 || result.Load() < busy {
+		*t = Traffic{}
+		return result
+	}
+	t.reads, t.writes, t.sampling = 0, 0, true
+	if len(t.sample) >= sampleLeast {
+		t.findMiddle()
+		t.seen, t.sample = 0, t.sample[:0]
+	}
+	if t.held >= heldLeast {
+		result.Middle = t.middle
+	}
+	return result
+}
+
+// findMiddle keeps the middle key if it still halves the load, or chooses another.
+func (t *Traffic) findMiddle() {
+	if t.middle != nil && t.smallerPart(t.middle) > 0 {
+		t.held++
+		return
+	}
+	t.middle, t.held = nil, 0
+	slices.SortFunc(t.sample, func(a, b request) int {
+		return bytes.Compare(a.keys.Start, b.keys.Start)
+	})
+	best := 0
+	for _, r := range t.sample {
+		if part := t.smallerPart(r.keys.Start); part > best {
+			best, t.middle, t.held = part, r.keys.Start, 1
+		}
+	}
+}
+
+// smallerPart returns the load of the less busy side of a border, 0 if a split there
+// would not pay.
+func (t *Traffic) smallerPart(border []byte) int {
+	var below, above, spanning int
+	for _, r := range t.sample {
+		switch {
+		case bytes.Compare(r.keys.Start, border) >= 0:
+			above += r.weight
+		case r.keys.End != nil && bytes.Compare(r.keys.End, border) <= 0:
+			below += r.weight
+		default:
+			spanning += r.weight
+		}
+	}
+	total := below + above + spanning
+	if min(below, above)*partLeast < total || spanning*spanningMost > total {
+		return 0
+	}
+	return min(below, above)
+}
