@@ -3,6 +3,8 @@ package node
 import (
 	"fmt"
 	"sync"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // failure has the error that stops the node.
@@ -13,7 +15,9 @@ type failure struct {
 	// failed holds the error until somebody receives it.
 	failed chan error
 	// engineDown is closed when the engine has failed, and may not answer any more.
+	// engineErr is set before.
 	engineDown chan struct{}
+	engineErr  error
 }
 
 // fail stops the node with an error. The first error counts, as it may cause the
@@ -26,6 +30,7 @@ func (f *failure) fail(err error) {
 // It is called once.
 func (f *failure) engineFailed(err error) {
 	f.fail(fmt.Errorf("engine: %w", err))
+	f.engineErr = err
 	close(f.engineDown)
 }
 
@@ -50,4 +55,13 @@ func (f *failure) hasEngineFailed() bool {
 	default:
 		return false
 	}
+}
+
+// errStopped returns the error for a request that the node no longer serves. It names
+// the engine's failure, if that is the cause.
+func (f *failure) errStopped() error {
+	if f.hasEngineFailed() {
+		return fmt.Errorf("%w: %w", kv.ErrStopped, f.engineErr)
+	}
+	return kv.ErrStopped
 }

@@ -123,11 +123,16 @@ func (s *store) doAdmitted(
 		return r, r.Err
 	case errors.Is(err, kv.ErrStopped):
 		return r, err
-	case req.Txn != nil || req.Compact != nil || req.Lease.Once() || req.Alarm.Once(),
-		req.Record.Once():
+	case mayWrite(&req):
 		return r, fmt.Errorf("%w: %w", kv.ErrUncertain, err)
 	}
 	return r, fmt.Errorf("%w: %w", kv.ErrTimeout, err)
+}
+
+// mayWrite reports whether a request that gets no answer may have changed something.
+func mayWrite(req *worker.Request) bool {
+	return req.Txn != nil || req.Compact != nil || req.Lease.Once() || req.Alarm.Once() ||
+		req.Record.Once() || req.Map.Once()
 }
 
 // deadline returns when the worker gives up a request: after the timeout, or before the

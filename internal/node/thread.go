@@ -33,6 +33,7 @@ type thread struct {
 type waiter struct {
 	ch        chan worker.Reply
 	slot      limiterSlot
+	mayWrite  bool
 	abandoned bool
 }
 
@@ -186,7 +187,11 @@ func (t *thread) refuseAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, w := range t.waiting {
-		t.answer(w, &worker.Reply{ID: id, Err: kv.ErrUncertain})
+		err := t.node.errStopped()
+		if w.mayWrite {
+			err = kv.ErrUncertain
+		}
+		t.answer(w, &worker.Reply{ID: id, Err: err})
 	}
 }
 
@@ -196,7 +201,7 @@ func (t *thread) refuseAll() {
 func (t *thread) do(
 	ctx context.Context, req worker.Request, slot limiterSlot,
 ) (worker.Reply, error) {
-	w := &waiter{ch: make(chan worker.Reply, 1), slot: slot}
+	w := &waiter{ch: make(chan worker.Reply, 1), slot: slot, mayWrite: mayWrite(&req)}
 	t.mu.Lock()
 	t.lastID++
 	req.ID = t.lastID
@@ -204,7 +209,7 @@ func (t *thread) do(
 	t.mu.Unlock()
 	if t.node.hasEngineFailed() || !t.inbox.putBatched(event{request: &req}) {
 		t.refuse(req.ID, w)
-		return worker.Reply{}, kv.ErrStopped
+		return worker.Reply{}, t.node.errStopped()
 	}
 	select {
 	case r := <-w.ch:
