@@ -12,31 +12,38 @@ import (
 	"github.com/miruvor/miruvor/internal/node"
 )
 
-const recoverText = `Make a stopped node a cluster of its own, with the data that it has.
+const recoverText = `Go on after a majority is lost for good, with the data of a stopped node.
 
-This is the last resort when a majority of the nodes is lost for good. If there is a recent
-backup, consider it first: writes that the lost nodes had acknowledged, and this one did not
-have yet, are lost, and nobody can tell which.
+This is the last resort. If there is a recent backup, consider it first: writes that the lost
+nodes had acknowledged, and this one did not have yet, are lost, and nobody can tell which.
+Without --accept-data-loss nothing is changed: the command shows what the node has.
 
-Without --accept-data-loss nothing is changed: the command shows what the node has. Run it
-on each node that is left, and recover the one whose shards have the highest term, and then
-the highest index. Never start the others again with their directories: they belong to the
-old cluster. Give them new ones, and have them join with --join.
+With --lost, only the shards that have lost their majority with these nodes are recovered, and
+the node stays in its cluster. Do it on each node that is left, one after the other. Then
+remove the lost nodes, or start them with new directories.
 
-If the command is interrupted, run it again.`
+Without --lost, the node becomes a cluster of its own. Choose the one whose shards have the
+highest term, and then the highest index. Give the others new directories, and have them join
+with --join.
 
-type recoverCommand struct{ accept bool }
+Never start a lost node with its old directory. If the command is interrupted, run it again.`
+
+type recoverCommand struct {
+	accept bool
+	lost   []string
+	shards []uint
+}
 
 func newRecover() *cobra.Command {
 	r := &recoverCommand{}
 	cmd := &cobra.Command{
 		Use:     "recover DIR",
-		Short:   "Go on with one node after a majority is lost for good",
+		Short:   "Go on after a majority is lost for good",
 		Long:    recoverText,
 		GroupID: groupServer,
 		Example: `  miruvor recover /var/lib/miruvor
   miruvor recover /var/lib/miruvor --accept-data-loss
-  miruvor start --config /etc/miruvor.yaml`,
+  miruvor recover /var/lib/miruvor --lost n4,n5 --accept-data-loss`,
 		Args: cobra.ExactArgs(1),
 		ValidArgsFunction: func(
 			*cobra.Command, []string, string,
@@ -47,11 +54,22 @@ func newRecover() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&r.accept, "accept-data-loss", false,
 		"do it, although acknowledged writes may be lost")
+	cmd.Flags().StringSliceVar(&r.lost, "lost", nil,
+		"names of the lost nodes: recover only the shards that\nhave no majority without them")
+	cmd.Flags().UintSliceVar(&r.shards, "shard", nil,
+		"with --lost: the shards to recover here, instead of those\nthat have no other copy left")
+	cmd.Flags().Lookup("lost").DefValue, cmd.Flags().Lookup("shard").DefValue = "", "" // not []
 	return cmd
 }
 
 func (r *recoverCommand) run(cmd *cobra.Command, args []string) error {
 	out := cmd.OutOrStdout()
+	if len(r.lost) > 0 {
+		return r.recoverShards(out, args[0])
+	}
+	if len(r.shards) > 0 {
+		return usagef("--shard needs --lost, with the names of the lost nodes")
+	}
 	if !r.accept {
 		found, err := node.ReadContents(args[0])
 		if err != nil {
@@ -85,14 +103,10 @@ func printContents(out io.Writer, found *node.Contents) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	lines := []string{
-		"writes after these that only the lost nodes have, and what transactions over several " +
-			"shards wrote last, perhaps in part",
-	}
+	lines := []string{lastWrites}
 	for _, s := range found.Shards {
 		if s.Incomplete {
-			lines = append(lines, fmt.Sprintf("any part of shard %d: its copy here was not "+
-				"complete", uint32(s.ID)))
+			lines = append(lines, incomplete(s.ID))
 		}
 	}
 	for _, s := range found.Missing {
@@ -100,11 +114,26 @@ func printContents(out io.Writer, found *node.Contents) error {
 		lines = append(lines, fmt.Sprintf("shard %d, from %s to %s, as there is no copy of it "+
 			"here: it begins anew, empty", uint32(s.ID), from, to))
 	}
-	fmt.Fprintln(out, "\nIf it goes on alone, this is lost:")
+	printLosses(out, "If it goes on alone, this is lost:", lines)
+	if len(found.Missing) > 0 {
+		fmt.Fprintln(out, "\nIf other nodes are left, --lost keeps their shards.")
+	}
+	return nil
+}
+
+func printLosses(out io.Writer, title string, lines []string) {
+	fmt.Fprintln(out, "\n"+title)
 	for _, line := range lines {
 		fmt.Fprintln(out, "- "+wrapped(line, lineMax-2, "  "))
 	}
-	return nil
+}
+
+// lastWrites is what every recovery may lose.
+const lastWrites = "writes after these that only the lost nodes have, and what transactions " +
+	"over several shards wrote last, perhaps in part"
+
+func incomplete(shard kv.ShardID) string {
+	return fmt.Sprintf("any part of shard %d: its copy here was not complete", uint32(shard))
 }
 
 // bounds returns the first key and the end of a shard as text.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -41,40 +42,70 @@ type ShardCopy struct {
 }
 
 // ReadContents describes the directory of a stopped node. It changes nothing.
-func ReadContents(dir string) (Contents, error) {
+func ReadContents(dir string) (found Contents, err error) {
+	err = readStopped(dir, func(desc *description, e engine.Reader, logs shardLogs) error {
+		r, err := readFullContents(desc, e, logs)
+		found = r.Contents
+		return err
+	})
+	return found, err
+}
+
+// shardLogs has the logs of a node's shards.
+type shardLogs = map[kv.ShardID]*raftlog.Group
+
+// readStopped opens the directory of a stopped node for reading, and closes it after read.
+func readStopped(dir string, read func(*description, engine.Reader, shardLogs) error) error {
 	files := readOnlyFS{vfs.Default}
 	desc, lock, err := enterStopped(files, dir)
 	if err != nil {
-		return Contents{}, err
+		return err
 	}
 	defer func() { _ = lock.Close() }()
-	groups, problems, err := raftlog.Inspect(files, files.PathJoin(dir, dirLog))
+	logs, problems, err := raftlog.Inspect(files, files.PathJoin(dir, dirLog))
 	if err == nil && len(problems) > 0 {
 		err = fmt.Errorf("%w: %s: run miruvor check %s", kv.ErrCorrupt, problems[0].What, dir)
 	}
 	if err != nil {
-		return Contents{}, fmt.Errorf("data: %s: log: %w", dir, err)
+		return fmt.Errorf("data: %s: log: %w", dir, err)
 	}
 	e, err := storage.Open(desc.engine(), files.PathJoin(dir, dirEngine),
 		engine.Options{FS: files, ReadOnly: true})
 	if err != nil {
-		return Contents{}, fmt.Errorf("data: %s: engine: %w", dir, err)
+		return fmt.Errorf("data: %s: engine: %w", dir, err)
 	}
-	r, err := readFullContents(desc, e, groups)
-	return r.Contents, errors.Join(err, e.Close())
+	return errors.Join(read(desc, e, logs), e.Close())
 }
 
 // fullContents adds to Contents the data that only a recovery needs.
 type fullContents struct {
 	Contents
 	id member.Identity
+	// copies describe the node's shards of keys, merged those that were merged into others.
+	copies, merged []placement.Descriptor
 	// shards is the newest map that the node knows, with the key ranges of its copies.
 	shards placement.Map
 }
 
-func readFullContents(
-	desc *description, e engine.Reader, groups map[kv.ShardID]*raftlog.Group,
-) (fullContents, error) {
+func readFullContents(desc *description, e engine.Reader, logs shardLogs) (fullContents, error) {
+	r, err := readCopies(desc, e, logs)
+	if err != nil {
+		return r, err
+	}
+	if r.shards, err = newestMap(e); err != nil {
+		return r, err
+	}
+	r.shards = r.shards.Fit(r.copies, r.merged)
+	for _, s := range append([]placement.Shard{r.shards.System}, r.shards.Shards...) {
+		if !slices.ContainsFunc(r.Shards, func(o ShardCopy) bool { return o.ID == s.ID }) {
+			r.Missing = append(r.Missing, s)
+		}
+	}
+	return r, nil
+}
+
+// readCopies reads the contents of a directory, except for the map and what is missing.
+func readCopies(desc *description, e engine.Reader, logs shardLogs) (fullContents, error) {
 	r := fullContents{Contents: Contents{Name: desc.Name, Cluster: desc.Cluster}}
 	id, ok, err := member.LoadIdentity(e)
 	if err == nil && (!ok || id.Role == wire.RoleUndecided) {
@@ -84,16 +115,12 @@ func readFullContents(
 		return r, err
 	}
 	r.id = id
-	if r.shards, err = newestMap(e); err != nil {
-		return r, err
-	}
 	described, err := placement.DescribedShards(e)
 	if err != nil {
 		return r, err
 	}
-	var copies, merged []placement.Descriptor
 	for _, shard := range described {
-		s, d, err := readShardCopy(e, groups[shard], shard, &id)
+		s, d, err := readShardCopy(e, logs[shard], shard, &id)
 		if err != nil {
 			return r, err
 		}
@@ -105,21 +132,33 @@ func readFullContents(
 			return r, err
 		}
 		if given {
-			merged = append(merged, *d)
+			r.merged = append(r.merged, *d)
 			continue
 		}
 		r.Shards = append(r.Shards, s)
 		if shard != kv.SystemShard {
-			copies = append(copies, *d)
-		}
-	}
-	r.shards = r.shards.Fit(copies, merged)
-	for _, s := range append([]placement.Shard{r.shards.System}, r.shards.Shards...) {
-		if !slices.ContainsFunc(r.Shards, func(o ShardCopy) bool { return o.ID == s.ID }) {
-			r.Missing = append(r.Missing, s)
+			r.copies = append(r.copies, *d)
 		}
 	}
 	return r, nil
+}
+
+// nodeNames returns the names of the cluster's nodes: those in the map, or else those with
+// which it was created (Cluster.shape).
+func (d *description) nodeNames(m *placement.Map) map[kv.NodeID]string {
+	names := map[kv.NodeID]string{}
+	for _, n := range m.Nodes {
+		if n.State != placement.NodeGone {
+			names[n.ID] = n.Name
+		}
+	}
+	if len(m.Nodes) == 0 {
+		list, _, _ := strings.Cut(strings.TrimPrefix(d.Shape, "nodes"), ",")
+		for i, quoted := range strings.Fields(list) {
+			names[kv.NodeID(i+1)] = strings.Trim(quoted, `"`)
+		}
+	}
+	return names
 }
 
 // newestMap returns the newest shard map in a directory. A node without the system

@@ -106,22 +106,29 @@ func (d *directory) recoverShards(step func(name string) error) (fullContents, e
 func (d *directory) recoverWith(
 	e engine.Engine, step func(name string) error,
 ) (r fullContents, err error) {
+	err = d.withLog(func(log *raftlog.Log, logs shardLogs) error {
+		r, err = readFullContents(&d.desc, e, logs)
+		if err != nil || r.id.Cluster == d.desc.Recovering {
+			return err // that was done before
+		}
+		return d.makeAlone(e, log, &r, step)
+	})
+	return r, err
+}
+
+// withLog opens the log of a node that does not run, and closes it after do.
+func (d *directory) withLog(do func(*raftlog.Log, shardLogs) error) error {
 	log, err := raftlog.Open(raftlog.Options{
 		FS: d.fs, Dir: d.join(dirLog), Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
-		return r, fmt.Errorf("data: %s: log: %w", d.path, err)
+		return fmt.Errorf("data: %s: log: %w", d.path, err)
 	}
-	defer func() { err = errors.Join(err, log.Close()) }()
-	groups := map[kv.ShardID]*raftlog.Group{}
+	logs := shardLogs{}
 	for _, shard := range log.Groups() {
-		groups[shard] = log.Group(shard)
+		logs[shard] = log.Group(shard)
 	}
-	r, err = readFullContents(&d.desc, e, groups)
-	if err != nil || r.id.Cluster == d.desc.Recovering {
-		return r, err // that was done before
-	}
-	return r, d.makeAlone(e, log, &r, step)
+	return errors.Join(do(log, logs), log.Close())
 }
 
 // revisionsSkipped is more than the number of revisions that the log may have after the
@@ -135,12 +142,9 @@ func (d *directory) makeAlone(
 	if len(r.Missing) > 0 && r.Missing[0].ID == kv.SystemShard {
 		return errNoSystemShard
 	}
-	last, err := replica.OracleMarkIn(e)
+	last, err := r.lastRevision(e)
 	if err != nil {
 		return err
-	}
-	for _, s := range r.Shards {
-		last = max(last, s.Revision)
 	}
 	last += revisionsSkipped
 	for _, s := range r.Missing {
@@ -179,6 +183,15 @@ func (d *directory) makeAlone(
 		return errors.Join(err, b.Close())
 	}
 	return inOrder(func() error { return step("engine") }, b.Commit, e.Flush)
+}
+
+// lastRevision returns the highest revision that the node knows to be assigned.
+func (r *fullContents) lastRevision(e engine.Reader) (kv.Revision, error) {
+	last, err := replica.OracleMarkIn(e)
+	for _, s := range r.Shards {
+		last = max(last, s.Revision)
+	}
+	return last, err
 }
 
 // alone returns the map of a cluster with only this node, which plans the merges that go

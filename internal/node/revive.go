@@ -1,0 +1,198 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/raftlog"
+	"github.com/miruvor/miruvor/internal/replica"
+)
+
+// Loss says which nodes of a cluster are lost for good.
+type Loss struct {
+	// Nodes are their names.
+	Nodes []string
+	// Shards are the shards to recover. Without any, it is those of which a node has the
+	// only copy that is left.
+	Shards []kv.ShardID
+}
+
+// Orphan is a stopped node's copy of a shard that has lost its majority.
+type Orphan struct {
+	ShardCopy
+	// Others are the names of the other nodes that still have a voter of it.
+	Others []string
+	// Chosen tells that this copy is to go on. Obstacle is why it can't, or nil.
+	Chosen   bool
+	Obstacle error
+}
+
+// FindOrphans returns a stopped node's copies of shards that have lost their majority. It
+// changes nothing.
+func FindOrphans(dir string, loss Loss) (orphans []Orphan, err error) {
+	err = readStopped(dir, func(desc *description, e engine.Reader, logs shardLogs) error {
+		found, err := findOrphans(desc, e, logs, loss)
+		orphans = found.orphans
+		return err
+	})
+	return orphans, err
+}
+
+// RecoverShards makes each chosen orphan the only copy of its shard, and returns all
+// orphans. The node stays in its cluster, and other shards are not touched. One flush of
+// the engine changes all or none, so it can be called again if it is killed.
+func RecoverShards(dir string, loss Loss) (orphans []Orphan, err error) {
+	desc, lock, err := enterStopped(vfs.Default, dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	d := &directory{path: dir, fs: vfs.Default, desc: *desc}
+	result := make(chan []Orphan, 1)
+	err = d.withEngine(engine.Options{Logger: slog.New(slog.DiscardHandler)},
+		func(e engine.Engine) error {
+			return d.withLog(func(log *raftlog.Log, logs shardLogs) error {
+				found, err := findOrphans(desc, e, logs, loss)
+				if err != nil {
+					return err
+				}
+				result <- found.orphans
+				return found.revive(e, log)
+			})
+		})
+	if err != nil {
+		return nil, err
+	}
+	return <-result, nil
+}
+
+// orphanage is a directory with orphans.
+type orphanage struct {
+	fullContents
+	// known is the newest map that the node knows.
+	known   placement.Map
+	names   map[kv.NodeID]string
+	orphans []Orphan
+}
+
+func findOrphans(
+	desc *description, e engine.Reader, logs shardLogs, loss Loss,
+) (o orphanage, err error) {
+	if desc.Recovering != 0 {
+		return o, kv.Invalid("data: the recovery of %s as a cluster of its own is not finished; "+
+			"run it again, without --lost", desc.Name)
+	}
+	if o.fullContents, err = readCopies(desc, e, logs); err != nil {
+		return o, err
+	}
+	if o.known, err = newestMap(e); err != nil && !errors.Is(err, errNoSystemShard) {
+		return o, err
+	}
+	o.names = desc.nodeNames(&o.known)
+	lost, err := o.lostNodes(loss.Nodes)
+	if err != nil {
+		return o, err
+	}
+	for _, s := range o.Shards {
+		d, _, err := replica.Stored(e, s.ID)
+		if err != nil {
+			return o, err
+		}
+		orphan, ok := o.orphanOf(s, &d, lost)
+		if !ok {
+			continue
+		}
+		orphan.Chosen = slices.Contains(loss.Shards, s.ID) ||
+			loss.Shards == nil && orphan.Others == nil && !s.Incomplete
+		orphan.Obstacle = replica.CheckRevival(&d, &o.known)
+		o.orphans = append(o.orphans, orphan)
+	}
+	for _, id := range loss.Shards {
+		if !slices.ContainsFunc(o.orphans, func(s Orphan) bool { return s.ID == id }) {
+			return o, kv.Invalid("shard %d has a majority without the lost nodes, or %s has no "+
+				"copy of it", uint32(id), o.Name)
+		}
+	}
+	return o, nil
+}
+
+// lostNodes returns the IDs of the nodes with some names.
+func (o *orphanage) lostNodes(names []string) (map[kv.NodeID]bool, error) {
+	lost := map[kv.NodeID]bool{}
+	for _, name := range names {
+		id := kv.NodeID(0)
+		for other, known := range o.names {
+			if known == name {
+				id = other
+			}
+		}
+		switch id {
+		case 0:
+			return nil, kv.Invalid("the cluster has no node %q", name)
+		case o.id.Node:
+			return nil, kv.Invalid("%s is not lost: this is its directory", name)
+		}
+		lost[id] = true
+	}
+	return lost, nil
+}
+
+// orphanOf reports whether a shard has no majority without the lost nodes.
+func (o *orphanage) orphanOf(
+	s ShardCopy, d *placement.Descriptor, lost map[kv.NodeID]bool,
+) (Orphan, bool) {
+	orphan, left := Orphan{ShardCopy: s}, 0
+	for _, rep := range d.Replicas {
+		if rep.Learner || lost[rep.Node] || o.known.IsGone(rep.Node) {
+			continue
+		}
+		if left++; rep.Node != o.id.Node {
+			orphan.Others = append(orphan.Others, o.names[rep.Node])
+		}
+	}
+	return orphan, left <= d.Voters()/2
+}
+
+// revisionsUnseen is more than the number of revisions that other shards may have used
+// while this node's copy of the system shard was behind.
+const revisionsUnseen = 1 << 32
+
+// revive makes the chosen orphans the only copies of their shards.
+func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
+	b := e.NewBatch()
+	for _, s := range o.orphans {
+		if !s.Chosen {
+			continue
+		}
+		err := s.Obstacle
+		if err == nil {
+			err = replica.Revive(b, e, log, s.ID, o.id.Node)
+		}
+		if err == nil && s.ID == kv.SystemShard {
+			err = o.reviveSystem(b, e, log)
+		}
+		if err != nil {
+			return errors.Join(fmt.Errorf("shard %d can't be recovered here, and so none was: %w; "+
+				"choose the others with --shard", uint32(s.ID), err), b.Close())
+		}
+	}
+	return inOrder(b.Commit, e.Flush)
+}
+
+// reviveSystem keeps the system shard from assigning revisions again, and from going back
+// to a map that is older than the node's.
+func (o *orphanage) reviveSystem(b engine.Batch, e engine.Reader, log *raftlog.Log) error {
+	last, err := o.lastRevision(e)
+	if err != nil {
+		return err
+	}
+	return errors.Join(replica.AppendOracleMark(log, last+revisionsUnseen), log.Sync(),
+		placement.ReplaceMap(b, o.known))
+}

@@ -1,0 +1,162 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// recoverShards stops a node, recovers shards there, and starts it again.
+func (c *testCluster) recoverShards(i int, loss Loss) (recovered []kv.ShardID) {
+	c.t.Helper()
+	c.stop(i)
+	dir := c.configs[i].Dir
+	planned, err := FindOrphans(dir, loss)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	orphans, err := RecoverShards(dir, loss)
+	if err != nil || !reflect.DeepEqual(orphans, planned) {
+		c.t.Fatalf("recovered %+v, %v; planned %+v", orphans, err, planned)
+	}
+	if problems, err := Check(dir, nil); err != nil || len(problems) > 0 {
+		c.t.Fatalf("check: %v, %v", problems, err)
+	}
+	c.start(i)
+	for _, s := range orphans {
+		if s.Chosen {
+			recovered = append(recovered, s.ID)
+		}
+	}
+	return recovered
+}
+
+// awaitKeys waits until a node reads exactly these keys.
+func (c *testCluster) awaitKeys(i int, want []kv.KeyValue) {
+	c.t.Helper()
+	c.await("all keys", func() error {
+		got, err := c.nodes[i].Range(c.t.Context(), kv.RangeRequest{})
+		if err == nil && !reflect.DeepEqual(got.KVs, want) {
+			err = fmt.Errorf("%d keys differ from the %d before", len(got.KVs), len(want))
+		}
+		return err
+	})
+}
+
+// awaitApplied waits until no replica is behind its leader.
+func (c *testCluster) awaitApplied() {
+	c.t.Helper()
+	c.await("all replicas to catch up", func() error {
+		applied := map[kv.ShardID]uint64{}
+		for _, n := range c.nodes {
+			st, err := n.Status(c.t.Context())
+			if err != nil {
+				return err
+			}
+			for _, s := range st.Shards {
+				if other, ok := applied[s.ID]; ok && other != s.Applied {
+					return fmt.Errorf("%v is at %d and %d", s.ID, other, s.Applied)
+				}
+				applied[s.ID] = s.Applied
+			}
+		}
+		return nil
+	})
+}
+
+// TestRecoverShards: two of five nodes are lost, and with them the majority of the system
+// shard and of two others. No node has all keys, and yet none is lost.
+func TestRecoverShards(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 5, Cluster{Shards: 5, Replicas: 3}, Config{Durability: DurabilityOS})
+	c.awaitAll()
+	c.load(0, 100)
+	last := c.put(0, "last", "")
+	before := c.all(0)
+	c.awaitApplied()
+	c.stop(0)
+	c.stop(1)
+	loss := Loss{Nodes: []string{"n1", "n2"}}
+	for i, want := range map[int]string{2: "[s0 s1]", 3: "[]", 4: "[s5]"} {
+		if got := fmt.Sprint(c.recoverShards(i, loss)); got != want {
+			t.Errorf("n%d recovers %s, want %s", i+1, got, want)
+		}
+	}
+	c.awaitKeys(3, before)
+	if rev := c.put(3, "last", ""); rev <= last {
+		t.Errorf("revision %d follows %d", rev, last)
+	}
+	if again := c.recoverShards(2, loss); len(again) > 0 {
+		t.Errorf("%v are recovered again", again)
+	}
+	for _, i := range []int{0, 1} {
+		if err := os.RemoveAll(c.configs[i].Dir); err != nil {
+			t.Fatal(err)
+		}
+		c.start(i)
+	}
+	c.awaitAll()
+	c.awaitCopies(3)
+	c.load(1, 50)
+	c.checkStopped()
+}
+
+// TestRecoverOneOfTwoCopies: three of five copies are lost. The operator chooses one of
+// the others, which replaces the second. Then the lost nodes can be removed.
+func TestRecoverOneOfTwoCopies(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 4, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
+	c.awaitAll()
+	c.awaitReady(c.join("n5"))
+	c.awaitCopies(5)
+	c.load(0, 50)
+	before := c.all(0)
+	c.awaitApplied()
+	for i := range 3 {
+		c.stop(i)
+	}
+	loss := Loss{Nodes: []string{"n1", "n2", "n3"}}
+	if got := c.recoverShards(3, loss); len(got) > 0 {
+		t.Fatalf("%v are recovered without a choice", got)
+	}
+	loss.Shards = []kv.ShardID{0, 1}
+	c.recoverShards(3, loss)
+	c.awaitKeys(4, before)
+	for id := range kv.NodeID(3) {
+		if err := c.nodes[3].RemoveNode(t.Context(), id+1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.await("the lost nodes to be gone", func() error {
+		if m := c.nodes[4].shards.Map(); !m.IsGone(1) || !m.IsGone(2) || !m.IsGone(3) {
+			return fmt.Errorf("%+v", m.Nodes)
+		}
+		return nil
+	})
+	c.awaitCopies(2)
+	c.load(4, 20)
+	c.checkStopped()
+}
+
+// TestRecoverRefusesWrongTurns: a shard that has its majority is never recovered.
+func TestRecoverRefusesWrongTurns(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	c.load(0, 5)
+	c.stop(0)
+	for want, loss := range map[string]Loss{
+		"shard 1 has a majority": {Nodes: []string{"n2"}, Shards: []kv.ShardID{1}},
+		`has no node "n7"`:       {Nodes: []string{"n2", "n7"}},
+		"n1 is not lost":         {Nodes: []string{"n1", "n2"}},
+	} {
+		_, err := RecoverShards(c.configs[0].Dir, loss)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: %v, want %q", loss, err, want)
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/raftlog"
+)
+
+// Revive writes into b that the replica on a node is the only voter of its shard, which
+// has lost its majority. Unlike after MakeAlone, the shard stays in its cluster: it elects
+// this replica, commits its whole log, and gets new replicas by the map.
+//
+// The replica takes an ID above all that the lost majority can have assigned. So it drops
+// the messages of the other replicas, and tells those that ask that they were removed.
+func Revive(
+	b engine.Batch, e engine.Reader, log *raftlog.Log, shard kv.ShardID, node kv.NodeID,
+) error {
+	d, merge, err := lastMerge(e, log, shard)
+	if err != nil {
+		return err
+	}
+	if merge != d.Merge { // by an entry that is not applied yet
+		return errMerging
+	}
+	own, ok := d.On(node)
+	if !ok {
+		return fmt.Errorf("%w: shard %v has no replica here", ErrNoState, shard)
+	}
+	own.ID, own.Learner = d.NextReplica+epochsSkipped, false
+	d.Replicas, d.NextReplica = []placement.Replica{own}, own.ID+1
+	d.MemberEpoch += epochsSkipped
+	return putDescriptor(b, d)
+}
+
+// CheckRevival returns an error if a replica can't be revived, because its keys might then
+// belong to two shards or to none. m is the newest known map.
+func CheckRevival(d *placement.Descriptor, m *placement.Map) error {
+	switch s := m.Shard(d.Shard); {
+	case d.Shard == kv.SystemShard:
+	case d.IsFixed():
+		return errMerging
+	case s == nil && m.MergedShard(d.Shard) != nil, s != nil && s.Epoch > d.RangeEpoch:
+		return errors.New("it has missed a split or a merge")
+	}
+	return nil
+}
+
+var errMerging = errors.New("it was being merged")
