@@ -102,15 +102,19 @@ func startCluster(c clusterConfig, ended func(*process, error)) (*cluster, error
 
 // args returns the arguments of `miruvor start`.
 func (cl *cluster) args(p *process, c clusterConfig) []string {
-	var members []string
+	var members, peers []string
 	for _, other := range cl.nodes {
 		members = append(members, other.name+"="+other.address(peerPort))
+		peers = append(peers, other.address(peerPort))
 	}
 	args := []string{
 		"start", "--name", p.name, "--data", p.dir, "--client", p.address(clientPort),
 		"--peer", p.address(peerPort), "--initial-cluster", strings.Join(members, ","),
 		"--initial-shards", fmt.Sprint(len(c.splitAt) + 1), "--replicas", fmt.Sprint(c.replicas),
 		"--read-mode", c.readMode, "--watch-progress-notify-interval", "200ms",
+	}
+	if c.nodes > c.replicas { // nodes leave and join
+		args = append(args, "--join", strings.Join(peers, ","))
 	}
 	if len(c.splitAt) > 0 {
 		args = append(args, "--split-at", strings.Join(c.splitAt, ","))

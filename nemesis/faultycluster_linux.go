@@ -84,11 +84,22 @@ func (cl *cluster) leader(ctx context.Context, shard kv.ShardID) (node int, term
 	for _, st := range cl.statuses(ctx) {
 		for _, s := range st.Shards {
 			if s.ID == shard && s.Leader != 0 && s.Term > term {
-				node, term = int(s.Leader)-1, s.Term
+				node, term = cl.indexOf(&st, s.Leader), s.Term
 			}
 		}
 	}
 	return node, term
+}
+
+// indexOf returns the index of a node by its name in a status, -1 if that lacks it. IDs
+// change when nodes join anew.
+func (cl *cluster) indexOf(st *kv.Status, id kv.NodeID) int {
+	for _, n := range st.Nodes {
+		if n.ID == id {
+			return slices.IndexFunc(cl.nodes, func(p *process) bool { return p.name == n.Name })
+		}
+	}
+	return -1
 }
 
 // statuses asks all nodes at the same time, and leaves out those without an answer.

@@ -38,6 +38,9 @@ var kinds = []kind{
 	{"clock-jump", 3, false, 0, 0, drawJump},
 	{"split", 6, false, 0, 3 * time.Second, drawSplit},
 	{"merge", 6, false, 0, 3 * time.Second, func(d *draw) fault { return merge{d.IntN(1000)} }},
+	{"move", 6, false, 0, 3 * time.Second, drawMove},
+	{"drain", 5, false, 2 * time.Second, 10 * time.Second, drawDrain},
+	{"rejoin", 4, true, 0, 0, drawRejoin},
 }
 
 func drawKill(d *draw) fault {
@@ -179,4 +182,12 @@ func drawJump(d *draw) fault {
 func drawSplit(d *draw) fault {
 	keys := drive.Keys()
 	return split{keys[d.IntN(len(keys))]}
+}
+
+func drawMove(d *draw) fault { return move{d.IntN(1000), d.IntN(1000), d.IntN(1000)} }
+
+func drawDrain(d *draw) fault { return drain{d.IntN(d.nodes)} }
+
+func drawRejoin(d *draw) fault {
+	return rejoin{node: d.IntN(d.nodes), victim: d.victim(), after: d.between(0, 3*time.Second)}
 }

@@ -54,7 +54,7 @@ func (a *faultyCluster) followers(ctx context.Context, shard, leader int) []int 
 	var list []int
 	for _, st := range a.statuses(ctx) {
 		for _, s := range st.Shards {
-			if node := int(st.Node) - 1; int(s.ID) == shard && node != leader {
+			if node := a.indexOf(&st, st.Node); int(s.ID) == shard && node != leader && node >= 0 {
 				list = append(list, node)
 			}
 		}

@@ -56,7 +56,7 @@ type schedule struct {
 // draw is the source of random faults.
 type draw struct {
 	*rand.Rand
-	nodes, shards int
+	nodes, shards, replicas int
 	// small is the number of nodes, from the last one, that have a small disk.
 	small int
 	// untrusted says that the nodes do not rely on clocks.
@@ -78,7 +78,8 @@ type kind struct {
 func newSchedule(c clusterConfig) *schedule {
 	s := &schedule{draw: draw{
 		Rand:  rand.New(rand.NewPCG(c.seed, 1)),
-		nodes: c.nodes, shards: len(c.splitAt) + 1, small: c.small, untrusted: c.untrusted(),
+		nodes: c.nodes, shards: len(c.splitAt) + 1, replicas: c.replicas,
+		small: c.small, untrusted: c.untrusted(),
 	}}
 	for _, k := range kinds {
 		if s.possible(k.name) && (len(c.only) == 0 || slices.Contains(c.only, k.name)) {
@@ -97,6 +98,8 @@ func (s *schedule) possible(name string) bool {
 		return s.untrusted
 	case "ring":
 		return s.nodes >= 5
+	case "move", "drain", "rejoin":
+		return s.nodes > s.replicas
 	}
 	return true
 }

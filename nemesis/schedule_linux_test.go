@@ -44,7 +44,9 @@ func TestKinds(t *testing.T) {
 		config clusterConfig
 		not    map[string]bool
 	}{
-		{testConfig(1, 3, "lease"), map[string]bool{"ring": true, "clock-jump": true}},
+		{testConfig(1, 3, "lease"), map[string]bool{
+			"ring": true, "clock-jump": true, "move": true, "drain": true, "rejoin": true,
+		}},
 		{testConfig(2, 5, "quorum"), nil},
 		{clusterConfig{nodes: 5, readMode: "lease"}, map[string]bool{
 			"full-disk": true, "clock-jump": true,
