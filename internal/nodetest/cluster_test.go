@@ -1,6 +1,7 @@
 package nodetest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -30,6 +31,8 @@ type process struct {
 	*processes.Process
 	name, dir, endpoint string
 	args, env           []string
+	// program is the path of another release, "" for the test binary.
+	program string
 	// output is the output since the last start.
 	output *processes.Output
 	client *httpclient.Client
@@ -40,7 +43,7 @@ func newProcess(p process) *process {
 	p.output = &processes.Output{}
 	p.Process = &processes.Process{Command: func() (*exec.Cmd, error) {
 		exe, err := os.Executable()
-		cmd := exec.Command(exe, p.args...)
+		cmd := exec.Command(cmp.Or(p.program, exe), p.args...)
 		p.output = &processes.Output{}
 		cmd.Env = append(append(os.Environ(), processVariable+"=1"), p.env...)
 		cmd.Stdout, cmd.Stderr = p.output, p.output
@@ -52,6 +55,12 @@ func newProcess(p process) *process {
 // startCluster starts three nodes with shards that are split at some keys.
 func startCluster(t *testing.T, splitAt ...string) *cluster {
 	t.Helper()
+	return startClusterOf(t, "", splitAt...)
+}
+
+// startClusterOf is startCluster with the program of another release.
+func startClusterOf(t *testing.T, program string, splitAt ...string) *cluster {
+	t.Helper()
 	c := &cluster{t: t}
 	dir := t.TempDir()
 	var members, endpoints []string
@@ -61,7 +70,7 @@ func startCluster(t *testing.T, splitAt ...string) *cluster {
 		members = append(members, name+"="+peer)
 		endpoints = append(endpoints, client)
 		c.processes = append(c.processes, newProcess(process{
-			name: name, dir: filepath.Join(dir, name), endpoint: client,
+			name: name, dir: filepath.Join(dir, name), endpoint: client, program: program,
 			args: []string{
 				"start", "--name", name, "--data", filepath.Join(dir, name), "--client", client,
 				"--peer", peer, "--initial-shards", fmt.Sprint(len(splitAt) + 1),

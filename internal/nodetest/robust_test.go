@@ -79,9 +79,15 @@ func (r *robust) dense() {
 
 // runRobust runs clients and watches while happens runs, and checks the history.
 func runRobust(t *testing.T, shards int, happens func(*robust)) *robust {
+	return runRobustOf(t, "", shards, happens)
+}
+
+// runRobustOf is runRobust with nodes that start with the program of another release.
+func runRobustOf(t *testing.T, program string, shards int, happens func(*robust)) *robust {
 	t.Setenv("MIRUVOR_WATCH_PROGRESS_NOTIFY_INTERVAL", progressEvery)
 	r := &robust{
-		c: startCluster(t, drive.Splits(shards)...), history: history.New(), seed: *robustSeed,
+		c:       startClusterOf(t, program, drive.Splits(shards)...),
+		history: history.New(), seed: *robustSeed,
 	}
 	before := r.terms()
 	ctx, cancel := context.WithCancel(t.Context())
