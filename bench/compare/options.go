@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -63,7 +64,7 @@ var variants = map[string][]string{
 var systemNames = append(slices.Sorted(maps.Keys(variants)), "etcd")
 
 func parse(args []string) (*options, error) {
-	o := &options{}
+	o := &options{binaries: map[string]string{}}
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
 	systems := f.String("systems", "miruvor,etcd",
 		"what to measure: "+strings.Join(systemNames, ", "))
@@ -74,6 +75,7 @@ func parse(args []string) (*options, error) {
 	miruvor := f.String("miruvor", "", "`path` of miruvor, else it is built")
 	etcd := f.String("etcd", "", "`path` of etcd, else it is built")
 	flags := f.String("miruvor-flags", "", "further `flags` of miruvor start, parted by spaces")
+	f.Func("build", "`name=path` of another miruvor, to measure as a further system", o.addBuild)
 	f.IntVar(&o.measured.rounds, "rounds", 5, "slices of each workload and system")
 	f.IntVar(&o.nodes, "nodes", 3, "`nodes` of each system")
 	f.IntVar(&o.shards, "shards", 1, "Miruvor's `shards`")
@@ -96,20 +98,30 @@ func parse(args []string) (*options, error) {
 	if f.NArg() > 0 {
 		return nil, fmt.Errorf("no argument is expected: %q", f.Args())
 	}
-	o.systems = strings.Split(*systems, ",")
+	o.systems = append(strings.Split(*systems, ","), o.systems...)
 	if *rows != "" {
 		o.rows = strings.Split(*rows, ",")
 	}
 	o.measured.length = time.Duration(*seconds * float64(time.Second))
 	o.measured.warmup = time.Duration(*warmup * float64(time.Second))
-	o.binaries = map[string]string{"miruvor": *miruvor, "etcd": *etcd}
+	o.binaries["miruvor"], o.binaries["etcd"] = *miruvor, *etcd
 	o.flags = strings.Fields(*flags)
 	return o, o.check()
 }
 
+// addBuild adds a system with a binary of its own, such as that of an earlier commit.
+func (o *options) addBuild(text string) error {
+	name, path, _ := strings.Cut(text, "=")
+	if name == "" || path == "" || slices.Contains(systemNames, name) || o.binaries[name] != "" {
+		return errors.New("it must be NAME=PATH, with a name that no other system has")
+	}
+	o.systems, o.binaries[name] = append(o.systems, name), path
+	return nil
+}
+
 func (o *options) check() error {
 	for _, s := range o.systems {
-		if !slices.Contains(systemNames, s) {
+		if !slices.Contains(systemNames, s) && o.binaries[s] == "" {
 			return fmt.Errorf("--systems: %q is none of %v", s, systemNames)
 		}
 	}
@@ -119,12 +131,12 @@ func (o *options) check() error {
 	}{
 		{"rounds", o.measured.rounds, 1, 1000},
 		{"seconds, in ms", int(o.measured.length.Milliseconds()), 100, 600_000},
-		{"nodes", o.nodes, 1, 7},
+		{"nodes", o.nodes, 1, 9},
 		{"shards", o.shards, 1, 1024},
 		{"clients", o.shape.clients, 1, 10_000},
 		{"keys", o.shape.keys, 2, 10_000_000},
 		{"versions", o.shape.versions, 1, 10_000},
-		{"value-bytes", o.shape.valueBytes, 0, 1 << 19},
+		{"value-bytes", o.shape.valueBytes, 0, 1 << 20},
 		{"range-keys", o.shape.rangeKeys, 1, o.shape.keys - 1},
 		{"watchers", o.shape.watchers, 1, 100_000},
 		{"connections", o.shape.perEndpoint, 1, 1000},

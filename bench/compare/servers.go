@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -52,7 +53,7 @@ func (o *options) connect(endpoints []string) (load.Client, error) {
 
 // system finds the binary of a system, or builds it.
 func (o *options) system(name string) (cluster.System, error) {
-	build, binary := cluster.BuildMiruvor, o.binaries["miruvor"]
+	build, binary := cluster.BuildMiruvor, cmp.Or(o.binaries[name], o.binaries["miruvor"])
 	switch name {
 	case "etcd":
 		build, binary = cluster.BuildEtcd, o.binaries[name]
