@@ -28,7 +28,7 @@ func collected(g *eventBuffer, after, upTo kv.Revision, bytesMax int) string {
 
 // A transaction over several shards may be applied after higher revisions; the buffer
 // puts it in its place.
-func TestRingInAnyOrder(t *testing.T) {
+func TestBufferInAnyOrder(t *testing.T) {
 	var g eventBuffer
 	g.add(4, ringWrites("x"), nil) // buffering is off
 	g.start(5, 10_000)
@@ -59,7 +59,7 @@ func TestRingInAnyOrder(t *testing.T) {
 }
 
 // The buffer drops the lowest revisions if it is full, and raises its floor.
-func TestRingIsBounded(t *testing.T) {
+func TestBufferIsBounded(t *testing.T) {
 	var g eventBuffer
 	g.start(1, 1000)
 	for rev := kv.Revision(2); rev < 50; rev += 2 {
@@ -83,7 +83,7 @@ func TestRingIsBounded(t *testing.T) {
 
 // The buffer lacks the events that a snapshot brings: a poll for them reads the
 // history.
-func TestRingBeginsAnewAfterASnapshot(t *testing.T) {
+func TestBufferStartsOverAfterASnapshot(t *testing.T) {
 	f := eventFeed{group: new(group)}
 	f.buffer.start(5, 1000)
 	f.applied(7, ringWrites("a"), nil)

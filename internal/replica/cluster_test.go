@@ -20,17 +20,19 @@ import (
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
-// cluster is one shard on a few nodes. A story controls everything around them: time,
-// the network, the disks and the oracle.
+// cluster is the replicas of one shard, without workers. The test plays everything around
+// them: time, the network, the disks, the oracle and all other shards. So it can give
+// answers that a real oracle or shard gives only in rare races. Tests of whole nodes
+// belong in package scenarios.
 type cluster struct {
 	t     *testing.T
 	shard placement.Shard
 	cfg   Config
 	now   wire.Instant
-	nodes []*site
-	// parcels are the messages in transit, in the order sent.
-	parcels []parcel
-	streams []stream
+	nodes []*testNode
+	// messages are the messages in transit, in the order sent.
+	messages []message
+	streams  []stream
 	// kinds is the highest kind of log entry that all nodes can apply.
 	kinds wire.EntryKind
 	// cut has the cut links, held the types of messages that stay in transit.
@@ -40,8 +42,8 @@ type cluster struct {
 	events []string
 }
 
-// site is a node of the cluster.
-type site struct {
+// testNode is a node of the cluster.
+type testNode struct {
 	c       *cluster
 	id      kv.NodeID
 	inc     kv.Incarnation
@@ -52,25 +54,25 @@ type site struct {
 	// saves wait for the disk; a slow disk writes them only on command.
 	saves []Save
 	slow  bool
-	// tickets are the replica's requests to the oracle.
-	tickets []Reservation
+	// reservations are the replica's requests to the oracle.
+	reservations []Reservation
 	// attaches are the replica's requests to the system shard.
 	attaches []Attach
 	// asks are the replica's requests to other shards.
 	asks  []Ask
 	shown string
 	// kept is an old directory that was set aside: inc, fs and engine.
-	kept *site
+	kept *testNode
 }
 
-type parcel struct {
+type message struct {
 	from, to kv.NodeID
 	data     []byte
 	msg      *wire.Raft
 }
 
 type stream struct {
-	from *site
+	from *testNode
 	Stream
 }
 
@@ -90,7 +92,7 @@ func startCluster(t *testing.T, nodes int, cfg Config) *cluster {
 		c.shard.Nodes = append(c.shard.Nodes, kv.NodeID(i+1))
 	}
 	for _, id := range c.shard.Nodes {
-		s := &site{c: c, id: id}
+		s := &testNode{c: c, id: id}
 		c.nodes = append(c.nodes, s)
 		s.format(0)
 		b := s.engine.NewBatch()
@@ -113,7 +115,7 @@ func (c *cluster) sayf(format string, args ...any) {
 	c.events = append(c.events, fmt.Sprintf(format, args...))
 }
 
-func (c *cluster) node(id kv.NodeID) *site { return c.nodes[id-1] }
+func (c *cluster) node(id kv.NodeID) *testNode { return c.nodes[id-1] }
 
 // close closes the logs.
 func (c *cluster) close() {
@@ -125,12 +127,12 @@ func (c *cluster) close() {
 }
 
 // format gives the node an empty disk.
-func (s *site) format(inc kv.Incarnation) {
+func (s *testNode) format(inc kv.Incarnation) {
 	s.inc, s.fs, s.engine = inc, vfs.NewCrashableMem(), memory.New()
 	s.openLog()
 }
 
-func (s *site) openLog() {
+func (s *testNode) openLog() {
 	var err error
 	s.log, err = raftlog.Open(raftlog.Options{
 		FS: s.fs, Dir: "log", SegmentBytes: 64 << 10, Salt: uint64(s.id), Logger: s.c.cfg.Logger,
@@ -138,14 +140,14 @@ func (s *site) openLog() {
 	s.c.must(err)
 }
 
-func (s *site) config(restarted bool) Config {
+func (s *testNode) config(restarted bool) Config {
 	cfg := s.c.cfg
 	cfg.Node, cfg.Incarnation, cfg.Restarted = s.id, s.inc, restarted
 	cfg.Engine, cfg.Log = s.engine, s.log.Group(cfg.Shard)
 	return cfg
 }
 
-func (s *site) open(restarted bool) {
+func (s *testNode) open(restarted bool) {
 	cfg := s.config(restarted)
 	rec, err := Recover(cfg)
 	s.c.must(err)
@@ -159,15 +161,15 @@ func (s *site) open(restarted bool) {
 }
 
 // crash ends the process, and drops unsynced data.
-func (s *site) crash() {
+func (s *testNode) crash() {
 	s.fs = s.fs.CrashClone(vfs.CrashCloneCfg{})
 	s.engine = s.engine.Crash(rand.New(rand.NewPCG(1, uint64(s.id))))
 	s.replica, s.log = nil, nil
-	s.saves, s.tickets, s.attaches, s.shown = nil, nil, nil, ""
+	s.saves, s.reservations, s.attaches, s.shown = nil, nil, nil, ""
 }
 
 // pass does a worker's pass after inputs.
-func (s *site) pass(out *Output) {
+func (s *testNode) pass(out *Output) {
 	for busy := true; busy; {
 		own := s.replica.revisions.AssignOwn(s.c.now, out)
 		busy = s.replica.Ready(s.c.now, out)
@@ -189,7 +191,7 @@ func (s *site) pass(out *Output) {
 }
 
 // take moves the replica's output to the cluster's queues, for the story.
-func (s *site) take(out *Output) {
+func (s *testNode) take(out *Output) {
 	for i := range out.Answers {
 		s.c.sayf("%v answers %s", s.id, showAnswer(&out.Answers[i].Response))
 	}
@@ -197,7 +199,7 @@ func (s *site) take(out *Output) {
 		data := wire.AppendMessage(nil, &snd.Message)
 		m, _, err := wire.DecodeMessage(data)
 		s.c.must(err)
-		s.c.parcels = append(s.c.parcels, parcel{s.id, snd.To, data, m.Raft})
+		s.c.messages = append(s.c.messages, message{s.id, snd.To, data, m.Raft})
 	}
 	for _, st := range out.Streams {
 		s.c.sayf("%v begins a snapshot for %v at index %d", s.id, st.To,
@@ -217,10 +219,10 @@ func (s *site) take(out *Output) {
 }
 
 // ask sends the replica's requests to the oracle.
-func (s *site) ask() {
+func (s *testNode) ask() {
 	for _, ok := s.replica.revisions.Needs(); ok; _, ok = s.replica.revisions.Needs() {
 		t := s.replica.revisions.Reserve()
-		s.tickets = append(s.tickets, t)
+		s.reservations = append(s.reservations, t)
 		if t.Count() == 0 {
 			s.c.sayf("%v asks for the last revision", s.id)
 			continue
@@ -230,7 +232,7 @@ func (s *site) ask() {
 }
 
 // role prints a change of the replica's role.
-func (s *site) role() {
+func (s *testNode) role() {
 	r := s.replica
 	shown := "follows"
 	switch {
@@ -249,7 +251,7 @@ func (s *site) role() {
 }
 
 // input runs f on a node that is up, and then a pass.
-func (s *site) input(f func(r *Replica, out *Output)) {
+func (s *testNode) input(f func(r *Replica, out *Output)) {
 	if s.replica == nil {
 		return
 	}
@@ -259,7 +261,7 @@ func (s *site) input(f func(r *Replica, out *Output)) {
 }
 
 // install is the first half of a save with a snapshot.
-func (s *site) install() {
+func (s *testNode) install() {
 	for i := range s.saves {
 		if in := s.saves[i].Install; in != nil {
 			s.c.must(in.Commit())
@@ -269,7 +271,7 @@ func (s *site) install() {
 }
 
 // save writes the oldest save to the disk.
-func (s *site) save() {
+func (s *testNode) save() {
 	sv := s.saves[0]
 	if sv.Install != nil {
 		s.c.must(sv.Install.Commit())
@@ -281,7 +283,7 @@ func (s *site) save() {
 }
 
 // deliver delivers a message to its node.
-func (c *cluster) deliver(p parcel) {
+func (c *cluster) deliver(p message) {
 	s := c.node(p.to)
 	switch {
 	case c.cut[[2]kv.NodeID{p.from, p.to}]:
@@ -293,9 +295,9 @@ func (c *cluster) deliver(p parcel) {
 }
 
 // nothing answers for a node without a replica, as a worker does.
-func (c *cluster) nothing(p parcel) {
+func (c *cluster) nothing(p message) {
 	m := p.msg.Msg
-	c.parcels = append(c.parcels, parcel{p.to, p.from, nil, &wire.Raft{
+	c.messages = append(c.messages, message{p.to, p.from, nil, &wire.Raft{
 		Shard: 1, Msg: &raftpb.Message{
 			Type: raftpb.MsgAppResp.Enum(), From: m.To, To: m.From, Term: m.Term,
 			Index: m.Index, Reject: new(true), RejectHint: new(uint64(0)), LogTerm: new(uint64(0)),
@@ -324,9 +326,9 @@ func (c *cluster) saveOne() bool {
 }
 
 func (c *cluster) deliverOne() bool {
-	for i, p := range c.parcels {
+	for i, p := range c.messages {
 		if !c.held[p.msg.Msg.GetType()] {
-			c.parcels = slices.Delete(c.parcels, i, i+1)
+			c.messages = slices.Delete(c.messages, i, i+1)
 			c.deliver(p)
 			return true
 		}

@@ -57,7 +57,7 @@ func (s *story) stored() {
 	s.c.sayf("versions %s", strings.Join(s.versions(n), " "))
 }
 
-func (s *story) versions(n *site) []string {
+func (s *story) versions(n *testNode) []string {
 	it, err := n.engine.NewIter([]byte{4}, []byte{5})
 	s.c.must(err)
 	var found []string

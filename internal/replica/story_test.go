@@ -51,12 +51,12 @@ var commands = map[string]func(*story){
 		s.node().input(func(r *Replica, _ *Output) { r.Campaign() })
 	},
 	"submit": (*story).submit,
-	// number n=1 base=100 [ticket=2]: the oracle's answer to the oldest
-	// ticket, or to the second.
+	// number n=1 base=100 [reservation=2]: the oracle's answer to the oldest
+	// reservation, or to the second.
 	"number": (*story).grant,
-	"lose-ticket": func(s *story) {
+	"lose-reservation": func(s *story) {
 		n := s.node()
-		n.input(func(r *Replica, _ *Output) { r.revisions.Cancel(n.ticket(1)) })
+		n.input(func(r *Replica, _ *Output) { r.revisions.Cancel(n.reservation(1)) })
 	},
 	// observe n=1 rev=150: the node learns that the oracle has assigned this revision.
 	"observe": func(s *story) {
@@ -70,7 +70,7 @@ var commands = map[string]func(*story){
 	"fast":   func(s *story) { s.node().slow = false },
 	// deliver [type=MsgApp] [to=2]: delivers the waiting messages once.
 	"deliver":  func(s *story) { s.take((*cluster).deliver) },
-	"drop":     func(s *story) { s.take(func(*cluster, parcel) {}) },
+	"drop":     func(s *story) { s.take(func(*cluster, message) {}) },
 	"hold":     func(s *story) { s.c.held[s.typ()] = true },
 	"release":  func(s *story) { delete(s.c.held, s.typ()) },
 	"messages": (*story).messages,
@@ -102,7 +102,7 @@ var commands = map[string]func(*story){
 	"aside": func(s *story) {
 		n := s.node()
 		n.crash()
-		n.kept = &site{inc: n.inc, fs: n.fs, engine: n.engine}
+		n.kept = &testNode{inc: n.inc, fs: n.fs, engine: n.engine}
 		n.format(kv.Incarnation(s.number("inc", 0)))
 	},
 	"back": func(s *story) {
@@ -224,21 +224,21 @@ func (s *story) number(name string, absent uint64) uint64 {
 	return n
 }
 
-func (s *story) node() *site { return s.c.node(kv.NodeID(s.number("n", 1))) }
+func (s *story) node() *testNode { return s.c.node(kv.NodeID(s.number("n", 1))) }
 
-func (n *site) ticket(i int) Reservation {
-	t := n.tickets[i-1]
-	n.tickets = slices.Delete(n.tickets, i-1, i)
+func (n *testNode) reservation(i int) Reservation {
+	t := n.reservations[i-1]
+	n.reservations = slices.Delete(n.reservations, i-1, i)
 	return t
 }
 
 func (s *story) grant() {
 	n := s.node()
-	if len(n.tickets) == 0 {
+	if len(n.reservations) == 0 {
 		s.c.sayf("%v has not asked", n.id)
 		return
 	}
-	t := n.ticket(int(s.number("ticket", 1)))
+	t := n.reservation(int(s.number("reservation", 1)))
 	base := kv.Revision(s.number("base", 0))
 	n.input(func(r *Replica, out *Output) { r.revisions.Assign(s.c.now, t, base, out) })
 }
@@ -254,10 +254,10 @@ func (s *story) typ() raftpb.MessageType {
 }
 
 // take calls do with the messages that a command selects.
-func (s *story) take(do func(*cluster, parcel)) {
+func (s *story) take(do func(*cluster, message)) {
 	to := kv.NodeID(s.number("to", 0))
-	var chosen, rest []parcel
-	for _, p := range s.c.parcels {
+	var chosen, rest []message
+	for _, p := range s.c.messages {
 		other := s.d.HasArg("type") && p.msg.Msg.GetType() != s.typ()
 		if other || to != 0 && to != p.to {
 			rest = append(rest, p)
@@ -265,7 +265,7 @@ func (s *story) take(do func(*cluster, parcel)) {
 		}
 		chosen = append(chosen, p)
 	}
-	s.c.parcels = rest
+	s.c.messages = rest
 	for _, p := range chosen {
 		s.c.sayf("%s", showParcel(p))
 		do(s.c, p)
@@ -273,7 +273,7 @@ func (s *story) take(do func(*cluster, parcel)) {
 }
 
 func (s *story) messages() {
-	for _, p := range s.c.parcels {
+	for _, p := range s.c.messages {
 		s.c.sayf("%s", showParcel(p))
 	}
 }

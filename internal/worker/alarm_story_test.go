@@ -92,6 +92,6 @@ func showAlarmRequest(shard kv.ShardID, q *wire.Alarm) string {
 	return fmt.Sprintf("%v: alarms", shard)
 }
 
-func showStanding(st *SystemState) string {
+func showSystemState(st *SystemState) string {
 	return fmt.Sprintf("%v leads in term %d, %s", st.Leader, st.Term, showAlarms(st.Alarms))
 }

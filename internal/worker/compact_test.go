@@ -186,7 +186,7 @@ func TestTheClusterCompactsItself(t *testing.T) {
 
 // A range over several shards at the latest revision does not fail because of a
 // compaction: it takes a new revision.
-func TestRangesBeginAnewAfterACompaction(t *testing.T) {
+func TestRangesStartOverAfterACompaction(t *testing.T) {
 	s := newScene(t, 1, apart)
 	defer s.close()
 	s.wait(time.Second)

@@ -20,7 +20,8 @@ import (
 )
 
 // scene is a single worker. It records the messages to other nodes, and the test
-// answers for these. The test can make its disk slow.
+// answers for these. The test can make its disk slow. Tests of several nodes belong in
+// package scenarios.
 type scene struct {
 	t      testing.TB
 	node   kv.NodeID
@@ -36,9 +37,9 @@ type scene struct {
 	// asked are the requests that the worker sent, in order.
 	asked  []replica.Send
 	events []string
-	// outlook records the worker's own requests about alarms; otherwise the scene
+	// system records the worker's own requests about alarms; otherwise the scene
 	// answers them with a retry.
-	outlook bool
+	system bool
 	// network, if set, takes the messages to other nodes.
 	network func(*replica.Send)
 }
@@ -104,8 +105,8 @@ func (s *scene) pass() {
 		for i := range eff.Sends {
 			s.sent(&eff.Sends[i])
 		}
-		if eff.System != nil && s.outlook {
-			s.sayf("%s", showStanding(eff.System))
+		if eff.System != nil && s.system {
+			s.sayf("%s", showSystemState(eff.System))
 		}
 		for i := range eff.Replies {
 			s.sayf("%s", showReply(&eff.Replies[i]))
@@ -141,7 +142,7 @@ func (s *scene) sent(snd *replica.Send) {
 		s.worker.Receive(s.now, s.node, m)
 	case s.network != nil:
 		s.network(snd)
-	case m.Request != nil && m.Request.Alarm != nil && !s.outlook:
+	case m.Request != nil && m.Request.Alarm != nil && !s.system:
 		retry := &wire.Response{ID: m.Request.ID, Code: wire.CodeRetry}
 		s.worker.Receive(s.now, snd.To, wire.Message{Response: retry})
 	case m.Request != nil:

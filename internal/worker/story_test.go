@@ -68,7 +68,7 @@ func (s *story) run() string {
 	return told
 }
 
-// worker node=4 nodes=3 split=(g,p) [outlook]: the first nodes hold all shards.
+// worker node=4 nodes=3 split=(g,p) [system]: the first nodes hold all shards.
 func (s *story) worker() {
 	var node, nodes int
 	s.d.ScanArgs(s.t, "node", &node)
@@ -89,7 +89,7 @@ func (s *story) worker() {
 	s.scene = newScene(s.t, kv.NodeID(node), layout)
 	s.scene.wait(time.Second)
 	s.scene.events, s.scene.asked = nil, nil
-	s.scene.outlook = s.d.HasArg("outlook")
+	s.scene.system = s.d.HasArg("system")
 }
 
 func (s *story) int(word string) int {

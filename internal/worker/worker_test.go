@@ -21,7 +21,7 @@ func put(key string) Request {
 
 // After a restart, the response to an earlier request may arrive. The worker must not
 // mistake it for the response to a new request.
-func TestAnswersToAnEarlierLife(t *testing.T) {
+func TestAnswersFromBeforeARestart(t *testing.T) {
 	s := newScene(t, 4, elsewhere)
 	defer s.close()
 	s.submit(put("a"))
