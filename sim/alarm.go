@@ -41,7 +41,7 @@ const alarmThink = 100 * time.Millisecond
 
 // startAlarmClients starts the alarm clients.
 func (c *cluster) startAlarmClients() {
-	for i := range c.cfg.Load.Wardens {
+	for i := range c.cfg.Load.Alarmers {
 		w := &alarmClient{c: c, id: len(c.clients) + 300 + i}
 		w.begin()
 	}

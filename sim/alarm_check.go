@@ -20,14 +20,14 @@ type alarmChange struct {
 func (c *checker) checkAlarms() error {
 	changes := map[kv.Alarm][]alarmChange{}
 	for _, op := range c.history.Ops {
-		if op.Alarm == nil || op.Alarm.Request.Op == wire.AlarmList || op.Fate() == Refused {
+		if op.Alarm == nil || op.Alarm.Request.Op == wire.AlarmList || op.Outcome() == Refused {
 			continue
 		}
 		a := op.Alarm.Request.Alarm
 		changes[a] = append(changes[a], alarmChange{op, op.Alarm.Request.Op == wire.AlarmRaise})
 	}
 	for _, op := range c.history.Ops {
-		if op.Alarm == nil || op.Fate() != Done {
+		if op.Alarm == nil || op.Outcome() != Done {
 			continue
 		}
 		if err := checkAlarmOp(op, changes); err != nil {
@@ -67,14 +67,14 @@ func could(op *Op, raised bool, changes []alarmChange) bool {
 	changed := raised
 	var last *Op // the last one begun that surely set the opposite
 	for _, ch := range changes {
-		over := ch.op != op && ch.op.Fate() == Done && ch.op.End < op.Begin
+		over := ch.op != op && ch.op.Outcome() == Done && ch.op.End < op.Begin
 		if over && ch.raise != raised && (last == nil || ch.op.Begin > last.Begin) {
 			last, changed = ch.op, true
 		}
 	}
 	for _, ch := range changes {
 		begun := ch.op != op && ch.op.Begin < op.End
-		after := last == nil || ch.op.Fate() == Unknown || ch.op.End > last.Begin
+		after := last == nil || ch.op.Outcome() == Unknown || ch.op.End > last.Begin
 		if begun && after && ch.raise == raised {
 			return true
 		}

@@ -52,7 +52,7 @@ func (c *checker) run(dense bool) error {
 	}
 	c.findFloors()
 	for _, op := range c.history.Ops {
-		if op.Fate() != Done || op.Txn == nil && op.Range == nil {
+		if op.Outcome() != Done || op.Txn == nil && op.Range == nil {
 			continue
 		}
 		if err := c.checkOp(op); err != nil {
@@ -142,7 +142,7 @@ func (c *checker) findFloors() {
 	var marks []mark
 	for _, op := range c.history.Ops {
 		marks = append(marks, mark{op.Begin, op})
-		if op.Fate() == Done {
+		if op.Outcome() == Done {
 			marks = append(marks, mark{op.End, op})
 		}
 	}

@@ -48,7 +48,7 @@ type told struct {
 func (c *checker) findTold() {
 	var list []told
 	for _, op := range c.history.Ops {
-		if op.Fate() == Done {
+		if op.Outcome() == Done {
 			list = append(list, told{op.End, op.Revision()})
 		}
 	}
@@ -258,7 +258,7 @@ func (s *watchCheck) compacted(floor kv.Revision) error {
 func (c *checker) compactedTo() kv.Revision {
 	floor := kv.Revision(0)
 	for _, op := range c.history.Ops {
-		if op.Compact != nil && op.Fate() != Refused {
+		if op.Compact != nil && op.Outcome() != Refused {
 			floor = max(floor, op.Compact.Revision)
 		}
 	}

@@ -231,7 +231,7 @@ func (cl *client) learn(op *Op) {
 		if cl.c.chance(0.3) {
 			cl.node = cl.c.order[cl.c.rng.IntN(len(cl.c.order))]
 		}
-		if _, any := cl.task.(anything); any && op.Fate() == Unknown && cl.c.chance(0.5) {
+		if _, any := cl.task.(anything); any && op.Outcome() == Unknown && cl.c.chance(0.5) {
 			cl.again = op
 		}
 		return

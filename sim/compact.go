@@ -34,7 +34,7 @@ type compactionClient struct {
 // startCompactionClients starts the compaction clients. Their ids follow those of all
 // other clients.
 func (c *cluster) startCompactionClients() {
-	for i := range c.cfg.Load.Janitors {
+	for i := range c.cfg.Load.Compactors {
 		j := &compactionClient{c: c, id: len(c.clients) + 100 + i}
 		j.begin()
 	}

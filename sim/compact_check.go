@@ -13,7 +13,7 @@ import (
 func (c *checker) checkCompactions() error {
 	var all []*Op
 	for _, op := range c.history.Ops {
-		if op.Compact != nil && op.Fate() != Refused {
+		if op.Compact != nil && op.Outcome() != Refused {
 			all = append(all, op)
 		}
 	}
@@ -38,7 +38,7 @@ func floorsAround(compactions []*Op, op *Op) (told, possible kv.Revision) {
 		if other == op {
 			continue
 		}
-		if other.Fate() == Done && other.End < op.Begin {
+		if other.Outcome() == Done && other.End < op.Begin {
 			told = max(told, other.Compact.Revision)
 		}
 		if op.End == 0 || other.Begin < op.End {
@@ -60,7 +60,7 @@ func (c *checker) checkPast(op *Op, told, possible kv.Revision) error {
 		return nil // a lagging replica may know neither the floor nor the current revision
 	case errors.Is(op.Err, kv.ErrFutureRevision) && (!names || highestRead(op) <= c.floors[op]):
 		return errors.New("refused as of the future, but it was told to somebody")
-	case op.Fate() != Done:
+	case op.Outcome() != Done:
 		return nil
 	}
 	if lowest, names = lowestDone(op); names && lowest < told {
@@ -77,7 +77,7 @@ func (c *checker) checkCompaction(op *Op, told, possible kv.Revision) error {
 		return errors.New("refused as compacted, but it is not")
 	case errors.Is(op.Err, kv.ErrFutureRevision) && rev <= c.floors[op]:
 		return errors.New("refused as of the future, but it was told to somebody")
-	case op.Fate() != Done:
+	case op.Outcome() != Done:
 		return nil
 	case rev <= told:
 		return errors.New("it compacts once more what is compacted")

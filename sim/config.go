@@ -94,8 +94,8 @@ type Load struct {
 	Rest time.Duration
 	// Keys is how many keys there are, spread over all shards.
 	Keys int
-	// Janitors compact, Keepers hold leases, Wardens raise and clear alarms.
-	Janitors, Keepers, Wardens int
+	// Compactors compact, LeaseHolders hold leases, Alarmers raise and clear alarms.
+	Compactors, LeaseHolders, Alarmers int
 	// Of the clients, Bankers transfer money, Listers append to lists, Counters
 	// count, and Clearers fill ranges and delete them.
 	Bankers, Listers, Counters, Clearers int
@@ -155,13 +155,13 @@ type MapChanges struct {
 // Strikes are the mean times between two faults of a kind that wait for a certain
 // moment.
 type Strikes struct {
-	// Betray crashes a voter just when that could end a lease early.
-	Betray time.Duration
+	// Forget crashes a voter just when that could end a lease early.
+	Forget time.Duration
 	// Depose isolates a leader until another leads.
 	Depose time.Duration
-	// Ambush strikes a node at a step of a transaction over several shards: the step
+	// AtStep strikes a node at a step of a transaction over several shards: the step
 	// At, or any.
-	Ambush time.Duration
+	AtStep time.Duration
 	At     StepFault
 }
 
@@ -221,10 +221,10 @@ func Random(seed uint64) Config {
 		cfg.Net.Drop, cfg.Net.Duplicate, cfg.Net.Ordered = 0, 0, true
 	}
 	if rng.IntN(2) == 0 {
-		cfg.Load.Janitors = 1 + rng.IntN(2)
+		cfg.Load.Compactors = 1 + rng.IntN(2)
 	}
 	if rng.IntN(2) == 0 {
-		cfg.Load.Keepers = 1 + rng.IntN(3)
+		cfg.Load.LeaseHolders = 1 + rng.IntN(3)
 	}
 	if rng.IntN(4) == 0 {
 		cfg.ReadMode = replica.ReadQuorum
@@ -232,7 +232,7 @@ func Random(seed uint64) Config {
 	}
 	cfg.Faults.PutBack = 0.4
 	cfg.Load.Watchers = max(0, rng.IntN(5)-1)
-	cfg.Load.Wardens = max(0, rng.IntN(4)-1)
+	cfg.Load.Alarmers = max(0, rng.IntN(4)-1)
 	if rng.IntN(3) == 0 {
 		cfg.Drift = 0 // so that the ends of leases are known to the millisecond
 	}
@@ -240,7 +240,7 @@ func Random(seed uint64) Config {
 	cfg.Load.Rest = []time.Duration{0, 0, 500 * time.Millisecond, time.Second}[seed%4]
 	cfg.Sizes.Value = []int{0, 8, 16}[rng.IntN(3)]
 	cfg.Sizes.Tail = []uint64{20, 3, 3}[rng.IntN(3)]
-	if cfg.ReadMode == replica.ReadQuorum && cfg.Load.Keepers == 0 && !cfg.Faults.none() {
+	if cfg.ReadMode == replica.ReadQuorum && cfg.Load.LeaseHolders == 0 && !cfg.Faults.none() {
 		cfg.Faults.Freeze = 2 * time.Second
 	}
 	if !cfg.Faults.none() && rng.IntN(3) == 0 {
@@ -340,8 +340,8 @@ func randomFaults(rng *rand.Rand) Faults {
 	f.Pause = draw(3, time.Second, 4*time.Second)
 	f.Partition = draw(2, time.Second, 4*time.Second)
 	f.Stall = draw(3, time.Second, 4*time.Second)
-	f.Betray = draw(4, time.Second, 4*time.Second)
-	f.Ambush = draw(2, 300*time.Millisecond, 3*time.Second)
+	f.Forget = draw(4, time.Second, 4*time.Second)
+	f.AtStep = draw(2, 300*time.Millisecond, 3*time.Second)
 	f.Lag = []float64{0, 0, 0.02, 0.2}[rng.IntN(4)]
 	f.StreamFailure = []float64{0, 0.3}[rng.IntN(2)]
 	f.VoterCrash = []float64{0, 0, 0.1}[rng.IntN(3)]

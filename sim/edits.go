@@ -20,8 +20,8 @@ func (cfg *Config) fields() map[string]any {
 		"splitbytes": &sizes.Split, "busy": &sizes.Busy, "idle": &sizes.Idle,
 
 		"clients": &l.Clients, "length": &l.Length, "watchers": &l.Watchers, "think": &l.Think,
-		"rest": &l.Rest, "keys": &l.Keys, "janitors": &l.Janitors, "keepers": &l.Keepers,
-		"wardens": &l.Wardens,
+		"rest": &l.Rest, "keys": &l.Keys, "compactors": &l.Compactors,
+		"leaseholders": &l.LeaseHolders, "alarmers": &l.Alarmers,
 		"bankers": &l.Bankers, "listers": &l.Listers, "counters": &l.Counters,
 		"clearers": &l.Clearers,
 		"plain":    &l.Plain,
@@ -43,7 +43,7 @@ func (cfg *Config) faultFields() map[string]any {
 
 		"crash": &f.Crash, "power": &f.PowerLoss, "wipe": &f.Wipe, "handover": &f.Handover,
 		"move": &f.Move, "pause": &f.Pause, "partition": &f.Partition, "stall": &f.Stall,
-		"betray": &f.Betray, "ambush": &f.Ambush, "depose": &f.Depose, "lag": &f.Lag,
+		"forget": &f.Forget, "atstep": &f.AtStep, "depose": &f.Depose, "lag": &f.Lag,
 		"hold": &f.Hold, "freeze": &f.Freeze, "remap": &f.Remap, "place": &f.Place,
 		"split": &f.Split, "join": &f.Join, "lose": &f.Lose, "merge": &f.Merge,
 		"streamfailure": &f.StreamFailure, "votercrash": &f.VoterCrash, "tear": &f.Tear,

@@ -49,7 +49,7 @@ func (m *matching) place(commit *Commit, tried map[*Op]bool) bool {
 
 // fits reports whether an operation may have made a commit.
 func (c *checker) fits(op *Op, commit *Commit) bool {
-	if op.Txn == nil || op.Fate() != Unknown || c.floors[op] >= commit.Revision {
+	if op.Txn == nil || op.Outcome() != Unknown || c.floors[op] >= commit.Revision {
 		return false
 	}
 	v := &view{model: c.model, at: commit.Revision - 1, rev: commit.Revision}

@@ -26,10 +26,10 @@ func (c *finalChecks) lastQuestions() error {
 		q.ask(&Op{Range: &kv.RangeRequest{Serializable: true}})
 	}
 	q.askAlarms()
-	if c.cfg.Load.Keepers > 0 {
+	if c.cfg.Load.LeaseHolders > 0 {
 		q.askLeases()
 	}
-	if c.cfg.Load.Janitors > 0 {
+	if c.cfg.Load.Compactors > 0 {
 		q.ask(&Op{Compact: &CompactOp{Revision: q.revision}})
 	}
 	for _, op := range q.asked {

@@ -32,7 +32,7 @@ func (c *faults) startForgottenPromise() {
 	first := c.rng.IntN(2)
 	p.candidate, p.voter = others[first], others[1-first]
 	c.forgottenPromise = p
-	c.probe.struck(FaultBetrayal)
+	c.probe.struck(FaultForgottenPromise)
 	c.cutFor(2*time.Second, []link{{p.leader, p.candidate}, {p.candidate, p.leader}})
 }
 

@@ -40,20 +40,20 @@ type Span struct {
 	Asked, Answered Time
 }
 
-// Fate is the outcome of an operation, as far as it is known.
-type Fate uint8
+// Outcome is the outcome of an operation, as far as it is known.
+type Outcome uint8
 
 const (
 	// Done operations were answered.
-	Done Fate = iota
+	Done Outcome = iota
 	// Refused operations did not take effect and never will.
 	Refused
 	// Unknown operations may have taken effect, or may still do so.
 	Unknown
 )
 
-// Fate returns the operation's outcome, as the client knows it.
-func (o *Op) Fate() Fate {
+// Outcome returns the operation's outcome, as the client knows it.
+func (o *Op) Outcome() Outcome {
 	switch {
 	case o.End == 0 || errors.Is(o.Err, kv.ErrUncertain):
 		return Unknown

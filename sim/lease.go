@@ -38,10 +38,10 @@ type leaseClient struct {
 	held []heldLease
 }
 
-// heldLease is a lease as its client knows it. The client lets a doomed one expire.
+// heldLease is a lease as its client knows it. The client lets an abandoned one expire.
 type heldLease struct {
-	id     kv.LeaseID
-	doomed bool
+	id        kv.LeaseID
+	abandoned bool
 }
 
 // leasesHeldMax is how many leases a client uses: the newest ones, of which some may
@@ -50,7 +50,7 @@ const leasesHeldMax = 4
 
 // startLeaseClients starts the lease clients.
 func (c *cluster) startLeaseClients() {
-	for i := range c.cfg.Load.Keepers {
+	for i := range c.cfg.Load.LeaseHolders {
 		k := &leaseClient{c: c, id: len(c.clients) + 200 + i}
 		k.begin()
 	}
@@ -95,7 +95,7 @@ func (k *leaseClient) ask(n *node, op *Op, then func()) {
 // after: a leader that notices the end late might still call them alive.
 func (k *leaseClient) granted(op *Op) {
 	c := k.c
-	if op.Fate() != Done || !c.chance(0.5) {
+	if op.Outcome() != Done || !c.chance(0.5) {
 		return
 	}
 	end := op.Answered + Time(op.Lease.Request.TTL)*Time(time.Second)
@@ -125,7 +125,7 @@ func (k *leaseClient) draw() *Op {
 	switch n := c.rng.IntN(100); {
 	case n < 12:
 		return k.grant()
-	case n < 35 && (!l.doomed || c.chance(0.1)):
+	case n < 35 && (!l.abandoned || c.chance(0.1)):
 		return leaseOp(wire.Lease{Op: wire.LeaseKeepAlive, ID: l.id})
 	case n < 75:
 		return k.puts(l.id)
@@ -147,7 +147,7 @@ func (k *leaseClient) grant() *Op {
 	c := k.c
 	c.saved.leases++
 	id, longest := c.saved.leases, max(1, int(c.cfg.Load.Length/(2*time.Second)))
-	k.held = append(k.held, heldLease{id: id, doomed: c.chance(0.4)})
+	k.held = append(k.held, heldLease{id: id, abandoned: c.chance(0.4)})
 	if len(k.held) > leasesHeldMax {
 		k.held = slices.Delete(k.held, 0, 1)
 	}

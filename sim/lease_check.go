@@ -64,7 +64,7 @@ func (l *leaseChecker) checkOp(op *Op) error {
 	if errors.Is(op.Err, kv.ErrLeaseExists) {
 		return errors.New("the id was never used before")
 	}
-	if op.Fate() != Done {
+	if op.Outcome() != Done {
 		return nil
 	}
 	if err := errors.Join(l.wasThere(id, op), l.checkUse(id, op)); err != nil {
@@ -104,11 +104,11 @@ func (l *leaseChecker) replaces(id kv.LeaseID, op *Op) bool {
 			continue
 		}
 		revoke := other.Lease != nil && other.Lease.Request.Op == wire.LeaseRevoke
-		heard := errors.Is(other.Err, kv.ErrLeaseNotFound) || revoke && other.Fate() == Done
+		heard := errors.Is(other.Err, kv.ErrLeaseNotFound) || revoke && other.Outcome() == Done
 		if heard && other.End < op.Begin && other.Answered >= l.history.Leases[id].Born {
 			return false
 		}
-		earlier = earlier || revoke && other.Fate() == Unknown
+		earlier = earlier || revoke && other.Outcome() == Unknown
 	}
 	return earlier
 }
@@ -116,9 +116,9 @@ func (l *leaseChecker) replaces(id kv.LeaseID, op *Op) bool {
 // mayBeGone checks that an operation may have failed because the lease did not exist.
 func (l *leaseChecker) mayBeGone(id kv.LeaseID, op *Op) error {
 	t := l.history.Leases[id]
-	for _, deed := range l.ops[id] {
-		granted := deed.Lease.Request.Op == wire.LeaseGrant && deed.Fate() == Done &&
-			deed.End < op.Begin
+	for _, leaseOp := range l.ops[id] {
+		granted := leaseOp.Lease.Request.Op == wire.LeaseGrant && leaseOp.Outcome() == Done &&
+			leaseOp.End < op.Begin
 		if granted && (t == nil || t.Gone == 0 || t.Gone > op.Answered) {
 			return fmt.Errorf("lease %d was not gone yet", id)
 		}
@@ -136,7 +136,7 @@ func (l *leaseChecker) checkPuts(op *Op) error {
 		return l.mayBeGone(ids[0], op)
 	}
 	for _, id := range ids {
-		if op.Fate() == Done && op.TxnResponse.Succeeded {
+		if op.Outcome() == Done && op.TxnResponse.Succeeded {
 			if err := l.wasThere(id, op); err != nil {
 				return err
 			}
@@ -166,22 +166,22 @@ const slackOfEnds = 8 * time.Second
 func (l *leaseChecker) checkTenure(id kv.LeaseID) error {
 	h := l.history
 	t, ttl, last := h.Leases[id], time.Duration(0), h.Healed
-	revoked := slices.ContainsFunc(l.ops[id], func(deed *Op) bool {
-		return deed.Lease.Request.Op == wire.LeaseRevoke && deed.Asked <= t.Dying
+	revoked := slices.ContainsFunc(l.ops[id], func(leaseOp *Op) bool {
+		return leaseOp.Lease.Request.Op == wire.LeaseRevoke && leaseOp.Asked <= t.Dying
 	})
-	for _, deed := range l.ops[id] {
-		switch deed.Lease.Request.Op {
+	for _, leaseOp := range l.ops[id] {
+		switch leaseOp.Lease.Request.Op {
 		case wire.LeaseGrant:
-			ttl = time.Duration(deed.Lease.Request.TTL) * time.Second
+			ttl = time.Duration(leaseOp.Lease.Request.TTL) * time.Second
 		case wire.LeaseKeepAlive:
 		default:
 			continue
 		}
-		last = max(last, deed.Answered)
-		soonest := deed.Asked + Time(float64(ttl)/(1+h.Drift))
-		if deed.Fate() == Done && !revoked && t.Dying < soonest {
+		last = max(last, leaseOp.Answered)
+		soonest := leaseOp.Asked + Time(float64(ttl)/(1+h.Drift))
+		if leaseOp.Outcome() == Done && !revoked && t.Dying < soonest {
 			return fmt.Errorf("it expired at %v, but had %v from %v on at least: %v",
-				time.Duration(t.Dying), ttl, time.Duration(deed.Asked), deed)
+				time.Duration(t.Dying), ttl, time.Duration(leaseOp.Asked), leaseOp)
 		}
 	}
 	if latest := last + Time(float64(ttl)/(1-h.Drift)) + Time(slackOfEnds); t.Gone > latest {
@@ -197,19 +197,19 @@ func (l *leaseChecker) checkTenure(id kv.LeaseID) error {
 func (l *leaseChecker) checkTimeLeft(id kv.LeaseID, op *Op) error {
 	h := l.history
 	ttl, surely, perhaps := time.Duration(0), Time(-1), Time(0)
-	for _, deed := range l.ops[id] {
-		verb := deed.Lease.Request.Op
+	for _, leaseOp := range l.ops[id] {
+		verb := leaseOp.Lease.Request.Op
 		if verb == wire.LeaseGrant {
-			ttl = time.Duration(deed.Lease.Request.TTL) * time.Second
+			ttl = time.Duration(leaseOp.Lease.Request.TTL) * time.Second
 		}
-		if verb != wire.LeaseGrant && verb != wire.LeaseKeepAlive || deed.Begin > op.End {
+		if verb != wire.LeaseGrant && verb != wire.LeaseKeepAlive || leaseOp.Begin > op.End {
 			continue
 		}
-		if deed.Fate() == Done && deed.End < op.Begin {
-			surely = max(surely, deed.Asked)
+		if leaseOp.Outcome() == Done && leaseOp.End < op.Begin {
+			surely = max(surely, leaseOp.Asked)
 		}
-		perhaps = max(perhaps, deed.Answered)
-		if deed.End == 0 || deed.End > op.Begin {
+		perhaps = max(perhaps, leaseOp.Answered)
+		if leaseOp.End == 0 || leaseOp.End > op.Begin {
 			perhaps = op.Asked
 		}
 	}

@@ -37,19 +37,19 @@ func (l *leaseChecker) checkUse(id kv.LeaseID, op *Op) error {
 // lastRenewal returns the latest time at which an operation before op may have renewed
 // a lease, and false if that time is unknown.
 func (l *leaseChecker) lastRenewal(id kv.LeaseID, op *Op) (at Time, ttl time.Duration, ok bool) {
-	for _, deed := range l.ops[id] {
-		verb := deed.Lease.Request.Op
+	for _, leaseOp := range l.ops[id] {
+		verb := leaseOp.Lease.Request.Op
 		if verb == wire.LeaseGrant {
-			ttl = time.Duration(deed.Lease.Request.TTL) * time.Second
+			ttl = time.Duration(leaseOp.Lease.Request.TTL) * time.Second
 		}
-		if verb != wire.LeaseGrant && verb != wire.LeaseKeepAlive || deed == op ||
-			deed.Begin > op.End {
+		if verb != wire.LeaseGrant && verb != wire.LeaseKeepAlive || leaseOp == op ||
+			leaseOp.Begin > op.End {
 			continue
 		}
-		if deed.Fate() != Done || deed.End > op.Begin {
+		if leaseOp.Outcome() != Done || leaseOp.End > op.Begin {
 			return 0, 0, false
 		}
-		at = max(at, deed.Answered)
+		at = max(at, leaseOp.Answered)
 	}
 	return at, ttl, true
 }
@@ -66,7 +66,8 @@ func (l *leaseChecker) checkEnd(id kv.LeaseID) error {
 		return nil
 	}
 	for _, op := range l.history.Ops {
-		if op.Fate() == Done && op.Answered < l.history.Leases[id].Dying && op.Revision() >= end {
+		if op.Outcome() == Done && op.Answered < l.history.Leases[id].Dying &&
+			op.Revision() >= end {
 			return fmt.Errorf("its keys went at %v, before its end began at %v: %v", end,
 				time.Duration(l.history.Leases[id].Dying), op)
 		}

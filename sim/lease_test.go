@@ -16,7 +16,7 @@ func TestTimeLeftSurvivesHandovers(t *testing.T) {
 		cfg := Random(seed)
 		cfg.Shape = Shape{Nodes: 3, Workers: 1, Shards: 2, Replicas: 3}
 		cfg.Load = Load{
-			Clients: 1, Keepers: 4, Length: 25 * time.Second, Think: 150 * time.Millisecond,
+			Clients: 1, LeaseHolders: 4, Length: 25 * time.Second, Think: 150 * time.Millisecond,
 			Keys: 4,
 		}
 		cfg.Faults = Faults{Handover: 4 * time.Second}
@@ -35,7 +35,7 @@ func TestTimeLeftSurvivesHandovers(t *testing.T) {
 // granted under an earlier leader.
 func askedInLaterReigns(h *History) (n int) {
 	for _, op := range h.Ops {
-		if op.Lease == nil || op.Lease.Request.Op != wire.LeaseTimeToLive || op.Fate() != Done {
+		if op.Lease == nil || op.Lease.Request.Op != wire.LeaseTimeToLive || op.Outcome() != Done {
 			continue
 		}
 		born := h.Leases[op.Lease.Request.ID].Born

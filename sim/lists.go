@@ -49,7 +49,7 @@ type sight struct {
 
 // look collects the lists that an operation read.
 func (l *lists) look(op *Op, keys [][]byte) {
-	if op.Fate() != Done {
+	if op.Outcome() != Done {
 		return
 	}
 	if op.Range != nil {
@@ -125,7 +125,7 @@ func (l *lists) whole(keys [][]byte) error {
 				missing++
 			}
 		}
-		done := op.Fate() == Done && op.TxnResponse != nil && op.TxnResponse.Succeeded
+		done := op.Outcome() == Done && op.TxnResponse != nil && op.TxnResponse.Succeeded
 		if missing > 0 && (in > 0 || done) {
 			return fmt.Errorf("lists: %s is missing in %d lists of %d\n%v", name, missing,
 				in+missing, op)
@@ -192,7 +192,7 @@ func (g graph) realTime(h *History) {
 			at := vertex{moment: op.Begin}
 			g[at] = append(g[at], vertex{op: op})
 		}
-		if op.Fate() == Done && (op.Range == nil || op.Range.Revision == 0) {
+		if op.Outcome() == Done && (op.Range == nil || op.Range.Revision == 0) {
 			g[vertex{op: op}] = append(g[vertex{op: op}], vertex{moment: op.End})
 		}
 	}

@@ -86,10 +86,10 @@ func (m *mutation) build(t *testing.T) string {
 // huntWith runs a campaign until its first failure, and describes that.
 func huntWith(t *testing.T, binary, named string) string {
 	begin := time.Now()
-	fleet := exec.Command(binary, "-test.run=^TestFleet$", "-test.timeout=0", "-fleet",
+	runs := exec.Command(binary, "-test.run=^TestCampaign$", "-test.timeout=0", "-campaign",
 		fmt.Sprint("-seeds=", *huntFlag), fmt.Sprint("-first=", *firstFlag), "-failures=1",
-		"-shrink=0", "-mutant="+named, "-set="+*setFlag, fmt.Sprint("-crews=", *crewsFlag))
-	out, err := fleet.CombinedOutput()
+		"-shrink=0", "-mutant="+named, "-set="+*setFlag, fmt.Sprint("-processes=", *processesFlag))
+	out, err := runs.CombinedOutput()
 	seeds, _, _ := strings.Cut(regexp.MustCompile(`(?m)^\d+ seeds in`).FindString(string(out)), " ")
 	if err == nil {
 		t.Errorf("survived %s seeds", seeds)

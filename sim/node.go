@@ -167,7 +167,7 @@ func (n *node) start() {
 		n.truncateNowAndThen()
 	}
 	if n.c.cfg.plans() {
-		n.tend()
+		n.maintain()
 	}
 	if n.c.cfg.Faults.Remap > 0 {
 		n.after(n.c.between(0, 300*time.Millisecond), n.storeMap)

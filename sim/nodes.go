@@ -10,7 +10,7 @@ import (
 )
 
 // growth is the state of joins, leaves and replacements of nodes. The leader of the
-// system shard handles them as in a real node (node/nodes.go, node/places.go).
+// system shard handles them as in a real node (node/mapkeeper.go, node/rebalance.go).
 type growth struct {
 	// resting tells that the leader had nothing to change when it last looked.
 	resting bool
@@ -40,8 +40,8 @@ const (
 	joinersMax   = 3
 	membersLeast = 3
 	// lostAfter is how long a node may be down before others get its replicas.
-	lostAfter = 1500 * time.Millisecond
-	tendPause = 150 * time.Millisecond
+	lostAfter     = 1500 * time.Millisecond
+	maintainPause = 150 * time.Millisecond
 )
 
 // joinOrLeave makes a node join or leave the cluster.
@@ -108,8 +108,8 @@ func (c *mapChanges) named(m *placement.Map) placement.Map {
 	return named
 }
 
-// tend runs look regularly on the leader of the system shard.
-func (n *node) tend() {
+// maintain runs look regularly on the leader of the system shard.
+func (n *node) maintain() {
 	if n.serves() {
 		if n.threadOf(kv.SystemShard).worker.SystemState().Leader == n.id {
 			n.look()
@@ -117,7 +117,7 @@ func (n *node) tend() {
 			n.planner = nil
 		}
 	}
-	n.whenRunning(n.local(tendPause), n.tend)
+	n.whenRunning(n.local(maintainPause), n.maintain)
 }
 
 // look requests the next change of the map, if one is due.

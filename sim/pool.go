@@ -20,7 +20,7 @@ import (
 // process, so each worker is a process: this test binary, which takes jobs on its standard
 // input and answers on file 3.
 //
-//	pool ──runSpec──> workerProcess (TestCrew) ──outcome──> pool ──> tally ──> the next jobs
+//	pool ──runSpec──> workerProcess (TestChild) ──outcome──> pool ──> tally ──> the next jobs
 type pool struct {
 	// workers are the processes, nil where there is none yet.
 	workers []*workerProcess
@@ -68,11 +68,11 @@ const jobMax = 5 * time.Minute
 // run runs all jobs.
 func (f *pool) run(o *jobs) error {
 	errs := make([]error, len(f.workers))
-	var crews sync.WaitGroup
+	var running sync.WaitGroup
 	for i := range f.workers {
-		crews.Go(func() { errs[i] = f.start(&f.workers[i], o) })
+		running.Go(func() { errs[i] = f.start(&f.workers[i], o) })
 	}
-	crews.Wait()
+	running.Wait()
 	return errors.Join(errs...)
 }
 
@@ -141,7 +141,7 @@ func startWorker() (*workerProcess, error) {
 	defer func() { _ = w.Close() }()
 	c := &workerProcess{pipe: r, answers: bufio.NewScanner(r), output: &tailBuffer{}}
 	c.answers.Buffer(nil, 16<<20)
-	c.process = exec.Command(os.Args[0], "-test.run=^TestCrew$", "-test.timeout=0", "-crew")
+	c.process = exec.Command(os.Args[0], "-test.run=^TestChild$", "-test.timeout=0", "-child")
 	// One thread each, and a heap that may grow: runs create much garbage, and keep
 	// little.
 	c.process.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=800",

@@ -13,20 +13,20 @@ import (
 
 var (
 	timeFlag       = flag.Duration("time", 0, "simulate for so long, instead of a number of seeds")
-	crewsFlag      = flag.Int("crews", runtime.GOMAXPROCS(0), "processes that simulate")
+	processesFlag  = flag.Int("processes", runtime.GOMAXPROCS(0), "processes that simulate")
 	steeringFlag   = flag.Bool("steering", true, "lean towards rare states that are seldom reached")
 	shrinkFlag     = flag.Int("shrink", 400, "runs to shrink a failure with; 0 leaves it as it is")
 	shrinkTimeFlag = flag.Duration("shrinktime", time.Minute, "time to shrink a failure in")
 	failuresFlag   = flag.Int("failures", 3, "end after this many failures")
-	crewFlag       = flag.Bool("crew", false, "take jobs on standard input; the pool sets it")
-	fleetFlag      = flag.Bool("fleet", false, "simulate many seeds, with an account of them")
+	childFlag      = flag.Bool("child", false, "take jobs on standard input; the pool sets it")
+	campaignFlag   = flag.Bool("campaign", false, "simulate many seeds, with a summary of them")
 )
 
-// TestFleet is `make sim`: it runs many seeds in several processes, shrinks failures,
+// TestCampaign is `make sim`: it runs many seeds in several processes, shrinks failures,
 // and reports the faults and rare states of the runs.
-func TestFleet(t *testing.T) {
+func TestCampaign(t *testing.T) {
 	v := &campaign{seeds: 2, log: io.Discard, steering: true, failuresMax: 1}
-	if *fleetFlag {
+	if *campaignFlag {
 		v = &campaign{
 			first: *firstFlag, seeds: *seedsFlag, log: os.Stdout, steering: *steeringFlag,
 			failuresMax: *failuresFlag, shrinks: 1, shrinkRuns: *shrinkFlag,
@@ -34,7 +34,7 @@ func TestFleet(t *testing.T) {
 			like:       runSpec{Mutant: *mutantFlag, Edits: *setFlag},
 		}
 	}
-	v.pool.workers, v.begin = make([]*workerProcess, *crewsFlag), time.Now()
+	v.pool.workers, v.begin = make([]*workerProcess, *processesFlag), time.Now()
 	if *timeFlag > 0 {
 		v.end = v.begin.Add(*timeFlag)
 	}
@@ -49,10 +49,10 @@ func TestFleet(t *testing.T) {
 	}
 }
 
-// TestCrew is the worker process.
-func TestCrew(t *testing.T) {
-	if !*crewFlag {
-		t.Skip("for the fleet")
+// TestChild is a process of the pool.
+func TestChild(t *testing.T) {
+	if !*childFlag {
+		t.Skip("for the pool")
 	}
 	answers := json.NewEncoder(os.NewFile(3, "answers"))
 	for jobs := bufio.NewScanner(os.Stdin); jobs.Scan(); {

@@ -26,11 +26,11 @@ type register struct {
 func linearizable(h *History) porcupine.CheckResult {
 	var ops []porcupine.Operation
 	for _, op := range h.Ops {
-		if op.Fate() == Refused || op.Asked >= h.Healed || keyOf(op) == "" {
+		if op.Outcome() == Refused || op.Asked >= h.Healed || keyOf(op) == "" {
 			continue
 		}
 		end := int64(math.MaxInt64)
-		if op.Fate() == Done {
+		if op.Outcome() == Done {
 			end = int64(op.End)
 		}
 		ops = append(ops, porcupine.Operation{

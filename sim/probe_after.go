@@ -64,7 +64,7 @@ func floorBefore(h *History, op *Op) (floor kv.Revision) {
 		if other.Begin >= op.Begin {
 			break
 		}
-		if other.Compact != nil && other.Fate() != Refused {
+		if other.Compact != nil && other.Outcome() != Refused {
 			floor = max(floor, other.Compact.Revision)
 		}
 	}

@@ -34,19 +34,19 @@ func Hunt(m mutant.Mutant, seed uint64) Config {
 		cfg.Shape.Shards, cfg.Load.Think, cfg.Load.Keys = 1, 5*time.Millisecond, 12
 		cfg.Load.Clearers, cfg.Load.Watchers = 1, 2
 	case mutant.ExpireEarly, mutant.RenewUnlogged:
-		cfg.Load.Clients, cfg.Load.Keepers, cfg.Load.Length = 1, 8, 12*time.Second
+		cfg.Load.Clients, cfg.Load.LeaseHolders, cfg.Load.Length = 1, 8, 12*time.Second
 		cfg.Load.Think = 150 * time.Millisecond
 	case mutant.EndUnclosed:
-		cfg.Load.Clients, cfg.Load.Keepers, cfg.Load.Think = 2, 8, 15*time.Millisecond
+		cfg.Load.Clients, cfg.Load.LeaseHolders, cfg.Load.Think = 2, 8, 15*time.Millisecond
 	case mutant.ForgetAlarms:
-		cfg.Load.Clients, cfg.Load.Wardens = 1, 3
+		cfg.Load.Clients, cfg.Load.Alarmers = 1, 3
 	case mutant.DeliverHalf, mutant.ResumeLate:
 		cfg.Load.Watchers, cfg.Load.Think = 4, 10*time.Millisecond
 	case mutant.KeepCounts, mutant.KeepLists:
 		cfg.Shape.Shards, cfg.Sizes.Tail = 1, 2
 		cfg.Load.Think, cfg.Load.Keys = 10*time.Millisecond, 8
 	case mutant.SweepReadable, mutant.SweepUnclosed, mutant.ForgetFloor:
-		cfg.Load.Janitors, cfg.Load.Think = 2, 20*time.Millisecond
+		cfg.Load.Compactors, cfg.Load.Think = 2, 20*time.Millisecond
 	case mutant.TellInFlight, mutant.TellApplied:
 		cfg.Shape.Shards, cfg.Load.Think = 1, 5*time.Millisecond
 		cfg.Load.Clients, cfg.Load.Keys = 24, 8
@@ -67,11 +67,11 @@ func huntFaults(m mutant.Mutant) Faults {
 		return Faults{Crash: often, Down: 10 * time.Millisecond, Odds: Odds{VoterCrash: 0.7}}
 	case mutant.AnswerBeforeRecord:
 		return Faults{
-			Strikes: Strikes{Ambush: often / 4, At: StepFault{stepNumbered, true, crashHalfway}},
+			Strikes: Strikes{AtStep: often / 4, At: StepFault{stepNumbered, true, crashHalfway}},
 		}
 	case mutant.NoTombstone:
 		return Faults{
-			Strikes: Strikes{Ambush: often / 4, At: StepFault{stepPrepare, false, sever}},
+			Strikes: Strikes{AtStep: often / 4, At: StepFault{stepPrepare, false, sever}},
 			Odds:    Odds{Lag: 0.1},
 		}
 	case mutant.ExpireEarly, mutant.ForgetFloor:
@@ -85,7 +85,7 @@ func huntFaults(m mutant.Mutant) Faults {
 	case mutant.SkipLeaseCheck, mutant.TellInFlight:
 		return Faults{Partition: often, Pause: often}
 	case mutant.PromiseNothing:
-		return Faults{Strikes: Strikes{Betray: often}}
+		return Faults{Strikes: Strikes{Forget: often}}
 	case mutant.RenewAfterTransfer:
 		return Faults{Handover: often / 2, Partition: 10 * seldom}
 	case mutant.ReuseRevision:

@@ -130,7 +130,7 @@ func (h *History) checkCounters(snaps []snapshot, keys [][]byte) error {
 	drawn := map[string]*Op{}
 	for _, op := range h.Ops {
 		n, ok := written(op, keys[0])
-		if !ok || op.Fate() != Done || !op.TxnResponse.Succeeded {
+		if !ok || op.Outcome() != Done || !op.TxnResponse.Succeeded {
 			continue
 		}
 		n, _, _ = strings.Cut(n, " ")

@@ -287,9 +287,9 @@ const (
 	FaultPartition
 	FaultStall
 	FaultHold
-	FaultBetrayal
+	FaultForgottenPromise
 	FaultDeposal
-	FaultAmbush
+	FaultAtStep
 	FaultVoterCrash
 	FaultTear
 	FaultWriteCrash
@@ -313,7 +313,7 @@ const (
 var faultNames = [faultKinds]string{
 	"crash", "power loss", "wipe", "directory put back", "handover", "move", "pause",
 	"partition", "stall",
-	"held writes", "betrayal", "deposal", "ambush", "voter crash", "torn write",
+	"held writes", "forgotten promise", "deposal", "fault at a step", "voter crash", "torn write",
 	"crash amid a write", "cut at first", "stopped clock", "old shard map", "moved replica",
 	"split shard", "grown shard", "merged shard",
 	"joining or leaving", "lost node",

@@ -55,7 +55,7 @@ func (c *checker) checkRecords() error {
 	next := map[uint64]*Op{}
 	for _, op := range c.history.Ops {
 		// A request that arrived twice was carried out, and then refused.
-		if op.Record == nil || op.Fate() == Refused && !c.history.Repeats {
+		if op.Record == nil || op.Outcome() == Refused && !c.history.Repeats {
 			continue
 		}
 		ops = append(ops, op)
@@ -64,7 +64,7 @@ func (c *checker) checkRecords() error {
 		}
 		req := &op.Record.Request
 		written[string(req.Data)] = op
-		if op.Fate() != Done {
+		if op.Outcome() != Done {
 			continue
 		}
 		if other := next[req.Version]; other != nil {
@@ -76,7 +76,7 @@ func (c *checker) checkRecords() error {
 		}
 	}
 	for _, op := range ops {
-		if op.Fate() != Done {
+		if op.Outcome() != Done {
 			continue
 		}
 		if err := checkRecordOp(op, ops, written); err != nil {
@@ -98,12 +98,12 @@ func checkRecordOp(op *Op, ops []*Op, written map[string]*Op) error {
 			return fmt.Errorf("%w: nobody wrote %q", errRecord, data)
 		case by.Begin > op.End:
 			return fmt.Errorf("%w: it was written later", errRecord)
-		case by.Fate() == Done && by.Record.Response.Version != resp.Version:
+		case by.Outcome() == Done && by.Record.Response.Version != resp.Version:
 			return fmt.Errorf("%w: it has another version than its writer was told", errRecord)
 		}
 	}
 	for _, before := range ops {
-		if before.Fate() != Done || before.End > op.Begin {
+		if before.Outcome() != Done || before.End > op.Begin {
 			continue
 		}
 		if seen := before.Record.Response.Version; seen > resp.Version ||

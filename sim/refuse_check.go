@@ -45,7 +45,7 @@ func (c *checker) everMissing(op *Op) bool {
 func (c *checker) ceiling(op *Op) kv.Revision {
 	ceiling := kv.RevisionMax
 	for _, other := range c.history.Ops {
-		later := other.Fate() == Done && other.Begin > op.End && op.End > 0
+		later := other.Outcome() == Done && other.Begin > op.End && op.End > 0
 		if later && (other.Txn != nil || other.Range != nil && !other.Range.Serializable) {
 			ceiling = min(ceiling, other.Revision())
 		}

@@ -111,7 +111,7 @@ func noFaults() []func(*Config) {
 func fewerWorkers() []func(*Config) {
 	var steps []func(*Config)
 	for _, name := range []string{
-		"watchers", "janitors", "keepers", "wardens", "bankers", "listers", "counters",
+		"watchers", "compactors", "leaseholders", "alarmers", "bankers", "listers", "counters",
 	} {
 		steps = append(steps,
 			func(c *Config) { *c.fields()[name].(*int) = 0 },

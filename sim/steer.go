@@ -47,7 +47,7 @@ var leans = [rares]func(cfg *Config, rng *rand.Rand){
 	DeposedInFlight: rivals,
 	PromiseAsked: func(cfg *Config, rng *rand.Rand) {
 		manyShards(cfg)
-		cfg.Faults = Faults{Strikes: Strikes{Betray: often(rng)}}
+		cfg.Faults = Faults{Strikes: Strikes{Forget: often(rng)}}
 	},
 	TransferDuringPrepare: transfersAmidTxns,
 	TransferLost: func(cfg *Config, rng *rand.Rand) {
@@ -56,7 +56,7 @@ var leans = [rares]func(cfg *Config, rng *rand.Rand){
 	},
 	OrphanedByTwo:         orphans,
 	DecisionUntold:        orphans,
-	UntoldForLong:         strangers,
+	UntoldForLong:         unresolvedOutcomes,
 	SettledAborted:        orphans,
 	SettledCommitted:      orphans,
 	LatePrepare:           latePrepares,
@@ -68,12 +68,12 @@ var leans = [rares]func(cfg *Config, rng *rand.Rand){
 	ReadOvertaken:         compactors,
 	WatchOvertaken:        compactors,
 	WatchBetweenLeaders:   watchers,
-	ExpiryDuringKeepAlive: keepers,
-	ExpiryDuringPut:       keepers,
-	EndAcrossReign:        keepers,
+	ExpiryDuringKeepAlive: leaseHolders,
+	ExpiryDuringPut:       leaseHolders,
+	EndAcrossReign:        leaseHolders,
 	AlarmAcrossReign: func(cfg *Config, rng *rand.Rand) {
 		elections(cfg, rng)
-		cfg.Load.Wardens = 4
+		cfg.Load.Alarmers = 4
 	},
 	TornBoundary: tears,
 	TornHeader:   tears,
@@ -179,7 +179,7 @@ func transfersAmidTxns(cfg *Config, rng *rand.Rand) {
 func orphans(cfg *Config, rng *rand.Rand) {
 	crossing(cfg)
 	cfg.Shape.Nodes = 5
-	cfg.Faults.Ambush, cfg.Faults.Crash = often(rng)/2, often(rng)
+	cfg.Faults.AtStep, cfg.Faults.Crash = often(rng)/2, often(rng)
 	cfg.Faults.Lag = 0.1
 }
 
@@ -190,19 +190,19 @@ func clearers(cfg *Config) {
 	cfg.Load.Think = 20 * time.Millisecond
 }
 
-// strangers keeps the leaders of shards from telling one another the outcome of
+// unresolvedOutcomes keeps the leaders of shards from telling one another the outcome of
 // transactions, for longer than outcomes are kept.
-func strangers(cfg *Config, rng *rand.Rand) {
+func unresolvedOutcomes(cfg *Config, rng *rand.Rand) {
 	crossing(cfg)
 	cfg.Sizes.Keep = 600*time.Millisecond + often(rng)/2
 	cfg.Faults = Faults{Crash: 4 * often(rng)}
-	cfg.Faults.Ambush, cfg.Faults.At = often(rng)/4, StepFault{stepResolve, false, sever}
+	cfg.Faults.AtStep, cfg.Faults.At = often(rng)/4, StepFault{stepResolve, false, sever}
 }
 
 // latePrepares delays one prepare of a transaction until the transaction has ended.
 func latePrepares(cfg *Config, rng *rand.Rand) {
 	crossing(cfg)
-	cfg.Faults.Ambush, cfg.Faults.At = often(rng)/4, StepFault{stepPrepare, false, sever}
+	cfg.Faults.AtStep, cfg.Faults.At = often(rng)/4, StepFault{stepPrepare, false, sever}
 	cfg.Faults.Lag = 0.1
 }
 
@@ -212,7 +212,7 @@ func lockedSnapshots(cfg *Config, rng *rand.Rand) {
 	laggards(cfg, rng)
 	crossing(cfg)
 	cfg.Faults.Wipe, cfg.Faults.StreamSlow = 800*time.Millisecond, 0.5
-	cfg.Faults.Ambush, cfg.Faults.Lag = often(rng)/2, 0.2
+	cfg.Faults.AtStep, cfg.Faults.Lag = often(rng)/2, 0.2
 }
 
 func wipedAmidTxns(cfg *Config, rng *rand.Rand) {
@@ -229,7 +229,7 @@ func busyOracle(cfg *Config, rng *rand.Rand) {
 }
 
 func compactors(cfg *Config, rng *rand.Rand) {
-	cfg.Load.Janitors, cfg.Load.Watchers = 2+rng.IntN(2), 4
+	cfg.Load.Compactors, cfg.Load.Watchers = 2+rng.IntN(2), 4
 	cfg.Load.Think = 15 * time.Millisecond
 }
 
@@ -238,9 +238,9 @@ func watchers(cfg *Config, rng *rand.Rand) {
 	cfg.Load.Watchers, cfg.Load.Think = 5, 10*time.Millisecond
 }
 
-func keepers(cfg *Config, rng *rand.Rand) {
+func leaseHolders(cfg *Config, rng *rand.Rand) {
 	elections(cfg, rng)
-	cfg.Load.Keepers, cfg.Load.Think = 4+rng.IntN(4), 30*time.Millisecond
+	cfg.Load.LeaseHolders, cfg.Load.Think = 4+rng.IntN(4), 30*time.Millisecond
 	cfg.Load.Clients, cfg.Load.Length = 2, 12*time.Second
 	cfg.Load.Bankers, cfg.Load.Listers, cfg.Load.Counters = 0, 0, 0
 }

@@ -49,14 +49,14 @@ func stepOf(m *wire.Message) txnStep {
 type StepFault struct {
 	step     txnStep
 	receiver bool
-	harm     harm
+	kind     stepFaultKind
 }
 
-// harm is the fault that strikes a node; peer is the other end of the message.
-type harm uint8
+// stepFaultKind is the fault that strikes a node; peer is the other end of the message.
+type stepFaultKind uint8
 
 const (
-	anyHarm harm = iota
+	anyKind stepFaultKind = iota
 	crashNow
 	crashSoon
 	crashHalfway
@@ -64,10 +64,10 @@ const (
 	sever
 	pause
 	crashAnother
-	harms
+	stepFaultKinds
 )
 
-// armedStepFault is a StepFault that waits for its message. do replaces its harm in
+// armedStepFault is a StepFault that waits for its message. do replaces its kind in
 // tests.
 type armedStepFault struct {
 	StepFault
@@ -80,7 +80,7 @@ func (c *faults) armStepFault() {
 	if a.step == noStep {
 		a.step = stepPrepare + txnStep(c.rng.IntN(int(steps-stepPrepare)))
 		a.receiver = c.chance(0.5)
-		a.harm = crashNow + harm(c.rng.IntN(int(harms-crashNow)))
+		a.kind = crashNow + stepFaultKind(c.rng.IntN(int(stepFaultKinds-crashNow)))
 	}
 	c.stepFault = a
 }
@@ -93,18 +93,18 @@ func (c *faults) triggerStepFault(n *node, peer kv.NodeID, m *wire.Message, rece
 		return
 	}
 	c.stepFault = nil
-	c.probe.struck(FaultAmbush)
-	n.note("ambush", uint64(a.step), 0)
+	c.probe.struck(FaultAtStep)
+	n.note("fault at a step", uint64(a.step), 0)
 	c.trace.sayf("%v is caught at step %d", n.id, a.step)
 	if a.do != nil {
 		a.do(n, peer)
 		return
 	}
-	c.strikeAt(n, peer, a.harm)
+	c.strikeAt(n, peer, a.kind)
 }
 
-// strikeAt does harm to a node.
-func (c *faults) strikeAt(n *node, peer kv.NodeID, h harm) {
+// strikeAt applies a fault to a node.
+func (c *faults) strikeAt(n *node, peer kv.NodeID, h stepFaultKind) {
 	switch h {
 	case crashNow:
 		c.crashFor(n)

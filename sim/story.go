@@ -181,7 +181,7 @@ func (s *subject) mentions(op *Op) bool {
 	if op.Lease != nil && s.leases[op.Lease.Request.ID] {
 		return true
 	}
-	return op.Fate() == Done && s.revisions[op.Revision()]
+	return op.Outcome() == Done && s.revisions[op.Revision()]
 }
 
 // concerns reports whether an operation shares keys with the named ones, and began

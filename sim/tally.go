@@ -20,22 +20,22 @@ type tally struct {
 	// steered runs leaned towards a rare state, calm runs had no faults.
 	runs, steered, calm int
 	events              int
-	deeds               opCounts
+	ops                 opCounts
 	virtual             time.Duration
 	failures            []outcome
 }
 
 // opCounts counts operations, commits, watches, their events, and leases.
 type opCounts struct {
-	// Fates counts the operations by outcome.
-	Fates [Unknown + 1]int
+	// Outcomes counts the operations by outcome.
+	Outcomes [Unknown + 1]int
 	// Told counts the events that watches received.
 	Commits, Watches, Told, Leases int
 }
 
 func (d *opCounts) add(o *opCounts) {
-	for i, n := range o.Fates {
-		d.Fates[i] += n
+	for i, n := range o.Outcomes {
+		d.Outcomes[i] += n
 	}
 	d.Commits += o.Commits
 	d.Watches += o.Watches
@@ -47,7 +47,7 @@ func (d *opCounts) add(o *opCounts) {
 func countOps(h *History) opCounts {
 	d := opCounts{Commits: len(h.Commits), Watches: len(h.Watchings), Leases: len(h.Leases)}
 	for _, op := range h.Ops {
-		d.Fates[op.Fate()]++
+		d.Outcomes[op.Outcome()]++
 	}
 	for _, w := range h.Watchings {
 		for i := range w.Heard {
@@ -61,7 +61,7 @@ func (t *tally) add(o outcome) {
 	t.Coverage.add(&o.Coverage)
 	t.runs++
 	t.events += o.Events
-	t.deeds.add(&o.Ops)
+	t.ops.add(&o.Ops)
 	t.virtual += o.Virtual
 	if o.Run.Steer != "" {
 		t.steered++
@@ -124,10 +124,10 @@ func (t *tally) printWork(w io.Writer, took time.Duration) {
 	fmt.Fprintf(w, "runs\t%d with nothing but their seed, %d that lean towards a rare state, "+
 		"%d in which nothing goes wrong\n", t.runs-t.steered, t.steered, t.calm)
 	fmt.Fprintf(w, "events\t%d\n", t.events)
-	d := &t.deeds
+	d := &t.ops
 	fmt.Fprintf(w, "operations\t%d: %d answered, %d refused, %d of unknown outcome\n",
-		d.Fates[Done]+d.Fates[Refused]+d.Fates[Unknown], d.Fates[Done], d.Fates[Refused],
-		d.Fates[Unknown])
+		d.Outcomes[Done]+d.Outcomes[Refused]+d.Outcomes[Unknown],
+		d.Outcomes[Done], d.Outcomes[Refused], d.Outcomes[Unknown])
 	fmt.Fprintf(w, "checked\t%d revisions, %d events told to %d watches, %d leases\n",
 		d.Commits, d.Told, d.Watches, d.Leases)
 }

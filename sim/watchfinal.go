@@ -82,7 +82,7 @@ func (c *finalChecks) due(w *Watching) kv.Revision {
 	_, last := w.reached()
 	for _, op := range c.history.Ops {
 		past := w.Begun == 0 || w.Request.From == 0 && op.Begin < w.Begun
-		if past || op.Fate() != Done || op.Txn == nil || len(op.Txn.Compares) > 0 ||
+		if past || op.Outcome() != Done || op.Txn == nil || len(op.Txn.Compares) > 0 ||
 			len(op.Txn.Success) != 1 {
 			continue
 		}

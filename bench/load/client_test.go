@@ -63,10 +63,10 @@ func runShortly(t *testing.T, client Client, w *Workload, s *Shape) {
 	}
 }
 
-// liar answers gets with nothing.
-type liar struct{ pb.UnimplementedKVServer }
+// emptyServer answers gets with nothing.
+type emptyServer struct{ pb.UnimplementedKVServer }
 
-func (liar) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, error) {
+func (emptyServer) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, error) {
 	return &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 1}}, nil
 }
 
@@ -77,7 +77,7 @@ func TestWrongAnswersEndRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	server := grpc.NewServer()
-	pb.RegisterKVServer(server, liar{})
+	pb.RegisterKVServer(server, emptyServer{})
 	var running sync.WaitGroup
 	running.Go(func() { _ = server.Serve(listener) })
 	defer running.Wait()

@@ -15,14 +15,14 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// moody serves a put, refuses one, fails one, and leaves one without an answer, in turns.
-type moody struct {
+// flakyServer serves a put, refuses one, fails one, and leaves one without an answer, in turns.
+type flakyServer struct {
 	pb.UnimplementedKVServer
 	mu   sync.Mutex
 	puts int64
 }
 
-func (m *moody) Put(ctx context.Context, _ *pb.PutRequest) (*pb.PutResponse, error) {
+func (m *flakyServer) Put(ctx context.Context, _ *pb.PutRequest) (*pb.PutResponse, error) {
 	m.mu.Lock()
 	m.puts++
 	turn := m.puts % 4
@@ -39,7 +39,7 @@ func (m *moody) Put(ctx context.Context, _ *pb.PutRequest) (*pb.PutResponse, err
 	return &pb.PutResponse{Header: &pb.ResponseHeader{Revision: 1}}, nil
 }
 
-func (m *moody) asked() int64 {
+func (m *flakyServer) asked() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.puts
@@ -52,7 +52,7 @@ func TestFlood(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, m := grpc.NewServer(), &moody{}
+	server, m := grpc.NewServer(), &flakyServer{}
 	pb.RegisterKVServer(server, m)
 	var running sync.WaitGroup
 	running.Go(func() { _ = server.Serve(listener) })
