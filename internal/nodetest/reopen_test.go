@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"strconv"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/processes"
 )
 
 const (
@@ -72,28 +74,23 @@ func reopenConfig(dir string) node.Config {
 // loadAndKill loads dir in a separate process, and kills it.
 func loadAndKill(t *testing.T, dir string, keys int) {
 	t.Helper()
-	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(exe)
-	cmd.Env = append(os.Environ(), loadVariable+"="+strconv.Itoa(keys), dirVariable+"="+dir)
-	cmd.Stderr = os.Stderr
-	stdin, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
+	var stdout io.Reader
+	loader := processes.Process{Command: func() (*exec.Cmd, error) {
+		exe, err := os.Executable()
+		if err != nil {
+			return nil, err
+		}
+		cmd := exec.Command(exe)
+		cmd.Env = append(os.Environ(), loadVariable+"="+strconv.Itoa(keys), dirVariable+"="+dir)
+		cmd.Stderr = os.Stderr
+		stdout, err = cmd.StdoutPipe()
+		return cmd, err
+	}}
+	if err := loader.Start(); err != nil {
 		t.Fatal(err)
 	}
 	line, err := bufio.NewReader(stdout).ReadString('\n')
-	_ = cmd.Process.Kill()
-	_ = cmd.Wait()
-	_ = stdin.Close()
+	loader.Kill()
 	if err != nil || line != "loaded\n" {
 		t.Fatalf("the loader said %q, %v", line, err)
 	}
