@@ -12,7 +12,7 @@ type Report struct {
 	Operations []Operation `json:"operations"`
 	// Errors counts failed operations by kind; they are in no other number.
 	Errors map[string]int64 `json:"errors"`
-	// Wrote tells that there may be keys of the run, Unsure that some may come about
+	// Wrote tells that keys of the run may exist. Unsure tells that more may appear
 	// later: their puts were not answered.
 	Wrote  bool `json:"-"`
 	Unsure bool `json:"-"`

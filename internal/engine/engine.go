@@ -132,9 +132,8 @@ type Engine interface {
 	// engine keeps the state's data while it is open.
 	NewSnapshot() Snapshot
 
-	// NewIngest begins the replacement of everything in spans. Spans are
-	// sorted and do not overlap. The caller sees to it that nobody writes
-	// to the spans meanwhile.
+	// NewIngest begins to replace everything in spans. Spans are sorted and do not
+	// overlap. The caller must not write to the spans meanwhile.
 	NewIngest(spans []Span) (Ingest, error)
 
 	// Reclaim says that about so many bytes of keys and values were deleted from span.

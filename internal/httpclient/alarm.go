@@ -17,8 +17,8 @@ func (c *Client) Alarms(ctx context.Context) ([]kv.Alarm, error) {
 	return c.alarms(ctx, &call{method: http.MethodGet, path: alarmsPath})
 }
 
-// ClearAlarms clears the alarms of a node and of a kind, 0 of either being all,
-// and returns those that were raised.
+// ClearAlarms clears the alarms of a node and of a kind, and returns those that were
+// raised. 0 stands for all nodes, or all kinds.
 func (c *Client) ClearAlarms(ctx context.Context, of kv.Alarm) ([]kv.Alarm, error) {
 	query := url.Values{}
 	if of.Node != 0 {

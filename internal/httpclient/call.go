@@ -50,7 +50,7 @@ func (r *reply) revision() kv.Revision {
 	return kv.Revision(r.number(kvjson.Revision))
 }
 
-// number returns the header name as a number, 0 if it is none.
+// number returns the value of a header as a number, 0 if it is not one.
 func (r *reply) number(name string) int64 {
 	n, err := strconv.ParseInt(r.header.Get(name), 10, 64)
 	if err != nil {
@@ -59,8 +59,8 @@ func (r *reply) number(name string) int64 {
 	return n
 }
 
-// do sends call to the endpoint that worked last, or to those behind it
-// where the rules of the package allow. The reply is a success.
+// do sends call to the endpoint that worked last, and to the next ones if the rules of
+// the package allow it. It returns a reply only for a success.
 func (c *Client) do(ctx context.Context, call *call) (*reply, error) {
 	var got *reply
 	err := c.eachEndpoint(ctx, func(to *url.URL) (answered bool, err error) {
@@ -211,7 +211,8 @@ func (r *reply) failure(call *call) error {
 	return err
 }
 
-// strange is an answer that no node gave: a proxy's, or another program's.
+// strange returns the error for an answer that is not a node's, but a proxy's or another
+// program's.
 func (r *reply) strange(call *call) error {
 	err := fmt.Errorf("%s: the answer, with status %d, is not from a client port of Miruvor",
 		r.endpoint.Host, r.status)
@@ -220,7 +221,7 @@ func (r *reply) strange(call *call) error {
 		err = fmt.Errorf("%w: %s", err, line)
 	}
 	switch {
-	// The port for peers says which to take, one with TLS what to write.
+	// A peer port answers which port to use, a port with TLS which address to write.
 	case r.status == http.StatusMisdirectedRequest,
 		r.status == http.StatusBadRequest && len(r.body) > 0:
 		return &tryNextError{fmt.Errorf("%s: %s", r.endpoint.Host, firstLine(r.body))}

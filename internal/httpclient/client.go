@@ -13,8 +13,8 @@
 // Every endpoint answers for the whole cluster, so the client stays with one
 // that works.
 //
-// A watch is a request whose answer does not end (see watch.go). When it does
-// all the same, another takes over at the next revision:
+// A watch is a request whose answer does not end (see watch.go). If it does end, another
+// request continues at the next revision:
 //
 //	stream ── watch ── connection ── connection …
 //	  │         └ goroutine: reads a connection, opens the next
@@ -65,7 +65,7 @@ type Client struct {
 
 var _ kv.Store = (*Client)(nil)
 
-// New is a client of opts.Endpoints. It connects when it is first used.
+// New returns a client of opts.Endpoints. It connects when it is first used.
 func New(opts Options) (*Client, error) {
 	if len(opts.Endpoints) == 0 {
 		return nil, kv.Invalid("endpoints: there are none, one is needed")

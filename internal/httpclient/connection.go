@@ -23,15 +23,15 @@ const (
 	silenceMax = 45 * time.Second
 )
 
-// connection is the answer to a watch under way, a message a line.
+// connection is the open response to a watch. Each line is a message.
 type connection struct {
 	endpoint *url.URL
 	// name is the endpoint's name of the watch.
 	name string
 	// began is the revision that was current when the watch began.
 	began kv.Revision
-	// round is the question for progress that the connection answers, without
-	// being asked or because it was. The stream's mutex guards it.
+	// round is the progress request that the connection answers, whether or not it was
+	// asked to. The stream's mutex guards it.
 	round  *round
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -42,7 +42,7 @@ type connection struct {
 // compactedError refuses a watch from a compacted revision.
 type compactedError struct {
 	error
-	// oldest is what could be watched from instead.
+	// oldest is the oldest revision that can be watched.
 	oldest kv.Revision
 }
 
@@ -107,7 +107,7 @@ func (r *reply) refusal(ctx context.Context, call *call, body io.ReadCloser) err
 	}
 	var p kvjson.Problem
 	if json.Unmarshal(r.body, &p) != nil || p.Compacted == 0 {
-		// The node could not tell; the current revision surely is not too old.
+		// The node did not name it. The current revision is certainly not compacted.
 		p.Compacted = r.revision()
 	}
 	return &compactedError{error: err, oldest: p.Compacted}

@@ -32,8 +32,8 @@ func (c *Client) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, e
 	return got.revision(), nil
 }
 
-// LeaseKeepAlive implements kv.Store. It may be sent twice, which does what
-// once does.
+// LeaseKeepAlive implements kv.Store. It may be sent twice, which has the same effect as
+// once.
 func (c *Client) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
 	return c.lease(ctx, &call{method: http.MethodPost, path: leasePath(id) + "/keepalive"})
 }

@@ -12,10 +12,9 @@ import (
 // target. The nodes of open connections are asked to send their progress at once;
 // connections that are opened later send it anyway.
 type round struct {
-	// target is a revision that was current after the question, 0 until that
-	// is known.
+	// target is a revision that was current after the request, 0 until that is known.
 	target kv.Revision
-	// left are the watches that are not there yet.
+	// left are the watches that have not reached target yet.
 	left map[kv.WatchID]bool
 	// reached is the lowest revision reported so far, RevisionMax at first.
 	reached kv.Revision
@@ -36,7 +35,7 @@ func (s *stream) Progress() {
 	}
 }
 
-// beginRound answers the calls of Progress so far. The stream is locked.
+// beginRound starts a round for all calls of Progress so far. The stream is locked.
 func (s *stream) beginRound() {
 	r := &round{left: map[kv.WatchID]bool{}, reached: kv.RevisionMax, answers: s.asked}
 	s.round, s.asked = r, 0
@@ -48,7 +47,7 @@ func (s *stream) beginRound() {
 	s.running.Go(func() { s.askAll(r) })
 }
 
-// askAll has all watches of a round tell their progress.
+// askAll requests the progress of all watches of a round.
 func (s *stream) askAll(r *round) {
 	target := s.current()
 	s.mu.Lock()
@@ -80,8 +79,8 @@ func (c *Client) askProgress(ctx context.Context, conn *connection) {
 	}
 }
 
-// opened notes the connection that w is on now, nil if none, and tells whether
-// it has to be asked for the progress of a round that began meanwhile.
+// opened records w's current connection, nil if it has none. It reports whether that must
+// be asked for progress, because a round began meanwhile.
 func (s *stream) opened(w *watch, conn *connection) (ask bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,8 +89,8 @@ func (s *stream) opened(w *watch, conn *connection) (ask bool) {
 	return conn != nil && r != nil && r.target != 0 && r.left[w.id] && conn.round != r
 }
 
-// targeted is the round under way, if it is known where it leads: a request
-// from now on is told soon enough.
+// targeted returns the running round if its target is known, otherwise nil. A connection
+// that is opened from now on answers that round by itself.
 func (s *stream) targeted() *round {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -152,7 +151,7 @@ func (s *stream) endRound() {
 	})
 }
 
-// current is the cluster's revision, 0 if the stream ends before it is known.
+// current returns the cluster's revision, 0 if the stream ends before it is known.
 func (s *stream) current() kv.Revision {
 	var pause backoff
 	for {

@@ -14,7 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kvjson"
 )
 
-// The bounds of a page that a node grants.
+// The largest page that a node sends.
 const (
 	pageKeysMax = 10_000
 	scanKeys    = 1000

@@ -28,8 +28,8 @@ type stream struct {
 	closed  bool
 	last    kv.WatchID
 	watches map[kv.WatchID]*watch
-	// round is the question for progress under way; asked counts the calls of
-	// Progress that came too late for it.
+	// round is the running progress request; asked counts the calls of Progress that came
+	// too late for it.
 	round *round
 	asked int
 }
@@ -78,7 +78,7 @@ func (s *stream) Add(req kv.WatchRequest) (kv.WatchID, error) {
 	return w.id, nil
 }
 
-// join makes w, which conn was opened for, one of the stream's watches.
+// join adds w, with its connection, to the stream's watches.
 func (s *stream) join(w *watch, conn *connection) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +146,7 @@ func (s *stream) wanted(resp *kv.WatchResponse) bool {
 	return w != nil
 }
 
-// Close implements kv.WatchStream. It waits until no request is under way.
+// Close implements kv.WatchStream. It waits until all requests have ended.
 func (s *stream) Close() {
 	s.mu.Lock()
 	s.closed = true

@@ -101,7 +101,8 @@ func (w *watch) run(conn *connection) {
 	w.stream.end(w)
 }
 
-// isRefusal reports whether somebody may not watch, which another try does not change.
+// isRefusal reports whether err says that the user may not watch. A retry does not change
+// that.
 func isRefusal(err error) bool {
 	return errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrUnauthenticated)
 }

@@ -73,8 +73,8 @@ func isAnswer(req *kv.TxnRequest, resp *kv.TxnResponse) bool {
 	})
 }
 
-// lacksRequest tells whether an operation of req, at any depth, holds none. A
-// store has an error of its own for that; over HTTP it is one of many mistakes.
+// lacksRequest reports whether an operation of req, at any depth, is empty. A store has
+// its own error for that, which HTTP does not tell from other invalid requests.
 func lacksRequest(req *kv.TxnRequest) bool {
 	lacks := func(op kv.Op) bool {
 		if op.Txn != nil {
@@ -85,8 +85,8 @@ func lacksRequest(req *kv.TxnRequest) bool {
 	return slices.ContainsFunc(req.Success, lacks) || slices.ContainsFunc(req.Failure, lacks)
 }
 
-// isPlainPut tells whether op sets a key to a value, and no more. A lease that
-// cannot be goes as JSON, where the store says so.
+// isPlainPut reports whether op only sets a key to a value. A put with an invalid lease
+// goes as JSON, so that the store refuses it.
 func isPlainPut(op kv.Op) bool {
 	put := op.Put
 	return op.Range == nil && op.Delete == nil && op.Txn == nil && isRoutable(put.Key) &&
@@ -144,8 +144,8 @@ func isKeyNotFound(got *reply, err error) bool {
 	return got.status == http.StatusNotFound && errors.Is(err, kv.ErrKeyNotFound)
 }
 
-// keyPath is the route of a key. Every slash is escaped, so the key is one
-// segment, and so are dots where a proxy could take that for a direction.
+// keyPath returns the route of a key. It escapes every slash, so that the key is one
+// segment, and dots that a proxy could take for a relative path.
 func keyPath(key []byte) string {
 	switch string(key) {
 	case ".":

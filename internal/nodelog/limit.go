@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// burstMax is how many lines of a message are written at once, if there were none
-	// for long.
+	// burstMax is how many lines of one message are written at once, after a long time
+	// without it.
 	burstMax = 100
-	// repeatPause is the time between lines of a message that goes on and on.
+	// repeatPause is the time between two lines of a message that keeps coming.
 	repeatPause = 10 * time.Second
-	// messagesMax bounds how many messages are told apart.
+	// messagesMax bounds the messages that are counted separately.
 	messagesMax = 1000
 )
 
@@ -31,12 +31,12 @@ type message struct {
 	text  string
 }
 
-// repeats is what a message has used up of what it may take.
+// repeats is the rate limit of one message.
 type repeats struct {
-	// free is when the whole burst is there again.
+	// free is when a whole burst is allowed again.
 	free time.Time
-	// left counts the lines that were left out since the last that was written; latest
-	// writes the last of them, and timer has that done.
+	// left counts the lines left out since the last written one. latest writes the last
+	// of them, when timer fires.
 	left   int
 	latest func(left int)
 	timer  *time.Timer
@@ -44,7 +44,7 @@ type repeats struct {
 
 func newLimiter() *limiter { return &limiter{messages: map[message]*repeats{}} }
 
-// of is the state of a message. The caller holds the lock.
+// of returns the state of a message. The caller holds the lock.
 func (l *limiter) of(m message) *repeats {
 	if r := l.messages[m]; r != nil {
 		return r
@@ -72,8 +72,8 @@ func (l *limiter) forget() {
 	}
 }
 
-// pass has write called with 0 at once, or later if m comes too often; only the latest
-// is, then, with how many were left out before it.
+// pass calls write with 0 at once, unless m comes too often. Then it calls only the
+// latest write, later, with the number of lines left out before it.
 func (l *limiter) pass(m message, write func(left int)) {
 	l.mu.Lock()
 	r := l.of(m)
@@ -122,12 +122,12 @@ func (l *limiter) flush() {
 	}
 }
 
-// wait is how long it takes until there is room for a line.
+// wait returns how long it takes until a line is allowed.
 func (r *repeats) wait() time.Duration {
 	return time.Until(r.free.Add(-(burstMax - 1) * repeatPause))
 }
 
-// take takes the room of a line.
+// take counts a line against the limit.
 func (r *repeats) take() {
 	if now := time.Now(); r.free.Before(now) {
 		r.free = now
@@ -135,7 +135,8 @@ func (r *repeats) take() {
 	r.free = r.free.Add(repeatPause)
 }
 
-// Limit is next, but leaves out what repeats. It is for processes without a Log.
+// Limit returns a handler that passes records to next, but leaves out repeated ones. It
+// is for processes without a Log.
 func Limit(next slog.Handler) slog.Handler { return &limited{next, newLimiter()} }
 
 // limited is a handler that leaves out what repeats.

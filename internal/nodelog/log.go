@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	// queueBytesMax is what waits for a reader at most.
+	// queueBytesMax bounds the lines that wait for a reader.
 	queueBytesMax = 1 << 20
-	// againPause is when a note of missing lines is tried again, if no line comes.
+	// againPause is the time until a note about missing lines is tried again, if no line
+	// comes.
 	againPause = 5 * time.Second
-	// fullPause follows a descriptor's word that it takes nothing at the moment.
+	// fullPause is the pause after a descriptor has refused a write for the moment.
 	fullPause = 20 * time.Millisecond
 	// stillMax is how long Close waits while nothing gets through, closingMax how long
 	// it waits at all.
@@ -37,7 +38,7 @@ type Log struct {
 	mu    sync.Mutex
 	queue []line
 	bytes int
-	// missing counts the lines that were not taken since the last that was.
+	// missing counts the lines that were dropped since the last queued one.
 	missing int
 	closing bool
 	// wake has a token when there is something to do; done is closed at the end.
@@ -47,26 +48,26 @@ type Log struct {
 	written, unread atomic.Int64
 }
 
-// line is a line that waits, behind so many that are missing.
+// line is a queued line, with the number of lines that are missing before it.
 type line struct {
 	missing int
 	text    []byte
 }
 
-// New has lines written to w, in a form that notes of missing lines have, too. Close
-// it at the end of the process.
+// New returns a Log that writes lines to w. form formats its notes about missing lines.
+// Close it at the end of the process.
 func New(w io.Writer, form Form) *Log {
 	l := &Log{
-		out: &output{w: newDetour(w)}, form: form, limit: newLimiter(),
+		out: &output{w: newRedirect(w)}, form: form, limit: newLimiter(),
 		wake: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 	go l.run()
 	return l
 }
 
-// Handler is for loggers that write by way of w, which ends in l and may be l itself.
-// Their messages must be constant, with facts as attributes: what has the same text is
-// taken for the same.
+// Handler returns a handler that writes to w, which is l or passes lines on to l.
+// Messages must be constant, with facts as attributes: lines with the same message count
+// as repeats.
 func (l *Log) Handler(w io.Writer) slog.Handler {
 	return &limited{next: l.form(w), limit: l.limit}
 }
@@ -95,7 +96,7 @@ func (l *Log) stir() {
 	}
 }
 
-// Close writes what waits, for as long as somebody takes it. What comes later is lost.
+// Close writes the queued lines, as long as somebody reads them. Later lines are lost.
 func (l *Log) Close() {
 	l.limit.flush()
 	l.mu.Lock()
@@ -144,8 +145,8 @@ func (l *Log) run() {
 	}
 }
 
-// next is the line that comes next. If there is none it has no text, but may tell of
-// missing ones.
+// next removes and returns the next line. If the queue is empty, the line has no text,
+// but may count missing ones.
 func (l *Log) next() (next line, closing bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -173,8 +174,8 @@ func (l *Log) rest(again bool) {
 	}
 }
 
-// write reports whether text got through, behind a note of missing lines if there are
-// any.
+// write writes text, after a note about missing lines if there are any. It reports
+// whether text got through.
 func (l *Log) write(missing int, text []byte) bool {
 	if missing > 0 {
 		text = append(l.note(missing), text...)
@@ -186,7 +187,7 @@ func (l *Log) write(missing int, text []byte) bool {
 	return true
 }
 
-// note is a line about those that are missing.
+// note returns a line that says how many lines are missing.
 func (l *Log) note(missing int) []byte {
 	var text bytes.Buffer
 	r := slog.NewRecord(time.Now(), slog.LevelWarn,
@@ -196,7 +197,7 @@ func (l *Log) note(missing int) []byte {
 	return text.Bytes()
 }
 
-// output is where lines go in the end.
+// output is the writer that gets the lines.
 type output struct {
 	w io.Writer
 	// open says that the last line has no end yet, torn that it never gets its rest.

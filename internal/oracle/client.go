@@ -5,16 +5,16 @@ import (
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
-// pipelineMax bounds the batches under way. With a single one, a new request would wait
+// pipelineMax bounds the unanswered batches. With a single one, a new request would wait
 // up to two round trips instead of one.
 const pipelineMax = 2
 
 // requestMax bounds the revisions of a batch, far below what the oracle refuses.
 const requestMax = 50_000
 
-// RevisionRequest asks for Count revisions, or with Count 0 for the last one handed
-// out. Granted is called with the base, as wire.OracleResponse describes it; Lost if no
-// answer will come, so that the caller may ask again.
+// RevisionRequest asks for Count revisions, or with Count 0 for the last assigned one.
+// Granted is called with the base, as wire.OracleResponse describes it; Lost if no answer
+// will come, so that the caller may ask again.
 type RevisionRequest struct {
 	Count   uint32
 	Granted func(now wire.Instant, base kv.Revision)
@@ -62,7 +62,7 @@ func (c *Client) Next() *Batch {
 	return b
 }
 
-// Answer hands out the revisions from base on, in the order of the requests.
+// Answer distributes the revisions from base on, in the order of the requests.
 func (c *Client) Answer(now wire.Instant, b *Batch, base kv.Revision) {
 	c.pending--
 	for _, d := range b.requests {

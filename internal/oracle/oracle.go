@@ -30,27 +30,27 @@ type Window struct {
 	First, Max kv.Revision
 }
 
-// orDefault is a window to work with.
+// orDefault returns the window, or the default for the zero value.
 func (w Window) orDefault() Window {
 	return Window{First: cmp.Or(w.First, 1_000), Max: cmp.Or(w.Max, 1_000_000)}
 }
 
-// Oracle is the counter. Its zero value follows (it serves nobody).
+// Oracle is the counter. Its zero value is stopped, and assigns nothing.
 type Oracle struct {
 	// Window is set before the first term.
 	Window Window
 	// leading is true between Start and Stop, serving once the first mark
 	// of the term is committed.
 	leading, serving, released bool
-	// last was handed out last; mark is committed: last <= mark.
+	// last is the last assigned revision, mark the committed mark: last <= mark.
 	last, mark kv.Revision
-	// proposed is a mark on its way through the log, 0 if none is.
+	// proposed is a mark that is proposed but not applied, 0 if there is none.
 	proposed kv.Revision
 	window   kv.Revision
 }
 
-// Start begins a term. mark is the one that the log ends with. The returned
-// mark has to be committed in this term before anything is handed out.
+// Start begins a term. mark is the last one in the log. The returned mark must be
+// committed in this term before any revision is assigned.
 func (o *Oracle) Start(mark kv.Revision) kv.Revision {
 	first := o.Window.orDefault().First
 	*o = Oracle{Window: o.Window, leading: true, last: mark, mark: mark, window: first}
@@ -76,12 +76,12 @@ func (o *Oracle) Committed(mark kv.Revision) {
 // Serving reports whether Take may succeed.
 func (o *Oracle) Serving() bool { return o.serving }
 
-// Last is the revision handed out last; it is meaningful while Serving.
+// Last returns the last assigned revision. It is meaningful while Serving.
 func (o *Oracle) Last() kv.Revision { return o.last }
 
-// Take hands out count revisions beginning at base; base-1 is the last one
-// handed out before. It fails while not Serving, or if the mark is too
-// near: then Extend asks for a higher one and the caller tries again later.
+// Take assigns count revisions from base on; base-1 is the last one assigned before. It
+// fails while not Serving, or if the mark is too near: then Extend returns a higher one,
+// and the caller tries again later.
 func (o *Oracle) Take(count uint32) (base kv.Revision, ok bool) {
 	if !o.serving || o.last+kv.Revision(count) > o.mark {
 		return 0, false
@@ -91,10 +91,9 @@ func (o *Oracle) Take(count uint32) (base kv.Revision, ok bool) {
 	return base, true
 }
 
-// Extend returns the mark to commit next, when less than half a window is
-// left above last plus the need that waits. It returns false while a mark is
-// on its way. The window doubles each time, because a window that lasts is
-// asked for seldom.
+// Extend returns the next mark to commit, once less than half a window is left after the
+// waiting requests. It returns false while a mark is proposed. The window doubles each
+// time, so that a busy oracle needs few marks.
 func (o *Oracle) Extend(need uint32) (mark kv.Revision, ok bool) {
 	if !o.serving || o.proposed != 0 {
 		return 0, false
@@ -120,9 +119,8 @@ func (o *Oracle) Retry() (mark kv.Revision, ok bool) {
 	return o.proposed, true
 }
 
-// Release ends the handing out for this term and returns the exact mark to
-// commit, so that a successor continues without a gap. It returns false if
-// the term was not serving.
+// Release stops assigning revisions for this term. It returns the exact mark to commit,
+// so that a successor continues without a gap, or false if the term was not serving.
 func (o *Oracle) Release() (mark kv.Revision, ok bool) {
 	if !o.serving {
 		return 0, false

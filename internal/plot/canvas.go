@@ -8,12 +8,13 @@ import (
 	"strings"
 )
 
-// Canvas is a picture under way: elements of SVG, each above those before it. Places
-// and lengths are in pixels, from the upper left. It keeps the first error for Close.
+// Canvas is an SVG picture that is being drawn; each element covers those before it.
+// Positions and lengths are in pixels, from the upper left. It keeps the first error for
+// Close.
 type Canvas struct{ to *bufio.Writer }
 
-// baseStyle works on light and on dark pages: the ground stays transparent, and text
-// is a grey that both bear, until the viewer says which it is.
+// baseStyle works on light and on dark pages: the background stays transparent, and text
+// is a grey that can be read on both, unless the viewer names its color scheme.
 const baseStyle = `text { font: 12px system-ui, sans-serif; fill: #76808a }
 .head { font-weight: 600 } .faint { font-size: 11px }
 .rule { stroke: #8c959f; stroke-opacity: .3 }

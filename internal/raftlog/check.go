@@ -34,9 +34,9 @@ func corrupt(file string, offset int64, what string) error {
 	return corruptError{Problem{File: file, Offset: offset, What: what}}
 }
 
-// Check reads the log of a stopped node and returns all problems, with file and offset;
-// a torn tail is none. It changes nothing. An error means that it could not check: the
-// directory or a file can't be read, or the format is newer than this program
+// Check reads the log of a stopped node and returns all problems, with file and offset; a
+// torn tail is not a problem. It changes nothing. An error means that it could not check:
+// the directory or a file can't be read, or the format is newer than this program
 // (ErrNewerVersion).
 func Check(fs vfs.FS, dir string) ([]Problem, error) {
 	_, problems, err := Inspect(fs, dir)

@@ -303,8 +303,7 @@ func (r *replay) readHead(in *scanner, s *segment) error {
 	return r.missesNoted(s.head.id)
 }
 
-// missesNoted makes a problem of it if the note tells of a segment behind the
-// newest one.
+// missesNoted reports a problem if the note names a segment after the newest one.
 func (r *replay) missesNoted(newest uint64) error {
 	if r.noted.File <= newest {
 		return nil

@@ -5,7 +5,7 @@
 // It owns one try of one transaction, and has no clock, node or network: package worker
 // sends the requests and asks the oracle, package replica holds the locks.
 //
-//	New ──> Prepares ──> every shard locks its keys and reads them
+//	New ──> Requests ──> every shard locks its keys and reads them
 //	                               │ Prepared
 //	Evaluate <─────────────────────┘       the whole transaction, here, once
 //	   │ a revision of the oracle, taken after all are prepared

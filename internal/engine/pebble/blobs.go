@@ -23,7 +23,7 @@ import (
 // keys and references only. Pebble opens a blob file when it reads a value of it, and looks
 // for none when it is opened itself.
 
-// blobFiles are the numbers of the blob files that there are.
+// blobFiles has the numbers of the existing blob files.
 type blobFiles struct {
 	mu      sync.Mutex
 	numbers map[uint64]bool

@@ -84,7 +84,7 @@ func (e *events) valueDamage(err error) error {
 	return d
 }
 
-// readDamage is the damage that a read met, if err tells of any.
+// readDamage returns the damage that a read met, if err reports any.
 func readDamage(err error) (Damage, bool) {
 	info := pebble.ExtractDataCorruptionInfo(err)
 	if info == nil {

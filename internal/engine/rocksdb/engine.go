@@ -134,7 +134,7 @@ func (e *Engine) rocksOptions() C.rocks_options {
 	}
 }
 
-// tablesOpen returns the option for a limit of open tables; -1 is none.
+// tablesOpen returns the option for a limit of open tables; -1 means no limit.
 func tablesOpen(most int) C.int {
 	if most >= engine.TablesDefault {
 		return -1

@@ -9,27 +9,27 @@ import (
 )
 
 const (
-	// lookPause is how often it is looked whether somebody reads standard error.
+	// lookPause is the time between two checks whether somebody reads standard error.
 	lookPause = 500 * time.Millisecond
-	// looksMax is how often nothing may have been read until nobody seems to.
+	// looksMax is the number of checks without progress after which it counts as unread.
 	looksMax = 4
 )
 
-// detour has the text of a panic go nowhere while nobody reads standard error: the Go
-// runtime writes it there with all else at a halt, and would wait for ever.
-type detour struct {
-	// stderr is standard error under a number of its own.
+// redirect sends standard error to os.DevNull while nobody reads it. The Go runtime
+// writes the text of a panic there with all goroutines stopped, and would wait for ever.
+type redirect struct {
+	// stderr is a copy of the descriptor of standard error.
 	stderr *os.File
-	// pending asks how many bytes of it nobody has read yet.
+	// pending returns how many bytes of it nobody has read yet.
 	pending uint
-	// still counts the looks at which there was no progress, before which so many bytes
-	// were pending.
+	// still counts the checks without progress. before is the number of pending bytes at
+	// the previous check.
 	still, before int
 	away          bool
 }
 
-// newDetour returns what to write to instead of w.
-func newDetour(w io.Writer) io.Writer {
+// newRedirect returns what to write to instead of w.
+func newRedirect(w io.Writer) io.Writer {
 	if file, ok := w.(*os.File); !ok || file != os.Stderr {
 		return w
 	}
@@ -41,7 +41,7 @@ func newDetour(w io.Writer) io.Writer {
 	if err != nil {
 		return w
 	}
-	d := &detour{stderr: os.NewFile(uintptr(fd), os.Stderr.Name()), pending: unix.TIOCOUTQ}
+	d := &redirect{stderr: os.NewFile(uintptr(fd), os.Stderr.Name()), pending: unix.TIOCOUTQ}
 	if info.Mode()&os.ModeNamedPipe != 0 {
 		d.pending = unix.TIOCINQ
 	}
@@ -49,8 +49,8 @@ func newDetour(w io.Writer) io.Writer {
 	return d.stderr
 }
 
-// watch begins and ends the detour for as long as the process lives.
-func (d *detour) watch() {
+// watch starts and ends the redirection, as long as the process runs.
+func (d *redirect) watch() {
 	fd := int(d.stderr.Fd())
 	for range time.Tick(lookPause) {
 		pending, err := unix.IoctlGetInt(fd, d.pending)
@@ -70,7 +70,7 @@ func (d *detour) watch() {
 }
 
 // toNowhere reports whether standard error is os.DevNull now.
-func (d *detour) toNowhere() bool {
+func (d *redirect) toNowhere() bool {
 	nowhere, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {
 		return false
