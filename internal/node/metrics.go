@@ -187,7 +187,7 @@ func (s sink) watches(l *watch.Load) {
 	s.put(watchSlow, float64(l.Slow))
 	s.put(watchQueueBytes, float64(l.QueueBytes))
 	s.put(watchEvents, float64(l.Events))
-	s.put(watchChases, float64(l.CatchUps))
+	s.put(watchCatchUps, float64(l.CatchUps))
 }
 
 func (s sink) space(sp *space) {

@@ -125,8 +125,8 @@ var (
 		"Watches that are behind: new, catching up, or not read by their clients.")
 	watchQueueBytes = declare("watch_queue_bytes",
 		"Approximate bytes of events that clients have not read yet.")
-	watchEvents = declare("watch_events_total", "Events delivered to watches.")
-	watchChases = declare("watch_catch_ups_total",
+	watchEvents   = declare("watch_events_total", "Events delivered to watches.")
+	watchCatchUps = declare("watch_catch_ups_total",
 		"Times that a watch that was behind read its events from the history.")
 )
 

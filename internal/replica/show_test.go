@@ -170,7 +170,7 @@ func showPairs(r *kv.RangeResponse) string {
 	return b.String()
 }
 
-func showParcel(p message) string {
+func showMessage(p message) string {
 	m := p.msg.Msg
 	text := fmt.Sprintf("%v → %v %v term %d", p.from, p.to, m.GetType(), m.GetTerm())
 	if n := len(m.GetEntries()); n > 0 {

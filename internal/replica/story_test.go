@@ -267,14 +267,14 @@ func (s *story) take(do func(*cluster, message)) {
 	}
 	s.c.messages = rest
 	for _, p := range chosen {
-		s.c.sayf("%s", showParcel(p))
+		s.c.sayf("%s", showMessage(p))
 		do(s.c, p)
 	}
 }
 
 func (s *story) messages() {
 	for _, p := range s.c.messages {
-		s.c.sayf("%s", showParcel(p))
+		s.c.sayf("%s", showMessage(p))
 	}
 }
 
