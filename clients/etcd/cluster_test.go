@@ -1,24 +1,22 @@
 package etcd
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"github.com/miruvor/miruvor/internal/processes"
 )
 
 const (
@@ -45,10 +43,19 @@ type cluster struct {
 
 // process is a node. It can be started again once it has ended.
 type process struct {
-	program string
-	args    []string
-	cmd     *exec.Cmd
-	output  bytes.Buffer
+	processes.Process
+	args   []string
+	output processes.Output
+}
+
+func newProcess(program string, args []string) *process {
+	p := &process{args: args}
+	p.Command = func() (*exec.Cmd, error) {
+		cmd := exec.Command(program, args...)
+		cmd.Stdout, cmd.Stderr = &p.output, &p.output
+		return cmd, nil
+	}
+	return p
 }
 
 // member is a node that is to be started.
@@ -113,26 +120,13 @@ func (c *cluster) start(s system, dir string) error {
 		c.endpoints = append(c.endpoints, scheme+m.client)
 	}
 	for _, m := range all {
-		p := &process{}
-		p.program, p.args = s.command(c.shape, m, all)
-		if err := p.start(); err != nil {
+		p := newProcess(s.command(c.shape, m, all))
+		if err := p.Start(); err != nil {
 			return err
 		}
 		c.processes = append(c.processes, p)
 	}
 	return c.awaitReady()
-}
-
-func (p *process) start() error {
-	p.cmd = exec.Command(p.program, p.args...)
-	p.cmd.Stdout, p.cmd.Stderr = &p.output, &p.output
-	return p.cmd.Start()
-}
-
-// kill ends a process as kill -9 does.
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill()
-	_ = p.cmd.Wait()
 }
 
 // awaitReady waits until every node answers a read of the whole key space, and
@@ -173,41 +167,27 @@ func ready(ctx context.Context, client *clientv3.Client) error {
 
 // stop ends the processes and waits until they are gone.
 func (c *cluster) stop() {
+	var stopping sync.WaitGroup
 	for _, p := range c.processes {
-		_ = p.cmd.Process.Signal(syscall.SIGTERM)
+		stopping.Go(func() {
+			_ = p.Stop(stopTimeout) // Wait also tells of a process that ended earlier
+			if err := p.Wait(); err != nil && !strings.Contains(err.Error(), "terminated") {
+				fmt.Fprintf(os.Stderr, "%v: %v\n%s\n", p.args, err, &p.output)
+			}
+		})
 	}
-	for _, p := range c.processes {
-		timer := time.AfterFunc(stopTimeout, func() { _ = p.cmd.Process.Kill() })
-		if err := p.cmd.Wait(); err != nil && !strings.Contains(err.Error(), "terminated") {
-			fmt.Fprintf(os.Stderr, "%v: %v\n%s\n", p.cmd.Args, err, &p.output)
-		}
-		timer.Stop()
-	}
+	stopping.Wait()
 }
 
-// portsGiven are the ports that freeAddrs has returned. Whoever got them may not listen yet.
-var portsGiven sync.Map
-
-// freeAddrs are addresses on loopback that nobody listens on, below the ports
-// that systems give to outgoing connections.
-func freeAddrs(n int) ([]string, error) {
-	var addrs []string
-	for range 1000 {
-		if len(addrs) == n {
-			return addrs, nil
+// freeAddrs are n addresses on loopback that nobody listens on.
+func freeAddrs(n int) (addrs []string, err error) {
+	addrs = make([]string, n)
+	for i := range addrs {
+		if addrs[i], err = processes.FreeAddress(); err != nil {
+			return nil, err
 		}
-		port := 20_000 + rand.IntN(10_000)
-		if _, given := portsGiven.LoadOrStore(port, true); given {
-			continue
-		}
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			continue
-		}
-		defer func() { _ = l.Close() }()
-		addrs = append(addrs, l.Addr().String())
 	}
-	return nil, errors.New("no free ports")
+	return addrs, nil
 }
 
 // newClient is a client of all nodes, or of some.

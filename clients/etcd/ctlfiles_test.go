@@ -96,7 +96,7 @@ func TestCtlSurvives(t *testing.T) {
 		teller.start(t, "lock", "lock log/ctllock")
 		teller.read(t, "lock", 1)
 		for i, p := range c.processes {
-			p.kill()
+			p.Kill()
 			key := fmt.Sprint("log/ctl/", i)
 			for _, step := range []struct{ command, want string }{
 				{"put " + key + " down", "OK\n"},
@@ -113,7 +113,7 @@ func TestCtlSurvives(t *testing.T) {
 			if got, want := teller.read(t, "watch", 3), "PUT\n"+key+"\ndown\n"; got != want {
 				t.Errorf("watched %q", got)
 			}
-			if err := p.start(); err != nil {
+			if err := p.Start(); err != nil {
 				t.Fatal(err)
 			}
 			if err := c.awaitReady(); err != nil {

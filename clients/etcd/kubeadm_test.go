@@ -15,7 +15,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -110,7 +109,7 @@ func (a *authority) client(name, organization string) *tls.Config {
 type controlPlane struct {
 	name, client, peer, metrics string
 	args                        []string
-	process                     *exec.Cmd
+	process                     *process
 }
 
 // newControlPlane makes the certificates of a machine, and the command of its manifest. In
@@ -176,18 +175,15 @@ func (a *authority) newControlPlane(number int, initialCluster func(own string) 
 // start runs the manifest's command with another image, and waits as the startup probe does.
 func (m *controlPlane) start(ctx context.Context, t *testing.T) {
 	t.Helper()
-	m.process = exec.Command(programs.miruvor, append([]string{"etcd"}, m.args...)...)
-	var log strings.Builder
-	m.process.Stderr = &log
-	if err := m.process.Start(); err != nil {
+	p := newProcess(programs.miruvor, append([]string{"etcd"}, m.args...))
+	if err := p.Start(); err != nil {
 		t.Fatal(err)
 	}
-	process := m.process
+	m.process = p
 	t.Cleanup(func() {
-		_ = process.Process.Kill() // it may have ended
-		_ = process.Wait()
+		p.Kill()
 		if t.Failed() {
-			t.Logf("%s: %s", m.name, log.String())
+			t.Logf("%s: %s", m.name, &p.output)
 		}
 	})
 	for m.probe("/readyz") != http.StatusOK {
@@ -304,10 +300,10 @@ func TestKubeadm(t *testing.T) {
 	}
 
 	// A machine dies, and comes back with its manifest.
-	if err := second.process.Process.Kill(); err != nil {
-		t.Fatal(err)
+	if !second.process.Running() {
+		t.Fatal("the second node has ended by itself")
 	}
-	_ = second.process.Wait() // it was killed
+	second.process.Kill()
 	for i := range 10 {
 		callCtx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 		got, err := apiserver.Get(callCtx, "/registry/a")

@@ -53,11 +53,11 @@ func TestTasks(t *testing.T) {
 		for _, made := range tasks {
 			t.Run(made.name, func(t *testing.T) {
 				ctx := testContext(t)
-				crew := &crew{}
-				crew.begin(ctx, t, made.name, made.make(ctx, t, c))
-				crew.progress(ctx, t, stepsHealthy, "all is well")
-				crew.end(ctx, t)
-				for name, k := range crew.tasks {
+				running := &runningTasks{}
+				running.begin(ctx, t, made.name, made.make(ctx, t, c))
+				running.progress(ctx, t, stepsHealthy, "all is well")
+				running.end(ctx, t)
+				for name, k := range running.tasks {
 					if n := k.failed.Load(); n > 0 {
 						t.Errorf("%s failed %d times, last: %v", name, n, k.lastFailure.Load())
 					}
@@ -76,37 +76,37 @@ func TestSurvival(t *testing.T) {
 			t.Skip("whose processes are not ours must not be killed")
 		}
 		ctx := testContext(t)
-		crew := &crew{}
+		running := &runningTasks{}
 		for _, made := range tasks {
-			crew.begin(ctx, t, made.name, made.make(ctx, t, c))
+			running.begin(ctx, t, made.name, made.make(ctx, t, c))
 		}
-		crew.progress(ctx, t, 1, "all is well")
+		running.progress(ctx, t, 1, "all is well")
 		for i, p := range c.processes {
-			p.kill()
+			p.Kill()
 			if len(c.processes) > 2 {
-				crew.progress(ctx, t, stepsPerDeath, fmt.Sprintf("node %d is down", i+1))
+				running.progress(ctx, t, stepsPerDeath, fmt.Sprintf("node %d is down", i+1))
 			}
-			if err := p.start(); err != nil {
+			if err := p.Start(); err != nil {
 				t.Fatal(err)
 			}
 			if err := c.awaitReady(); err != nil {
 				t.Fatal(err)
 			}
-			crew.progress(ctx, t, stepsPerDeath, fmt.Sprintf("node %d is back", i+1))
+			running.progress(ctx, t, stepsPerDeath, fmt.Sprintf("node %d is back", i+1))
 		}
-		crew.end(ctx, t)
+		running.end(ctx, t)
 	})
 }
 
-// crew runs tasks.
-type crew struct {
+// runningTasks runs tasks.
+type runningTasks struct {
 	tasks map[string]*task
 	group errgroup.Group
 	stop  []context.CancelFunc
 }
 
 // begin starts a task.
-func (c *crew) begin(ctx context.Context, t *testing.T, name string, k *task) {
+func (c *runningTasks) begin(ctx context.Context, t *testing.T, name string, k *task) {
 	if c.tasks == nil {
 		c.tasks = map[string]*task{}
 	}
@@ -150,7 +150,7 @@ func pause(ctx context.Context, d time.Duration) {
 }
 
 // progress waits until each task has succeeded so often.
-func (c *crew) progress(ctx context.Context, t *testing.T, steps int64, when string) {
+func (c *runningTasks) progress(ctx context.Context, t *testing.T, steps int64, when string) {
 	t.Helper()
 	enough := map[string]int64{}
 	for name, k := range c.tasks {
@@ -164,7 +164,7 @@ func (c *crew) progress(ctx context.Context, t *testing.T, steps int64, when str
 }
 
 // end stops the tasks and checks what they left.
-func (c *crew) end(ctx context.Context, t *testing.T) {
+func (c *runningTasks) end(ctx context.Context, t *testing.T) {
 	t.Helper()
 	for _, stop := range c.stop {
 		stop()
