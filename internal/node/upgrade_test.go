@@ -14,12 +14,13 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// In testdata/upgrade are directories of nodes of commit 09306c7 that were killed. The
-// engine had a log of its own then (docs/decisions/0013), nothing had a checksum of its
-// description, and one shard asked an oracle for revisions (0014). Both nodes, n1 with
-// one shard and with three split at h and p, were given the same, over HTTP: `ready`
-// put, key0 to key4 in turn put twelve times, `zebra` put, key3 deleted at revision 16,
-// `mortal` put on a lease, compacted at 5, and key1 put at revision 18.
+// In testdata/upgrade are directories of killed nodes, by the commit that wrote them.
+// 26596b8 is the first release. In 09306c7 the engine had a log of its own
+// (docs/decisions/0013), node.json had no checksum, and one shard asked an oracle for
+// revisions (0014). All nodes, n1 with one shard and with three split at h and p, were
+// given the same, over HTTP: `ready` put, key0 to key4 in turn put twelve times, `zebra`
+// put, key3 deleted at revision 16, `mortal` put on a lease, compacted at 5, and key1 put
+// at revision 18.
 const (
 	upgradeLast = kv.Revision(18)
 	upgradeHeld = "key0=value10@12 key1=last@18 key2=value12@14 key4=value9@11 mortal=yes@17 " +
@@ -29,12 +30,20 @@ const (
 )
 
 func TestOpensOldDirectories(t *testing.T) {
+	for _, commit := range []string{"09306c7", "26596b8"} {
+		t.Run(commit, func(t *testing.T) {
+			openOldDirectories(t, filepath.Join("testdata", "upgrade", commit))
+		})
+	}
+}
+
+func openOldDirectories(t *testing.T, archives string) {
 	for name, cl := range map[string]Cluster{
 		"one": {}, "three": {Shards: 3, SplitAt: [][]byte{[]byte("h"), []byte("p")}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := planCluster(t, 1, cl, Config{Durability: DurabilityOS})
-			extract(t, filepath.Join("testdata", "upgrade", name+".tar.gz"), c.configs[0].Dir)
+			extract(t, filepath.Join(archives, name+".tar.gz"), c.configs[0].Dir)
 			held, next := upgradeHeld, upgradeLast+1
 			for i := range 2 {
 				c.start(0)
