@@ -17,7 +17,13 @@ func BenchmarkIdleShards(b *testing.B) {
 			s := newScene(b, 1, placement.Layout{
 				Nodes: []kv.NodeID{1}, Shards: shards, Replicas: 1,
 			})
-			s.wait(3 * time.Second)
+			// The more shards there are, the later the last one becomes idle.
+			for waited := 0; len(s.worker.replicas.ticked) > 1; waited++ {
+				if waited == 300 {
+					b.Fatalf("%d shards do not become idle", len(s.worker.replicas.ticked))
+				}
+				s.wait(time.Second)
+			}
 			return s
 		}
 		b.Run(fmt.Sprintf("put/shards=%d", shards), func(b *testing.B) {
