@@ -45,7 +45,7 @@ const (
 	rebalancePauseIdle = 10 * time.Second
 )
 
-// step does the next step, if one is due. Only runNodes calls it.
+// step does the next step, if one is due. Only mapKeeper calls it.
 func (p *rebalancer) step(ctx context.Context) {
 	standing := p.cluster.Standing()
 	if standing.Leader != standing.Node || standing.Leader == 0 {

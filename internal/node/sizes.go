@@ -17,7 +17,7 @@ import (
 // shardSizes has the sizes of this node's shards on disk, and their requests a second.
 // They are measured in the background, since that may take a while.
 type shardSizes struct {
-	// at is when the next measurement is due. Only runNodes uses it.
+	// at is when the next measurement is due. Only mapKeeper uses it.
 	at time.Time
 
 	mu    sync.Mutex
@@ -43,7 +43,7 @@ const (
 )
 
 // measure measures the shards of all threads, if that is due. For shards that should be
-// split it also finds the middle key. Only runNodes calls it.
+// split it also finds the middle key. Only mapKeeper calls it.
 func (z *shardSizes) measure(
 	threads []*thread, e engine.Engine, cfg *Config, log *slog.Logger,
 ) {

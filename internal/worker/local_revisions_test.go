@@ -14,7 +14,7 @@ import (
 
 // A transaction that reads the past and writes first needs the last revision, and then
 // a new one. It does not wait for a tick between the two.
-func TestWhatWantsTwiceWaitsForNoTick(t *testing.T) {
+func TestSecondRevisionWaitsForNoTick(t *testing.T) {
 	s := newScene(t, 1, placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1})
 	defer s.close()
 	s.wait(time.Second)
