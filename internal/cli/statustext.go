@@ -19,13 +19,16 @@ const (
 	shownKeyMax = 16
 )
 
-// print prints t as text, problems first. all lists every shard.
+// print prints t as text, problems and their remedies first. all lists every shard.
 func (t *topology) print(out io.Writer, all bool) error {
 	if len(t.Troubles) == 0 {
 		fmt.Fprintln(out, "all is well")
 	}
-	for _, trouble := range t.Troubles {
+	for i, trouble := range t.Troubles {
 		fmt.Fprintln(out, "! "+wrapped(trouble, lineMax-2, "  "))
+		if advice := t.Advice[i]; advice != "" && !slices.Contains(t.Advice[:i], advice) {
+			fmt.Fprintln(out, "    "+wrapped(advice, lineMax-4, "    "))
+		}
 	}
 	fmt.Fprintf(out, "\ncluster %v, revision %d, version %s\n\n",
 		t.Cluster, int64(t.Revision), t.versions())

@@ -76,9 +76,14 @@ func TestViewsMakeOnePicture(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = `! shard 2 can't be read or written: there is no leader
+    Start the nodes that are down. If most of a shard's nodes are lost for good,
+    restore a backup, or see miruvor recover --help.
 ! n2 waits for leaders of shard 2
 ! n3 is down: connection refused at c:1
+    Start it. If it runs, look at its log, and at the network between the nodes.
+    If its disk is lost, start it with an empty data directory.
 ! if one more node fails, shard 0 can't be read or written
+    Stop no node before all copies answer.
 
 cluster 0000000000000007, revision 95, version v1 and v2
 

@@ -56,7 +56,7 @@ func TestMerge(t *testing.T) {
 			for i := range a {
 				a[i].Status.Shards[1].Leader, a[i].Status.Shards[1].Replicas = 0, nil
 			}
-		}, "shard 1 can't be read or written", "Start the nodes that are down", false},
+		}, "shard 1 can't be read or written", "An election takes", false},
 		"backups fail": {func(a []overview.Answer) {
 			last := time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
 			a[0].Status.Backups = &kv.BackupStatus{
@@ -105,4 +105,27 @@ func TestMerge(t *testing.T) {
 			t.Errorf("%s: %q, %q", name, view.Troubles, view.Advice)
 		}
 	}
+}
+
+// TestAdviceWithoutMajority: what to do depends on why a majority is missing.
+func TestAdviceWithoutMajority(t *testing.T) {
+	want := func(answers []overview.Answer, trouble, advice string) {
+		t.Helper()
+		view := overview.Merge(answers)
+		if view.Serves || !strings.HasPrefix(view.Troubles[0], trouble) ||
+			!strings.Contains(view.Advice[0], advice) {
+			t.Errorf("%q, %q; want %q, %q", view.Troubles, view.Advice, trouble, advice)
+		}
+	}
+	a := threeNodes() // two have lost their data
+	for i := range a[:2] {
+		a[i].Status.Ready, a[i].Status.Joining, a[i].Status.Shards = false, true, nil
+	}
+	a[2].Status.Ready, a[2].Status.Shards[0].Leader = false, 0
+	want(a, "shard 0 can't be read or written", "rebuild --undo")
+
+	a = threeNodes()[2:] // only one was started
+	a[0].Status.Nodes[0].Connected, a[0].Status.Nodes[1].Connected = false, false
+	a[0].Status.Ready, a[0].Status.Shards = false, nil
+	want(a, "no node that answers has reached a leader", "Start the nodes that are down")
 }

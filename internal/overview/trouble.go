@@ -2,7 +2,6 @@ package overview
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +16,10 @@ const BehindMin = 1000
 const (
 	adviceNoMajority = "Start the nodes that are down. If most of a shard's nodes are lost for " +
 		"good, restore a backup, or see miruvor recover --help."
+	adviceEmpty = "If this lasts, too many nodes have begun without their data. Take back " +
+		"directories that were set aside (miruvor rebuild --undo), restore a backup, or see " +
+		"miruvor recover --help. With durability memory the data is gone: stop all nodes, " +
+		"and only then start them."
 	adviceSpace = "Delete keys and compact, enlarge the disk, or raise the quota."
 )
 
@@ -56,32 +59,52 @@ func (t *View) diagnoseShards() (serves bool) {
 	if len(outvoted) > 0 {
 		t.tell("%s can't be read or written: a majority of the copies does not answer",
 			nameShards(outvoted))
-		t.advise(adviceNoMajority)
+		t.adviseOnMajority()
 	}
 	if len(leaderless) > 0 {
 		t.tell("%s can't be read or written: there is no leader", nameShards(leaderless))
-		t.advise(adviceNoMajority)
+		t.adviseOnMajority()
 	}
 	serves = len(leaderless)+len(outvoted) == 0
 	// A node is ready only if the system shard works.
-	if !t.hasAllKeys() || !t.IsWhole() && !t.anyReady() {
+	anyReady := t.nodesThatAre(StateReady) > 0
+	switch {
+	case len(t.Shards) == 0 && !anyReady:
+		// Until it has read the users there, a node tells nobody of its shards.
+		t.tell("no node that answers has reached a leader of the system shard, " +
+			"so nothing is known of the shards")
+	case !t.hasAllKeys() || !t.IsWhole() && !anyReady:
 		t.tell("some shards are on none of the nodes that answer, so nothing is known of them")
-		t.advise("Start the nodes that are down.")
-		serves = serves && t.mayHideShards()
+	default:
+		return serves
 	}
-	return serves
+	t.adviseOnMajority()
+	// Unknown shards may still work on a running node that could not be asked.
+	return serves && t.nodesThatAre(StateUnreachable) > 0
 }
 
-func (t *View) anyReady() bool {
-	return slices.ContainsFunc(t.Nodes, func(n Node) bool { return n.Condition == StateReady })
+// adviseOnMajority adds the remedy for shards that lack a majority.
+func (t *View) adviseOnMajority() {
+	switch {
+	case t.nodesThatAre(StateDown) > 0:
+		t.advise(adviceNoMajority)
+	case t.nodesThatAre(StateJoining) > 0 && t.nodesThatAre(StateUnreachable) == 0:
+		t.advise(adviceEmpty)
+	default:
+		t.advise("An election takes a second or two. If this lasts, look at the logs of the " +
+			"nodes, and at the network between them.")
+	}
 }
 
-// mayHideShards reports whether unknown shards may still work: a running node could not
-// be asked.
-func (t *View) mayHideShards() bool {
-	return slices.ContainsFunc(t.Nodes, func(n Node) bool {
-		return n.Condition == StateUnreachable
-	})
+// nodesThatAre returns the number of nodes in a condition.
+func (t *View) nodesThatAre(condition string) int {
+	count := 0
+	for _, n := range t.Nodes {
+		if n.Condition == condition {
+			count++
+		}
+	}
+	return count
 }
 
 // hasMajority reports whether enough voters answer the leader, as far as it is known.
