@@ -86,6 +86,11 @@ func (c *Client) eachEndpoint(
 				at++ // the next call asks another
 			}
 			c.current.Store(int32(at % len(c.endpoints)))
+			if err != nil && !answered && failed != nil && !errors.Is(failed, ErrUnreachable) {
+				// The refusal took the time that this node lacked, and tells why. It is not
+				// wrapped, since it would say that a write has not happened.
+				return fmt.Errorf("%w; before that, another node said: %v", err, failed)
+			}
 			return err
 		}
 		// A node's own error says more than an unreachable one.

@@ -171,6 +171,21 @@ func TestUnreachableEndpoints(t *testing.T) {
 	}
 }
 
+// TestRefusalIsKept: the time runs out at the second endpoint, and the first has said why.
+func TestRefusalIsKept(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	silent := newNode(t, func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body) // only then does the server see the client go
+		cancel()
+		<-r.Context().Done()
+	})
+	err := write(ctx, newClient(t, newNode(t, says("no_leader")).URL, silent.URL))
+	if !errors.Is(err, kv.ErrUncertain) || errors.Is(err, kv.ErrNoLeader) ||
+		!strings.Contains(err.Error(), "says the node") {
+		t.Errorf("got %v, want an unknown outcome with the words of the first node", err)
+	}
+}
+
 // TestStaysWithWhatWorks: once an endpoint works, it gets all requests.
 func TestStaysWithWhatWorks(t *testing.T) {
 	first, second := newNode(t, says("no_leader")), newNode(t, works)
