@@ -54,6 +54,10 @@ const (
 	Uncompressed Compression = "none"
 )
 
+// OpenCheckBytes is how much of its tables an engine verifies when it is opened for
+// writing, the newest first: a fraction of a second.
+const OpenCheckBytes = 256 << 20
+
 // TablesDefault is the default of Options.TablesMax. RocksDB keeps all tables open then.
 const TablesDefault = 1000
 

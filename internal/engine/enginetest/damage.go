@@ -34,7 +34,8 @@ const (
 
 // RunDamage damages every file of a closed engine: it flips bits, cuts the file, and
 // removes it. The engine must then have its whole state, or return an error that is
-// kv.ErrCorrupt and names a file: never an older state, nor a part of it.
+// kv.ErrCorrupt and names a file: never an older state, nor a part of it. For a file of
+// data, Open itself must return it.
 func RunDamage(t *testing.T, f Files) {
 	whole := f.write(t)
 	for name, data := range whole {
@@ -129,6 +130,8 @@ func (f Files) judge(
 	}
 	err := f.read(disk, false)
 	switch {
+	case isData && !errors.Is(err, errRefused):
+		t.Errorf("%s: the engine was opened, and then said %v", what, err)
 	case err == nil:
 	case f.Spare(name):
 		t.Errorf("%s: %v", what, err)
@@ -137,11 +140,14 @@ func (f Files) judge(
 	}
 }
 
+// errRefused marks the errors of Open.
+var errRefused = errors.New("not opened")
+
 // read opens the files and reads them all, or has them checked.
 func (f Files) read(disk *vfs.MemFS, check bool) error {
 	e, err := f.Open(filesDir, engine.Options{FS: disk, ReadOnly: check})
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", errRefused, err)
 	}
 	if check {
 		return errors.Join(e.Check(), e.Close())

@@ -59,7 +59,7 @@ func (e *events) fail(err error) {
 	if e.closing.Load() || !e.broken.set(err) {
 		return
 	}
-	e.log.Error("the storage engine has failed, the node has to be restarted", "err", err)
+	e.log.Error("the storage engine has failed, so the node stops", "err", err)
 	e.onFailure(err)
 }
 

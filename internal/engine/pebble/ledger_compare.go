@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+
+	"github.com/miruvor/miruvor/internal/engine"
 )
 
-// compareBytesMax is how much of the tables is read when the engine is opened, the
-// newest first: a fraction of a second. Of the rest only the ends are.
-const compareBytesMax = 256 << 20
+// compareBytesMax is how much of the tables is read when the engine is opened. Of the
+// rest only the ends are.
+const compareBytesMax = engine.OpenCheckBytes
 
 // compareTables checks that the files are the tables in the ledger. It changes nothing.
 // Missing ones are obsolete, or noticed later.

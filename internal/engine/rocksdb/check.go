@@ -9,6 +9,7 @@ package rocksdb
 import "C"
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -16,8 +17,11 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"slices"
 	"strings"
 	"unsafe"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/engine"
 )
@@ -70,6 +74,35 @@ func (e *Engine) Check() error {
 	}
 	return errors.Join(found...)
 }
+
+// checkNewest reads the newest tables of a directory, up to engine.OpenCheckBytes. It
+// does so before RocksDB may compact them: a block has a checksum, but nothing in it says
+// where it belongs, so a compaction would make misplaced blocks into a valid table.
+func checkNewest(files vfs.FS, dir string) error {
+	if _, err := files.Stat(files.PathJoin(dir, "CURRENT")); err != nil {
+		return nil // it is new, or opening it tells what is wrong
+	}
+	e, err := Open(dir, engine.Options{FS: files, ReadOnly: true, TablesMax: checkTablesMax})
+	if err != nil {
+		return err
+	}
+	list, err := e.liveTables()
+	slices.SortFunc(list, func(a, b table) int { // names are numbers of six digits or more
+		return cmp.Or(cmp.Compare(len(b.name), len(a.name)), cmp.Compare(b.name, a.name))
+	})
+	left := int64(engine.OpenCheckBytes)
+	for _, t := range list {
+		if left -= t.size; left < 0 {
+			break
+		}
+		err = errors.Join(err, e.checkTable(t))
+	}
+	return errors.Join(err, e.Close())
+}
+
+// checkTablesMax keeps RocksDB from opening all tables for checkNewest, which reads them
+// by itself.
+const checkTablesMax = 20
 
 // checkTable reads a whole file. A missing one was compacted meanwhile.
 func (e *Engine) checkTable(t table) error {

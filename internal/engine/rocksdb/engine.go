@@ -94,6 +94,9 @@ func (e *Engine) start() error {
 		return err
 	}
 	if !e.ReadOnly {
+		if err := checkNewest(e.FS, e.dir); err != nil {
+			return err
+		}
 		if err := e.makeDir(); err != nil {
 			return err
 		}

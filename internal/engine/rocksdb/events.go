@@ -63,7 +63,7 @@ func (e *events) fail(err error) {
 		return
 	}
 	e.failed.Do(func() {
-		e.log.Error("the storage engine has failed, the node has to be restarted", "err", err)
+		e.log.Error("the storage engine has failed, so the node stops", "err", err)
 		e.onFailure(err)
 	})
 }
