@@ -31,25 +31,33 @@ func newOp(kind opKind, key, value []byte) op {
 	return op{kind: kind, key: buf[:len(key):len(key)], value: buf[len(key):]}
 }
 
-// apply writes ops to t in order.
-func apply(t *tree, ops []op) {
+// apply writes ops to t in order, and returns by how many bytes t has grown.
+func apply(t *tree, ops []op) (grown int64) {
 	for _, o := range ops {
+		var old pair
 		switch o.kind {
 		case opSet:
-			t.Set(pair{o.key, o.value})
+			added := pair{o.key, o.value}
+			old, _ = t.Set(added)
+			grown += added.size()
 		case opDelete:
-			t.Delete(pair{key: o.key})
+			old, _ = t.Delete(pair{key: o.key})
 		case opDeleteRange:
-			deleteRange(t, o.key, o.value)
+			grown -= deleteRange(t, o.key, o.value)
 		}
+		grown -= old.size()
 	}
+	return grown
 }
 
-func deleteRange(t *tree, start, end []byte) {
+// deleteRange returns the bytes that it has deleted.
+func deleteRange(t *tree, start, end []byte) (deleted int64) {
 	if bytes.Compare(start, end) >= 0 {
-		return
+		return 0
 	}
+	deleted = spanBytes(t, start, end)
 	t.DeleteRange(pair{key: start}, pair{key: end}, &btree.DeleteRangeOptions{NoReturn: true})
+	return deleted
 }
 
 // batch implements engine.Batch.

@@ -27,7 +27,12 @@ func (e *Engine) Crash(rng *rand.Rand) *Engine {
 	for _, ops := range e.pending[:rng.IntN(len(e.pending)+1)] {
 		apply(live, ops)
 	}
-	return &Engine{live: live, durable: live.Copy()}
+	left := &Engine{live: live, durable: live.Copy()}
+	live.Scan(func(p pair) bool {
+		left.liveBytes += p.size()
+		return true
+	})
+	return left
 }
 
 // makeDurable ends the pending batches. The caller holds mu.

@@ -51,9 +51,9 @@ func (e *Engine) replace(spans []engine.Span, ops []op) error {
 	}
 	e.frozen = nil
 	for _, s := range spans {
-		deleteRange(e.live, s.Start, s.End)
+		e.liveBytes -= deleteRange(e.live, s.Start, s.End)
 	}
-	apply(e.live, ops)
+	e.liveBytes += apply(e.live, ops)
 	e.makeDurable()
 	return nil
 }

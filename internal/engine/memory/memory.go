@@ -3,8 +3,8 @@
 //
 // It owns the engine.Engine on a copy-on-write tree, and the rules by which
 // Crash forgets. It starts no goroutine and reads no clock, so the same calls
-// always give the same state. The simulator and tests create it; a real node
-// uses engine/pebble.
+// always give the same state. The simulator and tests create it, and a node
+// with --storage-engine memory.
 //
 // Two trees share most of their nodes:
 //
@@ -20,7 +20,6 @@
 package memory
 
 import (
-	"bytes"
 	"sync"
 
 	"github.com/miruvor/miruvor/internal/engine"
@@ -36,6 +35,8 @@ type Engine struct {
 	mu      sync.RWMutex
 	live    *tree
 	durable *tree
+	// liveBytes is the size of the keys and values in live.
+	liveBytes int64
 	// pending holds the batches committed since durable, oldest first.
 	pending [][]op
 	// frozen is a copy of live that readers share; nil after a write.
@@ -89,20 +90,17 @@ func (e *Engine) NewIngest(spans []engine.Span) (engine.Ingest, error) {
 	return &ingest{engine: e, order: order}, nil
 }
 
-// DiskUsage implements engine.Engine: there is no disk.
-func (e *Engine) DiskUsage() (bytes, inUse int64) { return 0, 0 }
+// DiskUsage implements engine.Engine. There is no disk, but the quota needs a size: that
+// of the keys and values.
+func (e *Engine) DiskUsage() (bytes, inUse int64) {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	return e.liveBytes, e.liveBytes
+}
 
 // SpanBytes implements engine.Engine: it adds up the keys and values.
 func (e *Engine) SpanBytes(span engine.Span) (uint64, error) {
-	sum := 0
-	e.freeze().Ascend(pair{key: span.Start}, func(p pair) bool {
-		if bytes.Compare(p.key, span.End) >= 0 {
-			return false
-		}
-		sum += len(p.key) + len(p.value)
-		return true
-	})
-	return uint64(sum), nil
+	return uint64(spanBytes(e.freeze(), span.Start, span.End)), nil
 }
 
 // IsBehind implements engine.Engine.
@@ -153,7 +151,7 @@ func (e *Engine) commit(ops []op) error {
 		return kv.ErrStopped
 	}
 	e.frozen = nil
-	apply(e.live, ops)
+	e.liveBytes += apply(e.live, ops)
 	e.pending = append(e.pending, ops)
 	if len(e.pending) > pendingMax {
 		apply(e.durable, e.pending[0])

@@ -128,3 +128,28 @@ func TestCheckFindsDisorder(t *testing.T) {
 		t.Errorf("Check found %v", err)
 	}
 }
+
+// TestDiskUsage: the quota and the status get the size of what is stored.
+func TestDiskUsage(t *testing.T) {
+	e := New()
+	want := func(after string, e *Engine, err error, size int64) {
+		t.Helper()
+		if got, inUse := e.DiskUsage(); got != size || inUse != size || err != nil {
+			t.Errorf("after %s: %d bytes, %d in use, %v; want %d", after, got, inUse, err, size)
+		}
+	}
+	b := e.NewBatch()
+	for _, key := range []string{"a", "b", "c", "d", "a"} {
+		want("an uncommitted put", e, b.Set([]byte(key), make([]byte, 9)), 0)
+	}
+	want("puts", e, b.Commit(), 40)
+	b = e.NewBatch()
+	want("deletes", e, errors.Join(b.Delete([]byte("a")), b.Delete([]byte("x")),
+		b.DeleteRange([]byte("a"), []byte("c")), b.Commit()), 20)
+	in, err := e.NewIngest([]engine.Span{{Start: []byte("d"), End: []byte("z")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want("an ingest", e, errors.Join(in.Add([]byte("e"), []byte("1")), in.Commit()), 12)
+	want("a crash", e.Crash(rand.New(rand.NewPCG(1, 1))), nil, 12)
+}

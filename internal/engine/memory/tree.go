@@ -19,6 +19,8 @@ type pair struct {
 	key, value []byte
 }
 
+func (p pair) size() int64 { return int64(len(p.key) + len(p.value)) }
+
 type tree = btree.BTreeG[pair]
 
 func newTree() *tree {
@@ -46,6 +48,18 @@ func seekPrefix(t *tree, prefix, seek []byte) (key, value []byte, err error) {
 		return false
 	})
 	return key, value, err
+}
+
+// spanBytes adds up the keys and values in [start, end).
+func spanBytes(t *tree, start, end []byte) (sum int64) {
+	t.Ascend(pair{key: start}, func(p pair) bool {
+		if bytes.Compare(p.key, end) >= 0 {
+			return false
+		}
+		sum += p.size()
+		return true
+	})
+	return sum
 }
 
 // checkOrder reports keys that do not ascend.
