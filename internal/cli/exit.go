@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -115,7 +116,15 @@ func oneLine(err error) string {
 	case text == kv.ErrTimeout.Error():
 		text += "; see miruvor status"
 	}
-	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == '\n' }), "; ")
+	var lines []string
+	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' }) {
+		// An iterator fails to close for the same reason as to read, and advice may follow.
+		if last := len(lines) - 1; last >= 0 && strings.HasPrefix(line, lines[last]+";") {
+			lines = lines[:last]
+		}
+		lines = append(lines, line)
+	}
+	return strings.Join(slices.Compact(lines), "; ")
 }
 
 // ended replaces err by errInterrupted if an interrupt has ended ctx.

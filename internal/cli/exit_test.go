@@ -69,6 +69,8 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 			httpclient.ErrUnreachable, syscall.ECONNREFUSED),
 		"no endpoint can be reached: a:1: no such host": fmt.Errorf("%w: a:1: %w",
 			httpclient.ErrUnreachable, errors.New("no such host")),
+		"a block is bad; check it": fmt.Errorf("%w; check it",
+			errors.Join(errors.New("a block is bad"), errors.New("a block is bad"))),
 		"source: it is a peer port": errors.New(
 			"source: rpc error: code = FailedPrecondition desc = it is a peer port"),
 	} {

@@ -90,7 +90,8 @@ const firstRevisionMax = kv.RevisionMax / 2
 func (c Config) validateRestore(bump kv.Revision) error {
 	err := c.Validate()
 	if c.Durability == DurabilityMemory {
-		err = errors.Join(err, kv.Invalid("durability: a backup is restored to a disk"))
+		err = errors.Join(err, kv.Invalid("durability: memory can't begin with a backup; "+
+			"restore it with sync or os, or copy keys with miruvor dump and miruvor load"))
 	}
 	if bump < 0 || bump > firstRevisionMax {
 		err = errors.Join(err, kv.Invalid("bump-revision: %d is outside 0 to %d", int64(bump),

@@ -126,6 +126,7 @@ func (n *Node) startThreads() error {
 		list[i] = newThread(n, i, w)
 	}
 	n.log.Info("started", "role", roleName(identity.Role), "workers", count,
+		"engine", string(n.dir.desc.engine()),
 		"cluster", identity.Cluster.String(), "incarnation", identity.Incarnation.String())
 	n.threads.start(list)
 	for _, t := range list {
