@@ -1,7 +1,10 @@
 package nodetest
 
 import (
+	"context"
+	"errors"
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -25,20 +28,60 @@ func (c *cluster) renew(change func(*process)) {
 }
 
 // TestMemoryDurability kills, stops and restarts nodes that keep nothing on disk, one
-// after the other, under load: no answered write may be lost.
+// after the other, under load: no answered write may be lost. Then it kills a majority.
 func TestMemoryDurability(t *testing.T) {
 	if testing.Short() {
-		t.Skip("takes about 12 s")
+		t.Skip("takes about 15 s")
 	}
 	t.Setenv("MIRUVOR_DURABILITY", "memory")
 	c := startCluster(t, "b", "c")
 	l := startLoad(c)
 	c.renew(func(*process) {})
 	l.verify()
+	c.loseMajority()
 	for i, p := range c.processes {
 		c.terminate(i)
 		if _, err := os.Stat(p.dir); !os.IsNotExist(err) {
 			t.Errorf("%s made a directory: %v", p.name, err)
 		}
 	}
+}
+
+// loseMajority kills two nodes that keep nothing on disk, and starts them again. No node
+// may serve then, since answered writes could be missing. Once all nodes were stopped at
+// the same time, they are an empty cluster.
+func (c *cluster) loseMajority() {
+	c.t.Helper()
+	await(c.t, "a put", func(context.Context) error {
+		_, err := c.command("put", "kept", "until now")
+		return err
+	})
+	c.kill(0)
+	c.kill(1)
+	c.start(0)
+	c.start(1)
+	await(c.t, "status to tell the way out", func(context.Context) error {
+		out, _ := c.command("status")
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), "stop all nodes") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	// Two seconds are enough for an election.
+	if out, err := c.command("put", "kept", "anew", "--timeout", "2s"); err == nil {
+		c.t.Errorf("two empty nodes of three took a write: %s", out)
+	}
+	for i := range c.processes {
+		c.kill(i)
+	}
+	for i := range c.processes {
+		c.start(i)
+	}
+	c.awaitReady(0, 1, 2)
+	await(c.t, "an empty cluster", func(context.Context) error {
+		if out, _ := c.command("get", "kept"); !strings.Contains(out, "there is no key") {
+			return errors.New(out)
+		}
+		return nil
+	})
 }
