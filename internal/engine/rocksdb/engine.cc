@@ -4,6 +4,7 @@
 
 #include "internal.h"
 
+#include <atomic>
 #include <cstdarg>
 #include <cstdio>
 #include <utility>
@@ -154,6 +155,16 @@ char* put(char* to, const Slice& s) {
   return to + s.size();
 }
 
+// RocksDB's threads belong to the process. Each database that writes adds its share of them,
+// or the flushes of all nodes in a process would wait for each other. Threads never go.
+std::atomic<int> writers{0};
+
+void add_writer(const Options& o) {
+  int n = ++writers;
+  o.env->IncBackgroundThreadsIfNeeded(n, Env::HIGH);
+  o.env->IncBackgroundThreadsIfNeeded(n * (o.max_background_jobs - 1), Env::LOW);
+}
+
 }  // namespace
 
 rocks_result rocks_open(const char* dir, const rocks_options* o, rocks_db** out) {
@@ -164,13 +175,17 @@ rocks_result rocks_open(const char* dir, const rocks_options* o, rocks_db** out)
   Status s = o->read_only ? DB::OpenForReadOnly(d->options, dir, &db)
                           : DB::Open(d->options, dir, &db);
   d->db.reset(db);
-  if (s.ok()) *out = d.release();
+  if (!s.ok()) return result(s);
+  d->writes = !o->read_only;
+  if (d->writes) add_writer(d->options);
+  *out = d.release();
   return result(s);
 }
 
 rocks_result rocks_close(rocks_db* d) {
   CancelAllBackgroundWork(d->db.get(), true);
   rocks_result r = result(d->db->Close());
+  if (d->writes) --writers;
   delete d;
   return r;
 }

@@ -16,6 +16,7 @@ struct rocks_db {
   std::unique_ptr<rocksdb::Env> env;
   rocksdb::Options options;
   std::unique_ptr<rocksdb::DB> db;
+  bool writes = false;
 };
 
 // result translates a status.
