@@ -110,6 +110,7 @@ func newRoot(prepare func(*node.Config)) *cobra.Command {
 		newNode(), newShard(), newAlarm(), newBench(), newBackup(), newImport(), newShell(),
 		newVersion(), newMan())
 	root.SetFlagErrorFunc(explainFlag)
+	addWatchFlags(root)
 	addAliases(root)
 	tolerateForms(root)
 	refuseUsage(root)

@@ -21,9 +21,10 @@ const shellText = `Run client commands one after the other, without "miruvor" be
   miruvor> put greeting hello
   miruvor> scan gre
 
-The tab key completes commands, flags and keys, and the arrow keys find earlier lines.
-Ctrl-C ends a command that runs; exit or Ctrl-D ends the shell. The flags given here
-hold for all commands. If standard input is no terminal, its lines are run.`
+The tab key completes commands, flags and keys, or else says what the command takes. The
+arrow keys find earlier lines. Ctrl-C ends a command that runs; exit or Ctrl-D ends the
+shell. The flags given here hold for all commands. If standard input is no terminal, its
+lines are run.`
 
 // shell runs commands that a user types.
 type shell struct {

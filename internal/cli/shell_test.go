@@ -57,6 +57,10 @@ func TestShellCompletes(t *testing.T) {
 		{line: "get user/|", listed: "user/ann\nuser/bob smith\n"},
 		{line: "get user/b|", want: "get 'user/bob smith' |"},
 		{line: "get zone --out|", want: "get zone --output |"},
+		{
+			line:   "lease ttl 7 |",
+			listed: "lease ttl ID: Print how much time a lease has left\n",
+		},
 		{line: "nothing x|"},
 	} {
 		before, after, _ := strings.Cut(c.line, "|")

@@ -46,6 +46,7 @@ func (s *shell) complete(out io.Writer, line string, pos int) (string, int, bool
 	typed := words[len(words)-1]
 	list := s.completions(words)
 	if len(list) == 0 {
+		printHint(out, words[:len(words)-1])
 		return "", 0, false
 	}
 	common, _, _ := strings.Cut(list[0], "\t")
@@ -68,6 +69,15 @@ func (s *shell) complete(out io.Writer, line string, pos int) (string, int, bool
 		word = quotedWord(common) + " "
 	}
 	return line[:begin] + word + line[pos:], begin + len(word), true
+}
+
+// printHint says what the command of a line takes, if the line has one.
+func printHint(out io.Writer, words []string) {
+	cmd, _, err := newRoot(nil).Find(words)
+	if err == nil && cmd.HasParent() {
+		use := strings.TrimPrefix(cmd.Parent().CommandPath()+" "+cmd.Use, "miruvor ")
+		fmt.Fprintf(out, "%s: %s\n", use, cmd.Short)
+	}
 }
 
 func printCompletions(out io.Writer, list []string) {

@@ -47,25 +47,32 @@ func (t *topCommand) run(cmd *cobra.Command, _ []string) error {
 	if t.every < 100*time.Millisecond {
 		return usagef("--every is %v, it must be 100ms at least", t.every)
 	}
-	ticker := time.NewTicker(t.every)
-	defer ticker.Stop()
-	for {
+	return repeat(cmd.Context(), t.every, func(ctx context.Context) error {
 		var text bytes.Buffer
-		t.look(cmd.Context(), &text)
-		if err := cmd.Context().Err(); err != nil {
-			if errors.Is(context.Cause(cmd.Context()), errInterrupted) {
-				return nil // this is the normal end
-			}
-			return err
+		if t.look(ctx, &text); ctx.Err() != nil {
+			return nil
 		}
-		if err := showScreen(cmd.OutOrStdout(), text.String()); err != nil {
+		return showScreen(cmd.OutOrStdout(), text.String())
+	})
+}
+
+// repeat calls show at intervals, until it fails or ctx ends. Ctrl-C is the normal end.
+func repeat(ctx context.Context, every time.Duration, show func(context.Context) error) error {
+	ticker := time.NewTicker(every)
+	defer ticker.Stop()
+	for ctx.Err() == nil {
+		if err := show(ctx); err != nil {
 			return err
 		}
 		select {
 		case <-ticker.C:
-		case <-cmd.Context().Done():
+		case <-ctx.Done():
 		}
 	}
+	if errors.Is(context.Cause(ctx), errInterrupted) {
+		return nil
+	}
+	return ctx.Err()
 }
 
 // look prints the current status.
