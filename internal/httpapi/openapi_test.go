@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,7 +14,9 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"github.com/miruvor/miruvor/internal/httpapi"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvjson"
+	"github.com/miruvor/miruvor/internal/overview"
 )
 
 // description is openapi.json, with the responses that were seen.
@@ -163,5 +166,27 @@ func checkBody(
 	}
 	if err := media.Schema.Value.VisitJSON(value); err != nil {
 		t.Errorf("%s: %v", where, err)
+	}
+}
+
+// TestDescriptionHasAllFields: some fields of the status are in an answer only at times, such
+// as during a merge, so other tests don't meet them.
+func TestDescriptionHasAllFields(t *testing.T) {
+	schemas := loadDescription(t).Components.Schemas
+	for name, typ := range map[string]reflect.Type{
+		"Cluster":        reflect.TypeFor[overview.View](),
+		"ClusterNode":    reflect.TypeFor[overview.Node](),
+		"ClusterShard":   reflect.TypeFor[overview.Shard](),
+		"ClusterReplica": reflect.TypeFor[overview.Replica](),
+		"Node":           reflect.TypeFor[kv.NodeStatus](),
+		"Status":         reflect.TypeFor[kvjson.Status](),
+		"Shard":          reflect.TypeFor[kvjson.Shard](),
+	} {
+		for _, f := range reflect.VisibleFields(typ) {
+			field, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+			if field != "" && field != "-" && schemas[name].Value.Properties[field] == nil {
+				t.Errorf("%s lacks %s", name, field)
+			}
+		}
 	}
 }
