@@ -63,7 +63,7 @@ export async function startCluster() {
       { stdio: ['ignore', 'ignore', 'inherit'] },
     ),
   )
-  const url = `http://127.0.0.1:${ports[0]}/`
+  const urls = ports.slice(0, 3).map((port) => `http://127.0.0.1:${port}/`)
   const stop = async (node) => {
     if (node.exitCode !== null || node.signalCode !== null) return
     const ended = new Promise((done) => node.once('exit', done))
@@ -80,7 +80,8 @@ export async function startCluster() {
     }
   }
   return {
-    url,
+    url: urls[0],
+    urls,
     stopNode: (i) => stop(nodes[i]),
     async close() {
       await Promise.all(nodes.map(stop))

@@ -69,6 +69,21 @@ test('a healthy cluster', async (t) => {
   await page.getByRole('img', { name: 'Load of shard 1 in the last 10 minutes' }).waitFor()
 })
 
+test('the heat of a shard that is read at another node', async (t) => {
+  const page = await open(t)
+  let reading = true
+  const reader = (async () => {
+    while (reading) await (await fetch(`${cluster.urls[1]}v1/kv?prefix=heat`)).arrayBuffer()
+  })()
+  try {
+    const row = page.getByRole('row', { name: /^1 all .* [1-9][\d,]* reads?, 0 writes$/ })
+    await row.locator('rect').first().waitFor({ timeout: 60000 })
+  } finally {
+    reading = false
+    await reader
+  }
+})
+
 test('find, edit, and delete a key', async (t) => {
   await put('flow/a', 'one')
   await put('flow/b', 'two')

@@ -104,7 +104,7 @@ type Loss struct {
 }
 
 // Shard is a shard as its leader sees it or, without a leader, as the most advanced
-// replica does.
+// replica does. Its traffic has the reads of all replicas.
 type Shard struct {
 	kvjson.Shard
 	LeaderName string    `json:"leader_name"`
@@ -311,19 +311,21 @@ func (n Node) answered(v *Answer) Node {
 func mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard {
 	best := map[kv.ShardID]kv.ShardStatus{}
 	commit := map[kv.ShardID]uint64{}
+	reads := map[kv.ShardID]int64{} // followers serve some
 	for _, v := range answers {
 		for _, s := range v.Status.Shards {
 			if known, ok := best[s.ID]; !ok || tellsMore(&s, &known) {
 				best[s.ID] = s
 			}
 			commit[s.ID] = max(commit[s.ID], s.Commit)
+			reads[s.ID] += s.Traffic.Reads
 		}
 	}
 	var shards []Shard
 	for _, s := range best {
 		shard := Shard{LeaderName: names[s.Leader]}
 		shard.Replicas = replicasOf(answers, &s, commit[s.ID], names)
-		s.Replicas = nil
+		s.Replicas, s.Traffic.Reads = nil, reads[s.ID]
 		shard.Shard = kvjson.NewStatus(kv.Status{Shards: []kv.ShardStatus{s}}).Shards[0]
 		shards = append(shards, shard)
 	}

@@ -129,3 +129,12 @@ func TestAdviceWithoutMajority(t *testing.T) {
 	a[0].Status.Ready, a[0].Status.Shards = false, nil
 	want(a, "no node that answers has reached a leader", "Start the nodes that are down")
 }
+
+func TestTrafficIsOfAllReplicas(t *testing.T) {
+	answers := threeNodes()
+	answers[0].Status.Shards[1].Traffic = kv.Traffic{Reads: 1, Writes: 7}
+	answers[2].Status.Shards[1].Traffic = kv.Traffic{Reads: 20}
+	if got := overview.Merge(answers).Shards[1].Traffic; got.Reads != 21 || got.Writes != 7 {
+		t.Errorf("%+v", got)
+	}
+}

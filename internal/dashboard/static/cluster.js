@@ -10,7 +10,9 @@ import { keyText, fromJSON } from './bytes.js'
 const pause = 2000
 const pauseMax = 10000
 const hiddenPause = 30000
+// Of more shards than shardsMax, those in trouble and the busiest are listed.
 const shardsMax = 30
+const busiestMax = 10
 
 let latest
 let allShards = false
@@ -136,7 +138,12 @@ function nodes(c) {
       const s = n.storage
       return [
         n.id === c.node_id ? n.name : link(n),
-        element('span', { class: conditions[n.condition] }, n.condition),
+        element(
+          'span',
+          { class: conditions[n.condition] },
+          n.condition,
+          n.drained && ', drained',
+        ),
         plural(n.leads, 'shard'),
         n.behind ? plural(n.behind, 'entry').replace('entrys', 'entries') : '–',
         s ? size(s.bytes) + (s.quota_bytes ? ` of ${size(s.quota_bytes)}` : '') : '–',
@@ -168,8 +175,12 @@ function link(n) {
 function shards(c, toggle) {
   const isWell = (s) => s.leader && !s.replicas.some((r) => r.learner || r.silent || r.lag >= 1000)
   const many = c.shards.length > shardsMax
+  const busiest = c.shards
+    .filter(load.requests)
+    .sort((a, b) => load.requests(b) - load.requests(a))
+    .slice(0, busiestMax)
   const listed = c.shards
-    .filter((s) => !many || allShards || !isWell(s))
+    .filter((s) => !many || allShards || !isWell(s) || busiest.includes(s))
     .sort((a, b) => (place(a) < place(b) ? -1 : 1))
   const well = c.shards.filter(isWell).length
   const heat = load.heat(listed)
@@ -177,10 +188,11 @@ function shards(c, toggle) {
     (listed.length > 0 || !many) &&
       table(
         'Shards',
-        ['Shard', 'Keys', ...c.nodes.map((n) => n.name), 'Log entries'],
+        ['Shard', 'Keys', 'Size', ...c.nodes.map((n) => n.name), 'Requests a second'],
         listed.map((s, i) => [
           String(s.id),
           element('td', { class: 'span' }, span(s)),
+          s.bytes > 1 ? size(s.bytes) : '–',
           ...c.nodes.map((n) => replica(s, n)),
           heat[i],
         ]),
@@ -193,7 +205,7 @@ function shards(c, toggle) {
         element(
           'button',
           { type: 'button', onclick: toggle },
-          allShards ? 'List only the others' : 'List all',
+          allShards ? 'List only the others and the busiest' : 'List all',
         ),
       ),
   ]

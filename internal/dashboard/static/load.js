@@ -1,6 +1,6 @@
 // How much the cluster does: samples of the last minutes, kept in this page.
 
-import { element, number, seconds } from './dom.js'
+import { element, number, plural, seconds } from './dom.js'
 import * as api from './api.js'
 
 const kept = 10 * 60 * 1000
@@ -16,11 +16,15 @@ const own = /route="(\/metrics|\/v1\/cluster|\/v1\/auth|\/v1\/watch|\/dashboard|
 
 const samples = []
 
+// requests is how many reads and writes a shard has a second.
+export const requests = ({ traffic }) =>
+  traffic ? traffic.reads_per_second + traffic.writes_per_second : 0
+
 // take adds a sample: how far the cluster is, and the durations of this node's requests.
 export async function take({ revision, shards }) {
   const response = await api.send(query, { signal: AbortSignal.timeout(5000) })
-  const commits = new Map(shards.map((s) => [s.id, s.commit]))
-  const sample = { at: Date.now(), revision, commits, count: 0, buckets: new Map() }
+  const rates = new Map(shards.map((s) => [s.id, requests(s)]))
+  const sample = { at: Date.now(), revision, rates, count: 0, buckets: new Map() }
   for (const line of (await response.text()).split('\n')) {
     if (line.startsWith('#') || own.test(line)) continue
     const value = Number(line.slice(line.lastIndexOf(' ') + 1))
@@ -147,28 +151,19 @@ function chart(title, write, points) {
 const cells = 40
 
 // heat has a strip for each of the shards: a cell for each part of the last minutes, which is
-// darker the more entries the log got then. All strips have the same scale.
+// darker the more requests the shard had then. All strips have the same scale.
 export function heat(shards) {
   const now = samples.at(-1)?.at ?? 0
-  const edges = Array.from({ length: cells + 1 }, (_, i) =>
-    samples.findLast((s) => s.at <= now - (kept * (cells - i)) / cells),
-  )
-  const rates = shards.map(({ id }) =>
-    edges.slice(1).map((b, i) => entries(edges[i] ?? samples[0], b, id)),
-  )
-  const most = Math.max(1, ...rates.flat().filter((rate) => rate !== undefined))
-  return rates.map((list, i) => strip(shards[i].id, list, most))
+  const parts = Array.from({ length: cells }, () => [])
+  for (const s of samples) parts[cells - 1 - Math.floor(((now - s.at) * cells) / kept)]?.push(s)
+  const mean = (part, id) => part.reduce((sum, s) => sum + (s.rates.get(id) ?? 0) / part.length, 0)
+  const rates = shards.map(({ id }) => parts.map((part) => mean(part, id)))
+  const most = rates.flat().reduce((a, b) => Math.max(a, b), 1)
+  return rates.map((list, i) => (shards[i].id ? strip(shards[i], list, most) : ''))
 }
 
-// entries is how many entries a shard's log got a second between two samples.
-function entries(a, b, id) {
-  if (!b || a === b || !a.commits.has(id) || !b.commits.has(id)) return undefined
-  return (1000 * Math.max(0, b.commits.get(id) - a.commits.get(id))) / (b.at - a.at)
-}
-
-function strip(id, rates, most) {
-  const last = rates.at(-1)
-  const told = last === undefined ? '–' : `${number(last)} a second`
+function strip({ id, traffic }, rates, most) {
+  const shade = (rate) => (0.1 + (0.9 * rate) / most).toFixed(2)
   return element(
     'span',
     { class: 'heat' },
@@ -181,9 +176,12 @@ function strip(id, rates, most) {
         'aria-label': `Load of shard ${id} in the last 10 minutes`,
       },
       ...rates.flatMap((rate, x) =>
-        rate ? [svg('rect', { x, width: 1, height: 1, opacity: (rate / most).toFixed(2) })] : [],
+        rate ? [svg('rect', { x, width: 1, height: 1, opacity: shade(rate) })] : [],
       ),
     ),
-    told,
+    ' ',
+    traffic
+      ? `${plural(traffic.reads_per_second, 'read')}, ${plural(traffic.writes_per_second, 'write')}`
+      : '–',
   )
 }
