@@ -39,10 +39,15 @@ const (
 	l0Stop    = 24
 	// separateBytes is the length from which on values are in blob files, which compactions
 	// of their keys leave alone. Shorter ones are read more cheaply from tables.
-	separateBytes = 8 << 10
+	separateBytes = 4 << 10
 	// blobDepthMax bounds the blob files that the values of neighboring keys are in. Over it
 	// a compaction writes the values again, in the order of their keys.
-	blobDepthMax = 10
+	blobDepthMax = 40
+	// A flush writes tables of half a memtable, but tableBytesMin at least. They double in
+	// size down to the levels with tableBytesMax. Each file costs syncs, and a line of the
+	// ledger.
+	tableBytesMin = 2 << 20
+	tableBytesMax = 64 << 20
 	// deleteRangeDelay is how long the space of a removed shard may wait in
 	// a memtable.
 	deleteRangeDelay = 10 * time.Second
@@ -76,7 +81,9 @@ func pebbleOptions(
 	if opts.Compression == engine.Uncompressed {
 		compression = sstable.NoCompression
 	}
+	flushedBytes := max(int64(opts.MemtableBytes/2), tableBytesMin)
 	for i := range o.Levels {
+		o.TargetFileSizes[i] = min(flushedBytes<<i, tableBytesMax)
 		o.Levels[i].BlockSize = blockBytes
 		o.Levels[i].IndexBlockSize = indexBlockBytes
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)

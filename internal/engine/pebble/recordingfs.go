@@ -67,14 +67,14 @@ func (n *recordingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 	case ok:
 		return &manifestFile{File: f, fs: n, mark: watermark.Mark{File: manifest}}, nil
 	case numbered:
-		return &tableFile{File: f, done: func(sum tableSum) error {
+		return &tableFile{File: &chunkedFile{File: f}, done: func(sum tableSum) error {
 			if strings.HasSuffix(base, blobSuffix) {
 				n.blobs.add(number)
 			}
 			return n.ledger.add(number, sum)
 		}}, nil
 	case strings.HasSuffix(base, tableSuffix):
-		return &tableFile{File: f, done: func(sum tableSum) error {
+		return &tableFile{File: &chunkedFile{File: f}, done: func(sum tableSum) error {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			n.unnamed[name] = sum
