@@ -290,6 +290,7 @@ func (st *stream) nextMessage() (*buffer, error) {
 		ended := in.ended.Load()
 		if len(in.messages) > 0 {
 			message := in.messages[0]
+			clear(in.messages[:1])
 			in.messages = in.messages[1:]
 			grant := st.takeWindowToReturn(ended)
 			in.mu.Unlock()

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -38,6 +39,9 @@ func TestLongReadsAreDoneInParts(t *testing.T) {
 	}}
 	n.replica.Submit(c.now, Origin{Node: 9, ID: 1}, req, &out)
 	load(11 + keys)
+	// The list has room for more, as it does after many reads at once.
+	room := slices.Grow(n.replica.reads.running, 100)
+	n.replica.reads.running = room
 	parts := 1
 	for n.replica.Work(c.now, &out) {
 		parts++
@@ -45,6 +49,10 @@ func TestLongReadsAreDoneInParts(t *testing.T) {
 	if parts != 3 || len(out.Answers) != 1 ||
 		len(out.Answers[0].Response.Range.KVs) != keys {
 		t.Errorf("%d parts, answers %+v", parts, out.Answers)
+	}
+
+	if slices.ContainsFunc(room[:cap(room)], func(rd *read) bool { return rd != nil }) {
+		t.Error("the list keeps a read that is answered in memory, with all its keys")
 	}
 
 	// A read that is running when the leadership ends is sent to the new leader.

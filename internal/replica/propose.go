@@ -27,6 +27,7 @@ func (q *queue) propose(now wire.Instant, out *Output) {
 		}
 		q.proposals.add(it)
 	}
+	clear(batch)
 }
 
 // entries encodes the effects of transactions, in as few entries as their size allows.

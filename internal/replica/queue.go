@@ -135,6 +135,7 @@ func (q *queue) evaluate(out *Output) {
 		if errors.Is(err, mvcc.ErrPending) {
 			return // until the revision in its compare is known
 		}
+		q.arrived[0] = nil // or the array would keep the request in memory
 		q.arrived = q.arrived[1:]
 		effect := mvcc.EffectBytes(eval.Writes)
 		if most := q.cfg.Bounds.EffectBytesMax; err == nil && effect > most {

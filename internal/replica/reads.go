@@ -218,6 +218,7 @@ func (s *reads) work(now wire.Instant, out *Output) bool {
 	}
 	for len(s.running) > 0 && s.spent < s.cfg.Bounds.TurnBytesMax {
 		rd := s.running[0]
+		s.running[0] = nil // or the array would keep the result in memory
 		s.running = s.running[1:]
 		if s.carryOut(now, rd, out); rd.result == nil {
 			break // a part of a long read is enough for a turn
@@ -323,6 +324,7 @@ func (s *reads) tick(now wire.Instant, out *Output) {
 	} {
 		for len(*list) > 0 && s.timedOut(now, (*list)[0].since) {
 			s.fail((*list)[0].origin, kv.ErrTimeout, out)
+			(*list)[0] = nil
 			*list = (*list)[1:]
 		}
 	}
