@@ -8,13 +8,14 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
+	"sync"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/processes"
 )
 
 const (
@@ -46,11 +47,10 @@ type Cluster struct {
 	processes []*process
 }
 
+// process is a member's process, with the file that has its output.
 type process struct {
-	cmd    *exec.Cmd
+	*processes.Process
 	output *os.File
-	exited chan struct{} // closed once err is there
-	err    error
 }
 
 // Start runs as many members, with directories below dir, and waits until their ports are open.
@@ -79,44 +79,19 @@ func Start(s System, dir string, members int) (*Cluster, error) {
 }
 
 func plan(s System, dir string, members int) ([]Member, error) {
-	ports, err := freePorts(2 * members)
-	if err != nil {
-		return nil, err
-	}
 	all := make([]Member, members)
 	for i := range all {
+		client, err := processes.FreeAddress()
+		peer, peerErr := processes.FreeAddress()
+		if err := errors.Join(err, peerErr); err != nil {
+			return nil, fmt.Errorf("cluster: %w", err)
+		}
 		name := fmt.Sprintf("n%d", i+1)
 		all[i] = Member{
-			Name:   name,
-			Dir:    filepath.Join(dir, s.Name(), name),
-			Client: ports[2*i],
-			Peer:   ports[2*i+1],
+			Name: name, Dir: filepath.Join(dir, s.Name(), name), Client: client, Peer: peer,
 		}
 	}
 	return all, nil
-}
-
-// Ports are taken from below those that the system gives to outgoing connections.
-const (
-	portMin   = 20_000
-	portCount = 10_000
-)
-
-// freePorts finds ports that nobody listens on now.
-func freePorts(count int) ([]string, error) {
-	var addresses []string
-	for range portCount {
-		address := fmt.Sprintf("127.0.0.1:%d", portMin+rand.IntN(portCount))
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			continue
-		}
-		defer l.Close() // only once all are found, so that none is found twice
-		if addresses = append(addresses, address); len(addresses) == count {
-			return addresses, nil
-		}
-	}
-	return nil, fmt.Errorf("cluster: no %d free ports", count)
 }
 
 func start(cmd *exec.Cmd, m Member) (*process, error) {
@@ -127,16 +102,12 @@ func start(cmd *exec.Cmd, m Member) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &process{cmd: cmd, output: output, exited: make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = output, output
-	if err := cmd.Start(); err != nil {
+	p := &processes.Process{Command: func() (*exec.Cmd, error) { return cmd, nil }}
+	if err := p.Start(); err != nil {
 		return nil, errors.Join(err, output.Close())
 	}
-	go func() {
-		p.err = cmd.Wait()
-		close(p.exited)
-	}()
-	return p, nil
+	return &process{p, output}, nil
 }
 
 // await waits until the client port is open.
@@ -151,8 +122,8 @@ func (p *process) await(m Member) error {
 			return fmt.Errorf("cluster: %s: %w after %v", m.Name, err, startMax)
 		}
 		select {
-		case <-p.exited:
-			return fmt.Errorf("cluster: %s ended: %v; see %s", m.Name, p.err, p.output.Name())
+		case <-p.Done():
+			return fmt.Errorf("cluster: %s ended: %v; see %s", m.Name, p.Wait(), p.output.Name())
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
@@ -160,25 +131,14 @@ func (p *process) await(m Member) error {
 
 // Stop asks all processes to stop, ends those that don't, and waits for them.
 func (c *Cluster) Stop() error {
-	var errs []error
-	for _, p := range c.processes {
-		select {
-		case <-p.exited: // a dead one is none to signal
-		default:
-			errs = append(errs, p.cmd.Process.Signal(syscall.SIGTERM))
-		}
+	errs := make([]error, len(c.processes))
+	var stopping sync.WaitGroup
+	for i, p := range c.processes {
+		stopping.Go(func() {
+			_ = p.Stop(stopMax) // etcd ends by the signal
+			errs[i] = p.output.Close()
+		})
 	}
-	timer := time.NewTimer(stopMax)
-	defer timer.Stop()
-	for _, p := range c.processes {
-		select {
-		case <-p.exited:
-		case <-timer.C:
-			errs = append(errs, p.cmd.Process.Kill())
-			timer.Reset(0) // no others are waited for
-			<-p.exited
-		}
-		errs = append(errs, p.output.Close())
-	}
+	stopping.Wait()
 	return errors.Join(errs...)
 }

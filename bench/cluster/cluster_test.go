@@ -33,9 +33,13 @@ func FuzzStat(f *testing.F) {
 }
 
 func TestPortsAreFreeAndDifferent(t *testing.T) {
-	ports, err := freePorts(50)
+	members, err := plan(shell(""), t.TempDir(), 25)
 	if err != nil {
 		t.Fatal(err)
+	}
+	var ports []string
+	for _, m := range members {
+		ports = append(ports, m.Client, m.Peer)
 	}
 	slices.Sort(ports)
 	if len(slices.Compact(slices.Clone(ports))) != 50 {
@@ -109,7 +113,7 @@ func TestCPUOfDeadProcessesIsAnError(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	<-p.exited
+	<-p.Done()
 	c := &Cluster{processes: []*process{p}}
 	if _, err := c.CPU(); err == nil {
 		t.Error("a process that ended has CPU time")

@@ -5,15 +5,17 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+
+	"github.com/miruvor/miruvor/internal/processes"
 )
 
 // Kill ends a member at once, as kill -9 does.
 func (c *Cluster) Kill(i int) error {
 	p := c.processes[i]
-	if err := p.cmd.Process.Kill(); err != nil {
-		return fmt.Errorf("cluster: %s: %w", c.members[i].Name, err)
+	if !p.Running() {
+		return fmt.Errorf("cluster: %s: %w", c.members[i].Name, processes.ErrNotRunning)
 	}
-	<-p.exited
+	p.Kill()
 	return p.output.Close()
 }
 

@@ -18,7 +18,7 @@ const tick = 10 * time.Millisecond
 func (c *Cluster) CPU() (time.Duration, error) {
 	sum := time.Duration(0)
 	for _, p := range c.processes {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID()))
 		if err != nil {
 			return 0, err
 		}
@@ -104,7 +104,7 @@ func (c *Cluster) DiskBytes() (int64, error) {
 func (c *Cluster) Resident() ([]int64, error) {
 	var list []int64
 	for _, p := range c.processes {
-		statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.cmd.Process.Pid))
+		statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.PID()))
 		if err != nil {
 			return nil, err
 		}
