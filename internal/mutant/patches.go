@@ -381,10 +381,10 @@ func (s *reads) len() int {`,
 	},
 	{
 		"internal/replica/revisionsource.go",
-		`		t, last := v.Reserve(), o.lastProposed()
+		`		t, last := v.Reserve(now), o.lastProposed()
 		v.assignReserved(now, t, last+1, o.last(), out)
 `,
-		`		t, last := v.Reserve(), o.lastProposed()
+		`		t, last := v.Reserve(now), o.lastProposed()
 		told := o.last()
 		if mutant.Is(mutant.TellInFlight) {
 			told = last

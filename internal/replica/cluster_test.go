@@ -221,7 +221,7 @@ func (s *testNode) take(out *Output) {
 // ask sends the replica's requests to the oracle.
 func (s *testNode) ask() {
 	for _, ok := s.replica.revisions.Needs(); ok; _, ok = s.replica.revisions.Needs() {
-		t := s.replica.revisions.Reserve()
+		t := s.replica.revisions.Reserve(s.c.now)
 		s.reservations = append(s.reservations, t)
 		if t.Count() == 0 {
 			s.c.sayf("%v asks for the last revision", s.id)

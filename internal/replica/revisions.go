@@ -18,6 +18,8 @@ type Revisions struct {
 	prepares  *prepares
 	// reservations are the pending requests to the oracle.
 	reservations []Reservation
+	// reservedAt is when revisions for writes were last reserved.
+	reservedAt wire.Instant
 	// readsCovered is the seq up to which reservations were answered. Read-only
 	// transactions up to it need no further revision, even if they wait for an earlier
 	// write.
@@ -66,10 +68,29 @@ func (v *Revisions) Needs() (count uint32, ok bool) {
 	return 0, v.reads.wants(upTo)
 }
 
+// CanWait reports whether only writes need revisions, and they are too few to fill a log
+// entry. They lose little if they wait for more.
+func (v *Revisions) CanWait() bool {
+	_, upTo := v.reserved()
+	return !v.reads.wants(upTo) && int(v.unnumbered) == len(v.queue.evaluated) &&
+		v.queue.logBytes < v.cfg.Bounds.EntryBytesMax && v.role.pause == notPaused &&
+		len(v.queue.locks.order) == 0
+}
+
+// IsWriting reports whether writes are in flight whose revisions were reserved at or after
+// a time.
+func (v *Revisions) IsWriting(since wire.Instant) bool {
+	return v.role.leader && v.reservedAt >= since &&
+		len(v.reservations)+len(v.proposals.inflight) > 0
+}
+
 // Reserve records that the worker asks the oracle for the revisions that Needs
 // returned. Assign or Cancel follows.
-func (v *Revisions) Reserve() Reservation {
+func (v *Revisions) Reserve(now wire.Instant) Reservation {
 	count, _ := v.Needs()
+	if count > 0 {
+		v.reservedAt = now
+	}
 	t := Reservation{term: v.role.term, upTo: v.seq, count: count}
 	v.reservations = append(v.reservations, t)
 	return t

@@ -90,7 +90,7 @@ func (o *ownLog) assign(now wire.Instant, out *Output) bool {
 	// A transaction that reads the past and writes needs a revision twice.
 	v := o.revisions
 	for _, ok := v.Needs(); ok; _, ok = v.Needs() {
-		t, last := v.Reserve(), o.lastProposed()
+		t, last := v.Reserve(now), o.lastProposed()
 		v.assignReserved(now, t, last+1, o.last(), out)
 		// If Raft refused the proposal, its revisions can be reused.
 		v.lastAssigned = o.lastProposed()

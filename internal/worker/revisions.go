@@ -18,6 +18,7 @@ type Revisions struct {
 	allocated kv.Revision
 	// pauseUntil is when to ask again after an error; pause is the last pause.
 	pauseUntil, pause wire.Instant
+	rounds            rounds
 }
 
 // Allocated returns the highest revision that this worker knows to be assigned.
@@ -45,21 +46,33 @@ func (v *Revisions) request(now wire.Instant) {
 	if now < v.pauseUntil {
 		return
 	}
-	room := v.client.Room()
-	for _, r := range v.replicas.schedule.active {
-		if own := r.Revisions().AssignOwn(now, v.replicas.out); !own && room {
-			v.reserve(r)
+	active := v.replicas.schedule.active
+	room, holds, writes := v.client.Room(), v.rounds.holds(now, active), 0
+	for _, r := range active {
+		if holds && r.Revisions().CanWait() {
+			continue
 		}
+		count, _ := r.Revisions().Needs()
+		own := r.Revisions().AssignOwn(now, v.replicas.out)
+		if !own && room {
+			v.reserve(now, r)
+		}
+		if own || room {
+			writes += int(count)
+		}
+	}
+	if writes > 0 && !holds {
+		v.rounds = rounds{began: now, writes: writes}
 	}
 	v.sendRequest(now)
 }
 
 // reserve adds the needs of a replica to the next request.
-func (v *Revisions) reserve(r *replica.Replica) {
+func (v *Revisions) reserve(now wire.Instant, r *replica.Replica) {
 	if _, ok := r.Revisions().Needs(); !ok {
 		return
 	}
-	reserved := r.Revisions().Reserve()
+	reserved := r.Revisions().Reserve(now)
 	v.client.Add(oracle.RevisionRequest{
 		Count: reserved.Count(),
 		Granted: func(at wire.Instant, base kv.Revision) {

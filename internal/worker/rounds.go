@@ -1,0 +1,40 @@
+package worker
+
+import (
+	"time"
+
+	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+// rounds makes the leaders of a busy worker propose their writes together. A proposal
+// costs messages and syncs on all nodes, however few writes it has. So while a round of
+// several writes is in flight, new ones wait for its end.
+//
+// Writes never wait while there are few clients, nor for a slow round: far followers and
+// shards without a quorum delay nobody else for long.
+type rounds struct {
+	// began is when the last round began. writes is how many it has.
+	began  wire.Instant
+	writes int
+}
+
+const (
+	// roundWritesLeast is the size from which on a round makes the next one wait.
+	roundWritesLeast = 4
+	// roundMax is for how long it does. The next input or tick after that starts another.
+	roundMax = wire.Instant(5 * time.Millisecond)
+)
+
+// holds reports whether new writes wait for the last round.
+func (s *rounds) holds(now wire.Instant, active []*replica.Replica) bool {
+	if s.writes < roundWritesLeast || now >= s.began+roundMax {
+		return false
+	}
+	for _, r := range active {
+		if r.Revisions().IsWriting(s.began) {
+			return true
+		}
+	}
+	return false
+}
