@@ -50,6 +50,8 @@ type statistics struct {
 	// postponed is the number of ticks until CountKeys goes on.
 	postponed int
 	traffic   traffic
+	// written counts the applied writes of keys since the replica was opened.
+	written int64
 }
 
 // unknownReplicasMax is far more than the members of a shard.
@@ -147,6 +149,7 @@ func (g *group) write(b engine.Batch, rev kv.Revision, part mvcc.Part) error {
 		return err
 	}
 	mvcc.NoteCounts(g.counts, rev, part.Writes)
+	g.written += int64(len(part.Writes))
 	if g.role.converting {
 		if err := mvcc.DetachPart(b, g.state.desc.Merge.With, part); err != nil {
 			return err

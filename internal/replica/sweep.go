@@ -20,6 +20,8 @@ type sweep struct {
 	busy                bool
 	// versionBytes and historyBytes were deleted by the current sweep.
 	versionBytes, historyBytes int64
+	// caughtUp is the number of the shard's writes for which entries were swept, see Lags.
+	caughtUp int64
 	// versions and bytes were deleted since the replica was opened.
 	versions, bytes int64
 }
@@ -51,7 +53,7 @@ func (c *Compaction) Sweep() bool {
 	case s.busy && limit < s.floor, !s.busy && limit <= s.floor:
 		return false
 	case !s.busy:
-		s.floor, s.busy = limit, true
+		s.floor, s.busy, s.caughtUp = limit, true, c.written
 	}
 	b := c.cfg.Engine.NewBatch()
 	done, err := mvcc.Sweep(c.cfg.Engine, b, c.cfg.Shard, mvcc.SweepPart{
@@ -64,6 +66,7 @@ func (c *Compaction) Sweep() bool {
 		c.broken(c.state.applied.Index, "sweep up to %v: %v", s.floor, err)
 	}
 	s.next, s.busy = done.Next, !done.Done
+	s.caughtUp += int64(done.Entries)
 	s.versions += int64(done.Versions)
 	s.bytes += done.VersionBytes + done.HistoryBytes
 	s.versionBytes += done.VersionBytes
@@ -76,6 +79,10 @@ func (c *Compaction) Sweep() bool {
 	}
 	return true
 }
+
+// Lags reports whether the shard's history has grown by more entries during this sweep
+// than it has deleted. If it always did, old versions would pile up.
+func (c *Compaction) Lags() bool { return c.sweep.busy && c.sweep.caughtUp < c.written }
 
 // ended returns the floor of the last completed sweep.
 func (s *sweep) ended() kv.Revision {

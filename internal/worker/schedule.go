@@ -27,6 +27,10 @@ type schedule struct {
 	// sweepsLeft and countsLeft count the parts of sweeps and of counting keys that may
 	// still run before the next tick.
 	sweepsLeft, countsLeft int
+	// inputs counts the requests, messages and saves since the last tick. loaded tells that
+	// there were many before it.
+	inputs int
+	loaded bool
 	copying
 }
 
@@ -36,8 +40,8 @@ type copying struct {
 	// at is the index in active where copying was last continued, at the time last.
 	at   int
 	last wire.Instant
-	// inputs tells that the worker had inputs since the last pass.
-	inputs bool
+	// interrupted tells that the worker had inputs since the last pass.
+	interrupted bool
 }
 
 const (
@@ -48,6 +52,10 @@ const (
 	// the same for counting keys after a start.
 	sweepsPerTick = 32
 	countsPerTick = 32
+	// A worker with loadedInputs between two ticks leaves its time to clients. It sweeps
+	// sweepsLoaded parts, and more only to keep up with the writes.
+	loadedInputs = 20
+	sweepsLoaded = 2
 	// copyPause is the longest time for which inputs hold up the copying of history.
 	copyPause = wire.Instant(2 * time.Millisecond)
 	// copyPartsMax is how many parts are copied then, which takes half a millisecond.
@@ -72,8 +80,14 @@ func without(list []*replica.Replica, r *replica.Replica) []*replica.Replica {
 	return slices.DeleteFunc(list, func(a *replica.Replica) bool { return a == r })
 }
 
+// noteInput counts a request, a message or a save.
+func (s *schedule) noteInput() { s.inputs, s.interrupted = s.inputs+1, true }
+
 // tick allows background work until the next tick.
-func (s *schedule) tick() { s.sweepsLeft, s.countsLeft = sweepsPerTick, countsPerTick }
+func (s *schedule) tick() {
+	s.sweepsLeft, s.countsLeft = sweepsPerTick, countsPerTick
+	s.loaded, s.inputs = s.inputs >= loadedInputs, 0
+}
 
 // beginPass resets touched.
 func (s *schedule) beginPass() {
@@ -108,8 +122,8 @@ func (s *schedule) work(now wire.Instant, out *replica.Output) bool {
 // copyHistory copies some history of the next replica that splits or merges.
 func (s *schedule) copyHistory(now wire.Instant, out *replica.Output) {
 	c := &s.copying
-	inputs := c.inputs
-	c.inputs = false
+	inputs := c.interrupted
+	c.interrupted = false
 	if inputs && now < c.last+copyPause {
 		return
 	}
@@ -160,7 +174,8 @@ func (s *schedule) sweepVersions() bool {
 			return false
 		}
 		s.sweep = (s.sweep + 1) % len(s.active)
-		if r := s.active[s.sweep]; r.Compaction().Sweep() {
+		r, free := s.active[s.sweep], !s.loaded || sweepsPerTick-s.sweepsLeft < sweepsLoaded
+		if (free || r.Compaction().Lags()) && r.Compaction().Sweep() {
 			s.activate(r)
 			s.sweepsLeft--
 			return true

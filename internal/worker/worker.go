@@ -153,7 +153,7 @@ func (w *Worker) publishAllocated(now wire.Instant, last kv.Revision) {
 // Submit takes a client request. Process returns its Reply. The caller bounds the
 // unanswered requests.
 func (w *Worker) Submit(now wire.Instant, req Request) {
-	w.replicas.schedule.inputs = true
+	w.replicas.schedule.noteInput()
 	w.calls.begin(now, &call{req: req})
 }
 
@@ -164,7 +164,7 @@ func (w *Worker) Cancel(now wire.Instant, id uint64) { w.calls.cancel(now, id) }
 
 // Receive handles a message from another node, or from another worker of this one.
 func (w *Worker) Receive(now wire.Instant, from kv.NodeID, m wire.Message) {
-	w.replicas.schedule.inputs = true
+	w.replicas.schedule.noteInput()
 	switch {
 	case m.Raft != nil:
 		w.receiveRaft(now, from, m.Raft)
@@ -235,7 +235,7 @@ func (w *Worker) sendRequest(now wire.Instant, to kv.NodeID, req *wire.Request) 
 
 // Saved is called when the oldest unsaved records of a replica are on stable storage.
 func (w *Worker) Saved(now wire.Instant, r *replica.Replica) {
-	w.replicas.schedule.inputs = true
+	w.replicas.schedule.noteInput()
 	w.replicas.wake(r)
 	r.Saved(now, &w.out)
 }

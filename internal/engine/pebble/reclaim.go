@@ -28,6 +28,10 @@ const (
 	// number of read and written bytes.
 	reclaimPart       = 4
 	reclaimSliceBytes = 32 << 20
+	// From loadedCommits a second on, reclaiming takes only one part of the time in
+	// 1+restsLoaded.
+	loadedCommits = 20
+	restsLoaded   = 15
 	// leftoversPause is the time from the last deletions to a check for garbage in blob
 	// files. It doubles after each time that the check had to rewrite them all.
 	leftoversPause    = time.Minute
@@ -161,14 +165,22 @@ func (e *Engine) reclaimAll() {
 
 // next removes and returns a span with enough deleted data.
 func (r *reclaimer) next(e *Engine) (span engine.Span, ok bool) {
+	s, ok := r.due(e)
+	if ok {
+		r.forget(s)
+	}
+	return s.Span, ok
+}
+
+// due returns a span with enough deleted data.
+func (r *reclaimer) due(e *Engine) (span deletedSpan, ok bool) {
 	for _, s := range r.listed() {
 		used, err := e.db.EstimateDiskUsage(align(s.Start), align(s.End))
 		if err == nil && uint64(s.bytes) >= used/reclaimPart && r.ctx.Err() == nil {
-			r.forget(s)
-			return s.Span, true
+			return s, true
 		}
 	}
-	return engine.Span{}, false
+	return deletedSpan{}, false
 }
 
 // listed are the spans that may be worth the trouble.
@@ -201,13 +213,12 @@ func (r *reclaimer) find(span engine.Span) int {
 	})
 }
 
-// reclaim compacts a span, and rests after each slice for as long as it took: half
-// of the disk's time is for others.
+// reclaim compacts a span, and rests after each slice, so that others get the disk.
 func (e *Engine) reclaim(span engine.Span) {
 	r := e.reclaimer
 	bounds := e.slices(span)
 	for i := range len(bounds) - 1 {
-		begun := time.Now()
+		begun, commits := time.Now(), e.durable.begun.Load()
 		err := e.rewrite(bounds[i], bounds[i+1])
 		if r.ctx.Err() != nil {
 			return
@@ -217,13 +228,31 @@ func (e *Engine) reclaim(span engine.Span) {
 				"the space of deleted keys can't be given back yet", "err", err)
 			return
 		}
-		select {
-		case <-r.ctx.Done():
+		if !e.rest(time.Since(begun), commits) {
 			return
-		case <-time.After(time.Since(begun)):
 		}
 	}
 	e.events.counts.reclaims.Add(1)
+}
+
+// rest waits as long as a slice took. While there are many commits it waits up to
+// restsLoaded times as long, unless the next span is due already. commits is their number
+// before the slice. It returns false if the engine is being closed.
+func (e *Engine) rest(took time.Duration, commits uint64) bool {
+	r := e.reclaimer
+	for range restsLoaded {
+		select {
+		case <-r.ctx.Done():
+			return false
+		case <-time.After(took):
+		}
+		before := commits
+		commits = e.durable.begun.Load()
+		if _, due := r.due(e); due || float64(commits-before) < loadedCommits*took.Seconds() {
+			break
+		}
+	}
+	return true
 }
 
 // rewrite compacts all tables of a range and rewrites their values. Pebble skips tables

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -151,4 +152,29 @@ func testDiskUsage(t *testing.T, valueBytes int) {
 	if bytes < least || inUse > bytes-least/2 {
 		t.Errorf("of %d bytes %d are in use, and almost all are deleted", bytes, inUse)
 	}
+}
+
+// Reclaiming rests longer while there are many commits.
+func TestReclaimYieldsToCommits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := &Engine{reclaimer: newReclaimer()}
+		defer e.reclaimer.close()
+		rest := func() time.Duration {
+			begun := time.Now()
+			e.rest(time.Second, e.durable.begun.Load())
+			return time.Since(begun)
+		}
+		if took := rest(); took != time.Second {
+			t.Errorf("without commits it rests for %v", took)
+		}
+		e.reclaimer.done.Go(func() {
+			for e.reclaimer.ctx.Err() == nil {
+				e.durable.begun.Add(1)
+				<-time.After(time.Second / (2 * loadedCommits))
+			}
+		})
+		if took := rest(); took != restsLoaded*time.Second {
+			t.Errorf("with many it rests for %v", took)
+		}
+	})
 }
