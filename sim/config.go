@@ -54,6 +54,8 @@ type Sizes struct {
 	Segment int64
 	// Window bounds how far the oracle's mark runs ahead, 0 for a real node's bound.
 	Window kv.Revision
+	// Round is how many writes make the next ones wait, 0 for a real node's number.
+	Round int
 	// Part is how many keys of a range are read at a time.
 	Part int
 	// Value is the longest value that a replica caches, in bytes, 0 for a real node's
@@ -238,6 +240,7 @@ func Random(seed uint64) Config {
 	}
 	cfg.Sizes.Idle = []time.Duration{0, 60 * time.Millisecond, 200 * time.Millisecond}[seed%3]
 	cfg.Load.Rest = []time.Duration{0, 0, 500 * time.Millisecond, time.Second}[seed%4]
+	cfg.Sizes.Round = []int{0, 0, 0, 0, 1, 1, 2}[seed%7]
 	cfg.Sizes.Value = []int{0, 8, 16}[rng.IntN(3)]
 	cfg.Sizes.Tail = []uint64{20, 3, 3}[rng.IntN(3)]
 	if cfg.ReadMode == replica.ReadQuorum && cfg.Load.LeaseHolders == 0 && !cfg.Faults.none() {

@@ -49,6 +49,9 @@ type Config struct {
 	AutoCompaction control.AutoCompaction
 	// OracleWindow is how many revisions the oracle reserves ahead.
 	OracleWindow oracle.Window
+	// RoundWrites is the size from which on a round of writes makes the next one wait, 0 for
+	// the usual one: see rounds.
+	RoundWrites int
 	// Restarted tells that the node may have voted before.
 	Restarted bool
 	Logger    *slog.Logger

@@ -22,7 +22,7 @@
 //	Snapshots      which snapshots are needed here, and their installation
 //	removalChecks  asks whether replicas here were removed
 //	mapSteps       reports the steps of splits and merges to the system shard
-//	Revisions      asks the oracle for revisions
+//	Revisions      asks the oracle for revisions; under load in rounds
 //	closeRequests  asks leaders to close revisions
 //	systemMonitor  follows the leader and the alarms of the system shard
 //

@@ -62,7 +62,7 @@ func (v *Revisions) request(now wire.Instant) {
 		}
 	}
 	if writes > 0 && !holds {
-		v.rounds = rounds{began: now, writes: writes}
+		v.rounds.began, v.rounds.writes = now, writes
 	}
 	v.sendRequest(now)
 }

@@ -14,21 +14,23 @@ import (
 // Writes never wait while there are few clients, nor for a slow round: far followers and
 // shards without a quorum delay nobody else for long.
 type rounds struct {
+	// least is the size from which on a round makes the next one wait.
+	least int
 	// began is when the last round began. writes is how many it has.
 	began  wire.Instant
 	writes int
 }
 
 const (
-	// roundWritesLeast is the size from which on a round makes the next one wait.
 	roundWritesLeast = 4
-	// roundMax is for how long it does. The next input or tick after that starts another.
+	// roundMax is how long a round makes the next one wait, which then begins with the next
+	// input or tick.
 	roundMax = wire.Instant(5 * time.Millisecond)
 )
 
 // holds reports whether new writes wait for the last round.
 func (s *rounds) holds(now wire.Instant, active []*replica.Replica) bool {
-	if s.writes < roundWritesLeast || now >= s.began+roundMax {
+	if s.writes < s.least || now >= s.began+roundMax {
 		return false
 	}
 	for _, r := range active {

@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"cmp"
+
 	"github.com/miruvor/miruvor/internal/control"
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -90,7 +92,10 @@ func (w *Worker) connect(now wire.Instant) {
 		{calls: &w.calls, replicas: &w.replicas, affected: splitting, next: nextSplitStep},
 		{calls: &w.calls, replicas: &w.replicas, affected: merging, next: nextMergeStep},
 	}
-	w.revisions = Revisions{replicas: &w.replicas, rpc: w.rpc}
+	w.revisions = Revisions{
+		replicas: &w.replicas, rpc: w.rpc,
+		rounds: rounds{least: cmp.Or(w.cfg.RoundWrites, roundWritesLeast)},
+	}
 	w.closes = closeRequests{
 		replicas: &w.replicas, rpc: w.rpc, calls: map[kv.ShardID]*shardrpc.Call{},
 	}
