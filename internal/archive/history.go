@@ -161,9 +161,12 @@ func (p Past) Changes(
 			return err
 		}
 		found = true
-		_, err = backup.ReadHistory(history.Name, history, sink)
+		sum, err := backup.ReadHistory(history.Name, history, sink)
 		if err = errors.Join(err, history.Close()); err != nil {
 			return err
+		}
+		if i+1 < len(p.files) && p.files[i+1].Revision > sum.Revision {
+			missing(sum.Revision, p.files[i+1].Revision) // a backup in between was removed
 		}
 	}
 	if !found {

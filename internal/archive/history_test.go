@@ -1,10 +1,12 @@
 package archive
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -70,5 +72,53 @@ func TestHistories(t *testing.T) {
 		if !isRight {
 			t.Errorf("as of %v: %d keys, %v", at, sum.Keys, err)
 		}
+	}
+}
+
+// failingHistories is an archive that can't store the next histories.
+type failingHistories struct {
+	Archive
+	left int
+}
+
+func (f *failingHistories) Create(
+	ctx context.Context, name string, size int64, write func(io.Writer) error,
+) error {
+	if strings.HasSuffix(name, historySuffix) && f.left > 0 {
+		f.left--
+		return errors.New("the store is down")
+	}
+	return f.Archive.Create(ctx, name, size, write)
+}
+
+// A history is written although the store fails at first. If a backup is removed by hand,
+// the changes after it are reported as missing.
+func TestHistoryGaps(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		to := &failingHistories{&folder{dir, syncFolder}, attempts - 1}
+		c, stop := schedule(t, Plan{To: to, Every: time.Hour, History: true})
+		time.Sleep(30 * time.Minute) // the first backup is at revision 3
+		for hour := range 2 {
+			key := fmt.Appendf(nil, "k%d", hour)
+			if _, err := kv.Put(t.Context(), c, kv.PutRequest{Key: key}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Hour)
+		}
+		stop()
+	})
+	past, err := FindPast(t.Context(), dir)
+	if err != nil || len(past.files) != 3 {
+		t.Fatalf("%v, %v", past.files, err)
+	}
+	past.files = slices.Delete(past.files, 1, 2)
+	var told strings.Builder
+	err = past.Changes(t.Context(), 4, func(e *kv.Event) error {
+		fmt.Fprintf(&told, "%s ", e.KV.Key)
+		return nil
+	}, func(after, until kv.Revision) { fmt.Fprintf(&told, "(%d, %d] ", after, until) })
+	if want := "k0 (4, 5] "; err != nil || told.String() != want {
+		t.Errorf("changes: %s, want %s: %v", &told, want, err)
 	}
 }

@@ -91,7 +91,8 @@ const (
 	retryPauseMin = 30 * time.Second
 	// unfinishedAge is how old an upload must be to be removed.
 	unfinishedAge = 24 * time.Hour
-	// attempts is how often a backup begins again that compactions overtake.
+	// attempts is how often a backup begins again that compactions overtake, and a history
+	// that could not be stored.
 	attempts = 3
 )
 
@@ -300,11 +301,22 @@ func (s *Scheduler) writeHistory(
 		return nil
 	}
 	last := files[len(files)-1]
-	return s.plan.To.Create(ctx, historyName(last.Name), size, func(w io.Writer) error {
+	write := func(w io.Writer) error {
 		_, err := backup.WriteHistory(ctx, retryingStore{s.cluster}, w, last.Revision, next,
 			backup.Options{Users: s.users})
 		return err
-	})
+	}
+	for tried := 1; ; tried++ {
+		err := s.plan.To.Create(ctx, historyName(last.Name), size, write)
+		if err == nil || errors.Is(err, kv.ErrCompacted) || tried == attempts {
+			return err
+		}
+		select { // the next backup won't make up for it
+		case <-time.After(retryPauseMin):
+		case <-ctx.Done():
+			return err
+		}
+	}
 }
 
 // removeOld removes expired and unfinished backups.
