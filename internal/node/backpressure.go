@@ -16,8 +16,9 @@ const (
 
 // updateBackpressure pauses writes while the engine or the log is behind. Otherwise
 // commits would block on the engine, and with them the thread, which also sends
-// heartbeats.
+// heartbeats. If a disk is full, the sweep has to free it soon.
 func (t *thread) updateBackpressure() {
+	t.worker.Replicas().HurrySweeps(t.node.space.full.Load() || len(t.node.space.alarms()) > 0)
 	waiting := t.node.writer.Waiting()
 	t.shedding = waiting >= logFullBytes
 	pause := waiting >= logBehindBytes || t.node.space.engineBehind.Load()

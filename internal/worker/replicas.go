@@ -181,6 +181,9 @@ func (rs *Replicas) PauseWrites(held bool) {
 	rs.touchAll(func(r *replica.Replica) { r.PauseWrites(held, rs.out) })
 }
 
+// HurrySweeps lets sweeps run at full speed under any load, while a disk is full.
+func (rs *Replicas) HurrySweeps(hurry bool) { rs.schedule.hurry = hurry }
+
 // Campaign starts elections in the shards that prefer this node as their leader.
 func (rs *Replicas) Campaign() {
 	rs.touchAll(func(r *replica.Replica) {

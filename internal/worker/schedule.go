@@ -29,8 +29,9 @@ type schedule struct {
 	sweepsLeft, countsLeft int
 	// inputs counts the requests, messages and saves since the last tick. loaded tells that
 	// there were many before it.
-	inputs int
-	loaded bool
+	// hurry tells that sweeps come first all the same.
+	inputs        int
+	loaded, hurry bool
 	copying
 }
 
@@ -86,7 +87,7 @@ func (s *schedule) noteInput() { s.inputs, s.interrupted = s.inputs+1, true }
 // tick allows background work until the next tick.
 func (s *schedule) tick() {
 	s.sweepsLeft, s.countsLeft = sweepsPerTick, countsPerTick
-	s.loaded, s.inputs = s.inputs >= loadedInputs, 0
+	s.loaded, s.inputs = s.inputs >= loadedInputs && !s.hurry, 0
 }
 
 // beginPass resets touched.

@@ -11,13 +11,21 @@ import (
 // as they write.
 func TestSweepYieldsToClients(t *testing.T) {
 	const part, tick = 64, 50 * time.Millisecond
-	for name, c := range map[string]struct{ gets, puts, least, most int }{
-		"idle":   {least: (sweepsPerTick - 1) * part, most: sweepsPerTick * part},
-		"reads":  {gets: loadedInputs, least: part, most: sweepsLoaded * part},
+	for name, c := range map[string]struct {
+		gets, puts, least, most int
+		full                    bool
+	}{
+		"idle":  {least: (sweepsPerTick - 1) * part, most: sweepsPerTick * part},
+		"reads": {gets: loadedInputs, least: part, most: sweepsLoaded * part},
+		"reads, and a full disk": {
+			gets: loadedInputs, full: true,
+			least: (sweepsPerTick - 1) * part, most: sweepsPerTick * part,
+		},
 		"writes": {puts: 10 * part, least: 9 * part, most: (11 + sweepsLoaded) * part},
 	} {
 		s := newScene(t, 1, oneShard)
 		s.wait(time.Second)
+		s.worker.Replicas().HurrySweeps(c.full)
 		for range 250 {
 			s.submitPuts(part)
 		}
