@@ -29,7 +29,7 @@ func (p *Planner) Merge(m *Map, r *Reports) (Map, *Shrinkage) {
 		a, b := r.leaders[before.ID], r.leaders[s.ID]
 		if !s.Grown || !isMeasured(before, a) || !isMeasured(s, b) ||
 			a.Bytes+b.Bytes >= p.SplitBytes/mergePart ||
-			p.SplitLoad > 0 && !(p.loads.isQuiet(before) && p.loads.isQuiet(s)) {
+			p.SplitLoad > 0 && !p.loads.areQuiet(before, s) {
 			continue
 		}
 		next, err := m.PlanMerge(s.Range.Start)

@@ -35,7 +35,10 @@ func (p *Planner) Split(m *Map, r *Reports) (Map, *Growth) {
 	if err != nil {
 		return Map{}, nil
 	}
-	next.Shard(grown.Shard).Split.Grown = true
+	split := next.Shard(grown.Shard).Split
+	if split.Grown = true; grown.Load > 0 {
+		p.loads.noteSplit(split.Child)
+	}
 	return next, grown
 }
 

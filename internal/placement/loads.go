@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -18,6 +19,8 @@ type loads struct {
 	at   wire.Instant
 	// shards has only those that had requests lately.
 	shards map[kv.ShardID]*shardLoad
+	// splitOff has the shards that this planner has split off because of their load.
+	splitOff map[kv.ShardID]bool
 }
 
 // shardLoad is the average load of a shard, since it got its range.
@@ -31,7 +34,8 @@ type shardLoad struct {
 const (
 	// loadMemory is the time constant of the average.
 	loadMemory = time.Minute
-	// mergePause is how long two shards must have had little load before they are merged.
+	// mergePause is how long the parts of a busy shard must have had little load before they
+	// are merged.
 	mergePause = wire.Instant(10 * time.Minute)
 	// negligible is the part of a busy shard's load that is no reason to move anything.
 	negligible = 0.05
@@ -86,8 +90,22 @@ func (l *loads) relative(load float64) float64 {
 	return max(0, load/l.busy-negligible)
 }
 
-// isQuiet reports whether a shard has had little load for long enough to be merged.
-func (l *loads) isQuiet(s *Shard) bool {
-	known := l.shards[s.ID]
-	return known == nil || l.at-known.usedAt >= mergePause
+// areQuiet reports whether a shard and the one before it have little enough load to be
+// merged.
+func (l *loads) areQuiet(before, s *Shard) bool {
+	pause := wire.Instant(1)
+	if l.splitOff[s.ID] {
+		pause = mergePause
+	}
+	return !slices.ContainsFunc([]kv.ShardID{before.ID, s.ID}, func(id kv.ShardID) bool {
+		return l.shards[id] != nil && l.at-l.shards[id].usedAt < pause
+	})
+}
+
+// noteSplit records that a shard is to be split off because of its load.
+func (l *loads) noteSplit(child kv.ShardID) {
+	if l.splitOff == nil {
+		l.splitOff = map[kv.ShardID]bool{}
+	}
+	l.splitOff[child] = true
 }

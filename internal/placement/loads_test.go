@@ -148,3 +148,16 @@ func TestLoadComesToRest(t *testing.T) {
 		}
 	}
 }
+
+// Shards that were split for their size are merged as soon as the load has ended.
+func TestShrunkShardsWaitOnlyForQuiet(t *testing.T) {
+	w := busyWorld(t, 3, 2)
+	w.m.Shards[1].Grown = true
+	if _, shrunk := w.planner.Merge(&w.m, w.look(time.Second)); shrunk != nil {
+		t.Errorf("under load: merge %+v", shrunk)
+	}
+	w.traffic = nil
+	if _, shrunk := w.planner.Merge(&w.m, w.look(time.Second)); shrunk == nil {
+		t.Error("they are not merged")
+	}
+}
