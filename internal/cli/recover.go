@@ -19,8 +19,8 @@ nodes had acknowledged, and this one did not have yet, are lost, and nobody can 
 Without --accept-data-loss nothing is changed: the command shows what the node has.
 
 With --lost, only the shards that have lost their majority with these nodes are recovered, and
-the node stays in its cluster. Do it on each node that is left, one after the other. Then
-remove the lost nodes, or start them with new directories.
+the node stays in its cluster. Look at all nodes that are left before you accept on any, and
+never recover a shard on two. Then remove the lost nodes, or start them with new directories.
 
 Without --lost, the node becomes a cluster of its own. Choose the one whose shards have the
 highest term, and then the highest index. Give the others new directories, and have them join

@@ -68,6 +68,9 @@ func (r *recoverCommand) fateOf(s *node.Orphan) string {
 	case len(s.Others) > 0:
 		return fmt.Sprintf("compare with %s; give the newest one --shard %d",
 			strings.Join(s.Others, ", "), uint32(s.ID))
+	case s.Moved:
+		return fmt.Sprintf("was moved away, and may be old; goes on only with --shard %d",
+			uint32(s.ID))
 	case s.Incomplete:
 		return fmt.Sprintf("is not complete; goes on only with --shard %d", uint32(s.ID))
 	}

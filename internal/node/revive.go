@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -27,8 +28,11 @@ type Loss struct {
 // Orphan is a stopped node's copy of a shard that has lost its majority.
 type Orphan struct {
 	ShardCopy
-	// Others are the names of the other nodes that still have a voter of it.
+	// Others are the names of the other nodes that are left and have a copy of it, or should
+	// have one.
 	Others []string
+	// Moved tells that the map no longer has the shard on this node: the copy may be old.
+	Moved bool
 	// Chosen tells that this copy is to go on. Obstacle is why it can't, or nil.
 	Chosen   bool
 	Obstacle error
@@ -110,7 +114,7 @@ func findOrphans(
 			continue
 		}
 		orphan.Chosen = slices.Contains(loss.Shards, s.ID) ||
-			loss.Shards == nil && orphan.Others == nil && !s.Incomplete
+			loss.Shards == nil && orphan.Others == nil && !orphan.Moved && !s.Incomplete
 		orphan.Obstacle = replica.CheckRevival(&d, &o.known)
 		o.orphans = append(o.orphans, orphan)
 	}
@@ -144,20 +148,30 @@ func (o *orphanage) lostNodes(names []string) (map[kv.NodeID]bool, error) {
 	return lost, nil
 }
 
-// orphanOf reports whether a shard has no majority without the lost nodes.
+// orphanOf reports whether a shard has no majority without the lost nodes, as far as a copy
+// knows. It may have missed changes of members, even its own removal. So the nodes that the
+// map has for the shard count as others too.
 func (o *orphanage) orphanOf(
 	s ShardCopy, d *placement.Descriptor, lost map[kv.NodeID]bool,
 ) (Orphan, bool) {
-	orphan, left := Orphan{ShardCopy: s}, 0
+	isLeft := func(id kv.NodeID) bool { return !lost[id] && !o.known.IsGone(id) }
+	orphan, holders, voters := Orphan{ShardCopy: s}, slices.Clone(d.Nodes), 0
 	for _, rep := range d.Replicas {
-		if rep.Learner || lost[rep.Node] || o.known.IsGone(rep.Node) {
-			continue
-		}
-		if left++; rep.Node != o.id.Node {
-			orphan.Others = append(orphan.Others, o.names[rep.Node])
+		if holders = append(holders, rep.Node); isLeft(rep.Node) && !rep.Learner {
+			voters++
 		}
 	}
-	return orphan, left <= d.Voters()/2
+	if mapped := o.known.Shard(s.ID); mapped != nil && mapped.Nodes != nil {
+		holders = append(holders, mapped.Nodes...)
+		orphan.Moved = !slices.Contains(mapped.Nodes, o.id.Node)
+	}
+	slices.Sort(holders)
+	for _, id := range slices.Compact(holders) {
+		if isLeft(id) && id != o.id.Node {
+			orphan.Others = append(orphan.Others, cmp.Or(o.names[id], id.String()))
+		}
+	}
+	return orphan, voters <= d.Voters()/2
 }
 
 // revisionsUnseen is more than the number of revisions that other shards may have used
@@ -166,21 +180,27 @@ const revisionsUnseen = 1 << 32
 
 // revive makes the chosen orphans the only copies of their shards.
 func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
-	b := e.NewBatch()
+	b, system := e.NewBatch(), false
 	for _, s := range o.orphans {
 		if !s.Chosen {
 			continue
 		}
 		err := s.Obstacle
+		if err == nil && s.Others != nil {
+			err = replica.CheckNoSplit(e, log, s.ID)
+		}
 		if err == nil {
 			err = replica.Revive(b, e, log, s.ID, o.id.Node)
-		}
-		if err == nil && s.ID == kv.SystemShard {
-			err = o.reviveSystem(b, e, log)
 		}
 		if err != nil {
 			return errors.Join(fmt.Errorf("shard %d can't be recovered here, and so none was: %w; "+
 				"choose the others with --shard", uint32(s.ID), err), b.Close())
+		}
+		system = system || s.ID == kv.SystemShard
+	}
+	if system { // last, since it writes to the log
+		if err := o.reviveSystem(b, e, log); err != nil {
+			return errors.Join(err, b.Close())
 		}
 	}
 	return inOrder(b.Commit, e.Flush)

@@ -160,3 +160,41 @@ func TestRecoverRefusesWrongTurns(t *testing.T) {
 		}
 	}
 }
+
+// TestRecoverLeavesReplacedCopies: a node was replaced while it was down, and nobody is left
+// to tell it. Its old copies must not take the place of the current ones.
+func TestRecoverLeavesReplacedCopies(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	c.awaitReady(c.join("n4"))
+	c.load(0, 5)
+	c.awaitApplied()
+	c.stop(2)
+	for _, shard := range []kv.ShardID{0, 1} {
+		c.await("a move", func() error {
+			_, err := c.nodes[0].MoveShard(t.Context(), kv.ShardMove{Shard: shard, From: 3, To: 4})
+			return err
+		})
+	}
+	c.await("n4 to have n3's copies", func() error {
+		st, err := c.nodes[3].Status(t.Context())
+		if err == nil && (len(st.Shards) != 2 || st.Shards[0].Joining || st.Shards[1].Joining) {
+			err = fmt.Errorf("%+v", st.Shards)
+		}
+		return err
+	})
+	c.stop(0)
+	c.stop(1)
+	c.start(2)
+	c.await("n3 to store the map", func() error {
+		m, err := keptMap(c.nodes[2].engine)
+		if err == nil && (m == nil || m.HasReplica(3)) {
+			err = fmt.Errorf("it has %v", m)
+		}
+		return err
+	})
+	if got := c.recoverShards(2, Loss{Nodes: []string{"n1", "n2"}}); len(got) > 0 {
+		t.Errorf("n3 recovers %v", got)
+	}
+}

@@ -65,30 +65,43 @@ func lastMerge(
 	if err != nil {
 		return st.desc, nil, err
 	}
-	g, merge := log.Group(shard), st.desc.Merge
+	merge := st.desc.Merge
+	err = eachUnapplied(log.Group(shard), &st, kindMerge, func(index uint64, body []byte) error {
+		m, err := decodeMerge(body)
+		if err != nil {
+			return errors.Join(kv.ErrCorrupt, err)
+		}
+		if m.step != mergeBegin || m.number > st.desc.MergesAfter {
+			merge = m.after(merge, index)
+		}
+		return nil
+	})
+	return st.desc, merge, err
+}
+
+// eachUnapplied visits the entries of one kind that a log has beyond a state.
+func eachUnapplied(
+	g *raftlog.Group, st *state, kind byte, visit func(index uint64, body []byte) error,
+) error {
 	last, _ := g.LastIndex()
 	for next := st.applied.Index + 1; next <= last; {
 		entries, err := g.Entries(next, last+1, entriesBytesMax)
 		if err != nil {
-			return st.desc, nil, err
+			return err
 		}
 		for _, entry := range entries {
 			next = entry.GetIndex() + 1
-			if data := entry.GetData(); len(data) > 0 && data[0] == kindMerge {
-				m, err := decodeMerge(data[1:])
-				if err != nil {
-					return st.desc, nil, errors.Join(kv.ErrCorrupt, err)
-				}
-				if m.step != mergeBegin || m.number > st.desc.MergesAfter {
-					merge = m.after(merge, entry.GetIndex())
+			if data := entry.GetData(); len(data) > 0 && data[0] == kind {
+				if err := visit(entry.GetIndex(), data[1:]); err != nil {
+					return err
 				}
 			}
 		}
 	}
-	return st.desc, merge, nil
+	return nil
 }
 
-// entriesBytesMax bounds the entries that lastMerge reads at once.
+// entriesBytesMax bounds the entries that eachUnapplied reads at once.
 const entriesBytesMax = 1 << 20
 
 // after returns a shard's last merge after an entry that had an effect.

@@ -36,6 +36,21 @@ func Revive(
 	return putDescriptor(b, d)
 }
 
+// CheckNoSplit returns an error if a replica would start a new shard once it is revived.
+// Another replica that is left may have done that already, and have the same shard.
+func CheckNoSplit(e engine.Reader, log *raftlog.Log, shard kv.ShardID) error {
+	st, err := loadState(e, shard)
+	if err != nil {
+		return err
+	}
+	return eachUnapplied(log.Group(shard), &st, kindDivide, func(index uint64, _ []byte) error {
+		if index <= st.desc.SplitsAfter {
+			return nil
+		}
+		return errors.New("it was being split, and another copy may be further")
+	})
+}
+
 // CheckRevival returns an error if a replica can't be revived, because its keys might then
 // belong to two shards or to none. m is the newest known map.
 func CheckRevival(d *placement.Descriptor, m *placement.Map) error {
