@@ -22,10 +22,12 @@ type rounds struct {
 }
 
 const (
-	roundWritesLeast = 4
+	roundWritesLeast = 5
+	// roundWritesEnough writes share the cost of a round so well that they need not wait.
+	roundWritesEnough = 48
 	// roundMax is how long a round makes the next one wait, which then begins with the next
 	// input or tick.
-	roundMax = wire.Instant(5 * time.Millisecond)
+	roundMax = wire.Instant(10 * time.Millisecond)
 )
 
 // holds reports whether new writes wait for the last round.
@@ -33,10 +35,11 @@ func (s *rounds) holds(now wire.Instant, active []*replica.Replica) bool {
 	if s.writes < s.least || now >= s.began+roundMax {
 		return false
 	}
+	waiting, writing := 0, false
 	for _, r := range active {
-		if r.Revisions().IsWriting(s.began) {
-			return true
-		}
+		count, _ := r.Revisions().Needs()
+		waiting += int(count)
+		writing = writing || r.Revisions().IsWriting(s.began)
 	}
-	return false
+	return writing && waiting < roundWritesEnough
 }

@@ -36,6 +36,7 @@ func TestRounds(t *testing.T) {
 		"many hold the next ones":  {many, func(*scene) {}, 1},
 		"until they are committed": {many, func(s *scene) { s.save(); s.pass() }, 1},
 		"or take too long":         {many, func(s *scene) { s.now += roundMax; s.pass() }, 2},
+		"or are enough":            {many, func(s *scene) { s.submitPuts(roundWritesEnough) }, 2},
 		"or a read comes":          {many, func(s *scene) { s.submit(get) }, 2},
 	} {
 		for _, layout := range []placement.Layout{oneShard, alone} {
