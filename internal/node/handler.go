@@ -84,6 +84,9 @@ func (n *Node) dispatch(from kv.NodeID, msgs []wire.Message) {
 		}
 		to := owner(m, len(threads))
 		if to < len(threads) {
+			if batches[to] == nil {
+				batches[to] = make([]wire.Message, 0, len(msgs)-i)
+			}
 			batches[to] = append(batches[to], *m)
 		}
 	}

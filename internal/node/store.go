@@ -112,11 +112,12 @@ func (s *store) doAdmitted(
 		slot.release(&worker.Reply{}, err)
 		return worker.Reply{}, err
 	}
-	req.Deadline = s.deadline(ctx, s.cfg.RequestTimeout)
-	if req.Txn != nil && req.Txn.DeletesRange() {
-		req.CountDeadline = s.deadline(ctx, kv.DeleteTimeout)
-	}
 	t := threads[worker.Slot{Count: len(threads)}.Of(shard)]
+	now := t.clock.now()
+	req.Deadline = deadline(ctx, now, s.cfg.RequestTimeout)
+	if req.Txn != nil && req.Txn.DeletesRange() {
+		req.CountDeadline = deadline(ctx, now, kv.DeleteTimeout)
+	}
 	r, err := t.do(ctx, req, slot)
 	switch {
 	case err == nil:
@@ -138,10 +139,10 @@ func mayWrite(req *worker.Request) bool {
 // deadline returns when the worker gives up a request: after the timeout, or before the
 // caller does. The worker's error says why the request failed, so its deadline is
 // earlier than the caller's, by more than a tick.
-func (s *store) deadline(ctx context.Context, timeout time.Duration) wire.Instant {
+func deadline(ctx context.Context, now wire.Instant, timeout time.Duration) wire.Instant {
 	if at, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(at))
 	}
 	margin := min(max(timeout/20, 2*tickInterval), timeout/2)
-	return s.cfg.hooks.clock() + wire.Instant(timeout-margin)
+	return now + wire.Instant(timeout-margin)
 }

@@ -19,6 +19,8 @@ type thread struct {
 	index  int
 	worker *worker.Worker
 	inbox  inbox
+	// clock is set in each pass.
+	clock roughClock
 	// writesPaused and shedding are set by updateBackpressure. Only the thread's
 	// goroutine uses them.
 	writesPaused, shedding bool
@@ -37,9 +39,13 @@ type waiter struct {
 	abandoned bool
 }
 
+// waiters has those whose caller got the reply, to use them again.
+var waiters = sync.Pool{New: func() any { return &waiter{ch: make(chan worker.Reply, 1)} }}
+
 func newThread(n *Node, index int, w *worker.Worker) *thread {
 	t := &thread{node: n, index: index, worker: w, waiting: map[uint64]*waiter{}}
 	t.inbox.ready.L = &t.inbox.mu
+	t.clock.set(n.cfg.hooks.clock())
 	return t
 }
 
@@ -54,6 +60,7 @@ func (t *thread) run() {
 			break
 		}
 		now := t.node.cfg.hooks.clock()
+		t.clock.set(now)
 		t.updateBackpressure()
 		for i := range events {
 			t.handle(now, &events[i])
@@ -119,7 +126,7 @@ func (t *thread) mapChanged(m *placement.Map) {
 func (t *thread) send(sends []replica.Send) {
 	for len(sends) > 0 {
 		to := sends[0].To
-		var batch []wire.Message
+		batch := make([]wire.Message, 0, len(sends))
 		rest := sends[:0]
 		for _, s := range sends {
 			if s.To == to {
@@ -201,7 +208,8 @@ func (t *thread) refuseAll() {
 func (t *thread) do(
 	ctx context.Context, req worker.Request, slot limiterSlot,
 ) (worker.Reply, error) {
-	w := &waiter{ch: make(chan worker.Reply, 1), slot: slot, mayWrite: mayWrite(&req)}
+	w := waiters.Get().(*waiter)
+	w.slot, w.mayWrite = slot, mayWrite(&req)
 	t.mu.Lock()
 	t.lastID++
 	req.ID = t.lastID
@@ -214,6 +222,7 @@ func (t *thread) do(
 	select {
 	case r := <-w.ch:
 		w.slot.release(&r, r.Err)
+		waiters.Put(w)
 		return r, nil
 	case <-ctx.Done():
 		t.abandon(req.ID, w)
