@@ -82,6 +82,10 @@ func (s *store) do(ctx context.Context, key []byte, req worker.Request) (worker.
 	return s.doAt(ctx, s.shards.Map().Locate(key).ID, req)
 }
 
+// longValueBytes is the usual size of values from which on a follower reads them itself.
+// Shorter ones come more cheaply from the leader.
+const longValueBytes = 64 << 10
+
 // doAt passes a request to the thread that has a shard on this node, unless the shard
 // or the node is overloaded.
 func (s *store) doAt(
@@ -91,6 +95,7 @@ func (s *store) doAt(
 	if err := slot.admit(shard, kv.IsContinuation(ctx)); err != nil {
 		return worker.Reply{}, err
 	}
+	req.LongValues = slot.estimate != nil && req.Range.IsPoint() && slot.bytes >= longValueBytes
 	r, err := s.doAdmitted(ctx, shard, req, slot)
 	s.measured.observeReply(&req, err)
 	return r, err

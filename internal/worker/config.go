@@ -92,6 +92,8 @@ type Request struct {
 	// CountDeadline replaces Deadline, if it is later, while the keys of a large range
 	// to delete are counted. See Cancel.
 	CountDeadline wire.Instant
+	// LongValues tells that the answer to a range is probably long, even for a single key.
+	LongValues bool
 }
 
 // Reply answers a Request.

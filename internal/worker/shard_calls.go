@@ -20,7 +20,7 @@ func (cs *calls) askShard(
 	now wire.Instant, c *call, shard kv.ShardID, req wire.Request,
 ) *shardCall {
 	sc := &shardCall{
-		call: c, Call: shardrpc.Call{Shard: shard, Request: req, Policy: cs.policy(&req)},
+		call: c, Call: shardrpc.Call{Shard: shard, Request: req, Policy: cs.policy(c, &req)},
 	}
 	sc.Done = func(now wire.Instant, resp *wire.Response) { cs.shardAnswered(now, sc, resp) }
 	c.shardCalls = append(c.shardCalls, sc)
@@ -30,14 +30,15 @@ func (cs *calls) askShard(
 
 // policy returns how a request may be retried. Long ranges get longer timeouts, since
 // early retries would slow all of them down.
-func (cs *calls) policy(req *wire.Request) shardrpc.Policy {
+func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 	p := shardrpc.Policy{
 		Once: writes(req), Timeout: readTimeout,
 		Queued: req.Prepare != nil && req.Prepare.Wait,
 	}
 	if req.Range != nil {
 		p.AnyReplica, p.TimeoutMax = req.Range.Serializable, readTimeoutMax
-		p.Near = !p.AnyReplica && cs.shards().Oracle() != kv.SystemShard && isLong(req.Range)
+		p.Near = !p.AnyReplica && cs.shards().Oracle() != kv.SystemShard &&
+			(c.req.LongValues || isLong(req.Range))
 	}
 	return p
 }
