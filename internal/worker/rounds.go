@@ -22,7 +22,7 @@ type rounds struct {
 }
 
 const (
-	roundWritesLeast = 5
+	roundWritesLeast = 8
 	// roundWritesEnough writes share the cost of a round so well that they need not wait.
 	roundWritesEnough = 48
 	// roundMax is how long a round makes the next one wait, which then begins with the next
