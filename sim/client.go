@@ -185,6 +185,7 @@ func (c *cluster) finish(op *Op, r worker.Reply) {
 // request returns the operation as a request to a worker.
 func (o *Op) request(deadline wire.Instant) worker.Request {
 	req := worker.Request{ID: o.ID, Txn: o.Txn, Range: o.Range, Deadline: deadline}
+	req.LongValues = o.ID%4 == 0 // so that followers read single keys too
 	if o.Compact != nil {
 		req.Compact = &wire.Compact{Revision: o.Compact.Revision}
 	}

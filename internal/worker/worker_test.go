@@ -137,3 +137,16 @@ func TestTheMapIsAskedForAgain(t *testing.T) {
 		t.Errorf("the map was asked for %d times", maps)
 	}
 }
+
+// A key is read from this node's replica only if its value is probably long.
+func TestLongValuesAreReadHere(t *testing.T) {
+	s := newScene(t, 1, oneShard)
+	defer s.close()
+	get := &wire.Request{Range: &wire.RangeAt{}}
+	get.Range.Range = kv.PointRange([]byte("a"))
+	for _, long := range []bool{false, true} {
+		if p := s.worker.calls.policy(&call{req: Request{LongValues: long}}, get); p.Near != long {
+			t.Errorf("long values: %v, near: %v", long, p.Near)
+		}
+	}
+}
