@@ -45,7 +45,6 @@ var waiters = sync.Pool{New: func() any { return &waiter{ch: make(chan worker.Re
 func newThread(n *Node, index int, w *worker.Worker) *thread {
 	t := &thread{node: n, index: index, worker: w, waiting: map[uint64]*waiter{}}
 	t.inbox.ready.L = &t.inbox.mu
-	t.clock.set(n.cfg.hooks.clock())
 	return t
 }
 

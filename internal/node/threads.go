@@ -124,6 +124,7 @@ func (n *Node) startThreads() error {
 		}
 		w.Replicas().Campaign()
 		list[i] = newThread(n, i, w)
+		list[i].clock.set(n.cfg.hooks.clock())
 	}
 	n.log.Info("started", "role", roleName(identity.Role), "workers", count,
 		"engine", string(n.dir.desc.engine()),
