@@ -18,7 +18,8 @@ func TestGrownShardsAreSplit(t *testing.T) {
 		t.Skip("takes 20 seconds")
 	}
 	t.Parallel()
-	const limit, keys, valueBytes = 2 << 20, 400, 8000
+	// The values stay in tables: the sizes of those in blob files are known only to a MiB.
+	const limit, keys, valueBytes = 2 << 20, 800, 4000
 	c := newClusterOf(t, 1, Cluster{Shards: 1}, Config{
 		Durability: DurabilityOS, Upkeep: Upkeep{AutoSplitBytes: limit, ReplaceAfter: time.Second},
 		hooks: testHooks{memtableBytes: 32 << 10, sizesPause: time.Second},

@@ -25,6 +25,9 @@ type thread struct {
 	// goroutine uses them.
 	writesPaused, shedding bool
 
+	// spare has waiters whose caller got the reply, to use them again.
+	spare sync.Pool
+
 	mu      sync.Mutex
 	lastID  uint64
 	waiting map[uint64]*waiter
@@ -39,12 +42,10 @@ type waiter struct {
 	abandoned bool
 }
 
-// waiters has those whose caller got the reply, to use them again.
-var waiters = sync.Pool{New: func() any { return &waiter{ch: make(chan worker.Reply, 1)} }}
-
 func newThread(n *Node, index int, w *worker.Worker) *thread {
 	t := &thread{node: n, index: index, worker: w, waiting: map[uint64]*waiter{}}
 	t.inbox.ready.L = &t.inbox.mu
+	t.spare.New = func() any { return &waiter{ch: make(chan worker.Reply, 1)} }
 	return t
 }
 
@@ -207,7 +208,7 @@ func (t *thread) refuseAll() {
 func (t *thread) do(
 	ctx context.Context, req worker.Request, slot limiterSlot,
 ) (worker.Reply, error) {
-	w := waiters.Get().(*waiter)
+	w := t.spare.Get().(*waiter)
 	w.slot, w.mayWrite = slot, mayWrite(&req)
 	t.mu.Lock()
 	t.lastID++
@@ -221,7 +222,7 @@ func (t *thread) do(
 	select {
 	case r := <-w.ch:
 		w.slot.release(&r, r.Err)
-		waiters.Put(w)
+		t.spare.Put(w)
 		return r, nil
 	case <-ctx.Done():
 		t.abandon(req.ID, w)

@@ -11,8 +11,8 @@ import (
 // costs messages and syncs on all nodes, however few writes it has. So while a round of
 // several writes is in flight, new ones wait for its end.
 //
-// Writes never wait while there are few clients, nor for a slow round: far followers and
-// shards without a quorum delay nobody else for long.
+// Writes never wait while there are few clients, and for a slow round only until the next
+// tick: far followers and shards without a quorum delay nobody else for long.
 type rounds struct {
 	// least is the size from which on a round makes the next one wait.
 	least int
