@@ -22,7 +22,7 @@ var (
 	// notRun matches lines that start servers, run until Ctrl-C, or need another
 	// program.
 	notRun = regexp.MustCompile(
-		`(?m)^.*\b(go build|demo|start|watch|keep-alive|bench|etcdctl)\b.*\n`)
+		`(?m)^.*\b(go (build|test)|demo|start|watch|keep-alive|bench|etcdctl)\b.*\n`)
 )
 
 // TestManualCommands runs the commands of README.md and docs/cli.md, those of each page

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -125,6 +126,14 @@ func TestRecoverOneOfTwoCopies(t *testing.T) {
 	}
 	loss.Shards = []kv.ShardID{0, 1}
 	c.recoverShards(3, loss)
+	c.await("n5 to have new replicas", func() error {
+		st, err := c.nodes[4].Status(t.Context())
+		isOld := func(s kv.ShardStatus) bool { return s.Replica <= 5 || s.Joining }
+		if err == nil && (len(st.Shards) != 2 || slices.ContainsFunc(st.Shards, isOld)) {
+			err = fmt.Errorf("it has %+v", st.Shards)
+		}
+		return err
+	})
 	c.awaitKeys(4, before)
 	for id := range kv.NodeID(3) {
 		if err := c.nodes[3].RemoveNode(t.Context(), id+1); err != nil {
