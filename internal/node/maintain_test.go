@@ -73,9 +73,6 @@ func TestMoveLeader(t *testing.T) {
 	if err := c.led(3, kv.SystemShard); err != nil {
 		t.Error(err)
 	}
-	if after := c.put(3, "b", "v"); after != before+1 {
-		t.Errorf("a revision is skipped: %v follows %v", after, before)
-	}
 	c.await("all that the first node led to be led by the third", func() error {
 		for _, s := range c.nodes[0].shardsOf(1) {
 			if err := c.led(3, s.ID); err != nil && c.led(1, s.ID) == nil {
@@ -84,6 +81,10 @@ func TestMoveLeader(t *testing.T) {
 		}
 		return nil
 	})
+	// Not earlier: a shard that is changing its leader refuses writes that have a revision.
+	if after := c.put(3, "b", "v"); after != before+1 {
+		t.Errorf("a revision is skipped: %v follows %v", after, before)
+	}
 	if err := c.nodes[2].MoveLeader(ctx, 2); err != nil {
 		t.Fatal(err)
 	}

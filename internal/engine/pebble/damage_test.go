@@ -268,6 +268,7 @@ func TestRefusalChangesNothing(t *testing.T) {
 func TestManifestThatLostItsEnd(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	e := mustOpen(t, Options{FS: disk})
+	e.opened.Store(false) // no compactions: they would delete the tables of older manifests
 	for i := range uint64(4) {
 		chain(t, e, 20*i+1, 20*i+20)
 		noErr(t, e.Flush())
