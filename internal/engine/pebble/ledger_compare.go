@@ -107,6 +107,7 @@ func (l *ledger) unlisted(paths []string) int {
 		switch isBlob := strings.HasSuffix(path, blobSuffix); {
 		case listed:
 			listedBlobs = listedBlobs || isBlob
+		case l.isGone(path): // a compaction has replaced it, and the ledger has forgotten it
 		case isBlob:
 			blobs++
 		default:
@@ -117,6 +118,11 @@ func (l *ledger) unlisted(paths []string) int {
 		return tables + blobs
 	}
 	return 0
+}
+
+func (l *ledger) isGone(path string) bool {
+	_, err := l.fs.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // sumTable makes the sum of a table as it is: of its end alone if it is larger than most.

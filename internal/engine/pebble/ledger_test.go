@@ -225,3 +225,16 @@ func FuzzLine(f *testing.F) {
 		}
 	})
 }
+
+// A table that a compaction removes during the start is not missing from the ledger.
+func TestRemovedTablesAreNotUnlisted(t *testing.T) {
+	disk := vfs.NewMem()
+	f, err := disk.Create("000007.sst", vfs.WriteCategoryUnspecified)
+	noErr(t, err)
+	noErr(t, f.Close())
+	l, err := readLedger(disk, "")
+	noErr(t, err)
+	if n := l.unlisted([]string{"000006.sst", "000007.sst"}); n != 1 {
+		t.Errorf("%d tables are unlisted, want the one that exists", n)
+	}
+}
