@@ -50,8 +50,9 @@ func FindOrphans(dir string, loss Loss) (orphans []Orphan, err error) {
 }
 
 // RecoverShards makes each chosen orphan the only copy of its shard, and returns all
-// orphans. The node stays in its cluster, and other shards are not touched. One flush of
-// the engine changes all or none, so it can be called again if it is killed.
+// orphans. The node stays in its cluster, and other shards are not touched. If it is killed,
+// call it again: one flush of the engine changes all shards or none, and an oracle mark in
+// the log from before is followed by another.
 func RecoverShards(dir string, loss Loss) (orphans []Orphan, err error) {
 	desc, lock, err := enterStopped(vfs.Default, dir)
 	if err != nil {

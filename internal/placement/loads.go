@@ -17,7 +17,7 @@ const BusyLoad = 10_000
 type loads struct {
 	busy float64
 	at   wire.Instant
-	// shards has only those that had requests lately.
+	// shards has only those that have had requests.
 	shards map[kv.ShardID]*shardLoad
 	// splitOff has the shards that this planner has split off because of their load.
 	splitOff map[kv.ShardID]bool
