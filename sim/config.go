@@ -72,6 +72,9 @@ type Sizes struct {
 	Keep time.Duration
 	// Idle is how long a shard must be without work to be idle, 0 for a real node's time.
 	Idle time.Duration
+	// Bundle is how many idle shards it takes for a bundle, and Ticked how many replicas a
+	// worker ticks before they take turns; 0 for a real node's numbers.
+	Bundle, Ticked int
 }
 
 // segmentSmallest is the smallest segment size that a log accepts.
@@ -239,6 +242,8 @@ func Random(seed uint64) Config {
 		cfg.Drift = 0 // so that the ends of leases are known to the millisecond
 	}
 	cfg.Sizes.Idle = []time.Duration{0, 60 * time.Millisecond, 200 * time.Millisecond}[seed%3]
+	cfg.Sizes.Bundle = []int{1, 1, 1, 2, 0}[seed%5]
+	cfg.Sizes.Ticked = []int{0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3}[seed%11]
 	cfg.Load.Rest = []time.Duration{0, 0, 500 * time.Millisecond, time.Second}[seed%4]
 	cfg.Sizes.Round = []int{0, 0, 0, 0, 1, 1, 2}[seed%7]
 	cfg.Sizes.Value = []int{0, 8, 16}[rng.IntN(3)]

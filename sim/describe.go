@@ -47,6 +47,12 @@ func describeHeartbeats(m *wire.Heartbeats) string {
 		if h.Refused {
 			text += " refused"
 		}
+		if h.Bundle != 0 {
+			text += fmt.Sprintf(" in %x", h.Bundle)
+		}
+	}
+	for _, b := range m.Bundles {
+		text += fmt.Sprintf(" bundle %x closed %d taken %b", b.ID, b.Closed, b.Taken)
 	}
 	return text
 }

@@ -18,7 +18,7 @@ func (cfg *Config) fields() map[string]any {
 		"segment":  &sizes.Segment, "window": (*int64)(&sizes.Window),
 		"part": &sizes.Part, "value": &sizes.Value, "tail": &sizes.Tail, "keep": &sizes.Keep,
 		"splitbytes": &sizes.Split, "busy": &sizes.Busy, "idle": &sizes.Idle,
-		"round": &sizes.Round,
+		"round": &sizes.Round, "bundle": &sizes.Bundle, "ticked": &sizes.Ticked,
 
 		"clients": &l.Clients, "length": &l.Length, "watchers": &l.Watchers, "think": &l.Think,
 		"rest": &l.Rest, "keys": &l.Keys, "compactors": &l.Compactors,

@@ -9,7 +9,15 @@ var idleMutations = []mutation{
 	},
 	{
 		"idle-closes-too-much", "internal/replica/idling.go",
-		"		h.Index != i.state.applied.Index || ", "		",
+		"		h.Index == i.state.applied.Index && ", "		",
+	},
+	{
+		"sleep-forgets-promise", "internal/replica/sleep.go",
+		"	i.leaderLease.promise(heardAt, i.cfg.Timing.Lease)\n", "",
+	},
+	{
+		"sleep-without-answers", "internal/worker/bundles_sent.go",
+		"b.leaders == nil || b.isLate(now, &cfg.Timing) {", "b.leaders == nil {",
 	},
 	{
 		"idle-with-locks", "internal/replica/locks.go",

@@ -229,7 +229,11 @@ func (n *node) work(restarted bool) {
 			Map: n.shards.Map(), Timing: n.c.timing(), Bounds: n.c.bounds(),
 			Restarted: restarted,
 			ReadMode:  n.c.cfg.ReadMode, Logger: n.c.trace.logger(n.id),
-			OracleWindow: n.c.cfg.Sizes.oracleWindow(), RoundWrites: n.c.cfg.Sizes.Round,
+			OracleWindow: n.c.cfg.Sizes.oracleWindow(),
+			Thresholds: worker.Thresholds{
+				RoundWrites: n.c.cfg.Sizes.Round, BundleShards: n.c.cfg.Sizes.Bundle,
+				TickedMax: n.c.cfg.Sizes.Ticked,
+			},
 		}, n.now())
 		if err != nil {
 			n.c.failf("%v: open worker %d: %v", n.id, i, err)

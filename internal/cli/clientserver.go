@@ -163,21 +163,25 @@ func (d *clientServer) serve(failed chan<- error) {
 // called. Until then clients of etcd's API get no answer at all, as from etcd: they
 // wait for a connection, but don't retry after an error.
 func (d *clientServer) awaitReady() {
-	const pause = 20 * time.Millisecond
 	ctx, cancel := context.WithTimeout(d.ctx, readyWaitMax)
 	defer cancel()
-	ticker := time.NewTicker(pause)
-	defer ticker.Stop()
 	for {
+		asked := time.Now()
 		if st, err := d.backend.Status(ctx); err == nil && st.Ready {
 			return
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-time.After(statusPause(asked)):
 		}
 	}
+}
+
+// statusPause returns the pause after a call of Status that began at asked. With thousands of
+// shards the calls would otherwise take the node's time.
+func statusPause(asked time.Time) time.Duration {
+	return min(10*time.Millisecond+20*time.Since(asked), time.Second)
 }
 
 // stop accepts no more connections, and gives running requests some time to end. Then

@@ -136,12 +136,11 @@ func (i *instance) wait(ctx context.Context) error {
 // waitReady waits until the instance serves. At growing intervals it calls tell with
 // the reason why it does not.
 func (i *instance) waitReady(ctx context.Context, tell func(waiting string)) error {
-	const pause, tellPauseMax = 10 * time.Millisecond, time.Minute
+	const tellPauseMax = time.Minute
 	tellPause := 2 * time.Second
-	ticker := time.NewTicker(pause)
-	defer ticker.Stop()
 	told, since := "", time.Now()
 	for {
+		asked := time.Now()
 		status, err := i.node.Status(ctx)
 		switch {
 		case ctx.Err() != nil:
@@ -156,7 +155,7 @@ func (i *instance) waitReady(ctx context.Context, tell func(waiting string)) err
 			tell(told)
 		}
 		select {
-		case <-ticker.C:
+		case <-time.After(statusPause(asked)):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case err := <-i.failed:

@@ -28,7 +28,19 @@ type compaction struct {
 	level  kv.Revision
 	// mapVersion is the shard map's version when level was reached.
 	mapVersion uint64
-	auto       autoCompactor
+	scan       floorScan
+	// asking counts the pending requests to shards.
+	asking int
+	auto   autoCompactor
+}
+
+// floorScan goes through the shards of the map, and finds the lowest of their floors.
+type floorScan struct {
+	// floor was the cluster's at the beginning, 0 if the scan has not begun.
+	floor, lowest kv.Revision
+	next          int
+	// answered tells that a request has ended meanwhile, so another scan may find more.
+	answered bool
 }
 
 // compactJob is a requested compaction.
@@ -52,7 +64,11 @@ type shardFloor struct {
 	asking bool
 }
 
-const compactJobsMax = 256
+const (
+	compactJobsMax = 256
+	// floorsAskedMax keeps thousands of idle shards from becoming active at once.
+	floorsAskedMax = 64
+)
 
 // floorTimeout bounds a request to raise a shard's floor. The next one has the newest
 // floor.
@@ -81,7 +97,7 @@ func (c *compaction) run(now wire.Instant) {
 	}
 	if !c.plane.leading || c.term != c.plane.term {
 		c.dropJobs(sys)
-		c.term, c.level, c.floors = c.plane.term, 0, nil
+		c.term, c.level, c.floors, c.scan = c.plane.term, 0, nil, floorScan{}
 	}
 	if !c.plane.leading {
 		return
@@ -173,11 +189,11 @@ func (c *compaction) respondJob(j *compactJob, resp wire.Response) {
 	}
 }
 
-// spreadFloor sends the floor to the data shards that do not have it.
+// spreadFloor sends the floor to the data shards that do not have it, to some at a time.
 func (c *compaction) spreadFloor(now wire.Instant, floor kv.Revision) {
-	version := c.plane.cfg.Map().Version()
-	if c.mapVersion != version {
-		c.mapVersion, c.level = version, 0 // a new shard may not have the floor
+	m, s := c.plane.cfg.Map(), &c.scan
+	if c.mapVersion != m.Version() {
+		c.mapVersion, c.level, *s = m.Version(), 0, floorScan{} // a new shard may lack the floor
 	}
 	if floor <= c.level {
 		return
@@ -185,9 +201,15 @@ func (c *compaction) spreadFloor(now wire.Instant, floor kv.Revision) {
 	if c.floors == nil {
 		c.floors = map[kv.ShardID]*shardFloor{}
 	}
-	level := floor
-	for i := range c.plane.cfg.Map().Shards {
-		shard := c.plane.cfg.Map().Shards[i].ID
+	if s.floor == 0 || s.next == len(m.Shards) && (s.answered || s.floor < floor) {
+		*s = floorScan{floor: floor, lowest: floor}
+	}
+	most := floorsAskedMax
+	if c.plane.cfg.IsBusy() {
+		most = 1
+	}
+	for ; s.next < len(m.Shards) && c.asking < most; s.next++ {
+		shard := m.Shards[s.next].ID
 		f, ok := c.floors[shard]
 		if !ok {
 			f = &shardFloor{}
@@ -196,9 +218,11 @@ func (c *compaction) spreadFloor(now wire.Instant, floor kv.Revision) {
 		if f.acked < floor && !f.asking {
 			c.tellFloor(now, shard, f, floor)
 		}
-		level = min(level, f.acked)
+		s.lowest = min(s.lowest, f.acked)
 	}
-	c.level = max(c.level, level)
+	if s.next == len(m.Shards) {
+		c.level = max(c.level, s.lowest)
+	}
 }
 
 // tellFloor asks the leader of a shard to raise its floor, and retries until the floor
@@ -207,6 +231,7 @@ func (c *compaction) tellFloor(
 	now wire.Instant, shard kv.ShardID, f *shardFloor, floor kv.Revision,
 ) {
 	f.asking = true
+	c.asking++
 	call := &shardrpc.Call{
 		Shard: shard, Policy: shardrpc.Policy{Lifetime: floorTimeout},
 		Request: wire.Request{
@@ -216,13 +241,15 @@ func (c *compaction) tellFloor(
 	call.Done = func(now wire.Instant, resp *wire.Response) {
 		switch {
 		case resp.Compacted != nil:
-			f.acked, f.asking = max(f.acked, resp.Compacted.Floor), false
+			f.acked = max(f.acked, resp.Compacted.Floor)
 		case resp.Code == wire.CodeTimeout || c.floors[shard] != f,
-			c.plane.cfg.Map().Shard(shard) == nil:
-			f.asking = false
+			c.plane.cfg.Shards.Shard(shard) == nil:
 		default:
 			c.plane.cfg.Shards.Retry(now, call)
+			return
 		}
+		f.asking, c.scan.answered = false, true
+		c.asking--
 	}
 	c.plane.cfg.Shards.Do(now, call)
 }

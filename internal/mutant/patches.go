@@ -5,9 +5,9 @@ package mutant
 var patches = []Patch{
 	{
 		"internal/control/compaction.go",
-		`		c.term, c.level, c.floors = c.plane.term, 0, nil
+		`		c.term, c.level, c.floors, c.scan = c.plane.term, 0, nil, floorScan{}
 `,
-		`		c.term, c.level, c.floors = c.plane.term, 0, nil
+		`		c.term, c.level, c.floors, c.scan = c.plane.term, 0, nil, floorScan{}
 		if mutant.Is(mutant.ForgetFloor) {
 			c.level, c.mapVersion = sys.Compacted(), c.plane.cfg.Map().Version()
 		}

@@ -55,6 +55,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	out := sink{ch}
 	ctx, cancel := context.WithTimeout(c.n.stopping, loadMax)
 	defer cancel()
+	listed := map[kv.ShardID]bool{}
 	for i, t := range c.n.threads.get() {
 		var load worker.Load
 		if !t.call(ctx, func(_ wire.Instant, w *worker.Worker) { load = w.Load() }) {
@@ -64,7 +65,12 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			continue // its disk hangs
 		}
 		out.worker(i, &load, t.inbox.len())
+		for i := range load.Shards {
+			listed[load.Shards[i].ID] = true
+		}
 	}
+	all := len(c.n.shards.Map().Shards) <= worker.ShardsListedMax
+	isListed := func(shard kv.ShardID) bool { return all || listed[shard] }
 	if h := c.n.hub.Load(); h != nil {
 		load, ok := h.load()
 		if !ok {
@@ -72,7 +78,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		}
 		out.watches(&load)
 	}
-	out.sizes(&c.n.mapKeeper.sizes)
+	out.sizes(&c.n.mapKeeper.sizes, isListed)
 	out.space(c.n.space)
 	out.alarms(c.n.alarms())
 	out.backups(c.n.backups, c.n.cfg.Backups.Every)
@@ -88,8 +94,10 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	out.put(engineSlowWrites, float64(c.n.slowDisk.engine.Load()))
 	out.log(c.n.raftlog.Metrics())
 	out.put(logSlowWrites, float64(c.n.slowDisk.raftLog.Load()))
-	for _, e := range c.n.limiters.all() {
-		e.metrics.Collect(ch)
+	for shard, e := range c.n.limiters.all() {
+		if isListed(shard) {
+			e.metrics.Collect(ch)
+		}
 	}
 }
 
@@ -115,10 +123,13 @@ func (s sink) backups(b *archive.Scheduler, interval time.Duration) {
 	s.put(backupFailures, float64(b.Failures()))
 }
 
-func (s sink) sizes(z *shardSizes) {
+func (s sink) sizes(z *shardSizes, isListed func(kv.ShardID) bool) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	for id, size := range z.known {
+		if !isListed(id) {
+			continue
+		}
 		s.put(shardBytes, float64(size.bytes), strconv.Itoa(int(id)))
 		s.put(shardLoad, float64(size.traffic.Load()), strconv.Itoa(int(id)))
 	}
@@ -128,6 +139,10 @@ func (s sink) worker(index int, l *worker.Load, inbox int) {
 	label := strconv.Itoa(index)
 	s.put(workerCalls, float64(l.Calls), label)
 	s.put(workerInbox, float64(inbox), label)
+	s.put(workerReplicas, float64(l.Replicas.Active), label, "active")
+	s.put(workerReplicas, float64(l.Replicas.Waiting), label, "waiting")
+	s.put(workerReplicas, float64(l.Replicas.Idle), label, "idle")
+	s.put(workerReplicas, float64(l.Replicas.Asleep), label, "asleep")
 	s.put(workerCrossed, float64(l.Coordinated), label)
 	s.put(workerCrossedAgain, float64(l.CoordinatedAgain), label)
 	if l.Oracle.Here {

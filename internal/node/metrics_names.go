@@ -79,6 +79,9 @@ var (
 var (
 	workerCalls = declare("worker_requests",
 		"Requests of this node's clients that are in progress.", "worker")
+	workerReplicas = declare("worker_replicas",
+		"Replicas of the worker: active, waiting for their turn to elect, idle or asleep.",
+		"worker", "state")
 	workerInbox = declare("worker_inbox_events",
 		"Events that wait for a worker.", "worker")
 	workerCrossed = declare("cross_shard_txns_total",

@@ -43,6 +43,8 @@ type clusterControl interface {
 const (
 	rebalancePause     = time.Second
 	rebalancePauseIdle = 10 * time.Second
+	// A check takes the longer the more shards there are, so the pause grows with them.
+	shardsPerPause = 1000
 )
 
 // step does the next step, if one is due. Only mapKeeper calls it.
@@ -63,7 +65,7 @@ func (p *rebalancer) step(ctx context.Context) {
 	if time.Now().Before(p.at) {
 		return
 	}
-	pause := rebalancePauseIdle
+	pause := rebalancePauseIdle * time.Duration(1+len(p.shards.Map().Shards)/shardsPerPause)
 	if p.cfg.ReplaceAfter > 0 {
 		pause = max(rebalancePause, min(pause, p.cfg.ReplaceAfter/10))
 	}

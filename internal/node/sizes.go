@@ -37,7 +37,7 @@ const (
 	// sizesPause is the least time between two measurements, which take at most one
 	// part in sizesPart of the time.
 	sizesPause = 10 * time.Second
-	sizesPart  = 50
+	sizesPart  = 200
 	// bordersMax is the maximum number of split points to consider for a shard.
 	bordersMax = 1024
 )

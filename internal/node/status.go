@@ -81,10 +81,8 @@ func (n *Node) nodeStatus(joining map[kv.NodeID]bool) []kv.NodeStatus {
 
 // holdsAll reports whether there is a replica here of each shard that should have one.
 func (n *Node) holdsAll(shards []kv.ShardStatus) bool {
-	held := slices.DeleteFunc(n.shardsOf(n.self.ID), func(s placement.Shard) bool {
-		return n.newShards.has(s.ID)
-	})
-	return len(shards) >= len(held)
+	held := n.shards.Map().ShardsOn(n.self.ID)
+	return len(shards) >= len(held) || len(shards) >= len(slices.DeleteFunc(held, n.newShards.has))
 }
 
 // notReady returns what the node waits for, "" if it serves. joining means that it
@@ -93,20 +91,20 @@ func (n *Node) notReady(shards []kv.ShardStatus) (waiting string, joining bool) 
 	if n.threads.get() == nil || n.hub.Load() == nil { // which starts last
 		return n.membership.waitingFor(), true
 	}
-	here := map[kv.ShardID]kv.ShardStatus{}
-	for _, s := range shards {
-		here[s.ID] = s
+	here := make(map[kv.ShardID]*kv.ShardStatus, len(shards))
+	for i := range shards {
+		here[shards[i].ID] = &shards[i]
 	}
 	var incomplete, leaderless, alone []kv.ShardID
-	for _, s := range n.shardsOf(n.self.ID) {
-		switch st, ok := here[s.ID]; {
-		case n.newShards.has(s.ID) && (!ok || st.Leader == 0):
+	for _, id := range n.shards.Map().ShardsOn(n.self.ID) {
+		switch st, ok := here[id]; {
+		case (!ok || st.Leader == 0) && n.newShards.has(id):
 		case ok && st.Leader == 0:
-			leaderless = append(leaderless, s.ID)
+			leaderless = append(leaderless, id)
 		case !ok || st.Joining:
-			incomplete = append(incomplete, s.ID)
+			incomplete = append(incomplete, id)
 		case silentMajority(st.Replicas):
-			alone = append(alone, s.ID)
+			alone = append(alone, id)
 		}
 	}
 	var reasons []string

@@ -91,7 +91,7 @@ func (m *Map) Overlapping(r kv.Range) []Shard {
 	return m.Shards[first:last]
 }
 
-// Shard returns the entry of id, nil if there is none.
+// Shard returns the entry of id, nil if there is none. It searches all entries.
 func (m *Map) Shard(id kv.ShardID) *Shard {
 	if id == kv.SystemShard {
 		return &m.System
@@ -102,6 +102,27 @@ func (m *Map) Shard(id kv.ShardID) *Shard {
 		}
 	}
 	return nil
+}
+
+// ByID returns all entries by their IDs.
+func (m *Map) ByID() map[kv.ShardID]*Shard {
+	all := make(map[kv.ShardID]*Shard, len(m.Shards)+1)
+	m.all(func(s *Shard) { all[s.ID] = s })
+	return all
+}
+
+// Copies returns the number of data shards on each node that should have any replica.
+func (m *Map) Copies() map[kv.NodeID]int {
+	copies := map[kv.NodeID]int{}
+	for _, node := range m.System.Nodes {
+		copies[node] = 0
+	}
+	for i := range m.Shards {
+		for _, node := range m.Shards[i].Nodes {
+			copies[node]++
+		}
+	}
+	return copies
 }
 
 // Validate checks invariant 1, and that all shards are on members.
@@ -144,8 +165,9 @@ type Layout struct {
 	Replicas int
 }
 
-// ShardsMax bounds the shards that a cluster can begin with.
-const ShardsMax = 1024
+// ShardsMax bounds the shards of a cluster. Each change of the map goes to all nodes
+// with all of them.
+const ShardsMax = 10_000
 
 // Build returns the map of a new cluster. The same layout gives the same map on every
 // node. Leaders are spread evenly; a single data shard has the same leader node as the

@@ -118,11 +118,12 @@ func (m *Map) PlansMerge() bool {
 }
 
 // MergeInto returns the number of the merge that gives keys to a shard, 0 for none.
-func (m *Map) MergeInto(id kv.ShardID) uint64 {
-	for i := range m.Shards {
-		if p := m.Shards[i].Merge; p != nil && p.Into == id {
-			return p.Number
-		}
+func (m *Map) MergeInto(s *Shard) uint64 {
+	if s.Range.End == nil {
+		return 0
+	}
+	if p := m.Locate(s.Range.End).Merge; p != nil {
+		return p.Number
 	}
 	return 0
 }

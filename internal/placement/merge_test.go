@@ -24,8 +24,8 @@ func TestMerge(t *testing.T) {
 		t.Errorf("a split amid a merge: %v", err)
 	}
 	m = m.RetryMerge(3)
-	if m.MergeInto(2) != m.Version() {
-		t.Errorf("the second try has number %d, not %d", m.MergeInto(2), m.Version())
+	if m.MergeInto(m.Shard(2)) != m.Version() {
+		t.Errorf("the second try has number %d, not %d", m.MergeInto(m.Shard(2)), m.Version())
 	}
 	m = m.FinishMerge(3)
 	if err := m.Validate(); err != nil || len(m.Shards) != 2 || m.Locate([]byte("z")).ID != 2 {

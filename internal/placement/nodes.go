@@ -66,6 +66,16 @@ func (m *Map) HasReplica(id kv.NodeID) bool {
 	return found
 }
 
+// ShardsOn returns the shards of which a node should have a replica, the system shard first.
+func (m *Map) ShardsOn(id kv.NodeID) (shards []kv.ShardID) {
+	m.all(func(s *Shard) {
+		if slices.Contains(s.Nodes, id) {
+			shards = append(shards, s.ID)
+		}
+	})
+	return shards
+}
+
 // next returns a mutable copy of m with the next version.
 func (m *Map) next() Map {
 	next := Map{System: m.System, Shards: slices.Clone(m.Shards), Nodes: slices.Clone(m.Nodes)}
@@ -94,13 +104,9 @@ func (m *Map) Join(name, peer string, replicas int, down ...kv.NodeID) (Map, err
 	next := m.next()
 	id := next.Nodes[len(next.Nodes)-1].ID + 1
 	next.Nodes = append(next.Nodes, Node{ID: id, Name: name, Peer: peer})
+	held := next.held(down)
 	next.all(func(s *Shard) {
-		for len(s.Nodes) < replicas {
-			node := next.leastLoaded(s, down)
-			if node == 0 {
-				return
-			}
-			s.Nodes = append(slices.Clone(s.Nodes), node)
+		for len(s.Nodes) < replicas && next.addLeastLoaded(s, held) {
 		}
 	})
 	return next, next.Validate()
@@ -141,22 +147,21 @@ func (m *Map) empty(id kv.NodeID, state NodeState, down []kv.NodeID) (Map, error
 	if !slices.ContainsFunc(next.Nodes, func(n Node) bool { return n.State == NodeMember }) {
 		return Map{}, kv.Invalid("node %q is the last one that may hold data", n.Name)
 	}
+	held := next.held(down)
 	next.all(func(s *Shard) {
 		i := slices.Index(s.Nodes, id)
 		if i < 0 {
 			return
 		}
 		s.Nodes = slices.Delete(slices.Clone(s.Nodes), i, i+1)
-		if node := next.leastLoaded(s, down); node != 0 {
-			s.Nodes = append(s.Nodes, node)
-		}
+		next.addLeastLoaded(s, held)
 	})
 	return next, next.Validate()
 }
 
-// leastLoaded returns the member with the fewest replicas among those without one of s,
-// 0 if all have one. It returns a node that is down only if there is no other.
-func (m *Map) leastLoaded(s *Shard, down []kv.NodeID) kv.NodeID {
+// held returns the number of replicas of each node. Nodes that are down count as having more
+// than all others.
+func (m *Map) held(down []kv.NodeID) map[kv.NodeID]int {
 	held := map[kv.NodeID]int{}
 	for _, id := range down {
 		held[id] = len(m.Shards) + 2 // more than there are
@@ -166,6 +171,12 @@ func (m *Map) leastLoaded(s *Shard, down []kv.NodeID) kv.NodeID {
 			held[node]++
 		}
 	})
+	return held
+}
+
+// addLeastLoaded gives a replica of s to the member that holds the fewest, among those
+// without one, and counts it. It reports false if all have one.
+func (m *Map) addLeastLoaded(s *Shard, held map[kv.NodeID]int) bool {
 	best := kv.NodeID(0)
 	for _, n := range m.Nodes {
 		if n.State != NodeMember || slices.Contains(s.Nodes, n.ID) {
@@ -175,7 +186,11 @@ func (m *Map) leastLoaded(s *Shard, down []kv.NodeID) kv.NodeID {
 			best = n.ID
 		}
 	}
-	return best
+	if best != 0 {
+		s.Nodes = append(slices.Clone(s.Nodes), best)
+		held[best]++
+	}
+	return best != 0
 }
 
 // Remove returns the map after a node that was leaving has gone.

@@ -46,8 +46,11 @@ func (m *Map) PlansSplit() bool {
 // PlansMore reports whether m plans a split that another map does not.
 func (m *Map) PlansMore(than *Map) bool {
 	return slices.ContainsFunc(m.Shards, func(s Shard) bool {
+		if s.Split == nil {
+			return false
+		}
 		known := than.Shard(s.ID)
-		return s.Split != nil && (known == nil || known.Split == nil)
+		return known == nil || known.Split == nil
 	})
 }
 

@@ -73,6 +73,16 @@ func LoadMap(r engine.Reader) (Map, error) {
 	return m, m.Validate()
 }
 
+// StoredVersion returns the version of the map that LoadMap would return.
+func StoredVersion(r engine.Reader) (uint64, error) {
+	value, err := r.Get(keyspace.MapKey(nil, kv.SystemShard))
+	if err != nil {
+		return 0, fmt.Errorf("shard map: %w", err)
+	}
+	system, err := DecodeShard(value)
+	return system.Epoch, err
+}
+
 // eachOfSystem visits the values of one kind of the system shard's metadata, in order.
 func eachOfSystem(r engine.Reader, kind keyspace.Kind, visit func(value []byte) error) error {
 	start := keyspace.MetaKey(nil, kv.SystemShard, kind)

@@ -28,8 +28,8 @@ func (c keyCounts) pending() bool {
 	if c.counts == nil || c.countFailed {
 		return false
 	}
-	_, all := c.counts.Keys()
-	return !all
+	_, uncut := c.counts.Uncut()
+	return uncut
 }
 
 // Borders returns up to most keys of the shard at about equal distances, none before
@@ -59,5 +59,6 @@ func (g *group) CountKeys() bool {
 			"error", err)
 		g.countFailed = true
 	}
+	g.noteEffort(seen, countedMax)
 	return seen > 0
 }

@@ -52,7 +52,18 @@ type statistics struct {
 	traffic   traffic
 	// written counts the applied writes of keys since the replica was opened.
 	written int64
+	// effort is that of the last part of counting keys, or of a sweep.
+	effort int
 }
+
+// EffortMax is the effort of a whole part of background work.
+const EffortMax = 16
+
+// Effort returns how much the last call of CountKeys or Compaction.Sweep had to read, from 1
+// to EffortMax.
+func (s *statistics) Effort() int { return s.effort }
+
+func (s *statistics) noteEffort(read, most int) { s.effort = min(1+read*EffortMax/most, EffortMax) }
 
 // unknownReplicasMax is far more than the members of a shard.
 const unknownReplicasMax = 16

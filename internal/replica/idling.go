@@ -31,9 +31,9 @@ type Idling struct {
 	decisions  *decisions
 	components []component
 	on         bool
-	// usedAt is the time of the last request to a leader, or message of Raft that was
-	// not a heartbeat.
-	usedAt wire.Instant
+	// usedAt is the time of the last message of Raft that was not a heartbeat, askedAt that
+	// of the last request.
+	usedAt, askedAt wire.Instant
 	// agreed has the followers that could be idle when they last answered a heartbeat.
 	agreed map[kv.ReplicaID]bool
 	// tickedAt is the time of the last Tick.
@@ -54,6 +54,9 @@ func (i *Idling) stepDown(*Output) { i.on, i.agreed = false, nil }
 
 func (i *Idling) canBegin(now wire.Instant) bool {
 	after := wire.Instant(i.cfg.Timing.IdleAfter)
+	if i.role.crowded {
+		after = min(after, wire.Instant(i.cfg.Timing.Lease/2))
+	}
 	return after != 0 && now >= i.usedAt+after && now < i.leaseEnd() && i.canServe() &&
 		i.cfg.Shard != kv.SystemShard && !i.revisions.IsSelfSequenced() &&
 		i.members.isSettled() && i.followersAgree(now-after) && !i.isPending() &&
@@ -89,9 +92,8 @@ func (i *Idling) answered(from kv.ReplicaID, agrees bool) {
 	i.agreed[from] = agrees
 }
 
-// use is called with each request to a leader, with each message of Raft but the answers
-// to regular heartbeats, and when Raft does more than send these. The shard is not idle
-// any more.
+// use is called with each message of Raft but the answers to regular heartbeats, and when
+// Raft does more than send these. The shard is not idle any more.
 func (i *Idling) use(now wire.Instant) {
 	i.usedAt = now
 	i.end(now)
@@ -106,7 +108,7 @@ func (i *Idling) end(now wire.Instant) {
 	}
 	i.on = false
 	stalled := now-i.tickedAt > wire.Instant(i.cfg.Timing.Lease/2)
-	if !i.HearsLeader(now) && !stalled {
+	if !i.HearsLeader(now) && !stalled && !i.role.crowded {
 		for range i.cfg.Timing.ElectionTicks {
 			i.raft.Tick()
 		}
@@ -124,16 +126,17 @@ func (i *Idling) Reconsider() {
 // Tick is called for an idle replica at the interval of heartbeats. allocated is a
 // revision that the oracle has assigned, which a leader closes. It reports whether the
 // shard is still idle. It is not if a follower no longer hears the leader, a leader no
-// longer a majority, or there are outcomes to forget.
+// longer a majority, or there are outcomes to forget or requests to time out.
 func (i *Idling) Tick(now wire.Instant, allocated kv.Revision, out *Output) bool {
 	defer func() { i.tickedAt = now }()
 	switch {
 	case !i.on:
 		return false
-	case i.role.leader && i.mustProbe(now):
+	case i.role.leader && (i.mustProbe(now) || i.askedAt >= i.tickedAt && i.isPending()):
 		i.use(now)
 		return false
-	case i.role.leader && (now >= i.leaseEnd() || i.decisions.isOld(now)), !i.HearsLeader(now):
+	case i.role.leader && (now >= i.leaseEnd() && !i.role.crowded || i.decisions.isOld(now)),
+		!i.HearsLeader(now):
 		i.end(now)
 		return false
 	case i.role.leader:
@@ -156,16 +159,16 @@ const probeFactor = 5
 // mustProbe reports whether Raft should try again to reach a silent follower. It may be
 // one that can't send anything by itself, because it has no replica yet, or no vote.
 func (i *Idling) mustProbe(now wire.Instant) bool {
-	return now >= i.usedAt+probeFactor*wire.Instant(i.cfg.Timing.IdleAfter) &&
+	return !i.role.crowded && now >= i.usedAt+probeFactor*wire.Instant(i.cfg.Timing.IdleAfter) &&
 		slices.ContainsFunc(i.state.desc.Replicas, func(rep placement.Replica) bool {
 			return rep.ID != i.id && !i.responsive(now, rep.ID)
 		})
 }
 
-// Takes reports whether a follower takes the heartbeats of an idle leader. One that was
-// silent may have returned with a version that does not. It sends a message of Raft.
+// Takes reports whether a follower gets the heartbeats of an idle leader. One that was
+// silent may have returned with a version that does not know them, so mustProbe is preferred.
 func (i *Idling) Takes(now wire.Instant, id kv.ReplicaID) bool {
-	return i.agreed[id] && i.responsive(now, id)
+	return i.role.crowded || i.agreed[id] && i.responsive(now, id)
 }
 
 // Heartbeat returns an idle leader's heartbeat for one of its followers.
@@ -176,13 +179,18 @@ func (i *Idling) Heartbeat(to kv.ReplicaID) wire.Heartbeat {
 	}
 }
 
-// Receive handles the heartbeat of an idle leader. It returns false if this replica can't
-// be idle: it lacks entries, follows another leader, or Raft has something to say. In
-// the last case it may just have voted for another leader, which role does not show yet.
+// Follows reports whether this replica can take the heartbeat of an idle leader. It can't if
+// it lacks entries, follows another leader, or Raft has something to say. In the last case it
+// may just have voted for another leader, which role does not show yet.
+func (i *Idling) Follows(from kv.NodeID, h *wire.Heartbeat) bool {
+	return !i.role.leader && h.Replica == i.id && h.Term == i.role.term && i.Leader() == from &&
+		h.Index == i.state.applied.Index && i.role.installing == 0 && !i.members.Joining() &&
+		!i.raft.HasReady()
+}
+
+// Receive handles the heartbeat of an idle leader, and reports whether it follows it.
 func (i *Idling) Receive(now wire.Instant, from kv.NodeID, h *wire.Heartbeat) bool {
-	if i.role.leader || h.Replica != i.id || h.Term != i.role.term || i.Leader() != from ||
-		h.Index != i.state.applied.Index || i.role.installing > 0 || i.members.Joining() ||
-		i.raft.HasReady() {
+	if !i.Follows(from, h) {
 		return false
 	}
 	i.on = true

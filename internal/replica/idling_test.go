@@ -109,8 +109,9 @@ func TestIdleFollowerStalls(t *testing.T) {
 // Work ends the idle state on the leader, and its messages do so on the followers.
 func TestIdleEnds(t *testing.T) {
 	for name, use := range map[string]func(r *Replica, out *Output){
-		"request": func(r *Replica, out *Output) {
-			r.Submit(0, Origin{Node: 9, ID: 1}, &wire.Request{Range: new(wire.RangeAt)}, out)
+		"write": func(r *Replica, out *Output) {
+			req := wire.Request{Maintenance: wire.Maintenance{Compact: &wire.Compact{Revision: 1}}}
+			r.Submit(0, Origin{Node: 9, ID: 1}, &req, out)
 		},
 		"transfer": func(r *Replica, _ *Output) {
 			if err := r.Members().RequestTransfer(2, 1<<62); err != nil {
@@ -136,5 +137,21 @@ func TestIdleEnds(t *testing.T) {
 				t.Error("the follower is idle")
 			}
 		})
+	}
+}
+
+// A read leaves a leader idle, unless it still waits at the next tick: then it needs ticks to
+// time out.
+func TestWaitingReadEndsIdling(t *testing.T) {
+	c := idleCluster(t)
+	defer c.close()
+	c.heartbeat(2)
+	leader, out := c.node(1).replica, new(Output)
+	leader.Submit(c.now, Origin{Node: 9, ID: 1}, &wire.Request{Range: new(wire.RangeAt)}, out)
+	if !leader.Idling().On() || leader.Idling().CanSleep(c.now) {
+		t.Error("the leader must be idle and awake")
+	}
+	if leader.Idling().Tick(c.now, 0, out) {
+		t.Error("the leader is idle although the read has no revision")
 	}
 }

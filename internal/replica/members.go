@@ -195,11 +195,11 @@ func (m *Members) match(id kv.ReplicaID) uint64 {
 }
 
 // transferToPreferred transfers the leadership to the preferred node, at most once a
-// term and not right after an election.
+// term. It waits a while after an election, unless other shards wait for their turns.
 func (m *Members) transferToPreferred(now wire.Instant) {
 	desc := &m.state.desc
 	if desc.Preferred == m.cfg.Node || m.transfers > 0 ||
-		m.ticks < 5*m.cfg.Timing.ElectionTicks {
+		m.ticks < 5*m.cfg.Timing.ElectionTicks && !m.role.crowded {
 		return
 	}
 	to, ok := desc.On(desc.Preferred)

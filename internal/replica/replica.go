@@ -87,6 +87,8 @@ type role struct {
 	// converting tells that a part of the history and the lease index is still stored
 	// under the ID of a merged shard. Neither is read meanwhile.
 	converting bool
+	// crowded tells that the worker has too many replicas to tick: see SetCrowded.
+	crowded bool
 	// installing counts the snapshots that are being installed. No reads run meanwhile.
 	installing int
 	// savedHard is the last hard state that was saved, or is being saved.
@@ -214,7 +216,7 @@ func (r *Replica) start(hard *raftpb.HardState, applied uint64) error {
 	return r.load()
 }
 
-// Campaign starts an election at once, when a new cluster starts.
+// Campaign starts an election at once, without waiting for a timeout.
 func (r *Replica) Campaign() {
 	if err := r.raft.Campaign(); err != nil {
 		r.log.Debug("campaign failed", "error", err)
@@ -249,13 +251,16 @@ func (r *Replica) leadFirst() error {
 }
 
 // Tick is called at a fixed interval, unless the shard is idle. It drives elections,
-// heartbeats, and the regular work of a leader.
-func (r *Replica) Tick(now wire.Instant, out *Output) {
+// heartbeats, and the regular work of a leader. It reports whether Ready or background work
+// may have something to do.
+func (r *Replica) Tick(now wire.Instant, out *Output) bool {
 	r.raft.Tick()
 	r.postponed = max(0, r.postponed-1)
 	for _, c := range r.components {
 		c.tick(now, out)
 	}
+	return r.raft.HasReady() || len(r.applying.messages) > 0 || r.feed.buffer.on ||
+		len(r.closing.waiting) > 0 || r.idling.isPending()
 }
 
 // Receive handles a message from a replica on another node.
@@ -270,6 +275,7 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 		if r.refuseVote(now, msg) {
 			return
 		}
+		r.idling.forgetSilent(now)
 	case raftpb.MsgHeartbeat:
 		if msg.GetTerm() >= r.role.term {
 			r.leaderLease.renewPromise(now, from, m.Stamp, r.cfg.Timing.Lease)
@@ -298,7 +304,7 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 
 // Unreachable is called when messages to a node are lost.
 func (r *Replica) Unreachable(now wire.Instant, node kv.NodeID) {
-	if !r.role.leader {
+	if !r.role.leader || r.idling.on { // the followers of an idle leader lack nothing
 		return
 	}
 	if to, ok := r.state.desc.On(node); ok {

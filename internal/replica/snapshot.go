@@ -213,6 +213,20 @@ func (r *Replica) restored(out *Output) {
 		"revision", st.applied.Revision)
 }
 
+// CanTruncate reports whether TruncateLog may find entries to delete. It is cheap.
+func (s *Snapshots) CanTruncate() bool {
+	first, err := s.cfg.Log.FirstIndex()
+	return err == nil && s.state.applied.Index >= first+s.keptEntries()
+}
+
+// keptEntries returns how many applied entries the log keeps for slow followers.
+func (s *Snapshots) keptEntries() uint64 {
+	if s.cfg.Log.Bytes() >= s.cfg.Bounds.LogKeepBytes {
+		return 0
+	}
+	return s.cfg.Bounds.LogKeepEntries
+}
+
 // TruncateLog deletes log entries that are no longer needed: the engine has applied
 // them on stable storage. It keeps the last ones for slow followers.
 func (s *Snapshots) TruncateLog(durable uint64) {
@@ -220,10 +234,7 @@ func (s *Snapshots) TruncateLog(durable uint64) {
 		return // the engine may be ahead of the log, which will restart after the snapshot
 	}
 	b := s.cfg.Bounds
-	upTo := durable
-	if s.cfg.Log.Bytes() < b.LogKeepBytes {
-		upTo -= min(upTo, b.LogKeepEntries)
-	}
+	upTo := durable - min(durable, s.keptEntries())
 	if q := s.applying.messages; len(q) > 0 {
 		// Raft counts these entries as applied only together.
 		upTo = min(upTo, q[0].GetEntries()[0].GetIndex()-1)

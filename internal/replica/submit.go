@@ -7,9 +7,7 @@ import (
 
 // Submit handles a request. An Output answers it, now or later.
 func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *Output) {
-	if r.role.leader && usesLeader(req) {
-		r.idling.use(now)
-	}
+	r.idling.askedAt = now
 	r.traffic.note(now, r.role.leader, req)
 	switch {
 	case r.state.desc.HasGiven():
@@ -55,13 +53,6 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 	default:
 		r.fail(from, kv.Invalid("request: neither a range nor a transaction"), out)
 	}
-}
-
-// usesLeader reports whether a request is work for the leader. Watches are not: they
-// should cost little as long as nothing happens in their shards.
-func usesLeader(req *wire.Request) bool {
-	return req.PollEvents == nil && req.Close == nil &&
-		!(req.Range != nil && req.Range.Serializable)
 }
 
 // isFull reports whether too many requests wait here. This is the only limit at which a

@@ -66,6 +66,7 @@ func (c *Compaction) Sweep() bool {
 		c.broken(c.state.applied.Index, "sweep up to %v: %v", s.floor, err)
 	}
 	s.next, s.busy = done.Next, !done.Done
+	c.noteEffort(done.Entries, sweepEntriesMax)
 	s.caughtUp += int64(done.Entries)
 	s.versions += int64(done.Versions)
 	s.bytes += done.VersionBytes + done.HistoryBytes

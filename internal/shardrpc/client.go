@@ -32,6 +32,7 @@ type Client struct {
 	// shards is the current map. mapCall asks for a newer one, for the mapTries'th
 	// time.
 	shards   *placement.Map
+	byID     map[kv.ShardID]*placement.Shard
 	mapCall  Call
 	mapTries int
 	routes   routes
@@ -48,7 +49,7 @@ type Client struct {
 func New(cfg Config) *Client {
 	return &Client{
 		cfg: cfg, lastID: cfg.FirstID, shards: cfg.Map, open: map[uint64]*Call{},
-		routes: newRoutes(),
+		byID: cfg.Map.ByID(), routes: newRoutes(),
 	}
 }
 
@@ -277,7 +278,7 @@ func (c *Client) Tick(now wire.Instant) {
 			c.silent(now, call)
 			c.end(now, call, &wire.Response{Code: wire.CodeTimeout})
 		case call.dueAt == 0 || now < call.dueAt:
-		case call.state == misrouted, call.state == paused && c.shards.Shard(call.Shard) == nil:
+		case call.state == misrouted, call.state == paused && c.Shard(call.Shard) == nil:
 			c.end(now, call, &wire.Response{Code: wire.CodeWrongShard})
 		case call.state == asked && call.Policy.OneTry:
 			c.silent(now, call)

@@ -21,6 +21,9 @@ const (
 // Map returns the shard map that requests are routed by.
 func (c *Client) Map() *placement.Map { return c.shards }
 
+// Shard is Map().Shard, but does not search.
+func (c *Client) Shard(id kv.ShardID) *placement.Shard { return c.byID[id] }
+
 // UpdateMap replaces the shard map if m is newer, and reports whether it is. The calls
 // that were refused for the keys of another shard end then. Nodes that have left the
 // cluster are unreachable from then on.
@@ -29,7 +32,7 @@ func (c *Client) UpdateMap(now wire.Instant, m *placement.Map) bool {
 		return false
 	}
 	before := c.shards
-	c.shards = m
+	c.shards, c.byID = m, m.ByID()
 	c.follow(before)
 	if c.cfg.MapChanged != nil {
 		c.cfg.MapChanged(now, m)
@@ -123,7 +126,7 @@ func (c *Client) mapSource(now wire.Instant) kv.NodeID {
 // nodesOf returns the nodes that have a shard. Those of the system shard know where the
 // others are.
 func (c *Client) nodesOf(shard kv.ShardID) []kv.NodeID {
-	if s := c.shards.Shard(shard); s != nil {
+	if s := c.Shard(shard); s != nil {
 		return s.Nodes
 	}
 	return c.shards.System.Nodes

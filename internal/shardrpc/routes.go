@@ -159,28 +159,20 @@ func (c *Client) FormerNode(shard kv.ShardID) kv.NodeID {
 // follow adapts the routes to a new map.
 func (c *Client) follow(before *placement.Map) {
 	c.moved(&before.System, &c.shards.System)
-	next := 0 // both maps have the shards in the same order
-	for i := range c.shards.Shards {
-		s := &c.shards.Shards[i]
-		if next < len(before.Shards) && before.Shards[next].ID == s.ID {
-			c.moved(&before.Shards[next], s)
-			next++
-		} else if j := slices.IndexFunc(before.Shards, func(old placement.Shard) bool {
-			return old.ID == s.ID
-		}); j >= 0 {
-			c.moved(&before.Shards[j], s)
-			next = j + 1
+	for i := range before.Shards {
+		if s := c.Shard(before.Shards[i].ID); s != nil {
+			c.moved(&before.Shards[i], s)
 		}
 	}
 	for shard, former := range c.routes.former {
 		former = slices.DeleteFunc(former, c.shards.IsGone)
-		if c.routes.former[shard] = former; len(former) == 0 || c.shards.Shard(shard) == nil {
+		if c.routes.former[shard] = former; len(former) == 0 || c.Shard(shard) == nil {
 			delete(c.routes.former, shard)
 		}
 	}
 	for _, known := range []map[kv.ShardID]route{c.routes.leaders, c.routes.replicas} {
 		maps.DeleteFunc(known, func(shard kv.ShardID, to route) bool {
-			return c.shards.Shard(shard) == nil || !slices.Contains(c.holders(shard), to.node)
+			return c.Shard(shard) == nil || !slices.Contains(c.holders(shard), to.node)
 		})
 	}
 }

@@ -137,6 +137,9 @@ func (g *generator) scalar(v reflect.Value) {
 	case LeaseOp:
 		v.SetUint(1 + g.Uint64N(uint64(LeaseKeys)))
 		return
+	case BundlePlace:
+		v.SetUint(uint64(g.IntN(BundleShardsMax)))
+		return
 	case MergeStep:
 		v.SetUint(1 + g.Uint64N(uint64(MergeTaken)))
 		return

@@ -7,9 +7,10 @@ import (
 )
 
 const (
-	heartbeatsStamp  = 1<<2 | kindUint
-	heartbeatsAnswer = 2<<2 | kindUint
-	heartbeatsShards = 3<<2 | kindList
+	heartbeatsStamp   = 1<<2 | kindUint
+	heartbeatsAnswer  = 2<<2 | kindUint
+	heartbeatsShards  = 3<<2 | kindList
+	heartbeatsBundles = 4<<2 | kindList
 
 	heartbeatShard   = 1<<2 | kindUint
 	heartbeatReplica = 2<<2 | kindUint
@@ -17,12 +18,35 @@ const (
 	heartbeatIndex   = 4<<2 | kindUint
 	heartbeatClosed  = 5<<2 | kindUint
 	heartbeatRefused = 6<<2 | kindUint
+	heartbeatBundle  = 7<<2 | kindUint
+	heartbeatPlace   = 8<<2 | kindUint
+
+	bundleID     = 1<<2 | kindUint
+	bundleClosed = 2<<2 | kindUint
+	bundleTaken  = 3<<2 | kindUint
 
 	// heartbeatBytesMin is the size of the shortest heartbeat: it always has its shard
 	// and replica. heartbeatBytesMax is more than the size of the longest.
 	heartbeatBytesMin = 5
-	heartbeatBytesMax = 64
+	heartbeatBytesMax = 80
+	// A bundle always has its ID.
+	bundleBytesMin = 3
+	bundleBytesMax = 40
 )
+
+// Answer returns the answer to a heartbeat.
+func (h *Heartbeat) Answer(taken bool) Heartbeat {
+	return Heartbeat{Shard: h.Shard, Replica: h.Replica, Term: h.Term, Refused: !taken}
+}
+
+// Take adds to an answer that some heartbeats of a bundle were taken.
+func (m *Heartbeats) Take(bundle, places uint64) {
+	if last := len(m.Bundles) - 1; last >= 0 && m.Bundles[last].ID == bundle {
+		m.Bundles[last].Taken |= places
+		return
+	}
+	m.Bundles = append(m.Bundles, Bundle{ID: bundle, Taken: places})
+}
 
 func appendHeartbeats(buf []byte, m *Heartbeats) []byte {
 	buf = appendUint(buf, heartbeatsStamp, uint64(m.Stamp))
@@ -33,6 +57,19 @@ func appendHeartbeats(buf []byte, m *Heartbeats) []byte {
 			buf = appendHeartbeat(buf, &m.Shards[i])
 		}
 	}
+	if len(m.Bundles) > 0 {
+		buf = appendCount(buf, heartbeatsBundles, len(m.Bundles))
+		for i := range m.Bundles {
+			buf = appendBundle(buf, &m.Bundles[i])
+		}
+	}
+	return appendEnd(buf)
+}
+
+func appendBundle(buf []byte, b *Bundle) []byte {
+	buf = appendPresent(buf, bundleID, &b.ID)
+	buf = appendUint(buf, bundleClosed, uint64(b.Closed))
+	buf = appendUint(buf, bundleTaken, b.Taken)
 	return appendEnd(buf)
 }
 
@@ -44,6 +81,8 @@ func appendHeartbeat(buf []byte, h *Heartbeat) []byte {
 	buf = appendUint(buf, heartbeatIndex, h.Index)
 	buf = appendUint(buf, heartbeatClosed, uint64(h.Closed))
 	buf = appendBool(buf, heartbeatRefused, h.Refused)
+	buf = appendUint(buf, heartbeatBundle, h.Bundle)
+	buf = appendUint(buf, heartbeatPlace, uint64(h.Place))
 	return appendEnd(buf)
 }
 
@@ -59,6 +98,11 @@ func (r *reader) heartbeats() *Heartbeats {
 			out.Shards = make([]Heartbeat, r.count(heartbeatBytesMin))
 			for i := range out.Shards {
 				r.heartbeat(&out.Shards[i])
+			}
+		case heartbeatsBundles:
+			out.Bundles = make([]Bundle, r.count(bundleBytesMin))
+			for i := range out.Bundles {
+				r.bundle(&out.Bundles[i])
 			}
 		default:
 			r.skip(tag)
@@ -82,6 +126,25 @@ func (r *reader) heartbeat(out *Heartbeat) {
 			out.Closed = kv.Revision(r.uint())
 		case heartbeatRefused:
 			out.Refused = r.bool()
+		case heartbeatBundle:
+			out.Bundle = r.uint()
+		case heartbeatPlace:
+			out.Place = BundlePlace(r.uintMax(BundleShardsMax - 1))
+		default:
+			r.skip(tag)
+		}
+	}
+}
+
+func (r *reader) bundle(out *Bundle) {
+	for tag := r.tag(); tag != tagEnd; tag = r.tag() {
+		switch tag {
+		case bundleID:
+			out.ID = r.uint()
+		case bundleClosed:
+			out.Closed = kv.Revision(r.uint())
+		case bundleTaken:
+			out.Taken = r.uint()
 		default:
 			r.skip(tag)
 		}

@@ -59,6 +59,8 @@ type Heartbeats struct {
 	Stamp  Instant
 	Answer bool
 	Shards []Heartbeat
+	// Bundles stand for the heartbeats of further shards.
+	Bundles []Bundle
 }
 
 // Heartbeat is the heartbeat for one idle shard.
@@ -73,6 +75,25 @@ type Heartbeat struct {
 	Closed kv.Revision
 	// Refused, in an answer, tells that the follower can't be idle.
 	Refused bool
+	// Bundle, if not 0, is the ID of a bundle that stands for this heartbeat from now on.
+	Bundle uint64
+	Place  BundlePlace
+}
+
+// BundlePlace tells a heartbeat from the others of its bundle. It is below BundleShardsMax.
+type BundlePlace uint8
+
+// BundleShardsMax is the number of bits of Bundle.Taken.
+const BundleShardsMax = 64
+
+// Bundle repeats the heartbeats that have named its ID, or answers them. It is sent only to
+// a node that has answered for the bundle before.
+type Bundle struct {
+	ID uint64
+	// Closed replaces Heartbeat.Closed.
+	Closed kv.Revision
+	// Taken, in an answer, has a bit for the place of each heartbeat that was taken.
+	Taken uint64
 }
 
 // Request is for the leader of a shard, or with Serializable for any replica. Exactly
@@ -103,7 +124,13 @@ type Request struct {
 type RangeAt struct {
 	kv.RangeRequest
 	At kv.Revision
+	// IfClosed lets a follower answer if it has closed the revision. The sender has checked
+	// that this was not compacted when it took At, which a follower may not know yet.
+	IfClosed bool
 }
+
+// MayBeLong reports whether the answer may have many keys.
+func (r *RangeAt) MayBeLong() bool { return !r.IsPoint() && !r.CountOnly && r.Limit != 1 }
 
 // OracleRequest asks for Count new revisions, or with Count 0 for the last assigned
 // one.

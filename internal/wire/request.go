@@ -27,8 +27,9 @@ const (
 	requestStatus     = 18<<2 | kindStruct
 	requestMerge      = 19<<2 | kindStruct
 
-	rangeAtRequest = 1<<2 | kindStruct
-	rangeAtAt      = 2<<2 | kindUint
+	rangeAtRequest  = 1<<2 | kindStruct
+	rangeAtAt       = 2<<2 | kindUint
+	rangeAtIfClosed = 3<<2 | kindUint
 
 	oracleRequestCount = 1<<2 | kindUint
 
@@ -147,6 +148,7 @@ func (r *reader) requestBetweenNodes(tag byte, out *Request) {
 func appendRangeAt(buf []byte, q *RangeAt) []byte {
 	buf = appendRange(append(buf, rangeAtRequest), &q.RangeRequest)
 	buf = appendUint(buf, rangeAtAt, uint64(q.At))
+	buf = appendBool(buf, rangeAtIfClosed, q.IfClosed)
 	return appendEnd(buf)
 }
 
@@ -158,6 +160,8 @@ func (r *reader) rangeAt() *RangeAt {
 			r.rangeRequest(&out.RangeRequest)
 		case rangeAtAt:
 			out.At = kv.Revision(r.uint())
+		case rangeAtIfClosed:
+			out.IfClosed = r.bool()
 		default:
 			r.skip(tag)
 		}

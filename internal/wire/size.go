@@ -26,7 +26,8 @@ func (m *Message) SizeHint() int {
 		n := &m.Greeting.Node
 		size += len(n.Name) + len(n.Peer) + len(n.Client)
 	case m.Heartbeats != nil:
-		size += len(m.Heartbeats.Shards) * heartbeatBytesMax
+		size += len(m.Heartbeats.Shards)*heartbeatBytesMax +
+			len(m.Heartbeats.Bundles)*bundleBytesMax
 	}
 	return size
 }

@@ -61,12 +61,15 @@ func (cs *calls) shards() *placement.Map { return cs.rpc.Map() }
 
 // firstID returns the first request id of a worker that starts at now. Answers to
 // requests from before a restart may still arrive, and must not match a new request:
-// each start uses its own part of 2^55 ids (a step of splitmix64).
-func firstID(now wire.Instant) uint64 {
-	z := uint64(now) + 0x9e3779b97f4a7c15
+// each start uses its own part of 2^55 ids.
+func firstID(now wire.Instant) uint64 { return scramble(uint64(now)) >> 9 }
+
+// scramble stands in for a random number (a step of splitmix64).
+func scramble(z uint64) uint64 {
+	z += 0x9e3779b97f4a7c15
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
 	z = (z ^ z>>27) * 0x94d049bb133111eb
-	return (z ^ z>>31) >> 9
+	return z ^ z>>31
 }
 
 func (cs *calls) begin(now wire.Instant, c *call) {

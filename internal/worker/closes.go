@@ -49,7 +49,7 @@ func (c *closeRequests) receive(now wire.Instant, call *shardrpc.Call, resp *wir
 		if r, ok := c.replicas.touch(call.Shard); ok {
 			r.Closing().TakeClosed(resp.Closed)
 		}
-	case c.rpc.Map().Shard(call.Shard) == nil: // it was merged into another one
+	case c.rpc.Shard(call.Shard) == nil: // it was merged into another one
 	case resp.Code != wire.CodeTimeout: // the next pass repeats timed-out ones
 		c.rpc.Retry(now, call)
 	}

@@ -49,12 +49,21 @@ type Config struct {
 	AutoCompaction control.AutoCompaction
 	// OracleWindow is how many revisions the oracle reserves ahead.
 	OracleWindow oracle.Window
-	// RoundWrites is the size from which on a round of writes makes the next one wait, 0 for
-	// the usual one: see rounds.
-	RoundWrites int
+	Thresholds
 	// Restarted tells that the node may have voted before.
 	Restarted bool
 	Logger    *slog.Logger
+}
+
+// Thresholds tell from which size on a worker saves work. The simulator lowers them; 0 is the
+// usual one.
+type Thresholds struct {
+	// RoundWrites is the size of a round of writes that makes the next one wait: see rounds.
+	RoundWrites int
+	// BundleShards is how many idle shards it takes for a bundle: see sentBundles.
+	BundleShards int
+	// TickedMax is how many replicas are ticked before they take turns: see turns.
+	TickedMax int
 }
 
 // Timeouts and pauses of requests to shards.

@@ -18,6 +18,9 @@
 //	Replicas       the replicas here, and what all of them are told
 //	schedule       the replicas that a pass looks at
 //	idleShards     ticks the replicas of idle shards, and joins their heartbeats
+//	sentBundles,
+//	heardBundles   let most of these replicas sleep
+//	turns          lets many replicas hold their elections one after the other
 //	lifecycle      opens, creates and deletes replicas
 //	Snapshots      which snapshots are needed here, and their installation
 //	removalChecks  asks whether replicas here were removed

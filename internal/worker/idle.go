@@ -16,10 +16,14 @@ type idleShards struct {
 	revisions *Revisions
 	effects   *Effects
 	out       *replica.Output
-	// list has the idle replicas. Replicas.ticked has the others.
-	list []*replica.Replica
-	// ticks counts the ticks.
-	ticks int
+	// list has the idle replicas that are awake. sent and heard have those that sleep, and
+	// Replicas.ticked has all others.
+	list  []*replica.Replica
+	sent  sentBundles
+	heard heardBundles
+	// ticks counts the ticks. tickedAt is the time of the last one for idle replicas.
+	ticks    int
+	tickedAt wire.Instant
 	// heartbeats are for the other nodes, in the order of the first for each.
 	heartbeats []heartbeatsTo
 }
@@ -29,11 +33,42 @@ type heartbeatsTo struct {
 	*wire.Heartbeats
 }
 
+// connect creates the parts.
+func (s *idleShards) connect() {
+	s.sent = sentBundles{
+		idle: s, byID: map[uint64]*sentBundle{}, byShard: map[kv.ShardID]*sentBundle{},
+	}
+	s.heard = heardBundles{
+		idle: s, byID: map[bundleName]*heardBundle{}, byShard: map[kv.ShardID]*heardBundle{},
+	}
+}
+
 // tick ticks all idle replicas, at the interval of heartbeats.
 func (s *idleShards) tick(now wire.Instant) {
 	if s.ticks++; s.ticks%s.cfg.Timing.HeartbeatTicks != 0 {
 		return
 	}
+	s.sent.tick(now, s.revisions.allocated)
+	s.heard.tick(now)
+	s.tickAwake(now)
+	s.tickedAt = now
+	s.sent.begin(now, s.list)
+	s.heard.begin(now)
+	s.list = slices.DeleteFunc(s.list, s.sleeps)
+	for _, r := range s.list {
+		if r.Leading() {
+			s.send(now, r, nil, 0)
+		}
+	}
+	for _, to := range s.heartbeats {
+		s.effects.send(to.node, wire.Message{Heartbeats: to.Heartbeats})
+	}
+	s.heartbeats = nil
+}
+
+// tickAwake takes the replicas that have become idle, ticks all that are awake, and returns
+// those that are no longer idle.
+func (s *idleShards) tickAwake(now wire.Instant) {
 	s.replicas.ticked = slices.DeleteFunc(s.replicas.ticked, func(r *replica.Replica) bool {
 		begins := r.Idling().On()
 		if begins {
@@ -49,24 +84,42 @@ func (s *idleShards) tick(now wire.Instant) {
 			return true
 		}
 		s.closed(r)
-		if r.Leading() {
-			s.add(now, r)
-		}
 		return false
 	})
-	for _, to := range s.heartbeats {
-		s.effects.send(to.node, wire.Message{Heartbeats: to.Heartbeats})
-	}
-	s.heartbeats = nil
 }
 
-// add adds a leader's heartbeats for its followers.
-func (s *idleShards) add(now wire.Instant, r *replica.Replica) {
+// canSleep reports whether a replica is awake, and has nothing to do but heartbeats.
+func (s *idleShards) canSleep(now wire.Instant, r *replica.Replica) bool {
+	return r.Idling().CanSleep(now) && !s.sleeps(r) && !s.replicas.schedule.isActive(r)
+}
+
+func (s *idleShards) sleeps(r *replica.Replica) bool {
+	return s.sent.byShard[r.Shard()] != nil || s.heard.byShard[r.Shard()] != nil
+}
+
+// wake must be called before the replica of a shard gets any input.
+func (s *idleShards) wake(shard kv.ShardID) {
+	s.sent.wake(shard)
+	s.heard.wake(shard)
+}
+
+// resume takes back a replica that has slept: see replica.Idling.Resume.
+func (s *idleShards) resume(r *replica.Replica, heardAt wire.Instant, closed kv.Revision) {
+	r.Idling().Resume(s.tickedAt, heardAt, closed)
+	s.list = append(s.list, r)
+}
+
+// send adds a leader's heartbeats for its followers. They begin b, unless that is nil.
+func (s *idleShards) send(now wire.Instant, r *replica.Replica, b *sentBundle, place int) {
 	for _, rep := range r.Descriptor().Replicas {
-		if rep.ID != r.ID() && r.Idling().Takes(now, rep.ID) {
-			to := s.to(now, rep.Node)
-			to.Shards = append(to.Shards, r.Idling().Heartbeat(rep.ID))
+		if rep.ID == r.ID() || !r.Idling().Takes(now, rep.ID) {
+			continue
 		}
+		to, h := s.to(now, rep.Node), r.Idling().Heartbeat(rep.ID)
+		if b != nil && b.follower(rep.Node) != nil {
+			h.Bundle, h.Place = b.id, wire.BundlePlace(place)
+		}
+		to.Shards = append(to.Shards, h)
 	}
 }
 
@@ -92,35 +145,76 @@ func (s *idleShards) closed(r *replica.Replica) {
 // receive handles the heartbeats of another node's leaders, and the answers to those of
 // this one's. Several workers of a node may get them, and each takes those of its shards.
 func (s *idleShards) receive(now wire.Instant, from kv.NodeID, m *wire.Heartbeats) {
+	if m.Answer {
+		s.receiveAnswer(now, from, m)
+		return
+	}
 	answer := &wire.Heartbeats{Stamp: m.Stamp, Answer: true}
 	for i := range m.Shards {
 		h := &m.Shards[i]
 		if !s.cfg.Slot.has(h.Shard) {
 			continue
 		}
-		r := s.replicas.byShard[h.Shard]
-		if m.Answer {
-			if r != nil {
-				r.Idling().ReceiveAnswer(now, m.Stamp, h)
-			}
-			continue
+		if h.Bundle != 0 {
+			s.heard.learn(now, from, h)
 		}
-		taken := r != nil && r.Idling().Receive(now, from, h)
-		if taken {
-			s.closed(r)
+		if s.follow(now, from, h, answer) {
+			answer.Shards = append(answer.Shards, h.Answer(true))
 		}
-		answer.Shards = append(answer.Shards, wire.Heartbeat{
-			Shard: h.Shard, Replica: h.Replica, Term: h.Term, Refused: !taken,
-		})
 	}
-	if len(answer.Shards) > 0 {
+	for i := range m.Bundles {
+		s.heard.receive(now, from, &m.Bundles[i], answer)
+	}
+	if len(answer.Shards)+len(answer.Bundles) > 0 {
 		s.effects.send(from, wire.Message{Heartbeats: answer})
 	}
 }
 
-// Heard returns the workers that have one of the shards in m. Index i of the result is
+// follow passes a heartbeat to its follower, and reports whether that takes it. It adds to
+// the answer if it does so for a bundle, or refuses. A follower that waits for its turn
+// refuses nothing yet, because the leader would become active.
+func (s *idleShards) follow(
+	now wire.Instant, from kv.NodeID, h *wire.Heartbeat, answer *wire.Heartbeats,
+) bool {
+	s.wake(h.Shard)
+	r := s.replicas.byShard[h.Shard]
+	if r == nil || !r.Idling().Receive(now, from, h) {
+		if !s.replicas.turns.waiting[r] {
+			answer.Shards = append(answer.Shards, h.Answer(false))
+		}
+		return false
+	}
+	s.replicas.turns.touch(r)
+	s.closed(r)
+	if h.Bundle != 0 {
+		answer.Take(h.Bundle, 1<<h.Place)
+	}
+	return true
+}
+
+func (s *idleShards) receiveAnswer(now wire.Instant, from kv.NodeID, m *wire.Heartbeats) {
+	for i := range m.Shards {
+		h := &m.Shards[i]
+		if r := s.replicas.byShard[h.Shard]; r != nil {
+			if h.Refused {
+				s.wake(h.Shard)
+			} else {
+				s.sent.answered(from, h.Shard)
+			}
+			r.Idling().ReceiveAnswer(now, m.Stamp, h)
+		}
+	}
+	for i := range m.Bundles {
+		s.sent.receive(from, m.Stamp, &m.Bundles[i])
+	}
+}
+
+// Heard returns the workers that may have a shard of m. Index i of the result is
 // set for the i-th of count workers.
 func Heard(m *wire.Heartbeats, count int) []bool {
+	if len(m.Bundles) > 0 {
+		return slices.Repeat([]bool{true}, count)
+	}
 	workers := make([]bool, count)
 	for i := range m.Shards {
 		workers[Slot{Count: count}.Of(m.Shards[i].Shard)] = true
@@ -129,4 +223,7 @@ func Heard(m *wire.Heartbeats, count int) []bool {
 }
 
 // remove removes a deleted replica.
-func (s *idleShards) remove(r *replica.Replica) { s.list = without(s.list, r) }
+func (s *idleShards) remove(r *replica.Replica) {
+	s.wake(r.Shard())
+	s.list = without(s.list, r)
+}

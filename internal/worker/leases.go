@@ -22,7 +22,7 @@ func (cs *calls) leaseDone(now wire.Instant, sc *shardCall, resp *wire.LeaseResp
 		c.lease = resp
 		for _, shard := range resp.Shards {
 			ask := &wire.Lease{Op: wire.LeaseKeys, ID: c.req.Lease.ID}
-			if s := cs.shards().Shard(shard); s != nil {
+			if s := cs.rpc.Shard(shard); s != nil {
 				ask.Splits = s.Splits
 			}
 			cs.askShard(now, c, shard, wire.Request{Lease: ask})

@@ -158,7 +158,7 @@ func (l *lifecycle) create(desc placement.Descriptor) (*replica.Replica, error) 
 // before.
 func (l *lifecycle) createMissed(shard kv.ShardID, id kv.ReplicaID) (*replica.Replica, error) {
 	m := l.replicas.rpc.Map()
-	s := m.Shard(shard)
+	s := l.replicas.rpc.Shard(shard)
 	if s == nil || s.Parent == kv.SystemShard {
 		return nil, nil
 	}
@@ -254,7 +254,7 @@ func removeRemoved(cfg *Config, shards []kv.ShardID) ([]kv.ShardID, error) {
 // promise that counts, and a new replica must not start with them.
 func removeLeftovers(cfg *Config, held []kv.ShardID) error {
 	for _, shard := range cfg.Log.Groups() {
-		if !cfg.Slot.has(shard) || slices.Contains(held, shard) {
+		if _, ok := slices.BinarySearch(held, shard); ok || !cfg.Slot.has(shard) {
 			continue
 		}
 		if err := cfg.Log.Remove(shard); err != nil {

@@ -29,8 +29,8 @@ func (c *removalChecks) tick(now wire.Instant) {
 		return
 	}
 	c.askedAt = now
-	for _, shard := range c.replicas.order {
-		if r := c.replicas.byShard[shard]; !r.HearsLeader(now) {
+	for _, r := range c.replicas.ticked { // idle replicas have a leader
+		if !r.HearsLeader(now) {
 			c.askAbout(r)
 			c.replicas.rpc.RefreshMap(now)
 		}
@@ -40,7 +40,7 @@ func (c *removalChecks) tick(now wire.Instant) {
 // askAbout asks all nodes that may have the shard whether a replica here was removed.
 func (c *removalChecks) askAbout(r *replica.Replica) {
 	var nodes []kv.NodeID
-	if s := c.replicas.rpc.Map().Shard(r.Shard()); s != nil {
+	if s := c.replicas.rpc.Shard(r.Shard()); s != nil {
 		nodes = slices.Clone(s.Nodes)
 	}
 	for _, rep := range r.Descriptor().Replicas {

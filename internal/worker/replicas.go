@@ -6,7 +6,6 @@ import (
 
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/shardrpc"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -25,13 +24,19 @@ type Replicas struct {
 	// simulated run can be repeated.
 	order    []kv.ShardID
 	schedule schedule
-	// ticked has the replicas that are ticked, idle those of idle shards.
+	// ticked has the replicas that are ticked, turns those that wait for it, and idle those of
+	// idle shards.
 	ticked []*replica.Replica
+	turns  turns
 	idle   idleShards
+	// crowded tells that there are too many to tick: see replica.Replica.SetCrowded.
+	crowded bool
 	// incarnations and kinds describe the other nodes; kinds has the highest kind of
 	// log entry that each can apply.
 	incarnations map[kv.NodeID]kv.Incarnation
 	kinds        map[kv.NodeID]wire.EntryKind
+	// copies has the number of data shards that the map places on each node with replicas.
+	copies map[kv.NodeID]int
 	// writesPaused tells that the writes of the leaders here wait: see PauseWrites.
 	writesPaused bool
 }
@@ -49,6 +54,8 @@ func (rs *Replicas) add(r *replica.Replica) {
 	rs.place(r)
 	rs.ticked = append(rs.ticked, r)
 	r.PauseWrites(rs.writesPaused, rs.out)
+	r.SetCrowded(rs.crowded)
+	rs.countReplicas()
 	rs.wake(r)
 }
 
@@ -60,7 +67,9 @@ func (rs *Replicas) remove(r *replica.Replica) {
 	})
 	rs.schedule.remove(r)
 	rs.ticked = without(rs.ticked, r)
+	rs.turns.remove(r)
 	rs.idle.remove(r)
+	rs.countReplicas()
 }
 
 // touch returns the replica of a shard and makes it active: the caller is about to give
@@ -68,6 +77,8 @@ func (rs *Replicas) remove(r *replica.Replica) {
 func (rs *Replicas) touch(shard kv.ShardID) (*replica.Replica, bool) {
 	r, ok := rs.byShard[shard]
 	if ok {
+		rs.idle.wake(shard)
+		rs.turns.touch(r)
 		rs.schedule.activate(r)
 	}
 	return r, ok
@@ -81,16 +92,49 @@ func (rs *Replicas) touchAll(f func(r *replica.Replica)) {
 	}
 }
 
+// tellAll is touchAll for news that means nothing to a replica as long as it stays idle. It
+// lets these sleep.
+func (rs *Replicas) tellAll(f func(r *replica.Replica)) {
+	for _, shard := range rs.order {
+		r := rs.byShard[shard]
+		if f(r); !rs.idle.sleeps(r) || !r.Idling().On() {
+			rs.wake(r)
+		}
+	}
+}
+
+// tick ticks the replicas that are not idle.
+func (rs *Replicas) tick(now wire.Instant) {
+	rs.turns.tick(now)
+	for _, r := range rs.ticked {
+		if r.Tick(now, rs.out) {
+			rs.wake(r)
+		}
+	}
+}
+
+// countReplicas finds out whether the worker is crowded, after their number has changed.
+func (rs *Replicas) countReplicas() {
+	if crowded := len(rs.order) > rs.cfg.TickedMax; crowded != rs.crowded {
+		rs.crowded = crowded
+		rs.touchAll(func(r *replica.Replica) { r.SetCrowded(crowded) })
+	}
+}
+
+// isBusy reports whether work for idle shards should wait, because too many are active.
+func (rs *Replicas) isBusy() bool { return len(rs.ticked) > rs.cfg.TickedMax }
+
 // wake makes a replica active, unless it was removed.
 func (rs *Replicas) wake(r *replica.Replica) {
 	if rs.byShard[r.Shard()] == r {
+		rs.idle.wake(r.Shard())
 		rs.schedule.activate(r)
 	}
 }
 
 // leaderOf returns the leader of a shard if its replica here knows it, else 0.
 func (rs *Replicas) leaderOf(shard kv.ShardID) kv.NodeID {
-	if r, ok := rs.byShard[shard]; ok {
+	if r, ok := rs.byShard[shard]; ok && !rs.turns.waiting[r] {
 		return r.Leader()
 	}
 	return 0
@@ -109,7 +153,7 @@ func (rs *Replicas) receiveAnswer(ask *replica.Ask, resp *wire.Response) {
 func (rs *Replicas) SetPeer(node kv.NodeID, inc kv.Incarnation, kinds wire.EntryKind) {
 	if old, ok := rs.incarnations[node]; !ok || old != inc {
 		rs.incarnations[node] = inc
-		rs.touchAll(func(r *replica.Replica) {
+		rs.tellAll(func(r *replica.Replica) {
 			r.Members().SetPeer(node, inc)
 			r.Idling().Reconsider()
 		})
@@ -117,22 +161,19 @@ func (rs *Replicas) SetPeer(node kv.NodeID, inc kv.Incarnation, kinds wire.Entry
 	if rs.kinds[node] != kinds {
 		rs.kinds[node] = kinds
 		all := rs.entryKinds()
-		rs.touchAll(func(r *replica.Replica) { r.SetEntryKinds(all) })
+		rs.tellAll(func(r *replica.Replica) { r.SetEntryKinds(all) })
 	}
 }
 
 // entryKinds returns the highest kind of log entry that all nodes are known to apply.
 func (rs *Replicas) entryKinds() wire.EntryKind {
 	lowest, least := replica.EntryKindMax, wire.EntryKind(0)
-	m := rs.rpc.Map()
-	if len(m.Nodes) > 0 {
+	if len(rs.rpc.Map().Nodes) > 0 {
 		least = replica.EntryKindMap // otherwise no node could have joined or left
 	}
-	for _, shard := range slices.Concat([]placement.Shard{m.System}, m.Shards) {
-		for _, node := range shard.Nodes {
-			if node != rs.cfg.Node {
-				lowest = min(lowest, max(rs.kinds[node], least))
-			}
+	for node := range rs.copies {
+		if node != rs.cfg.Node {
+			lowest = min(lowest, max(rs.kinds[node], least))
 		}
 	}
 	return lowest
@@ -140,8 +181,9 @@ func (rs *Replicas) entryKinds() wire.EntryKind {
 
 // mapChanged tells all replicas about a newer shard map.
 func (rs *Replicas) mapChanged() {
+	rs.copies = rs.rpc.Map().Copies()
 	all := rs.entryKinds()
-	rs.touchAll(func(r *replica.Replica) {
+	rs.tellAll(func(r *replica.Replica) {
 		r.SetEntryKinds(all)
 		rs.place(r)
 	})
@@ -151,8 +193,8 @@ func (rs *Replicas) mapChanged() {
 func (rs *Replicas) place(r *replica.Replica) {
 	defer r.Idling().Reconsider()
 	m := rs.rpc.Map()
-	r.LimitRecent(recentBytes(rs.cfg, m))
-	s := m.Shard(r.Shard())
+	r.LimitRecent(rs.cfg.Bounds.RecentBytesMax / max(1, rs.copies[rs.cfg.Node]))
+	s := rs.rpc.Shard(r.Shard())
 	if s == nil {
 		r.Giver().Plan(nil)
 		return
@@ -160,34 +202,25 @@ func (rs *Replicas) place(r *replica.Replica) {
 	r.Members().SetNodes(m.NodesOf(s), m.Version())
 	r.Splits().Plan(s.Split, s.Splits)
 	r.Giver().Plan(s.Merge)
-	r.Taker().Plan(m.MergeInto(s.ID), m.Version())
-}
-
-// recentBytes returns one replica's share of the node's cache of newest versions.
-func recentBytes(cfg *Config, m *placement.Map) int {
-	held := 0
-	for _, s := range m.Shards {
-		if slices.Contains(s.Nodes, cfg.Node) {
-			held++
-		}
-	}
-	return cfg.Bounds.RecentBytesMax / max(1, held)
+	r.Taker().Plan(m.MergeInto(s), m.Version())
 }
 
 // PauseWrites pauses or resumes the writes of the leaders here: see
 // Replica.PauseWrites.
 func (rs *Replicas) PauseWrites(held bool) {
 	rs.writesPaused = held
-	rs.touchAll(func(r *replica.Replica) { r.PauseWrites(held, rs.out) })
+	rs.tellAll(func(r *replica.Replica) { r.PauseWrites(held, rs.out) })
 }
 
 // HurrySweeps lets sweeps run at full speed under any load, while a disk is full.
 func (rs *Replicas) HurrySweeps(hurry bool) { rs.schedule.hurry = hurry }
 
-// Campaign starts elections in the shards that prefer this node as their leader.
+// Campaign starts elections in the shards that prefer this node as their leader. If there
+// are too many, they wait for their turns.
 func (rs *Replicas) Campaign() {
 	rs.touchAll(func(r *replica.Replica) {
-		if r.Descriptor().Preferred == rs.cfg.Node {
+		waits := rs.crowded && r.Shard() != kv.SystemShard
+		if r.Descriptor().Preferred == rs.cfg.Node && !waits {
 			r.Campaign()
 		}
 	})
@@ -212,10 +245,20 @@ func (rs *Replicas) Status() []kv.ShardStatus {
 	list := make([]kv.ShardStatus, 0, len(rs.order))
 	for _, shard := range rs.order {
 		if rs.rpc.Map().MergedShard(shard) == nil {
-			list = append(list, rs.byShard[shard].Status())
+			list = append(list, rs.status(rs.byShard[shard]))
 		}
 	}
 	return list
+}
+
+// status describes a replica. One that waits for its turn has lost its leader, even if Raft
+// does not know yet.
+func (rs *Replicas) status(r *replica.Replica) kv.ShardStatus {
+	st := r.Status()
+	if rs.turns.waiting[r] {
+		st.Leader = 0
+	}
+	return st
 }
 
 // MeasureTraffic returns the requests a second to each replica since the last call: see
@@ -244,6 +287,9 @@ func (rs *Replicas) Joining(nodes map[kv.NodeID]bool) {
 // TruncateLogs removes log entries that the engine has on stable storage.
 func (rs *Replicas) TruncateLogs() error {
 	for _, shard := range rs.order {
+		if !rs.byShard[shard].Snapshots().CanTruncate() {
+			continue
+		}
 		data, err := rs.cfg.Engine.DurableGet(keyspace.MetaKey(nil, shard, keyspace.KindApplied))
 		if err != nil {
 			continue // not flushed yet

@@ -24,8 +24,8 @@ type schedule struct {
 	// read, sweep and count are the indexes in active where a long read, a sweep or
 	// the counting of keys was last continued.
 	read, sweep, count int
-	// sweepsLeft and countsLeft count the parts of sweeps and of counting keys that may
-	// still run before the next tick.
+	// sweepsLeft and countsLeft are the effort that sweeps and counting keys may still take
+	// before the next tick: see replica.EffortMax.
 	sweepsLeft, countsLeft int
 	// inputs counts the requests, messages and saves since the last tick. loaded tells that
 	// there were many before it.
@@ -70,6 +70,11 @@ func (s *schedule) activate(r *replica.Replica) {
 	s.touched[r.Shard()] = true
 }
 
+func (s *schedule) isActive(r *replica.Replica) bool {
+	_, ok := s.touched[r.Shard()]
+	return ok
+}
+
 // remove removes a deleted replica.
 func (s *schedule) remove(r *replica.Replica) {
 	s.active = without(s.active, r)
@@ -86,7 +91,7 @@ func (s *schedule) noteInput() { s.inputs, s.interrupted = s.inputs+1, true }
 
 // tick allows background work until the next tick.
 func (s *schedule) tick() {
-	s.sweepsLeft, s.countsLeft = sweepsPerTick, countsPerTick
+	s.sweepsLeft, s.countsLeft = sweepsPerTick*replica.EffortMax, countsPerTick*replica.EffortMax
 	s.loaded, s.inputs = s.inputs >= loadedInputs && !s.hurry, 0
 }
 
@@ -167,37 +172,34 @@ func (s *schedule) continueReads(now wire.Instant, out *replica.Output) bool {
 	return parts > 0
 }
 
-// sweepVersions deletes some compacted versions of the next replica. It reports whether
-// there may be more to do before the next tick.
+// sweepVersions deletes some compacted versions. It reports whether there may be more to do
+// before the next tick.
 func (s *schedule) sweepVersions() bool {
-	for range s.active {
-		if s.sweepsLeft == 0 {
-			return false
-		}
-		s.sweep = (s.sweep + 1) % len(s.active)
-		r, free := s.active[s.sweep], !s.loaded || sweepsPerTick-s.sweepsLeft < sweepsLoaded
-		if (free || r.Compaction().Lags()) && r.Compaction().Sweep() {
-			s.activate(r)
-			s.sweepsLeft--
-			return true
-		}
-	}
-	return false
+	return s.inTurn(&s.sweep, &s.sweepsLeft, func(r *replica.Replica) bool {
+		free := !s.loaded || s.sweepsLeft > (sweepsPerTick-sweepsLoaded)*replica.EffortMax
+		return (free || r.Compaction().Lags()) && r.Compaction().Sweep()
+	})
 }
 
-// countKeys counts some keys of the next replica that lacks counts. It reports whether
-// there may be more to do before the next tick.
+// countKeys counts some keys of replicas that lack counts. It reports whether there may be
+// more to do before the next tick.
 func (s *schedule) countKeys() bool {
+	return s.inTurn(&s.count, &s.countsLeft, (*replica.Replica).CountKeys)
+}
+
+// inTurn lets the replicas after the one at an index work, until they have done a whole
+// part or no effort is left. It reports whether any did.
+func (s *schedule) inTurn(at, left *int, work func(*replica.Replica) bool) bool {
+	spent := 0
 	for range s.active {
-		if s.countsLeft == 0 {
-			return false
+		if *left <= 0 || spent >= replica.EffortMax {
+			break
 		}
-		s.count = (s.count + 1) % len(s.active)
-		if r := s.active[s.count]; r.CountKeys() {
+		*at = (*at + 1) % len(s.active)
+		if r := s.active[*at]; work(r) {
 			s.activate(r)
-			s.countsLeft--
-			return true
+			spent, *left = spent+r.Effort(), *left-r.Effort()
 		}
 	}
-	return false
+	return spent > 0
 }

@@ -52,10 +52,15 @@ func (w *Worker) learnMap(now wire.Instant) {
 	}
 }
 
-// storedMap returns the map that the system shard has stored, if it is newer than the
-// known one.
-func storedMap(e engine.Reader, known uint64) wire.Response {
-	m, err := placement.LoadMap(e)
+// storedMap returns the newest map here, if it is newer than the known one. It reads the one
+// that the system shard has stored only if necessary: that takes long with many shards.
+func (w *Worker) storedMap(known uint64) wire.Response {
+	version, err := placement.StoredVersion(w.cfg.Engine)
+	m := w.rpc.Map()
+	if err == nil && version > max(known, m.Version()) {
+		m = new(placement.Map)
+		*m, err = placement.LoadMap(w.cfg.Engine)
+	}
 	switch {
 	case err != nil:
 		return wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
@@ -64,7 +69,7 @@ func storedMap(e engine.Reader, known uint64) wire.Response {
 			MaintenanceResponse: wire.MaintenanceResponse{Map: &wire.MapResponse{}},
 		}
 	}
-	return mapResponse(&m)
+	return mapResponse(m)
 }
 
 func mapResponse(m *placement.Map) wire.Response {

@@ -186,7 +186,7 @@ func (s *Snapshots) Sent(h *wire.SnapshotHeader, ok bool) {
 // the map does not have yet must wait too.
 func (s *Snapshots) awaitsSplit(now wire.Instant, shard kv.ShardID) (bool, error) {
 	m := s.replicas.rpc.Map()
-	child := m.Shard(shard)
+	child := s.replicas.rpc.Shard(shard)
 	if child == nil && m.MergedShard(shard) != nil {
 		return true, nil // the shard no longer exists
 	}

@@ -46,6 +46,8 @@ func Open(cfg Config, now wire.Instant) (*Worker, error) {
 	if cfg.Commit == nil {
 		cfg.Commit = engine.Batch.Commit
 	}
+	cfg.BundleShards = cmp.Or(cfg.BundleShards, bundleShardsLeast)
+	cfg.TickedMax = cmp.Or(cfg.TickedMax, tickedMax)
 	w := &Worker{cfg: cfg}
 	w.connect(now)
 	if err := w.loadMap(now); err != nil {
@@ -73,12 +75,18 @@ func (w *Worker) connect(now wire.Instant) {
 	w.replicas = Replicas{
 		cfg: &w.cfg, rpc: w.rpc, out: &w.out, byShard: map[kv.ShardID]*replica.Replica{},
 		schedule: schedule{touched: map[kv.ShardID]bool{}},
+		turns: turns{
+			cfg: &w.cfg, replicas: &w.replicas, waiting: map[*replica.Replica]bool{},
+			until: map[kv.ShardID]wire.Instant{},
+		},
 		idle: idleShards{
 			cfg: &w.cfg, replicas: &w.replicas, revisions: &w.revisions, effects: &w.effects,
 			out: &w.out,
 		},
 		incarnations: map[kv.NodeID]kv.Incarnation{}, kinds: map[kv.NodeID]wire.EntryKind{},
+		copies: w.cfg.Map.Copies(),
 	}
+	w.replicas.idle.connect()
 	w.lifecycle = lifecycle{cfg: &w.cfg, log: log, replicas: &w.replicas}
 	w.snapshots = Snapshots{
 		cfg: &w.cfg, replicas: &w.replicas, lifecycle: &w.lifecycle, effects: &w.effects,
@@ -103,7 +111,7 @@ func (w *Worker) connect(now wire.Instant) {
 	w.control = control.New(control.Config{
 		RequestTimeout: w.cfg.Timing.RequestTimeout, Window: w.cfg.OracleWindow,
 		AutoCompaction: w.cfg.AutoCompaction, Log: log, Map: w.rpc.Map,
-		Replica: w.Replica, Allocated: w.revisions.Allocated,
+		Replica: w.Replica, Allocated: w.revisions.Allocated, IsBusy: w.replicas.isBusy,
 		Output: &w.out, Shards: w.rpc, Revisions: &w.revisions.client,
 		Txn: w.calls.runTxn, Lease: w.calls.requestLease,
 	})
@@ -128,10 +136,7 @@ func (w *Worker) SystemState() SystemState { return w.system.published }
 
 // Tick is called at a fixed interval.
 func (w *Worker) Tick(now wire.Instant) {
-	for _, r := range w.replicas.ticked {
-		w.replicas.wake(r)
-		r.Tick(now, &w.out)
-	}
+	w.replicas.tick(now)
 	w.publishAllocated(now, w.control.LastAllocated(now))
 	w.control.Tick(now)
 	w.system.poll(now)
@@ -217,7 +222,7 @@ func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request)
 			Code: wire.CodeNotLeader, Leader: w.rpc.FormerNode(req.Shard),
 		})
 	case req.Map != nil && !req.Map.Once():
-		w.respond(from, storedMap(w.cfg.Engine, req.Map.Known))
+		w.respond(from, w.storedMap(req.Map.Known))
 	case w.control.Serve(now, from, r, req):
 	default:
 		r.Submit(now, from, req, &w.out)
@@ -247,7 +252,7 @@ func (w *Worker) Saved(now wire.Instant, r *replica.Replica) {
 
 // Unreachable is called when messages to a node were lost, and perhaps its answers.
 func (w *Worker) Unreachable(now wire.Instant, node kv.NodeID) {
-	w.replicas.touchAll(func(r *replica.Replica) { r.Unreachable(now, node) })
+	w.replicas.tellAll(func(r *replica.Replica) { r.Unreachable(now, node) })
 	w.rpc.Unreachable(now, node)
 }
 
