@@ -25,6 +25,8 @@ type thread struct {
 	seen map[kv.ShardID]seen
 	// mapVersion is the version of the last shard map that the worker has learned.
 	mapVersion uint64
+	// wakeAt is the last time at which the worker has asked for a pass.
+	wakeAt wire.Instant
 }
 
 // input is an input of a worker; exactly one of call, saved, lost, unreachable and
@@ -91,6 +93,10 @@ func (t *thread) pass(now wire.Instant) {
 	eff, more := t.worker.Process(now)
 	t.node.c.observer.observe(t)
 	t.node.c.observer.regard(t)
+	if eff.WakeAt != 0 && eff.WakeAt != t.wakeAt {
+		t.node.whenRunning(time.Duration(eff.WakeAt-now)*101/100, func() { t.wake(0) })
+	}
+	t.wakeAt = eff.WakeAt
 	if t.node.c.faults.hiccup(t.node) || t.node.suspendsAfter(eff) {
 		t.held = eff
 		t.wake(0)

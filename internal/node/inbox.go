@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/worker"
 )
 
-// event is an input of a worker. One of its fields is set.
+// event is an input of a worker. One of its fields is set, or none for just a pass.
 type event struct {
 	from     kv.NodeID
 	messages []wire.Message

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
@@ -53,7 +54,9 @@ func newThread(n *Node, index int, w *worker.Worker) *thread {
 // emptied: see invariant 3 of package worker.
 func (t *thread) run() {
 	var events []event
-	more := false
+	more, wakeAt := false, wire.Instant(0)
+	timer := time.AfterFunc(time.Hour, func() { t.inbox.put(event{}) })
+	defer timer.Stop()
 	for {
 		var ok bool
 		if events, ok = t.inbox.take(events, !more); !ok {
@@ -68,6 +71,10 @@ func (t *thread) run() {
 		var eff *worker.Effects
 		eff, more = t.worker.Process(now)
 		t.carryOut(eff)
+		if eff.WakeAt != 0 && eff.WakeAt != wakeAt {
+			timer.Reset(time.Duration(eff.WakeAt - now))
+		}
+		wakeAt = eff.WakeAt
 	}
 	t.refuseAll()
 }

@@ -43,6 +43,8 @@ type Client struct {
 	calls []*Call
 	// leaderless says that calls may be paused because their shard had no leader.
 	leaderless bool
+	// soonAt is when the first short pause ends, 0 if there is none.
+	soonAt wire.Instant
 }
 
 // New makes a client without calls.
@@ -124,7 +126,23 @@ func (c *Client) pause(now wire.Instant, call *Call) {
 	delete(c.open, call.id)
 	call.pause = min(max(2*call.pause, RetryMin), RetryMax)
 	call.state, call.dueAt = paused, now+call.pause
+	c.noteDue(call)
 }
+
+// noteDue keeps soonAt up to date. Pauses end together, at steps of half the shortest.
+func (c *Client) noteDue(call *Call) {
+	const step = RetryMin / 2
+	if call.state != paused || call.pause > RetryMax/2 {
+		return
+	}
+	if at := (call.dueAt + step - 1) / step * step; c.soonAt == 0 || at < c.soonAt {
+		c.soonAt = at
+	}
+}
+
+// SoonAt returns when Tick should be called because a short pause ends, 0 if none does. An
+// owner that waits for its next regular tick only makes that pause longer.
+func (c *Client) SoonAt() wire.Instant { return c.soonAt }
 
 // Resume sends the requests again that are paused because their shard had no leader, if
 // this node's replica now knows one. It costs nothing if there are none.
@@ -271,6 +289,7 @@ func (c *Client) Unreachable(now wire.Instant, node kv.NodeID) {
 // Tick is called regularly. It ends the calls whose time is up, and does the tries that
 // are due.
 func (c *Client) Tick(now wire.Instant) {
+	c.soonAt = 0
 	for _, call := range c.calls {
 		switch life := call.Policy.Lifetime; {
 		case call.state == idle:
@@ -278,6 +297,7 @@ func (c *Client) Tick(now wire.Instant) {
 			c.silent(now, call)
 			c.end(now, call, &wire.Response{Code: wire.CodeTimeout})
 		case call.dueAt == 0 || now < call.dueAt:
+			c.noteDue(call)
 		case call.state == misrouted, call.state == paused && c.Shard(call.Shard) == nil:
 			c.end(now, call, &wire.Response{Code: wire.CodeWrongShard})
 		case call.state == asked && call.Policy.OneTry:

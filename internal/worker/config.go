@@ -130,6 +130,9 @@ type Effects struct {
 	Births []replica.Birth
 	// FlushSoon asks for a background flush of the engine, before a split or a merge.
 	FlushSoon bool
+	// WakeAt is when to call Process again if no input comes before, 0 for never. A pause ends
+	// then that is shorter than a tick.
+	WakeAt wire.Instant
 	// Allocated is a revision that the oracle has assigned, for the node's other
 	// workers; 0 for none.
 	Allocated kv.Revision

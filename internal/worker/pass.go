@@ -21,6 +21,9 @@ const (
 func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 	schedule := &w.replicas.schedule
 	schedule.beginPass()
+	if at := w.rpc.SoonAt(); at != 0 && now >= at {
+		w.rpc.Tick(now)
+	}
 	for _, shard := range [2]kv.ShardID{kv.SystemShard, w.rpc.Map().Oracle()} {
 		w.replicas.touch(shard) // the control plane may give their leaders work
 	}
@@ -129,6 +132,10 @@ func (w *Worker) collectEffects(now wire.Instant) {
 	w.effects.FlushSoon = w.out.FlushSoon
 	w.effects.Replies, w.calls.replies = w.calls.replies, nil
 	w.effects.System = w.system.update(now)
+	w.effects.WakeAt = w.rpc.SoonAt()
+	if at := w.revisions.pauseUntil; at > now && (w.effects.WakeAt == 0 || at < w.effects.WakeAt) {
+		w.effects.WakeAt = at
+	}
 	w.out.Sends, w.out.Saves, w.out.Streams, w.out.Births = nil, nil, nil, nil
 	w.out.FlushSoon = false
 }
