@@ -44,8 +44,11 @@ func (a *catchUp) applied(now wire.Instant, index uint64, roundMax time.Duration
 // CaughtUp marks the replica as a full copy from the start.
 func (m *Members) CaughtUp() { m.catchUp.done = true }
 
-// committed updates the replica's catch-up state.
-func (m *Members) committed(now wire.Instant, _ *Output) { m.noteApplied(now) }
+// committed updates the replica's catch-up state, and takes an offer that waited for it.
+func (m *Members) committed(now wire.Instant, _ *Output) {
+	m.noteApplied(now)
+	m.takeOffer()
+}
 
 func (m *Members) noteApplied(now wire.Instant) {
 	m.catchUp.applied(now, m.state.applied.Index, m.cfg.Timing.Lease)

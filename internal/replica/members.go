@@ -36,6 +36,8 @@ type Members struct {
 	wantsTransfer bool
 	// requested is a transfer that an operator asked for.
 	requested transferRequest
+	// offer is the leader's message that this follower should campaign: see postponeOffer.
+	offer *raftpb.Message
 	// now is the time of the last tick.
 	now     wire.Instant
 	catchUp catchUp

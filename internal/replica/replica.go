@@ -285,6 +285,11 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 				r.members.noteApplied(now)
 			}
 		}
+	case raftpb.MsgTimeoutNow:
+		if r.members.postponeOffer(msg) {
+			r.idling.use(now)
+			return
+		}
 	case raftpb.MsgReadIndex:
 		r.followerReads.receive(msg)
 		return

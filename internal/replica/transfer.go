@@ -54,3 +54,25 @@ func (m *Members) tickRequest(now wire.Instant) bool {
 	}
 	return true
 }
+
+// postponeOffer keeps the leader's offer of the leadership while committed entries are not
+// applied here, and reports whether it did. Raft would ignore it if one of them changes the
+// members, and the leader takes no writes until it gives up.
+func (m *Members) postponeOffer(offer *raftpb.Message) bool {
+	if st := m.raft.BasicStatus(); st.Applied >= st.GetCommit() {
+		return false
+	}
+	m.offer = offer
+	return true
+}
+
+// takeOffer campaigns if an offer was postponed. Raft ignores it in a later term.
+func (m *Members) takeOffer() {
+	offer := m.offer
+	if m.offer = nil; offer == nil || m.postponeOffer(offer) {
+		return
+	}
+	if err := m.raft.Step(offer); err != nil {
+		m.log.Debug("offer of the leadership not taken", "error", err)
+	}
+}
