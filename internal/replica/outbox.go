@@ -22,6 +22,8 @@ type outbox struct {
 	idling    *Idling
 	// acked is the last acknowledgement to the leader since the last tick.
 	acked ack
+	// noticed has the commit index of the last MsgApp for each follower.
+	noticed map[uint64]uint64
 	// saves are the pending saves, in their order.
 	saves []pendingSave
 	// unapplied are the entries in the batch that is not committed yet.
@@ -112,6 +114,18 @@ func (o *outbox) acknowledged(m *raftpb.Message) bool {
 	return again
 }
 
+// isNoticeOnly reports whether m only tells a follower of a new commit index, and entries will
+// follow as soon as they have revisions. They tell the same, and so does the next heartbeat.
+// If Raft repeats m, it has another reason.
+func (o *outbox) isNoticeOnly(m *raftpb.Message) bool {
+	if o.noticed == nil {
+		o.noticed = map[uint64]uint64{}
+	}
+	news := o.noticed[m.GetTo()] < m.GetCommit()
+	o.noticed[m.GetTo()] = m.GetCommit()
+	return news && len(m.GetEntries()) == 0 && o.revisions.unnumbered > 0
+}
+
 // respond delivers the messages that waited for a save, to Raft here and to other
 // nodes.
 func (o *outbox) respond(now wire.Instant, responses []*raftpb.Message, out *Output) {
@@ -146,6 +160,10 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 	case raftpb.MsgVote, raftpb.MsgPreVote:
 		if o.refuseVote(now, m) {
 			return // its own vote is promised too
+		}
+	case raftpb.MsgApp:
+		if o.isNoticeOnly(m) {
+			return
 		}
 	case raftpb.MsgAppResp:
 		if o.acknowledged(m) {
