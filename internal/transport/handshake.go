@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -215,9 +216,22 @@ func (t *Transport) checkHello(h *wire.Hello) error {
 	if err := t.opts.Handler.Hello(h.Node); err != nil {
 		return refuse("%v", err)
 	}
-	if t.peer(h.Node.ID) == nil {
+	if !t.awaitPeer(h.Node.ID) {
 		return refuse("%s (%s) is not in the list of members of %s",
 			h.Node.ID, h.Node.Name, self.ID)
 	}
 	return nil
+}
+
+// awaitPeer reports whether a node is a peer, or becomes one in a moment. A node that has just
+// joined may dial before this one has heard of it.
+func (t *Transport) awaitPeer(id kv.NodeID) bool {
+	const steps = 20
+	for range steps {
+		if t.peer(id) != nil {
+			return true
+		}
+		t.pause(t.opts.Timing.DirectDial / 2 / steps)
+	}
+	return false
 }
