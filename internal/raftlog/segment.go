@@ -24,6 +24,9 @@ const (
 	extendBytes = fillBytes / 4
 )
 
+// fillZeros is never changed.
+var fillZeros [fillBytes]byte
+
 // segment is one file of the log. Pins are touched by the log's one writer
 // only; refs by readers.
 type segment struct {
@@ -87,9 +90,8 @@ func (s *segment) fill(offset int64) error {
 	}
 	goal := min(s.capacity, (offset+fillBytes-1)/fillBytes*fillBytes)
 	goal = max(goal, offset)
-	zeros := make([]byte, min(goal-s.filled, fillBytes))
 	for s.filled < goal {
-		n, err := s.file.WriteAt(zeros[:min(goal-s.filled, fillBytes)], s.filled)
+		n, err := s.file.WriteAt(fillZeros[:min(goal-s.filled, fillBytes)], s.filled)
 		if err != nil {
 			return fmt.Errorf("extend raft log %s: %w", s.path, err)
 		}
