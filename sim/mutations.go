@@ -129,6 +129,14 @@ var mutations = []mutation{
 		"if w.index > f.state.applied.Index {",
 	},
 	{
+		"follower-reads-unclosed", "internal/replica/followerreads.go",
+		"case rng.IfClosed && w.revision() <= f.closed.upTo:", "case rng.IfClosed:",
+	},
+	{
+		"follower-reads-compacted", "internal/worker/calls.go",
+		"part.Revision >= cs.revisions.compacted", "part.Revision >= 0",
+	},
+	{
 		"follower-behind", "internal/replica/followerreads.go",
 		"if w.index == 0 || w.index > f.state.applied.Index {", "if w.index == 0 {",
 	},

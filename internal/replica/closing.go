@@ -12,12 +12,13 @@ import (
 type Closing struct {
 	noops
 	*group
-	queue     *queue
-	proposals *proposals
-	revisions *Revisions
-	reads     *reads
-	locks     *locks
-	feed      *eventFeed
+	queue         *queue
+	proposals     *proposals
+	revisions     *Revisions
+	reads         *reads
+	locks         *locks
+	feed          *eventFeed
+	followerReads *followerReads
 	// allocatedMax is the highest revision that the oracle is known to have allocated.
 	allocatedMax kv.Revision
 	waiting      []closeRequest
@@ -194,7 +195,7 @@ func (c *Closing) Wanted() kv.Revision {
 	if c.state.desc.HasGiven() {
 		return 0
 	}
-	want := max(c.want, c.state.compacted)
+	want := max(c.want, c.state.compacted, c.followerReads.wanted())
 	for _, fd := range c.feed.waiting {
 		want = max(want, fd.req.Want)
 	}

@@ -106,7 +106,7 @@ func (r *Replica) connect() {
 	}
 	*r.closing = Closing{
 		group: g, queue: r.queue, proposals: r.proposals, revisions: r.revisions, reads: r.reads,
-		locks: r.locks, feed: r.feed,
+		locks: r.locks, feed: r.feed, followerReads: r.followerReads,
 	}
 	*r.feed = eventFeed{group: g, closing: r.closing}
 	*r.leaseIndex = leaseIndex{group: g, queue: r.queue, locks: r.locks, reads: r.reads}

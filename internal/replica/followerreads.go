@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"cmp"
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -17,6 +19,9 @@ import (
 // leader.
 //
 //	submit ──ask──> asked ──answered──> index known ──applied──> read
+//
+// With several shards the read brings a revision from the oracle. The follower reads there if
+// it has closed that revision. For a long answer it has the leader close it, and waits.
 type followerReads struct {
 	noops
 	*group
@@ -25,6 +30,8 @@ type followerReads struct {
 	members   *Members
 	revisions *Revisions
 	waiting   []followerRead
+	// unclosed are the reads that wait for their revision to be closed.
+	unclosed []followerRead
 	// question is the number of the last question to the leader. Raft returns it in the
 	// context, after askedAt, since a restarted process numbers from 1 again.
 	question uint64
@@ -53,17 +60,49 @@ const (
 	followerReadPause = wire.Instant(time.Second)
 )
 
-// submit queues a read, or reports false: then only the leader can answer it.
-func (f *followerReads) submit(now wire.Instant, from Origin, rng *wire.RangeAt) bool {
+// submit takes a read, or reports false: then only the leader can answer it.
+func (f *followerReads) submit(now wire.Instant, from Origin, rng *wire.RangeAt, out *Output) bool {
+	w := followerRead{origin: from, since: now, rng: rng}
 	switch {
-	case f.role.leader || f.role.lead == 0 || f.role.installing > 0 || !f.HearsLeader(now),
-		now < f.pausedUntil, f.members.Joining(),
-		!f.revisions.IsSelfSequenced(), // otherwise the read would need a revision from the oracle
-		f.reads.len()+len(f.waiting) >= f.cfg.Bounds.QueueMax:
+	case f.role.leader || f.role.installing > 0 || f.members.Joining(),
+		f.reads.len()+len(f.waiting)+len(f.unclosed) >= f.cfg.Bounds.QueueMax:
+		return false
+	case rng.IfClosed && w.revision() <= f.closed.upTo:
+		f.readAt(now, &w, rng.At, out)
+	case f.role.lead == 0 || !f.HearsLeader(now) || now < f.pausedUntil:
+		return false
+	case f.revisions.IsSelfSequenced():
+		f.waiting = append(f.waiting, w)
+	case rng.IfClosed && rng.MayBeLong():
+		f.unclosed = append(f.unclosed, w)
+	default:
 		return false
 	}
-	f.waiting = append(f.waiting, followerRead{origin: from, since: now, rng: rng})
 	return true
+}
+
+// revision returns the revision that must be closed for a read with one from the oracle.
+func (w *followerRead) revision() kv.Revision {
+	return min(cmp.Or(w.rng.Revision, w.rng.At), w.rng.At)
+}
+
+// wanted returns the highest revision for which a read waits, 0 for none.
+func (f *followerReads) wanted() (rev kv.Revision) {
+	for i := range f.unclosed {
+		rev = max(rev, f.unclosed[i].revision())
+	}
+	return rev
+}
+
+// readClosed runs the reads whose revision is closed.
+func (f *followerReads) readClosed(now wire.Instant, out *Output) {
+	f.unclosed = slices.DeleteFunc(f.unclosed, func(w followerRead) bool {
+		closed := w.revision() <= f.closed.upTo
+		if closed {
+			f.readAt(now, &w, w.rng.At, out)
+		}
+		return closed
+	})
 }
 
 // ask asks the leader for its commit index, for the reads since the last question.
@@ -119,13 +158,22 @@ func (f *followerReads) committed(now wire.Instant, out *Output) {
 	f.waiting = left
 }
 
+// read runs a read in a shard that assigns revisions itself.
 func (f *followerReads) read(now wire.Instant, w *followerRead, out *Output) {
 	at := max(f.state.applied.Revision, f.state.compacted)
 	spans := []kv.Range{w.rng.Range}
-	switch {
+	if f.covers(spans) && (!f.revisions.IsSelfSequenced() || f.locks.blocksRead(spans, at)) {
+		f.refuse(w.origin, out)
+		return
+	}
+	f.readAt(now, w, at, out)
+}
+
+func (f *followerReads) readAt(now wire.Instant, w *followerRead, at kv.Revision, out *Output) {
+	switch spans := []kv.Range{w.rng.Range}; {
 	case !f.covers(spans):
 		f.answer(w.origin, &wire.Response{Code: wire.CodeWrongShard}, out)
-	case !f.revisions.IsSelfSequenced(), f.role.installing > 0, f.locks.blocksRead(spans, at):
+	case f.role.installing > 0:
 		f.refuse(w.origin, out)
 	default:
 		f.reads.carryOut(now, &read{
@@ -135,14 +183,15 @@ func (f *followerReads) read(now wire.Instant, w *followerRead, out *Output) {
 	}
 }
 
-func (f *followerReads) pending() bool { return len(f.waiting)+len(f.asked) > 0 }
+func (f *followerReads) pending() bool { return len(f.waiting)+len(f.unclosed)+len(f.asked) > 0 }
 
 // tick sends the reads that have waited too long to the leader.
 func (f *followerReads) tick(now wire.Instant, out *Output) {
-	for len(f.waiting) > 0 && now-f.waiting[0].since > followerReadMax {
-		f.refuse(f.waiting[0].origin, out)
-		f.waiting = f.waiting[1:]
-		f.pausedUntil = now + followerReadPause
+	for _, list := range []*[]followerRead{&f.waiting, &f.unclosed} {
+		for len(*list) > 0 && now-(*list)[0].since > followerReadMax {
+			f.refuse((*list)[0].origin, out)
+			*list, f.pausedUntil = (*list)[1:], now+followerReadPause
+		}
 	}
 }
 

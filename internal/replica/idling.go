@@ -146,6 +146,9 @@ func (i *Idling) Tick(now wire.Instant, allocated kv.Revision, out *Output) bool
 	if len(i.feed.waiting) > 0 || i.feed.buffer.on {
 		i.feed.tick(now, out)
 	}
+	if reads := i.closing.followerReads; reads.pending() {
+		reads.tick(now, out)
+	}
 	if len(i.closing.waiting) > 0 {
 		i.closing.tick(now, out)
 	}

@@ -16,6 +16,7 @@ func (r *Replica) Ready(now wire.Instant, out *Output) bool {
 	r.reads.askQuorum()
 	r.followerReads.answerFollowers(now, out)
 	r.followerReads.ask(now, out)
+	r.followerReads.readClosed(now, out)
 	r.leaseIndex.proposeChanges(out)
 	r.splits.advance(now, out)
 	r.giver.advance(now, out)

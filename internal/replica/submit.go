@@ -17,7 +17,7 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 	case req.PollEvents != nil:
 		r.feed.submit(now, from, req.PollEvents, out)
 	case !r.role.leader:
-		if req.Range == nil || !r.followerReads.submit(now, from, req.Range) {
+		if req.Range == nil || !r.followerReads.submit(now, from, req.Range, out) {
 			r.refuse(from, out)
 		}
 	case req.Decide != nil:

@@ -39,7 +39,7 @@ type calls struct {
 	cfg *Config
 	rpc *shardrpc.Client
 	// revisions asks the oracle for revisions.
-	revisions *oracle.Client
+	revisions *Revisions
 	replicas  *Replicas
 	system    *systemMonitor
 	// list has the calls in the order of their arrival. Answered ones are removed by
@@ -135,30 +135,42 @@ func (cs *calls) coordinate(c *call) *txnCoordinator {
 }
 
 // routeRange sends a range to its shards. Several shards all read at one revision,
-// taken after the request arrived.
+// taken after the request arrived. So does a single one if a follower here might answer.
 func (cs *calls) routeRange(now wire.Instant, c *call) {
 	req := c.req.Range
 	over := cs.shards().Overlapping(req.Range)
 	if len(over) == 0 { // an empty range lies in any shard, but still needs a revision
 		over = []placement.Shard{*cs.shards().Locate(req.Start)}
 	}
-	switch {
-	case len(over) == 1:
-		cs.askShard(now, c, over[0].ID, wire.Request{Range: cs.part(c, over[0])})
-	case req.Serializable:
-		cs.startScan(now, c, over)
-	default:
-		cs.takeRevision(c, over)
+	if req.Serializable || len(over) == 1 && !cs.followsHere(over[0].ID) {
+		cs.read(now, c, over)
+		return
 	}
+	cs.takeRevision(c, over)
+}
+
+// followsHere reports whether a follower of this worker could read at a revision of the oracle.
+func (cs *calls) followsHere(shard kv.ShardID) bool {
+	r := cs.replicas.byShard[shard]
+	return r != nil && !r.Leading() && cs.shards().Oracle() == kv.SystemShard
+}
+
+// read sends a range to its shards.
+func (cs *calls) read(now wire.Instant, c *call, over []placement.Shard) {
+	if len(over) > 1 {
+		cs.startScan(now, c, over)
+		return
+	}
+	cs.askShard(now, c, over[0].ID, wire.Request{Range: cs.part(c, over[0])})
 }
 
 // takeRevision asks the oracle for the revision at which to read all shards.
 func (cs *calls) takeRevision(c *call, over []placement.Shard) {
-	cs.revisions.Add(oracle.RevisionRequest{
+	cs.revisions.client.Add(oracle.RevisionRequest{
 		Granted: func(now wire.Instant, base kv.Revision) {
 			if !c.done {
 				c.at = base - 1
-				cs.startScan(now, c, over)
+				cs.read(now, c, over)
 			}
 		},
 		Lost: func(wire.Instant) {
@@ -199,6 +211,8 @@ func (cs *calls) readOnLeaders(now wire.Instant, sc *shardCall, resp *wire.Respo
 func (cs *calls) part(c *call, s placement.Shard) *wire.RangeAt {
 	part := &wire.RangeAt{RangeRequest: *c.req.Range, At: c.at}
 	part.Range = c.req.Range.Intersect(s.Range)
+	part.IfClosed = c.at != 0 && !part.Serializable && cs.shards().Oracle() == kv.SystemShard &&
+		(part.Revision == 0 || part.Revision >= cs.revisions.compacted)
 	return part
 }
 

@@ -88,7 +88,7 @@ func (t *txnCoordinator) askRevision(
 	count uint32, granted func(now wire.Instant, base kv.Revision),
 ) {
 	try := t.try
-	t.calls.revisions.Add(oracle.RevisionRequest{
+	t.calls.revisions.client.Add(oracle.RevisionRequest{
 		Count: count,
 		Granted: func(now wire.Instant, base kv.Revision) {
 			if !t.call.done && t.try == try {

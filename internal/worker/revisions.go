@@ -16,6 +16,8 @@ type Revisions struct {
 	client   oracle.Client
 	// allocated is the highest revision that the oracle is known to have assigned.
 	allocated kv.Revision
+	// compacted is the highest compaction floor that the oracle has told.
+	compacted kv.Revision
 	// pauseUntil is when to ask again after an error; pause is the last pause.
 	pauseUntil, pause wire.Instant
 	rounds            rounds
@@ -110,7 +112,7 @@ func (v *Revisions) sendRequest(now wire.Instant) {
 // receive distributes the revisions from the oracle.
 func (v *Revisions) receive(now wire.Instant, batch *oracle.Batch, resp *wire.Response) {
 	if resp.Oracle != nil {
-		v.pause = 0
+		v.pause, v.compacted = 0, max(v.compacted, resp.Oracle.Compacted)
 		v.client.Answer(now, batch, resp.Oracle.Base)
 		v.ObserveAllocated(now, resp.Oracle.Base-1)
 		return

@@ -37,15 +37,20 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 	}
 	if req.Range != nil {
 		p.AnyReplica, p.TimeoutMax = req.Range.Serializable, readTimeoutMax
-		p.Near = !p.AnyReplica && cs.shards().Oracle() != kv.SystemShard &&
-			(c.req.LongValues || isLong(req.Range))
+		p.Near = !p.AnyReplica && cs.readsNear(c, req.Range)
 	}
 	return p
 }
 
-// isLong reports whether the answer to a range may be long. Then this node's replica
-// reads it after a question to the leader, which saves the transfer of the answer.
-func isLong(r *wire.RangeAt) bool { return !r.IsPoint() && !r.CountOnly && r.Limit != 1 }
+// readsNear reports whether this node's replica is asked first, even if it does not lead. With
+// a revision of the oracle it may answer at once. Otherwise it has to ask its leader, which pays
+// if that saves the transfer of a long answer.
+func (cs *calls) readsNear(c *call, r *wire.RangeAt) bool {
+	if cs.shards().Oracle() == kv.SystemShard {
+		return r.IfClosed
+	}
+	return c.req.LongValues || r.MayBeLong()
+}
 
 // writes reports whether repeating a request could have a second effect.
 func writes(req *wire.Request) bool {

@@ -69,7 +69,7 @@ func (w *Worker) connect(now wire.Instant) {
 		Leader: w.replicas.leaderOf, Send: w.sendRequest,
 	})
 	w.calls = calls{
-		cfg: &w.cfg, rpc: w.rpc, revisions: &w.revisions.client, replicas: &w.replicas,
+		cfg: &w.cfg, rpc: w.rpc, revisions: &w.revisions, replicas: &w.replicas,
 		system: &w.system,
 	}
 	w.replicas = Replicas{
