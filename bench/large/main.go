@@ -3,9 +3,9 @@
 //
 //	cd bench && go run ./large --live-mib 4096 --history-mib 4096 --out /tmp/large
 //
-// The two systems run one after the other. Each is filled, and asked for a list of all. Its
-// history is compacted while clients write; one node is killed and starts again; and then it
-// loses its data directory, and gets a new copy from the others.
+// The two systems run one after the other. Each is filled, and asked for a list of all and
+// for old events. Its history is compacted while clients write; one node is killed and starts
+// again; and then it loses its data directory, and gets a new copy from the others.
 package main
 
 import (

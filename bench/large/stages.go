@@ -27,6 +27,7 @@ var stages = []stage{
 	{"fill", fill},
 	{"rewrite", fillHistory},
 	{"list", list},
+	{"watch", watch},
 	{"compact", compact},
 	{"kill -9", kill},
 	{"new copy", newCopy},
@@ -40,6 +41,11 @@ func fill(ctx context.Context, s *subject) ([]figure, error) {
 
 // fillHistory writes new versions of them.
 func fillHistory(ctx context.Context, s *subject) ([]figure, error) {
+	r, err := s.client.Get(ctx, prefix)
+	if err != nil {
+		return nil, err
+	}
+	s.filled = r.Header.Revision
 	return s.write(ctx, s.scattered, int64(s.options.historyMiB)<<20, func(int) {})
 }
 
@@ -62,12 +68,12 @@ func (s *subject) write(
 		return nil, err
 	}
 	sizes, err := s.sizes()
-	return append([]figure{
+	return slices.Concat([]figure{
 		{"puts", float64(puts), ""},
 		{"rate", float64(puts) / took, "puts/s"},
 		{"rate, in bytes", float64(bytes) / took / (1 << 20), "MiB/s"},
 		{"server CPU", float64((after - cpu).Microseconds()) / float64(puts), "µs a put"},
-	}, sizes...), err
+	}, s.waits.take(), sizes), err
 }
 
 // sizes are those of the data on the disks of all nodes, and of the largest process.
@@ -109,6 +115,28 @@ func list(ctx context.Context, s *subject) ([]figure, error) {
 	return []figure{{"list of all", time.Since(began).Seconds(), "s"}}, nil
 }
 
+// watch reads the new versions as events, for a while or until it has them all.
+func watch(ctx context.Context, s *subject) ([]figure, error) {
+	r, err := s.client.Get(ctx, prefix)
+	if err != nil || r.Header.Revision == s.filled {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	began, events := time.Now(), 0
+	for w := range s.client.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithRev(s.filled+1)) {
+		if w.Err() != nil {
+			return nil, w.Err()
+		}
+		events += len(w.Events)
+		ends := len(w.Events) > 0 && w.Events[len(w.Events)-1].Kv.ModRevision >= r.Header.Revision
+		if took := time.Since(began); ends || took >= s.options.length {
+			return []figure{{"from the past", float64(events) / took.Seconds(), "events/s"}}, nil
+		}
+	}
+	return nil, fmt.Errorf("the watch has ended after %d events: %w", events, ctx.Err())
+}
+
 // compact deletes all history while clients write, and waits until the space is free. etcd
 // gives it back by a command to each node, which then answers nobody.
 func compact(ctx context.Context, s *subject) ([]figure, error) {
@@ -131,6 +159,7 @@ func compact(ctx context.Context, s *subject) ([]figure, error) {
 		{"rate before it", before, "puts/s"},
 		{"rate after it began", during, "puts/s"},
 	}
+	figures = append(figures, s.waits.take()...)
 	if s.System.Name() == "etcd" {
 		began := time.Now()
 		for _, endpoint := range s.Endpoints {

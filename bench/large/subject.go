@@ -24,6 +24,33 @@ type subject struct {
 	client  *clientv3.Client
 	maker   *objects.Maker
 	keys    int // objects that there are
+	// filled is the revision after the first version of each.
+	filled int64
+	waits  waits
+}
+
+// waits are what the puts of a stage had to bear.
+type waits struct {
+	mu      sync.Mutex
+	longest time.Duration
+	failed  int
+}
+
+func (w *waits) note(took time.Duration, failed int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.longest, w.failed = max(w.longest, took), w.failed+failed
+}
+
+// take returns the figures, and begins anew.
+func (w *waits) take() []figure {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	figures := []figure{
+		{"longest put", w.longest.Seconds(), "s"}, {"tries that failed", float64(w.failed), ""},
+	}
+	w.longest, w.failed = 0, 0
+	return figures
 }
 
 // prefix of all keys.
@@ -38,13 +65,22 @@ func newSubject(c *cluster.Cluster, o *options) (*subject, error) {
 
 func (s *subject) close() error { return s.client.Close() }
 
+// putMax is how long a put is tried again.
+const putMax = 2 * time.Minute
+
 // put writes a version of an object, and returns its size in bytes.
 func (s *subject) put(ctx context.Context, number int) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, putMax)
 	defer cancel()
-	value := s.maker.Pod(number % objects.Deployments)
-	_, err := s.client.Put(ctx, key(number), string(value))
-	return len(value), err
+	value, began := string(s.maker.Pod(number%objects.Deployments)), time.Now()
+	for failed := 0; ; failed++ {
+		_, err := s.client.Put(ctx, key(number), value)
+		if err == nil || ctx.Err() != nil {
+			s.waits.note(time.Since(began), failed)
+			return len(value), err
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
 }
 
 // key spreads neighbours over the namespaces.
