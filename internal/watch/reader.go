@@ -17,10 +17,14 @@ type reader struct {
 	// target is a revision that the reader must reach even if no event follows. The
 	// oracle has allocated it.
 	target kv.Revision
-	keys   kv.Range
-	prevKV bool
-	closed bool
-	sink   sink
+	// need is what all shards were last asked to reach. mark is the last watermark, and atMark
+	// counts the cursors that are still there; 0 if that is unknown.
+	need, mark kv.Revision
+	atMark     int
+	keys       kv.Range
+	prevKV     bool
+	closed     bool
+	sink       sink
 }
 
 // sink takes the events of a reader.
@@ -86,6 +90,7 @@ func (r *reader) rewind() {
 		r.hub.rpc.Cancel(&c.call)
 		c.upTo, c.pending, c.bytes, c.next = r.pos, nil, 0, wire.EventPosition{}
 	}
+	r.atMark = 0
 	r.ask()
 }
 
@@ -99,15 +104,21 @@ func (r *reader) advanceTo(rev kv.Revision) {
 
 // ask sends the requests that are due.
 func (r *reader) ask() {
-	need := r.target
+	r.need = r.target
 	for _, c := range r.cursors {
-		if n := len(c.pending); n > 0 {
-			need = max(need, c.pending[n-1].KV.ModRevision)
-		}
+		r.need = max(r.need, c.lastPending())
 	}
 	for _, c := range r.cursors {
-		r.askShard(c, need)
+		r.askShard(c, r.need)
 	}
+}
+
+// lastPending returns the revision of the last pending event, 0 if there is none.
+func (c *shardCursor) lastPending() kv.Revision {
+	if len(c.pending) == 0 {
+		return 0
+	}
+	return c.pending[len(c.pending)-1].KV.ModRevision
 }
 
 // askShard asks a shard for the next events. A request without a target is replaced by
@@ -127,7 +138,7 @@ func (r *reader) askShard(c *shardCursor, need kv.Revision) {
 		return
 	}
 	h.rpc.Cancel(&c.call)
-	s := h.rpc.Map().Shard(c.shard)
+	s := h.rpc.Shard(c.shard)
 	c.target, c.epoch = want, s.Epoch
 	c.call.Request = wire.Request{PollEvents: &wire.PollEvents{
 		Poller: c.number, After: c.upTo, Want: want,
@@ -156,9 +167,16 @@ func (r *reader) receive(now wire.Instant, c *shardCursor, resp *wire.Response) 
 	for i := range batch.Events {
 		c.bytes += eventSize(&batch.Events[i].Event)
 	}
+	if c.upTo == r.mark && batch.UpTo > r.mark {
+		r.atMark--
+	}
 	c.upTo, c.next, c.pending = batch.UpTo, batch.Next, append(c.pending, batch.Events...)
 	if c.target > c.upTo && len(batch.Events) == 0 {
 		r.hub.rpc.Avoid(now, &c.call) // the replica may be cut off from its leader
+	}
+	if r.atMark > 0 && c.lastPending() <= r.need {
+		r.askShard(c, r.need) // nothing has changed for the others, of which there may be thousands
+		return
 	}
 	r.advance()
 	r.ask()
@@ -177,6 +195,12 @@ func (c *shardCursor) dropPart() {
 // advance passes on the events up to the watermark.
 func (r *reader) advance() {
 	mark := r.watermark()
+	r.mark, r.atMark = mark, 0
+	for _, c := range r.cursors {
+		if c.upTo == mark {
+			r.atMark++
+		}
+	}
 	for r.pos < mark && !r.closed {
 		events, upTo := r.merge(mark)
 		after := r.pos
@@ -198,8 +222,14 @@ func (r *reader) watermark() kv.Revision {
 // it stops at the end of an earlier revision, and returns that as upTo.
 func (r *reader) merge(mark kv.Revision) (events []kv.Event, upTo kv.Revision) {
 	bytes, last := 0, r.pos
+	var cursors []*shardCursor
+	for _, c := range r.cursors {
+		if len(c.pending) > 0 {
+			cursors = append(cursors, c)
+		}
+	}
 	for {
-		c := r.nextCursor(mark)
+		c := nextCursor(cursors, mark)
 		if c == nil {
 			return events, mark
 		}
@@ -221,9 +251,9 @@ func (r *reader) merge(mark kv.Revision) (events []kv.Event, upTo kv.Revision) {
 }
 
 // nextCursor returns the cursor with the next event up to mark, nil if there is none.
-func (r *reader) nextCursor(mark kv.Revision) *shardCursor {
+func nextCursor(cursors []*shardCursor, mark kv.Revision) *shardCursor {
 	var first *shardCursor
-	for _, c := range r.cursors {
+	for _, c := range cursors {
 		if len(c.pending) == 0 || c.pending[0].KV.ModRevision > mark {
 			continue
 		}

@@ -87,8 +87,7 @@ func (h *Hub) moved() []*watch {
 // outdated reports whether the range of a shard has changed since the last request. The
 // shard refuses requests for keys that it no longer has.
 func (r *reader) outdated() bool {
-	m := r.hub.rpc.Map()
 	return slices.ContainsFunc(r.cursors, func(c *shardCursor) bool {
-		return c.epoch != m.Shard(c.shard).Epoch
+		return c.epoch != r.hub.rpc.Shard(c.shard).Epoch
 	})
 }
