@@ -66,8 +66,11 @@ type shardFloor struct {
 
 const (
 	compactJobsMax = 256
-	// floorsAskedMax keeps thousands of idle shards from becoming active at once.
-	floorsAskedMax = 64
+	// Up to floorsAtOnce shards are told at once. More would keep each other from becoming idle
+	// again, so they are told some at a time.
+	floorsAtOnce    = 1024
+	floorsOfMany    = 64
+	floorsWhileBusy = 2
 )
 
 // floorTimeout bounds a request to raise a shard's floor. The next one has the newest
@@ -138,6 +141,9 @@ func (c *compaction) runJob(now wire.Instant, sys *replica.Replica, j *compactJo
 		}})
 		return true
 	case now-j.since > wire.Instant(c.plane.cfg.RequestTimeout):
+		if j.from.ID == 0 && sys.Compacted() >= j.rev {
+			c.auto.done(now) // the other shards will be told all the same
+		}
 		c.respondJob(j, lateResponse(j))
 		return true
 	case j.current != 0:
@@ -204,11 +210,7 @@ func (c *compaction) spreadFloor(now wire.Instant, floor kv.Revision) {
 	if s.floor == 0 || s.next == len(m.Shards) && (s.answered || s.floor < floor) {
 		*s = floorScan{floor: floor, lowest: floor}
 	}
-	most := floorsAskedMax
-	if c.plane.cfg.IsBusy() {
-		most = 1
-	}
-	for ; s.next < len(m.Shards) && c.asking < most; s.next++ {
+	for most := c.askedMax(); s.next < len(m.Shards) && c.asking < most; s.next++ {
 		shard := m.Shards[s.next].ID
 		f, ok := c.floors[shard]
 		if !ok {
@@ -223,6 +225,17 @@ func (c *compaction) spreadFloor(now wire.Instant, floor kv.Revision) {
 	if s.next == len(m.Shards) {
 		c.level = max(c.level, s.lowest)
 	}
+}
+
+// askedMax returns how many shards are told of a floor at a time.
+func (c *compaction) askedMax() int {
+	switch {
+	case len(c.plane.cfg.Map().Shards) <= floorsAtOnce:
+		return floorsAtOnce
+	case c.plane.cfg.IsBusy():
+		return floorsWhileBusy
+	}
+	return floorsOfMany
 }
 
 // tellFloor asks the leader of a shard to raise its floor, and retries until the floor

@@ -358,12 +358,12 @@ func replicasOf(
 		return list
 	}
 	for _, v := range answers {
-		for _, own := range v.Status.Shards {
-			if own.ID == s.ID {
-				node := v.Status.Node
-				lag := commit - own.Applied
-				list = append(list, Replica{node, names[node], false, lag, false})
-			}
+		own := v.Status.Shards
+		i, ok := slices.BinarySearchFunc(own, s.ID, func(s kv.ShardStatus, id kv.ShardID) int {
+			return cmp.Compare(s.ID, id) // a node lists them in order
+		})
+		if node := v.Status.Node; ok {
+			list = append(list, Replica{node, names[node], false, commit - own[i].Applied, false})
 		}
 	}
 	return list

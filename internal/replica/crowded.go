@@ -3,6 +3,8 @@ package replica
 import (
 	"time"
 
+	"go.etcd.io/raft/v3"
+
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
 )
@@ -22,16 +24,28 @@ func (g *group) SetCrowded(crowded bool) { g.role.crowded = crowded }
 // askedFor is how long a request makes a replica's turn come first.
 const askedFor = wire.Instant(time.Second)
 
-// IsOutOfTouch reports whether this replica hears no leader, or leads without hearing a
-// majority. The system shard's is never made to wait, nor one with requests to time out.
+// IsOutOfTouch reports whether this replica hears no leader, or has led for a while without
+// hearing a majority. It is false for the system shard, and for a replica with requests that
+// only a tick would end.
 func (i *Idling) IsOutOfTouch(now wire.Instant) bool {
 	switch {
 	case i.on || i.cfg.Shard == kv.SystemShard:
 		return false
 	case i.role.leader:
-		return now >= i.leaseEnd() && !i.leaderLease.disabled && !i.isPending()
+		return i.members.ticks > i.cfg.Timing.ElectionTicks && now >= i.leaseEnd() &&
+			!i.leaderLease.disabled && !i.isPending()
 	}
-	return i.role.lead == 0 || !i.HearsLeader(now)
+	return !i.HearsLeader(now) && !i.closing.followerReads.pending()
+}
+
+// BeginTurn makes a follower campaign: it has waited long enough.
+func (i *Idling) BeginTurn() {
+	if i.raft.BasicStatus().RaftState == raft.StateCandidate {
+		return // it would forget the votes so far
+	}
+	if err := i.raft.Campaign(); err != nil {
+		i.log.Debug("campaign failed", "error", err)
+	}
 }
 
 // IsAsked reports whether a request has come lately.

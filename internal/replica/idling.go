@@ -170,8 +170,14 @@ func (i *Idling) mustProbe(now wire.Instant) bool {
 
 // Takes reports whether a follower gets the heartbeats of an idle leader. One that was
 // silent may have returned with a version that does not know them, so mustProbe is preferred.
+// A crowded leader leaves out only a follower that may have had such a version when it last
+// answered.
 func (i *Idling) Takes(now wire.Instant, id kv.ReplicaID) bool {
-	return i.role.crowded || i.agreed[id] && i.responsive(now, id)
+	agreed, answered := i.agreed[id]
+	if i.role.crowded {
+		return agreed || !answered || i.entryKinds >= kindMerge
+	}
+	return agreed && i.responsive(now, id)
 }
 
 // Heartbeat returns an idle leader's heartbeat for one of its followers.

@@ -15,8 +15,7 @@ import (
 type call struct {
 	req        Request
 	shardCalls []*shardCall
-	// at is the revision for a range over several shards; 0 while each shard may choose
-	// one.
+	// at is the revision from the oracle at which a range is read; 0 if the shard chooses one.
 	at   kv.Revision
 	done bool
 	// then takes the reply to the worker's own request; nil for a client's.

@@ -16,8 +16,7 @@ type idleShards struct {
 	revisions *Revisions
 	effects   *Effects
 	out       *replica.Output
-	// list has the idle replicas that are awake. sent and heard have those that sleep, and
-	// Replicas.ticked has all others.
+	// list has the idle replicas that are awake. sent and heard have those that sleep.
 	list  []*replica.Replica
 	sent  sentBundles
 	heard heardBundles

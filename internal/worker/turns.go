@@ -95,7 +95,7 @@ func (t *turns) begin(now wire.Instant, r *replica.Replica) {
 	t.release(r)
 	t.until[r.Shard()] = now + turnLength
 	t.replicas.wake(r)
-	r.Campaign()
+	r.Idling().BeginTurn()
 }
 
 // release makes a waiting replica ticked again.
