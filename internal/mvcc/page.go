@@ -118,6 +118,10 @@ func (p *page) next() kv.Range {
 	return r
 }
 
+// bytesPerKey of a value count as one more key. Long values may each take a read from the
+// disk, and the caller's heartbeats wait meanwhile.
+const bytesPerKey = 128
+
 // scan reads the keys of r and returns how many. It stops after keysMax keys, or where
 // the others can be counted without reading them, and puts the rest of r back.
 func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
@@ -140,7 +144,7 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 			p.rest = nil
 			return seen, p.err
 		}
-		if seen++; seen == keysMax {
+		if seen += 1 + len(v.Value)/bytesPerKey; seen >= keysMax {
 			p.putBack(r, v.key)
 			return seen, nil
 		}
