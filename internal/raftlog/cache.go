@@ -42,6 +42,23 @@ func (g *Group) dropRecent(n int) {
 	}
 }
 
+// Cached reports whether the group has entries in memory.
+func (g *Group) Cached() bool {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	return len(g.recent) > 0
+}
+
+// Uncache forgets the entries in memory up to and including an index. They can still be read
+// from the disk.
+func (g *Group) Uncache(upTo uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if first := g.recentFirst(); upTo >= first {
+		g.dropRecent(int(min(upTo, g.last) - first + 1))
+	}
+}
+
 // cutRecent keeps the oldest n entries in memory only.
 func (g *Group) cutRecent(n int) {
 	g.countRecent(-cachedBytes(g.recent[n:]))

@@ -256,6 +256,7 @@ func (r *Replica) leadFirst() error {
 func (r *Replica) Tick(now wire.Instant, out *Output) bool {
 	r.raft.Tick()
 	r.postponed = max(0, r.postponed-1)
+	r.snapshots.uncacheLog()
 	for _, c := range r.components {
 		c.tick(now, out)
 	}
@@ -309,7 +310,7 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 
 // Unreachable is called when messages to a node are lost.
 func (r *Replica) Unreachable(now wire.Instant, node kv.NodeID) {
-	if !r.role.leader || r.idling.on { // the followers of an idle leader lack nothing
+	if !r.role.leader || r.idling.on { // an idle leader has no entries on their way
 		return
 	}
 	if to, ok := r.state.desc.On(node); ok {

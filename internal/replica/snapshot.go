@@ -253,6 +253,19 @@ func (s *Snapshots) TruncateLog(durable uint64) {
 	}
 }
 
+// uncacheLog frees the memory of entries that are applied here, and that no responding
+// follower lacks.
+func (s *Snapshots) uncacheLog() {
+	if !s.cfg.Log.Cached() {
+		return
+	}
+	upTo := s.state.applied.Index
+	if s.role.leader {
+		upTo = min(upTo, s.followersMatch())
+	}
+	s.cfg.Log.Uncache(upTo)
+}
+
 // catchUpFactor times LogKeepBytes is how much log is kept for followers that respond
 // but are behind. For more than that a snapshot is cheaper.
 const catchUpFactor = 8
