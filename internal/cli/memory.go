@@ -12,11 +12,6 @@ import (
 	"github.com/miruvor/miruvor/internal/node"
 )
 
-// heapGrowth is how much the heap of a server may grow, in percent, before garbage is
-// collected, unless GOGC is set: its live part is small, and frequent collections cost
-// more than the memory is worth.
-const heapGrowth = 300
-
 // memoryPercent is the share of the machine's or container's memory for a server. The
 // kernel needs the rest: sockets and the page cache count in a container, too.
 const memoryPercent = 75
@@ -27,7 +22,7 @@ const memoryPercent = 75
 func shareMemory(nodes int) int64 {
 	node.LimitArenas()
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(heapGrowth)
+		paceCollector()
 	}
 	limit := debug.SetMemoryLimit(-1)
 	if os.Getenv("GOMEMLIMIT") == "" {
