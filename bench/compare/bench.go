@@ -71,7 +71,8 @@ func (b *bench) run(ctx context.Context) error {
 	if err := errors.Join(b.rounds(ctx), b.sizes()); err != nil {
 		return err
 	}
-	if err := write(b.report, b.options.out); err != nil || b.options.profiles == "" {
+	err = write(b.report, b.options.out, "compare")
+	if err != nil || b.options.profiles == "" {
 		return err
 	}
 	return b.profile(ctx)

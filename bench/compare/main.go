@@ -19,6 +19,7 @@ import (
 	"errors"
 
 	"github.com/miruvor/miruvor/bench/command"
+	"github.com/miruvor/miruvor/bench/report"
 )
 
 func main() { command.Main("compare", compare) }
@@ -28,10 +29,19 @@ func compare(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	if len(o.curve) > 0 {
+		return o.curve.measure(ctx, args, o.out)
+	}
+	_, err = measure(ctx, o)
+	return err
+}
+
+// measure runs one comparison.
+func measure(ctx context.Context, o *options) (*report.Report, error) {
 	b, err := newBench(o)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	err = b.run(ctx)
-	return errors.Join(err, b.close())
+	return b.report, errors.Join(err, b.close())
 }

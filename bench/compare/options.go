@@ -18,6 +18,7 @@ type options struct {
 	rows     []string
 	measured measured
 	shape    shape
+	curve    curve
 	binaries map[string]string // by system; "" is built
 	flags    []string          // Miruvor's, further ones
 	withTLS  bool
@@ -76,6 +77,8 @@ func parse(args []string) (*options, error) {
 	etcd := f.String("etcd", "", "`path` of etcd, else it is built")
 	flags := f.String("miruvor-flags", "", "further `flags` of miruvor start, parted by spaces")
 	f.Func("build", "`name=path` of another miruvor, to measure as a further system", o.addBuild)
+	f.Func("curve", "`flag=values`, such as clients=1,64,512: a comparison for each value.\n"+
+		"Further ones change along with the first", o.curve.add)
 	f.IntVar(&o.measured.rounds, "rounds", 5, "slices of each workload and system")
 	f.IntVar(&o.nodes, "nodes", 3, "`nodes` of each system")
 	f.IntVar(&o.shards, "shards", 1, "Miruvor's `shards`")
@@ -132,7 +135,7 @@ func (o *options) check() error {
 		{"rounds", o.measured.rounds, 1, 1000},
 		{"seconds, in ms", int(o.measured.length.Milliseconds()), 100, 600_000},
 		{"nodes", o.nodes, 1, 9},
-		{"shards", o.shards, 1, 1024},
+		{"shards", o.shards, 1, 10_000},
 		{"clients", o.shape.clients, 1, 10_000},
 		{"keys", o.shape.keys, 2, 10_000_000},
 		{"versions", o.shape.versions, 1, 10_000},

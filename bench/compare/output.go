@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -91,8 +92,15 @@ func fsyncTime(dir string) (time.Duration, error) {
 	return times[tries/2], file.Close()
 }
 
+// result is a report, or a curve.
+type result interface {
+	WriteTable(io.Writer) error
+	WriteJSON(io.Writer) error
+	WriteSVG(io.Writer) error
+}
+
 // write prints the table, and leaves all three forms in a directory, if there is one.
-func write(r *report.Report, dir string) error {
+func write(r result, dir, name string) error {
 	var table, text, plot bytes.Buffer
 	err := errors.Join(r.WriteTable(&table), r.WriteJSON(&text), r.WriteSVG(&plot))
 	if err != nil {
@@ -104,8 +112,8 @@ func write(r *report.Report, dir string) error {
 	}
 	return errors.Join(
 		os.MkdirAll(dir, 0o755),
-		os.WriteFile(filepath.Join(dir, "compare.txt"), table.Bytes(), 0o644),
-		os.WriteFile(filepath.Join(dir, "compare.json"), text.Bytes(), 0o644),
-		os.WriteFile(filepath.Join(dir, "compare.svg"), plot.Bytes(), 0o644),
+		os.WriteFile(filepath.Join(dir, name+".txt"), table.Bytes(), 0o644),
+		os.WriteFile(filepath.Join(dir, name+".json"), text.Bytes(), 0o644),
+		os.WriteFile(filepath.Join(dir, name+".svg"), plot.Bytes(), 0o644),
 	)
 }

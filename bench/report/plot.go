@@ -55,14 +55,18 @@ func (r *Report) WriteSVG(to io.Writer) error {
 	return s.Close()
 }
 
-// drawHead is the legend, and what the columns are.
-func (r *Report) drawHead(s picture) {
+func (r *Report) drawLegend(s picture) {
 	x := plotMargin
 	for i, name := range r.Systems {
 		s.bar(x, 14, 18, systemClass(i))
 		s.text(x+24, 24, "head", "start", name)
 		x += 40 + 8*len(name)
 	}
+}
+
+// drawHead is the legend, and what the columns are.
+func (r *Report) drawHead(s picture) {
+	r.drawLegend(s)
 	for i, m := range metrics {
 		x := plotMargin + plotTitleWidth + i*plotCellWidth
 		s.text(x, 48, "head", "start", m.title)

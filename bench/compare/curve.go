@@ -1,0 +1,81 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/miruvor/miruvor/bench/report"
+)
+
+// curve has flags with a value for each point. The first one is the axis of the plot.
+type curve []curveFlag
+
+type curveFlag struct {
+	name   string
+	values []int
+}
+
+var curveFlags = []string{
+	"keys", "versions", "value-bytes", "clients", "connections", "shards", "nodes", "watchers",
+}
+
+// add takes a value of --curve.
+func (c *curve) add(text string) error {
+	name, list, _ := strings.Cut(text, "=")
+	if !slices.Contains(curveFlags, name) {
+		return fmt.Errorf("it must be FLAG=VALUES, with a flag of %v", curveFlags)
+	}
+	f := curveFlag{name: name}
+	for word := range strings.SplitSeq(list, ",") {
+		value, err := strconv.Atoi(word)
+		if err != nil || value < 1 {
+			return fmt.Errorf("%q is no number above 0", word)
+		}
+		f.values = append(f.values, value)
+	}
+	if len(*c) > 0 && len(f.values) != len((*c)[0].values) {
+		return fmt.Errorf("it must have as many values as %s", (*c)[0].name)
+	}
+	*c = append(*c, f)
+	return nil
+}
+
+// points returns the options of each point. args are those of the command.
+func (c curve) points(args []string) ([]*options, error) {
+	var list []*options
+	for i := range c[0].values {
+		all := slices.Clone(args)
+		for _, f := range c {
+			all = append(all, fmt.Sprintf("--%s=%d", f.name, f.values[i]))
+		}
+		o, err := parse(all)
+		if err != nil {
+			return nil, err
+		}
+		o.out = "" // the curve has all figures
+		list = append(list, o)
+	}
+	return list, nil
+}
+
+// measure runs a comparison for each point, with new clusters. After an error it still writes the
+// points before.
+func (c curve) measure(ctx context.Context, args []string, out string) error {
+	points, err := c.points(args)
+	result := &report.Curve{Over: c[0].name}
+	for i, o := range points {
+		var r *report.Report
+		if r, err = measure(ctx, o); err != nil {
+			break
+		}
+		result.Points = append(result.Points, report.Point{At: c[0].values[i], Report: r})
+	}
+	if len(result.Points) == 0 {
+		return err
+	}
+	return errors.Join(err, write(result, out, result.Over))
+}
