@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/engine/memory"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/rangestat"
 )
 
 func deletionOf(keys kv.Range) *kv.TxnRequest {
@@ -244,5 +245,28 @@ func TestReadingPassesClearedRanges(t *testing.T) {
 				t.Errorf("%+v, parts of %d: %q", test, keysMax, got.String())
 			}
 		}
+	}
+}
+
+// TestCountAfterClearedRange: a page ends with the last key of a cleared range, which was
+// put again. The keys after it still count.
+func TestCountAfterClearedRange(t *testing.T) {
+	e, put := memory.New(), new(KeySet)
+	put.Add([]byte("b"))
+	b := e.NewBatch()
+	err := errors.Join(
+		Apply(b, nil, 1, 2, []Write{{Key: []byte("c"), Create: 2, Version: 1}}),
+		Apply(b, nil, 1, 6, []Write{{Key: []byte("b"), Create: 6, Version: 1}}), b.Commit())
+	if err != nil {
+		t.Fatal(err)
+	}
+	v := View{
+		Reader: e, At: 6, Current: 6,
+		Counts:  rangestat.New(rangestat.DefaultBounds(), kv.Range{}, 6),
+		Cleared: []Cleared{{Range: kv.Range{End: []byte("b\x00")}, Revision: 5, Put: put}},
+	}
+	r, err := v.Range(kv.RangeRequest{Range: kv.Range{End: []byte("x")}, Limit: 1, WantCount: true})
+	if err != nil || len(r.KVs) != 1 || r.Count != 2 || !r.More {
+		t.Errorf("got %+v, %v", r, err)
 	}
 }

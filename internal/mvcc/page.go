@@ -49,7 +49,6 @@ func (p *page) read(l *layers, keysMax int) (done bool, err error) {
 			counted = false
 		} else if err == nil {
 			seen, err = p.scan(l, p.next(), keysMax)
-			p.walked += seen
 		}
 		if err != nil {
 			return false, err
@@ -134,6 +133,7 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 		if !r.Contains(v.key) {
 			return seen, nil
 		}
+		p.walked++
 		p.noteDeleted(l, &v)
 		if v.bare && !p.req.KeysOnly && !p.onlyCounts() {
 			if err := l.complete(&v); err != nil {
@@ -151,7 +151,7 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 		if countable && p.onlyCounts() {
 			countable = false
 			p.putBack(r, v.key)
-			if r = p.nextAfter(l, v.key); r.Empty() {
+			if r = p.nextAfter(l, r, v.key); r.Empty() {
 				return seen, nil
 			}
 		}
@@ -159,11 +159,11 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 	return seen, nil
 }
 
-// nextAfter counts what it can of the rest. If the keys right after key must still be
-// read, it removes them from the rest, so that the scan continues there.
-func (p *page) nextAfter(l *layers, key []byte) kv.Range {
+// nextAfter counts what it can of the rest. If the keys of r right after key must still be
+// read, it removes them from the rest, so that the scan of r continues there.
+func (p *page) nextAfter(l *layers, r kv.Range, key []byte) kv.Range {
 	p.count(l)
-	if p.req.Reverse || len(p.rest) == 0 {
+	if p.req.Reverse || len(p.rest) == 0 || !r.Contains(p.rest[0].Start) {
 		return kv.Range{End: []byte{}}
 	}
 	start := p.rest[0].Start
