@@ -48,3 +48,6 @@ func (r *Reading) Response() kv.RangeResponse {
 	}
 	return r.page.response
 }
+
+// Bytes returns the size of the keys and values that were read so far.
+func (r *Reading) Bytes() int { return r.page.bytes }

@@ -176,14 +176,16 @@ func (s *reads) carryOut(now wire.Instant, rd *read, out *Output) {
 		s.retryAtNewRevision(rd)
 		return
 	}
+	before := s.spent
 	if rd.result == nil && (rd.rng == nil || s.spent < s.cfg.Bounds.TurnBytesMax) {
 		rd.result = s.result(rd)
 	}
-	if rd.result == nil {
-		s.running = append(s.running, rd)
-		return
-	}
 	switch {
+	case rd.result == nil && s.spent-before >= s.cfg.Bounds.TurnBytesMax:
+		// It is complete after a few more parts. In turns, all reads would hold so much.
+		s.running = slices.Insert(s.running, 0, rd)
+	case rd.result == nil:
+		s.running = append(s.running, rd)
 	case rd.local:
 		s.answer(rd.origin, rd.result, out)
 	case s.HoldsLease(now):
@@ -261,7 +263,10 @@ func (s *reads) readPart(view mvcc.View, rd *read) *wire.Response {
 			"the oldest revision left is %d", int64(rev), int64(view.Compacted))
 	}
 	if err == nil {
-		done, err = rd.reading.Next(s.cfg.Bounds.PartKeysMax)
+		before := rd.reading.Bytes()
+		if done, err = rd.reading.Next(s.cfg.Bounds.PartKeysMax); !done {
+			s.spent += rd.reading.Bytes() - before
+		}
 	}
 	switch {
 	case err != nil:
