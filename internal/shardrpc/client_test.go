@@ -31,6 +31,25 @@ func TestStories(t *testing.T) {
 	})
 }
 
+// An old map may have the system shard on this node alone, and no list of nodes.
+func TestMapIsSoughtOnNodesOfOtherShards(t *testing.T) {
+	old := &placement.Map{
+		System: placement.Shard{Nodes: []kv.NodeID{1}},
+		Shards: []placement.Shard{{ID: 1, Nodes: []kv.NodeID{1, 2}}},
+	}
+	var asked []kv.NodeID
+	c := New(Config{Node: 1, Map: old, Send: func(_ wire.Instant, to kv.NodeID, _ *wire.Request) {
+		asked = append(asked, to)
+	}})
+	c.RefreshMap(0)
+	for now := wire.Instant(0); now < mapLifetime; now += RetryMin {
+		c.Tick(now)
+	}
+	if !slices.Contains(asked, 2) {
+		t.Errorf("only %v are asked", asked)
+	}
+}
+
 type story struct {
 	t      *testing.T
 	d      *datadriven.TestData
@@ -112,6 +131,8 @@ func (s *story) run() {
 		}
 	case "former": // former shard=1: what this node answers before it has a copy
 		s.tell("asks others to try n%d", s.client.FormerNode(kv.ShardID(s.number(words[0]))))
+	case "soon":
+		s.tell("wants a tick at %v", time.Duration(s.client.SoonAt()))
 	case "pending":
 		s.tell("%d pending", s.client.Pending())
 	default:

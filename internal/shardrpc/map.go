@@ -1,6 +1,7 @@
 package shardrpc
 
 import (
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -112,15 +113,31 @@ func (c *Client) receiveMap(now wire.Instant, resp *wire.Response) {
 // system shard that it knows of may have left.
 func (c *Client) mapSource(now wire.Instant) kv.NodeID {
 	c.mapTries++
-	if nodes := c.shards.Nodes; c.mapTries%3 == 0 && len(nodes) > 0 {
+	if c.mapTries%3 == 0 {
+		nodes := c.knownNodes()
 		for i := range nodes {
-			id := nodes[(c.mapTries/3+i)%len(nodes)].ID
+			id := nodes[(c.mapTries/3+i)%len(nodes)]
 			if id != c.cfg.Node && !c.shards.IsGone(id) {
 				return id
 			}
 		}
 	}
 	return c.replicaOf(now, kv.SystemShard)
+}
+
+// knownNodes returns the nodes of the map. If it has no list of them yet, these are the nodes
+// that have shards.
+func (c *Client) knownNodes() (ids []kv.NodeID) {
+	for _, n := range c.shards.Nodes {
+		ids = append(ids, n.ID)
+	}
+	if ids == nil {
+		for i := range c.shards.Shards {
+			ids = append(ids, c.shards.Shards[i].Nodes...)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // nodesOf returns the nodes that have a shard. Those of the system shard know where the
