@@ -57,6 +57,8 @@ type Plane struct {
 	mark kv.Revision
 	// releasedAt is when the oracle was released in this term, 0 if it was not.
 	releasedAt wire.Instant
+	// offered tells that a transfer of the leadership has begun since then.
+	offered bool
 	// requests wait until a higher mark is committed.
 	requests   []revisionRequest
 	lessor     lessor

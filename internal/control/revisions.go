@@ -42,6 +42,7 @@ func (p *Plane) runOracle(now wire.Instant) {
 		return
 	case leading && (!p.leading || term != p.term || shared != p.shared):
 		p.leading, p.term, p.mark, p.releasedAt = true, term, sys.OracleMark().Current(), 0
+		p.offered = false
 		if p.shared = shared; shared {
 			p.proposeMark(sys, p.oracle.Start(p.mark))
 		}
@@ -132,8 +133,8 @@ func (p *Plane) refuseRevisions(sys *replica.Replica) {
 	p.requests = nil
 }
 
-// resumeAfter is how long a released oracle waits for the leadership transfer. After
-// that the transfer has failed, and this oracle continues.
+// resumeAfter is how long a released oracle waits for the leadership transfer to begin. It
+// continues after that, or once Raft has given up the transfer and no other try follows.
 const resumeAfter = wire.Instant(2 * time.Second)
 
 // moveOracle transfers the leadership of the system shard to its preferred node. The
@@ -143,10 +144,13 @@ func (p *Plane) moveOracle(now wire.Instant) {
 	sys := p.system()
 	switch {
 	case sys == nil || !sys.Leading():
-	case p.releasedAt != 0 && now-p.releasedAt > resumeAfter && !sys.Members().TransferInProgress():
+	case p.releasedAt != 0 && !sys.Members().TransferInProgress() &&
+		(p.offered && !sys.Members().WantsTransfer() || now-p.releasedAt > resumeAfter):
+		p.offered = false
 		p.resumeOracle(now, sys)
 	case sys.Members().WantsTransfer() && p.Release(now):
 		sys.Members().TransferToPreferred()
+		p.offered = sys.Members().TransferInProgress()
 	}
 }
 

@@ -50,6 +50,27 @@ func TestOracleResumesWithoutGap(t *testing.T) {
 	})
 }
 
+// The oracle continues as soon as Raft has given up a transfer to the preferred node.
+func TestOracleResumesSoon(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		first := st.node(1)
+		first.Crash()
+		st.Until("another leader", 10*time.Second, func() bool {
+			return st.leaderOf(kv.SystemShard) != nil && st.leaderOf(1) != nil
+		})
+		l := st.leaderOf(kv.SystemShard)
+		st.Drop = isTransfer(kv.SystemShard)
+		first.Start()
+		members := l.Replica(kv.SystemShard).Members()
+		st.Until("a transfer", 10*time.Second, members.TransferInProgress)
+		begun := l.Now()
+		l.put("a", "1")
+		if took := time.Duration(l.Now() - begun); took > time.Second {
+			st.Failf("a put has waited for %v", took)
+		}
+	})
+}
+
 // isTransfer selects the messages by which a leader transfers its leadership of a
 // shard.
 func isTransfer(shard kv.ShardID) func(*sim.Message) bool {
