@@ -47,7 +47,7 @@ var splitMutations = []mutation{
 	},
 	{
 		"lease-without-children", "internal/placement/split.go",
-		"s.Parent == all[i] && s.Parent != kv.SystemShard", "s.Parent == all[i] && s.ID == 0",
+		"follow(m.Shards[i].Parent, m.Shards[i].ID)", "_ = i",
 	},
 	{
 		"lease-of-half-a-shard", "internal/replica/leases.go",

@@ -93,29 +93,33 @@ func (m *Map) FinishSplit(shard kv.ShardID, above kv.Revision) Map {
 // WithChildren returns shards, all shards split off from them, and all into which any
 // of these were merged, ascending. It leaves out shards that no longer exist.
 func (m *Map) WithChildren(shards []kv.ShardID) []kv.ShardID {
-	all := slices.Clone(shards)
-	add := func(id kv.ShardID) {
-		if !slices.Contains(all, id) {
-			all = append(all, id)
+	found := map[kv.ShardID]bool{}
+	for _, id := range shards {
+		found[id] = true
+	}
+	follow := func(from, to kv.ShardID) {
+		if from != kv.SystemShard && found[from] {
+			found[to] = true
 		}
 	}
-	for i := 0; i < len(all); i++ {
-		for _, s := range m.Shards {
-			if s.Parent == all[i] && s.Parent != kv.SystemShard {
-				add(s.ID)
-			}
-		}
+	for before := 0; before < len(found); { // children follow their parents, so few rounds do
+		before = len(found)
 		for _, g := range m.System.Merged {
-			if g.ID == all[i] {
-				add(g.Into)
-			}
-			if g.Parent == all[i] && g.Parent != kv.SystemShard {
-				add(g.ID)
-			}
+			follow(g.Parent, g.ID)
+			follow(g.ID, g.Into)
+		}
+		for i := range m.Shards {
+			follow(m.Shards[i].Parent, m.Shards[i].ID)
 		}
 	}
+	var all []kv.ShardID
+	m.all(func(s *Shard) {
+		if found[s.ID] {
+			all = append(all, s.ID)
+		}
+	})
 	slices.Sort(all)
-	return slices.DeleteFunc(all, func(id kv.ShardID) bool { return m.Shard(id) == nil })
+	return all
 }
 
 // validateSplit checks that a planned split is inside the shard's range.
