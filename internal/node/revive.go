@@ -53,13 +53,17 @@ func FindOrphans(dir string, loss Loss) (orphans []Orphan, err error) {
 // orphans. The node stays in its cluster, and other shards are not touched. If it is killed,
 // call it again: one flush of the engine changes all shards or none, and an oracle mark in
 // the log from before is followed by another.
-func RecoverShards(dir string, loss Loss) (orphans []Orphan, err error) {
-	desc, lock, err := enterStopped(vfs.Default, dir)
+func RecoverShards(dir string, loss Loss) ([]Orphan, error) {
+	return recoverShardsIn(vfs.Default, dir, loss)
+}
+
+func recoverShardsIn(files vfs.FS, dir string, loss Loss) (orphans []Orphan, err error) {
+	desc, lock, err := enterStopped(files, dir)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	d := &directory{path: dir, fs: vfs.Default, desc: *desc}
+	d := &directory{path: dir, fs: files, desc: *desc}
 	result := make(chan []Orphan, 1)
 	err = d.withEngine(engine.Options{Logger: slog.New(slog.DiscardHandler)},
 		func(e engine.Engine) error {
