@@ -58,3 +58,23 @@ func TestCacheIsBounded(t *testing.T) {
 		t.Fatalf("%d bytes in memory, counted as %d", counted, l.cached.Load())
 	}
 }
+
+func TestUncache(t *testing.T) {
+	l := mustOpen(t, testOptions(vfs.NewMem()))
+	defer l.Close()
+	must(t, l.Append([]Record{{Shard: 1, Entries: makeEntries(1, 10, 1, 500)}}))
+	g := l.Group(1)
+	for _, step := range []struct {
+		upTo uint64
+		left int
+	}{{0, 10}, {4, 6}, {2, 6}, {99, 0}, {99, 0}} {
+		g.Uncache(step.upTo)
+		if len(g.recent) != step.left || l.cached.Load() != cachedBytes(g.recent) {
+			t.Fatalf("up to %d: %d entries in memory, counted as %d bytes",
+				step.upTo, len(g.recent), l.cached.Load())
+		}
+		if entries, err := g.Entries(1, 11, 1<<20); err != nil || len(entries) != 10 {
+			t.Fatalf("up to %d: %d entries, %v", step.upTo, len(entries), err)
+		}
+	}
+}
