@@ -17,9 +17,9 @@ import (
 // Compactions free the space of deleted data once they reach it. Pebble starts them
 // when a level is full, so a shard that is compacted and then left alone may keep ten
 // times its live data for ever. So spans with much deleted data are compacted
-// explicitly, a slice at a time. This also rewrites long values, which other
-// compactions leave in their blob files: a blob file is deleted when no key refers to
-// it.
+// explicitly, a slice at a time. That leaves long values in their blob files, each of which
+// is deleted when no key refers to it. If the others still have much garbage, the span's values
+// are written again. That is the last resort: it takes long, and frees space only near its end.
 const (
 	// reclaimBytesMin must be deleted before it is worth the trouble.
 	reclaimBytesMin = 1 << 20
@@ -50,7 +50,7 @@ type reclaimer struct {
 	done sync.WaitGroup
 	// sliceBytes of disk space are compacted in one go.
 	sliceBytes uint64
-	// compacting is set while that is done.
+	// compacting is set while that is done to write long values again.
 	compacting atomic.Bool
 
 	mu sync.Mutex
@@ -125,13 +125,13 @@ func (e *Engine) reclaimLeftovers() {
 	e.startReclaimer()
 }
 
-// hasLeftovers reports whether much of the blob files is garbage. It remains from an
+// hasLeftovers reports whether much of the space is garbage in blob files. It remains from an
 // earlier process, from errors, and from deleted spans whose values shared files with
 // other spans.
 func (e *Engine) hasLeftovers() bool {
 	m := e.db.Metrics()
-	idle := unreferencedBytes(m)
-	return idle >= reclaimBytesMin && idle >= m.BlobFiles.LiveSize/reclaimPart
+	idle, all := unreferencedBytes(m), m.BlobFiles.LiveSize+uint64(m.Total().TablesSize)
+	return idle >= reclaimBytesMin && idle >= all/reclaimPart
 }
 
 // close ends the goroutine and waits for it.
@@ -160,6 +160,14 @@ func (e *Engine) reclaimAll() {
 		for span, ok := r.next(e); ok; span, ok = r.next(e) {
 			e.reclaim(span)
 		}
+	}
+}
+
+// reclaim frees the space of a span's deleted data. It first brings all keys to the lowest
+// level. That may be enough, and otherwise each value is written once instead of on every level.
+func (e *Engine) reclaim(span engine.Span) {
+	if e.compact(span, false) && (!e.hasLeftovers() || e.compact(span, true)) {
+		e.events.counts.reclaims.Add(1)
 	}
 }
 
@@ -213,26 +221,26 @@ func (r *reclaimer) find(span engine.Span) int {
 	})
 }
 
-// reclaim compacts a span, and rests after each slice, so that others get the disk.
-func (e *Engine) reclaim(span engine.Span) {
-	r := e.reclaimer
+// compact compacts a span, and rests after each slice, so that others get the disk. With
+// values, it also writes the long values again. It reports whether it got to the end.
+func (e *Engine) compact(span engine.Span, values bool) bool {
 	bounds := e.slices(span)
 	for i := range len(bounds) - 1 {
 		begun, commits := time.Now(), e.durable.begun.Load()
-		err := e.rewrite(bounds[i], bounds[i+1])
-		if r.ctx.Err() != nil {
-			return
+		err := e.rewrite(bounds[i], bounds[i+1], values)
+		if e.reclaimer.ctx.Err() != nil {
+			return false
 		}
 		if err != nil {
 			e.events.notices.say(slog.LevelWarn,
 				"the space of deleted keys can't be given back yet", "err", err)
-			return
+			return false
 		}
 		if !e.rest(time.Since(begun), commits) {
-			return
+			return false
 		}
 	}
-	e.events.counts.reclaims.Add(1)
+	return true
 }
 
 // rest waits as long as a slice took. While there are many commits it waits up to
@@ -255,15 +263,15 @@ func (e *Engine) rest(took time.Duration, commits uint64) bool {
 	return true
 }
 
-// rewrite compacts all tables of a range and rewrites their values. Pebble skips tables
+// rewrite compacts all tables of a range, and perhaps their values. Pebble skips tables
 // of the lowest level if nothing above overlaps them, even if their blob files have
 // much garbage. So this first writes something that overlaps: a deletion of range keys,
 // of which there are none.
-func (e *Engine) rewrite(start, end []byte) error {
+func (e *Engine) rewrite(start, end []byte, values bool) error {
 	if err := e.db.RangeKeyDelete(start, end, pebble.NoSync); err != nil {
 		return err
 	}
-	e.reclaimer.compacting.Store(true)
+	e.reclaimer.compacting.Store(values)
 	defer e.reclaimer.compacting.Store(false)
 	return e.db.Compact(e.reclaimer.ctx, start, end, false)
 }
