@@ -128,6 +128,9 @@ func (o *options) check() error {
 			return fmt.Errorf("--systems: %q is none of %v", s, systemNames)
 		}
 	}
+	if len(o.rows) > 0 && !slices.Contains(o.rows, "range") && !slices.Contains(o.rows, "page") {
+		o.shape.rangeKeys = 1 // so that any number of keys will do
+	}
 	for _, c := range []struct {
 		flag            string
 		value, min, max int

@@ -1,8 +1,8 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -109,7 +109,7 @@ func (s *subject) putAll(
 		})
 	}
 	running.Wait()
-	return int(done.Load()), written.Load(), errors.Join(errs...)
+	return int(done.Load()), written.Load(), cmp.Or(errs...)
 }
 
 // rewrite puts new versions of objects for a while, and returns how many a second.
