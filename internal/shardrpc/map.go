@@ -125,19 +125,22 @@ func (c *Client) mapSource(now wire.Instant) kv.NodeID {
 	return c.replicaOf(now, kv.SystemShard)
 }
 
-// knownNodes returns the nodes of the map. If it has no list of them yet, these are the nodes
-// that have shards.
+// knownNodes returns the nodes of the map. If it has no list of them yet, it returns those
+// that have only other shards than the system shard.
 func (c *Client) knownNodes() (ids []kv.NodeID) {
 	for _, n := range c.shards.Nodes {
 		ids = append(ids, n.ID)
 	}
-	if ids == nil {
-		for i := range c.shards.Shards {
-			ids = append(ids, c.shards.Shards[i].Nodes...)
-		}
+	if ids != nil {
+		return ids
+	}
+	for i := range c.shards.Shards {
+		ids = append(ids, c.shards.Shards[i].Nodes...)
 	}
 	slices.Sort(ids)
-	return slices.Compact(ids)
+	return slices.DeleteFunc(slices.Compact(ids), func(id kv.NodeID) bool {
+		return slices.Contains(c.shards.System.Nodes, id)
+	})
 }
 
 // nodesOf returns the nodes that have a shard. Those of the system shard know where the
