@@ -77,7 +77,7 @@ func (m *membership) bootstrap(self kv.NodeID) func(engine.Batch) error {
 			return nil // the restore has written it
 		}
 		for _, s := range m.shardsOf(self) {
-			if err := replica.Bootstrap(b, placement.NewDescriptor(s)); err != nil {
+			if err := replica.Bootstrap(b, placement.NewDescriptor(*s)); err != nil {
 				return err
 			}
 			if s.ID == kv.SystemShard {

@@ -73,19 +73,6 @@ func nodesOf(m *placement.Map, founding Cluster) []wire.Node {
 }
 
 // shardsOf returns the shards that the map places on a node.
-func (r *resources) shardsOf(self kv.NodeID) []placement.Shard {
-	return placedOn(r.shards.Map(), self)
-}
-
-// placedOn returns the shards that a map places on a node.
-func placedOn(m *placement.Map, self kv.NodeID) []placement.Shard {
-	var list []placement.Shard
-	for _, s := range append([]placement.Shard{m.System}, m.Shards...) {
-		for _, node := range s.Nodes {
-			if node == self {
-				list = append(list, s)
-			}
-		}
-	}
-	return list
+func (r *resources) shardsOf(self kv.NodeID) []*placement.Shard {
+	return r.shards.Map().ShardsOn(self)
 }

@@ -67,7 +67,7 @@ func scanBackup(c Config, from Backup) (*restorer, error) {
 			r.self = n.ID
 		}
 	}
-	for _, s := range placedOn(&shards, r.self) {
+	for _, s := range shards.ShardsOn(r.self) {
 		r.holds[s.ID] = true
 	}
 	if ofEtcd, err := etcdfile.Is(from.File); err != nil {
@@ -268,8 +268,8 @@ func (r *restorer) writeUsers() error {
 
 // writeShards writes the initial state of each shard.
 func (r *restorer) writeShards() error {
-	for _, s := range placedOn(&r.shards, r.self) {
-		err := replica.BootstrapAt(r.batch, placement.NewDescriptor(s), r.result.Compacted,
+	for _, s := range r.shards.ShardsOn(r.self) {
+		err := replica.BootstrapAt(r.batch, placement.NewDescriptor(*s), r.result.Compacted,
 			r.result.First)
 		if err == nil && s.ID == kv.SystemShard {
 			err = placement.StoreMap(r.batch, r.shards)

@@ -81,8 +81,9 @@ func (n *Node) nodeStatus(joining map[kv.NodeID]bool) []kv.NodeStatus {
 
 // holdsAll reports whether there is a replica here of each shard that should have one.
 func (n *Node) holdsAll(shards []kv.ShardStatus) bool {
-	held := n.shards.Map().ShardsOn(n.self.ID)
-	return len(shards) >= len(held) || len(shards) >= len(slices.DeleteFunc(held, n.newShards.has))
+	held := n.shardsOf(n.self.ID)
+	isNew := func(s *placement.Shard) bool { return n.newShards.has(s.ID) }
+	return len(shards) >= len(held) || len(shards) >= len(slices.DeleteFunc(held, isNew))
 }
 
 // notReady returns what the node waits for, "" if it serves. joining means that it
@@ -96,15 +97,15 @@ func (n *Node) notReady(shards []kv.ShardStatus) (waiting string, joining bool) 
 		here[shards[i].ID] = &shards[i]
 	}
 	var incomplete, leaderless, alone []kv.ShardID
-	for _, id := range n.shards.Map().ShardsOn(n.self.ID) {
-		switch st, ok := here[id]; {
-		case (!ok || st.Leader == 0) && n.newShards.has(id):
+	for _, s := range n.shardsOf(n.self.ID) {
+		switch st, ok := here[s.ID]; {
+		case (!ok || st.Leader == 0) && n.newShards.has(s.ID):
 		case ok && st.Leader == 0:
-			leaderless = append(leaderless, id)
+			leaderless = append(leaderless, s.ID)
 		case !ok || st.Joining:
-			incomplete = append(incomplete, id)
+			incomplete = append(incomplete, s.ID)
 		case silentMajority(st.Replicas):
-			alone = append(alone, id)
+			alone = append(alone, s.ID)
 		}
 	}
 	var reasons []string

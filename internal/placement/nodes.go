@@ -67,10 +67,10 @@ func (m *Map) HasReplica(id kv.NodeID) bool {
 }
 
 // ShardsOn returns the shards of which a node should have a replica, the system shard first.
-func (m *Map) ShardsOn(id kv.NodeID) (shards []kv.ShardID) {
+func (m *Map) ShardsOn(id kv.NodeID) (shards []*Shard) {
 	m.all(func(s *Shard) {
 		if slices.Contains(s.Nodes, id) {
-			shards = append(shards, s.ID)
+			shards = append(shards, s)
 		}
 	})
 	return shards

@@ -43,9 +43,7 @@ func (i *Idling) BeginTurn() {
 	if i.raft.BasicStatus().RaftState == raft.StateCandidate {
 		return // it would forget the votes so far
 	}
-	if err := i.raft.Campaign(); err != nil {
-		i.log.Debug("campaign failed", "error", err)
-	}
+	i.Campaign()
 }
 
 // IsAsked reports whether a request has come lately.

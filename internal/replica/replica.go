@@ -217,9 +217,9 @@ func (r *Replica) start(hard *raftpb.HardState, applied uint64) error {
 }
 
 // Campaign starts an election at once, without waiting for a timeout.
-func (r *Replica) Campaign() {
-	if err := r.raft.Campaign(); err != nil {
-		r.log.Debug("campaign failed", "error", err)
+func (g *group) Campaign() {
+	if err := g.raft.Campaign(); err != nil {
+		g.log.Debug("campaign failed", "error", err)
 	}
 }
 

@@ -163,7 +163,7 @@ func (cs *calls) read(now wire.Instant, c *call, over []placement.Shard) {
 	cs.askShard(now, c, over[0].ID, wire.Request{Range: cs.part(c, over[0])})
 }
 
-// takeRevision asks the oracle for the revision at which to read all shards.
+// takeRevision asks the oracle for the revision at which to read a range.
 func (cs *calls) takeRevision(c *call, over []placement.Shard) {
 	cs.revisions.client.Add(oracle.RevisionRequest{
 		Granted: func(now wire.Instant, base kv.Revision) {

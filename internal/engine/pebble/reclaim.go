@@ -50,8 +50,8 @@ type reclaimer struct {
 	done sync.WaitGroup
 	// sliceBytes of disk space are compacted in one go.
 	sliceBytes uint64
-	// compacting is set while that is done to write long values again.
-	compacting atomic.Bool
+	// movesValues is set while compactions are to write long values again.
+	movesValues atomic.Bool
 
 	mu sync.Mutex
 	// spans have deleted data, each with its size.
@@ -77,7 +77,7 @@ func (r *reclaimer) separation() pebble.ValueSeparationPolicy {
 		Enabled: true, MinimumSize: separateBytes, MaxBlobReferenceDepth: blobDepthMax,
 		TargetGarbageRatio: 1, // never
 	}
-	if r.compacting.Load() {
+	if r.movesValues.Load() {
 		policy.MaxBlobReferenceDepth = 0 // so that values leave their files
 	}
 	return policy
@@ -271,8 +271,8 @@ func (e *Engine) rewrite(start, end []byte, values bool) error {
 	if err := e.db.RangeKeyDelete(start, end, pebble.NoSync); err != nil {
 		return err
 	}
-	e.reclaimer.compacting.Store(values)
-	defer e.reclaimer.compacting.Store(false)
+	e.reclaimer.movesValues.Store(values)
+	defer e.reclaimer.movesValues.Store(false)
 	return e.db.Compact(e.reclaimer.ctx, start, end, false)
 }
 
