@@ -144,7 +144,7 @@ func (i *instance) waitReady(ctx context.Context, tell func(waiting string)) err
 		status, err := i.node.Status(ctx)
 		switch {
 		case ctx.Err() != nil:
-			return context.Cause(ctx)
+			return i.causeUnlessReady(ctx)
 		case err != nil:
 			return err
 		case status.Ready:
@@ -157,13 +157,24 @@ func (i *instance) waitReady(ctx context.Context, tell func(waiting string)) err
 		select {
 		case <-time.After(statusPause(asked)):
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return i.causeUnlessReady(ctx)
 		case err := <-i.failed:
 			return err
 		case err := <-i.node.Failed():
 			return err
 		}
 	}
+}
+
+// causeUnlessReady returns why ctx has ended, or nil if the node has become ready since it
+// was last asked. It may have served clients by now, so its log must say that it was ready.
+func (i *instance) causeUnlessReady(ctx context.Context) error {
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), failedDrainMax)
+	defer cancel()
+	if status, err := i.node.Status(last); err == nil && status.Ready {
+		return nil
+	}
+	return context.Cause(ctx)
 }
 
 // stop waits up to drain for open requests, then stops the node, which has up to
