@@ -56,7 +56,15 @@ func makeOriginal(t *testing.T) original {
 	var o original
 	var file bytes.Buffer
 	var err error
-	o.sum, err = backup.Write(t.Context(), c.nodes[1], &file, backup.Options{PageBytes: 2000})
+	// However fast the backup is, a put falls between any two of its pages.
+	between := func(backup.Progress) {
+		_, err := kv.Put(t.Context(), c.nodes[0], kv.PutRequest{Key: []byte("between pages")})
+		if err != nil {
+			t.Error(err)
+		}
+	}
+	o.sum, err = backup.Write(t.Context(), c.nodes[1], &file,
+		backup.Options{PageBytes: 2000, Progress: between})
 	stop()
 	wait()
 	if err != nil {
