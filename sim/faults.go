@@ -215,6 +215,9 @@ func (c *faults) putBack(n *node, old store) {
 	if c.healed || !n.serves() || n.holdsAny() && !c.whole() {
 		return
 	}
+	if id, _, err := member.LoadIdentity(old.engine); err == nil && id.Role == wire.RoleUndecided {
+		return // the directory was lost before the node had used it
+	}
 	c.probe.struck(FaultPutBack)
 	n.crash(0)
 	n.store = old
@@ -335,6 +338,10 @@ func (n *node) shutDown() {
 	}
 	n.note("stop", 0, 0)
 	n.c.trace.sayf("%v stops", n.id)
+	sys := n.c.leader(kv.SystemShard)
+	if sys == nil || sys.Leader() == n.id || len(n.c.mapChanges.downNodes()) > 0 {
+		n.c.history.Outages = append(n.c.history.Outages, n.c.now)
+	}
 	if err := n.log.Close(); err != nil {
 		n.c.failf("%v: close the log: %v", n.id, err)
 	}
@@ -487,6 +494,7 @@ func (c *faults) heal() {
 	for _, id := range c.order {
 		n := c.nodes[id]
 		n.resume()
+		c.history.Healed = max(c.history.Healed, n.disk.stalledUntil) // a step that has begun
 		n.crashAfter, n.disk.stalledUntil = 0, 0
 		n.hold(false, false)
 		if n.state == down {

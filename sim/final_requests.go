@@ -56,6 +56,7 @@ func (q *questions) ask(op *Op) {
 	c := q.c
 	n := c.nodes[c.order[q.at%len(c.order)]]
 	q.at++
+	c.runUntil("a node that has joined only now", lastAnswerMax, n.serves)
 	op.ID, op.Client, op.Node = c.nextOp(), len(c.clients), n.id
 	q.asked = append(q.asked, op)
 	c.ask(n, op)

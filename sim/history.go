@@ -141,6 +141,9 @@ type History struct {
 	// a new leader.
 	Leases map[kv.LeaseID]*Tenure
 	Reigns []Time
+	// Outages are the times at which a node stopped and left the system shard without a
+	// leader or a majority.
+	Outages []Time
 	// Healed is when all faults had ended; Drift bounds the clocks' drift; Gentle tells
 	// that leadership transfers were the worst faults.
 	Healed Time

@@ -178,7 +178,7 @@ const orphanedMax = 5 * time.Second
 
 // checkLocks checks that all locks are released in time.
 func (c *finalChecks) checkLocks() {
-	end := c.now + Time(orphanedMax)
+	end := c.history.Healed + Time(orphanedMax)
 	for !c.ready() || !c.unlocked() { // followers may not have applied everything yet
 		if c.now >= end {
 			c.failf("all is well since %v, but locks are left: %s", orphanedMax, c.locked())
