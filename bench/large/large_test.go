@@ -28,7 +28,7 @@ func TestSmall(t *testing.T) {
 	}
 	for _, s := range r.Systems[0].Stages {
 		for _, f := range s.Figures {
-			if f.Value <= 0 {
+			if f.Value <= 0 && f.Name != failedTries {
 				t.Errorf("%s: %s is %v", s.Stage, f.Name, f.Value)
 			}
 		}

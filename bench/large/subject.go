@@ -42,12 +42,15 @@ func (w *waits) note(took time.Duration, failed int) {
 	w.longest, w.failed = max(w.longest, took), w.failed+failed
 }
 
+// failedTries names the only figure that should be 0.
+const failedTries = "tries that failed"
+
 // take returns the figures, and begins anew.
 func (w *waits) take() []figure {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	figures := []figure{
-		{"longest put", w.longest.Seconds(), "s"}, {"tries that failed", float64(w.failed), ""},
+		{"longest put", w.longest.Seconds(), "s"}, {failedTries, float64(w.failed), ""},
 	}
 	w.longest, w.failed = 0, 0
 	return figures
