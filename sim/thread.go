@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
@@ -84,6 +85,9 @@ func (t *thread) take(now wire.Instant, in *input) {
 	case in.unreachable != 0:
 		t.worker.Unreachable(now, in.unreachable)
 	default:
+		if t.node.c.cfg.Seed%4 == 0 { // as a node does while its disk is slow
+			t.worker.AddUpcoming(&in.message, &mvcc.Upcoming{ValueBytes: 1})
+		}
 		t.worker.Receive(now, in.from, in.message)
 	}
 }

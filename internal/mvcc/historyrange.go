@@ -20,6 +20,14 @@ type HistoryRange struct {
 	From   Place
 }
 
+// start returns the place of the first entry to read.
+func (s *HistoryRange) start() Place {
+	if s.From == (Place{}) {
+		return Place{Revision: s.After + 1}
+	}
+	return s.From
+}
+
 // ReadHistory reads a part of the history up to its limits. It returns all events up to
 // and including upTo, and if next is not zero, also those before next. It reads only
 // the versions of Keys. The caller owns the events. It returns kv.ErrCorrupt for
@@ -27,13 +35,9 @@ type HistoryRange struct {
 func ReadHistory(
 	r engine.Reader, shard kv.ShardID, s HistoryRange,
 ) (events []Event, upTo kv.Revision, next Place, err error) {
-	from := s.From
-	if from == (Place{}) {
-		from.Revision = s.After + 1
-	}
 	entries, bytes := 0, 0
 	whole, last := s.After, s.After
-	for entry, err := range historyFrom(r, shard, from, s.UpTo+1) {
+	for entry, err := range historyFrom(r, shard, s.start(), s.UpTo+1) {
 		if err != nil {
 			return nil, 0, next, err
 		}

@@ -19,6 +19,8 @@ type measured struct {
 	// leaderChanges counts the elections of the system shard's leader that were seen,
 	// failedWrites the writes that failed without a leader or by a timeout.
 	leaderChanges, failedWrites atomic.Int64
+	// prefetched counts the versions that were read ahead.
+	prefetched atomic.Int64
 	// commits has the durations of commits to the engine, roundTrips the round-trip
 	// times of heartbeats by node.
 	commits    prometheus.Histogram

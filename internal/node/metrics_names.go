@@ -198,6 +198,8 @@ var startTook = declare("start_seconds",
 var (
 	engineSlowWrites = declare("engine_slow_writes_total",
 		"Operations on the engine's files that took more than a second.")
+	enginePrefetched = declare("engine_prefetched_total",
+		"Versions that were read ahead, many at a time, because reads waited for the disk.")
 	logSlowWrites = declare("log_slow_writes_total",
 		"Writes and syncs of the Raft log that took more than a second.")
 )

@@ -35,7 +35,8 @@ func (d *snapshotSender) send(
 	case <-ctx.Done():
 		return kv.ErrStopped
 	}
-	return t.SendSnapshot(ctx, s.To, s.Header, d.pacer.pace(ctx, snapshotPairs(s)))
+	pairs := snapshotPairs(s, &prefetcher{total: &d.measured.prefetched})
+	return t.SendSnapshot(ctx, s.To, s.Header, d.pacer.pace(ctx, pairs))
 }
 
 // stream sends a snapshot on a goroutine of its own.
@@ -53,10 +54,10 @@ func (d *snapshotSender) stream(t *thread, s replica.Stream) {
 
 // snapshotPairs walks a shard's spans in order. A pair is valid until the next
 // step.
-func snapshotPairs(s *replica.Stream) iter.Seq2[transport.Pair, error] {
+func snapshotPairs(s *replica.Stream, p *prefetcher) iter.Seq2[transport.Pair, error] {
 	return func(yield func(transport.Pair, error) bool) {
 		for _, span := range keyspace.Spans(s.Header.Shard, s.Range) {
-			if !yieldSpan(s.View, span, yield) {
+			if !yieldSpan(s.View, span, p, yield) {
 				return
 			}
 		}
@@ -64,9 +65,9 @@ func snapshotPairs(s *replica.Stream) iter.Seq2[transport.Pair, error] {
 }
 
 func yieldSpan(
-	r engine.Reader, span keyspace.Span, yield func(transport.Pair, error) bool,
+	r engine.Reader, span keyspace.Span, p *prefetcher, yield func(transport.Pair, error) bool,
 ) (goOn bool) {
-	it, err := r.NewIter(span.Start, span.End)
+	it, err := p.iterate(r, span)
 	if err != nil {
 		return yield(transport.Pair{}, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/replica"
@@ -20,6 +21,8 @@ type thread struct {
 	index  int
 	worker *worker.Worker
 	inbox  inbox
+	// prefetcher reads what the events of a pass need, while the engine's reads are slow.
+	prefetcher *prefetcher
 	// clock is set in each pass.
 	clock roughClock
 	// writesPaused and shedding are set by updateBackpressure. Only the thread's
@@ -43,8 +46,11 @@ type waiter struct {
 	abandoned bool
 }
 
-func newThread(n *Node, index int, w *worker.Worker) *thread {
-	t := &thread{node: n, index: index, worker: w, waiting: map[uint64]*waiter{}}
+func newThread(n *Node, index int) *thread {
+	t := &thread{
+		node: n, index: index, waiting: map[uint64]*waiter{},
+		prefetcher: &prefetcher{total: &n.measured.prefetched},
+	}
 	t.inbox.ready.L = &t.inbox.mu
 	t.spare.New = func() any { return &waiter{ch: make(chan worker.Reply, 1)} }
 	return t
@@ -62,6 +68,7 @@ func (t *thread) run() {
 		if events, ok = t.inbox.take(events, !more); !ok {
 			break
 		}
+		t.prefetcher.fetch(t.node.engine, func(u *mvcc.Upcoming) { t.addUpcoming(events, u) })
 		now := t.node.cfg.hooks.clock()
 		t.clock.set(now)
 		t.updateBackpressure()
@@ -77,6 +84,19 @@ func (t *thread) run() {
 		wakeAt = eff.WakeAt
 	}
 	t.refuseAll()
+}
+
+// addUpcoming adds the versions that the worker will read for events.
+func (t *thread) addUpcoming(events []event, u *mvcc.Upcoming) {
+	for i := range events {
+		e := &events[i]
+		if e.request != nil {
+			t.worker.AddUpcomingCall(e.request, u)
+		}
+		for j := range e.messages {
+			t.worker.AddUpcoming(&e.messages[j], u)
+		}
+	}
 }
 
 func (t *thread) handle(now wire.Instant, e *event) {

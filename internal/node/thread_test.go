@@ -11,9 +11,9 @@ import (
 // When a caller learns that alarms have changed, the node already knows the change.
 func TestStandingPrecedesReplies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &Node{resources: &resources{}}
+		n := &Node{resources: &resources{measured: newMeasured()}}
 		reply := make(chan worker.Reply)
-		th := newThread(n, 0, nil)
+		th := newThread(n, 0)
 		th.waiting[1] = &waiter{ch: reply}
 		raised := []kv.Alarm{{Node: 1, Kind: kv.AlarmNoSpace}}
 		go th.carryOut(&worker.Effects{

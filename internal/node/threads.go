@@ -118,13 +118,15 @@ func (n *Node) startThreads() error {
 	count := workerCount(&n.cfg)
 	list := make([]*thread, count)
 	for i := range list {
-		w, err := worker.Open(n.workerConfig(i, count, identity), n.cfg.hooks.clock())
+		t, cfg := newThread(n, i), n.workerConfig(i, count, identity)
+		cfg.Engine = timedEngine{cfg.Engine, t.prefetcher}
+		w, err := worker.Open(cfg, n.cfg.hooks.clock())
 		if err != nil {
 			return err
 		}
 		w.Replicas().Campaign()
-		list[i] = newThread(n, i, w)
-		list[i].clock.set(n.cfg.hooks.clock())
+		t.worker, list[i] = w, t
+		t.clock.set(n.cfg.hooks.clock())
 	}
 	n.log.Info("started", "role", roleName(identity.Role), "workers", count,
 		"engine", string(n.dir.desc.engine()),

@@ -42,6 +42,10 @@ type eventPoll struct {
 	from  wire.EventPosition
 }
 
+func newEventPoll(from Origin, req *wire.PollEvents, now wire.Instant) *eventPoll {
+	return &eventPoll{origin: from, req: *req, since: now, after: req.After, from: req.From}
+}
+
 // inBuffer reports whether the buffer has all requested events.
 func (fd *eventPoll) inBuffer(g *eventBuffer) bool {
 	return fd.from == (wire.EventPosition{}) && g.covers(fd.after)
@@ -79,9 +83,7 @@ func (f *eventFeed) submit(now wire.Instant, from Origin, req *wire.PollEvents, 
 	if !f.buffer.on {
 		f.buffer.start(f.state.applied.Revision, f.cfg.Bounds.EventBytesMax)
 	}
-	f.waiting = append(f.waiting, &eventPoll{
-		origin: from, req: *req, since: now, after: req.After, from: req.From,
-	})
+	f.waiting = append(f.waiting, newEventPoll(from, req, now))
 	f.asked, f.fresh = now, true
 }
 
@@ -164,7 +166,7 @@ func (f *eventFeed) work(out *Output) bool {
 	for i := range f.waiting {
 		at := (f.nextHistory + i) % len(f.waiting)
 		fd := f.waiting[at]
-		if f.closed.upTo <= fd.after || fd.inBuffer(&f.buffer) {
+		if !f.needsHistory(fd) {
 			continue
 		}
 		f.nextHistory = at + 1
@@ -178,6 +180,20 @@ func (f *eventFeed) work(out *Output) bool {
 	return false
 }
 
+// needsHistory reports whether a request asks for closed revisions that the buffer lacks.
+func (f *eventFeed) needsHistory(fd *eventPoll) bool {
+	return f.closed.upTo > fd.after && !fd.inBuffer(&f.buffer)
+}
+
+// historyOf returns the next part of the history for a request.
+func (f *eventFeed) historyOf(fd *eventPoll) mvcc.HistoryRange {
+	return mvcc.HistoryRange{
+		After: fd.after, UpTo: f.closed.upTo, Keys: fd.req.Keys,
+		EntriesMax: pollEntries, BytesMax: fd.bytesMax(),
+		Inside: fd.req.Parts, From: mvcc.Place(fd.from),
+	}
+}
+
 // readHistory reads the next part of the history for a request, and reports whether it
 // was answered.
 func (f *eventFeed) readHistory(fd *eventPoll, out *Output) bool {
@@ -186,11 +202,7 @@ func (f *eventFeed) readHistory(fd *eventPoll, out *Output) bool {
 		f.answer(fd.origin, &wire.Response{EventBatch: events}, out)
 		return true
 	}
-	list, upTo, next, err := mvcc.ReadHistory(f.cfg.Engine, f.cfg.Shard, mvcc.HistoryRange{
-		After: fd.after, UpTo: f.closed.upTo, Keys: fd.req.Keys,
-		EntriesMax: pollEntries, BytesMax: fd.bytesMax(),
-		Inside: fd.req.Parts, From: mvcc.Place(fd.from),
-	})
+	list, upTo, next, err := mvcc.ReadHistory(f.cfg.Engine, f.cfg.Shard, f.historyOf(fd))
 	if err != nil {
 		f.fail(fd.origin, err, out)
 		return true

@@ -1,0 +1,75 @@
+package mvcc
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/engine/memory"
+	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// TestUpcoming lists the versions that requests will read. Values of capital letters are long.
+func TestUpcoming(t *testing.T) {
+	e := memory.New()
+	for i, key := range "ABCaBb" {
+		rev, b := kv.Revision(i+2), e.NewBatch()
+		w := Write{Key: []byte{byte(key)}, Value: []byte("short"), Create: 2, Version: 1}
+		if key < 'a' {
+			w.Value = make([]byte, ApartBytes)
+		}
+		if err := errors.Join(Apply(b, nil, 1, rev, []Write{w}), b.Commit()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	recent := NewRecent(roomy, 7)
+	point := func(key string) kv.Range { return kv.PointRange([]byte(key)) }
+	view := View{Reader: e, Recent: recent}
+	if _, err := view.Range(kv.RangeRequest{Range: point("b")}); err != nil {
+		t.Fatal(err)
+	}
+	ranging := func(req kv.RangeRequest) func(*Upcoming) {
+		return func(u *Upcoming) { u.AddRange(e, recent, &req) }
+	}
+	for _, test := range []struct {
+		name string
+		add  func(*Upcoming)
+		want string
+	}{
+		{"all", ranging(kv.RangeRequest{}), "A2 B6 C4"},
+		{"limit", ranging(kv.RangeRequest{Limit: 2}), "A2 B6"},
+		{"past", ranging(kv.RangeRequest{Revision: 3}), "A2 B3"},
+		{"keys only", ranging(kv.RangeRequest{KeysOnly: true}), ""},
+		{"a key", ranging(kv.RangeRequest{Range: point("a"), Revision: 6}), "a6"},
+		{"a cached key", ranging(kv.RangeRequest{Range: point("b")}), ""},
+		{"span", func(u *Upcoming) { u.AddSpan(e, keyspace.VersionSpan(kv.Range{})) }, "A2 B6 B3 C4"},
+		{"transaction", func(u *Upcoming) {
+			u.AddTxn(recent, &kv.TxnRequest{
+				Success: []kv.Op{{Put: &kv.PutRequest{Key: []byte("a")}}},
+				Failure: []kv.Op{
+					{Put: &kv.PutRequest{Key: []byte("b")}}, {Put: &kv.PutRequest{Key: []byte("z")}},
+				},
+			}, kv.Range{End: []byte("m")})
+		}, fmt.Sprintf("a%d", int64(kv.RevisionMax))},
+		{"history", func(u *Upcoming) {
+			u.ValueBytes = 50
+			u.AddHistory(e, 1, historyRange(2, 7, kv.Range{End: []byte("a")}, 100, 100), true)
+		}, "B3 B2 C4 C3"},
+	} {
+		var u Upcoming
+		test.add(&u)
+		var got []string
+		for _, seek := range u.Seeks {
+			key, rev, err := keyspace.ParseVersionKey(seek)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got = append(got, fmt.Sprintf("%s%d", key, int64(rev)))
+		}
+		if strings.Join(got, " ") != test.want {
+			t.Errorf("%s: %v, want %s", test.name, got, test.want)
+		}
+	}
+}

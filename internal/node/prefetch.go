@@ -1,0 +1,167 @@
+package node
+
+import (
+	"bytes"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/mvcc"
+)
+
+// prefetcher keeps a goroutine from waiting for the disk once for each of its reads. It
+// notices when reads are slow. Its owner then tells it what comes next, and it reads all of
+// that at the same time, which fills the engine's cache. See decision 34.
+type prefetcher struct {
+	// total counts the versions that were read ahead.
+	total *atomic.Int64
+	// slow is the verdict on the last window of reads, meanBytes the size of their values.
+	slow      atomic.Bool
+	meanBytes atomic.Int64
+
+	mu sync.Mutex
+	// These count the current window.
+	reads, slowReads, bytes int
+}
+
+const (
+	// A read from memory takes less than slowRead, plus readTimeAByte for its value.
+	slowRead      = 50 * time.Microsecond
+	readTimeAByte = 2 * time.Nanosecond
+	// Prefetching begins if slowToBegin reads of a window are slow, and goes on while
+	// slowToGoOn are. Each prefetched version is read again, and quickly.
+	readsWindow = 128
+	slowToBegin = 16
+	slowToGoOn  = 8
+	// prefetchesAtOnce is how many reads one prefetcher has in flight.
+	prefetchesAtOnce = 32
+)
+
+// timedRead is a read that has ended.
+type timedRead struct {
+	took  time.Duration
+	bytes int
+}
+
+// observe counts a read.
+func (p *prefetcher) observe(r timedRead) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.reads++
+	p.bytes += r.bytes
+	if r.took > slowRead+time.Duration(r.bytes)*readTimeAByte {
+		p.slowReads++
+	}
+	if p.reads < readsWindow {
+		return
+	}
+	p.slow.Store(p.slowReads >= slowToBegin || p.slow.Load() && p.slowReads >= slowToGoOn)
+	p.meanBytes.Store(int64(p.bytes / p.reads))
+	p.reads, p.slowReads, p.bytes = 0, 0, 0
+}
+
+// fetch reads the versions that list adds, if reads are slow. It returns when all are read.
+func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
+	if !p.slow.Load() {
+		return
+	}
+	u := mvcc.Upcoming{ValueBytes: int(p.meanBytes.Load())}
+	if list(&u); len(u.Seeks) < 2 {
+		return
+	}
+	var next atomic.Int64
+	var readers sync.WaitGroup
+	reads := make([]timedRead, len(u.Seeks))
+	for range min(len(reads), prefetchesAtOnce) {
+		readers.Go(func() {
+			for i := next.Add(1) - 1; i < int64(len(reads)); i = next.Add(1) - 1 {
+				began := time.Now()
+				size := mvcc.Prefetch(r, u.Seeks[i])
+				reads[i] = timedRead{time.Since(began), size}
+			}
+		})
+	}
+	readers.Wait()
+	p.total.Add(int64(len(reads)))
+	for _, read := range reads {
+		p.observe(read)
+	}
+}
+
+// timedEngine tells a prefetcher of the reads that may wait for the disk one by one.
+type timedEngine struct {
+	engine.Engine
+	prefetcher *prefetcher
+}
+
+// Get implements engine.Reader.
+func (e timedEngine) Get(key []byte) ([]byte, error) {
+	began := time.Now()
+	value, err := e.Engine.Get(key)
+	e.prefetcher.observe(timedRead{time.Since(began), len(value)})
+	return value, err
+}
+
+// SeekPrefix implements engine.Reader.
+func (e timedEngine) SeekPrefix(prefix, seek []byte) (key, value []byte, err error) {
+	began := time.Now()
+	key, value, err = e.Engine.SeekPrefix(prefix, seek)
+	e.prefetcher.observe(timedRead{time.Since(began), len(value)})
+	return key, value, err
+}
+
+// NewIter implements engine.Reader.
+func (e timedEngine) NewIter(lower, upper []byte) (engine.Iterator, error) {
+	it, err := e.Engine.NewIter(lower, upper)
+	if err != nil {
+		return nil, err
+	}
+	return &timedIterator{it, e.prefetcher}, nil
+}
+
+// timedIterator tells a prefetcher of the values that take a read of their own.
+type timedIterator struct {
+	engine.Iterator
+	prefetcher *prefetcher
+}
+
+// Value implements engine.Iterator.
+func (it *timedIterator) Value() []byte {
+	if it.ValueBytes() < mvcc.ApartBytes {
+		return it.Iterator.Value()
+	}
+	began := time.Now()
+	value := it.Iterator.Value()
+	it.prefetcher.observe(timedRead{time.Since(began), len(value)})
+	return value
+}
+
+// prefetchingIterator prefetches the long values ahead of it. It only moves forward.
+type prefetchingIterator struct {
+	timedIterator
+	reader engine.Reader
+	// ahead is the part of its span after what was prefetched.
+	ahead keyspace.Span
+}
+
+// iterate returns an iterator over a span whose values are all going to be read in order.
+func (p *prefetcher) iterate(r engine.Reader, span keyspace.Span) (engine.Iterator, error) {
+	it, err := r.NewIter(span.Start, span.End)
+	if err != nil {
+		return nil, err
+	}
+	return &prefetchingIterator{timedIterator{it, p}, r, span}, nil
+}
+
+// Value implements engine.Iterator.
+func (it *prefetchingIterator) Value() []byte {
+	a := &it.ahead
+	if it.ValueBytes() >= mvcc.ApartBytes && a.Start != nil && bytes.Compare(it.Key(), a.Start) >= 0 {
+		it.prefetcher.fetch(it.reader, func(u *mvcc.Upcoming) {
+			a.Start = u.AddSpan(it.reader, keyspace.Span{Start: it.Key(), End: a.End})
+		})
+	}
+	return it.timedIterator.Value()
+}

@@ -1,0 +1,166 @@
+package node
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/storage"
+)
+
+// farDisk takes a millisecond for each read of a long value, as a volume in a cloud does.
+type farDisk struct {
+	// waits counts the reads that began while no other was in flight.
+	reads, waits, inFlight atomic.Int64
+}
+
+func (d *farDisk) files() vfs.FS {
+	return errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind != errorfs.OpFileReadAt || !strings.HasSuffix(op.Path, ".blob") {
+			return nil
+		}
+		d.reads.Add(1)
+		if d.inFlight.Add(1) == 1 {
+			d.waits.Add(1)
+		}
+		time.Sleep(time.Millisecond)
+		d.inFlight.Add(-1)
+		return nil
+	}))
+}
+
+const farValues = 1500
+
+func farKey(i int) []byte   { return fmt.Appendf(nil, "%05d", i) }
+func farValue(i int) []byte { return bytes.Repeat(farKey(i), 2000) }
+
+// TestColdReadsShareTheirWaits: with empty caches, all that reads many values waits for the
+// disk much less often than once for each.
+func TestColdReadsShareTheirWaits(t *testing.T) {
+	if storage.Default != storage.Pebble {
+		t.Skip("the disk is slow for Pebble's blob files")
+	}
+	t.Parallel()
+	var disk farDisk
+	hooks := testHooks{fs: disk.files(), bounds: replica.DefaultBounds()}
+	hooks.bounds.LogKeepEntries = 5
+	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityOS, hooks: hooks})
+	c.awaitAll()
+	c.putFarValues()
+	for _, test := range []struct {
+		name string
+		read func()
+	}{
+		{"list", c.listFarValues},
+		{"watch", c.watchFarValues},
+		{"puts", c.putFarValues},
+		{"snapshot", func() {
+			c.stop(2)
+			if err := os.RemoveAll(c.configs[2].Dir); err != nil {
+				t.Fatal(err)
+			}
+			c.start(2)
+			c.awaitReady(2)
+		}},
+	} {
+		for i := range c.nodes {
+			c.stop(i)
+		}
+		for i := range c.nodes {
+			c.start(i)
+		}
+		c.awaitAll()
+		reads, waits, began := disk.reads.Load(), disk.waits.Load(), time.Now()
+		test.read()
+		reads, waits = disk.reads.Load()-reads, disk.waits.Load()-waits
+		t.Logf("%s: %v, %d waits for %d reads", test.name, time.Since(began), waits, reads)
+		if reads < farValues*9/10 || waits > reads/2 {
+			t.Errorf("%s: %d waits for %d reads", test.name, waits, reads)
+		}
+	}
+}
+
+func (c *testCluster) putFarValues() {
+	var next atomic.Int64
+	var clients sync.WaitGroup
+	for client := range 64 {
+		clients.Go(func() {
+			for i := int(next.Add(1) - 1); i < farValues; i = int(next.Add(1) - 1) {
+				_, err := kv.Put(c.t.Context(), c.nodes[client%3],
+					kv.PutRequest{Key: farKey(i), Value: farValue(i)})
+				if err != nil {
+					c.t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	clients.Wait()
+}
+
+func (c *testCluster) listFarValues() {
+	for i := 0; i < farValues; {
+		page, err := c.nodes[0].Range(c.t.Context(),
+			kv.RangeRequest{Range: kv.Range{Start: farKey(i)}, Limit: 100})
+		if err != nil || len(page.KVs) == 0 {
+			c.t.Fatalf("no keys from %d on: %v", i, err)
+		}
+		for _, pair := range page.KVs {
+			if !bytes.Equal(pair.Value, farValue(i)) {
+				c.t.Fatalf("%q is not value %d", pair.Key, i)
+			}
+			i++
+		}
+	}
+}
+
+func (c *testCluster) watchFarValues() {
+	s, err := c.nodes[0].Watch(c.t.Context())
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer s.Close()
+	if _, err := s.Add(kv.WatchRequest{From: kv.FirstRevision}); err != nil {
+		c.t.Fatal(err)
+	}
+	for events := 0; events < farValues; {
+		events += len(c.next(s).Events)
+	}
+}
+
+// TestPrefetchingFollowsTheReads: a few slow reads, as on a busy machine, don't begin it, and
+// it ends when reads are quick again.
+func TestPrefetchingFollowsTheReads(t *testing.T) {
+	var p prefetcher
+	for _, window := range []struct {
+		slow, bytes int
+		want        bool
+	}{
+		{slowToBegin - 1, 100, false},
+		{readsWindow, 1 << 20, false}, // so long a value takes that time from memory, too
+		{slowToBegin, 100, true},
+		{slowToGoOn, 100, true},
+		{slowToGoOn - 1, 100, false},
+	} {
+		for i := range readsWindow {
+			r := timedRead{took: time.Microsecond, bytes: window.bytes}
+			if i < window.slow {
+				r.took = time.Millisecond
+			}
+			p.observe(r)
+		}
+		if p.slow.Load() != window.want {
+			t.Errorf("after %+v: %v", window, p.slow.Load())
+		}
+	}
+}

@@ -1,0 +1,26 @@
+package replica
+
+import (
+	"github.com/miruvor/miruvor/internal/mvcc"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+// AddUpcoming adds the versions that a request would read from the engine, if it were
+// submitted now and this replica answered it.
+func (r *Replica) AddUpcoming(req *wire.Request, u *mvcc.Upcoming) {
+	own := r.state.desc.Range()
+	switch {
+	case r.role.installing > 0 || u.IsFull():
+	case req.Txn != nil && r.role.leader:
+		u.AddTxn(r.recent, req.Txn, own)
+	case req.Range != nil && own.Contains(req.Range.Start):
+		part := req.Range.RangeRequest
+		part.Range = part.Intersect(own)
+		u.AddRange(r.cfg.Engine, r.recent, &part)
+	case req.PollEvents != nil:
+		poll := newEventPoll(Origin{}, req.PollEvents, 0)
+		if r.feed.needsHistory(poll) {
+			u.AddHistory(r.cfg.Engine, r.cfg.Shard, r.feed.historyOf(poll), poll.req.PrevKV)
+		}
+	}
+}
