@@ -58,6 +58,19 @@ func (r *rangeReply) append(b []byte) []byte {
 	return appendRead(r.replyHeader.append(b), &r.read)
 }
 
+// EncodedBytesMax implements grpcserver.Sized.
+func (r *rangeReply) EncodedBytesMax() int { return readBytesMax(&r.read) }
+
+// readBytesMax returns a little more than the size of a response with these pairs.
+func readBytesMax(read *kv.RangeResponse) int {
+	const pairBytes = 64 // besides key and value
+	size := replyHeaderBytes
+	for i := range read.KVs {
+		size += len(read.KVs[i].Key) + len(read.KVs[i].Value) + pairBytes
+	}
+	return size
+}
+
 const (
 	// manyKeyValues is the number of pairs from which the buffer gets its full size at
 	// once. Growing step by step would take much more memory than the encoding.
@@ -120,6 +133,9 @@ func (r *chunkReply) append(b []byte) []byte {
 	}
 	return endMessage(appendRead(b, &r.read), at)
 }
+
+// EncodedBytesMax implements grpcserver.Sized.
+func (r *chunkReply) EncodedBytesMax() int { return readBytesMax(&r.read) }
 
 func appendKeyValues(b []byte, field protowire.Number, kvs []kv.KeyValue) []byte {
 	if len(kvs) > 1 {

@@ -14,6 +14,13 @@ type Codec interface {
 	Unmarshal(data []byte, message any) error
 }
 
+// Sized is a message that knows about how long its encoding is. If it is long, that saves
+// copies and garbage.
+type Sized interface {
+	// EncodedBytesMax returns the length of the encoding, or a little more.
+	EncodedBytesMax() int
+}
+
 // ProtoCodec encodes generated protobuf messages.
 type ProtoCodec struct{}
 

@@ -43,26 +43,6 @@ type input struct {
 	messageTimer *time.Timer
 }
 
-// buffer is a byte slice from a pool.
-type buffer struct{ bytes []byte }
-
-var buffers = sync.Pool{New: func() any { return new(buffer) }}
-
-// bufferBytesKept is the largest buffer that goes back to the pool.
-const bufferBytesKept = 64 << 10
-
-func newBuffer() *buffer {
-	b := buffers.Get().(*buffer)
-	b.bytes = b.bytes[:0]
-	return b
-}
-
-func (b *buffer) release() {
-	if cap(b.bytes) <= bufferBytesKept {
-		buffers.Put(b)
-	}
-}
-
 // handleData handles a DATA frame.
 func (c *conn) handleData(f frame) error {
 	if err := c.checkIdle(f.id); err != nil {
@@ -138,6 +118,9 @@ func (st *stream) fail(err error) {
 	st.cancelBeforeStart(statusOf(err).Code())
 }
 
+// growthMax bounds the buffer of a message by what has arrived, whatever size it states.
+const growthMax = 16
+
 // assemble appends to the incomplete message, and returns the bytes that belong to the
 // next one.
 func (st *stream) assemble(part []byte) (rest []byte) {
@@ -166,6 +149,9 @@ func (st *stream) assemble(part []byte) (rest []byte) {
 		}
 	}
 	n := min(messageHeadBytes+size-len(b.bytes), len(part))
+	if have := len(b.bytes) + n; have > cap(b.bytes) {
+		b.grow(min(messageHeadBytes+size, growthMax*have))
+	}
 	b.bytes, rest = append(b.bytes, part[:n]...), part[n:]
 	if len(b.bytes) == messageHeadBytes+size {
 		in.partial = nil

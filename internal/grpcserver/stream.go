@@ -152,6 +152,9 @@ func (st *stream) encode(out *buffer, message any) error {
 
 func (st *stream) encodeOne(out *buffer, message any) error {
 	first := len(out.bytes)
+	if m, ok := message.(Sized); ok {
+		out.grow(first + messageHeadBytes + m.EncodedBytesMax())
+	}
 	b := append(out.bytes, 0, 0, 0, 0, 0)
 	b, err := st.conn.server.opts.Codec.Append(b, message)
 	if err != nil {

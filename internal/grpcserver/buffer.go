@@ -1,0 +1,66 @@
+package grpcserver
+
+import (
+	"math/bits"
+	"sync"
+)
+
+// buffer is a byte slice from a pool. Large ones have pools by their size, so that a short
+// message never holds much memory, and a long one finds memory that was used a moment ago.
+type buffer struct{ bytes []byte }
+
+const (
+	// smallBytes is the largest buffer of the common pool, pooledBytesMax the largest of all.
+	smallBits      = 16
+	smallBytes     = 1 << smallBits
+	pooledBitsMax  = 23
+	pooledBytesMax = 1 << pooledBitsMax
+	// classBits give four sizes from one power of two to the next.
+	classBits = 2
+)
+
+var (
+	smallBuffers = sync.Pool{New: func() any { return new(buffer) }}
+	// sizedBuffers has a pool for each class.
+	sizedBuffers [(pooledBitsMax - smallBits) << classBits]sync.Pool
+)
+
+// classOf returns the class with the least capacity for size bytes, which are more than
+// smallBytes and at most pooledBytesMax.
+func classOf(size int) (class, capacity int) {
+	power := bits.Len(uint(size-1)) - 1
+	step := 1 << (power - classBits)
+	steps := (size - 1<<power + step - 1) / step
+	return (power-smallBits)<<classBits + steps - 1, 1<<power + steps*step
+}
+
+func newBuffer() *buffer {
+	b := smallBuffers.Get().(*buffer)
+	b.bytes = b.bytes[:0]
+	return b
+}
+
+// grow makes room for size bytes in all, if a pool has such buffers. Otherwise append does it.
+func (b *buffer) grow(size int) {
+	if size <= max(cap(b.bytes), smallBytes) || size > pooledBytesMax {
+		return
+	}
+	class, capacity := classOf(size)
+	other, ok := sizedBuffers[class].Get().(*buffer)
+	if !ok {
+		other = &buffer{bytes: make([]byte, 0, capacity)}
+	}
+	b.bytes, other.bytes = append(other.bytes[:0], b.bytes...), b.bytes
+	other.release()
+}
+
+func (b *buffer) release() {
+	switch size := cap(b.bytes); {
+	case size <= smallBytes:
+		smallBuffers.Put(b)
+	case size <= pooledBytesMax:
+		if class, capacity := classOf(size); capacity == size {
+			sizedBuffers[class].Put(b)
+		}
+	}
+}
