@@ -4,7 +4,7 @@ package node
 // tables, a sixteenth for connections from other nodes. Clients have a good half
 // (portmux.ConnsMax), the log and files that are being written the rest.
 const (
-	tablesUpperMax  = 1000
+	tablesUpperMax  = 16_000
 	inboundUpperMax = 256
 	inboundLowerMax = 16
 	inboundPerNode  = 4
