@@ -41,11 +41,6 @@ func (s *checkedShard) isEmpty() bool {
 
 func (s *checkedShard) where() string { return fmt.Sprintf("shard %v", s.id) }
 
-// holds reports whether the engine has metadata of a shard.
-func (c *checker) holds(id kv.ShardID) bool {
-	return slices.ContainsFunc(c.shards, func(s *checkedShard) bool { return s.id == id })
-}
-
 // findShards reads all metadata.
 func (c *checker) findShards() error {
 	return c.eachKey(keyspace.SpaceMeta, func(key, value []byte) error {
@@ -207,8 +202,10 @@ func (c *checker) checkMap() error {
 	case err != nil:
 		return c.damaged(where, err)
 	}
+	entries, holds := m.ByID(), map[kv.ShardID]bool{}
 	for _, s := range c.shards {
-		if err := c.checkEntry(s, m.Shard(s.id), len(m.Nodes) > 0); err != nil {
+		holds[s.id] = true
+		if err := c.checkEntry(s, entries[s.id], len(m.Nodes) > 0); err != nil {
 			return err
 		}
 	}
@@ -219,7 +216,7 @@ func (c *checker) checkMap() error {
 		return nil // replicas may still be missing, also after PutBack
 	}
 	for _, entry := range append([]placement.Shard{m.System}, m.Shards...) {
-		missing := slices.Contains(entry.Nodes, c.identity.Node) && !c.holds(entry.ID)
+		missing := slices.Contains(entry.Nodes, c.identity.Node) && !holds[entry.ID]
 		if missing && entry.Parent == kv.SystemShard { // another may have been split off elsewhere
 			err := c.report(where, "it places shard %v here, but there is nothing of it", entry.ID)
 			if err != nil {

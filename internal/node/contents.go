@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -96,8 +95,12 @@ func readFullContents(desc *description, e engine.Reader, logs shardLogs) (fullC
 		return r, err
 	}
 	r.shards = r.shards.Fit(r.copies, r.merged)
+	holds := map[kv.ShardID]bool{}
+	for i := range r.Shards {
+		holds[r.Shards[i].ID] = true
+	}
 	for _, s := range append([]placement.Shard{r.shards.System}, r.shards.Shards...) {
-		if !slices.ContainsFunc(r.Shards, func(o ShardCopy) bool { return o.ID == s.ID }) {
+		if !holds[s.ID] {
 			r.Missing = append(r.Missing, s)
 		}
 	}
