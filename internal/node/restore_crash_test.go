@@ -5,7 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -14,24 +14,23 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// cutAt is disk. cut is a copy of it as a power loss before the n'th write or sync
-// would leave it; writes counts them.
-type cutAt struct {
-	disk, cut *vfs.MemFS
-	writes    atomic.Int64
-}
-
-func (c *cutAt) fs(n int64, rng *rand.Rand) vfs.FS {
-	return errorfs.Wrap(c.disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && c.writes.Add(1) == n {
-			c.cut = c.crash([]int{0, 50, 100}[rng.IntN(3)], rng)
+// beforeWrites calls do before each write or sync of a disk, one call at a time.
+func beforeWrites(disk vfs.FS, do func()) vfs.FS {
+	var mu sync.Mutex
+	return errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+			mu.Lock()
+			defer mu.Unlock()
+			do()
 		}
 		return nil
 	}))
 }
 
-func (c *cutAt) crash(percent int, rng *rand.Rand) *vfs.MemFS {
-	return c.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rng})
+// crashOf returns what a crash leaves of a disk, with so many percent of what is not synced.
+// With 100, only the process dies.
+func crashOf(disk *vfs.MemFS, percent int, rng *rand.Rand) *vfs.MemFS {
+	return disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rng})
 }
 
 // TestRestoreSurvivesPowerLoss cuts the power at some writes of a restore. Afterwards
@@ -43,18 +42,23 @@ func TestRestoreSurvivesPowerLoss(t *testing.T) {
 	unfinished := 0
 	rng := rand.New(rand.NewPCG(rand.Uint64(), 0))
 	for n := int64(1); ; n += 1 + rng.Int64N(15) {
-		c := &cutAt{disk: vfs.NewCrashableMem()}
-		restoreOn(t, o, c.fs(n, rng))
-		if c.cut == nil {
-			t.Logf("%d writes, after %d of them it was not finished", c.writes.Load(), unfinished)
+		disk, writes := vfs.NewCrashableMem(), int64(0)
+		var cut *vfs.MemFS
+		restoreOn(t, o, beforeWrites(disk, func() {
+			if writes++; writes == n {
+				cut = crashOf(disk, []int{0, 50, 100}[rng.IntN(3)], rng)
+			}
+		}))
+		if cut == nil {
+			t.Logf("%d writes, after %d of them it was not finished", writes, unfinished)
 			break
 		}
-		wholeOn(t, c.crash(0, rng))
-		if !isWhole(t, c.cut) {
+		wholeOn(t, crashOf(disk, 0, rng))
+		if !isWhole(t, cut) {
 			unfinished++
-			restoreOn(t, o, c.cut)
+			restoreOn(t, o, cut)
 		}
-		wholeOn(t, c.cut)
+		wholeOn(t, cut)
 	}
 	if unfinished == 0 {
 		t.Error("the power was never lost too early")

@@ -2,32 +2,10 @@ package node
 
 import (
 	"math/rand/v2"
-	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
-
-// crashes is a file system that keeps what a crash before each write would leave.
-type crashes struct {
-	disk *vfs.MemFS
-	mu   sync.Mutex
-	left []*vfs.MemFS
-}
-
-func (c *crashes) MaybeError(op errorfs.Op) error {
-	if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.left = append(c.left, c.disk.CrashClone(vfs.CrashCloneCfg{
-			UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1)), // only the process dies
-		}))
-	}
-	return nil
-}
-
-func (c *crashes) String() string { return "crashes" }
 
 // TestRecoverShardsIsKilled: wherever the command is killed, it has recovered all shards or
 // none. After another call the node serves all keys.
@@ -43,16 +21,19 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 		c.stop(i)
 	}
 	dir, loss := c.configs[0].Dir, Loss{Nodes: []string{"n2", "n3"}}
-	killed := &crashes{disk: vfs.NewCrashableMem()}
-	if _, err := vfs.Clone(vfs.Default, killed.disk, dir, dir, vfs.CloneSync); err != nil {
+	disk := vfs.NewCrashableMem()
+	if _, err := vfs.Clone(vfs.Default, disk, dir, dir, vfs.CloneSync); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := recoverShardsIn(errorfs.Wrap(killed.disk, killed), dir, loss); err != nil {
+	var killed []*vfs.MemFS
+	rng := rand.New(rand.NewPCG(1, 1))
+	files := beforeWrites(disk, func() { killed = append(killed, crashOf(disk, 100, rng)) })
+	if _, err := recoverShardsIn(files, dir, loss); err != nil {
 		t.Fatal(err)
 	}
 	// lastWith has the last directory in which so many shards were still to be recovered.
 	lastWith := map[int]*vfs.MemFS{}
-	for i, left := range killed.left {
+	for i, left := range killed {
 		orphans, err := recoverShardsIn(left, dir, loss)
 		if err != nil {
 			t.Fatalf("killed before write %d: %v", i, err)

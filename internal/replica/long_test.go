@@ -64,3 +64,42 @@ func TestLongReadsAreDoneInParts(t *testing.T) {
 		t.Errorf("after the leadership: %+v", out.Answers)
 	}
 }
+
+// Reads of many bytes finish one after the other. In turns, all would hold their parts in
+// memory until the end.
+func TestLargeReadsDoNotTakeTurns(t *testing.T) {
+	bounds := DefaultBounds()
+	bounds.PartKeysMax, bounds.TurnBytesMax = 10, 1000
+	c := newCluster(t, 1, bounds, ReadLease)
+	defer c.close()
+	n := c.node(1)
+	n.input(func(r *Replica, _ *Output) { r.Campaign() })
+	c.settle()
+	const keys, reads = 10, 5 // each key is a part
+	b := n.engine.NewBatch()
+	for i := range kv.Revision(keys) {
+		c.must(mvcc.Apply(b, nil, 1, 10+i, []mvcc.Write{{
+			Key: fmt.Append(nil, i), Value: make([]byte, 2000), Create: 10 + i, Version: 1,
+		}}))
+	}
+	c.must(b.Commit())
+	var out Output
+	for id := range uint64(reads) {
+		req := &wire.Request{Range: &wire.RangeAt{At: 10 + keys}}
+		n.replica.Submit(c.now, Origin{Node: 9, ID: id + 1}, req, &out)
+	}
+	for n.replica.Work(c.now, &out) {
+		begun := 0
+		for _, rd := range n.replica.reads.running {
+			if rd.reading != nil {
+				begun++
+			}
+		}
+		if begun > 1 {
+			t.Fatalf("%d reads hold parts", begun)
+		}
+	}
+	if len(out.Answers) != reads {
+		t.Errorf("%d answers", len(out.Answers))
+	}
+}

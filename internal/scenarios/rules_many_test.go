@@ -2,12 +2,15 @@ package scenarios
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/worker"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -15,7 +18,7 @@ import (
 func many(shards int) setting {
 	var set setting
 	for i := 1; i < shards; i++ {
-		set.splitAt = append(set.splitAt, fmt.Sprintf("k%03d", i))
+		set.splitAt = append(set.splitAt, fmt.Sprintf("k%04d", i))
 	}
 	return set
 }
@@ -97,5 +100,39 @@ func TestElectionsTakeTurns(t *testing.T) {
 		st.asleep()
 		old.put("z", "1")
 		st.agree()
+	})
+}
+
+// More than a thousand shards learn of a compaction some at a time, and all of them do. Metrics
+// leave out those that sleep.
+func TestCompactionOfManyShards(t *testing.T) {
+	const last = worker.ShardsListedMax + 50
+	prove(t, many(last), func(st *cluster) {
+		n := st.nodes[0]
+		n.put("z", "1")
+		rev := n.put("z", "2")
+		st.asleep()
+		if listed := len(n.Worker().Load().Shards); listed > 50 {
+			st.Failf("metrics list %d shards", listed)
+		}
+		asked, askedMax := 0, 0
+		st.Drop = func(m *sim.Message) bool {
+			if m.Request != nil && m.Request.Compact != nil {
+				asked++
+			} else if m.Response != nil && m.Response.Compacted != nil {
+				asked--
+			}
+			askedMax = max(askedMax, asked)
+			return false
+		}
+		n.ask(compacts(rev))
+		st.Until("all shards to have the floor", time.Minute, func() bool {
+			return !slices.ContainsFunc(st.Shards(), func(s placement.Shard) bool {
+				return n.Replica(s.ID).Compacted() < rev
+			})
+		})
+		if askedMax == 0 || askedMax > 100 {
+			st.Failf("%d shards of other nodes were asked at once", askedMax)
+		}
 	})
 }

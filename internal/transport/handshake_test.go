@@ -126,6 +126,23 @@ func TestHelloMayAdmit(t *testing.T) {
 	})
 }
 
+// A node that dials a moment before it becomes a peer is not refused.
+func TestNewPeerDialsEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, log := newPipes(), &logLines{}
+		here := options(network, 1, &recorder{})
+		here.Peers, here.Logger = nil, log.logger()
+		a := start(t, here)
+		b := start(t, options(network, 2, &recorder{}))
+		time.Sleep(second / 10)
+		a.SetPeers([]wire.Node{node(2)})
+		time.Sleep(second / 10)
+		if !b.Connected(1) || strings.Contains(log.text(), "not in the list") {
+			t.Errorf("connected: %v; %s", b.Connected(1), log.text())
+		}
+	})
+}
+
 // speak dials node 1, sends bytes and returns the response.
 func speak(t *testing.T, network *pipes, bytes []byte) []byte {
 	t.Helper()
