@@ -47,7 +47,7 @@ func (m *Members) CaughtUp() { m.catchUp.done = true }
 // committed updates the replica's catch-up state, and takes an offer that waited for it.
 func (m *Members) committed(now wire.Instant, _ *Output) {
 	m.noteApplied(now)
-	m.takeOffer()
+	m.takeOffer(now)
 }
 
 func (m *Members) noteApplied(now wire.Instant) {

@@ -36,8 +36,8 @@ type Members struct {
 	wantsTransfer bool
 	// requested is a transfer that an operator asked for.
 	requested transferRequest
-	// offer is the leader's message that this follower should campaign: see postponeOffer.
-	offer *raftpb.Message
+	// offer waits until this follower has applied all: see postponeOffer.
+	offer postponedOffer
 	// now is the time of the last tick.
 	now     wire.Instant
 	catchUp catchUp

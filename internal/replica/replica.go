@@ -287,7 +287,7 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 			}
 		}
 	case raftpb.MsgTimeoutNow:
-		if r.members.postponeOffer(msg) {
+		if r.members.postponeOffer(now, msg) {
 			r.idling.use(now)
 			return
 		}

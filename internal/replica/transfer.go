@@ -58,21 +58,36 @@ func (m *Members) tickRequest(now wire.Instant) bool {
 // postponeOffer keeps the leader's offer of the leadership while committed entries are not
 // applied here, and reports whether it did. Raft would ignore it if one of them changes the
 // members, and the leader takes no writes until it gives up.
-func (m *Members) postponeOffer(offer *raftpb.Message) bool {
-	if st := m.raft.BasicStatus(); st.Applied >= st.GetCommit() {
+func (m *Members) postponeOffer(now wire.Instant, offer *raftpb.Message) bool {
+	if m.hasAppliedAll() {
 		return false
 	}
-	m.offer = offer
+	m.offer = postponedOffer{offer, now + wire.Instant(m.cfg.Timing.Lease)}
 	return true
 }
 
+// postponedOffer is the leader's message that this follower should campaign. The leader gives
+// up soon after until, and then must not be deposed.
+type postponedOffer struct {
+	message *raftpb.Message
+	until   wire.Instant
+}
+
+func (m *Members) hasAppliedAll() bool {
+	st := m.raft.BasicStatus()
+	return st.Applied >= st.GetCommit()
+}
+
 // takeOffer campaigns if an offer was postponed. Raft ignores it in a later term.
-func (m *Members) takeOffer() {
+func (m *Members) takeOffer(now wire.Instant) {
 	offer := m.offer
-	if m.offer = nil; offer == nil || m.postponeOffer(offer) {
+	if offer.message == nil || !m.hasAppliedAll() {
 		return
 	}
-	if err := m.raft.Step(offer); err != nil {
+	if m.offer = (postponedOffer{}); now > offer.until {
+		return
+	}
+	if err := m.raft.Step(offer.message); err != nil {
 		m.log.Debug("offer of the leadership not taken", "error", err)
 	}
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -9,8 +10,17 @@ import (
 )
 
 // A follower takes the leadership although the offer comes together with the commit of a change
-// of members.
+// of members. It does not if it applies the change only after the leader has given up.
 func TestOfferBeforeChangeIsApplied(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		if took := takesEarlyOffer(t, late); took == late {
+			t.Errorf("applied late: %v; took the offer: %v", late, took)
+		}
+	}
+}
+
+func takesEarlyOffer(t *testing.T, late bool) bool {
+	t.Helper()
 	c := idleCluster(t)
 	defer c.close()
 	leader, follower := c.node(1).replica, c.node(2).replica
@@ -32,8 +42,10 @@ func TestOfferBeforeChangeIsApplied(t *testing.T) {
 				Term: new(leader.Term()), Commit: new(leader.Applied().Index),
 			}})
 		}
+		if late {
+			c.now += wire.Instant(time.Second)
+		}
 	})
-	if c.settle(); !follower.Leading() {
-		t.Error("the follower has ignored the offer")
-	}
+	c.settle()
+	return follower.Leading()
 }
