@@ -8,7 +8,7 @@ import (
 )
 
 // Closing has the requests to a leader to close a revision, from followers whose event
-// polls wait for it. Closing writes nothing to the log.
+// polls or reads wait for it. Closing writes nothing to the log.
 type Closing struct {
 	noops
 	*group

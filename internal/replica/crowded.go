@@ -25,8 +25,8 @@ func (g *group) SetCrowded(crowded bool) { g.role.crowded = crowded }
 const askedFor = wire.Instant(time.Second)
 
 // IsOutOfTouch reports whether this replica hears no leader, or has led for a while without
-// hearing a majority. It is false for the system shard, and for a replica with requests that
-// only a tick would end.
+// hearing a majority. It is false for the system shard, for a leader with work left, and for a
+// follower with reads that only a tick would end.
 func (i *Idling) IsOutOfTouch(now wire.Instant) bool {
 	switch {
 	case i.on || i.cfg.Shard == kv.SystemShard:

@@ -20,7 +20,8 @@ import (
 //
 // The replicas of a shard need not agree on whether it is idle. A leader that is active
 // sends heartbeats of Raft, which make its followers active. A follower that can't be
-// idle refuses the shared heartbeat, which makes the leader active.
+// idle refuses the shared heartbeat, which makes the leader active. The replicas of a
+// crowded worker stay idle longer: see crowded.go.
 type Idling struct {
 	noops
 	*group
@@ -190,11 +191,12 @@ func (i *Idling) Heartbeat(to kv.ReplicaID) wire.Heartbeat {
 
 // Follows reports whether this replica can take the heartbeat of an idle leader. It can't if
 // it lacks entries, follows another leader, or Raft has something to say. In the last case it
-// may just have voted for another leader, which role does not show yet.
+// may just have voted for another leader, which role does not show yet. Nor does it become idle
+// with work left: the leader may have begun without its answer.
 func (i *Idling) Follows(from kv.NodeID, h *wire.Heartbeat) bool {
 	return !i.role.leader && h.Replica == i.id && h.Term == i.role.term && i.Leader() == from &&
 		h.Index == i.state.applied.Index && i.role.installing == 0 && !i.members.Joining() &&
-		!i.raft.HasReady()
+		!i.raft.HasReady() && (i.on || !i.isPending())
 }
 
 // Receive handles the heartbeat of an idle leader, and reports whether it follows it.

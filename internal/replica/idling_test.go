@@ -155,3 +155,17 @@ func TestWaitingReadEndsIdling(t *testing.T) {
 		t.Error("the leader is idle although the read has no revision")
 	}
 }
+
+// A follower that has yet to sweep refuses to become idle, even if its leader did not wait for it.
+func TestSweepingFollowerIsNotIdle(t *testing.T) {
+	c := idleCluster(t)
+	defer c.close()
+	follower := c.node(2).replica
+	follower.idling.on, follower.compaction.sweep.busy = false, true
+	if c.heartbeat(2) {
+		t.Error("it takes the heartbeat")
+	}
+	if follower.compaction.sweep.busy = false; !c.heartbeat(2) {
+		t.Error("it refuses the heartbeat after the sweep")
+	}
+}

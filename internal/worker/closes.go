@@ -13,7 +13,7 @@ import (
 const closeTimeout = wire.Instant(1500 * time.Millisecond)
 
 // closeRequests ask leaders on other nodes to close the revisions for which watches
-// here wait.
+// and reads here wait.
 type closeRequests struct {
 	replicas *Replicas
 	rpc      *shardrpc.Client
