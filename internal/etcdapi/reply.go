@@ -62,14 +62,7 @@ func (r *rangeReply) append(b []byte) []byte {
 func (r *rangeReply) EncodedBytesMax() int { return readBytesMax(&r.read) }
 
 // readBytesMax returns a little more than the size of a response with these pairs.
-func readBytesMax(read *kv.RangeResponse) int {
-	const pairBytes = 64 // besides key and value
-	size := replyHeaderBytes
-	for i := range read.KVs {
-		size += len(read.KVs[i].Key) + len(read.KVs[i].Value) + pairBytes
-	}
-	return size
-}
+func readBytesMax(read *kv.RangeResponse) int { return keyValuesSize(read.KVs) + replyHeaderBytes }
 
 const (
 	// manyKeyValues is the number of pairs from which the buffer gets its full size at
@@ -82,7 +75,7 @@ const (
 // appendRead appends a RangeResponse without the header.
 func appendRead(b []byte, read *kv.RangeResponse) []byte {
 	if len(read.KVs) > manyKeyValues {
-		b = slices.Grow(b, keyValuesSize(read.KVs)+replyHeaderBytes)
+		b = slices.Grow(b, readBytesMax(read))
 	}
 	b = appendKeyValues(b, rangeKVs, read.KVs)
 	if read.More {

@@ -19,16 +19,17 @@ type Upcoming struct {
 	Seeks [][]byte
 	// ValueBytes is the expected size of a value, where it can't be known without reading it.
 	ValueBytes int
+	// steps counts the entries of the engine that were looked at. has tells what Seeks has.
+	steps int
+	has   map[string]bool
 }
 
 const (
-	// upcomingMax bounds the versions of an Upcoming, and the steps to find those of a range.
-	upcomingMax = 1024
-	// upcomingBytesMax bounds the values of one range, far below the engine's cache.
-	upcomingBytesMax = 4 << 20
-	// ApartBytes is the length from which on a value takes a read of its own. Shorter ones lie
-	// with their neighbors, and a range reads them in sequence.
-	ApartBytes = 4 << 10
+	// upcomingMax bounds the versions of an Upcoming, upcomingStepsMax the work to find them.
+	upcomingMax      = 1024
+	upcomingStepsMax = 4096
+	// UpcomingBytesMax bounds the values that are read at a time, far below the engine's cache.
+	UpcomingBytesMax = 4 << 20
 	// shortInARow short values end the search for long ones.
 	shortInARow = 32
 )
@@ -44,23 +45,33 @@ func Prefetch(r engine.Reader, seek []byte) int {
 }
 
 // IsFull reports whether nothing more is added.
-func (u *Upcoming) IsFull() bool { return len(u.Seeks) >= upcomingMax }
+func (u *Upcoming) IsFull() bool {
+	return len(u.Seeks) >= upcomingMax || u.steps >= upcomingStepsMax
+}
+
+// add adds a seek, which it keeps, unless it has that already.
+func (u *Upcoming) add(seek []byte) {
+	if u.has == nil {
+		u.has = map[string]bool{}
+	}
+	if !u.has[string(seek)] {
+		u.Seeks, u.has[string(seek)] = append(u.Seeks, seek), true
+	}
+}
 
 // addKey adds the version of a key at a revision, unless recent has it.
 func (u *Upcoming) addKey(recent *Recent, key []byte, at kv.Revision, withValue bool) {
 	if _, _, known := recent.lookup(key, at, withValue); !known && !u.IsFull() {
-		u.Seeks = append(u.Seeks, keyspace.VersionKey(nil, key, min(at, kv.RevisionMax)))
+		u.add(keyspace.VersionKey(nil, key, min(at, kv.RevisionMax)))
 	}
 }
 
 // AddTxn adds the single keys within a range that a transaction names, in any branch.
 func (u *Upcoming) AddTxn(recent *Recent, req *kv.TxnRequest, within kv.Range) {
 	reads, writes := Footprint(req)
-	var last []byte // a compare is mostly followed by a write of its key
 	for _, r := range append(reads, writes...) {
-		if r.IsPoint() && within.Contains(r.Start) && !bytes.Equal(r.Start, last) {
+		if r.IsPoint() && within.Contains(r.Start) {
 			u.addKey(recent, r.Start, newest, false)
-			last = r.Start
 		}
 	}
 }
@@ -76,47 +87,58 @@ func (u *Upcoming) AddRange(r engine.Reader, recent *Recent, req *kv.RangeReques
 		return
 	}
 	left := cmp.Or(req.Limit, upcomingMax)
-	var taken []byte
-	u.addLong(r, keyspace.VersionSpan(req.Range), func(it engine.Iterator) (wanted, goOn bool) {
+	var past []byte
+	u.walk(r, keyspace.VersionSpan(req.Range), func(it engine.Iterator, long *longValues) bool {
 		prefix, rev, err := keyspace.SplitVersionKey(it.Key())
-		if err != nil || rev > at || bytes.Equal(prefix, taken) {
-			return false, err == nil
+		if err != nil || rev > at {
+			return err == nil && it.Next()
 		}
-		taken = append(taken[:0], prefix...)
+		long.take(it)
 		left--
-		return true, left > 0
+		past = keyspace.AfterVersions(append(past[:0], prefix...))
+		return left > 0 && it.NextUserKey(past)
 	})
 }
 
 // AddSpan adds the first long values in a span of versions, old ones too. It returns the
 // first key that it has not looked at, nil if there is none.
 func (u *Upcoming) AddSpan(r engine.Reader, span keyspace.Span) (next []byte) {
-	return u.addLong(r, span, func(engine.Iterator) (wanted, goOn bool) { return true, true })
+	return u.walk(r, span, func(it engine.Iterator, long *longValues) bool {
+		long.take(it)
+		return it.Next()
+	})
 }
 
-// addLong adds the first long values in a span of versions that choose wants.
-func (u *Upcoming) addLong(
-	r engine.Reader, span keyspace.Span, choose func(engine.Iterator) (wanted, goOn bool),
+// longValues collects the long values of a walk.
+type longValues struct {
+	upcoming *Upcoming
+	// bytes is their size. short counts the values since the last of them.
+	bytes, short int
+}
+
+func (l *longValues) take(it engine.Iterator) {
+	if it.ValueBytes() < engine.ApartBytes {
+		l.short++
+		return
+	}
+	l.short, l.bytes = 0, l.bytes+it.ValueBytes()
+	l.upcoming.add(bytes.Clone(it.Key()))
+}
+
+// walk calls step, which moves the iterator, until that reports false or there are enough
+// values. In the latter case it returns the next key.
+func (u *Upcoming) walk(
+	r engine.Reader, span keyspace.Span, step func(engine.Iterator, *longValues) bool,
 ) (next []byte) {
 	it, err := r.NewIter(span.Start, span.End)
 	if err != nil {
 		return nil
 	}
 	defer func() { _ = it.Close() }()
-	steps, short, size := 0, 0, 0
-	for on, goOn := it.First(), true; on; on = it.Next() {
-		if steps++; !goOn || u.IsFull() || steps > stepsMax*upcomingMax ||
-			short >= shortInARow || size >= upcomingBytesMax {
+	long := longValues{upcoming: u}
+	for on := it.First(); on; on = step(it, &long) {
+		if u.steps++; u.IsFull() || long.short >= shortInARow || long.bytes >= UpcomingBytesMax {
 			return bytes.Clone(it.Key())
-		}
-		var wanted bool
-		switch wanted, goOn = choose(it); {
-		case !wanted:
-		case it.ValueBytes() < ApartBytes:
-			short++
-		default:
-			short, size = 0, size+it.ValueBytes()
-			u.Seeks = append(u.Seeks, bytes.Clone(it.Key()))
 		}
 	}
 	return nil
@@ -126,6 +148,7 @@ func (u *Upcoming) addLong(
 func (u *Upcoming) AddHistory(r engine.Reader, shard kv.ShardID, s HistoryRange, withPrev bool) {
 	entries, size := 0, 0
 	for entry, err := range historyFrom(r, shard, s.start(), s.UpTo+1) {
+		u.steps++
 		if entries++; err != nil || entries > s.EntriesMax || size >= s.BytesMax || u.IsFull() {
 			return
 		}

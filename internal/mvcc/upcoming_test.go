@@ -6,24 +6,33 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/engine/memory"
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// TestUpcoming lists the versions that requests will read. Values of capital letters are long.
-func TestUpcoming(t *testing.T) {
+// lettered has a version of each of the keys, from revision 2 on. Those of capital letters are
+// long.
+func lettered(t *testing.T, keys string) engine.Engine {
+	t.Helper()
 	e := memory.New()
-	for i, key := range "ABCaBb" {
+	for i, key := range keys {
 		rev, b := kv.Revision(i+2), e.NewBatch()
 		w := Write{Key: []byte{byte(key)}, Value: []byte("short"), Create: 2, Version: 1}
 		if key < 'a' {
-			w.Value = make([]byte, ApartBytes)
+			w.Value = make([]byte, engine.ApartBytes)
 		}
 		if err := errors.Join(Apply(b, nil, 1, rev, []Write{w}), b.Commit()); err != nil {
 			t.Fatal(err)
 		}
 	}
+	return e
+}
+
+// TestUpcoming lists the versions that requests will read.
+func TestUpcoming(t *testing.T) {
+	e := lettered(t, "ABCaBb")
 	recent := NewRecent(roomy, 7)
 	point := func(key string) kv.Range { return kv.PointRange([]byte(key)) }
 	view := View{Reader: e, Recent: recent}
@@ -43,13 +52,26 @@ func TestUpcoming(t *testing.T) {
 		{"past", ranging(kv.RangeRequest{Revision: 3}), "A2 B3"},
 		{"keys only", ranging(kv.RangeRequest{KeysOnly: true}), ""},
 		{"a key", ranging(kv.RangeRequest{Range: point("a"), Revision: 6}), "a6"},
+		{"twice", func(u *Upcoming) {
+			ranging(kv.RangeRequest{Limit: 1})(u)
+			ranging(kv.RangeRequest{Limit: 2})(u)
+		}, "A2 B6"},
+		{"after many steps", func(u *Upcoming) {
+			for range upcomingStepsMax {
+				ranging(kv.RangeRequest{Range: kv.Range{Start: []byte("a")}})(u)
+			}
+			ranging(kv.RangeRequest{})(u)
+		}, ""},
 		{"a cached key", ranging(kv.RangeRequest{Range: point("b")}), ""},
-		{"span", func(u *Upcoming) { u.AddSpan(e, keyspace.VersionSpan(kv.Range{})) }, "A2 B6 B3 C4"},
+		{"span", func(u *Upcoming) {
+			u.AddSpan(e, keyspace.VersionSpan(kv.Range{}))
+		}, "A2 B6 B3 C4"},
 		{"transaction", func(u *Upcoming) {
 			u.AddTxn(recent, &kv.TxnRequest{
 				Success: []kv.Op{{Put: &kv.PutRequest{Key: []byte("a")}}},
 				Failure: []kv.Op{
-					{Put: &kv.PutRequest{Key: []byte("b")}}, {Put: &kv.PutRequest{Key: []byte("z")}},
+					{Put: &kv.PutRequest{Key: []byte("b")}},
+					{Put: &kv.PutRequest{Key: []byte("z")}},
 				},
 			}, kv.Range{End: []byte("m")})
 		}, fmt.Sprintf("a%d", int64(kv.RevisionMax))},

@@ -36,7 +36,9 @@ const (
 	slowToBegin = 16
 	slowToGoOn  = 8
 	// prefetchesAtOnce is how many reads one prefetcher has in flight.
-	prefetchesAtOnce = 32
+	prefetchesAtOnce = 16
+	// prefetchMax is the time after which it begins no more: a worker's heartbeats wait.
+	prefetchMax = 50 * time.Millisecond
 )
 
 // timedRead is a read that has ended.
@@ -62,7 +64,8 @@ func (p *prefetcher) observe(r timedRead) {
 	p.reads, p.slowReads, p.bytes = 0, 0, 0
 }
 
-// fetch reads the versions that list adds, if reads are slow. It returns when all are read.
+// fetch reads the versions that list adds, if reads are slow. It leaves out the last ones if
+// the others have taken much time or memory.
 func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
 	if !p.slow.Load() {
 		return
@@ -71,23 +74,24 @@ func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
 	if list(&u); len(u.Seeks) < 2 {
 		return
 	}
-	var next atomic.Int64
+	var taken, size atomic.Int64
 	var readers sync.WaitGroup
-	reads := make([]timedRead, len(u.Seeks))
-	for range min(len(reads), prefetchesAtOnce) {
+	end := time.Now().Add(prefetchMax)
+	for range min(len(u.Seeks), prefetchesAtOnce) {
 		readers.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(reads)); i = next.Add(1) - 1 {
-				began := time.Now()
-				size := mvcc.Prefetch(r, u.Seeks[i])
-				reads[i] = timedRead{time.Since(began), size}
+			for {
+				i, began := int(taken.Add(1)-1), time.Now()
+				if i >= len(u.Seeks) || size.Load() >= mvcc.UpcomingBytesMax || began.After(end) {
+					return
+				}
+				read := mvcc.Prefetch(r, u.Seeks[i])
+				p.observe(timedRead{time.Since(began), read})
+				p.total.Add(1)
+				size.Add(int64(read))
 			}
 		})
 	}
 	readers.Wait()
-	p.total.Add(int64(len(reads)))
-	for _, read := range reads {
-		p.observe(read)
-	}
 }
 
 // timedEngine tells a prefetcher of the reads that may wait for the disk one by one.
@@ -129,7 +133,7 @@ type timedIterator struct {
 
 // Value implements engine.Iterator.
 func (it *timedIterator) Value() []byte {
-	if it.ValueBytes() < mvcc.ApartBytes {
+	if it.ValueBytes() < engine.ApartBytes {
 		return it.Iterator.Value()
 	}
 	began := time.Now()
@@ -157,8 +161,8 @@ func (p *prefetcher) iterate(r engine.Reader, span keyspace.Span) (engine.Iterat
 
 // Value implements engine.Iterator.
 func (it *prefetchingIterator) Value() []byte {
-	a := &it.ahead
-	if it.ValueBytes() >= mvcc.ApartBytes && a.Start != nil && bytes.Compare(it.Key(), a.Start) >= 0 {
+	a, long := &it.ahead, it.ValueBytes() >= engine.ApartBytes
+	if long && a.Start != nil && bytes.Compare(it.Key(), a.Start) >= 0 {
 		it.prefetcher.fetch(it.reader, func(u *mvcc.Upcoming) {
 			a.Start = u.AddSpan(it.reader, keyspace.Span{Start: it.Key(), End: a.End})
 		})

@@ -13,18 +13,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/storage"
 )
 
-// farDisk takes a millisecond for each read of a long value, as a volume in a cloud does.
+// farDisk takes about a millisecond for each read of a long value, as a volume in a cloud does.
 type farDisk struct {
 	// waits counts the reads that began while no other was in flight.
 	reads, waits, inFlight atomic.Int64
 }
 
 func (d *farDisk) files() vfs.FS {
+	latency := errorfs.RandomLatency(nil, time.Millisecond, 1, 0)
 	return errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind != errorfs.OpFileReadAt || !strings.HasSuffix(op.Path, ".blob") {
 			return nil
@@ -33,9 +37,8 @@ func (d *farDisk) files() vfs.FS {
 		if d.inFlight.Add(1) == 1 {
 			d.waits.Add(1)
 		}
-		time.Sleep(time.Millisecond)
-		d.inFlight.Add(-1)
-		return nil
+		defer d.inFlight.Add(-1)
+		return latency.MaybeError(op)
 	}))
 }
 
@@ -162,5 +165,26 @@ func TestPrefetchingFollowsTheReads(t *testing.T) {
 		if p.slow.Load() != window.want {
 			t.Errorf("after %+v: %v", window, p.slow.Load())
 		}
+	}
+}
+
+// hugeValues has a value of a MiB for each key.
+type hugeValues struct{ engine.Reader }
+
+func (hugeValues) SeekPrefix(_, seek []byte) (key, value []byte, err error) {
+	return seek, make([]byte, 1<<20), nil
+}
+
+// TestPrefetchingIsBounded: values that are much longer than expected end it early.
+func TestPrefetchingIsBounded(t *testing.T) {
+	p := prefetcher{total: new(atomic.Int64)}
+	p.slow.Store(true)
+	p.fetch(hugeValues{}, func(u *mvcc.Upcoming) {
+		for i := range 1000 {
+			u.Seeks = append(u.Seeks, keyspace.VersionKey(nil, farKey(i), 2))
+		}
+	})
+	if n := p.total.Load(); n > mvcc.UpcomingBytesMax>>20+prefetchesAtOnce {
+		t.Errorf("%d MiB were read", n)
 	}
 }

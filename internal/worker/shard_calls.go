@@ -37,7 +37,7 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 	}
 	if req.Range != nil {
 		p.AnyReplica, p.TimeoutMax = req.Range.Serializable, readTimeoutMax
-		p.Near = !p.AnyReplica && cs.readsNear(c, req.Range)
+		p.Near = !p.AnyReplica && cs.readsNear(&c.req, req.Range)
 	}
 	return p
 }
@@ -45,11 +45,11 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 // readsNear reports whether this node's replica is asked first, even if it does not lead. With
 // a revision of the oracle it may answer at once. Otherwise it has to ask its leader, which pays
 // if that saves the transfer of a long answer.
-func (cs *calls) readsNear(c *call, r *wire.RangeAt) bool {
+func (cs *calls) readsNear(req *Request, r *wire.RangeAt) bool {
 	if cs.shards().Oracle() == kv.SystemShard {
 		return r.IfClosed
 	}
-	return c.req.LongValues || r.MayBeLong()
+	return req.LongValues || r.MayBeLong()
 }
 
 // writes reports whether repeating a request could have a second effect.

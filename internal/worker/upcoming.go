@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/wire"
 )
@@ -36,8 +35,11 @@ func (w *Worker) AddUpcomingCall(req *Request, u *mvcc.Upcoming) {
 	if r == nil {
 		return
 	}
-	near := first.Range != nil && (first.Range.Serializable || first.Range.MayBeLong() ||
-		req.LongValues || m.Oracle() == kv.SystemShard)
+	var near bool
+	if rng := first.Range; rng != nil {
+		rng.IfClosed = true // as it will be if revisions come from the oracle
+		near = rng.Serializable || w.calls.readsNear(req, rng)
+	}
 	if near || r.Leading() {
 		r.AddUpcoming(&first, u)
 	}

@@ -26,7 +26,7 @@ var damageStep = flag.Int("damage-step", 13, "bytes between two that are damaged
 // chainValue is the value of a commit. Some are in blob files.
 func chainValue(number []byte) []byte {
 	if number[7]%5 == 0 {
-		return bytes.Repeat(number[7:], separateBytes)
+		return bytes.Repeat(number[7:], engine.ApartBytes)
 	}
 	return bytes.Repeat(number[7:], 40)
 }

@@ -37,9 +37,6 @@ const (
 	l0Compact = 4
 	l0Behind  = 12
 	l0Stop    = 24
-	// separateBytes is the length from which on values are in blob files, which compactions
-	// of their keys leave alone. Shorter ones are read more cheaply from tables.
-	separateBytes = 4 << 10
 	// blobDepthMax bounds the blob files that the values of neighboring keys are in. Over it
 	// a compaction writes the values again, in the order of their keys. That is rare: it takes
 	// much of the disk's time and space.

@@ -74,7 +74,7 @@ func newReclaimer() *reclaimer {
 // also rewrite single blob files, but would panic if one is damaged.
 func (r *reclaimer) separation() pebble.ValueSeparationPolicy {
 	policy := pebble.ValueSeparationPolicy{
-		Enabled: true, MinimumSize: separateBytes, MaxBlobReferenceDepth: blobDepthMax,
+		Enabled: true, MinimumSize: engine.ApartBytes, MaxBlobReferenceDepth: blobDepthMax,
 		TargetGarbageRatio: 1, // never
 	}
 	if r.movesValues.Load() {

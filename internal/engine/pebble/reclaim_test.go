@@ -16,8 +16,8 @@ import (
 
 // The values of these tests are in tables or in blob files.
 const (
-	shortValue = separateBytes - 24
-	longValue  = separateBytes + 24
+	shortValue = engine.ApartBytes - 24
+	longValue  = engine.ApartBytes + 24
 )
 
 // fillRandom sets a version of n keys to so many bytes that don't compress.
