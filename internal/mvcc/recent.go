@@ -109,7 +109,7 @@ func (r *Recent) applied(rev kv.Revision, writes []Write) {
 		w := &writes[i]
 		v := inFlight(w, rev)
 		if e := r.find(w.Key); e != nil {
-			v = r.keep(v, true, e.read)
+			v = r.replace(e, v)
 		}
 		if r.isListed(w.Key) {
 			r.listed.write(v)
@@ -161,24 +161,36 @@ func (r *Recent) find(key []byte) *remembered {
 // wants reports whether a read at a revision sees the newest version.
 func (r *Recent) wants(at kv.Revision) bool { return r != nil && !r.uncommitted && at >= r.through }
 
-// learn caches the engine's version of key. read means that its value was needed.
+// learn caches the engine's version of key, or that it has none. read means that its value
+// was needed.
 func (r *Recent) learn(v version, found, read bool) {
-	r.keep(v, found, read)
-	r.young[string(v.key)].read = read
+	v = r.withOwnValue(v, read)
+	v.key = bytes.Clone(v.key)
+	r.forget(v.key)
+	r.add(&remembered{v: v, found: found, read: read})
 }
 
-// keep caches a copy of a key's newest version, or that it has none, and returns the
-// copy. read means that its value, or the previous one, was read.
-func (r *Recent) keep(v version, found, read bool) version {
+// replace caches a copy of a new version in a young entry, and returns the copy.
+func (r *Recent) replace(e *remembered, v version) version {
+	v = r.withOwnValue(v, e.read)
+	v.key = e.v.key
+	r.bytes += len(v.Value) - len(e.v.Value)
+	*e = remembered{v: v, found: true}
+	if r.bytes > r.bounds.BytesMax/2 {
+		r.age()
+	}
+	return v
+}
+
+// withOwnValue returns a version with a value that lasts, or with none if that is too long.
+// read means that this value, or the previous one, was read.
+func (r *Recent) withOwnValue(v version, read bool) version {
 	if n := len(v.Value); n > r.bounds.ValueBytesMax || n > longValueBytes && !read {
 		v.Value, v.bare = nil, true
 	}
 	if !v.lasting {
 		v.Value, v.lasting = bytes.Clone(v.Value), true
 	}
-	v.key = bytes.Clone(v.key)
-	r.forget(v.key)
-	r.add(&remembered{v: v, found: found})
 	return v
 }
 
@@ -190,12 +202,17 @@ func (r *Recent) forget(key []byte) {
 	delete(r.old, string(key))
 }
 
+// age drops the old generation, and begins a young one.
+func (r *Recent) age() {
+	clear(r.old)
+	r.young, r.old, r.bytes = r.old, r.young, 0
+}
+
 func (r *Recent) add(e *remembered) {
-	if r.bytes += e.size(); r.bytes > r.bounds.BytesMax/2 {
-		clear(r.old)
-		r.young, r.old = r.old, r.young
-		r.bytes = e.size()
+	if r.bytes+e.size() > r.bounds.BytesMax/2 {
+		r.age()
 	}
+	r.bytes += e.size()
 	r.young[string(e.v.key)] = e
 }
 

@@ -62,7 +62,7 @@ func TestRecentIsBounded(t *testing.T) {
 	const bytesMax = 100 * (recentOverhead + 8)
 	r := NewRecent(RecentBounds{BytesMax: bytesMax}, kv.FirstRevision)
 	for i := range 1000 {
-		r.keep(version{key: fmt.Appendf(nil, "%08d", i)}, false, false)
+		r.learn(version{key: fmt.Appendf(nil, "%08d", i)}, false, false)
 		if n := len(r.young) + len(r.old); n > 101 {
 			t.Fatalf("%d keys are remembered, 100 fit", n)
 		}
@@ -73,8 +73,8 @@ func TestRecentIsBounded(t *testing.T) {
 	if _, _, known := r.lookup([]byte("00000001"), newest, true); known {
 		t.Error("key 1, never used again, is remembered")
 	}
-	r.keep(version{key: []byte("00000000")}, true, false)
-	r.keep(version{key: []byte("00000000")}, true, false)
+	r.learn(version{key: []byte("00000000")}, true, false)
+	r.learn(version{key: []byte("00000000")}, true, false)
 	if n := len(r.young) + len(r.old); n > 101 {
 		t.Errorf("%d keys after keeping one again", n)
 	}
@@ -118,7 +118,7 @@ func TestRecentClearForgetsAll(t *testing.T) {
 	r := NewRecent(RecentBounds{BytesMax: 4 * (recentOverhead + 1)}, kv.FirstRevision)
 	keys := []string{"a", "b", "c", "d"}
 	for _, key := range keys {
-		r.keep(version{key: []byte(key)}, true, false)
+		r.learn(version{key: []byte(key)}, true, false)
 	}
 	if len(r.young) == 0 || len(r.old) == 0 {
 		t.Fatalf("%d keys are young and %d old", len(r.young), len(r.old))
@@ -137,7 +137,7 @@ func TestRecentClearForgetsAll(t *testing.T) {
 func BenchmarkRecent(b *testing.B) {
 	r := NewRecent(roomy, kv.FirstRevision)
 	key := []byte("a key of some length")
-	r.keep(version{key: key}, true, false)
+	r.learn(version{key: key}, true, false)
 	b.ReportAllocs()
 	for b.Loop() {
 		r.lookup(key, newest, true)
