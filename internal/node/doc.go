@@ -25,7 +25,8 @@
 //
 // Goroutines: one thread for each worker, the ticker, which also sends greetings, the
 // log's writer, the transport's, one each for hub, mapKeeper, statusRounds, space and
-// scheduled backups, and one for each snapshot in transfer. Stop waits for all of them.
+// scheduled backups, one for each snapshot in transfer, and some for a moment to read ahead.
+// Stop waits for all of them.
 //
 // The directory:
 //
