@@ -102,10 +102,10 @@ func (c *overlayCursor) close() error {
 // is positioned at the newest such version.
 type engineCursor struct {
 	iter    engine.Iterator
+	layers  *layers
 	at      kv.Revision
 	reverse bool
 	started bool
-	bare    bool
 	// gap, if set, gets the newest version of each key that the cursor passes.
 	gap *gap
 	// prefix is the encoded current key; target is a buffer.
@@ -120,7 +120,7 @@ func newEngineCursor(l *layers, keys kv.Range, reverse bool) (*engineCursor, err
 	if err != nil {
 		return nil, err
 	}
-	return &engineCursor{iter: iter, at: l.at, reverse: reverse, bare: l.bare}, nil
+	return &engineCursor{iter: iter, layers: l, at: l.at, reverse: reverse}, nil
 }
 
 func (c *engineCursor) version() version { return c.current }
@@ -159,7 +159,10 @@ func (c *engineCursor) forward() (found bool, err error) {
 				return false, err
 			}
 		}
-		if newest {
+		switch {
+		case newest && c.current.bare: // the cache needs more than the key
+			c.gap.full, c.gap = true, nil
+		case newest:
 			c.gap.add(&c.current)
 		}
 		if rev <= c.at {
@@ -242,7 +245,7 @@ func (c *engineCursor) ascend() error {
 
 // isLong reports whether a version is too long to read unless its value is needed.
 // Tombstones are never long: they have one byte.
-func isLong(it engine.Iterator) bool { return it.ValueBytes() > longValueBytes }
+func isLong(it engine.Iterator) bool { return it.ValueBytes() >= engine.ApartBytes }
 
 // take reads the version at the iterator.
 func (c *engineCursor) take(prefix []byte, rev kv.Revision) error {
@@ -250,7 +253,7 @@ func (c *engineCursor) take(prefix []byte, rev kv.Revision) error {
 	if err != nil {
 		return err
 	}
-	if c.bare && isLong(c.iter) {
+	if (c.layers.bare || c.layers.counting) && isLong(c.iter) {
 		c.prefix = append(c.prefix[:0], prefix...)
 		c.current = version{key: key, mod: rev, bare: true}
 		return nil

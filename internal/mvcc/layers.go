@@ -51,6 +51,8 @@ type layers struct {
 	deleted bool
 	// bare makes scan leave out long values, for callers that need only the keys.
 	bare bool
+	// counting does the same, but uses the cache of ranges. It may be set during a scan.
+	counting bool
 	// lazy makes scan leave out values that need a read each. complete reads one.
 	lazy bool
 	// cleared are ranges that are empty below the overlay from a revision on.

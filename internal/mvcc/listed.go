@@ -205,7 +205,7 @@ type gap struct {
 	found []*listedVersion
 	bytes int
 	since kv.Revision
-	// last is the last key that was read. full means that there is no room for more.
+	// last is the last key that was read. full means that no more are added.
 	last []byte
 	full bool
 }

@@ -125,7 +125,7 @@ const bytesPerKey = 128
 // the others can be counted without reading them, and puts the rest of r back.
 func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 	countable := l.counts != nil && !p.onlyCounts()
-	l.lazy = true
+	l.lazy, l.counting = true, p.onlyCounts()
 	for v, err := range l.scan(r, p.req.Reverse) {
 		if err != nil {
 			return seen, err
@@ -144,6 +144,7 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 			p.rest = nil
 			return seen, p.err
 		}
+		l.counting = p.onlyCounts()
 		if seen += 1 + len(v.Value)/bytesPerKey; seen >= keysMax {
 			p.putBack(r, v.key)
 			return seen, nil

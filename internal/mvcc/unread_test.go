@@ -1,0 +1,57 @@
+package mvcc
+
+import (
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/rangestat"
+)
+
+// valueCounter counts the values that its iterators read.
+type valueCounter struct {
+	engine.Reader
+	values *int
+}
+
+func (c valueCounter) NewIter(lower, upper []byte) (engine.Iterator, error) {
+	it, err := c.Reader.NewIter(lower, upper)
+	return countingIterator{it, c.values}, err
+}
+
+type countingIterator struct {
+	engine.Iterator
+	values *int
+}
+
+func (it countingIterator) Value() []byte {
+	*it.values++
+	return it.Iterator.Value()
+}
+
+// Keys that are only counted cost no read of their long values, and the cache of ranges is
+// right about them afterwards.
+func TestCountsReadNoLongValues(t *testing.T) {
+	const keys = "ABCDEFGH"
+	r := valueCounter{lettered(t, keys), new(int)}
+	counts := rangestat.New(rangestat.DefaultBounds(), kv.Range{}, 9)
+	if _, err := CountBlocks(r, counts, 100); err != nil || *r.values != 0 {
+		t.Errorf("%d values are read for the counts: %v", *r.values, err)
+	}
+	bounds := roomy
+	bounds.ListedBytesMax = 1 << 20
+	v := View{Reader: r, Recent: NewRecent(bounds, 9)}
+	page, err := v.Range(kv.RangeRequest{Limit: 2, WantCount: true})
+	if err != nil || page.Count != int64(len(keys)) || *r.values != 2 {
+		t.Errorf("%d values are read for a page of 2 out of %d: %v", *r.values, page.Count, err)
+	}
+	all, err := v.Range(kv.RangeRequest{KeysOnly: true})
+	if err != nil || len(all.KVs) != len(keys) {
+		t.Fatalf("%d keys: %v", len(all.KVs), err)
+	}
+	for _, pair := range all.KVs {
+		if pair.Version != 1 {
+			t.Errorf("%q has version %d", pair.Key, pair.Version)
+		}
+	}
+}
