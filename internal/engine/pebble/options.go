@@ -40,7 +40,7 @@ const (
 	// blobDepthMax bounds the blob files that the values of neighboring keys are in. Over it
 	// a compaction writes the values again, in the order of their keys. That is rare: it takes
 	// much of the disk's time and space.
-	blobDepthMax = 1000
+	blobDepthMax = 4000
 	// A flush writes tables of half a memtable, but tableBytesMin at least. They double in
 	// size down to the levels with tableBytesMax. Each file costs syncs, and a line of the
 	// ledger.
