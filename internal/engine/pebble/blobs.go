@@ -74,24 +74,29 @@ func (e *Engine) readBlobs() (*blobFiles, error) {
 	if err != nil {
 		return nil, e.openDamage(err)
 	}
-	var damaged []error
+	var checks []func() error
 	for f := range db.DebugCurrentVersion().BlobFiles.All() {
-		number := uint64(f.Physical.FileNum)
+		number, size := uint64(f.Physical.FileNum), f.Physical.Size
 		found.numbers[number] = true
-		path := e.path(number, blobSuffix)
-		switch info, err := files.Stat(path); {
-		case errors.Is(err, fs.ErrNotExist):
-			damaged = append(damaged, damageAt(path, 0, "the file is missing"))
-		case err != nil:
-			damaged = append(damaged, wrap(err, "read "+path))
-		case uint64(info.Size()) != f.Physical.Size:
-			damaged = append(damaged, damageAt(path, info.Size(), fmt.Sprintf(
-				"the file ends here, it had %d bytes", f.Physical.Size)))
-		default:
-			damaged = append(damaged, checkEnd(files, path))
-		}
+		checks = append(checks, func() error {
+			return checkBlobFile(files, e.path(number, blobSuffix), size)
+		})
 	}
-	return found, errors.Join(errors.Join(damaged...), wrap(db.Close(), "close "+e.dir))
+	return found, errors.Join(runChecks(checks), wrap(db.Close(), "close "+e.dir))
+}
+
+// checkBlobFile checks that a blob file exists, and has its size and its footer.
+func checkBlobFile(files vfs.FS, path string, size uint64) error {
+	switch info, err := files.Stat(path); {
+	case errors.Is(err, fs.ErrNotExist):
+		return damageAt(path, 0, "the file is missing")
+	case err != nil:
+		return wrap(err, "read "+path)
+	case uint64(info.Size()) != size:
+		return damageAt(path, info.Size(),
+			fmt.Sprintf("the file ends here, it had %d bytes", size))
+	}
+	return checkEnd(files, path)
 }
 
 // checkEnd verifies the footer of a blob file.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+	"sync"
 
 	"github.com/miruvor/miruvor/internal/engine"
 )
@@ -16,20 +17,43 @@ const compareBytesMax = engine.OpenCheckBytes
 // compareTables checks that the files are the tables in the ledger. It changes nothing.
 // Missing ones are obsolete, or noticed later.
 func (e *Engine) compareTables(l *ledger) error {
-	var found []error
+	var checks []func() error
 	left := int64(compareBytesMax)
 	for _, number := range l.numbers() {
 		sum, _ := l.get(number)
 		left -= sum.size
-		err := e.compareTable(e.path(number, tableSuffix), sum, left >= 0)
-		if errors.Is(err, fs.ErrNotExist) {
-			err = e.compareTable(e.path(number, blobSuffix), sum, left >= 0)
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			found = append(found, err)
-		}
+		all := left >= 0
+		checks = append(checks, func() error {
+			err := e.compareTable(e.path(number, tableSuffix), sum, all)
+			if errors.Is(err, fs.ErrNotExist) {
+				err = e.compareTable(e.path(number, blobSuffix), sum, all)
+			}
+			if errors.Is(err, fs.ErrNotExist) {
+				return nil
+			}
+			return err
+		})
 	}
-	return errors.Join(found...)
+	return runChecks(checks)
+}
+
+// checksAtOnce is how many files are checked at a time. There may be thousands, and each
+// check waits for the disk.
+const checksAtOnce = 8
+
+// runChecks runs checks of files, and joins their errors in the order of the list.
+func runChecks(checks []func() error) error {
+	errs := make([]error, len(checks))
+	var running sync.WaitGroup
+	for first := range min(len(checks), checksAtOnce) {
+		running.Go(func() {
+			for i := first; i < len(checks); i += checksAtOnce {
+				errs[i] = checks[i]()
+			}
+		})
+	}
+	running.Wait()
+	return errors.Join(errs...)
 }
 
 // compareTable compares a file with its checksums: all of it, or its size and its end.

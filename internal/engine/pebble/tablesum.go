@@ -28,7 +28,8 @@ func (s tableSum) matches(f vfs.File, all bool) (bool, error) {
 		from, want = 0, s.whole
 	}
 	h := crc32.New(castagnoli)
-	_, err = io.CopyBuffer(h, io.NewSectionReader(f, from, s.size-from), make([]byte, 256<<10))
+	buf := make([]byte, min(s.size-from+1, chunkBytes))
+	_, err = io.CopyBuffer(h, io.NewSectionReader(f, from, s.size-from), buf)
 	return h.Sum32() == want, err
 }
 
