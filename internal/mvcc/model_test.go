@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -296,6 +297,9 @@ func (g *generator) op(depth int) kv.Op {
 		put := &kv.PutRequest{Key: g.key(), PrevKV: g.oneIn(2)}
 		if put.IgnoreValue = g.oneIn(5); !put.IgnoreValue {
 			put.Value = bytes.Repeat([]byte{'u' + byte(g.IntN(4))}, g.IntN(4))
+			if g.oneIn(8) { // from ApartBytes on some reads leave it out, later some caches
+				put.Value = bytes.Repeat(put.Value, engine.ApartBytes)
+			}
 		}
 		if put.IgnoreLease = g.oneIn(5); !put.IgnoreLease {
 			put.Lease = kv.LeaseID(g.Int64N(3))

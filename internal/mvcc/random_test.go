@@ -87,7 +87,7 @@ func newLeader(t *testing.T, seed uint64, e engine.Engine) *leader {
 		// So little that it forgets all the time, and some values are too long.
 		recent: NewRecent(RecentBounds{
 			BytesMax: 4 * recentOverhead, ValueBytesMax: 2,
-			ListedBytesMax: int(seed%16) * listedOverhead,
+			ListedBytesMax: int(seed%16)*listedOverhead + int(seed%3)*longValueBytes,
 		}, kv.FirstRevision),
 		counts: rangestat.New(rangestat.Bounds{BlockKeys: 1, ChangesMax: 9, GapKeys: 1},
 			kv.Range{}, kv.FirstRevision),
