@@ -20,6 +20,8 @@ type prefetcher struct {
 	// slow is the verdict on the last window of reads, meanBytes the size of their values.
 	slow      atomic.Bool
 	meanBytes atomic.Int64
+	// cached is how many of the owner's next reads are quick only because of the last fetch.
+	cached atomic.Int64
 
 	mu sync.Mutex
 	// These count the current window.
@@ -31,7 +33,7 @@ const (
 	slowRead      = 50 * time.Microsecond
 	readTimeAByte = 2 * time.Nanosecond
 	// Prefetching begins if slowToBegin reads of a window are slow, and goes on while
-	// slowToGoOn are. Each prefetched version is read again, and quickly.
+	// slowToGoOn are.
 	readsWindow = 128
 	slowToBegin = 16
 	slowToGoOn  = 8
@@ -47,13 +49,24 @@ type timedRead struct {
 	bytes int
 }
 
-// observe counts a read.
+func (r timedRead) isSlow() bool { return r.took > slowRead+time.Duration(r.bytes)*readTimeAByte }
+
+// observe is called with each read of the owner.
 func (p *prefetcher) observe(r timedRead) {
+	if !r.isSlow() && p.cached.Load() > 0 {
+		p.cached.Add(-1)
+		return
+	}
+	p.count(r)
+}
+
+// count adds a read to the window.
+func (p *prefetcher) count(r timedRead) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.reads++
 	p.bytes += r.bytes
-	if r.took > slowRead+time.Duration(r.bytes)*readTimeAByte {
+	if r.isSlow() {
 		p.slowReads++
 	}
 	if p.reads < readsWindow {
@@ -76,6 +89,7 @@ func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
 	}
 	var taken, size atomic.Int64
 	var readers sync.WaitGroup
+	p.cached.Store(0)
 	end := time.Now().Add(prefetchMax)
 	for range min(len(u.Seeks), prefetchesAtOnce) {
 		readers.Go(func() {
@@ -85,7 +99,8 @@ func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
 					return
 				}
 				read := mvcc.Prefetch(r, u.Seeks[i])
-				p.observe(timedRead{time.Since(began), read})
+				p.count(timedRead{time.Since(began), read})
+				p.cached.Add(1)
 				p.total.Add(1)
 				size.Add(int64(read))
 			}

@@ -42,7 +42,7 @@ func (d *farDisk) files() vfs.FS {
 	}))
 }
 
-const farValues = 1500
+const farValues = 1800
 
 func farKey(i int) []byte   { return fmt.Appendf(nil, "%05d", i) }
 func farValue(i int) []byte { return bytes.Repeat(farKey(i), 2000) }
@@ -87,7 +87,7 @@ func TestColdReadsShareTheirWaits(t *testing.T) {
 		test.read()
 		reads, waits = disk.reads.Load()-reads, disk.waits.Load()-waits
 		t.Logf("%s: %v, %d waits for %d reads", test.name, time.Since(began), waits, reads)
-		if reads < farValues*9/10 || waits > reads/2 {
+		if reads < farValues*9/10 || waits > reads/3 {
 			t.Errorf("%s: %d waits for %d reads", test.name, waits, reads)
 		}
 	}
@@ -114,7 +114,7 @@ func (c *testCluster) putFarValues() {
 func (c *testCluster) listFarValues() {
 	for i := 0; i < farValues; {
 		page, err := c.nodes[0].Range(c.t.Context(),
-			kv.RangeRequest{Range: kv.Range{Start: farKey(i)}, Limit: 100})
+			kv.RangeRequest{Range: kv.Range{Start: farKey(i)}, Limit: 300})
 		if err != nil || len(page.KVs) == 0 {
 			c.t.Fatalf("no keys from %d on: %v", i, err)
 		}
