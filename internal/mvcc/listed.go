@@ -259,15 +259,25 @@ func (g *gap) close(all bool, end []byte) {
 	l.since = max(l.since, g.since)
 }
 
+// hasPlace reports whether include would add a range that begins at a key.
+func (l *listed) hasPlace(start []byte) bool {
+	if len(l.ranges) < listedRangesMax {
+		return true
+	}
+	i, _ := l.find(start)
+	return i > 0 && bytes.Equal(l.ranges[i-1].End, start)
+}
+
 // include adds a range that overlaps no other. It reports false if there are too many.
 func (l *listed) include(r kv.Range) bool {
+	if !l.hasPlace(r.Start) {
+		return false
+	}
 	i, _ := l.find(r.Start)
 	r.End = bytes.Clone(r.End)
 	if i > 0 && bytes.Equal(l.ranges[i-1].End, r.Start) {
 		i--
 		l.ranges[i].End = r.End
-	} else if len(l.ranges) >= listedRangesMax {
-		return false
 	} else {
 		r.Start = bytes.Clone(r.Start)
 		l.ranges = slices.Insert(l.ranges, i, r)

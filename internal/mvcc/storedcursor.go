@@ -84,7 +84,7 @@ func (c *storedCursor) enter() {
 		return
 	}
 	if known && !c.layers.recent.uncommitted {
-		c.gap = &gap{listed: c.listed, start: part.Start}
+		c.gap = &gap{listed: c.listed, start: part.Start, full: !c.listed.hasPlace(part.Start)}
 		c.stored.gap = c.gap
 	}
 }
