@@ -205,6 +205,9 @@ func TestBlobFilesGiveSpaceBack(t *testing.T) {
 	// A process that ends now leaves that to the next.
 	noErr(t, e.Close())
 	e = mustOpen(t, Options{FS: disk, MemtableBytes: 1 << 20, Compression: engine.Uncompressed})
+	if again, _ := e.DiskUsage(); again < left*9/10 {
+		t.Errorf("the next process counts %d bytes of %d", again, left)
+	}
 	if !e.hasLeftovers() || !e.reclaimer.running {
 		t.Errorf("the next process leaves it too: %v", e.Metrics())
 	}

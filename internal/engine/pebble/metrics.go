@@ -10,11 +10,17 @@ import (
 // prevent their flush.
 func (e *Engine) DiskUsage() (bytes, inUse int64) {
 	m := e.db.Metrics()
-	used := m.DiskSpaceUsage() + uint64(e.durable.unflushed.Load()+e.durable.flushing.Load())
+	used := filesBytes(m) + uint64(e.durable.unflushed.Load()+e.durable.flushing.Load())
 	idle := unreferencedBytes(m) + m.BlobFiles.ObsoleteSize + m.BlobFiles.ZombieSize +
 		m.WAL.ObsoletePhysicalSize + m.Table.ObsoleteSize + m.Table.ZombieSize +
 		m.Table.Garbage.PointDeletionsBytesEstimate + m.Table.Garbage.RangeDeletionsBytesEstimate
 	return int64(used), int64(used - min(idle, used))
+}
+
+// filesBytes returns the size of all files. Of the blob files that are in use, Pebble's own sum
+// has only the changes since it was opened.
+func filesBytes(m *pebble.Metrics) uint64 {
+	return m.DiskSpaceUsage() - m.BlobFiles.Local.LiveSize + m.BlobFiles.LiveSize
 }
 
 // SpanBytes implements engine.Engine.
@@ -46,7 +52,7 @@ func (e *Engine) IsBehind() bool {
 func (e *Engine) Metrics() map[string]float64 {
 	m := e.db.Metrics()
 	return map[string]float64{
-		"disk_bytes":               float64(m.DiskSpaceUsage()),
+		"disk_bytes":               float64(filesBytes(m)),
 		"memtable_bytes":           float64(m.MemTable.Size),
 		"tables":                   float64(m.Total().TablesCount),
 		"l0_tables":                float64(m.Levels[0].TablesCount),
