@@ -84,7 +84,7 @@ type keyRange struct {
 func addKeyRange(cmd *cobra.Command) *keyRange {
 	r := &keyRange{keySyntax: addKeySyntax(cmd), cmd: cmd}
 	cmd.Flags().StringVar(&r.prefix, "prefix", "", "the keys that begin with this")
-	cmd.Flags().StringVar(&r.start, "start", "", "the keys from this one on")
+	cmd.Flags().StringVar(&r.start, "start", "", "the keys from this one on, in place of a prefix")
 	cmd.Flags().StringVar(&r.end, "end", "", "the keys before this one")
 	return r
 }

@@ -25,6 +25,9 @@ func (c *Client) Nodes(ctx context.Context) ([]kv.NodeStatus, error) {
 func (c *Client) Cluster(ctx context.Context) (overview.View, error) {
 	var view overview.View
 	err := c.exchange(ctx, http.MethodGet, "/v1/cluster", nil, &view)
+	for i := 0; i < len(view.Shards) && err == nil; i++ {
+		view.Shards[i].ShardStatus, err = view.Shards[i].Decode()
+	}
 	return view, err
 }
 

@@ -12,7 +12,7 @@ import (
 // BenchmarkIdleShards measures the cost of a put to one shard beside idle shards, and
 // of a tick of all shards.
 func BenchmarkIdleShards(b *testing.B) {
-	for _, shards := range []int{2, 64, 1024, 10_000} {
+	for _, shards := range []int{2, 64, 1024} {
 		begin := func(b *testing.B) *scene {
 			s := newScene(b, 1, placement.Layout{
 				Nodes: []kv.NodeID{1}, Shards: shards, Replicas: 1,
