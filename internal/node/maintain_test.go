@@ -48,7 +48,10 @@ func TestMoveLeader(t *testing.T) {
 	c := newClusterOf(t, 4, Cluster{Shards: 3, SplitAt: [][]byte{{'g'}, {'p'}}},
 		Config{Durability: DurabilityMemory, hooks: steady})
 	c.awaitAll()
-	c.await("the first node to lead", func() error { return c.led(1, kv.SystemShard) })
+	c.await("the first node to lead", func() error {
+		// A leadership that came to it only after the move would stay there.
+		return errors.Join(c.led(1, kv.SystemShard), c.led(1, 1))
+	})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	for what, test := range map[string]struct {
