@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,8 @@ import (
 type prefetcher struct {
 	// total counts the versions that were read ahead.
 	total *atomic.Int64
+	// timeMax is the time after which a fetch begins no more reads.
+	timeMax time.Duration
 	// slow is the verdict on the last window of reads, meanBytes the size of their values.
 	slow      atomic.Bool
 	meanBytes atomic.Int64
@@ -39,9 +42,15 @@ const (
 	slowToGoOn  = 8
 	// prefetchesAtOnce is how many reads one prefetcher has in flight.
 	prefetchesAtOnce = 16
-	// prefetchMax is the time after which it begins no more: a worker's heartbeats wait.
+	// prefetchMax is the usual timeMax: a worker's heartbeats wait meanwhile.
 	prefetchMax = 50 * time.Millisecond
 )
+
+func (r *resources) newPrefetcher() *prefetcher {
+	return &prefetcher{
+		total: &r.measured.prefetched, timeMax: cmp.Or(r.cfg.hooks.prefetchMax, prefetchMax),
+	}
+}
 
 // timedRead is a read that has ended.
 type timedRead struct {
@@ -90,7 +99,7 @@ func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
 	var taken, size atomic.Int64
 	var readers sync.WaitGroup
 	p.cached.Store(0)
-	end := time.Now().Add(prefetchMax)
+	end := time.Now().Add(p.timeMax)
 	for range min(len(u.Seeks), prefetchesAtOnce) {
 		readers.Go(func() {
 			for {

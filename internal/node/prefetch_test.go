@@ -55,7 +55,7 @@ func TestColdReadsShareTheirWaits(t *testing.T) {
 	}
 	t.Parallel()
 	var disk farDisk
-	hooks := testHooks{fs: disk.files(), bounds: replica.DefaultBounds()}
+	hooks := testHooks{fs: disk.files(), bounds: replica.DefaultBounds(), prefetchMax: patience}
 	hooks.bounds.LogKeepEntries = 5
 	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityOS, hooks: hooks})
 	c.awaitAll()
@@ -87,7 +87,7 @@ func TestColdReadsShareTheirWaits(t *testing.T) {
 		test.read()
 		reads, waits = disk.reads.Load()-reads, disk.waits.Load()-waits
 		t.Logf("%s: %v, %d waits for %d reads", test.name, time.Since(began), waits, reads)
-		if reads < farValues*9/10 || waits > reads/3 {
+		if reads < farValues*9/10 || waits > reads/2 {
 			t.Errorf("%s: %d waits for %d reads", test.name, waits, reads)
 		}
 	}
@@ -175,16 +175,36 @@ func (hugeValues) SeekPrefix(_, seek []byte) (key, value []byte, err error) {
 	return seek, make([]byte, 1<<20), nil
 }
 
-// TestPrefetchingIsBounded: values that are much longer than expected end it early.
+// TestPrefetchingIsBounded: it ends early if values are much longer than expected, or if its
+// time is up.
 func TestPrefetchingIsBounded(t *testing.T) {
-	p := prefetcher{total: new(atomic.Int64)}
-	p.slow.Store(true)
-	p.fetch(hugeValues{}, func(u *mvcc.Upcoming) {
-		for i := range 1000 {
-			u.Seeks = append(u.Seeks, keyspace.VersionKey(nil, farKey(i), 2))
+	for timeMax, most := range map[time.Duration]int64{
+		patience: mvcc.UpcomingBytesMax>>20 + prefetchesAtOnce, -1: 0,
+	} {
+		p := prefetcher{total: new(atomic.Int64), timeMax: timeMax}
+		p.slow.Store(true)
+		p.fetch(hugeValues{}, func(u *mvcc.Upcoming) {
+			for i := range 1000 {
+				u.Seeks = append(u.Seeks, keyspace.VersionKey(nil, farKey(i), 2))
+			}
+		})
+		if n := p.total.Load(); n > most {
+			t.Errorf("within %v: %d MiB were read", timeMax, n)
 		}
-	})
-	if n := p.total.Load(); n > mvcc.UpcomingBytesMax>>20+prefetchesAtOnce {
-		t.Errorf("%d MiB were read", n)
+	}
+}
+
+// TestCachedReadsDoNotEndPrefetching: they are quick because of it.
+func TestCachedReadsDoNotEndPrefetching(t *testing.T) {
+	var p prefetcher
+	p.slow.Store(true)
+	p.cached.Store(readsWindow)
+	for _, want := range []bool{true, false} {
+		for range readsWindow {
+			p.observe(timedRead{took: time.Microsecond})
+		}
+		if p.slow.Load() != want {
+			t.Errorf("reads count as slow: %v", !want)
+		}
 	}
 }

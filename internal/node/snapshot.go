@@ -35,7 +35,7 @@ func (d *snapshotSender) send(
 	case <-ctx.Done():
 		return kv.ErrStopped
 	}
-	pairs := snapshotPairs(s, &prefetcher{total: &d.measured.prefetched})
+	pairs := snapshotPairs(s, d.newPrefetcher())
 	return t.SendSnapshot(ctx, s.To, s.Header, d.pacer.pace(ctx, pairs))
 }
 

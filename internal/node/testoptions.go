@@ -26,6 +26,8 @@ type testHooks struct {
 	// sizesPause is the time between two measurements of the shards. By default a busy
 	// machine makes it longer.
 	sizesPause time.Duration
+	// prefetchMax replaces the constant: a busy machine reads less in that time.
+	prefetchMax time.Duration
 }
 
 // TestOptions are for tests in other packages and the processes that they start. Zero

@@ -49,7 +49,7 @@ type waiter struct {
 func newThread(n *Node, index int) *thread {
 	t := &thread{
 		node: n, index: index, waiting: map[uint64]*waiter{},
-		prefetcher: &prefetcher{total: &n.measured.prefetched},
+		prefetcher: n.newPrefetcher(),
 	}
 	t.inbox.ready.L = &t.inbox.mu
 	t.spare.New = func() any { return &waiter{ch: make(chan worker.Reply, 1)} }
