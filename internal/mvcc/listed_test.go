@@ -1,0 +1,48 @@
+package mvcc
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// With listedRangesMax ranges there is only place for one that continues another.
+func TestListedRangesAreBounded(t *testing.T) {
+	key := func(i int) []byte { return fmt.Appendf(nil, "%06d", i) }
+	const last = 10 * listedRangesMax
+	for _, c := range []struct {
+		name       string
+		start, end int
+		fits       bool
+		ranges     int
+	}{
+		{"before all", 0, 1, false, listedRangesMax},
+		{"between two", 16, 17, false, listedRangesMax},
+		{"after all", last + 6, last + 7, false, listedRangesMax},
+		{"continues the first", 15, 17, true, listedRangesMax},
+		{"continues the last", last + 5, last + 7, true, listedRangesMax},
+		{"joins two", 15, 20, true, listedRangesMax - 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			l := newListed(1 << 20)
+			for i := 10; i <= last; i += 10 {
+				if !l.hasPlace(key(i)) || !l.include(kv.Range{Start: key(i), End: key(i + 5)}) {
+					t.Fatalf("no place beside %d ranges", len(l.ranges))
+				}
+			}
+			r := kv.Range{Start: key(c.start), End: key(c.end)}
+			place, included := l.hasPlace(r.Start), l.include(r)
+			_, found := l.find(r.Start)
+			if place != c.fits || included != c.fits || found != c.fits {
+				t.Errorf("has place: %v, included: %v, found: %v", place, included, found)
+			}
+			if len(l.ranges) != c.ranges {
+				t.Errorf("%d ranges, want %d", len(l.ranges), c.ranges)
+			}
+			if got, want := l.hasPlace(key(2)), c.ranges < listedRangesMax; got != want {
+				t.Errorf("place for another: %v, want %v", got, want)
+			}
+		})
+	}
+}
