@@ -1,0 +1,86 @@
+package scenarios
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/raftlog"
+	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/sim"
+)
+
+// revive makes the copies on a stopped node the only voters of their shards. It is the part of
+// `miruvor recover --lost` that is in the core. Package node has the rest, and tests it.
+func (h *node) revive() {
+	log, err := raftlog.Open(raftlog.Options{
+		FS: h.FS(), Dir: sim.LogDir, Logger: slog.New(slog.DiscardHandler),
+	})
+	h.st.must(err)
+	e := h.Engine()
+	b := e.NewBatch()
+	for _, s := range h.st.Shards() {
+		h.st.must(replica.Revive(b, e, log, s.ID, h.ID))
+	}
+	h.st.must(errors.Join(b.Commit(), e.Flush(), log.Close()))
+}
+
+// outlive ends all nodes, when h has the write z=2 in its log and does not know that it is
+// committed.
+func (st *cluster) outlive(h *node) {
+	l := st.leader(2)
+	l.put("a", "1")
+	l.put("z", "1")
+	st.Wait(time.Second)
+	known := h.Replica(2).Status().Commit
+	st.Drop = func(m *sim.Message) bool {
+		r := m.RaftOf(2)
+		return r != nil && m.To == h.ID && r.Msg.GetCommit() > known
+	}
+	l.put("z", "2")
+	if commit := h.Replica(2).Status().Commit; commit != known {
+		st.Failf("%v knows that %d is committed", h.ID, commit)
+	}
+	for _, n := range st.nodes {
+		n.Crash()
+	}
+	st.Heal()
+}
+
+// A revived copy commits its whole log, at whichever step of that the power fails. Its shards
+// then get new replicas: on an empty node, and on one that comes back with its old copies.
+func TestRevivedCopySurvivesCrashes(t *testing.T) {
+	for step, more := 1, true; more; step++ {
+		more = false
+		t.Run(fmt.Sprint("step ", step), func(t *testing.T) {
+			prove(t, many(2), func(st *cluster) {
+				h := st.others(st.leader(2))[0]
+				st.outlive(h)
+				st.others(h)[0].Wipe()
+				h.revive()
+
+				h.Start()
+				h.CrashAfter(step)
+				o := h.ask(puts("b", "1", "y", "1"))
+				st.Until("a crash or an answer", 10*time.Second, func() bool {
+					return !h.Runs() || o.reply != nil
+				})
+				more = o.reply == nil
+				h.Crash()
+				h.Start()
+				st.Until("a leader", 10*time.Second, func() bool { return st.leaderOf(2) == h })
+				h.expect("a", "1")
+				h.expect("z", "2")
+				h.expect("b", h.get("y"))
+				if o.reply != nil {
+					st.must(o.reply.Err)
+					h.expect("b", "1")
+				}
+				h.put("z", "3")
+				st.agree()
+			})
+		})
+	}
+}
