@@ -133,10 +133,6 @@ var mutations = []mutation{
 		"case rng.IfClosed && w.revision() <= f.closed.upTo:", "case rng.IfClosed:",
 	},
 	{
-		"follower-reads-compacted", "internal/worker/calls.go",
-		"part.Revision >= cs.revisions.compacted", "part.Revision >= 0",
-	},
-	{
 		"follower-behind", "internal/replica/followerreads.go",
 		"if w.index == 0 || w.index > f.state.applied.Index {", "if w.index == 0 {",
 	},

@@ -12,14 +12,6 @@ var idleMutations = []mutation{
 		"		h.Index == i.state.applied.Index && ", "		",
 	},
 	{
-		"sleep-forgets-promise", "internal/replica/sleep.go",
-		"	i.leaderLease.promise(heardAt, i.cfg.Timing.Lease)\n", "",
-	},
-	{
-		"sleep-without-answers", "internal/worker/bundles_sent.go",
-		"b.leaders == nil || b.isLate(now, &cfg.Timing) {", "b.leaders == nil {",
-	},
-	{
 		"idle-with-locks", "internal/replica/locks.go",
 		"func (l *locks) pending() bool { return len(l.order) > 0 }",
 		"func (l *locks) pending() bool { return false }",

@@ -56,7 +56,7 @@ func TestMutations(t *testing.T) {
 	for _, m := range allMutations() {
 		hunt(m.name, path.Dir(m.file), m.build, "")
 	}
-	for _, m := range mutant.All() {
+	for _, m := range mutant.FoundBySeeds() {
 		hunt(m.String(), "mutant", mutanttest.Binary, m.String())
 	}
 	t.Logf("\n| bug | where | seeds, and what was seen |\n|---|---|---|\n%s", &table)

@@ -105,12 +105,27 @@ const (
 	ListOldKeys
 	// KeepLists keeps ranges in memory when a snapshot replaces them.
 	KeepLists
+
+	// Seeds do not find the bugs from here on. A scenario names each.
+
+	// SleepForgetsPromise wakes a follower without the promise that it gave in its sleep.
+	SleepForgetsPromise
+	// SleepWithoutAnswers lets leaders sleep on, and close revisions, although no
+	// follower answers.
+	SleepWithoutAnswers
+	// FollowerReadsCompacted lets a follower read below a floor that it has not heard of.
+	FollowerReadsCompacted
 )
 
-// All are the mutants that the simulator must catch.
-func All() []Mutant {
-	all := make([]Mutant, 0, len(names))
-	for m := AnswerBeforeCommit; m <= KeepLists; m++ {
+// All are the mutants.
+func All() []Mutant { return upTo(Mutant(len(names) - 1)) }
+
+// FoundBySeeds are the mutants that the simulator must catch. They are the first of All.
+func FoundBySeeds() []Mutant { return upTo(KeepLists) }
+
+func upTo(last Mutant) []Mutant {
+	all := make([]Mutant, 0, last)
+	for m := AnswerBeforeCommit; m <= last; m++ {
 		all = append(all, m)
 	}
 	return all
@@ -128,6 +143,7 @@ var names = [...]string{
 	"deliver-half", "resume-late", "stale-recent", "tell-in-flight", "tell-applied",
 	"forget-alarms", "read-half-cleared", "close-half-cleared", "write-half-cleared",
 	"count-late", "keep-counts", "list-old-keys", "keep-lists",
+	"sleep-forgets-promise", "sleep-without-answers", "follower-reads-compacted",
 }
 
 func (m Mutant) String() string { return names[m] }

@@ -393,6 +393,15 @@ func (s *reads) len() int {`,
 `,
 	},
 	{
+		"internal/replica/sleep.go",
+		`	i.leaderLease.promise(heardAt, i.cfg.Timing.Lease)
+`,
+		`	if !mutant.Is(mutant.SleepForgetsPromise) {
+		i.leaderLease.promise(heardAt, i.cfg.Timing.Lease)
+	}
+`,
+	},
+	{
 		"internal/replica/snapshot.go",
 		"\tmeta := s.snapshotMeta()",
 		`	meta := s.snapshotMeta()
@@ -460,6 +469,16 @@ func (s *reads) len() int {`,
 	}
 	pos := max(w.pos, after)
 `,
+	},
+	{
+		"internal/worker/bundles_sent.go",
+		"b.isLate(now, &cfg.Timing) {",
+		"b.isLate(now, &cfg.Timing) && !mutant.Is(mutant.SleepWithoutAnswers) {",
+	},
+	{
+		"internal/worker/calls.go",
+		"part.Revision >= cs.revisions.compacted",
+		"part.Revision >= cs.revisions.compacted || mutant.Is(mutant.FollowerReadsCompacted)",
 	},
 	{
 		"internal/worker/coordinator.go",

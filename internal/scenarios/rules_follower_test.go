@@ -1,9 +1,14 @@
 package scenarios
 
 import (
+	"errors"
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mutant"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -34,4 +39,35 @@ func TestFollowerReadsAtClosedRevision(t *testing.T) {
 		l.put("z", "3")
 		follower.expect("z", "3")
 	})
+}
+
+// Once a compaction is answered, a read below its floor is refused, even on a node whose
+// follower has not heard of the floor and still has the old versions.
+func TestFollowerLeavesCompactedToLeader(t *testing.T) {
+	prove(t, many(2), func(st *cluster) {
+		l := st.leader(2)
+		follower := st.others(l, st.leader(kv.SystemShard))[0]
+		first := l.put("z", "1")
+		floor := l.put("z", "2")
+		st.Wait(time.Second) // until it knows that it has caught up
+		st.Drop = func(m *sim.Message) bool {
+			r := m.RaftOf(2)
+			return r != nil && m.To == follower.ID && r.Msg.GetType() == raftpb.MsgApp
+		}
+		l.compact(floor)
+		if follower.Replica(2).Compacted() == floor {
+			st.Failf("%v has the floor already", follower.ID)
+		}
+		req := gets("z")
+		req.Range.Revision = first
+		if r := st.await(follower.ask(req)); r.Err == nil {
+			st.Failf("a read below the floor tells %q", value(r.Range))
+		} else if !errors.Is(r.Err, kv.ErrCompacted) {
+			st.Failf("a read below the floor: %w", r.Err)
+		}
+		if got := follower.at("z", floor); got != "2" {
+			st.Failf("a read at the floor tells %q", got)
+		}
+		st.agree()
+	}, mutant.FollowerReadsCompacted)
 }

@@ -48,6 +48,25 @@ func TestPageListsScenarios(t *testing.T) {
 	}
 }
 
+// TestOtherBugsHaveScenarios: a scenario names each bug that seeds do not find.
+func TestOtherBugsHaveScenarios(t *testing.T) {
+	files, err := filepath.Glob("*_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	named := map[string]bool{}
+	for _, file := range files {
+		for _, m := range mutantName.FindAllStringSubmatch(readFile(t, file), -1) {
+			named[strings.ToLower(m[1])] = true
+		}
+	}
+	for _, m := range mutant.All()[len(mutant.FoundBySeeds()):] {
+		if !named[strings.ReplaceAll(m.String(), "-", "")] {
+			t.Errorf("no scenario names the bug %v", m)
+		}
+	}
+}
+
 // scenariosHere returns the scenarios of this package, with the bugs of each.
 func scenariosHere(t *testing.T) map[string][]string {
 	t.Helper()
