@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +23,8 @@ type rebalancer struct {
 	// at is when the next step is due. problem is the last error that was logged.
 	at      time.Time
 	problem string
+	// members are the map's nodes at the last step. If they change, a step is due at once.
+	members []placement.Node
 
 	mu sync.Mutex
 	// losses are the nodes that no other node reaches, with the time until their
@@ -62,25 +65,31 @@ func (p *rebalancer) step(ctx context.Context) {
 			SplitBytes: p.cfg.AutoSplitBytes, SplitLoad: p.cfg.AutoSplitLoad,
 		}
 	}
-	if time.Now().Before(p.at) {
+	m := p.shards.Map()
+	if time.Now().Before(p.at) && slices.Equal(p.members, m.Nodes) {
 		return
 	}
-	pause := rebalancePauseIdle * time.Duration(1+len(p.shards.Map().Shards)/shardsPerPause)
+	p.members = m.Nodes
+	cost := time.Duration(1 + len(m.Shards)/shardsPerPause)
+	pause := rebalancePauseIdle * cost
 	if p.cfg.ReplaceAfter > 0 {
 		pause = max(rebalancePause, min(pause, p.cfg.ReplaceAfter/10))
 	}
-	if p.planMoves(ctx) {
+	switch planned, moving := p.planMoves(ctx); {
+	case planned:
 		pause = rebalancePause
+	case moving: // the next moves wait for these
+		pause = min(pause, rebalancePause*cost)
 	}
 	p.at = time.Now().Add(pause)
 }
 
 // planMoves asks all nodes for their status, and changes the map if a replica should
-// move. It reports whether one should.
-func (p *rebalancer) planMoves(ctx context.Context) bool {
+// move. It reports whether one should, and whether earlier moves are still in progress.
+func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 	answers, err := p.cluster.Statuses(ctx)
 	if err != nil {
-		return false
+		return false, false
 	}
 	now, reports := p.cfg.hooks.clock(), placement.NewReports(answers)
 	m := p.cluster.namedMap()
@@ -103,7 +112,7 @@ func (p *rebalancer) planMoves(ctx context.Context) bool {
 		return *m, nil
 	})
 	p.logPlan(&plan, err)
-	return len(plan.moves) > 0
+	return len(plan.moves) > 0, reports.AreMoving(&m)
 }
 
 // mapPlan is one change of the map: moves, a split or a merge.

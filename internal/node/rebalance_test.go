@@ -1,12 +1,17 @@
 package node
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // awaitShares waits until the nodes' numbers of copies and leaderships, as the leaders
@@ -100,4 +105,82 @@ func TestNewNodesGetShards(t *testing.T) {
 	c.load(4, 100)
 	c.awaitAll()
 	c.checkStopped()
+}
+
+// slowCopies is a cluster that n1 leads, and whose replicas follow the map after a while.
+type slowCopies struct {
+	clusterControl
+	shards *placement.Source
+	// placed is the map that the replicas follow, changed when the newest was made.
+	placed  *placement.Map
+	changed time.Time
+	asked   int
+}
+
+func (c *slowCopies) Standing() kv.Standing   { return kv.Standing{Node: 1, Leader: 1} }
+func (c *slowCopies) namedMap() placement.Map { return *c.shards.Map() }
+
+func (c *slowCopies) changeMap(
+	_ context.Context, change func(*placement.Map) (placement.Map, error),
+) error {
+	next, err := change(c.shards.Map())
+	if err == nil && next.Version() > c.shards.Map().Version() {
+		c.shards.Offer(&next)
+		c.changed = time.Now()
+	}
+	return err
+}
+
+func (c *slowCopies) Statuses(context.Context) ([]kv.StatusAnswer, error) {
+	c.asked++
+	if time.Since(c.changed) > rebalancePause {
+		c.placed = c.shards.Map()
+	}
+	answers := []kv.StatusAnswer{{Node: 1}, {Node: 2}, {Node: 3}}
+	for id, s := range c.placed.ByID() {
+		st := kv.ShardStatus{ID: id}
+		for _, node := range s.Nodes {
+			st.Replicas = append(st.Replicas, kv.ReplicaStatus{Node: node})
+		}
+		answers[0].Status.Shards = append(answers[0].Status.Shards, st)
+	}
+	return answers, nil
+}
+
+// TestCopiesReturnWithoutIdlePauses: after the end of a drain the first copy is planned at
+// once, and each further one when the last is complete. At rest the nodes are seldom asked.
+func TestCopiesReturnWithoutIdlePauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		layout := placement.Layout{Shards: 3, Replicas: 3, Nodes: []kv.NodeID{1, 2, 3}}
+		m, err := layout.Build()
+		for _, id := range layout.Nodes {
+			m.Nodes = append(m.Nodes, placement.Node{ID: id, Name: id.String(), Peer: id.String()})
+		}
+		if err == nil {
+			m, err = m.Drain(3)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := &slowCopies{shards: placement.NewSource(&m)}
+		r := &resources{shards: c.shards, log: slog.New(slog.DiscardHandler)}
+		r.cfg.Cluster.Replicas = 3
+		r.cfg.hooks.clock = func() wire.Instant { return wire.Instant(time.Now().UnixNano()) }
+		p := &rebalancer{resources: r, cluster: c}
+		run := func(seconds int) {
+			for range seconds {
+				p.step(t.Context())
+				time.Sleep(time.Second)
+			}
+		}
+		if run(11); c.asked != 2 {
+			t.Errorf("at rest the nodes were asked %d times in 11 s", c.asked)
+		}
+		err = c.changeMap(t.Context(), func(m *placement.Map) (placement.Map, error) {
+			return m.Refill(3)
+		})
+		if run(8); err != nil || len(c.shards.Map().ShardsOn(3)) != 4 {
+			t.Errorf("after 8 s n3 has %d of 4 shards, %v", len(c.shards.Map().ShardsOn(3)), err)
+		}
+	})
 }

@@ -383,3 +383,28 @@ func largeMap(nodes, shards int) Map {
 	}
 	return m
 }
+
+func TestAreMoving(t *testing.T) {
+	type replicas = []kv.ReplicaStatus
+	for name, test := range map[string]struct {
+		replicas     replicas
+		down, moving bool
+	}{
+		"at rest":          {replicas{{Node: 1}, {Node: 2}, {Node: 3}}, false, false},
+		"no leader":        {nil, false, false},
+		"not begun":        {replicas{{Node: 1}, {Node: 2}}, false, true},
+		"a learner":        {replicas{{Node: 1}, {Node: 2}, {Node: 3, Learner: true}}, false, true},
+		"the old one left": {replicas{{Node: 1}, {Node: 2}, {Node: 3}, {Node: 4}}, false, true},
+		"to a node that is down": {
+			replicas{{Node: 1}, {Node: 2}, {Node: 3, Learner: true}, {Node: 4}}, true, false,
+		},
+	} {
+		w := newWorld(t, 3, 1)
+		w.down[3] = test.down
+		answers := w.reports()
+		answers[0].Status.Shards[1].Replicas = test.replicas
+		if got := NewReports(answers).AreMoving(&w.m); got != test.moving {
+			t.Errorf("%s: moving is %v", name, got)
+		}
+	}
+}

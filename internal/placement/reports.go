@@ -122,6 +122,27 @@ func (r *Reports) isSettledBut(s *Shard, node kv.NodeID) bool {
 	return true
 }
 
+// AreMoving reports whether the leader of a shard is carrying out a move: it has yet to
+// give a voter to a node that answers, or to remove a replica. A move to a node that is
+// down does not count, since it may wait for ever.
+func (r *Reports) AreMoving(m *Map) bool {
+	moving := false
+	m.all(func(s *Shard) {
+		st := r.leaders[s.ID]
+		if st == nil || moving {
+			return
+		}
+		complete := true
+		for _, id := range s.Nodes {
+			if !votesOn(st, id) {
+				complete, moving = false, moving || r.answered[id] != nil
+			}
+		}
+		moving = moving || complete && len(st.Replicas) > len(s.Nodes)
+	})
+	return moving
+}
+
 // votesOn reports whether a shard has a voter on a node.
 func votesOn(s *kv.ShardStatus, node kv.NodeID) bool {
 	for i := range s.Replicas {
