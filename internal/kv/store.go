@@ -153,10 +153,19 @@ type ShardStatus struct {
 	Middle []byte `json:"-"`
 	// Traffic has the requests that this replica served lately.
 	Traffic Traffic `json:"traffic,omitzero"`
+	ShardPlan
+	// Replicas is filled by the shard's leader alone.
+	Replicas []ReplicaStatus `json:"replicas,omitempty"`
+}
+
+// ShardPlan is what the shard map says of a shard.
+type ShardPlan struct {
 	// MergesInto is the shard that this one is to be merged into, 0 for none. It is filled by the
-	// shard's leader alone, as Replicas is.
-	MergesInto ShardID         `json:"merges_into,omitempty"`
-	Replicas   []ReplicaStatus `json:"replicas,omitempty"`
+	// shard's leader alone.
+	MergesInto ShardID `json:"merges_into,omitempty"`
+	// Nodes are the nodes that should have a replica. It is filled by all but the leader, and
+	// not by nodes of earlier versions. It must not be changed.
+	Nodes []NodeID `json:"nodes,omitempty"`
 }
 
 // Traffic has the requests a second to a shard.

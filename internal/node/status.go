@@ -36,6 +36,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	}
 	slices.SortFunc(st.Shards, func(a, b kv.ShardStatus) int { return int(a.ID) - int(b.ID) })
 	n.mapKeeper.sizes.tell(st.Shards)
+	tellNodes(n.shards.Map(), st.Shards)
 	for _, s := range st.Shards {
 		st.Revision = max(st.Revision, s.Revision)
 	}
@@ -46,6 +47,16 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	st.Waiting, st.Joining = n.notReady(st.Shards)
 	st.Ready = st.Waiting == ""
 	return st, ctx.Err()
+}
+
+// tellNodes adds the map's nodes to the shards that have no leader's list of replicas.
+func tellNodes(m *placement.Map, shards []kv.ShardStatus) {
+	byID := m.ByID()
+	for i := range shards {
+		if s := &shards[i]; s.Replicas == nil && byID[s.ID] != nil {
+			s.Nodes = byID[s.ID].Nodes
+		}
+	}
 }
 
 func (n *Node) nodeStatus(joining map[kv.NodeID]bool) []kv.NodeStatus {

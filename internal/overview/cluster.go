@@ -118,7 +118,8 @@ type Replica struct {
 	Learner  bool      `json:"learner"`
 	// Lag is the number of log entries that the replica lacks.
 	Lag uint64 `json:"lag"`
-	// Silent says that the replica has not answered the leader recently.
+	// Silent says that the replica has not answered the leader recently or, if there is
+	// none, the request for its status.
 	Silent bool `json:"silent,omitempty"`
 }
 
@@ -325,7 +326,7 @@ func mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard {
 	for _, s := range best {
 		shard := Shard{LeaderName: names[s.Leader]}
 		shard.Replicas = replicasOf(answers, &s, commit[s.ID], names)
-		s.Replicas, s.Traffic.Reads = nil, reads[s.ID]
+		s.Replicas, s.Nodes, s.Traffic.Reads = nil, nil, reads[s.ID]
 		shard.Shard = kvjson.NewStatus(kv.Status{Shards: []kv.ShardStatus{s}}).Shards[0]
 		shards = append(shards, shard)
 	}
@@ -346,7 +347,7 @@ func tellsMore(a, b *kv.ShardStatus) bool {
 }
 
 // replicasOf returns the replicas of s: the leader's list or, without one, the replicas
-// of the nodes that answered.
+// of the nodes that answered, and then the others that the map names.
 func replicasOf(
 	answers []Answer, s *kv.ShardStatus, commit uint64, names map[kv.NodeID]string,
 ) []Replica {
@@ -364,6 +365,12 @@ func replicasOf(
 		})
 		if node := v.Status.Node; ok {
 			list = append(list, Replica{node, names[node], false, commit - own[i].Applied, false})
+		}
+	}
+	for _, node := range s.Nodes {
+		if !slices.ContainsFunc(list, func(r Replica) bool { return r.Node == node }) {
+			// A leader that could not be asked may well hear from it.
+			list = append(list, Replica{Node: node, NodeName: names[node], Silent: s.Leader == 0})
 		}
 	}
 	return list

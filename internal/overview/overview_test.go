@@ -2,6 +2,7 @@ package overview_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -136,5 +137,34 @@ func TestTrafficIsOfAllReplicas(t *testing.T) {
 	answers[2].Status.Shards[1].Traffic = kv.Traffic{Reads: 20}
 	if got := overview.Merge(answers).Shards[1].Traffic; got.Reads != 21 || got.Writes != 7 {
 		t.Errorf("%+v", got)
+	}
+}
+
+// TestCopiesWithoutALeader: the map names the copies that do not answer.
+func TestCopiesWithoutALeader(t *testing.T) {
+	for name, test := range map[string]struct {
+		leader            kv.NodeID
+		connected, silent bool
+	}{
+		"no leader":                      {0, true, true},
+		"the leader is down":             {1, false, true},
+		"the others only can't be asked": {1, true, false},
+	} {
+		a := threeNodes()[2:]
+		a[0].Status.Nodes[0].Connected = test.connected
+		a[0].Status.Nodes[1].Connected = test.connected
+		for i := range a[0].Status.Shards {
+			s := &a[0].Status.Shards[i]
+			s.Leader, s.Nodes = test.leader, []kv.NodeID{1, 2, 3}
+		}
+		view := overview.Merge(a)
+		want := []overview.Replica{
+			{Node: 3, NodeName: "n3"},
+			{Node: 1, NodeName: "n1", Silent: test.silent},
+			{Node: 2, NodeName: "n2", Silent: test.silent},
+		}
+		if got := view.Shards[1].Replicas; !slices.Equal(got, want) || view.Serves == test.silent {
+			t.Errorf("%s: the copies are %+v; it serves: %v", name, got, view.Serves)
+		}
 	}
 }
