@@ -26,6 +26,7 @@ A node is one of:
                ready
   down         neither this command nor the other nodes can reach it
   unreachable  this command can't reach it, but other nodes can
+It is also drained if it is to have no shards: see miruvor node drain --help.
 
 The exit code is 1 if a shard can't be read or written, if the cluster refuses puts for
 lack of disk space, or if no node answers.`

@@ -79,9 +79,12 @@ func (t *topology) printNodes(out io.Writer) error {
 		if n.Storage != nil && n.Storage.ReserveBytes > 0 {
 			free = notation.Size(n.Storage.FreeBytes)
 		}
+		state := n.Condition
+		if n.Drained {
+			state += ", drained"
+		}
 		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n",
-			n.Name, n.Condition, n.Leads, notation.Grouped(n.Behind), stored, free,
-			orDash(n.Client))
+			n.Name, state, n.Leads, notation.Grouped(n.Behind), stored, free, orDash(n.Client))
 	}
 	return table.Flush()
 }

@@ -93,6 +93,9 @@ type Status struct {
 	Shards  []ShardStatus `json:"shards"`
 	// Zone is the node's label zone, "" if it has none.
 	Zone string `json:"zone,omitempty"`
+	// Replicas is the node's setting of how many copies a shard should have, 0 from nodes of
+	// earlier versions.
+	Replicas int `json:"replicas,omitempty"`
 }
 
 // IsLearner reports whether the node has no voter yet of a shard that it is to hold.

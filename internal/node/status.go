@@ -20,7 +20,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	st := kv.Status{
 		Cluster: n.dir.desc.Cluster, Node: n.self.ID, Name: n.cfg.Name,
 		Version: n.cfg.Version, Storage: n.space.storage(), Alarms: slices.Clone(n.alarms()),
-		Backups: n.backups.Status(), Zone: n.cfg.Zone,
+		Backups: n.backups.Status(), Zone: n.cfg.Zone, Replicas: n.cfg.Cluster.Replicas,
 	}
 	st.Storage.Slow = n.slowDisk.isSlow()
 	joining := map[kv.NodeID]bool{}

@@ -30,6 +30,9 @@ type View struct {
 	Revision kv.Revision  `json:"revision"`
 	Nodes    []Node       `json:"nodes"`
 	Shards   []Shard      `json:"shards"`
+	// Replicas is how many copies a shard should have if there are enough nodes: the lowest
+	// setting of the nodes, 0 if none tells it.
+	Replicas int `json:"replicas,omitempty"`
 	// Alarms are the alarms that any of the nodes knows.
 	Alarms []kv.Alarm `json:"alarms,omitempty"`
 	// Serves says that every shard can be read, and takes puts.
@@ -136,6 +139,8 @@ func Merge(answers []Answer) View {
 			t.Revision = max(t.Revision, v.Status.Revision)
 			t.Alarms = append(t.Alarms, v.Status.Alarms...)
 			t.backups = mergeBackups(t.backups, v.Status.Backups)
+			t.Replicas = min(cmp.Or(t.Replicas, v.Status.Replicas),
+				cmp.Or(v.Status.Replicas, t.Replicas))
 		}
 	}
 	slices.SortFunc(t.Alarms, kv.Alarm.Compare)
@@ -387,9 +392,14 @@ func (t *View) IsWhole() bool {
 // HasPlaces reports whether the leader of each shard has told on which nodes it is.
 func (t *View) HasPlaces() bool {
 	return t.IsWhole() && !slices.ContainsFunc(t.Shards, func(s Shard) bool {
-		leader := t.Node(s.Leader)
-		return leader == nil || leader.Storage == nil
+		return !t.hasLeadersList(&s)
 	})
+}
+
+// hasLeadersList reports whether the replicas of s are those that its leader has told.
+func (t *View) hasLeadersList(s *Shard) bool {
+	leader := t.Node(s.Leader)
+	return leader != nil && leader.Storage != nil
 }
 
 // hasAllKeys reports whether the shards together have every key.

@@ -168,3 +168,43 @@ func TestCopiesWithoutALeader(t *testing.T) {
 		}
 	}
 }
+
+// TestTooFewCopies: n3 has no copies.
+func TestTooFewCopies(t *testing.T) {
+	const (
+		trouble = "too few copies of shards 0, 1: 2 instead of 3, and none of them may fail"
+		toCome  = "copies of shards 0, 1 are still to be made"
+	)
+	for name, test := range map[string]struct {
+		do                      func(*kv.Status)
+		trouble, advice, toCome string
+	}{
+		"it is drained": {
+			func(s *kv.Status) { s.Nodes[2].Drained = true }, trouble, "drain n3 --undo", "",
+		},
+		"it is drained no more": {func(*kv.Status) {}, trouble, "by themselves", toCome},
+		"two are enough":        {func(s *kv.Status) { s.Replicas = 2 }, "", "", ""},
+		"earlier versions":      {func(s *kv.Status) { s.Replicas = 0 }, "", "", ""},
+		"it is no member": {func(s *kv.Status) {
+			if s.Nodes = s.Nodes[:2]; s.Node == 3 {
+				s.Node, s.Name = 2, "n2"
+			}
+		}, "", "", ""},
+	} {
+		a := threeNodes()
+		for i := range a[0].Status.Shards {
+			s := &a[0].Status.Shards[i]
+			s.Replicas = s.Replicas[:2]
+		}
+		a[2].Status.Shards = nil
+		for i := range a {
+			a[i].Status.Replicas = 3
+			test.do(&a[i].Status)
+		}
+		view := overview.Merge(a)
+		if strings.Join(view.Troubles, "") != test.trouble || view.CopiesToCome() != test.toCome ||
+			!strings.Contains(strings.Join(view.Advice, ""), test.advice) || !view.Serves {
+			t.Errorf("%s: %q, %q, %q", name, view.Troubles, view.Advice, view.CopiesToCome())
+		}
+	}
+}

@@ -31,6 +31,7 @@ func (t *View) diagnose() {
 	t.diagnoseAlarms()
 	t.diagnoseNodes()
 	t.diagnoseCopies()
+	t.diagnoseMissingCopies()
 	t.diagnoseDisks()
 	t.diagnoseBackups()
 }
@@ -49,8 +50,8 @@ func (t *View) diagnoseShards() (serves bool) {
 	var leaderless, outvoted []kv.ShardID
 	for i := range t.Shards {
 		s := &t.Shards[i]
-		switch leader := t.Node(s.Leader); {
-		case leader == nil || leader.Condition == StateDown:
+		switch {
+		case !t.isLed(s):
 			leaderless = append(leaderless, s.ID)
 		case !s.hasMajority():
 			outvoted = append(outvoted, s.ID)
@@ -81,6 +82,12 @@ func (t *View) diagnoseShards() (serves bool) {
 	t.adviseOnMajority()
 	// Unknown shards may still work on a running node that could not be asked.
 	return serves && t.nodesThatAre(StateUnreachable) > 0
+}
+
+// isLed reports whether s has a leader that is not down.
+func (t *View) isLed(s *Shard) bool {
+	leader := t.Node(s.Leader)
+	return leader != nil && leader.Condition != StateDown
 }
 
 // adviseOnMajority adds the remedy for shards that lack a majority.
@@ -220,7 +227,7 @@ func (t *View) diagnoseCopies() {
 	for i := range t.Shards {
 		s := &t.Shards[i]
 		voters, well := s.voters()
-		if s.Leader != 0 && len(s.Replicas) > 2 && s.hasMajority() && well-1 < voters/2+1 &&
+		if t.isLed(s) && len(s.Replicas) > 2 && s.hasMajority() && well-1 < voters/2+1 &&
 			well < len(s.Replicas) {
 			atRisk = append(atRisk, s.ID)
 		}

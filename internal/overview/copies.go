@@ -1,0 +1,68 @@
+package overview
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// members returns the number of nodes that may have copies, and the names of those that
+// may not because they are drained.
+func (t *View) members() (usable int, drained []string) {
+	for _, n := range t.Nodes {
+		switch {
+		case n.Leaving:
+		case n.Drained:
+			drained = append(drained, n.Name)
+		default:
+			usable++
+		}
+	}
+	return usable, drained
+}
+
+// CopiesToCome names the shards that have fewer full copies than the nodes that are not
+// drained can give them, "" if there are none.
+func (t *View) CopiesToCome() string {
+	usable, _ := t.members()
+	var short []kv.ShardID
+	for i := range t.Shards {
+		s := &t.Shards[i]
+		if voters, _ := s.voters(); t.hasLeadersList(s) && voters < min(t.Replicas, usable) {
+			short = append(short, s.ID)
+		}
+	}
+	if len(short) == 0 {
+		return ""
+	}
+	return "copies of " + nameShards(short) + " are still to be made"
+}
+
+// diagnoseMissingCopies reports the shards that have fewer copies than they should, and than
+// there are nodes. So a cluster of one or two nodes is well.
+func (t *View) diagnoseMissingCopies() {
+	usable, drained := t.members()
+	wanted := min(t.Replicas, usable+len(drained))
+	var short []kv.ShardID
+	fewest := wanted
+	for i := range t.Shards {
+		if s := &t.Shards[i]; t.hasLeadersList(s) && len(s.Replicas) < wanted {
+			short, fewest = append(short, s.ID), min(fewest, len(s.Replicas))
+		}
+	}
+	if len(short) == 0 {
+		return
+	}
+	risk := ""
+	if fewest <= 2 {
+		risk = ", and none of them may fail"
+	}
+	t.tell("too few copies of %s: %d instead of %d%s", nameShards(short), fewest, wanted, risk)
+	if usable < wanted {
+		t.advise(fmt.Sprintf("No other node can take the copies of %s. Add one, or run "+
+			"miruvor node drain %s --undo.", strings.Join(drained, ", "), drained[0]))
+		return
+	}
+	t.advise("They are added by themselves, one at a time on each node that runs and has room.")
+}
