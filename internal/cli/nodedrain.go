@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/overview"
 )
 
 // newNodeDrain returns the command that takes all shards from a node.
@@ -23,7 +24,7 @@ too few other nodes, shards have fewer copies meanwhile.
 
 To restart a node, there is no need to drain it. To remove it, use remove.`,
 		Example: `  miruvor node drain n4 --wait
-  miruvor node drain n4 --undo`,
+  miruvor node drain n4 --undo --wait`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			drain := func(
 				ctx context.Context, client *httpclient.Client,
@@ -33,15 +34,23 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 					n.Name, n.Drained = cmp.Or(n.Name, n.ID.String()), !undo
 					err = client.DrainNode(ctx, n.ID, n.Drained)
 				}
-				if err == nil && wait && n.Drained {
-					err = c.awaitDrained(cmd, &n)
+				switch {
+				case err != nil || !wait:
+					return n, err
+				case undo:
+					return n, c.awaitRefilled(cmd, &n)
 				}
-				return n, err
+				return n, c.awaitDrained(cmd, &n)
 			}
 			return show(c, cmd, drain, func(n kv.NodeStatus) []string {
 				switch {
-				case !n.Drained:
-					return []string{n.Name + " may have shards again"}
+				case undo && wait:
+					return []string{n.Name + " may have shards again, and none waits for a copy"}
+				case undo:
+					return []string{
+						n.Name + " may have shards again",
+						"It gets them one at a time; miruvor status shows which lack a copy.",
+					}
 				case wait:
 					return []string{n.Name + " has no shards any more"}
 				}
@@ -53,7 +62,8 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 		},
 	}, 1)
 	cmd.Flags().BoolVar(&wait, "wait", false,
-		"return when the node has no shards any more, and tell\nmeanwhile what it waits for")
+		"return when the node has no shards any more, or with\n--undo when missing copies are "+
+			"made, and tell\nmeanwhile what it waits for")
 	cmd.Flags().BoolVar(&undo, "undo", false, "let the node have shards again")
 	return cmd
 }
@@ -68,5 +78,27 @@ func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
 			}
 			left := view.CopiesOn(n.ID)
 			return left == "" && view.HasPlaces(), left, nil
+		})
+}
+
+// awaitRefilled waits until the shards have the copies that they lacked while a node was
+// drained. It does not wait for those that move there only for balance.
+func (c *userCommand) awaitRefilled(cmd *cobra.Command, n *kv.NodeStatus) error {
+	return c.await(cmd, c.endpoints, n.Name+" gets shards again",
+		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
+			view, err := client.Cluster(ctx)
+			if err != nil {
+				return false, "", err
+			}
+			node, left := view.Node(n.ID), view.CopiesToCome()
+			switch {
+			case node != nil && node.Drained:
+				return false, "some nodes still take it for drained", nil
+			case !view.HasPlaces():
+				return false, "not all shards have a leader that answers", nil
+			case left != "" && node != nil && node.State == overview.StateUnreachable:
+				return false, "it does not answer, and " + left, nil
+			}
+			return left == "", left, nil
 		})
 }
