@@ -165,23 +165,7 @@ func (d *clientServer) serve(failed chan<- error) {
 func (d *clientServer) awaitReady() {
 	ctx, cancel := context.WithTimeout(d.ctx, readyWaitMax)
 	defer cancel()
-	for {
-		asked := time.Now()
-		if st, err := d.backend.Status(ctx); err == nil && st.Ready {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(statusPause(asked)):
-		}
-	}
-}
-
-// statusPause returns the pause after a call of Status that began at asked. With thousands of
-// shards the calls would otherwise take the node's time.
-func statusPause(asked time.Time) time.Duration {
-	return min(10*time.Millisecond+20*time.Since(asked), time.Second)
+	_ = readiness{store: d.backend}.await(ctx) // the calls of clients then tell what is wrong
 }
 
 // stop accepts no more connections, and gives running requests some time to end. Then

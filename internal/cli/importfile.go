@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -90,29 +89,11 @@ func (s *fileSource) start(cmd *cobra.Command, in *input) error {
 	if s.node, err = node.Start(config); err != nil {
 		return err
 	}
-	if err := awaitNode(cmd.Context(), s.node); err != nil {
+	ready := readiness{store: s.node, nodeFailed: s.node.Failed()}
+	if err := ready.await(cmd.Context()); err != nil {
 		return err
 	}
 	return s.serve()
-}
-
-// awaitNode waits until a node is ready.
-func awaitNode(ctx context.Context, n *node.Node) error {
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	for {
-		status, err := n.Status(ctx)
-		if err != nil || status.Ready {
-			return err
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case err := <-n.Failed():
-			return err
-		}
-	}
 }
 
 // serve starts the server and its client, whose connection stays inside the process.

@@ -139,31 +139,19 @@ func (i *instance) waitReady(ctx context.Context, tell func(waiting string)) err
 	const tellPauseMax = time.Minute
 	tellPause := 2 * time.Second
 	told, since := "", time.Now()
-	for {
-		asked := time.Now()
-		status, err := i.node.Status(ctx)
-		switch {
-		case ctx.Err() != nil:
-			return i.causeUnlessReady(ctx)
-		case err != nil:
-			return err
-		case status.Ready:
-			return nil
-		case status.Waiting != told && time.Since(since) > tellPause:
-			told, since = status.Waiting, time.Now()
+	ready := readiness{store: i.node, nodeFailed: i.node.Failed(), portFailed: i.failed}
+	ready.waits = func(reason string) {
+		if reason != told && time.Since(since) > tellPause {
+			told, since = reason, time.Now()
 			tellPause = min(2*tellPause, tellPauseMax)
 			tell(told)
 		}
-		select {
-		case <-time.After(statusPause(asked)):
-		case <-ctx.Done():
-			return i.causeUnlessReady(ctx)
-		case err := <-i.failed:
-			return err
-		case err := <-i.node.Failed():
-			return err
-		}
 	}
+	err := ready.await(ctx)
+	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
+		return i.causeUnlessReady(ctx)
+	}
+	return err
 }
 
 // causeUnlessReady returns why ctx has ended, or nil if the node has become ready since it
