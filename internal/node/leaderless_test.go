@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"testing"
 	"time"
@@ -10,7 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// A node without a leader knows that a write did not happen.
+// A node without a leader knows that a write did not happen, and where the other copies are.
 func TestALeaderlessNodeSaysSo(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilitySync)
@@ -31,4 +32,11 @@ func TestALeaderlessNodeSaysSo(t *testing.T) {
 	if !errors.Is(err, kv.ErrNoLeader) {
 		t.Errorf("put: %v", err)
 	}
+	c.await("the nodes of the map in the status", func() error {
+		shards := c.status(0).Shards
+		if len(shards) != 2 || len(shards[0].Nodes) != 3 || len(shards[1].Nodes) != 3 {
+			return fmt.Errorf("it has %+v", shards)
+		}
+		return nil
+	})
 }
