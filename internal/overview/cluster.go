@@ -331,7 +331,7 @@ func mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard {
 	for _, s := range best {
 		shard := Shard{LeaderName: names[s.Leader]}
 		shard.Replicas = replicasOf(answers, &s, commit[s.ID], names)
-		s.Replicas, s.Nodes, s.Traffic.Reads = nil, nil, reads[s.ID]
+		s.Replicas, s.Traffic.Reads = nil, reads[s.ID]
 		shard.Shard = kvjson.NewStatus(kv.Status{Shards: []kv.ShardStatus{s}}).Shards[0]
 		shards = append(shards, shard)
 	}
