@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 
 	"github.com/miruvor/miruvor/internal/cli"
+	"github.com/miruvor/miruvor/internal/directio"
 	"github.com/miruvor/miruvor/internal/faultfs"
 	"github.com/miruvor/miruvor/internal/mutant"
 	"github.com/miruvor/miruvor/internal/node"
@@ -75,7 +75,7 @@ func nodeMain() int {
 	seed, _ := strconv.ParseUint(os.Getenv(nodeVariable), 10, 64)
 	bug, _ := strconv.ParseUint(os.Getenv(mutantVariable), 10, 8)
 	mutant.Set(mutant.Mutant(bug))
-	files, clock := faultfs.New(vfs.Default, seed), newClock()
+	files, clock := faultfs.New(directio.FS, seed), newClock()
 	go serveCommands(files, clock)
 	return cli.MainWith(func(c *node.Config) {
 		c.SetTestOptions(node.TestOptions{

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/miruvor/miruvor/internal/archive"
 	"github.com/miruvor/miruvor/internal/certs"
 	"github.com/miruvor/miruvor/internal/control"
+	"github.com/miruvor/miruvor/internal/directio"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/replica"
@@ -152,7 +152,7 @@ func (c Config) withDefaults() Config {
 		c.Cluster.Members = []Member{{Name: c.Name, Peer: c.AdvertisePeer}}
 	}
 	if c.hooks.fs == nil {
-		c.hooks.fs = vfs.Default
+		c.hooks.fs = directio.FS
 	}
 	if c.hooks.clock == nil {
 		c.hooks.clock = readClock

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/directio"
 	"github.com/miruvor/miruvor/internal/watermark"
 )
 
@@ -25,7 +26,11 @@ type files struct {
 	// synced is the offset in the head below which all is on stable storage.
 	synced int64
 	// note records outside of the head how far it is synced.
-	note *watermark.Note
+	note   *watermark.Note
+	blocks blockWriter
+	// writing is how long the writes since the last sync took. It counts as a part of the
+	// next one, since a direct write does the work that a sync does otherwise.
+	writing time.Duration
 }
 
 // noteName is the file of the note.
@@ -34,6 +39,15 @@ const noteName = "SYNCED"
 func (f *files) head() *segment { return f.segments[len(f.segments)-1] }
 
 func (f *files) path(name string) string { return f.opts.FS.PathJoin(f.opts.Dir, name) }
+
+// category is what a head is opened with. Direct writes wait for the disk, so they are only
+// for a log that does so anyway.
+func (f *files) category() vfs.DiskWriteCategory {
+	if f.opts.Sync == SyncFull {
+		return directio.Category
+	}
+	return diskCategory
+}
 
 func (f *files) makeDir() error {
 	fs := f.opts.FS
@@ -118,7 +132,7 @@ func (f *files) openSpare(s *segment) (path string, err error) {
 	} else if err := f.create(path); err != nil {
 		return "", err
 	}
-	if s.file, err = f.opts.FS.OpenReadWrite(path, diskCategory); err != nil {
+	if s.file, err = f.opts.FS.OpenReadWrite(path, f.category()); err != nil {
 		return "", err
 	}
 	info, err := s.file.Stat()
@@ -185,8 +199,12 @@ func (f *files) write(buf []byte, records uint32, bodyBytes int) error {
 		synced:    uint32(f.synced),
 		bodySum:   crc32.Checksum(buf[batchHeaderBytes:batchHeaderBytes+bodyBytes], castagnoli),
 	}
-	if err := head.writeBatch(buf, h); err != nil {
+	start := time.Now()
+	if err := head.writeBatch(&f.blocks, buf, h); err != nil {
 		return err
+	}
+	if f.opts.Sync == SyncFull {
+		f.writing += time.Since(start)
 	}
 	head.end += size
 	f.nextSeq++
@@ -232,7 +250,8 @@ func (f *files) seal() error {
 func (f *files) timedSync(file vfs.File) error {
 	start := time.Now()
 	err := file.SyncData()
-	f.stats.countSync(time.Since(start))
+	f.stats.countSync(time.Since(start) + f.writing)
+	f.writing = 0
 	return err
 }
 

@@ -50,7 +50,7 @@ func (f *files) resume(synced int64, clean bool) error {
 
 // reopen makes a recovered segment writable, and all its contents durable.
 func (f *files) reopen(s *segment, synced int64) error {
-	file, err := f.opts.FS.OpenReadWrite(s.path, diskCategory)
+	file, err := f.opts.FS.OpenReadWrite(s.path, f.category())
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/directio"
 )
 
 const (
@@ -25,7 +27,7 @@ const (
 )
 
 // fillZeros is never changed.
-var fillZeros [fillBytes]byte
+var fillZeros = directio.Buffer(fillBytes)
 
 // segment is one file of the log. Pins are touched by the log's one writer
 // only; refs by readers.
@@ -102,25 +104,27 @@ func (s *segment) fill(offset int64) error {
 
 // writeBatch puts a batch at the segment's end. buf has room for the header in
 // front.
-func (s *segment) writeBatch(buf []byte, h batchHeader) error {
-	end := s.end + int64(len(buf))
+func (s *segment) writeBatch(w *blockWriter, buf []byte, h batchHeader) error {
 	if len(buf) < extendBytes {
-		if err := s.fill(end); err != nil {
+		if err := s.fill(s.end + int64(len(buf))); err != nil {
 			return err
 		}
 	}
 	h.encode(buf, s.seed, s.end)
-	if _, err := s.file.WriteAt(buf, s.end); err != nil {
-		return fmt.Errorf("write raft log %s: %w", s.path, err)
-	}
-	s.filled = max(s.filled, end)
-	return nil
+	return w.write(s, buf)
 }
 
 // writeMarker puts a batch without records at the end, where the next batch
 // goes too.
 func (s *segment) writeMarker(h batchHeader) error {
-	return s.writeBatch(s.marker[:], h)
+	if err := s.fill(s.end + batchHeaderBytes); err != nil {
+		return err
+	}
+	h.encode(s.marker[:], s.seed, s.end)
+	if _, err := s.file.WriteAt(s.marker[:], s.end); err != nil {
+		return fmt.Errorf("write raft log %s: %w", s.path, err)
+	}
+	return nil
 }
 
 // segmentName is the file name of a segment: ten digits, so that names sort.

@@ -51,6 +51,7 @@ var floors = map[string]int{
 	"internal/filesort":   0,  // sorts what does not fit into memory
 	"internal/gateway":    8,  // etcd's JSON over its gRPC services
 	"internal/faultfs":    0,  // a file system that fails on demand
+	"internal/directio":   0,  // long writes past the page cache
 	"internal/watermark":  0,  // how far a file is known to be synced
 	"internal/processes":  0,  // processes of tests
 	"internal/portmux":    0,  // protocols that share a port

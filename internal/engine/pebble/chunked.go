@@ -5,13 +5,15 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/directio"
 )
 
 // chunkBytes is the size of the writes to tables and blob files. Pebble writes a block at
 // a time, for which the kernel needs far more time a byte.
 const chunkBytes = 256 << 10
 
-var chunks = sync.Pool{New: func() any { return new([chunkBytes]byte) }}
+var chunks = sync.Pool{New: func() any { return (*[chunkBytes]byte)(directio.Buffer(chunkBytes)) }}
 
 // chunkedFile writes a new file in whole chunks, and the rest at a sync or when it is
 // closed. One goroutine uses it.

@@ -7,9 +7,11 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/directio"
 	"github.com/miruvor/miruvor/internal/watermark"
 )
 
@@ -27,10 +29,11 @@ const compactions vfs.DiskWriteCategory = "pebble-compaction"
 // ledger which tables were written.
 type recordingFS struct {
 	vfs.FS
-	path   string
-	ledger *ledger
-	blobs  *blobFiles
-	events *events
+	path    string
+	ledger  *ledger
+	blobs   *blobFiles
+	events  *events
+	traffic blobTraffic
 
 	mu   sync.Mutex
 	note *watermark.Note // nil until a manifest is synced
@@ -58,6 +61,9 @@ func (n *recordingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 		if err := n.ledger.free(number); err != nil {
 			return nil, err
 		}
+	}
+	if strings.HasSuffix(base, blobSuffix) && n.traffic.create(time.Now()) {
+		category = directio.Category
 	}
 	f, err := n.FS.Create(name, category)
 	if err != nil {
@@ -90,6 +96,7 @@ func (n *recordingFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error
 	if err != nil || !strings.HasSuffix(name, blobSuffix) {
 		return f, err
 	}
+	n.traffic.open(time.Now())
 	if err := checkFooter(f, name); err != nil {
 		var d Damage
 		if errors.As(err, &d) {
