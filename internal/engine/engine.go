@@ -29,7 +29,7 @@ var ErrNotFound = errors.New("engine: key not found")
 
 // ApartBytes is the length from which on a value takes a read of its own: Pebble keeps it apart
 // from its key. Shorter values lie with their neighbors, and are read in sequence.
-const ApartBytes = 4 << 10
+const ApartBytes = 1 << 10
 
 // CheckSeekPrefix refuses arguments that break the rule of
 // Reader.SeekPrefix; implementations call it.

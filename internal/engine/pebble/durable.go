@@ -34,6 +34,7 @@ func (d *durable) flushEnds()   { d.flushing.Store(0) }
 func (e *Engine) commit(b *pebble.Batch) error {
 	e.durable.begun.Add(1)
 	e.durable.unflushed.Add(int64(b.Len()))
+	e.events.borders.records.Add(int64(b.Count()))
 	err := b.Commit(pebble.NoSync)
 	e.durable.ended.Add(1)
 	return wrap(errors.Join(err, b.Close()), "commit")

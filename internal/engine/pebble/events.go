@@ -15,6 +15,7 @@ type events struct {
 	log     *slog.Logger
 	notices *notices
 	durable *durable
+	borders borders
 	onFlush func()
 	// onFailure is called with the first failure only.
 	onFailure func(error)
@@ -86,6 +87,7 @@ func (e *events) listener() *pebble.EventListener {
 		},
 		FlushBegin: func(pebble.FlushInfo) {
 			e.durable.flushBegins()
+			e.borders.flushBegins()
 		},
 		FlushEnd: func(info pebble.FlushInfo) {
 			e.durable.flushEnds()

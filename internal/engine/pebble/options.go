@@ -96,6 +96,7 @@ func pebbleOptions(
 	// An ingest must be in the sstables when it returns; see invariant 3.
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	o.Experimental.ValueSeparationPolicy = r.separation
+	o.Experimental.SpanPolicyFunc = ev.borders.policy
 	o.EnsureDefaults()
 	return o
 }

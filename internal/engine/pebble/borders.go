@@ -1,0 +1,36 @@
+package pebble
+
+import (
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// borderRecordsMin is how many records a flush must have for its tables to end at borders.
+// Fewer would make tiny tables, which nothing joins again, and are cheap to compact.
+const borderRecordsMin = 20_000
+
+// historySpace is the first byte of the keys of the history: see package keyspace.
+const historySpace = versionSpace + 1
+
+// borders ends tables where the versions begin and end.
+//
+// Each flush has a few records below the versions, and history above them. A table with
+// two of these overlaps all tables between, and a compaction writes all of them again. With
+// borders, tables of ascending keys and of the history overlap nothing, so Pebble moves them
+// down as they are.
+type borders struct {
+	// records counts those that were committed since the last flush began.
+	records atomic.Int64
+	on      atomic.Bool
+}
+
+func (b *borders) flushBegins() { b.on.Store(b.records.Swap(0) >= borderRecordsMin) }
+
+// policy is a pebble.SpanPolicyFunc. It returns the next border after start, nil for none.
+func (b *borders) policy(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+	if b.on.Load() && len(start) > 0 && start[0] <= historySpace {
+		end = []byte{max(start[0]+1, versionSpace)}
+	}
+	return pebble.SpanPolicy{}, end, nil
+}
