@@ -37,6 +37,23 @@ func (c codec) Append(b []byte, message any) (all []byte, err error) {
 	return all, err
 }
 
+// AppendWithout implements grpcserver.InsertCodec, for ranges with long values.
+func (c codec) AppendWithout(b []byte, message any) ([]byte, []grpcserver.Insert) {
+	m, ok := message.(*rangeReply)
+	if !ok || !m.hasLongValues() {
+		return b, nil
+	}
+	all, inserts := m.appendWithoutValues(b)
+	if c.traffic != nil {
+		sent := len(all) - len(b)
+		for _, in := range inserts {
+			sent += len(in.Bytes)
+		}
+		c.traffic.sent.Add(int64(sent))
+	}
+	return all, inserts
+}
+
 // Unmarshal implements grpcserver.Codec. If the fast code meets an unknown field,
 // protobuf decodes the whole message.
 func (c codec) Unmarshal(data []byte, message any) error {

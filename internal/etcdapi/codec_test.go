@@ -3,6 +3,7 @@ package etcdapi
 import (
 	"bytes"
 	"math"
+	"slices"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -175,6 +176,16 @@ func TestReplies(t *testing.T) {
 			}
 			if !bytes.Equal(got, append([]byte("before"), want...)) {
 				t.Errorf("%x, protobuf says %x", got, want)
+			}
+			got, inserts := codec{}.AppendWithout([]byte("before"), test.reply)
+			if name == "range" != (len(inserts) > 0) {
+				t.Fatalf("%d values are left out", len(inserts))
+			}
+			for _, in := range slices.Backward(inserts) {
+				got = slices.Insert(got, in.At, in.Bytes...)
+			}
+			if len(inserts) > 0 && !bytes.Equal(got, append([]byte("before"), want...)) {
+				t.Errorf("with inserts %x, protobuf says %x", got, want)
 			}
 		})
 	}

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/miruvor/miruvor/internal/grpcserver"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -61,6 +62,27 @@ func (r *rangeReply) append(b []byte) []byte {
 // EncodedBytesMax implements grpcserver.Sized.
 func (r *rangeReply) EncodedBytesMax() int { return readBytesMax(&r.read) }
 
+// longValueBytes is the length from which on it pays not to copy values into the encoding.
+const longValueBytes = 2 << 10
+
+// hasLongValues judges by the first value.
+func (r *rangeReply) hasLongValues() bool {
+	return len(r.read.KVs) > 0 && len(r.read.KVs[0].Value) >= longValueBytes
+}
+
+// appendWithoutValues is append, except for the values, which it returns with their places.
+func (r *rangeReply) appendWithoutValues(b []byte) ([]byte, []grpcserver.Insert) {
+	b = r.replyHeader.append(b)
+	values := make([]grpcserver.Insert, 0, len(r.read.KVs))
+	for i := range r.read.KVs {
+		v := &r.read.KVs[i]
+		b = appendBeforeValue(b, rangeKVs, v)
+		values = append(values, grpcserver.Insert{At: len(b), Bytes: v.Value})
+		b = appendAfterValue(b, v)
+	}
+	return appendMoreAndCount(b, &r.read), values
+}
+
 // readBytesMax returns a little more than the size of a response with these pairs.
 func readBytesMax(read *kv.RangeResponse) int { return keyValuesSize(read.KVs) + replyHeaderBytes }
 
@@ -77,7 +99,10 @@ func appendRead(b []byte, read *kv.RangeResponse) []byte {
 	if len(read.KVs) > manyKeyValues {
 		b = slices.Grow(b, readBytesMax(read))
 	}
-	b = appendKeyValues(b, rangeKVs, read.KVs)
+	return appendMoreAndCount(appendKeyValues(b, rangeKVs, read.KVs), read)
+}
+
+func appendMoreAndCount(b []byte, read *kv.RangeResponse) []byte {
 	if read.More {
 		b = appendVarintField(b, rangeMore, 1)
 	}

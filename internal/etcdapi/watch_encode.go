@@ -164,13 +164,25 @@ func keyValueSize(v *kv.KeyValue) int {
 }
 
 func appendKeyValue(b []byte, field protowire.Number, v *kv.KeyValue) []byte {
+	return appendAfterValue(append(appendBeforeValue(b, field, v), v.Value...), v)
+}
+
+// appendBeforeValue appends the part of a version's field that precedes the bytes of its value.
+func appendBeforeValue(b []byte, field protowire.Number, v *kv.KeyValue) []byte {
 	b = protowire.AppendTag(b, field, protowire.BytesType)
 	b = protowire.AppendVarint(b, uint64(keyValueSize(v)))
 	b = appendBytesField(b, kvKey, v.Key)
 	b = appendVarintField(b, kvCreate, uint64(v.CreateRevision))
 	b = appendVarintField(b, kvMod, uint64(v.ModRevision))
 	b = appendVarintField(b, kvVersion, uint64(v.Version))
-	b = appendBytesField(b, kvValue, v.Value)
+	if len(v.Value) == 0 {
+		return b
+	}
+	b = protowire.AppendTag(b, kvValue, protowire.BytesType)
+	return protowire.AppendVarint(b, uint64(len(v.Value)))
+}
+
+func appendAfterValue(b []byte, v *kv.KeyValue) []byte {
 	return appendVarintField(b, kvLease, uint64(v.Lease))
 }
 

@@ -21,6 +21,14 @@ type Sized interface {
 	EncodedBytesMax() int
 }
 
+// InsertCodec is a Codec that can leave the long fields of a unary call's response where they
+// are. They are then copied only once, into frames, and must not change meanwhile.
+type InsertCodec interface {
+	// AppendWithout is Append, without the inserts that it returns. Their places count from
+	// the start of b. If it returns none, it has appended nothing.
+	AppendWithout(b []byte, message any) ([]byte, []Insert)
+}
+
 // ProtoCodec encodes generated protobuf messages.
 type ProtoCodec struct{}
 

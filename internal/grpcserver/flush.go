@@ -86,17 +86,16 @@ func (c *conn) writeLocked() {
 
 // sendLocked sends a message. It waits while the client's windows are full, and returns
 // an error if the stream ends meanwhile. c.mu is held, but released while it waits.
-func (c *conn) sendLocked(st *stream, message []byte) error {
+func (c *conn) sendLocked(st *stream, message pieces) error {
 	o := &c.out
-	for len(message) > 0 {
+	for message.left > 0 {
 		if err := c.awaitWindowLocked(st); err != nil {
 			return err
 		}
-		n := min(int64(len(message)), int64(o.frameBytesMax), o.window, c.windowLocked(st))
-		o.data(st.id, message[:n])
+		n := min(int64(message.left), int64(o.frameBytesMax), o.window, c.windowLocked(st))
+		o.data(st.id, &message, int(n))
 		o.window -= n
 		st.window -= n
-		message = message[n:]
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func (s serverStream) SendMsg(message any) error {
 	c := s.conn
 	c.mu.Lock()
 	c.sendHeaderLocked(s.stream)
-	err := c.sendLocked(s.stream, out.bytes)
+	err := c.sendLocked(s.stream, newPieces(out.bytes, nil))
 	c.flushSoonLocked()
 	if err != nil {
 		return status.FromContextError(err).Err()

@@ -172,10 +172,11 @@ func (o *out) header(id uint32, block []byte, ends bool) {
 	}
 }
 
-// data appends a DATA frame. part has to fit into a frame and the windows.
-func (o *out) data(id uint32, part []byte) {
+// data appends a DATA frame with the next n bytes of a message. They have to fit into a frame
+// and the windows.
+func (o *out) data(id uint32, message *pieces, n int) {
 	o.sentSincePing = true
-	o.reserve(frameHeadBytes + len(part))
-	o.frame(len(part), http2.FrameData, 0, id)
-	o.buf = append(o.buf, part...)
+	o.reserve(frameHeadBytes + n)
+	o.frame(n, http2.FrameData, 0, id)
+	o.buf = message.appendTo(o.buf, n)
 }

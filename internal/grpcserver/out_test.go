@@ -12,7 +12,7 @@ func TestLargeBufferIsShared(t *testing.T) {
 	var want []byte
 	for i := range 20 {
 		part := bytes.Repeat([]byte{byte(i)}, 10<<10)
-		o.data(1, part)
+		o.data(1, new(newPieces(part, nil)), len(part))
 		want = append(want, part...)
 	}
 	var got []byte

@@ -128,12 +128,28 @@ func (st *stream) serveUnary(message *buffer) {
 	}
 	out := newBuffer()
 	defer out.release()
-	if err := st.encode(out, answer); err != nil {
+	response, err := st.encodeResponse(out, answer)
+	if err != nil {
 		st.finish(statusOf(err))
 		return
 	}
-	st.charge(len(out.bytes))
-	st.answer(out.bytes)
+	st.charge(response.left)
+	st.answer(response)
+}
+
+// encodeResponse encodes the response of a unary call with its prefix, in an empty buffer.
+func (st *stream) encodeResponse(out *buffer, message any) (pieces, error) {
+	if codec, ok := st.conn.server.opts.Codec.(InsertCodec); ok {
+		b, inserts := codec.AppendWithout(append(out.bytes, 0, 0, 0, 0, 0), message)
+		if len(inserts) > 0 {
+			out.bytes = b
+			p := newPieces(b, inserts)
+			binary.BigEndian.PutUint32(b[1:], uint32(p.left-messageHeadBytes))
+			return p, nil
+		}
+	}
+	err := st.encode(out, message)
+	return newPieces(out.bytes, nil), err
 }
 
 // encode appends a message with its prefix, or each message of a *Batch.
@@ -167,7 +183,7 @@ func (st *stream) encodeOne(out *buffer, message any) error {
 }
 
 // answer sends the response of a unary call and ends it successfully.
-func (st *stream) answer(message []byte) {
+func (st *stream) answer(message pieces) {
 	c := st.conn
 	c.mu.Lock()
 	c.sendHeaderLocked(st)

@@ -39,8 +39,8 @@ type remembered struct {
 
 // RecentBounds limits a Recent.
 type RecentBounds struct {
-	// BytesMax is the approximate size of the cache. Values longer than ValueBytesMax
-	// are not cached, only the rest of their versions.
+	// BytesMax is the approximate size of the cache. Values longer than ValueBytesMax, or
+	// than one part in valuePart of the cache, are not cached, only the rest of their versions.
 	BytesMax, ValueBytesMax int
 	// ListedBytesMax is the approximate size of the cache for whole ranges, beside
 	// BytesMax; 0 disables it.
@@ -53,6 +53,9 @@ const recentOverhead = 160
 // longValueBytes is the length above which a value is cached only if the previous one
 // was read.
 const longValueBytes = 8 << 10
+
+// valuePart keeps one value from displacing most others.
+const valuePart = 8
 
 // NewRecent returns an empty cache of an engine that has all revisions up to and
 // including through.
@@ -185,7 +188,8 @@ func (r *Recent) replace(e *remembered, v version) version {
 // withOwnValue returns a version with a value that lasts, or with none if that is too long.
 // read means that this value, or the previous one, was read.
 func (r *Recent) withOwnValue(v version, read bool) version {
-	if n := len(v.Value); n > r.bounds.ValueBytesMax || n > longValueBytes && !read {
+	most := min(r.bounds.ValueBytesMax, r.bounds.BytesMax/valuePart)
+	if n := len(v.Value); n > most || n > longValueBytes && !read {
 		v.Value, v.bare = nil, true
 	}
 	if !v.lasting {

@@ -104,7 +104,7 @@ func DefaultBounds() Bounds {
 		EffectBytesMax: 8 << 20, ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
 		PartKeysMax: 10_000, TurnBytesMax: 1 << 20,
 		LogKeepEntries: 10_000, LogKeepBytes: 32 << 20,
-		EventBytesMax: 4 << 20, RecentBytesMax: 16 << 20, RecentValueBytesMax: 64 << 10,
+		EventBytesMax: 4 << 20, RecentBytesMax: 16 << 20, RecentValueBytesMax: 2 << 20,
 		Counts: rangestat.DefaultBounds(),
 	}
 }

@@ -1,0 +1,48 @@
+package grpcserver
+
+// Insert is a part of an encoding that lies elsewhere. It belongs before the byte At.
+type Insert struct {
+	At    int
+	Bytes []byte
+}
+
+// pieces is an encoding with inserts, which are in the order of their places. It is read
+// from its start.
+type pieces struct {
+	bytes   []byte
+	inserts []Insert
+	// at is how much of bytes was read, left how much of everything was not.
+	at, left int
+}
+
+func newPieces(bytes []byte, inserts []Insert) pieces {
+	p := pieces{bytes: bytes, inserts: inserts, left: len(bytes)}
+	for _, in := range inserts {
+		p.left += len(in.Bytes)
+	}
+	return p
+}
+
+// appendTo appends the next n bytes to b. That many must be left.
+func (p *pieces) appendTo(b []byte, n int) []byte {
+	p.left -= n
+	for n > 0 {
+		end := len(p.bytes)
+		if len(p.inserts) > 0 {
+			end = p.inserts[0].At
+		}
+		if p.at < end {
+			own := min(n, end-p.at)
+			b = append(b, p.bytes[p.at:p.at+own]...)
+			p.at, n = p.at+own, n-own
+			continue
+		}
+		in := &p.inserts[0]
+		taken := min(n, len(in.Bytes))
+		b = append(b, in.Bytes[:taken]...)
+		if in.Bytes, n = in.Bytes[taken:], n-taken; len(in.Bytes) == 0 {
+			p.inserts = p.inserts[1:]
+		}
+	}
+	return b
+}
