@@ -20,7 +20,8 @@ type curveFlag struct {
 }
 
 var curveFlags = []string{
-	"keys", "versions", "value-bytes", "clients", "connections", "shards", "nodes", "watchers",
+	"keys", "versions", "value-bytes", "clients", "connections", "shards", "idle-shards",
+	"nodes", "watchers",
 }
 
 // add takes a value of --curve.

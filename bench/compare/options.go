@@ -22,12 +22,18 @@ type options struct {
 	binaries map[string]string // by system; "" is built
 	flags    []string          // Miruvor's, further ones
 	withTLS  bool
-	nodes    int
-	shards   int
+	layout
 	client   string
 	dir      string
 	out      string
 	profiles string
+}
+
+// layout is how a cluster is divided.
+type layout struct {
+	nodes      int
+	shards     int
+	idleShards int // further ones, without keys
 }
 
 // measured is how long.
@@ -82,6 +88,7 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.measured.rounds, "rounds", 5, "slices of each workload and system")
 	f.IntVar(&o.nodes, "nodes", 3, "`nodes` of each system")
 	f.IntVar(&o.shards, "shards", 1, "Miruvor's `shards`")
+	f.IntVar(&o.idleShards, "idle-shards", 0, "further `shards`, which no request concerns")
 	f.IntVar(&o.shape.clients, "clients", 64, "`clients` that ask at once")
 	f.IntVar(&o.shape.keys, "keys", 10_000, "`keys`, of 24 bytes")
 	f.IntVar(&o.shape.versions, "versions", 1, "`times` that each key is put at the start")
@@ -139,6 +146,7 @@ func (o *options) check() error {
 		{"seconds, in ms", int(o.measured.length.Milliseconds()), 100, 600_000},
 		{"nodes", o.nodes, 1, 9},
 		{"shards", o.shards, 1, 10_000},
+		{"idle-shards", o.idleShards, 0, 10_000 - o.shards},
 		{"clients", o.shape.clients, 1, 10_000},
 		{"keys", o.shape.keys, 2, 10_000_000},
 		{"versions", o.shape.versions, 1, 10_000},

@@ -25,6 +25,7 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 		WarmupSeconds: o.measured.warmup.Seconds(),
 		Nodes:         o.nodes,
 		Shards:        o.shards,
+		IdleShards:    o.idleShards,
 		Clients:       o.shape.clients,
 		Connections:   o.nodes * o.shape.perEndpoint,
 		Client:        o.client,

@@ -76,7 +76,7 @@ func (o *options) system(name string) (cluster.System, error) {
 	return cluster.Miruvor{
 		Title:   name,
 		Binary:  binary,
-		SplitAt: load.SplitPoints(o.shards),
+		SplitAt: append(load.SplitPoints(o.shards), load.PointsBeyond(o.idleShards)...),
 		Flags:   o.flagsOf(name),
 		TLS:     files,
 	}, nil

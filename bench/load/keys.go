@@ -28,6 +28,16 @@ func SplitPoints(shards int) []string {
 	return points
 }
 
+// PointsBeyond are ascending keys above those of any population: each begins a shard that
+// stays idle.
+func PointsBeyond(shards int) []string {
+	points := make([]string, shards)
+	for i := range points {
+		points[i] = fmt.Sprintf("z%04d", i)
+	}
+	return points
+}
+
 // mix spreads numbers evenly over 64 bits (the finalizer of splitmix64).
 func mix(n uint64) uint64 {
 	n += 0x9e3779b97f4a7c15

@@ -42,6 +42,7 @@ type Options struct {
 	WarmupSeconds float64 `json:"warmup_seconds"`
 	Nodes         int     `json:"nodes"`
 	Shards        int     `json:"miruvor_shards"`
+	IdleShards    int     `json:"idle_shards,omitempty"`
 	Clients       int     `json:"clients"`
 	Connections   int     `json:"connections"`
 	Client        string  `json:"client"`
