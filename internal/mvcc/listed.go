@@ -29,10 +29,11 @@ type listed struct {
 	// size of the versions that they replaced.
 	written       []*listedVersion
 	replacedBytes int
-	// bytes is the size of all cached versions, missed the size of the versions that
-	// did not fit.
-	bytes, bytesMax, missed int
-	pivot                   listedVersion
+	// bytes is the size of all cached versions. member tells that the pool lists this cache.
+	bytes  int
+	member bool
+	pool   *RecentPool
+	pivot  listedVersion
 }
 
 // listedVersion is a key's newest version or a replaced one.
@@ -53,20 +54,27 @@ const (
 	// the replaced versions take too much of it.
 	writtenMax   = 1 << 16
 	replacedPart = 4
-	// missedTimes is how many times bytesMax may be missed before the cached ranges are
-	// dropped for those that are read now.
-	missedTimes = 16
 )
 
-func newListed(bytesMax int) *listed {
-	l := &listed{bytesMax: bytesMax}
+func newListed(pool *RecentPool) *listed {
+	l := &listed{pool: pool}
 	l.clear()
 	return l
 }
 
+// grow notes that the cached versions have so many more bytes.
+func (l *listed) grow(bytes int) {
+	l.bytes += bytes
+	l.pool.listedBytes += bytes
+}
+
 // clear forgets everything.
 func (l *listed) clear() {
-	*l = listed{bytesMax: l.bytesMax, keys: btree.NewBTreeGOptions(
+	if p := l.pool; l.member {
+		p.listing = slices.DeleteFunc(p.listing, func(other *listed) bool { return other == l })
+	}
+	l.grow(-l.bytes)
+	*l = listed{pool: l.pool, keys: btree.NewBTreeGOptions(
 		func(a, b *listedVersion) bool { return bytes.Compare(a.key, b.key) < 0 },
 		btree.Options{NoLocks: true})}
 }
@@ -130,9 +138,10 @@ func (l *listed) write(v version) {
 		n.older = old
 		l.replacedBytes += old.size()
 	}
-	l.bytes += n.size()
+	l.grow(n.size())
 	l.written = append(l.written, n)
-	for len(l.written) > writtenMax || l.replacedBytes > l.bytesMax/replacedPart {
+	replacedMax := l.pool.bounds.ListedBytesMax / replacedPart / max(1, len(l.pool.listing))
+	for len(l.written) > writtenMax || l.replacedBytes > replacedMax {
 		l.dropReplaced(l.written[0])
 		l.written[0] = nil
 		l.written = l.written[1:]
@@ -165,7 +174,7 @@ func (l *listed) dropReplaced(v *listedVersion) {
 	}
 	if newest, ok := l.keys.Get(v); ok && newest == v {
 		l.keys.Delete(v)
-		l.bytes -= v.size()
+		l.grow(-v.size())
 		l.since = max(l.since, v.mod)
 	}
 }
@@ -173,7 +182,7 @@ func (l *listed) dropReplaced(v *listedVersion) {
 func (l *listed) forgetOlder(v *listedVersion) {
 	for v.older != nil {
 		size := v.older.size()
-		l.bytes -= size
+		l.grow(-size)
 		l.replacedBytes -= size
 		v.older, v = nil, v.older
 	}
@@ -181,13 +190,13 @@ func (l *listed) forgetOlder(v *listedVersion) {
 
 // shrink drops the ends of the last ranges until the rest fits into memory.
 func (l *listed) shrink() {
-	for l.bytes > l.bytesMax && len(l.ranges) > 0 {
+	for l.pool.listedRoom() < 0 && len(l.ranges) > 0 {
 		last := &l.ranges[len(l.ranges)-1]
 		v, ok := l.keys.Max()
 		if ok && bytes.Compare(v.key, last.Start) >= 0 {
 			l.keys.Delete(v)
 			l.forgetOlder(v)
-			l.bytes -= v.size()
+			l.grow(-v.size())
 			last.End = v.key
 		}
 		if !ok || bytes.Compare(v.key, last.Start) <= 0 {
@@ -213,10 +222,11 @@ type gap struct {
 // add takes the newest version of the next key. It copies the value unless it is long;
 // v then shares the copy.
 func (g *gap) add(v *version) {
+	pool := g.listed.pool
 	if size := len(v.key) + len(v.Value) + listedOverhead; g.full ||
-		g.listed.bytes+g.bytes+size > g.listed.bytesMax {
+		g.bytes+size > pool.listedRoom() {
 		g.full = true
-		g.listed.missed += size
+		pool.missed += size
 		return
 	}
 	g.last = append(g.last[:0], v.key...)
@@ -237,8 +247,8 @@ func (g *gap) add(v *version) {
 // if all of it was read.
 func (g *gap) close(all bool, end []byte) {
 	l := g.listed
-	if l.missed > missedTimes*l.bytesMax {
-		l.clear()
+	if l.pool.isListingInVain() {
+		l.pool.clearListed()
 	}
 	r := kv.Range{Start: g.start, End: end}
 	if !all || g.full {
@@ -248,14 +258,14 @@ func (g *gap) close(all bool, end []byte) {
 		r.End = append(g.last, 0)
 	}
 	if !l.include(r) {
-		l.missed += g.bytes
+		l.pool.missed += g.bytes
 		return
 	}
 	var near btree.PathHint
 	for _, v := range g.found {
 		l.keys.SetHint(v, &near)
 	}
-	l.bytes += g.bytes
+	l.grow(g.bytes)
 	l.since = max(l.since, g.since)
 }
 
@@ -272,6 +282,9 @@ func (l *listed) hasPlace(start []byte) bool {
 func (l *listed) include(r kv.Range) bool {
 	if !l.hasPlace(r.Start) {
 		return false
+	}
+	if !l.member {
+		l.member, l.pool.listing = true, append(l.pool.listing, l)
 	}
 	i, _ := l.find(r.Start)
 	r.End = bytes.Clone(r.End)

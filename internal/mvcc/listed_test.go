@@ -25,7 +25,7 @@ func TestListedRangesAreBounded(t *testing.T) {
 		{"joins two", 15, 20, true, listedRangesMax - 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := newListed(1 << 20)
+			l := newListed(NewRecentPool(RecentBounds{ListedBytesMax: 1 << 20}))
 			for i := 10; i <= last; i += 10 {
 				if !l.hasPlace(key(i)) || !l.include(kv.Range{Start: key(i), End: key(i + 5)}) {
 					t.Fatalf("no place beside %d ranges", len(l.ranges))

@@ -16,14 +16,14 @@ import (
 // It caches long values only of keys that are read: a put needs the previous revisions,
 // not the value.
 //
-// It evicts by generations: keys that were not used while the younger half filled up go
-// with the older one.
+// It evicts by generations: keys that were not used while the younger half of its pool
+// filled up go with the older one.
 type Recent struct {
 	young, old map[string]*remembered
-	bounds     RecentBounds
-	// bytes is the size of young; each generation has half of BytesMax.
-	bytes       int
-	uncommitted bool
+	pool       *RecentPool
+	// bytes is the size of young. member tells that the pool lists this cache.
+	bytes               int
+	member, uncommitted bool
 	// through is the highest revision in the engine.
 	through kv.Revision
 	// listed caches whole ranges; nil if there are none.
@@ -37,16 +37,6 @@ type remembered struct {
 	found, read bool
 }
 
-// RecentBounds limits a Recent.
-type RecentBounds struct {
-	// BytesMax is the approximate size of the cache. Values longer than ValueBytesMax, or
-	// than one part in valuePart of the cache, are not cached, only the rest of their versions.
-	BytesMax, ValueBytesMax int
-	// ListedBytesMax is the approximate size of the cache for whole ranges, beside
-	// BytesMax; 0 disables it.
-	ListedBytesMax int
-}
-
 // recentOverhead estimates a key's overhead beside its bytes.
 const recentOverhead = 160
 
@@ -54,43 +44,16 @@ const recentOverhead = 160
 // was read.
 const longValueBytes = 8 << 10
 
-// valuePart keeps one value from displacing most others.
-const valuePart = 8
-
-// NewRecent returns an empty cache of an engine that has all revisions up to and
-// including through.
+// NewRecent returns an empty cache with a pool of its own: see RecentPool.NewRecent.
 func NewRecent(bounds RecentBounds, through kv.Revision) *Recent {
-	r := &Recent{
-		young: map[string]*remembered{}, old: map[string]*remembered{},
-		bounds: bounds, through: through,
-	}
-	if bounds.ListedBytesMax > 0 {
-		r.listed = newListed(bounds.ListedBytesMax)
-	}
-	return r
-}
-
-// Limit changes the sizes of both caches. Lower ones take effect at once.
-func (r *Recent) Limit(bytesMax int) {
-	if bytesMax < r.bounds.BytesMax {
-		clear(r.old)
-	}
-	r.bounds.BytesMax = bytesMax
-	if r.listed == nil {
-		return
-	}
-	r.listed.bytesMax = bytesMax
-	if r.listed.bytes > bytesMax {
-		r.listed.clear()
-	}
+	return NewRecentPool(bounds).NewRecent(through)
 }
 
 // Clear empties the cache after the state was replaced by one up to and including
 // revision through.
 func (r *Recent) Clear(through kv.Revision) {
-	clear(r.young)
-	clear(r.old)
-	r.bytes, r.through = 0, through
+	r.grow(-r.bytes)
+	r.young, r.old, r.through = nil, nil, through
 	if r.listed != nil {
 		r.listed.clear()
 	}
@@ -177,19 +140,16 @@ func (r *Recent) learn(v version, found, read bool) {
 func (r *Recent) replace(e *remembered, v version) version {
 	v = r.withOwnValue(v, e.read)
 	v.key = e.v.key
-	r.bytes += len(v.Value) - len(e.v.Value)
+	r.grow(len(v.Value) - len(e.v.Value))
 	*e = remembered{v: v, found: true}
-	if r.bytes > r.bounds.BytesMax/2 {
-		r.age()
-	}
+	r.pool.makeRoom(0)
 	return v
 }
 
 // withOwnValue returns a version with a value that lasts, or with none if that is too long.
 // read means that this value, or the previous one, was read.
 func (r *Recent) withOwnValue(v version, read bool) version {
-	most := min(r.bounds.ValueBytesMax, r.bounds.BytesMax/valuePart)
-	if n := len(v.Value); n > most || n > longValueBytes && !read {
+	if n := len(v.Value); n > r.pool.valueBytesMax() || n > longValueBytes && !read {
 		v.Value, v.bare = nil, true
 	}
 	if !v.lasting {
@@ -200,24 +160,28 @@ func (r *Recent) withOwnValue(v version, read bool) version {
 
 func (r *Recent) forget(key []byte) {
 	if e, ok := r.young[string(key)]; ok {
-		r.bytes -= e.size()
+		r.grow(-e.size())
 		delete(r.young, string(key))
 	}
 	delete(r.old, string(key))
 }
 
-// age drops the old generation, and begins a young one.
-func (r *Recent) age() {
-	clear(r.old)
-	r.young, r.old, r.bytes = r.old, r.young, 0
+func (r *Recent) add(e *remembered) {
+	r.pool.makeRoom(e.size())
+	if !r.member {
+		r.member, r.pool.members = true, append(r.pool.members, r)
+	}
+	if r.young == nil {
+		r.young = make(map[string]*remembered, len(r.old))
+	}
+	r.grow(e.size())
+	r.young[string(e.v.key)] = e
 }
 
-func (r *Recent) add(e *remembered) {
-	if r.bytes+e.size() > r.bounds.BytesMax/2 {
-		r.age()
-	}
-	r.bytes += e.size()
-	r.young[string(e.v.key)] = e
+// grow notes that the young generation has so many more bytes.
+func (r *Recent) grow(bytes int) {
+	r.bytes += bytes
+	r.pool.youngBytes += bytes
 }
 
 func (e *remembered) size() int { return len(e.v.key) + len(e.v.Value) + recentOverhead }

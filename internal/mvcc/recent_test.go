@@ -267,7 +267,7 @@ func TestRecentIsLimited(t *testing.T) {
 	if n := recent.listed.keys.Len(); n != 100 {
 		t.Errorf("%d keys are in memory", n)
 	}
-	recent.Limit(10 * listedOverhead)
+	recent.pool.Limit(10 * listedOverhead)
 	list()
 	if recent.listed.bytes == 0 || recent.listed.bytes > 10*listedOverhead {
 		t.Errorf("what was listed takes %d bytes", recent.listed.bytes)

@@ -84,12 +84,12 @@ type Bounds struct {
 	Counts rangestat.Bounds
 }
 
-// recent returns the bounds of the cached versions.
-func (b *Bounds) recent() mvcc.RecentBounds {
-	return mvcc.RecentBounds{
+// NewRecentPool returns memory for cached versions, within the bounds.
+func (b *Bounds) NewRecentPool() *mvcc.RecentPool {
+	return mvcc.NewRecentPool(mvcc.RecentBounds{
 		BytesMax: b.RecentBytesMax, ValueBytesMax: b.RecentValueBytesMax,
 		ListedBytesMax: b.RecentBytesMax,
-	}
+	})
 }
 
 // logWindowBytes is how many bytes of entries a leader sends to a follower before it
@@ -129,6 +129,9 @@ type Config struct {
 	Timing      Timing
 	Bounds      Bounds
 	ReadMode    ReadMode
+	// Recent is the memory for cached versions that the replica shares with others of its
+	// goroutine. With nil it has its own.
+	Recent *mvcc.RecentPool
 	// Restarted tells that an earlier process may have acknowledged a leader's
 	// heartbeat, so that this one must not vote at once.
 	Restarted bool

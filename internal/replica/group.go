@@ -69,10 +69,13 @@ func (s *statistics) noteEffort(read, most int) { s.effort = min(1+read*EffortMa
 const unknownReplicasMax = 16
 
 func newGroup(cfg Config, id kv.ReplicaID, st state) *group {
+	if cfg.Recent == nil {
+		cfg.Recent = cfg.Bounds.NewRecentPool()
+	}
 	return &group{
 		cfg: cfg, id: id, state: st,
 		log:    cfg.Logger.With("shard", cfg.Shard, "replica", uint64(id)),
-		recent: mvcc.NewRecent(cfg.Bounds.recent(), st.applied.Revision),
+		recent: cfg.Recent.NewRecent(st.applied.Revision),
 	}
 }
 

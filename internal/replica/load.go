@@ -32,9 +32,8 @@ type Load struct {
 	SweptVersions, SweptBytes int64
 }
 
-// LimitRecent bounds the newest versions of single keys that the replica caches, and
-// separately the newest versions in ranges.
-func (r *Replica) LimitRecent(bytesMax int) { r.recent.Limit(bytesMax) }
+// ForgetRecent gives the memory of cached versions back, when the replica is removed.
+func (r *Replica) ForgetRecent() { r.recent.Clear(r.state.applied.Revision) }
 
 // PutWhileClearing counts the keys that were put into ranges while these are being
 // deleted.

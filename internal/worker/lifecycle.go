@@ -19,8 +19,6 @@ type lifecycle struct {
 	cfg      *Config
 	log      *slog.Logger
 	replicas *Replicas
-	// adopted counts the new shards after splits here.
-	adopted int
 }
 
 // openAll opens all stored replicas. When it returns, the first records of their logs
@@ -101,8 +99,8 @@ func (l *lifecycle) config(shard kv.ShardID) replica.Config {
 		Shard: shard, Node: l.cfg.Node, Incarnation: l.cfg.Incarnation,
 		Engine: l.cfg.Engine, Log: l.cfg.Log.Group(shard), Timing: l.cfg.Timing,
 		Bounds: l.cfg.Bounds, ReadMode: l.cfg.ReadMode, Restarted: l.cfg.Restarted,
-		SelfSequenced: shard != kv.SystemShard,
-		Logger:        l.cfg.Logger,
+		SelfSequenced: shard != kv.SystemShard, Recent: l.replicas.recent,
+		Logger: l.cfg.Logger,
 	}
 }
 
@@ -119,10 +117,8 @@ func (l *lifecycle) adopt(now wire.Instant, shard kv.ShardID, first bool) (bool,
 	case held == 0: // this node was removed just before the split
 		return false, replica.Remove(l.cfg.Engine, l.cfg.Log, shard)
 	}
-	l.adopted++
 	cfg := l.config(shard)
 	cfg.Restarted, cfg.LeadsFirst = false, first
-	cfg.Bounds.RecentBytesMax /= 1 + l.adopted
 	rec, err := replica.Recover(cfg)
 	if err != nil {
 		return false, err

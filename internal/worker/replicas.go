@@ -6,6 +6,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/shardrpc"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -37,6 +38,8 @@ type Replicas struct {
 	kinds        map[kv.NodeID]wire.EntryKind
 	// copies has the number of data shards that the map places on each node with replicas.
 	copies map[kv.NodeID]int
+	// recent is the memory for the versions that the replicas cache.
+	recent *mvcc.RecentPool
 	// writesPaused tells that the writes of the leaders here wait: see PauseWrites.
 	writesPaused bool
 }
@@ -69,6 +72,7 @@ func (rs *Replicas) remove(r *replica.Replica) {
 	rs.ticked = without(rs.ticked, r)
 	rs.turns.remove(r)
 	rs.idle.remove(r)
+	r.ForgetRecent()
 	rs.countReplicas()
 }
 
@@ -113,8 +117,21 @@ func (rs *Replicas) tick(now wire.Instant) {
 	}
 }
 
-// countReplicas finds out whether the worker is crowded, after their number has changed.
+// limitRecent gives the worker the part of the node's memory for cached versions that it has of
+// the node's data shards.
+func (rs *Replicas) limitRecent() {
+	own := len(rs.order)
+	if rs.byShard[kv.SystemShard] != nil {
+		own--
+	}
+	own = max(own, 1)
+	rs.recent.Limit(rs.cfg.Bounds.RecentBytesMax * own / max(own, rs.copies[rs.cfg.Node]))
+}
+
+// countReplicas is called after their number has changed. It finds out whether the worker is
+// crowded.
 func (rs *Replicas) countReplicas() {
+	rs.limitRecent()
 	if crowded := len(rs.order) > rs.cfg.TickedMax; crowded != rs.crowded {
 		rs.crowded = crowded
 		rs.touchAll(func(r *replica.Replica) { r.SetCrowded(crowded) })
@@ -182,6 +199,7 @@ func (rs *Replicas) entryKinds() wire.EntryKind {
 // mapChanged tells all replicas about a newer shard map.
 func (rs *Replicas) mapChanged() {
 	rs.copies = rs.rpc.Map().Copies()
+	rs.limitRecent()
 	all := rs.entryKinds()
 	rs.tellAll(func(r *replica.Replica) {
 		r.SetEntryKinds(all)
@@ -189,11 +207,10 @@ func (rs *Replicas) mapChanged() {
 	})
 }
 
-// place gives a replica its shard's place in the map, and its share of memory.
+// place gives a replica its shard's place in the map.
 func (rs *Replicas) place(r *replica.Replica) {
 	defer r.Idling().Reconsider()
 	m := rs.rpc.Map()
-	r.LimitRecent(rs.cfg.Bounds.RecentBytesMax / max(1, rs.copies[rs.cfg.Node]))
 	s := rs.rpc.Shard(r.Shard())
 	if s == nil {
 		r.Giver().Plan(nil)

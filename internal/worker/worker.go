@@ -84,7 +84,7 @@ func (w *Worker) connect(now wire.Instant) {
 			out: &w.out,
 		},
 		incarnations: map[kv.NodeID]kv.Incarnation{}, kinds: map[kv.NodeID]wire.EntryKind{},
-		copies: w.cfg.Map.Copies(),
+		copies: w.cfg.Map.Copies(), recent: w.cfg.Bounds.NewRecentPool(),
 	}
 	w.replicas.idle.connect()
 	w.lifecycle = lifecycle{cfg: &w.cfg, log: log, replicas: &w.replicas}
