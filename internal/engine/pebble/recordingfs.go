@@ -76,6 +76,7 @@ func (n *recordingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 		return &tableFile{File: &chunkedFile{File: f}, done: func(sum tableSum) error {
 			if strings.HasSuffix(base, blobSuffix) {
 				n.blobs.add(number)
+				n.traffic.written(sum.size)
 			}
 			return n.ledger.add(number, sum)
 		}}, nil
@@ -96,7 +97,7 @@ func (n *recordingFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error
 	if err != nil || !strings.HasSuffix(name, blobSuffix) {
 		return f, err
 	}
-	n.traffic.open(time.Now())
+	n.traffic.open()
 	if err := checkFooter(f, name); err != nil {
 		var d Damage
 		if errors.As(err, &d) {

@@ -8,8 +8,8 @@ import (
 const (
 	// Blob files that follow one another within busyGap are written at megabytes a second.
 	busyGap = 5 * time.Second
-	// readsLast is how long one expects more reads of long values after one.
-	readsLast = time.Minute
+	// unreadBytesMax is how many bytes of blob files go into the page cache after one was read.
+	unreadBytesMax = 256 << 20
 )
 
 // blobTraffic decides whether a blob file is written past the page cache. That halves the
@@ -17,22 +17,31 @@ const (
 // done only while long values come fast and none are read, as on followers and in imports.
 type blobTraffic struct {
 	mu sync.Mutex
-	// created and opened are when a blob file was last created, and opened for reading.
-	created, opened time.Time
+	// created is when the last blob file was created.
+	created time.Time
+	// unread is the size of those that were written since one was opened for reading.
+	unread int64
 }
 
 // create notes a new file, and reports whether to write it past the page cache.
 func (t *blobTraffic) create(now time.Time) (direct bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	direct = now.Sub(t.created) < busyGap && now.Sub(t.opened) > readsLast
+	direct = now.Sub(t.created) < busyGap && t.unread >= unreadBytesMax
 	t.created = now
 	return direct
 }
 
-// open notes that a file is opened, which Pebble does when it first reads a value of it.
-func (t *blobTraffic) open(now time.Time) {
+// written notes the size of a complete file.
+func (t *blobTraffic) written(bytes int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.opened = now
+	t.unread += bytes
+}
+
+// open notes that a file is opened, which Pebble does when it first reads a value of it.
+func (t *blobTraffic) open() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.unread = 0
 }

@@ -15,11 +15,12 @@ func TestBlobsAreDirectWhileManyAreWrittenAndNoneRead(t *testing.T) {
 		}
 	}
 	create(0, false, "the first file")
-	create(time.Second, true, "a second later")
+	traffic.written(unreadBytesMax - 1)
+	create(time.Second, false, "after a few")
+	traffic.written(1)
+	create(time.Second, true, "after many")
 	create(busyGap, false, "after a pause")
-	traffic.open(now)
-	for range readsLast / time.Second {
-		create(time.Second, false, "after a read")
-	}
-	create(time.Second, true, "long after the read")
+	create(time.Second, true, "right after that")
+	traffic.open()
+	create(time.Second, false, "after a read")
 }
