@@ -53,7 +53,7 @@ type layers struct {
 	bare bool
 	// counting does the same, but uses the cache of ranges. It may be set during a scan.
 	counting bool
-	// lazy makes scan leave out values that need a read each. complete reads one.
+	// lazy makes scan leave out values that need a read each. A longReader reads them.
 	lazy bool
 	// cleared are ranges that are empty below the overlay from a revision on.
 	cleared []Cleared
@@ -121,16 +121,6 @@ func (l *layers) seek(key []byte, withValue bool) (v version, found bool, err er
 		l.recent.learn(v, found, withValue)
 	}
 	return v, found, err
-}
-
-// complete reads the value of a version if scan left it out.
-func (l *layers) complete(v *version) error {
-	whole, found, err := l.read(v.key)
-	if err == nil && !found {
-		err = fmt.Errorf("%w: %q was there and is gone", kv.ErrCorrupt, v.key)
-	}
-	*v = whole
-	return err
 }
 
 // read looks key up in the engine.

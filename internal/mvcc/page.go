@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -126,6 +127,8 @@ const bytesPerKey = 128
 func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 	countable := l.counts != nil && !p.onlyCounts()
 	l.lazy, l.counting = true, p.onlyCounts()
+	long := longReader{layers: l, keys: r}
+	defer func() { err = errors.Join(err, long.close()) }()
 	for v, err := range l.scan(r, p.req.Reverse) {
 		if err != nil {
 			return seen, err
@@ -136,7 +139,7 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 		p.walked++
 		p.noteDeleted(l, &v)
 		if v.bare && !p.req.KeysOnly && !p.onlyCounts() {
-			if err := l.complete(&v); err != nil {
+			if err := long.complete(&v); err != nil {
 				return seen, err
 			}
 		}
