@@ -8,18 +8,32 @@ import (
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
-// multiShardScan reads a range over several shards. Without a limit it reads them all
-// at once, otherwise one after the other in key order until the limit is reached.
+// multiShardScan reads a range over several shards. Without a limit it reads them all at
+// once, otherwise one after the other in key order until the limit is reached.
+//
+// A count needs all shards, and so does a serializable range, to find its revision. With a
+// limit, these begin with a survey: the first shard returns keys, and the others only tell
+// whether they have any, or how many.
 type multiShardScan struct {
 	shards []placement.Shard
 	// parts are the shards' answers, in the order of shards.
 	parts []*kv.RangeResponse
 	// pending has the pending shard calls, with their indexes in shards.
-	pending  map[*shardCall]int
-	parallel bool
+	pending map[*shardCall]int
+	step    scanStep
 	// keys and bytes count the results so far.
 	keys, bytes int
 }
+
+// scanStep is what a multiShardScan asks its shards.
+type scanStep uint8
+
+const (
+	readingAll scanStep = iota
+	readingInTurn
+	surveying
+	readingSurveyed
+)
 
 // startScan starts to read a range over several shards.
 func (cs *calls) startScan(now wire.Instant, c *call, over []placement.Shard) {
@@ -30,61 +44,88 @@ func (cs *calls) startScan(now wire.Instant, c *call, over []placement.Shard) {
 	}
 	c.scan = &multiShardScan{
 		shards: over, parts: make([]*kv.RangeResponse, len(over)), pending: map[*shardCall]int{},
-		parallel: (req.Limit == 0 && req.BytesMax == 0) || req.CountOnly || req.WantCount ||
-			req.Serializable,
 	}
-	if !c.scan.parallel {
-		cs.scanShard(now, c, 0)
-		return
+	switch {
+	case req.Limit == 0 && req.BytesMax == 0, req.CountOnly:
+	case req.WantCount, req.Serializable:
+		c.scan.step = surveying
+	default:
+		c.scan.step, over = readingInTurn, over[:1]
 	}
 	for i := range over {
 		cs.scanShard(now, c, i)
 	}
 }
 
-// scanShard asks shard i for the keys that are still missing. Once the limit is
-// reached, it only asks whether there is more.
+// scanShard asks shard i for what the scan's step needs of it.
 func (cs *calls) scanShard(now wire.Instant, c *call, i int) {
 	p, req := c.scan, c.req.Range
 	part := cs.part(c, p.shards[i])
-	if !p.parallel {
-		full := false
-		if req.Limit > 0 {
-			part.Limit = req.Limit - p.keys
-			full = part.Limit <= 0
-		}
-		if req.BytesMax > 0 {
-			part.BytesMax = req.BytesMax - p.bytes
-			full = full || (part.BytesMax <= 0 && p.keys > 0)
-		}
-		if full {
-			part.Limit, part.BytesMax, part.KeysOnly = 1, 0, true
-		}
+	switch {
+	case p.step == readingAll, i == 0:
+	case p.step == surveying && req.WantCount:
+		part.Limit, part.BytesMax, part.CountOnly = 0, 0, true
+	case p.step == surveying, p.isFull(req): // whether there is more
+		part.Limit, part.BytesMax, part.KeysOnly = 1, 0, true
+	default:
+		part.Limit, part.BytesMax = max(req.Limit-p.keys, 0), max(req.BytesMax-p.bytes, 0)
+		part.WantCount = false
 	}
 	p.pending[cs.askShard(now, c, p.shards[i].ID, wire.Request{Range: part})] = i
+}
+
+// isFull reports whether the results so far have reached a limit.
+func (p *multiShardScan) isFull(req *kv.RangeRequest) bool {
+	return req.Limit > 0 && p.keys >= req.Limit || req.BytesMax > 0 && p.bytes >= req.BytesMax
 }
 
 // takePart takes the answer of one shard, and asks the next one or finishes the call.
 func (cs *calls) takePart(now wire.Instant, c *call, sc *shardCall, part *kv.RangeResponse) {
 	p, req := c.scan, c.req.Range
 	i := p.pending[sc]
-	p.parts[i] = part
 	delete(p.pending, sc)
-	if p.parallel {
-		if len(p.pending) == 0 && !cs.rereadAtLowest(now, c) {
-			cs.finish(c, Reply{Range: p.merge(req)})
+	if p.step == readingSurveyed {
+		part.Count = p.parts[i].Count
+	}
+	p.parts[i] = part
+	if p.step == readingAll || p.step == surveying {
+		if len(p.pending) > 0 || cs.rereadAtLowest(now, c) {
+			return
 		}
+	}
+	if next := p.advance(req, i); next > 0 {
+		cs.scanShard(now, c, next)
 		return
 	}
-	p.keys += len(part.KVs)
-	p.bytes += part.Size()
-	over := req.Limit > 0 && p.keys > req.Limit
-	if over || part.More || sc.Request.Range.KeysOnly != req.KeysOnly && len(part.KVs) > 0 ||
-		i+1 == len(p.shards) {
-		cs.finish(c, Reply{Range: p.merge(req)})
-		return
+	cs.finish(c, Reply{Range: p.merge(req)})
+}
+
+// advance is called when no answer is pending; the last was of shard i. It returns the next
+// shard to ask, 0 if the range is complete.
+func (p *multiShardScan) advance(req *kv.RangeRequest, i int) (next int) {
+	switch p.step {
+	case readingAll:
+		return 0
+	case surveying:
+		for _, part := range p.parts[1:] {
+			part.KVs, part.More = nil, part.Count > 0 || len(part.KVs) > 0
+		}
+		p.step, i = readingSurveyed, 0
 	}
-	cs.scanShard(now, c, i+1)
+	part, wasFull := p.parts[i], p.isFull(req)
+	if wasFull && len(part.KVs) > 0 {
+		part.KVs, part.More = nil, true
+	}
+	p.keys, p.bytes = p.keys+len(part.KVs), p.bytes+part.Size()
+	if part.More || p.step == readingSurveyed && p.isFull(req) {
+		return 0
+	}
+	for next = i + 1; next < len(p.shards); next++ {
+		if p.step == readingInTurn || p.parts[next].More {
+			return next
+		}
+	}
+	return 0
 }
 
 // rereadAtLowest makes the parts of a serializable range agree on the lowest revision
