@@ -183,7 +183,7 @@ var mutations = []mutation{
 	},
 	{
 		"past-unplanned", "internal/txn/plan.go",
-		"past := pastRead{req: req}", "past := pastRead{}",
+		"past := spreadRead{req: req}", "past := spreadRead{}",
 	},
 	{
 		"watches-leak", "internal/watch/hub.go",

@@ -26,12 +26,16 @@ func (t *Try) Evaluate(bytesMax int) error {
 	if err != nil {
 		return err
 	}
+	unseen := t.unseenKeys(found)
 	overlay, own := overlayOf(found)
 	view := mvcc.View{
 		Reader: nothing{}, Overlay: overlay, Current: kv.RevisionMax, BytesMax: bytesMax,
 		Past: t.lookUp, Leases: t,
 	}
 	t.eval, err = mvcc.Evaluate(view, t.req, mvcc.Provisional(own))
+	if err == nil && unseen != nil {
+		addUnseen(t.req, &t.eval.Response, unseen)
+	}
 	return err
 }
 
@@ -51,7 +55,7 @@ func (t *Try) countCleared() error {
 }
 
 // found returns the latest versions in the shards' answers, each key once, in the order
-// of their revisions.
+// of their keys.
 func (t *Try) found() ([]kv.KeyValue, error) {
 	var all []kv.KeyValue
 	for _, p := range t.parts {
@@ -75,19 +79,19 @@ func (t *Try) found() ([]kv.KeyValue, error) {
 	slices.SortFunc(all, func(a, b kv.KeyValue) int {
 		return cmp.Or(keyOrder(a, b), len(b.Value)-len(a.Value))
 	})
-	all = slices.CompactFunc(all, func(a, b kv.KeyValue) bool { return keyOrder(a, b) == 0 })
-	slices.SortStableFunc(all, func(a, b kv.KeyValue) int {
-		return cmp.Compare(a.ModRevision, b.ModRevision)
-	})
-	return all, nil
+	return slices.CompactFunc(all, func(a, b kv.KeyValue) bool { return keyOrder(a, b) == 0 }), nil
 }
 
 func partError(p *wire.ReadResult) error {
 	return (&wire.Response{Code: p.Code, Text: p.Text}).Err()
 }
 
-// overlayOf returns a state with only these versions, and the next sequence number.
+// overlayOf returns a state with only these versions, and the next sequence number. It
+// changes their order.
 func overlayOf(found []kv.KeyValue) (*mvcc.Overlay, uint64) {
+	slices.SortStableFunc(found, func(a, b kv.KeyValue) int {
+		return cmp.Compare(a.ModRevision, b.ModRevision)
+	})
 	overlay, seq := mvcc.NewOverlay(), uint64(1)
 	for len(found) > 0 {
 		rev, n := found[0].ModRevision, 0
@@ -117,7 +121,7 @@ func (t *Try) lookUp(req *kv.RangeRequest) (kv.RangeResponse, error) {
 }
 
 // merge joins the shards' answers to a read.
-func (p *pastRead) merge() (kv.RangeResponse, error) {
+func (p *spreadRead) merge() (kv.RangeResponse, error) {
 	var out kv.RangeResponse
 	places := slices.Clone(p.places)
 	if p.req.Reverse {

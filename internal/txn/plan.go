@@ -67,7 +67,10 @@ func (p *planner) op(op kv.Op) {
 	case op.Range != nil && op.Range.Revision != 0:
 		p.addPastRead(op.Range)
 	case op.Range != nil:
-		p.addRead(p.narrow(op.Range), false)
+		read := p.narrow(op.Range)
+		if places := p.addRead(read, false); read.WantCount {
+			p.try.counted = append(p.try.counted, spreadRead{op.Range, places})
+		}
 	case op.Put != nil:
 		p.addRead(kv.RangeRequest{
 			Range:    kv.PointRange(op.Put.Key),
@@ -87,18 +90,18 @@ func (p *planner) narrow(req *kv.RangeRequest) kv.RangeRequest {
 	out := kv.RangeRequest{
 		Range: req.Range, Reverse: req.Reverse, KeysOnly: req.KeysOnly || req.CountOnly,
 	}
-	taken := slices.ContainsFunc(p.deleted, req.Overlaps)
-	if req.Limit > 0 && !req.CountOnly && !req.WantCount && !taken {
-		out.Limit = req.Limit + 1
+	if (req.Limit > 0 || req.CountOnly) && !slices.ContainsFunc(p.deleted, req.Overlaps) {
+		out.Limit, out.WantCount = req.Limit+1, req.WantCount || req.CountOnly
 	}
 	return out
 }
 
 // addRead adds a read of the latest state, with its lock, in every shard of the range.
-func (p *planner) addRead(req kv.RangeRequest, writes bool) {
+// It returns the new reads of more than one key.
+func (p *planner) addRead(req kv.RangeRequest, writes bool) (added []place) {
 	if key := req.Start; bytes.Equal(req.End, kv.PointRange(key).End) {
 		p.addKey(req, writes)
-		return
+		return nil
 	}
 	for _, s := range p.shards.Overlapping(req.Range) {
 		part, in := p.part(s), req
@@ -109,8 +112,10 @@ func (p *planner) addRead(req kv.RangeRequest, writes bool) {
 		if !covered(part.wide, &in) {
 			part.prepare.MultiRead.Reads = append(part.prepare.MultiRead.Reads, in)
 			part.wide = append(part.wide, in)
+			added = append(added, place{part, len(part.prepare.MultiRead.Reads) - 1})
 		}
 	}
+	return added
 }
 
 // addKey is addRead for a single key.
@@ -142,7 +147,7 @@ func covered(reads []kv.RangeRequest, req *kv.RangeRequest) bool {
 
 // addPastRead adds a read at an earlier revision, which needs no lock.
 func (p *planner) addPastRead(req *kv.RangeRequest) {
-	past := pastRead{req: req}
+	past := spreadRead{req: req}
 	over := p.shards.Overlapping(req.Range)
 	if len(over) == 0 { // an empty range still needs a check of its revision
 		over = []placement.Shard{*p.shards.Locate(req.Start)}

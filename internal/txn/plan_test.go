@@ -87,3 +87,23 @@ func TestPlanOfOneKey(t *testing.T) {
 		}
 	}
 }
+
+// Shards count the keys of a range. They don't send them to be counted.
+func TestPlanOfCounts(t *testing.T) {
+	layout := placement.Layout{
+		Shards: 2, Replicas: 1, Nodes: []kv.NodeID{1}, SplitAt: [][]byte{[]byte("m")},
+	}
+	m, err := layout.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, read := range []kv.RangeRequest{{Limit: 10, WantCount: true}, {CountOnly: true}} {
+		try := New(wire.TxnID{}, &kv.TxnRequest{Success: []kv.Op{{Range: &read}}}, &m,
+			func(kv.ShardID) bool { return true })
+		for _, req := range try.Requests(1) {
+			if got := req.MultiRead.Reads[0]; got.Limit != read.Limit+1 || !got.WantCount {
+				t.Errorf("for %+v a shard reads %+v", read, got)
+			}
+		}
+	}
+}

@@ -20,8 +20,8 @@ type Try struct {
 	primary *part
 	// at is the revision for reads without a requested one, if NeedsRevision.
 	at kv.Revision
-	// past are the reads at requested revisions.
-	past []pastRead
+	// past are the reads at requested revisions, counted the others whose keys the shards count.
+	past, counted []spreadRead
 	// eval is the evaluation, once there is one.
 	eval mvcc.Evaluation
 	// clears tells that the try deletes a range with many keys: the shards only count
@@ -40,8 +40,8 @@ type part struct {
 	wide []kv.RangeRequest
 }
 
-// pastRead is a read at a requested revision, and its places in the parts.
-type pastRead struct {
+// spreadRead is a range operation, and its places in the parts.
+type spreadRead struct {
 	req    *kv.RangeRequest
 	places []place
 }
