@@ -20,7 +20,7 @@ type bench struct {
 	took map[StreamID]int
 }
 
-func newBench(b *testing.B, watches int, keys func(i int) kv.Range) *bench {
+func newBench(b testing.TB, watches int, keys func(i int) kv.Range) *bench {
 	layout := placement.Layout{Nodes: []kv.NodeID{1}, Replicas: 1, Shards: 1}
 	m, err := layout.Build()
 	if err != nil {

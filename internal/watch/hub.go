@@ -27,6 +27,7 @@ type Hub struct {
 	// synced counts the watches that get their events from a group.
 	synced  int
 	numbers uint64
+	pollers pollers
 	load    Load
 	effects Effects
 	// spare is memory for the deliveries of a later call of Process.

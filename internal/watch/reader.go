@@ -57,10 +57,30 @@ type shardCursor struct {
 	target kv.Revision
 }
 
+// pollers numbers cursors. A replica keeps the request of a closed cursor for a second, unless
+// one with the same number replaces it. So numbers are used again, or short watches would fill
+// the replica's list.
+type pollers struct {
+	last uint64
+	free []uint64
+}
+
+func (p *pollers) take() (number uint64) {
+	if n := len(p.free); n > 0 {
+		number, p.free = p.free[n-1], p.free[:n-1]
+		return number
+	}
+	p.last++
+	return p.last
+}
+
+func (p *pollers) giveBack(number uint64) { p.free = append(p.free, number) }
+
 func (h *Hub) newReader(shards []kv.ShardID, pos kv.Revision, keys kv.Range) reader {
 	r := reader{hub: h, pos: pos, keys: keys}
 	for _, shard := range shards {
-		r.cursors = append(r.cursors, &shardCursor{shard: shard, number: h.nextNumber(), upTo: pos})
+		c := &shardCursor{shard: shard, number: h.pollers.take(), upTo: pos}
+		r.cursors = append(r.cursors, c)
 	}
 	return r
 }
@@ -78,9 +98,13 @@ func (r *reader) start(to sink) {
 
 // close ends a reader.
 func (r *reader) close() {
+	if r.closed {
+		return
+	}
 	r.closed = true
 	for _, c := range r.cursors {
 		r.hub.rpc.Cancel(&c.call)
+		r.hub.pollers.giveBack(c.number)
 	}
 }
 
