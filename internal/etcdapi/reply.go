@@ -84,21 +84,19 @@ func (r *rangeReply) appendWithoutValues(b []byte) ([]byte, []grpcserver.Insert)
 }
 
 // readBytesMax returns a little more than the size of a response with these pairs.
-func readBytesMax(read *kv.RangeResponse) int { return keyValuesSize(read.KVs) + replyHeaderBytes }
+func readBytesMax(read *kv.RangeResponse) int {
+	return keyValuesBytesMax(read.KVs) + replyHeaderBytes
+}
 
 const (
-	// manyKeyValues is the number of pairs from which the buffer gets its full size at
-	// once. Growing step by step would take much more memory than the encoding.
-	manyKeyValues = 1000
+	// pairBytesMax is more than the encoding of a pair has in addition to its key and value.
+	pairBytesMax = 60
 	// replyHeaderBytes is more than a reply has in addition to its key-value pairs.
 	replyHeaderBytes = 128
 )
 
 // appendRead appends a RangeResponse without the header.
 func appendRead(b []byte, read *kv.RangeResponse) []byte {
-	if len(read.KVs) > manyKeyValues {
-		b = slices.Grow(b, readBytesMax(read))
-	}
 	return appendMoreAndCount(appendKeyValues(b, rangeKVs, read.KVs), read)
 }
 
@@ -157,12 +155,21 @@ func (r *chunkReply) EncodedBytesMax() int { return readBytesMax(&r.read) }
 
 func appendKeyValues(b []byte, field protowire.Number, kvs []kv.KeyValue) []byte {
 	if len(kvs) > 1 {
-		b = slices.Grow(b, keyValuesSize(kvs))
+		b = slices.Grow(b, keyValuesBytesMax(kvs))
 	}
 	for i := range kvs {
 		b = appendKeyValue(b, field, &kvs[i])
 	}
 	return b
+}
+
+// keyValuesBytesMax is quicker than keyValuesSize, and a little more.
+func keyValuesBytesMax(kvs []kv.KeyValue) int {
+	size := pairBytesMax * len(kvs)
+	for i := range kvs {
+		size += len(kvs[i].Key) + len(kvs[i].Value)
+	}
+	return size
 }
 
 // keyValuesSize returns the encoded size of versions in a response.

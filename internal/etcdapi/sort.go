@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"sort"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -29,14 +30,24 @@ func within(rev kv.Revision, low, high int64) bool {
 // sortBy sorts kvs, which are in the order of keys, as r says. Equal elements come in
 // the order in which package sort leaves them, as in etcd.
 func sortBy(r *pb.RangeRequest, kvs []kv.KeyValue) {
-	compare := order(r.SortTarget)
+	s := sorter{kvs, order(r.SortTarget)}
 	switch {
 	case r.SortOrder == pb.RangeRequest_DESCEND:
-		slices.SortFunc(kvs, func(a, b kv.KeyValue) int { return compare(&b, &a) })
+		sort.Sort(sort.Reverse(s))
 	case r.SortTarget != pb.RangeRequest_KEY:
-		slices.SortFunc(kvs, func(a, b kv.KeyValue) int { return compare(&a, &b) })
+		sort.Sort(s)
 	}
 }
+
+// sorter compares pairs where they are. Copies would each be allocated.
+type sorter struct {
+	kvs     []kv.KeyValue
+	compare func(a, b *kv.KeyValue) int
+}
+
+func (s sorter) Len() int           { return len(s.kvs) }
+func (s sorter) Less(i, j int) bool { return s.compare(&s.kvs[i], &s.kvs[j]) < 0 }
+func (s sorter) Swap(i, j int)      { s.kvs[i], s.kvs[j] = s.kvs[j], s.kvs[i] }
 
 // order returns the comparison for a sort target.
 func order(target pb.RangeRequest_SortTarget) func(a, b *kv.KeyValue) int {
