@@ -34,6 +34,7 @@ type recordingFS struct {
 	blobs   *blobFiles
 	events  *events
 	traffic blobTraffic
+	failed  blobErrors
 
 	mu   sync.Mutex
 	note *watermark.Note // nil until a manifest is synced
@@ -62,10 +63,11 @@ func (n *recordingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 			return nil, err
 		}
 	}
-	if strings.HasSuffix(base, blobSuffix) && n.traffic.create(time.Now()) {
-		category = directio.Category
+	isBlob, opened := strings.HasSuffix(base, blobSuffix), category
+	if isBlob && n.traffic.create(time.Now()) {
+		opened = directio.Category
 	}
-	f, err := n.FS.Create(name, category)
+	f, err := n.FS.Create(name, opened)
 	if err != nil {
 		return f, err
 	}
@@ -73,13 +75,14 @@ func (n *recordingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 	case ok:
 		return &manifestFile{File: f, fs: n, mark: watermark.Mark{File: manifest}}, nil
 	case numbered:
-		return &tableFile{File: &chunkedFile{File: f}, done: func(sum tableSum) error {
-			if strings.HasSuffix(base, blobSuffix) {
+		f = &tableFile{File: &chunkedFile{File: f}, done: func(sum tableSum) error {
+			if isBlob {
 				n.blobs.add(number)
 				n.traffic.written(sum.size)
 			}
 			return n.ledger.add(number, sum)
-		}}, nil
+		}}
+		return n.failed.wrap(f, isBlob, category), nil
 	case strings.HasSuffix(base, tableSuffix):
 		return &tableFile{File: &chunkedFile{File: f}, done: func(sum tableSum) error {
 			n.mu.Lock()
