@@ -146,7 +146,7 @@ func (l *listed) write(v version) {
 		l.written[0] = nil
 		l.written = l.written[1:]
 	}
-	l.shrink()
+	l.pool.shrinkListed()
 }
 
 // keep copies bytes that will change, and leaves out a long value.
@@ -188,9 +188,9 @@ func (l *listed) forgetOlder(v *listedVersion) {
 	}
 }
 
-// shrink drops the ends of the last ranges until the rest fits into memory.
-func (l *listed) shrink() {
-	for l.pool.listedRoom() < 0 && len(l.ranges) > 0 {
+// shrink drops the ends of the last ranges until the pool has so much room.
+func (l *listed) shrink(room int) {
+	for l.pool.listedRoom() < room && len(l.ranges) > 0 {
 		last := &l.ranges[len(l.ranges)-1]
 		v, ok := l.keys.Max()
 		if ok && bytes.Compare(v.key, last.Start) >= 0 {

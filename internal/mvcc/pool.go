@@ -7,7 +7,7 @@ import (
 )
 
 // RecentPool is the memory that several Recents share, all of one goroutine. They evict as
-// if they were one cache, so a busy shard among idle ones gets all of it.
+// if they were one cache, so one shard may get all of it.
 type RecentPool struct {
 	bounds RecentBounds
 	// members are the Recents that may have single keys. youngBytes is the size of their young
@@ -33,6 +33,8 @@ type RecentBounds struct {
 const (
 	// valuePart keeps one value from displacing most others.
 	valuePart = 8
+	// sparePart is the part of ListedBytesMax that is freed at once.
+	sparePart = 512
 	// missedTimes is how many times ListedBytesMax may be missed before the cached ranges are
 	// dropped for those that are read now.
 	missedTimes = 16
@@ -87,6 +89,16 @@ func (p *RecentPool) makeRoom(bytes int) {
 
 // listedRoom returns how many more bytes fit into the caches of ranges.
 func (p *RecentPool) listedRoom() int { return p.bounds.ListedBytesMax - p.listedBytes }
+
+// shrinkListed makes the caches of ranges fit again after a write, at the cost of the largest.
+// It frees a little more, so that the next writes need no search.
+func (p *RecentPool) shrinkListed() {
+	if p.listedRoom() >= 0 {
+		return
+	}
+	largest := slices.MaxFunc(p.listing, func(a, b *listed) int { return a.bytes - b.bytes })
+	largest.shrink(p.bounds.ListedBytesMax / sparePart)
+}
 
 // isListingInVain reports whether other ranges are read than those that are cached.
 func (p *RecentPool) isListingInVain() bool {

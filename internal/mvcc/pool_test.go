@@ -66,3 +66,16 @@ func TestListsShareThePool(t *testing.T) {
 		t.Errorf("%d bytes of %d caches are left", pool.listedBytes, len(pool.listing))
 	}
 }
+
+func TestWritesDisplaceTheLargestList(t *testing.T) {
+	pool := NewRecentPool(RecentBounds{ListedBytesMax: 100 * (listedOverhead + 8)})
+	small, large := pool.NewRecent(kv.FirstRevision), pool.NewRecent(kv.FirstRevision)
+	listKeys(small.listed, 10)
+	listKeys(large.listed, 1000)
+	for rev := range kv.Revision(100) {
+		small.applied(2+rev, []Write{{Key: []byte("00000001"), Create: 2, Version: 2}})
+	}
+	if n := small.listed.keys.Len(); n != 10 || pool.listedRoom() < 0 {
+		t.Errorf("%d of 10 keys are left, and %d bytes of room", n, pool.listedRoom())
+	}
+}
