@@ -165,7 +165,8 @@ func (d *clientServer) serve(failed chan<- error) {
 func (d *clientServer) awaitReady() {
 	ctx, cancel := context.WithTimeout(d.ctx, readyWaitMax)
 	defer cancel()
-	_ = readiness{store: d.backend}.await(ctx) // the calls of clients then tell what is wrong
+	// After a timeout the calls of clients tell what is wrong.
+	_ = readiness{store: d.backend, patient: true}.await(ctx)
 }
 
 // stop accepts no more connections, and gives running requests some time to end. Then

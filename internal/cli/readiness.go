@@ -12,6 +12,8 @@ type readiness struct {
 	store kv.Store
 	// nodeFailed and portFailed deliver errors that end the wait.
 	nodeFailed, portFailed <-chan error
+	// patient goes on waiting after an error of the store.
+	patient bool
 	// waits is told what the node waits for, each time that it is asked.
 	waits func(reason string)
 }
@@ -24,6 +26,7 @@ func (r readiness) await(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		case err != nil && r.patient:
 		case err != nil || status.Ready:
 			return err
 		case r.waits != nil:
