@@ -45,7 +45,7 @@ const (
 // memory returns the memory that a response takes during encoding, with keys and values
 // twice.
 func (s answerSize) memory() int64 {
-	return 2*s.bytes + s.keys*keyValueBytes
+	return 2*s.bytes + s.keys*(keyValueBytes+pairBytesMax)
 }
 
 // fits reports whether a response can be sent at all.

@@ -65,14 +65,17 @@ func (r *rangeReply) EncodedBytesMax() int { return readBytesMax(&r.read) }
 // longValueBytes is the length from which on it pays not to copy values into the encoding.
 const longValueBytes = 2 << 10
 
-// hasLongValues judges by the first value.
+// hasLongValues reports whether the first value is long, and so is the average pair.
 func (r *rangeReply) hasLongValues() bool {
-	return len(r.read.KVs) > 0 && len(r.read.KVs[0].Value) >= longValueBytes
+	kvs := r.read.KVs
+	return len(kvs) > 0 && len(kvs[0].Value) >= longValueBytes &&
+		r.read.Size() >= len(kvs)*longValueBytes
 }
 
 // appendWithoutValues is append, except for the values, which it returns with their places.
 func (r *rangeReply) appendWithoutValues(b []byte) ([]byte, []grpcserver.Insert) {
 	b = r.replyHeader.append(b)
+	b = slices.Grow(b, len(r.read.KVs)*(pairBytesMax+len(r.read.KVs[0].Key)))
 	values := make([]grpcserver.Insert, 0, len(r.read.KVs))
 	for i := range r.read.KVs {
 		v := &r.read.KVs[i]

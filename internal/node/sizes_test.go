@@ -19,7 +19,7 @@ func TestGrownShardsAreSplit(t *testing.T) {
 	}
 	t.Parallel()
 	// The values stay in tables: the sizes of those in blob files are known only to a MiB.
-	const limit, keys, valueBytes = 2 << 20, 800, 4000
+	const limit, keys, valueBytes = 2 << 20, 3200, 1000
 	c := newClusterOf(t, 1, Cluster{Shards: 1}, Config{
 		Durability: DurabilityOS, Upkeep: Upkeep{AutoSplitBytes: limit, ReplaceAfter: time.Second},
 		hooks: testHooks{memtableBytes: 32 << 10, sizesPause: time.Second},
@@ -30,7 +30,7 @@ func TestGrownShardsAreSplit(t *testing.T) {
 	for i := range keys {
 		value := make([]byte, valueBytes)
 		_, _ = random.Read(value)
-		put := kv.PutRequest{Key: fmt.Appendf(nil, "%03d", i), Value: value}
+		put := kv.PutRequest{Key: fmt.Appendf(nil, "%04d", i), Value: value}
 		if _, err := kv.Put(t.Context(), n, put); err != nil {
 			t.Fatal(err)
 		}

@@ -19,10 +19,11 @@ const (
 //	  same bytes ▲ new bytes                ▲ zeros
 //	             end
 type blockWriter struct {
-	// buf begins with the bytes of the segment of from the start of a block up to end.
-	buf []byte
-	of  *segment
-	end int64
+	// buf begins with the used part of the last block that was written. That lies in segment
+	// last, and ends at offset end.
+	buf  []byte
+	last *segment
+	end  int64
 }
 
 // write puts p at the end of s, and zeros behind it up to the end of a block or of the
@@ -32,7 +33,7 @@ func (w *blockWriter) write(s *segment, p []byte) error {
 	if err != nil {
 		return err
 	}
-	w.of = nil // until all is written
+	w.last = nil // until all is written
 	at, end := s.end-int64(used), s.end+int64(len(p))
 	for len(p) > 0 {
 		n := copy(w.buf[used:], p)
@@ -46,7 +47,7 @@ func (w *blockWriter) write(s *segment, p []byte) error {
 		whole := used &^ (blockBytes - 1)
 		at, used = at+int64(whole), copy(w.buf, w.buf[whole:used])
 	}
-	w.of, w.end = s, end
+	w.last, w.end = s, end
 	return nil
 }
 
@@ -54,7 +55,7 @@ func (w *blockWriter) write(s *segment, p []byte) error {
 // its length.
 func (w *blockWriter) begin(s *segment) (int, error) {
 	used := s.end % blockBytes
-	if w.of == s && w.end == s.end {
+	if w.last == s && w.end == s.end {
 		return int(used), nil
 	}
 	if w.buf == nil {
@@ -63,6 +64,6 @@ func (w *blockWriter) begin(s *segment) (int, error) {
 	if used == 0 {
 		return 0, nil
 	}
-	last, err := s.readAt(s.end-used, used)
-	return copy(w.buf, last), err
+	before, err := s.readAt(s.end-used, used)
+	return copy(w.buf, before), err
 }

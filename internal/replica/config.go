@@ -77,7 +77,7 @@ type Bounds struct {
 	EventBytesMax int
 	// RecentBytesMax bounds the newest versions of single keys that all replicas of the
 	// node cache, and separately those of ranges. Values longer than
-	// RecentValueBytesMax are read from the engine.
+	// RecentValueBytesMax, or than a small part of that memory, are read from the engine.
 	RecentBytesMax, RecentValueBytesMax int
 	// Counts bounds the key counts in memory. Without BlockKeys there are none, and
 	// counting a range reads all of it.

@@ -93,7 +93,7 @@ func (cs *calls) takePart(now wire.Instant, c *call, sc *shardCall, part *kv.Ran
 			return
 		}
 	}
-	if next := p.advance(req, i); next > 0 {
+	if next, ok := p.advance(req, i); ok {
 		cs.scanShard(now, c, next)
 		return
 	}
@@ -101,12 +101,12 @@ func (cs *calls) takePart(now wire.Instant, c *call, sc *shardCall, part *kv.Ran
 }
 
 // advance is called when no answer is pending; the last was of shard i. It returns the next
-// shard to ask, 0 if the range is complete.
-func (p *multiShardScan) advance(req *kv.RangeRequest, i int) (next int) {
+// shard to ask, or false if the range is complete.
+func (p *multiShardScan) advance(req *kv.RangeRequest, i int) (next int, ok bool) {
 	switch p.step {
 	case readingAll:
-		return 0
-	case surveying:
+		return 0, false
+	case surveying: // so far all keys of the later shards are left out
 		for _, part := range p.parts[1:] {
 			part.KVs, part.More = nil, part.Count > 0 || len(part.KVs) > 0
 		}
@@ -118,14 +118,14 @@ func (p *multiShardScan) advance(req *kv.RangeRequest, i int) (next int) {
 	}
 	p.keys, p.bytes = p.keys+len(part.KVs), p.bytes+part.Size()
 	if part.More || p.step == readingSurveyed && p.isFull(req) {
-		return 0
+		return 0, false
 	}
 	for next = i + 1; next < len(p.shards); next++ {
 		if p.step == readingInTurn || p.parts[next].More {
-			return next
+			return next, true
 		}
 	}
-	return 0
+	return 0, false
 }
 
 // rereadAtLowest makes the parts of a serializable range agree on the lowest revision
