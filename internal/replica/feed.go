@@ -157,10 +157,17 @@ func (f *eventFeed) answerPoll(
 	return true
 }
 
+// hasWork reports whether work has something to do.
+func (f *eventFeed) hasWork() bool {
+	return f.canReadHistory() && slices.ContainsFunc(f.waiting, f.needsHistory)
+}
+
+func (f *eventFeed) canReadHistory() bool { return f.role.installing == 0 && !f.role.converting }
+
 // work reads a part of the history for one of the requests that need it, and
 // reports whether there was one.
 func (f *eventFeed) work(out *Output) bool {
-	if f.role.installing > 0 || f.role.converting {
+	if !f.canReadHistory() {
 		return false
 	}
 	for i := range f.waiting {

@@ -80,7 +80,7 @@ func (r *Replica) Work(now wire.Instant, out *Output) bool {
 
 // HasWork reports whether Work or CopyHistory has something to do.
 func (r *Replica) HasWork() bool {
-	return len(r.reads.running) > 0 || r.clearings.hasWork() ||
+	return len(r.reads.running) > 0 || r.clearings.hasWork() || r.feed.hasWork() ||
 		r.splits.hasWork() || r.taker.hasWork()
 }
 

@@ -136,3 +136,19 @@ func TestCompactionOfManyShards(t *testing.T) {
 		}
 	})
 }
+
+// A pass reads the history of a few shards only. The others must not wait for a tick, which
+// sleeping shards don't get.
+func TestHistoryOfManyShards(t *testing.T) {
+	const shards = 30
+	prove(t, many(shards), func(st *cluster) {
+		n := st.nodes[0]
+		var last kv.Revision
+		for i := range shards {
+			last = n.put(fmt.Sprintf("k%04d", i), "1")
+		}
+		st.asleep()
+		w := n.watch(kv.Range{}, 2)
+		st.Until("the history", 40*time.Millisecond, func() bool { return w.upTo >= last })
+	})
+}
