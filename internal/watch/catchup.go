@@ -57,6 +57,7 @@ func (h *Hub) startCatchUp(w *watch) {
 	if g := h.groups.byShards[groupName(w.shards)]; g != nil && !g.includes(w) {
 		g.include(w) // so that its recent events include the watch's
 	}
+	c.portions.divide(c.cursors)
 	c.start(c)
 }
 

@@ -25,6 +25,7 @@ type reader struct {
 	prevKV     bool
 	closed     bool
 	sink       sink
+	portions   portions
 }
 
 // sink takes the events of a reader.
@@ -48,6 +49,8 @@ type shardCursor struct {
 	upTo    kv.Revision
 	pending []wire.ShardEvent
 	bytes   int
+	// halvings makes requests and pending events smaller than their bounds: see portions.
+	halvings int
 	// next is the position of the rest of a revision, if only its first events have
 	// arrived; otherwise it is zero.
 	next wire.EventPosition
@@ -145,6 +148,11 @@ func (c *shardCursor) lastPending() kv.Revision {
 	return c.pending[len(c.pending)-1].KV.ModRevision
 }
 
+// hasWholeRevision reports whether all events of the first pending revision have arrived.
+func (c *shardCursor) hasWholeRevision() bool {
+	return len(c.pending) > 0 && c.pending[0].KV.ModRevision <= c.upTo
+}
+
 // askShard asks a shard for the next events. A request without a target is replaced by
 // one with a target; one with a target is left alone.
 func (r *reader) askShard(c *shardCursor, need kv.Revision) {
@@ -154,7 +162,8 @@ func (r *reader) askShard(c *shardCursor, need kv.Revision) {
 		want = 0
 	}
 	// A revision is passed on as a whole, however many events it has.
-	full := c.bytes >= h.cfg.Bounds.PendingBytesMax && c.next == (wire.EventPosition{})
+	bounds := &h.cfg.Bounds
+	full := c.bytes >= bounds.PendingBytesMax>>c.halvings && c.hasWholeRevision()
 	switch {
 	case r.closed || full:
 		return
@@ -167,7 +176,7 @@ func (r *reader) askShard(c *shardCursor, need kv.Revision) {
 	c.call.Request = wire.Request{PollEvents: &wire.PollEvents{
 		Poller: c.number, After: c.upTo, Want: want,
 		Keys:   r.keys.Intersect(s.Range),
-		PrevKV: r.prevKV, BytesMax: uint32(h.cfg.Bounds.BatchBytesMax),
+		PrevKV: r.prevKV, BytesMax: uint32(max(bounds.BatchBytesMax>>c.halvings, 1)),
 		Parts: true, From: c.next,
 	}}
 	h.rpc.Do(h.now, &c.call)
@@ -270,6 +279,7 @@ func (r *reader) merge(mark kv.Revision) (events []kv.Event, upTo kv.Revision) {
 		c.bytes -= size
 		if c.pending = c.pending[1:]; len(c.pending) == 0 {
 			c.pending = nil
+			r.portions.drained(c)
 		}
 	}
 }
