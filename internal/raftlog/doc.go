@@ -11,7 +11,7 @@
 //	                           recycled as 10.log    │ live tails are
 //	Group.Entries ◀─ cache ◀─ index ◀────────────────┘ rewritten to the head
 //
-// A segment is a file of batches, a batch is what one write put there, and a
+// A segment is a file of batches, a batch is what was put there at a time, and a
 // batch holds records, each of one shard. Segments die strictly in order, the
 // oldest first. That makes deletion simple: a record that overrides older ones
 // (a reset, a tombstone, a newer entry at the same index) may go whenever its
