@@ -9,6 +9,8 @@ type Reading struct {
 	page   page
 	at     kv.Revision
 	budget budget
+	// past, if set, learns the count.
+	past *pastCounts
 }
 
 // NewReading starts to read req in v, which has no overlay. It returns the errors of
@@ -25,7 +27,24 @@ func NewReading(v View, req kv.RangeRequest) (*Reading, error) {
 		rest = v.Counts.WithoutGaps(rest, at)
 	}
 	r.page = page{req: &req, budget: &r.budget, rest: rest}
+	if req.Revision != 0 && at <= v.Closed && v.Recent != nil && !req.IsPoint() &&
+		(req.CountOnly || req.WantCount) {
+		r.usePast(&v.Recent.past)
+	}
 	return r, nil
+}
+
+// usePast takes the count from past, if that has it.
+func (r *Reading) usePast(past *pastCounts) {
+	p := &r.page
+	r.past = past
+	count, known := past.lookup(r.at, p.req.Range)
+	if !known {
+		return
+	}
+	if p.response.Count, p.req.WantCount = count, false; p.req.CountOnly {
+		p.rest = nil
+	}
 }
 
 // Next reads up to keysMax more keys, including deleted ones, and reports whether the
@@ -33,10 +52,14 @@ func NewReading(v View, req kv.RangeRequest) (*Reading, error) {
 func (r *Reading) Next(keysMax int) (done bool, err error) {
 	s := getScratch()
 	defer s.release()
-	return r.page.read(&layers{
+	done, err = r.page.read(&layers{
 		reader: r.view.Reader, recent: r.view.Recent, at: r.at, scratch: s, budget: &r.budget,
 		deleted: true, cleared: r.view.Cleared, counts: r.view.Counts,
 	}, keysMax)
+	if done && err == nil && r.past != nil {
+		r.past.learn(r.at, r.page.req, &r.page.response)
+	}
+	return done, err
 }
 
 // Response returns the response, complete once Next was done. Its Revision is as in

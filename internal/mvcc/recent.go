@@ -28,6 +28,7 @@ type Recent struct {
 	through kv.Revision
 	// listed caches whole ranges; nil if there are none.
 	listed *listed
+	past   pastCounts
 }
 
 // remembered is a key's newest version; found is false if it never had one. read means
@@ -53,7 +54,7 @@ func NewRecent(bounds RecentBounds, through kv.Revision) *Recent {
 // revision through.
 func (r *Recent) Clear(through kv.Revision) {
 	r.grow(-r.bytes)
-	r.young, r.old, r.through = nil, nil, through
+	r.young, r.old, r.past, r.through = nil, nil, pastCounts{}, through
 	if r.listed != nil {
 		r.listed.clear()
 	}

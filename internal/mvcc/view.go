@@ -22,6 +22,8 @@ type View struct {
 	// Current is the cluster's latest known revision. Requests for a later one are
 	// refused.
 	Current kv.Revision
+	// Closed is a revision up to which Reader will never get another write, 0 if unknown.
+	Closed kv.Revision
 	// Compacted is the lowest readable revision; 0 if the shard was never compacted.
 	Compacted kv.Revision
 	// BytesMax limits the keys and values that a request returns and deletes; beyond

@@ -233,7 +233,7 @@ func (s *reads) work(now wire.Instant, out *Output) bool {
 func (s *reads) result(rd *read) *wire.Response {
 	view := mvcc.View{
 		Reader: s.cfg.Engine, Recent: s.recent, Counts: s.counts, At: rd.at, Current: rd.at,
-		Compacted: s.state.compacted,
+		Compacted: s.state.compacted, Closed: s.closed.upTo,
 		BytesMax:  s.cfg.Bounds.AnswerBytesMax,
 		Cleared:   s.locks.cleared(),
 	}

@@ -1,0 +1,67 @@
+package mvcc
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// pastCounts remembers numbers of keys at closed revisions, which never change. The counts in
+// memory don't reach far into the past, so each page of a list there would walk all keys behind
+// it. With these, only the first page does.
+type pastCounts struct {
+	// known has the newest last.
+	known []pastCount
+}
+
+type pastCount struct {
+	at    kv.Revision
+	keys  kv.Range
+	count int64
+}
+
+// pastCountsMax is about how many lists may be under way.
+const pastCountsMax = 64
+
+// find returns the index of a count, -1 if it is unknown.
+func (c *pastCounts) find(at kv.Revision, keys kv.Range) int {
+	return slices.IndexFunc(c.known, func(k pastCount) bool {
+		return k.at == at && k.keys.ContainsRange(keys) && keys.ContainsRange(k.keys)
+	})
+}
+
+// lookup returns the number of keys in a range at a revision, if it is known.
+func (c *pastCounts) lookup(at kv.Revision, keys kv.Range) (count int64, known bool) {
+	if i := c.find(at, keys); i >= 0 {
+		return c.known[i].count, true
+	}
+	return 0, false
+}
+
+// learn remembers the count in the response to a request, and that of the next page.
+func (c *pastCounts) learn(at kv.Revision, req *kv.RangeRequest, resp *kv.RangeResponse) {
+	c.add(at, req.Range, resp.Count)
+	n := len(resp.KVs)
+	if n == 0 || !resp.More {
+		return
+	}
+	rest, last := req.Range, resp.KVs[n-1].Key
+	if req.Reverse {
+		rest.End = last
+	} else {
+		rest.Start = append(slices.Clip(last), 0)
+	}
+	c.add(at, rest, resp.Count-int64(n))
+}
+
+func (c *pastCounts) add(at kv.Revision, keys kv.Range, count int64) {
+	if i := c.find(at, keys); i >= 0 {
+		c.known = slices.Delete(c.known, i, i+1)
+	}
+	if len(c.known) == pastCountsMax {
+		c.known = slices.Delete(c.known, 0, 1)
+	}
+	keys = kv.Range{Start: bytes.Clone(keys.Start), End: bytes.Clone(keys.End)}
+	c.known = append(c.known, pastCount{at, keys, count})
+}

@@ -1,0 +1,64 @@
+package mvcc
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/engine/memory"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// listInPages reads all pages of a request, and returns how many keys it walked.
+func listInPages(t *testing.T, v View, req kv.RangeRequest) (walked int) {
+	t.Helper()
+	for {
+		want, _ := View{Reader: v.Reader, Current: v.Current}.Range(req)
+		r, err := NewReading(v, req)
+		for done := false; !done && err == nil; {
+			done, err = r.Next(7)
+		}
+		if got := r.Response(); err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("%+v reads %+v, %v; want %+v", req, got, err, want)
+		}
+		if walked += r.page.walked; !want.More {
+			return walked
+		}
+		if last := want.KVs[len(want.KVs)-1].Key; req.Reverse {
+			req.End = last
+		} else {
+			req.Start = append(last, 0)
+		}
+	}
+}
+
+func TestListInThePastCountsOnce(t *testing.T) {
+	const keys, at = 200, 101 // at which half of them exist
+	e := memory.New()
+	b := e.NewBatch()
+	for i := range kv.Revision(keys) {
+		w := Write{Key: fmt.Appendf(nil, "%03d", i*7%keys), Create: i + 2, Version: 1}
+		if err := Apply(b, nil, 1, i+2, []Write{w}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := b.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	for _, reverse := range []bool{false, true} {
+		v := View{Reader: e, Recent: NewRecent(roomy, keys+1), Current: keys + 1, Closed: at - 1}
+		req := kv.RangeRequest{Limit: 5, WantCount: true, Revision: at, Reverse: reverse}
+		if walked := listInPages(t, v, req); walked < 5*keys {
+			t.Errorf("only %d keys are walked at a revision that may still get writes", walked)
+		}
+		v.Closed = at
+		if walked := listInPages(t, v, req); walked > 2*keys {
+			t.Errorf("%d keys are walked", walked)
+		}
+		if walked := listInPages(t, v, kv.RangeRequest{CountOnly: true, Revision: at}); walked > 0 {
+			t.Errorf("%d keys are walked to count them again", walked)
+		}
+		req.Revision--
+		listInPages(t, v, req)
+	}
+}
