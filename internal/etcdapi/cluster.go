@@ -56,7 +56,7 @@ func (s *clusterServer) member(n *kv.NodeStatus) *pb.Member {
 	m := &pb.Member{
 		ID: uint64(n.ID), Name: n.Name, PeerURLs: []string{s.peerURL(n.Peer)},
 		// One without a name was added, and has never started.
-		IsLearner: n.Joining || n.Name == "",
+		IsLearner: n.IsLearner() || n.Name == "",
 	}
 	if n.Client != "" {
 		m.ClientURLs = []string{clientURL(n.Client)}

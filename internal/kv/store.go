@@ -98,12 +98,16 @@ type Status struct {
 	Replicas int `json:"replicas,omitempty"`
 }
 
-// IsLearner reports whether the node has no voter yet of a shard that it is to hold.
+// IsLearner reports whether the node itself is a learner.
 func (s *Status) IsLearner() bool {
 	return slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool {
-		return n.ID == s.Node && n.Joining
+		return n.ID == s.Node && n.IsLearner()
 	})
 }
+
+// IsLearner reports whether the node waits for its first shard of keys. Clients of etcd send
+// a learner no requests.
+func (n NodeStatus) IsLearner() bool { return n.Joining && !n.HasOthers }
 
 // NodeStatus is a node of the cluster as another sees it.
 type NodeStatus struct {
@@ -116,6 +120,8 @@ type NodeStatus struct {
 	Via NodeID `json:"via,omitempty"`
 	// Joining says that a shard here has no voter on it yet, though it should.
 	Joining bool `json:"joining,omitempty"`
+	// HasOthers says that a joining node does have a voter of another shard of keys.
+	HasOthers bool `json:"has_others,omitempty"`
 	// Leaving means that the node was removed and still has replicas.
 	Leaving bool `json:"leaving,omitempty"`
 	// Drained means that other nodes take over its replicas, or have done so, and that it

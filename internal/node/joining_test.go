@@ -114,6 +114,29 @@ func TestNodesLeave(t *testing.T) {
 	c.checkStopped()
 }
 
+// After the removal of a node, all others may get shards at the same time. Load balancers and
+// etcd's clients must go on using them.
+func TestNodeStaysReadyWhileItGetsShards(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, 2, DurabilityOS)
+	c.awaitAll()
+	n, shards := c.nodes[0], c.status(0).Shards
+	shards[1].Joining = true
+	for _, here := range [][]kv.ShardStatus{shards, shards[:2]} {
+		if waiting, joining := n.notReady(here); waiting != "" || joining {
+			t.Errorf("a node that had all its shards waits for %q", waiting)
+		}
+	}
+	n.hadCopies.Store(false)
+	if _, joining := n.notReady(shards); !joining {
+		t.Error("a node that has just started does not wait for its shards")
+	}
+	only := map[kv.NodeID]bool{n.self.ID: true}
+	if n.nodeStatus(only, only)[0].IsLearner() || !n.nodeStatus(only, nil)[0].IsLearner() {
+		t.Error("a joining node must be a learner until it has a shard, and no longer")
+	}
+}
+
 // TestNewcomersAreMet: a node without a copy of the system shard learns of others that have
 // joined as soon as they greet it. It asks for newer maps by itself, but only every three
 // seconds, and refuses them until then.

@@ -32,6 +32,8 @@ type Node struct {
 	snapshots  *snapshotSender
 	backups    *archive.Scheduler
 	newShards  newShards
+	// hadCopies tells that the node has had full copies of all its shards since it started.
+	hadCopies atomic.Bool
 	// hub is nil until the member's role is decided.
 	hub atomic.Pointer[hub]
 	// stopErr is the result of Stop.

@@ -23,12 +23,12 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		Backups: n.backups.Status(), Zone: n.cfg.Zone, Replicas: n.cfg.Cluster.Replicas,
 	}
 	st.Storage.Slow = n.slowDisk.isSlow()
-	joining := map[kv.NodeID]bool{}
+	joining, voting := map[kv.NodeID]bool{}, map[kv.NodeID]bool{}
 	for _, t := range n.threads.get() {
 		ok := t.call(ctx, func(_ wire.Instant, w *worker.Worker) {
 			st.Shards = append(st.Shards, w.Replicas().Status()...)
 			st.Revision = max(st.Revision, w.Revisions().Allocated())
-			w.Replicas().Joining(joining)
+			w.Replicas().Joining(joining, voting)
 		})
 		if !ok {
 			return st, cmp.Or(ctx.Err(), kv.ErrStopped)
@@ -43,7 +43,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	if n.threads.get() != nil && !n.holdsAll(st.Shards) {
 		joining[st.Node] = true
 	}
-	st.Nodes = n.nodeStatus(joining)
+	st.Nodes = n.nodeStatus(joining, voting)
 	st.Waiting, st.Joining = n.notReady(st.Shards)
 	st.Ready = st.Waiting == ""
 	return st, ctx.Err()
@@ -59,7 +59,7 @@ func tellNodes(m *placement.Map, shards []kv.ShardStatus) {
 	}
 }
 
-func (n *Node) nodeStatus(joining map[kv.NodeID]bool) []kv.NodeStatus {
+func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 	links := map[kv.NodeID]transport.PeerStatus{}
 	for _, p := range n.transport.Peers() {
 		links[p.Node.ID] = p
@@ -71,6 +71,7 @@ func (n *Node) nodeStatus(joining map[kv.NodeID]bool) []kv.NodeStatus {
 	for _, node := range nodesOf(m, n.cfg.Cluster) {
 		st := kv.NodeStatus{
 			ID: node.ID, Name: node.Name, Peer: node.Peer, Joining: joining[node.ID],
+			HasOthers: joining[node.ID] && voting[node.ID],
 		}
 		if known := m.Node(node.ID); known != nil {
 			st.Leaving = known.State == placement.NodeLeaving
@@ -98,7 +99,8 @@ func (n *Node) holdsAll(shards []kv.ShardStatus) bool {
 }
 
 // notReady returns what the node waits for, "" if it serves. joining means that it
-// waits for a complete copy of one of its shards.
+// waits for a complete copy of one of its shards. Once it has had all of them, it doesn't wait
+// for those that are added: after the removal of a node, all others may get some at once.
 func (n *Node) notReady(shards []kv.ShardStatus) (waiting string, joining bool) {
 	if n.threads.get() == nil || n.hub.Load() == nil { // which starts last
 		return n.membership.waitingFor(), true
@@ -108,8 +110,11 @@ func (n *Node) notReady(shards []kv.ShardStatus) (waiting string, joining bool) 
 		here[shards[i].ID] = &shards[i]
 	}
 	var incomplete, leaderless, alone []kv.ShardID
+	hadAll, hasKeys := n.hadCopies.Load(), false
 	for _, s := range n.shardsOf(n.self.ID) {
+		hasKeys = hasKeys || s.ID != kv.SystemShard
 		switch st, ok := here[s.ID]; {
+		case hadAll && (!ok || st.Joining):
 		case (!ok || st.Leader == 0) && n.newShards.has(s.ID):
 		case ok && st.Leader == 0:
 			leaderless = append(leaderless, s.ID)
@@ -118,6 +123,9 @@ func (n *Node) notReady(shards []kv.ShardStatus) (waiting string, joining bool) 
 		case silentMajority(st.Replicas):
 			alone = append(alone, s.ID)
 		}
+	}
+	if hasKeys && len(incomplete)+len(leaderless) == 0 {
+		n.hadCopies.Store(true)
 	}
 	var reasons []string
 	tell := func(what string, shards []kv.ShardID) {

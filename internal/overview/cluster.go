@@ -216,7 +216,7 @@ func (t *View) CopiesOn(leaving kv.NodeID) string {
 		return "it still has " + nameShards(held)
 	}
 	slices.Sort(heirs)
-	return "it still has " + nameShards(held) + ", which are being copied to " +
+	return "it still has " + nameShards(held) + "; copies are being made on " +
 		strings.Join(heirs, ", ")
 }
 

@@ -80,8 +80,8 @@ func TestMerge(t *testing.T) {
 			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{ID: 4, Connected: true})
 			a[0].Status.Shards[1].Replicas = append(a[0].Status.Shards[1].Replicas,
 				kv.ReplicaStatus{ID: 4, Node: 4, Learner: true})
-		}, "n3 is leaving the cluster, so do not stop it yet: it still has shards 0, 1, " +
-			"which are being copied to n4", "stops by itself", true},
+		}, "n3 is leaving the cluster, so do not stop it yet: it still has shards 0, 1; " +
+			"copies are being made on n4", "stops by itself", true},
 		"a node that is down leaves": {func(a []overview.Answer) {
 			a[2] = overview.Answer{Node: 3, Err: refused}
 			a[0].Status.Nodes[2].Connected, a[1].Status.Nodes[2].Connected = false, false

@@ -289,13 +289,15 @@ func (rs *Replicas) MeasureTraffic(now wire.Instant, busy int64) map[kv.ShardID]
 }
 
 // Joining adds the nodes that should have a voter of a shard here, but don't have one
-// yet.
-func (rs *Replicas) Joining(nodes map[kv.NodeID]bool) {
+// yet, to joining. It adds those that have one of a data shard to voting.
+func (rs *Replicas) Joining(joining, voting map[kv.NodeID]bool) {
 	for _, shard := range rs.order {
 		desc := rs.byShard[shard].Descriptor()
 		for _, node := range desc.Nodes {
 			if rep, ok := desc.On(node); !ok || rep.Learner {
-				nodes[node] = true
+				joining[node] = true
+			} else if shard != kv.SystemShard {
+				voting[node] = true
 			}
 		}
 	}
