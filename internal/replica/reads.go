@@ -234,8 +234,8 @@ func (s *reads) result(rd *read) *wire.Response {
 	view := mvcc.View{
 		Reader: s.cfg.Engine, Recent: s.recent, Counts: s.counts, At: rd.at, Current: rd.at,
 		Compacted: s.state.compacted, Closed: s.closed.upTo,
-		BytesMax:  s.cfg.Bounds.AnswerBytesMax,
-		Cleared:   s.locks.cleared(),
+		BytesMax: s.cfg.Bounds.AnswerBytesMax,
+		Cleared:  s.locks.cleared(),
 	}
 	if rd.multiRead != nil {
 		results := s.multiRead(rd.multiRead, rd.at, rd.at)
