@@ -3,6 +3,7 @@ package pebble
 import (
 	"encoding/binary"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -24,13 +25,13 @@ func flushPuts(t *testing.T, puts int) string {
 	noError(t, e.Flush())
 	levels, err := e.db.SSTables()
 	noError(t, err)
-	var spaces string
+	var spaces strings.Builder
 	for _, level := range levels {
 		for _, table := range level {
-			spaces += fmt.Sprintf("%d-%d ", table.Smallest.UserKey[0], table.Largest.UserKey[0])
+			fmt.Fprintf(&spaces, "%d-%d ", table.Smallest.UserKey[0], table.Largest.UserKey[0])
 		}
 	}
-	return spaces
+	return spaces.String()
 }
 
 func TestTablesEndAtBorders(t *testing.T) {
