@@ -65,9 +65,9 @@ func testReclaim(t *testing.T, valueBytes int) {
 	// Tables and memtables are small, so that many levels and slices arise.
 	e := mustOpen(t, Options{FS: vfs.NewMem(), MemtableBytes: 1 << 20})
 	defer e.Close()
-	keys := 12_000
+	keys := (48 << 20) / valueBytes
 	if testing.Short() {
-		keys = 3_000
+		keys /= 4
 	}
 	all := engine.Span{Start: []byte{versionSpace}, End: []byte{versionSpace + 1}}
 	fillRandom(t, e, keys, valueBytes)
