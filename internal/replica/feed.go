@@ -188,8 +188,11 @@ func (f *eventFeed) work(out *Output) bool {
 }
 
 // needsHistory reports whether a request asks for closed revisions that the buffer lacks.
+// One that goes on inside a revision waits for that: reading up to an earlier one would lose
+// its position.
 func (f *eventFeed) needsHistory(fd *eventPoll) bool {
-	return f.closed.upTo > fd.after && !fd.inBuffer(&f.buffer)
+	closed := f.closed.upTo
+	return closed > fd.after && closed >= fd.from.Revision && !fd.inBuffer(&f.buffer)
 }
 
 // historyOf returns the next part of the history for a request.
