@@ -19,7 +19,7 @@ type transferRequest struct {
 // leadership to it, in the background. It gives up at until, or when the term ends. It
 // returns kv.ErrNotLeader, and kv.ErrBadTransferee if the node has no vote.
 func (m *Members) RequestTransfer(to kv.NodeID, until wire.Instant) error {
-	if !m.role.serving {
+	if !m.role.leader { // one that was just elected starts once it serves
 		return fmt.Errorf("%w: of shard %v", kv.ErrNotLeader, m.cfg.Shard)
 	}
 	if rep, ok := m.state.desc.On(to); !ok || rep.Learner {

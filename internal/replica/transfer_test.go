@@ -49,3 +49,25 @@ func takesEarlyOffer(t *testing.T, late bool) bool {
 	c.settle()
 	return follower.Leading()
 }
+
+// A replica that reports itself as the leader takes a request to hand over, even before it has
+// applied an entry of its term.
+func TestTransferIsRequestedRightAfterElection(t *testing.T) {
+	c := newCluster(t, 3, DefaultBounds(), ReadLease)
+	defer c.close()
+	first := c.node(1)
+	first.input(func(r *Replica, _ *Output) { r.Campaign() })
+	for first.replica.Leader() != 1 {
+		if !c.saveOne() && !c.deliverOne() {
+			t.Fatal("it is not elected")
+		}
+	}
+	if first.replica.Leading() {
+		t.Fatal("it serves too early")
+	}
+	c.must(first.replica.Members().RequestTransfer(2, c.now+wire.Instant(time.Minute)))
+	c.wait(time.Second)
+	if !c.node(2).replica.Leading() {
+		t.Error("the leadership has not moved")
+	}
+}
