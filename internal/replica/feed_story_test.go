@@ -10,7 +10,7 @@ import (
 
 // watching parses a request for events, or one to close a revision:
 //
-//	1 poll after=5 [want=9] [bytes=1] [keys=a,c] [poller=2] [prev]
+//	1 poll after=5 [want=9] [bytes=1] [keys=a,c] [poller=2] [prev] [from=6.1]
 //	2 close 9
 func (s *story) watching(req *wire.Request, words []string) bool {
 	switch words[0] {
@@ -40,6 +40,10 @@ func (s *story) poll(words []string) *wire.PollEvents {
 		case "keys":
 			from, to, _ := strings.Cut(value, ",")
 			f.Keys = kv.Range{Start: []byte(from), End: []byte(to)}
+		case "from":
+			rev, sub, _ := strings.Cut(value, ".")
+			f.Parts = true
+			f.From = wire.EventPosition{Revision: s.revision(rev), Sub: uint32(s.revision(sub))}
 		case "prev":
 			f.PrevKV = true
 		default:
