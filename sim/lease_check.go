@@ -209,8 +209,8 @@ func (l *leaseChecker) checkTimeLeft(id kv.LeaseID, op *Op) error {
 			surely = max(surely, leaseOp.Asked)
 		}
 		perhaps = max(perhaps, leaseOp.Answered)
-		if leaseOp.End == 0 || leaseOp.End > op.Begin {
-			perhaps = op.Asked
+		if leaseOp.Outcome() == Unknown || leaseOp.End > op.Begin {
+			perhaps = max(perhaps, op.Asked)
 		}
 	}
 	left := time.Duration(op.Lease.Response.Lease.TTL) * time.Second

@@ -20,6 +20,9 @@ func Steered(seed uint64, towards Rare) Config {
 		cfg.Shape.Nodes, cfg.Shape.Replicas = 3, 3
 	}
 	lean(&cfg, rand.New(rand.NewPCG(seed, 0x1ea)))
+	if cfg.ReadMode == replica.ReadLease {
+		cfg.Faults.Freeze = 0 // Random may have chosen it for another mode
+	}
 	return cfg
 }
 
