@@ -304,6 +304,11 @@ func (m *Members) apply(b engine.Batch, e *raftpb.Entry) error {
 	m.raft.ApplyConfChange(&cc)
 	next.Split = m.state.desc.Split // which may have begun after the proposal
 	next.Merges = m.state.desc.Merges
+	if next.IsRemoved(m.id) {
+		if err := m.putRemoved(b); err != nil {
+			return err
+		}
+	}
 	m.state.desc = next
 	m.change = lastChange{
 		applied: e.GetIndex(), saved: m.change.saved, fresh: true,

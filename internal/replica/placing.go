@@ -62,8 +62,6 @@ type lastChange struct {
 	removal bool
 	behind  uint64
 	awaited bool
-	// second is one of two voters, which the entry at secondAt is to remove.
-	second, secondAt uint64
 }
 
 // takeChange returns the index of a change whose commit must be saved, once.
@@ -87,24 +85,6 @@ func (m *Members) settleChange() {
 func (m *Members) appended(e *raftpb.Entry) {
 	if m.change.awaited {
 		m.change.behind, m.change.awaited = e.GetIndex(), false
-	}
-	if e.GetType() != raftpb.EntryConfChange || m.state.desc.Voters() != 2 {
-		return
-	}
-	var cc raftpb.ConfChange
-	if unmarshalChange(e.GetData(), &cc) == nil && cc.GetType() == raftpb.ConfChangeRemoveNode {
-		m.change.second, m.change.secondAt = cc.GetNodeId(), e.GetIndex()
-	}
-}
-
-// hideRemoval keeps the second of two voters from learning that its removal is committed. It
-// would delete itself at its next start. If this replica crashed before it had saved the commit,
-// it would need that vote for ever. The other one asks later whether it was removed.
-func (m *Members) hideRemoval(msg *raftpb.Message) {
-	c := &m.change
-	if msg.GetTo() == c.second && msg.GetCommit() >= c.secondAt &&
-		m.state.applied.Index < c.secondAt {
-		msg.Commit = new(c.secondAt - 1)
 	}
 }
 

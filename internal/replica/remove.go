@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -32,15 +33,74 @@ func (r *Replica) Retire(out *Output) bool {
 	return true
 }
 
-// WasRemoved reports whether a directory still has data of a removed replica, by the
-// descriptor applied there. The data must still be deleted.
-func WasRemoved(e engine.Reader, shard kv.ShardID, node kv.NodeID) (bool, error) {
-	st, err := loadState(e, shard)
-	if errors.Is(err, ErrNoState) {
-		return false, nil
+// putRemoved records the ID of this replica, which its descriptor no longer lists. It must go on
+// voting, also after a restart, until a leader confirms the removal: the other replicas may
+// crash before they have saved that commit.
+func (g *group) putRemoved(b engine.Batch) error {
+	value := binary.AppendUvarint(nil, uint64(g.id))
+	value = binary.AppendUvarint(value, uint64(g.cfg.Incarnation))
+	return b.Set(keyspace.NodeShardKey(keyspace.KindRemoved, g.cfg.Shard), value)
+}
+
+// removedID returns the ID that putRemoved has recorded, 0 if there is none.
+func removedID(cfg *Config) (kv.ReplicaID, error) {
+	value, err := cfg.Engine.Get(keyspace.NodeShardKey(keyspace.KindRemoved, cfg.Shard))
+	if errors.Is(err, engine.ErrNotFound) || err == nil && len(value) == 0 {
+		return 0, nil
 	}
-	_, ok := st.desc.On(node)
-	return !ok && err == nil, err
+	if err != nil {
+		return 0, err
+	}
+	in := recordReader{rest: value}
+	id, inc := kv.ReplicaID(in.number()), kv.Incarnation(in.number())
+	if err := in.end("removed replica"); err != nil || inc != cfg.Incarnation {
+		return 0, err
+	}
+	return id, nil
+}
+
+// Presence is what a directory has of a shard.
+type Presence uint8
+
+const (
+	// Absent is no replica, or one of another incarnation.
+	Absent Presence = iota
+	// Present is a replica that Open starts. It may wait for its removal to be confirmed.
+	Present
+	// Leftover is data without a replica, which Remove deletes. For example, a replica that
+	// was removed has applied a split afterwards.
+	Leftover
+)
+
+// PresenceOf tells what a directory has of a shard.
+func PresenceOf(cfg Config) (Presence, error) {
+	st, err := loadState(cfg.Engine, cfg.Shard)
+	if errors.Is(err, ErrNoState) {
+		return Absent, nil
+	}
+	if err != nil {
+		return Absent, err
+	}
+	id, err := ownID(&cfg, &st.desc)
+	if id != 0 || err != nil {
+		return Present, err
+	}
+	if _, listed := st.desc.On(cfg.Node); listed {
+		return Absent, nil
+	}
+	return Leftover, nil
+}
+
+// ownID returns the ID of this directory's replica, 0 if there is none.
+func ownID(cfg *Config, desc *placement.Descriptor) (kv.ReplicaID, error) {
+	self, listed := desc.On(cfg.Node)
+	switch {
+	case !listed:
+		return removedID(cfg)
+	case self.Incarnation != cfg.Incarnation:
+		return 0, nil
+	}
+	return self.ID, nil
 }
 
 // Remove durably deletes a shard from a directory, and records that it was there. Only

@@ -107,7 +107,7 @@ func (b *hardState) proto() *raftpb.HardState {
 }
 
 // StoredID returns the ID of the shard's replica in the engine, 0 if there is none that belongs
-// to this node's directory.
+// to this node's directory, or if it has applied its own removal.
 func StoredID(
 	e engine.Reader, shard kv.ShardID, node kv.NodeID, inc kv.Incarnation,
 ) (kv.ReplicaID, error) {
@@ -139,8 +139,11 @@ func Open(cfg Config, now wire.Instant) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	self, ok := st.desc.On(cfg.Node)
-	if !ok || self.Incarnation != cfg.Incarnation {
+	id, err := ownID(&cfg, &st.desc)
+	if err != nil {
+		return nil, err
+	}
+	if id == 0 {
 		return nil, fmt.Errorf("%w: shard %v has no replica here", ErrNoState, cfg.Shard)
 	}
 	_, hard, err := recoverLog(cfg.Log, st)
@@ -149,13 +152,13 @@ func Open(cfg Config, now wire.Instant) (*Replica, error) {
 	}
 	applied := st.applied.Index
 	if applied == 0 {
-		r, err := createEmpty(cfg, self.ID, hard)
+		r, err := createEmpty(cfg, id, hard)
 		if err == nil {
 			r.leaderLease.promise(now, cfg.Timing.Lease)
 		}
 		return r, err
 	}
-	r := newReplica(cfg, self.ID, st)
+	r := newReplica(cfg, id, st)
 	if cfg.LeadsFirst && hard.GetTerm() == 1 && hard.GetVote() == 0 && applied == 1 {
 		return r, r.leadFirst()
 	}

@@ -24,7 +24,7 @@ type lifecycle struct {
 // openAll opens all stored replicas. When it returns, the first records of their logs
 // are on stable storage.
 func (l *lifecycle) openAll(now wire.Instant) error {
-	shards, err := storedShards(l.cfg)
+	shards, err := l.storedShards()
 	if err != nil {
 		return err
 	}
@@ -52,25 +52,28 @@ func (l *lifecycle) openAll(now wire.Instant) error {
 	return nil
 }
 
-// storedShards returns the shards of this worker with a replica in the engine. It does
-// not use the shard map, which may be older than the replicas.
-func storedShards(cfg *Config) ([]kv.ShardID, error) {
-	all, err := placement.DescribedShards(cfg.Engine)
+// storedShards returns the shards of this worker with a replica in the engine, and deletes
+// data that belongs to none. It does not use the shard map, which may be older than the replicas.
+func (l *lifecycle) storedShards() ([]kv.ShardID, error) {
+	all, err := placement.DescribedShards(l.cfg.Engine)
 	if err != nil {
 		return nil, err
 	}
-	own := slices.DeleteFunc(all, func(s kv.ShardID) bool { return !cfg.Slot.has(s) })
-	if own, err = removeRemoved(cfg, own); err != nil {
-		return nil, err
-	}
 	var list []kv.ShardID
-	for _, shard := range own {
-		held, err := replica.StoredID(cfg.Engine, shard, cfg.Node, cfg.Incarnation)
-		if err != nil {
-			return nil, err
+	for _, shard := range all {
+		if !l.cfg.Slot.has(shard) {
+			continue
 		}
-		if held != 0 {
+		switch presence, err := replica.PresenceOf(l.config(shard)); {
+		case err != nil:
+			return nil, err
+		case presence == replica.Present:
 			list = append(list, shard)
+		case presence == replica.Leftover:
+			l.log.Info("deletes a copy that its shard has removed", "shard", shard)
+			if err := replica.Remove(l.cfg.Engine, l.cfg.Log, shard); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return list, nil
@@ -223,26 +226,6 @@ func (l *lifecycle) removeMerged() {
 		}
 		l.replicas.remove(r)
 	}
-}
-
-// removeRemoved deletes the replicas that applied their own removal before the process
-// ended, and returns the others.
-func removeRemoved(cfg *Config, shards []kv.ShardID) ([]kv.ShardID, error) {
-	var left []kv.ShardID
-	for _, shard := range shards {
-		removed, err := replica.WasRemoved(cfg.Engine, shard, cfg.Node)
-		if removed {
-			cfg.Logger.Info("deletes a copy that its shard has removed", "shard", shard)
-			err = replica.Remove(cfg.Engine, cfg.Log, shard)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if !removed {
-			left = append(left, shard)
-		}
-	}
-	return left, nil
 }
 
 // removeLeftovers deletes the logs of replicas that the engine does not have. A crash
