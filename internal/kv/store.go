@@ -184,6 +184,8 @@ type Traffic struct {
 	// Middle is the key that halves the load. It is set if the node finds the shard busy
 	// enough for a split.
 	Middle []byte `json:"middle_base64,omitempty"`
+	// MostlyFrom is the node through which three quarters of a leader's load came, if there is one.
+	MostlyFrom NodeID `json:"mostly_from,omitempty"`
 }
 
 // ReadsPerWrite is how many reads take as much processor time as a write.

@@ -28,9 +28,10 @@ type Planner struct {
 	absent map[kv.NodeID]wire.Instant
 	looked wire.Instant
 	// zones has the last known zones of the nodes, for those that are down.
-	zones map[kv.NodeID]string
-	hand  handMoves
-	loads loads
+	zones   map[kv.NodeID]string
+	hand    handMoves
+	loads   loads
+	clients clientNodes
 }
 
 // Move is a change of the nodes of one shard. From is 0 if the shard gets an additional
@@ -40,6 +41,8 @@ type Move struct {
 	From, To kv.NodeID
 	// Lost tells that From is unreachable.
 	Lost bool
+	// Clients is the new leader, if it was chosen because most requests come through it.
+	Clients kv.NodeID
 }
 
 // Look records the load, and which nodes are reachable. It must be called several times
@@ -47,6 +50,7 @@ type Move struct {
 // waiting starts again. It also starts again unless most nodes with copies are reachable.
 func (p *Planner) Look(now wire.Instant, m *Map, r *Reports) {
 	p.loads.look(now, m, r, p.SplitLoad)
+	p.clients = p.clients.look(now, m, r)
 	late := now-p.looked > wire.Instant(p.ReplaceAfter/2)
 	if p.absent == nil || late || !r.isMajority(m, func(n kv.NodeID) bool { return r.reached[n] }) {
 		p.absent = map[kv.NodeID]wire.Instant{}
@@ -286,26 +290,23 @@ func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 	p.moves = append(p.moves, Move{Shard: s.ID, From: from, To: to, Lost: p.lost[from]})
 }
 
-// spreadLeaders gives nodes that lead few shards, or quiet ones, one more each. It moves
-// them to the first place in a shard's nodes.
+// spreadLeaders gives one more leader each to nodes that its clients ask, and to nodes that lead
+// few shards, or quiet ones. It moves them to the first place in a shard's nodes.
 func (p *plan) spreadLeaders() {
 	led, given := leaderShares(&p.Map, &p.planner.loads), map[kv.NodeID]bool{}
+	followed := p.followClients(&led)
 	for i := range p.Shards {
 		s := &p.Shards[i]
-		first, best, most := s.Nodes[0], 0, 0.0
-		for at, id := range s.Nodes {
-			if gain := led.gain(s.ID, first, id); gain > most && !given[id] {
-				best, most = at, gain
-			}
-		}
-		if best == 0 || p.moved[s.ID] || !p.reports.isSettled(s) {
+		first := s.Nodes[0]
+		to := cmp.Or(followed[s.ID], led.best(s, given))
+		if to == first || given[to] || p.moved[s.ID] || !p.reports.isSettled(s) {
 			continue
 		}
-		to := s.Nodes[best]
+		at := slices.Index(s.Nodes, to)
 		s.Nodes = slices.Clone(s.Nodes)
-		s.Nodes[0], s.Nodes[best] = to, first
+		s.Nodes[0], s.Nodes[at] = to, first
 		led.move(s.ID, first, to)
 		given[to] = true
-		p.moves = append(p.moves, Move{Shard: s.ID})
+		p.moves = append(p.moves, Move{Shard: s.ID, Clients: followed[s.ID]})
 	}
 }

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,6 +23,8 @@ type world struct {
 	full    map[kv.NodeID]bool
 	bytes   map[kv.ShardID]int64
 	traffic map[kv.ShardID]kv.Traffic
+	// chosen leads all shards, by an operator's choice. If it is 0, the map's first node leads.
+	chosen kv.NodeID
 	// copies counts the moved copies, planning is the planner's total time.
 	copies   int
 	planning time.Duration
@@ -76,6 +79,7 @@ func (w *world) reports() []kv.StatusAnswer {
 	}
 	w.m.all(func(s *Shard) {
 		st := kv.ShardStatus{ID: s.ID, Term: 1, Bytes: w.bytes[s.ID], Traffic: w.traffic[s.ID]}
+		st.Leader = cmp.Or(w.chosen, s.Nodes[0])
 		for _, id := range s.Nodes {
 			st.Replicas = append(st.Replicas, kv.ReplicaStatus{Node: id, Silent: w.down[id]})
 		}

@@ -93,6 +93,18 @@ func (s *shares) gain(shard kv.ShardID, from, to kv.NodeID) float64 {
 		w.load*(left.load-max(w.load/2, s.slack.load))
 }
 
+// best returns the node of a shard that gains most by leading it, but none of those in given.
+// Without a gain that is the first.
+func (s *shares) best(shard *Shard, given map[kv.NodeID]bool) kv.NodeID {
+	best, most := shard.Nodes[0], 0.0
+	for _, id := range shard.Nodes {
+		if gain := s.gain(shard.ID, shard.Nodes[0], id); gain > most && !given[id] {
+			best, most = id, gain
+		}
+	}
+	return best
+}
+
 // evens reports whether a copy should move: there is a gain, and it goes from a node above
 // the average to one below.
 func (s *shares) evens(shard kv.ShardID, from, to kv.NodeID) bool {

@@ -8,7 +8,7 @@ import (
 // Submit handles a request. An Output answers it, now or later.
 func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *Output) {
 	r.idling.askedAt = now
-	r.traffic.note(now, r.role.leader, req)
+	r.traffic.note(now, from.Node, r.role.leader, req)
 	switch {
 	case r.state.desc.HasGiven():
 		r.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)

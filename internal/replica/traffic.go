@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -13,30 +14,68 @@ import (
 // traffic counts the reads and writes that a replica serves.
 type traffic struct {
 	requests rangestat.Traffic
+	// senders has the load that each node has sent to this leader.
+	senders []sender
 	// since is when the current window began, 0 before the first request.
 	since wire.Instant
 }
 
+// sender is a node with its load, counted in reads.
+type sender struct {
+	node kv.NodeID
+	load int64
+}
+
 // note counts a request, if it reads or writes keys.
-func (t *traffic) note(now wire.Instant, leader bool, req *wire.Request) {
+func (t *traffic) note(now wire.Instant, from kv.NodeID, leader bool, req *wire.Request) {
+	write := false
 	switch {
 	case req.Range != nil:
 		t.requests.Note(false, func() kv.Range { return req.Range.Range })
 	case !leader:
 		return
 	case req.Txn != nil:
-		t.requests.Note(!mvcc.ReadOnly(req.Txn), func() kv.Range {
-			return hull(mvcc.Spans(req.Txn))
-		})
+		write = !mvcc.ReadOnly(req.Txn)
+		t.requests.Note(write, func() kv.Range { return hull(mvcc.Spans(req.Txn)) })
 	case req.Prepare != nil, req.MultiRead != nil:
 		// Transactions over several shards would not gain by a split anywhere.
-		t.requests.Note(req.Prepare != nil, func() kv.Range { return kv.Range{} })
+		write = req.Prepare != nil
+		t.requests.Note(write, func() kv.Range { return kv.Range{} })
 	default:
 		return
+	}
+	if leader && (req.Range == nil || !req.Range.Serializable) {
+		t.noteSender(from, write)
 	}
 	if t.since == 0 {
 		t.since = now
 	}
+}
+
+func (t *traffic) noteSender(node kv.NodeID, write bool) {
+	at := slices.IndexFunc(t.senders, func(s sender) bool { return s.node == node })
+	if at < 0 {
+		at, t.senders = len(t.senders), append(t.senders, sender{node: node})
+	}
+	if write {
+		t.senders[at].load += kv.ReadsPerWrite
+	} else {
+		t.senders[at].load++
+	}
+}
+
+// mainSender returns the node that has sent three quarters of the load, 0 if none has.
+func (t *traffic) mainSender() kv.NodeID {
+	total := int64(0)
+	for _, s := range t.senders {
+		total += s.load
+	}
+	for _, s := range t.senders {
+		if 4*s.load >= 3*total {
+			return s.node
+		}
+	}
+	return 0
 }
 
 // hull returns the smallest range that contains all spans.
@@ -60,6 +99,8 @@ const windowLeast = 100 * time.Millisecond
 func (r *Replica) MeasureTraffic(now wire.Instant, busy int64) kv.Traffic {
 	t := &r.traffic
 	window := max(time.Duration(now-t.since), windowLeast)
-	t.since = now
-	return t.requests.Measure(window, busy)
+	result := t.requests.Measure(window, busy)
+	result.MostlyFrom = t.mainSender()
+	t.since, t.senders = now, t.senders[:0]
+	return result
 }

@@ -1,0 +1,41 @@
+package replica
+
+import (
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+func TestTrafficTellsWhereMostComesFrom(t *testing.T) {
+	put := &wire.Request{Txn: &kv.TxnRequest{Success: []kv.Op{{Put: &kv.PutRequest{}}}}}
+	get := &wire.Request{Range: &wire.RangeAt{}}
+	stale := &wire.Request{Range: &wire.RangeAt{RangeRequest: kv.RangeRequest{Serializable: true}}}
+	r := &Replica{group: &group{}}
+	for _, c := range []struct {
+		name string
+		// Node 2 sends 30 puts, node 3 count of other.
+		other  *wire.Request
+		count  int
+		leader bool
+		want   kv.NodeID
+	}{
+		{"three quarters", put, 10, true, 2},
+		{"less", put, 11, true, 0},
+		{"reads count a quarter", get, 40, true, 2},
+		{"many reads", get, 360, true, 3},
+		{"reads that need no leader", stale, 1000, true, 2},
+		{"on a follower", get, 1000, false, 0},
+	} {
+		for range 30 {
+			r.traffic.note(1, 2, c.leader, put)
+		}
+		for range c.count {
+			r.traffic.note(1, 3, c.leader, c.other)
+		}
+		if got := r.MeasureTraffic(wire.Instant(time.Second), 0).MostlyFrom; got != c.want {
+			t.Errorf("%s: mostly from %v, want %v", c.name, got, c.want)
+		}
+	}
+}
