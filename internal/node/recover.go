@@ -147,6 +147,9 @@ func (d *directory) makeAlone(
 		return err
 	}
 	last += revisionsSkipped
+	if err := removeUnlisted(e, log, r.id.Node); err != nil {
+		return err
+	}
 	for _, s := range r.Missing {
 		if err := log.Remove(s.ID); err != nil { // of a copy that the node has lost
 			return err
@@ -183,6 +186,25 @@ func (d *directory) makeAlone(
 		return errors.Join(err, b.Close())
 	}
 	return inOrder(func() error { return step("engine") }, b.Commit, e.Flush)
+}
+
+// removeUnlisted deletes the copies that their shards have removed, and that still waited for a
+// leader to confirm it. Their keys must not appear in a shard that begins anew.
+func removeUnlisted(e engine.Engine, log *raftlog.Log, node kv.NodeID) error {
+	shards, err := placement.DescribedShards(e)
+	if err != nil {
+		return err
+	}
+	for _, shard := range shards {
+		desc, _, err := replica.Stored(e, shard)
+		if _, listed := desc.On(node); err == nil && !listed {
+			err = replica.Remove(e, log, shard)
+		}
+		if err != nil && !errors.Is(err, replica.ErrNoState) {
+			return err
+		}
+	}
+	return nil
 }
 
 // lastRevision returns the highest revision that the node knows to be assigned.

@@ -3,12 +3,17 @@ package node
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/replica"
 )
 
 // all returns all keys with their revisions, as a node reads them.
@@ -94,7 +99,7 @@ func TestRecover(t *testing.T) {
 }
 
 // TestRecoverWithoutAllShards: the remaining node has no copy of some shards. They
-// start empty.
+// start empty, and so does one that has removed the node's copy.
 func TestRecoverWithoutAllShards(t *testing.T) {
 	t.Parallel()
 	c := newClusterOf(t, 5, Cluster{Shards: 5, Replicas: 3}, Config{Durability: DurabilityOS})
@@ -108,8 +113,9 @@ func TestRecoverWithoutAllShards(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "shard 0") {
 		t.Errorf("without the system shard: %v", err)
 	}
+	unlist(t, c.configs[0].Dir, 1, 1)
 	found, err := Recover(c.configs[0].Dir)
-	if err != nil || len(found.Missing) != 2 || len(found.Shards) != 4 {
+	if err != nil || len(found.Missing) != 3 || len(found.Shards) != 3 {
 		t.Fatalf("recover: %+v, %v", found, err)
 	}
 	c.start(0)
@@ -119,13 +125,37 @@ func TestRecoverWithoutAllShards(t *testing.T) {
 		left[string(pair.Key)] = true
 	}
 	for _, pair := range before {
-		lost := found.Missing[0].Range.Contains(pair.Key) ||
-			found.Missing[1].Range.Contains(pair.Key)
+		lost := slices.ContainsFunc(found.Missing, func(s placement.Shard) bool {
+			return s.Range.Contains(pair.Key)
+		})
 		if left[string(pair.Key)] == lost {
-			t.Errorf("%q: it is there: %v, its shard is lost: %v", pair.Key, !lost, lost)
+			t.Errorf("%q: it is there: %v, its shard is lost: %v", pair.Key, lost, lost)
 		}
 	}
 	c.load(0, 100)
 	c.nodes, c.configs = c.nodes[:1], c.configs[:1]
 	c.checkStopped()
+}
+
+// unlist makes the copy of a shard in a stopped node's directory one that has applied its removal.
+func unlist(t *testing.T, dir string, shard kv.ShardID, node kv.NodeID) {
+	t.Helper()
+	desc, err := readDescription(vfs.Default, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := &directory{path: dir, fs: vfs.Default, desc: *desc}
+	err = d.withEngine(engine.Options{}, func(e engine.Engine) error {
+		stored, _, err := replica.Stored(e, shard)
+		if err != nil {
+			return err
+		}
+		own, _ := stored.On(node)
+		next, b := stored.Without(own.ID), e.NewBatch()
+		key := keyspace.MetaKey(nil, shard, keyspace.KindDescriptor)
+		return errors.Join(b.Set(key, next.Encode()), b.Commit())
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }
