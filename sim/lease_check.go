@@ -209,8 +209,11 @@ func (l *leaseChecker) checkTimeLeft(id kv.LeaseID, op *Op) error {
 			surely = max(surely, leaseOp.Asked)
 		}
 		perhaps = max(perhaps, leaseOp.Answered)
-		if leaseOp.Outcome() == Unknown || leaseOp.End > op.Begin {
+		switch {
+		case leaseOp.End == 0 || leaseOp.End > op.Begin:
 			perhaps = max(perhaps, op.Asked)
+		case leaseOp.Outcome() == Unknown:
+			perhaps = max(perhaps, min(op.Asked, leaseOp.Answered+Time(lateEffectMax)))
 		}
 	}
 	left := time.Duration(op.Lease.Response.Lease.TTL) * time.Second
@@ -239,6 +242,10 @@ func (l *leaseChecker) checkTimeLeft(id kv.LeaseID, op *Op) error {
 
 // leftSlack covers rounding: the log counts milliseconds.
 const leftSlack = 20 * time.Millisecond
+
+// lateEffectMax is how long after its client has given up a request may take effect, while
+// leaders hand over gracefully.
+const lateEffectMax = time.Second
 
 // gapOfReigns is how long a graceful change of leaders may take.
 const gapOfReigns = 500 * time.Millisecond
