@@ -184,7 +184,8 @@ type Traffic struct {
 	// Middle is the key that halves the load. It is set if the node finds the shard busy
 	// enough for a split.
 	Middle []byte `json:"middle_base64,omitempty"`
-	// MostlyFrom is the node through which three quarters of a leader's load came, if there is one.
+	// MostlyFrom is the node through which three quarters of the load came that needed the
+	// leader. It is 0 if there is none, or if there was little such load.
 	MostlyFrom NodeID `json:"mostly_from,omitempty"`
 }
 

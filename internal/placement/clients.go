@@ -22,8 +22,6 @@ const (
 	// clientsPause is how long requests must come through a node before the leader follows them,
 	// and how long it stays once they don't.
 	clientsPause = wire.Instant(time.Minute)
-	// clientsLoadLeast is the load (kv.Traffic.Load) that is worth a change of leaders.
-	clientsLoadLeast = 20
 	// A node takes leaders for their clients' sake up to clientsLoadPart of the average load, or
 	// up to the load of one busy shard. It keeps them up to clientsKeptPart of that limit.
 	clientsLoadPart = 1.25
@@ -37,16 +35,16 @@ func (c clientNodes) look(now wire.Instant, m *Map, r *Reports) clientNodes {
 	next := clientNodes{}
 	for i := range m.Shards {
 		shard, from := m.Shards[i].ID, kv.NodeID(0)
-		if st := r.leaders[shard]; st != nil && st.Traffic.Load() >= clientsLoadLeast {
+		if st := r.leaders[shard]; st != nil {
 			from = st.Traffic.MostlyFrom
 		}
 		switch known := c[shard]; {
 		case from != 0 && from == known.id:
 			next[shard] = clientNode{from, known.first, now}
+		case known.isSteady() && now-known.last < clientsPause:
+			next[shard] = known // a burst elsewhere, or a new leader has not counted yet
 		case from != 0:
 			next[shard] = clientNode{from, now, now}
-		case known.isSteady() && now-known.last < clientsPause:
-			next[shard] = known // a new leader has not counted yet
 		}
 	}
 	return next

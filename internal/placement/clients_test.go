@@ -29,7 +29,6 @@ func TestLeaderFollowsItsClients(t *testing.T) {
 		"steady":          {kv.Traffic{Writes: 100, MostlyFrom: 3}, 80 * time.Second, 0, 3},
 		"very busy":       {kv.Traffic{Writes: 50_000, MostlyFrom: 3}, time.Hour, 0, 3},
 		"for a moment":    {kv.Traffic{Writes: 100, MostlyFrom: 3}, 50 * time.Second, 0, 1},
-		"few requests":    {kv.Traffic{Writes: 5, MostlyFrom: 3}, time.Hour, 0, 1},
 		"through all":     {kv.Traffic{Writes: 100}, time.Hour, 0, 1},
 		"no copy there":   {kv.Traffic{Writes: 100, MostlyFrom: 4}, time.Hour, 0, 1},
 		"chosen by hand":  {kv.Traffic{Writes: 100, MostlyFrom: 3}, time.Hour, 2, 1},
@@ -54,6 +53,22 @@ func TestBusyLeadersChangePlaces(t *testing.T) {
 	}
 	if w.pass(10 * time.Minute); w.leader(1) != second || w.leader(2) != first {
 		t.Errorf("%v and %v lead", w.leader(1), w.leader(2))
+	}
+}
+
+// Bursts through another node move nothing.
+func TestBurstsDoNotMoveLeaders(t *testing.T) {
+	w := newWorld(t, 3, 6)
+	steady := kv.Traffic{Writes: 5000, MostlyFrom: 2}
+	w.traffic = map[kv.ShardID]kv.Traffic{1: steady, 2: steady}
+	w.pass(10 * time.Minute)
+	for range 5 {
+		w.traffic[1] = kv.Traffic{Writes: 5000, MostlyFrom: 3}
+		moves := w.pass(10 * time.Second)
+		w.traffic[1] = steady
+		if moves += w.pass(2 * time.Minute); moves > 0 {
+			t.Fatalf("%d moves", moves)
+		}
 	}
 }
 

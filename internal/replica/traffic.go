@@ -64,11 +64,17 @@ func (t *traffic) noteSender(node kv.NodeID, write bool) {
 	}
 }
 
-// mainSender returns the node that has sent three quarters of the load, 0 if none has.
-func (t *traffic) mainSender() kv.NodeID {
+// sentLeast is the load a second (kv.Traffic.Load) from which on its sender matters.
+const sentLeast = 20
+
+// mainSender returns the node that has sent three quarters of the load in a window, 0 if none has.
+func (t *traffic) mainSender(window time.Duration) kv.NodeID {
 	total := int64(0)
 	for _, s := range t.senders {
 		total += s.load
+	}
+	if float64(total) < sentLeast*kv.ReadsPerWrite*window.Seconds() {
+		return 0
 	}
 	for _, s := range t.senders {
 		if 4*s.load >= 3*total {
@@ -100,7 +106,7 @@ func (r *Replica) MeasureTraffic(now wire.Instant, busy int64) kv.Traffic {
 	t := &r.traffic
 	window := max(time.Duration(now-t.since), windowLeast)
 	result := t.requests.Measure(window, busy)
-	result.MostlyFrom = t.mainSender()
+	result.MostlyFrom = t.mainSender(window)
 	t.since, t.senders = now, t.senders[:0]
 	return result
 }
