@@ -162,6 +162,7 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 			return // its own vote is promised too
 		}
 	case raftpb.MsgApp:
+		o.members.hideRemoval(m)
 		if o.isNoticeOnly(m) {
 			return
 		}
@@ -170,6 +171,7 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 			return
 		}
 	case raftpb.MsgHeartbeat:
+		o.members.hideRemoval(m)
 		msg.Stamp = now
 		if o.role.serving {
 			msg.Closed, msg.ClosedIndex = o.closed.upTo, o.state.applied.Index

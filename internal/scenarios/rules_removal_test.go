@@ -13,19 +13,37 @@ import (
 	"github.com/miruvor/miruvor/sim"
 )
 
-// A shard goes from two voters to one. The power fails when the removed replica has applied its
-// removal, and the leader has not saved that commit. After the restart the leader needs the vote
-// of the removed replica once more. Only then may that be deleted.
+// In these scenarios a shard goes from two voters to one. The one that stays loses the commit of
+// the removal in a crash, so it needs the other one's vote once more.
+
+// The other replica has a later entry than the leader, so it must be able to lead itself.
+func TestRemovalWithLongerLog(t *testing.T) {
+	prove(t, setting{nodes: 2}, func(st *cluster) {
+		l, removed := st.holdRemoval()
+		l.StallDisk(true)
+		l.ask(puts("b", "2"))
+		st.Wait(2 * tick)
+		st.Hold = nil
+		st.Wait(2 * tick)
+		l.Crash()
+		l.StallDisk(false)
+		l.Start()
+		st.awaitRemoval(l, removed)
+	})
+}
+
+// The other replica is elected, commits its own removal, and is restarted.
 func TestRemovedReplicaVotesAfterRestart(t *testing.T) {
 	prove(t, setting{nodes: 2}, func(st *cluster) {
-		l := st.leader(1)
-		removed := st.others(l)[0]
-		l.put("a", "1")
-		st.Wait(2 * time.Second) // the nodes tell each other that they can change the map
-		st.holdRemoval(l, removed)
-		l.StallDisk(true)
-		st.Hold = nil
-		st.Until("the removal to be applied", time.Second, func() bool {
+		l, removed := st.holdRemoval()
+		l.Crash()
+		st.Hold, st.Messages = nil, nil
+		st.Drop = func(m *sim.Message) bool {
+			r := m.RaftOf(1)
+			return r != nil && m.From == l.ID && r.Msg.GetType() == raftpb.MsgPreVote
+		}
+		l.Start()
+		st.Until("the removal to be applied", 10*time.Second, func() bool {
 			_, listed := removed.Replica(1).Descriptor().On(removed.ID)
 			return !listed
 		})
@@ -33,22 +51,32 @@ func TestRemovedReplicaVotesAfterRestart(t *testing.T) {
 		for _, h := range st.nodes {
 			h.Crash()
 		}
-		l.StallDisk(false)
+		st.Drop = nil
 		for _, h := range st.nodes {
 			h.Start()
 		}
-
-		st.Until("a leader", 10*time.Second, func() bool { return st.leaderOf(1) == l })
-		l.expect("a", "1")
-		st.Until("the copy to be deleted", 10*time.Second, func() bool {
-			return removed.Replica(1) == nil && len(removed.pairs(*l.Map().Shard(1))) == 0
-		})
+		st.awaitRemoval(l, removed)
 	})
+}
+
+// awaitRemoval waits until l leads shard 1 alone.
+func (st *cluster) awaitRemoval(l, removed *node) {
+	st.Until("the copy to be deleted", 20*time.Second, func() bool {
+		return st.leaderOf(1) == l && removed.Serves() && removed.Replica(1) == nil
+	})
+	l.expect("a", "1")
+	if left := removed.pairs(*l.Map().Shard(1)); len(left) > 0 {
+		st.Failf("%v still has %d pairs", removed.ID, len(left))
+	}
 }
 
 // holdRemoval has the leader remove the other replica of shard 1. It returns when both have saved
 // that entry, and holds the acknowledgement that would commit it.
-func (st *cluster) holdRemoval(l, removed *node) {
+func (st *cluster) holdRemoval() (l, removed *node) {
+	l = st.leader(1)
+	removed = st.others(l)[0]
+	l.put("a", "1")
+	st.Wait(2 * time.Second) // the nodes tell each other that they can change the map
 	proposed := false
 	st.Hold = func(m *sim.Message) bool {
 		r := m.RaftOf(1)
@@ -68,6 +96,7 @@ func (st *cluster) holdRemoval(l, removed *node) {
 	st.must(st.await(l.ask(request)).Err)
 	st.Until("the removal to be proposed", 10*time.Second, func() bool { return proposed })
 	st.Wait(tick)
+	return l, removed
 }
 
 func isChange(e *raftpb.Entry) bool { return e.GetType() == raftpb.EntryConfChange }
