@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -58,9 +61,11 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 			return moved, err
 		}
 		moved.From, moved.To = orDash(from.Name), orDash(to.Name)
-		moved.Warning, err = client.MoveShard(ctx, kv.ShardMove{
-			Shard: moved.ID, From: from.ID, To: to.ID,
-		})
+		order := kv.ShardMove{Shard: moved.ID, From: from.ID, To: to.ID}
+		moved.Warning, err = client.MoveShard(ctx, order)
+		if m.wait && errors.Is(err, kv.ErrConflict) {
+			moved.Warning, err = m.awaitTurn(cmd, order)
+		}
 		if err == nil && m.wait {
 			err = m.await(cmd, moved, from.ID, to.ID)
 		}
@@ -83,6 +88,20 @@ func (m *shardMove) lines(moved kvjson.ShardMove) []string {
 		lines = append(lines, "warning: "+moved.Warning)
 	}
 	return lines
+}
+
+// awaitTurn asks for a move until no other move or split is in its way.
+func (m *shardMove) awaitTurn(cmd *cobra.Command, move kv.ShardMove) (warning string, err error) {
+	var refusal error
+	err = m.userCommand.await(cmd, m.endpoints,
+		fmt.Sprintf("shard %d waits to move", uint32(move.Shard)),
+		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
+			if warning, refusal = client.MoveShard(ctx, move); errors.Is(refusal, kv.ErrConflict) {
+				return false, strings.TrimSuffix(refusal.Error(), "; try again later"), nil
+			}
+			return true, "", nil
+		})
+	return warning, cmp.Or(err, refusal)
 }
 
 // await waits until the copy has moved.

@@ -115,6 +115,14 @@ func TestShardMove(t *testing.T) {
 	if err != nil || !strings.Contains(out, "shard "+shard+" has moved from n4 to "+from) {
 		t.Errorf("%v: %s", err, out)
 	}
+	// With --wait a move waits for the one before it.
+	if out, err = c.command("shard", "move", shard, "--from", from, "--to", "n4"); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	out, err = c.command("shard", "move", shard, "--from", "n4", "--to", from, "--wait")
+	if err != nil || !strings.Contains(out, "shard "+shard+" has moved from n4 to "+from) {
+		t.Errorf("right after another move: %v: %s", err, out)
+	}
 	l.verify()
 	c.check()
 }
