@@ -141,10 +141,11 @@ func (k *Keeper) look(ctx context.Context, after uint64) (*view, error) {
 
 // unknown is the error of a request that could not wait for the users and roles any longer.
 func (k *Keeper) unknown() error {
-	if cause := k.failure.Load(); cause != nil {
-		return fmt.Errorf("users and roles are not known: %w", *cause)
+	cause := kv.ErrTimeout
+	if failure := k.failure.Load(); failure != nil {
+		cause = *failure
 	}
-	return fmt.Errorf("%w: users and roles are not known", kv.ErrTimeout)
+	return fmt.Errorf("this node can't reach shard 0, to learn who may do what: %w", cause)
 }
 
 // newest returns the result of a read that begins now. It retries errors, so that a call doesn't

@@ -99,8 +99,8 @@ meanwhile. It begins once all copies of both shards are well, and waits for a no
 				return kvjson.NewShardStart(id, key), err
 			}
 			return show(c, cmd, merge, func(s kvjson.ShardStart) []string {
-				return []string{fmt.Sprintf("no shard begins at %s: shard %d has it",
-					quoted(args[0]), uint32(s.ID))}
+				return []string{fmt.Sprintf("shard %d now has the keys on both sides of %s",
+					uint32(s.ID), quoted(args[0]))}
 			})
 		},
 	}, 1)
