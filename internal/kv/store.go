@@ -172,8 +172,9 @@ type ShardPlan struct {
 	// MergesInto is the shard that this one is to be merged into, 0 for none. It is filled by the
 	// shard's leader alone.
 	MergesInto ShardID `json:"merges_into,omitempty"`
-	// Nodes are the nodes that should have a replica. It is filled by all but the leader, and
-	// not by nodes of earlier versions. It must not be changed.
+	// Nodes are the nodes that should have a replica, and without a leader also those that still
+	// vote. It is filled by all but the leader, and not by nodes of earlier versions. It must not
+	// be changed.
 	Nodes []NodeID `json:"nodes,omitempty"`
 }
 

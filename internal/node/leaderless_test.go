@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // A node without a leader knows that a write did not happen, and where the other copies are.
@@ -39,4 +40,18 @@ func TestALeaderlessNodeSaysSo(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// The second of two nodes dies while it leaves. The first one tells that it still needs it.
+func TestLeaderlessShardNamesItsLeavingVoter(t *testing.T) {
+	m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 3}.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	shards := []kv.ShardStatus{{ID: 0}, {ID: 1}}
+	shards[1].Nodes = []kv.NodeID{2, 1}
+	tellNodes(&m, shards)
+	if got := fmt.Sprint(shards[0].Nodes, shards[1].Nodes); got != "[n1] [n1 n2]" {
+		t.Errorf("the shards are on %s", got)
+	}
 }

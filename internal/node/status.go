@@ -53,8 +53,16 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 func tellNodes(m *placement.Map, shards []kv.ShardStatus) {
 	byID := m.ByID()
 	for i := range shards {
-		if s := &shards[i]; s.Replicas == nil && byID[s.ID] != nil {
-			s.Nodes = byID[s.ID].Nodes
+		s := &shards[i]
+		if s.Replicas != nil || byID[s.ID] == nil {
+			continue
+		}
+		voters := s.Nodes
+		s.Nodes = slices.Clip(byID[s.ID].Nodes)
+		for _, node := range voters {
+			if !slices.Contains(s.Nodes, node) {
+				s.Nodes = append(s.Nodes, node) // it is leaving, and an election may need it
+			}
 		}
 	}
 }

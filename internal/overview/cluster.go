@@ -82,6 +82,8 @@ type Node struct {
 	Leads int `json:"leads"`
 	// Behind is the number of log entries of all shards that the node lacks.
 	Behind uint64 `json:"behind"`
+	// votersBehind leaves out the copies that are being made: nothing depends on them.
+	votersBehind uint64
 	// Storage is nil if the node does not answer.
 	Storage *kv.StorageStatus `json:"storage,omitempty"`
 	// Reason is the reason why the node waits, or does not answer.
@@ -152,8 +154,12 @@ func Merge(answers []Answer) View {
 		}
 		for i := range shard.Replicas {
 			r := &shard.Replicas[i]
-			if n := t.Node(r.Node); n != nil && n.Condition == StateDown {
+			switch n := t.Node(r.Node); {
+			case n == nil:
+			case n.Condition == StateDown:
 				r.Silent = true // its leader may not have noticed yet
+			case r.Learner && n.State != StateUnreachable:
+				r.Silent = false // it can't answer before it has its snapshot
 			}
 		}
 	}
@@ -226,8 +232,11 @@ func (n *Node) count(s *Shard) {
 		n.Leads++
 	}
 	for _, r := range s.Replicas {
-		if r.Node == n.ID {
-			n.Behind += r.Lag
+		if r.Node != n.ID {
+			continue
+		}
+		if n.Behind += r.Lag; !r.Learner {
+			n.votersBehind += r.Lag
 		}
 	}
 }

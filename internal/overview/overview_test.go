@@ -169,6 +169,34 @@ func TestCopiesWithoutALeader(t *testing.T) {
 	}
 }
 
+// A copy that is being made does not put its node behind, and is not silent.
+func TestLearnerIsNotBehind(t *testing.T) {
+	for _, learner := range []bool{false, true} {
+		a := threeNodes()
+		a[0].Status.Shards[1].Replicas[2] = kv.ReplicaStatus{
+			Node: 3, Lag: 5000, Silent: true, Learner: learner,
+		}
+		view := overview.Merge(a)
+		behind := strings.Contains(strings.Join(view.Troubles, " "), "n3 is behind")
+		if silent := view.Shards[1].Replicas[2].Silent; behind == learner || silent == learner {
+			t.Errorf("a learner: %v; behind: %v; silent: %v", learner, behind, silent)
+		}
+	}
+}
+
+func TestDrainedNodeIsDown(t *testing.T) {
+	a := threeNodes()[:2]
+	a[0].Status.Nodes[2].Connected, a[1].Status.Nodes[2].Connected = false, false
+	a[0].Status.Nodes[2].Drained, a[0].Status.Nodes[2].LostIn = true, 1800
+	for i := range a[0].Status.Shards {
+		s := &a[0].Status.Shards[i]
+		s.Replicas = s.Replicas[:2]
+	}
+	if got := overview.Merge(a).Troubles[0]; !strings.Contains(got, "has no copies any more") {
+		t.Error(got)
+	}
+}
+
 // TestTooFewCopies: n3 has no copies.
 func TestTooFewCopies(t *testing.T) {
 	const (

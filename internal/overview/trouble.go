@@ -164,9 +164,9 @@ func (t *View) diagnoseNodes() {
 			t.tell("%s is leaving the cluster, so do not stop it yet%s", n.Name, reason)
 			t.advise("It stops by itself once other nodes have its shards.")
 		case StateReady:
-			if n.Behind >= BehindMin {
+			if n.votersBehind >= BehindMin {
 				t.tell("%s is behind: it lacks %s entries of the log",
-					n.Name, notation.Grouped(n.Behind))
+					n.Name, notation.Grouped(n.votersBehind))
 				t.advise("It catches up by itself; stop no other node until then.")
 			}
 			if n.Drained && n.Reason != "" {
@@ -192,10 +192,13 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 	switch {
 	case n.Leaving:
 		t.tell("%s is down, and is leaving the cluster%s", n.Name, reason)
+		if !t.Serves && t.CopiesOn(n.ID) != "" {
+			t.advise("Start it with its data directory: its shards may need its vote.")
+		}
 	case n.joining && n.Client == "":
 		t.tell("%s was added and has not joined yet%s", n.Name, reason)
 		t.advise("Start it, or remove it again with miruvor node remove.")
-	case n.Lost && t.CopiesOn(n.ID) == "":
+	case (n.Lost || n.Drained && t.HasPlaces()) && t.CopiesOn(n.ID) == "":
 		t.tell("%s is down, and has no copies any more: other nodes have them", n.Name)
 		t.advise("Remove it with miruvor node remove, or start it again.")
 	case n.Lost:

@@ -91,6 +91,16 @@ func (d *Descriptor) IsRemoved(id kv.ReplicaID) bool {
 	return !ok && id < d.NextReplica
 }
 
+// VotingNodes returns the nodes of the replicas that vote.
+func (d *Descriptor) VotingNodes() (nodes []kv.NodeID) {
+	for _, rep := range d.Replicas {
+		if !rep.Learner {
+			nodes = append(nodes, rep.Node)
+		}
+	}
+	return nodes
+}
+
 // Voters counts the replicas that vote.
 func (d *Descriptor) Voters() int {
 	n := 0

@@ -331,6 +331,9 @@ func (r *Replica) Status() kv.ShardStatus {
 		Revision: r.state.applied.Revision, Replica: r.id, Joining: r.members.Joining(),
 	}
 	if !r.role.leader {
+		if st.Leader == 0 {
+			st.Nodes = r.state.desc.VotingNodes()
+		}
 		return st
 	}
 	if p := r.giver.planned; p != nil {
