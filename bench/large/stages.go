@@ -176,18 +176,24 @@ func compact(ctx context.Context, s *subject) ([]figure, error) {
 	return append(figures, sizes...), err
 }
 
-// awaitRest waits until the size of the data does not change any more.
+// awaitRest waits until the size of the data does not change any more, and the servers have
+// nothing to do: while they delete old versions, their files stay the same for long.
 func (s *subject) awaitRest(ctx context.Context) error {
-	for last := int64(-1); ; {
+	const pause, restingCPU = 5 * time.Second, time.Second
+	for lastSize, lastCPU := int64(-1), time.Duration(0); ; {
 		size, err := s.DiskBytes()
-		if err != nil || size == last {
+		if err != nil {
 			return err
 		}
-		last = size
+		cpu, err := s.CPU()
+		if err != nil || size == lastSize && cpu-lastCPU < restingCPU {
+			return err
+		}
+		lastSize, lastCPU = size, cpu
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(5 * time.Second):
+		case <-time.After(pause):
 		}
 	}
 }
