@@ -96,8 +96,11 @@ func (m *shardMove) awaitTurn(cmd *cobra.Command, move kv.ShardMove) (warning st
 	err = m.userCommand.await(cmd, m.endpoints,
 		fmt.Sprintf("shard %d waits to move", uint32(move.Shard)),
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
-			if warning, refusal = client.MoveShard(ctx, move); errors.Is(refusal, kv.ErrConflict) {
+			switch warning, refusal = client.MoveShard(ctx, move); {
+			case errors.Is(refusal, kv.ErrConflict), errors.Is(refusal, kv.ErrNoLeader):
 				return false, strings.TrimSuffix(refusal.Error(), "; try again later"), nil
+			case errors.Is(refusal, kv.ErrTimeout), errors.Is(refusal, kv.ErrUncertain):
+				return false, "", refusal // asking again does no harm
 			}
 			return true, "", nil
 		})
@@ -109,10 +112,11 @@ func (m *shardMove) await(cmd *cobra.Command, moved kvjson.ShardMove, from, to k
 	state := fmt.Sprintf("shard %d is moving", uint32(moved.ID))
 	return m.userCommand.await(cmd, m.endpoints, state,
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
-			shards, err := client.Shards(ctx)
+			view, err := client.Cluster(ctx)
 			if err != nil {
 				return false, "", err
 			}
+			shards := view.Shards
 			i := slices.IndexFunc(shards, func(s overview.Shard) bool { return s.ID == moved.ID })
 			if i < 0 {
 				return false, "no node tells of it", nil
@@ -123,8 +127,8 @@ func (m *shardMove) await(cmd *cobra.Command, moved kvjson.ShardMove, from, to k
 				})
 			}
 			switch at := has(to); {
-			case shards[i].Leader == 0:
-				return false, "it has no leader", nil
+			case !view.HasLeadersList(&shards[i]):
+				return false, "it has no leader that answers", nil
 			case at < 0 || shards[i].Replicas[at].Learner:
 				return false, moved.To + " has no full copy yet", nil
 			case has(from) >= 0:

@@ -401,12 +401,12 @@ func (t *View) IsWhole() bool {
 // HasPlaces reports whether the leader of each shard has told on which nodes it is.
 func (t *View) HasPlaces() bool {
 	return t.IsWhole() && !slices.ContainsFunc(t.Shards, func(s Shard) bool {
-		return !t.hasLeadersList(&s)
+		return !t.HasLeadersList(&s)
 	})
 }
 
-// hasLeadersList reports whether the replicas of s are those that its leader has told.
-func (t *View) hasLeadersList(s *Shard) bool {
+// HasLeadersList reports whether the replicas of s are those that its leader has told.
+func (t *View) HasLeadersList(s *Shard) bool {
 	leader := t.Node(s.Leader)
 	return leader != nil && leader.Storage != nil
 }

@@ -29,7 +29,7 @@ func (t *View) CopiesToCome() string {
 	var short []kv.ShardID
 	for i := range t.Shards {
 		s := &t.Shards[i]
-		if voters, _ := s.voters(); t.hasLeadersList(s) && voters < min(t.Replicas, usable) {
+		if voters, _ := s.voters(); t.HasLeadersList(s) && voters < min(t.Replicas, usable) {
 			short = append(short, s.ID)
 		}
 	}
@@ -47,7 +47,7 @@ func (t *View) diagnoseMissingCopies() {
 	var short []kv.ShardID
 	fewest := wanted
 	for i := range t.Shards {
-		if s := &t.Shards[i]; t.hasLeadersList(s) && len(s.Replicas) < wanted {
+		if s := &t.Shards[i]; t.HasLeadersList(s) && len(s.Replicas) < wanted {
 			short, fewest = append(short, s.ID), min(fewest, len(s.Replicas))
 		}
 	}
