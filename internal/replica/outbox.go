@@ -162,7 +162,6 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 			return // its own vote is promised too
 		}
 	case raftpb.MsgApp:
-		o.members.hideRemoval(m)
 		if o.isNoticeOnly(m) {
 			return
 		}
@@ -171,7 +170,6 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 			return
 		}
 	case raftpb.MsgHeartbeat:
-		o.members.hideRemoval(m)
 		msg.Stamp = now
 		if o.role.serving {
 			msg.Closed, msg.ClosedIndex = o.closed.upTo, o.state.applied.Index

@@ -62,8 +62,6 @@ type lastChange struct {
 	removal bool
 	behind  uint64
 	awaited bool
-	// pending is the index of the last entry that may be a removal: see hideRemoval.
-	pending uint64
 }
 
 // takeChange returns the index of a change whose commit must be saved, once.
@@ -87,22 +85,6 @@ func (m *Members) settleChange() {
 func (m *Members) appended(e *raftpb.Entry) {
 	if m.change.awaited {
 		m.change.behind, m.change.awaited = e.GetIndex(), false
-	}
-	var cc raftpb.ConfChange
-	if e.GetType() == raftpb.EntryConfChange && unmarshalChange(e.GetData(), &cc) == nil &&
-		cc.GetType() == raftpb.ConfChangeRemoveNode {
-		m.change.pending = e.GetIndex()
-	}
-}
-
-// hideRemoval keeps the second of two voters from learning that its removal is committed. It could
-// no longer campaign, and its log may be too long to vote for this replica. If this one crashed
-// before it had saved the commit, neither could be elected. The other one asks later whether it
-// was removed.
-func (m *Members) hideRemoval(msg *raftpb.Message) {
-	applied := m.state.applied.Index
-	if applied < m.change.pending && msg.GetCommit() > applied && m.state.desc.Voters() == 2 {
-		msg.Commit = new(applied)
 	}
 }
 

@@ -42,6 +42,15 @@ func (g *group) putRemoved(b engine.Batch) error {
 	return b.Set(keyspace.NodeShardKey(keyspace.KindRemoved, g.cfg.Shard), value)
 }
 
+// isLastVoter reports whether this replica was removed, and a candidate is the only voter left.
+// That one gets its vote even with a shorter log, since a removed replica can't campaign itself.
+// It has all that is committed: nothing was committed without it.
+func (g *group) isLastVoter(candidate kv.ReplicaID) bool {
+	d := &g.state.desc
+	rep, ok := d.Replica(candidate)
+	return ok && !rep.Learner && d.Voters() == 1 && d.IsRemoved(g.id)
+}
+
 // removedID returns the ID that putRemoved has recorded, 0 if there is none.
 func removedID(cfg *Config) (kv.ReplicaID, error) {
 	value, err := cfg.Engine.Get(keyspace.NodeShardKey(keyspace.KindRemoved, cfg.Shard))

@@ -280,6 +280,9 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 			return
 		}
 		r.idling.forgetSilent(now)
+		if r.isLastVoter(from) {
+			msg.LogTerm = new(msg.GetTerm()) // so that Raft takes its log for the better one
+		}
 	case raftpb.MsgHeartbeat:
 		if msg.GetTerm() >= r.role.term {
 			r.leaderLease.renewPromise(now, from, m.Stamp, r.cfg.Timing.Lease)
@@ -331,6 +334,9 @@ func (r *Replica) Status() kv.ShardStatus {
 		Revision: r.state.applied.Revision, Replica: r.id, Joining: r.members.Joining(),
 	}
 	if !r.role.leader {
+		if r.state.desc.IsRemoved(r.id) {
+			st.Leader = 0 // it never campaigns, so Raft would keep the last one for ever
+		}
 		if st.Leader == 0 {
 			st.Nodes = r.state.desc.VotingNodes()
 		}

@@ -16,7 +16,7 @@ import (
 // In these scenarios a shard goes from two voters to one. The one that stays loses the commit of
 // the removal in a crash, so it needs the other one's vote once more.
 
-// The other replica has a later entry than the leader, so it must be able to lead itself.
+// The other replica has a later entry than the leader, and can no longer campaign.
 func TestRemovalWithLongerLog(t *testing.T) {
 	prove(t, setting{nodes: 2}, func(st *cluster) {
 		l, removed := st.holdRemoval()
@@ -32,26 +32,23 @@ func TestRemovalWithLongerLog(t *testing.T) {
 	})
 }
 
-// The other replica is elected, commits its own removal, and is restarted.
+// The other replica is restarted after it has applied its removal.
 func TestRemovedReplicaVotesAfterRestart(t *testing.T) {
 	prove(t, setting{nodes: 2}, func(st *cluster) {
 		l, removed := st.holdRemoval()
-		l.Crash()
-		st.Hold, st.Messages = nil, nil
-		st.Drop = func(m *sim.Message) bool {
-			r := m.RaftOf(1)
-			return r != nil && m.From == l.ID && r.Msg.GetType() == raftpb.MsgPreVote
-		}
-		l.Start()
-		st.Until("the removal to be applied", 10*time.Second, func() bool {
-			_, listed := removed.Replica(1).Descriptor().On(removed.ID)
-			return !listed
+		l.StallDisk(true)
+		st.Hold = nil
+		st.Until("the removal to be applied", time.Second, func() bool {
+			return removed.Replica(1).Descriptor().IsRemoved(removed.Replica(1).ID())
 		})
+		if leader := removed.Replica(1).Status().Leader; leader != 0 {
+			st.Failf("the removed replica takes %v for its leader", leader)
+		}
 		removed.Flush()
 		for _, h := range st.nodes {
 			h.Crash()
 		}
-		st.Drop = nil
+		l.StallDisk(false)
 		for _, h := range st.nodes {
 			h.Start()
 		}
