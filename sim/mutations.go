@@ -212,8 +212,8 @@ var mutations = []mutation{
 		"case applied && e.step == stepLogged:", "case e.step == stepLogged:",
 	},
 	{
-		"removed-copy-kept", "internal/worker/lifecycle.go",
-		"		if removed {\n", "		if removed && err != nil {\n",
+		"removed-copy-kept", "internal/worker/removal.go",
+		"case removed != 0 && removed == r.ID():", "case removed != 0 && removed > r.ID():",
 	},
 	{
 		"parts-unaligned", "internal/worker/scan.go",
