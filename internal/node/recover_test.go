@@ -128,8 +128,8 @@ func TestRecoverWithoutAllShards(t *testing.T) {
 		lost := slices.ContainsFunc(found.Missing, func(s placement.Shard) bool {
 			return s.Range.Contains(pair.Key)
 		})
-		if left[string(pair.Key)] == lost {
-			t.Errorf("%q: it is there: %v, its shard is lost: %v", pair.Key, lost, lost)
+		if there := left[string(pair.Key)]; there == lost {
+			t.Errorf("%q: it is there: %v, its shard is lost: %v", pair.Key, there, lost)
 		}
 	}
 	c.load(0, 100)

@@ -116,9 +116,13 @@ func TestShardMove(t *testing.T) {
 		t.Errorf("%v: %s", err, out)
 	}
 	// With --wait a move waits for the one before it.
-	if out, err = c.command("shard", "move", shard, "--from", from, "--to", "n4"); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	await(t, "n4 to get no copy for balance", func(context.Context) error {
+		out, err := c.command("shard", "move", shard, "--from", from, "--to", "n4")
+		if err != nil && !strings.Contains(out, "try again later") {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return err
+	})
 	out, err = c.command("shard", "move", shard, "--from", "n4", "--to", from, "--wait")
 	if err != nil || !strings.Contains(out, "shard "+shard+" has moved from n4 to "+from) {
 		t.Errorf("right after another move: %v: %s", err, out)
