@@ -155,9 +155,9 @@ func (p *rebalancer) logPlan(plan *mapPlan, err error) {
 		case mv.Lost:
 			p.log.Warn("replaces a copy of a node that nobody reaches", "shard", mv.Shard,
 				"lost", p.nameOf(mv.From), "on", p.nameOf(mv.To))
-		case mv.Clients != 0:
+		case mv.ClientNode != 0:
 			p.log.Info("has another node lead a shard, because its clients ask there",
-				"shard", mv.Shard, "on", p.nameOf(mv.Clients))
+				"shard", mv.Shard, "on", p.nameOf(mv.ClientNode))
 		case mv.To == 0:
 			p.log.Info("has another node lead a shard, to spread the load", "shard", mv.Shard)
 		case mv.From == 0:

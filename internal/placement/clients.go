@@ -58,11 +58,12 @@ func (p *plan) followClients(led *shares) map[kv.ShardID]kv.NodeID {
 	countMax := float64((len(p.Shards) + nodes - 1) / nodes)
 	loadMax := max(busyLeaders, clientsLoadPart*led.total.load/float64(nodes))
 	chosen, taken := map[kv.ShardID]kv.NodeID{}, map[kv.NodeID]weight{}
-	choose := func(there bool, loadMax float64) {
+	choose := func(leading bool, loadMax float64) {
 		for i := range p.Shards {
 			s := &p.Shards[i]
 			to := p.planner.clients[s.ID]
-			if !to.isSteady() || (to.id == s.Nodes[0]) != there || !there && !p.mayLead(s, to.id) {
+			leads := to.id == s.Nodes[0]
+			if !to.isSteady() || leads != leading || !leads && !p.mayLead(s, to.id) {
 				continue
 			}
 			sum := taken[to.id].plus(led.shards[s.ID])

@@ -41,8 +41,8 @@ type Move struct {
 	From, To kv.NodeID
 	// Lost tells that From is unreachable.
 	Lost bool
-	// Clients is the new leader, if it was chosen because most requests come through it.
-	Clients kv.NodeID
+	// ClientNode is the new leader, if it was chosen because most requests come through it.
+	ClientNode kv.NodeID
 }
 
 // Look records the load, and which nodes are reachable. It must be called several times
@@ -290,8 +290,8 @@ func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 	p.moves = append(p.moves, Move{Shard: s.ID, From: from, To: to, Lost: p.lost[from]})
 }
 
-// spreadLeaders gives one more leader each to nodes that its clients ask, and to nodes that lead
-// few shards, or quiet ones. It moves them to the first place in a shard's nodes.
+// spreadLeaders moves leaders to the nodes that their clients ask, and others to nodes that lead
+// few shards, or quiet ones. A node gets one at a time, by the first place in a shard's nodes.
 func (p *plan) spreadLeaders() {
 	led, given := leaderShares(&p.Map, &p.planner.loads), map[kv.NodeID]bool{}
 	followed := p.followClients(&led)
@@ -307,6 +307,6 @@ func (p *plan) spreadLeaders() {
 		s.Nodes[0], s.Nodes[at] = to, first
 		led.move(s.ID, first, to)
 		given[to] = true
-		p.moves = append(p.moves, Move{Shard: s.ID, Clients: followed[s.ID]})
+		p.moves = append(p.moves, Move{Shard: s.ID, ClientNode: followed[s.ID]})
 	}
 }
