@@ -222,6 +222,14 @@ var mutations = []mutation{
 	},
 	{
 		"errors-at-once", "internal/replica/queue.go",
-		"		if isOfState(err) {", "		if errors.Is(err, kv.ErrStopped) {",
+		"	if isOfState(err) {", "	if errors.Is(err, kv.ErrStopped) {",
+	},
+	{
+		"write-within-long-txn", "internal/replica/queue.go",
+		"q.locks.blocksTxn(it.req) || q.long.blocks(it.req)", "q.locks.blocksTxn(it.req)",
+	},
+	{
+		"long-txn-keeps-its-revision", "internal/mvcc/evaluate.go",
+		"	v.Progress.renumber(own)\n", "",
 	},
 }

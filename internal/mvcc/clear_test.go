@@ -230,15 +230,9 @@ func TestReadingPassesClearedRanges(t *testing.T) {
 			t.Errorf("%+v in a transaction: %+v, %v", test, eval.Response, err)
 		}
 		for keysMax := 1; keysMax < 10; keysMax++ {
-			r, err := NewReading(v, test.read)
-			for done := false; err == nil && !done; {
-				done, err = r.Next(keysMax)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			resp, _ := rangeInParts(t, v, test.read, keysMax)
 			var got strings.Builder
-			for _, pair := range r.Response().KVs {
+			for _, pair := range resp.KVs {
 				got.WriteString(string(pair.Key))
 			}
 			if got.String() != test.want {

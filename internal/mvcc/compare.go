@@ -77,23 +77,24 @@ func (e *evaluator) compare(c *kv.Compare) (verdict, error) {
 }
 
 func (e *evaluator) compareRange(c *kv.Compare) (verdict, error) {
-	result, missing := holds, true
-	for v, err := range e.scan(c.Keys(), false) {
-		if err != nil {
-			return unknown, err
-		}
-		missing = false
-		switch compareVersion(c, &v, e.view.Current) {
-		case fails:
-			return fails, nil
-		case unknown:
-			result = unknown
-		}
+	w := e.view.Progress.nextWalk()
+	if w.isNew() {
+		w.begin(kv.RangeRequest{Range: c.Keys(), KeysOnly: c.Target != kv.CompareValue}, &e.layers)
 	}
-	if missing {
+	w.page.visit = func(v version) (more bool, err error) {
+		if result := compareVersion(c, &v, e.view.Current); result != holds {
+			w.verdict = result
+		}
+		w.found = true
+		return w.verdict != fails, nil
+	}
+	if err := w.advance(e.layers, e.view.Progress); err != nil {
+		return unknown, err
+	}
+	if !w.found {
 		return compareMissing(c), nil
 	}
-	return result, nil
+	return w.verdict, nil
 }
 
 // compareMissing evaluates a compare on a missing key. Compares of its value are always

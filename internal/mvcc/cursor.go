@@ -105,13 +105,14 @@ type engineCursor struct {
 	layers  *layers
 	at      kv.Revision
 	reverse bool
-	started bool
+	// ahead tells that iter has left the current key already.
+	started, ahead bool
 	// gap, if set, gets the newest version of each key that the cursor passes.
 	gap *gap
-	// prefix is the encoded current key; target is a buffer.
-	prefix, target []byte
-	current        version
-	failure        error
+	// prefix is the encoded current key; target and value are buffers.
+	prefix, target, value []byte
+	current               version
+	failure               error
 }
 
 func newEngineCursor(l *layers, keys kv.Range, reverse bool) (*engineCursor, error) {
@@ -170,16 +171,31 @@ func (c *engineCursor) forward() (found bool, err error) {
 		}
 		c.target = append(c.target[:0], prefix...)
 		c.target = keyspace.AppendRevision(c.target, c.at)
+		prefix = c.target[:len(prefix)]
 		on = c.advance(c.target)
+		if c.ahead = on && c.layers.deleted && !bytes.HasPrefix(c.iter.Key(), prefix); c.ahead {
+			return true, c.takeUnborn(prefix)
+		}
 	}
 	return false, nil
 }
 
+// takeUnborn makes a key that was created after at the current one, as if it were deleted.
+func (c *engineCursor) takeUnborn(prefix []byte) error {
+	key, err := keyspace.UserKey(prefix)
+	c.current = version{key: key, Version: keyspace.Version{Tombstone: true}}
+	return err
+}
+
 // leave moves past all versions of the current key.
 func (c *engineCursor) leave() bool {
-	if !c.started {
+	switch {
+	case !c.started:
 		c.started = true
 		return c.iter.First()
+	case c.ahead:
+		c.ahead = false
+		return true
 	}
 	c.target = append(c.target[:0], c.prefix...)
 	return c.iter.NextUserKey(keyspace.AfterVersions(c.target))
@@ -211,17 +227,49 @@ func (c *engineCursor) backward() (found bool, err error) {
 			return false, err
 		}
 		c.prefix = append(c.prefix[:0], prefix...)
-		if rev <= c.at {
+		switch {
+		case rev > c.at && c.layers.deleted:
+			c.ahead = c.stepBack()
+			return true, c.takeUnborn(c.prefix)
+		case rev > c.at:
+			continue
+		case isLong(c.iter):
 			return true, c.ascend()
 		}
+		return true, c.takeOrAscend(rev)
 	}
 	return false, nil
 }
 
+// takeOrAscend takes the oldest version of a key if it is the only one. A step finds that
+// out in a fraction of the time of a seek.
+func (c *engineCursor) takeOrAscend(oldest kv.Revision) error {
+	if err := c.take(c.prefix, oldest); err != nil {
+		return err
+	}
+	if value := c.current.Value; len(value) > 0 {
+		c.value = append(c.value[:0], value...)
+		c.current.Value = c.value
+	}
+	if c.ahead = c.stepBack(); c.ahead {
+		return nil
+	}
+	return c.ascend()
+}
+
+// stepBack moves to the previous entry, and reports whether that is of another key.
+func (c *engineCursor) stepBack() bool {
+	return c.iter.Prev() && !bytes.HasPrefix(c.iter.Key(), c.prefix)
+}
+
 func (c *engineCursor) leaveBackward() bool {
-	if !c.started {
+	switch {
+	case !c.started:
 		c.started = true
 		return c.iter.Last()
+	case c.ahead:
+		c.ahead = false
+		return true
 	}
 	return c.iter.SeekLT(c.prefix)
 }

@@ -35,6 +35,7 @@ func Evaluate(v View, req *kv.TxnRequest, own kv.Revision) (Evaluation, error) {
 	if !req.DeletesRange() {
 		v.ClearedMax = 0
 	}
+	v.Progress.renumber(own)
 	e := getEvaluator(v, own)
 	defer e.release()
 	if err := e.decide(req); err != nil {
@@ -194,35 +195,39 @@ func (e *evaluator) delete(req *kv.DeleteRequest, result *kv.Result) error {
 		return e.write(w)
 	}
 	// Read all keys before the first write: a scan can't continue over changing writes.
-	var writes []Write
-	most, passed := e.view.ClearedMax, 0
-	e.layers.deleted = most > 0
-	for v, err := range e.scan(req.Range, false) {
-		if err != nil {
-			return err
-		}
-		passed++
-		switch {
-		case most > 0 && passed > deletedShare*most:
-			return ErrManyKeys
-		case v.Tombstone:
-			continue
-		case most > 0 && len(writes) == most:
-			return ErrManyKeys
-		}
-		v.key = bytes.Clone(v.key)
-		w, err := e.tombstone(&v, req.PrevKV, result.Delete)
-		if err != nil {
-			return err
-		}
-		writes = append(writes, w)
+	found, err := e.findDeleted(req)
+	if err != nil {
+		return err
 	}
-	for _, w := range writes {
+	*result.Delete = found.deleted
+	for _, w := range found.writes {
 		if err := e.write(w); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// findDeleted walks a range to delete.
+func (e *evaluator) findDeleted(req *kv.DeleteRequest) (*walk, error) {
+	w, most := e.view.Progress.nextWalk(), e.view.ClearedMax
+	if w.isNew() {
+		w.begin(kv.RangeRequest{Range: req.Range, KeysOnly: !req.PrevKV}, &e.layers)
+	}
+	w.page.visit = func(v version) (more bool, err error) {
+		if most > 0 && len(w.writes) == most {
+			return false, ErrManyKeys
+		}
+		v.key = bytes.Clone(v.key)
+		write, err := e.tombstone(&v, req.PrevKV, &w.deleted)
+		w.writes = append(w.writes, write)
+		return true, err
+	}
+	err := w.advance(e.layers, e.view.Progress)
+	if most > 0 && w.page.walked > deletedShare*most {
+		return nil, ErrManyKeys
+	}
+	return w, err
 }
 
 // tombstone returns the write that deletes v, and counts it in the result.

@@ -46,8 +46,8 @@ type layers struct {
 	counts *rangestat.Index
 	// at is the highest visible revision.
 	at kv.Revision
-	// deleted makes scan yield deleted keys too, for callers that read in parts: many
-	// deleted keys in a row take as long to pass as live ones.
+	// deleted makes scan yield deleted keys too, and as such those that were created after at.
+	// It is for callers that read in parts: these take as long to pass as live ones.
 	deleted bool
 	// bare makes scan leave out long values, for callers that need only the keys.
 	bare bool
@@ -95,6 +95,18 @@ func (l *layers) lookup(key []byte, withValue bool) (v version, found bool, err 
 		}
 	}
 	return l.stored(key, withValue)
+}
+
+// isWrittenAbove reports whether a layer above the engine has a key of r.
+func (l *layers) isWrittenAbove(r kv.Range) bool {
+	if l.own != nil && len(l.own.writes) > 0 && newOwnCursor(l.own, r, false).next() {
+		return true
+	}
+	if l.overlay == nil {
+		return false
+	}
+	_, written := l.overlay.LastOverlap(r, kv.RevisionMax)
+	return written
 }
 
 // stored looks key up in the engine, or in the cached last lookup.

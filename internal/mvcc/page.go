@@ -22,39 +22,44 @@ type page struct {
 	walked int
 	// deleted is the current run of deleted keys.
 	deleted deletedKeys
-	err     error
+	// visit, if set, takes the live keys in place of the response, and reports whether it
+	// wants more.
+	visit func(v version) (more bool, err error)
+	err   error
 }
 
-// read reads up to keysMax keys, including deleted ones if l yields them, and no more
-// than the request needs. It reports whether the request is complete.
-func (p *page) read(l *layers, keysMax int) (done bool, err error) {
-	if p.req.IsPoint() {
-		v, live, err := l.live(p.req.Start, true)
-		if err == nil && live {
-			p.add(v)
-			err = p.err
-		}
-		return true, err
+// readKey reads a range of one key.
+func (p *page) readKey(l *layers) error {
+	v, live, err := l.live(p.req.Start, true)
+	if err != nil || !live {
+		return err
 	}
+	p.add(v)
+	return p.err
+}
+
+// read reads no more keys than the request needs, and takes them from keysLeft, including
+// deleted ones. It reports whether the request is complete.
+func (p *page) read(l *layers, keysLeft *int) (done bool, err error) {
 	for counted := false; len(p.rest) > 0; {
 		if p.onlyCounts() && !counted {
 			p.count(l)
 			counted = true
 			continue
 		}
-		if keysMax <= 0 {
+		if *keysLeft <= 0 {
 			return false, nil
 		}
-		seen, err := p.countBlocks(l, keysMax)
+		seen, err := p.countBlocks(l, *keysLeft)
 		if seen > 0 {
 			counted = false
 		} else if err == nil {
-			seen, err = p.scan(l, p.next(), keysMax)
+			seen, err = p.scan(l, p.next(), *keysLeft)
 		}
 		if err != nil {
 			return false, err
 		}
-		keysMax -= seen
+		*keysLeft -= seen
 	}
 	p.noteEnd(l)
 	return true, nil
@@ -188,7 +193,11 @@ func (p *page) putBack(r kv.Range, key []byte) {
 }
 
 // add adds the next key, and reports whether the request needs more.
-func (p *page) add(v version) bool {
+func (p *page) add(v version) (more bool) {
+	if p.visit != nil {
+		more, p.err = p.visit(v)
+		return more && p.err == nil
+	}
 	if p.req.WantCount || p.req.CountOnly {
 		p.response.Count++
 	}

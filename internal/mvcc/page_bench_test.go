@@ -54,15 +54,9 @@ func BenchmarkPage(b *testing.B) {
 						Range: kv.Range{Start: benchKey(first), End: benchKey(c.keys - 30)},
 						Limit: 100, WantCount: name == "Page",
 					}
-					r, err := NewReading(v, req)
-					if err != nil {
-						b.Fatal(err)
-					}
-					if _, err := r.Next(10_000); err != nil {
-						b.Fatal(err)
-					}
-					if req.WantCount && r.Response().Count != int64(c.keys-30-first) {
-						b.Fatal("wrong count", r.Response().Count, c.keys-30-first)
+					resp, _ := rangeInParts(b, v, req, 10_000)
+					if req.WantCount && resp.Count != int64(c.keys-30-first) {
+						b.Fatal("wrong count", resp.Count, c.keys-30-first)
 					}
 				}
 			})

@@ -14,14 +14,11 @@ func listInPages(t *testing.T, v View, req kv.RangeRequest) (walked int) {
 	t.Helper()
 	for {
 		want, _ := View{Reader: v.Reader, Current: v.Current}.Range(req)
-		r, err := NewReading(v, req)
-		for done := false; !done && err == nil; {
-			done, err = r.Next(7)
+		v.Progress = &Progress{}
+		if got, _ := rangeInParts(t, v, req, 7); !reflect.DeepEqual(got, want) {
+			t.Fatalf("%+v reads %+v; want %+v", req, got, want)
 		}
-		if got := r.Response(); err != nil || !reflect.DeepEqual(got, want) {
-			t.Fatalf("%+v reads %+v, %v; want %+v", req, got, err, want)
-		}
-		if walked += r.page.walked; !want.More {
+		if walked += v.Progress.walks[0].page.walked; !want.More {
 			return walked
 		}
 		if last := want.KVs[len(want.KVs)-1].Key; req.Reverse {
@@ -48,11 +45,11 @@ func TestListInThePastCountsOnce(t *testing.T) {
 	for _, reverse := range []bool{false, true} {
 		v := View{Reader: e, Recent: NewRecent(roomy, keys+1), Current: keys + 1, Closed: at - 1}
 		req := kv.RangeRequest{Limit: 5, WantCount: true, Revision: at, Reverse: reverse}
-		if walked := listInPages(t, v, req); walked < 5*keys {
+		if walked := listInPages(t, v, req); walked < 8*keys {
 			t.Errorf("only %d keys are walked at a revision that may still get writes", walked)
 		}
 		v.Closed = at
-		if walked := listInPages(t, v, req); walked > 2*keys {
+		if walked := listInPages(t, v, req); walked > 3*keys {
 			t.Errorf("%d keys are walked", walked)
 		}
 		if walked := listInPages(t, v, kv.RangeRequest{CountOnly: true, Revision: at}); walked > 0 {

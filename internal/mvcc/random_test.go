@@ -149,6 +149,9 @@ func (l *leader) request() *kv.TxnRequest {
 func (l *leader) propose(req *kv.TxnRequest) {
 	seq := l.seq + 1
 	eval, err := Evaluate(l.view(), req, Provisional(seq))
+	if len(l.flight) == 0 {
+		eval, seq, err = l.evaluateInParts(req)
+	}
 	if errors.Is(err, ErrPending) {
 		for l.numbered < len(l.flight) {
 			l.number()
@@ -175,6 +178,20 @@ func (l *leader) propose(req *kv.TxnRequest) {
 	l.seq = seq
 	l.overlay.Add(seq, Provisional(seq), eval.Writes)
 	l.flight = append(l.flight, f)
+}
+
+// evaluateInParts gives the transaction another seq in each part, as a replica does.
+func (l *leader) evaluateInParts(req *kv.TxnRequest) (eval Evaluation, seq uint64, err error) {
+	progress := &Progress{}
+	for seq, err = l.seq, ErrUnfinished; errors.Is(err, ErrUnfinished); {
+		l.countBlocks()
+		seq++
+		v := l.view()
+		v.Progress = progress
+		progress.NextPart(1 + l.gen.IntN(3))
+		eval, err = Evaluate(v, req, Provisional(seq))
+	}
+	return eval, seq, err
 }
 
 func (l *leader) view() View {
@@ -334,14 +351,8 @@ func (l *leader) readAt() {
 // ranges that earlier reads have found deleted.
 func (l *leader) readInParts(v View, req *kv.RangeRequest, want kv.RangeResponse) {
 	v.Overlay = nil
-	reading, err := NewReading(v, *req)
-	for done := false; err == nil && !done; {
-		done, err = reading.Next(1 + l.gen.IntN(9))
-	}
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	if got := reading.Response(); !reflect.DeepEqual(normalRange(&got), normalRange(&want)) {
+	got, _ := rangeInParts(l.t, v, *req, 1+l.gen.IntN(9))
+	if !reflect.DeepEqual(normalRange(&got), normalRange(&want)) {
 		l.t.Fatalf("%s at %v in parts:\ngot  %s\nwant %s", show(req), v.At, show(got), show(want))
 	}
 }

@@ -131,14 +131,8 @@ func benchRange(b *testing.B, v View, keys int, forget bool) {
 		if keys == 1 {
 			req = kv.RangeRequest{Range: kv.PointRange(benchKey(first))}
 		}
-		r, err := NewReading(v, req)
-		if err != nil {
-			b.Fatal(err)
-		}
-		if _, err := r.Next(10_000); err != nil {
-			b.Fatal(err)
-		}
-		if n := len(r.Response().KVs); n != keys {
+		resp, _ := rangeInParts(b, v, req, 10_000)
+		if n := len(resp.KVs); n != keys {
 			b.Fatal("wrong answer", n)
 		}
 	}

@@ -24,7 +24,8 @@ type View struct {
 	Current kv.Revision
 	// Closed is a revision up to which Reader will never get another write, 0 if unknown.
 	Closed kv.Revision
-	// Compacted is the lowest readable revision; 0 if the shard was never compacted.
+	// Compacted is the lowest readable revision; 0 if the shard was never compacted. A request
+	// in parts that has begun at At goes on there, so the caller must keep those versions.
 	Compacted kv.Revision
 	// BytesMax limits the keys and values that a request returns and deletes; beyond
 	// it, it gets kv.ErrTooLarge. 0 is no limit.
@@ -40,14 +41,16 @@ type View struct {
 	// Past, if set, serves reads at a given revision, if Reader doesn't have that
 	// state.
 	Past func(req *kv.RangeRequest) (kv.RangeResponse, error)
+	// Progress, if set, makes a request read in parts.
+	Progress *Progress
 }
 
 // newest is greater than all revisions, including provisional ones.
 const newest kv.Revision = math.MaxInt64
 
 // Range reads a range. The response's Revision is At, or Current if the request names a
-// revision. It returns kv.ErrCompacted, kv.ErrFutureRevision, and kv.ErrCorrupt for
-// undecodable data.
+// revision. It returns kv.ErrCompacted, kv.ErrFutureRevision, ErrUnfinished, and kv.ErrCorrupt
+// for undecodable data.
 func (v View) Range(req kv.RangeRequest) (kv.RangeResponse, error) {
 	s := getScratch()
 	defer s.release()
@@ -63,23 +66,41 @@ func (v View) readRange(req *kv.RangeRequest, l layers) (kv.RangeResponse, error
 	if req.Revision != 0 && v.Past != nil {
 		return v.Past(req)
 	}
-	at, err := v.revision(req.Revision)
+	var w *walk
+	if !req.IsPoint() {
+		w = v.Progress.nextWalk() // before any error, which a later part may have first
+	}
+	var err error
+	if l.at, err = v.revision(req.Revision); err != nil {
+		return kv.RangeResponse{}, err
+	}
+	revision := v.At
+	if req.Revision != 0 {
+		l.own, l.last, revision = nil, nil, v.Current
+	}
+	p := &page{req: req, budget: l.budget}
+	if w == nil {
+		err = p.readKey(&l)
+	} else {
+		p, err = &w.page, v.readMany(w, req, &l)
+	}
 	if err != nil {
 		return kv.RangeResponse{}, err
 	}
-	if req.Revision != 0 {
-		l.own, l.last = nil, nil
-	}
-	l.at = at
-	p := page{req: req, budget: l.budget, rest: l.uncleared(req.Range)}
-	if _, err := p.read(&l, math.MaxInt); err != nil {
-		return kv.RangeResponse{}, err
-	}
-	p.response.Revision = v.At
-	if req.Revision != 0 {
-		p.response.Revision = v.Current
-	}
+	p.response.Revision = revision
 	return p.response, nil
+}
+
+// readMany reads the next part of a range of more than one key.
+func (v *View) readMany(w *walk, req *kv.RangeRequest, l *layers) error {
+	if w.isNew() {
+		w.begin(*req, l)
+		counts := req.CountOnly || req.WantCount
+		if counts && req.Revision != 0 && l.at <= v.Closed && v.Recent != nil {
+			w.usePast(&v.Recent.past, l.at)
+		}
+	}
+	return w.advance(*l, v.Progress)
 }
 
 // revision returns the revision to read for a request that names rev.
@@ -87,6 +108,9 @@ func (v View) revision(rev kv.Revision) (kv.Revision, error) {
 	if rev > v.Current {
 		return 0, kv.Because(kv.ErrFutureRevision, "revision %d does not exist yet; "+
 			"the current revision is %d", int64(rev), int64(v.Current))
+	}
+	if rev == 0 && v.At != 0 && v.Progress != nil && v.Progress.resumed {
+		return v.At, nil // see Compacted
 	}
 	if rev == 0 {
 		rev = v.At

@@ -3,6 +3,7 @@ package replica
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
@@ -19,7 +20,6 @@ type clearings struct {
 	locks     *locks
 	queue     *queue
 	revisions *Revisions
-	prepares  *prepares
 	decisions *decisions
 }
 
@@ -135,35 +135,8 @@ func (cs *clearings) loadOne(_, value []byte) error {
 	return err
 }
 
-// counted reports whether a Prepare asks for the number of keys in a range to clear.
-// Counting takes a while.
-func counted(g *wire.MultiRead) bool {
-	return len(g.Reads) == 1 && g.Reads[0].CountOnly && g.Reads[0].Revision == 0
-}
-
-// beginCount starts to count the keys of a locked range. Work continues it.
-func (cs *clearings) beginCount(w *preparing) {
-	if w.counting == nil {
-		// Reading the latest revision can't fail, and nothing changes in a locked
-		// range.
-		w.counting, _ = mvcc.NewReading(mvcc.View{
-			Reader: cs.cfg.Engine, Counts: cs.counts,
-		}, w.req.MultiRead.Reads[0])
-	}
-}
-
 // hasWork reports whether work has something to do.
-func (cs *clearings) hasWork() bool {
-	for _, h := range cs.locks.order {
-		if h.counts() || cs.canPropose(h) {
-			return true
-		}
-	}
-	return false
-}
-
-// counts reports whether the keys of the locked range are being counted.
-func (h *txnLocks) counts() bool { return h.preparing != nil && h.preparing.counting != nil }
+func (cs *clearings) hasWork() bool { return slices.ContainsFunc(cs.locks.order, cs.canPropose) }
 
 func (cs *clearings) canPropose(h *txnLocks) bool {
 	c := h.clear
@@ -180,44 +153,13 @@ func (h *txnLocks) left() mvcc.Clearing {
 	}
 }
 
-// work counts or proposes a part of the oldest range that can proceed, and reports
-// whether there was one.
-func (cs *clearings) work(now wire.Instant, out *Output) bool {
-	var next *txnLocks
-	for _, h := range cs.locks.order {
-		counts := h.counts()
-		if counts {
-			h.since = now // the coordinator waits for this replica
-		}
-		if next == nil && (counts || cs.canPropose(h)) {
-			next = h
-		}
+// work proposes a part of the oldest range that can proceed, and reports whether there was one.
+func (cs *clearings) work() bool {
+	i := slices.IndexFunc(cs.locks.order, cs.canPropose)
+	if i >= 0 {
+		cs.propose(cs.locks.order[i])
 	}
-	switch {
-	case next == nil:
-		return false
-	case next.counts():
-		cs.count(next, out)
-	default:
-		cs.propose(next)
-	}
-	return true
-}
-
-// count counts a part of a locked range, and answers after the last one.
-func (cs *clearings) count(h *txnLocks, out *Output) {
-	reading := h.preparing.counting
-	done, err := reading.Next(cs.cfg.Bounds.PartKeysMax)
-	part := wire.ReadResult{}
-	switch {
-	case err != nil:
-		part = wire.ReadResult{Code: wire.CodeOf(err), Text: err.Error()}
-	case !done:
-		return
-	default:
-		part.Range = reading.Response()
-	}
-	cs.prepares.prepared(h, wire.MultiReadResponse{Results: []wire.ReadResult{part}}, out)
+	return i >= 0
 }
 
 // propose proposes the next deletions.

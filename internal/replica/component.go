@@ -101,7 +101,7 @@ func (r *Replica) connect() {
 	}
 	*r.recovery = recovery{group: g, locks: r.locks, prepares: r.prepares, decisions: r.decisions}
 	*r.clearings = clearings{
-		group: g, locks: r.locks, queue: r.queue, revisions: r.revisions, prepares: r.prepares,
+		group: g, locks: r.locks, queue: r.queue, revisions: r.revisions,
 		decisions: r.decisions,
 	}
 	*r.closing = Closing{

@@ -46,7 +46,8 @@ func TestLongReadsAreDoneInParts(t *testing.T) {
 	for n.replica.Work(c.now, &out) {
 		parts++
 	}
-	if parts != 3 || len(out.Answers) != 1 ||
+	if parts != 4 || // it passes the later keys, too
+		len(out.Answers) != 1 ||
 		len(out.Answers[0].Response.Range.KVs) != keys {
 		t.Errorf("%d parts, answers %+v", parts, out.Answers)
 	}
@@ -91,7 +92,7 @@ func TestLargeReadsDoNotTakeTurns(t *testing.T) {
 	for n.replica.Work(c.now, &out) {
 		begun := 0
 		for _, rd := range n.replica.reads.running {
-			if rd.reading != nil {
+			if rd.progress.Begun() {
 				begun++
 			}
 		}

@@ -41,8 +41,8 @@ type preparing struct {
 	// transaction: it may have read keys that are now locked, so it needs a lower
 	// revision. Both are seqs of the queue, 0 for none.
 	writes, numbered uint64
-	// counting is set while the keys of a range to clear are counted.
-	counting *mvcc.Reading
+	// progress is how far its ranges are read.
+	progress mvcc.Progress
 }
 
 func (p *prepares) submit(now wire.Instant, from Origin, req *wire.Prepare, out *Output) {
@@ -83,6 +83,7 @@ func (p *prepares) prepare(now wire.Instant, from Origin, req *wire.Prepare, out
 	}
 	h.preparing = p.newPreparing(from, req)
 	p.locks.add(h)
+	p.queue.yieldToLocks(out)
 }
 
 func (p *prepares) newPreparing(from Origin, req *wire.Prepare) *preparing {
@@ -116,8 +117,8 @@ func (p *prepares) prepareAgain(
 		p.answer(from, outcomeResponse(&outcome{}), out)
 		return
 	}
-	if w := h.preparing; w != nil && w.counting != nil {
-		w.origin = from // counting continues
+	if h.isReading() {
+		h.preparing.origin = from // reading continues
 		return
 	}
 	h.preparing = p.newPreparing(from, req)
@@ -132,7 +133,7 @@ func (p *prepares) committed(_ wire.Instant, out *Output) { p.answerReady(out) }
 // answerReady answers the Prepares that need not wait any longer.
 func (p *prepares) answerReady(out *Output) {
 	for _, h := range p.locks.order {
-		if h.preparing != nil {
+		if h.preparing != nil && !h.isReading() {
 			p.answerPrepared(h, out)
 		}
 	}
@@ -144,21 +145,44 @@ func (p *prepares) answerPrepared(h *txnLocks, out *Output) {
 		p.queue.needsRevisionUpTo(w.numbered) {
 		return
 	}
-	if counted(&w.req.MultiRead) {
-		p.clearings.beginCount(w)
-		return
-	}
-	p.prepared(h, p.reads.multiRead(&w.req.MultiRead, 0, w.req.MultiRead.At), out)
+	p.read(h, out)
 }
 
-// prepared answers a Prepare with the results of its reads.
-func (p *prepares) prepared(h *txnLocks, results wire.MultiReadResponse, out *Output) {
+// read reads a part of the locked keys, and answers the Prepare after the last one.
+func (p *prepares) read(h *txnLocks, out *Output) {
 	w := h.preparing
+	w.progress.NextPart(p.cfg.Bounds.PartKeysMax)
+	results, err := multiRead(p.reads.view(0, w.req.MultiRead.At, &w.progress), &w.req.MultiRead)
+	if err != nil {
+		return // work goes on
+	}
 	h.preparing = nil
 	p.answer(w.origin, &wire.Response{Prepared: &wire.Prepared{
 		PrepareIndex: h.prepareIndex, MultiRead: results,
 		Missing: p.leaseIndex.missing(withKept(w.req.Leases, &results)),
 	}}, out)
+}
+
+// isReading reports whether the locked ranges are being read in parts.
+func (h *txnLocks) isReading() bool { return h.preparing != nil && h.preparing.progress.Begun() }
+
+func (p *prepares) hasWork() bool {
+	return slices.ContainsFunc(p.locks.order, (*txnLocks).isReading)
+}
+
+// work reads a part for the oldest Prepare that needs one, and reports whether there was one.
+func (p *prepares) work(now wire.Instant, out *Output) (worked bool) {
+	for _, h := range p.locks.order {
+		if !h.isReading() {
+			continue
+		}
+		h.since = now // the coordinator waits for this replica
+		if !worked {
+			p.read(h, out)
+		}
+		worked = true
+	}
+	return worked
 }
 
 // withKept adds the leases of the keys in the results: a put may keep a key's lease.

@@ -56,8 +56,10 @@ type queue struct {
 	// arrived wait for evaluation: the replica does not serve yet, a compare needs a
 	// revision that is not assigned yet, or too much is in flight.
 	arrived []*pendingTxn
-	// blocked wait for the locks of a transaction over several shards.
+	// blocked wait for the locks of a transaction over several shards, or for a long one.
 	blocked []*pendingTxn
+	// long read too many keys for one part: see longtxn.go.
+	long longTxns
 	// evaluated wait for a revision. The first ones may have it.
 	evaluated []*pendingTxn
 	// bytes is the size of all transactions in the queue, logBytes the size of the log
@@ -68,7 +70,8 @@ type queue struct {
 }
 
 func (q *queue) len() int {
-	return len(q.arrived) + len(q.blocked) + len(q.evaluated) + len(q.proposals.inflight)
+	return len(q.arrived) + len(q.blocked) + len(q.long.txns) + len(q.evaluated) +
+		len(q.proposals.inflight)
 }
 
 // release subtracts a transaction's size.
@@ -113,54 +116,75 @@ func (q *queue) unblock() { q.arrived, q.blocked = append(q.blocked, q.arrived..
 // evaluated, where they can still be refused, so that the log never has a long queue.
 func (q *queue) hasLogRoom() bool { return q.logBytes < q.cfg.Bounds.InFlightBytesMax }
 
+// mayEvaluate reports whether nothing keeps all transactions waiting.
+func (q *queue) mayEvaluate() bool {
+	return q.canServe() && !q.writesPaused && q.role.pause == notPaused && q.hasLogRoom() &&
+		!q.revisions.source.undecided()
+}
+
 // evaluate evaluates the arrived transactions in order, as far as possible.
 func (q *queue) evaluate(out *Output) {
-	for len(q.arrived) > 0 && q.canServe() && !q.writesPaused && q.role.pause == notPaused &&
-		q.hasLogRoom() && !q.revisions.source.undecided() {
+	for len(q.arrived) > 0 && q.mayEvaluate() {
 		it := q.arrived[0]
-		if q.locks.blocksTxn(it.req) {
+		if q.locks.blocksTxn(it.req) || q.long.blocks(it.req) {
 			q.arrived, q.blocked = q.arrived[1:], append(q.blocked, it)
 			continue
 		}
-		it.seq = q.nextSeq()
-		view := mvcc.View{
-			Reader: q.cfg.Engine, Recent: q.recent, Counts: q.counts, Overlay: q.overlay,
-			Current: q.currentFor(it), Compacted: q.state.compacted,
-			BytesMax: q.cfg.Bounds.AnswerBytesMax, Leases: q.leases, Cleared: q.locks.cleared(),
-		}
-		if q.entryKinds >= EntryKindClear {
-			view.ClearedMax = q.cfg.Bounds.ClearedKeysMax
-		}
-		eval, err := mvcc.Evaluate(view, it.req, mvcc.Provisional(it.seq))
+		eval, err := q.evaluatePart(it, &q.long.first)
+		q.long.first = mvcc.Progress{}
 		if errors.Is(err, mvcc.ErrPending) {
 			return // until the revision in its compare is known
 		}
 		q.arrived[0] = nil // or the array would keep the request in memory
 		q.arrived = q.arrived[1:]
-		effect := mvcc.EffectBytes(eval.Writes)
-		if most := q.cfg.Bounds.EffectBytesMax; err == nil && effect > most {
-			err = fmt.Errorf("%w: it changes %d keys, which takes %d bytes of log, "+
-				"the limit is %d; delete in parts", kv.ErrTooLarge, len(eval.Writes), effect, most)
-		}
-		if isOfState(err) {
-			it.refused, eval, effect, err = err, mvcc.Evaluation{}, 0, nil
-		}
-		if err != nil {
-			q.release(it)
-			q.failTxn(it.origin, err, out)
+		if errors.Is(err, mvcc.ErrUnfinished) {
+			q.long.txns = append(q.long.txns, it)
 			continue
 		}
-		it.eval = eval
-		it.effect = effect
-		it.bytes += effect
-		q.bytes += effect
-		q.logBytes += effect
-		if it.writes() {
-			q.overlay.Add(it.seq, mvcc.Provisional(it.seq), it.eval.Writes)
-			q.revisions.unnumbered++
-		}
-		q.evaluated = append(q.evaluated, it)
+		q.accept(it, eval, err, out)
 	}
+}
+
+// evaluatePart runs a transaction on what is applied and on the writes in flight.
+func (q *queue) evaluatePart(it *pendingTxn, progress *mvcc.Progress) (mvcc.Evaluation, error) {
+	it.seq = q.nextSeq()
+	progress.NextPart(q.cfg.Bounds.PartKeysMax)
+	view := mvcc.View{
+		Reader: q.cfg.Engine, Recent: q.recent, Counts: q.counts, Overlay: q.overlay,
+		Current: q.currentFor(it), Compacted: q.state.compacted, Progress: progress,
+		BytesMax: q.cfg.Bounds.AnswerBytesMax, Leases: q.leases, Cleared: q.locks.cleared(),
+	}
+	if q.entryKinds >= EntryKindClear {
+		view.ClearedMax = q.cfg.Bounds.ClearedKeysMax
+	}
+	return mvcc.Evaluate(view, it.req, mvcc.Provisional(it.seq))
+}
+
+// accept takes the result of an evaluation: the transaction fails, or waits for a revision.
+func (q *queue) accept(it *pendingTxn, eval mvcc.Evaluation, err error, out *Output) {
+	effect := mvcc.EffectBytes(eval.Writes)
+	if most := q.cfg.Bounds.EffectBytesMax; err == nil && effect > most {
+		err = fmt.Errorf("%w: it changes %d keys, which takes %d bytes of log, "+
+			"the limit is %d; delete in parts", kv.ErrTooLarge, len(eval.Writes), effect, most)
+	}
+	if isOfState(err) {
+		it.refused, eval, effect, err = err, mvcc.Evaluation{}, 0, nil
+	}
+	if err != nil {
+		q.release(it)
+		q.failTxn(it.origin, err, out)
+		return
+	}
+	it.eval = eval
+	it.effect = effect
+	it.bytes += effect
+	q.bytes += effect
+	q.logBytes += effect
+	if it.writes() {
+		q.overlay.Add(it.seq, mvcc.Provisional(it.seq), it.eval.Writes)
+		q.revisions.unnumbered++
+	}
+	q.evaluated = append(q.evaluated, it)
 }
 
 // isOfState reports whether a transaction failed because of the stored keys, not
@@ -181,7 +205,7 @@ func (q *queue) currentFor(it *pendingTxn) kv.Revision {
 // drop answers all transactions that are not proposed with an error. They have had no
 // effect, and must leave the overlay (invariant 3).
 func (q *queue) drop(code wire.Code, out *Output) {
-	for _, list := range [][]*pendingTxn{q.evaluated, q.arrived, q.blocked} {
+	for _, list := range [][]*pendingTxn{q.evaluated, q.arrived, q.blocked, q.long.txns} {
 		for _, it := range list {
 			q.release(it)
 			q.answer(it.origin, &wire.Response{Code: code, Leader: q.Leader()}, out)
@@ -190,12 +214,13 @@ func (q *queue) drop(code wire.Code, out *Output) {
 	if len(q.evaluated) > 0 {
 		q.overlay.DropFrom(q.evaluated[0].seq)
 	}
-	q.evaluated, q.arrived, q.blocked = nil, nil, nil
+	q.evaluated, q.arrived, q.blocked, q.long = nil, nil, nil, longTxns{}
 	q.revisions.drop()
 }
 
 // refuseOthers refuses the transactions on keys that now belong to another shard.
 func (q *queue) refuseOthers(out *Output) {
+	q.restartLong()
 	for _, list := range []*[]*pendingTxn{&q.arrived, &q.blocked} {
 		*list = slices.DeleteFunc(*list, func(it *pendingTxn) bool {
 			if q.covers(mvcc.Spans(it.req)) {
@@ -222,6 +247,7 @@ func (q *queue) pending() bool { return q.len() > 0 }
 // tick refuses the whole queue if its first transaction is too old: the oracle does not
 // answer, and the others were evaluated on top of it.
 func (q *queue) tick(now wire.Instant, out *Output) {
+	q.expireLong(now, out)
 	for len(q.blocked) > 0 && q.expires(now, q.blocked[0].since) {
 		q.release(q.blocked[0])
 		q.fail(q.blocked[0].origin, kv.ErrTimeout, out)

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"encoding/binary"
+	"errors"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -36,10 +37,10 @@ type read struct {
 	taken bool
 	// wait is the seq of the newest write that must be applied first.
 	wait uint64
-	// reading is set while a long range is read in parts. local tells that it is
-	// answered whether or not this replica leads.
-	reading *mvcc.Reading
-	local   bool
+	// progress is how far its ranges are read. local tells that it is answered whether or
+	// not this replica leads.
+	progress mvcc.Progress
+	local    bool
 	// result is set once the read is done.
 	result *wire.Response
 }
@@ -177,7 +178,7 @@ func (s *reads) carryOut(now wire.Instant, rd *read, out *Output) {
 		return
 	}
 	before := s.spent
-	if rd.result == nil && (rd.rng == nil || s.spent < s.cfg.Bounds.TurnBytesMax) {
+	if rd.result == nil && s.spent < s.cfg.Bounds.TurnBytesMax {
 		rd.result = s.result(rd)
 	}
 	switch {
@@ -229,55 +230,66 @@ func (s *reads) work(now wire.Instant, out *Output) bool {
 	return true
 }
 
-// result runs a read, and returns nil if another part is left.
+// result runs a part of a read, and returns nil if another one is left.
 func (s *reads) result(rd *read) *wire.Response {
-	view := mvcc.View{
-		Reader: s.cfg.Engine, Recent: s.recent, Counts: s.counts, At: rd.at, Current: rd.at,
-		Compacted: s.state.compacted, Closed: s.closed.upTo,
-		BytesMax: s.cfg.Bounds.AnswerBytesMax,
-		Cleared:  s.locks.cleared(),
-	}
-	if rd.multiRead != nil {
-		results := s.multiRead(rd.multiRead, rd.at, rd.at)
-		return &wire.Response{MultiRead: &results}
-	}
-	if rd.txn != nil {
-		eval, err := mvcc.Evaluate(view, rd.txn, 0)
-		if err != nil {
-			return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
-		}
-		eval.SetRevision(rd.at)
-		return &wire.Response{Txn: &eval.Response}
-	}
-	return s.readPart(view, rd)
-}
-
-func (s *reads) readPart(view mvcc.View, rd *read) *wire.Response {
-	var err error
-	if rd.reading == nil {
-		rd.reading, err = mvcc.NewReading(view, *rd.rng)
-	}
-	done := false
-	if rev := rd.rng.Revision; err == nil && rev != 0 && rev < view.Compacted {
-		err = kv.Because(kv.ErrCompacted, "revision %d was compacted while it was read; "+
-			"the oldest revision left is %d", int64(rev), int64(view.Compacted))
-	}
-	if err == nil {
-		before := rd.reading.Bytes()
-		if done, err = rd.reading.Next(s.cfg.Bounds.PartKeysMax); !done {
-			s.spent += rd.reading.Bytes() - before
-		}
-	}
+	before := rd.progress.Bytes()
+	rd.progress.NextPart(s.cfg.Bounds.PartKeysMax)
+	resp, err := s.readPart(s.view(rd.at, rd.at, &rd.progress), rd)
 	switch {
+	case errors.Is(err, mvcc.ErrUnfinished):
+		s.spent += rd.progress.Bytes() - before
+		return nil
 	case err != nil:
 		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
-	case !done:
-		return nil
+	case resp.Range != nil:
+		s.spent += resp.Range.Size()
+	default:
+		s.spent += rd.progress.Bytes()
 	}
-	resp := rd.reading.Response()
+	return resp
+}
+
+// view returns the applied state at a revision; at 0 as of the last applied entry.
+func (s *reads) view(at, current kv.Revision, progress *mvcc.Progress) mvcc.View {
+	return mvcc.View{
+		Reader: s.cfg.Engine, Recent: s.recent, Counts: s.counts, At: at, Current: current,
+		Compacted: s.state.compacted, Closed: s.closed.upTo,
+		BytesMax: s.cfg.Bounds.AnswerBytesMax,
+		Cleared:  s.locks.cleared(), Progress: progress,
+	}
+}
+
+func (s *reads) readPart(view mvcc.View, rd *read) (*wire.Response, error) {
+	switch {
+	case rd.multiRead != nil:
+		results, err := multiRead(view, rd.multiRead)
+		return &wire.Response{MultiRead: &results}, err
+	case rd.txn != nil:
+		eval, err := mvcc.Evaluate(view, rd.txn, 0)
+		eval.SetRevision(rd.at)
+		return &wire.Response{Txn: &eval.Response}, err
+	}
+	resp, err := view.Range(*rd.rng)
 	resp.Revision = rd.at
-	s.spent += resp.Size()
-	return &wire.Response{Range: &resp}
+	return &wire.Response{Range: &resp}, err
+}
+
+// multiRead reads several ranges. Its only error is mvcc.ErrUnfinished; others are results.
+func multiRead(view mvcc.View, g *wire.MultiRead) (wire.MultiReadResponse, error) {
+	results := make([]wire.ReadResult, len(g.Reads))
+	for i := range g.Reads {
+		resp, err := view.Range(g.Reads[i])
+		switch {
+		case errors.Is(err, mvcc.ErrUnfinished):
+			return wire.MultiReadResponse{}, err
+		case err != nil:
+			results[i] = wire.ReadResult{Code: wire.CodeOf(err), Text: err.Error()}
+		default:
+			results[i].Range = resp
+			view.BytesMax = max(view.BytesMax-resp.Size(), 1)
+		}
+	}
+	return wire.MultiReadResponse{Results: results}, nil
 }
 
 // askQuorum makes Raft confirm the leadership for all reads that wait for proof. One
@@ -398,7 +410,7 @@ func (s *reads) submitLocal(now wire.Instant, from Origin, req *wire.RangeAt, ou
 // began. Once it has begun, the sweep waits for it. A read at a requested revision is
 // refused instead.
 func (s *reads) isCompacted(rd *read) bool {
-	return rd.taken && rd.reading == nil && rd.at < s.state.compacted &&
+	return rd.taken && !rd.progress.Begun() && rd.at < s.state.compacted &&
 		(rd.rng == nil || rd.rng.Revision == 0)
 }
 
@@ -406,26 +418,4 @@ func (s *reads) isCompacted(rd *read) bool {
 func (s *reads) retryAtNewRevision(rd *read) {
 	rd.seq, rd.at, rd.taken, rd.wait = s.nextSeq(), 0, false, 0
 	s.add(rd)
-}
-
-// multiRead reads several ranges from the engine, at 0 as of the last applied entry.
-func (s *reads) multiRead(g *wire.MultiRead, at, current kv.Revision) wire.MultiReadResponse {
-	parts := make([]wire.ReadResult, len(g.Reads))
-	left, cleared := s.cfg.Bounds.AnswerBytesMax, s.locks.cleared()
-	for i := range g.Reads {
-		view := mvcc.View{
-			Reader: s.cfg.Engine, Recent: s.recent, Counts: s.counts, At: at, Current: current,
-			Compacted: s.state.compacted,
-			BytesMax:  max(left, 1),
-			Cleared:   cleared,
-		}
-		resp, err := view.Range(g.Reads[i])
-		if err != nil {
-			parts[i] = wire.ReadResult{Code: wire.CodeOf(err), Text: err.Error()}
-			continue
-		}
-		parts[i].Range = resp
-		left -= resp.Size()
-	}
-	return wire.MultiReadResponse{Results: parts}
 }

@@ -73,15 +73,17 @@ func (r *Replica) CopyHistory(now wire.Instant, out *Output) bool {
 // Work does a part of a long task: deleting a range, reading history for a watch, long
 // reads. It reports whether there was anything to do.
 func (r *Replica) Work(now wire.Instant, out *Output) bool {
-	worked := r.clearings.work(now, out)
+	worked := r.prepares.work(now, out)
+	worked = r.clearings.work() || worked
+	worked = r.queue.work(out) || worked
 	worked = r.feed.work(out) || worked
 	return r.reads.work(now, out) || worked
 }
 
 // HasWork reports whether Work or CopyHistory has something to do.
 func (r *Replica) HasWork() bool {
-	return len(r.reads.running) > 0 || r.clearings.hasWork() || r.feed.hasWork() ||
-		r.splits.hasWork() || r.taker.hasWork()
+	return len(r.reads.running) > 0 || r.prepares.hasWork() || r.clearings.hasWork() ||
+		r.queue.hasWork() || r.feed.hasWork() || r.splits.hasWork() || r.taker.hasWork()
 }
 
 // Busy reports whether the replica has work to do or requests to send, without further

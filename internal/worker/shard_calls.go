@@ -35,8 +35,11 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 		Once: writes(req), Timeout: readTimeout,
 		Queued: req.Prepare != nil && req.Prepare.Wait,
 	}
+	if req.Range != nil || req.MultiRead != nil || req.Txn != nil {
+		p.TimeoutMax = readTimeoutMax
+	}
 	if req.Range != nil {
-		p.AnyReplica, p.TimeoutMax = req.Range.Serializable, readTimeoutMax
+		p.AnyReplica = req.Range.Serializable
 		p.Near = !p.AnyReplica && cs.readsNear(&c.req, req.Range)
 	}
 	return p

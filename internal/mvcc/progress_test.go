@@ -1,10 +1,12 @@
 package mvcc
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/engine/memory"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/rangestat"
@@ -60,22 +62,8 @@ func TestReadingInParts(t *testing.T) {
 			if i%2 == 1 {
 				v = counted
 			}
-			r, err := NewReading(v, req)
-			if err != nil {
-				t.Fatal(err)
-			}
-			parts := 1
-			for {
-				done, err := r.Next(keysMax)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if done {
-					break
-				}
-				parts++
-			}
-			if got := r.Response(); !reflect.DeepEqual(got, want) || parts > 10/keysMax+1 {
+			got, parts := rangeInParts(t, v, req, keysMax)
+			if !reflect.DeepEqual(got, want) || parts > 10/keysMax+1 {
 				t.Errorf("%+v in parts of %d, %d of them: %+v, not %+v",
 					req, keysMax, parts, got, want)
 			}
@@ -119,14 +107,8 @@ func testReadingPassesDeleted(t *testing.T, recent *Recent) {
 	// steps returns the number of parts of a read, and its result.
 	steps := func(at kv.Revision, req kv.RangeRequest) (parts int, found string) {
 		v := View{Reader: e, Recent: recent, Counts: counts, At: at, Current: rev}
-		r, err := NewReading(v, req)
-		for done := false; err == nil && !done; parts++ {
-			done, err = r.Next(10)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, found := range r.Response().KVs {
+		resp, parts := rangeInParts(t, v, req, 10)
+		for _, found := range resp.KVs {
 			return parts, string(found.Key)
 		}
 		return parts, ""
@@ -158,4 +140,93 @@ func testReadingPassesDeleted(t *testing.T, recent *Recent) {
 	want("a key that was created again", first, rev, 2, "k0500")
 	want("the same from behind", last, rev, 2, "k0500")
 	want("before it was", first, rev-1, 2, "k0999")
+}
+
+// rangeInParts reads a range, keysMax keys at a time.
+func rangeInParts(
+	t testing.TB, v View, req kv.RangeRequest, keysMax int,
+) (resp kv.RangeResponse, parts int) {
+	t.Helper()
+	if v.Progress == nil {
+		v.Progress = &Progress{}
+	}
+	err := ErrUnfinished
+	for ; errors.Is(err, ErrUnfinished); parts++ {
+		v.Progress.NextPart(keysMax)
+		resp, err = v.Range(req)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp, parts
+}
+
+// created returns an engine with keys k0000 and up, which one revision has created.
+func created(t *testing.T, keys int, rev kv.Revision) engine.Engine {
+	e := memory.New()
+	b := e.NewBatch()
+	var writes []Write
+	for i := range keys {
+		writes = append(writes, Write{
+			Key: fmt.Appendf(nil, "k%04d", i), Value: []byte("v"), Create: rev, Version: 1,
+		})
+	}
+	if err := errors.Join(Apply(b, nil, 1, rev, writes), b.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	return e
+}
+
+// Keys that were created after the revision take as long to pass as others.
+func TestLaterKeysArePassedInParts(t *testing.T) {
+	v := View{Reader: created(t, 100, 5), At: 4, Current: 5}
+	for _, reverse := range []bool{false, true} {
+		resp, parts := rangeInParts(t, v, kv.RangeRequest{Limit: 1, Reverse: reverse}, 10)
+		if len(resp.KVs) != 0 || parts < 10 {
+			t.Errorf("reverse %v: %+v in %d parts", reverse, resp, parts)
+		}
+	}
+}
+
+// A split or a merge replaces the counts of a shard, and the old ones miss later writes.
+func TestCountsAreReplacedBetweenParts(t *testing.T) {
+	e, bounds := created(t, 100, 2), rangestat.Bounds{BlockKeys: 8, ChangesMax: 100}
+	v := View{
+		Reader: e, At: 2, Current: 2, Counts: rangestat.New(bounds, kv.Range{}, 2),
+		Progress: &Progress{},
+	}
+	req := kv.RangeRequest{CountOnly: true}
+	v.Progress.NextPart(10)
+	if _, err := v.Range(req); !errors.Is(err, ErrUnfinished) {
+		t.Fatal(err)
+	}
+	v.Counts = rangestat.New(bounds, kv.Range{}, 2)
+	b, writes := e.NewBatch(), []Write{{Key: []byte("k0090x"), Create: 3, Version: 1}}
+	if err := errors.Join(Apply(b, nil, 1, 3, writes), b.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	NoteCounts(v.Counts, 3, writes)
+	if resp, _ := rangeInParts(t, v, req, 10); resp.Count != 100 {
+		t.Errorf("%d keys, want 100", resp.Count)
+	}
+}
+
+// One range of a request fails between two parts. The next one still goes on with its own keys.
+func TestCompactionBetweenParts(t *testing.T) {
+	v := View{Reader: created(t, 100, 2), At: 3, Current: 3, Progress: &Progress{}}
+	past := kv.RangeRequest{Range: kv.Range{End: []byte("k0005")}, Revision: 2}
+	for part := 0; ; part++ {
+		v.Progress.NextPart(10)
+		if _, err := v.Range(past); errors.Is(err, kv.ErrCompacted) != (part > 0) {
+			t.Fatalf("part %d: %v", part, err)
+		}
+		resp, err := v.Range(kv.RangeRequest{CountOnly: true})
+		if v.Compacted = 4; errors.Is(err, ErrUnfinished) {
+			continue
+		}
+		if err != nil || resp.Count != 100 {
+			t.Errorf("%+v, %v", resp, err)
+		}
+		return
+	}
 }

@@ -1,0 +1,189 @@
+package replica
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
+	"github.com/miruvor/miruvor/internal/raftlog"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+// partsTest has a single replica with the keys k000 to k099, which reads ten at a time. The test
+// says when it does the next part.
+type partsTest struct {
+	*cluster
+	replica *Replica
+	out     Output
+}
+
+var manyKeys = kv.PrefixRange([]byte("k"))
+
+func newPartsTest(t *testing.T) *partsTest {
+	bounds := DefaultBounds()
+	bounds.PartKeysMax = 10
+	c := startCluster(t, 1, Config{Bounds: bounds, SelfSequenced: true})
+	t.Cleanup(c.close)
+	c.node(1).input(func(r *Replica, _ *Output) { r.Campaign() })
+	c.settle()
+	p := &partsTest{cluster: c, replica: c.node(1).replica}
+	var keys []string
+	for i := range 100 {
+		keys = append(keys, fmt.Sprintf("k%03d", i))
+	}
+	p.submit(100, wire.Request{Txn: putAll(keys...)})
+	p.finish()
+	return p
+}
+
+func putAll(keys ...string) *kv.TxnRequest {
+	txn := &kv.TxnRequest{}
+	for _, key := range keys {
+		txn.Success = append(txn.Success, kv.Op{Put: &kv.PutRequest{Key: []byte(key)}})
+	}
+	return txn
+}
+
+// ifUnchanged runs a transaction if no key was put twice.
+func ifUnchanged(txn *kv.TxnRequest) *kv.TxnRequest {
+	txn.Compares = []kv.Compare{{
+		Key: manyKeys.Start, RangeEnd: manyKeys.End,
+		Target: kv.CompareVersion, Relation: kv.Equal, Number: 1,
+	}}
+	return txn
+}
+
+func (p *partsTest) submit(id uint64, req wire.Request) {
+	p.replica.Submit(p.now, Origin{Node: 9, ID: id}, &req, &p.out)
+}
+
+// commit gives out revisions and applies what was proposed, but does no part.
+func (p *partsTest) commit() {
+	r, n := p.replica, p.node(1)
+	for range 5 {
+		r.revisions.AssignOwn(p.now, &p.out)
+		r.Ready(p.now, &p.out)
+		if p.out.Batch != nil {
+			p.must(p.out.Batch.Commit())
+		}
+		r.Committed(p.now, &p.out)
+		for _, save := range p.out.Saves {
+			p.must(n.log.Append([]raftlog.Record{save.Record}))
+			p.must(n.log.Sync())
+			r.Saved(p.now, &p.out)
+		}
+		p.out = Output{Answers: p.out.Answers}
+	}
+}
+
+// finish does all parts, and returns how many there were.
+func (p *partsTest) finish() (parts int) {
+	for p.commit(); p.replica.Work(p.now, &p.out); p.commit() {
+		parts++
+	}
+	return parts
+}
+
+// answer returns the answer to a request, nil if there is none yet.
+func (p *partsTest) answer(id uint64) *wire.Response {
+	for i := range p.out.Answers {
+		if resp := &p.out.Answers[i].Response; resp.ID == id {
+			return resp
+		}
+	}
+	return nil
+}
+
+func TestLongTxnsAreDoneInParts(t *testing.T) {
+	read := kv.RangeRequest{Range: manyKeys, KeysOnly: true}
+	reads := wire.MultiRead{Reads: []kv.RangeRequest{read}, At: 2}
+	for name, req := range map[string]wire.Request{
+		"compare":        {Txn: ifUnchanged(&kv.TxnRequest{})},
+		"compare, write": {Txn: ifUnchanged(putAll("a"))},
+		"read":           {Txn: &kv.TxnRequest{Success: []kv.Op{{Range: &read}}}},
+		"delete": {Txn: &kv.TxnRequest{Success: []kv.Op{
+			{Delete: &kv.DeleteRequest{Range: manyKeys, PrevKV: true}},
+		}}},
+		"read of several shards": {MultiRead: &reads},
+		"prepare": {Prepare: &wire.Prepare{
+			Txn: wire.TxnID{Node: 9, Seq: 1}, Primary: 1,
+			Locks: []wire.Lock{{Range: manyKeys}}, MultiRead: reads,
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPartsTest(t)
+			p.submit(1, req)
+			parts, resp := p.finish(), p.answer(1)
+			if parts < 9 || resp == nil || resp.Code != wire.CodeOK {
+				t.Errorf("%d parts, answer %+v", parts, resp)
+			}
+		})
+	}
+}
+
+func TestWritesWaitOnlyForALongTxnOnTheirKeys(t *testing.T) {
+	p := newPartsTest(t)
+	p.submit(1, wire.Request{Txn: ifUnchanged(putAll("a"))})
+	p.replica.Work(p.now, &p.out)
+	p.submit(2, wire.Request{Txn: putAll("k000")}) // which it has compared already
+	p.submit(3, wire.Request{Txn: putAll("other")})
+	if p.commit(); p.answer(2) != nil || p.answer(3) == nil {
+		t.Fatalf("the put in its range: %+v; the other one: %+v", p.answer(2), p.answer(3))
+	}
+	p.finish()
+	if long, put := p.answer(1).Txn, p.answer(2).Txn; !long.Succeeded ||
+		long.Revision > put.Revision {
+		t.Errorf("the long one: %+v; the put: %+v", long, put)
+	}
+}
+
+func TestLongTxnWaitsForWritesInFlight(t *testing.T) {
+	p := newPartsTest(t)
+	p.submit(1, wire.Request{Txn: putAll("k099")})
+	p.submit(2, wire.Request{Txn: ifUnchanged(putAll("a"))})
+	if p.replica.HasWork() {
+		t.Error("it begins while a write to its keys may still be lost")
+	}
+	if p.finish(); p.answer(2).Txn.Succeeded {
+		t.Error("it has missed the write")
+	}
+}
+
+// A transaction over several shards writes a key that the long one has compared already.
+func TestLongTxnBeginsAnewAfterLocks(t *testing.T) {
+	p := newPartsTest(t)
+	p.submit(1, wire.Request{Txn: ifUnchanged(putAll("a"))})
+	p.replica.Work(p.now, &p.out)
+	id, key := wire.TxnID{Node: 9, Seq: 1}, []byte("k000")
+	p.submit(2, wire.Request{Prepare: &wire.Prepare{
+		Txn: id, Primary: 1, Locks: []wire.Lock{{Range: kv.PointRange(key), Write: true}},
+	}})
+	p.commit()
+	p.submit(3, wire.Request{Decide: &wire.Decide{
+		Txn: id, PrepareIndex: p.answer(2).Prepared.PrepareIndex,
+		Effect: mvcc.AppendPart(nil, &mvcc.Part{
+			Writes: []mvcc.Write{{Key: key, Create: 2, Version: 2}}, Subs: []uint32{0},
+		}),
+	}})
+	if p.commit(); p.answer(3).Outcome.State != wire.OutcomeCommitted {
+		t.Fatalf("%+v", p.answer(3))
+	}
+	if p.finish(); p.answer(1).Txn.Succeeded {
+		t.Error("it has missed the write")
+	}
+}
+
+func TestLongTxnTimesOut(t *testing.T) {
+	p := newPartsTest(t)
+	p.submit(1, wire.Request{Txn: ifUnchanged(putAll("a"))})
+	p.now += wire.Instant(p.cfg.Timing.RequestTimeout)
+	p.submit(2, wire.Request{Txn: putAll("k000")})
+	p.replica.queue.tick(p.now, &p.out)
+	if p.commit(); p.answer(1).Code != wire.CodeTimeout || p.answer(2).Code != wire.CodeOK {
+		t.Errorf("the long one: %+v; the put behind it: %+v", p.answer(1), p.answer(2))
+	}
+	if q := p.replica.queue; q.len() != 0 || q.bytes != 0 {
+		t.Errorf("%d transactions of %d bytes are left", q.len(), q.bytes)
+	}
+}
