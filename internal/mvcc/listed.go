@@ -194,14 +194,25 @@ func (l *listed) shrink(room int) {
 		last := &l.ranges[len(l.ranges)-1]
 		v, ok := l.keys.Max()
 		if ok && bytes.Compare(v.key, last.Start) >= 0 {
-			l.keys.Delete(v)
-			l.forgetOlder(v)
-			l.grow(-v.size())
 			last.End = v.key
+			if l.evict(v); bytes.Compare(last.End, last.Start) > 0 {
+				continue
+			}
 		}
-		if !ok || bytes.Compare(v.key, last.Start) <= 0 {
-			l.ranges = l.ranges[:len(l.ranges)-1]
+		l.ranges = l.ranges[:len(l.ranges)-1]
+	}
+}
+
+// evict drops a key. It empties its versions, which written may keep for long.
+func (l *listed) evict(newest *listedVersion) {
+	l.keys.Delete(newest)
+	for v := newest; v != nil; {
+		if l.grow(-v.size()); v != newest {
+			l.replacedBytes -= v.size()
 		}
+		older := v.older
+		*v = listedVersion{}
+		v = older
 	}
 }
 

@@ -46,3 +46,22 @@ func TestListedRangesAreBounded(t *testing.T) {
 		})
 	}
 }
+
+// Keys that are created in descending order are each written to a cached range, and evicted later.
+func TestEvictedValuesAreFreed(t *testing.T) {
+	const bytesMax = 64 << 10
+	l := newListed(NewRecentPool(RecentBounds{ListedBytesMax: bytesMax}))
+	l.include(kv.Range{})
+	for i := 999; i > 0; i-- {
+		w := Write{Key: fmt.Appendf(nil, "%03d", i), Value: make([]byte, 1000), Version: 1}
+		l.write(inFlight(&w, kv.Revision(2000-2*i)))
+		l.write(inFlight(&w, kv.Revision(2001-2*i)))
+	}
+	held := 0
+	for _, v := range l.written {
+		held += len(v.Value)
+	}
+	if held > bytesMax || l.bytes > bytesMax || l.bytes < bytesMax/2 || l.replacedBytes < 0 {
+		t.Errorf("%d bytes are held, %d counted, %d replaced", held, l.bytes, l.replacedBytes)
+	}
+}
