@@ -56,9 +56,12 @@ func (s *kvServer) get(ctx context.Context, r *pb.RangeRequest) (reply, error) {
 		read kv.RangeResponse
 		err  error
 	)
-	if len(r.RangeEnd) == 0 {
+	switch {
+	case len(r.RangeEnd) == 0:
 		read, err = s.api.store.Range(ctx, req)
-	} else {
+	case selects(r):
+		read, err = s.api.readSelection(ctx, r, &req)
+	default:
 		read, err = s.api.readAll(ctx, &req)
 	}
 	if err != nil {

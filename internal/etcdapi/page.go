@@ -27,10 +27,19 @@ const (
 // response can't hold the range. The count, if requested, covers the whole range. It
 // returns errors of the store, or a gRPC status.
 func (a *API) readAll(ctx context.Context, req *kv.RangeRequest) (kv.RangeResponse, error) {
+	return atOneRevision(req, func(req kv.RangeRequest) (kv.RangeResponse, error) {
+		return a.readPages(ctx, req)
+	})
+}
+
+// atOneRevision calls read, which reads req in pages. It does so again if the revision of the
+// first page is compacted before the last page is read.
+func atOneRevision(
+	req *kv.RangeRequest, read func(kv.RangeRequest) (kv.RangeResponse, error),
+) (kv.RangeResponse, error) {
 	req.BytesMax = pageBytesMax
 	for try := 1; ; try++ {
-		resp, err := a.readPages(ctx, *req)
-		// The revision of the first page may be compacted before the last page is read.
+		resp, err := read(*req)
 		if try == snapshotTries || req.Revision != 0 || !errors.Is(err, kv.ErrCompacted) {
 			return resp, err
 		}

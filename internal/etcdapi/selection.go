@@ -1,0 +1,93 @@
+package etcdapi
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// selectionBytesMax bounds the keys that a selection keeps: it reserves no memory.
+const selectionBytesMax = 2 * pageBytesMax
+
+var errManySelected = errors.New("etcdapi: too many keys are selected")
+
+// selects reports whether filters, or an order with a limit, choose from all keys of a range.
+func selects(r *pb.RangeRequest) bool {
+	return !r.CountOnly && sortingOf(r) == sortedBeforeLimit && (hasFilters(r) || r.Limit > 0)
+}
+
+// readSelection is readAll for a request that selects. From each page it keeps only the keys
+// that may be in the response, in the order of keys, so the range may be larger than the memory.
+func (a *API) readSelection(
+	ctx context.Context, r *pb.RangeRequest, req *kv.RangeRequest,
+) (kv.RangeResponse, error) {
+	resp, err := atOneRevision(req, func(req kv.RangeRequest) (kv.RangeResponse, error) {
+		return a.selectFromPages(ctx, r, req)
+	})
+	if errors.Is(err, errManySelected) {
+		return a.readAll(ctx, req)
+	}
+	return resp, err
+}
+
+func (a *API) selectFromPages(
+	ctx context.Context, r *pb.RangeRequest, req kv.RangeRequest,
+) (kv.RangeResponse, error) {
+	page, err := a.store.Range(ctx, req)
+	if err != nil || !page.More {
+		return page, err
+	}
+	resp := kv.RangeResponse{Revision: page.Revision}
+	if ctx = kv.WithContinuation(ctx); req.Revision == 0 {
+		req.Revision = page.Revision
+	}
+	for err == nil {
+		resp.Count += int64(len(page.KVs))
+		if page.More {
+			advance(&req, page.KVs[len(page.KVs)-1].Key)
+		}
+		resp.KVs = best(r, append(resp.KVs, cloned(best(r, filtered(page.KVs, r)))...))
+		switch {
+		case req.CountOnly:
+			resp.Count += page.Count
+			return resp, nil
+		case !page.More:
+			return resp, nil
+		case keyValuesSize(resp.KVs) > selectionBytesMax:
+			return resp, errManySelected
+		}
+		req.CountOnly = isInKeyOrder(r) && r.Limit > 0 && len(resp.KVs) > limitOf(r)
+		page, err = a.store.Range(ctx, req)
+	}
+	return resp, err
+}
+
+func isInKeyOrder(r *pb.RangeRequest) bool {
+	return r.SortTarget == pb.RangeRequest_KEY && r.SortOrder != pb.RangeRequest_DESCEND
+}
+
+// best returns the keys within the limit of r, and one more, which tells that there are more.
+// It changes kvs. They are in the order of keys, before and after.
+func best(r *pb.RangeRequest, kvs []kv.KeyValue) []kv.KeyValue {
+	most := limitOf(r) + 1
+	if r.Limit <= 0 || len(kvs) <= most {
+		return kvs
+	}
+	sortBy(r, kvs)
+	kvs = slices.Delete(kvs, most, len(kvs))
+	slices.SortFunc(kvs, func(a, b kv.KeyValue) int { return bytes.Compare(a.Key, b.Key) })
+	return kvs
+}
+
+// cloned gives each pair its own bytes, which would otherwise keep its page in memory.
+func cloned(kvs []kv.KeyValue) []kv.KeyValue {
+	for i := range kvs {
+		kvs[i].Key, kvs[i].Value = bytes.Clone(kvs[i].Key), bytes.Clone(kvs[i].Value)
+	}
+	return kvs
+}
