@@ -32,6 +32,8 @@ type locks struct {
 // txnLocks are the locks of one transaction.
 type txnLocks struct {
 	prepareRecord
+	// set has the same locks, once they were compared.
+	set *lockSet
 	// prepareIndex is the index of its prepare entry, 0 until that is applied.
 	prepareIndex uint64
 	// since is when this leader last heard from the coordinator, 0 for never.
@@ -82,30 +84,21 @@ func (l *locks) release(h *txnLocks) {
 	l.released = true
 }
 
-// conflict returns a transaction whose locks conflict with want, nil if there is none.
-func (l *locks) conflict(want []wire.Lock) *txnLocks {
-	for _, h := range l.order {
-		if h.conflicts(want) {
-			return h
-		}
-	}
-	return nil
+// conflict reports whether a transaction has locks that conflict with want.
+func (l *locks) conflict(want *lockSet) bool {
+	return slices.ContainsFunc(l.order, func(h *txnLocks) bool { return h.conflicts(want) })
 }
 
 // ended reports whether a commit or an abort is proposed or applied.
 func (h *txnLocks) ended() bool { return h.deciding || h.clear != nil }
 
-func (h *txnLocks) conflicts(want []wire.Lock) bool { return conflicting(h.locks, want) }
+func (h *txnLocks) conflicts(want *lockSet) bool { return h.lockSet().conflicts(want) }
 
-func conflicting(have, want []wire.Lock) bool {
-	for _, a := range have {
-		for _, b := range want {
-			if (a.Write || b.Write) && a.Overlaps(b.Range) {
-				return true
-			}
-		}
+func (h *txnLocks) lockSet() *lockSet {
+	if h.set == nil {
+		h.set = newLockSet(h.locks)
 	}
-	return false
+	return h.set
 }
 
 // lowest returns the revision up to which no transaction with locks here can still
@@ -126,16 +119,7 @@ func (l *locks) blocksRead(spans []kv.Range, at kv.Revision) bool {
 		if h.lower >= at || h.clear != nil {
 			continue
 		}
-		if slices.ContainsFunc(spans, h.writes) {
-			return true
-		}
-	}
-	return false
-}
-
-func (h *txnLocks) writes(span kv.Range) bool {
-	for _, l := range h.locks {
-		if l.Write && l.Overlaps(span) {
+		if slices.ContainsFunc(spans, h.lockSet().written.overlapOne) {
 			return true
 		}
 	}
@@ -149,22 +133,10 @@ func (l *locks) blocksTxn(req *kv.TxnRequest) bool {
 	if len(l.order) == 0 {
 		return false
 	}
-	reads, writes := mvcc.Footprint(req)
-	want := lockList(reads, writes)
+	want := lockSetOf(mvcc.Footprint(req))
 	return slices.ContainsFunc(l.order, func(h *txnLocks) bool {
 		return h.conflicts(want) && (h.clear == nil || !l.clearings.admits(h, req))
 	})
-}
-
-func lockList(reads, writes []kv.Range) []wire.Lock {
-	list := make([]wire.Lock, 0, len(reads)+len(writes))
-	for _, span := range reads {
-		list = append(list, wire.Lock{Range: span})
-	}
-	for _, span := range writes {
-		list = append(list, wire.Lock{Range: span, Write: true})
-	}
-	return list
 }
 
 // committed gives released locks to waiting requests.

@@ -18,9 +18,11 @@ import (
 // over several shards has locked them.
 type longTxns struct {
 	txns []*pendingTxn
-	// progress is that of the first one. first is for the first part of any transaction, which
-	// tells whether it is long.
-	progress, first mvcc.Progress
+	// progress and keys are those of the first one; see firstKeys.
+	progress mvcc.Progress
+	keys     keyRanges
+	// trial is for the part of any transaction that tells whether it is long.
+	trial mvcc.Progress
 }
 
 // blocks reports whether a transaction may write a key of the first long one.
@@ -28,11 +30,16 @@ func (l *longTxns) blocks(req *kv.TxnRequest) bool {
 	if len(l.txns) == 0 {
 		return false
 	}
-	spans := mvcc.Spans(l.txns[0].req)
 	_, writes := mvcc.Footprint(req)
-	return slices.ContainsFunc(writes, func(written kv.Range) bool {
-		return slices.ContainsFunc(spans, written.Overlaps)
-	})
+	return slices.ContainsFunc(writes, l.firstKeys().overlapOne)
+}
+
+// firstKeys returns the keys of the first long transaction.
+func (l *longTxns) firstKeys() keyRanges {
+	if l.keys == nil {
+		l.keys = newKeyRanges(mvcc.Spans(l.txns[0].req))
+	}
+	return l.keys
 }
 
 // hasWork reports whether a part of a long transaction can be evaluated.
@@ -40,7 +47,7 @@ func (q *queue) hasWork() bool {
 	if len(q.long.txns) == 0 || !q.mayEvaluate() {
 		return false
 	}
-	return !slices.ContainsFunc(mvcc.Spans(q.long.txns[0].req), func(span kv.Range) bool {
+	return !slices.ContainsFunc(q.long.firstKeys(), func(span kv.Range) bool {
 		_, inFlight := q.overlay.LastOverlap(span, kv.RevisionMax)
 		return inFlight
 	})
@@ -90,7 +97,7 @@ func (q *queue) nextLong(out *Output) {
 	q.long = longTxns{}
 	q.unblock()
 	q.evaluate(out)
-	q.long.txns = slices.Concat(rest, q.long.txns)
+	q.long = longTxns{txns: slices.Concat(rest, q.long.txns)}
 }
 
 // restartLong makes all long transactions arrive again.

@@ -61,8 +61,7 @@ func (p *prepares) submit(now wire.Instant, from Origin, req *wire.Prepare, out 
 		p.answer(from, &wire.Response{Code: wire.CodeAborted}, out)
 	case len(p.locks.order) >= lockedTxnsMax:
 		p.fail(from, kv.ErrTooManyRequests, out)
-	case p.locks.conflict(req.Locks) != nil || p.mustQueue(req) ||
-		p.locks.blocksPast(&req.MultiRead):
+	case p.mustWait(req):
 		p.waitForLocks(now, from, req, out)
 	default:
 		p.dropWaiter(req.Txn) // a repeated request goes ahead of those behind it

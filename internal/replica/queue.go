@@ -130,8 +130,8 @@ func (q *queue) evaluate(out *Output) {
 			q.arrived, q.blocked = q.arrived[1:], append(q.blocked, it)
 			continue
 		}
-		eval, err := q.evaluatePart(it, &q.long.first)
-		q.long.first = mvcc.Progress{}
+		eval, err := q.evaluatePart(it, &q.long.trial)
+		q.long.trial = mvcc.Progress{}
 		if errors.Is(err, mvcc.ErrPending) {
 			return // until the revision in its compare is known
 		}

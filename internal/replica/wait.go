@@ -15,19 +15,24 @@ type waiter struct {
 	// since is the time of the coordinator's last message.
 	since wire.Instant
 	req   *wire.Prepare
+	locks *lockSet
 }
 
-// mustQueue reports whether a Prepare conflicts with a waiting one ahead of it.
-func (p *prepares) mustQueue(req *wire.Prepare) bool {
+// mustWait reports whether a Prepare conflicts with locks, or with a waiting one ahead of it.
+func (p *prepares) mustWait(req *wire.Prepare) bool {
+	if len(p.locks.order) == 0 && len(p.waiting) == 0 {
+		return false
+	}
+	want := newLockSet(req.Locks)
 	for _, w := range p.waiting {
 		if w.req.Txn == req.Txn {
-			return false // it need not wait for those behind it
+			break // it need not wait for those behind it
 		}
-		if conflicting(w.req.Locks, req.Locks) {
+		if w.locks.conflicts(want) {
 			return true
 		}
 	}
-	return false
+	return p.locks.conflict(want) || p.locks.blocksPast(&req.MultiRead)
 }
 
 // isKnown reports whether a Prepare, which may be nil, belongs to a transaction that
@@ -50,7 +55,7 @@ func (p *prepares) waitForLocks(now wire.Instant, from Origin, req *wire.Prepare
 			return
 		}
 	}
-	p.waiting = append(p.waiting, &waiter{from, now, req})
+	p.waiting = append(p.waiting, &waiter{from, now, req, newLockSet(req.Locks)})
 }
 
 // stepDown refuses the waiting Prepares.
