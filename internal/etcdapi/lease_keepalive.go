@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -12,7 +13,8 @@ import (
 )
 
 // LeaseKeepAlive renews leases until the client closes the stream. It responds in the
-// order of the requests, with a time to live of 0 if there is no such lease.
+// order of the requests, with a time to live of 0 if there is no such lease. Only a slow
+// renewal is overtaken: one of a lease that is ending waits until that is gone.
 //
 // A client keeps all of its leases alive on one stream, and each renewal takes a round
 // of the log. So they run in parallel: one after the other, the last ones could be too
@@ -20,24 +22,26 @@ import (
 func (s *leaseServer) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	r := &renewals{api: s.api, stream: stream, results: make(chan chan renewal, renewalsMax)}
+	r := &renewals{api: s.api, stream: stream, results: make(chan renewal)}
 	// It ends after this function has returned, since Recv fails then.
 	go r.receive(ctx)
 	return r.answer()
 }
 
-// renewalsMax bounds the renewals in progress on a stream.
-const renewalsMax = 256
+const (
+	// renewalsMax bounds the renewals in progress on a stream.
+	renewalsMax = 256
+	// overtakeAfter is how long a response waits for the one before it.
+	overtakeAfter = 500 * time.Millisecond
+)
 
 // renewals are the renewals of one stream. One goroutine receives requests, each
 // renewal has its own, and the handler's goroutine sends the responses.
 type renewals struct {
 	api    *API
 	stream pb.Lease_LeaseKeepAliveServer
-	// results has a channel for the result of each renewal, in the order of the
-	// requests. It is closed after the last request, and err says why there are no
-	// more.
-	results chan chan renewal
+	// results is closed after the last one, and err says why there are no more.
+	results chan renewal
 	err     error
 }
 
@@ -51,8 +55,10 @@ type renewal struct {
 // ends.
 func (r *renewals) receive(ctx context.Context) {
 	var running sync.WaitGroup
-	defer running.Wait()
 	defer close(r.results)
+	defer running.Wait()
+	slots := make(chan struct{}, renewalsMax)
+	var last chan struct{}
 	for {
 		request, err := r.stream.Recv()
 		if err != nil {
@@ -61,25 +67,43 @@ func (r *renewals) receive(ctx context.Context) {
 			}
 			return
 		}
-		result := make(chan renewal, 1)
 		select {
-		case r.results <- result:
+		case slots <- struct{}{}:
 		case <-ctx.Done():
 			r.err = ctx.Err()
 			return
 		}
+		before, done := last, make(chan struct{})
+		last = done
 		running.Go(func() {
-			answer, err := r.api.renew(ctx, kv.LeaseID(request.ID))
-			result <- renewal{answer, err}
+			r.renewAfter(ctx, kv.LeaseID(request.ID), before)
+			close(done)
+			<-slots
 		})
+	}
+}
+
+// renewAfter renews a lease, and passes on the result once before, if any, is closed.
+func (r *renewals) renewAfter(ctx context.Context, id kv.LeaseID, before <-chan struct{}) {
+	answer, err := r.api.renew(ctx, id)
+	if before != nil {
+		patience := time.NewTimer(overtakeAfter)
+		defer patience.Stop()
+		select {
+		case <-before:
+		case <-patience.C:
+		}
+	}
+	select {
+	case r.results <- renewal{answer, err}:
+	case <-ctx.Done():
 	}
 }
 
 // answer sends the results. If a renewal fails, it ends the stream, so that the client
 // goes to another node.
 func (r *renewals) answer() error {
-	for result := range r.results {
-		made := <-result
+	for made := range r.results {
 		if made.err != nil {
 			return toEtcdError(made.err)
 		}

@@ -127,3 +127,34 @@ func TestRenewedSideBySide(t *testing.T) {
 		}
 	})
 }
+
+// endingLease takes a minute to answer for the lease 1.
+type endingLease struct{ *kvfake.Store }
+
+func (s endingLease) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
+	if id == 1 {
+		advance(time.Minute)
+	}
+	return s.Store.LeaseKeepAlive(ctx, id)
+}
+
+// A client that gets no answer for a lease gives it up, so no other lease may delay that.
+func TestSlowRenewalIsOvertaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := kvfake.New()
+		conn := serve(t, etcdapi.Options{Store: endingLease{fake}, Maintainer: fake})
+		stream := keepAlive(t, t.Context(), conn)
+		for id := range int64(3) {
+			if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: id + 1}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		began := time.Now()
+		for _, id := range []int64{2, 3, 1} {
+			answer, err := stream.Recv()
+			if err != nil || id != 1 && (answer.ID == 1 || time.Since(began) > time.Second) {
+				t.Fatalf("lease %d after %v: %v, %v", id, time.Since(began), answer, err)
+			}
+		}
+	})
+}
