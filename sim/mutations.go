@@ -208,8 +208,8 @@ var mutations = []mutation{
 		"&wire.Response{Code: wire.CodeLeaseNotFound, Text: text}", "&wire.Response{Text: text}",
 	},
 	{
-		"end-unlogged", "internal/control/revocation.go",
-		"case applied && e.step == stepLogged:", "case e.step == stepLogged:",
+		"end-unlogged", "internal/control/revocation_queue.go",
+		" && (*list)[0].batch <= logged;", ";",
 	},
 	{
 		"removed-copy-kept", "internal/worker/removal.go",

@@ -47,7 +47,11 @@ var splitMutations = []mutation{
 	},
 	{
 		"lease-without-children", "internal/placement/split.go",
-		"follow(m.Shards[i].Parent, m.Shards[i].ID)", "_ = i",
+		"followSplit(m.Shards[i].Parent, m.Shards[i].ID)", "_ = i",
+	},
+	{
+		"lease-without-planned-child", "internal/placement/split.go",
+		"			first = min(first, planned.Child)\n", "",
 	},
 	{
 		"lease-of-half-a-shard", "internal/replica/leases.go",

@@ -2,6 +2,8 @@ package control
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -22,10 +24,9 @@ type lessor struct {
 	proposed uint64
 	// waiting are requests whose batch is not applied yet.
 	waiting []leaseRequest
-	// ends are the leases being revoked, the oldest revocation first; ending has them
-	// by ID.
-	ends   []*revocation
+	// ending has the leases that are being revoked, queue their order.
 	ending map[kv.LeaseID]*revocation
+	queue  revocationQueue
 }
 
 type leaseBatch struct {
@@ -96,13 +97,14 @@ func (l *lessor) drop(sys *replica.Replica) {
 	for i := range l.waiting {
 		l.dropRequest(sys, &l.waiting[i], l.waiting[i].batch <= l.proposed)
 	}
-	for _, e := range l.ends {
+	for _, id := range slices.Sorted(maps.Keys(l.ending)) {
+		e := l.ending[id]
 		for i := range e.waiting {
 			l.dropRequest(sys, &e.waiting[i], true)
 		}
 		l.dropRequest(sys, &e.revoker, e.step != stepLogged || e.batch <= l.proposed)
 	}
-	l.batches, l.waiting, l.ends, l.ending = nil, nil, nil, nil
+	l.batches, l.waiting, l.ending, l.queue = nil, nil, nil, revocationQueue{}
 }
 
 func (l *lessor) dropRequest(sys *replica.Replica, e *leaseRequest, proposed bool) {
@@ -175,13 +177,13 @@ func (l *lessor) serveHeld(now wire.Instant, sys *replica.Replica, e leaseReques
 	switch state := l.State(now, id); {
 	case l.awaitEnd(now, sys, state, e):
 	case e.req.Op == wire.LeaseRevoke:
-		l.revoke(now, id).revoker = e
+		l.hurry(l.revoke(now, id)).revoker = e
 	default:
 		switch e.req.Op {
 		case wire.LeaseKeepAlive:
 			e.batch = l.Renew(now, id)
 		case wire.LeaseAttach:
-			e.batch = l.Attach(id, e.req.Shard)
+			e.batch = l.Attach(id, e.req.Shard, l.plane.appliedMap(sys).FirstUnborn())
 		default:
 			_, e.batch = l.Lease(now, id)
 		}
@@ -196,12 +198,9 @@ func (l *lessor) serveHeld(now wire.Instant, sys *replica.Replica, e leaseReques
 func (l *lessor) awaitEnd(
 	now wire.Instant, sys *replica.Replica, state lease.State, e leaseRequest,
 ) bool {
-	end := l.ending[e.req.ID]
 	switch {
-	case end != nil:
-		end.waits(e)
-	case state == lease.Ending:
-		l.revoke(now, e.req.ID).waits(e)
+	case state == lease.Ending || l.ending[e.req.ID] != nil:
+		l.await(now, l.revoke(now, e.req.ID), e)
 	case state == lease.Unknown:
 		l.refuse(now, sys, e)
 	default:
@@ -244,9 +243,11 @@ func (l *lessor) answer(now wire.Instant, sys *replica.Replica, e *leaseRequest)
 		return true
 	}
 	described, _ := l.Lease(now, id)
-	l.confirm(now, sys, *e, &wire.LeaseResponse{
-		Lease: described, Shards: l.shardsOf(id), GrantID: l.GrantID(id),
-	})
+	resp := &wire.LeaseResponse{Lease: described, GrantID: l.GrantID(id)}
+	if e.req.Op == wire.LeaseTimeToLive { // which may ask them for the keys
+		resp.Shards = l.shardsOf(id)
+	}
+	l.confirm(now, sys, *e, resp)
 	return true
 }
 
@@ -312,5 +313,4 @@ func (l *lessor) tick(now wire.Instant) {
 	for _, id := range l.Advance(now) {
 		l.revoke(now, id)
 	}
-	l.tickRevocations(now)
 }

@@ -30,11 +30,11 @@ type revocation struct {
 	step    revokeStep
 	// batch must be applied before the step is finished.
 	batch uint64
-	// open counts the missing answers, failed tells that one was an error. A failed
-	// step is retried at retryAt, 0 for not at all.
-	open    int
-	failed  bool
-	retryAt wire.Instant
+	// open counts the missing answers to the step that began at since, failed tells that one
+	// was an error. retryAt is when a failed step is repeated; it is 0 until one fails.
+	open           int
+	failed         bool
+	since, retryAt wire.Instant
 	// keys are the attached keys that were found, and bytesMax bounds the transaction
 	// that deletes them. deletedAt is the revision of their deletion.
 	keys      []attachedKey
@@ -52,6 +52,7 @@ const (
 	stepLogged revokeStep = iota
 	stepClose
 	stepKeys
+	stepFound // the keys wait for their turn to be deleted
 	stepDelete
 	stepForget
 	stepRemove
@@ -64,8 +65,6 @@ type attachedKey struct {
 }
 
 const (
-	// revocationsMax bounds the leases that are revoked at a time.
-	revocationsMax = 128
 	// attachedBytesMax bounds a transaction that deletes keys, with an overhead for
 	// each. The next transaction deletes the rest. After a failure, which may have been
 	// a timeout, the next one is half as large, but never smaller than
@@ -84,34 +83,51 @@ func (l *lessor) revoke(now wire.Instant, id kv.LeaseID) *revocation {
 		id: id, grantID: l.GrantID(id), batch: l.Revoke(now, id), bytesMax: attachedBytesMax,
 	}
 	l.ending[id] = e
-	l.ends = append(l.ends, e)
+	l.queue.expired = append(l.queue.expired, e)
 	return e
 }
 
-// waits adds a request that is answered once the lease is gone.
-func (e *revocation) waits(req leaseRequest) {
+// hurry lets a revocation for which a client is going to wait begin before the others.
+func (l *lessor) hurry(e *revocation) *revocation {
+	if e.step == stepLogged && e.revoker.req == nil && len(e.waiting) == 0 {
+		l.queue.wanted = append(l.queue.wanted, e)
+	}
+	return e
+}
+
+// await adds a request that is answered once the lease is gone.
+func (l *lessor) await(now wire.Instant, e *revocation, req leaseRequest) {
+	l.dropLate(now, l.hurry(e))
 	if len(e.waiting) < leaseRequestsMax {
 		e.waiting = append(e.waiting, req)
 	}
 }
 
-// runRevocations continues the revocations whose batches are applied.
+// dropLate drops the waiting requests whose clients have timed out.
+func (l *lessor) dropLate(now wire.Instant, e *revocation) {
+	for len(e.waiting) > 0 && now > l.deadline(e.waiting[0].since) {
+		e.waiting = e.waiting[1:]
+	}
+}
+
+// runRevocations ends the revocations whose records are removed, and continues those whose
+// turn it is.
 func (l *lessor) runRevocations(now wire.Instant, sys *replica.Replica) {
-	over := false
-	for _, e := range l.ends[:min(len(l.ends), revocationsMax)] {
-		switch applied := e.batch <= sys.LeaseRecords().Batch(); {
-		case applied && e.step == stepRemove:
+	logged, mayDelete := sys.LeaseRecords().Batch(), true
+	for _, e := range slices.Clone(l.queue.running) {
+		switch {
+		case e.step == stepRemove && e.batch <= logged:
 			l.finishRevocation(now, sys, e)
-			over = true
-		case applied && e.step == stepLogged:
-			// The record no longer changes. It has the parents of shards that were
-			// split off since.
-			l.enterStep(now, e, stepClose)
+		case e.step == stepFound && mayDelete:
+			if mayDelete = l.queue.mayDelete(len(e.keys)); mayDelete {
+				l.enterStep(now, e, stepDelete)
+			}
 		}
 	}
-	if over {
-		l.ends = slices.DeleteFunc(l.ends, func(e *revocation) bool { return l.ending[e.id] != e })
-		l.runRevocations(now, sys) // others may start now
+	// The record of a lease that begins no longer changes. It has the parents of shards that
+	// were split off since.
+	for _, e := range l.queue.start(now, logged) {
+		l.enterStep(now, e, e.step)
 	}
 }
 
@@ -124,7 +140,7 @@ func (l *lessor) enterStep(now wire.Instant, e *revocation, step revokeStep) {
 	if len(e.shards) == 0 && step < stepRemove {
 		step = stepRemove
 	}
-	e.step, e.open, e.failed, e.retryAt = step, 0, false, 0
+	e.step, e.open, e.failed, e.since = step, 0, false, now
 	switch step {
 	case stepClose:
 		l.askShards(now, e, wire.LeaseClose)
@@ -180,12 +196,12 @@ func (l *lessor) shardAnswered(
 	switch {
 	case e.open > 0:
 	case e.failed:
-		e.retryAt = now + shardrpc.RetryMax
+		l.queue.retry(e, now+shardrpc.RetryMax)
 	case e.step == stepClose:
 		l.enterStep(now, e, stepKeys)
 	case e.step == stepKeys && len(e.keys) > 0:
 		slices.SortFunc(e.keys, func(a, b attachedKey) int { return bytes.Compare(a.key, b.key) })
-		l.enterStep(now, e, stepDelete)
+		e.step = stepFound
 	case e.step == stepKeys:
 		l.enterStep(now, e, stepForget)
 	case e.step == stepForget:
@@ -197,13 +213,17 @@ func (l *lessor) shardAnswered(
 func (l *lessor) deleteKeys(now wire.Instant, e *revocation) {
 	term := l.term
 	txn, size := e.deletion()
+	l.queue.deletedKeys += len(txn.Success)
 	done := func(now wire.Instant, resp *kv.TxnResponse, err error) {
-		switch {
-		case l.term != term:
+		if l.term != term {
 			return
+		}
+		l.queue.deletedKeys -= len(txn.Success)
+		switch {
 		case err != nil:
-			e.bytesMax = max(size/2, attachedBytesMin)
-			e.step, e.retryAt = stepKeys, now+shardrpc.RetryMax // some may be deleted already
+			e.bytesMax, e.keys = max(size/2, attachedBytesMin), nil
+			e.step = stepKeys // some may be deleted already
+			l.queue.retry(e, now+shardrpc.RetryMax)
 			return
 		case deletedAny(resp):
 			e.deletedAt = resp.Revision
@@ -252,6 +272,8 @@ func deletedAny(resp *kv.TxnResponse) bool {
 // finishRevocation answers the requests that waited for the end of the lease.
 func (l *lessor) finishRevocation(now wire.Instant, sys *replica.Replica, e *revocation) {
 	delete(l.ending, e.id)
+	l.queue.stop(e)
+	l.dropLate(now, e)
 	resp := &wire.LeaseResponse{Lease: kv.Lease{ID: e.id, Revision: e.deletedAt}}
 	switch {
 	case l.replaceRevoker(now, e):
@@ -282,20 +304,4 @@ func (l *lessor) replaceRevoker(now wire.Instant, e *revocation) bool {
 		e.waiting = slices.Delete(e.waiting, i, i+1)
 	}
 	return i >= 0
-}
-
-// tickRevocations repeats failed steps, and drops requests whose clients have timed
-// out.
-func (l *lessor) tickRevocations(now wire.Instant) {
-	late := now - wire.Instant(l.plane.cfg.RequestTimeout)
-	for _, e := range l.ends {
-		if e.retryAt != 0 && now >= e.retryAt {
-			l.enterStep(now, e, e.step)
-		}
-		n := 0
-		for n < len(e.waiting) && e.waiting[n].since < late {
-			n++
-		}
-		e.waiting = e.waiting[n:]
-	}
 }

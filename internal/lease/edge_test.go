@@ -33,11 +33,11 @@ func TestRecordsStayAsTheyAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, shard := range []kv.ShardID{5, 6, 7, 8, 9} {
-		l.Attach(7, shard)
+		l.Attach(7, shard, 0)
 	}
 	_, changes := l.Take()
 	want := slices.Clone(changes[0].Record.Shards)
-	l.Attach(7, 1)
+	l.Attach(7, 1, 0)
 	if got := changes[0].Record.Shards; !slices.Equal(got, want) {
 		t.Errorf("shards %v have become %v", want, got)
 	}

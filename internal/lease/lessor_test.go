@@ -70,8 +70,9 @@ func (s *story) run(out *strings.Builder) {
 	case "show":
 		for _, id := range l.IDs() {
 			lease, _ := l.Lease(s.now, id)
+			shards, _ := l.Shards(id)
 			fmt.Fprintf(out, "%d: %d of %d seconds, shards %v, state %v\n", id, lease.TTL,
-				lease.Granted, l.Shards(id), l.State(s.now, id))
+				lease.Granted, shards, l.State(s.now, id))
 		}
 	case "stats":
 		fmt.Fprintf(out, "%+v\n", l.Stats())
@@ -92,7 +93,7 @@ func (s *story) change(out *strings.Builder) {
 	case "renew":
 		batch = l.Renew(s.now, id)
 	case "attach":
-		batch = l.Attach(id, kv.ShardID(s.number(1)))
+		batch = l.Attach(id, kv.ShardID(s.number(1)), 0)
 	case "revoke":
 		batch = l.Revoke(s.now, id)
 	case "remove":

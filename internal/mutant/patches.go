@@ -51,12 +51,12 @@ var patches = []Patch{
 	},
 	{
 		"internal/control/revocation.go",
-		`	e.step, e.open, e.failed, e.retryAt = step, 0, false, 0
+		`	e.step, e.open, e.failed, e.since = step, 0, false, now
 `,
 		`	if step == stepClose && mutant.Is(mutant.EndUnclosed) {
 		step = stepKeys
 	}
-	e.step, e.open, e.failed, e.retryAt = step, 0, false, 0
+	e.step, e.open, e.failed, e.since = step, 0, false, now
 `,
 	},
 	{

@@ -64,7 +64,7 @@ func TestFit(t *testing.T) {
 		if have := strings.Join(got, " "); have != c.want || m.PlansSplit() || m.PlansMerge() {
 			t.Errorf("%s: %s, want %s", c.name, have, c.want)
 		}
-		for _, id := range m.WithChildren([]kv.ShardID{1, 2, 3}) {
+		for _, id := range m.WithChildren([]kv.ShardID{1, 2, 3}, 0) {
 			if m.Shard(id) == nil {
 				t.Errorf("%s: a lease asks %v for its keys", c.name, id)
 			}

@@ -43,7 +43,7 @@ func TestMerge(t *testing.T) {
 	if m.Successor(3) != 1 || m.Oracle() != kv.SystemShard {
 		t.Errorf("shard 3 is part of %v, revisions come from %v", m.Successor(3), m.Oracle())
 	}
-	if got := fmt.Sprint(m.WithChildren([]kv.ShardID{3})); got != "[s1]" {
+	if got := fmt.Sprint(m.WithChildren([]kv.ShardID{3}, 0)); got != "[s1]" {
 		t.Errorf("a lease of shard 3 has keys in %s", got)
 	}
 	if m, err = m.PlanSplit([]byte("p")); err != nil || m.Shards[0].Split.Child != 4 {

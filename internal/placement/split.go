@@ -90,9 +90,21 @@ func (m *Map) FinishSplit(shard kv.ShardID, above kv.Revision) Map {
 	return next
 }
 
-// WithChildren returns shards, all shards split off from them, and all into which any
-// of these were merged, ascending. It leaves out shards that no longer exist.
-func (m *Map) WithChildren(shards []kv.ShardID) []kv.ShardID {
+// FirstUnborn returns the lowest ID of a shard that a later map may add.
+func (m *Map) FirstUnborn() kv.ShardID {
+	first := m.newShardID()
+	for i := range m.Shards {
+		if planned := m.Shards[i].Split; planned != nil {
+			first = min(first, planned.Child)
+		}
+	}
+	return first
+}
+
+// WithChildren returns shards, all shards from the ID first on that were split off from them,
+// and all into which any of these were merged, ascending. It leaves out shards that no longer
+// exist.
+func (m *Map) WithChildren(shards []kv.ShardID, first kv.ShardID) []kv.ShardID {
 	found := map[kv.ShardID]bool{}
 	for _, id := range shards {
 		found[id] = true
@@ -102,14 +114,19 @@ func (m *Map) WithChildren(shards []kv.ShardID) []kv.ShardID {
 			found[to] = true
 		}
 	}
+	followSplit := func(parent, child kv.ShardID) {
+		if child >= first {
+			follow(parent, child)
+		}
+	}
 	for before := 0; before < len(found); { // children follow their parents, so few rounds do
 		before = len(found)
 		for _, g := range m.System.Merged {
-			follow(g.Parent, g.ID)
+			followSplit(g.Parent, g.ID)
 			follow(g.ID, g.Into)
 		}
 		for i := range m.Shards {
-			follow(m.Shards[i].Parent, m.Shards[i].ID)
+			followSplit(m.Shards[i].Parent, m.Shards[i].ID)
 		}
 	}
 	var all []kv.ShardID

@@ -327,3 +327,66 @@ func TestManyKeysOfLease(t *testing.T) {
 		st.agree()
 	})
 }
+
+// expireMany grants leases from 100 on that expire together, each with a key.
+func (st *cluster) expireMany(count int, seconds int64, prefix string) {
+	var ops []*op
+	for i := range kv.LeaseID(count) {
+		grant := wire.Lease{Op: wire.LeaseGrant, ID: 100 + i, TTL: seconds}
+		ops = append(ops, st.node(1).ask(leaseRequest(grant)))
+	}
+	for i, o := range ops {
+		st.must(st.await(o).Err)
+		ops[i] = st.node(1).ask(attaches(kv.LeaseID(100+i), fmt.Sprint(prefix, i)))
+	}
+	for _, o := range ops {
+		st.must(st.await(o).Err)
+	}
+}
+
+// Many leases can't end because their shard is down. Those of other shards still do.
+func TestStuckRevocationsStopNoOthers(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		st.expireMany(200, 3, "z")
+		st.grant(7, 4)
+		st.node(3).write(attaches(7, "a"))
+		st.Drop = func(m *sim.Message) bool { return m.RaftOf(2) != nil }
+		st.Wait(7 * time.Second)
+		st.node(3).expect("a", "")
+		st.Drop = nil
+		st.Wait(10 * time.Second)
+		st.node(3).expect("z199", "")
+		st.agree()
+	})
+}
+
+// A client's revocation does not wait behind leases that have expired.
+func TestClientRevokesFirst(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		st.expireMany(1000, 3, "z")
+		st.grant(7, 60)
+		st.node(3).write(attaches(7, "a"))
+		st.Drop = func(m *sim.Message) bool { return m.RaftOf(2) != nil }
+		st.Wait(4 * time.Second)
+		began := st.Now()
+		if st.node(3).revoke(7); st.Now() > began+2*time.Second {
+			st.Failf("it took %v", st.Now()-began)
+		}
+	})
+}
+
+// A lease ends without a shard that was split off before it had keys.
+func TestRevocationLeavesOutEarlierChildren(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		st.node(1).put("z", "1")
+		st.Wait(2 * time.Second) // the nodes tell each other that they can split shards
+		st.split("m")
+		st.grant(7, 60)
+		st.node(3).write(attaches(7, "a", "g"))
+		st.split("f")
+		st.Drop = func(m *sim.Message) bool { return m.RaftOf(2) != nil }
+		st.Wait(2 * time.Second)
+		st.node(3).revoke(7)
+		st.node(3).expect("g", "")
+	})
+}
