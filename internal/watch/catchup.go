@@ -8,11 +8,19 @@ import (
 
 // catchUps are the watches that are behind their group.
 type catchUps struct {
-	// queued are the watches that wait for their turn. Those in another state by then
-	// are skipped.
-	queued  []*watch
-	running []*catchUp
+	// far and near are the watches that wait for their turn, by how far they are behind. Those
+	// in another state by then are skipped.
+	far, near []*watch
+	running   []*catchUp
 }
+
+const (
+	// nearRevisions is how far a watch is behind at most if it is near.
+	nearRevisions = 10_000
+	// One in nearShare of the running catch-ups is left to those that are near: they end soon,
+	// and most new watches are among them.
+	nearShare = 4
+)
 
 func (c *catchUps) list() []*catchUp { return slices.Clone(c.running) }
 
@@ -20,21 +28,35 @@ func (c *catchUps) list() []*catchUp { return slices.Clone(c.running) }
 type catchUp struct {
 	reader
 	watch *watch
+	far   bool
 }
 
 // queueCatchUp queues a watch that has to catch up.
 func (h *Hub) queueCatchUp(w *watch) {
 	w.state = queued
-	h.catchUps.queued = append(h.catchUps.queued, w)
+	if c := &h.catchUps; w.isFar() {
+		c.far = append(c.far, w)
+	} else {
+		c.near = append(c.near, w)
+	}
 }
+
+func (w *watch) isFar() bool { return w.syncedAt-w.pos > nearRevisions }
 
 // startCatchUps starts the queued catch-ups, as many as may run at the same time.
 func (h *Hub) startCatchUps() {
-	c := &h.catchUps
-	for len(c.queued) > 0 && len(c.running) < h.cfg.Bounds.CatchUpsMax {
-		w := c.queued[0]
-		c.queued[0] = nil
-		c.queued = c.queued[1:]
+	c, most := &h.catchUps, h.cfg.Bounds.CatchUpsMax
+	for len(c.running) < most {
+		queue := &c.near
+		if len(c.far) > 0 && c.farRunning() < most-most/nearShare {
+			queue = &c.far
+		}
+		if len(*queue) == 0 {
+			return
+		}
+		w := (*queue)[0]
+		(*queue)[0] = nil
+		*queue = (*queue)[1:]
 		switch {
 		case w.state != queued:
 		case !h.hasRoom(w.stream):
@@ -45,8 +67,20 @@ func (h *Hub) startCatchUps() {
 	}
 }
 
+func (c *catchUps) farRunning() (n int) {
+	for _, running := range c.running {
+		if running.far {
+			n++
+		}
+	}
+	return n
+}
+
 func (h *Hub) startCatchUp(w *watch) {
-	c := &catchUp{reader: h.newReader(w.shards, min(w.pos, w.syncedAt), w.req.Range), watch: w}
+	c := &catchUp{
+		reader: h.newReader(w.shards, min(w.pos, w.syncedAt), w.req.Range),
+		watch:  w, far: w.isFar(),
+	}
 	c.prevKV, c.target = w.req.PrevKV, w.syncedAt
 	for _, p := range w.stream.progress {
 		c.target = max(c.target, p.at)
