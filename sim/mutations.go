@@ -225,6 +225,10 @@ var mutations = []mutation{
 		"	if isOfState(err) {", "	if errors.Is(err, kv.ErrStopped) {",
 	},
 	{
+		"history-skipped-too-far", "internal/replica/feed.go",
+		"max(next-1, upTo)", "max(next, upTo)",
+	},
+	{
 		"write-within-long-txn", "internal/replica/queue.go",
 		"q.locks.blocksTxn(it.req) || q.long.blocks(it.req)", "q.locks.blocksTxn(it.req)",
 	},

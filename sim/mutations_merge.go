@@ -3,6 +3,10 @@ package sim
 // mergeMutations are deliberate bugs of merges.
 var mergeMutations = []mutation{
 	{
+		"watch-without-givers-history", "internal/replica/feed.go",
+		"		part.Giver = f.state.desc.Merge.With\n", "",
+	},
+	{
 		"merge-with-locks", "internal/replica/giver.go",
 		"len(v.clearings.locks.order) == 0 && len(v.queue.evaluated) == 0",
 		"len(v.queue.evaluated) == 0",

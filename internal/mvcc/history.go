@@ -2,9 +2,11 @@ package mvcc
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
@@ -54,34 +56,69 @@ type historyEntry struct {
 func historyEntries(
 	r engine.Reader, shard kv.ShardID, from, to kv.Revision,
 ) iter.Seq2[historyEntry, error] {
-	return historyFrom(r, shard, Place{Revision: from}, to)
+	return historyFrom(r, Place{Revision: from}, to, shard)
 }
 
-// historyFrom is historyEntries from a position inside a revision.
+// historyFrom is historyEntries from a position inside a revision, for shards together.
 func historyFrom(
-	r engine.Reader, shard kv.ShardID, from Place, to kv.Revision,
+	r engine.Reader, from Place, to kv.Revision, shards ...kv.ShardID,
 ) iter.Seq2[historyEntry, error] {
 	return func(yield func(historyEntry, error) bool) {
-		span := keyspace.HistorySpan(shard, from.Revision, to)
-		if from.Sub > 0 {
-			span.Start = keyspace.HistoryKey(nil, shard, from.Revision, from.Sub)
-		}
-		it, err := r.NewIter(span.Start, span.End)
-		if err != nil {
-			yield(historyEntry{}, err)
-			return
-		}
-		defer func() { _ = it.Close() }()
-		for on := it.First(); on; on = it.Next() {
-			_, rev, sub, err := keyspace.ParseHistoryKey(it.Key())
-			if !yield(historyEntry{rev: rev, sub: sub, key: it.Value()}, err) || err != nil {
+		var cursors []*historyCursor
+		for _, shard := range shards {
+			span := keyspace.HistorySpan(shard, from.Revision, to)
+			if from.Sub > 0 {
+				span.Start = keyspace.HistoryKey(nil, shard, from.Revision, from.Sub)
+			}
+			it, err := r.NewIter(span.Start, span.End)
+			if err != nil {
+				yield(historyEntry{}, err)
 				return
 			}
+			defer func() { _ = it.Close() }()
+			c := &historyCursor{iter: it}
+			c.read(it.First())
+			cursors = append(cursors, c)
 		}
-		if err := it.Error(); err != nil {
-			yield(historyEntry{}, err)
+		for {
+			c := slices.MinFunc(cursors, compareHistory)
+			if c.ended || !yield(c.entry, c.err) || c.err != nil {
+				return
+			}
+			c.read(c.iter.Next())
 		}
 	}
+}
+
+// historyCursor is at an entry of one shard's history, at an error, or at the end.
+type historyCursor struct {
+	iter  engine.Iterator
+	entry historyEntry
+	err   error
+	ended bool
+}
+
+// read takes the result of a move.
+func (c *historyCursor) read(on bool) {
+	if c.entry = (historyEntry{}); !on {
+		c.err = c.iter.Error()
+		c.ended = c.err == nil
+		return
+	}
+	if _, c.entry.rev, c.entry.sub, c.err = keyspace.ParseHistoryKey(c.iter.Key()); c.err == nil {
+		c.entry.key = c.iter.Value()
+	}
+}
+
+// compareHistory orders cursors by their entries. Errors come first, ended ones last.
+func compareHistory(a, b *historyCursor) int {
+	switch {
+	case a.ended:
+		return 1
+	case b.ended:
+		return -1
+	}
+	return cmp.Or(cmp.Compare(a.entry.rev, b.entry.rev), cmp.Compare(a.entry.sub, b.entry.sub))
 }
 
 // event reads the version of a history entry.

@@ -1,7 +1,12 @@
 package mvcc
 
 import (
+	"bytes"
+	"cmp"
+	"iter"
+
 	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -18,14 +23,17 @@ type HistoryRange struct {
 	// starts; the zero Place is the first one above After.
 	Inside bool
 	From   Place
+	// Giver, unless 0, is a merged shard under whose name a part of the history is still stored.
+	Giver kv.ShardID
 }
 
-// start returns the place of the first entry to read.
-func (s *HistoryRange) start() Place {
-	if s.From == (Place{}) {
-		return Place{Revision: s.After + 1}
+// entries iterates over the history of the revisions, for all keys.
+func (s *HistoryRange) entries(r engine.Reader, shard kv.ShardID) iter.Seq2[historyEntry, error] {
+	start := cmp.Or(s.From, Place{Revision: s.After + 1})
+	if s.Giver != 0 {
+		return historyFrom(r, start, s.UpTo+1, shard, s.Giver)
 	}
-	return s.From
+	return historyFrom(r, start, s.UpTo+1, shard)
 }
 
 // ReadHistory reads a part of the history up to its limits. It returns all events up to
@@ -35,13 +43,13 @@ func (s *HistoryRange) start() Place {
 func ReadHistory(
 	r engine.Reader, shard kv.ShardID, s HistoryRange,
 ) (events []Event, upTo kv.Revision, next Place, err error) {
-	entries, bytes := 0, 0
+	entries, size := 0, 0
 	whole, last := s.After, s.After
-	for entry, err := range historyFrom(r, shard, s.start(), s.UpTo+1) {
+	for entry, err := range s.entries(r, shard) {
 		if err != nil {
 			return nil, 0, next, err
 		}
-		full := entries > 0 && (entries >= s.EntriesMax || bytes >= s.BytesMax)
+		full := entries > 0 && (entries >= s.EntriesMax || size >= s.BytesMax)
 		switch {
 		case entry.rev > last && full:
 			return events, last, next, nil
@@ -58,8 +66,46 @@ func ReadHistory(
 		if err != nil {
 			return nil, 0, next, err
 		}
-		bytes += len(event.KV.Key) + len(event.KV.Value)
+		size += len(event.KV.Key) + len(event.KV.Value)
 		events = append(events, event)
 	}
 	return events, s.UpTo, next, nil
+}
+
+// NextWrite returns the lowest revision above after at which a key of a range was written,
+// kv.RevisionMax if there is none. It looks at the keys instead of the history, and gives up
+// with 0 if there are more than keysMax.
+func NextWrite(
+	r engine.Reader, keys kv.Range, after kv.Revision, keysMax int,
+) (kv.Revision, error) {
+	span := keyspace.VersionSpan(keys)
+	it, err := r.NewIter(span.Start, span.End)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = it.Close() }()
+	next := kv.RevisionMax
+	var prefix, target []byte
+	for on := it.First(); on; on = it.NextUserKey(keyspace.AfterVersions(prefix)) {
+		if keysMax--; keysMax < 0 {
+			return 0, nil
+		}
+		current, rev, err := keyspace.SplitVersionKey(it.Key())
+		if err != nil {
+			return 0, err
+		}
+		if prefix = append(prefix[:0], current...); rev <= after {
+			continue
+		}
+		// Versions are stored from the newest to the oldest.
+		target = keyspace.AppendRevision(append(target[:0], prefix...), after)
+		if !it.SeekLT(target) || !bytes.HasPrefix(it.Key(), prefix) {
+			return 0, it.Error()
+		}
+		if _, rev, err = keyspace.SplitVersionKey(it.Key()); err != nil {
+			return 0, err
+		}
+		next = min(next, rev)
+	}
+	return next, it.Error()
 }

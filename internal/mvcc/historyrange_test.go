@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/engine/memory"
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -111,6 +112,62 @@ func TestReadHistoryInside(t *testing.T) {
 		}
 		if got.String() != want {
 			t.Errorf("%d entries: %s, want %s", most, got.String(), want)
+		}
+	}
+}
+
+// mergedHistory has the keys a and b in shard 1, and x and y in shard 2.
+func mergedHistory(t *testing.T) engine.Engine {
+	e := memory.New()
+	b := e.NewBatch()
+	for _, w := range []struct {
+		rev kv.Revision
+		sub uint32
+		key string
+	}{{2, 0, "x"}, {3, 0, "a"}, {5, 0, "y"}, {5, 1, "b"}, {5, 2, "x"}, {7, 0, "a"}, {9, 0, "a"}} {
+		shard := kv.ShardID(1 + w.key[0]/'x')
+		part := Part{Writes: []Write{{Key: []byte(w.key), Tombstone: true}}, Subs: []uint32{w.sub}}
+		if err := ApplyPart(b, nil, shard, w.rev, part); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := b.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	return e
+}
+
+func TestReadHistoryWithGiver(t *testing.T) {
+	s := historyRange(0, 8, kv.Range{}, 100, 1000)
+	s.Giver = 2
+	list, _, _, err := ReadHistory(mergedHistory(t), 1, s)
+	var got []string
+	for _, event := range list {
+		got = append(got, fmt.Sprintf("%d%s", event.Revision, event.KV.Key))
+	}
+	if want := "[2x 3a 5y 5b 5x 7a]"; err != nil || fmt.Sprint(got) != want {
+		t.Errorf("%v, %v; want %s", got, err, want)
+	}
+}
+
+func TestNextWrite(t *testing.T) {
+	e, a := mergedHistory(t), kv.PointRange([]byte("a"))
+	for _, c := range []struct {
+		keys        kv.Range
+		keysMax     int
+		after, want kv.Revision
+	}{
+		{a, 1, 0, 3},
+		{a, 1, 3, 7},
+		{a, 1, 8, 9},
+		{a, 1, 9, kv.RevisionMax},
+		{kv.PointRange([]byte("c")), 1, 0, kv.RevisionMax},
+		{kv.Range{}, 4, 0, 2},
+		{kv.Range{}, 4, 3, 5},
+		{kv.Range{}, 3, 3, 0},
+	} {
+		if got, err := NextWrite(e, c.keys, c.after, c.keysMax); got != c.want || err != nil {
+			t.Errorf("%+v: %v, %v", c, got, err)
 		}
 	}
 }

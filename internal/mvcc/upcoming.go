@@ -147,7 +147,7 @@ func (u *Upcoming) walk(
 // AddHistory adds the versions that ReadHistory reads, and if withPrev those before them.
 func (u *Upcoming) AddHistory(r engine.Reader, shard kv.ShardID, s HistoryRange, withPrev bool) {
 	entries, size := 0, 0
-	for entry, err := range historyFrom(r, shard, s.start(), s.UpTo+1) {
+	for entry, err := range s.entries(r, shard) {
 		u.steps++
 		if entries++; err != nil || entries > s.EntriesMax || size >= s.BytesMax || u.IsFull() {
 			return

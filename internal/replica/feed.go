@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"math/bits"
 	"slices"
 	"time"
 
@@ -40,6 +41,8 @@ type eventPoll struct {
 	// the next revision to continue at, zero for its beginning.
 	after kv.Revision
 	from  wire.EventPosition
+	// parts counts the parts of the history that had no events for it.
+	parts int
 }
 
 func newEventPoll(from Origin, req *wire.PollEvents, now wire.Instant) *eventPoll {
@@ -57,8 +60,6 @@ const (
 	// buffered after the last request.
 	pollHold   = wire.Instant(time.Second)
 	bufferKeep = wire.Instant(10 * time.Second)
-	// pollEntries is how many history entries are read at a time.
-	pollEntries = 1000
 	// pollBytesMax bounds an answer.
 	pollBytesMax = 1 << 20
 )
@@ -162,7 +163,7 @@ func (f *eventFeed) hasWork() bool {
 	return f.canReadHistory() && slices.ContainsFunc(f.waiting, f.needsHistory)
 }
 
-func (f *eventFeed) canReadHistory() bool { return f.role.installing == 0 && !f.role.converting }
+func (f *eventFeed) canReadHistory() bool { return f.role.installing == 0 }
 
 // work reads a part of the history for one of the requests that need it, and
 // reports whether there was one.
@@ -197,11 +198,15 @@ func (f *eventFeed) needsHistory(fd *eventPoll) bool {
 
 // historyOf returns the next part of the history for a request.
 func (f *eventFeed) historyOf(fd *eventPoll) mvcc.HistoryRange {
-	return mvcc.HistoryRange{
+	part := mvcc.HistoryRange{
 		After: fd.after, UpTo: f.closed.upTo, Keys: fd.req.Keys,
-		EntriesMax: pollEntries, BytesMax: fd.bytesMax(),
+		EntriesMax: f.pollEntries(), BytesMax: fd.bytesMax(),
 		Inside: fd.req.Parts, From: mvcc.Place(fd.from),
 	}
+	if f.role.converting {
+		part.Giver = f.state.desc.Merge.With
+	}
+	return part
 }
 
 // readHistory reads the next part of the history for a request, and reports whether it
@@ -213,6 +218,9 @@ func (f *eventFeed) readHistory(fd *eventPoll, out *Output) bool {
 		return true
 	}
 	list, upTo, next, err := mvcc.ReadHistory(f.cfg.Engine, f.cfg.Shard, f.historyOf(fd))
+	if err == nil && len(list) == 0 && next == (mvcc.Place{}) {
+		upTo, err = f.skipHistory(fd, upTo)
+	}
 	if err != nil {
 		f.fail(fd.origin, err, out)
 		return true
@@ -223,6 +231,24 @@ func (f *eventFeed) readHistory(fd *eventPoll, out *Output) bool {
 	}
 	return f.answerPoll(fd, events, upTo, wire.EventPosition(next), out)
 }
+
+// skipPartsMax is the last part after which a request tries to skip the history.
+const skipPartsMax = 8
+
+// skipHistory returns a revision up to which a request has no events, if it has none up to
+// upTo. Most watches have few keys, whose versions tell that sooner than the history of all.
+// It looks at no more keys than entries were read in vain, after 1, 2, 4 and 8 parts.
+func (f *eventFeed) skipHistory(fd *eventPoll, upTo kv.Revision) (kv.Revision, error) {
+	fd.parts++
+	if upTo >= f.closed.upTo || fd.parts > skipPartsMax || bits.OnesCount(uint(fd.parts)) > 1 {
+		return upTo, nil
+	}
+	next, err := mvcc.NextWrite(f.cfg.Engine, fd.req.Keys, upTo, fd.parts*f.pollEntries())
+	return min(max(next-1, upTo), f.closed.upTo), err
+}
+
+// pollEntries returns how many history entries are read at a time: by default 1,000.
+func (f *eventFeed) pollEntries() int { return max(f.cfg.Bounds.PartKeysMax/10, 2) }
 
 // limitBytes turns the events read up to upTo into an answer. With previous versions
 // they may be much larger, so the answer may end earlier: after a revision or, if the
