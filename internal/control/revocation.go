@@ -64,6 +64,15 @@ type attachedKey struct {
 	at  kv.Revision
 }
 
+func (k attachedKey) size() int { return len(k.key) + attachedOverheadBytes }
+
+func sizeOf(keys []attachedKey) (bytes int) {
+	for _, k := range keys {
+		bytes += k.size()
+	}
+	return bytes
+}
+
 const (
 	// attachedBytesMax bounds a transaction that deletes keys, with an overhead for
 	// each. The next transaction deletes the rest. After a failure, which may have been
@@ -201,6 +210,9 @@ func (l *lessor) shardAnswered(
 		l.enterStep(now, e, stepKeys)
 	case e.step == stepKeys && len(e.keys) > 0:
 		slices.SortFunc(e.keys, func(a, b attachedKey) int { return bytes.Compare(a.key, b.key) })
+		if sizeOf(e.keys) > e.bytesMax { // then small parts are no worse, and delay others less
+			e.bytesMax = min(e.bytesMax, sizeOf(e.keys[:min(len(e.keys), deletedKeysMax)]))
+		}
 		e.step = stepFound
 	case e.step == stepKeys:
 		l.enterStep(now, e, stepForget)
@@ -209,7 +221,7 @@ func (l *lessor) shardAnswered(
 	}
 }
 
-// deleteKeys deletes the found keys, at one revision.
+// deleteKeys deletes the found keys, or the first ones, at one revision.
 func (l *lessor) deleteKeys(now wire.Instant, e *revocation) {
 	term := l.term
 	txn, size := e.deletion()
@@ -228,6 +240,10 @@ func (l *lessor) deleteKeys(now wire.Instant, e *revocation) {
 		case deletedAny(resp):
 			e.deletedAt = resp.Revision
 		}
+		if e.keys = e.keys[len(txn.Success):]; len(e.keys) > 0 {
+			e.step = stepFound
+			return
+		}
 		l.enterStep(now, e, stepKeys)
 	}
 	l.plane.cfg.Txn(now, txn, l.deadline(now), done)
@@ -244,7 +260,7 @@ func (l *lessor) deadline(now wire.Instant) wire.Instant {
 func (e *revocation) deletion() (txn *kv.TxnRequest, size int) {
 	txn = &kv.TxnRequest{}
 	for _, d := range e.keys {
-		next := len(d.key) + attachedOverheadBytes
+		next := d.size()
 		if size+next > e.bytesMax && len(txn.Success) > 0 {
 			break
 		}

@@ -390,3 +390,22 @@ func TestRevocationLeavesOutEarlierChildren(t *testing.T) {
 		st.node(3).expect("g", "")
 	})
 }
+
+// Keys that can't all be deleted at one revision are deleted in small parts.
+func TestVeryManyKeysOfLease(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		st.grant(7, 60)
+		var last kv.Revision
+		for i := range 12 {
+			var keys []string
+			for j := range 1000 {
+				keys = append(keys, fmt.Sprintf("%02d%0400d", i, j))
+			}
+			last = st.node(1).write(attaches(7, keys...))
+		}
+		r, err := st.node(1).lease(wire.Lease{Op: wire.LeaseRevoke, ID: 7})
+		if st.must(err); r.Lease.Revision != last+3 {
+			st.Failf("12,000 keys are deleted at %d revisions", r.Lease.Revision-last)
+		}
+	})
+}
