@@ -228,39 +228,42 @@ func (c *engineCursor) backward() (found bool, err error) {
 		}
 		c.prefix = append(c.prefix[:0], prefix...)
 		switch {
-		case rev > c.at && c.layers.deleted:
-			c.ahead = c.stepBack()
+		case rev <= c.at:
+			return true, c.climb()
+		case c.layers.deleted:
+			c.ahead = c.iter.Prev() && !c.isAtCurrentKey()
 			return true, c.takeUnborn(c.prefix)
-		case rev > c.at:
-			continue
-		case isLong(c.iter):
-			return true, c.ascend()
 		}
-		return true, c.takeOrAscend(rev)
 	}
 	return false, nil
 }
 
-// takeOrAscend takes the oldest version of a key if it is the only one. A step finds that
-// out in a fraction of the time of a seek.
-func (c *engineCursor) takeOrAscend(oldest kv.Revision) error {
-	if err := c.take(c.prefix, oldest); err != nil {
-		return err
-	}
-	if value := c.current.Value; len(value) > 0 {
-		c.value = append(c.value[:0], value...)
-		c.current.Value = c.value
-	}
-	if c.ahead = c.stepBack(); c.ahead {
-		return nil
+// climb steps from a visible version to the newest visible one. A step takes a fraction of the
+// time of a seek, but each version on the way must be copied.
+func (c *engineCursor) climb() error {
+	for step := 0; step < stepsMax && !isLong(c.iter); step++ {
+		_, rev, err := keyspace.SplitVersionKey(c.iter.Key())
+		if err != nil || rev > c.at {
+			return err
+		}
+		if err := c.take(c.prefix, rev); err != nil {
+			return err
+		}
+		if len(c.current.Value) > 0 {
+			c.value = append(c.value[:0], c.current.Value...)
+			c.current.Value = c.value
+		}
+		if !c.iter.Prev() {
+			return c.iter.Error()
+		}
+		if c.ahead = !c.isAtCurrentKey(); c.ahead {
+			return nil
+		}
 	}
 	return c.ascend()
 }
 
-// stepBack moves to the previous entry, and reports whether that is of another key.
-func (c *engineCursor) stepBack() bool {
-	return c.iter.Prev() && !bytes.HasPrefix(c.iter.Key(), c.prefix)
-}
+func (c *engineCursor) isAtCurrentKey() bool { return bytes.HasPrefix(c.iter.Key(), c.prefix) }
 
 func (c *engineCursor) leaveBackward() bool {
 	switch {
