@@ -233,6 +233,10 @@ var mutations = []mutation{
 		"q.locks.blocksTxn(it.req) || q.long.blocks(it.req)", "q.locks.blocksTxn(it.req)",
 	},
 	{
+		"lock-within-long-txn", "internal/replica/wait.go",
+		" || p.queue.long.conflicts(want) ||", " ||",
+	},
+	{
 		"long-txn-keeps-its-revision", "internal/mvcc/evaluate.go",
 		"	v.Progress.renumber(own)\n", "",
 	},

@@ -242,6 +242,7 @@ func (l *lessor) deleteKeys(now wire.Instant, e *revocation) {
 		}
 		if e.keys = e.keys[len(txn.Success):]; len(e.keys) > 0 {
 			e.step = stepFound
+			l.queue.yield(e)
 			return
 		}
 		l.enterStep(now, e, stepKeys)

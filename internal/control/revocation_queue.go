@@ -61,6 +61,12 @@ func (q *revocationQueue) stop(e *revocation) {
 	q.running = slices.DeleteFunc(q.running, func(o *revocation) bool { return o == e })
 }
 
+// yield lets the other running revocations delete their keys first.
+func (q *revocationQueue) yield(e *revocation) {
+	q.stop(e)
+	q.running = append(q.running, e)
+}
+
 // retry makes a running revocation repeat its step later.
 func (q *revocationQueue) retry(e *revocation, at wire.Instant) {
 	q.stop(e)

@@ -13,8 +13,8 @@ import (
 )
 
 // LeaseKeepAlive renews leases until the client closes the stream. It responds in the
-// order of the requests, with a time to live of 0 if there is no such lease. Only a slow
-// renewal is overtaken: one of a lease that is ending waits until that is gone.
+// order of the requests, with a time to live of 0 if there is no such lease. The order is
+// given up behind a slow renewal: one of a lease that is ending waits until that is gone.
 //
 // A client keeps all of its leases alive on one stream, and each renewal takes a round
 // of the log. So they run in parallel: one after the other, the last ones could be too

@@ -267,10 +267,10 @@ var changes int
 	},
 	{
 		"internal/replica/prepare.go",
-		`	p.queue.yieldToLocks(out)
+		`	p.locks.add(h)
 }
 `,
-		`	p.queue.yieldToLocks(out)
+		`	p.locks.add(h)
 	if mutant.Is(mutant.PrepareBeforeApply) {
 		h.prepareIndex = 1
 		p.answerPrepared(h, out)

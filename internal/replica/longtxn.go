@@ -13,95 +13,95 @@ import (
 // compare, count or delete large ranges. They are evaluated one after the other, each in
 // parts, while the replica goes on with other requests.
 //
-// The keys of the first one must not change between its parts. So it begins only when no write
-// to them is in flight, later writes to them wait for it, and it begins anew after a transaction
-// over several shards has locked them.
+// The keys of the first one must not change between its parts. So it begins only when they are
+// not locked and no write to them is in flight, and later writes and locks wait for it.
 type longTxns struct {
 	txns []*pendingTxn
 	// progress and keys are those of the first one; see firstKeys.
 	progress mvcc.Progress
-	keys     keyRanges
+	keys     *lockSet
+	// between tells that none is the first for now: those that have waited have their turn.
+	between bool
 	// trial is for the part of any transaction that tells whether it is long.
 	trial mvcc.Progress
 }
 
-// blocks reports whether a transaction may write a key of the first long one.
-func (l *longTxns) blocks(req *kv.TxnRequest) bool {
-	if len(l.txns) == 0 {
-		return false
-	}
-	_, writes := mvcc.Footprint(req)
-	return slices.ContainsFunc(writes, l.firstKeys().overlapOne)
-}
+func (l *longTxns) hasFirst() bool { return len(l.txns) > 0 && !l.between }
 
 // firstKeys returns the keys of the first long transaction.
-func (l *longTxns) firstKeys() keyRanges {
-	if l.keys == nil {
-		l.keys = newKeyRanges(mvcc.Spans(l.txns[0].req))
+func (l *longTxns) firstKeys() *lockSet {
+	if req := l.txns[0].req; l.keys == nil {
+		_, writes := mvcc.Footprint(req)
+		l.keys = lockSetOf(mvcc.Spans(req), writes)
 	}
 	return l.keys
 }
 
-// hasWork reports whether a part of a long transaction can be evaluated.
-func (q *queue) hasWork() bool {
-	if len(q.long.txns) == 0 || !q.mayEvaluate() {
+// blocks reports whether a transaction may write a key of the first long one.
+func (l *longTxns) blocks(req *kv.TxnRequest) bool {
+	if !l.hasFirst() {
 		return false
 	}
-	return !slices.ContainsFunc(q.long.firstKeys(), func(span kv.Range) bool {
+	_, writes := mvcc.Footprint(req)
+	return slices.ContainsFunc(writes, l.firstKeys().all.overlapOne)
+}
+
+// conflicts reports whether locks have to wait for the first long transaction.
+func (l *longTxns) conflicts(want *lockSet) bool {
+	return l.hasFirst() && l.firstKeys().conflicts(want)
+}
+
+// hasWork reports whether a part of a long transaction can be evaluated.
+func (q *queue) hasWork() bool {
+	if !q.long.hasFirst() || !q.mayEvaluate() {
+		return false
+	}
+	return !slices.ContainsFunc(q.long.firstKeys().all, func(span kv.Range) bool {
 		_, inFlight := q.overlay.LastOverlap(span, kv.RevisionMax)
 		return inFlight
 	})
 }
 
 // work evaluates a part of the first long transaction, and reports whether it could.
-func (q *queue) work(out *Output) bool {
+func (q *queue) work(now wire.Instant, out *Output) bool {
 	if !q.hasWork() {
 		return false
 	}
 	it := q.long.txns[0]
-	if q.yieldToLocks(out) {
+	if !q.long.progress.Begun() && q.locks.blocksTxn(it.req) { // since it was not the first
+		q.blocked = append(q.blocked, it)
+		q.nextLong(now, out)
 		return true
 	}
 	eval, err := q.evaluatePart(it, &q.long.progress)
 	if !errors.Is(err, mvcc.ErrUnfinished) {
 		q.accept(it, eval, err, out)
-		q.nextLong(out)
+		q.nextLong(now, out)
 	}
-	return true
-}
-
-// yieldToLocks makes the first long transaction wait like any other if its keys are locked.
-// It reports whether they are.
-func (q *queue) yieldToLocks(out *Output) bool {
-	if len(q.long.txns) == 0 || !q.locks.blocksTxn(q.long.txns[0].req) {
-		return false
-	}
-	q.blocked = slices.Insert(q.blocked, 0, q.long.txns[0])
-	q.nextLong(out)
 	return true
 }
 
 // expireLong refuses the first long transaction if its sender is about to time out.
 func (q *queue) expireLong(now wire.Instant, out *Output) {
-	for len(q.long.txns) > 0 && q.expires(now, q.long.txns[0].since) {
+	for q.long.hasFirst() && q.expires(now, q.long.txns[0].since) {
 		q.release(q.long.txns[0])
 		q.fail(q.long.txns[0].origin, kv.ErrTimeout, out)
-		q.nextLong(out)
+		q.nextLong(now, out)
 	}
 }
 
-// nextLong removes the first long transaction, and evaluates those that have waited for it.
-// They come before the next long one, or a series of these would keep them waiting.
-func (q *queue) nextLong(out *Output) {
-	rest := q.long.txns[1:]
-	q.long = longTxns{}
-	q.unblock()
-	q.evaluate(out)
-	q.long = longTxns{txns: slices.Concat(rest, q.long.txns)}
+// nextLong removes the first long transaction, and goes on with the requests that have waited
+// for it. They come before the next long one, or a series of these would keep them waiting.
+func (q *queue) nextLong(now wire.Instant, out *Output) {
+	q.long = longTxns{txns: slices.Delete(q.long.txns, 0, 1), between: true}
+	q.locks.released = true
+	q.locks.unblock(now, out)
+	q.long.between = false
 }
 
-// restartLong makes all long transactions arrive again.
-func (q *queue) restartLong() {
-	q.unblock()
-	q.arrived, q.long = slices.Concat(q.long.txns, q.arrived), longTxns{}
+// takeLong removes and returns all long transactions.
+func (q *queue) takeLong() []*pendingTxn {
+	txns := q.long.txns
+	q.long, q.locks.released = longTxns{}, q.locks.released || len(txns) > 0
+	return txns
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/wire"
 )
@@ -150,33 +149,51 @@ func TestLongTxnWaitsForWritesInFlight(t *testing.T) {
 	}
 }
 
-// A transaction over several shards writes a key that the long one has compared already.
-func TestLongTxnBeginsAnewAfterLocks(t *testing.T) {
+// lock asks for the lock to write a key, and for the keys in some ranges.
+func (p *partsTest) lock(id uint64, key string, reads ...kv.RangeRequest) {
+	p.submit(id, wire.Request{Prepare: &wire.Prepare{
+		Txn: wire.TxnID{Node: 9, Seq: id}, Primary: 1, Wait: true,
+		Locks:     []wire.Lock{{Range: kv.PointRange([]byte(key)), Write: true}},
+		MultiRead: wire.MultiRead{Reads: reads},
+	}})
+}
+
+func TestLocksWaitForALongTxn(t *testing.T) {
 	p := newPartsTest(t)
 	p.submit(1, wire.Request{Txn: ifUnchanged(putAll("a"))})
+	p.submit(2, wire.Request{Txn: ifUnchanged(putAll("b"))})
 	p.replica.Work(p.now, &p.out)
-	id, key := wire.TxnID{Node: 9, Seq: 1}, []byte("k000")
-	p.submit(2, wire.Request{Prepare: &wire.Prepare{
-		Txn: id, Primary: 1, Locks: []wire.Lock{{Range: kv.PointRange(key), Write: true}},
-	}})
-	p.commit()
-	p.submit(3, wire.Request{Decide: &wire.Decide{
-		Txn: id, PrepareIndex: p.answer(2).Prepared.PrepareIndex,
-		Effect: mvcc.AppendPart(nil, &mvcc.Part{
-			Writes: []mvcc.Write{{Key: key, Create: 2, Version: 2}}, Subs: []uint32{0},
-		}),
-	}})
-	if p.commit(); p.answer(3).Outcome.State != wire.OutcomeCommitted {
-		t.Fatalf("%+v", p.answer(3))
+	p.lock(3, "k000") // which the first one has compared already
+	p.lock(4, "other")
+	if p.commit(); p.answer(3) != nil || p.answer(4) == nil {
+		t.Fatalf("the lock in its range: %+v; the other one: %+v", p.answer(3), p.answer(4))
 	}
-	if p.finish(); p.answer(1).Txn.Succeeded {
-		t.Error("it has missed the write")
+	if p.finish(); p.answer(1) == nil || p.answer(3) == nil || p.answer(2) != nil {
+		t.Fatalf("the second long one does not wait for the lock: %+v", p.out.Answers)
+	}
+	p.submit(5, wire.Request{Resolve: &wire.Resolve{Txn: wire.TxnID{Node: 9, Seq: 3}}})
+	if p.finish(); p.answer(2) == nil {
+		t.Error("the second long one still waits")
+	}
+}
+
+func TestPreparesTakeTurns(t *testing.T) {
+	p := newPartsTest(t)
+	p.lock(1, "a", kv.RangeRequest{Range: manyKeys})
+	p.lock(2, "b", kv.RangeRequest{Range: manyKeys, Limit: 15})
+	p.commit()
+	for range 2 {
+		p.replica.Work(p.now, &p.out)
+	}
+	if p.answer(1) != nil || p.answer(2) == nil {
+		t.Errorf("%+v", p.out.Answers)
 	}
 }
 
 func TestLongTxnTimesOut(t *testing.T) {
 	p := newPartsTest(t)
 	p.submit(1, wire.Request{Txn: ifUnchanged(putAll("a"))})
+	p.submit(3, wire.Request{Txn: putAll("k001")}) // which times out with it
 	p.now += wire.Instant(p.cfg.Timing.RequestTimeout)
 	p.submit(2, wire.Request{Txn: putAll("k000")})
 	p.replica.queue.tick(p.now, &p.out)

@@ -41,8 +41,9 @@ type preparing struct {
 	// transaction: it may have read keys that are now locked, so it needs a lower
 	// revision. Both are seqs of the queue, 0 for none.
 	writes, numbered uint64
-	// progress is how far its ranges are read.
+	// progress is how far its ranges are read, in so many parts.
 	progress mvcc.Progress
+	parts    int
 }
 
 func (p *prepares) submit(now wire.Instant, from Origin, req *wire.Prepare, out *Output) {
@@ -82,7 +83,6 @@ func (p *prepares) prepare(now wire.Instant, from Origin, req *wire.Prepare, out
 	}
 	h.preparing = p.newPreparing(from, req)
 	p.locks.add(h)
-	p.queue.yieldToLocks(out)
 }
 
 func (p *prepares) newPreparing(from Origin, req *wire.Prepare) *preparing {
@@ -150,6 +150,7 @@ func (p *prepares) answerPrepared(h *txnLocks, out *Output) {
 // read reads a part of the locked keys, and answers the Prepare after the last one.
 func (p *prepares) read(h *txnLocks, out *Output) {
 	w := h.preparing
+	w.parts++
 	w.progress.NextPart(p.cfg.Bounds.PartKeysMax)
 	results, err := multiRead(p.reads.view(0, w.req.MultiRead.At, &w.progress), &w.req.MultiRead)
 	if err != nil {
@@ -169,19 +170,23 @@ func (p *prepares) hasWork() bool {
 	return slices.ContainsFunc(p.locks.order, (*txnLocks).isReading)
 }
 
-// work reads a part for the oldest Prepare that needs one, and reports whether there was one.
-func (p *prepares) work(now wire.Instant, out *Output) (worked bool) {
+// work reads a part for the Prepare that has had the fewest, so that none waits for the count of
+// a large range. It reports whether there was one.
+func (p *prepares) work(now wire.Instant, out *Output) bool {
+	var next *txnLocks
 	for _, h := range p.locks.order {
 		if !h.isReading() {
 			continue
 		}
 		h.since = now // the coordinator waits for this replica
-		if !worked {
-			p.read(h, out)
+		if next == nil || h.preparing.parts < next.preparing.parts {
+			next = h
 		}
-		worked = true
 	}
-	return worked
+	if next != nil {
+		p.read(next, out)
+	}
+	return next != nil
 }
 
 // withKept adds the leases of the keys in the results: a put may keep a key's lease.

@@ -205,7 +205,7 @@ func (q *queue) currentFor(it *pendingTxn) kv.Revision {
 // drop answers all transactions that are not proposed with an error. They have had no
 // effect, and must leave the overlay (invariant 3).
 func (q *queue) drop(code wire.Code, out *Output) {
-	for _, list := range [][]*pendingTxn{q.evaluated, q.arrived, q.blocked, q.long.txns} {
+	for _, list := range [][]*pendingTxn{q.evaluated, q.arrived, q.blocked, q.takeLong()} {
 		for _, it := range list {
 			q.release(it)
 			q.answer(it.origin, &wire.Response{Code: code, Leader: q.Leader()}, out)
@@ -214,13 +214,13 @@ func (q *queue) drop(code wire.Code, out *Output) {
 	if len(q.evaluated) > 0 {
 		q.overlay.DropFrom(q.evaluated[0].seq)
 	}
-	q.evaluated, q.arrived, q.blocked, q.long = nil, nil, nil, longTxns{}
+	q.evaluated, q.arrived, q.blocked = nil, nil, nil
 	q.revisions.drop()
 }
 
 // refuseOthers refuses the transactions on keys that now belong to another shard.
 func (q *queue) refuseOthers(out *Output) {
-	q.restartLong()
+	q.arrived = append(q.takeLong(), q.arrived...)
 	for _, list := range []*[]*pendingTxn{&q.arrived, &q.blocked} {
 		*list = slices.DeleteFunc(*list, func(it *pendingTxn) bool {
 			if q.covers(mvcc.Spans(it.req)) {
@@ -247,12 +247,15 @@ func (q *queue) pending() bool { return q.len() > 0 }
 // tick refuses the whole queue if its first transaction is too old: the oracle does not
 // answer, and the others were evaluated on top of it.
 func (q *queue) tick(now wire.Instant, out *Output) {
+	q.blocked = slices.DeleteFunc(q.blocked, func(it *pendingTxn) bool {
+		if !q.expires(now, it.since) {
+			return false
+		}
+		q.release(it)
+		q.fail(it.origin, kv.ErrTimeout, out)
+		return true
+	})
 	q.expireLong(now, out)
-	for len(q.blocked) > 0 && q.expires(now, q.blocked[0].since) {
-		q.release(q.blocked[0])
-		q.fail(q.blocked[0].origin, kv.ErrTimeout, out)
-		q.blocked = q.blocked[1:]
-	}
 	if len(q.evaluated) > 0 && q.expires(now, q.evaluated[0].since) ||
 		len(q.arrived) > 0 && q.expires(now, q.arrived[0].since) {
 		q.drop(wire.CodeTimeout, out)

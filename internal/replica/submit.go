@@ -75,7 +75,7 @@ func (r *Replica) CopyHistory(now wire.Instant, out *Output) bool {
 func (r *Replica) Work(now wire.Instant, out *Output) bool {
 	worked := r.prepares.work(now, out)
 	worked = r.clearings.work() || worked
-	worked = r.queue.work(out) || worked
+	worked = r.queue.work(now, out) || worked
 	worked = r.feed.work(out) || worked
 	return r.reads.work(now, out) || worked
 }

@@ -18,9 +18,10 @@ type waiter struct {
 	locks *lockSet
 }
 
-// mustWait reports whether a Prepare conflicts with locks, or with a waiting one ahead of it.
+// mustWait reports whether a Prepare conflicts with locks, with a waiting one ahead of it, or
+// with a transaction that is evaluated in parts.
 func (p *prepares) mustWait(req *wire.Prepare) bool {
-	if len(p.locks.order) == 0 && len(p.waiting) == 0 {
+	if len(p.locks.order) == 0 && len(p.waiting) == 0 && !p.queue.long.hasFirst() {
 		return false
 	}
 	want := newLockSet(req.Locks)
@@ -32,7 +33,8 @@ func (p *prepares) mustWait(req *wire.Prepare) bool {
 			return true
 		}
 	}
-	return p.locks.conflict(want) || p.locks.blocksPast(&req.MultiRead)
+	return p.locks.conflict(want) || p.queue.long.conflicts(want) ||
+		p.locks.blocksPast(&req.MultiRead)
 }
 
 // isKnown reports whether a Prepare, which may be nil, belongs to a transaction that

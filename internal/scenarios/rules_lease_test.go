@@ -391,21 +391,27 @@ func TestRevocationLeavesOutEarlierChildren(t *testing.T) {
 	})
 }
 
-// Keys that can't all be deleted at one revision are deleted in small parts.
+// Keys that can't all be deleted at one revision are deleted in small parts, with those of
+// other leases in between.
 func TestVeryManyKeysOfLease(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {
 		st.grant(7, 60)
-		var last kv.Revision
 		for i := range 12 {
 			var keys []string
 			for j := range 1000 {
 				keys = append(keys, fmt.Sprintf("%02d%0400d", i, j))
 			}
-			last = st.node(1).write(attaches(7, keys...))
+			st.node(1).write(attaches(7, keys...))
 		}
-		r, err := st.node(1).lease(wire.Lease{Op: wire.LeaseRevoke, ID: 7})
-		if st.must(err); r.Lease.Revision != last+3 {
-			st.Failf("12,000 keys are deleted at %d revisions", r.Lease.Revision-last)
+		st.grant(8, 60)
+		last := st.node(1).write(attaches(8, "lock"))
+		large := st.node(1).ask(leaseRequest(wire.Lease{Op: wire.LeaseRevoke, ID: 7}))
+		small, err := st.node(1).lease(wire.Lease{Op: wire.LeaseRevoke, ID: 8})
+		st.must(err)
+		end := st.await(large).Lease.Lease.Revision
+		if end != last+4 || small.Lease.Revision > end {
+			st.Failf("after %v, 12,000 keys are gone at %v, one at %v", last, end,
+				small.Lease.Revision)
 		}
 	})
 }
