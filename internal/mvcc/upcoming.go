@@ -85,6 +85,8 @@ func (u *Upcoming) AddRange(r engine.Reader, recent *Recent, req *kv.RangeReques
 		return
 	case req.Empty() || req.Reverse || req.KeysOnly || req.CountOnly:
 		return
+	case u.ValueBytes > 0 && u.ValueBytes < engine.ApartBytes/2:
+		return // long values are rare, and looking for them would cost a quarter of a page
 	}
 	left := cmp.Or(req.Limit, upcomingMax)
 	var past []byte

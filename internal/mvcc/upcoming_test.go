@@ -50,6 +50,10 @@ func TestUpcoming(t *testing.T) {
 		{"all", ranging(kv.RangeRequest{}), "A2 B6 C4"},
 		{"limit", ranging(kv.RangeRequest{Limit: 2}), "A2 B6"},
 		{"past", ranging(kv.RangeRequest{Revision: 3}), "A2 B3"},
+		{"short values", func(u *Upcoming) {
+			u.ValueBytes = 100
+			ranging(kv.RangeRequest{})(u)
+		}, ""},
 		{"keys only", ranging(kv.RangeRequest{KeysOnly: true}), ""},
 		{"a key", ranging(kv.RangeRequest{Range: point("a"), Revision: 6}), "a6"},
 		{"twice", func(u *Upcoming) {
