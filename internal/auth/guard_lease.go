@@ -14,6 +14,8 @@ import (
 type leaseChecks struct {
 	mu   sync.Mutex
 	seen map[leaseCheck]time.Time
+	// running has a channel for each check in progress, which is closed at its end.
+	running map[leaseCheck]chan struct{}
 }
 
 // leaseCheck is a user, by rights that change with each change of the tables, and a lease.
@@ -41,18 +43,64 @@ func (c *leaseChecks) remember(key leaseCheck, when time.Time) {
 	c.seen[key] = when
 }
 
-// mayWriteLease returns an error unless a user may write all keys of a lease. A check of the
-// last two seconds will do.
+// begin starts a check. If one is running, it returns its channel instead.
+func (c *leaseChecks) begin(key leaseCheck) (other <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if other := c.running[key]; other != nil {
+		return other
+	}
+	if c.running == nil {
+		c.running = map[leaseCheck]chan struct{}{}
+	}
+	c.running[key] = make(chan struct{})
+	return nil
+}
+
+func (c *leaseChecks) end(key leaseCheck) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(c.running[key])
+	delete(c.running, key)
+}
+
+// mayWriteLease returns an error unless a user may write all keys of a lease. A check that began
+// at most two seconds before will do, so many puts at once list the keys once.
 func (g *Guard) mayWriteLease(ctx context.Context, u *User, r *rights, id kv.LeaseID) error {
-	if age, ok := g.leases.age(leaseCheck{id, r}); ok && age < validity {
+	if needsNoCheck(r, id) {
+		return nil
+	}
+	key, began := leaseCheck{id, r}, time.Now()
+	isValid := func() bool {
+		age, ok := g.leases.age(key)
+		return ok && age < validity+time.Since(began)
+	}
+	if isValid() {
+		return nil
+	}
+	other := g.leases.begin(key)
+	if other == nil {
+		defer g.leases.end(key)
+		return g.checkLease(ctx, u, r, id)
+	}
+	select {
+	case <-other:
+	case <-ctx.Done():
+	}
+	if isValid() {
 		return nil
 	}
 	return g.checkLease(ctx, u, r, id)
 }
 
+// needsNoCheck reports whether there is no lease, or the rights are for any key that it may have.
+func needsNoCheck(r *rights, id kv.LeaseID) bool {
+	return id == 0 || r.root || !r.outdated && r.mayWrite(kv.Range{})
+}
+
 // checkLease is mayWriteLease by the keys that the lease has now.
 func (g *Guard) checkLease(ctx context.Context, u *User, r *rights, id kv.LeaseID) error {
-	if id == 0 || r.root {
+	if needsNoCheck(r, id) {
 		return nil
 	}
 	began := time.Now()

@@ -1,0 +1,58 @@
+package auth_test
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvfake"
+)
+
+// slowListing takes three seconds to list the keys of a lease.
+type slowListing struct {
+	*kvfake.Store
+	listings atomic.Int64
+}
+
+func (s *slowListing) LeaseTimeToLive(
+	ctx context.Context, id kv.LeaseID, keys bool,
+) (kv.Lease, error) {
+	s.listings.Add(1)
+	<-time.After(3 * time.Second)
+	return s.Store.LeaseTimeToLive(ctx, id, keys)
+}
+
+func TestPutsShareTheCheckOfALease(t *testing.T) {
+	for end, want := range map[string]int64{"b": 1, "\x00": 0} {
+		inCluster(t, func(c *cluster) {
+			c.enable()
+			c.change(auth.GrantPermission("reader", auth.Permission{
+				Access: auth.Write, Key: []byte{0}, RangeEnd: []byte(end),
+			}))
+			c.putWithLease([]byte("a"), 7)
+			store := &slowListing{Store: c.store}
+			keeper := auth.NewKeeper(store, slog.New(slog.DiscardHandler), auth.Policy{})
+			defer keeper.Close()
+			g := auth.NewGuard(store, keeper)
+			synctest.Wait()
+			var puts sync.WaitGroup
+			for range 10 {
+				puts.Go(func() {
+					put := kv.PutRequest{Key: []byte("a"), Lease: 7}
+					if _, err := kv.Put(as(c.t.Context(), "alice"), g, put); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			if puts.Wait(); store.listings.Load() != want {
+				t.Errorf("with keys up to %q: %d listings", end, store.listings.Load())
+			}
+		})
+	}
+}
