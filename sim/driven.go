@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/watch"
+	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 )
 
@@ -208,6 +209,9 @@ func (d *Cluster) CompareReplicas() {
 
 // Snapshot is a snapshot of a shard on its way to a node.
 type Snapshot struct{ s *stream }
+
+// Header returns what the snapshot begins with.
+func (s *Snapshot) Header() *wire.SnapshotHeader { return &s.s.stream.Header }
 
 // Deliver starts the transfer of a snapshot to its receiver, which takes a few steps.
 func (d *Cluster) Deliver(s *Snapshot) {

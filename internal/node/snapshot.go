@@ -1,10 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
@@ -42,14 +44,39 @@ func (d *snapshotSender) send(
 // stream sends a snapshot on a goroutine of its own.
 func (d *snapshotSender) stream(t *thread, s replica.Stream) {
 	d.running.Go(func() {
-		err := d.send(d.stopping, d.transport, &s)
+		ctx, cancel := context.WithCancelCause(d.stopping)
+		defer cancel(nil)
+		d.running.Go(func() { cancel(awaitUnwanted(ctx, t, &s.Header)) })
+		err := d.send(ctx, d.transport, &s)
 		if err != nil {
-			d.log.Warn("snapshot not sent", "shard", s.Header.Shard, "to", s.To, "error", err)
+			d.log.Warn("snapshot not sent", "shard", s.Header.Shard, "to", s.To,
+				"error", cmp.Or(context.Cause(ctx), err))
 		}
 		t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) {
 			w.Snapshots().Sent(&s.Header, err == nil)
 		}})
 	})
+}
+
+var errUnwanted = errors.New("this node no longer leads the shard, or the copy was called off")
+
+// awaitUnwanted returns errUnwanted once a snapshot would be refused at its end, and nil once
+// ctx ends.
+func awaitUnwanted(ctx context.Context, t *thread, h *wire.SnapshotHeader) error {
+	check := time.NewTicker(time.Second)
+	defer check.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-check.C:
+		}
+		wanted := false
+		ask := func(_ wire.Instant, w *worker.Worker) { wanted = w.Snapshots().IsWanted(h) }
+		if t.call(ctx, ask) && !wanted {
+			return errUnwanted
+		}
+	}
 }
 
 // snapshotPairs walks a shard's spans in order. A pair is valid until the next

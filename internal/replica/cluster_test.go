@@ -367,8 +367,7 @@ func (c *cluster) carry() {
 
 func (c *cluster) sent(st stream, ok bool) {
 	c.must(st.View.Close())
-	to := kv.ReplicaID(st.Header.Msg.GetTo())
-	st.from.input(func(r *Replica, _ *Output) { r.snapshots.Sent(to, ok) })
+	st.from.input(func(r *Replica, _ *Output) { r.snapshots.Sent(&st.Header, ok) })
 }
 
 func (c *cluster) gather(e engine.Engine, st *Stream) engine.Ingest {

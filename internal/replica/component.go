@@ -129,6 +129,7 @@ func (r *Replica) connect() {
 		members: r.members, idling: r.idling,
 	}
 	*r.snapshots = Snapshots{group: g, members: r.members}
+	r.members.snapshots = r.snapshots
 	*r.idling = Idling{
 		group: g, members: r.members, revisions: r.revisions, closing: r.closing, feed: r.feed,
 		decisions: r.decisions,

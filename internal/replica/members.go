@@ -24,10 +24,11 @@ type Members struct {
 	// peers has the nodes' current incarnations, 0 for a founder's first directory.
 	peers map[kv.NodeID]kv.Incarnation
 	// peersAt is the first tick after peers last changed, 0 before that.
-	peersAt wire.Instant
-	placing placing
-	change  lastChange
-	reads   *reads
+	peersAt   wire.Instant
+	placing   placing
+	change    lastChange
+	reads     *reads
+	snapshots *Snapshots
 	// ticks counts the ticks of this term, transfers the transfers started in it.
 	ticks     int
 	transfers int
@@ -205,7 +206,7 @@ func (m *Members) transferToPreferred(now wire.Instant) {
 		return
 	}
 	to, ok := desc.On(desc.Preferred)
-	if !ok || to.Learner {
+	if !ok || to.Learner || m.snapshots.isCopying() {
 		m.wantsTransfer = false
 		return
 	}

@@ -259,6 +259,7 @@ func (r *Replica) leadFirst() error {
 func (r *Replica) Tick(now wire.Instant, out *Output) bool {
 	r.raft.Tick()
 	r.postponed = max(0, r.postponed-1)
+	r.snapshots.checkReceivers()
 	r.snapshots.uncacheLog()
 	for _, c := range r.components {
 		c.tick(now, out)

@@ -22,8 +22,8 @@ type Snapshots struct {
 	// sending has the index of each snapshot that is being sent, by receiver. The log
 	// is not truncated above it.
 	sending map[kv.ReplicaID]uint64
-	// sent has the index of each snapshot that has arrived at its receiver.
-	sent map[kv.ReplicaID]uint64
+	// sent has the replicas at which a snapshot has arrived.
+	sent map[kv.ReplicaID]receiver
 	// received is the snapshot that has arrived here and is not installed yet. It ends
 	// at index.
 	received engine.Ingest
@@ -54,7 +54,7 @@ func (s *Snapshots) send(to placement.Replica, m *raftpb.Message, out *Output) {
 	}
 	if s.sending == nil {
 		s.sending = map[kv.ReplicaID]uint64{}
-		s.sent = map[kv.ReplicaID]uint64{}
+		s.sent = map[kv.ReplicaID]receiver{}
 	}
 	s.sending[to.ID] = meta.GetMetadata().GetIndex()
 	s.log.Info("sends a snapshot", "to", to.Node, "index", meta.GetMetadata().GetIndex())
@@ -134,13 +134,16 @@ func Overlapping(e engine.Reader, desc *placement.Descriptor) (kv.ShardID, error
 }
 
 // Sent is called when a snapshot was sent. ok tells that the receiver has all of it.
-func (s *Snapshots) Sent(to kv.ReplicaID, ok bool) {
-	index := s.sending[to]
+func (s *Snapshots) Sent(h *wire.SnapshotHeader, ok bool) {
+	to, index := kv.ReplicaID(h.Msg.GetTo()), h.Msg.GetSnapshot().GetMetadata().GetIndex()
+	if s.sending[to] != index {
+		return // a later one is on its way
+	}
 	delete(s.sending, to)
 	status := raft.SnapshotFailure
 	if ok {
 		status = raft.SnapshotFinish
-		s.sent[to] = index
+		s.arrived(to, index)
 	}
 	s.raft.ReportSnapshot(uint64(to), status)
 }
@@ -233,7 +236,6 @@ func (s *Snapshots) TruncateLog(durable uint64) {
 	if s.role.installing > 0 {
 		return // the engine may be ahead of the log, which will restart after the snapshot
 	}
-	b := s.cfg.Bounds
 	upTo := durable - min(durable, s.keptEntries())
 	if q := s.applying.messages; len(q) > 0 {
 		// Raft counts these entries as applied only together.
@@ -242,10 +244,8 @@ func (s *Snapshots) TruncateLog(durable uint64) {
 	if m := s.state.desc.Merge; m != nil && m.Gives {
 		upTo = min(upTo, m.Index-1) // after the merge there are no snapshots
 	}
-	for _, index := range s.sending {
-		upTo = min(upTo, index)
-	}
-	if s.role.leader && s.cfg.Log.Bytes() < catchUpFactor*b.LogKeepBytes {
+	upTo = min(upTo, s.receiversMatch())
+	if s.role.leader && s.cfg.Log.Bytes() < s.followerBytesMax() {
 		upTo = min(upTo, s.followersMatch())
 	}
 	if first, err := s.cfg.Log.FirstIndex(); err == nil && upTo >= first {
@@ -279,7 +279,7 @@ func (s *Snapshots) followersMatch() uint64 {
 		if rep.ID == s.id || !s.responsive(s.members.now, rep.ID) {
 			continue
 		}
-		if match := max(s.members.match(rep.ID), s.sent[rep.ID]); match > 0 {
+		if match := max(s.members.match(rep.ID), s.sent[rep.ID].index); match > 0 {
 			upTo = min(upTo, match)
 		}
 	}

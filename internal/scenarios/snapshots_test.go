@@ -25,6 +25,7 @@ func TestTiKV7027(t *testing.T) {
 			h.Crash()
 			h.Start()
 			st.Until("all nodes to be level", 30*time.Second, st.Healthy)
+			st.Wait(time.Second) // the leader keeps its log until it knows that
 		}
 		st.agree()
 	})

@@ -175,8 +175,14 @@ func joinAbort(err error, in engine.Ingest) error {
 // Sent is called when a snapshot stream has ended.
 func (s *Snapshots) Sent(h *wire.SnapshotHeader, ok bool) {
 	if r, here := s.replicas.touch(h.Shard); here {
-		r.Snapshots().Sent(kv.ReplicaID(h.Msg.GetTo()), ok)
+		r.Snapshots().Sent(h, ok)
 	}
+}
+
+// IsWanted reports whether a snapshot that is being sent is still of use.
+func (s *Snapshots) IsWanted(h *wire.SnapshotHeader) bool {
+	r := s.replicas.byShard[h.Shard]
+	return r != nil && r.Snapshots().IsWanted(h)
 }
 
 // awaitsSplit reports whether a shard without data here will come from a split on this
