@@ -183,7 +183,16 @@ var mutations = []mutation{
 	},
 	{
 		"past-unplanned", "internal/txn/plan.go",
-		"past := spreadRead{req: req}", "past := spreadRead{}",
+		"read := spreadRead{req: req}", "read := spreadRead{}",
+	},
+	{
+		"compared-range-unlocked", "internal/txn/compare.go",
+		"		part.prepare.Locks = append(part.prepare.Locks, wire.Lock{Range: in})\n",
+		"		_ = in\n",
+	},
+	{
+		"answered-range-unlocked", "internal/txn/plan.go",
+		"		if req.Revision == 0 {", "		if req.Revision < 0 {",
 	},
 	{
 		"watches-leak", "internal/watch/hub.go",

@@ -97,6 +97,18 @@ func (e *evaluator) compareRange(c *kv.Compare) (verdict, error) {
 	return w.verdict, nil
 }
 
+// keepDeciding makes a page keep only the key that decides a compare: see View.RangeFor.
+func (p *page) keepDeciding(c *kv.Compare) {
+	p.visit = func(v version) (more bool, err error) {
+		failed := compareVersion(c, &v, 0) == fails
+		if failed || len(p.response.KVs) == 0 {
+			p.response.KVs = nil
+			p.take(v)
+		}
+		return !failed, p.err
+	}
+}
+
 // compareMissing evaluates a compare on a missing key. Compares of its value are always
 // false.
 func compareMissing(c *kv.Compare) verdict {

@@ -134,13 +134,27 @@ func (e *evaluator) execute(op *kv.Op, result *kv.Result) error {
 }
 
 func (e *evaluator) read(req *kv.RangeRequest, result *kv.Result) error {
-	response, err := e.view.readRange(req, e.layers)
+	response, err := e.readRange(req)
 	for i := range response.KVs {
 		e.note(response.KVs[i].ModRevision)
 	}
 	response.Revision = e.revision()
 	result.Range = &response
 	return err
+}
+
+func (e *evaluator) readRange(req *kv.RangeRequest) (kv.RangeResponse, error) {
+	if e.view.Answered == nil {
+		return e.view.readRange(req, nil, e.layers)
+	}
+	resp, ok, err := e.view.Answered(req)
+	if !ok {
+		return e.view.readRange(req, nil, e.layers)
+	}
+	for i := 0; i < len(resp.KVs) && err == nil && req.Revision == 0; i++ {
+		err = e.budget.spend(len(resp.KVs[i].Key) + len(resp.KVs[i].Value))
+	}
+	return resp, err
 }
 
 func (e *evaluator) put(req *kv.PutRequest, result *kv.Result) error {

@@ -38,9 +38,8 @@ type View struct {
 	Cleared []Cleared
 	// Leases, if set, tells to which leases keys can be attached.
 	Leases Leases
-	// Past, if set, serves reads at a given revision, if Reader doesn't have that
-	// state.
-	Past func(req *kv.RangeRequest) (kv.RangeResponse, error)
+	// Answered, if set, may have the result of a range already, which Reader then need not have.
+	Answered func(req *kv.RangeRequest) (resp kv.RangeResponse, ok bool, err error)
 	// Progress, if set, makes a request read in parts.
 	Progress *Progress
 }
@@ -51,21 +50,22 @@ const newest kv.Revision = math.MaxInt64
 // Range reads a range. The response's Revision is At, or Current if the request names a
 // revision. It returns kv.ErrCompacted, kv.ErrFutureRevision, ErrUnfinished, and kv.ErrCorrupt
 // for undecodable data.
-func (v View) Range(req kv.RangeRequest) (kv.RangeResponse, error) {
+func (v View) Range(req kv.RangeRequest) (kv.RangeResponse, error) { return v.RangeFor(req, nil) }
+
+// RangeFor is Range. With a compare it returns only the key that decides it: the first for which
+// it fails, or else the first of all. No revision may be provisional then.
+func (v View) RangeFor(req kv.RangeRequest, c *kv.Compare) (kv.RangeResponse, error) {
 	s := getScratch()
 	defer s.release()
 	s.budget = budget{most: v.BytesMax}
-	return v.readRange(&req, layers{
+	return v.readRange(&req, c, layers{
 		reader: v.Reader, recent: v.Recent, overlay: v.Overlay, scratch: s, budget: &s.budget,
 		cleared: v.Cleared, counts: v.Counts,
 	})
 }
 
-// readRange reads from l at the revision of req, or else of v.
-func (v View) readRange(req *kv.RangeRequest, l layers) (kv.RangeResponse, error) {
-	if req.Revision != 0 && v.Past != nil {
-		return v.Past(req)
-	}
+// readRange reads from l at the revision of req, or else of v. c is as in RangeFor.
+func (v View) readRange(req *kv.RangeRequest, c *kv.Compare, l layers) (kv.RangeResponse, error) {
 	var w *walk
 	if !req.IsPoint() {
 		w = v.Progress.nextWalk() // before any error, which a later part may have first
@@ -82,7 +82,7 @@ func (v View) readRange(req *kv.RangeRequest, l layers) (kv.RangeResponse, error
 	if w == nil {
 		err = p.readKey(&l)
 	} else {
-		p, err = &w.page, v.readMany(w, req, &l)
+		p, err = &w.page, v.readMany(w, req, c, &l)
 	}
 	if err != nil {
 		return kv.RangeResponse{}, err
@@ -92,9 +92,11 @@ func (v View) readRange(req *kv.RangeRequest, l layers) (kv.RangeResponse, error
 }
 
 // readMany reads the next part of a range of more than one key.
-func (v *View) readMany(w *walk, req *kv.RangeRequest, l *layers) error {
+func (v *View) readMany(w *walk, req *kv.RangeRequest, c *kv.Compare, l *layers) error {
 	if w.isNew() {
-		w.begin(*req, l)
+		if w.begin(*req, l); c != nil {
+			w.page.keepDeciding(c)
+		}
 		counts := req.CountOnly || req.WantCount
 		if counts && req.Revision != 0 && l.at <= v.Closed && v.Recent != nil {
 			w.usePast(&v.Recent.past, l.at)

@@ -278,7 +278,7 @@ func (s *reads) readPart(view mvcc.View, rd *read) (*wire.Response, error) {
 func multiRead(view mvcc.View, g *wire.MultiRead) (wire.MultiReadResponse, error) {
 	results := make([]wire.ReadResult, len(g.Reads))
 	for i := range g.Reads {
-		resp, err := view.Range(g.Reads[i])
+		resp, err := view.RangeFor(g.Reads[i], g.CompareOf(i))
 		switch {
 		case errors.Is(err, mvcc.ErrUnfinished):
 			return wire.MultiReadResponse{}, err

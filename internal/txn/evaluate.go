@@ -30,7 +30,7 @@ func (t *Try) Evaluate(bytesMax int) error {
 	overlay, own := overlayOf(found)
 	view := mvcc.View{
 		Reader: nothing{}, Overlay: overlay, Current: kv.RevisionMax, BytesMax: bytesMax,
-		Past: t.lookUp, Leases: t,
+		Answered: t.lookUp, Leases: t,
 	}
 	t.eval, err = mvcc.Evaluate(view, t.req, mvcc.Provisional(own))
 	if err == nil && unseen != nil {
@@ -66,6 +66,8 @@ func (t *Try) found() ([]kv.KeyValue, error) {
 				continue
 			case got.Code == wire.CodeCompacted:
 				return nil, ErrStale
+			case p.answers[i]:
+				continue // its error counts only if its operation runs
 			case got.Code != wire.CodeOK:
 				return nil, partError(got)
 			}
@@ -110,14 +112,15 @@ func overlayOf(found []kv.KeyValue) (*mvcc.Overlay, uint64) {
 	return overlay, seq
 }
 
-// lookUp returns the answer to a read at a requested revision.
-func (t *Try) lookUp(req *kv.RangeRequest) (kv.RangeResponse, error) {
-	for i := range t.past {
-		if t.past[i].req == req {
-			return t.past[i].merge()
+// lookUp returns the result of a read, if the shards have answered it.
+func (t *Try) lookUp(req *kv.RangeRequest) (resp kv.RangeResponse, ok bool, err error) {
+	for i := range t.answered {
+		if t.answered[i].req == req {
+			resp, err = t.answered[i].merge()
+			return resp, true, err
 		}
 	}
-	return kv.RangeResponse{}, fmt.Errorf("%w: a read that was not planned", kv.ErrInvalid)
+	return resp, false, nil
 }
 
 // merge joins the shards' answers to a read.

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"bytes"
+	"math"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -14,8 +15,8 @@ type planner struct {
 	try    *Try
 	shards *placement.Map
 	parts  map[kv.ShardID]*part
-	// deleted has the ranges that any branch deletes.
-	deleted []kv.Range
+	// deleted has the ranges that any branch deletes, put the keys that any puts.
+	deleted, put []kv.Range
 	// points has the keys that are read one by one. A transaction that revokes a lease
 	// reads many, some of them several times.
 	points map[string]*point
@@ -29,18 +30,20 @@ type point struct {
 }
 
 func (p *planner) plan(req *kv.TxnRequest) {
-	p.findDeleted(req)
+	p.findWrites(req)
 	p.txn(req)
 }
 
-func (p *planner) findDeleted(req *kv.TxnRequest) {
+func (p *planner) findWrites(req *kv.TxnRequest) {
 	for _, ops := range [2][]kv.Op{req.Success, req.Failure} {
 		for _, op := range ops {
 			switch {
 			case op.Delete != nil:
 				p.deleted = append(p.deleted, op.Delete.Range)
+			case op.Put != nil:
+				p.put = append(p.put, kv.PointRange(op.Put.Key))
 			case op.Txn != nil:
-				p.findDeleted(op.Txn)
+				p.findWrites(op.Txn)
 			}
 		}
 	}
@@ -50,8 +53,7 @@ func (p *planner) findDeleted(req *kv.TxnRequest) {
 // compares.
 func (p *planner) txn(req *kv.TxnRequest) {
 	for i := range req.Compares {
-		c := &req.Compares[i]
-		p.addRead(kv.RangeRequest{Range: c.Keys(), KeysOnly: c.Target != kv.CompareValue}, false)
+		p.compare(&req.Compares[i])
 	}
 	for _, ops := range [2][]kv.Op{req.Success, req.Failure} {
 		for _, op := range ops {
@@ -64,8 +66,8 @@ func (p *planner) op(op kv.Op) {
 	switch {
 	case op.Txn != nil:
 		p.txn(op.Txn)
-	case op.Range != nil && op.Range.Revision != 0:
-		p.addPastRead(op.Range)
+	case op.Range != nil && (op.Range.Revision != 0 || p.isUnwritten(op.Range.Range)):
+		p.addAnswered(op.Range)
 	case op.Range != nil:
 		read := p.narrow(op.Range)
 		if places := p.addRead(read, false); read.WantCount {
@@ -84,15 +86,33 @@ func (p *planner) op(op kv.Op) {
 	}
 }
 
-// narrow returns the read that a range operation needs. Shards can apply its limit only
-// if no operation before it deletes keys.
+// isUnwritten reports whether a range has more than one key, and no operation writes to it.
+func (p *planner) isUnwritten(r kv.Range) bool {
+	return !r.IsPoint() && !r.Empty() && !slices.ContainsFunc(p.deleted, r.Overlaps) &&
+		!slices.ContainsFunc(p.put, r.Overlaps)
+}
+
+// narrow returns the read that a range operation needs. Shards can apply its limit only if it
+// is known how many of its keys the transaction may delete.
 func (p *planner) narrow(req *kv.RangeRequest) kv.RangeRequest {
 	out := kv.RangeRequest{
 		Range: req.Range, Reverse: req.Reverse, KeysOnly: req.KeysOnly || req.CountOnly,
 	}
-	if (req.Limit > 0 || req.CountOnly) && !slices.ContainsFunc(p.deleted, req.Overlaps) {
-		out.Limit, out.WantCount = req.Limit+1, req.WantCount || req.CountOnly
+	if req.Limit == 0 && !req.CountOnly {
+		return out
 	}
+	deleted := 0
+	for _, r := range p.deleted {
+		switch {
+		case !r.Overlaps(req.Range):
+		case !r.IsPoint():
+			return out
+		default:
+			deleted++
+		}
+	}
+	out.Limit = min(req.Limit, math.MaxInt32) + deleted + 1
+	out.WantCount = req.WantCount || req.CountOnly
 	return out
 }
 
@@ -145,9 +165,9 @@ func covered(reads []kv.RangeRequest, req *kv.RangeRequest) bool {
 	})
 }
 
-// addPastRead adds a read at an earlier revision, which needs no lock.
-func (p *planner) addPastRead(req *kv.RangeRequest) {
-	past := spreadRead{req: req}
+// addAnswered adds a read that the shards answer. At an earlier revision it needs no lock.
+func (p *planner) addAnswered(req *kv.RangeRequest) {
+	read := spreadRead{req: req}
 	over := p.shards.Overlapping(req.Range)
 	if len(over) == 0 { // an empty range still needs a check of its revision
 		over = []placement.Shard{*p.shards.Locate(req.Start)}
@@ -156,10 +176,17 @@ func (p *planner) addPastRead(req *kv.RangeRequest) {
 		part, in := p.part(s), *req
 		in.Range = req.Range.Intersect(s.Range)
 		in.Serializable = false
+		if req.Revision == 0 {
+			part.prepare.Locks = append(part.prepare.Locks, wire.Lock{Range: in.Range})
+		}
+		i := len(part.prepare.MultiRead.Reads)
 		part.prepare.MultiRead.Reads = append(part.prepare.MultiRead.Reads, in)
-		past.places = append(past.places, place{part, len(part.prepare.MultiRead.Reads) - 1})
+		if part.answers == nil {
+			part.answers = map[int]bool{}
+		}
+		part.answers[i], read.places = true, append(read.places, place{part, i})
 	}
-	p.try.past = append(p.try.past, past)
+	p.try.answered = append(p.try.answered, read)
 }
 
 // lease records that the transaction may attach a key of a shard to a lease.

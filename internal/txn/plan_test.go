@@ -97,11 +97,12 @@ func TestPlanOfCounts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	pop := kv.Op{Delete: &kv.DeleteRequest{Range: kv.PointRange([]byte("a"))}}
 	for _, read := range []kv.RangeRequest{{Limit: 10, WantCount: true}, {CountOnly: true}} {
-		try := New(wire.TxnID{}, &kv.TxnRequest{Success: []kv.Op{{Range: &read}}}, &m,
+		try := New(wire.TxnID{}, &kv.TxnRequest{Success: []kv.Op{{Range: &read}, pop}}, &m,
 			func(kv.ShardID) bool { return true })
 		for _, req := range try.Requests(1) {
-			if got := req.MultiRead.Reads[0]; got.Limit != read.Limit+1 || !got.WantCount {
+			if got := req.Prepare.MultiRead.Reads[0]; got.Limit != read.Limit+2 || !got.WantCount {
 				t.Errorf("for %+v a shard reads %+v", read, got)
 			}
 		}

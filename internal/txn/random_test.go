@@ -238,12 +238,15 @@ func (w *world) multiRead(
 ) *wire.MultiReadResponse {
 	t.Helper()
 	told := &wire.MultiReadResponse{}
-	for _, read := range g.Reads {
+	if w.rng.IntN(4) == 0 { // as an earlier release
+		g.Compares = nil
+	}
+	for i, read := range g.Reads {
 		if !read.Empty() && !s.Range.ContainsRange(read.Range) {
 			t.Fatalf("shard %v of %v is asked for %v", s.ID, s.Range, read.Range)
 		}
 		var part wire.ReadResult
-		resp, err := w.view().Range(read)
+		resp, err := w.view().RangeFor(read, g.CompareOf(i))
 		if err != nil {
 			part.Code, part.Text = wire.CodeOf(err), err.Error()
 		}

@@ -20,8 +20,9 @@ type Try struct {
 	primary *part
 	// at is the revision for reads without a requested one, if NeedsRevision.
 	at kv.Revision
-	// past are the reads at requested revisions, counted the others whose keys the shards count.
-	past, counted []spreadRead
+	// answered are the reads that the shards answer, since no write of the transaction changes
+	// their result. counted are the others whose keys the shards count.
+	answered, counted []spreadRead
 	// eval is the evaluation, once there is one.
 	eval mvcc.Evaluation
 	// clears tells that the try deletes a range with many keys: the shards only count
@@ -38,6 +39,8 @@ type part struct {
 	prepared *wire.Prepared
 	// wide are the reads of more than one key.
 	wide []kv.RangeRequest
+	// answers has the indexes of the reads that are parts of answered ones.
+	answers map[int]bool
 }
 
 // spreadRead is a range operation, and its places in the parts.
@@ -89,6 +92,7 @@ func (t *Try) plan(m *placement.Map, here func(kv.ShardID) bool) {
 		return bytes.Compare(a.shard.Range.Start, b.shard.Range.Start)
 	})
 	for _, part := range t.parts {
+		part.addCompared()
 		part.prepare.Txn = t.ID
 		if t.primary == nil || !t.primary.writes && part.writes ||
 			part.writes && here(part.shard.ID) && !here(t.primary.shard.ID) {
@@ -188,6 +192,20 @@ func (t *Try) ShardsWithout(id kv.LeaseID) []kv.ShardID {
 		}
 	}
 	return list
+}
+
+// MissingLeases returns the leases that puts name, and that are not active in their shards.
+func (t *Try) MissingLeases() []kv.LeaseID {
+	var ids []kv.LeaseID
+	for _, p := range t.parts {
+		for _, id := range p.prepare.Leases {
+			if slices.Contains(p.prepared.Missing, id) {
+				ids = append(ids, id)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 func (t *Try) partOf(key []byte) *part {

@@ -22,6 +22,17 @@ type Lock struct {
 type MultiRead struct {
 	At    kv.Revision
 	Reads []kv.RangeRequest
+	// Compares belong to as many reads at the end. Of such a read only one key is needed: one
+	// for which the compare fails, or else any. Earlier releases answer with all keys.
+	Compares []kv.Compare
+}
+
+// CompareOf returns the compare that belongs to a read, nil if there is none.
+func (g *MultiRead) CompareOf(read int) *kv.Compare {
+	if i := read - len(g.Reads) + len(g.Compares); i >= 0 {
+		return &g.Compares[i]
+	}
+	return nil
 }
 
 // MultiReadResponse has a result for each read of a MultiRead, in the same order.

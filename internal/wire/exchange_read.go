@@ -7,8 +7,9 @@ import (
 )
 
 const (
-	multiReadAt    = 1<<2 | kindUint
-	multiReadReads = 2<<2 | kindList
+	multiReadAt       = 1<<2 | kindUint
+	multiReadReads    = 2<<2 | kindList
+	multiReadCompares = 3<<2 | kindList
 
 	singleReadRange = 1<<2 | kindStruct
 
@@ -26,6 +27,7 @@ const (
 func appendMultiRead(buf []byte, q *MultiRead) []byte {
 	buf = appendUint(buf, multiReadAt, uint64(q.At))
 	buf = appendElements(buf, multiReadReads, q.Reads, appendSingleRead)
+	buf = appendElements(buf, multiReadCompares, q.Compares, appendCompare)
 	return appendEnd(buf)
 }
 
@@ -36,6 +38,8 @@ func (r *reader) multiRead(out *MultiRead) {
 			out.At = kv.Revision(r.uint())
 		case multiReadReads:
 			out.Reads = elements(r, singleReadSizeMin, (*reader).singleRead)
+		case multiReadCompares:
+			out.Compares = elements(r, compareSizeMin, (*reader).compare)
 		default:
 			r.skip(tag)
 		}

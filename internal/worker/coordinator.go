@@ -3,6 +3,7 @@ package worker
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -32,6 +33,8 @@ type txnCoordinator struct {
 	committing bool
 	// clears tells that the range to delete has too many keys to list them.
 	clears bool
+	// activated tells that a try has met a lease that was not active.
+	activated bool
 }
 
 // triesMax bounds the tries of a transaction.
@@ -171,23 +174,30 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 
 // activateLease activates a put's lease in all shards that don't know it, then starts
 // another try. It releases the locks first: a revocation of the lease may be waiting
-// for them.
+// for them. From the second time on it activates the other leases too, of which there may be
+// hundreds. Their errors count only once their puts run.
 func (t *txnCoordinator) activateLease(now wire.Instant, lease kv.LeaseID) {
-	shards := t.try.ShardsWithout(lease)
-	open, failed := len(shards), error(nil)
+	try, leases := t.try, []kv.LeaseID{lease}
+	if t.activated {
+		same := func(id kv.LeaseID) bool { return id == lease }
+		leases = append(leases, slices.DeleteFunc(try.MissingLeases(), same)...)
+	}
 	t.releaseLocks(now)
-	t.try = nil
-	for _, shard := range shards {
+	t.try, t.activated = nil, true
+	open, failed := 0, error(nil)
+	for _, id := range leases {
 		done := func(now wire.Instant, err error) {
-			open--
-			if failed == nil {
+			if open--; failed == nil && id == lease {
 				failed = err
 			}
 			if open == 0 && !t.call.done {
 				t.leaseActivated(now, lease, failed)
 			}
 		}
-		t.calls.activate(now, shard, lease, t.call.req.Deadline, done)
+		for _, shard := range try.ShardsWithout(id) {
+			open++
+			t.calls.activate(now, shard, id, t.call.req.Deadline, done)
+		}
 	}
 }
 

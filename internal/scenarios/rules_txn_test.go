@@ -1,0 +1,58 @@
+package scenarios
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/worker"
+)
+
+// Transactions on a range that is larger than an answer work with several shards as with one.
+func TestSmallAnswersOfLargeRanges(t *testing.T) {
+	tight := func(b *replica.Bounds) { b.AnswerBytesMax = 2000 }
+	prove(t, setting{splitAt: []string{"m"}, bounds: tight}, func(st *cluster) {
+		h, all := st.node(3), kv.Range{Start: []byte("a"), End: []byte("zz")}
+		for i := range 100 {
+			h.put(fmt.Sprint("b", i), "value")
+			h.put(fmt.Sprint("y", i), "value")
+		}
+		get := func(req kv.RangeRequest) kv.Op { return kv.Op{Range: &req} }
+		pop := func(key string) kv.Op { return deletes(key).Txn.Success[0] }
+		put := puts("0", "v").Txn.Success[0]
+		same := []kv.Compare{{
+			Key: all.Start, RangeEnd: all.End, Target: kv.CompareValue, Value: []byte("value"),
+		}}
+		for i, txn := range []kv.TxnRequest{
+			{Compares: same, Success: []kv.Op{put}},
+			{Success: []kv.Op{get(kv.RangeRequest{Range: all, BytesMax: 100})}},
+			{Success: []kv.Op{put}, Failure: []kv.Op{get(kv.RangeRequest{Range: all})}},
+			{Success: []kv.Op{get(kv.RangeRequest{Range: all, Limit: 1}), pop("b0")}},
+			{Success: []kv.Op{pop("b1"), get(kv.RangeRequest{Range: all, CountOnly: true})}},
+		} {
+			if r := st.await(h.ask(worker.Request{Txn: &txn})); r.Err != nil || !r.Txn.Succeeded {
+				st.Failf("transaction %d: %+v", i, r)
+			}
+		}
+		whole := &kv.TxnRequest{Success: []kv.Op{get(kv.RangeRequest{Range: all})}}
+		if r := st.await(h.ask(worker.Request{Txn: whole})); !errors.Is(r.Err, kv.ErrTooLarge) {
+			st.Failf("all keys: %+v", r)
+		}
+	})
+}
+
+// Each put of a transaction over several shards has a new lease. One in the branch that does
+// not run does not exist.
+func TestTxnWithManyLeases(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		txn := &kv.TxnRequest{Failure: attaches(999, "z").Txn.Success}
+		for id := range kv.LeaseID(128) {
+			st.grant(1+id, 600)
+			key := fmt.Sprint("az"[id%2:][:1], id)
+			txn.Success = append(txn.Success, attaches(1+id, key).Txn.Success...)
+		}
+		st.node(3).write(worker.Request{Txn: txn})
+	})
+}
