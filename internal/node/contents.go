@@ -40,7 +40,8 @@ type ShardCopy struct {
 	Incomplete bool
 }
 
-// ReadContents describes the directory of a stopped node. It changes nothing.
+// ReadContents describes the directory of a stopped node. It changes nothing. It refuses
+// a directory that Recover would refuse.
 func ReadContents(dir string) (found Contents, err error) {
 	err = readStopped(dir, func(desc *description, e engine.Reader, logs shardLogs) error {
 		r, err := readFullContents(desc, e, logs)
@@ -86,6 +87,7 @@ type fullContents struct {
 	shards placement.Map
 }
 
+// readFullContents reads the contents of a directory, and refuses one that can't be recovered.
 func readFullContents(desc *description, e engine.Reader, logs shardLogs) (fullContents, error) {
 	r, err := readCopies(desc, e, logs)
 	if err != nil {
@@ -99,7 +101,10 @@ func readFullContents(desc *description, e engine.Reader, logs shardLogs) (fullC
 	for i := range r.Shards {
 		holds[r.Shards[i].ID] = true
 	}
-	for _, s := range append([]placement.Shard{r.shards.System}, r.shards.Shards...) {
+	if !holds[kv.SystemShard] {
+		return r, errNoSystemShard
+	}
+	for _, s := range r.shards.Shards {
 		if !holds[s.ID] {
 			r.Missing = append(r.Missing, s)
 		}
@@ -112,7 +117,7 @@ func readCopies(desc *description, e engine.Reader, logs shardLogs) (fullContent
 	r := fullContents{Contents: Contents{Name: desc.Name, Cluster: desc.Cluster}}
 	id, ok, err := member.LoadIdentity(e)
 	if err == nil && (!ok || id.Role == wire.RoleUndecided) {
-		err = kv.Invalid("data: the node %s has no data yet", desc.Name)
+		err = errNoData
 	}
 	if err != nil {
 		return r, err
@@ -183,6 +188,9 @@ func newestMap(e engine.Reader) (placement.Map, error) {
 	}
 	return stored, nil
 }
+
+// errNoData refuses to recover a node that has never been part of a cluster.
+var errNoData = kv.Invalid("data: the node has no data yet")
 
 // errNoSystemShard refuses a recovery that would lose all users and leases.
 var errNoSystemShard = kv.Invalid("data: the node has no copy of the system shard (shard 0), " +

@@ -56,6 +56,11 @@ func Start(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if cfg.Durability != DurabilityMemory {
+		if err := unmarkRefusedRecovery(cfg.hooks.fs, cfg.Dir); err != nil {
+			return nil, err
+		}
+	}
 	joined, err := joinCluster(cfg)
 	if err != nil {
 		return nil, err

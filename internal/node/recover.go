@@ -22,9 +22,9 @@ import (
 // Recover turns a stopped node into a new cluster with the node's data. The cluster has
 // a new ID, so that nodes of the old one can't rejoin.
 //
-// If it is killed, call it again. node.json records the start of the recovery, which
-// keeps the node from starting, and at the end its completion. In between, one flush of
-// the engine changes all shards.
+// If it is killed, call it again. After all checks, node.json records the start of the
+// recovery, which keeps the node from starting, and at the end its completion. In between,
+// one flush of the engine changes all shards.
 func Recover(dir string) (Contents, error) { return recoverIn(vfs.Default, dir, nil) }
 
 // recoverIn calls step, if it is not nil, before each step. An error ends it there.
@@ -38,13 +38,10 @@ func recoverIn(files vfs.FS, dir string, step func(name string) error) (r Conten
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	d := &directory{path: dir, fs: files, desc: *desc}
-	if d.desc.Recovering == 0 {
-		d.desc.Recovering = kv.ClusterID(rand.Uint64() | 1)
-		if err := inOrder(func() error { return step("begin") }, d.describe); err != nil {
-			return r, err
-		}
-	}
 	found, err := d.recoverShards(step)
+	if isRecoveryRefused(err) {
+		err = errors.Join(err, d.unmarkRecovery())
+	}
 	if err != nil {
 		return found.Contents, err
 	}
@@ -111,6 +108,12 @@ func (d *directory) recoverWith(
 		if err != nil || r.id.Cluster == d.desc.Recovering {
 			return err // that was done before
 		}
+		if d.desc.Recovering == 0 {
+			d.desc.Recovering = kv.ClusterID(rand.Uint64() | 1)
+			if err := inOrder(func() error { return step("begin") }, d.describe); err != nil {
+				return err
+			}
+		}
 		return d.makeAlone(e, log, &r, step)
 	})
 	return r, err
@@ -139,9 +142,6 @@ const revisionsSkipped = 1 << 22
 func (d *directory) makeAlone(
 	e engine.Engine, log *raftlog.Log, r *fullContents, step func(name string) error,
 ) error {
-	if len(r.Missing) > 0 && r.Missing[0].ID == kv.SystemShard {
-		return errNoSystemShard
-	}
 	last, err := r.lastRevision(e)
 	if err != nil {
 		return err

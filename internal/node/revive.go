@@ -94,7 +94,7 @@ type orphanage struct {
 func findOrphans(
 	desc *description, e engine.Reader, logs shardLogs, loss Loss,
 ) (o orphanage, err error) {
-	if desc.Recovering != 0 {
+	if desc.isRecovering(e, logs) {
 		return o, kv.Invalid("data: the recovery of %s as a cluster of its own is not finished; "+
 			"run it again, without --lost", desc.Name)
 	}
