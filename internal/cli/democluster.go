@@ -27,7 +27,7 @@ func startDemo(configs []instanceConfig) (*demoCluster, error) {
 	}
 	c := &demoCluster{}
 	for i := range configs {
-		started, err := startInstance(configs[i], listeners[i])
+		started, err := startInstance(context.Background(), configs[i], listeners[i])
 		if err != nil {
 			return nil, errors.Join(err, closeAll(listeners[i+1:]), c.stop())
 		}

@@ -90,14 +90,16 @@ func listenFor(flag, address string) (net.Listener, error) {
 }
 
 // startInstance starts a node and serves its clients on listener, which it
-// owns from then on.
-func startInstance(c instanceConfig, listener net.Listener) (*instance, error) {
+// owns from then on. ctx ends the attempts to join a cluster.
+func startInstance(
+	ctx context.Context, c instanceConfig, listener net.Listener,
+) (*instance, error) {
 	registry := prometheus.NewRegistry()
 	i := &instance{failed: make(chan error, 1)}
 	i.ctx, i.cancel = context.WithCancel(context.Background())
 	err := i.speakTLS(&c, registry)
 	if err == nil {
-		i.node, err = node.Start(c.node)
+		i.node, err = node.StartContext(ctx, c.node)
 	}
 	if err != nil {
 		i.cancel()

@@ -25,7 +25,7 @@ func TestNodeAdmin(t *testing.T) {
 		t.Fatal(err)
 	}
 	member := node.Member{Name: "n1", Peer: "127.0.0.1:" + peer}
-	i, err := startInstance(instanceConfig{node: node.Config{
+	i, err := startInstance(t.Context(), instanceConfig{node: node.Config{
 		Name: member.Name, Listen: member.Peer, AdvertiseClient: listener.Addr().String(),
 		Cluster:    node.Cluster{Members: []node.Member{member}, Shards: 1, Replicas: 3},
 		Durability: node.DurabilityMemory, Version: "test", Limits: kv.DefaultLimits,

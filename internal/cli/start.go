@@ -123,12 +123,16 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 	relaxTimers()
 	systemd := newSystemd(os.Getenv, describeAddresses(&config))
 	defer systemd.start()()
-	i, err := startInstance(config, listener)
+	say := s.announcer(log, logger)
+	i, err := startInstance(cmd.Context(), config, listener)
+	if errors.Is(err, errInterrupted) {
+		say("stopped", "")
+		return nil
+	}
 	if err != nil {
 		return adviseRebuild(err, config.node.Dir)
 	}
 	systemd.setNode(i.node)
-	say := s.announcer(log, logger)
 	err = i.waitReady(cmd.Context(), func(waiting string) { say("waiting", waiting) })
 	if err == nil {
 		say("ready", describeAddresses(&config))

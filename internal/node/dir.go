@@ -72,34 +72,42 @@ type directory struct {
 	desc description
 }
 
-// openDirectory locks the directory and checks that it belongs to this node, or
-// initializes a new one. It changes nothing in a directory that it refuses.
-func openDirectory(c Config, joined *transport.Joined) (*directory, error) {
+// openDirectory locks the directory and checks that it belongs to this node. It changes
+// nothing in a directory that it refuses. A new one needs a call of initialize.
+func openDirectory(c Config) (d *directory, isNew bool, err error) {
 	fresh := describeNew(c, c.Cluster.id())
-	if joined != nil {
-		fresh.Format, fresh.Cluster, fresh.Node = formatNodes, joined.Cluster, joined.Node
-	}
 	if c.Durability == DurabilityMemory {
-		return &directory{path: "memory", fs: vfs.NewMem(), desc: fresh}, nil
+		return &directory{path: "memory", fs: vfs.NewMem(), desc: fresh}, true, nil
+	}
+	if err := unmarkRefusedRecovery(c.hooks.fs, c.Dir); err != nil {
+		return nil, false, err
 	}
 	found, err := readOwnDescription(c)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	d := &directory{path: c.Dir, fs: c.hooks.fs, desc: fresh}
+	d = &directory{path: c.Dir, fs: c.hooks.fs, desc: fresh}
 	if found != nil {
 		d.desc = *found
 	}
 	if err := d.prepare(c.Logger); err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	if found == nil {
-		err = d.describe()
+	return d, found == nil, nil
+}
+
+// initialize describes a new directory. joined is nil if its node founds a cluster.
+func (d *directory) initialize(joined *transport.Joined) error {
+	if joined != nil {
+		d.desc.Format, d.desc.Cluster, d.desc.Node = formatNodes, joined.Cluster, joined.Node
 	}
-	if err != nil {
-		return nil, errors.Join(explainOpen(d.path, err), d.Close())
+	if d.lock == nil {
+		return nil // in memory
 	}
-	return d, nil
+	if err := d.describe(); err != nil {
+		return explainOpen(d.path, err)
+	}
+	return nil
 }
 
 // describeNew describes a new directory of c's node.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,47 +26,66 @@ const (
 	foundingPause = 2 * time.Second
 )
 
-// joinCluster asks a member of the cluster for a node ID and the map, if c has a new
-// directory and is to join. Otherwise it returns nil.
-func joinCluster(c Config) (*transport.Joined, error) {
-	if len(c.Cluster.Join) == 0 {
+// openAndJoin opens the directory. If that is new, the node joins a cluster or founds one;
+// joined is nil unless it has joined. The directory comes first: a node that fails on it
+// must not have become a member.
+func openAndJoin(
+	ctx context.Context, c Config,
+) (dir *directory, joined *transport.Joined, err error) {
+	dir, isNew, err := openDirectory(c)
+	if err != nil || !isNew {
+		return dir, nil, err
+	}
+	if joined, err = joinCluster(ctx, c); err == nil {
+		err = dir.initialize(joined)
+	}
+	if err != nil {
+		return nil, nil, errors.Join(err, dir.Close())
+	}
+	return dir, joined, nil
+}
+
+// joinCluster asks a member of the cluster for a node ID and the map. It returns nil if
+// the node is to found a cluster.
+func joinCluster(ctx context.Context, c Config) (*transport.Joined, error) {
+	switch {
+	case len(c.Cluster.Join) == 0:
 		return nil, nil
+	case c.Cluster.MayFound:
+		return findCluster(ctx, c)
 	}
-	if c.Durability != DurabilityMemory {
-		if found, err := readOwnDescription(c); found != nil || err != nil {
-			return nil, err
-		}
-	}
-	if c.Cluster.MayFound {
-		return findCluster(c), nil
-	}
-	return askToJoin(c)
+	return askToJoin(ctx, c)
 }
 
 // findCluster returns the answer of a member, or nil if the cluster does not seem to
 // exist. Members answer only once their role is decided, and founders decide only after
 // they have met (package member). So no founder is taken for a node that lost its
 // directory.
-func findCluster(c Config) *transport.Joined {
-	for begin := time.Now(); ; time.Sleep(joinPause) {
+func findCluster(ctx context.Context, c Config) (*transport.Joined, error) {
+	for begin := time.Now(); ; {
 		// Without a timeout: a silent member must not keep the node from asking the
 		// others.
-		joined, err := askMembers(context.Background(), c)
+		joined, err := askMembers(ctx, c)
 		if err == nil {
 			c.Logger.Info("the cluster exists already, and the node joins it",
 				"cluster", joined.Cluster.String(), "id", uint64(joined.Node))
-			return joined
+			return joined, nil
 		}
-		if time.Since(begin) > foundingPause {
-			return nil
+		if ctx.Err() != nil || time.Since(begin) > foundingPause {
+			return nil, context.Cause(ctx)
+		}
+		select {
+		case <-time.After(joinPause):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
 		}
 	}
 }
 
 // askToJoin asks until a member lets the node join. Members may refuse while they have
 // no leader.
-func askToJoin(c Config) (*transport.Joined, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), joinLifetime)
+func askToJoin(starting context.Context, c Config) (*transport.Joined, error) {
+	ctx, cancel := context.WithTimeout(starting, joinLifetime)
 	defer cancel()
 	refusedSince := time.Time{}
 	for told := ""; ; {
@@ -74,6 +94,9 @@ func askToJoin(c Config) (*transport.Joined, error) {
 			c.Logger.Info("joins a cluster", "cluster", joined.Cluster.String(),
 				"id", uint64(joined.Node))
 			return joined, nil
+		}
+		if starting.Err() != nil {
+			return nil, context.Cause(starting)
 		}
 		if !errors.Is(err, transport.ErrJoinRefused) {
 			refusedSince = time.Time{}
@@ -89,7 +112,7 @@ func askToJoin(c Config) (*transport.Joined, error) {
 		select {
 		case <-time.After(joinPause):
 		case <-ctx.Done():
-			return nil, kv.Invalid("join: %v", err)
+			return nil, cmp.Or(context.Cause(starting), kv.Invalid("join: %v", err))
 		}
 	}
 }
@@ -112,7 +135,7 @@ func askMembers(ctx context.Context, c Config) (*transport.Joined, error) {
 
 // loadMap loads the newest map from the directory, or uses the one that the node got
 // when it joined.
-func (r *resources) loadMap(joined *transport.Joined) error {
+func (r *resources) loadMap(ctx context.Context, joined *transport.Joined) error {
 	if joined != nil {
 		m, err := placement.DecodeMap(joined.Map)
 		if err != nil {
@@ -139,7 +162,7 @@ func (r *resources) loadMap(joined *transport.Joined) error {
 		return kv.Invalid("data: %s is that of a node that had not finished to join; start it "+
 			"with --join again", r.dir.path)
 	}
-	joined, err = askToJoin(r.cfg)
+	joined, err = askToJoin(ctx, r.cfg)
 	switch {
 	case err != nil:
 		return err
@@ -147,7 +170,7 @@ func (r *resources) loadMap(joined *transport.Joined) error {
 		return kv.Invalid("data: %s is that of another node, which had not finished to join; "+
 			"remove the directory", r.dir.path)
 	}
-	return r.loadMap(joined)
+	return r.loadMap(ctx, joined)
 }
 
 // keepMap stores a map that lists the nodes, durably: after a restart the node needs it

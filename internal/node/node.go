@@ -44,7 +44,11 @@ type Node struct {
 // Start opens the directory, binds the peer address and joins the cluster. It returns
 // while the cluster still forms: Status tells when the node is ready. It refuses an
 // invalid cfg, directory or address before it changes anything.
-func Start(cfg Config) (*Node, error) {
+func Start(cfg Config) (*Node, error) { return StartContext(context.Background(), cfg) }
+
+// StartContext is Start. If ctx ends while the node asks to join a cluster, it returns the
+// cause. ctx has no effect on a node that has started.
+func StartContext(ctx context.Context, cfg Config) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -56,16 +60,7 @@ func Start(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cfg.Durability != DurabilityMemory {
-		if err := unmarkRefusedRecovery(cfg.hooks.fs, cfg.Dir); err != nil {
-			return nil, err
-		}
-	}
-	joined, err := joinCluster(cfg)
-	if err != nil {
-		return nil, err
-	}
-	dir, err := openDirectory(cfg, joined)
+	dir, joined, err := openAndJoin(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +76,7 @@ func Start(cfg Config) (*Node, error) {
 	})
 	opened := make(chan error, 1)
 	go func() {
-		err := n.open(joined)
+		err := n.open(ctx, joined)
 		if err != nil {
 			err = errors.Join(explainOpen(cfg.Dir, err), n.close())
 		}
@@ -154,14 +149,14 @@ func probe(address string) error {
 }
 
 // open builds the node from the bottom up.
-func (n *Node) open(joined *transport.Joined) error {
+func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	if err := n.dir.complete(); err != nil {
 		return err
 	}
 	if err := n.openStorage(); err != nil {
 		return err
 	}
-	if err := n.loadMap(joined); err != nil {
+	if err := n.loadMap(ctx, joined); err != nil {
 		return err
 	}
 	if err := n.membership.open(); err != nil {

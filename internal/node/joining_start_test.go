@@ -1,0 +1,62 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+func TestFailedDirectoryLeavesNoMember(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, 1, DurabilityOS)
+	c.awaitAll()
+	dir := filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(filepath.Join(t.TempDir(), "not", "there"), dir); err != nil {
+		t.Fatal(err)
+	}
+	_, err := Start(Config{
+		Name: "n2", Dir: dir, Listen: freeAddr(t),
+		Cluster: Cluster{Join: []string{c.configs[0].Listen}},
+	})
+	if err == nil {
+		t.Fatal("it starts")
+	}
+	if nodes := c.status(0).Nodes; len(nodes) != 1 {
+		t.Errorf("after %q the nodes are %+v", err, nodes)
+	}
+}
+
+// A node that is told to stop while it asks to join does so, and founds no cluster.
+func TestStartEndsWithItsContext(t *testing.T) {
+	t.Parallel()
+	for _, mayFound := range []bool{false, true} {
+		silent, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer silent.Close()
+		ctx, cancel := context.WithCancelCause(t.Context())
+		signal := errors.New("a signal")
+		go func() {
+			if conn, err := silent.Accept(); err == nil {
+				_ = conn.Close()
+			}
+			cancel(signal)
+		}()
+		cfg := Config{
+			Name: "n2", Dir: t.TempDir(), Listen: freeAddr(t),
+			Cluster: Cluster{Join: []string{silent.Addr().String()}, MayFound: mayFound},
+		}
+		if _, err := StartContext(ctx, cfg); !errors.Is(err, signal) {
+			t.Fatalf("may found %v: %v", mayFound, err)
+		}
+		if desc, err := readDescription(vfs.Default, cfg.Dir); desc != nil || err != nil {
+			t.Errorf("may found %v: it leaves %+v, %v", mayFound, desc, err)
+		}
+	}
+}
