@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -58,5 +59,42 @@ func TestStartEndsWithItsContext(t *testing.T) {
 		if desc, err := readDescription(vfs.Default, cfg.Dir); desc != nil || err != nil {
 			t.Errorf("may found %v: it leaves %+v, %v", mayFound, desc, err)
 		}
+	}
+}
+
+func TestDirectoryOfAnotherClusterDoesNotJoin(t *testing.T) {
+	t.Parallel()
+	other, c := newTestCluster(t, 1, 1, DurabilityOS), newTestCluster(t, 1, 1, DurabilityOS)
+	other.awaitAll()
+	c.awaitAll()
+	c.put(0, "a", "own")
+	c.stop(0)
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	harmless := []string{silent.Addr().String(), freeAddr(t), c.configs[0].Listen}
+
+	c.configs[0].Cluster.Join = append(harmless, other.configs[0].Listen)
+	var text string
+	if c.nodes[0], err = Start(c.configs[0]); err != nil {
+		text = err.Error()
+	} else { // on a busy machine
+		text = awaitFailure(t, c.nodes[0])
+		c.stop(0)
+	}
+	if !strings.Contains(text, "holds a cluster of its own") {
+		t.Errorf("it ends with %q", text)
+	}
+	if nodes := other.status(0).Nodes; len(nodes) != 1 {
+		t.Errorf("the other cluster has the nodes %+v", nodes)
+	}
+
+	c.configs[0].Cluster.Join = harmless
+	c.start(0)
+	c.awaitAll()
+	if got := c.get(0, "a"); got != "own" {
+		t.Errorf("a is %q", got)
 	}
 }

@@ -153,6 +153,9 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	if err := n.dir.complete(); err != nil {
 		return err
 	}
+	if err := n.refuseOtherCluster(); err != nil {
+		return err
+	}
 	if err := n.openStorage(); err != nil {
 		return err
 	}

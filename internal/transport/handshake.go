@@ -98,6 +98,8 @@ func (t *Transport) acceptHandshake(c *conn) (wire.Hello, error) {
 	case err != nil:
 	case hello.Purpose == wire.ForJoin:
 		err = t.serveJoin(c, &hello)
+	case hello.Purpose == wire.ForCluster:
+		return hello, t.tellCluster(c)
 	default:
 		err = t.checkHello(&hello)
 	}

@@ -42,13 +42,36 @@ func (atClientPort) Is(target error) bool { return target == ErrJoinRefused }
 
 // AskToJoin asks the member at an address whether opts.Self may join its cluster. It
 // needs only Self and TLS of opts.
-func AskToJoin(ctx context.Context, opts Options, address string) (*Joined, error) {
+func AskToJoin(ctx context.Context, opts Options, address string) (joined *Joined, err error) {
+	err = askOnce(ctx, opts, address, wire.ForJoin, func(t *Transport, c *conn) (err error) {
+		joined, err = t.readJoined(c)
+		return err
+	})
+	return joined, err
+}
+
+// AskForCluster returns the cluster of the node at an address, and changes nothing there.
+// It needs only Self and TLS of opts. Nodes of earlier versions refuse it.
+func AskForCluster(ctx context.Context, opts Options, address string) (kv.ClusterID, error) {
+	var answer wire.Hello
+	err := askOnce(ctx, opts, address, wire.ForCluster, func(t *Transport, c *conn) (err error) {
+		answer, err = t.readHello(c)
+		return err
+	})
+	return answer.Cluster, err
+}
+
+// askOnce sends a hello to a node that need not be a peer, and has read take the answer.
+func askOnce(
+	ctx context.Context, opts Options, address string, purpose wire.Purpose,
+	read func(*Transport, *conn) error,
+) error {
 	opts = opts.withDefaults()
 	ctx, cancel := context.WithTimeout(ctx, opts.Timing.Handshake+joinTimeout)
 	defer cancel()
 	raw, err := opts.network.dial(ctx, address)
 	if err != nil {
-		return nil, withoutAddresses(err)
+		return withoutAddresses(err)
 	}
 	c := newConn(raw, &opts)
 	defer c.close()
@@ -57,16 +80,20 @@ func AskToJoin(ctx context.Context, opts Options, address string) (*Joined, erro
 	if opts.TLS != nil {
 		secure := func(raw net.Conn) *tls.Conn { return opts.TLS.Client(raw, address) }
 		if err := c.startTLS(secure); err != nil {
-			return nil, c.failBecause(err)
+			return c.failBecause(err)
 		}
 	}
-	if err := c.write(t.helloFrame(wire.Hello{Purpose: wire.ForJoin})); err != nil {
-		return nil, err
+	if err := c.write(t.helloFrame(wire.Hello{Purpose: purpose})); err != nil {
+		return err
 	}
+	return read(t, c)
+}
+
+func (t *Transport) readJoined(c *conn) (*Joined, error) {
 	if c.firstBytes() == responsePrefix {
 		return nil, atClientPort{}
 	}
-	kind, payload, err := readFrame(c.in, opts.Limits.FrameBytesMax)
+	kind, payload, err := readFrame(c.in, t.opts.Limits.FrameBytesMax)
 	switch {
 	case err != nil:
 		return nil, c.failBecause(err)
@@ -105,3 +132,12 @@ func (t *Transport) serveJoin(c *conn, hello *wire.Hello) error {
 
 // errJoinServed ends the connection after a new node has got its answer.
 var errJoinServed = errors.New("it was told how to join")
+
+// tellCluster answers a hello ForCluster. It always returns an error, which ends the
+// connection.
+func (t *Transport) tellCluster(c *conn) error {
+	if err := c.write(t.helloFrame(wire.Hello{Purpose: wire.ForCluster})); err != nil {
+		return err
+	}
+	return errors.New("it was told the cluster")
+}

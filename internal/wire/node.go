@@ -40,6 +40,8 @@ const (
 	ForRelay Purpose = 3
 	// ForJoin: the dialer belongs to no cluster yet, and asks how to join this one.
 	ForJoin Purpose = 4
+	// ForCluster: the dialer only asks which cluster the receiver belongs to.
+	ForCluster Purpose = 5
 )
 
 // Formats is the range of data formats, both ends included, that a node accepts from
