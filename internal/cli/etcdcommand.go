@@ -186,13 +186,14 @@ func (s *startCommand) joinExisting(c *node.Config) error {
 	if !s.mustExist {
 		return nil
 	}
-	if _, err := os.Stat(filepath.Join(c.Dir, "node.json")); err == nil {
-		return nil
-	}
 	for _, m := range c.Cluster.Members {
 		if m.Name != c.Name {
 			c.Cluster.Join = append(c.Cluster.Join, m.Peer)
 		}
+	}
+	// A node with a directory needs the addresses, too, if it was killed while it joined.
+	if _, err := os.Stat(filepath.Join(c.Dir, "node.json")); err == nil {
+		return nil
 	}
 	c.Cluster.Members = nil
 	if len(c.Cluster.Join) == 0 {
