@@ -72,7 +72,8 @@ var otherNames = foldedNames(map[string]suggestion{
 	"cacert":                      {setting: "client-ca-file"},
 
 	"initial-cluster-state": {
-		instead: "a node finds out by itself whether its cluster is new; leave it out",
+		instead: "for new, leave it out; for existing, give --join the peer address of a " +
+			"member, or run miruvor etcd, which takes etcd's flags",
 	},
 	"client-transport-security": {instead: "write cert-file, key-file and client-ca-file"},
 	"peer-transport-security": {
