@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -107,33 +108,88 @@ func (m *shardMove) awaitTurn(cmd *cobra.Command, move kv.ShardMove) (warning st
 	return warning, cmp.Or(err, refusal)
 }
 
-// await waits until the copy has moved.
+// await waits until the copy has moved, or the move is called off.
 func (m *shardMove) await(cmd *cobra.Command, moved kvjson.ShardMove, from, to kv.NodeID) error {
+	watch := moveWatch{moved: moved, from: from, to: to}
 	state := fmt.Sprintf("shard %d is moving", uint32(moved.ID))
-	return m.userCommand.await(cmd, m.endpoints, state,
+	var calledOff error
+	err := m.userCommand.await(cmd, m.endpoints, state,
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			view, err := client.Cluster(ctx)
 			if err != nil {
 				return false, "", err
 			}
-			shards := view.Shards
-			i := slices.IndexFunc(shards, func(s overview.Shard) bool { return s.ID == moved.ID })
-			if i < 0 {
-				return false, "no node tells of it", nil
+			reason := watch.waitsFor(&view)
+			if reason != "" {
+				calledOff = watch.calledOff(&view, time.Now())
 			}
-			has := func(node kv.NodeID) int {
-				return slices.IndexFunc(shards[i].Replicas, func(r overview.Replica) bool {
-					return r.Node == node
-				})
-			}
-			switch at := has(to); {
-			case !view.HasLeadersList(&shards[i]):
-				return false, "it has no leader that answers", nil
-			case at < 0 || shards[i].Replicas[at].Learner:
-				return false, moved.To + " has no full copy yet", nil
-			case has(from) >= 0:
-				return false, moved.From + " still has its copy", nil
-			}
-			return true, "", nil
+			return reason == "" || calledOff != nil, reason, nil
 		})
+	return cmp.Or(err, calledOff)
+}
+
+// moveWatch follows a move through views of the cluster.
+type moveWatch struct {
+	moved    kvjson.ShardMove
+	from, to kv.NodeID
+	// doubtedSince is the time since which all views say that the move is called off, zero
+	// if the last one does not.
+	doubtedSince time.Time
+}
+
+// oldMapMax is how long a node may answer by an old shard map, in which a node is still
+// drained or a shard not yet split.
+const oldMapMax = 5 * time.Second
+
+func (w *moveWatch) shard(view *overview.View) *overview.Shard {
+	i := slices.IndexFunc(view.Shards, func(s overview.Shard) bool { return s.ID == w.moved.ID })
+	if i < 0 {
+		return nil
+	}
+	return &view.Shards[i]
+}
+
+// waitsFor returns what the move waits for, "" if it is complete.
+func (w *moveWatch) waitsFor(view *overview.View) string {
+	s := w.shard(view)
+	if s == nil {
+		return "no node tells of it"
+	}
+	has := func(node kv.NodeID) int {
+		return slices.IndexFunc(s.Replicas, func(r overview.Replica) bool { return r.Node == node })
+	}
+	switch at := has(w.to); {
+	case !view.HasLeadersList(s):
+		return "it has no leader that answers"
+	case at < 0 || s.Replicas[at].Learner:
+		return w.moved.To + " has no full copy yet"
+	case has(w.from) >= 0:
+		return w.moved.From + " still has its copy"
+	}
+	return ""
+}
+
+// calledOff returns why an incomplete move will not be completed, nil if it may be.
+func (w *moveWatch) calledOff(view *overview.View, now time.Time) error {
+	why, certain := "", false
+	switch target := view.Node(w.to); {
+	case target == nil || target.Leaving:
+		why, certain = w.moved.To+" was removed from the cluster", true
+	case target.Lost:
+		why, certain = w.moved.To+" is lost, and other nodes get its copies", true
+	case target.Drained:
+		why = w.moved.To + " was drained"
+	case w.shard(view) == nil && view.IsWhole():
+		why = "it was merged into another shard"
+	default:
+		w.doubtedSince = time.Time{}
+		return nil
+	}
+	if w.doubtedSince.IsZero() {
+		w.doubtedSince = now
+	}
+	if !certain && now.Sub(w.doubtedSince) < oldMapMax {
+		return nil
+	}
+	return fmt.Errorf("the move of shard %d is called off: %s", uint32(w.moved.ID), why)
 }
