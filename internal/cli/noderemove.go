@@ -26,7 +26,8 @@ func newNodeRemove() *cobra.Command {
 		Short: "Remove a node for good",
 		Long: `Remove a node for good. NAME may be its id, too. Other nodes take over its shards,
 and then it stops by itself: do not stop it before. A node that is lost can be removed, too.
-Several nodes are removed one after the other.
+With --wait, several nodes are removed one after the other. Without it, all begin to leave
+at once.
 
 The node can't come back with its data directory. To have it join again, remove the
 directory and start the node with --join.`,
@@ -123,8 +124,12 @@ func (r *nodeRemoval) checkNames(cmd *cobra.Command, names []string) error {
 func (r *nodeRemoval) remove(cmd *cobra.Command, name string) error {
 	remove := func(ctx context.Context, client *httpclient.Client) (kv.NodeStatus, error) {
 		n, others, err := removeNode(ctx, client, name)
-		if err == nil && r.wait {
-			err = r.await(cmd, n, r.witnesses(&n, others))
+		if err != nil {
+			return n, err
+		}
+		r.endpoints = r.witnesses(&n, others) // for the next node, too: n may be the endpoint
+		if r.wait {
+			err = r.await(cmd, n)
 		}
 		return n, err
 	}
@@ -167,12 +172,18 @@ func (r *nodeRemoval) witnesses(n *kv.NodeStatus, others []string) []string {
 		return strings.TrimPrefix(endpoint, "http://") == strings.TrimPrefix(n.Client, "http://")
 	}
 	given := slices.DeleteFunc(slices.Clone(r.endpoints), isLeaving)
-	return slices.Concat(given, others, r.endpoints)
+	var list []string
+	for _, endpoint := range slices.Concat(given, others, r.endpoints) {
+		if !slices.Contains(list, endpoint) {
+			list = append(list, endpoint)
+		}
+	}
+	return list
 }
 
 // await waits until a node has left, and shows the progress.
-func (r *nodeRemoval) await(cmd *cobra.Command, n kv.NodeStatus, endpoints []string) error {
-	return r.userCommand.await(cmd, endpoints, n.Name+" is leaving",
+func (r *nodeRemoval) await(cmd *cobra.Command, n kv.NodeStatus) error {
+	return r.userCommand.await(cmd, r.endpoints, n.Name+" is leaving",
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			return r.look(ctx, client, n.ID)
 		})
