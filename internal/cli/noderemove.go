@@ -54,25 +54,27 @@ same name, it takes the place of OLD by itself.`,
 		Example: "  miruvor node replace n3 n4 --wait",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := r.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
-				return checkSuccessor(ctx, client, args[0], args[1])
+				return r.checkSuccessor(ctx, client, args[0], args[1])
 			})
 			if err != nil {
 				return err
 			}
-			return r.remove(cmd, args[0])
+			return r.run(cmd, args[:1])
 		},
 	}, 2)
 	cmd.Flags().BoolVar(&r.wait, "wait", false,
 		"return when OLD has left, and tell meanwhile what it\nwaits for")
+	cmd.Flags().BoolVar(&r.ifExists, "if-exists", false,
+		"it is no error if the cluster has no node OLD")
 	return cmd
 }
 
 // checkSuccessor refuses to replace a node by one that can't take over shards.
-func checkSuccessor(
+func (r *nodeRemoval) checkSuccessor(
 	ctx context.Context, client *httpclient.Client, before, after string,
 ) error {
 	old, err := client.Node(ctx, before)
-	if err != nil {
+	if err != nil && !r.mayMiss(err) {
 		return err
 	}
 	n, err := client.Node(ctx, after)
