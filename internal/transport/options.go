@@ -96,6 +96,10 @@ type Timing struct {
 	// StableAfter is how long a direct connection has to last to be counted as stable;
 	// see breaksMax. Default 30 s.
 	StableAfter time.Duration
+	// SnapshotStall is how long the receiver of a snapshot may take to read a frame,
+	// although it is alive. After the last one it has that time, and a second for each
+	// installBytesMin, to answer. Default 2 min.
+	SnapshotStall time.Duration
 }
 
 // Pair is a key and its value in a snapshot.
@@ -150,6 +154,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.Timing.DirectDial, time.Second)
 	setDefault(&o.Timing.DirectRetry, 2*time.Second)
 	setDefault(&o.Timing.StableAfter, 30*time.Second)
+	setDefault(&o.Timing.SnapshotStall, 2*time.Minute)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -177,7 +182,7 @@ func (o *Options) validate() error {
 	case smallest < 1:
 		return kv.Invalid("a transport limit is %d, each must be at least 1", smallest)
 	case min(t.Idle, t.Handshake, t.RetryMin, t.DirectDial, t.DirectRetry, t.StableAfter) <= 0 ||
-		t.RetryMax < t.RetryMin:
+		t.SnapshotStall <= 0 || t.RetryMax < t.RetryMin:
 		return kv.Invalid("transport timing %+v must be positive and in order", t)
 	case t.Dead < 3*t.Idle:
 		return kv.Invalid("dead time %v must be at least three times the idle time %v",

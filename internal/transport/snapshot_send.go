@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"sync"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -14,8 +15,9 @@ import (
 // SendSnapshot streams a snapshot to a node, on a separate connection, as fast as the
 // receiver reads it. It blocks until the receiver has confirmed that it stored
 // everything, and then returns nil. Otherwise it returns the receiver's error, an error
-// from among the pairs, or the cause of ctx. It does not use pairs afterwards. Close
-// makes it fail, but can't interrupt pairs.
+// from among the pairs, or the cause of ctx. It also fails if the node is no longer a
+// peer, or makes no progress (Timing.SnapshotStall). It does not use pairs afterwards.
+// Close makes it fail, but can't interrupt pairs.
 func (t *Transport) SendSnapshot(
 	ctx context.Context, to kv.NodeID, header wire.SnapshotHeader, pairs iter.Seq2[Pair, error],
 ) error {
@@ -42,6 +44,7 @@ func (t *Transport) sendSnapshot(
 	}
 	defer t.release(c)
 	defer context.AfterFunc(ctx, c.close)()
+	defer context.AfterFunc(p.ctx, c.close)()
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer c.close()
@@ -57,6 +60,8 @@ type snapshotSender struct {
 	limits Limits
 	tally  tally
 	chunk  []byte
+	// sentBytes counts the bytes of all frames.
+	sentBytes int64
 	// result gets the receiver's answer, or the error of the connection.
 	result chan error
 }
@@ -66,7 +71,7 @@ var errResult = errors.New("the receiver has answered")
 
 func (s *snapshotSender) send(header wire.SnapshotHeader, pairs iter.Seq2[Pair, error]) error {
 	frame := wire.AppendSnapshotHeader(beginFrame(nil), &header)
-	if err := s.conn.write(sealFrame(frame, frameSnapshotHeader)); err != nil {
+	if err := s.write(sealFrame(frame, frameSnapshotHeader)); err != nil {
 		return <-s.result
 	}
 	switch err := s.sendPairs(pairs); {
@@ -78,10 +83,31 @@ func (s *snapshotSender) send(header wire.SnapshotHeader, pairs iter.Seq2[Pair, 
 		return errors.New("the receiver confirmed the snapshot before its end")
 	default:
 		text := err.Error()
-		_ = s.conn.write(newFrame(frameSnapshotAbort, text[:min(len(text), refusalBytesMax)]))
+		_ = s.write(newFrame(frameSnapshotAbort, text[:min(len(text), refusalBytesMax)]))
 		return err
 	}
+	install := time.Duration(s.sentBytes/installBytesMin) * time.Second
+	defer s.failAfter(s.conn.timing.SnapshotStall + install)()
 	return <-s.result
+}
+
+// installBytesMin is the bytes a second that the slowest receiver installs after the end
+// of a snapshot.
+const installBytesMin = 1 << 20
+
+var errStalled = errors.New("the receiver makes no progress; its disk may hang")
+
+// write sends a frame. The connection has no deadline for writes, because its empty
+// frames are not read while the receiver installs the snapshot.
+func (s *snapshotSender) write(frame []byte) error {
+	defer s.failAfter(s.conn.timing.SnapshotStall)()
+	s.sentBytes += int64(len(frame))
+	return s.conn.write(frame)
+}
+
+// failAfter ends the snapshot after d, unless stop is called before.
+func (s *snapshotSender) failAfter(d time.Duration) (stop func() bool) {
+	return time.AfterFunc(d, func() { s.conn.fail(errStalled) }).Stop
 }
 
 // sendPairs writes all pairs and the frameSnapshotEnd.
@@ -98,7 +124,7 @@ func (s *snapshotSender) sendPairs(pairs iter.Seq2[Pair, error]) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	return s.conn.write(s.tally.frame())
+	return s.write(s.tally.frame())
 }
 
 func (s *snapshotSender) add(p Pair) error {
@@ -123,7 +149,7 @@ func (s *snapshotSender) flush() error {
 		return errResult
 	}
 	if len(s.chunk) > frameHeaderBytes {
-		if err := s.conn.write(sealFrame(s.chunk, frameSnapshotChunk)); err != nil {
+		if err := s.write(sealFrame(s.chunk, frameSnapshotChunk)); err != nil {
 			return err
 		}
 	}

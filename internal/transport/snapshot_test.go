@@ -223,6 +223,59 @@ func TestSnapshotMayBeSlow(t *testing.T) {
 	})
 }
 
+// A receiver whose disk hangs still sends empty frames.
+func TestSnapshotToHungNodeFails(t *testing.T) {
+	for _, readsAll := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			a := hungReceiver(t, readsAll, time.Hour)
+			began := time.Now()
+			mustFail(t, sendPairs(t, a, numberedPairs(5000)), "makes no progress")
+			if took := time.Since(began); took > 3*time.Minute {
+				t.Errorf("it took %v", took)
+			}
+		})
+	}
+}
+
+func TestLargeSnapshotMayTakeLongToInstall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := hungReceiver(t, true, 2*time.Minute+20*second)
+		if err := sendPairs(t, a, numberedPairs(120_000)); err != nil { // 30 MiB
+			t.Error(err)
+		}
+	})
+}
+
+func TestSnapshotToRemovedNodeFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := hungReceiver(t, false, time.Hour)
+		time.AfterFunc(second, func() { a.SetPeers(nil) })
+		began := time.Now()
+		err := sendPairs(t, a, numberedPairs(5000))
+		if err == nil || time.Since(began) > 2*second {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}
+
+// hungReceiver returns a sender whose receiver pauses, before it reads a snapshot or after.
+func hungReceiver(t *testing.T, readsAll bool, pause time.Duration) *Transport {
+	there := &recorder{}
+	there.snapshot = func(_ kv.NodeID, _ wire.SnapshotHeader, p stream) error {
+		if readsAll {
+			for range p {
+			}
+		}
+		select {
+		case <-time.After(pause):
+		case <-t.Context().Done():
+		}
+		return nil
+	}
+	a, _ := snapshotPair(t, newPipes(), there)
+	return a
+}
+
 func TestSnapshotToDeadNodeFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, count := newPipes(), 0
