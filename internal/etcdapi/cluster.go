@@ -43,11 +43,15 @@ func (s *clusterServer) members(ctx context.Context) ([]*pb.Member, error) {
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
+	return s.membersOf(status.Nodes), nil
+}
+
+func (s *clusterServer) membersOf(nodes []kv.NodeStatus) []*pb.Member {
 	var members []*pb.Member
-	for i := range status.Nodes {
-		members = append(members, s.member(&status.Nodes[i]))
+	for i := range nodes {
+		members = append(members, s.member(&nodes[i]))
 	}
-	return members, nil
+	return members
 }
 
 // member converts a node. The client address of a node that was never reached is

@@ -149,36 +149,36 @@ func (s *clusterServer) MemberUpdate(
 	return &pb.MemberUpdateResponse{Header: s.api.header(0), Members: members}, nil
 }
 
-// promotions has the learners that a client asked this node to promote. kubeadm asks
-// again until it succeeds, so one call has to succeed once the learner has its vote.
+// promotions decides which calls of MemberPromote succeed at this node. A learner gets its
+// vote by itself, often before the first call, and the cluster keeps no record of calls.
 type promotions struct {
-	mu    sync.Mutex
-	asked map[uint64]bool
+	mu sync.Mutex
+	// told has the members that a client asked this node to promote, and whether a call has
+	// succeeded since.
+	told map[kv.NodeID]bool
 }
 
-// ask records a request to promote a learner.
-func (p *promotions) ask(id uint64) {
+// promote returns the answer to a call. It is nil once for a member that was a learner.
+func (p *promotions) promote(n *kv.NodeStatus, isLearner bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.asked == nil {
-		p.asked = map[uint64]bool{}
+	told, asked := p.told[n.ID]
+	if !isLearner && (told || !asked && !n.Added) {
+		return rpctypes.ErrGRPCMemberNotLearner
 	}
-	p.asked[id] = true
-}
-
-// done reports whether the promotion of a member was requested, and forgets the
-// request.
-func (p *promotions) done(id uint64) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	asked := p.asked[id]
-	delete(p.asked, id)
-	return asked
+	if p.told == nil {
+		p.told = map[kv.NodeID]bool{}
+	}
+	p.told[n.ID] = !isLearner
+	if isLearner {
+		return rpctypes.ErrGRPCLearnerNotReady
+	}
+	return nil
 }
 
 // MemberPromote never changes anything: a learner gets its vote by itself once it has
 // caught up. Until then the error says that it is not ready, and after that one call
-// succeeds.
+// succeeds at each node.
 func (s *clusterServer) MemberPromote(
 	ctx context.Context, r *pb.MemberPromoteRequest,
 ) (*pb.MemberPromoteResponse, error) {
@@ -188,19 +188,17 @@ func (s *clusterServer) MemberPromote(
 	if err := s.api.requireRoot(ctx, "promote a member"); err != nil {
 		return nil, err
 	}
-	members, err := s.members(ctx)
+	status, err := s.api.store.Status(ctx)
 	if err != nil {
+		return nil, toEtcdError(err)
+	}
+	members := s.membersOf(status.Nodes)
+	i := slices.IndexFunc(members, func(m *pb.Member) bool { return m.ID == r.ID })
+	if i < 0 {
+		return nil, rpctypes.ErrGRPCMemberNotFound
+	}
+	if err := s.promotions.promote(&status.Nodes[i], members[i].IsLearner); err != nil {
 		return nil, err
 	}
-	switch m := find(members, r.ID); {
-	case m == nil:
-		s.promotions.done(r.ID)
-		return nil, rpctypes.ErrGRPCMemberNotFound
-	case m.IsLearner:
-		s.promotions.ask(r.ID)
-		return nil, rpctypes.ErrGRPCLearnerNotReady
-	case s.promotions.done(r.ID):
-		return &pb.MemberPromoteResponse{Header: s.api.header(0), Members: members}, nil
-	}
-	return nil, rpctypes.ErrGRPCMemberNotLearner
+	return &pb.MemberPromoteResponse{Header: s.api.header(0), Members: members}, nil
 }

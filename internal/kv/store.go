@@ -122,6 +122,9 @@ type NodeStatus struct {
 	Joining bool `json:"joining,omitempty"`
 	// HasOthers says that a joining node does have a voter of another shard of keys.
 	HasOthers bool `json:"has_others,omitempty"`
+	// Added says that the node may have joined after the cluster was created. A node that
+	// has joined does not know the founders, and says so of all but the first.
+	Added bool `json:"-"`
 	// Leaving means that the node was removed and still has replicas.
 	Leaving bool `json:"leaving,omitempty"`
 	// Drained means that other nodes take over its replicas, or have done so, and that it

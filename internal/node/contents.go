@@ -161,12 +161,18 @@ func (d *description) nodeNames(m *placement.Map) map[kv.NodeID]string {
 		}
 	}
 	if len(m.Nodes) == 0 {
-		list, _, _ := strings.Cut(strings.TrimPrefix(d.Shape, "nodes"), ",")
-		for i, quoted := range strings.Fields(list) {
+		for i, quoted := range d.founders() {
 			names[kv.NodeID(i+1)] = strings.Trim(quoted, `"`)
 		}
 	}
 	return names
+}
+
+// founders returns the quoted names with which the directory was created, in the order of
+// their IDs. A node that has joined has only its own.
+func (d *description) founders() []string {
+	list, _, _ := strings.Cut(strings.TrimPrefix(d.Shape, "nodes"), ",")
+	return strings.Fields(list)
 }
 
 // newestMap returns the newest shard map in a directory. A node without the system

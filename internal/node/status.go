@@ -75,11 +75,11 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 	n.membership.mu.Lock()
 	defer n.membership.mu.Unlock()
 	var list []kv.NodeStatus
-	m := n.shards.Map()
+	m, founders := n.shards.Map(), len(n.dir.desc.founders())
 	for _, node := range nodesOf(m, n.cfg.Cluster) {
 		st := kv.NodeStatus{
 			ID: node.ID, Name: node.Name, Peer: node.Peer, Joining: joining[node.ID],
-			HasOthers: joining[node.ID] && voting[node.ID],
+			HasOthers: joining[node.ID] && voting[node.ID], Added: int(node.ID) > founders,
 		}
 		if known := m.Node(node.ID); known != nil {
 			st.Leaving = known.State == placement.NodeLeaving
