@@ -147,24 +147,32 @@ func newNodeMove() *cobra.Command {
 		Use:   "move NAME ADDRESS",
 		Short: "Tell the cluster another address of a node",
 		Long: `Tell the cluster at which address the others reach a node. NAME may be its id, too.
-A node that is started with another address tells the others by itself, if it reaches
-one of them.`,
+A node that runs stays at its old address until you restart it with the new one.
+
+A node that is started with another address than the cluster knows tells the others by
+itself, if it reaches one of them.`,
 		Example: "  miruvor node move n4 10.0.1.4:2380",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			to, err := newcomer(args)
 			if err != nil {
 				return err
 			}
+			restart := false
 			move := func(ctx context.Context, client *httpclient.Client) (kv.NodeStatus, error) {
 				n, err := client.Node(ctx, args[0])
 				if err == nil {
 					err = client.MoveNode(ctx, n.ID, to.Peer)
 				}
-				n.Peer = to.Peer
+				restart, n.Peer = n.Connected && n.Peer != to.Peer, to.Peer
 				return n, err
 			}
 			return show(c, cmd, move, func(n kv.NodeStatus) []string {
-				return []string{fmt.Sprintf("%s is at %s", n.Name, n.Peer)}
+				lines := []string{fmt.Sprintf("%s is at %s", n.Name, n.Peer)}
+				if restart {
+					lines = append(lines, "It still runs at its old address: restart it with "+
+						"the new one.")
+				}
+				return lines
 			})
 		},
 	}, 2)

@@ -122,3 +122,57 @@ func TestStatusTellsAddedNodes(t *testing.T) {
 		})
 	}
 }
+
+// As in etcd, the address of a running node is changed first, and then it restarts there.
+// If it starts at another address than the map has, it corrects the map.
+func TestAddressChangesBeforeRestart(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	awaitAnnounced := func(want string) {
+		t.Helper()
+		c.awaitAll()
+		c.await("n3 to be listed at "+want, func() error {
+			got := c.status(0).Nodes[2].Peer
+			if got != want || !c.nodes[2].mapKeeper.announced.Load() {
+				return errors.New("it is at " + got)
+			}
+			return nil
+		})
+	}
+	move := func(address string) {
+		t.Helper()
+		if err := c.nodes[0].MoveNode(t.Context(), 3, address); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitAnnounced(c.configs[2].Listen)
+	address := freeAddr(t)
+	move(address)
+	n := c.nodes[2]
+	if err := errors.Join(n.store.refreshMap(t.Context()),
+		n.mapKeeper.announceAddress(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if got := c.status(2).Nodes[2].Peer; got != address {
+		t.Fatalf("n3 has put %s back", got)
+	}
+	c.put(2, "a", "1")
+	c.await("n3 to store the map", func() error {
+		if desc, err := readDescription(vfs.Default, n.dir.path); err != nil || desc.Node == 0 {
+			return errors.Join(err, errors.New("it has not"))
+		}
+		return nil
+	})
+
+	c.stop(2)
+	c.configs[2].Listen = address
+	c.start(2)
+	awaitAnnounced(address)
+	c.put(2, "a", "2")
+
+	c.stop(2)
+	c.put(0, "a", "3")
+	move(freeAddr(t))
+	c.start(2)
+	awaitAnnounced(address)
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -19,11 +20,14 @@ type mapKeeper struct {
 	*resources
 	membership *membership
 	cluster    clusterControl
+	refreshMap func(context.Context) error
 	rebalancer rebalancer
 	sizes      shardSizes
 	// version is the version of the map that the node follows, storedVersion the
 	// version of the stored map. Only run uses them.
 	version, storedVersion uint64
+	// announced means that the cluster has listed the node's address since the start.
+	announced atomic.Bool
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -188,13 +192,35 @@ func (k *mapKeeper) maintain() {
 	k.finishLeaving(ctx)
 	k.sizes.measure(k.threads.get(), k.engine, &k.cfg, k.log)
 	k.rebalancer.step(ctx)
-	self := k.shards.Map().Node(k.self.ID)
-	if self == nil || self.Peer == k.cfg.AdvertisePeer {
-		return
+	if err := k.announceAddress(ctx); err != nil {
+		k.log.Debug("the cluster may not know the node's address yet", "error", err)
 	}
-	if err := k.cluster.MoveNode(ctx, self.ID, k.cfg.AdvertisePeer); err != nil {
-		k.log.Debug("the cluster does not know the new address yet", "error", err)
+}
+
+// announceAddress writes this node's address into the map, once after the start. If the
+// map has another address later, an administrator is about to restart the node there.
+func (k *mapKeeper) announceAddress(ctx context.Context) error {
+	if k.announced.Load() {
+		return nil
 	}
+	if len(k.shards.Map().Nodes) > 0 {
+		if k.Standing().Leader == 0 {
+			return kv.ErrNoLeader
+		}
+		// The stored map may be from before a change of the address.
+		refreshing, cancel := context.WithTimeout(ctx, maintainPause)
+		defer cancel()
+		if err := k.refreshMap(refreshing); err != nil {
+			return err
+		}
+		if err := k.cluster.MoveNode(ctx, k.self.ID, k.cfg.AdvertisePeer); err != nil {
+			return err
+		}
+	}
+	k.announced.Store(slices.ContainsFunc(k.nodes(), func(n wire.Node) bool {
+		return n.ID == k.self.ID && n.Peer == k.cfg.AdvertisePeer
+	}))
+	return nil
 }
 
 // unknownNodeGrace is how long the leader of the system shard accepts a node that its
