@@ -11,6 +11,7 @@ package kv
 import (
 	"bytes"
 	"fmt"
+	"log/slog"
 )
 
 // Revision orders every write in a cluster. A fresh cluster is at revision 1,
@@ -50,6 +51,10 @@ func (s ShardID) String() string     { return fmt.Sprintf("s%d", uint32(s)) }
 func (n NodeID) String() string      { return fmt.Sprintf("n%d", uint64(n)) }
 func (c ClusterID) String() string   { return fmt.Sprintf("%016x", uint64(c)) }
 func (i Incarnation) String() string { return fmt.Sprintf("%016x", uint64(i)) }
+
+// LogValue implements slog.LogValuer. The log has the number alone: "n5" could be the name
+// of another node.
+func (n NodeID) LogValue() slog.Value { return slog.Uint64Value(uint64(n)) }
 
 // Range is the half-open interval [Start, End) of keys, in byte order.
 // A nil or empty Start is the first key. A nil End means "no upper bound".

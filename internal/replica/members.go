@@ -278,7 +278,7 @@ func (m *Members) Handover(now wire.Instant) bool {
 func nodesOf(replicas []placement.Replica) string {
 	var names []string
 	for _, r := range replicas {
-		name := r.Node.String()
+		name := fmt.Sprintf("node %d", uint64(r.Node))
 		if r.Learner {
 			name += " (learner)"
 		}

@@ -35,7 +35,7 @@ type detour struct {
 }
 
 func (d *detour) Error() string {
-	return fmt.Sprintf("relayed by %s, as the direct connection fails: %v", d.relay.id, d.cause)
+	return fmt.Sprintf("relayed by %s, as the direct connection fails: %v", d.relay.name(), d.cause)
 }
 
 // connectByDetour connects to a peer through one of the other peers. It returns nil if

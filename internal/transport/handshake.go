@@ -64,8 +64,8 @@ func (t *Transport) exchangeHellos(c *conn, hello wire.Hello) error {
 	}
 	answer, err := t.readHello(c)
 	if err == nil && answer.Node.ID != hello.To {
-		err = refuse("%s answers at the address of %s: compare initial-cluster on both",
-			answer.Node.ID, hello.To)
+		err = refuse("%s (%s) answers at the address of %s: compare initial-cluster on both",
+			answer.Node.Name, numbered(answer.Node.ID), numbered(hello.To))
 	}
 	if err == nil {
 		err = t.checkHello(&answer)
@@ -173,7 +173,7 @@ func (t *Transport) readHello(c *conn) (wire.Hello, error) {
 	highest := binary.LittleEndian.Uint16(payload[6:])
 	if lowest > versionMax || highest < versionMin {
 		return wire.Hello{}, refuse("protocol versions %d to %d, but %s speaks %d to %d: "+
-			"upgrade the older node", lowest, highest, t.opts.Self.ID, versionMin, versionMax)
+			"upgrade the older node", lowest, highest, t.name(), versionMin, versionMax)
 	}
 	hello, err := wire.DecodeHello(payload[preludeBytes:])
 	if err != nil {
@@ -195,22 +195,23 @@ func (t *Transport) checkHello(h *wire.Hello) error {
 	self, formats := &t.opts.Self, t.opts.Formats
 	switch {
 	case h.Cluster != t.opts.Cluster:
-		text := fmt.Sprintf("%s (%s) belongs to cluster %s%s, %s (%s) to cluster %s%s",
-			h.Node.ID, h.Node.Name, h.Cluster, clause(h.Origin),
-			self.ID, self.Name, t.opts.Cluster, clause(t.opts.Origin))
+		text := fmt.Sprintf("%s belongs to cluster %s%s, %s to cluster %s%s",
+			nameOf(h.Node), h.Cluster, clause(h.Origin),
+			t.name(), t.opts.Cluster, clause(t.opts.Origin))
 		if t.opts.Members != "" {
 			text += ", whose members are " + t.opts.Members
 		}
 		return refuse("%s", text)
 	case h.Node.ID == self.ID:
-		return refuse("two nodes have the same id %s, %s at %s and %s at %s: stop one of them",
-			self.ID, h.Node.Name, h.Node.Peer, self.Name, self.Peer)
+		return refuse("two nodes have the same id %d, %s at %s and %s at %s: stop one of them",
+			uint64(self.ID), h.Node.Name, h.Node.Peer, self.Name, self.Peer)
 	case h.To != self.ID:
 		return refuse("%s expected %s at this address, but it is the one of %s (%s): "+
-			"compare initial-cluster on both", h.Node.ID, h.To, self.ID, self.Name)
+			"compare initial-cluster on both", nameOf(h.Node), numbered(h.To), self.Name,
+			numbered(self.ID))
 	case !h.Formats.Overlaps(formats):
 		return refuse("%s supports data formats %d to %d, %s formats %d to %d: "+
-			"upgrade the older node", h.Node.ID, h.Formats.Min, h.Formats.Max, self.ID,
+			"upgrade the older node", nameOf(h.Node), h.Formats.Min, h.Formats.Max, t.name(),
 			formats.Min, formats.Max)
 	case h.Purpose < wire.ForMessages || h.Purpose > wire.ForRelay:
 		return refuse("connection purpose %d is not known to this version", h.Purpose)
@@ -220,7 +221,7 @@ func (t *Transport) checkHello(h *wire.Hello) error {
 	}
 	if !t.awaitPeer(h.Node.ID) {
 		return refuse("%s (%s) is not in the list of members of %s",
-			h.Node.ID, h.Node.Name, self.ID)
+			h.Node.Name, numbered(h.Node.ID), t.name())
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func TestRefusals(t *testing.T) {
 	}{
 		"cluster": {
 			func(o *Options) { o.Cluster = 8 },
-			"belongs to cluster 0000000000000008, n1 (n1) to cluster 0000000000000007",
+			"belongs to cluster 0000000000000008, n1 to cluster 0000000000000007",
 		},
 		"format": {
 			func(o *Options) { o.Formats = wire.Formats{Min: 3, Max: 4} },
@@ -30,15 +30,15 @@ func TestRefusals(t *testing.T) {
 		},
 		"same id": {
 			func(o *Options) { o.Self.ID = 1; o.Peers[0] = wire.Node{ID: 4, Peer: "host1"} },
-			"two nodes have the same id n1, n2 at host2 and n1 at host1",
+			"two nodes have the same id 1, n2 at host2 and n1 at host1",
 		},
 		"unknown": {
 			func(o *Options) { o.Self.ID = 9 },
-			"n9 (n2) is not in the list of members of n1",
+			"n2 (node 9) is not in the list of members of n1",
 		},
 		"wrong address": {
 			func(o *Options) { o.Peers[0].ID = 5 },
-			"n2 expected n5 at this address, but it is the one of n1 (n1)",
+			"n2 expected node 5 at this address, but it is the one of n1 (node 1)",
 		},
 		"handler": {
 			func(o *Options) { o.Self.Incarnation = 66 },

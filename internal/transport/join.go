@@ -112,7 +112,7 @@ func (t *Transport) readJoined(c *conn) (*Joined, error) {
 // serveJoin answers a node that wants to join.
 func (t *Transport) serveJoin(c *conn, hello *wire.Hello) error {
 	if t.opts.Join == nil {
-		return refuse("%s lets nobody join", t.opts.Self.ID)
+		return refuse("%s lets nobody join", t.name())
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, joinTimeout)
 	defer cancel()

@@ -137,7 +137,7 @@ func (t *Transport) logRejected(c *conn, p *peer, hello *wire.Hello, err error) 
 		// is not logged.
 		t.warnOnce(connectionRefused, host(c.raw), onlyRefusals(err))
 	} else if p == nil {
-		t.warnOnce(connectionRefused, fmt.Sprintf("%s %s", host(c.raw), hello.Node.ID), err)
+		t.warnOnce(connectionRefused, fmt.Sprintf("%s %s", host(c.raw), nameOf(hello.Node)), err)
 	} else if r := onlyRefusals(err); r != nil {
 		p.logInbound(r)
 	}

@@ -20,7 +20,7 @@ func (t *Transport) relay(near *conn, from *peer, target kv.NodeID) {
 		defer func() { <-t.relays.tokens }()
 	default:
 		near.refuse(refuse("%s relays %d connections already, the maximum",
-			t.opts.Self.ID, cap(t.relays.tokens)))
+			t.name(), cap(t.relays.tokens)))
 		return
 	}
 	to := t.peer(target)
@@ -63,13 +63,13 @@ func (t *Transport) relayTo(p *peer, target kv.NodeID) (*conn, error) {
 	switch {
 	case p == nil:
 		return nil, refuse("%s is not in the list of members of %s",
-			target, t.opts.Self.ID)
+			numbered(target), t.name())
 	case !p.reachedDirectly():
-		return nil, refuse("%s can't reach %s either", t.opts.Self.ID, target)
+		return nil, refuse("%s can't reach %s either", t.name(), p.name())
 	}
 	far, err := t.dialTCP(p.ctx, p, t.opts.Timing.Handshake)
 	if err != nil {
-		return nil, refuse("%s can't reach %s either: %v", t.opts.Self.ID, target, err)
+		return nil, refuse("%s can't reach %s either: %v", t.name(), p.name(), err)
 	}
 	return far, nil
 }

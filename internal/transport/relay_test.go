@@ -35,9 +35,9 @@ func TestRelayRefuses(t *testing.T) {
 			return one.handshake(t.Context(), c, p, wire.Hello{Purpose: wire.ForSnapshot})
 		}
 		_, err := ask(9)
-		mustFail(t, err, "n9 is not in the list of members of n2")
+		mustFail(t, err, "node 9 is not in the list of members of n2")
 		_, err = ask(2)
-		mustFail(t, err, "n2 is not in the list of members of n2")
+		mustFail(t, err, "node 2 is not in the list of members of n2")
 		_, err = ask(0)
 		mustFail(t, err, "is not in the list of members of n2")
 		s.set(true, "host2", "host3")

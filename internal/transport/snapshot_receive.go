@@ -29,7 +29,7 @@ func (t *Transport) takeSnapshot(c *conn, from *peer) error {
 		defer func() { <-t.snapshotTokens }()
 	default:
 		return fmt.Errorf("%s is receiving %d snapshots already, the maximum",
-			t.opts.Self.ID, cap(t.snapshotTokens))
+			t.name(), cap(t.snapshotTokens))
 	}
 	kind, payload, err := c.read()
 	if err != nil {

@@ -23,14 +23,14 @@ func (t *Transport) SendSnapshot(
 ) error {
 	p := t.peer(to)
 	if p == nil {
-		return fmt.Errorf("snapshot of %s: %s is not a peer", header.Shard, to)
+		return fmt.Errorf("snapshot of %s: %s is not a peer", header.Shard, numbered(to))
 	}
 	err := t.sendSnapshot(ctx, p, header, pairs)
 	if err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		return fmt.Errorf("snapshot of %s to %s: %w", header.Shard, to, err)
+		return fmt.Errorf("snapshot of %s to %s: %w", header.Shard, p.name(), err)
 	}
 	return nil
 }

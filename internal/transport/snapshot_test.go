@@ -367,7 +367,7 @@ func TestSnapshotErrors(t *testing.T) {
 		there := &recorder{snapshot: taker(t, &count)}
 		a, b := snapshotPair(t, network, there)
 		err := a.SendSnapshot(t.Context(), 9, snapshotHeader(), numberedPairs(1))
-		mustFail(t, err, "n9 is not a peer")
+		mustFail(t, err, "node 9 is not a peer")
 		err = sendPairs(t, a, func(yield func(Pair, error) bool) {
 			yield(Pair{Key: make([]byte, 17<<20)}, nil)
 		})

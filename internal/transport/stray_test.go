@@ -85,7 +85,7 @@ func TestAnotherNodeAnswers(t *testing.T) {
 		hello := three.helloFrame(wire.Hello{To: 1, Purpose: wire.ForMessages})
 		go func() { _, _ = c.Write(hello) }()
 		kind, payload, err := readFrame(c, helloBytesMax)
-		const why = "n3 answers at the address of n2: compare initial-cluster on both"
+		const why = "n3 (node 3) answers at the address of node 2: compare initial-cluster on both"
 		if kind != frameRefusal || string(payload) != why {
 			t.Errorf("answer is %d %q, %v", kind, payload, err)
 		}

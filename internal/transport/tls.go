@@ -58,7 +58,7 @@ func (t *Transport) encrypt(ctx context.Context, c *conn, p *peer) error {
 	if t.opts.TLS.PlainAllowed {
 		p.speaksPlain.Store(true)
 		t.warnOnce("a peer is reached without TLS, because of --allow-plaintext",
-			p.id.String(), err)
+			p.name(), err)
 	}
 	if errors.Is(err, errSilence) || errors.Is(err, errClosedByPeer) {
 		return err
@@ -73,12 +73,12 @@ func (t *Transport) acceptTLS(c *conn) error {
 	case first == "":
 		return nil // the next read has the error
 	case t.opts.TLS == nil && isTLS:
-		return refuse("it speaks TLS, and %s does not: give both --peer-ca-file", t.opts.Self.ID)
+		return refuse("it speaks TLS, and %s does not: give both --peer-ca-file", t.name())
 	case t.opts.TLS == nil || !isTLS && t.opts.TLS.PlainAllowed:
 		return nil
 	case !isTLS:
 		return refuse("%s speaks TLS, and the other node does not: give both --peer-ca-file",
-			t.opts.Self.ID)
+			t.name())
 	}
 	err := c.startTLS(t.opts.TLS.Server)
 	if err == nil || errors.Is(err, errClosedByPeer) {
