@@ -19,12 +19,19 @@ var _ transport.Handler = handler{}
 // node's ID. If two processes run as the same node, the second one is refused, or it
 // would replace the first.
 func (h handler) Hello(peer wire.Node) error {
+	if h.n.shards.Map().IsGone(peer.ID) {
+		return transport.ErrRemoved
+	}
 	if err := h.n.membership.refuseDuplicate(peer); err != nil {
 		return err
 	}
 	h.n.mapKeeper.checkPeer(peer)
 	return nil
 }
+
+// Removed implements transport.Handler. One peer's word is enough, since no map takes a
+// removal back.
+func (h handler) Removed() { h.n.fail(errLeft) }
 
 // Receive implements transport.Handler.
 func (h handler) Receive(from kv.NodeID, msgs []wire.Message) { h.n.dispatch(from, msgs) }

@@ -176,3 +176,29 @@ func TestAddressChangesBeforeRestart(t *testing.T) {
 	c.start(2)
 	awaitAnnounced(address)
 }
+
+// A node that the others have dropped ends at their first answer, and not only after they
+// have refused it for refusalGrace.
+func TestRemovedNodeIsToldSo(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	gone := c.join("n4")
+	c.awaitAll()
+	c.stop(gone)
+	if err := c.nodes[0].RemoveNode(t.Context(), 4); err != nil {
+		t.Fatal(err)
+	}
+	c.await("all to drop n4", func() error {
+		for _, n := range c.nodes[:gone] {
+			if len(n.transport.Peers()) > 2 {
+				return errors.New(n.cfg.Name + " has not")
+			}
+		}
+		return nil
+	})
+	c.start(gone)
+	if text := awaitFailure(t, c.nodes[gone]); text != errLeft.Error() {
+		t.Errorf("it ends with %q", text)
+	}
+}

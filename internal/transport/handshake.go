@@ -44,6 +44,10 @@ func (r *refusal) Error() string {
 	return r.text
 }
 
+// ErrRemoved is the error of Handler.Hello for a node that has left the cluster for good.
+// Its text is part of the protocol: the other side recognizes the refusal by it.
+var ErrRemoved = errors.New("the node was removed from the cluster")
+
 // notMiruvor is the reason for refusing bytes that are not a hello.
 const notMiruvor = "the other side does not speak the protocol of Miruvor nodes"
 

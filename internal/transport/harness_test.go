@@ -141,6 +141,8 @@ func (r *recorder) Unreachable(kv.NodeID) {
 	r.unreachable++
 }
 
+func (r *recorder) Removed() {}
+
 func (r *recorder) Snapshot(
 	from kv.NodeID, h wire.SnapshotHeader, pairs stream,
 ) error {

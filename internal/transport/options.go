@@ -130,6 +130,9 @@ type Handler interface {
 	// again.
 	Unreachable(to kv.NodeID)
 
+	// Removed reports that a peer has rejected this node with ErrRemoved.
+	Removed()
+
 	// Snapshot receives a snapshot. It returns nil if it has stored all pairs, and
 	// otherwise an error. The sender gets the result. The pairs can be ranged over
 	// once, in the order sent. An error among them is the last element and means that

@@ -134,9 +134,13 @@ func (p *peer) replaceInbound(c *conn) (release func()) {
 // logOutbound logs why the peer can't be reached, if the reason changed.
 func (p *peer) logOutbound(err error) { p.logChange(&p.problems.out, "peer can't be reached", err) }
 
-// noteRefusal sets refusedAt if the peer has rejected this node.
+// noteRefusal sets refusedAt if the peer has rejected this node, and tells the Handler if
+// that is for good.
 func (p *peer) noteRefusal(err error) {
 	r, ok := errors.AsType[*refusal](err)
+	if ok && r.byPeer && r.text == ErrRemoved.Error() {
+		p.t.opts.Handler.Removed()
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ok && r.byPeer && p.problems.refusedAt.IsZero() {
