@@ -73,7 +73,7 @@ func linkState(n *kv.NodeStatus) string {
 	case !n.Connected:
 		return "not connected"
 	case n.Joining:
-		return "joining"
+		return "connected, gets shards" // it may have been a member for long
 	case n.Drained:
 		return "connected, drained"
 	}

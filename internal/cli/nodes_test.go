@@ -12,6 +12,14 @@ import (
 	"github.com/miruvor/miruvor/internal/node"
 )
 
+// A node gets shards not only when it joins, but also after drain --undo or a move.
+func TestNodeThatGetsShardsIsNotCalledJoining(t *testing.T) {
+	got := linkState(&kv.NodeStatus{Connected: true, Joining: true})
+	if got != "connected, gets shards" {
+		t.Errorf("its state is %q", got)
+	}
+}
+
 // TestNodeAdmin checks that a node adds and removes others as kv.NodeAdmin promises,
 // through its API.
 func TestNodeAdmin(t *testing.T) {
