@@ -113,7 +113,8 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if j.Name != "" && j.Name != n.Name {
-		return kv.Invalid("name is %q, but a node keeps its name, %q", j.Name, n.Name)
+		return kv.Invalid("name is %q, but a node keeps its name, %q: have a node with the new "+
+			"name join, and then remove this one", j.Name, n.Name)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 	defer cancel()

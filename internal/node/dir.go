@@ -227,7 +227,9 @@ func (d *description) matches(c Config) error {
 	case d.Recovering != 0:
 		return d.recovering(c.Dir)
 	case d.Name != c.Name:
-		return kv.Invalid("data: %s belongs to the node %q, not to %q", c.Dir, d.Name, c.Name)
+		return kv.Invalid("data: %s belongs to the node %q, not to %q. A node keeps its name: for "+
+			"another one, start a new node with --join and a new directory, and then remove the "+
+			"old node", c.Dir, d.Name, c.Name)
 	case d.Node == 0 && d.Shape != shape:
 		return kv.Invalid("data: %s was created with %s; the options say %s. This cannot be "+
 			"changed later: start with what it was created with, or give another directory",
