@@ -129,11 +129,13 @@ func (r *nodeRemoval) remove(cmd *cobra.Command, name string) error {
 		if err != nil {
 			return n, err
 		}
-		r.endpoints = r.witnesses(&n, others) // for the next node, too: n may be the endpoint
-		if r.wait {
-			err = r.await(cmd, n)
+		// n may be the only endpoint, so the next removal needs the others, too.
+		if !r.wait {
+			r.endpoints = joinEndpoints(r.endpoints, others)
+			return n, nil
 		}
-		return n, err
+		r.endpoints = r.witnesses(&n, others)
+		return n, r.await(cmd, n)
 	}
 	return show(r.userCommand, cmd, remove, func(n kv.NodeStatus) []string {
 		if r.wait {
@@ -174,8 +176,13 @@ func (r *nodeRemoval) witnesses(n *kv.NodeStatus, others []string) []string {
 		return strings.TrimPrefix(endpoint, "http://") == strings.TrimPrefix(n.Client, "http://")
 	}
 	given := slices.DeleteFunc(slices.Clone(r.endpoints), isLeaving)
+	return joinEndpoints(given, others, r.endpoints)
+}
+
+// joinEndpoints returns the endpoints of all lists in order, each once.
+func joinEndpoints(lists ...[]string) []string {
 	var list []string
-	for _, endpoint := range slices.Concat(given, others, r.endpoints) {
+	for _, endpoint := range slices.Concat(lists...) {
 		if !slices.Contains(list, endpoint) {
 			list = append(list, endpoint)
 		}
