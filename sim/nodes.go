@@ -24,6 +24,14 @@ func (cfg *Config) grows() bool { return cfg.Faults.Join > 0 || cfg.Faults.Lose 
 // plans reports whether the leader of the system shard changes the map by itself in this run.
 func (cfg *Config) plans() bool { return cfg.grows() || cfg.Sizes.Split > 0 }
 
+// founders returns the nodes with which the cluster begins.
+func (cfg *Config) founders() (ids []kv.NodeID) {
+	for id := range kv.NodeID(cfg.Shape.Nodes) {
+		ids = append(ids, id+1)
+	}
+	return ids
+}
+
 // membership is a node's part in the cluster. kept is the last shard map that it
 // stored, nil for the first one.
 type membership struct {
@@ -100,9 +108,9 @@ func (c *faults) loseSomebody() {
 func (c *mapChanges) named(m *placement.Map) placement.Map {
 	named := *m
 	if len(m.Nodes) == 0 {
-		for id := range kv.NodeID(c.cfg.Shape.Nodes) {
-			name := (id + 1).String()
-			named.Nodes = append(named.Nodes, placement.Node{ID: id + 1, Name: name, Peer: name})
+		for _, id := range c.cfg.founders() {
+			name := id.String()
+			named.Nodes = append(named.Nodes, placement.Node{ID: id, Name: name, Peer: name})
 		}
 	}
 	return named

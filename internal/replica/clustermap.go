@@ -65,8 +65,8 @@ func (c *ClusterMap) submit(now wire.Instant, from Origin, req *wire.MapRequest,
 		c.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 	// Later maps are as safe as the first one, even if a node is lost or was never started.
 	case c.entryKinds == 0 && len(c.stored.Nodes) == 0:
-		c.fail(from, kv.Because(kv.ErrNotReady,
-			"nodes can join and leave once all nodes of the cluster are connected"), out)
+		c.fail(from, kv.Because(kv.ErrNotReady, "nodes can join and leave once all nodes of "+
+			"the cluster are connected, and have a version of Miruvor that can do it"), out)
 	case c.entryKinds < kindMap && len(c.stored.Nodes) == 0:
 		c.fail(from, kv.Invalid("a node has an earlier version of Miruvor, with which no "+
 			"nodes can join or leave"), out)

@@ -52,8 +52,8 @@ func (s *records) submit(now wire.Instant, from Origin, req *wire.RecordRequest,
 		}
 		s.reads.confirm(now, from, recordResponse(r), out)
 	case s.entryKinds == 0 && len(s.stored) == 0:
-		s.fail(from, kv.Because(kv.ErrNotReady,
-			"the first user can be added once all nodes of the cluster are connected"), out)
+		s.fail(from, kv.Because(kv.ErrNotReady, "the first user can be added once all nodes of "+
+			"the cluster are connected, and have a version of Miruvor with users"), out)
 	case s.entryKinds < kindRecord && len(s.stored) == 0:
 		s.fail(from, kv.Invalid(
 			"a node has an earlier version of Miruvor, which has no users and roles"), out)

@@ -32,16 +32,22 @@ type Replicas struct {
 	idle   idleShards
 	// crowded tells that there are too many to tick: see replica.Replica.SetCrowded.
 	crowded bool
-	// incarnations and kinds describe the other nodes; kinds has the highest kind of
-	// log entry that each can apply.
-	incarnations map[kv.NodeID]kv.Incarnation
-	kinds        map[kv.NodeID]wire.EntryKind
+	peers
 	// copies has the number of data shards that the map places on each node with replicas.
 	copies map[kv.NodeID]int
 	// recent is the memory for the versions that the replicas cache.
 	recent *mvcc.RecentPool
 	// writesPaused tells that the writes of the leaders here wait: see PauseWrites.
 	writesPaused bool
+}
+
+// peers describes the other nodes.
+type peers struct {
+	incarnations map[kv.NodeID]kv.Incarnation
+	// kinds has the highest kind of log entry that each can apply, once it has told that.
+	kinds map[kv.NodeID]wire.EntryKind
+	// founders are the members of the cluster as long as the map lists none.
+	founders []kv.NodeID
 }
 
 // add starts to run a replica.
@@ -52,7 +58,7 @@ func (rs *Replicas) add(r *replica.Replica) {
 	for node, inc := range rs.incarnations {
 		r.Members().SetPeer(node, inc)
 	}
-	r.SetEntryKinds(rs.entryKinds())
+	rs.tellKinds(r, rs.entryKinds())
 	r.ClusterMap().SetKinds(rs.kinds)
 	rs.place(r)
 	rs.ticked = append(rs.ticked, r)
@@ -175,25 +181,11 @@ func (rs *Replicas) SetPeer(node kv.NodeID, inc kv.Incarnation, kinds wire.Entry
 			r.Idling().Reconsider()
 		})
 	}
-	if rs.kinds[node] != kinds {
+	if old, ok := rs.kinds[node]; !ok || old != kinds {
 		rs.kinds[node] = kinds
 		all := rs.entryKinds()
-		rs.tellAll(func(r *replica.Replica) { r.SetEntryKinds(all) })
+		rs.tellAll(func(r *replica.Replica) { rs.tellKinds(r, all) })
 	}
-}
-
-// entryKinds returns the highest kind of log entry that all nodes are known to apply.
-func (rs *Replicas) entryKinds() wire.EntryKind {
-	lowest, least := replica.EntryKindMax, wire.EntryKind(0)
-	if len(rs.rpc.Map().Nodes) > 0 {
-		least = replica.EntryKindMap // otherwise no node could have joined or left
-	}
-	for node := range rs.copies {
-		if node != rs.cfg.Node {
-			lowest = min(lowest, max(rs.kinds[node], least))
-		}
-	}
-	return lowest
 }
 
 // mapChanged tells all replicas about a newer shard map.
@@ -202,7 +194,7 @@ func (rs *Replicas) mapChanged() {
 	rs.limitRecent()
 	all := rs.entryKinds()
 	rs.tellAll(func(r *replica.Replica) {
-		r.SetEntryKinds(all)
+		rs.tellKinds(r, all)
 		rs.place(r)
 	})
 }

@@ -83,7 +83,9 @@ func (w *Worker) connect(now wire.Instant) {
 			cfg: &w.cfg, replicas: &w.replicas, revisions: &w.revisions, effects: &w.effects,
 			out: &w.out,
 		},
-		incarnations: map[kv.NodeID]kv.Incarnation{}, kinds: map[kv.NodeID]wire.EntryKind{},
+		peers: peers{
+			incarnations: map[kv.NodeID]kv.Incarnation{}, kinds: map[kv.NodeID]wire.EntryKind{},
+		},
 		copies: w.cfg.Map.Copies(), recent: w.cfg.Bounds.NewRecentPool(),
 	}
 	w.replicas.idle.connect()

@@ -1,0 +1,51 @@
+package worker
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+// A member without a copy holds back the first map and the first record until it has told
+// that it knows them. Later, a member that never starts holds back nothing.
+func TestMembersWithoutCopiesAreCounted(t *testing.T) {
+	s := newScene(t, 1, placement.Layout{Nodes: []kv.NodeID{1, 2}, Shards: 1, Replicas: 1})
+	defer s.close()
+	s.network = func(*replica.Send) {}
+	s.wait(time.Second)
+	m, err := s.layout.Build()
+	s.must(err)
+	m.Nodes = []placement.Node{{ID: 1}, {ID: 2}, {ID: 3}}
+	m.System.Epoch++
+	expect := func(req Request, want string) {
+		t.Helper()
+		s.events = nil
+		s.submit(req)
+		if got := strings.Join(s.events, "\n"); !strings.Contains(got, want) {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	}
+	change := Request{Map: &wire.MapRequest{Next: m.Encode()}}
+	record := Request{Record: &wire.RecordRequest{Name: 1, Replace: true, Data: []byte("x")}}
+	expect(change, "once all nodes")
+	s.worker.Replicas().SetPeer(2, 0, 0) // as the first release greets
+	expect(change, "once all nodes")
+	expect(record, "once all nodes")
+	if got := s.worker.Replicas().entryKinds(); got != replica.EntryKindMax {
+		t.Errorf("the shards of keys may only write kinds up to %d", got)
+	}
+
+	s.worker.Replicas().SetPeer(2, 0, replica.EntryKindMap)
+	expect(change, "map 2")
+	split, err := m.PlanSplit([]byte("m"))
+	s.must(err)
+	change = Request{Map: &wire.MapRequest{Next: split.Encode()}}
+	expect(change, "shards can be split once")
+	s.worker.Replicas().SetPeer(2, 0, replica.EntryKindMax)
+	expect(change, "map 3")
+}
