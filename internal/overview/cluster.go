@@ -44,6 +44,8 @@ type View struct {
 
 	// backups is the status of the cluster's automatic backups, nil if it makes none.
 	backups *kv.BackupStatus
+	// zones has the zones of the nodes that answered, "" for those without one.
+	zones map[kv.NodeID]string
 }
 
 // Shards has the shards of a cluster: {"shards":[{"id":0,…}]}.
@@ -130,14 +132,14 @@ type Replica struct {
 
 // Merge merges the answers of the nodes. At least one must have answered.
 func Merge(answers []Answer) View {
-	t := View{Nodes: mergeNodes(answers)}
+	t := View{Nodes: mergeNodes(answers), zones: map[kv.NodeID]string{}}
 	names := map[kv.NodeID]string{}
 	for _, node := range t.Nodes {
 		names[node.ID] = node.Name
 	}
 	for _, v := range answers {
 		if v.Err == nil {
-			t.Cluster = v.Status.Cluster
+			t.Cluster, t.zones[v.Status.Node] = v.Status.Cluster, v.Status.Zone
 			t.Revision = max(t.Revision, v.Status.Revision)
 			t.Alarms = append(t.Alarms, v.Status.Alarms...)
 			t.backups = mergeBackups(t.backups, v.Status.Backups)

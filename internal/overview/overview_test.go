@@ -236,3 +236,25 @@ func TestTooFewCopies(t *testing.T) {
 		}
 	}
 }
+
+// A majority in one zone is a problem only if other nodes could prevent it. Each letter is the
+// zone of a node; the first three have the copies.
+func TestMajorityInOneZone(t *testing.T) {
+	const warning = "if the zone a fails, shards 0, 1 can't be read or written: " +
+		"most copies are there"
+	for zones, want := range map[string]string{
+		"abc": "", "aab": "", "aabb": "", "abca": "", "aabc": warning, "aaabc": warning,
+	} {
+		answers := threeNodes()
+		for i, zone := range zones {
+			if id := kv.NodeID(i + 1); i >= 3 {
+				status := kv.Status{Node: id, Name: id.String(), Ready: true}
+				answers = append(answers, overview.Answer{Node: id, Status: status})
+			}
+			answers[i].Status.Zone = string(zone)
+		}
+		if got := strings.Join(overview.Merge(answers).Troubles, "; "); got != want {
+			t.Errorf("%s: %q", zones, got)
+		}
+	}
+}

@@ -32,6 +32,7 @@ func (t *View) diagnose() {
 	t.diagnoseNodes()
 	t.diagnoseCopies()
 	t.diagnoseMissingCopies()
+	t.diagnoseZones()
 	t.diagnoseDisks()
 	t.diagnoseBackups()
 }

@@ -139,8 +139,7 @@ func (h *handMoves) look(now wire.Instant, m *Map) {
 			until: map[kv.ShardID]wire.Instant{},
 		}
 	}
-	for i := range m.Shards {
-		s := &m.Shards[i]
+	m.all(func(s *Shard) {
 		before := h.last[s.ID]
 		if !slices.Equal(before, s.Nodes) {
 			if !slices.Equal(h.planned[s.ID], s.Nodes) && m.isSwap(before, s.Nodes) {
@@ -149,7 +148,7 @@ func (h *handMoves) look(now wire.Instant, m *Map) {
 			h.last[s.ID] = s.Nodes
 			delete(h.planned, s.ID)
 		}
-	}
+	})
 }
 
 // isSwap reports whether nodes were replaced although they are still members.

@@ -154,3 +154,18 @@ func TestHandMoves(t *testing.T) {
 		t.Errorf("warned: %q", warning)
 	}
 }
+
+// The system shard stays where an operator has moved it, like the others.
+func TestSystemShardStays(t *testing.T) {
+	w := newWorld(t, 3, 1)
+	w.zones[1], w.zones[2], w.zones[3] = "a", "b", "c"
+	w.join("a")
+	w.rest(20)
+	w.moveByHand(kv.SystemShard, 3, 4)
+	if moves := w.step(time.Minute); len(moves) > 0 {
+		t.Errorf("at once: %v", moves)
+	}
+	if moves := w.step(time.Hour); len(moves) != 1 {
+		t.Errorf("after an hour: %v", moves)
+	}
+}

@@ -217,25 +217,29 @@ func (p *plan) spread(now wire.Instant) {
 	if !p.reports.areMeasured() {
 		return
 	}
-	for i := range p.Shards {
-		s := &p.Shards[i]
-		if p.planner.hand.stays(now, s.ID) {
+	p.all(func(s *Shard) {
+		if !p.planner.hand.stays(now, s.ID) {
+			p.spreadShard(s)
+		}
+	})
+}
+
+// spreadShard moves one copy of a shard, if that helps. The system shard has no weight, so it
+// moves only to other zones.
+func (p *plan) spreadShard(s *Shard) {
+	for _, from := range slices.Backward(s.Nodes) {
+		if len(p.targets) == 0 {
+			return
+		}
+		before := p.sharing(s, from)
+		may := before > 0 || p.shares.hasLoad(s.ID) || p.shares.evens(s.ID, from, p.targets[0])
+		if p.moved[s.ID] || !may || !p.reports.isSettled(s) {
 			continue
 		}
-		for _, from := range slices.Backward(s.Nodes) {
-			if len(p.targets) == 0 {
-				return
-			}
-			before := p.sharing(s, from)
-			may := before > 0 || p.shares.hasLoad(s.ID) || p.shares.evens(s.ID, from, p.targets[0])
-			if p.moved[s.ID] || !may || !p.reports.isSettled(s) {
-				continue
-			}
-			p.move(s, from, func(to kv.NodeID) bool {
-				after := p.sharingWithout(s, to, from)
-				return after < before || after == before && p.shares.evens(s.ID, from, to)
-			})
-		}
+		p.move(s, from, func(to kv.NodeID) bool {
+			after := p.sharingWithout(s, to, from)
+			return after < before || after == before && p.shares.evens(s.ID, from, to)
+		})
 	}
 }
 

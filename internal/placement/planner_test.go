@@ -224,7 +224,7 @@ func TestUncertainLossIsLeftAlone(t *testing.T) {
 	}
 }
 
-// Each zone gets a copy, if there are enough copies.
+// Each zone gets a copy, if there are enough copies. That holds for the system shard too.
 func TestCopiesAreInDifferentZones(t *testing.T) {
 	w := newWorld(t, 3, 6)
 	w.zones[1], w.zones[2], w.zones[3] = "a", "a", "a"
@@ -232,7 +232,7 @@ func TestCopiesAreInDifferentZones(t *testing.T) {
 		w.join(zone)
 	}
 	w.rest(60)
-	for _, s := range w.m.Shards {
+	for _, s := range w.m.ByID() {
 		seen := map[string]bool{}
 		for _, id := range s.Nodes {
 			seen[w.zones[id]] = true

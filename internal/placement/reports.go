@@ -172,7 +172,7 @@ func (r *Reports) areMeasured() bool {
 // adds half as much again for the storage engine's writes meanwhile.
 func (r *Reports) hasRoom(node kv.NodeID, s *Shard) bool {
 	need := r.bytes[s.ID] * 3 / 2
-	if need > 0 {
+	if need > 0 || s.ID == kv.SystemShard { // which is small, and not measured
 		return r.hasSpace(node, need)
 	}
 	for _, holder := range s.Nodes {
