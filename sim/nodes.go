@@ -58,15 +58,15 @@ func (c *mapChanges) joinOrLeave() {
 	if !via.serves() {
 		return
 	}
-	m := c.named(via.shards.Map())
+	m, reports := c.named(via.shards.Map()), placement.NewReports(via.answers())
 	var next placement.Map
 	var err error
 	id := c.anybody().id
 	if c.members > membersLeast && c.chance(0.5) {
-		next, err = m.Leave(id, c.downNodes()...)
+		next, err = m.Leave(id, reports)
 	} else if len(c.nodes) < c.cfg.Shape.Nodes+joinersMax {
 		name := kv.NodeID(len(m.Nodes) + 1).String()
-		next, err = m.Join(name, name, c.cfg.Shape.Replicas, c.downNodes()...)
+		next, err = m.Join(name, name, c.cfg.Shape.Replicas, reports)
 	} else {
 		return
 	}

@@ -15,13 +15,13 @@ type NodeAdmin interface {
 	// A name or an address that another node has is ErrNodeExists.
 	AddNode(ctx context.Context, name, peer string) (NodeID, error)
 	// RemoveNode removes a node for good, and returns at once: other nodes take over
-	// its replicas, as far as they have room, and then it stops. Status shows the
-	// progress. The last node can't be removed (ErrInvalid). An unknown node is
-	// ErrNodeNotFound.
+	// its replicas, and then it stops. Status shows the progress. The last node can't be
+	// removed, nor one whose replicas need a node that is down (ErrInvalid), or more room
+	// than the others have (ErrNoSpace). An unknown node is ErrNodeNotFound.
 	RemoveNode(ctx context.Context, id NodeID) error
 	// DrainNode makes other nodes take over the replicas of a node, which stays a member
 	// without any, and returns at once. With drained false, the node may have replicas
-	// again.
+	// again. It is refused when RemoveNode would be.
 	DrainNode(ctx context.Context, id NodeID, drained bool) error
 	// MoveNode tells the cluster another address of a node.
 	MoveNode(ctx context.Context, id NodeID, peer string) error

@@ -67,7 +67,11 @@ func (a *clusterAdmin) addNode(
 		if len(nodesOf(m, a.cfg.Cluster)) >= MembersMax {
 			return placement.Map{}, kv.Invalid("the cluster has %d nodes, the maximum", MembersMax)
 		}
-		next, err := m.Join(name, peer, a.cfg.Cluster.Replicas, a.missing(m)...)
+		reports, err := a.reports(ctx)
+		if err != nil {
+			return placement.Map{}, err
+		}
+		next, err := m.Join(name, peer, a.cfg.Cluster.Replicas, reports)
 		if err == nil {
 			id = next.Nodes[len(next.Nodes)-1].ID
 		}
@@ -76,15 +80,10 @@ func (a *clusterAdmin) addNode(
 	return id, err
 }
 
-// missing returns the nodes of a map that are not connected to this one.
-func (a *clusterAdmin) missing(m *placement.Map) []kv.NodeID {
-	var list []kv.NodeID
-	for _, node := range m.Nodes {
-		if !a.node.isRunning(node.ID) {
-			list = append(list, node.ID)
-		}
-	}
-	return list
+// reports asks all nodes for their status.
+func (a *clusterAdmin) reports(ctx context.Context) (*placement.Reports, error) {
+	answers, err := a.node.Statuses(ctx)
+	return placement.NewReports(answers), err
 }
 
 // RemoveNode implements kv.NodeAdmin.
@@ -97,7 +96,11 @@ func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
 		case node.State == placement.NodeLeaving:
 			return *m, nil
 		}
-		return m.Leave(id, a.missing(m)...)
+		reports, err := a.reports(ctx)
+		if err != nil {
+			return placement.Map{}, err
+		}
+		return m.Leave(id, reports)
 	})
 }
 
@@ -112,10 +115,14 @@ func (a *clusterAdmin) DrainNode(ctx context.Context, id kv.NodeID, drained bool
 			return placement.Map{}, kv.Invalid("node %q is leaving the cluster", node.Name)
 		case drained == (node.State == placement.NodeDrained) && !(drained && m.HasReplica(id)):
 			return *m, nil
-		case drained:
-			return m.Drain(id, a.missing(m)...)
+		case !drained:
+			return m.Refill(id)
 		}
-		return m.Refill(id)
+		reports, err := a.reports(ctx)
+		if err != nil {
+			return placement.Map{}, err
+		}
+		return m.Drain(id, reports)
 	})
 }
 

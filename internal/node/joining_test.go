@@ -241,7 +241,9 @@ func TestRemovedWhileCutOff(t *testing.T) {
 	c.awaitAll()
 	id := n.membership.self.ID
 	for _, change := range []func(*placement.Map) (placement.Map, error){
-		func(m *placement.Map) (placement.Map, error) { return m.Leave(id) },
+		func(m *placement.Map) (placement.Map, error) {
+			return m.Leave(id, placement.NewReports(nil))
+		},
 		func(m *placement.Map) (placement.Map, error) { return m.Remove(id) },
 	} {
 		if err := c.nodes[0].changeMap(t.Context(), change); err != nil {
@@ -301,6 +303,9 @@ func TestWrongTurnsOfJoining(t *testing.T) {
 	id, err := c.nodes[0].AddNode(t.Context(), "", "127.0.0.1:13999")
 	if err != nil || id != 2 {
 		t.Errorf("a node without a name gets %v, %v", id, err)
+	}
+	if err := c.nodes[0].RemoveNode(t.Context(), 1); !errors.Is(err, kv.ErrInvalid) {
+		t.Errorf("the only node that runs leaves: %v", err)
 	}
 }
 

@@ -157,7 +157,7 @@ func TestCopiesReturnWithoutIdlePauses(t *testing.T) {
 			m.Nodes = append(m.Nodes, placement.Node{ID: id, Name: id.String(), Peer: id.String()})
 		}
 		if err == nil {
-			m, err = m.Drain(3)
+			m, err = m.Drain(3, placement.NewReports([]kv.StatusAnswer{{Node: 1}, {Node: 2}}))
 		}
 		if err != nil {
 			t.Fatal(err)

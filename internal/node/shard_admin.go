@@ -13,11 +13,10 @@ import (
 func (a *clusterAdmin) MoveShard(
 	ctx context.Context, move kv.ShardMove,
 ) (warning string, err error) {
-	answers, err := a.node.Statuses(ctx)
+	reports, err := a.reports(ctx)
 	if err != nil {
 		return "", err
 	}
-	reports := placement.NewReports(answers)
 	err = a.changeMap(ctx, func(m *placement.Map) (next placement.Map, err error) {
 		next, warning, err = m.MoveCopy(placement.Move{
 			Shard: move.Shard, From: move.From, To: move.To,

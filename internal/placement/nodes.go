@@ -91,10 +91,9 @@ func (m *Map) all(visit func(*Shard)) {
 	}
 }
 
-// Join returns the map after a node has joined. Shards with too few replicas get more,
-// on the nodes with the fewest: the new node first. Nodes that are down get none if
-// there are others.
-func (m *Map) Join(name, peer string, replicas int, down ...kv.NodeID) (Map, error) {
+// Join returns the map after a node has joined. Shards with too few replicas get more: on the
+// new node, whose room is not known yet, and on others that run and have room.
+func (m *Map) Join(name, peer string, replicas int, r *Reports) (Map, error) {
 	if len(m.Nodes) == 0 {
 		return Map{}, kv.Invalid("a map without nodes can't get another")
 	}
@@ -104,26 +103,26 @@ func (m *Map) Join(name, peer string, replicas int, down ...kv.NodeID) (Map, err
 	next := m.next()
 	id := next.Nodes[len(next.Nodes)-1].ID + 1
 	next.Nodes = append(next.Nodes, Node{ID: id, Name: name, Peer: peer})
-	held := next.held(down)
+	c := newChoice(&next, r)
+	c.joining = id
 	next.all(func(s *Shard) {
-		for len(s.Nodes) < replicas && next.addLeastLoaded(s, held) {
+		for len(s.Nodes) < replicas && c.addCopy(s, r.sizeOf(s)) {
 		}
 	})
 	return next, next.Validate()
 }
 
-// Leave returns the map after a node was told to leave. Other nodes take over its
-// replicas: first those with the fewest, and last those that are down. If all others
-// have a replica already, the shard has one replica less.
-func (m *Map) Leave(id kv.NodeID, down ...kv.NodeID) (Map, error) {
-	return m.empty(id, NodeLeaving, down)
-}
+// Leave returns the map after a node was told to leave. Other nodes that run and have room take
+// over its replicas. If all others have a replica already, the shard has one replica less.
+//
+// It refuses if the node could not get rid of a replica: kv.ErrNoSpace if the others have no
+// room, kv.ErrInvalid if they are down. A node that is down itself can leave all the same,
+// unless it has the only replica of a shard. The planner adds the missing ones later.
+func (m *Map) Leave(id kv.NodeID, r *Reports) (Map, error) { return m.empty(id, NodeLeaving, r) }
 
 // Drain returns the map after a node was drained: other nodes take over its replicas, as
 // when it leaves.
-func (m *Map) Drain(id kv.NodeID, down ...kv.NodeID) (Map, error) {
-	return m.empty(id, NodeDrained, down)
-}
+func (m *Map) Drain(id kv.NodeID, r *Reports) (Map, error) { return m.empty(id, NodeDrained, r) }
 
 // Refill returns the map after a drained node may have replicas again.
 func (m *Map) Refill(id kv.NodeID) (Map, error) {
@@ -137,7 +136,7 @@ func (m *Map) Refill(id kv.NodeID) (Map, error) {
 }
 
 // empty returns the map after a node got a state in which it has no replicas.
-func (m *Map) empty(id kv.NodeID, state NodeState, down []kv.NodeID) (Map, error) {
+func (m *Map) empty(id kv.NodeID, state NodeState, r *Reports) (Map, error) {
 	next := m.next()
 	n := next.Node(id)
 	if n == nil || n.State == NodeGone {
@@ -147,50 +146,16 @@ func (m *Map) empty(id kv.NodeID, state NodeState, down []kv.NodeID) (Map, error
 	if !slices.ContainsFunc(next.Nodes, func(n Node) bool { return n.State == NodeMember }) {
 		return Map{}, kv.Invalid("node %q is the last one that may hold data", n.Name)
 	}
-	held := next.held(down)
+	c, err := newChoice(&next, r), error(nil)
 	next.all(func(s *Shard) {
-		i := slices.Index(s.Nodes, id)
-		if i < 0 {
-			return
+		if err == nil {
+			err = c.takeOver(s, id)
 		}
-		s.Nodes = slices.Delete(slices.Clone(s.Nodes), i, i+1)
-		next.addLeastLoaded(s, held)
 	})
+	if err != nil {
+		return Map{}, err
+	}
 	return next, next.Validate()
-}
-
-// held returns the number of replicas of each node. Nodes that are down count as having more
-// than all others.
-func (m *Map) held(down []kv.NodeID) map[kv.NodeID]int {
-	held := map[kv.NodeID]int{}
-	for _, id := range down {
-		held[id] = len(m.Shards) + 2 // more than there are
-	}
-	m.all(func(s *Shard) {
-		for _, node := range s.Nodes {
-			held[node]++
-		}
-	})
-	return held
-}
-
-// addLeastLoaded gives a replica of s to the member that holds the fewest, among those
-// without one, and counts it. It reports false if all have one.
-func (m *Map) addLeastLoaded(s *Shard, held map[kv.NodeID]int) bool {
-	best := kv.NodeID(0)
-	for _, n := range m.Nodes {
-		if n.State != NodeMember || slices.Contains(s.Nodes, n.ID) {
-			continue
-		}
-		if best == 0 || held[n.ID] < held[best] {
-			best = n.ID
-		}
-	}
-	if best != 0 {
-		s.Nodes = append(slices.Clone(s.Nodes), best)
-		held[best]++
-	}
-	return best != 0
 }
 
 // Remove returns the map after a node that was leaving has gone.

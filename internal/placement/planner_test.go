@@ -52,7 +52,7 @@ func newWorld(t testing.TB, nodes, shards int) *world {
 
 func (w *world) join(zone string) kv.NodeID {
 	name := fmt.Sprintf("n%d", len(w.m.Nodes)+1)
-	next, err := w.m.Join(name, name, 3)
+	next, err := w.m.Join(name, name, 3, w.told())
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -87,6 +87,8 @@ func (w *world) reports() []kv.StatusAnswer {
 	})
 	return answers
 }
+
+func (w *world) told() *Reports { return NewReports(w.reports()) }
 
 // step lets time pass, and applies the planner's moves.
 func (w *world) step(pause time.Duration) []Move {
@@ -289,7 +291,7 @@ func TestLostZoneComesToRest(t *testing.T) {
 // it gets its share again.
 func TestDrainedNode(t *testing.T) {
 	w := newWorld(t, 4, 6)
-	next, err := w.m.Drain(2)
+	next, err := w.m.Drain(2, w.told())
 	if err != nil {
 		t.Fatal(err)
 	}

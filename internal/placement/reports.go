@@ -167,20 +167,33 @@ func (r *Reports) areMeasured() bool {
 	return true
 }
 
-// hasRoom reports whether a node that answered has room for another copy of a shard. If
-// the shard's size is unknown, it takes the average size of the shards on its nodes. It
-// adds half as much again for the storage engine's writes meanwhile.
-func (r *Reports) hasRoom(node kv.NodeID, s *Shard) bool {
-	need := r.bytes[s.ID] * 3 / 2
-	if need > 0 || s.ID == kv.SystemShard { // which is small, and not measured
-		return r.hasSpace(node, need)
+// downOf returns those of the nodes that nobody reaches.
+func (r *Reports) downOf(nodes []kv.NodeID) []kv.NodeID {
+	return slices.DeleteFunc(slices.Clone(nodes), func(id kv.NodeID) bool { return r.reached[id] })
+}
+
+// sizeOf returns the bytes of a shard. If they are unknown, it takes the average size of the
+// shards on its nodes.
+func (r *Reports) sizeOf(s *Shard) int64 {
+	size := r.bytes[s.ID]
+	if size > 0 || s.ID == kv.SystemShard { // which is small, and not measured
+		return size
 	}
 	for _, holder := range s.Nodes {
 		if st := r.answered[holder]; st != nil && len(st.Shards) > 0 {
-			need = max(need, st.Storage.InUseBytes/int64(len(st.Shards))*3/2)
+			size = max(size, st.Storage.InUseBytes/int64(len(st.Shards)))
 		}
 	}
-	return r.hasSpace(node, need)
+	return size
+}
+
+// roomFor returns the room that a new copy needs: half as much again as its size, for the
+// storage engine's writes meanwhile.
+func roomFor(size int64) int64 { return size * 3 / 2 }
+
+// hasRoom reports whether a node that answered has room for another copy of a shard.
+func (r *Reports) hasRoom(node kv.NodeID, s *Shard) bool {
+	return r.hasSpace(node, roomFor(r.sizeOf(s)))
 }
 
 // hasSpace reports whether a node that answered can store need more bytes.

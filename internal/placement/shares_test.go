@@ -116,7 +116,7 @@ func TestTheGoneHaveNoShare(t *testing.T) {
 	w := newWorld(t, 6, 12)
 	for _, id := range []kv.NodeID{4, 5} {
 		for _, change := range []func(*Map) (Map, error){
-			func(m *Map) (Map, error) { return m.Leave(id) },
+			func(m *Map) (Map, error) { return m.Leave(id, w.told()) },
 			func(m *Map) (Map, error) { return m.Remove(id) },
 		} {
 			next, err := change(&w.m)

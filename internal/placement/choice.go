@@ -1,0 +1,139 @@
+package placement
+
+import (
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// choice chooses the nodes for all copies that a join, a drain or a removal needs at once.
+type choice struct {
+	m       *Map
+	reports *Reports
+	// joining is the node that joins, 0 for none. It does not run yet.
+	joining kv.NodeID
+	// held counts the copies of each node in the map. comingBytes is the size of those that
+	// it has yet to get.
+	held        map[kv.NodeID]int
+	comingBytes map[kv.NodeID]int64
+}
+
+// newChoice returns a choice that changes the shards of m.
+func newChoice(m *Map, r *Reports) *choice {
+	c := &choice{m: m, reports: r, held: map[kv.NodeID]int{}, comingBytes: map[kv.NodeID]int64{}}
+	m.all(func(s *Shard) {
+		for _, id := range s.Nodes {
+			c.held[id]++
+			if st := r.leaders[s.ID]; st != nil && !votesOn(st, id) {
+				c.comingBytes[id] += r.sizeOf(s)
+			}
+		}
+	})
+	return c
+}
+
+// candidates returns the members without a copy of a shard.
+func (c *choice) candidates(s *Shard) (ids []kv.NodeID) {
+	for _, n := range c.m.Nodes {
+		if n.State == NodeMember && !slices.Contains(s.Nodes, n.ID) {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// addCopy gives a copy of a shard to the best node, and reports whether any can take it.
+func (c *choice) addCopy(s *Shard, size int64) bool {
+	best, bestRank := kv.NodeID(0), []int(nil)
+	for _, id := range c.candidates(s) {
+		if !c.canTake(id, size) {
+			continue
+		}
+		if rank := c.rank(s, id); best == 0 || slices.Compare(rank, bestRank) < 0 {
+			best, bestRank = id, rank
+		}
+	}
+	if best == 0 {
+		return false
+	}
+	s.Nodes = append(slices.Clone(s.Nodes), best)
+	c.held[best]++
+	c.comingBytes[best] += size
+	return true
+}
+
+// canTake reports whether a node runs, and is not known to lack the room for a copy.
+func (c *choice) canTake(id kv.NodeID, size int64) bool {
+	if c.reports.answered[id] == nil {
+		return c.reports.reached[id] || id == c.joining
+	}
+	return c.reports.hasSpace(id, c.comingBytes[id]+roomFor(size))
+}
+
+// rank is the lower the better a node suits a copy: its room is known, its zone has few copies
+// of the shard, and it has few copies itself.
+func (c *choice) rank(s *Shard, id kv.NodeID) []int {
+	st, doubt, sharing := c.reports.answered[id], 0, 0
+	if st == nil && id != c.joining {
+		doubt = 1
+	}
+	for _, other := range s.Nodes {
+		if at := c.reports.answered[other]; st != nil && at != nil && st.Zone != "" &&
+			at.Zone == st.Zone {
+			sharing++
+		}
+	}
+	return []int{doubt, sharing, c.held[id]}
+}
+
+// takeOver gives a node's copy of a shard to another, if it has one. See Map.Leave for the
+// errors.
+func (c *choice) takeOver(s *Shard, id kv.NodeID) error {
+	// Without the leader's report, it may be the asking node that is cut off.
+	down := !c.reports.reached[id] && c.reports.leaders[kv.SystemShard] != nil
+	st := c.reports.leaders[s.ID]
+	switch at := slices.Index(s.Nodes, id); {
+	case at >= 0 && down && len(s.Nodes) == 1 && st == nil:
+		return kv.Invalid("%s is down, and has the only copy of shard %d: start it first",
+			c.m.nameOf(id), uint32(s.ID))
+	case at >= 0:
+		size := c.reports.sizeOf(s) // perhaps only this node tells it
+		s.Nodes = slices.Delete(slices.Clone(s.Nodes), at, at+1)
+		added, candidates := c.addCopy(s, size), c.candidates(s)
+		if !added && len(candidates) > 0 && (!down || len(s.Nodes) == 0) {
+			return c.refuse(s, id, candidates)
+		}
+	case st == nil || !votesOn(st, id):
+		return nil
+	}
+	if down {
+		return nil
+	}
+	return c.checkRest(s, id)
+}
+
+// refuse returns why none of the candidates can take a node's copy.
+func (c *choice) refuse(s *Shard, id kv.NodeID, candidates []kv.NodeID) error {
+	if down := c.reports.downOf(candidates); len(down) > 0 {
+		return c.needs(s, id, down[0])
+	}
+	return kv.Because(kv.ErrNoSpace, "%s can't hand over shard %d: there is no room for it on %s",
+		c.m.nameOf(id), uint32(s.ID), c.m.namesOf(candidates))
+}
+
+// checkRest checks that the leader of a shard will be able to remove a node's replica: the
+// other nodes all get a vote, and most of them run.
+func (c *choice) checkRest(s *Shard, id kv.NodeID) error {
+	down, st := c.reports.downOf(s.Nodes), c.reports.leaders[s.ID]
+	for _, other := range down {
+		if 2*len(down) >= len(s.Nodes) || st != nil && !votesOn(st, other) {
+			return c.needs(s, id, other)
+		}
+	}
+	return nil
+}
+
+func (c *choice) needs(s *Shard, id, down kv.NodeID) error {
+	return kv.Invalid("%s can't hand over shard %d while %s is down: start or remove %[3]s first",
+		c.m.nameOf(id), uint32(s.ID), c.m.nameOf(down))
+}
