@@ -97,7 +97,7 @@ func (c *choice) takeOver(s *Shard, id kv.NodeID) error {
 		return kv.Invalid("%s is down, and has the only copy of shard %d: start it first",
 			c.m.nameOf(id), uint32(s.ID))
 	case at >= 0:
-		size := c.reports.sizeOf(s) // perhaps only this node tells it
+		size := c.m.copiedBytes(s, c.reports) // perhaps only this node tells it
 		s.Nodes = slices.Delete(slices.Clone(s.Nodes), at, at+1)
 		added, candidates := c.addCopy(s, size), c.candidates(s)
 		if !added && len(candidates) > 0 && (!down || len(s.Nodes) == 0) {

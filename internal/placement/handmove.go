@@ -19,6 +19,10 @@ func (m *Map) MoveCopy(mv Move, r *Reports) (next Map, warning string, err error
 	if s == nil {
 		return Map{}, "", kv.Invalid("there is no shard %d", uint32(mv.Shard))
 	}
+	if s.Merge != nil {
+		return Map{}, "", kv.Invalid("shard %d is to be merged into shard %d, and follows its "+
+			"copies: move that one", uint32(s.ID), uint32(s.Merge.Into))
+	}
 	if m.Node(mv.From) == nil || m.IsGone(mv.From) {
 		return Map{}, "", kv.ErrNodeNotFound
 	}
@@ -35,6 +39,7 @@ func (m *Map) MoveCopy(mv Move, r *Reports) (next Map, warning string, err error
 	}
 	s.Nodes = slices.Clone(s.Nodes)
 	s.Nodes[at] = mv.To
+	next.followTakers()
 	return next, m.zoneWarning(s, mv, r), next.Validate()
 }
 
@@ -56,7 +61,7 @@ func (m *Map) checkMove(s *Shard, mv Move, r *Reports) error {
 		return kv.Because(kv.ErrNotReady, "%s does not answer, it gets no copies", name)
 	case st.Storage.Slow:
 		return kv.Because(kv.ErrNotReady, "the disk of %s is slow, it gets no copies", name)
-	case !r.hasRoom(mv.To, s):
+	case !r.hasRoom(mv.To, m, s):
 		return kv.Because(kv.ErrNoSpace, "%s has no room for a copy of shard %d", name, shard)
 	case r.leaders[s.ID] == nil:
 		return kv.Because(kv.ErrNoLeader, "shard %d has no leader, so its copies can't move", shard)
@@ -76,7 +81,8 @@ func (m *Map) isReceiving(node kv.NodeID, r *Reports) bool {
 	receiving := false
 	m.all(func(s *Shard) {
 		st := r.leaders[s.ID]
-		receiving = receiving || st != nil && slices.Contains(s.Nodes, node) && !votesOn(st, node)
+		receiving = receiving ||
+			st != nil && slices.Contains(m.NodesOf(s), node) && !votesOn(st, node)
 	})
 	return receiving
 }

@@ -137,6 +137,28 @@ func (m *Map) NodesOf(s *Shard) []kv.NodeID {
 	return s.Nodes
 }
 
+// followTakers gives each shard that is to be merged the nodes of the shard that takes its keys.
+// Its replicas follow these (NodesOf), so a copy on another node would never be made.
+func (m *Map) followTakers() {
+	for i := range m.Shards {
+		if m.Shards[i].Merge != nil {
+			m.Shards[i].Nodes = m.Shards[i-1].Nodes
+		}
+	}
+}
+
+// awaitsMerge reports whether a planned merge gives or takes a shard's keys.
+func (m *Map) awaitsMerge(s *Shard) bool { return s.Merge != nil || m.MergeInto(s) != 0 }
+
+// copiedBytes returns how much a node gets with a copy of a shard: a shard that is to be merged
+// into it follows.
+func (m *Map) copiedBytes(s *Shard, r *Reports) int64 {
+	if m.MergeInto(s) != 0 {
+		return r.sizeOf(s) + r.sizeOf(m.Locate(s.Range.End))
+	}
+	return r.sizeOf(s)
+}
+
 // RetryMerge returns the map that plans a shard's merge again, after it was aborted.
 func (m *Map) RetryMerge(shard kv.ShardID) Map {
 	next := m.next()

@@ -3,9 +3,12 @@ package placement
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // TestMerge: a shard is merged into the one before it, and its ID leads there.
@@ -59,5 +62,66 @@ func TestMergeRefused(t *testing.T) {
 		if _, err := m.PlanMerge([]byte(at)); !errors.Is(err, kv.ErrInvalid) {
 			t.Errorf("merge at %q: %v", at, err)
 		}
+	}
+}
+
+// mergeWaits returns a cluster whose shard 2 is to be merged while n3 is down. Two nodes are spare.
+func mergeWaits(t *testing.T) *world {
+	w := spareWorld(t, 3, 2)
+	w.down[3] = true
+	next, err := w.m.PlanMerge(w.m.Shards[1].Range.Start)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.m = next
+	return w
+}
+
+// mustBeTogether checks that n3 was replaced by the same node in both shards of the merge.
+func mustBeTogether(t *testing.T, what string, m *Map) {
+	t.Helper()
+	if !slices.Equal(m.Shards[0].Nodes, m.Shards[1].Nodes) || len(placedOn(m, 3)) > 0 {
+		t.Errorf("%s: %s", what, placed(m))
+	}
+}
+
+// A shard that is to be merged moves only with the one that takes its keys.
+func TestGiverFollowsTaker(t *testing.T) {
+	w := mergeWaits(t)
+	_, _, err := w.m.MoveCopy(Move{Shard: 2, From: 3, To: 4}, w.told())
+	if !errors.Is(err, kv.ErrInvalid) {
+		t.Errorf("it is moved by itself: %v", err)
+	}
+	w.moveByHand(1, 3, 4)
+	mustBeTogether(t, "by hand", &w.m)
+
+	w = mergeWaits(t)
+	next, err := w.m.Leave(3, w.told())
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustBeTogether(t, "removed", &next)
+
+	for range 40 {
+		w.step(time.Minute)
+	}
+	mustBeTogether(t, "lost", &w.m)
+}
+
+// A stored map may have the giver on a node that will never get it. That node takes other copies.
+func TestGiverElsewhereBlocksNothing(t *testing.T) {
+	w := mergeWaits(t)
+	w.down[5] = true
+	r := w.told()
+	w.m.Shards[1].Nodes = []kv.NodeID{1, 2, 4}
+	if _, _, err := w.m.MoveCopy(Move{Shard: 1, From: 3, To: 4}, r); err != nil {
+		t.Errorf("by hand: %v", err)
+	}
+	for range 40 {
+		w.now += wire.Instant(time.Minute)
+		w.planner.Look(w.now, &w.m, r)
+	}
+	if _, moves := w.planner.Next(w.now, &w.m, r); len(moves) == 0 || !moves[0].Lost {
+		t.Errorf("n3 is not replaced: %v", moves)
 	}
 }

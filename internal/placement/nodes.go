@@ -106,9 +106,10 @@ func (m *Map) Join(name, peer string, replicas int, r *Reports) (Map, error) {
 	c := newChoice(&next, r)
 	c.joining = id
 	next.all(func(s *Shard) {
-		for len(s.Nodes) < replicas && c.addCopy(s, r.sizeOf(s)) {
+		for s.Merge == nil && len(s.Nodes) < replicas && c.addCopy(s, m.copiedBytes(s, r)) {
 		}
 	})
+	next.followTakers()
 	return next, next.Validate()
 }
 
@@ -148,13 +149,14 @@ func (m *Map) empty(id kv.NodeID, state NodeState, r *Reports) (Map, error) {
 	}
 	c, err := newChoice(&next, r), error(nil)
 	next.all(func(s *Shard) {
-		if err == nil {
+		if err == nil && s.Merge == nil {
 			err = c.takeOver(s, id)
 		}
 	})
 	if err != nil {
 		return Map{}, err
 	}
+	next.followTakers()
 	return next, next.Validate()
 }
 

@@ -119,7 +119,7 @@ func (r *Reports) canReplace(m *Map, node kv.NodeID) bool {
 		none = false
 		can = can || slices.ContainsFunc(m.Nodes, func(n Node) bool {
 			return n.State == NodeMember && r.answered[n.ID] != nil &&
-				!slices.Contains(s.Nodes, n.ID) && r.hasRoom(n.ID, s)
+				!slices.Contains(s.Nodes, n.ID) && r.hasRoom(n.ID, m, s)
 		})
 	})
 	return none || can
@@ -141,6 +141,7 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 		next.lost[id] = ok && left == 0 && known
 	}
 	p.hand.look(now, m)
+	next.followTakers() // a map of an earlier version may have them elsewhere
 	next.count()
 	next.replaceLost()
 	if p.Spread {
@@ -148,6 +149,7 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 		next.spread(now)
 		next.spreadLeaders()
 	}
+	next.followTakers()
 	p.hand.plan(&next.Map, next.moves)
 	return next.Map, next.moves
 }
@@ -233,7 +235,7 @@ func (p *plan) spreadShard(s *Shard) {
 		}
 		before := p.sharing(s, from)
 		may := before > 0 || p.shares.hasLoad(s.ID) || p.shares.evens(s.ID, from, p.targets[0])
-		if p.moved[s.ID] || !may || !p.reports.isSettled(s) {
+		if p.moved[s.ID] || !may || !p.reports.isSettled(s) || p.awaitsMerge(s) {
 			continue
 		}
 		p.move(s, from, func(to kv.NodeID) bool {
@@ -261,11 +263,16 @@ func (p *plan) sharingWithout(s *Shard, node, without kv.NodeID) int {
 }
 
 // move replaces a node of a shard, or adds one if from is 0. It chooses the first that
-// fits, in the zone with the fewest other nodes of the shard.
+// fits, in the zone with the fewest other nodes of the shard. A shard that is to be merged
+// moves only with the one that takes its keys.
 func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
+	if s.Merge != nil {
+		return
+	}
 	best := -1
 	for i, to := range p.targets {
-		if slices.Contains(s.Nodes, to) || p.lost[to] || !fits(to) || !p.reports.hasRoom(to, s) {
+		if slices.Contains(s.Nodes, to) || p.lost[to] || !fits(to) ||
+			!p.reports.hasRoom(to, &p.Map, s) {
 			continue
 		}
 		if best < 0 ||
@@ -303,7 +310,8 @@ func (p *plan) spreadLeaders() {
 		s := &p.Shards[i]
 		first := s.Nodes[0]
 		to := cmp.Or(followed[s.ID], led.best(s, given))
-		if to == first || given[to] || p.moved[s.ID] || !p.reports.isSettled(s) {
+		if to == first || given[to] || p.moved[s.ID] || !p.reports.isSettled(s) ||
+			p.awaitsMerge(s) {
 			continue
 		}
 		at := slices.Index(s.Nodes, to)

@@ -192,8 +192,8 @@ func (r *Reports) sizeOf(s *Shard) int64 {
 func roomFor(size int64) int64 { return size * 3 / 2 }
 
 // hasRoom reports whether a node that answered has room for another copy of a shard.
-func (r *Reports) hasRoom(node kv.NodeID, s *Shard) bool {
-	return r.hasSpace(node, roomFor(r.sizeOf(s)))
+func (r *Reports) hasRoom(node kv.NodeID, m *Map, s *Shard) bool {
+	return r.hasSpace(node, roomFor(m.copiedBytes(s, r)))
 }
 
 // hasSpace reports whether a node that answered can store need more bytes.
