@@ -87,6 +87,9 @@ type StorageStatus struct {
 	// is kept free. Both are 0 without a file system.
 	FreeBytes    int64 `json:"free_bytes,omitempty"`
 	ReserveBytes int64 `json:"reserve_bytes,omitempty"`
+	// DiskUsedBytes is what all programs store in that file system, 0 from nodes of earlier
+	// versions.
+	DiskUsedBytes int64 `json:"disk_used_bytes,omitempty"`
 	// Slow says that a write took longer than a second within the last minute.
 	Slow bool `json:"slow,omitempty"`
 }

@@ -155,6 +155,9 @@ func (p *rebalancer) logPlan(plan *mapPlan, err error) {
 		case mv.Lost:
 			p.log.Warn("replaces a copy of a node that nobody reaches", "shard", mv.Shard,
 				"lost", p.nameOf(mv.From), "on", p.nameOf(mv.To))
+		case mv.Full:
+			p.log.Warn("moves a copy of a shard off a node that is nearly full", "shard", mv.Shard,
+				"from", p.nameOf(mv.From), "to", p.nameOf(mv.To))
 		case mv.ClientNode != 0:
 			p.log.Info("has another node lead a shard, because its clients ask there",
 				"shard", mv.Shard, "on", p.nameOf(mv.ClientNode))

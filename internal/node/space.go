@@ -42,8 +42,8 @@ type measurement struct {
 	// is nearer to being full, and reserveBytes the part of it to keep free. Both are 0
 	// without a file system.
 	freeBytes, reserveBytes int64
-	// totalBytes is the size of that file system.
-	totalBytes int64
+	// totalBytes is the size of that file system, diskUsedBytes what all programs store there.
+	totalBytes, diskUsedBytes int64
 }
 
 const (
@@ -116,6 +116,7 @@ func (s *space) measure(d *directory, e engine.Engine, quotaBytes int64) *measur
 		free, reserve := int64(v.AvailBytes), reserveOf(int64(v.TotalBytes))
 		if i == 0 || free-reserve < m.freeBytes-m.reserveBytes {
 			m.freeBytes, m.reserveBytes, m.totalBytes = free, reserve, int64(v.TotalBytes)
+			m.diskUsedBytes = int64(v.UsedBytes)
 		}
 	}
 	s.last.Store(m)
@@ -207,7 +208,7 @@ func (s *space) storage() kv.StorageStatus {
 	}
 	return kv.StorageStatus{
 		Bytes: m.usedBytes, InUseBytes: m.inUseBytes, QuotaBytes: m.quotaBytes,
-		FreeBytes: m.freeBytes, ReserveBytes: m.reserveBytes,
+		FreeBytes: m.freeBytes, ReserveBytes: m.reserveBytes, DiskUsedBytes: m.diskUsedBytes,
 	}
 }
 

@@ -49,7 +49,7 @@ func (c *choice) addCopy(s *Shard, size int64) bool {
 		if !c.canTake(id, size) {
 			continue
 		}
-		if rank := c.rank(s, id); best == 0 || slices.Compare(rank, bestRank) < 0 {
+		if rank := c.rank(s, id, size); best == 0 || slices.Compare(rank, bestRank) < 0 {
 			best, bestRank = id, rank
 		}
 	}
@@ -70,11 +70,14 @@ func (c *choice) canTake(id kv.NodeID, size int64) bool {
 	return c.reports.hasSpace(id, c.comingBytes[id]+roomFor(size))
 }
 
-// rank is the lower the better a node suits a copy: its room is known, its zone has few copies
-// of the shard, and it has few copies itself.
-func (c *choice) rank(s *Shard, id kv.NodeID) []int {
+// rank is the lower the better a node suits a copy: it is known not to get full, its zone has few
+// copies of the shard, and it has few copies itself.
+func (c *choice) rank(s *Shard, id kv.NodeID, size int64) []int {
 	st, doubt, sharing := c.reports.answered[id], 0, 0
-	if st == nil && id != c.joining {
+	switch {
+	case st == nil && id != c.joining:
+		doubt = 2
+	case st != nil && c.reports.fill(id, c.comingBytes[id]+size) > fillMax:
 		doubt = 1
 	}
 	for _, other := range s.Nodes {

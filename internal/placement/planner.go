@@ -18,7 +18,7 @@ type Planner struct {
 	// ReplaceAfter is how long a node may be unreachable before others get its copies;
 	// 0 is for ever.
 	ReplaceAfter time.Duration
-	// Spread turns balancing on. Otherwise only lost nodes are replaced.
+	// Spread turns balancing on. Otherwise copies only leave nodes that are lost or nearly full.
 	Spread bool
 	// SplitBytes is the size at which a shard is split, SplitLoad the load; 0 is never.
 	SplitBytes, SplitLoad int64
@@ -39,8 +39,8 @@ type Planner struct {
 type Move struct {
 	Shard    kv.ShardID
 	From, To kv.NodeID
-	// Lost tells that From is unreachable.
-	Lost bool
+	// Lost tells that From is unreachable, Full that its disk or quota is nearly used up.
+	Lost, Full bool
 	// ClientNode is the new leader, if it was chosen because most requests come through it.
 	ClientNode kv.NodeID
 }
@@ -144,6 +144,7 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 	next.followTakers() // a map of an earlier version may have them elsewhere
 	next.count()
 	next.replaceLost()
+	next.relieve(now)
 	if p.Spread {
 		next.addCopies()
 		next.spread(now)
@@ -161,6 +162,7 @@ type plan struct {
 	reports *Reports
 	lost    map[kv.NodeID]bool
 	shares  shares
+	transit transit
 	// targets are the nodes that can take a copy, the emptiest first.
 	targets []kv.NodeID
 	moves   []Move
@@ -170,7 +172,7 @@ type plan struct {
 // count computes the shares of the nodes, and the nodes that can take more.
 func (p *plan) count() {
 	p.shares = copyShares(&p.Map, p.reports, &p.planner.loads)
-	p.moved = map[kv.ShardID]bool{}
+	p.moved, p.transit = map[kv.ShardID]bool{}, newTransit(&p.Map, p.reports)
 	incoming := map[kv.NodeID]int{}
 	p.all(func(s *Shard) {
 		st := p.reports.leaders[s.ID]
@@ -240,7 +242,8 @@ func (p *plan) spreadShard(s *Shard) {
 		}
 		p.move(s, from, func(to kv.NodeID) bool {
 			after := p.sharingWithout(s, to, from)
-			return after < before || after == before && p.shares.evens(s.ID, from, to)
+			helps := after < before || after == before && p.shares.evens(s.ID, from, to)
+			return helps && p.staysRoomy(to, s)
 		})
 	}
 }
@@ -262,24 +265,27 @@ func (p *plan) sharingWithout(s *Shard, node, without kv.NodeID) int {
 	return count
 }
 
-// move replaces a node of a shard, or adds one if from is 0. It chooses the first that
-// fits, in the zone with the fewest other nodes of the shard. A shard that is to be merged
-// moves only with the one that takes its keys.
+// move replaces a node of a shard, or adds one if from is 0. It chooses the first that fits: if
+// possible one that is not getting full, and in the zone with the fewest other nodes of the
+// shard. A shard that is to be merged moves only with the one that takes its keys.
 func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 	if s.Merge != nil {
 		return
 	}
-	best := -1
+	size, best, least := p.reports.sizeOf(s), -1, 0
 	for i, to := range p.targets {
 		if slices.Contains(s.Nodes, to) || p.lost[to] || !fits(to) ||
 			!p.reports.hasRoom(to, &p.Map, s) {
 			continue
 		}
-		if best < 0 ||
-			p.sharingWithout(s, to, from) < p.sharingWithout(s, p.targets[best], from) {
-			best = i
+		cost := p.sharingWithout(s, to, from)
+		if p.reports.fill(to, size) > fillMax {
+			cost += len(s.Nodes) + 1 // more than in any zone
 		}
-		if p.sharingWithout(s, to, from) == 0 {
+		if best < 0 || cost < least {
+			best, least = i, cost
+		}
+		if cost == 0 {
 			break
 		}
 	}
@@ -297,6 +303,8 @@ func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 	if s.ID != kv.SystemShard {
 		p.shares.move(s.ID, from, to)
 	}
+	p.transit.coming += size
+	p.transit.going[from] += size
 	p.moved[s.ID] = true
 	p.moves = append(p.moves, Move{Shard: s.ID, From: from, To: to, Lost: p.lost[from]})
 }

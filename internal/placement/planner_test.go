@@ -23,6 +23,8 @@ type world struct {
 	full    map[kv.NodeID]bool
 	bytes   map[kv.ShardID]int64
 	traffic map[kv.ShardID]kv.Traffic
+	// disks are the disks of the nodes, which may share one. Other nodes have plenty of room.
+	disks map[kv.NodeID]*disk
 	// chosen leads all shards, by an operator's choice. If it is 0, the map's first node leads.
 	chosen kv.NodeID
 	// copies counts the moved copies, planning is the planner's total time.
@@ -69,6 +71,9 @@ func (w *world) reports() []kv.StatusAnswer {
 	for _, n := range w.m.Nodes {
 		a := kv.StatusAnswer{Node: n.ID, Status: kv.Status{Node: n.ID, Zone: w.zones[n.ID]}}
 		a.Status.Storage = kv.StorageStatus{FreeBytes: 10 << 40, ReserveBytes: 1 << 28}
+		if d := w.disks[n.ID]; d != nil {
+			a.Status.Storage = w.storageOf(n.ID, d)
+		}
 		if w.full[n.ID] {
 			a.Status.Storage.FreeBytes = a.Status.Storage.ReserveBytes
 		}
@@ -84,6 +89,11 @@ func (w *world) reports() []kv.StatusAnswer {
 			st.Replicas = append(st.Replicas, kv.ReplicaStatus{Node: id, Silent: w.down[id]})
 		}
 		answers[0].Status.Shards = append(answers[0].Status.Shards, st)
+		for _, id := range s.Nodes {
+			if own := &answers[id-1].Status; id != 1 && w.disks[id] != nil {
+				own.Shards = append(own.Shards, kv.ShardStatus{ID: s.ID, Bytes: st.Bytes})
+			}
+		}
 	})
 	return answers
 }

@@ -1,0 +1,120 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+// Balance fills no node beyond fillMax of its disk or quota, and a node beyond fillCritical gives
+// copies away. The gap keeps a copy from moving back and forth.
+const (
+	fillMax      = 0.8
+	fillCritical = 0.9
+)
+
+// fill returns which part of its disk or its quota a node that answered would use with more
+// bytes, whichever is larger. It is 0 if the node tells neither.
+func (r *Reports) fill(node kv.NodeID, more int64) float64 {
+	st, fill := &r.answered[node].Storage, 0.0
+	if st.QuotaBytes > 0 {
+		fill = float64(st.Bytes+more) / float64(st.QuotaBytes)
+	}
+	if st.DiskUsedBytes > 0 {
+		fill = max(fill, float64(st.DiskUsedBytes+more)/float64(st.DiskUsedBytes+st.FreeBytes))
+	}
+	return fill
+}
+
+// transit has the bytes of the copies that are moving, which the reports of disks lack.
+type transit struct {
+	// coming is what all nodes together are getting, going what each is about to delete.
+	coming int64
+	going  map[kv.NodeID]int64
+}
+
+// newTransit returns the copies by which the shards differ from a map.
+func newTransit(m *Map, r *Reports) transit {
+	t := transit{going: map[kv.NodeID]int64{}}
+	m.all(func(s *Shard) {
+		st := r.leaders[s.ID]
+		if st == nil {
+			return
+		}
+		for _, id := range s.Nodes {
+			if !votesOn(st, id) && r.answered[id] != nil {
+				t.coming += r.sizeOf(s)
+			}
+		}
+		for i := range st.Replicas {
+			if id := st.Replicas[i].Node; !slices.Contains(s.Nodes, id) {
+				t.going[id] += r.sizeOf(s)
+			}
+		}
+	})
+	return t
+}
+
+// staysRoomy reports whether a node may get a copy that the shard could do without. Nodes may
+// share a disk, so it must not become critical even with all copies that are moving.
+func (p *plan) staysRoomy(to kv.NodeID, s *Shard) bool {
+	size := p.reports.sizeOf(s)
+	return p.reports.fill(to, size) <= fillMax &&
+		p.reports.fill(to, size+p.transit.coming) <= fillCritical
+}
+
+// isCritical reports whether a node is nearly full, even once it has freed what it can.
+func (p *plan) isCritical(node kv.NodeID) bool {
+	st := p.reports.answered[node]
+	if st == nil {
+		return false
+	}
+	freed := st.Storage.Bytes - st.Storage.InUseBytes + p.transit.going[node]
+	return p.reports.fill(node, -freed) > fillCritical
+}
+
+// relieve moves copies off the nodes that are nearly full, the largest first. A full node stops
+// the puts of the whole cluster, so a copy goes to a zone that has one if nothing else helps.
+func (p *plan) relieve(now wire.Instant) {
+	if !p.reports.areMeasured() {
+		return
+	}
+	var shards []*Shard
+	for i := range p.Shards {
+		s := &p.Shards[i]
+		if slices.ContainsFunc(s.Nodes, p.isCritical) && p.reports.isSettled(s) &&
+			!p.planner.hand.stays(now, s.ID) && !p.awaitsMerge(s) {
+			shards = append(shards, s)
+		}
+	}
+	slices.SortStableFunc(shards, func(a, b *Shard) int {
+		return cmp.Compare(p.reports.sizeOf(b), p.reports.sizeOf(a))
+	})
+	for _, s := range shards {
+		p.relieveOf(s, false)
+	}
+	if len(shards) == 0 || p.reports.AreMoving(&p.Map) {
+		return // a node in a better zone may only be busy
+	}
+	for _, s := range shards {
+		p.relieveOf(s, true)
+	}
+}
+
+// relieveOf moves one copy of a shard off a node that is nearly full.
+func (p *plan) relieveOf(s *Shard, anyZone bool) {
+	for _, from := range s.Nodes {
+		if p.moved[s.ID] || !p.isCritical(from) {
+			continue
+		}
+		p.move(s, from, func(to kv.NodeID) bool {
+			return p.staysRoomy(to, s) &&
+				(anyZone || p.sharingWithout(s, to, from) <= p.sharing(s, from))
+		})
+		if p.moved[s.ID] {
+			p.moves[len(p.moves)-1].Full = true
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package placement
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// disk is a file system or a quota, in gibibytes. Other programs use a part of a file system.
+type disk struct {
+	size, others int64
+	quota        bool
+}
+
+func (w *world) storageOf(id kv.NodeID, d *disk) kv.StorageStatus {
+	stored := w.stored()
+	st := kv.StorageStatus{Bytes: stored[id-1], InUseBytes: stored[id-1]}
+	if d.quota {
+		st.QuotaBytes = d.size * gibibyte
+		return st
+	}
+	st.DiskUsedBytes = d.others * gibibyte
+	for other, on := range w.disks {
+		if on == d {
+			st.DiskUsedBytes += stored[other-1]
+		}
+	}
+	st.FreeBytes, st.ReserveBytes = d.size*gibibyte-st.DiskUsedBytes, 1<<28
+	return st
+}
+
+// diskWorld has shards of a gibibyte on three nodes, and further nodes without copies.
+func diskWorld(t *testing.T, shards, spare int) *world {
+	w := newWorld(t, 3, shards)
+	w.bytes, w.disks = map[kv.ShardID]int64{}, map[kv.NodeID]*disk{}
+	for _, s := range w.m.Shards {
+		w.bytes[s.ID] = gibibyte
+	}
+	for range spare {
+		w.join("")
+	}
+	return w
+}
+
+// mustRestAt checks the number of copies on a node once nothing moves.
+func (w *world) mustRestAt(id kv.NodeID, want int) {
+	w.t.Helper()
+	w.rest(200)
+	if copies, _ := w.shares(); copies[id-1] != want {
+		w.t.Errorf("the copies are %v, want %d on %v", copies, want, id)
+	}
+}
+
+// Balance stops at four fifths of a small disk or quota. Above nine tenths it takes copies away.
+func TestSmallDiskIsNotFilled(t *testing.T) {
+	for _, quota := range []bool{false, true} {
+		w := diskWorld(t, 40, 1)
+		d := &disk{size: 20, quota: quota}
+		w.disks[4] = d
+		w.mustRestAt(4, 16)
+		d.size = 18
+		w.mustRestAt(4, 16)
+		d.size = 15
+		w.planner.Spread = false
+		w.mustRestAt(4, 13)
+		w.planner.Spread = true
+		w.mustRestAt(4, 13)
+	}
+}
+
+// Nothing moves between the nodes of a disk that others have filled, but to another disk.
+func TestSharedDiskComesToRest(t *testing.T) {
+	w := diskWorld(t, 6, 1)
+	d := &disk{size: 1000, others: 930}
+	w.disks = map[kv.NodeID]*disk{1: d, 2: d, 3: d, 4: d}
+	w.mustRestAt(4, 0)
+	w.mustRestAt(w.join(""), 6)
+}
+
+// Two nodes of one disk do not take a copy each if only one of these fits.
+func TestSharedDiskIsNotOverfilled(t *testing.T) {
+	w := diskWorld(t, 6, 2)
+	d := &disk{size: 8, others: 2}
+	w.disks[4], w.disks[5] = d, d
+	for id := range w.bytes {
+		w.bytes[id] = 11 * gibibyte / 4
+	}
+	w.rest(20)
+	if copies, _ := w.shares(); copies[3]+copies[4] != 1 || w.copies != 1 {
+		t.Errorf("after %d moves the copies are %v", w.copies, copies)
+	}
+}
+
+// A copy that is leaving a node counts as gone, so no more leave than necessary.
+func TestReliefCountsMovesInProgress(t *testing.T) {
+	w := diskWorld(t, 10, 2)
+	w.planner.Spread, w.disks[3] = false, &disk{size: 11}
+	r := w.told()
+	if moves := w.step(time.Second); len(moves) != 1 || !moves[0].Full {
+		t.Fatalf("moved: %v", moves)
+	}
+	if _, moves := w.planner.Next(w.now, &w.m, r); len(moves) > 0 {
+		t.Errorf("moved meanwhile: %v", moves)
+	}
+}
+
+// A copy that is needed goes to a node that is getting full only if no other is free.
+func TestNeededCopiesAvoidFillingDisks(t *testing.T) {
+	for spare, want := range map[int]kv.NodeID{1: 4, 2: 5} {
+		w := diskWorld(t, 2, spare)
+		w.disks[4], w.down[3] = &disk{size: 100, others: 85}, true
+		removed, err := w.m.Leave(3, w.told())
+		for range 40 {
+			w.step(time.Minute)
+		}
+		for _, m := range []*Map{&removed, &w.m} {
+			if err != nil || !slices.Contains(m.System.Nodes, want) {
+				t.Errorf("%d spare: %s, %v", spare, placed(m), err)
+			}
+		}
+	}
+}
