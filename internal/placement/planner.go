@@ -221,11 +221,18 @@ func (p *plan) spread(now wire.Instant) {
 	if !p.reports.areMeasured() {
 		return
 	}
-	p.all(func(s *Shard) {
+	visit := func(s *Shard) {
 		if !p.planner.hand.stays(now, s.ID) {
 			p.spreadShard(s)
 		}
-	})
+	}
+	p.all(visit)
+	// Zones and small disks may keep some nodes far from the average, and all others on one side
+	// of it. Moves among those come last, because most copies then move only once.
+	if !p.reports.AreMoving(&p.Map) {
+		p.shares.anyPair = true
+		p.all(visit)
+	}
 }
 
 // spreadShard moves one copy of a shard, if that helps. The system shard has no weight, so it

@@ -255,6 +255,25 @@ func TestCopiesAreInDifferentZones(t *testing.T) {
 	}
 }
 
+// The only node of a zone has all shards. That does not keep the others from equal shares. Each
+// letter is the zone of a node.
+func TestUnequalZonesAreBalanced(t *testing.T) {
+	for zones, want := range map[string]string{
+		"abcccc":    "[60 60 15 15 15 15]",
+		"abcabcccc": "[30 30 12 30 30 12 12 12 12]",
+	} {
+		w := newWorld(t, 3, 60)
+		w.zones[1], w.zones[2], w.zones[3] = "a", "b", "c"
+		for _, zone := range zones[3:] {
+			w.join(string(zone))
+		}
+		w.rest(200)
+		if copies, _ := w.shares(); fmt.Sprint(copies) != want {
+			t.Errorf("%s: %v after %d moves", zones, copies, w.copies)
+		}
+	}
+}
+
 // A cluster gets a tenth more nodes. Each of them gets its share, and no copy moves twice.
 func TestManyNodesComeToRest(t *testing.T) {
 	w := newWorld(t, 3, 1)

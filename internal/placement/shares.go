@@ -14,6 +14,8 @@ type shares struct {
 	// slack is by how much more than a shard's weight the shares of two nodes must differ
 	// before the shard moves.
 	slack weight
+	// anyPair allows moves between two nodes on the same side of the average.
+	anyPair bool
 }
 
 // weight is a size and a load, in the same unit.
@@ -106,8 +108,11 @@ func (s *shares) best(shard *Shard, given map[kv.NodeID]bool) kv.NodeID {
 }
 
 // evens reports whether a copy should move: there is a gain, and it goes from a node above
-// the average to one below.
+// the average to one below, unless anyPair is set.
 func (s *shares) evens(shard kv.ShardID, from, to kv.NodeID) bool {
+	if s.anyPair {
+		return s.gain(shard, from, to) > 0
+	}
 	more, less, count := s.nodes[from], s.nodes[to], float64(len(s.nodes))
 	bySize := more.size*count > s.total.size && less.size*count < s.total.size
 	byLoad := more.load*count > s.total.load && less.load*count < s.total.load
