@@ -66,7 +66,7 @@ func (c *mapChanges) joinOrLeave() {
 		next, err = m.Leave(id, reports)
 	} else if len(c.nodes) < c.cfg.Shape.Nodes+joinersMax {
 		name := kv.NodeID(len(m.Nodes) + 1).String()
-		next, err = m.Join(name, name, c.cfg.Shape.Replicas, reports)
+		next, err = m.Join(name, name, reports)
 	} else {
 		return
 	}
@@ -108,6 +108,7 @@ func (c *faults) loseSomebody() {
 func (c *mapChanges) named(m *placement.Map) placement.Map {
 	named := *m
 	if len(m.Nodes) == 0 {
+		named.System.Replicas = c.cfg.Shape.Replicas
 		for _, id := range c.cfg.founders() {
 			name := id.String()
 			named.Nodes = append(named.Nodes, placement.Node{ID: id, Name: name, Peer: name})
@@ -132,8 +133,7 @@ func (n *node) maintain() {
 func (n *node) look() {
 	if n.planner == nil {
 		n.planner = &placement.Planner{
-			Replicas: n.c.cfg.Shape.Replicas, SplitBytes: n.c.cfg.Sizes.Split,
-			SplitLoad: n.c.cfg.Sizes.Busy,
+			SplitBytes: n.c.cfg.Sizes.Split, SplitLoad: n.c.cfg.Sizes.Busy,
 		}
 		if n.c.cfg.grows() {
 			n.planner.ReplaceAfter, n.planner.Spread = lostAfter, true

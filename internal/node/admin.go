@@ -71,7 +71,7 @@ func (a *clusterAdmin) addNode(
 		if err != nil {
 			return placement.Map{}, err
 		}
-		next, err := m.Join(name, peer, a.cfg.Cluster.Replicas, reports)
+		next, err := m.Join(name, peer, reports)
 		if err == nil {
 			id = next.Nodes[len(next.Nodes)-1].ID
 		}
@@ -177,12 +177,13 @@ func (a *clusterAdmin) changeMap(
 }
 
 // namedMap returns the map. If it has no nodes yet, the nodes of the configuration are
-// added.
+// added, and its number of replicas, which all of them share.
 func (a *clusterAdmin) namedMap() placement.Map {
 	m := *a.shards.Map()
 	if len(m.Nodes) > 0 {
 		return m
 	}
+	m.System.Replicas = a.cfg.Cluster.Replicas
 	for _, node := range a.cfg.Cluster.nodes() {
 		m.Nodes = append(m.Nodes, placement.Node{ID: node.ID, Name: node.Name, Peer: node.Peer})
 	}

@@ -56,6 +56,27 @@ func TestOneNodeBecomesThree(t *testing.T) {
 	c.checkStopped()
 }
 
+// TestJoinedNodeKeepsNumberOfReplicas: the setting of a node that has joined counts only once
+// all nodes have it.
+func TestJoinedNodeKeepsNumberOfReplicas(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 1, Cluster{Shards: 1, Replicas: 1}, Config{Durability: DurabilityOS})
+	c.awaitReady(0)
+	c.configs[0].Cluster.Replicas = 3 // for n2, and for the next start of n1
+	n2 := c.nodes[c.join("n2")]
+	c.awaitAll()
+	id, err := n2.AddNode(t.Context(), "n3", freeAddr(t))
+	if nodes := n2.shards.Map().Shards[0].Nodes; err != nil || len(nodes) != 1 {
+		t.Fatalf("the shard is on %v, %v", nodes, err)
+	}
+	if err := n2.RemoveNode(t.Context(), id); err != nil {
+		t.Fatal(err)
+	}
+	c.stop(0)
+	c.start(0)
+	c.awaitShares("a second copy", func(copies, _ []int) bool { return copies[1] == 1 })
+}
+
 // awaitCopies waits until the leaders of all shards report so many voters.
 func (c *testCluster) awaitCopies(want int) {
 	c.t.Helper()

@@ -61,8 +61,8 @@ func (p *rebalancer) step(ctx context.Context) {
 	if p.planner == nil || p.term != standing.Term {
 		p.term, p.at = standing.Term, time.Time{}
 		p.planner = &placement.Planner{
-			Replicas: p.cfg.Cluster.Replicas, ReplaceAfter: p.cfg.ReplaceAfter,
-			SplitBytes: p.cfg.AutoSplitBytes, SplitLoad: p.cfg.AutoSplitLoad,
+			ReplaceAfter: p.cfg.ReplaceAfter,
+			SplitBytes:   p.cfg.AutoSplitBytes, SplitLoad: p.cfg.AutoSplitLoad,
 		}
 	}
 	m := p.shards.Map()
@@ -99,7 +99,12 @@ func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 	p.setLosses(p.planner.Losses(now, &m, reports))
 	var plan mapPlan
 	err = p.cluster.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		var next placement.Map
+		plan = mapPlan{}
+		next, adopted := m.AdoptReplicas(reports)
+		if adopted {
+			plan.replicas = next.System.Replicas
+			return next, nil
+		}
 		if next, plan.moves = p.planner.Next(now, m, reports); len(plan.moves) > 0 {
 			return next, nil
 		}
@@ -112,14 +117,15 @@ func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 		return *m, nil
 	})
 	p.logPlan(&plan, err)
-	return len(plan.moves) > 0, reports.AreMoving(&m)
+	return len(plan.moves) > 0 || plan.replicas > 0, reports.AreMoving(&m)
 }
 
-// mapPlan is one change of the map: moves, a split or a merge.
+// mapPlan is one change of the map: a number of replicas, moves, a split or a merge.
 type mapPlan struct {
-	moves  []placement.Move
-	grown  *placement.Growth
-	shrunk *placement.Shrinkage
+	replicas int
+	moves    []placement.Move
+	grown    *placement.Growth
+	shrunk   *placement.Shrinkage
 }
 
 // logPlan logs a change of the map, or the error that prevents it.
@@ -139,6 +145,9 @@ func (p *rebalancer) logPlan(plan *mapPlan, err error) {
 		return
 	}
 	p.problem = ""
+	if plan.replicas > 0 {
+		p.log.Info("takes the number of copies from the settings", "replicas", plan.replicas)
+	}
 	if grown := plan.grown; grown != nil && grown.Load > 0 {
 		p.log.Info("splits a shard, because it is busy", "shard", grown.Shard,
 			"load", grown.Load, "limit", p.planner.SplitLoad, "at", string(grown.At))

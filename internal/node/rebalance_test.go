@@ -153,6 +153,7 @@ func TestCopiesReturnWithoutIdlePauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		layout := placement.Layout{Shards: 3, Replicas: 3, Nodes: []kv.NodeID{1, 2, 3}}
 		m, err := layout.Build()
+		m.System.Replicas = 3
 		for _, id := range layout.Nodes {
 			m.Nodes = append(m.Nodes, placement.Node{ID: id, Name: id.String(), Peer: id.String()})
 		}
@@ -164,7 +165,6 @@ func TestCopiesReturnWithoutIdlePauses(t *testing.T) {
 		}
 		c := &slowCopies{shards: placement.NewSource(&m)}
 		r := &resources{shards: c.shards, log: slog.New(slog.DiscardHandler)}
-		r.cfg.Cluster.Replicas = 3
 		r.cfg.hooks.clock = func() wire.Instant { return wire.Instant(time.Now().UnixNano()) }
 		p := &rebalancer{resources: r, cluster: c}
 		run := func(seconds int) {

@@ -85,7 +85,8 @@ func TestRoomForAllCopies(t *testing.T) {
 func TestJoinLeavesOutUnfitNodes(t *testing.T) {
 	w := spareWorld(t, 3, 2)
 	w.full[4], w.down[5] = true, true
-	next, err := w.m.Join("n6", "n6", 5, w.told())
+	w.m.System.Replicas = 5
+	next, err := w.m.Join("n6", "n6", w.told())
 	if want := []kv.NodeID{1, 2, 3, 6}; err != nil || !slices.Equal(next.Shards[0].Nodes, want) {
 		t.Errorf("%v, %v", next.Shards, err)
 	}
@@ -97,7 +98,8 @@ func TestLastGoodCopyStays(t *testing.T) {
 		w := spareWorld(t, holders, 0)
 		w.down[kv.NodeID(holders+1)] = true
 		answers := w.reports()
-		m, err := w.m.Join("x", "x", 5, NewReports(answers))
+		w.m.System.Replicas = 5
+		m, err := w.m.Join("x", "x", NewReports(answers))
 		if err != nil {
 			t.Fatal(err)
 		}

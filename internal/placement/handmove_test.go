@@ -110,7 +110,7 @@ func TestHandMovesAreRefused(t *testing.T) {
 		},
 	} {
 		w := newWorld(t, 3, 2)
-		next, err := w.m.Join("n4", "n4", 3, w.told())
+		next, err := w.m.Join("n4", "n4", w.told())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -37,6 +37,9 @@ type Shard struct {
 	// left.
 	Merged []Merged `json:",omitempty"`
 	Shared bool     `json:",omitempty"`
+	// Replicas is set for the system shard: how many copies each shard should have. It is 0
+	// until the map lists the nodes, and in maps that earlier versions wrote.
+	Replicas int `json:",omitempty"`
 }
 
 // Map says where every key lives. Shards are sorted by range and leave no gap; the

@@ -93,7 +93,7 @@ func (m *Map) all(visit func(*Shard)) {
 
 // Join returns the map after a node has joined. Shards with too few replicas get more: on the
 // new node, whose room is not known yet, and on others that run and have room.
-func (m *Map) Join(name, peer string, replicas int, r *Reports) (Map, error) {
+func (m *Map) Join(name, peer string, r *Reports) (Map, error) {
 	if len(m.Nodes) == 0 {
 		return Map{}, kv.Invalid("a map without nodes can't get another")
 	}
@@ -103,7 +103,8 @@ func (m *Map) Join(name, peer string, replicas int, r *Reports) (Map, error) {
 	next := m.next()
 	id := next.Nodes[len(next.Nodes)-1].ID + 1
 	next.Nodes = append(next.Nodes, Node{ID: id, Name: name, Peer: peer})
-	c := newChoice(&next, r)
+	c, replicas := newChoice(&next, r), m.replicas(r)
+	next.System.Replicas = m.knownReplicas(r)
 	c.joining = id
 	next.all(func(s *Shard) {
 		for s.Merge == nil && len(s.Nodes) < replicas && c.addCopy(s, m.copiedBytes(s, r)) {

@@ -37,7 +37,8 @@ func TestMoreCopies(t *testing.T) {
 		{5, "[n1 n2 n3 n4 n5] [n1 n2 n3 n4 n5] [n1 n2 n3 n4 n5]"},
 	} {
 		name := fmt.Sprintf("n%d", len(m.Nodes)+1)
-		next, err := m.Join(name, name+":2380", step.replicas, (&world{m: m}).told())
+		m.System.Replicas = step.replicas
+		next, err := m.Join(name, name+":2380", (&world{m: m}).told())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,8 +13,6 @@ import (
 // balances the others. It runs on the leader of the system shard, and a new leader
 // starts with an empty one.
 type Planner struct {
-	// Replicas is how many nodes should have a shard.
-	Replicas int
 	// ReplaceAfter is how long a node may be unreachable before others get its copies;
 	// 0 is for ever.
 	ReplaceAfter time.Duration
@@ -208,8 +206,9 @@ func (p *plan) replaceLost() {
 // addCopies adds copies to shards with too few, for example after a node was removed
 // without a replacement.
 func (p *plan) addCopies() {
+	replicas := p.replicas(p.reports)
 	p.all(func(s *Shard) {
-		if len(s.Nodes) < p.planner.Replicas && !p.moved[s.ID] && p.reports.isSettled(s) {
+		if len(s.Nodes) < replicas && !p.moved[s.ID] && p.reports.isSettled(s) {
 			p.move(s, 0, func(kv.NodeID) bool { return true })
 		}
 	})

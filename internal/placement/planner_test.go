@@ -35,7 +35,7 @@ type world struct {
 func newWorld(t testing.TB, nodes, shards int) *world {
 	w := &world{
 		t: t, down: map[kv.NodeID]bool{}, zones: map[kv.NodeID]string{}, full: map[kv.NodeID]bool{},
-		planner: Planner{Replicas: 3, ReplaceAfter: 30 * time.Minute, Spread: true},
+		planner: Planner{ReplaceAfter: 30 * time.Minute, Spread: true},
 	}
 	layout := Layout{Shards: shards, Replicas: 3}
 	for id := range kv.NodeID(nodes) {
@@ -46,6 +46,7 @@ func newWorld(t testing.TB, nodes, shards int) *world {
 		t.Fatal(err)
 	}
 	w.m = m
+	w.m.System.Replicas = 3
 	for _, id := range layout.Nodes {
 		w.m.Nodes = append(w.m.Nodes, Node{ID: id, Name: id.String(), Peer: id.String()})
 	}
@@ -54,7 +55,7 @@ func newWorld(t testing.TB, nodes, shards int) *world {
 
 func (w *world) join(zone string) kv.NodeID {
 	name := fmt.Sprintf("n%d", len(w.m.Nodes)+1)
-	next, err := w.m.Join(name, name, 3, w.told())
+	next, err := w.m.Join(name, name, w.told())
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -211,7 +212,7 @@ func TestUncertainLossIsLeftAlone(t *testing.T) {
 		"it comes back":              func(w *world, minute int) { w.down[2] = minute%20 != 0 },
 		"another node leads": func(w *world, minute int) {
 			if minute%20 == 0 {
-				w.planner = Planner{Replicas: 3, ReplaceAfter: 30 * time.Minute}
+				w.planner = Planner{ReplaceAfter: 30 * time.Minute}
 			}
 		},
 		"the leader was stopped": func(w *world, minute int) {
@@ -400,7 +401,7 @@ func (w *world) grow(nodes, shards int) (steps int) {
 
 // largeMap has more shards than a cluster can begin with.
 func largeMap(nodes, shards int) Map {
-	m := Map{System: Shard{Epoch: 1, Nodes: []kv.NodeID{1, 2, 3}}}
+	m := Map{System: Shard{Epoch: 1, Nodes: []kv.NodeID{1, 2, 3}, Replicas: 3}}
 	for id := range kv.NodeID(nodes) {
 		name := (id + 1).String()
 		m.Nodes = append(m.Nodes, Node{ID: id + 1, Name: name, Peer: name})
