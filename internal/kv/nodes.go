@@ -26,8 +26,8 @@ type NodeAdmin interface {
 	// MoveNode tells the cluster another address of a node.
 	MoveNode(ctx context.Context, id NodeID, peer string) error
 	// SplitShard splits a shard at a key, and returns the new one once it serves. If a
-	// shard begins there already, nothing changes. After ErrTimeout the split may still
-	// happen.
+	// shard begins there already, it is no longer merged automatically; if its merge is
+	// planned, that is ErrConflict. After ErrTimeout the split may still happen.
 	SplitShard(ctx context.Context, at []byte) (ShardID, error)
 	// MergeShard merges the shard that begins at a key into the one before it, and returns
 	// the latter once it has the keys. If no shard begins there, nothing changes. The first

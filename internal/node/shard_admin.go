@@ -34,12 +34,12 @@ func (a *clusterAdmin) SplitShard(ctx context.Context, at []byte) (kv.ShardID, e
 	if err := a.cfg.Limits.CheckRange(&kv.RangeRequest{Range: kv.PointRange(at)}); err != nil {
 		return 0, err
 	}
+	// An old map may have a border that is gone, or is about to go.
+	if err := a.node.refreshMap(ctx); err != nil {
+		return 0, err
+	}
 	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		s := m.Locate(at)
-		if bytes.Equal(s.Range.Start, at) || s.Split != nil && bytes.Equal(s.Split.At, at) {
-			return *m, nil
-		}
-		return m.PlanSplit(at)
+		return m.RequestBorder(at)
 	})
 	if err != nil {
 		return 0, err

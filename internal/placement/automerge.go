@@ -41,6 +41,31 @@ func (p *Planner) Merge(m *Map, r *Reports) (Map, *Shrinkage) {
 	return Map{}, nil
 }
 
+// RequestBorder returns the map with a border at a key that no automatic merge removes: it plans
+// a split, or marks a border that is there or planned. It returns m itself if nothing is to do.
+//
+// A planned merge can't be taken back, since the shard may have given its keys already. So a
+// border that is about to go is kv.ErrConflict.
+func (m *Map) RequestBorder(at []byte) (Map, error) {
+	next := m.next()
+	s := next.Locate(at)
+	begins, planned := bytes.Equal(s.Range.Start, at), s.Split != nil && bytes.Equal(s.Split.At, at)
+	switch {
+	case begins && s.Merge != nil:
+		return Map{}, kv.Because(kv.ErrConflict, "shard %d is being merged; try again later",
+			uint32(s.ID))
+	case begins && s.Grown:
+		s.Grown = false
+	case planned && s.Split.Grown:
+		s.Split = &Split{At: s.Split.At, Child: s.Split.Child}
+	case begins || planned:
+		return *m, nil
+	default:
+		return m.PlanSplit(at)
+	}
+	return next, nil
+}
+
 // isMeasured reports whether the size of a shard is known for its current range.
 func isMeasured(s *Shard, st *kv.ShardStatus) bool {
 	return st.Bytes > 0 && bytes.Equal(s.Range.Start, st.Start) &&

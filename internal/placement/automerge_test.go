@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -57,5 +58,31 @@ func TestSplitIsUndone(t *testing.T) {
 	}
 	if m := next.FinishMerge(shrunk.Shard); len(m.Shards) != 1 || m.Validate() != nil {
 		t.Errorf("%+v", m.Shards)
+	}
+}
+
+// An operator asks for the border of an automatic split, while it is planned or afterwards. It
+// then stays. Once its merge is planned, it is too late.
+func TestRequestedBorderStays(t *testing.T) {
+	w, answers := grownWorld(t, 100)
+	planned, grown := w.planner.Split(&w.m, NewReports(answers))
+	made := planned.FinishSplit(grown.Shard, 1)
+	request := func(m *Map) *Map {
+		next, err := m.RequestBorder(grown.At)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &next
+	}
+	for _, w.m = range []Map{request(&planned).FinishSplit(grown.Shard, 1), *request(&made)} {
+		_, shrunk := w.planner.Merge(&w.m, NewReports(w.measured([]int64{4, 4})))
+		if shrunk != nil || request(&w.m).Version() != w.m.Version() {
+			t.Errorf("merge %+v of %+v", shrunk, w.m.Shards)
+		}
+	}
+	w.m = made
+	merging, _ := w.planner.Merge(&w.m, NewReports(w.measured([]int64{4, 4})))
+	if _, err := merging.RequestBorder(grown.At); !errors.Is(err, kv.ErrConflict) {
+		t.Errorf("a border that is about to go: %v", err)
 	}
 }
