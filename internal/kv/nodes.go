@@ -12,7 +12,8 @@ type ShardMove struct {
 type NodeAdmin interface {
 	// AddNode gives a node an ID before its first start. It may then join, from the address
 	// (host:port) that it tells other nodes. Its name may be "": then it comes with the node.
-	// A name or an address that another node has is ErrNodeExists.
+	// A name or an address that another node has is ErrNodeExists, a name that no node can
+	// start with ErrInvalid.
 	AddNode(ctx context.Context, name, peer string) (NodeID, error)
 	// RemoveNode removes a node for good, and returns at once: other nodes take over
 	// its replicas, and then it stops. Status shows the progress. The last node can't be

@@ -33,6 +33,9 @@ var _ kv.NodeAdmin = (*clusterAdmin)(nil)
 
 // AddNode implements kv.NodeAdmin.
 func (a *clusterAdmin) AddNode(ctx context.Context, name, peer string) (kv.NodeID, error) {
+	if name != "" && !validName(name) {
+		return 0, kv.Invalid("name: %q %s", name, nameRule)
+	}
 	return a.addNode(ctx, name, peer, false)
 }
 

@@ -321,6 +321,10 @@ func TestWrongTurnsOfJoining(t *testing.T) {
 	if _, err := c.nodes[0].AddNode(t.Context(), "n9", at); err == nil {
 		t.Error("an address is given twice")
 	}
+	_, err := c.nodes[0].AddNode(t.Context(), "x y/z", freeAddr(t))
+	if !errors.Is(err, kv.ErrInvalid) {
+		t.Errorf("a name that no node can start with: %v", err)
+	}
 	id, err := c.nodes[0].AddNode(t.Context(), "", "127.0.0.1:13999")
 	if err != nil || id != 2 {
 		t.Errorf("a node without a name gets %v, %v", id, err)
