@@ -176,6 +176,7 @@ func (n *node) answers() []kv.StatusAnswer {
 			answers = append(answers, a)
 			continue
 		}
+		other.tellMachine(&a.Status)
 		for _, t := range other.threads {
 			a.Status.Shards = append(a.Status.Shards, other.measured(t.worker.Replicas())...)
 		}
@@ -188,6 +189,21 @@ func (n *node) answers() []kv.StatusAnswer {
 		answers = append(answers, a)
 	}
 	return answers
+}
+
+// tellMachine adds a node's zone and disk to its status. They follow from the seed: in half of
+// the runs two nodes share each zone, and in a third another program fills one disk.
+func (n *node) tellMachine(st *kv.Status) {
+	cfg := &n.c.cfg
+	if !cfg.grows() {
+		return
+	}
+	if cfg.Seed%2 == 1 {
+		st.Zone = string(rune('a' + (n.id-1)/2))
+	}
+	if cfg.Seed%3 == 0 && uint64(n.id) == 1+cfg.Seed/3%4 {
+		st.Storage.DiskUsedBytes, st.Storage.FreeBytes = 95<<30, 5<<30
+	}
 }
 
 // reaches reports whether there is a connection between two nodes.
