@@ -202,7 +202,7 @@ func (n *node) tellMachine(st *kv.Status) {
 		st.Zone = string(rune('a' + (n.id-1)/2))
 	}
 	if cfg.Seed%3 == 0 && uint64(n.id) == 1+cfg.Seed/3%4 {
-		st.Storage.DiskUsedBytes, st.Storage.FreeBytes = 95<<30, 5<<30
+		st.Storage.DiskUsedBytes, st.Storage.FreeBytes = 98<<30, 2<<30
 	}
 }
 

@@ -13,6 +13,9 @@ import (
 const (
 	fillMax      = 0.8
 	fillCritical = 0.9
+	// foreignBytesMax is how much of other programs' data counts. A large disk that they have
+	// mostly filled, as on a laptop, may still have plenty of room for a small node.
+	foreignBytesMax = 32 << 30
 )
 
 // fill returns which part of its disk or its quota a node that answered would use with more
@@ -23,7 +26,8 @@ func (r *Reports) fill(node kv.NodeID, more int64) float64 {
 		fill = float64(st.Bytes+more) / float64(st.QuotaBytes)
 	}
 	if st.DiskUsedBytes > 0 {
-		fill = max(fill, float64(st.DiskUsedBytes+more)/float64(st.DiskUsedBytes+st.FreeBytes))
+		used := min(st.DiskUsedBytes, st.Bytes+foreignBytesMax)
+		fill = max(fill, float64(used+more)/float64(used+st.FreeBytes))
 	}
 	return fill
 }

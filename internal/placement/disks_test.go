@@ -73,10 +73,18 @@ func TestSmallDiskIsNotFilled(t *testing.T) {
 // Nothing moves between the nodes of a disk that others have filled, but to another disk.
 func TestSharedDiskComesToRest(t *testing.T) {
 	w := diskWorld(t, 6, 1)
-	d := &disk{size: 1000, others: 930}
+	d := &disk{size: 1000, others: 979}
 	w.disks = map[kv.NodeID]*disk{1: d, 2: d, 3: d, 4: d}
 	w.mustRestAt(4, 0)
-	w.mustRestAt(w.join(""), 6)
+	w.mustRestAt(w.join(""), 4)
+}
+
+// A tenth of a large disk is plenty for small nodes.
+func TestLargeDiskOfOthersIsUsed(t *testing.T) {
+	w := diskWorld(t, 4, 1)
+	d := &disk{size: 1000, others: 900}
+	w.disks = map[kv.NodeID]*disk{1: d, 2: d, 3: d, 4: d}
+	w.mustRestAt(4, 3)
 }
 
 // Two nodes of one disk do not take a copy each if only one of these fits.
@@ -110,7 +118,7 @@ func TestReliefCountsMovesInProgress(t *testing.T) {
 func TestNeededCopiesAvoidFillingDisks(t *testing.T) {
 	for spare, want := range map[int]kv.NodeID{1: 4, 2: 5} {
 		w := diskWorld(t, 2, spare)
-		w.disks[4], w.down[3] = &disk{size: 100, others: 85}, true
+		w.disks[4], w.down[3] = &disk{size: 100, others: 94}, true
 		removed, err := w.m.Leave(3, w.told())
 		for range 40 {
 			w.step(time.Minute)
