@@ -187,8 +187,8 @@ var mutations = []mutation{
 	},
 	{
 		"compared-range-unlocked", "internal/txn/compare.go",
-		"		part.prepare.Locks = append(part.prepare.Locks, wire.Lock{Range: in})\n",
-		"		_ = in\n",
+		"part.prepare.Locks = append(part.prepare.Locks, wire.Lock{Range: in})",
+		"_ = wire.Lock{Range: in}",
 	},
 	{
 		"answered-range-unlocked", "internal/txn/plan.go",

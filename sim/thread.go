@@ -108,8 +108,17 @@ func (t *thread) pass(now wire.Instant) {
 	}
 	t.carryOut(eff)
 	if more {
-		t.wake(0)
+		t.wake(t.node.c.partTime())
 	}
+}
+
+// partTime returns how long a pass takes that leaves work to the next one. Where parts are small,
+// each stands for thousands of keys, and messages arrive between them.
+func (c *cluster) partTime() time.Duration {
+	if c.driven != nil || c.cfg.Sizes.Part >= ampleSizes().Part {
+		return 0
+	}
+	return c.between(0, 3*time.Millisecond)
 }
 
 // carryOut carries out the effects of a pass, kind by kind in any order. The node may
