@@ -187,9 +187,9 @@ func (r *Reports) sizeOf(s *Shard) int64 {
 	return size
 }
 
-// roomFor returns the room that a new copy needs: half as much again as its size, for the
-// storage engine's writes meanwhile.
-func roomFor(size int64) int64 { return size * 3 / 2 }
+// roomFor returns the room that a new copy needs: an eighth more than its size, for the writes
+// meanwhile. With much more, a node could not be replaced by one with the same disk.
+func roomFor(size int64) int64 { return size + size/8 }
 
 // hasRoom reports whether a node that answered has room for another copy of a shard.
 func (r *Reports) hasRoom(node kv.NodeID, m *Map, s *Shard) bool {
