@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -77,6 +78,11 @@ func (e *evaluator) compare(c *kv.Compare) (verdict, error) {
 }
 
 func (e *evaluator) compareRange(c *kv.Compare) (verdict, error) {
+	if e.view.Answers != nil {
+		if pairs, ok, err := e.view.Answers.Compared(c); ok {
+			return comparePairs(c, pairs), err
+		}
+	}
 	w := e.view.Progress.nextWalk()
 	if w.isNew() {
 		w.begin(kv.RangeRequest{Range: c.Keys(), KeysOnly: c.Target != kv.CompareValue}, &e.layers)
@@ -95,6 +101,22 @@ func (e *evaluator) compareRange(c *kv.Compare) (verdict, error) {
 		return compareMissing(c), nil
 	}
 	return w.verdict, nil
+}
+
+// comparePairs evaluates a compare on stored keys.
+func comparePairs(c *kv.Compare, pairs []kv.KeyValue) verdict {
+	if len(pairs) == 0 {
+		return compareMissing(c)
+	}
+	for _, p := range pairs {
+		v := version{mod: p.ModRevision, Version: keyspace.Version{
+			Value: p.Value, Create: p.CreateRevision, Count: p.Version, Lease: p.Lease,
+		}}
+		if compareVersion(c, &v, 0) == fails {
+			return fails
+		}
+	}
+	return holds
 }
 
 // keepDeciding makes a page keep only the key that decides a compare: see View.RangeFor.

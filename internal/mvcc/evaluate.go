@@ -144,10 +144,10 @@ func (e *evaluator) read(req *kv.RangeRequest, result *kv.Result) error {
 }
 
 func (e *evaluator) readRange(req *kv.RangeRequest) (kv.RangeResponse, error) {
-	if e.view.Answered == nil {
+	if e.view.Answers == nil {
 		return e.view.readRange(req, nil, e.layers)
 	}
-	resp, ok, err := e.view.Answered(req)
+	resp, ok, err := e.view.Answers.Range(req)
 	if !ok {
 		return e.view.readRange(req, nil, e.layers)
 	}

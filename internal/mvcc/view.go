@@ -38,10 +38,17 @@ type View struct {
 	Cleared []Cleared
 	// Leases, if set, tells to which leases keys can be attached.
 	Leases Leases
-	// Answered, if set, may have the result of a range already, which Reader then need not have.
-	Answered func(req *kv.RangeRequest) (resp kv.RangeResponse, ok bool, err error)
+	// Answers, if set, has results that Reader then need not have.
+	Answers Answers
 	// Progress, if set, makes a request read in parts.
 	Progress *Progress
+}
+
+// Answers has the results of some ranges of a transaction. ok is false for the others.
+type Answers interface {
+	Range(req *kv.RangeRequest) (resp kv.RangeResponse, ok bool, err error)
+	// Compared returns keys that decide a compare of a range: see View.RangeFor.
+	Compared(c *kv.Compare) (pairs []kv.KeyValue, ok bool, err error)
 }
 
 // newest is greater than all revisions, including provisional ones.

@@ -8,27 +8,45 @@ import (
 // A compare of a range holds if it does for each key. So one key of each shard decides it: one
 // for which it fails, or else any. The shards send only that.
 
-// compare plans the read and the locks for a compare.
+// spreadCompare is a compare of a range, and the read of the keys that decide it.
+type spreadCompare struct {
+	compare *kv.Compare
+	spreadRead
+}
+
+// compare plans a compare. For that of a range, addCompared does the rest.
 func (p *planner) compare(c *kv.Compare) {
-	keys := c.Keys()
-	if keys.IsPoint() {
+	if keys := c.Keys(); keys.IsPoint() {
 		p.addKey(readOf(c, keys), false)
-		return
-	}
-	for _, s := range p.shards.Overlapping(keys) {
-		part, in := p.part(s), keys.Intersect(s.Range)
-		part.prepare.Locks = append(part.prepare.Locks, wire.Lock{Range: in})
-		part.prepare.MultiRead.Compares = append(part.prepare.MultiRead.Compares, *c)
+	} else {
+		read := spreadRead{req: &kv.RangeRequest{Range: keys}}
+		p.try.compared = append(p.try.compared, spreadCompare{c, read})
 	}
 }
 
-// addCompared adds the reads for the compares of ranges, which must be the last ones.
-func (p *part) addCompared() {
-	g := &p.prepare.MultiRead
-	for i := range g.Compares {
-		c := &g.Compares[i]
-		g.Reads = append(g.Reads, readOf(c, c.Keys().Intersect(p.shard.Range)))
+// addCompared adds the locks and the reads for the compares of ranges. These reads must be the
+// last ones of a shard.
+func (p *planner) addCompared() {
+	for i := range p.try.compared {
+		c := &p.try.compared[i]
+		for _, s := range p.shards.Overlapping(c.req.Range) {
+			part, in := p.part(s), c.req.Range.Intersect(s.Range)
+			part.prepare.Locks = append(part.prepare.Locks, wire.Lock{Range: in})
+			part.prepare.MultiRead.Compares = append(part.prepare.MultiRead.Compares, *c.compare)
+			c.places = append(c.places, part.addAnswer(readOf(c.compare, in)))
+		}
 	}
+}
+
+// Compared implements mvcc.Answers. Other reads have keys of the range without their values.
+func (t *Try) Compared(c *kv.Compare) (pairs []kv.KeyValue, ok bool, err error) {
+	for i := range t.compared {
+		if t.compared[i].compare == c {
+			resp, err := t.compared[i].merge()
+			return resp.KVs, true, err
+		}
+	}
+	return nil, false, nil
 }
 
 func readOf(c *kv.Compare, keys kv.Range) kv.RangeRequest {

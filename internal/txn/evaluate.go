@@ -30,7 +30,7 @@ func (t *Try) Evaluate(bytesMax int) error {
 	overlay, own := overlayOf(found)
 	view := mvcc.View{
 		Reader: nothing{}, Overlay: overlay, Current: kv.RevisionMax, BytesMax: bytesMax,
-		Answered: t.lookUp, Leases: t,
+		Answers: t, Leases: t,
 	}
 	t.eval, err = mvcc.Evaluate(view, t.req, mvcc.Provisional(own))
 	if err == nil && unseen != nil {
@@ -112,8 +112,8 @@ func overlayOf(found []kv.KeyValue) (*mvcc.Overlay, uint64) {
 	return overlay, seq
 }
 
-// lookUp returns the result of a read, if the shards have answered it.
-func (t *Try) lookUp(req *kv.RangeRequest) (resp kv.RangeResponse, ok bool, err error) {
+// Range implements mvcc.Answers.
+func (t *Try) Range(req *kv.RangeRequest) (resp kv.RangeResponse, ok bool, err error) {
 	for i := range t.answered {
 		if t.answered[i].req == req {
 			resp, err = t.answered[i].merge()

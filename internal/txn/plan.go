@@ -32,6 +32,7 @@ type point struct {
 func (p *planner) plan(req *kv.TxnRequest) {
 	p.findWrites(req)
 	p.txn(req)
+	p.addCompared()
 }
 
 func (p *planner) findWrites(req *kv.TxnRequest) {
@@ -179,14 +180,20 @@ func (p *planner) addAnswered(req *kv.RangeRequest) {
 		if req.Revision == 0 {
 			part.prepare.Locks = append(part.prepare.Locks, wire.Lock{Range: in.Range})
 		}
-		i := len(part.prepare.MultiRead.Reads)
-		part.prepare.MultiRead.Reads = append(part.prepare.MultiRead.Reads, in)
-		if part.answers == nil {
-			part.answers = map[int]bool{}
-		}
-		part.answers[i], read.places = true, append(read.places, place{part, i})
+		read.places = append(read.places, part.addAnswer(in))
 	}
 	p.try.answered = append(p.try.answered, read)
+}
+
+// addAnswer adds a read whose keys are not evaluated with those of other reads.
+func (p *part) addAnswer(req kv.RangeRequest) place {
+	i := len(p.prepare.MultiRead.Reads)
+	p.prepare.MultiRead.Reads = append(p.prepare.MultiRead.Reads, req)
+	if p.answers == nil {
+		p.answers = map[int]bool{}
+	}
+	p.answers[i] = true
+	return place{p, i}
 }
 
 // lease records that the transaction may attach a key of a shard to a lease.

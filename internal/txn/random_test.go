@@ -20,7 +20,7 @@ import (
 // TestSplitsChangeNothing evaluates random transactions on the answers of random
 // shards, and on the whole store at once: results, errors and writes are the same.
 func TestSplitsChangeNothing(t *testing.T) {
-	seeds := uint64(3000)
+	seeds := uint64(10_000)
 	if testing.Short() {
 		seeds = 300
 	}
@@ -138,11 +138,14 @@ type world struct {
 	last   kv.Revision
 	floor  kv.Revision
 	splits []string
+	// values is how many different ones there are. With few, compares of ranges often hold.
+	values int
 	shards placement.Map
 }
 
 func newWorld(seed uint64) *world {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 7)), engine: memory.New(), last: 1}
+	w.values = 1 + w.rng.IntN(5)
 	for range 5 + w.rng.IntN(30) {
 		w.write()
 	}
@@ -260,7 +263,7 @@ func (w *world) key() []byte {
 	return []byte{"abcdefgh"[w.rng.IntN(8)], "12"[w.rng.IntN(2)]}[:1+w.rng.IntN(2)]
 }
 
-func (w *world) value() []byte { return []byte{"vwxyz"[w.rng.IntN(5)]} }
+func (w *world) value() []byte { return []byte{"vwxyz"[w.rng.IntN(w.values)]} }
 
 func (w *world) keys() kv.Range {
 	switch w.rng.IntN(6) {
@@ -290,7 +293,7 @@ func (w *world) compare() kv.Compare {
 		Key: w.key(), Target: kv.Target(w.rng.IntN(5)), Relation: kv.Relation(w.rng.IntN(4)),
 		Number: w.rng.Int64N(4),
 	}
-	if r := w.keys(); w.rng.IntN(3) == 0 && r.End != nil && len(r.Start) > 0 {
+	if r := w.keys(); w.rng.IntN(2) == 0 && r.End != nil && len(r.Start) > 0 {
 		c.Key, c.RangeEnd = r.Start, r.End
 	}
 	switch c.Target {

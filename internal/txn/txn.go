@@ -23,6 +23,8 @@ type Try struct {
 	// answered are the reads that the shards answer, since no write of the transaction changes
 	// their result. counted are the others whose keys the shards count.
 	answered, counted []spreadRead
+	// compared are the compares of ranges.
+	compared []spreadCompare
 	// eval is the evaluation, once there is one.
 	eval mvcc.Evaluation
 	// clears tells that the try deletes a range with many keys: the shards only count
@@ -39,7 +41,7 @@ type part struct {
 	prepared *wire.Prepared
 	// wide are the reads of more than one key.
 	wide []kv.RangeRequest
-	// answers has the indexes of the reads that are parts of answered ones.
+	// answers has the indexes of the reads that are parts of answered ones, or of compares.
 	answers map[int]bool
 }
 
@@ -92,7 +94,6 @@ func (t *Try) plan(m *placement.Map, here func(kv.ShardID) bool) {
 		return bytes.Compare(a.shard.Range.Start, b.shard.Range.Start)
 	})
 	for _, part := range t.parts {
-		part.addCompared()
 		part.prepare.Txn = t.ID
 		if t.primary == nil || !t.primary.writes && part.writes ||
 			part.writes && here(part.shard.ID) && !here(t.primary.shard.ID) {
