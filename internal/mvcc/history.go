@@ -56,20 +56,23 @@ type historyEntry struct {
 func historyEntries(
 	r engine.Reader, shard kv.ShardID, from, to kv.Revision,
 ) iter.Seq2[historyEntry, error] {
-	return historyFrom(r, Place{Revision: from}, to, shard)
+	return historyIn(r, historySpan(shard, Place{Revision: from}, to))
 }
 
-// historyFrom is historyEntries from a position inside a revision, for shards together.
-func historyFrom(
-	r engine.Reader, from Place, to kv.Revision, shards ...kv.ShardID,
-) iter.Seq2[historyEntry, error] {
+// historySpan returns the span of a history from a position on, below a revision.
+func historySpan(shard kv.ShardID, from Place, to kv.Revision) keyspace.Span {
+	span := keyspace.HistorySpan(shard, from.Revision, to)
+	if from.Sub > 0 {
+		span.Start = keyspace.HistoryKey(nil, shard, from.Revision, from.Sub)
+	}
+	return span
+}
+
+// historyIn is historyEntries for spans of the histories of shards, together.
+func historyIn(r engine.Reader, spans ...keyspace.Span) iter.Seq2[historyEntry, error] {
 	return func(yield func(historyEntry, error) bool) {
 		var cursors []*historyCursor
-		for _, shard := range shards {
-			span := keyspace.HistorySpan(shard, from.Revision, to)
-			if from.Sub > 0 {
-				span.Start = keyspace.HistoryKey(nil, shard, from.Revision, from.Sub)
-			}
+		for _, span := range spans {
 			it, err := r.NewIter(span.Start, span.End)
 			if err != nil {
 				yield(historyEntry{}, err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"iter"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
@@ -23,17 +24,24 @@ type HistoryRange struct {
 	// starts; the zero Place is the first one above After.
 	Inside bool
 	From   Place
-	// Giver, unless 0, is a merged shard under whose name a part of the history is still stored.
-	Giver kv.ShardID
+	// Giver, unless 0, is a merged shard under whose name a part of the history is still stored:
+	// from Unmoved on, the position of MoveIndexes.
+	Giver   kv.ShardID
+	Unmoved []byte
 }
 
 // entries iterates over the history of the revisions, for all keys.
 func (s *HistoryRange) entries(r engine.Reader, shard kv.ShardID) iter.Seq2[historyEntry, error] {
 	start := cmp.Or(s.From, Place{Revision: s.After + 1})
-	if s.Giver != 0 {
-		return historyFrom(r, start, s.UpTo+1, shard, s.Giver)
+	own := historySpan(shard, start, s.UpTo+1)
+	if s.Giver == 0 {
+		return historyIn(r, own)
 	}
-	return historyFrom(r, start, s.UpTo+1, shard)
+	given := historySpan(s.Giver, start, s.UpTo+1)
+	if bytes.Compare(s.Unmoved, given.Start) > 0 { // to step over the moved ones takes long
+		given.Start = slices.MinFunc([][]byte{s.Unmoved, given.End}, bytes.Compare)
+	}
+	return historyIn(r, own, given)
 }
 
 // ReadHistory reads a part of the history up to its limits. It returns all events up to

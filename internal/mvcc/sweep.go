@@ -90,7 +90,7 @@ type sweeper struct {
 // walk reads the history entries of this step.
 func (s *sweeper) walk(r engine.Reader) error {
 	var keys arena
-	for e, err := range historyFrom(r, s.part.From, s.part.Floor+1, s.shard) {
+	for e, err := range historyIn(r, historySpan(s.shard, s.part.From, s.part.Floor+1)) {
 		switch {
 		case err != nil:
 			return err

@@ -20,6 +20,7 @@ type eventFeed struct {
 	noops
 	*group
 	closing *Closing
+	taker   *Taker
 	buffer  eventBuffer
 	waiting []*eventPoll
 	// asked is the time of the last request.
@@ -204,7 +205,7 @@ func (f *eventFeed) historyOf(fd *eventPoll) mvcc.HistoryRange {
 		Inside: fd.req.Parts, From: mvcc.Place(fd.from),
 	}
 	if f.role.converting {
-		part.Giver = f.state.desc.Merge.With
+		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.taker.at
 	}
 	return part
 }
