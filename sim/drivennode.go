@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/engine/pebble"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/watch"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -127,6 +128,9 @@ func (n *Node) Map() *placement.Map { return n.n.shards.Map() }
 
 // Engine returns the storage engine.
 func (n *Node) Engine() engine.Engine { return n.n.engine }
+
+// Log returns the node's log.
+func (n *Node) Log() *raftlog.Log { return n.n.log }
 
 // FS returns the file system, with the log in LogDir.
 func (n *Node) FS() *vfs.MemFS { return n.n.fs }

@@ -4,7 +4,7 @@ package sim
 var mergeMutations = []mutation{
 	{
 		"watch-without-givers-history", "internal/replica/feed.go",
-		"		part.Giver = f.state.desc.Merge.With\n", "",
+		"		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.taker.at\n", "",
 	},
 	{
 		"merge-with-locks", "internal/replica/giver.go",
@@ -22,7 +22,11 @@ var mergeMutations = []mutation{
 	},
 	{
 		"forget-giver-early", "internal/replica/taker.go",
-		"t.took, t.counts, t.reported = true, nil, nil", "t.took, t.counts = true, nil",
+		"t.took, t.reported = true, nil", "t.took = true",
+	},
+	{
+		"merge-keeps-changes", "internal/rangestat/reshape.go",
+		"	x.recent = newChanges(x.bounds.ChangesMax, max(through, x.recent.through))\n", "",
 	},
 	{
 		"merge-without-leases", "internal/replica/taker.go",

@@ -3,6 +3,10 @@ package sim
 // splitMutations are deliberate bugs of splits.
 var splitMutations = []mutation{
 	{
+		"split-block-uncounted", "internal/replica/count.go",
+		"g.counts.Split(border, resp.Count)", "g.counts.Split(border, 0*resp.Count)",
+	},
+	{
 		"split-with-locks", "internal/replica/split.go",
 		"len(s.locks.order) == 0 && len(s.queue.evaluated) == 0", "len(s.queue.evaluated) == 0",
 	},

@@ -42,7 +42,7 @@ func (t *thread) births(list []replica.Birth) {
 		for _, b := range list {
 			to := n.threadOf(b.Shard)
 			to.post(input{call: func(now wire.Instant) {
-				if err := to.worker.Adopt(now, b.Shard, b.First); err != nil {
+				if err := to.worker.Adopt(now, b); err != nil {
 					n.c.failf("%v: open %v, which was split off: %v", n.id, b.Shard, err)
 				}
 			}})

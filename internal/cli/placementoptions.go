@@ -34,7 +34,7 @@ const (
 	autoSplitBytesDefault = 8 << 30
 	// autoSplitLoadMin leaves enough requests to tell where the load is.
 	autoSplitLoadMin = 100
-	// With snapshotRateMin, copying 8 GiB takes two and a half hours, with
+	// With snapshotRateMin, 8 GiB of keys and values take two and a half hours, with
 	// snapshotRateDefault less than five minutes.
 	snapshotRateMin     = 1 << 20
 	snapshotRateDefault = 32 << 20

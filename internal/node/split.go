@@ -27,7 +27,7 @@ func (r *resources) adopt(list []replica.Birth) {
 	for _, b := range list {
 		t := threads[worker.Slot{Count: len(threads)}.Of(b.Shard)]
 		t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
-			if err := w.Adopt(now, b.Shard, b.First); err != nil {
+			if err := w.Adopt(now, b); err != nil {
 				r.fail(err)
 			}
 		}})

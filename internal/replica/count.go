@@ -62,3 +62,36 @@ func (g *group) CountKeys() bool {
 	g.noteEffort(seen, countedMax)
 	return seen > 0
 }
+
+// splitCounts returns the counts of the keys that a split has given away, and keeps the others.
+// Counting millions anew would delay lists for seconds. It returns nil if there are no counts.
+func (g *group) splitCounts() (child *rangestat.Index) {
+	if g.counts == nil {
+		return nil
+	}
+	border := g.state.desc.End
+	before, counted := g.counts.Before(border)
+	if !counted {
+		return g.counts.Split(border, 0)
+	}
+	view := mvcc.View{Reader: g.cfg.Engine, Progress: &mvcc.Progress{}}
+	view.Progress.NextPart(g.cfg.Bounds.PartKeysMax)
+	resp, err := view.Range(kv.RangeRequest{Range: before, CountOnly: true})
+	if err != nil { // too many for one part
+		g.counts = rangestat.New(g.cfg.Bounds.Counts, g.state.desc.Range(),
+			g.state.applied.Revision)
+		return nil
+	}
+	return g.counts.Split(border, resp.Count)
+}
+
+// InheritCounts takes the counts from a Birth, unless the shard has changed since.
+func (g *group) InheritCounts(counts *rangestat.Index) {
+	if counts == nil || g.counts == nil || g.state.applied.Index != 1 {
+		return
+	}
+	if own := g.state.desc.Range(); own.ContainsRange(counts.Range()) &&
+		counts.Range().ContainsRange(own) {
+		g.counts = counts
+	}
+}

@@ -72,7 +72,7 @@ func (p *partsTest) commit() {
 			p.must(n.log.Sync())
 			r.Saved(p.now, &p.out)
 		}
-		p.out = Output{Answers: p.out.Answers}
+		p.out = Output{Answers: p.out.Answers, Births: p.out.Births}
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/wire"
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -207,9 +206,9 @@ func AwaitedGiver(e engine.Engine, taker *placement.Descriptor) (kv.ShardID, err
 	return giver, err
 }
 
-// RemoveMerged deletes a merged shard from a directory, once all replicas of the taker
+// DeleteMerged is Delete for a merged shard, once all replicas of the taker
 // have its keys.
-func RemoveMerged(e engine.Engine, log *raftlog.Log, shard kv.ShardID) error {
+func DeleteMerged(e engine.Engine, shard kv.ShardID) error {
 	st, err := loadState(e, shard)
 	if err != nil {
 		return err
@@ -225,7 +224,7 @@ func RemoveMerged(e engine.Engine, log *raftlog.Log, shard kv.ShardID) error {
 	if err != nil {
 		return err
 	}
-	return remove(e, log, &st.desc, keys)
+	return deleteState(e, &st.desc, keys)
 }
 
 // of returns a group for another shard in the same engine, to read its metadata.

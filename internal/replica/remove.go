@@ -13,7 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
-// Retire ends a replica that its shard has removed, so that Remove may follow. It
+// Retire ends a replica that its shard has removed, so that Delete may follow. It
 // returns false if that is too early: a save is pending, or this replica still believes
 // that it leads, and has not given its keys to another shard. After it returns true,
 // the replica must not be used.
@@ -112,24 +112,43 @@ func ownID(cfg *Config, desc *placement.Descriptor) (kv.ReplicaID, error) {
 	return self.ID, nil
 }
 
-// Remove durably deletes a shard from a directory, and records that it was there. Only
-// a replica that its shard has removed may be deleted: otherwise it would come back
-// with the same ID, but without its votes and promises.
+// Remove is Delete, and then removes the log at once.
 func Remove(e engine.Engine, log *raftlog.Log, shard kv.ShardID) error {
+	if err := Delete(e, shard); err != nil {
+		return err
+	}
+	if err := e.Flush(); err != nil {
+		return fmt.Errorf("shard %v: delete: %w", shard, err)
+	}
+	return log.Remove(shard)
+}
+
+// Delete deletes a shard from an engine, and records that it was there. Only a replica that
+// its shard has removed may be deleted: otherwise it would come back with the same ID, but
+// without its votes and promises. For the same reason its log must stay until IsDeleted.
+func Delete(e engine.Engine, shard kv.ShardID) error {
 	st, err := loadState(e, shard)
 	if errors.Is(err, ErrNoState) {
-		return log.Remove(shard)
+		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return remove(e, log, &st.desc, st.desc.Range())
+	return deleteState(e, &st.desc, st.desc.Range())
 }
 
-// remove deletes a shard from a directory, and the versions of some keys.
-func remove(
-	e engine.Engine, log *raftlog.Log, desc *placement.Descriptor, keys kv.Range,
-) error {
+// IsDeleted reports whether no crash can bring back a shard after Delete. The state of a
+// replica that has run is durable.
+func IsDeleted(e engine.Engine, shard kv.ShardID) (bool, error) {
+	_, err := e.DurableGet(keyspace.MetaKey(nil, shard, keyspace.KindDescriptor))
+	if errors.Is(err, engine.ErrNotFound) {
+		return true, nil
+	}
+	return false, err
+}
+
+// deleteState deletes a shard from an engine, and the versions of some keys.
+func deleteState(e engine.Engine, desc *placement.Descriptor, keys kv.Range) error {
 	shard, b := desc.Shard, e.NewBatch()
 	for _, s := range keyspace.Spans(shard, keys) {
 		if err := b.DeleteRange(s.Start, s.End); err != nil {
@@ -144,13 +163,11 @@ func remove(
 			return fmt.Errorf("shard %v: delete: %w", shard, err)
 		}
 	}
-	// Delete the log last: if only the log were gone, the replica would come back
-	// without its votes.
 	if err := b.Commit(); err != nil {
 		return fmt.Errorf("shard %v: delete: %w", shard, err)
 	}
-	if err := e.Flush(); err != nil {
-		return fmt.Errorf("shard %v: delete: %w", shard, err)
+	if !keys.Empty() {
+		reclaimAll(e, keyspace.VersionSpan(keys))
 	}
-	return log.Remove(shard)
+	return nil
 }

@@ -258,7 +258,10 @@ func (s *Splits) clean() {
 	if err != nil {
 		s.broken(s.state.applied.Index, "delete what belongs to others: %v", err)
 	}
-	s.cleaning = cleaning{on: next != nil, at: next}
+	if s.cleaning = (cleaning{on: next != nil, at: next}); !s.cleaning.on {
+		// Or each read of the history would step over the deleted entries.
+		reclaimAll(s.cfg.Engine, keyspace.HistorySpan(s.cfg.Shard, 0, 0))
+	}
 }
 
 // advance does the leader's next step.
@@ -369,6 +372,8 @@ type Birth struct {
 	Shard kv.ShardID
 	// First tells that its first leader is here (Config.LeadsFirst).
 	First bool
+	// Counts, if set, has the numbers of its keys: see InheritCounts.
+	Counts *rangestat.Index
 }
 
 // committed continues after a split, and refuses the requests for keys of the child.
@@ -380,11 +385,7 @@ func (s *Splits) committed(_ wire.Instant, out *Output) {
 	s.made, s.role.pause, s.drain = nil, notPaused, drain{}
 	s.log.Info("was split", "at", s.state.desc.End, "child", child)
 	s.recent.Clear(s.state.applied.Revision) // it may have keys of the child
-	if s.counts != nil {
-		s.counts = rangestat.New(s.cfg.Bounds.Counts, s.state.desc.Range(),
-			s.state.applied.Revision)
-	}
-	out.Births = append(out.Births, Birth{Shard: child, First: first})
+	out.Births = append(out.Births, Birth{Shard: child, First: first, Counts: s.splitCounts()})
 	s.refuseOthers(out)
 }
 

@@ -30,6 +30,10 @@ type sweep struct {
 // millisecond.
 const sweepEntriesMax = 64
 
+// Under load a sweep deletes sweepLead entries for each sweepLead-1 that are written, so that a
+// backlog shrinks.
+const sweepLead = 5
+
 // sweepLimit returns the revision up to which the sweep may delete: no writes can
 // follow at or below it, and no reads run there.
 func (c *Compaction) sweepLimit() kv.Revision {
@@ -67,7 +71,7 @@ func (c *Compaction) Sweep() bool {
 	}
 	s.next, s.busy = done.Next, !done.Done
 	c.noteEffort(done.Entries, sweepEntriesMax)
-	s.caughtUp += int64(done.Entries)
+	s.caughtUp += int64(done.Entries - done.Entries/sweepLead)
 	s.versions += int64(done.Versions)
 	s.bytes += done.VersionBytes + done.HistoryBytes
 	s.versionBytes += done.VersionBytes
@@ -81,8 +85,8 @@ func (c *Compaction) Sweep() bool {
 	return true
 }
 
-// Lags reports whether the shard's history has grown by more entries during this sweep
-// than it has deleted. If it always did, old versions would pile up.
+// Lags reports whether this sweep has deleted too few entries beside those that were written
+// meanwhile. If it always had, old versions would pile up.
 func (c *Compaction) Lags() bool { return c.sweep.busy && c.sweep.caughtUp < c.written }
 
 // ended returns the floor of the last completed sweep.
@@ -101,6 +105,13 @@ func (c *Compaction) reclaim() {
 	c.cfg.Engine.Reclaim(engine.Span(versions), s.versionBytes)
 	c.cfg.Engine.Reclaim(engine.Span(history), s.historyBytes)
 	s.versionBytes, s.historyBytes = 0, 0
+}
+
+// reclaimAll asks the engine to free the space of a span, of which much is deleted.
+func reclaimAll(e engine.Engine, span keyspace.Span) {
+	if bytes, err := e.SpanBytes(engine.Span(span)); err == nil { // reads report damage
+		e.Reclaim(engine.Span(span), int64(bytes))
+	}
 }
 
 // load restarts the sweep: the loaded state may have another compaction floor.

@@ -9,7 +9,6 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/rangestat"
 	"github.com/miruvor/miruvor/internal/wire"
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -158,7 +157,10 @@ func (t *Taker) take(b engine.Batch, e *raftpb.Entry) error {
 	}
 	t.state.desc = t.state.desc.Take(&giver.desc)
 	t.revisions.chooseSource()
-	t.took, t.counts, t.reported = true, nil, nil
+	if t.counts != nil {
+		t.counts.Extend(t.state.desc.End, t.state.applied.Revision)
+	}
+	t.took, t.reported = true, nil
 	t.role.converting, t.at = true, nil
 	t.Postpone()
 	if err := b.Set(takenKey(giver.desc.Shard), []byte{takenUncopied}); err != nil {
@@ -200,10 +202,6 @@ func (t *Taker) committed(_ wire.Instant, out *Output) {
 	t.took, out.FlushSoon = false, true
 	t.log.Info("has taken the keys of another shard", "from", t.state.desc.Merge.With)
 	t.recent.Clear(t.state.applied.Revision)
-	if t.cfg.Bounds.Counts.BlockKeys > 0 {
-		t.counts = rangestat.New(t.cfg.Bounds.Counts, t.state.desc.Range(),
-			t.state.applied.Revision)
-	}
 	if t.feed.buffer.on { // which lacks the events of the other shard
 		t.feed.buffer.start(t.state.applied.Revision, t.feed.buffer.bytesMax)
 	}

@@ -97,3 +97,20 @@ func (st *cluster) holdRemoval() (l, removed *node) {
 }
 
 func isChange(e *raftpb.Entry) bool { return e.GetType() == raftpb.EntryConfChange }
+
+// A copy is deleted without waiting for the disk. Until that is durable its log stays: after a
+// crash it would come back without its votes.
+func TestLogOutlivesDeletedCopy(t *testing.T) {
+	prove(t, setting{nodes: 2}, func(st *cluster) {
+		l, removed := st.holdRemoval()
+		st.Hold = nil
+		st.awaitRemoval(l, removed)
+		if st.Wait(time.Second); !slices.Contains(removed.Log().Groups(), 1) {
+			st.Failf("the log is gone before the engine is flushed")
+		}
+		removed.Flush()
+		if st.Wait(time.Second); slices.Contains(removed.Log().Groups(), 1) {
+			st.Failf("the log is still there")
+		}
+	})
+}

@@ -19,6 +19,9 @@ type lifecycle struct {
 	cfg      *Config
 	log      *slog.Logger
 	replicas *Replicas
+	// deleted are the shards whose logs wait until their deletion from the engine is durable.
+	// To wait for that flush would stop all other shards of the worker.
+	deleted []kv.ShardID
 }
 
 // openAll opens all stored replicas. When it returns, the first records of their logs
@@ -109,9 +112,13 @@ func (l *lifecycle) config(shard kv.ShardID) replica.Config {
 
 // adopt opens a new shard after a split on this node: see Worker.Adopt. It returns
 // false if there is nothing to open.
-func (l *lifecycle) adopt(now wire.Instant, shard kv.ShardID, first bool) (bool, error) {
+func (l *lifecycle) adopt(now wire.Instant, birth replica.Birth) (bool, error) {
+	shard := birth.Shard
 	if _, ok := l.replicas.byShard[shard]; ok {
 		return false, nil
+	}
+	if err := l.removeLogNow(shard); err != nil {
+		return false, err
 	}
 	held, err := replica.StoredID(l.cfg.Engine, shard, l.cfg.Node, l.cfg.Incarnation)
 	switch {
@@ -121,7 +128,7 @@ func (l *lifecycle) adopt(now wire.Instant, shard kv.ShardID, first bool) (bool,
 		return false, replica.Remove(l.cfg.Engine, l.cfg.Log, shard)
 	}
 	cfg := l.config(shard)
-	cfg.Restarted, cfg.LeadsFirst = false, first
+	cfg.Restarted, cfg.LeadsFirst = false, birth.First
 	rec, err := replica.Recover(cfg)
 	if err != nil {
 		return false, err
@@ -137,6 +144,7 @@ func (l *lifecycle) adopt(now wire.Instant, shard kv.ShardID, first bool) (bool,
 	if err != nil {
 		return false, fmt.Errorf("shard %v, which was split off: %w", shard, err)
 	}
+	r.InheritCounts(birth.Counts)
 	l.replicas.add(r)
 	r.Members().CaughtUp()
 	r.Postpone()
@@ -145,6 +153,9 @@ func (l *lifecycle) adopt(now wire.Instant, shard kv.ShardID, first bool) (bool,
 
 // create creates an empty replica for a snapshot.
 func (l *lifecycle) create(desc placement.Descriptor) (*replica.Replica, error) {
+	if err := l.removeLogNow(desc.Shard); err != nil {
+		return nil, err
+	}
 	r, err := replica.Create(l.config(desc.Shard), desc)
 	if err == nil {
 		l.replicas.add(r)
@@ -167,6 +178,9 @@ func (l *lifecycle) createMissed(shard kv.ShardID, id kv.ReplicaID) (*replica.Re
 			return nil, err
 		}
 		if missed {
+			if err := l.removeLogNow(shard); err != nil {
+				return nil, err
+			}
 			r, err := replica.CreateMissed(l.config(shard), id, s.Range.Start)
 			if r != nil {
 				l.replicas.add(r)
@@ -204,12 +218,12 @@ func (l *lifecycle) removeReplaced(r *replica.Replica) {
 	l.log.Info("deletes a copy that its shard has removed", "shard", shard, "replica", r.ID())
 	err := r.NoteMissed(nil)
 	if err == nil {
-		err = replica.Remove(l.cfg.Engine, l.cfg.Log, shard)
+		err = replica.Delete(l.cfg.Engine, shard)
 	}
 	if err != nil {
 		panic(fmt.Sprintf("worker: shard %v: remove a replica: %v", shard, err))
 	}
-	l.replicas.remove(r)
+	l.forget(r)
 }
 
 // removeMerged deletes the replicas of merged shards here, once all replicas of the
@@ -221,11 +235,45 @@ func (l *lifecycle) removeMerged() {
 			continue // at the next tick, if there is one
 		}
 		l.log.Info("deletes a copy of a shard that was merged", "shard", g.ID)
-		if err := replica.RemoveMerged(l.cfg.Engine, l.cfg.Log, g.ID); err != nil {
+		if err := replica.DeleteMerged(l.cfg.Engine, g.ID); err != nil {
 			panic(fmt.Sprintf("worker: shard %v: remove a replica: %v", g.ID, err))
 		}
-		l.replicas.remove(r)
+		l.forget(r)
 	}
+}
+
+// forget drops a replica that is deleted from the engine. Its log follows.
+func (l *lifecycle) forget(r *replica.Replica) {
+	l.replicas.remove(r)
+	l.deleted, l.replicas.out.FlushSoon = append(l.deleted, r.Shard()), true
+}
+
+// removeLogs removes the logs of replicas whose deletion has become durable.
+func (l *lifecycle) removeLogs() {
+	l.deleted = slices.DeleteFunc(l.deleted, func(shard kv.ShardID) bool {
+		done, err := replica.IsDeleted(l.cfg.Engine, shard)
+		if done {
+			err = l.cfg.Log.Remove(shard)
+		}
+		if err != nil {
+			panic(fmt.Sprintf("worker: shard %v: remove a replica: %v", shard, err))
+		}
+		return done
+	})
+}
+
+// removeLogNow removes the log of a deleted replica, if that is still there: a new replica of the
+// shard must not start with it.
+func (l *lifecycle) removeLogNow(shard kv.ShardID) error {
+	i := slices.Index(l.deleted, shard)
+	if i < 0 {
+		return nil
+	}
+	l.deleted = slices.Delete(l.deleted, i, i+1)
+	if err := l.cfg.Engine.Flush(); err != nil {
+		return err
+	}
+	return l.cfg.Log.Remove(shard)
 }
 
 // removeLeftovers deletes the logs of replicas that the engine does not have. A crash

@@ -113,7 +113,7 @@ func (s *scene) pass() {
 			s.sayf("%s", showReply(&eff.Replies[i]))
 		}
 		for _, b := range eff.Births {
-			s.must(s.worker.Adopt(s.now, b.Shard, b.First))
+			s.must(s.worker.Adopt(s.now, b))
 			more = true
 		}
 		s.saves = append(s.saves, eff.Saves...)

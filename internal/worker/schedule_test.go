@@ -7,8 +7,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// TestSweepYieldsToClients: a worker with many requests sweeps slowly, but at least as fast
-// as they write.
+// TestSweepYieldsToClients: a worker with many requests sweeps slowly, but faster than
+// they write.
 func TestSweepYieldsToClients(t *testing.T) {
 	const part, tick = 64, 50 * time.Millisecond
 	for name, c := range map[string]struct {
@@ -21,7 +21,7 @@ func TestSweepYieldsToClients(t *testing.T) {
 			gets: loadedInputs, full: true,
 			least: (sweepsPerTick - 1) * part, most: sweepsPerTick * part,
 		},
-		"writes": {puts: 10 * part, least: 9 * part, most: (11 + sweepsLoaded) * part},
+		"writes": {puts: 10 * part, least: 12 * part, most: (13 + sweepsLoaded) * part},
 	} {
 		s := newScene(t, 1, oneShard)
 		s.wait(time.Second)

@@ -144,6 +144,7 @@ func (w *Worker) Tick(now wire.Instant) {
 	w.system.poll(now)
 	w.removalChecks.tick(now)
 	w.lifecycle.removeMerged()
+	w.lifecycle.removeLogs()
 	w.replicas.schedule.tick()
 	for _, r := range w.replicas.ticked {
 		r.Closing().ObserveAllocated(now, w.revisions.allocated)
@@ -266,11 +267,11 @@ func (w *Worker) Lost(now wire.Instant, m *wire.Message) {
 }
 
 // Adopt opens a new shard after a split on this node. Its state is durable in the
-// engine. first tells that its first leader is here.
-func (w *Worker) Adopt(now wire.Instant, shard kv.ShardID, first bool) error {
-	opened, err := w.lifecycle.adopt(now, shard, first)
-	if m, ok := w.early[shard]; ok && opened {
-		delete(w.early, shard)
+// engine.
+func (w *Worker) Adopt(now wire.Instant, birth replica.Birth) error {
+	opened, err := w.lifecycle.adopt(now, birth)
+	if m, ok := w.early[birth.Shard]; ok && opened {
+		delete(w.early, birth.Shard)
 		w.receiveRaft(now, m.from, m.raft)
 	}
 	return err

@@ -117,9 +117,13 @@ func (e *Engine) startReclaimer() {
 // reclaimLeftovers starts the reclaimer if an earlier process was ended before it had given all
 // space back.
 func (e *Engine) reclaimLeftovers() {
-	if !e.hasLeftovers() {
-		return
+	if e.hasLeftovers() {
+		e.watchLeftovers()
 	}
+}
+
+// watchLeftovers starts the reclaimer, which looks for garbage in blob files from time to time.
+func (e *Engine) watchLeftovers() {
 	e.reclaimer.mu.Lock()
 	defer e.reclaimer.mu.Unlock()
 	e.startReclaimer()

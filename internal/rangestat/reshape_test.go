@@ -1,0 +1,87 @@
+package rangestat
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// split returns the model of the keys from border on.
+func (m *model) split(border []byte) *model {
+	before, _ := m.x.Before(border)
+	upper := *m
+	upper.x = m.x.Split(border, int64(len(within(m.keys(), before))))
+	upper.shard.Start, m.shard.End = border, border
+	upper.live, upper.past = maps.Clone(m.live), append([][]string(nil), m.past...)
+	for _, part := range []*model{m, &upper} {
+		maps.DeleteFunc(part.live, func(key string, _ bool) bool {
+			return !part.shard.Contains([]byte(key))
+		})
+	}
+	return &upper
+}
+
+// merge takes the keys of the next model, whose past the index does not know.
+func (m *model) merge(upper *model) {
+	m.rev, m.shard.End = max(m.rev, upper.rev)+1, upper.shard.End
+	m.x.Extend(m.shard.End, m.rev)
+	maps.Copy(m.live, upper.live)
+	m.began, m.past = m.rev, [][]string{m.keys()}
+}
+
+func TestSplitAndExtend(t *testing.T) {
+	kept := 0
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		play := func(m *model) {
+			data := make([]byte, 3*rng.IntN(300))
+			for i := range data {
+				data[i] = byte(rng.Uint32())
+			}
+			m.play(data)
+		}
+		m := newModel(t, Bounds{BlockKeys: 1 + rng.Int64N(3), ChangesMax: 40}, kv.Range{})
+		for play(m); rng.IntN(100) > 0 && m.cut(); {
+		}
+		_, counted := m.x.Keys()
+		upper := m.split(fmt.Appendf(nil, "%02x", 1+rng.IntN(255)))
+		for _, part := range []*model{m, upper} {
+			if _, still := part.x.Keys(); counted && !still {
+				t.Fatalf("seed %d: %v is no longer counted", seed, part.shard)
+			}
+			if _, _, ok := part.x.Count(kv.Range{}, part.rev-1); ok {
+				kept++
+			}
+			play(part)
+		}
+		m.merge(upper)
+		for play(m); m.cut(); {
+		}
+		m.checkShape()
+	}
+	if kept < 200 {
+		t.Errorf("only %d parts can count their past", kept)
+	}
+}
+
+// A border may be at any place of any group.
+func TestSplitOfManyBlocks(t *testing.T) {
+	const keys = 3 * groupBlocksMax
+	key := func(i int) []byte { return fmt.Appendf(nil, "%04d", i) }
+	for border := 1; border < keys; border++ {
+		x, start := New(Bounds{BlockKeys: 1}, kv.Range{}, 0), []byte(nil)
+		for i := 1; i < keys; i++ {
+			x.Cut(start, key(i), 1)
+			start = key(i)
+		}
+		x.Cut(start, nil, 1)
+		upper := x.Split(key(border), 0)
+		below, _ := x.Keys()
+		if above, all := upper.Keys(); !all || below != int64(border) || below+above != keys {
+			t.Errorf("at %d: %d and %d keys", border, below, above)
+		}
+	}
+}

@@ -1,0 +1,27 @@
+package replica
+
+import (
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/placement"
+)
+
+// After a split, neither shard has to count its keys again.
+func TestSplitDividesCounts(t *testing.T) {
+	p := newPartsTest(t)
+	r := p.replica
+	for r.CountKeys() {
+	}
+	r.proposeEntry(appendSplit(&placement.Split{Child: 9, At: []byte("k035")}))
+	for p.commit(); r.CopyHistory(p.now, &p.out); {
+	}
+	r.proposeEntry(appendDivide(9))
+	p.commit()
+	below, counted := r.counts.Keys()
+	if len(p.out.Births) != 1 || below != 35 || !counted {
+		t.Fatalf("%d keys stay, counted: %v; %+v", below, counted, p.out.Births)
+	}
+	if above, counted := p.out.Births[0].Counts.Keys(); above != 65 || !counted {
+		t.Errorf("%d keys are given, counted: %v", above, counted)
+	}
+}
