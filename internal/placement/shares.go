@@ -110,10 +110,10 @@ func (s *shares) best(shard *Shard, given map[kv.NodeID]bool) kv.NodeID {
 // evens reports whether a copy should move: there is a gain, and it goes from a node above
 // the average to one below, unless anyPair is set.
 func (s *shares) evens(shard kv.ShardID, from, to kv.NodeID) bool {
-	if s.anyPair {
-		return s.gain(shard, from, to) > 0
-	}
 	more, less, count := s.nodes[from], s.nodes[to], float64(len(s.nodes))
+	if s.anyPair { // not for load alone, or two nodes would swap copies whenever that changes
+		return more.size-less.size > s.shards[shard].size && s.gain(shard, from, to) > 0
+	}
 	bySize := more.size*count > s.total.size && less.size*count < s.total.size
 	byLoad := more.load*count > s.total.load && less.load*count < s.total.load
 	return (bySize || byLoad && s.hasLoad(shard)) && s.gain(shard, from, to) > 0
