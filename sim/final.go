@@ -29,14 +29,14 @@ func (c *finalChecks) check() error {
 	c.lastResponses()
 	c.runUntil("sweeps", 20*time.Second, c.swept)
 	c.runUntil("all nodes to know of the alarms", 3*time.Second, c.alarmsKnown)
-	c.runUntil("splits and sweeps", 20*time.Second, func() bool {
+	c.runWhileGrowing("splits and sweeps", func() bool {
 		return c.mapChanges.unsplit() && c.swept()
 	})
 	if err := c.checkLeftovers(); err != nil {
 		return err
 	}
 	// This must be the last condition: afterwards nothing changes any more.
-	c.runUntil("equal replicas", 20*time.Second, func() bool {
+	c.runWhileGrowing("equal replicas", func() bool {
 		return c.settled() && c.mapChanges.unsplit() && c.swept()
 	})
 	if c.cfg.Faults.Remap > 0 {
@@ -176,4 +176,15 @@ func difference(a, b engine.Reader, s placement.Shard) string {
 		return err.Error()
 	}
 	return text
+}
+
+// runWhileGrowing runs until done. Each shard beyond those that there were gives it more time:
+// the planner splits one at a time, and balances after each.
+func (c *finalChecks) runWhileGrowing(what string, done func() bool) {
+	for most := 0; most < len(c.shards.Shards); {
+		most = len(c.shards.Shards)
+		c.runUntil(what, 20*time.Second, func() bool {
+			return done() || len(c.shards.Shards) > most
+		})
+	}
 }

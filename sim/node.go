@@ -248,6 +248,7 @@ func (n *node) work(restarted bool) {
 	}
 	n.hub = newHub(n)
 	n.subscribe()
+	n.c.mapChanges.moved(n.shards.Map()) // it may have crashed before anybody learned it
 	n.tellPeers()
 }
 

@@ -113,9 +113,9 @@ func (t *thread) pass(now wire.Instant) {
 }
 
 // partTime returns how long a pass takes that leaves work to the next one. Where parts are small,
-// each stands for thousands of keys, and messages arrive between them.
+// each stands for thousands of keys, and messages arrive between them until the faults end.
 func (c *cluster) partTime() time.Duration {
-	if c.driven != nil || c.cfg.Sizes.Part >= ampleSizes().Part {
+	if c.driven != nil || c.healed || c.cfg.Sizes.Part >= ampleSizes().Part {
 		return 0
 	}
 	return c.between(0, 3*time.Millisecond)
