@@ -114,8 +114,8 @@ func (c *checker) checkShardLog(s *checkedShard, g *raftlog.Group) error {
 	return nil
 }
 
-// wasRemoved reports whether the node has deleted its replica of a shard. After a crash
-// the next start deletes the rest of the log.
+// wasRemoved reports whether the node has deleted its replica of a shard. If its log is
+// still there, the next start deletes that.
 func (c *checker) wasRemoved(shard kv.ShardID) bool {
 	_, err := c.engine.Get(keyspace.NodeShardKey(keyspace.KindRemoved, shard))
 	return err == nil

@@ -14,8 +14,8 @@ func (x *Index) Before(border []byte) (keys kv.Range, counted bool) {
 	return kv.Range{Start: []byte(x.at(p).start), End: border}, !x.isUncounted(p)
 }
 
-// Split moves the keys from border on, which is inside the range, to a new index that shares no
-// memory with x. before is the number of live keys in Before(border), if that is counted.
+// Split moves the keys from border on, which is inside the range, to a new index that another
+// goroutine may use. before is the number of live keys in Before(border), if that is counted.
 func (x *Index) Split(border []byte, before int64) (upper *Index) {
 	border = bytes.Clone(border)
 	upper = New(x.bounds, kv.Range{Start: border, End: x.keys.End}, x.recent.through)

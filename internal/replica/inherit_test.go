@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/raftlog"
 )
 
 // After a split, neither shard has to count its keys again.
@@ -21,7 +22,15 @@ func TestSplitDividesCounts(t *testing.T) {
 	if len(p.out.Births) != 1 || below != 35 || !counted {
 		t.Fatalf("%d keys stay, counted: %v; %+v", below, counted, p.out.Births)
 	}
-	if above, counted := p.out.Births[0].Counts.Keys(); above != 65 || !counted {
+	cfg := p.node(1).config(false)
+	cfg.Shard, cfg.Log = 9, p.node(1).log.Group(9)
+	first, err := Recover(cfg)
+	p.must(err)
+	p.must(p.node(1).log.Append([]raftlog.Record{*first}))
+	child, err := Open(cfg, p.now)
+	p.must(err)
+	child.InheritCounts(p.out.Births[0].Counts)
+	if above, counted := child.counts.Keys(); above != 65 || !counted {
 		t.Errorf("%d keys are given, counted: %v", above, counted)
 	}
 }

@@ -51,8 +51,8 @@ func loadMissed(e engine.Reader, shard kv.ShardID, id kv.ReplicaID) (missedKeys,
 }
 
 // NoteMissed records the keys that the shard gave up between this replica's state and a
-// later snapshot. Installing the snapshot makes the record durable. So does Remove,
-// before which later is nil: the replica will miss all later splits.
+// later snapshot. Installing the snapshot makes the record durable. Before Delete later is
+// nil: the replica will miss all later splits.
 func (r *Replica) NoteMissed(later *placement.Descriptor) error {
 	before := &r.state.desc
 	start := before.Start

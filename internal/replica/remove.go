@@ -166,7 +166,7 @@ func deleteState(e engine.Engine, desc *placement.Descriptor, keys kv.Range) err
 	if err := b.Commit(); err != nil {
 		return fmt.Errorf("shard %v: delete: %w", shard, err)
 	}
-	if !keys.Empty() {
+	if shard != kv.SystemShard && !keys.Empty() {
 		reclaimAll(e, keyspace.VersionSpan(keys))
 	}
 	return nil

@@ -114,3 +114,24 @@ func TestLogOutlivesDeletedCopy(t *testing.T) {
 		}
 	})
 }
+
+// A node gets a new copy while the log of its deleted one is still there. The new one survives a
+// crash.
+func TestNewCopyAfterDeletedOne(t *testing.T) {
+	prove(t, setting{nodes: 2}, func(st *cluster) {
+		l, removed := st.holdRemoval()
+		st.Hold = nil
+		st.awaitRemoval(l, removed)
+		next := *l.Map()
+		next.System.Epoch++
+		next.Shards = slices.Clone(next.Shards)
+		next.Shard(1).Nodes = []kv.NodeID{l.ID, removed.ID}
+		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
+		st.Until("a new copy", 20*time.Second, st.Healthy)
+		l.put("a", "2")
+		removed.Crash()
+		removed.Start()
+		st.Until("the copy to be back", 20*time.Second, st.Healthy)
+		st.agree()
+	})
+}

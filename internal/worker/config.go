@@ -128,7 +128,7 @@ type Effects struct {
 	// Births are the new shards after splits. The caller flushes the engine, and then
 	// calls Adopt on the worker that serves each shard.
 	Births []replica.Birth
-	// FlushSoon asks for a background flush of the engine, before a split or a merge.
+	// FlushSoon asks for a background flush of the engine, for a split, a merge or a deleted copy.
 	FlushSoon bool
 	// WakeAt is when to call Process again if no input comes before, 0 for never. A pause ends
 	// then that is shorter than a tick.

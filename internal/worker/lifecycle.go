@@ -276,7 +276,7 @@ func (l *lifecycle) removeLogNow(shard kv.ShardID) error {
 	return l.cfg.Log.Remove(shard)
 }
 
-// removeLeftovers deletes the logs of replicas that the engine does not have. A crash
+// removeLeftovers deletes the logs of replicas that the engine does not have. A stop
 // may leave these during a removal, or before a first snapshot. They contain no vote or
 // promise that counts, and a new replica must not start with them.
 func removeLeftovers(cfg *Config, held []kv.ShardID) error {
