@@ -108,16 +108,28 @@ func (r *nodeRemoval) mayMiss(err error) bool {
 	return r.ifExists && errors.Is(err, kv.ErrNodeNotFound)
 }
 
-// checkNames finds misspelled names before the first node is removed.
+// checkNames finds misspelled names, and that no node would be left, before the first node is
+// removed.
 func (r *nodeRemoval) checkNames(cmd *cobra.Command, names []string) error {
 	if len(names) == 1 {
 		return nil
 	}
 	return r.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+		left, err := client.Nodes(ctx)
+		if err != nil {
+			return err
+		}
 		for _, name := range names {
-			if _, err := client.Node(ctx, name); err != nil && !r.mayMiss(err) {
+			named, err := client.Node(ctx, name)
+			if err != nil && !r.mayMiss(err) {
 				return err
 			}
+			left = slices.DeleteFunc(left, func(n kv.NodeStatus) bool {
+				return n.ID == named.ID || n.Leaving || n.Drained
+			})
+		}
+		if len(left) == 0 {
+			return kv.Invalid("no node would be left to hold the data, so none is removed")
 		}
 		return nil
 	})
