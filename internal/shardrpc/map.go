@@ -113,6 +113,10 @@ func (c *Client) receiveMap(now wire.Instant, resp *wire.Response) {
 // system shard that it knows of may have left.
 func (c *Client) mapSource(now wire.Instant) kv.NodeID {
 	c.mapTries++
+	leader := c.KnownLeader(kv.SystemShard)
+	if leader != 0 && !slices.Contains(c.shards.System.Nodes, leader) && c.mapTries%3 != 0 {
+		return leader // the shard has moved there
+	}
 	if c.mapTries%3 == 0 {
 		nodes := c.knownNodes()
 		for i := range nodes {
