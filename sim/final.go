@@ -129,7 +129,7 @@ func (c *finalChecks) collect(e engine.Reader, s placement.Shard) error {
 		return fmt.Errorf("%v: %v", s.ID, problem)
 	}
 	h := c.savedHistoryOf(s.ID)
-	return h.take(e, s.ID, kv.RevisionMax-1)
+	return h.take(e, s.ID, kv.Range{}, kv.RevisionMax-1)
 }
 
 // digest is a hash over all data of a shard in an engine.

@@ -39,7 +39,7 @@ func (c *observer) saveGiven(t *thread) {
 		if h.upTo == kv.RevisionMax-1 {
 			continue
 		}
-		if err := h.take(t.node.engine, giver, kv.RevisionMax-1); err != nil {
+		if err := h.take(t.node.engine, giver, kv.Range{}, kv.RevisionMax-1); err != nil {
 			c.failf("%v %v: the last history: %v", t.node.id, giver, err)
 		}
 	}

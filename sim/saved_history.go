@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
@@ -53,7 +54,8 @@ func (c *observer) saveHistory(t *thread, shard kv.ShardID) {
 		return
 	}
 	if limit := r.Closed(); limit > c.savedHistoryOf(shard).upTo {
-		if err := c.savedHistoryOf(shard).take(t.node.engine, shard, limit); err != nil {
+		keys := r.Descriptor().Range() // a child may have swept the keys that it got
+		if err := c.savedHistoryOf(shard).take(t.node.engine, shard, keys, limit); err != nil {
 			c.failf("%v %v: history up to %v: %v", t.node.id, shard, limit, err)
 		}
 	}
@@ -106,11 +108,16 @@ func (c *cluster) savedHistoryOf(shard kv.ShardID) *savedHistory {
 }
 
 // take adds a shard's commits in an engine, up to and including a revision.
-func (h *savedHistory) take(e engine.Reader, shard kv.ShardID, upTo kv.Revision) error {
-	for event, err := range mvcc.History(e, shard, h.upTo+1, upTo+1) {
-		if err != nil {
-			return err
-		}
+func (h *savedHistory) take(
+	e engine.Reader, shard kv.ShardID, keys kv.Range, upTo kv.Revision,
+) error {
+	events, _, _, err := mvcc.ReadHistory(e, shard, mvcc.HistoryRange{
+		After: h.upTo, UpTo: upTo, Keys: keys, EntriesMax: math.MaxInt, BytesMax: math.MaxInt,
+	})
+	if err != nil {
+		return err
+	}
+	for _, event := range events {
 		last := len(h.commits) - 1
 		if last < 0 || h.commits[last].Revision != event.Revision {
 			h.commits = append(h.commits, Commit{Revision: event.Revision, Shard: shard})
