@@ -3,6 +3,7 @@ package auth_test
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -55,4 +56,30 @@ func TestPutsShareTheCheckOfALease(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestADeniedCheckOfALeaseLetsNoWaitingPutThrough(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.enable()
+		c.change(auth.GrantPermission("reader", auth.Permission{
+			Access: auth.Write, Key: []byte{0}, RangeEnd: []byte("b"),
+		}))
+		c.putWithLease([]byte("z"), 7)
+		store := &slowListing{Store: c.store}
+		keeper := auth.NewKeeper(store, slog.New(slog.DiscardHandler), auth.Policy{})
+		defer keeper.Close()
+		g := auth.NewGuard(store, keeper)
+		synctest.Wait()
+		var puts sync.WaitGroup
+		for range 10 {
+			puts.Go(func() {
+				put := kv.PutRequest{Key: []byte("a"), Lease: 7}
+				_, err := kv.Put(as(c.t.Context(), "alice"), g, put)
+				if err == nil || !strings.Contains(err.Error(), "has keys of others") {
+					t.Errorf("a put with a lease that has another's key: %v", err)
+				}
+			})
+		}
+		puts.Wait()
+	})
 }

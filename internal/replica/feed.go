@@ -161,15 +161,13 @@ func (f *eventFeed) answerPoll(
 
 // hasWork reports whether work has something to do.
 func (f *eventFeed) hasWork() bool {
-	return f.canReadHistory() && slices.ContainsFunc(f.waiting, f.needsHistory)
+	return f.role.installing == 0 && slices.ContainsFunc(f.waiting, f.needsHistory)
 }
-
-func (f *eventFeed) canReadHistory() bool { return f.role.installing == 0 }
 
 // work reads a part of the history for one of the requests that need it, and
 // reports whether there was one.
 func (f *eventFeed) work(out *Output) bool {
-	if !f.canReadHistory() {
+	if f.role.installing != 0 {
 		return false
 	}
 	for i := range f.waiting {

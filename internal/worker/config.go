@@ -70,8 +70,8 @@ type Thresholds struct {
 const (
 	retryMin = shardrpc.RetryMin
 	retryMax = shardrpc.RetryMax
-	// readTimeout is how long a read waits for an answer before it is sent again. One
-	// of keys doubles it each time, up to readTimeoutMax.
+	// readTimeout is how long a read waits for an answer before it is sent again. For
+	// a read of keys, it doubles with each try, up to readTimeoutMax.
 	readTimeout    = wire.Instant(time.Second)
 	readTimeoutMax = 8 * readTimeout
 	// oracleTimeout is the same for requests to the oracle.
