@@ -126,7 +126,7 @@ func (r *Replica) connect() {
 	}
 	*r.outbox = outbox{
 		group: g, revisions: r.revisions, reads: r.reads, snapshots: r.snapshots,
-		members: r.members, idling: r.idling,
+		members: r.members, idling: r.idling, splits: r.splits,
 	}
 	*r.snapshots = Snapshots{group: g, members: r.members}
 	r.members.snapshots = r.snapshots

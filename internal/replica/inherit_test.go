@@ -3,25 +3,27 @@ package replica
 import (
 	"testing"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/raftlog"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
-// After a split, neither shard has to count its keys again.
-func TestSplitDividesCounts(t *testing.T) {
-	p := newPartsTest(t)
-	r := p.replica
-	for r.CountKeys() {
+// beginSplit begins to split the keys from one on off, to shard 9.
+func (p *partsTest) beginSplit(at string) {
+	for p.replica.CountKeys() {
 	}
-	r.proposeEntry(appendSplit(&placement.Split{Child: 9, At: []byte("k035")}))
-	for p.commit(); r.CopyHistory(p.now, &p.out); {
-	}
-	r.proposeEntry(appendDivide(9))
+	p.replica.proposeEntry(appendSplit(&placement.Split{Child: 9, At: []byte(at)}))
 	p.commit()
-	below, counted := r.counts.Keys()
-	if len(p.out.Births) != 1 || below != 35 || !counted {
-		t.Fatalf("%d keys stay, counted: %v; %+v", below, counted, p.out.Births)
+}
+
+// finishSplit starts shard 9, and returns its replica without the counts of its birth.
+func (p *partsTest) finishSplit() (*Replica, Birth) {
+	for p.replica.CopyHistory(p.now, &p.out) {
 	}
+	p.replica.proposeEntry(appendDivide(9))
+	p.commit()
 	cfg := p.node(1).config(false)
 	cfg.Shard, cfg.Log = 9, p.node(1).log.Group(9)
 	first, err := Recover(cfg)
@@ -29,8 +31,66 @@ func TestSplitDividesCounts(t *testing.T) {
 	p.must(p.node(1).log.Append([]raftlog.Record{*first}))
 	child, err := Open(cfg, p.now)
 	p.must(err)
-	child.InheritCounts(p.out.Births[0].Counts)
+	return child, p.out.Births[0]
+}
+
+// After a split, neither shard has to count its keys again.
+func TestSplitDividesCounts(t *testing.T) {
+	p := newPartsTest(t)
+	p.beginSplit("k035")
+	child, birth := p.finishSplit()
+	if below, counted := p.replica.counts.Keys(); below != 35 || !counted {
+		t.Errorf("%d keys stay, counted: %v", below, counted)
+	}
+	child.InheritCounts(birth.Counts)
 	if above, counted := child.counts.Keys(); above != 65 || !counted {
 		t.Errorf("%d keys are given, counted: %v", above, counted)
+	}
+}
+
+// If the block at the border has more keys than one part may read, both shards count anew.
+func TestSplitInALargeBlockDropsCounts(t *testing.T) {
+	p := newPartsTest(t)
+	p.beginSplit("k060")
+	_, birth := p.finishSplit()
+	if _, counted := p.replica.counts.Keys(); counted || birth.Counts != nil {
+		t.Errorf("counted: %v, and the new shard gets %v", counted, birth.Counts)
+	}
+	for p.replica.postponed = 0; p.replica.CountKeys(); {
+	}
+	if below, counted := p.replica.counts.Keys(); below != 60 || !counted {
+		t.Errorf("%d keys stay, counted: %v", below, counted)
+	}
+}
+
+// The counts of a birth are out of date once the new shard has applied an entry.
+func TestLateCountsAreNotInherited(t *testing.T) {
+	p := newPartsTest(t)
+	p.beginSplit("k035")
+	child, birth := p.finishSplit()
+	child.state.applied.Index++
+	if child.InheritCounts(birth.Counts); child.counts == birth.Counts {
+		t.Error("it has taken them")
+	}
+}
+
+func TestFollowerSaysThatItCopies(t *testing.T) {
+	p := newPartsTest(t)
+	r := p.replica
+	p.beginSplit("k035")
+	says := func() bool {
+		var out Output
+		r.Receive(p.now, 2, &wire.Raft{Msg: &raftpb.Message{
+			Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(2)), To: new(uint64(r.id)),
+			Term: new(uint64(9)),
+		}})
+		r.Ready(p.now, &out)
+		return out.Sends[0].Message.Raft.Copying
+	}
+	before := says()
+	for r.CopyHistory(p.now, &p.out) {
+	}
+	if after := says(); !before || after {
+		t.Errorf("it says %v while it copies, and %v afterwards", before, after)
 	}
 }

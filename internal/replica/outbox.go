@@ -20,6 +20,7 @@ type outbox struct {
 	snapshots *Snapshots
 	members   *Members
 	idling    *Idling
+	splits    *Splits
 	// acked is the last acknowledgement to the leader since the last tick.
 	acked ack
 	// noticed has the commit index of the last MsgApp for each follower.
@@ -176,6 +177,7 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 		}
 	case raftpb.MsgHeartbeatResp:
 		msg.Stamp, msg.Idle = o.leaderLease.stamps[to.ID], o.idling.agrees()
+		msg.Copying = o.splits.isCopying()
 	}
 	out.Sends = append(out.Sends, Send{To: to.Node, Message: wire.Message{Raft: &msg}})
 }

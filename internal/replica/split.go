@@ -25,10 +25,10 @@ import (
 //	planned ──entry──> copying ──> draining ──> frozen ──entry──> the child begins
 //
 // While copying, each replica copies the history and the lease index of the child's
-// keys, and writes new changes to both shards'. Then the leader admits no new
-// transactions until none holds a lock or waits for a revision, and freezes: it serves
-// no requests until it has applied the entry. Otherwise other replicas could have
-// applied it, and the child could have new writes that this leader does not know.
+// keys, and writes new changes to both shards'. Once all that answer have finished, the
+// leader admits no new transactions until none holds a lock or waits for a revision, and
+// freezes: it serves no requests until it has applied the entry. Otherwise other replicas
+// could have applied it, and the child could have new writes that this leader does not know.
 type Splits struct {
 	noops
 	*group
@@ -70,8 +70,8 @@ type copying struct {
 	at    []byte
 	begun bool
 	done  bool
-	// since is when it began, in this process.
-	since wire.Instant
+	// followers tells a leader which of them were copying when they last answered a heartbeat.
+	followers map[kv.ReplicaID]bool
 }
 
 // cleaning is a replica's progress with deleting the history and lease index of
@@ -195,13 +195,9 @@ func (s *Splits) work(now wire.Instant, out *Output) bool {
 		s.clean()
 		return true
 	}
-	if s.copying.since == 0 {
-		s.copying.since = now
-	}
 	s.copyNext()
 	if s.copying.done {
-		out.FlushSoon = true
-		s.drain.from = now + (now - s.copying.since) + flushTime // as long again for other replicas
+		out.FlushSoon, s.drain.from = true, now+flushTime
 	}
 	return true
 }
@@ -275,6 +271,8 @@ func (s *Splits) advance(now wire.Instant, out *Output) {
 			s.proposed = s.planned.Child
 		}
 	case d.Split == nil, !s.copying.done:
+	case s.role.pause == notPaused && s.hasCopyingFollower(now):
+		s.drain.from = now + flushTime
 	case s.role.pause == notPaused && now >= s.drain.from && s.clearings.len() == 0:
 		s.drain.limit = min(max(2*s.drain.limit, drainMin), drainMax)
 		s.role.pause, s.drain.until = draining, now+s.drain.limit
@@ -286,6 +284,29 @@ func (s *Splits) advance(now wire.Instant, out *Output) {
 		s.role.pause, s.drain.from = notPaused, now+drainPause
 		s.queue.evaluate(out)
 	}
+}
+
+// answered notes whether a follower says that it is copying.
+func (s *Splits) answered(from kv.ReplicaID, copying bool) {
+	if !copying {
+		delete(s.copying.followers, from)
+		return
+	}
+	if s.copying.followers == nil {
+		s.copying.followers = map[kv.ReplicaID]bool{}
+	}
+	s.copying.followers[from] = true
+}
+
+// hasCopyingFollower reports whether a follower that answers is still copying. It could not
+// start its replica of the child, which might then have no majority.
+func (s *Splits) hasCopyingFollower(now wire.Instant) bool {
+	for id := range s.copying.followers {
+		if s.responsive(now, id) {
+			return true
+		}
+	}
+	return false
 }
 
 // apply begins the copying for a child.

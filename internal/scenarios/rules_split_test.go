@@ -150,6 +150,31 @@ func TestSplitFreezesShard(t *testing.T) {
 	})
 }
 
+// The leader does not start the new shard while a follower says that it is still copying,
+// unless that follower falls silent.
+func TestSplitWaitsForFollowers(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(1)
+		slow := st.others(l)[0]
+		l.put("z", "1")
+		st.Wait(2 * time.Second)
+		st.Drop = func(m *sim.Message) bool {
+			if raft := m.RaftOf(1); raft != nil && m.From == slow.ID {
+				raft.Copying = raft.Msg.GetType() == raftpb.MsgHeartbeatResp
+			}
+			return false
+		}
+		if st.split("m"); l.Replica(2) != nil {
+			st.Failf("the shard is split")
+		}
+		slow.Crash()
+		st.Until("the split", 5*time.Second, func() bool { return l.Replica(2) != nil })
+		st.Drop = nil
+		slow.Start()
+		st.agree()
+	})
+}
+
 // isDivide reports whether an entry starts the new shard of a split (kind 15).
 func isDivide(e *raftpb.Entry) bool { return len(e.GetData()) > 0 && e.GetData()[0] == 15 }
 

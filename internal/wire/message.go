@@ -49,6 +49,9 @@ type Raft struct {
 	// Idle, in the response to a heartbeat, tells that the follower could be idle, and
 	// takes Heartbeats.
 	Idle bool
+	// Copying, in the response to a heartbeat, tells that the follower still copies data for
+	// a split.
+	Copying bool
 }
 
 // Heartbeats are the heartbeats of a node's leaders to their followers on another node,

@@ -16,6 +16,7 @@ const (
 	raftClosedIndex = 5<<2 | kindUint
 	raftAllocated   = 6<<2 | kindUint
 	raftIdle        = 7<<2 | kindUint
+	raftCopying     = 8<<2 | kindUint
 )
 
 const (
@@ -66,6 +67,7 @@ func appendRaft(buf []byte, m *Raft) []byte {
 	buf = appendUint(buf, raftClosedIndex, m.ClosedIndex)
 	buf = appendUint(buf, raftAllocated, uint64(m.Allocated))
 	buf = appendBool(buf, raftIdle, m.Idle)
+	buf = appendBool(buf, raftCopying, m.Copying)
 	return appendEnd(buf)
 }
 
@@ -95,6 +97,8 @@ func (r *reader) raft() *Raft {
 			out.Allocated = kv.Revision(r.uint())
 		case raftIdle:
 			out.Idle = r.bool()
+		case raftCopying:
+			out.Copying = r.bool()
 		default:
 			r.skip(tag)
 		}
