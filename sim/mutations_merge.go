@@ -29,6 +29,10 @@ var mergeMutations = []mutation{
 		"	x.recent = newChanges(x.bounds.ChangesMax, max(through, x.recent.through))\n", "",
 	},
 	{
+		"merge-without-givers-changes", "internal/rangestat/reshape.go",
+		"	x.recent.join(&upper.recent)\n", "",
+	},
+	{
 		"merge-without-leases", "internal/replica/taker.go",
 		"err != nil || !state.Follows(t.leases.states[id])", "err != nil || id != 0",
 	},

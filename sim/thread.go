@@ -153,6 +153,10 @@ func (t *thread) carryOut(eff *worker.Effects) {
 	if n.boot != boot {
 		return
 	}
+	for _, given := range eff.Given {
+		to := n.threadOf(given.Taker)
+		to.post(input{call: func(wire.Instant) { to.worker.OfferCounts(given) }})
+	}
 	if eff.Allocated > 0 {
 		t.spread(eff.Allocated)
 	}

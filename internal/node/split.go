@@ -34,6 +34,13 @@ func (r *resources) adopt(list []replica.Birth) {
 	}
 }
 
+// offerCounts passes the counts of a merged shard to the thread of the shard that takes its keys.
+func (r *resources) offerCounts(given replica.GivenCounts) {
+	threads := r.threads.get()
+	t := threads[worker.Slot{Count: len(threads)}.Of(given.Taker)]
+	t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) { w.OfferCounts(given) }})
+}
+
 // newShardGrace is how long a shard that was just split off may lack a leader, or a
 // replica here, before the node counts as not ready.
 const newShardGrace = 5 * time.Second

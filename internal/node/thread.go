@@ -138,6 +138,9 @@ func (t *thread) carryOut(eff *worker.Effects) {
 			}
 		})
 	}
+	for _, given := range eff.Given {
+		t.node.offerCounts(given)
+	}
 	t.reply(eff.Replies)
 	if eff.Allocated > 0 {
 		t.node.threads.observeAllocated(t, eff.Allocated)

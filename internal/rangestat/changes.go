@@ -2,6 +2,7 @@ package rangestat
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"sort"
 
@@ -75,6 +76,16 @@ func (c *changes) push(r *run) {
 		c.runs = slices.Delete(c.runs, 0, 1)
 	}
 	c.runs = append(c.runs, r)
+}
+
+// join takes over the changes of other keys, and forgets the oldest of all if there are too many.
+func (c *changes) join(other *changes) {
+	runs := append(c.runs, other.runs...)
+	slices.SortStableFunc(runs, func(a, b *run) int { return cmp.Compare(a.highest, b.highest) })
+	c.runs, c.through = nil, max(c.through, other.through)
+	for _, r := range runs {
+		c.push(r)
+	}
 }
 
 // since returns the change in the number of keys of a range after a revision.

@@ -88,5 +88,22 @@ func (x *Index) Extend(end []byte, through kv.Revision) {
 	x.recent = newChanges(x.bounds.ChangesMax, max(through, x.recent.through))
 }
 
+// Join adds the keys of the index that follows, and takes that over. It reports false, and does
+// nothing, if some of x's own keys are not counted.
+func (x *Index) Join(upper *Index) bool {
+	if x.uncounted {
+		return false
+	}
+	seam := len(x.groups) - 1
+	x.keys.End, x.uncounted = upper.keys.End, upper.uncounted
+	x.groups = append(x.groups, upper.groups...)
+	x.joinGroups(seam)
+	x.wide = append(x.wide, upper.wide...)
+	x.gaps = append(x.gaps, upper.gaps...)
+	x.boundGaps()
+	x.recent.join(&upper.recent)
+	return true
+}
+
 // Range returns the keys that the index is for.
 func (x *Index) Range() kv.Range { return x.keys }

@@ -32,19 +32,65 @@ func (m *model) merge(upper *model) {
 	m.began, m.past = m.rev, [][]string{m.keys()}
 }
 
+// playRandom does some random steps.
+func (m *model) playRandom(rng *rand.Rand) {
+	data := make([]byte, 3*rng.IntN(300))
+	for i := range data {
+		data[i] = byte(rng.Uint32())
+	}
+	m.play(data)
+}
+
+// Two shards are written in turns, and joined. All counts that are left are exact.
+func TestJoin(t *testing.T) {
+	kept := 0
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		bounds := Bounds{BlockKeys: 1 + rng.Int64N(3), ChangesMax: 40}
+		whole := newModel(t, bounds, kv.Range{})
+		lower := newModel(t, bounds, kv.Range{End: []byte("80")})
+		upper := newModel(t, bounds, kv.Range{Start: []byte("80")})
+		for range rng.IntN(300) {
+			key, part := fmt.Sprintf("%02x", rng.IntN(256)), lower
+			if key >= "80" {
+				part = upper
+			}
+			part.rev = whole.rev
+			part.flip(key)
+			whole.flip(key)
+			if rng.IntN(3) == 0 {
+				part.cut()
+			}
+		}
+		if _, counted := lower.x.Keys(); !counted && lower.x.Join(upper.x) {
+			t.Fatalf("seed %d: joined after keys that are not counted", seed)
+		}
+		for lower.cut() {
+		}
+		if whole.x = lower.x; !whole.x.Join(upper.x) {
+			t.Fatalf("seed %d: not joined", seed)
+		}
+		for at := range whole.rev + 1 {
+			whole.check(kv.Range{}, at)
+		}
+		if part, _, ok := whole.x.Count(kv.Range{}, whole.rev-1); ok && part.End == nil {
+			kept++
+		}
+		for whole.playRandom(rng); whole.cut(); {
+		}
+		whole.checkShape()
+	}
+	if kept < 150 {
+		t.Errorf("only %d can count all keys of their past", kept)
+	}
+}
+
 func TestSplitAndExtend(t *testing.T) {
 	kept := 0
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		play := func(m *model) {
-			data := make([]byte, 3*rng.IntN(300))
-			for i := range data {
-				data[i] = byte(rng.Uint32())
-			}
-			m.play(data)
-		}
 		m := newModel(t, Bounds{BlockKeys: 1 + rng.Int64N(3), ChangesMax: 40}, kv.Range{})
-		for play(m); rng.IntN(100) > 0 && m.cut(); {
+		for m.playRandom(rng); rng.IntN(100) > 0 && m.cut(); {
 		}
 		_, counted := m.x.Keys()
 		upper := m.split(fmt.Appendf(nil, "%02x", 1+rng.IntN(255)))
@@ -55,10 +101,10 @@ func TestSplitAndExtend(t *testing.T) {
 			if _, _, ok := part.x.Count(kv.Range{}, part.rev-1); ok {
 				kept++
 			}
-			play(part)
+			part.playRandom(rng)
 		}
 		m.merge(upper)
-		for play(m); m.cut(); {
+		for m.playRandom(rng); m.cut(); {
 		}
 		m.checkShape()
 	}

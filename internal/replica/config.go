@@ -198,4 +198,6 @@ type Output struct {
 	// flushed. FlushSoon asks for an early flush, which shortens that wait.
 	Births    []Birth
 	FlushSoon bool
+	// Given are for OfferCounts of the taker.
+	Given []GivenCounts
 }

@@ -19,7 +19,7 @@ func (c keyCounts) load() error {
 	if bounds := c.cfg.Bounds.Counts; bounds.BlockKeys > 0 {
 		c.counts = rangestat.New(bounds, c.state.desc.Range(), c.state.applied.Revision)
 	}
-	c.countFailed = false
+	c.offered, c.countFailed = GivenCounts{}, false
 	return nil
 }
 
@@ -93,5 +93,39 @@ func (g *group) InheritCounts(counts *rangestat.Index) {
 	if own := g.state.desc.Range(); own.ContainsRange(counts.Range()) &&
 		counts.Range().ContainsRange(own) {
 		g.counts = counts
+	}
+}
+
+// GivenCounts are the counts of the keys that a shard has given away in a merge. The replica of
+// the taker on the same node goes on with them, if it gets them before it takes the keys.
+type GivenCounts struct {
+	Taker kv.ShardID
+	// merge is the number of the merge.
+	merge  uint64
+	counts *rangestat.Index
+}
+
+// giveCounts passes on the counts of a shard that has given its keys.
+func (g *group) giveCounts(out *Output) {
+	if m := g.state.desc.Merge; g.counts != nil {
+		out.Given = append(out.Given, GivenCounts{Taker: m.With, merge: m.Number, counts: g.counts})
+		g.counts = nil
+	}
+}
+
+// OfferCounts keeps the counts of the next shard, unless this one has taken its keys already.
+func (g *group) OfferCounts(given GivenCounts) {
+	if m := g.state.desc.Merge; m == nil || m.Number != given.merge || !m.Done {
+		g.offered = given
+	}
+}
+
+// takeCounts extends the counts to the keys that were just taken. Without those of the giver,
+// these keys are counted anew, and lists wait for that.
+func (g *group) takeCounts() {
+	given, d := g.offered, &g.state.desc
+	g.offered = GivenCounts{}
+	if g.counts != nil && (given.merge != d.Merge.Number || !g.counts.Join(given.counts)) {
+		g.counts.Extend(d.End, g.state.applied.Revision)
 	}
 }

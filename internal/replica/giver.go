@@ -180,6 +180,7 @@ func (r *Replica) refuseGiven(out *Output) {
 	for _, c := range r.components {
 		c.stepDown(out)
 	}
+	r.giveCounts(out)
 }
 
 // tick reports regularly that this node has the keys in the other shard, on stable

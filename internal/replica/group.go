@@ -45,6 +45,8 @@ type group struct {
 type statistics struct {
 	// counts has the number of keys of each part of the shard, nil without counts.
 	counts *rangestat.Index
+	// offered are the counts of the keys that a merge is about to add.
+	offered GivenCounts
 	// countFailed tells that CountKeys found unreadable data.
 	countFailed bool
 	// postponed is the number of ticks until CountKeys goes on.

@@ -157,9 +157,7 @@ func (t *Taker) take(b engine.Batch, e *raftpb.Entry) error {
 	}
 	t.state.desc = t.state.desc.Take(&giver.desc)
 	t.revisions.chooseSource()
-	if t.counts != nil {
-		t.counts.Extend(t.state.desc.End, t.state.applied.Revision)
-	}
+	t.takeCounts()
 	t.took, t.reported = true, nil
 	t.role.converting, t.at = true, nil
 	t.Postpone()

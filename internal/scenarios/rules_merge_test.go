@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 )
@@ -69,6 +70,26 @@ func TestMergeSurvivesNode(t *testing.T) {
 		})
 		last.Start()
 		st.Until("one shard", 30*time.Second, st.mergedAll)
+		st.agree()
+	})
+}
+
+// No replica has to count the keys that it has taken.
+func TestMergeKeepsCounts(t *testing.T) {
+	smallBlocks := func(b *replica.Bounds) { b.Counts.BlockKeys = 1 }
+	prove(t, setting{splitAt: []string{"m"}, bounds: smallBlocks}, func(st *cluster) {
+		st.node(1).put("a", "1")
+		st.node(1).put("z", "1")
+		st.Wait(2 * time.Second)
+		st.merge("m")
+		st.Until("the keys to be taken", 10*time.Second, func() bool {
+			return st.node(3).Replica(1).Descriptor().HasTaken()
+		})
+		for _, h := range st.others() {
+			if len(h.Replica(1).Borders(10)) == 0 {
+				st.Failf("%v has keys that are not counted", h.ID)
+			}
+		}
 		st.agree()
 	})
 }

@@ -128,6 +128,8 @@ type Effects struct {
 	// Births are the new shards after splits. The caller flushes the engine, and then
 	// calls Adopt on the worker that serves each shard.
 	Births []replica.Birth
+	// Given are counts for shards of other workers. The caller passes each to OfferCounts there.
+	Given []replica.GivenCounts
 	// FlushSoon asks for a background flush of the engine, for a split, a merge or a deleted copy.
 	FlushSoon bool
 	// WakeAt is when to call Process again if no input comes before, 0 for never. A pause ends

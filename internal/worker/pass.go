@@ -86,7 +86,21 @@ func (w *Worker) commitReady(now wire.Instant) (bytes int, busy bool) {
 	for _, r := range moved {
 		r.Committed(now, &w.out)
 	}
+	w.passCounts()
 	return bytes, len(moved) > 0
+}
+
+// passCounts passes on the counts of shards that have given their keys. A taker here gets them at
+// once, since it may take the keys in the next round.
+func (w *Worker) passCounts() {
+	for _, given := range w.out.Given {
+		if w.cfg.Slot.has(given.Taker) {
+			w.OfferCounts(given)
+		} else {
+			w.effects.Given = append(w.effects.Given, given)
+		}
+	}
+	w.out.Given = nil
 }
 
 // deliver passes answers on to this worker's own calls, and sends the others.

@@ -277,6 +277,13 @@ func (w *Worker) Adopt(now wire.Instant, birth replica.Birth) error {
 	return err
 }
 
+// OfferCounts gives a shard here the counts of the keys that it is about to take.
+func (w *Worker) OfferCounts(given replica.GivenCounts) {
+	if r, ok := w.replicas.byShard[given.Taker]; ok {
+		r.OfferCounts(given)
+	}
+}
+
 // Handover transfers all leaderships to other nodes. It reports whether one is left
 // that another node could take, or an answer that this node still owes as a former
 // leader.
