@@ -108,7 +108,7 @@ func (r *Replica) connect() {
 		group: g, queue: r.queue, proposals: r.proposals, revisions: r.revisions, reads: r.reads,
 		locks: r.locks, feed: r.feed, followerReads: r.followerReads,
 	}
-	*r.feed = eventFeed{group: g, closing: r.closing, taker: r.taker}
+	*r.feed = eventFeed{group: g, closing: r.closing, taker: r.taker, members: r.members}
 	*r.leaseIndex = leaseIndex{group: g, queue: r.queue, locks: r.locks, reads: r.reads}
 	*r.compaction = Compaction{group: g, locks: r.locks, reads: r.reads, splits: r.splits}
 	*r.alarms = Alarms{entryWaits: entryWaits{group: g}, reads: r.reads}

@@ -21,6 +21,7 @@ type eventFeed struct {
 	*group
 	closing *Closing
 	taker   *Taker
+	members *Members
 	buffer  eventBuffer
 	waiting []*eventPoll
 	// asked is the time of the last request.
@@ -73,6 +74,9 @@ func (f *eventFeed) submit(now wire.Instant, from Origin, req *wire.PollEvents, 
 		return
 	case !f.covers([]kv.Range{req.Keys}):
 		f.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)
+		return
+	case f.members.isOutgoing():
+		f.refuse(from, out)
 		return
 	}
 	f.waiting = slices.DeleteFunc(f.waiting, func(old *eventPoll) bool {
@@ -330,8 +334,14 @@ func (f *eventFeed) refuseOthers(out *Output) {
 func (f *eventFeed) pending() bool { return f.buffer.on && len(f.waiting) == 0 }
 
 // tick answers the requests that have waited too long, and stops buffering events if no
-// client polls.
+// client polls. An outgoing replica refuses all, so that they go to one that gets the next events.
 func (f *eventFeed) tick(now wire.Instant, out *Output) {
+	if len(f.waiting) > 0 && f.members.isOutgoing() {
+		for _, fd := range f.waiting {
+			f.refuse(fd.origin, out)
+		}
+		f.waiting = nil
+	}
 	f.waiting = slices.DeleteFunc(f.waiting, func(fd *eventPoll) bool {
 		if now-fd.since < pollHold {
 			return false

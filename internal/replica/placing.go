@@ -51,6 +51,12 @@ func (m *Members) isPlaced() bool {
 	return true
 }
 
+// isOutgoing reports whether this replica is removed, or is about to be. It then gets no more
+// entries, perhaps not even the commit of its removal.
+func (m *Members) isOutgoing() bool {
+	return !slices.Contains(m.state.desc.Nodes, m.cfg.Node) && m.isPlaced()
+}
+
 // lastChange is the last change of members that was applied here.
 type lastChange struct {
 	applied, saved uint64

@@ -96,6 +96,31 @@ func (st *cluster) holdRemoval() (l, removed *node) {
 	return l, removed
 }
 
+// A copy moves to the node of a watch, which reads the old copy until the new one is there. It has
+// gone to another one before the old one is removed, and so no event is late.
+func TestWatchLeavesOutgoingCopy(t *testing.T) {
+	prove(t, setting{nodes: 4}, func(st *cluster) {
+		l := st.leader(1)
+		st.Wait(2 * time.Second) // the nodes tell each other that they can change the map
+		staying := st.others(l)
+		to := staying[slices.IndexFunc(staying, func(h *node) bool { return h.Replica(1) == nil })]
+		from := st.others(l, to)[0]
+		w := to.watch(kv.Range{}, 0)
+		next := *l.Map()
+		next.System.Epoch++
+		next.Shards = slices.Clone(next.Shards)
+		next.Shard(1).Nodes = []kv.NodeID{l.ID, st.others(l, to, from)[0].ID, to.ID}
+		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
+		to.Worker().UpdateMap(to.Now(), &next) // before it has the copy
+		for puts := 1; from.Replica(1) != nil; puts++ {
+			l.put("a", "1")
+			if st.Wait(3 * tick); len(w.events) != puts || puts > 100 {
+				st.Failf("the watch has %d of %d events", len(w.events), puts)
+			}
+		}
+	})
+}
+
 func isChange(e *raftpb.Entry) bool { return e.GetType() == raftpb.EntryConfChange }
 
 // A copy is deleted without waiting for the disk. Until that is durable its log stays: after a
