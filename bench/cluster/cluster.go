@@ -1,4 +1,4 @@
-// Package cluster runs the servers that are compared: three processes of one system on loopback.
+// Package cluster runs the servers that are measured: processes of one system on loopback.
 //
 // It owns the processes, their ports and directories, and reads their CPU time from /proc. A
 // Cluster is for one caller; Stop ends its processes and waits for them. What the processes print
@@ -42,6 +42,8 @@ type System interface {
 type Cluster struct {
 	System    System
 	Endpoints []string // host:port, of clients
+	dir       string
+	founders  []Member
 	members   []Member
 	commands  []*exec.Cmd // that started them first
 	processes []*process
@@ -55,22 +57,20 @@ type process struct {
 
 // Start runs as many members, with directories below dir, and waits until their ports are open.
 func Start(s System, dir string, members int) (*Cluster, error) {
-	all, err := plan(s, dir, members)
-	if err != nil {
-		return nil, err
-	}
-	c := &Cluster{System: s}
-	for _, m := range all {
-		c.Endpoints = append(c.Endpoints, m.Client)
-		cmd := s.Command(m, all)
-		p, err := start(cmd, m)
+	c := &Cluster{System: s, dir: dir}
+	for i := range members {
+		m, err := c.plan(i)
 		if err != nil {
+			return nil, err
+		}
+		c.founders = append(c.founders, m)
+	}
+	for _, m := range c.founders {
+		if err := c.run(m); err != nil {
 			return nil, errors.Join(err, c.Stop())
 		}
-		c.members, c.commands = append(c.members, m), append(c.commands, cmd)
-		c.processes = append(c.processes, p)
 	}
-	for i, m := range all {
+	for i, m := range c.founders {
 		if err := c.processes[i].await(m); err != nil {
 			return nil, errors.Join(err, c.Stop())
 		}
@@ -78,20 +78,42 @@ func Start(s System, dir string, members int) (*Cluster, error) {
 	return c, nil
 }
 
-func plan(s System, dir string, members int) ([]Member, error) {
-	all := make([]Member, members)
-	for i := range all {
-		client, err := processes.FreeAddress()
-		peer, peerErr := processes.FreeAddress()
-		if err := errors.Join(err, peerErr); err != nil {
-			return nil, fmt.Errorf("cluster: %w", err)
-		}
-		name := fmt.Sprintf("n%d", i+1)
-		all[i] = Member{
-			Name: name, Dir: filepath.Join(dir, s.Name(), name), Client: client, Peer: peer,
-		}
+// Add runs one more member, with flags that make it join, and waits until its port is open.
+func (c *Cluster) Add(flags ...string) error {
+	i := len(c.members)
+	m, err := c.plan(i)
+	if err == nil {
+		err = c.run(m, flags...)
 	}
-	return all, nil
+	if err != nil {
+		return err
+	}
+	return c.processes[i].await(m)
+}
+
+// plan chooses the directory and the ports of a member.
+func (c *Cluster) plan(i int) (Member, error) {
+	client, err := processes.FreeAddress()
+	peer, peerErr := processes.FreeAddress()
+	if err := errors.Join(err, peerErr); err != nil {
+		return Member{}, fmt.Errorf("cluster: %w", err)
+	}
+	name := fmt.Sprintf("n%d", i+1)
+	dir := filepath.Join(c.dir, c.System.Name(), name)
+	return Member{Name: name, Dir: dir, Client: client, Peer: peer}, nil
+}
+
+// run starts a new member.
+func (c *Cluster) run(m Member, flags ...string) error {
+	cmd := c.System.Command(m, c.founders)
+	cmd.Args = append(cmd.Args, flags...)
+	p, err := start(cmd, m)
+	if err != nil {
+		return err
+	}
+	c.Endpoints, c.members = append(c.Endpoints, m.Client), append(c.members, m)
+	c.commands, c.processes = append(c.commands, cmd), append(c.processes, p)
+	return nil
 }
 
 func start(cmd *exec.Cmd, m Member) (*process, error) {

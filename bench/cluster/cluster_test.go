@@ -33,12 +33,13 @@ func FuzzStat(f *testing.F) {
 }
 
 func TestPortsAreFreeAndDifferent(t *testing.T) {
-	members, err := plan(shell(""), t.TempDir(), 25)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := &Cluster{System: shell(""), dir: t.TempDir()}
 	var ports []string
-	for _, m := range members {
+	for i := range 25 {
+		m, err := c.plan(i)
+		if err != nil {
+			t.Fatal(err)
+		}
 		ports = append(ports, m.Client, m.Peer)
 	}
 	slices.Sort(ports)
