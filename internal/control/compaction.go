@@ -16,6 +16,10 @@ import (
 //	                                                                   │
 //	answered <──────────────── all have it in their logs <─────────────┘
 //
+// Many shards are told some at a time, which can take longer than a request may. Then the
+// client is answered once the entry is applied. Every linearizable read that names a revision
+// asks the oracle, and is refused by the floor in its answer.
+//
 // A new leader sends the floor in its log to all data shards again, and so finishes its
 // predecessor's compaction. Raising a floor twice does no harm.
 type compaction struct {
@@ -66,9 +70,8 @@ type shardFloor struct {
 
 const (
 	compactJobsMax = 256
-	// Up to floorsAtOnce shards are told at once. More would keep each other from becoming idle
-	// again, so they are told some at a time.
-	floorsAtOnce    = 1024
+	// Many shards are told so many at a time. All at once would keep each other from becoming
+	// idle again.
 	floorsOfMany    = 64
 	floorsWhileBusy = 2
 )
@@ -131,7 +134,7 @@ func (c *compaction) dropJobs(sys *replica.Replica) {
 // runJob continues a compaction, and reports whether it is finished.
 func (c *compaction) runJob(now wire.Instant, sys *replica.Replica, j *compactJob) bool {
 	switch {
-	case j.current != 0 && c.level >= j.rev:
+	case j.current != 0 && (c.level >= j.rev || c.hasManyShards() && sys.Compacted() >= j.rev):
 		if j.from.ID == 0 {
 			c.auto.done(now)
 			c.plane.cfg.Log.Info("compacted automatically", "revision", j.rev)
@@ -227,11 +230,15 @@ func (c *compaction) spreadFloor(now wire.Instant, floor kv.Revision) {
 	}
 }
 
+func (c *compaction) hasManyShards() bool {
+	return len(c.plane.cfg.Map().Shards) > c.plane.cfg.ActiveShardsMax
+}
+
 // askedMax returns how many shards are told of a floor at a time.
 func (c *compaction) askedMax() int {
 	switch {
-	case len(c.plane.cfg.Map().Shards) <= floorsAtOnce:
-		return floorsAtOnce
+	case !c.hasManyShards():
+		return c.plane.cfg.ActiveShardsMax
 	case c.plane.cfg.IsBusy():
 		return floorsWhileBusy
 	}

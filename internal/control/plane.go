@@ -25,6 +25,8 @@ type Config struct {
 	Replica func(kv.ShardID) *replica.Replica
 	// Allocated returns the highest revision that this worker knows to be assigned.
 	Allocated func() kv.Revision
+	// ActiveShardsMax is how many shards may be made active at once, at least 1.
+	ActiveShardsMax int
 	// IsBusy reports whether so many shards are active that further ones should wait.
 	IsBusy func() bool
 	// Output collects answers and the effects of replicas.

@@ -477,8 +477,8 @@ func (s *reads) len() int {`,
 	},
 	{
 		"internal/worker/calls.go",
-		"part.Revision >= cs.revisions.compacted",
-		"part.Revision >= cs.revisions.compacted || mutant.Is(mutant.FollowerReadsCompacted)",
+		"cs.revisions.compacted); err != nil",
+		"cs.revisions.compacted); err != nil && !mutant.Is(mutant.FollowerReadsCompacted)",
 	},
 	{
 		"internal/worker/coordinator.go",

@@ -147,6 +147,9 @@ func (e *evaluator) readRange(req *kv.RangeRequest) (kv.RangeResponse, error) {
 	if e.view.Answers == nil {
 		return e.view.readRange(req, nil, e.layers)
 	}
+	if err := CheckFloor(req.Revision, e.view.Compacted); err != nil {
+		return kv.RangeResponse{}, err
+	}
 	resp, ok, err := e.view.Answers.Range(req)
 	if !ok {
 		return e.view.readRange(req, nil, e.layers)

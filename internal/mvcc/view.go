@@ -127,11 +127,16 @@ func (v View) revision(rev kv.Revision) (kv.Revision, error) {
 	if rev == 0 {
 		return newest, nil
 	}
-	if rev < v.Compacted {
-		return 0, kv.Because(kv.ErrCompacted, "revision %d has been compacted; "+
-			"the oldest revision left is %d", int64(rev), int64(v.Compacted))
+	return rev, CheckFloor(rev, v.Compacted)
+}
+
+// CheckFloor returns kv.ErrCompacted if a read names a revision below a compaction floor.
+func CheckFloor(rev, floor kv.Revision) error {
+	if rev == 0 || rev >= floor {
+		return nil
 	}
-	return rev, nil
+	return kv.Because(kv.ErrCompacted, "revision %d has been compacted; "+
+		"the oldest revision left is %d", int64(rev), int64(floor))
 }
 
 // arena clones byte slices with few allocations: many small clones share one.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/control"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 )
@@ -29,6 +30,15 @@ func checkAutoCompaction(a control.AutoCompaction) []error {
 			int64(kv.RevisionMax)))
 	}
 	return problems
+}
+
+// checkFloor refuses a read at a revision that this node knows to be compacted. A serializable
+// read does not ask the oracle, and an idle shard may get the floor many seconds later.
+func (s *store) checkFloor(rev kv.Revision) error {
+	if known := s.systemState.Load(); known != nil {
+		return mvcc.CheckFloor(rev, known.Compacted)
+	}
+	return nil
 }
 
 // Compact implements kv.Store.

@@ -149,3 +149,19 @@ func tablesBytes(t testing.TB, dir string) int {
 	}
 	return total
 }
+
+// A serializable read asks no oracle, and its shard may not have the floor yet.
+func TestSerializableReadAfterCompactionOfManyShards(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 1, Cluster{Shards: 300}, Config{Durability: DurabilityMemory, Workers: 1})
+	c.awaitReady(0)
+	old := c.put(0, "\xffz", "1")
+	if _, err := c.nodes[0].Compact(t.Context(), c.put(0, "\xffz", "2")); err != nil {
+		t.Fatal(err)
+	}
+	read := kv.RangeRequest{Range: kv.PointRange([]byte("\xffz")), Revision: old}
+	read.Serializable = true
+	if _, err := c.nodes[0].Range(t.Context(), read); !errors.Is(err, kv.ErrCompacted) {
+		t.Errorf("a read below the floor: %v", err)
+	}
+}

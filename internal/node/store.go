@@ -34,6 +34,9 @@ func (s *store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 	if req.Serializable && req.Revision == 0 {
 		return s.readLocal(ctx, req)
 	}
+	if err := s.checkFloor(req.Revision); err != nil {
+		return kv.RangeResponse{}, err
+	}
 	r, err := s.do(ctx, req.Start, worker.Request{Range: &req})
 	if err != nil {
 		return kv.RangeResponse{}, err

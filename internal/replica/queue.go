@@ -151,7 +151,7 @@ func (q *queue) evaluatePart(it *pendingTxn, progress *mvcc.Progress) (mvcc.Eval
 	progress.NextPart(q.cfg.Bounds.PartKeysMax)
 	view := mvcc.View{
 		Reader: q.cfg.Engine, Recent: q.recent, Counts: q.counts, Overlay: q.overlay,
-		Current: q.currentFor(it), Compacted: q.state.compacted, Progress: progress,
+		Current: q.currentFor(it), Compacted: q.revisions.floorFor(it.current), Progress: progress,
 		BytesMax: q.cfg.Bounds.AnswerBytesMax, Leases: q.leases, Cleared: q.locks.cleared(),
 	}
 	if q.entryKinds >= EntryKindClear {

@@ -253,7 +253,7 @@ func (s *reads) result(rd *read) *wire.Response {
 func (s *reads) view(at, current kv.Revision, progress *mvcc.Progress) mvcc.View {
 	return mvcc.View{
 		Reader: s.cfg.Engine, Recent: s.recent, Counts: s.counts, At: at, Current: current,
-		Compacted: s.state.compacted, Closed: s.closed.upTo,
+		Compacted: s.queue.revisions.floorFor(current), Closed: s.closed.upTo,
 		BytesMax: s.cfg.Bounds.AnswerBytesMax,
 		Cleared:  s.locks.cleared(), Progress: progress,
 	}

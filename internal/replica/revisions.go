@@ -31,6 +31,8 @@ type Revisions struct {
 	unnumbered uint32
 	// source assigns the revisions, or tells that the oracle does.
 	source revisionSource
+	// floor is the cluster's compaction floor, as the oracle last told it.
+	floor kv.Revision
 }
 
 // load chooses the source of revisions, by the loaded range.
@@ -98,6 +100,15 @@ func (v *Revisions) Reserve(now wire.Instant) Reservation {
 
 // Cancel drops a reservation that won't be answered.
 func (v *Revisions) Cancel(t Reservation) { v.dropReservation(t) }
+
+// ObserveFloor is called before Assign with the compaction floor in the oracle's answer. Reads
+// below it are refused, although the shard's log may not have it yet.
+func (v *Revisions) ObserveFloor(floor kv.Revision) { v.floor = floor }
+
+// floorFor returns the lowest revision that a request may name, given its current revision.
+func (v *Revisions) floorFor(current kv.Revision) kv.Revision {
+	return max(v.state.compacted, min(v.floor, current))
+}
 
 // Assign assigns base, base+1, … to the oldest transactions without a revision. All of
 // them arrived before the oracle was asked, as strict serializability requires. If a

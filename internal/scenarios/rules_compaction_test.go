@@ -2,11 +2,14 @@ package scenarios
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mutant"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/worker"
 	"github.com/miruvor/miruvor/sim"
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -70,4 +73,57 @@ func TestCompactionSurvivesLeader(t *testing.T) {
 		}
 		st.agree()
 	}, mutant.ForgetFloor)
+}
+
+// A compaction of many shards is answered before they have the floor. Reads below it are refused
+// all the same, whichever node takes their revision, and the shards get the floor later.
+func TestCompactionIsAnsweredEarly(t *testing.T) {
+	const last = 260
+	prove(t, many(last), func(st *cluster) {
+		st.asleep()
+		h := st.leader(kv.SystemShard)
+		if st.leader(last) == h {
+			st.transfer(last, st.others(h)[0])
+		}
+		st.Drop = func(m *sim.Message) bool {
+			return m.Request != nil && m.Request.Compact != nil && m.Request.Shard == last
+		}
+		var floor kv.Revision
+		for _, o := range st.nodes {
+			for way := range readsOfZ(0) {
+				floor = h.put("z", "1")
+				h.compact(floor)
+				req := readsOfZ(floor - 1)[way]
+				if r := st.await(o.ask(req)); !errors.Is(r.Err, kv.ErrCompacted) {
+					st.Failf("%v, read %d below the floor: %+v", o.ID, way, r)
+				}
+				if r := st.await(o.ask(readsOfZ(floor)[way])); r.Err != nil {
+					st.Failf("%v, read %d at the floor: %v", o.ID, way, r.Err)
+				}
+			}
+		}
+		if got := st.leader(last).Replica(last).Compacted(); got != 0 {
+			st.Failf("the shard has the floor %v already", got)
+		}
+		st.Drop = nil
+		st.Until("all shards to have the floor", 30*time.Second, func() bool {
+			return !slices.ContainsFunc(st.Shards(), func(s placement.Shard) bool {
+				return h.Replica(s.ID).Compacted() != floor
+			})
+		})
+		st.agree()
+	})
+}
+
+// readsOfZ returns the different ways to read the key "z" at a revision.
+func readsOfZ(rev kv.Revision) []worker.Request {
+	read := kv.Op{Range: &kv.RangeRequest{Range: kv.PointRange([]byte("z")), Revision: rev}}
+	with := func(other kv.Op) worker.Request {
+		return worker.Request{Txn: &kv.TxnRequest{Success: []kv.Op{read, other}}}
+	}
+	return []worker.Request{
+		{Range: read.Range},
+		with(kv.Op{Range: gets("y").Range}), with(kv.Op{Range: gets("a").Range}),
+		with(puts("y", "1").Txn.Success[0]), with(puts("a", "1").Txn.Success[0]),
+	}
 }

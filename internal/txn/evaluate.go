@@ -16,9 +16,9 @@ import (
 var ErrStale = errors.New("txn: the revision to read at is compacted")
 
 // Evaluate runs the transaction on the results of all shards, and keeps its evaluation.
-// bytesMax bounds the size of its results and deletions. It returns the errors of
-// mvcc.Evaluate.
-func (t *Try) Evaluate(bytesMax int) error {
+// bytesMax bounds the size of its results and deletions. floor is the cluster's compaction
+// floor, which the shards may not have yet. It returns the errors of mvcc.Evaluate.
+func (t *Try) Evaluate(bytesMax int, floor kv.Revision) error {
 	if t.clears {
 		return t.countCleared()
 	}
@@ -30,7 +30,7 @@ func (t *Try) Evaluate(bytesMax int) error {
 	overlay, own := overlayOf(found)
 	view := mvcc.View{
 		Reader: nothing{}, Overlay: overlay, Current: kv.RevisionMax, BytesMax: bytesMax,
-		Answers: t, Leases: t,
+		Compacted: floor, Answers: t, Leases: t,
 	}
 	t.eval, err = mvcc.Evaluate(view, t.req, mvcc.Provisional(own))
 	if err == nil && unseen != nil {

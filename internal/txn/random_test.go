@@ -233,7 +233,7 @@ func (w *world) try(t *testing.T, req *kv.TxnRequest) (*Try, error) {
 			t.Fatal(err)
 		}
 	}
-	return try, try.Evaluate(8 << 20)
+	return try, try.Evaluate(8<<20, 0)
 }
 
 func (w *world) multiRead(

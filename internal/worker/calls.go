@@ -154,8 +154,12 @@ func (cs *calls) followsHere(shard kv.ShardID) bool {
 	return r != nil && !r.Leading() && cs.shards().Oracle() == kv.SystemShard
 }
 
-// read sends a range to its shards.
+// read sends a range to its shards, unless it is compacted: they may not know that yet.
 func (cs *calls) read(now wire.Instant, c *call, over []placement.Shard) {
+	if err := mvcc.CheckFloor(c.req.Range.Revision, cs.revisions.compacted); err != nil {
+		cs.finish(c, Reply{Err: err})
+		return
+	}
 	if len(over) > 1 {
 		cs.startScan(now, c, over)
 		return
@@ -210,8 +214,7 @@ func (cs *calls) readOnLeaders(now wire.Instant, sc *shardCall, resp *wire.Respo
 func (cs *calls) part(c *call, s placement.Shard) *wire.RangeAt {
 	part := &wire.RangeAt{RangeRequest: *c.req.Range, At: c.at}
 	part.Range = c.req.Range.Intersect(s.Range)
-	part.IfClosed = c.at != 0 && !part.Serializable && cs.shards().Oracle() == kv.SystemShard &&
-		(part.Revision == 0 || part.Revision >= cs.revisions.compacted)
+	part.IfClosed = c.at != 0 && !part.Serializable && cs.shards().Oracle() == kv.SystemShard
 	return part
 }
 

@@ -159,7 +159,7 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 		return
 	}
 	var inactive *mvcc.InactiveLease
-	switch err := t.try.Evaluate(t.calls.cfg.Bounds.AnswerBytesMax); {
+	switch err := t.try.Evaluate(t.calls.cfg.Bounds.AnswerBytesMax, t.calls.revisions.compacted); {
 	case errors.As(err, &inactive):
 		t.activateLease(now, inactive.ID)
 	case err != nil:

@@ -79,6 +79,7 @@ func (v *Revisions) reserve(now wire.Instant, r *replica.Replica) {
 		Count: reserved.Count(),
 		Granted: func(at wire.Instant, base kv.Revision) {
 			v.replicas.wake(r)
+			r.Revisions().ObserveFloor(v.compacted)
 			r.Revisions().Assign(at, reserved, base, v.replicas.out)
 		},
 		Lost: func(wire.Instant) {

@@ -16,6 +16,8 @@ type SystemState struct {
 	Term   uint64
 	// Alarms are the cluster's alarms. They must not be modified.
 	Alarms []kv.Alarm
+	// Compacted is the cluster's compaction floor, 0 on a node without a replica of the shard.
+	Compacted kv.Revision
 }
 
 // systemMonitor follows the state of the system shard, in the worker that serves it: by
@@ -56,12 +58,12 @@ func (o *systemMonitor) update(now wire.Instant) *SystemState {
 	s := SystemState{Term: o.term}
 	if sys := o.replicas.byShard[kv.SystemShard]; sys != nil {
 		o.learn(sys.Alarms().Current())
-		s.Leader, s.Term = sys.Leader(), sys.Term()
+		s.Leader, s.Term, s.Compacted = sys.Leader(), sys.Term(), sys.Compacted()
 	} else if now-o.heardAt < systemLeaderTimeout && o.heardAt != 0 {
 		s.Leader = o.calls.rpc.KnownLeader(kv.SystemShard)
 	}
 	s.Alarms = o.alarms.Raised
-	same := slices.Equal(s.Alarms, o.published.Alarms)
+	same := slices.Equal(s.Alarms, o.published.Alarms) && s.Compacted == o.published.Compacted
 	if same && s.Leader == o.published.Leader && s.Term == o.published.Term {
 		return nil
 	}

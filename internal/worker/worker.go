@@ -115,7 +115,7 @@ func (w *Worker) connect(now wire.Instant) {
 		AutoCompaction: w.cfg.AutoCompaction, Log: log, Map: w.rpc.Map,
 		Replica: w.Replica, Allocated: w.revisions.Allocated, IsBusy: w.replicas.isBusy,
 		Output: &w.out, Shards: w.rpc, Revisions: &w.revisions.client,
-		Txn: w.calls.runTxn, Lease: w.calls.requestLease,
+		Txn: w.calls.runTxn, Lease: w.calls.requestLease, ActiveShardsMax: w.cfg.TickedMax,
 	})
 }
 
