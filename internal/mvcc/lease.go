@@ -64,7 +64,8 @@ func LeaseKeys(
 	}
 	defer func() { _ = it.Close() }()
 	size := 0
-	for on := it.First(); on; on = it.Next() {
+	first := keyspace.LeaseIndexKey(nil, shard, lease, within.Start)
+	for on := it.SeekGE(first); on; on = it.Next() {
 		if len(keys) > 0 && size >= bytesMax {
 			return keys, false, nil
 		}

@@ -61,6 +61,7 @@ type keysRequest struct {
 	from  Origin
 	since wire.Instant
 	id    kv.LeaseID
+	keys  kv.Range
 	wait  uint64
 	txns  []wire.TxnID
 	// splits is the shard's number of splits when the request came.
@@ -130,7 +131,7 @@ func (l *leaseIndex) submit(now wire.Instant, from Origin, req *wire.Lease, out 
 		l.noteClosed(req)
 		l.requestState(now, from, leaseStateChange{req.ID, leaseForgotten, req.GrantID}, out)
 	case req.Op == wire.LeaseKeys:
-		l.submitKeys(now, from, req.ID, out)
+		l.submitKeys(now, from, req, out)
 	default:
 		l.fail(from, kv.Invalid("lease: data shards do not know operation %d", req.Op), out)
 	}
@@ -232,9 +233,10 @@ func (l *leaseIndex) committed(now wire.Instant, out *Output) {
 	l.answerKeys(now, out)
 }
 
-func (l *leaseIndex) submitKeys(now wire.Instant, from Origin, id kv.LeaseID, out *Output) {
+func (l *leaseIndex) submitKeys(now wire.Instant, from Origin, req *wire.Lease, out *Output) {
 	ask := &keysRequest{
-		from: from, since: now, id: id, wait: l.nextSeq(), splits: l.state.desc.Splits,
+		from: from, since: now, id: req.ID, keys: kv.Range{Start: req.From},
+		wait: l.nextSeq(), splits: l.state.desc.Splits,
 	}
 	for _, h := range l.locks.order {
 		ask.txns = append(ask.txns, h.txn)
@@ -256,13 +258,13 @@ func (l *leaseIndex) answerKeys(now wire.Instant, out *Output) {
 			l.keys = append(l.keys, ask)
 			continue
 		}
-		l.reads.confirm(now, ask.from, l.keysResponse(ask.id), out)
+		l.reads.confirm(now, ask.from, l.keysResponse(ask.id, ask.keys), out)
 	}
 }
 
-func (l *leaseIndex) keysResponse(id kv.LeaseID) *wire.Response {
-	keys, whole, err := mvcc.LeaseKeys(l.cfg.Engine, l.cfg.Shard, l.state.desc.Range(), id,
-		l.cfg.Bounds.AnswerBytesMax)
+func (l *leaseIndex) keysResponse(id kv.LeaseID, within kv.Range) *wire.Response {
+	keys, whole, err := mvcc.LeaseKeys(l.cfg.Engine, l.cfg.Shard,
+		within.Intersect(l.state.desc.Range()), id, l.cfg.Bounds.AnswerBytesMax)
 	if err != nil {
 		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
 	}

@@ -64,7 +64,7 @@ func (s *story) states() {
 	r := s.node().replica
 	for _, id := range slices.Sorted(maps.Keys(r.leaseIndex.states)) {
 		m := r.leaseIndex.states[id]
-		resp := r.leaseIndex.keysResponse(id)
+		resp := r.leaseIndex.keysResponse(id, kv.Range{})
 		s.c.sayf("%v lease %d grant %d closing %v keys %q", s.node().id, id, m.GrantID, m.Closing,
 			resp.Lease.Lease.Keys)
 	}

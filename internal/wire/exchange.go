@@ -233,6 +233,8 @@ type Lease struct {
 	// that was split more often refuses LeaseClose, LeaseForget and LeaseKeys: the
 	// sender must ask the new shards too.
 	Splits uint64
+	// From is the lowest key that LeaseKeys asks for. Earlier versions ignore it.
+	From []byte
 }
 
 // Once reports whether the request must not be sent twice. A nil request may be.

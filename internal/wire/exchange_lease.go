@@ -13,6 +13,7 @@ const (
 	leaseShard   = 4<<2 | kindUint
 	leaseGrantID = 5<<2 | kindUint
 	leaseSplits  = 6<<2 | kindUint
+	leaseFrom    = 7<<2 | kindBytes
 
 	leaseResponseLease   = 1<<2 | kindStruct
 	leaseResponseIDs     = 2<<2 | kindBytes
@@ -46,6 +47,7 @@ func appendLease(buf []byte, q *Lease) []byte {
 	buf = appendUint(buf, leaseShard, uint64(q.Shard))
 	buf = appendUint(buf, leaseGrantID, q.GrantID)
 	buf = appendUint(buf, leaseSplits, q.Splits)
+	buf = appendBytes(buf, leaseFrom, q.From)
 	return appendEnd(buf)
 }
 
@@ -65,6 +67,8 @@ func (r *reader) lease() *Lease {
 			out.GrantID = r.uint()
 		case leaseSplits:
 			out.Splits = r.uint()
+		case leaseFrom:
+			out.From = r.bytes()
 		default:
 			r.skip(tag)
 		}

@@ -46,6 +46,8 @@ func requestSize(q *Request) int {
 		return decideSize(q.Decide)
 	case q.Resolve != nil:
 		return len(q.Resolve.Effect)
+	case q.Lease != nil:
+		return len(q.Lease.From)
 	case q.Merge != nil:
 		return len(q.Merge.Descriptor)
 	case q.PollEvents != nil:

@@ -2,11 +2,13 @@ package worker
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -43,5 +45,51 @@ func TestLeaseWithManyKeysEnds(t *testing.T) {
 	s.submit(Request{Range: &kv.RangeRequest{Limit: 1}})
 	if len(s.events) != 1 || strings.Contains(s.events[0], "=") {
 		t.Errorf("what is left: %q", s.events)
+	}
+}
+
+// The keys of a lease are listed even if one answer of a shard can't hold them.
+func TestLeaseWithManyKeysIsListed(t *testing.T) {
+	s := newScene(t, 1, alone)
+	defer s.close()
+	cfg := s.worker.cfg
+	cfg.Bounds.AnswerBytesMax = 5
+	var err error
+	s.worker, err = Open(cfg, s.now)
+	s.must(err)
+	s.worker.Replicas().Campaign()
+	s.wait(time.Second)
+	s.submit(ofLease(wire.Lease{Op: wire.LeaseGrant, ID: 7, TTL: 1000}))
+	keys := []string{"a", "a\x00", "a1", "a2", "a3", "a4", "a5", "z1", "z2", "z3", "z4"}
+	s.submit(attach(7, keys...))
+	req := ofLease(wire.Lease{Op: wire.LeaseTimeToLive, ID: 7})
+	req.LeaseKeys = true
+	s.events = nil
+	s.submit(req)
+	if len(s.events) != 1 || !strings.HasSuffix(s.events[0], fmt.Sprintf("keys %q", keys)) {
+		t.Errorf("%q", s.events)
+	}
+}
+
+// A node of an earlier version answers with the first keys again and again.
+func TestLeaseWithManyKeysOnAnEarlierVersion(t *testing.T) {
+	s := newScene(t, 2, apart)
+	defer s.close()
+	req := ofLease(wire.Lease{Op: wire.LeaseTimeToLive, ID: 7})
+	req.LeaseKeys = true
+	s.submit(req)
+	elsewhere := slices.IndexFunc(s.worker.rpc.Map().Shards, func(shard placement.Shard) bool {
+		return shard.Nodes[0] == 1
+	})
+	s.answer(len(s.asked), wire.Response{Lease: &wire.LeaseResponse{
+		Shards: []kv.ShardID{s.worker.rpc.Map().Shards[elsewhere].ID},
+	}})
+	for range 2 {
+		s.answer(len(s.asked), wire.Response{Lease: &wire.LeaseResponse{
+			Lease: kv.Lease{Keys: [][]byte{[]byte("a")}}, More: true,
+		}})
+	}
+	if !strings.Contains(s.events[len(s.events)-1], "an earlier version") {
+		t.Errorf("%q", s.events)
 	}
 }

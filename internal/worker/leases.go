@@ -29,17 +29,32 @@ func (cs *calls) leaseDone(now wire.Instant, sc *shardCall, resp *wire.LeaseResp
 		}
 	case c.lease == nil:
 		cs.finish(c, Reply{Lease: resp})
-	case resp.More:
-		err := fmt.Errorf("%w: too many keys are attached to the lease", kv.ErrTooLarge)
-		cs.finish(c, Reply{Err: err})
 	default:
-		c.lease.Lease.Keys = append(c.lease.Lease.Keys, resp.Lease.Keys...)
-		if slices.ContainsFunc(c.shardCalls, func(sc *shardCall) bool { return !sc.done }) {
-			return
-		}
-		slices.SortFunc(c.lease.Lease.Keys, bytes.Compare)
-		cs.finish(c, Reply{Lease: c.lease})
+		cs.takeLeaseKeys(now, sc, resp)
 	}
+}
+
+// takeLeaseKeys takes a shard's answer with keys of a lease, and asks it for more if it has
+// any. After the last answer it finishes the call.
+func (cs *calls) takeLeaseKeys(now wire.Instant, sc *shardCall, resp *wire.LeaseResponse) {
+	c, ask, keys := sc.call, *sc.Request.Lease, resp.Lease.Keys
+	if len(keys) > 0 && bytes.Compare(keys[0], ask.From) < 0 {
+		cs.finish(c, Reply{Err: kv.Because(kv.ErrTooLarge, "lease %d has more keys than a node "+
+			"with an earlier version of Miruvor can list", int64(ask.ID))})
+		return
+	}
+	all := &c.lease.Lease
+	all.Keys = append(all.Keys, keys...)
+	if resp.More && len(keys) > 0 {
+		ask.From = kv.PointRange(keys[len(keys)-1]).End
+		cs.askShard(now, c, sc.Shard, wire.Request{Lease: &ask})
+	}
+	if slices.ContainsFunc(c.shardCalls, func(sc *shardCall) bool { return !sc.done }) {
+		return
+	}
+	slices.SortFunc(all.Keys, bytes.Compare)
+	all.Keys = slices.CompactFunc(all.Keys, bytes.Equal) // shards may have merged meanwhile
+	cs.finish(c, Reply{Lease: c.lease})
 }
 
 // leaseInactive activates a lease that a shard does not know yet, then repeats the
