@@ -58,7 +58,8 @@ func (r *renewals) receive(ctx context.Context) {
 	defer close(r.results)
 	defer running.Wait()
 	slots := make(chan struct{}, renewalsMax)
-	var last chan struct{}
+	last := make(chan struct{})
+	close(last)
 	for {
 		request, err := r.stream.Recv()
 		if err != nil {
@@ -83,15 +84,15 @@ func (r *renewals) receive(ctx context.Context) {
 	}
 }
 
-// renewAfter renews a lease, and passes on the result once before, if any, is closed.
+// renewAfter renews a lease, and passes on the result once before is closed.
 func (r *renewals) renewAfter(ctx context.Context, id kv.LeaseID, before <-chan struct{}) {
 	answer, err := r.api.renew(ctx, id)
-	if before != nil {
-		patience := time.NewTimer(overtakeAfter)
-		defer patience.Stop()
+	select {
+	case <-before: // as usual, and without a timer
+	default:
 		select {
 		case <-before:
-		case <-patience.C:
+		case <-time.After(overtakeAfter):
 		}
 	}
 	select {
