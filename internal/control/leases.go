@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/lease"
+	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 )
@@ -27,6 +28,9 @@ type lessor struct {
 	// ending has the leases that are being revoked, queue their order.
 	ending map[kv.LeaseID]*revocation
 	queue  revocationQueue
+	// firstFuture is the FirstFutureShard of firstFutureOf, which reads all shards.
+	firstFuture   kv.ShardID
+	firstFutureOf *placement.Map
 }
 
 type leaseBatch struct {
@@ -183,7 +187,7 @@ func (l *lessor) serveHeld(now wire.Instant, sys *replica.Replica, e leaseReques
 		case wire.LeaseKeepAlive:
 			e.batch = l.Renew(now, id)
 		case wire.LeaseAttach:
-			e.batch = l.Attach(id, e.req.Shard, l.plane.appliedMap(sys).FirstUnborn())
+			e.batch = l.Attach(id, e.req.Shard, l.firstFutureShard(sys))
 		default:
 			_, e.batch = l.Lease(now, id)
 		}
@@ -191,6 +195,14 @@ func (l *lessor) serveHeld(now wire.Instant, sys *replica.Replica, e leaseReques
 			l.waiting = append(l.waiting, e)
 		}
 	}
+}
+
+// firstFutureShard returns the lowest ID of a shard that a later map may add.
+func (l *lessor) firstFutureShard(sys *replica.Replica) kv.ShardID {
+	if m := l.plane.appliedMap(sys); m != l.firstFutureOf {
+		l.firstFuture, l.firstFutureOf = m.FirstFutureShard(), m
+	}
+	return l.firstFuture
 }
 
 // awaitEnd handles a request whose lease is not alive. If the lease is being revoked,

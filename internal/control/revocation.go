@@ -14,10 +14,12 @@ import (
 // idempotent. A new leader finds the lease's record in the log, and starts at the first
 // step:
 //
-//	logged ──> close ──> keys ──some──> delete
-//	                      ^  │            │
-//	                      └──│────────────┘
-//	                         └──none──> forget ──> remove ──> answered
+//	                      ┌──────────all deleted──────────┐
+//	                      v                               │
+//	logged ──> close ──> keys ──some──> found ──turn──> delete
+//	                      │               ^               │
+//	                      │               └───some left───┘
+//	                      └──none──> forget ──> remove ──> answered
 //
 // Once all shards have closed the lease, no key can be attached to it any more. One
 // transaction deletes the attached keys, each only if it is still attached. Then the
@@ -123,16 +125,18 @@ func (l *lessor) dropLate(now wire.Instant, e *revocation) {
 // turn it is.
 func (l *lessor) runRevocations(now wire.Instant, sys *replica.Replica) {
 	logged, mayDelete := sys.LeaseRecords().Batch(), true
-	for _, e := range slices.Clone(l.queue.running) {
+	l.queue.running = slices.DeleteFunc(l.queue.running, func(e *revocation) bool {
 		switch {
 		case e.step == stepRemove && e.batch <= logged:
 			l.finishRevocation(now, sys, e)
+			return true
 		case e.step == stepFound && mayDelete:
 			if mayDelete = l.queue.mayDelete(len(e.keys)); mayDelete {
 				l.enterStep(now, e, stepDelete)
 			}
 		}
-	}
+		return false
+	})
 	// The record of a lease that begins no longer changes. It has the parents of shards that
 	// were split off since.
 	for _, e := range l.queue.start(now, logged) {
@@ -289,7 +293,6 @@ func deletedAny(resp *kv.TxnResponse) bool {
 // finishRevocation answers the requests that waited for the end of the lease.
 func (l *lessor) finishRevocation(now wire.Instant, sys *replica.Replica, e *revocation) {
 	delete(l.ending, e.id)
-	l.queue.stop(e)
 	l.dropLate(now, e)
 	resp := &wire.LeaseResponse{Lease: kv.Lease{ID: e.id, Revision: e.deletedAt}}
 	switch {

@@ -38,9 +38,9 @@ type leaseState struct {
 	left       time.Duration
 	checkpoint wire.Instant
 	shards     []kv.ShardID
-	// unborn is that of the first Attach. It is not in the log, and 0 after Load.
-	unborn   kv.ShardID
-	revoking bool
+	// firstFuture is that of the first Attach. It is not in the log, and 0 after Load.
+	firstFuture kv.ShardID
+	revoking    bool
 	// batch holds its last change.
 	batch uint64
 	dirty bool
@@ -146,11 +146,11 @@ func (l *Lessor) Extend(now wire.Instant, id kv.LeaseID) (batch uint64) {
 }
 
 // Attach notes that keys of a shard may be attached to a lease that is Alive. Shards
-// that are split off from now on have the ID unborn or a higher one.
-func (l *Lessor) Attach(id kv.LeaseID, shard, unborn kv.ShardID) (batch uint64) {
+// that are split off from now on have the ID firstFuture or a higher one.
+func (l *Lessor) Attach(id kv.LeaseID, shard, firstFuture kv.ShardID) (batch uint64) {
 	h := l.leases[id]
 	if len(h.shards) == 0 {
-		h.unborn = unborn
+		h.firstFuture = firstFuture
 	}
 	if i, found := slices.BinarySearch(h.shards, shard); !found {
 		h.shards = slices.Insert(slices.Clip(h.shards), i, shard)
@@ -196,10 +196,10 @@ func (l *Lessor) GrantID(id kv.LeaseID) uint64 { return l.leases[id].grantID }
 
 // Shards are those where keys may be attached to a lease that exists, ascending. They
 // are the Lessor's. Shards that were split off from them may have such keys too, unless
-// their ID is below unborn.
-func (l *Lessor) Shards(id kv.LeaseID) (shards []kv.ShardID, unborn kv.ShardID) {
+// their ID is below firstFuture.
+func (l *Lessor) Shards(id kv.LeaseID) (shards []kv.ShardID, firstFuture kv.ShardID) {
 	h := l.leases[id]
-	return h.shards, h.unborn
+	return h.shards, h.firstFuture
 }
 
 // IDs are all leases, ascending.

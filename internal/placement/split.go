@@ -90,8 +90,8 @@ func (m *Map) FinishSplit(shard kv.ShardID, above kv.Revision) Map {
 	return next
 }
 
-// FirstUnborn returns the lowest ID of a shard that a later map may add.
-func (m *Map) FirstUnborn() kv.ShardID {
+// FirstFutureShard returns the lowest ID of a shard that a later map may add.
+func (m *Map) FirstFutureShard() kv.ShardID {
 	first := m.newShardID()
 	for i := range m.Shards {
 		if planned := m.Shards[i].Split; planned != nil {
