@@ -41,7 +41,8 @@ func steps() []step {
 		}
 	}
 	return []step{
-		{name: "nothing", nodes: 1}, join(2), join(3),
+		{name: "nothing", nodes: 1},
+		join(2), join(3),
 		shard("split", "8", 3), shard("split", "4", 3), shard("split", "c", 3), join(4), join(5),
 		shard("merge", "c", 5), shard("merge", "4", 5), shard("merge", "8", 5),
 		leave(5), leave(4), leave(3), leave(2),
