@@ -76,7 +76,8 @@ func addStartFlags(cmd *cobra.Command) *startOptions {
 	o := &startOptions{}
 	flags := cmd.Flags()
 	flags.SortFlags = false
-	flags.StringVar(&o.name, "name", "default", "name of the node; must be unique in the cluster")
+	flags.StringVar(&o.name, "name", node.DefaultName,
+		"name of the node; must be unique in the cluster")
 	addPath(flags, &o.data, "data", "", "data directory, else "+dataDefault+"/NAME")
 	flags.StringVar(&o.addresses.client, "client", "127.0.0.1:2379",
 		"host:port to listen on for clients, or several: a:2379,b:2379;\n"+
@@ -176,7 +177,8 @@ func (o *startOptions) config() (instanceConfig, error) {
 			problems = append(problems, err)
 		}
 	}
-	problems = append(problems, o.addresses.complete(o.cluster.peerOf(o.name),
+	entry := o.cluster.entryOf(o.name, o.dir())
+	problems = append(problems, o.addresses.complete(o.cluster.peerOf(entry),
 		secured.enabled(), peers.enabled())...)
 	auto, err := o.compaction.auto()
 	if err != nil {
@@ -191,7 +193,7 @@ func (o *startOptions) config() (instanceConfig, error) {
 		problems = append(problems, err)
 	}
 	problems = append(problems, o.cluster.checkJoin()...)
-	mayFound := o.cluster.bootstrapOrJoin(o.name, o.addresses.advertisePeer)
+	mayFound := o.cluster.bootstrapOrJoin(entry, o.addresses.advertisePeer)
 	members, shards := o.cluster.members, o.cluster.shards
 	if len(members) == 0 && o.addresses.advertisePeer != "" {
 		members = memberList{{Name: o.name, Peer: o.addresses.advertisePeer}}
@@ -201,13 +203,10 @@ func (o *startOptions) config() (instanceConfig, error) {
 	}
 	c := instanceConfig{
 		listen: o.addresses.clients, tls: secured, peers: peers, users: users,
-		pprof: o.service.pprof,
-		grpc:  o.etcd.options(),
-
-		progressInterval: o.etcd.progressInterval,
+		pprof: o.service.pprof, grpc: o.etcd.options(), progressInterval: o.etcd.progressInterval,
 		node: node.Config{
 			Name:            o.name,
-			Dir:             cmp.Or(o.data, filepath.Join(dataDefault, o.name)),
+			Dir:             o.dir(),
 			Listen:          o.addresses.peer,
 			AdvertisePeer:   o.addresses.advertisePeer,
 			AdvertiseClient: o.addresses.advertiseClient,
@@ -236,6 +235,9 @@ func (o *startOptions) config() (instanceConfig, error) {
 	}
 	return c, errors.Join(problems...)
 }
+
+// dir returns the data directory.
+func (o *startOptions) dir() string { return cmp.Or(o.data, filepath.Join(dataDefault, o.name)) }
 
 // zeros refuses zeros that the layers below would replace by the default. The settings
 // must have been read without an error, since an invalid one is 0, too.
@@ -280,6 +282,17 @@ func (f *clusterOptions) bootstrapOrJoin(name, own string) (mayFound bool) {
 	}
 	f.join = slices.DeleteFunc(f.join, func(address string) bool { return address == own })
 	return true
+}
+
+// entryOf returns the name by which --initial-cluster lists the node of a directory. That may
+// be one from before it was renamed.
+func (f *clusterOptions) entryOf(name, dir string) string {
+	for _, entry := range append([]string{name}, node.FormerNames(dir)...) {
+		if f.peerOf(entry) != "" {
+			return entry
+		}
+	}
+	return name
 }
 
 // peerOf returns a member's address, "" if the list does not have the member.

@@ -113,8 +113,8 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if j.Name != "" && j.Name != n.Name {
-		return kv.Invalid("name is %q, but a node keeps its name, %q: have a node with the new "+
-			"name join, and then remove this one", j.Name, n.Name)
+		return kv.Invalid("name is %q, but the node is %q: to rename it, restart it with its "+
+			"data directory and the new --name", j.Name, n.Name)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 	defer cancel()

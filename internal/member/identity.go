@@ -64,18 +64,28 @@ func LoadIdentity(r engine.Reader) (id Identity, ok bool, err error) {
 	return id, true, nil
 }
 
-// Matches returns an error if the directory belongs to another cluster or node.
+// Matches returns an error if the directory belongs to another cluster or node. The
+// node's name may have changed.
 func (id Identity) Matches(cluster kv.ClusterID, node kv.NodeID, name string) error {
 	switch {
 	case id.Cluster != cluster:
 		return kv.Invalid("data directory: it belongs to cluster %v, not to %v; "+
 			"another directory, or the same cluster options as before, are needed",
 			id.Cluster, cluster)
-	case id.Node != node || id.Name != name:
+	case id.Node != node:
 		return kv.Invalid("data directory: it belongs to node %q (%v), not to %q (%v)",
 			id.Name, id.Node, name, node)
 	}
 	return nil
+}
+
+// Rename durably records the node's name in its identity.
+func (m *Member) Rename(name string) error {
+	if m.id.Name == name {
+		return nil
+	}
+	m.id.Name = name
+	return WriteIdentity(m.cfg.Engine, m.id)
 }
 
 // put writes the identity into a batch.

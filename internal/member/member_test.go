@@ -350,9 +350,10 @@ func TestDirectoriesOfOthersAreRefused(t *testing.T) {
 	if err := open(cluster, 1, "a"); err != nil {
 		t.Fatal(err)
 	}
-	for _, err := range []error{
-		open(cluster+1, 1, "a"), open(cluster, 2, "a"), open(cluster, 1, "b"),
-	} {
+	if err := open(cluster, 1, "b"); err != nil {
+		t.Errorf("with another name: %v", err)
+	}
+	for _, err := range []error{open(cluster+1, 1, "a"), open(cluster, 2, "a")} {
 		if !errors.Is(err, kv.ErrInvalid) {
 			t.Errorf("taken: %v", err)
 		}

@@ -243,7 +243,9 @@ func (c *checker) checkIdentity() error {
 	if c.desc == nil {
 		return nil
 	}
-	if id.Cluster != c.desc.Cluster || id.Name != c.desc.Name {
+	// The names differ if the node was killed while it was renamed.
+	same := id.Node == c.desc.Node || c.desc.Node == 0 && id.Name == c.desc.Name
+	if id.Cluster != c.desc.Cluster || !same {
 		return c.report(where, "the engine belongs to node %q of cluster %v, %s says %q of %v",
 			id.Name, id.Cluster, fileDescription, c.desc.Name, c.desc.Cluster)
 	}

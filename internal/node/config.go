@@ -206,18 +206,34 @@ func (c Config) Validate() error {
 		bad("peer: %q is not host:port: %v", c.Listen, err)
 	}
 	problems = append(problems, c.Cluster.validate(c.Name)...)
-	for _, m := range c.Cluster.Members {
-		if m.Name != c.Name && (m.Peer == c.Listen || m.Peer == c.AdvertisePeer) {
-			bad("peer: this node is %q, but initial-cluster has the address %s for %q: one of "+
-				"name, peer and initial-cluster is another node's", c.Name, m.Peer, m.Name)
-		}
-	}
+	problems = append(problems, c.validateOwnEntry()...)
 	problems = append(problems, checkAutoCompaction(c.AutoCompaction)...)
 	problems = append(problems, c.Backups.Check())
 	if c.QuotaBytes < 0 {
 		bad("quota-backend-bytes: %d, it must not be negative", c.QuotaBytes)
 	}
 	return errors.Join(problems...)
+}
+
+// validateOwnEntry checks that the members have this node, and no other one at its address. A
+// node with a directory may be there by a former name.
+func (c Config) validateOwnEntry() (problems []error) {
+	if !c.Cluster.lists(c.Name) {
+		if c.hasID() {
+			return nil
+		}
+		problems = append(problems, kv.Invalid("initial-cluster: it does not name this node, %q. "+
+			"It has to list all nodes, the same on each, and has %s", c.Name,
+			c.Cluster.listMembers()))
+	}
+	for _, m := range c.Cluster.Members {
+		if m.Name != c.Name && (m.Peer == c.Listen || m.Peer == c.AdvertisePeer) {
+			problems = append(problems, kv.Invalid("peer: this node is %q, but initial-cluster "+
+				"has the address %s for %q: one of name, peer and initial-cluster is another "+
+				"node's", c.Name, m.Peer, m.Name))
+		}
+	}
+	return problems
 }
 
 const (
@@ -261,10 +277,6 @@ func (cl Cluster) validate(self string) []error {
 		if _, _, err := net.SplitHostPort(m.Peer); err != nil {
 			bad("initial-cluster: %q of %q is not host:port", m.Peer, m.Name)
 		}
-	}
-	if !names[self] {
-		bad("initial-cluster: it does not name this node, %q. It has to list all nodes, the "+
-			"same on each, and has %s", self, cl.listMembers())
 	}
 	if _, err := cl.layout().Build(); err != nil {
 		problems = append(problems, err)

@@ -72,8 +72,9 @@ type directory struct {
 	desc description
 }
 
-// openDirectory locks the directory and checks that it belongs to this node. It changes
-// nothing in a directory that it refuses. A new one needs a call of initialize.
+// openDirectory locks the directory and checks that it fits c, which prepareRename has
+// returned. It changes nothing in a directory that it refuses. A new one needs a call of
+// initialize.
 func openDirectory(c Config) (d *directory, isNew bool, err error) {
 	fresh := describeNew(c, c.Cluster.id())
 	if c.Durability == DurabilityMemory {
@@ -226,10 +227,6 @@ func (d *description) matches(c Config) error {
 		return d.unfinished(c.Dir)
 	case d.Recovering != 0:
 		return d.recovering(c.Dir)
-	case d.Name != c.Name:
-		return kv.Invalid("data: %s belongs to the node %q, not to %q. A node keeps its name: for "+
-			"another one, start a new node with --join and a new directory, and then remove the "+
-			"old node", c.Dir, d.Name, c.Name)
 	case d.Node == 0 && d.Shape != shape:
 		return kv.Invalid("data: %s was created with %s; the options say %s. This cannot be "+
 			"changed later: start with what it was created with, or give another directory",

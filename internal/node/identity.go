@@ -30,7 +30,7 @@ func (m *membership) open() error {
 	var self wire.Node
 	var peers []kv.NodeID
 	for _, node := range m.nodes() {
-		if node.ID == m.dir.desc.Node || m.dir.desc.Node == 0 && node.Name == m.cfg.Name {
+		if node.ID == m.dir.desc.Node || m.dir.desc.Node == 0 && node.Name == m.dir.desc.Name {
 			self = node
 			continue
 		}

@@ -28,6 +28,8 @@ type mapKeeper struct {
 	version, storedVersion uint64
 	// announced means that the cluster has listed the node's address since the start.
 	announced atomic.Bool
+	// nameWaitsFor is the last logged reason why the map does not have the node's new name.
+	nameWaitsFor string
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -66,7 +68,10 @@ func (k *mapKeeper) follow() error {
 	if err := keepMap(k.engine, m); err != nil {
 		return err
 	}
-	return k.dir.followMap(k.self.ID)
+	if err := k.dir.followMap(k.self.ID); err != nil {
+		return err
+	}
+	return k.keepName(self)
 }
 
 // setPeers updates the other nodes in the transport and the member.
@@ -185,14 +190,17 @@ func (k *mapKeeper) run() {
 }
 
 // maintain removes nodes that have left from the map, measures shards, moves replicas,
-// splits and merges shards, and corrects this node's address.
+// splits and merges shards, and corrects this node's name and address.
 func (k *mapKeeper) maintain() {
 	ctx, cancel := context.WithTimeout(k.stopping, 5*maintainPause)
 	defer cancel()
 	k.finishLeaving(ctx)
 	k.sizes.measure(k.threads.get(), k.engine, &k.cfg, k.log)
 	k.rebalancer.step(ctx)
-	if err := k.announceAddress(ctx); err != nil {
+	// The name comes first: a node on another one's directory must not change its address.
+	if err := k.announceName(ctx); err != nil {
+		k.log.Debug("the cluster may not know the node's name yet", "error", err)
+	} else if err := k.announceAddress(ctx); err != nil {
 		k.log.Debug("the cluster may not know the node's address yet", "error", err)
 	}
 }

@@ -56,6 +56,10 @@ func StartContext(ctx context.Context, cfg Config) (*Node, error) {
 	if err := probe(cfg.Listen); err != nil {
 		return nil, err
 	}
+	cfg, err := prepareRename(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
 	shards, err := cfg.Cluster.layout().Build()
 	if err != nil {
 		return nil, err
@@ -153,14 +157,21 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	if err := n.dir.complete(); err != nil {
 		return err
 	}
-	if err := n.refuseOtherCluster(); err != nil {
-		return err
+	if n.dir.desc.Node == 0 && len(n.cfg.Cluster.Members) == 1 {
+		if err := n.refuseOtherCluster(); err != nil {
+			return err
+		}
 	}
 	if err := n.openStorage(); err != nil {
 		return err
 	}
 	if err := n.loadMap(ctx, joined); err != nil {
 		return err
+	}
+	if len(n.shards.Map().Nodes) == 1 { // it was renamed, or has split a shard
+		if err := n.refuseOtherCluster(); err != nil {
+			return err
+		}
 	}
 	if err := n.membership.open(); err != nil {
 		return err

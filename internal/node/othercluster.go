@@ -5,21 +5,16 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/transport"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // otherClusterWait is how long a start waits for the nodes of --join to tell their
 // cluster. They may be down, or not exist yet.
 const otherClusterWait = 200 * time.Millisecond
 
-// refuseOtherCluster returns an error if the node has always been alone in its cluster,
-// and is told to join another: it would serve its own data to that one's clients. An
-// answer that comes after otherClusterWait stops the running node.
+// refuseOtherCluster is for a node that has always been alone in its cluster. It returns an
+// error if the node is told to join another: it would serve its own data to that one's
+// clients. An answer that comes after otherClusterWait stops the running node.
 func (r *resources) refuseOtherCluster() error {
-	if r.dir.desc.Node != 0 || len(r.cfg.Cluster.Members) > 1 {
-		return nil
-	}
 	own, answered := r.dir.desc.Cluster, make(chan struct{})
 	r.running.Go(func() {
 		var asking sync.WaitGroup
@@ -38,13 +33,10 @@ func (r *resources) refuseOtherCluster() error {
 
 // compareCluster stops the node if another cluster than own answers at an address.
 func (r *resources) compareCluster(own kv.ClusterID, address string) {
-	other, err := transport.AskForCluster(r.stopping, transport.Options{
-		Self: wire.Node{Name: r.cfg.Name, Peer: r.cfg.AdvertisePeer},
-		TLS:  r.cfg.Cluster.TLS, Logger: r.log,
-	}, address)
-	if err == nil && other != own {
+	other, err := askForCluster(r.stopping, r.cfg, address)
+	if err == nil && other.Cluster != own {
 		r.fail(kv.Invalid("join: %s holds a cluster of its own, %v, but %s belongs to cluster "+
 			"%v. To join that one, give a new data directory. To go on alone, leave out --join",
-			r.dir.path, own, address, other))
+			r.dir.path, own, address, other.Cluster))
 	}
 }

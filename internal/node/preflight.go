@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 
@@ -21,6 +22,10 @@ func Preflight(cfg Config) error {
 	}
 	if cfg.Durability == DurabilityMemory {
 		return nil
+	}
+	cfg, err := prepareRename(context.Background(), cfg)
+	if err != nil {
+		return err
 	}
 	if _, err := readOwnDescription(cfg); err != nil {
 		return err

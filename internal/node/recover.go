@@ -219,7 +219,7 @@ func (r *fullContents) lastRevision(e engine.Reader) (kv.Revision, error) {
 // alone returns the map of a cluster with only this node, which plans the merges that go
 // on.
 func (r *fullContents) alone(merges map[kv.ShardID]*placement.Merging) placement.Map {
-	m := r.shards.Alone(placement.Node{ID: r.id.Node, Name: r.id.Name})
+	m := r.shards.Alone(placement.Node{ID: r.id.Node, Name: r.Name})
 	for i := range m.Shards {
 		if merge := merges[m.Shards[i].ID]; merge != nil && merge.Gives {
 			m.Shards[i].Merge = &placement.Merge{Into: merge.With, Number: merge.Number}

@@ -11,9 +11,10 @@ import (
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
-// runningPeer is a peer that runs: the incarnation of its data directory, and when it
-// was heard from last.
+// runningPeer is a peer that runs: its name, the incarnation of its data directory, and
+// when it was heard from last.
 type runningPeer struct {
+	name        string
 	incarnation kv.Incarnation
 	at          time.Time
 }
@@ -50,17 +51,24 @@ func (m *membership) disconnected(peer kv.NodeID) {
 	}
 }
 
-// refuseDuplicate returns an error if another node with the same name is running.
+// refuseDuplicate returns an error if another process runs as the same node: with another
+// directory, or with a copy of the same one under another name.
 func (m *membership) refuseDuplicate(peer wire.Node) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	last, ok := m.heard[peer.ID]
-	if !ok || last.incarnation == peer.Incarnation || time.Since(last.at) > peerSilenceMax {
+	same := last.incarnation == peer.Incarnation && last.name == peer.Name
+	if !ok || same || time.Since(last.at) > peerSilenceMax {
 		if m.heard == nil {
 			m.heard = map[kv.NodeID]runningPeer{}
 		}
-		m.heard[peer.ID] = runningPeer{peer.Incarnation, time.Now()}
+		m.heard[peer.ID] = runningPeer{peer.Name, peer.Incarnation, time.Now()}
 		return nil
+	}
+	if last.name != peer.Name {
+		return fmt.Errorf("%s is the same node as %s, which runs: start a new node with an "+
+			"empty data directory, and with --join instead of initial-cluster",
+			peer.Name, last.name)
 	}
 	return fmt.Errorf("the name %s is taken: another node with it runs, with a data directory "+
 		"of its own; give this one its own name, or stop the other", peer.Name)

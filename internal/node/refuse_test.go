@@ -38,9 +38,9 @@ func TestStartRefuses(t *testing.T) {
 			}
 			t.Cleanup(func() { _ = l.Close() })
 		}, "is in use by another process", kv.ErrInvalid},
-		{"another name", func(_ *testing.T, cfg *Config) {
-			cfg.Name, cfg.Cluster.Members = "n9", nil
-		}, `belongs to the node "n1", not to "n9". A node keeps its name: for`, kv.ErrInvalid},
+		{"no name", func(_ *testing.T, cfg *Config) {
+			cfg.Name, cfg.Cluster.Members = DefaultName, nil
+		}, `belongs to the node "n1", not to "default". Start it with --name n1`, kv.ErrInvalid},
 		{"other shards", func(_ *testing.T, cfg *Config) {
 			cfg.Cluster.Shards = 5
 		}, "2 shards, 3 replicas; the options say", kv.ErrInvalid},

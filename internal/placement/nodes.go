@@ -191,12 +191,17 @@ func (m *Map) Find(name, peer string) (*Node, error) {
 	return nil, nil
 }
 
-// Rename returns the map after a node got another name or address.
+// Rename returns the map after a node got another name or address. It returns
+// kv.ErrNodeExists if another member has one of them.
 func (m *Map) Rename(id kv.NodeID, name, peer string) (Map, error) {
 	next := m.next()
 	n := next.Node(id)
 	if n == nil || n.State == NodeGone {
 		return Map{}, fmt.Errorf("%w: %v", kv.ErrNodeNotFound, id)
+	}
+	if other := m.Named(name); other != nil && other.ID != id && name != "" {
+		return Map{}, kv.Because(kv.ErrNodeExists, "the name %s is taken by the node at %s", name,
+			other.Peer)
 	}
 	for _, other := range m.Nodes {
 		if other.ID != id && other.Peer == peer && other.State != NodeGone {

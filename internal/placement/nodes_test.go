@@ -59,3 +59,15 @@ func TestAddressOfAnother(t *testing.T) {
 		t.Errorf("n1 stays where it is: %v", err)
 	}
 }
+
+// TestNameOfAnother: two members never have the same name, but that of a former one is free.
+func TestNameOfAnother(t *testing.T) {
+	m := threeNodes()
+	if _, err := m.Rename(1, "n2", "n1:2380"); !errors.Is(err, kv.ErrNodeExists) {
+		t.Errorf("n1 takes the name of n2: %v", err)
+	}
+	m.Nodes = append(m.Nodes, Node{ID: 4, Name: "n4", State: NodeGone})
+	if next, err := m.Rename(1, "n4", "n1:2380"); err != nil || next.Named("n4").ID != 1 {
+		t.Errorf("n1 takes the name of a node that has left: %v", err)
+	}
+}

@@ -50,15 +50,15 @@ func AskToJoin(ctx context.Context, opts Options, address string) (joined *Joine
 	return joined, err
 }
 
-// AskForCluster returns the cluster of the node at an address, and changes nothing there.
-// It needs only Self and TLS of opts. Nodes of earlier versions refuse it.
-func AskForCluster(ctx context.Context, opts Options, address string) (kv.ClusterID, error) {
+// AskForCluster returns the hello of the node at an address, which has its cluster, and changes
+// nothing there. It needs only Self and TLS of opts. Nodes of earlier versions refuse it.
+func AskForCluster(ctx context.Context, opts Options, address string) (wire.Hello, error) {
 	var answer wire.Hello
 	err := askOnce(ctx, opts, address, wire.ForCluster, func(t *Transport, c *conn) (err error) {
 		answer, err = t.readHello(c)
 		return err
 	})
-	return answer.Cluster, err
+	return answer, err
 }
 
 // askOnce sends a hello to a node that need not be a peer, and has read take the answer.

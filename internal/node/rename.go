@@ -1,0 +1,217 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/member"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/transport"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+// A node is renamed by a start with its directory and another name:
+//
+//  1. prepareRename refuses the start if it looks like a mistake. Nothing is changed.
+//  2. The node runs, and writes the name into the cluster's map, which may refuse it.
+//  3. It stores that map. From then on its ID does not depend on any name.
+//  4. It writes the name into its identity, and last into node.json.
+//
+// After a crash at any step the node starts with either name, and the map follows.
+
+// DefaultName is the name of a node that was given none. No node is renamed to it.
+const DefaultName = "default"
+
+// FormerNames returns the names by which initial-cluster may still list the node of a
+// directory: the last one, and the first. It is nil if the directory can't be read.
+func FormerNames(dir string) []string {
+	desc, _ := readDescription(vfs.Default, dir) // a start reports the error
+	if desc == nil {
+		return nil
+	}
+	names, first := []string{desc.Name}, desc.founders()
+	if len(first) == 1 {
+		return append(names, strings.Trim(first[0], `"`))
+	}
+	if desc.Node != 0 && desc.Node <= kv.NodeID(len(first)) {
+		return append(names, strings.Trim(first[desc.Node-1], `"`))
+	}
+	return names
+}
+
+// lists reports whether a member has a name.
+func (cl Cluster) lists(name string) bool {
+	return slices.ContainsFunc(cl.Members, func(m Member) bool { return m.Name == name })
+}
+
+// hasID reports whether the directory tells the node's ID, so that the members of the
+// configuration need not have its name.
+func (c Config) hasID() bool {
+	if c.Durability == DurabilityMemory {
+		return false
+	}
+	desc, _ := readDescription(c.hooks.fs, c.Dir) // a start reports the error
+	return desc != nil && desc.Restored.whole() && (desc.Node != 0 || c.Cluster.lists(desc.Name))
+}
+
+// prepareRename checks a start with another name than the directory has, and changes nothing.
+// In the result, the members have the names from which their IDs are derived.
+func prepareRename(ctx context.Context, c Config) (Config, error) {
+	if c.Durability == DurabilityMemory {
+		return c, nil
+	}
+	desc, err := readDescription(c.hooks.fs, c.Dir)
+	if err != nil || desc == nil || desc.Name == c.Name {
+		return c, err
+	}
+	created := c.Cluster
+	created.Members = slices.Clone(created.Members)
+	for i, m := range created.Members {
+		if m.Name == c.Name {
+			created.Members[i].Name = desc.Name
+		}
+	}
+	if desc.Node == 0 && created.shape() == desc.Shape {
+		c.Cluster = created
+	}
+	if err := desc.matches(c); err != nil {
+		return c, err
+	}
+	if c.Name == DefaultName {
+		return c, notOwner(c, desc.Name, "Start it with --name "+desc.Name)
+	}
+	self, err := checkNameFree(c)
+	if err != nil {
+		return c, err
+	}
+	return c, refuseCopy(ctx, c, desc, self)
+}
+
+// notOwner refuses to rename the owner of c's directory.
+func notOwner(c Config, owner, reason string) error {
+	return kv.Invalid("data: %s belongs to the node %q, not to %q. %s", c.Dir, owner, c.Name,
+		reason)
+}
+
+// checkNameFree refuses a name that the directory knows as that of another member. It returns
+// the directory's node, with the address at which the cluster has it.
+func checkNameFree(c Config) (self wire.Node, err error) {
+	err = readStopped(c.Dir, func(desc *description, e engine.Reader, _ shardLogs) error {
+		id, ok, err := member.LoadIdentity(e)
+		if err != nil {
+			return err
+		}
+		if !ok || id.Role == wire.RoleUndecided {
+			return notOwner(c, desc.Name, "It can be renamed once it has run in its cluster")
+		}
+		m, err := newestMap(e)
+		if err != nil && !errors.Is(err, errNoSystemShard) {
+			return err
+		}
+		for _, node := range nodesOf(&m, c.Cluster) {
+			if node.ID == id.Node {
+				self = node
+			} else if node.Name == c.Name {
+				return notOwner(c, desc.Name, "That is another member: give it its own "+
+					"directory. If the name is free by now, start "+desc.Name+" once more as it "+
+					"was, so that it learns that")
+			}
+		}
+		return nil
+	})
+	return self, err
+}
+
+// renameWait is how long a start with a new name waits for the answers of other nodes.
+const renameWait = time.Second
+
+// refuseCopy asks at the node's old address and at those of the configuration. It refuses a
+// directory whose node runs already, and one of another cluster than the configuration means.
+func refuseCopy(ctx context.Context, c Config, desc *description, self wire.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, renameWait)
+	defer cancel()
+	addresses := append([]string{self.Peer}, c.Cluster.Join...)
+	for _, m := range c.Cluster.Members {
+		addresses = append(addresses, m.Peer)
+	}
+	problems := make([]error, len(addresses))
+	var asking sync.WaitGroup
+	for i, address := range addresses {
+		asking.Go(func() {
+			switch other, err := askForCluster(ctx, c, address); {
+			case err != nil:
+			case other.Cluster == desc.Cluster && other.Node.ID == self.ID:
+				problems[i] = notOwner(c, desc.Name, "That node runs at "+address+", so this "+
+					"is a copy of its directory: give a new node an empty one")
+			case other.Cluster != desc.Cluster && i > 0: // the old address may be reused
+				problems[i] = notOwner(c, desc.Name, "The node at "+address+" belongs to "+
+					"another cluster: to join that one, give a new data directory")
+			}
+		})
+	}
+	asking.Wait()
+	return cmp.Or(problems...)
+}
+
+// askForCluster returns the hello of the node at an address.
+func askForCluster(ctx context.Context, c Config, address string) (wire.Hello, error) {
+	return transport.AskForCluster(ctx, transport.Options{
+		Self: wire.Node{Name: c.Name, Peer: c.AdvertisePeer}, TLS: c.Cluster.TLS, Logger: c.Logger,
+	}, address)
+}
+
+// announceName writes this node's name into the map, if that has another one. It stops the
+// node if the name is taken, which its directory did not know.
+func (k *mapKeeper) announceName(ctx context.Context) error {
+	m := k.cluster.namedMap()
+	if self := m.Node(k.self.ID); self == nil || self.Name == k.cfg.Name {
+		return nil
+	}
+	if k.Standing().Leader == 0 {
+		return kv.ErrNoLeader
+	}
+	if err := k.refreshMap(ctx); err != nil {
+		return err
+	}
+	err := k.cluster.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		self := m.Node(k.self.ID)
+		if self == nil || self.Name == k.cfg.Name {
+			return *m, nil
+		}
+		return m.Rename(self.ID, k.cfg.Name, self.Peer)
+	})
+	switch {
+	case errors.Is(err, kv.ErrNodeExists):
+		k.fail(notOwner(k.cfg, m.Node(k.self.ID).Name, "That is another member: give it its "+
+			"own directory, or this one another name"))
+	case err != nil && ctx.Err() == nil && err.Error() != k.nameWaitsFor:
+		k.nameWaitsFor = err.Error()
+		k.log.Warn("the cluster keeps the node's old name for now", "cause", err)
+	}
+	return err
+}
+
+// keepName writes the node's name into its directory, once a stored map has it.
+func (k *mapKeeper) keepName(stored *placement.Node) error {
+	if stored.Name != k.cfg.Name {
+		return nil
+	}
+	k.membership.mu.Lock()
+	err := k.membership.member.Rename(stored.Name)
+	k.membership.mu.Unlock()
+	if err != nil || k.dir.desc.Name == stored.Name {
+		return err
+	}
+	k.log.Info("the node is renamed", "from", k.dir.desc.Name, "to", stored.Name)
+	k.dir.desc.Name = stored.Name
+	return k.dir.describe()
+}
