@@ -21,7 +21,7 @@ const (
 
 // print prints t as text, problems and their remedies first. all lists every shard.
 func (t *topology) print(out io.Writer, all bool) error {
-	if len(t.Troubles) == 0 {
+	if len(t.Troubles)+len(t.Warnings) == 0 {
 		fmt.Fprintln(out, "all is well")
 	}
 	for i, trouble := range t.Troubles {
@@ -29,6 +29,9 @@ func (t *topology) print(out io.Writer, all bool) error {
 		if advice := t.Advice[i]; advice != "" && !slices.Contains(t.Advice[:i], advice) {
 			fmt.Fprintln(out, "    "+wrapped(advice, lineMax-4, "    "))
 		}
+	}
+	for _, warning := range t.Warnings {
+		fmt.Fprintln(out, wrapped("warning: "+warning, lineMax-2, "  "))
 	}
 	fmt.Fprintf(out, "\ncluster %v, revision %d, version %s\n\n",
 		t.Cluster, int64(t.Revision), t.versions())

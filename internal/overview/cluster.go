@@ -41,6 +41,8 @@ type View struct {
 	Troubles []string `json:"troubles"`
 	// Advice has a remedy for each of Troubles, "" if its text has it.
 	Advice []string `json:"advice"`
+	// Warnings are risks of a cluster that works as it was set up, each with its remedy.
+	Warnings []string `json:"warnings,omitempty"`
 
 	// backups is the status of the cluster's automatic backups, nil if it makes none.
 	backups *kv.BackupStatus

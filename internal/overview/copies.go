@@ -2,6 +2,7 @@ package overview
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -40,7 +41,7 @@ func (t *View) CopiesToCome() string {
 }
 
 // diagnoseMissingCopies reports the shards that have fewer copies than they should, and than
-// there are nodes. So a cluster of one or two nodes is well.
+// there are nodes. So a cluster of one or two nodes has no such trouble.
 func (t *View) diagnoseMissingCopies() {
 	usable, drained := t.members()
 	wanted := min(t.Replicas, usable+len(drained))
@@ -65,4 +66,17 @@ func (t *View) diagnoseMissingCopies() {
 		return
 	}
 	t.advise("They are added by themselves, one at a time on each node that runs and has room.")
+}
+
+// warnOfTwoNodes warns of a cluster of two nodes in which a shard needs both.
+func (t *View) warnOfTwoNodes() {
+	usable, _ := t.members()
+	needsBoth := slices.ContainsFunc(t.Shards, func(s Shard) bool {
+		voters, _ := s.voters()
+		return voters == 2
+	})
+	if t.Serves && len(t.Nodes) == 2 && usable == 2 && needsBoth {
+		t.Warnings = append(t.Warnings, "the cluster has two nodes, and neither may fail: a "+
+			"majority of two is both. Add a third node.")
+	}
 }

@@ -234,6 +234,9 @@ func TestTooFewCopies(t *testing.T) {
 			!strings.Contains(strings.Join(view.Advice, ""), test.advice) || !view.Serves {
 			t.Errorf("%s: %q, %q, %q", name, view.Troubles, view.Advice, view.CopiesToCome())
 		}
+		if warns := len(view.Warnings) > 0; warns != (len(view.Nodes) == 2) {
+			t.Errorf("%s: %d nodes, warnings %q", name, len(view.Nodes), view.Warnings)
+		}
 	}
 }
 

@@ -35,6 +35,7 @@ func (t *View) diagnose() {
 	t.diagnoseZones()
 	t.diagnoseDisks()
 	t.diagnoseBackups()
+	t.warnOfTwoNodes()
 }
 
 func (t *View) tell(format string, args ...any) {

@@ -65,15 +65,18 @@ export function cluster(main) {
 // verdict says first whether the cluster serves, then what is wrong and what to do.
 function verdict(c) {
   const troubles = c.troubles.length
+  const warnings = c.warnings ?? []
   const [state, title] = !c.serves
     ? ['bad', 'The cluster can’t serve all requests']
     : troubles
       ? ['warn', `The cluster serves, with ${plural(troubles, 'problem')}`]
-      : ['good', 'All is well']
+      : warnings.length
+        ? ['warn', `The cluster serves, with ${plural(warnings.length, 'warning')}`]
+        : ['good', 'All is well']
   document.title = (c.serves ? (troubles ? `(${troubles}) ` : '') : '! ') + 'Miruvor'
   return [
     element('h1', { class: state }, title),
-    troubles > 0 &&
+    troubles + warnings.length > 0 &&
       element(
         'ul',
         { class: 'troubles' },
@@ -85,6 +88,7 @@ function verdict(c) {
             c.advice[i] && element('span', {}, c.advice[i]),
           ),
         ),
+        warnings.map((text) => element('li', {}, text)),
       ),
   ]
 }
