@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/overview"
 )
 
@@ -56,7 +57,7 @@ func newStatus() *cobra.Command {
 func (s *statusCommand) run(cmd *cobra.Command, _ []string) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), s.timeout)
 	defer cancel()
-	views := s.askAll(ctx)
+	views := s.askBetweenElections(ctx)
 	if err := usable(views); err != nil {
 		return ended(cmd.Context(), err)
 	}
@@ -71,6 +72,46 @@ func (s *statusCommand) run(cmd *cobra.Command, _ []string) error {
 		err = errors.New("the cluster can't serve all requests: " + t.Troubles[0])
 	}
 	return err
+}
+
+// electionMax is how long status waits for an election to end, electionPause the time between
+// two rounds of questions.
+const (
+	electionMax   = 2 * time.Second
+	electionPause = 100 * time.Millisecond
+)
+
+// askBetweenElections is askAll, repeated for a while during an election. A healthy cluster
+// hands leaderships over by itself, and its clients only wait for a moment.
+func (s *statusCommand) askBetweenElections(ctx context.Context) []overview.Answer {
+	views := s.askAll(ctx)
+	for begin := time.Now(); isElecting(views) && time.Since(begin) < electionMax; {
+		select {
+		case <-time.After(electionPause):
+		case <-ctx.Done():
+		}
+		next := s.askAll(ctx)
+		if ctx.Err() != nil {
+			break // the last answers stand
+		}
+		views = next
+	}
+	return views
+}
+
+// isElecting reports whether a node knows no leader of one of its shards, although all nodes
+// answer, have their data, and reach each other.
+func isElecting(views []overview.Answer) (electing bool) {
+	for _, v := range views {
+		isCut := func(n kv.NodeStatus) bool { return !n.Connected }
+		if v.Err != nil || v.Status.Joining || slices.ContainsFunc(v.Status.Nodes, isCut) {
+			return false
+		}
+		electing = electing || slices.ContainsFunc(v.Status.Shards, func(s kv.ShardStatus) bool {
+			return s.Leader == 0
+		})
+	}
+	return electing
 }
 
 // askAll asks the endpoints, and then the nodes in their answers.
