@@ -108,6 +108,10 @@ func printContents(out io.Writer, found *node.Contents) error {
 		if s.Incomplete {
 			lines = append(lines, incomplete(s.ID))
 		}
+		if s.Removed {
+			lines = append(lines, fmt.Sprintf("all writes to shard %d since it removed its copy "+
+				"here", uint32(s.ID)))
+		}
 	}
 	for _, s := range found.Missing {
 		from, to := bounds(s.ID, s.Range)

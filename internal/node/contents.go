@@ -38,6 +38,8 @@ type ShardCopy struct {
 	// Incomplete says that the copy was a learner's, so it may lack any part of the
 	// data.
 	Incomplete bool
+	// Removed says that the shard has removed the copy, which lacks all writes since.
+	Removed bool
 }
 
 // ReadContents describes the directory of a stopped node. It changes nothing. It refuses
@@ -207,16 +209,21 @@ var errNoSystemShard = kv.Invalid("data: the node has no copy of the system shar
 func readShardCopy(
 	e engine.Reader, g *raftlog.Group, shard kv.ShardID, id *member.Identity,
 ) (s ShardCopy, desc *placement.Descriptor, err error) {
-	own, err := replica.StoredID(e, shard, id.Node, id.ReplicaIncarnation())
-	if err != nil || own == 0 {
-		return s, nil, err
-	}
 	d, last, err := replica.Stored(e, shard)
+	if errors.Is(err, replica.ErrNoState) {
+		return s, nil, nil
+	}
 	if err != nil || last == 0 { // it has a vote, but no data yet
 		return s, nil, err
 	}
-	rep, _ := d.Replica(own)
-	s = ShardCopy{ID: shard, Range: d.Range(), Revision: last, Incomplete: rep.Learner}
+	own, err := replica.Recoverable(e, &d, id.Node)
+	if err != nil || own.ID == 0 || own.Incarnation != id.ReplicaIncarnation() {
+		return s, nil, err
+	}
+	_, listed := d.On(id.Node)
+	s = ShardCopy{
+		ID: shard, Range: d.Range(), Revision: last, Incomplete: own.Learner, Removed: !listed,
+	}
 	if g != nil {
 		s.Index, _ = g.LastIndex()
 		s.Term, err = g.Term(s.Index)

@@ -188,8 +188,8 @@ func (d *directory) makeAlone(
 	return inOrder(func() error { return step("engine") }, b.Commit, e.Flush)
 }
 
-// removeUnlisted deletes the copies that their shards have removed, and that still waited for a
-// leader to confirm it. Their keys must not appear in a shard that begins anew.
+// removeUnlisted deletes data without a replica, such as what a removed copy has split off. Its
+// keys must not appear in a shard that begins anew.
 func removeUnlisted(e engine.Engine, log *raftlog.Log, node kv.NodeID) error {
 	shards, err := placement.DescribedShards(e)
 	if err != nil {
@@ -197,10 +197,17 @@ func removeUnlisted(e engine.Engine, log *raftlog.Log, node kv.NodeID) error {
 	}
 	for _, shard := range shards {
 		desc, _, err := replica.Stored(e, shard)
-		if _, listed := desc.On(node); err == nil && !listed {
+		if errors.Is(err, replica.ErrNoState) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		own, err := replica.Recoverable(e, &desc, node)
+		if err == nil && own.ID == 0 {
 			err = replica.Remove(e, log, shard)
 		}
-		if err != nil && !errors.Is(err, replica.ErrNoState) {
+		if err != nil {
 			return err
 		}
 	}

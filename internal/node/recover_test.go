@@ -1,6 +1,7 @@
 package node
 
 import (
+	"encoding/binary"
 	"errors"
 	"os"
 	"slices"
@@ -99,7 +100,7 @@ func TestRecover(t *testing.T) {
 }
 
 // TestRecoverWithoutAllShards: the remaining node has no copy of some shards. They
-// start empty, and so does one that has removed the node's copy.
+// start empty, and so does one of which it has only leftover data.
 func TestRecoverWithoutAllShards(t *testing.T) {
 	t.Parallel()
 	c := newClusterOf(t, 5, Cluster{Shards: 5, Replicas: 3}, Config{Durability: DurabilityOS})
@@ -113,7 +114,7 @@ func TestRecoverWithoutAllShards(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "shard 0") {
 		t.Errorf("without the system shard: %v", err)
 	}
-	unlist(t, c.configs[0].Dir, 1, 1)
+	unlist(t, c.configs[0].Dir, 1, 1, false)
 	found, err := Recover(c.configs[0].Dir)
 	if err != nil || len(found.Missing) != 3 || len(found.Shards) != 3 {
 		t.Fatalf("recover: %+v, %v", found, err)
@@ -137,8 +138,54 @@ func TestRecoverWithoutAllShards(t *testing.T) {
 	c.checkStopped()
 }
 
-// unlist makes the copy of a shard in a stopped node's directory one that has applied its removal.
-func unlist(t *testing.T, dir string, shard kv.ShardID, node kv.NodeID) {
+// TestRecoverRemovedCopy: a shard goes from two copies to one, whose disk is lost before it has
+// confirmed the removal. The removed copy is all that is left, and both kinds of recovery use it.
+func TestRecoverRemovedCopy(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{"alone", "in its cluster"} {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			c := newTestCluster(t, 2, 1, DurabilityOS)
+			c.awaitAll()
+			c.load(0, 20)
+			before := c.all(0)
+			c.awaitApplied()
+			c.stop(1)
+			c.stop(0)
+			dir := c.configs[0].Dir
+			unlist(t, dir, 0, 1, true)
+			unlist(t, dir, 1, 1, true)
+			if how == "alone" {
+				found, err := Recover(dir)
+				if err != nil || len(found.Missing) > 0 || !found.Shards[1].Removed {
+					t.Fatalf("recover: %+v, %v", found, err)
+				}
+				c.nodes, c.configs = c.nodes[:1], c.configs[:1]
+				c.start(0)
+			} else {
+				loss := Loss{Nodes: []string{"n2"}}
+				offered, err := FindOrphans(dir, loss)
+				if err != nil || len(offered) != 2 || !offered[1].Moved || offered[1].Chosen {
+					t.Fatalf("offered: %+v, %v", offered, err)
+				}
+				loss.Shards = []kv.ShardID{0, 1}
+				c.recoverShards(0, loss)
+				if err := os.RemoveAll(c.configs[1].Dir); err != nil {
+					t.Fatal(err)
+				}
+				c.start(1)
+			}
+			c.awaitKeys(0, before)
+			c.awaitAll()
+			c.load(0, 20)
+			c.checkStopped()
+		})
+	}
+}
+
+// unlist takes a stopped node's copy of a shard out of its descriptor. If it votes, it is one that
+// has applied its removal and waits for the confirmation. Otherwise it is leftover data.
+func unlist(t *testing.T, dir string, shard kv.ShardID, node kv.NodeID, votes bool) {
 	t.Helper()
 	desc, err := readDescription(vfs.Default, dir)
 	if err != nil {
@@ -153,7 +200,12 @@ func unlist(t *testing.T, dir string, shard kv.ShardID, node kv.NodeID) {
 		own, _ := stored.On(node)
 		next, b := stored.Without(own.ID), e.NewBatch()
 		key := keyspace.MetaKey(nil, shard, keyspace.KindDescriptor)
-		return errors.Join(b.Set(key, next.Encode()), b.Commit())
+		if votes {
+			record := binary.AppendUvarint(nil, uint64(own.ID))
+			record = binary.AppendUvarint(record, uint64(own.Incarnation))
+			err = b.Set(keyspace.NodeShardKey(keyspace.KindRemoved, shard), record)
+		}
+		return errors.Join(err, b.Set(key, next.Encode()), b.Commit())
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -160,7 +160,7 @@ func (o *orphanage) orphanOf(
 	s ShardCopy, d *placement.Descriptor, lost map[kv.NodeID]bool,
 ) (Orphan, bool) {
 	isLeft := func(id kv.NodeID) bool { return !lost[id] && !o.known.IsGone(id) }
-	orphan, holders, voters := Orphan{ShardCopy: s}, slices.Clone(d.Nodes), 0
+	orphan, holders, voters := Orphan{ShardCopy: s, Moved: s.Removed}, slices.Clone(d.Nodes), 0
 	for _, rep := range d.Replicas {
 		if holders = append(holders, rep.Node); isLeft(rep.Node) && !rep.Learner {
 			voters++
@@ -168,7 +168,7 @@ func (o *orphanage) orphanOf(
 	}
 	if mapped := o.known.Shard(s.ID); mapped != nil && mapped.Nodes != nil {
 		holders = append(holders, mapped.Nodes...)
-		orphan.Moved = !slices.Contains(mapped.Nodes, o.id.Node)
+		orphan.Moved = s.Removed || !slices.Contains(mapped.Nodes, o.id.Node)
 	}
 	slices.Sort(holders)
 	for _, id := range slices.Compact(holders) {

@@ -16,6 +16,17 @@ import (
 // but not applied yet. So none of them has an effect after MakeAlone.
 const epochsSkipped = 1 << 20
 
+// Recoverable returns a node's replica of a stored shard, with the ID 0 if it has none. That may
+// be one which has applied its removal: it has all data up to there until a leader confirms that.
+func Recoverable(
+	e engine.Reader, d *placement.Descriptor, node kv.NodeID,
+) (placement.Replica, error) {
+	if own, listed := d.On(node); listed {
+		return own, nil
+	}
+	return loadRemoved(e, d.Shard, node)
+}
+
 // MakeAlone writes into b that the replica in an engine is the only one of its shard,
 // by the map with this version. It will elect itself, and commit its whole log, whose
 // last index is last. But it keeps all its keys: no entry up to last splits it, or
@@ -30,8 +41,11 @@ func MakeAlone(
 		return err
 	}
 	d := st.desc
-	own, ok := d.On(self.Node)
-	if !ok || own.Incarnation != self.Incarnation {
+	own, err := Recoverable(e, &d, self.Node)
+	if err != nil {
+		return err
+	}
+	if own.ID == 0 || own.Incarnation != self.Incarnation {
 		return fmt.Errorf("%w: shard %v has no replica here", ErrNoState, shard)
 	}
 	own.Learner = false

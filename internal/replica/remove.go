@@ -53,19 +53,26 @@ func (g *group) isLastVoter(candidate kv.ReplicaID) bool {
 
 // removedID returns the ID that putRemoved has recorded, 0 if there is none.
 func removedID(cfg *Config) (kv.ReplicaID, error) {
-	value, err := cfg.Engine.Get(keyspace.NodeShardKey(keyspace.KindRemoved, cfg.Shard))
+	removed, err := loadRemoved(cfg.Engine, cfg.Shard, cfg.Node)
+	if err != nil || removed.Incarnation != cfg.Incarnation {
+		return 0, err
+	}
+	return removed.ID, nil
+}
+
+// loadRemoved returns the replica that putRemoved has recorded, with the ID 0 if there is none.
+func loadRemoved(e engine.Reader, shard kv.ShardID, node kv.NodeID) (placement.Replica, error) {
+	removed := placement.Replica{Node: node}
+	value, err := e.Get(keyspace.NodeShardKey(keyspace.KindRemoved, shard))
 	if errors.Is(err, engine.ErrNotFound) || err == nil && len(value) == 0 {
-		return 0, nil
+		return removed, nil
 	}
 	if err != nil {
-		return 0, err
+		return removed, err
 	}
 	in := recordReader{rest: value}
-	id, inc := kv.ReplicaID(in.number()), kv.Incarnation(in.number())
-	if err := in.end("removed replica"); err != nil || inc != cfg.Incarnation {
-		return 0, err
-	}
-	return id, nil
+	removed.ID, removed.Incarnation = kv.ReplicaID(in.number()), kv.Incarnation(in.number())
+	return removed, in.end("removed replica")
 }
 
 // Presence is what a directory has of a shard.

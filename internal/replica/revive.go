@@ -26,8 +26,11 @@ func Revive(
 	if merge != d.Merge { // by an entry that is not applied yet
 		return errMerging
 	}
-	own, ok := d.On(node)
-	if !ok {
+	own, err := Recoverable(e, &d, node)
+	if err != nil {
+		return err
+	}
+	if own.ID == 0 {
 		return fmt.Errorf("%w: shard %v has no replica here", ErrNoState, shard)
 	}
 	own.ID, own.Learner = d.NextReplica+epochsSkipped, false
