@@ -69,6 +69,9 @@ func (n *Node) Directory() Directory { return Directory{n.n.store} }
 // SetDirectory replaces the node's directory. The process must not run.
 func (n *Node) SetDirectory(d Directory) { n.n.store = d.store }
 
+// Knows reports whether the node knows which directory another one has. Both must run.
+func (n *Node) Knows(other *Node) bool { return n.n.knows(other.n) }
+
 // Pause stops the process, but not its clock. Messages to it wait.
 func (n *Node) Pause() { n.n.suspended = true }
 

@@ -395,6 +395,12 @@ func (n *node) tellPeers() {
 	}
 }
 
+// knows reports whether the last greeting of a running node came from its current directory.
+func (n *node) knows(other *node) bool {
+	p, ok := n.member.Peers()[other.id]
+	return ok && p.ReplicaIncarnation() == other.member.Identity().ReplicaIncarnation()
+}
+
 func (n *node) unreachable(peer kv.NodeID) {
 	for _, t := range n.threads {
 		t.post(input{unreachable: peer})

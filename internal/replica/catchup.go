@@ -67,20 +67,30 @@ func (m *Members) isReplaced(rep *placement.Replica) bool {
 	return known && inc != rep.Incarnation
 }
 
+// respondsAnew reports whether a replica responds, and has done so to a heartbeat that was
+// sent after the last news of another directory on any node.
+func (m *Members) respondsAnew(now wire.Instant, id kv.ReplicaID) bool {
+	return m.responsive(now, id) && m.peersAt != 0 && m.leaderLease.acks[id] >= m.peersAt
+}
+
 // canRemove reports whether a replica can be removed: a majority of the current voters
 // responds, and so does a majority of the remaining ones. A removal that can't be
 // committed would stay in the log. If the removed replica's directory came back, it
 // could commit its own removal, and leave a shard without a majority. So a response
 // counts only if its heartbeat was sent after that replica's node came with another
-// directory.
+// directory. If the replica itself responds after that, its directory is back and it stays:
+// its node's greeting is late.
 func (m *Members) canRemove(now wire.Instant, id kv.ReplicaID) bool {
 	voters, well, left, wellLeft := 0, 0, 0, 0
 	for _, rep := range m.state.desc.Replicas {
+		responds, replaced := m.respondsAnew(now, rep.ID), m.isReplaced(&rep)
+		if rep.ID == id && replaced && responds {
+			return false
+		}
 		if rep.Learner {
 			continue
 		}
-		isWell := rep.ID == m.id || m.responsive(now, rep.ID) && !m.isReplaced(&rep) &&
-			m.peersAt != 0 && m.leaderLease.acks[rep.ID] >= m.peersAt
+		isWell := rep.ID == m.id || responds && !replaced
 		voters++
 		if isWell {
 			well++
