@@ -8,8 +8,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/member"
-	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -187,55 +185,6 @@ func (c *faults) losePower() {
 		n.crash(percent)
 		c.restart(n)
 	}
-}
-
-// wipeSomebody deletes a node's directory. A cluster survives that only for one node at
-// a time: every shard must have all its voters, in their current directories.
-func (c *faults) wipeSomebody() {
-	n := c.anybody()
-	if c.cfg.Shape.Replicas < 3 || !c.whole() || !n.mayEnd() || n.boot == 0 {
-		return
-	}
-	c.probe.struck(FaultWipe)
-	n.crash(0)
-	old := n.store
-	n.format()
-	n.wiped = true
-	n.note("wipe", uint64(n.directory), 0)
-	c.trace.sayf("%v lost its directory", n.id)
-	c.restart(n)
-	if !c.cfg.Memory && c.chance(c.cfg.Faults.PutBack) {
-		c.after(c.between(100*time.Millisecond, 3*time.Second), func() { c.putBack(n, old) })
-	}
-}
-
-// putBack gives a node its lost directory back, unless the cluster needs the new one:
-// while the node's replicas are being replaced there, or once they have been.
-func (c *faults) putBack(n *node, old store) {
-	if c.healed || !n.serves() || n.holdsAny() && !c.whole() {
-		return
-	}
-	if id, _, err := member.LoadIdentity(old.engine); err == nil && id.Role == wire.RoleUndecided {
-		return // the directory was lost before the node had used it
-	}
-	c.probe.struck(FaultPutBack)
-	n.crash(0)
-	n.store = old
-	if err := member.Reinstate(n.engine); err != nil {
-		c.failf("%v: its directory does not return: %v", n.id, err)
-	}
-	n.note("return", uint64(n.directory), 0)
-	c.trace.sayf("%v has its directory back", n.id)
-	c.restart(n)
-}
-
-// holdsAny reports whether a node that serves has a replica of any shard.
-func (n *node) holdsAny() bool {
-	return slices.ContainsFunc(n.c.allShards(), func(s placement.Shard) bool {
-		return slices.ContainsFunc(n.threads, func(t *thread) bool {
-			return t.worker.Replica(s.ID) != nil
-		})
-	})
 }
 
 // whole reports whether all nodes run, and all replicas of all shards are voters and

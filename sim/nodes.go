@@ -38,9 +38,9 @@ type membership struct {
 	kept *placement.Map
 	// gone tells that it has left the cluster.
 	gone bool
-	// wiped tells that it once lost its directory.
-	wiped   bool
-	planner *placement.Planner
+	// wiped tells that it once lost its directory, returned that it once got one back.
+	wiped, returned bool
+	planner         *placement.Planner
 }
 
 const (
