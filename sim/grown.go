@@ -36,8 +36,7 @@ func (n *node) measure(s *kv.ShardStatus) {
 	}
 	var err error
 	if s.Bytes, err = mvcc.Bytes(n.engine, keys); err == nil {
-		borders := n.threadOf(s.ID).worker.Replica(s.ID).Borders(1 << 10)
-		s.Middle, err = mvcc.Middle(n.engine, keys, borders)
+		s.Middle, err = mvcc.Middle(n.engine, keys)
 	}
 	if err != nil {
 		n.c.failf("%v: measure %v: %v", n.id, s.ID, err)

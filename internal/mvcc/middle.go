@@ -1,7 +1,8 @@
 package mvcc
 
 import (
-	"sort"
+	"bytes"
+	"errors"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
@@ -18,31 +19,82 @@ func Bytes(e engine.Engine, keys kv.Range) (int64, error) {
 	return int64(n), err
 }
 
-// Middle returns the border that best halves the space of a range of keys; nil if one
-// part would have less than a quarter, as when one key takes most of it. borders are in
-// keys, ascending.
-func Middle(e engine.Engine, keys kv.Range, borders [][]byte) ([]byte, error) {
-	total, err := Bytes(e, keys)
-	below := func(i int) int64 {
-		n, failed := Bytes(e, kv.Range{Start: keys.Start, End: borders[i]})
-		if failed != nil {
-			err = failed
-		}
-		return n
-	}
-	i := sort.Search(len(borders), func(i int) bool { return below(i) >= total/2 })
-	var middle []byte
-	least := max(total/smallestPart, 1)
-	for _, i := range []int{i - 1, i} {
-		if i < 0 || i == len(borders) {
-			continue
-		}
-		if part := below(i); min(part, total-part) >= least {
-			middle, least = borders[i], min(part, total-part)
-		}
-	}
+// Middle returns the stored key that best halves the space of a range of keys; nil if one
+// part would have less than a quarter, as when one key takes most of it. It bisects the
+// range, with a few seeks and one estimate for each step, and may block on the disk.
+func Middle(e engine.Engine, keys kv.Range) ([]byte, error) {
+	span := keyspace.VersionSpan(keys)
+	it, err := e.NewIter(span.Start, span.End)
 	if err != nil {
 		return nil, err
 	}
+	b := bisection{engine: e, it: it, keys: keys}
+	middle := b.middle()
+	if err := errors.Join(b.err, it.Error(), it.Close()); err != nil {
+		return nil, err
+	}
 	return middle, nil
+}
+
+// bisection looks for the middle of a range. After an error its results mean nothing.
+type bisection struct {
+	engine engine.Engine
+	it     engine.Iterator
+	keys   kv.Range
+	err    error
+}
+
+func (b *bisection) middle() (middle []byte) {
+	total, first := b.below(b.keys.End), b.key(b.it.First())
+	// The byte that halves the range is in the versions of a key from low to high.
+	low, high := first, b.key(b.it.Last())
+	for b.err == nil && low != nil && bytes.Compare(low, high) < 0 {
+		at := keyspace.VersionPrefix(nil, between(low, high))
+		if key := b.key(b.it.SeekGE(at)); b.below(key) <= total/2 {
+			low = key
+		} else {
+			high = b.key(b.it.SeekLT(at))
+		}
+	}
+	next := b.key(b.it.SeekGE(keyspace.AfterVersions(keyspace.VersionPrefix(nil, low))))
+	least := max(total/smallestPart, 1)
+	for _, key := range [][]byte{low, next} {
+		if key == nil || bytes.Equal(key, first) {
+			continue
+		}
+		if part := b.below(key); min(part, total-part) >= least {
+			middle, least = key, min(part, total-part)
+		}
+	}
+	return middle
+}
+
+// below returns the space of the range's keys before end.
+func (b *bisection) below(end []byte) int64 {
+	n, err := Bytes(b.engine, kv.Range{Start: b.keys.Start, End: end})
+	b.err = errors.Join(b.err, err)
+	return n
+}
+
+// key returns the key to which the iterator has moved, nil if it has found none.
+func (b *bisection) key(found bool) []byte {
+	if !found {
+		return nil
+	}
+	key, _, err := keyspace.ParseVersionKey(b.it.Key())
+	b.err = errors.Join(b.err, err)
+	return bytes.Clone(key)
+}
+
+// between returns a key above low and not above high: halfway in the first byte that differs.
+func between(low, high []byte) []byte {
+	i := 0
+	for i < len(low) && low[i] == high[i] {
+		i++
+	}
+	from := 0
+	if i < len(low) {
+		from = int(low[i]) + 1
+	}
+	return append(high[:i:i], byte((from+int(high[i]))/2))
 }

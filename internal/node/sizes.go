@@ -38,8 +38,6 @@ const (
 	// part in sizesPart of the time.
 	sizesPause = 10 * time.Second
 	sizesPart  = 200
-	// bordersMax is the maximum number of split points to consider for a shard.
-	bordersMax = 1024
 )
 
 // measure measures the shards of all threads, if that is due. For shards that should be
@@ -64,7 +62,7 @@ func (z *shardSizes) measure(
 			if s.ID == kv.SystemShard || s.Applied == 0 {
 				continue
 			}
-			size, err := measureShard(t, e, s, cfg.AutoSplitBytes)
+			size, err := measureShard(e, s, cfg.AutoSplitBytes)
 			if err != nil {
 				log.Debug("a shard could not be measured", "shard", s.ID, "error", err)
 				continue
@@ -82,9 +80,7 @@ func (z *shardSizes) measure(
 
 // measureShard finds the middle key only if this node leads the shard, and it is to be
 // split.
-func measureShard(
-	t *thread, e engine.Engine, s *kv.ShardStatus, splitBytes int64,
-) (shardSize, error) {
+func measureShard(e engine.Engine, s *kv.ShardStatus, splitBytes int64) (shardSize, error) {
 	size := shardSize{keys: kv.Range{Start: s.Start, End: s.End}}
 	var err error
 	size.bytes, err = mvcc.Bytes(e, size.keys)
@@ -92,16 +88,7 @@ func measureShard(
 	if err != nil || splitBytes == 0 || size.bytes < splitBytes || s.Replicas == nil {
 		return size, err
 	}
-	var borders [][]byte
-	t.call(t.node.stopping, func(_ wire.Instant, w *worker.Worker) {
-		r := w.Replica(s.ID)
-		if r == nil || !bytes.Equal(r.Descriptor().Start, s.Start) ||
-			!bytes.Equal(r.Descriptor().End, s.End) {
-			return // it was split meanwhile
-		}
-		borders = r.Borders(bordersMax)
-	})
-	size.middle, err = mvcc.Middle(e, size.keys, borders)
+	size.middle, err = mvcc.Middle(e, size.keys)
 	return size, err
 }
 

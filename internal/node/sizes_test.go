@@ -30,7 +30,8 @@ func TestGrownShardsAreSplit(t *testing.T) {
 	for i := range keys {
 		value := make([]byte, valueBytes)
 		_, _ = random.Read(value)
-		put := kv.PutRequest{Key: fmt.Appendf(nil, "%04d", i), Value: value}
+		// The keys come in no order, so that a split before the last one has the same middle.
+		put := kv.PutRequest{Key: fmt.Appendf(nil, "%04d", i*1237%keys), Value: value}
 		if _, err := kv.Put(t.Context(), n, put); err != nil {
 			t.Fatal(err)
 		}
@@ -62,6 +63,40 @@ func TestGrownShardsAreSplit(t *testing.T) {
 		st, err := n.Status(t.Context())
 		if err != nil || len(st.Shards) != 2 {
 			return fmt.Errorf("%+v, %w", st.Shards, err)
+		}
+		return nil
+	})
+}
+
+// TestShardIsSplitAmongFewLargeKeys: nearly all bytes are in the versions of four neighbouring
+// keys, among many small ones.
+func TestShardIsSplitAmongFewLargeKeys(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes some seconds")
+	}
+	t.Parallel()
+	c := newClusterOf(t, 1, Cluster{Shards: 1}, Config{
+		Durability: DurabilityOS,
+		Upkeep:     Upkeep{AutoSplitBytes: 1 << 20, ReplaceAfter: time.Second},
+		hooks:      testHooks{memtableBytes: 32 << 10, sizesPause: time.Second},
+	})
+	c.awaitAll()
+	n := c.nodes[0]
+	random := rand.NewChaCha8([32]byte{})
+	for i := range 3700 {
+		put := kv.PutRequest{Key: fmt.Appendf(nil, "%03d", i)}
+		if i >= 500 {
+			put = kv.PutRequest{Key: fmt.Appendf(nil, "100/%d", i%4), Value: make([]byte, 1000)}
+			_, _ = random.Read(put.Value)
+		}
+		if _, err := kv.Put(t.Context(), n, put); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.await("a split between the large keys", func() error {
+		m := n.shards.Map()
+		if m.Locate([]byte("100/0")).ID == m.Locate([]byte("100/3")).ID {
+			return fmt.Errorf("the map is %v", m)
 		}
 		return nil
 	})
