@@ -7,29 +7,11 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// spans are the keys that somebody may read or write: ranges in ascending order with keys
-// between them that are not allowed.
+// spans are the keys that somebody may read or write, as kv.JoinRanges returns them.
 type spans []kv.Range
 
 // lowestKey is the first key that can exist.
 var lowestKey = []byte{0}
-
-// newSpans joins ranges that overlap or touch.
-func newSpans(ranges []kv.Range) spans {
-	slices.SortFunc(ranges, func(a, b kv.Range) int { return bytes.Compare(a.Start, b.Start) })
-	var joined spans
-	for _, r := range ranges {
-		last := len(joined) - 1
-		if last < 0 || joined[last].End != nil && bytes.Compare(r.Start, joined[last].End) > 0 {
-			joined = append(joined, r)
-			continue
-		}
-		if joined[last].End != nil && (r.End == nil || bytes.Compare(r.End, joined[last].End) > 0) {
-			joined[last].End = r.End
-		}
-	}
-	return joined
-}
 
 // allow reports whether all keys of a range are allowed. As in etcd, a range without keys
 // needs its start to be allowed.
@@ -73,7 +55,7 @@ func rightsOf(t *Tables, u *User) *rights {
 			}
 		}
 	}
-	return &rights{root: u.Has(Root), read: newSpans(read), write: newSpans(write)}
+	return &rights{root: u.Has(Root), read: kv.JoinRanges(read), write: kv.JoinRanges(write)}
 }
 
 func (r *rights) mayRead(keys kv.Range) bool  { return r.root || r.read.allow(keys) }

@@ -92,11 +92,11 @@ func coversEach(perms []Permission, access Access, keys kv.Range) bool {
 
 // TestWholeRange: a request for all keys may begin before the first possible key.
 func TestWholeRange(t *testing.T) {
-	all := newSpans([]kv.Range{(&Permission{Key: []byte{0}, RangeEnd: []byte{0}}).Keys()})
+	all := spans{(&Permission{Key: []byte{0}, RangeEnd: []byte{0}}).Keys()}
 	if !all.allow(kv.Range{}) || !all.allow(kv.Range{Start: []byte("a")}) {
 		t.Error("a permission for all keys does not allow all keys")
 	}
-	point := newSpans([]kv.Range{(&Permission{Key: []byte("a")}).Keys()})
+	point := spans{(&Permission{Key: []byte("a")}).Keys()}
 	for _, wider := range []kv.Range{
 		{},
 		{Start: []byte("a")},

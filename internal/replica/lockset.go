@@ -2,7 +2,6 @@ package replica
 
 import (
 	"bytes"
-	"slices"
 	"sort"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -29,11 +28,11 @@ func newLockSet(locks []wire.Lock) *lockSet {
 
 // lockSetOf takes over the slices.
 func lockSetOf(reads, writes []kv.Range) *lockSet {
-	written := newKeyRanges(writes)
+	written := kv.JoinRanges(writes)
 	if len(reads) == 0 {
 		return &lockSet{all: written, written: written}
 	}
-	return &lockSet{all: newKeyRanges(append(reads, written...)), written: written}
+	return &lockSet{all: kv.JoinRanges(append(reads, written...)), written: written}
 }
 
 // conflicts reports whether one of two transactions writes a key of the other.
@@ -41,25 +40,8 @@ func (s *lockSet) conflicts(o *lockSet) bool {
 	return s.written.overlap(o.all) || o.written.overlap(s.all)
 }
 
-// keyRanges are ascending, not empty, and do not overlap.
+// keyRanges are ranges as kv.JoinRanges returns them.
 type keyRanges []kv.Range
-
-// newKeyRanges sorts and joins any ranges, in place.
-func newKeyRanges(list []kv.Range) keyRanges {
-	list = slices.DeleteFunc(list, kv.Range.Empty)
-	slices.SortFunc(list, func(a, b kv.Range) int { return bytes.Compare(a.Start, b.Start) })
-	joined := list[:0]
-	for _, r := range list {
-		last := len(joined) - 1
-		switch {
-		case last < 0 || !joined[last].Contains(r.Start):
-			joined = append(joined, r)
-		case !joined[last].ContainsRange(r):
-			joined[last].End = r.End
-		}
-	}
-	return joined
-}
 
 // from returns the ranges that end after a key.
 func (rs keyRanges) from(key []byte) keyRanges {
