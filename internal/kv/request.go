@@ -142,6 +142,11 @@ func (c Compare) Keys() Range {
 	return Range{Start: c.Key, End: c.RangeEnd}
 }
 
+// Read returns the request for what c needs to know of keys, which are all or some of its Keys.
+func (c Compare) Read(keys Range) RangeRequest {
+	return RangeRequest{Range: keys, KeysOnly: c.Target != CompareValue}
+}
+
 // TxnRequest is etcd's transaction: if all compares hold, Success runs,
 // otherwise Failure. All compares, nested ones included, are decided before
 // any operation runs; reads see the writes before them in the same branch; all writes

@@ -85,7 +85,7 @@ func (e *evaluator) compareRange(c *kv.Compare) (verdict, error) {
 	}
 	w := e.view.Progress.nextWalk()
 	if w.isNew() {
-		w.begin(kv.RangeRequest{Range: c.Keys(), KeysOnly: c.Target != kv.CompareValue}, &e.layers)
+		w.begin(c.Read(c.Keys()), &e.layers)
 	}
 	w.page.visit = func(v version) (more bool, err error) {
 		if result := compareVersion(c, &v, e.view.Current); result != holds {

@@ -17,7 +17,7 @@ type spreadCompare struct {
 // compare plans a compare. For that of a range, addCompared does the rest.
 func (p *planner) compare(c *kv.Compare) {
 	if keys := c.Keys(); keys.IsPoint() {
-		p.addKey(readOf(c, keys), false)
+		p.addKey(c.Read(keys), false)
 	} else {
 		read := spreadRead{req: &kv.RangeRequest{Range: keys}}
 		p.try.compared = append(p.try.compared, spreadCompare{c, read})
@@ -33,7 +33,7 @@ func (p *planner) addCompared() {
 			part, in := p.part(s), c.req.Range.Intersect(s.Range)
 			part.prepare.Locks = append(part.prepare.Locks, wire.Lock{Range: in})
 			part.prepare.MultiRead.Compares = append(part.prepare.MultiRead.Compares, *c.compare)
-			c.places = append(c.places, part.addAnswer(readOf(c.compare, in)))
+			c.places = append(c.places, part.addAnswer(c.compare.Read(in)))
 		}
 	}
 }
@@ -47,8 +47,4 @@ func (t *Try) Compared(c *kv.Compare) (pairs []kv.KeyValue, ok bool, err error) 
 		}
 	}
 	return nil, false, nil
-}
-
-func readOf(c *kv.Compare, keys kv.Range) kv.RangeRequest {
-	return kv.RangeRequest{Range: keys, KeysOnly: c.Target != kv.CompareValue}
 }
