@@ -58,7 +58,6 @@ func (s *Snapshots) catchesUp(rep placement.Replica) bool {
 
 // receiversMatch returns the index up to which all receivers of snapshots have the log, or will.
 func (s *Snapshots) receiversMatch() uint64 {
-	s.checkReceivers()
 	upTo := uint64(math.MaxUint64)
 	for _, index := range s.sending {
 		upTo = min(upTo, index)
