@@ -93,7 +93,7 @@ func (cs *clearings) begin(
 		rev: rev, put: new(mvcc.KeySet), next: h.locks[0].Start, sub: effect.Sub,
 	}
 	h.clear.rewind()
-	cs.locks.released = true // ranges can be read again
+	cs.locks.retryDue = true // ranges can be read again
 	cs.state.applied.Revision = max(cs.state.applied.Revision, rev)
 	return cs.keep(b, h)
 }
@@ -264,7 +264,7 @@ func (cs *clearings) applyPart(
 		c.sub += uint32(n)
 	}
 	c.ahead.open--
-	cs.locks.released = cs.locks.released || c.ahead.puts.wait
+	cs.locks.retryDue = cs.locks.retryDue || c.ahead.puts.wait
 	c.ahead.puts.wait = false
 	return h, nil
 }

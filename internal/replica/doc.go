@@ -13,6 +13,7 @@
 // the end of a term by one interface, in the order of inOrder (component.go).
 //
 //	queue, proposals                 transactions: evaluated, proposed, answered
+//	longTxns, a part of queue        those that read many keys: evaluated in parts
 //	Revisions                        their revisions, from the oracle or the log
 //	reads                            linearizable and local reads
 //	locks, prepares, decisions,
@@ -43,6 +44,10 @@
 // it. A read gets a revision after its arrival, waits for overlapping writes in flight
 // that could commit at or below that revision, reads there, and is answered if the
 // leader lease still holds.
+//
+// A long transaction may write, and reads too many keys for one step. It leaves the queue
+// and is evaluated in parts, between other requests. Writes and locks on its keys wait
+// meanwhile. Then it gets its revision and is proposed like any other (longtxn.go).
 //
 // Invariants:
 //

@@ -25,8 +25,9 @@ type locks struct {
 	txns      map[wire.TxnID]*txnLocks
 	// order has the same transactions in the order of their arrival.
 	order []*txnLocks
-	// released tells that locks were released since blocked requests were last tried.
-	released bool
+	// retryDue tells that blocked requests should be tried again: locks were released, or a
+	// long transaction, a waiting Prepare or a range that is being cleared is out of the way.
+	retryDue bool
 }
 
 // txnLocks are the locks of one transaction.
@@ -52,7 +53,7 @@ type txnLocks struct {
 
 // load reads the locks from the engine.
 func (l *locks) load() error {
-	l.txns, l.order, l.released = map[wire.TxnID]*txnLocks{}, nil, true
+	l.txns, l.order, l.retryDue = map[wire.TxnID]*txnLocks{}, nil, true
 	err := l.eachRecord(keyspace.KindPrepare, func(_, value []byte) error {
 		in := recordReader{rest: value}
 		index := in.number()
@@ -81,7 +82,7 @@ func (l *locks) add(h *txnLocks) {
 func (l *locks) release(h *txnLocks) {
 	delete(l.txns, h.txn)
 	l.order = slices.DeleteFunc(l.order, func(o *txnLocks) bool { return o == h })
-	l.released = true
+	l.retryDue = true
 }
 
 // conflict reports whether a transaction has locks that conflict with want.
@@ -142,12 +143,16 @@ func (l *locks) blocksTxn(req *kv.TxnRequest) bool {
 // committed gives released locks to waiting requests.
 func (l *locks) committed(now wire.Instant, out *Output) { l.unblock(now, out) }
 
-// unblock retries the requests that wait for locks, if some were released.
+// unblock retries the blocked requests, if that is due.
 func (l *locks) unblock(now wire.Instant, out *Output) {
-	if !l.released {
-		return
+	if l.retryDue {
+		l.retryBlocked(now, out)
 	}
-	l.released = false
+}
+
+// retryBlocked tries all requests again that wait for locks or for a long transaction.
+func (l *locks) retryBlocked(now wire.Instant, out *Output) {
+	l.retryDue = false
 	l.queue.unblock()
 	l.reads.unblock(now, out)
 	l.queue.evaluate(out)

@@ -94,14 +94,14 @@ func (q *queue) expireLong(now wire.Instant, out *Output) {
 // for it. They come before the next long one, or a series of these would keep them waiting.
 func (q *queue) nextLong(now wire.Instant, out *Output) {
 	q.long = longTxns{txns: slices.Delete(q.long.txns, 0, 1), between: true}
-	q.locks.released = true
-	q.locks.unblock(now, out)
+	q.locks.retryBlocked(now, out)
 	q.long.between = false
 }
 
 // takeLong removes and returns all long transactions.
 func (q *queue) takeLong() []*pendingTxn {
 	txns := q.long.txns
-	q.long, q.locks.released = longTxns{}, q.locks.released || len(txns) > 0
+	q.long = longTxns{}
+	q.locks.retryDue = q.locks.retryDue || len(txns) > 0
 	return txns
 }

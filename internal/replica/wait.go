@@ -78,7 +78,7 @@ func (p *prepares) dropWaiters(match func(*waiter) bool) bool {
 	n := len(p.waiting)
 	p.waiting = slices.DeleteFunc(p.waiting, match)
 	dropped := len(p.waiting) < n
-	p.locks.released = p.locks.released || dropped
+	p.locks.retryDue = p.locks.retryDue || dropped
 	return dropped
 }
 
