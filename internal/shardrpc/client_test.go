@@ -50,6 +50,26 @@ func TestMapIsSoughtOnNodesOfOtherShards(t *testing.T) {
 	}
 }
 
+// The system shard has moved to a node that an old map does not have it on. Once that node is
+// known to lead, it is the first to be asked for the map.
+func TestMapIsSoughtAtMovedLeader(t *testing.T) {
+	old := &placement.Map{
+		System: placement.Shard{Nodes: []kv.NodeID{1}},
+		Shards: []placement.Shard{{ID: 1, Nodes: []kv.NodeID{1}}},
+	}
+	var asked kv.NodeID
+	var id uint64
+	c := New(Config{Node: 2, Map: old, Send: func(_ wire.Instant, to kv.NodeID, r *wire.Request) {
+		asked, id = to, r.ID
+	}})
+	c.Do(0, &Call{Shard: kv.SystemShard, Done: func(wire.Instant, *wire.Response) {}})
+	c.Receive(0, asked, &wire.Response{ID: id, Code: wire.CodeNotLeader, Leader: 5})
+	c.Receive(0, asked, &wire.Response{ID: id})
+	if c.RefreshMap(0); asked != 5 {
+		t.Errorf("%v is asked for the map", asked)
+	}
+}
+
 type story struct {
 	t      *testing.T
 	d      *datadriven.TestData
