@@ -17,10 +17,14 @@ import (
 type smallPages struct {
 	*kvfake.Store
 	pages int
+	// before, unless nil, is called before each page.
+	before func()
 }
 
 func (s *smallPages) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
-	s.pages++
+	if s.pages++; s.before != nil {
+		s.before()
+	}
 	req.BytesMax = 50
 	return s.Store.Range(ctx, req)
 }
@@ -96,5 +100,42 @@ func TestLargeSelectionReservesMemory(t *testing.T) {
 	tight := New(Options{Store: store, Maintainer: store, LongRangeBytes: selectionBytesMax})
 	if _, err := (&kvServer{api: tight}).get(t.Context(), r); err == nil {
 		t.Error("the response takes more memory than there is for it")
+	}
+}
+
+// The revision of the first page is compacted before the third is read.
+func TestSelectionStartsOverAfterCompaction(t *testing.T) {
+	store := newSmallPages(t, rand.New(rand.NewPCG(1, 2)), 3)
+	server := &kvServer{api: New(Options{Store: store, Maintainer: store, LongRangeBytes: 1})}
+	var last kv.Revision
+	store.before = func() {
+		if store.pages != 3 {
+			return
+		}
+		put, err := kv.Put(t.Context(), store.Store, kv.PutRequest{Key: []byte("k00")})
+		if err == nil {
+			last = put.Revision
+			_, err = store.Compact(t.Context(), last)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	r := &pb.RangeRequest{
+		Key: []byte("k"), RangeEnd: []byte("l"), Limit: 1,
+		SortTarget: pb.RangeRequest_MOD, SortOrder: pb.RangeRequest_DESCEND,
+	}
+	reply, err := server.get(t.Context(), r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := reply.(*rangeReply).read
+	if got.Revision != last || got.Count != 100 || got.KVs[0].ModRevision != last {
+		t.Errorf("%+v, want the put at %v", got, last)
+	}
+
+	store.pages, r.Revision = 0, int64(last)
+	if _, err := server.get(t.Context(), r); err == nil || store.pages != 3 {
+		t.Errorf("at a revision that the client has named: %v after %d pages", err, store.pages)
 	}
 }
