@@ -182,30 +182,6 @@ func (x *Index) Uncounted(at kv.Revision) (first []byte, ok bool) {
 	return []byte(x.at(x.last()).start), true
 }
 
-// Borders returns the first keys of some blocks, at most most, ascending, with about as
-// many keys between any two. There are none until all blocks are counted.
-func (x *Index) Borders(most int) [][]byte {
-	if x.uncounted {
-		return nil
-	}
-	blocks := 0
-	for i := range x.groups {
-		blocks += len(x.groups[i].blocks)
-	}
-	step := (blocks + most - 1) / most
-	var borders [][]byte
-	at := 0
-	for i := range x.groups {
-		for j := range x.groups[i].blocks {
-			if at > 0 && at%step == 0 {
-				borders = append(borders, []byte(x.groups[i].blocks[j].start))
-			}
-			at++
-		}
-	}
-	return borders
-}
-
 // Keys returns the number of live keys in all counted blocks, and reports whether these
 // are all blocks.
 func (x *Index) Keys() (keys int64, all bool) {

@@ -248,29 +248,3 @@ func TestPast(t *testing.T) {
 		t.Error("the count is that of a revision after which something was forgotten")
 	}
 }
-
-// TestBorders: there are about as many keys between any two borders, and no more
-// borders than requested.
-func TestBorders(t *testing.T) {
-	x := New(DefaultBounds(), kv.Range{}, 0)
-	if got := x.Borders(10); got != nil {
-		t.Errorf("borders before anything is counted: %q", got)
-	}
-	x = benchIndex(10_000)
-	for _, most := range []int{1, 2, 10, 100, 1000} {
-		borders := x.Borders(most)
-		if len(borders) > most || len(borders) < min(most, 10_000/int(x.BlockKeys()))/2 {
-			t.Errorf("%d borders, want up to %d", len(borders), most)
-		}
-		last := kv.Range{}
-		each := int64(10_000 / (len(borders) + 1))
-		for _, b := range borders {
-			last.End = b
-			_, n, _ := x.Count(last, 0)
-			if n < each/2 || n > 2*each {
-				t.Errorf("%d keys in %v, want %d", n, last, each)
-			}
-			last.Start = b
-		}
-	}
-}

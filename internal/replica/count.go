@@ -32,13 +32,13 @@ func (c keyCounts) pending() bool {
 	return uncut
 }
 
-// Borders returns up to most keys of the shard at about equal distances, none before
-// all keys are counted.
-func (g *group) Borders(most int) [][]byte {
-	if g.counts == nil || g.role.installing > 0 {
-		return nil
+// IsCounted reports whether all keys of the shard are counted.
+func (g *group) IsCounted() bool {
+	if g.counts == nil {
+		return false
 	}
-	return g.counts.Borders(most)
+	_, all := g.counts.Keys()
+	return all
 }
 
 // countedMax is how many keys one call of CountKeys reads, which takes less than a

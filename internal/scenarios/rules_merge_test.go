@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 )
@@ -76,8 +75,7 @@ func TestMergeSurvivesNode(t *testing.T) {
 
 // No replica has to count the keys that it has taken.
 func TestMergeKeepsCounts(t *testing.T) {
-	smallBlocks := func(b *replica.Bounds) { b.Counts.BlockKeys = 1 }
-	prove(t, setting{splitAt: []string{"m"}, bounds: smallBlocks}, func(st *cluster) {
+	prove(t, setting{splitAt: []string{"m"}}, func(st *cluster) {
 		st.node(1).put("a", "1")
 		st.node(1).put("z", "1")
 		st.Wait(2 * time.Second)
@@ -86,7 +84,7 @@ func TestMergeKeepsCounts(t *testing.T) {
 			return st.node(3).Replica(1).Descriptor().HasTaken()
 		})
 		for _, h := range st.others() {
-			if len(h.Replica(1).Borders(10)) == 0 {
+			if !h.Replica(1).IsCounted() {
 				st.Failf("%v has keys that are not counted", h.ID)
 			}
 		}
