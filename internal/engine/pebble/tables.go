@@ -84,7 +84,9 @@ func (t *tables) open() error {
 		return err
 	}
 	t.paths = append(t.paths, path)
-	// Finishing the writable syncs the file, which Pebble leaves to us.
+	// Finishing the writable syncs the file, which Pebble leaves to us. If all of it were written
+	// only then, syncs of the log would wait for that.
+	file = vfs.NewSyncingFile(file, vfs.SyncingFileOptions{BytesPerSync: o.BytesPerSync})
 	writable := objstorageprovider.NewFileWritable(file)
 	format := t.engine.db.TableFormat()
 	t.writer = sstable.NewWriter(writable, o.MakeWriterOptions(tableLevel, format))
