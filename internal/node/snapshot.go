@@ -139,6 +139,10 @@ func (d *snapshotSender) receive(
 	if err != nil {
 		return err
 	}
+	// The installation flushes too, while the log of all shards waits. Now that will be short.
+	if err := d.engine.Flush(); err != nil {
+		return errors.Join(err, in.Abort())
+	}
 	restored := kv.ErrStopped
 	ended := !t.call(t.node.stopping, func(now wire.Instant, w *worker.Worker) {
 		restored = w.Snapshots().Restore(now, h, spans, in)
