@@ -77,7 +77,8 @@ func (o Options) WithDefaults() Options {
 		memtablesMin*o.MemtableBytes)
 	o.TablesMax = cmp.Or(o.TablesMax, TablesDefault)
 	o.Compression = cmp.Or(o.Compression, Snappy)
-	o.Compactions = cmp.Or(o.Compactions, max(compactionsMin, runtime.GOMAXPROCS(0)/2))
+	cpus := min(runtime.GOMAXPROCS(0), runtime.NumCPU())
+	o.Compactions = cmp.Or(o.Compactions, max(compactionsMin, cpus/2))
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

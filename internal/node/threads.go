@@ -165,7 +165,8 @@ func workerCount(cfg *Config) int {
 	if cfg.Workers > 0 {
 		return cfg.Workers
 	}
-	return min(max(1, runtime.GOMAXPROCS(0)/2), 8)
+	cpus := min(runtime.GOMAXPROCS(0), runtime.NumCPU())
+	return min(max(1, cpus/2), 8)
 }
 
 func roleName(r wire.Role) string {
