@@ -70,6 +70,9 @@ func (r *Replica) CopyHistory(now wire.Instant, out *Output) bool {
 	return r.taker.work() || r.splits.work(now, out)
 }
 
+// HasHistoryToCopy reports whether CopyHistory has something to do.
+func (r *Replica) HasHistoryToCopy() bool { return r.taker.hasWork() || r.splits.hasWork() }
+
 // Work does a part of a long task: deleting a range, reading history for a watch, long
 // reads. It reports whether there was anything to do.
 func (r *Replica) Work(now wire.Instant, out *Output) bool {
@@ -80,17 +83,17 @@ func (r *Replica) Work(now wire.Instant, out *Output) bool {
 	return r.reads.work(now, out) || worked
 }
 
-// HasWork reports whether Work or CopyHistory has something to do.
+// HasWork reports whether Work has something to do.
 func (r *Replica) HasWork() bool {
 	return len(r.reads.running) > 0 || r.prepares.hasWork() || r.clearings.hasWork() ||
-		r.queue.hasWork() || r.feed.hasWork() || r.splits.hasWork() || r.taker.hasWork()
+		r.queue.hasWork() || r.feed.hasWork()
 }
 
 // Busy reports whether the replica has work to do or requests to send, without further
 // input.
 func (r *Replica) Busy() bool {
 	_, wants := r.revisions.Needs()
-	return wants || r.HasWork() || r.closing.Wanted() != 0
+	return wants || r.HasWork() || r.HasHistoryToCopy() || r.closing.Wanted() != 0
 }
 
 // Unanswered reports whether this former leader must still answer writes, whose outcome

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mvcc"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 	"github.com/miruvor/miruvor/sim"
@@ -172,6 +173,26 @@ func TestSplitWaitsForFollowers(t *testing.T) {
 		st.Drop = nil
 		slow.Start()
 		st.agree()
+	})
+}
+
+// History is copied at a steady pace, also while no request comes: here five entries in 4 ms.
+func TestHistoryIsCopiedAtAPace(t *testing.T) {
+	smallParts := func(b *replica.Bounds) { b.PartKeysMax = 100 }
+	prove(t, setting{bounds: smallParts}, func(st *cluster) {
+		l := st.leader(1)
+		for range 1000 {
+			l.put("z", "1")
+		}
+		st.Wait(2 * time.Second)
+		next, err := l.Map().PlanSplit([]byte("m"))
+		st.must(err)
+		began := st.Now()
+		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
+		st.Until("the split", 2*time.Second, func() bool { return l.Replica(2) != nil })
+		if took := st.Now() - began; took < 800*time.Millisecond {
+			st.Failf("it took only %v", took)
+		}
 	})
 }
 

@@ -147,8 +147,10 @@ func (w *Worker) collectEffects(now wire.Instant) {
 	w.effects.Replies, w.calls.replies = w.calls.replies, nil
 	w.effects.System = w.system.update(now)
 	w.effects.WakeAt = w.rpc.SoonAt()
-	if at := w.revisions.pauseUntil; at > now && (w.effects.WakeAt == 0 || at < w.effects.WakeAt) {
-		w.effects.WakeAt = at
+	for _, at := range [...]wire.Instant{w.revisions.pauseUntil, w.replicas.schedule.copyAt(now)} {
+		if at > now && (w.effects.WakeAt == 0 || at < w.effects.WakeAt) {
+			w.effects.WakeAt = at
+		}
 	}
 	w.out.Sends, w.out.Saves, w.out.Streams, w.out.Births = nil, nil, nil, nil
 	w.out.FlushSoon = false

@@ -35,14 +35,11 @@ type schedule struct {
 	copying
 }
 
-// copying divides the time for copying history between replicas. It can wait while there
-// are inputs, since these are mostly steps of requests.
+// copying divides the time for copying history between replicas.
 type copying struct {
-	// at is the index in active where copying was last continued, at the time last.
+	// at is the index in active where copying was last continued. It goes on at next.
 	at   int
-	last wire.Instant
-	// interrupted tells that the worker had inputs since the last pass.
-	interrupted bool
+	next wire.Instant
 }
 
 const (
@@ -57,10 +54,11 @@ const (
 	// sweepsLoaded parts, and more only to keep up with the writes.
 	loadedInputs = 20
 	sweepsLoaded = 2
-	// copyPause is the longest time for which inputs hold up the copying of history.
-	copyPause = wire.Instant(2 * time.Millisecond)
-	// copyPartsMax is how many parts are copied then, which takes half a millisecond.
+	// copyPartsMax parts of history are copied in each copyInterval, and take about a quarter
+	// of it. A worker that copied without a pause would keep the node's other goroutines from
+	// the processors, and requests would take hundreds of milliseconds.
 	copyPartsMax = 5
+	copyInterval = wire.Instant(4 * time.Millisecond)
 )
 
 func (s *schedule) activate(r *replica.Replica) {
@@ -87,7 +85,7 @@ func without(list []*replica.Replica, r *replica.Replica) []*replica.Replica {
 }
 
 // noteInput counts a request, a message or a save.
-func (s *schedule) noteInput() { s.inputs, s.interrupted = s.inputs+1, true }
+func (s *schedule) noteInput() { s.inputs++ }
 
 // tick allows background work until the next tick.
 func (s *schedule) tick() {
@@ -128,9 +126,7 @@ func (s *schedule) work(now wire.Instant, out *replica.Output) bool {
 // copyHistory copies some history of the next replica that splits or merges.
 func (s *schedule) copyHistory(now wire.Instant, out *replica.Output) {
 	c := &s.copying
-	inputs := c.interrupted
-	c.interrupted = false
-	if inputs && now < c.last+copyPause {
+	if now < c.next {
 		return
 	}
 	for range s.active {
@@ -138,19 +134,24 @@ func (s *schedule) copyHistory(now wire.Instant, out *replica.Output) {
 		r, copied := s.active[c.at], 0
 		for copied < copyPartsMax && r.CopyHistory(now, out) {
 			copied++
-			if !inputs {
-				break // the next pass follows at once
-			}
 		}
 		if copied > 0 {
 			s.activate(r)
-			c.last = now
+			c.next = now + copyInterval
 			return
 		}
 	}
 }
 
-// hasReads reports whether there are long reads or copying to continue.
+// copyAt returns when copyHistory should be called again, 0 if there is nothing to copy.
+func (s *schedule) copyAt(now wire.Instant) wire.Instant {
+	if !slices.ContainsFunc(s.active, (*replica.Replica).HasHistoryToCopy) {
+		return 0
+	}
+	return max(s.copying.next, now+1)
+}
+
+// hasReads reports whether there are long reads to continue.
 func (s *schedule) hasReads() bool {
 	return slices.ContainsFunc(s.active, (*replica.Replica).HasWork)
 }
