@@ -182,6 +182,9 @@ func (x *Index) Uncounted(at kv.Revision) (first []byte, ok bool) {
 	return []byte(x.at(x.last()).start), true
 }
 
+// IsWhole reports whether all blocks are counted.
+func (x *Index) IsWhole() bool { return !x.uncounted }
+
 // Keys returns the number of live keys in all counted blocks, and reports whether these
 // are all blocks.
 func (x *Index) Keys() (keys int64, all bool) {

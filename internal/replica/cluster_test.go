@@ -342,7 +342,11 @@ func (c *cluster) wait(d time.Duration) {
 	for ; d >= tick; d -= tick {
 		c.now += wire.Instant(tick)
 		for _, s := range c.nodes {
-			s.input(func(r *Replica, out *Output) { r.Tick(c.now, out) })
+			s.input(func(r *Replica, out *Output) {
+				if r.Tick(c.now, out); !r.role.leader {
+					r.CountKeys() // or it is not offered the leadership
+				}
+			})
 		}
 		c.settle()
 	}

@@ -32,13 +32,10 @@ func (c keyCounts) pending() bool {
 	return uncut
 }
 
-// IsCounted reports whether all keys of the shard are counted.
-func (g *group) IsCounted() bool {
-	if g.counts == nil {
-		return false
-	}
-	_, all := g.counts.Keys()
-	return all
+// IsCounting reports whether some keys of the shard are still to be counted. Lists with a count
+// wait for that, about a second for each million, so other replicas had better answer them.
+func (g *group) IsCounting() bool {
+	return g.counts != nil && !g.countFailed && g.cfg.Shard != kv.SystemShard && !g.counts.IsWhole()
 }
 
 // countedMax is how many keys one call of CountKeys reads, which takes less than a

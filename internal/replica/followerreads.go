@@ -65,6 +65,7 @@ func (f *followerReads) submit(now wire.Instant, from Origin, rng *wire.RangeAt,
 	w := followerRead{origin: from, since: now, rng: rng}
 	switch {
 	case f.role.leader || f.role.installing > 0 || f.members.Joining(),
+		(rng.WantCount || rng.CountOnly) && !rng.IsPoint() && f.IsCounting(),
 		f.reads.len()+len(f.waiting)+len(f.unclosed) >= f.cfg.Bounds.QueueMax:
 		return false
 	case rng.IfClosed && w.revision() <= f.closed.upTo:

@@ -29,8 +29,10 @@ type group struct {
 	statistics
 	role        role
 	leaderLease leaderLease
-	closed      closedTracker
-	applying    applyQueue
+	// backlogs has what followers last told this leader of their background work.
+	backlogs map[kv.ReplicaID]wire.Backlog
+	closed   closedTracker
+	applying applyQueue
 	// entryKinds is the highest kind of log entry that all nodes can apply.
 	entryKinds wire.EntryKind
 	// seq is the last sequence number. It orders all requests of this replica.
@@ -140,6 +142,18 @@ func (g *group) rememberUnknown(d *placement.Descriptor, id kv.ReplicaID, node k
 		g.unknownReplicas = map[kv.ReplicaID]kv.NodeID{}
 	}
 	g.unknownReplicas[id] = node
+}
+
+// noteBacklog records the background work that a follower has left.
+func (g *group) noteBacklog(from kv.ReplicaID, backlog wire.Backlog) {
+	if backlog == (wire.Backlog{}) {
+		delete(g.backlogs, from)
+		return
+	}
+	if g.backlogs == nil {
+		g.backlogs = map[kv.ReplicaID]wire.Backlog{}
+	}
+	g.backlogs[from] = backlog
 }
 
 // canServe reports whether the replica may evaluate (invariant 1).

@@ -213,11 +213,11 @@ func (m *Members) transferToPreferred(now wire.Instant) {
 	m.transferIfReady(now, to)
 }
 
-// transferIfReady transfers the leadership to a voter that has caught up. For the
-// system shard it sets wantsTransfer instead, because the oracle must stop first.
+// transferIfReady transfers the leadership to a voter that has caught up, and counted its keys.
+// For the system shard it sets wantsTransfer instead, because the oracle must stop first.
 func (m *Members) transferIfReady(now wire.Instant, to placement.Replica) {
 	switch {
-	case !m.caughtUp(now, to.ID):
+	case !m.caughtUp(now, to.ID) || m.backlogs[to.ID].Counting:
 		m.wantsTransfer = false
 	case m.cfg.Shard == kv.SystemShard:
 		m.wantsTransfer = true

@@ -123,7 +123,7 @@ func (r *Replica) trackRole(rd raft.Ready, out *Output) {
 // log shows whether they were committed.
 func (r *Replica) stepDown(out *Output) {
 	r.log.Info("became follower", "term", r.role.term)
-	r.role.leader, r.role.serving = false, false
+	r.role.leader, r.role.serving, r.backlogs = false, false, nil
 	for _, c := range r.components {
 		c.stepDown(out)
 	}

@@ -305,7 +305,7 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 		if r.role.leader && msg.GetTerm() == r.role.term {
 			r.leaderLease.acked(from, m.Stamp)
 			r.idling.answered(from, m.Idle)
-			r.splits.answered(from, m.Copying)
+			r.noteBacklog(from, m.Backlog)
 		}
 	}
 	if msg.GetType() != raftpb.MsgHeartbeatResp || !m.Idle {

@@ -70,8 +70,6 @@ type copying struct {
 	at    []byte
 	begun bool
 	done  bool
-	// followers tells a leader which of them were copying when they last answered a heartbeat.
-	followers map[kv.ReplicaID]bool
 }
 
 // cleaning is a replica's progress with deleting the history and lease index of
@@ -286,23 +284,11 @@ func (s *Splits) advance(now wire.Instant, out *Output) {
 	}
 }
 
-// answered notes whether a follower says that it is copying.
-func (s *Splits) answered(from kv.ReplicaID, copying bool) {
-	if !copying {
-		delete(s.copying.followers, from)
-		return
-	}
-	if s.copying.followers == nil {
-		s.copying.followers = map[kv.ReplicaID]bool{}
-	}
-	s.copying.followers[from] = true
-}
-
 // hasCopyingFollower reports whether a follower that answers is still copying. It could not
 // start its replica of the child, which might then have no majority.
 func (s *Splits) hasCopyingFollower(now wire.Instant) bool {
-	for id := range s.copying.followers {
-		if s.responsive(now, id) {
+	for id, backlog := range s.backlogs {
+		if backlog.Copying && s.responsive(now, id) {
 			return true
 		}
 	}

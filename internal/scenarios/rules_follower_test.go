@@ -71,3 +71,42 @@ func TestFollowerLeavesCompactedToLeader(t *testing.T) {
 		st.agree()
 	}, mutant.FollowerReadsCompacted)
 }
+
+// A follower that has not counted its keys yet leaves lists with a count to the leader, and is not
+// offered the leadership.
+func TestFollowerThatCounts(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(1)
+		h := st.others(l)[0]
+		l.put("a", "1")
+		h.Flush()
+		h.Kill()
+		h.Start()
+		counting := func(d time.Duration) {
+			for range d / tick {
+				h.Replica(1).Postpone()
+				st.Wait(tick)
+			}
+		}
+		counting(time.Second)
+		passed := false
+		st.Drop = func(m *sim.Message) bool {
+			passed = passed || m.Request != nil && m.Request.Range != nil && m.To == l.ID
+			return false
+		}
+		list := gets("a")
+		list.Range.End = nil
+		if st.await(h.ask(list)); passed {
+			st.Failf("it passes on a list without a count")
+		}
+		list.Range.WantCount = true
+		if r := st.await(h.ask(list)); !passed || r.Range.Count != 1 {
+			st.Failf("passed on: %v; %+v", passed, r)
+		}
+		l.giveTo(h)
+		if counting(time.Second); st.leader(1) != l {
+			st.Failf("it leads already")
+		}
+		st.Until("it to lead", time.Second, func() bool { return st.leaderOf(1) == h })
+	})
+}

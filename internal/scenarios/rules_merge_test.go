@@ -84,7 +84,7 @@ func TestMergeKeepsCounts(t *testing.T) {
 			return st.node(3).Replica(1).Descriptor().HasTaken()
 		})
 		for _, h := range st.others() {
-			if !h.Replica(1).IsCounted() {
+			if h.Replica(1).IsCounting() {
 				st.Failf("%v has keys that are not counted", h.ID)
 			}
 		}

@@ -49,9 +49,14 @@ type Raft struct {
 	// Idle, in the response to a heartbeat, tells that the follower could be idle, and
 	// takes Heartbeats.
 	Idle bool
-	// Copying, in the response to a heartbeat, tells that the follower still copies data for
-	// a split.
-	Copying bool
+	// Backlog is set in the response to a heartbeat.
+	Backlog
+}
+
+// Backlog is the background work that a follower has left.
+type Backlog struct {
+	// Copying tells that it copies data for a split, Counting that it counts its keys.
+	Copying, Counting bool
 }
 
 // Heartbeats are the heartbeats of a node's leaders to their followers on another node,

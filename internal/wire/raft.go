@@ -17,6 +17,7 @@ const (
 	raftAllocated   = 6<<2 | kindUint
 	raftIdle        = 7<<2 | kindUint
 	raftCopying     = 8<<2 | kindUint
+	raftCounting    = 9<<2 | kindUint
 )
 
 const (
@@ -68,6 +69,7 @@ func appendRaft(buf []byte, m *Raft) []byte {
 	buf = appendUint(buf, raftAllocated, uint64(m.Allocated))
 	buf = appendBool(buf, raftIdle, m.Idle)
 	buf = appendBool(buf, raftCopying, m.Copying)
+	buf = appendBool(buf, raftCounting, m.Counting)
 	return appendEnd(buf)
 }
 
@@ -99,6 +101,8 @@ func (r *reader) raft() *Raft {
 			out.Idle = r.bool()
 		case raftCopying:
 			out.Copying = r.bool()
+		case raftCounting:
+			out.Counting = r.bool()
 		default:
 			r.skip(tag)
 		}
