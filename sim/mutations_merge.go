@@ -4,7 +4,7 @@ package sim
 var mergeMutations = []mutation{
 	{
 		"watch-without-givers-history", "internal/replica/feed.go",
-		"		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.taker.at\n", "",
+		"		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.taker.unmoved.history\n", "",
 	},
 	{
 		"merge-with-locks", "internal/replica/giver.go",

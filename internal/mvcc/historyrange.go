@@ -25,7 +25,7 @@ type HistoryRange struct {
 	Inside bool
 	From   Place
 	// Giver, unless 0, is a merged shard under whose name a part of the history is still stored:
-	// from Unmoved on, the position of MoveIndexes.
+	// from Unmoved on, the position of MoveHistory.
 	Giver   kv.ShardID
 	Unmoved []byte
 }

@@ -61,12 +61,25 @@ func (h *Inherit) Copy(
 	})
 }
 
-// MoveIndexes moves up to entriesMax entries of the history and lease index to h.To, and deletes
-// those for other keys. Positions are as in Copy.
-func MoveIndexes(
-	r engine.Reader, b engine.Batch, h Inherit, at []byte, entriesMax int,
+// MoveHistory moves up to entriesMax entries of the whole history to h.To, and deletes those for
+// other keys. Positions are as in Copy.
+func (h *Inherit) MoveHistory(
+	r engine.Reader, b engine.Batch, at []byte, entriesMax int,
 ) (next []byte, err error) {
-	spans := indexSpans(h.From, 0)
+	return h.move(r, b, keyspace.HistorySpan(h.From, 0, 0), at, entriesMax)
+}
+
+// MoveLeases is MoveHistory for the lease index.
+func (h *Inherit) MoveLeases(
+	r engine.Reader, b engine.Batch, at []byte, entriesMax int,
+) (next []byte, err error) {
+	return h.move(r, b, keyspace.LeaseIndexSpans(h.From), at, entriesMax)
+}
+
+func (h *Inherit) move(
+	r engine.Reader, b engine.Batch, span keyspace.Span, at []byte, entriesMax int,
+) (next []byte, err error) {
+	spans := []keyspace.Span{span}
 	return eachIndexed(r, spans, at, entriesMax, func(key, value, user []byte) error {
 		key = bytes.Clone(key)
 		if err := b.Delete(key); err != nil || !h.Keys.Contains(user) {
@@ -105,8 +118,8 @@ func ForgetOthers(
 
 // indexSpans returns the spans of the history below a revision, 0 for all, and of the
 // lease index.
-func indexSpans(shard kv.ShardID, below kv.Revision) [2]keyspace.Span {
-	return [2]keyspace.Span{
+func indexSpans(shard kv.ShardID, below kv.Revision) []keyspace.Span {
+	return []keyspace.Span{
 		keyspace.HistorySpan(shard, 0, below), keyspace.LeaseIndexSpans(shard),
 	}
 }
@@ -114,7 +127,7 @@ func indexSpans(shard kv.ShardID, below kv.Revision) [2]keyspace.Span {
 // eachIndexed visits entries with their user keys, and returns the first one that it
 // did not visit.
 func eachIndexed(
-	r engine.Reader, spans [2]keyspace.Span, at []byte, entriesMax int,
+	r engine.Reader, spans []keyspace.Span, at []byte, entriesMax int,
 	visit func(key, value, user []byte) error,
 ) (next []byte, err error) {
 	for _, span := range spans {

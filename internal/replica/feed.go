@@ -207,7 +207,7 @@ func (f *eventFeed) historyOf(fd *eventPoll) mvcc.HistoryRange {
 		Inside: fd.req.Parts, From: mvcc.Place(fd.from),
 	}
 	if f.role.converting {
-		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.taker.at
+		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.taker.unmoved.history
 	}
 	return part
 }

@@ -180,7 +180,7 @@ func (g *group) write(b engine.Batch, rev kv.Revision, part mvcc.Part) error {
 	}
 	mvcc.NoteCounts(g.counts, rev, part.Writes)
 	g.written += int64(len(part.Writes))
-	if g.role.converting {
+	if g.role.movingLeases {
 		if err := mvcc.DetachPart(b, g.state.desc.Merge.With, part); err != nil {
 			return err
 		}

@@ -254,7 +254,7 @@ func (l *leaseIndex) answerKeys(now wire.Instant, out *Output) {
 			l.answer(ask.from, &wire.Response{Code: wire.CodeWrongShard}, out)
 			continue
 		}
-		if l.role.converting || l.queue.pendingUpTo(ask.wait) || l.locks.holdsAny(ask.txns) {
+		if l.role.movingLeases || l.queue.pendingUpTo(ask.wait) || l.locks.holdsAny(ask.txns) {
 			l.keys = append(l.keys, ask)
 			continue
 		}

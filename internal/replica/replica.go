@@ -84,9 +84,9 @@ type role struct {
 	leader, serving bool
 	// pause is set while a leader splits its shard.
 	pause pauseKind
-	// converting tells that a part of the history and the lease index is still stored
-	// under the ID of a merged shard. Neither is read meanwhile.
-	converting bool
+	// converting tells that a part of the history is still stored under the ID of a merged
+	// shard. movingLeases tells the same of the lease index, which is not read meanwhile.
+	converting, movingLeases bool
 	// crowded tells that the worker has too many replicas to tick: see SetCrowded.
 	crowded bool
 	// installing counts the snapshots that are being installed. No reads run meanwhile.

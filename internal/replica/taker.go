@@ -28,13 +28,15 @@ type Taker struct {
 	// version the version of the map.
 	planned, version uint64
 	// took tells that the keys were just taken.
-	took bool
-	// at is the position at which copying the other shard's history continues.
-	at       []byte
+	took     bool
+	unmoved  unmoved
 	proposed mergeProposal
 	// reported has the directories with the keys on stable storage.
 	reported map[kv.NodeID]kv.Incarnation
 }
+
+// unmoved has the positions at which moving the other shard's lease index and history continues.
+type unmoved struct{ leases, history []byte }
 
 // Plan sets the number of the planned merge into this shard, 0 for none, and the map's
 // version.
@@ -159,7 +161,7 @@ func (t *Taker) take(b engine.Batch, e *raftpb.Entry) error {
 	t.revisions.chooseSource()
 	t.takeCounts()
 	t.took, t.reported = true, nil
-	t.role.converting, t.at = true, nil
+	t.setMoving(true)
 	t.Postpone()
 	if err := b.Set(takenKey(giver.desc.Shard), []byte{takenUncopied}); err != nil {
 		return err
@@ -209,14 +211,15 @@ func (t *Taker) committed(_ wire.Instant, out *Output) {
 // load finds out whether history is left to copy. If the keys came with a snapshot, it
 // had the history too.
 func (t *Taker) load() error {
-	t.role.converting, t.took, t.at = false, false, nil
+	t.took = false
+	t.setMoving(false)
 	if !t.state.desc.HasTaken() {
 		return nil
 	}
 	giver := t.state.desc.Merge.With
 	state, err := t.cfg.Engine.Get(takenKey(giver))
 	if !errors.Is(err, engine.ErrNotFound) {
-		t.role.converting = err == nil && len(state) == 1 && state[0] == takenUncopied
+		t.setMoving(err == nil && len(state) == 1 && state[0] == takenUncopied)
 		return err
 	}
 	if _, err := loadState(t.cfg.Engine, giver); errors.Is(err, ErrNoState) {
@@ -233,23 +236,32 @@ func (t *Taker) noteWhole(b engine.Batch, giver kv.ShardID) error {
 	return b.Commit()
 }
 
+// setMoving says whether the other shard's lease index and history are to be moved.
+func (t *Taker) setMoving(on bool) {
+	t.role.converting, t.role.movingLeases, t.unmoved = on, on, unmoved{}
+}
+
 // hasWork reports whether work has something to do.
 func (t *Taker) hasWork() bool { return t.role.converting && t.role.installing == 0 }
 
-// work moves some entries of the other shard's history and lease index, and reports whether there
-// was anything to do.
+// work moves some entries of the other shard's lease index, for which leases wait, and then of its
+// history. It reports whether there was anything to do.
 func (t *Taker) work() bool {
 	if !t.hasWork() {
 		return false
 	}
 	giver := t.state.desc.Merge.With
-	b := t.cfg.Engine.NewBatch()
-	err := error(nil)
-	t.at, err = mvcc.MoveIndexes(t.cfg.Engine, b, mvcc.Inherit{
-		From: giver, To: t.cfg.Shard, Keys: t.state.desc.Range(),
-	}, t.at, t.splits.copiedMax())
-	if err == nil && t.at == nil {
-		t.role.converting = false
+	h := mvcc.Inherit{From: giver, To: t.cfg.Shard, Keys: t.state.desc.Range()}
+	b, at := t.cfg.Engine.NewBatch(), &t.unmoved
+	var err error
+	if t.role.movingLeases {
+		at.leases, err = h.MoveLeases(t.cfg.Engine, b, at.leases, t.splits.copiedMax())
+		t.role.movingLeases = at.leases != nil
+	} else {
+		at.history, err = h.MoveHistory(t.cfg.Engine, b, at.history, t.splits.copiedMax())
+		t.role.converting = at.history != nil
+	}
+	if err == nil && !t.role.converting {
 		err = t.noteWhole(b, giver)
 	} else if err == nil {
 		err = b.Commit()

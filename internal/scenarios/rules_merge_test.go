@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 )
@@ -88,6 +89,29 @@ func TestMergeKeepsCounts(t *testing.T) {
 				st.Failf("%v has keys that are not counted", h.ID)
 			}
 		}
+		st.agree()
+	})
+}
+
+// A lease ends while the history of a merged shard is still being moved.
+func TestLeaseEndsAmidMerge(t *testing.T) {
+	smallParts := func(b *replica.Bounds) { b.PartKeysMax = 100 }
+	prove(t, setting{splitAt: []string{"m"}, bounds: smallParts}, func(st *cluster) {
+		h := st.node(1)
+		st.grant(7, 100)
+		h.write(attaches(7, "x", "y"))
+		for range 1000 {
+			h.put("z", "1")
+		}
+		st.Wait(2 * time.Second)
+		st.merge("m")
+		st.Until("the map to follow", 10*time.Second, func() bool { return len(h.Map().Shards) == 1 })
+		h.revoke(7)
+		h.expect("y", "")
+		if !st.leader(1).Replica(1).HasHistoryToCopy() {
+			st.Failf("the lease has ended only after the history was moved")
+		}
+		st.Until("one shard", 30*time.Second, st.mergedAll)
 		st.agree()
 	})
 }
