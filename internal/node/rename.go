@@ -89,11 +89,17 @@ func prepareRename(ctx context.Context, c Config) (Config, error) {
 	if c.Name == DefaultName {
 		return c, notOwner(c, desc.Name, "Start it with --name "+desc.Name)
 	}
-	self, err := checkNameFree(c)
+	self, alone, err := checkNameFree(c)
 	if err != nil {
 		return c, err
 	}
-	return c, refuseCopy(ctx, c, desc, self)
+	if err := refuseCopy(ctx, c, desc, self); err != nil || alone || self.Peer == c.AdvertisePeer {
+		return c, err
+	}
+	// The original of a copy may be stopped. With both running, one replica would vote twice.
+	return c, notOwner(c, desc.Name, "The cluster has that node at "+self.Peer+". If this is a "+
+		"copy of its directory, give the new node an empty one. To change both name and "+
+		"address, change one in each start")
 }
 
 // notOwner refuses to rename the owner of c's directory.
@@ -103,8 +109,9 @@ func notOwner(c Config, owner, reason string) error {
 }
 
 // checkNameFree refuses a name that the directory knows as that of another member. It returns
-// the directory's node, with the address at which the cluster has it.
-func checkNameFree(c Config) (self wire.Node, err error) {
+// the directory's node, with the address at which the cluster has it, and whether that is the
+// only member.
+func checkNameFree(c Config) (self wire.Node, alone bool, err error) {
 	err = readStopped(c.Dir, func(desc *description, e engine.Reader, _ shardLogs) error {
 		id, ok, err := member.LoadIdentity(e)
 		if err != nil {
@@ -117,7 +124,9 @@ func checkNameFree(c Config) (self wire.Node, err error) {
 		if err != nil && !errors.Is(err, errNoSystemShard) {
 			return err
 		}
-		for _, node := range nodesOf(&m, c.Cluster) {
+		nodes := nodesOf(&m, c.Cluster)
+		alone = len(nodes) == 1
+		for _, node := range nodes {
 			if node.ID == id.Node {
 				self = node
 			} else if node.Name == c.Name {
@@ -128,7 +137,7 @@ func checkNameFree(c Config) (self wire.Node, err error) {
 		}
 		return nil
 	})
-	return self, err
+	return self, alone, err
 }
 
 // renameWait is how long a start with a new name waits for the answers of other nodes.

@@ -148,7 +148,7 @@ func TestRenameSingleNode(t *testing.T) {
 	c.checkStopped()
 }
 
-// TestRenameRefusesWrongTurns: the directory of another member, and a copy of a running one's.
+// TestRenameRefusesWrongTurns: the directory of another member, and a copy of one.
 func TestRenameRefusesWrongTurns(t *testing.T) {
 	t.Parallel()
 	c := planCluster(t, 3, Cluster{}, Config{Durability: DurabilityOS})
@@ -180,6 +180,7 @@ func TestRenameRefusesWrongTurns(t *testing.T) {
 	if err := os.CopyFS(copied.Dir, os.DirFS(c.configs[2].Dir)); err != nil {
 		t.Fatal(err)
 	}
+	refused(t, copied, kv.ErrInvalid, "If this is a copy of its directory")
 	c.start(1)
 	c.start(2)
 	c.awaitAll()
@@ -196,7 +197,7 @@ func TestRenameRefusesWrongTurns(t *testing.T) {
 }
 
 // TestRenameToNameTakenMeanwhile: the directory does not know the member whose name the node
-// is started with. The node stops, and the cluster keeps its name and its address.
+// is started with. The node stops, and the cluster keeps its name.
 func TestRenameToNameTakenMeanwhile(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
@@ -206,8 +207,8 @@ func TestRenameToNameTakenMeanwhile(t *testing.T) {
 	c.stop(2)
 	c.awaitReady(c.join("n4"))
 	c.stop(3)
-	mixed := c.configs[3]
-	mixed.Dir = c.configs[2].Dir
+	mixed := c.configs[2]
+	mixed.Name = "n4"
 	n := c.startBeside(mixed)
 	const want = `belongs to the node "n3", not to "n4". That is another member`
 	if text := awaitFailure(t, n); !strings.Contains(text, want) {
