@@ -4,7 +4,6 @@ import (
 	"io/fs"
 	"math"
 	"os"
-	"path"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -46,44 +45,14 @@ func memoryMax(root fs.FS) int64 {
 		}
 	}
 	consider(machineMemory(root))
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup")
-	for line := range strings.Lines(string(groups)) {
-		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
-		controllers, group, ok := strings.Cut(rest, ":")
-		switch {
-		case !ok:
-		case controllers == "": // version 2
-			consider(groupMemory(root, "sys/fs/cgroup", group, "memory.max", "memory.high"))
-		case strings.Contains(","+controllers+",", ",memory,"):
-			consider(groupMemory(root, "sys/fs/cgroup/memory", group, "memory.limit_in_bytes"))
-		}
+	v2 := []string{"memory.max", "memory.high"}
+	for _, bytes := range groupLimits(root, "memory", "memory.limit_in_bytes", v2...) {
+		consider(bytes)
 	}
 	if least == math.MaxInt64 {
 		return 0
 	}
 	return least
-}
-
-// groupMemory returns the lowest limit of a group and its parents. In a container the
-// container's own group is often at the top, whatever its path is outside.
-func groupMemory(root fs.FS, mount, group string, files ...string) int64 {
-	least := int64(0)
-	for dir := path.Join("/", group); ; dir = path.Dir(dir) {
-		for _, file := range files {
-			text, err := fs.ReadFile(root, path.Join(mount, dir, file))
-			if err != nil {
-				continue
-			}
-			// "max" is not a number.
-			limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
-			if err == nil && (least == 0 || limit < least) {
-				least = limit
-			}
-		}
-		if dir == "/" {
-			return least
-		}
-	}
 }
 
 // machineMemory returns the memory of the machine, 0 if it is not known.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"io/fs"
 	"os"
 	"runtime"
 	"sync"
@@ -17,17 +18,13 @@ const (
 
 // addSpareThreads raises GOMAXPROCS on a small machine, unless the environment sets it.
 var addSpareThreads = sync.OnceFunc(func() {
-	now := runtime.GOMAXPROCS(0)
-	if n := threadsFor(now, runtime.NumCPU()); n != now && os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(n)
+	if cpus := runtime.NumCPU(); os.Getenv("GOMAXPROCS") == "" && needsSpares(os.DirFS("/"), cpus) {
+		runtime.GOMAXPROCS(cpus + spareThreads)
 	}
 })
 
-// threadsFor returns GOMAXPROCS for Go's default and a number of CPUs. A default below that comes
-// from a container's quota. More threads would use it up early, and then all would wait.
-func threadsFor(usual, cpus int) int {
-	if usual < cpus || cpus > smallCPUsMax {
-		return usual
-	}
-	return cpus + spareThreads
+// needsSpares reports whether spare threads help. They would use up a container's quota early,
+// and then all threads would wait.
+func needsSpares(root fs.FS, cpus int) bool {
+	return cpus <= smallCPUsMax && len(groupLimits(root, "cpu", "cpu.cfs_quota_us", "cpu.max")) == 0
 }
