@@ -23,7 +23,9 @@ type call struct {
 	// leaseShard is the shard for a lease request: for a client's, the system shard.
 	leaseShard kv.ShardID
 	// lease is the system shard's answer, while shards are asked for the lease's keys.
-	lease *wire.LeaseResponse
+	// leaseBytes is the size of those that have come.
+	lease      *wire.LeaseResponse
+	leaseBytes int
 	// retryAt is when the call is routed again, 0 if it is running.
 	retryAt wire.Instant
 	// coordinator runs a transaction over several shards.

@@ -69,6 +69,10 @@ func TestLeaseWithManyKeysIsListed(t *testing.T) {
 	if len(s.events) != 1 || !strings.HasSuffix(s.events[0], fmt.Sprintf("keys %q", keys)) {
 		t.Errorf("%q", s.events)
 	}
+	s.submit(attach(7, "b001", "b002", "b003", "b004", "b005"))
+	if s.submit(req); !strings.Contains(s.events[len(s.events)-1], "more than 40 bytes of keys") {
+		t.Errorf("beyond the bound: %q", s.events)
+	}
 }
 
 // A node of an earlier version answers with the first keys again and again.

@@ -19,7 +19,7 @@ func (cs *calls) leaseDone(now wire.Instant, sc *shardCall, resp *wire.LeaseResp
 	case resp == nil:
 		cs.finish(c, Reply{Err: fmt.Errorf("%w: an answer without a lease", kv.ErrUncertain)})
 	case c.lease == nil && c.req.LeaseKeys && len(resp.Shards) > 0:
-		c.lease = resp
+		c.lease, c.leaseBytes = resp, 0
 		for _, shard := range resp.Shards {
 			ask := &wire.Lease{Op: wire.LeaseKeys, ID: c.req.Lease.ID}
 			if s := cs.rpc.Shard(shard); s != nil {
@@ -34,6 +34,9 @@ func (cs *calls) leaseDone(now wire.Instant, sc *shardCall, resp *wire.LeaseResp
 	}
 }
 
+// leaseAnswersMax full answers of shards bound the keys of a lease that are listed.
+const leaseAnswersMax = 8
+
 // takeLeaseKeys takes a shard's answer with keys of a lease, and asks it for more if it has
 // any. After the last answer it finishes the call.
 func (cs *calls) takeLeaseKeys(now wire.Instant, sc *shardCall, resp *wire.LeaseResponse) {
@@ -41,6 +44,14 @@ func (cs *calls) takeLeaseKeys(now wire.Instant, sc *shardCall, resp *wire.Lease
 	if len(keys) > 0 && bytes.Compare(keys[0], ask.From) < 0 {
 		cs.finish(c, Reply{Err: kv.Because(kv.ErrTooLarge, "lease %d has more keys than a node "+
 			"with an earlier version of Miruvor can list", int64(ask.ID))})
+		return
+	}
+	for _, key := range keys {
+		c.leaseBytes += len(key)
+	}
+	if most := leaseAnswersMax * cs.cfg.Bounds.AnswerBytesMax; c.leaseBytes > most {
+		cs.finish(c, Reply{Err: kv.Because(kv.ErrTooLarge,
+			"lease %d has more than %d bytes of keys, too many to list", int64(ask.ID), most)})
 		return
 	}
 	all := &c.lease.Lease
