@@ -125,18 +125,23 @@ func (l *lessor) dropLate(now wire.Instant, e *revocation) {
 // turn it is.
 func (l *lessor) runRevocations(now wire.Instant, sys *replica.Replica) {
 	logged, mayDelete := sys.LeaseRecords().Batch(), true
-	l.queue.running = slices.DeleteFunc(l.queue.running, func(e *revocation) bool {
-		switch {
-		case e.step == stepRemove && e.batch <= logged:
-			l.finishRevocation(now, sys, e)
-			return true
-		case e.step == stepFound && mayDelete:
-			if mayDelete = l.queue.mayDelete(len(e.keys)); mayDelete {
-				l.enterStep(now, e, stepDelete)
-			}
+	var due []*revocation // their steps change the list
+	for _, e := range l.queue.running {
+		if e.step == stepFound || e.step == stepRemove && e.batch <= logged {
+			due = append(due, e)
 		}
-		return false
-	})
+	}
+	for _, e := range due {
+		switch {
+		case e.step == stepRemove:
+			l.queue.stop(e)
+			l.finishRevocation(now, sys, e)
+		case mayDelete && l.queue.mayDelete(len(e.keys)):
+			l.enterStep(now, e, stepDelete)
+		default:
+			mayDelete = false // later ones must not overtake it
+		}
+	}
 	// The record of a lease that begins no longer changes. It has the parents of shards that
 	// were split off since.
 	for _, e := range l.queue.start(now, logged) {
