@@ -251,8 +251,8 @@ func (m *Members) transfer(to placement.Replica) {
 	m.raft.TransferLeader(uint64(to.ID))
 }
 
-// Handover transfers the leadership to the voter with the longest log, before this node
-// stops. It reports whether there is a transfer to wait for.
+// Handover transfers the leadership to the best other voter, before this node stops.
+// It reports whether there is a transfer to wait for.
 func (m *Members) Handover(now wire.Instant) bool {
 	if !m.role.leader || m.state.desc.Voters() == 1 {
 		return false
@@ -260,18 +260,29 @@ func (m *Members) Handover(now wire.Instant) bool {
 	if m.transfers > 0 && m.raft.BasicStatus().LeadTransferee != 0 {
 		return true
 	}
-	var best placement.Replica
-	var match uint64
-	for _, rep := range m.state.desc.Replicas {
-		index := m.match(rep.ID)
-		if rep.ID != m.id && !rep.Learner && m.caughtUp(now, rep.ID) && index >= match {
-			best, match = rep, index
-		}
-	}
-	if best.ID != 0 {
+	best, ok := m.successor(now, func(placement.Replica) bool { return true })
+	if ok {
 		m.transfer(best)
 	}
-	return best.ID != 0
+	return ok
+}
+
+// successor returns the best leader among some of the other voters that have caught up: one that
+// has counted its keys, with the longest log.
+func (m *Members) successor(
+	now wire.Instant, among func(placement.Replica) bool,
+) (best placement.Replica, ok bool) {
+	for _, rep := range m.state.desc.Replicas {
+		if rep.ID == m.id || rep.Learner || !among(rep) || !m.caughtUp(now, rep.ID) {
+			continue
+		}
+		counts, bestCounts := m.backlogs[rep.ID].Counting, m.backlogs[best.ID].Counting
+		longer := m.match(rep.ID) >= m.match(best.ID)
+		if !ok || bestCounts && !counts || bestCounts == counts && longer {
+			best, ok = rep, true
+		}
+	}
+	return best, ok
 }
 
 // nodesOf lists the nodes of replicas for the log.

@@ -116,12 +116,11 @@ const leaveTimeout = wire.Instant(5 * time.Second)
 func (m *Members) leave(now wire.Instant) {
 	desc := &m.state.desc
 	self, ok := desc.Replica(m.id)
-	if ok && m.requested.to == 0 && m.isLeaving(&self) && m.isPlaced() {
-		for _, node := range desc.Nodes {
-			if to, _ := desc.On(node); m.caughtUp(now, to.ID) {
-				m.requested = transferRequest{node, now + leaveTimeout}
-				return
-			}
-		}
+	if !ok || m.requested.to != 0 || !m.isLeaving(&self) || !m.isPlaced() {
+		return
+	}
+	stays := func(rep placement.Replica) bool { return !m.isLeaving(&rep) }
+	if to, ok := m.successor(now, stays); ok {
+		m.requested = transferRequest{to.Node, now + leaveTimeout}
 	}
 }

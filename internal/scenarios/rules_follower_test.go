@@ -110,3 +110,22 @@ func TestFollowerThatCounts(t *testing.T) {
 		st.Until("it to lead", time.Second, func() bool { return st.leaderOf(1) == h })
 	})
 }
+
+// A leader that stops hands over to the follower that has counted its keys.
+func TestHandoverSparesFollowerThatCounts(t *testing.T) {
+	for i := range 2 {
+		prove(t, setting{}, func(st *cluster) {
+			l := st.leader(1)
+			counting, other := st.others(l)[i], st.others(l)[1-i]
+			st.Drop = func(m *sim.Message) bool {
+				if raft := m.RaftOf(1); raft != nil && m.From == counting.ID {
+					raft.Counting = raft.Msg.GetType() == raftpb.MsgHeartbeatResp
+				}
+				return false
+			}
+			st.Wait(time.Second)
+			l.Worker().Handover(l.Now())
+			st.Until("it to lead", time.Second, func() bool { return st.leaderOf(1) == other })
+		})
+	}
+}
