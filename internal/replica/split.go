@@ -284,15 +284,12 @@ func (s *Splits) advance(now wire.Instant, out *Output) {
 	}
 }
 
-// hasCopyingFollower reports whether a follower that answers is still copying. It could not
-// start its replica of the child, which might then have no majority.
+// hasCopyingFollower reports whether a voter that answers is still copying. It could not start
+// its replica of the child, which might then have no majority.
 func (s *Splits) hasCopyingFollower(now wire.Instant) bool {
-	for id, backlog := range s.backlogs {
-		if backlog.Copying && s.responsive(now, id) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.state.desc.Replicas, func(rep placement.Replica) bool {
+		return s.backlogs[rep.ID].Copying && !rep.Learner && s.responsive(now, rep.ID)
+	})
 }
 
 // apply begins the copying for a child.

@@ -73,10 +73,17 @@ func (r *Replica) CopyHistory(now wire.Instant, out *Output) bool {
 // HasHistoryToCopy reports whether CopyHistory has something to do.
 func (r *Replica) HasHistoryToCopy() bool { return r.taker.hasWork() || r.splits.hasWork() }
 
-// Work does a part of a long task: deleting a range, reading history for a watch, long
-// reads. It reports whether there was anything to do.
+// isCopyAwaited reports whether a committed entry or a lease waits for CopyHistory.
+func (r *Replica) isCopyAwaited() bool {
+	return r.HasHistoryToCopy() &&
+		(len(r.applying.messages) > 0 || r.role.movingLeases && len(r.leaseIndex.keys) > 0)
+}
+
+// Work does a part of a long task for which somebody waits: deleting a range, reading history
+// for a watch, long reads, and at times CopyHistory. It reports whether there was anything to do.
 func (r *Replica) Work(now wire.Instant, out *Output) bool {
-	worked := r.prepares.work(now, out)
+	worked := r.isCopyAwaited() && r.CopyHistory(now, out)
+	worked = r.prepares.work(now, out) || worked
 	worked = r.clearings.work() || worked
 	worked = r.queue.work(now, out) || worked
 	worked = r.feed.work(out) || worked
@@ -86,7 +93,7 @@ func (r *Replica) Work(now wire.Instant, out *Output) bool {
 // HasWork reports whether Work has something to do.
 func (r *Replica) HasWork() bool {
 	return len(r.reads.running) > 0 || r.prepares.hasWork() || r.clearings.hasWork() ||
-		r.queue.hasWork() || r.feed.hasWork()
+		r.queue.hasWork() || r.feed.hasWork() || r.isCopyAwaited()
 }
 
 // Busy reports whether the replica has work to do or requests to send, without further

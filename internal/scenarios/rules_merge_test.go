@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 )
@@ -95,7 +94,6 @@ func TestMergeKeepsCounts(t *testing.T) {
 
 // A lease ends while the history of a merged shard is still being moved.
 func TestLeaseEndsAmidMerge(t *testing.T) {
-	smallParts := func(b *replica.Bounds) { b.PartKeysMax = 100 }
 	prove(t, setting{splitAt: []string{"m"}, bounds: smallParts}, func(st *cluster) {
 		h := st.node(1)
 		st.grant(7, 100)
@@ -105,7 +103,7 @@ func TestLeaseEndsAmidMerge(t *testing.T) {
 		}
 		st.Wait(2 * time.Second)
 		st.merge("m")
-		st.Until("the map to follow", 10*time.Second, func() bool { return len(h.Map().Shards) == 1 })
+		st.Until("the new map", 10*time.Second, func() bool { return len(h.Map().Shards) == 1 })
 		h.revoke(7)
 		h.expect("y", "")
 		if !st.leader(1).Replica(1).HasHistoryToCopy() {

@@ -178,7 +178,6 @@ func TestSplitWaitsForFollowers(t *testing.T) {
 
 // History is copied at a steady pace, also while no request comes: here five entries in 4 ms.
 func TestHistoryIsCopiedAtAPace(t *testing.T) {
-	smallParts := func(b *replica.Bounds) { b.PartKeysMax = 100 }
 	prove(t, setting{bounds: smallParts}, func(st *cluster) {
 		l := st.leader(1)
 		for range 1000 {
@@ -195,6 +194,28 @@ func TestHistoryIsCopiedAtAPace(t *testing.T) {
 		}
 	})
 }
+
+// A follower that was down during a split copies at full speed: the new shard may need its vote.
+func TestLateFollowerCopiesAtOnce(t *testing.T) {
+	prove(t, setting{bounds: smallParts}, func(st *cluster) {
+		l := st.leader(1)
+		late := st.others(l)[0]
+		for range 2000 {
+			l.put("z", "1")
+		}
+		st.Wait(2 * time.Second)
+		late.Flush()
+		late.Kill()
+		st.split("m")
+		late.Start()
+		st.Until("its new replica", time.Second, func() bool { return late.Replica(2) != nil })
+		st.Wait(2 * time.Second) // it deletes what it has given up
+		st.agree()
+	})
+}
+
+// smallParts makes one entry of the history a part of the copying.
+func smallParts(b *replica.Bounds) { b.PartKeysMax = 100 }
 
 // isDivide reports whether an entry starts the new shard of a split (kind 15).
 func isDivide(e *raftpb.Entry) bool { return len(e.GetData()) > 0 && e.GetData()[0] == 15 }

@@ -151,8 +151,8 @@ func (s *schedule) copyAt(now wire.Instant) wire.Instant {
 	return max(s.copying.next, now+1)
 }
 
-// hasReads reports whether there are long reads to continue.
-func (s *schedule) hasReads() bool {
+// hasLongWork reports whether there is long work to continue: see replica.Replica.Work.
+func (s *schedule) hasLongWork() bool {
 	return slices.ContainsFunc(s.active, (*replica.Replica).HasWork)
 }
 
