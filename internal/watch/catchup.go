@@ -130,5 +130,14 @@ func (c *catchUp) take(after, upTo kv.Revision, events []kv.Event) {
 	h.answerProgress()
 }
 
-// compacted implements sink.
-func (c *catchUp) compacted(floor kv.Revision) { c.hub.endCompacted(c.watch, floor) }
+// compacted implements sink. A watch from a future revision is read from the present on, and may
+// need nothing that is compacted. It then begins again.
+func (c *catchUp) compacted(floor kv.Revision) {
+	h, w := c.hub, c.watch
+	if w.position()+1 < floor {
+		h.endCompacted(w, floor)
+		return
+	}
+	h.detach(w)
+	h.awaitRevision(w)
+}
