@@ -76,11 +76,11 @@ func (d *demoCommand) run(cmd *cobra.Command, _ []string) error {
 		// Nodes that start and stop together miss each other, and log it.
 		d.logging.least.Set(slog.LevelError)
 	}
-	addSpareThreads()
 	each, files := shareMemory(len(configs)), shareFiles(len(configs), logger)
 	relaxTimers()
 	for i := range configs {
 		configs[i].node.MemoryBytes, configs[i].node.FilesMax = each, files
+		configs[i].node.OnEngineWork = processThreads().noteWork
 	}
 	cluster, err := startDemo(configs)
 	if err != nil {

@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
+	"time"
 )
 
 func TestSpareThreads(t *testing.T) {
@@ -26,4 +29,28 @@ func TestSpareThreads(t *testing.T) {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
+}
+
+func TestSpareThreadsFollowTheEngine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var threads atomic.Int64
+		s := &spareThreads{cpus: 2, set: func(n int) { threads.Store(int64(n)) }}
+		for i, step := range []struct {
+			begins bool
+			then   time.Duration
+			want   int64
+		}{
+			{true, time.Millisecond, 4},
+			{true, time.Minute, 4},
+			{false, time.Minute, 4},
+			{false, spareThreadsLinger / 2, 4},
+			{true, time.Minute, 4},
+			{false, 2 * spareThreadsLinger, 2},
+		} {
+			s.noteWork(step.begins)
+			if time.Sleep(step.then); threads.Load() != step.want {
+				t.Errorf("step %d: %d threads", i, threads.Load())
+			}
+		}
+	})
 }

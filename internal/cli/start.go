@@ -118,7 +118,7 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 	if err != nil {
 		return err
 	}
-	addSpareThreads()
+	config.node.OnEngineWork = processThreads().noteWork
 	config.node.MemoryBytes = shareMemory(1)
 	config.node.FilesMax = shareFiles(1, logger)
 	relaxTimers()

@@ -36,6 +36,9 @@ type Options struct {
 	// OnFlush is called when a memtable was flushed, so that DurableGet may
 	// show more than before. It must not block nor call the engine.
 	OnFlush func()
+	// OnWork is called when a goroutine begins a flush or a compaction, and when it ends one. It
+	// must neither block nor call the engine.
+	OnWork func(begins bool)
 	// OnFailure is called once, with the first error after which the engine is
 	// unusable: a table that fails its checks (Damage), a failed flush or compaction
 	// (except a compaction without space, which is retried), or a failed sync. The

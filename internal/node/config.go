@@ -129,6 +129,8 @@ type Upkeep struct {
 	// FilesMax is how many files the node may have open, its connections included, 0 for
 	// any number.
 	FilesMax int
+	// OnEngineWork, if set, is the engine's Options.OnWork.
+	OnEngineWork func(begins bool)
 }
 
 const (

@@ -37,7 +37,7 @@ func (r *resources) openStorage() error {
 	opts := engine.Options{
 		FS:     r.slowDisk.watchEngine(r.dir.fs, r.log),
 		Logger: r.log, OnFlush: r.truncateLogs, OnFailure: r.engineFailed,
-		MemtableBytes: r.cfg.hooks.memtableBytes,
+		OnWork: r.cfg.OnEngineWork, MemtableBytes: r.cfg.hooks.memtableBytes,
 	}
 	engineMemory(r.cfg.MemoryBytes, part, &opts)
 	opts.TablesMax = tablesMax(r.cfg.FilesMax)

@@ -17,6 +17,7 @@ type events struct {
 	durable *durable
 	borders borders
 	onFlush func()
+	onWork  func(begins bool)
 	// onFailure is called with the first failure only.
 	onFailure func(error)
 	// closing means that failures come from closing.
@@ -42,11 +43,14 @@ type counts struct {
 func newEvents(opts *Options, d *durable) *events {
 	ev := &events{
 		log: opts.Logger, notices: newNotices(opts.Logger),
-		durable: d, onFlush: opts.OnFlush, onFailure: opts.OnFailure,
+		durable: d, onFlush: opts.OnFlush, onWork: opts.OnWork, onFailure: opts.OnFailure,
 		broken: newFailure(), stuck: newFailure(), retries: newRetries(),
 	}
 	if ev.onFlush == nil {
 		ev.onFlush = func() {}
+	}
+	if ev.onWork == nil {
+		ev.onWork = func(bool) {}
 	}
 	if ev.onFailure == nil {
 		ev.onFailure = func(error) {}
@@ -86,16 +90,20 @@ func (e *events) listener() *pebble.EventListener {
 				"free_percent_below", info.PercentThreshold)
 		},
 		FlushBegin: func(pebble.FlushInfo) {
+			e.onWork(true)
 			e.durable.flushBegins()
 			e.borders.flushBegins()
 		},
 		FlushEnd: func(info pebble.FlushInfo) {
+			e.onWork(false)
 			e.durable.flushEnds()
 			e.flushFailed.Store(&info.Err)
 			e.log.Debug("storage engine flushed", "bytes", info.InputBytes, "took", info.Duration)
 			e.onFlush()
 		},
+		CompactionBegin: func(pebble.CompactionInfo) { e.onWork(true) },
 		CompactionEnd: func(info pebble.CompactionInfo) {
+			e.onWork(false)
 			if info.Err == nil {
 				e.retries.succeeded()
 			}

@@ -78,6 +78,25 @@ func TestOnFlush(t *testing.T) {
 	}
 }
 
+func TestOnWork(t *testing.T) {
+	var begun, ended atomic.Int64
+	e := mustOpen(t, Options{FS: vfs.NewMem(), OnWork: func(begins bool) {
+		if begins {
+			begun.Add(1)
+		} else {
+			ended.Add(1)
+		}
+	}})
+	fill(t, e, 2, 10, []byte("v"))
+	noError(t, e.Flush())
+	flushes := begun.Load()
+	noError(t, e.db.Compact(t.Context(), align(everything.Start), align(everything.End), false))
+	noError(t, e.Close())
+	if flushes == 0 || begun.Load() == flushes || begun.Load() != ended.Load() {
+		t.Errorf("%d flushes; %d have begun, %d ended", flushes, begun.Load(), ended.Load())
+	}
+}
+
 func TestEvents(t *testing.T) {
 	var out bytes.Buffer
 	var told []error
