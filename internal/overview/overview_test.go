@@ -129,6 +129,11 @@ func TestAdviceWithoutMajority(t *testing.T) {
 	a[0].Status.Nodes[0].Connected, a[0].Status.Nodes[1].Connected = false, false
 	a[0].Status.Ready, a[0].Status.Shards = false, nil
 	want(a, "no node that answers has reached a leader", "Start the nodes that are down")
+
+	a[0].Status.Nodes = a[0].Status.Nodes[1:] // one of two is lost
+	if advice := overview.Merge(a).Advice; !strings.Contains(advice[1], "the other node") {
+		t.Errorf("with one of two nodes: %q", advice)
+	}
 }
 
 func TestTrafficIsOfAllReplicas(t *testing.T) {

@@ -210,7 +210,11 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 	case n.LostIn > 0:
 		t.tell("%s is down%s; other nodes take over its copies in %v", n.Name, reason,
 			roughly(n.LostIn))
-		t.advise("Start it. If it stays away, there is nothing to do but to remove it.")
+		t.advise("Start it. If it is gone for good, remove it with miruvor node remove.")
+	case len(t.Nodes) == 2 && !t.Serves: // the other node alone can't give it a new copy
+		t.tell("%s is down%s", n.Name, reason)
+		t.advise("Start it with its data directory. If that is lost, go on with the other " +
+			"node: see miruvor recover --help.")
 	default:
 		t.tell("%s is down%s", n.Name, reason)
 		t.advise("Start it. If it runs, look at its log, and at the network between " +
