@@ -45,7 +45,8 @@ func newShardMerge() *cobra.Command {
 		Use:   "merge KEY",
 		Short: "Merge the shard that begins at a key into the one before it",
 		Long: `Merge the shard that begins at KEY into the one before it. Clients and watches go on
-meanwhile. It begins once all copies of both shards are well, and waits for a node that is down.`,
+meanwhile. If no shard begins at KEY, nothing changes. A merge waits while a node with a copy of
+the first shard is down. It can't be called off, and goes on if the command times out.`,
 		Example: "  miruvor shard merge /registry/events/ --wait",
 	})
 }
@@ -82,7 +83,7 @@ func (b *borderChange) run(cmd *cobra.Command, args []string) error {
 // awaitChange asks for the change until it is made, or refused for good.
 func (b *borderChange) awaitChange(cmd *cobra.Command, key []byte) (id kv.ShardID, err error) {
 	var refusal error
-	err = b.await(cmd, b.endpoints, "the "+cmd.Name()+" is not finished",
+	err = b.await(cmd, b.endpoints, "waits for the "+cmd.Name(),
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			switch id, refusal = b.change(client, ctx, key); {
 			case errors.Is(refusal, kv.ErrUncertain), errors.Is(refusal, httpclient.ErrUnreachable):

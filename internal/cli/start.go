@@ -15,9 +15,9 @@ import (
 	"github.com/miruvor/miruvor/internal/node"
 )
 
-const startText = `Start a node. Without --initial-cluster it is a cluster of one node. With it, the
-node is a member of a larger cluster, which begins to serve once all its members have
-started.
+const startText = `Start a node. With --join it joins a cluster that runs. With
+--initial-cluster it is a member of a new one, which begins to serve once all its members
+have started. With neither it is a cluster of one node.
 
 Each flag can also be set by the environment variable in brackets, or by a line of FILE,
 such as "peer: 10.0.0.1:2380", which is YAML. A flag wins over the environment, and the

@@ -130,9 +130,9 @@ func checkNameFree(c Config) (self wire.Node, alone bool, err error) {
 			if node.ID == id.Node {
 				self = node
 			} else if node.Name == c.Name {
-				return notOwner(c, desc.Name, "That is another member: give it its own "+
-					"directory. If the name is free by now, start "+desc.Name+" once more as it "+
-					"was, so that it learns that")
+				return notOwner(c, desc.Name, "That is another member: give "+c.Name+
+					" its own directory. If that name has become free, first start this "+
+					"directory once more as "+desc.Name)
 			}
 		}
 		return nil

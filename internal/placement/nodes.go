@@ -184,8 +184,8 @@ func (m *Map) Find(name, peer string) (*Node, error) {
 		case n.Name == "" || name == "":
 			return n, nil
 		default:
-			return nil, kv.Because(kv.ErrNodeExists, "the address %s is that of node %s", peer,
-				n.Name)
+			return nil, kv.Because(kv.ErrNodeExists, "the address %s is that of node %s; to "+
+				"rename that one, start it with its data directory", peer, n.Name)
 		}
 	}
 	return nil, nil
