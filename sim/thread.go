@@ -155,7 +155,9 @@ func (t *thread) carryOut(eff *worker.Effects) {
 	}
 	for _, given := range eff.Given {
 		to := n.threadOf(given.Taker)
-		to.post(input{call: func(wire.Instant) { to.worker.OfferCounts(given) }})
+		n.whenRunning(n.c.between(0, 20*time.Millisecond), func() { // often after the keys
+			to.post(input{call: func(wire.Instant) { to.worker.OfferCounts(given) }})
+		})
 	}
 	if eff.Allocated > 0 {
 		t.spread(eff.Allocated)
