@@ -34,8 +34,8 @@ func buildRelease(t *testing.T, commit string) string {
 }
 
 // TestRollingUpgrade restarts the nodes of an earlier release with this program, one after
-// the other and under load, the first one also back again. Then the cluster does what that
-// release could not: it splits a shard, and gets a fourth node.
+// the other and under load, the first one also back again. Then the cluster splits a shard,
+// and gets a fourth node. Later releases than the first take part in the split.
 func TestRollingUpgrade(t *testing.T) {
 	if *upgradeFrom == "" {
 		t.Skip("compiles an earlier release, so it needs -upgrade-from; .ci/run gives that")
@@ -49,8 +49,8 @@ func TestRollingUpgrade(t *testing.T) {
 				r.restartAs(0, "")
 				r.restartAs(1, "")
 				_, err := r.c.processes[0].client.SplitShard(t.Context(), []byte("b~"))
-				if err == nil {
-					t.Error("a shard is split while a node has the earlier release")
+				if first := *upgradeFrom == "26596b8"; first == (err == nil) {
+					t.Errorf("a split while a node has the earlier release: %v", err)
 				}
 				r.restartAs(2, "")
 				r.grow(shards)
