@@ -52,6 +52,9 @@ func (n *network) send(from *node, by sender, to kv.NodeID, m wire.Message) {
 		return
 	}
 	peer := c.nodes[to]
+	if peer == nil {
+		return // the sender's map has a node that nobody has started yet
+	}
 	data := wire.AppendMessage(make([]byte, 0, m.SizeHint()), &m)
 	n.checkFaithful(&m, data)
 	l := link{from.id, to}
