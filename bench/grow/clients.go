@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// writers put, read and transact, each with keys of its own. One more client reads pages.
+	// writers put and read keys of their own. One more client transacts, and one reads pages.
 	writers = 4
 	// pause is between two requests of a client, so that the processors have time left.
 	pause = 5 * time.Millisecond

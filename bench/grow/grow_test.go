@@ -10,9 +10,6 @@ import (
 
 // TestSmall goes through all steps with few keys. No request may fail.
 func TestSmall(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes most of a minute")
-	}
 	out, dir := t.TempDir(), filepath.Join(t.TempDir(), "data")
 	err := grow(t.Context(), []string{"--keys", "2000", "--rest", "300ms", "--dir", dir, "--out", out})
 	if err != nil {

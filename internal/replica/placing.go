@@ -114,9 +114,7 @@ const leaveTimeout = wire.Instant(5 * time.Second)
 // leave transfers the leadership if this node should no longer have a replica: the next
 // leader removes it.
 func (m *Members) leave(now wire.Instant) {
-	desc := &m.state.desc
-	self, ok := desc.Replica(m.id)
-	if !ok || m.requested.to != 0 || !m.isLeaving(&self) || !m.isPlaced() {
+	if _, listed := m.state.desc.Replica(m.id); !listed || m.requested.to != 0 || !m.isOutgoing() {
 		return
 	}
 	stays := func(rep placement.Replica) bool { return !m.isLeaving(&rep) }

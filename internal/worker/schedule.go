@@ -54,9 +54,9 @@ const (
 	// sweepsLoaded parts, and more only to keep up with the writes.
 	loadedInputs = 20
 	sweepsLoaded = 2
-	// copyPartsMax parts of history are copied in each copyInterval, and take about a quarter
-	// of it. A worker that copied without a pause would keep the node's other goroutines from
-	// the processors, and requests would take hundreds of milliseconds.
+	// copyPartsMax parts of history are copied in each copyInterval. A worker that copied
+	// without a pause would keep the node's other goroutines from the processors, and requests
+	// would take hundreds of milliseconds.
 	copyPartsMax = 5
 	copyInterval = wire.Instant(4 * time.Millisecond)
 )
