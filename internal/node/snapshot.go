@@ -60,8 +60,8 @@ func (d *snapshotSender) stream(t *thread, s replica.Stream) {
 
 var errUnwanted = errors.New("this node no longer leads the shard, or the copy was called off")
 
-// awaitUnwanted returns errUnwanted once a snapshot would be refused at its end, and nil once
-// ctx ends.
+// awaitUnwanted returns an error once a snapshot would be refused at its end, or the log that is
+// kept for it has no room. It returns nil once ctx ends.
 func awaitUnwanted(ctx context.Context, t *thread, h *wire.SnapshotHeader) error {
 	check := time.NewTicker(time.Second)
 	defer check.Stop()
@@ -71,10 +71,17 @@ func awaitUnwanted(ctx context.Context, t *thread, h *wire.SnapshotHeader) error
 			return nil
 		case <-check.C:
 		}
-		wanted := false
-		ask := func(_ wire.Instant, w *worker.Worker) { wanted = w.Snapshots().IsWanted(h) }
-		if t.call(ctx, ask) && !wanted {
+		wanted, keptBytes := false, int64(0)
+		ask := func(_ wire.Instant, w *worker.Worker) {
+			wanted, keptBytes = w.Snapshots().IsWanted(h), w.Snapshots().KeptBytes(h.Shard)
+		}
+		switch {
+		case !t.call(ctx, ask):
+		case !wanted:
 			return errUnwanted
+		case !t.node.space.hasRoomForLog(keptBytes):
+			return fmt.Errorf("the writes since it began take %d MiB of log, too much for this "+
+				"disk: raise snapshot-rate, or write less until the copy is made", keptBytes>>20)
 		}
 	}
 }

@@ -128,6 +128,13 @@ func (m *measurement) full() bool {
 	return m.quotaBytes > 0 && m.usedBytes > m.quotaBytes || m.freeBytes < m.reserveBytes
 }
 
+// hasRoomForLog reports whether the log that is kept for a snapshot may grow further. It may take
+// a third of the room that there was, since it may double while the receiver catches up.
+func (s *space) hasRoomForLog(keptBytes int64) bool {
+	m := s.last.Load()
+	return m == nil || m.totalBytes == 0 || keptBytes <= max(m.freeBytes-m.reserveBytes, 0)/2
+}
+
 // reason returns why writes are refused, with advice.
 func (m *measurement) reason() string {
 	switch {

@@ -35,6 +35,9 @@ func (s *Snapshots) arrived(to kv.ReplicaID, index uint64) {
 // followerBytesMax returns how much log is kept for any follower that responds.
 func (s *Snapshots) followerBytesMax() int64 { return catchUpFactor * s.cfg.Bounds.LogKeepBytes }
 
+// KeptBytes returns how much more log there is than any follower gets.
+func (s *Snapshots) KeptBytes() int64 { return max(s.cfg.Log.Bytes()-s.followerBytesMax(), 0) }
+
 // checkReceivers stops keeping the log for the receivers that have caught up, or never will.
 func (s *Snapshots) checkReceivers() {
 	for _, rep := range s.state.desc.Replicas {

@@ -185,6 +185,14 @@ func (s *Snapshots) IsWanted(h *wire.SnapshotHeader) bool {
 	return r != nil && r.Snapshots().IsWanted(h)
 }
 
+// KeptBytes returns how much log of a shard is kept for the receivers of snapshots.
+func (s *Snapshots) KeptBytes(shard kv.ShardID) int64 {
+	if r := s.replicas.byShard[shard]; r != nil {
+		return r.Snapshots().KeptBytes()
+	}
+	return 0
+}
+
 // awaitsSplit reports whether a shard without data here will come from a split on this
 // node, or is split off but not open yet. Until then this node must take no snapshot of
 // it, which would overlap the parent's keys. It must also wait for the parent, if that
