@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -23,6 +24,31 @@ func (c *mapChanges) merge() {
 	c.probe.struck(FaultMerge)
 	n.note("merge", next.Version(), uint64(s.ID))
 	c.trace.sayf("%v asks for the merge of %v into the shard before it", n.id, s.ID)
+	n.ask(&next)
+	if c.chance(0.3) {
+		// Most merges take some milliseconds, and those that wait for a node take seconds.
+		within := time.Millisecond << (3 + c.rng.IntN(10))
+		c.after(c.between(0, within), func() { c.callOffMerge(n, s.Range.Start) })
+	}
+}
+
+// callOffMerge has a node call off the merge at a key, if its map still plans one.
+func (c *mapChanges) callOffMerge(n *node, at []byte) {
+	if !n.serves() || c.healed {
+		return
+	}
+	s := n.shards.Map().Locate(at)
+	if s.Merge == nil || s.Merge.CalledOff {
+		return
+	}
+	next, err := n.shards.Map().RequestBorder(s.Range.Start)
+	if err != nil {
+		c.failf("%v: call off the merge of %v: %v", n.id, s.ID, err)
+		return
+	}
+	c.probe.struck(FaultMergeCalledOff)
+	n.note("call off", next.Version(), uint64(s.ID))
+	c.trace.sayf("%v calls off the merge of %v", n.id, s.ID)
 	n.ask(&next)
 }
 

@@ -300,6 +300,7 @@ const (
 	FaultSplit
 	FaultGrowth
 	FaultMerge
+	FaultMergeCalledOff
 	FaultJoin
 	FaultLose
 	FaultStream
@@ -315,7 +316,7 @@ var faultNames = [faultKinds]string{
 	"partition", "stall",
 	"held writes", "forgotten promise", "deposal", "fault at a step", "voter crash", "torn write",
 	"crash amid a write", "cut at first", "stopped clock", "old shard map", "moved replica",
-	"split shard", "grown shard", "merged shard",
+	"split shard", "grown shard", "merged shard", "merge called off",
 	"joining or leaving", "lost node",
 	"broken snapshot",
 	"dropped message",

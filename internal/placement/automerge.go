@@ -44,16 +44,15 @@ func (p *Planner) Merge(m *Map, r *Reports) (Map, *Shrinkage) {
 // RequestBorder returns the map with a border at a key that no automatic merge removes: it plans
 // a split, or marks a border that is there or planned. It returns m itself if nothing is to do.
 //
-// A planned merge can't be taken back, since the shard may have given its keys already. So a
-// border that is about to go is kv.ErrConflict.
+// A merge that is planned there is called off. The border goes all the same if the shard has
+// given its keys already.
 func (m *Map) RequestBorder(at []byte) (Map, error) {
 	next := m.next()
 	s := next.Locate(at)
 	begins, planned := bytes.Equal(s.Range.Start, at), s.Split != nil && bytes.Equal(s.Split.At, at)
 	switch {
-	case begins && s.Merge != nil:
-		return Map{}, kv.Because(kv.ErrConflict, "shard %d is being merged; try again later",
-			uint32(s.ID))
+	case begins && s.Merge != nil && !s.Merge.CalledOff:
+		s.callOffMerge()
 	case begins && s.Grown:
 		s.Grown = false
 	case planned && s.Split.Grown:

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -82,7 +81,14 @@ func TestRequestedBorderStays(t *testing.T) {
 	}
 	w.m = made
 	merging, _ := w.planner.Merge(&w.m, NewReports(w.measured([]int64{4, 4})))
-	if _, err := merging.RequestBorder(grown.At); !errors.Is(err, kv.ErrConflict) {
-		t.Errorf("a border that is about to go: %v", err)
+	calledOff := request(&merging)
+	s := calledOff.Locate(grown.At)
+	if s.Merge.Number != merging.Version() || request(calledOff).Version() != calledOff.Version() {
+		t.Errorf("the merge is called off as %+v", s.Merge)
+	}
+	w.m = calledOff.RetryMerge(s.ID)
+	_, shrunk := w.planner.Merge(&w.m, NewReports(w.measured([]int64{4, 4})))
+	if shrunk != nil || w.m.PlansMerge() {
+		t.Errorf("after it was called off: merge %+v of %+v", shrunk, w.m.Shards)
 	}
 }

@@ -14,6 +14,9 @@ type Merge struct {
 	// Number distinguishes this attempt from earlier ones. It is the version of the map
 	// that planned it.
 	Number uint64
+	// CalledOff asks the shard to give the merge up. Its log decides whether that is in time:
+	// the merge stays in the map until it is given up or finished.
+	CalledOff bool `json:",omitempty"`
 }
 
 // Merged is a former shard that has given its keys to another one.
@@ -159,10 +162,20 @@ func (m *Map) copiedBytes(s *Shard, r *Reports) int64 {
 	return r.sizeOf(s)
 }
 
-// RetryMerge returns the map that plans a shard's merge again, after it was aborted.
+// callOffMerge asks the shard to give its planned merge up, and keeps it from automatic merges.
+func (s *Shard) callOffMerge() {
+	s.Merge, s.Grown = &Merge{Into: s.Merge.Into, Number: s.Merge.Number, CalledOff: true}, false
+}
+
+// RetryMerge returns the map after a shard's merge was aborted. It plans the merge again,
+// unless that is called off: then the shard stays, on the nodes that it was to be merged on.
 func (m *Map) RetryMerge(shard kv.ShardID) Map {
 	next := m.next()
 	s := next.Shard(shard)
+	if s.Merge.CalledOff {
+		s.Nodes, s.Merge = m.NodesOf(s), nil
+		return next
+	}
 	s.Merge = &Merge{Into: s.Merge.Into, Number: next.Version()}
 	return next
 }

@@ -74,10 +74,31 @@ func (v *Giver) advance(now wire.Instant, out *Output) {
 	switch d := &v.state.desc; {
 	case d.HasGiven():
 		v.ask(wire.MergeTake, out)
+	case v.isCalledOff():
+		v.callOff(now, out)
 	case d.Merge == nil || d.Merge.Number != v.planned.Number:
 		v.begin(now, out)
 	default:
 		v.give(now, out)
+	}
+}
+
+// isCalledOff reports whether the map calls the merge off, or this leader has proposed to
+// abort it: a node of an earlier version drops the request from the map that it changes.
+func (v *Giver) isCalledOff() bool {
+	last := v.term.proposed
+	return v.planned.CalledOff || last.step == mergeGiveUp && last.number == v.planned.Number
+}
+
+// callOff aborts the merge, unless the entry that gives the keys is proposed already.
+func (v *Giver) callOff(now wire.Instant, out *Output) {
+	if v.role.pause == frozen {
+		return
+	}
+	v.propose(now, mergeRecord{step: mergeGiveUp})
+	if v.role.pause == draining {
+		v.role.pause = notPaused
+		v.queue.evaluate(out)
 	}
 }
 

@@ -137,3 +137,84 @@ func TestOldSplitPlanAfterMerge(t *testing.T) {
 		st.agree()
 	})
 }
+
+// callOffMerge calls off the merge at a key, which the first node's map must plan.
+func (st *cluster) callOffMerge(at string) {
+	next, err := st.node(1).Map().RequestBorder([]byte(at))
+	st.must(err)
+	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
+}
+
+// mergesNothing reports whether the first node knows of no merge, in its map or its replicas.
+func (st *cluster) mergesNothing() bool {
+	h := st.node(1)
+	return !h.Map().PlansMerge() && !h.Replica(1).Descriptor().IsFixed() &&
+		!h.Replica(2).Descriptor().IsFixed()
+}
+
+// A merge that waits for a node is called off. It is not made when the node is back, but a
+// later one is.
+func TestMergeIsCalledOff(t *testing.T) {
+	prove(t, setting{splitAt: []string{"m"}}, func(st *cluster) {
+		last := st.node(3)
+		st.Wait(2 * time.Second)
+		last.Crash()
+		st.Wait(2 * time.Second)
+		st.merge("m")
+		st.Wait(time.Second)
+		st.callOffMerge("m")
+		st.Until("the merge to end", 2*time.Second, st.mergesNothing)
+		last.Start()
+		st.Wait(8 * time.Second)
+		if shards := st.node(1).Map().Shards; len(shards) != 2 {
+			st.Failf("the shards are %+v", shards)
+		}
+		st.merge("m")
+		st.Until("one shard", 30*time.Second, st.mergedAll)
+		st.agree()
+	})
+}
+
+// A merge is called off while the shard admits no transactions, and waits for the lock of one.
+// It admits them again.
+func TestMergeIsCalledOffWhileDraining(t *testing.T) {
+	prove(t, setting{splitAt: []string{"m"}}, func(st *cluster) {
+		h := st.node(3)
+		st.Wait(2 * time.Second)
+		st.Hold = asks(h, st.leader(1), func(q *wire.Request) bool { return q.Prepare != nil })
+		o := h.ask(puts("b", "1", "y", "1"))
+		st.Settle()
+		st.merge("m")
+		st.Until("the merge to begin", time.Second, func() bool {
+			return st.leader(2).Replica(2).Descriptor().IsFixed()
+		})
+		st.callOffMerge("m")
+		st.Until("the merge to end", 2*time.Second, st.mergesNothing)
+		st.Hold = nil
+		st.await(o)
+		h.put("z", "1")
+		st.agree()
+	})
+}
+
+// A merge is called off when the keys are given, and the other shard has not taken them yet.
+// That is too late.
+func TestMergeIsCalledOffTooLate(t *testing.T) {
+	prove(t, setting{splitAt: []string{"m"}}, func(st *cluster) {
+		st.node(1).put("z", "1")
+		st.Wait(2 * time.Second)
+		st.Hold = asks(st.leader(2), st.leader(1), func(q *wire.Request) bool {
+			return q.Merge != nil && q.Merge.Step == wire.MergeTake
+		})
+		st.merge("m")
+		st.Until("the keys to be given", 10*time.Second, func() bool {
+			return st.leader(2).Replica(2).Descriptor().HasGiven()
+		})
+		st.callOffMerge("m")
+		st.Wait(2 * time.Second)
+		st.Hold = nil
+		st.Until("one shard", 30*time.Second, st.mergedAll)
+		st.node(1).expect("z", "1")
+		st.agree()
+	})
+}
