@@ -142,10 +142,15 @@ func incomplete(shard kv.ShardID) string {
 
 // bounds returns the first key and the end of a shard as text.
 func bounds(id kv.ShardID, r kv.Range) (from, to string) {
-	from, to = "first key", "last key"
 	if id == kv.SystemShard {
 		return "(system)", "-"
 	}
+	return keyBounds(r)
+}
+
+// keyBounds returns the bounds of a range of keys, short enough for a table.
+func keyBounds(r kv.Range) (from, to string) {
+	from, to = "first key", "last key"
 	if len(r.Start) > 0 {
 		from = shortened(printable(r.Start), shownKeyMax)
 	}

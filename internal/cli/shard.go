@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -47,5 +48,10 @@ func shardLines(j overview.Shards) []string {
 		listed[i] = &j.Shards[i]
 	}
 	_ = printShardTable(&text, listed) // a strings.Builder takes everything
+	for _, gap := range overview.Gaps(j.Shards) {
+		from, to := keyBounds(gap)
+		fmt.Fprintf(&text, "! no node that answers has the keys from %s to %s: their shard is "+
+			"new, or its nodes are down\n", from, to)
+	}
 	return strings.Split(strings.TrimSpace(text.String()), "\n")
 }

@@ -176,8 +176,8 @@ type ShardPlan struct {
 	// shard's leader alone.
 	MergesInto ShardID `json:"merges_into,omitempty"`
 	// Nodes are the nodes that should have a replica, and without a leader also those that still
-	// vote. It is filled by all but the leader, and not by nodes of earlier versions. It must not
-	// be changed.
+	// vote. The leader fills it only if one of them has no replica, and nodes of earlier
+	// versions never do. It must not be changed.
 	Nodes []NodeID `json:"nodes,omitempty"`
 }
 

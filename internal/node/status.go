@@ -49,12 +49,12 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	return st, ctx.Err()
 }
 
-// tellNodes adds the map's nodes to the shards that have no leader's list of replicas.
+// tellNodes adds the map's nodes to the shards, unless a leader's list of replicas has them all.
 func tellNodes(m *placement.Map, shards []kv.ShardStatus) {
 	byID := m.ByID()
 	for i := range shards {
 		s := &shards[i]
-		if s.Replicas != nil || byID[s.ID] == nil {
+		if byID[s.ID] == nil || s.Replicas != nil && areAllOn(s.Replicas, byID[s.ID].Nodes) {
 			continue
 		}
 		voters := s.Nodes
@@ -65,6 +65,13 @@ func tellNodes(m *placement.Map, shards []kv.ShardStatus) {
 			}
 		}
 	}
+}
+
+// areAllOn reports whether each of the nodes has one of the replicas.
+func areAllOn(replicas []kv.ReplicaStatus, nodes []kv.NodeID) bool {
+	return !slices.ContainsFunc(nodes, func(id kv.NodeID) bool {
+		return !slices.ContainsFunc(replicas, func(r kv.ReplicaStatus) bool { return r.Node == id })
+	})
 }
 
 func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {

@@ -1,13 +1,11 @@
 package overview
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -195,41 +193,6 @@ func mergeBackups(a, b *kv.BackupStatus) *kv.BackupStatus {
 	return &merged
 }
 
-// remaining returns what a leaving node still waits for.
-func (t *View) remaining(leaving kv.NodeID) string {
-	if text := t.CopiesOn(leaving); text != "" {
-		return text
-	}
-	return "it has no shards any more, and is about to go"
-}
-
-// CopiesOn names the shards of a node that others have to take over, "" if there are
-// none.
-func (t *View) CopiesOn(leaving kv.NodeID) string {
-	var held []kv.ShardID
-	var heirs []string
-	for _, s := range t.Shards {
-		if !slices.ContainsFunc(s.Replicas, func(r Replica) bool { return r.Node == leaving }) {
-			continue
-		}
-		held = append(held, s.ID)
-		for _, r := range s.Replicas {
-			if r.Learner && r.Node != leaving && !slices.Contains(heirs, r.NodeName) {
-				heirs = append(heirs, r.NodeName)
-			}
-		}
-	}
-	switch {
-	case len(held) == 0:
-		return ""
-	case len(heirs) == 0:
-		return "it still has " + nameShards(held)
-	}
-	slices.Sort(heirs)
-	return "it still has " + nameShards(held) + "; copies are being made on " +
-		strings.Join(heirs, ", ")
-}
-
 // count adds a shard to the node's numbers.
 func (n *Node) count(s *Shard) {
 	if n.ID == s.Leader {
@@ -331,17 +294,29 @@ func mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard {
 	best := map[kv.ShardID]kv.ShardStatus{}
 	commit := map[kv.ShardID]uint64{}
 	reads := map[kv.ShardID]int64{} // followers serve some
+	// A follower may have applied a split or a merge before its leader.
+	furthest := map[kv.ShardID]kv.ShardStatus{}
 	for _, v := range answers {
 		for _, s := range v.Status.Shards {
 			if known, ok := best[s.ID]; !ok || tellsMore(&s, &known) {
 				best[s.ID] = s
 			}
+			if known, ok := furthest[s.ID]; !ok || s.Applied > known.Applied {
+				furthest[s.ID] = s
+			}
 			commit[s.ID] = max(commit[s.ID], s.Commit)
 			reads[s.ID] += s.Traffic.Reads
 		}
 	}
+	var told []kv.ShardStatus
+	for id, s := range best {
+		if later := furthest[id]; later.Applied > s.Applied {
+			s.Start, s.End = later.Start, later.End
+		}
+		told = append(told, s)
+	}
 	var shards []Shard
-	for _, s := range best {
+	for _, s := range withoutOverlaps(told) {
 		shard := Shard{LeaderName: names[s.Leader]}
 		shard.Replicas = replicasOf(answers, &s, commit[s.ID], names)
 		s.Replicas, s.Traffic.Reads = nil, reads[s.ID]
@@ -416,22 +391,7 @@ func (t *View) HasLeadersList(s *Shard) bool {
 }
 
 // hasAllKeys reports whether the shards together have every key.
-func (t *View) hasAllKeys() bool {
-	shards := slices.DeleteFunc(slices.Clone(t.Shards), func(s Shard) bool {
-		return s.ID == kv.SystemShard
-	})
-	slices.SortFunc(shards, func(a, b Shard) int {
-		return bytes.Compare(a.ShardStatus.Start, b.ShardStatus.Start)
-	})
-	var end []byte
-	for i, s := range shards {
-		if i > 0 && end == nil || !bytes.Equal(s.ShardStatus.Start, end) {
-			return false
-		}
-		end = s.ShardStatus.End
-	}
-	return len(shards) > 0 && end == nil
-}
+func (t *View) hasAllKeys() bool { return len(Gaps(t.Shards)) == 0 }
 
 // Node returns a node, nil if there is none with this ID.
 func (t *View) Node(id kv.NodeID) *Node {

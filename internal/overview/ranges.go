@@ -1,0 +1,91 @@
+package overview
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Keys returns the range of the shard. It means nothing for the system shard.
+func (s *Shard) Keys() kv.Range {
+	return kv.Range{Start: s.ShardStatus.Start, End: s.ShardStatus.End}
+}
+
+// Locate returns the shard that has a key, nil if no node tells of it.
+func (t *View) Locate(key []byte) *Shard {
+	i := slices.IndexFunc(t.Shards, func(s Shard) bool {
+		return s.ID != kv.SystemShard && s.Keys().Contains(key)
+	})
+	if i < 0 {
+		return nil
+	}
+	return &t.Shards[i]
+}
+
+// Around returns the shard that has a key and the one that ends there, if nodes tell of them.
+func (t *View) Around(key []byte) []Shard {
+	return slices.DeleteFunc(slices.Clone(t.Shards), func(s Shard) bool {
+		keys := s.Keys()
+		return s.ID == kv.SystemShard || !keys.Contains(key) && !bytes.Equal(keys.End, key)
+	})
+}
+
+// Gaps returns the ranges that are in none of the shards, ascending. The shards must not overlap.
+func Gaps(shards []Shard) []kv.Range {
+	var ranges, gaps []kv.Range
+	for i := range shards {
+		if shards[i].ID != kv.SystemShard {
+			ranges = append(ranges, shards[i].Keys())
+		}
+	}
+	slices.SortFunc(ranges, func(a, b kv.Range) int { return bytes.Compare(a.Start, b.Start) })
+	var end []byte
+	for _, r := range ranges {
+		if !bytes.Equal(r.Start, end) {
+			gaps = append(gaps, kv.Range{Start: end, End: r.Start})
+		}
+		end = r.End
+	}
+	if len(ranges) == 0 || end != nil {
+		gaps = append(gaps, kv.Range{Start: end})
+	}
+	return gaps
+}
+
+// withoutOverlaps returns shards of which no two have the same key, in any order. Nodes learn
+// of a split or a merge at different times: some may still tell of a shard that was merged, or
+// of the keys that a shard had before a split.
+func withoutOverlaps(shards []kv.ShardStatus) []kv.ShardStatus {
+	// Of two shards that begin at a key, the later one has the higher ID.
+	slices.SortFunc(shards, func(a, b kv.ShardStatus) int {
+		return cmp.Or(bytes.Compare(a.Start, b.Start), cmp.Compare(b.ID, a.ID))
+	})
+	var system, kept []kv.ShardStatus
+	for _, s := range shards {
+		if s.ID == kv.SystemShard {
+			system = append(system, s)
+			continue
+		}
+		if len(kept) > 0 {
+			last := &kept[len(kept)-1]
+			switch {
+			case last.End != nil && bytes.Compare(last.End, s.Start) <= 0:
+			case missedSplit(last, &s):
+				last.End = s.Start
+			default:
+				continue // it was merged
+			}
+		}
+		kept = append(kept, s)
+	}
+	return append(system, kept...)
+}
+
+// missedSplit reports whether a status has keys of the next shard because it is from before a
+// split: it is not a leader's, and the leader of the next shard knows of no merge.
+func missedSplit(s, next *kv.ShardStatus) bool {
+	return s.Replicas == nil && next.Replicas != nil && next.MergesInto == 0 &&
+		!bytes.Equal(s.Start, next.Start)
+}

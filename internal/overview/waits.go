@@ -1,0 +1,86 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// remaining returns what a leaving node still waits for.
+func (t *View) remaining(leaving kv.NodeID) string {
+	if text := t.CopiesOn(leaving); text != "" {
+		return text
+	}
+	const empty = "it has no shards any more"
+	for _, s := range t.Shards {
+		if s.MergesInto != 0 {
+			text := fmt.Sprintf("%s, but stays until shard %d is merged", empty, uint32(s.ID))
+			return t.WithAbsent(text, leaving, t.Around(s.ShardStatus.Start)...)
+		}
+	}
+	// No node tells of a split, or of a merge that waits only for the last copies.
+	if absent := t.Absent(leaving, t.Shards...); absent != "" {
+		return empty + ", and goes once all have a leader and none is split or merged; " + absent
+	}
+	return empty + ", and is about to go"
+}
+
+// CopiesOn names the shards of a node that others have to take over, and their other nodes
+// that do not answer. It is "" if there are no such shards.
+func (t *View) CopiesOn(leaving kv.NodeID) string {
+	var held []Shard
+	var ids []kv.ShardID
+	var heirs []string
+	for _, s := range t.Shards {
+		if !s.IsOn(leaving) {
+			continue
+		}
+		held, ids = append(held, s), append(ids, s.ID)
+		for _, r := range s.Replicas {
+			if r.Learner && !r.Silent && r.Node != leaving && !slices.Contains(heirs, r.NodeName) {
+				heirs = append(heirs, r.NodeName)
+			}
+		}
+	}
+	if len(held) == 0 {
+		return ""
+	}
+	text := "it still has " + nameShards(ids)
+	if len(heirs) > 0 {
+		slices.Sort(heirs)
+		text += "; copies are being made on " + strings.Join(heirs, ", ")
+	}
+	return t.WithAbsent(text, leaving, held...)
+}
+
+// IsOn reports whether the shard has a replica on a node, which may be incomplete.
+func (s *Shard) IsOn(node kv.NodeID) bool {
+	return slices.ContainsFunc(s.Replicas, func(r Replica) bool { return r.Node == node })
+}
+
+// Absent names the nodes that do not answer, and have or should have a replica of one of the
+// shards: "n3 is down". It leaves out the node but, and is "" if there are none.
+func (t *View) Absent(but kv.NodeID, shards ...Shard) string {
+	var facts []string
+	for _, n := range t.Nodes {
+		needs := func(s Shard) bool { return s.IsOn(n.ID) || slices.Contains(s.Nodes, n.ID) }
+		switch {
+		case n.ID == but || n.State != StateUnreachable || !slices.ContainsFunc(shards, needs):
+		case n.Condition == StateDown:
+			facts = append(facts, n.Name+" is down")
+		default:
+			facts = append(facts, n.Name+" does not answer")
+		}
+	}
+	return strings.Join(facts, ", ")
+}
+
+// WithAbsent returns text, followed by what Absent says.
+func (t *View) WithAbsent(text string, but kv.NodeID, shards ...Shard) string {
+	if absent := t.Absent(but, shards...); absent != "" {
+		return text + "; " + absent
+	}
+	return text
+}

@@ -1,0 +1,39 @@
+package overview_test
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/overview"
+)
+
+// n2 is leaving while n3 is down.
+func TestLeavingNamesNodeThatIsDown(t *testing.T) {
+	type replicas = []kv.ReplicaStatus
+	for want, shard := range map[string]kv.ShardStatus{
+		"it still has shard 1; n3 is down": {
+			Replicas: replicas{{Node: 1}, {Node: 2}, {Node: 3, Learner: true}},
+		},
+		"it still has shard 1; copies are being made on n1; n3 is down": {
+			Replicas:  replicas{{Node: 1, Learner: true}, {Node: 2}},
+			ShardPlan: kv.ShardPlan{Nodes: []kv.NodeID{1, 3}},
+		},
+		"it still has shard 1": {Replicas: replicas{{Node: 1}, {Node: 2}}},
+		"it has no shards any more, but stays until shard 1 is merged; n3 is down": {
+			Replicas: replicas{{Node: 1}, {Node: 3}}, ShardPlan: kv.ShardPlan{MergesInto: 2},
+		},
+	} {
+		answers := threeNodes()
+		answers[2] = overview.Answer{Node: 3, Err: errors.New("no answer")}
+		for i := range answers[:2] {
+			st := &answers[i].Status
+			st.Nodes[1].Leaving, st.Nodes[2].Connected, st.Shards = true, false, nil
+		}
+		shard.ID, shard.Leader = 1, 1
+		answers[0].Status.Shards = []kv.ShardStatus{shard}
+		if view := overview.Merge(answers); view.Node(2).Reason != want {
+			t.Errorf("%q, want %q", view.Node(2).Reason, want)
+		}
+	}
+}
