@@ -189,10 +189,13 @@ func TestMergeIsCalledOffWhileDraining(t *testing.T) {
 			return st.leader(2).Replica(2).Descriptor().IsFixed()
 		})
 		st.callOffMerge("m")
+		put := h.ask(puts("z", "1"))
+		// Soon another node leads, which would admit it anyway.
+		st.Until("a put", 200*time.Millisecond, func() bool { return put.reply != nil })
+		st.must(put.reply.Err)
 		st.Until("the merge to end", 2*time.Second, st.mergesNothing)
 		st.Hold = nil
 		st.await(o)
-		h.put("z", "1")
 		st.agree()
 	})
 }
