@@ -27,12 +27,14 @@ type NodeAdmin interface {
 	// MoveNode tells the cluster another address of a node.
 	MoveNode(ctx context.Context, id NodeID, peer string) error
 	// SplitShard splits a shard at a key, and returns the new one once it serves. If a
-	// shard begins there already, it is no longer merged automatically; if its merge is
-	// planned, that is ErrConflict. After ErrTimeout the split may still happen.
+	// shard begins there already, it is no longer merged automatically. If its merge is
+	// planned, that is called off; ErrConflict says that it was too late. After ErrTimeout
+	// the split may still happen.
 	SplitShard(ctx context.Context, at []byte) (ShardID, error)
 	// MergeShard merges the shard that begins at a key into the one before it, and returns
 	// the latter once it has the keys. If no shard begins there, nothing changes. The first
-	// shard can't be merged (ErrInvalid). After ErrTimeout the merge may still happen.
+	// shard can't be merged (ErrInvalid). It is ErrInvalid too if SplitShard calls the merge
+	// off meanwhile. After ErrTimeout the merge may still happen.
 	MergeShard(ctx context.Context, at []byte) (ShardID, error)
 	// MoveShard moves a replica of a shard to another node, and returns at once: the
 	// old replica is deleted when the new one is complete. Status shows the progress. If

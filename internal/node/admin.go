@@ -168,6 +168,9 @@ func (a *clusterAdmin) changeMap(
 			a.shards.Offer(replaced)
 			return nil
 		}
+		if errors.Is(err, kv.ErrNotReady) {
+			return a.explainNotReady(err)
+		}
 		if !errors.Is(err, kv.ErrConflict) {
 			return err
 		}

@@ -11,6 +11,11 @@ import (
 
 // MergeShard implements kv.NodeAdmin.
 func (a *clusterAdmin) MergeShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+	id, err := a.mergeShard(ctx, at)
+	return id, a.explainWait(err, a.nodesAround(at))
+}
+
+func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardID, error) {
 	if len(at) == 0 {
 		return 0, kv.Invalid("the first shard can't be merged into another one")
 	}
@@ -18,7 +23,8 @@ func (a *clusterAdmin) MergeShard(ctx context.Context, at []byte) (kv.ShardID, e
 		return 0, err
 	}
 	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		if s := m.Locate(at); !bytes.Equal(s.Range.Start, at) || s.Merge != nil {
+		if s := m.Locate(at); !bytes.Equal(s.Range.Start, at) ||
+			s.Merge != nil && !s.Merge.CalledOff {
 			return *m, nil
 		}
 		return m.PlanMerge(at)
@@ -29,14 +35,41 @@ func (a *clusterAdmin) MergeShard(ctx context.Context, at []byte) (kv.ShardID, e
 	ticker := time.NewTicker(splitPollPause)
 	defer ticker.Stop()
 	for {
-		if s := a.shards.Map().Locate(at); !bytes.Equal(s.Range.Start, at) {
+		switch s := a.shards.Map().Locate(at); {
+		case !bytes.Equal(s.Range.Start, at):
 			return s.ID, nil
+		case s.Merge == nil: // not ErrConflict, after which callers would plan it again
+			return 0, kv.Invalid("the merge is called off: shard %d begins at %q",
+				uint32(s.ID), at)
 		}
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
 			return 0, kv.Because(kv.ErrTimeout, "the shard is not merged yet; that goes on once "+
 				"all copies of both shards are well, see miruvor shard list")
+		}
+	}
+}
+
+// awaitCalledOff waits until a shard has given up the merge that is called off. It returns
+// kv.ErrConflict if the shard was merged all the same.
+func (a *clusterAdmin) awaitCalledOff(ctx context.Context, shard kv.ShardID) error {
+	ticker := time.NewTicker(splitPollPause)
+	defer ticker.Stop()
+	for {
+		switch s := a.shards.Map().Shard(shard); {
+		case s == nil:
+			return kv.Because(kv.ErrConflict, "it is too late to call off the merge of shard %d, "+
+				"which has given its keys: they have to be split off anew; try again later",
+				uint32(shard))
+		case s.Merge == nil:
+			return nil
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return kv.Because(kv.ErrTimeout, "the merge of shard %d is not called off yet; that "+
+				"goes on once the shard has a leader, unless it has given its keys", uint32(shard))
 		}
 	}
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -23,6 +24,13 @@ func (a *clusterAdmin) MoveShard(
 		}, reports)
 		return next, err
 	})
+	if s := a.shards.Map().Shard(move.Shard); s != nil {
+		// A copy can be moved off a node that is down.
+		staying := slices.DeleteFunc(slices.Clone(s.Nodes), func(id kv.NodeID) bool {
+			return id == move.From
+		})
+		err = a.explainWait(err, staying)
+	}
 	return warning, err
 }
 
@@ -31,6 +39,11 @@ const splitPollPause = 5 * time.Millisecond
 
 // SplitShard implements kv.NodeAdmin.
 func (a *clusterAdmin) SplitShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+	id, err := a.splitShard(ctx, at)
+	return id, a.explainWait(err, a.nodesAround(at))
+}
+
+func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardID, error) {
 	if err := a.cfg.Limits.CheckRange(&kv.RangeRequest{Range: kv.PointRange(at)}); err != nil {
 		return 0, err
 	}
@@ -38,11 +51,19 @@ func (a *clusterAdmin) SplitShard(ctx context.Context, at []byte) (kv.ShardID, e
 	if err := a.node.refreshMap(ctx); err != nil {
 		return 0, err
 	}
+	var merging kv.ShardID // the shard whose merge is called off, 0 for none
 	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		merging = 0
+		if s := m.Locate(at); s.Merge != nil && bytes.Equal(s.Range.Start, at) {
+			merging = s.ID
+		}
 		return m.RequestBorder(at)
 	})
 	if err != nil {
 		return 0, err
+	}
+	if merging != 0 {
+		return merging, a.awaitCalledOff(ctx, merging)
 	}
 	ticker := time.NewTicker(splitPollPause)
 	defer ticker.Stop()
