@@ -63,10 +63,13 @@ func newTransit(m *Map, r *Reports) transit {
 
 // staysRoomy reports whether a node may get a copy that the shard could do without. Nodes may
 // share a disk, so it must not become critical even with all copies that are moving.
-func (p *plan) staysRoomy(to kv.NodeID, s *Shard) bool {
+func (p *plan) staysRoomy(to kv.NodeID, s *Shard) bool { return p.staysRoomyBesides(to, s, 0) }
+
+// staysRoomyBesides is staysRoomy if more bytes are about to move.
+func (p *plan) staysRoomyBesides(to kv.NodeID, s *Shard, more int64) bool {
 	size := p.reports.sizeOf(s)
 	return p.reports.fill(to, size) <= fillMax &&
-		p.reports.fill(to, size+p.transit.coming) <= fillCritical
+		p.reports.fill(to, size+p.transit.coming+more) <= fillCritical
 }
 
 // isCritical reports whether a node is nearly full, even once it has freed what it can.

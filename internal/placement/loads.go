@@ -27,6 +27,8 @@ type loads struct {
 type shardLoad struct {
 	epoch       uint64
 	writes, all float64
+	// latestWrites are the writes in the last reports.
+	latestWrites float64
 	// usedAt is when it last had too much load for a merge.
 	usedAt wire.Instant
 }
@@ -61,6 +63,7 @@ func (l *loads) look(now wire.Instant, m *Map, r *Reports, busy int64) {
 		if known.epoch != s.Epoch {
 			known.epoch, known.writes, known.all = s.Epoch, 0, 0
 		}
+		known.latestWrites = float64(traffic.Writes)
 		known.writes += part * (float64(traffic.Writes) - known.writes)
 		known.all += part * (float64(traffic.Load()) - known.all)
 		if float64(traffic.Load()) >= l.busy/(2*mergePart) {
@@ -74,6 +77,9 @@ func (l *loads) look(now wire.Instant, m *Map, r *Reports, busy int64) {
 // writes and all return a part of a shard's load, as a multiple of a busy one's.
 func (l *loads) writes(s *Shard) float64 { return l.relative(l.of(s).writes) }
 func (l *loads) all(s *Shard) float64    { return l.relative(l.of(s).all) }
+
+// latestWrites is writes by the last reports alone.
+func (l *loads) latestWrites(s *Shard) float64 { return l.relative(l.of(s).latestWrites) }
 
 func (l *loads) of(s *Shard) shardLoad {
 	if known := l.shards[s.ID]; known != nil && known.epoch == s.Epoch {

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"time"
 
@@ -30,6 +31,7 @@ type Planner struct {
 	hand    handMoves
 	loads   loads
 	clients clientNodes
+	past    pastMoves
 }
 
 // Move is a change of the nodes of one shard. From is 0 if the shard gets an additional
@@ -48,6 +50,7 @@ type Move struct {
 // waiting starts again. It also starts again unless most nodes with copies are reachable.
 func (p *Planner) Look(now wire.Instant, m *Map, r *Reports) {
 	p.loads.look(now, m, r, p.SplitLoad)
+	p.past.look(now, m, r)
 	p.clients = p.clients.look(now, m, r)
 	late := now-p.looked > wire.Instant(p.ReplaceAfter/2)
 	if p.absent == nil || late || !r.isMajority(m, func(n kv.NodeID) bool { return r.reached[n] }) {
@@ -150,6 +153,7 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 	}
 	next.followTakers()
 	p.hand.plan(&next.Map, next.moves)
+	p.past.note(now, next.moves)
 	return next.Map, next.moves
 }
 
@@ -169,7 +173,7 @@ type plan struct {
 
 // count computes the shares of the nodes, and the nodes that can take more.
 func (p *plan) count() {
-	p.shares = copyShares(&p.Map, p.reports, &p.planner.loads)
+	p.shares = copyShares(&p.Map, p.reports, p.planner.loads.writes)
 	p.moved, p.transit = map[kv.ShardID]bool{}, newTransit(&p.Map, p.reports)
 	incoming := map[kv.NodeID]int{}
 	p.all(func(s *Shard) {
@@ -214,42 +218,71 @@ func (p *plan) addCopies() {
 	})
 }
 
-// spread moves copies to other zones, and from fuller or busier nodes to others. It moves
-// a leader's copy only if no other can move, and no shard that an operator has moved.
+// spread moves copies to other zones, from fuller nodes to others, and then from busier ones. It
+// moves a leader's copy only if no other can move, and no shard that an operator has moved.
 func (p *plan) spread(now wire.Instant) {
 	if !p.reports.areMeasured() {
 		return
 	}
-	visit := func(s *Shard) {
-		if !p.planner.hand.stays(now, s.ID) {
-			p.spreadShard(s)
+	shards := p.busiestFirst()
+	// visit reports whether all copies are where the map wants them afterwards.
+	visit := func(shards iter.Seq2[int, *Shard]) bool {
+		for _, s := range shards {
+			if !p.planner.hand.stays(now, s.ID) {
+				p.spreadShard(s)
+			}
 		}
+		return !p.reports.AreMoving(&p.Map)
 	}
-	p.all(visit)
+	if !visit(slices.All(shards)) {
+		return
+	}
 	// Zones and small disks may keep some nodes far from the average, and all others on one side
-	// of it. Moves among those come last, because most copies then move only once.
-	if !p.reports.AreMoving(&p.Map) {
-		p.shares.anyPair = true
-		p.all(visit)
+	// of it. Moves among those come later, because most copies then move only once.
+	p.shares.anyPair = true
+	if !visit(slices.All(shards)) || p.shares.total.load == 0 {
+		return
+	}
+	// Load decides which copy evens the sizes, not whether one does: it would move when the load
+	// ends.
+	p.shares.anyLoad = true
+	if visit(slices.Backward(shards)) {
+		p.spreadLoad(now, shards)
 	}
 }
 
-// spreadShard moves one copy of a shard, if that helps. The system shard has no weight, so it
-// moves only to other zones.
+// busiestFirst returns all shards, sorted by their writes.
+func (p *plan) busiestFirst() []*Shard {
+	var busy, quiet []*Shard
+	p.all(func(s *Shard) {
+		if p.shares.hasLoad(s.ID) {
+			busy = append(busy, s)
+		} else {
+			quiet = append(quiet, s)
+		}
+	})
+	slices.SortStableFunc(busy, func(a, b *Shard) int {
+		return cmp.Compare(p.shares.shards[b.ID].load, p.shares.shards[a.ID].load)
+	})
+	return append(busy, quiet...)
+}
+
+// spreadShard moves one copy of a shard, if that helps zones or sizes. The system shard has no
+// weight, so it moves only to other zones.
 func (p *plan) spreadShard(s *Shard) {
 	for _, from := range slices.Backward(s.Nodes) {
 		if len(p.targets) == 0 {
 			return
 		}
 		before := p.sharing(s, from)
-		may := before > 0 || p.shares.hasLoad(s.ID) || p.shares.evens(s.ID, from, p.targets[0])
+		may := before > 0 || p.shares.evensSize(s.ID, from, p.targets[0])
 		if p.moved[s.ID] || !may || !p.reports.isSettled(s) || p.awaitsMerge(s) {
 			continue
 		}
 		p.move(s, from, func(to kv.NodeID) bool {
 			after := p.sharingWithout(s, to, from)
-			helps := after < before || after == before && p.shares.evens(s.ID, from, to)
-			return helps && p.staysRoomy(to, s)
+			evens := p.shares.evensSize(s.ID, from, to) && p.shares.sparesLoad(s.ID, from, to)
+			return (after < before || after == before && evens) && p.staysRoomy(to, s)
 		})
 	}
 }

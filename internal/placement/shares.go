@@ -4,9 +4,9 @@ import "github.com/miruvor/miruvor/internal/kv"
 
 // shares has what each node carries of all copies, or of all leaders.
 //
-// A shard moves only if that reduces the sum of the squares of all shares, sizes and
-// loads together. So the moves come to an end. A busy shard may go to a node that stores
-// more, which then gives up others.
+// A leader moves only if that reduces the sum of the squares of all shares, sizes and loads
+// together. A copy moves if that reduces the sum for the sizes; once none does, if it reduces the
+// sum for the loads and leaves the sizes balanced (loadMoves). So the moves come to an end.
 type shares struct {
 	nodes  map[kv.NodeID]weight
 	shards map[kv.ShardID]weight
@@ -14,8 +14,12 @@ type shares struct {
 	// slack is by how much more than a shard's weight the shares of two nodes must differ
 	// before the shard moves.
 	slack weight
-	// anyPair allows moves between two nodes on the same side of the average.
-	anyPair bool
+	// noise is the part of a node's load that is no reason to move a copy. It is 0 until the
+	// cluster is at rest, so what was nearly worth a move does not become so by chance.
+	noise float64
+	// anyPair allows moves between two nodes on the same side of the average, and anyLoad
+	// those that make the loads less even.
+	anyPair, anyLoad bool
 }
 
 // weight is a size and a load, in the same unit.
@@ -32,6 +36,8 @@ const (
 	// varies more.
 	slackPart     = 20
 	loadSlackPart = 4
+	// The noise is a quarter of that slack.
+	noisePart = 4
 	// A copy of a shard that is busy with writes counts as much as busyBytes, and the
 	// leader of a busy shard as much as busyLeaders idle ones.
 	busyBytes   = 8 << 30
@@ -40,7 +46,7 @@ const (
 
 // copyShares returns the shares of copies: their bytes, and the writes that each has to
 // apply. It ignores the system shard, which is small.
-func copyShares(m *Map, r *Reports, l *loads) shares {
+func copyShares(m *Map, r *Reports, writes func(*Shard) float64) shares {
 	s := shares{nodes: map[kv.NodeID]weight{}, shards: map[kv.ShardID]weight{}}
 	for _, n := range m.Nodes {
 		if n.State == NodeMember && r.answered[n.ID] != nil {
@@ -51,7 +57,7 @@ func copyShares(m *Map, r *Reports, l *loads) shares {
 	for i := range m.Shards {
 		shard := &m.Shards[i]
 		size := r.bytes[shard.ID]
-		s.add(shard.ID, shard.Nodes, weight{float64(size + copyBytes), busyBytes * l.writes(shard)})
+		s.add(shard.ID, shard.Nodes, weight{float64(size + copyBytes), busyBytes * writes(shard)})
 		stored += size * int64(len(shard.Nodes))
 	}
 	count := float64(max(1, len(s.nodes)))
@@ -107,16 +113,38 @@ func (s *shares) best(shard *Shard, given map[kv.NodeID]bool) kv.NodeID {
 	return best
 }
 
-// evens reports whether a copy should move: there is a gain, and it goes from a node above
-// the average to one below, unless anyPair is set.
-func (s *shares) evens(shard kv.ShardID, from, to kv.NodeID) bool {
-	more, less, count := s.nodes[from], s.nodes[to], float64(len(s.nodes))
-	if s.anyPair { // not for load alone, or two nodes would swap copies whenever that changes
-		return more.size-less.size > s.shards[shard].size && s.gain(shard, from, to) > 0
-	}
-	bySize := more.size*count > s.total.size && less.size*count < s.total.size
-	byLoad := more.load*count > s.total.load && less.load*count < s.total.load
-	return (bySize || byLoad && s.hasLoad(shard)) && s.gain(shard, from, to) > 0
+// evensSize reports whether a copy should move for its size: the nodes differ by a margin more
+// than that, and it goes from one above the average to one below, unless anyPair is set.
+func (s *shares) evensSize(shard kv.ShardID, from, to kv.NodeID) bool {
+	more, less, count := s.nodes[from].size, s.nodes[to].size, float64(len(s.nodes))
+	size := s.shards[shard].size
+	return size > 0 && more-less-size > s.sizeMargin(shard) &&
+		(s.anyPair || more*count > s.total.size && less*count < s.total.size)
+}
+
+func (s *shares) sizeMargin(shard kv.ShardID) float64 {
+	return max(s.shards[shard].size/2, s.slack.size)
+}
+
+// sparesLoad reports whether a move leaves the loads as even as they are, or anyLoad is set.
+func (s *shares) sparesLoad(shard kv.ShardID, from, to kv.NodeID) bool {
+	return s.anyLoad || !s.hasLoad(shard) ||
+		s.nodes[from].load-s.nodes[to].load >= s.shards[shard].load
+}
+
+// evensLoad reports whether a copy should move for its load: the nodes differ by a margin more
+// than that, and it goes from one above the average to one below. The larger the copy, the more
+// load it takes.
+func (s *shares) evensLoad(shard kv.ShardID, from, to kv.NodeID) bool {
+	more, less := s.nodes[from].load-s.noise, s.nodes[to].load+s.noise
+	w, count := s.shards[shard], float64(len(s.nodes))
+	return more*count > s.total.load && less*count < s.total.load &&
+		w.load*(more-less-w.load-max(w.load/2, s.slack.load)) > w.size*w.size
+}
+
+// isQuieter reports whether a shard has at most half the load of another.
+func (s *shares) isQuieter(shard, than kv.ShardID) bool {
+	return s.shards[shard].load <= s.shards[than].load/2
 }
 
 func (s *shares) hasLoad(shard kv.ShardID) bool { return s.shards[shard].load > 0 }
