@@ -179,16 +179,11 @@ func difference(a, b engine.Reader, s placement.Shard) string {
 }
 
 // runWhileGrowing runs until done. Each shard beyond those that there were gives it more time:
-// the planner splits one at a time, and balances after each. If any load counts, it also balances
-// while its averages over a minute fade.
+// the planner splits one at a time, and balances after each.
 func (c *finalChecks) runWhileGrowing(what string, done func() bool) {
-	limit := 20 * time.Second
-	if c.cfg.Sizes.Busy > 0 {
-		limit += time.Minute
-	}
 	for most := 0; most < len(c.shards.Shards); {
 		most = len(c.shards.Shards)
-		c.runUntil(what, limit, func() bool {
+		c.runUntil(what, 20*time.Second, func() bool {
 			return done() || len(c.shards.Shards) > most
 		})
 	}
