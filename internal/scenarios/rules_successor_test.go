@@ -1,0 +1,140 @@
+package scenarios
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/worker"
+	"github.com/miruvor/miruvor/sim"
+)
+
+// assign stores a map that has shard 1 on some nodes.
+func (st *cluster) assign(nodes ...*node) {
+	l := st.leader(1)
+	next := *l.Map()
+	next.System.Epoch++
+	next.Shards = slices.Clone(next.Shards)
+	next.Shard(1).Nodes = nil
+	for _, h := range nodes {
+		next.Shard(1).Nodes = append(next.Shard(1).Nodes, h.ID)
+	}
+	st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
+}
+
+// claimBacklog makes the replicas of shard 1 on some nodes tell their leader of a backlog, until
+// Drop is reset. It returns once the leader has heard of it.
+func (st *cluster) claimBacklog(backlog wire.Backlog, nodes ...*node) {
+	heard := map[kv.NodeID]bool{}
+	st.Drop = func(m *sim.Message) bool {
+		raft := m.RaftOf(1)
+		if raft != nil && raft.Msg.GetType() == raftpb.MsgHeartbeatResp &&
+			slices.Contains(nodes, st.node(m.From)) {
+			raft.Backlog, heard[m.From] = backlog, true
+		}
+		return false
+	}
+	st.Until("answers to heartbeats", time.Second, func() bool { return len(heard) == len(nodes) })
+	st.Wait(tick)
+}
+
+// mustKeepLeading fails if a node does not lead shard 1 all the time for a while.
+func (st *cluster) mustKeepLeading(l *node, d time.Duration) {
+	for range d / tick {
+		if st.Wait(tick); st.leaderOf(1) != l {
+			st.Failf("%v no longer leads", l.ID)
+		}
+	}
+}
+
+// awaitNextLeader waits until another node than l leads shard 1, which must be want.
+func (st *cluster) awaitNextLeader(l, want *node) {
+	st.Until("another leader", 4*time.Second, func() bool {
+		return st.leaderOf(1) != nil && st.leaderOf(1) != l
+	})
+	if next := st.leader(1); next != want {
+		st.Failf("%v leads, not %v", next.ID, want.ID)
+	}
+}
+
+// A leader that leaves its shard chooses the voter that has counted its keys, although the map
+// prefers the other one.
+func TestLeavingLeaderSparesFollowerThatCounts(t *testing.T) {
+	for i := range 2 {
+		prove(t, setting{}, func(st *cluster) {
+			l := st.leader(1)
+			counting, other := st.others(l)[i], st.others(l)[1-i]
+			st.Wait(2 * time.Second) // the nodes tell each other that they can change the map
+			st.claimBacklog(wire.Backlog{Counting: true}, counting)
+			st.assign(counting, other)
+			st.awaitNextLeader(l, other)
+			st.Until("its removal", 10*time.Second, func() bool { return l.Replica(1) == nil })
+		})
+	}
+}
+
+// If all other voters count their keys, a leader that leaves its shard goes on until one is done.
+func TestLeavingLeaderWaitsForCounts(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(1)
+		slow, fast := st.others(l)[0], st.others(l)[1]
+		st.Wait(2 * time.Second) // the nodes tell each other that they can change the map
+		st.claimBacklog(wire.Backlog{Counting: true}, slow, fast)
+		st.assign(slow, fast)
+		st.mustKeepLeading(l, 10*time.Second)
+		st.claimBacklog(wire.Backlog{Counting: true}, slow)
+		st.awaitNextLeader(l, fast)
+	})
+}
+
+// A leader that stops can't wait: it hands over to a voter that counts, if no other can lead.
+func TestHandoverToLastFollowerThatCounts(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(1)
+		counting, down := st.others(l)[0], st.others(l)[1]
+		down.Crash()
+		st.Wait(2 * time.Second)
+		st.claimBacklog(wire.Backlog{Counting: true}, counting)
+		l.Worker().Handover(l.Now())
+		st.awaitNextLeader(l, counting)
+	})
+}
+
+// A leader that leaves its shard does not choose a voter that leaves too. That one can't be
+// removed yet, because the voter that stays is down.
+func TestLeavingLeaderSparesLeavingFollower(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(1)
+		leaving, staying := st.others(l)[0], st.others(l)[1]
+		st.Wait(2 * time.Second) // the nodes tell each other that they can change the map
+		staying.Crash()
+		st.Wait(2 * time.Second)
+		st.assign(staying)
+		st.mustKeepLeading(l, 10*time.Second)
+		if _, ok := l.Replica(1).Descriptor().On(leaving.ID); !ok {
+			st.Failf("%v is removed already", leaving.ID)
+		}
+		staying.Start()
+		st.awaitNextLeader(l, staying)
+	})
+}
+
+// A leader whose copy moves to another node goes on until the new copy votes.
+func TestLeavingLeaderWaitsForNewCopy(t *testing.T) {
+	prove(t, setting{nodes: 4}, func(st *cluster) {
+		l, fresh := st.leader(1), st.node(4)
+		st.Wait(2 * time.Second) // the nodes tell each other that they can change the map
+		st.HoldSnapshots = true
+		st.assign(append([]*node{fresh}, st.others(l, fresh)...)...)
+		st.AwaitSnapshot()
+		st.mustKeepLeading(l, 3*time.Second)
+		st.HoldSnapshots = false
+		st.Deliver(st.Snapshots[0])
+		st.Until("its removal", 10*time.Second, func() bool { return l.Replica(1) == nil })
+		st.CompareReplicas()
+	})
+}
