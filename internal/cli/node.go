@@ -64,7 +64,7 @@ func linkState(n *kv.NodeStatus) string {
 	switch {
 	case n.Leaving:
 		return "leaving"
-	case !n.Connected && n.Joining && n.Client == "":
+	case isNotStarted(n):
 		return "not started"
 	case n.Lost:
 		return "lost, and being replaced"
@@ -79,6 +79,9 @@ func linkState(n *kv.NodeStatus) string {
 	}
 	return "connected"
 }
+
+// isNotStarted reports whether a node was added, and has not joined yet.
+func isNotStarted(n *kv.NodeStatus) bool { return !n.Connected && n.Joining && n.Client == "" }
 
 func newNodeAdd() *cobra.Command {
 	c := &userCommand{}

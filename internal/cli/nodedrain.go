@@ -3,6 +3,8 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -29,11 +31,7 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 			drain := func(
 				ctx context.Context, client *httpclient.Client,
 			) (kv.NodeStatus, error) {
-				n, err := client.Node(ctx, args[0])
-				if err == nil {
-					n.Name, n.Drained = cmp.Or(n.Name, n.ID.String()), !undo
-					err = client.DrainNode(ctx, n.ID, n.Drained)
-				}
+				n, err := drainNode(ctx, client, args[0], !undo, cmd.ErrOrStderr())
 				switch {
 				case err != nil || !wait:
 					return n, err
@@ -68,6 +66,38 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 	return cmd
 }
 
+// drainNode drains a node, or ends that. It writes remarks and warnings to notes.
+func drainNode(
+	ctx context.Context, client *httpclient.Client, name string, drained bool, notes io.Writer,
+) (kv.NodeStatus, error) {
+	n, err := client.Node(ctx, name)
+	if err != nil {
+		return n, err
+	}
+	nodes, err := client.Nodes(ctx)
+	if err != nil {
+		return n, err
+	}
+	was := n.Drained
+	n.Name, n.Drained = cmp.Or(n.Name, n.ID.String()), drained
+	if err := client.DrainNode(ctx, n.ID, drained); err != nil {
+		return n, err
+	}
+	switch {
+	case drained && was:
+		fmt.Fprintf(notes, "miruvor: %s was drained already\n", n.Name)
+	case !drained && !was:
+		fmt.Fprintf(notes, "miruvor: %s was not drained, so there is nothing to undo\n", n.Name)
+	}
+	if drained {
+		warnOfFewNodes(notes, nodes, &n)
+	}
+	return n, nil
+}
+
+// noPlaces is the reason to wait if it is not known where all copies are.
+const noPlaces = "not all shards have a leader that answers"
+
 // awaitDrained waits until a drained node has no shards.
 func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
 	return c.await(cmd, c.endpoints, n.Name+" is being drained",
@@ -77,7 +107,10 @@ func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
 				return false, "", err
 			}
 			left := view.CopiesOn(n.ID)
-			return left == "" && view.HasPlaces(), left, nil
+			if left == "" && !view.HasPlaces() {
+				return false, view.WithAbsent(noPlaces, 0, view.Shards...), nil
+			}
+			return left == "", left, nil
 		})
 }
 
@@ -95,10 +128,12 @@ func (c *userCommand) awaitRefilled(cmd *cobra.Command, n *kv.NodeStatus) error 
 			case node != nil && node.Drained:
 				return false, "some nodes still take it for drained", nil
 			case !view.HasPlaces():
-				return false, "not all shards have a leader that answers", nil
-			case left != "" && node != nil && node.State == overview.StateUnreachable:
-				return false, "it does not answer, and " + left, nil
+				return false, view.WithAbsent(noPlaces, 0, view.Shards...), nil
+			case left == "":
+				return true, "", nil
+			case node != nil && node.State == overview.StateUnreachable:
+				left = "it does not answer, and " + left
 			}
-			return left == "", left, nil
+			return false, view.WithAbsent(left, n.ID, view.Shards...), nil
 		})
 }

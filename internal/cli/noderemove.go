@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -96,7 +98,11 @@ func (r *nodeRemoval) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	for _, name := range args {
-		if err := r.remove(cmd, name); err != nil && !r.mayMiss(err) {
+		switch err := r.remove(cmd, name); {
+		case r.mayMiss(err):
+			fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: there is no node %s, so it was not removed\n",
+				quoted(name))
+		case err != nil:
 			return err
 		}
 	}
@@ -137,7 +143,7 @@ func (r *nodeRemoval) checkNames(cmd *cobra.Command, names []string) error {
 
 func (r *nodeRemoval) remove(cmd *cobra.Command, name string) error {
 	remove := func(ctx context.Context, client *httpclient.Client) (kv.NodeStatus, error) {
-		n, others, err := removeNode(ctx, client, name)
+		n, others, err := removeNode(ctx, client, name, cmd.ErrOrStderr())
 		if err != nil {
 			return n, err
 		}
@@ -160,9 +166,10 @@ func (r *nodeRemoval) remove(cmd *cobra.Command, name string) error {
 	})
 }
 
-// removeNode removes a node. It also returns the client addresses of the others.
+// removeNode removes a node. It also returns the client addresses of the others, and writes
+// warnings to notes.
 func removeNode(
-	ctx context.Context, client *httpclient.Client, name string,
+	ctx context.Context, client *httpclient.Client, name string, notes io.Writer,
 ) (n kv.NodeStatus, others []string, err error) {
 	if n, err = client.Node(ctx, name); err != nil {
 		return n, nil, err
@@ -178,7 +185,32 @@ func removeNode(
 	}
 	n.Name = cmp.Or(n.Name, n.ID.String())
 	n.Leaving = true
-	return n, others, client.RemoveNode(ctx, n.ID)
+	if err = client.RemoveNode(ctx, n.ID); err == nil {
+		warnOfFewNodes(notes, nodes, &n)
+	}
+	return n, others, err
+}
+
+// warnOfFewNodes warns if, without one of the nodes, too few hold the data for one to fail.
+func warnOfFewNodes(notes io.Writer, nodes []kv.NodeStatus, without *kv.NodeStatus) {
+	var left []string
+	for i := range nodes {
+		n := &nodes[i]
+		if n.ID != without.ID && !n.Leaving && !n.Drained && !isNotStarted(n) {
+			left = append(left, cmp.Or(n.Name, n.ID.String()))
+		}
+	}
+	var risk string
+	switch len(left) {
+	case 1:
+		risk = left[0] + " alone holds the data, and must not fail"
+	case 2:
+		risk = fmt.Sprintf("only %s and %s hold the data, and neither may fail", left[0], left[1])
+	default:
+		return
+	}
+	fmt.Fprintf(notes, "miruvor: warning: without %s, %s. It takes three nodes to survive a "+
+		"failure.\n", without.Name, risk)
 }
 
 // witnesses returns the endpoints to ask whether n has left, the best informed first: n

@@ -1,17 +1,21 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvjson"
+	"github.com/miruvor/miruvor/internal/overview"
 )
 
 // borderChange is a command that makes a border between shards, or removes one. Asking again
@@ -19,34 +23,47 @@ import (
 type borderChange struct {
 	userCommand
 	change func(*httpclient.Client, context.Context, []byte) (kv.ShardID, error)
-	// result is a format for the shard that has the key afterwards, and the key.
-	result string
+	// describe says what the change has done, given the shard that has the key afterwards.
+	describe func(*borderChange, kv.ShardID) (text string, unchanged bool)
+	// merges is set for the command that removes a border.
+	merges bool
 	wait   bool
+	key    []byte
+	// before is the cluster before the change, empty if nobody has told.
+	before overview.View
+}
+
+// borderResult is the output of a borderChange.
+type borderResult struct {
+	kvjson.ShardStart
+	// Unchanged says that the border was there, or was not, before the command.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 func newShardSplit() *cobra.Command {
-	b := &borderChange{change: (*httpclient.Client).SplitShard, result: "shard %d begins at %s"}
+	b := &borderChange{change: (*httpclient.Client).SplitShard, describe: describeSplit}
 	return b.command(&cobra.Command{
 		Use:   "split KEY",
 		Short: "Have a shard begin at a key",
 		Long: `Have a shard begin at KEY: it takes over that key and all that follow it in the shard
 where they are now. Clients and watches go on meanwhile. To undo it, merge. After the first
-split, revisions still grow with each write, but may have gaps.`,
+split, revisions still grow with each write, but may have gaps.
+
+If the shard that begins at KEY waits to be merged, that merge is called off.`,
 		Example: "  miruvor shard split /registry/events/ --wait",
 	})
 }
 
 func newShardMerge() *cobra.Command {
 	b := &borderChange{
-		change: (*httpclient.Client).MergeShard,
-		result: "shard %d now has the keys on both sides of %s",
+		change: (*httpclient.Client).MergeShard, describe: describeMerge, merges: true,
 	}
 	return b.command(&cobra.Command{
 		Use:   "merge KEY",
 		Short: "Merge the shard that begins at a key into the one before it",
 		Long: `Merge the shard that begins at KEY into the one before it. Clients and watches go on
 meanwhile. If no shard begins at KEY, nothing changes. A merge waits while a node with a copy of
-the first shard is down. It can't be called off, and goes on if the command times out.`,
+the first shard is down. It goes on if the command times out. To call it off, split at KEY.`,
 		Example: "  miruvor shard merge /registry/events/ --wait",
 	})
 }
@@ -63,36 +80,150 @@ func (b *borderChange) run(cmd *cobra.Command, args []string) error {
 	if args[0] == "" {
 		return usagef("KEY is empty")
 	}
-	key := []byte(args[0])
-	change := func(ctx context.Context, client *httpclient.Client) (kvjson.ShardStart, error) {
+	b.key = []byte(args[0])
+	err := b.do(cmd, func(ctx context.Context, client *httpclient.Client) (err error) {
+		b.before, err = client.Cluster(ctx)
+		return err
+	})
+	if err != nil && !b.wait {
+		return err
+	}
+	var text string
+	change := func(ctx context.Context, client *httpclient.Client) (r borderResult, err error) {
+		var id kv.ShardID
 		if b.wait {
-			id, err := b.awaitChange(cmd, key)
-			return kvjson.NewShardStart(id, key), err
-		}
-		id, err := b.change(client, ctx, key)
-		if errors.Is(err, kv.ErrTimeout) {
+			id, err = b.awaitChange(cmd)
+		} else if id, err = b.change(client, ctx, b.key); errors.Is(err, kv.ErrTimeout) {
 			err = fmt.Errorf("%w. To wait for it, run this again with --wait", err)
 		}
-		return kvjson.NewShardStart(id, key), err
+		r.ShardStart = kvjson.NewShardStart(id, b.key)
+		text, r.Unchanged = b.describe(b, id)
+		return r, err
 	}
-	return show(&b.userCommand, cmd, change, func(s kvjson.ShardStart) []string {
-		return []string{fmt.Sprintf(b.result, uint32(s.ID), quoted(args[0]))}
-	})
+	return show(&b.userCommand, cmd, change, func(borderResult) []string { return []string{text} })
+}
+
+// beginsAt reports whether there is a shard, and it begins at a key.
+func beginsAt(s *overview.Shard, key []byte) bool {
+	return s != nil && bytes.Equal(s.Keys().Start, key)
+}
+
+func describeSplit(b *borderChange, id kv.ShardID) (text string, unchanged bool) {
+	text = fmt.Sprintf("shard %d begins at %s", uint32(id), quoted(string(b.key)))
+	switch s := b.before.Locate(b.key); {
+	case !beginsAt(s, b.key):
+		return text, false
+	case s.ID != id:
+		return text + fmt.Sprintf(": shard %d was merged first, so its keys were split off anew",
+			uint32(s.ID)), false
+	case s.MergesInto != 0:
+		return text + ": its merge is called off", false
+	}
+	return text + " already, so nothing was split", true
+}
+
+func describeMerge(b *borderChange, id kv.ShardID) (text string, unchanged bool) {
+	key, s := quoted(string(b.key)), b.before.Locate(b.key)
+	if s == nil || s.ID != id || beginsAt(s, b.key) {
+		return fmt.Sprintf("shard %d now has the keys on both sides of %s", uint32(id), key), false
+	}
+	var borders []string
+	for _, border := range [][]byte{s.Keys().Start, s.Keys().End} {
+		if len(border) > 0 {
+			borders = append(borders, quoted(printable(border)))
+		}
+	}
+	where := [...]string{
+		"is the only shard of keys", "has it, and the nearest border is ",
+		"has it, and the nearest borders are ",
+	}[len(borders)]
+	return fmt.Sprintf("no shard begins at %s, so nothing was merged: shard %d %s%s", key,
+		uint32(id), where, strings.Join(borders, " and ")), true
 }
 
 // awaitChange asks for the change until it is made, or refused for good.
-func (b *borderChange) awaitChange(cmd *cobra.Command, key []byte) (id kv.ShardID, err error) {
+func (b *borderChange) awaitChange(cmd *cobra.Command) (id kv.ShardID, err error) {
 	var refusal error
+	watch := mergeWatch{key: b.key}
+	// A request for a merge that has to wait is not answered before its timeout.
+	if absent := b.before.Absent(0, b.takers()...); b.merges && absent != "" {
+		fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: waits for the merge: %s\n", absent)
+	}
 	err = b.await(cmd, b.endpoints, "waits for the "+cmd.Name(),
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
-			switch id, refusal = b.change(client, ctx, key); {
+			if watch.shard != 0 {
+				view, err := client.Cluster(ctx)
+				if err != nil {
+					return false, "", err
+				}
+				var reason string
+				id, reason, refusal = watch.look(&view, time.Now())
+				return reason == "", reason, nil
+			}
+			switch id, refusal = b.change(client, ctx, b.key); {
 			case errors.Is(refusal, kv.ErrUncertain), errors.Is(refusal, httpclient.ErrUnreachable):
 				return false, "", refusal
+			case errors.Is(refusal, kv.ErrTimeout) && b.merges:
+				return false, cmp.Or(b.watchPlanned(cmd, client, &watch), refusal.Error()), nil
 			case errors.Is(refusal, kv.ErrConflict), errors.Is(refusal, kv.ErrNoLeader),
-				errors.Is(refusal, kv.ErrTimeout):
+				errors.Is(refusal, kv.ErrTimeout), errors.Is(refusal, kv.ErrNotReady):
 				return false, strings.TrimSuffix(refusal.Error(), "; try again later"), nil
 			}
 			return true, "", nil
 		})
 	return id, cmp.Or(err, refusal)
+}
+
+// takers returns the shard that ended at the key before the change, if there was one. A merge
+// needs all of its nodes.
+func (b *borderChange) takers() []overview.Shard {
+	return slices.DeleteFunc(b.before.Around(b.key), func(s overview.Shard) bool {
+		return s.Keys().Contains(b.key)
+	})
+}
+
+// watchPlanned begins to watch the merge, and returns what it waits for. That is "" if no node
+// tells of the merge.
+func (b *borderChange) watchPlanned(
+	cmd *cobra.Command, client *httpclient.Client, watch *mergeWatch,
+) string {
+	ctx, cancel := context.WithTimeout(cmd.Context(), b.timeout)
+	defer cancel()
+	view, err := client.Cluster(ctx)
+	s := view.Locate(b.key)
+	if err != nil || !beginsAt(s, b.key) || s.MergesInto == 0 {
+		return ""
+	}
+	watch.shard, watch.plannedAt = s.ID, time.Now()
+	return watch.waitsFor(&view)
+}
+
+// mergeWatch follows a planned merge through views of the cluster. To ask for it again would
+// plan it anew, if somebody has called it off.
+type mergeWatch struct {
+	key []byte
+	// shard is the shard that is to be merged, 0 until a view says so.
+	shard kv.ShardID
+	// plannedAt is the time of the last view by which the merge may be planned.
+	plannedAt time.Time
+}
+
+// look returns one of three: the shard that has taken the keys, what the merge waits for, or
+// that it is called off.
+func (w *mergeWatch) look(view *overview.View, now time.Time) (kv.ShardID, string, error) {
+	switch s := view.Locate(w.key); {
+	case s != nil && !beginsAt(s, w.key):
+		return s.ID, "", nil
+	case s == nil || !view.HasLeadersList(s) || s.ID == w.shard && s.MergesInto != 0:
+		w.plannedAt = now
+	case now.Sub(w.plannedAt) >= oldMapMax:
+		return 0, "", fmt.Errorf("the merge is called off: shard %d begins at %s", uint32(s.ID),
+			quoted(string(w.key)))
+	}
+	return 0, w.waitsFor(view), nil
+}
+
+func (w *mergeWatch) waitsFor(view *overview.View) string {
+	return view.WithAbsent("all copies of both shards have to be well", 0, view.Around(w.key)...) +
+		". To call it off: miruvor shard split " + quoted(string(w.key))
 }

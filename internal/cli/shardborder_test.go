@@ -2,14 +2,18 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/httpapi"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvjson"
+	"github.com/miruvor/miruvor/internal/overview"
 )
 
 // scriptedSplits answers requests for a split with one error after the other, and then with the
@@ -29,6 +33,7 @@ func TestSplitWaits(t *testing.T) {
 	t.Parallel()
 	busy := kv.Because(kv.ErrConflict, "shard 1 is being merged; try again later")
 	slow := kv.Because(kv.ErrTimeout, "the shard is not split yet")
+	absent := kv.Because(kv.ErrNotReady, "n3 is not connected")
 	for name, test := range map[string]struct {
 		wait    string
 		answers []error
@@ -40,6 +45,7 @@ func TestSplitWaits(t *testing.T) {
 			"true", []error{busy, slow, slow, slow, slow, slow, slow, nil}, 0, "shard 7 begins at",
 		},
 		"after an unknown outcome": {"true", []error{kv.ErrUncertain, nil}, 0, "shard 7"},
+		"for a node that is down":  {"true", []error{absent, nil}, 0, "split: n3 is not"},
 		"not without answers":      {"true", []error{kv.ErrUncertain}, 1, "nobody tells"},
 		"not after a refusal":      {"true", []error{busy, kv.Invalid("too many")}, 1, "too many"},
 	} {
@@ -55,5 +61,66 @@ func TestSplitWaits(t *testing.T) {
 				t.Errorf("exit code %d: %s%s", code, out, errs)
 			}
 		})
+	}
+}
+
+// viewOfBorder returns a cluster with a shard that begins at m, and is to be merged into
+// another, 0 for none. Its node n2 is down.
+func viewOfBorder(shard, into kv.ShardID) overview.View {
+	view := viewWith(1, 1)
+	view.Nodes[1] = overview.Node{
+		ID: 2, Name: "n2", State: overview.StateUnreachable, Condition: overview.StateDown,
+	}
+	view.Shards[1].ShardStatus.End = []byte("m")
+	second := overview.Shard{Replicas: []overview.Replica{{Node: 1}, {Node: 2}}}
+	second.ShardStatus = kv.ShardStatus{ID: shard, Start: []byte("m"), Leader: 1}
+	second.MergesInto = into
+	view.Shards = append(view.Shards, second)
+	return view
+}
+
+func TestMergeIsWatched(t *testing.T) {
+	for name, test := range map[string]struct {
+		view overview.View
+		// What the watch says at once, and after oldMapMax.
+		first, later string
+	}{
+		"planned":    {viewOfBorder(2, 1), "n2 is down", "n2 is down"},
+		"made":       {viewWith(1, 1), `1 "" <nil>`, `1 "" <nil>`},
+		"called off": {viewOfBorder(2, 0), "shard split m", `0 "" the merge is called off`},
+		"split anew": {viewOfBorder(3, 0), "shard split m", "called off: shard 3 begins at m"},
+	} {
+		now := time.Now()
+		watch := mergeWatch{key: []byte("m"), shard: 2, plannedAt: now}
+		for _, want := range []string{test.first, test.later} {
+			id, reason, err := watch.look(&test.view, now)
+			if got := fmt.Sprintf("%d %q %v", id, reason, err); !strings.Contains(got, want) {
+				t.Errorf("%s: %s, want %s", name, got, want)
+			}
+			now = now.Add(oldMapMax)
+		}
+	}
+}
+
+func TestSplitAfterLateCallOff(t *testing.T) {
+	text, unchanged := describeSplit(&borderChange{key: []byte("m"), before: viewOfBorder(2, 1)}, 3)
+	if unchanged || !strings.Contains(text, "shard 2 was merged first") {
+		t.Errorf("%q, unchanged: %v", text, unchanged)
+	}
+}
+
+func TestShardListMarksGaps(t *testing.T) {
+	lines := shardLines(overview.Shards{Shards: viewOfBorder(2, 0).Shards[:2]})
+	if last := lines[len(lines)-1]; !strings.Contains(last, "has the keys from m to last key") {
+		t.Errorf("the list is %q", lines)
+	}
+}
+
+func TestMoveNamesNodeThatIsDown(t *testing.T) {
+	view := viewOfBorder(2, 0)
+	view.Shards[2].Replicas[1].Learner = true
+	watch := moveWatch{moved: kvjson.ShardMove{ID: 2, To: "n2"}, from: 1, to: 2}
+	if got := watch.waitsFor(&view); got != "n2 has no full copy yet; n2 is down" {
+		t.Errorf("the move waits: %s", got)
 	}
 }

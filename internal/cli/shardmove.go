@@ -51,8 +51,16 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 	case m.from == "" || m.to == "":
 		return usagef("--from and --to are needed")
 	}
-	move := func(ctx context.Context, client *httpclient.Client) (kvjson.ShardMove, error) {
-		moved := kvjson.ShardMove{ID: kv.ShardID(shard)}
+	var before overview.View
+	err = m.do(cmd, func(ctx context.Context, client *httpclient.Client) (err error) {
+		before, err = client.Cluster(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	move := func(ctx context.Context, client *httpclient.Client) (moveResult, error) {
+		moved := moveResult{ShardMove: kvjson.ShardMove{ID: kv.ShardID(shard)}}
 		from, err := client.Node(ctx, m.from)
 		if err != nil {
 			return moved, err
@@ -62,20 +70,35 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 			return moved, err
 		}
 		moved.From, moved.To = orDash(from.Name), orDash(to.Name)
+		watch := moveWatch{moved: moved.ShardMove, from: from.ID, to: to.ID}
+		// While the copy moves the other way, the leader also tells where it should be.
+		moved.Unchanged = watch.waitsFor(&before) == "" && watch.shard(&before).Nodes == nil
 		order := kv.ShardMove{Shard: moved.ID, From: from.ID, To: to.ID}
 		moved.Warning, err = client.MoveShard(ctx, order)
 		if m.wait && errors.Is(err, kv.ErrConflict) {
+			moved.Unchanged = false // else nothing would have been in its way
 			moved.Warning, err = m.awaitTurn(cmd, order)
 		}
 		if err == nil && m.wait {
-			err = m.await(cmd, moved, from.ID, to.ID)
+			err = m.await(cmd, watch)
 		}
 		return moved, err
 	}
 	return show(m.userCommand, cmd, move, m.lines)
 }
 
-func (m *shardMove) lines(moved kvjson.ShardMove) []string {
+// moveResult is the output of a shardMove.
+type moveResult struct {
+	kvjson.ShardMove
+	// Unchanged says that the copy was there before the command.
+	Unchanged bool `json:"unchanged,omitempty"`
+}
+
+func (m *shardMove) lines(moved moveResult) []string {
+	if moved.Unchanged {
+		return []string{fmt.Sprintf("%s has a copy of shard %d already and %s has none, so "+
+			"nothing was moved", moved.To, uint32(moved.ID), moved.From)}
+	}
 	lines := []string{
 		fmt.Sprintf("%s gets a copy of shard %d, and then %s loses its own. miruvor shard list",
 			moved.To, uint32(moved.ID), moved.From),
@@ -109,9 +132,8 @@ func (m *shardMove) awaitTurn(cmd *cobra.Command, move kv.ShardMove) (warning st
 }
 
 // await waits until the copy has moved, or the move is called off.
-func (m *shardMove) await(cmd *cobra.Command, moved kvjson.ShardMove, from, to kv.NodeID) error {
-	watch := moveWatch{moved: moved, from: from, to: to}
-	state := fmt.Sprintf("shard %d is moving", uint32(moved.ID))
+func (m *shardMove) await(cmd *cobra.Command, watch moveWatch) error {
+	state := fmt.Sprintf("shard %d is moving", uint32(watch.moved.ID))
 	var calledOff error
 	err := m.userCommand.await(cmd, m.endpoints, state,
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
@@ -160,11 +182,11 @@ func (w *moveWatch) waitsFor(view *overview.View) string {
 	}
 	switch at := has(w.to); {
 	case !view.HasLeadersList(s):
-		return "it has no leader that answers"
+		return view.WithAbsent("it has no leader that answers", 0, *s)
 	case at < 0 || s.Replicas[at].Learner:
-		return w.moved.To + " has no full copy yet"
+		return view.WithAbsent(w.moved.To+" has no full copy yet", w.from, *s)
 	case has(w.from) >= 0:
-		return w.moved.From + " still has its copy"
+		return view.WithAbsent(w.moved.From+" still has its copy", w.from, *s)
 	}
 	return ""
 }
