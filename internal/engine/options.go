@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"log/slog"
-	"runtime"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -26,8 +25,7 @@ type Options struct {
 	TablesMax int
 	// Compression is the compression of new tables, "" for Snappy.
 	Compression Compression
-	// Compactions is how many run at a time at most, 0 for half as many as there are
-	// processors, but two.
+	// Compactions is how many run at a time at most, 0 for CompactionsDefault.
 	Compactions int
 	// Logger gets the engine's events; nil drops them.
 	Logger *slog.Logger
@@ -64,12 +62,14 @@ const OpenCheckBytes = 256 << 20
 // TablesDefault is the default of Options.TablesMax. RocksDB keeps all tables open then.
 const TablesDefault = 1000
 
+// CompactionsDefault is the default of Options.Compactions.
+const CompactionsDefault = 2
+
 const (
 	cacheBytesDefault    = 128 << 20
 	memtableBytesDefault = 16 << 20
 	memtablesDefault     = 12
 	memtablesMin         = 2 // the one that is written counts
-	compactionsMin       = 2
 )
 
 // WithDefaults replaces zeros by defaults. Engines call it first.
@@ -80,8 +80,7 @@ func (o Options) WithDefaults() Options {
 		memtablesMin*o.MemtableBytes)
 	o.TablesMax = cmp.Or(o.TablesMax, TablesDefault)
 	o.Compression = cmp.Or(o.Compression, Snappy)
-	cpus := min(runtime.GOMAXPROCS(0), runtime.NumCPU())
-	o.Compactions = cmp.Or(o.Compactions, max(compactionsMin, cpus/2))
+	o.Compactions = cmp.Or(o.Compactions, CompactionsDefault)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"runtime"
 	"sync"
 	"time"
 
@@ -115,7 +114,7 @@ func (n *Node) runMember() {
 // startThreads opens the workers and starts their goroutines.
 func (n *Node) startThreads() error {
 	identity := n.membership.identity()
-	count := workerCount(&n.cfg)
+	count := cmp.Or(n.cfg.Workers, workerCount())
 	list := make([]*thread, count)
 	for i := range list {
 		t, cfg := newThread(n, i), n.workerConfig(i, count, identity)
@@ -157,16 +156,6 @@ func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config 
 		AutoCompaction: n.cfg.AutoCompaction,
 		Restarted:      n.membership.restarted, Logger: n.log,
 	}
-}
-
-// workerCount returns the number of worker threads for this machine. It does not depend
-// on the number of shards, which may grow.
-func workerCount(cfg *Config) int {
-	if cfg.Workers > 0 {
-		return cfg.Workers
-	}
-	cpus := min(runtime.GOMAXPROCS(0), runtime.NumCPU())
-	return min(max(1, cpus/2), 8)
 }
 
 func roleName(r wire.Role) string {

@@ -14,6 +14,7 @@ import (
 func (d *directory) withEngine(opts engine.Options, do func(engine.Engine) error) error {
 	failed := make(chan error, 1)
 	opts.FS, opts.OnFailure = d.fs, func(err error) { failed <- err }
+	opts.Compactions = compactionCount()
 	e, err := storage.Open(d.desc.engine(), d.join(dirEngine), opts)
 	if err != nil {
 		return fmt.Errorf("data: %s: engine: %w", d.path, err)
