@@ -184,9 +184,3 @@ func (x *Index) Uncounted(at kv.Revision) (first []byte, ok bool) {
 
 // IsWhole reports whether all blocks are counted.
 func (x *Index) IsWhole() bool { return !x.uncounted }
-
-// Keys returns the number of live keys in all counted blocks, and reports whether these
-// are all blocks.
-func (x *Index) Keys() (keys int64, all bool) {
-	return x.before(place{group: len(x.groups)}), !x.uncounted
-}

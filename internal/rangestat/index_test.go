@@ -115,7 +115,7 @@ func (m *model) checkShape() {
 			m.t.Fatalf("a group of %d blocks has %d keys, not %d", len(g.blocks), sum, g.keys)
 		}
 	}
-	if n, all := m.x.Keys(); all && n != int64(len(m.live)) {
+	if n := m.x.counted(); m.x.IsWhole() && n != int64(len(m.live)) {
 		m.t.Fatalf("%d keys in all, not %d", n, len(m.live))
 	}
 }
@@ -220,7 +220,7 @@ func TestGrowAndShrink(t *testing.T) {
 			for i := range keys {
 				x.Deleted(key(i), kv.Revision(keys+i+1))
 			}
-			if n, _ := x.Keys(); n != 0 || len(x.groups) > 2 || len(x.groups[0].blocks) > 4 {
+			if n := x.counted(); n != 0 || len(x.groups) > 2 || len(x.groups[0].blocks) > 4 {
 				t.Errorf("of %d keys %d groups are left, the first with %d blocks",
 					n, len(x.groups), len(x.groups[0].blocks))
 			}
@@ -248,3 +248,6 @@ func TestPast(t *testing.T) {
 		t.Error("the count is that of a revision after which something was forgotten")
 	}
 }
+
+// counted returns the number of live keys in all counted blocks.
+func (x *Index) counted() int64 { return x.before(place{group: len(x.groups)}) }

@@ -62,7 +62,7 @@ func TestJoin(t *testing.T) {
 				part.cut()
 			}
 		}
-		if _, counted := lower.x.Keys(); !counted && lower.x.Join(upper.x) {
+		if !lower.x.IsWhole() && lower.x.Join(upper.x) {
 			t.Fatalf("seed %d: joined after keys that are not counted", seed)
 		}
 		for lower.cut() {
@@ -92,10 +92,10 @@ func TestSplitAndExtend(t *testing.T) {
 		m := newModel(t, Bounds{BlockKeys: 1 + rng.Int64N(3), ChangesMax: 40}, kv.Range{})
 		for m.playRandom(rng); rng.IntN(100) > 0 && m.cut(); {
 		}
-		_, counted := m.x.Keys()
+		counted := m.x.IsWhole()
 		upper := m.split(fmt.Appendf(nil, "%02x", 1+rng.IntN(255)))
 		for _, part := range []*model{m, upper} {
-			if _, still := part.x.Keys(); counted && !still {
+			if counted && !part.x.IsWhole() {
 				t.Fatalf("seed %d: %v is no longer counted", seed, part.shard)
 			}
 			if _, _, ok := part.x.Count(kv.Range{}, part.rev-1); ok {
@@ -125,8 +125,8 @@ func TestSplitOfManyBlocks(t *testing.T) {
 		}
 		x.Cut(start, nil, 1)
 		upper := x.Split(key(border), 0)
-		below, _ := x.Keys()
-		if above, all := upper.Keys(); !all || below != int64(border) || below+above != keys {
+		below, above := x.counted(), upper.counted()
+		if !upper.IsWhole() || below != int64(border) || below+above != keys {
 			t.Errorf("at %d: %d and %d keys", border, below, above)
 		}
 	}

@@ -1,10 +1,12 @@
 package replica
 
 import (
+	"math"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -34,16 +36,22 @@ func (p *partsTest) finishSplit() (*Replica, Birth) {
 	return child, p.out.Births[0]
 }
 
+// countedKeys returns how many keys a replica has counted, and whether these are all.
+func countedKeys(r *Replica) (keys int64, all bool) {
+	_, keys, _ = r.counts.Count(kv.Range{}, math.MaxInt64)
+	return keys, r.counts.IsWhole()
+}
+
 // After a split, neither shard has to count its keys again.
 func TestSplitDividesCounts(t *testing.T) {
 	p := newPartsTest(t)
 	p.beginSplit("k035")
 	child, birth := p.finishSplit()
-	if below, counted := p.replica.counts.Keys(); below != 35 || !counted {
+	if below, counted := countedKeys(p.replica); below != 35 || !counted {
 		t.Errorf("%d keys stay, counted: %v", below, counted)
 	}
 	child.InheritCounts(birth.Counts)
-	if above, counted := child.counts.Keys(); above != 65 || !counted {
+	if above, counted := countedKeys(child); above != 65 || !counted {
 		t.Errorf("%d keys are given, counted: %v", above, counted)
 	}
 }
@@ -53,12 +61,12 @@ func TestSplitInALargeBlockDropsCounts(t *testing.T) {
 	p := newPartsTest(t)
 	p.beginSplit("k060")
 	_, birth := p.finishSplit()
-	if _, counted := p.replica.counts.Keys(); counted || birth.Counts != nil {
+	if counted := p.replica.counts.IsWhole(); counted || birth.Counts != nil {
 		t.Errorf("counted: %v, and the new shard gets %v", counted, birth.Counts)
 	}
 	for p.replica.postponed = 0; p.replica.CountKeys(); {
 	}
-	if below, counted := p.replica.counts.Keys(); below != 60 || !counted {
+	if below, counted := countedKeys(p.replica); below != 60 || !counted {
 		t.Errorf("%d keys stay, counted: %v", below, counted)
 	}
 }
