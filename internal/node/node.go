@@ -157,21 +157,14 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	if err := n.dir.complete(); err != nil {
 		return err
 	}
-	if n.dir.desc.Node == 0 && len(n.cfg.Cluster.Members) == 1 { // alone by its configuration
-		if err := n.refuseOtherCluster(); err != nil {
-			return err
-		}
-	}
 	if err := n.openStorage(); err != nil {
 		return err
 	}
 	if err := n.loadMap(ctx, joined); err != nil {
 		return err
 	}
-	if len(n.shards.Map().Nodes) == 1 { // alone by the map: it was renamed, or has split a shard
-		if err := n.refuseOtherCluster(); err != nil {
-			return err
-		}
+	if err := n.refuseOtherCluster(); err != nil {
+		return err
 	}
 	if err := n.membership.open(); err != nil {
 		return err
