@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -163,18 +162,11 @@ func (d *description) nodeNames(m *placement.Map) map[kv.NodeID]string {
 		}
 	}
 	if len(m.Nodes) == 0 {
-		for i, quoted := range d.founders() {
-			names[kv.NodeID(i+1)] = strings.Trim(quoted, `"`)
+		for i, name := range d.founders() {
+			names[kv.NodeID(i+1)] = name
 		}
 	}
 	return names
-}
-
-// founders returns the quoted names with which the directory was created, in the order of
-// their IDs. A node that has joined has only its own.
-func (d *description) founders() []string {
-	list, _, _ := strings.Cut(strings.TrimPrefix(d.Shape, "nodes"), ",")
-	return strings.Fields(list)
 }
 
 // newestMap returns the newest shard map in a directory. A node without the system

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -38,14 +37,19 @@ func FormerNames(dir string) []string {
 	if desc == nil {
 		return nil
 	}
-	names, first := []string{desc.Name}, desc.founders()
-	if len(first) == 1 {
-		return append(names, strings.Trim(first[0], `"`))
+	return []string{desc.Name, desc.firstName()}
+}
+
+// firstName returns the name with which the directory was created, or the present one if that
+// is not known.
+func (d *description) firstName() string {
+	switch founders := d.founders(); {
+	case len(founders) == 1:
+		return founders[0]
+	case d.Node != 0 && int(d.Node) <= len(founders):
+		return founders[d.Node-1]
 	}
-	if desc.Node != 0 && desc.Node <= kv.NodeID(len(first)) {
-		return append(names, strings.Trim(first[desc.Node-1], `"`))
-	}
-	return names
+	return d.Name
 }
 
 // lists reports whether a member has a name.

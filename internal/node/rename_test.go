@@ -277,3 +277,25 @@ func (c *testCluster) stoppedDirectory(i int) *directory {
 	}
 	return &directory{path: c.configs[i].Dir, fs: vfs.Default, desc: *desc}
 }
+
+func TestFirstName(t *testing.T) {
+	three := Cluster{Members: []Member{{Name: "c"}, {Name: "a.1"}, {Name: "nodes"}}}
+	one := Cluster{Members: []Member{{Name: "b"}}, SplitAt: [][]byte{[]byte(`", x`)}}
+	for _, c := range []struct {
+		created Cluster
+		id      kv.NodeID
+		want    string
+	}{
+		{three, 1, "a.1"},
+		{three, 3, "nodes"},
+		{three, 0, "now"}, // it was never renamed
+		{three, 4, "now"}, // it has joined, with the members of the founders
+		{one, 1, "b"},
+		{one, 5, "b"},
+	} {
+		d := description{Name: "now", Shape: c.created.shape(), Node: c.id}
+		if got := d.firstName(); got != c.want {
+			t.Errorf("%s, ID %d: %q, want %q", d.Shape, c.id, got, c.want)
+		}
+	}
+}
