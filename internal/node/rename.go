@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -112,6 +113,13 @@ func notOwner(c Config, owner, reason string) error {
 		reason)
 }
 
+// nameTaken refuses to rename the owner of c's directory to the name of another member.
+func nameTaken(c Config, owner string) error {
+	return notOwner(c, owner, fmt.Sprintf("That is another member: %[1]s was not renamed. "+
+		"To run %[2]s, set --data to the directory of %[2]s. To run %[1]s, set --name to %[1]s, "+
+		"or to a new name that no member has", owner, c.Name))
+}
+
 // checkNameFree refuses a name that the directory knows as that of another member. It returns
 // the directory's node, with the address at which the cluster has it, and whether that is the
 // only member.
@@ -134,9 +142,8 @@ func checkNameFree(c Config) (self wire.Node, alone bool, err error) {
 			if node.ID == id.Node {
 				self = node
 			} else if node.Name == c.Name {
-				return notOwner(c, desc.Name, "That is another member: give "+c.Name+
-					" its own directory. If that name has become free, first start this "+
-					"directory once more as "+desc.Name)
+				return fmt.Errorf("%w. If the name %s has become free since %s last ran, start "+
+					"it once as %[3]s first", nameTaken(c, desc.Name), c.Name, desc.Name)
 			}
 		}
 		return nil
@@ -204,8 +211,7 @@ func (k *mapKeeper) announceName(ctx context.Context) error {
 	})
 	switch {
 	case errors.Is(err, kv.ErrNodeExists):
-		k.fail(notOwner(k.cfg, m.Node(k.self.ID).Name, "That is another member: give it its "+
-			"own directory, or this one another name"))
+		k.fail(nameTaken(k.cfg, m.Node(k.self.ID).Name))
 	case err != nil && ctx.Err() == nil && err.Error() != k.nameWaitsFor:
 		k.nameWaitsFor = err.Error()
 		k.log.Warn("the cluster keeps the node's old name for now", "cause", err)

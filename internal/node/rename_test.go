@@ -210,7 +210,9 @@ func TestRenameToNameTakenMeanwhile(t *testing.T) {
 	mixed := c.configs[2]
 	mixed.Name = "n4"
 	n := c.startBeside(mixed)
-	const want = `belongs to the node "n3", not to "n4". That is another member`
+	const want = `belongs to the node "n3", not to "n4". That is another member: n3 was not ` +
+		"renamed. To run n4, set --data to the directory of n4. To run n3, set --name to n3, " +
+		"or to a new name that no member has"
 	if text := awaitFailure(t, n); !strings.Contains(text, want) {
 		t.Errorf("it ends with %q", text)
 	}
