@@ -42,9 +42,11 @@ func (c *faults) putBack(n *node, old store) {
 		return // the directory was lost before the node had used it
 	}
 	c.probe.struck(FaultPutBack)
+	meanwhile := n.member.Identity()
 	n.crash(0)
 	n.store, n.returned = old, true
-	if err := member.Reinstate(n.engine); err != nil {
+	err := member.Reinstate(n.engine, append(meanwhile.Others, meanwhile.Incarnation)...)
+	if err != nil {
 		c.failf("%v: its directory does not return: %v", n.id, err)
 	}
 	n.note("return", uint64(n.directory), 0)

@@ -2,6 +2,7 @@ package member
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -16,7 +17,11 @@ import (
 // The node then continues as if it had been down: the directory has all votes and
 // promises of its replicas, and as replica IDs are never reused, no other replica has
 // voted under their IDs since.
-func Reinstate(e engine.Engine) error {
+//
+// meanwhile are the incarnations of directories that the node has used in its place, as far as
+// the caller knows them. The peers tell the node of others, but only once: a peer's directory
+// that is set aside at that time, and returns later, may know one more.
+func Reinstate(e engine.Engine, meanwhile ...kv.Incarnation) error {
 	id, ok, err := LoadIdentity(e)
 	if err == nil && (!ok || id.Role == wire.RoleUndecided) {
 		err = fmt.Errorf("%w: the directory holds nothing yet", kv.ErrInvalid)
@@ -25,7 +30,18 @@ func Reinstate(e engine.Engine) error {
 		return err
 	}
 	id.Returns = true
+	for _, other := range meanwhile {
+		if !id.has(other) {
+			id.Others = append(id.Others, other)
+		}
+	}
 	return WriteIdentity(e, id)
+}
+
+// has reports whether an incarnation is that of the directory, or of one in whose place it has
+// returned.
+func (id *Identity) has(inc kv.Incarnation) bool {
+	return inc == id.Incarnation || slices.Contains(id.Others, inc)
 }
 
 // WasSetAside reports whether the directory was set aside, and another one used.

@@ -49,7 +49,7 @@ func PutBack(aside string, copies map[kv.ShardID]Copy) (dir, instead string, err
 	if err := d.refuseIfNeeded(copies); err != nil {
 		return d.path, "", err
 	}
-	if err := reinstate(files, aside, copies); err != nil {
+	if err := reinstate(files, aside, copies, incarnationsOf(d.path)); err != nil {
 		return d.path, "", err
 	}
 	switch names, err := listOwn(files, d.path); {
@@ -103,9 +103,24 @@ func (d *directory) refuseIfNeeded(copies map[kv.ShardID]Copy) error {
 	return nil
 }
 
+// incarnationsOf returns the incarnations by which peers may know a directory. There are none if
+// it is missing or damaged, which must not keep another from taking its place.
+func incarnationsOf(dir string) (list []kv.Incarnation) {
+	_ = readStopped(dir, func(_ *description, e engine.Reader, _ shardLogs) error {
+		id, ok, err := member.LoadIdentity(e)
+		if ok {
+			list = append(id.Others, id.Incarnation)
+		}
+		return err
+	})
+	return list
+}
+
 // reinstate lets a directory that was set aside be used again, unless the other nodes
-// have replaced all its copies.
-func reinstate(files vfs.FS, dir string, copies map[kv.ShardID]Copy) (err error) {
+// have replaced all its copies. meanwhile is for member.Reinstate.
+func reinstate(
+	files vfs.FS, dir string, copies map[kv.ShardID]Copy, meanwhile []kv.Incarnation,
+) (err error) {
 	lock, err := lockDirectory(files, dir)
 	if err != nil {
 		return err
@@ -117,10 +132,12 @@ func reinstate(files vfs.FS, dir string, copies map[kv.ShardID]Copy) (err error)
 	}
 	d := &directory{path: dir, fs: files, desc: *desc}
 	return d.withEngine(engine.Options{Logger: slog.New(slog.DiscardHandler)},
-		func(e engine.Engine) error { return d.reinstateWith(e, copies) })
+		func(e engine.Engine) error { return d.reinstateWith(e, copies, meanwhile) })
 }
 
-func (d *directory) reinstateWith(e engine.Engine, copies map[kv.ShardID]Copy) (err error) {
+func (d *directory) reinstateWith(
+	e engine.Engine, copies map[kv.ShardID]Copy, meanwhile []kv.Incarnation,
+) (err error) {
 	log, err := raftlog.Open(raftlog.Options{
 		FS: d.fs, Dir: d.join(dirLog), Logger: slog.New(slog.DiscardHandler),
 	})
@@ -136,7 +153,7 @@ func (d *directory) reinstateWith(e engine.Engine, copies map[kv.ShardID]Copy) (
 		return kv.Invalid("data: the other nodes have replaced all that %s holds: "+
 			"start the node without it, and it gets its data from them", d.path)
 	}
-	return member.Reinstate(e)
+	return member.Reinstate(e, meanwhile...)
 }
 
 // hasCurrent reports whether a directory has a copy that is still a replica of its

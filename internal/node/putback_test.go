@@ -145,6 +145,58 @@ func TestPartOfADirectoryComesBack(t *testing.T) {
 	c.checkStopped()
 }
 
+// TestTwoDirectoriesComeBack: only n3's directory knows the one that n2 had meanwhile, and it is
+// set aside itself when n2's comes back. When it comes back too, n2 must go on.
+func TestTwoDirectoriesComeBack(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	putBack := func(i int, aside string) {
+		t.Helper()
+		if _, _, err := PutBack(aside, nil); err != nil {
+			t.Fatal(err)
+		}
+		c.start(i)
+	}
+	c.awaitAll()
+	c.load(0, 20)
+	c.stop(0)
+	second := c.setAside(1)
+	c.start(1)
+	c.awaitGreeting(2, 2, wire.RoleReplacement)
+	c.stop(1)
+
+	third := c.setAside(2)
+	c.start(0)
+	c.start(2)
+	putBack(1, second)
+	c.await("all to know of n2's return", func() error {
+		if c.nodes[1].membership.identity().Returns {
+			return errors.New("they don't")
+		}
+		return nil
+	})
+	c.setAside(2)
+	putBack(2, third)
+	c.awaitGreeting(2, 2, wire.RoleFounder)
+	c.awaitAll()
+	c.load(1, 20)
+	c.checkStopped()
+}
+
+// awaitGreeting waits until the i'th node has accepted the greeting of a peer in a role.
+func (c *testCluster) awaitGreeting(i int, from kv.NodeID, role wire.Role) {
+	c.t.Helper()
+	m := c.nodes[i].membership
+	c.await(fmt.Sprintf("a greeting of %v as a %s", from, roleName(role)), func() error {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if peer := m.member.Peers()[from]; peer.Role != role {
+			return fmt.Errorf("the last one was %+v", peer)
+		}
+		return nil
+	})
+}
+
 // TestPutBackRefuses: directories that were not set aside, or would replace needed
 // data.
 func TestPutBackRefuses(t *testing.T) {
