@@ -3,53 +3,105 @@ package node
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/replica"
-	"github.com/miruvor/miruvor/internal/wire"
-	"github.com/miruvor/miruvor/internal/worker"
+	"github.com/miruvor/miruvor/internal/storage"
 )
 
-// TestLogForSnapshotIsBounded: a shard is written faster than it is copied. Its log is kept for
-// the receiver while the disk has room for it, and no longer.
-func TestLogForSnapshotIsBounded(t *testing.T) {
+// tableGate makes the creation of tables in a directory wait, from hold to release.
+type tableGate struct {
+	dir           string
+	hold, waiting atomic.Bool
+	released      chan struct{}
+	release       func()
+}
+
+func newTableGate(dir string) *tableGate {
+	g := &tableGate{dir: dir, released: make(chan struct{})}
+	g.release = sync.OnceFunc(func() { close(g.released) })
+	return g
+}
+
+func (g *tableGate) before(op errorfs.Op) {
+	if op.Kind == errorfs.OpCreate && filepath.Dir(op.Path) == g.dir &&
+		strings.HasSuffix(op.Path, ".sst") && g.hold.Load() {
+		g.waiting.Store(true)
+		<-g.released
+	}
+}
+
+func (g *tableGate) isWaiting() error {
+	if !g.waiting.Load() {
+		return errors.New("no table is created in " + g.dir)
+	}
+	return nil
+}
+
+// TestSnapshotFlushesBesideTheLog: the installation of a snapshot needs a flush. While that
+// takes long, the node goes on saving the entries of other shards.
+func TestSnapshotFlushesBesideTheLog(t *testing.T) {
 	t.Parallel()
 	bounds := replica.DefaultBounds()
-	bounds.LogKeepBytes = 64 << 10
-	c := newClusterOf(t, 1, Cluster{Replicas: 3}, Config{
-		Durability: DurabilityMemory, Workers: 1, Upkeep: Upkeep{SnapshotRate: 1 << 10},
-		hooks: testHooks{bounds: bounds, memtableBytes: mib},
+	bounds.LogKeepEntries, bounds.LogKeepBytes = 20, 128<<10
+	c := newClusterOf(t, 3, Cluster{Shards: 2, SplitAt: [][]byte{[]byte("m")}}, Config{
+		Durability: DurabilityOS, Upkeep: Upkeep{Engine: storage.Pebble},
+		hooks: testHooks{bounds: bounds},
 	})
-	c.awaitReady(0)
-	leader, value := c.nodes[0], noise(256<<10)
-	write := func(bytes int) {
-		for i := range bytes / len(value) {
-			c.put(0, fmt.Sprint("k", i), string(value))
-		}
+	c.awaitAll()
+	c.stop(2)
+	for i := range 60 { // enough for tables of its own
+		c.put(0, fmt.Sprint("a", i), strings.Repeat("v", 64<<10))
 	}
-	kept := func() (bytes int64) {
-		leader.threads.get()[0].call(t.Context(), func(_ wire.Instant, w *worker.Worker) {
-			bytes = w.Snapshots().KeptBytes(1)
+	for _, n := range c.nodes[:2] {
+		c.await("the log of shard 1 to be truncated", func() error {
+			if first, _ := n.raftlog.Group(1).FirstIndex(); first < 20 {
+				return errors.Join(fmt.Errorf("it begins at %d", first), n.engine.Flush())
+			}
+			return nil
 		})
-		return bytes
 	}
-	write(mib)
-	c.join("n2")
-	c.await("a snapshot to be sent", func() error {
-		if write(mib); kept() < 16*mib {
-			return errors.New("the log is not kept")
-		}
+
+	dir := filepath.Join(c.configs[2].Dir, dirEngine)
+	snapshot, flush := newTableGate(filepath.Join(dir, "ingest")), newTableGate(dir)
+	defer snapshot.release()
+	defer flush.release()
+	gates := errorfs.InjectorFunc(func(op errorfs.Op) error {
+		snapshot.before(op)
+		flush.before(op)
 		return nil
 	})
-	leader.dir.fs.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
-		AvailBytes: (256 + 24) * mib, TotalBytes: 10 << 30,
-	})
-	c.await("the log to be dropped", func() error {
-		if write(len(value)); kept() > 8*mib {
-			return fmt.Errorf("%d bytes are kept", kept())
+	c.configs[2].hooks.fs = errorfs.Wrap(vfs.Default, gates)
+	snapshot.hold.Store(true)
+	c.start(2)
+	c.await("the snapshot", snapshot.isWaiting)
+	c.putAndAwait(2, "z", "to be flushed")
+	flush.hold.Store(true)
+	snapshot.release()
+	c.await("the flush", flush.isWaiting)
+	c.putAndAwait(2, "z", "during the flush")
+	flush.release()
+	c.awaitReady(2)
+	c.put(2, "a", "after the snapshot")
+}
+
+// putAndAwait writes a key of shard 2, and waits until the i'th node has saved and applied that.
+func (c *testCluster) putAndAwait(i int, key, value string) {
+	c.t.Helper()
+	rev := c.put(0, key, value)
+	c.await(fmt.Sprintf("n%d to have %q", i+1, value), func() error {
+		_, applied, err := replica.Stored(c.nodes[i].engine, kv.ShardID(2))
+		if err == nil && applied < rev {
+			err = fmt.Errorf("it has revision %d, not %d", applied, rev)
 		}
-		return nil
+		return err
 	})
 }

@@ -1,9 +1,14 @@
 package pebble
 
 import (
+	"path/filepath"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/miruvor/miruvor/internal/engine"
 )
 
 // TestIngestOfManyTables ends a table after a few pairs, so that each span has many,
@@ -20,4 +25,30 @@ func TestIngestOfManyTables(t *testing.T) {
 	if n := e.Metrics()["ingested_tables_total"]; n < 20 {
 		t.Errorf("only %v tables", n)
 	}
+}
+
+// TestIngestWritesBackEarly: if a table reached the disk only at its end, syncs of the log
+// would wait for all of it.
+func TestIngestWritesBackEarly(t *testing.T) {
+	var writeBacks atomic.Int64
+	// Only files of the operating system are written back in parts.
+	files := errorfs.Wrap(vfs.Default, hook(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileSyncTo && filepath.Base(filepath.Dir(op.Path)) == ingestDir {
+			writeBacks.Add(1)
+		}
+		return nil
+	}))
+	e, err := Open(t.TempDir(), Options{FS: files, Compression: engine.Uncompressed})
+	noError(t, err)
+	defer e.Close()
+	in, err := e.NewIngest([]engine.Span{{Start: []byte{2}, End: []byte{3}}})
+	noError(t, err)
+	value := make([]byte, syncBytes/16)
+	for i := range 8 * 16 {
+		noError(t, in.Add([]byte{2, byte(i)}, value))
+	}
+	if n := writeBacks.Load(); n < 4 {
+		t.Errorf("%d write-backs while %d bytes were added", n, 8*syncBytes)
+	}
+	noError(t, in.Commit())
 }

@@ -1,0 +1,55 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/worker"
+)
+
+// TestLogForSnapshotIsBounded: a shard is written faster than it is copied. Its log is kept for
+// the receiver while the disk has room for it, and no longer.
+func TestLogForSnapshotIsBounded(t *testing.T) {
+	t.Parallel()
+	bounds := replica.DefaultBounds()
+	bounds.LogKeepBytes = 64 << 10
+	c := newClusterOf(t, 1, Cluster{Replicas: 3}, Config{
+		Durability: DurabilityMemory, Workers: 1, Upkeep: Upkeep{SnapshotRate: 1 << 10},
+		hooks: testHooks{bounds: bounds, memtableBytes: mib},
+	})
+	c.awaitReady(0)
+	leader, value := c.nodes[0], noise(256<<10)
+	write := func(bytes int) {
+		for i := range bytes / len(value) {
+			c.put(0, fmt.Sprint("k", i), string(value))
+		}
+	}
+	kept := func() (bytes int64) {
+		leader.threads.get()[0].call(t.Context(), func(_ wire.Instant, w *worker.Worker) {
+			bytes = w.Snapshots().KeptBytes(1)
+		})
+		return bytes
+	}
+	write(mib)
+	c.join("n2")
+	c.await("a snapshot to be sent", func() error {
+		if write(mib); kept() < 16*mib {
+			return errors.New("the log is not kept")
+		}
+		return nil
+	})
+	leader.dir.fs.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
+		AvailBytes: (256 + 24) * mib, TotalBytes: 10 << 30,
+	})
+	c.await("the log to be dropped", func() error {
+		if write(len(value)); kept() > 8*mib {
+			return fmt.Errorf("%d bytes are kept", kept())
+		}
+		return nil
+	})
+}
