@@ -77,9 +77,11 @@ func (m *membership) receive(from kv.NodeID, g *wire.Greeting) {
 	}
 	switch {
 	case errors.Is(err, member.ErrReplaced):
-		m.fail(fmt.Errorf("%w. Start the node with that one, or with an empty one. If %s was set "+
-			"aside by mistake, and is as it was then, rename it to %[2]s.aside and run "+
-			"miruvor rebuild --undo %[2]s.aside", err, m.dir.path))
+		m.fail(fmt.Errorf("%w. Start the node with that one. If %s is no copy, but the directory "+
+			"itself that was set aside or taken back, rename it to %[2]s.aside and run "+
+			"miruvor rebuild --undo %[2]s.aside. If it is an old copy, such as a snapshot, start "+
+			"the node with an empty directory; if most nodes have old copies, see "+
+			"miruvor recover --help first", err, m.dir.path))
 	case err != nil:
 		m.fail(fmt.Errorf("membership: %w", err))
 	}

@@ -61,6 +61,14 @@ func startCluster(t *testing.T, splitAt ...string) *cluster {
 // startClusterOf is startCluster with the program of another release.
 func startClusterOf(t *testing.T, program string, splitAt ...string) *cluster {
 	t.Helper()
+	c := planCluster(t, program, splitAt...)
+	c.startAll()
+	return c
+}
+
+// planCluster is startClusterOf without the start.
+func planCluster(t *testing.T, program string, splitAt ...string) *cluster {
+	t.Helper()
 	c := &cluster{t: t}
 	dir := t.TempDir()
 	var members, endpoints []string
@@ -85,10 +93,16 @@ func startClusterOf(t *testing.T, program string, splitAt ...string) *cluster {
 			p.args = append(p.args, "--split-at", strings.Join(splitAt, ","))
 		}
 		t.Cleanup(func() { c.kill(i) })
+	}
+	return c
+}
+
+func (c *cluster) startAll() {
+	c.t.Helper()
+	for i := range c.processes {
 		c.start(i)
 	}
 	c.awaitReady(0, 1, 2)
-	return c
 }
 
 func freeAddr(t *testing.T) string {

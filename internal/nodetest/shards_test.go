@@ -54,12 +54,16 @@ func (c *cluster) peer(i int) string {
 
 // command runs a client command, and returns its output.
 func (c *cluster) command(args ...string) (string, error) {
+	return c.run(append(args, "--endpoints", strings.Join(c.endpoints(), ","))...)
+}
+
+// run runs a command that needs no endpoints, and returns its output.
+func (c *cluster) run(args ...string) (string, error) {
 	exe, err := os.Executable()
 	if err != nil {
 		return "", err
 	}
-	cmd := exec.CommandContext(c.t.Context(), exe,
-		append(args, "--endpoints", strings.Join(c.endpoints(), ","))...)
+	cmd := exec.CommandContext(c.t.Context(), exe, args...)
 	cmd.Env = append(os.Environ(), processVariable+"=1")
 	input, err := cmd.StdinPipe() // it ends when this is closed
 	if err != nil {
