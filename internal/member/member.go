@@ -214,8 +214,9 @@ func (m *Member) record(peer kv.NodeID, inc kv.Incarnation) error {
 // receiveReply handles a peer's answer, which has the peer's earlier record of this
 // node's incarnation.
 func (m *Member) receiveReply(from kv.NodeID, known kv.Incarnation) error {
+	other := known != 0 && !m.id.has(known)
 	switch {
-	case known == 0 || m.id.has(known):
+	case !other:
 		m.confirmed[from] = known
 		return errors.Join(m.endReturn(), m.decide())
 	case m.id.Role == wire.RoleUndecided:
