@@ -30,6 +30,9 @@ type savedHistories struct {
 type savedHistory struct {
 	upTo    kv.Revision
 	commits []Commit
+	// unclosed are commits that were seen below a floor before they were closed. A single pass
+	// may close and sweep them.
+	unclosed []Commit
 }
 
 // saveBeforeGC is called before a thread's pass, in which its replicas may sweep
@@ -53,11 +56,17 @@ func (c *observer) saveHistory(t *thread, shard kv.ShardID) {
 	if r == nil || r.Compacted() == 0 {
 		return
 	}
-	if limit := r.Closed(); limit > c.savedHistoryOf(shard).upTo {
-		keys := r.Descriptor().Range() // a child may have swept the keys that it got
-		if err := c.savedHistoryOf(shard).take(t.node.engine, shard, keys, limit); err != nil {
-			c.failf("%v %v: history up to %v: %v", t.node.id, shard, limit, err)
-		}
+	h := c.savedHistoryOf(shard)
+	keys := r.Descriptor().Range() // a child may have swept the keys that it got
+	var err error
+	if r.Closed() > h.upTo {
+		err = h.take(t.node.engine, shard, keys, r.Closed())
+	}
+	if err == nil && r.Compacted() > h.upTo {
+		err = h.takeUnclosed(t.node.engine, shard, keys, r.Compacted())
+	}
+	if err != nil {
+		c.failf("%v %v: history after %v: %v", t.node.id, shard, h.upTo, err)
 	}
 }
 
@@ -78,7 +87,8 @@ func (s *savedHistories) all() []Commit {
 	seen := map[place]bool{}
 	var list []Commit
 	for _, shard := range slices.Sorted(maps.Keys(s.byShard)) {
-		for _, commit := range s.byShard[shard].commits {
+		h := s.byShard[shard]
+		for _, commit := range slices.Concat(h.commits, h.unclosed) {
 			writes := commit.Writes
 			commit.Writes = nil
 			for _, w := range writes {
@@ -111,16 +121,38 @@ func (c *cluster) savedHistoryOf(shard kv.ShardID) *savedHistory {
 func (h *savedHistory) take(
 	e engine.Reader, shard kv.ShardID, keys kv.Range, upTo kv.Revision,
 ) error {
+	commits, err := h.readNext(e, shard, keys, upTo)
+	h.commits, h.upTo = append(h.commits, commits...), upTo
+	return err
+}
+
+// takeUnclosed is take for revisions below which there may be more commits later.
+func (h *savedHistory) takeUnclosed(
+	e engine.Reader, shard kv.ShardID, keys kv.Range, upTo kv.Revision,
+) error {
+	commits, err := h.readNext(e, shard, keys, upTo)
+	for _, commit := range commits {
+		if !slices.ContainsFunc(h.unclosed, func(known Commit) bool {
+			return known.Revision == commit.Revision && slices.Equal(known.Writes, commit.Writes)
+		}) {
+			h.unclosed = append(h.unclosed, commit)
+		}
+	}
+	return err
+}
+
+// readNext returns the commits in an engine that follow the saved ones, up to and including a
+// revision.
+func (h *savedHistory) readNext(
+	e engine.Reader, shard kv.ShardID, keys kv.Range, upTo kv.Revision,
+) (commits []Commit, err error) {
 	events, _, _, err := mvcc.ReadHistory(e, shard, mvcc.HistoryRange{
 		After: h.upTo, UpTo: upTo, Keys: keys, EntriesMax: math.MaxInt, BytesMax: math.MaxInt,
 	})
-	if err != nil {
-		return err
-	}
 	for _, event := range events {
-		last := len(h.commits) - 1
-		if last < 0 || h.commits[last].Revision != event.Revision {
-			h.commits = append(h.commits, Commit{Revision: event.Revision, Shard: shard})
+		last := len(commits) - 1
+		if last < 0 || commits[last].Revision != event.Revision {
+			commits = append(commits, Commit{Revision: event.Revision, Shard: shard})
 			last++
 		}
 		w := Write{Sub: event.Sub, Key: string(event.KV.Key), Tombstone: event.Deleted}
@@ -128,8 +160,7 @@ func (h *savedHistory) take(
 			w.Value, w.Create = string(event.KV.Value), event.KV.CreateRevision
 			w.Version, w.Lease = event.KV.Version, event.KV.Lease
 		}
-		h.commits[last].Writes = append(h.commits[last].Writes, w)
+		commits[last].Writes = append(commits[last].Writes, w)
 	}
-	h.upTo = upTo
-	return nil
+	return commits, err
 }

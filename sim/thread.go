@@ -92,15 +92,26 @@ func (t *thread) take(now wire.Instant, in *input) {
 	}
 }
 
+// setTimer makes the thread run at a time of its node's clock, 0 for never. If that clock stops
+// meanwhile, the timer ends early, and the next pass sets it again.
+func (t *thread) setTimer(now, at wire.Instant) {
+	if at != 0 && at != t.wakeAt {
+		t.node.whenRunning(t.node.local(time.Duration(at-now))+time.Microsecond, func() {
+			if t.wakeAt == at {
+				t.wakeAt = 0
+				t.wake(0)
+			}
+		})
+	}
+	t.wakeAt = at
+}
+
 func (t *thread) pass(now wire.Instant) {
 	t.node.c.observer.saveBeforeGC(t)
 	eff, more := t.worker.Process(now)
 	t.node.c.observer.observe(t)
 	t.node.c.observer.regard(t)
-	if eff.WakeAt != 0 && eff.WakeAt != t.wakeAt {
-		t.node.whenRunning(time.Duration(eff.WakeAt-now)*101/100, func() { t.wake(0) })
-	}
-	t.wakeAt = eff.WakeAt
+	t.setTimer(now, eff.WakeAt)
 	if t.node.c.faults.hiccup(t.node) || t.node.suspendsAfter(eff) {
 		t.held = eff
 		t.wake(0)
