@@ -15,11 +15,16 @@ import (
 func Apply(
 	b engine.Batch, recent *Recent, shard kv.ShardID, rev kv.Revision, writes []Write,
 ) error {
-	return ApplyPart(b, recent, shard, rev, Part{Writes: writes})
+	part := Part{Writes: writes}
+	if err := ApplyVersions(b, recent, shard, rev, part); err != nil {
+		return err
+	}
+	return IndexPart(b, shard, rev, part, kv.Range{})
 }
 
-// ApplyPart is Apply for a transaction that writes in several shards.
-func ApplyPart(
+// ApplyVersions is Apply for a shard's part of a transaction, without the history and the lease
+// index: IndexPart must add them to the same batch.
+func ApplyVersions(
 	b engine.Batch, recent *Recent, shard kv.ShardID, rev kv.Revision, part Part,
 ) error {
 	if err := part.Check(rev); err != nil {
@@ -32,9 +37,6 @@ func ApplyPart(
 		s.key = keyspace.VersionKey(s.key[:0], w.Key, rev)
 		s.value = keyspace.AppendVersion(s.value[:0], w.stored())
 		if err := b.Set(s.key, s.value); err != nil {
-			return err
-		}
-		if err := s.indexWrite(b, shard, rev, part.sub(i), w); err != nil {
 			return err
 		}
 	}

@@ -43,7 +43,7 @@ func applyPart(t *testing.T, part Part, rev kv.Revision) {
 	e := memory.New()
 	b := e.NewBatch()
 	fits := part.Check(rev)
-	if err := ApplyPart(b, nil, 1, rev, part); (err == nil) != (fits == nil) {
+	if err := applyWithIndexes(b, 1, rev, part); (err == nil) != (fits == nil) {
 		t.Fatalf("applying ends with %v, though the check says %v", err, fits)
 	}
 	if fits != nil {

@@ -127,7 +127,7 @@ func mergedHistory(t *testing.T) engine.Engine {
 	}{{2, 0, "x"}, {3, 0, "a"}, {5, 0, "y"}, {5, 1, "b"}, {5, 2, "x"}, {7, 0, "a"}, {9, 0, "a"}} {
 		shard := kv.ShardID(1 + w.key[0]/'x')
 		part := Part{Writes: []Write{{Key: []byte(w.key), Tombstone: true}}, Subs: []uint32{w.sub}}
-		if err := ApplyPart(b, nil, shard, w.rev, part); err != nil {
+		if err := applyWithIndexes(b, shard, w.rev, part); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -170,4 +170,12 @@ func TestNextWrite(t *testing.T) {
 			t.Errorf("%+v: %v, %v", c, got, err)
 		}
 	}
+}
+
+// applyWithIndexes is Apply for a shard's part of a transaction.
+func applyWithIndexes(b engine.Batch, shard kv.ShardID, rev kv.Revision, part Part) error {
+	if err := ApplyVersions(b, nil, shard, rev, part); err != nil {
+		return err
+	}
+	return IndexPart(b, shard, rev, part, kv.Range{})
 }

@@ -9,9 +9,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// IndexPart adds history and lease index entries for a part's writes, as ApplyPart
-// does, but for another shard that is about to take over some of the keys. It adds no
-// versions.
+// IndexPart adds history and lease index entries for those writes of a part that are in keys.
+// shard is the one that applies them, or one that is about to take over the keys.
 func IndexPart(
 	b engine.Batch, shard kv.ShardID, rev kv.Revision, part Part, keys kv.Range,
 ) error {

@@ -95,3 +95,13 @@ func decodeEffect(data []byte) (e effect, rest []byte, err error) {
 	}
 	return effect{seq: seq, rev: kv.Revision(rev), writes: writes}, rest, nil
 }
+
+// decodeEffects decodes all effects of an entry.
+func decodeEffects(data []byte) (effects []effect, err error) {
+	for len(data) > 0 && err == nil {
+		var e effect
+		e, data, err = decodeEffect(data)
+		effects = append(effects, e)
+	}
+	return effects, err
+}

@@ -172,14 +172,29 @@ func (g *group) covers(spans []kv.Range) bool {
 	return g.cfg.Shard != kv.SystemShard && !g.state.desc.HasGiven()
 }
 
-// write adds the writes of a transaction to the batch. The child of a split that is being prepared
-// gets their history too.
+// write adds the writes of a transaction to the batch.
 func (g *group) write(b engine.Batch, rev kv.Revision, part mvcc.Part) error {
-	if err := mvcc.ApplyPart(b, g.recent, g.cfg.Shard, rev, part); err != nil {
+	if err := g.writeVersions(b, rev, part); err != nil {
+		return err
+	}
+	return g.writeIndexes(b, rev, part)
+}
+
+func (g *group) writeVersions(b engine.Batch, rev kv.Revision, part mvcc.Part) error {
+	if err := mvcc.ApplyVersions(b, g.recent, g.cfg.Shard, rev, part); err != nil {
 		return err
 	}
 	mvcc.NoteCounts(g.counts, rev, part.Writes)
 	g.written += int64(len(part.Writes))
+	return nil
+}
+
+// writeIndexes adds the history and the lease index of writes. The child of a split that is being
+// prepared gets them too.
+func (g *group) writeIndexes(b engine.Batch, rev kv.Revision, part mvcc.Part) error {
+	if err := mvcc.IndexPart(b, g.cfg.Shard, rev, part, kv.Range{}); err != nil {
+		return err
+	}
 	if g.role.movingLeases {
 		if err := mvcc.DetachPart(b, g.state.desc.Merge.With, part); err != nil {
 			return err

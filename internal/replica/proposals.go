@@ -31,17 +31,18 @@ func (p *proposals) add(it *pendingTxn) {
 	p.inflight = append(p.inflight, it)
 }
 
-// apply applies the effects of transactions.
+// apply applies the effects of transactions. It writes their history last: the engine inserts
+// neighboring keys faster if they follow one another.
 func (p *proposals) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
-	for len(body) > 0 {
-		eff, rest, err := decodeEffect(body)
-		if err != nil {
-			return err
-		}
+	effects, err := decodeEffects(body)
+	if err != nil {
+		return err
+	}
+	for _, eff := range effects {
 		if eff.rev <= p.state.applied.Ordered {
 			return fmt.Errorf("revision %v follows %v", eff.rev, p.state.applied.Ordered)
 		}
-		if err := p.write(b, eff.rev, mvcc.Part{Writes: eff.writes}); err != nil {
+		if err := p.writeVersions(b, eff.rev, mvcc.Part{Writes: eff.writes}); err != nil {
 			return err
 		}
 		p.queue.locks.notePut(eff.writes)
@@ -49,7 +50,11 @@ func (p *proposals) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 		p.state.applied.Revision = max(p.state.applied.Revision, eff.rev)
 		p.feed.applied(eff.rev, eff.writes, nil)
 		p.markApplied(e.GetTerm(), eff.seq)
-		body = rest
+	}
+	for _, eff := range effects {
+		if err := p.writeIndexes(b, eff.rev, mvcc.Part{Writes: eff.writes}); err != nil {
+			return err
+		}
 	}
 	return nil
 }
