@@ -245,7 +245,7 @@ func Random(seed uint64) Config {
 	cfg.Sizes.Bundle = []int{1, 1, 1, 2, 0}[seed%5]
 	cfg.Sizes.Ticked = []int{0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3}[seed%11]
 	cfg.Load.Rest = []time.Duration{0, 0, 500 * time.Millisecond, time.Second}[seed%4]
-	cfg.Sizes.Round = []int{0, 0, 0, 0, 1, 1, 2}[seed%7]
+	cfg.Sizes.Round = []int{0, 0, 0, 0, 1, 1, 8}[seed%7]
 	cfg.Sizes.Value = []int{0, 8, 16}[rng.IntN(3)]
 	cfg.Sizes.Tail = []uint64{20, 3, 3}[rng.IntN(3)]
 	if cfg.ReadMode == replica.ReadQuorum && cfg.Load.LeaseHolders == 0 && !cfg.Faults.none() {

@@ -125,8 +125,8 @@ func (s *reads) assignRevision(now wire.Instant, upTo uint64, at kv.Revision, ou
 }
 
 // waitForWrites starts a read that has its revision. It waits for the writes in flight
-// that overlap and may commit at or below that revision. A transaction that writes and
-// reads the past finds this shard's writes in the overlay.
+// that overlap and may commit at or below that revision, which none does if it is closed. A
+// transaction that writes and reads the past finds this shard's writes in the overlay.
 func (s *reads) waitForWrites(now wire.Instant, rd *read, out *Output) {
 	if s.locks.blocksRead(rd.spans, rd.at) {
 		s.blocked = append(s.blocked, rd)
@@ -136,9 +136,11 @@ func (s *reads) waitForWrites(now wire.Instant, rd *read, out *Output) {
 		s.queue.enqueue(now, rd.origin, rd.txn, rd.at, out)
 		return
 	}
-	for _, span := range rd.spans {
-		if seq, ok := s.queue.overlay.LastOverlap(span, rd.at); ok {
-			rd.wait = max(rd.wait, seq)
+	if rd.at > s.closed.upTo {
+		for _, span := range rd.spans {
+			if seq, ok := s.queue.overlay.LastOverlap(span, rd.at); ok {
+				rd.wait = max(rd.wait, seq)
+			}
 		}
 	}
 	if rd.wait > 0 {

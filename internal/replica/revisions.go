@@ -52,6 +52,14 @@ func (v *Revisions) AssignOwn(now wire.Instant, out *Output) bool {
 	return v.source.assign(now, out)
 }
 
+// AssignOwnToReads is AssignOwn for reads alone. They get the last committed revision, so the
+// writes before them can wait.
+func (v *Revisions) AssignOwnToReads(now wire.Instant, out *Output) {
+	if v.IsSelfSequenced() && v.canServe() {
+		v.reads.assignRevision(now, v.seq, v.source.last(), out)
+	}
+}
+
 // Needs reports whether requests need revisions that are not reserved yet. With count 0
 // they need only the current revision.
 func (v *Revisions) Needs() (count uint32, ok bool) {

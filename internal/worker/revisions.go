@@ -51,8 +51,11 @@ func (v *Revisions) request(now wire.Instant) {
 	active := v.replicas.schedule.active
 	room, holds, writes := v.client.Room(), v.rounds.holds(now, active), 0
 	for _, r := range active {
-		if holds && r.Revisions().CanWait() {
-			continue
+		if holds {
+			r.Revisions().AssignOwnToReads(now, v.replicas.out)
+			if r.Revisions().CanWait() {
+				continue
+			}
 		}
 		count, _ := r.Revisions().Needs()
 		own := r.Revisions().AssignOwn(now, v.replicas.out)
@@ -64,7 +67,7 @@ func (v *Revisions) request(now wire.Instant) {
 		}
 	}
 	if writes > 0 && !holds {
-		v.rounds.began, v.rounds.writes = now, writes
+		v.rounds.begin(now, writes)
 	}
 	v.sendRequest(now)
 }

@@ -7,32 +7,54 @@ import (
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
-// rounds makes the leaders of a busy worker propose their writes together. A proposal
-// costs messages and syncs on all nodes, however few writes it has. So while a round of
-// several writes is in flight, new ones wait for its end.
+// rounds makes the leaders of a worker propose their writes together. A proposal costs
+// messages and syncs on all nodes, however few writes it has (decision 36).
 //
-// Writes never wait while there are few clients, and for a slow round only until the next
-// tick: far followers and shards without a quorum delay nobody else for long.
+//	│ a round is in flight │ its clients come back │ the next round …
+//	└────────────────── new writes wait ───────────┘
+//
+// Most clients write again as soon as they have their answer. So the next round waits for
+// them, at most as long as the last one took. If they are often late, writes come at a rate
+// of their own, and for a while a round begins as soon as the last one has ended.
+//
+// A single client never waits, and nobody for longer than roundMax: far followers and shards
+// without a quorum delay no others for long.
 type rounds struct {
 	// least is the size from which on a round makes the next one wait.
 	least int
 	// began is when the last round began. writes is how many it has.
 	began  wire.Instant
 	writes int
+	// After its end the next one waits for expected writes, or until a time. Both are 0 before.
+	expected int
+	until    wire.Instant
+	// late counts how much more often the expected writes came too late than in time. skipped is
+	// how many more rounds expect none.
+	late, skipped int
+	// wakeAt is when the writes that wait have waited enough, 0 if there are none.
+	wakeAt wire.Instant
 }
 
 const (
-	roundWritesLeast = 8
+	roundWritesLeast = 2
 	// roundWritesEnough writes share the cost of a round so well that they need not wait.
-	roundWritesEnough = 48
-	// roundMax is how long a round makes the next one wait, which then begins with the next
-	// input or tick.
-	roundMax = wire.Instant(10 * time.Millisecond)
+	roundWritesEnough = 128
+	// A round makes the next one wait for roundPerWrite for each of its writes at most, and for
+	// roundMax in all.
+	roundPerWrite = wire.Instant(time.Millisecond)
+	roundMax      = wire.Instant(10 * time.Millisecond)
+	// A round does not wait for the slowest part in stragglersPart of the clients.
+	stragglersPart = 8
+	// Once late is lateMax, skippedRounds expect no writes.
+	lateMax       = 8
+	skippedRounds = 64
 )
 
-// holds reports whether new writes wait for the last round.
+// holds reports whether new writes wait for the next round.
 func (s *rounds) holds(now wire.Instant, active []*replica.Replica) bool {
-	if s.writes < s.least || now >= s.began+roundMax {
+	s.wakeAt = 0
+	end := s.began + min(wire.Instant(s.writes)*roundPerWrite, roundMax)
+	if s.writes < s.least || now >= end {
 		return false
 	}
 	waiting, writing := 0, false
@@ -41,5 +63,41 @@ func (s *rounds) holds(now wire.Instant, active []*replica.Replica) bool {
 		waiting += int(count)
 		writing = writing || r.Revisions().IsWriting(s.began)
 	}
-	return writing && waiting < roundWritesEnough
+	enough := roundWritesEnough
+	if !writing {
+		s.noteEnd(now, waiting)
+		end, enough = min(end, s.until), s.expected
+	}
+	if waiting >= enough || now >= end {
+		return false
+	}
+	if waiting > 0 {
+		s.wakeAt = end
+	}
+	return true
+}
+
+// noteEnd decides what the next round waits for, when the last one has just ended.
+func (s *rounds) noteEnd(now wire.Instant, waiting int) {
+	if s.until != 0 || s.skipped > 0 {
+		return
+	}
+	clients := s.writes + waiting
+	s.expected = min(clients-clients/stragglersPart, roundWritesEnough)
+	s.until = now + (now - s.began)
+}
+
+// begin notes the beginning of a round.
+func (s *rounds) begin(now wire.Instant, writes int) {
+	switch {
+	case s.skipped > 0:
+		s.skipped--
+	case writes >= s.expected:
+		s.late = max(s.late-1, 0)
+	case s.late+1 < lateMax:
+		s.late++
+	default:
+		s.late, s.skipped = 0, skippedRounds
+	}
+	s.began, s.writes, s.expected, s.until = now, writes, 0, 0
 }

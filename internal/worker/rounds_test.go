@@ -7,6 +7,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 var oneShard = placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}
@@ -22,41 +23,106 @@ func (s *scene) submitPuts(count int) {
 	s.submit(put("last"))
 }
 
+// roundLength is how long the rounds of these tests take.
+const roundLength = wire.Instant(time.Millisecond)
+
+// endRound commits the round in flight.
+func (s *scene) endRound() {
+	s.now += roundLength
+	s.save()
+	s.pass()
+}
+
+// newSlowScene returns a scene with leaders, in which the test saves the log.
+func newSlowScene(t *testing.T, layout placement.Layout) *scene {
+	s := newScene(t, 1, layout)
+	t.Cleanup(s.close)
+	s.wait(time.Second)
+	s.slow = true
+	return s
+}
+
 // TestRounds: after a round of several writes, the next ones are proposed together.
 func TestRounds(t *testing.T) {
-	const many = roundWritesLeast
-	get := Request{Range: &kv.RangeRequest{Range: kv.PointRange([]byte("a"))}}
+	const many = 14
+	after := func(d wire.Instant) func(*scene) {
+		return func(s *scene) { s.now += d; s.pass() }
+	}
+	puts := func(count int) func(*scene) { return func(s *scene) { s.submitPuts(count) } }
+	type steps []func(*scene)
 	for name, c := range map[string]struct {
 		first int
-		then  func(s *scene)
+		then  steps
 		// saves is how many are pending after the first round, two single puts, and then.
 		saves int
 	}{
-		"few writes hold nothing":  {many - 1, func(*scene) {}, 3},
-		"many hold the next ones":  {many, func(*scene) {}, 1},
-		"until they are committed": {many, func(s *scene) { s.save(); s.pass() }, 1},
-		"or take too long":         {many, func(s *scene) { s.now += roundMax; s.pass() }, 2},
-		"or are enough":            {many, func(s *scene) { s.submitPuts(roundWritesEnough) }, 2},
-		"or a read comes":          {many, func(s *scene) { s.submit(get) }, 2},
+		"a single write holds nothing": {1, nil, 3},
+		"several hold the next ones":   {2, nil, 1},
+		"few for a short time":         {2, steps{after(2 * roundPerWrite)}, 2},
+		"many for longer":              {many, steps{after(roundMax - 1)}, 1},
+		"but not for ever":             {many, steps{after(roundMax)}, 2},
+		"nor if they are enough":       {many, steps{puts(roundWritesEnough)}, 2},
+		"then for their clients":       {many, steps{(*scene).endRound, puts(many - 3)}, 0},
+		"but not for the slowest":      {many, steps{(*scene).endRound, puts(many - 2)}, 1},
+		"as long as the round took":    {many, steps{(*scene).endRound, after(roundLength - 1)}, 0},
+		"and no longer":                {many, steps{(*scene).endRound, after(roundLength)}, 1},
 	} {
 		for _, layout := range []placement.Layout{oneShard, alone} {
-			s := newScene(t, 1, layout)
-			s.wait(time.Second)
-			s.slow = true
-			s.submitPuts(c.first)
-			s.submitPuts(1)
-			s.submitPuts(1)
-			c.then(s)
+			s := newSlowScene(t, layout)
+			for _, step := range append(steps{puts(c.first), puts(1), puts(1)}, c.then...) {
+				step(s)
+			}
 			if len(s.saves) != c.saves {
 				t.Errorf("%s, %d shards: %d saves, want %d", name, layout.Shards, len(s.saves),
 					c.saves)
 			}
 			s.slow = false
 			s.pass()
+			// Writes that still wait need no further input.
+			if eff, _ := s.worker.Process(s.now); eff.WakeAt != 0 {
+				after(eff.WakeAt - s.now)(s)
+			}
 			if calls := s.worker.Load().Calls; calls > 0 {
 				t.Errorf("%s, %d shards: %d calls are left", name, layout.Shards, calls)
 			}
-			s.close()
 		}
+	}
+}
+
+// TestReadsDoNotWaitForRounds: a read neither waits for held writes, nor ends their wait, unless
+// it has to ask the oracle anyway.
+func TestReadsDoNotWaitForRounds(t *testing.T) {
+	for _, c := range []struct {
+		layout placement.Layout
+		key    string
+		saves  int
+	}{{oneShard, "last", 1}, {alone, "a", 2}} {
+		s := newSlowScene(t, c.layout)
+		s.submitPuts(8)
+		s.submitPuts(1)
+		s.events = nil
+		s.submit(Request{Range: &kv.RangeRequest{Range: kv.PointRange([]byte(c.key))}})
+		if len(s.events) != 1 || len(s.saves) != c.saves {
+			t.Errorf("%d shards: answers %q and %d saves, want one and %d", c.layout.Shards,
+				s.events, len(s.saves), c.saves)
+		}
+	}
+}
+
+// TestRoundsStopWaitingInVain: the clients of a round never come back, but others write.
+func TestRoundsStopWaitingInVain(t *testing.T) {
+	s := newSlowScene(t, oneShard)
+	s.submitPuts(4)
+	var waited []int
+	for round := range 2*lateMax + skippedRounds + 1 {
+		s.submitPuts(4)
+		if s.endRound(); len(s.saves) == 0 {
+			waited = append(waited, round)
+			s.now += roundLength
+			s.pass()
+		}
+	}
+	if len(waited) != 2*lateMax || waited[lateMax] != lateMax+skippedRounds {
+		t.Errorf("the rounds %v have waited", waited)
 	}
 }
