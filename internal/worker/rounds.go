@@ -14,7 +14,7 @@ import (
 //	└────────────────── new writes wait ───────────┘
 //
 // Most clients write again as soon as they have their answer. So the next round waits for
-// them, at most as long as the last one took. If they are often late, writes come at a rate
+// them, about as long as the last one took. If they are often late, writes come at a rate
 // of their own, and for a while a round begins as soon as the last one has ended.
 //
 // A single client never waits, and nobody for longer than roundMax: far followers and shards
@@ -45,9 +45,12 @@ const (
 	roundMax      = wire.Instant(10 * time.Millisecond)
 	// A round does not wait for the slowest part in stragglersPart of the clients.
 	stragglersPart = 8
+	// If fewer writes come during a round than one for togetherPart in it, its clients write
+	// together. The next round then waits twice as long for them.
+	togetherPart = 4
 	// Once late is lateMax, skippedRounds expect no writes.
 	lateMax       = 8
-	skippedRounds = 64
+	skippedRounds = 128
 )
 
 // holds reports whether new writes wait for the next round.
@@ -84,7 +87,10 @@ func (s *rounds) noteEnd(now wire.Instant, waiting int) {
 	}
 	clients := s.writes + waiting
 	s.expected = min(clients-clients/stragglersPart, roundWritesEnough)
-	s.until = now + (now - s.began)
+	took := now - s.began
+	if s.until = now + took; waiting < s.writes/togetherPart {
+		s.until += took
+	}
 }
 
 // begin notes the beginning of a round.
@@ -92,7 +98,8 @@ func (s *rounds) begin(now wire.Instant, writes int) {
 	switch {
 	case s.skipped > 0:
 		s.skipped--
-	case writes >= s.expected:
+	case s.until == 0: // the last round was small, or has not ended
+	case writes >= s.expected && now < s.until:
 		s.late = max(s.late-1, 0)
 	case s.late+1 < lateMax:
 		s.late++

@@ -49,6 +49,7 @@ func TestRounds(t *testing.T) {
 		return func(s *scene) { s.now += d; s.pass() }
 	}
 	puts := func(count int) func(*scene) { return func(s *scene) { s.submitPuts(count) } }
+	end := (*scene).endRound
 	type steps []func(*scene)
 	for name, c := range map[string]struct {
 		first int
@@ -62,10 +63,12 @@ func TestRounds(t *testing.T) {
 		"many for longer":              {many, steps{after(roundMax - 1)}, 1},
 		"but not for ever":             {many, steps{after(roundMax)}, 2},
 		"nor if they are enough":       {many, steps{puts(roundWritesEnough)}, 2},
-		"then for their clients":       {many, steps{(*scene).endRound, puts(many - 3)}, 0},
-		"but not for the slowest":      {many, steps{(*scene).endRound, puts(many - 2)}, 1},
-		"as long as the round took":    {many, steps{(*scene).endRound, after(roundLength - 1)}, 0},
-		"and no longer":                {many, steps{(*scene).endRound, after(roundLength)}, 1},
+		"then for their clients":       {many, steps{end, puts(many - 3)}, 0},
+		"but not for the slowest":      {many, steps{end, puts(many - 2)}, 1},
+		"as long as the round took":    {many, steps{puts(1), end, after(roundLength - 1)}, 0},
+		"and no longer":                {many, steps{puts(1), end, after(roundLength)}, 1},
+		"twice if they write together": {many, steps{end, after(2*roundLength - 1)}, 0},
+		"and no longer than that":      {many, steps{end, after(2 * roundLength)}, 1},
 	} {
 		for _, layout := range []placement.Layout{oneShard, alone} {
 			s := newSlowScene(t, layout)
@@ -109,7 +112,7 @@ func TestReadsDoNotWaitForRounds(t *testing.T) {
 	}
 }
 
-// TestRoundsStopWaitingInVain: the clients of a round never come back, but others write.
+// TestRoundsStopWaitingInVain: writes come at a rate of their own.
 func TestRoundsStopWaitingInVain(t *testing.T) {
 	s := newSlowScene(t, oneShard)
 	s.submitPuts(4)
@@ -119,7 +122,7 @@ func TestRoundsStopWaitingInVain(t *testing.T) {
 		if s.endRound(); len(s.saves) == 0 {
 			waited = append(waited, round)
 			s.now += roundLength
-			s.pass()
+			s.submitPuts(4) // enough, but late
 		}
 	}
 	if len(waited) != 2*lateMax || waited[lateMax] != lateMax+skippedRounds {
