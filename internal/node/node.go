@@ -157,14 +157,23 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	if err := n.dir.complete(); err != nil {
 		return err
 	}
+	// Opening the storage changes its files, so a node that is alone by its configuration asks
+	// before that. Others need the map to know.
+	if n.dir.desc.Node == 0 && len(n.cfg.Cluster.Members) == 1 {
+		if err := n.refuseOtherCluster(); err != nil {
+			return err
+		}
+	}
 	if err := n.openStorage(); err != nil {
 		return err
 	}
 	if err := n.loadMap(ctx, joined); err != nil {
 		return err
 	}
-	if err := n.refuseOtherCluster(); err != nil {
-		return err
+	if len(n.shards.Map().Nodes) == 1 { // alone by the map: it was renamed, or has split a shard
+		if err := n.refuseOtherCluster(); err != nil {
+			return err
+		}
 	}
 	if err := n.membership.open(); err != nil {
 		return err

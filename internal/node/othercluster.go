@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"sync"
 	"time"
 
@@ -12,14 +11,10 @@ import (
 // cluster. They may be down, or not exist yet.
 const otherClusterWait = 200 * time.Millisecond
 
-// refuseOtherCluster returns an error if a node that has always been alone in its cluster is
-// told to join another: it would serve its own data to that one's clients. An answer that comes
-// after otherClusterWait stops the running node. The map must be loaded.
+// refuseOtherCluster is for a node that has always been alone in its cluster. It returns an
+// error if the node is told to join another: it would serve its own data to that one's
+// clients. An answer that comes after otherClusterWait stops the running node.
 func (r *resources) refuseOtherCluster() error {
-	// A map that lists the nodes has also those that have left.
-	if cmp.Or(len(r.shards.Map().Nodes), len(r.cfg.Cluster.Members)) > 1 {
-		return nil
-	}
 	own, answered := r.dir.desc.Cluster, make(chan struct{})
 	r.running.Go(func() {
 		var asking sync.WaitGroup
