@@ -154,6 +154,9 @@ func TestShiftedLoadLetsCopiesReturn(t *testing.T) {
 	}{
 		{map[kv.ShardID]kv.Traffic{1: {Writes: 6000}, 2: {Writes: 4000}}, false},
 		{nil, false},
+		{map[kv.ShardID]kv.Traffic{1: {Writes: 1000}}, false}, // a leader is late
+		{map[kv.ShardID]kv.Traffic{1: {Writes: 1000}, 2: {Writes: 1000}}, false},
+		{map[kv.ShardID]kv.Traffic{1: {Writes: 1000}, 3: {Writes: 1000}}, false},
 		{map[kv.ShardID]kv.Traffic{1: {Writes: 1000}, 3: {Writes: 1000}}, true},
 	} {
 		w.traffic = step.traffic

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"maps"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -11,9 +12,11 @@ import (
 type pastMoves struct {
 	// parts has each shard's part of all writes at that time.
 	parts map[kv.ShardID]float64
-	// left has the nodes that copies have left. No move for load brings one back: that would gain
+	// left has when copies have left nodes. No move for load brings one back: that would gain
 	// little, and waste the first move.
-	left map[departure]bool
+	left map[departure]wire.Instant
+	// shiftedAt is since when the reports have differed from parts, 0 if the last did not.
+	shiftedAt wire.Instant
 	// at is the time of the last move, or else when the writes went to other shards.
 	at wire.Instant
 }
@@ -24,8 +27,10 @@ type departure struct {
 }
 
 const (
-	// shiftedPart is how much of all writes must go to other shards before copies may return.
-	shiftedPart = 0.25
+	// shiftedPart is how much of all writes must go to other shards before copies may return,
+	// and for shiftedPause: a single report may lack a leader.
+	shiftedPart  = 0.25
+	shiftedPause = wire.Instant(30 * time.Second)
 	// restPause is the time without a move after which the cluster is at rest. The averages have
 	// followed the load by then.
 	restPause = wire.Instant(10 * time.Minute)
@@ -46,8 +51,16 @@ func (p *pastMoves) look(now wire.Instant, m *Map, r *Reports) {
 		parts[id] = float64(r.traffic[id].Writes) / float64(total)
 		same += min(parts[id], p.parts[id])
 	}
-	if same < 1-shiftedPart {
-		*p = pastMoves{parts: parts, left: map[departure]bool{}, at: now}
+	switch {
+	case p.parts == nil:
+		*p = pastMoves{parts: parts, left: map[departure]wire.Instant{}, at: now}
+	case same >= 1-shiftedPart:
+		p.shiftedAt = 0
+	case p.shiftedAt == 0:
+		p.shiftedAt = now
+	case now-p.shiftedAt >= shiftedPause:
+		maps.DeleteFunc(p.left, func(_ departure, at wire.Instant) bool { return at < p.shiftedAt })
+		p.parts, p.shiftedAt, p.at = parts, 0, now
 	}
 }
 
@@ -55,13 +68,14 @@ func (p *pastMoves) look(now wire.Instant, m *Map, r *Reports) {
 func (p *pastMoves) note(now wire.Instant, moves []Move) {
 	for _, mv := range moves {
 		if p.left != nil && mv.From != 0 {
-			p.left[departure{mv.Shard, mv.From}], p.at = true, now
+			p.left[departure{mv.Shard, mv.From}], p.at = now, now
 		}
 	}
 }
 
 func (p *pastMoves) hasLeft(shard kv.ShardID, node kv.NodeID) bool {
-	return p.left[departure{shard, node}]
+	_, left := p.left[departure{shard, node}]
+	return left
 }
 
 func (p *pastMoves) isAtRest(now wire.Instant) bool { return now-p.at >= restPause }
