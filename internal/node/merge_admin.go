@@ -23,11 +23,7 @@ func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardID, e
 		return 0, err
 	}
 	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		if s := m.Locate(at); !bytes.Equal(s.Range.Start, at) ||
-			s.Merge != nil && !s.Merge.CalledOff {
-			return *m, nil
-		}
-		return m.PlanMerge(at)
+		return requestMerge(m, at)
 	})
 	if err != nil {
 		return 0, err
@@ -38,9 +34,8 @@ func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardID, e
 		switch s := a.shards.Map().Locate(at); {
 		case !bytes.Equal(s.Range.Start, at):
 			return s.ID, nil
-		case s.Merge == nil: // not ErrConflict, after which callers would plan it again
-			return 0, kv.Invalid("the merge is called off: shard %d begins at %q",
-				uint32(s.ID), at)
+		case s.Merge == nil:
+			return 0, errCalledOff(s)
 		}
 		select {
 		case <-ticker.C:
@@ -49,6 +44,23 @@ func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardID, e
 				"all copies of both shards are well, see miruvor shard list")
 		}
 	}
+}
+
+// requestMerge returns the map that plans the merge at a key, m itself if there is nothing to do.
+func requestMerge(m *placement.Map, at []byte) (placement.Map, error) {
+	switch s := m.Locate(at); {
+	case !bytes.Equal(s.Range.Start, at):
+	case s.Merge == nil:
+		return m.PlanMerge(at)
+	case s.Merge.CalledOff:
+		return *m, errCalledOff(s)
+	}
+	return *m, nil
+}
+
+// errCalledOff is not kv.ErrConflict, after which callers would plan the merge again.
+func errCalledOff(s *placement.Shard) error {
+	return kv.Invalid("the merge is called off: shard %d begins at %q", uint32(s.ID), s.Range.Start)
 }
 
 // awaitCalledOff waits until a shard has given up the merge that is called off. It returns
@@ -69,7 +81,8 @@ func (a *clusterAdmin) awaitCalledOff(ctx context.Context, shard kv.ShardID) err
 		case <-ticker.C:
 		case <-ctx.Done():
 			return kv.Because(kv.ErrTimeout, "the merge of shard %d is not called off yet; that "+
-				"goes on once the shard has a leader, unless it has given its keys", uint32(shard))
+				"goes on once the shard has a leader, unless it has given its keys, or nodes of "+
+				"an earlier version ignore it", uint32(shard))
 		}
 	}
 }

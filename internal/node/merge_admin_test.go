@@ -31,6 +31,19 @@ func TestCallOffOfMergedShardIsTooLate(t *testing.T) {
 	}
 }
 
+// A command that repeats its request must learn that the merge is called off, and stop.
+func TestMergeIsRefusedWhileCalledOff(t *testing.T) {
+	t.Parallel()
+	m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 2, Replicas: 1}.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.Shards[1].Merge = &placement.Merge{Into: m.Shards[0].ID, Number: 1, CalledOff: true}
+	if _, err := requestMerge(&m, m.Shards[1].Range.Start); !errors.Is(err, kv.ErrInvalid) {
+		t.Errorf("the merge is asked for again: %v", err)
+	}
+}
+
 func TestLeaderTellsNodesWithoutReplica(t *testing.T) {
 	t.Parallel()
 	m, err := placement.Layout{Nodes: []kv.NodeID{1, 2}, Shards: 1, Replicas: 2}.Build()
