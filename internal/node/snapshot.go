@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/engine"
@@ -48,40 +49,48 @@ func (d *snapshotSender) stream(t *thread, s replica.Stream) {
 		defer cancel(nil)
 		d.running.Go(func() { cancel(awaitUnwanted(ctx, t, &s.Header)) })
 		err := d.send(ctx, d.transport, &s)
+		dropsLog := errors.Is(context.Cause(ctx), errLogTooLong)
 		if err != nil {
 			d.log.Warn("snapshot not sent", "shard", s.Header.Shard, "to", s.To,
 				"error", cmp.Or(context.Cause(ctx), err))
 		}
 		t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) {
 			w.Snapshots().Sent(&s.Header, err == nil)
+			if dropsLog {
+				d.truncateLogs()
+			}
 		}})
 	})
 }
 
-var errUnwanted = errors.New("this node no longer leads the shard, or the copy was called off")
+var (
+	errUnwanted   = errors.New("this node no longer leads the shard, or the copy was called off")
+	errLogTooLong = errors.New("the log of the writes since it began is about to fill the disk: " +
+		"raise snapshot-rate, or write less until the copy is made")
+)
 
-// awaitUnwanted returns an error once a snapshot would be refused at its end, or the log that is
-// kept for it has no room. It returns nil once ctx ends.
+// awaitUnwanted returns errUnwanted once a snapshot would be refused at its end, errLogTooLong
+// once the log that is kept for it has no room, and nil once ctx ends.
 func awaitUnwanted(ctx context.Context, t *thread, h *wire.SnapshotHeader) error {
 	check := time.NewTicker(time.Second)
 	defer check.Stop()
-	for {
+	for least := int64(math.MaxInt64); ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-check.C:
 		}
-		wanted, keptBytes := false, int64(0)
-		ask := func(_ wire.Instant, w *worker.Worker) {
-			wanted, keptBytes = w.Snapshots().IsWanted(h), w.Snapshots().KeptBytes(h.Shard)
+		wanted, kept := false, int64(0)
+		if !t.call(ctx, func(_ wire.Instant, w *worker.Worker) {
+			wanted, kept = w.Snapshots().IsWanted(h), w.Snapshots().KeptBytes(h.Shard)
+		}) {
+			continue
 		}
-		switch {
-		case !t.call(ctx, ask):
-		case !wanted:
+		if !wanted {
 			return errUnwanted
-		case !t.node.space.hasRoomForLog(keptBytes):
-			return fmt.Errorf("the writes since it began take %d MiB of log, too much for this "+
-				"disk: raise snapshot-rate, or write less until the copy is made", keptBytes>>20)
+		}
+		if least = min(least, kept); !t.node.dir.hasRoomForLog(kept - least) {
+			return errLogTooLong
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -38,16 +39,26 @@ func TestLogForSnapshotIsBounded(t *testing.T) {
 	write(mib)
 	c.join("n2")
 	c.await("a snapshot to be sent", func() error {
-		if write(mib); kept() < 16*mib {
+		if write(len(value)); kept() < 4*mib {
 			return errors.New("the log is not kept")
 		}
 		return nil
 	})
+	// The growth counts from the first check on, a second after the snapshot began.
+	check := time.NewTicker(500 * time.Millisecond)
+	defer check.Stop()
+	for range 5 {
+		<-check.C
+		write(8 * mib)
+	}
+	if kept() < 40*mib {
+		t.Fatalf("only %d bytes are kept while there is room", kept())
+	}
 	leader.dir.fs.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
-		AvailBytes: (256 + 24) * mib, TotalBytes: 10 << 30,
+		AvailBytes: (256 + 1) * mib, TotalBytes: 10 << 30,
 	})
-	c.await("the log to be dropped", func() error {
-		if write(len(value)); kept() > 8*mib {
+	c.await("the log to be dropped, without further writes", func() error {
+		if kept() > 8*mib {
 			return fmt.Errorf("%d bytes are kept", kept())
 		}
 		return nil

@@ -108,6 +108,18 @@ func (d *directory) volumes() []vfs.DiskUsage {
 	return list
 }
 
+// logRoomPart is the part of a growing log's size that has to stay free beside the reserve.
+const logRoomPart = 4
+
+// hasRoomForLog reports whether a log that has grown by so much for a snapshot may go on growing.
+func (d *directory) hasRoomForLog(grownBytes int64) bool {
+	usage, err := d.fs.GetDiskUsage(d.join(dirLog))
+	if err != nil || usage.TotalBytes == 0 || grownBytes == 0 {
+		return true
+	}
+	return int64(usage.AvailBytes)-reserveOf(int64(usage.TotalBytes)) >= grownBytes/logRoomPart
+}
+
 // measure measures the disk space.
 func (s *space) measure(d *directory, e engine.Engine, quotaBytes int64) *measurement {
 	m := &measurement{quotaBytes: quotaBytes}
@@ -126,13 +138,6 @@ func (s *space) measure(d *directory, e engine.Engine, quotaBytes int64) *measur
 
 func (m *measurement) full() bool {
 	return m.quotaBytes > 0 && m.usedBytes > m.quotaBytes || m.freeBytes < m.reserveBytes
-}
-
-// hasRoomForLog reports whether the log that is kept for a snapshot may grow further. It may take
-// a third of the room that there was, since it may double while the receiver catches up.
-func (s *space) hasRoomForLog(keptBytes int64) bool {
-	m := s.last.Load()
-	return m == nil || m.totalBytes == 0 || keptBytes <= max(m.freeBytes-m.reserveBytes, 0)/2
 }
 
 // reason returns why writes are refused, with advice.
