@@ -148,7 +148,7 @@ func (w *Worker) collectEffects(now wire.Instant) {
 	w.effects.System = w.system.update(now)
 	w.effects.WakeAt = w.rpc.SoonAt()
 	for _, at := range [...]wire.Instant{
-		w.revisions.pauseUntil, w.revisions.rounds.wakeAt, w.replicas.schedule.copyAt(now),
+		w.revisions.pauseUntil, w.revisions.heldUntil, w.replicas.schedule.copyAt(now),
 	} {
 		if at > now && (w.effects.WakeAt == 0 || at < w.effects.WakeAt) {
 			w.effects.WakeAt = at

@@ -21,6 +21,8 @@ type Revisions struct {
 	// pauseUntil is when to ask again after an error; pause is the last pause.
 	pauseUntil, pause wire.Instant
 	rounds            rounds
+	// heldUntil is when the writes that wait for a round go on, 0 if none does.
+	heldUntil wire.Instant
 }
 
 // Allocated returns the highest revision that this worker knows to be assigned.
@@ -45,17 +47,15 @@ func (v *Revisions) oracleChanged() { v.pause, v.pauseUntil = 0, 0 }
 // request sends one request to the oracle for all needed revisions. If the leader of a
 // single data shard is here, it assigns them itself.
 func (v *Revisions) request(now wire.Instant) {
+	v.heldUntil = 0
 	if now < v.pauseUntil {
 		return
 	}
 	active := v.replicas.schedule.active
-	room, holds, writes := v.client.Room(), v.rounds.holds(now, active), 0
+	room, until, writes := v.client.Room(), v.rounds.holdsUntil(now, active), 0
 	for _, r := range active {
-		if holds {
-			r.Revisions().AssignOwnToReads(now, v.replicas.out)
-			if r.Revisions().CanWait() {
-				continue
-			}
+		if until != 0 && v.hold(now, r, until) {
+			continue
 		}
 		count, _ := r.Revisions().Needs()
 		own := r.Revisions().AssignOwn(now, v.replicas.out)
@@ -66,10 +66,22 @@ func (v *Revisions) request(now wire.Instant) {
 			writes += int(count)
 		}
 	}
-	if writes > 0 && !holds {
-		v.rounds.begin(now, writes)
+	if writes > 0 && until == 0 {
+		v.rounds.begin(now, writes, active)
 	}
 	v.sendRequest(now)
+}
+
+// hold makes the writes of a replica wait for the next round, and reports whether they can.
+func (v *Revisions) hold(now wire.Instant, r *replica.Replica, until wire.Instant) bool {
+	r.Revisions().AssignOwnToReads(now, v.replicas.out)
+	if !r.Revisions().CanWait() {
+		return false
+	}
+	if _, waits := r.Revisions().Needs(); waits {
+		v.heldUntil = until
+	}
+	return true
 }
 
 // reserve adds the needs of a replica to the next request.

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/replica"
@@ -17,22 +18,21 @@ import (
 // them, about as long as the last one took. If they are often late, writes come at a rate
 // of their own, and for a while a round begins as soon as the last one has ended.
 //
-// A single client never waits, and nobody for longer than roundMax: far followers and shards
-// without a quorum delay no others for long.
+// No write waits after a round of one, and none for longer than roundMax: far followers and
+// shards without a quorum delay no others for long.
 type rounds struct {
 	// least is the size from which on a round makes the next one wait.
 	least int
-	// began is when the last round began. writes is how many it has.
-	began  wire.Instant
-	writes int
+	// began is when the last round began. writes is how many it has, and leaders have them.
+	began   wire.Instant
+	writes  int
+	leaders []*replica.Replica
 	// After its end the next one waits for expected writes, or until a time. Both are 0 before.
 	expected int
 	until    wire.Instant
 	// late counts how much more often the expected writes came too late than in time. skipped is
 	// how many more rounds expect none.
 	late, skipped int
-	// wakeAt is when the writes that wait have waited enough, 0 if there are none.
-	wakeAt wire.Instant
 }
 
 const (
@@ -53,32 +53,28 @@ const (
 	skippedRounds = 128
 )
 
-// holds reports whether new writes wait for the next round.
-func (s *rounds) holds(now wire.Instant, active []*replica.Replica) bool {
-	s.wakeAt = 0
+// holdsUntil returns how long new writes wait for the next round at most, 0 if they don't.
+func (s *rounds) holdsUntil(now wire.Instant, active []*replica.Replica) wire.Instant {
 	end := s.began + min(wire.Instant(s.writes)*roundPerWrite, roundMax)
 	if s.writes < s.least || now >= end {
-		return false
+		return 0
 	}
-	waiting, writing := 0, false
+	waiting, enough := 0, roundWritesEnough
 	for _, r := range active {
 		count, _ := r.Revisions().Needs()
 		waiting += int(count)
-		writing = writing || r.Revisions().IsWriting(s.began)
 	}
-	enough := roundWritesEnough
-	if !writing {
+	if !slices.ContainsFunc(s.leaders, s.isWriting) {
 		s.noteEnd(now, waiting)
 		end, enough = min(end, s.until), s.expected
 	}
 	if waiting >= enough || now >= end {
-		return false
+		return 0
 	}
-	if waiting > 0 {
-		s.wakeAt = end
-	}
-	return true
+	return end
 }
+
+func (s *rounds) isWriting(r *replica.Replica) bool { return r.Revisions().IsWriting(s.began) }
 
 // noteEnd decides what the next round waits for, when the last one has just ended.
 func (s *rounds) noteEnd(now wire.Instant, waiting int) {
@@ -93,8 +89,8 @@ func (s *rounds) noteEnd(now wire.Instant, waiting int) {
 	}
 }
 
-// begin notes the beginning of a round.
-func (s *rounds) begin(now wire.Instant, writes int) {
+// begin notes that some of the active replicas have begun a round.
+func (s *rounds) begin(now wire.Instant, writes int, active []*replica.Replica) {
 	switch {
 	case s.skipped > 0:
 		s.skipped--
@@ -107,4 +103,8 @@ func (s *rounds) begin(now wire.Instant, writes int) {
 		s.late, s.skipped = 0, skippedRounds
 	}
 	s.began, s.writes, s.expected, s.until = now, writes, 0, 0
+	clear(s.leaders)
+	s.leaders = slices.DeleteFunc(append(s.leaders[:0], active...), func(r *replica.Replica) bool {
+		return !s.isWriting(r)
+	})
 }

@@ -28,6 +28,8 @@ const roundLength = wire.Instant(time.Millisecond)
 
 // endRound commits the round in flight.
 func (s *scene) endRound() {
+	s.pass() // after which its leader is not active
+	s.pass()
 	s.now += roundLength
 	s.save()
 	s.pass()
@@ -109,6 +111,20 @@ func TestReadsDoNotWaitForRounds(t *testing.T) {
 			t.Errorf("%d shards: answers %q and %d saves, want one and %d", c.layout.Shards,
 				s.events, len(s.saves), c.saves)
 		}
+	}
+}
+
+// TestHeldWriteThatReadsThePast: such a transaction is a read at first. Its wait ends in time too.
+func TestHeldWriteThatReadsThePast(t *testing.T) {
+	s := newSlowScene(t, oneShard)
+	s.submitPuts(4)
+	s.endRound()
+	req := put("x")
+	req.ID, req.Deadline = s.lastID+1, s.now+5e9
+	req.Txn.Success = append(req.Txn.Success, kv.Op{Range: &kv.RangeRequest{Revision: 2}})
+	s.worker.Submit(s.now, req)
+	if eff, _ := s.worker.Process(s.now); len(eff.Saves) > 0 || eff.WakeAt != s.now+2*roundLength {
+		t.Errorf("%d saves, and it goes on after %d", len(eff.Saves), eff.WakeAt-s.now)
 	}
 }
 
