@@ -93,14 +93,28 @@ func (b *borderChange) run(cmd *cobra.Command, args []string) error {
 		var id kv.ShardID
 		if b.wait {
 			id, err = b.awaitChange(cmd)
-		} else if id, err = b.change(client, ctx, b.key); errors.Is(err, kv.ErrTimeout) {
-			err = fmt.Errorf("%w. To wait for it, run this again with --wait", err)
+		} else {
+			id, err = b.change(client, ctx, b.key)
+			err = b.advise(err)
 		}
 		r.ShardStart = kvjson.NewShardStart(id, b.key)
 		text, r.Unchanged = b.describe(b, id)
 		return r, err
 	}
 	return show(&b.userCommand, cmd, change, func(borderResult) []string { return []string{text} })
+}
+
+// advise adds what to do to the error of a change that has not ended in time.
+func (b *borderChange) advise(err error) error {
+	const advice = "To wait for it, run this again with --wait"
+	absent := b.before.Absent(0, b.before.Around(b.key)...)
+	switch {
+	case errors.Is(err, kv.ErrUncertain) && absent != "":
+		return fmt.Errorf("%w; %s. %s", err, absent, advice)
+	case errors.Is(err, kv.ErrUncertain), errors.Is(err, kv.ErrTimeout):
+		return fmt.Errorf("%w. %s", err, advice)
+	}
+	return err
 }
 
 // beginsAt reports whether there is a shard, and it begins at a key.

@@ -41,7 +41,7 @@ func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardID, e
 		case <-ticker.C:
 		case <-ctx.Done():
 			return 0, kv.Because(kv.ErrTimeout, "the shard is not merged yet; that goes on once "+
-				"all copies of both shards are well, see miruvor shard list")
+				"all copies of both shards are well, unless a split at its key calls it off")
 		}
 	}
 }

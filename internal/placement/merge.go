@@ -95,6 +95,9 @@ func (m *Map) PlanMerge(at []byte) (Map, error) {
 	}
 	into, s := &next.Shards[i-1], &next.Shards[i]
 	for _, shard := range []*Shard{into, s} {
+		if m.isTaking(shard.ID) {
+			return Map{}, errTaking(shard.ID)
+		}
 		if shard.Split != nil || m.merges(shard.ID) {
 			return Map{}, kv.Because(kv.ErrConflict,
 				"shard %d is being split or merged; try again later", uint32(shard.ID))
@@ -109,9 +112,19 @@ func (m *Map) PlanMerge(at []byte) (Map, error) {
 func (m *Map) merges(id kv.ShardID) bool {
 	return slices.ContainsFunc(m.Shards, func(s Shard) bool {
 		return s.Merge != nil && (s.ID == id || s.Merge.Into == id)
-	}) || slices.ContainsFunc(m.System.Merged, func(g Merged) bool {
+	}) || m.isTaking(id)
+}
+
+// isTaking reports whether a shard has taken the keys of another, but not all its replicas have.
+func (m *Map) isTaking(id kv.ShardID) bool {
+	return slices.ContainsFunc(m.System.Merged, func(g Merged) bool {
 		return g.Open && g.Into == id
 	})
+}
+
+func errTaking(id kv.ShardID) error {
+	return kv.Because(kv.ErrConflict, "shard %d has taken the keys of another, and it is too late "+
+		"to call that off, but not all its copies have them yet; try again later", uint32(id))
 }
 
 // PlansMerge reports whether a merge is planned or in progress.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,7 +35,8 @@ func TestMerge(t *testing.T) {
 	if err := m.Validate(); err != nil || len(m.Shards) != 2 || m.Locate([]byte("z")).ID != 2 {
 		t.Errorf("afterwards: %v, %v", m, err)
 	}
-	if _, err := m.PlanSplit([]byte("r")); !errors.Is(err, kv.ErrConflict) {
+	if _, err := m.PlanSplit([]byte("r")); !errors.Is(err, kv.ErrConflict) ||
+		!strings.Contains(err.Error(), "too late") {
 		t.Errorf("a split before all replicas have the keys: %v", err)
 	}
 	m = m.CloseMerge(3)

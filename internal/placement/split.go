@@ -28,6 +28,8 @@ func (m *Map) PlanSplit(at []byte) (Map, error) {
 	case s.Split != nil:
 		return Map{}, kv.Because(kv.ErrConflict, "shard %d is being split at %q; try again later",
 			uint32(s.ID), s.Split.At)
+	case next.isTaking(s.ID):
+		return Map{}, errTaking(s.ID)
 	case next.merges(s.ID):
 		return Map{}, kv.Because(kv.ErrConflict, "shard %d is being merged; try again later",
 			uint32(s.ID))
