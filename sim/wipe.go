@@ -45,8 +45,7 @@ func (c *faults) putBack(n *node, old store) {
 	meanwhile := n.member.Identity()
 	n.crash(0)
 	n.store, n.returned = old, true
-	err := member.Reinstate(n.engine, append(meanwhile.Others, meanwhile.Incarnation)...)
-	if err != nil {
+	if err := member.Reinstate(n.engine, meanwhile.Incarnations()...); err != nil {
 		c.failf("%v: its directory does not return: %v", n.id, err)
 	}
 	n.note("return", uint64(n.directory), 0)

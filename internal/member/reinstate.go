@@ -38,6 +38,11 @@ func Reinstate(e engine.Engine, meanwhile ...kv.Incarnation) error {
 	return WriteIdentity(e, id)
 }
 
+// Incarnations returns those by which peers may know the directory.
+func (id *Identity) Incarnations() []kv.Incarnation {
+	return append(slices.Clone(id.Others), id.Incarnation)
+}
+
 // has reports whether an incarnation is that of the directory, or of one in whose place it has
 // returned.
 func (id *Identity) has(inc kv.Incarnation) bool {

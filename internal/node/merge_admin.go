@@ -3,7 +3,6 @@ package node
 import (
 	"bytes"
 	"context"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
@@ -28,22 +27,19 @@ func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardID, e
 	if err != nil {
 		return 0, err
 	}
-	ticker := time.NewTicker(splitPollPause)
-	defer ticker.Stop()
-	for {
-		switch s := a.shards.Map().Locate(at); {
-		case !bytes.Equal(s.Range.Start, at):
-			return s.ID, nil
-		case s.Merge == nil:
-			return 0, errCalledOff(s)
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return 0, kv.Because(kv.ErrTimeout, "the shard is not merged yet; that goes on once "+
-				"all copies of both shards are well, unless a split at its key calls it off")
-		}
+	m := a.awaitMap(ctx, func(m *placement.Map) bool {
+		s := m.Locate(at)
+		return !bytes.Equal(s.Range.Start, at) || s.Merge == nil
+	})
+	if m == nil {
+		return 0, kv.Because(kv.ErrTimeout, "the shard is not merged yet; that goes on once "+
+			"all copies of both shards are well, unless a split at its key calls it off")
 	}
+	s := m.Locate(at)
+	if bytes.Equal(s.Range.Start, at) {
+		return 0, errCalledOff(s)
+	}
+	return s.ID, nil
 }
 
 // requestMerge returns the map that plans the merge at a key, m itself if there is nothing to do.
@@ -66,23 +62,19 @@ func errCalledOff(s *placement.Shard) error {
 // awaitCalledOff waits until a shard has given up the merge that is called off. It returns
 // kv.ErrConflict if the shard was merged all the same.
 func (a *clusterAdmin) awaitCalledOff(ctx context.Context, shard kv.ShardID) error {
-	ticker := time.NewTicker(splitPollPause)
-	defer ticker.Stop()
-	for {
-		switch s := a.shards.Map().Shard(shard); {
-		case s == nil:
-			return kv.Because(kv.ErrConflict, "it is too late to call off the merge of shard %d, "+
-				"which has given its keys: they have to be split off anew; try again later",
-				uint32(shard))
-		case s.Merge == nil:
-			return nil
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return kv.Because(kv.ErrTimeout, "the merge of shard %d is not called off yet; that "+
-				"goes on once the shard has a leader, unless it has given its keys, or nodes of "+
-				"an earlier version ignore it", uint32(shard))
-		}
+	m := a.awaitMap(ctx, func(m *placement.Map) bool {
+		s := m.Shard(shard)
+		return s == nil || s.Merge == nil
+	})
+	switch {
+	case m == nil:
+		return kv.Because(kv.ErrTimeout, "the merge of shard %d is not called off yet; that "+
+			"goes on once the shard has a leader, unless it has given its keys, or nodes of "+
+			"an earlier version ignore it", uint32(shard))
+	case m.Shard(shard) == nil:
+		return kv.Because(kv.ErrConflict, "it is too late to call off the merge of shard %d, "+
+			"which has given its keys: they have to be split off anew; try again later",
+			uint32(shard))
 	}
+	return nil
 }

@@ -109,7 +109,7 @@ func incarnationsOf(dir string) (list []kv.Incarnation) {
 	_ = readStopped(dir, func(_ *description, e engine.Reader, _ shardLogs) error {
 		id, ok, err := member.LoadIdentity(e)
 		if ok {
-			list = append(id.Others, id.Incarnation)
+			list = id.Incarnations()
 		}
 		return err
 	})

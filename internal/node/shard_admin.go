@@ -34,8 +34,26 @@ func (a *clusterAdmin) MoveShard(
 	return warning, err
 }
 
-// splitPollPause is the time between two checks whether a shard has been split.
-const splitPollPause = 5 * time.Millisecond
+// mapPollPause is the time between two looks at the map, while a change of shards goes on.
+const mapPollPause = 5 * time.Millisecond
+
+// awaitMap returns the first map for which done is true, nil if ctx ends before.
+func (a *clusterAdmin) awaitMap(
+	ctx context.Context, done func(*placement.Map) bool,
+) *placement.Map {
+	ticker := time.NewTicker(mapPollPause)
+	defer ticker.Stop()
+	for {
+		if m := a.shards.Map(); done(m) {
+			return m
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
 
 // SplitShard implements kv.NodeAdmin.
 func (a *clusterAdmin) SplitShard(ctx context.Context, at []byte) (kv.ShardID, error) {
@@ -65,18 +83,13 @@ func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardID, e
 	if merging != 0 {
 		return merging, a.awaitCalledOff(ctx, merging)
 	}
-	ticker := time.NewTicker(splitPollPause)
-	defer ticker.Stop()
-	for {
-		if s := a.shards.Map().Locate(at); bytes.Equal(s.Range.Start, at) {
-			// It serves once it can be read.
-			_, err := a.node.Range(ctx, kv.RangeRequest{Range: kv.PointRange(at), CountOnly: true})
-			return s.ID, err
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return 0, kv.Because(kv.ErrTimeout, "the shard is not split yet; that goes on")
-		}
+	m := a.awaitMap(ctx, func(m *placement.Map) bool {
+		return bytes.Equal(m.Locate(at).Range.Start, at)
+	})
+	if m == nil {
+		return 0, kv.Because(kv.ErrTimeout, "the shard is not split yet; that goes on")
 	}
+	// It serves once it can be read.
+	_, err = a.node.Range(ctx, kv.RangeRequest{Range: kv.PointRange(at), CountOnly: true})
+	return m.Locate(at).ID, err
 }

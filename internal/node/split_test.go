@@ -148,7 +148,7 @@ func splitOnceMerged(t *testing.T, n *Node, at string) error {
 		if !errors.Is(err, kv.ErrConflict) || ctx.Err() != nil {
 			return err
 		}
-		<-time.After(splitPollPause)
+		<-time.After(mapPollPause)
 	}
 }
 
