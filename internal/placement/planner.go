@@ -347,25 +347,3 @@ func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 	p.moved[s.ID] = true
 	p.moves = append(p.moves, Move{Shard: s.ID, From: from, To: to, Lost: p.lost[from]})
 }
-
-// spreadLeaders moves leaders to the nodes that their clients ask, and others to nodes that lead
-// few shards, or quiet ones. A node gets one at a time, by the first place in a shard's nodes.
-func (p *plan) spreadLeaders() {
-	led, given := leaderShares(&p.Map, &p.planner.loads), map[kv.NodeID]bool{}
-	followed := p.followClients(&led)
-	for i := range p.Shards {
-		s := &p.Shards[i]
-		first := s.Nodes[0]
-		to := cmp.Or(followed[s.ID], led.best(s, given))
-		if to == first || given[to] || p.moved[s.ID] || !p.reports.isSettled(s) ||
-			p.awaitsMerge(s) {
-			continue
-		}
-		at := slices.Index(s.Nodes, to)
-		s.Nodes = slices.Clone(s.Nodes)
-		s.Nodes[0], s.Nodes[at] = to, first
-		led.move(s.ID, first, to)
-		given[to] = true
-		p.moves = append(p.moves, Move{Shard: s.ID, ClientNode: followed[s.ID]})
-	}
-}

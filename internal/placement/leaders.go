@@ -1,0 +1,100 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// leaderMoves changes the preferred leaders of shards, which have the first place in their nodes.
+type leaderMoves struct {
+	*plan
+	led shares
+	// followed has the shards that are to be led by the node that their clients ask.
+	followed map[kv.ShardID]kv.NodeID
+	// given has the nodes that get a leader by this plan. A node gets one at a time.
+	given map[kv.NodeID]bool
+}
+
+// spreadLeaders moves leaders to the nodes that their clients ask, and others to nodes that lead
+// few shards, or quiet ones.
+func (p *plan) spreadLeaders() {
+	l := leaderMoves{
+		plan: p, led: leaderShares(&p.Map, &p.planner.loads), given: map[kv.NodeID]bool{},
+	}
+	l.followed = p.followClients(&l.led)
+	for i := range p.Shards {
+		s := &p.Shards[i]
+		to := cmp.Or(l.followed[s.ID], l.led.best(s, l.given))
+		if to != s.Nodes[0] && !l.given[to] && l.mayChange(s) {
+			l.change(s, to)
+		}
+	}
+	if len(p.moves) == 0 && !p.reports.AreMoving(&p.Map) {
+		l.spreadByChains()
+	}
+}
+
+func (l *leaderMoves) mayChange(s *Shard) bool {
+	return !l.moved[s.ID] && l.reports.isSettled(s) && !l.awaitsMerge(s)
+}
+
+func (l *leaderMoves) change(s *Shard, to kv.NodeID) {
+	first, at := s.Nodes[0], slices.Index(s.Nodes, to)
+	s.Nodes = slices.Clone(s.Nodes)
+	s.Nodes[0], s.Nodes[at] = to, first
+	l.led.move(s.ID, first, to)
+	l.given[to] = true
+	l.moves = append(l.moves, Move{Shard: s.ID, ClientNode: l.followed[s.ID]})
+}
+
+// spreadByChains evens the numbers of leaders where no single move can: a node that leads few
+// shards may have no copy of those of a node that leads many. Then each node between the two gets
+// one shard and hands on another. Only shards without load move, so the loads stay as they are.
+func (l *leaderMoves) spreadByChains() {
+	movable := map[kv.NodeID][]*Shard{}
+	for i := range l.Shards {
+		if s := &l.Shards[i]; !l.led.hasLoad(s.ID) && l.followed[s.ID] == 0 && l.mayChange(s) {
+			movable[s.Nodes[0]] = append(movable[s.Nodes[0]], s)
+		}
+	}
+	mostFirst := slices.SortedStableFunc(slices.Values(l.Nodes), func(a, b Node) int {
+		return cmp.Compare(l.led.nodes[b.ID].size, l.led.nodes[a.ID].size)
+	})
+	// No node is searched twice, so the time is linear in the number of shards.
+	reachedBy := map[kv.NodeID]*Shard{}
+	for _, from := range mostFirst {
+		if _, searched := reachedBy[from.ID]; searched {
+			continue
+		}
+		for to := l.findChain(from.ID, movable, reachedBy); reachedBy[to] != nil; {
+			s := reachedBy[to]
+			before := s.Nodes[0]
+			l.change(s, to)
+			to = before
+		}
+	}
+}
+
+// findChain returns the nearest node that leads at least two shards fewer than from, 0 for none.
+// It adds the nodes that it visits to reachedBy, each with the shard that it would get.
+func (l *leaderMoves) findChain(
+	from kv.NodeID, movable map[kv.NodeID][]*Shard, reachedBy map[kv.NodeID]*Shard,
+) kv.NodeID {
+	reachedBy[from] = nil
+	for queue := []kv.NodeID{from}; len(queue) > 0; queue = queue[1:] {
+		for _, s := range movable[queue[0]] {
+			for _, to := range s.Nodes[1:] {
+				if _, searched := reachedBy[to]; searched {
+					continue
+				}
+				reachedBy[to], queue = s, append(queue, to)
+				if l.led.nodes[from].size-l.led.nodes[to].size >= 2 {
+					return to
+				}
+			}
+		}
+	}
+	return 0
+}
