@@ -33,7 +33,7 @@ func TestSplitWaits(t *testing.T) {
 	t.Parallel()
 	busy := kv.Because(kv.ErrConflict, "shard 1 is being merged; try again later")
 	slow := kv.Because(kv.ErrTimeout, "the shard is not split yet")
-	absent := kv.Because(kv.ErrNotReady, "n3 is not connected")
+	absent := kv.Because(kv.ErrNotReady, "n3 does not answer")
 	for name, test := range map[string]struct {
 		wait    string
 		answers []error
@@ -45,7 +45,7 @@ func TestSplitWaits(t *testing.T) {
 			"true", []error{busy, slow, slow, slow, slow, slow, slow, nil}, 0, "shard 7 begins at",
 		},
 		"after an unknown outcome": {"true", []error{kv.ErrUncertain, nil}, 0, "shard 7"},
-		"for a node that is down":  {"true", []error{absent, nil}, 0, "split: n3 is not"},
+		"for a node that is down":  {"true", []error{absent, nil}, 0, "split: n3 does not"},
 		"not without answers":      {"true", []error{kv.ErrUncertain}, 1, "nobody tells"},
 		"not after a refusal":      {"true", []error{busy, kv.Invalid("too many")}, 1, "too many"},
 	} {
@@ -85,7 +85,7 @@ func TestMergeIsWatched(t *testing.T) {
 		// What the watch says at once, and after oldMapMax.
 		first, later string
 	}{
-		"planned":    {viewOfBorder(2, 1), "n2 is down", "n2 is down"},
+		"planned":    {viewOfBorder(2, 1), "n2 does not answer", "n2 does not answer"},
 		"made":       {viewWith(1, 1), `1 "" <nil>`, `1 "" <nil>`},
 		"called off": {viewOfBorder(2, 0), "shard split m", `0 "" the merge is called off`},
 		"split anew": {viewOfBorder(3, 0), "shard split m", "called off: shard 3 begins at m"},
@@ -120,7 +120,7 @@ func TestMoveNamesNodeThatIsDown(t *testing.T) {
 	view := viewOfBorder(2, 0)
 	view.Shards[2].Replicas[1].Learner = true
 	watch := moveWatch{moved: kvjson.ShardMove{ID: 2, To: "n2"}, from: 1, to: 2}
-	if got := watch.waitsFor(&view); got != "n2 has no full copy yet; n2 is down" {
+	if got := watch.waitsFor(&view); got != "n2 has no full copy yet; n2 does not answer" {
 		t.Errorf("the move waits: %s", got)
 	}
 }

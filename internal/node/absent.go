@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/overview"
 )
 
 // absent says which nodes are not connected to this one, of those for which among is true. It
@@ -19,13 +19,7 @@ func (a *clusterAdmin) absent(among func(kv.NodeID) bool) string {
 			names = append(names, cmp.Or(n.Name, n.ID.String()))
 		}
 	}
-	switch len(names) {
-	case 0:
-		return ""
-	case 1:
-		return names[0] + " is not connected"
-	}
-	return strings.Join(names, ", ") + " are not connected"
+	return overview.NameAbsent(names)
 }
 
 // explainNotReady names the nodes for which the system shard may have refused a map, since it

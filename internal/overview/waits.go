@@ -61,20 +61,27 @@ func (s *Shard) IsOn(node kv.NodeID) bool {
 }
 
 // Absent names the nodes that do not answer, and have or should have a replica of one of the
-// shards: "n3 is down". It leaves out the node but, and is "" if there are none.
+// shards, in the words of NameAbsent. It leaves out the node but.
 func (t *View) Absent(but kv.NodeID, shards ...Shard) string {
-	var facts []string
+	var names []string
 	for _, n := range t.Nodes {
 		needs := func(s Shard) bool { return s.IsOn(n.ID) || slices.Contains(s.Nodes, n.ID) }
-		switch {
-		case n.ID == but || n.State != StateUnreachable || !slices.ContainsFunc(shards, needs):
-		case n.Condition == StateDown:
-			facts = append(facts, n.Name+" is down")
-		default:
-			facts = append(facts, n.Name+" does not answer")
+		if n.ID != but && n.State == StateUnreachable && slices.ContainsFunc(shards, needs) {
+			names = append(names, n.Name)
 		}
 	}
-	return strings.Join(facts, ", ")
+	return NameAbsent(names)
+}
+
+// NameAbsent names the nodes that a change waits for: "n3 does not answer", "" for none.
+func NameAbsent(names []string) string {
+	switch len(names) {
+	case 0:
+		return ""
+	case 1:
+		return names[0] + " does not answer"
+	}
+	return strings.Join(names, ", ") + " do not answer"
 }
 
 // WithAbsent returns text, followed by what Absent says.

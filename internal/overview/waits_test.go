@@ -12,15 +12,15 @@ import (
 func TestLeavingNamesNodeThatIsDown(t *testing.T) {
 	type replicas = []kv.ReplicaStatus
 	for want, shard := range map[string]kv.ShardStatus{
-		"it still has shard 1; n3 is down": {
+		"it still has shard 1; n3 does not answer": {
 			Replicas: replicas{{Node: 1}, {Node: 2}, {Node: 3, Learner: true}},
 		},
-		"it still has shard 1; copies are being made on n1; n3 is down": {
+		"it still has shard 1; copies are being made on n1; n3 does not answer": {
 			Replicas:  replicas{{Node: 1, Learner: true}, {Node: 2}},
 			ShardPlan: kv.ShardPlan{Nodes: []kv.NodeID{1, 3}},
 		},
 		"it still has shard 1": {Replicas: replicas{{Node: 1}, {Node: 2}}},
-		"it has no shards any more, but stays until shard 1 is merged; n3 is down": {
+		"it has no shards any more, but stays until shard 1 is merged; n3 does not answer": {
 			Replicas: replicas{{Node: 1}, {Node: 3}}, ShardPlan: kv.ShardPlan{MergesInto: 2},
 		},
 	} {
@@ -35,5 +35,11 @@ func TestLeavingNamesNodeThatIsDown(t *testing.T) {
 		if view := overview.Merge(answers); view.Node(2).Reason != want {
 			t.Errorf("%q, want %q", view.Node(2).Reason, want)
 		}
+	}
+}
+
+func TestSeveralAbsentNodesAreNamed(t *testing.T) {
+	if got := overview.NameAbsent([]string{"n2", "n3"}); got != "n2, n3 do not answer" {
+		t.Error(got)
 	}
 }
