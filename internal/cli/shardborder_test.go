@@ -116,6 +116,17 @@ func TestShardListMarksGaps(t *testing.T) {
 	}
 }
 
+func TestShardListShowsCallOff(t *testing.T) {
+	for _, into := range []kv.ShardID{1, 0} { // only a leader tells the other shard
+		shards := viewOfBorder(2, into).Shards
+		shards[2].MergeCalledOff = true
+		lines := shardLines(overview.Shards{Shards: shards})
+		if !strings.HasSuffix(lines[len(lines)-1], "; its merge is being called off") {
+			t.Errorf("the list is %q", lines)
+		}
+	}
+}
+
 func TestMoveNamesNodeThatIsDown(t *testing.T) {
 	view := viewOfBorder(2, 0)
 	view.Shards[2].Replicas[1].Learner = true

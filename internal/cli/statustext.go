@@ -154,9 +154,12 @@ func copies(s *overview.Shard) string {
 		}
 		words = append(words, word)
 	}
-	if s.MergesInto != 0 {
-		return fmt.Sprintf("%s; merges into %d once all are well", strings.Join(words, ", "),
-			uint32(s.MergesInto))
+	text := strings.Join(words, ", ")
+	switch {
+	case s.MergeCalledOff:
+		return text + "; its merge is being called off"
+	case s.MergesInto != 0:
+		return fmt.Sprintf("%s; merges into %d once all are well", text, uint32(s.MergesInto))
 	}
-	return strings.Join(words, ", ")
+	return text
 }

@@ -175,6 +175,9 @@ type ShardPlan struct {
 	// MergesInto is the shard that this one is to be merged into, 0 for none. It is filled by the
 	// shard's leader alone.
 	MergesInto ShardID `json:"merges_into,omitempty"`
+	// MergeCalledOff says that the shard's merge is called off, and that the shard has not given
+	// it up yet. That takes a leader, so all replicas fill it.
+	MergeCalledOff bool `json:"merge_called_off,omitempty"`
 	// Nodes are the nodes that should have a replica, and without a leader also those that still
 	// vote. The leader fills it only if one of them has no replica, and nodes of earlier
 	// versions never do. It must not be changed.

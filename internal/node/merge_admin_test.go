@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -44,6 +46,55 @@ func TestMergeIsRefusedWhileCalledOff(t *testing.T) {
 	}
 }
 
+// leaderlessShards is a node whose system shard takes every map, while no other shard acts on it.
+type leaderlessShards struct{ adminNode }
+
+func (leaderlessShards) isRunning(id kv.NodeID) bool      { return id == 1 }
+func (leaderlessShards) refreshMap(context.Context) error { return nil }
+
+func (leaderlessShards) replaceMap(_ context.Context, m *placement.Map) (*placement.Map, error) {
+	return m, nil
+}
+
+// A call-off that times out stays in the map, and in the status, until the shard follows it.
+func TestCallOffGoesOnAfterTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, err := placement.Layout{Nodes: []kv.NodeID{1, 2}, Shards: 2, Replicas: 2}.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.Nodes = []placement.Node{{ID: 1, Name: "a", Peer: "a:1"}, {ID: 2, Name: "b", Peer: "b:1"}}
+		at := m.Shards[1].Range.Start
+		if m, err = m.PlanMerge(at); err != nil {
+			t.Fatal(err)
+		}
+		a := clusterAdmin{&resources{shards: placement.NewSource(&m)}, leaderlessShards{}}
+		a.cfg.Limits = kv.DefaultLimits
+		isTold := func() bool {
+			shards := []kv.ShardStatus{{ID: 2}}
+			tellPlans(a.shards.Map(), shards)
+			return shards[0].MergeCalledOff
+		}
+		if isTold() {
+			t.Error("the status has a call-off before there is one")
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		const want = "b does not answer; the merge of shard 2 is not called off yet"
+		_, err = a.SplitShard(ctx, at)
+		if !errors.Is(err, kv.ErrTimeout) || !strings.HasPrefix(err.Error(), want) || !isTold() {
+			t.Fatalf("%v; the status has the call-off: %v", err, isTold())
+		}
+		time.AfterFunc(time.Second, func() {
+			givenUp := a.shards.Map().RetryMerge(2)
+			a.shards.Offer(&givenUp)
+		})
+		if id, err := a.SplitShard(t.Context(), at); id != 2 || err != nil || isTold() {
+			t.Errorf("again: shard %v, %v; the status has the call-off: %v", id, err, isTold())
+		}
+	})
+}
+
 func TestLeaderTellsNodesWithoutReplica(t *testing.T) {
 	t.Parallel()
 	m, err := placement.Layout{Nodes: []kv.NodeID{1, 2}, Shards: 1, Replicas: 2}.Build()
@@ -54,7 +105,7 @@ func TestLeaderTellsNodesWithoutReplica(t *testing.T) {
 		{ID: 0, Replicas: []kv.ReplicaStatus{{Node: 1}, {Node: 2}}},
 		{ID: 1, Replicas: []kv.ReplicaStatus{{Node: 1}}},
 	}
-	if tellNodes(&m, shards); shards[0].Nodes != nil || len(shards[1].Nodes) != 2 {
+	if tellPlans(&m, shards); shards[0].Nodes != nil || len(shards[1].Nodes) != 2 {
 		t.Errorf("the nodes are %v and %v", shards[0].Nodes, shards[1].Nodes)
 	}
 }

@@ -36,7 +36,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	}
 	slices.SortFunc(st.Shards, func(a, b kv.ShardStatus) int { return int(a.ID) - int(b.ID) })
 	n.mapKeeper.sizes.tell(st.Shards)
-	tellNodes(n.shards.Map(), st.Shards)
+	tellPlans(n.shards.Map(), st.Shards)
 	for _, s := range st.Shards {
 		st.Revision = max(st.Revision, s.Revision)
 	}
@@ -49,16 +49,21 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	return st, ctx.Err()
 }
 
-// tellNodes adds the map's nodes to the shards, unless a leader's list of replicas has them all.
-func tellNodes(m *placement.Map, shards []kv.ShardStatus) {
+// tellPlans adds to the shards what the map says: whether a merge is called off, and the nodes,
+// unless a leader's list of replicas has them all.
+func tellPlans(m *placement.Map, shards []kv.ShardStatus) {
 	byID := m.ByID()
 	for i := range shards {
-		s := &shards[i]
-		if byID[s.ID] == nil || s.Replicas != nil && areAllOn(s.Replicas, byID[s.ID].Nodes) {
+		s, planned := &shards[i], byID[shards[i].ID]
+		if planned == nil {
+			continue
+		}
+		s.MergeCalledOff = planned.Merge != nil && planned.Merge.CalledOff
+		if s.Replicas != nil && areAllOn(s.Replicas, planned.Nodes) {
 			continue
 		}
 		voters := s.Nodes
-		s.Nodes = slices.Clip(byID[s.ID].Nodes)
+		s.Nodes = slices.Clip(planned.Nodes)
 		for _, node := range voters {
 			if !slices.Contains(s.Nodes, node) {
 				s.Nodes = append(s.Nodes, node) // it is leaving, and an election may need it
