@@ -79,6 +79,7 @@ func awaitUnwanted(ctx context.Context, t *thread, h *wire.SnapshotHeader) error
 		case <-ctx.Done():
 			return nil
 		case <-check.C:
+		case <-t.node.cfg.hooks.snapshotChecks[h.Shard]:
 		}
 		wanted, kept := false, int64(0)
 		if !t.call(ctx, func(_ wire.Instant, w *worker.Worker) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
@@ -19,9 +20,13 @@ func TestLogForSnapshotIsBounded(t *testing.T) {
 	t.Parallel()
 	bounds := replica.DefaultBounds()
 	bounds.LogKeepBytes = 64 << 10
+	checks := make(chan struct{})
 	c := newClusterOf(t, 1, Cluster{Replicas: 3}, Config{
 		Durability: DurabilityMemory, Workers: 1, Upkeep: Upkeep{SnapshotRate: 1 << 10},
-		hooks: testHooks{bounds: bounds, memtableBytes: mib},
+		hooks: testHooks{
+			bounds: bounds, memtableBytes: mib,
+			snapshotChecks: map[kv.ShardID]chan struct{}{1: checks},
+		},
 	})
 	c.awaitReady(0)
 	leader, value := c.nodes[0], noise(256<<10)
@@ -36,6 +41,16 @@ func TestLogForSnapshotIsBounded(t *testing.T) {
 		})
 		return bytes
 	}
+	check := func() {
+		t.Helper()
+		for range 2 { // the sender takes the second value once it has passed the first check
+			select {
+			case checks <- struct{}{}:
+			case <-time.After(patience):
+				t.Fatal("no snapshot is being sent")
+			}
+		}
+	}
 	write(mib)
 	c.join("n2")
 	c.await("a snapshot to be sent", func() error {
@@ -44,14 +59,9 @@ func TestLogForSnapshotIsBounded(t *testing.T) {
 		}
 		return nil
 	})
-	// The growth counts from the first check on, a second after the snapshot began.
-	check := time.NewTicker(500 * time.Millisecond)
-	defer check.Stop()
-	for range 5 {
-		<-check.C
-		write(8 * mib)
-	}
-	if kept() < 40*mib {
+	check() // the growth counts from the first check on
+	write(40 * mib)
+	if check(); kept() < 40*mib {
 		t.Fatalf("only %d bytes are kept while there is room", kept())
 	}
 	leader.dir.fs.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/watch"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -28,6 +29,9 @@ type testHooks struct {
 	sizesPause time.Duration
 	// prefetchMax replaces the constant: a busy machine reads less in that time.
 	prefetchMax time.Duration
+	// snapshotChecks has a channel for a shard: each value makes the sender of its snapshot
+	// check at once whether that should go on.
+	snapshotChecks map[kv.ShardID]chan struct{}
 }
 
 // TestOptions are for tests in other packages and the processes that they start. Zero
