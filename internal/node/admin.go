@@ -91,7 +91,7 @@ func (a *clusterAdmin) reports(ctx context.Context) (*placement.Reports, error) 
 
 // RemoveNode implements kv.NodeAdmin.
 func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
-	return a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	return a.changeCurrentMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		node := m.Node(id)
 		switch {
 		case node == nil || node.State == placement.NodeGone:
@@ -109,7 +109,7 @@ func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
 
 // DrainNode implements kv.NodeAdmin.
 func (a *clusterAdmin) DrainNode(ctx context.Context, id kv.NodeID, drained bool) error {
-	return a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	return a.changeCurrentMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		node := m.Node(id)
 		switch {
 		case node == nil || node.State == placement.NodeGone:
@@ -150,6 +150,20 @@ func (a *clusterAdmin) MoveNode(ctx context.Context, id kv.NodeID, peer string) 
 		}
 		return m.Rename(id, node.Name, peer)
 	})
+}
+
+// changeCurrentMap is changeMap after a request for the current map: by an old one, change may
+// refuse wrongly, or find nothing to do. Without a leader the old map has to do, so that a
+// refusal still names the nodes that are down.
+func (a *clusterAdmin) changeCurrentMap(
+	ctx context.Context, change func(*placement.Map) (placement.Map, error),
+) error {
+	if a.Standing().Leader != 0 {
+		if err := a.node.refreshMap(ctx); err != nil {
+			return err
+		}
+	}
+	return a.changeMap(ctx, change)
 }
 
 // changeMap replaces the cluster's map by the result of change. It retries if another

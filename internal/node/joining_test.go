@@ -252,6 +252,33 @@ func TestDrain(t *testing.T) {
 	})
 }
 
+// A node without a copy of the system shard gets new maps only every few seconds. It must not
+// answer by its old one, in which there is nothing to undo, no such node and no such shard.
+func TestChangesBuildOnThoseOfOtherNodes(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 2, Cluster{Shards: 1, Replicas: 1},
+		Config{Durability: DurabilityMemory, hooks: steady})
+	c.awaitAll()
+	ctx, first, second := t.Context(), c.nodes[0], c.nodes[1]
+	err := errors.Join(first.DrainNode(ctx, 2, true), second.DrainNode(ctx, 2, false),
+		first.store.refreshMap(ctx))
+	if err != nil || first.shards.Map().Node(2).State != placement.NodeMember {
+		t.Errorf("after the undo of a drain: %+v, %v", first.shards.Map().Node(2), err)
+	}
+	shard, err := first.SplitShard(ctx, []byte("m"))
+	if err == nil {
+		_, err = second.MoveShard(ctx, kv.ShardMove{Shard: shard, From: 1, To: 1})
+	}
+	// n1 has a copy already or, after a move for balance, none.
+	if err == nil || !strings.Contains(err.Error(), "copy of shard 2") {
+		t.Errorf("a move of a new shard from n1 to n1: %v", err)
+	}
+	id, err := first.AddNode(ctx, "n3", freeAddr(t))
+	if err = errors.Join(err, second.RemoveNode(ctx, id)); err != nil {
+		t.Errorf("the removal of a new node: %v", err)
+	}
+}
+
 // TestRemovedWhileCutOff: a node is removed and forgotten before it hears of that, as if
 // the network had cut it off. It ends when the others refuse it for long enough.
 func TestRemovedWhileCutOff(t *testing.T) {

@@ -18,7 +18,7 @@ func (a *clusterAdmin) MoveShard(
 	if err != nil {
 		return "", err
 	}
-	err = a.changeMap(ctx, func(m *placement.Map) (next placement.Map, err error) {
+	err = a.changeCurrentMap(ctx, func(m *placement.Map) (next placement.Map, err error) {
 		next, warning, err = m.MoveCopy(placement.Move{
 			Shard: move.Shard, From: move.From, To: move.To,
 		}, reports)
