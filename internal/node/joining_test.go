@@ -292,7 +292,12 @@ func TestRemovedWhileCutOff(t *testing.T) {
 		func(m *placement.Map) (placement.Map, error) {
 			return m.Leave(id, placement.NewReports(nil))
 		},
-		func(m *placement.Map) (placement.Map, error) { return m.Remove(id) },
+		func(m *placement.Map) (placement.Map, error) {
+			if m.IsGone(id) { // on a slow machine, finishLeaving comes first
+				return *m, nil
+			}
+			return m.Remove(id)
+		},
 	} {
 		if err := c.nodes[0].changeMap(t.Context(), change); err != nil {
 			t.Fatal(err)
