@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -60,14 +61,17 @@ func TestStoppingLeaderAnswers(t *testing.T) {
 }
 
 // leader returns the index of the node that leads the first shard of keys, as node i
-// knows.
-func (c *testCluster) leader(i int) int {
+// knows. It waits for one: a node that has just started takes its leaderships back.
+func (c *testCluster) leader(i int) (leader int) {
 	c.t.Helper()
-	for _, shard := range c.status(i).Shards {
-		if shard.ID != kv.SystemShard && shard.Leader != 0 {
-			return int(shard.Leader) - 1
+	c.await("a leader", func() error {
+		for _, shard := range c.status(i).Shards {
+			if shard.ID != kv.SystemShard && shard.Leader != 0 {
+				leader = int(shard.Leader) - 1
+				return nil
+			}
 		}
-	}
-	c.t.Fatal("no leader")
-	return 0
+		return errors.New("none is known")
+	})
+	return leader
 }
