@@ -91,7 +91,7 @@ func (f *Flood) Run(w *Workload, s *Shape, pace Pace) (*Outcome, error) {
 	share.PerSecond /= float64(len(f.conns))
 	errs := make([]error, len(f.conns))
 	for i, c := range f.conns {
-		c.begin(w, newChance(s, uint64(i)), share)
+		c.begin(w, newChance(s), share)
 		asking.Go(func() { errs[i] = c.ask(began) })
 	}
 	asking.Wait()

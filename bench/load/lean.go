@@ -108,7 +108,7 @@ func (l *Lean) flush() error {
 func (l *Lean) client(i, clients int, s *Shape, r *run, next nextFunc) *leanClient {
 	c := &leanClient{
 		conns:  l.conns,
-		chance: newChance(s, uint64(i)),
+		chance: newChance(s),
 		run:    r,
 		next:   next,
 	}

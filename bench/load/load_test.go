@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/miruvor/miruvor/bench/h2"
 )
 
 func TestKeysAreSpreadAndAscending(t *testing.T) {
@@ -41,12 +43,26 @@ func TestWatchedKeysAreAboveThePopulation(t *testing.T) {
 	}) {
 		t.Error("a range of the population may meet watched keys")
 	}
-	c, r := newChance(testShape(), 1), Request{}
+	c, r := seededChance(testShape(), 1), Request{}
 	for range 1000 {
 		nextWatchedPut(c, &r)
 		if bytes.Compare(r.Key, watchedKey) < 0 || bytes.Compare(r.Key, watchedEnd) >= 0 {
 			t.Fatalf("%q is not watched", r.Key)
 		}
+	}
+}
+
+func TestRunsAskForOtherKeys(t *testing.T) {
+	shape := testShape()
+	asked := func() (keys [][]byte) {
+		c := (&Lean{conns: make([]*h2.Conn, 1)}).client(0, 1, shape, newRun(), nil)
+		for range 20 {
+			keys = append(keys, c.chance.key())
+		}
+		return keys
+	}
+	if slices.EqualFunc(asked(), asked(), bytes.Equal) {
+		t.Error("a client asks for the same keys in two runs")
 	}
 }
 
@@ -192,7 +208,7 @@ func TestWorkloadsHaveNames(t *testing.T) {
 func TestFillingPutsAll(t *testing.T) {
 	for _, valueBytes := range []int{0, 256, 1 << 19} {
 		s := &Shape{Keys: NewKeys(1234), ValueBytes: valueBytes}
-		f, c, r, puts := newFilling(s), newChance(s, 1), Request{}, map[string]int{}
+		f, c, r, puts := newFilling(s), seededChance(s, 1), Request{}, map[string]int{}
 		for f.next(c, &r) {
 			for _, p := range r.Pairs {
 				puts[string(p.Key)]++
@@ -210,7 +226,7 @@ func TestFillingPutsAll(t *testing.T) {
 }
 
 func TestMixedIsOneInTenPuts(t *testing.T) {
-	c, r, puts := newChance(testShape(), 3), Request{}, 0
+	c, r, puts := seededChance(testShape(), 3), Request{}, 0
 	for range 10_000 {
 		if nextMixed(c, &r); r.Kind == Put {
 			puts++

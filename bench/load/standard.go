@@ -87,7 +87,7 @@ func (s *Standard) Run(w *Workload, shape *Shape, window Window) (*Result, error
 func (s *Standard) client(i int, shape *Shape, r *run, next nextFunc) *standardClient {
 	return &standardClient{
 		client: s.clients[i%len(s.clients)],
-		chance: newChance(shape, uint64(i)),
+		chance: newChance(shape),
 		run:    r,
 		next:   next,
 	}

@@ -36,7 +36,11 @@ type chance struct {
 // valueSlack is how many different values a client cuts out of its random bytes.
 const valueSlack = 4096
 
-func newChance(shape *Shape, seed uint64) *chance {
+// newChance differs each time. A run that asked for the keys of the run before would find them in
+// the servers' caches.
+func newChance(shape *Shape) *chance { return seededChance(shape, rand.Uint64()) }
+
+func seededChance(shape *Shape, seed uint64) *chance {
 	c := &chance{rand: rand.New(rand.NewPCG(seed, 0)), shape: shape}
 	c.values = make([]byte, shape.ValueBytes+valueSlack)
 	for i := range c.values {
