@@ -268,9 +268,13 @@ func (r *Replica) Tick(now wire.Instant, out *Output) bool {
 		len(r.closing.waiting) > 0 || r.idling.isPending()
 }
 
-// Receive handles a message from a replica on another node.
+// Receive handles a message from a replica on another node. It panics with ErrOldCopy or
+// ErrDiverged if the message shows that.
 func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 	msg := m.Msg
+	if !r.checkHistory(msg) {
+		return
+	}
 	from := kv.ReplicaID(msg.GetFrom())
 	r.rememberUnknown(&r.state.desc, from, node)
 	switch msg.GetType() {
