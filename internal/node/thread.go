@@ -59,6 +59,7 @@ func newThread(n *Node, index int) *thread {
 // run handles events until the inbox is closed. The clock is read after the inbox is
 // emptied: see invariant 3 of package worker.
 func (t *thread) run() {
+	defer t.stopForOldCopy()
 	var events []event
 	more, wakeAt := false, wire.Instant(0)
 	timer := time.AfterFunc(time.Hour, func() { t.inbox.put(event{}) })

@@ -1,0 +1,96 @@
+package node
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/replica"
+)
+
+// copyOf stops a node, and returns a copy of its directory.
+func (c *testCluster) copyOf(i int) string {
+	c.t.Helper()
+	c.stop(i)
+	to := filepath.Join(c.t.TempDir(), "copy")
+	if err := os.CopyFS(to, os.DirFS(c.configs[i].Dir)); err != nil {
+		c.t.Fatal(err)
+	}
+	return to
+}
+
+// awaitFailure waits until a node fails for a cause, with advice, and stops it.
+func (c *testCluster) awaitFailure(i int, cause error, advice string) {
+	c.t.Helper()
+	select {
+	case err := <-c.nodes[i].Failed():
+		if !errors.Is(err, cause) || !strings.Contains(err.Error(), advice) {
+			c.t.Errorf("n%d fails with %q, not with %q and %q", i+1, err, cause, advice)
+		}
+	case <-time.After(patience):
+		c.t.Errorf("n%d goes on", i+1)
+	}
+	c.stop(i)
+}
+
+// TestOldCopyFailsWithAdvice: the node stops in order, and the others go on.
+func TestOldCopyFailsWithAdvice(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	old := c.copyOf(2)
+	c.start(2)
+	c.awaitAll()
+	c.load(0, 20)
+	c.awaitApplied()
+	c.stop(2)
+	c.configs[2].Dir = old
+	c.start(2)
+	c.awaitFailure(2, replica.ErrOldCopy, "miruvor rebuild "+old)
+	c.put(0, "after", "1")
+}
+
+// TestOtherHistoryFailsWithAdvice: two nodes go on from old copies, then the third comes back.
+func TestOtherHistoryFailsWithAdvice(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	var old [2]string
+	for i := range old {
+		old[i] = c.copyOf(i)
+		c.start(i)
+		c.awaitAll()
+	}
+	c.load(0, 20)
+	c.awaitApplied()
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	for i := range old {
+		c.configs[i].Dir = old[i]
+		c.start(i)
+	}
+	c.awaitReady(0)
+	c.put(0, "other", "1")
+	c.start(2)
+	// Which side stops depends on who has the higher term.
+	var err error
+	select {
+	case err = <-c.nodes[0].Failed():
+	case err = <-c.nodes[1].Failed():
+	case err = <-c.nodes[2].Failed():
+	case <-time.After(patience):
+	}
+	if !errors.Is(err, replica.ErrDiverged) || !strings.Contains(err.Error(), oldCopiesPage) {
+		t.Errorf("a node should fail for its history, with advice: %v", err)
+	}
+	for i, n := range c.nodes {
+		c.nodes[i] = nil
+		if err := n.Stop(t.Context()); err != nil && !errors.Is(err, replica.ErrDiverged) {
+			t.Error(err)
+		}
+	}
+}
