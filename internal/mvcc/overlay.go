@@ -66,20 +66,22 @@ func (o *Overlay) Add(seq uint64, rev kv.Revision, writes []Write) {
 		panic(fmt.Sprintf("mvcc: proposal %d comes after %d", seq, o.proposals[n-1].seq))
 	}
 	p := &proposal{seq: seq, rev: rev, links: make([]link, len(writes))}
+	var hint btree.PathHint // many writes mostly come in the order of their keys
 	for i := range writes {
 		l := &p.links[i]
 		l.write, l.proposal = &writes[i], p
-		o.push(l)
+		o.push(l, &hint)
 	}
 	o.proposals = append(o.proposals, p)
 }
 
 // push makes l the newest of its chain.
-func (o *Overlay) push(l *link) {
-	c := o.chain(l.write.Key)
+func (o *Overlay) push(l *link, hint *btree.PathHint) {
+	o.pivot.key = l.write.Key
+	c, _ := o.chains.GetHint(&o.pivot, hint)
 	if c == nil {
 		l.chain = &chain{key: l.write.Key, newest: l}
-		o.chains.Set(l.chain)
+		o.chains.SetHint(l.chain, hint)
 		return
 	}
 	l.chain, l.older = c, c.newest
@@ -121,18 +123,19 @@ func (o *Overlay) Done(seq uint64) {
 	if !found {
 		return
 	}
+	var hint btree.PathHint
 	for j := range o.proposals[0].links {
-		o.drop(&o.proposals[0].links[j])
+		o.drop(&o.proposals[0].links[j], &hint)
 	}
 	o.proposals[0] = nil
 	o.proposals = o.proposals[1:]
 }
 
 // drop removes l, the oldest of its chain.
-func (o *Overlay) drop(l *link) {
+func (o *Overlay) drop(l *link, hint *btree.PathHint) {
 	c := l.chain
 	if l.newer == nil {
-		o.chains.Delete(c)
+		o.chains.DeleteHint(c, hint)
 		return
 	}
 	c.key = l.newer.write.Key

@@ -18,23 +18,21 @@ func IndexPart(
 	defer s.release()
 	for i := range part.Writes {
 		if w := &part.Writes[i]; keys.Contains(w.Key) {
-			if err := s.indexWrite(b, shard, rev, part.sub(i), w); err != nil {
+			s.key = keyspace.HistoryKey(s.key[:0], shard, rev, part.sub(i))
+			if err := b.Set(s.key, w.Key); err != nil {
+				return err
+			}
+		}
+	}
+	// One space after the other: the engine takes a large batch faster if it is nearly sorted.
+	for i := range part.Writes {
+		if w := &part.Writes[i]; keys.Contains(w.Key) {
+			if err := s.index(b, shard, w); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
-}
-
-// indexWrite adds a write to a shard's history and lease index.
-func (s *scratch) indexWrite(
-	b engine.Batch, shard kv.ShardID, rev kv.Revision, sub uint32, w *Write,
-) error {
-	s.key = keyspace.HistoryKey(s.key[:0], shard, rev, sub)
-	if err := b.Set(s.key, w.Key); err != nil {
-		return err
-	}
-	return s.index(b, shard, w)
 }
 
 // Inherit copies history and lease index from one shard to a new one, as far as they
