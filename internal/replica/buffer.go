@@ -57,6 +57,10 @@ func (g *eventBuffer) add(rev kv.Revision, writes []mvcc.Write, subs []uint32) {
 	if !g.on || rev <= g.floor {
 		return
 	}
+	if len(writes)*eventBytes > g.bytesMax { // they would be dropped at once
+		g.dropUpTo(rev)
+		return
+	}
 	c := bufferedChange{rev: rev, events: make([]wire.ShardEvent, len(writes))}
 	size := 0
 	for i := range writes {
@@ -98,6 +102,14 @@ func (g *eventBuffer) drop() {
 	g.bytes -= oldest.bytes
 	*oldest = bufferedChange{}
 	g.changes = g.changes[1:]
+}
+
+// dropUpTo removes the changes up to and including a revision.
+func (g *eventBuffer) dropUpTo(rev kv.Revision) {
+	for len(g.changes) > 0 && g.changes[0].rev <= rev {
+		g.drop()
+	}
+	g.floor = rev
 }
 
 func writtenEvent(rev kv.Revision, w *mvcc.Write) kv.Event {

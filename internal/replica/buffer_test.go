@@ -99,3 +99,20 @@ func TestBufferStartsOverAfterASnapshot(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// A change that can't fit is not copied. Later revisions stay.
+func TestBufferSkipsWhatCannotFit(t *testing.T) {
+	var g eventBuffer
+	g.start(1, 1000)
+	g.add(2, ringWrites("a"), nil)
+	g.add(4, ringWrites("b"), nil)
+	many := ringWrites("cdefghijkl")
+	allocs := testing.AllocsPerRun(1, func() {
+		skipping := eventBuffer{on: true, bytesMax: 1000}
+		skipping.add(3, many, nil)
+	})
+	g.add(3, many, nil)
+	if got := collected(&g, 0, 4, 1000); got != "4.0b up to r4" || g.covers(2) || allocs > 0 {
+		t.Errorf("%s, floor %v, %v allocations", got, g.floor, allocs)
+	}
+}
