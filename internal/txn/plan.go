@@ -120,7 +120,7 @@ func (p *planner) narrow(req *kv.RangeRequest) kv.RangeRequest {
 // addRead adds a read of the latest state, with its lock, in every shard of the range.
 // It returns the new reads of more than one key.
 func (p *planner) addRead(req kv.RangeRequest, writes bool) (added []place) {
-	if key := req.Start; bytes.Equal(req.End, kv.PointRange(key).End) {
+	if req.IsPoint() {
 		p.addKey(req, writes)
 		return nil
 	}

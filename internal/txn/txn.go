@@ -87,7 +87,8 @@ func (t *Try) ListMax(keysMax int) {
 
 func (t *Try) plan(m *placement.Map, here func(kv.ShardID) bool) {
 	p := planner{
-		try: t, shards: m, parts: map[kv.ShardID]*part{}, points: map[string]*point{},
+		try: t, shards: m, parts: map[kv.ShardID]*part{},
+		points: make(map[string]*point, len(t.req.Success)),
 	}
 	p.plan(t.req)
 	slices.SortFunc(t.parts, func(a, b *part) int {
