@@ -249,4 +249,12 @@ var mutations = []mutation{
 		"long-txn-keeps-its-revision", "internal/mvcc/evaluate.go",
 		"	v.Progress.renumber(own)\n", "",
 	},
+	{
+		"write-within-key-list", "internal/mvcc/footprint.go",
+		"return nil, keyListSpans(req)", "return nil, nil",
+	},
+	{
+		"key-list-of-one-part", "internal/mvcc/keydeletes.go",
+		"len(d.results) < n {", "len(d.results) < 1 {",
+	},
 }

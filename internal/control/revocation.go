@@ -207,6 +207,7 @@ func (l *lessor) shardAnswered(
 	case err != nil:
 		e.failed = true
 	case e.step == stepKeys:
+		e.keys = slices.Grow(e.keys, len(resp.Lease.Keys))
 		for _, key := range resp.Lease.Keys {
 			e.keys = append(e.keys, attachedKey{key, resp.Lease.Revision})
 		}
@@ -268,22 +269,36 @@ func (l *lessor) deadline(now wire.Instant) wire.Instant {
 // request could delete keys of a later lease with the same ID. size is the size of its
 // keys, with an overhead for each.
 func (e *revocation) deletion() (txn *kv.TxnRequest, size int) {
-	txn = &kv.TxnRequest{}
-	for _, d := range e.keys {
-		next := d.size()
-		if size+next > e.bytesMax && len(txn.Success) > 0 {
-			break
-		}
-		size += next
-		txn.Success = append(txn.Success, kv.Op{Txn: &kv.TxnRequest{
-			Compares: []kv.Compare{
-				{Key: d.key, Target: kv.CompareLease, Relation: kv.Equal, Number: int64(e.id)},
-				{Key: d.key, Target: kv.CompareMod, Relation: kv.Less, Number: int64(d.at) + 1},
-			},
-			Success: []kv.Op{{Delete: &kv.DeleteRequest{Range: kv.PointRange(d.key)}}},
-		}})
+	n := 0
+	for ; n < len(e.keys) && (n == 0 || size+e.keys[n].size() <= e.bytesMax); n++ {
+		size += e.keys[n].size()
+	}
+	txn = &kv.TxnRequest{Success: make([]kv.Op, n)}
+	deletions := make([]keyDeletion, n)
+	for i := range deletions {
+		txn.Success[i].Txn = deletions[i].set(e.id, e.keys[i])
 	}
 	return txn, size
+}
+
+// keyDeletion has the memory of the nested transaction for one key, so that tens of thousands
+// take one allocation. Shards evaluate a list of these in parts (mvcc/keydeletes.go).
+type keyDeletion struct {
+	txn      kv.TxnRequest
+	compares [2]kv.Compare
+	ops      [1]kv.Op
+	delete   kv.DeleteRequest
+}
+
+// set returns the transaction that deletes a key of a lease.
+func (d *keyDeletion) set(id kv.LeaseID, k attachedKey) *kv.TxnRequest {
+	d.compares = [...]kv.Compare{
+		{Key: k.key, Target: kv.CompareLease, Relation: kv.Equal, Number: int64(id)},
+		{Key: k.key, Target: kv.CompareMod, Relation: kv.Less, Number: int64(k.at) + 1},
+	}
+	d.delete.Range, d.ops[0].Delete = kv.PointRange(k.key), &d.delete
+	d.txn.Compares, d.txn.Success = d.compares[:], d.ops[:]
+	return &d.txn
 }
 
 func deletedAny(resp *kv.TxnResponse) bool {

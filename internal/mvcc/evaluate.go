@@ -38,6 +38,9 @@ func Evaluate(v View, req *kv.TxnRequest, own kv.Revision) (Evaluation, error) {
 	v.Progress.renumber(own)
 	e := getEvaluator(v, own)
 	defer e.release()
+	if v.Progress.takesKeyList(req) {
+		return e.deleteKeyList(req)
+	}
 	if err := e.decide(req); err != nil {
 		return Evaluation{}, err
 	}

@@ -8,8 +8,11 @@ import (
 
 // Footprint returns the ranges that req may read and write, in all branches, unordered;
 // they may overlap. It leaves out reads at a given revision, since no later write can
-// change them.
+// change them. It may leave out reads of keys that are among the writes.
 func Footprint(req *kv.TxnRequest) (reads, writes []kv.Range) {
+	if deletesKeyList(req) {
+		return nil, keyListSpans(req)
+	}
 	f := footprint{}
 	f.add(req)
 	return f.reads, f.writes

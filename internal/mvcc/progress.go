@@ -15,8 +15,9 @@ var ErrUnfinished = errors.New("mvcc: more keys are to be read")
 //
 // For each part the caller calls NextPart, and then makes the same calls of View.Range or
 // Evaluate as before, until none returns ErrUnfinished. Single keys are read again each
-// time, and ranges go on where they stopped. So the caller must prevent that the keys of
-// the request change meanwhile, and that writes to them are in flight.
+// time. Ranges, and a list of keys to delete (keydeletes.go), go on where they stopped. So
+// the caller must prevent that the keys of the request change meanwhile, and that writes to
+// them are in flight.
 type Progress struct {
 	// walks are the ranges that were begun, in order. next is the one that this part comes
 	// to next.
@@ -26,6 +27,8 @@ type Progress struct {
 	keysLeft int
 	// resumed tells that this is not the first part.
 	resumed bool
+	// deletes is set once a long list of keys to delete is begun.
+	deletes *keyDeletes
 }
 
 // NextPart begins a part that reads about keysMax keys.
@@ -33,8 +36,8 @@ func (p *Progress) NextPart(keysMax int) {
 	p.next, p.keysLeft, p.resumed = 0, keysMax, p.Begun()
 }
 
-// Begun reports whether a part has read from a range.
-func (p *Progress) Begun() bool { return len(p.walks) > 0 }
+// Begun reports whether a part has read from a range, or from a list of keys to delete.
+func (p *Progress) Begun() bool { return len(p.walks) > 0 || p.deletes != nil }
 
 // Bytes returns the size of the keys and values that are kept for the response.
 func (p *Progress) Bytes() (n int) {

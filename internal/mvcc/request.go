@@ -28,6 +28,9 @@ func anyOp(req *kv.TxnRequest, has func(op *kv.Op) bool) bool {
 // Spans returns every range of keys that req may read or write, in all branches,
 // unordered; they may overlap.
 func Spans(req *kv.TxnRequest) []kv.Range {
+	if deletesKeyList(req) {
+		return keyListSpans(req)
+	}
 	return appendSpans(nil, req)
 }
 

@@ -10,8 +10,8 @@ import (
 )
 
 // longTxns are the transactions that may write, and that read too many keys for one part: they
-// compare, count or delete large ranges. They are evaluated one after the other, each in
-// parts, while the replica goes on with other requests.
+// compare, count or delete large ranges, or delete the keys of a lease. They are evaluated one
+// after the other, each in parts, while the replica goes on with other requests.
 //
 // The keys of the first one must not change between its parts. So it begins only when they are
 // not locked and no write to them is in flight, and later writes and locks wait for it.
@@ -31,8 +31,11 @@ func (l *longTxns) hasFirst() bool { return len(l.txns) > 0 && !l.between }
 // firstKeys returns the keys of the first long transaction.
 func (l *longTxns) firstKeys() *lockSet {
 	if req := l.txns[0].req; l.keys == nil {
-		_, writes := mvcc.Footprint(req)
-		l.keys = lockSetOf(mvcc.Spans(req), writes)
+		reads, writes := mvcc.Footprint(req)
+		if mvcc.HasRevision(req) {
+			reads = mvcc.Spans(req) // with the reads of the past
+		}
+		l.keys = lockSetOf(reads, writes)
 	}
 	return l.keys
 }
@@ -55,6 +58,9 @@ func (l *longTxns) conflicts(want *lockSet) bool {
 func (q *queue) hasWork() bool {
 	if !q.long.hasFirst() || !q.mayEvaluate() {
 		return false
+	}
+	if q.long.progress.Begun() {
+		return true // writes to its keys have waited since
 	}
 	return !slices.ContainsFunc(q.long.firstKeys().all, func(span kv.Range) bool {
 		_, inFlight := q.overlay.LastOverlap(span, kv.RevisionMax)

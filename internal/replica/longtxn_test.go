@@ -204,3 +204,50 @@ func TestLongTxnTimesOut(t *testing.T) {
 		t.Errorf("%d transactions of %d bytes are left", q.len(), q.bytes)
 	}
 }
+
+// deleteUnchanged deletes each of the keys unless it was put twice, as the end of a lease does.
+func deleteUnchanged() *kv.TxnRequest {
+	txn := &kv.TxnRequest{}
+	for i := range 100 {
+		key := fmt.Appendf(nil, "k%03d", i)
+		txn.Success = append(txn.Success, kv.Op{Txn: &kv.TxnRequest{
+			Compares: []kv.Compare{
+				{Key: key, Target: kv.CompareVersion, Relation: kv.Equal, Number: 1},
+			},
+			Success: []kv.Op{{Delete: &kv.DeleteRequest{Range: kv.PointRange(key)}}},
+		}})
+	}
+	return txn
+}
+
+func TestKeysOfALeaseAreEvaluatedInParts(t *testing.T) {
+	p := newPartsTest(t)
+	p.submit(1, wire.Request{Txn: putAll("k099")})
+	p.submit(2, wire.Request{Txn: deleteUnchanged()})
+	if p.replica.HasWork() {
+		t.Error("it begins while a write to its keys may still be lost")
+	}
+	p.commit()
+	p.replica.Work(p.now, &p.out)
+	p.submit(3, wire.Request{Txn: putAll("k000")})  // which it has compared already
+	p.submit(4, wire.Request{Txn: putAll("k000a")}) // between its keys
+	p.lock(5, "k001")
+	if p.commit(); p.answer(2) != nil || p.answer(3) != nil || p.answer(5) != nil ||
+		p.answer(4) == nil {
+		t.Fatalf("only the put of another key is to be answered: %+v", p.out.Answers)
+	}
+	p.finish()
+	long, put := p.answer(2).Txn, p.answer(3).Txn
+	if long.Revision != p.answer(4).Txn.Revision+1 || put.Revision != long.Revision+1 ||
+		put.Results[0].Put.Version != 1 || p.answer(5) == nil {
+		t.Errorf("the deletion is at %v; the put behind it: %+v", long.Revision, put)
+	}
+	p.submit(7, wire.Request{Resolve: &wire.Resolve{Txn: wire.TxnID{Node: 9, Seq: 5}}})
+	p.submit(6, wire.Request{Range: &wire.RangeAt{
+		RangeRequest: kv.RangeRequest{Range: manyKeys, Revision: long.Revision},
+	}})
+	p.finish()
+	if left := p.answer(6).Range.KVs; len(left) != 2 || string(left[1].Key) != "k099" {
+		t.Errorf("left are %+v", left)
+	}
+}
