@@ -66,7 +66,8 @@ type Bounds struct {
 	AnswerBytesMax int
 	// PartKeysMax is how many keys of a range are read before other requests have their
 	// turn. That takes some milliseconds, which delay heartbeats. TurnBytesMax bounds
-	// the responses of one turn; the last one may exceed it.
+	// the responses of one turn; the last one may exceed it. A part of a lease's keys has
+	// a quarter of PartKeysMax.
 	PartKeysMax, TurnBytesMax int
 	// LogKeepEntries is how many applied entries the log keeps for slow followers, as
 	// long as it is smaller than LogKeepBytes.
