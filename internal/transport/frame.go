@@ -17,8 +17,9 @@ import (
 const frameHeaderBytes = 9
 
 // payloadStepBytes is how much is allocated for a length before any payload has
-// arrived. Longer payloads get more memory as they arrive.
-const payloadStepBytes = 1 << 20
+// arrived. Longer payloads get more memory as they arrive, and are copied for that. A full
+// batch that ends with the longest usual log entry fits.
+const payloadStepBytes = 4 << 20
 
 type frameKind uint8
 
