@@ -38,9 +38,15 @@ func (g *group) IsCounting() bool {
 	return g.counts != nil && !g.countFailed && g.cfg.Shard != kv.SystemShard && !g.counts.IsWhole()
 }
 
-// countedMax is how many keys one call of CountKeys reads, which takes less than a
-// millisecond.
-const countedMax = 500
+const (
+	// countedMax is how many keys one call of CountKeys reads, which takes less than a
+	// millisecond.
+	countedMax = 500
+	// To keep up with an import it reads countedPerWrite keys for each write since the last call,
+	// but countedInImportMax at most. Otherwise blocks would grow, and each page would walk one.
+	countedPerWrite    = 2
+	countedInImportMax = 50_000
+)
 
 // CountKeys counts keys in parts of the shard without a count: after a start, and where
 // many keys were created. It reports whether there was anything to do. Until all parts
@@ -50,7 +56,9 @@ func (g *group) CountKeys() bool {
 		g.counts == nil || g.countFailed || g.postponed > 0 {
 		return false
 	}
-	seen, err := mvcc.CountBlocks(g.cfg.Engine, g.counts, countedMax)
+	due := int(min(countedPerWrite*(g.written-g.writtenAtCount), countedInImportMax))
+	g.writtenAtCount = g.written
+	seen, err := mvcc.CountBlocks(g.cfg.Engine, g.counts, max(countedMax, due))
 	if err != nil { // reads of the damaged data return the error too
 		g.log.Error("the keys can't all be read, so lists with a count walk their range",
 			"error", err)

@@ -1,10 +1,12 @@
 package replica
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // damagedEngine has keys that can't be read.
@@ -32,5 +34,29 @@ func TestDamagedKeysAreNotCounted(t *testing.T) {
 	r.cfg.Engine = sound
 	if r.CountKeys() {
 		t.Error("the count is tried again")
+	}
+}
+
+// In an import a pass creates thousands of keys, and has one call of CountKeys. If that fell
+// behind, blocks would grow without a bound, and each page would walk one.
+func TestCountingKeepsUpWithAnImport(t *testing.T) {
+	p := newPartsTest(t)
+	const passes, keysPerPass = 10, 2_000
+	for pass := range uint64(passes) {
+		keys := make([]string, keysPerPass)
+		for i := range keys {
+			keys[i] = fmt.Sprintf("%05d %d", i, pass)
+		}
+		p.submit(1+pass, wire.Request{Txn: putAll(keys...)})
+		p.finish()
+		p.replica.CountKeys()
+	}
+	calls := 0
+	for p.replica.CountKeys() {
+		calls++
+	}
+	_, keys, _ := p.replica.counts.Count(kv.Range{}, kv.RevisionMax)
+	if keys < passes*keysPerPass || calls*countedMax > 2*keysPerPass {
+		t.Errorf("%d keys are counted, after %d more calls", keys, calls)
 	}
 }

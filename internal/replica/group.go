@@ -54,8 +54,9 @@ type statistics struct {
 	// postponed is the number of ticks until CountKeys goes on.
 	postponed int
 	traffic   traffic
-	// written counts the applied writes of keys since the replica was opened.
-	written int64
+	// written counts the applied writes of keys since the replica was opened. writtenAtCount is
+	// their number at the last call of CountKeys.
+	written, writtenAtCount int64
 	// effort is that of the last part of counting keys, or of a sweep.
 	effort int
 }
@@ -268,7 +269,7 @@ func (g *group) expires(now, since wire.Instant) bool {
 // expiryShare reserves a tenth of the timeout for the answer.
 const expiryShare = 10
 
-// lastIndex returns the last index of a leader's log on stable storage.
+// lastIndex returns the last index of the log on stable storage.
 func (g *group) lastIndex() uint64 {
 	last, err := g.cfg.Log.LastIndex()
 	if err != nil {
