@@ -53,15 +53,15 @@ func (l *leaderMoves) change(s *Shard, to kv.NodeID) {
 // shards may have no copy of those of a node that leads many. Then each node between the two gets
 // one shard and hands on another. Only shards without load move, so the loads stay as they are.
 func (l *leaderMoves) spreadByChains() {
-	movable := map[kv.NodeID][]*Shard{}
-	for i := range l.Shards {
-		if s := &l.Shards[i]; !l.led.hasLoad(s.ID) && l.followed[s.ID] == 0 && l.mayChange(s) {
-			movable[s.Nodes[0]] = append(movable[s.Nodes[0]], s)
-		}
-	}
-	mostFirst := slices.SortedStableFunc(slices.Values(l.Nodes), func(a, b Node) int {
-		return cmp.Compare(l.led.nodes[b.ID].size, l.led.nodes[a.ID].size)
+	mostFirst := slices.DeleteFunc(slices.Clone(l.Nodes), func(n Node) bool {
+		return n.State != NodeMember
 	})
+	count := func(n Node) float64 { return l.led.nodes[n.ID].size }
+	slices.SortStableFunc(mostFirst, func(a, b Node) int { return cmp.Compare(count(b), count(a)) })
+	if len(mostFirst) == 0 || count(mostFirst[0])-count(mostFirst[len(mostFirst)-1]) < 2 {
+		return
+	}
+	movable := l.quietShards()
 	// No node is searched twice, so the time is linear in the number of shards.
 	reachedBy := map[kv.NodeID]*Shard{}
 	for _, from := range mostFirst {
@@ -75,6 +75,20 @@ func (l *leaderMoves) spreadByChains() {
 			to = before
 		}
 	}
+}
+
+// quietShards returns, by their leaders, the shards that a chain may move: those without load,
+// whose leaders neither clients nor an operator have chosen.
+func (l *leaderMoves) quietShards() map[kv.NodeID][]*Shard {
+	quiet := map[kv.NodeID][]*Shard{}
+	for i := range l.Shards {
+		s := &l.Shards[i]
+		if !l.led.hasLoad(s.ID) && l.followed[s.ID] == 0 && l.mayLead(s, s.Nodes[0]) &&
+			l.mayChange(s) {
+			quiet[s.Nodes[0]] = append(quiet[s.Nodes[0]], s)
+		}
+	}
+	return quiet
 }
 
 // findChain returns the nearest node that leads at least two shards fewer than from, 0 for none.

@@ -16,6 +16,11 @@ func TestLeadersMoveAlongAChain(t *testing.T) {
 	for i, nodes := range [][]kv.NodeID{{4, 2, 3}, {4, 3, 5}, {2, 1, 5}, {3, 1, 4}, {5, 1, 2}} {
 		w.m.Shards[i].Nodes = nodes
 	}
+	w.chosen = 3
+	if moves := w.step(0); len(moves) > 0 {
+		t.Errorf("an operator has chosen the leaders, and yet: %v", moves)
+	}
+	w.chosen = 0
 	if moves := w.step(0); len(moves) != 2 {
 		t.Errorf("moves: %v, want two", moves)
 	}
