@@ -144,7 +144,7 @@ func readOwnDescription(c Config) (*description, error) {
 	case found == nil:
 		return nil, refuseForeign(c.hooks.fs, c.Dir)
 	}
-	return found, found.matches(c)
+	return found, cmp.Or(found.matches(c), refuseDiverged(c.hooks.fs, c.Dir))
 }
 
 // prepare creates the directory if it is missing, locks it, and makes it private.

@@ -4,11 +4,18 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/replica"
 )
 
 // oldCopiesPage is the part of the manual about old copies.
 const oldCopiesPage = `"Old copies of directories" in docs/troubleshoot.md`
+
+// fileDiverged keeps a node from starting until an operator has deleted it. Otherwise a
+// supervisor would start the node again and again, until a snapshot has replaced its history.
+const fileDiverged = "DIVERGED"
 
 // stopForOldCopy is deferred by a thread. If a replica has found signs of an old copy, the node
 // fails with advice, and the worker answers nothing more. Any other panic goes on.
@@ -24,13 +31,33 @@ func (t *thread) stopForOldCopy() {
 			"a copy from the others; if most nodes have old copies, first see %s",
 			err, t.node.dir.path, oldCopiesPage))
 	case errors.Is(err, replica.ErrDiverged):
-		t.node.fail(fmt.Errorf("%w. Probably most nodes were started from old copies of their "+
-			"directories, or lost power with durability os. %s may have writes that the others "+
-			"lack: keep it, and before you start this node again see %s",
-			err, t.node.dir.path, oldCopiesPage))
+		t.node.fail(errors.Join(fmt.Errorf("%w. Probably another node was started from an old "+
+			"copy of its directory, or lost power with durability os. %s may have writes that "+
+			"the others lack: keep it, and see %s", err, t.node.dir.path, oldCopiesPage),
+			t.node.dir.markDiverged()))
 	default:
 		panic(reason)
 	}
 	t.inbox.close()
 	t.refuseAll()
+}
+
+// markDiverged creates fileDiverged durably.
+func (d *directory) markDiverged() error {
+	f, err := d.fs.Create(d.join(fileDiverged), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return fmt.Errorf("data: %w", err)
+	}
+	return errors.Join(f.Sync(), f.Close(), d.sync(d.path))
+}
+
+// refuseDiverged refuses a directory that has fileDiverged.
+func refuseDiverged(files vfs.FS, dir string) error {
+	mark := files.PathJoin(dir, fileDiverged)
+	if _, err := files.Stat(mark); err != nil {
+		return nil
+	}
+	return kv.Invalid("data: the node has stopped because %v, and may have writes that the "+
+		"others lack. See %s. To start it all the same, delete %s",
+		replica.ErrDiverged, oldCopiesPage, mark)
 }

@@ -78,10 +78,13 @@ func TestOtherHistoryFailsWithAdvice(t *testing.T) {
 	c.start(2)
 	// Which side stops depends on who has the higher term.
 	var err error
+	failed := 0
 	select {
 	case err = <-c.nodes[0].Failed():
 	case err = <-c.nodes[1].Failed():
+		failed = 1
 	case err = <-c.nodes[2].Failed():
+		failed = 2
 	case <-time.After(patience):
 	}
 	if !errors.Is(err, replica.ErrDiverged) || !strings.Contains(err.Error(), oldCopiesPage) {
@@ -92,5 +95,13 @@ func TestOtherHistoryFailsWithAdvice(t *testing.T) {
 		if err := n.Stop(t.Context()); err != nil && !errors.Is(err, replica.ErrDiverged) {
 			t.Error(err)
 		}
+	}
+	// A supervisor can't start it again, but an operator can.
+	mark := filepath.Join(c.configs[failed].Dir, fileDiverged)
+	if err := Preflight(c.configs[failed]); err == nil || !strings.Contains(err.Error(), mark) {
+		t.Errorf("a start should be refused, and name %s: %v", mark, err)
+	}
+	if err := errors.Join(os.Remove(mark), Preflight(c.configs[failed])); err != nil {
+		t.Errorf("without the file: %v", err)
 	}
 }

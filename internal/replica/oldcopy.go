@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/wire"
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -28,13 +29,13 @@ var (
 	ErrDiverged = errors.New("this node and the shard's leader have different histories")
 )
 
-// overreach has what a leader needs for the third check.
-type overreach struct {
+// ackCheck has what a leader needs for the third check.
+type ackCheck struct {
 	// last is the last index that was given to the log. Followers may have it before it is saved.
 	last uint64
-	// denial answers an acknowledgement beyond last; nil for none. One is enough, since Raft
+	// answer is for an acknowledgement beyond last; nil for none. One is enough, since Raft
 	// sends its entries again and gets the same acknowledgement.
-	denial *raftpb.Message
+	answer *raftpb.Message
 }
 
 // checkHistory checks a message before Raft gets it, and reports whether Raft may. For an
@@ -62,20 +63,20 @@ func (r *Replica) checkCommit(m *raftpb.Message) {
 }
 
 func (r *Replica) checkAppend(m *raftpb.Message) {
-	r.checkTerm(m, m.GetIndex(), m.GetLogTerm())
+	r.checkTerm(m, raftlog.Position{Index: m.GetIndex(), Term: m.GetLogTerm()})
 	if m.GetIndex() >= r.state.applied.Index {
 		return
 	}
 	for _, e := range m.GetEntries() {
-		r.checkTerm(m, e.GetIndex(), e.GetTerm())
+		r.checkTerm(m, raftlog.Position{Index: e.GetIndex(), Term: e.GetTerm()})
 	}
 	r.compareEntries(m)
 }
 
 // checkTerm compares a position in the leader's log with the last applied entry. Terms never
 // fall within a log, so this needs no log here, which may be truncated.
-func (r *Replica) checkTerm(m *raftpb.Message, index, term uint64) {
-	own := &r.state.applied
+func (r *Replica) checkTerm(m *raftpb.Message, at raftlog.Position) {
+	own, index, term := &r.state.applied, at.Index, at.Term
 	switch {
 	case index >= own.Index && term == 0 && own.Term > 0:
 		r.stopFor(m, ErrDiverged, "it has committed index %d, which the leader does not have",
@@ -114,20 +115,20 @@ func (r *Replica) compareEntries(m *raftpb.Message) {
 // follower for them. The follower gets an empty append at that index with the term 0, Raft's
 // term of a missing entry, and stops in checkTerm. An older version just rejects it.
 func (r *Replica) checkAck(m *raftpb.Message) bool {
-	o := &r.outbox.overreach
+	o := &r.outbox.acks
 	if m.GetIndex() <= o.last || m.GetReject() || !r.role.leader || m.GetTerm() != r.role.term {
 		return true
 	}
-	o.denial = &raftpb.Message{
+	o.answer = &raftpb.Message{
 		Type: raftpb.MsgApp.Enum(), From: m.To, To: m.From, Term: m.Term, Index: m.Index,
 	}
 	return false
 }
 
-// sendDenial sends the answer of checkAck, if there is one.
-func (o *outbox) sendDenial(now wire.Instant, out *Output) {
-	if m := o.overreach.denial; m != nil {
-		o.overreach.denial = nil
+// answerFalseAck sends the answer of checkAck, if there is one.
+func (o *outbox) answerFalseAck(now wire.Instant, out *Output) {
+	if m := o.acks.answer; m != nil {
+		o.acks.answer = nil
 		o.send(now, m, out)
 	}
 }

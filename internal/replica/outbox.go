@@ -29,7 +29,7 @@ type outbox struct {
 	saves []pendingSave
 	// unapplied are the entries in the batch that is not committed yet.
 	unapplied []*raftpb.Message
-	overreach overreach
+	acks      ackCheck
 }
 
 // committed tells Raft which entries are applied.
@@ -53,7 +53,7 @@ func (o *outbox) save(now wire.Instant, m *raftpb.Message, out *Output) (Save, b
 	for _, e := range rec.Entries {
 		o.revisions.source.appended(e)
 		o.members.appended(e)
-		o.overreach.last = e.GetIndex()
+		o.acks.last = e.GetIndex()
 	}
 	if o.mustSaveHard(m) {
 		rec.Hard = o.role.savedHard.proto()

@@ -21,7 +21,7 @@ func (r *Replica) Ready(now wire.Instant, out *Output) bool {
 	r.splits.advance(now, out)
 	r.giver.advance(now, out)
 	r.taker.advance(now)
-	r.outbox.sendDenial(now, out)
+	r.outbox.answerFalseAck(now, out)
 	if r.apply(out) {
 		r.saveChange(out)
 		return true // commit the batch first: a snapshot would lack applied entries
