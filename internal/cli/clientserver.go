@@ -30,6 +30,8 @@ type backend interface {
 	kv.Maintainer
 	kv.NodeAdmin
 	kv.RecordStore
+	// RefreshMap makes Status list the nodes that the cluster has by now.
+	RefreshMap(ctx context.Context) error
 }
 
 // clientServer serves clients on one port: etcd's API over gRPC and as JSON, and
@@ -68,14 +70,15 @@ func newClientServer(
 	users := auth.NewKeeper(behind, logger, c.users)
 	guard := auth.NewGuard(behind, users).Front()
 	api := etcdapi.New(etcdapi.Options{
-		Store: guard, Maintainer: guard, Nodes: guard, Users: users,
-		Logger: logger, Registry: registry,
+		Store: guard, Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
+		Users: users, Logger: logger, Registry: registry,
 		Limits: limits, RequestTimeout: timeout, ProgressInterval: c.progressInterval,
 		PeersSpeakTLS: c.peers.enabled(), SnapshotDir: snapshotDir(&c.node),
 		LongRangeBytes: node.LongRangeBytes(c.node.MemoryBytes),
 	})
 	own := httpapi.New(guard, httpapi.Options{
-		Maintainer: guard, Nodes: guard, Users: users, Logger: logger, Registry: registry,
+		Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
+		Users: users, Logger: logger, Registry: registry,
 		RequestTimeout: timeout, Limits: limits, Pprof: c.pprof,
 	})
 	d := &clientServer{

@@ -16,17 +16,23 @@ type clusterServer struct {
 	api *API
 	// nodes is nil if members can't change.
 	nodes         kv.NodeAdmin
+	refreshMap    func(context.Context) error
 	peersSpeakTLS bool
 	promotions    promotions
 }
 
-// MemberList lists the nodes. With Linearizable it fails while the node can't
-// reach a majority.
+// MemberList lists the nodes. With Linearizable it first gets the current map, and fails while
+// the node can't reach a majority.
 func (s *clusterServer) MemberList(
 	ctx context.Context, r *pb.MemberListRequest,
 ) (*pb.MemberListResponse, error) {
 	if r.Linearizable {
 		if _, err := s.api.currentRevision(ctx, []byte{0}); err != nil {
+			return nil, toEtcdError(err)
+		}
+	}
+	if r.Linearizable && s.refreshMap != nil {
+		if err := s.refreshMap(ctx); err != nil {
 			return nil, toEtcdError(err)
 		}
 	}

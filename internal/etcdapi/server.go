@@ -25,6 +25,9 @@ type Options struct {
 	// Nodes adds and removes members, after the same check. Without it they can't
 	// change.
 	Nodes kv.NodeAdmin
+	// RefreshMap makes the store's Status list the nodes that the cluster has by now. Nil if it
+	// always does.
+	RefreshMap func(context.Context) error
 	// Users has the users and roles. Without it there are none, and they can't be
 	// changed.
 	Users *auth.Keeper
@@ -108,7 +111,9 @@ func New(opts Options) *API {
 		metrics:          newMetrics(opts.Registry),
 		limiters:         newLimiters(opts.RequestTimeout, opts.LongRangeBytes),
 	}
-	a.cluster = &clusterServer{api: a, nodes: opts.Nodes, peersSpeakTLS: opts.PeersSpeakTLS}
+	a.cluster = &clusterServer{
+		api: a, nodes: opts.Nodes, refreshMap: opts.RefreshMap, peersSpeakTLS: opts.PeersSpeakTLS,
+	}
 	opts.Registry.MustRegister(admission.NewCollector("grpc",
 		a.limiters.reads.RequestLimiter, a.limiters.writes.RequestLimiter))
 	a.draining, a.drain = context.WithCancel(context.Background())

@@ -55,6 +55,9 @@ type Options struct {
 	Maintainer kv.Maintainer
 	// Nodes adds and removes nodes. If nil, there are no routes for that.
 	Nodes kv.NodeAdmin
+	// RefreshMap makes the store's Status list the nodes that the cluster has by now. Nil if it
+	// always does.
+	RefreshMap func(context.Context) error
 	// Users are the users and roles by which the store checks calls, nil if there are
 	// none.
 	Users *auth.Keeper

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -12,6 +13,7 @@ type clusterAPI struct {
 	*api
 	maintainer kv.Maintainer
 	nodes      kv.NodeAdmin
+	refreshMap func(context.Context) error
 }
 
 // cluster is GET /v1/cluster: the cluster as all its nodes see it.

@@ -159,17 +159,26 @@ func (a *clusterAPI) nodeOf(r *http.Request) (kv.NodeStatus, error) {
 	if err != nil {
 		return kv.NodeStatus{}, kv.Invalid("the node in the path: %v", err)
 	}
-	status, err := a.store.Status(r.Context())
-	if err != nil {
+	return a.lookUpNode(r.Context(), text)
+}
+
+// lookUpNode returns the node with a name or an ID, also one that was just added elsewhere.
+func (a *clusterAPI) lookUpNode(ctx context.Context, text string) (kv.NodeStatus, error) {
+	find := func() (kv.NodeStatus, error) {
+		status, err := a.store.Status(ctx)
+		if err != nil {
+			return kv.NodeStatus{}, err
+		}
+		return findNode(status.Nodes, text)
+	}
+	n, err := find()
+	if !errors.Is(err, kv.ErrNodeNotFound) || a.refreshMap == nil {
+		return n, err
+	}
+	if err := a.refreshMap(ctx); err != nil {
 		return kv.NodeStatus{}, err
 	}
-	n, err := findNode(status.Nodes, text)
-	id, notNumber := strconv.ParseUint(text, 10, 64)
-	if errors.Is(err, kv.ErrNodeNotFound) && notNumber == nil && r.Method != http.MethodGet {
-		// This node may not know a node yet that was added elsewhere.
-		return kv.NodeStatus{ID: kv.NodeID(id)}, nil
-	}
-	return n, err
+	return find()
 }
 
 // findNode returns the node with a name or an ID. It refuses a text that is the name of

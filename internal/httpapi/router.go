@@ -31,7 +31,9 @@ type method struct {
 // routes returns all routes of the API.
 func (a *api) routes(opts Options) []route {
 	watches := &watchAPI{api: a}
-	cluster := &clusterAPI{api: a, maintainer: opts.Maintainer, nodes: opts.Nodes}
+	cluster := &clusterAPI{
+		api: a, maintainer: opts.Maintainer, nodes: opts.Nodes, refreshMap: opts.RefreshMap,
+	}
 	routes := []route{
 		{"/v1/kv", []method{
 			{"GET", a.reading(a.listKeys)}, {"DELETE", a.writing(a.deleteKeys)},

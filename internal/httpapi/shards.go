@@ -62,15 +62,11 @@ func (a *clusterAPI) moveShard(w http.ResponseWriter, r *http.Request) error {
 	if j.From == "" || j.To == "" {
 		return kv.Invalid("from and to are needed, the nodes that lose a copy and get one")
 	}
-	status, err := a.store.Status(r.Context())
+	from, err := a.lookUpNode(r.Context(), j.From)
 	if err != nil {
 		return err
 	}
-	from, err := findNode(status.Nodes, j.From)
-	if err != nil {
-		return err
-	}
-	to, err := findNode(status.Nodes, j.To)
+	to, err := a.lookUpNode(r.Context(), j.To)
 	if err != nil {
 		return err
 	}

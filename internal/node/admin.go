@@ -43,7 +43,11 @@ func (a *clusterAdmin) addNode(
 	ctx context.Context, name, peer string, joins bool,
 ) (kv.NodeID, error) {
 	var id kv.NodeID
-	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	changeMap := a.changeCurrentMap
+	if joins { // a member must be able to join again while there is no leader
+		changeMap = a.changeMap
+	}
+	err := changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		known, err := m.Find(name, peer)
 		switch {
 		case err != nil:
@@ -131,7 +135,7 @@ func (a *clusterAdmin) DrainNode(ctx context.Context, id kv.NodeID, drained bool
 
 // MoveNode implements kv.NodeAdmin.
 func (a *clusterAdmin) MoveNode(ctx context.Context, id kv.NodeID, peer string) error {
-	return a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	return a.changeCurrentMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		node := m.Node(id)
 		if node == nil || node.State == placement.NodeGone {
 			return placement.Map{}, kv.ErrNodeNotFound
@@ -152,48 +156,69 @@ func (a *clusterAdmin) MoveNode(ctx context.Context, id kv.NodeID, peer string) 
 	})
 }
 
-// changeCurrentMap is changeMap after a request for the current map: by an old one, change may
-// refuse wrongly, or find nothing to do. Without a leader the old map has to do, so that a
-// refusal still names the nodes that are down.
+// RefreshMap asks the leader of the system shard for the map, if one is known. A node without a
+// replica of that shard asks only every few seconds otherwise.
+func (a *clusterAdmin) RefreshMap(ctx context.Context) error {
+	if a.Standing().Leader == 0 {
+		return nil
+	}
+	return a.node.refreshMap(ctx)
+}
+
+// changeCurrentMap is changeMap on the current map: by an old one, change may refuse wrongly, or
+// find nothing to do. While no leader is known, a refusal by the old map stands: it names the
+// nodes that are down.
 func (a *clusterAdmin) changeCurrentMap(
 	ctx context.Context, change func(*placement.Map) (placement.Map, error),
 ) error {
-	if a.Standing().Leader != 0 {
-		if err := a.node.refreshMap(ctx); err != nil {
+	if a.Standing().Leader == 0 {
+		old := a.namedMap()
+		if _, err := change(&old); err != nil {
 			return err
 		}
+	}
+	if err := a.node.refreshMap(ctx); err != nil {
+		return err
 	}
 	return a.changeMap(ctx, change)
 }
 
 // changeMap replaces the cluster's map by the result of change. It retries if another
-// change came first.
+// change came first, or a node has just started.
 func (a *clusterAdmin) changeMap(
 	ctx context.Context, change func(*placement.Map) (placement.Map, error),
 ) error {
-	for {
+	for began := time.Now(); ; {
 		now := a.namedMap()
 		next, err := change(&now)
 		if err != nil || next.Version() == now.Version() {
 			return err
 		}
 		replaced, err := a.node.replaceMap(ctx, &next)
-		if err == nil {
+		switch {
+		case err == nil:
 			a.shards.Offer(replaced)
 			return nil
-		}
-		if errors.Is(err, kv.ErrNotReady) {
+		case errors.Is(err, kv.ErrConflict):
+			err = fmt.Errorf("%w: the cluster's map changes all the time", kv.ErrTimeout)
+		case !errors.Is(err, kv.ErrNotReady):
+			return err
+		case !a.awaitsGreeting(began):
 			return a.explainNotReady(err)
 		}
-		if !errors.Is(err, kv.ErrConflict) {
-			return err
-		}
-		select { // until this node knows the newer map
+		select { // until this node knows the newer map, or the leader all versions
 		case <-time.After(mapPause):
 		case <-ctx.Done():
-			return fmt.Errorf("%w: the cluster's map changes all the time", kv.ErrTimeout)
+			return err
 		}
 	}
+}
+
+// awaitsGreeting reports whether all nodes are connected, but one may not have told the leader its
+// version since a time. It does so with its next greeting.
+func (a *clusterAdmin) awaitsGreeting(since time.Time) bool {
+	return time.Since(since) < 2*greetPause && a.threads.get() != nil &&
+		a.absent(func(kv.NodeID) bool { return true }) == ""
 }
 
 // namedMap returns the map. If it has no nodes yet, the nodes of the configuration are

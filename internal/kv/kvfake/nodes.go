@@ -200,3 +200,6 @@ func (s *Store) checkPeer(id kv.NodeID, peer string) error {
 	}
 	return nil
 }
+
+// RefreshMap does nothing: Status always lists the current nodes.
+func (s *Store) RefreshMap(context.Context) error { return nil }
