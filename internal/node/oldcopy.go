@@ -10,8 +10,11 @@ import (
 	"github.com/miruvor/miruvor/internal/replica"
 )
 
-// oldCopiesPage is the part of the manual about old copies.
-const oldCopiesPage = `"Old copies of directories" in docs/troubleshoot.md`
+// These parts of the manual say what to do.
+const (
+	oldCopiesPage    = `"Old copies of directories" in docs/troubleshoot.md`
+	twoHistoriesPage = `"Two histories" in docs/troubleshoot.md`
+)
 
 // fileDiverged keeps a node from starting until an operator has deleted it. Otherwise a
 // supervisor would start the node again and again, until a snapshot has replaced its history.
@@ -33,7 +36,7 @@ func (t *thread) stopForOldCopy() {
 	case errors.Is(err, replica.ErrDiverged):
 		t.node.fail(errors.Join(fmt.Errorf("%w. Probably another node was started from an old "+
 			"copy of its directory, or lost power with durability os. %s may have writes that "+
-			"the others lack: keep it, and see %s", err, t.node.dir.path, oldCopiesPage),
+			"the others lack: keep it, and see %s", err, t.node.dir.path, twoHistoriesPage),
 			t.node.dir.markDiverged()))
 	default:
 		panic(reason)
@@ -59,5 +62,5 @@ func refuseDiverged(files vfs.FS, dir string) error {
 	}
 	return kv.Invalid("data: the node has stopped because %v, and may have writes that the "+
 		"others lack. See %s. To start it all the same, delete %s",
-		replica.ErrDiverged, oldCopiesPage, mark)
+		replica.ErrDiverged, twoHistoriesPage, mark)
 }

@@ -87,7 +87,7 @@ func TestOtherHistoryFailsWithAdvice(t *testing.T) {
 		failed = 2
 	case <-time.After(patience):
 	}
-	if !errors.Is(err, replica.ErrDiverged) || !strings.Contains(err.Error(), oldCopiesPage) {
+	if !errors.Is(err, replica.ErrDiverged) || !strings.Contains(err.Error(), twoHistoriesPage) {
 		t.Errorf("a node should fail for its history, with advice: %v", err)
 	}
 	for i, n := range c.nodes {
