@@ -74,7 +74,8 @@ func (w *world) mustStay(rng *rand.Rand, average int64) {
 	}
 	left, measured, moved := map[copyOn]bool{}, maps.Clone(w.bytes), int64(0)
 	for range 300 {
-		for id, size := range measured {
+		for _, id := range slices.Sorted(maps.Keys(measured)) {
+			size := measured[id]
 			w.bytes[id] = size + size*int64(rng.IntN(21)-10)/1000
 		}
 		for _, mv := range w.step(time.Minute) {
