@@ -44,10 +44,10 @@ func (d *snapshotSender) send(
 
 // stream sends a snapshot on a goroutine of its own.
 func (d *snapshotSender) stream(t *thread, s replica.Stream) {
-	d.running.Go(func() {
+	d.threads.background.Go(func() {
 		ctx, cancel := context.WithCancelCause(d.stopping)
 		defer cancel(nil)
-		d.running.Go(func() { cancel(awaitUnwanted(ctx, t, &s.Header)) })
+		d.threads.background.Go(func() { cancel(awaitUnwanted(ctx, t, &s.Header)) })
 		err := d.send(ctx, d.transport, &s)
 		dropsLog := errors.Is(context.Cause(ctx), errLogTooLong)
 		if err != nil {

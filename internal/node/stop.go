@@ -146,7 +146,7 @@ func (n *Node) close() error {
 	}
 	n.endHub()
 	n.threads.end()
-	n.running.Wait() // for snapshots that a thread began to send meanwhile
+	n.threads.background.Wait()
 	close(n.stopped)
 	if n.writer != nil {
 		n.writer.Close()

@@ -133,7 +133,7 @@ func (t *thread) carryOut(eff *worker.Effects) {
 		t.node.shards.Offer(eff.Map)
 	}
 	if len(eff.Births) > 0 || eff.FlushSoon {
-		t.node.running.Go(func() {
+		t.node.threads.background.Go(func() {
 			if t.node.makeDurable() {
 				t.node.adopt(eff.Births)
 			}

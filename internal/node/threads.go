@@ -20,6 +20,8 @@ type threads struct {
 	list    []*thread
 	ended   bool
 	running sync.WaitGroup
+	// background counts the goroutines that the threads start. Wait for it only after end.
+	background sync.WaitGroup
 }
 
 func (s *threads) get() []*thread {
