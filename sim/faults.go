@@ -169,6 +169,9 @@ func (c *faults) restart(n *node) {
 	if mean == 0 {
 		mean = 300 * time.Millisecond
 	}
+	if c.healed { // a graceful stop that had begun before
+		mean = time.Millisecond
+	}
 	c.after(c.around(mean), func() {
 		if n.boot == boot && n.state == down {
 			n.start()
