@@ -39,13 +39,13 @@ func (g *group) IsCounting() bool {
 }
 
 const (
-	// countedMax is how many keys one call of CountKeys reads, which takes less than a
-	// millisecond.
-	countedMax = 500
+	// countedUsual is how many keys one call of CountKeys may always read, which takes less
+	// than a millisecond.
+	countedUsual = 500
 	// To keep up with an import it reads countedPerWrite keys for each write since the last call,
-	// but countedInImportMax at most. Otherwise blocks would grow, and each page would walk one.
-	countedPerWrite    = 2
-	countedInImportMax = 50_000
+	// but countedMax at most. Otherwise blocks would grow, and each page would walk one.
+	countedPerWrite = 2
+	countedMax      = 50_000
 )
 
 // CountKeys counts keys in parts of the shard without a count: after a start, and where
@@ -56,15 +56,15 @@ func (g *group) CountKeys() bool {
 		g.counts == nil || g.countFailed || g.postponed > 0 {
 		return false
 	}
-	due := int(min(countedPerWrite*(g.written-g.writtenAtCount), countedInImportMax))
+	due := int(min(countedPerWrite*(g.written-g.writtenAtCount), countedMax))
 	g.writtenAtCount = g.written
-	seen, err := mvcc.CountBlocks(g.cfg.Engine, g.counts, max(countedMax, due))
+	seen, err := mvcc.CountBlocks(g.cfg.Engine, g.counts, max(countedUsual, due))
 	if err != nil { // reads of the damaged data return the error too
 		g.log.Error("the keys can't all be read, so lists with a count walk their range",
 			"error", err)
 		g.countFailed = true
 	}
-	g.noteEffort(seen, countedMax)
+	g.noteEffort(seen, countedUsual)
 	return seen > 0
 }
 

@@ -56,7 +56,7 @@ func TestCountingKeepsUpWithAnImport(t *testing.T) {
 		calls++
 	}
 	_, keys, _ := p.replica.counts.Count(kv.Range{}, kv.RevisionMax)
-	if keys < passes*keysPerPass || calls*countedMax > 2*keysPerPass {
+	if keys < passes*keysPerPass || calls*countedUsual > 2*keysPerPass {
 		t.Errorf("%d keys are counted, after %d more calls", keys, calls)
 	}
 }
