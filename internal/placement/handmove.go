@@ -137,8 +137,8 @@ type handMoves struct {
 // handPause is how long a shard stays where an operator has moved it.
 const handPause = wire.Instant(time.Hour)
 
-// look compares a map with the last one.
-func (h *handMoves) look(now wire.Instant, m *Map) {
+// look compares a map with the last one, and reports whether an operator has moved a copy.
+func (h *handMoves) look(now wire.Instant, m *Map) (moved bool) {
 	if h.last == nil {
 		*h = handMoves{
 			last: map[kv.ShardID][]kv.NodeID{}, planned: map[kv.ShardID][]kv.NodeID{},
@@ -149,12 +149,13 @@ func (h *handMoves) look(now wire.Instant, m *Map) {
 		before := h.last[s.ID]
 		if !slices.Equal(before, s.Nodes) {
 			if !slices.Equal(h.planned[s.ID], s.Nodes) && m.isSwap(before, s.Nodes) {
-				h.until[s.ID] = now + handPause
+				h.until[s.ID], moved = now+handPause, true
 			}
 			h.last[s.ID] = s.Nodes
 			delete(h.planned, s.ID)
 		}
 	})
+	return moved
 }
 
 // isSwap reports whether nodes were replaced although they are still members.

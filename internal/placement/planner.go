@@ -32,6 +32,7 @@ type Planner struct {
 	loads   loads
 	clients clientNodes
 	past    pastMoves
+	sizes   pastSizes
 }
 
 // Move is a change of the nodes of one shard. From is 0 if the shard gets an additional
@@ -51,6 +52,7 @@ type Move struct {
 func (p *Planner) Look(now wire.Instant, m *Map, r *Reports) {
 	p.loads.look(now, m, r, p.SplitLoad)
 	p.past.look(now, m, r)
+	p.sizes.look(m, r)
 	p.clients = p.clients.look(now, m, r)
 	late := now-p.looked > wire.Instant(p.ReplaceAfter/2)
 	if p.absent == nil || late || !r.isMajority(m, func(n kv.NodeID) bool { return r.reached[n] }) {
@@ -141,7 +143,9 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 		left, ok := p.replacedIn(now, id)
 		next.lost[id] = ok && left == 0 && known
 	}
-	p.hand.look(now, m)
+	if p.hand.look(now, m) {
+		p.sizes = pastSizes{} // to make up for that move, copies may have to return
+	}
 	next.followTakers() // a map of an earlier version may have them elsewhere
 	next.count()
 	next.replaceLost()
@@ -154,6 +158,7 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 	next.followTakers()
 	p.hand.plan(&next.Map, next.moves)
 	p.past.note(now, next.moves)
+	p.sizes.note(m, r, next.moves)
 	return next.Map, next.moves
 }
 
@@ -281,7 +286,8 @@ func (p *plan) spreadShard(s *Shard) {
 		}
 		p.move(s, from, func(to kv.NodeID) bool {
 			after := p.sharingWithout(s, to, from)
-			evens := p.shares.evensSize(s.ID, from, to) && p.shares.sparesLoad(s.ID, from, to)
+			evens := p.shares.evensSize(s.ID, from, to) && p.shares.sparesLoad(s.ID, from, to) &&
+				!p.planner.sizes.hasLeft(s.ID, to)
 			return (after < before || after == before && evens) && p.staysRoomy(to, s)
 		})
 	}

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -33,46 +34,63 @@ func (w *world) stored() (bytes []int64) {
 	return bytes
 }
 
+var noises = flag.Uint64("noises", 3, "sequences of noise for each cluster of TestBytesAreSpread")
+
+// unevenWorld returns a cluster at rest that has shards of many sizes, and has got more nodes.
+func unevenWorld(t *testing.T, seed uint64) *world {
+	rng := rand.New(rand.NewPCG(seed, 1))
+	w := newWorld(t, 3+rng.IntN(4), 5+rng.IntN(60))
+	w.bytes = map[kv.ShardID]int64{}
+	for _, s := range w.m.Shards {
+		w.bytes[s.ID] = mebibyte << rng.IntN(14)
+	}
+	for range 1 + rng.IntN(3) {
+		w.join("")
+	}
+	w.rest(2000)
+	return w
+}
+
 // Nodes store about equally much, whatever the sizes of the shards. Small changes of
 // the sizes cause few moves, and no copy returns to an earlier node.
 func TestBytesAreSpread(t *testing.T) {
 	for seed := range uint64(20) {
-		rng := rand.New(rand.NewPCG(seed, 1))
-		w := newWorld(t, 3+rng.IntN(4), 5+rng.IntN(60))
-		w.bytes = map[kv.ShardID]int64{}
-		largest := int64(0)
-		for _, s := range w.m.Shards {
-			w.bytes[s.ID] = mebibyte << rng.IntN(14)
-			largest = max(largest, w.bytes[s.ID])
-		}
-		for range 1 + rng.IntN(3) {
-			w.join("")
-		}
-		w.rest(2000)
-		stored := w.stored()
-		sum := int64(0)
-		for _, n := range stored {
-			sum += n
-		}
-		average := sum / int64(len(stored))
+		w := unevenWorld(t, seed)
+		stored, average := w.stored(), w.averageStored()
+		largest := slices.Max(slices.Collect(maps.Values(w.bytes)))
 		apart := slices.Max(stored) - slices.Min(stored)
 		if apart > 2*largest+average/10+gibibyte/4 {
 			t.Errorf("seed %d: %d MiB apart of %d, the largest shard has %d: %v", seed,
 				apart/mebibyte, average/mebibyte, largest/mebibyte, stored)
 		}
-		w.mustStay(rng, average)
+		for noise := range *noises {
+			mustStay(t, seed, noise)
+		}
 	}
 }
 
-// mustStay checks that few bytes move, compared with the average node's, and that no
-// copy returns.
-func (w *world) mustStay(rng *rand.Rand, average int64) {
-	w.t.Helper()
-	type copyOn struct {
-		shard kv.ShardID
-		node  kv.NodeID
+// In these sequences noise moves a small copy, and then a large one. The node that gets the
+// large one must not give the small shard to the node that it has left.
+func TestLargeMoveUndoesNoSmallOne(t *testing.T) {
+	mustStay(t, 19, 96)
+	mustStay(t, 19, 271)
+}
+
+func (w *world) averageStored() int64 {
+	stored, sum := w.stored(), int64(0)
+	for _, n := range stored {
+		sum += n
 	}
-	left, measured, moved := map[copyOn]bool{}, maps.Clone(w.bytes), int64(0)
+	return sum / int64(len(stored))
+}
+
+// mustStay adds a sequence of noise to the sizes of an unevenWorld. It checks that few bytes
+// move, compared with the average node's, and that no copy returns.
+func mustStay(t *testing.T, seed, noise uint64) {
+	t.Helper()
+	w, rng := unevenWorld(t, seed), rand.New(rand.NewPCG(seed, 2+noise))
+	average := w.averageStored()
+	left, measured, moved := map[departure]bool{}, maps.Clone(w.bytes), int64(0)
 	for range 300 {
 		for _, id := range slices.Sorted(maps.Keys(measured)) {
 			size := measured[id]
@@ -82,10 +100,12 @@ func (w *world) mustStay(rng *rand.Rand, average int64) {
 			if mv.To == 0 {
 				continue // only another leader
 			}
-			left[copyOn{mv.Shard, mv.From}] = true
+			left[departure{mv.Shard, mv.From}] = true
 			moved += measured[mv.Shard]
-			if left[copyOn{mv.Shard, mv.To}] || moved > average/5 {
-				w.t.Fatalf("%v moves, after %d MiB: %v", mv, moved/mebibyte, left)
+			if left[departure{mv.Shard, mv.To}] || moved > average/5 {
+				t.Errorf("seed %d, noise %d: %v moves, after %d MiB: %v", seed, noise, mv,
+					moved/mebibyte, left)
+				return
 			}
 		}
 	}

@@ -1,0 +1,72 @@
+package placement
+
+import (
+	"math"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// pastSizes keeps moves for size from undoing earlier moves, until sizes or members change.
+//
+// The margin of a move does not do that. It only keeps the same two nodes from passing the copy
+// back. But noise can start a move that was nearly due, and after a large one its node has small
+// copies to give away, to any node.
+type pastSizes struct {
+	// left has the nodes that copies have left for balance.
+	left map[departure]bool
+	// bytes has the sizes of the shards at the last of these moves, members the members then.
+	bytes   map[kv.ShardID]int64
+	members []kv.NodeID
+}
+
+// changedPart is by how much of their sum the sizes of the shards must change to be no noise.
+const changedPart = 0.1
+
+// look forgets the moves if the sizes or the members have changed since the last one.
+func (p *pastSizes) look(m *Map, r *Reports) {
+	if p.left == nil || !r.areMeasured() {
+		return
+	}
+	total, changed := 0.0, 0.0
+	for i := range m.Shards {
+		id := m.Shards[i].ID
+		if size, told := r.bytes[id]; told {
+			total += float64(p.bytes[id] + copyBytes)
+			changed += math.Abs(float64(size - p.bytes[id]))
+		}
+	}
+	if changed > total*changedPart || !slices.Equal(p.members, memberIDs(m)) {
+		*p = pastSizes{}
+	}
+}
+
+// note records the moves for balance. A node that is lost or full changes what is balanced, so
+// a move from there forgets them.
+func (p *pastSizes) note(m *Map, r *Reports, moves []Move) {
+	for _, mv := range moves {
+		switch {
+		case mv.Lost || mv.Full:
+			*p = pastSizes{}
+		case mv.From != 0:
+			if p.left == nil {
+				p.left = map[departure]bool{}
+			}
+			p.left[departure{mv.Shard, mv.From}], p.bytes, p.members = true, r.bytes, memberIDs(m)
+		}
+	}
+}
+
+func (p *pastSizes) hasLeft(shard kv.ShardID, node kv.NodeID) bool {
+	return p.left[departure{shard, node}]
+}
+
+// memberIDs returns the nodes that may get copies.
+func memberIDs(m *Map) (ids []kv.NodeID) {
+	for _, n := range m.Nodes {
+		if n.State == NodeMember {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
