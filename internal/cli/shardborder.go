@@ -19,7 +19,7 @@ import (
 )
 
 // borderChange is a command that makes a border between shards, or removes one. Asking again
-// for the same change does no harm.
+// for a split does no harm; for a merge, see mergeWatch.
 type borderChange struct {
 	userCommand
 	change func(*httpclient.Client, context.Context, []byte) (kv.ShardID, error)
@@ -158,14 +158,14 @@ func describeMerge(b *borderChange, id kv.ShardID) (text string, unchanged bool)
 // awaitChange asks for the change until it is made, or refused for good.
 func (b *borderChange) awaitChange(cmd *cobra.Command) (id kv.ShardID, err error) {
 	var refusal error
-	watch := mergeWatch{key: b.key}
+	var watch mergeWatch
 	// A request for a merge that has to wait is not answered before its timeout.
 	if absent := b.before.Absent(0, b.takers()...); b.merges && absent != "" {
 		fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: waits for the merge: %s\n", absent)
 	}
 	err = b.await(cmd, b.endpoints, "waits for the "+cmd.Name(),
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
-			if watch.shard != 0 {
+			if watch.asked {
 				view, err := client.Cluster(ctx)
 				if err != nil {
 					return false, "", err
@@ -174,11 +174,13 @@ func (b *borderChange) awaitChange(cmd *cobra.Command) (id kv.ShardID, err error
 				id, reason, refusal = watch.look(&view, time.Now())
 				return reason == "", reason, nil
 			}
-			switch id, refusal = b.change(client, ctx, b.key); {
-			case errors.Is(refusal, kv.ErrUncertain), errors.Is(refusal, httpclient.ErrUnreachable):
+			id, refusal = b.change(client, ctx, b.key)
+			switch uncertain := errors.Is(refusal, kv.ErrUncertain); {
+			case b.merges && (uncertain || errors.Is(refusal, kv.ErrTimeout)):
+				watch = mergeWatch{key: b.key, asked: true}
+				return false, "", nil
+			case uncertain, errors.Is(refusal, httpclient.ErrUnreachable):
 				return false, "", refusal
-			case errors.Is(refusal, kv.ErrTimeout) && b.merges:
-				return false, cmp.Or(b.watchPlanned(cmd, client, &watch), refusal.Error()), nil
 			case errors.Is(refusal, kv.ErrConflict), errors.Is(refusal, kv.ErrNoLeader),
 				errors.Is(refusal, kv.ErrTimeout), errors.Is(refusal, kv.ErrNotReady):
 				return false, strings.TrimSuffix(refusal.Error(), "; try again later"), nil
@@ -196,45 +198,55 @@ func (b *borderChange) takers() []overview.Shard {
 	})
 }
 
-// watchPlanned begins to watch the merge, and returns what it waits for. That is "" if no node
-// tells of the merge.
-func (b *borderChange) watchPlanned(
-	cmd *cobra.Command, client *httpclient.Client, watch *mergeWatch,
-) string {
-	ctx, cancel := context.WithTimeout(cmd.Context(), b.timeout)
-	defer cancel()
-	view, err := client.Cluster(ctx)
-	s := view.Locate(b.key)
-	if err != nil || !beginsAt(s, b.key) || s.MergesInto == 0 {
-		return ""
-	}
-	watch.shard, watch.plannedAt = s.ID, time.Now()
-	return watch.waitsFor(&view)
-}
-
-// mergeWatch follows a planned merge through views of the cluster. To ask for it again would
-// plan it anew, if somebody has called it off.
+// mergeWatch follows a merge through views of the cluster, once a request for it has ended
+// without a result. To ask for it again would plan it anew, if somebody has called it off.
 type mergeWatch struct {
 	key []byte
+	// asked tells that a request may have planned the merge.
+	asked bool
 	// shard is the shard that is to be merged, 0 until a view says so.
 	shard kv.ShardID
-	// plannedAt is the time of the last view by which the merge may be planned.
+	// plannedAt is the time of the last view by which the merge may be planned, zero before the
+	// first view.
 	plannedAt time.Time
+	// leaderless tells that the system shard had no leader in the first view. Without one, a
+	// merge is neither planned nor called off.
+	leaderless bool
 }
 
 // look returns one of three: the shard that has taken the keys, what the merge waits for, or
-// that it is called off.
+// that it is called off. It clears asked if the request has not planned the merge.
 func (w *mergeWatch) look(view *overview.View, now time.Time) (kv.ShardID, string, error) {
-	switch s := view.Locate(w.key); {
+	if w.plannedAt.IsZero() {
+		w.plannedAt, w.leaderless = now, !hasSystemLeader(view)
+	}
+	s := view.Locate(w.key)
+	if w.shard == 0 && beginsAt(s, w.key) && (s.MergesInto != 0 || s.MergeCalledOff) {
+		w.shard = s.ID
+	}
+	switch {
 	case s != nil && !beginsAt(s, w.key):
 		return s.ID, "", nil
 	case s == nil || !view.HasLeadersList(s) || s.ID == w.shard && s.MergesInto != 0:
 		w.plannedAt = now
-	case now.Sub(w.plannedAt) >= oldMapMax:
+	case now.Sub(w.plannedAt) < oldMapMax:
+	case w.shard != 0:
 		return 0, "", fmt.Errorf("the merge is called off: shard %d begins at %s", uint32(s.ID),
+			quoted(string(w.key)))
+	case w.leaderless:
+		w.asked = false
+	default:
+		return 0, "", fmt.Errorf("the merge is called off, or the request ended before it was "+
+			"planned: shard %d begins at %s. To plan it, run this again", uint32(s.ID),
 			quoted(string(w.key)))
 	}
 	return 0, w.waitsFor(view), nil
+}
+
+func hasSystemLeader(view *overview.View) bool {
+	return slices.ContainsFunc(view.Shards, func(s overview.Shard) bool {
+		return s.ID == kv.SystemShard && view.HasLeadersList(&s)
+	})
 }
 
 func (w *mergeWatch) waitsFor(view *overview.View) string {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -99,6 +100,78 @@ func TestMergeIsWatched(t *testing.T) {
 			}
 			now = now.Add(oldMapMax)
 		}
+	}
+}
+
+// scriptedMerges fails the first request for a merge, and makes the merge at the next. Its
+// shard 2 begins at m, and is not to be merged.
+type scriptedMerges struct {
+	*kvfake.Store
+	first error
+	// afterwards changes the system shard and shard 2 in the first view after that request.
+	afterwards   func(system, second *kv.ShardStatus)
+	asked, views atomic.Int64
+}
+
+// MergeShard implements kv.NodeAdmin.
+func (s *scriptedMerges) MergeShard(context.Context, []byte) (kv.ShardID, error) {
+	if s.asked.Add(1) == 1 {
+		return 0, s.first
+	}
+	return 1, nil
+}
+
+// Statuses implements kv.Maintainer.
+func (s *scriptedMerges) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
+	answers, err := s.Store.Statuses(ctx)
+	shards := []kv.ShardStatus{
+		{ID: kv.SystemShard, Leader: 1},
+		{ID: 1, Leader: 1, End: []byte("m")},
+		{ID: 2, Leader: 1, Start: []byte("m")},
+	}
+	if s.asked.Load() > 0 && s.views.Add(1) == 1 && s.afterwards != nil {
+		s.afterwards(&shards[0], &shards[2])
+	}
+	answers[0].Status.Shards = shards
+	return answers, err
+}
+
+// A merge that may be called off is not asked for again.
+func TestMergeIsNotPlannedAgain(t *testing.T) {
+	t.Parallel()
+	var running sync.WaitGroup // most cases wait for oldMapMax
+	defer running.Wait()
+	for name, test := range map[string]struct {
+		first      error
+		afterwards func(system, second *kv.ShardStatus)
+		asked      int64
+		text       string
+	}{
+		"being called off": {
+			kv.ErrTimeout, func(_, s *kv.ShardStatus) { s.Leader, s.MergeCalledOff = 0, true },
+			1, "called off: shard 2 begins at m",
+		},
+		"given up already":   {kv.ErrTimeout, nil, 1, "called off, or the request ended"},
+		"an unknown outcome": {kv.ErrUncertain, nil, 1, "called off, or the request ended"},
+		"nobody could plan it": {
+			kv.ErrTimeout, func(s, _ *kv.ShardStatus) { s.Leader = 0 }, 2, "shard 1 now has",
+		},
+		"refused for now": {kv.ErrConflict, nil, 2, "shard 1 now has"},
+	} {
+		running.Go(func() {
+			store := &scriptedMerges{
+				Store: kvfake.New(), first: test.first, afterwards: test.afterwards,
+			}
+			server := httptest.NewServer(
+				httpapi.New(store, httpapi.Options{Maintainer: store, Nodes: store}))
+			defer server.Close()
+			code, out, errs := inProcess(t.Context(), "shard", "merge", "m", "--wait",
+				"--endpoints", server.Listener.Addr().String())
+			if asked := store.asked.Load(); asked != test.asked || (code == 0) != (asked == 2) ||
+				!strings.Contains(out+errs, test.text) {
+				t.Errorf("%s: %d requests, exit code %d: %s%s", name, asked, code, out, errs)
+			}
+		})
 	}
 }
 
