@@ -19,9 +19,10 @@ func newCheck() *cobra.Command {
 		Short: "Verify the data directory of a stopped node, or a backup",
 		Long: `Verify the data directory of a stopped node, or a backup. Of a directory it verifies
 the checksums and the consistency of the Raft log and the storage engine, and lists
-every problem with its file. Of a backup or a snapshot of etcd, which may come from
-standard input (-), it verifies every byte and prints a summary. Nothing is changed. The
-exit code is 1 if there is a problem.`,
+every problem with its file. The file DIVERGED, which keeps a node from starting, is one.
+Of a backup or a snapshot of etcd, which may come from standard input (-), it verifies
+every byte and prints a summary. Nothing is changed. The exit code is 1 if there is a
+problem.`,
 		Example: `  miruvor check miruvor-data/n1
   miruvor check miruvor-monday.backup
   gunzip -c monday.backup.gz | miruvor check -`,

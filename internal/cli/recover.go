@@ -26,12 +26,17 @@ Without --lost, the node becomes a cluster of its own. Choose the one whose shar
 highest term, and then the highest index. Give the others new directories, and have them join
 with --join.
 
+If the node has stopped because its history differs from that of others, a recovery chooses its
+history. It deletes the file DIVERGED, with --lost only if all copies of the node are recovered.
+
 Never start a lost node with its old directory. If the command is interrupted, run it again.`
 
 type recoverCommand struct {
 	accept bool
 	lost   []string
 	shards []uint
+	// diverged tells that the directory had the mark of a node.Divergence at first.
+	diverged bool
 }
 
 func newRecover() *cobra.Command {
@@ -64,34 +69,67 @@ func newRecover() *cobra.Command {
 
 func (r *recoverCommand) run(cmd *cobra.Command, args []string) error {
 	out := cmd.OutOrStdout()
+	if len(r.lost) == 0 && len(r.shards) > 0 {
+		return usagef("--shard needs --lost, with the names of the lost nodes")
+	}
+	if mark, ok := node.Divergence(args[0]); ok {
+		r.diverged = true
+		fmt.Fprintf(out, "%s\n\n", wrapped(mark.String()+".", lineMax, ""))
+	}
 	if len(r.lost) > 0 {
 		return r.recoverShards(out, args[0])
 	}
-	if len(r.shards) > 0 {
-		return usagef("--shard needs --lost, with the names of the lost nodes")
-	}
+	return r.recoverAlone(out, args[0])
+}
+
+// recoverAlone is recover without --lost.
+func (r *recoverCommand) recoverAlone(out io.Writer, dir string) error {
 	if !r.accept {
-		found, err := node.ReadContents(args[0])
+		found, err := node.ReadContents(dir)
 		if err != nil {
 			return err
 		}
-		if err := printContents(out, &found); err != nil {
+		if err := r.printContents(out, &found); err != nil {
 			return err
 		}
 		return errors.New("nothing was changed: to go on with this node alone, add " +
 			"--accept-data-loss")
 	}
-	found, err := node.Recover(args[0])
+	found, err := node.Recover(dir)
 	if err != nil {
 		return err
 	}
+	r.printDivergence(out, dir)
 	_, err = fmt.Fprintf(out, "%s is a cluster of its own now, %v\nstart it as before, and "+
 		"others with new data directories and --join\n", found.Name, found.Cluster)
 	return err
 }
 
+// printDivergence says what has become of the mark of a node.Divergence, if there was one. It
+// reports whether the node can start.
+func (r *recoverCommand) printDivergence(out io.Writer, dir string) (starts bool) {
+	mark, stays := node.Divergence(dir)
+	switch {
+	case stays:
+		fmt.Fprintln(out, wrapped("The node does not start yet: a copy that was not recovered "+
+			"now may be the one with the other history. To keep the history of this node, delete "+
+			mark.Where+". To keep that of the others, rebuild the node.", lineMax, ""))
+	case r.diverged:
+		fmt.Fprintln(out, "The history of this node goes on, so DIVERGED is deleted.")
+	}
+	return !stays
+}
+
+// commonLosses returns what a recovery may lose, whatever the shards.
+func (r *recoverCommand) commonLosses() []string {
+	if r.diverged {
+		return []string{lastWrites, "all writes of the other history, whatever its term and index"}
+	}
+	return []string{lastWrites}
+}
+
 // printContents prints a node's contents, and the data that would be lost.
-func printContents(out io.Writer, found *node.Contents) error {
+func (r *recoverCommand) printContents(out io.Writer, found *node.Contents) error {
 	fmt.Fprintf(out, "%s of cluster %v has:\n\n", found.Name, found.Cluster)
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tFROM\tTO\tTERM\tINDEX\tREVISION")
@@ -103,7 +141,7 @@ func printContents(out io.Writer, found *node.Contents) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	lines := []string{lastWrites}
+	lines := r.commonLosses()
 	for _, s := range found.Shards {
 		if s.Incomplete {
 			lines = append(lines, incomplete(s.ID))

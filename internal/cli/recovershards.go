@@ -27,8 +27,12 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 	}
 	lost := strings.Join(r.lost, ", ")
 	if len(orphans) == 0 {
-		_, err := fmt.Fprintf(out, "all shards here have a majority without %s: start the node "+
-			"as before\n", lost)
+		advice := ": start the node as before"
+		if r.diverged {
+			advice = ""
+		}
+		_, err := fmt.Fprintf(out, "all shards here have a majority without %s%s\n", lost, advice)
+		r.printDivergence(out, dir)
 		return err
 	}
 	fmt.Fprintf(out, "Without %s, these shards have no majority:\n\n", lost)
@@ -36,11 +40,16 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 		return err
 	}
 	if !r.accept {
-		printLosses(out, "If these copies go on, this is lost:", lossesOf(orphans))
+		printLosses(out, "If these copies go on, this is lost:", r.lossesOf(orphans))
 		return errors.New("nothing was changed: to recover the shards, add --accept-data-loss")
 	}
-	_, err = fmt.Fprintf(out, "\nStart the node as before. Once all shards have a leader, remove "+
-		"the lost nodes,\nor start them with new directories.\n")
+	fmt.Fprintln(out)
+	start := "Start the node as before"
+	if !r.printDivergence(out, dir) {
+		start = "Then start it"
+	}
+	_, err = fmt.Fprintf(out, "%s. Once all shards have a leader, remove the lost nodes,\n"+
+		"or start them with new directories.\n", start)
 	return err
 }
 
@@ -77,8 +86,8 @@ func (r *recoverCommand) fateOf(s *node.Orphan) string {
 	return "is left out"
 }
 
-func lossesOf(orphans []node.Orphan) []string {
-	lines := []string{lastWrites}
+func (r *recoverCommand) lossesOf(orphans []node.Orphan) []string {
+	lines := r.commonLosses()
 	for i := range orphans {
 		switch s := &orphans[i]; {
 		case s.Incomplete:

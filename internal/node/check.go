@@ -106,6 +106,9 @@ func (c *checker) run(tell func(done, total int64)) error {
 		return err
 	}
 	defer func() { _ = lock.Close() }()
+	if p, ok := divergenceIn(c.fs, c.dir); ok {
+		c.found = append(c.found, p)
+	}
 	if !c.has(dirLog) && !c.has(dirEngine) {
 		return nil // the node ended before it made anything else
 	}

@@ -16,8 +16,9 @@ const (
 	twoHistoriesPage = `"Two histories" in docs/troubleshoot.md`
 )
 
-// fileDiverged keeps a node from starting until an operator has deleted it. Otherwise a
-// supervisor would start the node again and again, until a snapshot has replaced its history.
+// fileDiverged keeps a node from starting until an operator has chosen its history, by deleting
+// the file or by a recovery. Otherwise a supervisor would start the node again and again, until
+// a snapshot has replaced its history.
 const fileDiverged = "DIVERGED"
 
 // stopForOldCopy is deferred by a thread. If a replica has found signs of an old copy, the node
@@ -45,22 +46,48 @@ func (t *thread) stopForOldCopy() {
 	t.refuseAll()
 }
 
-// markDiverged creates fileDiverged durably.
+// markDiverged creates fileDiverged durably. Its error does not wrap that of the disk, to which
+// explainDisk would add the advice to start the node again.
 func (d *directory) markDiverged() error {
 	f, err := d.fs.Create(d.join(fileDiverged), vfs.WriteCategoryUnspecified)
+	if err == nil {
+		err = errors.Join(f.Sync(), f.Close(), d.sync(d.path))
+	}
 	if err != nil {
+		return fmt.Errorf("data: %s could not be written, so see to it that nothing starts the "+
+			"node before you have chosen a history: %s", fileDiverged, err.Error())
+	}
+	return nil
+}
+
+// unmarkDiverged removes fileDiverged durably, if it is there.
+func (d *directory) unmarkDiverged() error {
+	if _, ok := divergenceIn(d.fs, d.path); !ok {
+		return nil
+	}
+	if err := d.fs.Remove(d.join(fileDiverged)); err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
-	return errors.Join(f.Sync(), f.Close(), d.sync(d.path))
+	return d.sync(d.path)
+}
+
+// Divergence returns the file that keeps a node from starting because its history contradicts
+// that of others, and what that means. ok is false if the data directory has no such file.
+func Divergence(dir string) (p Problem, ok bool) { return divergenceIn(vfs.Default, dir) }
+
+func divergenceIn(files vfs.FS, dir string) (p Problem, ok bool) {
+	mark := files.PathJoin(dir, fileDiverged)
+	if _, err := files.Stat(mark); err != nil {
+		return p, false
+	}
+	return Problem{mark, fmt.Sprintf("the node has stopped because %v, and may have writes that "+
+		"the others lack. See %s", replica.ErrDiverged, twoHistoriesPage)}, true
 }
 
 // refuseDiverged refuses a directory that has fileDiverged.
 func refuseDiverged(files vfs.FS, dir string) error {
-	mark := files.PathJoin(dir, fileDiverged)
-	if _, err := files.Stat(mark); err != nil {
-		return nil
+	if p, ok := divergenceIn(files, dir); ok {
+		return kv.Invalid("data: %s. To start it all the same, delete %s", p.What, p.Where)
 	}
-	return kv.Invalid("data: the node has stopped because %v, and may have writes that the "+
-		"others lack. See %s. To start it all the same, delete %s",
-		replica.ErrDiverged, twoHistoriesPage, mark)
+	return nil
 }

@@ -5,10 +5,16 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/faultfs"
 	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // copyOf stops a node, and returns a copy of its directory.
@@ -103,5 +109,31 @@ func TestOtherHistoryFailsWithAdvice(t *testing.T) {
 	}
 	if err := errors.Join(os.Remove(mark), Preflight(c.configs[failed])); err != nil {
 		t.Errorf("without the file: %v", err)
+	}
+}
+
+// TestMarkThatCannotBeWritten: the node still fails for its history, and does not advise a start,
+// as it does after other faults of the disk.
+func TestMarkThatCannotBeWritten(t *testing.T) {
+	t.Parallel()
+	for name, fault := range map[string]faultfs.Fault{
+		"no space": {Ops: faultfs.Create, Files: fileDiverged, Errno: syscall.ENOSPC},
+		"no sync":  {Ops: faultfs.Sync, Files: fileDiverged, Errno: syscall.EIO},
+	} {
+		disk := faultfs.New(vfs.NewMem(), 1)
+		n := startOn(t, disk)
+		disk.Inject(fault)
+		n.threads.get()[0].inbox.put(event{
+			run: func(wire.Instant, *worker.Worker) { panic(replica.ErrDiverged) },
+		})
+		err := <-n.Failed()
+		for _, want := range []string{twoHistoriesPage, "not be written", fault.Errno.Error()} {
+			if !errors.Is(err, replica.ErrDiverged) || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: the node fails without %q: %v", name, want, err)
+			}
+		}
+		if strings.Contains(err.Error(), "start the node again") {
+			t.Errorf("%s: the node advises a start: %v", name, err)
+		}
 	}
 }

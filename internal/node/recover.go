@@ -20,7 +20,8 @@ import (
 )
 
 // Recover turns a stopped node into a new cluster with the node's data. The cluster has
-// a new ID, so that nodes of the old one can't rejoin.
+// a new ID, so that nodes of the old one can't rejoin. So no other history can meet the
+// node's, and Recover removes the mark of a Divergence.
 //
 // If it is killed, call it again. After all checks, node.json records the start of the
 // recovery, which keeps the node from starting, and at the end its completion. In between,
@@ -48,7 +49,8 @@ func recoverIn(files vfs.FS, dir string, step func(name string) error) (r Conten
 	d.desc.Format, d.desc.Node, d.desc.Restored = formatNodes, found.id.Node, nil
 	d.desc.Cluster, d.desc.Recovering = d.desc.Recovering, 0
 	found.Cluster = d.desc.Cluster
-	return found.Contents, inOrder(func() error { return step("finish") }, d.describe)
+	return found.Contents, inOrder(func() error { return step("finish") }, d.unmarkDiverged,
+		d.describe)
 }
 
 // inOrder calls functions in order, until one fails.

@@ -53,6 +53,9 @@ func FindOrphans(dir string, loss Loss) (orphans []Orphan, err error) {
 // orphans. The node stays in its cluster, and other shards are not touched. If it is killed,
 // call it again: one flush of the engine changes all shards or none, and an oracle mark in
 // the log from before is followed by another.
+//
+// It removes the mark of a Divergence only if it recovers all copies of the node: any other may
+// be the one that contradicts its leader.
 func RecoverShards(dir string, loss Loss) ([]Orphan, error) {
 	return recoverShardsIn(vfs.Default, dir, loss)
 }
@@ -73,7 +76,10 @@ func recoverShardsIn(files vfs.FS, dir string, loss Loss) (orphans []Orphan, err
 					return err
 				}
 				result <- found.orphans
-				return found.revive(e, log)
+				if err := found.revive(e, log); err != nil || !found.areAllChosen() {
+					return err
+				}
+				return d.unmarkDiverged()
 			})
 		})
 	if err != nil {
@@ -130,6 +136,12 @@ func findOrphans(
 		}
 	}
 	return o, nil
+}
+
+// areAllChosen reports whether each copy of the node is a chosen orphan.
+func (o *orphanage) areAllChosen() bool {
+	return len(o.orphans) > 0 && len(o.orphans) == len(o.Shards) &&
+		!slices.ContainsFunc(o.orphans, func(s Orphan) bool { return !s.Chosen })
 }
 
 // lostNodes returns the IDs of the nodes with some names.
