@@ -22,8 +22,8 @@ func newNode() *cobra.Command {
 		Short: "List the nodes of a cluster, add nodes, and remove them",
 		Long: `A node with a new data directory joins a running cluster if it is started with
 --join. A node that is removed hands its shards over to the others, and then stops.`,
-		Example: `  miruvor start --name n4 --client 10.0.0.4:2379 --peer 10.0.0.4:2380 \
-    --join 10.0.0.1:2380
+		Example: `  miruvor start --name n4 --data /var/lib/miruvor --client 10.0.0.4:2379 \
+    --peer 10.0.0.4:2380 --join 10.0.0.1:2380
   miruvor node list
   miruvor node remove n4 --wait`,
 	}, newNodeList(), newNodeAdd(), newNodeDrain(), newNodeReplace(), newNodeRemove(),
@@ -129,6 +129,10 @@ func newcomer(args []string) (kv.NodeStatus, error) {
 	return n, nil
 }
 
+// dataSuggested is the data directory in the manual. The default would depend on where a node is
+// started.
+const dataSuggested = "/var/lib/miruvor"
+
 // joinCommand returns the command that starts a node which joins the cluster of
 // members.
 func joinCommand(n *kv.NodeStatus, members []kv.NodeStatus) string {
@@ -140,8 +144,8 @@ func joinCommand(n *kv.NodeStatus, members []kv.NodeStatus) string {
 			join = append(join, m.Peer)
 		}
 	}
-	return fmt.Sprintf("miruvor start --name %s --client %v --peer %s --join %s",
-		quoted(n.Name), client, n.Peer, strings.Join(join, ","))
+	return fmt.Sprintf("miruvor start --name %s --data %s --client %v --peer %s --join %s",
+		quoted(n.Name), dataSuggested, client, n.Peer, strings.Join(join, ","))
 }
 
 func newNodeMove() *cobra.Command {

@@ -156,8 +156,14 @@ func (r *nodeRemoval) remove(cmd *cobra.Command, name string) error {
 		return n, r.await(cmd, n)
 	}
 	return show(r.userCommand, cmd, remove, func(n kv.NodeStatus) []string {
-		if r.wait {
+		switch {
+		case r.wait:
 			return []string{n.Name + " has left the cluster"}
+		case !n.Connected:
+			return []string{
+				n.Name + " is leaving the cluster. It is not connected, and is gone once no shard",
+				"has a copy on it; miruvor status shows how far that is.",
+			}
 		}
 		return []string{
 			n.Name + " is leaving the cluster. It stops by itself once other nodes have its",
