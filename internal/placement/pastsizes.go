@@ -15,8 +15,9 @@ import (
 type pastSizes struct {
 	// left has the nodes that copies have left for balance.
 	left map[departure]bool
-	// bytes has the sizes of the shards at the last of these moves, members the members then.
+	// The sizes of the shards, their number and the members at the last of these moves.
 	bytes   map[kv.ShardID]int64
+	shards  int
 	members []kv.NodeID
 }
 
@@ -28,7 +29,7 @@ func (p *pastSizes) look(m *Map, r *Reports) {
 	if p.left == nil || !r.areMeasured() {
 		return
 	}
-	total, changed := 0.0, 0.0
+	total, changed := 0.0, math.Abs(float64(len(m.Shards)-p.shards))*copyBytes
 	for i := range m.Shards {
 		id := m.Shards[i].ID
 		if size, told := r.bytes[id]; told {
@@ -52,7 +53,8 @@ func (p *pastSizes) note(m *Map, r *Reports, moves []Move) {
 			if p.left == nil {
 				p.left = map[departure]bool{}
 			}
-			p.left[departure{mv.Shard, mv.From}], p.bytes, p.members = true, r.bytes, memberIDs(m)
+			p.left[departure{mv.Shard, mv.From}] = true
+			p.bytes, p.shards, p.members = r.bytes, len(m.Shards), memberIDs(m)
 		}
 	}
 }

@@ -49,3 +49,15 @@ func TestEmptiedNodeIsFilledAgain(t *testing.T) {
 	w.now += handPause
 	w.mustRestAt(1, 6)
 }
+
+// Empty shards count too, so it is a change if there are fewer.
+func TestCopyReturnsAfterMergeOfEmptyShards(t *testing.T) {
+	w := newWorld(t, 3, 8)
+	w.join("")
+	first := w.step(time.Second)[0]
+	w.m.Shards = w.m.Shards[:7]
+	w.m.Shards[6].Range.End = nil
+	if w.planner.Look(w.now, &w.m, w.told()); w.planner.sizes.hasLeft(first.Shard, first.From) {
+		t.Error("the copy may not return")
+	}
+}
