@@ -65,6 +65,8 @@ func describeRequest(r *wire.Request) string {
 		return describeTxn(r.Txn)
 	case r.Range != nil:
 		return fmt.Sprintf("%s at %v", describeRange(&r.Range.RangeRequest), r.Range.At)
+	case r.Map != nil && r.Map.Announce:
+		return fmt.Sprintf("there is map %d", r.Map.Known)
 	case r.Map != nil:
 		return "the map"
 	case r.Merge != nil:

@@ -16,6 +16,7 @@ import (
 // of each shard.
 type ClusterMap struct {
 	entryWaits
+	reads      *reads
 	oracleMark *OracleMark
 	stored     *placement.Map
 	// kinds has the highest kinds of log entries that other nodes can apply.
@@ -53,16 +54,37 @@ func (c *ClusterMap) load() error {
 	return err
 }
 
-// submit proposes the next map.
+// submit returns the map once it is certain that this replica still leads, or proposes the next.
 func (c *ClusterMap) submit(now wire.Instant, from Origin, req *wire.MapRequest, out *Output) {
-	next, err := placement.DecodeMap(req.Next)
 	switch {
 	case c.cfg.Shard != kv.SystemShard:
 		c.fail(from, kv.Invalid("map: shard %v does not keep it", c.cfg.Shard), out)
-	case err != nil:
-		c.fail(from, kv.Invalid("map: %v", err), out)
 	case !c.canServe() || c.stored == nil:
 		c.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
+	case req.Once():
+		c.replace(now, from, req.Next, out)
+	case req.Known >= c.stored.Version():
+		c.reads.confirm(now, from, mapResponse(nil), out)
+	default:
+		c.reads.confirm(now, from, mapResponse(c.stored.Encode()), out)
+	}
+}
+
+func mapResponse(data []byte) *wire.Response {
+	return &wire.Response{MaintenanceResponse: wire.MaintenanceResponse{
+		Map: &wire.MapResponse{Data: data},
+	}}
+}
+
+// replace proposes the next map.
+func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Output) {
+	next, err := placement.DecodeMap(data)
+	switch {
+	case err != nil:
+		c.fail(from, kv.Invalid("map: %v", err), out)
+	// This comes first: the other checks mean nothing for a change of an old map.
+	case next.Version() != c.stored.Version()+1:
+		c.answer(from, &wire.Response{Code: wire.CodeConflict}, out)
 	// Later maps are as safe as the first one, even if a node is lost or was never started.
 	case c.entryKinds == 0 && len(c.stored.Nodes) == 0:
 		c.fail(from, kv.Because(kv.ErrNotReady, "nodes can join and leave once all nodes of "+
@@ -76,13 +98,11 @@ func (c *ClusterMap) submit(now wire.Instant, from Origin, req *wire.MapRequest,
 	case next.PlansMerge() && !c.stored.PlansMerge() && !c.canMerge(&next):
 		c.fail(from, kv.Because(kv.ErrNotReady, "shards can be merged once all nodes are "+
 			"connected, and have a version of Miruvor that can do it"), out)
-	case next.Version() != c.stored.Version()+1:
-		c.answer(from, &wire.Response{Code: wire.CodeConflict}, out)
 	case len(c.waiting) >= mapWaitsMax:
 		c.fail(from, kv.ErrTooManyRequests, out)
 	default:
 		c.propose(now, from, func(seq uint64) []byte {
-			return append(binary.AppendUvarint([]byte{kindMap}, seq), req.Next...)
+			return append(binary.AppendUvarint([]byte{kindMap}, seq), data...)
 		}, out)
 	}
 }
@@ -110,8 +130,6 @@ func (c *ClusterMap) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 		}
 	}
 	c.stored = &next
-	c.respond(e, seq, &wire.Response{MaintenanceResponse: wire.MaintenanceResponse{
-		Map: &wire.MapResponse{Data: next.Encode()},
-	}})
+	c.respond(e, seq, mapResponse(next.Encode()))
 	return placement.ReplaceMap(b, next)
 }

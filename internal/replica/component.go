@@ -114,7 +114,9 @@ func (r *Replica) connect() {
 	*r.alarms = Alarms{entryWaits: entryWaits{group: g}, reads: r.reads}
 	*r.records = records{entryWaits: entryWaits{group: g}, reads: r.reads}
 	r.members.reads = r.reads
-	*r.clusterMap = ClusterMap{entryWaits: entryWaits{group: g}, oracleMark: r.oracleMark}
+	*r.clusterMap = ClusterMap{
+		entryWaits: entryWaits{group: g}, reads: r.reads, oracleMark: r.oracleMark,
+	}
 	*r.splits = Splits{
 		group: g, queue: r.queue, revisions: r.revisions, reads: r.reads, locks: r.locks,
 		clearings: r.clearings, feed: r.feed, states: r.leaseIndex,

@@ -35,7 +35,9 @@ type Client struct {
 	byID     map[kv.ShardID]*placement.Shard
 	mapCall  Call
 	mapTries int
-	routes   routes
+	// announced is the newest map that another node has announced.
+	announced announcement
+	routes    routes
 	// open has the calls that may still be answered, by the request IDs of their tries.
 	open map[uint64]*Call
 	// calls has the pending calls in the order in which they began, so that a simulated

@@ -12,7 +12,8 @@
 //	          └──any other answer──> Done
 //
 // A client has the shard map, and keeps it current: it asks for a newer one when a shard
-// refuses keys, and takes the maps that its owner gets otherwise (UpdateMap).
+// refuses keys or a node announces one, and takes the maps that its owner gets otherwise
+// (UpdateMap).
 //
 // Invariants:
 //

@@ -72,6 +72,33 @@ func (c *Client) refused(now wire.Instant, from kv.NodeID, call *Call, resp *wir
 // RefreshMap asks for a newer map, unless that is under way.
 func (c *Client) RefreshMap(now wire.Instant) { c.requestMap(now) }
 
+// announcement says that a node has a version of the map. node is 0 once it was asked for it.
+type announcement struct {
+	node    kv.NodeID
+	version uint64
+}
+
+// MapAnnounced reports that a node has a version of the map. If that is newer, the client
+// asks this node for it, since others may not have it yet. It asks for one map at a time,
+// so it skips versions if they come faster than that.
+func (c *Client) MapAnnounced(now wire.Instant, from kv.NodeID, version uint64) {
+	if version >= c.announced.version {
+		c.announced = announcement{node: from, version: version}
+	}
+	c.requestAnnounced(now)
+}
+
+func (c *Client) requestAnnounced(now wire.Instant) {
+	if c.lacksAnnounced() {
+		c.requestMap(now)
+	}
+}
+
+// lacksAnnounced reports whether a newer map was announced, and not asked for yet.
+func (c *Client) lacksAnnounced() bool {
+	return c.announced.node != 0 && c.announced.version > c.shards.Version()
+}
+
 // requestMap asks for a newer map, first a replica of the system shard.
 func (c *Client) requestMap(now wire.Instant) {
 	call := &c.mapCall
@@ -90,6 +117,7 @@ func (c *Client) requestMap(now wire.Instant) {
 // receiveMap takes the answer. Any replica may be behind: while calls wait for a newer
 // map, the next one is asked.
 func (c *Client) receiveMap(now wire.Instant, resp *wire.Response) {
+	defer c.requestAnnounced(now)
 	if resp.Map == nil {
 		return // the next refusal makes another request
 	}
@@ -108,10 +136,14 @@ func (c *Client) receiveMap(now wire.Instant, resp *wire.Response) {
 	}
 }
 
-// mapSource returns the node to ask for the map: a replica of the system shard or, every
-// third time, any other node in turn. After a node was away for long, all replicas of the
-// system shard that it knows of may have left.
+// mapSource returns the node to ask for the map: once the one that has announced it, else a
+// replica of the system shard or, every third time, any other node in turn. After a node was
+// away for long, all replicas of the system shard that it knows of may have left.
 func (c *Client) mapSource(now wire.Instant) kv.NodeID {
+	if node := c.announced.node; c.lacksAnnounced() {
+		c.announced.node = 0
+		return node
+	}
 	c.mapTries++
 	leader := c.KnownLeader(kv.SystemShard)
 	if leader != 0 && !slices.Contains(c.shards.System.Nodes, leader) && c.mapTries%3 != 0 {

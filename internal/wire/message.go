@@ -176,13 +176,18 @@ type OracleResponse struct {
 	Compacted kv.Revision
 }
 
-// MapRequest asks for the cluster's map, or to replace it.
+// MapRequest asks for the cluster's map, or to replace it, or announces a new one.
 type MapRequest struct {
 	// Known is the sender's version. The response then has only a newer map.
 	Known uint64
 	// Next is the new map, encoded by package placement, nil to read the current one.
 	// It replaces the map whose version is one lower.
 	Next []byte
+	// Linearizable asks for the map of a leader that has checked that it still leads.
+	// Otherwise any node answers with the map that it has.
+	Linearizable bool
+	// Announce only tells that the sender has the version Known. It needs no response.
+	Announce bool
 }
 
 // Once reports whether the request must not be sent twice: the second time its map

@@ -33,8 +33,10 @@ const (
 
 	oracleRequestCount = 1<<2 | kindUint
 
-	mapRequestNext  = 1<<2 | kindBytes
-	mapRequestKnown = 2<<2 | kindUint
+	mapRequestNext         = 1<<2 | kindBytes
+	mapRequestKnown        = 2<<2 | kindUint
+	mapRequestLinearizable = 3<<2 | kindUint
+	mapRequestAnnounce     = 4<<2 | kindUint
 )
 
 func appendRequest(buf []byte, q *Request) []byte {
@@ -49,8 +51,7 @@ func appendRequest(buf []byte, q *Request) []byte {
 		buf = appendUint(append(buf, requestOracle), oracleRequestCount, uint64(q.Oracle.Count))
 		buf = appendEnd(buf)
 	case q.Map != nil:
-		buf = appendBytes(append(buf, requestMap), mapRequestNext, q.Map.Next)
-		buf = appendEnd(appendUint(buf, mapRequestKnown, q.Map.Known))
+		buf = appendMapRequest(append(buf, requestMap), q.Map)
 	case q.MultiRead != nil:
 		buf = appendMultiRead(append(buf, requestMultiRead), q.MultiRead)
 	case q.Prepare != nil:
@@ -169,6 +170,14 @@ func (r *reader) rangeAt() *RangeAt {
 	return out
 }
 
+func appendMapRequest(buf []byte, q *MapRequest) []byte {
+	buf = appendBytes(buf, mapRequestNext, q.Next)
+	buf = appendUint(buf, mapRequestKnown, q.Known)
+	buf = appendBool(buf, mapRequestLinearizable, q.Linearizable)
+	buf = appendBool(buf, mapRequestAnnounce, q.Announce)
+	return appendEnd(buf)
+}
+
 func (r *reader) mapRequest() *MapRequest {
 	out := new(MapRequest)
 	for tag := r.tag(); tag != tagEnd; tag = r.tag() {
@@ -177,6 +186,10 @@ func (r *reader) mapRequest() *MapRequest {
 			out.Next = r.bytes()
 		case mapRequestKnown:
 			out.Known = r.uint()
+		case mapRequestLinearizable:
+			out.Linearizable = r.bool()
+		case mapRequestAnnounce:
+			out.Announce = r.bool()
 		default:
 			r.skip(tag)
 		}

@@ -27,7 +27,7 @@
 //	mapSteps       reports the steps of splits and merges to the system shard
 //	Revisions      asks the oracle for revisions; under load in rounds
 //	closeRequests  asks leaders to close revisions
-//	systemMonitor  follows the leader and the alarms of the system shard
+//	systemMonitor  follows the leader and the alarms of the system shard; announces maps
 //
 // A shard is served by worker shard mod Count, on every node alike. Requests
 // and answers between workers of one node travel as messages too.

@@ -43,22 +43,28 @@ func (rs *Replicas) entryKinds() wire.EntryKind {
 // Until the map first changes, a member that has not told its version may be of the first
 // release. Afterwards it is left out: it may be switched off, or never start.
 func (rs *Replicas) memberKinds() wire.EntryKind {
-	m, members := rs.rpc.Map(), rs.founders
-	if len(m.Nodes) > 0 {
-		members = nil
-		for _, n := range m.Nodes {
-			if n.State != placement.NodeGone {
-				members = append(members, n.ID)
-			}
-		}
-	}
+	m := rs.rpc.Map()
 	// A founder that joins again gets the first map with the nodes listed.
 	changed := len(m.Nodes) > 0 && m.Version() > 1
 	lowest := replica.EntryKindMax
-	for _, node := range members {
+	for _, node := range rs.members() {
 		if kinds, told := rs.kinds[node]; node != rs.cfg.Node && (told || !changed) {
 			lowest = min(lowest, kinds)
 		}
 	}
 	return lowest
+}
+
+// members returns the nodes of the cluster.
+func (rs *Replicas) members() (ids []kv.NodeID) {
+	nodes := rs.rpc.Map().Nodes
+	if len(nodes) == 0 {
+		return rs.founders
+	}
+	for _, n := range nodes {
+		if n.State != placement.NodeGone {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
 }

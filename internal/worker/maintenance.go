@@ -31,6 +31,10 @@ func (cs *calls) mapReplaced(now wire.Instant, c *call, resp *wire.MapResponse) 
 		cs.finish(c, Reply{Err: fmt.Errorf("%w: an answer without a map", kv.ErrUncertain)})
 		return
 	}
+	if len(resp.Data) == 0 && !c.req.Map.Once() { // the caller has it already
+		cs.finish(c, Reply{Map: cs.shards()})
+		return
+	}
 	m, err := placement.DecodeMap(resp.Data)
 	if err == nil && c.req.Map.Once() && !bytes.Equal(resp.Data, c.req.Map.Next) {
 		err = kv.Invalid("a node has an earlier version of Miruvor, with which no nodes can " +

@@ -6,15 +6,13 @@ import (
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // UpdateMap gives the worker a shard map of the node. It ignores maps older than its
 // own.
 func (w *Worker) UpdateMap(now wire.Instant, m *placement.Map) { w.rpc.UpdateMap(now, m) }
-
-// RefreshMap asks for a newer shard map, unless that is under way.
-func (w *Worker) RefreshMap(now wire.Instant) { w.rpc.RefreshMap(now) }
 
 // mapChanged publishes a newer shard map.
 func (w *Worker) mapChanged(_ wire.Instant, m *placement.Map) {
@@ -43,37 +41,52 @@ func (w *Worker) loadMap(now wire.Instant) error {
 	return nil
 }
 
-// learnMap updates the worker with the map that the system shard has applied here.
+// learnMap updates the worker with the map that the system shard has applied here. The leader
+// announces it.
 func (w *Worker) learnMap(now wire.Instant) {
-	if sys := w.Replica(kv.SystemShard); sys != nil {
-		if m := sys.ClusterMap().Current(); m != nil {
-			w.UpdateMap(now, m)
-		}
+	sys := w.Replica(kv.SystemShard)
+	if sys == nil || sys.ClusterMap().Current() == nil {
+		return
+	}
+	w.UpdateMap(now, sys.ClusterMap().Current())
+	if sys.Leading() {
+		w.system.announceMap(sys, &w.effects)
 	}
 }
 
-// storedMap returns the newest map here, if it is newer than the known one. It reads the one
-// that the system shard has stored only if necessary: that takes long with many shards.
-func (w *Worker) storedMap(known uint64) wire.Response {
-	version, err := placement.StoredVersion(w.cfg.Engine)
+// serveMap answers a request for the newest map here, with the map if it is newer than the known
+// one. It reads the one that the system shard has stored only if necessary: that takes long with
+// many shards.
+func (w *Worker) serveMap(from replica.Origin, known uint64, hasReplica bool) {
 	m := w.rpc.Map()
-	if err == nil && version > max(known, m.Version()) {
-		m = new(placement.Map)
-		*m, err = placement.LoadMap(w.cfg.Engine)
-	}
-	switch {
-	case err != nil:
-		return wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
-	case m.Version() <= known:
-		return wire.Response{
-			MaintenanceResponse: wire.MaintenanceResponse{Map: &wire.MapResponse{}},
+	if hasReplica {
+		version, err := placement.StoredVersion(w.cfg.Engine)
+		if err == nil && version > max(known, m.Version()) {
+			m = new(placement.Map)
+			*m, err = placement.LoadMap(w.cfg.Engine)
+		}
+		if err != nil {
+			w.respond(from, wire.Response{Code: wire.CodeOf(err), Text: err.Error()})
+			return
 		}
 	}
-	return mapResponse(m)
+	resp := wire.MaintenanceResponse{Map: &wire.MapResponse{}}
+	if m.Version() > known {
+		resp.Map.Data = w.system.encoded.of(m)
+	}
+	w.respond(from, wire.Response{MaintenanceResponse: resp})
 }
 
-func mapResponse(m *placement.Map) wire.Response {
-	return wire.Response{MaintenanceResponse: wire.MaintenanceResponse{
-		Map: &wire.MapResponse{Data: m.Encode()},
-	}}
+// encodedMap keeps the last encoding of a map, since all nodes ask for a new map at once.
+type encodedMap struct {
+	m    *placement.Map
+	data []byte
+}
+
+// of returns the encoding of a map. It must not be modified.
+func (e *encodedMap) of(m *placement.Map) []byte {
+	if e.m != m {
+		e.m, e.data = m, m.Encode()
+	}
+	return e.data
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -21,7 +22,8 @@ type SystemState struct {
 }
 
 // systemMonitor follows the state of the system shard, in the worker that serves it: by
-// the local replica, or if this node has none, by asking the leader regularly.
+// the local replica, or if this node has none, by asking the leader regularly. On the
+// leader, it announces new maps to such nodes.
 type systemMonitor struct {
 	replicas *Replicas
 	calls    *calls
@@ -37,13 +39,17 @@ type systemMonitor struct {
 	askAt  wire.Instant
 	// mapAt is the time of the next request for a newer map.
 	mapAt wire.Instant
+	// announced is the version of the map that this node has last announced, encoded the map
+	// that it was last asked for.
+	announced uint64
+	encoded   encodedMap
 }
 
 const (
 	// systemPollPause is the time between two requests to the leader.
 	systemPollPause = wire.Instant(500 * time.Millisecond)
-	// mapPause is the time between two requests for a newer map. A node that sends a
-	// request to the wrong shard gets a newer map at once.
+	// mapPause is the time between two requests for a newer map. They are needed if an
+	// announcement is lost, or the leader has an earlier version of Miruvor and makes none.
 	mapPause = wire.Instant(3 * time.Second)
 	// systemLeaderTimeout is how long a leader that does not answer still counts as the
 	// leader.
@@ -85,6 +91,24 @@ func (o *systemMonitor) learn(a keyspace.Alarms) {
 func (o *systemMonitor) hear(now wire.Instant, told *wire.Alarms) {
 	o.learn(keyspace.Alarms{Index: told.Index, Raised: told.Raised})
 	o.term, o.heardAt = max(o.term, told.Term), now
+}
+
+// announceMap tells the version of a new map to the nodes that may not get it by the log of the
+// system shard, which sys leads. A new leader repeats it: the last one may have died too early.
+func (o *systemMonitor) announceMap(sys *replica.Replica, effects *Effects) {
+	version := sys.ClusterMap().Current().Version()
+	if version <= o.announced {
+		return
+	}
+	o.announced = version
+	for _, node := range o.replicas.members() {
+		// A learner may still wait for its snapshot.
+		if r, ok := sys.Descriptor().On(node); !ok || r.Learner {
+			effects.send(node, wire.Message{Request: &wire.Request{Maintenance: wire.Maintenance{
+				Map: &wire.MapRequest{Known: version, Announce: true},
+			}}})
+		}
+	}
 }
 
 // poll regularly asks the system shard's leader for its state and for a newer map, if

@@ -217,15 +217,17 @@ func (w *Worker) receiveRaft(now wire.Instant, from kv.NodeID, m *wire.Raft) {
 // serve handles a request to a shard of this worker.
 func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request) {
 	r, ok := w.replicas.touch(req.Shard)
+	anyMap := req.Map != nil && !req.Map.Once() && !req.Map.Linearizable
 	switch {
-	case !ok && req.Map != nil && !req.Map.Once() && req.Map.Known < w.rpc.Map().Version():
-		w.respond(from, mapResponse(w.rpc.Map())) // the sender does not know the shard's nodes
+	case anyMap && req.Map.Announce:
+		w.rpc.MapAnnounced(now, from.Node, req.Map.Known)
+	// A node without a replica helps a sender that does not know the shard's nodes.
+	case anyMap && (ok || req.Map.Known < w.rpc.Map().Version()):
+		w.serveMap(from, req.Map.Known, ok)
 	case !ok:
 		w.respond(from, wire.Response{
 			Code: wire.CodeNotLeader, Leader: w.rpc.FormerNode(req.Shard),
 		})
-	case req.Map != nil && !req.Map.Once():
-		w.respond(from, w.storedMap(req.Map.Known))
 	case w.control.Serve(now, from, r, req):
 	default:
 		r.Submit(now, from, req, &w.out)
