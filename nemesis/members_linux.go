@@ -80,7 +80,8 @@ func (d drain) set(ctx context.Context, a *faultyCluster, drained bool) error {
 	if err != nil {
 		return err
 	}
-	return a.everybody.DrainNode(ctx, n.ID, drained)
+	_, err = a.everybody.DrainNode(ctx, n.ID, drained)
+	return err
 }
 
 // rejoin removes a node, and kills a process while its copies move. Once it has left, it

@@ -181,13 +181,15 @@ func (o *auditor) RemoveNode(ctx context.Context, id kv.NodeID) error {
 }
 
 // DrainNode implements kv.NodeAdmin.
-func (o *auditor) DrainNode(ctx context.Context, id kv.NodeID, drained bool) error {
+func (o *auditor) DrainNode(
+	ctx context.Context, id kv.NodeID, drained bool,
+) (unchanged bool, err error) {
 	ctx, a := o.guard.audit(ctx, "DrainNode")
 	a.number("node", int64(id))
 	a.text("drained", strconv.FormatBool(drained))
-	err := o.guard.DrainNode(ctx, id, drained)
+	unchanged, err = o.guard.DrainNode(ctx, id, drained)
 	a.end(err)
-	return err
+	return unchanged, err
 }
 
 // MoveNode implements kv.NodeAdmin.

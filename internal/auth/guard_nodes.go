@@ -47,9 +47,11 @@ func (g *Guard) MoveShard(ctx context.Context, move kv.ShardMove) (warning strin
 }
 
 // DrainNode implements kv.NodeAdmin. It needs the role root.
-func (g *Guard) DrainNode(ctx context.Context, id kv.NodeID, drained bool) error {
+func (g *Guard) DrainNode(
+	ctx context.Context, id kv.NodeID, drained bool,
+) (unchanged bool, err error) {
 	if err := g.requireRoot(ctx, "drain a node"); err != nil {
-		return err
+		return false, err
 	}
 	return g.node.DrainNode(ctx, id, drained)
 }

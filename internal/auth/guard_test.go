@@ -189,7 +189,8 @@ var calls = map[string]struct {
 		return err
 	}, root: true},
 	"DrainNode": {call: func(ctx context.Context, g auth.Front) error {
-		return g.DrainNode(ctx, 2, true)
+		_, err := g.DrainNode(ctx, 2, true)
+		return err
 	}, root: true},
 	"MoveNode": {call: func(ctx context.Context, g auth.Front) error {
 		return g.MoveNode(ctx, 2, "127.0.0.1:2")

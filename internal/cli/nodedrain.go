@@ -78,15 +78,15 @@ func drainNode(
 	if err != nil {
 		return n, err
 	}
-	was := n.Drained
 	n.Name, n.Drained = cmp.Or(n.Name, n.ID.String()), drained
-	if err := client.DrainNode(ctx, n.ID, drained); err != nil {
+	unchanged, err := client.DrainNode(ctx, n.ID, drained)
+	if err != nil {
 		return n, err
 	}
 	switch {
-	case drained && was:
+	case unchanged && drained:
 		fmt.Fprintf(notes, "miruvor: %s was drained already\n", n.Name)
-	case !drained && !was:
+	case unchanged:
 		fmt.Fprintf(notes, "miruvor: %s was not drained, so there is nothing to undo\n", n.Name)
 	}
 	if drained {

@@ -26,11 +26,6 @@ type clusterServer struct {
 func (s *clusterServer) MemberList(
 	ctx context.Context, r *pb.MemberListRequest,
 ) (*pb.MemberListResponse, error) {
-	if r.Linearizable {
-		if _, err := s.api.currentRevision(ctx, []byte{0}); err != nil {
-			return nil, toEtcdError(err)
-		}
-	}
 	if r.Linearizable && s.refreshMap != nil {
 		if err := s.refreshMap(ctx); err != nil {
 			return nil, toEtcdError(err)

@@ -126,13 +126,17 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
+	unchanged := false
 	if j.Drained != nil {
 		n.Drained = *j.Drained
-		if err := a.nodes.DrainNode(ctx, n.ID, n.Drained); err != nil {
+		if unchanged, err = a.nodes.DrainNode(ctx, n.ID, n.Drained); err != nil {
 			return err
 		}
 	}
-	return a.answerNode(w, r, http.StatusOK, n)
+	setRevision(w.Header(), a.lastSeen(r))
+	return answerLine(w, r, http.StatusOK, kvjson.ChangedNode{
+		NodeStatus: n, Unchanged: unchanged && j.Peer == "",
+	})
 }
 
 // removeNode is DELETE /v1/nodes/{node}. The node leaves after the answer.

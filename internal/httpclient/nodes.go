@@ -53,9 +53,12 @@ func (c *Client) RemoveNode(ctx context.Context, id kv.NodeID) error {
 }
 
 // DrainNode implements kv.NodeAdmin.
-func (c *Client) DrainNode(ctx context.Context, id kv.NodeID, drained bool) error {
-	change := kvjson.NodeChange{Drained: &drained}
-	return c.exchange(ctx, http.MethodPatch, nodePath(id), change, nil)
+func (c *Client) DrainNode(
+	ctx context.Context, id kv.NodeID, drained bool,
+) (unchanged bool, err error) {
+	var j kvjson.ChangedNode
+	err = c.exchange(ctx, http.MethodPatch, nodePath(id), kvjson.NodeChange{Drained: &drained}, &j)
+	return j.Unchanged, err
 }
 
 // MoveNode implements kv.NodeAdmin.

@@ -22,8 +22,9 @@ type NodeAdmin interface {
 	RemoveNode(ctx context.Context, id NodeID) error
 	// DrainNode makes other nodes take over the replicas of a node, which stays a member
 	// without any, and returns at once. With drained false, the node may have replicas
-	// again. It is refused when RemoveNode would be.
-	DrainNode(ctx context.Context, id NodeID, drained bool) error
+	// again. It is refused when RemoveNode would be. unchanged says that the node was in that
+	// state already.
+	DrainNode(ctx context.Context, id NodeID, drained bool) (unchanged bool, err error)
 	// MoveNode tells the cluster another address of a node.
 	MoveNode(ctx context.Context, id NodeID, peer string) error
 	// SplitShard splits a shard at a key, and returns the new one once it serves. If a

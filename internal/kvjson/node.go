@@ -16,3 +16,10 @@ type NodeChange struct {
 	// Drained, if it is not nil, drains a node, or lets it have shards again.
 	Drained *bool `json:"drained,omitempty"`
 }
+
+// ChangedNode is a node after a NodeChange.
+type ChangedNode struct {
+	kv.NodeStatus
+	// Unchanged says that the request had only Drained, and the node was in that state already.
+	Unchanged bool `json:"unchanged,omitempty"`
+}

@@ -26,7 +26,7 @@ type adminNode interface {
 	Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error)
 	isRunning(id kv.NodeID) bool
 	replaceMap(ctx context.Context, next *placement.Map) (*placement.Map, error)
-	refreshMap(ctx context.Context) error
+	RefreshMap(ctx context.Context) error
 }
 
 var _ kv.NodeAdmin = (*clusterAdmin)(nil)
@@ -43,11 +43,7 @@ func (a *clusterAdmin) addNode(
 	ctx context.Context, name, peer string, joins bool,
 ) (kv.NodeID, error) {
 	var id kv.NodeID
-	changeMap := a.changeCurrentMap
-	if joins { // a member must be able to join again while there is no leader
-		changeMap = a.changeMap
-	}
-	err := changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		known, err := m.Find(name, peer)
 		switch {
 		case err != nil:
@@ -60,7 +56,7 @@ func (a *clusterAdmin) addNode(
 				"cluster; wait until it has left, or take another name", known.Name)
 		case known != nil && known.Name == name && known.Peer == peer:
 			id = known.ID
-			return *m, nil
+			return *m, errSkipChange // a member must be able to join again without a leader
 		case known != nil && a.node.isRunning(known.ID):
 			return placement.Map{}, kv.Because(kv.ErrNodeExists, "the name %s is taken by the "+
 				"node at %s, which runs; give this one its own name", known.Name, known.Peer)
@@ -95,7 +91,7 @@ func (a *clusterAdmin) reports(ctx context.Context) (*placement.Reports, error) 
 
 // RemoveNode implements kv.NodeAdmin.
 func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
-	return a.changeCurrentMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	return a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		node := m.Node(id)
 		switch {
 		case node == nil || node.State == placement.NodeGone:
@@ -112,8 +108,11 @@ func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
 }
 
 // DrainNode implements kv.NodeAdmin.
-func (a *clusterAdmin) DrainNode(ctx context.Context, id kv.NodeID, drained bool) error {
-	return a.changeCurrentMap(ctx, func(m *placement.Map) (placement.Map, error) {
+func (a *clusterAdmin) DrainNode(
+	ctx context.Context, id kv.NodeID, drained bool,
+) (unchanged bool, err error) {
+	err = a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		unchanged = false
 		node := m.Node(id)
 		switch {
 		case node == nil || node.State == placement.NodeGone:
@@ -121,6 +120,7 @@ func (a *clusterAdmin) DrainNode(ctx context.Context, id kv.NodeID, drained bool
 		case node.State == placement.NodeLeaving:
 			return placement.Map{}, kv.Invalid("node %q is leaving the cluster", node.Name)
 		case drained == (node.State == placement.NodeDrained) && !(drained && m.HasReplica(id)):
+			unchanged = true
 			return *m, nil
 		case !drained:
 			return m.Refill(id)
@@ -131,11 +131,12 @@ func (a *clusterAdmin) DrainNode(ctx context.Context, id kv.NodeID, drained bool
 		}
 		return m.Drain(id, reports)
 	})
+	return unchanged, err
 }
 
 // MoveNode implements kv.NodeAdmin.
 func (a *clusterAdmin) MoveNode(ctx context.Context, id kv.NodeID, peer string) error {
-	return a.changeCurrentMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	return a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		node := m.Node(id)
 		if node == nil || node.State == placement.NodeGone {
 			return placement.Map{}, kv.ErrNodeNotFound
@@ -156,59 +157,59 @@ func (a *clusterAdmin) MoveNode(ctx context.Context, id kv.NodeID, peer string) 
 	})
 }
 
-// RefreshMap asks the leader of the system shard for the map, if one is known. A node without a
-// replica of that shard asks only every few seconds otherwise.
-func (a *clusterAdmin) RefreshMap(ctx context.Context) error {
-	if a.Standing().Leader == 0 {
-		return nil
-	}
-	return a.node.refreshMap(ctx)
-}
+// errSkipChange is returned by a change that has nothing to do, and does not mind if the map is
+// old. changeMap then returns nil without asking the leader.
+var errSkipChange = errors.New("the map is left as it is")
 
-// changeCurrentMap is changeMap on the current map: by an old one, change may refuse wrongly, or
-// find nothing to do. While no leader is known, a refusal by the old map stands: it names the
-// nodes that are down.
-func (a *clusterAdmin) changeCurrentMap(
-	ctx context.Context, change func(*placement.Map) (placement.Map, error),
-) error {
-	if a.Standing().Leader == 0 {
-		old := a.namedMap()
-		if _, err := change(&old); err != nil {
-			return err
-		}
-	}
-	if err := a.node.refreshMap(ctx); err != nil {
-		return err
-	}
-	return a.changeMap(ctx, change)
-}
-
-// changeMap replaces the cluster's map by the result of change. It retries if another
-// change came first, or a node has just started.
+// changeMap replaces the cluster's map by the result of change, which may also refuse, or return
+// the map as it is. change gets this node's map, which may be old, and is then called again with
+// a newer one. So each of these outcomes needs the leader of the system shard.
 func (a *clusterAdmin) changeMap(
 	ctx context.Context, change func(*placement.Map) (placement.Map, error),
 ) error {
-	for began := time.Now(); ; {
-		now := a.namedMap()
-		next, err := change(&now)
-		if err != nil || next.Version() == now.Version() {
-			return err
+	for began, refreshed := time.Now(), false; ; refreshed = true {
+		m := a.namedMap()
+		next, refusal := change(&m)
+		replaces := refusal == nil && next.Version() != m.Version()
+		switch {
+		case errors.Is(refusal, errSkipChange):
+			return nil
+		case replaces:
+			if err := a.proposeMap(ctx, &next, began); !errors.Is(err, kv.ErrConflict) {
+				return err
+			}
+		case refreshed:
+			return refusal
 		}
-		replaced, err := a.node.replaceMap(ctx, &next)
+		switch err := a.node.RefreshMap(ctx); {
+		case err != nil && refusal != nil:
+			// The refusal may name the nodes that are down. It is not wrapped: it may be wrong.
+			return fmt.Errorf("%w; by this node's map, which may be old: %v", err, refusal)
+		case err != nil:
+			return err
+		case a.shards.Map().Version() > m.Version():
+		case !replaces:
+			return refusal
+		case !pauseMap(ctx): // a node of an earlier version may have answered with an old map
+			return fmt.Errorf("%w: the cluster's map changes all the time", kv.ErrTimeout)
+		}
+	}
+}
+
+// proposeMap has the system shard replace the map. It retries if a node has just started, and
+// returns kv.ErrConflict if another change came first.
+func (a *clusterAdmin) proposeMap(ctx context.Context, next *placement.Map, began time.Time) error {
+	for {
+		replaced, err := a.node.replaceMap(ctx, next)
 		switch {
 		case err == nil:
 			a.shards.Offer(replaced)
 			return nil
-		case errors.Is(err, kv.ErrConflict):
-			err = fmt.Errorf("%w: the cluster's map changes all the time", kv.ErrTimeout)
 		case !errors.Is(err, kv.ErrNotReady):
 			return err
 		case !a.awaitsGreeting(began):
 			return a.explainNotReady(err)
-		}
-		select { // until this node knows the newer map, or the leader all versions
-		case <-time.After(mapPause):
-		case <-ctx.Done():
+		case !pauseMap(ctx):
 			return err
 		}
 	}
@@ -238,6 +239,16 @@ func (a *clusterAdmin) namedMap() placement.Map {
 // mapPause is the time between two attempts to change the map.
 const mapPause = 50 * time.Millisecond
 
+// pauseMap waits for mapPause. It reports false if ctx ends before.
+func pauseMap(ctx context.Context) bool {
+	select {
+	case <-time.After(mapPause):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // replaceMap asks the system shard to replace the cluster's map, and returns its
 // current one.
 func (s *store) replaceMap(ctx context.Context, next *placement.Map) (*placement.Map, error) {
@@ -247,10 +258,13 @@ func (s *store) replaceMap(ctx context.Context, next *placement.Map) (*placement
 	return r.Map, err
 }
 
-// refreshMap gets the cluster's current map from the system shard.
-func (s *store) refreshMap(ctx context.Context) error {
-	r, err := s.doAt(ctx, kv.SystemShard, worker.Request{Map: &wire.MapRequest{}})
-	if err == nil && r.Map != nil {
+// RefreshMap makes this node's map at least as new as the cluster's was at the call. It fails
+// unless the system shard has a leader that a majority follows.
+func (s *store) RefreshMap(ctx context.Context) error {
+	r, err := s.doAt(ctx, kv.SystemShard, worker.Request{
+		Map: &wire.MapRequest{Known: s.shards.Map().Version(), Linearizable: true},
+	})
+	if err == nil {
 		s.shards.Offer(r.Map)
 	}
 	return err

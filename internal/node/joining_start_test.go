@@ -149,7 +149,7 @@ func TestAddressChangesBeforeRestart(t *testing.T) {
 	address := freeAddr(t)
 	move(address)
 	n := c.nodes[2]
-	if err := errors.Join(n.store.refreshMap(t.Context()),
+	if err := errors.Join(n.RefreshMap(t.Context()),
 		n.mapKeeper.announceAddress(t.Context())); err != nil {
 		t.Fatal(err)
 	}

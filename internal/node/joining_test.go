@@ -226,7 +226,7 @@ func TestDrain(t *testing.T) {
 		}
 		return n + len(c.status(2).Shards)
 	}
-	if err := c.nodes[1].DrainNode(t.Context(), 3, true); err != nil {
+	if _, err := c.nodes[1].DrainNode(t.Context(), 3, true); err != nil {
 		t.Fatal(err)
 	}
 	c.await("n3 to have no shards", func() error {
@@ -238,7 +238,7 @@ func TestDrain(t *testing.T) {
 	if _, err := kv.Put(t.Context(), c.nodes[2], kv.PutRequest{Key: []byte("k")}); err != nil {
 		t.Errorf("a put through the drained node: %v", err)
 	}
-	if err := c.nodes[2].DrainNode(t.Context(), 3, false); err != nil {
+	if _, err := c.nodes[2].DrainNode(t.Context(), 3, false); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.nodes[0].RemoveNode(t.Context(), 2); err != nil {
@@ -252,7 +252,7 @@ func TestDrain(t *testing.T) {
 	})
 }
 
-// A node without a copy of the system shard gets new maps only every few seconds. It must not
+// A node without a copy of the system shard gets a new map a moment later. It must not
 // answer by its old one, in which there is nothing to undo, no such node and no such shard.
 func TestChangesBuildOnThoseOfOtherNodes(t *testing.T) {
 	t.Parallel()
@@ -260,8 +260,12 @@ func TestChangesBuildOnThoseOfOtherNodes(t *testing.T) {
 		Config{Durability: DurabilityMemory, hooks: steady})
 	c.awaitAll()
 	ctx, first, second := t.Context(), c.nodes[0], c.nodes[1]
-	err := errors.Join(first.DrainNode(ctx, 2, true), second.DrainNode(ctx, 2, false),
-		first.store.refreshMap(ctx))
+	_, drainErr := first.DrainNode(ctx, 2, true)
+	unchanged, err := second.DrainNode(ctx, 2, false)
+	if unchanged {
+		t.Error("there is nothing to undo")
+	}
+	err = errors.Join(drainErr, err, first.RefreshMap(ctx))
 	if err != nil || first.shards.Map().Node(2).State != placement.NodeMember {
 		t.Errorf("after the undo of a drain: %+v, %v", first.shards.Map().Node(2), err)
 	}

@@ -20,7 +20,6 @@ type mapKeeper struct {
 	*resources
 	membership *membership
 	cluster    clusterControl
-	refreshMap func(context.Context) error
 	rebalancer rebalancer
 	sizes      shardSizes
 	// version is the version of the map that the node follows, storedVersion the
@@ -215,13 +214,9 @@ func (k *mapKeeper) announceAddress(ctx context.Context) error {
 		if k.Standing().Leader == 0 {
 			return kv.ErrNoLeader
 		}
-		// The stored map may be from before a change of the address.
-		refreshing, cancel := context.WithTimeout(ctx, maintainPause)
+		moving, cancel := context.WithTimeout(ctx, maintainPause)
 		defer cancel()
-		if err := k.refreshMap(refreshing); err != nil {
-			return err
-		}
-		if err := k.cluster.MoveNode(ctx, k.self.ID, k.cfg.AdvertisePeer); err != nil {
+		if err := k.cluster.MoveNode(moving, k.self.ID, k.cfg.AdvertisePeer); err != nil {
 			return err
 		}
 	}

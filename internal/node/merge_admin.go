@@ -18,9 +18,6 @@ func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardID, e
 	if len(at) == 0 {
 		return 0, kv.Invalid("the first shard can't be merged into another one")
 	}
-	if err := a.node.refreshMap(ctx); err != nil {
-		return 0, err
-	}
 	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		return requestMerge(m, at)
 	})

@@ -50,7 +50,7 @@ func TestMergeIsRefusedWhileCalledOff(t *testing.T) {
 type leaderlessShards struct{ adminNode }
 
 func (leaderlessShards) isRunning(id kv.NodeID) bool      { return id == 1 }
-func (leaderlessShards) refreshMap(context.Context) error { return nil }
+func (leaderlessShards) RefreshMap(context.Context) error { return nil }
 
 func (leaderlessShards) replaceMap(_ context.Context, m *placement.Map) (*placement.Map, error) {
 	return m, nil

@@ -114,7 +114,7 @@ func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 		if next, plan.shrunk = p.planner.Merge(m, reports); plan.shrunk != nil {
 			return next, nil
 		}
-		return *m, nil
+		return *m, errSkipChange
 	})
 	p.logPlan(&plan, err)
 	return len(plan.moves) > 0 || plan.replicas > 0, reports.AreMoving(&m)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -124,6 +125,9 @@ func (c *slowCopies) changeMap(
 	_ context.Context, change func(*placement.Map) (placement.Map, error),
 ) error {
 	next, err := change(c.shards.Map())
+	if errors.Is(err, errSkipChange) {
+		return nil
+	}
 	if err == nil && next.Version() > c.shards.Map().Version() {
 		c.shards.Offer(&next)
 		c.changed = time.Now()

@@ -199,9 +199,6 @@ func (k *mapKeeper) announceName(ctx context.Context) error {
 	if k.Standing().Leader == 0 {
 		return kv.ErrNoLeader
 	}
-	if err := k.refreshMap(ctx); err != nil {
-		return err
-	}
 	err := k.cluster.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		self := m.Node(k.self.ID)
 		if self == nil || self.Name == k.cfg.Name {

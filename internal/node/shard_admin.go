@@ -18,7 +18,7 @@ func (a *clusterAdmin) MoveShard(
 	if err != nil {
 		return "", err
 	}
-	err = a.changeCurrentMap(ctx, func(m *placement.Map) (next placement.Map, err error) {
+	err = a.changeMap(ctx, func(m *placement.Map) (next placement.Map, err error) {
 		next, warning, err = m.MoveCopy(placement.Move{
 			Shard: move.Shard, From: move.From, To: move.To,
 		}, reports)
@@ -63,10 +63,6 @@ func (a *clusterAdmin) SplitShard(ctx context.Context, at []byte) (kv.ShardID, e
 
 func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardID, error) {
 	if err := a.cfg.Limits.CheckRange(&kv.RangeRequest{Range: kv.PointRange(at)}); err != nil {
-		return 0, err
-	}
-	// An old map may have a border that is gone, or is about to go.
-	if err := a.node.refreshMap(ctx); err != nil {
 		return 0, err
 	}
 	var merging kv.ShardID // the shard whose merge is called off, 0 for none

@@ -63,16 +63,18 @@ func (s *Store) RemoveNode(ctx context.Context, id kv.NodeID) error {
 }
 
 // DrainNode implements kv.NodeAdmin.
-func (s *Store) DrainNode(ctx context.Context, id kv.NodeID, drained bool) error {
+func (s *Store) DrainNode(
+	ctx context.Context, id kv.NodeID, drained bool,
+) (unchanged bool, err error) {
 	if err := s.begin(ctx); err != nil {
-		return err
+		return false, err
 	}
 	defer s.end()
 	n, err := s.node(id)
 	if err == nil {
-		n.Drained = drained
+		unchanged, n.Drained = n.Drained == drained, drained
 	}
-	return err
+	return unchanged, err
 }
 
 // MoveNode implements kv.NodeAdmin.

@@ -45,23 +45,12 @@ func RunNodeAdmin(t *testing.T, store Administered) {
 		"move to no address":            {store.MoveNode(ctx, id, ""), kv.ErrInvalid},
 		"move":                          {store.MoveNode(ctx, id, third), nil},
 		"move to where it is":           {store.MoveNode(ctx, id, third), nil},
-		"drain an unknown node":         {store.DrainNode(ctx, id+1000, true), kv.ErrNodeNotFound},
-		"drain":                         {store.DrainNode(ctx, id, true), nil},
-		"drain it again":                {store.DrainNode(ctx, id, true), nil},
 	} {
 		if !errors.Is(step.got, step.want) {
 			t.Errorf("%s: %v, want %v", name, step.got, step.want)
 		}
 	}
-	if nodes := mustNodes(t, ctx, store, 3); !nodes[1].Drained || nodes[2].Drained {
-		t.Errorf("one node is drained, and told of are %+v", nodes)
-	}
-	if err := store.DrainNode(ctx, id, false); err != nil {
-		t.Error(err)
-	}
-	if nodes := mustNodes(t, ctx, store, 3); nodes[1].Drained {
-		t.Errorf("no node is drained any more, and told of are %+v", nodes)
-	}
+	testDrain(t, ctx, store, id)
 	for _, id := range []kv.NodeID{id, nameless} {
 		if err := store.RemoveNode(ctx, id); err != nil {
 			t.Fatalf("remove %v: %v", id, err)
@@ -79,6 +68,24 @@ func RunNodeAdmin(t *testing.T, store Administered) {
 	mustNodes(t, ctx, store, 1)
 	testSplit(t, ctx, store)
 	testShardMove(t, ctx, store, self.ID)
+}
+
+// testDrain drains the second of three nodes, and undoes that.
+func testDrain(t *testing.T, ctx context.Context, store Administered, id kv.NodeID) {
+	if _, err := store.DrainNode(ctx, id+1000, true); !errors.Is(err, kv.ErrNodeNotFound) {
+		t.Errorf("drain an unknown node: %v", err)
+	}
+	for _, drained := range []bool{true, false} {
+		for _, again := range []bool{false, true} {
+			unchanged, err := store.DrainNode(ctx, id, drained)
+			if err != nil || unchanged != again {
+				t.Errorf("drained %v, again %v: unchanged %v, %v", drained, again, unchanged, err)
+			}
+		}
+		if nodes := mustNodes(t, ctx, store, 3); nodes[1].Drained != drained || nodes[2].Drained {
+			t.Errorf("the second node is drained: %v, and told of are %+v", drained, nodes)
+		}
+	}
 }
 
 // testShardMove tests what MoveShard refuses. self has all shards.

@@ -1,0 +1,134 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+)
+
+// laggingNode is a node that gets the leader's map only by asking for it.
+type laggingNode struct {
+	adminNode
+	shards  *placement.Source
+	leaders *placement.Map
+	// refreshErr makes RefreshMap fail.
+	refreshErr error
+}
+
+func (n *laggingNode) Statuses(context.Context) ([]kv.StatusAnswer, error) { return nil, nil }
+func (n *laggingNode) isRunning(kv.NodeID) bool                            { return true }
+
+func (n *laggingNode) RefreshMap(context.Context) error {
+	if n.refreshErr == nil {
+		n.shards.Offer(n.leaders)
+	}
+	return n.refreshErr
+}
+
+func (n *laggingNode) replaceMap(_ context.Context, next *placement.Map) (*placement.Map, error) {
+	if next.Version() != n.leaders.Version()+1 {
+		return nil, kv.ErrConflict
+	}
+	n.leaders = next
+	return next, nil
+}
+
+// newLaggingAdmin returns the admin of a node that has missed that node 2 was drained, and that
+// node 3 was added.
+func newLaggingAdmin(t *testing.T) (*clusterAdmin, *laggingNode) {
+	old, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	old.Nodes = []placement.Node{{ID: 1, Name: "a", Peer: "a:1"}, {ID: 2, Name: "b", Peer: "b:1"}}
+	current := old
+	current.System.Epoch++
+	current.Nodes = []placement.Node{
+		old.Nodes[0],
+		{ID: 2, Name: "b", Peer: "b:1", State: placement.NodeDrained},
+		{ID: 3, Name: "c", Peer: "c:1"},
+	}
+	n := &laggingNode{shards: placement.NewSource(&old), leaders: &current}
+	return &clusterAdmin{&resources{shards: n.shards}, n}, n
+}
+
+func TestChangeOfOldMap(t *testing.T) {
+	for name, c := range map[string]struct {
+		node               kv.NodeID
+		drained, unchanged bool
+	}{
+		"seems unnecessary": {node: 2},
+		"seems necessary":   {node: 2, drained: true, unchanged: true},
+		"seems impossible":  {node: 3, unchanged: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, n := newLaggingAdmin(t)
+			unchanged, err := a.DrainNode(t.Context(), c.node, c.drained)
+			drained := n.leaders.Node(c.node).State == placement.NodeDrained
+			if err != nil || unchanged != c.unchanged || drained != c.drained {
+				t.Errorf("drained %v, unchanged %v, %v", drained, unchanged, err)
+			}
+
+			a, n = newLaggingAdmin(t)
+			n.refreshErr = kv.ErrTimeout
+			_, err = a.DrainNode(t.Context(), c.node, c.drained)
+			if !errors.Is(err, kv.ErrTimeout) || errors.Is(err, kv.ErrNodeNotFound) {
+				t.Errorf("if the refresh fails: %v", err)
+			}
+		})
+	}
+}
+
+// A node of an earlier version answers a refresh with its own map, which may be as old.
+func TestChangeEndsIfRefreshBringsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, n := newLaggingAdmin(t)
+		n.shards = placement.NewSource(n.leaders) // not the admin's
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := a.MoveNode(ctx, 2, "b:2"); !errors.Is(err, kv.ErrTimeout) {
+			t.Error(err)
+		}
+	})
+}
+
+// A node that has lost the majority can't know whether its map is current. Only a member that
+// joins again gets an answer.
+func TestChangeWithoutLeader(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	for i := range 3 {
+		c.stop(i)
+	}
+	c.configs[0].RequestTimeout = time.Second
+	c.start(0)
+	ctx, n := t.Context(), c.nodes[0]
+	c.await("the threads", func() error {
+		if n.threads.get() == nil {
+			return errors.New("they have not started")
+		}
+		return nil
+	})
+	if err := n.RefreshMap(ctx); !errors.Is(err, kv.ErrNoLeader) {
+		t.Errorf("a refresh: %v", err)
+	}
+	if _, err := n.DrainNode(ctx, 2, false); !errors.Is(err, kv.ErrNoLeader) {
+		t.Errorf("nothing to do: %v", err)
+	}
+	err := n.RemoveNode(ctx, 9)
+	if !errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrNodeNotFound) ||
+		!strings.Contains(err.Error(), kv.ErrNodeNotFound.Error()) {
+		t.Errorf("a refusal: %v", err)
+	}
+	m := n.namedMap()
+	if id, err := n.addNode(ctx, m.Node(2).Name, m.Node(2).Peer, true); id != 2 || err != nil {
+		t.Errorf("a member joins again as %v, %v", id, err)
+	}
+}
