@@ -90,9 +90,15 @@ func TestCtlSurvives(t *testing.T) {
 		if len(c.processes) < 3 {
 			t.Skip("a majority has to live on")
 		}
-		empty(t, newClient(t, c.endpoints...), "log/ctl/")
+		emptied, err := newClient(t, c.endpoints...).Delete(testContext(t), "log/ctl/",
+			clientv3.WithPrefix())
+		if err != nil {
+			t.Fatal(err)
+		}
 		teller := &ctl{endpoints: c.endpoints, dir: t.TempDir()}
-		teller.start(t, "watch", "watch log/ctl/ --prefix")
+		// Without a revision, a client that resumes before its first event repeats the delete.
+		teller.start(t, "watch",
+			fmt.Sprint("watch log/ctl/ --prefix --rev=", emptied.Header.Revision+1))
 		teller.start(t, "lock", "lock log/ctllock")
 		teller.read(t, "lock", 1)
 		for i, p := range c.processes {
@@ -101,6 +107,9 @@ func TestCtlSurvives(t *testing.T) {
 			for _, step := range []struct{ command, want string }{
 				{"put " + key + " down", "OK\n"},
 				{"get " + key, key + "\ndown\n"},
+				// `endpoint health` reads this key. Its shard has an election of its own, which
+				// may take longer than the second that is given below.
+				{"get health", ""},
 			} {
 				if out := teller.run(t, step.command, ""); out != step.want {
 					t.Errorf("%s: %s", step.command, out)
