@@ -32,8 +32,9 @@ const (
 	// syncBytes smooths out writing: the kernel is asked to write back after
 	// so many bytes instead of all at once.
 	syncBytes = 1 << 20
-	// l0Compact and l0Stop count overlapping layers of L0, each of which every read
-	// searches; from l0Behind on the engine is behind.
+	// These count overlapping layers of L0, each of which every read searches. Pebble
+	// compacts from half of l0Compact on, and stalls writes at l0Stop. From l0Behind on
+	// the engine is behind.
 	l0Compact = 4
 	l0Behind  = 12
 	l0Stop    = 24
