@@ -150,7 +150,7 @@ func (g *Guard) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, erro
 // Status implements kv.Store. It needs a user. As long as the node does not know the
 // users, everybody may see what it waits for, but no shards: their borders are keys.
 func (g *Guard) Status(ctx context.Context) (kv.Status, error) {
-	if g.known.Load() == nil {
+	if !g.knowsUsers(ctx) {
 		st, err := g.node.Status(ctx)
 		st.Shards = nil
 		return st, err
@@ -164,9 +164,21 @@ func (g *Guard) Status(ctx context.Context) (kv.Status, error) {
 	return g.node.Status(ctx)
 }
 
+// knowsUsers reports whether the node knows the users. Once the system shard has a leader, it does
+// not wait for the next regular look: a node that says it is ready must tell its shards.
+func (g *Guard) knowsUsers(ctx context.Context) bool {
+	if g.known.Load() == nil && g.node.Standing().Leader != 0 {
+		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+		defer cancel()
+		_, err := g.look(ctx, 0)
+		return err == nil
+	}
+	return g.known.Load() != nil
+}
+
 // Statuses implements kv.Maintainer. It needs what Status does.
 func (g *Guard) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
-	if g.known.Load() == nil {
+	if !g.knowsUsers(ctx) {
 		st, err := g.Status(ctx)
 		return []kv.StatusAnswer{{Node: st.Node, Status: st}}, err
 	}

@@ -49,3 +49,28 @@ func TestUnknownUsers(t *testing.T) {
 		}
 	})
 }
+
+// lateRecords is a system shard without a copy on this node.
+type lateRecords struct{ remoteRecords }
+
+func (*lateRecords) LocalRecord(kv.RecordName) (kv.Record, bool) { return kv.Record{}, false }
+
+// TestShardsAreToldAtOnce: a status has the shards as soon as the users can be read, also
+// between two regular looks at them.
+func TestShardsAreToldAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := kvfake.New()
+		records := &lateRecords{remoteRecords{Store: store}}
+		records.cut.Store(true)
+		keeper := auth.NewKeeper(records, slog.New(slog.DiscardHandler), auth.Policy{})
+		defer keeper.Close()
+		guard := auth.NewGuard(store, keeper)
+		synctest.Wait()
+		for _, cut := range []bool{true, false} {
+			records.cut.Store(cut)
+			if st, err := guard.Status(t.Context()); err != nil || (len(st.Shards) == 0) != cut {
+				t.Errorf("cut off: %v; shards %v, error %v", cut, st.Shards, err)
+			}
+		}
+	})
+}
