@@ -118,7 +118,8 @@ func (c *choice) takeOver(s *Shard, id kv.NodeID) error {
 // refuse returns why none of the candidates can take a node's copy.
 func (c *choice) refuse(s *Shard, id kv.NodeID, candidates []kv.NodeID) error {
 	if down := c.reports.downOf(candidates); len(down) > 0 {
-		return c.needs(s, id, down[0])
+		return kv.Invalid("%s can't hand over shard %d while %s, which could take it, is down: "+
+			"start or remove %[3]s first", c.m.nameOf(id), uint32(s.ID), c.m.nameOf(down[0]))
 	}
 	return kv.Because(kv.ErrNoSpace, "%s can't hand over shard %d: there is no room for it on %s",
 		c.m.nameOf(id), uint32(s.ID), c.m.namesOf(candidates))
@@ -130,13 +131,9 @@ func (c *choice) checkRest(s *Shard, id kv.NodeID) error {
 	down, st := c.reports.downOf(s.Nodes), c.reports.leaders[s.ID]
 	for _, other := range down {
 		if 2*len(down) >= len(s.Nodes) || st != nil && !votesOn(st, other) {
-			return c.needs(s, id, other)
+			return kv.Invalid("%s can't hand over shard %d while %s is down: start or remove "+
+				"%[3]s first", c.m.nameOf(id), uint32(s.ID), c.m.nameOf(other))
 		}
 	}
 	return nil
-}
-
-func (c *choice) needs(s *Shard, id, down kv.NodeID) error {
-	return kv.Invalid("%s can't hand over shard %d while %s is down: start or remove %[3]s first",
-		c.m.nameOf(id), uint32(s.ID), c.m.nameOf(down))
 }

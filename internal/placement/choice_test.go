@@ -25,7 +25,8 @@ func TestCopiesOfLeavingNode(t *testing.T) {
 	const (
 		onN5   = "[n1 n2 n5] [n1 n2 n5] [n1 n2 n5]"
 		fewer  = "[n1 n2] [n1 n2] [n1 n2]"
-		needN4 = "n3 can't hand over shard 0 while n4 is down: start or remove n4 first"
+		needN4 = "n3 can't hand over shard 0 while n4, which could take it, is down: " +
+			"start or remove n4 first"
 		needN2 = "n3 can't hand over shard 0 while n2 is down: start or remove n2 first"
 	)
 	for name, c := range map[string]struct {
