@@ -28,10 +28,11 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 		Example: `  miruvor node drain n4 --wait
   miruvor node drain n4 --undo --wait`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			var unchanged bool
 			drain := func(
 				ctx context.Context, client *httpclient.Client,
-			) (kv.NodeStatus, error) {
-				n, err := drainNode(ctx, client, args[0], !undo, cmd.ErrOrStderr())
+			) (n kv.NodeStatus, err error) {
+				n, unchanged, err = drainNode(ctx, client, args[0], !undo, cmd.ErrOrStderr())
 				switch {
 				case err != nil || !wait:
 					return n, err
@@ -44,6 +45,8 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 				switch {
 				case undo && wait:
 					return []string{n.Name + " may have shards again, and none waits for a copy"}
+				case undo && unchanged:
+					return []string{n.Name + " may have shards"}
 				case undo:
 					return []string{
 						n.Name + " may have shards again",
@@ -51,6 +54,8 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 					}
 				case wait:
 					return []string{n.Name + " has no shards any more"}
+				case unchanged:
+					return []string{n.Name + " is drained; miruvor status shows if shards are left"}
 				}
 				return []string{
 					"Other nodes take over the shards of " + n.Name + "; miruvor status shows",
@@ -69,19 +74,17 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 // drainNode drains a node, or ends that. It writes remarks and warnings to notes.
 func drainNode(
 	ctx context.Context, client *httpclient.Client, name string, drained bool, notes io.Writer,
-) (kv.NodeStatus, error) {
-	n, err := client.Node(ctx, name)
-	if err != nil {
-		return n, err
+) (n kv.NodeStatus, unchanged bool, err error) {
+	if n, err = client.Node(ctx, name); err != nil {
+		return n, false, err
 	}
 	nodes, err := client.Nodes(ctx)
 	if err != nil {
-		return n, err
+		return n, false, err
 	}
 	n.Name, n.Drained = cmp.Or(n.Name, n.ID.String()), drained
-	unchanged, err := client.DrainNode(ctx, n.ID, drained)
-	if err != nil {
-		return n, err
+	if unchanged, err = client.DrainNode(ctx, n.ID, drained); err != nil {
+		return n, false, err
 	}
 	switch {
 	case unchanged && drained:
@@ -92,7 +95,7 @@ func drainNode(
 	if drained {
 		warnOfFewNodes(notes, nodes, &n)
 	}
-	return n, nil
+	return n, unchanged, nil
 }
 
 // noPlaces is the reason to wait if it is not known where all copies are.

@@ -162,7 +162,8 @@ func (r *nodeRemoval) remove(cmd *cobra.Command, name string) error {
 		case !n.Connected:
 			return []string{
 				n.Name + " is leaving the cluster. It is not connected, and is gone once no shard",
-				"has a copy on it; miruvor status shows how far that is.",
+				"has a copy on it; miruvor status shows how far that is. If it has its data",
+				"directory, keep that until then: a shard may need its vote.",
 			}
 		}
 		return []string{
