@@ -3,11 +3,13 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/overview"
 )
 
@@ -48,6 +50,10 @@ func shardLines(j overview.Shards) []string {
 		listed[i] = &j.Shards[i]
 	}
 	_ = printShardTable(&text, listed) // a strings.Builder takes everything
+	isSystem := func(s overview.Shard) bool { return s.ID == kv.SystemShard }
+	if !slices.ContainsFunc(j.Shards, isSystem) {
+		text.WriteString("! no node that answers has shard 0, the system shard\n")
+	}
 	for _, gap := range overview.Gaps(j.Shards) {
 		from, to := keyBounds(gap)
 		fmt.Fprintf(&text, "! no node that answers has the keys from %s to %s: their shard is "+

@@ -250,6 +250,9 @@ func hasSystemLeader(view *overview.View) bool {
 }
 
 func (w *mergeWatch) waitsFor(view *overview.View) string {
+	if reason := view.SystemShardDown(); reason != "" {
+		return reason
+	}
 	return view.WithAbsent("all copies of both shards have to be well", 0, view.Around(w.key)...) +
 		". To call it off: miruvor shard split " + quoted(string(w.key))
 }

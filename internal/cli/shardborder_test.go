@@ -189,6 +189,18 @@ func TestShardListMarksGaps(t *testing.T) {
 	}
 }
 
+func TestSystemShardIsMissed(t *testing.T) {
+	view := viewOfBorder(2, 0)
+	view.Shards[0].Leader = 0
+	if got := new(mergeWatch).waitsFor(&view); got != "shard 0, the system shard, has no leader" {
+		t.Errorf("the merge waits: %s", got)
+	}
+	lines := shardLines(overview.Shards{Shards: view.Shards[1:]})
+	if last := lines[len(lines)-1]; !strings.Contains(last, "no node that answers has shard 0") {
+		t.Errorf("the list is %q", lines)
+	}
+}
+
 func TestShardListShowsCallOff(t *testing.T) {
 	for _, into := range []kv.ShardID{1, 0} { // only a leader tells the other shard
 		shards := viewOfBorder(2, into).Shards

@@ -136,6 +136,24 @@ func TestAdviceWithoutMajority(t *testing.T) {
 	}
 }
 
+// TestNoKeyWithoutSystemShard: several shards need the system shard, although they have leaders.
+func TestNoKeyWithoutSystemShard(t *testing.T) {
+	a := threeNodes()
+	for i := range a {
+		a[i].Status.Ready, a[i].Status.Shards = false, a[i].Status.Shards[1:]
+	}
+	const want = "no key can be read or written: shard 0, the system shard, is on none of the nodes"
+	if troubles := overview.Merge(a).Troubles; strings.HasPrefix(troubles[0], want) {
+		t.Errorf("with one shard, which gives its own revisions: %q", troubles)
+	}
+	for i := range a {
+		a[i].Status.Shards[0].End = []byte("m")
+	}
+	if troubles := overview.Merge(a).Troubles; !strings.HasPrefix(troubles[0], want) {
+		t.Errorf("with several shards: %q", troubles)
+	}
+}
+
 func TestTrafficIsOfAllReplicas(t *testing.T) {
 	answers := threeNodes()
 	answers[0].Status.Shards[1].Traffic = kv.Traffic{Reads: 1, Writes: 7}

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,7 @@ const (
 // serves.
 func (t *View) diagnose() {
 	t.Troubles, t.Advice = []string{}, []string{}
+	t.diagnoseSystemShard()
 	t.Serves = t.diagnoseShards()
 	t.diagnoseAlarms()
 	t.diagnoseNodes()
@@ -45,6 +47,37 @@ func (t *View) tell(format string, args ...any) {
 
 // advise adds the remedy for the last problem.
 func (t *View) advise(text string) { t.Advice[len(t.Advice)-1] = text }
+
+// diagnoseSystemShard reports that the system shard can't be used, if that stops all keys: several
+// shards take their revisions from it.
+func (t *View) diagnoseSystemShard() {
+	if !slices.ContainsFunc(t.Shards, func(s Shard) bool {
+		return len(s.Keys().Start)+len(s.Keys().End) > 0 && s.ID != kv.SystemShard
+	}) {
+		return
+	}
+	if reason := t.SystemShardDown(); reason != "" {
+		t.tell("no key can be read or written: %s", reason)
+		t.adviseOnMajority()
+	}
+}
+
+// SystemShardDown says why the system shard can't be used, "" if it can. If no node has told of it,
+// it may still work: while a node is ready, or runs and could not be asked.
+func (t *View) SystemShardDown() string {
+	const name = "shard 0, the system shard,"
+	at := slices.IndexFunc(t.Shards, func(s Shard) bool { return s.ID == kv.SystemShard })
+	switch {
+	case at < 0 && t.nodesThatAre(StateUnreachable)+t.nodesThatAre(StateReady) > 0:
+	case at < 0:
+		return name + " is on none of the nodes that answer"
+	case !t.isLed(&t.Shards[at]):
+		return name + " has no leader"
+	case !t.Shards[at].hasMajority():
+		return name + " has no majority"
+	}
+	return ""
+}
 
 // diagnoseShards reports the shards that can't be used, and returns whether there are
 // none.
