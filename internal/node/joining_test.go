@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
@@ -159,14 +160,18 @@ func TestNodeStaysReadyWhileItGetsShards(t *testing.T) {
 }
 
 // TestNewcomersAreMet: a node without a copy of the system shard learns of others that have
-// joined as soon as they greet it. It asks for newer maps by itself, but only every three
-// seconds, and refuses them until then.
+// joined as soon as they greet it, also without an announcement of the map. It asks for newer
+// maps by itself, but only every three seconds, and refuses them until then.
 func TestNewcomersAreMet(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	n := c.nodes[c.join("n4")]
 	c.awaitAll()
+	// After this one n4 ignores announcements, as if the leader had a version that makes none.
+	handler{n}.Receive(1, []wire.Message{{Request: &wire.Request{Maintenance: wire.Maintenance{
+		Map: &wire.MapRequest{Known: math.MaxUint64, Announce: true},
+	}}}})
 	began := time.Now()
 	for i := range 6 {
 		peer := wire.Node{Name: fmt.Sprintf("n%d", 5+i), Peer: freeAddr(t), Incarnation: 1}

@@ -252,6 +252,13 @@ func (k *mapKeeper) checkPeer(peer wire.Node) {
 		k.moved[peer.ID], k.again = peer.Peer, true
 	}
 	k.mu.Unlock()
+	// A leader of an earlier version announces no map, and an announcement may be lost.
+	if threads := k.threads.get(); known == nil && len(threads) > 0 {
+		threads[0].inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
+			w.RefreshMap(now)
+		}})
+	}
+	m = k.shards.Map()
 	if known != nil || len(m.Nodes) > 0 || k.Standing().Leader != k.self.ID {
 		return
 	}

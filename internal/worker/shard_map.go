@@ -14,6 +14,9 @@ import (
 // own.
 func (w *Worker) UpdateMap(now wire.Instant, m *placement.Map) { w.rpc.UpdateMap(now, m) }
 
+// RefreshMap asks for a newer shard map, unless that is under way.
+func (w *Worker) RefreshMap(now wire.Instant) { w.rpc.RefreshMap(now) }
+
 // mapChanged publishes a newer shard map.
 func (w *Worker) mapChanged(_ wire.Instant, m *placement.Map) {
 	w.effects.Map = m
