@@ -26,6 +26,12 @@ type clusterServer struct {
 func (s *clusterServer) MemberList(
 	ctx context.Context, r *pb.MemberListRequest,
 ) (*pb.MemberListResponse, error) {
+	// A refresh does not prove a majority: a node of an earlier version answers it without one.
+	if r.Linearizable {
+		if _, err := s.api.currentRevision(ctx, []byte{0}); err != nil {
+			return nil, toEtcdError(err)
+		}
+	}
 	if r.Linearizable && s.refreshMap != nil {
 		if err := s.refreshMap(ctx); err != nil {
 			return nil, toEtcdError(err)
