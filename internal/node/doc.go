@@ -23,10 +23,9 @@
 //	snapshotSender  snapshots of shards, sent and received
 //	space           free space on the disk, and the alarm when there is none
 //
-// Goroutines: one thread for each worker, the ticker, which also sends greetings, the
-// log's writer, the transport's, one each for hub, mapKeeper, statusRounds, space and
-// scheduled backups, one for each snapshot in transfer, and some for a moment to read ahead.
-// Stop waits for all of them.
+// Goroutines: one thread for each worker, the ticker, the log's writer, the transport's, one
+// each for hub, membership, mapKeeper, statusRounds, space and scheduled backups, one for each
+// snapshot in transfer, and some for a moment to read ahead. Stop waits for all of them.
 //
 // The directory:
 //

@@ -22,7 +22,7 @@ func (h handler) Hello(peer wire.Node) error {
 	if h.n.shards.Map().IsGone(peer.ID) {
 		return transport.ErrRemoved
 	}
-	if err := h.n.membership.refuseDuplicate(peer); err != nil {
+	if err := h.n.peers.refuseDuplicate(peer); err != nil {
 		return err
 	}
 	h.n.mapKeeper.checkPeer(peer)
@@ -41,7 +41,7 @@ func (h handler) Lost(_ kv.NodeID, msgs []wire.Message) { h.n.lost(msgs) }
 
 // Unreachable implements transport.Handler.
 func (h handler) Unreachable(to kv.NodeID) {
-	h.n.membership.disconnected(to)
+	h.n.peers.disconnected(to)
 	for _, t := range h.n.threads.get() {
 		t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) { w.Unreachable(now, to) }})
 	}
@@ -64,7 +64,8 @@ func (n *Node) dispatch(from kv.NodeID, msgs []wire.Message) {
 	for i := range msgs {
 		m := &msgs[i]
 		if m.Greeting != nil {
-			n.membership.receive(from, m.Greeting)
+			n.peers.heardFrom(from)
+			n.membership.enqueue(from, m.Greeting)
 			continue
 		}
 		n.measured.observeHeartbeat(n.cfg.hooks.clock, from, m)

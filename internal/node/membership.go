@@ -13,19 +13,28 @@ import (
 )
 
 // membership exchanges greetings with the peers, until the node knows its role and as
-// long as it runs.
+// long as it runs. It has a goroutine of its own, since a greeting may flush the engine.
 type membership struct {
 	*resources
+	// received has the greetings that run has not handled yet.
+	received chan greeting
 
-	// mu guards the fields below. The goroutines of greetings and of the transport
-	// share them.
+	// mu guards the fields below. It is held during flushes, so no goroutine that reads
+	// messages or ticks the workers may take it.
 	mu     sync.Mutex
 	member *member.Member
-	// heard has the peers that are running, as far as this node knows.
-	heard map[kv.NodeID]runningPeer
 	// restarted says that the node had its role before this start.
 	restarted bool
 }
+
+// greeting is a greeting with its sender.
+type greeting struct {
+	from kv.NodeID
+	*wire.Greeting
+}
+
+// receivedMax bounds the greetings that wait. More are dropped: peers repeat them.
+const receivedMax = 1024
 
 // The pause between two rounds of greetings, before and after the node has its role.
 const (
@@ -51,6 +60,34 @@ func (m *membership) setPeers(ids []kv.NodeID) {
 	m.member.SetPeers(ids)
 }
 
+// run greets the peers and handles their greetings, until the node stops.
+func (m *membership) run() {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case g := <-m.received:
+			m.receive(g.from, g.Greeting)
+		case now := <-timer.C:
+			timer.Reset(m.greet())
+			if err := m.checkRefusals(now); err != nil {
+				m.fail(err)
+				return
+			}
+		case <-m.stopping.Done():
+			return
+		}
+	}
+}
+
+// enqueue passes a peer's greeting to run. It does not block.
+func (m *membership) enqueue(from kv.NodeID, g *wire.Greeting) {
+	select {
+	case m.received <- greeting{from, g}:
+	default:
+	}
+}
+
 // greet sends a greeting to every peer, and returns the time until the next round.
 func (m *membership) greet() time.Duration {
 	m.mu.Lock()
@@ -70,7 +107,6 @@ func (m *membership) greet() time.Duration {
 func (m *membership) receive(from kv.NodeID, g *wire.Greeting) {
 	m.mu.Lock()
 	answers, err := m.member.Receive(from, g)
-	m.heardFrom(from)
 	m.mu.Unlock()
 	for _, a := range answers {
 		m.transport.Send(a.To, a.Message)

@@ -32,6 +32,7 @@ type Node struct {
 	snapshots  *snapshotSender
 	backups    *archive.Scheduler
 	newShards  newShards
+	peers      runningPeers
 	// hadCopies tells that the node has had full copies of all its shards since it started.
 	hadCopies atomic.Bool
 	// hub is nil until the member's role is decided.
@@ -118,7 +119,7 @@ func newNode(r *resources) *Node {
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	n := &Node{resources: r}
 	n.space = &space{resources: r}
-	n.membership = &membership{resources: r}
+	n.membership = &membership{resources: r, received: make(chan greeting, receivedMax)}
 	n.store = &store{
 		resources: r, space: n.space, membership: n.membership,
 		limiters: newShardLimiters(r.cfg.RequestTimeout, r.cfg.MemoryBytes),
@@ -196,7 +197,8 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	if err != nil {
 		return err
 	}
-	n.running.Go(n.runMember)
+	n.running.Go(n.membership.run)
+	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)
 	n.running.Go(n.mapKeeper.run)
 	n.running.Go(n.statusRounds.answer)

@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -10,6 +11,12 @@ import (
 	"github.com/miruvor/miruvor/internal/transport"
 	"github.com/miruvor/miruvor/internal/wire"
 )
+
+// runningPeers has the peers that are running, as far as this node knows.
+type runningPeers struct {
+	mu    sync.Mutex
+	heard map[kv.NodeID]runningPeer
+}
 
 // runningPeer is a peer that runs: its name, the incarnation of its data directory, and
 // when it was heard from last.
@@ -33,36 +40,38 @@ const (
 )
 
 // heardFrom notes that a peer which refuseDuplicate let in is still running.
-func (m *membership) heardFrom(peer kv.NodeID) {
-	if last, ok := m.heard[peer]; ok {
+func (r *runningPeers) heardFrom(peer kv.NodeID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if last, ok := r.heard[peer]; ok {
 		last.at = time.Now()
-		m.heard[peer] = last
+		r.heard[peer] = last
 	}
 }
 
 // disconnected notes that the connection to a peer has ended: its process may have,
 // too.
-func (m *membership) disconnected(peer kv.NodeID) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if last, ok := m.heard[peer]; ok {
+func (r *runningPeers) disconnected(peer kv.NodeID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if last, ok := r.heard[peer]; ok {
 		last.at = time.Time{}
-		m.heard[peer] = last
+		r.heard[peer] = last
 	}
 }
 
 // refuseDuplicate returns an error if another process runs as the same node: with another
 // directory, or with a copy of the same one under another name.
-func (m *membership) refuseDuplicate(peer wire.Node) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	last, ok := m.heard[peer.ID]
+func (r *runningPeers) refuseDuplicate(peer wire.Node) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last, ok := r.heard[peer.ID]
 	same := last.incarnation == peer.Incarnation && last.name == peer.Name
 	if !ok || same || time.Since(last.at) > peerSilenceMax {
-		if m.heard == nil {
-			m.heard = map[kv.NodeID]runningPeer{}
+		if r.heard == nil {
+			r.heard = map[kv.NodeID]runningPeer{}
 		}
-		m.heard[peer.ID] = runningPeer{peer.Name, peer.Incarnation, time.Now()}
+		r.heard[peer.ID] = runningPeer{peer.Name, peer.Incarnation, time.Now()}
 		return nil
 	}
 	if last.name != peer.Name {

@@ -78,12 +78,10 @@ func (s *threads) prefer(ctx context.Context, to kv.NodeID, timeout time.Duratio
 	return nil
 }
 
-// runMember greets the peers, starts the threads once the node's role is decided, and
-// ticks them.
-func (n *Node) runMember() {
+// runThreads starts the threads once the node's role is decided, and ticks them.
+func (n *Node) runThreads() {
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
-	var nextGreeting time.Time
 	for {
 		if n.threads.get() == nil && n.membership.role() != wire.RoleUndecided {
 			if err := n.startThreads(); err != nil {
@@ -91,13 +89,6 @@ func (n *Node) runMember() {
 				return
 			}
 			n.membership.spreadPeers()
-		}
-		if now := time.Now(); !now.Before(nextGreeting) {
-			nextGreeting = now.Add(n.membership.greet())
-			if err := n.membership.checkRefusals(now); err != nil {
-				n.fail(err)
-				return
-			}
 		}
 		for _, t := range n.threads.get() {
 			t.inbox.put(event{tick: true})
