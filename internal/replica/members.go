@@ -134,14 +134,16 @@ func (m *Members) isSettled() bool {
 	})
 }
 
-// isWhole reports whether all replicas are on their assigned nodes, vote, and have
-// caught up.
+// isWhole reports whether all replicas are on their assigned nodes, vote, have caught up, and
+// have counted their keys. After a merge, the leader goes on with the counts of the replica on its
+// node, and lists would wait for those that are missing.
 func (m *Members) isWhole(now wire.Instant) bool {
-	if _, _, changes := m.nextChange(now); changes || !m.ChangeSaved() {
+	if _, _, changes := m.nextChange(now); changes || !m.ChangeSaved() || m.IsCounting() {
 		return false
 	}
 	return !slices.ContainsFunc(m.state.desc.Replicas, func(rep placement.Replica) bool {
-		return rep.Learner || m.isReplaced(&rep) || rep.ID != m.id && !m.caughtUp(now, rep.ID)
+		return rep.Learner || m.isReplaced(&rep) ||
+			rep.ID != m.id && (!m.caughtUp(now, rep.ID) || m.backlogs[rep.ID].Counting)
 	})
 }
 

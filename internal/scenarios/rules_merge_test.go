@@ -4,9 +4,13 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
+	"github.com/miruvor/miruvor/sim"
 )
 
 // merge plans to merge the shard that begins at a key into the one before it.
@@ -90,6 +94,33 @@ func TestMergeKeepsCounts(t *testing.T) {
 		}
 		st.agree()
 	})
+}
+
+// A merge does not begin while a replica of either shard says that it still counts its keys.
+func TestMergeWaitsForCounts(t *testing.T) {
+	for shard := kv.ShardID(1); shard <= 2; shard++ {
+		prove(t, setting{splitAt: []string{"m"}}, func(st *cluster) {
+			st.Wait(2 * time.Second)
+			slow := st.others(st.leader(shard))[0]
+			st.Drop = func(m *sim.Message) bool {
+				if raft := m.RaftOf(shard); raft != nil && m.From == slow.ID {
+					raft.Counting = raft.Msg.GetType() == raftpb.MsgHeartbeatResp
+				}
+				return false
+			}
+			st.node(1).put("a", "1") // so that neither shard is idle
+			st.node(1).put("z", "1")
+			st.Wait(time.Second)
+			st.merge("m")
+			if st.Wait(3 * time.Second); st.node(1).Replica(1).Descriptor().HasTaken() ||
+				len(st.node(1).Map().Shards) == 1 {
+				st.Failf("the shards are merged while %v counts %v", slow.ID, shard)
+			}
+			st.Drop = nil
+			st.Until("one shard", 30*time.Second, st.mergedAll)
+			st.agree()
+		})
+	}
 }
 
 // A lease ends while the history of a merged shard is still being moved.
