@@ -72,7 +72,7 @@ var splitMutations = []mutation{
 	},
 	{
 		"child-not-durable", "sim/split.go",
-		"if err := n.engine.Flush(); err != nil {", "if err := error(nil); err != nil {",
+		"n.flush()", "",
 	},
 	{
 		"members-forget-split", "internal/replica/members.go",

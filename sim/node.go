@@ -410,13 +410,18 @@ func (n *node) unreachable(peer kv.NodeID) {
 	}
 }
 
-// flushNowAndThen makes the engine durable.
+// flush makes the engine durable.
+func (n *node) flush() {
+	if err := n.engine.Flush(); err != nil {
+		n.c.failf("%v: flush: %v", n.id, err)
+	}
+	n.note("flush", 0, 0)
+}
+
+// flushNowAndThen flushes at random times.
 func (n *node) flushNowAndThen() {
 	n.whenRunning(n.c.around(300*time.Millisecond), func() {
-		if err := n.engine.Flush(); err != nil {
-			n.c.failf("%v: flush: %v", n.id, err)
-		}
-		n.note("flush", 0, 0)
+		n.flush()
 		n.flushNowAndThen()
 	})
 }

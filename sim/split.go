@@ -36,9 +36,7 @@ func (c *mapChanges) split() {
 func (t *thread) births(list []replica.Birth) {
 	n := t.node
 	n.whenRunning(n.c.around(3*time.Millisecond), func() {
-		if err := n.engine.Flush(); err != nil {
-			n.c.failf("%v: flush: %v", n.id, err)
-		}
+		n.flush()
 		for _, b := range list {
 			to := n.threadOf(b.Shard)
 			to.post(input{call: func(now wire.Instant) {

@@ -164,6 +164,10 @@ func (t *thread) carryOut(eff *worker.Effects) {
 	if n.boot != boot {
 		return
 	}
+	// Only a split can't go on without it. Otherwise a late flush leaves more to crashes.
+	if eff.FlushSoon && n.c.shards.PlansSplit() {
+		n.whenRunning(n.c.between(0, 300*time.Millisecond), n.flush)
+	}
 	for _, given := range eff.Given {
 		to := n.threadOf(given.Taker)
 		n.whenRunning(n.c.between(0, 20*time.Millisecond), func() { // often after the keys

@@ -174,7 +174,7 @@ func (s *testNode) pass(out *Output) {
 		own := s.replica.revisions.AssignOwn(s.c.now, out)
 		busy = s.replica.Ready(s.c.now, out)
 		busy = s.replica.Work(s.c.now, out) || busy
-		busy = s.replica.CopyHistory(s.c.now, out) || busy
+		busy = s.replica.CopyHistory(out) || busy
 		if !own {
 			s.ask()
 		}

@@ -22,7 +22,7 @@ func (p *partsTest) beginSplit(at string) {
 
 // finishSplit starts shard 9, and returns its replica without the counts of its birth.
 func (p *partsTest) finishSplit() (*Replica, Birth) {
-	for p.replica.CopyHistory(p.now, &p.out) {
+	for p.replica.CopyHistory(&p.out) {
 	}
 	p.replica.proposeEntry(appendDivide(9))
 	p.commit()
@@ -96,9 +96,15 @@ func TestFollowerSaysThatItCopies(t *testing.T) {
 		return out.Sends[0].Message.Raft.Copying
 	}
 	before := says()
-	for r.CopyHistory(p.now, &p.out) {
+	for r.CopyHistory(&p.out) {
 	}
-	if after := says(); !before || after {
-		t.Errorf("it says %v while it copies, and %v afterwards", before, after)
+	unflushed := says()
+	if err := r.cfg.Engine.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	r.Tick(p.now, &p.out)
+	if after := says(); !before || !unflushed || after {
+		t.Errorf("it says %v while it copies, %v before the flush, and %v afterwards",
+			before, unflushed, after)
 	}
 }

@@ -179,7 +179,7 @@ func (o *outbox) send(now wire.Instant, m *raftpb.Message, out *Output) {
 		}
 	case raftpb.MsgHeartbeatResp:
 		msg.Stamp, msg.Idle = o.leaderLease.stamps[to.ID], o.idling.agrees()
-		msg.Backlog = wire.Backlog{Copying: o.splits.isCopying(), Counting: o.IsCounting()}
+		msg.Backlog = wire.Backlog{Copying: o.splits.isPreparing(), Counting: o.IsCounting()}
 	}
 	out.Sends = append(out.Sends, Send{To: to.Node, Message: wire.Message{Raft: &msg}})
 }

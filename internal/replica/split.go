@@ -70,6 +70,9 @@ type copying struct {
 	at    []byte
 	begun bool
 	done  bool
+	// durable tells that the whole copy was flushed. Only then is the flush short for which the
+	// child's clients wait.
+	durable bool
 }
 
 // cleaning is a replica's progress with deleting the history and lease index of
@@ -106,8 +109,8 @@ const (
 	drainMin   = wire.Instant(50 * time.Millisecond)
 	drainMax   = wire.Instant(2 * time.Second)
 	drainPause = wire.Instant(time.Second)
-	// flushTime is about the duration of a flush after FlushSoon.
-	flushTime = wire.Instant(200 * time.Millisecond)
+	// reportTime is enough for followers to tell that they copy: two heartbeats.
+	reportTime = wire.Instant(200 * time.Millisecond)
 )
 
 // Plan sets the planned split in the cluster's map, nil for none, and the map's number
@@ -173,6 +176,26 @@ func (s *Splits) stepDown(*Output) { s.role.pause, s.drain, s.proposed = notPaus
 // isCopying reports whether data is left to copy for a child.
 func (s *Splits) isCopying() bool { return s.state.desc.Split != nil && !s.copying.done }
 
+// isPreparing reports whether data is left to copy for a child, or to flush.
+func (s *Splits) isPreparing() bool { return s.state.desc.Split != nil && !s.copying.durable }
+
+// tick finds out whether a complete copy was flushed.
+func (s *Splits) tick(wire.Instant, *Output) {
+	if !s.isPreparing() || s.isCopying() {
+		return
+	}
+	progress, err := s.cfg.Engine.DurableGet(inheritedKey(s.state.desc.Split.Child))
+	if err != nil && !errors.Is(err, engine.ErrNotFound) {
+		s.broken(s.state.applied.Index, "progress of the copy: %v", err)
+	}
+	s.copying.durable = bytes.Equal(progress, s.copying.progress())
+}
+
+// progress returns the stored form of c.
+func (c *copying) progress() []byte {
+	return append(binary.AppendUvarint(nil, uint64(c.UpTo)), c.at...)
+}
+
 // IsUnderWay reports whether the shard is being split, or still has history or lease
 // index entries of keys that it gave up.
 func (s *Splits) IsUnderWay() bool { return s.state.desc.Split != nil || s.cleaning.on }
@@ -185,7 +208,7 @@ func (s *Splits) hasWork() bool {
 }
 
 // work copies or deletes some entries, and reports whether there was anything to do.
-func (s *Splits) work(now wire.Instant, out *Output) bool {
+func (s *Splits) work(out *Output) bool {
 	if !s.hasWork() {
 		return false
 	}
@@ -194,9 +217,7 @@ func (s *Splits) work(now wire.Instant, out *Output) bool {
 		return true
 	}
 	s.copyNext()
-	if s.copying.done {
-		out.FlushSoon, s.drain.from = true, now+flushTime
-	}
+	out.FlushSoon = out.FlushSoon || s.copying.done
 	return true
 }
 
@@ -216,8 +237,7 @@ func (s *Splits) copyNext() {
 		c.at, err = c.Copy(s.cfg.Engine, b, c.at, s.copiedMax())
 	}
 	if err == nil {
-		progress := append(binary.AppendUvarint(nil, uint64(c.UpTo)), c.at...)
-		err = b.Set(inheritedKey(split.Child), progress)
+		err = b.Set(inheritedKey(split.Child), c.progress())
 	}
 	if err == nil {
 		err = b.Commit()
@@ -268,9 +288,10 @@ func (s *Splits) advance(now wire.Instant, out *Output) {
 		if s.proposeEntry(appendSplit(s.planned)) {
 			s.proposed = s.planned.Child
 		}
-	case d.Split == nil, !s.copying.done:
+	case d.Split == nil:
+	case s.isPreparing():
+		s.drain.from = now + reportTime
 	case s.role.pause == notPaused && s.hasCopyingFollower(now):
-		s.drain.from = now + flushTime
 	case s.role.pause == notPaused && now >= s.drain.from && s.clearings.len() == 0:
 		s.drain.limit = min(max(2*s.drain.limit, drainMin), drainMax)
 		s.role.pause, s.drain.until = draining, now+s.drain.limit
@@ -284,8 +305,8 @@ func (s *Splits) advance(now wire.Instant, out *Output) {
 	}
 }
 
-// hasCopyingFollower reports whether a voter that answers is still copying. It could not start
-// its replica of the child, which might then have no majority.
+// hasCopyingFollower reports whether a voter that answers is still copying or flushing. It could
+// not start its replica of the child, which might then have no majority.
 func (s *Splits) hasCopyingFollower(now wire.Instant) bool {
 	return slices.ContainsFunc(s.state.desc.Replicas, func(rep placement.Replica) bool {
 		return s.backlogs[rep.ID].Copying && !rep.Learner && s.responsive(now, rep.ID)

@@ -46,7 +46,7 @@ func TestSnapshotAmidSplit(t *testing.T) {
 	index := r.state.applied.Index
 	c.node(1).log.Group(1).Truncate(index)
 	var out Output
-	r.CopyHistory(c.now, &out)
+	r.CopyHistory(&out)
 	for _, typ := range []raftpb.MessageType{raftpb.MsgHeartbeatResp, raftpb.MsgAppResp} {
 		m := &raftpb.Message{
 			Type: typ.Enum(), From: new(uint64(3)), To: new(uint64(1)), Term: new(r.role.term),
@@ -149,6 +149,25 @@ func TestTruncateAmidSplit(t *testing.T) {
 	r.snapshots.TruncateLog(r.state.applied.Index)
 	if got, err := r.cfg.Log.FirstIndex(); got > first || err != nil {
 		t.Errorf("the log begins with %d, and Raft needs %d: %v", got, first, err)
+	}
+}
+
+// TestSplitWaitsForFlush: a replica is ready for the child only once its copy is durable.
+func TestSplitWaitsForFlush(t *testing.T) {
+	c := newCluster(t, 1, DefaultBounds(), ReadLease)
+	defer c.close()
+	leader, r := c.node(1), c.node(1).replica
+	leader.input(func(r *Replica, _ *Output) { r.Campaign() })
+	c.settle()
+	r.splits.Plan(&placement.Split{Child: 9, At: []byte("m")}, 0)
+	if c.wait(time.Second); r.splits.isCopying() || !r.splits.isPreparing() {
+		t.Fatalf("before the flush: %+v", r.state.desc)
+	}
+	if err := r.cfg.Engine.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	if c.wait(time.Second); r.state.desc.Splits != 1 {
+		t.Errorf("after the flush: %+v", r.state.desc)
 	}
 }
 

@@ -66,8 +66,8 @@ func (r *Replica) isFull() bool {
 
 // CopyHistory copies or deletes some entries of the history and the lease index, for a
 // split or a merge. It reports whether there was anything to do.
-func (r *Replica) CopyHistory(now wire.Instant, out *Output) bool {
-	return r.taker.work() || r.splits.work(now, out)
+func (r *Replica) CopyHistory(out *Output) bool {
+	return r.taker.work() || r.splits.work(out)
 }
 
 // HasHistoryToCopy reports whether CopyHistory has something to do.
@@ -82,7 +82,7 @@ func (r *Replica) isCopyAwaited() bool {
 // Work does a part of a long task for which somebody waits: deleting a range, reading history
 // for a watch, long reads, and at times CopyHistory. It reports whether there was anything to do.
 func (r *Replica) Work(now wire.Instant, out *Output) bool {
-	worked := r.isCopyAwaited() && r.CopyHistory(now, out)
+	worked := r.isCopyAwaited() && r.CopyHistory(out)
 	worked = r.prepares.work(now, out) || worked
 	worked = r.clearings.work() || worked
 	worked = r.queue.work(now, out) || worked

@@ -55,7 +55,7 @@ type Raft struct {
 
 // Backlog is the background work that a follower has left.
 type Backlog struct {
-	// Copying tells that it copies data for a split, Counting that it counts its keys.
+	// Copying tells that it copies or flushes data for a split, Counting that it counts its keys.
 	Copying, Counting bool
 }
 

@@ -112,6 +112,9 @@ func (s *scene) pass() {
 		for i := range eff.Replies {
 			s.sayf("%s", showReply(&eff.Replies[i]))
 		}
+		if eff.FlushSoon {
+			s.must(s.worker.cfg.Engine.Flush())
+		}
 		for _, b := range eff.Births {
 			s.must(s.worker.Adopt(s.now, b))
 			more = true

@@ -132,7 +132,7 @@ func (s *schedule) copyHistory(now wire.Instant, out *replica.Output) {
 	for range s.active {
 		c.at = (c.at + 1) % len(s.active)
 		r, copied := s.active[c.at], 0
-		for copied < copyPartsMax && r.CopyHistory(now, out) {
+		for copied < copyPartsMax && r.CopyHistory(out) {
 			copied++
 		}
 		if copied > 0 {
