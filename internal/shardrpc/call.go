@@ -20,6 +20,9 @@ type Policy struct {
 	Once bool
 	// AnyReplica sends the request to any replica of the shard, this node's first.
 	AnyReplica bool
+	// AskOthers, with AnyReplica, asks the other replicas at once if one lacks the keys: it may
+	// not have applied a merge yet. A newer map then does not end the call.
+	AskOthers bool
 	// Near sends the request to this node's replica first, even if it does not lead. It
 	// answers reads after asking its leader.
 	Near bool

@@ -203,6 +203,8 @@ func (s *story) do(name string, words []string) {
 			call.Policy.Once = true
 		case "any":
 			call.Policy.AnyReplica = true
+		case "ask-others":
+			call.Policy.AskOthers = true
 		case "queued":
 			call.Policy.Queued = true
 		case "one-try":

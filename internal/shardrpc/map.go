@@ -66,6 +66,10 @@ func (c *Client) refused(now wire.Instant, from kv.NodeID, call *Call, resp *wir
 		c.end(now, call, resp)
 		return
 	}
+	if call.Policy.AskOthers && call.tries < len(c.nodesOf(call.Shard)) {
+		c.send(now, call)
+		return
+	}
 	call.state, call.dueAt = misrouted, now+RetryMax
 }
 

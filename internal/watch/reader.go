@@ -93,7 +93,7 @@ func (r *reader) start(to sink) {
 	r.sink = to
 	for _, c := range r.cursors {
 		c.call.Shard = c.shard
-		c.call.Policy = shardrpc.Policy{AnyReplica: true, Timeout: pollTimeout}
+		c.call.Policy = shardrpc.Policy{AnyReplica: true, AskOthers: true, Timeout: pollTimeout}
 		c.call.Done = func(now wire.Instant, resp *wire.Response) { r.receive(now, c, resp) }
 	}
 	r.ask()
