@@ -73,6 +73,9 @@ func (r *Replica) CopyHistory(out *Output) bool {
 // HasHistoryToCopy reports whether CopyHistory has something to do.
 func (r *Replica) HasHistoryToCopy() bool { return r.taker.hasWork() || r.splits.hasWork() }
 
+// MovesHistory reports whether CopyHistory works for a merge.
+func (r *Replica) MovesHistory() bool { return r.taker.hasWork() }
+
 // isCopyAwaited reports whether a committed entry or a lease waits for CopyHistory.
 func (r *Replica) isCopyAwaited() bool {
 	return r.HasHistoryToCopy() &&

@@ -65,3 +65,28 @@ func TestLeaseHastensMerge(t *testing.T) {
 		st.agree()
 	})
 }
+
+// The history of a merged shard is moved more slowly while clients keep the node busy: here one
+// entry in 4 ms instead of five.
+func TestMergeYieldsToClients(t *testing.T) {
+	prove(t, setting{splitAt: []string{"m"}, bounds: smallParts}, func(st *cluster) {
+		l := st.leader(1)
+		for range 1000 {
+			l.put("z", "1")
+		}
+		st.Wait(2 * time.Second)
+		st.merge("m")
+		st.Until("the move", 10*time.Second, l.Replica(1).MovesHistory)
+		for began := st.Now(); st.Now() < began+2*time.Second; st.Wait(time.Millisecond) {
+			l.expect("a", "")
+		}
+		if !l.Replica(1).MovesHistory() {
+			st.Failf("the history was moved at the usual pace")
+		}
+		st.Until("the end of the move", time.Second, func() bool {
+			return !l.Replica(1).MovesHistory()
+		})
+		st.Until("one shard", 30*time.Second, st.mergedAll)
+		st.agree()
+	})
+}

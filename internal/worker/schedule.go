@@ -59,6 +59,9 @@ const (
 	// would take hundreds of milliseconds.
 	copyPartsMax = 5
 	copyInterval = wire.Instant(4 * time.Millisecond)
+	// movePartsLoaded is for a merge on a loaded worker. It writes two records for each entry,
+	// where a split writes one for every other, and the engine has to compact them all.
+	movePartsLoaded = 1
 )
 
 func (s *schedule) activate(r *replica.Replica) {
@@ -131,8 +134,11 @@ func (s *schedule) copyHistory(now wire.Instant, out *replica.Output) {
 	}
 	for range s.active {
 		c.at = (c.at + 1) % len(s.active)
-		r, copied := s.active[c.at], 0
-		for copied < copyPartsMax && r.CopyHistory(out) {
+		r, copied, parts := s.active[c.at], 0, copyPartsMax
+		if s.loaded && r.MovesHistory() {
+			parts = movePartsLoaded
+		}
+		for copied < parts && r.CopyHistory(out) {
 			copied++
 		}
 		if copied > 0 {
