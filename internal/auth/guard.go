@@ -151,9 +151,7 @@ func (g *Guard) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, erro
 // users, everybody may see what it waits for, but no shards: their borders are keys.
 func (g *Guard) Status(ctx context.Context) (kv.Status, error) {
 	if !g.knowsUsers(ctx) {
-		st, err := g.node.Status(ctx)
-		st.Shards = nil
-		return st, err
+		return g.statusWithoutShards(ctx)
 	}
 	if !g.Open() {
 		err := g.check(ctx, true, func(*User, *rights) error { return nil })
@@ -162,6 +160,12 @@ func (g *Guard) Status(ctx context.Context) (kv.Status, error) {
 		}
 	}
 	return g.node.Status(ctx)
+}
+
+func (g *Guard) statusWithoutShards(ctx context.Context) (kv.Status, error) {
+	st, err := g.node.Status(ctx)
+	st.Shards = nil
+	return st, err
 }
 
 // knowsUsers reports whether the node knows the users. Once the system shard has a leader, it does
@@ -179,7 +183,7 @@ func (g *Guard) knowsUsers(ctx context.Context) bool {
 // Statuses implements kv.Maintainer. It needs what Status does.
 func (g *Guard) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
 	if !g.knowsUsers(ctx) {
-		st, err := g.Status(ctx)
+		st, err := g.statusWithoutShards(ctx)
 		return []kv.StatusAnswer{{Node: st.Node, Status: st}}, err
 	}
 	if !g.Open() {
