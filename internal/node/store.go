@@ -101,7 +101,8 @@ func (s *store) doAt(
 	req.LongValues = slot.estimate != nil && req.Range.IsPoint() && slot.bytes >= longValueBytes
 	r, err := s.doAdmitted(ctx, shard, req, slot)
 	s.measured.observeReply(&req, err)
-	if errors.Is(err, kv.ErrTimeout) && s.Standing().Leader == 0 {
+	if errors.Is(err, kv.ErrTimeout) && s.Standing().Leader == 0 &&
+		s.shards.Map().Oracle() == kv.SystemShard {
 		// The request may have waited for a revision, which its own shard does not tell.
 		err = fmt.Errorf("%w: this node knows no leader of shard 0, the system shard; "+
 			"see miruvor status", err)
