@@ -86,7 +86,8 @@ type role struct {
 	pause pauseKind
 	// converting tells that a part of the history is still stored under the ID of a merged
 	// shard. movingLeases tells the same of the lease index, which is not read meanwhile.
-	converting, movingLeases bool
+	// snapshotAwaited tells that a follower needs a snapshot, which has to wait for the history.
+	converting, movingLeases, snapshotAwaited bool
 	// crowded tells that the worker has too many replicas to tick: see SetCrowded.
 	crowded bool
 	// installing counts the snapshots that are being installed. No reads run meanwhile.

@@ -171,6 +171,19 @@ func TestSplitWaitsForFlush(t *testing.T) {
 	}
 }
 
+// TestSnapshotHastensMerge: history is moved at full speed once a follower needs a snapshot.
+func TestSnapshotHastensMerge(t *testing.T) {
+	c := newCluster(t, 3, DefaultBounds(), ReadLease)
+	defer c.close()
+	r := c.node(1).replica
+	r.taker.setMoving(true)
+	before := r.isCopyAwaited()
+	r.snapshots.send(r.state.desc.Replicas[1], &raftpb.Message{}, &Output{})
+	if after := r.isCopyAwaited(); before || !after {
+		t.Errorf("the move is awaited: %v before, and %v afterwards", before, after)
+	}
+}
+
 // TestQuietSplit: right after a split, while clients wait for the new shard, the replica
 // does not count keys. It does so later.
 func TestQuietSplit(t *testing.T) {

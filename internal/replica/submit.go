@@ -76,10 +76,11 @@ func (r *Replica) HasHistoryToCopy() bool { return r.taker.hasWork() || r.splits
 // MovesHistory reports whether CopyHistory works for a merge.
 func (r *Replica) MovesHistory() bool { return r.taker.hasWork() }
 
-// isCopyAwaited reports whether a committed entry or a lease waits for CopyHistory.
+// isCopyAwaited reports whether a committed entry, a lease or a snapshot waits for CopyHistory.
 func (r *Replica) isCopyAwaited() bool {
-	return r.HasHistoryToCopy() &&
-		(len(r.applying.messages) > 0 || r.role.movingLeases && len(r.leaseIndex.keys) > 0)
+	return r.HasHistoryToCopy() && (len(r.applying.messages) > 0 ||
+		r.role.movingLeases && len(r.leaseIndex.keys) > 0 ||
+		r.role.converting && r.role.snapshotAwaited)
 }
 
 // Work does a part of a long task for which somebody waits: deleting a range, reading history

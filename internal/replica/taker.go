@@ -239,6 +239,7 @@ func (t *Taker) noteWhole(b engine.Batch, giver kv.ShardID) error {
 // setMoving says whether the other shard's lease index and history are to be moved.
 func (t *Taker) setMoving(on bool) {
 	t.role.converting, t.role.movingLeases, t.unmoved = on, on, unmoved{}
+	t.role.snapshotAwaited = false
 }
 
 // hasWork reports whether work has something to do.
