@@ -253,6 +253,7 @@ func (w *mergeWatch) waitsFor(view *overview.View) string {
 	if reason := view.SystemShardDown(); reason != "" {
 		return reason
 	}
-	return view.WithAbsent("all copies of both shards have to be well", 0, view.Around(w.key)...) +
+	const needs = "all copies of both shards have to be well, and have counted their keys"
+	return view.WithAbsent(needs, 0, view.Around(w.key)...) +
 		". To call it off: miruvor shard split " + quoted(string(w.key))
 }
