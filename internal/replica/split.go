@@ -30,7 +30,6 @@ import (
 // freezes: it serves no requests until it has applied the entry. Otherwise other replicas
 // could have applied it, and the child could have new writes that this leader does not know.
 type Splits struct {
-	noops
 	*group
 	queue     *queue
 	revisions *Revisions
