@@ -331,6 +331,7 @@ func (c *faults) freezeSomebody() {
 	c.probe.struck(FaultFreeze)
 	c.pause(n, d)
 	n.clock.stop(c.now, c.now+Time(d))
+	c.history.Freezes = append(c.history.Freezes, [2]Time{c.now, c.now + Time(d)})
 }
 
 // resume ends a pause early, and wakes the process's threads and hub at once.

@@ -141,6 +141,8 @@ type History struct {
 	// a new leader.
 	Leases map[kv.LeaseID]*Tenure
 	Reigns []Time
+	// Freezes are the times at which a node's clock stood still, each from and until.
+	Freezes [][2]Time
 	// Outages are the times at which a node stopped and left the system shard without a
 	// leader or a majority.
 	Outages []Time

@@ -212,7 +212,7 @@ func (l *leaseChecker) checkTimeLeft(id kv.LeaseID, op *Op) error {
 		switch {
 		case leaseOp.End == 0 || leaseOp.End > op.Begin:
 			perhaps = max(perhaps, op.Asked)
-		case leaseOp.Outcome() == Unknown:
+		case leaseOp.Outcome() != Done: // a renewal that has timed out may still arrive
 			perhaps = max(perhaps, min(op.Asked, leaseOp.Answered+Time(lateEffectMax)))
 		}
 	}

@@ -28,7 +28,13 @@ func (l *leaseChecker) checkUse(id kv.LeaseID, op *Op) error {
 			begun = max(begun, reign)
 		}
 	}
-	if over := begun + Time(float64(ttl)/(1-h.Drift)); op.Asked > over {
+	over := begun + Time(float64(ttl)/(1-h.Drift))
+	for _, f := range h.Freezes { // the leader's clock may have stood still
+		if f[0] <= over && f[1] > begun {
+			over += f[1] - max(f[0], begun)
+		}
+	}
+	if op.Asked > over {
 		return fmt.Errorf("its time was up at %v, at the latest", time.Duration(over))
 	}
 	return nil

@@ -160,10 +160,15 @@ func (c *cluster) lag(m *wire.Message) time.Duration {
 // unlocked reports whether no transaction holds a key anywhere.
 func (c *cluster) unlocked() bool { return c.locked() == "" }
 
-// locked names a replica that holds locks, "" if there is none.
+// locked names a replica that holds locks, "" if there is none. A removed replica does not count:
+// it gets no more entries, and keeps its locks until it is deleted.
 func (c *cluster) locked() string {
 	for _, s := range c.shards.Shards {
+		leader := c.leader(s.ID)
 		for _, r := range c.replicas(s.ID) {
+			if leader != nil && leader.Descriptor().IsRemoved(r.ID()) {
+				continue
+			}
 			if n := r.Load().Locks; n > 0 {
 				return fmt.Sprintf("replica %d of %v: %d", r.ID(), s.ID, n)
 			}
