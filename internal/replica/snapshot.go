@@ -45,7 +45,7 @@ func (s *Snapshots) send(to placement.Replica, m *raftpb.Message, out *Output) {
 	if s.role.converting || s.state.desc.HasGiven() {
 		// A part of the history is still under another shard's ID, or the data now
 		// belongs to another shard.
-		s.role.snapshotAwaited = s.role.converting
+		s.role.snapshotAwaited = true
 		s.raft.ReportSnapshot(uint64(to.ID), raft.SnapshotFailure)
 		return
 	}

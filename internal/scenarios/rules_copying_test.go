@@ -27,7 +27,7 @@ func TestSplitDoesNotWaitForLearner(t *testing.T) {
 		st.Until("the new copy", 5*time.Second, func() bool {
 			return learner.Replica(1) != nil && learner.Replica(1).Applied().Index > 0
 		})
-		st.claimBacklog(wire.Backlog{Copying: true}, learner)
+		st.claimBacklog(1, wire.Backlog{Copying: true}, learner)
 		st.split("m")
 		if rep, _ := l.Replica(1).Descriptor().On(learner.ID); !rep.Learner {
 			st.Failf("%v is no learner", learner.ID)

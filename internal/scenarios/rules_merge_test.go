@@ -4,13 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
-	"github.com/miruvor/miruvor/sim"
 )
 
 // merge plans to merge the shard that begins at a key into the one before it.
@@ -102,15 +99,9 @@ func TestMergeWaitsForCounts(t *testing.T) {
 		prove(t, setting{splitAt: []string{"m"}}, func(st *cluster) {
 			st.Wait(2 * time.Second)
 			slow := st.others(st.leader(shard))[0]
-			st.Drop = func(m *sim.Message) bool {
-				if raft := m.RaftOf(shard); raft != nil && m.From == slow.ID {
-					raft.Counting = raft.Msg.GetType() == raftpb.MsgHeartbeatResp
-				}
-				return false
-			}
 			st.node(1).put("a", "1") // so that neither shard is idle
 			st.node(1).put("z", "1")
-			st.Wait(time.Second)
+			st.claimBacklog(shard, wire.Backlog{Counting: true}, slow)
 			st.merge("m")
 			if st.Wait(3 * time.Second); st.node(1).Replica(1).Descriptor().HasTaken() ||
 				len(st.node(1).Map().Shards) == 1 {

@@ -26,12 +26,12 @@ func (st *cluster) assign(nodes ...*node) {
 	st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
 }
 
-// claimBacklog makes the replicas of shard 1 on some nodes tell their leader of a backlog, until
+// claimBacklog makes the replicas of a shard on some nodes tell their leader of a backlog, until
 // Drop is reset. It returns once the leader has heard of it.
-func (st *cluster) claimBacklog(backlog wire.Backlog, nodes ...*node) {
+func (st *cluster) claimBacklog(shard kv.ShardID, backlog wire.Backlog, nodes ...*node) {
 	heard := map[kv.NodeID]bool{}
 	st.Drop = func(m *sim.Message) bool {
-		raft := m.RaftOf(1)
+		raft := m.RaftOf(shard)
 		if raft != nil && raft.Msg.GetType() == raftpb.MsgHeartbeatResp &&
 			slices.Contains(nodes, st.node(m.From)) {
 			raft.Backlog, heard[m.From] = backlog, true
@@ -69,7 +69,7 @@ func TestLeavingLeaderSparesFollowerThatCounts(t *testing.T) {
 			l := st.leader(1)
 			counting, other := st.others(l)[i], st.others(l)[1-i]
 			st.Wait(2 * time.Second) // the nodes tell each other that they can change the map
-			st.claimBacklog(wire.Backlog{Counting: true}, counting)
+			st.claimBacklog(1, wire.Backlog{Counting: true}, counting)
 			st.assign(counting, other)
 			st.awaitNextLeader(l, other)
 			st.Until("its removal", 10*time.Second, func() bool { return l.Replica(1) == nil })
@@ -83,10 +83,10 @@ func TestLeavingLeaderWaitsForCounts(t *testing.T) {
 		l := st.leader(1)
 		slow, fast := st.others(l)[0], st.others(l)[1]
 		st.Wait(2 * time.Second) // the nodes tell each other that they can change the map
-		st.claimBacklog(wire.Backlog{Counting: true}, slow, fast)
+		st.claimBacklog(1, wire.Backlog{Counting: true}, slow, fast)
 		st.assign(slow, fast)
 		st.mustKeepLeading(l, 10*time.Second)
-		st.claimBacklog(wire.Backlog{Counting: true}, slow)
+		st.claimBacklog(1, wire.Backlog{Counting: true}, slow)
 		st.awaitNextLeader(l, fast)
 	})
 }
@@ -98,7 +98,7 @@ func TestHandoverToLastFollowerThatCounts(t *testing.T) {
 		counting, down := st.others(l)[0], st.others(l)[1]
 		down.Crash()
 		st.Wait(2 * time.Second)
-		st.claimBacklog(wire.Backlog{Counting: true}, counting)
+		st.claimBacklog(1, wire.Backlog{Counting: true}, counting)
 		l.Worker().Handover(l.Now())
 		st.awaitNextLeader(l, counting)
 	})
