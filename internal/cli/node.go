@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"text/tabwriter"
@@ -14,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvjson"
 	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/overview"
 )
 
 func newNode() *cobra.Command {
@@ -40,9 +43,22 @@ func newNodeList() *cobra.Command {
 				nodes, err := client.Nodes(ctx)
 				return kvjson.Nodes{Nodes: nodes}, err
 			}
-			return show(c, cmd, list, func(j kvjson.Nodes) []string { return nodeLines(j.Nodes) })
+			return show(c, cmd, list, func(j kvjson.Nodes) []string {
+				adviseOnNotStarted(cmd.ErrOrStderr(), j.Nodes)
+				return nodeLines(j.Nodes)
+			})
 		},
 	}, 0)
+}
+
+// adviseOnNotStarted says what to do with each node that was added and has not started.
+func adviseOnNotStarted(notes io.Writer, nodes []kv.NodeStatus) {
+	for i := range nodes {
+		if n := &nodes[i]; overview.IsNotStarted(n) && !n.Leaving {
+			fmt.Fprintf(notes, "miruvor: node %d was added and has not started yet: start it, or "+
+				"run miruvor node remove %[1]d\n", uint64(n.ID))
+		}
+	}
 }
 
 // nodeLines returns a table of nodes.
@@ -52,7 +68,7 @@ func nodeLines(nodes []kv.NodeStatus) []string {
 	fmt.Fprintln(table, "NODE\tID\tSTATE\tPEERS\tCLIENTS")
 	for i := range nodes {
 		n := &nodes[i]
-		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", orDash(n.Name),
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", cmp.Or(n.Name, "(unnamed)"),
 			uint64(n.ID), linkState(n), orDash(n.Peer), orDash(n.Client))
 	}
 	_ = table.Flush() // a strings.Builder takes everything
@@ -64,8 +80,8 @@ func linkState(n *kv.NodeStatus) string {
 	switch {
 	case n.Leaving:
 		return "leaving"
-	case isNotStarted(n):
-		return "not started"
+	case overview.IsNotStarted(n):
+		return overview.StateNotStarted
 	case n.Lost:
 		return "lost, and being replaced"
 	case n.LostIn > 0:
@@ -79,9 +95,6 @@ func linkState(n *kv.NodeStatus) string {
 	}
 	return "connected"
 }
-
-// isNotStarted reports whether a node was added, and has not joined yet.
-func isNotStarted(n *kv.NodeStatus) bool { return !n.Connected && n.Joining && n.Client == "" }
 
 func newNodeAdd() *cobra.Command {
 	c := &userCommand{}

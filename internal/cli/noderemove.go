@@ -13,6 +13,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/overview"
 )
 
 // nodeRemoval is the command that removes a node.
@@ -203,7 +204,7 @@ func warnOfFewNodes(notes io.Writer, nodes []kv.NodeStatus, without *kv.NodeStat
 	var left []string
 	for i := range nodes {
 		n := &nodes[i]
-		if n.ID != without.ID && !n.Leaving && !n.Drained && !isNotStarted(n) {
+		if n.ID != without.ID && !n.Leaving && !n.Drained && !overview.IsNotStarted(n) {
 			left = append(left, cmp.Or(n.Name, n.ID.String()))
 		}
 	}

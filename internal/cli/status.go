@@ -26,6 +26,7 @@ A node is one of:
   joining      it has no full copy of its shards yet: stop no other node until it is
                ready
   down         neither this command nor the other nodes can reach it
+  not started  it was added to the cluster, and has not joined yet
   unreachable  this command can't reach it, but other nodes can
 It is also drained if it is to have no shards: see miruvor node drain --help.
 

@@ -225,11 +225,13 @@ func (p *rebalancer) setLosses(losses map[kv.NodeID]time.Duration) {
 	}
 }
 
-// addLoss adds to a node's status whether it is lost.
+// addLoss adds to a node's status whether it is lost, or when its copies will be replaced. A
+// node without a name has never started, so it has none.
 func (p *rebalancer) addLoss(st *kv.NodeStatus) {
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	if left, ok := p.losses[st.ID]; ok && !st.Connected {
+	left, ok := p.losses[st.ID]
+	p.mu.Unlock()
+	if ok && !st.Connected && st.Name != "" && (left == 0 || p.shards.Map().HasReplica(st.ID)) {
 		st.Lost, st.LostIn = left == 0, int64((left+time.Second-1)/time.Second)
 	}
 }

@@ -188,3 +188,23 @@ func TestCopiesReturnWithoutIdlePauses(t *testing.T) {
 		}
 	})
 }
+
+// Only a node that has copies is told to lose them.
+func TestLossNeedsCopies(t *testing.T) {
+	t.Parallel()
+	m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := rebalancer{
+		resources: &resources{shards: placement.NewSource(&m)},
+		losses:    map[kv.NodeID]time.Duration{1: time.Minute, 2: time.Minute, 3: 0},
+	}
+	for st, want := range map[kv.NodeStatus]int64{
+		{ID: 1, Name: "has-copies"}: 60, {ID: 2, Name: "has-none"}: 0, {ID: 3}: 0,
+	} {
+		if p.addLoss(&st); st.LostIn != want || st.Lost {
+			t.Errorf("%+v", st)
+		}
+	}
+}

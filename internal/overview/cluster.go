@@ -66,7 +66,15 @@ const (
 	StateLeaving = "leaving"
 	// A node that is down does not answer, and no other node is connected to it.
 	StateDown = "down"
+	// A node that is not started was added to the cluster, and has not joined it yet.
+	StateNotStarted = "not started"
 )
+
+// IsNotStarted reports whether a node was added, and has not joined yet. One that was added
+// without a name gets it when it joins. Of others that shows only if they are to get copies.
+func IsNotStarted(n *kv.NodeStatus) bool {
+	return !n.Connected && n.Client == "" && (n.Name == "" || n.IsLearner())
+}
 
 // Node is a node.
 type Node struct {
@@ -100,7 +108,6 @@ type Membership struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// Drained says that other nodes take over its replicas, or have done so.
 	Drained bool `json:"drained,omitempty"`
-	joining bool
 }
 
 // Loss describes a node that no other node reaches: in LostIn seconds its copies are
@@ -214,14 +221,12 @@ func mergeNodes(answers []Answer) []Node {
 		for _, n := range v.Status.Nodes {
 			known := nodes[n.ID]
 			nodes[n.ID] = Node{
-				// A node that has never started may have no name yet.
-				ID: n.ID, Name: cmp.Or(n.Name, known.Name, n.ID.String()),
+				ID: n.ID, Name: cmp.Or(n.Name, known.Name),
 				Peer: cmp.Or(n.Peer, known.Peer), Client: cmp.Or(n.Client, known.Client),
 				State: StateUnreachable, Condition: StateDown,
 				Reason: cmp.Or(known.Reason, n.Problem),
 				Membership: Membership{
 					Leaving: known.Leaving || n.Leaving, Drained: known.Drained || n.Drained,
-					joining: known.joining || n.Joining,
 				},
 				Loss: Loss{max(known.LostIn, n.LostIn), known.Lost || n.Lost},
 			}
@@ -243,17 +248,29 @@ func mergeNodes(answers []Answer) []Node {
 }
 
 // missed returns n, which did not answer, with the reason, and whether other nodes are
-// still connected to it.
+// still connected to it, or it has never started.
 func (n Node) missed(answers []Answer) Node {
+	told := kv.NodeStatus{Name: n.Name, Client: n.Client} // by all nodes together
 	for _, v := range answers {
 		if v.Err != nil && (v.Node == n.ID || v.Node == 0 && n.Client == v.Endpoint) {
 			n.Reason = v.reason()
 		}
 		for _, other := range v.Status.Nodes {
-			if other.ID == n.ID && other.Connected {
-				n.Condition = StateUnreachable
+			if other.ID == n.ID {
+				told.Connected = told.Connected || other.Connected
+				told.Joining = told.Joining || other.Joining
+				told.HasOthers = told.HasOthers || other.HasOthers
 			}
 		}
+	}
+	switch {
+	case told.Connected:
+		n.Condition = StateUnreachable
+	case IsNotStarted(&told) && !n.Leaving:
+		n.Condition = StateNotStarted
+	}
+	if n.Name == "" {
+		n.Name = fmt.Sprintf("node %d", uint64(n.ID)) // n4 may be the name of another one
 	}
 	return n
 }

@@ -13,7 +13,7 @@ import (
 func (t *View) members() (usable int, drained []string) {
 	for _, n := range t.Nodes {
 		switch {
-		case n.Leaving:
+		case n.Leaving, n.Condition == StateNotStarted:
 		case n.Drained:
 			drained = append(drained, n.Name)
 		default:
@@ -75,7 +75,7 @@ func (t *View) warnOfTwoNodes() {
 		voters, _ := s.voters()
 		return voters == 2
 	})
-	if t.Serves && len(t.Nodes) == 2 && usable == 2 && needsBoth {
+	if t.Serves && t.startedNodes() == 2 && usable == 2 && needsBoth {
 		t.Warnings = append(t.Warnings, "the cluster has two nodes, and neither may fail: a "+
 			"majority of two is both. Add a third node.")
 	}

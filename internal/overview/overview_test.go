@@ -77,7 +77,9 @@ func TestMerge(t *testing.T) {
 		}, "n2 had no space left, so the cluster refuses puts: make room", "", false},
 		"a node leaves": {func(a []overview.Answer) {
 			a[0].Status.Nodes[2].Leaving = true
-			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{ID: 4, Connected: true})
+			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{
+				ID: 4, Name: "n4", Connected: true,
+			})
 			a[0].Status.Shards[1].Replicas = append(a[0].Status.Shards[1].Replicas,
 				kv.ReplicaStatus{ID: 4, Node: 4, Learner: true})
 		}, "n3 is leaving the cluster, so do not stop it yet: it still has shards 0, 1; " +
@@ -88,8 +90,18 @@ func TestMerge(t *testing.T) {
 			a[0].Status.Nodes[2].Leaving = true
 		}, "n3 is down, and is leaving the cluster: it still has shards 0, 1", "", true},
 		"a node was added": {func(a []overview.Answer) {
-			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{ID: 4, Joining: true})
-		}, "n4 was added and has not joined yet", "Start it", true},
+			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{
+				ID: 4, Name: "n4", Joining: true,
+			})
+		}, "n4 was added and has not started yet", "Start it", true},
+		"a node was added without a name, and gets no copies": {func(a []overview.Answer) {
+			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{ID: 4, LostIn: 1800})
+		}, "node 4 was added and has not started yet", "miruvor node remove 4", true},
+		"a node that is down is to get another copy": {func(a []overview.Answer) {
+			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{
+				ID: 4, Name: "n4", Joining: true, HasOthers: true,
+			})
+		}, "n4 is down", "Start it", true},
 	} {
 		answers := threeNodes()
 		test.do(answers)
@@ -217,6 +229,23 @@ func TestDrainedNodeIsDown(t *testing.T) {
 	}
 	if got := overview.Merge(a).Troubles[0]; !strings.Contains(got, "has no copies any more") {
 		t.Error(got)
+	}
+}
+
+// Two nodes with a third that was only added are a cluster of two, which lacks no copies.
+func TestNodeThatIsNotStartedDoesNotCount(t *testing.T) {
+	a := threeNodes()[:2]
+	for i := range a {
+		a[i].Status.Replicas, a[i].Status.Nodes[2] = 3, kv.NodeStatus{ID: 3, Joining: true}
+	}
+	for i := range a[0].Status.Shards {
+		s := &a[0].Status.Shards[i]
+		s.Replicas = s.Replicas[:2]
+	}
+	view := overview.Merge(a)
+	if view.Nodes[2].Condition != overview.StateNotStarted || len(view.Troubles) != 1 ||
+		len(view.Warnings) != 1 {
+		t.Errorf("%+v, %q, %q", view.Nodes[2], view.Troubles, view.Warnings)
 	}
 }
 

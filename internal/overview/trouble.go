@@ -149,6 +149,9 @@ func (t *View) nodesThatAre(condition string) int {
 	return count
 }
 
+// startedNodes returns the number of nodes, without those that were only added.
+func (t *View) startedNodes() int { return len(t.Nodes) - t.nodesThatAre(StateNotStarted) }
+
 // hasMajority reports whether enough voters answer the leader, as far as it is known.
 func (s *Shard) hasMajority() bool {
 	voters, well := s.voters()
@@ -214,6 +217,10 @@ func (t *View) diagnoseNodes() {
 				"upgrade it.")
 		case StateDown:
 			t.diagnoseDown(&n, reason)
+		case StateNotStarted:
+			t.tell("%s was added and has not started yet, at %s%s", n.Name, n.Peer, reason)
+			t.advise(fmt.Sprintf("Start it with a new data directory and --join, or remove it "+
+				"again: miruvor node remove %d", uint64(n.ID)))
 		case StateJoining:
 			t.tell("%s is joining, so stop no other node: it waits for %s", n.Name, n.Reason)
 		default:
@@ -230,9 +237,6 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 		if !t.Serves && t.CopiesOn(n.ID) != "" {
 			t.advise("Start it with its data directory: its shards may need its vote.")
 		}
-	case n.joining && n.Client == "":
-		t.tell("%s was added and has not joined yet%s", n.Name, reason)
-		t.advise("Start it, or remove it again with miruvor node remove.")
 	case (n.Lost || n.Drained && t.HasPlaces()) && t.CopiesOn(n.ID) == "":
 		t.tell("%s is down, and has no copies any more: other nodes have them", n.Name)
 		t.advise("Remove it with miruvor node remove, or start it again.")
@@ -244,7 +248,7 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 		t.tell("%s is down%s; other nodes take over its copies in %v", n.Name, reason,
 			roughly(n.LostIn))
 		t.advise("Start it. If it is gone for good, remove it with miruvor node remove.")
-	case len(t.Nodes) == 2 && !t.Serves: // the other node alone can't give it a new copy
+	case t.startedNodes() == 2 && !t.Serves: // the other node alone can't give it a new copy
 		t.tell("%s is down%s", n.Name, reason)
 		t.advise("Start it with its data directory. If that is lost, go on with the other " +
 			"node: see miruvor recover --help.")
