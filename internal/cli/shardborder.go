@@ -22,9 +22,9 @@ import (
 // for a split does no harm; for a merge, see mergeWatch.
 type borderChange struct {
 	userCommand
-	change func(*httpclient.Client, context.Context, []byte) (kv.ShardID, error)
-	// describe says what the change has done, given the shard that has the key afterwards.
-	describe func(*borderChange, kv.ShardID) (text string, unchanged bool)
+	change func(*httpclient.Client, context.Context, []byte) (kvjson.ChangedBorder, error)
+	// describe says what the change has done.
+	describe func(*borderChange, kvjson.ChangedBorder) string
 	// merges is set for the command that removes a border.
 	merges bool
 	wait   bool
@@ -33,15 +33,8 @@ type borderChange struct {
 	before overview.View
 }
 
-// borderResult is the output of a borderChange.
-type borderResult struct {
-	kvjson.ShardStart
-	// Unchanged says that the border was there, or was not, before the command.
-	Unchanged bool `json:"unchanged,omitempty"`
-}
-
 func newShardSplit() *cobra.Command {
-	b := &borderChange{change: (*httpclient.Client).SplitShard, describe: describeSplit}
+	b := &borderChange{change: (*httpclient.Client).Split, describe: describeSplit}
 	return b.command(&cobra.Command{
 		Use:   "split KEY",
 		Short: "Have a shard begin at a key",
@@ -56,7 +49,7 @@ If the shard that begins at KEY waits to be merged, that merge is called off.`,
 
 func newShardMerge() *cobra.Command {
 	b := &borderChange{
-		change: (*httpclient.Client).MergeShard, describe: describeMerge, merges: true,
+		change: (*httpclient.Client).Merge, describe: describeMerge, merges: true,
 	}
 	return b.command(&cobra.Command{
 		Use:   "merge KEY",
@@ -88,20 +81,16 @@ func (b *borderChange) run(cmd *cobra.Command, args []string) error {
 	if err != nil && !b.wait {
 		return err
 	}
-	var text string
-	change := func(ctx context.Context, client *httpclient.Client) (r borderResult, err error) {
-		var id kv.ShardID
+	change := func(ctx context.Context, client *httpclient.Client) (kvjson.ChangedBorder, error) {
 		if b.wait {
-			id, err = b.awaitChange(cmd)
-		} else {
-			id, err = b.change(client, ctx, b.key)
-			err = b.advise(err)
+			return b.awaitChange(cmd)
 		}
-		r.ShardStart = kvjson.NewShardStart(id, b.key)
-		text, r.Unchanged = b.describe(b, id)
-		return r, err
+		r, err := b.change(client, ctx, b.key)
+		return r, b.advise(err)
 	}
-	return show(&b.userCommand, cmd, change, func(borderResult) []string { return []string{text} })
+	return show(&b.userCommand, cmd, change, func(r kvjson.ChangedBorder) []string {
+		return []string{b.describe(b, r)}
+	})
 }
 
 // advise adds what to do to the error of a change that has not ended in time.
@@ -111,7 +100,7 @@ func (b *borderChange) advise(err error) error {
 	switch {
 	case errors.Is(err, kv.ErrUncertain) && absent != "":
 		return fmt.Errorf("%w; %s. %s", err, absent, advice)
-	case errors.Is(err, kv.ErrUncertain), errors.Is(err, kv.ErrTimeout):
+	case mayGoOn(err):
 		return fmt.Errorf("%w. %s", err, advice)
 	}
 	return err
@@ -122,24 +111,29 @@ func beginsAt(s *overview.Shard, key []byte) bool {
 	return s != nil && bytes.Equal(s.Keys().Start, key)
 }
 
-func describeSplit(b *borderChange, id kv.ShardID) (text string, unchanged bool) {
-	text = fmt.Sprintf("shard %d begins at %s", uint32(id), quoted(string(b.key)))
+func describeSplit(b *borderChange, r kvjson.ChangedBorder) string {
+	text := fmt.Sprintf("shard %d begins at %s", uint32(r.ID), quoted(string(b.key)))
 	switch s := b.before.Locate(b.key); {
+	case r.Unchanged:
+		return text + " already, so nothing was split"
 	case !beginsAt(s, b.key):
-		return text, false
-	case s.ID != id:
+	case s.ID != r.ID:
 		return text + fmt.Sprintf(": shard %d was merged first, so its keys were split off anew",
-			uint32(s.ID)), false
+			uint32(s.ID))
 	case s.MergesInto != 0:
-		return text + ": its merge is called off", false
+		return text + ": its merge is called off"
 	}
-	return text + " already, so nothing was split", true
+	return text
 }
 
-func describeMerge(b *borderChange, id kv.ShardID) (text string, unchanged bool) {
-	key, s := quoted(string(b.key)), b.before.Locate(b.key)
-	if s == nil || s.ID != id || beginsAt(s, b.key) {
-		return fmt.Sprintf("shard %d now has the keys on both sides of %s", uint32(id), key), false
+func describeMerge(b *borderChange, r kvjson.ChangedBorder) string {
+	id, key, s := uint32(r.ID), quoted(string(b.key)), b.before.Locate(b.key)
+	switch {
+	case !r.Unchanged:
+		return fmt.Sprintf("shard %d now has the keys on both sides of %s", id, key)
+	case s == nil || s.ID != r.ID || beginsAt(s, b.key):
+		return fmt.Sprintf("shard %d has the keys on both sides of %s already, so nothing was "+
+			"merged", id, key)
 	}
 	var borders []string
 	for _, border := range [][]byte{s.Keys().Start, s.Keys().End} {
@@ -152,12 +146,13 @@ func describeMerge(b *borderChange, id kv.ShardID) (text string, unchanged bool)
 		"has it, and the nearest borders are ",
 	}[len(borders)]
 	return fmt.Sprintf("no shard begins at %s, so nothing was merged: shard %d %s%s", key,
-		uint32(id), where, strings.Join(borders, " and ")), true
+		id, where, strings.Join(borders, " and "))
 }
 
 // awaitChange asks for the change until it is made, or refused for good.
-func (b *borderChange) awaitChange(cmd *cobra.Command) (id kv.ShardID, err error) {
+func (b *borderChange) awaitChange(cmd *cobra.Command) (r kvjson.ChangedBorder, err error) {
 	var refusal error
+	unanswered := false // an earlier request may have planned the change
 	var watch mergeWatch
 	// A request for a merge that has to wait is not answered before its timeout.
 	if absent := b.before.Absent(0, b.takers()...); b.merges && absent != "" {
@@ -171,12 +166,13 @@ func (b *borderChange) awaitChange(cmd *cobra.Command) (id kv.ShardID, err error
 					return false, "", err
 				}
 				var reason string
-				id, reason, refusal = watch.look(&view, time.Now())
+				r.ID, reason, refusal = watch.look(&view, time.Now())
 				return reason == "", reason, nil
 			}
-			id, refusal = b.change(client, ctx, b.key)
+			r, refusal = b.change(client, ctx, b.key)
+			unanswered = unanswered || mayGoOn(refusal)
 			switch uncertain := errors.Is(refusal, kv.ErrUncertain); {
-			case b.merges && (uncertain || errors.Is(refusal, kv.ErrTimeout)):
+			case b.merges && mayGoOn(refusal):
 				watch = mergeWatch{key: b.key, asked: true}
 				return false, "", nil
 			case uncertain, errors.Is(refusal, httpclient.ErrUnreachable):
@@ -187,7 +183,16 @@ func (b *borderChange) awaitChange(cmd *cobra.Command) (id kv.ShardID, err error
 			}
 			return true, "", nil
 		})
-	return id, cmp.Or(err, refusal)
+	r.ShardStart = kvjson.NewShardStart(r.ID, b.key)
+	if unanswered && beginsAt(b.before.Locate(b.key), b.key) == b.merges {
+		r.Unchanged = false
+	}
+	return r, cmp.Or(err, refusal)
+}
+
+// mayGoOn reports whether a change of shards may be planned although its request has failed.
+func mayGoOn(err error) bool {
+	return errors.Is(err, kv.ErrUncertain) || errors.Is(err, kv.ErrTimeout)
 }
 
 // takers returns the shard that ended at the key before the change, if there was one. A merge

@@ -15,10 +15,11 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/kvjson"
 	"github.com/miruvor/miruvor/internal/overview"
+	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // scriptedSplits answers requests for a split with one error after the other, and then with the
-// last one.
+// last one. It says each time that the split was planned before.
 type scriptedSplits struct {
 	*kvfake.Store
 	asked   atomic.Int64
@@ -26,7 +27,8 @@ type scriptedSplits struct {
 }
 
 // SplitShard implements kv.NodeAdmin.
-func (s *scriptedSplits) SplitShard(context.Context, []byte) (kv.ShardID, error) {
+func (s *scriptedSplits) SplitShard(ctx context.Context, _ []byte) (kv.ShardID, error) {
+	placement.SetOutcome(ctx, placement.Outcome{Unchanged: true})
 	return 7, s.answers[min(int(s.asked.Add(1)), len(s.answers))-1]
 }
 
@@ -41,7 +43,9 @@ func TestSplitWaits(t *testing.T) {
 		code    int
 		text    string
 	}{
-		"only if asked to": {"false", []error{slow, nil}, 1, "again with --wait"},
+		"for another command":   {"true", []error{busy, nil}, 0, "at m already, so nothing"},
+		"for its first request": {"true", []error{slow, nil}, 0, "shard 7 begins at m\n"},
+		"only if asked to":      {"false", []error{slow, nil}, 1, "again with --wait"},
 		"longer than the timeout": {
 			"true", []error{busy, slow, slow, slow, slow, slow, slow, nil}, 0, "shard 7 begins at",
 		},
@@ -176,9 +180,10 @@ func TestMergeIsNotPlannedAgain(t *testing.T) {
 }
 
 func TestSplitAfterLateCallOff(t *testing.T) {
-	text, unchanged := describeSplit(&borderChange{key: []byte("m"), before: viewOfBorder(2, 1)}, 3)
-	if unchanged || !strings.Contains(text, "shard 2 was merged first") {
-		t.Errorf("%q, unchanged: %v", text, unchanged)
+	text := describeSplit(&borderChange{key: []byte("m"), before: viewOfBorder(2, 1)},
+		kvjson.ChangedBorder{ShardStart: kvjson.ShardStart{ID: 3}})
+	if !strings.Contains(text, "shard 2 was merged first") {
+		t.Error(text)
 	}
 }
 

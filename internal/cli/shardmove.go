@@ -60,7 +60,8 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	move := func(ctx context.Context, client *httpclient.Client) (moveResult, error) {
-		moved := moveResult{ShardMove: kvjson.ShardMove{ID: kv.ShardID(shard)}}
+		var moved moveResult
+		moved.ID = kv.ShardID(shard)
 		from, err := client.Node(ctx, m.from)
 		if err != nil {
 			return moved, err
@@ -71,14 +72,13 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 		}
 		moved.From, moved.To = orDash(from.Name), orDash(to.Name)
 		watch := moveWatch{moved: moved.ShardMove, from: from.ID, to: to.ID}
-		// While the copy moves the other way, the leader also tells where it should be.
-		moved.Unchanged = watch.waitsFor(&before) == "" && watch.shard(&before).Nodes == nil
+		moved.wasComplete = watch.waitsFor(&before) == ""
 		order := kv.ShardMove{Shard: moved.ID, From: from.ID, To: to.ID}
-		moved.Warning, err = client.MoveShard(ctx, order)
+		answer, err := client.Move(ctx, order)
 		if m.wait && errors.Is(err, kv.ErrConflict) {
-			moved.Unchanged = false // else nothing would have been in its way
-			moved.Warning, err = m.awaitTurn(cmd, order)
+			answer, err = m.awaitTurn(cmd, order)
 		}
+		moved.Warning, moved.Unchanged = answer.Warning, answer.Unchanged
 		if err == nil && m.wait {
 			err = m.await(cmd, watch)
 		}
@@ -89,15 +89,19 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 
 // moveResult is the output of a shardMove.
 type moveResult struct {
-	kvjson.ShardMove
-	// Unchanged says that the copy was there before the command.
-	Unchanged bool `json:"unchanged,omitempty"`
+	kvjson.MovedShard
+	// wasComplete says that the copy was there before the command.
+	wasComplete bool
 }
 
 func (m *shardMove) lines(moved moveResult) []string {
-	if moved.Unchanged {
+	if moved.Unchanged && (moved.wasComplete || m.wait) {
 		return []string{fmt.Sprintf("%s has a copy of shard %d already and %s has none, so "+
 			"nothing was moved", moved.To, uint32(moved.ID), moved.From)}
+	}
+	if moved.Unchanged {
+		return []string{fmt.Sprintf("%s is to have a copy of shard %d already and %s none, so "+
+			"nothing was changed", moved.To, uint32(moved.ID), moved.From)}
 	}
 	lines := []string{
 		fmt.Sprintf("%s gets a copy of shard %d, and then %s loses its own. miruvor shard list",
@@ -115,20 +119,25 @@ func (m *shardMove) lines(moved moveResult) []string {
 }
 
 // awaitTurn asks for a move until no other move or split is in its way.
-func (m *shardMove) awaitTurn(cmd *cobra.Command, move kv.ShardMove) (warning string, err error) {
+func (m *shardMove) awaitTurn(
+	cmd *cobra.Command, move kv.ShardMove,
+) (answer kvjson.MovedShard, err error) {
 	var refusal error
+	unanswered := false // an earlier request may have planned the move
 	err = m.userCommand.await(cmd, m.endpoints,
 		fmt.Sprintf("shard %d waits to move", uint32(move.Shard)),
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
-			switch warning, refusal = client.MoveShard(ctx, move); {
+			switch answer, refusal = client.Move(ctx, move); {
 			case errors.Is(refusal, kv.ErrConflict), errors.Is(refusal, kv.ErrNoLeader):
 				return false, strings.TrimSuffix(refusal.Error(), "; try again later"), nil
-			case errors.Is(refusal, kv.ErrTimeout), errors.Is(refusal, kv.ErrUncertain):
+			case mayGoOn(refusal):
+				unanswered = true
 				return false, "", refusal // asking again does no harm
 			}
 			return true, "", nil
 		})
-	return warning, cmp.Or(err, refusal)
+	answer.Unchanged = answer.Unchanged && !unanswered
+	return answer, cmp.Or(err, refusal)
 }
 
 // await waits until the copy has moved, or the move is called off.

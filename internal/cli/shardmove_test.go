@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/kvjson"
 	"github.com/miruvor/miruvor/internal/overview"
+	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // viewWith returns a cluster of n1 and n2 with the system shard and one other, which are on
@@ -62,6 +64,9 @@ func TestMoveIsCalledOff(t *testing.T) {
 	}
 }
 
+// errPlanned makes scriptedMoves succeed with a move that was planned before.
+var errPlanned = errors.New("planned")
+
 // scriptedMoves answers requests for a move by their number, from 1.
 type scriptedMoves struct {
 	*kvfake.Store
@@ -70,8 +75,13 @@ type scriptedMoves struct {
 }
 
 // MoveShard implements kv.NodeAdmin.
-func (s *scriptedMoves) MoveShard(context.Context, kv.ShardMove) (string, error) {
-	return "", s.answer(s.asked.Add(1))
+func (s *scriptedMoves) MoveShard(ctx context.Context, _ kv.ShardMove) (string, error) {
+	err := s.answer(s.asked.Add(1))
+	if errors.Is(err, errPlanned) {
+		placement.SetOutcome(ctx, placement.Outcome{Unchanged: true})
+		return "", nil
+	}
+	return "", err
 }
 
 // moveAndWait moves shard 2 from n1 to n2, with a timeout of a second, in a cluster that
@@ -115,7 +125,9 @@ func TestMoveWaits(t *testing.T) {
 		"longer than the timeout for its turn": {
 			moved, inTurn(busy, busy, busy, busy, busy, busy, busy, nil), 0, "has moved",
 		},
-		"after a timeout": {moved, inTurn(busy, kv.ErrTimeout, nil), 0, "has moved"},
+		"after a timeout":     {moved, inTurn(busy, kv.ErrTimeout, nil), 0, "has moved"},
+		"for another command": {moved, inTurn(busy, errPlanned), 0, "nothing was moved"},
+		"for its own request": {moved, inTurn(busy, kv.ErrUncertain, errPlanned), 0, "has moved"},
 		"after an unknown outcome": {
 			moved, inTurn(busy, kv.ErrUncertain, nil), 0, "has moved",
 		},

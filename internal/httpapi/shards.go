@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvjson"
+	"github.com/miruvor/miruvor/internal/placement"
 )
 
 const shardRoute = "/v1/shards/"
@@ -39,12 +40,15 @@ func (a *clusterAPI) changeShard(
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 	defer cancel()
+	ctx, outcome := placement.WithOutcome(ctx)
 	id, err := change(ctx, start)
 	if err != nil {
 		return err
 	}
 	setRevision(w.Header(), a.lastSeen(r))
-	return answerLine(w, r, http.StatusOK, kvjson.NewShardStart(id, start))
+	return answerLine(w, r, http.StatusOK, kvjson.ChangedBorder{
+		ShardStart: kvjson.NewShardStart(id, start), Unchanged: outcome.Unchanged,
+	})
 }
 
 // moveShard is PATCH /v1/shards/{shard}: a replica moves to another node, after the
@@ -72,11 +76,14 @@ func (a *clusterAPI) moveShard(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 	defer cancel()
+	ctx, outcome := placement.WithOutcome(ctx)
 	j.ID = kv.ShardID(id)
 	j.Warning, err = a.nodes.MoveShard(ctx, kv.ShardMove{Shard: j.ID, From: from.ID, To: to.ID})
 	if err != nil {
 		return err
 	}
 	setRevision(w.Header(), a.lastSeen(r))
-	return answerLine(w, r, http.StatusAccepted, j)
+	return answerLine(w, r, http.StatusAccepted, kvjson.MovedShard{
+		ShardMove: j, Unchanged: outcome.Unchanged,
+	})
 }

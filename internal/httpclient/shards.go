@@ -24,27 +24,42 @@ func (c *Client) Shards(ctx context.Context) ([]overview.Shard, error) {
 	return j.Shards, err
 }
 
-// SplitShard implements kv.NodeAdmin.
-func (c *Client) SplitShard(ctx context.Context, at []byte) (kv.ShardID, error) {
-	var j kvjson.ShardStart
-	err := c.exchange(ctx, http.MethodPost, shardsPath, kvjson.NewShardStart(0, at), &j)
-	return j.ID, err
+// Split is SplitShard with the whole answer.
+func (c *Client) Split(ctx context.Context, at []byte) (j kvjson.ChangedBorder, err error) {
+	err = c.exchange(ctx, http.MethodPost, shardsPath, kvjson.NewShardStart(0, at), &j)
+	return j, err
 }
 
-// MergeShard implements kv.NodeAdmin.
-func (c *Client) MergeShard(ctx context.Context, at []byte) (kv.ShardID, error) {
-	var j kvjson.ShardStart
-	err := c.exchange(ctx, http.MethodPost, shardsPath+"/merge", kvjson.NewShardStart(0, at), &j)
-	return j.ID, err
+// Merge is MergeShard with the whole answer.
+func (c *Client) Merge(ctx context.Context, at []byte) (j kvjson.ChangedBorder, err error) {
+	err = c.exchange(ctx, http.MethodPost, shardsPath+"/merge", kvjson.NewShardStart(0, at), &j)
+	return j, err
 }
 
-// MoveShard implements kv.NodeAdmin.
-func (c *Client) MoveShard(ctx context.Context, move kv.ShardMove) (warning string, err error) {
-	var j kvjson.ShardMove
+// Move is MoveShard with the whole answer.
+func (c *Client) Move(ctx context.Context, move kv.ShardMove) (j kvjson.MovedShard, err error) {
 	path := shardsPath + "/" + strconv.FormatUint(uint64(move.Shard), 10)
 	err = c.exchange(ctx, http.MethodPatch, path, kvjson.ShardMove{
 		From: strconv.FormatUint(uint64(move.From), 10),
 		To:   strconv.FormatUint(uint64(move.To), 10),
 	}, &j)
+	return j, err
+}
+
+// SplitShard implements kv.NodeAdmin.
+func (c *Client) SplitShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+	j, err := c.Split(ctx, at)
+	return j.ID, err
+}
+
+// MergeShard implements kv.NodeAdmin.
+func (c *Client) MergeShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+	j, err := c.Merge(ctx, at)
+	return j.ID, err
+}
+
+// MoveShard implements kv.NodeAdmin.
+func (c *Client) MoveShard(ctx context.Context, move kv.ShardMove) (warning string, err error) {
+	j, err := c.Move(ctx, move)
 	return j.Warning, err
 }

@@ -33,3 +33,17 @@ type ShardMove struct {
 	To      string     `json:"to"`
 	Warning string     `json:"warning,omitempty"`
 }
+
+// ChangedBorder is the answer to a split or a merge, with the shard that has the key afterwards.
+type ChangedBorder struct {
+	ShardStart
+	// Unchanged says that the change was made or planned before this request.
+	Unchanged bool `json:"unchanged,omitempty"`
+}
+
+// MovedShard is the answer to a ShardMove.
+type MovedShard struct {
+	ShardMove
+	// Unchanged says that the move was made or planned before this request.
+	Unchanged bool `json:"unchanged,omitempty"`
+}

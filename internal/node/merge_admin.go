@@ -18,7 +18,7 @@ func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardID, e
 	if len(at) == 0 {
 		return 0, kv.Invalid("the first shard can't be merged into another one")
 	}
-	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	err := a.changeShards(ctx, func(m *placement.Map) (placement.Map, error) {
 		return requestMerge(m, at)
 	})
 	if err != nil {

@@ -18,7 +18,7 @@ func (a *clusterAdmin) MoveShard(
 	if err != nil {
 		return "", err
 	}
-	err = a.changeMap(ctx, func(m *placement.Map) (next placement.Map, err error) {
+	err = a.changeShards(ctx, func(m *placement.Map) (next placement.Map, err error) {
 		next, warning, err = m.MoveCopy(placement.Move{
 			Shard: move.Shard, From: move.From, To: move.To,
 		}, reports)
@@ -66,7 +66,7 @@ func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardID, e
 		return 0, err
 	}
 	var merging kv.ShardID // the shard whose merge is called off, 0 for none
-	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	err := a.changeShards(ctx, func(m *placement.Map) (placement.Map, error) {
 		merging = 0
 		if s := m.Locate(at); s.Merge != nil && bytes.Equal(s.Range.Start, at) {
 			merging = s.ID

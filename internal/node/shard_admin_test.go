@@ -1,0 +1,72 @@
+package node
+
+import (
+	"context"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+)
+
+// raced is a node of a cluster of two whose system shard takes every map. If lose is set, another
+// request has made the same change just before. Shards split and merge at once.
+type raced struct {
+	adminNode
+	shards *placement.Source
+	lose   bool
+}
+
+func (raced) RefreshMap(context.Context) error { return nil }
+
+func (raced) Range(context.Context, kv.RangeRequest) (kv.RangeResponse, error) {
+	return kv.RangeResponse{}, nil
+}
+
+func (raced) Statuses(context.Context) ([]kv.StatusAnswer, error) {
+	led := kv.ShardStatus{ID: 1, Replicas: []kv.ReplicaStatus{{Node: 1}}}
+	return []kv.StatusAnswer{
+		{Node: 1, Status: kv.Status{Shards: []kv.ShardStatus{led}}}, {Node: 2},
+	}, nil
+}
+
+func (r raced) replaceMap(_ context.Context, m *placement.Map) (*placement.Map, error) {
+	switch {
+	case m.PlansSplit():
+		m = new(m.FinishSplit(1, 0))
+	case m.PlansMerge():
+		m.Shards = m.Shards[:1]
+		m.Shards[0].Range.End = nil
+	}
+	if r.shards.Offer(m); r.lose {
+		return nil, kv.ErrConflict
+	}
+	return m, nil
+}
+
+// Of two requests that begin with the same map, only the one whose map is taken has changed it.
+func TestOutcomeIsThatOfTheChange(t *testing.T) {
+	t.Parallel()
+	for _, lose := range []bool{false, true} {
+		m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.Nodes = []placement.Node{{ID: 1, Name: "a", Peer: "a:1"}, {ID: 2, Name: "b", Peer: "b:1"}}
+		shards := placement.NewSource(&m)
+		a := clusterAdmin{&resources{shards: shards}, raced{shards: shards, lose: lose}}
+		a.cfg.Limits = kv.DefaultLimits
+		ctx, outcome := placement.WithOutcome(t.Context())
+		check := func(what string, err error) {
+			if err != nil || outcome.Unchanged != lose {
+				t.Errorf("a %s that is second: %v; %+v, %v", what, lose, outcome, err)
+			}
+			outcome.Unchanged = !lose
+		}
+		_, err = a.SplitShard(ctx, []byte("m"))
+		check("split", err)
+		_, err = a.MergeShard(ctx, []byte("m"))
+		check("merge", err)
+		_, err = a.MoveShard(ctx, kv.ShardMove{Shard: 1, From: 1, To: 2})
+		check("move", err)
+	}
+}
