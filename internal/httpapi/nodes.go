@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvjson"
@@ -20,13 +21,34 @@ const nodeRoute = "/v1/nodes/"
 // nodeRoutes returns the routes for the nodes of the cluster, and its shards.
 func (a *clusterAPI) nodeRoutes() []route {
 	return []route{
-		{"/v1/shards", []method{{"GET", a.listShards}, {"POST", a.splitShard}}},
-		{shardRoute + "{shard}", []method{{"PATCH", a.moveShard}}},
-		{"/v1/shards/merge", []method{{"POST", a.mergeShard}}},
-		{"/v1/nodes", []method{{"GET", a.listNodes}, {"POST", a.addNode}}},
+		{"/v1/shards", []method{{"GET", a.listShards}, {"POST", inTime(a.splitShard)}}},
+		{shardRoute + "{shard}", []method{{"PATCH", inTime(a.moveShard)}}},
+		{"/v1/shards/merge", []method{{"POST", inTime(a.mergeShard)}}},
+		{"/v1/nodes", []method{{"GET", a.listNodes}, {"POST", inTime(a.addNode)}}},
 		{nodeRoute + "{node}", []method{
-			{"GET", a.getNode}, {"PATCH", a.changeNode}, {"DELETE", a.removeNode},
+			{"GET", inTime(a.getNode)},
+			{"PATCH", inTime(a.changeNode)},
+			{"DELETE", inTime(a.removeNode)},
 		}},
+	}
+}
+
+// inTime ends a request at the client's timeout, if it has told one. The client then learns
+// what the request has waited for.
+func inTime(handle handler) handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		text := r.Header.Get(kvjson.Timeout)
+		if text == "" {
+			return handle(w, r)
+		}
+		timeout, err := time.ParseDuration(text)
+		if err != nil || timeout <= 0 {
+			return kv.Invalid("%s is %q, it must be a positive time such as 900ms or 2s",
+				kvjson.Timeout, text)
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), timeout)
+		defer cancel()
+		return handle(w, r.WithContext(ctx))
 	}
 }
 

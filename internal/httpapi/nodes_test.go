@@ -2,12 +2,19 @@ package httpapi_test
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/httpapi"
+	"github.com/miruvor/miruvor/internal/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvjson"
 )
 
 // Only the current map can tell that there is no such node.
@@ -21,6 +28,76 @@ func TestNodeIfRefreshFails(t *testing.T) {
 	} {
 		if w := do(api, "GET", path, ""); w.Code != want {
 			t.Errorf("%s: %d, want %d: %s", path, w.Code, want, w.Body)
+		}
+	}
+}
+
+// leaderless is a cluster whose changes wait until their time is over.
+type leaderless struct{ *kvfake.Store }
+
+func (leaderless) wait(ctx context.Context) error {
+	<-ctx.Done()
+	return kv.ErrNoLeader
+}
+
+func (l leaderless) RemoveNode(ctx context.Context, _ kv.NodeID) error { return l.wait(ctx) }
+
+func (l leaderless) SplitShard(ctx context.Context, _ []byte) (kv.ShardID, error) {
+	return 0, l.wait(ctx)
+}
+
+// direct passes requests to a handler. Like a connection, it does not pass on their deadline.
+type direct struct{ http.Handler }
+
+func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	d.ServeHTTP(w, r.WithContext(context.Background()))
+	return w.Result(), r.Context().Err()
+}
+
+func TestCauseComesBeforeClientsTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := leaderless{kvfake.New()}
+		api := httpapi.New(store, httpapi.Options{Nodes: store, RefreshMap: store.wait})
+		client, err := httpclient.New(httpclient.Options{
+			Endpoints: []string{"n1:2379"}, Transport: direct{api},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, call := range map[string]func(context.Context) error{
+			"remove": func(ctx context.Context) error { return client.RemoveNode(ctx, 1) },
+			"look up": func(ctx context.Context) error {
+				_, err := client.Node(ctx, "9")
+				return err
+			},
+			"split": func(ctx context.Context) error {
+				_, err := client.SplitShard(ctx, []byte("m"))
+				return err
+			},
+		} {
+			for _, timeout := range []time.Duration{50 * time.Millisecond, 5 * time.Second} {
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				began := time.Now()
+				err := call(ctx)
+				cancel()
+				if took := time.Since(began); !errors.Is(err, kv.ErrNoLeader) || took < timeout/2 {
+					t.Errorf("%s within %v: %v after %v", name, timeout, err, took)
+				}
+			}
+		}
+	})
+}
+
+func TestBadTimeoutIsRefused(t *testing.T) {
+	store := kvfake.New()
+	api := httpapi.New(store, httpapi.Options{Nodes: store})
+	for _, text := range []string{"soon", "5", "0s", "-1s"} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/v1/nodes/1", nil)
+		r.Header.Set(kvjson.Timeout, text)
+		api.ServeHTTP(w, r)
+		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), kvjson.Timeout) {
+			t.Errorf("%s: %d: %s", text, w.Code, w.Body)
 		}
 	}
 }

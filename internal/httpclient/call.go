@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/certs"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -35,6 +36,8 @@ type call struct {
 	body  []byte
 	// writes tells that the call may change something.
 	writes bool
+	// tellsTimeout asks the server to answer before the context ends, with the cause of a delay.
+	tellsTimeout bool
 }
 
 // reply is an answer, read whole.
@@ -154,7 +157,19 @@ func (c *Client) newRequest(
 		password, _ := c.user.Password()
 		req.SetBasicAuth(c.user.Username(), password)
 	}
+	if deadline, ok := ctx.Deadline(); ok && call.tellsTimeout {
+		req.Header.Set(kvjson.Timeout, serverTimeout(time.Until(deadline)).String())
+	}
 	return req, nil
+}
+
+// marginMin is the least time that is kept for connecting, and for the answer to arrive.
+const marginMin = 100 * time.Millisecond
+
+// serverTimeout returns the server's part of the time that is left for a call.
+func serverTimeout(left time.Duration) time.Duration {
+	margin := min(max(left/10, marginMin), left/2)
+	return max((left - margin).Truncate(time.Millisecond), time.Millisecond)
 }
 
 // lost returns the error for a missing response. sent means that the request may have

@@ -109,7 +109,7 @@ func named(path, name string) string { return path + "/" + url.PathEscape(name) 
 // exchange sends a request with a JSON body, if there is one, and reads a JSON answer into
 // into, unless that is nil.
 func (c *Client) exchange(ctx context.Context, method, path string, body, into any) error {
-	call := &call{method: method, path: path, writes: method != http.MethodGet}
+	call := &call{method: method, path: path, writes: method != http.MethodGet, tellsTimeout: true}
 	if body != nil {
 		var err error
 		if call.body, err = json.Marshal(body); err != nil {

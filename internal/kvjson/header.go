@@ -14,6 +14,9 @@ const (
 	PrevRevision = "Miruvor-Prev-Revision"
 	// Watch is, on the answer to a watch, the name that it goes by.
 	Watch = "Miruvor-Watch"
+	// Timeout is, on a request about nodes or shards, the time within which the client wants
+	// an answer, such as 900ms.
+	Timeout = "Miruvor-Timeout"
 	// ETag is the mod revision of a key, in quotes.
 	ETag = "Etag"
 )
