@@ -159,7 +159,18 @@ func (n *Node) notReady(shards []kv.ShardStatus) (waiting string, joining bool) 
 	if len(reasons) == 0 && n.Standing().Leader == 0 {
 		reasons = append(reasons, "an answer of the leader of shard 0, on another node")
 	}
+	if len(reasons) > 0 && isMergedToOne(n.shards.Map()) && (n.Standing().Leader == 0 ||
+		slices.Contains(leaderless, kv.SystemShard) || slices.Contains(alone, kv.SystemShard)) {
+		reasons = append(reasons, "no key can be read or written without shard 0, the system "+
+			"shard, which still gives the revisions after a merge")
+	}
 	return strings.Join(reasons, "; "), len(incomplete) > 0
+}
+
+// isMergedToOne reports whether a single shard of keys needs the system shard. The list of shards
+// does not show that, as it does if there are several.
+func isMergedToOne(m *placement.Map) bool {
+	return len(m.Shards) == 1 && m.Oracle() == kv.SystemShard
 }
 
 // silentMajority reports whether a majority of voters is silent, so that their leader,
