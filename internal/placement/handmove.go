@@ -30,9 +30,12 @@ func (m *Map) MoveCopy(mv Move, r *Reports) (next Map, warning string, err error
 	switch {
 	case at < 0 && slices.Contains(s.Nodes, mv.To):
 		return *m, "", nil
+	case at < 0 && slices.Contains(r.votersOf(s), mv.From):
+		return Map{}, "", kv.Invalid("%s is losing its copy of shard %d already, which %s",
+			m.nameOf(mv.From), uint32(mv.Shard), m.whereIs(s, r))
 	case at < 0:
-		return Map{}, "", kv.Invalid("%s has no copy of shard %d, which is on %s",
-			m.nameOf(mv.From), uint32(mv.Shard), m.namesOf(s.Nodes))
+		return Map{}, "", kv.Invalid("%s has no copy of shard %d, which %s",
+			m.nameOf(mv.From), uint32(mv.Shard), m.whereIs(s, r))
 	}
 	if err := m.checkMove(s, mv, r); err != nil {
 		return Map{}, "", err
@@ -51,8 +54,11 @@ func (m *Map) checkMove(s *Shard, mv Move, r *Reports) error {
 	switch {
 	case to == nil || to.State == NodeGone:
 		return kv.ErrNodeNotFound
-	case slices.Contains(s.Nodes, mv.To):
+	case slices.Contains(s.Nodes, mv.To) && slices.Contains(r.votersOf(s), mv.To):
 		return kv.Invalid("%s has a copy of shard %d already", name, shard)
+	case slices.Contains(s.Nodes, mv.To):
+		return kv.Invalid("%s is to have a copy of shard %d already, which %s", name, shard,
+			m.whereIs(s, r))
 	case to.State == NodeLeaving:
 		return kv.Invalid("%s is leaving the cluster, it gets no copies", name)
 	case to.State == NodeDrained:
@@ -68,12 +74,37 @@ func (m *Map) checkMove(s *Shard, mv Move, r *Reports) error {
 	case s.Split != nil:
 		return kv.Because(kv.ErrConflict, "shard %d is being split; try again later", shard)
 	case !r.isSettledBut(s, mv.From):
-		return kv.Because(kv.ErrConflict, "a copy of shard %d is being moved, or does not answer; "+
-			"try again later", shard)
+		return kv.Because(kv.ErrConflict, "a copy of shard %d is being moved, or does not answer: "+
+			"the shard %s; try again later", shard, m.whereIs(s, r))
 	case m.isReceiving(mv.To, r):
 		return kv.Because(kv.ErrConflict, "%s is getting another copy; try again later", name)
 	}
 	return nil
+}
+
+// votersOf returns the nodes that have a full copy of a shard now, none if it has no leader.
+func (r *Reports) votersOf(s *Shard) (nodes []kv.NodeID) {
+	if st := r.leaders[s.ID]; st != nil {
+		for _, rep := range st.Replicas {
+			if !rep.Learner {
+				nodes = append(nodes, rep.Node)
+			}
+		}
+	}
+	return nodes
+}
+
+// whereIs says where the copies of a shard are now, and where the map wants them if that differs.
+func (m *Map) whereIs(s *Shard, r *Reports) string {
+	now := m.namesOf(slices.Sorted(slices.Values(r.votersOf(s))))
+	switch planned := m.namesOf(slices.Sorted(slices.Values(s.Nodes))); now {
+	case "":
+		return "has no leader, and should be on " + planned
+	case planned:
+		return "is on " + now
+	default:
+		return "is on " + now + " and is moving to " + planned
+	}
 }
 
 // isReceiving reports whether a node is getting a copy.

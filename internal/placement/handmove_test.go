@@ -169,3 +169,29 @@ func TestSystemShardStays(t *testing.T) {
 		t.Errorf("after an hour: %v", moves)
 	}
 }
+
+// While a copy moves from n3 to n4, a refusal says where the copies are, and where they go.
+func TestHandMoveRefusalDuringMove(t *testing.T) {
+	w := newWorld(t, 3, 1)
+	w.join("")
+	w.join("")
+	before := NewReports(w.reports())
+	w.moveByHand(1, 3, 4)
+	const where = "is on n1, n2, n3 and is moving to n1, n2, n4"
+	for want, mv := range map[string]Move{
+		"n3 is losing its copy of shard 1 already, which " + where: {From: 3, To: 5},
+		"n5 has no copy of shard 1, which " + where:                {From: 5, To: 3},
+		"n4 is to have a copy of shard 1 already, which " + where:  {From: 1, To: 4},
+		"or does not answer: the shard " + where:                   {From: 4, To: 5},
+	} {
+		mv.Shard = 1
+		_, _, err := w.m.MoveCopy(mv, before)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("refused with %v, want %s", err, want)
+		}
+	}
+	_, _, err := w.m.MoveCopy(Move{Shard: 1, From: 3, To: 5}, NewReports(nil))
+	if err == nil || !strings.HasSuffix(err.Error(), "no leader, and should be on n1, n2, n4") {
+		t.Errorf("without a leader: %v", err)
+	}
+}
