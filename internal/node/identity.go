@@ -54,6 +54,7 @@ func (m *membership) open() error {
 	}
 	self.Incarnation = m.member.Identity().Incarnation
 	m.self, m.restarted = self, decided
+	m.publish()
 	return nil
 }
 

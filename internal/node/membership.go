@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -18,13 +19,24 @@ type membership struct {
 	*resources
 	// received has the greetings that run has not handled yet.
 	received chan greeting
-
-	// mu guards the fields below. It is held during flushes, so no goroutine that reads
-	// messages or ticks the workers may take it.
-	mu     sync.Mutex
+	// changes has the calls of member by other goroutines.
+	changes chan func()
+	// member flushes the engine, so after open only run uses it.
 	member *member.Member
 	// restarted says that the node had its role before this start.
 	restarted bool
+
+	// mu guards published.
+	mu        sync.Mutex
+	published memberState
+}
+
+// memberState is a copy of what the member knows. It is replaced, and never changed.
+type memberState struct {
+	identity member.Identity
+	peers    map[kv.NodeID]member.Peer
+	// waiting are the peers whose answer an undecided node needs.
+	waiting []kv.NodeID
 }
 
 // greeting is a greeting with its sender.
@@ -42,22 +54,44 @@ const (
 	greetPause          = time.Second
 )
 
-func (m *membership) role() wire.Role {
+// state returns what the member knew after its last call. It does not wait for a flush.
+func (m *membership) state() memberState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.member.Role()
+	return m.published
 }
 
-func (m *membership) identity() member.Identity {
+// publish updates the state after a call of the member.
+func (m *membership) publish() {
+	state := memberState{m.member.Identity(), maps.Clone(m.member.Peers()), m.member.Waiting()}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.member.Identity()
+	m.published = state
+}
+
+func (m *membership) role() wire.Role { return m.identity().Role }
+
+func (m *membership) identity() member.Identity { return m.state().identity }
+
+// change has run call f, and waits for that. It reports false if the node stops before.
+func (m *membership) change(f func(*member.Member)) bool {
+	done := make(chan struct{})
+	call := func() {
+		f(m.member)
+		m.publish()
+		close(done)
+	}
+	select {
+	case m.changes <- call:
+		<-done
+		return true
+	case <-m.stopping.Done():
+		return false
+	}
 }
 
 func (m *membership) setPeers(ids []kv.NodeID) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.member.SetPeers(ids)
+	m.change(func(mb *member.Member) { mb.SetPeers(ids) })
 }
 
 // run greets the peers and handles their greetings, until the node stops.
@@ -68,6 +102,8 @@ func (m *membership) run() {
 		select {
 		case g := <-m.received:
 			m.receive(g.from, g.Greeting)
+		case call := <-m.changes:
+			call()
 		case now := <-timer.C:
 			timer.Reset(m.greet())
 			if err := m.checkRefusals(now); err != nil {
@@ -90,14 +126,10 @@ func (m *membership) enqueue(from kv.NodeID, g *wire.Greeting) {
 
 // greet sends a greeting to every peer, and returns the time until the next round.
 func (m *membership) greet() time.Duration {
-	m.mu.Lock()
-	greetings := m.member.Greetings()
-	undecided := m.member.Role() == wire.RoleUndecided
-	m.mu.Unlock()
-	for _, g := range greetings {
+	for _, g := range m.member.Greetings() {
 		m.transport.Send(g.To, g.Message)
 	}
-	if undecided {
+	if m.member.Role() == wire.RoleUndecided {
 		return greetPauseUndecided
 	}
 	return greetPause
@@ -105,9 +137,8 @@ func (m *membership) greet() time.Duration {
 
 // receive handles a peer's greeting.
 func (m *membership) receive(from kv.NodeID, g *wire.Greeting) {
-	m.mu.Lock()
 	answers, err := m.member.Receive(from, g)
-	m.mu.Unlock()
+	m.publish()
 	for _, a := range answers {
 		m.transport.Send(a.To, a.Message)
 	}
@@ -124,11 +155,12 @@ func (m *membership) receive(from kv.NodeID, g *wire.Greeting) {
 	m.spreadPeers()
 }
 
-// spreadPeers passes the incarnations of the peers to the workers.
+// spreadPeers passes the incarnations of the peers to the workers. The lock keeps an older
+// state from arriving after a newer one.
 func (m *membership) spreadPeers() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for node, peer := range m.member.Peers() {
+	for node, peer := range m.published.peers {
 		inc, kinds := peer.ReplicaIncarnation(), peer.Kinds
 		for _, t := range m.threads.get() {
 			t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) {

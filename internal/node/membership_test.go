@@ -2,10 +2,75 @@ package node
 
 import (
 	"errors"
+	"maps"
+	"slices"
 	"testing"
+	"time"
 
+	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/member"
+	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/wire"
 )
+
+// heldFlush is an engine for one flush, which closes begun and then waits for released.
+type heldFlush struct {
+	engine.Engine
+	begun, released chan struct{}
+}
+
+func (e heldFlush) Flush() error {
+	close(e.begun)
+	<-e.released
+	return e.Engine.Flush()
+}
+
+// holdInFlush has a new peer greet a node of a cluster of three, and returns once the node flushes
+// to store it. The flush lasts until release. The node has then forgotten all earlier greetings.
+func (c *testCluster) holdInFlush(n *Node) (release func()) {
+	c.t.Helper()
+	c.await("the greetings of both peers", func() error {
+		if len(n.membership.state().peers) < 2 {
+			return errors.New("one is missing")
+		}
+		return nil
+	})
+	const newcomer = 9
+	held := heldFlush{n.engine, make(chan struct{}), make(chan struct{})}
+	peers := slices.AppendSeq([]kv.NodeID{newcomer}, maps.Keys(n.membership.state().peers))
+	reopened, err := member.Open(member.Config{
+		Cluster: n.dir.desc.Cluster, Self: n.self, Peers: peers, Engine: held,
+		Kinds: replica.EntryKindMax, Logger: n.log,
+	})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	n.membership.change(func(m *member.Member) { *m = *reopened })
+	n.membership.enqueue(newcomer, &wire.Greeting{Node: wire.Node{ID: newcomer, Incarnation: 1}})
+	<-held.begun
+	return func() { close(held.released) }
+}
+
+func TestStatusDoesNotWaitForFlush(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	defer c.holdInFlush(c.nodes[0])()
+	answered := make(chan error, 1)
+	go func() {
+		_, err := c.nodes[0].Status(t.Context())
+		answered <- err
+	}()
+	select {
+	case err := <-answered:
+		if err != nil {
+			t.Error(err)
+		}
+	case <-time.After(patience):
+		t.Error("the status waits for the flush")
+	}
+}
 
 // TestSlowGreetingDelaysNobody: while nodes store a new peer, which takes a flush, they go on
 // reading messages and ticking their workers.
@@ -14,8 +79,7 @@ func TestSlowGreetingDelaysNobody(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	for _, n := range c.nodes {
-		n.membership.mu.Lock()
-		defer n.membership.mu.Unlock()
+		defer c.holdInFlush(n)()
 	}
 	// All nodes greet each other before this lease ends.
 	lease, err := c.nodes[0].LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: 3})

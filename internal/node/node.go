@@ -119,7 +119,9 @@ func newNode(r *resources) *Node {
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	n := &Node{resources: r}
 	n.space = &space{resources: r}
-	n.membership = &membership{resources: r, received: make(chan greeting, receivedMax)}
+	n.membership = &membership{
+		resources: r, received: make(chan greeting, receivedMax), changes: make(chan func()),
+	}
 	n.store = &store{
 		resources: r, space: n.space, membership: n.membership,
 		limiters: newShardLimiters(r.cfg.RequestTimeout, r.cfg.MemoryBytes),

@@ -188,9 +188,7 @@ func (c *testCluster) awaitGreeting(i int, from kv.NodeID, role wire.Role) {
 	c.t.Helper()
 	m := c.nodes[i].membership
 	c.await(fmt.Sprintf("a greeting of %v as a %s", from, roleName(role)), func() error {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if peer := m.member.Peers()[from]; peer.Role != role {
+		if peer := m.state().peers[from]; peer.Role != role {
 			return fmt.Errorf("the last one was %+v", peer)
 		}
 		return nil

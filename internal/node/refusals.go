@@ -97,9 +97,7 @@ func refusals(peers []transport.PeerStatus) []string {
 // checkRefusals returns an error if the node can't take part in its cluster: so many
 // peers refuse it that the others are no majority. The node then stops.
 func (m *membership) checkRefusals(now time.Time) error {
-	m.mu.Lock()
-	met := len(m.member.Peers()) > 0
-	m.mu.Unlock()
+	met := len(m.state().peers) > 0
 	self := m.shards.Map().Node(m.self.ID)
 	leaving := self != nil && self.State == placement.NodeLeaving
 	if met && !leaving && m.Standing().Leader != 0 {

@@ -221,10 +221,9 @@ func (k *mapKeeper) keepName(stored *placement.Node) error {
 	if stored.Name != k.cfg.Name {
 		return nil
 	}
-	k.membership.mu.Lock()
-	err := k.membership.member.Rename(stored.Name)
-	k.membership.mu.Unlock()
-	if err != nil || k.dir.desc.Name == stored.Name {
+	var err error
+	called := k.membership.change(func(m *member.Member) { err = m.Rename(stored.Name) })
+	if !called || err != nil || k.dir.desc.Name == stored.Name {
 		return err
 	}
 	k.log.Info("the node is renamed", "from", k.dir.desc.Name, "to", stored.Name)

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/transport"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -84,8 +83,7 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 	for _, p := range n.transport.Peers() {
 		links[p.Node.ID] = p
 	}
-	n.membership.mu.Lock()
-	defer n.membership.mu.Unlock()
+	peers := n.membership.state().peers
 	var list []kv.NodeStatus
 	m, founders := n.shards.Map(), len(n.dir.desc.founders())
 	for _, node := range nodesOf(m, n.cfg.Cluster) {
@@ -100,9 +98,8 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 		if node.ID == n.self.ID {
 			st.Client, st.Connected = n.cfg.AdvertiseClient, true
 		} else {
-			var peer member.Peer = n.membership.member.Peers()[node.ID]
 			link := links[node.ID]
-			st.Client, st.Connected = peer.Node.Client, link.Connected
+			st.Client, st.Connected = peers[node.ID].Node.Client, link.Connected
 			st.Via, st.Problem = link.Via, link.Problem
 			n.mapKeeper.rebalancer.addLoss(&st)
 		}
@@ -209,10 +206,8 @@ func listShards(shards []kv.ShardID) string {
 
 // waitingFor returns what a node without a replica waits for.
 func (m *membership) waitingFor() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	var names []string
-	for _, id := range m.member.Waiting() {
+	for _, id := range m.state().waiting {
 		for _, node := range m.nodes() {
 			if node.ID == id {
 				names = append(names, node.Name)
