@@ -100,3 +100,31 @@ func TestSlowGreetingDelaysNobody(t *testing.T) {
 		})
 	}
 }
+
+// Greetings that find the queue full are dropped, so that the node goes on reading messages. It
+// learns of its peers all the same, since they greet again.
+func TestFullQueueOfGreetings(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	n := c.nodes[0]
+	release := c.holdInFlush(n)
+	// These are ignored, as they do not name their sender.
+	greetings := slices.Repeat([]wire.Message{{Greeting: &wire.Greeting{}}}, receivedMax+1)
+	read := make(chan struct{})
+	go func() {
+		n.dispatch(2, greetings)
+		close(read)
+	}()
+	select {
+	case <-read:
+	case <-time.After(patience):
+		t.Error("reading messages waits for room in the queue")
+	}
+	if queued := len(n.membership.received); queued != receivedMax {
+		t.Errorf("%d greetings wait, want %d", queued, receivedMax)
+	}
+	release()
+	c.awaitGreeting(0, 2, wire.RoleFounder)
+	c.awaitGreeting(0, 3, wire.RoleFounder)
+}
