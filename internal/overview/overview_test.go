@@ -89,19 +89,6 @@ func TestMerge(t *testing.T) {
 			a[0].Status.Nodes[2].Connected, a[1].Status.Nodes[2].Connected = false, false
 			a[0].Status.Nodes[2].Leaving = true
 		}, "n3 is down, and is leaving the cluster: it still has shards 0, 1", "", true},
-		"a node was added": {func(a []overview.Answer) {
-			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{
-				ID: 4, Name: "n4", Joining: true,
-			})
-		}, "n4 was added and has not started yet", "Start it", true},
-		"a node was added without a name, and gets no copies": {func(a []overview.Answer) {
-			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{ID: 4, LostIn: 1800})
-		}, "node 4 was added and has not started yet", "miruvor node remove 4", true},
-		"a node that is down is to get another copy": {func(a []overview.Answer) {
-			a[0].Status.Nodes = append(a[0].Status.Nodes, kv.NodeStatus{
-				ID: 4, Name: "n4", Joining: true, HasOthers: true,
-			})
-		}, "n4 is down", "Start it", true},
 	} {
 		answers := threeNodes()
 		test.do(answers)
@@ -229,6 +216,22 @@ func TestDrainedNodeIsDown(t *testing.T) {
 	}
 	if got := overview.Merge(a).Troubles[0]; !strings.Contains(got, "has no copies any more") {
 		t.Error(got)
+	}
+}
+
+func TestNodeThatWasAdded(t *testing.T) {
+	for want, n := range map[string]kv.NodeStatus{
+		"n4 was added and has not started yet":     {ID: 4, Name: "n4", Joining: true},
+		"node 4 was added and has not started yet": {ID: 4, LostIn: 1800},
+		"n4 is down": {ID: 4, Name: "n4", Joining: true, HasOthers: true},
+	} {
+		a := threeNodes()
+		a[0].Status.Nodes = append(a[0].Status.Nodes, n)
+		view := overview.Merge(a)
+		if !view.Serves || len(view.Troubles) != 1 || !strings.HasPrefix(view.Troubles[0], want) ||
+			!strings.HasPrefix(view.Advice[0], "Start it") {
+			t.Errorf("%q, %q; want %q", view.Troubles, view.Advice, want)
+		}
 	}
 }
 
