@@ -130,7 +130,7 @@ const bytesPerKey = 128
 // scan reads the keys of r and returns how many. It stops after keysMax keys, or where
 // the others can be counted without reading them, and puts the rest of r back.
 func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
-	countable := l.counts != nil && !p.onlyCounts()
+	countable, earlier := l.counts != nil && !p.onlyCounts(), len(p.response.KVs)
 	l.lazy, l.counting = true, p.onlyCounts()
 	long := longReader{layers: l, keys: r}
 	defer func() { err = errors.Join(err, long.close()) }()
@@ -158,7 +158,9 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 			return seen, nil
 		}
 		if countable && p.onlyCounts() {
-			countable = false
+			if countable = false; p.countAround(l, r, p.response.KVs[earlier:]) {
+				return seen, nil
+			}
 			p.putBack(r, v.key)
 			if r = p.nextAfter(l, r, v.key); r.Empty() {
 				return seen, nil
@@ -166,6 +168,27 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 		}
 	}
 	return seen, nil
+}
+
+// countAround counts the whole blocks of r, if the page ends in one of them, and puts the rest
+// of r back. taken are the keys of r in the page. They are subtracted, so the keys that follow
+// them in their block need not be read.
+func (p *page) countAround(l *layers, r kv.Range, taken []kv.KeyValue) bool {
+	within, keys, ok := l.count(r)
+	if !ok || !within.Contains(taken[len(taken)-1].Key) {
+		return false
+	}
+	first := slices.IndexFunc(taken, func(t kv.KeyValue) bool { return within.Contains(t.Key) })
+	keys -= int64(len(taken) - first)
+	p.response.Count += keys
+	p.response.More = keys > 0
+	switch {
+	case p.req.Reverse:
+		p.rest = append(p.rest, kv.Range{Start: r.Start, End: within.Start})
+	case within.End != nil:
+		p.rest = append([]kv.Range{{Start: within.End, End: r.End}}, p.rest...)
+	}
+	return true
 }
 
 // nextAfter counts what it can of the rest. If the keys of r right after key must still be

@@ -55,3 +55,24 @@ func TestCountsReadNoLongValues(t *testing.T) {
 		}
 	}
 }
+
+// A page that crosses the border of a block reads no key after its last one.
+func TestPageReadsOnlyItsKeys(t *testing.T) {
+	r := valueCounter{created(t, 100, 2), new(int)}
+	counts := rangestat.New(rangestat.Bounds{BlockKeys: 10}, kv.Range{}, 2)
+	if _, err := CountBlocks(r, counts, 1000); err != nil {
+		t.Fatal(err)
+	}
+	v := View{Reader: r, Counts: counts, At: 2, Current: 2}
+	for _, req := range []kv.RangeRequest{
+		{Range: kv.Range{Start: []byte("k0025")}},
+		{Range: kv.Range{End: []byte("k0075")}, Reverse: true},
+	} {
+		*r.values, req.Limit, req.WantCount = 0, 8, true
+		page, err := v.Range(req)
+		if err != nil || page.Count != 75 || !page.More || *r.values != req.Limit {
+			t.Errorf("reverse %v: %d values are read for a page of %d out of %d: %v",
+				req.Reverse, *r.values, len(page.KVs), page.Count, err)
+		}
+	}
+}
