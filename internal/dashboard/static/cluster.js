@@ -131,6 +131,7 @@ const conditions = {
   joining: 'warn',
   leaving: 'warn',
   unreachable: 'warn',
+  'not started': 'warn',
   down: 'bad',
 }
 
