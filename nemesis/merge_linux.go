@@ -26,7 +26,7 @@ func (m merge) begin(ctx context.Context, a *faultyCluster) error {
 		return nil
 	}
 	took := time.Since(begin).Round(time.Millisecond)
-	a.observe("shard %d is merged into %d after %v", s.ID, into, took)
+	a.observe("shard %d is merged into %d after %v", s.ID, into.Shard, took)
 	return nil
 }
 

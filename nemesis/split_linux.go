@@ -17,13 +17,13 @@ func (s split) begin(ctx context.Context, a *faultyCluster) error {
 	ctx, cancel := context.WithTimeout(ctx, splitMax)
 	defer cancel()
 	begin := time.Now()
-	shard, err := a.everybody.SplitShard(ctx, []byte(s.at))
+	split, err := a.everybody.SplitShard(ctx, []byte(s.at))
 	if err != nil {
 		a.observe("the split at %s is not made yet: %v", s.at, err)
 		return nil
 	}
 	took := time.Since(begin).Round(time.Millisecond)
-	a.observe("shard %d begins at %s after %v", shard, s.at, took)
+	a.observe("shard %d begins at %s after %v", split.Shard, s.at, took)
 	return nil
 }
 

@@ -203,32 +203,32 @@ func (o *auditor) MoveNode(ctx context.Context, id kv.NodeID, peer string) error
 }
 
 // SplitShard implements kv.NodeAdmin.
-func (o *auditor) SplitShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+func (o *auditor) SplitShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
 	ctx, a := o.guard.audit(ctx, "SplitShard")
 	a.text("at", string(at))
-	id, err := o.guard.SplitShard(ctx, at)
+	change, err := o.guard.SplitShard(ctx, at)
 	a.end(err)
-	return id, err
+	return change, err
 }
 
 // MergeShard implements kv.NodeAdmin.
-func (o *auditor) MergeShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+func (o *auditor) MergeShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
 	ctx, a := o.guard.audit(ctx, "MergeShard")
 	a.text("at", string(at))
-	id, err := o.guard.MergeShard(ctx, at)
+	change, err := o.guard.MergeShard(ctx, at)
 	a.end(err)
-	return id, err
+	return change, err
 }
 
 // MoveShard implements kv.NodeAdmin.
-func (o *auditor) MoveShard(ctx context.Context, move kv.ShardMove) (warning string, err error) {
+func (o *auditor) MoveShard(ctx context.Context, move kv.ShardMove) (kv.ShardChange, error) {
 	ctx, a := o.guard.audit(ctx, "MoveShard")
 	a.number("shard", int64(move.Shard))
 	a.number("from", int64(move.From))
 	a.number("to", int64(move.To))
-	warning, err = o.guard.MoveShard(ctx, move)
+	change, err := o.guard.MoveShard(ctx, move)
 	a.end(err)
-	return warning, err
+	return change, err
 }
 
 // Watch implements kv.Store. Each watch of the stream gets a line, and the end of all if they

@@ -23,25 +23,25 @@ func (g *Guard) RemoveNode(ctx context.Context, id kv.NodeID) error {
 }
 
 // SplitShard implements kv.NodeAdmin. It needs the role root.
-func (g *Guard) SplitShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+func (g *Guard) SplitShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
 	if err := g.requireRoot(ctx, "split a shard"); err != nil {
-		return 0, err
+		return kv.ShardChange{}, err
 	}
 	return g.node.SplitShard(ctx, at)
 }
 
 // MergeShard implements kv.NodeAdmin. It needs the role root.
-func (g *Guard) MergeShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+func (g *Guard) MergeShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
 	if err := g.requireRoot(ctx, "merge a shard"); err != nil {
-		return 0, err
+		return kv.ShardChange{}, err
 	}
 	return g.node.MergeShard(ctx, at)
 }
 
 // MoveShard implements kv.NodeAdmin. It needs the role root.
-func (g *Guard) MoveShard(ctx context.Context, move kv.ShardMove) (warning string, err error) {
+func (g *Guard) MoveShard(ctx context.Context, move kv.ShardMove) (kv.ShardChange, error) {
 	if err := g.requireRoot(ctx, "move a shard"); err != nil {
-		return "", err
+		return kv.ShardChange{}, err
 	}
 	return g.node.MoveShard(ctx, move)
 }

@@ -22,7 +22,7 @@ import (
 // for a split does no harm; for a merge, see mergeWatch.
 type borderChange struct {
 	userCommand
-	change func(*httpclient.Client, context.Context, []byte) (kvjson.ChangedBorder, error)
+	change func(*httpclient.Client, context.Context, []byte) (kv.ShardChange, error)
 	// describe says what the change has done.
 	describe func(*borderChange, kvjson.ChangedBorder) string
 	// merges is set for the command that removes a border.
@@ -34,7 +34,7 @@ type borderChange struct {
 }
 
 func newShardSplit() *cobra.Command {
-	b := &borderChange{change: (*httpclient.Client).Split, describe: describeSplit}
+	b := &borderChange{change: (*httpclient.Client).SplitShard, describe: describeSplit}
 	return b.command(&cobra.Command{
 		Use:   "split KEY",
 		Short: "Have a shard begin at a key",
@@ -49,7 +49,7 @@ If the shard that begins at KEY waits to be merged, that merge is called off.`,
 
 func newShardMerge() *cobra.Command {
 	b := &borderChange{
-		change: (*httpclient.Client).Merge, describe: describeMerge, merges: true,
+		change: (*httpclient.Client).MergeShard, describe: describeMerge, merges: true,
 	}
 	return b.command(&cobra.Command{
 		Use:   "merge KEY",
@@ -83,10 +83,11 @@ func (b *borderChange) run(cmd *cobra.Command, args []string) error {
 	}
 	change := func(ctx context.Context, client *httpclient.Client) (kvjson.ChangedBorder, error) {
 		if b.wait {
-			return b.awaitChange(cmd)
+			r, err := b.awaitChange(cmd)
+			return kvjson.NewChangedBorder(r, b.key), err
 		}
 		r, err := b.change(client, ctx, b.key)
-		return r, b.advise(err)
+		return kvjson.NewChangedBorder(r, b.key), b.advise(err)
 	}
 	return show(&b.userCommand, cmd, change, func(r kvjson.ChangedBorder) []string {
 		return []string{b.describe(b, r)}
@@ -150,7 +151,7 @@ func describeMerge(b *borderChange, r kvjson.ChangedBorder) string {
 }
 
 // awaitChange asks for the change until it is made, or refused for good.
-func (b *borderChange) awaitChange(cmd *cobra.Command) (r kvjson.ChangedBorder, err error) {
+func (b *borderChange) awaitChange(cmd *cobra.Command) (r kv.ShardChange, err error) {
 	var refusal error
 	unanswered := false // an earlier request may have planned the change
 	var watch mergeWatch
@@ -166,7 +167,7 @@ func (b *borderChange) awaitChange(cmd *cobra.Command) (r kvjson.ChangedBorder, 
 					return false, "", err
 				}
 				var reason string
-				r.ID, reason, refusal = watch.look(&view, time.Now())
+				r.Shard, reason, refusal = watch.look(&view, time.Now())
 				return reason == "", reason, nil
 			}
 			r, refusal = b.change(client, ctx, b.key)
@@ -183,7 +184,6 @@ func (b *borderChange) awaitChange(cmd *cobra.Command) (r kvjson.ChangedBorder, 
 			}
 			return true, "", nil
 		})
-	r.ShardStart = kvjson.NewShardStart(r.ID, b.key)
 	if unanswered && beginsAt(b.before.Locate(b.key), b.key) == b.merges {
 		r.Unchanged = false
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/kvjson"
 	"github.com/miruvor/miruvor/internal/overview"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // scriptedSplits answers requests for a split with one error after the other, and then with the
@@ -27,9 +26,9 @@ type scriptedSplits struct {
 }
 
 // SplitShard implements kv.NodeAdmin.
-func (s *scriptedSplits) SplitShard(ctx context.Context, _ []byte) (kv.ShardID, error) {
-	placement.SetOutcome(ctx, placement.Outcome{Unchanged: true})
-	return 7, s.answers[min(int(s.asked.Add(1)), len(s.answers))-1]
+func (s *scriptedSplits) SplitShard(context.Context, []byte) (kv.ShardChange, error) {
+	err := s.answers[min(int(s.asked.Add(1)), len(s.answers))-1]
+	return kv.ShardChange{Shard: 7, Unchanged: true}, err
 }
 
 func TestSplitWaits(t *testing.T) {
@@ -118,11 +117,11 @@ type scriptedMerges struct {
 }
 
 // MergeShard implements kv.NodeAdmin.
-func (s *scriptedMerges) MergeShard(context.Context, []byte) (kv.ShardID, error) {
+func (s *scriptedMerges) MergeShard(context.Context, []byte) (kv.ShardChange, error) {
 	if s.asked.Add(1) == 1 {
-		return 0, s.first
+		return kv.ShardChange{}, s.first
 	}
-	return 1, nil
+	return kv.ShardChange{Shard: 1}, nil
 }
 
 // Statuses implements kv.Maintainer.

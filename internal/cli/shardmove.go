@@ -74,7 +74,7 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 		watch := moveWatch{moved: moved.ShardMove, from: from.ID, to: to.ID}
 		moved.wasComplete = watch.waitsFor(&before) == ""
 		order := kv.ShardMove{Shard: moved.ID, From: from.ID, To: to.ID}
-		answer, err := client.Move(ctx, order)
+		answer, err := client.MoveShard(ctx, order)
 		if m.wait && errors.Is(err, kv.ErrConflict) {
 			answer, err = m.awaitTurn(cmd, order)
 		}
@@ -121,13 +121,13 @@ func (m *shardMove) lines(moved moveResult) []string {
 // awaitTurn asks for a move until no other move or split is in its way.
 func (m *shardMove) awaitTurn(
 	cmd *cobra.Command, move kv.ShardMove,
-) (answer kvjson.MovedShard, err error) {
+) (answer kv.ShardChange, err error) {
 	var refusal error
 	unanswered := false // an earlier request may have planned the move
 	err = m.userCommand.await(cmd, m.endpoints,
 		fmt.Sprintf("shard %d waits to move", uint32(move.Shard)),
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
-			switch answer, refusal = client.Move(ctx, move); {
+			switch answer, refusal = client.MoveShard(ctx, move); {
 			case errors.Is(refusal, kv.ErrConflict), errors.Is(refusal, kv.ErrNoLeader):
 				return false, strings.TrimSuffix(refusal.Error(), "; try again later"), nil
 			case mayGoOn(refusal):

@@ -16,7 +16,6 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/kvjson"
 	"github.com/miruvor/miruvor/internal/overview"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // viewWith returns a cluster of n1 and n2 with the system shard and one other, which are on
@@ -75,13 +74,12 @@ type scriptedMoves struct {
 }
 
 // MoveShard implements kv.NodeAdmin.
-func (s *scriptedMoves) MoveShard(ctx context.Context, _ kv.ShardMove) (string, error) {
+func (s *scriptedMoves) MoveShard(context.Context, kv.ShardMove) (kv.ShardChange, error) {
 	err := s.answer(s.asked.Add(1))
 	if errors.Is(err, errPlanned) {
-		placement.SetOutcome(ctx, placement.Outcome{Unchanged: true})
-		return "", nil
+		return kv.ShardChange{Unchanged: true}, nil
 	}
-	return "", err
+	return kv.ShardChange{}, err
 }
 
 // moveAndWait moves shard 2 from n1 to n2, with a timeout of a second, in a cluster that

@@ -42,8 +42,8 @@ func (leaderless) wait(ctx context.Context) error {
 
 func (l leaderless) RemoveNode(ctx context.Context, _ kv.NodeID) error { return l.wait(ctx) }
 
-func (l leaderless) SplitShard(ctx context.Context, _ []byte) (kv.ShardID, error) {
-	return 0, l.wait(ctx)
+func (l leaderless) SplitShard(ctx context.Context, _ []byte) (kv.ShardChange, error) {
+	return kv.ShardChange{}, l.wait(ctx)
 }
 
 // direct passes requests to a handler. Like a connection, it does not pass on their deadline.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvjson"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 const shardRoute = "/v1/shards/"
@@ -28,7 +27,7 @@ func (a *clusterAPI) mergeShard(w http.ResponseWriter, r *http.Request) error {
 // key.
 func (a *clusterAPI) changeShard(
 	w http.ResponseWriter, r *http.Request,
-	change func(ctx context.Context, at []byte) (kv.ShardID, error),
+	change func(ctx context.Context, at []byte) (kv.ShardChange, error),
 ) error {
 	var j kvjson.ShardStart
 	if err := readJSON(w, r, &j); err != nil {
@@ -40,15 +39,12 @@ func (a *clusterAPI) changeShard(
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 	defer cancel()
-	ctx, outcome := placement.WithOutcome(ctx)
-	id, err := change(ctx, start)
+	changed, err := change(ctx, start)
 	if err != nil {
 		return err
 	}
 	setRevision(w.Header(), a.lastSeen(r))
-	return answerLine(w, r, http.StatusOK, kvjson.ChangedBorder{
-		ShardStart: kvjson.NewShardStart(id, start), Unchanged: outcome.Unchanged,
-	})
+	return answerLine(w, r, http.StatusOK, kvjson.NewChangedBorder(changed, start))
 }
 
 // moveShard is PATCH /v1/shards/{shard}: a replica moves to another node, after the
@@ -76,14 +72,13 @@ func (a *clusterAPI) moveShard(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 	defer cancel()
-	ctx, outcome := placement.WithOutcome(ctx)
 	j.ID = kv.ShardID(id)
-	j.Warning, err = a.nodes.MoveShard(ctx, kv.ShardMove{Shard: j.ID, From: from.ID, To: to.ID})
+	moved, err := a.nodes.MoveShard(ctx, kv.ShardMove{Shard: j.ID, From: from.ID, To: to.ID})
 	if err != nil {
 		return err
 	}
 	setRevision(w.Header(), a.lastSeen(r))
-	return answerLine(w, r, http.StatusAccepted, kvjson.MovedShard{
-		ShardMove: j, Unchanged: outcome.Unchanged,
-	})
+	j.Warning = moved.Warning
+	return answerLine(w, r, http.StatusAccepted,
+		kvjson.MovedShard{ShardMove: j, Unchanged: moved.Unchanged})
 }

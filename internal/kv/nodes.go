@@ -8,6 +8,17 @@ type ShardMove struct {
 	From, To NodeID
 }
 
+// ShardChange is the result of a split, a merge or a move.
+type ShardChange struct {
+	// Shard is the shard that has the key afterwards, or whose replica moves.
+	Shard ShardID
+	// Unchanged says that the change was made or planned before. Of concurrent requests for
+	// one change, all but one are unchanged.
+	Unchanged bool
+	// Warning names a disadvantage of the placement after a move, "" if there is none.
+	Warning string
+}
+
 // NodeAdmin adds nodes to a running cluster, removes them, and splits, merges and moves shards.
 type NodeAdmin interface {
 	// AddNode gives a node an ID before its first start. It may then join, from the address
@@ -31,17 +42,16 @@ type NodeAdmin interface {
 	// shard begins there already, it is no longer merged automatically. If its merge is
 	// planned, that is called off; ErrConflict says that it was too late. After ErrTimeout
 	// the split may still happen.
-	SplitShard(ctx context.Context, at []byte) (ShardID, error)
+	SplitShard(ctx context.Context, at []byte) (ShardChange, error)
 	// MergeShard merges the shard that begins at a key into the one before it, and returns
 	// the latter once it has the keys. If no shard begins there, nothing changes. The first
 	// shard can't be merged (ErrInvalid). It is ErrInvalid too if SplitShard calls the merge
 	// off meanwhile. After ErrTimeout the merge may still happen.
-	MergeShard(ctx context.Context, at []byte) (ShardID, error)
+	MergeShard(ctx context.Context, at []byte) (ShardChange, error)
 	// MoveShard moves a replica of a shard to another node, and returns at once: the
 	// old replica is deleted when the new one is complete. Status shows the progress. If
 	// the shard is on To and not on From already, nothing changes.
-	// warning names a disadvantage of the new placement, "" if there is none. An
-	// impossible move is ErrInvalid, ErrNodeNotFound, or an error that says why the
+	// An impossible move is ErrInvalid, ErrNodeNotFound, or an error that says why the
 	// node can't take the replica now.
-	MoveShard(ctx context.Context, move ShardMove) (warning string, err error)
+	MoveShard(ctx context.Context, move ShardMove) (ShardChange, error)
 }

@@ -41,6 +41,11 @@ type ChangedBorder struct {
 	Unchanged bool `json:"unchanged,omitempty"`
 }
 
+// NewChangedBorder returns the answer to a split or a merge at a key.
+func NewChangedBorder(c kv.ShardChange, key []byte) ChangedBorder {
+	return ChangedBorder{ShardStart: NewShardStart(c.Shard, key), Unchanged: c.Unchanged}
+}
+
 // MovedShard is the answer to a ShardMove.
 type MovedShard struct {
 	ShardMove

@@ -196,16 +196,17 @@ func (a *clusterAdmin) changeMap(
 	}
 }
 
-// changeShards is changeMap for a request that has a placement.Outcome. The last call of change
-// counts: only that one has got the map of the system shard.
+// changeShards is changeMap, and reports whether the map had the change already. The last call
+// of change counts: only that one has got the map of the system shard.
 func (a *clusterAdmin) changeShards(
 	ctx context.Context, change func(*placement.Map) (placement.Map, error),
-) error {
-	return a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+) (unchanged bool, err error) {
+	err = a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		next, err := change(m)
-		placement.SetOutcome(ctx, placement.Outcome{Unchanged: next.Version() == m.Version()})
+		unchanged = next.Version() == m.Version()
 		return next, err
 	})
+	return unchanged, err
 }
 
 // proposeMap has the system shard replace the map. It retries if a node has just started, and

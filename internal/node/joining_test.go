@@ -274,9 +274,9 @@ func TestChangesBuildOnThoseOfOtherNodes(t *testing.T) {
 	if err != nil || first.shards.Map().Node(2).State != placement.NodeMember {
 		t.Errorf("after the undo of a drain: %+v, %v", first.shards.Map().Node(2), err)
 	}
-	shard, err := first.SplitShard(ctx, []byte("m"))
+	split, err := first.SplitShard(ctx, []byte("m"))
 	if err == nil {
-		_, err = second.MoveShard(ctx, kv.ShardMove{Shard: shard, From: 1, To: 1})
+		_, err = second.MoveShard(ctx, kv.ShardMove{Shard: split.Shard, From: 1, To: 1})
 	}
 	// n1 has a copy already or, after a move for balance, none.
 	if err == nil || !strings.Contains(err.Error(), "copy of shard 2") {

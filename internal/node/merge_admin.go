@@ -9,34 +9,35 @@ import (
 )
 
 // MergeShard implements kv.NodeAdmin.
-func (a *clusterAdmin) MergeShard(ctx context.Context, at []byte) (kv.ShardID, error) {
-	id, err := a.mergeShard(ctx, at)
-	return id, a.explainWait(err, a.nodesAround(at))
+func (a *clusterAdmin) MergeShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
+	change, err := a.mergeShard(ctx, at)
+	return change, a.explainWait(err, a.nodesAround(at))
 }
 
-func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
 	if len(at) == 0 {
-		return 0, kv.Invalid("the first shard can't be merged into another one")
+		return kv.ShardChange{}, kv.Invalid("the first shard can't be merged into another one")
 	}
-	err := a.changeShards(ctx, func(m *placement.Map) (placement.Map, error) {
+	unchanged, err := a.changeShards(ctx, func(m *placement.Map) (placement.Map, error) {
 		return requestMerge(m, at)
 	})
 	if err != nil {
-		return 0, err
+		return kv.ShardChange{}, err
 	}
 	m := a.awaitMap(ctx, func(m *placement.Map) bool {
 		s := m.Locate(at)
 		return !bytes.Equal(s.Range.Start, at) || s.Merge == nil
 	})
 	if m == nil {
-		return 0, kv.Because(kv.ErrTimeout, "the shard is not merged yet; that goes on once "+
-			"all copies of both shards are well, unless a split at its key calls it off")
+		return kv.ShardChange{}, kv.Because(kv.ErrTimeout, "the shard is not merged yet; that "+
+			"goes on once all copies of both shards are well, unless a split at its key calls "+
+			"it off")
 	}
 	s := m.Locate(at)
 	if bytes.Equal(s.Range.Start, at) {
-		return 0, errCalledOff(s)
+		return kv.ShardChange{}, errCalledOff(s)
 	}
-	return s.ID, nil
+	return kv.ShardChange{Shard: s.ID, Unchanged: unchanged}, nil
 }
 
 // requestMerge returns the map that plans the merge at a key, m itself if there is nothing to do.

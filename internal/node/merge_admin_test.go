@@ -17,14 +17,14 @@ import (
 func TestCallOffOfMergedShardIsTooLate(t *testing.T) {
 	t.Parallel()
 	n := startAlone(t, vfs.NewMem())
-	shard, err := n.SplitShard(t.Context(), []byte("m"))
+	split, err := n.SplitShard(t.Context(), []byte("m"))
 	if err == nil {
 		_, err = n.MergeShard(t.Context(), []byte("m"))
 	}
 	if err != nil {
 		t.Error(err)
 	}
-	err = n.awaitCalledOff(t.Context(), shard)
+	err = n.awaitCalledOff(t.Context(), split.Shard)
 	if !errors.Is(err, kv.ErrConflict) || !strings.Contains(err.Error(), "too late") {
 		t.Errorf("the merge is called off: %v", err)
 	}
@@ -89,8 +89,8 @@ func TestCallOffGoesOnAfterTimeout(t *testing.T) {
 			givenUp := a.shards.Map().RetryMerge(2)
 			a.shards.Offer(&givenUp)
 		})
-		if id, err := a.SplitShard(t.Context(), at); id != 2 || err != nil || isTold() {
-			t.Errorf("again: shard %v, %v; the status has the call-off: %v", id, err, isTold())
+		if r, err := a.SplitShard(t.Context(), at); r.Shard != 2 || err != nil || isTold() {
+			t.Errorf("again: shard %v, %v; the status has the call-off: %v", r.Shard, err, isTold())
 		}
 	})
 }

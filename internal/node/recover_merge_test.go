@@ -155,7 +155,7 @@ func TestRecoverWithoutMergedShard(t *testing.T) {
 		}
 		return resp.Revision
 	}
-	for _, change := range []func(context.Context, []byte) (kv.ShardID, error){
+	for _, change := range []func(context.Context, []byte) (kv.ShardChange, error){
 		n.SplitShard, n.MergeShard,
 	} {
 		if _, err := change(t.Context(), []byte("m")); err != nil {

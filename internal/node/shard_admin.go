@@ -11,14 +11,13 @@ import (
 )
 
 // MoveShard implements kv.NodeAdmin.
-func (a *clusterAdmin) MoveShard(
-	ctx context.Context, move kv.ShardMove,
-) (warning string, err error) {
+func (a *clusterAdmin) MoveShard(ctx context.Context, move kv.ShardMove) (kv.ShardChange, error) {
 	reports, err := a.reports(ctx)
 	if err != nil {
-		return "", err
+		return kv.ShardChange{}, err
 	}
-	err = a.changeShards(ctx, func(m *placement.Map) (next placement.Map, err error) {
+	var warning string
+	unchanged, err := a.changeShards(ctx, func(m *placement.Map) (next placement.Map, err error) {
 		next, warning, err = m.MoveCopy(placement.Move{
 			Shard: move.Shard, From: move.From, To: move.To,
 		}, reports)
@@ -31,7 +30,7 @@ func (a *clusterAdmin) MoveShard(
 		})
 		err = a.explainWait(err, staying)
 	}
-	return warning, err
+	return kv.ShardChange{Shard: move.Shard, Unchanged: unchanged, Warning: warning}, err
 }
 
 // mapPollPause is the time between two looks at the map, while a change of shards goes on.
@@ -56,17 +55,17 @@ func (a *clusterAdmin) awaitMap(
 }
 
 // SplitShard implements kv.NodeAdmin.
-func (a *clusterAdmin) SplitShard(ctx context.Context, at []byte) (kv.ShardID, error) {
-	id, err := a.splitShard(ctx, at)
-	return id, a.explainWait(err, a.nodesAround(at))
+func (a *clusterAdmin) SplitShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
+	change, err := a.splitShard(ctx, at)
+	return change, a.explainWait(err, a.nodesAround(at))
 }
 
-func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
 	if err := a.cfg.Limits.CheckRange(&kv.RangeRequest{Range: kv.PointRange(at)}); err != nil {
-		return 0, err
+		return kv.ShardChange{}, err
 	}
 	var merging kv.ShardID // the shard whose merge is called off, 0 for none
-	err := a.changeShards(ctx, func(m *placement.Map) (placement.Map, error) {
+	unchanged, err := a.changeShards(ctx, func(m *placement.Map) (placement.Map, error) {
 		merging = 0
 		if s := m.Locate(at); s.Merge != nil && bytes.Equal(s.Range.Start, at) {
 			merging = s.ID
@@ -74,18 +73,19 @@ func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardID, e
 		return m.RequestBorder(at)
 	})
 	if err != nil {
-		return 0, err
+		return kv.ShardChange{}, err
 	}
 	if merging != 0 {
-		return merging, a.awaitCalledOff(ctx, merging)
+		return kv.ShardChange{Shard: merging, Unchanged: unchanged}, a.awaitCalledOff(ctx, merging)
 	}
 	m := a.awaitMap(ctx, func(m *placement.Map) bool {
 		return bytes.Equal(m.Locate(at).Range.Start, at)
 	})
 	if m == nil {
-		return 0, kv.Because(kv.ErrTimeout, "the shard is not split yet; that goes on")
+		return kv.ShardChange{}, kv.Because(kv.ErrTimeout,
+			"the shard is not split yet; that goes on")
 	}
 	// It serves once it can be read.
 	_, err = a.node.Range(ctx, kv.RangeRequest{Range: kv.PointRange(at), CountOnly: true})
-	return m.Locate(at).ID, err
+	return kv.ShardChange{Shard: m.Locate(at).ID, Unchanged: unchanged}, err
 }

@@ -44,7 +44,7 @@ func (r raced) replaceMap(_ context.Context, m *placement.Map) (*placement.Map, 
 }
 
 // Of two requests that begin with the same map, only the one whose map is taken has changed it.
-func TestOutcomeIsThatOfTheChange(t *testing.T) {
+func TestOnlyOneRequestMakesAChange(t *testing.T) {
 	t.Parallel()
 	for _, lose := range []bool{false, true} {
 		m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}.Build()
@@ -55,18 +55,14 @@ func TestOutcomeIsThatOfTheChange(t *testing.T) {
 		shards := placement.NewSource(&m)
 		a := clusterAdmin{&resources{shards: shards}, raced{shards: shards, lose: lose}}
 		a.cfg.Limits = kv.DefaultLimits
-		ctx, outcome := placement.WithOutcome(t.Context())
-		check := func(what string, err error) {
-			if err != nil || outcome.Unchanged != lose {
-				t.Errorf("a %s that is second: %v; %+v, %v", what, lose, outcome, err)
+		check := func(change kv.ShardChange, err error) {
+			t.Helper()
+			if err != nil || change.Unchanged != lose {
+				t.Errorf("the request is second: %v; %+v, %v", lose, change, err)
 			}
-			outcome.Unchanged = !lose
 		}
-		_, err = a.SplitShard(ctx, []byte("m"))
-		check("split", err)
-		_, err = a.MergeShard(ctx, []byte("m"))
-		check("merge", err)
-		_, err = a.MoveShard(ctx, kv.ShardMove{Shard: 1, From: 1, To: 2})
-		check("move", err)
+		check(a.SplitShard(t.Context(), []byte("m")))
+		check(a.MergeShard(t.Context(), []byte("m")))
+		check(a.MoveShard(t.Context(), kv.ShardMove{Shard: 1, From: 1, To: 2}))
 	}
 }

@@ -94,33 +94,35 @@ func (s *Store) MoveNode(ctx context.Context, id kv.NodeID, peer string) error {
 }
 
 // SplitShard implements kv.NodeAdmin. The store has no shards, so it only counts them.
-func (s *Store) SplitShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+func (s *Store) SplitShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
 	if err := s.begin(ctx); err != nil {
-		return 0, err
+		return kv.ShardChange{}, err
 	}
 	defer s.end()
 	if len(at) == 0 {
-		return 0, kv.Invalid("the first shard begins before all keys")
+		return kv.ShardChange{}, kv.Invalid("the first shard begins before all keys")
 	}
 	i := slices.Index(s.shards.splits, string(at))
-	if i < 0 {
+	unchanged := i >= 0
+	if !unchanged {
 		i = len(s.shards.splits)
 		s.shards.splits = append(s.shards.splits, string(at))
 	}
-	return kv.ShardID(i + 2), nil
+	return kv.ShardChange{Shard: kv.ShardID(i + 2), Unchanged: unchanged}, nil
 }
 
 // MergeShard implements kv.NodeAdmin.
-func (s *Store) MergeShard(ctx context.Context, at []byte) (kv.ShardID, error) {
+func (s *Store) MergeShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
 	if err := s.begin(ctx); err != nil {
-		return 0, err
+		return kv.ShardChange{}, err
 	}
 	defer s.end()
 	if len(at) == 0 {
-		return 0, kv.Invalid("the first shard can't be merged into another one")
+		return kv.ShardChange{}, kv.Invalid("the first shard can't be merged into another one")
 	}
-	if i := slices.Index(s.shards.splits, string(at)); i >= 0 {
-		s.shards.splits[i] = "" // its ID is not used again
+	merged := slices.Index(s.shards.splits, string(at))
+	if merged >= 0 {
+		s.shards.splits[merged] = "" // its ID is not used again
 	}
 	before, id := "", kv.ShardID(1)
 	for i, start := range s.shards.splits {
@@ -128,37 +130,39 @@ func (s *Store) MergeShard(ctx context.Context, at []byte) (kv.ShardID, error) {
 			before, id = start, kv.ShardID(i+2)
 		}
 	}
-	return id, nil
+	return kv.ShardChange{Shard: id, Unchanged: merged < 0}, nil
 }
 
 // MoveShard implements kv.NodeAdmin. The first node has all shards, and a copy that moves never
 // arrives.
-func (s *Store) MoveShard(ctx context.Context, move kv.ShardMove) (warning string, err error) {
+func (s *Store) MoveShard(ctx context.Context, move kv.ShardMove) (kv.ShardChange, error) {
 	if err := s.begin(ctx); err != nil {
-		return "", err
+		return kv.ShardChange{}, err
 	}
 	defer s.end()
 	if move.Shard != 1 && int(move.Shard) > len(s.shards.splits)+1 {
-		return "", kv.Invalid("there is no shard %d", uint32(move.Shard))
+		return kv.ShardChange{}, kv.Invalid("there is no shard %d", uint32(move.Shard))
 	}
 	for _, id := range []kv.NodeID{move.From, move.To} {
 		if _, err := s.node(id); err != nil {
-			return "", err
+			return kv.ShardChange{}, err
 		}
 	}
-	shard := uint32(move.Shard)
+	var err error
+	shard, change := uint32(move.Shard), kv.ShardChange{Shard: move.Shard}
 	switch first := s.nodes[0].ID; {
 	case move.From != first && move.To == first:
-		return "", nil
+		change.Unchanged = true
 	case move.From != first:
-		return "", kv.Invalid("node %d has no copy of shard %d", uint64(move.From), shard)
+		err = kv.Invalid("node %d has no copy of shard %d", uint64(move.From), shard)
 	case move.To == first:
-		return "", kv.Invalid("node %d has a copy of shard %d already", uint64(first), shard)
+		err = kv.Invalid("node %d has a copy of shard %d already", uint64(first), shard)
 	case slices.Contains(s.shards.moving, move.Shard):
-		return "", kv.Because(kv.ErrConflict, "a copy of shard %d is being moved", shard)
+		err = kv.Because(kv.ErrConflict, "a copy of shard %d is being moved", shard)
+	default:
+		s.shards.moving = append(s.shards.moving, move.Shard)
 	}
-	s.shards.moving = append(s.shards.moving, move.Shard)
-	return "", nil
+	return change, err
 }
 
 // SetNode replaces what Status says of a node that is there.

@@ -109,19 +109,20 @@ func testShardMove(t *testing.T, ctx context.Context, store kv.NodeAdmin, self k
 // testSplit tests SplitShard.
 func testSplit(t *testing.T, ctx context.Context, store kv.NodeAdmin) {
 	first, err := store.SplitShard(ctx, []byte("m"))
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || first.Unchanged {
+		t.Fatalf("the first split: %+v, %v", first, err)
 	}
-	if again, err := store.SplitShard(ctx, []byte("m")); err != nil || again != first {
+	unchanged := kv.ShardChange{Shard: first.Shard, Unchanged: true}
+	if again, err := store.SplitShard(ctx, []byte("m")); err != nil || again != unchanged {
 		t.Errorf("the shard at m is %v, and then %v, %v", first, again, err)
 	}
-	if next, err := store.SplitShard(ctx, []byte{0xff}); err != nil || next <= first {
+	if next, err := store.SplitShard(ctx, []byte{0xff}); err != nil || next.Shard <= first.Shard {
 		t.Errorf("after %v comes %v, %v", first, next, err)
 	}
 	if into, err := store.MergeShard(ctx, []byte{0xff}); err != nil || into != first {
 		t.Errorf("the last shard is merged into %v, %v, not into %v", into, err, first)
 	}
-	if again, err := store.MergeShard(ctx, []byte{0xff}); err != nil || again != first {
+	if again, err := store.MergeShard(ctx, []byte{0xff}); err != nil || again != unchanged {
 		t.Errorf("merged once more, it is %v, %v, not %v", again, err, first)
 	}
 	if _, err := store.MergeShard(ctx, nil); !errors.Is(err, kv.ErrInvalid) {
