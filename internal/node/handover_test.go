@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,7 +16,8 @@ import (
 )
 
 // TestStoppingLeaderAnswers: a leader that has to stop has writes in flight for clients
-// of other nodes. All of them are answered, and none has an unknown outcome.
+// of other nodes. All of them are answered, and none has an unknown outcome. That is also so
+// if it has lost its leaderships a moment before.
 func TestStoppingLeaderAnswers(t *testing.T) {
 	t.Parallel()
 	// So that many writes are in flight when the next leader is elected.
@@ -23,7 +25,7 @@ func TestStoppingLeaderAnswers(t *testing.T) {
 	disk.Inject(faultfs.Fault{Ops: faultfs.Sync, Delay: 20 * time.Millisecond})
 	c := newClusterOf(t, 3, Cluster{Shards: 1}, Config{hooks: testHooks{fs: disk}})
 	c.awaitAll()
-	for range 4 {
+	for round := range 4 {
 		leader := c.leader(0)
 		var clients sync.WaitGroup
 		var puts atomic.Int64
@@ -51,6 +53,11 @@ func TestStoppingLeaderAnswers(t *testing.T) {
 			})
 		}
 		awaitPuts(100)
+		for _, thread := range c.nodes[leader].threads.get() {
+			for round%2 == 1 && thread.isNeeded(t.Context()) {
+				runtime.Gosched()
+			}
+		}
 		c.stop(leader)
 		awaitPuts(100)
 		ended.Store(true)

@@ -84,6 +84,7 @@ func (n *Node) handover(ctx context.Context) {
 			case <-time.After(handoverPause):
 			}
 		}
+		hasLed = hasLed || t.hasSteppedDownLately(ctx)
 	}
 	if !hasLed {
 		return
@@ -134,6 +135,14 @@ func (t *thread) isNeeded(ctx context.Context) bool {
 	left := false
 	t.call(ctx, func(now wire.Instant, w *worker.Worker) { left = w.Handover(now) })
 	return left
+}
+
+// hasSteppedDownLately reports whether other nodes may still take the worker for a leader.
+func (t *thread) hasSteppedDownLately(ctx context.Context) (lately bool) {
+	t.call(ctx, func(now wire.Instant, w *worker.Worker) {
+		lately = w.SteppedDownSince(now - wire.Instant(handoverMax))
+	})
+	return lately
 }
 
 // close stops all goroutines, from the top down, and closes the files.

@@ -39,7 +39,7 @@ type Members struct {
 	requested transferRequest
 	// offer waits until this follower has applied all: see postponeOffer.
 	offer postponedOffer
-	// now is the time of the last tick.
+	// now is the time of the last tick as a leader.
 	now     wire.Instant
 	catchUp catchUp
 }
@@ -267,6 +267,11 @@ func (m *Members) Handover(now wire.Instant) bool {
 		m.transfer(best)
 	}
 	return ok
+}
+
+// SteppedDownSince reports whether this replica has led after a time, and no longer does.
+func (m *Members) SteppedDownSince(t wire.Instant) bool {
+	return !m.role.leader && m.now != 0 && m.now > t
 }
 
 // successor returns the best leader among some of the other voters that have caught up: one that

@@ -300,3 +300,11 @@ func (w *Worker) Handover(now wire.Instant) bool {
 	})
 	return left
 }
+
+// SteppedDownSince reports whether a replica has led after a time, and no longer does.
+func (w *Worker) SteppedDownSince(t wire.Instant) (found bool) {
+	w.replicas.touchAll(func(r *replica.Replica) {
+		found = found || r.Members().SteppedDownSince(t)
+	})
+	return found
+}
