@@ -158,7 +158,8 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 			return seen, nil
 		}
 		if countable && p.onlyCounts() {
-			if countable = false; p.countAround(l, r, p.response.KVs[earlier:]) {
+			countable = false
+			if p.countAround(l, r, p.response.KVs[earlier:]) {
 				return seen, nil
 			}
 			p.putBack(r, v.key)
