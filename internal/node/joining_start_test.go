@@ -156,13 +156,16 @@ func TestAddressChangesBeforeRestart(t *testing.T) {
 	if got := c.status(2).Nodes[2].Peer; got != address {
 		t.Fatalf("n3 has put %s back", got)
 	}
-	c.put(2, "a", "1")
-	c.await("n3 to store the map", func() error {
-		if desc, err := readDescription(vfs.Default, n.dir.path); err != nil || desc.Node == 0 {
-			return errors.Join(err, errors.New("it has not"))
+	c.await("all to follow the map", func() error {
+		for _, n := range c.nodes {
+			desc, err := readDescription(vfs.Default, n.dir.path)
+			if err != nil || desc.Node == 0 {
+				return errors.Join(err, errors.New(n.cfg.Name+" does not"))
+			}
 		}
 		return nil
 	})
+	c.put(2, "a", "1") // the answer goes to the old address
 
 	c.stop(2)
 	c.configs[2].Listen = address

@@ -32,9 +32,9 @@ type mapKeeper struct {
 
 	// mu guards the fields below.
 	mu sync.Mutex
-	// moved are addresses of peers that are newer than the map's. unknown are nodes
-	// that the map does not have, with the time of their first message.
-	moved   map[kv.NodeID]string
+	// running are the addresses that peers have told, which go before the map's. unknown are
+	// nodes that the map does not have, with the time of their first message.
+	running map[kv.NodeID]string
 	unknown map[kv.NodeID]time.Time
 	// again means that the map must be applied again.
 	again bool
@@ -79,7 +79,7 @@ func (k *mapKeeper) setPeers(m *placement.Map) {
 	var ids []kv.NodeID
 	k.mu.Lock()
 	for i := range peers {
-		if address := k.moved[peers[i].ID]; address != "" {
+		if address := k.running[peers[i].ID]; address != "" {
 			peers[i].Peer = address
 		}
 		if peers[i].ID != k.self.ID {
@@ -231,9 +231,19 @@ func (k *mapKeeper) announceAddress(ctx context.Context) error {
 // that it was deposed.
 const unknownNodeGrace = 5 * time.Second
 
-// checkPeer handles the first message of a peer. The peer may have a new address. If the
-// map does not list the peer, it has just joined, and there is a newer map. If the map
-// never lists it, this node has lost its directory and started a second cluster: it stops.
+// noteAddress remembers where a peer runs, also if the map does not list it yet. A later map
+// may have an address at which the peer is only about to restart.
+func (k *mapKeeper) noteAddress(peer wire.Node) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.running[peer.ID] != peer.Peer {
+		k.running[peer.ID], k.again = peer.Peer, true
+	}
+}
+
+// checkPeer handles the first message of a peer. If the map does not list the peer, it has
+// just joined, and there is a newer map. If the map never lists it, this node has lost its
+// directory and started a second cluster: it stops.
 func (k *mapKeeper) checkPeer(peer wire.Node) {
 	m := k.shards.Map()
 	known := m.Node(peer.ID)
@@ -244,12 +254,9 @@ func (k *mapKeeper) checkPeer(peer wire.Node) {
 	}
 	k.mu.Lock()
 	since := k.unknown[peer.ID]
-	switch {
-	case known == nil && since.IsZero():
+	if known == nil && since.IsZero() {
 		since = time.Now()
 		k.unknown[peer.ID] = since
-	case known != nil && k.moved[peer.ID] != peer.Peer:
-		k.moved[peer.ID], k.again = peer.Peer, true
 	}
 	k.mu.Unlock()
 	// A leader of an earlier version announces no map, and an announcement may be lost.
