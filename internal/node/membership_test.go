@@ -26,16 +26,24 @@ func (e heldFlush) Flush() error {
 	return e.Engine.Flush()
 }
 
-// holdInFlush has a new peer greet a node of a cluster of three, and returns once the node flushes
+// newGreetedCluster returns three nodes that serve, and have all met each other. A node that is
+// held in a flush greets nobody.
+func newGreetedCluster(t *testing.T) *testCluster {
+	t.Helper()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	for i := range c.nodes {
+		for _, peer := range slices.Concat(c.nodes[:i], c.nodes[i+1:]) {
+			c.awaitGreeting(i, peer.self.ID, wire.RoleFounder)
+		}
+	}
+	return c
+}
+
+// holdInFlush has a new peer greet a node of newGreetedCluster, and returns once the node flushes
 // to store it. The flush lasts until release. The node has then forgotten all earlier greetings.
 func (c *testCluster) holdInFlush(n *Node) (release func()) {
 	c.t.Helper()
-	c.await("the greetings of both peers", func() error {
-		if len(n.membership.state().peers) < 2 {
-			return errors.New("one is missing")
-		}
-		return nil
-	})
 	const newcomer = 9
 	held := heldFlush{n.engine, make(chan struct{}), make(chan struct{})}
 	peers := slices.AppendSeq([]kv.NodeID{newcomer}, maps.Keys(n.membership.state().peers))
@@ -54,8 +62,7 @@ func (c *testCluster) holdInFlush(n *Node) (release func()) {
 
 func TestStatusDoesNotWaitForFlush(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, 1, DurabilityOS)
-	c.awaitAll()
+	c := newGreetedCluster(t)
 	defer c.holdInFlush(c.nodes[0])()
 	answered := make(chan error, 1)
 	go func() {
@@ -76,8 +83,7 @@ func TestStatusDoesNotWaitForFlush(t *testing.T) {
 // reading messages and ticking their workers.
 func TestSlowGreetingDelaysNobody(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, 1, DurabilityOS)
-	c.awaitAll()
+	c := newGreetedCluster(t)
 	for _, n := range c.nodes {
 		defer c.holdInFlush(n)()
 	}
@@ -105,8 +111,7 @@ func TestSlowGreetingDelaysNobody(t *testing.T) {
 // learns of its peers all the same, since they greet again.
 func TestFullQueueOfGreetings(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, 1, DurabilityOS)
-	c.awaitAll()
+	c := newGreetedCluster(t)
 	n := c.nodes[0]
 	release := c.holdInFlush(n)
 	// These are ignored, as they do not name their sender.
