@@ -25,7 +25,6 @@ func (h handler) Hello(peer wire.Node) error {
 	if err := h.n.peers.refuseDuplicate(peer); err != nil {
 		return err
 	}
-	h.n.mapKeeper.noteAddress(peer)
 	h.n.mapKeeper.checkPeer(peer)
 	return nil
 }

@@ -22,33 +22,24 @@ type mapKeeper struct {
 	cluster    clusterControl
 	rebalancer rebalancer
 	sizes      shardSizes
-	// version is the version of the map that the node follows, storedVersion the
-	// version of the stored map. Only run uses them.
-	version, storedVersion uint64
+	// version is the version of the map that the node follows. Only run uses it.
+	version uint64
 	// announced means that the cluster has listed the node's address since the start.
 	announced atomic.Bool
 	// nameWaitsFor is the last logged reason why the map does not have the node's new name.
 	nameWaitsFor string
 
-	// mu guards the fields below.
-	mu sync.Mutex
-	// running are the addresses that peers have told, which go before the map's. unknown are
-	// nodes that the map does not have, with the time of their first message.
-	running map[kv.NodeID]string
+	// mu guards unknown: the nodes that the map does not have, with the time of their first
+	// message.
+	mu      sync.Mutex
 	unknown map[kv.NodeID]time.Time
-	// again means that the map must be applied again.
-	again bool
 }
 
 // follow applies a new shard map: it updates the peers, and checks whether this node
 // still belongs to the cluster.
 func (k *mapKeeper) follow() error {
 	m := k.shards.Map()
-	k.mu.Lock()
-	again := k.again
-	k.again = false
-	k.mu.Unlock()
-	follow := again || m.Version() > k.version
+	follow := m.Version() > k.version
 	k.version = m.Version()
 	if !follow || len(m.Nodes) == 0 {
 		return nil
@@ -59,10 +50,6 @@ func (k *mapKeeper) follow() error {
 			"its data directory, and start it with --join")
 	}
 	k.setPeers(m)
-	if m.Version() == k.storedVersion {
-		return nil
-	}
-	k.storedVersion = m.Version()
 	// node.json comes last: a node that has it needs the map to start.
 	if err := keepMap(k.engine, m); err != nil {
 		return err
@@ -77,16 +64,11 @@ func (k *mapKeeper) follow() error {
 func (k *mapKeeper) setPeers(m *placement.Map) {
 	peers := nodesOf(m, k.cfg.Cluster)
 	var ids []kv.NodeID
-	k.mu.Lock()
-	for i := range peers {
-		if address := k.running[peers[i].ID]; address != "" {
-			peers[i].Peer = address
-		}
-		if peers[i].ID != k.self.ID {
-			ids = append(ids, peers[i].ID)
+	for _, peer := range peers {
+		if peer.ID != k.self.ID {
+			ids = append(ids, peer.ID)
 		}
 	}
-	k.mu.Unlock()
 	k.membership.setPeers(ids)
 	k.transport.SetPeers(peers)
 }
@@ -230,16 +212,6 @@ func (k *mapKeeper) announceAddress(ctx context.Context) error {
 // map does not have: another leader may have let it join, and this one not know yet
 // that it was deposed.
 const unknownNodeGrace = 5 * time.Second
-
-// noteAddress remembers where a peer runs, also if the map does not list it yet. A later map
-// may have an address at which the peer is only about to restart.
-func (k *mapKeeper) noteAddress(peer wire.Node) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.running[peer.ID] != peer.Peer {
-		k.running[peer.ID], k.again = peer.Peer, true
-	}
-}
 
 // checkPeer handles the first message of a peer. If the map does not list the peer, it has
 // just joined, and there is a newer map. If the map never lists it, this node has lost its

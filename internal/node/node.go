@@ -133,7 +133,7 @@ func newNode(r *resources) *Node {
 	n.clusterAdmin = &clusterAdmin{resources: r, node: n}
 	n.mapKeeper = &mapKeeper{
 		resources: r, membership: n.membership, cluster: n,
-		running: map[kv.NodeID]string{}, unknown: map[kv.NodeID]time.Time{},
+		unknown:    map[kv.NodeID]time.Time{},
 		rebalancer: rebalancer{resources: r, cluster: n, statuses: n.statuses},
 	}
 	n.snapshots = &snapshotSender{

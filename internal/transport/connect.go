@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"syscall"
@@ -21,9 +22,9 @@ func (t *Transport) connect(ctx context.Context, p *peer, purpose wire.Purpose) 
 	if len(t.relayCandidates(p)) > 0 {
 		timeout = min(timeout, t.opts.Timing.DirectDial)
 	}
-	c, err := t.dial(ctx, p, timeout)
+	c, err := t.beginDirectly(ctx, p, purpose, timeout)
 	if err == nil {
-		c, err = t.handshake(ctx, c, p, wire.Hello{Purpose: purpose})
+		c, err = t.endHandshake(c)
 	}
 	switch {
 	case err == nil || onlyRefusals(err) != nil:
@@ -37,16 +38,38 @@ func (t *Transport) connect(ctx context.Context, p *peer, purpose wire.Purpose) 
 	return nil, err
 }
 
+// beginDirectly dials a peer and calls beginHandshake, at one address after the other. If all
+// fail, it returns the error of the first.
+func (t *Transport) beginDirectly(
+	ctx context.Context, p *peer, purpose wire.Purpose, timeout time.Duration,
+) (*conn, error) {
+	var first error
+	for _, address := range p.candidates() {
+		c, err := t.dial(ctx, p, address, timeout)
+		if err == nil {
+			c, err = t.beginHandshake(ctx, c, p, wire.Hello{Purpose: purpose})
+		}
+		if err == nil {
+			p.setAddress(address)
+			return c, nil
+		}
+		first = cmp.Or(first, err)
+	}
+	return nil, first
+}
+
 // dial opens a connection to a peer, with TLS if this node uses it, and without the
 // handshake of nodes. If the peer may still be without TLS, it is then dialled again
 // without it.
-func (t *Transport) dial(ctx context.Context, p *peer, timeout time.Duration) (*conn, error) {
+func (t *Transport) dial(
+	ctx context.Context, p *peer, address string, timeout time.Duration,
+) (*conn, error) {
 	for {
-		c, err := t.dialTCP(ctx, p, timeout)
+		c, err := t.dialTCP(ctx, address, timeout)
 		if err != nil {
 			return nil, err
 		}
-		if err = t.encrypt(ctx, c, p); err == nil {
+		if err = t.encrypt(ctx, c, p, address); err == nil {
 			return c, nil
 		}
 		t.release(c)
@@ -57,8 +80,9 @@ func (t *Transport) dial(ctx context.Context, p *peer, timeout time.Duration) (*
 }
 
 // dialTCP opens a TCP connection to a peer.
-func (t *Transport) dialTCP(ctx context.Context, p *peer, timeout time.Duration) (*conn, error) {
-	address := p.address()
+func (t *Transport) dialTCP(
+	ctx context.Context, address string, timeout time.Duration,
+) (*conn, error) {
 	if address == "" {
 		return nil, errors.New("its address is not known yet")
 	}
@@ -85,6 +109,11 @@ func (t *Transport) handshake(
 	if err != nil {
 		return nil, err
 	}
+	return t.endHandshake(c)
+}
+
+// endHandshake is the last step of handshake.
+func (t *Transport) endHandshake(c *conn) (*conn, error) {
 	if err := c.sendAgreed(); err != nil {
 		t.release(c)
 		return nil, err
@@ -92,7 +121,7 @@ func (t *Transport) handshake(
 	return c, nil
 }
 
-// beginHandshake is handshake without its last step, sendAgreed.
+// beginHandshake is handshake without its last step.
 func (t *Transport) beginHandshake(
 	ctx context.Context, c *conn, p *peer, hello wire.Hello,
 ) (*conn, error) {

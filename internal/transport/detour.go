@@ -61,7 +61,7 @@ func (t *Transport) connectThrough(
 ) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.opts.Timing.Handshake)
 	defer cancel()
-	c, err := t.dial(ctx, relay, t.opts.Timing.Handshake)
+	c, err := t.dial(ctx, relay, relay.address(), t.opts.Timing.Handshake)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (t *Transport) connectThrough(
 	}
 	err = t.awaitRelay(ctx, c)
 	if err == nil {
-		err = t.encrypt(ctx, c, p)
+		err = t.encrypt(ctx, c, p, p.address())
 	}
 	if err != nil {
 		t.release(c)
@@ -157,10 +157,7 @@ func (p *peer) redialDirectly(ctx context.Context, pause time.Duration) *conn {
 			return nil
 		case <-tick.C:
 		}
-		c, err := p.t.dial(ctx, p, p.t.opts.Timing.Handshake)
-		if err == nil {
-			c, err = p.t.beginHandshake(ctx, c, p, wire.Hello{Purpose: wire.ForMessages})
-		}
+		c, err := p.t.beginDirectly(ctx, p, wire.ForMessages, p.t.opts.Timing.Handshake)
 		if err == nil {
 			return c
 		}

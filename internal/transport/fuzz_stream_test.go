@@ -129,7 +129,7 @@ func FuzzInbound(f *testing.F) {
 				return nil
 			}
 			o := options(network, 1, here)
-			o.Peers = []wire.Node{{ID: 2}} // dials nobody
+			o.Peers, o.network = []wire.Node{{ID: 2}}, inboundOnly{network}
 			tr := start(t, o)
 			nc, err := network.dial(t.Context(), "host1")
 			if err != nil {

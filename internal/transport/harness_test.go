@@ -210,6 +210,13 @@ func options(network *pipes, id kv.NodeID, h Handler) Options {
 	}
 }
 
+// inboundOnly is a network in which a node listens, and reaches nobody.
+type inboundOnly struct{ *pipes }
+
+func (inboundOnly) dial(context.Context, string) (net.Conn, error) {
+	return nil, errors.New("no route to host")
+}
+
 func start(t *testing.T, o Options) *Transport {
 	t.Helper()
 	tr, err := Listen(o)

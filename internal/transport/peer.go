@@ -30,8 +30,8 @@ type peer struct {
 	ctx  context.Context // ends with stop
 	stop context.CancelFunc
 
-	mu       sync.Mutex
-	node     wire.Node
+	mu sync.Mutex
+	addresses
 	in       *inbound // the last connection that the peer dialled, nil before the first
 	out      *conn    // the connection that run sends on, nil if there is none
 	problems problems
@@ -78,36 +78,13 @@ func (in *inbound) open() bool {
 // startPeer is called with t.mu held.
 func (t *Transport) startPeer(node wire.Node) *peer {
 	p := &peer{
-		id: node.ID, t: t, node: node,
+		id: node.ID, t: t, addresses: addresses{node: node, listed: node.Peer},
 		queue: newQueue(t.opts.Limits), redial: make(chan struct{}, 1),
 	}
 	p.problems.out = "not reached yet"
 	p.ctx, p.stop = context.WithCancel(t.ctx)
 	t.running.Go(p.run)
 	return p
-}
-
-// setNode replaces the description of the peer, and reconnects if its address has
-// changed.
-func (p *peer) setNode(node wire.Node) {
-	p.mu.Lock()
-	moved := p.node.Peer != node.Peer
-	p.node = node
-	out := p.out
-	p.mu.Unlock()
-	if !moved {
-		return
-	}
-	p.redialNow()
-	if out != nil {
-		out.fail(errors.New("the peer has a new address"))
-	}
-}
-
-func (p *peer) address() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.node.Peer
 }
 
 // replaceInbound makes c the connection that messages of the peer are read from. It

@@ -121,6 +121,7 @@ func (t *Transport) serveInbound(c *conn) {
 	}
 	defer release()
 	p.logInbound(nil)
+	p.setTold(hello.Node.Peer)
 	p.redialNow()
 	err = p.receiveMessages(c)
 	if errors.Is(err, errClosedByPeer) {

@@ -67,7 +67,7 @@ func (t *Transport) relayTo(p *peer, target kv.NodeID) (*conn, error) {
 	case !p.reachedDirectly():
 		return nil, refuse("%s can't reach %s either", t.name(), p.name())
 	}
-	far, err := t.dialTCP(p.ctx, p, t.opts.Timing.Handshake)
+	far, err := t.dialTCP(p.ctx, p.address(), t.opts.Timing.Handshake)
 	if err != nil {
 		return nil, refuse("%s can't reach %s either: %v", t.name(), p.name(), err)
 	}

@@ -19,7 +19,7 @@ func TestRelayRefuses(t *testing.T) {
 		ask := func(onward kv.NodeID) (*conn, error) {
 			synctest.Wait()
 			two := one.peer(2)
-			c, err := one.dial(t.Context(), two, second)
+			c, err := one.dial(t.Context(), two, two.address(), second)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -111,7 +111,7 @@ func TestLateConnectionIsNotHeard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, here := newPipes(), &recorder{}
 		o := options(network, 1, here)
-		o.Peers = []wire.Node{{ID: 2}}
+		o.Peers, o.network = []wire.Node{{ID: 2}}, inboundOnly{network}
 		one := start(t, o)
 		o = options(network, 2, &recorder{})
 		o.Peers = []wire.Node{{ID: 1}}

@@ -65,7 +65,7 @@ func sendPairs(t *testing.T, from *Transport, pairs stream) error {
 // snapshotPair starts two nodes, of which the first can send snapshots to the second.
 func snapshotPair(t *testing.T, network *pipes, there *recorder) (*Transport, *Transport) {
 	o := options(network, 2, there)
-	o.Peers = []wire.Node{{ID: 1}} // dials nobody
+	o.Peers, o.network = []wire.Node{{ID: 1}}, inboundOnly{network}
 	b := start(t, o)
 	o = options(network, 1, &recorder{})
 	o.Peers = []wire.Node{node(2)}

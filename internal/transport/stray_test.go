@@ -138,7 +138,7 @@ func TestPeerMovesWhileConnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, elsewhere := newPipes(), &recorder{}
 		before := options(network, 2, &recorder{})
-		before.Peers = []wire.Node{{ID: 1}}
+		before.network = inboundOnly{network}
 		start(t, before)
 		after := before
 		after.Handler, after.Listen, after.Self.Peer = elsewhere, "new-host", "new-host"

@@ -42,14 +42,14 @@ func (c *conn) startTLS(wrap func(net.Conn) *tls.Conn) error {
 	return nil
 }
 
-// encrypt starts TLS on a connection to p, if this node uses it.
-func (t *Transport) encrypt(ctx context.Context, c *conn, p *peer) error {
+// encrypt starts TLS on a connection to p at an address, if this node uses it.
+func (t *Transport) encrypt(ctx context.Context, c *conn, p *peer, address string) error {
 	if t.opts.TLS == nil || p.speaksPlain.Swap(false) {
 		return nil
 	}
 	defer context.AfterFunc(ctx, c.close)()
 	defer c.failAfter(t.opts.Timing.Handshake)()
-	err := c.startTLS(func(raw net.Conn) *tls.Conn { return t.opts.TLS.Client(raw, p.address()) })
+	err := c.startTLS(func(raw net.Conn) *tls.Conn { return t.opts.TLS.Client(raw, address) })
 	if err == nil {
 		return nil
 	}

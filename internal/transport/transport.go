@@ -71,7 +71,7 @@ func (t *Transport) Addr() net.Addr { return t.listener.Addr() }
 
 // SetPeers replaces the set of peers. It dials new peers, disconnects removed ones and
 // rejects them from then on, and dials a peer whose address has changed at its new
-// address.
+// address. A peer that has told another address is looked for at both.
 func (t *Transport) SetPeers(nodes []wire.Node) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

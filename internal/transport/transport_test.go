@@ -215,7 +215,7 @@ func TestLostIsCertain(t *testing.T) {
 			network, here, there := newPipes(), &recorder{}, &recorder{}
 			var line *faultyConn
 			silent := options(network, 2, there)
-			silent.Peers = []wire.Node{{ID: 1}} // dials nobody
+			silent.network = inboundOnly{network}
 			start(t, silent)
 			network.setWrapDialer(func(c net.Conn) net.Conn {
 				line = &faultyConn{Conn: c, pass: plenty, act: cutOff}
@@ -301,10 +301,10 @@ func TestSetPeers(t *testing.T) {
 		a := start(t, options(network, 1, &recorder{}))
 		b := start(t, options(network, 2, there))
 		time.Sleep(second)
-		// Node 2 moves to another address.
+		// Node 2 moves to another address, and can't tell that.
 		b.Close()
 		o := options(network, 2, elsewhere)
-		o.Listen, o.Self.Peer = "new-host", "new-host"
+		o.Listen, o.Self.Peer, o.network = "new-host", "new-host", inboundOnly{network}
 		start(t, o)
 		time.Sleep(5 * second)
 		if a.Connected(2) {
