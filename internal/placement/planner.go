@@ -205,11 +205,19 @@ func (p *plan) count() {
 func (p *plan) replaceLost() {
 	p.all(func(s *Shard) {
 		for _, id := range s.Nodes {
-			if p.lost[id] && p.reports.leaders[s.ID] != nil && !p.moved[s.ID] {
+			if p.reports.leaders[s.ID] != nil && !p.moved[s.ID] && (p.lost[id] || p.misses(s, id)) {
 				p.move(s, id, func(kv.NodeID) bool { return true })
 			}
 		}
 	})
+}
+
+// misses reports whether a shard has too few copies, because an unreachable node has none. That
+// is so after a recovery. To wait for the node would save nothing.
+func (p *plan) misses(s *Shard, node kv.NodeID) bool {
+	replicas := p.reports.leaders[s.ID].Replicas
+	return len(replicas) < len(s.Nodes) && !p.reports.reached[node] &&
+		!slices.ContainsFunc(replicas, func(r kv.ReplicaStatus) bool { return r.Node == node })
 }
 
 // addCopies adds copies to shards with too few, for example after a node was removed

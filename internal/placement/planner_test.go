@@ -194,6 +194,28 @@ func TestLostNodeIsReplaced(t *testing.T) {
 	}
 }
 
+// A recovered shard has one copy, and the map still has it on the lost nodes.
+func TestMissingCopiesDoNotWaitForLostNodes(t *testing.T) {
+	w := newWorld(t, 3, 2)
+	w.planner.Spread = false
+	w.join("")
+	w.join("")
+	w.down[2], w.down[3] = true, true
+	for _, want := range []string{"[n1 n4 n3]", "[n1 n4 n5]"} {
+		answers := w.reports()
+		recovered := &answers[0].Status.Shards[1]
+		recovered.Replicas = slices.DeleteFunc(recovered.Replicas, func(r kv.ReplicaStatus) bool {
+			return w.down[r.Node]
+		})
+		r := NewReports(answers)
+		w.planner.Look(w.now, &w.m, r)
+		w.m, _ = w.planner.Next(w.now, &w.m, r)
+		if got := placed(&w.m); got != "[n1 n2 n3] "+want+" [n2 n3 n1]" {
+			t.Fatalf("got %s, want only the second to change, to %s", got, want)
+		}
+	}
+}
+
 // placedOn returns the data shards on a node.
 func placedOn(m *Map, id kv.NodeID) (shards []kv.ShardID) {
 	for _, s := range m.Shards {
