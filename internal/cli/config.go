@@ -178,6 +178,7 @@ func (o *startOptions) config() (instanceConfig, error) {
 		}
 	}
 	entry := o.cluster.entryOf(o.name, o.dir())
+	peerFromMembers := o.addresses.advertisePeer == "" && o.cluster.peerOf(entry) != ""
 	problems = append(problems, o.addresses.complete(o.cluster.peerOf(entry),
 		secured.enabled(), peers.enabled())...)
 	auto, err := o.compaction.auto()
@@ -210,6 +211,7 @@ func (o *startOptions) config() (instanceConfig, error) {
 			Listen:          o.addresses.peer,
 			AdvertisePeer:   o.addresses.advertisePeer,
 			AdvertiseClient: o.addresses.advertiseClient,
+			PeerFromMembers: peerFromMembers,
 			Cluster: node.Cluster{
 				Members: members, Shards: shards, SplitAt: o.cluster.splitAt,
 				Replicas: o.cluster.replicas, Token: o.cluster.token,

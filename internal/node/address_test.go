@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -25,6 +26,43 @@ func TestFounderRestartsAtAnotherAddress(t *testing.T) {
 	c.restartAt(2, freeAddr(t))
 }
 
+// The node's own settings keep the old address among the founders.
+func TestFounderMovesWithOldMembers(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	c.stop(2)
+	old, address := c.configs[2].Listen, freeAddr(t)
+	c.configs[2].Listen, c.configs[2].AdvertisePeer = address, old
+	c.configs[2].PeerFromMembers = true
+	c.start(2)
+	c.await("n3 to tell why it waits", func() error {
+		if waiting := c.status(2).Waiting; !strings.Contains(waiting, "has reached it at "+old) {
+			return errors.New("it waits for " + waiting)
+		}
+		return nil
+	})
+
+	c.await("the move", func() error { return c.nodes[0].MoveNode(t.Context(), 3, address) })
+	c.awaitAll()
+	c.restartAt(2, address)
+	c.awaitAnnounced(2)
+	if got := c.status(2).Nodes[2].Peer; got != address {
+		t.Errorf("n3 has put %s back", got)
+	}
+}
+
+// awaitAnnounced waits until a node has compared its address with the map.
+func (c *testCluster) awaitAnnounced(i int) {
+	c.t.Helper()
+	c.await("the node to announce its address", func() error {
+		if !c.nodes[i].mapKeeper.announced.Load() {
+			return errors.New("it has not")
+		}
+		return nil
+	})
+}
+
 // The first node that restarts finds nobody at the addresses of the map, so the others have to
 // look for it at its new one.
 func TestAllAddressesChangeBeforeRestarts(t *testing.T) {
@@ -32,13 +70,8 @@ func TestAllAddressesChangeBeforeRestarts(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	var addresses []string
-	for i, n := range c.nodes {
-		c.await("the node to announce its address", func() error {
-			if !n.mapKeeper.announced.Load() {
-				return errors.New("it has not")
-			}
-			return nil
-		})
+	for i := range c.nodes {
+		c.awaitAnnounced(i)
 		addresses = append(addresses, freeAddr(t))
 		if err := c.nodes[0].MoveNode(t.Context(), kv.NodeID(i+1), addresses[i]); err != nil {
 			t.Fatal(err)

@@ -137,24 +137,29 @@ func (a *clusterAdmin) DrainNode(
 // MoveNode implements kv.NodeAdmin.
 func (a *clusterAdmin) MoveNode(ctx context.Context, id kv.NodeID, peer string) error {
 	return a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		node := m.Node(id)
-		if node == nil || node.State == placement.NodeGone {
-			return placement.Map{}, kv.ErrNodeNotFound
-		}
-		if _, _, err := net.SplitHostPort(peer); err != nil {
-			return placement.Map{}, kv.Invalid("%q is not host:port: %v", peer, err)
-		}
-		switch other, err := m.Find("", peer); {
-		case err != nil:
-			return placement.Map{}, err
-		case other != nil && other.ID == id:
-			return *m, nil
-		case other != nil:
-			return placement.Map{}, kv.Because(kv.ErrNodeExists,
-				"the address %s is that of node %s", peer, other.Name)
-		}
-		return m.Rename(id, node.Name, peer)
+		return withAddress(m, id, peer)
 	})
+}
+
+// withAddress returns a map in which a node has a peer address.
+func withAddress(m *placement.Map, id kv.NodeID, peer string) (placement.Map, error) {
+	node := m.Node(id)
+	if node == nil || node.State == placement.NodeGone {
+		return placement.Map{}, kv.ErrNodeNotFound
+	}
+	if _, _, err := net.SplitHostPort(peer); err != nil {
+		return placement.Map{}, kv.Invalid("%q is not host:port: %v", peer, err)
+	}
+	switch other, err := m.Find("", peer); {
+	case err != nil:
+		return placement.Map{}, err
+	case other != nil && other.ID == id:
+		return *m, nil
+	case other != nil:
+		return placement.Map{}, kv.Because(kv.ErrNodeExists,
+			"the address %s is that of node %s", peer, other.Name)
+	}
+	return m.Rename(id, node.Name, peer)
 }
 
 // errSkipChange is returned by a change that has nothing to do, and does not mind if the map is

@@ -81,6 +81,9 @@ type Config struct {
 	Listen          string
 	AdvertisePeer   string
 	AdvertiseClient string
+	// PeerFromMembers tells that AdvertisePeer was not set, but taken from Cluster.Members. These
+	// may be out of date.
+	PeerFromMembers bool
 	Cluster         Cluster
 	Durability      Durability
 	ReadMode        replica.ReadMode

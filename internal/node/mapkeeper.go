@@ -198,14 +198,26 @@ func (k *mapKeeper) announceAddress(ctx context.Context) error {
 		}
 		moving, cancel := context.WithTimeout(ctx, maintainPause)
 		defer cancel()
-		if err := k.cluster.MoveNode(moving, k.self.ID, k.cfg.AdvertisePeer); err != nil {
+		err := k.cluster.changeMap(moving, func(m *placement.Map) (placement.Map, error) {
+			if self := m.Node(k.self.ID); self != nil && k.runsAt(self.Peer) {
+				return *m, nil
+			}
+			return withAddress(m, k.self.ID, k.cfg.AdvertisePeer)
+		})
+		if err != nil {
 			return err
 		}
 	}
 	k.announced.Store(slices.ContainsFunc(k.nodes(), func(n wire.Node) bool {
-		return n.ID == k.self.ID && n.Peer == k.cfg.AdvertisePeer
+		return n.ID == k.self.ID && k.runsAt(n.Peer)
 	}))
 	return nil
+}
+
+// runsAt reports whether an address is right for this node. One that it listens on goes before
+// that among the founders: it has moved there.
+func (k *mapKeeper) runsAt(address string) bool {
+	return address == k.cfg.AdvertisePeer || k.cfg.PeerFromMembers && address == k.cfg.Listen
 }
 
 // unknownNodeGrace is how long the leader of the system shard accepts a node that its

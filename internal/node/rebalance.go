@@ -37,7 +37,6 @@ type rebalancer struct {
 type clusterControl interface {
 	Standing() kv.Standing
 	Statuses(ctx context.Context) ([]kv.StatusAnswer, error)
-	MoveNode(ctx context.Context, id kv.NodeID, peer string) error
 	namedMap() placement.Map
 	changeMap(context.Context, func(*placement.Map) (placement.Map, error)) error
 }

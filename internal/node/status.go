@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
@@ -45,7 +46,24 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	st.Nodes = n.nodeStatus(joining, voting)
 	st.Waiting, st.Joining = n.notReady(st.Shards)
 	st.Ready = st.Waiting == ""
+	if !st.Ready && isUnreachable(n.transport.Peers()) {
+		st.Waiting += fmt.Sprintf("; it reaches other nodes, but none has reached it at %s: check "+
+			"its advertise-peer, which is its address in initial-cluster unless it is set, and "+
+			"the firewall", n.cfg.AdvertisePeer)
+	}
 	return st, ctx.Err()
+}
+
+// dialBackMax is how long a peer may take to connect to a node that has connected to it.
+const dialBackMax = 3 * time.Second
+
+// isUnreachable reports whether this node has been connected to a peer for a while, and no peer
+// is connected to it.
+func isUnreachable(peers []transport.PeerStatus) bool {
+	return !slices.ContainsFunc(peers, func(p transport.PeerStatus) bool { return p.Heard }) &&
+		slices.ContainsFunc(peers, func(p transport.PeerStatus) bool {
+			return p.Connected && time.Since(p.ConnectedAt) > dialBackMax
+		})
 }
 
 // tellPlans adds to the shards what the map says: whether a merge is called off, and the nodes,

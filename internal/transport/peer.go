@@ -32,8 +32,9 @@ type peer struct {
 
 	mu sync.Mutex
 	addresses
-	in       *inbound // the last connection that the peer dialled, nil before the first
-	out      *conn    // the connection that run sends on, nil if there is none
+	in       *inbound  // the last connection that the peer dialled, nil before the first
+	out      *conn     // the connection that run sends on, nil if there is none
+	outAt    time.Time // when the last of those was made
 	problems problems
 }
 
@@ -204,7 +205,6 @@ func (p *peer) status() PeerStatus {
 	return PeerStatus{
 		Node: p.node, Via: p.viaLocked(), Connected: p.connected.Load(), Heard: p.in.open(),
 		Problem: cmp.Or(p.problems.out, p.problems.in), RefusedAt: p.problems.refusedAt,
-		Queued:   p.queue.len(),
-		Counters: p.counters.snapshot(),
+		ConnectedAt: p.outAt, Queued: p.queue.len(), Counters: p.counters.snapshot(),
 	}
 }

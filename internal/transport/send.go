@@ -146,7 +146,9 @@ func (p *peer) dropOversize(msgs []wire.Message) []wire.Message {
 func (p *peer) setOut(c *conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.out = c
+	if p.out = c; c != nil {
+		p.outAt = time.Now()
+	}
 }
 
 // readUntilClosed reads from a connection that this node sends on. The peer sends only
