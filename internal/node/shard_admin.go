@@ -65,10 +65,13 @@ func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardChang
 		return kv.ShardChange{}, err
 	}
 	var merging kv.ShardID // the shard whose merge is called off, 0 for none
-	unchanged, err := a.changeShards(ctx, func(m *placement.Map) (placement.Map, error) {
-		merging = 0
-		if s := m.Locate(at); s.Merge != nil && bytes.Equal(s.Range.Start, at) {
-			merging = s.ID
+	var unchanged bool     // a request that only makes an automatic border stay splits nothing
+	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		s := m.Locate(at)
+		begins := bytes.Equal(s.Range.Start, at)
+		merging, unchanged = 0, begins || s.Split != nil && bytes.Equal(s.Split.At, at)
+		if begins && s.Merge != nil {
+			merging, unchanged = s.ID, s.Merge.CalledOff
 		}
 		return m.RequestBorder(at)
 	})

@@ -66,3 +66,30 @@ func TestOnlyOneRequestMakesAChange(t *testing.T) {
 		check(a.MoveShard(t.Context(), kv.ShardMove{Shard: 1, From: 1, To: 2}))
 	}
 }
+
+// A request that only keeps an automatic border from being merged has split nothing.
+func TestSplitAtAutomaticBorderIsUnchanged(t *testing.T) {
+	t.Parallel()
+	for _, finished := range []bool{false, true} {
+		m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.Nodes = []placement.Node{{ID: 1, Name: "a", Peer: "a:1"}}
+		at := []byte("m")
+		if m, err = m.PlanSplit(at); err != nil {
+			t.Fatal(err)
+		}
+		m.Shards[0].Split.Grown = true
+		if finished {
+			m = m.FinishSplit(1, 0)
+		}
+		shards := placement.NewSource(&m)
+		a := clusterAdmin{&resources{shards: shards}, raced{shards: shards}}
+		a.cfg.Limits = kv.DefaultLimits
+		change, err := a.SplitShard(t.Context(), at)
+		if s := shards.Map().Locate(at); err != nil || !change.Unchanged || s.Grown {
+			t.Errorf("the split was finished: %v; %+v, %v, %+v", finished, change, err, s)
+		}
+	}
+}
