@@ -24,7 +24,7 @@ type borderChange struct {
 	userCommand
 	change func(*httpclient.Client, context.Context, []byte) (kv.ShardChange, error)
 	// describe says what the change has done.
-	describe func(*borderChange, kvjson.ChangedBorder) string
+	describe func(*borderChange, borderResult) string
 	// merges is set for the command that removes a border.
 	merges bool
 	wait   bool
@@ -81,17 +81,39 @@ func (b *borderChange) run(cmd *cobra.Command, args []string) error {
 	if err != nil && !b.wait {
 		return err
 	}
-	change := func(ctx context.Context, client *httpclient.Client) (kvjson.ChangedBorder, error) {
+	change := func(ctx context.Context, client *httpclient.Client) (borderResult, error) {
 		if b.wait {
 			r, err := b.awaitChange(cmd)
-			return kvjson.NewChangedBorder(r, b.key), err
+			return b.result(r), err
 		}
 		r, err := b.change(client, ctx, b.key)
-		return kvjson.NewChangedBorder(r, b.key), b.advise(err)
+		return b.result(r), b.advise(err)
 	}
-	return show(&b.userCommand, cmd, change, func(r kvjson.ChangedBorder) []string {
+	return show(&b.userCommand, cmd, change, func(r borderResult) []string {
 		return []string{b.describe(b, r)}
 	})
+}
+
+// borderResult is the output of a borderChange.
+type borderResult struct {
+	kvjson.ShardStart
+	Unchanged bool `json:"unchanged,omitempty"`
+}
+
+func (b *borderChange) result(r kv.ShardChange) borderResult {
+	s := b.before.Locate(b.key)
+	wasDone := s != nil && s.ID == r.Shard && beginsAt(s, b.key) != b.merges &&
+		(b.merges || s.MergesInto == 0)
+	return borderResult{kvjson.NewShardStart(r.Shard, b.key), isUnchanged(r, wasDone)}
+}
+
+// isUnchanged reports whether a split, merge or move has had nothing to do. The node's answer
+// decides. If that is unsure, wasDone does: whether the view before the command had the result.
+func isUnchanged(r kv.ShardChange, wasDone bool) bool {
+	if r.Unsure {
+		return wasDone
+	}
+	return r.Unchanged
 }
 
 // advise adds what to do to the error of a change that has not ended in time.
@@ -112,7 +134,7 @@ func beginsAt(s *overview.Shard, key []byte) bool {
 	return s != nil && bytes.Equal(s.Keys().Start, key)
 }
 
-func describeSplit(b *borderChange, r kvjson.ChangedBorder) string {
+func describeSplit(b *borderChange, r borderResult) string {
 	text := fmt.Sprintf("shard %d begins at %s", uint32(r.ID), quoted(string(b.key)))
 	switch s := b.before.Locate(b.key); {
 	case r.Unchanged:
@@ -127,7 +149,7 @@ func describeSplit(b *borderChange, r kvjson.ChangedBorder) string {
 	return text
 }
 
-func describeMerge(b *borderChange, r kvjson.ChangedBorder) string {
+func describeMerge(b *borderChange, r borderResult) string {
 	id, key, s := uint32(r.ID), quoted(string(b.key)), b.before.Locate(b.key)
 	switch {
 	case !r.Unchanged:
@@ -184,9 +206,7 @@ func (b *borderChange) awaitChange(cmd *cobra.Command) (r kv.ShardChange, err er
 			}
 			return true, "", nil
 		})
-	if unanswered && beginsAt(b.before.Locate(b.key), b.key) == b.merges {
-		r.Unchanged = false
-	}
+	r.Unsure = r.Unsure || unanswered
 	return r, cmp.Or(err, refusal)
 }
 

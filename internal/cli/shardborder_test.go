@@ -180,7 +180,7 @@ func TestMergeIsNotPlannedAgain(t *testing.T) {
 
 func TestSplitAfterLateCallOff(t *testing.T) {
 	text := describeSplit(&borderChange{key: []byte("m"), before: viewOfBorder(2, 1)},
-		kvjson.ChangedBorder{ShardStart: kvjson.ShardStart{ID: 3}})
+		borderResult{ShardStart: kvjson.ShardStart{ID: 3}})
 	if !strings.Contains(text, "shard 2 was merged first") {
 		t.Error(text)
 	}

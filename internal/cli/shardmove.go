@@ -72,13 +72,15 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 		}
 		moved.From, moved.To = orDash(from.Name), orDash(to.Name)
 		watch := moveWatch{moved: moved.ShardMove, from: from.ID, to: to.ID}
-		moved.wasComplete = watch.waitsFor(&before) == ""
+		// While the copy moves the other way, the leader also tells where it should be.
+		moved.wasComplete = watch.waitsFor(&before) == "" && watch.shard(&before).Nodes == nil
 		order := kv.ShardMove{Shard: moved.ID, From: from.ID, To: to.ID}
 		answer, err := client.MoveShard(ctx, order)
 		if m.wait && errors.Is(err, kv.ErrConflict) {
+			moved.wasComplete = false // else nothing would have been in its way
 			answer, err = m.awaitTurn(cmd, order)
 		}
-		moved.Warning, moved.Unchanged = answer.Warning, answer.Unchanged
+		moved.Warning, moved.Unchanged = answer.Warning, isUnchanged(answer, moved.wasComplete)
 		if err == nil && m.wait {
 			err = m.await(cmd, watch)
 		}
@@ -89,7 +91,8 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 
 // moveResult is the output of a shardMove.
 type moveResult struct {
-	kvjson.MovedShard
+	kvjson.ShardMove
+	Unchanged bool `json:"unchanged,omitempty"`
 	// wasComplete says that the copy was there before the command.
 	wasComplete bool
 }
@@ -136,7 +139,7 @@ func (m *shardMove) awaitTurn(
 			}
 			return true, "", nil
 		})
-	answer.Unchanged = answer.Unchanged && !unanswered
+	answer.Unsure = answer.Unsure || unanswered
 	return answer, cmp.Or(err, refusal)
 }
 

@@ -15,6 +15,8 @@ type ShardChange struct {
 	// Unchanged says that the change was made or planned before. Of concurrent requests for
 	// one change, all but one are unchanged.
 	Unchanged bool
+	// Unsure says that Unchanged does not count. Nodes of earlier versions do not tell it.
+	Unsure bool
 	// Warning names a disadvantage of the placement after a move, "" if there is none.
 	Warning string
 }
