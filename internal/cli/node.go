@@ -187,7 +187,7 @@ itself, if it reaches one of them.`,
 				return n, err
 			}
 			return show(c, cmd, move, func(n kv.NodeStatus) []string {
-				lines := []string{fmt.Sprintf("%s is at %s", n.Name, n.Peer)}
+				lines := []string{fmt.Sprintf("%s is at %s", n.Label(), n.Peer)}
 				if restart {
 					lines = append(lines, "It still runs at its old address: restart it with "+
 						"the new one.")

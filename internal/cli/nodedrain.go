@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -44,21 +43,25 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 			return show(c, cmd, drain, func(n kv.NodeStatus) []string {
 				switch {
 				case undo && wait:
-					return []string{n.Name + " may have shards again, and none waits for a copy"}
+					return []string{
+						n.Label() + " may have shards again, and none waits for a copy",
+					}
 				case undo && unchanged:
-					return []string{n.Name + " may have shards"}
+					return []string{n.Label() + " may have shards"}
 				case undo:
 					return []string{
-						n.Name + " may have shards again",
+						n.Label() + " may have shards again",
 						"It gets them one at a time; miruvor status shows which lack a copy.",
 					}
 				case wait:
-					return []string{n.Name + " has no shards any more"}
+					return []string{n.Label() + " has no shards any more"}
 				case unchanged:
-					return []string{n.Name + " is drained; miruvor status shows if shards are left"}
+					return []string{
+						n.Label() + " is drained; miruvor status shows if shards are left",
+					}
 				}
 				return []string{
-					"Other nodes take over the shards of " + n.Name + "; miruvor status shows",
+					"Other nodes take over the shards of " + n.Label() + "; miruvor status shows",
 					"how far that is.",
 				}
 			})
@@ -82,15 +85,15 @@ func drainNode(
 	if err != nil {
 		return n, false, err
 	}
-	n.Name, n.Drained = cmp.Or(n.Name, n.ID.String()), drained
+	n.Drained = drained
 	if unchanged, err = client.DrainNode(ctx, n.ID, drained); err != nil {
 		return n, false, err
 	}
 	switch {
 	case unchanged && drained:
-		fmt.Fprintf(notes, "miruvor: %s was drained already\n", n.Name)
+		fmt.Fprintf(notes, "miruvor: %s was drained already\n", n.Label())
 	case unchanged:
-		fmt.Fprintf(notes, "miruvor: %s was not drained, so there is nothing to undo\n", n.Name)
+		fmt.Fprintf(notes, "miruvor: %s was not drained, so there is nothing to undo\n", n.Label())
 	}
 	if drained {
 		warnOfFewNodes(notes, nodes, &n)
@@ -103,7 +106,7 @@ const noPlaces = "not all shards have a leader that answers"
 
 // awaitDrained waits until a drained node has no shards.
 func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
-	return c.await(cmd, c.endpoints, n.Name+" is being drained",
+	return c.await(cmd, c.endpoints, n.Label()+" is being drained",
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			view, err := client.Cluster(ctx)
 			if err != nil {
@@ -120,7 +123,7 @@ func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
 // awaitRefilled waits until the shards have the copies that they lacked while a node was
 // drained. It does not wait for those that move there only for balance.
 func (c *userCommand) awaitRefilled(cmd *cobra.Command, n *kv.NodeStatus) error {
-	return c.await(cmd, c.endpoints, n.Name+" gets shards again",
+	return c.await(cmd, c.endpoints, n.Label()+" gets shards again",
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			view, err := client.Cluster(ctx)
 			if err != nil {

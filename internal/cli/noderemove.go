@@ -85,9 +85,9 @@ func (r *nodeRemoval) checkSuccessor(
 	case err != nil:
 		return err
 	case n.ID == old.ID:
-		return usagef("OLD and NEW are the same node, %s", n.Name)
+		return usagef("OLD and NEW are the same node, %s", n.Label())
 	case !n.Connected:
-		return kv.Invalid("node %s does not run; start it with --join", n.Name)
+		return kv.Invalid("node %s does not run; start it with --join", cmp.Or(n.Name, after))
 	case n.Leaving || n.Drained:
 		return kv.Invalid("node %s gets no shards: it is %s", n.Name, linkState(&n))
 	}
@@ -159,16 +159,17 @@ func (r *nodeRemoval) remove(cmd *cobra.Command, name string) error {
 	return show(r.userCommand, cmd, remove, func(n kv.NodeStatus) []string {
 		switch {
 		case r.wait:
-			return []string{n.Name + " has left the cluster"}
+			return []string{n.Label() + " has left the cluster"}
 		case !n.Connected:
 			return []string{
-				n.Name + " is leaving the cluster. It is not connected, and is gone once no shard",
+				n.Label() + " is leaving the cluster. It is not connected, and is gone once no " +
+					"shard",
 				"has a copy on it; miruvor status shows how far that is. If it has its data",
 				"directory, keep that until then: a shard may need its vote.",
 			}
 		}
 		return []string{
-			n.Name + " is leaving the cluster. It stops by itself once other nodes have its",
+			n.Label() + " is leaving the cluster. It stops by itself once other nodes have its",
 			"shards; miruvor status shows how far that is. Do not stop it before.",
 		}
 	})
@@ -191,7 +192,6 @@ func removeNode(
 			others = append(others, other.Client)
 		}
 	}
-	n.Name = cmp.Or(n.Name, n.ID.String())
 	n.Leaving = true
 	if err = client.RemoveNode(ctx, n.ID); err == nil {
 		warnOfFewNodes(notes, nodes, &n)
@@ -205,7 +205,7 @@ func warnOfFewNodes(notes io.Writer, nodes []kv.NodeStatus, without *kv.NodeStat
 	for i := range nodes {
 		n := &nodes[i]
 		if n.ID != without.ID && !n.Leaving && !n.Drained && !overview.IsNotStarted(n) {
-			left = append(left, cmp.Or(n.Name, n.ID.String()))
+			left = append(left, n.Label())
 		}
 	}
 	var risk string
@@ -218,7 +218,7 @@ func warnOfFewNodes(notes io.Writer, nodes []kv.NodeStatus, without *kv.NodeStat
 		return
 	}
 	fmt.Fprintf(notes, "miruvor: warning: without %s, %s. It takes three nodes to survive a "+
-		"failure.\n", without.Name, risk)
+		"failure.\n", without.Label(), risk)
 }
 
 // witnesses returns the endpoints to ask whether n has left, the best informed first: n
@@ -244,7 +244,7 @@ func joinEndpoints(lists ...[]string) []string {
 
 // await waits until a node has left, and shows the progress.
 func (r *nodeRemoval) await(cmd *cobra.Command, n kv.NodeStatus) error {
-	return r.userCommand.await(cmd, r.endpoints, n.Name+" is leaving",
+	return r.userCommand.await(cmd, r.endpoints, n.Label()+" is leaving",
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			return r.look(ctx, client, n.ID)
 		})

@@ -232,9 +232,9 @@ func (t *topology) lacks(s *overview.Shard, without kv.NodeID, floor uint64) str
 		switch {
 		case r.Node == without:
 		case t.isFull(s.ID, &r, floor):
-			full = append(full, t.nameOf(r.Node))
+			full = append(full, t.NameOf(r.Node))
 		default:
-			poor = append(poor, t.nameOf(r.Node))
+			poor = append(poor, t.NameOf(r.Node))
 		}
 	}
 	needed := voters/2 + 1
@@ -273,13 +273,6 @@ func (t *topology) told(shard kv.ShardID, node kv.NodeID) *kv.ShardStatus {
 		}
 	}
 	return nil
-}
-
-func (t *topology) nameOf(id kv.NodeID) string {
-	if n := t.Node(id); n != nil {
-		return n.Name
-	}
-	return id.String()
 }
 
 // floors are the commit indexes of the shards when they were first seen.

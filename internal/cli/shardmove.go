@@ -70,7 +70,7 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 		if err != nil {
 			return moved, err
 		}
-		moved.From, moved.To = orDash(from.Name), orDash(to.Name)
+		moved.From, moved.To = from.Label(), to.Label()
 		watch := moveWatch{moved: moved.ShardMove, from: from.ID, to: to.ID}
 		// While the copy moves the other way, the leader also tells where it should be.
 		moved.wasComplete = watch.waitsFor(&before) == "" && watch.shard(&before).Nodes == nil

@@ -57,6 +57,15 @@ func (i Incarnation) String() string { return fmt.Sprintf("%016x", uint64(i)) }
 // of another node.
 func (n NodeID) LogValue() slog.Value { return slog.Uint64Value(uint64(n)) }
 
+// NodeName returns what messages call a node: its name, or "node 5" if that is "". They do not use
+// NodeID.String, for the reason that the log does not.
+func NodeName(id NodeID, name string) string {
+	if name == "" {
+		return fmt.Sprintf("node %d", uint64(id))
+	}
+	return name
+}
+
 // Range is the half-open interval [Start, End) of keys, in byte order.
 // A nil or empty Start is the first key. A nil End means "no upper bound".
 type Range struct {

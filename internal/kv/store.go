@@ -109,6 +109,9 @@ func (s *Status) IsLearner() bool {
 // a learner no requests.
 func (n NodeStatus) IsLearner() bool { return n.Joining && !n.HasOthers }
 
+// Label returns what messages call the node; see NodeName.
+func (n NodeStatus) Label() string { return NodeName(n.ID, n.Name) }
+
 // NodeStatus is a node of the cluster as another sees it.
 type NodeStatus struct {
 	ID        NodeID `json:"id"`

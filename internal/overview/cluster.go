@@ -269,9 +269,7 @@ func (n Node) missed(answers []Answer) Node {
 	case IsNotStarted(&told) && !n.Leaving:
 		n.Condition = StateNotStarted
 	}
-	if n.Name == "" {
-		n.Name = fmt.Sprintf("node %d", uint64(n.ID)) // n4 may be the name of another one
-	}
+	n.Name = kv.NodeName(n.ID, n.Name)
 	return n
 }
 
@@ -417,4 +415,12 @@ func (t *View) Node(id kv.NodeID) *Node {
 		return nil
 	}
 	return &t.Nodes[at]
+}
+
+// NameOf returns what messages call a node, also one that the view does not have.
+func (t *View) NameOf(id kv.NodeID) string {
+	if n := t.Node(id); n != nil {
+		return n.Name
+	}
+	return kv.NodeName(id, "")
 }

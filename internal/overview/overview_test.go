@@ -235,6 +235,15 @@ func TestNodeThatWasAdded(t *testing.T) {
 	}
 }
 
+// An alarm may be of a node that has left. Another node may have the name n4.
+func TestUnknownNodeIsCalledByID(t *testing.T) {
+	a := threeNodes()
+	a[0].Status.Alarms = []kv.Alarm{{Node: 4, Kind: kv.AlarmNoSpace}}
+	if got := overview.Merge(a).Troubles; len(got) != 1 || !strings.HasPrefix(got[0], "node 4 ") {
+		t.Errorf("%q", got)
+	}
+}
+
 // Two nodes with a third that was only added are a cluster of two, which lacks no copies.
 func TestNodeThatIsNotStartedDoesNotCount(t *testing.T) {
 	a := threeNodes()[:2]

@@ -174,10 +174,7 @@ func (s *Shard) voters() (all, well int) {
 
 func (t *View) diagnoseAlarms() {
 	for _, a := range t.Alarms {
-		name := a.Node.String()
-		if n := t.Node(a.Node); n != nil {
-			name = n.Name
-		}
+		name := t.NameOf(a.Node)
 		switch a.Kind {
 		case kv.AlarmNoSpace:
 			t.Serves = false
