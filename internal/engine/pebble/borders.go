@@ -7,7 +7,7 @@ import (
 )
 
 // borderRecordsMin is how many records a flush must have for its tables to end at borders.
-// Fewer would make tiny tables, which nothing joins again, and are cheap to compact.
+// Fewer would make tiny tables, each with a sync for which a split or a merge waits.
 const borderRecordsMin = 20_000
 
 // historySpace is the first byte of the keys of the history: see package keyspace.
@@ -22,14 +22,18 @@ const historySpace = versionSpace + 1
 type borders struct {
 	// records counts those that were committed since the last flush began.
 	records atomic.Int64
-	on      atomic.Bool
+	// off is set during a small flush. The policy is not told who asks, so a compaction may
+	// then miss a border too.
+	off atomic.Bool
 }
 
-func (b *borders) flushBegins() { b.on.Store(b.records.Swap(0) >= borderRecordsMin) }
+func (b *borders) flushBegins() { b.off.Store(b.records.Swap(0) < borderRecordsMin) }
+
+func (b *borders) flushEnds() { b.off.Store(false) }
 
 // policy is a pebble.SpanPolicyFunc. It returns the next border after start, nil for none.
 func (b *borders) policy(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
-	if b.on.Load() && len(start) > 0 && start[0] <= historySpace {
+	if !b.off.Load() && len(start) > 0 && start[0] <= historySpace {
 		end = []byte{max(start[0]+1, versionSpace)}
 	}
 	return pebble.SpanPolicy{}, end, nil

@@ -9,11 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// flushPuts writes what a replica does for puts of ascending keys, and returns the first
-// byte of the first and the last key of each table that the flush makes.
-func flushPuts(t *testing.T, puts int) string {
-	e := mustOpen(t, Options{FS: vfs.NewMem()})
-	defer func() { noError(t, e.Close()) }()
+// flushPuts writes what a replica does for puts of ascending keys, and flushes it.
+func flushPuts(t *testing.T, e *Engine, puts int) {
 	b := e.NewBatch()
 	noError(t, b.Set([]byte{2, 'a'}, nil))
 	for i := range uint64(puts) {
@@ -23,6 +20,10 @@ func flushPuts(t *testing.T, puts int) string {
 	}
 	noError(t, b.Commit())
 	noError(t, e.Flush())
+}
+
+// tableSpaces returns the first byte of the first and the last key of each table.
+func tableSpaces(t *testing.T, e *Engine) string {
 	levels, err := e.db.SSTables()
 	noError(t, err)
 	var spaces strings.Builder
@@ -34,11 +35,25 @@ func flushPuts(t *testing.T, puts int) string {
 	return spaces.String()
 }
 
-func TestTablesEndAtBorders(t *testing.T) {
-	if got := flushPuts(t, borderRecordsMin/2); got != "2-2 4-4 5-5 " {
-		t.Errorf("a large flush made the tables %s", got)
+func TestLargeFlushEndsTablesAtBorders(t *testing.T) {
+	e := mustOpen(t, Options{FS: vfs.NewMem()})
+	defer func() { noError(t, e.Close()) }()
+	flushPuts(t, e, borderRecordsMin/2)
+	if got := tableSpaces(t, e); got != "2-2 4-4 5-5 " {
+		t.Errorf("the tables are %s", got)
 	}
-	if got := flushPuts(t, 100); got != "2-5 " {
+}
+
+func TestCompactionOfSmallFlushesEndsTablesAtBorders(t *testing.T) {
+	e := mustOpen(t, Options{FS: vfs.NewMem()})
+	defer func() { noError(t, e.Close()) }()
+	flushPuts(t, e, 100)
+	if got := tableSpaces(t, e); got != "2-5 " {
 		t.Errorf("a small flush made the tables %s", got)
+	}
+	flushPuts(t, e, 100)
+	noError(t, e.db.Compact(t.Context(), everything.Start, everything.End, false))
+	if got := tableSpaces(t, e); got != "2-2 4-4 5-5 " {
+		t.Errorf("a compaction made the tables %s", got)
 	}
 }

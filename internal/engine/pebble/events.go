@@ -97,6 +97,7 @@ func (e *events) listener() *pebble.EventListener {
 		FlushEnd: func(info pebble.FlushInfo) {
 			e.onWork(false)
 			e.durable.flushEnds()
+			e.borders.flushEnds()
 			e.flushFailed.Store(&info.Err)
 			e.log.Debug("storage engine flushed", "bytes", info.InputBytes, "took", info.Duration)
 			e.onFlush()

@@ -96,6 +96,8 @@ func pebbleOptions(
 	}
 	// An ingest must be in the sstables when it returns; see invariant 3.
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
+	// Otherwise a tiny table may take two levels with it, as that has a lower ratio of bytes.
+	o.Experimental.MultiLevelCompactionHeuristic = pebble.NoMultiLevel{}
 	o.Experimental.ValueSeparationPolicy = r.separation
 	o.Experimental.SpanPolicyFunc = ev.borders.policy
 	o.EnsureDefaults()
