@@ -211,11 +211,10 @@ func (o *startOptions) config() (instanceConfig, error) {
 			Listen:          o.addresses.peer,
 			AdvertisePeer:   o.addresses.advertisePeer,
 			AdvertiseClient: o.addresses.advertiseClient,
-			PeerFromMembers: peerFromMembers,
 			Cluster: node.Cluster{
 				Members: members, Shards: shards, SplitAt: o.cluster.splitAt,
 				Replicas: o.cluster.replicas, Token: o.cluster.token,
-				Join: o.cluster.join, MayFound: mayFound,
+				Join: o.cluster.join, MayFound: mayFound, PeerFromMembers: peerFromMembers,
 			},
 			Durability:     node.Durability(o.service.durability.value),
 			ReadMode:       o.service.mode(),

@@ -34,7 +34,7 @@ func TestFounderMovesWithOldMembers(t *testing.T) {
 	c.stop(2)
 	old, address := c.configs[2].Listen, freeAddr(t)
 	c.configs[2].Listen, c.configs[2].AdvertisePeer = address, old
-	c.configs[2].PeerFromMembers = true
+	c.configs[2].Cluster.PeerFromMembers = true
 	c.start(2)
 	c.await("n3 to tell why it waits", func() error {
 		if waiting := c.status(2).Waiting; !strings.Contains(waiting, "has reached it at "+old) {

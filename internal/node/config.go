@@ -49,6 +49,9 @@ type Member struct {
 // Cluster describes a new cluster. All its nodes get the same description.
 type Cluster struct {
 	Members []Member
+	// PeerFromMembers tells that the node's AdvertisePeer was not set, but taken from Members,
+	// which may be out of date.
+	PeerFromMembers bool
 	// Shards and SplitAt split the key space (placement.Layout).
 	Shards  int
 	SplitAt [][]byte
@@ -81,9 +84,6 @@ type Config struct {
 	Listen          string
 	AdvertisePeer   string
 	AdvertiseClient string
-	// PeerFromMembers tells that AdvertisePeer was not set, but taken from Cluster.Members. These
-	// may be out of date.
-	PeerFromMembers bool
 	Cluster         Cluster
 	Durability      Durability
 	ReadMode        replica.ReadMode

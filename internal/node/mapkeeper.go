@@ -217,7 +217,8 @@ func (k *mapKeeper) announceAddress(ctx context.Context) error {
 // runsAt reports whether an address is right for this node. One that it listens on goes before
 // that among the founders: it has moved there.
 func (k *mapKeeper) runsAt(address string) bool {
-	return address == k.cfg.AdvertisePeer || k.cfg.PeerFromMembers && address == k.cfg.Listen
+	return address == k.cfg.AdvertisePeer ||
+		k.cfg.Cluster.PeerFromMembers && address == k.cfg.Listen
 }
 
 // unknownNodeGrace is how long the leader of the system shard accepts a node that its

@@ -44,6 +44,7 @@ type conn struct {
 	detour *detour
 	// helloAt is when the hello of the peer arrived, if the peer dialled.
 	helloAt time.Time
+	madeAt  time.Time
 	// writeLock holds a token while somebody writes.
 	writeLock chan struct{}
 	// wroteLately says that something was written since the last tick of keepAlive.
@@ -58,6 +59,7 @@ func newConn(raw net.Conn, o *Options) *conn {
 	c := &conn{
 		socket: raw, raw: raw, timing: o.Timing, frameMax: o.Limits.FrameBytesMax,
 		counters: new(counters), writeLock: make(chan struct{}, 1), done: make(chan struct{}),
+		madeAt: time.Now(),
 	}
 	c.in = bufio.NewReaderSize(deadlineReader{raw, c.timing.Dead}, readBufferBytes)
 	return c

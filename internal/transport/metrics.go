@@ -50,7 +50,7 @@ type PeerStatus struct {
 	// Connected says that this node has a connection to the peer, Heard that the peer
 	// has one to this node.
 	Connected, Heard bool
-	// ConnectedAt is when this node last connected to the peer.
+	// ConnectedAt is when the connection to the peer was made.
 	ConnectedAt time.Time
 	// Via is the relay of the detour to the peer, 0 if there is a direct connection or
 	// none.

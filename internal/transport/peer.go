@@ -32,9 +32,8 @@ type peer struct {
 
 	mu sync.Mutex
 	addresses
-	in       *inbound  // the last connection that the peer dialled, nil before the first
-	out      *conn     // the connection that run sends on, nil if there is none
-	outAt    time.Time // when the last of those was made
+	in       *inbound // the last connection that the peer dialled, nil before the first
+	out      *conn    // the connection that run sends on, nil if there is none
 	problems problems
 }
 
@@ -202,9 +201,13 @@ func (p *peer) reportLost(msgs []wire.Message) {
 func (p *peer) status() PeerStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	var connectedAt time.Time
+	if p.out != nil {
+		connectedAt = p.out.madeAt
+	}
 	return PeerStatus{
 		Node: p.node, Via: p.viaLocked(), Connected: p.connected.Load(), Heard: p.in.open(),
 		Problem: cmp.Or(p.problems.out, p.problems.in), RefusedAt: p.problems.refusedAt,
-		ConnectedAt: p.outAt, Queued: p.queue.len(), Counters: p.counters.snapshot(),
+		ConnectedAt: connectedAt, Queued: p.queue.len(), Counters: p.counters.snapshot(),
 	}
 }

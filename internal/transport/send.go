@@ -146,9 +146,7 @@ func (p *peer) dropOversize(msgs []wire.Message) []wire.Message {
 func (p *peer) setOut(c *conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.out = c; c != nil {
-		p.outAt = time.Now()
-	}
+	p.out = c
 }
 
 // readUntilClosed reads from a connection that this node sends on. The peer sends only
