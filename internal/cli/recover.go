@@ -60,7 +60,8 @@ func newRecover() *cobra.Command {
 	cmd.Flags().BoolVar(&r.accept, "accept-data-loss", false,
 		"do it, although acknowledged writes may be lost")
 	cmd.Flags().StringSliceVar(&r.lost, "lost", nil,
-		"names of the lost nodes: recover only the shards that\nhave no majority without them")
+		"names or ids of the lost nodes: recover only the shards\n"+
+			"that have no majority without them")
 	cmd.Flags().UintSliceVar(&r.shards, "shard", nil,
 		"with --lost: the shards to recover here, instead of those\nthat have no other copy left")
 	cmd.Flags().Lookup("lost").DefValue, cmd.Flags().Lookup("shard").DefValue = "", "" // not []

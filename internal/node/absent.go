@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,7 +15,7 @@ func (a *clusterAdmin) absent(among func(kv.NodeID) bool) string {
 	var names []string
 	for _, n := range a.nodes() {
 		if among(n.ID) && !a.node.isRunning(n.ID) {
-			names = append(names, cmp.Or(n.Name, n.ID.String()))
+			names = append(names, kv.NodeName(n.ID, n.Name))
 		}
 	}
 	return overview.NameAbsent(names)

@@ -1,11 +1,11 @@
 package node
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
+	"strconv"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -18,7 +18,7 @@ import (
 
 // Loss says which nodes of a cluster are lost for good.
 type Loss struct {
-	// Nodes are their names.
+	// Nodes are their names, or else their IDs.
 	Nodes []string
 	// Shards are the shards to recover. Without any, it is those of which a node has the
 	// only copy that is left.
@@ -150,7 +150,7 @@ func (o *orphanage) lostNodes(names []string) (map[kv.NodeID]bool, error) {
 	for _, name := range names {
 		id := kv.NodeID(0)
 		for other, known := range o.names {
-			if known == name {
+			if known == name || id == 0 && strconv.FormatUint(uint64(other), 10) == name {
 				id = other
 			}
 		}
@@ -185,7 +185,7 @@ func (o *orphanage) orphanOf(
 	slices.Sort(holders)
 	for _, id := range slices.Compact(holders) {
 		if isLeft(id) && id != o.id.Node {
-			orphan.Others = append(orphan.Others, cmp.Or(o.names[id], id.String()))
+			orphan.Others = append(orphan.Others, kv.NodeName(id, o.names[id]))
 		}
 	}
 	return orphan, voters <= d.Voters()/2

@@ -161,6 +161,7 @@ func TestRecoverRefusesWrongTurns(t *testing.T) {
 	for want, loss := range map[string]Loss{
 		"shard 1 has a majority": {Nodes: []string{"n2"}, Shards: []kv.ShardID{1}},
 		`has no node "n7"`:       {Nodes: []string{"n2", "n7"}},
+		"1 is not lost: this":    {Nodes: []string{"1", "2"}},
 		"n1 is not lost":         {Nodes: []string{"n1", "n2"}},
 	} {
 		_, err := RecoverShards(c.configs[0].Dir, loss)

@@ -142,10 +142,10 @@ func (m *Map) zoneWarning(s *Shard, mv Move, r *Reports) string {
 }
 
 func (m *Map) nameOf(id kv.NodeID) string {
-	if n := m.Node(id); n != nil && n.Name != "" {
-		return n.Name
+	if n := m.Node(id); n != nil {
+		return kv.NodeName(id, n.Name)
 	}
-	return id.String()
+	return kv.NodeName(id, "")
 }
 
 func (m *Map) namesOf(ids []kv.NodeID) string {

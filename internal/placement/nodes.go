@@ -131,7 +131,7 @@ func (m *Map) Refill(id kv.NodeID) (Map, error) {
 	next := m.next()
 	n := next.Node(id)
 	if n == nil || n.State != NodeDrained {
-		return Map{}, kv.Invalid("node %v is not drained", id)
+		return Map{}, kv.Invalid("%s is not drained", m.nameOf(id))
 	}
 	n.State = NodeMember
 	return next, next.Validate()
@@ -142,7 +142,7 @@ func (m *Map) empty(id kv.NodeID, state NodeState, r *Reports) (Map, error) {
 	next := m.next()
 	n := next.Node(id)
 	if n == nil || n.State == NodeGone {
-		return Map{}, fmt.Errorf("%w: %v", kv.ErrNodeNotFound, id)
+		return Map{}, fmt.Errorf("%w: %d", kv.ErrNodeNotFound, uint64(id))
 	}
 	n.State = state
 	if !slices.ContainsFunc(next.Nodes, func(n Node) bool { return n.State == NodeMember }) {
@@ -166,7 +166,7 @@ func (m *Map) Remove(id kv.NodeID) (Map, error) {
 	next := m.next()
 	n := next.Node(id)
 	if n == nil || n.State != NodeLeaving {
-		return Map{}, fmt.Errorf("%w: node %v was not told to leave", kv.ErrInvalid, id)
+		return Map{}, fmt.Errorf("%w: %s was not told to leave", kv.ErrInvalid, m.nameOf(id))
 	}
 	n.State = NodeGone
 	return next, next.Validate()
@@ -197,7 +197,7 @@ func (m *Map) Rename(id kv.NodeID, name, peer string) (Map, error) {
 	next := m.next()
 	n := next.Node(id)
 	if n == nil || n.State == NodeGone {
-		return Map{}, fmt.Errorf("%w: %v", kv.ErrNodeNotFound, id)
+		return Map{}, fmt.Errorf("%w: %d", kv.ErrNodeNotFound, uint64(id))
 	}
 	if other := m.Named(name); other != nil && other.ID != id && name != "" {
 		return Map{}, kv.Because(kv.ErrNodeExists, "the name %s is taken by the node at %s", name,

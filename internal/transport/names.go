@@ -1,23 +1,15 @@
 package transport
 
 import (
-	"fmt"
-
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // nameOf returns what messages call a node: its name, or else its number.
-func nameOf(node wire.Node) string {
-	if node.Name == "" {
-		return numbered(node.ID)
-	}
-	return node.Name
-}
+func nameOf(node wire.Node) string { return kv.NodeName(node.ID, node.Name) }
 
-// numbered returns an ID in a form that is no valid name. NodeID.String is one, and may be
-// that of another node.
-func numbered(id kv.NodeID) string { return fmt.Sprintf("node %d", uint64(id)) }
+// numbered returns what messages call a node whose name is not known.
+func numbered(id kv.NodeID) string { return kv.NodeName(id, "") }
 
 func (t *Transport) name() string { return nameOf(t.opts.Self) }
 
