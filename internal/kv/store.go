@@ -128,6 +128,8 @@ type NodeStatus struct {
 	// Added says that the node may have joined after the cluster was created. A node that
 	// has joined does not know the founders, and says so of all but the first.
 	Added bool `json:"-"`
+	// Unmet says that the node was added after this one, which has never heard from it.
+	Unmet bool `json:"unmet,omitempty"`
 	// Leaving means that the node was removed and still has replicas.
 	Leaving bool `json:"leaving,omitempty"`
 	// Drained means that other nodes take over its replicas, or have done so, and that it

@@ -122,6 +122,9 @@ func (m *Member) Role() wire.Role { return m.id.Role }
 // Identity returns the directory's record of the node.
 func (m *Member) Identity() Identity { return m.id }
 
+// Recorded returns the incarnations of the peers that this directory has ever heard from.
+func (m *Member) Recorded() map[kv.NodeID]kv.Incarnation { return m.recorded }
+
 // Peers returns the peers that have sent a greeting since the start.
 func (m *Member) Peers() map[kv.NodeID]Peer { return m.peers }
 

@@ -3,13 +3,17 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 func TestFailedDirectoryLeavesNoMember(t *testing.T) {
@@ -121,6 +125,34 @@ func TestStatusTellsAddedNodes(t *testing.T) {
 			return nil
 		})
 	}
+}
+
+// A node that is down is told from one that has never started, also after a restart.
+func TestStatusTellsUnmetNodes(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	down := c.join("n4")
+	c.awaitAll()
+	c.await("n1 to meet n4", func() error {
+		if c.nodes[0].membership.state().recorded[4] == 0 {
+			return errors.New("it has not")
+		}
+		return nil
+	})
+	if _, err := c.nodes[0].AddNode(t.Context(), "n5", freeAddr(t)); err != nil {
+		t.Fatal(err)
+	}
+	c.stop(down)
+	c.stop(0)
+	c.start(0)
+	c.await("only n5 to be unmet", func() error {
+		nodes := c.status(0).Nodes
+		if slices.IndexFunc(nodes, func(n kv.NodeStatus) bool { return n.Unmet }) != 4 {
+			return fmt.Errorf("%+v", nodes)
+		}
+		return nil
+	})
 }
 
 // As in etcd, the address of a running node is changed first, and then it restarts there.

@@ -35,6 +35,7 @@ type membership struct {
 type memberState struct {
 	identity member.Identity
 	peers    map[kv.NodeID]member.Peer
+	recorded map[kv.NodeID]kv.Incarnation
 	// waiting are the peers whose answer an undecided node needs.
 	waiting []kv.NodeID
 }
@@ -63,7 +64,10 @@ func (m *membership) state() memberState {
 
 // publish updates the state after a call of the member.
 func (m *membership) publish() {
-	state := memberState{m.member.Identity(), maps.Clone(m.member.Peers()), m.member.Waiting()}
+	state := memberState{
+		identity: m.member.Identity(), peers: maps.Clone(m.member.Peers()),
+		recorded: maps.Clone(m.member.Recorded()), waiting: m.member.Waiting(),
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.published = state

@@ -101,7 +101,7 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 	for _, p := range n.transport.Peers() {
 		links[p.Node.ID] = p
 	}
-	peers := n.membership.state().peers
+	met := n.membership.state()
 	var list []kv.NodeStatus
 	m, founders := n.shards.Map(), len(n.dir.desc.founders())
 	for _, node := range nodesOf(m, n.cfg.Cluster) {
@@ -117,7 +117,8 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 			st.Client, st.Connected = n.cfg.AdvertiseClient, true
 		} else {
 			link := links[node.ID]
-			st.Client, st.Connected = peers[node.ID].Node.Client, link.Connected
+			st.Client, st.Connected = met.peers[node.ID].Node.Client, link.Connected
+			st.Unmet = st.Added && node.ID > n.self.ID && met.recorded[node.ID] == 0
 			st.Via, st.Problem = link.Via, link.Problem
 			n.mapKeeper.rebalancer.addLoss(&st)
 		}

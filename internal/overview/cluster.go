@@ -71,9 +71,9 @@ const (
 )
 
 // IsNotStarted reports whether a node was added, and has not joined yet. One that was added
-// without a name gets it when it joins. Of others that shows only if they are to get copies.
+// without a name gets it when it joins.
 func IsNotStarted(n *kv.NodeStatus) bool {
-	return !n.Connected && n.Client == "" && (n.Name == "" || n.IsLearner())
+	return !n.Connected && n.Client == "" && (n.Name == "" || n.Unmet)
 }
 
 // Node is a node.
@@ -251,6 +251,7 @@ func mergeNodes(answers []Answer) []Node {
 // still connected to it, or it has never started.
 func (n Node) missed(answers []Answer) Node {
 	told := kv.NodeStatus{Name: n.Name, Client: n.Client} // by all nodes together
+	met := false
 	for _, v := range answers {
 		if v.Err != nil && (v.Node == n.ID || v.Node == 0 && n.Client == v.Endpoint) {
 			n.Reason = v.reason()
@@ -258,11 +259,12 @@ func (n Node) missed(answers []Answer) Node {
 		for _, other := range v.Status.Nodes {
 			if other.ID == n.ID {
 				told.Connected = told.Connected || other.Connected
-				told.Joining = told.Joining || other.Joining
-				told.HasOthers = told.HasOthers || other.HasOthers
+				told.Unmet = told.Unmet || other.Unmet
+				met = met || !other.Unmet && v.Status.Node < n.ID // later nodes can't tell
 			}
 		}
 	}
+	told.Unmet = told.Unmet && !met
 	switch {
 	case told.Connected:
 		n.Condition = StateUnreachable

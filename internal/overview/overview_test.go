@@ -221,9 +221,9 @@ func TestDrainedNodeIsDown(t *testing.T) {
 
 func TestNodeThatWasAdded(t *testing.T) {
 	for want, n := range map[string]kv.NodeStatus{
-		"n4 was added and has not started yet":     {ID: 4, Name: "n4", Joining: true},
+		"n4 was added and has not started yet":     {ID: 4, Name: "n4", Unmet: true},
 		"node 4 was added and has not started yet": {ID: 4, LostIn: 1800},
-		"n4 is down": {ID: 4, Name: "n4", Joining: true, HasOthers: true},
+		"n4 is down": {ID: 4, Name: "n4", Joining: true},
 	} {
 		a := threeNodes()
 		a[0].Status.Nodes = append(a[0].Status.Nodes, n)
@@ -232,6 +232,18 @@ func TestNodeThatWasAdded(t *testing.T) {
 			!strings.HasPrefix(view.Advice[0], "Start it") {
 			t.Errorf("%q, %q; want %q", view.Troubles, view.Advice, want)
 		}
+	}
+}
+
+// A node that was down all the while has not met one that the others know.
+func TestNodeThatOthersHaveMetIsDown(t *testing.T) {
+	a := threeNodes()
+	for i := range a {
+		n4 := kv.NodeStatus{ID: 4, Name: "n4", Unmet: i == 0}
+		a[i].Status.Nodes = append(a[i].Status.Nodes, n4)
+	}
+	if got := overview.Merge(a).Nodes[3].Condition; got != overview.StateDown {
+		t.Errorf("n4 is %s", got)
 	}
 }
 
