@@ -10,10 +10,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/faultfs"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 func TestFailedDirectoryLeavesNoMember(t *testing.T) {
@@ -236,4 +239,35 @@ func TestRemovedNodeIsToldSo(t *testing.T) {
 	if text := awaitFailure(t, c.nodes[gone]); text != errLeft.Error() {
 		t.Errorf("it ends with %q", text)
 	}
+}
+
+// A node loses power after the first join, before it has stored the map. It then leads by the
+// first map, until it has applied its log. That is no sign that it began the cluster anew.
+func TestPowerLossAfterFirstJoin(t *testing.T) {
+	t.Parallel()
+	disk := vfs.NewCrashableMem()
+	n := startAlone(t, disk)
+	peer := wire.Node{ID: 2, Name: "n2", Peer: freeAddr(t), Incarnation: 1}
+	if _, err := n.AddNode(t.Context(), peer.Name, peer.Peer); err != nil {
+		t.Fatal(err)
+	}
+	cfg := n.cfg
+	crashed := faultfs.New(disk.CrashClone(vfs.CrashCloneCfg{}), 1)
+	crashed.Inject(faultfs.Fault{Ops: faultfs.Sync, Delay: 20 * time.Millisecond})
+	cfg.hooks.fs = crashed
+	if err := n.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	n, err := Start(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &testCluster{t: t, nodes: []*Node{n}}
+	defer c.stop(0) // reports a failure of the node
+	c.await("the map with n2", func() error {
+		if err := (handler{n}).Hello(peer); err != nil || n.shards.Map().Node(peer.ID) == nil {
+			return errors.Join(err, errors.New("it is not applied"))
+		}
+		return nil
+	})
 }

@@ -254,9 +254,17 @@ func (k *mapKeeper) checkPeer(peer wire.Node) {
 	if known != nil || len(m.Nodes) > 0 || k.Standing().Leader != k.self.ID {
 		return
 	}
-	if len(m.System.Nodes) == 1 || time.Since(since) > unknownNodeGrace {
+	if (len(m.System.Nodes) == 1 || time.Since(since) > unknownNodeGrace) && k.hasFirstMap() {
 		k.fail(kv.Invalid("the node %s belongs to this cluster, and is not known here: this node "+
 			"lost its data directory, and began the cluster anew. Remove the new directory, and "+
 			"start the node with --join %s", peer.Name, peer.Peer))
 	}
+}
+
+// hasFirstMap reports whether the system shard confirms that its map lists no nodes. After a
+// crash, a node leads before it has applied its log, which may have a later map.
+func (k *mapKeeper) hasFirstMap() bool {
+	ctx, cancel := context.WithTimeout(k.stopping, maintainPause)
+	defer cancel()
+	return k.cluster.RefreshMap(ctx) == nil && len(k.shards.Map().Nodes) == 0
 }

@@ -37,6 +37,7 @@ type rebalancer struct {
 type clusterControl interface {
 	Standing() kv.Standing
 	Statuses(ctx context.Context) ([]kv.StatusAnswer, error)
+	RefreshMap(ctx context.Context) error
 	namedMap() placement.Map
 	changeMap(context.Context, func(*placement.Map) (placement.Map, error)) error
 }
