@@ -110,6 +110,8 @@ func (a *addresses) advertiseClientTo(clientTLS bool) (secure bool) {
 	return best.secure
 }
 
+var errEveryInterface = errors.New("others cannot reach it there, it must name a host")
+
 // readAddress returns an address as host:port. A concrete one must have a host that
 // others can use.
 func readAddress(text string, port int, concrete bool) (string, error) {
@@ -121,7 +123,7 @@ func readAddress(text string, port int, concrete bool) (string, error) {
 	case err != nil:
 		return "", err
 	case concrete && !isConcrete(address.String()):
-		return "", errors.New("others cannot reach it there, it must name a host")
+		return "", errEveryInterface
 	}
 	return address.String(), nil
 }

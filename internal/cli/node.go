@@ -135,6 +135,9 @@ func newcomer(args []string) (kv.NodeStatus, error) {
 		return n, usagef("NAME is empty")
 	}
 	address, err := notation.ParseAddress(args[1], notation.PeerPort)
+	if err == nil && !isConcrete(address.String()) {
+		err = errEveryInterface
+	}
 	if err != nil {
 		return n, usagef("ADDRESS is %q: %w", args[1], err)
 	}
@@ -189,8 +192,8 @@ itself, if it reaches one of them.`,
 			return show(c, cmd, move, func(n kv.NodeStatus) []string {
 				lines := []string{fmt.Sprintf("%s is at %s", n.Label(), n.Peer)}
 				if restart {
-					lines = append(lines, "It still runs at its old address: restart it with "+
-						"the new one.")
+					lines = append(lines, "If it still runs at another address, restart it with "+
+						"this one.")
 				}
 				return lines
 			})
