@@ -46,6 +46,7 @@ const (
 const (
 	KindIdentity   Kind = 'n'
 	KindPeer       Kind = 'p'
+	KindLost       Kind = 'l'
 	KindClusterMap Kind = 'm'
 	KindMissed     Kind = 'g'
 	KindRemoved    Kind = 'z'
@@ -68,6 +69,12 @@ func NodeKey(kind Kind) []byte {
 func PeerKey(buf []byte, node kv.NodeID) []byte {
 	buf = append(buf, byte(SpaceNode), byte(KindPeer))
 	return binary.BigEndian.AppendUint64(buf, uint64(node))
+}
+
+// LostKey returns the key that marks a directory of a peer as lost.
+func LostKey(node kv.NodeID, inc kv.Incarnation) []byte {
+	key := binary.BigEndian.AppendUint64(NodeKey(KindLost), uint64(node))
+	return binary.BigEndian.AppendUint64(key, uint64(inc))
 }
 
 // NodeShardKey returns the key of an entry that a node keeps for itself about a shard.

@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/transport"
 	"github.com/miruvor/miruvor/internal/watch"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -19,7 +20,10 @@ var _ transport.Handler = handler{}
 // node's ID. If two processes run as the same node, the second one is refused, or it
 // would replace the first.
 func (h handler) Hello(peer wire.Node) error {
-	if h.n.shards.Map().IsGone(peer.ID) {
+	switch lost, err := member.IsLost(h.n.engine, peer.ID, peer.Incarnation); {
+	case err != nil:
+		return err
+	case lost || h.n.shards.Map().IsGone(peer.ID):
 		return transport.ErrRemoved
 	}
 	if err := h.n.peers.refuseDuplicate(peer); err != nil {
@@ -29,9 +33,13 @@ func (h handler) Hello(peer wire.Node) error {
 	return nil
 }
 
-// Removed implements transport.Handler. One peer's word is enough, since no map takes a
+// Removed implements transport.Handler. One peer's word is enough, since nothing takes a
 // removal back.
-func (h handler) Removed() { h.n.fail(errLeft) }
+func (h handler) Removed() { h.n.fail(errRemoved) }
+
+var errRemoved = kv.Invalid("the node has left the cluster, or miruvor recover has taken it as " +
+	"lost: its data directory is of no use any more. To have it join again, start it with an " +
+	"empty one, and with --join")
 
 // Receive implements transport.Handler.
 func (h handler) Receive(from kv.NodeID, msgs []wire.Message) { h.n.dispatch(from, msgs) }

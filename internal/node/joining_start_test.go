@@ -236,7 +236,7 @@ func TestRemovedNodeIsToldSo(t *testing.T) {
 		return nil
 	})
 	c.start(gone)
-	if text := awaitFailure(t, c.nodes[gone]); text != errLeft.Error() {
+	if text := awaitFailure(t, c.nodes[gone]); text != errRemoved.Error() {
 		t.Errorf("it ends with %q", text)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/replica"
@@ -94,6 +96,7 @@ type orphanage struct {
 	// known is the newest map that the node knows.
 	known   placement.Map
 	names   map[kv.NodeID]string
+	lost    map[kv.NodeID]bool
 	orphans []Orphan
 }
 
@@ -111,8 +114,7 @@ func findOrphans(
 		return o, err
 	}
 	o.names = desc.nodeNames(&o.known)
-	lost, err := o.lostNodes(loss.Nodes)
-	if err != nil {
+	if o.lost, err = o.lostNodes(loss.Nodes); err != nil {
 		return o, err
 	}
 	for _, s := range o.Shards {
@@ -120,7 +122,7 @@ func findOrphans(
 		if err != nil {
 			return o, err
 		}
-		orphan, ok := o.orphanOf(s, &d, lost)
+		orphan, ok := o.orphanOf(s, &d)
 		if !ok {
 			continue
 		}
@@ -168,10 +170,8 @@ func (o *orphanage) lostNodes(names []string) (map[kv.NodeID]bool, error) {
 // orphanOf reports whether a shard has no majority without the lost nodes, as far as a copy
 // knows. It may have missed changes of members, even its own removal. So the nodes that the
 // map has for the shard count as others too.
-func (o *orphanage) orphanOf(
-	s ShardCopy, d *placement.Descriptor, lost map[kv.NodeID]bool,
-) (Orphan, bool) {
-	isLeft := func(id kv.NodeID) bool { return !lost[id] && !o.known.IsGone(id) }
+func (o *orphanage) orphanOf(s ShardCopy, d *placement.Descriptor) (Orphan, bool) {
+	isLeft := func(id kv.NodeID) bool { return !o.lost[id] && !o.known.IsGone(id) }
 	orphan, holders, voters := Orphan{ShardCopy: s, Moved: s.Removed}, slices.Clone(d.Nodes), 0
 	for _, rep := range d.Replicas {
 		if holders = append(holders, rep.Node); isLeft(rep.Node) && !rep.Learner {
@@ -195,7 +195,8 @@ func (o *orphanage) orphanOf(
 // while this node's copy of the system shard was behind.
 const revisionsUnseen = 1 << 32
 
-// revive makes the chosen orphans the only copies of their shards.
+// revive makes the chosen orphans the only copies of their shards. If there are any, the node
+// refuses the directories of the lost nodes from then on.
 func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 	b, system := e.NewBatch(), false
 	for _, s := range o.orphans {
@@ -214,6 +215,11 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 				"choose the others with --shard", uint32(s.ID), err), b.Close())
 		}
 		system = system || s.ID == kv.SystemShard
+	}
+	if !b.Empty() {
+		if err := member.MarkLost(b, e, slices.Collect(maps.Keys(o.lost))); err != nil {
+			return errors.Join(err, b.Close())
+		}
 	}
 	if system { // last, since it writes to the log
 		if err := o.reviveSystem(b, e, log); err != nil {

@@ -94,6 +94,13 @@ func TestRecoverShards(t *testing.T) {
 	if again := c.recoverShards(2, loss); len(again) > 0 {
 		t.Errorf("%v are recovered again", again)
 	}
+	for _, i := range []int{0, 1} { // together they would elect leaders of their own
+		c.start(i)
+		if text := awaitFailure(t, c.nodes[i]); text != errRemoved.Error() {
+			t.Errorf("n%d ends with %q", i+1, text)
+		}
+		c.stop(i)
+	}
 	for _, i := range []int{0, 1} {
 		if err := os.RemoveAll(c.configs[i].Dir); err != nil {
 			t.Fatal(err)

@@ -44,7 +44,8 @@ func (r *refusal) Error() string {
 	return r.text
 }
 
-// ErrRemoved is the error of Handler.Hello for a node that has left the cluster for good.
+// ErrRemoved is the error of Handler.Hello for a node that has left the cluster for good, or
+// whose directory a recovery has taken as lost.
 // Its text is part of the protocol: the other side recognizes the refusal by it.
 var ErrRemoved = errors.New("the node was removed from the cluster")
 
