@@ -65,7 +65,11 @@ func (t *View) diagnoseMissingCopies() {
 			"miruvor node drain %s --undo.", strings.Join(drained, ", "), drained[0]))
 		return
 	}
-	t.advise("They are added by themselves, one at a time on each node that runs and has room.")
+	advice := "They are added by themselves, one at a time on each node that runs and has room."
+	if t.nodesThatAre(StateDown) > 0 {
+		advice += " If that does not begin, replace the nodes that are down."
+	}
+	t.advise(advice)
 }
 
 // warnOfTwoNodes warns of a cluster of two nodes in which a shard needs both.
