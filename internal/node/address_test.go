@@ -23,7 +23,49 @@ func TestFounderRestartsAtAnotherAddress(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
-	c.restartAt(2, freeAddr(t))
+	address := freeAddr(t)
+	c.restartAt(2, address)
+	c.await("n1 to take the address for the next map", func() error {
+		m := c.nodes[0].namedMap()
+		if got := m.Node(3).Peer; got != address || c.status(0).Nodes[2].Peer != address {
+			return errors.New("it takes " + got)
+		}
+		return nil
+	})
+}
+
+// No node runs at its address in the map, so none can tell the others its new one.
+func TestAllNodesMoveAtOnce(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	if _, err := c.nodes[0].AddNode(t.Context(), "n4", freeAddr(t)); err != nil {
+		t.Fatal(err)
+	}
+	var members []Member
+	for i, n := range c.nodes {
+		c.await("the node to store the map", func() error {
+			if m, err := keptMap(n.engine); err != nil || m == nil {
+				return errors.Join(err, errors.New("it has not"))
+			}
+			return nil
+		})
+		members = append(members, Member{Name: c.configs[i].Name, Peer: freeAddr(t)})
+	}
+	for i := range members {
+		c.stop(i)
+	}
+	for i, m := range members {
+		c.configs[i].Listen, c.configs[i].Cluster.Members = m.Peer, members
+		c.start(i)
+	}
+	c.awaitAll()
+	c.await("the map to have the new address", func() error {
+		if got := c.status(0).Nodes[2].Peer; got != members[2].Peer {
+			return errors.New("it has " + got)
+		}
+		return nil
+	})
 }
 
 // The node's own settings keep the old address among the founders.

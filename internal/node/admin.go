@@ -248,7 +248,7 @@ func (a *clusterAdmin) namedMap() placement.Map {
 		return m
 	}
 	m.System.Replicas = a.cfg.Cluster.Replicas
-	for _, node := range a.cfg.Cluster.nodes() {
+	for _, node := range a.listedNodes(&m) {
 		m.Nodes = append(m.Nodes, placement.Node{ID: node.ID, Name: node.Name, Peer: node.Peer})
 	}
 	return m

@@ -148,6 +148,9 @@ const (
 func (k *mapKeeper) run() {
 	ticker := time.NewTicker(followPause)
 	defer ticker.Stop()
+	if len(k.shards.Map().Nodes) == 0 { // now, or it would undo a move in the first second
+		k.noteAnnounced()
+	}
 	maintained := time.Now()
 	for {
 		select {
@@ -208,10 +211,15 @@ func (k *mapKeeper) announceAddress(ctx context.Context) error {
 			return err
 		}
 	}
+	k.noteAnnounced()
+	return nil
+}
+
+// noteAnnounced sets announced if the list of nodes has this one's address.
+func (k *mapKeeper) noteAnnounced() {
 	k.announced.Store(slices.ContainsFunc(k.nodes(), func(n wire.Node) bool {
 		return n.ID == k.self.ID && k.runsAt(n.Peer)
 	}))
-	return nil
 }
 
 // runsAt reports whether an address is right for this node. One that it listens on goes before

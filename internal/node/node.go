@@ -199,6 +199,7 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	if err != nil {
 		return err
 	}
+	n.suggestAddresses()
 	n.running.Go(n.membership.run)
 	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)

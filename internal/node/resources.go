@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -70,6 +71,33 @@ func nodesOf(m *placement.Map, founding Cluster) []wire.Node {
 		}
 	}
 	return list
+}
+
+// suggestAddresses has the transport also try the addresses of the configuration. Those of the
+// map are of no use if all nodes have moved at once.
+func (r *resources) suggestAddresses() {
+	m := r.shards.Map()
+	for _, member := range r.cfg.Cluster.Members {
+		if node := m.Named(member.Name); node != nil {
+			r.transport.Suggest(node.ID, member.Peer)
+		}
+	}
+}
+
+// listedNodes is nodes. But if the map lists none, it has the addresses at which they are
+// reached: one that has moved since the cluster was created could not write that into the map.
+func (r *resources) listedNodes(m *placement.Map) []wire.Node {
+	nodes := nodesOf(m, r.cfg.Cluster)
+	if len(m.Nodes) > 0 {
+		return nodes
+	}
+	for _, p := range r.transport.Peers() {
+		at := slices.IndexFunc(nodes, func(n wire.Node) bool { return n.ID == p.Node.ID })
+		if at >= 0 && p.Connected {
+			nodes[at].Peer = p.Node.Peer
+		}
+	}
+	return nodes
 }
 
 // shardsOf returns the shards that the map places on a node.

@@ -104,7 +104,7 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 	met := n.membership.state()
 	var list []kv.NodeStatus
 	m, founders := n.shards.Map(), len(n.dir.desc.founders())
-	for _, node := range nodesOf(m, n.cfg.Cluster) {
+	for _, node := range n.listedNodes(m) {
 		st := kv.NodeStatus{
 			ID: node.ID, Name: node.Name, Peer: node.Peer, Joining: joining[node.ID],
 			HasOthers: joining[node.ID] && voting[node.ID], Added: int(node.ID) > founders,
