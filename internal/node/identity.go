@@ -27,10 +27,14 @@ func (m *membership) open() error {
 			return err
 		}
 	}
+	own := m.dir.desc.Node
+	if own == 0 && decided && id.Name == m.dir.desc.Name && len(m.shards.Map().Nodes) > 0 {
+		own = id.Node // it ended before node.json got the ID, and the map may have a new name
+	}
 	var self wire.Node
 	var peers []kv.NodeID
 	for _, node := range m.nodes() {
-		if node.ID == m.dir.desc.Node || m.dir.desc.Node == 0 && node.Name == m.dir.desc.Name {
+		if node.ID == own || own == 0 && node.Name == m.dir.desc.Name {
 			self = node
 			continue
 		}

@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
 )
 
@@ -241,6 +244,21 @@ func TestRenameIsInterrupted(t *testing.T) {
 						return m.Rename(1, "z", m.Node(1).Peer)
 					})
 			})
+		},
+		"before node.json has the ID": func(c *testCluster) {
+			first := c.stoppedDirectory(0)
+			c.restartAs(0, "z")
+			c.stop(0)
+			d := c.stoppedDirectory(0)
+			err := d.withEngine(engine.Options{Logger: slog.New(slog.DiscardHandler)},
+				func(e engine.Engine) error {
+					id, _, err := member.LoadIdentity(e)
+					id.Name = "n1"
+					return errors.Join(err, member.WriteIdentity(e, id))
+				})
+			if err := errors.Join(err, first.describe()); err != nil {
+				c.t.Fatal(err)
+			}
 		},
 		"before node.json is written": func(c *testCluster) {
 			c.restartAs(0, "z")
