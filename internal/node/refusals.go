@@ -116,10 +116,7 @@ func (m *membership) checkRefusals(now time.Time) error {
 	if refused == 0 || members-refused >= members/2+1 {
 		return nil
 	}
-	switch {
-	case leaving:
-		return errLeft
-	case met: // as a member
+	if met || leaving { // as a member. Only ErrRemoved tells for sure that it has left.
 		return kv.Invalid("the other nodes refuse this one, so it has probably left the cluster. "+
 			"%s", refusals(m.transport.Peers())[0])
 	}

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // awaitFailure waits for the failure of a node, and returns it.
@@ -76,5 +79,24 @@ func TestNameThatIsTaken(t *testing.T) {
 	c.load(0, 10)
 	if self := c.replicaOn(1, 1, 1); self.ID != 1 {
 		t.Errorf("n1 has the replica %+v, want its first", self)
+	}
+}
+
+// A node that is leaving still has its copies, and is refused by a stranger. It has not left, and
+// the cluster may need its directory.
+func TestRefusedNodeHasNotLeft(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 2, 1, DurabilityOS)
+	c.awaitAll()
+	c.stop(0)
+	m := c.nodes[1].namedMap()
+	leaving, err := m.Leave(2, placement.NewReports([]kv.StatusAnswer{{Node: 1}, {Node: 2}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.nodes[1].shards.Offer(&leaving)
+	c.startBeside(Config{Name: "stranger", Dir: t.TempDir(), Listen: c.configs[0].Listen})
+	if why := awaitFailure(t, c.nodes[1]); !strings.Contains(why, "stranger to cluster") {
+		t.Errorf("it ends with %q", why)
 	}
 }
