@@ -359,5 +359,6 @@ func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 	p.transit.coming += size
 	p.transit.going[from] += size
 	p.moved[s.ID] = true
-	p.moves = append(p.moves, Move{Shard: s.ID, From: from, To: to, Lost: p.lost[from]})
+	lost := p.lost[from] || from != 0 && !p.reports.reached[from]
+	p.moves = append(p.moves, Move{Shard: s.ID, From: from, To: to, Lost: lost})
 }

@@ -209,7 +209,10 @@ func TestMissingCopiesDoNotWaitForLostNodes(t *testing.T) {
 		})
 		r := NewReports(answers)
 		w.planner.Look(w.now, &w.m, r)
-		w.m, _ = w.planner.Next(w.now, &w.m, r)
+		var moves []Move
+		if w.m, moves = w.planner.Next(w.now, &w.m, r); len(moves) != 1 || !moves[0].Lost {
+			t.Errorf("want one move from a lost node: %+v", moves)
+		}
 		if got := placed(&w.m); got != "[n1 n2 n3] "+want+" [n2 n3 n1]" {
 			t.Fatalf("got %s, want only the second to change, to %s", got, want)
 		}
