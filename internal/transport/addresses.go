@@ -54,17 +54,15 @@ func (p *peer) address() string {
 	return p.node.Peer
 }
 
-func (p *peer) setAddress(address string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.node.Peer = address
-}
-
-// candidates returns the addresses to dial, in that order. The first is that of address.
+// candidates returns the addresses to dial, in that order. The first is that of address. It is
+// the only one while there is a direct connection.
 func (p *peer) candidates() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	list := []string{p.node.Peer}
+	if p.out != nil && p.out.detour == nil {
+		return list
+	}
 	for _, other := range []string{p.told, p.listed} {
 		if other != "" && !slices.Contains(list, other) {
 			list = append(list, other)

@@ -1,6 +1,9 @@
 package transport
 
 import (
+	"bytes"
+	"net"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -102,5 +105,97 @@ func TestSecondProcessIsNotDialled(t *testing.T) {
 		start(t, movedTo("new-host", options(network, 2, &recorder{})))
 		time.Sleep(5 * second)
 		mustReach(t, a, 2, "host2")
+	})
+}
+
+// The first process takes no more connections for a moment. Its snapshot must not go to the second.
+func TestSecondProcessGetsNoSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, count := newPipes(), 0
+		a := start(t, options(network, 1, &recorder{}))
+		start(t, options(network, 2, &recorder{}))
+		time.Sleep(5 * second)
+		start(t, movedTo("new-host", options(network, 2, &recorder{snapshot: taker(t, &count)})))
+		time.Sleep(5 * second)
+		network.mu.Lock()
+		delete(network.listeners, "host2")
+		network.mu.Unlock()
+		if err := sendPairs(t, a, numberedPairs(1)); err == nil || count > 0 {
+			t.Errorf("the second process has got %d pairs: %v", count, err)
+		}
+		mustReach(t, a, 2, "host2")
+	})
+}
+
+// The peer tells an address while it is dialled at another. A relay dials the one that is noted.
+func TestAddressIsThatOfTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := newPipes()
+		o := options(network, 2, &recorder{})
+		o.network = inboundOnly{network}
+		start(t, o)
+		agreed := make(chan struct{})
+		network.setWrapDialer(func(c net.Conn) net.Conn { return heldAgreed{c, agreed} })
+		a := start(t, options(network, 1, &recorder{}))
+		synctest.Wait()
+		a.peer(2).setTold("nowhere")
+		close(agreed)
+		time.Sleep(5 * second)
+		mustReach(t, a, 2, "host2")
+	})
+}
+
+// heldAgreed is a connection that holds back the end of a handshake until a channel is closed.
+type heldAgreed struct {
+	net.Conn
+	until chan struct{}
+}
+
+func (c heldAgreed) Write(p []byte) (int, error) {
+	if bytes.Equal(p, newFrame(frameAgreed, "")) {
+		<-c.until
+	}
+	return c.Conn.Write(p)
+}
+
+// A founder that has moved may tell its old address, which its certificate no longer has.
+func TestDetourChecksEitherAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTrioWithTLS(t, Limits{})
+		time.Sleep(5 * second)
+		s.nodes[2].Close()
+		s.set(true, "host1", "host3")
+		time.Sleep(5 * second)
+		o := options(nil, 3, &recorder{})
+		o.network, o.Self.Peer = end{s.links, "host3"}, "old-host"
+		o.TLS = s.tls.peers(t, "moved", "host3")
+		start(t, o)
+		time.Sleep(20 * second)
+		s.set(true, "host1", "host2") // breaks a detour that was made before the peer told it
+		time.Sleep(20 * second)
+		s.set(false, "host1", "host2")
+		time.Sleep(20 * second)
+		if via, connected := s.via(); !connected || via != 2 {
+			t.Errorf("no detour: %+v", s.nodes[0].peer(3).status())
+		}
+	})
+}
+
+// Nothing runs at the old address any more. The refusal at the new one says what is wrong.
+func TestRefusalAtSecondAddressIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := newPipes()
+		a := start(t, options(network, 1, &recorder{}))
+		b := start(t, options(network, 2, &recorder{}))
+		time.Sleep(5 * second)
+		moved := movedTo("new-host", options(network, 2, &recorder{}))
+		moved.Cluster++
+		a.SetPeers([]wire.Node{moved.Self})
+		b.Close()
+		start(t, moved)
+		time.Sleep(5 * second)
+		if p := a.peer(2).status(); !strings.Contains(p.Problem, "belongs to cluster") {
+			t.Errorf("%+v", p)
+		}
 	})
 }

@@ -40,8 +40,7 @@ type conn struct {
 	noWriteDeadline bool
 	frameMax        int
 	counters        *counters
-	// detour is nil on a direct connection.
-	detour *detour
+	route
 	// helloAt is when the hello of the peer arrived, if the peer dialled.
 	helloAt time.Time
 	madeAt  time.Time
@@ -53,6 +52,14 @@ type conn struct {
 	once  sync.Once
 	done  chan struct{} // closed by fail
 	cause error         // set before done is closed
+}
+
+// route says how a connection that this node dialled reaches the peer.
+type route struct {
+	// address is the one that was dialled: that of the relay, if there is a detour.
+	address string
+	// detour is nil on a direct connection.
+	detour *detour
 }
 
 func newConn(raw net.Conn, o *Options) *conn {

@@ -1,9 +1,9 @@
 package transport
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"syscall"
 	"time"
 
@@ -39,23 +39,25 @@ func (t *Transport) connect(ctx context.Context, p *peer, purpose wire.Purpose) 
 }
 
 // beginDirectly dials a peer and calls beginHandshake, at one address after the other. If all
-// fail, it returns the error of the first.
+// fail, it wraps only the error of the first: a stranger may have got the other address.
 func (t *Transport) beginDirectly(
 	ctx context.Context, p *peer, purpose wire.Purpose, timeout time.Duration,
 ) (*conn, error) {
-	var first error
+	var failure error
 	for _, address := range p.candidates() {
 		c, err := t.dial(ctx, p, address, timeout)
 		if err == nil {
 			c, err = t.beginHandshake(ctx, c, p, wire.Hello{Purpose: purpose})
 		}
 		if err == nil {
-			p.setAddress(address)
 			return c, nil
 		}
-		first = cmp.Or(first, err)
+		if failure != nil {
+			err = fmt.Errorf("%w; at %s: %v", failure, address, err)
+		}
+		failure = err
 	}
-	return nil, first
+	return nil, failure
 }
 
 // dial opens a connection to a peer, with TLS if this node uses it, and without the
@@ -93,6 +95,7 @@ func (t *Transport) dialTCP(
 		return nil, withoutAddresses(err)
 	}
 	c := newConn(raw, &t.opts)
+	c.address = address
 	if !t.track(c) {
 		c.close()
 		return nil, errClosed

@@ -47,17 +47,24 @@ func (t *Transport) connectByDetour(
 		if !relay.reachedDirectly() {
 			continue // it may have changed since relayCandidates
 		}
-		if c, err := t.connectThrough(ctx, relay, p, purpose); err == nil {
-			c.detour = &detour{relay: relay, cause: cause}
-			return c
+		// The relay chooses the address, so the peer's certificate may be for any of them.
+		for _, address := range p.candidates() {
+			c, err := t.connectThrough(ctx, relay, p, address, purpose)
+			if err == nil {
+				c.detour = &detour{relay: relay, cause: cause}
+				return c
+			}
+			if r, ok := errors.AsType[*refusal](err); !ok || r.byPeer || t.opts.TLS == nil {
+				break
+			}
 		}
 	}
 	return nil
 }
 
-// connectThrough connects to a peer through a relay.
+// connectThrough connects to a peer through a relay. With TLS, its certificate must be for address.
 func (t *Transport) connectThrough(
-	ctx context.Context, relay, p *peer, purpose wire.Purpose,
+	ctx context.Context, relay, p *peer, address string, purpose wire.Purpose,
 ) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.opts.Timing.Handshake)
 	defer cancel()
@@ -71,7 +78,7 @@ func (t *Transport) connectThrough(
 	}
 	err = t.awaitRelay(ctx, c)
 	if err == nil {
-		err = t.encrypt(ctx, c, p, p.address())
+		err = t.encrypt(ctx, c, p, address)
 	}
 	if err != nil {
 		t.release(c)

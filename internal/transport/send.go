@@ -147,6 +147,9 @@ func (p *peer) setOut(c *conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.out = c
+	if c != nil && c.detour == nil {
+		p.node.Peer = c.address
+	}
 }
 
 // readUntilClosed reads from a connection that this node sends on. The peer sends only
