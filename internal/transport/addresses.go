@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -13,8 +14,21 @@ type addresses struct {
 	// node has the address that is dialled first.
 	node wire.Node
 	// listed is the address that SetPeers gave. told is from the hello of the last connection
-	// that the peer dialled. Either is "" if it is not known.
+	// that the peer dialled, or before that from Suggest. Either is "" if it is not known.
 	listed, told string
+}
+
+// Suggest names another address at which a peer may run. It counts until the peer tells its own.
+func (t *Transport) Suggest(id kv.NodeID, address string) {
+	p := t.peer(id)
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.told == "" && address != p.listed {
+		p.told = address
+	}
 }
 
 // setNode replaces the description of the peer. If its listed address has changed, it

@@ -98,19 +98,6 @@ func (t *Transport) SetPeers(nodes []wire.Node) {
 	}
 }
 
-// Suggest names another address at which a peer may run. It counts until the peer tells its own.
-func (t *Transport) Suggest(id kv.NodeID, address string) {
-	p := t.peer(id)
-	if p == nil {
-		return
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.told == "" && address != p.listed {
-		p.told = address
-	}
-}
-
 // Send adds messages to the queue of a node and returns at once. If a message does not
 // fit in the queue, Send drops it and all that follow it: dropped is their number. All
 // are dropped if the node can't be reached or is not a peer. The caller may reuse the
