@@ -183,10 +183,7 @@ func (p *rebalancer) logPlan(plan *mapPlan, err error) {
 
 func (p *rebalancer) nameOf(id kv.NodeID) string {
 	m := p.cluster.namedMap()
-	if node := m.Node(id); node != nil {
-		return kv.NodeName(id, node.Name)
-	}
-	return kv.NodeName(id, "")
+	return m.NameOf(id)
 }
 
 // askLosses asks the leader of the system shard which of the nodes that this one does

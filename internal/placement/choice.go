@@ -98,7 +98,7 @@ func (c *choice) takeOver(s *Shard, id kv.NodeID) error {
 	switch at := slices.Index(s.Nodes, id); {
 	case at >= 0 && down && len(s.Nodes) == 1 && st == nil:
 		return kv.Invalid("%s is down, and has the only copy of shard %d: start it first",
-			c.m.nameOf(id), uint32(s.ID))
+			c.m.NameOf(id), uint32(s.ID))
 	case at >= 0:
 		size := c.m.copiedBytes(s, c.reports) // perhaps only this node tells it
 		s.Nodes = slices.Delete(slices.Clone(s.Nodes), at, at+1)
@@ -119,10 +119,10 @@ func (c *choice) takeOver(s *Shard, id kv.NodeID) error {
 func (c *choice) refuse(s *Shard, id kv.NodeID, candidates []kv.NodeID) error {
 	if down := c.reports.downOf(candidates); len(down) > 0 {
 		return kv.Invalid("%s can't hand over shard %d while %s, which could take it, is down: "+
-			"start or remove %[3]s first", c.m.nameOf(id), uint32(s.ID), c.m.nameOf(down[0]))
+			"start or remove %[3]s first", c.m.NameOf(id), uint32(s.ID), c.m.NameOf(down[0]))
 	}
 	return kv.Because(kv.ErrNoSpace, "%s can't hand over shard %d: there is no room for it on %s",
-		c.m.nameOf(id), uint32(s.ID), c.m.namesOf(candidates))
+		c.m.NameOf(id), uint32(s.ID), c.m.namesOf(candidates))
 }
 
 // checkRest checks that the leader of a shard will be able to remove a node's replica: the
@@ -132,7 +132,7 @@ func (c *choice) checkRest(s *Shard, id kv.NodeID) error {
 	for _, other := range down {
 		if 2*len(down) >= len(s.Nodes) || st != nil && !votesOn(st, other) {
 			return kv.Invalid("%s can't hand over shard %d while %s is down: start or remove "+
-				"%[3]s first", c.m.nameOf(id), uint32(s.ID), c.m.nameOf(other))
+				"%[3]s first", c.m.NameOf(id), uint32(s.ID), c.m.NameOf(other))
 		}
 	}
 	return nil

@@ -32,10 +32,10 @@ func (m *Map) MoveCopy(mv Move, r *Reports) (next Map, warning string, err error
 		return *m, "", nil
 	case at < 0 && slices.Contains(r.votersOf(s), mv.From):
 		return Map{}, "", kv.Invalid("%s is losing its copy of shard %d already, which %s",
-			m.nameOf(mv.From), uint32(mv.Shard), m.whereIs(s, r))
+			m.NameOf(mv.From), uint32(mv.Shard), m.whereIs(s, r))
 	case at < 0:
 		return Map{}, "", kv.Invalid("%s has no copy of shard %d, which %s",
-			m.nameOf(mv.From), uint32(mv.Shard), m.whereIs(s, r))
+			m.NameOf(mv.From), uint32(mv.Shard), m.whereIs(s, r))
 	}
 	if err := m.checkMove(s, mv, r); err != nil {
 		return Map{}, "", err
@@ -49,7 +49,7 @@ func (m *Map) MoveCopy(mv Move, r *Reports) (next Map, warning string, err error
 // checkMove checks that a node can take a copy, and that the shard is not changing
 // already.
 func (m *Map) checkMove(s *Shard, mv Move, r *Reports) error {
-	to, shard, name := m.Node(mv.To), uint32(s.ID), m.nameOf(mv.To)
+	to, shard, name := m.Node(mv.To), uint32(s.ID), m.NameOf(mv.To)
 	st := r.answered[mv.To]
 	switch {
 	case to == nil || to.State == NodeGone:
@@ -138,10 +138,11 @@ func (m *Map) zoneWarning(s *Shard, mv Move, r *Reports) string {
 		return ""
 	}
 	return fmt.Sprintf("%s is in the zone %s, as %s: if the zone fails, shard %d loses %d copies",
-		m.nameOf(mv.To), zone, m.namesOf(after), uint32(s.ID), len(after)+1)
+		m.NameOf(mv.To), zone, m.namesOf(after), uint32(s.ID), len(after)+1)
 }
 
-func (m *Map) nameOf(id kv.NodeID) string {
+// NameOf returns what messages call a node, also one that the map does not have.
+func (m *Map) NameOf(id kv.NodeID) string {
 	if n := m.Node(id); n != nil {
 		return kv.NodeName(id, n.Name)
 	}
@@ -151,7 +152,7 @@ func (m *Map) nameOf(id kv.NodeID) string {
 func (m *Map) namesOf(ids []kv.NodeID) string {
 	names := make([]string, len(ids))
 	for i, id := range ids {
-		names[i] = m.nameOf(id)
+		names[i] = m.NameOf(id)
 	}
 	return strings.Join(names, ", ")
 }

@@ -131,7 +131,7 @@ func (m *Map) Refill(id kv.NodeID) (Map, error) {
 	next := m.next()
 	n := next.Node(id)
 	if n == nil || n.State != NodeDrained {
-		return Map{}, kv.Invalid("%s is not drained", m.nameOf(id))
+		return Map{}, kv.Invalid("%s is not drained", m.NameOf(id))
 	}
 	n.State = NodeMember
 	return next, next.Validate()
@@ -166,7 +166,7 @@ func (m *Map) Remove(id kv.NodeID) (Map, error) {
 	next := m.next()
 	n := next.Node(id)
 	if n == nil || n.State != NodeLeaving {
-		return Map{}, fmt.Errorf("%w: %s was not told to leave", kv.ErrInvalid, m.nameOf(id))
+		return Map{}, fmt.Errorf("%w: %s was not told to leave", kv.ErrInvalid, m.NameOf(id))
 	}
 	n.State = NodeGone
 	return next, next.Validate()
