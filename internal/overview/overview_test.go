@@ -273,6 +273,23 @@ func TestNodeThatIsNotStartedDoesNotCount(t *testing.T) {
 	}
 }
 
+// After a recovery the lost node has no copies, though it has run before.
+func TestMissingCopiesOfNodeThatIsDown(t *testing.T) {
+	a := threeNodes()[:2]
+	for i := range a {
+		a[i].Status.Replicas = 3
+		a[i].Status.Nodes[2] = kv.NodeStatus{ID: 3, Name: "n3", Joining: true}
+	}
+	for i := range a[0].Status.Shards {
+		s := &a[0].Status.Shards[i]
+		s.Replicas = s.Replicas[:2]
+	}
+	advice := strings.Join(overview.Merge(a).Advice, "\n")
+	if !strings.Contains(advice, "replace the nodes that are down") {
+		t.Errorf("the advice is %q", advice)
+	}
+}
+
 // TestTooFewCopies: n3 has no copies.
 func TestTooFewCopies(t *testing.T) {
 	const (
