@@ -7,7 +7,9 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
+	"github.com/miruvor/miruvor/sim"
 )
 
 // Transactions on a range that is larger than an answer work with several shards as with one.
@@ -54,5 +56,32 @@ func TestTxnWithManyLeases(t *testing.T) {
 			txn.Success = append(txn.Success, attaches(1+id, key).Txn.Success...)
 		}
 		st.node(3).write(worker.Request{Txn: txn})
+	})
+}
+
+// A transaction that waits for locks shard by shard hears from the first shard that its lease is
+// new there. It activates the lease at once, and so waits in the second shard only once.
+func TestNewLeaseBeforeMoreLocks(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h, second := st.node(3), st.leader(2)
+		st.grant(1, 600)
+		st.Hold = func(l *sim.Message) bool { return l.Request != nil && l.Request.Decide != nil }
+		holder := h.ask(puts("a", "1", "z", "1"))
+		st.Settle()
+		txn := attaches(1, "a").Txn
+		txn.Success = append(txn.Success, attaches(1, "z").Txn.Success...)
+		o := h.ask(worker.Request{Txn: txn})
+		st.Settle()
+		waited := map[wire.TxnID]bool{}
+		st.Hold = asks(h, second, func(q *wire.Request) bool {
+			if q.Prepare != nil && q.Prepare.Wait {
+				waited[q.Prepare.Txn] = true
+			}
+			return false
+		})
+		st.await(holder)
+		if r := st.await(o); r.Err != nil || len(waited) != 1 {
+			st.Failf("%d tries waited in the second shard: %v", len(waited), r.Err)
+		}
 	})
 }

@@ -184,24 +184,29 @@ func (t *Try) Active(key []byte, id kv.LeaseID) bool {
 	return !slices.Contains(t.partOf(key).prepared.Missing, id)
 }
 
-// ShardsWithout returns the prepared shards in which a lease is not active, although
+// ShardsWithout returns the shards in which a lease is not known to be active, although
 // the transaction may attach their keys to it.
 func (t *Try) ShardsWithout(id kv.LeaseID) []kv.ShardID {
 	var list []kv.ShardID
 	for _, p := range t.parts {
-		if slices.Contains(p.prepared.Missing, id) {
+		doubtful := p.prepare.Leases
+		if p.prepared != nil {
+			doubtful = p.prepared.Missing
+		}
+		if slices.Contains(doubtful, id) {
 			list = append(list, p.shard.ID)
 		}
 	}
 	return list
 }
 
-// MissingLeases returns the leases that puts name, and that are not active in their shards.
+// MissingLeases returns the leases that puts name, and that are not active in those of their
+// shards that have answered.
 func (t *Try) MissingLeases() []kv.LeaseID {
 	var ids []kv.LeaseID
 	for _, p := range t.parts {
 		for _, id := range p.prepare.Leases {
-			if slices.Contains(p.prepared.Missing, id) {
+			if p.prepared != nil && slices.Contains(p.prepared.Missing, id) {
 				ids = append(ids, id)
 			}
 		}

@@ -154,6 +154,9 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 	case err != nil:
 		t.abort(now, err)
 		return
+	case !all && t.inLine && !t.activated && len(t.try.MissingLeases()) > 0:
+		t.activateLeases(now, 0, t.try.MissingLeases()) // before it waits for more locks in vain
+		return
 	case !all:
 		t.prepare(now, t.try.At())
 		return
@@ -172,26 +175,32 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 	}
 }
 
-// activateLease activates a put's lease in all shards that don't know it, then starts
-// another try. It releases the locks first: a revocation of the lease may be waiting
-// for them. From the second time on it activates the other leases too, of which there may be
-// hundreds. Their errors count only once their puts run.
+// activateLease activates the lease of a put that ran. From the second time on it activates the
+// other leases too, of which there may be hundreds.
 func (t *txnCoordinator) activateLease(now wire.Instant, lease kv.LeaseID) {
-	try, leases := t.try, []kv.LeaseID{lease}
+	leases := []kv.LeaseID{lease}
 	if t.activated {
 		same := func(id kv.LeaseID) bool { return id == lease }
-		leases = append(leases, slices.DeleteFunc(try.MissingLeases(), same)...)
+		leases = append(leases, slices.DeleteFunc(t.try.MissingLeases(), same)...)
 	}
+	t.activateLeases(now, lease, leases)
+}
+
+// activateLeases activates leases in all shards that may not know them, then starts another try.
+// It releases the locks first: a revocation may be waiting for them. Only the error of needed,
+// which may be 0, counts. Those of the others count once their puts run.
+func (t *txnCoordinator) activateLeases(now wire.Instant, needed kv.LeaseID, leases []kv.LeaseID) {
+	try := t.try
 	t.releaseLocks(now)
 	t.try, t.activated = nil, true
 	open, failed := 0, error(nil)
 	for _, id := range leases {
 		done := func(now wire.Instant, err error) {
-			if open--; failed == nil && id == lease {
+			if open--; failed == nil && id == needed {
 				failed = err
 			}
 			if open == 0 && !t.call.done {
-				t.leaseActivated(now, lease, failed)
+				t.leaseActivated(now, needed, failed)
 			}
 		}
 		for _, shard := range try.ShardsWithout(id) {
