@@ -27,8 +27,7 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 	}
 	lost := strings.Join(r.lost, ", ")
 	if len(orphans) == 0 {
-		advice := ": start the node as before.\nIf it was killed or lost power, it may not " +
-			"have stored the last change of members:\nthen stop it once more, and repeat this."
+		advice := ": start the node as before"
 		if r.diverged {
 			advice = ""
 		}

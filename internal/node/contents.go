@@ -63,25 +63,27 @@ func readStopped(dir string, read func(*description, engine.Reader, shardLogs) e
 		return err
 	}
 	defer func() { _ = lock.Close() }()
-	logs, problems, err := raftlog.Inspect(files, files.PathJoin(dir, dirLog))
-	if err == nil && len(problems) > 0 {
-		err = fmt.Errorf("%w: %s: run miruvor check %s", kv.ErrCorrupt, problems[0].What, dir)
-	}
-	if err != nil {
-		return fmt.Errorf("data: %s: log: %w", dir, err)
-	}
-	e, err := storage.Open(desc.engine(), files.PathJoin(dir, dirEngine),
-		engine.Options{FS: files, ReadOnly: true})
-	if err != nil {
-		return fmt.Errorf("data: %s: engine: %w", dir, err)
-	}
-	return errors.Join(read(desc, e, logs), e.Close())
+	return raftlog.Read(files, files.PathJoin(dir, dirLog),
+		func(logs shardLogs, problems []raftlog.Problem) error {
+			if len(problems) > 0 {
+				return fmt.Errorf("data: %s: log: %w: %s: run miruvor check %[1]s",
+					dir, kv.ErrCorrupt, problems[0].What)
+			}
+			e, err := storage.Open(desc.engine(), files.PathJoin(dir, dirEngine),
+				engine.Options{FS: files, ReadOnly: true})
+			if err != nil {
+				return fmt.Errorf("data: %s: engine: %w", dir, err)
+			}
+			return errors.Join(read(desc, e, logs), e.Close())
+		})
 }
 
 // fullContents adds to Contents the data that only a recovery needs.
 type fullContents struct {
 	Contents
 	id member.Identity
+	// described has the descriptor of each of Shards.
+	described map[kv.ShardID]*placement.Descriptor
 	// copies describe the node's shards of keys, merged those that were merged into others.
 	copies, merged []placement.Descriptor
 	// shards is the newest map that the node knows, with the key ranges of its copies.
@@ -123,7 +125,7 @@ func readCopies(desc *description, e engine.Reader, logs shardLogs) (fullContent
 	if err != nil {
 		return r, err
 	}
-	r.id = id
+	r.id, r.described = id, map[kv.ShardID]*placement.Descriptor{}
 	described, err := placement.DescribedShards(e)
 	if err != nil {
 		return r, err
@@ -144,7 +146,7 @@ func readCopies(desc *description, e engine.Reader, logs shardLogs) (fullContent
 			r.merged = append(r.merged, *d)
 			continue
 		}
-		r.Shards = append(r.Shards, s)
+		r.Shards, r.described[shard] = append(r.Shards, s), d
 		if shard != kv.SystemShard {
 			r.copies = append(r.copies, *d)
 		}
@@ -196,8 +198,8 @@ var errNoData = kv.Invalid("data: the node has no data yet")
 var errNoSystemShard = kv.Invalid("data: the node has no copy of the system shard (shard 0), " +
 	"which has the users and the leases: recover another node")
 
-// readShardCopy returns the copy of a shard and its descriptor, which is nil if there
-// is none.
+// readShardCopy returns the copy of a shard and its descriptor with the committed members,
+// which is nil if there is none.
 func readShardCopy(
 	e engine.Reader, g *raftlog.Group, shard kv.ShardID, id *member.Identity,
 ) (s ShardCopy, desc *placement.Descriptor, err error) {
@@ -212,13 +214,17 @@ func readShardCopy(
 	if err != nil || own.ID == 0 || own.Incarnation != id.ReplicaIncarnation() {
 		return s, nil, err
 	}
-	_, listed := d.On(id.Node)
-	s = ShardCopy{
-		ID: shard, Range: d.Range(), Revision: last, Incomplete: own.Learner, Removed: !listed,
-	}
 	if g != nil {
 		s.Index, _ = g.LastIndex()
-		s.Term, err = g.Term(s.Index)
+		if s.Term, err = g.Term(s.Index); err == nil {
+			d, err = withCommittedMembers(e, g, d)
+		}
 	}
+	current, listed := d.Replica(own.ID)
+	if listed {
+		own = current
+	}
+	s.ID, s.Range, s.Revision = shard, d.Range(), last
+	s.Incomplete, s.Removed = own.Learner, !listed
 	return s, &d, err
 }

@@ -118,17 +118,14 @@ func findOrphans(
 		return o, err
 	}
 	for _, s := range o.Shards {
-		d, _, err := replica.Stored(e, s.ID)
-		if err != nil {
-			return o, err
-		}
-		orphan, ok := o.orphanOf(s, &d)
+		d := o.described[s.ID]
+		orphan, ok := o.orphanOf(s, d)
 		if !ok {
 			continue
 		}
 		orphan.Chosen = slices.Contains(loss.Shards, s.ID) ||
 			loss.Shards == nil && orphan.Others == nil && !orphan.Moved && !s.Incomplete
-		orphan.Obstacle = replica.CheckRevival(&d, &o.known)
+		orphan.Obstacle = replica.CheckRevival(d, &o.known)
 		o.orphans = append(o.orphans, orphan)
 	}
 	for _, id := range loss.Shards {

@@ -1,10 +1,13 @@
 package node
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // TestRecoverShardsIsKilled: wherever the command is killed, it has recovered all shards or
@@ -54,5 +57,52 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 			t.Errorf("revision %d follows %d", rev, last)
 		}
 		c.stop(0)
+	}
+}
+
+// TestRecoverShardsOfKilledNode: one node has become three, and all are killed. The engine of the
+// first still has it as the only voter, and that of the last has it as a learner.
+func TestRecoverShardsOfKilledNode(t *testing.T) {
+	t.Parallel()
+	disk := vfs.NewCrashableMem()
+	c := newClusterOf(t, 1, Cluster{Shards: 1, Replicas: 3}, Config{hooks: testHooks{fs: disk}})
+	c.awaitReady(0)
+	c.join("n2")
+	c.join("n3")
+	c.awaitAll()
+	c.await("three voters", func() error {
+		for shard := range kv.ShardID(2) {
+			for node := range kv.NodeID(3) {
+				if r := c.replicaOn(0, shard, node+1); r.ID == 0 || r.Learner {
+					return fmt.Errorf("%v has %+v", shard, r)
+				}
+			}
+		}
+		return nil
+	})
+	// A replica that has applied a later entry has saved the commit of the last change.
+	c.put(0, "a", "1")
+	if _, err := c.nodes[0].LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: 1000}); err != nil {
+		t.Fatal(err)
+	}
+	before := c.all(0)
+	c.awaitApplied()
+	killed := crashOf(disk, 100, rand.New(rand.NewPCG(1, 1)))
+	for i := range c.nodes {
+		c.stop(i)
+		c.configs[i].hooks.fs = nil
+	}
+	for i, lost := range map[int][]string{0: {"n2", "n3"}, 2: {"n1", "n2"}} {
+		dir := c.configs[i].Dir
+		if _, err := vfs.Clone(killed, vfs.Default, dir, dir); err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(c.recoverShards(i, Loss{Nodes: lost})); got != "[s0 s1]" {
+			t.Errorf("n%d recovers %s", i+1, got)
+		} else {
+			c.awaitKeys(i, before)
+			c.put(i, "b", "1")
+		}
+		c.stop(i)
 	}
 }

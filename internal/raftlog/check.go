@@ -46,10 +46,21 @@ func Check(fs vfs.FS, dir string) ([]Problem, error) {
 // Inspect is Check that also returns the groups in the log, with their positions, terms
 // and hard states. Their entries can't be read. If there are problems, the groups may
 // be incomplete.
-func Inspect(fs vfs.FS, dir string) (map[kv.ShardID]*Group, []Problem, error) {
+func Inspect(
+	fs vfs.FS, dir string,
+) (groups map[kv.ShardID]*Group, problems []Problem, err error) {
+	err = Read(fs, dir, func(g map[kv.ShardID]*Group, p []Problem) error {
+		groups, problems = g, p
+		return nil
+	})
+	return groups, problems, err
+}
+
+// Read passes the results of Inspect to a function, which can also read the groups' entries.
+func Read(fs vfs.FS, dir string, read func(map[kv.ShardID]*Group, []Problem) error) error {
 	opts, err := Options{FS: fs, Dir: dir, Salt: 1}.withDefaults()
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
 	l := &Log{opts: opts, logger: opts.Logger, groups: map[kv.ShardID]*Group{}}
 	r := replay{fs: opts.FS, dir: dir, log: l, goOn: true}
@@ -57,12 +68,15 @@ func Inspect(fs vfs.FS, dir string) (map[kv.ShardID]*Group, []Problem, error) {
 	if e, ok := errors.AsType[corruptError](err); ok {
 		r.problems, err = append(r.problems, e.problem), nil
 	}
-	for _, s := range r.segments {
-		err = errors.Join(err, s.close())
-	}
 	groups := map[kv.ShardID]*Group{}
 	for _, shard := range l.Groups() {
 		groups[shard] = l.Group(shard)
 	}
-	return groups, r.problems, err
+	if err == nil {
+		err = read(groups, r.problems)
+	}
+	for _, s := range r.segments {
+		err = errors.Join(err, s.close())
+	}
+	return err
 }
