@@ -9,7 +9,7 @@
 //	01 'n'                                  the node's identity
 //	01 'm'                                  the cluster's map, as the node last saw it
 //	01 'p' node:BE64                        the last incarnation seen of a peer
-//	01 'l' node:BE64 incarnation:BE64       nothing: a recovery has taken that directory as lost
+//	01 'l' node:BE64 incarnation:BE64       shards that were recovered without that directory
 //	02 shard:BE32 'a'                       Applied: index, term, revision
 //	02 shard:BE32 'd'                       the shard's descriptor
 //	02 shard:BE32 'c'                       the compaction floor

@@ -1,10 +1,13 @@
 package node
 
 import (
+	"errors"
+	"fmt"
 	"iter"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/member"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/transport"
 	"github.com/miruvor/miruvor/internal/watch"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -19,18 +22,44 @@ var _ transport.Handler = handler{}
 // Hello implements transport.Handler. The transport has checked the cluster and the
 // node's ID. If two processes run as the same node, the second one is refused, or it
 // would replace the first.
-func (h handler) Hello(peer wire.Node) error {
-	switch lost, err := member.IsLost(h.n.engine, peer.ID, peer.Incarnation); {
-	case err != nil:
-		return err
-	case lost || h.n.shards.Map().IsGone(peer.ID):
+func (h handler) Hello(hello *wire.Hello) error {
+	peer := hello.Node
+	if h.n.membership.lost.Has(peer.ID, peer.Incarnation) || h.n.shards.Map().IsGone(peer.ID) {
 		return transport.ErrRemoved
+	}
+	if err := h.stopIfLost(member.Recovered(hello.Recovered)); err != nil {
+		return err
 	}
 	if err := h.n.peers.refuseDuplicate(peer); err != nil {
 		return err
 	}
 	h.n.mapKeeper.checkPeer(peer)
 	return nil
+}
+
+// stopIfLost stops the node if it has a copy from before the recovery of one of some shards. A
+// directory that has taken the place of a lost one has none.
+func (h handler) stopIfLost(shards member.Recovered) error {
+	if h.n.membership.role() == wire.RoleUndecided {
+		return nil // it discards what was restored into it
+	}
+	for shard, epoch := range shards.All() {
+		switch d, last, err := replica.Stored(h.n.engine, shard); {
+		case errors.Is(err, replica.ErrNoState):
+		case err != nil:
+			return err
+		case last != 0 && d.MemberEpoch < epoch:
+			h.Removed()
+			// Not ErrRemoved, which would stop the peer.
+			return fmt.Errorf("%s runs with a lost data directory, and stops", h.n.cfg.Name)
+		}
+	}
+	return nil
+}
+
+// Recovered implements transport.Handler.
+func (h handler) Recovered(without kv.NodeID) string {
+	return string(h.n.membership.lost.Without(without))
 }
 
 // Removed implements transport.Handler. One peer's word is enough, since nothing takes a

@@ -18,6 +18,9 @@ func (m *membership) open() error {
 	if err != nil {
 		return err
 	}
+	if m.lost, err = member.LoadLost(m.engine); err != nil {
+		return err
+	}
 	decided := known && id.Role != wire.RoleUndecided
 	if !decided && len(m.raftlog.Groups()) > 0 {
 		return m.dir.incomplete("a log", "engine")

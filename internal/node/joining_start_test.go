@@ -265,7 +265,8 @@ func TestPowerLossAfterFirstJoin(t *testing.T) {
 	c := &testCluster{t: t, nodes: []*Node{n}}
 	defer c.stop(0) // reports a failure of the node
 	c.await("the map with n2", func() error {
-		if err := (handler{n}).Hello(peer); err != nil || n.shards.Map().Node(peer.ID) == nil {
+		err := handler{n}.Hello(&wire.Hello{Node: peer})
+		if err != nil || n.shards.Map().Node(peer.ID) == nil {
 			return errors.Join(err, errors.New("it is not applied"))
 		}
 		return nil

@@ -180,7 +180,7 @@ func TestNewcomersAreMet(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.await("n4 to learn of "+peer.Name, func() error {
-			if err := (handler{n}).Hello(peer); err != nil {
+			if err := (handler{n}).Hello(&wire.Hello{Node: peer}); err != nil {
 				return err
 			}
 			if n.shards.Map().Node(peer.ID) == nil {

@@ -25,6 +25,8 @@ type membership struct {
 	member *member.Member
 	// restarted says that the node had its role before this start.
 	restarted bool
+	// lost has the peers that a recovery has taken as lost. Only open writes it.
+	lost member.Lost
 
 	// mu guards published.
 	mu        sync.Mutex

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // restartAs restarts a node with a name, and waits until its directory has that.
@@ -193,7 +194,8 @@ func TestRenameRefusesWrongTurns(t *testing.T) {
 	clone := c.nodes[2].self
 	clone.Name = "n4"
 	peer := handler{c.nodes[0]}
-	err := errors.Join(peer.Hello(c.nodes[2].self), peer.Hello(clone))
+	err := errors.Join(peer.Hello(&wire.Hello{Node: c.nodes[2].self}),
+		peer.Hello(&wire.Hello{Node: clone}))
 	if err == nil || !strings.Contains(err.Error(), "n4 is the same node as n3, which runs") {
 		t.Errorf("n1 answers the copy with %v", err)
 	}

@@ -192,10 +192,15 @@ func (o *orphanage) orphanOf(s ShardCopy, d *placement.Descriptor) (Orphan, bool
 // while this node's copy of the system shard was behind.
 const revisionsUnseen = 1 << 32
 
+// changesUnseen is more than the number of changes of members that a copy may have missed, and less
+// than replica.Revive skips.
+const changesUnseen = 1 << 19
+
 // revive makes the chosen orphans the only copies of their shards. If there are any, the node
 // refuses the directories of the lost nodes from then on.
 func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 	b, system := e.NewBatch(), false
+	var recovered member.Recovered
 	for _, s := range o.orphans {
 		if !s.Chosen {
 			continue
@@ -212,9 +217,10 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 				"choose the others with --shard", uint32(s.ID), err), b.Close())
 		}
 		system = system || s.ID == kv.SystemShard
+		recovered = recovered.With(s.ID, o.described[s.ID].MemberEpoch+changesUnseen)
 	}
 	if !b.Empty() {
-		if err := member.MarkLost(b, e, slices.Collect(maps.Keys(o.lost))); err != nil {
+		if err := member.MarkLost(b, e, slices.Collect(maps.Keys(o.lost)), recovered); err != nil {
 			return errors.Join(err, b.Close())
 		}
 	}

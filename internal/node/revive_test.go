@@ -215,3 +215,37 @@ func TestRecoverLeavesReplacedCopies(t *testing.T) {
 		t.Errorf("n3 recovers %v", got)
 	}
 }
+
+// TestRecoverRefusesUnmetDirectory: n1 got another directory while n5 was down. After a recovery
+// on n5 that directory stops, although n5 has never met it. A new one takes its place.
+func TestRecoverRefusesUnmetDirectory(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
+	replaceFirst := func() {
+		c.stop(0)
+		if err := os.RemoveAll(c.configs[0].Dir); err != nil {
+			t.Fatal(err)
+		}
+		c.start(0)
+		c.awaitReady(0)
+	}
+	c.awaitAll()
+	c.load(0, 5)
+	before := c.all(0)
+	c.awaitApplied()
+	c.stop(4)
+	replaceFirst()
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	c.recoverShards(4, Loss{Nodes: []string{"n1", "n2", "n3", "n4"}})
+	c.start(0)
+	if text := awaitFailure(t, c.nodes[0]); text != errRemoved.Error() {
+		t.Errorf("n1 ends with %q", text)
+	}
+	replaceFirst()
+	c.stop(0)
+	c.start(0) // with copies of the recovered shards
+	c.awaitReady(0)
+	c.awaitKeys(0, before)
+}

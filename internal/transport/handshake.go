@@ -64,6 +64,7 @@ func refusedByPeer(payload []byte) error {
 // peer's answer.
 func (t *Transport) exchangeHellos(c *conn, hello wire.Hello) error {
 	defer c.failAfter(t.opts.Timing.Handshake)()
+	hello.Recovered = t.opts.Handler.Recovered(hello.To)
 	if err := c.write(t.helloFrame(hello)); err != nil {
 		return err
 	}
@@ -113,6 +114,7 @@ func (t *Transport) acceptHandshake(c *conn) (wire.Hello, error) {
 		return hello, err
 	}
 	answer := wire.Hello{To: hello.Node.ID, Purpose: hello.Purpose, Onward: hello.Onward}
+	answer.Recovered = t.opts.Handler.Recovered(answer.To)
 	if err := c.write(t.helloFrame(answer)); err != nil {
 		return hello, err
 	}
@@ -221,7 +223,7 @@ func (t *Transport) checkHello(h *wire.Hello) error {
 	case h.Purpose < wire.ForMessages || h.Purpose > wire.ForRelay:
 		return refuse("connection purpose %d is not known to this version", h.Purpose)
 	}
-	if err := t.opts.Handler.Hello(h.Node); err != nil {
+	if err := t.opts.Handler.Hello(h); err != nil {
 		return refuse("%v", err)
 	}
 	if !t.awaitPeer(h.Node.ID) {

@@ -112,12 +112,14 @@ type recorder struct {
 	unreachable int
 }
 
-func (r *recorder) Hello(peer wire.Node) error {
+func (r *recorder) Hello(h *wire.Hello) error {
 	if r.hello == nil {
 		return nil
 	}
-	return r.hello(peer)
+	return r.hello(h.Node)
 }
+
+func (r *recorder) Recovered(kv.NodeID) string { return "" }
 
 func (r *recorder) Receive(from kv.NodeID, msgs []wire.Message) {
 	r.mu.Lock()

@@ -113,7 +113,10 @@ type Handler interface {
 	// Hello is called in each handshake, whichever side dialled, before anything else
 	// is read from the peer. If it returns an error, the peer is rejected with its
 	// text. Hello may call SetPeers to add the peer.
-	Hello(peer wire.Node) error
+	Hello(hello *wire.Hello) error
+
+	// Recovered returns that field of the hello for a peer.
+	Recovered(without kv.NodeID) string
 
 	// Receive gets messages in the order sent, in one call at a time for each sender.
 	// It must not block for long: nothing more is read from the sender meanwhile, which

@@ -23,6 +23,7 @@ const (
 	helloFormatMax = 6<<2 | kindUint
 	helloOrigin    = 7<<2 | kindBytes
 	helloOnward    = 8<<2 | kindUint
+	helloRecovered = 9<<2 | kindBytes
 )
 
 // Purpose is the purpose of a connection.
@@ -66,6 +67,9 @@ type Hello struct {
 	Origin string
 	// Onward is the target of a connection ForRelay.
 	Onward kv.NodeID
+	// Recovered has shards that a recovery on the sender has made go on without the receiver
+	// (member.Recovered).
+	Recovered string
 }
 
 // AppendNode appends the encoding of n to buf.
@@ -121,6 +125,7 @@ func AppendHello(buf []byte, h *Hello) []byte {
 	buf = appendUint(buf, helloFormatMax, uint64(h.Formats.Max))
 	buf = appendString(buf, helloOrigin, h.Origin)
 	buf = appendUint(buf, helloOnward, uint64(h.Onward))
+	buf = appendString(buf, helloRecovered, h.Recovered)
 	return appendEnd(buf)
 }
 
@@ -147,6 +152,8 @@ func DecodeHello(data []byte) (Hello, error) {
 			out.Origin = r.string()
 		case helloOnward:
 			out.Onward = kv.NodeID(r.uint())
+		case helloRecovered:
+			out.Recovered = r.string()
 		default:
 			r.skip(tag)
 		}
