@@ -20,17 +20,13 @@ type handler struct{ n *Node }
 var _ transport.Handler = handler{}
 
 // Hello implements transport.Handler. The transport has checked the cluster and the
-// node's ID. If two processes run as the same node, the second one is refused, or it
-// would replace the first.
+// node's ID.
 func (h handler) Hello(hello *wire.Hello) error {
 	peer := hello.Node
 	if h.n.membership.lost.Has(peer.ID, peer.Incarnation) || h.n.shards.Map().IsGone(peer.ID) {
 		return transport.ErrRemoved
 	}
 	if err := h.stopIfLost(member.Recovered(hello.Recovered)); err != nil {
-		return err
-	}
-	if err := h.n.peers.refuseDuplicate(peer); err != nil {
 		return err
 	}
 	h.n.mapKeeper.checkPeer(peer)
@@ -78,7 +74,6 @@ func (h handler) Lost(_ kv.NodeID, msgs []wire.Message) { h.n.lost(msgs) }
 
 // Unreachable implements transport.Handler.
 func (h handler) Unreachable(to kv.NodeID) {
-	h.n.peers.disconnected(to)
 	for _, t := range h.n.threads.get() {
 		t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) { w.Unreachable(now, to) }})
 	}
@@ -101,7 +96,6 @@ func (n *Node) dispatch(from kv.NodeID, msgs []wire.Message) {
 	for i := range msgs {
 		m := &msgs[i]
 		if m.Greeting != nil {
-			n.peers.heardFrom(from)
 			n.membership.enqueue(from, m.Greeting)
 			continue
 		}

@@ -59,7 +59,7 @@ func (m *membership) open() error {
 	if err != nil {
 		return err
 	}
-	self.Incarnation = m.member.Identity().Incarnation
+	self.Incarnation, self.Process = m.member.Identity().Incarnation, rand.Uint64()
 	m.self, m.restarted = self, decided
 	m.publish()
 	return nil

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -112,7 +113,7 @@ func (m *membership) run() {
 			call()
 		case now := <-timer.C:
 			timer.Reset(m.greet())
-			if err := m.checkRefusals(now); err != nil {
+			if err := cmp.Or(m.checkCopies(now), m.checkRefusals(now)); err != nil {
 				m.fail(err)
 				return
 			}

@@ -32,7 +32,6 @@ type Node struct {
 	snapshots  *snapshotSender
 	backups    *archive.Scheduler
 	newShards  newShards
-	peers      runningPeers
 	// hadCopies tells that the node has had full copies of all its shards since it started.
 	hadCopies atomic.Bool
 	// hub is nil until the member's role is decided.

@@ -3,33 +3,14 @@ package node
 import (
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/transport"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
-// runningPeers has the peers that are running, as far as this node knows.
-type runningPeers struct {
-	mu    sync.Mutex
-	heard map[kv.NodeID]runningPeer
-}
-
-// runningPeer is a peer that runs: its name, the incarnation of its data directory, and
-// when it was heard from last.
-type runningPeer struct {
-	name        string
-	incarnation kv.Incarnation
-	at          time.Time
-}
-
 const (
-	// peerSilenceMax is how long a peer still counts as running after its last message.
-	// Peers greet every second.
-	peerSilenceMax = 2500 * time.Millisecond
 	// refusalGrace is how long peers may refuse this node before it stops. Peers that
 	// refuse it because the former process of this name has just died accept it sooner.
 	refusalGrace = 4 * time.Second
@@ -38,50 +19,6 @@ const (
 	// they refuse it for longer, they removed it while it could not hear of that.
 	lateRefusalGrace = 30 * time.Second
 )
-
-// heardFrom notes that a peer which refuseDuplicate let in is still running.
-func (r *runningPeers) heardFrom(peer kv.NodeID) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if last, ok := r.heard[peer]; ok {
-		last.at = time.Now()
-		r.heard[peer] = last
-	}
-}
-
-// disconnected notes that the connection to a peer has ended: its process may have,
-// too.
-func (r *runningPeers) disconnected(peer kv.NodeID) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if last, ok := r.heard[peer]; ok {
-		last.at = time.Time{}
-		r.heard[peer] = last
-	}
-}
-
-// refuseDuplicate returns an error if another process runs as the same node: with another
-// directory, or with a copy of the same one under another name.
-func (r *runningPeers) refuseDuplicate(peer wire.Node) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	last, ok := r.heard[peer.ID]
-	same := last.incarnation == peer.Incarnation && last.name == peer.Name
-	if !ok || same || time.Since(last.at) > peerSilenceMax {
-		if r.heard == nil {
-			r.heard = map[kv.NodeID]runningPeer{}
-		}
-		r.heard[peer.ID] = runningPeer{peer.Name, peer.Incarnation, time.Now()}
-		return nil
-	}
-	if last.name != peer.Name {
-		return fmt.Errorf("%s is the same node as %s, which runs: start a new node with an "+
-			"empty data directory, and with --join instead of initial-cluster",
-			peer.Name, last.name)
-	}
-	return fmt.Errorf("the name %s is taken: another node with it runs, with a data directory "+
-		"of its own; give this one its own name, or stop the other", peer.Name)
-}
 
 // refusals lists the peers that refuse this node, with their reasons.
 func refusals(peers []transport.PeerStatus) []string {
@@ -92,6 +29,25 @@ func refusals(peers []transport.PeerStatus) []string {
 		}
 	}
 	return list
+}
+
+// checkCopies returns an error if a peer keeps refusing this process because another one runs
+// with the same directory. One peer is enough, or each process might find a majority of its own. A
+// process that the peer has never accepted is probably the copy, and stops first.
+func (m *membership) checkCopies(now time.Time) error {
+	for _, p := range m.transport.Peers() {
+		grace := refusalGrace
+		if p.Counters.Connects > 0 {
+			grace = lateRefusalGrace
+		}
+		if p.RefusedAsCopy && now.Sub(p.RefusedAt) > grace {
+			return kv.Invalid("%s runs twice: %s is connected to another process with the same "+
+				"data directory, or a copy of it, as on a cloned machine. To add a node, start it "+
+				"with its own name, an empty directory and --join. To move %[1]s, stop it first, "+
+				"and then move its directory", m.cfg.Name, p.Node.Name)
+		}
+	}
+	return nil
 }
 
 // checkRefusals returns an error if the node can't take part in its cluster: so many

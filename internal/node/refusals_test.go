@@ -1,6 +1,7 @@
 package node
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -80,6 +81,28 @@ func TestNameThatIsTaken(t *testing.T) {
 	if self := c.replicaOn(1, 1, 1); self.ID != 1 {
 		t.Errorf("n1 has the replica %+v, want its first", self)
 	}
+}
+
+// TestCopyOfRunningNode starts a copy of n1's directory with the same settings, as a cloned machine
+// does. It stops, also if the peers that refuse it are no majority.
+func TestCopyOfRunningNode(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	c.stop(0)
+	cfg := c.configs[0]
+	cfg.Dir, cfg.Listen, cfg.AdvertisePeer = t.TempDir(), freeAddr(t), cfg.Listen
+	if err := os.CopyFS(cfg.Dir, os.DirFS(c.configs[0].Dir)); err != nil {
+		t.Fatal(err)
+	}
+	c.start(0)
+	c.stop(2)
+	c.awaitReady(0)
+	c.load(0, 10)
+	if why := awaitFailure(t, c.startBeside(cfg)); !strings.Contains(why, "n1 runs twice") {
+		t.Errorf("it ends with %s", why)
+	}
+	c.load(0, 10)
 }
 
 // A node that is leaving still has its copies, and is refused by a stranger. It has not left, and

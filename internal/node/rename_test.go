@@ -15,7 +15,6 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // restartAs restarts a node with a name, and waits until its directory has that.
@@ -189,16 +188,6 @@ func TestRenameRefusesWrongTurns(t *testing.T) {
 	c.start(2)
 	c.awaitAll()
 	refused(t, copied, kv.ErrInvalid, "so this is a copy of its directory")
-
-	// The others refuse a copy that could not ask the original.
-	clone := c.nodes[2].self
-	clone.Name = "n4"
-	peer := handler{c.nodes[0]}
-	err := errors.Join(peer.Hello(&wire.Hello{Node: c.nodes[2].self}),
-		peer.Hello(&wire.Hello{Node: clone}))
-	if err == nil || !strings.Contains(err.Error(), "n4 is the same node as n3, which runs") {
-		t.Errorf("n1 answers the copy with %v", err)
-	}
 }
 
 // TestRenameToNameTakenMeanwhile: the directory does not know the member whose name the node

@@ -30,6 +30,8 @@
 //     other message may have arrived or not.
 //  4. Limits bound the memory that a peer can make a node allocate.
 //  5. Close waits for every goroutine of the Transport.
+//  6. Messages are exchanged with one process of a peer at a time. Another one is refused
+//     until all connections for messages of the first have ended.
 //
 // docs/wire-format.md describes the bytes.
 package transport

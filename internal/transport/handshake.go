@@ -74,7 +74,7 @@ func (t *Transport) exchangeHellos(c *conn, hello wire.Hello) error {
 			answer.Node.Name, numbered(answer.Node.ID), numbered(hello.To))
 	}
 	if err == nil {
-		err = t.checkHello(&answer)
+		err = t.checkHello(c, &answer)
 	}
 	if err != nil {
 		c.refuse(err)
@@ -107,7 +107,7 @@ func (t *Transport) acceptHandshake(c *conn) (wire.Hello, error) {
 	case hello.Purpose == wire.ForCluster:
 		return hello, t.tellCluster(c)
 	default:
-		err = t.checkHello(&hello)
+		err = t.checkHello(c, &hello)
 	}
 	if err != nil {
 		c.refuse(err)
@@ -198,7 +198,7 @@ func clause(text string) string {
 }
 
 // checkHello returns the reason for rejecting the sender of h, nil if it is accepted.
-func (t *Transport) checkHello(h *wire.Hello) error {
+func (t *Transport) checkHello(c *conn, h *wire.Hello) error {
 	self, formats := &t.opts.Self, t.opts.Formats
 	switch {
 	case h.Cluster != t.opts.Cluster:
@@ -226,22 +226,23 @@ func (t *Transport) checkHello(h *wire.Hello) error {
 	if err := t.opts.Handler.Hello(h); err != nil {
 		return refuse("%v", err)
 	}
-	if !t.awaitPeer(h.Node.ID) {
+	p := t.awaitPeer(h.Node.ID)
+	if p == nil {
 		return refuse("%s (%s) is not in the list of members of %s",
 			h.Node.Name, numbered(h.Node.ID), t.name())
 	}
-	return nil
+	return p.admit(c, h)
 }
 
-// awaitPeer reports whether a node is a peer, or becomes one in a moment. A node that has just
-// joined may dial before this one has heard of it.
-func (t *Transport) awaitPeer(id kv.NodeID) bool {
+// awaitPeer returns a peer, nil if the node is none and does not become one in a moment. A node
+// that has just joined may dial before this one has heard of it.
+func (t *Transport) awaitPeer(id kv.NodeID) *peer {
 	const steps = 20
 	for range steps {
-		if t.peer(id) != nil {
-			return true
+		if p := t.peer(id); p != nil {
+			return p
 		}
 		t.pause(t.opts.Timing.DirectDial / 2 / steps)
 	}
-	return false
+	return nil
 }

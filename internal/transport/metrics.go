@@ -61,6 +61,9 @@ type PeerStatus struct {
 	// RefusedAt is the time since which the peer rejects this node as no member of its
 	// cluster, zero if it does not.
 	RefusedAt time.Time
+	// RefusedAsCopy says that the last attempt to reach the peer failed because another process
+	// with the same data directory, or a copy of it, is connected to it.
+	RefusedAsCopy bool
 	// Queued is the number of messages in the queue.
 	Queued   int
 	Counters Counters

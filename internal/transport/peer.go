@@ -32,9 +32,15 @@ type peer struct {
 
 	mu sync.Mutex
 	addresses
-	in       *inbound // the last connection that the peer dialled, nil before the first
-	out      *conn    // the connection that run sends on, nil if there is none
+	process
+	connections
 	problems problems
+}
+
+// connections carry the messages of a peer.
+type connections struct {
+	in  *inbound // the last connection that the peer dialled, nil before the first
+	out *conn    // the connection that run sends on, nil if there is none
 }
 
 // experience has facts about earlier connections to a peer that decide how the next one
@@ -54,6 +60,8 @@ type problems struct {
 	// refusedAt is when the peer first rejected this node, zero once the peer is
 	// reached.
 	refusedAt time.Time
+	// asCopy is PeerStatus.RefusedAsCopy.
+	asCopy bool
 }
 
 // inbound is a connection that the peer dialled. done is closed after its last message
@@ -120,6 +128,7 @@ func (p *peer) noteRefusal(err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.problems.asCopy = ok && r.byPeer && r.text == refusedAsCopy
 	if ok && r.byPeer && p.problems.refusedAt.IsZero() {
 		p.problems.refusedAt = time.Now()
 	}
@@ -128,7 +137,7 @@ func (p *peer) noteRefusal(err error) {
 // logReached logs that the peer is reached, directly or by a detour.
 func (p *peer) logReached(c *conn) {
 	p.mu.Lock()
-	p.problems.refusedAt = time.Time{}
+	p.problems.refusedAt, p.problems.asCopy = time.Time{}, false
 	p.mu.Unlock()
 	if c.detour == nil {
 		p.logChange(&p.problems.out, "", nil)
@@ -209,5 +218,6 @@ func (p *peer) status() PeerStatus {
 		Node: p.node, Via: p.viaLocked(), Connected: p.connected.Load(), Heard: p.in.open(),
 		Problem: cmp.Or(p.problems.out, p.problems.in), RefusedAt: p.problems.refusedAt,
 		ConnectedAt: connectedAt, Queued: p.queue.len(), Counters: p.counters.snapshot(),
+		RefusedAsCopy: p.problems.asCopy,
 	}
 }

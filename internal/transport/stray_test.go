@@ -107,7 +107,7 @@ func TestNewConnectionReplacesTheOld(t *testing.T) {
 		there.Handler, there.Peers = h, []wire.Node{{ID: 1}}
 		start(t, there)
 
-		// Node 1 restarts, and node 2 does not notice.
+		// Node 1 dials again, and node 2 has not noticed that the first connection is dead.
 		network.setWrapDialer(func(c net.Conn) net.Conn { return silentConn{c, mute} })
 		o := options(network, 1, &recorder{})
 		o.Listen, o.Peers = "host1-before", []wire.Node{node(2)}

@@ -239,6 +239,8 @@ type Node struct {
 	Name        string
 	// Peer and Client are its addresses (host:port) for other nodes and for clients.
 	Peer, Client string
+	// Process is a random number for each start of the node. Only a hello has it.
+	Process uint64
 }
 
 // SnapshotHeader begins a stream with a shard's whole state for one replica. The

@@ -12,6 +12,7 @@ const (
 	nodeName        = 3<<2 | kindBytes
 	nodePeer        = 4<<2 | kindBytes
 	nodeClient      = 5<<2 | kindBytes
+	nodeProcess     = 6<<2 | kindUint
 )
 
 const (
@@ -79,6 +80,7 @@ func AppendNode(buf []byte, n *Node) []byte {
 	buf = appendString(buf, nodeName, n.Name)
 	buf = appendString(buf, nodePeer, n.Peer)
 	buf = appendString(buf, nodeClient, n.Client)
+	buf = appendUint(buf, nodeProcess, n.Process)
 	return appendEnd(buf)
 }
 
@@ -108,6 +110,8 @@ func (r *reader) node() Node {
 			out.Peer = r.string()
 		case nodeClient:
 			out.Client = r.string()
+		case nodeProcess:
+			out.Process = r.uint()
 		default:
 			r.skip(tag)
 		}
