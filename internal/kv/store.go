@@ -135,12 +135,20 @@ type NodeStatus struct {
 	// Drained means that other nodes take over its replicas, or have done so, and that it
 	// gets no others.
 	Drained bool `json:"drained,omitempty"`
+	Loss
+	// Problem is why it is not reached, or not straight, or was refused.
+	Problem string `json:"problem,omitempty"`
+}
+
+// Loss tells whether a node counts as lost.
+type Loss struct {
 	// LostIn is in how many seconds others get the copies of a node that nobody reaches, and
 	// Lost says that they do now. The leader of the system shard decides that.
 	LostIn int64 `json:"lost_in_seconds,omitempty"`
 	Lost   bool  `json:"lost,omitempty"`
-	// Problem is why it is not reached, or not straight, or was refused.
-	Problem string `json:"problem,omitempty"`
+	// DeclaredLost says that a recovery has taken its data directory as lost, and that no other
+	// one has taken its place.
+	DeclaredLost bool `json:"declared_lost,omitempty"`
 }
 
 // ShardStatus is a shard as one of its replicas sees it.

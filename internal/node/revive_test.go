@@ -69,6 +69,23 @@ func (c *testCluster) awaitApplied() {
 	})
 }
 
+// awaitDeclaredLost waits until a node's status says that of exactly these nodes.
+func (c *testCluster) awaitDeclaredLost(i int, want ...string) {
+	c.t.Helper()
+	c.await(fmt.Sprint("the lost nodes ", want), func() error {
+		var got []string
+		for _, n := range c.status(i).Nodes {
+			if n.DeclaredLost {
+				got = append(got, n.Name)
+			}
+		}
+		if !slices.Equal(got, want) {
+			return fmt.Errorf("they are %v", got)
+		}
+		return nil
+	})
+}
+
 // TestRecoverShards: two of five nodes are lost, and with them the majority of the system
 // shard and of two others. No node has all keys, and yet none is lost.
 func TestRecoverShards(t *testing.T) {
@@ -88,6 +105,7 @@ func TestRecoverShards(t *testing.T) {
 		}
 	}
 	c.awaitKeys(3, before)
+	c.awaitDeclaredLost(2, "n1", "n2")
 	if rev := c.put(3, "last", ""); rev <= last {
 		t.Errorf("revision %d follows %d", rev, last)
 	}
@@ -109,6 +127,7 @@ func TestRecoverShards(t *testing.T) {
 	}
 	c.awaitAll()
 	c.awaitCopies(3)
+	c.awaitDeclaredLost(2)
 	c.load(1, 50)
 	c.checkStopped()
 }

@@ -120,6 +120,7 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 			st.Client, st.Connected = met.peers[node.ID].Node.Client, link.Connected
 			st.Unmet = st.Added && node.ID > n.self.ID && met.recorded[node.ID] == 0
 			st.Via, st.Problem = link.Via, link.Problem
+			st.DeclaredLost = n.membership.lost.Has(node.ID, met.recorded[node.ID])
 			n.mapKeeper.rebalancer.addLoss(&st)
 		}
 		list = append(list, st)

@@ -115,6 +115,8 @@ type Membership struct {
 type Loss struct {
 	LostIn int64 `json:"lost_in_seconds,omitempty"`
 	Lost   bool  `json:"lost,omitempty"`
+	// DeclaredLost says that a recovery has taken its data directory as lost.
+	DeclaredLost bool `json:"declared_lost,omitempty"`
 }
 
 // Shard is a shard as its leader sees it or, without a leader, as the most advanced
@@ -228,7 +230,10 @@ func mergeNodes(answers []Answer) []Node {
 				Membership: Membership{
 					Leaving: known.Leaving || n.Leaving, Drained: known.Drained || n.Drained,
 				},
-				Loss: Loss{max(known.LostIn, n.LostIn), known.Lost || n.Lost},
+				Loss: Loss{
+					max(known.LostIn, n.LostIn), known.Lost || n.Lost,
+					known.DeclaredLost || n.DeclaredLost,
+				},
 			}
 		}
 	}

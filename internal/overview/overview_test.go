@@ -222,7 +222,7 @@ func TestDrainedNodeIsDown(t *testing.T) {
 func TestNodeThatWasAdded(t *testing.T) {
 	for want, n := range map[string]kv.NodeStatus{
 		"n4 was added and has not started yet":     {ID: 4, Name: "n4", Unmet: true},
-		"node 4 was added and has not started yet": {ID: 4, LostIn: 1800},
+		"node 4 was added and has not started yet": {ID: 4, Loss: kv.Loss{LostIn: 1800}},
 		"n4 is down": {ID: 4, Name: "n4", Joining: true},
 	} {
 		a := threeNodes()

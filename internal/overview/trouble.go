@@ -127,9 +127,13 @@ func (t *View) isLed(s *Shard) bool {
 
 // adviseOnMajority adds the remedy for shards that lack a majority.
 func (t *View) adviseOnMajority() {
+	mayReturn := func(n Node) bool { return n.Condition == StateDown && !n.DeclaredLost }
 	switch {
-	case t.nodesThatAre(StateDown) > 0:
+	case slices.ContainsFunc(t.Nodes, mayReturn):
 		t.advise(adviceNoMajority)
+	case t.nodesThatAre(StateDown) > 0:
+		t.advise("If this lasts, run miruvor recover --lost on the other nodes too. If no " +
+			"copy of a shard is left, restore a backup.")
 	case t.nodesThatAre(StateJoining) > 0 && t.nodesThatAre(StateUnreachable) == 0:
 		t.advise(adviceEmpty)
 	default:
@@ -229,9 +233,13 @@ func (t *View) diagnoseNodes() {
 // diagnoseDown reports a node that does not run.
 func (t *View) diagnoseDown(n *Node, reason string) {
 	switch {
+	case n.DeclaredLost && !n.Leaving:
+		t.tell("%s is down, and miruvor recover has taken it as lost", n.Name)
+		t.advise("Never start it with its old data directory. Remove it with miruvor node " +
+			"remove, or start it with an empty one.")
 	case n.Leaving:
 		t.tell("%s is down, and is leaving the cluster%s", n.Name, reason)
-		if !t.Serves && t.CopiesOn(n.ID) != "" {
+		if !t.Serves && t.CopiesOn(n.ID) != "" && !n.DeclaredLost {
 			t.advise("Start it with its data directory: its shards may need its vote.")
 		}
 	case (n.Lost || n.Drained && t.HasPlaces()) && t.CopiesOn(n.ID) == "":
