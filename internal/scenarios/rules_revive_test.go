@@ -7,22 +7,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/sim"
 )
 
-// revive makes the copies on a stopped node the only voters of their shards. It is the part of
+// revive makes the copies on a stopped node the only voters of some shards. It is the part of
 // `miruvor recover --lost` that is in the core. Package node has the rest, and tests it.
-func (h *node) revive() {
+func (h *node) revive(shards ...kv.ShardID) {
 	log, err := raftlog.Open(raftlog.Options{
 		FS: h.FS(), Dir: sim.LogDir, Logger: slog.New(slog.DiscardHandler),
 	})
 	h.st.must(err)
 	e := h.Engine()
 	b := e.NewBatch()
-	for _, s := range h.st.Shards() {
-		h.st.must(replica.Revive(b, e, log, s.ID, h.ID))
+	for _, shard := range shards {
+		h.st.must(replica.Revive(b, e, log, shard, h.ID))
 	}
 	h.st.must(errors.Join(b.Commit(), e.Flush(), log.Close()))
 }
@@ -59,7 +60,7 @@ func TestRevivedCopySurvivesCrashes(t *testing.T) {
 				h := st.others(st.leader(2))[0]
 				st.outlive(h)
 				st.others(h)[0].Wipe()
-				h.revive()
+				h.revive(0, 1, 2)
 
 				h.Start()
 				h.CrashAfter(step)
@@ -83,4 +84,32 @@ func TestRevivedCopySurvivesCrashes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// One shard is revived, and the others go on with their majority. The copy that was not chosen
+// runs from the start, and is replaced.
+func TestOneShardIsRevived(t *testing.T) {
+	prove(t, many(2), func(st *cluster) {
+		l := st.leader(2)
+		h, lost := st.others(l)[0], st.others(l)[1]
+		kept, old := l.Replica(1).Status().Replica, l.Replica(2).Status().Replica
+		st.outlive(h)
+		lost.Wipe()
+		h.revive(2)
+
+		l.Start()
+		h.Start()
+		st.Until("a leader", 10*time.Second, func() bool { return st.leaderOf(2) == h })
+		l.expect("z", "2")
+		o := l.ask(puts("a", "2", "z", "3"))
+		st.Until("an answer", 10*time.Second, func() bool { return o.reply != nil })
+		st.must(o.reply.Err)
+		st.agree()
+		lost.expect("a", "2")
+		lost.expect("z", "3")
+		one, two := l.Replica(1).Status().Replica, l.Replica(2).Status().Replica
+		if one != kept || two == old {
+			st.Failf("%v has the replicas %d and %d, and had %d and %d", l.ID, one, two, kept, old)
+		}
+	})
 }
