@@ -144,7 +144,7 @@ const revisionsSkipped = 1 << 22
 func (d *directory) makeAlone(
 	e engine.Engine, log *raftlog.Log, r *fullContents, step func(name string) error,
 ) error {
-	last, err := r.lastRevision(e)
+	last, err := r.lastRevision(e, log)
 	if err != nil {
 		return err
 	}
@@ -217,8 +217,8 @@ func removeUnlisted(e engine.Engine, log *raftlog.Log, node kv.NodeID) error {
 }
 
 // lastRevision returns the highest revision that the node knows to be assigned.
-func (r *fullContents) lastRevision(e engine.Reader) (kv.Revision, error) {
-	last, err := replica.OracleMarkIn(e)
+func (r *fullContents) lastRevision(e engine.Reader, log *raftlog.Log) (kv.Revision, error) {
+	last, err := replica.LastOracleMark(e, log)
 	for _, s := range r.Shards {
 		last = max(last, s.Revision)
 	}

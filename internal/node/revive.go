@@ -235,7 +235,7 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 // reviveSystem keeps the system shard from assigning revisions again, and from going back
 // to a map that is older than the node's.
 func (o *orphanage) reviveSystem(b engine.Batch, e engine.Reader, log *raftlog.Log) error {
-	last, err := o.lastRevision(e)
+	last, err := o.lastRevision(e, log)
 	if err != nil {
 		return err
 	}

@@ -106,3 +106,41 @@ func TestRecoverShardsOfKilledNode(t *testing.T) {
 		c.stop(i)
 	}
 }
+
+// TestRecoverAgainAfterKill: a node is killed before its engine has the revisions that it has
+// assigned since a recovery. Those after the next recovery are higher.
+func TestRecoverAgainAfterKill(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 2, DurabilityOS)
+	c.awaitAll()
+	c.put(0, "a", "1")
+	c.awaitApplied()
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	dir, disk := c.configs[0].Dir, vfs.NewCrashableMem()
+	if _, err := vfs.Clone(vfs.Default, disk, dir, dir, vfs.CloneSync); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := recoverShardsIn(disk, dir, Loss{Nodes: []string{"n2", "n3"}}); err != nil {
+		t.Fatal(err)
+	}
+	c.configs[0].hooks.fs = disk
+	c.start(0)
+	c.awaitReady(0)
+	last := c.put(0, "a", "2")
+	killed := crashOf(disk, 100, rand.New(rand.NewPCG(1, 1)))
+	c.stop(0)
+	if _, err := recoverIn(killed, dir, nil); err != nil {
+		t.Fatal(err)
+	}
+	c.configs[0].hooks.fs = killed
+	c.start(0)
+	c.awaitReady(0)
+	if got := c.get(0, "a"); got != "2" {
+		t.Fatalf("a is %q", got)
+	}
+	if rev := c.put(0, "a", "3"); rev <= last {
+		t.Errorf("revision %d follows %d", rev, last)
+	}
+}

@@ -84,9 +84,23 @@ func Stored(e engine.Reader, shard kv.ShardID) (placement.Descriptor, kv.Revisio
 	return st.desc, st.applied.Revision, err
 }
 
-// OracleMarkIn returns the system shard's applied oracle mark from an engine.
-func OracleMarkIn(e engine.Reader) (kv.Revision, error) {
-	return loadRevision(e, kv.SystemShard, keyspace.KindOracle)
+// LastOracleMark returns the highest oracle mark of the system shard, applied or only in its log.
+func LastOracleMark(e engine.Reader, log *raftlog.Log) (kv.Revision, error) {
+	st, err := loadState(e, kv.SystemShard)
+	if err != nil {
+		return 0, err
+	}
+	last, err := loadRevision(e, kv.SystemShard, keyspace.KindOracle)
+	if err != nil {
+		return 0, err
+	}
+	g := log.Group(kv.SystemShard)
+	err = eachUnapplied(g, &st, kindMark, func(_ uint64, body []byte) error {
+		mark, err := decodeMark(body)
+		last = max(last, mark)
+		return err
+	})
+	return last, err
 }
 
 // AppendOracleMark appends an oracle mark to the system shard's log without Raft, which
