@@ -123,8 +123,8 @@ func (m *Map) isTaking(id kv.ShardID) bool {
 }
 
 func errTaking(id kv.ShardID) error {
-	return kv.Because(kv.ErrConflict, "shard %d has taken the keys of another, and it is too late "+
-		"to call that off, but not all its copies have them yet; try again later", uint32(id))
+	return kv.Because(kv.ErrConflict, "shard %d is finishing a merge: not all its copies have the "+
+		"new keys yet; try again later", uint32(id))
 }
 
 // PlansMerge reports whether a merge is planned or in progress.

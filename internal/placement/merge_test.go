@@ -36,7 +36,7 @@ func TestMerge(t *testing.T) {
 		t.Errorf("afterwards: %v, %v", m, err)
 	}
 	if _, err := m.PlanSplit([]byte("r")); !errors.Is(err, kv.ErrConflict) ||
-		!strings.Contains(err.Error(), "too late") {
+		!strings.Contains(err.Error(), "shard 2 is finishing a merge") {
 		t.Errorf("a split before all replicas have the keys: %v", err)
 	}
 	m = m.CloseMerge(3)
