@@ -213,10 +213,10 @@ func (p *plan) replaceLost() {
 }
 
 // misses reports whether a shard has too few copies, because an unreachable node has none. That
-// is so after a recovery. To wait for the node would save nothing.
+// is so after a recovery. To wait for the node would save nothing, unless it is never replaced.
 func (p *plan) misses(s *Shard, node kv.NodeID) bool {
 	replicas := p.reports.leaders[s.ID].Replicas
-	return len(replicas) < len(s.Nodes) && !p.reports.reached[node] &&
+	return p.planner.ReplaceAfter > 0 && len(replicas) < len(s.Nodes) && !p.reports.reached[node] &&
 		!slices.ContainsFunc(replicas, func(r kv.ReplicaStatus) bool { return r.Node == node })
 }
 

@@ -194,14 +194,15 @@ func TestLostNodeIsReplaced(t *testing.T) {
 	}
 }
 
-// A recovered shard has one copy, and the map still has it on the lost nodes.
-func TestMissingCopiesDoNotWaitForLostNodes(t *testing.T) {
-	w := newWorld(t, 3, 2)
+// newRecoveredWorld returns five nodes, of which n2 and n3 are down, and a step of the planner.
+// The first shard of keys was recovered: it has one copy, and the map still has it on these nodes.
+func newRecoveredWorld(t *testing.T) (w *world, step func() []Move) {
+	w = newWorld(t, 3, 2)
 	w.planner.Spread = false
 	w.join("")
 	w.join("")
 	w.down[2], w.down[3] = true, true
-	for _, want := range []string{"[n1 n4 n3]", "[n1 n4 n5]"} {
+	return w, func() (moves []Move) {
 		answers := w.reports()
 		recovered := &answers[0].Status.Shards[1]
 		recovered.Replicas = slices.DeleteFunc(recovered.Replicas, func(r kv.ReplicaStatus) bool {
@@ -209,8 +210,23 @@ func TestMissingCopiesDoNotWaitForLostNodes(t *testing.T) {
 		})
 		r := NewReports(answers)
 		w.planner.Look(w.now, &w.m, r)
-		var moves []Move
-		if w.m, moves = w.planner.Next(w.now, &w.m, r); len(moves) != 1 || !moves[0].Lost {
+		w.m, moves = w.planner.Next(w.now, &w.m, r)
+		return moves
+	}
+}
+
+func TestMissingCopiesWaitIfNodesAreNeverReplaced(t *testing.T) {
+	w, step := newRecoveredWorld(t)
+	w.planner.ReplaceAfter = 0
+	if moves := step(); len(moves) > 0 {
+		t.Errorf("it moves %+v", moves)
+	}
+}
+
+func TestMissingCopiesDoNotWaitForLostNodes(t *testing.T) {
+	w, step := newRecoveredWorld(t)
+	for _, want := range []string{"[n1 n4 n3]", "[n1 n4 n5]"} {
+		if moves := step(); len(moves) != 1 || !moves[0].Lost {
 			t.Errorf("want one move from a lost node: %+v", moves)
 		}
 		if got := placed(&w.m); got != "[n1 n2 n3] "+want+" [n2 n3 n1]" {
