@@ -1,11 +1,15 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // restartAt restarts a node at another address, and waits until it serves.
@@ -92,6 +96,39 @@ func TestFounderMovesWithOldMembers(t *testing.T) {
 	if got := c.status(2).Nodes[2].Peer; got != address {
 		t.Errorf("n3 has put %s back", got)
 	}
+}
+
+// The keeper's first check comes a second after the start. A move before that is not undone.
+func TestMoveInFirstSecondStays(t *testing.T) {
+	first, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &resources{shards: placement.NewSource(&first), dir: &directory{}, self: wire.Node{ID: 1}}
+	r.cfg.AdvertisePeer, r.cfg.Cluster.Members = "a:1", []Member{{Name: "a", Peer: "a:1"}}
+	r.systemState.Store(&worker.SystemState{Leader: 1})
+	moved := first
+	moved.System.Epoch++
+	moved.Nodes = []placement.Node{{ID: 1, Name: "a", Peer: "b:1"}}
+	leader := &laggingNode{shards: r.shards, leaders: &moved}
+	k := &mapKeeper{resources: r, cluster: adminControl{clusterAdmin: &clusterAdmin{r, leader}}}
+
+	r.stopping, r.stop = context.WithCancel(t.Context())
+	r.stop()
+	k.run() // up to its first pause
+	r.shards.Offer(&moved)
+	if err := k.announceAddress(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := leader.leaders.Node(1).Peer; got != "b:1" {
+		t.Errorf("the node has put %s back", got)
+	}
+}
+
+// adminControl is a clusterControl that can only change the map.
+type adminControl struct {
+	*clusterAdmin
+	adminNode
 }
 
 // awaitAnnounced waits until a node has compared its address with the map.
