@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -39,37 +40,53 @@ func newNodeList() *cobra.Command {
 		Use:   "list",
 		Short: "List the nodes of the cluster",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			var view overview.View // only if a node is lost: it asks all nodes
 			list := func(ctx context.Context, client *httpclient.Client) (kvjson.Nodes, error) {
 				nodes, err := client.Nodes(ctx)
+				if slices.ContainsFunc(nodes, func(n kv.NodeStatus) bool { return n.Lost }) {
+					view, _ = client.Cluster(ctx) // the list is of use without it
+				}
 				return kvjson.Nodes{Nodes: nodes}, err
 			}
 			return show(c, cmd, list, func(j kvjson.Nodes) []string {
-				adviseOnNotStarted(cmd.ErrOrStderr(), j.Nodes)
-				return nodeLines(j.Nodes)
+				adviseOnNodes(cmd.ErrOrStderr(), j.Nodes)
+				return nodeLines(j.Nodes, &view)
 			})
 		},
 	}, 0)
 }
 
-// adviseOnNotStarted says what to do with each node that was added and has not started.
-func adviseOnNotStarted(notes io.Writer, nodes []kv.NodeStatus) {
+// adviseOnNodes says what to do with each node that waits for a start or a restart.
+func adviseOnNodes(notes io.Writer, nodes []kv.NodeStatus) {
 	for i := range nodes {
-		if n := &nodes[i]; overview.IsNotStarted(n) && !n.Leaving {
+		switch n := &nodes[i]; {
+		case n.Leaving:
+		case n.RunsAt != "":
+			fmt.Fprintf(notes, "miruvor: %s runs at %s: restart it at %s, or run miruvor node "+
+				"move %[1]s %[2]s\n", n.Label(), n.RunsAt, n.Peer)
+		case overview.IsNotStarted(n):
 			fmt.Fprintf(notes, "miruvor: node %d was added and has not started yet: start it, or "+
 				"run miruvor node remove %[1]d\n", uint64(n.ID))
 		}
 	}
 }
 
-// nodeLines returns a table of nodes.
-func nodeLines(nodes []kv.NodeStatus) []string {
+// nodeLines returns a table of nodes. view tells where the copies are, and may be empty.
+func nodeLines(nodes []kv.NodeStatus, view *overview.View) []string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tID\tSTATE\tPEERS\tCLIENTS")
 	for i := range nodes {
 		n := &nodes[i]
+		state, peer := linkState(n), orDash(n.Peer)
+		if n.Lost && !n.Leaving && view.HasPlaces() && view.CopiesOn(n.ID) == "" {
+			state = "lost, and replaced"
+		}
+		if n.RunsAt != "" {
+			peer += " (runs at " + n.RunsAt + ")"
+		}
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", cmp.Or(n.Name, "(unnamed)"),
-			uint64(n.ID), linkState(n), orDash(n.Peer), orDash(n.Client))
+			uint64(n.ID), state, peer, orDash(n.Client))
 	}
 	_ = table.Flush() // a strings.Builder takes everything
 	return strings.Split(strings.TrimSpace(text.String()), "\n")
@@ -180,20 +197,18 @@ itself, if it reaches one of them.`,
 			if err != nil {
 				return err
 			}
-			restart := false
 			move := func(ctx context.Context, client *httpclient.Client) (kv.NodeStatus, error) {
 				n, err := client.Node(ctx, args[0])
 				if err == nil {
 					err = client.MoveNode(ctx, n.ID, to.Peer)
 				}
-				restart, n.Peer = n.Connected && n.Peer != to.Peer, to.Peer
-				return n, err
+				return n.Moved(to.Peer), err
 			}
 			return show(c, cmd, move, func(n kv.NodeStatus) []string {
 				lines := []string{fmt.Sprintf("%s is at %s", n.Label(), n.Peer)}
-				if restart {
-					lines = append(lines, "If it still runs at another address, restart it with "+
-						"this one.")
+				if n.RunsAt != "" {
+					lines = append(lines, "It still runs at "+n.RunsAt+": restart it with the "+
+						"new address.")
 				}
 				return lines
 			})

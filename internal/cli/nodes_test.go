@@ -1,13 +1,19 @@
 package cli
 
 import (
+	"context"
 	"log/slog"
 	"net"
+	"net/http/httptest"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/httpapi"
 	"github.com/miruvor/miruvor/internal/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/kv/kvtest"
 	"github.com/miruvor/miruvor/internal/node"
 )
@@ -18,6 +24,45 @@ func TestNodeThatGetsShardsIsNotCalledJoining(t *testing.T) {
 	if got != "connected, gets shards" {
 		t.Errorf("its state is %q", got)
 	}
+}
+
+// A lost node is being replaced only while a shard has a copy on it.
+func TestListTellsWhenLostNodeIsReplaced(t *testing.T) {
+	t.Parallel()
+	for want, holder := range map[string]kv.NodeID{
+		"lost, and being replaced": 2, "lost, and replaced": 1,
+	} {
+		store := &changedStore{Store: kvfake.New(), change: func(st *kv.Status) {
+			st.Nodes = append(st.Nodes, kv.NodeStatus{ID: 2, Name: "n2", Loss: kv.Loss{Lost: true}})
+			st.Shards[0].Replicas = []kv.ReplicaStatus{{Node: holder}}
+			st.Shards = slices.Insert(st.Shards, 0, kv.ShardStatus{ID: kv.SystemShard, Leader: 1})
+		}}
+		server := httptest.NewServer(httpapi.New(store, httpapi.Options{
+			Maintainer: store, Nodes: store,
+		}))
+		_, out, errs := inProcess(t.Context(), "node", "list", "--endpoints", server.URL)
+		server.Close()
+		if !strings.Contains(out, want) {
+			t.Errorf("want %q:\n%s%s", want, out, errs)
+		}
+	}
+}
+
+// changedStore changes the status of a fake.
+type changedStore struct {
+	*kvfake.Store
+	change func(*kv.Status)
+}
+
+func (s *changedStore) Status(ctx context.Context) (kv.Status, error) {
+	st, err := s.Store.Status(ctx)
+	s.change(&st)
+	return st, err
+}
+
+func (s *changedStore) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
+	st, err := s.Status(ctx)
+	return []kv.StatusAnswer{{Node: st.Node, Status: st}}, err
 }
 
 // TestNodeAdmin checks that a node adds and removes others as kv.NodeAdmin promises,

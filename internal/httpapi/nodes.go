@@ -141,12 +141,14 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 	defer cancel()
 	if j.Peer != "" || j.Drained == nil {
-		if n.Peer, err = peerOf(&j); err != nil {
+		peer, err := peerOf(&j)
+		if err != nil {
 			return err
 		}
-		if err := a.nodes.MoveNode(ctx, n.ID, n.Peer); err != nil {
+		if err := a.nodes.MoveNode(ctx, n.ID, peer); err != nil {
 			return err
 		}
+		n = n.Moved(peer)
 	}
 	unchanged := false
 	if j.Drained != nil {

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"cmp"
 	"context"
 	"slices"
 )
@@ -112,11 +113,23 @@ func (n NodeStatus) IsLearner() bool { return n.Joining && !n.HasOthers }
 // Label returns what messages call the node; see NodeName.
 func (n NodeStatus) Label() string { return NodeName(n.ID, n.Name) }
 
+// Moved returns n as it is after the cluster was told another peer address.
+func (n NodeStatus) Moved(peer string) NodeStatus {
+	n.Peer, n.RunsAt = peer, cmp.Or(n.RunsAt, n.Peer)
+	if !n.Connected || n.RunsAt == peer {
+		n.RunsAt = ""
+	}
+	return n
+}
+
 // NodeStatus is a node of the cluster as another sees it.
 type NodeStatus struct {
-	ID        NodeID `json:"id"`
-	Name      string `json:"name"`
-	Peer      string `json:"peer"`
+	ID   NodeID `json:"id"`
+	Name string `json:"name"`
+	Peer string `json:"peer"`
+	// RunsAt is the peer address of a node that was moved to Peer and still runs at its old one,
+	// "" for other nodes.
+	RunsAt    string `json:"runs_at,omitempty"`
 	Client    string `json:"client"`
 	Connected bool   `json:"connected"`
 	// Via is the relay of a detour to the node, 0 if there is no detour.
@@ -140,10 +153,9 @@ type NodeStatus struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// Loss tells whether a node counts as lost.
+// Loss describes a node that nobody reaches: in LostIn seconds others get its copies. Lost says
+// that they do now, or have them. The leader of the system shard decides that.
 type Loss struct {
-	// LostIn is in how many seconds others get the copies of a node that nobody reaches, and
-	// Lost says that they do now. The leader of the system shard decides that.
 	LostIn int64 `json:"lost_in_seconds,omitempty"`
 	Lost   bool  `json:"lost,omitempty"`
 	// DeclaredLost says that a recovery has taken its data directory as lost, and that no other

@@ -115,9 +115,16 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 		}
 		if node.ID == n.self.ID {
 			st.Client, st.Connected = n.cfg.AdvertiseClient, true
+			if !n.mapKeeper.runsAt(node.Peer) {
+				st.RunsAt = n.cfg.AdvertisePeer
+			}
 		} else {
-			link := links[node.ID]
-			st.Client, st.Connected = met.peers[node.ID].Node.Client, link.Connected
+			link, told := links[node.ID], met.peers[node.ID].Node
+			st.Client, st.Connected = told.Client, link.Connected
+			// A founder that has moved may still tell its address among the founders.
+			if link.Connected && link.Node.Peer != node.Peer && told.Peer != node.Peer {
+				st.RunsAt = told.Peer
+			}
 			st.Unmet = st.Added && node.ID > n.self.ID && met.recorded[node.ID] == 0
 			st.Via, st.Problem = link.Via, link.Problem
 			st.DeclaredLost = n.membership.lost.Has(node.ID, met.recorded[node.ID])

@@ -99,7 +99,7 @@ type Node struct {
 	// Reason is the reason why the node waits, or does not answer.
 	Reason string `json:"reason,omitempty"`
 	Membership
-	Loss
+	kv.Loss
 }
 
 // Membership is the state of a node's membership, whether it runs or not.
@@ -108,15 +108,6 @@ type Membership struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// Drained says that other nodes take over its replicas, or have done so.
 	Drained bool `json:"drained,omitempty"`
-}
-
-// Loss describes a node that no other node reaches: in LostIn seconds its copies are
-// replaced on other nodes, and Lost says that this has begun.
-type Loss struct {
-	LostIn int64 `json:"lost_in_seconds,omitempty"`
-	Lost   bool  `json:"lost,omitempty"`
-	// DeclaredLost says that a recovery has taken its data directory as lost.
-	DeclaredLost bool `json:"declared_lost,omitempty"`
 }
 
 // Shard is a shard as its leader sees it or, without a leader, as the most advanced
@@ -230,9 +221,9 @@ func mergeNodes(answers []Answer) []Node {
 				Membership: Membership{
 					Leaving: known.Leaving || n.Leaving, Drained: known.Drained || n.Drained,
 				},
-				Loss: Loss{
-					max(known.LostIn, n.LostIn), known.Lost || n.Lost,
-					known.DeclaredLost || n.DeclaredLost,
+				Loss: kv.Loss{
+					LostIn: max(known.LostIn, n.LostIn), Lost: known.Lost || n.Lost,
+					DeclaredLost: known.DeclaredLost || n.DeclaredLost,
 				},
 			}
 		}
@@ -298,7 +289,7 @@ func (n Node) answered(v *Answer) Node {
 	n.Client = cmp.Or(n.Client, v.Endpoint)
 	n.Version, n.Revision = v.Status.Version, v.Status.Revision
 	n.State, n.Reason, n.Storage = StateReady, "", &v.Status.Storage
-	n.Loss = Loss{}
+	n.Loss = kv.Loss{}
 	if !v.Status.Ready {
 		n.State, n.Reason = StateWaiting, v.Status.Waiting
 	}
