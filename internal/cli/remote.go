@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -10,13 +11,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/overview"
 )
 
 const (
 	endpointDefault = "127.0.0.1:2379"
 	endpointsEnv    = "MIRUVOR_ENDPOINTS"
 	timeoutDefault  = 10 * time.Second
+	// causeTimeout is the time to ask for the cause after a request has timed out.
+	causeTimeout = 300 * time.Millisecond
 )
 
 // remote is the cluster for a client command.
@@ -25,11 +30,13 @@ type remote struct {
 	timeout   time.Duration
 	tls       clientFlags
 	signIn    signIn
+	// causeTimeout is the constant, except in tests.
+	causeTimeout time.Duration
 }
 
 // addRemote adds the flags for the cluster.
 func addRemote(cmd *cobra.Command) *remote {
-	r := &remote{endpoints: []string{endpointDefault}}
+	r := &remote{endpoints: []string{endpointDefault}, causeTimeout: causeTimeout}
 	cmd.GroupID = groupClient
 	endpoints := &endpointList{list: &r.endpoints, flags: cmd.Flags()}
 	cmd.Flags().Var(endpoints, "endpoints",
@@ -108,5 +115,36 @@ func (r *remote) do(
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(cmd.Context(), r.timeout)
 	defer cancel()
-	return ended(cmd.Context(), request(ctx, client))
+	return ended(cmd.Context(), r.withCause(cmd.Context(), client, request(ctx, client)))
+}
+
+// withCause adds what a node's status says to an error that only tells that the time was out. A
+// node gives a request all its time, since it may succeed at the last moment.
+func (r *remote) withCause(ctx context.Context, client *httpclient.Client, err error) error {
+	if err == nil || !errors.Is(err, httpclient.ErrNoAnswer) &&
+		err.Error() != kv.ErrTimeout.Error() && err.Error() != kv.ErrUncertain.Error() {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.causeTimeout)
+	defer cancel()
+	st, failed := client.Status(ctx)
+	if failed != nil {
+		return err
+	}
+	var causes, absent []string
+	if st.Waiting != "" {
+		causes = append(causes, st.Name+" waits for "+st.Waiting)
+	}
+	for _, n := range st.Nodes {
+		if !n.Connected && !overview.IsNotStarted(&n) {
+			absent = append(absent, n.Label())
+		}
+	}
+	if len(absent) > 0 {
+		causes = append(causes, overview.NameAbsent(absent))
+	}
+	if len(causes) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; %s; see miruvor status", err, strings.Join(causes, "; "))
 }

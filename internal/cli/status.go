@@ -211,9 +211,20 @@ func usable(views []overview.Answer) error {
 		}
 	}
 	if first == nil {
-		return views[0].Err
+		return failures(views)
 	}
 	return nil
+}
+
+// failures returns the errors of all answers, without repeating one.
+func failures(views []overview.Answer) (all error) {
+	for i, v := range views {
+		same := func(o overview.Answer) bool { return o.Err.Error() == v.Err.Error() }
+		if !slices.ContainsFunc(views[:i], same) {
+			all = httpclient.JoinFailures(all, v.Err)
+		}
+	}
+	return all
 }
 
 func orDash(text string) string {

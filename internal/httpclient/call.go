@@ -97,14 +97,26 @@ func (c *Client) eachEndpoint(
 			return err
 		}
 		// A node's own error says more than an unreachable one.
-		if failed == nil || !errors.Is(next.error, ErrUnreachable) {
+		switch {
+		case failed == nil || !errors.Is(next.error, ErrUnreachable):
 			failed = next.error
+		case errors.Is(failed, ErrUnreachable):
+			failed = JoinFailures(failed, next.error)
 		}
 		if ctx.Err() != nil {
 			break
 		}
 	}
 	return failed
+}
+
+// JoinFailures returns the errors of two endpoints as one, in one line. first may be nil.
+func JoinFailures(first, next error) error {
+	if first == nil {
+		return next
+	}
+	text := strings.TrimPrefix(next.Error(), ErrUnreachable.Error()+": ")
+	return fmt.Errorf("%w; %w", first, kv.Because(next, "%s", text))
 }
 
 // leave makes the next call ask another endpoint than from, if there is one.
@@ -189,7 +201,7 @@ func lost(ctx context.Context, to *url.URL, call *call, sent bool, err error) er
 // noAnswer returns the error for a node that did not respond in time, of this kind.
 func noAnswer(kind error, from *url.URL, cause error) error {
 	if errors.Is(cause, context.DeadlineExceeded) || errors.Is(cause, context.Canceled) {
-		return fmt.Errorf("%w: no answer from %s", kind, from.Host)
+		return fmt.Errorf("%w: %w from %s", kind, ErrNoAnswer, from.Host)
 	}
 	return fmt.Errorf("%w: no answer from %s: %w", kind, from.Host, cause)
 }

@@ -38,6 +38,10 @@ import (
 // has happened.
 var ErrUnreachable = errors.New("no endpoint can be reached")
 
+// ErrNoAnswer means that the context ended before a node had answered. It comes with kv.ErrTimeout
+// or kv.ErrUncertain.
+var ErrNoAnswer = errors.New("no answer")
+
 // Options configure New.
 type Options struct {
 	// Endpoints are nodes of one cluster, host:port or http://host:port. At
