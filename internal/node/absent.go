@@ -49,6 +49,28 @@ func (a *clusterAdmin) explainWait(err error, nodes []kv.NodeID) error {
 	return fmt.Errorf("%s; %w", absent, err)
 }
 
+// explainNoMajority says what to do if a node could not be removed or drained because the system
+// shard lacks a majority. It drops the refusal by this node's map, which may advise a removal.
+func (a *clusterAdmin) explainNoMajority(err error, node kv.NodeID) error {
+	uncertain := errors.Is(err, kv.ErrUncertain)
+	if !uncertain && !errors.Is(err, kv.ErrNoLeader) && !errors.Is(err, kv.ErrTimeout) {
+		return err
+	}
+	m := a.namedMap()
+	down := slices.DeleteFunc(slices.Clone(m.System.Nodes), a.node.isRunning)
+	if m.Node(node) == nil || 2*len(down) < len(m.System.Nodes) {
+		return err
+	}
+	cause := a.absent(func(id kv.NodeID) bool { return slices.Contains(down, id) }) +
+		", so shard 0, the system shard, has no majority"
+	if uncertain {
+		return kv.Because(err, "%s. The change may still be made once it has one. %s", cause,
+			overview.AdviceNoMajority)
+	}
+	return kv.Because(err, "%s, and no node can be removed or drained. %s", cause,
+		overview.AdviceNoMajority)
+}
+
 // nodesAround returns the nodes of the shard that has a key, and of the one that ends there.
 func (a *clusterAdmin) nodesAround(key []byte) []kv.NodeID {
 	var nodes []kv.NodeID

@@ -91,7 +91,7 @@ func (a *clusterAdmin) reports(ctx context.Context) (*placement.Reports, error) 
 
 // RemoveNode implements kv.NodeAdmin.
 func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
-	return a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		node := m.Node(id)
 		switch {
 		case node == nil || node.State == placement.NodeGone:
@@ -105,6 +105,7 @@ func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
 		}
 		return m.Leave(id, reports)
 	})
+	return a.explainNoMajority(err, id)
 }
 
 // DrainNode implements kv.NodeAdmin.
@@ -131,7 +132,7 @@ func (a *clusterAdmin) DrainNode(
 		}
 		return m.Drain(id, reports)
 	})
-	return unchanged, err
+	return unchanged, a.explainNoMajority(err, id)
 }
 
 // MoveNode implements kv.NodeAdmin.

@@ -14,9 +14,11 @@ import (
 // problem: a busy one always lacks some.
 const BehindMin = 1000
 
+// AdviceNoMajority has the remedies for a shard without a majority, the harmless one first.
+const AdviceNoMajority = "Start the nodes that are down. If most of a shard's nodes are lost for " +
+	"good, restore a backup, or see miruvor recover --help."
+
 const (
-	adviceNoMajority = "Start the nodes that are down. If most of a shard's nodes are lost for " +
-		"good, restore a backup, or see miruvor recover --help."
 	adviceEmpty = "If this lasts, too many nodes have begun without their data. Take back " +
 		"directories that were set aside (miruvor rebuild --undo), restore a backup, or see " +
 		"miruvor recover --help. With durability memory the data is gone: stop all nodes, " +
@@ -130,7 +132,7 @@ func (t *View) adviseOnMajority() {
 	mayReturn := func(n Node) bool { return n.Condition == StateDown && !n.DeclaredLost }
 	switch {
 	case slices.ContainsFunc(t.Nodes, mayReturn):
-		t.advise(adviceNoMajority)
+		t.advise(AdviceNoMajority)
 	case t.nodesThatAre(StateDown) > 0:
 		t.advise("If this lasts, run miruvor recover --lost on the other nodes too. If no " +
 			"copy of a shard is left, restore a backup.")
