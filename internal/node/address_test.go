@@ -125,6 +125,21 @@ func TestMoveInFirstSecondStays(t *testing.T) {
 	}
 }
 
+// A node that joins has told its address with that request.
+func TestMoveJustAfterJoinStays(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 1, Cluster{Shards: 1, Replicas: 1}, Config{Durability: DurabilityOS})
+	c.awaitReady(0)
+	i, address := c.join("n2"), freeAddr(t)
+	if err := c.nodes[0].MoveNode(t.Context(), 2, address); err != nil {
+		t.Fatal(err)
+	}
+	c.awaitAnnounced(i)
+	if got := c.status(0).Nodes[1].Peer; got != address {
+		t.Errorf("n2 has put %s back", got)
+	}
+}
+
 // adminControl is a clusterControl that can only change the map.
 type adminControl struct {
 	*clusterAdmin

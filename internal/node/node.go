@@ -199,6 +199,9 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 		return err
 	}
 	n.suggestAddresses()
+	if joined != nil { // it has told its address, and must not undo a move that follows
+		n.mapKeeper.noteAnnounced()
+	}
 	n.running.Go(n.membership.run)
 	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)
