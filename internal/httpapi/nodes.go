@@ -76,7 +76,7 @@ func (a *clusterAPI) addNode(w http.ResponseWriter, r *http.Request) error {
 	if j.Drained != nil {
 		return kv.Invalid("drained is for PATCH: a node has to be there first")
 	}
-	peer, err := peerOf(&j)
+	peer, err := a.peerOf(r.Context(), &j)
 	if err != nil {
 		return err
 	}
@@ -92,14 +92,25 @@ func (a *clusterAPI) addNode(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// peerOf returns the address of a request, with its port.
-func peerOf(j *kvjson.NodeChange) (string, error) {
+// peerOf returns the address of a request, with its port. It refuses a node's client address.
+func (a *clusterAPI) peerOf(ctx context.Context, j *kvjson.NodeChange) (string, error) {
 	if j.Peer == "" {
 		return "", kv.Invalid("peer is missing, the address that other nodes reach it at")
 	}
 	address, err := notation.ParseAddress(j.Peer, notation.PeerPort)
 	if err != nil {
 		return "", kv.Invalid("peer is %q: %v", j.Peer, err)
+	}
+	status, err := a.store.Status(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, n := range status.Nodes {
+		client, err := notation.ParseAddress(n.Client, notation.ClientPort)
+		if err == nil && n.Connected && client.String() == address.String() {
+			return "", kv.Invalid("%s serves clients at %s; give the address for other nodes, "+
+				"as in --peer", n.Label(), address)
+		}
 	}
 	return address.String(), nil
 }
@@ -141,7 +152,7 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 	defer cancel()
 	if j.Peer != "" || j.Drained == nil {
-		peer, err := peerOf(&j)
+		peer, err := a.peerOf(r.Context(), &j)
 		if err != nil {
 			return err
 		}

@@ -32,6 +32,19 @@ func TestNodeIfRefreshFails(t *testing.T) {
 	}
 }
 
+// Each node has two ports, and they are easily mixed up.
+func TestClientAddressIsNoPeerAddress(t *testing.T) {
+	store := kvfake.New()
+	store.SetNode(kv.NodeStatus{ID: 1, Name: "n1", Client: "a:2379", Connected: true})
+	api := httpapi.New(store, httpapi.Options{Nodes: store})
+	for method, path := range map[string]string{"POST": "/v1/nodes", "PATCH": "/v1/nodes/n1"} {
+		w := do(api, method, path, `{"peer":"a:2379"}`)
+		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "serves clients") {
+			t.Errorf("%s: %d: %s", method, w.Code, w.Body)
+		}
+	}
+}
+
 // leaderless is a cluster whose changes wait until their time is over.
 type leaderless struct{ *kvfake.Store }
 
