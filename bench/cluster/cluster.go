@@ -6,6 +6,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -29,7 +30,12 @@ type Member struct {
 	Dir    string
 	Client string // host:port
 	Peer   string
+	// Link, if set, is where other members reach Peer, with a delay.
+	Link string
 }
+
+// advertised is the address at which other members reach this one.
+func (m Member) advertised() string { return cmp.Or(m.Link, m.Peer) }
 
 // System is what is compared.
 type System interface {
@@ -47,6 +53,8 @@ type Cluster struct {
 	members   []Member
 	commands  []*exec.Cmd // that started them first
 	processes []*process
+	roundTrip time.Duration
+	links     []*link
 }
 
 // process is a member's process, with the file that has its output.
@@ -57,11 +65,16 @@ type process struct {
 
 // Start runs as many members, with directories below dir, and waits until their ports are open.
 func Start(s System, dir string, members int) (*Cluster, error) {
-	c := &Cluster{System: s, dir: dir}
+	return StartApart(s, dir, members, 0)
+}
+
+// StartApart is Start with a round trip between the members, which takes at least so long.
+func StartApart(s System, dir string, members int, roundTrip time.Duration) (*Cluster, error) {
+	c := &Cluster{System: s, dir: dir, roundTrip: roundTrip}
 	for i := range members {
 		m, err := c.plan(i)
 		if err != nil {
-			return nil, err
+			return nil, errors.Join(err, c.Stop())
 		}
 		c.founders = append(c.founders, m)
 	}
@@ -100,7 +113,26 @@ func (c *Cluster) plan(i int) (Member, error) {
 	}
 	name := fmt.Sprintf("n%d", i+1)
 	dir := filepath.Join(c.dir, c.System.Name(), name)
-	return Member{Name: name, Dir: dir, Client: client, Peer: peer}, nil
+	m := Member{Name: name, Dir: dir, Client: client, Peer: peer}
+	if c.roundTrip == 0 {
+		return m, nil
+	}
+	m.Link, err = c.addLink(peer)
+	return m, err
+}
+
+// addLink returns a new address that leads to a peer address.
+func (c *Cluster) addLink(peer string) (string, error) {
+	address, err := processes.FreeAddress()
+	if err != nil {
+		return "", err
+	}
+	l, err := newLink(address, peer, c.roundTrip)
+	if err != nil {
+		return "", err
+	}
+	c.links = append(c.links, l)
+	return address, nil
 }
 
 // run starts a new member.
@@ -162,5 +194,8 @@ func (c *Cluster) Stop() error {
 		})
 	}
 	stopping.Wait()
+	for _, l := range c.links {
+		errs = append(errs, l.close())
+	}
 	return errors.Join(errs...)
 }

@@ -37,4 +37,4 @@ func (c *Cluster) Restart(i int, flags ...string) error {
 }
 
 // Peer is the address at which other members reach one.
-func (c *Cluster) Peer(i int) string { return c.members[i].Peer }
+func (c *Cluster) Peer(i int) string { return c.members[i].advertised() }

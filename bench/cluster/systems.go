@@ -25,12 +25,13 @@ func (e Etcd) Command(m Member, all []Member) *exec.Cmd {
 	}
 	peers := make([]string, len(all))
 	for i, other := range all {
-		peers[i] = other.Name + "=" + scheme + other.Peer
+		peers[i] = other.Name + "=" + scheme + other.advertised()
 	}
 	args := []string{
 		"--name", m.Name, "--data-dir", m.Dir,
 		"--listen-client-urls", scheme + m.Client, "--advertise-client-urls", scheme + m.Client,
-		"--listen-peer-urls", scheme + m.Peer, "--initial-advertise-peer-urls", scheme + m.Peer,
+		"--listen-peer-urls", scheme + m.Peer,
+		"--initial-advertise-peer-urls", scheme + m.advertised(),
 		"--initial-cluster", strings.Join(peers, ","),
 	}
 	if t := e.TLS; t != nil {
@@ -58,12 +59,15 @@ func (v Miruvor) Name() string { return cmp.Or(v.Title, "miruvor") }
 func (v Miruvor) Command(m Member, all []Member) *exec.Cmd {
 	members := make([]string, len(all))
 	for i, other := range all {
-		members[i] = other.Name + "=" + other.Peer
+		members[i] = other.Name + "=" + other.advertised()
 	}
 	args := []string{
 		"start", "--name", m.Name, "--data", m.Dir, "--client", m.Client, "--peer", m.Peer,
 		"--initial-cluster", strings.Join(members, ","),
 		"--initial-shards", strconv.Itoa(len(v.SplitAt) + 1),
+	}
+	if m.Link != "" {
+		args = append(args, "--advertise-peer", m.Link)
 	}
 	if len(v.SplitAt) > 0 {
 		args = append(args, "--split-at", strings.Join(v.SplitAt, ","))

@@ -21,7 +21,7 @@ type curveFlag struct {
 
 var curveFlags = []string{
 	"keys", "versions", "value-bytes", "clients", "connections", "shards", "idle-shards",
-	"nodes", "watchers",
+	"nodes", "watchers", "round-trip-ms",
 }
 
 // add takes a value of --curve.

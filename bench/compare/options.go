@@ -34,6 +34,8 @@ type layout struct {
 	nodes      int
 	shards     int
 	idleShards int // further ones, without keys
+	// roundTripMillis is added between the nodes.
+	roundTripMillis int
 }
 
 // measured is how long.
@@ -89,6 +91,7 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.nodes, "nodes", 3, "`nodes` of each system")
 	f.IntVar(&o.shards, "shards", 1, "Miruvor's `shards`")
 	f.IntVar(&o.idleShards, "idle-shards", 0, "further `shards`, which no request concerns")
+	f.IntVar(&o.roundTripMillis, "round-trip-ms", 0, "`milliseconds` from a node to another and back")
 	f.IntVar(&o.shape.clients, "clients", 64, "`clients` that ask at once")
 	f.IntVar(&o.shape.keys, "keys", 10_000, "`keys`, of 24 bytes")
 	f.IntVar(&o.shape.versions, "versions", 1, "`times` that each key is put at the start")
@@ -147,6 +150,7 @@ func (o *options) check() error {
 		{"nodes", o.nodes, 1, 9},
 		{"shards", o.shards, 1, 10_000},
 		{"idle-shards", o.idleShards, 0, 10_000 - o.shards},
+		{"round-trip-ms", o.roundTripMillis, 0, 500},
 		{"clients", o.shape.clients, 1, 10_000},
 		{"keys", o.shape.keys, 2, 10_000_000},
 		{"versions", o.shape.versions, 1, 10_000},

@@ -26,6 +26,7 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 		Nodes:         o.nodes,
 		Shards:        o.shards,
 		IdleShards:    o.idleShards,
+		RoundTripMs:   o.roundTripMillis,
 		Clients:       o.shape.clients,
 		Connections:   o.nodes * o.shape.perEndpoint,
 		Client:        o.client,

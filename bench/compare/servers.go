@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/miruvor/miruvor/bench/cluster"
 	"github.com/miruvor/miruvor/bench/load"
@@ -22,7 +23,8 @@ func startServer(o *options, name string, s *load.Shape) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := cluster.Start(system, o.dir, o.nodes)
+	roundTrip := time.Duration(o.roundTripMillis) * time.Millisecond
+	c, err := cluster.StartApart(system, o.dir, o.nodes, roundTrip)
 	if err != nil {
 		return nil, err
 	}

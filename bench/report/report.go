@@ -43,6 +43,7 @@ type Options struct {
 	Nodes         int     `json:"nodes"`
 	Shards        int     `json:"miruvor_shards"`
 	IdleShards    int     `json:"idle_shards,omitempty"`
+	RoundTripMs   int     `json:"round_trip_ms,omitempty"`
 	Clients       int     `json:"clients"`
 	Connections   int     `json:"connections"`
 	Client        string  `json:"client"`

@@ -97,11 +97,15 @@ func writeCells(to io.Writer, cells []string) {
 // caption says how it was measured.
 func (r *Report) caption() string {
 	o := r.Options
-	return fmt.Sprintf("%d nodes each on loopback, %d shards of Miruvor's; "+
+	network := "on loopback"
+	if o.RoundTripMs > 0 {
+		network += fmt.Sprintf(" with round trips of %d ms between them", o.RoundTripMs)
+	}
+	return fmt.Sprintf("%d nodes each %s, %d shards of Miruvor's; "+
 		"%d keys of %d bytes, values of %d bytes.\n"+
 		"Medians of %d interleaved slices of %g s; %s client, %d connections.\n"+
 		"%s, %d CPUs for servers and load together; fsync %s.",
-		o.Nodes, o.Shards, o.Keys, o.KeyBytes, o.ValueBytes,
+		o.Nodes, network, o.Shards, o.Keys, o.KeyBytes, o.ValueBytes,
 		o.Rounds, o.SliceSeconds, o.Client, o.Connections,
 		r.Host.Processor, r.Host.CPUs, formatTime(r.Host.FsyncP50us))
 }
