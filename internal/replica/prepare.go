@@ -47,14 +47,9 @@ type preparing struct {
 }
 
 func (p *prepares) submit(now wire.Instant, from Origin, req *wire.Prepare, out *Output) {
-	h := p.locks.txns[req.Txn]
-	switch {
-	case !p.canServe(), p.role.pause != notPaused && h == nil && !req.Empty():
-		p.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
-	case !p.covers(lockSpans(req.Locks)) || !p.covers(readSpans(&req.MultiRead)):
-		p.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)
-	case p.decisions.outcomes[req.Txn] != nil || p.decisions.pendingAborts[req.Txn]:
-		p.answer(from, &wire.Response{Code: wire.CodeAborted}, out)
+	switch h, code := p.locks.txns[req.Txn], p.refusal(req); {
+	case code != wire.CodeOK:
+		p.answer(from, &wire.Response{Code: code}, out)
 	case h != nil:
 		p.prepareAgain(now, from, h, req, out)
 	case req.Empty():
@@ -68,6 +63,19 @@ func (p *prepares) submit(now wire.Instant, from Origin, req *wire.Prepare, out 
 		p.dropWaiter(req.Txn) // a repeated request goes ahead of those behind it
 		p.prepare(now, from, req, out)
 	}
+}
+
+// refusal returns why a Prepare can neither take locks nor wait for them, or CodeOK.
+func (p *prepares) refusal(req *wire.Prepare) wire.Code {
+	switch {
+	case !p.canServe(), p.role.pause != notPaused && p.locks.txns[req.Txn] == nil && !req.Empty():
+		return wire.CodeRetry
+	case !p.covers(lockSpans(req.Locks)) || !p.covers(readSpans(&req.MultiRead)):
+		return wire.CodeWrongShard
+	case p.decisions.outcomes[req.Txn] != nil || p.decisions.pendingAborts[req.Txn]:
+		return wire.CodeAborted
+	}
+	return wire.CodeOK
 }
 
 // prepare takes the locks: at once for later requests, and durably by a log entry.

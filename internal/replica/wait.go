@@ -24,7 +24,11 @@ func (p *prepares) mustWait(req *wire.Prepare) bool {
 	if len(p.locks.order) == 0 && len(p.waiting) == 0 && !p.queue.long.hasFirst() {
 		return false
 	}
-	want := newLockSet(req.Locks)
+	return p.conflicts(req, newLockSet(req.Locks))
+}
+
+// conflicts is mustWait for a Prepare whose locks are want.
+func (p *prepares) conflicts(req *wire.Prepare, want *lockSet) bool {
 	for _, w := range p.waiting {
 		if w.req.Txn == req.Txn {
 			break // it need not wait for those behind it
@@ -98,10 +102,12 @@ func (p *prepares) retryWaiters(now wire.Instant, out *Output) {
 	list := p.waiting
 	p.waiting = nil
 	for _, w := range list {
+		if p.refusal(w.req) == wire.CodeOK && p.conflicts(w.req, w.locks) {
+			p.waiting = append(p.waiting, w)
+			continue
+		}
 		p.submit(now, w.origin, w.req, out)
-		if last := len(p.waiting) - 1; last >= 0 && p.waiting[last].req == w.req {
-			p.waiting[last].since = w.since
-		} else if h := p.locks.txns[w.req.Txn]; h != nil {
+		if h := p.locks.txns[w.req.Txn]; h != nil {
 			h.since = w.since
 		}
 	}
