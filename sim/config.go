@@ -104,6 +104,8 @@ type Load struct {
 	// Of the clients, Bankers transfer money, Listers append to lists, Counters
 	// count, and Clearers fill ranges and delete them.
 	Bankers, Listers, Counters, Clearers int
+	// Contenders of them write over the same two shards on one node, so that they form batches.
+	Contenders int
 	// Plain allows only puts, gets, deletes and compare-and-sets of one key, and only
 	// compares of versions and values.
 	Plain bool
@@ -268,7 +270,19 @@ func Random(seed uint64) Config {
 	if !cfg.Faults.none() && cfg.Faults.Remap == 0 && rng.IntN(3) == 0 {
 		cfg.Faults.Merge = 500*time.Millisecond + time.Duration(rng.Int64N(int64(3*time.Second)))
 	}
+	if cfg.Shape.Shards > 1 && rng.IntN(5) == 0 {
+		cfg.addContenders(6)
+	}
 	return cfg
+}
+
+// addContenders lets shards split too: there are no batches before the map has changed.
+func (cfg *Config) addContenders(clients int) {
+	cfg.Load.Contenders += clients
+	cfg.Load.Clients += clients
+	if cfg.Faults.Remap == 0 && cfg.Sizes.Split == 0 {
+		cfg.Sizes.Split = 600
+	}
 }
 
 // randomTasks adds clients with special tasks in every other run.

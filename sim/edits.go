@@ -24,8 +24,8 @@ func (cfg *Config) fields() map[string]any {
 		"rest": &l.Rest, "keys": &l.Keys, "compactors": &l.Compactors,
 		"leaseholders": &l.LeaseHolders, "alarmers": &l.Alarmers,
 		"bankers": &l.Bankers, "listers": &l.Listers, "counters": &l.Counters,
-		"clearers": &l.Clearers,
-		"plain":    &l.Plain,
+		"clearers": &l.Clearers, "contenders": &l.Contenders,
+		"plain": &l.Plain,
 
 		"ordered": &cfg.Net.Ordered, "down": &cfg.Faults.Down,
 

@@ -182,6 +182,22 @@ var mutations = []mutation{
 		"if n := p.req.Fit(out.KVs); n < 0 {",
 	},
 	{
+		"batch-blind-to-itself", "internal/txn/batch.go",
+		"			view.Overlay.Add(seq, mvcc.Provisional(seq), eval.Writes)\n", "",
+	},
+	{
+		"batch-runs-the-expired", "internal/worker/batches.go",
+		"{ return !b.members[i].done }", "{ return true }",
+	},
+	{
+		"batch-expires-for-certain", "internal/worker/batches.go",
+		"try != nil && try.Writes() &&", "try != nil && !try.Writes() &&",
+	},
+	{
+		"batch-takes-one-revision", "internal/worker/coordinator.go",
+		"t.askRevision(t.try.Revisions(), t.commit)", "t.askRevision(1, t.commit)",
+	},
+	{
 		"past-unplanned", "internal/txn/plan.go",
 		"read := spreadRead{req: req}", "read := spreadRead{}",
 	},

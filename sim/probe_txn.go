@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -21,6 +22,8 @@ type txnSight struct {
 	decider             kv.NodeID
 	// decidedAt is the time of the first such answer.
 	decidedAt Time
+	// batch tells that it has writes at several revisions.
+	batch bool
 }
 
 func (p *probe) txn(id wire.TxnID) *txnSight {
@@ -42,11 +45,14 @@ func (p *probe) asked(from *node, to kv.NodeID, r *wire.Request) {
 		p.settling[q] = r.CheckTxn.Txn
 	case r.Decide != nil:
 		p.deciding[q] = r.Decide.Txn
+		p.txn(r.Decide.Txn).batch = mvcc.IsBatch(r.Decide.Effect)
 	case r.Prepare != nil && len(r.Prepare.Locks) > 0:
 		t := p.txn(r.Prepare.Txn)
 		t.primary, t.asked = r.Prepare.Primary, p.c.now
 	case r.Resolve != nil && r.Resolve.Commit:
-		p.txn(r.Resolve.Txn).decide(from.id, p.c.now)
+		t := p.txn(r.Resolve.Txn)
+		t.decide(from.id, p.c.now)
+		t.batch = t.batch || mvcc.IsBatch(r.Resolve.Effect)
 	}
 }
 
@@ -129,6 +135,9 @@ func (p *probe) diedAmid(n *node) {
 		case t.decided:
 			if t.decider == n.id {
 				p.reached(DecisionUntold)
+				if t.batch {
+					p.reached(BatchUntold)
+				}
 				t.told = true // once is enough
 			}
 		case t.asked != 0 && p.c.now < t.asked+Time(time.Second):

@@ -57,6 +57,7 @@ const (
 	PutDuringClear
 	RestartedWithPuts
 	IdleDuringElection
+	BatchUntold
 	rares
 )
 
@@ -253,6 +254,10 @@ var rareTexts = [rares]struct{ name, what string }{
 	IdleDuringElection: {
 		"idle-during-election",
 		"a leader begins while another replica takes the shard for idle",
+	},
+	BatchUntold: {
+		"batch-untold",
+		"the primary dies, and nobody else knows that a batch of transactions is committed",
 	},
 }
 

@@ -59,6 +59,7 @@ var leans = [rares]func(cfg *Config, rng *rand.Rand){
 	},
 	OrphanedByTwo:         orphans,
 	DecisionUntold:        orphans,
+	BatchUntold:           orphanedBatches,
 	UntoldForLong:         unresolvedOutcomes,
 	SettledAborted:        orphans,
 	SettledCommitted:      orphans,
@@ -184,6 +185,13 @@ func orphans(cfg *Config, rng *rand.Rand) {
 	cfg.Shape.Nodes = 5
 	cfg.Faults.AtStep, cfg.Faults.Crash = often(rng)/2, often(rng)
 	cfg.Faults.Lag = 0.1
+}
+
+func orphanedBatches(cfg *Config, rng *rand.Rand) {
+	cfg.Shape.Shards, cfg.Load.Think = max(2, cfg.Shape.Shards), 10*time.Millisecond
+	cfg.Faults, cfg.Load.Rest = Faults{Down: 50 * time.Millisecond}, 0
+	cfg.addContenders(8)
+	cfg.Faults.AtStep, cfg.Faults.At = often(rng), StepFault{stepResolve, false, crashNow}
 }
 
 // clearers adds clients that fill and delete whole shards.

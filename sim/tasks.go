@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/txn"
 )
 
 // task draws a client's operations. A task with an invariant has separate keys, behind
@@ -34,6 +35,8 @@ func (l *Load) taskOf(id int) task {
 		return counting{}
 	case id < l.tasks()+l.Clearers:
 		return clearing{}
+	case id >= l.Clients-l.Contenders && id < l.Clients && !l.Plain:
+		return contending{}
 	}
 	return anything{}
 }
@@ -69,6 +72,23 @@ func (clearing) draw(cl *client) *Op {
 		span = kv.Range{}
 	}
 	return single(kv.Op{Delete: &kv.DeleteRequest{Range: span}})
+}
+
+// contending puts one key of the first shard, in transactions that reach the last shard and can
+// be in a batch.
+type contending struct{}
+
+func (contending) draw(cl *client) *Op {
+	shards := cl.c.keys.perShard
+	last := len(shards) - 1
+	for {
+		req := cl.txn(scope{0, last}, 0)
+		req.Success = append(req.Success, kv.Op{Put: &kv.PutRequest{Key: shards[0][0]}})
+		req.Failure = append(req.Failure, get(cl.key(scope{last})))
+		if txn.CanBatch(req) && kv.DefaultLimits.CheckTxn(req) == nil {
+			return &Op{Txn: req}
+		}
+	}
 }
 
 func get(key []byte) kv.Op {

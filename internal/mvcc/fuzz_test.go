@@ -39,6 +39,36 @@ func FuzzPart(f *testing.F) {
 	})
 }
 
+// FuzzBatch: the offsets of a decoded batch ascend, and it is decoded alike after encoding.
+func FuzzBatch(f *testing.F) {
+	part := Part{Writes: []Write{{Key: []byte("b"), Tombstone: true}}, Subs: []uint32{3}}
+	f.Add(AppendBatch(nil, []BatchPart{{0, part}}))
+	f.Add(AppendBatch(nil, []BatchPart{{1, part}, {300, part}}))
+	f.Add(AppendBatch(nil, []BatchPart{{1, part}, {1, part}}))
+	f.Add(AppendBatch(nil, []BatchPart{{BatchMax, part}}))
+	f.Add([]byte{0, 0, 1, 200})
+	f.Fuzz(func(t *testing.T, data []byte) {
+		parts, err := DecodeBatch(data)
+		if err != nil {
+			if !errors.Is(err, kv.ErrCorrupt) {
+				t.Fatal(err)
+			}
+			return
+		}
+		for i, p := range parts {
+			if p.Offset >= BatchMax || i > 0 && p.Offset <= parts[i-1].Offset {
+				t.Fatalf("%x: part %d has offset %d", data, i, p.Offset)
+			}
+		}
+		encoded := AppendBatch(nil, parts)
+		again, err := DecodeBatch(encoded)
+		if err != nil || len(again) != len(parts) ||
+			!bytes.Equal(AppendBatch(nil, again), encoded) {
+			t.Fatalf("%x is encoded as %x, %v", data, encoded, err)
+		}
+	})
+}
+
 func applyPart(t *testing.T, part Part, rev kv.Revision) {
 	e := memory.New()
 	b := e.NewBatch()

@@ -146,6 +146,7 @@ func (s sink) worker(index int, l *worker.Load, inbox int) {
 	s.put(workerReplicas, float64(l.Replicas.Asleep), label, "asleep")
 	s.put(workerCrossed, float64(l.Coordinated), label)
 	s.put(workerCrossedAgain, float64(l.CoordinatedAgain), label)
+	s.put(workerBatched, float64(l.Batched), label)
 	if l.Oracle.Here {
 		s.oracle(&l.Oracle)
 	}

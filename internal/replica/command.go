@@ -30,6 +30,8 @@ import (
 //	15 divide    child uvarint: the child has these keys now
 //	16 clear put keys of such a range to delete before the others (clear_put.go)
 //	17 merge     a step of a merge with another shard (merge.go)
+//	18 decide    as 4, with the effect of a batch of transactions (mvcc.AppendBatch)
+//	19 resolve   as 5, likewise
 //
 // The proposer assigns seq: with the entry's term, it identifies the request that the
 // effect answers. A kind's number never changes its meaning. An unknown one stops the
@@ -53,17 +55,23 @@ const (
 	kindDivide      = 15
 	kindClearPut    = 16
 	kindMerge       = 17
+
+	kindDecideBatch  = 18
+	kindResolveBatch = 19
 )
 
 // EntryKindMax is the highest kind of entry that this release can apply. A new kind is
 // written only once all nodes have reported that they can apply it: see SetEntryKinds.
-const EntryKindMax wire.EntryKind = kindMerge
+const EntryKindMax wire.EntryKind = kindResolveBatch
 
 // EntryKindMap is the kind that replaces the cluster's map.
 const EntryKindMap wire.EntryKind = kindMap
 
 // EntryKindClear is the kind that deletes a range in parts.
 const EntryKindClear wire.EntryKind = kindClear
+
+// EntryKindBatch is the higher of the kinds that commit a batch of transactions.
+const EntryKindBatch wire.EntryKind = kindResolveBatch
 
 // effect is one transaction's writes, as the log holds it.
 type effect struct {

@@ -177,6 +177,9 @@ func (r *Replica) byKind() []applier {
 		kindDivide:      r.splits.applyDivide,
 		kindClearPut:    r.clearings.applyWanted,
 		kindMerge:       r.applyMerge,
+
+		kindDecideBatch:  r.decisions.apply,
+		kindResolveBatch: r.decisions.applyResolve,
 	}
 }
 

@@ -90,7 +90,7 @@ func (d *decisions) submit(now wire.Instant, from Origin, req *wire.Decide, out 
 		rec := &decideRecord{
 			txn: req.Txn, commit: true, revision: rev, effect: req.Effect, others: req.Others,
 		}
-		if !d.propose(h, appendDecide([]byte{kindDecide}, rec)) {
+		if !d.propose(h, rec.entry()) {
 			d.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 			return
 		}
@@ -146,7 +146,7 @@ func (d *decisions) submitResolve(now wire.Instant, from Origin, s *wire.Resolve
 			txn: s.Txn, prepareIndex: h.prepareIndex, commit: s.Commit, revision: s.Revision,
 			effect: s.Effect,
 		}
-		if !d.propose(h, appendResolve([]byte{kindResolve}, rec)) {
+		if !d.propose(h, rec.entry()) {
 			d.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 			return
 		}
@@ -210,14 +210,19 @@ func (d *decisions) applyResolve(b engine.Batch, _ *raftpb.Entry, body []byte) e
 
 // applyPart writes a transaction's part in this shard, at its revision.
 func (d *decisions) applyPart(b engine.Batch, h *txnLocks, rev kv.Revision, effect []byte) error {
-	part, err := d.partOf(h, rev, effect)
-	if err != nil || len(effect) == 0 {
+	parts, err := d.partOf(h, rev, effect)
+	if err != nil {
 		return err
 	}
 	if clear, ok, err := mvcc.DecodeClear(effect); ok {
 		return errors.Join(err, d.clearings.begin(b, h, rev, clear))
 	}
-	return d.applyWrites(b, rev, part)
+	for _, p := range parts {
+		if err := d.applyWrites(b, rev+kv.Revision(p.Offset), p.Part); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // applyWrites writes the keys that a part lists.
@@ -231,31 +236,32 @@ func (d *decisions) applyWrites(b engine.Batch, rev kv.Revision, part mvcc.Part)
 }
 
 // partOf decodes a transaction's part, and checks that it can be applied.
-func (d *decisions) partOf(h *txnLocks, rev kv.Revision, effect []byte) (mvcc.Part, error) {
-	part, err := decodePart(rev, effect)
+func (d *decisions) partOf(h *txnLocks, rev kv.Revision, effect []byte) ([]mvcc.BatchPart, error) {
+	parts, err := decodePart(rev, effect)
 	if err != nil || len(effect) == 0 {
-		return part, err
+		return nil, err
 	}
 	if rev <= h.lower || rev <= d.closed.upTo {
-		return part, fmt.Errorf("transaction %v commits at %v, but %v is closed, its bound is %v",
+		return nil, fmt.Errorf("transaction %v commits at %v, but %v is closed, its bound is %v",
 			h.txn, rev, d.closed.upTo, h.lower)
 	}
-	return part, h.checkClear(effect)
+	return parts, h.checkClear(effect)
 }
 
-// decodePart decodes and checks a part, which may be empty.
-func decodePart(rev kv.Revision, effect []byte) (mvcc.Part, error) {
+// decodePart decodes and checks an effect, which may be empty. It returns the writes that it
+// lists, by revision.
+func decodePart(rev kv.Revision, effect []byte) ([]mvcc.BatchPart, error) {
 	if len(effect) == 0 && rev >= 0 && rev <= kv.RevisionMax {
-		return mvcc.Part{}, nil
+		return nil, nil
 	}
 	if _, ok, err := mvcc.DecodeClear(effect); ok {
-		return mvcc.Part{}, errors.Join(err, (&mvcc.Part{}).Check(rev))
+		return nil, errors.Join(err, (&mvcc.Part{}).Check(rev))
 	}
-	part, err := mvcc.DecodePart(effect)
-	if err == nil {
-		err = part.Check(rev)
+	parts, err := mvcc.DecodeBatch(effect)
+	for i := 0; i < len(parts) && err == nil; i++ {
+		err = parts[i].Check(rev + kv.Revision(parts[i].Offset))
 	}
-	return part, err
+	return parts, err
 }
 
 // applyRelease answers the requests that wait for the outcome, and releases the locks,

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -127,6 +128,22 @@ func decodePrepare(data []byte) (*prepareRecord, error) {
 		}
 	}
 	return p, in.end("prepare")
+}
+
+// entry returns the payload of the record's log entry.
+func (r *decideRecord) entry() []byte {
+	if mvcc.IsBatch(r.effect) {
+		return appendDecide([]byte{kindDecideBatch}, r)
+	}
+	return appendDecide([]byte{kindDecide}, r)
+}
+
+// entry returns the payload of the record's log entry.
+func (r *resolveRecord) entry() []byte {
+	if mvcc.IsBatch(r.effect) {
+		return appendResolve([]byte{kindResolveBatch}, r)
+	}
+	return appendResolve([]byte{kindResolve}, r)
 }
 
 func decodeDecide(data []byte) (*decideRecord, error) {

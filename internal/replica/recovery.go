@@ -221,7 +221,7 @@ func (r *recovery) finishTxn(id wire.TxnID, told *wire.Outcome) {
 	case told.State == wire.OutcomeCommitted && told.Part.PrepareIndex == h.prepareIndex:
 		rec.commit, rec.revision, rec.effect = true, told.Revision, told.Part.Effect
 	}
-	r.decisions.propose(h, appendResolve([]byte{kindResolve}, rec))
+	r.decisions.propose(h, rec.entry())
 }
 
 // abort proposes to abort a transaction for good, even if it is unknown here and may

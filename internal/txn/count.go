@@ -11,13 +11,15 @@ import (
 // the first keys, and count the others. The evaluation counts the keys that it was given, with
 // the transaction's own writes: a put always reads its key. The others are added afterwards.
 
-// unseenKeys returns how many keys each counted range has beside those that were found,
-// which are in the order of their keys.
-func (t *Try) unseenKeys(found []kv.KeyValue) map[*kv.RangeRequest]int64 {
+// unseenKeys tells how many keys each counted range has beside those that were found.
+type unseenKeys map[*kv.RangeRequest]int64
+
+// countUnseen takes the keys that were found, in their order.
+func (t *Try) countUnseen(found []kv.KeyValue) unseenKeys {
 	if len(t.counted) == 0 {
 		return nil
 	}
-	unseen := map[*kv.RangeRequest]int64{}
+	unseen := unseenKeys{}
 	for _, c := range t.counted {
 		n := int64(0)
 		for _, at := range c.places {
@@ -44,8 +46,8 @@ func keysIn(pairs []kv.KeyValue, r kv.Range) int64 {
 	return int64(max(end-below(r.Start), 0))
 }
 
-// addUnseen completes the counts in the response to a transaction.
-func addUnseen(req *kv.TxnRequest, resp *kv.TxnResponse, unseen map[*kv.RangeRequest]int64) {
+// add completes the counts in the response to a transaction.
+func (unseen unseenKeys) add(req *kv.TxnRequest, resp *kv.TxnResponse) {
 	ops := req.Failure
 	if resp.Succeeded {
 		ops = req.Success
@@ -55,7 +57,7 @@ func addUnseen(req *kv.TxnRequest, resp *kv.TxnResponse, unseen map[*kv.RangeReq
 		case op.Range != nil:
 			result.Range.Count += unseen[op.Range]
 		case op.Txn != nil:
-			addUnseen(op.Txn, result.Txn, unseen)
+			unseen.add(op.Txn, result.Txn)
 		}
 	}
 }

@@ -2,8 +2,8 @@
 // lock and read in each shard, evaluates the transaction on the results, and splits its
 // writes by shard.
 //
-// It owns one try of one transaction, and has no clock, node or network: package worker
-// sends the requests and asks the oracle, package replica holds the locks.
+// It owns one try of a transaction, or of a batch of them, and has no clock, node or network:
+// package worker sends the requests and asks the oracle, package replica holds the locks.
 //
 //	New ──> Requests ──> every shard locks its keys and reads them
 //	                               │ Prepared

@@ -26,17 +26,23 @@ func (t *Try) Evaluate(bytesMax int, floor kv.Revision) error {
 	if err != nil {
 		return err
 	}
-	unseen := t.unseenKeys(found)
+	unseen := t.countUnseen(found)
 	overlay, own := overlayOf(found)
 	view := mvcc.View{
 		Reader: nothing{}, Overlay: overlay, Current: kv.RevisionMax, BytesMax: bytesMax,
 		Compacted: floor, Answers: t, Leases: t,
 	}
-	t.eval, err = mvcc.Evaluate(view, t.req, mvcc.Provisional(own))
-	if err == nil && unseen != nil {
-		addUnseen(t.req, &t.eval.Response, unseen)
+	if t.firstSeq = own; t.isBatch() {
+		t.evaluateBatch(view, found, unseen)
+		return nil
 	}
-	return err
+	eval, err := mvcc.Evaluate(view, t.req, mvcc.Provisional(own))
+	if err != nil {
+		return err
+	}
+	unseen.add(t.req, &eval.Response)
+	t.evaluated = []evaluated{{Evaluation: eval}}
+	return nil
 }
 
 // countCleared adds up the shards' key counts of a range to clear.

@@ -178,6 +178,11 @@ func (w *world) write() {
 	}
 	w.last++
 	finish(&eval, w.last)
+	w.apply(&eval)
+}
+
+// apply stores the writes of the last revision.
+func (w *world) apply(eval *mvcc.Evaluation) {
 	batch := w.engine.NewBatch()
 	if err := mvcc.Apply(batch, nil, 1, w.last, eval.Writes); err != nil {
 		panic(err)
@@ -217,6 +222,12 @@ func (w *world) try(t *testing.T, req *kv.TxnRequest) (*Try, error) {
 	t.Helper()
 	try := New(wire.TxnID{Node: 1, Seq: 1}, req, &w.shards,
 		func(kv.ShardID) bool { return w.rng.IntN(2) == 0 })
+	return try, w.run(t, try)
+}
+
+// run answers the requests of a try, and evaluates it.
+func (w *world) run(t *testing.T, try *Try) error {
+	t.Helper()
 	if len(try.parts) == 0 {
 		try.parts = []*part{{shard: w.shards.Shards[0]}}
 		try.primary = try.parts[0]
@@ -233,7 +244,7 @@ func (w *world) try(t *testing.T, req *kv.TxnRequest) (*Try, error) {
 			t.Fatal(err)
 		}
 	}
-	return try, try.Evaluate(8<<20, 0)
+	return try.Evaluate(8<<20, 0)
 }
 
 func (w *world) multiRead(

@@ -25,12 +25,25 @@ type Try struct {
 	answered, counted []spreadRead
 	// compared are the compares of ranges.
 	compared []spreadCompare
-	// eval is the evaluation, once there is one.
-	eval mvcc.Evaluation
+	// evaluated has the transaction once it is evaluated, or those of a batch. firstSeq is in the
+	// provisional revision of the first one that writes.
+	evaluated []evaluated
+	firstSeq  uint64
+	// wanted is set for a batch: see NewBatch. errs has the errors of its transactions.
+	wanted func(i int) bool
+	errs   map[int]error
 	// clears tells that the try deletes a range with many keys: the shards only count
 	// them now, and delete them after the commit. cleared is their number.
 	clears  bool
 	cleared int64
+}
+
+// evaluated is a transaction that has run.
+type evaluated struct {
+	mvcc.Evaluation
+	// index is its place in a batch, and offset is how many before it write.
+	index  int
+	offset uint32
 }
 
 // part is a try's request to one shard, and the response.
@@ -173,10 +186,28 @@ func (t *Try) Take(shard kv.ShardID, resp *wire.Response) (all bool, err error) 
 }
 
 // Writes reports whether the evaluated try writes anything.
-func (t *Try) Writes() bool { return len(t.eval.Writes) > 0 || t.cleared > 0 }
+func (t *Try) Writes() bool { return t.Revisions() > 0 }
+
+// Revisions returns how many revisions the evaluated try takes. Only a batch takes several.
+func (t *Try) Revisions() (n uint32) {
+	if t.cleared > 0 {
+		return 1
+	}
+	for i := range t.evaluated {
+		if len(t.evaluated[i].Writes) > 0 {
+			n++
+		}
+	}
+	return n
+}
 
 // Bytes returns the approximate size of the writes in the log.
-func (t *Try) Bytes() int { return mvcc.EffectBytes(t.eval.Writes) }
+func (t *Try) Bytes() (n int) {
+	for i := range t.evaluated {
+		n += mvcc.EffectBytes(t.evaluated[i].Writes)
+	}
+	return n
+}
 
 // Active implements mvcc.Leases: a key can be attached to a lease that is active in its
 // shard.
@@ -224,13 +255,10 @@ func (t *Try) partOf(key []byte) *part {
 	return nil
 }
 
-// Commit returns the request to the primary shard, for a revision that was taken after
-// all shards were prepared.
+// Commit returns the request to the primary shard. rev is the first of the Revisions, which
+// were taken after all shards were prepared.
 func (t *Try) Commit(rev kv.Revision) *wire.Decide {
-	t.eval.Resolve(func(uint64) (kv.Revision, bool) { return rev, true })
-	parts := mvcc.Split(t.eval.Writes, func(key []byte) kv.ShardID {
-		return t.partOf(key).shard.ID
-	})
+	parts := t.number(rev)
 	d := &wire.Decide{Txn: t.ID, Revision: rev, PrepareIndex: t.primary.prepared.PrepareIndex}
 	sub := int64(0)
 	for _, p := range t.parts {
@@ -240,7 +268,7 @@ func (t *Try) Commit(rev kv.Revision) *wire.Decide {
 			sub += p.count()
 		}
 		if writes := parts[p.shard.ID]; writes != nil {
-			effect = mvcc.AppendPart(nil, writes)
+			effect = mvcc.AppendBatch(nil, writes)
 		}
 		if p == t.primary {
 			d.Effect = effect
@@ -253,17 +281,36 @@ func (t *Try) Commit(rev kv.Revision) *wire.Decide {
 	return d
 }
 
+// number replaces the provisional revisions, and returns the writes by shard.
+func (t *Try) number(rev kv.Revision) map[kv.ShardID][]mvcc.BatchPart {
+	parts := map[kv.ShardID][]mvcc.BatchPart{}
+	shardOf := func(key []byte) kv.ShardID { return t.partOf(key).shard.ID }
+	for i := range t.evaluated {
+		e := &t.evaluated[i]
+		e.Resolve(func(seq uint64) (kv.Revision, bool) {
+			return rev + kv.Revision(seq-t.firstSeq), true
+		})
+		for shard, part := range mvcc.Split(e.Writes, shardOf) {
+			parts[shard] = append(parts[shard], mvcc.BatchPart{Offset: e.offset, Part: *part})
+		}
+	}
+	return parts
+}
+
 // count returns the shard's number of keys in a range to clear.
 func (p *part) count() int64 { return p.prepared.MultiRead.Results[0].Range.Count }
 
-// Response returns the answer of the evaluated try: rev is the revision of its writes,
-// or of its reads if it writes nothing.
+// Response returns the answer of the evaluated try: rev is the first revision of its writes,
+// or that of its reads if it writes nothing.
 func (t *Try) Response(rev kv.Revision) *kv.TxnResponse {
 	if t.clears {
 		return &kv.TxnResponse{Revision: rev, Succeeded: true, Results: []kv.Result{
 			{Delete: &kv.DeleteResponse{Deleted: t.cleared}},
 		}}
 	}
-	t.eval.SetRevision(rev)
-	return &t.eval.Response
+	if t.isBatch() {
+		return t.batchResponse(rev)
+	}
+	t.evaluated[0].SetRevision(rev)
+	return &t.evaluated[0].Response
 }

@@ -30,6 +30,8 @@ type call struct {
 	retryAt wire.Instant
 	// coordinator runs a transaction over several shards.
 	coordinator *txnCoordinator
+	// batch is the one that the transaction is in, or waits for.
+	batch *batch
 	// scan reads a range over several shards.
 	scan *multiShardScan
 }
@@ -43,6 +45,7 @@ type calls struct {
 	revisions *Revisions
 	replicas  *Replicas
 	system    *systemMonitor
+	batches   batches
 	// list has the calls in the order of their arrival. Answered ones are removed by
 	// the next tick.
 	list []*call
@@ -116,7 +119,7 @@ func (cs *calls) routeTxn(now wire.Instant, c *call) {
 			shard = &over[0]
 		}
 		if last := &over[len(over)-1]; len(over) > 1 || last.ID != shard.ID {
-			cs.coordinate(c).startTry(now)
+			cs.coordinate(c).start(now)
 			return
 		}
 	}
@@ -131,6 +134,7 @@ func (cs *calls) routeTxn(now wire.Instant, c *call) {
 func (cs *calls) coordinate(c *call) *txnCoordinator {
 	if c.coordinator == nil {
 		c.coordinator = &txnCoordinator{calls: cs, call: c}
+		cs.coordinated++
 	}
 	return c.coordinator
 }
@@ -285,10 +289,17 @@ func (cs *calls) tick(now wire.Instant) {
 
 // expired returns the error of a call that is past its deadline.
 func (c *call) expired() error {
-	for _, sc := range c.shardCalls {
+	waitsFor := c
+	if c.batch != nil {
+		if c.batch.mayCommit(c) {
+			return fmt.Errorf("%w: it was not committed in time", kv.ErrUncertain)
+		}
+		waitsFor = c.batch.call
+	}
+	for _, sc := range waitsFor.shardCalls {
 		switch {
 		case sc.done:
-		case sc.Request.Decide != nil && c.coordinator.try.Writes():
+		case sc.Request.Decide != nil && c.batch == nil && c.coordinator.try.Writes():
 			return fmt.Errorf("%w: shard %v, which decides, did not answer in time",
 				kv.ErrUncertain, sc.Shard)
 		case sc.Uncertain():

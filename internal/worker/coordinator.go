@@ -35,34 +35,31 @@ type txnCoordinator struct {
 	clears bool
 	// activated tells that a try has met a lease that was not active.
 	activated bool
+	// batch is set if the call is one. alone keeps a transaction out of batches.
+	batch *batch
+	alone bool
 }
 
 // triesMax bounds the tries of a transaction.
 const triesMax = 100
 
-// startTry starts the first or another try of a transaction over several shards.
+// start starts a transaction over several shards, unless it waits for a batch.
+func (t *txnCoordinator) start(now wire.Instant) {
+	if !t.calls.batches.join(t.call) {
+		t.startTry(now)
+	}
+}
+
+// startTry starts the first or another try.
 func (t *txnCoordinator) startTry(now wire.Instant) {
-	if t.tries == 0 {
-		t.calls.coordinated++
-	} else {
+	if t.tries > 0 {
 		t.calls.coordinatedAgain++
 	}
 	if t.clears {
 		t.call.req.Deadline = max(t.call.req.Deadline, t.call.req.CountDeadline)
 	}
 	t.tries++
-	id := wire.TxnID{Node: t.calls.cfg.Node, Seq: t.calls.rpc.NextID()}
-	plan := txn.New
-	if t.clears {
-		plan = txn.NewClear
-	}
-	t.try = plan(id, t.call.req.Txn, t.calls.shards(), func(shard kv.ShardID) bool {
-		return t.calls.rpc.LeaderOf(shard) == t.calls.cfg.Node
-	})
-	if !t.clears && t.call.req.Txn.DeletesRange() &&
-		t.calls.replicas.entryKinds() >= replica.EntryKindClear {
-		t.try.ListMax(t.calls.cfg.Bounds.ClearedKeysMax)
-	}
+	t.try = t.plan()
 	if t.next = 0; t.inLine {
 		t.try.WaitInLine()
 	}
@@ -74,6 +71,23 @@ func (t *txnCoordinator) startTry(now wire.Instant) {
 	default:
 		t.prepare(now, 0)
 	}
+}
+
+func (t *txnCoordinator) plan() *txn.Try {
+	id := wire.TxnID{Node: t.calls.cfg.Node, Seq: t.calls.rpc.NextID()}
+	req, shards := t.call.req.Txn, t.calls.shards()
+	here := func(shard kv.ShardID) bool { return t.calls.rpc.LeaderOf(shard) == t.calls.cfg.Node }
+	switch {
+	case t.batch != nil:
+		return txn.NewBatch(id, req, shards, here, t.batch.wants)
+	case t.clears:
+		return txn.NewClear(id, req, shards, here)
+	}
+	try := txn.New(id, req, shards, here)
+	if req.DeletesRange() && t.calls.replicas.entryKinds() >= replica.EntryKindClear {
+		try.ListMax(t.calls.cfg.Bounds.ClearedKeysMax)
+	}
+	return try
 }
 
 // clearRange deletes a range that has too many keys to list them in one log entry: the
@@ -186,12 +200,18 @@ func (t *txnCoordinator) activateLease(now wire.Instant, lease kv.LeaseID) {
 	t.activateLeases(now, lease, leases)
 }
 
-// activateLeases activates leases in all shards that may not know them, then starts another try.
-// It releases the locks first: a revocation may be waiting for them. Only the error of needed,
-// which may be 0, counts. Those of the others count once their puts run.
+// activateLeases activates leases, then starts another try. It releases the locks first: a
+// revocation may be waiting for them.
 func (t *txnCoordinator) activateLeases(now wire.Instant, needed kv.LeaseID, leases []kv.LeaseID) {
-	try := t.try
 	t.releaseLocks(now)
+	t.activateAfter(now, t.try, needed, leases)
+}
+
+// activateAfter activates leases in all shards that may not know them, as a try has found. Only
+// the error of needed, which may be 0, counts. Those of the others count once their puts run.
+func (t *txnCoordinator) activateAfter(
+	now wire.Instant, try *txn.Try, needed kv.LeaseID, leases []kv.LeaseID,
+) {
 	t.try, t.activated = nil, true
 	open, failed := 0, error(nil)
 	for _, id := range leases {
@@ -215,8 +235,7 @@ func (t *txnCoordinator) activateLeases(now wire.Instant, needed kv.LeaseID, lea
 func (t *txnCoordinator) leaseActivated(now wire.Instant, lease kv.LeaseID, err error) {
 	switch {
 	case err == nil && t.tries < triesMax:
-		t.dropTry(now)
-		t.startTry(now) // no need to pause
+		t.tryAgain(now) // no need to pause
 	case err == nil || errors.Is(err, kv.ErrLeaseNotFound) && !namesLease(t.call.req.Txn, lease):
 		t.retry(now) // the put keeps the lease of a key, and both are gone
 	default:
@@ -244,7 +263,7 @@ func (t *txnCoordinator) commitEvaluated(now wire.Instant) {
 	case t.calls.shards().Oracle() != kv.SystemShard:
 		t.commit(now, 0) // the single data shard assigns its revisions itself
 	default:
-		t.askRevision(1, t.commit)
+		t.askRevision(t.try.Revisions(), t.commit)
 	}
 }
 
@@ -274,8 +293,7 @@ func (t *txnCoordinator) shardRefused(now wire.Instant, sc *shardCall, resp *wir
 		t.calls.rpc.Retry(now, &sc.Call) // the client needs the outcome
 	case resp.Code == wire.CodeConflict && !t.inLine:
 		t.inLine = true
-		t.dropTry(now)
-		t.startTry(now)
+		t.tryAgain(now)
 	case resp.Code == wire.CodeConflict || resp.Code == wire.CodeAborted:
 		t.retry(now)
 	default:
@@ -295,6 +313,34 @@ func (t *txnCoordinator) abort(now wire.Instant, err error) {
 		t.releaseLocks(now)
 		t.calls.finish(t.call, Reply{Err: err})
 	}
+}
+
+// tryAgain starts another try at once. If that has to wait for locks, it does so in a batch.
+func (t *txnCoordinator) tryAgain(now wire.Instant) {
+	t.dropTry(now)
+	if !t.inLine || t.alone || !t.calls.batches.take(now, t.call) {
+		t.startTry(now)
+	}
+}
+
+// leftOut goes on with a transaction that has failed in a batch's try, which is committed.
+func (t *txnCoordinator) leftOut(now wire.Instant, try *txn.Try, err error) {
+	var inactive *mvcc.InactiveLease
+	switch {
+	case errors.Is(err, kv.ErrKeyNotFound):
+		t.calls.finish(t.call, Reply{Err: err})
+	case errors.As(err, &inactive) && !t.activated:
+		t.activateAfter(now, try, inactive.ID, []kv.LeaseID{inactive.ID})
+	default:
+		t.startAlone(now)
+	}
+}
+
+// startAlone gives a transaction tries of its own. The others of its batch may have caused its
+// error.
+func (t *txnCoordinator) startAlone(now wire.Instant) {
+	t.alone = true
+	t.startTry(now)
 }
 
 // retry starts another try after a pause.

@@ -11,11 +11,11 @@ type Load struct {
 	// Calls counts the clients' unanswered requests.
 	Calls int
 	// Coordinated counts the transactions over several shards since the start,
-	// CoordinatedAgain their retries.
-	Coordinated, CoordinatedAgain int64
-	Oracle                        control.OracleLoad
-	Leases                        control.LeaseLoad
-	Replicas                      ReplicaCounts
+	// CoordinatedAgain their retries, and Batched those that shared a try with others.
+	Coordinated, CoordinatedAgain, Batched int64
+	Oracle                                 control.OracleLoad
+	Leases                                 control.LeaseLoad
+	Replicas                               ReplicaCounts
 	// Shards are the replicas here, in the order of their shards. In a cluster of more than
 	// ShardsListedMax, those that sleep are left out.
 	Shards []ShardLoad
@@ -38,7 +38,7 @@ type ShardLoad struct {
 func (w *Worker) Load() Load {
 	l := Load{
 		Calls: w.calls.live, Coordinated: w.calls.coordinated,
-		CoordinatedAgain: w.calls.coordinatedAgain,
+		CoordinatedAgain: w.calls.coordinatedAgain, Batched: w.calls.batches.shared,
 	}
 	rs, all := &w.replicas, len(w.rpc.Map().Shards) <= ShardsListedMax
 	l.Replicas = ReplicaCounts{

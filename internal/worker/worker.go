@@ -70,7 +70,7 @@ func (w *Worker) connect(now wire.Instant) {
 	})
 	w.calls = calls{
 		cfg: &w.cfg, rpc: w.rpc, revisions: &w.revisions, replicas: &w.replicas,
-		system: &w.system,
+		system: &w.system, batches: batches{calls: &w.calls, byKey: map[batchKey]*batch{}},
 	}
 	w.replicas = Replicas{
 		cfg: &w.cfg, rpc: w.rpc, out: &w.out, byShard: map[kv.ShardID]*replica.Replica{},

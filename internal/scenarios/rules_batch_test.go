@@ -1,0 +1,180 @@
+package scenarios
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
+	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/worker"
+	"github.com/miruvor/miruvor/sim"
+)
+
+func isDecide(l *sim.Message) bool { return l.Request != nil && l.Request.Decide != nil }
+
+// coordinator returns a node that leads no shard of keys, and may begin batches.
+func (st *cluster) coordinator() *node {
+	h := st.greeted()
+	st.awaitMap(h.newMap(), 5*time.Second)
+	return h
+}
+
+// greeted returns that node once it knows the release of the others.
+func (st *cluster) greeted() *node {
+	h := st.node(3)
+	st.Until("greetings", 5*time.Second, func() bool {
+		return h.Knows(st.node(1).Node) && h.Knows(st.node(2).Node)
+	})
+	return h
+}
+
+// contend has one transaction lock a and z and wait for its decision, and a second one begin a
+// batch behind it. Then it sends requests, which wait for that batch if they can.
+func (h *node) contend(reqs ...worker.Request) (ops []*op) {
+	st := h.st
+	st.Hold = isDecide
+	for _, req := range append([]worker.Request{puts("a", "", "z", ""), puts("a", "", "z", "")},
+		reqs...) {
+		ops = append(ops, h.ask(req))
+		st.Settle()
+	}
+	return ops[2:]
+}
+
+// countDecisions lets all messages go, and counts the tries that ask to be committed.
+func (st *cluster) countDecisions() map[wire.TxnID]bool {
+	tries := map[wire.TxnID]bool{}
+	st.Hold = func(l *sim.Message) bool {
+		if isDecide(l) {
+			tries[l.Request.Decide.Txn] = true
+		}
+		return false
+	}
+	return tries
+}
+
+func writesBoth(n int) (reqs []worker.Request) {
+	for i := range n {
+		reqs = append(reqs, puts("a", fmt.Sprint(i), "z", fmt.Sprint(i)))
+	}
+	return reqs
+}
+
+// Transactions that wait for the same keys are committed together, each at its own revision.
+func TestBatchSharesOneDecision(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h := st.coordinator()
+		ops := h.contend(writesBoth(50)...)
+		tries := st.countDecisions()
+		for i, o := range ops {
+			r := st.await(o)
+			st.must(r.Err)
+			for _, key := range []string{"a", "z"} {
+				if got := h.at(key, r.Txn.Revision); got != fmt.Sprint(i) {
+					st.Failf("%s is %q at the revision of transaction %d", key, got, i)
+				}
+			}
+		}
+		if len(tries) > 3 {
+			st.Failf("%d tries were committed", len(tries))
+		}
+	})
+}
+
+// Each transaction has its own try while a node may not know the entries of batches.
+func TestNoBatchBesideEarlierRelease(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h := st.coordinator()
+		h.Worker().Replicas().SetPeer(1, 0, replica.EntryKindBatch-2)
+		h.expectNoBatch()
+	})
+}
+
+// So it has while the cluster can still go back to the first release.
+func TestNoBatchBeforeFirstChange(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) { st.greeted().expectNoBatch() })
+}
+
+func (h *node) expectNoBatch() {
+	ops := h.contend(writesBoth(10)...)
+	tries := h.st.countDecisions()
+	for _, o := range ops {
+		h.st.must(h.st.await(o).Err)
+	}
+	if len(tries) < len(ops) {
+		h.st.Failf("only %d tries were committed", len(tries))
+	}
+}
+
+// One transaction of a batch fails, and one expires while it waits. The others don't notice.
+func TestBatchLeavesOutFailures(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h := st.coordinator()
+		failing, expiring := puts("a", "failed", "y", ""), puts("a", "expired", "x", "expired")
+		failing.Txn.Success[1].Put.IgnoreValue = true
+		expiring.Deadline = h.Now() + wire.Instant(100*time.Millisecond)
+		ops := h.contend(puts("a", "1", "z", "1"), failing, expiring, puts("a", "2", "z", "2"))
+		if err := st.await(ops[2]).Err; !errors.Is(err, kv.ErrTimeout) {
+			st.Failf("the one that expires: %v", err)
+		}
+		st.Hold = nil
+		if err := st.await(ops[1]).Err; !errors.Is(err, kv.ErrKeyNotFound) {
+			st.Failf("the one that fails: %v", err)
+		}
+		st.must(st.await(ops[0]).Err)
+		st.must(st.await(ops[3]).Err)
+		h.expect("a", "2")
+		h.expect("x", "")
+	})
+}
+
+// Transactions whose leases are new in the last shard meet again in a batch once these are
+// active. One has a lease that does not exist.
+func TestBatchWithNewLeases(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		var reqs []worker.Request
+		for id := range kv.LeaseID(30) {
+			if id > 0 {
+				st.grant(1+id, 600)
+			}
+			req := attaches(1+id, fmt.Sprint("z", id))
+			req.Txn.Success = append(req.Txn.Success, puts("a", "v").Txn.Success...)
+			reqs = append(reqs, req)
+		}
+		ops := st.coordinator().contend(reqs...)
+		tries := st.countDecisions()
+		if err := st.await(ops[0]).Err; !errors.Is(err, kv.ErrLeaseNotFound) {
+			st.Failf("without a lease: %v", err)
+		}
+		for _, o := range ops[1:] {
+			st.must(st.await(o).Err)
+		}
+		if len(tries) > 6 {
+			st.Failf("%d tries were committed", len(tries))
+		}
+	})
+}
+
+// A transaction that expires while its batch is being committed has an unknown outcome. The
+// others wait on.
+func TestBatchOutlivesMember(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h := st.coordinator()
+		hasty := puts("a", "1", "x", "1")
+		hasty.Deadline = h.Now() + wire.Instant(600*time.Millisecond)
+		ops := h.contend(hasty, puts("a", "2", "z", "2"))
+		st.Hold = func(l *sim.Message) bool {
+			return isDecide(l) && mvcc.IsBatch(l.Request.Decide.Effect)
+		}
+		if err := st.await(ops[0]).Err; !errors.Is(err, kv.ErrUncertain) {
+			st.Failf("the one that expires: %v", err)
+		}
+		st.Hold = nil
+		st.must(st.await(ops[1]).Err)
+		h.expect("x", "1")
+	})
+}

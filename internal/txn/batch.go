@@ -1,0 +1,87 @@
+package txn
+
+import (
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+// A batch is one try of several transactions. It locks and reads the keys of all, and evaluates
+// one after the other, each on the writes of those before it. Each that writes gets a revision of
+// its own, and one record commits them all.
+
+// CanBatch reports whether a transaction can be in a batch. It must write. Shards answer compares
+// of ranges and reads in the past by themselves, and would miss the writes of the batch.
+func CanBatch(req *kv.TxnRequest) bool {
+	return !mvcc.ReadOnly(req) && !req.DeletesRange() && !mvcc.HasRevision(req) &&
+		!comparesRange(req)
+}
+
+func comparesRange(req *kv.TxnRequest) bool {
+	nested := func(op kv.Op) bool { return op.Txn != nil && comparesRange(op.Txn) }
+	wide := func(c kv.Compare) bool { return len(c.RangeEnd) > 0 }
+	return slices.ContainsFunc(req.Compares, wide) ||
+		slices.ContainsFunc(req.Success, nested) || slices.ContainsFunc(req.Failure, nested)
+}
+
+// NewBatch plans a try of the transactions that are the operations of req: at most mvcc.BatchMax,
+// which CanBatch has accepted. Evaluate leaves out those whose index is not wanted by then.
+func NewBatch(
+	id wire.TxnID, req *kv.TxnRequest, m *placement.Map, here func(kv.ShardID) bool,
+	wanted func(i int) bool,
+) *Try {
+	t := &Try{ID: id, req: req, wanted: wanted, errs: map[int]error{}}
+	t.plan(m, here)
+	return t
+}
+
+func (t *Try) isBatch() bool { return t.wanted != nil }
+
+// evaluateBatch runs the transactions that are wanted. One that fails is left out. So is one with a
+// compare that depends on the revisions of the batch: they are only known to be above those found.
+func (t *Try) evaluateBatch(view mvcc.View, found []kv.KeyValue, unseen unseenKeys) {
+	view.Current = 0
+	for i := range found {
+		view.Current = max(view.Current, found[i].ModRevision)
+	}
+	seq := t.firstSeq
+	for i, op := range t.req.Success {
+		if !t.wanted(i) {
+			continue
+		}
+		eval, err := mvcc.Evaluate(view, op.Txn, mvcc.Provisional(seq))
+		if err != nil {
+			t.errs[i] = err
+			continue
+		}
+		unseen.add(op.Txn, &eval.Response)
+		t.evaluated = append(t.evaluated, evaluated{eval, i, uint32(seq - t.firstSeq)})
+		if len(eval.Writes) > 0 {
+			view.Overlay.Add(seq, mvcc.Provisional(seq), eval.Writes)
+			seq++
+		}
+	}
+}
+
+// ErrOf returns why a transaction of an evaluated batch was left out, if it was wanted.
+func (t *Try) ErrOf(i int) error { return t.errs[i] }
+
+// batchResponse has a result for each transaction, which is empty if that was left out.
+func (t *Try) batchResponse(rev kv.Revision) *kv.TxnResponse {
+	if t.Writes() {
+		rev-- // the state before the first write
+	}
+	resp := &kv.TxnResponse{Results: make([]kv.Result, len(t.req.Success))}
+	for i := range t.evaluated {
+		e := &t.evaluated[i]
+		if len(e.Writes) > 0 {
+			rev++
+		}
+		e.SetRevision(rev)
+		resp.Results[e.index].Txn = &e.Response
+	}
+	return resp
+}

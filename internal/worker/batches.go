@@ -1,0 +1,184 @@
+package worker
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
+	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/txn"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+// batches lets transactions over several shards that want the same keys share their tries
+// (docs/decisions/0037). Otherwise each would hold the locks for several round trips.
+//
+// A transaction that meets locks begins a batch. Those that come while it runs, over the same
+// shards and with a key that it writes, wait here, and are the next batch.
+type batches struct {
+	calls *calls
+	// byKey has the batch that writes a key.
+	byKey map[batchKey]*batch
+	// shared counts the transactions that were in a batch with others.
+	shared int64
+}
+
+// batchKey is a key, or the start of a range, for transactions over some shards. Those over other
+// shards have other batches, so that none waits for a shard that it does not need.
+type batchKey struct{ shards, key string }
+
+// batch is a call of the worker itself, whose operations are the transactions of clients.
+type batch struct {
+	call    *call
+	members []*call
+	// keys are those that it has in byKey.
+	keys []batchKey
+	// waiting are the transactions for the next batches.
+	waiting []batchable
+}
+
+// batchable is a transaction that can be in a batch.
+type batchable struct {
+	call   *call
+	shards string
+	// spans are the keys and ranges that it names, and writes those that it may write.
+	spans, writes []kv.Range
+	// keys is their number, where a range counts as rangeKeys.
+	keys int
+}
+
+// A batch takes no more transactions once it has so many keys, or bytes.
+const (
+	batchKeysMax  = 4096
+	batchBytesMax = 1 << 20
+	rangeKeys     = 32
+)
+
+// join lets a transaction wait for a batch that writes one of its keys, if there is one.
+func (bs *batches) join(c *call) bool {
+	if len(bs.byKey) == 0 {
+		return false
+	}
+	t, ok := bs.describe(c)
+	return ok && bs.wait(t)
+}
+
+// take takes a transaction that has met locks, if it can be in a batch.
+func (bs *batches) take(now wire.Instant, c *call) bool {
+	t, ok := bs.describe(c)
+	if ok && !bs.wait(t) {
+		bs.start(now, []batchable{t})
+	}
+	return ok
+}
+
+// allowed reports whether all nodes can apply batches. Until its map changes, a cluster may also
+// go back to the first release, which can't.
+func (bs *batches) allowed() bool {
+	m := bs.calls.shards()
+	return m.Version() > 1 && m.Oracle() == kv.SystemShard &&
+		bs.calls.replicas.entryKinds() >= replica.EntryKindBatch
+}
+
+func (bs *batches) describe(c *call) (t batchable, ok bool) {
+	if c.then != nil || !txn.CanBatch(c.req.Txn) || !bs.allowed() {
+		return t, false
+	}
+	reads, writes := mvcc.Footprint(c.req.Txn)
+	t = batchable{call: c, spans: slices.Concat(writes, reads), writes: writes}
+	var ids []kv.ShardID
+	for _, r := range t.spans {
+		if t.keys++; !r.IsPoint() {
+			t.keys += rangeKeys - 1
+		}
+		for _, s := range bs.calls.shards().Overlapping(r) {
+			ids = append(ids, s.ID)
+		}
+	}
+	slices.Sort(ids)
+	var shards []byte
+	for _, id := range slices.Compact(ids) {
+		shards = binary.AppendUvarint(shards, uint64(id))
+	}
+	t.shards = string(shards)
+	return t, true
+}
+
+func (bs *batches) wait(t batchable) bool {
+	for _, r := range t.spans {
+		if b := bs.byKey[batchKey{t.shards, string(r.Start)}]; b != nil {
+			t.call.batch, b.waiting = b, append(b.waiting, t)
+			return true
+		}
+	}
+	return false
+}
+
+// start starts a batch of the first transactions. The others wait for it.
+func (bs *batches) start(now wire.Instant, list []batchable) {
+	b := &batch{call: &call{req: Request{Txn: &kv.TxnRequest{}}}}
+	keys, bytes := 0, 0
+	for _, t := range list {
+		t.call.batch = b
+		if len(b.members) == mvcc.BatchMax || keys >= batchKeysMax || bytes >= batchBytesMax {
+			b.waiting = append(b.waiting, t)
+			continue
+		}
+		keys, bytes = keys+t.keys, bytes+t.call.req.Txn.Size()
+		bs.add(b, t)
+	}
+	if len(b.members) > 1 {
+		bs.shared += int64(len(b.members))
+	}
+	b.call.then = func(now wire.Instant, r Reply) { bs.finish(now, b, r) }
+	b.call.coordinator = &txnCoordinator{calls: bs.calls, call: b.call, batch: b, inLine: true}
+	bs.calls.begin(now, b.call)
+}
+
+func (bs *batches) add(b *batch, t batchable) {
+	b.members, t.call.coordinator.inLine = append(b.members, t.call), true
+	req := &b.call.req
+	req.Txn.Success = append(req.Txn.Success, kv.Op{Txn: t.call.req.Txn})
+	req.Deadline = max(req.Deadline, t.call.req.Deadline)
+	for _, r := range t.writes {
+		if key := (batchKey{t.shards, string(r.Start)}); bs.byKey[key] == nil {
+			bs.byKey[key], b.keys = b, append(b.keys, key)
+		}
+	}
+}
+
+// finish answers the members of a batch, and starts the next one.
+func (bs *batches) finish(now wire.Instant, b *batch, r Reply) {
+	for _, key := range b.keys {
+		delete(bs.byKey, key)
+	}
+	for i, c := range b.members {
+		switch c.batch = nil; {
+		case c.done:
+		case errors.Is(r.Err, kv.ErrUncertain):
+			bs.calls.finish(c, r)
+		case r.Err != nil:
+			c.coordinator.startAlone(now)
+		case r.Txn.Results[i].Txn != nil:
+			bs.calls.finish(c, Reply{Txn: r.Txn.Results[i].Txn})
+		default:
+			try := b.call.coordinator.try
+			c.coordinator.leftOut(now, try, try.ErrOf(i))
+		}
+	}
+	next := slices.DeleteFunc(b.waiting, func(t batchable) bool { return t.call.done })
+	if len(next) > 0 {
+		bs.start(now, next)
+	}
+}
+
+// wants reports whether a member is still to run.
+func (b *batch) wants(i int) bool { return !b.members[i].done }
+
+// mayCommit reports whether the batch may still commit writes of a call.
+func (b *batch) mayCommit(c *call) bool {
+	try := b.call.coordinator.try
+	return try != nil && try.Writes() && slices.Contains(b.members, c)
+}
