@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/miruvor/miruvor/internal/etcdapi"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
 )
 
@@ -49,6 +50,11 @@ func newNodeStory(t *testing.T, cluster node.Cluster) *story {
 
 func startNode(t *testing.T, cluster node.Cluster) *node.Node {
 	t.Helper()
+	return startNodeWith(t, cluster, storyLimits())
+}
+
+func startNodeWith(t *testing.T, cluster node.Cluster, limits kv.Limits) *node.Node {
+	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +65,7 @@ func startNode(t *testing.T, cluster node.Cluster) *node.Node {
 	}
 	cluster.Members = []node.Member{{Name: "alone", Peer: peer}}
 	n, err := node.Start(node.Config{
-		Name: "alone", Listen: peer, Cluster: cluster, Limits: storyLimits(),
+		Name: "alone", Listen: peer, Cluster: cluster, Limits: limits,
 		Durability: node.DurabilityMemory, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {

@@ -8,8 +8,9 @@ type RangeRequest struct {
 	// Limit is the most keys to return; 0 means no limit.
 	Limit int
 	// BytesMax ends a page early, after at least one key, once keys and
-	// values add up to it; 0 means no bound. Paging is by key: ask again
-	// from the successor of the last key, at the response's revision.
+	// values add up to it; 0 means no bound. Outside of transactions such a page
+	// also ends where the store would refuse it as too large. Paging is by key: ask
+	// again from the successor of the last key, at the response's revision.
 	BytesMax int
 	// Revision is the revision to read at; 0 means the latest. A compacted or future
 	// one is refused (ErrCompacted, ErrFutureRevision).

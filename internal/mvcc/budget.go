@@ -11,13 +11,21 @@ const pairBytes = 32
 
 // budget limits the bytes that a request may return and delete: even a small request
 // can name a huge range. most 0 is no limit.
-type budget struct{ most, spent int }
+type budget struct {
+	most, spent int
+	// paged tells that the response is a page, whose client asks for the rest. It ends before
+	// a key that does not fit.
+	paged bool
+}
+
+// fits reports whether spend would take a key.
+func (b *budget) fits(size int) bool { return b.most == 0 || b.spent+size+pairBytes <= b.most }
 
 // spend takes a key with size bytes of its own and its value, or returns
 // kv.ErrTooLarge.
 func (b *budget) spend(size int) error {
-	b.spent += size + pairBytes
-	if b.most > 0 && b.spent > b.most {
+	fits := b.fits(size)
+	if b.spent += size + pairBytes; !fits {
 		return fmt.Errorf("%w: what it returns or deletes takes over %d bytes; read with a limit, "+
 			"and delete a range by a request of its own that does not return what it deletes",
 			kv.ErrTooLarge, b.most)

@@ -159,7 +159,7 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 		}
 		if countable && p.onlyCounts() {
 			countable = false
-			if p.countAround(l, r, p.response.KVs[earlier:]) {
+			if !p.response.More && p.countAround(l, r, p.response.KVs[earlier:]) {
 				return seen, nil
 			}
 			p.putBack(r, v.key)
@@ -228,7 +228,7 @@ func (p *page) add(v version) (more bool) {
 	if p.req.CountOnly {
 		return true
 	}
-	if p.full {
+	if p.full = p.full || p.endsBefore(&v); p.full {
 		p.response.More = true
 		return p.req.WantCount
 	}
@@ -239,6 +239,20 @@ func (p *page) add(v version) (more bool) {
 	p.full = (p.req.Limit > 0 && len(p.response.KVs) >= p.req.Limit) ||
 		(p.req.BytesMax > 0 && p.bytes >= p.req.BytesMax)
 	return true
+}
+
+// endsBefore reports whether a page ends because v does not fit into the budget. That comes
+// before the request's BytesMax if the keys are short, or the last value is long.
+func (p *page) endsBefore(v *version) bool {
+	return p.budget.paged && len(p.response.KVs) > 0 && !p.budget.fits(p.sizeOf(v))
+}
+
+// sizeOf returns the bytes of v that the response would have.
+func (p *page) sizeOf(v *version) int {
+	if p.req.KeysOnly {
+		return len(v.key)
+	}
+	return len(v.key) + len(v.Value)
 }
 
 // reservedMax bounds the number of keys for which a response allocates space at first.

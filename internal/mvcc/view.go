@@ -28,7 +28,8 @@ type View struct {
 	// in parts that has begun at At goes on there, so the caller must keep those versions.
 	Compacted kv.Revision
 	// BytesMax limits the keys and values that a request returns and deletes; beyond
-	// it, it gets kv.ErrTooLarge. 0 is no limit.
+	// it, it gets kv.ErrTooLarge. In Range, a request with a BytesMax of its own gets a
+	// shorter page instead. 0 is no limit.
 	BytesMax int
 	// ClearedMax limits the keys that a transaction with DeletesRange lists. If it
 	// finds more, or too many that are deleted already, it gets ErrManyKeys. 0 is no
@@ -57,15 +58,21 @@ const newest kv.Revision = math.MaxInt64
 // Range reads a range. The response's Revision is At, or Current if the request names a
 // revision. It returns kv.ErrCompacted, kv.ErrFutureRevision, ErrUnfinished, and kv.ErrCorrupt
 // for undecodable data.
-func (v View) Range(req kv.RangeRequest) (kv.RangeResponse, error) { return v.RangeFor(req, nil) }
+func (v View) Range(req kv.RangeRequest) (kv.RangeResponse, error) {
+	return v.rangeWithin(budget{most: v.BytesMax, paged: req.BytesMax > 0}, &req, nil)
+}
 
-// RangeFor is Range. With a compare it returns only the key that decides it: the first for which
-// it fails, or else the first of all. No revision may be provisional then.
+// RangeFor is Range for a transaction. With a compare it returns only the key that decides it:
+// the first for which it fails, or else the first of all. No revision may be provisional then.
 func (v View) RangeFor(req kv.RangeRequest, c *kv.Compare) (kv.RangeResponse, error) {
+	return v.rangeWithin(budget{most: v.BytesMax}, &req, c)
+}
+
+func (v View) rangeWithin(b budget, req *kv.RangeRequest, c *kv.Compare) (kv.RangeResponse, error) {
 	s := getScratch()
 	defer s.release()
-	s.budget = budget{most: v.BytesMax}
-	return v.readRange(&req, c, layers{
+	s.budget = b
+	return v.readRange(req, c, layers{
 		reader: v.Reader, recent: v.Recent, overlay: v.Overlay, scratch: s, budget: &s.budget,
 		cleared: v.Cleared, counts: v.Counts,
 	})
