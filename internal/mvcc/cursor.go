@@ -183,8 +183,12 @@ func (c *engineCursor) forward() (found bool, err error) {
 // takeUnborn makes a key that was created after at the current one, as if it were deleted.
 func (c *engineCursor) takeUnborn(prefix []byte) error {
 	key, err := keyspace.UserKey(prefix)
-	c.current = version{key: key, Version: keyspace.Version{Tombstone: true}}
+	c.current = unborn(key)
 	return err
+}
+
+func unborn(key []byte) version {
+	return version{key: key, Version: keyspace.Version{Tombstone: true}}
 }
 
 // leave moves past all versions of the current key.

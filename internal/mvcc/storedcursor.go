@@ -22,6 +22,8 @@ type storedCursor struct {
 	end  []byte
 	keys btree.IterG[*listedVersion]
 	more bool
+	// passed counts the keys from memory, lookups those that needed the engine, too.
+	passed, lookups int
 	// stored reads a part that is not in memory. gap, if set, collects it for the
 	// cache.
 	stored *engineCursor
@@ -79,17 +81,25 @@ func (c *storedCursor) enter() {
 		c.more = c.keys.Seek(&c.listed.pivot)
 		return
 	}
-	if c.stored, c.failure = newEngineCursor(c.layers, part, false); c.failure != nil {
-		c.stored = nil
-		return
-	}
-	if known && !c.layers.recent.uncommitted {
+	if c.enterEngine(part); c.failure == nil && known && !c.layers.recent.uncommitted {
 		c.gap = &gap{listed: c.listed, start: part.Start, full: !c.listed.hasPlace(part.Start)}
 		c.stored.gap = c.gap
 	}
 }
 
-// nextInMemory moves to the part's next key that has a visible version.
+func (c *storedCursor) enterEngine(part kv.Range) {
+	c.stored, c.failure = newEngineCursor(c.layers, part, false)
+}
+
+// A lookup of a key costs as much as lookupSteps keys of a scan. A part in memory is left for
+// the engine if, beyond the first lookupsFree, lookups cost more than a scan would have.
+const (
+	lookupSteps = 16
+	lookupsFree = 4
+)
+
+// nextInMemory moves to the part's next key that has a visible version. It reports false at
+// the end, or if the rest of the part is to be read from the engine.
 func (c *storedCursor) nextInMemory() bool {
 	for c.more && c.failure == nil {
 		newest := c.keys.Item()
@@ -97,9 +107,19 @@ func (c *storedCursor) nextInMemory() bool {
 			break
 		}
 		c.more = c.keys.Next()
+		c.passed++
 		v, found, known := newest.visible(c.layers.at)
+		if !known {
+			if c.lookups++; c.lookups > lookupsFree+c.passed/lookupSteps {
+				c.enterEngine(kv.Range{Start: newest.key, End: c.end})
+				break
+			}
+		}
 		if !known || v.bare && !c.layers.lazy {
 			v, found, c.failure = c.layers.read(newest.key)
+		}
+		if !found && c.layers.deleted {
+			v, found = unborn(newest.key), true
 		}
 		if found && c.failure == nil {
 			c.current = v

@@ -1,0 +1,111 @@
+package mvcc
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/engine/pebble"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// lookupCounter counts the lookups of single keys.
+type lookupCounter struct {
+	engine.Reader
+	lookups *int
+}
+
+func (c lookupCounter) SeekPrefix(prefix, seek []byte) (key, value []byte, err error) {
+	*c.lookups++
+	return c.Reader.SeekPrefix(prefix, seek)
+}
+
+// listedView returns a view in which all keys are cached.
+func listedView(t testing.TB, r engine.Reader, rev kv.Revision) View {
+	bounds := roomy
+	bounds.ListedBytesMax = 64 << 20
+	v := View{Reader: r, Recent: NewRecent(bounds, rev), Current: rev}
+	if _, err := v.Range(kv.RangeRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	return v
+}
+
+// write applies writes at the next revision of a view of e.
+func (v *View) write(t testing.TB, e engine.Engine, writes ...Write) {
+	v.Current++
+	b := e.NewBatch()
+	if err := errors.Join(Apply(b, v.Recent, 1, v.Current, writes), b.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	if v.Recent != nil {
+		v.Recent.Committed(v.Current)
+	}
+}
+
+// The cache has only the newest versions of keys that it took from the engine.
+func TestPastOfListedKeysIsWalked(t *testing.T) {
+	const keys = 1000
+	for _, every := range []int{1, 2, 100} {
+		e := created(t, keys, 2)
+		var writes []Write
+		for i := every - 1; i < keys; i += every {
+			writes = append(writes, Write{Key: fmt.Appendf(nil, "k%04d", i), Create: 2, Version: 2})
+		}
+		(&View{Current: 2}).write(t, e, writes...)
+		values := valueCounter{e, new(int)}
+		r := lookupCounter{values, new(int)}
+		v, req := listedView(t, r, 3), kv.RangeRequest{Revision: 2}
+		want, _ := View{Reader: e, Current: 3}.Range(req)
+		*values.values = 0
+		got, err := v.Range(req)
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("one in %d is newer: %d keys, %v", every, len(got.KVs), err)
+		}
+		if *r.lookups > 10 || every == 100 && *values.values > 0 {
+			t.Errorf("one in %d is newer: %d lookups, %d steps", every, *r.lookups, *values.values)
+		}
+	}
+}
+
+func TestLaterListedKeysArePassedInParts(t *testing.T) {
+	e := created(t, 0, 2)
+	v := listedView(t, e, 2)
+	for i := range 100 {
+		v.write(t, e, Write{Key: fmt.Appendf(nil, "k%04d", i), Create: v.Current + 1, Version: 1})
+	}
+	resp, parts := rangeInParts(t, v, kv.RangeRequest{CountOnly: true, Revision: 2}, 10)
+	if resp.Count != 0 || parts < 10 {
+		t.Errorf("%+v in %d parts", resp, parts)
+	}
+}
+
+// BenchmarkCountInThePast counts cached keys of which three quarters were created later.
+func BenchmarkCountInThePast(b *testing.B) {
+	const keys = 100_000
+	e, err := pebble.Open("", pebble.Options{FS: vfs.NewMem()})
+	if err != nil {
+		b.Fatal(err)
+	}
+	v := View{Current: kv.FirstRevision}
+	for i := range keys {
+		v.write(b, e, Write{
+			Key: benchKey(i * 7919 % keys), Value: make([]byte, 200),
+			Create: v.Current + 1, Version: 1,
+		})
+	}
+	v = listedView(b, e, v.Current)
+	for b.Loop() {
+		req := kv.RangeRequest{CountOnly: true, Revision: kv.FirstRevision + keys/4}
+		if resp, _ := rangeInParts(b, v, req, 10_000); resp.Count != keys/4 {
+			b.Fatal("wrong count", resp.Count)
+		}
+	}
+	if err := e.Close(); err != nil {
+		b.Fatal(err)
+	}
+}
