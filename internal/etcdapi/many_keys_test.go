@@ -16,6 +16,8 @@ import (
 // manyKeys short keys without values fit into a page by their bytes, but not into a response.
 const manyKeys = 230_000
 
+const ascend, descend = pb.RangeRequest_ASCEND, pb.RangeRequest_DESCEND
+
 func shortKey(i int) []byte { return fmt.Appendf(nil, "k%06d", i) }
 
 // startWithManyKeys returns a node with manyKeys keys. Each thousand has one revision, and the
@@ -51,6 +53,7 @@ func TestManyShortKeys(t *testing.T) {
 			if _, err := backup.Write(t.Context(), n, io.Discard, backup.Options{}); err != nil {
 				t.Errorf("backup: %v", err)
 			}
+			selectFromManyKeys(t, pb.NewKVClient(conn))
 		})
 	}
 }
@@ -62,7 +65,7 @@ func listManyKeys(t *testing.T, client pb.KVClient) {
 	}{
 		{&pb.RangeRequest{KeysOnly: true}, manyKeys, 0},
 		{
-			&pb.RangeRequest{SortOrder: pb.RangeRequest_DESCEND, Limit: manyKeys - 1},
+			&pb.RangeRequest{SortOrder: descend, Limit: manyKeys - 1},
 			manyKeys - 1, manyKeys - 1,
 		},
 		{&pb.RangeRequest{MaxCreateRevision: 2, Serializable: true}, 1000, manyKeys - 1000},
@@ -72,6 +75,34 @@ func listManyKeys(t *testing.T, client pb.KVClient) {
 		if err != nil || got.Count != manyKeys || len(got.Kvs) != c.keys ||
 			string(got.Kvs[0].Key) != string(shortKey(c.first)) {
 			t.Errorf("%v: %d keys of %d, %v", c.r, len(got.GetKvs()), got.GetCount(), err)
+		}
+	}
+}
+
+// etcd's mutex puts its key and asks for the oldest one, in one transaction.
+func selectFromManyKeys(t *testing.T, client pb.KVClient) {
+	own, oldest := []byte("k!"), shortKey(manyKeys-1000)
+	for _, c := range []struct {
+		r    *pb.RangeRequest
+		want []byte
+	}{
+		{&pb.RangeRequest{SortTarget: pb.RangeRequest_CREATE, SortOrder: ascend}, oldest},
+		{&pb.RangeRequest{SortTarget: pb.RangeRequest_MOD, SortOrder: descend}, own},
+		{&pb.RangeRequest{MaxModRevision: 2, KeysOnly: true}, oldest},
+	} {
+		c.r.Key, c.r.RangeEnd, c.r.Limit = []byte("k"), []byte("l"), 1
+		resp, err := client.Txn(t.Context(), &pb.TxnRequest{Success: []*pb.RequestOp{
+			{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: own}}},
+			{Request: &pb.RequestOp_RequestRange{RequestRange: c.r}},
+		}})
+		if err != nil {
+			t.Errorf("%v: %v", c.r, err)
+			continue
+		}
+		got := resp.Responses[1].GetResponseRange()
+		if got.Count != manyKeys+1 || !got.More || len(got.Kvs) != 1 ||
+			string(got.Kvs[0].Key) != string(c.want) {
+			t.Errorf("%v: %v", c.r, got)
 		}
 	}
 }

@@ -21,6 +21,20 @@ func selects(r *pb.RangeRequest) bool {
 	return !r.CountOnly && sortingOf(r) == sortedBeforeLimit && (hasFilters(r) || r.Limit > 0)
 }
 
+// selectionOf returns the keys that the response to r needs: those within its limit, and one
+// more, which tells that there are more.
+func selectionOf(r *pb.RangeRequest) kv.Selection {
+	s := kv.Selection{
+		MinCreate: kv.Revision(r.MinCreateRevision), MaxCreate: kv.Revision(r.MaxCreateRevision),
+		MinMod: kv.Revision(r.MinModRevision), MaxMod: kv.Revision(r.MaxModRevision),
+		SortBy: kv.SortTarget(r.SortTarget), Descending: r.SortOrder == pb.RangeRequest_DESCEND,
+	}
+	if r.Limit > 0 {
+		s.Best = limitOf(r) + 1
+	}
+	return s
+}
+
 // readSelection is readAll for a request that selects. From each page it keeps only the keys
 // that may be in the response, in the order of keys, so the range may be larger than the memory.
 func (a *API) readSelection(

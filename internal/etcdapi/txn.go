@@ -92,6 +92,9 @@ func fillOp(to *kv.Op, from *pb.RequestOp) error {
 			// every compaction.
 			req.Revision = kv.FirstRevision
 		}
+		if selects(r.RequestRange) && !req.IsPoint() {
+			req.Select, req.WantCount = new(selectionOf(r.RequestRange)), true
+		}
 		to.Range = &req
 	case *pb.RequestOp_RequestPut:
 		req := putRequest(r.RequestPut)

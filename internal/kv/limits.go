@@ -36,6 +36,11 @@ func (l Limits) CheckRange(req *RangeRequest) error {
 		return Invalid("bytes max is %d, it must not be negative", req.BytesMax)
 	case req.Revision < 0:
 		return Invalid("revision is %d, it must not be negative", int64(req.Revision))
+	case req.Select == nil:
+	case req.Limit > 0 || req.BytesMax > 0 || req.CountOnly || req.Reverse:
+		return Invalid("a selection has no limit, bytes max, count only or reverse")
+	case req.Select.Best < 0:
+		return Invalid("best is %d, it must not be negative", req.Select.Best)
 	}
 	return l.checkBounds(req.Range)
 }

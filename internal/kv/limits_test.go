@@ -118,6 +118,8 @@ func TestCheckRange(t *testing.T) {
 	for field, req := range map[string]kv.RangeRequest{
 		"limit":       {Limit: -1},
 		"bytes max":   {BytesMax: -1},
+		"best":        {Select: &kv.Selection{Best: -1}},
+		"a selection": {Select: &kv.Selection{}, Limit: 1},
 		"revision":    {Revision: -1},
 		"range start": {Range: kv.Range{Start: []byte("123456")}},
 		"range end":   {Range: kv.Range{End: []byte("123456")}},

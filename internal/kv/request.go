@@ -26,6 +26,9 @@ type RangeRequest struct {
 	WantCount bool
 	// Reverse returns keys in descending order, and limits from the top.
 	Reverse bool
+	// Select, if set, lets the store leave out keys; Count has them, and More does not tell of
+	// them. It excludes Limit, BytesMax, CountOnly and Reverse.
+	Select *Selection
 }
 
 // RangeResponse answers a RangeRequest. Keys are in ascending order unless

@@ -23,9 +23,11 @@ func (b *budget) fits(size int) bool { return b.most == 0 || b.spent+size+pairBy
 
 // spend takes a key with size bytes of its own and its value, or returns
 // kv.ErrTooLarge.
-func (b *budget) spend(size int) error {
-	fits := b.fits(size)
-	if b.spent += size + pairBytes; !fits {
+func (b *budget) spend(size int) error { return b.take(size + pairBytes) }
+
+// take is spend for bytes that include the overhead of their keys.
+func (b *budget) take(bytes int) error {
+	if b.spent += bytes; b.most > 0 && b.spent > b.most {
 		return fmt.Errorf("%w: what it returns or deletes takes over %d bytes; read with a limit, "+
 			"and delete a range by a request of its own that does not return what it deletes",
 			kv.ErrTooLarge, b.most)

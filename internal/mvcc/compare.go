@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -108,11 +107,8 @@ func comparePairs(c *kv.Compare, pairs []kv.KeyValue) verdict {
 	if len(pairs) == 0 {
 		return compareMissing(c)
 	}
-	for _, p := range pairs {
-		v := version{mod: p.ModRevision, Version: keyspace.Version{
-			Value: p.Value, Create: p.CreateRevision, Count: p.Version, Lease: p.Lease,
-		}}
-		if compareVersion(c, &v, 0) == fails {
+	for i := range pairs {
+		if v := versionOf(&pairs[i]); compareVersion(c, &v, 0) == fails {
 			return fails
 		}
 	}

@@ -157,6 +157,9 @@ func (e *evaluator) readRange(req *kv.RangeRequest) (kv.RangeResponse, error) {
 	if !ok {
 		return e.view.readRange(req, nil, e.layers)
 	}
+	if err == nil && req.Select != nil {
+		return e.selectAnswered(req, resp)
+	}
 	for i := 0; i < len(resp.KVs) && err == nil && req.Revision == 0; i++ {
 		err = e.budget.spend(len(resp.KVs[i].Key) + len(resp.KVs[i].Value))
 	}

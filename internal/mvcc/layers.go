@@ -23,11 +23,24 @@ type version struct {
 
 // keyValue returns v for a response, with its own copy of the bytes.
 func (v *version) keyValue() kv.KeyValue {
+	pair := v.shared()
+	pair.Key, pair.Value = bytes.Clone(v.key), bytes.Clone(v.Value)
+	return pair
+}
+
+// shared returns v as a pair that shares its bytes.
+func (v *version) shared() kv.KeyValue {
 	return kv.KeyValue{
-		Key: bytes.Clone(v.key), Value: bytes.Clone(v.Value),
-		CreateRevision: v.Create, ModRevision: v.mod,
+		Key: v.key, Value: v.Value, CreateRevision: v.Create, ModRevision: v.mod,
 		Version: v.Count, Lease: v.Lease,
 	}
+}
+
+// versionOf undoes shared.
+func versionOf(p *kv.KeyValue) version {
+	return version{key: p.Key, mod: p.ModRevision, Version: keyspace.Version{
+		Value: p.Value, Create: p.CreateRevision, Count: p.Version, Lease: p.Lease,
+	}}
 }
 
 // inFlight returns the version that a write creates.

@@ -26,6 +26,8 @@ type page struct {
 	// wants more.
 	visit func(v version) (more bool, err error)
 	err   error
+	// selector is set if the request has a selection.
+	selector *selector
 }
 
 // readKey reads a range of one key.
@@ -62,7 +64,7 @@ func (p *page) read(l *layers, keysLeft *int) (done bool, err error) {
 		*keysLeft -= seen
 	}
 	p.noteEnd(l)
-	return true, nil
+	return true, p.endSelection()
 }
 
 const (
@@ -143,7 +145,7 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 		}
 		p.walked++
 		p.noteDeleted(l, &v)
-		if v.bare && !p.req.KeysOnly && !p.onlyCounts() {
+		if v.bare && !p.req.KeysOnly && !p.onlyCounts() && !p.selector.excludes(&v) {
 			if err := long.complete(&v); err != nil {
 				return seen, err
 			}
@@ -228,6 +230,10 @@ func (p *page) add(v version) (more bool) {
 	if p.req.CountOnly {
 		return true
 	}
+	if p.selector != nil {
+		p.offer(v)
+		return p.err == nil
+	}
 	if p.full = p.full || p.endsBefore(&v); p.full {
 		p.response.More = true
 		return p.req.WantCount
@@ -258,15 +264,19 @@ func (p *page) sizeOf(v *version) int {
 // reservedMax bounds the number of keys for which a response allocates space at first.
 const reservedMax = 128
 
+// take adds a key to the response, if the budget allows it.
 func (p *page) take(v version) {
+	if p.err = p.budget.spend(p.sizeOf(&v)); p.err == nil {
+		p.keep(v)
+	}
+}
+
+func (p *page) keep(v version) {
 	if p.req.KeysOnly {
 		v.Value = nil
 	}
 	size := len(v.key) + len(v.Value)
 	p.bytes += size
-	if p.err = p.budget.spend(size); p.err != nil {
-		return
-	}
 	if v.lasting {
 		size = len(v.key)
 	}

@@ -94,6 +94,9 @@ func (w *walk) isNew() bool { return w.page.req == nil }
 func (w *walk) begin(req kv.RangeRequest, l *layers) {
 	w.req = req
 	w.page = page{req: &w.req, rest: l.uncleared(req.Range)}
+	if req.Select != nil {
+		w.page.selector = &selector{Selection: req.Select}
+	}
 	if !l.isWrittenAbove(req.Range) {
 		w.page.rest = l.counts.WithoutGaps(w.page.rest, l.at)
 	}

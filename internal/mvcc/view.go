@@ -46,6 +46,7 @@ type View struct {
 }
 
 // Answers has the results of some ranges of a transaction. ok is false for the others.
+// No write of the transaction changes these results, except those of a range with a selection.
 type Answers interface {
 	Range(req *kv.RangeRequest) (resp kv.RangeResponse, ok bool, err error)
 	// Compared returns keys that decide a compare of a range: see View.RangeFor.

@@ -67,7 +67,8 @@ func (p *planner) op(op kv.Op) {
 	switch {
 	case op.Txn != nil:
 		p.txn(op.Txn)
-	case op.Range != nil && (op.Range.Revision != 0 || p.isUnwritten(op.Range.Range)):
+	case op.Range != nil &&
+		(op.Range.Revision != 0 || selects(op.Range) || p.isUnwritten(op.Range.Range)):
 		p.addAnswered(op.Range)
 	case op.Range != nil:
 		read := p.narrow(op.Range)
@@ -176,7 +177,7 @@ func (p *planner) addAnswered(req *kv.RangeRequest) {
 	for _, s := range over {
 		part, in := p.part(s), *req
 		in.Range = req.Range.Intersect(s.Range)
-		in.Serializable = false
+		in.Serializable, in.Select = false, p.selection(req)
 		if req.Revision == 0 {
 			part.prepare.Locks = append(part.prepare.Locks, wire.Lock{Range: in.Range})
 		}

@@ -141,6 +141,8 @@ type world struct {
 	// values is how many different ones there are. With few, compares of ranges often hold.
 	values int
 	shards placement.Map
+	// padding is added to the length of each value.
+	padding int
 }
 
 func newWorld(seed uint64) *world {
@@ -274,7 +276,9 @@ func (w *world) key() []byte {
 	return []byte{"abcdefgh"[w.rng.IntN(8)], "12"[w.rng.IntN(2)]}[:1+w.rng.IntN(2)]
 }
 
-func (w *world) value() []byte { return []byte{"vwxyz"[w.rng.IntN(w.values)]} }
+func (w *world) value() []byte {
+	return slices.Repeat([]byte{"vwxyz"[w.rng.IntN(w.values)]}, 1+w.padding)
+}
 
 func (w *world) keys() kv.Range {
 	switch w.rng.IntN(6) {

@@ -21,7 +21,7 @@ type Try struct {
 	// at is the revision for reads without a requested one, if NeedsRevision.
 	at kv.Revision
 	// answered are the reads that the shards answer, since no write of the transaction changes
-	// their result. counted are the others whose keys the shards count.
+	// their result, or they select. counted are the others whose keys the shards count.
 	answered, counted []spreadRead
 	// compared are the compares of ranges.
 	compared []spreadCompare

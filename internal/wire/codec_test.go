@@ -105,6 +105,10 @@ func TestSizeHintOfLongLists(t *testing.T) {
 		Range: kv.Range{Start: make([]byte, 200), End: make([]byte, 200)},
 		Limit: -1, BytesMax: -1, Revision: -1,
 		Serializable: true, KeysOnly: true, CountOnly: true, WantCount: true, Reverse: true,
+		Select: &kv.Selection{
+			MinCreate: -1, MaxCreate: -1, MinMod: -1, MaxMod: -1,
+			SortBy: kv.SortByValue, Descending: true, Best: -1,
+		},
 	}
 	app := &raftpb.Message{
 		Type: raftpb.MsgApp.Enum(), Entries: slices.Repeat([]*raftpb.Entry{entry}, count),

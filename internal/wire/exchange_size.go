@@ -6,7 +6,7 @@ func multiReadSize(q *MultiRead) int {
 	const overhead = 2 * elementOverheadBytes
 	size := 0
 	for i := range q.Reads {
-		size += overhead + len(q.Reads[i].Start) + len(q.Reads[i].End)
+		size += overhead + rangeSize(&q.Reads[i])
 	}
 	return size
 }

@@ -125,6 +125,9 @@ func (g *generator) scalar(v reflect.Value) {
 	case kv.Target:
 		v.SetUint(g.Uint64N(uint64(kv.CompareLease) + 1))
 		return
+	case kv.SortTarget:
+		v.SetUint(1 + g.Uint64N(uint64(kv.SortByValue)))
+		return
 	case Role:
 		v.SetUint(1 + g.Uint64N(uint64(RoleReplacement)))
 		return

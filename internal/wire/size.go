@@ -37,7 +37,7 @@ func requestSize(q *Request) int {
 	case q.Txn != nil:
 		return txnSize(q.Txn)
 	case q.Range != nil:
-		return len(q.Range.Start) + len(q.Range.End)
+		return rangeSize(&q.Range.RangeRequest)
 	case q.MultiRead != nil:
 		return multiReadSize(q.MultiRead)
 	case q.Prepare != nil:
@@ -74,7 +74,7 @@ func opSize(op *kv.Op) int {
 	const overhead = 2 * elementOverheadBytes
 	switch {
 	case op.Range != nil:
-		return overhead + len(op.Range.Start) + len(op.Range.End)
+		return overhead + rangeSize(op.Range)
 	case op.Put != nil:
 		return overhead + len(op.Put.Key) + len(op.Put.Value)
 	case op.Delete != nil:
@@ -83,6 +83,15 @@ func opSize(op *kv.Op) int {
 		return overhead + txnSize(op.Txn)
 	}
 	return overhead
+}
+
+// rangeSize returns what a range request has beside the overhead of all.
+func rangeSize(q *kv.RangeRequest) int {
+	size := len(q.Start) + len(q.End)
+	if q.Select != nil {
+		size += 2 * elementOverheadBytes
+	}
+	return size
 }
 
 func responseSize(p *Response) int {

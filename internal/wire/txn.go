@@ -29,6 +29,15 @@ const (
 	rangeCountOnly    = 8<<2 | kindUint
 	rangeWantCount    = 9<<2 | kindUint
 	rangeReverse      = 10<<2 | kindUint
+	rangeSelect       = 11<<2 | kindStruct
+
+	selectionMinCreate  = 1<<2 | kindUint
+	selectionMaxCreate  = 2<<2 | kindUint
+	selectionMinMod     = 3<<2 | kindUint
+	selectionMaxMod     = 4<<2 | kindUint
+	selectionSortBy     = 5<<2 | kindUint
+	selectionDescending = 6<<2 | kindUint
+	selectionBest       = 7<<2 | kindUint
 )
 
 const (
@@ -180,6 +189,9 @@ func appendRange(buf []byte, q *kv.RangeRequest) []byte {
 	buf = appendBool(buf, rangeCountOnly, q.CountOnly)
 	buf = appendBool(buf, rangeWantCount, q.WantCount)
 	buf = appendBool(buf, rangeReverse, q.Reverse)
+	if q.Select != nil {
+		buf = appendSelection(append(buf, rangeSelect), q.Select)
+	}
 	return appendEnd(buf)
 }
 
@@ -206,10 +218,48 @@ func (r *reader) rangeRequest(out *kv.RangeRequest) {
 			out.WantCount = r.bool()
 		case rangeReverse:
 			out.Reverse = r.bool()
+		case rangeSelect:
+			out.Select = r.selection()
 		default:
 			r.skip(tag)
 		}
 	}
+}
+
+func appendSelection(buf []byte, s *kv.Selection) []byte {
+	buf = appendUint(buf, selectionMinCreate, uint64(s.MinCreate))
+	buf = appendUint(buf, selectionMaxCreate, uint64(s.MaxCreate))
+	buf = appendUint(buf, selectionMinMod, uint64(s.MinMod))
+	buf = appendUint(buf, selectionMaxMod, uint64(s.MaxMod))
+	buf = appendUint(buf, selectionSortBy, uint64(s.SortBy))
+	buf = appendBool(buf, selectionDescending, s.Descending)
+	buf = appendUint(buf, selectionBest, uint64(s.Best))
+	return appendEnd(buf)
+}
+
+func (r *reader) selection() *kv.Selection {
+	out := new(kv.Selection)
+	for tag := r.tag(); tag != tagEnd; tag = r.tag() {
+		switch tag {
+		case selectionMinCreate:
+			out.MinCreate = kv.Revision(r.uint())
+		case selectionMaxCreate:
+			out.MaxCreate = kv.Revision(r.uint())
+		case selectionMinMod:
+			out.MinMod = kv.Revision(r.uint())
+		case selectionMaxMod:
+			out.MaxMod = kv.Revision(r.uint())
+		case selectionSortBy:
+			out.SortBy = kv.SortTarget(r.uintMax(uint64(kv.SortByValue)))
+		case selectionDescending:
+			out.Descending = r.bool()
+		case selectionBest:
+			out.Best = int(r.uint())
+		default:
+			r.skip(tag)
+		}
+	}
+	return out
 }
 
 func appendPut(buf []byte, q *kv.PutRequest) []byte {

@@ -1,0 +1,130 @@
+package mvcc
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// selector keeps the keys of a range that a kv.Selection may use, in the order of keys. It
+// takes them as they come, and drops all but the best whenever their size has doubled. Only
+// what is left at the end is taken of the budget.
+//
+// A key with a provisional revision is always kept and displaces no other: whether it passes the
+// filters is not known yet.
+type selector struct {
+	*kv.Selection
+	// size is what the kept keys would take of the budget, pruned what they took after the last
+	// call of prune.
+	size, pruned int
+	// worst, if set, is the last of the best keys so far.
+	worst *kv.KeyValue
+}
+
+// unprunedBytes is the size up to which all keys that pass the filters are kept. The order in
+// which etcd's sort leaves equal keys depends on all others.
+const unprunedBytes = 32 << 10
+
+// excludes reports whether a key is of no use. It does not need the value of a bare version.
+func (s *selector) excludes(v *version) bool {
+	if s == nil || IsProvisional(v.mod) {
+		return false
+	}
+	pair := v.shared()
+	if !s.Passes(&pair) {
+		return true
+	}
+	return s.worst != nil && !(v.bare && s.SortBy == kv.SortByValue) &&
+		s.Compare(&pair, s.worst) > 0
+}
+
+// offer gives the next live key to the page's selector.
+func (p *page) offer(v version) {
+	s := p.selector
+	if p.req.KeysOnly {
+		v.Value = nil
+	}
+	if s.excludes(&v) {
+		return
+	}
+	p.arena = arena{} // a key must not keep the bytes of dropped ones in memory
+	p.keep(v)
+	if s.size += p.sizeOf(&v) + pairBytes; s.size > max(2*s.pruned, unprunedBytes) {
+		p.prune()
+		trial := *p.budget
+		p.err = trial.take(s.size)
+	}
+}
+
+// endSelection is called after the last key.
+func (p *page) endSelection() error {
+	if p.selector == nil {
+		return nil
+	}
+	if p.selector.worst != nil || p.selector.size > unprunedBytes {
+		p.prune()
+	}
+	return p.budget.take(p.selector.size)
+}
+
+// prune drops all keys but the best.
+func (p *page) prune() {
+	s, pairs := p.selector, p.response.KVs
+	var certain []*kv.KeyValue
+	for i := range pairs {
+		if !IsProvisional(pairs[i].ModRevision) {
+			certain = append(certain, &pairs[i])
+		}
+	}
+	if s.Best > 0 && len(certain) > s.Best {
+		slices.SortFunc(certain, s.Compare)
+		s.worst = new(*certain[s.Best-1])
+		p.response.KVs = slices.DeleteFunc(pairs, func(pair kv.KeyValue) bool {
+			return !IsProvisional(pair.ModRevision) && s.Compare(&pair, s.worst) > 0
+		})
+	}
+	p.bytes = p.response.Size()
+	s.size = p.bytes + len(p.response.KVs)*pairBytes
+	s.pruned = s.size
+}
+
+// selectAnswered selects from the keys that several shards have selected, and from the
+// transaction's own writes, which the shards did not see. It changes answer.
+func (e *evaluator) selectAnswered(
+	req *kv.RangeRequest, answer kv.RangeResponse,
+) (kv.RangeResponse, error) {
+	if req.Revision == 0 {
+		e.effect.addTo(&answer, req)
+	}
+	p := page{req: req, budget: e.budget, selector: &selector{Selection: req.Select}}
+	p.response.Count = answer.Count
+	for i := range answer.KVs {
+		if p.offer(versionOf(&answer.KVs[i])); p.err != nil {
+			return kv.RangeResponse{}, p.err
+		}
+	}
+	err := p.endSelection()
+	return p.response, err
+}
+
+// addTo changes the answer to a range as the writes do.
+func (o *ownWrites) addTo(answer *kv.RangeResponse, req *kv.RangeRequest) {
+	answer.KVs = slices.DeleteFunc(answer.KVs, func(pair kv.KeyValue) bool {
+		_, written := o.find(pair.Key)
+		return written
+	})
+	for i := range o.writes {
+		w := &o.writes[i]
+		if !req.Contains(w.Key) {
+			continue
+		}
+		if req.WantCount {
+			answer.Count += w.added()
+		}
+		if v := inFlight(w, o.rev); !v.Tombstone {
+			answer.KVs = append(answer.KVs, v.shared())
+		}
+	}
+	slices.SortFunc(answer.KVs, func(a, b kv.KeyValue) int { return bytes.Compare(a.Key, b.Key) })
+}
