@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -13,6 +14,13 @@ import (
 
 // selectionBytesMax bounds the keys that a selection keeps: it reserves no memory.
 const selectionBytesMax = 2 * pageBytesMax
+
+// A selection with a limit up to fewKeys reads the pages after the first without values, and then
+// the values of the keys that it has chosen. Such a page has up to barePageKeys keys.
+const (
+	fewKeys      = 8
+	barePageKeys = 20_000
+)
 
 var errManySelected = errors.New("etcdapi: too many keys are selected")
 
@@ -56,10 +64,45 @@ func (a *API) selectFromPages(
 	if err != nil || !page.More {
 		return page, err
 	}
-	resp := kv.RangeResponse{Revision: page.Revision}
 	if ctx = kv.WithContinuation(ctx); req.Revision == 0 {
 		req.Revision = page.Revision
 	}
+	if req.KeysOnly || r.SortTarget == pb.RangeRequest_VALUE || r.Limit <= 0 || r.Limit > fewKeys {
+		return a.selectFrom(ctx, r, req, page)
+	}
+	bare, last := req, page.KVs[len(page.KVs)-1].Key
+	bare.KeysOnly, bare.Limit = true, barePageKeys
+	resp, err := a.selectFrom(ctx, r, bare, page)
+	for i := 0; i < len(resp.KVs) && err == nil; i++ {
+		if pair := &resp.KVs[i]; bytes.Compare(pair.Key, last) > 0 {
+			pair.Value, err = a.valueOf(ctx, req, pair.Key)
+		}
+	}
+	if err == nil && keyValuesSize(resp.KVs) > selectionBytesMax {
+		err = errManySelected
+	}
+	return resp, err
+}
+
+// valueOf reads the value of a key that req has found.
+func (a *API) valueOf(ctx context.Context, req kv.RangeRequest, key []byte) ([]byte, error) {
+	req.Range = kv.PointRange(key)
+	resp, err := a.store.Range(ctx, req)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(resp.KVs) == 0:
+		return nil, fmt.Errorf("%w: %q at %v was there and is gone",
+			kv.ErrCorrupt, key, req.Revision)
+	}
+	return resp.KVs[0].Value, nil
+}
+
+// selectFrom selects from the first page of req, and from those that follow it.
+func (a *API) selectFrom(
+	ctx context.Context, r *pb.RangeRequest, req kv.RangeRequest, page kv.RangeResponse,
+) (resp kv.RangeResponse, err error) {
+	resp.Revision = page.Revision
 	for err == nil {
 		resp.Count += int64(len(page.KVs))
 		if page.More {

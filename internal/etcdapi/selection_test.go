@@ -16,7 +16,7 @@ import (
 // smallPages is a store whose pages have a few keys.
 type smallPages struct {
 	*kvfake.Store
-	pages int
+	pages, values int
 	// before, unless nil, is called before each page.
 	before func()
 }
@@ -26,7 +26,11 @@ func (s *smallPages) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRe
 		s.before()
 	}
 	req.BytesMax = 50
-	return s.Store.Range(ctx, req)
+	resp, err := s.Store.Range(ctx, req)
+	if !req.KeysOnly {
+		s.values += len(resp.KVs)
+	}
+	return resp, err
 }
 
 // newSmallPages has 100 keys, of which no two have the same revisions or value.
@@ -137,5 +141,17 @@ func TestSelectionStartsOverAfterCompaction(t *testing.T) {
 	store.pages, r.Revision = 0, int64(last)
 	if _, err := server.get(t.Context(), r); err == nil || store.pages != 3 {
 		t.Errorf("at a revision that the client has named: %v after %d pages", err, store.pages)
+	}
+}
+
+func TestSmallSelectionReadsFewValues(t *testing.T) {
+	store := newSmallPages(t, rand.New(rand.NewPCG(1, 2)), 100)
+	api := New(Options{Store: store, Maintainer: store})
+	selected(t, api, store, &pb.RangeRequest{
+		Limit: 1, SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_ASCEND,
+	})
+	if store.values > 3 {
+		t.Errorf("%d values are read; want that of the first page, and of the best two",
+			store.values)
 	}
 }
