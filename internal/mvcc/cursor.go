@@ -161,7 +161,7 @@ func (c *engineCursor) forward() (found bool, err error) {
 			}
 		}
 		switch {
-		case newest && c.current.bare: // the cache needs more than the key
+		case newest && c.current.bare && c.current.Create == 0: // the cache needs more than the key
 			c.gap.full, c.gap = true, nil
 		case newest:
 			c.gap.add(&c.current)
@@ -307,6 +307,12 @@ func (c *engineCursor) take(prefix []byte, rev kv.Revision) error {
 	key, err := keyspace.UserKey(prefix)
 	if err != nil {
 		return err
+	}
+	if c.layers.lazy && c.iter.ValueBytes() > longValueBytes {
+		if v, known := c.layers.recent.peek(key, rev); known {
+			c.prefix, c.current = append(c.prefix[:0], prefix...), v
+			return nil
+		}
 	}
 	if (c.layers.bare || c.layers.counting) && isLong(c.iter) {
 		c.prefix = append(c.prefix[:0], prefix...)

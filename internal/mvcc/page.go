@@ -30,9 +30,11 @@ type page struct {
 	selector *selector
 }
 
+func needsValues(req *kv.RangeRequest) bool { return !req.KeysOnly && !req.CountOnly }
+
 // readKey reads a range of one key.
 func (p *page) readKey(l *layers) error {
-	v, live, err := l.live(p.req.Start, true)
+	v, live, err := l.live(p.req.Start, needsValues(p.req))
 	if err != nil || !live {
 		return err
 	}

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -14,7 +15,8 @@ import (
 // Committed it takes nothing from the engine, which doesn't have the batch yet.
 //
 // It caches long values only of keys that are read: a put needs the previous revisions,
-// not the value.
+// not the value. The rest of a version with a long value is cached when it is applied: in the
+// engine it can't be read without the value.
 //
 // It evicts by generations: keys that were not used while the younger half of its pool
 // filled up go with the older one.
@@ -77,6 +79,8 @@ func (r *Recent) applied(rev kv.Revision, writes []Write) {
 		v := inFlight(w, rev)
 		if e := r.find(w.Key); e != nil {
 			v = r.replace(e, v)
+		} else if len(v.Value) > longValueBytes {
+			r.learn(v, true, false)
 		}
 		if r.isListed(w.Key) {
 			r.listed.write(v)
@@ -110,6 +114,18 @@ func (r *Recent) lookup(
 	}
 	v, found, known = r.listed.lookup(key, at)
 	return v, found, known && !(withValue && v.bare)
+}
+
+// peek returns a certain version of key, if it is cached. That does not count as a use.
+func (r *Recent) peek(key []byte, mod kv.Revision) (v version, known bool) {
+	if r == nil {
+		return v, false
+	}
+	e := cmp.Or(r.young[string(key)], r.old[string(key)])
+	if e == nil || !e.found || e.v.mod != mod {
+		return v, false
+	}
+	return e.v, true
 }
 
 // find returns the cached entry of key and moves it to the young generation.

@@ -1,9 +1,12 @@
 package mvcc
 
 import (
+	"bytes"
+	"reflect"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/engine/memory"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/rangestat"
 )
@@ -73,6 +76,52 @@ func TestPageReadsOnlyItsKeys(t *testing.T) {
 		if err != nil || page.Count != 75 || !page.More || *r.values != req.Limit {
 			t.Errorf("reverse %v: %d values are read for a page of %d out of %d: %v",
 				req.Reverse, *r.values, len(page.KVs), page.Count, err)
+		}
+	}
+}
+
+// withLongValues returns a view of keys with long values, which its caches saw being applied.
+// reads counts the values that are read from the engine.
+func withLongValues(t *testing.T, keys int) (v View, reads *int) {
+	e, bounds := memory.New(), roomy
+	bounds.ListedBytesMax, reads = 1<<20, new(int)
+	v = View{
+		Reader: lookupCounter{valueCounter{e, reads}, reads},
+		Recent: NewRecent(bounds, kv.FirstRevision), Current: kv.FirstRevision,
+	}
+	for i := range byte(keys) {
+		value := bytes.Repeat([]byte{i}, 2*longValueBytes)
+		v.write(t, e, Write{Key: []byte{'a' + i}, Value: value, Create: v.Current + 1, Version: 1})
+	}
+	return v, reads
+}
+
+func TestLongValuesAreReadOnlyIfNeeded(t *testing.T) {
+	const keys = 20
+	one := kv.PointRange([]byte("c"))
+	for _, c := range []struct {
+		req   kv.RangeRequest
+		reads int
+	}{
+		{kv.RangeRequest{Range: one, KeysOnly: true}, 0},
+		{kv.RangeRequest{Range: one, CountOnly: true}, 0},
+		{kv.RangeRequest{KeysOnly: true}, 0},
+		{kv.RangeRequest{KeysOnly: true, Reverse: true}, 0},
+		{kv.RangeRequest{KeysOnly: true, Revision: keys}, 1}, // the last key is looked for
+		{kv.RangeRequest{Select: &kv.Selection{SortBy: kv.SortByCreate, Best: 1}}, 2},
+		{kv.RangeRequest{Select: &kv.Selection{SortBy: kv.SortByValue, Descending: true}}, keys},
+		{kv.RangeRequest{Range: one}, 1},
+		{kv.RangeRequest{Reverse: true}, keys},
+		{kv.RangeRequest{}, keys},
+	} {
+		v, reads := withLongValues(t, keys)
+		want, _ := View{Reader: v.Reader, Current: v.Current}.Range(c.req)
+		for range 2 { // the second time, the range may be cached
+			*reads = 0
+			got, err := v.Range(c.req)
+			if err != nil || !reflect.DeepEqual(got, want) || *reads > c.reads {
+				t.Errorf("%+v: %d keys, %d values are read: %v", c.req, len(got.KVs), *reads, err)
+			}
 		}
 	}
 }

@@ -81,9 +81,9 @@ func (u *Upcoming) AddRange(r engine.Reader, recent *Recent, req *kv.RangeReques
 	at := cmp.Or(req.Revision, newest)
 	switch {
 	case req.IsPoint():
-		u.addKey(recent, req.Start, at, true)
+		u.addKey(recent, req.Start, at, needsValues(req))
 		return
-	case req.Empty() || req.Reverse || req.KeysOnly || req.CountOnly:
+	case req.Empty() || req.Reverse || !needsValues(req):
 		return
 	case u.ValueBytes > 0 && u.ValueBytes < engine.ApartBytes/2:
 		return // long values are rare, and looking for them would cost a quarter of a page
