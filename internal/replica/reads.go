@@ -288,7 +288,7 @@ func multiRead(view mvcc.View, g *wire.MultiRead) (wire.MultiReadResponse, error
 			results[i] = wire.ReadResult{Code: wire.CodeOf(err), Text: err.Error()}
 		default:
 			results[i].Range = resp
-			view.BytesMax = max(view.BytesMax-resp.Size(), 1)
+			view.BytesMax = max(view.BytesMax-mvcc.Spent(&resp), 1)
 		}
 	}
 	return wire.MultiReadResponse{Results: results}, nil
