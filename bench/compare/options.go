@@ -34,6 +34,8 @@ type layout struct {
 	nodes      int
 	shards     int
 	idleShards int // further ones, without keys
+	// split gives the key of the row counter a shard of its own, once the nodes run.
+	split bool
 	// roundTripMillis is added between the nodes.
 	roundTripMillis int
 }
@@ -78,7 +80,7 @@ func parse(args []string) (*options, error) {
 	systems := f.String("systems", "miruvor,etcd",
 		"what to measure: "+strings.Join(systemNames, ", "))
 	rows := f.String("rows", "", "workloads, else all:\n"+
-		"put, put1, hot, get, sget, mixed, range, page, txn, watch")
+		"put, put1, hot, get, sget, mixed, range, page, txn, counter, watch")
 	seconds := f.Float64("seconds", 5, "`length` of a slice's window")
 	warmup := f.Float64("warmup", 1, "`seconds` of load before the window")
 	miruvor := f.String("miruvor", "", "`path` of miruvor, else it is built")
@@ -91,6 +93,7 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.nodes, "nodes", 3, "`nodes` of each system")
 	f.IntVar(&o.shards, "shards", 1, "Miruvor's `shards`")
 	f.IntVar(&o.idleShards, "idle-shards", 0, "further `shards`, which no request concerns")
+	f.BoolVar(&o.split, "split", false, "split off a shard for the key of the row counter")
 	f.IntVar(&o.roundTripMillis, "round-trip-ms", 0, "`milliseconds` from a node to another and back")
 	f.IntVar(&o.shape.clients, "clients", 64, "`clients` that ask at once")
 	f.IntVar(&o.shape.keys, "keys", 10_000, "`keys`, of 24 bytes")

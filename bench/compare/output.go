@@ -17,6 +17,10 @@ import (
 )
 
 func newReport(o *options, host report.Host, workloads []load.Workload) *report.Report {
+	shards := o.shards
+	if o.split {
+		shards++
+	}
 	now := time.Now().UTC().Truncate(time.Second)
 	r := &report.Report{Time: now, Host: host, Systems: o.systems}
 	r.Options = report.Options{
@@ -24,7 +28,7 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 		SliceSeconds:  o.measured.length.Seconds(),
 		WarmupSeconds: o.measured.warmup.Seconds(),
 		Nodes:         o.nodes,
-		Shards:        o.shards,
+		Shards:        shards,
 		IdleShards:    o.idleShards,
 		RoundTripMs:   o.roundTripMillis,
 		Clients:       o.shape.clients,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"time"
 
@@ -37,7 +38,19 @@ func startServer(o *options, name string, s *load.Shape) (*server, error) {
 			return server, fmt.Errorf("%s: %w", name, err)
 		}
 	}
+	if v, ok := system.(cluster.Miruvor); ok && o.split {
+		return server, split(v.Binary, c.Endpoints[0])
+	}
 	return server, nil
+}
+
+func split(binary, endpoint string) error {
+	said, err := exec.Command(binary, "shard", "split", load.CounterKey, "--wait",
+		"--endpoints", endpoint).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("shard split: %w: %s", err, said)
+	}
+	return nil
 }
 
 func (o *options) connect(endpoints []string) (load.Client, error) {

@@ -77,6 +77,7 @@ func Workloads(s *Shape) []Workload {
 			Clients: s.Clients, next: nextPage,
 		},
 		{Name: "txn", Title: "txn: compare + put" + many, Clients: s.Clients, next: nextTxn},
+		{Name: "counter", Title: "txn: put + counter" + many, Clients: s.Clients, next: nextCount},
 		{
 			Name: "watch", Title: fmt.Sprintf("watch: 1 writer, %d watchers", s.Watchers),
 			Unit: "delivery", Clients: 1, Watchers: s.Watchers, next: nextWatchedPut,
@@ -126,6 +127,14 @@ func nextPage(c *chance, r *Request) {
 
 func nextTxn(c *chance, r *Request) {
 	*r = Request{Kind: Txn, Key: c.key(), Value: c.value()}
+}
+
+// CounterKey lies above the population and the watched keys.
+const CounterKey = "g"
+
+// nextCount puts a key, and one that all clients put.
+func nextCount(c *chance, r *Request) {
+	*r = Request{Kind: Fill, Pairs: []Pair{{c.key(), c.value()}, {[]byte(CounterKey), nil}}}
 }
 
 // Watched keys lie together, as those of a watched prefix do, above the population: in no range of
