@@ -271,18 +271,14 @@ func Random(seed uint64) Config {
 		cfg.Faults.Merge = 500*time.Millisecond + time.Duration(rng.Int64N(int64(3*time.Second)))
 	}
 	if cfg.Shape.Shards > 1 && rng.IntN(5) == 0 {
-		cfg.addContenders(6)
+		cfg.Load.addContenders(6)
 	}
 	return cfg
 }
 
-// addContenders lets shards split too: there are no batches before the map has changed.
-func (cfg *Config) addContenders(clients int) {
-	cfg.Load.Contenders += clients
-	cfg.Load.Clients += clients
-	if cfg.Faults.Remap == 0 && cfg.Sizes.Split == 0 {
-		cfg.Sizes.Split = 600
-	}
+func (l *Load) addContenders(clients int) {
+	l.Contenders += clients
+	l.Clients += clients
 }
 
 // randomTasks adds clients with special tasks in every other run.

@@ -190,7 +190,7 @@ func orphans(cfg *Config, rng *rand.Rand) {
 func orphanedBatches(cfg *Config, rng *rand.Rand) {
 	cfg.Shape.Shards, cfg.Load.Think = max(2, cfg.Shape.Shards), 10*time.Millisecond
 	cfg.Faults, cfg.Load.Rest = Faults{Down: 50 * time.Millisecond}, 0
-	cfg.addContenders(8)
+	cfg.Load.addContenders(8)
 	cfg.Faults.AtStep, cfg.Faults.At = often(rng), StepFault{stepResolve, false, crashNow}
 }
 

@@ -24,6 +24,9 @@ type Identity struct {
 	Name        string         `json:"name"`
 	Incarnation kv.Incarnation `json:"incarnation,string"`
 	Role        wire.Role      `json:"role"`
+	// Kinds is the highest kind of log entry of the release that made the directory; 0 for
+	// earlier ones, which did not record it.
+	Kinds wire.EntryKind `json:"kinds,omitempty"`
 	// Returns tells that the directory was set aside and is in use again, and that not
 	// all peers know this yet.
 	Returns bool `json:"returns,omitempty"`
@@ -36,6 +39,14 @@ type Identity struct {
 // descriptors.
 func (id Identity) ReplicaIncarnation() kv.Incarnation {
 	return replicaIncarnation(id.Role, id.Incarnation)
+}
+
+// FoundingKinds returns the highest kind of log entry with which the cluster began, 0 if unknown.
+func (id Identity) FoundingKinds() wire.EntryKind {
+	if id.Role != wire.RoleFounder {
+		return 0
+	}
+	return id.Kinds
 }
 
 func replicaIncarnation(role wire.Role, inc kv.Incarnation) kv.Incarnation {

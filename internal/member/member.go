@@ -85,7 +85,7 @@ func Open(cfg Config) (*Member, error) {
 	if !ok {
 		id = Identity{
 			Format: Format, Cluster: cfg.Cluster, Node: cfg.Self.ID, Name: cfg.Self.Name,
-			Incarnation: cfg.Self.Incarnation,
+			Incarnation: cfg.Self.Incarnation, Kinds: cfg.Kinds,
 		}
 		if err := WriteIdentity(cfg.Engine, id); err != nil {
 			return nil, err

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/raftlog"
+	"github.com/miruvor/miruvor/internal/replica"
 )
 
 // Backup is the source of a new cluster's data: a backup of Miruvor, or a snapshot of
@@ -197,5 +198,6 @@ func (r *restorer) identity() member.Identity {
 	return member.Identity{
 		Format: member.Format, Cluster: r.result.Cluster, Node: r.self, Name: r.cfg.Name,
 		Incarnation: kv.Incarnation(rand.Uint64() | 1),
+		Kinds:       replica.EntryKindMax,
 	}
 }

@@ -16,15 +16,8 @@ import (
 
 func isDecide(l *sim.Message) bool { return l.Request != nil && l.Request.Decide != nil }
 
-// coordinator returns a node that leads no shard of keys, and may begin batches.
+// coordinator returns a node that leads no shard of keys, once it knows the others' release.
 func (st *cluster) coordinator() *node {
-	h := st.greeted()
-	st.awaitMap(h.newMap(), 5*time.Second)
-	return h
-}
-
-// greeted returns that node once it knows the release of the others.
-func (st *cluster) greeted() *node {
 	h := st.node(3)
 	st.Until("greetings", 5*time.Second, func() bool {
 		return h.Knows(st.node(1).Node) && h.Knows(st.node(2).Node)
@@ -90,24 +83,35 @@ func TestNoBatchBesideEarlierRelease(t *testing.T) {
 	prove(t, twoShards, func(st *cluster) {
 		h := st.coordinator()
 		h.Worker().Replicas().SetPeer(1, 0, replica.EntryKindBatch-2)
-		h.expectNoBatch()
+		if tries := h.triesOf(10); tries < 10 {
+			st.Failf("only %d tries were committed", tries)
+		}
 	})
 }
 
-// So it has while the cluster can still go back to the first release.
+// So it has while a cluster of an earlier release can still go back.
 func TestNoBatchBeforeFirstChange(t *testing.T) {
-	prove(t, twoShards, func(st *cluster) { st.greeted().expectNoBatch() })
+	prove(t, twoShards, func(st *cluster) {
+		h := st.coordinator()
+		h.Worker().Replicas().SetFoundingKinds(0)
+		if tries := h.triesOf(10); tries < 10 {
+			st.Failf("only %d tries were committed", tries)
+		}
+		st.awaitMap(h.newMap(), 5*time.Second)
+		if tries := h.triesOf(10); tries > 3 {
+			st.Failf("after a change %d tries were committed", tries)
+		}
+	})
 }
 
-func (h *node) expectNoBatch() {
-	ops := h.contend(writesBoth(10)...)
+// triesOf returns how many tries commit a number of contending transactions.
+func (h *node) triesOf(txns int) int {
+	ops := h.contend(writesBoth(txns)...)
 	tries := h.st.countDecisions()
 	for _, o := range ops {
 		h.st.must(h.st.await(o).Err)
 	}
-	if len(tries) < len(ops) {
-		h.st.Failf("only %d tries were committed", len(tries))
-	}
+	return len(tries)
 }
 
 // One transaction of a batch fails, and one expires while it waits. The others don't notice.

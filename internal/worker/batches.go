@@ -74,12 +74,12 @@ func (bs *batches) take(now wire.Instant, c *call) bool {
 	return ok
 }
 
-// allowed reports whether all nodes can apply batches. Until its map changes, a cluster may also
-// go back to the first release, which can't.
+// allowed reports whether all nodes can apply batches. A cluster that an earlier release
+// has founded may also go back to the first release, until its map changes.
 func (bs *batches) allowed() bool {
-	m := bs.calls.shards()
-	return m.Version() > 1 && m.Oracle() == kv.SystemShard &&
-		bs.calls.replicas.entryKinds() >= replica.EntryKindBatch
+	m, rs := bs.calls.shards(), bs.calls.replicas
+	return (m.Version() > 1 || rs.foundingKinds >= replica.EntryKindBatch) &&
+		m.Oracle() == kv.SystemShard && rs.entryKinds() >= replica.EntryKindBatch
 }
 
 func (bs *batches) describe(c *call) (t batchable, ok bool) {

@@ -15,6 +15,10 @@ func (rs *Replicas) SetFounders(nodes []kv.NodeID) {
 	}
 }
 
+// SetFoundingKinds sets the highest kind of log entry of the release that founded the cluster, if
+// that is known. The cluster has no earlier release to go back to.
+func (rs *Replicas) SetFoundingKinds(kinds wire.EntryKind) { rs.foundingKinds = kinds }
+
 // tellKinds tells a replica the highest kind of log entry that it may write, given entryKinds.
 // The map and the records of the system shard also concern nodes without a copy.
 func (rs *Replicas) tellKinds(r *replica.Replica, kinds wire.EntryKind) {

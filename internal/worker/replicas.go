@@ -48,6 +48,8 @@ type peers struct {
 	kinds map[kv.NodeID]wire.EntryKind
 	// founders are the members of the cluster as long as the map lists none.
 	founders []kv.NodeID
+	// foundingKinds is the highest kind of their first release, 0 if unknown.
+	foundingKinds wire.EntryKind
 }
 
 // add starts to run a replica.
