@@ -182,3 +182,28 @@ func TestBatchOutlivesMember(t *testing.T) {
 		h.expect("x", "1")
 	})
 }
+
+// A sorted range finds the writes of the transactions that waited for the same keys before it.
+func TestBatchHidesNoWritesFromSelection(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		var reqs []worker.Request
+		for i := range 3 {
+			req := puts("a", "v", fmt.Sprint("queue/", i), "v")
+			req.Txn.Success = append(req.Txn.Success, kv.Op{Range: &kv.RangeRequest{
+				Range: kv.PrefixRange([]byte("queue/")), WantCount: true,
+				Select: &kv.Selection{SortBy: kv.SortByCreate, Best: 1},
+			}})
+			reqs = append(reqs, req)
+		}
+		ops, lengths := st.coordinator().contend(reqs...), map[int64]bool{}
+		st.Hold = nil
+		for _, o := range ops {
+			r := st.await(o)
+			st.must(r.Err)
+			lengths[r.Txn.Results[2].Range.Count] = true
+		}
+		if len(lengths) != len(ops) {
+			st.Failf("the queue had only these lengths: %v", lengths)
+		}
+	})
+}

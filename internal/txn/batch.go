@@ -13,18 +13,21 @@ import (
 // one after the other, each on the writes of those before it. Each that writes gets a revision of
 // its own, and one record commits them all.
 
-// CanBatch reports whether a transaction can be in a batch. It must write. Shards answer compares
-// of ranges and reads in the past by themselves, and would miss the writes of the batch.
+// CanBatch reports whether a transaction can be in a batch. It must write, and leave no answer to
+// the shards that the writes of the batch could change.
 func CanBatch(req *kv.TxnRequest) bool {
 	return !mvcc.ReadOnly(req) && !req.DeletesRange() && !mvcc.HasRevision(req) &&
-		!comparesRange(req)
+		!comparesOrSelects(req)
 }
 
-func comparesRange(req *kv.TxnRequest) bool {
-	nested := func(op kv.Op) bool { return op.Txn != nil && comparesRange(op.Txn) }
+// comparesOrSelects reports whether a transaction compares a range, or selects from one.
+func comparesOrSelects(req *kv.TxnRequest) bool {
+	does := func(op kv.Op) bool {
+		return op.Range != nil && selects(op.Range) || op.Txn != nil && comparesOrSelects(op.Txn)
+	}
 	wide := func(c kv.Compare) bool { return len(c.RangeEnd) > 0 }
 	return slices.ContainsFunc(req.Compares, wide) ||
-		slices.ContainsFunc(req.Success, nested) || slices.ContainsFunc(req.Failure, nested)
+		slices.ContainsFunc(req.Success, does) || slices.ContainsFunc(req.Failure, does)
 }
 
 // NewBatch plans a try of the transactions that are the operations of req: at most mvcc.BatchMax,
