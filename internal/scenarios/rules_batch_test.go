@@ -28,8 +28,8 @@ func (st *cluster) coordinator() *node {
 // contend has one transaction lock a and z and wait for its decision, and a second one begin a
 // batch behind it. Then it sends requests, which wait for that batch if they can.
 func (h *node) contend(reqs ...worker.Request) (ops []*op) {
-	st := h.st
-	st.Hold = isDecide
+	st, held := h.st, h.st.Hold
+	st.Hold = func(l *sim.Message) bool { return isDecide(l) || held != nil && held(l) }
 	for _, req := range append([]worker.Request{puts("a", "", "z", ""), puts("a", "", "z", "")},
 		reqs...) {
 		ops = append(ops, h.ask(req))
@@ -204,6 +204,37 @@ func TestBatchHidesNoWritesFromSelection(t *testing.T) {
 		}
 		if len(lengths) != len(ops) {
 			st.Failf("the queue had only these lengths: %v", lengths)
+		}
+	})
+}
+
+func asksLeaseKeys(l *sim.Message) bool {
+	return l.Request != nil && l.Request.Lease != nil && l.Request.Lease.Op == wire.LeaseKeys
+}
+
+// beginRevocation attaches b and y to a lease, and revokes it. That stops before they are deleted.
+func (h *node) beginRevocation(id kv.LeaseID) {
+	st := h.st
+	st.grant(id, 600)
+	h.write(attaches(id, "b", "y"))
+	st.Hold = asksLeaseKeys
+	h.ask(leaseRequest(wire.Lease{Op: wire.LeaseRevoke, ID: id}))
+	st.Settle()
+}
+
+// A transaction whose only try was a batch tries again when the lease that it keeps is gone.
+func TestBatchWithKeptLeaseThatEnds(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h := st.coordinator()
+		h.beginRevocation(7)
+		keeps := puts("a", "kept", "y", "kept")
+		keeps.Txn.Success[1].Put.IgnoreLease = true
+		ops := h.contend(keeps, puts("a", "1", "z", "1"))
+		st.Hold = asksLeaseKeys
+		st.must(st.await(ops[1]).Err)
+		st.Hold = nil
+		if err := st.await(ops[0]).Err; !errors.Is(err, kv.ErrKeyNotFound) {
+			st.Failf("the one that keeps the lease: %v", err)
 		}
 	})
 }

@@ -138,7 +138,9 @@ func (bs *batches) start(now wire.Instant, list []batchable) {
 }
 
 func (bs *batches) add(b *batch, t batchable) {
-	b.members, t.call.coordinator.inLine = append(b.members, t.call), true
+	b.members = append(b.members, t.call)
+	t.call.coordinator.inLine = true
+	t.call.coordinator.tries++
 	req := &b.call.req
 	req.Txn.Success = append(req.Txn.Success, kv.Op{Txn: t.call.req.Txn})
 	req.Deadline = max(req.Deadline, t.call.req.Deadline)

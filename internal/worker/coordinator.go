@@ -19,6 +19,7 @@ type txnCoordinator struct {
 	calls *calls
 	call  *call
 	try   *txn.Try
+	// tries counts its own tries, and the batches that it was in.
 	tries int
 	// next is the index of the shard to prepare next.
 	next int
