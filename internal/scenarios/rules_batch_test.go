@@ -238,3 +238,18 @@ func TestBatchWithKeptLeaseThatEnds(t *testing.T) {
 		}
 	})
 }
+
+// A transaction waits for the revocation of its lease. The others of its batch don't.
+func TestBatchWaitsForNoRevocation(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h := st.coordinator()
+		h.beginRevocation(7)
+		ops := h.contend(attaches(7, "a", "z"), puts("a", "1", "z", "1"))
+		st.Hold = asksLeaseKeys
+		st.must(st.await(ops[1]).Err)
+		st.Hold = nil
+		if err := st.await(ops[0]).Err; !errors.Is(err, kv.ErrLeaseNotFound) {
+			st.Failf("the one with the lease: %v", err)
+		}
+	})
+}

@@ -169,7 +169,7 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 	case err != nil:
 		t.abort(now, err)
 		return
-	case !all && t.inLine && !t.activated && len(t.try.MissingLeases()) > 0:
+	case !all && t.activatesEarly() && len(t.try.MissingLeases()) > 0:
 		t.activateLeases(now, 0, t.try.MissingLeases()) // before it waits for more locks in vain
 		return
 	case !all:
@@ -189,6 +189,10 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 		t.commitEvaluated(now)
 	}
 }
+
+// activatesEarly reports whether leases are activated as soon as a shard misses them. A batch
+// leaves that to its transactions: all would wait for a lease that is being revoked.
+func (t *txnCoordinator) activatesEarly() bool { return t.inLine && !t.activated && t.batch == nil }
 
 // activateLease activates the lease of a put that ran. From the second time on it activates the
 // other leases too, of which there may be hundreds.
