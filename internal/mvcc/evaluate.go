@@ -17,6 +17,8 @@ type Evaluation struct {
 	Response kv.TxnResponse
 	// Writes are in the order of the operations, each key once.
 	Writes []Write
+	// Spent is what it took of View.BytesMax.
+	Spent int
 	// own is the revision with which Writes were evaluated.
 	own kv.Revision
 	// unnumbered is set while the writes or the response may have provisional
@@ -49,7 +51,7 @@ func Evaluate(v View, req *kv.TxnRequest, own kv.Revision) (Evaluation, error) {
 		return Evaluation{}, err
 	}
 	return Evaluation{
-		Response: response, Writes: e.effect.writes,
+		Response: response, Writes: e.effect.writes, Spent: e.budget.spent,
 		own: own, unnumbered: e.unnumbered,
 	}, nil
 }

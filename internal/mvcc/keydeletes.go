@@ -101,7 +101,7 @@ func (e *evaluator) deleteKeyList(req *kv.TxnRequest) (Evaluation, error) {
 	}
 	return Evaluation{
 		Response: kv.TxnResponse{Revision: e.revision(), Succeeded: true, Results: d.results},
-		Writes:   d.writes, own: e.effect.rev,
+		Writes:   d.writes, Spent: d.spent, own: e.effect.rev,
 	}, nil
 }
 

@@ -3,6 +3,7 @@ package scenarios
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -250,6 +251,36 @@ func TestBatchWaitsForNoRevocation(t *testing.T) {
 		st.Hold = nil
 		if err := st.await(ops[0]).Err; !errors.Is(err, kv.ErrLeaseNotFound) {
 			st.Failf("the one with the lease: %v", err)
+		}
+	})
+}
+
+// The results of a batch are in memory at once, so they are bounded as those of one transaction
+// are. The transactions that don't fit are the next batch.
+func TestBatchBoundsItsResults(t *testing.T) {
+	const valueBytes, answerBytesMax = 50_000, 1 << 20
+	set := twoShards
+	set.bounds = func(b *replica.Bounds) { b.AnswerBytesMax = answerBytesMax }
+	prove(t, set, func(st *cluster) {
+		h := st.coordinator()
+		h.put("long", strings.Repeat("v", valueBytes))
+		reqs := writesBoth(100)
+		for _, req := range reqs {
+			read := kv.Op{Range: &kv.RangeRequest{Range: kv.PointRange([]byte("long"))}}
+			req.Txn.Success = append(req.Txn.Success, read)
+		}
+		ops, last := h.contend(reqs...), kv.Revision(0)
+		tries := st.countDecisions()
+		for i, o := range ops {
+			r := st.await(o)
+			if st.must(r.Err); r.Txn.Revision <= last {
+				st.Failf("transaction %d overtakes the one before it", i)
+			}
+			last = r.Txn.Revision
+		}
+		if least := len(ops) * valueBytes / answerBytesMax; len(tries) <= least ||
+			len(tries) > 2*least {
+			st.Failf("%d tries were committed", len(tries))
 		}
 	})
 }

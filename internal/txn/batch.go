@@ -45,12 +45,13 @@ func (t *Try) isBatch() bool { return t.wanted != nil }
 
 // evaluateBatch runs the transactions that are wanted. One that fails is left out. So is one with a
 // compare that depends on the revisions of the batch: they are only known to be above those found.
+// It stops before one with which all results and writes together would exceed view.BytesMax.
 func (t *Try) evaluateBatch(view mvcc.View, found []kv.KeyValue, unseen unseenKeys) {
 	view.Current = 0
 	for i := range found {
 		view.Current = max(view.Current, found[i].ModRevision)
 	}
-	seq := t.firstSeq
+	seq, bytes := t.firstSeq, 0
 	for i, op := range t.req.Success {
 		if !t.wanted(i) {
 			continue
@@ -59,6 +60,10 @@ func (t *Try) evaluateBatch(view mvcc.View, found []kv.KeyValue, unseen unseenKe
 		if err != nil {
 			t.errs[i] = err
 			continue
+		}
+		bytes += eval.Spent + mvcc.EffectBytes(eval.Writes)
+		if bytes > view.BytesMax && len(t.evaluated) > 0 {
+			return
 		}
 		unseen.add(op.Txn, &eval.Response)
 		t.evaluated = append(t.evaluated, evaluated{eval, i, uint32(seq - t.firstSeq)})
@@ -69,7 +74,8 @@ func (t *Try) evaluateBatch(view mvcc.View, found []kv.KeyValue, unseen unseenKe
 	}
 }
 
-// ErrOf returns why a transaction of an evaluated batch was left out, if it was wanted.
+// ErrOf returns why a wanted transaction of an evaluated batch was left out; nil if there was no
+// room for it.
 func (t *Try) ErrOf(i int) error { return t.errs[i] }
 
 // batchResponse has a result for each transaction, which is empty if that was left out.

@@ -32,7 +32,7 @@ type batchKey struct{ shards, key string }
 // batch is a call of the worker itself, whose operations are the transactions of clients.
 type batch struct {
 	call    *call
-	members []*call
+	members []batchable
 	// keys are those that it has in byKey.
 	keys []batchKey
 	// waiting are the transactions for the next batches.
@@ -138,9 +138,9 @@ func (bs *batches) start(now wire.Instant, list []batchable) {
 }
 
 func (bs *batches) add(b *batch, t batchable) {
-	b.members = append(b.members, t.call)
+	b.members = append(b.members, t)
 	t.call.coordinator.inLine = true
-	t.call.coordinator.tries++
+	t.call.coordinator.tries = max(t.call.coordinator.tries, 1)
 	req := &b.call.req
 	req.Txn.Success = append(req.Txn.Success, kv.Op{Txn: t.call.req.Txn})
 	req.Deadline = max(req.Deadline, t.call.req.Deadline)
@@ -156,7 +156,9 @@ func (bs *batches) finish(now wire.Instant, b *batch, r Reply) {
 	for _, key := range b.keys {
 		delete(bs.byKey, key)
 	}
-	for i, c := range b.members {
+	var next []batchable
+	for i, t := range b.members {
+		c, try := t.call, b.call.coordinator.try
 		switch c.batch = nil; {
 		case c.done:
 		case errors.Is(r.Err, kv.ErrUncertain):
@@ -165,22 +167,25 @@ func (bs *batches) finish(now wire.Instant, b *batch, r Reply) {
 			c.coordinator.startAlone(now)
 		case r.Txn.Results[i].Txn != nil:
 			bs.calls.finish(c, Reply{Txn: r.Txn.Results[i].Txn})
-		default:
-			try := b.call.coordinator.try
+		case try.ErrOf(i) != nil:
 			c.coordinator.leftOut(now, try, try.ErrOf(i))
+		default: // there was no room for it
+			next = append(next, t)
 		}
 	}
-	next := slices.DeleteFunc(b.waiting, func(t batchable) bool { return t.call.done })
+	next = append(next, b.waiting...)
+	next = slices.DeleteFunc(next, func(t batchable) bool { return t.call.done })
 	if len(next) > 0 {
 		bs.start(now, next)
 	}
 }
 
 // wants reports whether a member is still to run.
-func (b *batch) wants(i int) bool { return !b.members[i].done }
+func (b *batch) wants(i int) bool { return !b.members[i].call.done }
 
 // mayCommit reports whether the batch may still commit writes of a call.
 func (b *batch) mayCommit(c *call) bool {
 	try := b.call.coordinator.try
-	return try != nil && try.Writes() && slices.Contains(b.members, c)
+	return try != nil && try.Writes() &&
+		slices.ContainsFunc(b.members, func(t batchable) bool { return t.call == c })
 }

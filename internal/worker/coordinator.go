@@ -19,7 +19,7 @@ type txnCoordinator struct {
 	calls *calls
 	call  *call
 	try   *txn.Try
-	// tries counts its own tries, and the batches that it was in.
+	// tries counts its own tries. It is at least 1 once it was in a batch.
 	tries int
 	// next is the index of the shard to prepare next.
 	next int
