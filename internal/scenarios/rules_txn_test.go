@@ -45,6 +45,29 @@ func TestSmallAnswersOfLargeRanges(t *testing.T) {
 	})
 }
 
+// Both branches have the same filtered range, which fills most of an answer. Only one of them runs.
+func TestSameSelectionInBothBranches(t *testing.T) {
+	tight := func(b *replica.Bounds) { b.AnswerBytesMax = 2000 }
+	prove(t, setting{splitAt: []string{"m"}, bounds: tight}, func(st *cluster) {
+		const keys = 30
+		h := st.node(3)
+		for i := range keys {
+			h.put(fmt.Sprint("b", i), "value")
+		}
+		get := func() kv.Op {
+			return kv.Op{Range: &kv.RangeRequest{Select: &kv.Selection{MinMod: 1}}}
+		}
+		r := st.await(h.ask(worker.Request{Txn: &kv.TxnRequest{
+			Compares: []kv.Compare{{Key: []byte("z"), Target: kv.CompareVersion, Number: 1}},
+			Success:  append(puts("z", "v").Txn.Success, get()),
+			Failure:  []kv.Op{get()},
+		}}))
+		if st.must(r.Err); len(r.Txn.Results[0].Range.KVs) != keys {
+			st.Failf("the answer is %+v", r.Txn.Results[0].Range)
+		}
+	})
+}
+
 // Each put of a transaction over several shards has a new lease. One in the branch that does
 // not run does not exist.
 func TestTxnWithManyLeases(t *testing.T) {

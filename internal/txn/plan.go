@@ -170,6 +170,11 @@ func covered(reads []kv.RangeRequest, req *kv.RangeRequest) bool {
 // addAnswered adds a read that the shards answer. At an earlier revision it needs no lock.
 func (p *planner) addAnswered(req *kv.RangeRequest) {
 	read := spreadRead{req: req}
+	if i := slices.IndexFunc(p.try.answered, read.selectsSame); i >= 0 {
+		read.places = p.try.answered[i].places
+		p.try.answered = append(p.try.answered, read)
+		return
+	}
 	over := p.shards.Overlapping(req.Range)
 	if len(over) == 0 { // an empty range still needs a check of its revision
 		over = []placement.Shard{*p.shards.Locate(req.Start)}

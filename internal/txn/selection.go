@@ -15,6 +15,15 @@ func selects(req *kv.RangeRequest) bool {
 	return req.Select != nil && !req.IsPoint() && !req.Empty()
 }
 
+// selectsSame reports whether two reads have the same selection from the same keys, as the two
+// branches of a transaction often do. The shards then answer once: all answers share their budget.
+func (p *spreadRead) selectsSame(other spreadRead) bool {
+	a, b := p.req, other.req
+	return selects(a) && selects(b) && *a.Select == *b.Select && a.Revision == b.Revision &&
+		a.KeysOnly == b.KeysOnly && a.WantCount == b.WantCount &&
+		a.ContainsRange(b.Range) && b.ContainsRange(a.Range)
+}
+
 // selection returns the selection of a range for the shards. It has one more key for each that
 // the transaction may replace or delete, and all keys if their number is unknown.
 func (p *planner) selection(req *kv.RangeRequest) *kv.Selection {
