@@ -205,6 +205,9 @@ func (c *checker) checkMap() error {
 	entries, holds := m.ByID(), map[kv.ShardID]bool{}
 	for _, s := range c.shards {
 		holds[s.id] = true
+		if m.MergedShard(s.id) != nil {
+			continue // the node has yet to delete it
+		}
 		if err := c.checkEntry(s, entries[s.id], len(m.Nodes) > 0); err != nil {
 			return err
 		}

@@ -111,6 +111,23 @@ func TestCheckOfAMissedSplit(t *testing.T) {
 	}
 }
 
+// TestCheckOfAMergedShard has a shard that the map lists as merged, and that is not deleted yet.
+func TestCheckOfAMergedShard(t *testing.T) {
+	d := &damage{t: t, disk: clone(t)}
+	d.open()
+	m, err := placement.LoadMap(d.engine)
+	d.must(err)
+	m.System.Merged = []placement.Merged{{ID: 3, Into: 2}}
+	m.Shards = m.Shards[:2]
+	m.Shards[1].Range.End, m.Shards[1].Epoch = nil, 2
+	b := d.engine.NewBatch()
+	d.must(errors.Join(placement.ReplaceMap(b, m), b.Commit()))
+	d.commit()
+	if problems, err := check(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
+		t.Errorf("%v, %v", problems, err)
+	}
+}
+
 // firstVersion is the key of a version that the directory holds.
 var firstVersion = keyspace.VersionKey(nil, []byte{0, '0', '0', '0'}, 2)
 
