@@ -63,18 +63,25 @@ func readStopped(dir string, read func(*description, engine.Reader, shardLogs) e
 		return err
 	}
 	defer func() { _ = lock.Close() }()
+	return readLogs(files, dir, func(logs shardLogs) error {
+		e, err := storage.Open(desc.engine(), files.PathJoin(dir, dirEngine),
+			engine.Options{FS: files, ReadOnly: true})
+		if err != nil {
+			return fmt.Errorf("data: %s: engine: %w", dir, err)
+		}
+		return errors.Join(read(desc, e, logs), e.Close())
+	})
+}
+
+// readLogs opens the log in a data directory for reading, and closes it after read.
+func readLogs(files vfs.FS, dir string, read func(shardLogs) error) error {
 	return raftlog.Read(files, files.PathJoin(dir, dirLog),
 		func(logs shardLogs, problems []raftlog.Problem) error {
 			if len(problems) > 0 {
 				return fmt.Errorf("data: %s: log: %w: %s: run miruvor check %[1]s",
 					dir, kv.ErrCorrupt, problems[0].What)
 			}
-			e, err := storage.Open(desc.engine(), files.PathJoin(dir, dirEngine),
-				engine.Options{FS: files, ReadOnly: true})
-			if err != nil {
-				return fmt.Errorf("data: %s: engine: %w", dir, err)
-			}
-			return errors.Join(read(desc, e, logs), e.Close())
+			return read(logs)
 		})
 }
 
@@ -214,11 +221,9 @@ func readShardCopy(
 	if err != nil || own.ID == 0 || own.Incarnation != id.ReplicaIncarnation() {
 		return s, nil, err
 	}
-	if g != nil {
-		s.Index, _ = g.LastIndex()
-		if s.Term, err = g.Term(s.Index); err == nil {
-			d, err = withCommittedMembers(e, g, d)
-		}
+	end, err := replica.LastEntry(e, g, shard)
+	if s.Term, s.Index = end.Term, end.Index; err == nil && g != nil {
+		d, err = withCommittedMembers(e, g, d)
 	}
 	current, listed := d.Replica(own.ID)
 	if listed {

@@ -136,42 +136,36 @@ func (d *directory) withLog(do func(*raftlog.Log, shardLogs) error) error {
 	return errors.Join(do(log, logs), log.Close())
 }
 
-// revisionsSkipped is more than the number of revisions that the log may have after the
-// applied ones.
+// revisionsSkipped is a margin for revisions that were assigned, and that the node does not know.
 const revisionsSkipped = 1 << 22
 
 // makeAlone makes the node the only member of its cluster.
 func (d *directory) makeAlone(
 	e engine.Engine, log *raftlog.Log, r *fullContents, step func(name string) error,
 ) error {
+	if err := r.repairLogs(e, log); err != nil {
+		return err
+	}
 	last, err := r.lastRevision(e, log)
 	if err != nil {
 		return err
 	}
 	last += revisionsSkipped
-	if err := removeUnlisted(e, log, r.id.Node); err != nil {
+	if err := inOrder(
+		func() error { return removeUnlisted(e, log, r.id.Node) },
+		func() error { return r.removeOtherLogs(log) },
+		func() error { return step("log") },
+	); err != nil {
 		return err
 	}
-	for _, s := range r.Missing {
-		if err := log.Remove(s.ID); err != nil { // of a copy that the node has lost
-			return err
-		}
-	}
-	var held []kv.ShardID
-	for _, s := range r.Shards {
-		held = append(held, s.ID)
-	}
-	var merges map[kv.ShardID]*placement.Merging
-	err = inOrder(func() error { return step("log") },
-		func() (err error) {
-			merges, err = replica.MergesAlone(e, log, held)
-			return err
-		},
-		func() error { return replica.AppendOracleMark(log, last) }, log.Sync)
+	merges, err := r.appendAlone(e, log, last)
 	if err != nil {
 		return err
 	}
 	m := r.alone(merges)
+	if err := r.endUnknownShards(e, log, &m); err != nil {
+		return err
+	}
 	b := e.NewBatch()
 	self := placement.Replica{Node: r.id.Node, Incarnation: r.id.ReplicaIncarnation()}
 	for _, s := range r.Shards {
@@ -188,6 +182,64 @@ func (d *directory) makeAlone(
 		return errors.Join(err, b.Close())
 	}
 	return inOrder(func() error { return step("engine") }, b.Commit, e.Flush)
+}
+
+// removeOtherLogs removes the logs of copies that the node has lost or deleted.
+func (r *fullContents) removeOtherLogs(log *raftlog.Log) error {
+	for _, shard := range log.Groups() {
+		isMerged := func(d placement.Descriptor) bool { return d.Shard == shard }
+		if r.described[shard] != nil || slices.ContainsFunc(r.merged, isMerged) {
+			continue
+		}
+		if err := log.Remove(shard); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// appendAlone appends the entries of a recovery to the logs, and syncs them. Revisions go on
+// after last. It returns the merges that go on.
+func (r *fullContents) appendAlone(
+	e engine.Engine, log *raftlog.Log, last kv.Revision,
+) (map[kv.ShardID]*placement.Merging, error) {
+	var held []kv.ShardID
+	for _, s := range r.Shards {
+		held = append(held, s.ID)
+	}
+	merges, err := replica.MergesAlone(e, log, held)
+	if err == nil {
+		err = replica.AppendOracleMark(log, last)
+	}
+	for _, d := range r.copies {
+		gives := merges[d.Shard] != nil && merges[d.Shard].Gives
+		if err == nil && r.Missing != nil && !gives {
+			err = replica.AppendRevision(log, d.Shard, last)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return merges, log.Sync()
+}
+
+// endUnknownShards records shards as merged that the copies share transactions with, and that m
+// lacks: their splits are lost or undone. Otherwise nobody would answer for them, and the locks of
+// these transactions would stay for ever.
+func (r *fullContents) endUnknownShards(e engine.Engine, log *raftlog.Log, m *placement.Map) error {
+	for _, d := range slices.Concat(r.copies, r.merged) {
+		partners, err := replica.Partners(e, log, d.Shard)
+		if err != nil {
+			return err
+		}
+		for _, id := range partners {
+			if id != kv.SystemShard && m.Shard(id) == nil && m.MergedShard(id) == nil {
+				ended := placement.Merged{ID: id, Into: m.Shards[0].ID}
+				m.System.Merged = append(m.System.Merged, ended)
+			}
+		}
+	}
+	return nil
 }
 
 // removeUnlisted deletes data without a replica, such as what a removed copy has split off. Its
@@ -216,11 +268,22 @@ func removeUnlisted(e engine.Engine, log *raftlog.Log, node kv.NodeID) error {
 	return nil
 }
 
+// repairLogs makes the logs of the copies fit the engine.
+func (r *fullContents) repairLogs(e engine.Reader, log *raftlog.Log) error {
+	for _, s := range r.Shards {
+		if err := replica.RepairLog(e, log, s.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // lastRevision returns the highest revision that the node knows to be assigned.
 func (r *fullContents) lastRevision(e engine.Reader, log *raftlog.Log) (kv.Revision, error) {
 	last, err := replica.LastOracleMark(e, log)
-	for _, s := range r.Shards {
-		last = max(last, s.Revision)
+	for _, d := range r.copies {
+		rev, failure := replica.LastRevision(e, log, d.Shard)
+		last, err = max(last, rev), errors.Join(err, failure)
 	}
 	return last, err
 }

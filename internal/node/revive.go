@@ -72,22 +72,30 @@ func recoverShardsIn(files vfs.FS, dir string, loss Loss) (orphans []Orphan, err
 	result := make(chan []Orphan, 1)
 	err = d.withEngine(engine.Options{Logger: slog.New(slog.DiscardHandler)},
 		func(e engine.Engine) error {
-			return d.withLog(func(log *raftlog.Log, logs shardLogs) error {
-				found, err := findOrphans(desc, e, logs, loss)
-				if err != nil {
-					return err
-				}
-				result <- found.orphans
-				if err := found.revive(e, log); err != nil || !found.areAllChosen() {
-					return err
-				}
-				return d.unmarkDiverged()
-			})
+			found, err := d.reviveWith(e, loss)
+			result <- found
+			return err
 		})
 	if err != nil {
 		return nil, err
 	}
 	return <-result, nil
+}
+
+// reviveWith changes the contents of the engine and the log, and returns all orphans.
+func (d *directory) reviveWith(e engine.Engine, loss Loss) (orphans []Orphan, err error) {
+	err = d.withLog(func(log *raftlog.Log, logs shardLogs) error {
+		found, err := findOrphans(&d.desc, e, logs, loss)
+		if err != nil {
+			return err
+		}
+		orphans = found.orphans
+		if err := found.revive(e, log); err != nil || !found.areAllChosen() {
+			return err
+		}
+		return d.unmarkDiverged()
+	})
+	return orphans, err
 }
 
 // orphanage is a directory with orphans.
@@ -199,6 +207,9 @@ const changesUnseen = 1 << 19
 // revive makes the chosen orphans the only copies of their shards. If there are any, the node
 // refuses the directories of the lost nodes from then on.
 func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
+	if err := o.repairLogs(e, log); err != nil {
+		return err
+	}
 	b, system := e.NewBatch(), false
 	var recovered member.Recovered
 	for _, s := range o.orphans {
