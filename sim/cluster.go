@@ -82,6 +82,8 @@ type Report struct {
 	Splits int
 	// Instances counts the faults of each kind.
 	Instances []int
+	// Recoveries has the way of each recovery.
+	Recoveries []Way
 	// Err is the objection of a checker, or of the core itself.
 	Err error
 }
@@ -97,9 +99,16 @@ func (c *cluster) failf(format string, args ...any) {
 // Run simulates one cluster, from its first start to its last check. Raft
 // draws its election timeouts from crypto/rand, which the caller seeds.
 func Run(cfg Config) *Report {
+	if cfg.Recover {
+		cfg = cfg.forRecovery()
+	}
 	c := newCluster(cfg)
 	r := &Report{Config: cfg, Trace: c.trace}
-	r.Err = c.guard(c.run)
+	run := c.run
+	if cfg.Recover {
+		run = (&recovery{cluster: c, report: r}).run
+	}
+	r.Err = c.guard(run)
 	c.probe.lookBack()
 	r.Ended, r.Statuses = c.now, c.saved.statuses
 	r.Splits = len(c.shards.Shards) + len(c.shards.System.Merged) - cfg.Shape.Shards
@@ -119,8 +128,8 @@ func newCluster(cfg Config) *cluster {
 		},
 		saved: savedHistories{byShard: map[kv.ShardID]*savedHistory{}},
 	}
-	c.probe = newProbe(c)
-	c.calm = cfg.Calm()
+	c.growth.id, c.probe = firstCluster, newProbe(c)
+	c.calm = cfg.Calm() && !cfg.Recover
 	c.history.Leases, c.history.Drift = map[kv.LeaseID]*Tenure{}, cfg.Drift
 	harsh := cfg.Faults
 	harsh.Handover = 0
@@ -168,6 +177,11 @@ func (c *cluster) begin() {
 		c.after(c.between(0, 50*time.Millisecond), n.start)
 	}
 	c.runUntil("the first leaders", 20*time.Second, c.ready)
+	c.beginLoad()
+}
+
+// beginLoad starts the clients.
+func (c *cluster) beginLoad() {
 	for _, cl := range c.clients {
 		cl.begin()
 	}
@@ -204,6 +218,10 @@ func (c *cluster) build() {
 		n.format()
 		c.nodes[id] = n
 	}
+	c.addClients()
+}
+
+func (c *cluster) addClients() {
 	for i := range c.cfg.Load.Clients {
 		c.clients = append(c.clients, newClient(c, i))
 	}

@@ -27,6 +27,8 @@ type Config struct {
 	// has a new directory. A majority of each shard's voters always keeps running then,
 	// as this mode requires.
 	Memory bool
+	// Recover ends the load with the loss of some nodes for good, and a recovery (recover.go).
+	Recover bool
 	Edits
 	// Trace is how many lines of the trace are kept, 0 for none; Brief leaves out
 	// routine events.

@@ -17,6 +17,7 @@
 //	faults            crashes, power losses, wipes, pauses, partitions, stalls, forgotten promises
 //	mapChanges        new and leaving nodes; moves, splits and merges of shards
 //	StepFault         a fault at one step of a transaction over several shards
+//	recovery          loses nodes for good, and recovers as an operator does (Config.Recover)
 //	client            random operations, one after the other, never repeated
 //	task              a client's operations; some tasks keep an invariant of their own
 //	leaseClient       grants leases: keeps some alive, lets others expire, revokes some
@@ -50,7 +51,7 @@
 //  1. A Config decides everything: equal ones make equal traces, to the last event.
 //  2. Faults stay within those that the store promises to survive: clocks keep the
 //     lease's bound unless reads trust none, directories are lost one at a time, and
-//     the network never repeats a client's write.
+//     the network never repeats a client's write. Only a recovery goes beyond them.
 //  3. After heal, every cluster answers again within bounded time.
 //
 // FOUND.md lists what it found. docs/fault-injection.md tells how to use it.

@@ -69,6 +69,18 @@ func (n *Node) Directory() Directory { return Directory{n.n.store} }
 // SetDirectory replaces the node's directory. The process must not run.
 func (n *Node) SetDirectory(d Directory) { n.n.store = d.store }
 
+// Recover is `miruvor recover` on the node's directory. No process must run, and the other nodes
+// never start again.
+func (n *Node) Recover() {
+	c := n.driven.c
+	c.growth.id++
+	c.forgetTerms()
+	c.must(n.n.stopped().Recover(c.growth.id))
+}
+
+// Check fails if `miruvor check` finds a problem in the directory. The process must not run.
+func (n *Node) Check() { n.n.check() }
+
 // Knows reports whether the node knows which directory another one has. Both must run.
 func (n *Node) Knows(other *Node) bool { return n.n.knows(other.n) }
 

@@ -100,6 +100,14 @@ func (c *finalChecks) checkRemoved() error {
 // compareReplicas checks that a shard is byte for byte the same on all its nodes, and
 // consistent, and saves its commits.
 func (c *finalChecks) compareReplicas(s placement.Shard) error {
+	if err := c.sameReplicas(s); err != nil {
+		return err
+	}
+	return c.collect(c.nodes[s.Nodes[0]].engine, s)
+}
+
+// sameReplicas checks that a shard is byte for byte the same on all its nodes.
+func (c *finalChecks) sameReplicas(s placement.Shard) error {
 	var first uint64
 	for i, id := range s.Nodes {
 		n := c.nodes[id]
@@ -114,7 +122,7 @@ func (c *finalChecks) compareReplicas(s placement.Shard) error {
 				difference(c.nodes[s.Nodes[0]].engine, n.engine, s))
 		}
 	}
-	return c.collect(c.nodes[s.Nodes[0]].engine, s)
+	return nil
 }
 
 // collect checks the versions and the history of a shard, and saves its commits.

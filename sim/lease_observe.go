@@ -15,7 +15,7 @@ type Tenure struct {
 // system shard is the first to have applied them.
 func (c *observer) regard(t *thread) {
 	r := t.worker.Replica(kv.SystemShard)
-	if c.cfg.Load.LeaseHolders == 0 || r == nil {
+	if c.cfg.Load.LeaseHolders == 0 || c.cfg.Recover || r == nil {
 		return
 	}
 	if r.Leading() && r.Term() > c.saved.reign {

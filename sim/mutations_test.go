@@ -44,27 +44,31 @@ func TestMutations(t *testing.T) {
 	}
 	wanted := regexp.MustCompile(strings.TrimSuffix(*mutationsFlag, "all"))
 	var table strings.Builder
-	hunt := func(name, where string, binary func(t *testing.T) string, named string) {
+	hunt := func(name, where string, binary func(t *testing.T) string, named, set string) {
 		if !wanted.MatchString(name) {
 			return
 		}
 		t.Run(name, func(t *testing.T) {
-			caught := huntWith(t, binary(t), named)
+			caught := huntWith(t, binary(t), named, set)
 			fmt.Fprintf(&table, "| `%s` | `%s` | %s |\n", name, where, caught)
 		})
 	}
 	for _, m := range allMutations() {
-		hunt(m.name, path.Dir(m.file), m.build, "")
+		set := *setFlag
+		if slices.Contains(recoverMutations, m) {
+			set = strings.TrimSuffix("recover=true,"+set, ",")
+		}
+		hunt(m.name, path.Dir(m.file), m.build, "", set)
 	}
 	for _, m := range mutant.FoundBySeeds() {
-		hunt(m.String(), "mutant", mutanttest.Binary, m.String())
+		hunt(m.String(), "mutant", mutanttest.Binary, m.String(), *setFlag)
 	}
 	t.Logf("\n| bug | where | seeds, and what was seen |\n|---|---|---|\n%s", &table)
 }
 
 // allMutations returns the mutations of all files.
 func allMutations() []mutation {
-	return slices.Concat(mutations, splitMutations, mergeMutations, idleMutations)
+	return slices.Concat(mutations, splitMutations, mergeMutations, idleMutations, recoverMutations)
 }
 
 // patch returns the bug as package mutant takes it.
@@ -84,11 +88,11 @@ func (m *mutation) build(t *testing.T) string {
 }
 
 // huntWith runs a campaign until its first failure, and describes that.
-func huntWith(t *testing.T, binary, named string) string {
+func huntWith(t *testing.T, binary, named, set string) string {
 	begin := time.Now()
 	runs := exec.Command(binary, "-test.run=^TestCampaign$", "-test.timeout=0", "-campaign",
 		fmt.Sprint("-seeds=", *huntFlag), fmt.Sprint("-first=", *firstFlag), "-failures=1",
-		"-shrink=0", "-mutant="+named, "-set="+*setFlag, fmt.Sprint("-processes=", *processesFlag))
+		"-shrink=0", "-mutant="+named, "-set="+set, fmt.Sprint("-processes=", *processesFlag))
 	out, err := runs.CombinedOutput()
 	seeds, _, _ := strings.Cut(regexp.MustCompile(`(?m)^\d+ seeds in`).FindString(string(out)), " ")
 	if err == nil {

@@ -25,6 +25,8 @@ type network struct {
 	splitNews
 	// sent counts messages.
 	sent int
+	// strayed is when the last request went to a shard that is not in the newest map.
+	strayed Time
 }
 
 type link struct{ from, to kv.NodeID }
@@ -41,6 +43,9 @@ func (n *network) send(from *node, by sender, to kv.NodeID, m wire.Message) {
 		return
 	}
 	c.probe.sent(from, to, &m)
+	if q := m.Request; q != nil && q.Shard != kv.SystemShard && c.shards.Shard(q.Shard) == nil {
+		n.strayed = c.now
+	}
 	if m.Heartbeats != nil {
 		m.Heartbeats = n.withoutApart(link{from.id, to}, m.Heartbeats)
 	}

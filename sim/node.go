@@ -163,7 +163,9 @@ func (n *node) start() {
 	n.work(true)
 	n.greet()
 	if n.c.driven == nil {
-		n.flushNowAndThen()
+		if !n.c.cfg.flushesSeldom() {
+			n.flushNowAndThen()
+		}
 		n.truncateNowAndThen()
 	}
 	if n.c.cfg.plans() {
@@ -176,12 +178,12 @@ func (n *node) start() {
 
 func (n *node) memberConfig() member.Config {
 	cfg := member.Config{
-		Cluster: 7, Engine: n.engine, Logger: n.c.trace.logger(n.id),
+		Cluster: n.c.growth.id, Engine: n.engine, Logger: n.c.trace.logger(n.id),
 		Kinds:     replica.EntryKindMax,
 		Self:      wire.Node{ID: n.id, Name: n.id.String(), Incarnation: n.directory},
 		Bootstrap: n.found,
 	}
-	for _, id := range n.c.order {
+	for _, id := range slices.Concat(n.c.order, n.c.lost) {
 		if id != n.id {
 			cfg.Peers = append(cfg.Peers, id)
 		}

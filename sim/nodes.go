@@ -16,10 +16,18 @@ type growth struct {
 	resting bool
 	// members counts the members in the newest map.
 	members int
+	// id is the cluster's ID, which a recovery may change.
+	id kv.ClusterID
+	// lost are the nodes that are lost for good, and not replaced.
+	lost []kv.NodeID
 }
 
+const firstCluster kv.ClusterID = 7
+
 // grows reports whether the nodes of the cluster change in this run.
-func (cfg *Config) grows() bool { return cfg.Faults.Join > 0 || cfg.Faults.Lose > 0 }
+func (cfg *Config) grows() bool {
+	return cfg.Faults.Join > 0 || cfg.Faults.Lose > 0 || cfg.Recover
+}
 
 // plans reports whether the leader of the system shard changes the map by itself in this run.
 func (cfg *Config) plans() bool { return cfg.grows() || cfg.Sizes.Split > 0 }
@@ -225,7 +233,9 @@ func (n *node) follow(m *placement.Map) {
 		}
 	}
 	n.member.SetPeers(peers)
-	if n.c.chance(0.7) {
+	if n.c.cfg.Recover {
+		n.whenRunning(n.c.between(0, 100*time.Millisecond), n.keepMap)
+	} else if n.c.chance(0.7) {
 		n.kept = m
 	}
 }

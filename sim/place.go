@@ -29,6 +29,9 @@ func (c *mapChanges) place() {
 
 // ask requests a new map through one of the node's workers.
 func (n *node) ask(next *placement.Map) {
+	if n.c.cfg.Recover { // as in a real node; a recovery and a check rely on it
+		next = new(n.c.mapChanges.named(next))
+	}
 	t := n.threads[n.c.rng.IntN(len(n.threads))]
 	t.post(input{call: func(now wire.Instant) {
 		t.worker.Submit(now, worker.Request{

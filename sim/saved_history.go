@@ -40,6 +40,9 @@ type savedHistory struct {
 // replicas of a shard close the same commits; if one had others, an operation would
 // find its commit missing.
 func (c *observer) saveBeforeGC(t *thread) {
+	if c.cfg.Recover {
+		return // a recovery loses commits, so its check has only the versions that are left
+	}
 	if c.cfg.Faults.Merge > 0 {
 		c.saveGiven(t)
 	}

@@ -173,6 +173,9 @@ func (c *splitFaults) putBeside(s *placement.Shard, not *node, times int) {
 	others := slices.DeleteFunc(slices.Clone(c.order), func(id kv.NodeID) bool {
 		return id == not.id
 	})
+	if len(others) == 0 {
+		return // they are lost
+	}
 	n := c.nodes[others[c.rng.IntN(len(others))]]
 	list := slices.DeleteFunc(slices.Clone(c.keys.all), func(key []byte) bool {
 		isNew := s.Split.Keys(s.Range).Contains(key)

@@ -165,7 +165,7 @@ func (t *thread) carryOut(eff *worker.Effects) {
 		return
 	}
 	// Only a split can't go on without it. Otherwise a late flush leaves more to crashes.
-	if eff.FlushSoon && n.c.shards.PlansSplit() {
+	if eff.FlushSoon && (n.c.shards.PlansSplit() || n.c.cfg.flushesSeldom()) {
 		n.whenRunning(n.c.between(0, 300*time.Millisecond), n.flush)
 	}
 	for _, given := range eff.Given {

@@ -1,0 +1,32 @@
+package sim
+
+import (
+	"flag"
+	"testing"
+)
+
+var recoveriesFlag = flag.Uint64("recoveries", 60, "simulate this many seeds with a recovery")
+
+// TestRecovery runs seeds that lose nodes for good, and recover.
+func TestRecovery(t *testing.T) {
+	n, ways := *recoveriesFlag, map[Way]int{}
+	if testing.Short() {
+		n = min(n, 10)
+	}
+	for seed := *firstFlag; seed < *firstFlag+n; seed++ {
+		cfg := Random(seed)
+		cfg.Recover = true
+		r := run(t, cfg)
+		for _, way := range r.Recoveries {
+			ways[way]++
+		}
+		if r.Err != nil {
+			t.Errorf("seed %d %q: %s\nreplay it with: %s", seed, r.Recoveries,
+				printable(r.Err.Error()), runSpec{Seed: seed, Edits: "recover=true"}.command())
+		}
+	}
+	t.Logf("%d seeds: %v", n, ways)
+	if n >= 30 && (ways[WayShards] == 0 || ways[WayAlone] == 0) {
+		t.Errorf("not both kinds of recovery were tried: %v", ways)
+	}
+}
