@@ -138,8 +138,9 @@ func (o *ownLog) lastProposed() kv.Revision {
 	return max(last, o.last())
 }
 
+// closable includes the compaction floor, which a recovered copy may be below.
 func (o *ownLog) closable(rev kv.Revision) kv.Revision {
-	return min(rev, o.state.applied.Revision)
+	return min(rev, max(o.state.applied.Revision, o.state.compacted))
 }
 
 // commitRevision returns the revision after the last one in the log.

@@ -7,6 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/worker"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -81,5 +82,25 @@ func TestRecoveryReleasesLocksOfLostShard(t *testing.T) {
 		}
 		st.goOnAlone(h)
 		h.put("z", "2")
+	})
+}
+
+// The only shard of keys goes on from a copy that ends below the cluster's compaction floor. It can
+// be read before its first write.
+func TestRecoveredShardIsBelowFloor(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l, h := st.node(1), st.node(3)
+		l.put("a", "1")
+		st.Wait(time.Second)
+		st.Drop = func(m *sim.Message) bool { return m.RaftOf(1) != nil && m.To == h.ID }
+		l.put("a", "2")
+		l.compact(l.put("a", "3"))
+		st.Wait(time.Second)
+		st.goOnAlone(h)
+		r := st.await(h.ask(worker.Request{Range: &kv.RangeRequest{Serializable: true}}))
+		st.must(r.Err)
+		if value(r.Range) != "1" {
+			st.Failf("the range has %v", r.Range.KVs)
+		}
 	})
 }
