@@ -3,8 +3,9 @@ package sim
 // recoverMutations are deliberate bugs of recoveries. Only seeds with Config.Recover find them.
 var recoverMutations = []mutation{
 	{
-		"recover-by-applied-mark", "internal/replica/alone.go",
-		"		last = max(last, mark)\n", "		last = max(last, min(mark, 0))\n",
+		"recover-by-applied-revisions", "internal/replica/alone_merge.go",
+		"len(data) > 0 && data[0] == kind {",
+		"len(data) > 0 && data[0] == kind && (kind == kindPrepare || kind > kindResolve) {",
 	},
 	{
 		"recover-leaves-shards-open", "internal/node/recover.go",
