@@ -219,7 +219,8 @@ func (c *checker) checkMap() error {
 		return nil // replicas may still be missing, also after PutBack
 	}
 	for _, entry := range append([]placement.Shard{m.System}, m.Shards...) {
-		missing := slices.Contains(entry.Nodes, c.identity.Node) && !holds[entry.ID]
+		missing := slices.Contains(entry.Nodes, c.identity.Node) && !holds[entry.ID] &&
+			!c.wasRemoved(entry.ID) // by a map that this copy of the system shard lacks
 		if missing && entry.Parent == kv.SystemShard { // another may have been split off elsewhere
 			err := c.report(where, "it places shard %v here, but there is nothing of it", entry.ID)
 			if err != nil {

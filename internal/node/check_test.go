@@ -128,6 +128,17 @@ func TestCheckOfAMergedShard(t *testing.T) {
 	}
 }
 
+// TestCheckOfADeletedCopy has deleted a copy that has moved by a map which the node lacks.
+func TestCheckOfADeletedCopy(t *testing.T) {
+	d := &damage{t: t, disk: clone(t)}
+	d.open()
+	d.must(replica.Delete(d.engine, 3))
+	d.commit()
+	if problems, err := check(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
+		t.Errorf("%v, %v", problems, err)
+	}
+}
+
 // firstVersion is the key of a version that the directory holds.
 var firstVersion = keyspace.VersionKey(nil, []byte{0, '0', '0', '0'}, 2)
 
