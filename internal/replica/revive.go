@@ -36,7 +36,26 @@ func Revive(
 	own.ID, own.Learner = d.NextReplica+epochsSkipped, false
 	d.Replicas, d.NextReplica = []placement.Replica{own}, own.ID+1
 	d.MemberEpoch += epochsSkipped
+	if err := undoSplit(b, e, log, &d); err != nil {
+		return err
+	}
 	return putDescriptor(b, d)
+}
+
+// undoSplit ends the preparation of a split, unless the log goes on to make it. The map that
+// planned it may be lost, and nothing else would end it. If the plan is left, it begins again.
+func undoSplit(b engine.Batch, e engine.Reader, log *raftlog.Log, d *placement.Descriptor) error {
+	if err := CheckNoSplit(e, log, d.Shard); errors.Is(err, errSplitting) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	last, err := LastEntry(e, log.Group(d.Shard), d.Shard)
+	if err == nil && d.Split != nil {
+		err = deleteIndexes(b, d.Split.Child)
+	}
+	d.Split, d.SplitsAfter = nil, last.Index
+	return err
 }
 
 // CheckNoSplit returns an error if a replica would start a new shard once it is revived.
@@ -50,7 +69,7 @@ func CheckNoSplit(e engine.Reader, log *raftlog.Log, shard kv.ShardID) error {
 		if index <= st.desc.SplitsAfter {
 			return nil
 		}
-		return errors.New("it was being split, and another copy may be further")
+		return errSplitting
 	})
 }
 
@@ -67,4 +86,7 @@ func CheckRevival(d *placement.Descriptor, m *placement.Map) error {
 	return nil
 }
 
-var errMerging = errors.New("it was being merged")
+var (
+	errMerging   = errors.New("it was being merged")
+	errSplitting = errors.New("it was being split, and another copy may be further")
+)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
@@ -110,6 +111,33 @@ func TestOneShardIsRevived(t *testing.T) {
 		one, two := l.Replica(1).Status().Replica, l.Replica(2).Status().Replica
 		if one != kept || two == old {
 			st.Failf("%v has the replicas %d and %d, and had %d and %d", l.ID, one, two, kept, old)
+		}
+	})
+}
+
+// A revived copy ends a split that it has only prepared: the map with the plan may be lost.
+func TestRevivedCopyEndsUnplannedSplit(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		h := st.node(3)
+		st.Wait(2 * time.Second) // the nodes tell each other that they can split shards
+		st.Drop = func(m *sim.Message) bool {
+			r := m.RaftOf(1)
+			divides := r != nil && slices.ContainsFunc(r.Msg.GetEntries(), isDivide)
+			return m.To == h.ID && (divides || m.RaftOf(0) != nil)
+		}
+		st.split("m")
+		if h.Replica(1).Descriptor().Split == nil {
+			st.Failf("%v does not prepare the split", h.ID)
+		}
+		for _, n := range st.nodes {
+			n.Kill()
+		}
+		st.Heal()
+		h.revive(0, 1)
+		h.Start()
+		st.Wait(5 * time.Second)
+		if h.put("z", "1"); h.Replica(1).Splits().IsUnderWay() {
+			st.Failf("the split goes on")
 		}
 	})
 }
