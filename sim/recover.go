@@ -21,8 +21,10 @@ type recovery struct {
 	*cluster
 	report *Report
 	past   past
-	// lacking tells that --lost has left keys without a copy, so that one node has to go on.
-	lacking bool
+	// next is the way that has to follow the last recovery, "" for none.
+	next Way
+	// chosen are the copies that the last recovery has chosen, nil if it was without --lost.
+	chosen map[kv.ShardID]choice
 }
 
 // forRecovery returns a seed's configuration for a recovery: shorter, with more nodes and more
@@ -73,23 +75,42 @@ func (r *recovery) run() error {
 	r.faults.scheduleFaults()
 	r.runFor(r.cfg.Load.Length)
 	for again := true; again; {
-		if !r.lacking {
+		if r.next == "" {
 			r.loseNodes()
 		}
 		if !r.recover() {
 			return nil
 		}
 		r.startAgain()
-		if again = r.lacking || len(r.report.Recoveries) == 1 && r.chance(0.3); again {
+		if again = r.next != "" || len(r.report.Recoveries) == 1 && r.chance(0.3); again {
 			r.runFor(r.between(0, trafficMax))
+			continue
+		}
+		r.runFor(trafficMax)
+		r.faults.heal()
+		r.runUntil("the last answers", 20*time.Second, r.idle)
+		if again = len(r.report.Recoveries) < recoveriesMax && r.hasOverlooked(); again {
+			r.next = WayShards
 		}
 	}
-	r.runFor(trafficMax)
-	r.faults.heal()
-	r.runUntil("the last answers", 20*time.Second, r.idle)
 	r.runUntil("a leader for each shard", 20*time.Second, r.ready)
 	r.replaceLost()
 	return r.check()
+}
+
+// recoveriesMax bounds the recoveries of a run.
+const recoveriesMax = 3
+
+// hasOverlooked reports whether a shard gets no leader that --lost has not recovered. It may have
+// lost its majority only since, by a change of members in its log.
+func (r *recovery) hasOverlooked() bool {
+	for end := r.now + Time(10*time.Second); !r.ready() && r.now < end; {
+		r.runFor(100 * time.Millisecond)
+	}
+	return r.chosen != nil && slices.ContainsFunc(r.allShards(), func(s placement.Shard) bool {
+		_, recovered := r.chosen[s.ID]
+		return !recovered && r.leader(s.ID) == nil
+	})
 }
 
 // loseNodes loses some nodes for good: most, as a rule, but not all. At times one that is left has
@@ -200,6 +221,9 @@ func (r *recovery) replaceLost() {
 			r.replace(r.nodes[id], join)
 		}
 	}
+	if !slices.ContainsFunc(r.order, r.isMember) && len(r.shards.Nodes) > 0 {
+		r.join() // those that are left were leaving
+	}
 	r.changeMap("the removal of the lost nodes",
 		func(*placement.Map) bool { return !slices.ContainsFunc(r.lost, r.isMember) },
 		func(m *placement.Map, all *placement.Reports) (placement.Map, error) {
@@ -209,18 +233,23 @@ func (r *recovery) replaceLost() {
 			return m.Leave(members[r.rng.IntN(len(members))], all) // one may have to go first
 		})
 	for len(r.order) < r.cfg.Shape.Replicas {
-		id := kv.NodeID(len(r.mapChanges.named(&r.shards).Nodes) + 1)
-		delete(r.nodes, id) // it had joined by a map that is lost
-		r.changeMap("the join of "+id.String(),
-			func(m *placement.Map) bool { return m.Node(id) != nil },
-			func(m *placement.Map, all *placement.Reports) (placement.Map, error) {
-				return m.Join(id.String(), id.String(), all)
-			})
+		r.join()
 	}
 	r.resting = false
 	r.finalChecks.runWhileGrowing("all copies", func() bool {
 		return r.settled() && r.mapChanges.unsplit()
 	})
+}
+
+// join has a new node join.
+func (r *recovery) join() {
+	id := kv.NodeID(len(r.mapChanges.named(&r.shards).Nodes) + 1)
+	delete(r.nodes, id) // it had joined by a map that is lost
+	r.changeMap("the join of "+id.String(),
+		func(m *placement.Map) bool { return m.Node(id) != nil },
+		func(m *placement.Map, all *placement.Reports) (placement.Map, error) {
+			return m.Join(id.String(), id.String(), all)
+		})
 }
 
 func (r *recovery) isMember(id kv.NodeID) bool {

@@ -36,11 +36,11 @@ const learnTime = 3 * time.Second
 
 // recover does what docs/maintain.md tells an operator. It reports whether the cluster goes on.
 func (r *recovery) recover() bool {
-	way, led := WayAlone, map[kv.ShardID]bool{}
-	if r.lacking {
-		way, r.lacking = WayFallBack, false
-	} else if len(r.lost) > 0 && r.chance(0.7) {
+	way, led := cmp.Or(r.next, WayAlone), map[kv.ShardID]bool{}
+	if r.next == "" && len(r.lost) > 0 && r.chance(0.7) {
 		way = WayShards
+	}
+	if r.next, r.chosen = "", nil; way == WayShards {
 		r.faults.heal()
 		r.runFor(learnTime)
 		for _, s := range r.allShards() {
@@ -124,7 +124,9 @@ func (r *recovery) recoverShards(led map[kv.ShardID]bool, applied map[copyOf][]v
 		}
 		r.must(err)
 	}
-	r.lacking = lacksCopies(m, held)
+	if r.chosen = chosen; lacksCopies(m, held) {
+		r.next = WayFallBack
+	}
 	r.past.expectOfShards(m, chosen, applied, r.history.Ops)
 	if len(chosen) == 0 {
 		return WayNothing
