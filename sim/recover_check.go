@@ -157,7 +157,7 @@ func (r *recovery) versionsIn(e engine.Reader, keys kv.Range) (list []version) {
 // checkDisks runs the checks of `miruvor check` on the stopped nodes.
 func (r *recovery) checkDisks() {
 	for _, id := range r.order {
-		if n := r.nodes[id]; n.boot > 0 {
+		if n := r.nodes[id]; !n.isBlank() {
 			n.check()
 		}
 	}

@@ -164,7 +164,7 @@ func (r *recovery) chooseOrphans(
 	var well []kv.ShardID
 	for _, id := range r.order {
 		n := r.nodes[id]
-		if n.boot == 0 {
+		if n.isBlank() {
 			continue
 		}
 		copies, err := n.stopped().Copies()
@@ -225,7 +225,7 @@ func (r *recovery) known(n *node, ids []kv.NodeID) (names []string) {
 func (r *recovery) recoverAlone(applied map[copyOf][]version) bool {
 	for _, i := range r.rng.Perm(len(r.order)) {
 		n := r.nodes[r.order[i]]
-		if n.boot == 0 {
+		if n.isBlank() {
 			continue
 		}
 		found, err := n.stopped().ReadContents()
@@ -303,4 +303,10 @@ type steppedEngine struct {
 func (e steppedEngine) Flush() error {
 	e.step()
 	return e.Engine.Flush()
+}
+
+// isBlank reports whether the node has not run with its disk yet.
+func (n *node) isBlank() bool {
+	_, err := n.fs.Stat(logDir)
+	return err != nil
 }
