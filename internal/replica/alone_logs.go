@@ -48,6 +48,19 @@ func LastRevision(e engine.Reader, log *raftlog.Log, shard kv.ShardID) (kv.Revis
 		return 0, err
 	}
 	g, last := log.Group(shard), st.applied.Revision
+	decided := func(_ uint64, body []byte) error {
+		rec, err := decodeDecide(body)
+		last = max(last, lastOfBatch(rec.revision, rec.effect))
+		for _, part := range rec.others {
+			last = max(last, lastOfBatch(rec.revision, part.Effect))
+		}
+		return err
+	}
+	resolved := func(_ uint64, body []byte) error {
+		rec, err := decodeResolve(body)
+		last = max(last, lastOfBatch(rec.revision, rec.effect))
+		return err
+	}
 	err = errors.Join(
 		eachUnapplied(g, &st, kindEffects, func(_ uint64, body []byte) error {
 			effects, err := decodeEffects(body)
@@ -56,17 +69,21 @@ func LastRevision(e engine.Reader, log *raftlog.Log, shard kv.ShardID) (kv.Revis
 			}
 			return err
 		}),
-		eachUnapplied(g, &st, kindDecide, func(_ uint64, body []byte) error {
-			rec, err := decodeDecide(body)
-			last = max(last, rec.revision)
-			return err
-		}),
-		eachUnapplied(g, &st, kindResolve, func(_ uint64, body []byte) error {
-			rec, err := decodeResolve(body)
-			last = max(last, rec.revision)
-			return err
-		}))
+		eachUnapplied(g, &st, kindDecide, decided),
+		eachUnapplied(g, &st, kindDecideBatch, decided),
+		eachUnapplied(g, &st, kindResolve, resolved),
+		eachUnapplied(g, &st, kindResolveBatch, resolved))
 	return last, err
+}
+
+// lastOfBatch returns the last revision of an effect whose first is rev. An effect that cannot be
+// decoded has no other: the replica stops when it comes to apply it.
+func lastOfBatch(rev kv.Revision, effect []byte) kv.Revision {
+	parts, _ := decodePart(rev, effect)
+	if len(parts) == 0 {
+		return rev
+	}
+	return rev + kv.Revision(parts[len(parts)-1].Offset)
 }
 
 // AppendRevision appends a revision without writes to a shard's log, as AppendOracleMark does. The
@@ -106,7 +123,8 @@ func Partners(e engine.Engine, log *raftlog.Log, shard kv.ShardID) ([]kv.ShardID
 			return decided(0, body)
 		}),
 		eachUnapplied(log.Group(shard), &st, kindPrepare, prepared),
-		eachUnapplied(log.Group(shard), &st, kindDecide, decided))
+		eachUnapplied(log.Group(shard), &st, kindDecide, decided),
+		eachUnapplied(log.Group(shard), &st, kindDecideBatch, decided))
 	slices.Sort(list)
 	return slices.Compact(list), err
 }
