@@ -182,7 +182,7 @@ func (c *checker) checkOp(op *Op) error {
 	if len(v.writes) > 0 || v.missing {
 		return asWriter
 	}
-	return sameTxn(want, op.TxnResponse)
+	return sameTxn(op.Txn, want, op.TxnResponse)
 }
 
 // checkWriter checks a transaction as the author of the commit at its revision.
@@ -205,7 +205,7 @@ func (c *checker) checkWriter(op *Op) error {
 		return fmt.Errorf("lost write: what it should have left, and what the replicas hold\n"+
 			"  want %s\n  got  %s", describeWrites(rev, v.writes), held)
 	}
-	return sameTxn(want, op.TxnResponse)
+	return sameTxn(op.Txn, want, op.TxnResponse)
 }
 
 // sameWrites reports whether a commit has the writes that a transaction should have

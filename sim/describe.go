@@ -154,6 +154,9 @@ func describeRange(r *kv.RangeRequest) string {
 	if r.BytesMax > 0 {
 		text.WriteString(fmt.Sprintf(" bytes %d", r.BytesMax))
 	}
+	if r.Select != nil {
+		fmt.Fprintf(&text, " select %+v", *r.Select)
+	}
 	for _, option := range [...]struct {
 		set  bool
 		name string

@@ -59,19 +59,23 @@ func (c *checker) fits(op *Op, commit *Commit) bool {
 
 // sameTxn compares answers to a transaction, except for the revision, which is checked
 // elsewhere.
-func sameTxn(want, got *kv.TxnResponse) error {
+func sameTxn(req *kv.TxnRequest, want, got *kv.TxnResponse) error {
 	if want.Succeeded != got.Succeeded || len(want.Results) != len(got.Results) {
 		return fmt.Errorf("wrong outcome: the compares say %v", want.Succeeded)
 	}
-	for i := range want.Results {
-		if err := sameResult(&want.Results[i], &got.Results[i]); err != nil {
+	ops := req.Success
+	if !want.Succeeded {
+		ops = req.Failure
+	}
+	for i, op := range ops {
+		if err := sameResult(op, &want.Results[i], &got.Results[i]); err != nil {
 			return fmt.Errorf("result %d: %w", i, err)
 		}
 	}
 	return nil
 }
 
-func sameResult(want, got *kv.Result) error {
+func sameResult(op kv.Op, want, got *kv.Result) error {
 	switch {
 	case want.Put != nil && got.Put != nil:
 		if want.Put.Version != got.Put.Version || !samePair(want.Put.Prev, got.Put.Prev) {
@@ -85,9 +89,9 @@ func sameResult(want, got *kv.Result) error {
 		}
 		return nil
 	case want.Range != nil && got.Range != nil:
-		return sameRange(want.Range, got.Range)
+		return sameRange(used(op.Range, want.Range), used(op.Range, got.Range))
 	case want.Txn != nil && got.Txn != nil:
-		return sameTxn(want.Txn, got.Txn)
+		return sameTxn(op.Txn, want.Txn, got.Txn)
 	}
 	return differ("kind of result", want, got)
 }

@@ -56,8 +56,8 @@ var mutations = []mutation{
 	},
 	{
 		"limit-forgets-more", "internal/mvcc/page.go",
-		"if p.full {\n\t\tp.response.More = true",
-		"if p.full {\n\t\tp.response.More = !p.req.Reverse",
+		"p.full {\n\t\tp.response.More = true",
+		"p.full {\n\t\tp.response.More = !p.req.Reverse",
 	},
 	{
 		"delete-under-writes", "internal/mvcc/evaluate.go",
@@ -187,7 +187,7 @@ var mutations = []mutation{
 	},
 	{
 		"batch-runs-the-expired", "internal/worker/batches.go",
-		"{ return !b.members[i].done }", "{ return true }",
+		"{ return !b.members[i].call.done }", "{ return true }",
 	},
 	{
 		"batch-expires-for-certain", "internal/worker/batches.go",

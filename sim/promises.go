@@ -61,7 +61,7 @@ func (s *snapshot) add(req *kv.RangeRequest, resp *kv.RangeResponse) {
 
 // partial reports whether a read may omit some data.
 func partial(req *kv.RangeRequest) bool {
-	return req.Limit > 0 || req.BytesMax > 0 || req.KeysOnly || req.CountOnly
+	return req.Limit > 0 || req.BytesMax > 0 || req.KeysOnly || req.CountOnly || req.Select != nil
 }
 
 // addTxn adds the reads of a transaction, and reports whether it only read, and only

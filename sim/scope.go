@@ -134,7 +134,7 @@ func (cl *client) branch(s scope, depth int) []kv.Op {
 func (cl *client) part(s scope, depth int) kv.Op {
 	switch n := cl.c.rng.IntN(20); {
 	case n < 4:
-		return kv.Op{Range: cl.scan(cl.span(s))}
+		return kv.Op{Range: cl.maySelect(cl.scan(cl.span(s)))}
 	case n < 7:
 		return kv.Op{Delete: cl.deletePoint(s)}
 	case n < 9:

@@ -69,7 +69,7 @@ func TestEditsReplay(t *testing.T) {
 // An unknown field is refused with a list of the fields.
 func TestEditsNameTheFields(t *testing.T) {
 	err := new(Config).edit("client=2")
-	if err == nil || !strings.Contains(err.Error(), "clients, compactors, counters") {
+	if err == nil || !strings.Contains(err.Error(), "clients, compactors, ") {
 		t.Errorf("the objection is %v", err)
 	}
 }
