@@ -121,6 +121,9 @@ func indexSpans(shard kv.ShardID, below kv.Revision) []keyspace.Span {
 	}
 }
 
+// bytesPerEntry of a user key count as one more entry.
+const bytesPerEntry = 256
+
 // eachIndexed visits entries with their user keys, and returns the first one that it
 // did not visit.
 func eachIndexed(
@@ -139,10 +142,9 @@ func eachIndexed(
 			return nil, err
 		}
 		for on := it.First(); on; on = it.Next() {
-			if entriesMax == 0 {
+			if entriesMax <= 0 {
 				return bytes.Clone(it.Key()), it.Close()
 			}
-			entriesMax--
 			user := it.Value()
 			if keyspace.Space(it.Key()[0]) == keyspace.SpaceLease {
 				_, _, user, err = keyspace.ParseLeaseIndexKey(it.Key())
@@ -153,6 +155,7 @@ func eachIndexed(
 			if err != nil {
 				return nil, errors.Join(err, it.Close())
 			}
+			entriesMax -= 1 + len(user)/bytesPerEntry
 		}
 		if err := errors.Join(it.Error(), it.Close()); err != nil {
 			return nil, err
