@@ -50,6 +50,10 @@ func (r Recovered) All() iter.Seq2[kv.ShardID, uint64] {
 // without them.
 type Lost map[kv.NodeID]map[kv.Incarnation]Recovered
 
+// unmet is the incarnation that a node gives for a lost directory that it never met. It tells a new
+// directory of that peer that it had another one: the peers that knew that may all be lost.
+const unmet = ^kv.Incarnation(0)
+
 // Has reports whether a directory of a peer is marked. The incarnation is 0 for a peer of which
 // none was known.
 func (l Lost) Has(peer kv.NodeID, inc kv.Incarnation) bool {

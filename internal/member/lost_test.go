@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // A second recovery adds its shards, and only for the peers that it names.
@@ -31,6 +32,25 @@ func TestMarkLost(t *testing.T) {
 		if got := maps.Collect(lost.Without(peer).All()); !maps.Equal(got, want) {
 			t.Errorf("without %v: %v, want %v", peer, got, want)
 		}
+	}
+}
+
+// The only node that is left has never met the lost ones. A new directory of one of them doesn't
+// wait for the others.
+func TestUnmetLostPeerIsReplaced(t *testing.T) {
+	s := newTestCluster(t, 5)
+	s.start(5, 55)
+	b := s.engines[5].NewBatch()
+	err := MarkLost(b, s.engines[5], s.group[:4], Recovered("").With(0, 7))
+	if err := errors.Join(err, b.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	s.start(5, 0)
+	s.start(1, 11)
+	s.talk()
+	s.want(1, wire.RoleReplacement)
+	if got := s.members[5].Peers()[1].ReplicaIncarnation(); got != 11 {
+		t.Errorf("node 5 knows incarnation %v of node 1", got)
 	}
 }
 

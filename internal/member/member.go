@@ -73,6 +73,7 @@ type Member struct {
 	// incarnation that they have on record for it.
 	confirmed map[kv.NodeID]kv.Incarnation
 	peers     map[kv.NodeID]Peer
+	lost      Lost
 }
 
 // Open reads the directory's identity, or creates one with the incarnation of cfg.Self.
@@ -99,8 +100,12 @@ func Open(cfg Config) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
+	lost, err := LoadLost(cfg.Engine)
+	if err != nil {
+		return nil, err
+	}
 	m := &Member{
-		cfg: cfg, id: id, recorded: known,
+		cfg: cfg, id: id, recorded: known, lost: lost,
 		confirmed: map[kv.NodeID]kv.Incarnation{}, peers: map[kv.NodeID]Peer{},
 	}
 	return m, m.decide()
@@ -124,6 +129,9 @@ func (m *Member) Identity() Identity { return m.id }
 
 // Recorded returns the incarnations of the peers that this directory has ever heard from.
 func (m *Member) Recorded() map[kv.NodeID]kv.Incarnation { return m.recorded }
+
+// Lost returns the peers that a recovery has taken as lost. They never change.
+func (m *Member) Lost() Lost { return m.lost }
 
 // Peers returns the peers that have sent a greeting since the start.
 func (m *Member) Peers() map[kv.NodeID]Peer { return m.peers }
@@ -181,6 +189,9 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 		return nil, m.receiveReply(from, g.Known)
 	}
 	before := m.recorded[from]
+	if before == 0 && g.Role == wire.RoleUndecided && m.lost.Has(from, 0) {
+		return []Greeting{m.greet(from, true, unmet)}, nil
+	}
 	if before == 0 || (before != g.Node.Incarnation && g.Role == wire.RoleReplacement) {
 		if err := m.record(from, g.Node.Incarnation); err != nil {
 			return nil, err

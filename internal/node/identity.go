@@ -18,9 +18,6 @@ func (m *membership) open() error {
 	if err != nil {
 		return err
 	}
-	if m.lost, err = member.LoadLost(m.engine); err != nil {
-		return err
-	}
 	decided := known && id.Role != wire.RoleUndecided
 	if !decided && len(m.raftlog.Groups()) > 0 {
 		return m.dir.incomplete("a log", "engine")
@@ -59,6 +56,7 @@ func (m *membership) open() error {
 	if err != nil {
 		return err
 	}
+	m.lost = m.member.Lost()
 	self.Incarnation, self.Process = m.member.Identity().Incarnation, rand.Uint64()
 	m.self, m.restarted = self, decided
 	m.publish()
