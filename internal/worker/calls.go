@@ -201,11 +201,14 @@ func (cs *calls) rereadCompacted(now wire.Instant, sc *shardCall, resp *wire.Res
 	return true
 }
 
-// readOnLeaders sends a serializable range to the leaders, if a replica does not have
-// all of the requested revision yet. It reports whether it did.
+// readOnLeaders sends a serializable range to the leaders, if a replica does not have all of the
+// requested revision yet, or has compacted the newest that another shard has here. That shard may
+// never get further: a recovery can lose the compaction. It reports whether it did.
 func (cs *calls) readOnLeaders(now wire.Instant, sc *shardCall, resp *wire.Response) bool {
 	c := sc.call
-	if resp.Code != wire.CodeFutureRevision || !sc.Policy.AnyReplica {
+	apart := resp.Code == wire.CodeCompacted && c.at != 0 && c.req.Range != nil &&
+		c.req.Range.Revision == 0
+	if !sc.Policy.AnyReplica || resp.Code != wire.CodeFutureRevision && !apart {
 		return false
 	}
 	req := *c.req.Range

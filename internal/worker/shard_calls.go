@@ -89,7 +89,7 @@ func (cs *calls) shardRefused(now wire.Instant, sc *shardCall, resp *wire.Respon
 	switch {
 	case sc.call.coordinator != nil:
 		sc.call.coordinator.shardRefused(now, sc, resp)
-	case cs.rereadCompacted(now, sc, resp), cs.readOnLeaders(now, sc, resp):
+	case cs.readOnLeaders(now, sc, resp), cs.rereadCompacted(now, sc, resp):
 	default:
 		cs.finish(sc.call, Reply{Err: resp.Err()})
 	}

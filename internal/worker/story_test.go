@@ -160,7 +160,7 @@ func (s *story) rangeRequest(words []string) *kv.RangeRequest {
 //
 //	#2 done r100                      #2 ask n3         #2 retry
 //	#2 r100 a=1 b=2 [more] [count=3]  #2 oracle r100    #2 wrong-shard
-//	#2 map version=2 split=g
+//	#2 map version=2 split=g          #2 compacted
 func (s *story) answer(words []string) {
 	var resp wire.Response
 	switch words[1] {
@@ -172,6 +172,8 @@ func (s *story) answer(words []string) {
 		resp.Code, resp.Leader = wire.CodeNotLeader, s.node(words[2])
 	case "retry":
 		resp.Code = wire.CodeRetry
+	case "compacted":
+		resp.Code = wire.CodeCompacted
 	case "uncertain":
 		resp.Code = wire.CodeUncertain
 	case "wrong-shard":
