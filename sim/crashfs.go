@@ -40,9 +40,13 @@ func crashImage(fs *vfs.MemFS, dir string, percent int, rng *rand.Rand) (*vfs.Me
 		if err != nil && rng.IntN(100) >= percent {
 			continue // its name was not synced
 		}
+		renamed := err != nil && strings.HasSuffix(name, segmentSuffix)
 		recent, err := readFile(all, path)
 		if err != nil {
 			recent = nil // its removal was not synced
+		}
+		if renamed {
+			old = recent // it was synced under another name
 		}
 		if err := writeFile(image, path, mixBlocks(old, recent, percent, rng)); err != nil {
 			return nil, err
