@@ -208,7 +208,8 @@ func (c *checker) checkMap() error {
 		if m.MergedShard(s.id) != nil {
 			continue // the node has yet to delete it
 		}
-		if err := c.checkEntry(s, entries[s.id], len(m.Nodes) > 0); err != nil {
+		moves := len(m.Nodes) > 0 || s.desc.MapVersion > m.Version()
+		if err := c.checkEntry(s, entries[s.id], moves); err != nil {
 			return err
 		}
 	}

@@ -119,3 +119,19 @@ func TestDeposedLeaderDoesNotConfirmMap(t *testing.T) {
 		})
 	}
 }
+
+// The only copy of the system shard that is left has missed a map. Its node gets that from the
+// others, so that a recovery can go on with it.
+func TestMapSpreadsWithoutLeader(t *testing.T) {
+	prove(t, setting{nodes: 5}, func(st *cluster) {
+		st.Wait(2 * time.Second)
+		l, h := st.leader(kv.SystemShard), st.node(3)
+		st.isolate(h)
+		version := l.newMap()
+		st.Wait(tick)
+		l.Kill()
+		st.node(2).Kill()
+		st.Heal()
+		st.awaitMap(version, 20*time.Second)
+	})
+}

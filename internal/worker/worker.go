@@ -218,9 +218,12 @@ func (w *Worker) receiveRaft(now wire.Instant, from kv.NodeID, m *wire.Raft) {
 func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request) {
 	r, ok := w.replicas.touch(req.Shard)
 	anyMap := req.Map != nil && !req.Map.Once() && !req.Map.Linearizable
-	switch {
-	case anyMap && req.Map.Announce:
+	// Any such request tells of a map. Without a leader of the system shard, nothing else does.
+	if anyMap && from.Node != w.cfg.Node {
 		w.rpc.MapAnnounced(now, from.Node, req.Map.Known)
+	}
+	switch {
+	case anyMap && req.Map.Announce: // it needs no answer
 	// A node without a replica helps a sender that does not know the shard's nodes.
 	case anyMap && (ok || req.Map.Known < w.rpc.Map().Version()):
 		w.serveMap(from, req.Map.Known, ok)
