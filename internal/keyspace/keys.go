@@ -44,12 +44,13 @@ const (
 
 // The kinds of a node's own entries.
 const (
-	KindIdentity   Kind = 'n'
-	KindPeer       Kind = 'p'
-	KindLost       Kind = 'l'
-	KindClusterMap Kind = 'm'
-	KindMissed     Kind = 'g'
-	KindRemoved    Kind = 'z'
+	KindIdentity    Kind = 'n'
+	KindPeer        Kind = 'p'
+	KindLost        Kind = 'l'
+	KindClusterMap  Kind = 'm'
+	KindMissed      Kind = 'g'
+	KindRemoved     Kind = 'z'
+	KindLeaseRepair Kind = 'e'
 )
 
 const (

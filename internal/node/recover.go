@@ -176,7 +176,7 @@ func (d *directory) makeAlone(
 		err = errors.Join(err, replica.BeginAgain(b, &m, s.ID, self, last))
 	}
 	err = errors.Join(err, placement.ReplaceMap(b, m),
-		member.MoveToCluster(b, r.id, d.desc.Recovering),
+		member.MoveToCluster(b, r.id, d.desc.Recovering), markLeaseRepair(b),
 		b.Set(keyspace.NodeKey(keyspace.KindClusterMap), m.Encode()))
 	if err != nil {
 		return errors.Join(err, b.Close())

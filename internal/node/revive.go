@@ -231,7 +231,8 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 		recovered = recovered.With(s.ID, o.described[s.ID].MemberEpoch+changesUnseen)
 	}
 	if !b.Empty() {
-		if err := member.MarkLost(b, e, slices.Collect(maps.Keys(o.lost)), recovered); err != nil {
+		err := member.MarkLost(b, e, slices.Collect(maps.Keys(o.lost)), recovered)
+		if err := errors.Join(err, markLeaseRepair(b)); err != nil {
 			return errors.Join(err, b.Close())
 		}
 	}
