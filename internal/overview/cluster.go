@@ -257,8 +257,10 @@ func (n Node) missed(answers []Answer) Node {
 				told.Connected = told.Connected || other.Connected
 				told.Unmet = told.Unmet || other.Unmet
 				met = met || !other.Unmet && v.Status.Node < n.ID // later nodes can't tell
+				met = met || other.DeclaredLost
 			}
 		}
+		met = met || hasVoter(v.Status.Shards, n.ID)
 	}
 	told.Unmet = told.Unmet && !met
 	switch {
@@ -269,6 +271,15 @@ func (n Node) missed(answers []Answer) Node {
 	}
 	n.Name = kv.NodeName(n.ID, n.Name)
 	return n
+}
+
+// hasVoter reports whether a node votes in one of the shards.
+func hasVoter(shards []kv.ShardStatus, node kv.NodeID) bool {
+	return slices.ContainsFunc(shards, func(s kv.ShardStatus) bool {
+		return slices.ContainsFunc(s.Replicas, func(r kv.ReplicaStatus) bool {
+			return r.Node == node && !r.Learner
+		})
+	})
 }
 
 // reason returns why a node did not answer, without facts that the context shows.

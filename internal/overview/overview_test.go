@@ -247,6 +247,22 @@ func TestNodeThatOthersHaveMetIsDown(t *testing.T) {
 	}
 }
 
+// The only earlier node has a new directory, and so has not met one that has run for long.
+func TestNodeThatHasRunIsDown(t *testing.T) {
+	for _, declared := range []bool{false, true} {
+		a := threeNodes()[:1]
+		n4 := kv.NodeStatus{ID: 4, Name: "n4", Unmet: true}
+		n4.DeclaredLost = declared
+		a[0].Status.Nodes = append(a[0].Status.Nodes, n4)
+		if !declared {
+			a[0].Status.Shards[0].Replicas[2].Node = 4
+		}
+		if got := overview.Merge(a).Nodes[3].Condition; got != overview.StateDown {
+			t.Errorf("declared as lost: %v; n4 is %s", declared, got)
+		}
+	}
+}
+
 // An alarm may be of a node that has left. Another node may have the name n4.
 func TestUnknownNodeIsCalledByID(t *testing.T) {
 	a := threeNodes()
