@@ -30,8 +30,8 @@ type Contents struct {
 type ShardCopy struct {
 	ID    kv.ShardID
 	Range kv.Range
-	// Term and Index are from the last entry in the log. Revision is the last applied
-	// one.
+	// Term and Index are from the last entry in the log. Revision is that of the last write,
+	// applied or not.
 	Term, Index uint64
 	Revision    kv.Revision
 	// Incomplete says that the copy was a learner's, so it may lack any part of the
@@ -224,6 +224,9 @@ func readShardCopy(
 	end, err := replica.LastEntry(e, g, shard)
 	if s.Term, s.Index = end.Term, end.Index; err == nil && g != nil {
 		d, err = withCommittedMembers(e, g, d)
+	}
+	if err == nil && g != nil {
+		last, err = replica.LastRevision(e, g, shard)
 	}
 	current, listed := d.Replica(own.ID)
 	if listed {

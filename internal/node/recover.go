@@ -282,7 +282,7 @@ func (r *fullContents) repairLogs(e engine.Reader, log *raftlog.Log) error {
 func (r *fullContents) lastRevision(e engine.Reader, log *raftlog.Log) (kv.Revision, error) {
 	last, err := replica.LastOracleMark(e, log)
 	for _, d := range r.copies {
-		rev, failure := replica.LastRevision(e, log, d.Shard)
+		rev, failure := replica.LastRevision(e, log.Group(d.Shard), d.Shard)
 		last, err = max(last, rev), errors.Join(err, failure)
 	}
 	return last, err

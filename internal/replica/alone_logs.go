@@ -42,12 +42,12 @@ func RepairLog(e engine.Reader, log *raftlog.Log, shard kv.ShardID) error {
 }
 
 // LastRevision returns the highest revision of a shard's writes, applied or only in its log.
-func LastRevision(e engine.Reader, log *raftlog.Log, shard kv.ShardID) (kv.Revision, error) {
+func LastRevision(e engine.Reader, g *raftlog.Group, shard kv.ShardID) (kv.Revision, error) {
 	st, err := loadState(e, shard)
 	if err != nil {
 		return 0, err
 	}
-	g, last := log.Group(shard), st.applied.Revision
+	last := st.applied.Revision
 	decided := func(_ uint64, body []byte) error {
 		rec, err := decodeDecide(body)
 		last = max(last, lastOfBatch(rec.revision, rec.effect))

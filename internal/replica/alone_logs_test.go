@@ -30,7 +30,8 @@ func TestRecoveryReadsBatchesInTheLog(t *testing.T) {
 		want  kv.Revision
 	}{{decide.entry(), 105}, {resolve.entry(), 203}} {
 		c.must(appendAlone(s.log, c.shard.ID, step.entry))
-		if got, err := LastRevision(s.engine, s.log, c.shard.ID); got != step.want || err != nil {
+		got, err := LastRevision(s.engine, s.log.Group(c.shard.ID), c.shard.ID)
+		if got != step.want || err != nil {
 			t.Errorf("the last revision is %v, %v; want %v", got, err, step.want)
 		}
 	}
