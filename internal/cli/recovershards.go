@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -38,6 +39,10 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 	fmt.Fprintf(out, "Without %s, these shards have no majority:\n\n", lost)
 	if err := r.printOrphans(out, orphans); err != nil {
 		return err
+	}
+	if !slices.ContainsFunc(orphans, func(s node.Orphan) bool { return s.Obstacle == nil }) {
+		return errors.New("nothing was changed: none of these copies can go on. Recover the " +
+			"shards on other nodes, or go on with one node, without --lost")
 	}
 	if !r.accept {
 		printLosses(out, "If these copies go on, this is lost:", r.lossesOf(orphans))

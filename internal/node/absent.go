@@ -30,7 +30,8 @@ func (a *clusterAdmin) explainNotReady(err error) error {
 		return err
 	case len(a.shards.Map().Nodes) == 0:
 		return kv.Because(kv.ErrNotReady, "%s, and the first change of nodes or shards needs "+
-			"all nodes that the cluster began with", absent)
+			"all nodes that the cluster began with. Instead of one that is lost, start a node "+
+			"with its name and an empty directory", absent)
 	}
 	return fmt.Errorf("%s; %w", absent, err)
 }

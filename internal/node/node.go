@@ -183,7 +183,7 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	_, err := transport.Listen(transport.Options{
 		Cluster: n.dir.desc.Cluster,
 		Origin:  n.dir.desc.origin(),
-		Members: n.cfg.Cluster.listMembers(),
+		Members: n.listFounders(),
 		Self:    n.self,
 		Peers:   n.nodes(),
 		Listen:  n.cfg.Listen,

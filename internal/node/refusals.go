@@ -82,6 +82,14 @@ func (m *membership) checkRefusals(now time.Time) error {
 		"that the cluster was created with", refusals(m.transport.Peers())[0])
 }
 
+// listFounders returns the members by the node's settings, or "" if these don't count any more.
+func (r *resources) listFounders() string {
+	if len(r.shards.Map().Nodes) > 0 {
+		return ""
+	}
+	return r.cfg.Cluster.listMembers()
+}
+
 // listMembers returns "n1=host:port, n2=host:port", with eight members at most.
 func (cl Cluster) listMembers() string {
 	const most = 8

@@ -225,7 +225,8 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 		}
 		if err != nil {
 			return errors.Join(fmt.Errorf("shard %d can't be recovered here, and so none was: %w; "+
-				"choose the others with --shard", uint32(s.ID), err), b.Close())
+				"choose others with --shard, or go on with one node, without --lost",
+				uint32(s.ID), err), b.Close())
 		}
 		system = system || s.ID == kv.SystemShard
 		recovered = recovered.With(s.ID, o.described[s.ID].MemberEpoch+changesUnseen)
