@@ -177,7 +177,7 @@ func (o *ownLog) appended(e *raftpb.Entry) {
 		return
 	}
 	switch e.GetData()[0] {
-	case kindDecide:
+	case kindDecide: // batches need the oracle
 		o.decisionAppended(e)
 	case kindEffects:
 		seq, _ := binary.Uvarint(e.GetData()[1:])
