@@ -17,6 +17,9 @@
 // members and quorum q that takes n-q+1 others. In a group of three these are both, so
 // the first start of a cluster waits once for all three of its nodes.
 //
+// A node that has declared a peer lost (MarkLost), and never met it, answers as if it had
+// known another directory.
+//
 // A cluster may begin with a backup. Then the backup is restored into each directory
 // before its first start: a founder starts from it, a replacement discards it, and a
 // node with an empty directory can only become a replacement.
@@ -24,7 +27,7 @@
 // Invariants:
 //
 //  1. A role is decided once, and is durable before anything depends on it.
-//  2. A peer's incarnation is durable here before this node answers it.
+//  2. A peer's incarnation is durable here before this node's answer lets it be a founder.
 //  3. A founder whose peers know another incarnation was replaced while it was down: it
 //     must stop (ErrReplaced), unless an administrator has reinstated it (Reinstate).
 package member
