@@ -67,6 +67,7 @@ func startNodeWith(t *testing.T, cluster node.Cluster, limits kv.Limits) *node.N
 	n, err := node.Start(node.Config{
 		Name: "alone", Listen: peer, Cluster: cluster, Limits: limits,
 		Durability: node.DurabilityMemory, Logger: slog.New(slog.DiscardHandler),
+		RequestTimeout: 2 * time.Minute, // no test here is about time
 	})
 	if err != nil {
 		t.Fatal(err)
