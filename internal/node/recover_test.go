@@ -3,6 +3,7 @@ package node
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -79,8 +80,9 @@ func TestRecover(t *testing.T) {
 	c.load(1, 50)
 	c.start(0) // with the old directory
 	c.await("the refusal of an old node", func() error {
-		if refusals := refusals(c.nodes[0].transport.Peers()); len(refusals) == 0 {
-			return errors.New("nobody refuses it")
+		list := refusals(c.nodes[0].transport.Peers())
+		if len(list) == 0 || strings.Contains(strings.Join(list, ""), "whose members") {
+			return fmt.Errorf("nobody refuses it, or by the old members: %q", list)
 		}
 		return nil
 	})

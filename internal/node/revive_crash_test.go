@@ -81,7 +81,7 @@ func TestRecoverShardsOfKilledNode(t *testing.T) {
 		return nil
 	})
 	// A replica that has applied a later entry has saved the commit of the last change.
-	c.put(0, "a", "1")
+	last := c.put(0, "a", "1")
 	if _, err := c.nodes[0].LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: 1000}); err != nil {
 		t.Fatal(err)
 	}
@@ -96,6 +96,9 @@ func TestRecoverShardsOfKilledNode(t *testing.T) {
 		dir := c.configs[i].Dir
 		if _, err := vfs.Clone(killed, vfs.Default, dir, dir); err != nil {
 			t.Fatal(err)
+		}
+		if found, err := ReadContents(dir); err != nil || found.Shards[1].Revision != last {
+			t.Errorf("n%d has %+v, %v; want %v", i+1, found, err, last)
 		}
 		if got := fmt.Sprint(c.recoverShards(i, Loss{Nodes: lost})); got != "[s0 s1]" {
 			t.Errorf("n%d recovers %s", i+1, got)
