@@ -138,6 +138,9 @@ func (c *cluster) replied(n *node, r *worker.Reply) {
 		d.options.Replied(d.Node(n.id), r)
 		return
 	}
+	if r.ID == repairID {
+		c.repairReply = new(*r)
+	}
 	op := c.waiting[r.ID]
 	if op == nil || op.Node != n.id {
 		return

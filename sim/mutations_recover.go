@@ -20,6 +20,10 @@ var recoverMutations = []mutation{
 		"return inOrder(b.Commit, e.Flush)", "return b.Commit()",
 	},
 	{
+		"recover-leaves-leases", "internal/control/leases.go",
+		"e.req.GrantID != 0 && l.ending[id] == nil {", "e.req.GrantID != 0 && l.ending == nil {",
+	},
+	{
 		"recover-keeps-old-logs", "internal/node/recover.go",
 		"		if r.described[shard] != nil ||", "		if r.described != nil ||",
 	},

@@ -8,7 +8,10 @@ import (
 
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	process "github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // recovery is a run with Config.Recover. It follows "When a majority is lost" in docs/maintain.md:
@@ -25,6 +28,8 @@ type recovery struct {
 	next Way
 	// chosen are the copies that the last recovery has chosen, nil if it was without --lost.
 	chosen map[kv.ShardID]choice
+	// overlooked tells that a shard got no leader after the last recovery.
+	overlooked bool
 }
 
 // forRecovery returns a seed's configuration for a recovery: shorter, with more nodes and more
@@ -89,13 +94,42 @@ func (r *recovery) run() error {
 		r.runFor(trafficMax)
 		r.faults.heal()
 		r.runUntil("the last answers", 20*time.Second, r.idle)
-		if again = len(r.report.Recoveries) < recoveriesMax && r.hasOverlooked(); again {
+		r.overlooked = len(r.report.Recoveries) < recoveriesMax && r.hasOverlooked()
+		if again = r.overlooked; again {
 			r.next = WayShards
 		}
 	}
 	r.runUntil("a leader for each shard", 20*time.Second, r.ready)
 	r.replaceLost()
+	r.repairLeases()
 	return r.check()
+}
+
+// repairID is the ID of the requests of repairLeases.
+const repairID = placeID + 1
+
+// repairLeases does what a recovered node does once it runs.
+func (r *recovery) repairLeases() {
+	repair := process.LeaseRepair{Ask: func(req worker.Request) (worker.Reply, error) {
+		n := r.anybody()
+		r.runUntil("a node that has joined only now", lastAnswerMax, n.serves)
+		r.repairReply = nil
+		n.threads[0].post(input{call: func(now wire.Instant) {
+			req.ID, req.Deadline = repairID, now+wire.Instant(time.Second)
+			n.threads[0].worker.Submit(now, req)
+		}})
+		r.runUntil("an answer", lastAnswerMax, func() bool { return r.repairReply != nil })
+		return *r.repairReply, r.repairReply.Err
+	}}
+	for end := r.now + Time(20*time.Second); ; r.runFor(200 * time.Millisecond) {
+		err := repair.Run()
+		if err == nil {
+			return
+		}
+		if r.now > end {
+			r.failf("waited in vain for the repair of the leases: %v: %s", err, r.status())
+		}
+	}
 }
 
 // recoveriesMax bounds the recoveries of a run.

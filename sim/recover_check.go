@@ -25,6 +25,8 @@ type past struct {
 	kept []version
 	// told is the revision that new ones must be above, 0 if revisions may be used again.
 	told kv.Revision
+	// systemIndex is where the log of the system shard ended at its last recovery with --lost.
+	systemIndex uint64
 	// floor is the highest revision at which a client may have compacted.
 	floor kv.Revision
 }
@@ -91,11 +93,15 @@ func (p *past) expectOfShards(
 		}
 		return false
 	}
+	goesOn := len(m.Shards) > 1
+	if c, ok := chosen[kv.SystemShard]; ok { // a copy that missed a recovery repeats its jump
+		goesOn, p.systemIndex = goesOn && c.Index > p.systemIndex, c.Index
+	}
 	for _, op := range ops {
 		if op.Txn == nil || op.Outcome() != Done {
 			continue
 		}
-		if len(m.Shards) > 1 {
+		if goesOn {
 			p.told = max(p.told, op.Revision())
 		}
 		only := op.Txn.Success
@@ -183,10 +189,8 @@ func (r *recovery) check() error {
 		return err
 	}
 	r.runUntil("the end of all leases", leasesEndMax, func() bool { return !r.hasLeases() })
-	// A recovery may leave keys of leases that have ended.
-	lossy := slices.ContainsFunc(r.report.Recoveries, func(w Way) bool { return w != WayNothing })
 	r.runUntil("the keys of leases to be deleted", time.Second, func() bool {
-		return lossy || !slices.ContainsFunc(r.shards.Shards, r.hasLeasedKeys)
+		return !slices.ContainsFunc(r.shards.Shards, r.hasLeasedKeys)
 	})
 	r.runUntil("the end of requests to unknown shards", 10*time.Second, func() bool {
 		return r.now > r.network.strayed+Time(2*time.Second)

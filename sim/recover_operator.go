@@ -94,6 +94,10 @@ func (r *recovery) recoverShards(led map[kv.ShardID]bool, applied map[copyOf][]v
 			return WayFallBack
 		}
 	}
+	if len(chosen) == 0 && r.overlooked {
+		r.trace.sayf("no node lists the shard without a leader")
+		return WayFallBack
+	}
 	if c, ok := chosen[kv.SystemShard]; ok && len(r.known(c.node, r.order)) < len(r.order) {
 		r.trace.sayf("%v does not know all nodes that are left", c.node.id)
 		return WayFallBack

@@ -178,6 +178,10 @@ func (l *lessor) grant(now wire.Instant, sys *replica.Replica, e leaseRequest) {
 // serveHeld serves a request about a lease that should exist.
 func (l *lessor) serveHeld(now wire.Instant, sys *replica.Replica, e leaseRequest) {
 	id := e.req.ID
+	if e.req.Op == wire.LeaseAttach && e.req.GrantID != 0 && l.ending[id] == nil {
+		l.Adopt(now, id, e.req.GrantID)
+		l.Attach(id, e.req.Shard, l.firstFutureShard(sys))
+	}
 	switch state := l.State(now, id); {
 	case l.awaitEnd(now, sys, state, e):
 	case e.req.Op == wire.LeaseRevoke:

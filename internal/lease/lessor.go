@@ -145,7 +145,7 @@ func (l *Lessor) Extend(now wire.Instant, id kv.LeaseID) (batch uint64) {
 	return h.batch
 }
 
-// Attach notes that keys of a shard may be attached to a lease that is Alive. Shards
+// Attach notes that keys of a shard may be attached to a lease that is not being revoked. Shards
 // that are split off from now on have the ID firstFuture or a higher one.
 func (l *Lessor) Attach(id kv.LeaseID, shard, firstFuture kv.ShardID) (batch uint64) {
 	h := l.leases[id]
@@ -157,6 +157,21 @@ func (l *Lessor) Attach(id kv.LeaseID, shard, firstFuture kv.ShardID) (batch uin
 		l.change(h)
 	}
 	return h.batch
+}
+
+// Adopt takes up a lease that a shard knows with a GrantID, and of which a recovery may have lost
+// a part here. If it is Unknown, it is Ending afterwards, and the caller revokes it. Adopt is
+// followed by Attach.
+func (l *Lessor) Adopt(now wire.Instant, id kv.LeaseID, grantID uint64) {
+	h := l.leases[id]
+	if h == nil {
+		h = &leaseState{id: id, ttl: seconds(kv.LeaseTTLMin), deadline: now}
+		l.leases[id] = h
+	}
+	if grantID > h.grantID { // or the shard would not close it
+		h.grantID = grantID
+		l.change(h)
+	}
 }
 
 // Revoke begins the end of a lease that exists.

@@ -18,6 +18,8 @@ const (
 	wholeLease kv.LeaseID = iota + 1
 	leaseWithoutShards
 	leaseWithoutRecord
+	// idleLease has no record either, and no keys. Shard 1 knows it from a later term.
+	idleLease
 )
 
 // TestRecoveryRepairsLeases: the recovered system shard is behind the others. Keys end with their
@@ -57,6 +59,11 @@ func TestRecoveryRepairsLeases(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.wantLeased(wholeLease, wholeLease)
+			put := kv.PutRequest{Key: []byte("b"), Lease: idleLease}
+			_, err := kv.Put(t.Context(), c.nodes[2], put)
+			if !errors.Is(err, kv.ErrLeaseNotFound) {
+				t.Errorf("a put with a lease that is gone: %v", err)
+			}
 			list, err := c.nodes[2].Leases(t.Context())
 			if err != nil || !slices.Equal(list.IDs, []kv.LeaseID{wholeLease}) {
 				t.Errorf("the leases are %v, %v", list.IDs, err)
@@ -65,28 +72,20 @@ func TestRecoveryRepairsLeases(t *testing.T) {
 	}
 }
 
-// putWithLeases gives each lease a key in both shards, after more than a page of other keys.
+// putWithLeases gives each lease a key in both shards. Those of idleLease leave it again.
 func (c *testCluster) putWithLeases() {
 	c.t.Helper()
-	puts := make([]kv.PutRequest, repairPageKeys+1)
-	for i := range puts {
-		puts[i].Key = fmt.Append(nil, "a", i)
-	}
-	for id := wholeLease; id <= leaseWithoutRecord; id++ {
+	for id := wholeLease; id <= idleLease; id++ {
 		_, err := c.nodes[0].LeaseGrant(c.t.Context(), kv.LeaseGrantRequest{ID: id, TTL: 3600})
-		if err != nil {
-			c.t.Fatal(err)
-		}
 		for _, prefix := range []string{"b", "z"} {
-			puts = append(puts, kv.PutRequest{Key: fmt.Append(nil, prefix, int(id)), Lease: id})
+			put := kv.PutRequest{Key: fmt.Append(nil, prefix, int(id)), Lease: id}
+			_, failure := kv.Put(c.t.Context(), c.nodes[0], put)
+			if err = errors.Join(err, failure); id == idleLease {
+				_, failure = kv.Put(c.t.Context(), c.nodes[0], kv.PutRequest{Key: put.Key})
+			}
+			err = errors.Join(err, failure)
 		}
-	}
-	for part := range slices.Chunk(puts, 100) {
-		var txn kv.TxnRequest
-		for i := range part {
-			txn.Success = append(txn.Success, kv.Op{Put: &part[i]})
-		}
-		if _, err := c.nodes[0].Txn(c.t.Context(), txn); err != nil {
+		if err != nil {
 			c.t.Fatal(err)
 		}
 	}
@@ -119,8 +118,11 @@ func forgetLeases(t *testing.T, dir string) {
 		value, errGet := e.Get(key)
 		record, err := keyspace.ParseLeaseRecord(value)
 		record.Shards = nil
+		later := keyspace.AppendLeaseState(nil, keyspace.LeaseState{GrantID: 1000 << 32})
 		return errors.Join(errGet, err, b.Set(key, keyspace.AppendLeaseRecord(nil, record)),
-			b.Delete(keyspace.LeaseMetaKey(nil, kv.SystemShard, leaseWithoutRecord)), b.Commit())
+			b.Delete(keyspace.LeaseMetaKey(nil, kv.SystemShard, leaseWithoutRecord)),
+			b.Delete(keyspace.LeaseMetaKey(nil, kv.SystemShard, idleLease)),
+			b.Set(keyspace.LeaseMetaKey(nil, 1, idleLease), later), b.Commit())
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -130,6 +131,8 @@ func (l *leaseIndex) submit(now wire.Instant, from Origin, req *wire.Lease, out 
 	case req.Op == wire.LeaseForget:
 		l.noteClosed(req)
 		l.requestState(now, from, leaseStateChange{req.ID, leaseForgotten, req.GrantID}, out)
+	case req.Op == wire.LeaseKeys && req.Next:
+		l.reads.confirm(now, from, l.nextResponse(req.ID), out)
 	case req.Op == wire.LeaseKeys:
 		l.submitKeys(now, from, req, out)
 	default:
@@ -271,6 +274,32 @@ func (l *leaseIndex) keysResponse(id kv.LeaseID, within kv.Range) *wire.Response
 	return &wire.Response{Lease: &wire.LeaseResponse{
 		Lease: kv.Lease{ID: id, Keys: keys, Revision: l.state.applied.Revision}, More: !whole,
 	}}
+}
+
+// nextResponse returns the answer with the first lease from an ID on.
+func (l *leaseIndex) nextResponse(from kv.LeaseID) *wire.Response {
+	it, err := l.cfg.Engine.NewIter(keyspace.LeaseMetaKey(nil, l.cfg.Shard, from),
+		keyspace.LeaseMetaSpan(l.cfg.Shard).End)
+	if err != nil {
+		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
+	}
+	var id kv.LeaseID
+	var state keyspace.LeaseState
+	if it.First() {
+		id, state, err = parseLeaseState(it.Key(), it.Value())
+	}
+	if err := errors.Join(err, it.Error(), it.Close()); err != nil {
+		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
+	}
+	return leaseResponse(id, state.GrantID)
+}
+
+// parseLeaseState parses a data shard's entry of a lease in the engine.
+func parseLeaseState(key, value []byte) (kv.LeaseID, keyspace.LeaseState, error) {
+	_, _, suffix, errKey := keyspace.ParseMetaKey(key)
+	id, errID := keyspace.ParseLeaseMetaSuffix(suffix)
+	state, err := keyspace.ParseLeaseState(value)
+	return id, state, errors.Join(errKey, errID, err)
 }
 
 func (l *leaseIndex) pending() bool {

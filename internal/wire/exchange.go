@@ -227,7 +227,8 @@ type Lease struct {
 	TTL   int64
 	Shard kv.ShardID
 	// GrantID distinguishes the lease from earlier ones with the same ID, for
-	// LeaseClose and LeaseForget.
+	// LeaseClose and LeaseForget. A LeaseAttach has it after a recovery: the shard knows the
+	// lease already, and the system shard revokes it there if it is gone.
 	GrantID uint64
 	// Splits is the data shard's number of splits, as far as the sender knows. A shard
 	// that was split more often refuses LeaseClose, LeaseForget and LeaseKeys: the
@@ -235,6 +236,9 @@ type Lease struct {
 	Splits uint64
 	// From is the lowest key that LeaseKeys asks for. Earlier versions ignore it.
 	From []byte
+	// Next makes LeaseKeys ask, instead of keys, for the shard's first lease from ID on. The
+	// answer has no GrantID if there is none, or if it is of an earlier version.
+	Next bool
 }
 
 // Once reports whether the request must not be sent twice. A nil request may be.

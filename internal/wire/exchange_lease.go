@@ -14,6 +14,7 @@ const (
 	leaseGrantID = 5<<2 | kindUint
 	leaseSplits  = 6<<2 | kindUint
 	leaseFrom    = 7<<2 | kindBytes
+	leaseNext    = 8<<2 | kindUint
 
 	leaseResponseLease   = 1<<2 | kindStruct
 	leaseResponseIDs     = 2<<2 | kindBytes
@@ -48,6 +49,7 @@ func appendLease(buf []byte, q *Lease) []byte {
 	buf = appendUint(buf, leaseGrantID, q.GrantID)
 	buf = appendUint(buf, leaseSplits, q.Splits)
 	buf = appendBytes(buf, leaseFrom, q.From)
+	buf = appendBool(buf, leaseNext, q.Next)
 	return appendEnd(buf)
 }
 
@@ -69,6 +71,8 @@ func (r *reader) lease() *Lease {
 			out.Splits = r.uint()
 		case leaseFrom:
 			out.From = r.bytes()
+		case leaseNext:
+			out.Next = r.bool()
 		default:
 			r.skip(tag)
 		}

@@ -20,8 +20,6 @@ type call struct {
 	done bool
 	// then takes the reply to the worker's own request; nil for a client's.
 	then func(wire.Instant, Reply)
-	// leaseShard is the shard for a lease request: for a client's, the system shard.
-	leaseShard kv.ShardID
 	// lease is the system shard's answer, while shards are asked for the lease's keys.
 	// leaseBytes is the size of those that have come.
 	lease      *wire.LeaseResponse
@@ -96,7 +94,7 @@ func (cs *calls) route(now wire.Instant, c *call) {
 	case req.Map != nil:
 		cs.startMaintenance(now, c, wire.Maintenance{Map: req.Map})
 	case req.Lease != nil:
-		cs.askShard(now, c, c.leaseShard, wire.Request{Lease: req.Lease})
+		cs.askShard(now, c, c.req.LeaseShard, wire.Request{Lease: req.Lease})
 	default:
 		cs.routeRange(now, c)
 	}

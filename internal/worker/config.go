@@ -87,9 +87,11 @@ type Request struct {
 	Range *kv.RangeRequest
 	// Compact raises the compaction floor of the cluster.
 	Compact *wire.Compact
-	// Lease is a request about a lease; LeaseKeys asks for its keys too.
-	Lease     *wire.Lease
-	LeaseKeys bool
+	// Lease is a request about a lease; LeaseKeys asks for its keys too. LeaseShard is the shard
+	// to ask: for a client, the system shard.
+	Lease      *wire.Lease
+	LeaseKeys  bool
+	LeaseShard kv.ShardID
 	// Alarm lists the alarms of the cluster, or changes one.
 	Alarm *wire.Alarm
 	// Record reads or replaces a record of the cluster.

@@ -10,7 +10,8 @@ import (
 func (cs *calls) submitOwn(
 	now wire.Instant, shard kv.ShardID, req Request, then func(wire.Instant, Reply),
 ) {
-	cs.begin(now, &call{req: req, then: then, leaseShard: shard})
+	req.LeaseShard = shard
+	cs.begin(now, &call{req: req, then: then})
 }
 
 // runReplies delivers the replies to the worker's own requests. It reports whether

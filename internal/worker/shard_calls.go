@@ -104,7 +104,7 @@ func (cs *calls) routeAgain(now wire.Instant, sc *shardCall) {
 		cs.shards().Oracle() == kv.SystemShard:
 		// The shard was the single data shard, and no longer assigns revisions itself.
 		c.coordinator.askRevision(1, c.coordinator.commit)
-	case c.req.Lease != nil && c.leaseShard != kv.SystemShard:
+	case c.req.Lease != nil && c.req.LeaseShard != kv.SystemShard:
 		// The caller must ask the new shards too.
 		cs.finish(c, Reply{Err: (&wire.Response{Code: wire.CodeWrongShard}).Err()})
 	case sc.Request.Decide != nil:
