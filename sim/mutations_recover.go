@@ -8,10 +8,6 @@ var recoverMutations = []mutation{
 		"len(data) > 0 && data[0] == kind && (kind == kindPrepare || kind > kindResolve) {",
 	},
 	{
-		"recover-leaves-shards-open", "internal/node/recover.go",
-		"r.Missing != nil && !gives {", "r.Missing != nil && gives {",
-	},
-	{
 		"recover-without-jump", "internal/node/revive.go",
 		"last+revisionsUnseen), log.Sync(),", "min(last, 1)), log.Sync(),",
 	},

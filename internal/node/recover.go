@@ -211,12 +211,6 @@ func (r *fullContents) appendAlone(
 	if err == nil {
 		err = replica.AppendOracleMark(log, last)
 	}
-	for _, d := range r.copies {
-		gives := merges[d.Shard] != nil && merges[d.Shard].Gives
-		if err == nil && r.Missing != nil && !gives {
-			err = replica.AppendRevision(log, d.Shard, last)
-		}
-	}
 	if err != nil {
 		return nil, err
 	}

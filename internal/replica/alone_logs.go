@@ -86,12 +86,6 @@ func lastOfBatch(rev kv.Revision, effect []byte) kv.Revision {
 	return rev + kv.Revision(parts[len(parts)-1].Offset)
 }
 
-// AppendRevision appends a revision without writes to a shard's log, as AppendOracleMark does. The
-// shard then closes it, and can be read together with one that begins there (BeginAgain).
-func AppendRevision(log *raftlog.Log, shard kv.ShardID, rev kv.Revision) error {
-	return appendAlone(log, shard, appendEffect([]byte{kindEffects}, effect{rev: rev}))
-}
-
 // Partners returns the shards that a replica may ask to finish its transactions over several
 // shards, ascending.
 func Partners(e engine.Engine, log *raftlog.Log, shard kv.ShardID) ([]kv.ShardID, error) {
