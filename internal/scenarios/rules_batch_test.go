@@ -3,6 +3,7 @@ package scenarios
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -236,6 +237,31 @@ func TestBatchWithKeptLeaseThatEnds(t *testing.T) {
 		st.Hold = nil
 		if err := st.await(ops[0]).Err; !errors.Is(err, kv.ErrKeyNotFound) {
 			st.Failf("the one that keeps the lease: %v", err)
+		}
+	})
+}
+
+// A lease ends between its activation and the next batch. The transaction learns that without
+// waiting for locks a third time.
+func TestBatchWithLeaseThatEndsAfterActivation(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h := st.coordinator()
+		st.grant(7, 600)
+		ops := h.contend(attaches(7, "a", "z"))
+		tries, revoked := map[wire.TxnID]bool{}, false
+		st.Hold = func(l *sim.Message) bool {
+			if l.Request == nil || l.Request.Prepare == nil ||
+				!slices.Contains(l.Request.Prepare.Leases, 7) {
+				return false
+			}
+			tries[l.Request.Prepare.Txn] = true
+			return len(tries) > 1 && !revoked
+		}
+		st.Until("the second batch", 5*time.Second, func() bool { return len(tries) > 1 })
+		st.must(st.await(h.ask(leaseRequest(wire.Lease{Op: wire.LeaseRevoke, ID: 7}))).Err)
+		revoked = true
+		if err := st.await(ops[0]).Err; !errors.Is(err, kv.ErrLeaseNotFound) || len(tries) != 2 {
+			st.Failf("after %d tries: %v", len(tries), err)
 		}
 	})
 }

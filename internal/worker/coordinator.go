@@ -334,7 +334,10 @@ func (t *txnCoordinator) leftOut(now wire.Instant, try *txn.Try, err error) {
 	switch {
 	case errors.Is(err, kv.ErrKeyNotFound):
 		t.calls.finish(t.call, Reply{Err: err})
-	case errors.As(err, &inactive) && !t.activated:
+	case errors.As(err, &inactive):
+		// The lease may have ended, and then there is no need to wait for locks again. From the
+		// second time on the transaction runs alone, where it activates all its leases at once.
+		t.alone = t.activated
 		t.activateAfter(now, try, inactive.ID, []kv.LeaseID{inactive.ID})
 	default:
 		t.startAlone(now)
