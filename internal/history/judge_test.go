@@ -1,6 +1,7 @@
 package history
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -97,6 +98,35 @@ func TestVerdict(t *testing.T) {
 		}
 		if !found {
 			t.Errorf("want %q, got %v", want, v.Problems)
+		}
+	}
+}
+
+// TestLateDelete: a key was deleted, and a read has shown that. A delete without an answer begins
+// only then, but before a watch gets the event. It can't be the cause, and a lease can.
+func TestLateDelete(t *testing.T) {
+	for lease, want := range map[int64]string{7: "", 0: "nobody did"} {
+		p := Pair{Key: "k", Value: "v", Create: 2, Mod: 2, Version: 1, Lease: lease}
+		gone := Event{Pair: Pair{Key: "k", Mod: 3}, Deleted: true, Prev: p}
+		w := &Watch{Start: 1, PrevKV: true, From: "\x00", To: "\x00", told: []Told{
+			{At: 4, Revision: 2, Events: []Event{{Pair: p}}},
+			{At: 9, Revision: 3, Events: []Event{gone}},
+		}}
+		h := &History{watches: []*Watch{w}, witnesses: []*Watch{w}, calls: []*Call{{
+			Request: Request{Kind: Grant, Lease: 7}, Begin: 1, End: 2,
+			Outcome: Answered, Revision: 1,
+		}, {
+			Request: one(Action{Kind: Put, From: "k", Value: "v", Lease: lease}), Begin: 3, End: 4,
+			Outcome: Answered, Revision: 2, Succeeded: true, Parts: []Part{{}},
+		}, {
+			Request: one(Action{Kind: Get, From: "k"}), Begin: 5, End: 6,
+			Outcome: Answered, Revision: 3, Succeeded: true, Parts: []Part{{}},
+		}, {
+			Request: one(Action{Kind: Delete, From: "k"}), Begin: 7, End: 8, Outcome: Unknown,
+		}}}
+		got := h.Judge().Problems
+		if (want == "") != (len(got) == 0) || !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("with lease %d: want %q, got %v", lease, want, got)
 		}
 	}
 }

@@ -59,10 +59,11 @@ func (v *Verdict) own(c *Call, i int) {
 }
 
 // placeDeletes assigns the remaining entries to deletes without an answer, if these had
-// begun when a watch first saw the entry.
+// begun when a watch or an answer first told of the entry's revision. An earlier entry has another
+// cause, such as the end of a lease.
 func (v *Verdict) placeDeletes(deletes []*Call, sightings []placed) {
 	slices.SortFunc(deletes, func(a, b *Call) int { return cmp.Compare(a.Begin, b.Begin) })
-	firstSeen := whenSeen(sightings)
+	firstSeen := whenSeen(slices.Concat(sightings, v.placed))
 	for i, e := range v.past.entries {
 		if e.owner != nil {
 			continue
@@ -97,8 +98,7 @@ func (c *Call) mayRemove(key string) bool {
 	return false
 }
 
-// whenSeen returns a function for the time when a watch first got a revision or a later
-// one.
+// whenSeen returns a function for the time when a revision or a later one was first seen.
 func whenSeen(sightings []placed) func(rev int64) time.Duration {
 	byRevision := slices.Clone(sightings)
 	slices.SortFunc(byRevision, func(a, b placed) int {
