@@ -1,10 +1,13 @@
 package nodetest
 
 import (
+	"compress/gzip"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"sync"
 	"syscall"
 	"testing"
@@ -190,8 +193,10 @@ func (r *robust) eachNode() []drive.Target {
 }
 
 // harm kills and stops nodes for some time; all run again when it returns.
-func (r *robust) harm() {
-	rng := r.rand(200)
+func (r *robust) harm() { r.harmBy(r.rand(200)) }
+
+// harmBy is harm with the choices of rng.
+func (r *robust) harmBy(rng *rand.Rand) {
 	for end := time.Now().Add(*robustTime); time.Now().Before(end); {
 		r.wait(time.Duration(500+rng.IntN(1500)) * time.Millisecond)
 		victim := rng.IntN(len(r.c.processes))
@@ -259,7 +264,24 @@ func (r *robust) check() {
 		}
 		t.Error(problem)
 	}
+	if len(v.Problems) > 0 {
+		r.keepHistory()
+	}
 	if v.Answered < revisionsMin || v.Revisions < revisionsMin/2 {
 		t.Error("there was no load")
 	}
+}
+
+// keepHistory writes the history to a file that outlives the test: no run can be repeated.
+func (r *robust) keepHistory() {
+	f, err := os.CreateTemp("", "miruvor-history-*.jsonl.gz")
+	if err == nil {
+		packed := gzip.NewWriter(f)
+		err = errors.Join(r.history.Write(packed), packed.Close(), f.Close())
+	}
+	if err != nil {
+		r.c.t.Errorf("the history is not kept: %v", err)
+		return
+	}
+	r.c.t.Logf("check the history again with: go run ./nemesis -judge %s", f.Name())
 }

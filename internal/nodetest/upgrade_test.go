@@ -12,11 +12,14 @@ import (
 )
 
 var upgradeFrom = flag.String("upgrade-from", "",
-	"the commit from which TestRollingUpgrade upgrades, such as 26596b8")
+	"the commit from which the tests of upgrades begin, such as 26596b8")
 
 // buildRelease builds the program of a commit of this repository.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
+	if commit == "" {
+		t.Skip("compiles an earlier release, so it needs -upgrade-from")
+	}
 	dir := t.TempDir()
 	run := func(dir string, input []byte, args ...string) []byte {
 		var problems bytes.Buffer
@@ -37,9 +40,6 @@ func buildRelease(t *testing.T, commit string) string {
 // the other and under load, the first one also back again. Then the cluster splits a shard,
 // and gets a fourth node. Later releases than the first take part in the split.
 func TestRollingUpgrade(t *testing.T) {
-	if *upgradeFrom == "" {
-		t.Skip("compiles an earlier release, so it needs -upgrade-from; .ci/run gives that")
-	}
 	old := buildRelease(t, *upgradeFrom)
 	for name, shards := range robustShards {
 		t.Run(name, func(t *testing.T) {
@@ -58,6 +58,28 @@ func TestRollingUpgrade(t *testing.T) {
 			if r.elections == 0 {
 				t.Error("no leader has changed")
 			}
+		})
+	}
+}
+
+// TestUpgradeUnderFaults kills and stops nodes while one, two and all three have this program.
+// Each node is upgraded after kill -9, so it replays a log that the earlier release has written.
+func TestUpgradeUnderFaults(t *testing.T) {
+	old := buildRelease(t, *upgradeFrom)
+	for name, shards := range robustShards {
+		t.Run(name, func(t *testing.T) {
+			runRobustOf(t, old, shards, func(r *robust) {
+				rng := r.rand(200)
+				for i, p := range r.c.processes {
+					r.wait(time.Second)
+					r.c.kill(i)
+					p.program = ""
+					r.c.start(i)
+					r.c.awaitReady(0, 1, 2)
+					r.harmBy(rng)
+				}
+				r.grow(shards)
+			})
 		})
 	}
 }
