@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -59,5 +60,15 @@ func TestStatusDuringElection(t *testing.T) {
 		if code != test.code || !strings.Contains(out, test.want) {
 			t.Errorf("%s: exit code %d\n%s%s", name, code, out, errs)
 		}
+	}
+}
+
+func TestUnknownLagIsNotShownAsNone(t *testing.T) {
+	var out strings.Builder
+	if err := (&topology{View: viewOfBorder(2, 0)}).printNodes(&out); err != nil {
+		t.Fatal(err)
+	}
+	if !regexp.MustCompile(`(?m)^n2 +down +0 +- `).MatchString(out.String()) {
+		t.Error(out.String())
 	}
 }

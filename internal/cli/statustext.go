@@ -82,12 +82,16 @@ func (t *topology) printNodes(out io.Writer) error {
 		if n.Storage != nil && n.Storage.ReserveBytes > 0 {
 			free = notation.Size(n.Storage.FreeBytes)
 		}
+		behind := notation.Grouped(n.Behind)
+		if n.Behind == 0 && n.State == overview.StateUnreachable {
+			behind = "-" // a leader may not know
+		}
 		state := n.Condition
 		if n.Drained {
 			state += ", drained"
 		}
 		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n",
-			n.Name, state, n.Leads, notation.Grouped(n.Behind), stored, free, orDash(n.Client))
+			n.Name, state, n.Leads, behind, stored, free, orDash(n.Client))
 	}
 	return table.Flush()
 }

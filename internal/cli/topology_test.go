@@ -60,7 +60,9 @@ func views() []overview.Answer {
 				{ID: 0, Leader: 1, Term: 3, Commit: 9, Applied: 9},
 				{
 					ID: 1, End: []byte("m"), Leader: 2, Term: 5, Commit: 55, Revision: 95,
-					Replicas: []kv.ReplicaStatus{{ID: 2, Node: 2}, {ID: 1, Node: 1, Lag: 5}},
+					Replicas: []kv.ReplicaStatus{
+						{ID: 2, Node: 2}, {ID: 1, Node: 1, Match: 50, Lag: 5},
+					},
 				},
 				{ID: 2, Start: []byte("m"), Term: 2, Commit: 22, Applied: 22, Revision: 72},
 			},

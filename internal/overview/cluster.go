@@ -90,7 +90,7 @@ type Node struct {
 	Revision kv.Revision `json:"revision"`
 	// Leads is the number of shards that the node leads.
 	Leads int `json:"leads"`
-	// Behind is the number of log entries of all shards that the node lacks.
+	// Behind is the number of log entries of all shards that the node is known to lack.
 	Behind uint64 `json:"behind"`
 	// votersBehind leaves out the copies that are being made: nothing depends on them.
 	votersBehind uint64
@@ -123,7 +123,7 @@ type Replica struct {
 	Node     kv.NodeID `json:"node"`
 	NodeName string    `json:"node_name"`
 	Learner  bool      `json:"learner"`
-	// Lag is the number of log entries that the replica lacks.
+	// Lag is the number of log entries that the replica lacks, 0 if that is not known.
 	Lag uint64 `json:"lag"`
 	// Silent says that the replica has not answered the leader recently or, if there is
 	// none, the request for its status.
@@ -371,17 +371,17 @@ func replicasOf(
 	list := []Replica{}
 	if s.Replicas != nil {
 		for _, r := range s.Replicas {
-			list = append(list, Replica{r.Node, names[r.Node], r.Learner, r.Lag, r.Silent})
+			lag := r.Lag
+			if r.Match == 0 && lag > 0 {
+				lag = ownLag(answers, r.Node, s.ID, commit)
+			}
+			list = append(list, Replica{r.Node, names[r.Node], r.Learner, lag, r.Silent})
 		}
 		return list
 	}
 	for _, v := range answers {
-		own := v.Status.Shards
-		i, ok := slices.BinarySearchFunc(own, s.ID, func(s kv.ShardStatus, id kv.ShardID) int {
-			return cmp.Compare(s.ID, id) // a node lists them in order
-		})
-		if node := v.Status.Node; ok {
-			list = append(list, Replica{node, names[node], false, commit - own[i].Applied, false})
+		if node, own := v.Status.Node, v.shard(s.ID); own != nil {
+			list = append(list, Replica{node, names[node], false, lagOf(own, commit), false})
 		}
 	}
 	for _, node := range s.Nodes {
@@ -391,6 +391,43 @@ func replicasOf(
 		}
 	}
 	return list
+}
+
+// ownLag returns a replica's lag by the answer of its node, 0 if there is none. Its leader does
+// not know it before the replica has answered in this term.
+func ownLag(answers []Answer, node kv.NodeID, shard kv.ShardID, commit uint64) uint64 {
+	v := answerOf(answers, node)
+	if v == nil {
+		return 0
+	}
+	if own := v.shard(shard); own != nil {
+		return lagOf(own, commit)
+	}
+	return commit
+}
+
+func lagOf(own *kv.ShardStatus, commit uint64) uint64 { return commit - min(own.Applied, commit) }
+
+// answerOf returns the answer of a node, nil if it has given none.
+func answerOf(answers []Answer, node kv.NodeID) *Answer {
+	for i := range answers {
+		if v := &answers[i]; v.Err == nil && v.Status.Node == node {
+			return v
+		}
+	}
+	return nil
+}
+
+// shard returns the status of the node's replica of a shard, nil if it has none.
+func (v *Answer) shard(id kv.ShardID) *kv.ShardStatus {
+	own := v.Status.Shards
+	i, ok := slices.BinarySearchFunc(own, id, func(s kv.ShardStatus, id kv.ShardID) int {
+		return cmp.Compare(s.ID, id) // a node lists them in order
+	})
+	if !ok {
+		return nil
+	}
+	return &own[i]
 }
 
 // IsWhole reports whether the shards are complete: the system shard, and shards that

@@ -196,7 +196,7 @@ func TestLearnerIsNotBehind(t *testing.T) {
 	for _, learner := range []bool{false, true} {
 		a := threeNodes()
 		a[0].Status.Shards[1].Replicas[2] = kv.ReplicaStatus{
-			Node: 3, Lag: 5000, Silent: true, Learner: learner,
+			Node: 3, Match: 1, Lag: 5000, Silent: true, Learner: learner,
 		}
 		view := overview.Merge(a)
 		behind := strings.Contains(strings.Join(view.Troubles, " "), "n3 is behind")
