@@ -59,5 +59,8 @@ func shardLines(j overview.Shards) []string {
 		fmt.Fprintf(&text, "! no node that answers has the keys from %s to %s: their shard is "+
 			"new, or its nodes are down\n", from, to)
 	}
+	if old := overview.MayBeOld(j.Shards); old != "" {
+		text.WriteString("! " + old + "\n")
+	}
 	return strings.Split(strings.TrimSpace(text.String()), "\n")
 }

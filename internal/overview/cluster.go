@@ -116,6 +116,8 @@ type Shard struct {
 	kvjson.Shard
 	LeaderName string    `json:"leader_name"`
 	Replicas   []Replica `json:"replicas"`
+	// NoMajority says that too few of its replicas answer. What they tell may be old.
+	NoMajority bool `json:"no_majority,omitempty"`
 }
 
 // Replica is a replica of a shard.
@@ -149,10 +151,11 @@ func Merge(answers []Answer) View {
 	}
 	slices.SortFunc(t.Alarms, kv.Alarm.Compare)
 	t.Alarms = slices.Compact(t.Alarms)
-	t.Shards = mergeShards(answers, names)
-	for _, shard := range t.Shards {
+	t.Shards = t.mergeShards(answers, names)
+	for at := range t.Shards {
+		shard := &t.Shards[at]
 		for i := range t.Nodes {
-			t.Nodes[i].count(&shard)
+			t.Nodes[i].count(shard)
 		}
 		for i := range shard.Replicas {
 			r := &shard.Replicas[i]
@@ -164,6 +167,7 @@ func Merge(answers []Answer) View {
 				r.Silent = false // it can't answer before it has its snapshot
 			}
 		}
+		shard.NoMajority = shard.lacksMajority(answers)
 	}
 	for i := range t.Nodes {
 		switch n := &t.Nodes[i]; {
@@ -314,7 +318,7 @@ func (n Node) answered(v *Answer) Node {
 	return n
 }
 
-func mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard {
+func (t *View) mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard {
 	best := map[kv.ShardID]kv.ShardStatus{}
 	commit := map[kv.ShardID]uint64{}
 	reads := map[kv.ShardID]int64{} // followers serve some
@@ -322,6 +326,7 @@ func mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard {
 	furthest := map[kv.ShardID]kv.ShardStatus{}
 	for _, v := range answers {
 		for _, s := range v.Status.Shards {
+			s = t.withoutFormerLeader(answers, s)
 			if known, ok := best[s.ID]; !ok || tellsMore(&s, &known) {
 				best[s.ID] = s
 			}
@@ -352,13 +357,18 @@ func mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard {
 }
 
 // tellsMore reports whether a is more reliable than b: it has the later term, else it
-// is the leader's own, else it has the longer log.
+// is the leader's own, else it names a leader, else it is a full copy's, else it has the
+// longer log.
 func tellsMore(a, b *kv.ShardStatus) bool {
 	switch {
 	case a.Term != b.Term:
 		return a.Term > b.Term
 	case (a.Replicas != nil) != (b.Replicas != nil):
 		return a.Replicas != nil
+	case (a.Leader != 0) != (b.Leader != 0):
+		return a.Leader != 0
+	case a.Joining != b.Joining:
+		return b.Joining
 	}
 	return a.Commit > b.Commit
 }

@@ -32,6 +32,9 @@ func (t *View) diagnose() {
 	t.Troubles, t.Advice = []string{}, []string{}
 	t.diagnoseSystemShard()
 	t.Serves = t.diagnoseShards()
+	if text := MayBeOld(t.Shards); text != "" {
+		t.tell("%s", text)
+	}
 	t.diagnoseAlarms()
 	t.diagnoseNodes()
 	t.diagnoseCopies()
@@ -131,6 +134,8 @@ func (t *View) isLed(s *Shard) bool {
 func (t *View) adviseOnMajority() {
 	mayReturn := func(n Node) bool { return n.Condition == StateDown && !n.DeclaredLost }
 	switch {
+	case slices.ContainsFunc(t.Nodes, mayReturn) && t.isElecting():
+		t.advise("An election takes a second or two. If this lasts, start the nodes that are down.")
 	case slices.ContainsFunc(t.Nodes, mayReturn):
 		t.advise(AdviceNoMajority)
 	case t.nodesThatAre(StateDown) > 0:
@@ -234,6 +239,8 @@ func (t *View) diagnoseNodes() {
 
 // diagnoseDown reports a node that does not run.
 func (t *View) diagnoseDown(n *Node, reason string) {
+	needy := t.shardsThatNeed(n.ID)
+	replaces := t.SystemShardDown() == "" // its leader decides on that
 	switch {
 	case n.DeclaredLost && !n.Leaving:
 		t.tell("%s is down, and miruvor recover has taken it as lost", n.Name)
@@ -247,18 +254,21 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 	case (n.Lost || n.Drained && t.HasPlaces()) && t.CopiesOn(n.ID) == "":
 		t.tell("%s is down, and has no copies any more: other nodes have them", n.Name)
 		t.advise("Remove it with miruvor node remove, or start it again.")
-	case n.Lost:
-		t.tell("%s is down for so long that other nodes take over its copies: %s", n.Name,
-			t.CopiesOn(n.ID))
-		t.advise("Stop no other node until they have them.")
-	case n.LostIn > 0:
-		t.tell("%s is down%s; other nodes take over its copies in %v", n.Name, reason,
-			roughly(n.LostIn))
-		t.advise("Start it. If it is gone for good, remove it with miruvor node remove.")
 	case t.startedNodes() == 2 && !t.Serves: // the other node alone can't give it a new copy
 		t.tell("%s is down%s", n.Name, reason)
 		t.advise("Start it with its data directory. If that is lost, go on with the other " +
 			"node: see miruvor recover --help.")
+	case len(needy) > 0:
+		t.tell("%s is down%s; without it %s", n.Name, reason, haveNoMajority(needy))
+		t.advise("Start it with its data directory: without a majority, no copy can be replaced.")
+	case n.Lost && replaces:
+		t.tell("%s is down for so long that other nodes take over its copies: %s", n.Name,
+			t.CopiesOn(n.ID))
+		t.advise("Stop no other node until they have them.")
+	case n.LostIn > 0 && replaces:
+		t.tell("%s is down%s; other nodes take over its copies in %v", n.Name, reason,
+			roughly(n.LostIn))
+		t.advise("Start it. If it is gone for good, remove it with miruvor node remove.")
 	default:
 		t.tell("%s is down%s", n.Name, reason)
 		t.advise("Start it. If it runs, look at its log, and at the network between " +

@@ -11,6 +11,9 @@ import (
 // remaining returns what a leaving node still waits for.
 func (t *View) remaining(leaving kv.NodeID) string {
 	if text := t.CopiesOn(leaving); text != "" {
+		if needy := t.shardsThatNeed(leaving); len(needy) > 0 {
+			text += "; " + haveNoMajority(needy) + " until nodes that are down are started"
+		}
 		return text
 	}
 	const empty = "it has no shards any more"

@@ -1,0 +1,83 @@
+package overview
+
+import (
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// withoutFormerLeader returns s, without its leader if that is down, or says itself that it leads
+// no more. A learner never campaigns, so it names the last leader for ever.
+func (t *View) withoutFormerLeader(answers []Answer, s kv.ShardStatus) kv.ShardStatus {
+	if s.Leader == 0 || s.Replicas != nil {
+		return s
+	}
+	if v := answerOf(answers, s.Leader); v != nil {
+		if own := v.shard(s.ID); own != nil && own.Term >= s.Term && own.Leader != s.Leader {
+			s.Leader = 0
+		}
+	} else if n := t.Node(s.Leader); n != nil && n.Condition == StateDown {
+		s.Leader = 0
+	}
+	return s
+}
+
+// lacksMajority reports whether too many copies of s are silent for it to work. Without a leader
+// it is not known which copies vote, so only those count that are complete.
+func (s *Shard) lacksMajority(answers []Answer) bool {
+	if s.Leader != 0 {
+		return !s.hasMajority()
+	}
+	complete, silent := 0, false
+	for _, r := range s.Replicas {
+		silent = silent || r.Silent
+		if v := answerOf(answers, r.Node); v != nil {
+			if own := v.shard(s.ID); own != nil && !own.Joining {
+				complete++
+			}
+		}
+	}
+	return silent && complete <= len(s.Replicas)/2
+}
+
+// isElecting reports whether nothing but an election is missing: all shards are known, and
+// enough of their copies answer.
+func (t *View) isElecting() bool {
+	return t.IsWhole() && !slices.ContainsFunc(t.Shards, func(s Shard) bool {
+		return s.NoMajority || s.Leader == 0 && s.Nodes == nil // earlier versions name no nodes
+	})
+}
+
+// shardsThatNeed returns the shards without a majority that have a copy on a node.
+func (t *View) shardsThatNeed(node kv.NodeID) []kv.ShardID {
+	var ids []kv.ShardID
+	for i := range t.Shards {
+		if s := &t.Shards[i]; s.NoMajority && s.IsOn(node) {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+// haveNoMajority says so of some shards.
+func haveNoMajority(shards []kv.ShardID) string {
+	if len(shards) == 1 {
+		return nameShards(shards) + " has no majority"
+	}
+	return nameShards(shards) + " have no majority"
+}
+
+// MayBeOld says why the list of shards may be out of date, "" if there is no reason.
+func MayBeOld(shards []Shard) string {
+	var ids []kv.ShardID
+	for i := range shards {
+		if s := &shards[i]; s.NoMajority && s.ID != kv.SystemShard {
+			ids = append(ids, s.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return ""
+	}
+	return "this shard map may be old, and lack shards: the copies of " + nameShards(ids) +
+		" that answer may have missed splits, merges and moves"
+}
