@@ -194,7 +194,7 @@ func (p *rebalancer) askLosses(ctx context.Context, leader kv.NodeID) {
 		missing = missing || !peer.Connected
 	}
 	losses := map[kv.NodeID]time.Duration{}
-	if missing && leader != 0 {
+	if missing && p.transport.Connected(leader) {
 		st, err := p.statuses.ask(ctx, p.transport, leader)
 		if err != nil {
 			return

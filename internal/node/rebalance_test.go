@@ -208,3 +208,25 @@ func TestLossNeedsCopies(t *testing.T) {
 		}
 	}
 }
+
+// A learner of the system shard names its last leader for ever, also one that is down.
+func TestLossesEndWithTheirLeader(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	n := c.nodes[0]
+	c.stop(2)
+	c.await("n3 to be missed", func() error {
+		if n.transport.Connected(3) {
+			return errors.New("it is connected")
+		}
+		return nil
+	})
+	p := rebalancer{
+		resources: n.resources, statuses: n.statuses,
+		losses: map[kv.NodeID]time.Duration{2: time.Minute},
+	}
+	if p.askLosses(t.Context(), 3); len(p.losses) > 0 {
+		t.Errorf("the losses are still %v", p.losses)
+	}
+}

@@ -112,7 +112,7 @@ func (p *Planner) replacedIn(now wire.Instant, node kv.NodeID) (left time.Durati
 }
 
 // canReplace reports whether another node could take one of a node's copies, or the
-// node has none.
+// node has none. A shard without a majority gets no new copy.
 func (r *Reports) canReplace(m *Map, node kv.NodeID) bool {
 	none, can := true, false
 	m.all(func(s *Shard) {
@@ -120,6 +120,9 @@ func (r *Reports) canReplace(m *Map, node kv.NodeID) bool {
 			return
 		}
 		none = false
+		if r.lacksMajority(s) {
+			return
+		}
 		can = can || slices.ContainsFunc(m.Nodes, func(n Node) bool {
 			return n.State == NodeMember && r.answered[n.ID] != nil &&
 				!slices.Contains(s.Nodes, n.ID) && r.hasRoom(n.ID, m, s)

@@ -194,6 +194,32 @@ func TestLostNodeIsReplaced(t *testing.T) {
 	}
 }
 
+// A shard without a majority gets no new copy, so none is promised.
+func TestNoLossWithoutMajority(t *testing.T) {
+	w := newWorld(t, 3, 1)
+	w.m.Shards[0].Nodes = []kv.NodeID{3, w.join(""), w.join("")}
+	for _, down := range []kv.NodeID{4, 5} {
+		w.down[down] = true
+		answers := w.reports()
+		answers[0].Status.Shards[1].Replicas = nil // no leader
+		r := NewReports(answers)
+		w.planner.Look(w.now, &w.m, r)
+		if losses := w.planner.Losses(w.now, &w.m, r); (len(losses) == 1) != (down == 4) ||
+			len(losses) > 1 {
+			t.Errorf("with %v down: %v", w.down, losses)
+		}
+	}
+
+	// The map has n1 in the place of n5, which still votes.
+	w.m.Shards[0].Nodes = []kv.NodeID{3, 4, 1}
+	answers := w.reports()
+	s := &answers[0].Status.Shards[1]
+	s.Leader, s.Replicas, s.Nodes = 0, nil, []kv.NodeID{3, 4, 1, 5}
+	if _, ok := w.planner.Losses(w.now, &w.m, NewReports(answers))[4]; ok {
+		t.Error("n4 is to be replaced during a move")
+	}
+}
+
 // newRecoveredWorld returns five nodes, of which n2 and n3 are down, and a step of the planner.
 // The first shard of keys was recovered: it has one copy, and the map still has it on these nodes.
 func newRecoveredWorld(t *testing.T) (w *world, step func() []Move) {

@@ -14,6 +14,8 @@ type Reports struct {
 	reached  map[kv.NodeID]bool
 	// leaders has the status of each shard, as its leader reports it.
 	leaders map[kv.ShardID]*kv.ShardStatus
+	// holders has the nodes of each shard by its replicas, with those that still vote in a move.
+	holders map[kv.ShardID][]kv.NodeID
 	// bytes has the sizes of the shards: the largest that a node reports.
 	bytes map[kv.ShardID]int64
 	// traffic has the requests to each shard, on all nodes together.
@@ -26,7 +28,7 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 	r := &Reports{
 		answered: map[kv.NodeID]*kv.Status{}, reached: map[kv.NodeID]bool{},
 		leaders: map[kv.ShardID]*kv.ShardStatus{}, bytes: map[kv.ShardID]int64{},
-		traffic: map[kv.ShardID]kv.Traffic{},
+		traffic: map[kv.ShardID]kv.Traffic{}, holders: map[kv.ShardID][]kv.NodeID{},
 	}
 	for i := range answers {
 		if answers[i].Err != nil {
@@ -45,6 +47,9 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 			if sum := r.traffic[s.ID]; s.Traffic.Load() > 0 {
 				sum.Reads, sum.Writes = sum.Reads+s.Traffic.Reads, sum.Writes+s.Traffic.Writes
 				r.traffic[s.ID] = sum
+			}
+			if s.Leader == 0 && len(s.Nodes) > len(r.holders[s.ID]) {
+				r.holders[s.ID] = s.Nodes
 			}
 			known := r.leaders[s.ID]
 			if s.Replicas != nil && (known == nil || known.Term < s.Term) {
@@ -170,6 +175,15 @@ func (r *Reports) areMeasured() bool {
 // downOf returns those of the nodes that nobody reaches.
 func (r *Reports) downOf(nodes []kv.NodeID) []kv.NodeID {
 	return slices.DeleteFunc(slices.Clone(nodes), func(id kv.NodeID) bool { return r.reached[id] })
+}
+
+// lacksMajority reports whether a shard has no leader, and too few nodes to elect one.
+func (r *Reports) lacksMajority(s *Shard) bool {
+	nodes := r.holders[s.ID]
+	if nodes == nil {
+		nodes = s.Nodes
+	}
+	return r.leaders[s.ID] == nil && 2*len(r.downOf(nodes)) >= len(nodes)
 }
 
 // sizeOf returns the bytes of a shard. If they are unknown, it takes the average size of the
