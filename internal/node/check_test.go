@@ -139,6 +139,44 @@ func TestCheckOfADeletedCopy(t *testing.T) {
 	}
 }
 
+// TestCheckOfAMovingCopy has a copy of a shard that is leaving n1, or has just come to it. The
+// node's own copy of the system shard may lack the map that says so.
+func TestCheckOfAMovingCopy(t *testing.T) {
+	leaves := func(s *placement.Descriptor) { s.Nodes = []kv.NodeID{2} }
+	left := func(s *placement.Descriptor) { s.Nodes, s.Replicas[0].Node = []kv.NodeID{2}, 2 }
+	for name, test := range map[string]struct {
+		change func(*placement.Descriptor)
+		// ahead is by how many versions the shard's map is newer than the stored one, which
+		// has the shard on the node mapped.
+		ahead  uint64
+		mapped kv.NodeID
+		want   string
+	}{
+		"it leaves":              {leaves, 0, 1, ""},
+		"it was removed":         {left, 0, 1, ""},
+		"it came by a newer map": {func(*placement.Descriptor) {}, 1, 2, ""},
+		"its own map has it not": {func(*placement.Descriptor) {}, 0, 2, "the shard map places"},
+	} {
+		d := &damage{t: t, disk: clone(t)}
+		d.open()
+		m, err := placement.LoadMap(d.engine)
+		d.must(err)
+		m.System.Epoch = 5
+		m.Shards[0].Nodes = []kv.NodeID{test.mapped}
+		d.must(placement.ReplaceMap(d.batch, m))
+		d.describe(1, func(s *placement.Descriptor) {
+			s.MapVersion = m.Version() + test.ahead
+			test.change(s)
+		})
+		d.commit()
+		problems, err := check(d.disk, checkedDir, nil)
+		if err != nil || (len(problems) == 0) != (test.want == "") ||
+			!strings.Contains(fmt.Sprint(problems), test.want) {
+			t.Errorf("%s: %v, %v", name, problems, err)
+		}
+	}
+}
+
 // firstVersion is the key of a version that the directory holds.
 var firstVersion = keyspace.VersionKey(nil, []byte{0, '0', '0', '0'}, 2)
 
