@@ -28,9 +28,13 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/httpapi"
+	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/storage"
 )
 
 var update = flag.Bool("update", false, "write the golden texts of scripts anew")
@@ -76,6 +80,7 @@ func TestScripts(t *testing.T) {
 			"alarm":     alarm,
 			"flip":      flip,
 			"unfinish":  unfinish,
+			"merging":   merging,
 			"private":   private,
 			"tells":     tells,
 			"monitors":  monitors,
@@ -280,6 +285,24 @@ func unfinish(ts *testscript.TestScript, _ bool, args []string) {
 	half := strings.Replace(string(data), `"finished": true`, `"finished": false`, 1)
 	half = regexp.MustCompile(`,\s*"sum": "\w*"`).ReplaceAllString(half, "") // an older form
 	ts.Check(os.WriteFile(path, []byte(half), 0o600))
+}
+
+// merging DIR changes the directory of a stopped node as if shard 1 had begun a merge.
+func merging(ts *testscript.TestScript, _ bool, args []string) {
+	e, err := storage.Open(storage.Default, filepath.Join(ts.MkAbs(args[0]), "engine"),
+		engine.Options{Logger: slog.New(slog.DiscardHandler)})
+	ts.Check(err)
+	defer func() { ts.Check(e.Close()) }()
+	key := keyspace.MetaKey(nil, 1, keyspace.KindDescriptor)
+	data, err := e.Get(key)
+	ts.Check(err)
+	desc, err := placement.DecodeDescriptor(data)
+	ts.Check(err)
+	desc.Merge = &placement.Merging{Number: 1, With: 2}
+	b := e.NewBatch()
+	ts.Check(b.Set(key, desc.Encode()))
+	ts.Check(b.Commit())
+	ts.Check(e.Flush())
 }
 
 // answers METHOD PATH BODY PATTERN sends an HTTP request to the node at
