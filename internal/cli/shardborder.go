@@ -152,7 +152,7 @@ func describeSplit(b *borderChange, r borderResult) string {
 func describeMerge(b *borderChange, r borderResult) string {
 	id, key, s := uint32(r.ID), quoted(string(b.key)), b.before.Locate(b.key)
 	switch {
-	case !r.Unchanged:
+	case !r.Unchanged, beginsAt(s, b.key) && s.MergesInto != 0: // it has waited for that merge
 		return fmt.Sprintf("shard %d now has the keys on both sides of %s", id, key)
 	case s == nil || s.ID != r.ID || beginsAt(s, b.key):
 		return fmt.Sprintf("shard %d has the keys on both sides of %s already, so nothing was "+
@@ -168,8 +168,20 @@ func describeMerge(b *borderChange, r borderResult) string {
 		"is the only shard of keys", "has it, and the nearest border is ",
 		"has it, and the nearest borders are ",
 	}[len(borders)]
-	return fmt.Sprintf("no shard begins at %s, so nothing was merged: shard %d %s%s", key,
-		id, where, strings.Join(borders, " and "))
+	return fmt.Sprintf("no shard begins at %s, so nothing was merged: shard %d %s%s%s", key,
+		id, where, strings.Join(borders, " and "), b.keyForNumber())
+}
+
+// keyForNumber returns advice if the key is the number of a shard, as shard move takes it.
+func (b *borderChange) keyForNumber() string {
+	for i := range b.before.Shards {
+		s := &b.before.Shards[i]
+		if start := s.Keys().Start; len(start) > 0 && fmt.Sprint(uint32(s.ID)) == string(b.key) {
+			return fmt.Sprintf(". To merge shard %s, run: miruvor shard merge %s", b.key,
+				quoted(printable(start)))
+		}
+	}
+	return ""
 }
 
 // awaitChange asks for the change until it is made, or refused for good.

@@ -186,6 +186,23 @@ func TestSplitAfterLateCallOff(t *testing.T) {
 	}
 }
 
+func TestMergeTexts(t *testing.T) {
+	for want, test := range map[string]struct {
+		key  string
+		into kv.ShardID
+	}{
+		"shard 1 now has the keys on both sides of m":  {"m", 1}, // it was planned, and not made
+		"already, so nothing was merged":               {"m", 0},
+		"To merge shard 2, run: miruvor shard merge m": {"2", 0},
+	} {
+		b := &borderChange{key: []byte(test.key), before: viewOfBorder(2, test.into)}
+		text := describeMerge(b, borderResult{kvjson.ShardStart{ID: 1}, true})
+		if !strings.Contains(text, want) {
+			t.Errorf("%q, want %q", text, want)
+		}
+	}
+}
+
 func TestShardListMarksGaps(t *testing.T) {
 	lines := shardLines(overview.Shards{Shards: viewOfBorder(2, 0).Shards[:2]})
 	if last := lines[len(lines)-1]; !strings.Contains(last, "has the keys from m to last key") {

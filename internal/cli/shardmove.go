@@ -82,7 +82,7 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 		}
 		moved.Warning, moved.Unchanged = answer.Warning, isUnchanged(answer, moved.wasComplete)
 		if err == nil && m.wait {
-			err = m.await(cmd, watch)
+			moved.wasUnderWay, err = m.await(cmd, watch)
 		}
 		return moved, err
 	}
@@ -95,14 +95,17 @@ type moveResult struct {
 	Unchanged bool `json:"unchanged,omitempty"`
 	// wasComplete says that the copy was there before the command.
 	wasComplete bool
+	// wasUnderWay says that the command has waited for the move.
+	wasUnderWay bool
 }
 
 func (m *shardMove) lines(moved moveResult) []string {
-	if moved.Unchanged && (moved.wasComplete || m.wait) {
+	unchanged := moved.Unchanged && !moved.wasUnderWay
+	if unchanged && (moved.wasComplete || m.wait) {
 		return []string{fmt.Sprintf("%s has a copy of shard %d already and %s has none, so "+
 			"nothing was moved", moved.To, uint32(moved.ID), moved.From)}
 	}
-	if moved.Unchanged {
+	if unchanged {
 		return []string{fmt.Sprintf("%s is to have a copy of shard %d already and %s none, so "+
 			"nothing was changed", moved.To, uint32(moved.ID), moved.From)}
 	}
@@ -143,11 +146,12 @@ func (m *shardMove) awaitTurn(
 	return answer, cmp.Or(err, refusal)
 }
 
-// await waits until the copy has moved, or the move is called off.
-func (m *shardMove) await(cmd *cobra.Command, watch moveWatch) error {
+// await waits until the copy has moved, or the move is called off. It reports whether there was
+// anything to wait for.
+func (m *shardMove) await(cmd *cobra.Command, watch moveWatch) (waited bool, err error) {
 	state := fmt.Sprintf("shard %d is moving", uint32(watch.moved.ID))
 	var calledOff error
-	err := m.userCommand.await(cmd, m.endpoints, state,
+	err = m.userCommand.await(cmd, m.endpoints, state,
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			view, err := client.Cluster(ctx)
 			if err != nil {
@@ -155,11 +159,11 @@ func (m *shardMove) await(cmd *cobra.Command, watch moveWatch) error {
 			}
 			reason := watch.waitsFor(&view)
 			if reason != "" {
-				calledOff = watch.calledOff(&view, time.Now())
+				waited, calledOff = true, watch.calledOff(&view, time.Now())
 			}
 			return reason == "" || calledOff != nil, reason, nil
 		})
-	return cmp.Or(err, calledOff)
+	return waited, cmp.Or(err, calledOff)
 }
 
 // moveWatch follows a move through views of the cluster.

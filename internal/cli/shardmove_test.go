@@ -143,3 +143,12 @@ func TestMoveWaits(t *testing.T) {
 		})
 	}
 }
+
+// A command that is run again has waited for the move of the first one.
+func TestMoveThatWasUnderWay(t *testing.T) {
+	moved := moveResult{ShardMove: kvjson.ShardMove{ID: 2, From: "n1", To: "n2"}, Unchanged: true}
+	moved.wasUnderWay = true
+	if got := (&shardMove{wait: true}).lines(moved)[0]; got != "shard 2 has moved from n1 to n2" {
+		t.Error(got)
+	}
+}
