@@ -28,6 +28,8 @@ type settings struct {
 	// variable overrides.
 	source  *settingsFile
 	inForce map[string]fileLine
+	// given has the settings that a flag, a variable or the file sets.
+	given map[string]bool
 }
 
 // newSettings returns the settings of flags, which must be complete. The flag called
@@ -87,12 +89,12 @@ func (s *settings) load(environ []string) error {
 		}
 	}
 	s.source, s.inForce = file, map[string]fileLine{}
-	given := map[string]bool{}
+	s.given = map[string]bool{}
 	s.flags.VisitAll(func(f *pflag.Flag) {
 		kept, ok := f.Value.(*keptValue)
 		line, inFile := fromFile[f.Name]
 		text := variables[envName(f.Name)]
-		given[f.Name] = f.Changed || text != "" || inFile
+		s.given[f.Name] = f.Changed || text != "" || inFile
 		if f.Changed && f.Value.String() == "" && slices.Contains(lostForGood, f.Name) {
 			s.warnings = append(s.warnings, fmt.Sprintf("--%s is empty, as from a variable that "+
 				"is not set: the default is used", f.Name))
@@ -106,7 +108,7 @@ func (s *settings) load(environ []string) error {
 			s.setFromFile(kept.Value, file, line)
 		}
 	})
-	s.checkVariables(variables, given)
+	s.checkVariables(variables, s.given)
 	if len(s.problems) > 0 {
 		for _, warning := range s.warnings {
 			s.problems = append(s.problems, errors.New(warning))

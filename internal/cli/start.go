@@ -80,6 +80,8 @@ func (s *startCommand) command() *cobra.Command {
 func (s *startCommand) configure(environ []string) (instanceConfig, error) {
 	err := s.settings.load(environ)
 	config, err2 := s.options.config()
+	config.node.Cluster.Unnamed = !s.settings.given["name"] &&
+		s.options.cluster.peerOf(s.options.name) == ""
 	if err == nil {
 		err = s.settings.locate(s.options.zeros())
 	}

@@ -36,19 +36,25 @@ func (a *clusterAdmin) AddNode(ctx context.Context, name, peer string) (kv.NodeI
 	if name != "" && !validName(name) {
 		return 0, kv.Invalid("name: %q %s", name, nameRule)
 	}
-	return a.addNode(ctx, name, peer, false)
+	return a.addNode(ctx, newcomer{name: name, peer: peer})
 }
 
-func (a *clusterAdmin) addNode(
-	ctx context.Context, name, peer string, joins bool,
-) (kv.NodeID, error) {
+// newcomer is a node that is to become a member.
+type newcomer struct {
+	name, peer string
+	// joins tells that the node itself asks, unnamed that nobody has chosen its name.
+	joins, unnamed bool
+}
+
+func (a *clusterAdmin) addNode(ctx context.Context, node newcomer) (kv.NodeID, error) {
+	name, peer := node.name, node.peer
 	var id kv.NodeID
 	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		known, err := m.Find(name, peer)
 		switch {
 		case err != nil:
 			return placement.Map{}, err
-		case known != nil && !joins:
+		case known != nil && !node.joins:
 			return placement.Map{}, kv.Because(kv.ErrNodeExists, "node %q has the address %s "+
 				"already", known.Name, known.Peer)
 		case known != nil && known.State == placement.NodeLeaving:
@@ -59,7 +65,12 @@ func (a *clusterAdmin) addNode(
 			return *m, errSkipChange // a member must be able to join again without a leader
 		case known != nil && a.node.isRunning(known.ID):
 			return placement.Map{}, kv.Because(kv.ErrNodeExists, "the name %s is taken by the "+
-				"node at %s, which runs; give this one its own name", known.Name, known.Peer)
+				"node at %s, which runs; give this one its own name with --name",
+				known.Name, known.Peer)
+		case known != nil && known.Name == name && node.unnamed:
+			return placement.Map{}, kv.Because(kv.ErrNodeExists, "the name %s is taken by the "+
+				"node at %s; give this one its own name with --name. If it is to replace that "+
+				"node, start it with --name %[1]s", known.Name, known.Peer)
 		case known != nil:
 			id = known.ID
 			return m.Rename(known.ID, name, peer)

@@ -128,7 +128,8 @@ func TestChangeWithoutLeader(t *testing.T) {
 		t.Errorf("a refusal: %v", err)
 	}
 	m := n.namedMap()
-	if id, err := n.addNode(ctx, m.Node(2).Name, m.Node(2).Peer, true); id != 2 || err != nil {
+	again := newcomer{name: m.Node(2).Name, peer: m.Node(2).Peer, joins: true}
+	if id, err := n.addNode(ctx, again); id != 2 || err != nil {
 		t.Errorf("a member joins again as %v, %v", id, err)
 	}
 }

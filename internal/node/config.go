@@ -67,6 +67,8 @@ type Cluster struct {
 	// MayFound lets the node found the cluster with the other Members if no node of
 	// Join lets it in.
 	MayFound bool
+	// Unnamed tells that the node has DefaultName because it was given none.
+	Unnamed bool
 	// TLS secures the connections between the nodes, unless it is nil.
 	TLS *certs.Peers
 }

@@ -53,6 +53,9 @@ func joinCluster(ctx context.Context, c Config) (*transport.Joined, error) {
 		return nil, nil
 	case c.Cluster.MayFound:
 		return findCluster(ctx, c)
+	case c.Cluster.Unnamed:
+		c.Logger.Warn("the node joins under the name default, because --name is not set; " +
+			"only one node can have that name")
 	}
 	return askToJoin(ctx, c)
 }
@@ -124,7 +127,7 @@ func askMembers(ctx context.Context, c Config) (*transport.Joined, error) {
 		joined, err := transport.AskToJoin(ctx, transport.Options{
 			Self: wire.Node{Name: c.Name, Peer: c.AdvertisePeer, Client: c.AdvertiseClient},
 			TLS:  c.Cluster.TLS, Logger: c.Logger,
-		}, address)
+		}, address, c.Cluster.Unnamed)
 		if err == nil {
 			return joined, nil
 		}
@@ -199,14 +202,17 @@ func keptMap(e engine.Reader) (*placement.Map, error) {
 
 // join handles the request of a node to join the cluster. A node that has asked before,
 // or had another directory, keeps its ID.
-func (n *Node) join(ctx context.Context, node wire.Node) (*transport.Joined, error) {
+func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, error) {
+	node := hello.Node
 	switch {
 	case !validName(node.Name):
 		return nil, kv.Invalid("%q is no name of a node", node.Name)
 	case n.threads.get() == nil:
 		return nil, kv.Because(kv.ErrNotReady, "%s is starting", n.cfg.Name)
 	}
-	id, err := n.addNode(ctx, node.Name, node.Peer, true)
+	id, err := n.addNode(ctx, newcomer{
+		name: node.Name, peer: node.Peer, joins: true, unnamed: hello.Unnamed,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -41,9 +41,12 @@ func (atClientPort) Error() string {
 func (atClientPort) Is(target error) bool { return target == ErrJoinRefused }
 
 // AskToJoin asks the member at an address whether opts.Self may join its cluster. It
-// needs only Self and TLS of opts.
-func AskToJoin(ctx context.Context, opts Options, address string) (joined *Joined, err error) {
-	err = askOnce(ctx, opts, address, wire.ForJoin, func(t *Transport, c *conn) (err error) {
+// needs only Self and TLS of opts. For unnamed, see wire.Hello.
+func AskToJoin(
+	ctx context.Context, opts Options, address string, unnamed bool,
+) (joined *Joined, err error) {
+	hello := wire.Hello{Purpose: wire.ForJoin, Unnamed: unnamed}
+	err = askOnce(ctx, opts, address, hello, func(t *Transport, c *conn) (err error) {
 		joined, err = t.readJoined(c)
 		return err
 	})
@@ -54,7 +57,8 @@ func AskToJoin(ctx context.Context, opts Options, address string) (joined *Joine
 // nothing there. It needs only Self and TLS of opts. Nodes of earlier versions refuse it.
 func AskForCluster(ctx context.Context, opts Options, address string) (wire.Hello, error) {
 	var answer wire.Hello
-	err := askOnce(ctx, opts, address, wire.ForCluster, func(t *Transport, c *conn) (err error) {
+	hello := wire.Hello{Purpose: wire.ForCluster}
+	err := askOnce(ctx, opts, address, hello, func(t *Transport, c *conn) (err error) {
 		answer, err = t.readHello(c)
 		return err
 	})
@@ -63,7 +67,7 @@ func AskForCluster(ctx context.Context, opts Options, address string) (wire.Hell
 
 // askOnce sends a hello to a node that need not be a peer, and has read take the answer.
 func askOnce(
-	ctx context.Context, opts Options, address string, purpose wire.Purpose,
+	ctx context.Context, opts Options, address string, hello wire.Hello,
 	read func(*Transport, *conn) error,
 ) error {
 	opts = opts.withDefaults()
@@ -83,7 +87,7 @@ func askOnce(
 			return c.failBecause(err)
 		}
 	}
-	if err := c.write(t.helloFrame(wire.Hello{Purpose: purpose})); err != nil {
+	if err := c.write(t.helloFrame(hello)); err != nil {
 		return err
 	}
 	return read(t, c)
@@ -116,7 +120,7 @@ func (t *Transport) serveJoin(c *conn, hello *wire.Hello) error {
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, joinTimeout)
 	defer cancel()
-	joined, err := t.opts.Join(ctx, hello.Node)
+	joined, err := t.opts.Join(ctx, hello)
 	if err != nil {
 		return refuse("%v", err)
 	}

@@ -76,7 +76,7 @@ func TestPortForClientsToJoin(t *testing.T) {
 			go func() { _, _ = io.Copy(io.Discard, c) }()
 			_, _ = c.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n"))
 		}()
-		_, err = AskToJoin(t.Context(), options(network, 1, &recorder{}), "host2")
+		_, err = AskToJoin(t.Context(), options(network, 1, &recorder{}), "host2", false)
 		if !errors.Is(err, ErrJoinRefused) || !strings.Contains(err.Error(), "a client port") {
 			t.Errorf("joining says %v", err)
 		}

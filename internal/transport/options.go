@@ -35,7 +35,7 @@ type Options struct {
 	// called.
 	Started func(*Transport)
 	// Join answers a node that wants to join the cluster; nil refuses all.
-	Join func(ctx context.Context, node wire.Node) (*Joined, error)
+	Join func(ctx context.Context, hello *wire.Hello) (*Joined, error)
 	// TLS, if not nil, encrypts all connections, and both sides need a certificate.
 	TLS    *certs.Peers
 	Logger *slog.Logger

@@ -31,7 +31,7 @@ func (p *peer) admit(c *conn, h *wire.Hello) error {
 			next.Name, first.Name)
 	case first.Incarnation != next.Incarnation:
 		return refuse("the name %s is taken: another node with it runs, with a data directory "+
-			"of its own; give this one its own name, or stop the other", next.Name)
+			"of its own; give this one its own name with --name, or stop the other", next.Name)
 	default:
 		return refuse(refusedAsCopy)
 	}

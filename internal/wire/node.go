@@ -25,6 +25,7 @@ const (
 	helloOrigin    = 7<<2 | kindBytes
 	helloOnward    = 8<<2 | kindUint
 	helloRecovered = 9<<2 | kindBytes
+	helloUnnamed   = 10<<2 | kindUint
 )
 
 // Purpose is the purpose of a connection.
@@ -71,6 +72,8 @@ type Hello struct {
 	// Recovered has shards that a recovery on the sender has made go on without the receiver
 	// (member.Recovered).
 	Recovered string
+	// Unnamed says, in a hello ForJoin, that nobody has chosen the sender's name.
+	Unnamed bool
 }
 
 // AppendNode appends the encoding of n to buf.
@@ -130,6 +133,7 @@ func AppendHello(buf []byte, h *Hello) []byte {
 	buf = appendString(buf, helloOrigin, h.Origin)
 	buf = appendUint(buf, helloOnward, uint64(h.Onward))
 	buf = appendString(buf, helloRecovered, h.Recovered)
+	buf = appendBool(buf, helloUnnamed, h.Unnamed)
 	return appendEnd(buf)
 }
 
@@ -158,6 +162,8 @@ func DecodeHello(data []byte) (Hello, error) {
 			out.Onward = kv.NodeID(r.uint())
 		case helloRecovered:
 			out.Recovered = r.string()
+		case helloUnnamed:
+			out.Unnamed = r.bool()
 		default:
 			r.skip(tag)
 		}
