@@ -56,7 +56,6 @@ func (m *membership) open() error {
 	if err != nil {
 		return err
 	}
-	m.lost = m.member.Lost()
 	self.Incarnation, self.Process = m.member.Identity().Incarnation, rand.Uint64()
 	m.self, m.restarted = self, decided
 	m.publish()

@@ -22,12 +22,10 @@ type membership struct {
 	received chan greeting
 	// changes has the calls of member by other goroutines.
 	changes chan func()
-	// member flushes the engine, so after open only run uses it.
+	// member flushes the engine, so after open only run uses it, except for Lost.
 	member *member.Member
 	// restarted says that the node had its role before this start.
 	restarted bool
-	// lost has the peers that a recovery has taken as lost. Only open writes it.
-	lost member.Lost
 
 	// mu guards published.
 	mu        sync.Mutex

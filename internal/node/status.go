@@ -127,7 +127,7 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 			}
 			st.Unmet = st.Added && node.ID > n.self.ID && met.recorded[node.ID] == 0
 			st.Via, st.Problem = link.Via, link.Problem
-			st.DeclaredLost = n.membership.lost.Has(node.ID, met.recorded[node.ID])
+			st.DeclaredLost = n.membership.member.Lost().Has(node.ID, met.recorded[node.ID])
 			n.mapKeeper.rebalancer.addLoss(&st)
 		}
 		list = append(list, st)
