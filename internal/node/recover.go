@@ -275,9 +275,8 @@ func (r *fullContents) repairLogs(e engine.Reader, log *raftlog.Log) error {
 // lastRevision returns the highest revision that the node knows to be assigned.
 func (r *fullContents) lastRevision(e engine.Reader, log *raftlog.Log) (kv.Revision, error) {
 	last, err := replica.LastOracleMark(e, log)
-	for _, d := range r.copies {
-		rev, failure := replica.LastRevision(e, log.Group(d.Shard), d.Shard)
-		last, err = max(last, rev), errors.Join(err, failure)
+	for _, s := range r.Shards {
+		last = max(last, s.Revision)
 	}
 	return last, err
 }
