@@ -187,7 +187,7 @@ func (l *leaseIndex) attached(now wire.Instant, at Attach, resp *wire.Response, 
 // requestState proposes a lease's state, and answers once it is applied.
 func (l *leaseIndex) requestState(now wire.Instant, from Origin, m leaseStateChange, out *Output) {
 	if l.stateReached(m) {
-		l.reads.confirm(now, from, leaseResponse(m.id, m.grantID), out)
+		l.reads.confirm(now, from, l.stateResponse(m), out)
 		return
 	}
 	l.changes = append(l.changes, m)
@@ -201,6 +201,15 @@ func (l *leaseIndex) stateReached(m leaseStateChange) bool {
 		return !known || old.GrantID > m.grantID
 	}
 	return !keyspace.LeaseState{GrantID: m.grantID, Closing: m.op == leaseClosing}.Follows(old)
+}
+
+// stateResponse returns the answer once a state is reached. A lease that was to be active may be
+// closed by then, or since before a recovery.
+func (l *leaseIndex) stateResponse(m leaseStateChange) *wire.Response {
+	if m.op == leaseActive && !l.Active(nil, m.id) {
+		return &wire.Response{Code: wire.CodeRetry}
+	}
+	return leaseResponse(m.id, m.grantID)
 }
 
 // proposeChanges proposes the changes since the last call.
@@ -224,13 +233,10 @@ func (l *leaseIndex) committed(now wire.Instant, out *Output) {
 	wants := l.waiting
 	l.waiting = nil
 	for _, w := range wants {
-		switch {
-		case !l.stateReached(w.leaseStateChange):
+		if l.stateReached(w.leaseStateChange) {
+			l.answer(w.from, l.stateResponse(w.leaseStateChange), out)
+		} else {
 			l.waiting = append(l.waiting, w)
-		case w.op == leaseActive && !l.Active(nil, w.id):
-			l.answer(w.from, &wire.Response{Code: wire.CodeRetry}, out)
-		default:
-			l.answer(w.from, leaseResponse(w.id, w.grantID), out)
 		}
 	}
 	l.answerKeys(now, out)
