@@ -23,5 +23,6 @@
 //  2. An expired lease stays as it is until the log has its revocation. So a leader that
 //     was deposed revokes none.
 //  3. A revocation that has begun is completed.
-//  4. Of two leases with the same ID, the later one has the higher GrantID.
+//  4. Of two leases with the same ID, the later one has the higher GrantID. A recovery may
+//     take terms back, and break that: Adopt then raises the GrantID of the later one.
 package lease

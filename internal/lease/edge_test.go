@@ -42,3 +42,20 @@ func TestRecordsStayAsTheyAre(t *testing.T) {
 		t.Errorf("shards %v have become %v", want, got)
 	}
 }
+
+// A shard may know a GrantID of this term that the Lessor has not assigned yet.
+func TestGrantAfterAdopt(t *testing.T) {
+	var l Lessor
+	l.Lead(3)
+	const adopted = 3<<32 + 1
+	l.Adopt(0, 7, adopted)
+	l.Adopt(0, 8, 9<<32)
+	l.Revoke(0, 7)
+	l.Remove(7)
+	if _, err := l.Grant(0, 7, 10); err != nil {
+		t.Fatal(err)
+	}
+	if got := l.GrantID(7); got <= adopted || got >= 4<<32 {
+		t.Errorf("the GrantID is %x, after %x in term 3", got, uint64(adopted))
+	}
+}

@@ -172,6 +172,9 @@ func (l *Lessor) Adopt(now wire.Instant, id kv.LeaseID, grantID uint64) {
 		h.grantID = grantID
 		l.change(h)
 	}
+	if grantID>>32 == l.lastGrantID>>32 { // a higher term's would overtake those of the next leader
+		l.lastGrantID = max(l.lastGrantID, grantID)
+	}
 }
 
 // Revoke begins the end of a lease that exists.

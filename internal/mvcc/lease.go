@@ -81,3 +81,28 @@ func LeaseKeys(
 	}
 	return keys, true, it.Error()
 }
+
+// FirstLease returns the first lease in [from, end) with a key in a range, or else end. The end 0
+// is no bound.
+func FirstLease(
+	r engine.Reader, shard kv.ShardID, within kv.Range, from, end kv.LeaseID,
+) (kv.LeaseID, error) {
+	span := keyspace.LeaseIndexSpans(shard)
+	it, err := r.NewIter(span.Start, span.End)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = it.Close() }()
+	for on := it.SeekGE(keyspace.LeaseIndexSpan(shard, from).Start); on; on = it.Next() {
+		_, lease, key, err := keyspace.ParseLeaseIndexKey(it.Key())
+		switch {
+		case err != nil:
+			return 0, err
+		case end != 0 && lease >= end:
+			return end, nil
+		case within.Contains(key):
+			return lease, nil
+		}
+	}
+	return end, it.Error()
+}

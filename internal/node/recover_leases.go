@@ -14,73 +14,83 @@ import (
 )
 
 // LeaseRepair makes keys end with their leases after a recovery. The system shard may have lost a
-// lease, or that a shard has keys of it; a shard may have lost that one was revoked.
+// lease, that a shard has keys of it, or that its revocation had begun; a shard may have lost that
+// one was revoked.
 //
 // It tells the system shard of each lease that a shard knows, and that revokes those which it does
-// not have. Each step can be repeated, and does no harm in a cluster that has lost nothing.
+// not have. Each step can be repeated. A lease that has ended just before its step is revoked once
+// more, and meanwhile its ID is taken.
 type LeaseRepair struct {
 	// Ask sends a request to the cluster, and waits for the reply.
 	Ask func(worker.Request) (worker.Reply, error)
 	// Ended counts the leases that a shard knew, and that were gone.
 	Ended int
 
-	// shard has the key from, up to which all is repaired. next is its next lease, and done tells
-	// that there is none.
-	from  []byte
-	shard placement.Shard
-	next  kv.LeaseID
-	done  bool
-	// version is that of the last map.
-	version uint64
+	// progress begins anew for a shard that is split or merged: it may have the leases of another.
+	progress map[shardEpoch]*repairProgress
 }
 
-// Run repairs all shards. After an error, another call goes on where this one ended.
+type shardEpoch struct {
+	shard kv.ShardID
+	epoch uint64
+}
+
+// repairProgress has a shard's next lease. done tells that there is none.
+type repairProgress struct {
+	next kv.LeaseID
+	done bool
+}
+
+// Run repairs all shards, until the map stays the same meanwhile. A shard that fails does not keep
+// it from the others. After an error, another call does what is left.
 func (r *LeaseRepair) Run() error {
-	for {
+	for repaired := new(placement.Map); ; {
 		reply, err := r.Ask(worker.Request{
-			Map: &wire.MapRequest{Known: r.version, Linearizable: true},
+			Map: &wire.MapRequest{Known: repaired.Version(), Linearizable: true},
 		})
-		if err != nil {
+		if err != nil || repaired.Shards != nil && !reply.Map.NewerThan(repaired) {
 			return err
 		}
-		r.version = reply.Map.Version()
-		switch s := reply.Map.Locate(r.from); {
-		case s.ID != r.shard.ID || s.Epoch != r.shard.Epoch: // the next one, or split or merged
-			r.shard, r.next, r.done = *s, 0, false
-		case !r.done:
-			if err := r.repairShard(); err != nil {
-				return fmt.Errorf("shard %d: %w", uint32(s.ID), err)
+		repaired = reply.Map
+		for i := range repaired.Shards {
+			s := &repaired.Shards[i]
+			if failure := r.repairShard(s); err == nil && failure != nil {
+				err = fmt.Errorf("shard %d: %w", uint32(s.ID), failure)
 			}
-		case s.Range.End == nil:
-			return nil
-		default:
-			r.from = s.Range.End
+		}
+		if err != nil {
+			return err
 		}
 	}
 }
 
-// repairShard attaches the shard to each of its leases, or waits for the end of that one.
-func (r *LeaseRepair) repairShard() error {
-	for ended := kv.LeaseID(0); ; {
-		reply, err := r.Ask(worker.Request{LeaseShard: r.shard.ID, Lease: &wire.Lease{
-			Op: wire.LeaseKeys, Next: true, ID: r.next, Splits: r.shard.Splits,
-		}})
-		if err != nil {
+func (r *LeaseRepair) progressOf(s *placement.Shard) *repairProgress {
+	if r.progress == nil {
+		r.progress = map[shardEpoch]*repairProgress{}
+	}
+	key := shardEpoch{s.ID, s.Epoch}
+	if r.progress[key] == nil {
+		r.progress[key] = new(repairProgress)
+	}
+	return r.progress[key]
+}
+
+// repairShard attaches a shard to each of its leases, or waits for the end of that one.
+func (r *LeaseRepair) repairShard(s *placement.Shard) error {
+	for p, ended := r.progressOf(s), kv.LeaseID(0); !p.done; {
+		id, grantID, err := r.nextLease(s, p.next)
+		switch {
+		case err != nil:
 			return err
-		}
-		id, grantID := reply.Lease.Lease.ID, reply.Lease.GrantID
-		if r.done = grantID == 0; r.done {
+		case grantID == 0:
+			p.done = true
 			return nil
-		}
-		if id == ended { // its revocation had begun without this shard
+		case id == ended: // its revocation had begun without this shard
 			return fmt.Errorf("it still has lease %d", id)
 		}
-		_, err = r.Ask(worker.Request{Lease: &wire.Lease{
-			Op: wire.LeaseAttach, ID: id, Shard: r.shard.ID, GrantID: grantID,
-		}})
-		switch {
+		switch err := r.attach(s.ID, id, grantID); {
 		case err == nil:
-			r.next = id + 1
+			p.next = id + 1
 		case errors.Is(err, kv.ErrLeaseNotFound):
 			ended = id
 			r.Ended++
@@ -88,6 +98,35 @@ func (r *LeaseRepair) repairShard() error {
 			return err
 		}
 	}
+	return nil
+}
+
+// nextLease returns a shard's first lease from an ID on. grantID is 0 if there is none.
+func (r *LeaseRepair) nextLease(
+	s *placement.Shard, from kv.LeaseID,
+) (id kv.LeaseID, grantID uint64, err error) {
+	reply, err := r.Ask(worker.Request{LeaseShard: s.ID, Lease: &wire.Lease{
+		Op: wire.LeaseKeys, Next: true, ID: from, Splits: s.Splits,
+	}})
+	if err != nil {
+		return 0, 0, err
+	}
+	if reply.Lease.Lease.Revision != 0 { // it has listed keys
+		return 0, 0, errors.New("its leader has an earlier version of Miruvor")
+	}
+	return reply.Lease.Lease.ID, reply.Lease.GrantID, nil
+}
+
+// attach tells the system shard of a shard's lease. If that is gone, it returns
+// kv.ErrLeaseNotFound after its revocation.
+func (r *LeaseRepair) attach(shard kv.ShardID, id kv.LeaseID, grantID uint64) error {
+	reply, err := r.Ask(worker.Request{Lease: &wire.Lease{
+		Op: wire.LeaseAttach, ID: id, Shard: shard, GrantID: grantID,
+	}})
+	if err == nil && reply.Lease.GrantID < grantID {
+		return errors.New("the leader of the system shard has an earlier version of Miruvor")
+	}
+	return err
 }
 
 const (

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -18,6 +16,10 @@ const (
 	wholeLease kv.LeaseID = iota + 1
 	leaseWithoutShards
 	leaseWithoutRecord
+	// leaseWithoutState has no record either. Shard 1 may have nothing of it but a key.
+	leaseWithoutState
+	// closedLease has lost that its revocation had begun. Shard 1 has closed it.
+	closedLease
 	// idleLease has no record either, and no keys. Shard 1 knows it from a later term.
 	idleLease
 )
@@ -29,6 +31,9 @@ func TestRecoveryRepairsLeases(t *testing.T) {
 	for name, recoverLast := range map[string]func(c *testCluster){
 		"lost": func(c *testCluster) { c.recoverShards(2, Loss{Nodes: []string{"n1", "n2"}}) },
 		"alone": func(c *testCluster) {
+			changeEngine(c.t, c.configs[2].Dir, func(_ engine.Engine, b engine.Batch) error {
+				return b.Delete(keyspace.LeaseMetaKey(nil, 1, leaseWithoutState))
+			})
 			if _, err := Recover(c.configs[2].Dir); err != nil {
 				c.t.Fatal(err)
 			}
@@ -54,12 +59,19 @@ func TestRecoveryRepairsLeases(t *testing.T) {
 				}
 				return nil
 			})
-			c.wantLeased(wholeLease, leaseWithoutShards, wholeLease, leaseWithoutShards)
-			if _, err := c.nodes[2].LeaseRevoke(t.Context(), leaseWithoutShards); err != nil {
-				t.Fatal(err)
+			alive := []kv.LeaseID{wholeLease, leaseWithoutShards, closedLease}
+			c.wantLeased(slices.Repeat(alive, 2)...)
+			put := kv.PutRequest{Key: []byte("b"), Lease: closedLease}
+			if _, err := kv.Put(t.Context(), c.nodes[2], put); err != nil {
+				t.Errorf("a put with a lease that is alive: %v", err)
+			}
+			for _, id := range alive[1:] {
+				if _, err := c.nodes[2].LeaseRevoke(t.Context(), id); err != nil {
+					t.Fatal(err)
+				}
 			}
 			c.wantLeased(wholeLease, wholeLease)
-			put := kv.PutRequest{Key: []byte("b"), Lease: idleLease}
+			put.Lease = idleLease
 			_, err := kv.Put(t.Context(), c.nodes[2], put)
 			if !errors.Is(err, kv.ErrLeaseNotFound) {
 				t.Errorf("a put with a lease that is gone: %v", err)
@@ -108,23 +120,23 @@ func (c *testCluster) wantLeased(want ...kv.LeaseID) {
 // forgetLeases changes the system shard of a stopped node as if it had missed some entries.
 func forgetLeases(t *testing.T, dir string) {
 	t.Helper()
-	desc, err := readDescription(vfs.Default, dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &directory{path: dir, fs: vfs.Default, desc: *desc}
-	err = d.withEngine(engine.Options{}, func(e engine.Engine) error {
-		key, b := keyspace.LeaseMetaKey(nil, kv.SystemShard, leaseWithoutShards), e.NewBatch()
-		value, errGet := e.Get(key)
+	changeEngine(t, dir, func(e engine.Engine, b engine.Batch) error {
+		key := func(shard kv.ShardID, id kv.LeaseID) []byte {
+			return keyspace.LeaseMetaKey(nil, shard, id)
+		}
+		value, errGet := e.Get(key(kv.SystemShard, leaseWithoutShards))
 		record, err := keyspace.ParseLeaseRecord(value)
 		record.Shards = nil
-		later := keyspace.AppendLeaseState(nil, keyspace.LeaseState{GrantID: 1000 << 32})
-		return errors.Join(errGet, err, b.Set(key, keyspace.AppendLeaseRecord(nil, record)),
-			b.Delete(keyspace.LeaseMetaKey(nil, kv.SystemShard, leaseWithoutRecord)),
-			b.Delete(keyspace.LeaseMetaKey(nil, kv.SystemShard, idleLease)),
-			b.Set(keyspace.LeaseMetaKey(nil, 1, idleLease), later), b.Commit())
+		later := keyspace.LeaseState{GrantID: 1000 << 32}
+		value, errClosed := e.Get(key(1, closedLease))
+		closed, errState := keyspace.ParseLeaseState(value)
+		closed.Closing = true
+		return errors.Join(errGet, err, errClosed, errState,
+			b.Set(key(kv.SystemShard, leaseWithoutShards), keyspace.AppendLeaseRecord(nil, record)),
+			b.Delete(key(kv.SystemShard, leaseWithoutRecord)),
+			b.Delete(key(kv.SystemShard, leaseWithoutState)),
+			b.Set(key(1, closedLease), keyspace.AppendLeaseState(nil, closed)),
+			b.Delete(key(kv.SystemShard, idleLease)),
+			b.Set(key(1, idleLease), keyspace.AppendLeaseState(nil, later)))
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 }

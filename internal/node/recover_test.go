@@ -189,25 +189,34 @@ func TestRecoverRemovedCopy(t *testing.T) {
 // has applied its removal and waits for the confirmation. Otherwise it is leftover data.
 func unlist(t *testing.T, dir string, shard kv.ShardID, node kv.NodeID, votes bool) {
 	t.Helper()
-	desc, err := readDescription(vfs.Default, dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &directory{path: dir, fs: vfs.Default, desc: *desc}
-	err = d.withEngine(engine.Options{}, func(e engine.Engine) error {
+	changeEngine(t, dir, func(e engine.Engine, b engine.Batch) error {
 		stored, _, err := replica.Stored(e, shard)
 		if err != nil {
 			return err
 		}
 		own, _ := stored.On(node)
-		next, b := stored.Without(own.ID), e.NewBatch()
+		next := stored.Without(own.ID)
 		key := keyspace.MetaKey(nil, shard, keyspace.KindDescriptor)
 		if votes {
 			record := binary.AppendUvarint(nil, uint64(own.ID))
 			record = binary.AppendUvarint(record, uint64(own.Incarnation))
 			err = b.Set(keyspace.NodeShardKey(keyspace.KindRemoved, shard), record)
 		}
-		return errors.Join(err, b.Set(key, next.Encode()), b.Commit())
+		return errors.Join(err, b.Set(key, next.Encode()))
+	})
+}
+
+// changeEngine commits a batch to the engine of a stopped node.
+func changeEngine(t testing.TB, dir string, change func(engine.Engine, engine.Batch) error) {
+	t.Helper()
+	desc, err := readDescription(vfs.Default, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := &directory{path: dir, fs: vfs.Default, desc: *desc}
+	err = d.withEngine(engine.Options{}, func(e engine.Engine) error {
+		b := e.NewBatch()
+		return errors.Join(change(e, b), b.Commit())
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -302,10 +302,10 @@ func (g *group) eachRecord(kind keyspace.Kind, f func(suffix, value []byte) erro
 	return it.Error()
 }
 
-// eachLease visits the shard's metadata about leases.
-func (g *group) eachLease(visit func(id kv.LeaseID, value []byte) error) error {
-	span := keyspace.LeaseMetaSpan(g.cfg.Shard)
-	it, err := g.cfg.Engine.NewIter(span.Start, span.End)
+// eachLease visits the shard's metadata about leases, from an ID on.
+func (g *group) eachLease(from kv.LeaseID, visit func(id kv.LeaseID, value []byte) error) error {
+	it, err := g.cfg.Engine.NewIter(keyspace.LeaseMetaKey(nil, g.cfg.Shard, from),
+		keyspace.LeaseMetaSpan(g.cfg.Shard).End)
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func (l *LeaseRecords) Batch() uint64 { return l.batch }
 
 // Visit visits the applied records, ordered by ID.
 func (l *LeaseRecords) Visit(visit func(kv.LeaseID, *keyspace.LeaseRecord)) error {
-	return l.eachLease(func(id kv.LeaseID, value []byte) error {
+	return l.eachLease(0, func(id kv.LeaseID, value []byte) error {
 		rec, err := keyspace.ParseLeaseRecord(value)
 		if err == nil {
 			visit(id, &rec)

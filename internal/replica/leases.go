@@ -67,6 +67,8 @@ type keysRequest struct {
 	txns  []wire.TxnID
 	// splits is the shard's number of splits when the request came.
 	splits uint64
+	// next asks for the first lease from id on instead.
+	next bool
 }
 
 // Attach asks the system shard to record that keys of a shard may be attached to a
@@ -86,7 +88,7 @@ func (l *leaseIndex) load() error {
 	if l.cfg.Shard == kv.SystemShard {
 		return nil
 	}
-	return l.eachLease(func(id kv.LeaseID, value []byte) error {
+	return l.eachLease(0, func(id kv.LeaseID, value []byte) error {
 		m, err := keyspace.ParseLeaseState(value)
 		l.states[id] = m
 		return err
@@ -131,8 +133,6 @@ func (l *leaseIndex) submit(now wire.Instant, from Origin, req *wire.Lease, out 
 	case req.Op == wire.LeaseForget:
 		l.noteClosed(req)
 		l.requestState(now, from, leaseStateChange{req.ID, leaseForgotten, req.GrantID}, out)
-	case req.Op == wire.LeaseKeys && req.Next:
-		l.reads.confirm(now, from, l.nextResponse(req.ID), out)
 	case req.Op == wire.LeaseKeys:
 		l.submitKeys(now, from, req, out)
 	default:
@@ -245,7 +245,7 @@ func (l *leaseIndex) committed(now wire.Instant, out *Output) {
 func (l *leaseIndex) submitKeys(now wire.Instant, from Origin, req *wire.Lease, out *Output) {
 	ask := &keysRequest{
 		from: from, since: now, id: req.ID, keys: kv.Range{Start: req.From},
-		wait: l.nextSeq(), splits: l.state.desc.Splits,
+		wait: l.nextSeq(), splits: l.state.desc.Splits, next: req.Next,
 	}
 	for _, h := range l.locks.order {
 		ask.txns = append(ask.txns, h.txn)
@@ -267,6 +267,10 @@ func (l *leaseIndex) answerKeys(now wire.Instant, out *Output) {
 			l.keys = append(l.keys, ask)
 			continue
 		}
+		if ask.next {
+			l.reads.confirm(now, ask.from, l.nextResponse(ask.id), out)
+			continue
+		}
 		l.reads.confirm(now, ask.from, l.keysResponse(ask.id, ask.keys), out)
 	}
 }
@@ -282,31 +286,34 @@ func (l *leaseIndex) keysResponse(id kv.LeaseID, within kv.Range) *wire.Response
 	}}
 }
 
-// nextResponse returns the answer with the first lease from an ID on.
+// nextResponse returns the answer with the first lease from an ID on, and the lowest GrantID with
+// which the shard would both take keys of it and close it.
+//
+// A lease may have keys and no state: after a recovery, a revocation may lack a shard, and that may
+// be merged into this one between the last two steps.
 func (l *leaseIndex) nextResponse(from kv.LeaseID) *wire.Response {
-	it, err := l.cfg.Engine.NewIter(keyspace.LeaseMetaKey(nil, l.cfg.Shard, from),
-		keyspace.LeaseMetaSpan(l.cfg.Shard).End)
-	if err != nil {
-		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
-	}
 	var id kv.LeaseID
-	var state keyspace.LeaseState
-	if it.First() {
-		id, state, err = parseLeaseState(it.Key(), it.Value())
+	err := l.eachLease(from, func(first kv.LeaseID, _ []byte) error {
+		id = first
+		return errFound
+	})
+	if err == nil || errors.Is(err, errFound) {
+		id, err = mvcc.FirstLease(l.cfg.Engine, l.cfg.Shard, l.state.desc.Range(), from, id)
 	}
-	if err := errors.Join(err, it.Error(), it.Close()); err != nil {
+	switch state := l.states[id]; {
+	case err != nil:
 		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
+	case id == 0:
+		return leaseResponse(0, 0)
+	case state.Closing:
+		return leaseResponse(id, state.GrantID+1)
+	default:
+		return leaseResponse(id, max(state.GrantID, 1))
 	}
-	return leaseResponse(id, state.GrantID)
 }
 
-// parseLeaseState parses a data shard's entry of a lease in the engine.
-func parseLeaseState(key, value []byte) (kv.LeaseID, keyspace.LeaseState, error) {
-	_, _, suffix, errKey := keyspace.ParseMetaKey(key)
-	id, errID := keyspace.ParseLeaseMetaSuffix(suffix)
-	state, err := keyspace.ParseLeaseState(value)
-	return id, state, errors.Join(errKey, errID, err)
-}
+// errFound ends a visit early.
+var errFound = errors.New("found")
 
 func (l *leaseIndex) pending() bool {
 	return len(l.attaching)+len(l.changes)+len(l.waiting)+len(l.keys) > 0

@@ -237,7 +237,7 @@ type Lease struct {
 	// From is the lowest key that LeaseKeys asks for. Earlier versions ignore it.
 	From []byte
 	// Next makes LeaseKeys ask, instead of keys, for the shard's first lease from ID on. The
-	// answer has no GrantID if there is none, or if it is of an earlier version.
+	// answer has no GrantID if there is none. Only that of an earlier version has a revision.
 	Next bool
 }
 
