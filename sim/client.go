@@ -139,7 +139,7 @@ func (c *cluster) replied(n *node, r *worker.Reply) {
 		return
 	}
 	if r.ID == repairID {
-		c.repairReply = new(*r)
+		c.repairs[n.id].replied(r)
 	}
 	op := c.waiting[r.ID]
 	if op == nil || op.Node != n.id {

@@ -12,7 +12,6 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/replica"
-	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // cluster is a whole run: nodes, network, clients and faults.
@@ -65,8 +64,10 @@ type clientState struct {
 	// lastDeadline is the last deadline of any request. A paused node counts it from
 	// its late start.
 	lastDeadline Time
-	// repairReply is the reply to the last request of repairLeases, nil before it.
-	repairReply *worker.Reply
+	// repairs are the running repairs of leases. repaired tells that one has ended since the last
+	// recovery, or that none is needed.
+	repairs  map[kv.NodeID]*repair
+	repaired bool
 	// driven is the cluster as a test drives it, nil in a random run.
 	driven *Cluster
 }

@@ -142,16 +142,22 @@ func (k *leaseClient) draw() *Op {
 func leaseOp(req wire.Lease) *Op { return &Op{Lease: &LeaseOp{Request: req}} }
 
 // grant returns the grant of a lease with a new ID, and a time to live that fits the
-// run.
+// run. Runs with a recovery also have old IDs, and leases that never expire.
 func (k *leaseClient) grant() *Op {
 	c := k.c
 	c.saved.leases++
 	id, longest := c.saved.leases, max(1, int(c.cfg.Load.Length/(2*time.Second)))
+	if c.cfg.Recover && c.chance(0.3) { // a recovery may have lost this one, or its end
+		id = 1 + kv.LeaseID(c.rng.Int64N(int64(id)))
+	}
 	k.held = append(k.held, heldLease{id: id, abandoned: c.chance(0.4)})
 	if len(k.held) > leasesHeldMax {
 		k.held = slices.Delete(k.held, 0, 1)
 	}
 	ttl := kv.LeaseTTLMin + int64(c.rng.IntN(longest))
+	if c.cfg.Recover && c.chance(0.4) {
+		ttl = longTTL
+	}
 	return leaseOp(wire.Lease{Op: wire.LeaseGrant, ID: id, TTL: ttl})
 }
 

@@ -20,6 +20,10 @@ var recoverMutations = []mutation{
 		"e.req.GrantID != 0 && l.ending[id] == nil {", "e.req.GrantID != 0 && l.ending == nil {",
 	},
 	{
+		"recover-ends-live-leases", "internal/lease/lessor.go",
+		"if grantID > h.grantID {", "if h.deadline = now; grantID > h.grantID {",
+	},
+	{
 		"recover-keeps-old-logs", "internal/node/recover.go",
 		"		if r.described[shard] != nil ||", "		if r.described != nil ||",
 	},

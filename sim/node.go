@@ -253,6 +253,7 @@ func (n *node) work(restarted bool) {
 	n.subscribe()
 	n.c.mapChanges.moved(n.shards.Map()) // it may have crashed before anybody learned it
 	n.tellPeers()
+	n.beginRepair()
 }
 
 // bounds are small, so that little load reaches them.
@@ -491,6 +492,7 @@ func (n *node) stop() {
 		n.format()
 		n.wiped = true
 	}
+	n.c.endRepair(n.id)
 	n.c.lostNode(n)
 	n.c.lostWatchers(n)
 }

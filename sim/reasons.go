@@ -21,6 +21,8 @@ func (c *cluster) checkReason(op *Op) {
 	switch {
 	case op.Err == nil, op.Err == errGaveUp, op.Err == errConnection:
 		return
+	case errors.Is(op.Err, kv.ErrLeaseExists) && c.cfg.Recover: // its clients use IDs again
+		return
 	case errors.Is(op.Err, kv.ErrTooManyRequests) && !c.calm:
 		return
 	case errors.Is(op.Err, kv.ErrNotReady) && op.Record != nil:

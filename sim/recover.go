@@ -8,10 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
-	process "github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/wire"
-	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // recovery is a run with Config.Recover. It follows "When a majority is lost" in docs/maintain.md:
@@ -19,6 +16,7 @@ import (
 //	load and faults ─> nodes are lost ─> the others stop ─> recover ─> start ─> new clients
 //	                        ^─────────────── at times once more ────────────────────┘
 //
+// The recovered nodes repair the leases meanwhile (recover_leases.go).
 // In the end the lost nodes are removed or replaced, and all is checked (recover_check.go).
 type recovery struct {
 	*cluster
@@ -45,6 +43,9 @@ func (cfg Config) forRecovery() Config {
 	f.Remap, f.PutBack, cfg.Memory = 0, 0, false
 	for _, mean := range []*time.Duration{&f.Split, &f.Merge, &f.Place} {
 		*mean = meanTime(rng, 2, 200*time.Millisecond, 2*time.Second)
+	}
+	if rng.IntN(3) == 0 {
+		l.Clients, l.LeaseHolders, l.Think = 1, 6, 60*time.Millisecond
 	}
 	return cfg
 }
@@ -76,6 +77,12 @@ func (c *cluster) must(err error) {
 const trafficMax = 2 * time.Second
 
 func (r *recovery) run() error {
+	defer func() {
+		for id := range r.repairs {
+			r.endRepair(id)
+		}
+	}()
+	r.repairs, r.repaired = map[kv.NodeID]*repair{}, true
 	r.begin()
 	r.faults.scheduleFaults()
 	r.runFor(r.cfg.Load.Length)
@@ -92,6 +99,7 @@ func (r *recovery) run() error {
 			continue
 		}
 		r.runFor(trafficMax)
+		r.disturbRepair()
 		r.faults.heal()
 		r.runUntil("the last answers", 20*time.Second, r.idle)
 		r.overlooked = len(r.report.Recoveries) < recoveriesMax && r.hasOverlooked()
@@ -101,36 +109,12 @@ func (r *recovery) run() error {
 	}
 	r.runUntil("a leader for each shard", 20*time.Second, r.ready)
 	r.replaceLost()
-	r.repairLeases()
+	r.awaitRepair()
 	return r.check()
 }
 
-// repairID is the ID of the requests of repairLeases.
-const repairID = placeID + 1
-
-// repairLeases does what a recovered node does once it runs.
-func (r *recovery) repairLeases() {
-	repair := process.LeaseRepair{Ask: func(req worker.Request) (worker.Reply, error) {
-		n := r.anybody()
-		r.runUntil("a node that has joined only now", lastAnswerMax, n.serves)
-		r.repairReply = nil
-		n.threads[0].post(input{call: func(now wire.Instant) {
-			req.ID, req.Deadline = repairID, now+wire.Instant(time.Second)
-			n.threads[0].worker.Submit(now, req)
-		}})
-		r.runUntil("an answer", lastAnswerMax, func() bool { return r.repairReply != nil })
-		return *r.repairReply, r.repairReply.Err
-	}}
-	for end := r.now + Time(20*time.Second); ; r.runFor(200 * time.Millisecond) {
-		err := repair.Run()
-		if err == nil {
-			return
-		}
-		if r.now > end {
-			r.failf("waited in vain for the repair of the leases: %v: %s", err, r.status())
-		}
-	}
-}
+// recoveredShardsMax ends the requests for splits: in the end new nodes get shards one at a time.
+const recoveredShardsMax = 12
 
 // recoveriesMax bounds the recoveries of a run.
 const recoveriesMax = 3
@@ -151,7 +135,11 @@ func (r *recovery) hasOverlooked() bool {
 // been cut off before, in all shards or in one, so that its copies are old.
 func (r *recovery) loseNodes() {
 	spared := r.anybody()
-	if len(r.report.Recoveries) == 0 && r.chance(0.6) {
+	first := len(r.report.Recoveries) == 0
+	misses := first && r.cfg.Load.LeaseHolders > 0 && r.chance(0.7)
+	if misses {
+		r.missLeases(spared)
+	} else if first && r.chance(0.6) {
 		if all := r.allShards(); r.chance(0.5) {
 			r.network.apart[all[r.rng.IntN(len(all))].ID] = spared.id
 		} else {
@@ -162,6 +150,9 @@ func (r *recovery) loseNodes() {
 	count := r.rng.IntN(len(r.order))
 	if len(r.order) > 2 && r.chance(0.7) {
 		count = 2 + r.rng.IntN(min(2, len(r.order)-2))
+	}
+	if misses && r.chance(0.7) {
+		count = len(r.order) - 1
 	}
 	for left := len(r.order) - count; len(r.order) > left; {
 		if n := r.anybody(); n != spared {
@@ -206,11 +197,20 @@ func (r *recovery) startAgain() {
 	r.history = History{Leases: map[kv.LeaseID]*Tenure{}}
 	r.shards, r.every = *r.newestMap(), nil
 	l, old := &r.cfg.Load, r.cfg.Faults
-	l.Compactors, l.LeaseHolders = 0, 0
-	r.cfg.Faults = Faults{Crash: old.Crash, PowerLoss: old.PowerLoss, Partition: old.Partition}
+	l.Compactors = 0
+	r.cfg.Faults = Faults{
+		Crash: old.Crash, PowerLoss: old.PowerLoss, Partition: old.Partition, Move: old.Move,
+	}
+	for _, mean := range []*time.Duration{&r.cfg.Faults.Split, &r.cfg.Faults.Merge} {
+		// Only for the repair of leases: they flush the engines, which hides other bugs.
+		if l.LeaseHolders > 0 && r.chance(0.7) {
+			*mean = 20 * time.Millisecond << r.rng.IntN(6)
+		}
+	}
 	r.healed, r.clients, r.watchers = false, nil, nil
 	for _, id := range r.order {
 		n := r.nodes[id]
+		r.repaired = r.repaired && !n.owesRepair()
 		r.after(r.between(0, 300*time.Millisecond), func() {
 			if n.state == down {
 				n.start()

@@ -27,8 +27,11 @@ type past struct {
 	told kv.Revision
 	// systemIndex is where the log of the system shard ended at its last recovery with --lost.
 	systemIndex uint64
-	// floor is the highest revision at which a client may have compacted.
+	// floor is the highest revision at which a shard may have been compacted.
 	floor kv.Revision
+	// leased are the new puts with leases that were alive up to the revision leasedUpTo.
+	leased     map[leasedPut]bool
+	leasedUpTo kv.Revision
 }
 
 // copyOf names a node's copy of a shard.
@@ -175,7 +178,7 @@ func (n *node) check() {
 	}
 }
 
-// leasesEndMax is more than the time to live of all leases.
+// leasesEndMax is more than the time to live of all leases but the long ones.
 const leasesEndMax = 20 * time.Second
 
 // check checks a cluster that is whole again.
@@ -186,6 +189,9 @@ func (r *recovery) check() error {
 		return err
 	}
 	if err := final.lastQuestions(); err != nil {
+		return err
+	}
+	if err := r.endLongLeases(); err != nil {
 		return err
 	}
 	r.runUntil("the end of all leases", leasesEndMax, func() bool { return !r.hasLeases() })
@@ -208,6 +214,9 @@ func (r *recovery) check() error {
 		}
 		if s.ID != kv.SystemShard {
 			versions = append(versions, r.numberedVersions(s)...)
+		}
+		if len(r.shards.System.Merged) > 0 { // merges hand on the floor of a shard begun anew
+			r.past.floor = max(r.past.floor, r.leader(s.ID).Compacted())
 		}
 	}
 	r.stopAll()
@@ -363,7 +372,7 @@ func (p *past) explainRest(c *checker, first kv.Revision) error {
 		endsLease, old := true, commit.Revision <= first
 		for _, w := range commit.Writes {
 			before, _ := c.model.get(w.Key, commit.Revision-1)
-			endsLease = endsLease && w.Tombstone && before.Lease != 0
+			endsLease = endsLease && w.Tombstone && p.mayEnd(before, commit.Revision)
 			old = old && (w.Tombstone || p.put[[2]string{w.Key, w.Value}])
 		}
 		if c.claims[commit.Revision] == nil && !endsLease && !old && commit.Revision > p.floor &&

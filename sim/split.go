@@ -11,7 +11,7 @@ import (
 // split requests the split of a shard at some key.
 func (c *mapChanges) split() {
 	n := c.anybody()
-	if !n.serves() {
+	if !n.serves() || c.cfg.Recover && len(c.shards.Shards) >= recoveredShardsMax {
 		return
 	}
 	at := c.keys.all[c.rng.IntN(len(c.keys.all))]
