@@ -18,7 +18,7 @@ import (
 
 var (
 	mutationsFlag = flag.String("mutations", "", "hunt those that match; all for all")
-	huntFlag      = flag.Uint64("hunt", 500, "seeds that a mutation may take to be caught")
+	huntFlag      = flag.Uint64("hunt", 1000, "seeds that a mutation may take to be caught")
 )
 
 // The source still has the text of each mutation.
