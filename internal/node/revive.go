@@ -221,7 +221,7 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 			err = replica.CheckNoSplit(e, log, s.ID)
 		}
 		if err == nil {
-			err = replica.Revive(b, e, log, s.ID, o.id.Node)
+			err = replica.Revive(b, e, log, s.ID, o.id.Node, &o.known)
 		}
 		if err != nil {
 			return errors.Join(fmt.Errorf("shard %d can't be recovered here, and so none was: %w; "+

@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -16,8 +17,10 @@ import (
 //
 // The replica takes an ID above all that the lost majority can have assigned. So it drops
 // the messages of the other replicas, and tells those that ask that they were removed.
+// known is the newest map of the node.
 func Revive(
 	b engine.Batch, e engine.Reader, log *raftlog.Log, shard kv.ShardID, node kv.NodeID,
+	known *placement.Map,
 ) error {
 	d, merge, err := lastMerge(e, log, shard)
 	if err != nil {
@@ -36,10 +39,25 @@ func Revive(
 	own.ID, own.Learner = d.NextReplica+epochsSkipped, false
 	d.Replicas, d.NextReplica = []placement.Replica{own}, own.ID+1
 	d.MemberEpoch += epochsSkipped
+	undoPlacing(&d, node, known)
 	if err := undoSplit(b, e, log, &d); err != nil {
 		return err
 	}
 	return putDescriptor(b, d)
+}
+
+// undoPlacing puts a shard that has followed a newer map than the known one back on the nodes of
+// that. The newer map may be lost, and the shard would follow no other until one has a higher
+// version. If it is left, the shard follows it again.
+func undoPlacing(d *placement.Descriptor, node kv.NodeID, known *placement.Map) {
+	s := known.Shard(d.Shard)
+	if s == nil || len(s.Nodes) == 0 || d.MapVersion <= known.Version() {
+		return
+	}
+	// In a map without members, only the newer version explains a copy on another node.
+	if len(known.Nodes) > 0 || slices.Contains(s.Nodes, node) {
+		*d = d.WithNodes(s.Nodes, known.Version())
+	}
 }
 
 // undoSplit ends the preparation of a split, unless the log goes on to make it. The map that

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/sim"
@@ -22,9 +23,11 @@ func (h *node) revive(shards ...kv.ShardID) {
 	})
 	h.st.must(err)
 	e := h.Engine()
+	known, err := placement.LoadMap(e)
+	h.st.must(err)
 	b := e.NewBatch()
 	for _, shard := range shards {
-		h.st.must(replica.Revive(b, e, log, shard, h.ID))
+		h.st.must(replica.Revive(b, e, log, shard, h.ID, &known))
 	}
 	h.st.must(errors.Join(b.Commit(), e.Flush(), log.Close()))
 }
