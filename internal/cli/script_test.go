@@ -222,17 +222,17 @@ func private(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// until PATTERN COMMAND repeats a command until its output matches.
+// until PATTERN COMMAND repeats a command until its output matches. With ! it also has to fail.
 func until(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 2 {
-		ts.Fatalf("usage: until PATTERN COMMAND...")
+	if len(args) < 2 {
+		ts.Fatalf("usage: [!] until PATTERN COMMAND...")
 	}
 	pattern := regexp.MustCompile("(?m)" + args[0])
 	ticker := time.NewTicker(100 * time.Millisecond)
 	defer ticker.Stop()
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); <-ticker.C {
 		err := ts.Exec(args[1], args[2:]...)
-		if err == nil && pattern.MatchString(ts.ReadFile("stdout")) {
+		if (err != nil) == neg && pattern.MatchString(ts.ReadFile("stdout")) {
 			return
 		}
 	}
