@@ -116,7 +116,7 @@ func (f *clusterOptions) addFlags(cmd *cobra.Command) {
 	flags.StringVar(&f.token, "initial-cluster-token", "",
 		"extra identifier; set it when several clusters use the same\nnode names")
 	flags.IntVar(&f.shards, "initial-shards", 1,
-		"number of shards of a new cluster; it cannot be changed later")
+		"number of shards of a new cluster; they split and merge later")
 	flags.Var(&f.splitAt, "split-at",
 		"a,b: first keys of the second shard, the third and so on,\n"+
 			"percent-encoded; else all byte strings are split evenly")

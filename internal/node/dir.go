@@ -228,8 +228,9 @@ func (d *description) matches(c Config) error {
 	case d.Recovering != 0:
 		return d.recovering(c.Dir)
 	case d.Node == 0 && d.Shape != shape:
-		return kv.Invalid("data: %s was created with %s; the options say %s. This cannot be "+
-			"changed later: start with what it was created with, or give another directory",
+		return kv.Invalid("data: %s was created with %s; the options say %s. They only "+
+			"describe a new cluster: start with what it was created with, and then use `miruvor "+
+			"shard` or `miruvor node` to change it; or give another directory",
 			c.Dir, readable(d.Shape), readable(shape))
 	case c.Engine != "" && d.engine() != c.Engine:
 		return kv.Invalid("storage-engine: %s holds data of %s, not of %s; start the node with "+
