@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,8 +21,10 @@ import (
 )
 
 const (
-	stopMax  = 20 * time.Second
-	startMax = 60 * time.Second
+	// lastLines is how much an error shows of the output of a process.
+	lastLines = 5
+	stopMax   = 20 * time.Second
+	startMax  = 60 * time.Second
 )
 
 // Member is a node that is to be started.
@@ -177,10 +180,21 @@ func (p *process) await(m Member) error {
 		}
 		select {
 		case <-p.Done():
-			return fmt.Errorf("cluster: %s ended: %v; see %s", m.Name, p.Wait(), p.output.Name())
+			return fmt.Errorf("cluster: %s ended: %v\n%s", m.Name, p.Wait(), p.lastOutput())
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
+}
+
+// lastOutput returns the end of what the process has printed. Callers remove the file when
+// they fail, so its name would be of no use in an error.
+func (p *process) lastOutput() string {
+	text, err := os.ReadFile(p.output.Name())
+	if err != nil {
+		return err.Error()
+	}
+	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+	return strings.Join(lines[max(0, len(lines)-lastLines):], "\n")
 }
 
 // Stop asks all processes to stop, ends those that don't, and waits for them.

@@ -103,8 +103,8 @@ func (shell) Name() string { return "shell" }
 func (s shell) Command(Member, []Member) *exec.Cmd { return exec.Command("sh", "-c", string(s)) }
 
 func TestProcessesThatEnd(t *testing.T) {
-	_, err := Start(shell("echo no >&2; exit 3"), t.TempDir(), 3)
-	if err == nil || !strings.Contains(err.Error(), "exit status 3") {
+	_, err := Start(shell("seq 9 >&2; exit 3"), t.TempDir(), 3)
+	if err == nil || !strings.Contains(err.Error(), "exit status 3\n5\n6\n7\n8\n9") {
 		t.Errorf("nodes that don't start: %v", err)
 	}
 }

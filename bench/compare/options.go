@@ -136,7 +136,10 @@ func (o *options) addBuild(text string) error {
 }
 
 func (o *options) check() error {
-	for _, s := range o.systems {
+	for i, s := range o.systems {
+		if slices.Contains(o.systems[:i], s) {
+			return fmt.Errorf("--systems: %q is there twice; --build adds its own name", s)
+		}
 		if !slices.Contains(systemNames, s) && o.binaries[s] == "" {
 			return fmt.Errorf("--systems: %q is none of %v", s, systemNames)
 		}

@@ -12,6 +12,8 @@ import (
 func TestOptionsThatAreRefused(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"--systems etcd,redis", "redis"},
+		{"--systems etcd,etcd", `"etcd" is there twice`},
+		{"--systems old --build old=/bin/old", `"old" is there twice`},
 		{"--rounds 0", "--rounds"},
 		{"--seconds 0.01", "--seconds"},
 		{"--nodes 0", "--nodes"},
