@@ -61,6 +61,7 @@ type serviceOptions struct {
 	requestBytesMax      int
 	txnOpsMax            int
 	quotaBytes           int64
+	cacheBytes           int64
 	pprof                bool
 }
 
@@ -147,6 +148,9 @@ func (s *serviceOptions) addFlags(cmd *cobra.Command) {
 	addSize(flags, &s.quotaBytes, "quota-backend-bytes", 0,
 		"maximum size of the stored data, such as 8GiB; above it\n"+
 			"writes are refused. 0: only the disk limits it")
+	addSize(flags, &s.cacheBytes, "cache-bytes", 0,
+		"memory for blocks of the data files, such as 1GiB.\n"+
+			"0: a tenth of the node's memory, at most 128MiB")
 	flags.BoolVar(&s.pprof, "pprof", false, "serve profiles at /debug/pprof, to clients")
 }
 
@@ -226,7 +230,7 @@ func (o *startOptions) config() (instanceConfig, error) {
 				ReplaceAfter:   o.placement.replaceAfter,
 				AutoSplitBytes: o.placement.splitAt(o.placement.autoSplitBytes),
 				AutoSplitLoad:  o.placement.splitAt(o.placement.autoSplitLoad),
-				SnapshotRate:   o.placement.snapshotRate,
+				SnapshotRate:   o.placement.snapshotRate, CacheBytes: o.service.cacheBytes,
 			},
 			Version: version(),
 		},

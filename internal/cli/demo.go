@@ -76,7 +76,11 @@ func (d *demoCommand) run(cmd *cobra.Command, _ []string) error {
 		// Nodes that start and stop together miss each other, and log it.
 		d.logging.least.Set(slog.LevelError)
 	}
-	each, files := shareMemory(len(configs)), shareFiles(len(configs), logger)
+	each, err := shareMemory(len(configs), 0)
+	if err != nil {
+		return err
+	}
+	files := shareFiles(len(configs), logger)
 	relaxTimers()
 	for i := range configs {
 		configs[i].node.MemoryBytes, configs[i].node.FilesMax = each, files

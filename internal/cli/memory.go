@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"io/fs"
 	"math"
 	"os"
@@ -15,10 +16,15 @@ import (
 // kernel needs the rest: sockets and the page cache count in a container, too.
 const memoryPercent = 75
 
+// cachePercentMax is the share of a node's memory that --cache-bytes may take. Without cgo
+// the cache is in the heap, and the collector needs room for the blocks that it has dropped.
+const cachePercentMax = 60
+
 // shareMemory makes the garbage collector keep a server within the available memory,
 // and returns each node's share. It respects GOGC and GOMEMLIMIT; the latter counts for
-// the whole server, including the engine's memory outside of Go's heap.
-func shareMemory(nodes int) int64 {
+// the whole server, including the engine's memory outside of Go's heap. cacheBytes is what
+// the user has set aside for each node's cache, and no part of the share.
+func shareMemory(nodes int, cacheBytes int64) (int64, error) {
 	node.LimitArenas()
 	if os.Getenv("GOGC") == "" {
 		paceCollector()
@@ -28,11 +34,17 @@ func shareMemory(nodes int) int64 {
 		limit = memoryMax(os.DirFS("/")) / 100 * memoryPercent
 	}
 	if limit <= 0 || limit == math.MaxInt64 {
-		return 0
+		return 0, nil
 	}
 	each := limit / int64(nodes)
-	debug.SetMemoryLimit(limit - int64(nodes)*node.MemoryOutsideHeap(each))
-	return each
+	if most := each / 100 * cachePercentMax; cacheBytes > most {
+		return 0, fmt.Errorf("--cache-bytes is %dMiB, but the node has only %dMiB of memory, "+
+			"of which the cache may take %dMiB. Lower it, or raise the limit of the container "+
+			"or GOMEMLIMIT", cacheBytes>>20, each>>20, most>>20)
+	}
+	each -= cacheBytes
+	debug.SetMemoryLimit(limit - int64(nodes)*node.MemoryOutsideHeap(each, cacheBytes))
+	return each, nil
 }
 
 // memoryMax returns the available memory, by the limits of this process's control

@@ -16,9 +16,12 @@ func TestShareMemory(t *testing.T) {
 	t.Setenv("GOGC", "100")
 	t.Setenv("GOMEMLIMIT", "1GiB")
 	check := func(total int64) {
-		each := shareMemory(2)
+		each, err := shareMemory(2, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
 		heap := debug.SetMemoryLimit(-1)
-		if each != total/2 || heap != total-2*node.MemoryOutsideHeap(each) || heap < total/2 {
+		if each != total/2 || heap != total-2*node.MemoryOutsideHeap(each, 0) || heap < total/2 {
 			t.Errorf("of %d bytes each node may take %d, and the heap %d", total, each, heap)
 		}
 	}
@@ -26,6 +29,25 @@ func TestShareMemory(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "")
 	if there := memoryMax(os.DirFS("/")); there > 0 {
 		check(there / 100 * memoryPercent)
+	}
+}
+
+// TestCacheIsSetAside: a cache that the user sets is taken from the memory of everything else.
+func TestCacheIsSetAside(t *testing.T) {
+	const total, cache = 1000 << 20, 600 << 20
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(total))
+	t.Setenv("GOGC", "100")
+	t.Setenv("GOMEMLIMIT", "1000MiB")
+	if _, err := shareMemory(1, cache+1); err == nil {
+		t.Error("a cache that leaves too little is accepted")
+	}
+	rest, err := shareMemory(1, cache)
+	if err != nil || rest != total-cache {
+		t.Errorf("beside the cache there are %d bytes: %v", rest, err)
+	}
+	// With cgo the cache is outside of the heap.
+	if heap := debug.SetMemoryLimit(-1); heap != total && (heap > rest || heap < rest/2) {
+		t.Errorf("of these %d bytes the heap may take %d", rest, heap)
 	}
 }
 

@@ -99,6 +99,9 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 	if err != nil {
 		return err
 	}
+	if config.node.MemoryBytes, err = shareMemory(1, config.node.CacheBytes); err != nil {
+		return usageError{s.settings.locate(err)}
+	}
 	log := s.options.log.open(cmd)
 	logger := slog.New(log.Handler(log)).With("node", config.node.Name)
 	config.node.Logger, config.process = logger, log
@@ -121,7 +124,6 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 		return err
 	}
 	config.node.OnEngineWork = processThreads().noteWork
-	config.node.MemoryBytes = shareMemory(1)
 	config.node.FilesMax = shareFiles(1, logger)
 	relaxTimers()
 	systemd := newSystemd(os.Getenv, describeAddresses(&config))

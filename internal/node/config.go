@@ -131,6 +131,9 @@ type Upkeep struct {
 	// MemoryBytes is the memory that the node should use, 0 for as much as is useful.
 	// It sets the sizes of caches, and is no hard limit.
 	MemoryBytes int64
+	// CacheBytes is the size of the engine's cache, which then comes in addition to
+	// MemoryBytes. With 0 it is a share of that.
+	CacheBytes int64
 	// FilesMax is how many files the node may have open, its connections included, 0 for
 	// any number.
 	FilesMax int
@@ -216,6 +219,9 @@ func (c Config) Validate() error {
 	problems = append(problems, c.validateOwnEntry()...)
 	problems = append(problems, checkAutoCompaction(c.AutoCompaction)...)
 	problems = append(problems, c.Backups.Check())
+	if c.CacheBytes != 0 && c.CacheBytes < cacheBytesMin {
+		bad("cache-bytes: %d, it must be 0 or at least %dMiB", c.CacheBytes, cacheBytesMin>>20)
+	}
 	if c.QuotaBytes < 0 {
 		bad("quota-backend-bytes: %d, it must not be negative", c.QuotaBytes)
 	}

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"cmp"
+
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/watch"
@@ -11,9 +13,11 @@ import (
 // entries, a twelfth for the newest versions of single keys, and as much for the newest
 // versions in ranges. Half of it may hold responses to long ranges, an eighth pending
 // writes, and as much events that clients have not read. The rest is for other requests
-// and the garbage collector. Larger sizes than these limits are of little use.
+// and the garbage collector. Larger sizes than these limits are of little use, except for the
+// engine's cache (Upkeep.CacheBytes).
 const (
 	cacheBytesMax     = 128 << 20
+	cacheBytesMin     = 8 << 20 // of one that is set
 	memtableBytesMax  = 16 << 20
 	memtableBytesMin  = 1 << 20
 	unflushedBytesMax = 192 << 20
@@ -38,10 +42,10 @@ func shareOf(amount, divisor, most int64) int64 {
 	return min(amount/divisor, most)
 }
 
-// engineMemory sets the sizes of an engine's buffers. part is the size of a memtable,
-// which is lower on a small disk.
+// engineMemory sets the sizes of an engine's buffers that are not set yet. part is the size
+// of a memtable, which is lower on a small disk.
 func engineMemory(memoryBytes, part int64, o *engine.Options) {
-	o.CacheBytes = shareOf(memoryBytes, cacheDivisor, cacheBytesMax)
+	o.CacheBytes = cmp.Or(o.CacheBytes, shareOf(memoryBytes, cacheDivisor, cacheBytesMax))
 	if o.MemtableBytes != 0 {
 		return // a test's
 	}
@@ -79,9 +83,10 @@ func watchBounds(memoryBytes int64) watch.Bounds {
 
 // MemoryOutsideHeap returns the maximum memory that the engine allocates in C, which
 // Go's garbage collector does not count. It is 0 in a program without cgo.
-func MemoryOutsideHeap(memoryBytes int64) int64 {
+func MemoryOutsideHeap(memoryBytes, cacheBytes int64) int64 {
 	if !usesC {
 		return 0
 	}
-	return 2 * shareOf(memoryBytes, cacheDivisor, unflushedBytesMax)
+	share := shareOf(memoryBytes, cacheDivisor, unflushedBytesMax)
+	return share + max(share, cacheBytes)
 }

@@ -25,4 +25,8 @@ func TestEngineKeepsToItsShare(t *testing.T) {
 	if o.MemtableBytes != partBytesMin || o.UnflushedBytes != unflushedParts*partBytesMin {
 		t.Errorf("on a small disk the engine has %+v", o)
 	}
+	o = engine.Options{CacheBytes: 4 << 30}
+	if engineMemory(1<<30, partBytesMax, &o); o.CacheBytes != 4<<30 || o.MemtableBytes == 0 {
+		t.Errorf("with a cache that is set the engine has %+v", o)
+	}
 }

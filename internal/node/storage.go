@@ -38,7 +38,7 @@ func (r *resources) openStorage() error {
 		FS:     r.slowDisk.watchEngine(r.dir.fs, r.log),
 		Logger: r.log, OnFlush: r.truncateLogs, OnFailure: r.engineFailed,
 		OnWork: r.cfg.OnEngineWork, MemtableBytes: r.cfg.hooks.memtableBytes,
-		Compactions: compactionCount(),
+		Compactions: compactionCount(), CacheBytes: r.cfg.CacheBytes,
 	}
 	engineMemory(r.cfg.MemoryBytes, part, &opts)
 	opts.TablesMax = tablesMax(r.cfg.FilesMax)
