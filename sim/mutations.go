@@ -55,6 +55,10 @@ var mutations = []mutation{
 		"v.Value, v.bare = nil, true", "v.Value = nil",
 	},
 	{
+		"past-read-ahead-as-newest", "internal/mvcc/upcoming.go",
+		"&& recent.wants(at) {", "&& recent != nil {",
+	},
+	{
 		"limit-forgets-more", "internal/mvcc/page.go",
 		"p.full {\n\t\tp.response.More = true",
 		"p.full {\n\t\tp.response.More = !p.req.Reverse",

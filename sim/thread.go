@@ -86,10 +86,20 @@ func (t *thread) take(now wire.Instant, in *input) {
 		t.worker.Unreachable(now, in.unreachable)
 	default:
 		if t.node.c.cfg.Seed%4 == 0 { // as a node does while its disk is slow
-			t.worker.AddUpcoming(&in.message, &mvcc.Upcoming{ValueBytes: 1})
+			t.readAhead(&in.message)
 		}
 		t.worker.Receive(now, in.from, in.message)
 	}
+}
+
+// readAhead reads and caches the versions that a message needs.
+func (t *thread) readAhead(m *wire.Message) {
+	u := mvcc.Upcoming{ValueBytes: 1}
+	t.worker.AddUpcoming(m, &u)
+	for i := range u.Seeks {
+		u.Read(t.node.engine, i)
+	}
+	u.Keep()
 }
 
 // setTimer makes the thread run at a time of its node's clock, 0 for never. If that clock stops

@@ -150,14 +150,19 @@ func (l *layers) seek(key []byte, withValue bool) (v version, found bool, err er
 
 // read looks key up in the engine.
 func (l *layers) read(key []byte) (v version, found bool, err error) {
-	v.key = key
 	seek := keyspace.VersionPrefix(l.scratch.key[:0], key)
 	prefix := seek
 	if l.at != newest {
 		seek = keyspace.AppendRevision(seek, l.at)
 	}
 	l.scratch.key = seek
-	storedKey, value, err := l.reader.SeekPrefix(prefix, seek)
+	return readVersion(l.reader, key, prefix, seek)
+}
+
+// readVersion returns the first version of key from seek on. prefix is that of its versions.
+func readVersion(r engine.Reader, key, prefix, seek []byte) (v version, found bool, err error) {
+	v.key = key
+	storedKey, value, err := r.SeekPrefix(prefix, seek)
 	if errors.Is(err, engine.ErrNotFound) {
 		return v, false, nil
 	}

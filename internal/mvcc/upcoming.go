@@ -10,7 +10,8 @@ import (
 )
 
 // Upcoming lists versions that will soon be read from the engine one by one. Its owner can
-// read them before, many at a time, so that the engine has them in its cache.
+// read them before, many at a time, so that the engine has them in its cache. The newest
+// versions of single keys go to their Recent, which saves the second lookup.
 //
 // It is a guess, and no result depends on it. So errors only end the list: the real read
 // will meet them again.
@@ -22,6 +23,17 @@ type Upcoming struct {
 	// steps counts the entries of the engine that were looked at. has tells what Seeks has.
 	steps int
 	has   map[string]bool
+	// newest has an entry for each of Seeks whose result a Recent wants, by its index.
+	newest map[int]*newestRead
+}
+
+// newestRead is the read of a key's newest version.
+type newestRead struct {
+	recent    *Recent
+	withValue bool
+	// v has only the key until done is set.
+	v           version
+	done, found bool
 }
 
 const (
@@ -34,14 +46,33 @@ const (
 	shortInARow = 32
 )
 
-// Prefetch reads the version of a seek, and returns its size.
-func Prefetch(r engine.Reader, seek []byte) int {
-	prefix, _, err := keyspace.SplitVersionKey(seek)
+// Read reads the version of Seeks[i], and returns its size. Calls for different seeks may run
+// at the same time.
+func (u *Upcoming) Read(r engine.Reader, i int) int {
+	prefix, _, err := keyspace.SplitVersionKey(u.Seeks[i])
 	if err != nil {
 		return 0
 	}
-	_, value, _ := r.SeekPrefix(prefix, seek)
-	return len(value)
+	n := u.newest[i]
+	if n == nil {
+		_, value, _ := r.SeekPrefix(prefix, u.Seeks[i])
+		return len(value)
+	}
+	n.v, n.found, err = readVersion(r, n.v.key, prefix, u.Seeks[i])
+	n.done = err == nil
+	return len(n.v.Value)
+}
+
+// Keep caches the newest versions that Read has found, and returns their number. The owner of
+// the caches calls it, and must not have applied anything since the seeks were added.
+func (u *Upcoming) Keep() (kept int) {
+	for i := range u.Seeks { // in order: the simulator's runs must be repeatable
+		if n := u.newest[i]; n != nil && n.done {
+			n.recent.learn(n.v, n.found, n.withValue)
+			kept++
+		}
+	}
+	return kept
 }
 
 // IsFull reports whether nothing more is added.
@@ -49,20 +80,27 @@ func (u *Upcoming) IsFull() bool {
 	return len(u.Seeks) >= upcomingMax || u.steps >= upcomingStepsMax
 }
 
-// add adds a seek, which it keeps, unless it has that already.
-func (u *Upcoming) add(seek []byte) {
+// add adds a seek, which it keeps. It reports false if it has that already.
+func (u *Upcoming) add(seek []byte) bool {
+	if u.has[string(seek)] {
+		return false
+	}
 	if u.has == nil {
-		u.has = map[string]bool{}
+		u.has, u.newest = map[string]bool{}, map[int]*newestRead{}
 	}
-	if !u.has[string(seek)] {
-		u.Seeks, u.has[string(seek)] = append(u.Seeks, seek), true
-	}
+	u.Seeks, u.has[string(seek)] = append(u.Seeks, seek), true
+	return true
 }
 
 // addKey adds the version of a key at a revision, unless recent has it.
 func (u *Upcoming) addKey(recent *Recent, key []byte, at kv.Revision, withValue bool) {
-	if _, _, known := recent.lookup(key, at, withValue); !known && !u.IsFull() {
-		u.add(keyspace.VersionKey(nil, key, min(at, kv.RevisionMax)))
+	if _, _, known := recent.lookup(key, at, withValue); known || u.IsFull() {
+		return
+	}
+	if u.add(keyspace.VersionKey(nil, key, min(at, kv.RevisionMax))) && recent.wants(at) {
+		u.newest[len(u.Seeks)-1] = &newestRead{
+			recent: recent, withValue: withValue, v: version{key: key},
+		}
 	}
 }
 

@@ -99,3 +99,47 @@ func TestUpcoming(t *testing.T) {
 		}
 	}
 }
+
+// brokenReader fails each lookup.
+type brokenReader struct{ engine.Reader }
+
+func (brokenReader) SeekPrefix(_, _ []byte) (key, value []byte, err error) {
+	return nil, nil, errors.New("the disk fails")
+}
+
+// TestNewestVersionsAreReadOnce: after a key was read ahead, a get needs no lookup, unless what
+// was read may not be the newest version.
+func TestNewestVersionsAreReadOnce(t *testing.T) {
+	e := lettered(t, "aba")
+	for _, test := range []struct {
+		name, key string
+		at        kv.Revision
+		ahead     engine.Reader // nil if the time is up before the read
+		mod       kv.Revision
+		lookups   int
+	}{
+		{"now", "a", 0, e, 4, 0},
+		{"at the last revision", "a", 4, e, 4, 0},
+		{"no such key", "z", 0, e, 0, 0},
+		{"in the past", "a", 3, e, 4, 1},
+		{"with an error", "a", 0, brokenReader{}, 4, 1},
+		{"not at all", "a", 0, nil, 4, 1},
+	} {
+		var u Upcoming
+		recent, keys := NewRecent(roomy, 4), kv.PointRange([]byte(test.key))
+		u.AddRange(e, recent, &kv.RangeRequest{Range: keys, Revision: test.at})
+		if test.ahead != nil {
+			u.Read(test.ahead, 0)
+		}
+		kept, reader := u.Keep(), &countedReader{Reader: e}
+		got, err := View{Reader: reader, Recent: recent}.Range(kv.RangeRequest{Range: keys})
+		var mod kv.Revision
+		if len(got.KVs) > 0 && string(got.KVs[0].Value) == "short" {
+			mod = got.KVs[0].ModRevision
+		}
+		if err != nil || mod != test.mod || reader.seeks != test.lookups || kept != 1-test.lookups {
+			t.Errorf("%s: %d kept, then revision %v after %d lookups: %v",
+				test.name, kept, mod, reader.seeks, err)
+		}
+	}
+}

@@ -14,7 +14,7 @@ import (
 
 // prefetcher keeps a goroutine from waiting for the disk once for each of its reads. It
 // notices when reads are slow. Its owner then tells it what comes next, and it reads all of
-// that at the same time, which fills the engine's cache. See decision 34.
+// that at the same time, which fills the caches. See decision 34.
 type prefetcher struct {
 	// total counts the versions that were read ahead.
 	total *atomic.Int64
@@ -107,7 +107,7 @@ func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
 				if i >= len(u.Seeks) || size.Load() >= mvcc.UpcomingBytesMax || began.After(end) {
 					return
 				}
-				read := mvcc.Prefetch(r, u.Seeks[i])
+				read := u.Read(r, i)
 				p.count(timedRead{time.Since(began), read})
 				p.cached.Add(1)
 				p.total.Add(1)
@@ -116,6 +116,7 @@ func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
 		})
 	}
 	readers.Wait()
+	p.cached.Add(-int64(u.Keep())) // the owner won't read these
 }
 
 // timedEngine tells a prefetcher of the reads that may wait for the disk one by one.
