@@ -42,6 +42,10 @@ func checkConfig(cmd *cobra.Command, path string, environ []string) error {
 	for _, warning := range start.settings.warnings {
 		fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: %s\n", warning)
 	}
+	// The file may be for a larger machine.
+	if _, err := besideCache(memoryLimit(), config.node.CacheBytes); err != nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: it would not start here: %v\n", err)
+	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is right: node %s, %s\n", path,
 		config.node.Name, describeAddresses(&config))
 	return err

@@ -16,9 +16,14 @@ import (
 // kernel needs the rest: sockets and the page cache count in a container, too.
 const memoryPercent = 75
 
-// cachePercentMax is the share of a node's memory that --cache-bytes may take. Without cgo
-// the cache is in the heap, and the collector needs room for the blocks that it has dropped.
-const cachePercentMax = 60
+const (
+	// cacheCostPercent is what a cache of the engine takes, with the room that the collector
+	// needs for the blocks that it has dropped.
+	cacheCostPercent = 100 + roomPercentLeast
+	// restBytesLeast must be left beside a cache that the user sets, or half of a smaller
+	// memory.
+	restBytesLeast = 512 << 20
+)
 
 // shareMemory makes the garbage collector keep a server within the available memory,
 // and returns each node's share. It respects GOGC and GOMEMLIMIT; the latter counts for
@@ -29,22 +34,41 @@ func shareMemory(nodes int, cacheBytes int64) (int64, error) {
 	if os.Getenv("GOGC") == "" {
 		paceCollector()
 	}
-	limit := debug.SetMemoryLimit(-1)
-	if os.Getenv("GOMEMLIMIT") == "" {
-		limit = memoryMax(os.DirFS("/")) / 100 * memoryPercent
-	}
-	if limit <= 0 || limit == math.MaxInt64 {
+	limit := memoryLimit()
+	if limit == 0 {
 		return 0, nil
 	}
-	each := limit / int64(nodes)
-	if most := each / 100 * cachePercentMax; cacheBytes > most {
-		return 0, fmt.Errorf("--cache-bytes is %dMiB, but the node has only %dMiB of memory, "+
-			"of which the cache may take %dMiB. Lower it, or raise the limit of the container "+
-			"or GOMEMLIMIT", cacheBytes>>20, each>>20, most>>20)
+	each, err := besideCache(limit/int64(nodes), cacheBytes)
+	if err != nil {
+		return 0, err
 	}
-	each -= cacheBytes
 	debug.SetMemoryLimit(limit - int64(nodes)*node.MemoryOutsideHeap(each, cacheBytes))
 	return each, nil
+}
+
+// memoryLimit returns the memory that a server may use, 0 if that is unknown or unlimited.
+func memoryLimit() int64 {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		return memoryMax(os.DirFS("/")) / 100 * memoryPercent
+	}
+	if limit := debug.SetMemoryLimit(-1); limit != math.MaxInt64 {
+		return limit
+	}
+	return 0
+}
+
+// besideCache returns what a cache leaves of a node's memory, or an error if that is too
+// little. 0 is an unlimited amount.
+func besideCache(memoryBytes, cacheBytes int64) (int64, error) {
+	if memoryBytes == 0 {
+		return 0, nil
+	}
+	mostMiB := (memoryBytes - min(memoryBytes/2, restBytesLeast)) >> 20 * 100 / cacheCostPercent
+	if cacheBytes > mostMiB<<20 {
+		return 0, fmt.Errorf("cache-bytes: at most %dMiB fit into the node's %dMiB of memory. "+
+			"Lower it, or raise the limit of the container or GOMEMLIMIT", mostMiB, memoryBytes>>20)
+	}
+	return memoryBytes - cacheBytes*cacheCostPercent/100, nil
 }
 
 // memoryMax returns the available memory, by the limits of this process's control

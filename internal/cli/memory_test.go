@@ -34,20 +34,32 @@ func TestShareMemory(t *testing.T) {
 
 // TestCacheIsSetAside: a cache that the user sets is taken from the memory of everything else.
 func TestCacheIsSetAside(t *testing.T) {
-	const total, cache = 1000 << 20, 600 << 20
+	const total, cache = 1812 << 20, 1000 << 20
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(total))
 	t.Setenv("GOGC", "100")
-	t.Setenv("GOMEMLIMIT", "1000MiB")
+	t.Setenv("GOMEMLIMIT", "1812MiB")
 	if _, err := shareMemory(1, cache+1); err == nil {
 		t.Error("a cache that leaves too little is accepted")
 	}
 	rest, err := shareMemory(1, cache)
-	if err != nil || rest != total-cache {
+	if err != nil || rest != restBytesLeast {
 		t.Errorf("beside the cache there are %d bytes: %v", rest, err)
 	}
 	// With cgo the cache is outside of the heap.
-	if heap := debug.SetMemoryLimit(-1); heap != total && (heap > rest || heap < rest/2) {
-		t.Errorf("of these %d bytes the heap may take %d", rest, heap)
+	if heap := debug.SetMemoryLimit(-1); heap != total && (heap >= total-cache || heap < rest) {
+		t.Errorf("of %d bytes the heap may take %d", total, heap)
+	}
+}
+
+// TestAdviceForTheCache: with the memory that docs/configure.md advises for a cache, all else has
+// as much as in a container of 1 GiB.
+func TestAdviceForTheCache(t *testing.T) {
+	const usual = 1 << 30
+	for _, cache := range []int64{8 << 20, 512 << 20, 2 << 30, 1 << 40} {
+		rest, err := besideCache((usual+2*cache)/100*memoryPercent, cache)
+		if err != nil || rest < usual/100*memoryPercent {
+			t.Errorf("beside a cache of %d bytes there are %d: %v", cache, rest, err)
+		}
 	}
 }
 

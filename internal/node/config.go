@@ -219,9 +219,7 @@ func (c Config) Validate() error {
 	problems = append(problems, c.validateOwnEntry()...)
 	problems = append(problems, checkAutoCompaction(c.AutoCompaction)...)
 	problems = append(problems, c.Backups.Check())
-	if c.CacheBytes != 0 && c.CacheBytes < cacheBytesMin {
-		bad("cache-bytes: %d, it must be 0 or at least %dMiB", c.CacheBytes, cacheBytesMin>>20)
-	}
+	problems = append(problems, c.checkCache())
 	if c.QuotaBytes < 0 {
 		bad("quota-backend-bytes: %d, it must not be negative", c.QuotaBytes)
 	}

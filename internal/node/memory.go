@@ -4,7 +4,9 @@ import (
 	"cmp"
 
 	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/raftlog"
+	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/watch"
 )
 
@@ -53,6 +55,19 @@ func engineMemory(memoryBytes, part int64, o *engine.Options) {
 	o.MemtableBytes = uint64(min(memtable, part))
 	o.UnflushedBytes = uint64(min(shareOf(memoryBytes, cacheDivisor, unflushedBytesMax),
 		unflushedParts*part))
+}
+
+// checkCache checks the size of the engine's cache, if it is set.
+func (u *Upkeep) checkCache() error {
+	switch {
+	case u.CacheBytes == 0:
+	case u.CacheBytes < cacheBytesMin:
+		return kv.Invalid("cache-bytes: %d, it must be 0 or at least %dMiB",
+			u.CacheBytes, cacheBytesMin>>20)
+	case u.Engine == storage.Memory:
+		return kv.Invalid("cache-bytes: storage-engine memory has no files, so it has no cache")
+	}
+	return nil
 }
 
 // unflushedParts bounds the memtables that wait for a flush, in parts.

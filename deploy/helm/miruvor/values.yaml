@@ -44,6 +44,7 @@ storage:
   size: 10Gi
   className: ""      # by default that of the Kubernetes cluster
 
+# If you set cache-bytes, add twice its size to the memory.
 resources:
   requests:
     cpu: 500m
