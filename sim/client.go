@@ -122,7 +122,7 @@ func (c *cluster) ask(n *node, op *Op) {
 	t := n.threads[c.rng.IntN(len(n.threads))]
 	t.post(input{call: func(now wire.Instant) {
 		c.lastDeadline = max(c.lastDeadline, c.now+Time(n.local(patience)))
-		t.worker.Submit(now, op.request(now+wire.Instant(patience)))
+		t.submit(now, op.request(now+wire.Instant(patience)))
 	}})
 	c.after(n.local(patience)+500*time.Millisecond, func() {
 		c.finish(op, worker.Reply{Err: errGaveUp})

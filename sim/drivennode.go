@@ -162,7 +162,7 @@ func (n *Node) Submit(req worker.Request) {
 		n.driven.c.failf("%v does not serve", n.ID)
 	}
 	t := n.n.threads[0]
-	t.post(input{call: func(now wire.Instant) { t.worker.Submit(now, req) }})
+	t.post(input{call: func(now wire.Instant) { t.submit(now, req) }})
 }
 
 // Receiver is a client that watches.

@@ -56,7 +56,7 @@ var mutations = []mutation{
 	},
 	{
 		"past-read-ahead-as-newest", "internal/mvcc/upcoming.go",
-		"&& recent.wants(at) {", "&& recent != nil {",
+		"if recent.wants(at) {", "if recent != nil {",
 	},
 	{
 		"limit-forgets-more", "internal/mvcc/page.go",

@@ -85,17 +85,25 @@ func (t *thread) take(now wire.Instant, in *input) {
 	case in.unreachable != 0:
 		t.worker.Unreachable(now, in.unreachable)
 	default:
-		if t.node.c.cfg.Seed%4 == 0 { // as a node does while its disk is slow
-			t.readAhead(&in.message)
-		}
+		t.readAhead(func(u *mvcc.Upcoming) { t.worker.AddUpcoming(&in.message, u) })
 		t.worker.Receive(now, in.from, in.message)
 	}
 }
 
-// readAhead reads and caches the versions that a message needs.
-func (t *thread) readAhead(m *wire.Message) {
+// submit hands a client's request to the worker.
+func (t *thread) submit(now wire.Instant, req worker.Request) {
+	t.readAhead(func(u *mvcc.Upcoming) { t.worker.AddUpcomingCall(&req, u) })
+	t.worker.Submit(now, req)
+}
+
+// readAhead reads and caches the versions that list adds, in a quarter of the seeds. A node
+// does so while its disk is slow.
+func (t *thread) readAhead(list func(*mvcc.Upcoming)) {
+	if t.node.c.cfg.Seed%4 != 0 {
+		return
+	}
 	u := mvcc.Upcoming{ValueBytes: 1}
-	t.worker.AddUpcoming(m, &u)
+	list(&u)
 	for i := range u.Seeks {
 		u.Read(t.node.engine, i)
 	}

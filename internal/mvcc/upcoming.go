@@ -13,16 +13,16 @@ import (
 // read them before, many at a time, so that the engine has them in its cache. The newest
 // versions of single keys go to their Recent, which saves the second lookup.
 //
-// It is a guess, and no result depends on it. So errors only end the list: the real read
-// will meet them again.
+// Which versions it lists is a guess, so errors only end the list: the real read will meet
+// them again. But what Keep caches is answered to clients, and must be exact.
 type Upcoming struct {
 	// Seeks are version keys. Each stands for the newest version at or below its revision.
 	Seeks [][]byte
 	// ValueBytes is the expected size of a value, where it can't be known without reading it.
 	ValueBytes int
-	// steps counts the entries of the engine that were looked at. has tells what Seeks has.
+	// steps counts the entries of the engine that were looked at. index finds one of Seeks.
 	steps int
-	has   map[string]bool
+	index map[string]int
 	// newest has an entry for each of Seeks whose result a Recent wants, by its index.
 	newest map[int]*newestRead
 }
@@ -63,12 +63,17 @@ func (u *Upcoming) Read(r engine.Reader, i int) int {
 	return len(n.v.Value)
 }
 
-// Keep caches the newest versions that Read has found, and returns their number. The owner of
-// the caches calls it, and must not have applied anything since the seeks were added.
+// Keep caches the newest versions that Read has found, and returns how many of them need no
+// second lookup. The owner of the caches calls it, and must not have applied anything since
+// the seeks were added.
 func (u *Upcoming) Keep() (kept int) {
 	for i := range u.Seeks { // in order: the simulator's runs must be repeatable
-		if n := u.newest[i]; n != nil && n.done {
-			n.recent.learn(n.v, n.found, n.withValue)
+		n := u.newest[i]
+		if n == nil || !n.done {
+			continue
+		}
+		n.recent.learn(n.v, n.found, n.withValue)
+		if !n.withValue || len(n.v.Value) <= n.recent.pool.valueBytesMax() {
 			kept++
 		}
 	}
@@ -80,16 +85,17 @@ func (u *Upcoming) IsFull() bool {
 	return len(u.Seeks) >= upcomingMax || u.steps >= upcomingStepsMax
 }
 
-// add adds a seek, which it keeps. It reports false if it has that already.
-func (u *Upcoming) add(seek []byte) bool {
-	if u.has[string(seek)] {
-		return false
+// add adds a seek, which it keeps, unless it has that already. It returns its index.
+func (u *Upcoming) add(seek []byte) int {
+	if u.index == nil {
+		u.index, u.newest = map[string]int{}, map[int]*newestRead{}
 	}
-	if u.has == nil {
-		u.has, u.newest = map[string]bool{}, map[int]*newestRead{}
+	i, has := u.index[string(seek)]
+	if !has {
+		i = len(u.Seeks)
+		u.Seeks, u.index[string(seek)] = append(u.Seeks, seek), i
 	}
-	u.Seeks, u.has[string(seek)] = append(u.Seeks, seek), true
-	return true
+	return i
 }
 
 // addKey adds the version of a key at a revision, unless recent has it.
@@ -97,10 +103,11 @@ func (u *Upcoming) addKey(recent *Recent, key []byte, at kv.Revision, withValue 
 	if _, _, known := recent.lookup(key, at, withValue); known || u.IsFull() {
 		return
 	}
-	if u.add(keyspace.VersionKey(nil, key, min(at, kv.RevisionMax))) && recent.wants(at) {
-		u.newest[len(u.Seeks)-1] = &newestRead{
-			recent: recent, withValue: withValue, v: version{key: key},
-		}
+	i := u.add(keyspace.VersionKey(nil, key, min(at, kv.RevisionMax)))
+	if n := u.newest[i]; n != nil {
+		n.withValue = n.withValue || withValue
+	} else if recent.wants(at) {
+		u.newest[i] = &newestRead{recent: recent, withValue: withValue, v: version{key: key}}
 	}
 }
 

@@ -143,3 +143,22 @@ func TestNewestVersionsAreReadOnce(t *testing.T) {
 		}
 	}
 }
+
+// TestLongValueIsKeptForAGet: also if a put of the key, which needs no value, came first.
+func TestLongValueIsKeptForAGet(t *testing.T) {
+	e, key := memory.New(), []byte("a")
+	b := e.NewBatch()
+	w := Write{Key: key, Value: make([]byte, 2*longValueBytes), Create: 2, Version: 1}
+	if err := errors.Join(Apply(b, nil, 1, 2, []Write{w}), b.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	var u Upcoming
+	recent := NewRecent(roomy, 2)
+	u.AddTxn(recent, &kv.TxnRequest{Success: []kv.Op{{Put: &kv.PutRequest{Key: key}}}}, kv.Range{})
+	u.AddRange(e, recent, &kv.RangeRequest{Range: kv.PointRange(key)})
+	u.Read(e, 0)
+	kept := u.Keep()
+	if v, _, _ := recent.lookup(key, newest, true); kept != 1 || len(v.Value) != len(w.Value) {
+		t.Errorf("%d versions were kept, and %d bytes of the value", kept, len(v.Value))
+	}
+}

@@ -6,11 +6,12 @@ import (
 )
 
 // AddUpcoming adds the versions that a request would read from the engine, if it were
-// submitted now and this replica answered it.
+// submitted now and this replica answered it. Some of them end in its cache, so it adds only
+// keys whose writes this replica applies.
 func (r *Replica) AddUpcoming(req *wire.Request, u *mvcc.Upcoming) {
 	own := r.state.desc.Range()
 	switch {
-	case r.role.installing > 0 || u.IsFull():
+	case r.role.installing > 0 || r.IsEmpty() || r.state.desc.HasGiven() || u.IsFull():
 	case req.Txn != nil && r.role.leader:
 		u.AddTxn(r.recent, req.Txn, own)
 	case req.Range != nil && own.Contains(req.Range.Start):
