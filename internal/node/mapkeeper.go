@@ -26,6 +26,8 @@ type mapKeeper struct {
 	version uint64
 	// announced means that the cluster has listed the node's address since the start.
 	announced atomic.Bool
+	// confirmed means that the leader of the system shard has told its map since the start.
+	confirmed atomic.Bool
 	// nameWaitsFor is the last logged reason why the map does not have the node's new name.
 	nameWaitsFor string
 
@@ -171,6 +173,17 @@ func (k *mapKeeper) run() {
 			maintained = time.Now()
 		}
 	}
+}
+
+// confirmMap gets the cluster's current map once. That of a node that has just started may be
+// of any age.
+func (k *mapKeeper) confirmMap() {
+	for k.cluster.RefreshMap(k.stopping) != nil {
+		if !pauseMap(k.stopping) {
+			return
+		}
+	}
+	k.confirmed.Store(true)
 }
 
 // maintain removes nodes that have left from the map, measures shards, moves replicas,

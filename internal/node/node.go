@@ -206,6 +206,7 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)
 	n.running.Go(n.mapKeeper.run)
+	n.running.Go(n.mapKeeper.confirmMap)
 	n.running.Go(n.statusRounds.answer)
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(func() { n.backups.Run(n.stopping) })

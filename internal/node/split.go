@@ -42,10 +42,11 @@ func (r *resources) offerCounts(given replica.GivenCounts) {
 }
 
 // newShardGrace is how long a shard that was just split off may lack a leader, or a
-// replica here, before the node counts as not ready.
+// replica here, before a node that was ready counts as not ready.
 const newShardGrace = 5 * time.Second
 
-// newShards remembers when this node first saw each shard in the map.
+// newShards remembers when this node first saw each shard in the map. After a start these are
+// old shards too, so it only counts once the node has had all its copies.
 type newShards struct {
 	mu    sync.Mutex
 	since map[kv.ShardID]time.Time

@@ -1,0 +1,147 @@
+package node
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+)
+
+// holdsAll reports whether there is a replica here of each shard that should have one.
+func (n *Node) holdsAll(shards []kv.ShardStatus) bool {
+	held := n.shardsOf(n.self.ID)
+	isNew := func(s *placement.Shard) bool { return n.hadCopies.Load() && n.newShards.has(s.ID) }
+	return len(shards) >= len(held) || len(shards) >= len(slices.DeleteFunc(held, isNew))
+}
+
+// notReady returns what the node waits for, "" if it serves. joining means that it
+// waits for a complete copy of one of its shards. The next node is restarted when this one is
+// ready, so it waits for all that a current map gives it: its first one may lack any number. Once
+// it has had them, it doesn't wait for those that are added: after the removal of a node, all
+// others may get some at once.
+func (n *Node) notReady(shards []kv.ShardStatus) (waiting string, joining bool) {
+	if n.threads.get() == nil || n.hub.Load() == nil { // which starts last
+		return n.membership.waitingFor(), true
+	}
+	here := make(map[kv.ShardID]*kv.ShardStatus, len(shards))
+	for i := range shards {
+		here[shards[i].ID] = &shards[i]
+	}
+	// The map is read after this, so it is no older.
+	system := here[kv.SystemShard]
+	knowsShards := n.mapKeeper.confirmed.Load() || system != nil && !system.Joining
+	var incomplete, leaderless, alone []kv.ShardID
+	hadAll, hasKeys := n.hadCopies.Load(), false
+	for _, id := range dueShards(n.shardsOf(n.self.ID), here, !hadAll) {
+		hasKeys = hasKeys || id != kv.SystemShard
+		switch st, ok := here[id]; {
+		case hadAll && (!ok || st.Joining || st.Leader == 0 && n.newShards.has(id)):
+		case ok && st.Leader == 0:
+			leaderless = append(leaderless, id)
+		case !ok || st.Joining:
+			incomplete = append(incomplete, id)
+		case silentMajority(st.Replicas):
+			alone = append(alone, id)
+		}
+	}
+	if knowsShards && hasKeys && len(incomplete)+len(leaderless) == 0 {
+		n.hadCopies.Store(true)
+	}
+	var reasons []string
+	tell := func(what string, shards []kv.ShardID) {
+		if len(shards) > 0 {
+			reasons = append(reasons, what+" "+listShards(shards))
+		}
+	}
+	tell("the other nodes to send it the data of", incomplete)
+	tell("leaders of", leaderless)
+	tell("a majority of the nodes of", alone)
+	if len(reasons) == 0 && (n.Standing().Leader == 0 || !knowsShards && !hadAll) {
+		reasons = append(reasons, "an answer of the leader of shard 0, on another node")
+	}
+	if len(reasons) > 0 && isMergedToOne(n.shards.Map()) && (n.Standing().Leader == 0 ||
+		slices.Contains(leaderless, kv.SystemShard) || slices.Contains(alone, kv.SystemShard)) {
+		reasons = append(reasons, "no key can be read or written without shard 0, the system "+
+			"shard, which still gives the revisions after a merge")
+	}
+	return strings.Join(reasons, "; "), len(incomplete) > 0
+}
+
+// dueShards returns the shards of which a node should have a replica: those of the map and, if
+// withChildren, those of the splits that its replicas have made and the map has not finished.
+func dueShards(
+	mapped []*placement.Shard, here map[kv.ShardID]*kv.ShardStatus, withChildren bool,
+) (due []kv.ShardID) {
+	for _, s := range mapped {
+		due = append(due, s.ID)
+		st := here[s.ID]
+		if withChildren && s.Split != nil && st != nil && bytes.Equal(st.End, s.Split.At) {
+			due = append(due, s.Split.Child)
+		}
+	}
+	return due
+}
+
+// isMergedToOne reports whether a single shard of keys needs the system shard. The list of shards
+// does not show that, as it does if there are several.
+func isMergedToOne(m *placement.Map) bool {
+	return len(m.Shards) == 1 && m.Oracle() == kv.SystemShard
+}
+
+// silentMajority reports whether a majority of voters is silent, so that their leader,
+// which made the list, can't commit.
+func silentMajority(replicas []kv.ReplicaStatus) bool {
+	voters, well := 0, 0
+	for _, r := range replicas {
+		if !r.Learner {
+			voters++
+		}
+		if !r.Learner && !r.Silent {
+			well++
+		}
+	}
+	return voters > 0 && well < voters/2+1
+}
+
+// shardsNamedMax is the maximum number of shards that a message names.
+const shardsNamedMax = 8
+
+func listShards(shards []kv.ShardID) string {
+	noun := "shard "
+	if len(shards) > 1 {
+		noun = "shards "
+	}
+	var names []string
+	for _, s := range shards[:min(len(shards), shardsNamedMax)] {
+		names = append(names, fmt.Sprint(uint32(s)))
+	}
+	text := noun + strings.Join(names, ", ")
+	if more := len(shards) - len(names); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// waitingFor returns what a node without a replica waits for.
+func (m *membership) waitingFor() string {
+	var names []string
+	for _, id := range m.state().waiting {
+		for _, node := range m.nodes() {
+			if node.ID == id {
+				names = append(names, node.Name)
+			}
+		}
+	}
+	if len(names) == 0 {
+		return "its replicas to open"
+	}
+	text := strings.Join(names, ", ") +
+		" to start (a node with a new data directory must reach them once)"
+	if list := refusals(m.transport.Peers()); len(list) > 0 {
+		text += "; " + list[0]
+	}
+	return text
+}
