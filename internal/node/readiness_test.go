@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -60,8 +61,10 @@ func TestStartedNodeWaitsForNewShards(t *testing.T) {
 	if waiting, _ := n.notReady(before); waiting != "" {
 		t.Errorf("a node that was ready waits for %q", waiting)
 	}
+	c.stop(0) // or it may look at its status, and set hadCopies again
 	n.hadCopies.Store(false)
-	if waiting, joining := n.notReady(before); !joining || n.holdsAll(before) {
+	waiting, _ := n.notReady(before)
+	if !strings.Contains(waiting, "the data of shard 2") || n.holdsAll(before) {
 		t.Errorf("a node that has just started waits for %q", waiting)
 	}
 }

@@ -40,16 +40,17 @@ func (t *View) CopiesToCome() string {
 	return "copies of " + nameShards(short) + " are still to be made"
 }
 
-// diagnoseMissingCopies reports the shards that have fewer copies than they should, and than
-// there are nodes. So a cluster of one or two nodes has no such trouble.
+// diagnoseMissingCopies reports the shards that have fewer full copies than they should, and
+// than there are nodes. So a cluster of one or two nodes has no such trouble.
 func (t *View) diagnoseMissingCopies() {
 	usable, drained := t.members()
 	wanted := min(t.Replicas, usable+len(drained))
 	var short []kv.ShardID
 	fewest := wanted
 	for i := range t.Shards {
-		if s := &t.Shards[i]; t.HasLeadersList(s) && len(s.Replicas) < wanted {
-			short, fewest = append(short, s.ID), min(fewest, len(s.Replicas))
+		s := &t.Shards[i]
+		if voters, _ := s.voters(); t.HasLeadersList(s) && voters < wanted {
+			short, fewest = append(short, s.ID), min(fewest, voters)
 		}
 	}
 	if len(short) == 0 {

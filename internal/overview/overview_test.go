@@ -306,6 +306,19 @@ func TestMissingCopiesOfNodeThatIsDown(t *testing.T) {
 	}
 }
 
+// TestJoiningCopyIsNoCopyYet: all is not well before it votes.
+func TestJoiningCopyIsNoCopyYet(t *testing.T) {
+	a := threeNodes()
+	for i := range a {
+		a[i].Status.Replicas = 3
+	}
+	a[0].Status.Shards[1].Replicas[2].Learner = true
+	troubles := strings.Join(overview.Merge(a).Troubles, "\n")
+	if !strings.Contains(troubles, "too few copies of shard 1: 2 instead of 3") {
+		t.Errorf("the troubles are %q", troubles)
+	}
+}
+
 // TestTooFewCopies: n3 has no copies.
 func TestTooFewCopies(t *testing.T) {
 	const (
