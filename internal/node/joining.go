@@ -60,15 +60,18 @@ func joinCluster(ctx context.Context, c Config) (*transport.Joined, error) {
 	return askToJoin(ctx, c)
 }
 
-// findCluster returns the answer of a member, or nil if the cluster does not seem to
-// exist. Members answer only once their role is decided, and founders decide only after
-// they have met (package member). So no founder is taken for a node that lost its
-// directory.
+// findCluster returns the answer of a member, or nil if the node is to start by its settings
+// alone: the cluster does not seem to exist, or is still as they describe it. Then it may be
+// only partly founded, and just the greetings tell whether this node has lost a directory
+// (package member). A founder that joined instead would leave its shards without its vote.
 func findCluster(ctx context.Context, c Config) (*transport.Joined, error) {
 	for begin := time.Now(); ; {
 		// Without a timeout: a silent member must not keep the node from asking the
 		// others.
 		joined, err := askMembers(ctx, c)
+		if err == nil && isAsFounded(joined, c.Cluster) {
+			return nil, nil
+		}
 		if err == nil {
 			c.Logger.Info("the cluster exists already, and the node joins it",
 				"cluster", joined.Cluster.String(), "id", uint64(joined.Node))
@@ -83,6 +86,13 @@ func findCluster(ctx context.Context, c Config) (*transport.Joined, error) {
 			return nil, context.Cause(ctx)
 		}
 	}
+}
+
+// isAsFounded reports whether an answer is from the cluster that the settings found, and has
+// its first map.
+func isAsFounded(joined *transport.Joined, founding Cluster) bool {
+	m, err := placement.DecodeMap(joined.Map)
+	return err == nil && m.Version() == placement.FirstVersion && joined.Cluster == founding.id()
 }
 
 // askToJoin asks until a member lets the node join. Members may refuse while they have

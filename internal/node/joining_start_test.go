@@ -272,3 +272,19 @@ func TestPowerLossAfterFirstJoin(t *testing.T) {
 		return nil
 	})
 }
+
+// TestLateFoundersFound: all nodes have the same settings, and some of them run before the
+// others start. These must not join as nodes without data: nobody would found their shards.
+func TestLateFoundersFound(t *testing.T) {
+	t.Parallel()
+	c := planCluster(t, 5, Cluster{Shards: 1, Replicas: 3}, Config{Durability: DurabilityOS})
+	c.start(4) // it has no shard, so it waits for nobody
+	c.awaitRole(4, wire.RoleReplacement)
+	for i := range 4 {
+		c.configs[i].Cluster.Join = []string{c.configs[4].Listen}
+		c.configs[i].Cluster.MayFound = true
+		c.start(i)
+	}
+	c.awaitAll()
+	c.load(4, 20)
+}
