@@ -65,8 +65,9 @@ func besideCache(memoryBytes, cacheBytes int64) (int64, error) {
 	}
 	mostMiB := (memoryBytes - min(memoryBytes/2, restBytesLeast)) >> 20 * 100 / cacheCostPercent
 	if cacheBytes > mostMiB<<20 {
-		return 0, fmt.Errorf("cache-bytes: at most %dMiB fit into the node's %dMiB of memory. "+
-			"Lower it, or raise the limit of the container or GOMEMLIMIT", mostMiB, memoryBytes>>20)
+		return 0, fmt.Errorf("cache-bytes: at most %dMiB fit into the node's %dMiB of memory, "+
+			"which is GOMEMLIMIT or else %d %% of the container or machine",
+			mostMiB, memoryBytes>>20, memoryPercent)
 	}
 	return memoryBytes - cacheBytes*cacheCostPercent/100, nil
 }

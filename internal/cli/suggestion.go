@@ -52,6 +52,8 @@ var otherNames = foldedNames(map[string]suggestion{
 	"shards":                      {setting: "initial-shards"},
 	"node-name":                   {setting: "name"},
 	"quota":                       {setting: "quota-backend-bytes"},
+	"cache":                       {setting: "cache-bytes"},
+	"cache-size":                  {setting: "cache-bytes"},
 	"config-file":                 {setting: "config"},
 	"enable-pprof":                {setting: "pprof"},
 	"max-request-size":            {setting: "max-request-bytes"},

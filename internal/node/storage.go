@@ -47,7 +47,8 @@ func (r *resources) openStorage() error {
 		return fmt.Errorf("engine: %w", err)
 	}
 	r.opened.engine = time.Since(begun)
-	r.log.Debug("storage opened", "log_took", r.opened.log, "engine_took", r.opened.engine)
+	r.log.Debug("storage opened", "log_took", r.opened.log, "engine_took", r.opened.engine,
+		"cache_bytes", opts.CacheBytes)
 	r.engine = e
 	r.writer = raftlog.NewWriter(r.raftlog, r.log, func(err error) {
 		r.fail(fmt.Errorf("raft log: %w", err))

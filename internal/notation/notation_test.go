@@ -42,6 +42,7 @@ func TestSizes(t *testing.T) {
 		"1.5MiB": int64(3 << 19), "512k": int64(512_000), "100 bytes": int64(100), "0": int64(0),
 		"1_000kB": int64(1e6), "8 GB free": "8589934592 or 8GiB", "big": "number of bytes",
 		"GiB": "number of bytes", "99999999TiB": "out of range", "": "number of bytes",
+		"0.5": "give a unit", "0.0": int64(0),
 	})
 }
 

@@ -83,6 +83,9 @@ func Bytes(text string) (int64, error) {
 	if !whole.IsInt64() {
 		return 0, errRange
 	}
+	if whole.Sign() == 0 && exact.Sign() != 0 { // 0 often switches something off
+		return 0, errors.New("it is less than a byte; give a unit, as in 0.5GiB")
+	}
 	return whole.Int64(), nil
 }
 
