@@ -275,10 +275,15 @@ func TestLargeReads(t *testing.T) {
 }
 
 // handedOn returns the number of requests that the thread has.
-func handedOn(t *thread) int {
+func handedOn(t *thread) (writes int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.waiting)
+	for _, w := range t.waiting {
+		if w.mayWrite { // a node that starts also asks for the map
+			writes++
+		}
+	}
+	return writes
 }
 
 // TestGoneCallers: a request whose caller has given up counts until the worker has

@@ -61,15 +61,15 @@ func joinCluster(ctx context.Context, c Config) (*transport.Joined, error) {
 }
 
 // findCluster returns the answer of a member, or nil if the node is to start by its settings
-// alone: the cluster does not seem to exist, or is still as they describe it. Then it may be
-// only partly founded, and just the greetings tell whether this node has lost a directory
-// (package member). A founder that joined instead would leave its shards without its vote.
+// alone: the cluster does not seem to exist, or a member says that it may still wait for this
+// founder. The greetings then decide the node's role (package member). If founders joined
+// instead, a shard could be left without a majority from the beginning.
 func findCluster(ctx context.Context, c Config) (*transport.Joined, error) {
 	for begin := time.Now(); ; {
 		// Without a timeout: a silent member must not keep the node from asking the
 		// others.
 		joined, err := askMembers(ctx, c)
-		if err == nil && isAsFounded(joined, c.Cluster) {
+		if err == nil && joined.Founding && joined.Cluster == c.Cluster.id() {
 			return nil, nil
 		}
 		if err == nil {
@@ -86,13 +86,6 @@ func findCluster(ctx context.Context, c Config) (*transport.Joined, error) {
 			return nil, context.Cause(ctx)
 		}
 	}
-}
-
-// isAsFounded reports whether an answer is from the cluster that the settings found, and has
-// its first map.
-func isAsFounded(joined *transport.Joined, founding Cluster) bool {
-	m, err := placement.DecodeMap(joined.Map)
-	return err == nil && m.Version() == placement.FirstVersion && joined.Cluster == founding.id()
 }
 
 // askToJoin asks until a member lets the node join. Members may refuse while they have
@@ -227,7 +220,18 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 		return nil, err
 	}
 	m := n.namedMap()
-	return &transport.Joined{Cluster: n.dir.desc.Cluster, Node: id, Map: m.Encode()}, nil
+	return &transport.Joined{
+		Cluster: n.dir.desc.Cluster, Node: id, Map: m.Encode(), Founding: n.awaitsFounder(id),
+	}, nil
+}
+
+// awaitsFounder reports whether, for all that this node knows, a founder has never run. A node
+// that has itself joined or lost a directory may have forgotten it.
+func (n *Node) awaitsFounder(id kv.NodeID) bool {
+	met := n.membership.state()
+	isOriginal := met.identity.Role == wire.RoleFounder || len(n.shardsOf(n.self.ID)) == 0
+	return isOriginal && len(n.shards.Map().Nodes) == 0 && !n.cfg.Cluster.isRestored() &&
+		met.recorded[id] == 0 && !n.membership.member.Lost().Has(id, 0)
 }
 
 // isRunning reports whether a node is this one, or connected to it.

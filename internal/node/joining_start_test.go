@@ -288,3 +288,27 @@ func TestLateFoundersFound(t *testing.T) {
 	c.awaitAll()
 	c.load(4, 20)
 }
+
+// TestEmptiedFoundersJoin: a founder that has lost its directory never founds again, although
+// the members that it reaches have lost theirs too, and know nothing of it.
+func TestEmptiedFoundersJoin(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityMemory})
+	c.awaitAll()
+	rejoin := func(i, at int) {
+		c.configs[i].Cluster.Join = []string{c.configs[at].Listen}
+		c.configs[i].Cluster.MayFound = true
+		c.start(i)
+		c.awaitReady(i)
+	}
+	c.stop(0)
+	for i := 1; i < 4; i++ {
+		c.stop(i)
+		rejoin(i, 4)
+	}
+	c.stop(4)
+	rejoin(0, 1)
+	if role := c.nodes[0].membership.role(); role != wire.RoleReplacement {
+		t.Errorf("n1 is a %s", roleName(role))
+	}
+}

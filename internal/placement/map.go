@@ -58,9 +58,6 @@ type Map struct {
 // begins with 1.
 func (m *Map) Version() uint64 { return m.System.Epoch }
 
-// FirstVersion is the version of the map that a cluster is founded with.
-const FirstVersion = 1
-
 // NewerThan reports whether m has a higher version than other.
 func (m *Map) NewerThan(other *Map) bool { return m.Version() > other.Version() }
 
@@ -185,9 +182,7 @@ func (l Layout) Build() (Map, error) {
 	}
 	nodes := slices.Clone(l.Nodes)
 	slices.Sort(nodes)
-	m := Map{System: Shard{
-		ID: kv.SystemShard, Epoch: FirstVersion, Nodes: pick(nodes, 0, l.Replicas),
-	}}
+	m := Map{System: Shard{ID: kv.SystemShard, Epoch: 1, Nodes: pick(nodes, 0, l.Replicas)}}
 	var start []byte
 	for i := range l.Shards {
 		var end []byte

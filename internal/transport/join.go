@@ -22,6 +22,8 @@ type Joined struct {
 	Node    kv.NodeID    `json:"node,string"`
 	// Map is the cluster's map, encoded by package placement.
 	Map json.RawMessage `json:"map"`
+	// Founding says that the node is a founder of which the member knows no earlier directory.
+	Founding bool `json:"founding,omitempty"`
 }
 
 // joinTimeout is the timeout for a member's answer. The new node retries.
