@@ -69,7 +69,9 @@ func findCluster(ctx context.Context, c Config) (*transport.Joined, error) {
 		// Without a timeout: a silent member must not keep the node from asking the
 		// others.
 		joined, err := askMembers(ctx, c)
-		if err == nil && joined.Founding && joined.Cluster == c.Cluster.id() {
+		// Only a directory with the backup can found a restored cluster.
+		if err == nil && joined.Founding && joined.Cluster == c.Cluster.id() &&
+			!c.Cluster.isRestored() {
 			return nil, nil
 		}
 		if err == nil {
@@ -230,8 +232,8 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 func (n *Node) awaitsFounder(id kv.NodeID) bool {
 	met := n.membership.state()
 	isOriginal := met.identity.Role == wire.RoleFounder || len(n.shardsOf(n.self.ID)) == 0
-	return isOriginal && len(n.shards.Map().Nodes) == 0 && !n.cfg.Cluster.isRestored() &&
-		met.recorded[id] == 0 && !n.membership.member.Lost().Has(id, 0)
+	return isOriginal && len(n.shards.Map().Nodes) == 0 && met.recorded[id] == 0 &&
+		!n.membership.member.Lost().Has(id, 0)
 }
 
 // isRunning reports whether a node is this one, or connected to it.

@@ -312,3 +312,19 @@ func TestEmptiedFoundersJoin(t *testing.T) {
 		t.Errorf("n1 is a %s", roleName(role))
 	}
 }
+
+// TestLateFounderOfRestoredClusterJoins: it has the token, but not the backup.
+func TestLateFounderOfRestoredClusterJoins(t *testing.T) {
+	t.Parallel()
+	o := takeOriginal(t)
+	c := planCluster(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
+	late := &c.configs[4].Cluster
+	for i := range 4 {
+		late.Token = c.restore(i, o, Backup{}).Token
+		c.start(i)
+	}
+	c.awaitReady(0)
+	late.Join, late.MayFound = []string{c.configs[0].Listen}, true
+	c.start(4)
+	c.awaitAll()
+}
