@@ -85,6 +85,7 @@ func TestScripts(t *testing.T) {
 			"tells":     tells,
 			"monitors":  monitors,
 			"until":     until,
+			"measures":  measures,
 		},
 	})
 }
@@ -324,6 +325,25 @@ func answers(ts *testscript.TestScript, _ bool, args []string) {
 	if !regexp.MustCompile(pattern).Match(text) {
 		ts.Fatalf("%s %s answers %s\nwhich %s does not match", method, path, text, pattern)
 	}
+}
+
+// measures LINE waits until the metrics of the node at $MIRUVOR_ENDPOINTS have a line.
+func measures(ts *testscript.TestScript, _ bool, args []string) {
+	url := "http://" + ts.Getenv("MIRUVOR_ENDPOINTS") + "/metrics"
+	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, url, nil)
+	ts.Check(err)
+	ticker := time.NewTicker(20 * time.Millisecond)
+	defer ticker.Stop()
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); <-ticker.C {
+		resp, err := http.DefaultClient.Do(req)
+		ts.Check(err)
+		text, err := io.ReadAll(resp.Body)
+		ts.Check(errors.Join(err, resp.Body.Close()))
+		if bytes.Contains(text, []byte("\n"+args[0]+"\n")) {
+			return
+		}
+	}
+	ts.Fatalf("the metrics never had %q", args[0])
 }
 
 // await PORT waits until the node with this client port is ready; after a ! until
