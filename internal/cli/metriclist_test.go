@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 )
@@ -20,12 +21,7 @@ func tells(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	var told strings.Builder
 	for _, port := range args[1:] {
-		resp, err := http.Get("http://127.0.0.1:" + port + "/metrics")
-		ts.Check(err)
-		text, err := io.ReadAll(resp.Body)
-		resp.Body.Close()
-		ts.Check(err)
-		told.Write(text)
+		told.WriteString(metricsAt(ts, port))
 	}
 	for line := range strings.Lines(ts.ReadFile(args[0])) {
 		line = strings.TrimSpace(line)
@@ -36,6 +32,27 @@ func tells(ts *testscript.TestScript, neg bool, args []string) {
 			ts.Fatalf("there is no metric %s", line)
 		}
 	}
+}
+
+// measures LINE PORT waits until the metrics at a port have a line.
+func measures(ts *testscript.TestScript, _ bool, args []string) {
+	ticker := time.NewTicker(20 * time.Millisecond)
+	defer ticker.Stop()
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); <-ticker.C {
+		if strings.Contains(metricsAt(ts, args[1]), "\n"+args[0]+"\n") {
+			return
+		}
+	}
+	ts.Fatalf("the metrics never had %q", args[0])
+}
+
+func metricsAt(ts *testscript.TestScript, port string) string {
+	resp, err := http.Get("http://127.0.0.1:" + port + "/metrics")
+	ts.Check(err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	ts.Check(err)
+	return string(text)
 }
 
 // metricPattern returns a pattern for a metric with the labels of

@@ -327,25 +327,6 @@ func answers(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// measures LINE waits until the metrics of the node at $MIRUVOR_ENDPOINTS have a line.
-func measures(ts *testscript.TestScript, _ bool, args []string) {
-	url := "http://" + ts.Getenv("MIRUVOR_ENDPOINTS") + "/metrics"
-	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, url, nil)
-	ts.Check(err)
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); <-ticker.C {
-		resp, err := http.DefaultClient.Do(req)
-		ts.Check(err)
-		text, err := io.ReadAll(resp.Body)
-		ts.Check(errors.Join(err, resp.Body.Close()))
-		if bytes.Contains(text, []byte("\n"+args[0]+"\n")) {
-			return
-		}
-	}
-	ts.Fatalf("the metrics never had %q", args[0])
-}
-
 // await PORT waits until the node with this client port is ready; after a ! until
 // nothing listens there any more.
 func await(ts *testscript.TestScript, neg bool, args []string) {

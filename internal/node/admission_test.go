@@ -274,7 +274,7 @@ func TestLargeReads(t *testing.T) {
 	expect("small ones again", 0, 0)
 }
 
-// handedOn returns the number of requests that the thread has.
+// handedOn returns the number of writes that the thread has.
 func handedOn(t *thread) (writes int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -97,7 +97,8 @@ func watchBounds(memoryBytes int64) watch.Bounds {
 }
 
 // MemoryOutsideHeap returns the maximum memory that the engine allocates in C, which
-// Go's garbage collector does not count. It is 0 in a program without cgo.
+// Go's garbage collector does not count. It is 0 in a program without cgo. cacheBytes is
+// Upkeep.CacheBytes.
 func MemoryOutsideHeap(memoryBytes, cacheBytes int64) int64 {
 	if !usesC {
 		return 0

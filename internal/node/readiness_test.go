@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // TestReadyWithShardsOfSplits: a node that returns empty is ready only with all its shards, also
@@ -49,7 +50,7 @@ func TestReadyWithShardsOfSplits(t *testing.T) {
 }
 
 // TestStartedNodeWaitsForNewShards: a shard that is new in its map may be missing only on a node
-// that has had all its copies, and only a current map tells which those are.
+// that has had all its copies.
 func TestStartedNodeWaitsForNewShards(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 1, 1, DurabilityOS)
@@ -66,6 +67,24 @@ func TestStartedNodeWaitsForNewShards(t *testing.T) {
 	waiting, _ := n.notReady(before)
 	if !strings.Contains(waiting, "the data of shard 2") || n.holdsAll(before) {
 		t.Errorf("a node that has just started waits for %q", waiting)
+	}
+}
+
+// TestReadyOnlyByCurrentMap: a node without the system shard may have all shards of an old map.
+func TestReadyOnlyByCurrentMap(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 2, Cluster{Shards: 2, Replicas: 1}, Config{Durability: DurabilityOS})
+	c.awaitAll()
+	n, shards := c.nodes[1], c.status(1).Shards
+	c.stop(1) // or it may look at its status, and set hadCopies again
+	n.systemState.Store(&worker.SystemState{Leader: 1})
+	n.hadCopies.Store(false)
+	for _, confirmed := range []bool{false, true} {
+		n.mapKeeper.confirmed.Store(confirmed)
+		waiting, _ := n.notReady(shards)
+		if (waiting == "") != confirmed || n.hadCopies.Load() != confirmed {
+			t.Errorf("with a map that is confirmed (%v) it waits for %q", confirmed, waiting)
+		}
 	}
 }
 
