@@ -241,6 +241,37 @@ func TestBatchWithKeptLeaseThatEnds(t *testing.T) {
 	})
 }
 
+// A lease becomes active while its transaction waits for locks, so that waits only once.
+func TestBatchActivatesLeasesWhileItWaits(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h := st.coordinator()
+		st.grant(7, 600)
+		tries := map[wire.TxnID]bool{}
+		count := func(l *sim.Message) bool {
+			if preparesLease(l, 7) {
+				tries[l.Request.Prepare.Txn] = true
+			}
+			return false
+		}
+		st.Hold = isDecide
+		h.ask(puts("a", "", "z", ""))
+		st.Settle()
+		st.Hold = func(l *sim.Message) bool { return count(l) || isDecide(l) }
+		leased := h.ask(attaches(7, "a", "z"))
+		st.Settle()
+		st.Hold = count
+		st.must(st.await(leased).Err)
+		if len(tries) != 2 {
+			st.Failf("%d tries, want one that meets the locks and one that waits", len(tries))
+		}
+	})
+}
+
+func preparesLease(l *sim.Message, id kv.LeaseID) bool {
+	return l.Request != nil && l.Request.Prepare != nil &&
+		slices.Contains(l.Request.Prepare.Leases, id)
+}
+
 // A lease ends between its activation and the next batch. The transaction learns that without
 // waiting for locks a third time.
 func TestBatchWithLeaseThatEndsAfterActivation(t *testing.T) {
@@ -250,8 +281,7 @@ func TestBatchWithLeaseThatEndsAfterActivation(t *testing.T) {
 		ops := h.contend(attaches(7, "a", "z"))
 		tries, revoked := map[wire.TxnID]bool{}, false
 		st.Hold = func(l *sim.Message) bool {
-			if l.Request == nil || l.Request.Prepare == nil ||
-				!slices.Contains(l.Request.Prepare.Leases, 7) {
+			if !preparesLease(l, 7) {
 				return false
 			}
 			tries[l.Request.Prepare.Txn] = true

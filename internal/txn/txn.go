@@ -3,6 +3,7 @@ package txn
 import (
 	"bytes"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -229,6 +230,19 @@ func (t *Try) ShardsWithout(id kv.LeaseID) []kv.ShardID {
 		}
 	}
 	return list
+}
+
+// Leases yields the leases that puts name, each with the shard of its put.
+func (t *Try) Leases() iter.Seq2[kv.ShardID, kv.LeaseID] {
+	return func(yield func(kv.ShardID, kv.LeaseID) bool) {
+		for _, p := range t.parts {
+			for _, id := range p.prepare.Leases {
+				if !yield(p.shard.ID, id) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // MissingLeases returns the leases that puts name, and that are not active in those of their

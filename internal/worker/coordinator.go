@@ -64,6 +64,9 @@ func (t *txnCoordinator) startTry(now wire.Instant) {
 	if t.next = 0; t.inLine {
 		t.try.WaitInLine()
 	}
+	if t.batch != nil && t.tries == 1 {
+		t.activateAhead(now)
+	}
 	switch {
 	case t.try.NeedsRevision():
 		t.askRevision(0, func(now wire.Instant, base kv.Revision) {
@@ -187,6 +190,15 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 			kv.ErrTooLarge, t.try.Bytes(), t.calls.cfg.Bounds.EffectBytesMax))
 	default:
 		t.commitEvaluated(now)
+	}
+}
+
+// activateAhead activates the leases of a batch while that waits for locks. A transaction whose
+// lease is new in a shard would otherwise wait in line twice. Nobody waits for the answers: the
+// shards tell the try which leases they miss.
+func (t *txnCoordinator) activateAhead(now wire.Instant) {
+	for shard, id := range t.try.Leases() {
+		t.calls.activate(now, shard, id, t.call.req.Deadline, func(wire.Instant, error) {})
 	}
 }
 
