@@ -13,7 +13,7 @@ import (
 )
 
 // streamWatchesMax bounds the ids that a stream may have in use.
-const streamWatchesMax = 20_000
+const streamWatchesMax = 500_000
 
 // etcd's errors for invalid watches. Clients compare the texts.
 var (

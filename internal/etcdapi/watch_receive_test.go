@@ -126,7 +126,7 @@ func TestWatchesRefused(t *testing.T) {
 		r.watches[id] = kv.WatchID(id)
 	}
 	reply := r.reply(t, any)
-	if !reply.Canceled || !strings.Contains(reply.CancelReason, "20000 watches") {
+	if !reply.Canceled || !strings.Contains(reply.CancelReason, "500000 watches") {
 		t.Errorf("told %v", reply)
 	}
 	r.reply(t, cancelRequest(7))

@@ -88,11 +88,21 @@ func recentBytes(memoryBytes int64) int {
 // in memory until they are sent. 0 is no limit.
 func LongRangeBytes(memoryBytes int64) int64 { return memoryBytes / longRangeDivisor }
 
+// A watch takes about watchBytes. A node allows watchesMin however little memory it has.
+const (
+	watchBytes = 2 << 10
+	watchesMin = 100_000
+)
+
 // watchBounds returns the limits of a hub. Events for slow clients get a share of the
-// memory.
+// memory, and the watches as much. One stream may have half of them: etcd's clients put all
+// their watches on one, and a client that leaks them must leave room for the others.
 func watchBounds(memoryBytes int64) watch.Bounds {
 	bounds := watch.DefaultBounds()
 	bounds.AllBytesMax = int(shareOf(memoryBytes, watchDivisor, int64(bounds.AllBytesMax)))
+	room := shareOf(memoryBytes, watchDivisor*watchBytes, int64(bounds.WatchesMax))
+	bounds.WatchesMax = max(int(room), watchesMin)
+	bounds.StreamWatchesMax = bounds.WatchesMax / 2
 	return bounds
 }
 

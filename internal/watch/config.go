@@ -48,7 +48,7 @@ type Bounds struct {
 // DefaultBounds returns the limits of a real node.
 func DefaultBounds() Bounds {
 	return Bounds{
-		WatchesMax: 100_000, StreamWatchesMax: 20_000, StreamsMax: 20_000,
+		WatchesMax: 1_000_000, StreamWatchesMax: 500_000, StreamsMax: 20_000,
 		QueueBytesMax: 1 << 20, AllBytesMax: 512 << 20,
 		BatchBytesMax: 256 << 10, PendingBytesMax: 256 << 10, RecentBytesMax: 256 << 10,
 		CatchUpsMax: 16,
