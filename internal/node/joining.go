@@ -227,13 +227,19 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 	}, nil
 }
 
-// awaitsFounder reports whether, for all that this node knows, a founder has never run. A node
-// that has itself joined or lost a directory may have forgotten it.
+// awaitsFounder reports whether, for all that this node knows, a founder has never had a vote. A
+// node that has itself joined or lost a directory may have forgotten it, unless it lost that
+// while the founders still waited for each other.
 func (n *Node) awaitsFounder(id kv.NodeID) bool {
+	if len(n.shards.Map().Nodes) > 0 || n.membership.member.Lost().Has(id, 0) {
+		return false
+	}
 	met := n.membership.state()
-	isOriginal := met.identity.Role == wire.RoleFounder || len(n.shardsOf(n.self.ID)) == 0
-	return isOriginal && len(n.shards.Map().Nodes) == 0 && met.recorded[id] == 0 &&
-		!n.membership.member.Lost().Has(id, 0)
+	isFounder := met.identity.Role == wire.RoleFounder
+	if !isFounder && !n.membership.restarted && !n.membership.metHolder.Load() {
+		return true
+	}
+	return (isFounder || len(n.shardsOf(n.self.ID)) == 0) && met.recorded[id] == 0
 }
 
 // isRunning reports whether a node is this one, or connected to it.

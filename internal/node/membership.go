@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -26,6 +27,9 @@ type membership struct {
 	member *member.Member
 	// restarted says that the node had its role before this start.
 	restarted bool
+	// metHolder says that a node of a shard has told its role since the start: the cluster may
+	// have data.
+	metHolder atomic.Bool
 
 	// mu guards published.
 	mu        sync.Mutex
@@ -142,6 +146,9 @@ func (m *membership) greet() time.Duration {
 
 // receive handles a peer's greeting.
 func (m *membership) receive(from kv.NodeID, g *wire.Greeting) {
+	if !m.metHolder.Load() && g.Role != wire.RoleUndecided && m.shards.Map().HasReplica(from) {
+		m.metHolder.Store(true)
+	}
 	answers, err := m.member.Receive(from, g)
 	m.publish()
 	for _, a := range answers {
