@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -63,4 +64,81 @@ func TestFounderEmptiedBeforeFounding(t *testing.T) {
 			c.load(0, 20)
 		})
 	}
+}
+
+// TestLostNodesJoinRecoveredCluster: the lost nodes still have the settings of founders. n3 starts
+// before the recovered node, so that it begins to found the old cluster.
+func TestLostNodesJoinRecoveredCluster(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	c.load(0, 20)
+	before := c.all(0)
+	c.awaitApplied()
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	if _, err := Recover(c.configs[0].Dir); err != nil {
+		t.Fatal(err)
+	}
+	c.startEmptyAsking(2, 0)
+	c.start(0)
+	if text := awaitFailure(t, c.nodes[2]); !strings.Contains(text, "it joins then") {
+		t.Errorf("n3 ends with %q", text)
+	}
+	c.stop(2)
+	c.start(2)
+	c.awaitReady(2)
+	c.startEmptyAsking(1, 0)
+	c.awaitAll()
+	for i := range c.nodes {
+		c.awaitKeys(i, before)
+	}
+}
+
+// TestEmptiedNodeFindsItsNewID: n3 has left and joined again, and then starts empty while the
+// others are down. They refuse it under the ID that its settings give.
+func TestEmptiedNodeFindsItsNewID(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	if err := c.nodes[0].RemoveNode(t.Context(), 3); err != nil {
+		t.Fatal(err)
+	}
+	awaitFailure(t, c.nodes[2])
+	c.await("n3 to be gone", func() error {
+		if m := c.nodes[0].shards.Map(); !m.IsGone(3) {
+			return fmt.Errorf("%+v", m.Nodes)
+		}
+		return nil
+	})
+	c.startEmptyAsking(2, 0)
+	c.awaitAll()
+	c.stop(0)
+	c.stop(1)
+	c.startEmptyAsking(2, 0)
+	c.stop(2)
+	c.start(0)
+	c.start(1)
+	c.awaitReady(0)
+	c.start(2)
+	c.awaitAll()
+}
+
+// TestRestartedFounderStillFounds: n1 is restarted before it has its role. A member knows its
+// directory by then, which is no reason to join.
+func TestRestartedFounderStillFounds(t *testing.T) {
+	t.Parallel()
+	c := planCluster(t, 4, Cluster{Shards: 1, Replicas: 3}, Config{Durability: DurabilityOS})
+	c.start(3)
+	c.stop(3) // after a restart it assumes that the cluster may have data
+	c.start(3)
+	c.awaitRole(3, wire.RoleReplacement)
+	c.startEmptyAsking(0, 3)
+	c.awaitKnown(3, 1)
+	c.stop(0)
+	for i := range 3 {
+		c.start(i)
+	}
+	c.awaitRole(0, wire.RoleFounder)
 }

@@ -49,6 +49,14 @@ func Start(cfg Config) (*Node, error) { return StartContext(context.Background()
 // StartContext is Start. If ctx ends while the node asks to join a cluster, it returns the
 // cause. ctx has no effect on a node that has started.
 func StartContext(ctx context.Context, cfg Config) (*Node, error) {
+	n, err := startOnce(ctx, cfg)
+	if errors.Is(err, errJoinsLate) {
+		return startOnce(ctx, cfg)
+	}
+	return n, err
+}
+
+func startOnce(ctx context.Context, cfg Config) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -169,6 +177,9 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	if err := n.openStorage(); err != nil {
 		return err
 	}
+	if err := n.joinLate(ctx); err != nil {
+		return err
+	}
 	if err := n.loadMap(ctx, joined); err != nil {
 		return err
 	}
@@ -201,6 +212,9 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	n.suggestAddresses()
 	if joined != nil { // it has told its address, and must not undo a move that follows
 		n.mapKeeper.noteAnnounced()
+	}
+	if n.mayJoinLate() {
+		n.running.Go(n.membership.stopToJoinLate)
 	}
 	n.running.Go(n.membership.run)
 	n.running.Go(n.runThreads)
