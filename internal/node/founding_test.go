@@ -142,3 +142,30 @@ func TestRestartedFounderStillFounds(t *testing.T) {
 	}
 	c.awaitRole(0, wire.RoleFounder)
 }
+
+// TestLostFounderJoins: a recovery has taken n1 as lost on a node that never met it. n1 may have
+// voted all the same, and other emptied nodes would let it found again.
+func TestLostFounderJoins(t *testing.T) {
+	t.Parallel()
+	c := planCluster(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
+	for i := 1; i < 5; i++ {
+		c.start(i)
+	}
+	c.awaitReady(4)
+	c.load(4, 20)
+	before := c.all(4)
+	c.awaitApplied()
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	c.recoverShards(4, Loss{Nodes: []string{"n1", "n2", "n3", "n4"}})
+	c.awaitReady(4)
+	for i := range 2 { // n5 has met n2
+		c.startEmptyAsking(i, 4)
+		c.awaitReady(i)
+		c.awaitKeys(i, before)
+		if c.nodes[i].mayJoinLate() {
+			t.Errorf("n%d has not joined", i+1)
+		}
+	}
+}

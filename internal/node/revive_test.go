@@ -54,6 +54,9 @@ func (c *testCluster) awaitApplied() {
 	c.await("all replicas to catch up", func() error {
 		applied := map[kv.ShardID]uint64{}
 		for _, n := range c.nodes {
+			if n == nil {
+				continue
+			}
 			st, err := n.Status(c.t.Context())
 			if err != nil {
 				return err
