@@ -34,6 +34,8 @@ type Node struct {
 	newShards  newShards
 	// hadCopies tells that the node has had full copies of all its shards since it started.
 	hadCopies atomic.Bool
+	// lacking has the shards that awaitFormerShards waits for, nil until it knows them.
+	lacking atomic.Pointer[[]kv.ShardID]
 	// hub is nil until the member's role is decided.
 	hub atomic.Pointer[hub]
 	// stopErr is the result of Stop.
@@ -220,7 +222,10 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)
 	n.running.Go(n.mapKeeper.run)
-	n.running.Go(n.mapKeeper.confirmMap)
+	n.running.Go(func() {
+		n.mapKeeper.confirmMap()
+		n.awaitFormerShards()
+	})
 	n.running.Go(n.statusRounds.answer)
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(func() { n.backups.Run(n.stopping) })

@@ -44,6 +44,9 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	}
 	st.Nodes = n.nodeStatus(joining, voting)
 	st.Waiting, st.Joining = n.notReady(st.Shards)
+	if st.Waiting == "" {
+		st.Waiting = n.waitingForFormerShards()
+	}
 	st.Ready = st.Waiting == ""
 	if !st.Ready && isUnreachable(n.transport.Peers()) {
 		st.Waiting += fmt.Sprintf("; it reaches other nodes, but none has reached it at %s: check "+

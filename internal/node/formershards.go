@@ -1,0 +1,122 @@
+package node
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+// formerShardsPause is the time between two questions, for each shardsPerPause shards.
+const formerShardsPause = 200 * time.Millisecond
+
+// mayBeEmptied reports whether the node may have had another directory until this start.
+func (m *membership) mayBeEmptied() bool { return !m.restarted && m.role() != wire.RoleFounder }
+
+// waitingForFormerShards returns what awaitFormerShards waits for, "" for nothing.
+func (n *Node) waitingForFormerShards() string {
+	lacking := n.lacking.Load()
+	switch {
+	case lacking != nil && len(*lacking) > 0:
+		return "other nodes to complete the copies of " + listShards(*lacking) +
+			", which its former data directory may have had"
+	case lacking == nil && n.membership.mayBeEmptied() &&
+		len(n.shardsOf(n.self.ID)) <= len(n.shards.Map().Shards): // some are elsewhere
+		return "the leaders of the shards on other nodes to answer"
+	}
+	return ""
+}
+
+// awaitFormerShards waits for the shards that were moving away when the node lost its directory.
+// They can't bear the next restart until another node has its copy. The node has forgotten which
+// these are, so it asks until none lacks a copy.
+func (n *Node) awaitFormerShards() {
+	for {
+		if lacking, ok := n.askLacking(); ok {
+			n.lacking.Store(&lacking)
+			if len(lacking) == 0 {
+				return
+			}
+		}
+		cost := time.Duration(1 + len(n.shards.Map().Shards)/shardsPerPause)
+		select {
+		case <-time.After(formerShardsPause * cost):
+		case <-n.stopping.Done():
+			return
+		}
+	}
+}
+
+// askLacking returns the shards that lack a copy. ok is false if it is too early to tell.
+func (n *Node) askLacking() (lacking []kv.ShardID, ok bool) {
+	if !n.membership.mayBeEmptied() {
+		return nil, true
+	}
+	// Its own copies come first: those that it still lacks may move away too.
+	if own, err := n.Status(n.stopping); err != nil || own.Joining || own.Ready {
+		return nil, own.Ready
+	}
+	if n.RefreshMap(n.stopping) != nil {
+		return nil, false
+	}
+	answers, err := n.Statuses(n.stopping)
+	if err != nil {
+		return nil, false
+	}
+	return lackingShards(n.shards.Map(), answers)
+}
+
+// lackingShards returns the shards of which the first node of the answers has no full copy, and
+// that have too few voters without it, or count on its vote. It leaves out those with a node that
+// nobody reaches: they may lack a copy for ever.
+func lackingShards(m *placement.Map, answers []kv.StatusAnswer) (lacking []kv.ShardID, ok bool) {
+	self := answers[0].Node
+	reached, leaders := map[kv.NodeID]bool{}, map[kv.ShardID]kv.ShardStatus{}
+	for _, a := range answers {
+		if errors.Is(a.Err, errNoStatus) {
+			return nil, true // an earlier version never tells
+		}
+		for _, node := range a.Status.Nodes {
+			reached[node.ID] = reached[node.ID] || node.Connected
+		}
+		for _, s := range a.Status.Shards {
+			if s.Replicas != nil && s.Term >= leaders[s.ID].Term {
+				leaders[s.ID] = s
+			}
+		}
+	}
+	shards := m.ByID()
+	for _, s := range answers[0].Status.Shards {
+		if !s.Joining {
+			delete(shards, s.ID)
+		}
+	}
+	isDown := func(id kv.NodeID) bool { return !reached[id] }
+	for id, s := range shards {
+		if !slices.ContainsFunc(s.Nodes, isDown) && !isWholeWithout(self, s, leaders[id].Replicas) {
+			lacking = append(lacking, id)
+		}
+	}
+	slices.Sort(lacking)
+	// Without this answer, nodes may look down that this one has just not reached yet.
+	_, ok = leaders[kv.SystemShard]
+	return lacking, ok
+}
+
+// isWholeWithout reports whether a shard has all the voters that it should, and none on a node.
+func isWholeWithout(node kv.NodeID, s *placement.Shard, replicas []kv.ReplicaStatus) bool {
+	voters := 0
+	for _, r := range replicas {
+		if r.Learner {
+			continue
+		}
+		if r.Node == node {
+			return false
+		}
+		voters++
+	}
+	return voters >= len(s.Nodes)
+}
