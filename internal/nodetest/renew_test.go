@@ -1,11 +1,18 @@
 package nodetest
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
+	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // renew stops or kills one node after the other, deletes its directory, and restarts it
@@ -23,8 +30,57 @@ func (c *cluster) renew(change func(*process)) {
 		}
 		change(p)
 		c.start(i)
-		c.awaitReady(i)
+		await(c.t, p.name+" to answer /readyz", p.askReady)
 	}
+}
+
+// askReady returns an error unless /readyz is 200.
+func (p *process) askReady(ctx context.Context) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.endpoint+"/readyz", nil)
+	if err != nil {
+		return err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", resp.Status, text)
+	}
+	return err
+}
+
+// TestRenewalAfterSplits: each node is emptied as soon as the one before is ready. The first map
+// of such a node lacks the shards that splits have made, and their copies take seconds.
+func TestRenewalAfterSplits(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes about 20 s")
+	}
+	t.Setenv("MIRUVOR_SNAPSHOT_RATE", "1MiB")
+	c := startCluster(t)
+	values := map[string][]byte{}
+	for _, key := range []string{"b", "c", "d"} {
+		if out, err := c.command("shard", "split", key, "--wait"); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		values[key] = make([]byte, 1<<20)
+		_, _ = rand.Read(values[key])
+		req := kv.PutRequest{Key: []byte(key), Value: values[key]}
+		if _, err := kv.Put(t.Context(), c.client, req); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l := startLoad(c)
+	c.renew(func(*process) {})
+	for key, value := range values {
+		got, err := c.client.Range(t.Context(), kv.RangeRequest{Range: kv.PointRange([]byte(key))})
+		if err != nil || len(got.KVs) != 1 || !bytes.Equal(got.KVs[0].Value, value) {
+			t.Fatalf("%q is lost: %v", key, err)
+		}
+	}
+	l.verify()
 }
 
 // TestMemoryDurability kills, stops and restarts nodes that keep nothing on disk, one
