@@ -169,3 +169,23 @@ func TestLostFounderJoins(t *testing.T) {
 		}
 	}
 }
+
+// TestEmptiedMemberAwaitsNoFounder: n2 has lost its record of n1 with its directory. It must not
+// let n1 found again, also after a restart at which it meets nobody.
+func TestEmptiedMemberAwaitsNoFounder(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	c.stop(0)
+	c.startEmptyAsking(1)
+	c.awaitRole(1, wire.RoleReplacement)
+	if c.nodes[1].awaitsFounder(1) {
+		t.Error("n2 awaits n1, although it has met n3")
+	}
+	c.stop(2)
+	c.stop(1)
+	c.start(1)
+	if c.nodes[1].awaitsFounder(1) {
+		t.Error("n2 awaits n1 after a restart")
+	}
+}
