@@ -26,6 +26,8 @@ type SweepPart struct {
 	// that the engine may still keep.
 	Since      kv.Revision
 	EntriesMax int
+	// PointDeletes is that of the last step's result.
+	PointDeletes int
 }
 
 // Swept is the result of one step.
@@ -39,6 +41,8 @@ type Swept struct {
 	// before its deletion. HistoryBytes is the size of the deleted entries.
 	Entries, Versions          int
 	VersionBytes, HistoryBytes int64
+	// PointDeletes counts the deleted history entries that no range tombstone covers yet.
+	PointDeletes int
 }
 
 // Sweep carries out one step of a sweep. It deletes what no read and no watch at Floor
@@ -265,34 +269,29 @@ func (s *sweeper) drop(size int) error {
 	return s.batch.Delete(s.key)
 }
 
-// rangeMin is the least number of entries to delete as a range. A range tombstone costs
-// more than a point tombstone until it is compacted away.
-const rangeMin = 32
+// pointDeletesMax is how many history entries are deleted one by one before a range tombstone
+// covers them, so that the engine can drop them together. One for each step would cost far more:
+// after each, Pebble sorts all range tombstones of its memtable again.
+const pointDeletesMax = 16 << 10
 
 // forget deletes the history entries below the floor.
 func (s *sweeper) forget() error {
 	s.done.Entries = len(s.entries)
 	n, _ := slices.BinarySearchFunc(s.entries, s.part.Floor,
 		func(e historyEntry, floor kv.Revision) int { return cmp.Compare(e.rev, floor) })
-	gone := s.entries[:n]
-	for i := range gone {
-		key := s.entryKey(&gone[i])
-		s.done.HistoryBytes += int64(len(key) + len(gone[i].key))
-		if n >= rangeMin {
-			continue
-		}
-		if err := s.batch.Delete(key); err != nil {
+	for _, e := range s.entries[:n] {
+		s.key = keyspace.HistoryKey(s.key[:0], s.shard, e.rev, e.sub)
+		s.done.HistoryBytes += int64(len(s.key) + len(e.key))
+		if err := s.batch.Delete(s.key); err != nil {
 			return err
 		}
 	}
-	if n < rangeMin {
+	s.done.PointDeletes = s.part.PointDeletes + n
+	if n == 0 || s.done.PointDeletes < pointDeletesMax {
 		return nil
 	}
-	end := gone[n-1]
-	end.sub++
-	return s.batch.DeleteRange(s.entryKey(&gone[0]), s.entryKey(&end))
-}
-
-func (s *sweeper) entryKey(e *historyEntry) []byte {
-	return keyspace.HistoryKey(nil, s.shard, e.rev, e.sub)
+	s.done.PointDeletes = 0
+	last := s.entries[n-1]
+	return s.batch.DeleteRange(keyspace.HistorySpan(s.shard, 0, 0).Start,
+		keyspace.HistoryKey(nil, s.shard, last.rev, last.sub+1))
 }

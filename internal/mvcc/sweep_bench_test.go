@@ -58,11 +58,11 @@ func benchApply(b *testing.B, e engine.Engine, rev kv.Revision, key int) {
 
 // sweepAll sweeps in parts of the size that replicas choose.
 func sweepAll(b *testing.B, e engine.Engine, from Place, floor kv.Revision) Place {
-	since := from.Revision
+	since, points := from.Revision, 0
 	for {
 		batch := e.NewBatch()
 		part, err := Sweep(e, batch, testShard, SweepPart{
-			From: from, Floor: floor, Since: since, EntriesMax: 64,
+			From: from, Floor: floor, Since: since, EntriesMax: 64, PointDeletes: points,
 		})
 		if err == nil {
 			err = batch.Commit()
@@ -70,7 +70,7 @@ func sweepAll(b *testing.B, e engine.Engine, from Place, floor kv.Revision) Plac
 		if err != nil {
 			b.Fatal(err)
 		}
-		if from = part.Next; part.Done {
+		if from, points = part.Next, part.PointDeletes; part.Done {
 			return from
 		}
 	}

@@ -111,6 +111,7 @@ func (g *sweptShard) sweep() {
 		b := g.engine.NewBatch()
 		done, err := Sweep(g.engine, b, testShard, SweepPart{
 			From: g.from, Floor: floor, Since: g.since, EntriesMax: 1 + g.rng.IntN(60),
+			PointDeletes: pointDeletesMax - g.rng.IntN(100),
 		})
 		g.must(err)
 		g.must(b.Commit())
@@ -261,6 +262,42 @@ func TestSweepCountsWhatGoes(t *testing.T) {
 	}
 	if versions != 999 || entries != 1000 || bytes < 999*100 || bytes > 1000*170 {
 		t.Errorf("%d versions of %d entries, %d bytes", versions, entries, bytes)
+	}
+}
+
+// rangeCounter counts the range tombstones of a batch.
+type rangeCounter struct {
+	engine.Batch
+	ranges *int
+}
+
+func (b rangeCounter) DeleteRange(start, end []byte) error {
+	*b.ranges++
+	return b.Batch.DeleteRange(start, end)
+}
+
+func TestSweepWritesFewRangeTombstones(t *testing.T) {
+	const floor = 2 + 2*pointDeletesMax + 1000
+	g := newGarden(t, 1, memory.New())
+	b := g.engine.NewBatch()
+	for rev := kv.Revision(2); rev <= floor; rev++ {
+		g.must(Apply(b, nil, testShard, rev, []Write{
+			{Key: fmt.Append(nil, rev), Create: rev, Version: 1},
+		}))
+	}
+	g.must(b.Commit())
+	ranges := 0
+	for last := (Swept{}); !last.Done; {
+		b := rangeCounter{g.engine.NewBatch(), &ranges}
+		var err error
+		last, err = Sweep(g.engine, b, testShard, SweepPart{
+			From: last.Next, Floor: floor, EntriesMax: 64, PointDeletes: last.PointDeletes,
+		})
+		g.must(err)
+		g.must(b.Commit())
+	}
+	if ranges != 2 {
+		t.Errorf("%d range tombstones, want 2", ranges)
 	}
 }
 

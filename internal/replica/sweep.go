@@ -18,6 +18,8 @@ type sweep struct {
 	floor, since, found kv.Revision
 	next                mvcc.Place
 	busy                bool
+	// pointDeletes is passed from each part to the next.
+	pointDeletes int
 	// versionBytes and historyBytes were deleted by the current sweep.
 	versionBytes, historyBytes int64
 	// caughtUp is the number of the shard's writes for which entries were swept, see Lags.
@@ -62,6 +64,7 @@ func (c *Compaction) Sweep() bool {
 	b := c.cfg.Engine.NewBatch()
 	done, err := mvcc.Sweep(c.cfg.Engine, b, c.cfg.Shard, mvcc.SweepPart{
 		From: s.next, Floor: s.floor, Since: s.since, EntriesMax: sweepEntriesMax,
+		PointDeletes: s.pointDeletes,
 	})
 	if err == nil {
 		err = b.Commit()
@@ -69,7 +72,7 @@ func (c *Compaction) Sweep() bool {
 	if err != nil {
 		c.broken(c.state.applied.Index, "sweep up to %v: %v", s.floor, err)
 	}
-	s.next, s.busy = done.Next, !done.Done
+	s.next, s.busy, s.pointDeletes = done.Next, !done.Done, done.PointDeletes
 	c.noteEffort(done.Entries, sweepEntriesMax)
 	s.caughtUp += int64(done.Entries - done.Entries/sweepLead)
 	s.versions += int64(done.Versions)
