@@ -72,3 +72,18 @@ func TestUnknownLagIsNotShownAsNone(t *testing.T) {
 		t.Error(out.String())
 	}
 }
+
+func TestStatusShowsZones(t *testing.T) {
+	view := viewWith(1, 1)
+	view.Nodes[0].Zone = "west"
+	var out strings.Builder
+	if err := (&topology{View: view}).printNodes(&out); err != nil {
+		t.Fatal(err)
+	}
+	lines := strings.Split(out.String(), "\n")
+	for i, want := range []string{" ZONE", " west", " -"} {
+		if !strings.HasSuffix(lines[i], want) || len(strings.Fields(lines[i])) < 7 {
+			t.Errorf("line %d does not end with%s:\n%s", i, want, out.String())
+		}
+	}
+}

@@ -73,7 +73,15 @@ func (t *topology) versions() string {
 
 func (t *topology) printNodes(out io.Writer) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NODE\tSTATE\tLEADS\tBEHIND\tSTORED\tFREE\tCLIENTS")
+	hasZones := slices.ContainsFunc(t.Nodes, func(n overview.Node) bool { return n.Zone != "" })
+	endLine := func(zone string) {
+		if hasZones {
+			fmt.Fprint(table, "\t", zone)
+		}
+		fmt.Fprintln(table)
+	}
+	fmt.Fprint(table, "NODE\tSTATE\tLEADS\tBEHIND\tSTORED\tFREE\tCLIENTS")
+	endLine("ZONE")
 	for _, n := range t.Nodes {
 		stored, free := "-", "-"
 		if n.Storage != nil {
@@ -90,8 +98,9 @@ func (t *topology) printNodes(out io.Writer) error {
 		if n.Drained {
 			state += ", drained"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n",
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\t%s",
 			n.Name, state, n.Leads, behind, stored, free, orDash(n.Client))
+		endLine(orDash(n.Zone))
 	}
 	return table.Flush()
 }

@@ -44,8 +44,6 @@ type View struct {
 
 	// backups is the status of the cluster's automatic backups, nil if it makes none.
 	backups *kv.BackupStatus
-	// zones has the zones of the nodes that answered, "" for those without one.
-	zones map[kv.NodeID]string
 }
 
 // Shards has the shards of a cluster: {"shards":[{"id":0,…}]}.
@@ -85,7 +83,7 @@ type Node struct {
 	State  string    `json:"state"`
 	// Condition is a more precise state.
 	Condition string `json:"condition"`
-	Version   string `json:"version,omitempty"`
+	Setup
 	// Revision is the highest revision that the node knows.
 	Revision kv.Revision `json:"revision"`
 	// Leads is the number of shards that the node leads.
@@ -100,6 +98,13 @@ type Node struct {
 	Reason string `json:"reason,omitempty"`
 	Membership
 	kv.Loss
+}
+
+// Setup is what a node was started with. It is empty if the node does not answer.
+type Setup struct {
+	Version string `json:"version,omitempty"`
+	// Zone is the node's label zone, if it has one.
+	Zone string `json:"zone,omitempty"`
 }
 
 // Membership is the state of a node's membership, whether it runs or not.
@@ -134,14 +139,14 @@ type Replica struct {
 
 // Merge merges the answers of the nodes. At least one must have answered.
 func Merge(answers []Answer) View {
-	t := View{Nodes: mergeNodes(answers), zones: map[kv.NodeID]string{}}
+	t := View{Nodes: mergeNodes(answers)}
 	names := map[kv.NodeID]string{}
 	for _, node := range t.Nodes {
 		names[node.ID] = node.Name
 	}
 	for _, v := range answers {
 		if v.Err == nil {
-			t.Cluster, t.zones[v.Status.Node] = v.Status.Cluster, v.Status.Zone
+			t.Cluster = v.Status.Cluster
 			t.Revision = max(t.Revision, v.Status.Revision)
 			t.Alarms = append(t.Alarms, v.Status.Alarms...)
 			t.backups = mergeBackups(t.backups, v.Status.Backups)
@@ -302,7 +307,7 @@ func (v *Answer) reason() string {
 func (n Node) answered(v *Answer) Node {
 	n.ID, n.Name = v.Status.Node, v.Status.Name
 	n.Client = cmp.Or(n.Client, v.Endpoint)
-	n.Version, n.Revision = v.Status.Version, v.Status.Revision
+	n.Version, n.Zone, n.Revision = v.Status.Version, v.Status.Zone, v.Status.Revision
 	n.State, n.Reason, n.Storage = StateReady, "", &v.Status.Storage
 	n.Loss = kv.Loss{}
 	if !v.Status.Ready {

@@ -362,6 +362,21 @@ func TestTooFewCopies(t *testing.T) {
 	}
 }
 
+func TestDrainOfTheLastNodeOfAZone(t *testing.T) {
+	answers := append(threeNodes(), overview.Answer{Node: 4, Status: kv.Status{
+		Node: 4, Name: "n4", Ready: true,
+		Nodes: []kv.NodeStatus{{ID: 4, Name: "n4", Drained: true}},
+	}})
+	for i, zone := range "aabc" {
+		answers[i].Status.Zone = string(zone)
+	}
+	view := overview.Merge(answers)
+	if len(view.Troubles) != 1 || !strings.Contains(view.Troubles[0], "if the zone a fails") ||
+		!strings.Contains(view.Advice[0], "Too few zones are left without n4") {
+		t.Errorf("troubles %q, advice %q", view.Troubles, view.Advice)
+	}
+}
+
 // A majority in one zone is a problem only if other nodes could prevent it. Each letter is the
 // zone of a node; the first three have the copies.
 func TestMajorityInOneZone(t *testing.T) {

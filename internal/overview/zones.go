@@ -1,8 +1,10 @@
 package overview
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -10,26 +12,36 @@ import (
 // diagnoseZones reports the shards that have a majority of their copies in one zone, although
 // the nodes of other zones could prevent that.
 func (t *View) diagnoseZones() {
-	usable := map[string]int{}
+	usable, withDrained := map[string]int{}, map[string]int{}
 	for _, n := range t.Nodes {
-		if zone, answered := t.zones[n.ID]; answered && !n.Leaving && !n.Drained {
-			usable[zone]++
+		if n.State == StateUnreachable || n.Leaving {
+			continue
+		}
+		if withDrained[n.Zone]++; !n.Drained {
+			usable[n.Zone]++
 		}
 	}
-	atRisk := map[string][]kv.ShardID{}
+	atRisk, needsDrained := map[string][]kv.ShardID{}, false
 	for i := range t.Shards {
 		s := &t.Shards[i]
 		voters, _ := s.voters()
 		zone := t.zoneWithMore(s, voters/2)
-		if zone != "" && t.HasLeadersList(s) && placesIn(usable, voters/2) >= voters {
+		if zone != "" && t.HasLeadersList(s) && placesIn(withDrained, voters/2) >= voters {
 			atRisk[zone] = append(atRisk[zone], s.ID)
+			needsDrained = needsDrained || placesIn(usable, voters/2) < voters
 		}
+	}
+	advice := "Copies move to other zones by themselves, if nodes there have room. " +
+		"miruvor shard move does it by hand."
+	if needsDrained {
+		_, drained := t.members()
+		advice = fmt.Sprintf("Too few zones are left without %s. Add a node in another zone, or "+
+			"end a drain with miruvor node drain NAME --undo.", strings.Join(drained, ", "))
 	}
 	for _, zone := range slices.Sorted(maps.Keys(atRisk)) {
 		t.tell("if the zone %s fails, %s can't be read or written: most copies are there",
 			zone, nameShards(atRisk[zone]))
-		t.advise("Copies move to other zones by themselves, if nodes there have room. " +
-			"Those that were moved by hand stay for an hour.")
+		t.advise(advice)
 	}
 }
 
@@ -37,9 +49,9 @@ func (t *View) diagnoseZones() {
 func (t *View) zoneWithMore(s *Shard, most int) string {
 	voters := map[string]int{}
 	for _, r := range s.Replicas {
-		if zone := t.zones[r.Node]; zone != "" && !r.Learner {
-			if voters[zone]++; voters[zone] > most {
-				return zone
+		if n := t.Node(r.Node); n != nil && n.Zone != "" && !r.Learner {
+			if voters[n.Zone]++; voters[n.Zone] > most {
+				return n.Zone
 			}
 		}
 	}
