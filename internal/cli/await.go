@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -12,6 +13,28 @@ import (
 
 // awaitPause is the time between two checks for the end of an operation.
 const awaitPause = 300 * time.Millisecond
+
+// errCalledOff ends a wait: the operation will not be completed.
+var errCalledOff = errors.New("called off")
+
+// oldMapMax is how long a node may answer by an old shard map, in which a node is still
+// drained or a shard not yet split.
+const oldMapMax = 5 * time.Second
+
+// doubt is the time since which all views say that an operation is called off, zero if the
+// last one does not.
+type doubt struct{ since time.Time }
+
+// lasts takes what a view says, and reports whether no old map can explain that any more.
+func (d *doubt) lasts(isCalledOff bool, now time.Time) bool {
+	switch {
+	case !isCalledOff:
+		d.since = time.Time{}
+	case d.since.IsZero():
+		d.since = now
+	}
+	return isCalledOff && now.Sub(d.since) >= oldMapMax
+}
 
 // progress reports whether an operation is done, and if not, the reason.
 type progress func(ctx context.Context, client *httpclient.Client) (bool, string, error)
@@ -38,6 +61,8 @@ func (c *userCommand) await(
 			return nil
 		case err == nil:
 			answered = time.Now()
+		case errors.Is(err, errCalledOff):
+			return err
 		case time.Since(answered) > c.timeout:
 			return fmt.Errorf("%s, but nobody tells how far that is: %w", state, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -81,10 +82,6 @@ func drainNode(
 	if n, err = client.Node(ctx, name); err != nil {
 		return n, false, err
 	}
-	nodes, err := client.Nodes(ctx)
-	if err != nil {
-		return n, false, err
-	}
 	n.Drained = drained
 	if unchanged, err = client.DrainNode(ctx, n.ID, drained); err != nil {
 		return n, false, err
@@ -95,7 +92,11 @@ func drainNode(
 	case unchanged:
 		fmt.Fprintf(notes, "miruvor: %s was not drained, so there is nothing to undo\n", n.Label())
 	}
-	if drained {
+	if !drained {
+		return n, unchanged, nil
+	}
+	// The list is read only now, so that it has what others have drained at the same time.
+	if nodes, err := client.Nodes(ctx); err == nil { // the node is drained in any case
 		warnOfFewNodes(notes, nodes, &n)
 	}
 	return n, unchanged, nil
@@ -104,8 +105,29 @@ func drainNode(
 // noPlaces is the reason to wait if it is not known where all copies are.
 const noPlaces = "not all shards have a leader that answers"
 
+// drainWatch notices if somebody takes back a drain, or its undoing.
+type drainWatch struct {
+	// node is the node as the command has left it.
+	node  *kv.NodeStatus
+	doubt doubt
+}
+
+// calledOff returns why the node will not get into the state that the command waits for, nil if
+// it may.
+func (w *drainWatch) calledOff(view *overview.View, now time.Time) error {
+	seen := view.Node(w.node.ID)
+	switch {
+	case !w.doubt.lasts(seen != nil && !seen.Leaving && seen.Drained != w.node.Drained, now):
+		return nil
+	case w.node.Drained:
+		return fmt.Errorf("the drain of %s is %w: somebody has undone it", seen.Name, errCalledOff)
+	}
+	return fmt.Errorf("the undoing is %w: somebody has drained %s again", errCalledOff, seen.Name)
+}
+
 // awaitDrained waits until a drained node has no shards.
 func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
+	watch := drainWatch{node: n}
 	return c.await(cmd, c.endpoints, n.Label()+" is being drained",
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			view, err := client.Cluster(ctx)
@@ -116,17 +138,24 @@ func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
 			if left == "" && !view.HasPlaces() {
 				return false, view.WithAbsent(noPlaces, 0, view.Shards...), nil
 			}
-			return left == "", left, nil
+			if left == "" {
+				return true, "", nil
+			}
+			return false, left, watch.calledOff(&view, time.Now())
 		})
 }
 
 // awaitRefilled waits until the shards have the copies that they lacked while a node was
 // drained. It does not wait for those that move there only for balance.
 func (c *userCommand) awaitRefilled(cmd *cobra.Command, n *kv.NodeStatus) error {
+	watch := drainWatch{node: n}
 	return c.await(cmd, c.endpoints, n.Label()+" gets shards again",
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			view, err := client.Cluster(ctx)
 			if err != nil {
+				return false, "", err
+			}
+			if err := watch.calledOff(&view, time.Now()); err != nil {
 				return false, "", err
 			}
 			node, left := view.Node(n.ID), view.CopiesToCome()

@@ -150,7 +150,6 @@ func (m *shardMove) awaitTurn(
 // anything to wait for.
 func (m *shardMove) await(cmd *cobra.Command, watch moveWatch) (waited bool, err error) {
 	state := fmt.Sprintf("shard %d is moving", uint32(watch.moved.ID))
-	var calledOff error
 	err = m.userCommand.await(cmd, m.endpoints, state,
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			view, err := client.Cluster(ctx)
@@ -158,26 +157,21 @@ func (m *shardMove) await(cmd *cobra.Command, watch moveWatch) (waited bool, err
 				return false, "", err
 			}
 			reason := watch.waitsFor(&view)
-			if reason != "" {
-				waited, calledOff = true, watch.calledOff(&view, time.Now())
+			if reason == "" {
+				return true, "", nil
 			}
-			return reason == "" || calledOff != nil, reason, nil
+			waited = true
+			return false, reason, watch.calledOff(&view, time.Now())
 		})
-	return waited, cmp.Or(err, calledOff)
+	return waited, err
 }
 
 // moveWatch follows a move through views of the cluster.
 type moveWatch struct {
 	moved    kvjson.ShardMove
 	from, to kv.NodeID
-	// doubtedSince is the time since which all views say that the move is called off, zero
-	// if the last one does not.
-	doubtedSince time.Time
+	doubt    doubt
 }
-
-// oldMapMax is how long a node may answer by an old shard map, in which a node is still
-// drained or a shard not yet split.
-const oldMapMax = 5 * time.Second
 
 func (w *moveWatch) shard(view *overview.View) *overview.Shard {
 	i := slices.IndexFunc(view.Shards, func(s overview.Shard) bool { return s.ID == w.moved.ID })
@@ -219,15 +213,9 @@ func (w *moveWatch) calledOff(view *overview.View, now time.Time) error {
 		why = w.moved.To + " was drained"
 	case w.shard(view) == nil && view.IsWhole():
 		why = "it was merged into another shard"
-	default:
-		w.doubtedSince = time.Time{}
+	}
+	if !w.doubt.lasts(why != "", now) && !certain {
 		return nil
 	}
-	if w.doubtedSince.IsZero() {
-		w.doubtedSince = now
-	}
-	if !certain && now.Sub(w.doubtedSince) < oldMapMax {
-		return nil
-	}
-	return fmt.Errorf("the move of shard %d is called off: %s", uint32(w.moved.ID), why)
+	return fmt.Errorf("the move of shard %d is %w: %s", uint32(w.moved.ID), errCalledOff, why)
 }
