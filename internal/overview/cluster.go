@@ -387,7 +387,10 @@ func replicasOf(
 	if s.Replicas != nil {
 		for _, r := range s.Replicas {
 			lag := r.Lag
-			if r.Match == 0 && lag > 0 {
+			switch {
+			case r.Node == s.Leader:
+				lag = 0 // it has the entries that it is still syncing
+			case r.Match == 0 && lag > 0:
 				lag = ownLag(answers, r.Node, s.ID, commit)
 			}
 			list = append(list, Replica{r.Node, names[r.Node], r.Learner, lag, r.Silent})

@@ -362,6 +362,17 @@ func TestTooFewCopies(t *testing.T) {
 	}
 }
 
+func TestLeaderIsNotBehindItself(t *testing.T) {
+	answers := threeNodes()
+	for i := range 2 {
+		r := &answers[0].Status.Shards[1].Replicas[i]
+		r.Match, r.Lag = 9, 1
+	}
+	if got := overview.Merge(answers).Shards[1].Replicas; got[0].Lag != 0 || got[1].Lag != 1 {
+		t.Errorf("replicas %+v, want only the follower behind", got)
+	}
+}
+
 func TestDrainOfTheLastNodeOfAZone(t *testing.T) {
 	answers := append(threeNodes(), overview.Answer{Node: 4, Status: kv.Status{
 		Node: 4, Name: "n4", Ready: true,
