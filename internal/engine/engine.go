@@ -79,6 +79,9 @@ type Iterator interface {
 	// versions; if there are few, it is as cheap as Next.
 	NextUserKey(past []byte) bool
 	Prev() bool
+	// SetBounds makes it a new iterator over [lower, upper), often at a lower cost. Both bounds
+	// are needed, and lower must be below upper. Later writes may be visible from then on.
+	SetBounds(lower, upper []byte)
 	// Key and Value are valid until the iterator moves or closes. Value is nil if it can't
 	// be read. Error tells why then, and the next move fails.
 	Key() []byte

@@ -87,8 +87,8 @@ type sweeper struct {
 	// entries are the history entries of this step.
 	entries []historyEntry
 	done    Swept
-	// key is a buffer.
-	key []byte
+	// key, lower and upper are buffers.
+	key, lower, upper []byte
 }
 
 // walk reads the history entries of this step.
@@ -163,13 +163,7 @@ func (s *sweeper) typicalSize(e historyEntry, newest kv.Revision) (int, error) {
 		return size, err
 	}
 	if s.versions.Next() {
-		_, same, err := s.here(e.key)
-		if err != nil {
-			return 0, err
-		}
-		if same {
-			size = len(s.versions.Key()) + s.versions.ValueBytes()
-		}
+		size = len(s.versions.Key()) + s.versions.ValueBytes()
 	}
 	if !s.versions.Prev() {
 		return 0, s.versions.Error()
@@ -187,23 +181,18 @@ func (s *sweeper) atTombstone() (bool, error) {
 }
 
 // seek moves to the newest version of key at or below the floor, and returns its
-// revision.
+// revision. It bounds the iterator to that key: on its way to the next one, the engine would
+// step over all versions that the sweep has deleted between them.
 func (s *sweeper) seek(key []byte) (at kv.Revision, found bool, err error) {
+	s.lower = keyspace.VersionPrefix(s.lower[:0], key)
+	s.upper = keyspace.AfterVersions(append(s.upper[:0], s.lower...))
+	s.versions.SetBounds(s.lower, s.upper)
 	s.key = keyspace.VersionKey(s.key[:0], key, s.part.Floor)
 	if !s.versions.SeekGE(s.key) {
 		return 0, false, s.versions.Error()
 	}
-	return s.here(key)
-}
-
-// here returns the revision at the iterator, if it is still at the key.
-func (s *sweeper) here(key []byte) (at kv.Revision, same bool, err error) {
-	prefix, at, err := keyspace.SplitVersionKey(s.versions.Key())
-	if err != nil {
-		return 0, false, err
-	}
-	s.key = keyspace.VersionPrefix(s.key[:0], key)
-	return at, bytes.Equal(prefix, s.key), nil
+	_, at, err = keyspace.SplitVersionKey(s.versions.Key())
+	return at, err == nil, err
 }
 
 // sweepBelow deletes the versions below the iterator's, which is the last of entries,
@@ -225,15 +214,7 @@ func (s *sweeper) sweepBelow(entries []historyEntry, size int) error {
 		return s.sweepLeft(entries)
 	}
 	for s.versions.Next() {
-		at, same, err := s.here(last.key)
-		if err != nil || !same {
-			return err
-		}
-		if hasEntry(entries, at) {
-			continue
-		}
-		s.key = append(s.key[:0], s.versions.Key()...)
-		if err := s.drop(len(s.key) + s.versions.ValueBytes()); err != nil {
+		if err := s.dropUnlisted(entries); err != nil {
 			return err
 		}
 	}
@@ -246,8 +227,13 @@ func (s *sweeper) sweepLeft(entries []historyEntry) error {
 	if !s.versions.SeekGE(s.key) {
 		return s.versions.Error()
 	}
-	at, same, err := s.here(entries[0].key)
-	if err != nil || !same || hasEntry(entries, at) {
+	return s.dropUnlisted(entries)
+}
+
+// dropUnlisted deletes the version at the iterator, unless one of entries is for it.
+func (s *sweeper) dropUnlisted(entries []historyEntry) error {
+	_, at, err := keyspace.SplitVersionKey(s.versions.Key())
+	if err != nil || hasEntry(entries, at) {
 		return err
 	}
 	s.key = append(s.key[:0], s.versions.Key()...)

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -263,6 +264,52 @@ func TestSweepCountsWhatGoes(t *testing.T) {
 	if versions != 999 || entries != 1000 || bytes < 999*100 || bytes > 1000*170 {
 		t.Errorf("%d versions of %d entries, %d bytes", versions, entries, bytes)
 	}
+}
+
+// An engine steps over deleted versions until it finds one that is left. If the sweep let it go
+// on to other keys, keys that are written in descending order would take quadratic time.
+func TestSweepStaysWithinAKey(t *testing.T) {
+	g := newGarden(t, 1, memory.New())
+	b := g.engine.NewBatch()
+	for i, key := range []string{"c", "b", "a"} {
+		rev := kv.Revision(2 + i)
+		g.must(Apply(b, nil, testShard, rev, []Write{{Key: []byte(key), Create: rev, Version: 1}}))
+	}
+	g.must(b.Commit())
+	for since := range kv.Revision(2) {
+		r, b := landings{g.engine, new(int)}, g.engine.NewBatch()
+		_, err := Sweep(r, b, testShard, SweepPart{Floor: 4, Since: since, EntriesMax: 64})
+		g.must(errors.Join(err, b.Close()))
+		if *r.count != 3 {
+			t.Errorf("since %v: the sweep came to %d versions, want each once", since, *r.count)
+		}
+	}
+}
+
+// landings counts the moves of iterators that end at a version.
+type landings struct {
+	engine.Reader
+	count *int
+}
+
+func (l landings) NewIter(lower, upper []byte) (engine.Iterator, error) {
+	it, err := l.Reader.NewIter(lower, upper)
+	return landingIterator{it, l.count}, err
+}
+
+type landingIterator struct {
+	engine.Iterator
+	count *int
+}
+
+func (it landingIterator) SeekGE(key []byte) bool { return it.landed(it.Iterator.SeekGE(key)) }
+func (it landingIterator) Next() bool             { return it.landed(it.Iterator.Next()) }
+
+func (it landingIterator) landed(ok bool) bool {
+	if ok && it.Key()[0] == byte(keyspace.SpaceVersion) {
+		*it.count++
+	}
+	return ok
 }
 
 // rangeCounter counts the range tombstones of a batch.

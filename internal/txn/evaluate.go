@@ -175,6 +175,7 @@ func (nowhere) SeekLT(_ []byte) bool      { return false }
 func (nowhere) Next() bool                { return false }
 func (nowhere) NextUserKey(_ []byte) bool { return false }
 func (nowhere) Prev() bool                { return false }
+func (nowhere) SetBounds(_, _ []byte)     {}
 func (nowhere) Key() []byte               { return nil }
 func (nowhere) Value() []byte             { return nil }
 func (nowhere) ValueBytes() int           { return 0 }

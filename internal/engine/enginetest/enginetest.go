@@ -49,6 +49,7 @@ func Run(t *testing.T, s Subject) {
 		{"BatchIsUsedOnce", testBatchIsUsedOnce},
 		{"BatchOfManyMegabytes", testLargeBatch},
 		{"IterBounds", testIterBounds},
+		{"IterSetBounds", testIterSetBounds},
 		{"IterNextUserKey", testIterNextUserKey},
 		{"IterMoves", testIterMoves},
 		{"IterEnds", testIterEnds},

@@ -33,6 +33,28 @@ func testIterBounds(t *testing.T, s Subject) {
 	}
 }
 
+func testIterSetBounds(t *testing.T, s Subject) {
+	e := s.open(t)
+	set(t, e, "a", "", "b", "", "c", "")
+	noError(t, e.Flush())
+	set(t, e, "d", "", "e", "")
+	it, err := e.NewIter([]byte("b"), []byte("c"))
+	noError(t, err)
+	for _, c := range []struct{ lower, upper, want string }{
+		{"a", "b", "a"}, {"b", "e", "bcd"}, {"e", "z", "e"}, {"cc", "d", ""}, {"a", "d", "abc"},
+	} {
+		it.SetBounds([]byte(c.lower), []byte(c.upper))
+		got := ""
+		for ok := it.SeekGE([]byte("a")); ok; ok = it.Next() {
+			got += string(it.Key())
+		}
+		if noError(t, it.Error()); got != c.want {
+			t.Errorf("[%s, %s): %q, want %q", c.lower, c.upper, got, c.want)
+		}
+	}
+	noError(t, it.Close())
+}
+
 // testIterNextUserKey skips keys with few and with many versions, some of them deleted.
 func testIterNextUserKey(t *testing.T, s Subject) {
 	e := s.open(t)

@@ -89,6 +89,10 @@ func (i *iter) Prev() bool {
 	}
 }
 
+func (i *iter) SetBounds(lower, upper []byte) {
+	i.lower, i.upper, i.place = lower, upper, atStart
+}
+
 func (i *iter) Key() []byte   { return i.it.Item().key }
 func (i *iter) Value() []byte { return i.it.Item().value }
 

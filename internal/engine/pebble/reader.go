@@ -113,6 +113,10 @@ func (i iterator) NextUserKey(past []byte) bool {
 	return i.NextPrefix()
 }
 
+func (i iterator) SetBounds(lower, upper []byte) {
+	i.Iterator.SetBounds(align(lower), align(upper))
+}
+
 func (i iterator) ValueBytes() int {
 	value := i.LazyValue()
 	return value.Len()

@@ -64,11 +64,26 @@ func (v view) newIter(lower, upper []byte) (engine.Iterator, error) {
 		lower, upper = []byte{0}, []byte{0} // RocksDB takes no upper bound of length 0
 	}
 	v.iterators.Add(1)
-	return &iterator{
-		view: v, window: windows.Get().(*[]byte),
-		it: C.rocks_iter_new(v.db, v.snapshot, chars(lower), C.size_t(len(lower)),
-			chars(upper), C.size_t(len(upper))),
-	}, nil
+	return &iterator{view: v, window: windows.Get().(*[]byte), it: v.rocksIter(lower, upper)}, nil
+}
+
+func (v view) rocksIter(lower, upper []byte) *C.rocks_iter {
+	return C.rocks_iter_new(v.db, v.snapshot, chars(lower), C.size_t(len(lower)),
+		chars(upper), C.size_t(len(upper)))
+}
+
+// SetBounds replaces RocksDB's iterator, whose bounds are fixed.
+func (i *iterator) SetBounds(lower, upper []byte) {
+	i.pairs, i.end = i.pairs[:0], 0
+	if i.err != nil {
+		return
+	}
+	if i.err = i.enter(); i.err != nil {
+		return
+	}
+	defer i.leave()
+	C.rocks_iter_free(i.it)
+	i.it = i.rocksIter(lower, upper)
 }
 
 // move has RocksDB move and reads a window from there on.
