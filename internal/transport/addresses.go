@@ -14,11 +14,12 @@ type addresses struct {
 	// node has the address that is dialled first.
 	node wire.Node
 	// listed is the address that SetPeers gave. told is from the hello of the last connection
-	// that the peer dialled, or before that from Suggest. Either is "" if it is not known.
+	// that the peer dialled, or from Suggest. Either is "" if it is not known.
 	listed, told string
 }
 
-// Suggest names another address at which a peer may run. It counts until the peer tells its own.
+// Suggest names another address at which a peer may run. It counts until the next one, or until
+// the peer tells its own. It is ignored while the peer is connected to this node.
 func (t *Transport) Suggest(id kv.NodeID, address string) {
 	p := t.peer(id)
 	if p == nil {
@@ -26,7 +27,7 @@ func (t *Transport) Suggest(id kv.NodeID, address string) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.told == "" && address != p.listed {
+	if !p.in.open() && address != p.listed {
 		p.told = address
 	}
 }

@@ -199,3 +199,44 @@ func TestRefusalAtSecondAddressIsReported(t *testing.T) {
 		}
 	})
 }
+
+// Two nodes have exchanged their addresses, so each dials itself. Neither has a twin, and nobody
+// rejects them.
+func TestNodeDialsItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, log := newPipes(), &logLines{}
+		o := movedTo("host2", options(network, 1, &recorder{}))
+		o.Logger = log.logger()
+		a := start(t, o)
+		start(t, movedTo("host1", options(network, 2, &recorder{})))
+		time.Sleep(5 * second)
+		p := a.peer(2).status()
+		if !p.RefusedAt.IsZero() || !strings.Contains(p.Problem, "it is the one of n1") ||
+			strings.Contains(log.text(), "same id") {
+			t.Errorf("%+v: %s", p, log.text())
+		}
+		start(t, options(network, 3, &recorder{}))
+		time.Sleep(5 * second)
+		mustReach(t, a, 2, "host1")
+	})
+}
+
+// Each node finds itself at one listed address, and the wrong peer at the other.
+func TestAddressesAreRotated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := newPipes()
+		a := start(t, movedTo("host2", options(network, 1, &recorder{})))
+		a.Suggest(3, "outdated")
+		start(t, movedTo("host3", options(network, 2, &recorder{})))
+		start(t, movedTo("host1", options(network, 3, &recorder{})))
+		time.Sleep(10 * second)
+		mustReach(t, a, 2, "host3")
+		mustReach(t, a, 3, "host1")
+	})
+}
+
+func TestWrongAddressOfEarlierVersionIsNoRefusal(t *testing.T) {
+	if err := refusedByPeer([]byte("n1 looks for n2 but found n3 (n3)")); onlyRefusals(err) != nil {
+		t.Errorf("%v is a refusal", err)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -56,8 +57,21 @@ func refuse(format string, args ...any) error {
 	return &refusal{text: fmt.Sprintf(format, args...)}
 }
 
+// A node that was dialled in place of another one refuses with wrongAddress in the text, one of
+// an earlier version with wrongAddressBefore. The other side recognizes the refusal by them.
+const (
+	wrongAddress       = " at this address, but it is the one of "
+	wrongAddressBefore = " but found "
+)
+
+// refusedByPeer returns the error for a frameRefusal. That of a wrong address is no refusal: the
+// peer was not reached, and may well accept this node elsewhere or on a detour.
 func refusedByPeer(payload []byte) error {
-	return &refusal{byPeer: true, text: string(payload[:min(len(payload), refusalBytesMax)])}
+	text := string(payload[:min(len(payload), refusalBytesMax)])
+	if strings.Contains(text, wrongAddress) || strings.Contains(text, wrongAddressBefore) {
+		return errors.New(text)
+	}
+	return &refusal{byPeer: true, text: text}
 }
 
 // exchangeHellos sends the hello of this node to a peer that it dialled, and checks the
@@ -209,13 +223,14 @@ func (t *Transport) checkHello(c *conn, h *wire.Hello) error {
 			text += ", whose members are " + t.opts.Members
 		}
 		return refuse("%s", text)
-	case h.Node.ID == self.ID:
+	case h.Node.ID == self.ID && h.Node != *self: // or else this process has dialled itself
 		return refuse("two nodes have the same id %d, %s at %s and %s at %s: stop one of them",
 			uint64(self.ID), h.Node.Name, h.Node.Peer, self.Name, self.Peer)
 	case h.To != self.ID:
-		return refuse("%s expected %s at this address, but it is the one of %s (%s): "+
-			"compare initial-cluster on both", nameOf(h.Node), numbered(h.To), self.Name,
-			numbered(self.ID))
+		t.Suggest(h.Node.ID, h.Node.Peer) // if both have moved, it may not find this node
+		return refuse("%s expected %s"+wrongAddress+"%s (%s): if this lasts, list the present "+
+			"addresses of all nodes in initial-cluster", nameOf(h.Node), numbered(h.To),
+			self.Name, numbered(self.ID))
 	case !h.Formats.Overlaps(formats):
 		return refuse("%s supports data formats %d to %d, %s formats %d to %d: "+
 			"upgrade the older node", nameOf(h.Node), h.Formats.Min, h.Formats.Max, t.name(),
