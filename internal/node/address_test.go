@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -180,5 +182,94 @@ func TestAllAddressesChangeBeforeRestarts(t *testing.T) {
 	})
 	for i, address := range addresses {
 		c.restartAt(i, address)
+	}
+}
+
+// newListedCluster returns three nodes whose map lists them, and their addresses.
+func newListedCluster(t *testing.T) (c *testCluster, addresses []string) {
+	t.Helper()
+	c = newClusterOf(t, 1, Cluster{Shards: 1, Replicas: 3}, Config{Durability: DurabilityOS})
+	c.awaitReady(0)
+	c.join("n2")
+	c.join("n3")
+	c.awaitAll()
+	c.awaitCopies(3)
+	for _, cfg := range c.configs {
+		addresses = append(addresses, cfg.Listen)
+	}
+	c.awaitAddresses(addresses...)
+	return c, addresses
+}
+
+// awaitAddresses waits until all nodes that run have stored a map with these addresses.
+func (c *testCluster) awaitAddresses(want ...string) {
+	c.t.Helper()
+	for _, n := range c.nodes {
+		if n == nil {
+			continue
+		}
+		c.await(n.cfg.Name+" to store the addresses", func() error {
+			m, err := keptMap(n.engine)
+			if err != nil || m == nil {
+				return errors.Join(err, errors.New("it has no map"))
+			}
+			if !slices.EqualFunc(m.Nodes, want, func(n placement.Node, address string) bool {
+				return n.Peer == address
+			}) {
+				return fmt.Errorf("it has %v, want %v", m.Nodes, want)
+			}
+			return nil
+		})
+	}
+}
+
+// restartAllAt stops all nodes, and starts as many as there are addresses.
+func (c *testCluster) restartAllAt(addresses ...string) {
+	c.t.Helper()
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	for i, address := range addresses {
+		c.configs[i].Listen, c.configs[i].Cluster.Join = address, nil
+		c.start(i)
+	}
+}
+
+// Each new address is still that of another node in the map.
+func TestNodesTakeEachOthersAddresses(t *testing.T) {
+	t.Parallel()
+	for name, order := range map[string][3]int{"exchanged": {1, 0, 2}, "rotated": {1, 2, 0}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, old := newListedCluster(t)
+			now := []string{old[order[0]], old[order[1]], old[order[2]]}
+			c.restartAllAt(now...)
+			c.awaitAddresses(now...)
+			c.restartAllAt(now...)
+			c.awaitAll()
+		})
+	}
+}
+
+func TestNodeTakesAddressOfOneThatIsDown(t *testing.T) {
+	t.Parallel()
+	c, old := newListedCluster(t)
+	c.restartAllAt(old[0], old[2])
+	c.awaitAddresses(old[0], old[2], old[1])
+	c.configs[2].Listen = freeAddr(t)
+	c.start(2)
+	c.awaitAddresses(old[0], old[2], c.configs[2].Listen)
+}
+
+// A node that only claims the address of another does not get it, whether that one runs or not.
+func TestAddressOfAnotherNodeIsRefused(t *testing.T) {
+	t.Parallel()
+	c, old := newListedCluster(t)
+	for _, state := range []string{"runs", "is down"} {
+		if err := c.nodes[0].MoveNode(t.Context(), 2, old[2]); !errors.Is(err, kv.ErrNodeExists) {
+			t.Errorf("n3 %s: %v", state, err)
+		}
+		c.stop(2)
+		c.await("a leader", func() error { return c.nodes[0].RefreshMap(t.Context()) })
 	}
 }

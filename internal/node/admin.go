@@ -149,12 +149,16 @@ func (a *clusterAdmin) DrainNode(
 // MoveNode implements kv.NodeAdmin.
 func (a *clusterAdmin) MoveNode(ctx context.Context, id kv.NodeID, peer string) error {
 	return a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		return withAddress(m, id, peer)
+		return a.withAddress(ctx, m, id, peer)
 	})
 }
 
-// withAddress returns a map in which a node has a peer address.
-func withAddress(m *placement.Map, id kv.NodeID, peer string) (placement.Map, error) {
+// withAddress returns a map in which a node has a peer address. It gets that of another node only
+// if it answers there. The other one then has the node's old address until it tells its own: no
+// address is listed twice, and nodes that have exchanged theirs don't wait for each other.
+func (r *resources) withAddress(
+	ctx context.Context, m *placement.Map, id kv.NodeID, peer string,
+) (placement.Map, error) {
 	node := m.Node(id)
 	if node == nil || node.State == placement.NodeGone {
 		return placement.Map{}, kv.ErrNodeNotFound
@@ -167,11 +171,24 @@ func withAddress(m *placement.Map, id kv.NodeID, peer string) (placement.Map, er
 		return placement.Map{}, err
 	case other != nil && other.ID == id:
 		return *m, nil
+	case other != nil && r.answersAt(ctx, id, peer):
+		return m.ExchangeAddresses(id, other.ID)
 	case other != nil:
 		return placement.Map{}, kv.Because(kv.ErrNodeExists,
 			"the address %s is that of node %s", peer, other.Name)
 	}
 	return m.Rename(id, node.Name, peer)
+}
+
+// answerWait is how long answersAt waits.
+const answerWait = time.Second
+
+// answersAt reports whether a node of this cluster, which may be this one, answers at an address.
+func (r *resources) answersAt(ctx context.Context, id kv.NodeID, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, answerWait)
+	defer cancel()
+	hello, err := askForCluster(ctx, r.cfg, address)
+	return err == nil && hello.Cluster == r.dir.desc.Cluster && hello.Node.ID == id
 }
 
 // errSkipChange is returned by a change that has nothing to do, and does not mind if the map is

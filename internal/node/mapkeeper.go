@@ -218,7 +218,7 @@ func (k *mapKeeper) announceAddress(ctx context.Context) error {
 			if self := m.Node(k.self.ID); self != nil && k.runsAt(self.Peer) {
 				return *m, nil
 			}
-			return withAddress(m, k.self.ID, k.cfg.AdvertisePeer)
+			return k.withAddress(moving, m, k.self.ID, k.cfg.AdvertisePeer)
 		})
 		if err != nil {
 			return err

@@ -213,6 +213,17 @@ func (m *Map) Rename(id kv.NodeID, name, peer string) (Map, error) {
 	return next, next.Validate()
 }
 
+// ExchangeAddresses returns the map after each of two nodes got the address of the other.
+func (m *Map) ExchangeAddresses(id, other kv.NodeID) (Map, error) {
+	next := m.next()
+	a, b := next.Node(id), next.Node(other)
+	if a == nil || b == nil {
+		return Map{}, kv.ErrNodeNotFound
+	}
+	a.Peer, b.Peer = b.Peer, a.Peer
+	return next, next.Validate()
+}
+
 // validateNodes checks that nodes are in order, and that shards are on current members.
 // A map without nodes is valid: the members are then those of the configuration.
 func (m *Map) validateNodes() error {
