@@ -273,3 +273,36 @@ func TestAddressOfAnotherNodeIsRefused(t *testing.T) {
 		c.await("a leader", func() error { return c.nodes[0].RefreshMap(t.Context()) })
 	}
 }
+
+// The node knows no present address of the others, and they don't know its new one.
+func TestMemberFindsMovedOnesByJoin(t *testing.T) {
+	t.Parallel()
+	c, old := newListedCluster(t)
+	now := []string{freeAddr(t), freeAddr(t), freeAddr(t)}
+	c.restartAllAt(now[0], old[1])
+	c.awaitAddresses(now[0], old[1], old[2])
+	c.restartAllAt(now[0], now[1])
+	c.awaitAddresses(now[0], now[1], old[2])
+	c.configs[2].Listen, c.configs[2].Cluster.Join = now[2], now[:1]
+	c.start(2)
+	c.awaitAddresses(now...)
+	c.awaitAll()
+}
+
+func TestAddressOfJoinThatDoesNotHelp(t *testing.T) {
+	t.Parallel()
+	c, other := newTestCluster(t, 1, 1, DurabilityOS), newTestCluster(t, 1, 1, DurabilityOS)
+	c.awaitReady(0)
+	before := resources{
+		cfg: c.nodes[0].cfg, dir: c.nodes[0].dir, stopping: t.Context(),
+		shards: placement.NewSource(c.nodes[0].shards.Map()),
+	}
+	for address, want := range map[string]string{
+		other.configs[0].Listen:        "belongs to another cluster",
+		c.configs[c.join("n2")].Listen: "does not know n2 yet",
+	} {
+		if err := before.suggestMember(address); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

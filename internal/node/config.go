@@ -62,7 +62,7 @@ type Cluster struct {
 	// backup.
 	Token string
 	// Join are peer addresses of members of a running cluster. A node with a new data
-	// directory joins it instead of founding one.
+	// directory joins it instead of founding one. A member also looks for its peers there.
 	Join []string
 	// MayFound lets the node found the cluster with the other Members if no node of
 	// Join lets it in.

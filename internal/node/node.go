@@ -212,6 +212,9 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 		return err
 	}
 	n.suggestAddresses()
+	for _, address := range n.cfg.Cluster.Join {
+		n.running.Go(func() { n.mapKeeper.findMember(address) })
+	}
 	if joined != nil { // it has told its address, and must not undo a move that follows
 		n.mapKeeper.noteAnnounced()
 	}
