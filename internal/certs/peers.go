@@ -33,12 +33,21 @@ func (p *Peers) Server(conn net.Conn) *tls.Conn {
 func (p *Peers) Client(conn net.Conn, address string) *tls.Conn {
 	set := p.Source.Latest()
 	config := p.config(set)
-	config.ServerName = address
-	if host, _, err := net.SplitHostPort(address); err == nil {
-		config.ServerName = host
-	}
-	config.RootCAs = set.Authority
+	config.ServerName, config.RootCAs = hostOf(address), set.Authority
 	return tls.Client(conn, config)
+}
+
+// Lacks reports whether this side's certificate is not valid for address, a host:port. Peers
+// that dial it there refuse it.
+func (p *Peers) Lacks(address string) bool {
+	return !p.Source.Latest().covers([]string{hostOf(address)})
+}
+
+func hostOf(address string) string {
+	if host, _, err := net.SplitHostPort(address); err == nil {
+		return host
+	}
+	return address
 }
 
 func (p *Peers) config(set *Set) *tls.Config {

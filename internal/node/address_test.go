@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/miruvor/miruvor/internal/certs"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -304,5 +307,40 @@ func TestAddressOfJoinThatDoesNotHelp(t *testing.T) {
 		if err := before.suggestMember(address); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestCertificateLacksTheAddress(t *testing.T) {
+	t.Parallel()
+	c := planCluster(t, 2, Cluster{Shards: 1}, Config{Durability: DurabilityOS})
+	dir := t.TempDir()
+	files := func(name string) certs.Files {
+		path := filepath.Join(dir, name)
+		return certs.Files{Cert: path + ".crt", Key: path + ".key", Authority: dir + "/ca.crt"}
+	}
+	made := certs.MakeAuthority(files("ca"), certs.Request{Name: "ca", Lifetime: time.Hour})
+	signer, err := certs.LoadSigner(files("ca"))
+	if err = errors.Join(made, err); err != nil {
+		t.Fatal(err)
+	}
+	for i, host := range []string{"127.0.0.1", "elsewhere"} {
+		cfg := &c.configs[i]
+		r := certs.Request{Name: cfg.Name, Hosts: []string{host}, Lifetime: time.Hour}
+		made := certs.Make(files(cfg.Name), signer, r)
+		source, err := certs.NewSource(files(cfg.Name), "peer", cfg.Logger)
+		if err = errors.Join(made, err); err != nil {
+			t.Fatal(err)
+		}
+		cfg.Cluster.TLS = &certs.Peers{Source: source}
+		c.start(i)
+	}
+	c.await("n2 to tell why it waits", func() error {
+		if waiting := c.status(1).Waiting; !strings.Contains(waiting, "its certificate is not") {
+			return errors.New("it waits for " + waiting)
+		}
+		return nil
+	})
+	if advice := c.nodes[0].cfg.adviseOnUnreachable(); !strings.Contains(advice, "firewall") {
+		t.Errorf("with a valid certificate: %s", advice)
 	}
 }

@@ -49,11 +49,20 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	}
 	st.Ready = st.Waiting == ""
 	if !st.Ready && isUnreachable(n.transport.Peers()) {
-		st.Waiting += fmt.Sprintf("; it reaches other nodes, but none has reached it at %s: check "+
-			"its advertise-peer, which is its address in initial-cluster unless it is set, and "+
-			"the firewall", n.cfg.AdvertisePeer)
+		st.Waiting += fmt.Sprintf("; it reaches other nodes, but none has reached it at %s: %s",
+			n.cfg.AdvertisePeer, n.cfg.adviseOnUnreachable())
 	}
 	return st, ctx.Err()
+}
+
+// adviseOnUnreachable says what to do if no peer reaches this node.
+func (c *Config) adviseOnUnreachable() string {
+	if c.Cluster.TLS != nil && c.Cluster.TLS.Lacks(c.AdvertisePeer) {
+		return "its certificate is not valid for that address. Give it one that is, or correct " +
+			"its advertise-peer"
+	}
+	return "check its advertise-peer, which is its address in initial-cluster unless it is set, " +
+		"and the firewall"
 }
 
 // dialBackMax is how long a peer may take to connect to a node that has connected to it.
