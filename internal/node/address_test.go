@@ -14,7 +14,6 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
-	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // restartAt restarts a node at another address, and waits until it serves.
@@ -111,7 +110,6 @@ func TestMoveInFirstSecondStays(t *testing.T) {
 	}
 	r := &resources{shards: placement.NewSource(&first), dir: &directory{}, self: wire.Node{ID: 1}}
 	r.cfg.AdvertisePeer, r.cfg.Cluster.Members = "a:1", []Member{{Name: "a", Peer: "a:1"}}
-	r.systemState.Store(&worker.SystemState{Leader: 1})
 	moved := first
 	moved.System.Epoch++
 	moved.Nodes = []placement.Node{{ID: 1, Name: "a", Peer: "b:1"}}
@@ -342,5 +340,25 @@ func TestCertificateLacksTheAddress(t *testing.T) {
 	})
 	if advice := c.nodes[0].cfg.adviseOnUnreachable(); !strings.Contains(advice, "firewall") {
 		t.Errorf("with a valid certificate: %s", advice)
+	}
+}
+
+// The keeper's first check comes a second after the start. A new address does not wait for it,
+// unless the name is new too.
+func TestAddressIsAnnouncedWithTheFirstMap(t *testing.T) {
+	for name, want := range map[string]string{"a": "new:1", "other": "old:1"} {
+		m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.Nodes = []placement.Node{{ID: 1, Name: "a", Peer: "old:1"}}
+		r := &resources{shards: placement.NewSource(&m), dir: &directory{}, self: wire.Node{ID: 1}}
+		r.cfg.Name, r.cfg.AdvertisePeer, r.stopping = name, "new:1", t.Context()
+		leader := &laggingNode{shards: r.shards, leaders: &m}
+		k := &mapKeeper{resources: r, cluster: adminControl{&clusterAdmin{r, leader}, leader}}
+		k.confirmMap()
+		if got := leader.leaders.Node(1).Peer; got != want {
+			t.Errorf("with the name %s, the map has %s", name, got)
+		}
 	}
 }

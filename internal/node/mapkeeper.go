@@ -176,7 +176,8 @@ func (k *mapKeeper) run() {
 }
 
 // confirmMap gets the cluster's current map once. That of a node that has just started may be
-// of any age.
+// of any age. It then announces the node's address without waiting for maintain, since until then
+// it looks as if the node had yet to be restarted at its old one.
 func (k *mapKeeper) confirmMap() {
 	for k.cluster.RefreshMap(k.stopping) != nil {
 		if !pauseMap(k.stopping) {
@@ -184,6 +185,9 @@ func (k *mapKeeper) confirmMap() {
 		}
 	}
 	k.confirmed.Store(true)
+	if self := k.shards.Map().Node(k.self.ID); self != nil && self.Name == k.cfg.Name {
+		_ = k.announceAddress(k.stopping) // maintain tries again, and logs why
+	}
 }
 
 // maintain removes nodes that have left from the map, measures shards, moves replicas,
@@ -194,6 +198,9 @@ func (k *mapKeeper) maintain() {
 	k.finishLeaving(ctx)
 	k.sizes.measure(k.threads.get(), k.engine, &k.cfg, k.log)
 	k.rebalancer.step(ctx)
+	if k.Standing().Leader == 0 {
+		return
+	}
 	// The name comes first: a node on another one's directory must not change its address.
 	if err := k.announceName(ctx); err != nil {
 		k.log.Debug("the cluster may not know the node's name yet", "error", err)
@@ -209,9 +216,6 @@ func (k *mapKeeper) announceAddress(ctx context.Context) error {
 		return nil
 	}
 	if len(k.shards.Map().Nodes) > 0 {
-		if k.Standing().Leader == 0 {
-			return kv.ErrNoLeader
-		}
 		moving, cancel := context.WithTimeout(ctx, maintainPause)
 		defer cancel()
 		err := k.cluster.changeMap(moving, func(m *placement.Map) (placement.Map, error) {

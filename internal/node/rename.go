@@ -196,9 +196,6 @@ func (k *mapKeeper) announceName(ctx context.Context) error {
 	if self := m.Node(k.self.ID); self == nil || self.Name == k.cfg.Name {
 		return nil
 	}
-	if k.Standing().Leader == 0 {
-		return kv.ErrNoLeader
-	}
 	err := k.cluster.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		self := m.Node(k.self.ID)
 		if self == nil || self.Name == k.cfg.Name {
