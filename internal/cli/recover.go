@@ -20,7 +20,8 @@ Without --accept-data-loss nothing is changed: the command shows what the node h
 
 With --lost, only the shards that have lost their majority with these nodes are recovered, and
 the node stays in its cluster. Look at all nodes that are left before you accept on any, and
-never recover a shard on two. Then remove the lost nodes, or start them with new directories.
+never recover a shard on two. If other nodes may have a copy too, choose one with --shard: until
+then the command exits with 1. Then remove the lost nodes, or start them with new directories.
 
 Without --lost, the node becomes a cluster of its own. Choose the one whose shards have the
 highest term, and then the highest index. Give the others new directories, and have them join

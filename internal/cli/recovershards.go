@@ -22,23 +22,27 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 	if r.accept {
 		find = node.RecoverShards
 	}
-	orphans, err := find(dir, loss)
+	found, err := find(dir, loss)
 	if err != nil {
 		return err
 	}
-	lost := strings.Join(r.lost, ", ")
+	lost, orphans := strings.Join(r.lost, ", "), found.Orphans
 	if len(orphans) == 0 {
-		advice := ": start the node as before"
-		if r.diverged {
-			advice = ""
+		fmt.Fprintf(out, "all shards here have a majority without %s: there is nothing to "+
+			"recover on this node\n", lost)
+		printWithMajority(out, &found)
+		if r.printDivergence(out, dir) {
+			fmt.Fprintln(out, "Once the shards of other nodes are recovered, start it as before.")
 		}
-		_, err := fmt.Fprintf(out, "all shards here have a majority without %s%s\n", lost, advice)
-		r.printDivergence(out, dir)
-		return err
+		return nil
 	}
 	fmt.Fprintf(out, "Without %s, these shards have no majority:\n\n", lost)
 	if err := r.printOrphans(out, orphans); err != nil {
 		return err
+	}
+	printWithMajority(out, &found)
+	if slices.ContainsFunc(orphans, needsComparison) {
+		fmt.Fprintf(out, "\n%s\n", wrapped(adviceCompare, lineMax, ""))
 	}
 	if !slices.ContainsFunc(orphans, func(s node.Orphan) bool { return s.Obstacle == nil }) {
 		return errors.New("nothing was changed: none of these copies can go on. Recover the " +
@@ -46,16 +50,81 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 	}
 	if !r.accept {
 		printLosses(out, "If these copies go on, this is lost:", r.lossesOf(orphans))
+	}
+	switch {
+	case !slices.ContainsFunc(orphans, func(s node.Orphan) bool { return s.Chosen }):
+		return errors.New("nothing was changed: no copy here goes on unless you choose it, " +
+			"with --shard and --accept-data-loss")
+	case !r.accept:
 		return errors.New("nothing was changed: to recover the shards, add --accept-data-loss")
 	}
+	return r.conclude(out, dir, orphans)
+}
+
+const adviceCompare = "To compare, run this command there without --accept-data-loss. A node " +
+	"that was about to get a copy may have none. Choose the copy with the highest TERM, and then " +
+	"INDEX: this one if there is no other. Choose none if the shard had a leader, and a node " +
+	"says that it has a majority."
+
+func needsComparison(s node.Orphan) bool {
+	return !s.Chosen && s.Obstacle == nil && len(s.Others) > 0
+}
+
+// printWithMajority names the node's other copies. An operator who compares nodes has to tell a
+// shard that has its majority here from one of which there is no copy.
+func printWithMajority(out io.Writer, found *node.Survey) {
+	text := "This node has no copy of any other shard."
+	switch {
+	case len(found.WithMajority) > 0:
+		text = "With a majority: " + nameAllShards(found.WithMajority) + ". " + text
+	case len(found.Orphans) == 0:
+		text = "This node has no copy of any shard."
+	}
+	fmt.Fprintf(out, "\n%s\n", wrapped(text, lineMax, ""))
+}
+
+// conclude says what to do after some orphans were recovered. It fails if others are left, unless
+// the operator has left them out and other nodes may have them.
+func (r *recoverCommand) conclude(out io.Writer, dir string, orphans []node.Orphan) error {
+	var left, elsewhere []kv.ShardID
+	for i := range orphans {
+		switch s := &orphans[i]; {
+		case s.Chosen:
+		case len(r.shards) > 0 && len(s.Others) > 0:
+			elsewhere = append(elsewhere, s.ID)
+		default:
+			left = append(left, s.ID)
+		}
+	}
 	fmt.Fprintln(out)
+	if len(elsewhere) > 0 {
+		fmt.Fprintln(out, wrapped("Not recovered here: "+nameAllShards(elsewhere)+". Each needs "+
+			"--shard on one node.", lineMax, ""))
+	}
 	start := "Start the node as before"
 	if !r.printDivergence(out, dir) {
 		start = "Then start it"
 	}
-	_, err = fmt.Fprintf(out, "%s. Once all shards have a leader, remove the lost nodes,\n"+
+	if len(left) > 0 {
+		return fmt.Errorf("not recovered here: %s. Each has no leader until you choose a copy "+
+			"with --shard, on one node; if none can go on, go on with one node, without --lost",
+			nameAllShards(left))
+	}
+	_, err := fmt.Fprintf(out, "%s. Once all shards have a leader, remove the lost nodes,\n"+
 		"or start them with new directories.\n", start)
 	return err
+}
+
+// nameAllShards names some shards, and leaves none out.
+func nameAllShards(ids []kv.ShardID) string {
+	var names []string
+	for _, id := range ids {
+		names = append(names, fmt.Sprint(uint32(id)))
+	}
+	if len(ids) == 1 {
+		return "shard " + names[0]
+	}
+	return "shards " + strings.Join(names, ", ")
 }
 
 func (r *recoverCommand) printOrphans(out io.Writer, orphans []node.Orphan) error {
@@ -80,7 +149,7 @@ func (r *recoverCommand) fateOf(s *node.Orphan) string {
 	case s.Chosen:
 		return "would go on"
 	case len(s.Others) > 0:
-		return fmt.Sprintf("compare with %s; give the newest one --shard %d",
+		return fmt.Sprintf("compare with any copy on %s; give the newest --shard %d",
 			strings.Join(s.Others, ", "), uint32(s.ID))
 	case s.Moved:
 		return fmt.Sprintf("was moved away, and may be old; goes on only with --shard %d",

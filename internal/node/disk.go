@@ -55,7 +55,7 @@ func (d Disk) Recover(cluster kv.ClusterID) error {
 func (d Disk) FindOrphans(loss Loss) (orphans []Orphan, err error) {
 	err = d.read(func(desc *description, logs shardLogs) error {
 		found, err := findOrphans(desc, d.Engine, logs, loss)
-		orphans = found.orphans
+		orphans = found.Orphans
 		return err
 	})
 	return orphans, err

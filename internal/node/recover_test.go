@@ -166,7 +166,8 @@ func TestRecoverRemovedCopy(t *testing.T) {
 				c.start(0)
 			} else {
 				loss := Loss{Nodes: []string{"n2"}}
-				offered, err := FindOrphans(dir, loss)
+				found, err := FindOrphans(dir, loss)
+				offered := found.Orphans
 				if err != nil || len(offered) != 2 || !offered[1].Moved || offered[1].Chosen {
 					t.Fatalf("offered: %+v, %v", offered, err)
 				}

@@ -40,36 +40,43 @@ type Orphan struct {
 	Obstacle error
 }
 
-// FindOrphans returns a stopped node's copies of shards that have lost their majority. It
-// changes nothing.
-func FindOrphans(dir string, loss Loss) (orphans []Orphan, err error) {
-	err = readStopped(dir, func(desc *description, e engine.Reader, logs shardLogs) error {
-		found, err := findOrphans(desc, e, logs, loss)
-		orphans = found.orphans
-		return err
-	})
-	return orphans, err
+// Survey has all copies of a stopped node, by what a Loss means for their shards.
+type Survey struct {
+	Orphans []Orphan
+	// WithMajority are the other shards of which the node has a copy, ascending.
+	WithMajority []kv.ShardID
 }
 
-// RecoverShards makes each chosen orphan the only copy of its shard, and returns all
-// orphans. The node stays in its cluster, and other shards are not touched. If it is killed,
+// FindOrphans finds a stopped node's copies of shards that have lost their majority. It
+// changes nothing.
+func FindOrphans(dir string, loss Loss) (survey Survey, err error) {
+	err = readStopped(dir, func(desc *description, e engine.Reader, logs shardLogs) error {
+		found, err := findOrphans(desc, e, logs, loss)
+		survey = found.Survey
+		return err
+	})
+	return survey, err
+}
+
+// RecoverShards makes each chosen orphan the only copy of its shard, and returns what it
+// found. The node stays in its cluster, and other shards are not touched. If it is killed,
 // call it again: one flush of the engine changes all shards or none, and an oracle mark in
 // the log from before is followed by another.
 //
 // It removes the mark of a Divergence only if it recovers all copies of the node: any other may
 // be the one that contradicts its leader.
-func RecoverShards(dir string, loss Loss) ([]Orphan, error) {
+func RecoverShards(dir string, loss Loss) (Survey, error) {
 	return recoverShardsIn(vfs.Default, dir, loss)
 }
 
-func recoverShardsIn(files vfs.FS, dir string, loss Loss) (orphans []Orphan, err error) {
+func recoverShardsIn(files vfs.FS, dir string, loss Loss) (_ Survey, err error) {
 	desc, lock, err := enterStopped(files, dir)
 	if err != nil {
-		return nil, err
+		return Survey{}, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	d := &directory{path: dir, fs: files, desc: *desc}
-	result := make(chan []Orphan, 1)
+	result := make(chan Survey, 1)
 	err = d.withEngine(engine.Options{Logger: slog.New(slog.DiscardHandler)},
 		func(e engine.Engine) error {
 			found, err := d.reviveWith(e, loss)
@@ -77,35 +84,35 @@ func recoverShardsIn(files vfs.FS, dir string, loss Loss) (orphans []Orphan, err
 			return err
 		})
 	if err != nil {
-		return nil, err
+		return Survey{}, err
 	}
 	return <-result, nil
 }
 
-// reviveWith changes the contents of the engine and the log, and returns all orphans.
-func (d *directory) reviveWith(e engine.Engine, loss Loss) (orphans []Orphan, err error) {
+// reviveWith changes the contents of the engine and the log, and returns what it found.
+func (d *directory) reviveWith(e engine.Engine, loss Loss) (survey Survey, err error) {
 	err = d.withLog(func(log *raftlog.Log, logs shardLogs) error {
 		found, err := findOrphans(&d.desc, e, logs, loss)
 		if err != nil {
 			return err
 		}
-		orphans = found.orphans
+		survey = found.Survey
 		if err := found.revive(e, log); err != nil || !found.areAllChosen() {
 			return err
 		}
 		return d.unmarkDiverged()
 	})
-	return orphans, err
+	return survey, err
 }
 
 // orphanage is a directory with orphans.
 type orphanage struct {
 	fullContents
+	Survey
 	// known is the newest map that the node knows.
-	known   placement.Map
-	names   map[kv.NodeID]string
-	lost    map[kv.NodeID]bool
-	orphans []Orphan
+	known placement.Map
+	names map[kv.NodeID]string
+	lost  map[kv.NodeID]bool
 }
 
 func findOrphans(
@@ -129,15 +136,16 @@ func findOrphans(
 		d := o.described[s.ID]
 		orphan, ok := o.orphanOf(s, d)
 		if !ok {
+			o.WithMajority = append(o.WithMajority, s.ID)
 			continue
 		}
 		orphan.Chosen = slices.Contains(loss.Shards, s.ID) ||
 			loss.Shards == nil && orphan.Others == nil && !orphan.Moved && !s.Incomplete
 		orphan.Obstacle = replica.CheckRevival(d, &o.known)
-		o.orphans = append(o.orphans, orphan)
+		o.Orphans = append(o.Orphans, orphan)
 	}
 	for _, id := range loss.Shards {
-		if !slices.ContainsFunc(o.orphans, func(s Orphan) bool { return s.ID == id }) {
+		if !slices.ContainsFunc(o.Orphans, func(s Orphan) bool { return s.ID == id }) {
 			return o, kv.Invalid("shard %d has a majority without the lost nodes, or %s has no "+
 				"copy of it", uint32(id), o.Name)
 		}
@@ -147,8 +155,8 @@ func findOrphans(
 
 // areAllChosen reports whether each copy of the node is a chosen orphan.
 func (o *orphanage) areAllChosen() bool {
-	return len(o.orphans) > 0 && len(o.orphans) == len(o.Shards) &&
-		!slices.ContainsFunc(o.orphans, func(s Orphan) bool { return !s.Chosen })
+	return len(o.Orphans) > 0 && len(o.Orphans) == len(o.Shards) &&
+		!slices.ContainsFunc(o.Orphans, func(s Orphan) bool { return !s.Chosen })
 }
 
 // lostNodes returns the IDs of the nodes with some names.
@@ -212,7 +220,7 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 	}
 	b, system := e.NewBatch(), false
 	var recovered member.Recovered
-	for _, s := range o.orphans {
+	for _, s := range o.Orphans {
 		if !s.Chosen {
 			continue
 		}

@@ -37,14 +37,14 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 	// lastWith has the last directory in which so many shards were still to be recovered.
 	lastWith := map[int]*vfs.MemFS{}
 	for i, left := range killed {
-		orphans, err := recoverShardsIn(left, dir, loss)
+		found, err := recoverShardsIn(left, dir, loss)
 		if err != nil {
 			t.Fatalf("killed before write %d: %v", i, err)
 		}
 		if problems, err := check(left, dir, nil); err != nil || len(problems) > 0 {
 			t.Fatalf("killed before write %d: check: %v, %v", i, problems, err)
 		}
-		lastWith[len(orphans)] = left
+		lastWith[len(found.Orphans)] = left
 	}
 	if len(lastWith) != 2 || lastWith[0] == nil || lastWith[3] == nil {
 		t.Fatalf("the numbers of shards to recover are not just 0 and 3: %v", lastWith)

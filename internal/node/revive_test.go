@@ -20,15 +20,15 @@ func (c *testCluster) recoverShards(i int, loss Loss) (recovered []kv.ShardID) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	orphans, err := RecoverShards(dir, loss)
-	if err != nil || !reflect.DeepEqual(orphans, planned) {
-		c.t.Fatalf("recovered %+v, %v; planned %+v", orphans, err, planned)
+	found, err := RecoverShards(dir, loss)
+	if err != nil || !reflect.DeepEqual(found, planned) {
+		c.t.Fatalf("recovered %+v, %v; planned %+v", found, err, planned)
 	}
 	if problems, err := Check(dir, nil); err != nil || len(problems) > 0 {
 		c.t.Fatalf("check: %v, %v", problems, err)
 	}
 	c.start(i)
-	for _, s := range orphans {
+	for _, s := range found.Orphans {
 		if s.Chosen {
 			recovered = append(recovered, s.ID)
 		}
