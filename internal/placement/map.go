@@ -9,6 +9,7 @@ import (
 	"sort"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // Shard is a map's entry: a range of keys and the nodes that hold it. The first node is
@@ -40,6 +41,10 @@ type Shard struct {
 	// Replicas is set for the system shard: how many copies each shard should have. It is 0
 	// until the map lists the nodes, and in maps that earlier versions wrote.
 	Replicas int `json:",omitempty"`
+	// Kinds is set for the system shard, by its leader: the highest kind of log entry that all
+	// members could apply when this map was made. It holds for a node until that tells its own.
+	// It is 0 in the first map, since any node may still go back to the first release.
+	Kinds wire.EntryKind `json:",omitempty"`
 }
 
 // Map says where every key lives. Shards are sorted by range and leave no gap; the

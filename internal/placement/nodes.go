@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // Node is a current or former member of the cluster.
@@ -47,6 +48,15 @@ func (m *Map) Node(id kv.NodeID) *Node {
 func (m *Map) IsGone(id kv.NodeID) bool {
 	n := m.Node(id)
 	return n != nil && n.State == NodeGone
+}
+
+// KindsOf returns the highest kind of log entry that a member can apply: what it has told since
+// this node started, or else what the map has recorded.
+func (m *Map) KindsOf(id kv.NodeID, told map[kv.NodeID]wire.EntryKind) wire.EntryKind {
+	if kinds, ok := told[id]; ok {
+		return kinds
+	}
+	return m.System.Kinds
 }
 
 // Named returns the current member with a name, nil if there is none.

@@ -3,7 +3,6 @@ package replica
 import (
 	"encoding/binary"
 	"errors"
-	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -26,12 +25,19 @@ type ClusterMap struct {
 // SetKinds gives the component the worker's map of kinds, which may change.
 func (c *ClusterMap) SetKinds(kinds map[kv.NodeID]wire.EntryKind) { c.kinds = kinds }
 
-// canMerge reports whether all nodes of a map know merges. A node without replicas counts
-// too: it may change the map.
-func (c *ClusterMap) canMerge(m *placement.Map) bool {
-	return c.entryKinds >= kindMerge && !slices.ContainsFunc(m.Nodes, func(n placement.Node) bool {
-		return n.ID != c.cfg.Node && n.State != placement.NodeGone && c.kinds[n.ID] < kindMerge
-	})
+// commonKinds returns the highest kind of log entry that all members can apply. A node without
+// replicas counts too: it may change the map.
+func (c *ClusterMap) commonKinds() wire.EntryKind {
+	if len(c.stored.Nodes) == 0 {
+		return c.entryKinds // all founders have to tell theirs
+	}
+	lowest := EntryKindMax
+	for _, n := range c.stored.Nodes {
+		if n.ID != c.cfg.Node && n.State != placement.NodeGone {
+			lowest = min(lowest, c.stored.KindsOf(n.ID, c.kinds))
+		}
+	}
+	return lowest
 }
 
 // mapWaitsMax is far more than operators change at a time.
@@ -95,12 +101,17 @@ func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Ou
 	case next.PlansMore(c.stored) && c.entryKinds < kindDivide:
 		c.fail(from, kv.Because(kv.ErrNotReady, "shards can be split once all nodes are "+
 			"connected, and have a version of Miruvor that can do it"), out)
-	case next.PlansMerge() && !c.stored.PlansMerge() && !c.canMerge(&next):
+	case next.PlansMerge() && !c.stored.PlansMerge() &&
+		min(c.entryKinds, c.commonKinds()) < kindMerge:
 		c.fail(from, kv.Because(kv.ErrNotReady, "shards can be merged once all nodes are "+
 			"connected, and have a version of Miruvor that can do it"), out)
 	case len(c.waiting) >= mapWaitsMax:
 		c.fail(from, kv.ErrTooManyRequests, out)
 	default:
+		if kinds := c.commonKinds(); kinds != next.System.Kinds {
+			next.System.Kinds = kinds
+			data = next.Encode()
+		}
 		c.propose(now, from, func(seq uint64) []byte {
 			return append(binary.AppendUvarint([]byte{kindMap}, seq), data...)
 		}, out)

@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -48,6 +49,58 @@ func TestMergeWaitsForNode(t *testing.T) {
 		last.Start()
 		st.Until("one shard", 30*time.Second, st.mergedAll)
 		st.agree()
+	})
+}
+
+// restartWithout crashes a node, and restarts the others, which so forget what it has told.
+func (st *cluster) restartWithout(down *node) {
+	for _, h := range st.nodes {
+		h.Kill()
+	}
+	for _, h := range st.others(down) {
+		h.Start()
+	}
+	st.Wait(5 * time.Second)
+}
+
+// change has the system shard take a map, and returns its refusal.
+func (st *cluster) change(next placement.Map, err error) error {
+	st.must(err)
+	req := worker.Request{Map: &wire.MapRequest{Next: next.Encode()}}
+	return st.await(st.node(1).ask(req)).Err
+}
+
+// After its first change a cluster needs no word from a node that is down, to split or to plan a
+// merge. That holds for any number of restarts, and also if the node has no copies.
+func TestVersionsSurviveRestarts(t *testing.T) {
+	for _, nodes := range []int{3, 5} {
+		prove(t, setting{nodes: nodes, splitAt: []string{"m"}}, func(st *cluster) {
+			h, last := st.node(1), st.nodes[nodes-1]
+			st.Wait(2 * time.Second) // the nodes tell each other their versions
+			first := *h.Map()
+			first.System.Epoch++
+			for _, n := range st.nodes {
+				first.Nodes = append(first.Nodes, placement.Node{ID: n.ID, Name: n.ID.String()})
+			}
+			st.must(st.change(first, nil))
+			st.restartWithout(last)
+			st.must(st.change(h.Map().PlanSplit([]byte("c"))))
+			st.Until("the split", 30*time.Second, func() bool { return len(h.Map().Shards) == 3 })
+			st.restartWithout(last)
+			st.must(st.change(h.Map().PlanMerge([]byte("c"))))
+		})
+	}
+}
+
+// Before the first change, a node that is down may have gone back to the first release.
+func TestVersionsAreForgottenBeforeFirstChange(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		st.Wait(2 * time.Second)
+		st.restartWithout(st.node(3))
+		err := st.change(st.node(1).Map().PlanSplit([]byte("c")))
+		if !errors.Is(err, kv.ErrNotReady) {
+			st.Failf("a split: %v", err)
+		}
 	})
 }
 

@@ -30,13 +30,13 @@ func (rs *Replicas) tellKinds(r *replica.Replica, kinds wire.EntryKind) {
 
 // entryKinds returns the highest kind of log entry that all nodes with copies are known to apply.
 func (rs *Replicas) entryKinds() wire.EntryKind {
-	lowest, least := replica.EntryKindMax, wire.EntryKind(0)
-	if len(rs.rpc.Map().Nodes) > 0 {
+	m, lowest, least := rs.rpc.Map(), replica.EntryKindMax, wire.EntryKind(0)
+	if len(m.Nodes) > 0 {
 		least = replica.EntryKindMap // otherwise no node could have joined or left
 	}
 	for node := range rs.copies {
 		if node != rs.cfg.Node {
-			lowest = min(lowest, max(rs.kinds[node], least))
+			lowest = min(lowest, max(m.KindsOf(node, rs.kinds), least))
 		}
 	}
 	return lowest

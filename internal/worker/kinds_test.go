@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -48,4 +49,29 @@ func TestMembersWithoutCopiesAreCounted(t *testing.T) {
 	expect(change, "shards can be split once")
 	s.worker.Replicas().SetPeer(2, 0, replica.EntryKindMax)
 	expect(change, "map 3")
+}
+
+// What a node tells counts for more than what the map has recorded, and the next map has it. The
+// record does not rise while a member has told nothing.
+func TestToldKindsGoBeforeRecordedOnes(t *testing.T) {
+	s := newScene(t, 1, placement.Layout{Nodes: []kv.NodeID{1, 2}, Shards: 1, Replicas: 1})
+	defer s.close()
+	s.network = func(*replica.Send) {}
+	s.wait(time.Second)
+	rs := s.worker.Replicas()
+	for _, kinds := range []wire.EntryKind{
+		replica.EntryKindMax, replica.EntryKindMap, replica.EntryKindMax,
+	} {
+		rs.SetPeer(2, 0, kinds)
+		next := *rs.rpc.Map()
+		next.Nodes = []placement.Node{{ID: 1}, {ID: 2}, {ID: 3}} // the last one never starts
+		next.System.Epoch++
+		before := next.System.Kinds
+		s.submit(Request{Map: &wire.MapRequest{Next: next.Encode()}})
+		s.wait(time.Second)
+		want := min(kinds, cmp.Or(before, kinds))
+		if m := rs.rpc.Map(); m.Version() != next.Version() || m.System.Kinds != want {
+			t.Fatalf("after %d was told: %+v, want kinds up to %d", kinds, m.System, want)
+		}
+	}
 }

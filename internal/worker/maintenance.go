@@ -36,7 +36,7 @@ func (cs *calls) mapReplaced(now wire.Instant, c *call, resp *wire.MapResponse) 
 		return
 	}
 	m, err := placement.DecodeMap(resp.Data)
-	if err == nil && c.req.Map.Once() && !bytes.Equal(resp.Data, c.req.Map.Next) {
+	if err == nil && c.req.Map.Once() && !isAsProposed(&m, c.req.Map.Next) {
 		err = kv.Invalid("a node has an earlier version of Miruvor, with which no nodes can " +
 			"join or leave")
 	}
@@ -46,4 +46,11 @@ func (cs *calls) mapReplaced(now wire.Instant, c *call, resp *wire.MapResponse) 
 	}
 	cs.rpc.UpdateMap(now, &m)
 	cs.finish(c, Reply{Map: &m})
+}
+
+// isAsProposed reports whether m is the proposed map, but for the kinds, which the leader sets.
+func isAsProposed(m *placement.Map, data []byte) bool {
+	proposed, err := placement.DecodeMap(data)
+	proposed.System.Kinds = m.System.Kinds
+	return err == nil && bytes.Equal(proposed.Encode(), m.Encode())
 }
