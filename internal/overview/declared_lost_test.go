@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/overview"
 )
 
@@ -23,6 +24,28 @@ func TestNodeThatWasDeclaredLost(t *testing.T) {
 		warns := strings.Contains(advice, "Never start")
 		if strings.Contains(advice, "Start ") || warns == leaving {
 			t.Errorf("leaving %v: %s", leaving, advice)
+		}
+	}
+}
+
+// The removal of a node waits for a shard without a majority. Only a recovery helps if the shard's
+// nodes were taken as lost.
+func TestRemovalWaitsForRecovery(t *testing.T) {
+	for declared, want := range []string{
+		"until nodes that are down are started", "until nodes that are down are started",
+		"shards 0, 1 have no majority without the lost nodes: see miruvor recover --help",
+	} {
+		a := threeNodes()[:1]
+		st := &a[0].Status
+		st.Shards[1].Leader, st.Shards[1].Replicas = 0, nil
+		st.Shards[1].Nodes = []kv.NodeID{1, 2, 3}
+		st.Nodes[1].Connected, st.Nodes[2].Connected, st.Nodes[2].Leaving = false, false, true
+		for i := range declared {
+			st.Nodes[2-i].DeclaredLost = true
+		}
+		view := overview.Merge(a)
+		if got := view.Node(3).Reason; !strings.HasSuffix(got, want) {
+			t.Errorf("%d are lost: %s", declared, got)
 		}
 	}
 }

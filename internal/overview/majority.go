@@ -59,6 +59,20 @@ func (t *View) shardsThatNeed(node kv.NodeID) []kv.ShardID {
 	return ids
 }
 
+// needsRecovery reports whether starting nodes can't give s a majority: all of its nodes that are
+// down, or half of all its nodes, were taken as lost by a recovery.
+func (t *View) needsRecovery(s *Shard) bool {
+	down, lost := 0, 0
+	for _, r := range s.Replicas {
+		if n := t.Node(r.Node); n != nil && n.Condition == StateDown {
+			if down++; n.DeclaredLost {
+				lost++
+			}
+		}
+	}
+	return lost > 0 && (lost == down || 2*lost >= len(s.Replicas))
+}
+
 // haveNoMajority says so of some shards.
 func haveNoMajority(shards []kv.ShardID) string {
 	if len(shards) == 1 {

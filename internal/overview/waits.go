@@ -11,10 +11,7 @@ import (
 // remaining returns what a leaving node still waits for.
 func (t *View) remaining(leaving kv.NodeID) string {
 	if text := t.CopiesOn(leaving); text != "" {
-		if needy := t.shardsThatNeed(leaving); len(needy) > 0 {
-			text += "; " + haveNoMajority(needy) + " until nodes that are down are started"
-		}
-		return text
+		return text + t.withoutMajority(leaving)
 	}
 	const empty = "it has no shards any more"
 	for _, s := range t.Shards {
@@ -28,6 +25,28 @@ func (t *View) remaining(leaving kv.NodeID) string {
 		return empty + ", and goes once all have a leader and none is split or merged; " + absent
 	}
 	return empty + ", and is about to go"
+}
+
+// withoutMajority names a node's shards that have no majority, and what gives them one. Each
+// clause begins with a semicolon.
+func (t *View) withoutMajority(node kv.NodeID) (text string) {
+	var waiting, lost []kv.ShardID
+	for i := range t.Shards {
+		switch s := &t.Shards[i]; {
+		case !s.NoMajority || !s.IsOn(node):
+		case t.needsRecovery(s):
+			lost = append(lost, s.ID)
+		default:
+			waiting = append(waiting, s.ID)
+		}
+	}
+	if len(waiting) > 0 {
+		text += "; " + haveNoMajority(waiting) + " until nodes that are down are started"
+	}
+	if len(lost) > 0 {
+		text += "; " + haveNoMajority(lost) + " without the lost nodes: see miruvor recover --help"
+	}
+	return text
 }
 
 // CopiesOn names the shards of a node that others have to take over, and their other nodes
