@@ -194,9 +194,20 @@ func (n *node) answers() []kv.StatusAnswer {
 				Leaving: isLeaving(other.shards.Map(), third),
 			})
 		}
+		a.Status.Nodes = append(a.Status.Nodes, other.declaredLost()...)
 		answers = append(answers, a)
 	}
 	return answers
+}
+
+// declaredLost returns the nodes that a recovery on this one has taken as lost.
+func (n *node) declaredLost() (list []kv.NodeStatus) {
+	for _, id := range n.c.lost {
+		if n.member.Lost().Has(id, n.member.Recorded()[id]) {
+			list = append(list, kv.NodeStatus{ID: id, Loss: kv.Loss{DeclaredLost: true}})
+		}
+	}
+	return list
 }
 
 // tellMachine adds a node's zone and disk to its status. They follow from the seed: in half of

@@ -15,7 +15,7 @@ import (
 // starts with an empty one.
 type Planner struct {
 	// ReplaceAfter is how long a node may be unreachable before others get its copies;
-	// 0 is for ever.
+	// 0 is for ever. Otherwise there is no wait for a node that a recovery has taken as lost.
 	ReplaceAfter time.Duration
 	// Spread turns balancing on. Otherwise copies only leave nodes that are lost or nearly full.
 	Spread bool
@@ -74,12 +74,16 @@ func (p *Planner) Look(now wire.Instant, m *Map, r *Reports) {
 	}
 }
 
-// isMajority reports whether well holds for most of the nodes that should have copies.
+// isMajority reports whether well holds for most of the nodes that should have copies, without
+// those that can't return.
 func (r *Reports) isMajority(m *Map, well func(kv.NodeID) bool) bool {
 	counted := map[kv.NodeID]bool{}
 	count := 0
 	m.all(func(s *Shard) {
 		for _, id := range s.Nodes {
+			if r.cannotReturn(id) {
+				continue
+			}
 			if !counted[id] && well(id) {
 				count++
 			}
@@ -94,7 +98,7 @@ func (r *Reports) isMajority(m *Map, well func(kv.NodeID) bool) bool {
 func (p *Planner) Losses(now wire.Instant, m *Map, r *Reports) map[kv.NodeID]time.Duration {
 	losses := map[kv.NodeID]time.Duration{}
 	for id := range p.absent {
-		if left, ok := p.replacedIn(now, id); ok && r.canReplace(m, id) {
+		if left, ok := p.replacedIn(now, id, r); ok && r.canReplace(m, id) {
 			losses[id] = left
 		}
 	}
@@ -103,10 +107,15 @@ func (p *Planner) Losses(now wire.Instant, m *Map, r *Reports) map[kv.NodeID]tim
 
 // replacedIn returns how long an absent node may still stay away; ok is false for
 // others.
-func (p *Planner) replacedIn(now wire.Instant, node kv.NodeID) (left time.Duration, ok bool) {
+func (p *Planner) replacedIn(
+	now wire.Instant, node kv.NodeID, r *Reports,
+) (left time.Duration, ok bool) {
 	since, absent := p.absent[node]
 	if !absent || p.ReplaceAfter == 0 {
 		return 0, false
+	}
+	if r.cannotReturn(node) {
+		return 0, true
 	}
 	return max(0, p.ReplaceAfter-time.Duration(now-since)), true
 }
@@ -143,7 +152,7 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 	next := &plan{Map: m.next(), planner: p, reports: r, lost: map[kv.NodeID]bool{}}
 	known := r.isMajority(m, func(n kv.NodeID) bool { return r.answered[n] != nil })
 	for id := range p.absent {
-		left, ok := p.replacedIn(now, id)
+		left, ok := p.replacedIn(now, id, r)
 		next.lost[id] = ok && left == 0 && known
 	}
 	if p.hand.look(now, m) {

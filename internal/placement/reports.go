@@ -12,6 +12,9 @@ type Reports struct {
 	// connected.
 	answered map[kv.NodeID]*kv.Status
 	reached  map[kv.NodeID]bool
+	// declared has the nodes that a recovery has taken as lost. Only nodes on which shards were
+	// recovered tell that.
+	declared map[kv.NodeID]bool
 	// leaders has the status of each shard, as its leader reports it.
 	leaders map[kv.ShardID]*kv.ShardStatus
 	// holders has the nodes of each shard by its replicas, with those that still vote in a move.
@@ -29,6 +32,7 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 		answered: map[kv.NodeID]*kv.Status{}, reached: map[kv.NodeID]bool{},
 		leaders: map[kv.ShardID]*kv.ShardStatus{}, bytes: map[kv.ShardID]int64{},
 		traffic: map[kv.ShardID]kv.Traffic{}, holders: map[kv.ShardID][]kv.NodeID{},
+		declared: map[kv.NodeID]bool{},
 	}
 	for i := range answers {
 		if answers[i].Err != nil {
@@ -39,6 +43,9 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 		for _, other := range st.Nodes {
 			if other.Connected {
 				r.reached[other.ID] = true
+			}
+			if other.DeclaredLost {
+				r.declared[other.ID] = true
 			}
 		}
 		for j := range st.Shards {
@@ -59,6 +66,9 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 	}
 	return r
 }
+
+// cannotReturn reports whether a recovery has taken a node as lost, and no other runs in its place.
+func (r *Reports) cannotReturn(node kv.NodeID) bool { return r.declared[node] && !r.reached[node] }
 
 // HaveZones reports whether any node has a zone.
 func (r *Reports) HaveZones() bool {
@@ -120,7 +130,9 @@ func (r *Reports) isSettledBut(s *Shard, node kv.NodeID) bool {
 	}
 	for i := range st.Replicas {
 		rep := &st.Replicas[i]
-		if rep.Silent && rep.Node != node || rep.Learner || !slices.Contains(s.Nodes, rep.Node) {
+		// A new leader takes a while to find a replica silent.
+		silent := rep.Silent || !r.reached[rep.Node]
+		if silent && rep.Node != node || rep.Learner || !slices.Contains(s.Nodes, rep.Node) {
 			return false
 		}
 	}
