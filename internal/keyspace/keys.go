@@ -51,6 +51,7 @@ const (
 	KindMissed      Kind = 'g'
 	KindRemoved     Kind = 'z'
 	KindLeaseRepair Kind = 'e'
+	KindEmptied     Kind = 'f'
 )
 
 const (

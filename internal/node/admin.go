@@ -36,7 +36,8 @@ func (a *clusterAdmin) AddNode(ctx context.Context, name, peer string) (kv.NodeI
 	if name != "" && !validName(name) {
 		return 0, kv.Invalid("name: %q %s", name, nameRule)
 	}
-	return a.addNode(ctx, newcomer{name: name, peer: peer})
+	id, _, err := a.addNode(ctx, newcomer{name: name, peer: peer})
+	return id, err
 }
 
 // newcomer is a node that is to become a member.
@@ -46,11 +47,14 @@ type newcomer struct {
 	joins, unnamed bool
 }
 
-func (a *clusterAdmin) addNode(ctx context.Context, node newcomer) (kv.NodeID, error) {
+// addNode returns the ID of a newcomer, and whether it got that only now.
+func (a *clusterAdmin) addNode(
+	ctx context.Context, node newcomer,
+) (id kv.NodeID, isNew bool, err error) {
 	name, peer := node.name, node.peer
-	var id kv.NodeID
-	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+	err = a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		known, err := m.Find(name, peer)
+		isNew = known == nil
 		switch {
 		case err != nil:
 			return placement.Map{}, err
@@ -91,7 +95,7 @@ func (a *clusterAdmin) addNode(ctx context.Context, node newcomer) (kv.NodeID, e
 		}
 		return next, err
 	})
-	return id, err
+	return id, isNew, err
 }
 
 // reports asks all nodes for their status.

@@ -129,7 +129,7 @@ func TestChangeWithoutLeader(t *testing.T) {
 	}
 	m := n.namedMap()
 	again := newcomer{name: m.Node(2).Name, peer: m.Node(2).Peer, joins: true}
-	if id, err := n.addNode(ctx, again); id != 2 || err != nil {
-		t.Errorf("a member joins again as %v, %v", id, err)
+	if id, isNew, err := n.addNode(ctx, again); id != 2 || isNew || err != nil {
+		t.Errorf("a member joins again as %v, new %v: %v", id, isNew, err)
 	}
 }

@@ -3,8 +3,11 @@ package node
 import (
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -13,18 +16,44 @@ import (
 // formerShardsPause is the time between two questions, for each shardsPerPause shards.
 const formerShardsPause = 200 * time.Millisecond
 
-// mayBeEmptied reports whether the node may have had another directory until this start.
-func (m *membership) mayBeEmptied() bool { return !m.restarted && m.role() != wire.RoleFounder }
+// formerShards is what a node knows of the shards that an earlier directory of it may have had.
+type formerShards struct {
+	// isNew tells that the node got its ID at this start, so there are none.
+	isNew bool
+	// unchecked tells that some may lack a copy. The engine has a mark as long, for a restart.
+	unchecked atomic.Bool
+	// lacking has those that do, nil until that is known.
+	lacking atomic.Pointer[[]kv.ShardID]
+}
+
+func emptiedKey() []byte { return keyspace.NodeKey(keyspace.KindEmptied) }
+
+// noteEmptied finds out whether the node has to wait for former shards. Call it once the node has
+// its role, and before its replicas open.
+func (n *Node) noteEmptied() error {
+	if n.membership.restarted {
+		_, err := n.engine.Get(emptiedKey())
+		if n.former.unchecked.Store(err == nil); errors.Is(err, engine.ErrNotFound) {
+			return nil
+		}
+		return err
+	}
+	if n.former.isNew || n.membership.role() == wire.RoleFounder {
+		return nil
+	}
+	n.former.unchecked.Store(true)
+	b := n.engine.NewBatch()
+	return errors.Join(b.Set(emptiedKey(), nil), b.Commit(), n.engine.Flush())
+}
 
 // waitingForFormerShards returns what awaitFormerShards waits for, "" for nothing.
 func (n *Node) waitingForFormerShards() string {
-	lacking := n.lacking.Load()
-	switch {
-	case lacking != nil && len(*lacking) > 0:
+	switch lacking := n.former.lacking.Load(); {
+	case !n.former.unchecked.Load():
+	case lacking != nil:
 		return "other nodes to complete the copies of " + listShards(*lacking) +
 			", which its former data directory may have had"
-	case lacking == nil && n.membership.mayBeEmptied() &&
-		len(n.shardsOf(n.self.ID)) <= len(n.shards.Map().Shards): // some are elsewhere
+	case len(n.shardsOf(n.self.ID)) <= len(n.shards.Map().Shards): // some are elsewhere
 		return "the leaders of the shards on other nodes to answer"
 	}
 	return ""
@@ -34,12 +63,18 @@ func (n *Node) waitingForFormerShards() string {
 // They can't bear the next restart until another node has its copy. The node has forgotten which
 // these are, so it asks until none lacks a copy.
 func (n *Node) awaitFormerShards() {
-	for {
-		if lacking, ok := n.askLacking(); ok {
-			n.lacking.Store(&lacking)
-			if len(lacking) == 0 {
-				return
+	for n.former.unchecked.Load() {
+		switch lacking, ok := n.askLacking(); {
+		case !ok:
+		case len(lacking) > 0:
+			n.former.lacking.Store(&lacking)
+		default:
+			b := n.engine.NewBatch()
+			if err := errors.Join(b.Delete(emptiedKey()), b.Commit()); err != nil {
+				n.fail(err)
 			}
+			n.former.unchecked.Store(false)
+			return
 		}
 		cost := time.Duration(1 + len(n.shards.Map().Shards)/shardsPerPause)
 		select {
@@ -52,9 +87,6 @@ func (n *Node) awaitFormerShards() {
 
 // askLacking returns the shards that lack a copy. ok is false if it is too early to tell.
 func (n *Node) askLacking() (lacking []kv.ShardID, ok bool) {
-	if !n.membership.mayBeEmptied() {
-		return nil, true
-	}
 	// Its own copies come first: those that it still lacks may move away too.
 	if own, err := n.Status(n.stopping); err != nil || own.Joining || own.Ready {
 		return nil, own.Ready

@@ -2,20 +2,50 @@ package node
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // TestReadyAfterShardHasMovedAway: n1 returns empty while its shard moves to n4. The shard would
 // not survive the restart of n2 before n4 has its copy.
 func TestReadyAfterShardHasMovedAway(t *testing.T) {
 	t.Parallel()
+	c := emptiedDuringMove(t)
+	c.awaitReady(0)
+	c.stop(1)
+	c.put(2, "after", "two of three copies are left")
+}
+
+// A restart with the new directory does not end that wait.
+func TestRestartKeepsWaitForFormerShards(t *testing.T) {
+	t.Parallel()
+	c := emptiedDuringMove(t)
+	c.awaitRole(0, wire.RoleReplacement)
+	c.await("n1 to start its workers", func() error {
+		if c.nodes[0].threads.get() == nil {
+			return errors.New("it has not")
+		}
+		return nil
+	})
+	c.stop(0)
+	c.start(0)
+	c.awaitReady(0)
+	c.stop(1)
+	c.put(2, "after", "two of three copies are left")
+}
+
+// emptiedDuringMove returns four nodes, of which n1 has just started empty. Its shard moves to n4,
+// which takes seconds.
+func emptiedDuringMove(t *testing.T) *testCluster {
+	t.Helper()
 	c := newClusterOf(t, 4, Cluster{Shards: 1, Replicas: 3}, Config{
-		Durability: DurabilityMemory, Upkeep: Upkeep{SnapshotRate: 1 << 20},
+		Durability: DurabilityOS, Upkeep: Upkeep{SnapshotRate: 1 << 20},
 	})
 	c.awaitAll()
 	value := make([]byte, 1<<20)
@@ -27,11 +57,21 @@ func TestReadyAfterShardHasMovedAway(t *testing.T) {
 	if _, err := c.nodes[1].MoveShard(t.Context(), move); err != nil {
 		t.Fatal(err)
 	}
-	c.stop(0)
-	c.start(0)
-	c.awaitReady(0)
-	c.stop(1)
-	c.put(2, "after", "two of three copies are left")
+	c.startEmptyAsking(0, 1)
+	return c
+}
+
+func TestNewNodeHasNoFormerShards(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	if added := c.join("n4"); !c.nodes[added].former.isNew {
+		t.Error("n4 does not know that it is new")
+	}
+	c.startEmptyAsking(3, 0)
+	if c.nodes[3].former.isNew {
+		t.Error("n4 takes itself for new with its second directory")
+	}
 }
 
 func TestLackingShards(t *testing.T) {

@@ -67,7 +67,8 @@ func TestFounderEmptiedBeforeFounding(t *testing.T) {
 }
 
 // TestLostNodesJoinRecoveredCluster: the lost nodes still have the settings of founders. n3 starts
-// before the recovered node, so that it begins to found the old cluster.
+// before the recovered node, so that it begins to found the old cluster. It can't tell the new one
+// from a stranger's, and joins only with an empty directory.
 func TestLostNodesJoinRecoveredCluster(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
@@ -83,11 +84,13 @@ func TestLostNodesJoinRecoveredCluster(t *testing.T) {
 	}
 	c.startEmptyAsking(2, 0)
 	c.start(0)
-	if text := awaitFailure(t, c.nodes[2]); !strings.Contains(text, "it joins then") {
-		t.Errorf("n3 ends with %q", text)
-	}
+	c.awaitReady(0)
 	c.stop(2)
 	c.start(2)
+	if nodes := c.status(0).Nodes; len(nodes) != 1 {
+		t.Errorf("n3 has made itself a member of another cluster: %+v", nodes)
+	}
+	c.startEmptyAsking(2, 0)
 	c.awaitReady(2)
 	c.startEmptyAsking(1, 0)
 	c.awaitAll()
@@ -117,9 +120,12 @@ func TestEmptiedNodeFindsItsNewID(t *testing.T) {
 	c.stop(0)
 	c.stop(1)
 	c.startEmptyAsking(2, 0)
-	c.stop(2)
 	c.start(0)
 	c.start(1)
+	if text := awaitFailure(t, c.nodes[2]); !strings.Contains(text, "has left the cluster") {
+		t.Errorf("n3 ends with %q", text)
+	}
+	c.stop(2)
 	c.awaitReady(0)
 	c.start(2)
 	c.awaitAll()

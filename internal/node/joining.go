@@ -215,7 +215,7 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 	case n.threads.get() == nil:
 		return nil, kv.Because(kv.ErrNotReady, "%s is starting", n.cfg.Name)
 	}
-	id, err := n.addNode(ctx, newcomer{
+	id, isNew, err := n.addNode(ctx, newcomer{
 		name: node.Name, peer: node.Peer, joins: true, unnamed: hello.Unnamed,
 	})
 	if err != nil {
@@ -224,6 +224,7 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 	m := n.namedMap()
 	return &transport.Joined{
 		Cluster: n.dir.desc.Cluster, Node: id, Map: m.Encode(), Founding: n.awaitsFounder(id),
+		New: isNew,
 	}, nil
 }
 

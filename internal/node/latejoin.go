@@ -3,8 +3,7 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
-	"time"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
@@ -21,17 +20,25 @@ func (r *resources) mayJoinLate() bool {
 	return r.cfg.Cluster.MayFound && r.dir.desc.Node == 0 && r.dir.desc.Restored == nil
 }
 
-// findChangedCluster returns the answer of a member if the cluster is not the one that the settings
-// found, so that greetings may never give the node a role. Otherwise it returns nil: a member of
-// an unchanged cluster knows the present directory too, and takes that for an earlier one.
+// findChangedCluster returns the answer of a member if the cluster has changed since its founding,
+// so that greetings may never give the node a role. Otherwise it returns nil: a member of an
+// unchanged cluster knows the present directory too, and takes that for an earlier one.
+//
+// It asks no node of another cluster, which may be there by mistake: asking makes a member.
 func findChangedCluster(ctx context.Context, c Config) *transport.Joined {
+	c.Cluster.Join = slices.DeleteFunc(slices.Clone(c.Cluster.Join), func(address string) bool {
+		hello, err := askForCluster(ctx, c, address)
+		return err != nil || hello.Cluster != c.Cluster.id()
+	})
+	if len(c.Cluster.Join) == 0 {
+		return nil
+	}
 	joined, err := askMembers(ctx, c)
 	if err != nil {
 		return nil
 	}
 	m, err := placement.DecodeMap(joined.Map)
-	isChanged := err == nil && (m.Version() > 1 || joined.Cluster != c.Cluster.id())
-	if isChanged && !joined.Founding || c.Cluster.isRestored() {
+	if err == nil && m.Version() > 1 && !joined.Founding || c.Cluster.isRestored() {
 		return joined
 	}
 	return nil
@@ -55,21 +62,4 @@ func (r *resources) joinLate(ctx context.Context) error {
 		return err
 	}
 	return errJoinsLate
-}
-
-// stopToJoinLate stops a node without a role that is refused as a founder, but may join. Its next
-// start does that.
-func (m *membership) stopToJoinLate() {
-	for m.role() == wire.RoleUndecided {
-		if len(refusals(m.transport.Peers())) > 0 && findChangedCluster(m.stopping, m.cfg) != nil {
-			m.fail(fmt.Errorf("the cluster exists already, but did not answer when this node "+
-				"started. Start %s again with the same settings: it joins then", m.cfg.Name))
-			return
-		}
-		select {
-		case <-time.After(foundingPause):
-		case <-m.stopping.Done():
-			return
-		}
-	}
 }

@@ -34,8 +34,7 @@ type Node struct {
 	newShards  newShards
 	// hadCopies tells that the node has had full copies of all its shards since it started.
 	hadCopies atomic.Bool
-	// lacking has the shards that awaitFormerShards waits for, nil until it knows them.
-	lacking atomic.Pointer[[]kv.ShardID]
+	former    formerShards
 	// hub is nil until the member's role is decided.
 	hub atomic.Pointer[hub]
 	// stopErr is the result of Stop.
@@ -211,15 +210,13 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	if err != nil {
 		return err
 	}
+	n.former.isNew = joined != nil && joined.New
 	n.suggestAddresses()
 	for _, address := range n.cfg.Cluster.Join {
 		n.running.Go(func() { n.mapKeeper.findMember(address) })
 	}
 	if joined != nil { // it has told its address, and must not undo a move that follows
 		n.mapKeeper.noteAnnounced()
-	}
-	if n.mayJoinLate() {
-		n.running.Go(n.membership.stopToJoinLate)
 	}
 	n.running.Go(n.membership.run)
 	n.running.Go(n.runThreads)

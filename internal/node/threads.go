@@ -106,6 +106,9 @@ func (n *Node) runThreads() {
 
 // startThreads opens the workers and starts their goroutines.
 func (n *Node) startThreads() error {
+	if err := n.noteEmptied(); err != nil {
+		return err
+	}
 	identity := n.membership.identity()
 	count := cmp.Or(n.cfg.Workers, workerCount())
 	list := make([]*thread, count)

@@ -22,8 +22,11 @@ type Joined struct {
 	Node    kv.NodeID    `json:"node,string"`
 	// Map is the cluster's map, encoded by package placement.
 	Map json.RawMessage `json:"map"`
-	// Founding says that the node is a founder of which the member knows no earlier directory.
+	// Founding says that the node is a founder that has never had a vote, as far as the member
+	// knows.
 	Founding bool `json:"founding,omitempty"`
+	// New says that the node got its ID by this request, so it has had no other directory.
+	New bool `json:"new,omitempty"`
 }
 
 // joinTimeout is the timeout for a member's answer. The new node retries.
