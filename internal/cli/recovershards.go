@@ -63,8 +63,8 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 
 const adviceCompare = "To compare, run this command there without --accept-data-loss. A node " +
 	"that was about to get a copy may have none. Choose the copy with the highest TERM, and then " +
-	"INDEX: this one if there is no other. Choose none if the shard had a leader, and a node " +
-	"says that it has a majority."
+	"INDEX: this one if there is no other. Choose none if a node has recovered the shard " +
+	"already, or if it had a leader and a node says that it has a majority."
 
 func needsComparison(s node.Orphan) bool {
 	return !s.Chosen && s.Obstacle == nil && len(s.Others) > 0
@@ -74,10 +74,14 @@ func needsComparison(s node.Orphan) bool {
 // shard that has its majority here from one of which there is no copy.
 func printWithMajority(out io.Writer, found *node.Survey) {
 	text := "This node has no copy of any other shard."
-	switch {
-	case len(found.WithMajority) > 0:
+	if len(found.WithMajority) > 0 {
 		text = "With a majority: " + nameAllShards(found.WithMajority) + ". " + text
-	case len(found.Orphans) == 0:
+	}
+	if len(found.Recovered) > 0 {
+		text = "Recovered here already, so recover nowhere else: " +
+			nameAllShards(found.Recovered) + ". " + text
+	}
+	if len(found.Orphans)+len(found.WithMajority)+len(found.Recovered) == 0 {
 		text = "This node has no copy of any shard."
 	}
 	fmt.Fprintf(out, "\n%s\n", wrapped(text, lineMax, ""))

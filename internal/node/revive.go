@@ -43,8 +43,9 @@ type Orphan struct {
 // Survey has all copies of a stopped node, by what a Loss means for their shards.
 type Survey struct {
 	Orphans []Orphan
-	// WithMajority are the other shards of which the node has a copy, ascending.
-	WithMajority []kv.ShardID
+	// Of the node's other copies, an earlier run has Recovered some without one of the lost nodes.
+	// The rest are WithMajority. Both are ascending.
+	Recovered, WithMajority []kv.ShardID
 }
 
 // FindOrphans finds a stopped node's copies of shards that have lost their majority. It
@@ -132,10 +133,18 @@ func findOrphans(
 	if o.lost, err = o.lostNodes(loss.Nodes); err != nil {
 		return o, err
 	}
+	recovered, err := o.recoveredBefore(e)
+	if err != nil {
+		return o, err
+	}
 	for _, s := range o.Shards {
 		d := o.described[s.ID]
 		orphan, ok := o.orphanOf(s, d)
-		if !ok {
+		switch {
+		case !ok && recovered[s.ID]:
+			o.Recovered = append(o.Recovered, s.ID)
+			continue
+		case !ok:
 			o.WithMajority = append(o.WithMajority, s.ID)
 			continue
 		}
@@ -151,6 +160,18 @@ func findOrphans(
 		}
 	}
 	return o, nil
+}
+
+// recoveredBefore returns the shards that went on here without one of the lost nodes.
+func (o *orphanage) recoveredBefore(e engine.Reader) (map[kv.ShardID]bool, error) {
+	marks, err := member.LoadLost(e)
+	shards := map[kv.ShardID]bool{}
+	for node := range o.lost {
+		for shard := range marks.Without(node).All() {
+			shards[shard] = true
+		}
+	}
+	return shards, err
 }
 
 // areAllChosen reports whether each copy of the node is a chosen orphan.
