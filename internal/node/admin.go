@@ -304,7 +304,7 @@ func pauseMap(ctx context.Context) bool {
 // current one.
 func (s *store) replaceMap(ctx context.Context, next *placement.Map) (*placement.Map, error) {
 	r, err := s.doAt(ctx, kv.SystemShard, worker.Request{
-		Map: &wire.MapRequest{Next: next.Encode()},
+		Map: &wire.MapRequest{Next: next.Proposal()},
 	})
 	return r.Map, err
 }

@@ -47,6 +47,9 @@ func TestDeclaredNodesAreReplacedAtOnce(t *testing.T) {
 
 func TestDeclaredNodeKeepsItsPlace(t *testing.T) {
 	w := newWorld(t, 5, 5)
+	if r := w.declaring(5); r.cannotReturn(5) {
+		t.Error("it runs with a new directory, and does not count for the majority")
+	}
 	if moves := w.plan(w.declaring(5)); len(moves) > 0 {
 		t.Errorf("it runs with a new directory, and the planner moves %+v", moves)
 	}

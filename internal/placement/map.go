@@ -43,7 +43,8 @@ type Shard struct {
 	Replicas int `json:",omitempty"`
 	// Kinds is set for the system shard, by its leader: the highest kind of log entry that all
 	// members could apply when this map was made. It holds for a node until that tells its own.
-	// It is 0 in the first map, since any node may still go back to the first release.
+	// It is 0 in the first map, since any node may still go back to the first release, and in
+	// maps that earlier versions proposed.
 	Kinds wire.EntryKind `json:",omitempty"`
 }
 
@@ -266,4 +267,12 @@ func DecodeMap(data []byte) (Map, error) {
 		return m, fmt.Errorf("%w: shard map: %v", kv.ErrCorrupt, err)
 	}
 	return m, m.Validate()
+}
+
+// Proposal encodes m for a request to replace the map. Its Kinds are never 0, which lets the leader
+// set them. Earlier versions propose none, and take any difference in the answer for a failure.
+func (m *Map) Proposal() []byte {
+	next := *m
+	next.System.Kinds = max(1, next.System.Kinds)
+	return next.Encode()
 }

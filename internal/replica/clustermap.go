@@ -108,7 +108,7 @@ func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Ou
 	case len(c.waiting) >= mapWaitsMax:
 		c.fail(from, kv.ErrTooManyRequests, out)
 	default:
-		if kinds := c.commonKinds(); kinds != next.System.Kinds {
+		if kinds := c.commonKinds(); next.System.Kinds != 0 && kinds != next.System.Kinds {
 			next.System.Kinds = kinds
 			data = next.Encode()
 		}

@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"bytes"
 	"errors"
 	"testing"
 	"time"
@@ -15,7 +16,7 @@ import (
 func (st *cluster) merge(at string) {
 	next, err := st.node(1).Map().PlanMerge([]byte(at))
 	st.must(err)
-	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
+	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
 }
 
 // mergedAll reports whether all nodes know that one shard remains, and have no other.
@@ -66,7 +67,7 @@ func (st *cluster) restartWithout(down *node) {
 // change has the system shard take a map, and returns its refusal.
 func (st *cluster) change(next placement.Map, err error) error {
 	st.must(err)
-	req := worker.Request{Map: &wire.MapRequest{Next: next.Encode()}}
+	req := worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}}
 	return st.await(st.node(1).ask(req)).Err
 }
 
@@ -90,6 +91,20 @@ func TestVersionsSurviveRestarts(t *testing.T) {
 			st.must(st.change(h.Map().PlanMerge([]byte("c"))))
 		})
 	}
+}
+
+// Earlier versions propose maps without kinds, and compare the answer byte by byte.
+func TestMapOfEarlierVersionIsTakenAsItIs(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		st.Wait(2 * time.Second)
+		next, err := st.node(1).Map().PlanSplit([]byte("c"))
+		st.must(err)
+		req := worker.Request{Map: &wire.MapRequest{Next: next.Encode()}}
+		done := st.await(st.node(1).ask(req))
+		if st.must(done.Err); !bytes.Equal(done.Map.Encode(), next.Encode()) {
+			st.Failf("proposed %s, got %s", next.Encode(), done.Map.Encode())
+		}
+	})
 }
 
 // Before the first change, a node that is down may have gone back to the first release.
@@ -217,7 +232,7 @@ func TestOldSplitPlanAfterMerge(t *testing.T) {
 func (st *cluster) callOffMerge(at string) {
 	next, err := st.node(1).Map().RequestBorder([]byte(at))
 	st.must(err)
-	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
+	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
 }
 
 // mergesNothing reports whether the first node knows of no merge, in its map or its replicas.

@@ -89,7 +89,7 @@ func (st *cluster) holdRemoval() (l, removed *node) {
 	next.System.Epoch++
 	next.Shards = slices.Clone(next.Shards)
 	next.Shard(1).Nodes = []kv.NodeID{l.ID}
-	request := worker.Request{Map: &wire.MapRequest{Next: next.Encode()}}
+	request := worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}}
 	st.must(st.await(l.ask(request)).Err)
 	st.Until("the removal to be proposed", 10*time.Second, func() bool { return proposed })
 	st.Wait(tick)
@@ -110,7 +110,7 @@ func TestWatchLeavesOutgoingCopy(t *testing.T) {
 		next.System.Epoch++
 		next.Shards = slices.Clone(next.Shards)
 		next.Shard(1).Nodes = []kv.NodeID{l.ID, st.others(l, to, from)[0].ID, to.ID}
-		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
+		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})).Err)
 		to.Worker().UpdateMap(to.Now(), &next) // before it has the copy
 		for puts := 1; from.Replica(1) != nil; puts++ {
 			l.put("a", "1")
@@ -151,7 +151,7 @@ func TestNewCopyAfterDeletedOne(t *testing.T) {
 		next.System.Epoch++
 		next.Shards = slices.Clone(next.Shards)
 		next.Shard(1).Nodes = []kv.NodeID{l.ID, removed.ID}
-		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})).Err)
+		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})).Err)
 		st.Until("a new copy", 20*time.Second, st.Healthy)
 		l.put("a", "2")
 		removed.Crash()

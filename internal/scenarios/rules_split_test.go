@@ -19,7 +19,7 @@ import (
 func (st *cluster) split(at string) {
 	next, err := st.node(1).Map().PlanSplit([]byte(at))
 	st.must(err)
-	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
+	st.node(1).ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
 	st.Wait(5 * time.Second)
 }
 
@@ -133,7 +133,7 @@ func TestSplitFreezesShard(t *testing.T) {
 		}
 		next, err := l.Map().PlanSplit([]byte("m"))
 		st.must(err)
-		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
+		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
 		st.Until("the shard to be frozen", 50*time.Second, func() bool { return frozen })
 		if l.Replica(2) != nil {
 			st.Failf("the shard is split already")
@@ -187,7 +187,7 @@ func TestHistoryIsCopiedAtAPace(t *testing.T) {
 		next, err := l.Map().PlanSplit([]byte("m"))
 		st.must(err)
 		began := st.Now()
-		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Encode()}})
+		l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})
 		st.Until("the split", 2*time.Second, func() bool { return l.Replica(2) != nil })
 		if took := st.Now() - began; took < 800*time.Millisecond {
 			st.Failf("it took only %v", took)

@@ -67,7 +67,7 @@ func TestToldKindsGoBeforeRecordedOnes(t *testing.T) {
 		next.Nodes = []placement.Node{{ID: 1}, {ID: 2}, {ID: 3}} // the last one never starts
 		next.System.Epoch++
 		before := next.System.Kinds
-		s.submit(Request{Map: &wire.MapRequest{Next: next.Encode()}})
+		s.submit(Request{Map: &wire.MapRequest{Next: next.Proposal()}})
 		s.wait(time.Second)
 		want := min(kinds, cmp.Or(before, kinds))
 		if m := rs.rpc.Map(); m.Version() != next.Version() || m.System.Kinds != want {

@@ -57,7 +57,7 @@ func (s *mapSteps) report(now wire.Instant) bool {
 		}
 		s.reporting, reported = true, true
 		s.calls.submitOwn(now, kv.SystemShard, Request{
-			Map:      &wire.MapRequest{Next: next.Encode()},
+			Map:      &wire.MapRequest{Next: next.Proposal()},
 			Deadline: now + reportTimeout,
 		}, func(now wire.Instant, r Reply) {
 			s.reporting = false
