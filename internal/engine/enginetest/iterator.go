@@ -44,11 +44,11 @@ func testIterSetBounds(t *testing.T, s Subject) {
 		{"a", "b", "a"}, {"b", "e", "bcd"}, {"e", "z", "e"}, {"cc", "d", ""}, {"a", "d", "abc"},
 	} {
 		it.SetBounds([]byte(c.lower), []byte(c.upper))
-		got := ""
+		var got []byte
 		for ok := it.SeekGE([]byte("a")); ok; ok = it.Next() {
-			got += string(it.Key())
+			got = append(got, it.Key()...)
 		}
-		if noError(t, it.Error()); got != c.want {
+		if noError(t, it.Error()); string(got) != c.want {
 			t.Errorf("[%s, %s): %q, want %q", c.lower, c.upper, got, c.want)
 		}
 	}
