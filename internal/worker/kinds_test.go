@@ -75,3 +75,23 @@ func TestToldKindsGoBeforeRecordedOnes(t *testing.T) {
 		}
 	}
 }
+
+// A leader of an earlier version answers a proposal with its own map.
+func TestOnlyKindsMayDifferFromProposal(t *testing.T) {
+	m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	next, err := m.PlanSplit([]byte("m"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	proposal := next.Proposal()
+	next.System.Kinds = replica.EntryKindMax
+	if !isAsProposed(&next, proposal) {
+		t.Error("the map with the leader's kinds counts as another one")
+	}
+	if isAsProposed(&m, proposal) {
+		t.Error("the old map counts as the proposed one")
+	}
+}
