@@ -32,7 +32,7 @@ func (t *View) diagnoseZones() {
 		}
 	}
 	advice := "Copies move to other zones by themselves, if nodes there have room. " +
-		"miruvor shard move does it by hand."
+		"Those that were moved by hand stay for an hour."
 	if needsDrained {
 		_, drained := t.members()
 		advice = fmt.Sprintf("Too few zones are left without %s. Add a node in another zone, or "+
