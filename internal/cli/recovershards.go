@@ -120,16 +120,7 @@ func (r *recoverCommand) conclude(out io.Writer, dir string, orphans []node.Orph
 }
 
 // nameAllShards names some shards, and leaves none out.
-func nameAllShards(ids []kv.ShardID) string {
-	var names []string
-	for _, id := range ids {
-		names = append(names, fmt.Sprint(uint32(id)))
-	}
-	if len(ids) == 1 {
-		return "shard " + names[0]
-	}
-	return "shards " + strings.Join(names, ", ")
-}
+func nameAllShards(ids []kv.ShardID) string { return kv.NameShards(ids, len(ids)) }
 
 func (r *recoverCommand) printOrphans(out io.Writer, orphans []node.Orphan) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)

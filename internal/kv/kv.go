@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 )
 
 // Revision orders every write in a cluster. A fresh cluster is at revision 1,
@@ -52,6 +53,21 @@ func (s ShardID) String() string     { return fmt.Sprintf("s%d", uint32(s)) }
 func (n NodeID) String() string      { return fmt.Sprintf("n%d", uint64(n)) }
 func (c ClusterID) String() string   { return fmt.Sprintf("%016x", uint64(c)) }
 func (i Incarnation) String() string { return fmt.Sprintf("%016x", uint64(i)) }
+
+// NameShards names up to most shards for a message, and counts the others.
+func NameShards(shards []ShardID, most int) string {
+	var names []string
+	for _, s := range shards[:min(len(shards), most)] {
+		names = append(names, fmt.Sprint(uint32(s)))
+	}
+	switch more := len(shards) - len(names); {
+	case more > 0:
+		return fmt.Sprintf("shards %s and %d more", strings.Join(names, ", "), more)
+	case len(shards) == 1:
+		return "shard " + names[0]
+	}
+	return "shards " + strings.Join(names, ", ")
+}
 
 // LogValue implements slog.LogValuer. The log has the number alone: "n5" could be the name
 // of another node.

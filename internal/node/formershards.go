@@ -105,37 +105,27 @@ func (n *Node) askLacking() (lacking []kv.ShardID, ok bool) {
 // that have too few voters without it, or count on its vote. It leaves out those with a node that
 // nobody reaches: they may lack a copy for ever.
 func lackingShards(m *placement.Map, answers []kv.StatusAnswer) (lacking []kv.ShardID, ok bool) {
-	self := answers[0].Node
-	reached, leaders := map[kv.NodeID]bool{}, map[kv.ShardID]kv.ShardStatus{}
 	for _, a := range answers {
 		if errors.Is(a.Err, errNoStatus) {
 			return nil, true // an earlier version never tells
 		}
-		for _, node := range a.Status.Nodes {
-			reached[node.ID] = reached[node.ID] || node.Connected
-		}
-		for _, s := range a.Status.Shards {
-			if s.Replicas != nil && s.Term >= leaders[s.ID].Term {
-				leaders[s.ID] = s
-			}
-		}
 	}
+	self, r := answers[0].Node, placement.NewReports(answers)
 	shards := m.ByID()
 	for _, s := range answers[0].Status.Shards {
 		if !s.Joining {
 			delete(shards, s.ID)
 		}
 	}
-	isDown := func(id kv.NodeID) bool { return !reached[id] }
+	isDown := func(id kv.NodeID) bool { return !r.Reaches(id) }
 	for id, s := range shards {
-		if !slices.ContainsFunc(s.Nodes, isDown) && !isWholeWithout(self, s, leaders[id].Replicas) {
+		if !slices.ContainsFunc(s.Nodes, isDown) && !isWholeWithout(self, s, r.Replicas(id)) {
 			lacking = append(lacking, id)
 		}
 	}
 	slices.Sort(lacking)
 	// Without this answer, nodes may look down that this one has just not reached yet.
-	_, ok = leaders[kv.SystemShard]
-	return lacking, ok
+	return lacking, r.Replicas(kv.SystemShard) != nil
 }
 
 // isWholeWithout reports whether a shard has all the voters that it should, and none on a node.

@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -109,21 +108,7 @@ func silentMajority(replicas []kv.ReplicaStatus) bool {
 // shardsNamedMax is the maximum number of shards that a message names.
 const shardsNamedMax = 8
 
-func listShards(shards []kv.ShardID) string {
-	noun := "shard "
-	if len(shards) > 1 {
-		noun = "shards "
-	}
-	var names []string
-	for _, s := range shards[:min(len(shards), shardsNamedMax)] {
-		names = append(names, fmt.Sprint(uint32(s)))
-	}
-	text := noun + strings.Join(names, ", ")
-	if more := len(shards) - len(names); more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
-}
+func listShards(shards []kv.ShardID) string { return kv.NameShards(shards, shardsNamedMax) }
 
 // waitingFor returns what a node without a replica waits for.
 func (m *membership) waitingFor() string {

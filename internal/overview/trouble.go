@@ -3,7 +3,6 @@ package overview
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -344,16 +343,4 @@ func (t *View) diagnoseBackups() {
 // shardsNamedMax is the maximum number of shards that a sentence names.
 const shardsNamedMax = 6
 
-func nameShards(shards []kv.ShardID) string {
-	var names []string
-	for _, s := range shards[:min(len(shards), shardsNamedMax)] {
-		names = append(names, fmt.Sprint(uint32(s)))
-	}
-	switch more := len(shards) - len(names); {
-	case more > 0:
-		return fmt.Sprintf("shards %s and %d more", strings.Join(names, ", "), more)
-	case len(shards) == 1:
-		return "shard " + names[0]
-	}
-	return "shards " + strings.Join(names, ", ")
-}
+func nameShards(shards []kv.ShardID) string { return kv.NameShards(shards, shardsNamedMax) }

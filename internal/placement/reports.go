@@ -67,6 +67,17 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 	return r
 }
 
+// Reaches reports whether a node has answered, or one that has is connected to it.
+func (r *Reports) Reaches(node kv.NodeID) bool { return r.reached[node] }
+
+// Replicas returns the replicas of a shard as its leader lists them, nil if none has answered.
+func (r *Reports) Replicas(shard kv.ShardID) []kv.ReplicaStatus {
+	if st := r.leaders[shard]; st != nil {
+		return st.Replicas
+	}
+	return nil
+}
+
 // cannotReturn reports whether a recovery has taken a node as lost, and no other runs in its place.
 func (r *Reports) cannotReturn(node kv.NodeID) bool { return r.declared[node] && !r.reached[node] }
 
