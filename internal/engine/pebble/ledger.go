@@ -68,7 +68,8 @@ func readLedger(files vfs.FS, dir string) (*ledger, error) {
 	for ; len(data) >= lineBytes; data = data[lineBytes:] {
 		number, sum, ok := decodeLine(data[:lineBytes])
 		if !ok {
-			l.flawed = true
+			// A loss of power leaves zeros if only a later sector reached the disk.
+			l.flawed = l.flawed || [lineBytes]byte(data) != [lineBytes]byte{}
 			continue
 		}
 		l.set(number, sum)
