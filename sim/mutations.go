@@ -216,8 +216,8 @@ var mutations = []mutation{
 	},
 	{
 		"watches-leak", "internal/watch/hub.go",
-		"	delete(w.stream.watches, w.id)\n	h.load.Watches--\n",
-		"	delete(w.stream.watches, w.id)\n",
+		"	w.stream.remove(w)\n	h.load.Watches--\n",
+		"	w.stream.remove(w)\n",
 	},
 	{
 		"sub-order-lost", "internal/watch/reader.go",

@@ -44,7 +44,7 @@ func (c *cluster) watchBounds() watch.Bounds {
 		WatchesMax: 100, StreamWatchesMax: 20, StreamsMax: 20,
 		QueueBytesMax: 2 << 10, AllBytesMax: 6 << 10,
 		BatchBytesMax: 600, PendingBytesMax: 1 << 10, RecentBytesMax: 1 << 10,
-		CatchUpsMax: 2,
+		CatchUpsMax: 2, PassWatchesMax: 1,
 	}
 }
 
@@ -99,6 +99,10 @@ func (h *hub) carryOut(eff *watch.Effects) {
 		if r := h.receivers[d.Stream]; r != nil {
 			r.Deliver(d)
 		}
+	}
+	if eff.Unfinished {
+		// As long as a real hub takes for many watches: events and maps come in between.
+		h.wake(h.node.c.between(0, 3*time.Millisecond))
 	}
 }
 

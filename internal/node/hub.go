@@ -173,6 +173,9 @@ func (h *hub) carryOut(eff watch.Effects) {
 			s.deliver(eff.Deliveries[first:i])
 		}
 	}
+	if eff.Unfinished {
+		h.put(func(wire.Instant, *watch.Hub) {})
+	}
 }
 
 func (h *hub) stream(id watch.StreamID) *watchStream {

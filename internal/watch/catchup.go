@@ -78,7 +78,7 @@ func (c *catchUps) farRunning() (n int) {
 
 func (h *Hub) startCatchUp(w *watch) {
 	c := &catchUp{
-		reader: h.newReader(w.shards, min(w.pos, w.syncedAt), w.req.Range),
+		reader: h.newReader(h.shardsOf(w.req.Range), min(w.pos, w.syncedAt), w.req.Range),
 		watch:  w, far: w.isFar(),
 	}
 	c.prevKV, c.target = w.req.PrevKV, w.syncedAt
@@ -88,7 +88,7 @@ func (h *Hub) startCatchUp(w *watch) {
 	w.state, w.catchUp = catchingUp, c
 	h.catchUps.running = append(h.catchUps.running, c)
 	h.load.CatchUps++
-	if g := h.groups.byShards[groupName(w.shards)]; g != nil && !g.includes(w) {
+	if g := h.groupOf(w); g != nil && !g.includes(w) {
 		g.include(w) // so that its recent events include the watch's
 	}
 	c.portions.divide(c.cursors)

@@ -43,6 +43,9 @@ type Bounds struct {
 	RecentBytesMax int
 	// CatchUpsMax is the maximum number of watches that catch up at the same time.
 	CatchUpsMax int
+	// PassWatchesMax is the maximum number of watches that one call of Process moves to other
+	// groups, and of those that it removes because their stream has ended. Events wait meanwhile.
+	PassWatchesMax int
 }
 
 // DefaultBounds returns the limits of a real node.
@@ -51,7 +54,7 @@ func DefaultBounds() Bounds {
 		WatchesMax: 1_000_000, StreamWatchesMax: 500_000, StreamsMax: 20_000,
 		QueueBytesMax: 1 << 20, AllBytesMax: 512 << 20,
 		BatchBytesMax: 256 << 10, PendingBytesMax: 256 << 10, RecentBytesMax: 256 << 10,
-		CatchUpsMax: 16,
+		CatchUpsMax: 16, PassWatchesMax: 256,
 	}
 }
 
@@ -70,6 +73,9 @@ const (
 	// client asks for progress: a replica may be partitioned from its leader without
 	// knowing it.
 	checkEvery = wire.Instant(2 * time.Second)
+	// moveTimeout is how long the watches of a dissolving group may wait for it to reach their
+	// new groups. It may read a shard that is down, and that they don't need.
+	moveTimeout = wire.Instant(time.Second)
 )
 
 // batchBytes is the size at which a reader ends a batch of events, so that a stream's

@@ -20,8 +20,9 @@
 // queue is full, has a reader of its own, a catchUp, until it is synced with its group.
 // Few watches catch up at a time.
 //
-// If the shard map changes, the watches whose range is now in other shards move to
-// other groups. They continue after the last revision that they have.
+// If a new shard map puts the keys of a group in other shards, the group dissolves: it
+// reads those shards, and its watches move to other groups, a few in each call of Process.
+// They continue after the last revision that they have.
 //
 // Invariants:
 //

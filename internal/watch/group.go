@@ -3,18 +3,28 @@ package watch
 import (
 	"encoding/binary"
 	"slices"
+	"sort"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // groups are the synced watches, by their shards.
 type groups struct {
 	byShards map[string]*group
-	// list has them in the order of their creation.
-	list []*group
+	// dissolving groups are not in byShards. list has all, in the order of their creation.
+	dissolving, list []*group
 }
 
 func (s *groups) sorted() []*group { return slices.Clone(s.list) }
+
+func (s *groups) remove(g *group) {
+	if s.byShards[g.name] == g {
+		delete(s.byShards, g.name)
+	}
+	same := func(o *group) bool { return o == g }
+	s.dissolving, s.list = slices.DeleteFunc(s.dissolving, same), slices.DeleteFunc(s.list, same)
+}
 
 // group is the synced watches of the same shards. They share a reader.
 type group struct {
@@ -29,6 +39,8 @@ type group struct {
 	floor       kv.Revision
 	// notified are the watches with an event in the current batch.
 	notified []*watch
+	// waitsUntil is set if the group dissolves: see moveTimeout.
+	waitsUntil wire.Instant
 }
 
 // groupName names a group by its shards.
@@ -40,14 +52,20 @@ func groupName(shards []kv.ShardID) string {
 	return string(name)
 }
 
+// groupOf returns the group of a watch's shards, nil if there is none.
+func (h *Hub) groupOf(w *watch) *group {
+	return h.groups.byShards[groupName(h.shardsOf(w.req.Range))]
+}
+
 // join adds a watch to its group. The watch has all events up to and including at, an
 // allocated revision. join returns false if the group is too far ahead, or the stream
 // has no room.
 func (h *Hub) join(w *watch, at kv.Revision) bool {
-	name := groupName(w.shards)
+	shards := h.shardsOf(w.req.Range)
+	name := groupName(shards)
 	g := h.groups.byShards[name]
 	if g == nil {
-		g = &group{reader: h.newReader(w.shards, at, w.req.Range), name: name, floor: at}
+		g = &group{reader: h.newReader(shards, at, w.req.Range), name: name, floor: at}
 		g.prevKV = w.req.PrevKV
 		if len(h.groups.list) == 0 {
 			h.revisions.checkedAt = h.now // its first watch begins at the current revision
@@ -103,7 +121,7 @@ func (g *group) reread() {
 // the stream has no room.
 func (g *group) replay(w *watch) bool {
 	var b batch
-	for i := range g.recent {
+	for i := g.firstAfter(w.pos); i < len(g.recent); i++ {
 		if w.wants(&g.recent[i]) {
 			b.add(g.recent, i)
 		}
@@ -115,6 +133,11 @@ func (g *group) replay(w *watch) bool {
 		}
 	}
 	return g.hub.send(w, b, g.pos)
+}
+
+// firstAfter returns the index of the first recent event above a revision.
+func (g *group) firstAfter(rev kv.Revision) int {
+	return sort.Search(len(g.recent), func(i int) bool { return g.recent[i].KV.ModRevision > rev })
 }
 
 func havePrev(events []kv.Event) bool {
@@ -143,8 +166,7 @@ func (h *Hub) leave(w *watch) {
 		return
 	}
 	g.close()
-	delete(h.groups.byShards, g.name)
-	h.groups.list = slices.DeleteFunc(h.groups.list, func(o *group) bool { return o == g })
+	h.groups.remove(g)
 }
 
 // take implements sink: it sends each event to the watches that match.

@@ -24,6 +24,8 @@ type Hub struct {
 	rpc       *shardrpc.Client
 	// awaitingProgress are the streams with progress requests that are not answered.
 	awaitingProgress []*stream
+	// ended are the streams that are closed, and still have watches.
+	ended []*stream
 	// synced counts the watches that get their events from a group.
 	synced  int
 	numbers uint64
@@ -42,6 +44,8 @@ type Effects struct {
 	Deliveries []Delivery
 	// Map is a newer shard map, which the node may not know yet; nil for none.
 	Map *placement.Map
+	// Unfinished asks for another call of Process, even if there is no input.
+	Unfinished bool
 }
 
 // Send is a request to a node, which may be this one.
@@ -102,6 +106,8 @@ func (h *Hub) nextNumber() uint64 {
 // Process returns the effects of the inputs since the last call.
 func (h *Hub) Process(now wire.Instant) Effects {
 	h.now = now
+	dropping, moving := h.dropEnded(), h.moveWatches()
+	h.effects.Unfinished = dropping || moving
 	h.startCatchUps()
 	h.askOracle()
 	eff := h.effects
@@ -141,8 +147,7 @@ func (h *Hub) Add(now wire.Instant, on StreamID, id kv.WatchID, req kv.WatchRequ
 	}
 	req.Start, req.End = bytes.Clone(req.Start), bytes.Clone(req.End)
 	w := &watch{id: id, stream: s, req: req, number: h.nextNumber()}
-	w.shards = h.shardsOf(req.Range)
-	s.watches[id] = w
+	s.add(w)
 	h.load.Watches++
 	if req.From != 0 {
 		w.pos = req.From - 1
@@ -180,25 +185,37 @@ func (h *Hub) Remove(now wire.Instant, on StreamID, id kv.WatchID) {
 func (h *Hub) drop(w *watch) {
 	h.detach(w)
 	w.state = ended
-	delete(w.stream.watches, w.id)
+	w.stream.remove(w)
 	h.load.Watches--
 	h.answerProgress()
 }
 
-// Close ends a stream and its watches.
+// Close ends a stream. Its watches get nothing more, and Process removes them.
 func (h *Hub) Close(now wire.Instant, on StreamID) {
 	h.now = now
 	s := h.streams[on]
 	if s == nil {
 		return
 	}
-	for _, w := range s.sorted() {
-		h.drop(w)
-	}
 	delete(h.streams, on)
-	s.progress = nil
+	s.ended, s.progress = true, nil
+	h.ended = append(h.ended, s)
 	h.load.Streams--
 	h.load.QueueBytes -= s.bytes
+}
+
+// dropEnded removes some watches of streams that have ended, and reports whether any are left.
+func (h *Hub) dropEnded() (unfinished bool) {
+	for left := h.cfg.Bounds.PassWatchesMax; left > 0 && len(h.ended) > 0; {
+		if list := h.ended[0].list; len(list) > 0 {
+			h.drop(list[len(list)-1])
+			left--
+			continue
+		}
+		h.ended[0] = nil
+		h.ended = h.ended[1:]
+	}
+	return len(h.ended) > 0
 }
 
 // Consumed frees room in a stream's queue: its receiver has taken bytes of deliveries.

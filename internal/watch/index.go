@@ -65,6 +65,21 @@ func (n *indexNode) each(f func(*watch)) {
 	}
 }
 
+// first returns the watch whose range starts first. The index must not be empty.
+func (x *index) first() *watch {
+	n := x.root
+	for n.left != nil {
+		n = n.left
+	}
+	return n.watch
+}
+
+// hull returns the smallest range that has the ranges of all watches. The index must not
+// be empty.
+func (x *index) hull() kv.Range {
+	return kv.Range{Start: x.first().req.Start, End: x.root.end}
+}
+
 // before orders watches: by start, then by number.
 func before(a, b *watch) bool {
 	if c := bytes.Compare(a.req.Start, b.req.Start); c != 0 {

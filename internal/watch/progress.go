@@ -18,7 +18,7 @@ type progress struct {
 
 // awaitProgress adds a progress request.
 func (h *Hub) awaitProgress(s *stream) {
-	p := &progress{stream: s, waiting: s.sorted()}
+	p := &progress{stream: s, waiting: slices.Clone(s.list)}
 	if len(s.progress) == 0 {
 		h.awaitingProgress = append(h.awaitingProgress, s)
 	}

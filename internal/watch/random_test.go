@@ -57,6 +57,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	b.QueueBytesMax, b.AllBytesMax = 500+rng.IntN(5000), 2000+rng.IntN(20_000)
 	b.BatchBytesMax, b.PendingBytesMax = 300+rng.IntN(2000), 300+rng.IntN(2000)
 	b.RecentBytesMax, b.CatchUpsMax = rng.IntN(4000), 1+rng.IntN(3)
+	b.PassWatchesMax = 1 + rng.IntN(3)
 	w := &world{
 		t: t, rng: rng, now: wire.Instant(time.Hour), current: 1,
 		closed: map[[2]uint64]kv.Revision{}, queues: map[StreamID][]Delivery{},
@@ -365,10 +366,13 @@ func TestRandomWorlds(t *testing.T) {
 			for on := range StreamID(3) {
 				w.hub.Close(w.now, on+1)
 			}
+			for w.hub.Process(w.now).Unfinished {
+			}
 			l, h := w.hub.Load(), w.hub
 			h.rpc.Cancel(&h.revisions.call)
 			if l.Streams+l.Watches+l.Slow+l.QueueBytes != 0 || h.rpc.Pending() > 0 ||
-				len(h.groups.list)+len(h.groups.byShards)+len(h.catchUps.running) > 0 {
+				len(h.groups.list)+len(h.groups.byShards)+len(h.groups.dissolving) > 0 ||
+				len(h.catchUps.running) > 0 {
 				t.Errorf("something is left: %+v", l)
 			}
 		})

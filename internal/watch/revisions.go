@@ -86,8 +86,21 @@ func (h *Hub) start(w *watch, current kv.Revision) {
 		h.endCompacted(w, h.revisions.floor)
 		return
 	}
+	isNew := !w.begun
 	w.begun = true
-	if w.pos < current || !h.join(w, current) {
+	switch {
+	case w.pos >= current && h.join(w, current):
+	case w.pos < current && isNew && h.hasRecent(w) && h.join(w, w.pos):
+		w.group.advanceTo(current)
+	default:
 		h.queueCatchUp(w)
 	}
+}
+
+// hasRecent reports whether the group of a watch has, or has yet to read, all events that the
+// watch lacks. While others write, that is so for most new watches.
+func (h *Hub) hasRecent(w *watch) bool {
+	g := h.groupOf(w)
+	// Events at the compacted revision have no previous values, but the group's may.
+	return g != nil && g.includes(w) && w.pos >= max(g.floor, h.revisions.floor)
 }

@@ -1,7 +1,6 @@
 package watch
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -25,63 +24,78 @@ func (h *Hub) shardsOf(r kv.Range) []kv.ShardID {
 	return list
 }
 
-// mapChanged moves the watches whose range is now in other shards to other readers.
-// They continue after the last revision of which they have all events: they miss none
-// and get none twice.
+// mapChanged makes all readers follow the shards that have their keys now. They continue
+// after the last revision of which they have all events: watches miss none and get none
+// twice. The time that it takes does not depend on the number of watches.
 func (h *Hub) mapChanged(now wire.Instant, m *placement.Map) {
 	h.now, h.effects.Map = now, m
-	var current []movedWatch
-	for _, w := range h.moved() {
-		before, read := w.state, kv.RevisionMax
-		if w.group != nil {
-			read = w.group.pos
-		}
-		h.detach(w)
-		w.shards = h.shardsOf(w.req.Range)
-		switch before {
-		case synced:
-			w.state, current = queued, append(current, movedWatch{w, min(w.pos, read)})
-		case catchingUp:
-			h.awaitRevision(w)
-		}
-	}
 	for _, g := range h.groups.sorted() {
-		if g.outdated() {
+		switch shards := h.shardsOf(g.index.hull()); {
+		case !g.follows(shards):
+			h.dissolve(g, shards)
+		case g.outdated():
 			g.reread()
 		}
 	}
 	for _, c := range h.catchUps.list() {
-		if c.outdated() {
+		switch w := c.watch; {
+		case !c.follows(h.shardsOf(w.req.Range)):
+			h.detach(w)
+			h.awaitRevision(w)
+		case c.outdated():
 			c.rewind()
 		}
 	}
-	for _, w := range current {
-		if !h.join(w.watch, w.read) {
-			h.awaitRevision(w.watch)
-		}
-	}
 }
 
-// movedWatch is a watch that has to join another group. The old group has read all
-// events up to read. The watch itself may begin at a revision that does not exist yet.
-type movedWatch struct {
-	*watch
-	read kv.Revision
+// dissolve closes a group to new watches, because its keys are in other shards now. It
+// reads those shards until moveWatches has taken its last watch.
+func (h *Hub) dissolve(g *group, shards []kv.ShardID) {
+	if h.groups.byShards[g.name] == g {
+		delete(h.groups.byShards, g.name)
+		h.groups.dissolving = append(h.groups.dissolving, g)
+	}
+	g.waitsUntil = h.now + moveTimeout
+	g.close()
+	next := h.newReader(shards, g.pos, g.keys)
+	next.prevKV, next.target = g.prevKV, g.target
+	g.reader = next
+	g.start(g)
 }
 
-// moved returns the watches whose range is now in other shards, in the order in which
-// they were added.
-func (h *Hub) moved() []*watch {
-	var list []*watch
-	for _, s := range h.streams {
-		for _, w := range s.watches {
-			if !slices.Equal(w.shards, h.shardsOf(w.req.Range)) {
-				list = append(list, w)
-			}
+// moveWatches moves some watches of dissolving groups to the groups of their shards.
+// It reports whether it stopped at its bound.
+func (h *Hub) moveWatches() (unfinished bool) {
+	left := h.cfg.Bounds.PassWatchesMax
+	for _, g := range slices.Clone(h.groups.dissolving) {
+		for left > 0 && !g.closed && h.moveFirst(g) {
+			left--
 		}
 	}
-	slices.SortFunc(list, func(a, b *watch) int { return cmp.Compare(a.number, b.number) })
-	return list
+	return left == 0
+}
+
+// moveFirst moves the first watch of a dissolving group. It returns false if the watch's
+// new group is too far ahead: it is cheaper to wait than to let each watch catch up.
+func (h *Hub) moveFirst(g *group) bool {
+	w := g.index.first()
+	if to := h.groupOf(w); to != nil && g.pos < to.floor && h.now < g.waitsUntil {
+		g.advanceTo(to.floor)
+		return false
+	}
+	h.leave(w)
+	// The group's revision is allocated. The watch may begin at a later one.
+	if !h.join(w, g.pos) {
+		h.awaitRevision(w)
+	}
+	return true
+}
+
+// follows reports whether a reader follows exactly these shards.
+func (r *reader) follows(shards []kv.ShardID) bool {
+	return slices.EqualFunc(r.cursors, shards, func(c *shardCursor, id kv.ShardID) bool {
+		return c.shard == id
+	})
 }
 
 // outdated reports whether the range of a shard has changed since the last request. The

@@ -41,6 +41,7 @@ type story struct {
 
 var commands = map[string]func(*story){
 	// hub [node=1] nodes=3 [split=(g,p)] [queue=N] [catchups=N] [recent=N] [pending=N]
+	// [pass=N]
 	"hub":  (*story).build,
 	"open": func(s *story) { s.sayf("open: %v", s.hub.Open(s.stream())) },
 	// add 1 a [c] [from=5] [prev] [no-put] [no-delete]   (a c is a range, lines below)
@@ -135,6 +136,7 @@ func (s *story) build() {
 	b.RecentBytesMax = s.number("recent", b.RecentBytesMax)
 	b.PendingBytesMax = s.number("pending", b.PendingBytesMax)
 	b.StreamWatchesMax = s.number("watches", b.StreamWatchesMax)
+	b.PassWatchesMax = s.number("pass", b.PassWatchesMax)
 	b.StreamsMax = s.number("streams", b.StreamsMax)
 	s.now, s.sent = wire.Instant(1000*time.Second), []Send{{}}
 	s.untaken = map[StreamID]int{}

@@ -1,8 +1,6 @@
 package watch
 
 import (
-	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -12,6 +10,9 @@ import (
 type stream struct {
 	id      StreamID
 	watches map[kv.WatchID]*watch
+	// list has the same watches, in an order that is the same in every simulated run.
+	list  []*watch
+	ended bool
 	// bytes is the number of bytes that are delivered and not consumed.
 	bytes int
 	// paused are the watches that wait for room in the queue; some may have ended.
@@ -24,10 +25,18 @@ func newStream(id StreamID) *stream {
 	return &stream{id: id, watches: map[kv.WatchID]*watch{}}
 }
 
-func (s *stream) sorted() []*watch {
-	return slices.SortedFunc(maps.Values(s.watches), func(a, b *watch) int {
-		return cmp.Compare(a.id, b.id)
-	})
+func (s *stream) add(w *watch) {
+	w.slot = len(s.list)
+	s.watches[w.id], s.list = w, append(s.list, w)
+}
+
+func (s *stream) remove(w *watch) {
+	delete(s.watches, w.id)
+	last := len(s.list) - 1
+	s.list[w.slot] = s.list[last]
+	s.list[w.slot].slot = w.slot
+	s.list[last] = nil
+	s.list = s.list[:last]
 }
 
 // state says where a watch gets its events from.
@@ -50,10 +59,11 @@ const (
 type watch struct {
 	id     kv.WatchID
 	stream *stream
+	// slot is the watch's index in the stream's list.
+	slot int
 	// number is the watch's number, in the order in which they were added.
 	number uint64
 	req    kv.WatchRequest
-	shards []kv.ShardID
 	state  state
 	// begun says that pos is known. Events up to pos are not delivered any more. A
 	// synced watch has the events up to its group's pos, too.
@@ -155,6 +165,9 @@ func (h *Hub) hasRoom(s *stream) bool {
 
 // deliver appends a response to its stream's queue.
 func (h *Hub) deliver(s *stream, resp kv.WatchResponse, bytes int) {
+	if s.ended {
+		return
+	}
 	bytes += responseBytes
 	s.bytes += bytes
 	h.load.QueueBytes += bytes
