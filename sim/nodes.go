@@ -200,12 +200,12 @@ func (n *node) answers() []kv.StatusAnswer {
 	return answers
 }
 
-// declaredLost returns the nodes that a recovery on this one has taken as lost.
+// declaredLost returns what this node knows of the directories of the lost nodes.
 func (n *node) declaredLost() (list []kv.NodeStatus) {
 	for _, id := range n.c.lost {
-		if n.member.Lost().Has(id, n.member.Recorded()[id]) {
-			list = append(list, kv.NodeStatus{ID: id, Loss: kv.Loss{DeclaredLost: true}})
-		}
+		st := kv.NodeStatus{ID: id, Contact: kv.Contact{Directory: n.member.Recorded()[id]}}
+		st.DeclaredLost = n.member.Lost().Has(id, st.Directory)
+		list = append(list, st)
 	}
 	return list
 }

@@ -141,8 +141,7 @@ type NodeStatus struct {
 	// Added says that the node may have joined after the cluster was created. A node that
 	// has joined does not know the founders, and says so of all but the first.
 	Added bool `json:"-"`
-	// Unmet says that the node was added after this one, which has never heard from it.
-	Unmet bool `json:"unmet,omitempty"`
+	Contact
 	// Leaving means that the node was removed and still has replicas.
 	Leaving bool `json:"leaving,omitempty"`
 	// Drained means that other nodes take over its replicas, or have done so, and that it
@@ -151,16 +150,6 @@ type NodeStatus struct {
 	Loss
 	// Problem is why it is not reached, or not straight, or was refused.
 	Problem string `json:"problem,omitempty"`
-}
-
-// Loss describes a node that nobody reaches: in LostIn seconds others get its copies. Lost says
-// that they do now, or have them. The leader of the system shard decides that.
-type Loss struct {
-	LostIn int64 `json:"lost_in_seconds,omitempty"`
-	Lost   bool  `json:"lost,omitempty"`
-	// DeclaredLost says that a recovery has taken its data directory as lost, and that no other
-	// one has taken its place.
-	DeclaredLost bool `json:"declared_lost,omitempty"`
 }
 
 // ShardStatus is a shard as one of its replicas sees it.

@@ -218,7 +218,11 @@ func (n *Node) count(s *Shard) {
 }
 
 func mergeNodes(answers []Answer) []Node {
-	nodes := map[kv.NodeID]Node{}
+	var reports []kv.NodeStatus
+	for _, v := range answers {
+		reports = append(reports, v.Status.Nodes...)
+	}
+	nodes, declared := map[kv.NodeID]Node{}, kv.DeclaredLost(reports)
 	for _, v := range answers {
 		for _, n := range v.Status.Nodes {
 			known := nodes[n.ID]
@@ -232,7 +236,7 @@ func mergeNodes(answers []Answer) []Node {
 				},
 				Loss: kv.Loss{
 					LostIn: max(known.LostIn, n.LostIn), Lost: known.Lost || n.Lost,
-					DeclaredLost: known.DeclaredLost || n.DeclaredLost,
+					DeclaredLost: declared[n.ID],
 				},
 			}
 		}

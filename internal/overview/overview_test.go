@@ -221,7 +221,9 @@ func TestDrainedNodeIsDown(t *testing.T) {
 
 func TestNodeThatWasAdded(t *testing.T) {
 	for want, n := range map[string]kv.NodeStatus{
-		"n4 was added and has not started yet":     {ID: 4, Name: "n4", Unmet: true},
+		"n4 was added and has not started yet": {
+			ID: 4, Name: "n4", Contact: kv.Contact{Unmet: true},
+		},
 		"node 4 was added and has not started yet": {ID: 4, Loss: kv.Loss{LostIn: 1800}},
 		"n4 is down": {ID: 4, Name: "n4", Joining: true},
 	} {
@@ -239,7 +241,7 @@ func TestNodeThatWasAdded(t *testing.T) {
 func TestNodeThatOthersHaveMetIsDown(t *testing.T) {
 	a := threeNodes()
 	for i := range a {
-		n4 := kv.NodeStatus{ID: 4, Name: "n4", Unmet: i == 0}
+		n4 := kv.NodeStatus{ID: 4, Name: "n4", Contact: kv.Contact{Unmet: i == 0}}
 		a[i].Status.Nodes = append(a[i].Status.Nodes, n4)
 	}
 	if got := overview.Merge(a).Nodes[3].Condition; got != overview.StateDown {
@@ -251,7 +253,7 @@ func TestNodeThatOthersHaveMetIsDown(t *testing.T) {
 func TestNodeThatHasRunIsDown(t *testing.T) {
 	for _, declared := range []bool{false, true} {
 		a := threeNodes()[:1]
-		n4 := kv.NodeStatus{ID: 4, Name: "n4", Unmet: true}
+		n4 := kv.NodeStatus{ID: 4, Name: "n4", Contact: kv.Contact{Unmet: true}}
 		n4.DeclaredLost = declared
 		a[0].Status.Nodes = append(a[0].Status.Nodes, n4)
 		if !declared {

@@ -32,8 +32,8 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 		answered: map[kv.NodeID]*kv.Status{}, reached: map[kv.NodeID]bool{},
 		leaders: map[kv.ShardID]*kv.ShardStatus{}, bytes: map[kv.ShardID]int64{},
 		traffic: map[kv.ShardID]kv.Traffic{}, holders: map[kv.ShardID][]kv.NodeID{},
-		declared: map[kv.NodeID]bool{},
 	}
+	var nodes []kv.NodeStatus
 	for i := range answers {
 		if answers[i].Err != nil {
 			continue
@@ -43,9 +43,8 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 		for _, other := range st.Nodes {
 			if other.Connected {
 				r.reached[other.ID] = true
-			}
-			if other.DeclaredLost {
-				r.declared[other.ID] = true
+			} else {
+				nodes = append(nodes, other)
 			}
 		}
 		for j := range st.Shards {
@@ -64,6 +63,7 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 			}
 		}
 	}
+	r.declared = kv.DeclaredLost(nodes)
 	return r
 }
 

@@ -34,7 +34,7 @@ func (s *Store) AddNode(ctx context.Context, name, peer string) (kv.NodeID, erro
 	}
 	s.lastNode = id + 1
 	s.nodes = append(s.nodes, kv.NodeStatus{
-		ID: s.lastNode, Name: name, Peer: peer, Joining: true, Unmet: true,
+		ID: s.lastNode, Name: name, Peer: peer, Joining: true, Contact: kv.Contact{Unmet: true},
 	})
 	return s.lastNode, nil
 }
