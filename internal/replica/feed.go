@@ -221,8 +221,11 @@ func (f *eventFeed) readHistory(fd *eventPoll, out *Output) bool {
 		return true
 	}
 	list, upTo, next, err := mvcc.ReadHistory(f.cfg.Engine, f.cfg.Shard, f.historyOf(fd))
-	if err == nil && len(list) == 0 && next == (mvcc.Place{}) {
-		upTo, err = f.skipHistory(fd, upTo)
+	if err == nil && len(list) == 0 {
+		var skipped kv.Revision
+		if skipped, err = f.skipHistory(fd, upTo); skipped >= max(upTo, next.Revision) {
+			upTo, next = skipped, mvcc.Place{}
+		}
 	}
 	if err != nil {
 		f.fail(fd.origin, err, out)

@@ -8,23 +8,31 @@ import (
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
-// A watch of few keys does not read the history of all the others.
+// A watch of few keys does not read the history of all the others. That is also so if the
+// parts of the history end inside transactions.
 func TestPollSkipsTheHistoryOfOtherKeys(t *testing.T) {
+	t.Run("puts", func(t *testing.T) { pollAmongOtherKeys(t) })
+	t.Run("transactions", func(t *testing.T) { pollAmongOtherKeys(t, "a", "b", "c", "d") })
+}
+
+// pollAmongOtherKeys watches two of 200 transactions, each of which first writes the given keys.
+func pollAmongOtherKeys(t *testing.T, before ...string) {
 	p := newPartsTest(t)
 	for i := range 200 {
 		key := "other"
 		if i == 100 || i == 150 {
 			key = fmt.Sprint("watched", i%3)
 		}
-		p.submit(100, wire.Request{Txn: putAll(key)})
+		p.submit(100, wire.Request{Txn: putAll(append(before, key)...)})
 		p.commit()
 	}
 	last := p.replica.state.applied.Revision
 	poll := func(id uint64, after kv.Revision) *wire.EventBatch {
 		p.submit(id, wire.Request{PollEvents: &wire.PollEvents{
 			After: after, Want: last, Keys: kv.PrefixRange([]byte("w")), BytesMax: 1000,
+			Parts: true,
 		}})
-		if parts := p.finish(); parts > 2 {
+		if parts := p.finish(); parts > 2+len(before) {
 			t.Errorf("after %v: %d parts", after, parts)
 		}
 		return p.answer(id).EventBatch
