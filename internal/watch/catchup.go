@@ -6,11 +6,12 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// catchUps are the watches that are behind their group.
+// catchUps read the events of the watches that are behind their group.
 type catchUps struct {
-	// far and near are the watches that wait for their turn, by how far they are behind. Those
-	// in another state by then are skipped.
-	far, near []*watch
+	// far and near wait for their turn, by how far they are behind. open has those of them that
+	// take more watches.
+	far, near []*catchUp
+	open      map[catchUpKey]*catchUp
 	running   []*catchUp
 }
 
@@ -20,74 +21,104 @@ const (
 	// One in nearShare of the running catch-ups is left to those that are near: they end soon,
 	// and most new watches are among them.
 	nearShare = 4
+	// sharersMax is the maximum number of watches of one catch-up.
+	sharersMax = 512
 )
 
 func (c *catchUps) list() []*catchUp { return slices.Clone(c.running) }
 
-// catchUp reads the events that one watch lacks, until it can join its group.
+// catchUp reads the events that some watches lack, until they can join their group.
 type catchUp struct {
 	reader
-	watch *watch
-	far   bool
+	key catchUpKey
+	// watches include those that have left. active counts the others, from the start on.
+	watches []*watch
+	active  int
+}
+
+// catchUpKey is what the watches of a catch-up have in common. Clients that have lost a node
+// come back at once, and many of them watch the same range from about the same revision.
+type catchUpKey struct {
+	start, end  string
+	prevKV, far bool
+	// period is the position in units of nearRevisions, so that no watch waits long for events
+	// that only others lack.
+	period kv.Revision
 }
 
 // queueCatchUp queues a watch that has to catch up.
 func (h *Hub) queueCatchUp(w *watch) {
 	w.state = queued
-	if c := &h.catchUps; w.isFar() {
-		c.far = append(c.far, w)
-	} else {
-		c.near = append(c.near, w)
+	all, key := &h.catchUps, catchUpKey{
+		start: string(w.req.Start), end: string(w.req.End), prevKV: w.req.PrevKV,
+		far: w.syncedAt-w.pos > nearRevisions, period: w.pos / nearRevisions,
+	}
+	c := all.open[key]
+	if c == nil {
+		c = &catchUp{key: key}
+		if all.open[key] = c; key.far {
+			all.far = append(all.far, c)
+		} else {
+			all.near = append(all.near, c)
+		}
+	}
+	if c.watches = append(c.watches, w); len(c.watches) == sharersMax {
+		delete(all.open, key)
 	}
 }
 
-func (w *watch) isFar() bool { return w.syncedAt-w.pos > nearRevisions }
-
 // startCatchUps starts the queued catch-ups, as many as may run at the same time.
 func (h *Hub) startCatchUps() {
-	c, most := &h.catchUps, h.cfg.Bounds.CatchUpsMax
-	for len(c.running) < most {
-		queue := &c.near
-		if len(c.far) > 0 && c.farRunning() < most-most/nearShare {
-			queue = &c.far
+	all, most := &h.catchUps, h.cfg.Bounds.CatchUpsMax
+	for len(all.running) < most {
+		queue := &all.near
+		if len(all.far) > 0 && all.farRunning() < most-most/nearShare {
+			queue = &all.far
 		}
 		if len(*queue) == 0 {
 			return
 		}
-		w := (*queue)[0]
+		c := (*queue)[0]
 		(*queue)[0] = nil
 		*queue = (*queue)[1:]
-		switch {
-		case w.state != queued:
-		case !h.hasRoom(w.stream):
-			h.pause(w)
-		default:
-			h.startCatchUp(w)
+		if all.open[c.key] == c {
+			delete(all.open, c.key)
 		}
+		h.startCatchUp(c)
 	}
 }
 
 func (c *catchUps) farRunning() (n int) {
 	for _, running := range c.running {
-		if running.far {
+		if running.key.far {
 			n++
 		}
 	}
 	return n
 }
 
-func (h *Hub) startCatchUp(w *watch) {
-	c := &catchUp{
-		reader: h.newReader(h.shardsOf(w.req.Range), min(w.pos, w.syncedAt), w.req.Range),
-		watch:  w, far: w.isFar(),
+// startCatchUp starts a catch-up, unless all its watches have ended or have no room.
+func (h *Hub) startCatchUp(c *catchUp) {
+	from, target := kv.RevisionMax, kv.Revision(0)
+	for _, w := range c.watches {
+		switch {
+		case w.state != queued:
+		case !h.hasRoom(w.stream):
+			h.pause(w)
+		default:
+			w.state, w.catchUp = catchingUp, c
+			c.active++
+			from, target = min(from, w.pos, w.syncedAt), max(target, w.target())
+		}
 	}
-	c.prevKV, c.target = w.req.PrevKV, w.syncedAt
-	for _, p := range w.stream.progress {
-		c.target = max(c.target, p.at)
+	if c.active == 0 {
+		return
 	}
-	w.state, w.catchUp = catchingUp, c
+	w := c.watches[0]
+	c.reader = h.newReader(h.shardsOf(w.req.Range), from, w.req.Range)
+	c.prevKV, c.target = w.req.PrevKV, target
 	h.catchUps.running = append(h.catchUps.running, c)
-	h.load.CatchUps++
+	h.load.CatchUps += uint64(c.active)
 	if g := h.groupOf(w); g != nil && !g.includes(w) {
 		g.include(w) // so that its recent events include the watch's
 	}
@@ -95,9 +126,31 @@ func (h *Hub) startCatchUp(w *watch) {
 	c.start(c)
 }
 
-// endCatchUp stops reading for a watch.
-func (h *Hub) endCatchUp(c *catchUp) {
-	c.watch.catchUp = nil
+// target returns the revision that a watch has to catch up to.
+func (w *watch) target() kv.Revision {
+	target := w.syncedAt
+	for _, p := range w.stream.progress {
+		target = max(target, p.at)
+	}
+	return target
+}
+
+// each calls f with every watch that has not left.
+func (c *catchUp) each(f func(*watch)) {
+	for _, w := range c.watches {
+		if w.catchUp == c {
+			f(w)
+		}
+	}
+}
+
+// endCatchUp stops reading for a watch. A catch-up ends with its last watch.
+func (h *Hub) endCatchUp(w *watch) {
+	c := w.catchUp
+	w.catchUp = nil
+	if c.active--; c.active > 0 {
+		return
+	}
 	c.close()
 	running := &h.catchUps.running
 	*running = slices.DeleteFunc(*running, func(o *catchUp) bool { return o == c })
@@ -105,12 +158,20 @@ func (h *Hub) endCatchUp(c *catchUp) {
 
 // take implements sink.
 func (c *catchUp) take(after, upTo kv.Revision, events []kv.Event) {
-	h, w := c.hub, c.watch
-	var b batch
 	for i := range events {
-		if events[i].KV.ModRevision <= h.revisions.floor {
+		if events[i].KV.ModRevision <= c.hub.revisions.floor {
 			events[i].Prev = nil // a replica that lags may still have it
 		}
+	}
+	c.each(func(w *watch) { c.send(w, after, upTo, events) })
+	c.hub.answerProgress()
+}
+
+// send gives a watch its part of the events, and lets it join its group if it can.
+func (c *catchUp) send(w *watch, after, upTo kv.Revision, events []kv.Event) {
+	h := c.hub
+	var b batch
+	for i := range events {
 		if w.wants(&events[i]) {
 			b.add(events, i)
 		}
@@ -123,21 +184,26 @@ func (c *catchUp) take(after, upTo kv.Revision, events []kv.Event) {
 	switch {
 	case c.pos < w.syncedAt:
 	case h.join(w, c.pos):
-		h.endCatchUp(c)
+		h.endCatchUp(w)
 	case !h.hasRoom(w.stream):
 		h.pause(w)
 	}
-	h.answerProgress()
 }
 
-// compacted implements sink. A watch from a future revision is read from the present on, and may
-// need nothing that is compacted. It then begins again.
+// compacted implements sink. A watch from a future revision is read from the present on, and
+// others begin after the first one. So a watch may need nothing that is compacted.
 func (c *catchUp) compacted(floor kv.Revision) {
-	h, w := c.hub, c.watch
-	if w.position()+1 < floor {
-		h.endCompacted(w, floor)
-		return
-	}
+	c.each(func(w *watch) {
+		if w.position()+1 < floor {
+			c.hub.endCompacted(w, floor)
+		} else {
+			c.hub.restart(w)
+		}
+	})
+}
+
+// restart takes a watch from its catch-up, and lets it begin again where it is.
+func (h *Hub) restart(w *watch) {
 	h.detach(w)
 	h.awaitRevision(w)
 }

@@ -17,8 +17,8 @@
 //
 // Watches of the same shards form a group and share a reader; an index finds the
 // watches that an event matches. A watch that starts in the past, or whose stream's
-// queue is full, has a reader of its own, a catchUp, until it is synced with its group.
-// Few watches catch up at a time.
+// queue is full, has another reader, a catchUp, until it is synced with its group. Few
+// catch-ups run at a time. Watches of the same range that wait for their turn share one.
 //
 // If a new shard map puts the keys of a group in other shards, the group dissolves: it
 // reads those shards, and its watches move to other groups, a few in each call of Process.

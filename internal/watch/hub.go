@@ -86,6 +86,7 @@ type Load struct {
 func New(cfg Config) *Hub {
 	h := &Hub{
 		cfg: cfg, streams: map[StreamID]*stream{}, groups: groups{byShards: map[string]*group{}},
+		catchUps: catchUps{open: map[catchUpKey]*catchUp{}},
 	}
 	h.rpc = shardrpc.New(shardrpc.Config{
 		// Each process of the node has its own part of 2^55 IDs.

@@ -372,7 +372,7 @@ func TestRandomWorlds(t *testing.T) {
 			h.rpc.Cancel(&h.revisions.call)
 			if l.Streams+l.Watches+l.Slow+l.QueueBytes != 0 || h.rpc.Pending() > 0 ||
 				len(h.groups.list)+len(h.groups.byShards)+len(h.groups.dissolving) > 0 ||
-				len(h.catchUps.running) > 0 {
+				len(h.catchUps.running)+len(h.catchUps.open) > 0 {
 				t.Errorf("something is left: %+v", l)
 			}
 		})

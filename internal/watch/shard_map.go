@@ -38,10 +38,9 @@ func (h *Hub) mapChanged(now wire.Instant, m *placement.Map) {
 		}
 	}
 	for _, c := range h.catchUps.list() {
-		switch w := c.watch; {
-		case !c.follows(h.shardsOf(w.req.Range)):
-			h.detach(w)
-			h.awaitRevision(w)
+		switch {
+		case !c.follows(h.shardsOf(c.keys)):
+			c.each(h.restart)
 		case c.outdated():
 			c.rewind()
 		}

@@ -233,6 +233,6 @@ func (h *Hub) detach(w *watch) {
 		h.leave(w)
 	case catchingUp:
 		w.pos = w.position()
-		h.endCatchUp(w.catchUp)
+		h.endCatchUp(w)
 	}
 }
