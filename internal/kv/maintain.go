@@ -81,7 +81,7 @@ type StorageStatus struct {
 	// data that is not freed yet.
 	Bytes      int64 `json:"bytes"`
 	InUseBytes int64 `json:"in_use_bytes"`
-	// QuotaBytes is the most that Bytes may be, 0 if only the disk bounds it.
+	// QuotaBytes is the most that InUseBytes may be, 0 if only the disk bounds it.
 	QuotaBytes int64 `json:"quota_bytes"`
 	// FreeBytes is the free space of the file system, ReserveBytes the part of it that
 	// is kept free. Both are 0 without a file system.

@@ -111,9 +111,9 @@ type Upkeep struct {
 	AutoCompaction control.AutoCompaction
 	// Backups are the automatic backups of the cluster.
 	Backups archive.Plan
-	// QuotaBytes is the engine's maximum size on disk, above which the node raises
-	// kv.AlarmNoSpace. With 0 the disk is the limit. A part of the disk is kept free in
-	// any case.
+	// QuotaBytes is the engine's maximum size on disk without garbage, above which the node
+	// raises kv.AlarmNoSpace. With 0 the disk is the limit. A part of the disk is kept free
+	// in any case.
 	QuotaBytes int64
 	// ReplaceAfter is the time after which the replicas of an unreachable node are
 	// replaced on other nodes, 0 for never. Only the setting of the system shard's

@@ -213,6 +213,7 @@ func (s sink) space(sp *space) {
 		return
 	}
 	s.put(spaceUsed, float64(m.usedBytes))
+	s.put(spaceInUse, float64(m.inUseBytes))
 	s.put(spaceQuota, float64(m.quotaBytes))
 	s.put(spaceFree, float64(m.freeBytes))
 	s.put(spaceReserve, float64(m.reserveBytes))

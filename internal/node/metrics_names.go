@@ -169,7 +169,9 @@ var (
 
 var (
 	spaceUsed = declare("storage_used_bytes",
-		"Bytes that the engine takes on disk, as its quota counts them.")
+		"Bytes that the engine takes on disk.")
+	spaceInUse = declare("storage_in_use_bytes",
+		"Bytes of them that are not garbage. The quota counts these.")
 	spaceQuota = declare("storage_quota_bytes",
 		"Quota of miruvor_storage_used_bytes, 0 if only the disk limits it.")
 	spaceFree = declare("storage_free_bytes",

@@ -35,7 +35,7 @@ type space struct {
 
 // measurement is the disk space at one moment.
 type measurement struct {
-	// usedBytes and inUseBytes are from engine.DiskUsage. quotaBytes limits usedBytes;
+	// usedBytes and inUseBytes are from engine.DiskUsage. quotaBytes limits inUseBytes;
 	// 0 is no limit.
 	usedBytes, inUseBytes, quotaBytes int64
 	// freeBytes is the free space of the log's or the engine's file system, whichever
@@ -49,6 +49,9 @@ type measurement struct {
 const (
 	// spacePause is the time between two measurements.
 	spacePause = 200 * time.Millisecond
+	// flushPause is the time between two flushes while the quota is exceeded. Only a flush tells
+	// the engine how much space deletions free, and how well new data is compressed.
+	flushPause = time.Second
 	// alarmTimeout bounds a try to raise the alarm.
 	alarmTimeout = 2 * time.Second
 )
@@ -137,8 +140,12 @@ func (s *space) measure(d *directory, e engine.Engine, quotaBytes int64) *measur
 }
 
 func (m *measurement) full() bool {
-	return m.quotaBytes > 0 && m.usedBytes > m.quotaBytes || m.freeBytes < m.reserveBytes
+	return m.overQuota() || m.freeBytes < m.reserveBytes
 }
+
+// overQuota leaves out garbage: the engine decides when it frees that, and needs more space
+// meanwhile. An operator could do nothing about it.
+func (m *measurement) overQuota() bool { return m.quotaBytes > 0 && m.inUseBytes > m.quotaBytes }
 
 // reason returns why writes are refused, with advice.
 func (m *measurement) reason() string {
@@ -167,7 +174,9 @@ func (s *space) run() {
 		}
 		s.engineBehind.Store(s.engine.IsBehind())
 		s.slowDisk.checkLog(s.dir.join(dirLog), s.writer.Busy(), s.log)
-		s.update()
+		if s.update().overQuota() && i%int(flushPause/spacePause) == 0 {
+			_ = s.engine.Flush() // an engine whose flush fails stops the node
+		}
 		select {
 		case <-tick.C:
 		case <-s.stopping.Done():
@@ -178,20 +187,21 @@ func (s *space) run() {
 
 // update measures the disk space, and raises the alarm while there is none. An
 // administrator has to clear the alarm.
-func (s *space) update() {
+func (s *space) update() *measurement {
 	m := s.measure(s.dir, s.engine, s.cfg.QuotaBytes)
 	full := m.full()
 	alarm := kv.Alarm{Node: s.self.ID, Kind: kv.AlarmNoSpace}
 	raised := slices.Contains(s.alarms(), alarm)
 	s.logChange(s.log, m, full || raised)
 	if !full || raised || len(s.threads.get()) == 0 {
-		return
+		return m
 	}
 	ctx, cancel := context.WithTimeout(s.stopping, alarmTimeout)
 	defer cancel()
 	if _, err := s.raiseAlarm(ctx, alarm); err != nil {
 		s.log.Debug("alarm not raised", "error", err) // it is tried again
 	}
+	return m
 }
 
 // logChange logs once that the node has run out of space, and once that there is space
@@ -202,7 +212,7 @@ func (s *space) logChange(log *slog.Logger, m *measurement, lacking bool) {
 	}
 	s.logged = lacking
 	facts := []any{
-		"used_bytes", m.usedBytes, "quota_bytes", m.quotaBytes,
+		"used_bytes", m.usedBytes, "in_use_bytes", m.inUseBytes, "quota_bytes", m.quotaBytes,
 		"free_bytes", m.freeBytes, "reserve_bytes", m.reserveBytes,
 	}
 	if lacking {

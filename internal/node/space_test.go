@@ -123,9 +123,13 @@ func TestQuota(t *testing.T) {
 	n := c.nodes[0]
 	value := noise(64 << 10)
 	var err error
-	for i := 0; err == nil && i < 4*quota/len(value); i++ {
-		key := fmt.Appendf(nil, "k%d", i)
+	keys := 0
+	for ; err == nil && keys < 4*quota/len(value); keys++ {
+		key := fmt.Appendf(nil, "k%d", keys)
 		_, err = kv.Put(t.Context(), n, kv.PutRequest{Key: key, Value: value})
+		if keys*len(value) > quota-2*mib {
+			n.space.measure(n.dir, n.engine, quota) // so that it is exceeded only a little
+		}
 	}
 	if !errors.Is(err, kv.ErrNoSpace) {
 		t.Fatalf("the quota is not kept: %v", err)
@@ -135,28 +139,27 @@ func TestQuota(t *testing.T) {
 		s.InUseBytes > s.Bytes {
 		t.Errorf("the status has %+v", s)
 	}
-	deleted, err := kv.Delete(t.Context(), n, kv.DeleteRequest{})
-	if err != nil {
-		t.Fatal(err)
+	// That is too little for the engine to write its files again.
+	var deleted kv.TxnResponse
+	for i := 0; i < keys; i += 6 {
+		req := kv.DeleteRequest{Range: kv.PointRange(fmt.Appendf(nil, "k%d", i))}
+		if deleted, err = kv.Delete(t.Context(), n, req); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if _, err := n.Compact(t.Context(), deleted.Revision); err != nil {
 		t.Fatal(err)
 	}
-	c.await("the space to come back", func() error {
-		if n.space.full.Load() {
-			return fmt.Errorf("%+v", *n.space.last.Load())
+	c.await("the garbage not to count", func() error {
+		if m := n.space.last.Load(); m.inUseBytes > quota-mib || n.space.full.Load() {
+			return fmt.Errorf("%+v", *m)
 		}
 		return nil
 	})
-	// A compaction of the engine writes before it frees, so it may pass the quota
-	// once more and raise the alarm again: then it is cleared again.
-	c.await("puts to be taken", func() error {
-		alarm := kv.Alarm{Node: 1, Kind: kv.AlarmNoSpace}
-		if _, err := n.ClearAlarm(t.Context(), alarm); err != nil {
-			return err
-		}
-		return c.tryPut(0, "b")
-	})
+	if _, err := n.ClearAlarm(t.Context(), kv.Alarm{Node: 1, Kind: kv.AlarmNoSpace}); err != nil {
+		t.Fatal(err)
+	}
+	c.await("puts to be taken", func() error { return c.tryPut(0, "b") })
 }
 
 // noise does not compress.

@@ -314,9 +314,9 @@ func (t *View) diagnoseDisks() {
 			t.tell("the disk of %s is nearly full: %s free, and it refuses puts below %s",
 				n.Name, notation.Size(s.FreeBytes), notation.Size(s.ReserveBytes))
 			t.advise(adviceSpace)
-		case s.QuotaBytes > 0 && s.Bytes > s.QuotaBytes/10*9:
+		case s.QuotaBytes > 0 && s.InUseBytes > s.QuotaBytes/10*9:
 			t.tell("%s has stored %s, and refuses puts above its quota of %s",
-				n.Name, notation.Size(s.Bytes), notation.Size(s.QuotaBytes))
+				n.Name, notation.Size(s.InUseBytes), notation.Size(s.QuotaBytes))
 			t.advise(adviceSpace)
 		}
 	}

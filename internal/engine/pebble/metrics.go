@@ -13,6 +13,7 @@ func (e *Engine) DiskUsage() (bytes, inUse int64) {
 	used := filesBytes(m) + uint64(e.durable.unflushed.Load()+e.durable.flushing.Load())
 	idle := unreferencedBytes(m) + m.BlobFiles.ObsoleteSize + m.BlobFiles.ZombieSize +
 		m.WAL.ObsoletePhysicalSize + m.Table.ObsoleteSize + m.Table.ZombieSize +
+		uint64(m.Compact.InProgressBytes) + // they take the place of other files
 		m.Table.Garbage.PointDeletionsBytesEstimate + m.Table.Garbage.RangeDeletionsBytesEstimate
 	return int64(used), int64(used - min(idle, used))
 }
