@@ -19,7 +19,11 @@ func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardChang
 		return kv.ShardChange{}, kv.Invalid("the first shard can't be merged into another one")
 	}
 	unchanged, err := a.changeShards(ctx, func(m *placement.Map) (placement.Map, error) {
-		return requestMerge(m, at)
+		next, err := requestMerge(m, at)
+		if err == nil && next.NewerThan(m) {
+			err = a.checkMergeRoom(ctx, m, m.Locate(at))
+		}
+		return next, err
 	})
 	if err != nil {
 		return kv.ShardChange{}, err
@@ -50,6 +54,20 @@ func requestMerge(m *placement.Map, at []byte) (placement.Map, error) {
 		return *m, errCalledOff(s)
 	}
 	return *m, nil
+}
+
+// checkMergeRoom asks the nodes for their room, if the merge of a shard makes copies of it.
+func (a *clusterAdmin) checkMergeRoom(
+	ctx context.Context, m *placement.Map, s *placement.Shard,
+) error {
+	if len(m.MergeTargets(s)) == 0 {
+		return nil
+	}
+	reports, err := a.reports(ctx)
+	if err != nil {
+		return err
+	}
+	return m.CheckMergeRoom(s, reports)
 }
 
 // errCalledOff is not kv.ErrConflict, after which callers would plan the merge again.

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -29,7 +30,7 @@ func (p *Planner) Merge(m *Map, r *Reports) (Map, *Shrinkage) {
 		a, b := r.leaders[before.ID], r.leaders[s.ID]
 		if !s.Grown || !isMeasured(before, a) || !isMeasured(s, b) ||
 			a.Bytes+b.Bytes >= p.SplitBytes/mergePart ||
-			p.SplitLoad > 0 && !p.loads.areQuiet(before, s) {
+			p.SplitLoad > 0 && !p.loads.areQuiet(before, s) || !r.areRoomy(m.MergeTargets(s), s) {
 			continue
 		}
 		next, err := m.PlanMerge(s.Range.Start)
@@ -39,6 +40,14 @@ func (p *Planner) Merge(m *Map, r *Reports) (Map, *Shrinkage) {
 		return next, &Shrinkage{Shard: s.ID, Into: before.ID, Bytes: a.Bytes + b.Bytes}
 	}
 	return Map{}, nil
+}
+
+// areRoomy reports whether all these nodes may get a copy that the shard could do without.
+func (r *Reports) areRoomy(nodes []kv.NodeID, s *Shard) bool {
+	return !slices.ContainsFunc(nodes, func(id kv.NodeID) bool {
+		size := r.sizeOf(s)
+		return r.answered[id] == nil || !r.hasSpace(id, roomFor(size)) || r.fill(id, size) > fillMax
+	})
 }
 
 // RequestBorder returns the map with a border at a key that no automatic merge removes: it plans

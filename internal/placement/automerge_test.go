@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -90,5 +91,33 @@ func TestRequestedBorderStays(t *testing.T) {
 	_, shrunk := w.planner.Merge(&w.m, NewReports(w.measured([]int64{4, 4})))
 	if shrunk != nil || w.m.PlansMerge() {
 		t.Errorf("after it was called off: merge %+v of %+v", shrunk, w.m.Shards)
+	}
+}
+
+// A merge copies the second shard to the nodes of the first, so these need room for it.
+func TestMergeNeedsRoom(t *testing.T) {
+	w := newWorld(t, 4, 2)
+	w.planner.SplitBytes = 100
+	first, second := &w.m.Shards[0], &w.m.Shards[1]
+	first.Nodes, second.Nodes, second.Grown = []kv.NodeID{1, 2, 3}, []kv.NodeID{1, 2, 4}, true
+	for _, c := range []struct {
+		node       kv.NodeID
+		quota      int64
+		hand, auto bool
+	}{
+		{3, 100, true, true},
+		{3, 70, true, false}, // it would be too full for balance
+		{3, 55, false, false},
+		{4, 55, true, true}, // it has its copy already
+	} {
+		answers := w.measured([]int64{10, 10})
+		answers[c.node-1].Status.Storage = kv.StorageStatus{Bytes: 50, QuotaBytes: c.quota}
+		r := NewReports(answers)
+		if err := w.m.CheckMergeRoom(second, r); errors.Is(err, kv.ErrNoSpace) == c.hand {
+			t.Errorf("%+v: by hand: %v", c, err)
+		}
+		if _, shrunk := w.planner.Merge(&w.m, r); (shrunk != nil) != c.auto {
+			t.Errorf("%+v: merge %+v", c, shrunk)
+		}
 	}
 }

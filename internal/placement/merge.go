@@ -108,6 +108,28 @@ func (m *Map) PlanMerge(at []byte) (Map, error) {
 	return next, next.Validate()
 }
 
+// MergeTargets returns the nodes that need a copy of a shard before it can be merged into the one
+// before it, which must exist.
+func (m *Map) MergeTargets(s *Shard) []kv.NodeID {
+	i := slices.IndexFunc(m.Shards, func(o Shard) bool { return o.ID == s.ID })
+	return slices.DeleteFunc(slices.Clone(m.Shards[i-1].Nodes), func(id kv.NodeID) bool {
+		return slices.Contains(s.Nodes, id)
+	})
+}
+
+// CheckMergeRoom returns kv.ErrNoSpace if one of MergeTargets has no room for its copy. That node
+// would stop the puts of the whole cluster.
+func (m *Map) CheckMergeRoom(s *Shard, r *Reports) error {
+	for _, id := range m.MergeTargets(s) {
+		if r.answered[id] != nil && !r.hasRoom(id, m, s) {
+			return kv.Because(kv.ErrNoSpace, "%s has no room for a copy of shard %d, which a "+
+				"merge needs on all nodes of the shard before it: first move that one off %[1]s",
+				m.NameOf(id), uint32(s.ID))
+		}
+	}
+	return nil
+}
+
 // merges reports whether a merge gives or takes a shard's keys.
 func (m *Map) merges(id kv.ShardID) bool {
 	return slices.ContainsFunc(m.Shards, func(s Shard) bool {
