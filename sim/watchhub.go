@@ -101,7 +101,7 @@ func (h *hub) carryOut(eff *watch.Effects) {
 		}
 	}
 	if eff.Unfinished {
-		// As long as a real hub takes for many watches: events and maps come in between.
+		// As long as a real hub takes for many watches: events come in between.
 		h.wake(h.node.c.between(0, 3*time.Millisecond))
 	}
 }

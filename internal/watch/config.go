@@ -43,8 +43,8 @@ type Bounds struct {
 	RecentBytesMax int
 	// CatchUpsMax is the maximum number of watches that catch up at the same time.
 	CatchUpsMax int
-	// PassWatchesMax is the maximum number of watches that one call of Process moves to other
-	// groups, and of those that it removes because their stream has ended. Events wait meanwhile.
+	// PassWatchesMax is the maximum number of watches that one call of Process removes because
+	// their stream has ended. Events wait meanwhile.
 	PassWatchesMax int
 }
 
@@ -73,9 +73,6 @@ const (
 	// client asks for progress: a replica may be partitioned from its leader without
 	// knowing it.
 	checkEvery = wire.Instant(2 * time.Second)
-	// moveTimeout is how long the watches of a dissolving group may wait for it to reach their
-	// new groups. It may read a shard that is down, and that they don't need.
-	moveTimeout = wire.Instant(time.Second)
 )
 
 // batchBytes is the size at which a reader ends a batch of events, so that a stream's
@@ -85,6 +82,10 @@ const batchBytes = 128 << 10
 // groupNarrowMax is the largest number of watches for which a group reads only the
 // range between their first and last key.
 const groupNarrowMax = 8
+
+// replayMax is the largest number of recent events that are searched for a new watch. Thousands
+// may begin at once.
+const replayMax = 128
 
 // progressMax is the maximum number of unanswered progress requests of a stream.
 const progressMax = 1000

@@ -20,9 +20,8 @@
 // queue is full, has another reader, a catchUp, until it is synced with its group. Few
 // catch-ups run at a time. Watches of the same range that wait for their turn share one.
 //
-// If a new shard map puts the keys of a group in other shards, the group dissolves: it
-// reads those shards, and its watches move to other groups, a few in each call of Process.
-// They continue after the last revision that they have.
+// If a shard has other keys in a new shard map, its groups end, and their watches form new
+// ones. They continue after the last revision that they have.
 //
 // Invariants:
 //

@@ -6,25 +6,16 @@ import (
 	"sort"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // groups are the synced watches, by their shards.
 type groups struct {
 	byShards map[string]*group
-	// dissolving groups are not in byShards. list has all, in the order of their creation.
-	dissolving, list []*group
+	// list has them in the order of their creation.
+	list []*group
 }
 
 func (s *groups) sorted() []*group { return slices.Clone(s.list) }
-
-func (s *groups) remove(g *group) {
-	if s.byShards[g.name] == g {
-		delete(s.byShards, g.name)
-	}
-	same := func(o *group) bool { return o == g }
-	s.dissolving, s.list = slices.DeleteFunc(s.dissolving, same), slices.DeleteFunc(s.list, same)
-}
 
 // group is the synced watches of the same shards. They share a reader.
 type group struct {
@@ -39,8 +30,6 @@ type group struct {
 	floor       kv.Revision
 	// notified are the watches with an event in the current batch.
 	notified []*watch
-	// waitsUntil is set if the group dissolves: see moveTimeout.
-	waitsUntil wire.Instant
 }
 
 // groupName names a group by its shards.
@@ -70,9 +59,7 @@ func (h *Hub) join(w *watch, at kv.Revision) bool {
 		if len(h.groups.list) == 0 {
 			h.revisions.checkedAt = h.now // its first watch begins at the current revision
 		}
-		h.groups.byShards[name] = g
-		h.groups.list = append(h.groups.list, g)
-		g.start(g)
+		h.startGroup(g)
 	}
 	ahead := at < g.pos
 	known := g.includes(w)
@@ -165,8 +152,19 @@ func (h *Hub) leave(w *watch) {
 		g.prevKV = g.prevKVs > 0
 		return
 	}
+	h.endGroup(g)
+}
+
+func (h *Hub) startGroup(g *group) {
+	h.groups.byShards[g.name] = g
+	h.groups.list = append(h.groups.list, g)
+	g.start(g)
+}
+
+func (h *Hub) endGroup(g *group) {
 	g.close()
-	h.groups.remove(g)
+	delete(h.groups.byShards, g.name)
+	h.groups.list = slices.DeleteFunc(h.groups.list, func(o *group) bool { return o == g })
 }
 
 // take implements sink: it sends each event to the watches that match.

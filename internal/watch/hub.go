@@ -107,8 +107,7 @@ func (h *Hub) nextNumber() uint64 {
 // Process returns the effects of the inputs since the last call.
 func (h *Hub) Process(now wire.Instant) Effects {
 	h.now = now
-	dropping, moving := h.dropEnded(), h.moveWatches()
-	h.effects.Unfinished = dropping || moving
+	h.effects.Unfinished = h.dropEnded()
 	h.startCatchUps()
 	h.askOracle()
 	eff := h.effects

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -21,6 +22,36 @@ type indexNode struct {
 	left, right *indexNode
 	// end is the highest end of a range in this subtree, nil for no bound.
 	end []byte
+}
+
+// indexBuilder makes a tree of nodes that come in their order, and visits each only once.
+type indexBuilder struct {
+	// spine is the path from the root to the last node.
+	spine []*indexNode
+	size  int
+}
+
+// add adds a node, which is taken from another tree.
+func (b *indexBuilder) add(n *indexNode) {
+	n.left, n.right = nil, nil
+	for len(b.spine) > 0 && b.spine[len(b.spine)-1].priority < n.priority {
+		n.left, b.spine = b.spine[len(b.spine)-1], b.spine[:len(b.spine)-1]
+		n.left.update()
+	}
+	if len(b.spine) > 0 {
+		b.spine[len(b.spine)-1].right = n
+	}
+	b.spine = append(b.spine, n)
+	b.size++
+}
+
+// addTo moves the nodes, of which there is at least one, to an index.
+func (b *indexBuilder) addTo(x *index) {
+	for _, n := range slices.Backward(b.spine) {
+		n.update()
+	}
+	x.root, x.size = union(x.root, b.spine[0]), x.size+b.size
+	*b = indexBuilder{}
 }
 
 // add adds a watch, once.
@@ -55,29 +86,26 @@ func (n *indexNode) stab(key []byte, f func(*watch)) {
 }
 
 // each calls f with every watch.
-func (x *index) each(f func(*watch)) { x.root.each(f) }
+func (x *index) each(f func(*watch)) { x.root.each(func(n *indexNode) { f(n.watch) }) }
 
-func (n *indexNode) each(f func(*watch)) {
+// each calls f with the nodes of a tree in their order. f may take them.
+func (n *indexNode) each(f func(*indexNode)) {
 	if n != nil {
+		right := n.right
 		n.left.each(f)
-		f(n.watch)
-		n.right.each(f)
+		f(n)
+		right.each(f)
 	}
-}
-
-// first returns the watch whose range starts first. The index must not be empty.
-func (x *index) first() *watch {
-	n := x.root
-	for n.left != nil {
-		n = n.left
-	}
-	return n.watch
 }
 
 // hull returns the smallest range that has the ranges of all watches. The index must not
 // be empty.
 func (x *index) hull() kv.Range {
-	return kv.Range{Start: x.first().req.Start, End: x.root.end}
+	first := x.root
+	for first.left != nil {
+		first = first.left
+	}
+	return kv.Range{Start: first.watch.req.Start, End: x.root.end}
 }
 
 // before orders watches: by start, then by number.
@@ -118,6 +146,22 @@ func join(low, high *indexNode) *indexNode {
 	high.left = join(low, high.left)
 	high.update()
 	return high
+}
+
+// union joins any two trees. The less their watches interleave, the sooner.
+func union(a, b *indexNode) *indexNode {
+	switch {
+	case a == nil:
+		return b
+	case b == nil:
+		return a
+	case a.priority < b.priority:
+		a, b = b, a
+	}
+	low, high := split(b, a.watch)
+	a.left, a.right = union(a.left, low), union(a.right, high)
+	a.update()
+	return a
 }
 
 func withoutFirst(n *indexNode) *indexNode {

@@ -19,8 +19,7 @@ type world struct {
 	hub     *Hub
 	now     wire.Instant
 	current kv.Revision
-	history []wire.ShardEvent
-	closed  map[[2]uint64]kv.Revision
+	stored
 	// requests have no response yet.
 	requests []Send
 	queues   map[StreamID][]Delivery
@@ -31,7 +30,17 @@ type world struct {
 	// calm says that no response is lost without an error any more.
 	calm bool
 	mapState
+	// unread is a stream that nobody reads, and that is closed soon.
+	unread StreamID
 	counts struct{ events, progresses int }
+}
+
+// stored is what the shards have: all events, what each replica has closed, and the compacted
+// revision.
+type stored struct {
+	history []wire.ShardEvent
+	closed  map[[2]uint64]kv.Revision
+	floor   kv.Revision
 }
 
 // question is a progress request, with the current revision and the last watch at that
@@ -60,7 +69,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	b.PassWatchesMax = 1 + rng.IntN(3)
 	w := &world{
 		t: t, rng: rng, now: wire.Instant(time.Hour), current: 1,
-		closed: map[[2]uint64]kv.Revision{}, queues: map[StreamID][]Delivery{},
+		stored: stored{closed: map[[2]uint64]kv.Revision{}}, queues: map[StreamID][]Delivery{},
 		watches: map[[2]uint64]*expected{}, asked: map[StreamID][]question{},
 	}
 	w.maps = append(w.maps, w.firstMap())
@@ -134,6 +143,9 @@ func (w *world) pass() {
 			w.t.Fatal(b.Err)
 		}
 		e := w.watches[[2]uint64{uint64(b.Stream), uint64(b.ID)}]
+		if e == nil {
+			continue // of an unread stream
+		}
 		if e.from == 0 {
 			e.from = w.current + 1
 		}
@@ -166,7 +178,7 @@ func (w *world) answer() {
 		resp.Code = wire.CodeWrongShard
 		w.hub.Receive(w.now, snd.To, resp)
 	case snd.Request.Oracle != nil:
-		resp.Oracle = &wire.OracleResponse{Base: w.current + 1}
+		resp.Oracle = &wire.OracleResponse{Base: w.current + 1, Compacted: w.floor}
 		w.hub.Receive(w.now, snd.To, resp)
 	default:
 		if resp.EventBatch = w.poll(snd); resp.EventBatch == nil {
@@ -186,6 +198,9 @@ func (w *world) poll(snd Send) *wire.EventBatch {
 	at := [2]uint64{uint64(snd.To), uint64(snd.Request.Shard)}
 	if req.Want > w.current {
 		w.t.Fatalf("%v is demanded, the last is %v", req.Want, w.current)
+	}
+	if req.After+1 < w.floor && w.rng.IntN(2) == 0 { // others have not heard of it yet
+		return &wire.EventBatch{UpTo: req.After, Compacted: w.floor}
 	}
 	w.closed[at] = max(w.closed[at], min(req.Want, w.closed[at]+20))
 	if w.rng.IntN(2) == 0 {
@@ -250,13 +265,20 @@ func (w *world) check(on StreamID, resp *kv.WatchResponse) {
 	if !e.listening {
 		return
 	}
+	if resp.Compacted != 0 {
+		if e.listening = false; e.upTo+1 >= resp.Compacted {
+			w.t.Fatalf("a watch that has %v ends at a compaction to %v", e.upTo, resp.Compacted)
+		}
+		return
+	}
 	for i := range resp.Events {
 		event := &resp.Events[i]
 		if event.KV.ModRevision <= e.upTo || event.KV.ModRevision > resp.Revision {
 			w.t.Fatalf("an event of %v is told in (%v, %v]", event.KV.ModRevision, e.upTo,
 				resp.Revision)
 		}
-		if (event.Prev != nil) != e.req.PrevKV {
+		compacted := event.Prev == nil && event.KV.ModRevision <= w.floor
+		if (event.Prev != nil) != e.req.PrevKV && !compacted {
 			w.t.Fatalf("with the version before: %v, asked for: %v", event.Prev, e.req.PrevKV)
 		}
 	}
@@ -291,12 +313,30 @@ func (w *world) complete(id [2]uint64, e *expected, upTo kv.Revision) {
 	}
 }
 
+// replaceUnread ends the stream that nobody reads, and opens another.
+func (w *world) replaceUnread() {
+	w.hub.Close(w.now, w.unread)
+	w.unread = max(w.unread, 3) + 1
+	w.hub.Open(w.unread)
+	for id := range kv.WatchID(10) {
+		req := kv.WatchRequest{Range: kv.PointRange(w.key()), PrevKV: id%3 == 0}
+		w.hub.Add(w.now, w.unread, id+1, req)
+	}
+}
+
 func (w *world) step() {
+	switch w.rng.IntN(150) {
+	case 0:
+		w.floor = max(w.floor, w.current-kv.Revision(w.rng.IntN(30)))
+	case 1:
+		w.replaceUnread()
+	}
 	if w.remaps && w.rng.IntN(50) == 0 {
 		w.remap()
 	}
 	if w.remaps && w.rng.IntN(100) == 0 {
 		w.hub.UpdateMap(w.now, w.someMap())
+		w.checkGroups()
 	}
 	switch w.rng.IntN(12) {
 	case 0:
@@ -322,6 +362,17 @@ func (w *world) step() {
 		w.answer()
 	}
 	w.pass()
+}
+
+// checkGroups checks that each synced watch is in the group of exactly its shards.
+func (w *world) checkGroups() {
+	for _, g := range w.hub.groups.list {
+		g.index.each(func(in *watch) {
+			if in.group != g || w.hub.groupOf(in) != g {
+				w.t.Fatalf("a watch of %v is in the group %q", in.req.Range, g.name)
+			}
+		})
+	}
 }
 
 // finish runs the world until all watches have all events.
@@ -366,12 +417,15 @@ func TestRandomWorlds(t *testing.T) {
 			for on := range StreamID(3) {
 				w.hub.Close(w.now, on+1)
 			}
+			w.hub.Close(w.now, w.unread)
 			for w.hub.Process(w.now).Unfinished {
 			}
 			l, h := w.hub.Load(), w.hub
 			h.rpc.Cancel(&h.revisions.call)
+			h.Tick(w.now + wire.Instant(2*time.Second)) // a request for the map ends by itself
 			if l.Streams+l.Watches+l.Slow+l.QueueBytes != 0 || h.rpc.Pending() > 0 ||
-				len(h.groups.list)+len(h.groups.byShards)+len(h.groups.dissolving) > 0 ||
+				len(h.groups.list)+len(h.groups.byShards) > 0 ||
+				int(h.pollers.last) != len(h.pollers.free) ||
 				len(h.catchUps.running)+len(h.catchUps.open) > 0 {
 				t.Errorf("something is left: %+v", l)
 			}

@@ -40,8 +40,8 @@ type sink interface {
 // shardCursor is a reader's position in one shard.
 type shardCursor struct {
 	shard kv.ShardID
-	// epoch is the epoch of the shard's range when it was last asked.
-	epoch uint64
+	// keys is the range of the shard when the reader began.
+	keys kv.Range
 	// number identifies the cursor to replicas.
 	number uint64
 	// upTo is the revision up to which all events of the shard have arrived. Those in
@@ -82,8 +82,9 @@ func (p *pollers) giveBack(number uint64) { p.free = append(p.free, number) }
 func (h *Hub) newReader(shards []kv.ShardID, pos kv.Revision, keys kv.Range) reader {
 	r := reader{hub: h, pos: pos, keys: keys}
 	for _, shard := range shards {
-		c := &shardCursor{shard: shard, number: h.pollers.take(), upTo: pos}
-		r.cursors = append(r.cursors, c)
+		r.cursors = append(r.cursors, &shardCursor{
+			shard: shard, keys: h.rpc.Shard(shard).Range, number: h.pollers.take(), upTo: pos,
+		})
 	}
 	return r
 }
@@ -171,11 +172,10 @@ func (r *reader) askShard(c *shardCursor, need kv.Revision) {
 		return
 	}
 	h.rpc.Cancel(&c.call)
-	s := h.rpc.Shard(c.shard)
-	c.target, c.epoch = want, s.Epoch
+	c.target = want
 	c.call.Request = wire.Request{PollEvents: &wire.PollEvents{
 		Poller: c.number, After: c.upTo, Want: want,
-		Keys:   r.keys.Intersect(s.Range),
+		Keys:   r.keys.Intersect(c.keys),
 		PrevKV: r.prevKV, BytesMax: uint32(max(bounds.BatchBytesMax>>c.halvings, 1)),
 		Parts: true, From: c.next,
 	}}

@@ -97,10 +97,11 @@ func (h *Hub) start(w *watch, current kv.Revision) {
 	}
 }
 
-// hasRecent reports whether the group of a watch has, or has yet to read, all events that the
+// hasRecent reports whether the group of a watch has, or has yet to read, the few events that the
 // watch lacks. While others write, that is so for most new watches.
 func (h *Hub) hasRecent(w *watch) bool {
 	g := h.groupOf(w)
 	// Events at the compacted revision have no previous values, but the group's may.
-	return g != nil && g.includes(w) && w.pos >= max(g.floor, h.revisions.floor)
+	return g != nil && g.includes(w) && w.pos >= max(g.floor, h.revisions.floor) &&
+		len(g.recent)-g.firstAfter(w.pos) <= replayMax
 }

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -24,83 +25,112 @@ func (h *Hub) shardsOf(r kv.Range) []kv.ShardID {
 	return list
 }
 
-// mapChanged makes all readers follow the shards that have their keys now. They continue
-// after the last revision of which they have all events: watches miss none and get none
-// twice. The time that it takes does not depend on the number of watches.
+// mapChanged gives new readers to the watches of the shards that have other keys now. They
+// continue after the last revision of which they have all events: they miss none and get none
+// twice.
 func (h *Hub) mapChanged(now wire.Instant, m *placement.Map) {
 	h.now, h.effects.Map = now, m
+	r := regrouping{hub: h, byShards: map[string]*successor{}}
 	for _, g := range h.groups.sorted() {
-		switch shards := h.shardsOf(g.index.hull()); {
-		case !g.follows(shards):
-			h.dissolve(g, shards)
-		case g.outdated():
-			g.reread()
+		if g.outdated() {
+			r.take(g)
 		}
+	}
+	for _, s := range r.successors {
+		s.start(h)
 	}
 	for _, c := range h.catchUps.list() {
-		switch {
-		case !c.follows(h.shardsOf(c.keys)):
+		if c.outdated() {
 			c.each(h.restart)
-		case c.outdated():
-			c.rewind()
 		}
 	}
 }
 
-// dissolve closes a group to new watches, because its keys are in other shards now. It
-// reads those shards until moveWatches has taken its last watch.
-func (h *Hub) dissolve(g *group, shards []kv.ShardID) {
-	if h.groups.byShards[g.name] == g {
-		delete(h.groups.byShards, g.name)
-		h.groups.dissolving = append(h.groups.dissolving, g)
-	}
-	g.waitsUntil = h.now + moveTimeout
-	g.close()
-	next := h.newReader(shards, g.pos, g.keys)
-	next.prevKV, next.target = g.prevKV, g.target
-	g.reader = next
-	g.start(g)
-}
-
-// moveWatches moves some watches of dissolving groups to the groups of their shards.
-// It reports whether it stopped at its bound.
-func (h *Hub) moveWatches() (unfinished bool) {
-	left := h.cfg.Bounds.PassWatchesMax
-	for _, g := range slices.Clone(h.groups.dissolving) {
-		for left > 0 && !g.closed && h.moveFirst(g) {
-			left--
-		}
-	}
-	return left == 0
-}
-
-// moveFirst moves the first watch of a dissolving group. It returns false if the watch's
-// new group is too far ahead: it is cheaper to wait than to let each watch catch up.
-func (h *Hub) moveFirst(g *group) bool {
-	w := g.index.first()
-	if to := h.groupOf(w); to != nil && g.pos < to.floor && h.now < g.waitsUntil {
-		g.advanceTo(to.floor)
-		return false
-	}
-	h.leave(w)
-	// The group's revision is allocated. The watch may begin at a later one.
-	if !h.join(w, g.pos) {
-		h.awaitRevision(w)
-	}
-	return true
-}
-
-// follows reports whether a reader follows exactly these shards.
-func (r *reader) follows(shards []kv.ShardID) bool {
-	return slices.EqualFunc(r.cursors, shards, func(c *shardCursor, id kv.ShardID) bool {
-		return c.shard == id
-	})
-}
-
-// outdated reports whether the range of a shard has changed since the last request. The
+// outdated reports whether the range of a shard has changed since the reader began. The
 // shard refuses requests for keys that it no longer has.
 func (r *reader) outdated() bool {
 	return slices.ContainsFunc(r.cursors, func(c *shardCursor) bool {
-		return c.epoch != r.hub.rpc.Shard(c.shard).Epoch
+		s := r.hub.rpc.Shard(c.shard)
+		return s == nil || !s.Range.ContainsRange(c.keys) || !c.keys.ContainsRange(s.Range)
 	})
+}
+
+// regrouping distributes the watches of outdated groups among new ones. The events of the whole
+// node wait meanwhile, so it visits each watch only once.
+type regrouping struct {
+	hub        *Hub
+	successors []*successor
+	byShards   map[string]*successor
+	// last has the previous watch. The next one mostly has the same shards.
+	last *successor
+}
+
+// successor is a group that is being put together.
+type successor struct {
+	group  *group
+	shards []kv.ShardID
+	// keys is the range of all its shards. A watch of them starts in first, and ends above
+	// lastStart.
+	keys, first kv.Range
+	lastStart   []byte
+	// taken has its watches from the current group.
+	taken indexBuilder
+	// pos is the lowest position of the groups that its watches come from, target their highest
+	// target.
+	pos, target kv.Revision
+}
+
+// take ends a group, and takes its watches.
+func (r *regrouping) take(g *group) {
+	var takers []*successor
+	g.index.root.each(func(n *indexNode) {
+		w := n.watch
+		if r.last == nil || !r.last.isFor(w.req.Range) {
+			r.last = r.successorOf(w.req.Range)
+		}
+		s := r.last
+		if s.taken.add(n); s.taken.size == 1 {
+			takers = append(takers, s)
+		}
+		w.pos, w.group = w.position(), s.group
+		if w.req.PrevKV {
+			s.group.prevKVs++
+		}
+	})
+	for _, s := range takers {
+		s.taken.addTo(&s.group.index)
+		s.pos, s.target = min(s.pos, g.pos), max(s.target, g.target)
+	}
+	r.hub.endGroup(g)
+}
+
+// successorOf returns the successor for the shards of a range.
+func (r *regrouping) successorOf(keys kv.Range) *successor {
+	shards := r.hub.shardsOf(keys)
+	name := groupName(shards)
+	if s := r.byShards[name]; s != nil {
+		return s
+	}
+	first, last := r.hub.rpc.Shard(shards[0]).Range, r.hub.rpc.Shard(shards[len(shards)-1]).Range
+	s := &successor{
+		group: &group{name: name}, shards: shards, pos: kv.RevisionMax,
+		keys: hull(first, last), first: first, lastStart: last.Start,
+	}
+	r.byShards[name], r.successors = s, append(r.successors, s)
+	return s
+}
+
+// isFor reports whether a range spans exactly the shards of s.
+func (s *successor) isFor(r kv.Range) bool {
+	return s.keys.ContainsRange(r) && (len(s.shards) == 1 ||
+		s.first.Contains(r.Start) && (r.End == nil || bytes.Compare(r.End, s.lastStart) > 0))
+}
+
+// start starts the group. There is no other of its shards: one of them has other keys now, and
+// all its groups have ended.
+func (s *successor) start(h *Hub) {
+	g := s.group
+	g.reader, g.floor = h.newReader(s.shards, s.pos, g.index.hull()), s.pos
+	g.prevKV, g.target = g.prevKVs > 0, s.target
+	h.startGroup(g)
 }
