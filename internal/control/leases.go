@@ -26,8 +26,9 @@ type lessor struct {
 	// waiting are requests whose batch is not applied yet.
 	waiting []leaseRequest
 	// ending has the leases that are being revoked, queue their order.
-	ending map[kv.LeaseID]*revocation
-	queue  revocationQueue
+	ending   map[kv.LeaseID]*revocation
+	queue    revocationQueue
+	handover handover
 	// firstFuture is the FirstFutureShard of firstFutureOf, which reads all shards.
 	firstFuture   kv.ShardID
 	firstFutureOf *placement.Map
@@ -109,6 +110,7 @@ func (l *lessor) drop(sys *replica.Replica) {
 		l.dropRequest(sys, &e.revoker, e.step != stepLogged || e.batch <= l.proposed)
 	}
 	l.batches, l.waiting, l.ending, l.queue = nil, nil, nil, revocationQueue{}
+	l.handover = handover{}
 }
 
 func (l *lessor) dropRequest(sys *replica.Replica, e *leaseRequest, proposed bool) {
@@ -146,6 +148,8 @@ func (l *lessor) serve(now wire.Instant, from replica.Origin, req *wire.Lease) {
 		l.plane.respond(from, notLeader(sys))
 	case l.term == 0 || l.term != sys.Term():
 		l.plane.respond(from, wire.Response{Code: wire.CodeRetry}) // not loaded yet
+	case req.Op == wire.LeaseRevoke && l.handover.isWanted(now):
+		l.plane.respond(from, wire.Response{Code: wire.CodeRetry})
 	case len(l.waiting) >= leaseRequestsMax:
 		l.plane.respond(from, wire.Response{Code: wire.CodeTooManyRequests})
 	case req.Op == wire.LeaseGrant:

@@ -82,7 +82,7 @@ func (p *Plane) LastAllocated(now wire.Instant) kv.Revision { return p.source().
 // that may begin, or if this node does not lead the shard.
 func (p *Plane) Release(now wire.Instant) bool {
 	sys := p.system()
-	return sys == nil || !sys.Leading() || p.source().release(now)
+	return sys == nil || !sys.Leading() || p.lessor.mayHandOver(now) && p.source().release(now)
 }
 
 // notLeader returns an error with the leader, as far as r knows it. r may be nil.

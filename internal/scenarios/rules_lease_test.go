@@ -415,3 +415,40 @@ func TestVeryManyKeysOfLease(t *testing.T) {
 		}
 	})
 }
+
+// A planned transfer of the system shard's leadership waits for a revocation, which would be
+// uncertain otherwise. A later one goes to the new leader.
+func TestTransferWaitsForRevocation(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h, from := st.node(3), st.leader(kv.SystemShard)
+		st.attach(7, 600)
+		st.attach(8, 600)
+		st.Hold = asksLeaseKeys
+		first := h.ask(leaseRequest(wire.Lease{Op: wire.LeaseRevoke, ID: 7}))
+		st.must(from.Replica(kv.SystemShard).Members().RequestTransfer(h.ID,
+			from.Now()+wire.Instant(5*time.Second)))
+		st.Wait(250 * time.Millisecond)
+		later := h.ask(leaseRequest(wire.Lease{Op: wire.LeaseRevoke, ID: 8}))
+		st.Settle()
+		st.Hold = func(m *sim.Message) bool {
+			return asksLeaseKeys(m) && m.From == from.ID && m.Request.Lease.ID == 8
+		}
+		st.must(st.await(first).Err)
+		st.must(st.await(later).Err)
+		if st.leaderOf(kv.SystemShard) != h {
+			st.Failf("%v does not lead", h.ID)
+		}
+	})
+}
+
+// A revocation that can't end does not keep the leadership.
+func TestTransferDespiteRevocation(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		st.node(3).beginRevocation(7)
+		st.leader(kv.SystemShard).giveTo(st.node(3))
+		st.Until("the transfer", time.Second, func() bool {
+			return st.leaderOf(kv.SystemShard) == st.node(3)
+		})
+		st.Hold = nil
+	})
+}
