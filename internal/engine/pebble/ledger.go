@@ -37,8 +37,9 @@ type ledger struct {
 	fs   vfs.FS
 	path string
 
-	// found says that there was a file, and flawed that some of it were no lines.
-	found, flawed bool
+	// found says that there was a file, flawed that some of it were no lines, and holed that
+	// some were zeros.
+	found, flawed, holed bool
 
 	mu       sync.Mutex
 	sums     map[uint64]tableSum
@@ -69,7 +70,8 @@ func readLedger(files vfs.FS, dir string) (*ledger, error) {
 		number, sum, ok := decodeLine(data[:lineBytes])
 		if !ok {
 			// A loss of power leaves zeros if only a later sector reached the disk.
-			l.flawed = l.flawed || [lineBytes]byte(data) != [lineBytes]byte{}
+			zeros := [lineBytes]byte(data) == [lineBytes]byte{}
+			l.flawed, l.holed = l.flawed || !zeros, l.holed || zeros
 			continue
 		}
 		l.set(number, sum)

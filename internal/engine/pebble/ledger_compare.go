@@ -122,7 +122,7 @@ func (e *Engine) enterTables() error {
 }
 
 // unlisted is how many of these files have no line. That none of the blob files has one is
-// the work of a program that knew only tables, and no loss.
+// the work of a program that knew only tables, and no loss, unless there is a hole.
 func (l *ledger) unlisted(paths []string) int {
 	tables, blobs, listedBlobs := 0, 0, false
 	for _, path := range paths {
@@ -138,7 +138,7 @@ func (l *ledger) unlisted(paths []string) int {
 			tables++
 		}
 	}
-	if listedBlobs || tables > 0 {
+	if listedBlobs || tables > 0 || l.holed {
 		return tables + blobs
 	}
 	return 0

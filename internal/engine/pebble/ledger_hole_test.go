@@ -25,5 +25,15 @@ func TestHoleInLedgerIsNoFlaw(t *testing.T) {
 		if _, ok := l.get(7); !ok || l.flawed != flawed {
 			t.Errorf("after a line that begins with %d: listed %v, flawed %v", first, ok, l.flawed)
 		}
+		// The hole may have been the line of the only blob file.
+		if f, err = files.Create("000008.blob", vfs.WriteCategoryUnspecified); err != nil {
+			t.Fatal(err)
+		}
+		if n := l.unlisted([]string{"000007.sst", "000008.blob"}); !flawed && n != 1 {
+			t.Errorf("%d files are unlisted", n)
+		}
+		if err := f.Close(); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
