@@ -205,7 +205,9 @@ func (n *node) declaredLost() (list []kv.NodeStatus) {
 	for _, id := range n.c.lost {
 		st := kv.NodeStatus{ID: id, Contact: kv.Contact{Directory: n.member.Recorded()[id]}}
 		st.DeclaredLost = n.member.Lost().Has(id, st.Directory)
-		list = append(list, st)
+		if _, met := n.member.Peers()[id]; met || st.DeclaredLost {
+			list = append(list, st)
+		}
 	}
 	return list
 }

@@ -14,8 +14,8 @@ type Loss struct {
 type Contact struct {
 	// Unmet says that the node was added after this one, which has never heard from it.
 	Unmet bool `json:"unmet,omitempty"`
-	// Directory is the data directory that the node had when they last met. It is 0 if that is
-	// unknown, and while they are connected.
+	// Directory is the data directory that the node had when they last met. It is 0 while they
+	// are connected, and if they have not met since the start, unless it is declared lost.
 	Directory Incarnation `json:"directory,omitempty,string"`
 }
 
