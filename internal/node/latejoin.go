@@ -38,7 +38,7 @@ func findChangedCluster(ctx context.Context, c Config) *transport.Joined {
 		return nil
 	}
 	m, err := placement.DecodeMap(joined.Map)
-	if err == nil && m.Version() > 1 && !joined.Founding || c.Cluster.isRestored() {
+	if err == nil && (m.Version() > 1 && !joined.Founding || c.Cluster.isRestored()) {
 		return joined
 	}
 	return nil
