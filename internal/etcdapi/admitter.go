@@ -74,10 +74,17 @@ func (g *admitter) check(md metadata.MD) error {
 	if len(version) > 0 && !utf8.ValidString(version[0]) {
 		return rpctypes.ErrGRPCInvalidClientAPIVersion
 	}
-	if requiresLeader(md[rpctypes.MetadataRequireLeaderKey]) && g.maint.Standing().Leader == 0 {
+	if requiresLeader(md[rpctypes.MetadataRequireLeaderKey]) && g.lacksLeader() {
 		return rpctypes.ErrGRPCNoLeader
 	}
 	return nil
+}
+
+// lacksLeader reports whether there is no leader, and that is no planned transfer any more. Those
+// are frequent while copies move, and Kubernetes lists all keys anew if a watch is refused.
+func (g *admitter) lacksLeader() bool {
+	st := g.maint.Standing()
+	return st.Leader == 0 && time.Since(st.LeaderLostAt) >= g.electionTimeout
 }
 
 // requiresLeader reports whether the values of the metadata hasleader require one.

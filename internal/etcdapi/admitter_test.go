@@ -25,8 +25,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 )
 
-// TestNeedsLeader: without a leader, calls that require one fail at once, and streams
-// that require one end after three election timeouts.
+// TestNeedsLeader: after an election timeout without a leader, calls that require one fail
+// at once. Streams that require one end after three.
 func TestNeedsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := kvfake.New()
@@ -45,7 +45,11 @@ func TestNeedsLeader(t *testing.T) {
 		time.Sleep(time.Second)
 		renew(t, stream)
 
-		fake.SetStanding(kv.Standing{Node: 1})
+		fake.SetStanding(kv.Standing{Node: 1, LeaderLostAt: time.Now().Add(-time.Second / 2)})
+		if _, err := pb.NewKVClient(conn).Range(needy, get); err != nil {
+			t.Errorf("during a transfer of the leadership: %v", err)
+		}
+		fake.SetStanding(kv.Standing{Node: 1, LeaderLostAt: time.Now().Add(-time.Second)})
 		if _, err := pb.NewKVClient(conn).Range(needy, get); !isNoLeader(err) {
 			t.Errorf("without a leader a client that needs one is told %v", err)
 		}

@@ -73,6 +73,8 @@ type Standing struct {
 	// Leader leads the system shard, 0 if none is known; Term is its term.
 	Leader NodeID
 	Term   uint64
+	// LeaderLostAt is when the node last stopped knowing a leader, zero if it never has.
+	LeaderLostAt time.Time
 }
 
 // StorageStatus is how much a node has stored.

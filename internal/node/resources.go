@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
@@ -28,7 +29,7 @@ type resources struct {
 	// threads are nil until the member's role is decided.
 	threads threads
 	// systemState is the last known state of the system shard, nil at first.
-	systemState atomic.Pointer[worker.SystemState]
+	systemState systemState
 	measured    *measured
 	// running counts the node's own goroutines; stopping ends them, stopped is closed
 	// when the threads have ended.
@@ -45,7 +46,25 @@ func (r *resources) Standing() kv.Standing {
 	if known := r.systemState.Load(); known != nil {
 		st.Leader, st.Term = known.Leader, known.Term
 	}
+	if at := r.systemState.leaderLostAt.Load(); at != nil {
+		st.LeaderLostAt = *at
+	}
 	return st
+}
+
+// systemState is what the node last heard of the system shard.
+type systemState struct {
+	atomic.Pointer[worker.SystemState]
+	leaderLostAt atomic.Pointer[time.Time]
+}
+
+// update stores a new state, and returns the one before. One thread calls it.
+func (s *systemState) update(next *worker.SystemState) (before *worker.SystemState) {
+	if before = s.Load(); before != nil && before.Leader != 0 && next.Leader == 0 {
+		s.leaderLostAt.Store(new(time.Now()))
+	}
+	s.Store(next)
+	return before
 }
 
 // alarms returns the known alarms. Callers must not change them.

@@ -127,7 +127,7 @@ func (t *thread) carryOut(eff *worker.Effects) {
 	}
 	// A client that learns that an alarm is cleared may put at once.
 	if eff.System != nil {
-		t.node.measured.observeLeader(t.node.systemState.Swap(eff.System), eff.System)
+		t.node.measured.observeLeader(t.node.systemState.update(eff.System), eff.System)
 	}
 	if eff.Map != nil {
 		t.node.shards.Offer(eff.Map)
