@@ -269,7 +269,8 @@ func TestNodeThatHasRunIsDown(t *testing.T) {
 func TestUnknownNodeIsCalledByID(t *testing.T) {
 	a := threeNodes()
 	a[0].Status.Alarms = []kv.Alarm{{Node: 4, Kind: kv.AlarmNoSpace}}
-	if got := overview.Merge(a).Troubles; len(got) != 1 || !strings.HasPrefix(got[0], "node 4 ") {
+	if got := overview.Merge(a).Troubles; len(got) != 1 || !strings.HasPrefix(got[0], "node 4 ") ||
+		strings.Contains(got[0], "make room") {
 		t.Errorf("%q", got)
 	}
 }

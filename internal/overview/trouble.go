@@ -188,8 +188,12 @@ func (t *View) diagnoseAlarms() {
 		switch a.Kind {
 		case kv.AlarmNoSpace:
 			t.Serves = false
-			t.tell("%s had no space left, so the cluster refuses puts: make room, "+
-				"then run miruvor alarm disarm (alarm no_space)", name)
+			remedy := "make room, then run"
+			if !slices.ContainsFunc(t.Nodes, func(n Node) bool { return n.ID == a.Node }) {
+				remedy = "it was removed since, so run"
+			}
+			t.tell("%s had no space left, so the cluster refuses puts: %s miruvor alarm disarm "+
+				"(alarm no_space)", name, remedy)
 		case kv.AlarmCorrupt:
 			t.tell("%s has damaged data: stop it and run miruvor check (alarm corrupt)", name)
 		default:
