@@ -149,9 +149,12 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 		return kv.Invalid("name is %q, but the node is %q: to rename it, restart it with its "+
 			"data directory and the new --name", j.Name, n.Name)
 	}
+	if j.Peer == "" && j.Drained == nil {
+		return kv.Invalid("there is nothing to change: give peer, drained or both")
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 	defer cancel()
-	if j.Peer != "" || j.Drained == nil {
+	if j.Peer != "" {
 		peer, err := a.peerOf(r.Context(), &j)
 		if err != nil {
 			return err
