@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,7 +25,7 @@ func (s *clusterServer) MemberAdd(
 	if s.nodes == nil {
 		return s.UnimplementedClusterServer.MemberAdd(ctx, r)
 	}
-	peer, err := peerAddress(r.PeerURLs)
+	peer, err := s.peerOf(ctx, r.PeerURLs)
 	if err != nil {
 		return nil, err
 	}
@@ -53,6 +54,25 @@ func toMemberError(err error) error {
 		return rpctypes.ErrGRPCUnhealthy
 	}
 	return toEtcdError(err)
+}
+
+// peerOf is peerAddress, but refuses an address at which a running node serves clients.
+func (s *clusterServer) peerOf(ctx context.Context, urls []string) (string, error) {
+	peer, err := peerAddress(urls)
+	if err != nil {
+		return "", err
+	}
+	st, err := s.api.store.Status(ctx)
+	if err != nil {
+		return "", toEtcdError(err)
+	}
+	for _, n := range st.Nodes {
+		if n.Connected && strings.TrimPrefix(n.Client, "https://") == peer {
+			return "", status.Errorf(codes.InvalidArgument,
+				"%s serves clients at %s; give the URL for other nodes", n.Label(), peer)
+		}
+	}
+	return peer, nil
 }
 
 // peerAddress returns the host and port of a node's URLs. There must be exactly one.
@@ -130,7 +150,7 @@ func (s *clusterServer) MemberUpdate(
 	if s.nodes == nil {
 		return s.UnimplementedClusterServer.MemberUpdate(ctx, r)
 	}
-	peer, err := peerAddress(r.PeerURLs)
+	peer, err := s.peerOf(ctx, r.PeerURLs)
 	if err != nil {
 		return nil, err
 	}

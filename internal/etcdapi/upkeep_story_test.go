@@ -123,7 +123,10 @@ func newCallStory(t *testing.T) *callStory {
 		story: story{clock: time.Now()},
 		store: &statefulStore{
 			Store: kvfake.New(kvfake.WithNodes(
-				kv.NodeStatus{ID: 1, Name: "n1", Peer: "10.0.0.1:2380", Client: "10.0.0.1:2379"},
+				kv.NodeStatus{
+					ID: 1, Name: "n1", Peer: "10.0.0.1:2380", Client: "10.0.0.1:2379",
+					Connected: true,
+				},
 				kv.NodeStatus{ID: 2, Name: "n2", Peer: "10.0.0.2:2380", Connected: true},
 			)),
 			shards: []kv.ShardStatus{

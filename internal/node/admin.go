@@ -36,8 +36,20 @@ func (a *clusterAdmin) AddNode(ctx context.Context, name, peer string) (kv.NodeI
 	if name != "" && !validName(name) {
 		return 0, kv.Invalid("name: %q %s", name, nameRule)
 	}
+	a.awaitLeft(ctx, name, peer)
 	id, _, err := a.addNode(ctx, newcomer{name: name, peer: peer})
 	return id, err
+}
+
+// awaitLeft waits a while if a node with a name or an address is leaving. Scripts for etcd remove
+// a member and add it again at once.
+func (a *clusterAdmin) awaitLeft(ctx context.Context, name, peer string) {
+	ctx, cancel := context.WithTimeout(ctx, a.cfg.RequestTimeout/2)
+	defer cancel()
+	a.awaitMap(ctx, func(m *placement.Map) bool {
+		known, _ := m.Find(name, peer) // addNode reports the error
+		return known == nil || known.State != placement.NodeLeaving
+	})
 }
 
 // newcomer is a node that is to become a member.
@@ -58,12 +70,12 @@ func (a *clusterAdmin) addNode(
 		switch {
 		case err != nil:
 			return placement.Map{}, err
-		case known != nil && !node.joins:
-			return placement.Map{}, kv.Because(kv.ErrNodeExists, "node %q has the address %s "+
-				"already", known.Name, known.Peer)
 		case known != nil && known.State == placement.NodeLeaving:
 			return placement.Map{}, kv.Because(kv.ErrNodeExists, "the node %s is leaving the "+
 				"cluster; wait until it has left, or take another name", known.Name)
+		case known != nil && !node.joins:
+			return placement.Map{}, kv.Because(kv.ErrNodeExists, "node %q has the address %s "+
+				"already", known.Name, known.Peer)
 		case known != nil && known.Name == name && known.Peer == peer:
 			id = known.ID
 			return *m, errSkipChange // a member must be able to join again without a leader

@@ -133,3 +133,27 @@ func TestChangeWithoutLeader(t *testing.T) {
 		t.Errorf("a member joins again as %v, new %v: %v", id, isNew, err)
 	}
 }
+
+// A node can be added at the address of one that is about to have left.
+func TestAddWaitsForLeavingNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, n := newLaggingAdmin(t)
+		a.cfg.RequestTimeout = 5 * time.Second
+		n.leaders.Nodes[2].State = placement.NodeLeaving
+		n.shards.Offer(n.leaders)
+		if _, err := a.AddNode(t.Context(), "", "c:1"); !errors.Is(err, kv.ErrNodeExists) ||
+			!strings.Contains(err.Error(), "is leaving") {
+			t.Errorf("while it is leaving: %v", err)
+		}
+		left, err := n.leaders.Remove(3)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.leaders = &left
+		time.AfterFunc(2*time.Second, func() { n.shards.Offer(&left) })
+		n.refreshErr = kv.ErrTimeout // so that it can't learn of that sooner
+		if id, err := a.AddNode(t.Context(), "", "c:1"); id != 4 || err != nil {
+			t.Errorf("it got the ID %v: %v", id, err)
+		}
+	})
+}
