@@ -34,6 +34,8 @@ type catchUp struct {
 	// watches include those that have left. active counts the others, from the start on.
 	watches []*watch
 	active  int
+	// bytes is the size of the events so far.
+	bytes int
 }
 
 // catchUpKey is what the watches of a catch-up have in common. Clients that have lost a node
@@ -41,17 +43,18 @@ type catchUp struct {
 type catchUpKey struct {
 	start, end  string
 	prevKV, far bool
-	// period is the position in units of nearRevisions, so that no watch waits long for events
-	// that only others lack.
-	period kv.Revision
+	// The watches begin in the same period of so many revisions: nearRevisions, or 1 for those
+	// that have waited too long for events that only others lack.
+	period, revisions kv.Revision
 }
 
-// queueCatchUp queues a watch that has to catch up.
-func (h *Hub) queueCatchUp(w *watch) {
+// queueCatchUp queues a watch that has to catch up, with others of the same period.
+func (h *Hub) queueCatchUp(w *watch, revisions kv.Revision) {
 	w.state = queued
 	all, key := &h.catchUps, catchUpKey{
 		start: string(w.req.Start), end: string(w.req.End), prevKV: w.req.PrevKV,
-		far: w.syncedAt-w.pos > nearRevisions, period: w.pos / nearRevisions,
+		far:    w.syncedAt-w.pos > nearRevisions,
+		period: w.from() / revisions, revisions: revisions,
 	}
 	c := all.open[key]
 	if c == nil {
@@ -108,7 +111,7 @@ func (h *Hub) startCatchUp(c *catchUp) {
 		default:
 			w.state, w.catchUp = catchingUp, c
 			c.active++
-			from, target = min(from, w.pos, w.syncedAt), max(target, w.target())
+			from, target = min(from, w.from()), max(target, w.target())
 		}
 	}
 	if c.active == 0 {
@@ -125,6 +128,10 @@ func (h *Hub) startCatchUp(c *catchUp) {
 	c.portions.divide(c.cursors)
 	c.start(c)
 }
+
+// from returns the revision after which a catch-up reads for a watch. The watch itself may begin
+// at one that does not exist yet.
+func (w *watch) from() kv.Revision { return min(w.pos, w.syncedAt) }
 
 // target returns the revision that a watch has to catch up to.
 func (w *watch) target() kv.Revision {
@@ -162,6 +169,7 @@ func (c *catchUp) take(after, upTo kv.Revision, events []kv.Event) {
 		if events[i].KV.ModRevision <= c.hub.revisions.floor {
 			events[i].Prev = nil // a replica that lags may still have it
 		}
+		c.bytes += eventSize(&events[i])
 	}
 	c.each(func(w *watch) { c.send(w, after, upTo, events) })
 	c.hub.answerProgress()
@@ -170,6 +178,11 @@ func (c *catchUp) take(after, upTo kv.Revision, events []kv.Event) {
 // send gives a watch its part of the events, and lets it join its group if it can.
 func (c *catchUp) send(w *watch, after, upTo kv.Revision, events []kv.Event) {
 	h := c.hub
+	if w.from() > upTo && c.bytes > h.cfg.Bounds.QueueBytesMax {
+		h.detach(w)
+		h.queueCatchUp(w, 1)
+		return
+	}
 	var b batch
 	for i := range events {
 		if w.wants(&events[i]) {

@@ -41,7 +41,7 @@ type Bounds struct {
 	// RecentBytesMax bounds the recent events that a group keeps for watches that join
 	// it a little behind.
 	RecentBytesMax int
-	// CatchUpsMax is the maximum number of watches that catch up at the same time.
+	// CatchUpsMax is the maximum number of catch-ups that run at the same time.
 	CatchUpsMax int
 	// PassWatchesMax is the maximum number of watches that one call of Process removes because
 	// their stream has ended. Events wait meanwhile.

@@ -93,7 +93,7 @@ func (h *Hub) start(w *watch, current kv.Revision) {
 	case w.pos < current && isNew && h.hasRecent(w) && h.join(w, w.pos):
 		w.group.advanceTo(current)
 	default:
-		h.queueCatchUp(w)
+		h.queueCatchUp(w, nearRevisions)
 	}
 }
 
