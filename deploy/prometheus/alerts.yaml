@@ -30,7 +30,7 @@ groups:
         expr: |
           miruvor_storage_free_bytes < 2 * miruvor_storage_reserve_bytes
           or (miruvor_storage_quota_bytes > 0
-            and miruvor_storage_used_bytes > 0.85 * miruvor_storage_quota_bytes)
+            and miruvor_storage_in_use_bytes > 0.85 * miruvor_storage_quota_bytes)
           or (predict_linear(miruvor_storage_free_bytes[6h], 24 * 3600)
               < miruvor_storage_reserve_bytes
             and miruvor_storage_free_bytes < 0.3 * (miruvor_storage_free_bytes

@@ -11,6 +11,7 @@ tests:
       - {series: 'miruvor_shard_leading{job="kv",instance="n2",shard="1"}', values: "0x60"}
       - {series: 'miruvor_storage_free_bytes{job="kv",instance="n1"}', values: "90000000000-1000000x60"}
       - {series: 'miruvor_storage_used_bytes{job="kv",instance="n1"}', values: "1000000000+1000000x60"}
+      - {series: 'miruvor_storage_in_use_bytes{job="kv",instance="n1"}', values: "1000000000+1000000x60"}
       - {series: 'miruvor_storage_reserve_bytes{job="kv",instance="n1"}', values: "268435456x60"}
       - {series: 'miruvor_storage_quota_bytes{job="kv",instance="n1"}', values: "0x60"}
       - {series: 'miruvor_log_disk_bytes{job="kv",instance="n1"}', values: "100000000x60"}

@@ -109,3 +109,29 @@ func TestLeaderTellsNodesWithoutReplica(t *testing.T) {
 		t.Errorf("the nodes are %v and %v", shards[0].Nodes, shards[1].Nodes)
 	}
 }
+
+// fullNode is a cluster in which node 1 has no room.
+type fullNode struct{ raced }
+
+func (fullNode) Statuses(context.Context) ([]kv.StatusAnswer, error) {
+	full := kv.StorageStatus{Bytes: 9, InUseBytes: 9, QuotaBytes: 10}
+	return []kv.StatusAnswer{
+		{Node: 1, Status: kv.Status{Storage: full}},
+		{Node: 2, Status: kv.Status{Shards: []kv.ShardStatus{{ID: 2, Bytes: 5}}}},
+	}, nil
+}
+
+func TestMergeIsRefusedWithoutRoom(t *testing.T) {
+	m, err := placement.Layout{Nodes: []kv.NodeID{1, 2}, Shards: 2, Replicas: 1}.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.Nodes = []placement.Node{{ID: 1, Name: "a", Peer: "a:1"}, {ID: 2, Name: "b", Peer: "b:1"}}
+	m.Shards[0].Nodes, m.Shards[1].Nodes = []kv.NodeID{1}, []kv.NodeID{2}
+	shards := placement.NewSource(&m)
+	a := clusterAdmin{&resources{shards: shards}, fullNode{raced{shards: shards}}}
+	_, err = a.MergeShard(t.Context(), m.Shards[1].Range.Start)
+	if !errors.Is(err, kv.ErrNoSpace) || len(shards.Map().Shards) != 2 {
+		t.Errorf("%v, and %d shards", err, len(shards.Map().Shards))
+	}
+}

@@ -173,7 +173,7 @@ var (
 	spaceInUse = declare("storage_in_use_bytes",
 		"Bytes of them that are not garbage. The quota counts these.")
 	spaceQuota = declare("storage_quota_bytes",
-		"Quota of miruvor_storage_used_bytes, 0 if only the disk limits it.")
+		"Quota of miruvor_storage_in_use_bytes, 0 if only the disk limits it.")
 	spaceFree = declare("storage_free_bytes",
 		"Free bytes of the data directory's file system, 0 if there is none.")
 	spaceReserve = declare("storage_reserve_bytes",

@@ -174,7 +174,8 @@ func (s *space) run() {
 		}
 		s.engineBehind.Store(s.engine.IsBehind())
 		s.slowDisk.checkLog(s.dir.join(dirLog), s.writer.Busy(), s.log)
-		if s.update().overQuota() && i%int(flushPause/spacePause) == 0 {
+		m := s.update()
+		if m.overQuota() && m.freeBytes >= m.reserveBytes && i%int(flushPause/spacePause) == 0 {
 			_ = s.engine.Flush() // an engine whose flush fails stops the node
 		}
 		select {

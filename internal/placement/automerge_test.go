@@ -106,12 +106,14 @@ func TestMergeNeedsRoom(t *testing.T) {
 		hand, auto bool
 	}{
 		{3, 100, true, true},
-		{3, 70, true, false}, // it would be too full for balance
+		{3, 65, true, false}, // it would be too full for balance
 		{3, 55, false, false},
 		{4, 55, true, true}, // it has its copy already
 	} {
 		answers := w.measured([]int64{10, 10})
-		answers[c.node-1].Status.Storage = kv.StorageStatus{Bytes: 50, QuotaBytes: c.quota}
+		answers[c.node-1].Status.Storage = kv.StorageStatus{
+			Bytes: 60, InUseBytes: 50, QuotaBytes: c.quota,
+		}
 		r := NewReports(answers)
 		if err := w.m.CheckMergeRoom(second, r); errors.Is(err, kv.ErrNoSpace) == c.hand {
 			t.Errorf("%+v: by hand: %v", c, err)

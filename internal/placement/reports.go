@@ -236,7 +236,7 @@ func (r *Reports) hasRoom(node kv.NodeID, m *Map, s *Shard) bool {
 // hasSpace reports whether a node that answered can store need more bytes.
 func (r *Reports) hasSpace(node kv.NodeID, need int64) bool {
 	to := r.answered[node].Storage
-	if to.QuotaBytes > 0 && to.Bytes+need > to.QuotaBytes {
+	if to.QuotaBytes > 0 && to.InUseBytes+need > to.QuotaBytes {
 		return false
 	}
 	onDisk := to.FreeBytes > 0 || to.ReserveBytes > 0

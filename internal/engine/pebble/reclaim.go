@@ -57,6 +57,8 @@ type reclaimer struct {
 	// spans have deleted data, each with its size.
 	spans   []deletedSpan
 	running bool
+	// unflushed is how much was deleted since the reclaimer's last flush.
+	unflushed atomic.Int64
 }
 
 type deletedSpan struct {
@@ -99,6 +101,7 @@ func (e *Engine) Reclaim(span engine.Span, deleted int64) {
 		}})
 	}
 	r.spans[i].bytes += deleted
+	r.unflushed.Add(deleted)
 	e.startReclaimer()
 	select {
 	case r.wake <- struct{}{}:
@@ -154,6 +157,7 @@ func (e *Engine) reclaimAll() {
 			return
 		case <-r.wake:
 			pause = leftoversPause
+			e.flushDeletions()
 		case <-time.After(pause):
 			if e.hasLeftovers() {
 				pause = min(2*pause, leftoversPauseMax)
@@ -164,6 +168,14 @@ func (e *Engine) reclaimAll() {
 		for span, ok := r.next(e); ok; span, ok = r.next(e) {
 			e.reclaim(span)
 		}
+	}
+}
+
+// flushDeletions makes many deletions count as garbage: Pebble estimates that only for tables.
+func (e *Engine) flushDeletions() {
+	if r := e.reclaimer; r.unflushed.Load() >= reclaimBytesMin {
+		r.unflushed.Store(0)
+		_ = e.Flush() // OnFailure reports it
 	}
 }
 

@@ -178,3 +178,26 @@ func TestReclaimYieldsToCommits(t *testing.T) {
 		}
 	})
 }
+
+// Deletions that are too few for a compaction count as garbage all the same, without more writes.
+func TestFewDeletionsAreGarbage(t *testing.T) { synctest.Test(t, testFewDeletions) }
+
+func testFewDeletions(t *testing.T) {
+	const keys, deleted = 16 << 10, 2 << 10
+	e := mustOpen(t, Options{FS: vfs.NewMem()})
+	defer e.Close()
+	fillRandom(t, e, keys, shortValue)
+	noError(t, e.Flush())
+	noError(t, e.db.Compact(t.Context(), everything.Start, align(everything.End), false))
+	_, before := e.DiskUsage()
+	b := e.NewBatch()
+	for i := range deleted {
+		noError(t, b.Delete(benchKey(i*keys/deleted, 7)))
+	}
+	noError(t, b.Commit())
+	e.Reclaim(everything, deleted*shortValue)
+	synctest.Wait()
+	if _, inUse := e.DiskUsage(); before-inUse < deleted*shortValue/2 {
+		t.Errorf("%d bytes are in use, and %d were before", inUse, before)
+	}
+}
