@@ -18,7 +18,14 @@ type queue struct {
 	open  bool
 	msgs  []wire.Message
 	bytes int
+	// long are the long answers to ranges. They have a bound of their own, and other messages
+	// overtake them: a burst of lists must not cost a leader its heartbeats.
+	long      []wire.Message
+	longBytes int
 }
+
+// longAnswerBytes is the size from which an answer to a range is long.
+const longAnswerBytes = 256 << 10
 
 func newQueue(l Limits) *queue {
 	return &queue{
@@ -34,12 +41,16 @@ func (q *queue) put(msgs []wire.Message) int {
 	taken := q.putLocked(msgs)
 	q.mu.Unlock()
 	if taken > 0 {
-		select {
-		case q.ready <- struct{}{}:
-		default:
-		}
+		q.wake()
 	}
 	return taken
+}
+
+func (q *queue) wake() {
+	select {
+	case q.ready <- struct{}{}:
+	default:
+	}
 }
 
 func (q *queue) putLocked(msgs []wire.Message) int {
@@ -48,22 +59,33 @@ func (q *queue) putLocked(msgs []wire.Message) int {
 	}
 	for i := range msgs {
 		size := msgs[i].SizeHint()
-		if q.bytes+size > q.bytesMax || len(q.msgs) == q.messagesMax {
+		answer := msgs[i].Response
+		switch isLong := size >= longAnswerBytes && answer != nil && answer.Range != nil; {
+		case isLong && q.longBytes+size <= 2*q.bytesMax:
+			q.long, q.longBytes = append(q.long, msgs[i]), q.longBytes+size
+		case isLong || q.bytes+size > q.bytesMax || len(q.msgs) == q.messagesMax:
 			return i
+		default:
+			q.msgs, q.bytes = append(q.msgs, msgs[i]), q.bytes+size
 		}
-		q.bytes += size
-		q.msgs = append(q.msgs, msgs[i])
 	}
 	return len(msgs)
 }
 
-// take removes and returns all messages. The queue reuses the slice spare for the next
-// ones.
+// take removes and returns all messages, but only the first long one. The queue reuses the
+// slice spare for the next ones.
 func (q *queue) take(spare []wire.Message) []wire.Message {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	msgs := q.msgs
 	q.msgs, q.bytes = spare[:0], 0
+	if len(q.long) > 0 {
+		msgs, q.longBytes = append(msgs, q.long[0]), q.longBytes-q.long[0].SizeHint()
+		q.long[0] = wire.Message{}
+		if q.long = q.long[1:]; len(q.long) > 0 {
+			q.wake()
+		}
+	}
 	return msgs
 }
 
@@ -71,8 +93,8 @@ func (q *queue) take(spare []wire.Message) []wire.Message {
 func (q *queue) close() []wire.Message {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	msgs := q.msgs
-	q.open, q.msgs, q.bytes = false, nil, 0
+	msgs := append(q.msgs, q.long...)
+	q.open, q.msgs, q.bytes, q.long, q.longBytes = false, nil, 0, nil, 0
 	return msgs
 }
 
@@ -86,5 +108,5 @@ func (q *queue) reopen() {
 func (q *queue) len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.msgs)
+	return len(q.msgs) + len(q.long)
 }
