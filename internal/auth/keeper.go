@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,7 +29,9 @@ const (
 	// shard elects a leader.
 	newestTimeout = 5 * time.Second
 	// changeTries is how often a change is tried that others get in the way of.
-	changeTries = 20
+	changeTries = 100
+	// After a conflict, a change pauses for up to as long as its tries took, pauseTriesMax at most.
+	pauseTriesMax = 8
 )
 
 // Keeper knows the users and roles of the cluster, and changes them. Its methods are safe
@@ -387,7 +390,7 @@ func (k *Keeper) Change(ctx context.Context, c Change) error {
 }
 
 func (k *Keeper) change(ctx context.Context, c Change, a *audited) error {
-	for range changeTries {
+	for try := range changeTries {
 		v, err := k.newest(ctx)
 		if err != nil {
 			return err
@@ -403,10 +406,17 @@ func (k *Keeper) change(ctx context.Context, c Change, a *audited) error {
 		case err != nil:
 			return err
 		}
+		began := time.Now()
 		err = k.replace(ctx, v, after)
 		if !errors.Is(err, kv.ErrConflict) {
 			a.changed(&v.tables, &after)
 			return err
+		}
+		// Callers that try again at once get in each other's way again.
+		select {
+		case <-time.After(rand.N(1 + time.Since(began)*time.Duration(min(1+try, pauseTriesMax)))):
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", kv.ErrTimeout, ctx.Err())
 		}
 	}
 	return fmt.Errorf("%w: others change the users and roles all the time", kv.ErrConflict)
