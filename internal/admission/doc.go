@@ -15,7 +15,7 @@
 //	                   └──── limit = done a second × target ────┘
 //
 // A Limiter may be used by any goroutine. Acquire and Release cost an atomic addition
-// or two.
+// or two. Reads take little memory before they begin, so they may Wait for room instead.
 //
 //  1. live never exceeds the limit by more than one request.
 //  2. The limit lies between Bounds.Min and Max, or falls to Stalled while nothing is

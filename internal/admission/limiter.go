@@ -39,6 +39,7 @@ type Limiter struct {
 	// done and refused are counted in this window, refusedTotal since the start.
 	done, refused, refusedTotal atomic.Int64
 	events                      atomic.Uint32
+	queue                       queue
 
 	// windowLock guards windowStart and stalledFor, which is for how long nothing was
 	// finished before this window.
@@ -50,7 +51,7 @@ type Limiter struct {
 // New makes a limiter that admits as much as is finished within about target. Any
 // goroutine may call now, the clock.
 func New(b Bounds, target time.Duration, now func() time.Time) *Limiter {
-	l := &Limiter{bounds: b, target: target, now: now, windowStart: now()}
+	l := &Limiter{bounds: b, target: target, now: now, windowStart: now(), queue: newQueue()}
 	l.limit.Store(b.Default)
 	return l
 }
@@ -61,14 +62,24 @@ func (l *Limiter) Acquire(n int64) bool {
 		return true
 	}
 	l.live.Add(-n)
+	l.queue.wake() // one that waits may have seen n
+	return l.refuse()
+}
+
+// refuse counts a refusal, and returns false.
+func (l *Limiter) refuse() bool {
 	l.refused.Add(1)
 	l.refusedTotal.Add(1)
 	l.event()
 	return false
 }
 
-// Charge adds n that is in progress already, and so never refuses.
-func (l *Limiter) Charge(n int64) { l.live.Add(n) }
+// Charge adds n that is in progress already, and so never refuses. A negative n subtracts.
+func (l *Limiter) Charge(n int64) {
+	if l.live.Add(n); n < 0 {
+		l.queue.wake()
+	}
+}
 
 // Release ends n that was acquired or charged. served says that it was finished in
 // time: failures don't show how much can be done.
@@ -78,6 +89,7 @@ func (l *Limiter) Release(n int64, served bool) {
 		l.done.Add(n)
 	}
 	l.event()
+	l.queue.wake()
 }
 
 // event ends the window if it is time to. It looks at the clock only now and then.

@@ -51,6 +51,9 @@ func (s *kvServer) get(ctx context.Context, r *pb.RangeRequest) (reply, error) {
 	if err := checkRange(r); err != nil {
 		return nil, err
 	}
+	if err := s.api.limiters.reads.awaitRoom(ctx, s.api.requestTimeout); err != nil {
+		return nil, err
+	}
 	var (
 		req  = rangeRequest(r)
 		read kv.RangeResponse

@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -31,9 +32,13 @@ const targetPart = 10
 func newLimiters(requestTimeout time.Duration, longRangeBytes int64) *limiters {
 	target := requestTimeout / targetPart
 	return &limiters{
-		reads:  requestLimiter{admission.NewRequestLimiter(admission.ReadBytes, target, time.Now)},
-		writes: requestLimiter{admission.NewRequestLimiter(admission.WriteBytes, target, time.Now)},
-		long:   longRanges{bytesMax: longRangeBytes},
+		reads: requestLimiter{
+			admission.NewRequestLimiter(admission.ReadBytes, target, time.Now), shortReadBytes,
+		},
+		writes: requestLimiter{
+			admission.NewRequestLimiter(admission.WriteBytes, target, time.Now), 0,
+		},
+		long: longRanges{bytesMax: longRangeBytes},
 	}
 }
 
@@ -50,7 +55,23 @@ func (r *limiters) forMethod(method string) *requestLimiter {
 }
 
 // requestLimiter is an admission.RequestLimiter as a grpcserver.Slot.
-type requestLimiter struct{ *admission.RequestLimiter }
+type requestLimiter struct {
+	*admission.RequestLimiter
+	// shortBytes is the size up to which a request is not refused for the bytes of others.
+	shortBytes int
+}
+
+// shortReadBytes is more than the request of a usual read has. It waits in awaitRoom instead.
+const shortReadBytes = 4 << 10
+
+// awaitRoom waits while the answers that clients have yet to read take all room. After a burst of
+// lists that is over in a moment.
+func (r *requestLimiter) awaitRoom(ctx context.Context, patience time.Duration) error {
+	if !r.Bytes.Wait(ctx, 1, patience, func() {}) {
+		return rpctypes.ErrGRPCRequestTooManyRequests
+	}
+	return nil
+}
 
 var _ grpcserver.Slot = (*requestLimiter)(nil)
 
@@ -64,7 +85,9 @@ func (r *requestLimiter) admit() error {
 
 // Reserve implements grpcserver.Slot.
 func (r *requestLimiter) Reserve(bytes int) error {
-	if !r.RequestLimiter.Reserve(bytes) {
+	if bytes <= r.shortBytes {
+		r.Charge(bytes)
+	} else if !r.RequestLimiter.Reserve(bytes) {
 		return rpctypes.ErrGRPCRequestTooManyRequests
 	}
 	return nil

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -116,15 +117,43 @@ func (v *limiterSlot) admit(shard kv.ShardID, isContinuation bool) error {
 	if err := v.node.admit(v.writeBytes, v.limiter == nil || isContinuation); err != nil {
 		return err
 	}
+	reserved := v.bytes
+	if v.estimate != nil && v.bytes <= shortAnswerBytes {
+		reserved = 0
+	}
 	switch {
 	case v.limiter == nil:
 	case isContinuation:
 		v.limiter.Continue(v.bytes)
-	case !v.limiter.Admit(v.bytes):
+	case v.limiter.Admit(reserved):
+		v.limiter.Charge(v.bytes - reserved)
+	default:
 		v.node.release(v.writeBytes)
 		return tooMany(shard, v.limiter)
 	}
 	return nil
+}
+
+const (
+	// A read whose answer is expected to have up to shortAnswerBytes is not refused for the bytes
+	// of others. The bound for the number of requests keeps these within admission.ReadBytes.
+	shortAnswerBytes = 16 << 10
+	// rangePatience is for how many request timeouts a range waits for room.
+	rangePatience = 3
+)
+
+// admitRange is admit for the first part of a range. That waits until the answers to others have
+// left room, which is half of that for reads: gets need the rest.
+func (v *limiterSlot) admitRange(
+	ctx context.Context, shard kv.ShardID, patience time.Duration,
+) (err error) {
+	if !v.limiter.Bytes.Wait(ctx, 2, patience, func() {
+		v.bytes = v.estimate.get() // it may have learned meanwhile
+		err = v.admit(shard, false)
+	}) {
+		return tooMany(shard, v.limiter)
+	}
+	return err
 }
 
 // release ends a request. It corrects the estimate by the size of the response.
@@ -179,8 +208,9 @@ func (l *nodeLimiter) release(writeBytes int) {
 	l.writeBytes.Add(-int64(writeBytes))
 }
 
-// rangeBytesAtFirst is the first estimate for ranges.
-const rangeBytesAtFirst = 256 << 10
+// rangeBytesAtFirst is the first estimate for ranges: half of a page of etcd's API. One that is
+// too high only makes the first ranges of a burst take turns.
+const rangeBytesAtFirst = 2 << 20
 
 // sizeEstimate is an average of the last responses, in bytes.
 type sizeEstimate struct{ bytes atomic.Int64 }

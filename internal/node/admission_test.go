@@ -329,3 +329,28 @@ func TestGoneCallers(t *testing.T) {
 		return nil
 	})
 }
+
+// While the answers to others take all room, a range waits and a get does not.
+func TestRangeWaitsForRoom(t *testing.T) {
+	c := newTestCluster(t, 1, 1, DurabilityMemory)
+	c.awaitReady(0)
+	n := c.nodes[0]
+	room, taken := n.limiters.all()[n.shards.Map().Locate(nil).ID].reads, 1<<30
+	c.put(0, "a", "v")
+	room.Charge(taken)
+	get := kv.RangeRequest{Range: kv.PointRange([]byte("a"))}
+	for range 2 { // the second has an estimate
+		if _, err := n.Range(t.Context(), get); err != nil {
+			t.Errorf("a get: %v", err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if _, err := n.Range(ctx, kv.RangeRequest{}); !errors.Is(err, kv.ErrTooManyRequests) {
+		t.Errorf("a range with little time: %v", err)
+	}
+	time.AfterFunc(50*time.Millisecond, func() { room.Charge(-taken) })
+	if _, err := n.Range(t.Context(), kv.RangeRequest{}); err != nil {
+		t.Errorf("a range that can wait: %v", err)
+	}
+}

@@ -95,7 +95,13 @@ func (s *store) doAt(
 	ctx context.Context, shard kv.ShardID, req worker.Request,
 ) (worker.Reply, error) {
 	slot := s.limiters.slot(shard, &req)
-	if err := slot.admit(shard, kv.IsContinuation(ctx)); err != nil {
+	var err error
+	if goesOn := kv.IsContinuation(ctx); goesOn || slot.estimate == nil || req.Range.IsPoint() {
+		err = slot.admit(shard, goesOn)
+	} else {
+		err = slot.admitRange(ctx, shard, rangePatience*s.cfg.RequestTimeout)
+	}
+	if err != nil {
 		return worker.Reply{}, err
 	}
 	req.LongValues = slot.estimate != nil && req.Range.IsPoint() && slot.bytes >= longValueBytes
