@@ -28,10 +28,67 @@ type HistoryRange struct {
 	// from Unmoved on, the position of MoveHistory.
 	Giver   kv.ShardID
 	Unmoved []byte
+	// only, unless nil, has all revisions at which Keys were written: see Narrow.
+	only []kv.Revision
+}
+
+// Narrow finds the revisions at which Keys were written, so that ReadHistory reads no others.
+// It keeps the first revisionsMax of them, and lowers UpTo to match. It looks at the versions
+// instead of the history, and gives up with false after stepsMax of them.
+func (s *HistoryRange) Narrow(r engine.Reader, stepsMax, revisionsMax int) (bool, error) {
+	span := keyspace.VersionSpan(s.Keys)
+	it, err := r.NewIter(span.Start, span.End)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = it.Close() }()
+	only := []kv.Revision{}
+	for on := it.First(); on; stepsMax-- {
+		prefix, rev, err := keyspace.SplitVersionKey(it.Key())
+		switch {
+		case err != nil || stepsMax == 0:
+			return false, err
+		case rev <= s.After || rev < s.From.Revision: // and so are the key's other versions
+			on = it.NextUserKey(keyspace.AfterVersions(bytes.Clone(prefix)))
+			continue
+		case rev <= s.UpTo:
+			only = append(only, rev)
+		}
+		on = it.Next()
+	}
+	if err := it.Error(); err != nil {
+		return false, err
+	}
+	slices.Sort(only)
+	if s.only = slices.Compact(only); len(s.only) > revisionsMax {
+		s.only, s.UpTo = s.only[:revisionsMax], s.only[revisionsMax-1]
+	}
+	return true, nil
 }
 
 // entries iterates over the history of the revisions, for all keys.
 func (s *HistoryRange) entries(r engine.Reader, shard kv.ShardID) iter.Seq2[historyEntry, error] {
+	if s.only == nil {
+		return s.allEntries(r, shard)
+	}
+	return func(yield func(historyEntry, error) bool) {
+		for _, rev := range s.only {
+			one := HistoryRange{After: rev - 1, UpTo: rev, Giver: s.Giver, Unmoved: s.Unmoved}
+			if rev == s.From.Revision {
+				one.From = s.From
+			}
+			for entry, err := range one.allEntries(r, shard) {
+				if !yield(entry, err) || err != nil {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (s *HistoryRange) allEntries(
+	r engine.Reader, shard kv.ShardID,
+) iter.Seq2[historyEntry, error] {
 	start := cmp.Or(s.From, Place{Revision: s.After + 1})
 	own := historySpan(shard, start, s.UpTo+1)
 	if s.Giver == 0 {

@@ -3,6 +3,7 @@ package mvcc
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -178,4 +179,43 @@ func applyWithIndexes(b engine.Batch, shard kv.ShardID, rev kv.Revision, part Pa
 		return err
 	}
 	return IndexPart(b, shard, rev, part, kv.Range{})
+}
+
+// Whatever the limits are, parts that are narrowed have the events of those that are not.
+func TestNarrowedHistoryHasAllEvents(t *testing.T) {
+	e := mergedHistory(t)
+	read := func(s HistoryRange, revisionsMax int) (got []string) {
+		for s.After < s.UpTo {
+			part := s
+			if revisionsMax > 0 {
+				if ok, err := part.Narrow(e, 100, revisionsMax); !ok || err != nil {
+					t.Fatalf("%+v: %v, %v", s, ok, err)
+				}
+			}
+			events, upTo, next, err := ReadHistory(e, 1, part)
+			if err != nil || len(got) > 10 {
+				t.Fatalf("%+v: %v after %v", s, err, got)
+			}
+			for _, event := range events {
+				got = append(got, fmt.Sprintf("%d.%d%s", event.Revision, event.Sub, event.KV.Key))
+			}
+			s.After, s.From = upTo, next
+		}
+		return got
+	}
+	for _, keys := range []kv.Range{
+		{}, {End: []byte("b")}, {Start: []byte("x")}, {End: []byte("0")},
+	} {
+		for i := range 9 * 3 * 2 {
+			s := historyRange(kv.Revision(i%9), 8, keys, 1+i/9%3, 1000)
+			s.Giver, s.Inside = 2, true
+			if got, want := read(s, 1+i/27), read(s, 0); !slices.Equal(got, want) {
+				t.Errorf("%+v: %v, want %v", s, got, want)
+			}
+		}
+	}
+	all := historyRange(0, 8, kv.Range{}, 100, 1000)
+	if ok, err := all.Narrow(e, 6, 100); ok || err != nil {
+		t.Errorf("seven versions in six steps: %v, %v", ok, err)
+	}
 }

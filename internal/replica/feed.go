@@ -220,7 +220,7 @@ func (f *eventFeed) readHistory(fd *eventPoll, out *Output) bool {
 		f.answer(fd.origin, &wire.Response{EventBatch: events}, out)
 		return true
 	}
-	list, upTo, next, err := mvcc.ReadHistory(f.cfg.Engine, f.cfg.Shard, f.historyOf(fd))
+	list, upTo, next, err := f.readPart(f.historyOf(fd))
 	if err == nil && len(list) == 0 {
 		var skipped kv.Revision
 		if skipped, err = f.skipHistory(fd, upTo); skipped >= max(upTo, next.Revision) {
@@ -236,6 +236,42 @@ func (f *eventFeed) readHistory(fd *eventPoll, out *Output) bool {
 		next = cut
 	}
 	return f.answerPoll(fd, events, upTo, wire.EventPosition(next), out)
+}
+
+// A part of the history is sparse if at most one in sparsePart of its entries is an event for the
+// request. The versions of its keys are then worth a look of at least narrowStepsMin steps.
+const (
+	sparsePart     = 16
+	narrowStepsMin = 32
+)
+
+// readPart is mvcc.ReadHistory. If the part is sparse, it reads on only at the revisions that the
+// versions of the keys tell, unless that would take longer than another part.
+func (f *eventFeed) readPart(
+	part mvcc.HistoryRange,
+) (list []mvcc.Event, upTo kv.Revision, next mvcc.Place, err error) {
+	e, shard := f.cfg.Engine, f.cfg.Shard
+	list, upTo, next, err = mvcc.ReadHistory(e, shard, part)
+	if err != nil || upTo == part.UpTo || !isSparse(list, &part) {
+		return list, upTo, next, err
+	}
+	steps := max(part.EntriesMax, narrowStepsMin)
+	if ok, err := part.Narrow(e, steps, steps/4); !ok { // each revision costs a seek
+		return list, upTo, next, err
+	}
+	return mvcc.ReadHistory(e, shard, part)
+}
+
+// isSparse reports whether a part had events, but few and short ones.
+func isSparse(list []mvcc.Event, part *mvcc.HistoryRange) bool {
+	if len(list) == 0 || len(list) > max(part.EntriesMax/sparsePart, 1) {
+		return false
+	}
+	bytes := 0
+	for i := range list {
+		bytes += len(list[i].KV.Key) + len(list[i].KV.Value)
+	}
+	return bytes < part.BytesMax/2
 }
 
 // skipPartsMax is the last part after which a request tries to skip the history.

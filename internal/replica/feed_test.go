@@ -40,12 +40,41 @@ func pollAmongOtherKeys(t *testing.T, before ...string) {
 	after := kv.Revision(2)
 	for id, want := range []kv.Revision{103, 153} {
 		batch := poll(uint64(1+id), after)
-		if len(batch.Events) != 1 || batch.Events[0].KV.ModRevision != want {
+		if len(batch.Events) == 0 || batch.Events[0].KV.ModRevision != want {
 			t.Fatalf("after %v: %+v", after, batch)
 		}
-		after = batch.UpTo
+		after = want
 	}
 	if batch := poll(3, after); len(batch.Events) != 0 || batch.UpTo != last {
 		t.Errorf("after the last event: %+v", batch)
+	}
+}
+
+// A watch with an event here and there does not read the history between them either.
+func TestPollReadsOnlyItsRevisions(t *testing.T) {
+	p := newPartsTest(t)
+	for i := range 100 {
+		key := "other"
+		if i%10 == 0 {
+			key = "watched"
+		}
+		p.submit(100, wire.Request{Txn: putAll(key)})
+		p.commit()
+	}
+	var got []kv.Revision
+	last, parts := p.replica.state.applied.Revision, 0
+	for id, after := uint64(1), kv.Revision(2); after < last; id++ {
+		p.submit(id, wire.Request{PollEvents: &wire.PollEvents{
+			After: after, Want: last, Keys: kv.PrefixRange([]byte("w")), BytesMax: 1000,
+		}})
+		parts += p.finish()
+		batch := p.answer(id).EventBatch
+		for _, e := range batch.Events {
+			got = append(got, e.KV.ModRevision)
+		}
+		after = batch.UpTo
+	}
+	if want := "[r3 r13 r23 r33 r43 r53 r63 r73 r83 r93]"; fmt.Sprint(got) != want || parts > 10 {
+		t.Errorf("%v in %d parts", got, parts)
 	}
 }
