@@ -179,10 +179,7 @@ func (n *Node) refuseLost(to kv.NodeID, msgs []wire.Message) {
 		if answer == nil || answer.Range == nil {
 			continue
 		}
-		n.transport.Send(to, wire.Message{Response: &wire.Response{
-			ID: answer.ID, Code: wire.CodeTooManyRequests,
-			Text: kv.ErrTooManyRequests.Error() + ": too many answers are on their way",
-		}})
+		n.transport.Send(to, transport.Refusal(answer))
 	}
 }
 

@@ -56,8 +56,8 @@ type Limits struct {
 	// is added. Default 512 KiB.
 	BatchBytes int
 	// QueueBytesMax and QueueMessagesMax bound the queue of one peer. The sender may be
-	// writing as much again. Bytes are counted by wire.Message.SizeHint. Default 64
-	// MiB, 65536 messages.
+	// writing as much again, and long answers to ranges may take twice as much besides. Bytes
+	// are counted by wire.Message.SizeHint. Default 64 MiB, 65536 messages.
 	QueueBytesMax    int
 	QueueMessagesMax int
 	// ChunkBytes is the size of a snapshot's frames. Default 256 KiB.

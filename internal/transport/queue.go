@@ -3,6 +3,7 @@ package transport
 import (
 	"sync"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -57,19 +58,31 @@ func (q *queue) putLocked(msgs []wire.Message) int {
 	if !q.open {
 		return 0
 	}
-	for i := range msgs {
-		size := msgs[i].SizeHint()
-		answer := msgs[i].Response
-		switch isLong := size >= longAnswerBytes && answer != nil && answer.Range != nil; {
-		case isLong && q.longBytes+size <= 2*q.bytesMax:
-			q.long, q.longBytes = append(q.long, msgs[i]), q.longBytes+size
-		case isLong || q.bytes+size > q.bytesMax || len(q.msgs) == q.messagesMax:
-			return i
-		default:
-			q.msgs, q.bytes = append(q.msgs, msgs[i]), q.bytes+size
+	for i, m := range msgs {
+		size, answer := m.SizeHint(), m.Response
+		if size >= longAnswerBytes && answer != nil && answer.Range != nil {
+			if q.longBytes+size <= 2*q.bytesMax {
+				q.long, q.longBytes = append(q.long, m), q.longBytes+size
+				continue
+			}
+			m = Refusal(answer)
+			size = m.SizeHint()
 		}
+		if q.bytes+size > q.bytesMax || len(q.msgs) == q.messagesMax {
+			return i
+		}
+		q.msgs, q.bytes = append(q.msgs, m), q.bytes+size
 	}
 	return len(msgs)
+}
+
+// Refusal returns the short error that takes the place of an answer to a range, if the queue has
+// no room for that. Without any answer the caller would read again, and make it worse.
+func Refusal(answer *wire.Response) wire.Message {
+	return wire.Message{Response: &wire.Response{
+		ID: answer.ID, Code: wire.CodeTooManyRequests,
+		Text: kv.ErrTooManyRequests.Error() + ": too many answers are on their way",
+	}}
 }
 
 // take removes and returns all messages, but only the first long one. The queue reuses the

@@ -16,8 +16,8 @@ func TestOthersOvertakeLongAnswers(t *testing.T) {
 	}
 	q := newQueue(Limits{QueueBytesMax: 2 * longAnswerBytes, QueueMessagesMax: 10})
 	for id := range uint64(4) {
-		if taken := q.put(answer(1+id, longAnswerBytes)) == 1; taken != (id < 3) {
-			t.Errorf("the long answer %d is taken: %v", 1+id, taken)
+		if q.put(answer(1+id, longAnswerBytes)) != 1 {
+			t.Errorf("the long answer %d is dropped, and so would be all behind it", 1+id)
 		}
 	}
 	var order []uint64
@@ -28,9 +28,12 @@ func TestOthersOvertakeLongAnswers(t *testing.T) {
 		<-q.ready
 		for _, m := range q.take(nil) {
 			order = append(order, m.Response.ID)
+			if (m.Response.Code == wire.CodeTooManyRequests) != (m.Response.ID == 4) {
+				t.Errorf("the answer %d has the code %v", m.Response.ID, m.Response.Code)
+			}
 		}
 	}
-	if want := []uint64{10, 1, 11, 2, 3}; !slices.Equal(order, want) || q.longBytes != 0 {
+	if want := []uint64{4, 10, 1, 11, 2, 3}; !slices.Equal(order, want) || q.longBytes != 0 {
 		t.Errorf("they are sent in the order %v, want %v; %d bytes left", order, want, q.longBytes)
 	}
 }

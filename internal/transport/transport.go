@@ -100,8 +100,9 @@ func (t *Transport) SetPeers(nodes []wire.Node) {
 
 // Send adds messages to the queue of a node and returns at once. If a message does not
 // fit in the queue, Send drops it and all that follow it: dropped is their number. All
-// are dropped if the node can't be reached or is not a peer. The caller may reuse the
-// slice msgs, but must not modify the messages.
+// are dropped if the node can't be reached or is not a peer. A long answer to a range
+// that does not fit becomes its Refusal. The caller may reuse the slice msgs, but must not
+// modify the messages.
 func (t *Transport) Send(to kv.NodeID, msgs ...wire.Message) (dropped int) {
 	p := t.peer(to)
 	if p == nil {
