@@ -30,8 +30,8 @@ const (
 	newestTimeout = 5 * time.Second
 	// changeTries is how often a change is tried that others get in the way of.
 	changeTries = 100
-	// After a conflict, a change pauses for up to as long as its tries took, pauseTriesMax at most.
-	pauseTriesMax = 8
+	// After a conflict, a change pauses for up to as long as its tries took, or changePauseMax.
+	changePauseMax = 100 * time.Millisecond
 )
 
 // Keeper knows the users and roles of the cluster, and changes them. Its methods are safe
@@ -414,7 +414,7 @@ func (k *Keeper) change(ctx context.Context, c Change, a *audited) error {
 		}
 		// Callers that try again at once get in each other's way again.
 		select {
-		case <-time.After(rand.N(1 + time.Since(began)*time.Duration(min(1+try, pauseTriesMax)))):
+		case <-time.After(rand.N(min(1+time.Since(began)*time.Duration(1+try), changePauseMax))):
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", kv.ErrTimeout, ctx.Err())
 		}
