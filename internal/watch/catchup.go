@@ -23,6 +23,8 @@ const (
 	nearShare = 4
 	// sharersMax is the maximum number of watches of one catch-up.
 	sharersMax = 512
+	// periodDivisor shortens the period of the watches that leave a catch-up because it is behind.
+	periodDivisor = 64
 )
 
 func (c *catchUps) list() []*catchUp { return slices.Clone(c.running) }
@@ -43,8 +45,8 @@ type catchUp struct {
 type catchUpKey struct {
 	start, end  string
 	prevKV, far bool
-	// The watches begin in the same period of so many revisions: nearRevisions, or 1 for those
-	// that have waited too long for events that only others lack.
+	// The watches begin in the same period of so many revisions: nearRevisions, or fewer for
+	// those that have waited too long for events that only others lack.
 	period, revisions kv.Revision
 }
 
@@ -180,7 +182,7 @@ func (c *catchUp) send(w *watch, after, upTo kv.Revision, events []kv.Event) {
 	h := c.hub
 	if w.from() > upTo && c.bytes > h.cfg.Bounds.QueueBytesMax {
 		h.detach(w)
-		h.queueCatchUp(w, 1)
+		h.queueCatchUp(w, max(c.key.revisions/periodDivisor, 1))
 		return
 	}
 	var b batch
