@@ -51,7 +51,8 @@ type Limiter struct {
 // New makes a limiter that admits as much as is finished within about target. Any
 // goroutine may call now, the clock.
 func New(b Bounds, target time.Duration, now func() time.Time) *Limiter {
-	l := &Limiter{bounds: b, target: target, now: now, windowStart: now(), queue: newQueue()}
+	l := &Limiter{bounds: b, target: target, now: now, windowStart: now()}
+	l.queue.head, l.queue.freed = make(chan struct{}, 1), make(chan struct{}, 1)
 	l.limit.Store(b.Default)
 	return l
 }
@@ -63,11 +64,6 @@ func (l *Limiter) Acquire(n int64) bool {
 	}
 	l.live.Add(-n)
 	l.queue.wake() // one that waits may have seen n
-	return l.refuse()
-}
-
-// refuse counts a refusal, and returns false.
-func (l *Limiter) refuse() bool {
 	l.refused.Add(1)
 	l.refusedTotal.Add(1)
 	l.event()
@@ -87,6 +83,9 @@ func (l *Limiter) Release(n int64, served bool) {
 	l.live.Add(-n)
 	if served {
 		l.done.Add(n)
+		if l.queue.stalled.Load() {
+			l.queue.stalled.Store(false)
+		}
 	}
 	l.event()
 	l.queue.wake()

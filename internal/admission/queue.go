@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 )
 
@@ -11,9 +12,9 @@ type queue struct {
 	head chan struct{}
 	// freed has a token after a release while one waited.
 	freed chan struct{}
+	// stalled says that nothing was finished since one waited for stallAfter in vain.
+	stalled atomic.Bool
 }
-
-func newQueue() queue { return queue{head: make(chan struct{}, 1), freed: make(chan struct{}, 1)} }
 
 func (q *queue) wake() {
 	if len(q.head) > 0 {
@@ -26,36 +27,55 @@ func (q *queue) wake() {
 
 // Wait waits its turn until less than one part in parts of the limit is in progress. It is for
 // requests that take next to no memory before they begin, so that a burst of them need not be
-// refused. It calls begin, which may charge the limiter, before the next one has its turn.
+// refused. It then calls begin, which may acquire, before the next one has its turn.
 //
-// It returns false after patience, or half of the time that ctx has left: the caller needs the
-// rest.
-func (l *Limiter) Wait(
-	ctx context.Context, parts int64, patience time.Duration, begin func(),
-) bool {
-	hasRoom := func() bool { return l.live.Load() < l.limit.Load()/parts }
-	if len(l.queue.head) == 0 && hasRoom() {
-		begin()
-		return true
-	}
-	if deadline, ok := ctx.Deadline(); ok {
-		patience = min(patience, time.Until(deadline)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
+// It returns false without that call if ctx ends, or if the server has stalled: to wait would only
+// delay the request's own error.
+func (l *Limiter) Wait(ctx context.Context, parts int64, begin func()) bool {
+	q := &l.queue
 	select {
-	case l.queue.head <- struct{}{}:
-		defer func() { <-l.queue.head }()
+	case q.head <- struct{}{}:
+		defer func() { <-q.head }()
 	case <-ctx.Done():
-		return l.refuse()
+		return false
 	}
-	for !hasRoom() {
+	for !l.HasRoom(parts) {
+		if q.stalled.Load() {
+			return false
+		}
 		select {
-		case <-l.queue.freed:
+		case <-q.freed:
+		case <-time.After(stallAfter):
+			q.stalled.Store(true)
 		case <-ctx.Done():
-			return l.refuse()
+			return false
 		}
 	}
 	begin()
 	return true
+}
+
+// HasRoom reports whether less than one part in parts of the limit is in progress.
+func (l *Limiter) HasRoom(parts int64) bool { return l.live.Load() < l.limit.Load()/parts }
+
+// IsWaitedFor reports whether a request is in Wait.
+func (l *Limiter) IsWaitedFor() bool { return len(l.queue.head) > 0 }
+
+// A Waiter lets a request wait for room in a limiter behind the port that has taken it. It calls
+// begin, unless it returns an error.
+type Waiter interface {
+	Wait(ctx context.Context, l *Limiter, begin func()) error
+}
+
+type waiterKey struct{}
+
+// WithWaiter returns a context whose ranges wait for room. Others are refused at once.
+func WithWaiter(ctx context.Context, w Waiter) context.Context {
+	return context.WithValue(ctx, waiterKey{}, w)
+}
+
+// WaiterOf returns the Waiter of a context, nil if there is none.
+func WaiterOf(ctx context.Context) Waiter {
+	w, _ := ctx.Value(waiterKey{}).(Waiter)
+	return w
 }

@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"testing"
@@ -21,10 +20,10 @@ func TestWaitTakesTurns(t *testing.T) {
 		for i := range 6 {
 			all.Go(func() {
 				begin := func() { order = append(order, i); l.Charge(50) }
-				if !l.Wait(t.Context(), 2, time.Minute, begin) {
+				if !l.Wait(t.Context(), 2, begin) {
 					t.Errorf("%d is refused", i)
 				}
-				time.Sleep(time.Second)
+				time.Sleep(time.Second / 2)
 				l.Release(50, true)
 			})
 			synctest.Wait()
@@ -34,29 +33,24 @@ func TestWaitTakesTurns(t *testing.T) {
 		}
 		l.Release(10, true)
 		all.Wait()
-		if took := time.Since(began); took != 6*time.Second || !slices.IsSorted(order) {
+		if took := time.Since(began); took != 3*time.Second || !slices.IsSorted(order) {
 			t.Errorf("they began in the order %v, and took %v", order, took)
 		}
 	})
 }
 
-func TestWaitGivesUp(t *testing.T) {
+// Nobody waits for a server that finishes nothing, until it does again.
+func TestWaitEndsWithStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(fixedBounds, time.Second, time.Now)
-		l.Charge(100)
-		for timeout, want := range map[time.Duration]time.Duration{
-			time.Hour: 5 * time.Second, 4 * time.Second: 2 * time.Second,
-		} {
-			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		l.Charge(110)
+		for i, want := range []time.Duration{stallAfter, 0, stallAfter} {
 			began := time.Now()
-			if l.Wait(ctx, 1, 5*time.Second, func() { t.Error("it begins") }) ||
-				time.Since(began) != want {
-				t.Errorf("with a timeout of %v it waited %v", timeout, time.Since(began))
+			ok := l.Wait(t.Context(), 1, func() { t.Error("it begins") })
+			if ok || time.Since(began) != want {
+				t.Errorf("the request %d waited %v", i, time.Since(began))
 			}
-			cancel()
-		}
-		if got := l.Stats().Refused; got != 2 {
-			t.Errorf("%d are counted as refused", got)
+			l.Release(1, i == 1)
 		}
 	})
 }

@@ -51,8 +51,8 @@ func (s *kvServer) get(ctx context.Context, r *pb.RangeRequest) (reply, error) {
 	if err := checkRange(r); err != nil {
 		return nil, err
 	}
-	if err := s.api.limiters.reads.awaitRoom(ctx, s.api.requestTimeout); err != nil {
-		return nil, err
+	if err := s.api.limiters.waiters.awaitPort(ctx); err != nil {
+		return nil, toEtcdError(err)
 	}
 	var (
 		req  = rangeRequest(r)
@@ -65,7 +65,7 @@ func (s *kvServer) get(ctx context.Context, r *pb.RangeRequest) (reply, error) {
 	case selects(r):
 		read, err = s.api.readSelection(ctx, r, &req)
 	default:
-		read, err = s.api.readAll(ctx, &req)
+		read, err = s.api.readAll(s.api.limiters.waiters.forList(ctx, r.Limit), &req)
 	}
 	if err != nil {
 		return nil, toEtcdError(err)

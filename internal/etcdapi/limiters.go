@@ -20,6 +20,7 @@ type limiters struct {
 	reads, writes requestLimiter
 	others        callCounter
 	long          longRanges
+	waiters       waiters
 }
 
 // othersMax is more than all watch streams of a node (package watch) with as many other
@@ -29,9 +30,11 @@ const othersMax = 32 << 10
 // targetPart: under overload a request takes at most this part of its timeout here.
 const targetPart = 10
 
-func newLimiters(requestTimeout time.Duration, longRangeBytes int64) *limiters {
+func newLimiters(
+	draining context.Context, requestTimeout time.Duration, longRangeBytes int64,
+) *limiters {
 	target := requestTimeout / targetPart
-	return &limiters{
+	l := &limiters{
 		reads: requestLimiter{
 			admission.NewRequestLimiter(admission.ReadBytes, target, time.Now), shortReadBytes,
 		},
@@ -40,6 +43,8 @@ func newLimiters(requestTimeout time.Duration, longRangeBytes int64) *limiters {
 		},
 		long: longRanges{bytesMax: longRangeBytes},
 	}
+	l.waiters = waiters{unsent: l.reads.Bytes, draining: draining, timeout: requestTimeout}
+	return l
 }
 
 // forMethod returns the limiter for a method, nil if it is among the others.
@@ -61,17 +66,8 @@ type requestLimiter struct {
 	shortBytes int
 }
 
-// shortReadBytes is more than the request of a usual read has. It waits in awaitRoom instead.
+// shortReadBytes is more than the request of a usual read has. Those wait: see waiters.
 const shortReadBytes = 4 << 10
-
-// awaitRoom waits while the answers that clients have yet to read take all room. After a burst of
-// lists that is over in a moment.
-func (r *requestLimiter) awaitRoom(ctx context.Context, patience time.Duration) error {
-	if !r.Bytes.Wait(ctx, 1, patience, func() {}) {
-		return rpctypes.ErrGRPCRequestTooManyRequests
-	}
-	return nil
-}
 
 var _ grpcserver.Slot = (*requestLimiter)(nil)
 

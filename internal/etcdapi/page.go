@@ -61,7 +61,7 @@ func (a *API) readPages(ctx context.Context, req kv.RangeRequest) (kv.RangeRespo
 	if !a.limiters.long.tryReserve(ctx, all) {
 		resp = kv.RangeResponse{} // others need the memory
 		if err = a.limiters.long.reserve(ctx, all); err == nil {
-			resp, err = a.store.Range(ctx, req)
+			resp, err = a.store.Range(kv.WithContinuation(ctx), req)
 		}
 		if err != nil || !isPart(&req, &resp) {
 			return resp, err

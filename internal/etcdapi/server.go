@@ -109,14 +109,14 @@ func New(opts Options) *API {
 		progressInterval: max(opts.ProgressInterval, progressIntervalMin),
 		snapshotDir:      opts.SnapshotDir,
 		metrics:          newMetrics(opts.Registry),
-		limiters:         newLimiters(opts.RequestTimeout, opts.LongRangeBytes),
 	}
+	a.draining, a.drain = context.WithCancel(context.Background())
+	a.limiters = newLimiters(a.draining, opts.RequestTimeout, opts.LongRangeBytes)
 	a.cluster = &clusterServer{
 		api: a, nodes: opts.Nodes, refreshMap: opts.RefreshMap, peersSpeakTLS: opts.PeersSpeakTLS,
 	}
 	opts.Registry.MustRegister(admission.NewCollector("grpc",
 		a.limiters.reads.RequestLimiter, a.limiters.writes.RequestLimiter))
-	a.draining, a.drain = context.WithCancel(context.Background())
 	return a
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,26 +135,29 @@ func (v *limiterSlot) admit(shard kv.ShardID, isContinuation bool) error {
 	return nil
 }
 
-const (
-	// A read whose answer is expected to have up to shortAnswerBytes is not refused for the bytes
-	// of others. The bound for the number of requests keeps these within admission.ReadBytes.
-	shortAnswerBytes = 16 << 10
-	// rangePatience is for how many request timeouts a range waits for room.
-	rangePatience = 3
-)
+// A read whose answer is expected to have up to shortAnswerBytes is not refused for the bytes of
+// others. The bound for the number of requests keeps these within admission.ReadBytes.
+const shortAnswerBytes = 16 << 10
 
-// admitRange is admit for the first part of a range. That waits until the answers to others have
-// left room, which is half of that for reads: gets need the rest.
-func (v *limiterSlot) admitRange(
-	ctx context.Context, shard kv.ShardID, patience time.Duration,
-) (err error) {
-	if !v.limiter.Bytes.Wait(ctx, 2, patience, func() {
-		v.bytes = v.estimate.get() // it may have learned meanwhile
-		err = v.admit(shard, false)
-	}) {
-		return tooMany(shard, v.limiter)
+// admitOrWait is admit. But the first part of a range waits for room if its port lets it.
+func (v *limiterSlot) admitOrWait(
+	ctx context.Context, shard kv.ShardID, req *worker.Request,
+) error {
+	goesOn := kv.IsContinuation(ctx)
+	if goesOn || v.estimate == nil || req.Range.IsPoint() || admission.WaiterOf(ctx) == nil {
+		return v.admit(shard, goesOn)
 	}
-	return err
+	var refused error
+	slot := *v // so that other requests need no allocation
+	err := admission.WaiterOf(ctx).Wait(ctx, slot.limiter.Bytes, func() {
+		slot.bytes = slot.estimate.get() // it may have learned meanwhile
+		if slot.estimate.isGuess() && slot.limiter.Bytes.HasRoom(2) {
+			slot.bytes = max(slot.bytes, waitingBytesAtFirst)
+		}
+		refused = slot.admit(shard, false)
+	})
+	*v = slot
+	return cmp.Or(err, refused)
 }
 
 // release ends a request. It corrects the estimate by the size of the response.
@@ -208,18 +212,31 @@ func (l *nodeLimiter) release(writeBytes int) {
 	l.writeBytes.Add(-int64(writeBytes))
 }
 
-// rangeBytesAtFirst is the first estimate for ranges: half of a page of etcd's API. One that is
-// too high only makes the first ranges of a burst take turns.
-const rangeBytesAtFirst = 2 << 20
+const (
+	// rangeBytesAtFirst is the first estimate for ranges. Those that can wait count with at least
+	// waitingBytesAtFirst, until samplesMin are answered: too much only makes them take turns.
+	rangeBytesAtFirst   = 256 << 10
+	waitingBytesAtFirst = 2 << 20
+	samplesMin          = 16
+)
 
 // sizeEstimate is an average of the last responses, in bytes.
-type sizeEstimate struct{ bytes atomic.Int64 }
+type sizeEstimate struct {
+	bytes atomic.Int64
+	// samples counts the responses, up to about samplesMin.
+	samples atomic.Int32
+}
+
+func (u *sizeEstimate) isGuess() bool { return u.samples.Load() < samplesMin }
 
 func (u *sizeEstimate) get() int { return int(u.bytes.Load()) }
 
 // update adds the size of a response, with a weight of one eighth. Of two concurrent
 // updates, one may be lost.
 func (u *sizeEstimate) update(carried int) {
+	if u.isGuess() {
+		u.samples.Add(1)
+	}
 	old := u.bytes.Load()
 	if more := int64(carried) - old; more != 0 {
 		step := more / 8

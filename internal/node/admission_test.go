@@ -330,7 +330,17 @@ func TestGoneCallers(t *testing.T) {
 	})
 }
 
-// While the answers to others take all room, a range waits and a get does not.
+// waiterFunc is an admission.Waiter.
+type waiterFunc func(l *admission.Limiter)
+
+func (f waiterFunc) Wait(_ context.Context, l *admission.Limiter, begin func()) error {
+	f(l)
+	begin()
+	return nil
+}
+
+// While the answers to others take all room, a get is answered. A range is refused, unless its
+// port lets it wait.
 func TestRangeWaitsForRoom(t *testing.T) {
 	c := newTestCluster(t, 1, 1, DurabilityMemory)
 	c.awaitReady(0)
@@ -344,13 +354,14 @@ func TestRangeWaitsForRoom(t *testing.T) {
 			t.Errorf("a get: %v", err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	if _, err := n.Range(ctx, kv.RangeRequest{}); !errors.Is(err, kv.ErrTooManyRequests) {
-		t.Errorf("a range with little time: %v", err)
+	if _, err := n.Range(t.Context(), kv.RangeRequest{}); !errors.Is(err, kv.ErrTooManyRequests) {
+		t.Errorf("a range: %v", err)
 	}
-	time.AfterFunc(50*time.Millisecond, func() { room.Charge(-taken) })
-	if _, err := n.Range(t.Context(), kv.RangeRequest{}); err != nil {
+	waits := waiterFunc(func(l *admission.Limiter) { l.Charge(-int64(taken)) })
+	if _, err := n.Range(admission.WithWaiter(t.Context(), waits), kv.RangeRequest{}); err != nil {
 		t.Errorf("a range that can wait: %v", err)
+	}
+	if calls, bytes := room.Live(); calls != 0 || bytes != 0 {
+		t.Errorf("%d with %d bytes are left", calls, bytes)
 	}
 }

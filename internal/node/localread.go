@@ -55,7 +55,7 @@ func (s *store) readLocal(ctx context.Context, req kv.RangeRequest) (kv.RangeRes
 	req.Serializable = false
 	soon, cancel := context.WithTimeout(ctx, behindMax)
 	defer cancel()
-	fresh, err := s.do(soon, req.Start, worker.Request{Range: &req})
+	fresh, err := s.do(kv.WithContinuation(soon), req.Start, worker.Request{Range: &req})
 	switch {
 	case err == nil:
 		return *fresh.Range, nil

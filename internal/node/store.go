@@ -95,13 +95,7 @@ func (s *store) doAt(
 	ctx context.Context, shard kv.ShardID, req worker.Request,
 ) (worker.Reply, error) {
 	slot := s.limiters.slot(shard, &req)
-	var err error
-	if goesOn := kv.IsContinuation(ctx); goesOn || slot.estimate == nil || req.Range.IsPoint() {
-		err = slot.admit(shard, goesOn)
-	} else {
-		err = slot.admitRange(ctx, shard, rangePatience*s.cfg.RequestTimeout)
-	}
-	if err != nil {
+	if err := slot.admitOrWait(ctx, shard, &req); err != nil {
 		return worker.Reply{}, err
 	}
 	req.LongValues = slot.estimate != nil && req.Range.IsPoint() && slot.bytes >= longValueBytes

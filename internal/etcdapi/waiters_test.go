@@ -1,0 +1,84 @@
+package etcdapi
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/admission"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+func newTestWaiters(draining context.Context) (w *waiters, shard *admission.Limiter) {
+	bounds := admission.Bounds{Min: 100, Stalled: 100, Default: 100, Max: 100}
+	limiter := func() *admission.Limiter { return admission.New(bounds, time.Second, time.Now) }
+	return &waiters{unsent: limiter(), draining: draining, timeout: 5 * time.Second}, limiter()
+}
+
+// A burst of lists is answered in full, and no faster than its clients read.
+func TestBurstDoesNotPileUpAtThePort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, shard := newTestWaiters(t.Context())
+		var all sync.WaitGroup
+		for range 100 {
+			all.Go(func() {
+				if err := w.Wait(t.Context(), shard, func() { shard.Charge(10) }); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(time.Millisecond)
+				w.unsent.Charge(10)
+				shard.Release(10, true)
+				if live := w.unsent.Stats().Live; live > 150 {
+					t.Errorf("the port holds %d", live)
+				}
+				time.Sleep(500 * time.Millisecond)
+				w.unsent.Release(10, true)
+			})
+			synctest.Wait()
+		}
+		all.Wait()
+	})
+}
+
+// Lists for a shard that finishes nothing soon go on as if they did not wait, and so do those
+// beyond the bound.
+func TestListsDoNotWaitForStalledShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, shard := newTestWaiters(t.Context())
+		shard.Charge(50)
+		var begun atomic.Int64
+		for range waitersMax + 10 {
+			go func() { _ = w.Wait(t.Context(), shard, func() { begun.Add(1) }) }()
+		}
+		if synctest.Wait(); begun.Load() != 10 {
+			t.Errorf("%d begin at once", begun.Load())
+		}
+		time.Sleep(time.Second)
+		if synctest.Wait(); begun.Load() != waitersMax+10 {
+			t.Errorf("%d have begun after a second", begun.Load())
+		}
+	})
+}
+
+func TestEndsOfWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		draining, drain := context.WithCancel(t.Context())
+		w, _ := newTestWaiters(draining)
+		w.unsent.Charge(100)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		began := time.Now()
+		err, took := w.awaitPort(ctx), time.Since(began)
+		if !errors.Is(err, kv.ErrTooManyRequests) || took != time.Second/2 {
+			t.Errorf("with a second of time: %v after %v", err, took)
+		}
+		time.AfterFunc(time.Millisecond, drain)
+		if err := w.awaitPort(t.Context()); !errors.Is(err, kv.ErrStopped) {
+			t.Errorf("while the server drains: %v", err)
+		}
+	})
+}
