@@ -83,8 +83,8 @@ func (l *Limiter) Release(n int64, served bool) {
 	l.live.Add(-n)
 	if served {
 		l.done.Add(n)
-		if l.queue.stalled.Load() {
-			l.queue.stalled.Store(false)
+		if l.queue.stalls.Load() != 0 {
+			l.queue.stalls.Store(0)
 		}
 	}
 	l.event()

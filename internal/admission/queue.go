@@ -12,8 +12,9 @@ type queue struct {
 	head chan struct{}
 	// freed has a token after a release while one waited.
 	freed chan struct{}
-	// stalled says that nothing was finished since one waited for stallAfter in vain.
-	stalled atomic.Bool
+	// stalls counts the periods of stallAfter that the first request has begun to wait in, since
+	// anything was finished. From the second on the server has stalled.
+	stalls atomic.Int32
 }
 
 func (q *queue) wake() {
@@ -39,14 +40,16 @@ func (l *Limiter) Wait(ctx context.Context, parts int64, begin func()) bool {
 	case <-ctx.Done():
 		return false
 	}
-	for !l.HasRoom(parts) {
-		if q.stalled.Load() {
+	period := time.NewTicker(stallAfter)
+	defer period.Stop()
+	for q.stalls.CompareAndSwap(0, 1); !l.HasRoom(parts); {
+		if q.stalls.Load() > 1 {
 			return false
 		}
 		select {
 		case <-q.freed:
-		case <-time.After(stallAfter):
-			q.stalled.Store(true)
+		case <-period.C:
+			q.stalls.Add(1)
 		case <-ctx.Done():
 			return false
 		}

@@ -46,6 +46,7 @@ func TestWaitEndsWithStall(t *testing.T) {
 		l.Charge(110)
 		for i, want := range []time.Duration{stallAfter, 0, stallAfter} {
 			began := time.Now()
+			time.AfterFunc(stallAfter/2, func() { l.Release(0, false) }) // failures don't count
 			ok := l.Wait(t.Context(), 1, func() { t.Error("it begins") })
 			if ok || time.Since(began) != want {
 				t.Errorf("the request %d waited %v", i, time.Since(began))
