@@ -30,7 +30,7 @@ const (
 	newestTimeout = 5 * time.Second
 	// changeTries is how often a change is tried that others get in the way of.
 	changeTries = 100
-	// After a conflict, a change pauses for up to as long as its tries took, or changePauseMax.
+	// After a conflict, a change pauses for about as long as its tries took, up to changePauseMax.
 	changePauseMax = 100 * time.Millisecond
 )
 
