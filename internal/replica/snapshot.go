@@ -113,8 +113,11 @@ func Keys(e engine.Reader, shard kv.ShardID) (kv.Range, bool, error) {
 	return st.desc.Range(), err == nil && st.applied.Index > 0, err
 }
 
-// Overlapping returns another shard that has keys of a shard in an engine, 0 for none.
-func Overlapping(e engine.Reader, desc *placement.Descriptor) (kv.ShardID, error) {
+// Overlapping returns another shard that has keys of a shard in an engine, 0 for none. Other
+// goroutines may delete shards meanwhile, so it reads them all at one moment.
+func Overlapping(live engine.Engine, desc *placement.Descriptor) (kv.ShardID, error) {
+	e := live.NewSnapshot()
+	defer func() { _ = e.Close() }()
 	list, err := placement.DescribedShards(e)
 	for _, shard := range list {
 		if shard == desc.Shard || shard == kv.SystemShard || desc.Shard == kv.SystemShard {

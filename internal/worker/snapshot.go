@@ -120,7 +120,7 @@ func (s *Snapshots) Restore(
 // stop, and the engine is unchanged.
 type lastLook struct {
 	engine.Ingest
-	engine engine.Reader
+	engine engine.Engine
 	head   *wire.SnapshotHeader
 }
 
