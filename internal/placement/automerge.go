@@ -45,8 +45,8 @@ func (p *Planner) Merge(m *Map, r *Reports) (Map, *Shrinkage) {
 // areRoomy reports whether all these nodes may get a copy that the shard could do without.
 func (r *Reports) areRoomy(nodes []kv.NodeID, s *Shard) bool {
 	return !slices.ContainsFunc(nodes, func(id kv.NodeID) bool {
-		size := r.sizeOf(s)
-		return r.answered[id] == nil || !r.hasSpace(id, roomFor(size)) || r.fill(id, size) > fillMax
+		return r.answered[id] == nil || !r.hasSpace(id, roomFor(r.sizeOf(s))) ||
+			!r.staysRoomy(id, s, 0)
 	})
 }
 

@@ -67,9 +67,13 @@ func (p *plan) staysRoomy(to kv.NodeID, s *Shard) bool { return p.staysRoomyBesi
 
 // staysRoomyBesides is staysRoomy if more bytes are about to move.
 func (p *plan) staysRoomyBesides(to kv.NodeID, s *Shard, more int64) bool {
-	size := p.reports.sizeOf(s)
-	return p.reports.fill(to, size) <= fillMax &&
-		p.reports.fill(to, size+p.transit.coming+more) <= fillCritical
+	return p.reports.staysRoomy(to, s, p.transit.coming+more)
+}
+
+// staysRoomy is that of a plan in which so many bytes are moving.
+func (r *Reports) staysRoomy(to kv.NodeID, s *Shard, moving int64) bool {
+	size := r.sizeOf(s)
+	return r.fill(to, size) <= fillMax && r.fill(to, size+moving) <= fillCritical
 }
 
 // isCritical reports whether a node is nearly full, even once it has freed what it can.

@@ -68,11 +68,13 @@ func (m *Map) Version() uint64 { return m.System.Epoch }
 func (m *Map) NewerThan(other *Map) bool { return m.Version() > other.Version() }
 
 // Locate returns the shard that holds key.
-func (m *Map) Locate(key []byte) *Shard {
-	i := sort.Search(len(m.Shards), func(i int) bool {
+func (m *Map) Locate(key []byte) *Shard { return &m.Shards[m.indexOf(key)] }
+
+// indexOf returns the index in Shards of the shard that has a key.
+func (m *Map) indexOf(key []byte) int {
+	return sort.Search(len(m.Shards), func(i int) bool {
 		return bytes.Compare(m.Shards[i].Range.Start, key) > 0
-	})
-	return &m.Shards[i-1]
+	}) - 1
 }
 
 // Oracle returns the shard whose leader assigns revisions: the system shard, or a

@@ -111,8 +111,8 @@ func (m *Map) PlanMerge(at []byte) (Map, error) {
 // MergeTargets returns the nodes that need a copy of a shard before it can be merged into the one
 // before it, which must exist.
 func (m *Map) MergeTargets(s *Shard) []kv.NodeID {
-	i := slices.IndexFunc(m.Shards, func(o Shard) bool { return o.ID == s.ID })
-	return slices.DeleteFunc(slices.Clone(m.Shards[i-1].Nodes), func(id kv.NodeID) bool {
+	before := &m.Shards[m.indexOf(s.Range.Start)-1]
+	return slices.DeleteFunc(slices.Clone(before.Nodes), func(id kv.NodeID) bool {
 		return slices.Contains(s.Nodes, id)
 	})
 }
