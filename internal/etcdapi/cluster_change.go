@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -63,14 +62,11 @@ func (s *clusterServer) peerOf(ctx context.Context, urls []string) (string, erro
 		return "", err
 	}
 	st, err := s.api.store.Status(ctx)
+	if err == nil {
+		err = st.CheckPeer(peer)
+	}
 	if err != nil {
 		return "", toEtcdError(err)
-	}
-	for _, n := range st.Nodes {
-		if n.Connected && strings.TrimPrefix(n.Client, "https://") == peer {
-			return "", status.Errorf(codes.InvalidArgument,
-				"%s serves clients at %s; give the URL for other nodes", n.Label(), peer)
-		}
 	}
 	return peer, nil
 }

@@ -105,14 +105,7 @@ func (a *clusterAPI) peerOf(ctx context.Context, j *kvjson.NodeChange) (string, 
 	if err != nil {
 		return "", err
 	}
-	for _, n := range status.Nodes {
-		client, err := notation.ParseAddress(n.Client, notation.ClientPort)
-		if err == nil && n.Connected && client.String() == address.String() {
-			return "", kv.Invalid("%s serves clients at %s; give the address for other nodes, "+
-				"as in --peer", n.Label(), address)
-		}
-	}
-	return address.String(), nil
+	return address.String(), status.CheckPeer(address.String())
 }
 
 func (a *clusterAPI) answerNode(

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 )
 
 // Store is Miruvor as its APIs use it. A node, a remote client and a fake implement it
@@ -97,6 +98,17 @@ type Status struct {
 	// Replicas is the node's setting of how many copies a shard should have, 0 from nodes of
 	// earlier versions.
 	Replicas int `json:"replicas,omitempty"`
+}
+
+// CheckPeer refuses a host and port as a peer address if a running node serves clients there.
+func (s *Status) CheckPeer(address string) error {
+	for _, n := range s.Nodes {
+		if n.Connected && strings.TrimPrefix(n.Client, "https://") == address {
+			return Invalid("%s serves clients at %s; give the address for other nodes, "+
+				"as in --peer", n.Label(), address)
+		}
+	}
+	return nil
 }
 
 // IsLearner reports whether the node itself is a learner.
