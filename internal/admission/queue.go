@@ -63,22 +63,3 @@ func (l *Limiter) HasRoom(parts int64) bool { return l.live.Load() < l.limit.Loa
 
 // IsWaitedFor reports whether a request is in Wait.
 func (l *Limiter) IsWaitedFor() bool { return len(l.queue.head) > 0 }
-
-// A Waiter lets a request wait for room in a limiter behind the port that has taken it. It calls
-// begin, unless it returns an error.
-type Waiter interface {
-	Wait(ctx context.Context, l *Limiter, begin func()) error
-}
-
-type waiterKey struct{}
-
-// WithWaiter returns a context whose ranges wait for room. Others are refused at once.
-func WithWaiter(ctx context.Context, w Waiter) context.Context {
-	return context.WithValue(ctx, waiterKey{}, w)
-}
-
-// WaiterOf returns the Waiter of a context, nil if there is none.
-func WaiterOf(ctx context.Context) Waiter {
-	w, _ := ctx.Value(waiterKey{}).(Waiter)
-	return w
-}

@@ -51,7 +51,7 @@ func (s *kvServer) get(ctx context.Context, r *pb.RangeRequest) (reply, error) {
 	if err := checkRange(r); err != nil {
 		return nil, err
 	}
-	if err := s.api.limiters.waiters.awaitPort(ctx); err != nil {
+	if err := s.api.limiters.waiters.AwaitPort(ctx); err != nil {
 		return nil, toEtcdError(err)
 	}
 	var (
@@ -65,7 +65,7 @@ func (s *kvServer) get(ctx context.Context, r *pb.RangeRequest) (reply, error) {
 	case selects(r):
 		read, err = s.api.readSelection(ctx, r, &req)
 	default:
-		read, err = s.api.readAll(s.api.limiters.waiters.forList(ctx, r.Limit), &req)
+		read, err = s.api.readAll(s.api.limiters.waiters.ForList(ctx, r.Limit), &req)
 	}
 	if err != nil {
 		return nil, toEtcdError(err)

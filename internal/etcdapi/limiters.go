@@ -20,7 +20,7 @@ type limiters struct {
 	reads, writes requestLimiter
 	others        callCounter
 	long          longRanges
-	waiters       waiters
+	waiters       *admission.Waiters
 }
 
 // othersMax is more than all watch streams of a node (package watch) with as many other
@@ -43,7 +43,7 @@ func newLimiters(
 		},
 		long: longRanges{bytesMax: longRangeBytes},
 	}
-	l.waiters = waiters{unsent: l.reads.Bytes, draining: draining, timeout: requestTimeout}
+	l.waiters = admission.NewWaiters(draining, l.reads.Bytes, requestTimeout)
 	return l
 }
 
@@ -66,7 +66,7 @@ type requestLimiter struct {
 	shortBytes int
 }
 
-// shortReadBytes is more than the request of a usual read has. Those wait: see waiters.
+// shortReadBytes is more than the request of a usual read has. Those wait for room.
 const shortReadBytes = 4 << 10
 
 var _ grpcserver.Slot = (*requestLimiter)(nil)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"time"
@@ -12,17 +13,22 @@ import (
 // limiters limit reads and writes, from the header of a request to the end of its
 // response, with its body. Other requests (renewals of leases, watches, maintenance)
 // are cheap or have to work under any load, and are not limited.
-type limiters struct{ reads, writes *admission.RequestLimiter }
+type limiters struct {
+	reads, writes *admission.RequestLimiter
+	lists         *admission.Waiters
+}
 
 // targetPart: under overload a request takes at most this part of its timeout here.
 const targetPart = 10
 
-func newLimiters(requestTimeout time.Duration) limiters {
+func newLimiters(draining context.Context, requestTimeout time.Duration) limiters {
 	target := requestTimeout / targetPart
-	return limiters{
+	l := limiters{
 		reads:  admission.NewRequestLimiter(admission.ReadBytes, target, time.Now),
 		writes: admission.NewRequestLimiter(admission.WriteBytes, target, time.Now),
 	}
+	l.lists = admission.NewWaiters(draining, l.reads.Bytes, requestTimeout)
+	return l
 }
 
 // reading returns handle with the limit for reads.

@@ -6,12 +6,15 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/httpapi"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kvjson"
 )
 
 // stuck is a store without a leader: writes wait forever.
@@ -128,4 +131,64 @@ func TestLargeBodies(t *testing.T) {
 			}
 		})
 	}
+}
+
+// takingTurns is a store that lets ranges wait, as a node does, and counts those it begins.
+type takingTurns struct {
+	answering
+	shard *admission.Limiter
+	begun *atomic.Int64
+}
+
+func (s takingTurns) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+	w := admission.WaitersOf(ctx)
+	if w == nil {
+		return kv.RangeResponse{}, kv.ErrTooManyRequests
+	}
+	if err := w.Wait(ctx, s.shard, func() { s.begun.Add(1) }); err != nil {
+		return kv.RangeResponse{}, err
+	}
+	return s.answering.Range(ctx, req)
+}
+
+// slowClient takes a while to read each part of a response.
+type slowClient struct {
+	*httptest.ResponseRecorder
+	read func()
+}
+
+func (c slowClient) Write(b []byte) (int, error) {
+	c.read()
+	return len(b), nil
+}
+
+// A burst of lists is answered in full, and no faster than its clients read.
+func TestBurstOfListsWaits(t *testing.T) {
+	const size, timeout = 1 << 20, time.Second
+	synctest.Test(t, func(t *testing.T) {
+		s := takingTurns{
+			answering{value: []byte(strings.Repeat("v", size))},
+			admission.New(admission.ReadBytes, time.Second, time.Now), new(atomic.Int64),
+		}
+		api := httpapi.New(s, httpapi.Options{RequestTimeout: timeout})
+		var all sync.WaitGroup
+		list := func(accept string) {
+			r := httptest.NewRequestWithContext(t.Context(), "GET", "/v1/kv?prefix=a", nil)
+			r.Header.Set("Accept", accept)
+			w := slowClient{httptest.NewRecorder(), func() { time.Sleep(timeout * 7 / 10) }}
+			if api.ServeHTTP(w, r); w.Code != http.StatusOK {
+				t.Errorf("a list as %s: %d", accept, w.Code)
+			}
+		}
+		room := admission.ReadBytes.Default / size
+		for range room + 1 {
+			all.Go(func() { list(kvjson.JSONType) })
+			synctest.Wait()
+		}
+		all.Go(func() { list(kvjson.NDJSONType) })
+		if synctest.Wait(); s.begun.Load() != room {
+			t.Errorf("%d have begun, with room for %d", s.begun.Load(), room)
+		}
+		all.Wait()
+	})
 }

@@ -114,16 +114,16 @@ func New(store kv.Store, opts Options) http.Handler {
 		store: &timedStore{store, opts.RequestTimeout},
 		log:   opts.Logger,
 
-		users:    opts.Users,
-		limits:   opts.Limits,
-		limiters: newLimiters(opts.RequestTimeout),
-		metrics:  newMetrics(opts.Registry),
+		users:   opts.Users,
+		limits:  opts.Limits,
+		metrics: newMetrics(opts.Registry),
 
 		timeout:   opts.RequestTimeout,
 		heartbeat: opts.WatchHeartbeat,
 	}
-	opts.Registry.MustRegister(admission.NewCollector("http", a.limiters.reads, a.limiters.writes))
 	a.draining, a.drain = context.WithCancel(context.Background())
+	a.limiters = newLimiters(a.draining, opts.RequestTimeout)
+	opts.Registry.MustRegister(admission.NewCollector("http", a.limiters.reads, a.limiters.writes))
 	a.router = newRouter(a.routes(opts))
 	return a
 }

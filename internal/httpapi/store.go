@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -17,7 +18,11 @@ type timedStore struct {
 func (s *timedStore) Range(
 	ctx context.Context, req kv.RangeRequest,
 ) (kv.RangeResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	timeout := s.timeout
+	if admission.WaitersOf(ctx) != nil {
+		timeout *= 2 * admission.ListPatience // it waits for up to half of its time
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return s.Store.Range(ctx, req)
 }

@@ -23,7 +23,7 @@ const (
 // own status code; a later one is the last line.
 func (a *api) stream(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) error {
 	s := stream{rc: http.NewResponseController(w), req: req, limit: req.Limit}
-	page, err := s.next(r.Context(), a)
+	page, err := s.next(a.limiters.lists.ForList(r.Context(), int64(req.Limit)), a)
 	if err != nil {
 		return err
 	}

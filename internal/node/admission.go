@@ -144,12 +144,12 @@ func (v *limiterSlot) admitOrWait(
 	ctx context.Context, shard kv.ShardID, req *worker.Request,
 ) error {
 	goesOn := kv.IsContinuation(ctx)
-	if goesOn || v.estimate == nil || req.Range.IsPoint() || admission.WaiterOf(ctx) == nil {
+	if goesOn || v.estimate == nil || req.Range.IsPoint() || admission.WaitersOf(ctx) == nil {
 		return v.admit(shard, goesOn)
 	}
 	var refused error
 	slot := *v // so that other requests need no allocation
-	err := admission.WaiterOf(ctx).Wait(ctx, slot.limiter.Bytes, func() {
+	err := admission.WaitersOf(ctx).Wait(ctx, slot.limiter.Bytes, func() {
 		slot.bytes = slot.estimate.get() // it may have learned meanwhile
 		if slot.estimate.isGuess() && slot.limiter.Bytes.HasRoom(2) {
 			slot.bytes = max(slot.bytes, waitingBytesAtFirst)

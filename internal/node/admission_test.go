@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"maps"
 	"strings"
 	"testing"
@@ -330,15 +331,6 @@ func TestGoneCallers(t *testing.T) {
 	})
 }
 
-// waiterFunc is an admission.Waiter.
-type waiterFunc func(l *admission.Limiter)
-
-func (f waiterFunc) Wait(_ context.Context, l *admission.Limiter, begin func()) error {
-	f(l)
-	begin()
-	return nil
-}
-
 // While the answers to others take all room, a get is answered. A range is refused, unless its
 // port lets it wait.
 func TestRangeWaitsForRoom(t *testing.T) {
@@ -357,8 +349,15 @@ func TestRangeWaitsForRoom(t *testing.T) {
 	if _, err := n.Range(t.Context(), kv.RangeRequest{}); !errors.Is(err, kv.ErrTooManyRequests) {
 		t.Errorf("a range: %v", err)
 	}
-	waits := waiterFunc(func(l *admission.Limiter) { l.Charge(-int64(taken)) })
-	if _, err := n.Range(admission.WithWaiter(t.Context(), waits), kv.RangeRequest{}); err != nil {
+	port := admission.New(admission.ReadBytes, time.Second, time.Now)
+	waits := admission.NewWaiters(t.Context(), port, time.Minute).ForList(t.Context(), 0)
+	go func() {
+		for !room.Bytes.IsWaitedFor() && waits.Err() == nil {
+			runtime.Gosched()
+		}
+		room.Charge(-taken)
+	}()
+	if _, err := n.Range(waits, kv.RangeRequest{}); err != nil {
 		t.Errorf("a range that can wait: %v", err)
 	}
 	if calls, bytes := room.Live(); calls != 0 || bytes != 0 {

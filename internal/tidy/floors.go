@@ -18,6 +18,7 @@ var floors = map[string]int{
 	"internal/mutant":     9,  // deliberate bugs that prove the tests; no product code knows it
 	"internal/tidy":       0,  // these rules
 	"internal/kv/kvfake":  1,  // kv.Store in memory, for tests
+	"internal/admission":  1,  // how much may be under way
 	"internal/pairfile":   1,  // CSV, JSON and key=value files
 	"internal/kvjson":     1,  // what HTTP clients and servers say to each other
 	"internal/engine":     1,  // storage seam; pebble, memory
@@ -56,7 +57,6 @@ var floors = map[string]int{
 	"internal/processes":  0,  // processes of tests
 	"internal/portmux":    0,  // protocols that share a port
 	"internal/certs":      0,  // certificates, and TLS by them
-	"internal/admission":  0,  // how much may be under way
 	"internal/nodelog":    0,  // a log that nobody has to read
 	"internal/grpcserver": 0,  // gRPC over HTTP/2, for little CPU
 	"internal/httpclient": 6,  // kv.Store over HTTP

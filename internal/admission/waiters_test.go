@@ -1,4 +1,4 @@
-package etcdapi
+package admission
 
 import (
 	"context"
@@ -9,14 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-func newTestWaiters(draining context.Context) (w *waiters, shard *admission.Limiter) {
-	bounds := admission.Bounds{Min: 100, Stalled: 100, Default: 100, Max: 100}
-	limiter := func() *admission.Limiter { return admission.New(bounds, time.Second, time.Now) }
-	return &waiters{unsent: limiter(), draining: draining, timeout: 5 * time.Second}, limiter()
+func newTestWaiters(draining context.Context) (w *Waiters, shard *Limiter) {
+	bounds := Bounds{Min: 100, Stalled: 100, Default: 100, Max: 100}
+	limiter := func() *Limiter { return New(bounds, time.Second, time.Now) }
+	return NewWaiters(draining, limiter(), 5*time.Second), limiter()
 }
 
 // A burst of lists is answered in full, and no faster than its clients read.
@@ -72,12 +71,12 @@ func TestEndsOfWaiting(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		began := time.Now()
-		err, took := w.awaitPort(ctx), time.Since(began)
+		err, took := w.AwaitPort(ctx), time.Since(began)
 		if !errors.Is(err, kv.ErrTooManyRequests) || took != time.Second/2 {
 			t.Errorf("with a second of time: %v after %v", err, took)
 		}
 		time.AfterFunc(time.Millisecond, drain)
-		if err := w.awaitPort(t.Context()); !errors.Is(err, kv.ErrStopped) {
+		if err := w.AwaitPort(t.Context()); !errors.Is(err, kv.ErrStopped) {
 			t.Errorf("while the server drains: %v", err)
 		}
 	})

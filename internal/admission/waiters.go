@@ -1,52 +1,64 @@
-package etcdapi
+package admission
 
 import (
 	"context"
 	"sync/atomic"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// waiters are the reads that wait for room for their answers. Hundreds of clients may list at the
-// same moment, and etcd's don't try again after a refusal.
-type waiters struct {
+// Waiters are the reads of one port that wait for room for their answers. Hundreds of clients may
+// list at the same moment, and neither etcd's nor curl try again after a refusal.
+type Waiters struct {
 	// unsent counts the answers that clients have yet to read.
-	unsent   *admission.Limiter
+	unsent   *Limiter
 	draining context.Context
 	timeout  time.Duration
 	count    atomic.Int64
 }
 
-var _ admission.Waiter = (*waiters)(nil)
+// NewWaiters returns the waiters of a port. They stop waiting when draining ends.
+func NewWaiters(draining context.Context, unsent *Limiter, requestTimeout time.Duration) *Waiters {
+	return &Waiters{unsent: unsent, draining: draining, timeout: requestTimeout}
+}
 
 const (
-	// waitersMax is below admission.RequestBounds.Min, since they count as calls in progress.
+	// waitersMax is below RequestBounds.Min, since they count as calls in progress.
 	waitersMax = 768
-	// listPatience is for how many request timeouts a list waits in a shard.
-	listPatience = 3
+	// ListPatience is for how many request timeouts a list waits in a shard.
+	ListPatience = 3
 	// shortListKeys is the highest limit of a range that does not wait: locks read such ranges.
 	shortListKeys = 16
 )
 
-// forList returns the context for a range with a limit, 0 for none.
-func (w *waiters) forList(ctx context.Context, limit int64) context.Context {
+type waitersKey struct{}
+
+// ForList returns the context for a range with a limit, 0 for none. Ranges with other contexts
+// are refused at once.
+func (w *Waiters) ForList(ctx context.Context, limit int64) context.Context {
 	if limit > 0 && limit <= shortListKeys {
 		return ctx
 	}
-	return admission.WithWaiter(ctx, w)
+	return context.WithValue(ctx, waitersKey{}, w)
 }
 
-// Wait implements admission.Waiter. Lists use half of a shard's room, and leave the rest to other
-// reads. The answers before must also have left the port, or a burst would pile up there.
-func (w *waiters) Wait(ctx context.Context, shard *admission.Limiter, begin func()) error {
+// WaitersOf returns the Waiters of a context from ForList, else nil.
+func WaitersOf(ctx context.Context) *Waiters {
+	w, _ := ctx.Value(waitersKey{}).(*Waiters)
+	return w
+}
+
+// Wait waits for room in a shard's limiter, and calls begin unless it returns an error. Lists use
+// half of that room, and leave the rest to other reads. The answers before must also have left the
+// port, or a burst would pile up there.
+func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error {
 	if !shard.IsWaitedFor() && shard.HasRoom(2) && w.unsent.HasRoom(1) {
 		begin()
 		return nil
 	}
 	began := false
-	err := w.within(ctx, listPatience*w.timeout, func(ctx context.Context) {
+	err := w.within(ctx, ListPatience*w.timeout, func(ctx context.Context) {
 		shard.Wait(ctx, 2, func() {
 			if began = w.unsent.Wait(ctx, 1, func() {}); began {
 				begin()
@@ -62,8 +74,8 @@ func (w *waiters) Wait(ctx context.Context, shard *admission.Limiter, begin func
 	return err
 }
 
-// awaitPort waits while the answers that clients have yet to read take all room.
-func (w *waiters) awaitPort(ctx context.Context) error {
+// AwaitPort waits while the answers that clients have yet to read take all room.
+func (w *Waiters) AwaitPort(ctx context.Context) error {
 	if w.unsent.HasRoom(1) {
 		return nil
 	}
@@ -74,7 +86,7 @@ func (w *waiters) awaitPort(ctx context.Context) error {
 
 // within calls wait, unless too many wait already. Its context ends after patience, or half of
 // the client's time, or when the server drains: then within returns kv.ErrStopped.
-func (w *waiters) within(
+func (w *Waiters) within(
 	ctx context.Context, patience time.Duration, wait func(context.Context),
 ) error {
 	defer w.count.Add(-1)
@@ -94,7 +106,7 @@ func (w *waiters) within(
 }
 
 // refusal returns the error of a read that waits no longer, nil if the port has room for it.
-func (w *waiters) refusal(err error) error {
+func (w *Waiters) refusal(err error) error {
 	if err == nil && !w.unsent.Acquire(0) {
 		return kv.ErrTooManyRequests
 	}
