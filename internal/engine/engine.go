@@ -149,6 +149,10 @@ type Engine interface {
 	// deleted data until something is written to the same keys.
 	Reclaim(span Span, deleted int64)
 
+	// ReclaimAll begins to free the space of all deleted data, however little it is. That may
+	// write everything again, and need the space for it. The channel is closed at the end.
+	ReclaimAll() <-chan struct{}
+
 	// Flush makes all commits so far durable. It blocks.
 	Flush() error
 

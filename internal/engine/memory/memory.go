@@ -184,3 +184,10 @@ func (s *snapshot) Close() error {
 
 // Reclaim implements engine.Engine. Deleted data takes no space here.
 func (e *Engine) Reclaim(engine.Span, int64) {}
+
+// ReclaimAll implements engine.Engine.
+func (e *Engine) ReclaimAll() <-chan struct{} {
+	done := make(chan struct{})
+	close(done)
+	return done
+}

@@ -211,7 +211,7 @@ func TestBlobFilesGiveSpaceBack(t *testing.T) {
 	if !e.hasLeftovers() || !e.reclaimer.running {
 		t.Errorf("the next process leaves it too: %v", e.Metrics())
 	}
-	e.reclaim(everything)
+	e.reclaim(engine.Everything)
 	e.db.TestOnlyWaitForCleaning()
 	if e.hasLeftovers() {
 		t.Errorf("there is still much to give back: %v", e.Metrics())

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/engine"
 )
 
 // flushPuts writes what a replica does for puts of ascending keys, and flushes it.
@@ -52,7 +54,7 @@ func TestCompactionOfSmallFlushesEndsTablesAtBorders(t *testing.T) {
 		t.Errorf("a small flush made the tables %s", got)
 	}
 	flushPuts(t, e, 100)
-	noError(t, e.db.Compact(t.Context(), everything.Start, everything.End, false))
+	noError(t, e.db.Compact(t.Context(), engine.Everything.Start, engine.Everything.End, false))
 	if got := tableSpaces(t, e); got != "2-2 4-4 5-5 " {
 		t.Errorf("a compaction made the tables %s", got)
 	}

@@ -90,7 +90,8 @@ func TestOnWork(t *testing.T) {
 	fill(t, e, 2, 10, []byte("v"))
 	noError(t, e.Flush())
 	flushes := begun.Load()
-	noError(t, e.db.Compact(t.Context(), align(everything.Start), align(everything.End), false))
+	all := engine.Everything
+	noError(t, e.db.Compact(t.Context(), align(all.Start), align(all.End), false))
 	noError(t, e.Close())
 	if flushes == 0 || begun.Load() == flushes || begun.Load() != ended.Load() {
 		t.Errorf("%d flushes; %d have begun, %d ended", flushes, begun.Load(), ended.Load())

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,19 +13,11 @@ import (
 	"github.com/miruvor/miruvor/internal/engine"
 )
 
-// Compactions free the space of deleted data once they reach it. Pebble starts them
-// when a level is full, so a shard that is compacted and then left alone may keep ten
-// times its live data for ever. So spans with much deleted data are compacted
-// explicitly, a slice at a time. That leaves long values in their blob files, each of which
-// is deleted when no key refers to it. If the others still have much garbage, the span's values
-// are written again. That is the last resort: it takes long, and frees space only near its end.
+// Spans with much deleted data are compacted a slice at a time: see engine.Deletions. That leaves
+// long values in their blob files, each of which is deleted when no key refers to it. If the others
+// still have much garbage, the span's values are written again. That is the last resort: it takes
+// long, and frees space only near its end.
 const (
-	// reclaimBytesMin must be deleted before it is worth the trouble.
-	reclaimBytesMin = 1 << 20
-	// reclaimPart is the part of a span's space on disk, a quarter, that must be
-	// deleted data before the span is compacted. So each freed byte costs a limited
-	// number of read and written bytes.
-	reclaimPart       = 4
 	reclaimSliceBytes = 32 << 20
 	// From loadedCommits a second on, reclaiming takes only one part of the time in
 	// 1+restsLoaded.
@@ -37,9 +28,6 @@ const (
 	leftoversPause    = time.Minute
 	leftoversPauseMax = time.Hour
 )
-
-// everything has all keys of the engine.
-var everything = engine.Span{Start: []byte{0}, End: []byte{0xff}}
 
 // reclaimer compacts in the background. Its goroutine begins with the first
 // deletions and ends with the engine.
@@ -52,18 +40,14 @@ type reclaimer struct {
 	sliceBytes uint64
 	// movesValues is set while compactions are to write long values again.
 	movesValues atomic.Bool
+	// rewriting is held during the compaction of a slice.
+	rewriting sync.Mutex
+	deletions engine.Deletions
 
-	mu sync.Mutex
-	// spans have deleted data, each with its size.
-	spans   []deletedSpan
+	mu      sync.Mutex
 	running bool
 	// unflushed is how much was deleted since the reclaimer's last flush.
 	unflushed atomic.Int64
-}
-
-type deletedSpan struct {
-	engine.Span
-	bytes int64
 }
 
 func newReclaimer() *reclaimer {
@@ -93,14 +77,7 @@ func (e *Engine) Reclaim(span engine.Span, deleted int64) {
 	if e.options.ReadOnly || deleted <= 0 || r.ctx.Err() != nil {
 		return
 	}
-	i := r.find(span)
-	if i < 0 {
-		i = len(r.spans)
-		r.spans = append(r.spans, deletedSpan{Span: engine.Span{
-			Start: bytes.Clone(span.Start), End: bytes.Clone(span.End),
-		}})
-	}
-	r.spans[i].bytes += deleted
+	r.deletions.Add(span, deleted)
 	r.unflushed.Add(deleted)
 	e.startReclaimer()
 	select {
@@ -109,11 +86,29 @@ func (e *Engine) Reclaim(span engine.Span, deleted int64) {
 	}
 }
 
+// ReclaimAll implements engine.Engine.
+func (e *Engine) ReclaimAll() <-chan struct{} {
+	r, done := e.reclaimer, make(chan struct{})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e.options.ReadOnly || r.ctx.Err() != nil {
+		close(done)
+		return done
+	}
+	r.done.Go(func() {
+		defer close(done)
+		if e.compact(engine.Everything, false) && unreferencedBytes(e.db.Metrics()) > 0 {
+			e.compact(engine.Everything, true)
+		}
+	})
+	return done
+}
+
 // startReclaimer is called with the reclaimer's lock held.
 func (e *Engine) startReclaimer() {
 	if r := e.reclaimer; !r.running && r.ctx.Err() == nil {
 		r.running = true
-		r.done.Go(e.reclaimAll)
+		r.done.Go(e.runReclaimer)
 	}
 }
 
@@ -138,10 +133,10 @@ func (e *Engine) watchLeftovers() {
 func (e *Engine) hasLeftovers() bool {
 	m := e.db.Metrics()
 	idle, all := unreferencedBytes(m), m.BlobFiles.LiveSize+uint64(m.Total().TablesSize)
-	return idle >= reclaimBytesMin && idle >= all/reclaimPart
+	return idle >= engine.ReclaimBytesMin && idle >= all/engine.ReclaimPart
 }
 
-// close ends the goroutine and waits for it.
+// close ends the goroutines and waits for them.
 func (r *reclaimer) close() {
 	r.mu.Lock()
 	r.stop()
@@ -149,7 +144,7 @@ func (r *reclaimer) close() {
 	r.done.Wait()
 }
 
-func (e *Engine) reclaimAll() {
+func (e *Engine) runReclaimer() {
 	r := e.reclaimer
 	for pause := leftoversPause; ; {
 		select {
@@ -161,7 +156,7 @@ func (e *Engine) reclaimAll() {
 		case <-time.After(pause):
 			if e.hasLeftovers() {
 				pause = min(2*pause, leftoversPauseMax)
-				e.reclaim(everything)
+				e.reclaim(engine.Everything)
 			}
 			continue
 		}
@@ -173,7 +168,7 @@ func (e *Engine) reclaimAll() {
 
 // flushDeletions makes many deletions count as garbage: Pebble estimates that only for tables.
 func (e *Engine) flushDeletions() {
-	if r := e.reclaimer; r.unflushed.Load() >= reclaimBytesMin {
+	if r := e.reclaimer; r.unflushed.Load() >= engine.ReclaimBytesMin {
 		r.unflushed.Store(0)
 		_ = e.Flush() // OnFailure reports it
 	}
@@ -189,52 +184,12 @@ func (e *Engine) reclaim(span engine.Span) {
 
 // next removes and returns a span with enough deleted data.
 func (r *reclaimer) next(e *Engine) (span engine.Span, ok bool) {
-	s, ok := r.due(e)
-	if ok {
-		r.forget(s)
+	s, ok := r.deletions.Due(e.SpanBytes)
+	if !ok || r.ctx.Err() != nil {
+		return engine.Span{}, false
 	}
-	return s.Span, ok
-}
-
-// due returns a span with enough deleted data.
-func (r *reclaimer) due(e *Engine) (span deletedSpan, ok bool) {
-	for _, s := range r.listed() {
-		used, err := e.db.EstimateDiskUsage(align(s.Start), align(s.End))
-		if err == nil && uint64(s.bytes) >= used/reclaimPart && r.ctx.Err() == nil {
-			return s, true
-		}
-	}
-	return deletedSpan{}, false
-}
-
-// listed are the spans that may be worth the trouble.
-func (r *reclaimer) listed() []deletedSpan {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	var list []deletedSpan
-	for _, s := range r.spans {
-		if s.bytes >= reclaimBytesMin {
-			list = append(list, s)
-		}
-	}
-	return list
-}
-
-// forget removes a span that is about to be compacted.
-func (r *reclaimer) forget(s deletedSpan) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	i := r.find(s.Span)
-	if r.spans[i].bytes -= s.bytes; r.spans[i].bytes == 0 {
-		r.spans = slices.Delete(r.spans, i, i+1)
-	}
-}
-
-// find is where a span is in the list, -1 if it is not.
-func (r *reclaimer) find(span engine.Span) int {
-	return slices.IndexFunc(r.spans, func(s deletedSpan) bool {
-		return bytes.Equal(s.Start, span.Start) && bytes.Equal(s.End, span.End)
-	})
+	r.deletions.Add(s.Span, -s.Bytes)
+	return s.Span, true
 }
 
 // compact compacts a span, and rests after each slice, so that others get the disk. With
@@ -272,7 +227,8 @@ func (e *Engine) rest(took time.Duration, commits uint64) bool {
 		}
 		before := commits
 		commits = e.durable.begun.Load()
-		if _, due := r.due(e); due || float64(commits-before) < loadedCommits*took.Seconds() {
+		_, due := r.deletions.Due(e.SpanBytes)
+		if due || float64(commits-before) < loadedCommits*took.Seconds() {
 			break
 		}
 	}
@@ -287,6 +243,8 @@ func (e *Engine) rewrite(start, end []byte, values bool) error {
 	if err := e.db.RangeKeyDelete(start, end, pebble.NoSync); err != nil {
 		return err
 	}
+	e.reclaimer.rewriting.Lock()
+	defer e.reclaimer.rewriting.Unlock()
 	e.reclaimer.movesValues.Store(values)
 	defer e.reclaimer.movesValues.Store(false)
 	return e.db.Compact(e.reclaimer.ctx, start, end, false)

@@ -79,7 +79,7 @@ func testReclaim(t *testing.T, valueBytes int) {
 	r := e.reclaimer
 	r.sliceBytes = 1 << 20
 	r.running = true // the test does the goroutine's work
-	e.Reclaim(all, int64(before/reclaimPart/2))
+	e.Reclaim(all, int64(before/engine.ReclaimPart/2))
 	if _, ok := r.next(e); ok {
 		t.Fatal("so little is worth no work")
 	}
@@ -188,14 +188,15 @@ func testFewDeletions(t *testing.T) {
 	defer e.Close()
 	fillRandom(t, e, keys, shortValue)
 	noError(t, e.Flush())
-	noError(t, e.db.Compact(t.Context(), everything.Start, align(everything.End), false))
+	all := engine.Everything
+	noError(t, e.db.Compact(t.Context(), all.Start, align(all.End), false))
 	_, before := e.DiskUsage()
 	b := e.NewBatch()
 	for i := range deleted {
 		noError(t, b.Delete(benchKey(i*keys/deleted, 7)))
 	}
 	noError(t, b.Commit())
-	e.Reclaim(everything, deleted*shortValue)
+	e.Reclaim(all, deleted*shortValue)
 	synctest.Wait()
 	if _, inUse := e.DiskUsage(); before-inUse < deleted*shortValue/2 {
 		t.Errorf("%d bytes are in use, and %d were before", inUse, before)

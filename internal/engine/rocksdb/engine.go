@@ -57,7 +57,7 @@ type Engine struct {
 	// one.
 	open      sync.RWMutex
 	closed    bool
-	reclaimer *engine.Reclaimer
+	reclaimer *reclaimer
 	// ingests counts ingests, to name their files, and iterators the open iterators.
 	ingests   atomic.Uint64
 	iterators atomic.Int64
@@ -74,7 +74,7 @@ func Open(dir string, opts engine.Options) (*Engine, error) {
 	e := &Engine{dir: dir, Options: opts, events: newEvents(&opts), tableBytes: tableBytesMax}
 	e.FS = cmp.Or[vfs.FS](opts.FS, vfs.Default)
 	e.events.manifest = newManifest(e.FS, dir)
-	e.reclaimer = engine.NewReclaimer(e)
+	e.reclaimer = newReclaimer()
 	e.self = cgo.NewHandle(e.events)
 	if e.FS != vfs.Default {
 		e.files = cgo.NewHandle(opts.FS)
@@ -212,7 +212,7 @@ func (e *Engine) Flush() error {
 
 // Close implements engine.Engine. It flushes, so that the next Open has all of it.
 func (e *Engine) Close() error {
-	e.reclaimer.Close()
+	e.reclaimer.close()
 	var err error
 	if !e.ReadOnly {
 		err = e.Flush()
@@ -229,11 +229,4 @@ func (e *Engine) Close() error {
 	err = errors.Join(err, e.wrap(C.rocks_close(e.db), "close"), e.events.manifest.close())
 	e.forget()
 	return err
-}
-
-// Reclaim implements engine.Engine.
-func (e *Engine) Reclaim(span engine.Span, deleted int64) {
-	if !e.ReadOnly {
-		e.reclaimer.Reclaim(span, deleted)
-	}
 }

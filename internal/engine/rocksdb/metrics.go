@@ -29,7 +29,7 @@ func (e *Engine) number(name string) int64 {
 }
 
 // DiskUsage implements engine.Engine. It includes the memtables, since nothing may
-// prevent their flush. Deleted data is in use until a compaction starts to free it.
+// prevent their flush.
 func (e *Engine) DiskUsage() (bytes, inUse int64) {
 	used := e.number("total-sst-files-size") + e.events.unflushed.Load() + e.events.flushing.Load()
 	return used, used - min(used, e.garbage())
@@ -37,8 +37,11 @@ func (e *Engine) DiskUsage() (bytes, inUse int64) {
 
 // garbage is about how much waits to be given back.
 func (e *Engine) garbage() int64 {
-	idle := e.number("total-sst-files-size") - e.number("live-sst-files-size")
-	return max(0, idle) + e.reclaimer.Deleted()
+	idle := max(0, e.number("total-sst-files-size")-e.number("live-sst-files-size"))
+	for _, s := range e.reclaimer.deletions.All() {
+		idle += s.Bytes
+	}
+	return idle
 }
 
 // IsBehind implements engine.Engine.
@@ -118,9 +121,9 @@ func (e *Engine) SpanBytes(s engine.Span) (uint64, error) {
 		chars(s.End), C.size_t(len(s.End)))), nil
 }
 
-// CompactSpan implements engine.Compactor. RocksDB compacts a few tables at a time, and leaves
-// most of its threads to others.
-func (e *Engine) CompactSpan(ctx context.Context, s engine.Span) {
+// compact frees the space of a span's deleted data, or returns soon after the end of ctx. RocksDB
+// compacts a few tables at a time, and leaves most of its threads to others.
+func (e *Engine) compact(ctx context.Context, s engine.Span) {
 	if e.enter() != nil {
 		return
 	}
