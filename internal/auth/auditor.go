@@ -161,6 +161,14 @@ func (o *auditor) MoveLeader(ctx context.Context, to kv.NodeID) error {
 	return err
 }
 
+// Defragment implements kv.Maintainer.
+func (o *auditor) Defragment(ctx context.Context) error {
+	ctx, a := o.guard.audit(ctx, "Defragment")
+	err := o.guard.Defragment(ctx)
+	a.end(err)
+	return err
+}
+
 // AddNode implements kv.NodeAdmin.
 func (o *auditor) AddNode(ctx context.Context, name, peer string) (kv.NodeID, error) {
 	ctx, a := o.guard.audit(ctx, "AddNode")

@@ -223,6 +223,14 @@ func (g *Guard) ClearAlarm(ctx context.Context, a kv.Alarm) (changed bool, err e
 	return g.node.ClearAlarm(ctx, a)
 }
 
+// Defragment implements kv.Maintainer. It needs the role root.
+func (g *Guard) Defragment(ctx context.Context) error {
+	if err := g.requireRoot(ctx, "defragment"); err != nil {
+		return err
+	}
+	return g.node.Defragment(ctx)
+}
+
 // MoveLeader implements kv.Maintainer. It needs the role root.
 func (g *Guard) MoveLeader(ctx context.Context, to kv.NodeID) error {
 	if err := g.requireRoot(ctx, "move leadership"); err != nil {

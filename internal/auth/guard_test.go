@@ -172,6 +172,9 @@ var calls = map[string]struct {
 	"MoveLeader": {call: func(ctx context.Context, g auth.Front) error {
 		return g.MoveLeader(ctx, 1)
 	}, root: true},
+	"Defragment": {call: func(ctx context.Context, g auth.Front) error {
+		return g.Defragment(ctx)
+	}, root: true},
 	"AddNode": {call: func(ctx context.Context, g auth.Front) error {
 		_, err := g.AddNode(ctx, "", "127.0.0.1:1")
 		return err

@@ -69,13 +69,12 @@ func statusErrors(standing kv.Standing, alarms []kv.Alarm) []string {
 	return texts
 }
 
-// Defragment does nothing: the storage engine frees disk space by itself. As in etcd,
-// the response has no header.
+// Defragment frees garbage. As in etcd, the response has no header.
 func (s *maintenanceServer) Defragment(
 	ctx context.Context, _ *pb.DefragmentRequest,
 ) (*pb.DefragmentResponse, error) {
-	if err := s.api.requireRoot(ctx, "defragment"); err != nil {
-		return nil, err
+	if err := s.api.maint.Defragment(ctx); err != nil {
+		return nil, toEtcdError(err)
 	}
 	return &pb.DefragmentResponse{}, nil
 }

@@ -128,6 +128,9 @@ type Maintainer interface {
 	// that one leads. It returns ErrNotLeader if this node does not lead the system
 	// shard, and ErrBadTransferee if the other can't lead it.
 	MoveLeader(ctx context.Context, to NodeID) error
+	// Defragment frees all garbage of this node if it is over its quota, and else does nothing.
+	// The work goes on if ctx ends.
+	Defragment(ctx context.Context) error
 	// Statuses asks all nodes of the cluster for their status, this one first. One that
 	// hangs delays the others by a second at most.
 	Statuses(ctx context.Context) ([]StatusAnswer, error)

@@ -31,6 +31,8 @@ type space struct {
 	// logged says that the lack of space has been logged, and not yet its end. Only
 	// space.run uses it.
 	logged bool
+
+	defragmentation defragmentation
 }
 
 // measurement is the disk space at one moment.

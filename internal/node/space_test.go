@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -160,6 +161,46 @@ func TestQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.await("puts to be taken", func() error { return c.tryPut(0, "b") })
+}
+
+// The engine underrates garbage that compresses worse than the rest. Defragment frees it.
+func TestDefragment(t *testing.T) {
+	t.Parallel()
+	const quota, keys = 6 * mib, 200
+	c := newClusterOf(t, 1, Cluster{}, Config{Durability: DurabilityOS})
+	c.awaitReady(0)
+	random := noise(keys * 20_000)
+	for i := range keys {
+		image := random[i*20_000:][:20_000]
+		c.put(0, fmt.Sprint("image", i), string(image))
+		c.put(0, fmt.Sprint("text", i), string(image[:12_000])+strings.Repeat(" ", 150_000))
+	}
+	c.stop(0)
+	c.configs[0].QuotaBytes = quota
+	c.start(0)
+	c.awaitReady(0)
+	n := c.nodes[0]
+	deleted, err := kv.Delete(t.Context(), n, kv.DeleteRequest{Range: kv.PrefixRange([]byte("i"))})
+	if err == nil {
+		_, err = n.Compact(t.Context(), deleted.Revision)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.await("the garbage to be freed", func() error {
+		if err := n.Defragment(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if m := n.space.last.Load(); m.overQuota() {
+			return fmt.Errorf("%+v", *m)
+		}
+		return nil
+	})
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := n.Defragment(ended); err != nil {
+		t.Errorf("below the quota there is nothing to wait for: %v", err)
+	}
 }
 
 // noise does not compress.

@@ -82,6 +82,9 @@ func (s *Store) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
 	return []kv.StatusAnswer{{Node: status.Node, Status: status}}, err
 }
 
+// Defragment implements kv.Maintainer. There is no garbage.
+func (s *Store) Defragment(context.Context) error { return nil }
+
 // MoveLeader implements kv.Maintainer. There is no other node to transfer the
 // leadership to.
 func (s *Store) MoveLeader(ctx context.Context, to kv.NodeID) error {
