@@ -81,6 +81,9 @@ func (c *testCluster) awaitDeclaredLost(i int, want ...string) {
 			if n.DeclaredLost {
 				got = append(got, n.Name)
 			}
+			if n.DeclaredLost && !n.Connected && n.Directory == 0 {
+				return fmt.Errorf("it does not tell which directory of %s is lost", n.Name)
+			}
 		}
 		if !slices.Equal(got, want) {
 			return fmt.Errorf("they are %v", got)
