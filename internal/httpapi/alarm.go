@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kvjson"
@@ -19,10 +20,10 @@ func (a *clusterAPI) listAlarms(w http.ResponseWriter, r *http.Request) error {
 	return a.answerAlarms(w, r, alarms)
 }
 
-// clearAlarms is DELETE /v1/alarms[?node=N][&kind=K]: it clears the matching raised
+// clearAlarms is DELETE /v1/alarms[?node=NODE][&kind=K]: it clears the matching raised
 // alarms and returns them.
 func (a *clusterAPI) clearAlarms(w http.ResponseWriter, r *http.Request) error {
-	fits, err := alarmsOf(r)
+	fits, err := a.alarmsOf(r)
 	if err != nil {
 		return err
 	}
@@ -44,9 +45,16 @@ func (a *clusterAPI) clearAlarms(w http.ResponseWriter, r *http.Request) error {
 }
 
 // alarmsOf returns the filter of a query, which matches all alarms if it names nothing.
-func alarmsOf(r *http.Request) (func(kv.Alarm) bool, error) {
+func (a *clusterAPI) alarmsOf(r *http.Request) (func(kv.Alarm) bool, error) {
 	q := parseQuery(r, "node", "kind")
-	node := kv.NodeID(q.number("node", nodeMax))
+	var node kv.NodeID
+	if text := q.values.Get("node"); strings.Trim(text, "+-0123456789") == "" {
+		node = kv.NodeID(q.number("node", nodeMax)) // which may have left the cluster
+	} else if q.err == nil {
+		var named kv.NodeStatus
+		named, q.err = a.lookUpNode(r.Context(), text)
+		node = named.ID
+	}
 	var kind kv.AlarmKind
 	if q.values.Has("kind") && q.err == nil {
 		q.err = kind.UnmarshalText([]byte(q.values.Get("kind")))
