@@ -102,3 +102,50 @@ func TestNewLeader(t *testing.T) {
 		}
 	})
 }
+
+// delayedStore calls meanwhile before each range and transaction.
+type delayedStore struct {
+	*kvfake.Store
+	meanwhile func()
+}
+
+func (s delayedStore) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+	s.meanwhile()
+	return s.Store.Range(ctx, req)
+}
+
+func (s delayedStore) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+	s.meanwhile()
+	return s.Store.Txn(ctx, req)
+}
+
+// A read that was allowed, and has waited since, returns nothing after a revocation. Other changes
+// don't make it fail.
+func TestRevokedWhileReadWaits(t *testing.T) {
+	read := kv.RangeRequest{Range: kv.PointRange([]byte("a"))}
+	for name, call := range map[string]func(context.Context, kv.Store) error{
+		"range": func(ctx context.Context, s kv.Store) error {
+			_, err := s.Range(ctx, read)
+			return err
+		},
+		"txn": func(ctx context.Context, s kv.Store) error {
+			_, err := s.Txn(ctx, kv.TxnRequest{Success: []kv.Op{{Range: &read}}})
+			return err
+		},
+	} {
+		inCluster(t, func(c *cluster) {
+			c.enable()
+			c.change(auth.GrantPermission("reader", auth.Permission{Key: []byte("a")}))
+			change, alice := auth.AddRole("other"), as(c.t.Context(), "alice")
+			delayed := delayedStore{c.store, func() { c.change(change) }}
+			guard := auth.NewGuard(delayed, c.there.Keeper)
+			if err := call(alice, guard); err != nil {
+				c.t.Errorf("%s beside a new role: %v", name, err)
+			}
+			change = auth.RevokePermission("reader", []byte("a"), nil)
+			if err := call(alice, guard); !errors.Is(err, kv.ErrPermissionDenied) {
+				c.t.Errorf("%s beside a revocation: %v", name, err)
+			}
+		})
+	}
+}

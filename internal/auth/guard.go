@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 )
 
 // node is the store behind a Guard.
@@ -33,33 +34,57 @@ var (
 // NewGuard returns a guard before a node, by the rules that the keeper knows.
 func NewGuard(n node, k *Keeper) *Guard { return &Guard{Keeper: k, node: n} }
 
-// Range implements kv.Store. It needs permission to read the range.
+// Range implements kv.Store. It needs permission to read the range, before and after the read: a
+// list may wait long, and must not return what was written after its permission was revoked.
 func (g *Guard) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
-	if !g.Open() {
-		err := g.check(ctx, req.Serializable, func(u *User, r *rights) error {
-			return mayRead(u, r, req.Range)
-		})
-		if err != nil {
+	before := g.known.Load()
+	if err := g.checkRange(ctx, &req); err != nil {
+		return kv.RangeResponse{}, err
+	}
+	resp, err := g.node.Range(ctx, req)
+	if err == nil && !g.stillCounts(before) {
+		if err := g.checkRange(ctx, &req); err != nil {
 			return kv.RangeResponse{}, err
 		}
 	}
-	return g.node.Range(ctx, req)
+	return resp, err
 }
 
-// Txn implements kv.Store. It needs permission for all operations of both branches.
+func (g *Guard) checkRange(ctx context.Context, req *kv.RangeRequest) error {
+	if g.Open() {
+		return nil
+	}
+	return g.check(ctx, req.Serializable, func(u *User, r *rights) error {
+		return mayRead(u, r, req.Range)
+	})
+}
+
+// Txn implements kv.Store. It needs permission for all operations of both branches. One that
+// only reads needs it afterwards too, as in Range.
 func (g *Guard) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
-	if !g.Open() {
-		err := g.check(ctx, false, func(u *User, r *rights) error {
-			if r.root && !r.outdated {
-				return nil
-			}
-			return g.mayRun(ctx, u, r, &req)
-		})
-		if err != nil {
+	before := g.known.Load()
+	if err := g.checkTxn(ctx, &req); err != nil {
+		return kv.TxnResponse{}, err
+	}
+	resp, err := g.node.Txn(ctx, req)
+	if err == nil && !g.stillCounts(before) && mvcc.ReadOnly(&req) {
+		if err := g.checkTxn(ctx, &req); err != nil {
 			return kv.TxnResponse{}, err
 		}
 	}
-	return g.node.Txn(ctx, req)
+	return resp, err
+}
+
+func (g *Guard) checkTxn(ctx context.Context, req *kv.TxnRequest) error {
+	if g.Open() {
+		return nil
+	}
+	return g.check(ctx, false, func(u *User, r *rights) error {
+		if r.root && !r.outdated {
+			return nil
+		}
+		return g.mayRun(ctx, u, r, req)
+	})
 }
 
 // mayRun returns an error unless a user may run a transaction.

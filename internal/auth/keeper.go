@@ -190,6 +190,12 @@ func (k *Keeper) Open() bool {
 	return v.counts() && !v.tables.Enabled
 }
 
+// stillCounts reports whether the users and roles are those of an earlier view, which may be nil.
+func (k *Keeper) stillCounts(before *view) bool {
+	v := k.known.Load()
+	return before != nil && v.counts() && v.version == before.version
+}
+
 // view returns the users and roles that count for a request. With stale, old ones will
 // do: it is for reads of old data.
 func (k *Keeper) view(ctx context.Context, stale bool) (*view, error) {
