@@ -66,3 +66,30 @@ func TestOverlappingWhileGiverIsDeleted(t *testing.T) {
 		}
 	}
 }
+
+// Workers read the state of each other's shards: for a vote after a split, and for a merge.
+func TestStateOfShardThatIsDeleted(t *testing.T) {
+	m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	desc := placement.NewDescriptor(m.Shards[0])
+	for at := range 3 {
+		e := memory.New()
+		b := e.NewBatch()
+		if err := errors.Join(Bootstrap(b, desc), b.Commit()); err != nil {
+			t.Fatal(err)
+		}
+		reads := 0
+		deletes := func() {
+			if reads++; reads == 1+at {
+				if err := Delete(e, desc.Shard); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		if _, _, err := Keys(interleavedEngine{e, deletes}, desc.Shard); err != nil {
+			t.Errorf("deleted before the read %d: %v", 1+at, err)
+		}
+	}
+}

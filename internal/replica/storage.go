@@ -25,8 +25,14 @@ type state struct {
 // ErrNoState means that the engine has no state of a shard.
 var ErrNoState = errors.New("replica: no state in the engine")
 
-// loadState reads a shard's state, ErrNoState if there is none.
+// loadState reads a shard's state, ErrNoState if there is none. The shard may be of another worker,
+// which changes or deletes it meanwhile.
 func loadState(r engine.Reader, shard kv.ShardID) (state, error) {
+	if e, changes := r.(engine.Engine); changes {
+		frozen := e.NewSnapshot()
+		defer func() { _ = frozen.Close() }()
+		r = frozen
+	}
 	var s state
 	data, err := r.Get(keyspace.MetaKey(nil, shard, keyspace.KindDescriptor))
 	if errors.Is(err, engine.ErrNotFound) {
