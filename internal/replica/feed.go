@@ -32,6 +32,9 @@ type eventFeed struct {
 	fresh bool
 	// nextHistory is the index in waiting of the request that reads the history next.
 	nextHistory int
+	// narrowFails counts the recent parts that were too costly to narrow, and narrowSkips is how
+	// many more are read without a try.
+	narrowFails, narrowSkips int
 }
 
 // eventPoll is an unanswered request for events.
@@ -243,6 +246,8 @@ func (f *eventFeed) readHistory(fd *eventPoll, out *Output) bool {
 const (
 	sparsePart     = 16
 	narrowStepsMin = 32
+	// narrowSkipsMax bounds the parts that are read without that look, after looks in vain.
+	narrowSkipsMax = 15
 )
 
 // readPart is mvcc.ReadHistory. If the part is sparse, it reads on only at the revisions that the
@@ -255,10 +260,17 @@ func (f *eventFeed) readPart(
 	if err != nil || upTo == part.UpTo || !isSparse(list, &part) {
 		return list, upTo, next, err
 	}
+	if f.narrowSkips > 0 {
+		f.narrowSkips--
+		return list, upTo, next, nil
+	}
 	steps := max(part.EntriesMax, narrowStepsMin)
 	if ok, err := part.Narrow(e, steps, steps/4); !ok { // each revision costs a seek
+		f.narrowFails = min(f.narrowFails+1, narrowSkipsMax)
+		f.narrowSkips = f.narrowFails
 		return list, upTo, next, err
 	}
+	f.narrowFails = 0
 	return mvcc.ReadHistory(e, shard, part)
 }
 

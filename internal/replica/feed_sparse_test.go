@@ -1,0 +1,63 @@
+package replica
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/engine/memory"
+	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
+)
+
+// walkCounter counts the iterators over one span.
+type walkCounter struct {
+	engine.Engine
+	span  keyspace.Span
+	walks *int
+}
+
+func (e walkCounter) NewIter(lower, upper []byte) (engine.Iterator, error) {
+	if bytes.Equal(lower, e.span.Start) && bytes.Equal(upper, e.span.End) {
+		*e.walks++
+	}
+	return e.Engine.NewIter(lower, upper)
+}
+
+// A watch has few events, but too many keys to look at their versions instead of the history. That
+// is not tried for each part.
+func TestSparseHistoryOfManyKeys(t *testing.T) {
+	const parts, entries = 100, 2 * narrowStepsMin
+	e, keys := memory.New(), kv.PrefixRange([]byte("a"))
+	b := e.NewBatch()
+	for i := range kv.Revision(parts * entries) {
+		w := mvcc.Write{Key: fmt.Append(nil, "b", int64(i)), Create: 2 + i, Version: 1}
+		if i%entries == 0 {
+			w.Key[0] = 'a'
+		}
+		if err := mvcc.Apply(b, nil, 1, 2+i, []mvcc.Write{w}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := b.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	walks, events := 0, 0
+	f := &eventFeed{group: &group{}}
+	f.cfg.Shard, f.cfg.Engine = 1, walkCounter{e, keyspace.VersionSpan(keys), &walks}
+	part := mvcc.HistoryRange{
+		After: 1, UpTo: 1 + parts*entries, Keys: keys, EntriesMax: entries, BytesMax: 1 << 20,
+	}
+	for part.After < part.UpTo {
+		list, upTo, _, err := f.readPart(part)
+		if err != nil {
+			t.Fatal(err)
+		}
+		part.After, events = upTo, events+len(list)
+	}
+	if events != parts || walks == 0 || walks > parts/5 {
+		t.Errorf("%d events of %d, with %d walks of the versions", events, parts, walks)
+	}
+}
