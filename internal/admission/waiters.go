@@ -32,20 +32,38 @@ const (
 	shortListKeys = 16
 )
 
-type waitersKey struct{}
+// listKey and streamKey are the keys of a context's Waiters.
+type (
+	listKey   struct{}
+	streamKey struct{}
+)
 
-// ForList returns the context for a range with a limit, 0 for none. Ranges with other contexts
-// are refused at once.
+// IsShort reports whether a range with a limit, 0 for none, has only a few keys.
+func IsShort(limit int64) bool { return limit > 0 && limit <= shortListKeys }
+
+// ForList returns the context for a range with a limit, 0 for none. Only its first part waits: it
+// holds memory from then on.
 func (w *Waiters) ForList(ctx context.Context, limit int64) context.Context {
-	if limit > 0 && limit <= shortListKeys {
+	if IsShort(limit) {
 		return ctx
 	}
-	return context.WithValue(ctx, waitersKey{}, w)
+	return context.WithValue(ctx, listKey{}, w)
 }
 
-// WaitersOf returns the Waiters of a context from ForList, else nil.
+// ForStream is ForList for a range whose parts are sent one by one. Each of them waits.
+func (w *Waiters) ForStream(ctx context.Context, limit int64) context.Context {
+	if IsShort(limit) {
+		return ctx
+	}
+	return context.WithValue(ctx, streamKey{}, w)
+}
+
+// WaitersOf returns the Waiters that a read with this context joins, nil if it does not wait.
 func WaitersOf(ctx context.Context) *Waiters {
-	w, _ := ctx.Value(waitersKey{}).(*Waiters)
+	w, ok := ctx.Value(streamKey{}).(*Waiters)
+	if !ok && !kv.IsContinuation(ctx) {
+		w, _ = ctx.Value(listKey{}).(*Waiters)
+	}
 	return w
 }
 
@@ -68,10 +86,13 @@ func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error 
 	if began {
 		return nil
 	}
-	if err = w.refusal(err); err == nil {
-		begin() // as one that does not wait
+	if !kv.IsContinuation(ctx) {
+		if err = w.refusal(err); err != nil {
+			return err
+		}
 	}
-	return err
+	begin() // as one that does not wait
+	return nil
 }
 
 // AwaitPort waits while the answers that clients have yet to read take all room.

@@ -81,3 +81,27 @@ func TestEndsOfWaiting(t *testing.T) {
 		}
 	})
 }
+
+// Only the first part of a list waits. Each part of a stream does, and only its first is refused.
+func TestWhichPartsWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, shard := newTestWaiters(t.Context())
+		list, stream := w.ForList(t.Context(), 0), w.ForStream(t.Context(), 0)
+		rest := kv.WithContinuation(stream)
+		if WaitersOf(list) != w || WaitersOf(stream) != w || WaitersOf(rest) != w {
+			t.Error("a list, or a part of a stream, does not wait")
+		}
+		short := w.ForList(t.Context(), 1)
+		if WaitersOf(kv.WithContinuation(list)) != nil || WaitersOf(short) != nil {
+			t.Error("the rest of a list waits, or a short range")
+		}
+		w.unsent.Charge(100)
+		begun := 0
+		if err := w.Wait(stream, shard, func() { begun++ }); err == nil {
+			t.Error("a stream begins at a full port")
+		}
+		if err := w.Wait(rest, shard, func() { begun++ }); err != nil || begun != 1 {
+			t.Errorf("its rest ends with %v, and %d have begun", err, begun)
+		}
+	})
+}

@@ -59,13 +59,13 @@ func (s *kvServer) get(ctx context.Context, r *pb.RangeRequest) (reply, error) {
 		read kv.RangeResponse
 		err  error
 	)
-	switch {
+	switch waiters := s.api.limiters.waiters; {
 	case len(r.RangeEnd) == 0:
 		read, err = s.api.store.Range(ctx, req)
 	case selects(r):
-		read, err = s.api.readSelection(ctx, r, &req)
+		read, err = s.api.readSelection(waiters.ForList(ctx, r.Limit), r, &req)
 	default:
-		read, err = s.api.readAll(s.api.limiters.waiters.ForList(ctx, r.Limit), &req)
+		read, err = s.api.readAll(waiters.ForList(ctx, r.Limit), &req)
 	}
 	if err != nil {
 		return nil, toEtcdError(err)

@@ -25,8 +25,8 @@ func (s *kvServer) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServe
 	c := chunks{api: s.api, request: r, req: rangeRequest(r), size: streamKeysFirst}
 	c.req.Reverse, c.req.WantCount, c.req.BytesMax = false, false, pageBytesMax
 	c.left = limitOf(r)
-	ctx := stream.Context()
-	for !c.done {
+	first := s.api.limiters.waiters.ForStream(stream.Context(), r.Limit)
+	for ctx, rest := first, kv.WithContinuation(first); !c.done; ctx = rest {
 		chunk, err := c.next(ctx)
 		if err != nil {
 			return toEtcdError(err)
@@ -34,7 +34,6 @@ func (s *kvServer) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServe
 		if err := stream.SendMsg(chunk); err != nil {
 			return err
 		}
-		ctx = kv.WithContinuation(stream.Context())
 	}
 	return nil
 }

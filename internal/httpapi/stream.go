@@ -23,7 +23,8 @@ const (
 // own status code; a later one is the last line.
 func (a *api) stream(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) error {
 	s := stream{rc: http.NewResponseController(w), req: req, limit: req.Limit}
-	page, err := s.next(a.limiters.lists.ForList(r.Context(), int64(req.Limit)), a)
+	ctx := a.limiters.lists.ForStream(r.Context(), int64(req.Limit))
+	page, err := s.next(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -37,7 +38,7 @@ func (a *api) stream(w http.ResponseWriter, r *http.Request, req kv.RangeRequest
 	if r.Method == http.MethodHead {
 		return nil
 	}
-	rest := kv.WithContinuation(r.Context())
+	rest := kv.WithContinuation(ctx)
 	for s.send(w, &page) {
 		if page, err = s.next(rest, a); err != nil {
 			s.end(w, r, err)

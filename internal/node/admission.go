@@ -31,12 +31,13 @@ type shardLimiters struct {
 }
 
 // shardLimiter limits the requests to one shard. The size of a response is not known
-// before the read. So a read counts with an estimate from earlier ones, of a key or of
-// a range.
+// before the read. So a read counts with an estimate from earlier ones, of a key, of a
+// range with a short limit, or of any other.
 type shardLimiter struct {
 	reads, writes *admission.RequestLimiter
-	keys, ranges  sizeEstimate
 	metrics       *admission.Collector
+
+	keys, shortRanges, ranges sizeEstimate
 }
 
 func newShardLimiters(requestTimeout time.Duration, memoryBytes int64) *shardLimiters {
@@ -63,6 +64,7 @@ func (l *shardLimiters) newLimiter(shard kv.ShardID) *shardLimiter {
 		writes: admission.NewRequestLimiter(admission.WriteBytes, l.target, time.Now),
 	}
 	e.ranges.bytes.Store(rangeBytesAtFirst)
+	e.shortRanges.bytes.Store(shortAnswerBytes)
 	e.metrics = admission.NewCollector(shard.String(), e.reads, e.writes)
 	return e
 }
@@ -102,6 +104,9 @@ func (l *shardLimiters) shardSlot(shard kv.ShardID, req *worker.Request) limiter
 		return limiterSlot{limiter: at.reads}
 	case req.Range != nil && req.Range.IsPoint():
 		return limiterSlot{limiter: at.reads, bytes: at.keys.get(), estimate: &at.keys}
+	case req.Range != nil && admission.IsShort(int64(req.Range.Limit)):
+		short := &at.shortRanges
+		return limiterSlot{limiter: at.reads, bytes: short.get(), estimate: short}
 	case req.Range != nil:
 		return limiterSlot{limiter: at.reads, bytes: at.ranges.get(), estimate: &at.ranges}
 	case req.Txn != nil:
@@ -139,25 +144,43 @@ func (v *limiterSlot) admit(shard kv.ShardID, isContinuation bool) error {
 // others. The bound for the number of requests keeps these within admission.ReadBytes.
 const shortAnswerBytes = 16 << 10
 
-// admitOrWait is admit. But the first part of a range waits for room if its port lets it.
+// waiters returns those that a request joins if there is no room, nil if it is refused then.
+func (v *limiterSlot) waiters(ctx context.Context, req *worker.Request) *admission.Waiters {
+	if v.estimate == nil || req.Range.IsPoint() {
+		return nil
+	}
+	return admission.WaitersOf(ctx)
+}
+
+// admitOrWait is admit. But a range waits for room if its port lets it.
 func (v *limiterSlot) admitOrWait(
 	ctx context.Context, shard kv.ShardID, req *worker.Request,
 ) error {
-	goesOn := kv.IsContinuation(ctx)
-	if goesOn || v.estimate == nil || req.Range.IsPoint() || admission.WaitersOf(ctx) == nil {
+	goesOn, waiters := kv.IsContinuation(ctx), v.waiters(ctx, req)
+	if waiters == nil {
 		return v.admit(shard, goesOn)
 	}
 	var refused error
 	slot := *v // so that other requests need no allocation
-	err := admission.WaitersOf(ctx).Wait(ctx, slot.limiter.Bytes, func() {
+	err := waiters.Wait(ctx, slot.limiter.Bytes, func() {
 		slot.bytes = slot.estimate.get() // it may have learned meanwhile
 		if slot.estimate.isGuess() && slot.limiter.Bytes.HasRoom(2) {
 			slot.bytes = max(slot.bytes, waitingBytesAtFirst)
 		}
-		refused = slot.admit(shard, false)
+		refused = slot.admit(shard, goesOn)
 	})
 	*v = slot
 	return cmp.Or(err, refused)
+}
+
+// readmit admits a list again that its shard's leader has refused, if it can wait. The leader had
+// no room for the answer, so lists have become longer than the estimate.
+func (v *limiterSlot) readmit(ctx context.Context, shard kv.ShardID, req *worker.Request) bool {
+	if v.waiters(ctx, req) == nil {
+		return false
+	}
+	v.estimate.samples.Store(0)
+	return v.admitOrWait(ctx, shard, req) == nil
 }
 
 // release ends a request. It corrects the estimate by the size of the response.

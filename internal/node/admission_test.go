@@ -364,3 +364,44 @@ func TestRangeWaitsForRoom(t *testing.T) {
 		t.Errorf("%d with %d bytes are left", calls, bytes)
 	}
 }
+
+// Short ranges don't make lists look short, and are not refused for their bytes. A list that its
+// leader has refused counts as a long one.
+func TestEstimatesOfRanges(t *testing.T) {
+	m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 1, Replicas: 1}.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := newShardLimiters(time.Second, 0)
+	l.mapChanged(&m)
+	list := &worker.Request{Range: &kv.RangeRequest{}}
+	short := &worker.Request{Range: &kv.RangeRequest{Limit: 1}}
+	answer := func(req *worker.Request) {
+		t.Helper()
+		for range 100 {
+			slot := l.slot(1, req)
+			if err := slot.admitOrWait(t.Context(), 1, req); err != nil {
+				t.Fatal(err)
+			}
+			slot.release(&worker.Reply{Range: &kv.RangeResponse{}}, nil)
+		}
+	}
+	room := l.all()[1].reads
+	room.Charge(1 << 30)
+	answer(short)
+	room.Charge(-1 << 30)
+	if got := l.slot(1, list).bytes; got != rangeBytesAtFirst {
+		t.Errorf("after short ranges a list counts with %d bytes", got)
+	}
+
+	answer(list)
+	port := admission.New(admission.ReadBytes, time.Second, time.Now)
+	waits := admission.NewWaiters(t.Context(), port, time.Minute).ForList(t.Context(), 0)
+	slot := l.slot(1, list)
+	if slot.readmit(t.Context(), 1, list) {
+		t.Error("a list that can't wait is tried again")
+	}
+	if !slot.readmit(waits, 1, list) || slot.bytes != waitingBytesAtFirst {
+		t.Errorf("a refused list is not tried again, or with %d bytes", slot.bytes)
+	}
+}

@@ -100,6 +100,9 @@ func (s *store) doAt(
 	}
 	req.LongValues = slot.estimate != nil && req.Range.IsPoint() && slot.bytes >= longValueBytes
 	r, err := s.doAdmitted(ctx, shard, req, slot)
+	if errors.Is(err, kv.ErrTooManyRequests) && slot.readmit(ctx, shard, &req) {
+		r, err = s.doAdmitted(ctx, shard, req, slot)
+	}
 	s.measured.observeReply(&req, err)
 	if errors.Is(err, kv.ErrTimeout) && s.Standing().Leader == 0 &&
 		s.shards.Map().Oracle() == kv.SystemShard {
