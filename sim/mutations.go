@@ -18,8 +18,8 @@ var mutations = []mutation{
 	},
 	{
 		"unescape-nothing", "internal/keyspace/escape.go",
-		"return bytes.ReplaceAll(b, []byte{escape, escapedZero}, []byte{escape})",
-		"return b[:len(b):len(b)]",
+		"if plain {",
+		"if plain || len(b) > 0 {",
 	},
 	{
 		"body-unchecked", "internal/raftlog/scan.go",

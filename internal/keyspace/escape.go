@@ -1,6 +1,9 @@
 package keyspace
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 // A zero byte of the key becomes escape escapedZero, and the key ends with
 // escape terminator. The terminator sorts below everything that can follow
@@ -55,5 +58,12 @@ func unescape(b []byte, plain bool) []byte {
 	if plain {
 		return b[:len(b):len(b)]
 	}
-	return bytes.ReplaceAll(b, []byte{escape, escapedZero}, []byte{escape})
+	key := make([]byte, 0, len(b))
+	for {
+		i := bytes.IndexByte(b, escape)
+		if i < 0 {
+			return slices.Clip(append(key, b...))
+		}
+		key, b = append(key, b[:i+1]...), b[i+2:]
+	}
 }
