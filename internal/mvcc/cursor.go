@@ -160,11 +160,8 @@ func (c *engineCursor) forward() (found bool, err error) {
 				return false, err
 			}
 		}
-		switch {
-		case newest && c.current.bare && c.current.Create == 0: // the cache needs more than the key
-			c.gap.full, c.gap = true, nil
-		case newest:
-			c.gap.add(&c.current)
+		if newest {
+			c.addToGap()
 		}
 		if rev <= c.at {
 			return true, nil
@@ -178,6 +175,15 @@ func (c *engineCursor) forward() (found bool, err error) {
 		}
 	}
 	return false, nil
+}
+
+// addToGap gives the current version to the cache. It must be the newest of its key.
+func (c *engineCursor) addToGap() {
+	if c.current.bare && c.current.Create == 0 { // the cache needs more than the key
+		c.gap.full, c.gap = true, nil
+		return
+	}
+	c.gap.add(&c.current)
 }
 
 // takeUnborn makes a key that was created after at the current one, as if it were deleted.
@@ -233,7 +239,10 @@ func (c *engineCursor) backward() (found bool, err error) {
 		c.prefix = append(c.prefix[:0], prefix...)
 		switch {
 		case rev <= c.at:
-			return true, c.climb()
+			if err = c.climb(); err == nil && c.gap != nil {
+				c.addToGap()
+			}
+			return true, err
 		case c.layers.deleted:
 			c.ahead = c.iter.Prev() && !c.isAtCurrentKey()
 			return true, c.takeUnborn(c.prefix)

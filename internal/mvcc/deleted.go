@@ -1,8 +1,6 @@
 package mvcc
 
 import (
-	"bytes"
-
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -12,15 +10,19 @@ type deletedKeys struct {
 	count int
 }
 
+// isLong reports whether the run is worth remembering.
+func (d *deletedKeys) isLong(l *layers) bool {
+	return d.count > 0 && l.counts.GapKeys() > 0 && d.count >= l.counts.GapKeys()
+}
+
 // noteDeleted remembers long runs of deleted keys that a scan passes, so that later
-// scans can skip them. It ignores scans that only count, since they skip keys.
+// scans can skip them.
 func (p *page) noteDeleted(l *layers, v *version) {
 	switch {
-	case l.counts == nil || p.onlyCounts():
-		p.deleted.count = 0
-	case !v.Tombstone:
-		p.noteGap(l, v.key)
-	default:
+	case l.counts == nil:
+	case !v.Tombstone && p.deleted.count > 0:
+		p.noteGap(l, p.before(v.key))
+	case v.Tombstone:
 		if p.deleted.count == 0 {
 			p.deleted.first = append(p.deleted.first[:0], v.key...)
 		}
@@ -28,32 +30,35 @@ func (p *page) noteDeleted(l *layers, v *version) {
 	}
 }
 
-// noteEnd ends the run at the end of the range.
-func (p *page) noteEnd(l *layers) {
-	if l.counts != nil && !p.onlyCounts() {
-		p.noteGap(l, nil)
+// before returns the keys that the page comes to before a key.
+func (p *page) before(key []byte) kv.Range {
+	if p.req.Reverse {
+		return kv.Range{Start: kv.PointRange(key).End}
 	}
+	return kv.Range{End: key}
 }
 
-// noteGap remembers the run that ends before the live key next, or with nil at the end
-// of the range.
-func (p *page) noteGap(l *layers, next []byte) {
+// skipsKeys reports whether the page may now count keys without reading them. It first reads a
+// long run to its end, and forgets a short one: a run must not go on over skipped keys.
+func (p *page) skipsKeys(l *layers) bool {
+	if l.counts == nil || !p.onlyCounts() || p.deleted.isLong(l) {
+		return false
+	}
+	p.deleted.count = 0
+	return true
+}
+
+// noteGap remembers the run, which goes on to the end of read.
+func (p *page) noteGap(l *layers, read kv.Range) {
 	run := p.deleted
 	p.deleted.count = 0
-	if enough := l.counts.GapKeys(); enough == 0 || run.count < enough || l.at == newest ||
+	if !run.isLong(l) || l.at == newest ||
 		l.overlay != nil { // whose deletions may be lost with the leader
 		return
 	}
-	gap := kv.Range{Start: run.first, End: p.req.End}
+	gap := kv.Range{Start: run.first, End: read.End}
 	if p.req.Reverse {
-		gap = kv.Range{Start: p.req.Start, End: kv.PointRange(run.first).End}
-	}
-	switch {
-	case next == nil:
-	case p.req.Reverse:
-		gap.Start = kv.PointRange(next).End
-	default:
-		gap.End = bytes.Clone(next)
+		gap = kv.Range{Start: read.Start, End: kv.PointRange(run.first).End}
 	}
 	l.counts.NoteGap(gap, l.at)
 }

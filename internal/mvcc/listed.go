@@ -88,8 +88,11 @@ func (l *listed) find(key []byte) (i int, within bool) {
 	return i, i < len(l.ranges) && bytes.Compare(l.ranges[i].Start, key) <= 0
 }
 
-// part returns the first part of r that is entirely in memory or entirely not.
-func (l *listed) part(r kv.Range) (part kv.Range, inMemory bool) {
+// part returns the first part of r that is entirely in memory or entirely not, or the last one.
+func (l *listed) part(r kv.Range, last bool) (part kv.Range, inMemory bool) {
+	if last {
+		return l.lastPart(r)
+	}
 	i, inMemory := l.find(r.Start)
 	switch {
 	case inMemory:
@@ -98,6 +101,20 @@ func (l *listed) part(r kv.Range) (part kv.Range, inMemory bool) {
 		return r.Intersect(kv.Range{End: l.ranges[i].Start}), false
 	}
 	return r, false
+}
+
+func (l *listed) lastPart(r kv.Range) (part kv.Range, inMemory bool) {
+	i := sort.Search(len(l.ranges), func(i int) bool {
+		return r.End != nil && bytes.Compare(l.ranges[i].Start, r.End) >= 0
+	})
+	if i == 0 {
+		return r, false
+	}
+	last := l.ranges[i-1]
+	if last.End == nil || r.End != nil && bytes.Compare(r.End, last.End) <= 0 {
+		return r.Intersect(last), true
+	}
+	return r.Intersect(kv.Range{Start: last.End}), false
 }
 
 // lookup returns the version of key at a revision, if known.
@@ -216,82 +233,18 @@ func (l *listed) evict(newest *listedVersion) {
 	}
 }
 
-// gap is a range whose keys are being read from the engine.
-type gap struct {
-	listed *listed
-	start  []byte
-	// found has the newest versions of its live keys. since is the revision of the last
-	// deletion among the others.
-	found []*listedVersion
-	bytes int
-	since kv.Revision
-	// last is the last key that was read. full means that no more are added.
-	last []byte
-	full bool
-}
-
-// add takes the newest version of the next key. It copies the value unless it is long;
-// v then shares the copy.
-func (g *gap) add(v *version) {
-	pool := g.listed.pool
-	if size := len(v.key) + len(v.Value) + listedOverhead; g.full ||
-		g.bytes+size > pool.listedRoom() {
-		g.full = true
-		pool.missed += size
-		return
-	}
-	g.last = append(g.last[:0], v.key...)
-	if v.Tombstone {
-		g.since = max(g.since, v.mod)
-		return
-	}
-	n := &listedVersion{version: *v}
-	n.keep()
-	if !n.bare {
-		v.Value, v.lasting = n.Value, true
-	}
-	g.bytes += n.size()
-	g.found = append(g.found, n)
-}
-
-// close adds the part that was read to the ranges in memory. end is the end of the gap
-// if all of it was read.
-func (g *gap) close(all bool, end []byte) {
-	l := g.listed
-	if l.pool.isListingInVain() {
-		l.pool.clearListed()
-	}
-	r := kv.Range{Start: g.start, End: end}
-	if !all || g.full {
-		if g.last == nil {
-			return
-		}
-		r.End = append(g.last, 0)
-	}
-	if !l.include(r) {
-		l.pool.missed += g.bytes
-		return
-	}
-	var near btree.PathHint
-	for _, v := range g.found {
-		l.keys.SetHint(v, &near)
-	}
-	l.grow(g.bytes)
-	l.since = max(l.since, g.since)
-}
-
-// hasPlace reports whether include would add a range that begins at a key.
-func (l *listed) hasPlace(start []byte) bool {
+// hasPlace reports whether include would add a range that begins or ends at a key.
+func (l *listed) hasPlace(edge []byte) bool {
 	if len(l.ranges) < listedRangesMax {
 		return true
 	}
-	i, _ := l.find(start)
-	return i > 0 && bytes.Equal(l.ranges[i-1].End, start)
+	i, within := l.find(edge)
+	return len(edge) > 0 && (within || i > 0 && bytes.Equal(l.ranges[i-1].End, edge))
 }
 
 // include adds a range that overlaps no other. It reports false if there are too many.
 func (l *listed) include(r kv.Range) bool {
-	if !l.hasPlace(r.Start) {
+	if !l.hasPlace(r.Start) && !l.hasPlace(r.End) {
 		return false
 	}
 	if !l.member {

@@ -46,7 +46,7 @@ func (p *page) readKey(l *layers) error {
 // deleted ones. It reports whether the request is complete.
 func (p *page) read(l *layers, keysLeft *int) (done bool, err error) {
 	for counted := false; len(p.rest) > 0; {
-		if p.onlyCounts() && !counted {
+		if p.skipsKeys(l) && !counted {
 			p.count(l)
 			counted = true
 			continue
@@ -65,7 +65,7 @@ func (p *page) read(l *layers, keysLeft *int) (done bool, err error) {
 		}
 		*keysLeft -= seen
 	}
-	p.noteEnd(l)
+	p.noteGap(l, p.req.Range)
 	return true, p.endSelection()
 }
 
@@ -81,7 +81,7 @@ const (
 // countBlocks counts the next keys for all later requests, if they are among those to
 // count here.
 func (p *page) countBlocks(l *layers, keysMax int) (seen int, err error) {
-	if l.counts == nil || !p.onlyCounts() {
+	if !p.skipsKeys(l) {
 		return 0, nil
 	}
 	next, ok := l.counts.Uncounted(l.at)
@@ -143,7 +143,7 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 			return seen, err
 		}
 		if !r.Contains(v.key) {
-			return seen, nil
+			break
 		}
 		p.walked++
 		p.noteDeleted(l, &v)
@@ -171,6 +171,9 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 				return seen, nil
 			}
 		}
+	}
+	if p.onlyCounts() {
+		p.noteGap(l, r) // live keys may lie before the next part
 	}
 	return seen, nil
 }

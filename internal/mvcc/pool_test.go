@@ -41,7 +41,7 @@ func listKeys(l *listed, n int) int {
 		for i := range n {
 			g.add(&version{key: fmt.Appendf(nil, "%08d", i)})
 		}
-		g.close(true, nil)
+		g.close(true)
 	}
 	return l.keys.Len()
 }

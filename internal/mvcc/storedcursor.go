@@ -8,18 +8,18 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// storedCursor iterates over keys below the overlay, ascending. It reads cached ranges
-// from memory and others from the engine, which caches them.
+// storedCursor iterates over keys below the overlay. It reads cached ranges from memory, and
+// others from the engine, which caches them.
 type storedCursor struct {
-	layers *layers
-	listed *listed
+	layers  *layers
+	listed  *listed
+	reverse bool
 	// left is the rest of the range after the current part. ended means that there is
 	// none.
 	left  kv.Range
 	ended bool
-	// end is the end of the current part. If the part is in memory, keys is at the next
-	// key, if more.
-	end  []byte
+	// part is the current one. If it is in memory, keys is at the next key, if more.
+	part kv.Range
 	keys btree.IterG[*listedVersion]
 	more bool
 	// passed counts the keys from memory, lookups those that needed the engine, too.
@@ -35,10 +35,10 @@ type storedCursor struct {
 
 // newStoredCursor returns a cursor over a range of keys below the overlay.
 func newStoredCursor(l *layers, keys kv.Range, reverse bool) (cursor, error) {
-	if l.recent == nil || l.recent.listed == nil || reverse || l.bare {
+	if l.recent == nil || l.recent.listed == nil || l.bare {
 		return newEngineCursor(l, keys, reverse)
 	}
-	return &storedCursor{layers: l, listed: l.recent.listed, left: keys}, nil
+	return &storedCursor{layers: l, listed: l.recent.listed, reverse: reverse, left: keys}, nil
 }
 
 func (c *storedCursor) version() version { return c.current }
@@ -68,27 +68,46 @@ func (c *storedCursor) next() bool {
 
 // enter starts the next part.
 func (c *storedCursor) enter() {
-	part, inMemory := c.left, false
-	known := c.layers.at >= c.listed.since
-	if known {
-		part, inMemory = c.listed.part(c.left)
+	known, inMemory := c.layers.at >= c.listed.since, false
+	if c.part = c.left; known {
+		c.part, inMemory = c.listed.part(c.left, c.reverse)
 	}
-	c.end = part.End
-	c.left.Start, c.ended = c.end, c.end == nil
+	if c.reverse {
+		c.left.End, c.ended = c.part.Start, len(c.part.Start) == 0
+	} else {
+		c.left.Start, c.ended = c.part.End, c.part.End == nil
+	}
 	if inMemory {
-		c.keys = c.listed.keys.Iter()
-		c.listed.pivot.key = part.Start
-		c.more = c.keys.Seek(&c.listed.pivot)
+		c.enterMemory()
 		return
 	}
-	if c.enterEngine(part); c.failure == nil && known && !c.layers.recent.uncommitted {
-		c.gap = &gap{listed: c.listed, start: part.Start, full: !c.listed.hasPlace(part.Start)}
+	// Descending, the engine's cursor does not pass the versions that are too new for it.
+	recent := c.layers.recent
+	seesNewest := !recent.uncommitted && (!c.reverse || recent.wants(c.layers.at))
+	if c.enterEngine(c.part); c.failure == nil && known && seesNewest {
+		c.gap = newGap(c.listed, c.part, c.reverse)
 		c.stored.gap = c.gap
 	}
 }
 
+func (c *storedCursor) enterMemory() {
+	c.keys = c.listed.keys.Iter()
+	seek := func(key []byte) bool {
+		c.listed.pivot.key = key
+		return c.keys.Seek(&c.listed.pivot)
+	}
+	switch {
+	case !c.reverse:
+		c.more = seek(c.part.Start)
+	case c.part.End != nil && seek(c.part.End):
+		c.more = c.keys.Prev()
+	default:
+		c.more = c.keys.Last()
+	}
+}
+
 func (c *storedCursor) enterEngine(part kv.Range) {
-	c.stored, c.failure = newEngineCursor(c.layers, part, false)
+	c.stored, c.failure = newEngineCursor(c.layers, part, c.reverse)
 }
 
 // A lookup of a key costs as much as lookupSteps keys of a scan. A part in memory is left for
@@ -103,15 +122,14 @@ const (
 func (c *storedCursor) nextInMemory() bool {
 	for c.more && c.failure == nil {
 		newest := c.keys.Item()
-		if c.end != nil && bytes.Compare(newest.key, c.end) >= 0 {
+		if !c.step(newest.key) {
 			break
 		}
-		c.more = c.keys.Next()
 		c.passed++
 		v, found, known := newest.visible(c.layers.at)
 		if !known {
 			if c.lookups++; c.lookups > lookupsFree+c.passed/lookupSteps {
-				c.enterEngine(kv.Range{Start: newest.key, End: c.end})
+				c.enterEngine(c.restFrom(newest.key))
 				break
 			}
 		}
@@ -130,6 +148,24 @@ func (c *storedCursor) nextInMemory() bool {
 	return false
 }
 
+// step moves keys on from a key. It reports false if that is beyond the part.
+func (c *storedCursor) step(key []byte) bool {
+	if c.reverse {
+		c.more = c.keys.Prev()
+		return bytes.Compare(key, c.part.Start) >= 0
+	}
+	c.more = c.keys.Next()
+	return c.part.End == nil || bytes.Compare(key, c.part.End) < 0
+}
+
+// restFrom returns a key of the part, and those that the cursor would come to after it.
+func (c *storedCursor) restFrom(key []byte) kv.Range {
+	if c.reverse {
+		return kv.Range{Start: c.part.Start, End: kv.PointRange(key).End}
+	}
+	return kv.Range{Start: key, End: c.part.End}
+}
+
 // leaveEngine ends a part that was read from the engine. all means that it was read to
 // its end.
 func (c *storedCursor) leaveEngine(all bool) {
@@ -138,7 +174,7 @@ func (c *storedCursor) leaveEngine(all bool) {
 		c.failure = err
 	}
 	if c.gap != nil && c.failure == nil {
-		c.gap.close(all, c.end)
+		c.gap.close(all)
 	}
 	c.stored, c.gap = nil, nil
 }

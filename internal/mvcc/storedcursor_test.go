@@ -109,3 +109,31 @@ func BenchmarkCountInThePast(b *testing.B) {
 		b.Fatal(err)
 	}
 }
+
+// Descending lists fill the cache and use it, also in pages, and between ascending ones.
+func TestDescendingListsAreCached(t *testing.T) {
+	e := created(t, 100, 2)
+	r, bounds := valueCounter{e, new(int)}, roomy
+	bounds.ListedBytesMax = 64 << 20
+	v := View{Reader: r, Recent: NewRecent(bounds, 2), Current: 2}
+	for _, c := range []struct {
+		req    kv.RangeRequest
+		cached bool
+	}{
+		{kv.RangeRequest{Reverse: true, Limit: 10}, false},
+		{kv.RangeRequest{Reverse: true, Limit: 10}, true},
+		{kv.RangeRequest{Range: kv.Range{Start: []byte("k0095")}}, true},
+		{kv.RangeRequest{Range: kv.PrefixRange([]byte("k005"))}, false},
+		{kv.RangeRequest{Range: kv.PrefixRange([]byte("k005")), Reverse: true}, true},
+		{kv.RangeRequest{Reverse: true}, false},
+		{kv.RangeRequest{Reverse: true}, true},
+		{kv.RangeRequest{}, true},
+	} {
+		want, _ := View{Reader: e, Current: 2}.Range(c.req)
+		*r.values = 0
+		got, err := v.Range(c.req)
+		if err != nil || !reflect.DeepEqual(got, want) || (*r.values == 0) != c.cached {
+			t.Errorf("%+v: %d keys, %d from the engine, %v", c.req, len(got.KVs), *r.values, err)
+		}
+	}
+}
