@@ -19,6 +19,8 @@ type gap struct {
 	// last is the last key that was read. full means that no more are added.
 	last []byte
 	full bool
+	// old counts the deleted keys, and the versions that the others have had before.
+	old int64
 }
 
 func newGap(l *listed, keys kv.Range, reverse bool) *gap {
@@ -42,8 +44,10 @@ func (g *gap) add(v *version) {
 	g.last = append(g.last[:0], v.key...)
 	if v.Tombstone {
 		g.since = max(g.since, v.mod)
+		g.old++
 		return
 	}
+	g.old += v.Count - 1
 	n := &listedVersion{version: *v}
 	n.keep()
 	if !n.bare {
@@ -61,6 +65,8 @@ func (g *gap) close(all bool) {
 	}
 	r := g.keys
 	switch {
+	case g.reverse && g.old < l.pool.bounds.DescendingOldMin:
+		return
 	case all && !g.full:
 	case g.last == nil:
 		return

@@ -47,6 +47,18 @@ func TestListedRangesAreBounded(t *testing.T) {
 	}
 }
 
+// A descending read continues a range at its start.
+func TestListedRangeIsContinuedDownwards(t *testing.T) {
+	key := func(i int) []byte { return fmt.Appendf(nil, "%06d", i) }
+	l := newListed(NewRecentPool(RecentBounds{ListedBytesMax: 1 << 20}))
+	for i := range listedRangesMax {
+		l.include(kv.Range{Start: key(10*i + 5), End: key(10*i + 8)})
+	}
+	if !l.include(kv.Range{Start: key(13), End: key(15)}) || len(l.ranges) != listedRangesMax {
+		t.Errorf("it is not included, or there are %d ranges", len(l.ranges))
+	}
+}
+
 // Keys that are created in descending order are each written to a cached range, and evicted later.
 func TestEvictedValuesAreFreed(t *testing.T) {
 	const bytesMax = 64 << 10

@@ -28,6 +28,9 @@ type RecentBounds struct {
 	// ListedBytesMax is the approximate size of the caches for whole ranges, beside
 	// BytesMax; 0 disables them.
 	ListedBytesMax int
+	// DescendingOldMin is for how many old versions a descending read is cached. Most ask for the
+	// newest keys of a prefix, and all that are appended there would displace other lists.
+	DescendingOldMin int64
 }
 
 const (

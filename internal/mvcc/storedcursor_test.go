@@ -110,16 +110,22 @@ func BenchmarkCountInThePast(b *testing.B) {
 	}
 }
 
-// Descending lists fill the cache and use it, also in pages, and between ascending ones.
+// Descending lists use the cache. They fill it where keys have had many versions.
 func TestDescendingListsAreCached(t *testing.T) {
+	const oldMin = 32
 	e := created(t, 100, 2)
+	(&View{Current: 2}).write(t, e, Write{Key: []byte("k0093"), Create: 2, Version: 1 + oldMin},
+		Write{Key: []byte("k0080"), Create: 2, Version: 1 + oldMin},
+		Write{Key: []byte("k0010"), Create: 2, Version: 1 + oldMin})
 	r, bounds := valueCounter{e, new(int)}, roomy
-	bounds.ListedBytesMax = 64 << 20
-	v := View{Reader: r, Recent: NewRecent(bounds, 2), Current: 2}
+	bounds.ListedBytesMax, bounds.DescendingOldMin = 64<<20, oldMin
+	v := View{Reader: r, Recent: NewRecent(bounds, 3), Current: 3}
 	for _, c := range []struct {
 		req    kv.RangeRequest
 		cached bool
 	}{
+		{kv.RangeRequest{Reverse: true, Limit: 1}, false},
+		{kv.RangeRequest{Reverse: true, Limit: 1}, false},
 		{kv.RangeRequest{Reverse: true, Limit: 10}, false},
 		{kv.RangeRequest{Reverse: true, Limit: 10}, true},
 		{kv.RangeRequest{Range: kv.Range{Start: []byte("k0095")}}, true},
@@ -129,7 +135,7 @@ func TestDescendingListsAreCached(t *testing.T) {
 		{kv.RangeRequest{Reverse: true}, true},
 		{kv.RangeRequest{}, true},
 	} {
-		want, _ := View{Reader: e, Current: 2}.Range(c.req)
+		want, _ := View{Reader: e, Current: 3}.Range(c.req)
 		*r.values = 0
 		got, err := v.Range(c.req)
 		if err != nil || !reflect.DeepEqual(got, want) || (*r.values == 0) != c.cached {

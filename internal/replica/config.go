@@ -89,7 +89,7 @@ type Bounds struct {
 func (b *Bounds) NewRecentPool() *mvcc.RecentPool {
 	return mvcc.NewRecentPool(mvcc.RecentBounds{
 		BytesMax: b.RecentBytesMax, ValueBytesMax: b.RecentValueBytesMax,
-		ListedBytesMax: b.RecentBytesMax,
+		ListedBytesMax: b.RecentBytesMax, DescendingOldMin: b.Counts.BlockKeys, // 32 by default
 	})
 }
 
