@@ -51,7 +51,7 @@ var otherCommands = map[string]string{
 	"save":     "type miruvor backup FILE", "make-mirror": "type miruvor import --follow",
 	"server": "type miruvor start", "serve": "type miruvor start", "run": "type miruvor start",
 	"keys": "type miruvor scan --keys-only", "mget": "type miruvor get, once for each key",
-	"defrag": "it is not needed: miruvor compact frees the space",
+	"defrag": "it is seldom needed: miruvor compact frees the space",
 	"lock":   useEtcdctl, "elect": useEtcdctl, "move-leader": useEtcdctl,
 }
 

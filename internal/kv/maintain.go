@@ -129,7 +129,7 @@ type Maintainer interface {
 	// shard, and ErrBadTransferee if the other can't lead it.
 	MoveLeader(ctx context.Context, to NodeID) error
 	// Defragment frees all garbage of this node if it is over its quota, and else does nothing.
-	// The work goes on if ctx ends.
+	// The work goes on if ctx ends. It returns ErrNoSpace if the disk has no room for it.
 	Defragment(ctx context.Context) error
 	// Statuses asks all nodes of the cluster for their status, this one first. One that
 	// hangs delays the others by a second at most.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -22,7 +23,7 @@ type defragmentation struct {
 
 // Defragment implements kv.Maintainer. The quota leaves out garbage, but by an estimate. That is
 // too low if deleted values compressed worse than the others, and with RocksDB after a restart.
-func (n *Node) Defragment(ctx context.Context) error {
+func (n *Node) Defragment(ctx context.Context) (err error) {
 	s := n.space
 	begin, tick := time.After(defragmentPause), time.Tick(spacePause)
 	var done <-chan struct{}
@@ -30,14 +31,17 @@ func (n *Node) Defragment(ctx context.Context) error {
 		select {
 		case <-tick:
 		case <-begin:
-			if done = s.reclaimAll(); done == nil {
-				return nil
+			if done, err = s.reclaimAll(); err != nil {
+				return err
 			}
 		case <-done:
 			time.Sleep(spacePause) // for the next measurement
 			return nil
 		case <-ctx.Done():
-			return fmt.Errorf("%w: this node is still freeing space", kv.ErrTimeout)
+			if done == nil {
+				_, err = s.reclaimAll()
+			}
+			return cmp.Or(err, fmt.Errorf("%w: this node is still freeing space", kv.ErrTimeout))
 		case <-s.stopping.Done():
 			return kv.ErrStopped
 		}
@@ -50,9 +54,8 @@ func (s *space) isOverQuota() bool {
 	return m != nil && m.overQuota()
 }
 
-// reclaimAll has the engine free all garbage, unless it is doing so already. It returns nil if the
-// disk has no room for that.
-func (s *space) reclaimAll() (done <-chan struct{}) {
+// reclaimAll has the engine free all garbage, unless it is doing so already.
+func (s *space) reclaimAll() (done <-chan struct{}, err error) {
 	d := &s.defragmentation
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -60,16 +63,16 @@ func (s *space) reclaimAll() (done <-chan struct{}) {
 		select {
 		case <-d.done:
 		default:
-			return d.done
+			return d.done, nil
 		}
 	}
 	m := s.last.Load()
 	if m.totalBytes > 0 && m.freeBytes-m.reserveBytes < m.inUseBytes {
 		s.log.Warn("not defragmenting: the disk has no room for a second copy of the data",
 			"in_use_bytes", m.inUseBytes, "free_bytes", m.freeBytes)
-		return nil
+		return nil, kv.Because(kv.ErrNoSpace, "the disk has no room for a second copy of the data")
 	}
 	s.log.Info("defragmenting: the node is over its quota", "in_use_bytes", m.inUseBytes)
 	d.done = s.engine.ReclaimAll()
-	return d.done
+	return d.done, nil
 }

@@ -163,9 +163,17 @@ func TestQuota(t *testing.T) {
 	c.await("puts to be taken", func() error { return c.tryPut(0, "b") })
 }
 
-// The engine underrates garbage that compresses worse than the rest. Defragment frees it.
+// The engine underrates garbage that compresses worse than the rest. Defragment frees it, also
+// if its caller does not wait.
 func TestDefragment(t *testing.T) {
 	t.Parallel()
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	testDefragment(t.Context(), t)
+	testDefragment(ended, t)
+}
+
+func testDefragment(ctx context.Context, t *testing.T) {
 	const quota, keys = 6 * mib, 200
 	c := newClusterOf(t, 1, Cluster{}, Config{Durability: DurabilityOS})
 	c.awaitReady(0)
@@ -188,19 +196,14 @@ func TestDefragment(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.await("the garbage to be freed", func() error {
-		if err := n.Defragment(t.Context()); err != nil {
-			t.Fatal(err)
+		if err := n.Defragment(ctx); err != nil {
+			return err
 		}
 		if m := n.space.last.Load(); m.overQuota() {
 			return fmt.Errorf("%+v", *m)
 		}
 		return nil
 	})
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := n.Defragment(ended); err != nil {
-		t.Errorf("below the quota there is nothing to wait for: %v", err)
-	}
 }
 
 // noise does not compress.
