@@ -26,8 +26,8 @@ func NewWaiters(draining context.Context, unsent *Limiter, requestTimeout time.D
 const (
 	// waitersMax is below RequestBounds.Min, since they count as calls in progress.
 	waitersMax = 768
-	// ListPatience is for how many request timeouts a list waits in a shard.
-	ListPatience = 3
+	// listPatience is for how many request timeouts a list waits in a shard.
+	listPatience = 3
 	// shortListKeys is the highest limit of a range that does not wait: locks read such ranges.
 	shortListKeys = 16
 )
@@ -76,12 +76,15 @@ func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error 
 		return nil
 	}
 	began := false
-	err := w.within(ctx, ListPatience*w.timeout, func(ctx context.Context) {
-		shard.Wait(ctx, 2, func() {
-			if began = w.unsent.Wait(ctx, 1, func() {}); began {
-				begin()
-			}
-		})
+	err := w.within(ctx, listPatience*w.timeout, func(ctx context.Context) {
+		// It is never first in one queue while it waits for the other: shards serve several ports.
+		for goesOn := true; goesOn && !began && ctx.Err() == nil; {
+			goesOn = w.unsent.Wait(ctx, 1, func() {}) && shard.Wait(ctx, 2, func() {
+				if began = w.unsent.HasRoom(1); began {
+					begin()
+				}
+			})
+		}
 	})
 	if began {
 		return nil

@@ -15,7 +15,8 @@ import (
 // are cheap or have to work under any load, and are not limited.
 type limiters struct {
 	reads, writes *admission.RequestLimiter
-	lists         *admission.Waiters
+	// lists wait for room in shards. Unsent pages don't count: a few slow clients would stop all.
+	lists *admission.Waiters
 }
 
 // targetPart: under overload a request takes at most this part of its timeout here.

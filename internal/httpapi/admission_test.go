@@ -6,7 +6,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -133,11 +132,10 @@ func TestLargeBodies(t *testing.T) {
 	}
 }
 
-// takingTurns is a store that lets ranges wait, as a node does, and counts those it begins.
+// takingTurns is a store that lets ranges wait for room, as a node does.
 type takingTurns struct {
 	answering
 	shard *admission.Limiter
-	begun *atomic.Int64
 }
 
 func (s takingTurns) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
@@ -145,50 +143,26 @@ func (s takingTurns) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRe
 	if w == nil {
 		return kv.RangeResponse{}, kv.ErrTooManyRequests
 	}
-	if err := w.Wait(ctx, s.shard, func() { s.begun.Add(1) }); err != nil {
+	if err := w.Wait(ctx, s.shard, func() {}); err != nil {
 		return kv.RangeResponse{}, err
 	}
 	return s.answering.Range(ctx, req)
 }
 
-// slowClient takes a while to read each part of a response.
-type slowClient struct {
-	*httptest.ResponseRecorder
-	read func()
-}
-
-func (c slowClient) Write(b []byte) (int, error) {
-	c.read()
-	return len(b), nil
-}
-
-// A burst of lists is answered in full, and no faster than its clients read.
-func TestBurstOfListsWaits(t *testing.T) {
-	const size, timeout = 1 << 20, time.Second
+func TestListsWaitForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := takingTurns{
-			answering{value: []byte(strings.Repeat("v", size))},
-			admission.New(admission.ReadBytes, time.Second, time.Now), new(atomic.Int64),
-		}
-		api := httpapi.New(s, httpapi.Options{RequestTimeout: timeout})
-		var all sync.WaitGroup
-		list := func(accept string) {
+		const busy = time.Second / 2
+		shard := admission.New(admission.ReadBytes, time.Second, time.Now)
+		api := httpapi.New(takingTurns{shard: shard}, httpapi.Options{})
+		for _, accept := range []string{kvjson.JSONType, kvjson.NDJSONType} {
+			shard.Charge(admission.ReadBytes.Max)
+			time.AfterFunc(busy, func() { shard.Release(admission.ReadBytes.Max, true) })
 			r := httptest.NewRequestWithContext(t.Context(), "GET", "/v1/kv?prefix=a", nil)
 			r.Header.Set("Accept", accept)
-			w := slowClient{httptest.NewRecorder(), func() { time.Sleep(timeout * 7 / 10) }}
-			if api.ServeHTTP(w, r); w.Code != http.StatusOK {
-				t.Errorf("a list as %s: %d", accept, w.Code)
+			w, began := httptest.NewRecorder(), time.Now()
+			if api.ServeHTTP(w, r); w.Code != http.StatusOK || time.Since(began) != busy {
+				t.Errorf("a list as %s: %d after %v", accept, w.Code, time.Since(began))
 			}
 		}
-		room := admission.ReadBytes.Default / size
-		for range room + 1 {
-			all.Go(func() { list(kvjson.JSONType) })
-			synctest.Wait()
-		}
-		all.Go(func() { list(kvjson.NDJSONType) })
-		if synctest.Wait(); s.begun.Load() != room {
-			t.Errorf("%d have begun, with room for %d", s.begun.Load(), room)
-		}
-		all.Wait()
 	})
 }

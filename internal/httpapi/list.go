@@ -107,9 +107,6 @@ func (a *api) page(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) 
 	}
 	body := kvjson.AppendPage(nil, &req, &resp, next.Revision, cursor)
 	w.Header()["Cache-Control"] = noCache
-	unsent := a.limiters.reads.Bytes // other lists wait while clients are slow to read
-	unsent.Charge(int64(len(body)))
-	defer unsent.Release(int64(len(body)), true)
 	answer(w, r, http.StatusOK, kvjson.JSONType, append(body, '\n'))
 	return nil
 }

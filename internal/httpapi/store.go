@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -18,11 +17,7 @@ type timedStore struct {
 func (s *timedStore) Range(
 	ctx context.Context, req kv.RangeRequest,
 ) (kv.RangeResponse, error) {
-	timeout := s.timeout
-	if admission.WaitersOf(ctx) != nil {
-		timeout *= 2 * admission.ListPatience // it waits for up to half of its time
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	return s.Store.Range(ctx, req)
 }
