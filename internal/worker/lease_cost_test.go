@@ -113,3 +113,20 @@ func BenchmarkPut(b *testing.B) {
 		})
 	}
 }
+
+// The deletion of a lease's keys begins inside a pass. It gets its revision there, without waiting
+// for the next input.
+func TestRevocationNeedsNoTick(t *testing.T) {
+	s := newScene(t, 1, alone)
+	defer s.close()
+	s.wait(time.Second)
+	s.submit(ofLease(wire.Lease{Op: wire.LeaseGrant, ID: 1, TTL: 30}))
+	put := &kv.PutRequest{Key: []byte("a"), Lease: 1}
+	s.submit(Request{Txn: &kv.TxnRequest{Success: []kv.Op{{Put: put}}}})
+	if len(s.events) != 2 {
+		t.Fatalf("before the revocation: %q", s.events)
+	}
+	if s.submit(ofLease(wire.Lease{Op: wire.LeaseRevoke, ID: 1})); len(s.events) != 3 {
+		t.Errorf("it is not answered: %q", s.events)
+	}
+}

@@ -38,6 +38,7 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 		var bytes int
 		bytes, busy = w.commitReady(now)
 		applied += bytes
+		busy = busy || w.revisions.unseen
 		busy = w.deliver(now) || busy
 		busy = w.sendAsks(now) || busy
 		busy = w.steps[0].report(now) || busy
