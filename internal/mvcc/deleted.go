@@ -1,6 +1,9 @@
 package mvcc
 
 import (
+	"bytes"
+	"slices"
+
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -52,13 +55,52 @@ func (p *page) skipsKeys(l *layers) bool {
 func (p *page) noteGap(l *layers, read kv.Range) {
 	run := p.deleted
 	p.deleted.count = 0
-	if !run.isLong(l) || l.at == newest ||
-		l.overlay != nil { // whose deletions may be lost with the leader
+	if !run.isLong(l) {
 		return
+	}
+	at := l.at
+	if at == newest {
+		if !l.recent.wants(at) || len(l.cleared) > 0 {
+			return
+		}
+		at = l.recent.through
 	}
 	gap := kv.Range{Start: run.first, End: read.End}
 	if p.req.Reverse {
 		gap = kv.Range{Start: read.Start, End: kv.PointRange(run.first).End}
 	}
-	l.counts.NoteGap(gap, l.at)
+	for _, part := range l.unwritten(gap) { // deletions in flight may be lost with the leader
+		l.counts.NoteGap(part, at)
+	}
+}
+
+// writtenKeysMax bounds the keys that unwritten cuts a range at.
+const writtenKeysMax = 64
+
+// unwritten returns the parts of r between the keys that the layers above the engine have,
+// ascending. It returns none if there are many such keys.
+func (l *layers) unwritten(r kv.Range) []kv.Range {
+	var written [][]byte
+	collect := func(c cursor) {
+		for len(written) <= writtenKeysMax && c.next() {
+			written = append(written, c.version().key)
+		}
+		_ = c.close() // these cursors have no errors
+	}
+	if l.own != nil && len(l.own.writes) > 0 {
+		collect(newOwnCursor(l.own, r, false))
+	}
+	if l.overlay != nil && l.overlay.Len() > 0 {
+		collect(newOverlayCursor(l.overlay, newest, r, false))
+	}
+	if len(written) > writtenKeysMax {
+		return nil
+	}
+	slices.SortFunc(written, bytes.Compare)
+	var parts []kv.Range
+	for _, key := range written {
+		parts = append(parts, kv.Range{Start: r.Start, End: key})
+		r.Start = kv.PointRange(key).End
+	}
+	return slices.DeleteFunc(append(parts, r), kv.Range.Empty)
 }

@@ -47,6 +47,49 @@ func TestCountsPassDeleted(t *testing.T) {
 	}
 }
 
+// Transactions that write between deleted keys, or find such writes in flight, pass the deleted
+// keys only once too.
+func TestTransactionsPassDeleted(t *testing.T) {
+	e, v := queueOf(t)
+	r := valueCounter{e, new(int)}
+	bounds := rangestat.Bounds{BlockKeys: 4, GapKeys: 20, ChangesMax: 100}
+	v = View{
+		Reader: r, Current: v.Current, Overlay: NewOverlay(), Recent: NewRecent(roomy, v.Current),
+		Counts: rangestat.New(bounds, kv.Range{}, v.Current),
+	}
+	for i, most := range []int{2000, 20, 20} {
+		seq := uint64(1 + i)
+		put := &kv.PutRequest{Key: fmt.Appendf(nil, "k0%d00+", 9-4*i)}
+		req := &kv.TxnRequest{Success: []kv.Op{{Put: put}, {Range: &kv.RangeRequest{}}}}
+		*r.values = 0
+		eval, err := Evaluate(v, req, Provisional(seq))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n := len(eval.Response.Results[1].Range.KVs); n != 11+i || *r.values > most {
+			t.Errorf("transaction %d: %d keys, %d from the engine", seq, n, *r.values)
+		}
+		v.Overlay.Add(seq, Provisional(seq), eval.Writes)
+	}
+}
+
+// A transaction does not see the keys of a range that is being cleared. Reads before that do.
+func TestClearedKeysAreNoGap(t *testing.T) {
+	_, v := queueOf(t)
+	bounds := rangestat.Bounds{BlockKeys: 4, GapKeys: 20, ChangesMax: 100}
+	v.Counts, v.Recent = rangestat.New(bounds, kv.Range{}, v.Current), NewRecent(roomy, v.Current)
+	clearing := v
+	clearing.At = 0
+	clearing.Cleared = []Cleared{{Range: kv.PrefixRange([]byte("k099")), Revision: v.Current + 1}}
+	req := &kv.TxnRequest{Success: []kv.Op{{Range: &kv.RangeRequest{}}}}
+	if _, err := Evaluate(clearing, req, Provisional(1)); err != nil {
+		t.Fatal(err)
+	}
+	if resp, err := v.Range(kv.RangeRequest{}); err != nil || len(resp.KVs) != 10 {
+		t.Errorf("%d keys, %v", len(resp.KVs), err)
+	}
+}
+
 // The blocks at both ends of a range have only deleted keys. These are two runs, wherever a part
 // ends.
 func TestRunEndsAtCountedBlocks(t *testing.T) {

@@ -110,18 +110,6 @@ func (l *layers) lookup(key []byte, withValue bool) (v version, found bool, err 
 	return l.stored(key, withValue)
 }
 
-// isWrittenAbove reports whether a layer above the engine has a key of r.
-func (l *layers) isWrittenAbove(r kv.Range) bool {
-	if l.own != nil && len(l.own.writes) > 0 && newOwnCursor(l.own, r, false).next() {
-		return true
-	}
-	if l.overlay == nil {
-		return false
-	}
-	_, written := l.overlay.LastOverlap(r, kv.RevisionMax)
-	return written
-}
-
 // stored looks key up in the engine, or in the cached last lookup.
 func (l *layers) stored(key []byte, withValue bool) (v version, found bool, err error) {
 	if len(l.cleared) > 0 && l.isCleared(key) {

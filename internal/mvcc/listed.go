@@ -17,14 +17,15 @@ import (
 //
 // Invariants:
 //
-//  1. keys has every key of the ranges that is live at revision since or later, and no key
-//     outside of them.
+//  1. keys and dead have every key of the ranges that is live at revision since or later, and no
+//     key outside of them. A key is in dead if its newest version is a deletion, else in keys.
 //  2. The engine has no version between two that follow each other in a list of versions.
 type listed struct {
 	// ranges are ascending and do not touch.
 	ranges []kv.Range
-	keys   *btree.BTreeG[*listedVersion]
-	since  kv.Revision
+	// Reads from revision lastDeletion on need not look at dead: a queue has thousands there.
+	keys, dead          *btree.BTreeG[*listedVersion]
+	since, lastDeletion kv.Revision
 	// written has the latest writes to the ranges, oldest first. replacedBytes is the
 	// size of the versions that they replaced.
 	written       []*listedVersion
@@ -74,9 +75,21 @@ func (l *listed) clear() {
 		p.listing = slices.DeleteFunc(p.listing, func(other *listed) bool { return other == l })
 	}
 	l.grow(-l.bytes)
-	*l = listed{pool: l.pool, keys: btree.NewBTreeGOptions(
+	*l = listed{pool: l.pool, keys: newListedTree(), dead: newListedTree()}
+}
+
+func newListedTree() *btree.BTreeG[*listedVersion] {
+	return btree.NewBTreeGOptions(
 		func(a, b *listedVersion) bool { return bytes.Compare(a.key, b.key) < 0 },
-		btree.Options{NoLocks: true})}
+		btree.Options{NoLocks: true})
+}
+
+// trees returns the tree for a key with this newest version, and the other one.
+func (l *listed) trees(newest *listedVersion) (own, other *btree.BTreeG[*listedVersion]) {
+	if newest.Tombstone {
+		return l.dead, l.keys
+	}
+	return l.keys, l.dead
 }
 
 // find returns the range that has key, or else the next one.
@@ -128,6 +141,9 @@ func (l *listed) lookup(key []byte, at kv.Revision) (v version, found, known boo
 	l.pivot.key = key
 	newest, ok := l.keys.Get(&l.pivot)
 	if !ok {
+		newest, ok = l.dead.Get(&l.pivot)
+	}
+	if !ok {
 		return version{key: key}, false, true
 	}
 	return newest.visible(at)
@@ -150,7 +166,14 @@ func (v *listedVersion) size() int { return len(v.key) + len(v.Value) + listedOv
 func (l *listed) write(v version) {
 	n := &listedVersion{version: v}
 	n.keep()
-	old, replaced := l.keys.Set(n)
+	own, other := l.trees(n)
+	old, replaced := own.Set(n)
+	if !replaced {
+		old, replaced = other.Delete(n)
+	}
+	if n.Tombstone {
+		l.lastDeletion = max(l.lastDeletion, n.mod)
+	}
 	if n.first = !replaced; replaced {
 		n.older = old
 		l.replacedBytes += old.size()
@@ -189,8 +212,8 @@ func (l *listed) dropReplaced(v *listedVersion) {
 	if !v.Tombstone {
 		return
 	}
-	if newest, ok := l.keys.Get(v); ok && newest == v {
-		l.keys.Delete(v)
+	if newest, ok := l.dead.Get(v); ok && newest == v {
+		l.dead.Delete(v)
 		l.grow(-v.size())
 		l.since = max(l.since, v.mod)
 	}
@@ -209,7 +232,7 @@ func (l *listed) forgetOlder(v *listedVersion) {
 func (l *listed) shrink(room int) {
 	for l.pool.listedRoom() < room && len(l.ranges) > 0 {
 		last := &l.ranges[len(l.ranges)-1]
-		v, ok := l.keys.Max()
+		v, ok := l.highest()
 		if ok && bytes.Compare(v.key, last.Start) >= 0 {
 			last.End = v.key
 			if l.evict(v); bytes.Compare(last.End, last.Start) > 0 {
@@ -220,9 +243,19 @@ func (l *listed) shrink(room int) {
 	}
 }
 
+// highest returns the highest key, live or dead.
+func (l *listed) highest() (v *listedVersion, ok bool) {
+	v, ok = l.keys.Max()
+	if dead, some := l.dead.Max(); some && (!ok || bytes.Compare(dead.key, v.key) > 0) {
+		return dead, true
+	}
+	return v, ok
+}
+
 // evict drops a key. It empties its versions, which written may keep for long.
 func (l *listed) evict(newest *listedVersion) {
-	l.keys.Delete(newest)
+	own, _ := l.trees(newest)
+	own.Delete(newest)
 	for v := newest; v != nil; {
 		if l.grow(-v.size()); v != newest {
 			l.replacedBytes -= v.size()

@@ -77,3 +77,15 @@ func TestEvictedValuesAreFreed(t *testing.T) {
 		t.Errorf("%d bytes are held, %d counted, %d replaced", held, l.bytes, l.replacedBytes)
 	}
 }
+
+// Eviction goes by the order of all keys, deleted or not.
+func TestDeletedKeysAreEvicted(t *testing.T) {
+	const bytesMax = 64 << 10
+	l := newListed(NewRecentPool(RecentBounds{ListedBytesMax: bytesMax}))
+	l.include(kv.Range{})
+	l.write(inFlight(&Write{Key: []byte("a"), Version: 1}, 2))
+	l.write(inFlight(&Write{Key: []byte("b"), Tombstone: true}, 3))
+	if l.shrink(bytesMax - l.bytes + 1); l.keys.Len() != 1 || l.dead.Len() != 0 {
+		t.Errorf("%d live keys are left, and %d deleted ones", l.keys.Len(), l.dead.Len())
+	}
+}

@@ -97,9 +97,7 @@ func (w *walk) begin(req kv.RangeRequest, l *layers) {
 	if req.Select != nil {
 		w.page.selector = &selector{Selection: req.Select}
 	}
-	if !l.isWrittenAbove(req.Range) {
-		w.page.rest = l.counts.WithoutGaps(w.page.rest, l.at)
-	}
+	w.page.rest = l.counts.WithoutGaps(w.page.rest, l.at, l.unwritten)
 }
 
 // usePast takes the count from past, if that has it.

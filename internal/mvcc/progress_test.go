@@ -130,9 +130,13 @@ func testReadingPassesDeleted(t *testing.T, recent *Recent) {
 			t.Errorf("%s: %q in %d parts, want %q in %d", name, found, parts, key, partsMax)
 		}
 	}
-	if parts, _ := steps(rev, first); parts < keys/10 {
+	if recent != nil {
+		want("the present, from the cache", first, rev, 1, "k0999")
+	}
+	if parts, _ := steps(rev-1, first); parts < keys/20 {
 		t.Errorf("the first read took %d parts: this test shows nothing", parts)
 	}
+	want("the same again", first, rev-1, 2, "k0998")
 	want("the second read", first, rev, 2, "k0999")
 	want("the last one before", last, rev, 2, "")
 	want("before the deletes", first, full, 2, "k0000")

@@ -1,10 +1,6 @@
 package mvcc
 
 import (
-	"bytes"
-
-	"github.com/tidwall/btree"
-
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -18,9 +14,9 @@ type storedCursor struct {
 	// none.
 	left  kv.Range
 	ended bool
-	// part is the current one. If it is in memory, keys is at the next key, if more.
+	// part is the current one. If it is in memory, keys reads it as long as there is more.
 	part kv.Range
-	keys btree.IterG[*listedVersion]
+	keys listedCursor
 	more bool
 	// passed counts the keys from memory, lookups those that needed the engine, too.
 	passed, lookups int
@@ -78,7 +74,8 @@ func (c *storedCursor) enter() {
 		c.left.Start, c.ended = c.part.End, c.part.End == nil
 	}
 	if inMemory {
-		c.enterMemory()
+		c.keys.open(c.listed, c.part, c.reverse, c.layers.at)
+		c.more = true
 		return
 	}
 	// Descending, the engine's cursor does not pass the versions that are too new for it.
@@ -87,22 +84,6 @@ func (c *storedCursor) enter() {
 	if c.enterEngine(c.part); c.failure == nil && known && seesNewest {
 		c.gap = newGap(c.listed, c.part, c.reverse)
 		c.stored.gap = c.gap
-	}
-}
-
-func (c *storedCursor) enterMemory() {
-	c.keys = c.listed.keys.Iter()
-	seek := func(key []byte) bool {
-		c.listed.pivot.key = key
-		return c.keys.Seek(&c.listed.pivot)
-	}
-	switch {
-	case !c.reverse:
-		c.more = seek(c.part.Start)
-	case c.part.End != nil && seek(c.part.End):
-		c.more = c.keys.Prev()
-	default:
-		c.more = c.keys.Last()
 	}
 }
 
@@ -121,8 +102,8 @@ const (
 // the end, or if the rest of the part is to be read from the engine.
 func (c *storedCursor) nextInMemory() bool {
 	for c.more && c.failure == nil {
-		newest := c.keys.Item()
-		if !c.step(newest.key) {
+		newest := c.keys.next()
+		if newest == nil {
 			break
 		}
 		c.passed++
@@ -146,16 +127,6 @@ func (c *storedCursor) nextInMemory() bool {
 	}
 	c.more = false
 	return false
-}
-
-// step moves keys on from a key. It reports false if that is beyond the part.
-func (c *storedCursor) step(key []byte) bool {
-	if c.reverse {
-		c.more = c.keys.Prev()
-		return bytes.Compare(key, c.part.Start) >= 0
-	}
-	c.more = c.keys.Next()
-	return c.part.End == nil || bytes.Compare(key, c.part.End) < 0
 }
 
 // restFrom returns a key of the part, and those that the cursor would come to after it.

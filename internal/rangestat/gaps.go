@@ -45,25 +45,28 @@ func (x *Index) NoteGap(r kv.Range, at kv.Revision) {
 }
 
 // WithoutGaps returns the parts of a range without the gaps at a revision. parts are
-// ascending.
-func (x *Index) WithoutGaps(parts []kv.Range, at kv.Revision) []kv.Range {
+// ascending. usable returns what may be left out of a gap, ascending too.
+func (x *Index) WithoutGaps(
+	parts []kv.Range, at kv.Revision, usable func(kv.Range) []kv.Range,
+) []kv.Range {
 	if x == nil || len(x.gaps) == 0 {
 		return parts
 	}
 	var left []kv.Range
 	for _, part := range parts {
+		var skipped []kv.Range
 		low, high := x.gapsIn(part)
 		for _, g := range x.gaps[low:high] {
-			if at < g.since {
-				continue
+			if at >= g.since {
+				skipped = append(skipped, usable(g.Intersect(part))...)
 			}
+		}
+		for _, g := range skipped {
 			if len(g.Start) > 0 {
 				left = append(left, part.Intersect(kv.Range{End: g.Start}))
 			}
-			part.Start = g.End
-			if g.End == nil {
+			if part.Start = g.End; g.End == nil {
 				part.End = []byte{} // the gap has no end
-				break
 			}
 		}
 		left = append(left, part)
