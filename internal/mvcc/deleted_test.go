@@ -73,6 +73,27 @@ func TestTransactionsPassDeleted(t *testing.T) {
 	}
 }
 
+// However many keys a transaction puts into a gap, it reads them.
+func TestManyWritesInAGap(t *testing.T) {
+	_, v := queueOf(t)
+	bounds := rangestat.Bounds{BlockKeys: 4, GapKeys: 20, ChangesMax: 100}
+	v.Counts, v.At = rangestat.New(bounds, kv.Range{}, v.Current), 0
+	v.Counts.NoteGap(kv.Range{End: []byte("k0990")}, v.Current)
+	var req kv.TxnRequest
+	for i := range 2 * writtenKeysMax {
+		put := &kv.PutRequest{Key: fmt.Appendf(nil, "k%04d", i)}
+		req.Success = append(req.Success, kv.Op{Put: put})
+	}
+	req.Success = append(req.Success, kv.Op{Range: &kv.RangeRequest{}})
+	eval, err := Evaluate(v, &req, Provisional(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := len(eval.Response.Results[2*writtenKeysMax].Range.KVs); n != 10+2*writtenKeysMax {
+		t.Errorf("%d keys", n)
+	}
+}
+
 // A transaction does not see the keys of a range that is being cleared. Reads before that do.
 func TestClearedKeysAreNoGap(t *testing.T) {
 	_, v := queueOf(t)

@@ -8,8 +8,9 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// gapsMax is the maximum number of gaps. Beyond it, if keys are created again where
-// many were deleted, all gaps are forgotten, and later reads find them again.
+// gapsMax is the maximum number of gaps. Beyond it those that touch are joined. If many are left,
+// as when keys are created where many were deleted, all are forgotten, and later reads find them
+// again.
 const gapsMax = 256
 
 // gap is a range without a live key since a revision, but with many deleted ones, which
@@ -24,24 +25,71 @@ type gap struct {
 func (x *Index) GapKeys() int { return x.bounds.GapKeys }
 
 // NoteGap records that no key of a range was live at a revision, so that WithoutGaps
-// leaves it out. It does nothing if a key may have been created since.
+// leaves it out. That is not so from the first to the last key that was created since.
 func (x *Index) NoteGap(r kv.Range, at kv.Revision) {
-	if r.Empty() || at < x.recent.through || x.recent.hasCreated(at, r) {
+	if at < x.recent.through {
 		return
 	}
+	if first, last := x.recent.created(at, r); first != nil {
+		x.addGap(kv.Range{Start: r.Start, End: first}, at)
+		r.Start = kv.PointRange(last).End
+	}
+	x.addGap(r, at)
+	x.boundGaps()
+}
+
+// addGap adds a gap. Where there is one already, the earlier revision counts: reads a little in
+// the past need it.
+func (x *Index) addGap(r kv.Range, since kv.Revision) {
+	if r.Empty() {
+		return
+	}
+	r = kv.Range{Start: bytes.Clone(r.Start), End: bytes.Clone(r.End)}
 	low, high := x.gapsIn(r)
-	for _, g := range x.gaps[low:high] {
-		at = max(at, g.since)
-		if bytes.Compare(g.Start, r.Start) < 0 {
-			r.Start = g.Start
-		}
-		if r.End != nil && (g.End == nil || bytes.Compare(g.End, r.End) > 0) {
-			r.End = g.End
+	var pieces []gap
+	add := func(keys kv.Range, since kv.Revision) {
+		if !keys.Empty() {
+			pieces = append(pieces, gap{keys, since})
 		}
 	}
-	whole := gap{kv.Range{Start: bytes.Clone(r.Start), End: bytes.Clone(r.End)}, at}
-	x.gaps = slices.Replace(x.gaps, low, high, whole)
-	x.boundGaps()
+	for _, g := range x.gaps[low:high] {
+		add(before(g.Range, r), g.since)
+		add(before(r, g.Range), since)
+		add(g.Intersect(r), min(g.since, since))
+		add(after(g.Range, r), g.since)
+		r = after(r, g.Range)
+	}
+	add(r, since)
+	pieces = joined(pieces, func(a, b gap) bool { return a.since == b.since })
+	x.gaps = slices.Replace(x.gaps, low, high, pieces...)
+}
+
+// before returns the keys of r below other, after those above it.
+func before(r, other kv.Range) kv.Range {
+	if len(other.Start) == 0 {
+		return kv.Range{End: []byte{}}
+	}
+	return r.Intersect(kv.Range{End: other.Start})
+}
+
+func after(r, other kv.Range) kv.Range {
+	if other.End == nil {
+		return kv.Range{End: []byte{}}
+	}
+	return r.Intersect(kv.Range{Start: other.End})
+}
+
+// joined joins the gaps that touch and may be joined, in place.
+func joined(gaps []gap, may func(a, b gap) bool) []gap {
+	all := gaps[:0]
+	for _, g := range gaps {
+		if n := len(all) - 1; n >= 0 && bytes.Equal(all[n].End, g.Start) && may(all[n], g) {
+			all[n].End, all[n].since = g.End, max(all[n].since, g.since)
+		} else {
+			all = append(all, g)
+		}
+	}
+	return all
 }
 
 // WithoutGaps returns the parts of a range without the gaps at a revision. parts are
@@ -62,12 +110,7 @@ func (x *Index) WithoutGaps(
 			}
 		}
 		for _, g := range skipped {
-			if len(g.Start) > 0 {
-				left = append(left, part.Intersect(kv.Range{End: g.Start}))
-			}
-			if part.Start = g.End; g.End == nil {
-				part.End = []byte{} // the gap has no end
-			}
+			left, part = append(left, before(part, g)), after(part, g)
 		}
 		left = append(left, part)
 	}
@@ -106,23 +149,30 @@ func (x *Index) splitGap(key []byte) {
 }
 
 func (x *Index) boundGaps() {
-	if len(x.gaps) > gapsMax {
+	if len(x.gaps) <= gapsMax {
+		return
+	}
+	if x.gaps = joined(x.gaps, func(_, _ gap) bool { return true }); len(x.gaps) > gapsMax/2 {
 		x.gaps = nil
 	}
 }
 
-// hasCreated reports whether a key of a range was created after a revision.
-func (c *changes) hasCreated(after kv.Revision, keys kv.Range) bool {
-	return slices.ContainsFunc(c.runs, func(r *run) bool {
-		return r.highest > after && r.hasCreated(after, keys)
-	})
-}
-
-func (r *run) hasCreated(after kv.Revision, keys kv.Range) bool {
-	for i := range r.changes {
-		if c := &r.changes[i]; c.by > 0 && c.rev > after && keys.Contains(r.key(i)) {
-			return true
+// created returns the lowest and the highest key of a range that were created after a revision,
+// nil if there is none.
+func (c *changes) created(since kv.Revision, keys kv.Range) (first, last []byte) {
+	for _, r := range c.runs {
+		for i := 0; r.highest > since && i < len(r.changes); i++ {
+			key := r.key(i)
+			if ch := &r.changes[i]; ch.by < 0 || ch.rev <= since || !keys.Contains(key) {
+				continue
+			}
+			if first == nil || bytes.Compare(key, first) < 0 {
+				first = key
+			}
+			if bytes.Compare(key, last) > 0 {
+				last = key
+			}
 		}
 	}
-	return false
+	return first, last
 }
