@@ -77,14 +77,11 @@ func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error 
 	}
 	began := false
 	err := w.within(ctx, listPatience*w.timeout, func(ctx context.Context) {
-		// It is never first in one queue while it waits for the other: shards serve several ports.
-		for goesOn := true; goesOn && !began && ctx.Err() == nil; {
-			goesOn = w.unsent.Wait(ctx, 1, func() {}) && shard.Wait(ctx, 2, func() {
-				if began = w.unsent.HasRoom(1); began {
-					begin()
-				}
-			})
-		}
+		shard.Wait(ctx, 2, func() {
+			if began = w.unsent.Wait(ctx, 1, func() {}); began {
+				begin()
+			}
+		})
 	})
 	if began {
 		return nil

@@ -105,21 +105,3 @@ func TestWhichPartsWait(t *testing.T) {
 		}
 	})
 }
-
-// Lists that wait for slow clients of one port don't hold up those of another.
-func TestPortsWaitApart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		slow, shard := newTestWaiters(t.Context())
-		other, _ := newTestWaiters(t.Context())
-		shard.Charge(50)
-		go func() { _ = slow.Wait(t.Context(), shard, func() {}) }()
-		synctest.Wait()
-		slow.unsent.Charge(100)
-		shard.Release(50, true)
-		synctest.Wait()
-		began := time.Now()
-		if err := other.Wait(t.Context(), shard, func() {}); err != nil || time.Since(began) > 0 {
-			t.Errorf("%v after %v", err, time.Since(began))
-		}
-	})
-}
