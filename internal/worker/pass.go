@@ -51,7 +51,7 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 	schedule.endPass()
 	eff = new(Effects)
 	*eff, w.effects = w.effects, Effects{}
-	return eff, busy || working || schedule.hasLongWork()
+	return eff, busy || w.revisions.unseen || working || schedule.hasLongWork()
 }
 
 // attachLeases sends the requests of leaders here to attach their shard to a lease.
