@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -204,6 +205,21 @@ func testDefragment(ctx context.Context, t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestDefragmentNeedsRoom(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	n := &Node{space: &space{resources: &resources{log: slog.New(slog.DiscardHandler)}}}
+	n.space.stopping = t.Context()
+	for quota, want := range map[int64]error{10: nil, 9: kv.ErrNoSpace} {
+		n.space.last.Store(&measurement{
+			inUseBytes: 10, quotaBytes: quota, totalBytes: 20, freeBytes: 9,
+		})
+		if err := n.Defragment(ended); !errors.Is(err, want) {
+			t.Errorf("with a quota of %d: %v", quota, err)
+		}
+	}
 }
 
 // noise does not compress.
