@@ -73,12 +73,13 @@ var patches = []Patch{
 	},
 	{
 		"internal/mvcc/listed.go",
-		`	old, replaced := l.keys.Set(n)
+		`	own, other := l.trees(n)
 `,
-		`	if _, known := l.keys.Get(n); !known && mutant.Is(mutant.ListOldKeys) {
+		`	_, live := l.keys.Get(n)
+	if _, dead := l.dead.Get(n); !live && !dead && mutant.Is(mutant.ListOldKeys) {
 		return
 	}
-	old, replaced := l.keys.Set(n)
+	own, other := l.trees(n)
 `,
 	},
 	{
