@@ -199,6 +199,10 @@ func (c *Closing) Wanted() kv.Revision {
 	for _, fd := range c.feed.waiting {
 		want = max(want, fd.req.Want)
 	}
+	if c.role.leader || len(c.feed.waiting) > 0 {
+		// A transaction that took locks does not close its revision by itself.
+		want = max(want, c.state.applied.Revision)
+	}
 	if want <= max(c.closed.upTo, c.closed.promise) {
 		return 0
 	}
