@@ -154,6 +154,9 @@ var samples = map[string]Message{
 		Changed: true, Index: 300, Term: 4,
 		Raised: []kv.Alarm{{Node: 3, Kind: kv.AlarmNoSpace}, {}},
 	}}}},
+	"alarmsAllocated": {Response: &Response{ID: 9, MaintenanceResponse: MaintenanceResponse{
+		Alarms: &Alarms{Term: 4, Allocated: 700},
+	}}},
 	"status": {Request: &Request{ID: 9, Maintenance: Maintenance{Status: &StatusRequest{}}}},
 	"statusAnswer": {Response: &Response{ID: 9, MaintenanceResponse: MaintenanceResponse{
 		Status: &StatusResponse{Data: []byte("{}")},

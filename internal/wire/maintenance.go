@@ -56,6 +56,8 @@ type Alarms struct {
 	Term    uint64
 	// Raised are the raised alarms, sorted.
 	Raised []kv.Alarm
+	// Allocated is as in Raft, for nodes that get no heartbeats of the system shard.
+	Allocated kv.Revision
 }
 
 const (
@@ -63,10 +65,11 @@ const (
 	alarmRequestNode = 2<<2 | kindUint
 	alarmRequestKind = 3<<2 | kindUint
 
-	alarmsChanged = 1<<2 | kindUint
-	alarmsIndex   = 2<<2 | kindUint
-	alarmsTerm    = 3<<2 | kindUint
-	alarmsRaised  = 4<<2 | kindList
+	alarmsChanged   = 1<<2 | kindUint
+	alarmsIndex     = 2<<2 | kindUint
+	alarmsTerm      = 3<<2 | kindUint
+	alarmsRaised    = 4<<2 | kindList
+	alarmsAllocated = 5<<2 | kindUint
 
 	alarmNode = 1<<2 | kindUint
 	alarmKind = 2<<2 | kindUint
@@ -104,6 +107,7 @@ func appendAlarms(buf []byte, p *Alarms) []byte {
 	buf = appendUint(buf, alarmsIndex, p.Index)
 	buf = appendUint(buf, alarmsTerm, p.Term)
 	buf = appendElements(buf, alarmsRaised, p.Raised, appendAlarm)
+	buf = appendUint(buf, alarmsAllocated, uint64(p.Allocated))
 	return appendEnd(buf)
 }
 
@@ -117,6 +121,8 @@ func (r *reader) alarms() *Alarms {
 			out.Index = r.uint()
 		case alarmsTerm:
 			out.Term = r.uint()
+		case alarmsAllocated:
+			out.Allocated = kv.Revision(r.uint())
 		case alarmsRaised:
 			out.Raised = elements(r, alarmSizeMin, (*reader).alarm)
 		default:

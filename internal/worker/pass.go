@@ -114,6 +114,9 @@ func (w *Worker) deliver(now wire.Instant) bool {
 			w.rpc.Receive(now, a.Node, &a.Response)
 			continue
 		}
+		if alarms := a.Response.Alarms; alarms != nil {
+			alarms.Allocated = w.control.LastAllocated(now)
+		}
 		w.effects.send(a.Node, wire.Message{Response: &a.Response})
 	}
 	return len(answers) > 0

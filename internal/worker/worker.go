@@ -184,6 +184,9 @@ func (w *Worker) Receive(now wire.Instant, from kv.NodeID, m wire.Message) {
 	case m.Request != nil:
 		w.serve(now, replica.Origin{Node: from, ID: m.Request.ID}, m.Request)
 	case m.Response != nil:
+		if alarms := m.Response.Alarms; alarms != nil {
+			w.publishAllocated(now, alarms.Allocated)
+		}
 		w.rpc.Receive(now, from, m.Response)
 	case m.Heartbeats != nil:
 		w.replicas.idle.receive(now, from, m.Heartbeats)
