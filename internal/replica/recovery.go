@@ -14,10 +14,11 @@ const (
 	abortAfter = wire.Instant(time.Second)
 	// askEvery is the interval between two requests to another shard.
 	askEvery = wire.Instant(200 * time.Millisecond)
-	// forgetMax bounds the outcomes that one entry deletes, resendMax the outcomes sent
-	// again in one tick.
+	// forgetMax bounds the outcomes that one entry deletes.
 	forgetMax = 1000
-	resendMax = 500
+	// The outcomes that are sent again in one tick take at most one part in resendPart of the other
+	// shard's queue. Without a lease they wait there for a quorum.
+	resendPart = 10
 )
 
 // Ask is a request to the leader of another shard. ReceiveAnswer gets the answer. A
@@ -77,7 +78,7 @@ func (r *recovery) tick(now wire.Instant, out *Output) {
 func (r *recovery) tickOutcomes(now wire.Instant, out *Output) {
 	keep := wire.Instant(r.cfg.Timing.KeepOutcomes)
 	var old []wire.TxnID
-	sent := 0
+	sent, resendMax := 0, max(r.cfg.Bounds.QueueMax/resendPart, 1)
 	for _, o := range r.decisions.order {
 		if o.since == 0 {
 			o.since = now
