@@ -25,6 +25,7 @@ func (c *finalChecks) lastQuestions() error {
 		q.at--
 		q.ask(&Op{Range: &kv.RangeRequest{Serializable: true}})
 	}
+	q.awaitSerializable()
 	q.askAlarms()
 	if c.cfg.Load.LeaseHolders > 0 {
 		q.askLeases()
@@ -63,6 +64,28 @@ func (q *questions) ask(op *Op) {
 	c.runUntil("an answer", lastAnswerMax, c.idle)
 	if op.Err == nil {
 		q.revision = max(q.revision, op.Revision())
+	}
+}
+
+// awaitSerializable writes in one shard. Serializable reads of all shards must come to see that,
+// on each node and without other requests.
+func (q *questions) awaitSerializable() {
+	const tries, pause = 10, 300 * time.Millisecond
+	write := single(put(q.c.keys.perShard[0][0], "last.alone"))
+	if q.ask(write); write.Err != nil {
+		return
+	}
+	for range q.c.order {
+		for try := 1; ; try++ {
+			read := &Op{Range: &kv.RangeRequest{Serializable: true}}
+			if q.ask(read); read.Err != nil || read.Revision() >= write.Revision() {
+				break
+			}
+			if q.at--; try == tries {
+				q.c.failf("all is well, but after %v this stays old: %v", write, read)
+			}
+			q.c.runFor(pause)
+		}
 	}
 }
 

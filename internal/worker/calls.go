@@ -43,6 +43,7 @@ type calls struct {
 	revisions *Revisions
 	replicas  *Replicas
 	system    *systemMonitor
+	closes    *closeRequests
 	batches   batches
 	// list has the calls in the order of their arrival. Answered ones are removed by
 	// the next tick.

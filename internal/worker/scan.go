@@ -136,13 +136,18 @@ func (cs *calls) rereadAtLowest(now wire.Instant, c *call) bool {
 	if !c.req.Range.Serializable {
 		return false
 	}
-	lowest := kv.RevisionMax
+	lowest, highest := kv.RevisionMax, kv.Revision(0)
 	for _, part := range p.parts {
-		lowest = min(lowest, part.Revision)
+		lowest, highest = min(lowest, part.Revision), max(highest, part.Revision)
 	}
 	asked := false
 	c.at = lowest
 	for i, part := range p.parts {
+		if part.Revision < highest {
+			// For later reads. A leader closes only on request while it, or the oracle, has no
+			// lease: with ReadQuorum, or after a transfer that failed.
+			cs.closes.ask(now, p.shards[i].ID, highest)
+		}
 		if part.Revision != lowest {
 			cs.scanShard(now, c, i)
 			asked = true

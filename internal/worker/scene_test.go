@@ -192,6 +192,8 @@ func showRequest(req *wire.Request) string {
 		return "shard map"
 	case req.Range != nil:
 		return fmt.Sprintf("%v: %s", req.Shard, showRange(req.Range))
+	case req.Close != nil:
+		return fmt.Sprintf("%v: close %v", req.Shard, req.Close.Revision)
 	case req.Lease != nil:
 		return showLeaseRequest(req.Shard, req.Lease)
 	case req.Alarm != nil:

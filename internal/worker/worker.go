@@ -109,6 +109,7 @@ func (w *Worker) connect(now wire.Instant) {
 	w.closes = closeRequests{
 		replicas: &w.replicas, rpc: w.rpc, calls: map[kv.ShardID]*shardrpc.Call{},
 	}
+	w.calls.closes = &w.closes
 	w.system = systemMonitor{replicas: &w.replicas, calls: &w.calls}
 	w.control = control.New(control.Config{
 		RequestTimeout: w.cfg.Timing.RequestTimeout, Window: w.cfg.OracleWindow,
