@@ -8,7 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// gapsMax is the maximum number of gaps. Beyond it those that touch are joined. If many are left,
+// gapsMax bounds the gaps. At twice as many, those that touch are joined. If more are left,
 // as when keys are created where many were deleted, all are forgotten, and later reads find them
 // again.
 const gapsMax = 256
@@ -149,10 +149,10 @@ func (x *Index) splitGap(key []byte) {
 }
 
 func (x *Index) boundGaps() {
-	if len(x.gaps) <= gapsMax {
+	if len(x.gaps) <= 2*gapsMax {
 		return
 	}
-	if x.gaps = joined(x.gaps, func(_, _ gap) bool { return true }); len(x.gaps) > gapsMax/2 {
+	if x.gaps = joined(x.gaps, func(_, _ gap) bool { return true }); len(x.gaps) > gapsMax {
 		x.gaps = nil
 	}
 }

@@ -66,7 +66,7 @@ func TestGapsOfQueueAreKept(t *testing.T) {
 	for i := range 3 * gapsMax {
 		x.NoteGap(kv.Range{Start: gapKey(i), End: gapKey(i + 1)}, kv.Revision(2+i))
 	}
-	if len(x.gaps) > gapsMax || !isSkipped(x, 0, 3*gapsMax) || isSkipped(x, gapsMax, 2) {
+	if len(x.gaps) > 2*gapsMax || !isSkipped(x, 0, 3*gapsMax) || isSkipped(x, gapsMax, 2) {
 		t.Errorf("the gaps are %v", x.gaps)
 	}
 }
