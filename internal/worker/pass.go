@@ -114,7 +114,8 @@ func (w *Worker) deliver(now wire.Instant) bool {
 			w.rpc.Receive(now, a.Node, &a.Response)
 			continue
 		}
-		if alarms := a.Response.Alarms; alarms != nil {
+		// Not those of a single shard that numbers itself: a recovery may take them back.
+		if alarms := a.Response.Alarms; alarms != nil && w.rpc.Map().Oracle() == kv.SystemShard {
 			alarms.Allocated = w.control.LastAllocated(now)
 		}
 		w.effects.send(a.Node, wire.Message{Response: &a.Response})
