@@ -70,7 +70,7 @@ func (q *questions) ask(op *Op) {
 // awaitSerializable writes in one shard. Serializable reads of all shards must come to see that,
 // on each node and without other requests.
 func (q *questions) awaitSerializable() {
-	const tries, pause = 10, 300 * time.Millisecond
+	const tries, pause = 15, 300 * time.Millisecond
 	write := single(put(q.c.keys.perShard[0][0], "last.alone"))
 	if q.ask(write); write.Err != nil {
 		return

@@ -89,7 +89,9 @@ type Bounds struct {
 func (b *Bounds) NewRecentPool() *mvcc.RecentPool {
 	return mvcc.NewRecentPool(mvcc.RecentBounds{
 		BytesMax: b.RecentBytesMax, ValueBytesMax: b.RecentValueBytesMax,
-		ListedBytesMax: b.RecentBytesMax, DescendingOldMin: b.Counts.BlockKeys, // 32 by default
+		ListedBytesMax: b.RecentBytesMax,
+		// A count reads as many keys from the engine, at the end of any range.
+		DescendingOldMin: b.Counts.BlockKeys,
 	})
 }
 

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/worker"
+	"github.com/miruvor/miruvor/sim"
 )
 
 // grown has a shard, the last, whose leader has no copy of the system shard.
@@ -44,4 +46,47 @@ func TestEventsOfTransactionOverShardsComeAtOnce(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A recovery may take back the revisions of a shard that numbers itself. A node without any copy is
+// easily left running then, so it must not have learned them.
+func TestOwnRevisionsStayWithTheirShard(t *testing.T) {
+	prove(t, setting{nodes: 5}, func(st *cluster) {
+		rev, spare := st.leader(1).put("a", "1"), st.node(5)
+		if st.Wait(2 * time.Second); spare.Replica(1) != nil {
+			st.Failf("the node has a copy: this test shows nothing")
+		}
+		if spare.Worker().Revisions().Allocated() >= rev {
+			st.Failf("the node knows of %v", rev)
+		}
+	})
+}
+
+// Serializable ranges ask shards to close only if heartbeats don't do that, and only once a second.
+func TestRangesSeldomAskToClose(t *testing.T) {
+	const seconds = 3
+	for mode, most := range map[replica.ReadMode]int{
+		replica.ReadLease: 0, replica.ReadQuorum: (1 + seconds) * len(grown.splitAt),
+	} {
+		proveAlone(t, setting{splitAt: grown.splitAt, mode: mode}, func(st *cluster) {
+			h, closes, read := st.leader(1), 0, kv.Revision(0)
+			st.Drop = func(m *sim.Message) bool {
+				if m.Request != nil && m.Request.Close != nil {
+					closes++
+				}
+				return false
+			}
+			first := h.put("a", "0")
+			for range 10 * seconds {
+				h.put("a", "1")
+				r := st.await(h.ask(worker.Request{Range: &kv.RangeRequest{Serializable: true}}))
+				st.must(r.Err)
+				read = r.Range.Revision
+				st.Wait(time.Second / 10)
+			}
+			if closes > most || read <= first+10 {
+				st.Failf("mode %v: %d requests to close, and it reads at %v", mode, closes, read)
+			}
+		})
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/shardrpc"
 	"github.com/miruvor/miruvor/internal/wire"
 )
@@ -19,6 +20,30 @@ type closeRequests struct {
 	rpc      *shardrpc.Client
 	// calls has the last request for each shard.
 	calls map[kv.ShardID]*shardrpc.Call
+	lags  map[kv.ShardID]lag
+}
+
+// lag says that a shard had not closed a revision at a time, although another one had.
+type lag struct {
+	rev kv.Revision
+	at  wire.Instant
+}
+
+// lagPause is the time between two looks at a shard that lags. Heartbeats bring it up sooner.
+const lagPause = wire.Instant(time.Second)
+
+// noteLag is called if a serializable range finds a shard behind another. A leader closes only on
+// request while it, or the oracle, has no lease: with ReadQuorum, or after a transfer that failed.
+// So a shard that does not catch up is asked to, for later reads.
+func (c *closeRequests) noteLag(now wire.Instant, shard kv.ShardID, closed, highest kv.Revision) {
+	last := c.lags[shard]
+	if last.rev != 0 && now < last.at+lagPause {
+		return
+	}
+	c.lags[shard] = lag{highest, now}
+	if closed < last.rev || c.replicas.cfg.ReadMode == replica.ReadQuorum {
+		c.ask(now, shard, highest)
+	}
 }
 
 // send sends the necessary requests.

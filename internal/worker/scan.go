@@ -144,9 +144,7 @@ func (cs *calls) rereadAtLowest(now wire.Instant, c *call) bool {
 	c.at = lowest
 	for i, part := range p.parts {
 		if part.Revision < highest {
-			// For later reads. A leader closes only on request while it, or the oracle, has no
-			// lease: with ReadQuorum, or after a transfer that failed.
-			cs.closes.ask(now, p.shards[i].ID, highest)
+			cs.closes.noteLag(now, p.shards[i].ID, part.Revision, highest)
 		}
 		if part.Revision != lowest {
 			cs.scanShard(now, c, i)

@@ -108,6 +108,7 @@ func (w *Worker) connect(now wire.Instant) {
 	}
 	w.closes = closeRequests{
 		replicas: &w.replicas, rpc: w.rpc, calls: map[kv.ShardID]*shardrpc.Call{},
+		lags: map[kv.ShardID]lag{},
 	}
 	w.calls.closes = &w.closes
 	w.system = systemMonitor{replicas: &w.replicas, calls: &w.calls}
