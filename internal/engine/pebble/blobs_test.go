@@ -208,7 +208,7 @@ func TestBlobFilesGiveSpaceBack(t *testing.T) {
 	if again, _ := e.DiskUsage(); again < left*9/10 {
 		t.Errorf("the next process counts %d bytes of %d", again, left)
 	}
-	if !e.hasLeftovers() || !e.reclaimer.running {
+	if !e.hasLeftovers() || !e.reclaimer.running.Load() {
 		t.Errorf("the next process leaves it too: %v", e.Metrics())
 	}
 	e.reclaim(engine.Everything)

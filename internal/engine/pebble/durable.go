@@ -108,7 +108,7 @@ func (e *Engine) Close() error {
 	e.events.retries.end()
 	closed := make(chan error, 1)
 	go func() {
-		e.reclaimer.close()
+		e.reclaimer.Close()
 		closed <- errors.Join(e.db.Close(), e.noting.close())
 	}()
 	var late <-chan time.Time

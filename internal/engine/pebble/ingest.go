@@ -92,7 +92,7 @@ func (i *ingest) Commit() error {
 		return errIngestUsed
 	}
 	i.used = true
-	defer i.engine.watchLeftovers() // the values that it replaces share their files with others
+	defer i.engine.startReclaimer() // the values that it replaces share their files with others
 	if i.tables != nil {
 		return wrap(i.tables.commit(), "ingest")
 	}

@@ -2,7 +2,6 @@ package pebble
 
 import (
 	"bytes"
-	"context"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -32,10 +31,9 @@ const (
 // reclaimer compacts in the background. Its goroutine begins with the first
 // deletions and ends with the engine.
 type reclaimer struct {
-	ctx  context.Context
-	stop context.CancelFunc
-	wake chan struct{}
-	done sync.WaitGroup
+	*engine.Background
+	wake    chan struct{}
+	running atomic.Bool
 	// sliceBytes of disk space are compacted in one go.
 	sliceBytes uint64
 	// movesValues is set while compactions are to write long values again.
@@ -43,17 +41,15 @@ type reclaimer struct {
 	// rewriting is held during the compaction of a slice.
 	rewriting sync.Mutex
 	deletions engine.Deletions
-
-	mu      sync.Mutex
-	running bool
 	// unflushed is how much was deleted since the reclaimer's last flush.
 	unflushed atomic.Int64
 }
 
 func newReclaimer() *reclaimer {
-	r := &reclaimer{wake: make(chan struct{}, 1), sliceBytes: reclaimSliceBytes}
-	r.ctx, r.stop = context.WithCancel(context.Background())
-	return r
+	return &reclaimer{
+		Background: engine.NewBackground(), wake: make(chan struct{}, 1),
+		sliceBytes: reclaimSliceBytes,
+	}
 }
 
 // separation tells a new compaction which values to move to blob files. Pebble could
@@ -72,9 +68,7 @@ func (r *reclaimer) separation() pebble.ValueSeparationPolicy {
 // Reclaim implements engine.Engine.
 func (e *Engine) Reclaim(span engine.Span, deleted int64) {
 	r := e.reclaimer
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if e.options.ReadOnly || deleted <= 0 || r.ctx.Err() != nil {
+	if e.options.ReadOnly || deleted <= 0 {
 		return
 	}
 	r.deletions.Add(span, deleted)
@@ -88,27 +82,19 @@ func (e *Engine) Reclaim(span engine.Span, deleted int64) {
 
 // ReclaimAll implements engine.Engine.
 func (e *Engine) ReclaimAll() <-chan struct{} {
-	r, done := e.reclaimer, make(chan struct{})
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if e.options.ReadOnly || r.ctx.Err() != nil {
-		close(done)
-		return done
-	}
-	r.done.Go(func() {
-		defer close(done)
-		if e.compact(engine.Everything, false) && unreferencedBytes(e.db.Metrics()) > 0 {
+	return e.reclaimer.Go(func() {
+		if !e.options.ReadOnly && e.compact(engine.Everything, false) &&
+			unreferencedBytes(e.db.Metrics()) > 0 {
 			e.compact(engine.Everything, true)
 		}
 	})
-	return done
 }
 
-// startReclaimer is called with the reclaimer's lock held.
+// startReclaimer starts the reclaimer, unless it runs. It also looks for garbage in blob files from
+// time to time.
 func (e *Engine) startReclaimer() {
-	if r := e.reclaimer; !r.running && r.ctx.Err() == nil {
-		r.running = true
-		r.done.Go(e.runReclaimer)
+	if r := e.reclaimer; !r.running.Swap(true) {
+		r.Go(e.runReclaimer)
 	}
 }
 
@@ -116,15 +102,8 @@ func (e *Engine) startReclaimer() {
 // space back.
 func (e *Engine) reclaimLeftovers() {
 	if e.hasLeftovers() {
-		e.watchLeftovers()
+		e.startReclaimer()
 	}
-}
-
-// watchLeftovers starts the reclaimer, which looks for garbage in blob files from time to time.
-func (e *Engine) watchLeftovers() {
-	e.reclaimer.mu.Lock()
-	defer e.reclaimer.mu.Unlock()
-	e.startReclaimer()
 }
 
 // hasLeftovers reports whether much of the space is garbage in blob files. It remains from an
@@ -136,19 +115,11 @@ func (e *Engine) hasLeftovers() bool {
 	return idle >= engine.ReclaimBytesMin && idle >= all/engine.ReclaimPart
 }
 
-// close ends the goroutines and waits for them.
-func (r *reclaimer) close() {
-	r.mu.Lock()
-	r.stop()
-	r.mu.Unlock()
-	r.done.Wait()
-}
-
 func (e *Engine) runReclaimer() {
 	r := e.reclaimer
 	for pause := leftoversPause; ; {
 		select {
-		case <-r.ctx.Done():
+		case <-r.Ctx.Done():
 			return
 		case <-r.wake:
 			pause = leftoversPause
@@ -185,7 +156,7 @@ func (e *Engine) reclaim(span engine.Span) {
 // next removes and returns a span with enough deleted data.
 func (r *reclaimer) next(e *Engine) (span engine.Span, ok bool) {
 	s, ok := r.deletions.Due(e.SpanBytes)
-	if !ok || r.ctx.Err() != nil {
+	if !ok || r.Ctx.Err() != nil {
 		return engine.Span{}, false
 	}
 	r.deletions.Add(s.Span, -s.Bytes)
@@ -199,7 +170,7 @@ func (e *Engine) compact(span engine.Span, values bool) bool {
 	for i := range len(bounds) - 1 {
 		begun, commits := time.Now(), e.durable.begun.Load()
 		err := e.rewrite(bounds[i], bounds[i+1], values)
-		if e.reclaimer.ctx.Err() != nil {
+		if e.reclaimer.Ctx.Err() != nil {
 			return false
 		}
 		if err != nil {
@@ -221,7 +192,7 @@ func (e *Engine) rest(took time.Duration, commits uint64) bool {
 	r := e.reclaimer
 	for range restsLoaded {
 		select {
-		case <-r.ctx.Done():
+		case <-r.Ctx.Done():
 			return false
 		case <-time.After(took):
 		}
@@ -247,7 +218,7 @@ func (e *Engine) rewrite(start, end []byte, values bool) error {
 	defer e.reclaimer.rewriting.Unlock()
 	e.reclaimer.movesValues.Store(values)
 	defer e.reclaimer.movesValues.Store(false)
-	return e.db.Compact(e.reclaimer.ctx, start, end, false)
+	return e.db.Compact(e.reclaimer.Ctx, start, end, false)
 }
 
 // slices are the bounds of the parts that a span is compacted in, ascending.

@@ -78,7 +78,7 @@ func testReclaim(t *testing.T, valueBytes int) {
 
 	r := e.reclaimer
 	r.sliceBytes = 1 << 20
-	r.running = true // the test does the goroutine's work
+	r.running.Store(true) // the test does the goroutine's work
 	e.Reclaim(all, int64(before/engine.ReclaimPart/2))
 	if _, ok := r.next(e); ok {
 		t.Fatal("so little is worth no work")
@@ -158,7 +158,7 @@ func testDiskUsage(t *testing.T, valueBytes int) {
 func TestReclaimYieldsToCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &Engine{reclaimer: newReclaimer()}
-		defer e.reclaimer.close()
+		defer e.reclaimer.Close()
 		rest := func() time.Duration {
 			begun := time.Now()
 			e.rest(time.Second, e.durable.begun.Load())
@@ -167,8 +167,8 @@ func TestReclaimYieldsToCommits(t *testing.T) {
 		if took := rest(); took != time.Second {
 			t.Errorf("without commits it rests for %v", took)
 		}
-		e.reclaimer.done.Go(func() {
-			for e.reclaimer.ctx.Err() == nil {
+		e.reclaimer.Go(func() {
+			for e.reclaimer.Ctx.Err() == nil {
 				e.durable.begun.Add(1)
 				<-time.After(time.Second / (2 * loadedCommits))
 			}

@@ -212,7 +212,7 @@ func (e *Engine) Flush() error {
 
 // Close implements engine.Engine. It flushes, so that the next Open has all of it.
 func (e *Engine) Close() error {
-	e.reclaimer.close()
+	e.reclaimer.Close()
 	var err error
 	if !e.ReadOnly {
 		err = e.Flush()

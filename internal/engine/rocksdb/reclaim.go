@@ -3,8 +3,7 @@
 package rocksdb
 
 import (
-	"context"
-	"sync"
+	"sync/atomic"
 
 	"github.com/miruvor/miruvor/internal/engine"
 )
@@ -12,35 +11,25 @@ import (
 // reclaimer compacts spans with deleted data in the background. Its goroutine starts with the
 // first deletions and ends with the engine.
 type reclaimer struct {
-	ctx  context.Context
-	stop context.CancelFunc
-	wake chan struct{}
-	done sync.WaitGroup
+	*engine.Background
+	wake    chan struct{}
+	running atomic.Bool
 	// deletions count as garbage until their span is compacted.
 	deletions engine.Deletions
-
-	mu      sync.Mutex
-	running bool
 }
 
 func newReclaimer() *reclaimer {
-	r := &reclaimer{wake: make(chan struct{}, 1)}
-	r.ctx, r.stop = context.WithCancel(context.Background())
-	return r
+	return &reclaimer{Background: engine.NewBackground(), wake: make(chan struct{}, 1)}
 }
 
 // Reclaim implements engine.Engine.
 func (e *Engine) Reclaim(span engine.Span, deleted int64) {
 	r := e.reclaimer
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if e.ReadOnly || deleted <= 0 || r.ctx.Err() != nil {
+	if e.ReadOnly || deleted <= 0 {
 		return
 	}
-	r.deletions.Add(span, deleted)
-	if !r.running {
-		r.running = true
-		r.done.Go(e.runReclaimer)
+	if r.deletions.Add(span, deleted); !r.running.Swap(true) {
+		r.Go(e.runReclaimer)
 	}
 	select {
 	case r.wake <- struct{}{}:
@@ -50,36 +39,21 @@ func (e *Engine) Reclaim(span engine.Span, deleted int64) {
 
 // ReclaimAll implements engine.Engine.
 func (e *Engine) ReclaimAll() <-chan struct{} {
-	r, done := e.reclaimer, make(chan struct{})
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if e.ReadOnly || r.ctx.Err() != nil {
-		close(done)
-		return done
-	}
-	r.done.Go(func() {
-		defer close(done)
-		e.reclaim(engine.Everything, r.deletions.All()...)
+	return e.reclaimer.Go(func() {
+		if !e.ReadOnly {
+			e.reclaim(engine.Everything, e.reclaimer.deletions.All()...)
+		}
 	})
-	return done
-}
-
-// close ends the goroutines and waits for them.
-func (r *reclaimer) close() {
-	r.mu.Lock()
-	r.stop()
-	r.mu.Unlock()
-	r.done.Wait()
 }
 
 func (e *Engine) runReclaimer() {
-	for r := e.reclaimer; r.ctx.Err() == nil; {
+	for r := e.reclaimer; r.Ctx.Err() == nil; {
 		if s, ok := r.deletions.Due(e.SpanBytes); ok {
 			e.reclaim(s.Span, s)
 			continue
 		}
 		select {
-		case <-r.ctx.Done():
+		case <-r.Ctx.Done():
 		case <-r.wake:
 		}
 	}
@@ -87,7 +61,7 @@ func (e *Engine) runReclaimer() {
 
 // reclaim compacts a span, and then forgets the deletions in it.
 func (e *Engine) reclaim(span engine.Span, freed ...engine.Deletion) {
-	e.compact(e.reclaimer.ctx, span)
+	e.compact(e.reclaimer.Ctx, span)
 	for _, s := range freed {
 		e.reclaimer.deletions.Add(s.Span, -s.Bytes)
 	}
