@@ -107,8 +107,8 @@ type engineCursor struct {
 	reverse bool
 	// ahead tells that iter has left the current key already.
 	started, ahead bool
-	// gap, if set, gets the newest version of each key that the cursor passes.
-	gap *gap
+	// filling, if set, gets the newest version of each key that the cursor passes.
+	filling *filling
 	// prefix is the encoded current key; target and value are buffers.
 	prefix, target, value []byte
 	current               version
@@ -154,14 +154,14 @@ func (c *engineCursor) forward() (found bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		newest := c.gap != nil && !bytes.Equal(prefix, c.prefix)
+		newest := c.filling != nil && !bytes.Equal(prefix, c.prefix)
 		if newest || rev <= c.at {
 			if err := c.take(prefix, rev); err != nil {
 				return false, err
 			}
 		}
 		if newest {
-			c.addToGap()
+			c.addToCache()
 		}
 		if rev <= c.at {
 			return true, nil
@@ -177,13 +177,13 @@ func (c *engineCursor) forward() (found bool, err error) {
 	return false, nil
 }
 
-// addToGap gives the current version to the cache. It must be the newest of its key.
-func (c *engineCursor) addToGap() {
+// addToCache gives the current version to the cache. It must be the newest of its key.
+func (c *engineCursor) addToCache() {
 	if c.current.bare && c.current.Create == 0 { // the cache needs more than the key
-		c.gap.full, c.gap = true, nil
+		c.filling.full, c.filling = true, nil
 		return
 	}
-	c.gap.add(&c.current)
+	c.filling.add(&c.current)
 }
 
 // takeUnborn makes a key that was created after at the current one, as if it were deleted.
@@ -239,8 +239,8 @@ func (c *engineCursor) backward() (found bool, err error) {
 		c.prefix = append(c.prefix[:0], prefix...)
 		switch {
 		case rev <= c.at:
-			if err = c.climb(); err == nil && c.gap != nil {
-				c.addToGap()
+			if err = c.climb(); err == nil && c.filling != nil {
+				c.addToCache()
 			}
 			return true, err
 		case c.layers.deleted:

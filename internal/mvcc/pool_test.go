@@ -37,7 +37,7 @@ func TestBusyCacheTakesThePool(t *testing.T) {
 // listKeys offers a cache of ranges what a list of n keys reads, and returns how many it has.
 func listKeys(l *listed, n int) int {
 	if _, cached := l.find(nil); !cached {
-		g := gap{listed: l}
+		g := filling{listed: l}
 		for i := range n {
 			g.add(&version{key: fmt.Appendf(nil, "%08d", i)})
 		}

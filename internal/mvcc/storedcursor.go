@@ -20,10 +20,10 @@ type storedCursor struct {
 	more bool
 	// passed counts the keys from memory, lookups those that needed the engine, too.
 	passed, lookups int
-	// stored reads a part that is not in memory. gap, if set, collects it for the
+	// stored reads a part that is not in memory. filling, if set, collects it for the
 	// cache.
-	stored *engineCursor
-	gap    *gap
+	stored  *engineCursor
+	filling *filling
 
 	current version
 	failure error
@@ -82,8 +82,8 @@ func (c *storedCursor) enter() {
 	recent := c.layers.recent
 	seesNewest := !recent.uncommitted && (!c.reverse || recent.wants(c.layers.at))
 	if c.enterEngine(c.part); c.failure == nil && known && seesNewest {
-		c.gap = newGap(c.listed, c.part, c.reverse)
-		c.stored.gap = c.gap
+		c.filling = newFilling(c.listed, c.part, c.reverse)
+		c.stored.filling = c.filling
 	}
 }
 
@@ -144,10 +144,10 @@ func (c *storedCursor) leaveEngine(all bool) {
 	if err := c.stored.close(); c.failure == nil {
 		c.failure = err
 	}
-	if c.gap != nil && c.failure == nil {
-		c.gap.close(all)
+	if c.filling != nil && c.failure == nil {
+		c.filling.close(all)
 	}
-	c.stored, c.gap = nil, nil
+	c.stored, c.filling = nil, nil
 }
 
 func (c *storedCursor) close() error {

@@ -38,7 +38,7 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 		var bytes int
 		bytes, busy = w.commitReady(now)
 		applied += bytes
-		busy = busy || w.revisions.unseen
+		busy = busy || w.revisions.requestedLocally
 		busy = w.deliver(now) || busy
 		busy = w.sendAsks(now) || busy
 		busy = w.steps[0].report(now) || busy
@@ -51,7 +51,7 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 	schedule.endPass()
 	eff = new(Effects)
 	*eff, w.effects = w.effects, Effects{}
-	return eff, busy || w.revisions.unseen || working || schedule.hasLongWork()
+	return eff, busy || w.revisions.requestedLocally || working || schedule.hasLongWork()
 }
 
 // attachLeases sends the requests of leaders here to attach their shard to a lease.

@@ -23,9 +23,9 @@ type Revisions struct {
 	rounds            rounds
 	// heldUntil is when the writes that wait for a round go on, 0 if none does.
 	heldUntil wire.Instant
-	// unseen tells that this worker has made a request to one of its own replicas since the last
-	// call of request. That may need a revision.
-	unseen bool
+	// requestedLocally is set by a request to a replica of this worker, which may need a revision,
+	// and cleared by request.
+	requestedLocally bool
 }
 
 // Allocated returns the highest revision that this worker knows to be assigned.
@@ -50,7 +50,7 @@ func (v *Revisions) oracleChanged() { v.pause, v.pauseUntil = 0, 0 }
 // request sends one request to the oracle for all needed revisions. If the leader of a
 // single data shard is here, it assigns them itself.
 func (v *Revisions) request(now wire.Instant) {
-	v.heldUntil, v.unseen = 0, false
+	v.heldUntil, v.requestedLocally = 0, false
 	if now < v.pauseUntil {
 		return
 	}

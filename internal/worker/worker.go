@@ -250,7 +250,7 @@ func (w *Worker) respond(to replica.Origin, resp wire.Response) {
 // sendRequest sends a request to a shard, or serves it if the shard is here.
 func (w *Worker) sendRequest(now wire.Instant, to kv.NodeID, req *wire.Request) {
 	if w.replicas.byShard[req.Shard] != nil && to == w.cfg.Node {
-		w.revisions.unseen = true
+		w.revisions.requestedLocally = true
 		w.serve(now, replica.Origin{Node: to, ID: req.ID}, req)
 		return
 	}

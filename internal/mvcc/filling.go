@@ -6,8 +6,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// gap is a range whose keys are being read from the engine, for the cache of ranges.
-type gap struct {
+// filling is a range whose keys are being read from the engine, for the cache of ranges.
+type filling struct {
 	listed  *listed
 	keys    kv.Range
 	reverse bool
@@ -23,66 +23,66 @@ type gap struct {
 	old int64
 }
 
-func newGap(l *listed, keys kv.Range, reverse bool) *gap {
+func newFilling(l *listed, keys kv.Range, reverse bool) *filling {
 	edge := keys.Start
 	if reverse {
 		edge = keys.End
 	}
-	return &gap{listed: l, keys: keys, reverse: reverse, full: !l.hasPlace(edge)}
+	return &filling{listed: l, keys: keys, reverse: reverse, full: !l.hasPlace(edge)}
 }
 
 // add takes the newest version of the next key. It copies the value unless it is long;
 // v then shares the copy. A deleted key takes no room.
-func (g *gap) add(v *version) {
-	pool := g.listed.pool
-	if size := len(v.key) + len(v.Value) + listedOverhead; g.full ||
-		!v.Tombstone && g.bytes+size > pool.listedRoom() {
-		g.full = true
+func (f *filling) add(v *version) {
+	pool := f.listed.pool
+	if size := len(v.key) + len(v.Value) + listedOverhead; f.full ||
+		!v.Tombstone && f.bytes+size > pool.listedRoom() {
+		f.full = true
 		pool.missed += size
 		return
 	}
-	g.last = append(g.last[:0], v.key...)
+	f.last = append(f.last[:0], v.key...)
 	if v.Tombstone {
-		g.since = max(g.since, v.mod)
-		g.old++
+		f.since = max(f.since, v.mod)
+		f.old++
 		return
 	}
-	g.old += v.Count - 1
+	f.old += v.Count - 1
 	n := &listedVersion{version: *v}
 	n.keep()
 	if !n.bare {
 		v.Value, v.lasting = n.Value, true
 	}
-	g.bytes += n.size()
-	g.found = append(g.found, n)
+	f.bytes += n.size()
+	f.found = append(f.found, n)
 }
 
-// close adds the part that was read to the ranges in memory. all means that this is the whole gap.
-func (g *gap) close(all bool) {
-	l := g.listed
+// close adds the part that was read to the ranges in memory. all means that none is left.
+func (f *filling) close(all bool) {
+	l := f.listed
 	if l.pool.isListingInVain() {
 		l.pool.clearListed()
 	}
-	r := g.keys
+	r := f.keys
 	switch {
-	case g.reverse && g.old < l.pool.bounds.DescendingOldMin:
+	case f.reverse && f.old < l.pool.bounds.DescendingOldMin:
 		return
-	case all && !g.full:
-	case g.last == nil:
+	case all && !f.full:
+	case f.last == nil:
 		return
-	case g.reverse:
-		r.Start = g.last
+	case f.reverse:
+		r.Start = f.last
 	default:
-		r.End = append(g.last, 0)
+		r.End = append(f.last, 0)
 	}
 	if !l.include(r) {
-		l.pool.missed += g.bytes
+		l.pool.missed += f.bytes
 		return
 	}
 	var near btree.PathHint
-	for _, v := range g.found {
+	for _, v := range f.found {
 		l.keys.SetHint(v, &near)
 	}
-	l.grow(g.bytes)
-	l.since = max(l.since, g.since)
+	l.grow(f.bytes)
+	l.since = max(l.since, f.since)
 }
