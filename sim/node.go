@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/engine/memory"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/member"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/rangestat"
@@ -270,9 +271,11 @@ func (s Sizes) bounds() replica.Bounds {
 		EntryBytesMax: 256, EffectBytesMax: 64 << 10, ClearedKeysMax: 2,
 		AnswerBytesMax: 1 << 20, PartKeysMax: s.Part, TurnBytesMax: 100 * s.Part,
 		LogKeepEntries: s.Tail, LogKeepBytes: 1 << 20, EventBytesMax: 2 << 10,
-		RecentBytesMax:      6 << 10,
-		RecentValueBytesMax: cmp.Or(s.Value, replica.DefaultBounds().RecentValueBytesMax),
-		Counts:              rangestat.Bounds{BlockKeys: 1, ChangesMax: 20 * s.Part, GapKeys: 1},
+		Recent: mvcc.RecentBounds{
+			BytesMax: 6 << 10, ListedBytesMax: 6 << 10, DescendingOldMin: 1,
+			ValueBytesMax: cmp.Or(s.Value, replica.DefaultBounds().Recent.ValueBytesMax),
+		},
+		Counts: rangestat.Bounds{BlockKeys: 1, ChangesMax: 20 * s.Part, GapKeys: 1},
 	}
 }
 

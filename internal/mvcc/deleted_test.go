@@ -140,7 +140,7 @@ func TestRunEndsAtCountedBlocks(t *testing.T) {
 func TestDeletedKeysNeedNoRoomInTheCache(t *testing.T) {
 	e, v := queueOf(t)
 	r, bounds := valueCounter{e, new(int)}, roomy
-	bounds.ListedBytesMax = 1
+	bounds.ListedBytesMax = 2 * listedOverhead // for a range, but for no key in it
 	v.Reader, v.Recent = r, NewRecent(bounds, v.Current)
 	for _, most := range []int{1000, 10} {
 		*r.values = 0

@@ -14,75 +14,68 @@ type filling struct {
 	// found has the newest versions of its live keys. since is the revision of the last
 	// deletion among the others.
 	found []*listedVersion
-	bytes int
 	since kv.Revision
-	// last is the last key that was read. full means that no more are added.
+	// bytes is the size of found, and missed that of the keys after it, which had no room.
+	bytes, missed int
+	// last is the last key that was added. full means that no more are.
 	last []byte
 	full bool
 	// old counts the deleted keys, and the versions that the others have had before.
 	old int64
 }
 
-func newFilling(l *listed, keys kv.Range, reverse bool) *filling {
-	edge := keys.Start
-	if reverse {
-		edge = keys.End
-	}
-	return &filling{listed: l, keys: keys, reverse: reverse, full: !l.hasPlace(edge)}
-}
-
 // add takes the newest version of the next key. It copies the value unless it is long;
 // v then shares the copy. A deleted key takes no room.
 func (f *filling) add(v *version) {
-	pool := f.listed.pool
-	if size := len(v.key) + len(v.Value) + listedOverhead; f.full ||
-		!v.Tombstone && f.bytes+size > pool.listedRoom() {
-		f.full = true
-		pool.missed += size
-		return
-	}
-	f.last = append(f.last[:0], v.key...)
 	if v.Tombstone {
-		f.since = max(f.since, v.mod)
-		f.old++
+		if f.old++; !f.full {
+			f.last, f.since = append(f.last[:0], v.key...), max(f.since, v.mod)
+		}
 		return
 	}
 	f.old += v.Count - 1
+	size := v.listedSize()
+	if f.full = f.full || f.bytes+size > f.listed.pool.roomForLists(); f.full {
+		f.missed += size
+		return
+	}
 	n := &listedVersion{version: *v}
 	n.keep()
 	if !n.bare {
 		v.Value, v.lasting = n.Value, true
 	}
-	f.bytes += n.size()
-	f.found = append(f.found, n)
+	f.last, f.found, f.bytes = append(f.last[:0], v.key...), append(f.found, n), f.bytes+size
 }
 
-// close adds the part that was read to the ranges in memory. all means that none is left.
-func (f *filling) close(all bool) {
+// close adds the part that was read to the ranges in memory, as far as it has room. all means
+// that none is left to read. It reports whether all that was read is cached.
+func (f *filling) close(all bool) bool {
 	l := f.listed
-	if l.pool.isListingInVain() {
-		l.pool.clearListed()
+	if f.reverse && f.old < l.pool.bounds.DescendingOldMin {
+		return false
 	}
-	r := f.keys
+	if keys, some := f.added(all); some {
+		var near btree.PathHint
+		for _, v := range f.found {
+			l.keys.SetHint(v, &near)
+		}
+		l.grow(f.bytes)
+		l.include(listedRange{Range: keys, since: f.since, bytes: f.bytes})
+		l.pool.evictListed(0)
+	}
+	if f.missed > 0 {
+		l.pool.noteMiss(f.missed)
+	}
+	return !f.full
+}
+
+// added returns the range of which all keys were added, if there is one.
+func (f *filling) added(all bool) (keys kv.Range, some bool) {
 	switch {
-	case f.reverse && f.old < l.pool.bounds.DescendingOldMin:
-		return
 	case all && !f.full:
-	case f.last == nil:
-		return
+		return f.keys, true
 	case f.reverse:
-		r.Start = f.last
-	default:
-		r.End = append(f.last, 0)
+		return kv.Range{Start: f.last, End: f.keys.End}, f.last != nil
 	}
-	if !l.include(r) {
-		l.pool.missed += f.bytes
-		return
-	}
-	var near btree.PathHint
-	for _, v := range f.found {
-		l.keys.SetHint(v, &near)
-	}
-	l.grow(f.bytes)
-	l.since = max(l.since, f.since)
+	return kv.Range{Start: f.keys.Start, End: append(f.last, 0)}, f.last != nil
 }

@@ -1,91 +1,94 @@
 package mvcc
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// With listedRangesMax ranges there is only place for one that continues another.
-func TestListedRangesAreBounded(t *testing.T) {
-	key := func(i int) []byte { return fmt.Appendf(nil, "%06d", i) }
-	const last = 10 * listedRangesMax
-	for _, c := range []struct {
-		name       string
-		start, end int
-		fits       bool
-		ranges     int
-	}{
-		{"before all", 0, 1, false, listedRangesMax},
-		{"between two", 16, 17, false, listedRangesMax},
-		{"after all", last + 6, last + 7, false, listedRangesMax},
-		{"continues the first", 15, 17, true, listedRangesMax},
-		{"continues the last", last + 5, last + 7, true, listedRangesMax},
-		{"joins two", 15, 20, true, listedRangesMax - 1},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			l := newListed(NewRecentPool(RecentBounds{ListedBytesMax: 1 << 20}))
-			for i := 10; i <= last; i += 10 {
-				if !l.hasPlace(key(i)) || !l.include(kv.Range{Start: key(i), End: key(i + 5)}) {
-					t.Fatalf("no place beside %d ranges", len(l.ranges))
-				}
-			}
-			r := kv.Range{Start: key(c.start), End: key(c.end)}
-			place, included := l.hasPlace(r.Start), l.include(r)
-			_, found := l.find(r.Start)
-			if place != c.fits || included != c.fits || found != c.fits {
-				t.Errorf("has place: %v, included: %v, found: %v", place, included, found)
-			}
-			if len(l.ranges) != c.ranges {
-				t.Errorf("%d ranges, want %d", len(l.ranges), c.ranges)
-			}
-			if got, want := l.hasPlace(key(2)), c.ranges < listedRangesMax; got != want {
-				t.Errorf("place for another: %v, want %v", got, want)
-			}
-		})
+// checkListed checks the ranges of a cache that is alone in its pool, and what is counted.
+func checkListed(t testing.TB, l *listed) {
+	t.Helper()
+	total, ranges := 0, l.ranges.Items()
+	for i, r := range ranges {
+		if total += r.size(); r.Empty() || r.use.Value != r ||
+			i > 0 && (ranges[i-1].End == nil || bytes.Compare(ranges[i-1].End, r.Start) > 0) {
+			t.Fatalf("range %d is %v", i, r.Range)
+		}
+	}
+	for _, v := range append(l.keys.Items(), l.dead.Items()...) {
+		if l.find(v.key) == nil {
+			t.Fatalf("%q is in no range", v.key)
+		}
+		for ; v != nil; v = v.older {
+			total += v.listedSize()
+		}
+	}
+	if p := l.pool; total != l.bytes || total != p.listedBytes || p.listedRoom() < 0 ||
+		p.byUse.Len() != len(ranges) || p.listing != min(1, len(ranges)) {
+		t.Fatalf("%d bytes in %d ranges; counted: %d; in the pool: %d in %d ranges of %d caches",
+			total, len(ranges), l.bytes, p.listedBytes, p.byUse.Len(), p.listing)
 	}
 }
 
-// A descending read continues a range at its start.
-func TestListedRangeIsContinuedDownwards(t *testing.T) {
-	key := func(i int) []byte { return fmt.Appendf(nil, "%06d", i) }
-	l := newListed(NewRecentPool(RecentBounds{ListedBytesMax: 1 << 20}))
-	for i := range listedRangesMax {
-		l.include(kv.Range{Start: key(10*i + 5), End: key(10*i + 8)})
-	}
-	if !l.include(kv.Range{Start: key(13), End: key(15)}) || len(l.ranges) != listedRangesMax {
-		t.Errorf("it is not included, or there are %d ranges", len(l.ranges))
+// listingAll returns a cache with one range for all keys, of which there are none.
+func listingAll(bytesMax int) *Recent {
+	r := NewRecent(RecentBounds{ListedBytesMax: bytesMax}, kv.FirstRevision)
+	r.listed.include(listedRange{})
+	return r
+}
+
+func TestSmallRangesAreJoined(t *testing.T) {
+	const bytesMax = 1 << 20
+	l := NewRecent(RecentBounds{ListedBytesMax: bytesMax}, kv.FirstRevision).listed
+	for _, c := range []struct {
+		start, end string
+		bytes      int
+		since      kv.Revision
+		want       string
+	}{
+		{"c", "d", 1, 5, `["c", "d") 5`},
+		{"d", "e", 1, 3, `["c", "e") 5`},
+		{"a", "b", 1, 7, `["a", "b") 7`},
+		{"b", "c", 1, 0, `["a", "e") 7`},
+		{"e", "f", bytesMax / rangePart, 2, `["e", "f") 2`},
+	} {
+		keys := kv.Range{Start: []byte(c.start), End: []byte(c.end)}
+		l.include(listedRange{Range: keys, bytes: c.bytes, since: c.since})
+		r := l.find(keys.Start)
+		if got := fmt.Sprintf("%v %d", r.Range, r.since); got != c.want {
+			t.Errorf("%v is in %s, want %s", keys, got, c.want)
+		}
+		checkListed(t, l)
 	}
 }
 
 // Keys that are created in descending order are each written to a cached range, and evicted later.
 func TestEvictedValuesAreFreed(t *testing.T) {
 	const bytesMax = 64 << 10
-	l := newListed(NewRecentPool(RecentBounds{ListedBytesMax: bytesMax}))
-	l.include(kv.Range{})
+	r := listingAll(bytesMax)
 	for i := 999; i > 0; i-- {
 		w := Write{Key: fmt.Appendf(nil, "%03d", i), Value: make([]byte, 1000), Version: 1}
-		l.write(inFlight(&w, kv.Revision(2000-2*i)))
-		l.write(inFlight(&w, kv.Revision(2001-2*i)))
+		r.applied(kv.Revision(2000-2*i), []Write{w})
+		r.applied(kv.Revision(2001-2*i), []Write{w})
 	}
-	held := 0
+	held, l := 0, r.listed
 	for _, v := range l.written {
 		held += len(v.Value)
 	}
-	if held > bytesMax || l.bytes > bytesMax || l.bytes < bytesMax/2 || l.replacedBytes < 0 {
+	if checkListed(t, l); held > bytesMax || l.bytes < bytesMax/2 || l.replacedBytes < 0 {
 		t.Errorf("%d bytes are held, %d counted, %d replaced", held, l.bytes, l.replacedBytes)
 	}
 }
 
-// Eviction goes by the order of all keys, deleted or not.
 func TestDeletedKeysAreEvicted(t *testing.T) {
-	const bytesMax = 64 << 10
-	l := newListed(NewRecentPool(RecentBounds{ListedBytesMax: bytesMax}))
-	l.include(kv.Range{})
-	l.write(inFlight(&Write{Key: []byte("a"), Version: 1}, 2))
-	l.write(inFlight(&Write{Key: []byte("b"), Tombstone: true}, 3))
-	if l.shrink(bytesMax - l.bytes + 1); l.keys.Len() != 1 || l.dead.Len() != 0 {
+	r := listingAll(64 << 10)
+	r.applied(2, []Write{{Key: []byte("a"), Version: 1}, {Key: []byte("b"), Tombstone: true}})
+	l := r.listed
+	l.evict(l.split(l.find(nil), []byte("b")))
+	if checkListed(t, l); l.keys.Len() != 1 || l.dead.Len() != 0 {
 		t.Errorf("%d live keys are left, and %d deleted ones", l.keys.Len(), l.dead.Len())
 	}
 }

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"container/list"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -14,10 +15,12 @@ type RecentPool struct {
 	// generations; each generation has half of BytesMax.
 	members    []*Recent
 	youngBytes int
-	// listing are the caches that may have ranges. listedBytes is the size of their versions,
-	// missed that of the versions that did not fit.
-	listing             []*listed
-	listedBytes, missed int
+	// byUse has each *listedRange, the one that was read last in front. listing is the number
+	// of caches that have some, and listedBytes their size.
+	byUse                list.List
+	listing, listedBytes int
+	// misses counts the reads that found no room for their ranges.
+	misses int
 }
 
 // RecentBounds limits a RecentPool.
@@ -36,11 +39,14 @@ type RecentBounds struct {
 const (
 	// valuePart keeps one value from displacing most others.
 	valuePart = 8
-	// sparePart is the part of ListedBytesMax that is freed at once.
-	sparePart = 512
-	// missedTimes is how many times ListedBytesMax may be missed before the cached ranges are
-	// dropped for those that are read now.
-	missedTimes = 16
+	// rangePart is the part of ListedBytesMax that a long list has in one range. Reads leave
+	// as much free for writes, which would else evict what the next read puts back.
+	rangePart = 128
+	// missesPerEviction is after how many reads without room some is made. If it was made for
+	// each, lists of more than fits would evict every range just before they need it again.
+	missesPerEviction = 16
+	// evictedPart is the part of ListedBytesMax that is evicted at most for one read.
+	evictedPart = 16
 )
 
 // NewRecentPool returns a pool without caches.
@@ -67,9 +73,7 @@ func (p *RecentPool) Limit(bytesMax int) {
 	if p.bounds.ListedBytesMax > 0 {
 		p.bounds.ListedBytesMax = max(bytesMax, 1)
 	}
-	if p.listedRoom() < 0 {
-		p.clearListed()
-	}
+	p.evictListed(0)
 }
 
 // valueBytesMax returns the length of the longest value that is cached with a single key.
@@ -93,25 +97,29 @@ func (p *RecentPool) makeRoom(bytes int) {
 // listedRoom returns how many more bytes fit into the caches of ranges.
 func (p *RecentPool) listedRoom() int { return p.bounds.ListedBytesMax - p.listedBytes }
 
-// shrinkListed makes the caches of ranges fit again after a write, at the cost of the largest.
-// It frees a little more, so that the next writes need no search.
-func (p *RecentPool) shrinkListed() {
-	if p.listedRoom() >= 0 {
-		return
+// roomForLists returns how many more bytes reads may put there.
+func (p *RecentPool) roomForLists() int { return p.listedRoom() - p.spareBytes() }
+
+// spareBytes returns what the keys of a read leave free: for their range, and for writes.
+func (p *RecentPool) spareBytes() int { return listedOverhead + p.bounds.ListedBytesMax/rangePart }
+
+// rangeBytes returns the size to which cached ranges are joined and split.
+func (p *RecentPool) rangeBytes() int {
+	return max(p.bounds.ListedBytesMax/rangePart, 4*listedOverhead)
+}
+
+// noteMiss is called after a read that had no room for so many bytes.
+func (p *RecentPool) noteMiss(bytes int) {
+	if p.misses++; p.misses%missesPerEviction == 0 {
+		bytesMax := max(p.bounds.ListedBytesMax/evictedPart, p.rangeBytes())
+		p.evictListed(p.spareBytes() + min(bytes, bytesMax))
 	}
-	largest := slices.MaxFunc(p.listing, func(a, b *listed) int { return a.bytes - b.bytes })
-	largest.shrink(p.bounds.ListedBytesMax / sparePart)
 }
 
-// isListingInVain reports whether other ranges are read than those that are cached.
-func (p *RecentPool) isListingInVain() bool {
-	return p.missed > missedTimes*p.bounds.ListedBytesMax
-}
-
-func (p *RecentPool) clearListed() {
-	listing := p.listing
-	p.listing, p.missed = nil, 0
-	for _, l := range listing {
-		l.clear()
+// evictListed evicts the ranges that were read longest ago, until there is so much room.
+func (p *RecentPool) evictListed(room int) {
+	for p.listedRoom() < room && p.byUse.Len() > 0 {
+		r := p.byUse.Back().Value.(*listedRange)
+		r.cache.evict(r)
 	}
 }

@@ -34,48 +34,79 @@ func TestBusyCacheTakesThePool(t *testing.T) {
 	}
 }
 
-// listKeys offers a cache of ranges what a list of n keys reads, and returns how many it has.
-func listKeys(l *listed, n int) int {
-	if _, cached := l.find(nil); !cached {
-		g := filling{listed: l}
-		for i := range n {
-			g.add(&version{key: fmt.Appendf(nil, "%08d", i)})
+// listKeys reads the keys from first to before last, as a list does. It returns how many of them
+// were not cached.
+func listKeys(l *listed, first, last int) (missed int) {
+	key := func(i int) []byte { return fmt.Appendf(nil, "%08d", i) }
+	for i := first; i < last; {
+		part, cached := l.firstPart(kv.Range{Start: key(i), End: key(last)})
+		f := filling{listed: l, keys: part}
+		for ; part.Contains(key(i)); i++ {
+			if cached == nil {
+				missed++
+				f.add(&version{key: key(i)})
+			}
 		}
-		g.close(true)
+		if cached != nil {
+			l.pool.byUse.MoveToFront(cached.use)
+		} else {
+			f.close(true)
+		}
 	}
-	return l.keys.Len()
+	return missed
+}
+
+// poolFor returns a pool with room for about so many keys of listKeys.
+func poolFor(keys int) *RecentPool {
+	return NewRecentPool(RecentBounds{ListedBytesMax: keys * (listedOverhead + 8)})
 }
 
 func TestListsShareThePool(t *testing.T) {
-	const keysMax = 100
-	pool := NewRecentPool(RecentBounds{ListedBytesMax: keysMax * (listedOverhead + 8)})
+	pool := poolFor(10_000)
 	a, b := pool.NewRecent(kv.FirstRevision), pool.NewRecent(kv.FirstRevision)
-	if got := listKeys(a.listed, keysMax); got != keysMax {
-		t.Errorf("the first list has %d keys in memory", got)
+	if listKeys(a.listed, 0, 9500); listKeys(a.listed, 0, 9500) > 0 {
+		t.Error("the first list is not cached")
 	}
-	for range missedTimes + 1 {
-		if got := listKeys(b.listed, keysMax); got != 0 {
-			t.Fatalf("%d keys more than fit are in memory", got)
-		}
+	for range 20 * missesPerEviction {
+		listKeys(b.listed, 0, 9500)
 	}
-	if got := listKeys(b.listed, keysMax); got != keysMax || a.listed.keys.Len() != 0 {
-		t.Errorf("in memory are %d keys of the list that is read, %d of the other",
-			got, a.listed.keys.Len())
+	if missed := listKeys(b.listed, 0, 9500); missed > 0 || a.listed.keys.Len() > 500 {
+		t.Errorf("%d keys of the list that is read are not cached, %d of the other are",
+			missed, a.listed.keys.Len())
 	}
-	if b.Clear(kv.FirstRevision); pool.listedBytes != 0 || len(pool.listing) != 0 {
-		t.Errorf("%d bytes of %d caches are left", pool.listedBytes, len(pool.listing))
+	a.Clear(kv.FirstRevision)
+	if b.Clear(kv.FirstRevision); pool.listedBytes != 0 || pool.listing != 0 {
+		t.Errorf("%d bytes of %d caches are left", pool.listedBytes, pool.listing)
 	}
 }
 
-func TestWritesDisplaceTheLargestList(t *testing.T) {
-	pool := NewRecentPool(RecentBounds{ListedBytesMax: 100 * (listedOverhead + 8)})
-	small, large := pool.NewRecent(kv.FirstRevision), pool.NewRecent(kv.FirstRevision)
-	listKeys(small.listed, 10)
-	listKeys(large.listed, 1000)
-	for rev := range kv.Revision(100) {
-		small.applied(2+rev, []Write{{Key: []byte("00000001"), Create: 2, Version: 2}})
+// Half of a list that is twice too long stays cached, though each page is the one read longest ago.
+func TestLongListDoesNotEvictItself(t *testing.T) {
+	l := poolFor(10_000).NewRecent(kv.FirstRevision).listed
+	for pass := range 30 {
+		missed := 0
+		for i := 0; i < 20_000; i += 100 {
+			missed += listKeys(l, i, i+100)
+		}
+		if checkListed(t, l); pass > 0 && missed > 12_000 {
+			t.Fatalf("pass %d misses %d keys of 20,000", pass, missed)
+		}
 	}
-	if n := small.listed.keys.Len(); n != 10 || pool.listedRoom() < 0 {
-		t.Errorf("%d of 10 keys are left, and %d bytes of room", n, pool.listedRoom())
+}
+
+func TestWritesEvictWhatWasReadLongestAgo(t *testing.T) {
+	pool := poolFor(10_000)
+	written, other := pool.NewRecent(kv.FirstRevision), pool.NewRecent(kv.FirstRevision)
+	listKeys(other.listed, 0, 9000)
+	listKeys(other.listed, 8990, 9000)
+	listKeys(written.listed, 0, 10)
+	for rev := range kv.Revision(3000) {
+		written.applied(2+rev, []Write{{Key: fmt.Appendf(nil, "00000001/%d", rev), Version: 1}})
+	}
+	if n := written.listed.keys.Len(); n != 3010 || pool.listedRoom() < 0 {
+		t.Errorf("%d of 3,010 keys are left, and %d bytes of room", n, pool.listedRoom())
+	}
+	if missed := listKeys(other.listed, 8990, 9000); missed > 0 {
+		t.Errorf("%d keys that were read lately are evicted", missed)
 	}
 }

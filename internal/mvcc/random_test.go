@@ -96,7 +96,9 @@ func newLeader(t *testing.T, seed uint64, e engine.Engine) *leader {
 
 func (l *leader) run(steps int) {
 	for range steps {
-		l.step()
+		if l.step(); l.recent != nil && l.recent.listed != nil {
+			checkListed(l.t, l.recent.listed)
+		}
 		if l.gen.oneIn(20) {
 			if err := l.engine.Flush(); err != nil {
 				l.t.Fatal(err)

@@ -82,18 +82,10 @@ func (r *Recent) applied(rev kv.Revision, writes []Write) {
 		} else if len(v.Value) > longValueBytes {
 			r.learn(v, true, false)
 		}
-		if r.isListed(w.Key) {
-			r.listed.write(v)
+		if in := r.listed.find(w.Key); in != nil {
+			r.listed.write(in, v)
 		}
 	}
-}
-
-func (r *Recent) isListed(key []byte) bool {
-	if r.listed == nil {
-		return false
-	}
-	_, within := r.listed.find(key)
-	return within
 }
 
 // lookup returns the cached newest version of key if it is at or below at, and has its

@@ -14,11 +14,11 @@ type storedCursor struct {
 	// none.
 	left  kv.Range
 	ended bool
-	// part is the current one. If it is in memory, keys reads it as long as there is more.
-	part kv.Range
+	// keys reads a part that is in memory, as long as there is more.
 	keys listedCursor
 	more bool
-	// passed counts the keys from memory, lookups those that needed the engine, too.
+	// passed counts all keys. lookups counts the seeks in the engine that the next read needs
+	// again: for a key in memory, or for a part that stays out of it.
 	passed, lookups int
 	// stored reads a part that is not in memory. filling, if set, collects it for the
 	// cache.
@@ -46,6 +46,7 @@ func (c *storedCursor) next() bool {
 		case c.stored != nil:
 			if c.stored.next() {
 				c.current = c.stored.version()
+				c.passed++
 				return true
 			}
 			c.leaveEngine(true)
@@ -64,42 +65,61 @@ func (c *storedCursor) next() bool {
 
 // enter starts the next part.
 func (c *storedCursor) enter() {
-	known, inMemory := c.layers.at >= c.listed.since, false
-	if c.part = c.left; known {
-		c.part, inMemory = c.listed.part(c.left, c.reverse)
+	if c.hasTooManyLookups() {
+		c.finishInEngine(c.left)
+		return
 	}
-	if c.reverse {
-		c.left.End, c.ended = c.part.Start, len(c.part.Start) == 0
-	} else {
-		c.left.Start, c.ended = c.part.End, c.part.End == nil
-	}
-	if inMemory {
-		c.keys.open(c.listed, c.part, c.reverse, c.layers.at)
+	part, cached := c.takePart()
+	if cached != nil && c.layers.at >= cached.since {
+		c.listed.pool.byUse.MoveToFront(cached.use)
+		c.keys.open(c.listed, part, c.reverse, c.layers.at)
 		c.more = true
 		return
 	}
 	// Descending, the engine's cursor does not pass the versions that are too new for it.
 	recent := c.layers.recent
 	seesNewest := !recent.uncommitted && (!c.reverse || recent.wants(c.layers.at))
-	if c.enterEngine(c.part); c.failure == nil && known && seesNewest {
-		c.filling = newFilling(c.listed, c.part, c.reverse)
+	if c.enterEngine(part); c.failure == nil && cached == nil && seesNewest {
+		c.filling = &filling{listed: c.listed, keys: part, reverse: c.reverse}
 		c.stored.filling = c.filling
 	}
+}
+
+// takePart takes the next part from the rest, and returns it with the cached range that has it.
+func (c *storedCursor) takePart() (part kv.Range, cached *listedRange) {
+	if c.reverse {
+		part, cached = c.listed.lastPart(c.left)
+		c.left.End, c.ended = part.Start, len(part.Start) == 0
+	} else {
+		part, cached = c.listed.firstPart(c.left)
+		c.left.Start, c.ended = part.End, part.End == nil
+	}
+	return part, cached
 }
 
 func (c *storedCursor) enterEngine(part kv.Range) {
 	c.stored, c.failure = newEngineCursor(c.layers, part, c.reverse)
 }
 
-// A lookup of a key costs as much as lookupSteps keys of a scan. A part in memory is left for
-// the engine if, beyond the first lookupsFree, lookups cost more than a scan would have.
+// finishInEngine reads all that is left from the engine, and caches none of it.
+func (c *storedCursor) finishInEngine(rest kv.Range) {
+	c.enterEngine(rest)
+	c.ended = true
+}
+
+// A lookup of a key costs as much as lookupSteps keys of a scan. The rest of a range is read
+// from the engine if, beyond the first lookupsFree, lookups cost more than a scan would have.
 const (
 	lookupSteps = 16
 	lookupsFree = 4
 )
 
+func (c *storedCursor) hasTooManyLookups() bool {
+	return c.lookups > lookupsFree+c.passed/lookupSteps
+}
+
 // nextInMemory moves to the part's next key that has a visible version. It reports false at
-// the end, or if the rest of the part is to be read from the engine.
+// the end, or if the rest is to be read from the engine.
 func (c *storedCursor) nextInMemory() bool {
 	for c.more && c.failure == nil {
 		newest := c.keys.next()
@@ -109,8 +129,8 @@ func (c *storedCursor) nextInMemory() bool {
 		c.passed++
 		v, found, known := newest.visible(c.layers.at)
 		if !known {
-			if c.lookups++; c.lookups > lookupsFree+c.passed/lookupSteps {
-				c.enterEngine(c.restFrom(newest.key))
+			if c.lookups++; c.hasTooManyLookups() {
+				c.finishInEngine(c.restFrom(newest.key))
 				break
 			}
 		}
@@ -132,9 +152,9 @@ func (c *storedCursor) nextInMemory() bool {
 // restFrom returns a key of the part, and those that the cursor would come to after it.
 func (c *storedCursor) restFrom(key []byte) kv.Range {
 	if c.reverse {
-		return kv.Range{Start: c.part.Start, End: kv.PointRange(key).End}
+		return kv.Range{Start: c.left.Start, End: kv.PointRange(key).End}
 	}
-	return kv.Range{Start: key, End: c.part.End}
+	return kv.Range{Start: key, End: c.left.End}
 }
 
 // leaveEngine ends a part that was read from the engine. all means that it was read to
@@ -144,8 +164,8 @@ func (c *storedCursor) leaveEngine(all bool) {
 	if err := c.stored.close(); c.failure == nil {
 		c.failure = err
 	}
-	if c.filling != nil && c.failure == nil {
-		c.filling.close(all)
+	if c.filling == nil || c.failure != nil || !c.filling.close(all) {
+		c.lookups++
 	}
 	c.stored, c.filling = nil, nil
 }

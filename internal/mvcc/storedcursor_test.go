@@ -143,3 +143,81 @@ func TestDescendingListsAreCached(t *testing.T) {
 		}
 	}
 }
+
+// keysRead returns how many keys a list takes from the engine, with which r must count.
+func keysRead(t *testing.T, v View, r valueCounter, req kv.RangeRequest) int {
+	t.Helper()
+	want, _ := View{Reader: r.Reader, Current: v.Current}.Range(req)
+	*r.values = 0
+	if got, err := v.Range(req); err != nil || !reflect.DeepEqual(got, want) {
+		t.Fatalf("%+v: %d keys, %v", req, len(got.KVs), err)
+	}
+	return *r.values
+}
+
+func TestSmallRangeStaysCachedBesideLongLists(t *testing.T) {
+	r, bounds := valueCounter{created(t, 1000, 2), new(int)}, roomy
+	bounds.ListedBytesMax = 200 * listedOverhead
+	v := View{Reader: r, Recent: NewRecent(bounds, 2), Current: 2}
+	small := kv.RangeRequest{Range: kv.PrefixRange([]byte("k099"))}
+	keysRead(t, v, r, kv.RangeRequest{})
+	for i := 0; keysRead(t, v, r, small) > 0; i++ {
+		if i > 2*missesPerEviction {
+			t.Fatal("a list that nobody reads any more keeps the range out")
+		}
+	}
+	for i := range 1000 {
+		keysRead(t, v, r, kv.RangeRequest{Range: kv.PrefixRange(fmt.Appendf(nil, "k%03d", i%99))})
+		if keysRead(t, v, r, small) > 0 {
+			t.Fatalf("it is evicted after %d other pages", i)
+		}
+	}
+}
+
+// The cache has no keys that were deleted before their range was read.
+func TestDeletionLimitsOnlyThePastOfItsRange(t *testing.T) {
+	e := created(t, 100, 2)
+	(&View{Current: 2}).write(t, e, Write{Key: []byte("k0095"), Tombstone: true})
+	r, bounds := valueCounter{e, new(int)}, roomy
+	bounds.ListedBytesMax = 1 << 20
+	v := View{Reader: r, Recent: NewRecent(bounds, 3), Current: 3}
+	whole, deleted := kv.PrefixRange([]byte("k001")), kv.PrefixRange([]byte("k009"))
+	keysRead(t, v, r, kv.RangeRequest{Range: whole})
+	keysRead(t, v, r, kv.RangeRequest{Range: deleted})
+	if keysRead(t, v, r, kv.RangeRequest{Range: whole, Revision: 2}) > 0 {
+		t.Error("the range without a deletion is read from the engine")
+	}
+	if keysRead(t, v, r, kv.RangeRequest{Range: deleted, Revision: 2}) == 0 {
+		t.Error("the other one is not")
+	}
+}
+
+// iterCounter counts iterators.
+type iterCounter struct {
+	engine.Reader
+	iters *int
+}
+
+func (c iterCounter) NewIter(start, end []byte) (engine.Iterator, error) {
+	*c.iters++
+	return c.Reader.NewIter(start, end)
+}
+
+func TestListPassesOverManySmallRanges(t *testing.T) {
+	r, bounds := iterCounter{created(t, 1000, 2), new(int)}, roomy
+	bounds.ListedBytesMax = 1000 * listedOverhead
+	v := View{Reader: r, Recent: NewRecent(bounds, 2), Current: 2}
+	for i := range 1000 {
+		empty := kv.PrefixRange(fmt.Appendf(nil, "k%04d/", i))
+		if _, err := v.Range(kv.RangeRequest{Range: empty}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, reverse := range []bool{false, true} {
+		*r.iters = 0
+		resp, err := v.Range(kv.RangeRequest{Reverse: reverse})
+		if err != nil || len(resp.KVs) != 1000 || *r.iters > 100 {
+			t.Errorf("%d keys by %d iterators, %v", len(resp.KVs), *r.iters, err)
+		}
+	}
+}

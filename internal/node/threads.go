@@ -144,7 +144,8 @@ func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config 
 	timing.ElectionTicks = cmp.Or(n.cfg.hooks.electionTicks, timing.ElectionTicks)
 	bounds := n.cfg.hooks.bounds
 	bounds.LogKeepBytes = min(bounds.LogKeepBytes, n.dir.partBytes())
-	bounds.RecentBytesMax = recentBytes(n.cfg.MemoryBytes)
+	cached := recentBytes(n.cfg.MemoryBytes)
+	bounds.Recent.BytesMax, bounds.Recent.ListedBytesMax = cached, cached
 	return worker.Config{
 		Slot: worker.Slot{Index: index, Count: count}, Node: n.self.ID,
 		Incarnation: id.ReplicaIncarnation(), Engine: n.engine, Commit: n.measured.commit,

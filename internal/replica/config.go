@@ -76,23 +76,11 @@ type Bounds struct {
 	// EventBytesMax bounds the recent events that are kept in memory while clients poll
 	// for events. With 0 all events are read from the history.
 	EventBytesMax int
-	// RecentBytesMax bounds the newest versions of single keys that all replicas of the
-	// node cache, and separately those of ranges. Values longer than
-	// RecentValueBytesMax, or than a small part of that memory, are read from the engine.
-	RecentBytesMax, RecentValueBytesMax int
+	// Recent bounds the newest versions that all replicas of the node cache.
+	Recent mvcc.RecentBounds
 	// Counts bounds the key counts in memory. Without BlockKeys there are none, and
 	// counting a range reads all of it.
 	Counts rangestat.Bounds
-}
-
-// NewRecentPool returns memory for cached versions, within the bounds.
-func (b *Bounds) NewRecentPool() *mvcc.RecentPool {
-	return mvcc.NewRecentPool(mvcc.RecentBounds{
-		BytesMax: b.RecentBytesMax, ValueBytesMax: b.RecentValueBytesMax,
-		ListedBytesMax: b.RecentBytesMax,
-		// A count reads as many keys from the engine, at the end of any range.
-		DescendingOldMin: b.Counts.BlockKeys,
-	})
 }
 
 // logWindowBytes is how many bytes of entries a leader sends to a follower before it
@@ -107,8 +95,11 @@ func DefaultBounds() Bounds {
 		EffectBytesMax: 8 << 20, ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
 		PartKeysMax: 10_000, TurnBytesMax: 1 << 20,
 		LogKeepEntries: 10_000, LogKeepBytes: 32 << 20,
-		EventBytesMax: 4 << 20, RecentBytesMax: 16 << 20, RecentValueBytesMax: 2 << 20,
-		Counts: rangestat.DefaultBounds(),
+		EventBytesMax: 4 << 20, Counts: rangestat.DefaultBounds(),
+		Recent: mvcc.RecentBounds{
+			BytesMax: 16 << 20, ValueBytesMax: 2 << 20, ListedBytesMax: 16 << 20,
+			DescendingOldMin: 32,
+		},
 	}
 }
 

@@ -75,7 +75,7 @@ const unknownReplicasMax = 16
 
 func newGroup(cfg Config, id kv.ReplicaID, st state) *group {
 	if cfg.Recent == nil {
-		cfg.Recent = cfg.Bounds.NewRecentPool()
+		cfg.Recent = mvcc.NewRecentPool(cfg.Bounds.Recent)
 	}
 	return &group{
 		cfg: cfg, id: id, state: st,

@@ -133,7 +133,7 @@ func (rs *Replicas) limitRecent() {
 		own--
 	}
 	own = max(own, 1)
-	rs.recent.Limit(rs.cfg.Bounds.RecentBytesMax * own / max(own, rs.copies[rs.cfg.Node]))
+	rs.recent.Limit(rs.cfg.Bounds.Recent.BytesMax * own / max(own, rs.copies[rs.cfg.Node]))
 }
 
 // countReplicas is called after their number has changed. It finds out whether the worker is

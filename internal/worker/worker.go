@@ -6,6 +6,7 @@ import (
 	"github.com/miruvor/miruvor/internal/control"
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/shardrpc"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -86,7 +87,7 @@ func (w *Worker) connect(now wire.Instant) {
 		peers: peers{
 			incarnations: map[kv.NodeID]kv.Incarnation{}, kinds: map[kv.NodeID]wire.EntryKind{},
 		},
-		copies: w.cfg.Map.Copies(), recent: w.cfg.Bounds.NewRecentPool(),
+		copies: w.cfg.Map.Copies(), recent: mvcc.NewRecentPool(w.cfg.Bounds.Recent),
 	}
 	w.replicas.idle.connect()
 	w.lifecycle = lifecycle{cfg: &w.cfg, log: log, replicas: &w.replicas}
