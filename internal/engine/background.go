@@ -22,20 +22,33 @@ func NewBackground() *Background {
 	return b
 }
 
-// Go runs f on a goroutine, unless Close was called. The channel is closed once f does not run.
-func (b *Background) Go(f func()) <-chan struct{} {
-	done := make(chan struct{})
+// Go runs f on a goroutine, unless Close was called.
+func (b *Background) Go(f func()) {
+	if b.begin() {
+		go func() {
+			defer b.running.Done()
+			f()
+		}()
+	}
+}
+
+// Do is Go on the caller's goroutine. After Close it returns the error of Ctx.
+func (b *Background) Do(f func() error) error {
+	if !b.begin() {
+		return b.Ctx.Err()
+	}
+	defer b.running.Done()
+	return f()
+}
+
+func (b *Background) begin() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.Ctx.Err() != nil {
-		close(done)
-		return done
+		return false
 	}
-	b.running.Go(func() {
-		defer close(done)
-		f()
-	})
-	return done
+	b.running.Add(1)
+	return true
 }
 
 // Close ends Ctx, and waits for the goroutines.

@@ -149,9 +149,9 @@ type Engine interface {
 	// deleted data until something is written to the same keys.
 	Reclaim(span Span, deleted int64)
 
-	// ReclaimAll begins to free the space of all deleted data, however little it is. That may
-	// write everything again, and need the space for it. The channel is closed at the end.
-	ReclaimAll() <-chan struct{}
+	// ReclaimAll frees the space of all deleted data, however little it is. That may write
+	// everything again, and need the space for it. It blocks, until Close at the latest.
+	ReclaimAll() error
 
 	// Flush makes all commits so far durable. It blocks.
 	Flush() error

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -14,39 +13,55 @@ import (
 // which alone brings the node below its quota within that time.
 const defragmentPause = 2 * flushPause
 
-// defragmentation is the engine's last run of ReclaimAll.
+// defragmentation has the engine's current run of ReclaimAll.
 type defragmentation struct {
 	mu sync.Mutex
-	// done is nil before the first run.
-	done <-chan struct{}
+	// run is nil between runs.
+	run *reclaimRun
+}
+
+// reclaimRun is a run of ReclaimAll. err is set before done is closed.
+type reclaimRun struct {
+	done chan struct{}
+	err  error
 }
 
 // Defragment implements kv.Maintainer. The quota leaves out garbage, but by an estimate. That is
 // too low if deleted values compressed worse than the others, and with RocksDB after a restart.
-func (n *Node) Defragment(ctx context.Context) (err error) {
+func (n *Node) Defragment(ctx context.Context) error {
 	s := n.space
-	begin, tick := time.After(defragmentPause), time.Tick(spacePause)
-	var done <-chan struct{}
-	for done != nil || s.isOverQuota() {
+	if !s.staysOverQuota(ctx) {
+		return nil
+	}
+	run, err := s.reclaimAll()
+	if err != nil {
+		return err
+	}
+	select {
+	case <-run.done:
+		time.Sleep(spacePause) // for the next measurement
+		return run.err
+	case <-ctx.Done():
+		return fmt.Errorf("%w: this node is still freeing space", kv.ErrTimeout)
+	case <-s.stopping.Done():
+		return kv.ErrStopped
+	}
+}
+
+// staysOverQuota reports whether the node is over its quota for defragmentPause, or until ctx ends.
+func (s *space) staysOverQuota(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, defragmentPause)
+	defer cancel()
+	for tick := time.Tick(spacePause); s.isOverQuota(); {
 		select {
 		case <-tick:
-		case <-begin:
-			if done, err = s.reclaimAll(); err != nil {
-				return err
-			}
-		case <-done:
-			time.Sleep(spacePause) // for the next measurement
-			return nil
 		case <-ctx.Done():
-			if done == nil {
-				_, err = s.reclaimAll()
-			}
-			return cmp.Or(err, fmt.Errorf("%w: this node is still freeing space", kv.ErrTimeout))
+			return true
 		case <-s.stopping.Done():
-			return kv.ErrStopped
+			return true
 		}
 	}
-	return nil
+	return false
 }
 
 func (s *space) isOverQuota() bool {
@@ -55,16 +70,12 @@ func (s *space) isOverQuota() bool {
 }
 
 // reclaimAll has the engine free all garbage, unless it is doing so already.
-func (s *space) reclaimAll() (done <-chan struct{}, err error) {
+func (s *space) reclaimAll() (*reclaimRun, error) {
 	d := &s.defragmentation
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.done != nil {
-		select {
-		case <-d.done:
-		default:
-			return d.done, nil
-		}
+	if d.run != nil {
+		return d.run, nil
 	}
 	m := s.last.Load()
 	if m.totalBytes > 0 && m.freeBytes-m.reserveBytes < m.inUseBytes {
@@ -73,6 +84,19 @@ func (s *space) reclaimAll() (done <-chan struct{}, err error) {
 		return nil, kv.Because(kv.ErrNoSpace, "the disk has no room for a second copy of the data")
 	}
 	s.log.Info("defragmenting: the node is over its quota", "in_use_bytes", m.inUseBytes)
-	d.done = s.engine.ReclaimAll()
-	return d.done, nil
+	run := &reclaimRun{done: make(chan struct{})}
+	d.run = run
+	go func() {
+		defer close(run.done)
+		if err := s.engine.ReclaimAll(); err != nil && s.stopping.Err() != nil {
+			run.err = kv.ErrStopped
+		} else if err != nil {
+			s.log.Warn("defragmenting failed", "err", err)
+			run.err = fmt.Errorf("defragmenting: %w", err)
+		}
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.run = nil
+	}()
+	return run, nil
 }

@@ -9,10 +9,13 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -220,6 +223,24 @@ func TestDefragmentNeedsRoom(t *testing.T) {
 			t.Errorf("with a quota of %d: %v", quota, err)
 		}
 	}
+}
+
+// failingReclaim is an engine that can't free space.
+type failingReclaim struct{ engine.Engine }
+
+func (failingReclaim) ReclaimAll() error { return syscall.EIO }
+
+func TestDefragmentReportsFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &resources{log: slog.New(slog.DiscardHandler)}
+		r.engine = failingReclaim{}
+		n := &Node{space: &space{resources: r}}
+		n.space.stopping = t.Context()
+		n.space.last.Store(&measurement{inUseBytes: 10, quotaBytes: 9})
+		if err := n.Defragment(t.Context()); !errors.Is(err, syscall.EIO) {
+			t.Errorf("the answer is %v", err)
+		}
+	})
 }
 
 // noise does not compress.

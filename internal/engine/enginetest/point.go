@@ -190,7 +190,7 @@ func testReclaim(t *testing.T, s Subject) {
 	commit(t, e, func(b engine.Batch) { noError(t, b.Delete([]byte("b"))) })
 	e.Reclaim(engine.Span{Start: []byte("a"), End: []byte("c")}, 1<<40)
 	e.Reclaim(engine.Span{Start: []byte("a"), End: []byte("c")}, 0)
-	<-e.ReclaimAll()
+	noError(t, e.ReclaimAll())
 	wantAll(t, e, "a=1", "c=3")
 }
 

@@ -186,8 +186,4 @@ func (s *snapshot) Close() error {
 func (e *Engine) Reclaim(engine.Span, int64) {}
 
 // ReclaimAll implements engine.Engine.
-func (e *Engine) ReclaimAll() <-chan struct{} {
-	done := make(chan struct{})
-	close(done)
-	return done
-}
+func (e *Engine) ReclaimAll() error { return nil }

@@ -81,12 +81,16 @@ func (e *Engine) Reclaim(span engine.Span, deleted int64) {
 }
 
 // ReclaimAll implements engine.Engine.
-func (e *Engine) ReclaimAll() <-chan struct{} {
-	return e.reclaimer.Go(func() {
-		if !e.options.ReadOnly && e.compact(engine.Everything, false) &&
-			unreferencedBytes(e.db.Metrics()) > 0 {
-			e.compact(engine.Everything, true)
+func (e *Engine) ReclaimAll() error {
+	if e.options.ReadOnly {
+		return nil
+	}
+	return e.reclaimer.Do(func() error {
+		err := e.compact(engine.Everything, false)
+		if err != nil || unreferencedBytes(e.db.Metrics()) == 0 {
+			return err
 		}
+		return e.compact(engine.Everything, true)
 	})
 }
 
@@ -148,8 +152,16 @@ func (e *Engine) flushDeletions() {
 // reclaim frees the space of a span's deleted data. It first brings all keys to the lowest
 // level. That may be enough, and otherwise each value is written once instead of on every level.
 func (e *Engine) reclaim(span engine.Span) {
-	if e.compact(span, false) && (!e.hasLeftovers() || e.compact(span, true)) {
+	err := e.compact(span, false)
+	if err == nil && e.hasLeftovers() {
+		err = e.compact(span, true)
+	}
+	switch {
+	case err == nil:
 		e.events.counts.reclaims.Add(1)
+	case e.reclaimer.Ctx.Err() == nil:
+		e.events.notices.say(slog.LevelWarn,
+			"the space of deleted keys can't be given back yet", "err", err)
 	}
 }
 
@@ -164,25 +176,22 @@ func (r *reclaimer) next(e *Engine) (span engine.Span, ok bool) {
 }
 
 // compact compacts a span, and rests after each slice, so that others get the disk. With
-// values, it also writes the long values again. It reports whether it got to the end.
-func (e *Engine) compact(span engine.Span, values bool) bool {
-	bounds := e.slices(span)
+// values, it also writes the long values again.
+func (e *Engine) compact(span engine.Span, values bool) error {
+	bounds, err := e.slices(span)
+	if err != nil {
+		return err
+	}
 	for i := range len(bounds) - 1 {
 		begun, commits := time.Now(), e.durable.begun.Load()
-		err := e.rewrite(bounds[i], bounds[i+1], values)
-		if e.reclaimer.Ctx.Err() != nil {
-			return false
-		}
-		if err != nil {
-			e.events.notices.say(slog.LevelWarn,
-				"the space of deleted keys can't be given back yet", "err", err)
-			return false
+		if err := e.rewrite(bounds[i], bounds[i+1], values); err != nil {
+			return err
 		}
 		if !e.rest(time.Since(begun), commits) {
-			return false
+			return e.reclaimer.Ctx.Err()
 		}
 	}
-	return true
+	return nil
 }
 
 // rest waits as long as a slice took. While there are many commits it waits up to
@@ -222,11 +231,11 @@ func (e *Engine) rewrite(start, end []byte, values bool) error {
 }
 
 // slices are the bounds of the parts that a span is compacted in, ascending.
-func (e *Engine) slices(span engine.Span) [][]byte {
+func (e *Engine) slices(span engine.Span) ([][]byte, error) {
 	bounds := [][]byte{align(span.Start)}
 	levels, err := e.db.SSTables()
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	size := uint64(0)
 	for _, t := range levels[len(levels)-1] {
@@ -241,9 +250,9 @@ func (e *Engine) slices(span engine.Span) [][]byte {
 		}
 		used, err := e.db.EstimateDiskUsage(start, t.Largest.UserKey) // with values in blob files
 		if err != nil {
-			return nil
+			return nil, err
 		}
 		size += used
 	}
-	return append(bounds, align(span.End))
+	return append(bounds, align(span.End)), nil
 }

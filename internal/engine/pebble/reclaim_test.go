@@ -88,8 +88,8 @@ func testReclaim(t *testing.T, valueBytes int) {
 	if !ok {
 		t.Fatal("there is nothing to do")
 	}
-	if n := len(e.slices(span)) - 1; n < 2 {
-		t.Errorf("compacted in %d slices", n)
+	if bounds, err := e.slices(span); len(bounds) < 3 {
+		t.Errorf("compacted in %d slices: %v", len(bounds)-1, err)
 	}
 	e.reclaim(span)
 	if after := e.tableBytesUsed(t, all); after > before/20 {

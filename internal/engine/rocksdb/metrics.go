@@ -123,9 +123,9 @@ func (e *Engine) SpanBytes(s engine.Span) (uint64, error) {
 
 // compact frees the space of a span's deleted data, or returns soon after the end of ctx. RocksDB
 // compacts a few tables at a time, and leaves most of its threads to others.
-func (e *Engine) compact(ctx context.Context, s engine.Span) {
-	if e.enter() != nil {
-		return
+func (e *Engine) compact(ctx context.Context, s engine.Span) error {
+	if err := e.enter(); err != nil {
+		return err
 	}
 	defer e.leave()
 	c := C.rocks_compaction_new()
@@ -139,11 +139,11 @@ func (e *Engine) compact(ctx context.Context, s engine.Span) {
 		chars(s.End), C.size_t(len(s.End))), "compact")
 	if !stop() {
 		<-ended // before c is freed
-		return
+		return ctx.Err()
 	}
 	if err != nil && !errors.Is(err, engine.ErrNotFound) {
-		e.events.log.Warn("the disk space of deleted keys can't be freed yet", "err", err)
-		return
+		return err
 	}
 	e.events.reclaims.Add(1)
+	return nil
 }

@@ -38,18 +38,21 @@ func (e *Engine) Reclaim(span engine.Span, deleted int64) {
 }
 
 // ReclaimAll implements engine.Engine.
-func (e *Engine) ReclaimAll() <-chan struct{} {
-	return e.reclaimer.Go(func() {
-		if !e.ReadOnly {
-			e.reclaim(engine.Everything, e.reclaimer.deletions.All()...)
-		}
+func (e *Engine) ReclaimAll() error {
+	if e.ReadOnly {
+		return nil
+	}
+	return e.reclaimer.Do(func() error {
+		return e.reclaim(engine.Everything, e.reclaimer.deletions.All()...)
 	})
 }
 
 func (e *Engine) runReclaimer() {
 	for r := e.reclaimer; r.Ctx.Err() == nil; {
 		if s, ok := r.deletions.Due(e.SpanBytes); ok {
-			e.reclaim(s.Span, s)
+			if err := e.reclaim(s.Span, s); err != nil && r.Ctx.Err() == nil {
+				e.events.log.Warn("the disk space of deleted keys can't be freed yet", "err", err)
+			}
 			continue
 		}
 		select {
@@ -59,10 +62,11 @@ func (e *Engine) runReclaimer() {
 	}
 }
 
-// reclaim compacts a span, and then forgets the deletions in it.
-func (e *Engine) reclaim(span engine.Span, freed ...engine.Deletion) {
-	e.compact(e.reclaimer.Ctx, span)
+// reclaim compacts a span, and then forgets the deletions in it, also if that failed.
+func (e *Engine) reclaim(span engine.Span, freed ...engine.Deletion) error {
+	err := e.compact(e.reclaimer.Ctx, span)
 	for _, s := range freed {
 		e.reclaimer.deletions.Add(s.Span, -s.Bytes)
 	}
+	return err
 }
