@@ -20,10 +20,8 @@ import (
 //  2. The engine has no version between two that follow each other in a list of versions.
 type listed struct {
 	// ranges do not overlap.
-	ranges *btree.BTreeG[*listedRange]
-	// Reads from revision lastDeletion on need not look at dead: a queue has thousands there.
-	keys, dead   *btree.BTreeG[*listedVersion]
-	lastDeletion kv.Revision
+	ranges     *btree.BTreeG[*listedRange]
+	keys, dead *btree.BTreeG[*listedVersion]
 	// written has the latest writes to the ranges, oldest first. replacedBytes is the
 	// size of the versions that they replaced.
 	written       []*listedVersion
@@ -132,7 +130,7 @@ func (l *listed) write(r *listedRange, v version) {
 		old, replaced = other.Delete(n)
 	}
 	if n.Tombstone {
-		l.lastDeletion = max(l.lastDeletion, n.mod)
+		r.lastDeletion = max(r.lastDeletion, n.mod)
 	}
 	if n.first = !replaced; replaced {
 		n.older = old

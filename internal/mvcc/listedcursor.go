@@ -22,10 +22,10 @@ type treeHead struct {
 	item *listedVersion
 }
 
-// open begins with keys. It leaves out deleted ones, unless some may be live at a revision.
-func (c *listedCursor) open(l *listed, keys kv.Range, reverse bool, at kv.Revision) {
+// open begins with keys. It leaves out deleted ones, unless withDead is set.
+func (c *listedCursor) open(l *listed, keys kv.Range, reverse, withDead bool) {
 	*c = listedCursor{keys: keys, reverse: reverse}
-	if c.seek(&c.live, l, l.keys); at < l.lastDeletion {
+	if c.seek(&c.live, l, l.keys); withDead {
 		c.seek(&c.dead, l, l.dead)
 	}
 }

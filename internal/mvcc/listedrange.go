@@ -15,6 +15,8 @@ type listedRange struct {
 	kv.Range
 	// since is the lowest revision that may be read.
 	since kv.Revision
+	// Reads from revision lastDeletion on need not look at deleted keys: a queue has thousands.
+	lastDeletion kv.Revision
 	// bytes is at least the size of the newest versions of its keys.
 	bytes int
 	cache *listed
@@ -112,6 +114,7 @@ func (l *listed) absorb(r, neighbor *listedRange) bool {
 		return false
 	}
 	r.since, r.bytes = max(r.since, neighbor.since), r.bytes+neighbor.bytes
+	r.lastDeletion = max(r.lastDeletion, neighbor.lastDeletion)
 	l.remove(neighbor)
 	return true
 }
@@ -124,7 +127,7 @@ func (l *listed) splitLarge(r *listedRange) {
 		return
 	}
 	var c listedCursor
-	c.open(l, r.Range, false, 0)
+	c.open(l, r.Range, false, true)
 	r.bytes = 0
 	for v := c.next(); v != nil; v = c.next() {
 		if r.bytes >= usual {
@@ -136,7 +139,9 @@ func (l *listed) splitLarge(r *listedRange) {
 
 // split ends a range at a key, and returns a new one for the rest.
 func (l *listed) split(r *listedRange, key []byte) *listedRange {
-	rest := &listedRange{Range: kv.Range{Start: key, End: r.End}, since: r.since}
+	rest := &listedRange{
+		Range: kv.Range{Start: key, End: r.End}, since: r.since, lastDeletion: r.lastDeletion,
+	}
 	rest.use = l.pool.byUse.InsertAfter(rest, r.use)
 	l.add(rest)
 	l.grow(len(key) - len(r.End))
@@ -172,7 +177,7 @@ func (l *listed) evict(r *listedRange) {
 	}
 	var keys []*listedVersion
 	var c listedCursor
-	c.open(l, r.Range, false, 0)
+	c.open(l, r.Range, false, true)
 	for v := c.next(); v != nil; v = c.next() {
 		keys = append(keys, v)
 	}

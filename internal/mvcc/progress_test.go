@@ -77,7 +77,7 @@ func TestReadingPassesDeleted(t *testing.T) {
 	t.Run("engine", func(t *testing.T) { testReadingPassesDeleted(t, nil) })
 	t.Run("memory", func(t *testing.T) {
 		bounds := roomy
-		bounds.ListedBytesMax = bounds.BytesMax
+		bounds.ListedBytesMax = 64 << 20 // so that all keys are in one range
 		testReadingPassesDeleted(t, NewRecent(bounds, kv.FirstRevision))
 	})
 }

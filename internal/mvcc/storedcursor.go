@@ -72,7 +72,7 @@ func (c *storedCursor) enter() {
 	part, cached := c.takePart()
 	if cached != nil && c.layers.at >= cached.since {
 		c.listed.pool.byUse.MoveToFront(cached.use)
-		c.keys.open(c.listed, part, c.reverse, c.layers.at)
+		c.keys.open(c.listed, part, c.reverse, c.layers.at < cached.lastDeletion)
 		c.more = true
 		return
 	}

@@ -221,3 +221,19 @@ func TestListPassesOverManySmallRanges(t *testing.T) {
 		}
 	}
 }
+
+func TestReadPassesOnlyRangesWithLaterDeletions(t *testing.T) {
+	e, bounds := created(t, 1000, 2), roomy
+	bounds.ListedBytesMax = 1 << 20
+	v := View{Reader: e, Recent: NewRecent(bounds, 2), Current: 2}
+	if _, err := v.Range(kv.RangeRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 1000 {
+		v.write(t, e, Write{Key: fmt.Appendf(nil, "k%04d", i), Tombstone: true})
+	}
+	resp, parts := rangeInParts(t, v, kv.RangeRequest{Revision: v.Current - 1}, 10)
+	if len(resp.KVs) != 1 || parts > 10 {
+		t.Errorf("%d keys in %d parts", len(resp.KVs), parts)
+	}
+}
