@@ -122,6 +122,7 @@ func (t *Transport) serveInbound(c *conn) {
 	defer release()
 	p.logInbound(nil)
 	p.setTold(hello.Node.Peer)
+	p.queue.reopen() // the answers to its requests wait for the connection to it
 	p.redialNow()
 	err = p.receiveMessages(c)
 	if errors.Is(err, errClosedByPeer) {

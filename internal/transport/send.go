@@ -11,7 +11,7 @@ import (
 
 // run keeps a connection to the peer and sends the queued messages, until the peer is
 // stopped. When an attempt to connect fails, it reports the queued messages as lost and
-// closes the queue until the peer is reached.
+// closes the queue until the peer is reached, or connects to this node.
 func (p *peer) run() {
 	retry := backoff{timing: p.t.opts.Timing}
 	for p.ctx.Err() == nil {

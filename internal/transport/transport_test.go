@@ -112,6 +112,47 @@ func TestQueueIsBoundedInBytes(t *testing.T) {
 	})
 }
 
+// A peer that has started connects and asks before this node has connected to it.
+func TestAnswerWaitsForTheConnectionBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, here, there := newPipes(), &recorder{}, &recorder{}
+		a := start(t, options(network, 1, here))
+		time.Sleep(second)
+		accept := make(chan struct{})
+		o := options(network, 2, there)
+		o.network = heldListeners{network, accept}
+		here.receive = func(kv.NodeID, []wire.Message) { a.Send(2, requests(7, 1)...) }
+		start(t, o).Send(1, requests(1, 1)...)
+		synctest.Wait()
+		close(accept)
+		time.Sleep(second)
+		if got := there.gotIDs(); !slices.Equal(got, numbers(7, 1)) {
+			t.Errorf("it got %v", got)
+		}
+	})
+}
+
+// heldListeners is a network whose listeners accept nothing until a channel is closed.
+type heldListeners struct {
+	*pipes
+	until chan struct{}
+}
+
+func (h heldListeners) listen(address string) (net.Listener, error) {
+	l, err := h.pipes.listen(address)
+	return heldListener{l, h.until}, err
+}
+
+type heldListener struct {
+	net.Listener
+	until chan struct{}
+}
+
+func (h heldListener) Accept() (net.Conn, error) {
+	<-h.until
+	return h.Listener.Accept()
+}
+
 func TestReconnectAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, here, there := newPipes(), &recorder{}, &recorder{}
