@@ -29,6 +29,18 @@ func TestChecksOfANodeApart(t *testing.T) {
 	}
 }
 
+// A node that is to have no copy is well by itself, though it is not ready without the others.
+func TestHealthOfNodeWithoutCopy(t *testing.T) {
+	s := newStage(t)
+	s.store.ail(nil, "an answer of the leader of shard 0")
+	s.store.mu.Lock()
+	s.store.apart, s.store.copyless = true, true
+	s.store.mu.Unlock()
+	if got := s.ask(t, "GET", "/health?serializable=true", nil); !strings.HasPrefix(got, "200 ") {
+		t.Error(got)
+	}
+}
+
 // TestChecksAfterManyDeletes: a node is well though it would take long to find a key that
 // still exists.
 func TestChecksAfterManyDeletes(t *testing.T) {

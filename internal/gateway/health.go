@@ -92,7 +92,7 @@ func (c *checker) read(ctx context.Context, serializable bool) error {
 		case at >= 0 && len(status.Shards[at].Start) > 0:
 			key = status.Shards[at].Start
 		case at >= 0: // the first shard has key
-		case status.Ready:
+		case !status.Joining:
 			return nil // it is to hold no keys
 		default:
 			return fmt.Errorf("%w: waiting for %s", kv.ErrNotReady, status.Waiting)

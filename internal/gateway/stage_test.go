@@ -36,6 +36,8 @@ type ailing struct {
 	waiting string
 	// apart says that it has the keys from m on, and can't reach who has the others.
 	apart bool
+	// copyless says that it has no shard.
+	copyless bool
 	// slowRanges says that only single keys are read in time: many were deleted.
 	slowRanges bool
 }
@@ -46,7 +48,9 @@ func (a *ailing) Status(ctx context.Context) (kv.Status, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	status.Waiting, status.Ready = a.waiting, a.waiting == ""
-	if a.apart {
+	if a.copyless {
+		status.Shards = nil
+	} else if a.apart {
 		status.Shards = []kv.ShardStatus{{ID: kv.SystemShard}, {ID: 2, Start: []byte("m")}}
 	}
 	return status, err
