@@ -61,7 +61,7 @@ func (s *clusterServer) membersOf(nodes []kv.NodeStatus) []*pb.Member {
 	return members
 }
 
-// member converts a node. The client address of a node that was never reached is
+// member converts a node. The client address of a node that this one has never met is
 // unknown.
 func (s *clusterServer) member(n *kv.NodeStatus) *pb.Member {
 	m := &pb.Member{

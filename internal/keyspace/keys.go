@@ -46,6 +46,7 @@ const (
 const (
 	KindIdentity    Kind = 'n'
 	KindPeer        Kind = 'p'
+	KindClient      Kind = 'c'
 	KindLost        Kind = 'l'
 	KindClusterMap  Kind = 'm'
 	KindMissed      Kind = 'g'
@@ -71,6 +72,11 @@ func NodeKey(kind Kind) []byte {
 func PeerKey(buf []byte, node kv.NodeID) []byte {
 	buf = append(buf, byte(SpaceNode), byte(KindPeer))
 	return binary.BigEndian.AppendUint64(buf, uint64(node))
+}
+
+// ClientKey returns the key of a peer's last known address for clients.
+func ClientKey(node kv.NodeID) []byte {
+	return binary.BigEndian.AppendUint64(NodeKey(KindClient), uint64(node))
 }
 
 // LostKey returns the key that marks a directory of a peer as lost.

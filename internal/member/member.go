@@ -73,6 +73,7 @@ type Member struct {
 	// incarnation that they have on record for it.
 	confirmed map[kv.NodeID]kv.Incarnation
 	peers     map[kv.NodeID]Peer
+	clients   map[kv.NodeID]string
 	lost      Lost
 }
 
@@ -104,8 +105,12 @@ func Open(cfg Config) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
+	clients, err := loadClients(cfg.Engine, known)
+	if err != nil {
+		return nil, err
+	}
 	m := &Member{
-		cfg: cfg, id: id, recorded: known, lost: lost,
+		cfg: cfg, id: id, recorded: known, clients: clients, lost: lost,
 		confirmed: map[kv.NodeID]kv.Incarnation{}, peers: map[kv.NodeID]Peer{},
 	}
 	return m, m.decide()
@@ -185,8 +190,7 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 		return nil, nil
 	}
 	if g.Reply {
-		m.meet(g)
-		return nil, m.receiveReply(from, g.Known)
+		return nil, errors.Join(m.meet(g), m.receiveReply(from, g.Known))
 	}
 	before := m.recorded[from]
 	if before == 0 && g.Role == wire.RoleUndecided && m.lost.Has(from, 0) {
@@ -197,7 +201,9 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 			return nil, err
 		}
 	}
-	m.meet(g)
+	if err := m.meet(g); err != nil {
+		return nil, err
+	}
 	if g.Role == wire.RoleReplacement {
 		before = g.Node.Incarnation
 	}
@@ -205,10 +211,12 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 }
 
 // meet remembers what a peer says of itself, if its incarnation is recorded.
-func (m *Member) meet(g *wire.Greeting) {
-	if m.recorded[g.Node.ID] == g.Node.Incarnation && g.Role != wire.RoleUndecided {
-		m.peers[g.Node.ID] = Peer{Node: g.Node, Role: g.Role, Kinds: g.Kinds}
+func (m *Member) meet(g *wire.Greeting) error {
+	if m.recorded[g.Node.ID] != g.Node.Incarnation || g.Role == wire.RoleUndecided {
+		return nil
 	}
+	m.peers[g.Node.ID] = Peer{Node: g.Node, Role: g.Role, Kinds: g.Kinds}
+	return m.recordClient(g.Node)
 }
 
 // record stores a peer's incarnation durably (invariant 2).

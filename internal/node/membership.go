@@ -41,6 +41,7 @@ type memberState struct {
 	identity member.Identity
 	peers    map[kv.NodeID]member.Peer
 	recorded map[kv.NodeID]kv.Incarnation
+	clients  map[kv.NodeID]string
 	// waiting are the peers whose answer an undecided node needs.
 	waiting []kv.NodeID
 }
@@ -71,7 +72,8 @@ func (m *membership) state() memberState {
 func (m *membership) publish() {
 	state := memberState{
 		identity: m.member.Identity(), peers: maps.Clone(m.member.Peers()),
-		recorded: maps.Clone(m.member.Recorded()), waiting: m.member.Waiting(),
+		recorded: maps.Clone(m.member.Recorded()), clients: maps.Clone(m.member.Clients()),
+		waiting: m.member.Waiting(),
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -131,7 +131,7 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 			}
 		} else {
 			link, told := links[node.ID], met.peers[node.ID].Node
-			st.Client, st.Connected = told.Client, link.Connected
+			st.Client, st.Connected = met.clients[node.ID], link.Connected
 			// A founder that has moved may still tell its address among the founders.
 			if link.Connected && link.Node.Peer != node.Peer && told.Peer != node.Peer {
 				st.RunsAt = told.Peer
