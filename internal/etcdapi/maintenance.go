@@ -3,10 +3,12 @@ package etcdapi
 import (
 	"context"
 	"fmt"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -28,6 +30,9 @@ func (s *maintenanceServer) Status(
 		return nil, toEtcdError(err)
 	}
 	standing := s.api.maint.Standing()
+	if standing.Leader != 0 && !status.Joining && !status.HasAllKeys() {
+		status.Revision = max(status.Revision, s.askRevision(ctx))
+	}
 	committed, applied := indexes(status.Shards)
 	return &pb.StatusResponse{
 		Header:           s.api.header(status.Revision),
@@ -44,6 +49,19 @@ func (s *maintenanceServer) Status(
 		Errors:           statusErrors(standing, status.Alarms),
 		DowngradeInfo:    &pb.DowngradeInfo{},
 	}, nil
+}
+
+// askRevisionMax is how long a status waits for other nodes. It is asked for when they fail, too.
+const askRevisionMax = 250 * time.Millisecond
+
+// askRevision returns the cluster's revision, or 0. A node does not see the writes to shards of
+// which it has no copy, and scripts compact at the revision of any member's status.
+func (s *maintenanceServer) askRevision(ctx context.Context) kv.Revision {
+	ctx, cancel := context.WithTimeout(auth.AsNode(ctx), askRevisionMax)
+	defer cancel()
+	anyKey := kv.RangeRequest{Range: kv.PointRange([]byte{0}), KeysOnly: true}
+	resp, _ := s.api.store.Range(ctx, anyKey)
+	return resp.Revision
 }
 
 // indexes returns the sums of the commit and applied indexes of the node's shards. etcd

@@ -111,6 +111,25 @@ func (s *Status) CheckPeer(address string) error {
 	return nil
 }
 
+// HasAllKeys reports whether the node has a full copy of every shard of keys.
+func (s *Status) HasAllKeys() bool {
+	ends := map[string][]byte{}
+	for i := range s.Shards {
+		if shard := &s.Shards[i]; shard.ID != SystemShard && !shard.Joining {
+			ends[string(shard.Start)] = shard.End
+		}
+	}
+	var at []byte
+	for range ends {
+		end, here := ends[string(at)]
+		if !here || len(end) == 0 {
+			return here
+		}
+		at = end
+	}
+	return false
+}
+
 // IsLearner reports whether the node itself is a learner.
 func (s *Status) IsLearner() bool {
 	return slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool {

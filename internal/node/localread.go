@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -12,15 +13,32 @@ import (
 // that lacks a write of this node.
 const behindMax = 500 * time.Millisecond
 
-// noteWrite records the revision of a write before the answer is sent.
-func (s *store) noteWrite(rev kv.Revision) {
+// highest is the highest of some revisions. It is safe for concurrent use.
+type highest struct{ atomic.Int64 }
+
+func (h *highest) get() kv.Revision { return kv.Revision(h.Load()) }
+
+func (h *highest) raise(rev kv.Revision) {
 	for {
-		last := s.written.Load()
-		if int64(rev) <= last || s.written.CompareAndSwap(last, int64(rev)) {
+		last := h.Load()
+		if int64(rev) <= last || h.CompareAndSwap(last, int64(rev)) {
 			return
 		}
 	}
 }
+
+// noteAnswer records the revision of a reply, for the status.
+func (s *store) noteAnswer(r *worker.Reply) {
+	switch {
+	case r.Range != nil:
+		s.answered.raise(r.Range.Revision)
+	case r.Txn != nil:
+		s.answered.raise(r.Txn.Revision)
+	}
+}
+
+// noteWrite records the revision of a write before the answer is sent.
+func (s *store) noteWrite(rev kv.Revision) { s.written.raise(rev) }
 
 // noteWriteOf calls noteWrite if the transaction has written.
 func (s *store) noteWriteOf(resp *kv.TxnResponse) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -21,7 +20,9 @@ type store struct {
 	// limiters limit the requests to each shard.
 	limiters *shardLimiters
 	// written is the highest revision of a write that this node has answered.
-	written atomic.Int64
+	written highest
+	// answered is the same for reads and writes. A node without a copy knows no other.
+	answered highest
 }
 
 var _ kv.Store = (*Node)(nil)
@@ -104,6 +105,7 @@ func (s *store) doAt(
 		r, err = s.doAdmitted(ctx, shard, req, slot)
 	}
 	s.measured.observeReply(&req, err)
+	s.noteAnswer(&r)
 	if errors.Is(err, kv.ErrTimeout) && s.Standing().Leader == 0 &&
 		s.shards.Map().Oracle() == kv.SystemShard {
 		// The request may have waited for a revision, which its own shard does not tell.
