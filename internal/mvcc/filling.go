@@ -48,11 +48,11 @@ func (f *filling) add(v *version) {
 }
 
 // close adds the part that was read to the ranges in memory, as far as it has room. all means
-// that none is left to read. It reports whether all that was read is cached.
-func (f *filling) close(all bool) bool {
+// that none is left to read.
+func (f *filling) close(all bool) {
 	l := f.listed
 	if f.reverse && f.old < l.pool.bounds.DescendingOldMin {
-		return false
+		return
 	}
 	if keys, some := f.added(all); some {
 		var near btree.PathHint
@@ -60,13 +60,12 @@ func (f *filling) close(all bool) bool {
 			l.keys.SetHint(v, &near)
 		}
 		l.grow(f.bytes)
-		l.include(listedRange{Range: keys, since: f.since, bytes: f.bytes})
+		l.include(&listedRange{Range: keys, since: f.since, bytes: f.bytes})
 		l.pool.evictListed(0)
 	}
 	if f.missed > 0 {
 		l.pool.noteMiss(f.missed)
 	}
-	return !f.full
 }
 
 // added returns the range of which all keys were added, if there is one.

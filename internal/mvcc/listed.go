@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/tidwall/btree"
 
@@ -23,9 +24,9 @@ type listed struct {
 	ranges     *btree.BTreeG[*listedRange]
 	keys, dead *btree.BTreeG[*listedVersion]
 	// written has the latest writes to the ranges, oldest first. replacedBytes is the
-	// size of the versions that they replaced.
-	written       []*listedVersion
-	replacedBytes int
+	// size of the versions that they replaced, and emptied at least the number that are evicted.
+	written                []*listedVersion
+	replacedBytes, emptied int
 	// bytes is the size of all cached versions and ranges.
 	bytes int
 	pool  *RecentPool
@@ -132,13 +133,13 @@ func (l *listed) write(r *listedRange, v version) {
 	if n.Tombstone {
 		r.lastDeletion = max(r.lastDeletion, n.mod)
 	}
+	oldBytes := 0
 	if n.first = !replaced; replaced {
-		n.older = old
-		l.replacedBytes += old.listedSize()
+		n.older, oldBytes = old, old.listedSize()
 	}
+	l.replacedBytes += oldBytes
 	l.grow(n.listedSize())
-	r.bytes += n.listedSize()
-	l.splitLarge(r)
+	l.resize(r, n.listedSize()-oldBytes)
 	l.written = append(l.written, n)
 	replacedMax := l.pool.bounds.ListedBytesMax / replacedPart / l.pool.listing
 	for len(l.written) > writtenMax || l.replacedBytes > replacedMax {
@@ -177,6 +178,7 @@ func (l *listed) dropReplaced(v *listedVersion) {
 		l.grow(-v.listedSize())
 		r := l.find(v.key)
 		r.since = max(r.since, v.mod)
+		l.resize(r, -v.listedSize())
 	}
 }
 
@@ -189,16 +191,23 @@ func (l *listed) forgetOlder(v *listedVersion) {
 	}
 }
 
-// dropKey drops a key. It empties its versions, which written may keep for long.
-func (l *listed) dropKey(newest *listedVersion) {
-	own, _ := l.trees(newest)
-	own.Delete(newest)
-	for v := newest; v != nil; {
-		if l.grow(-v.listedSize()); v != newest {
-			l.replacedBytes -= v.listedSize()
+// dropKeys drops keys by their newest versions. It empties all their versions, which written may
+// have, and takes them out of that once they may be half of it.
+func (l *listed) dropKeys(keys []*listedVersion) {
+	for _, newest := range keys {
+		own, _ := l.trees(newest)
+		own.Delete(newest)
+		for v := newest; v != nil; l.emptied++ {
+			if l.grow(-v.listedSize()); v != newest {
+				l.replacedBytes -= v.listedSize()
+			}
+			older := v.older
+			*v = listedVersion{}
+			v = older
 		}
-		older := v.older
-		*v = listedVersion{}
-		v = older
+	}
+	if l.emptied > len(l.written)/2 {
+		isEmpty := func(v *listedVersion) bool { return v.mod == 0 }
+		l.written, l.emptied = slices.Clone(slices.DeleteFunc(l.written, isEmpty)), 0
 	}
 }

@@ -18,12 +18,18 @@ func checkListed(t testing.TB, l *listed) {
 			t.Fatalf("range %d is %v", i, r.Range)
 		}
 	}
+	newest := map[*listedRange]int{}
 	for _, v := range append(l.keys.Items(), l.dead.Items()...) {
-		if l.find(v.key) == nil {
+		if newest[l.find(v.key)] += v.listedSize(); newest[nil] > 0 {
 			t.Fatalf("%q is in no range", v.key)
 		}
 		for ; v != nil; v = v.older {
 			total += v.listedSize()
+		}
+	}
+	for _, r := range ranges {
+		if r.bytes != newest[r] {
+			t.Fatalf("%v has %d bytes, and counts %d", r.Range, newest[r], r.bytes)
 		}
 	}
 	if p := l.pool; total != l.bytes || total != p.listedBytes || p.listedRoom() < 0 ||
@@ -36,7 +42,7 @@ func checkListed(t testing.TB, l *listed) {
 // listingAll returns a cache with one range for all keys, of which there are none.
 func listingAll(bytesMax int) *Recent {
 	r := NewRecent(RecentBounds{ListedBytesMax: bytesMax}, kv.FirstRevision)
-	r.listed.include(listedRange{})
+	r.listed.include(&listedRange{})
 	return r
 }
 
@@ -56,12 +62,41 @@ func TestSmallRangesAreJoined(t *testing.T) {
 		{"e", "f", bytesMax / rangePart, 2, `["e", "f") 2`},
 	} {
 		keys := kv.Range{Start: []byte(c.start), End: []byte(c.end)}
-		l.include(listedRange{Range: keys, bytes: c.bytes, since: c.since})
+		l.include(&listedRange{Range: keys, bytes: c.bytes, since: c.since})
 		r := l.find(keys.Start)
 		if got := fmt.Sprintf("%v %d", r.Range, r.since); got != c.want {
 			t.Errorf("%v is in %s, want %s", keys, got, c.want)
 		}
-		checkListed(t, l)
+	}
+}
+
+func TestQueueLeavesNoRangesBehind(t *testing.T) {
+	const backlog = 50
+	r, value := listingAll(1<<20), make([]byte, 1000)
+	for i := range 20_000 {
+		r.applied(kv.Revision(2+i), []Write{
+			{Key: fmt.Appendf(nil, "%06d", i+backlog), Value: value, Version: 1},
+			{Key: fmt.Appendf(nil, "%06d", i), Tombstone: true},
+		})
+	}
+	if checkListed(t, r.listed); r.listed.ranges.Len() > 50 {
+		t.Errorf("%d ranges have %d bytes", r.listed.ranges.Len(), r.listed.bytes)
+	}
+}
+
+func TestEvictedWritesAreForgotten(t *testing.T) {
+	r := listingAll(1 << 20)
+	l := r.listed
+	l.split(l.find(nil), []byte("a"))
+	for i := range 1000 {
+		r.applied(kv.Revision(2+i), []Write{{Key: fmt.Appendf(nil, "a%d", i), Version: 1}})
+	}
+	for l.ranges.Len() > 1 {
+		last, _ := l.ranges.Max()
+		l.evict(last)
+	}
+	if checkListed(t, l); len(l.written) > 0 {
+		t.Errorf("%d writes are kept", len(l.written))
 	}
 }
 
@@ -85,9 +120,10 @@ func TestEvictedValuesAreFreed(t *testing.T) {
 
 func TestDeletedKeysAreEvicted(t *testing.T) {
 	r := listingAll(64 << 10)
-	r.applied(2, []Write{{Key: []byte("a"), Version: 1}, {Key: []byte("b"), Tombstone: true}})
 	l := r.listed
-	l.evict(l.split(l.find(nil), []byte("b")))
+	upper := l.split(l.find(nil), []byte("b"))
+	r.applied(2, []Write{{Key: []byte("a"), Version: 1}, {Key: []byte("b"), Tombstone: true}})
+	l.evict(upper)
 	if checkListed(t, l); l.keys.Len() != 1 || l.dead.Len() != 0 {
 		t.Errorf("%d live keys are left, and %d deleted ones", l.keys.Len(), l.dead.Len())
 	}

@@ -17,12 +17,19 @@ type listedRange struct {
 	since kv.Revision
 	// Reads from revision lastDeletion on need not look at deleted keys: a queue has thousands.
 	lastDeletion kv.Revision
-	// bytes is at least the size of the newest versions of its keys.
+	// bytes is the size of the newest versions of its keys, with the deleted ones.
 	bytes int
 	cache *listed
 	// use is its place in RecentPool.byUse.
 	use *list.Element
 }
+
+// A list opens an iterator of the engine between any two ranges, so a cache has at most rangesMax.
+// Beyond that, rangesEvicted small ones go: each read of an absent prefix leaves one.
+const (
+	rangesMax     = 1000
+	rangesEvicted = rangesMax / 8
+)
 
 // size returns what a range takes beside its keys.
 func (r *listedRange) size() int { return len(r.Start) + len(r.End) + listedOverhead }
@@ -92,34 +99,57 @@ func (l *listed) lastPart(keys kv.Range) (part kv.Range, in *listedRange) {
 	return keys.Intersect(kv.Range{Start: last.End}), nil
 }
 
-// include adds a range that overlaps no other, and whose keys are in the trees. It takes in the
-// ranges that it touches, as long as it stays small.
-func (l *listed) include(r listedRange) {
+// include adds a range that overlaps no other, and whose keys are in the trees.
+func (l *listed) include(r *listedRange) {
 	r.Start, r.End = bytes.Clone(r.Start), bytes.Clone(r.End)
-	if lower := l.below(r.Start, false); lower != nil && bytes.Equal(lower.End, r.Start) &&
-		l.absorb(&r, lower) {
-		r.Start = lower.Start
+	r.use = l.pool.byUse.PushFront(r)
+	l.add(r)
+	l.joinSmall(r)
+	l.splitLarge(r)
+	if l.ranges.Len() > rangesMax {
+		l.evictSmall()
 	}
-	if upper := l.find(r.End); r.End != nil && upper != nil && l.absorb(&r, upper) {
-		r.End = upper.End
-	}
-	r.use = l.pool.byUse.PushFront(&r)
-	l.add(&r)
-	l.splitLarge(&r)
 }
 
-// absorb removes a neighbor of r and leaves its keys to r, unless they are too many.
-func (l *listed) absorb(r, neighbor *listedRange) bool {
-	if r.bytes+neighbor.bytes > l.pool.rangeBytes() {
-		return false
+// resize notes that the keys of a range have so many more bytes, and keeps it near the usual size.
+// Otherwise a queue would leave empty ranges behind, which each read of its head has to pass.
+func (l *listed) resize(r *listedRange, bytes int) {
+	if r.bytes += bytes; bytes < 0 && l.pool.isSmall(r) {
+		l.joinSmall(r)
 	}
-	r.since, r.bytes = max(r.since, neighbor.since), r.bytes+neighbor.bytes
-	r.lastDeletion = max(r.lastDeletion, neighbor.lastDeletion)
+	l.splitLarge(r)
+}
+
+// joinSmall lets r take in the ranges that it touches, as long as it stays within the usual size.
+func (l *listed) joinSmall(r *listedRange) {
+	fits := func(other *listedRange) bool {
+		return other != nil && r.bytes+other.bytes <= l.pool.rangeBytes()
+	}
+	if lower := l.below(r.Start, false); fits(lower) && bytes.Equal(lower.End, r.Start) {
+		l.join(r, lower, kv.Range{Start: lower.Start, End: r.End})
+	}
+	if upper := l.find(r.End); r.End != nil && fits(upper) {
+		l.join(r, upper, kv.Range{Start: r.Start, End: upper.End})
+	}
+}
+
+// join removes a neighbor of r, and gives r the keys of both.
+func (l *listed) join(r, neighbor *listedRange, both kv.Range) {
 	l.remove(neighbor)
-	return true
+	l.setKeys(r, both)
+	r.bytes += neighbor.bytes
+	r.since = max(r.since, neighbor.since)
+	r.lastDeletion = max(r.lastDeletion, neighbor.lastDeletion)
 }
 
-// splitLarge splits a range that may have grown to twice the usual size. The higher parts are
+// setKeys changes the ends of a range. It keeps its place among the others.
+func (l *listed) setKeys(r *listedRange, keys kv.Range) {
+	before := r.size()
+	r.Range = keys
+	l.grow(r.size() - before)
+}
+
+// splitLarge splits a range that has grown to twice the usual size. The higher parts are
 // evicted first.
 func (l *listed) splitLarge(r *listedRange) {
 	usual := l.pool.rangeBytes()
@@ -144,8 +174,7 @@ func (l *listed) split(r *listedRange, key []byte) *listedRange {
 	}
 	rest.use = l.pool.byUse.InsertAfter(rest, r.use)
 	l.add(rest)
-	l.grow(len(key) - len(r.End))
-	r.End = key
+	l.setKeys(r, kv.Range{Start: r.Start, End: key})
 	return rest
 }
 
@@ -169,6 +198,16 @@ func (l *listed) remove(r *listedRange) {
 	}
 }
 
+// evictSmall evicts the small ranges that were read longest ago.
+func (l *listed) evictSmall() {
+	for e := l.pool.byUse.Back(); e != nil && l.ranges.Len() > rangesMax-rangesEvicted; {
+		r := e.Value.(*listedRange)
+		if e = e.Prev(); r.cache == l && l.pool.isSmall(r) {
+			l.evict(r)
+		}
+	}
+}
+
 // evict drops a range with its keys.
 func (l *listed) evict(r *listedRange) {
 	if l.ranges.Len() == 1 {
@@ -181,8 +220,6 @@ func (l *listed) evict(r *listedRange) {
 	for v := c.next(); v != nil; v = c.next() {
 		keys = append(keys, v)
 	}
-	for _, v := range keys {
-		l.dropKey(v)
-	}
+	l.dropKeys(keys)
 	l.remove(r)
 }

@@ -108,6 +108,10 @@ func (p *RecentPool) rangeBytes() int {
 	return max(p.bounds.ListedBytesMax/rangePart, 4*listedOverhead)
 }
 
+// isSmall reports whether a range has at most a quarter of the usual size. Fewer than rangesMax
+// others fit into the pool.
+func (p *RecentPool) isSmall(r *listedRange) bool { return r.bytes <= p.rangeBytes()/4 }
+
 // noteMiss is called after a read that had no room for so many bytes.
 func (p *RecentPool) noteMiss(bytes int) {
 	if p.misses++; p.misses%missesPerEviction == 0 {

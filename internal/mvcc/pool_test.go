@@ -94,6 +94,18 @@ func TestLongListDoesNotEvictItself(t *testing.T) {
 	}
 }
 
+// One long read makes room for a part of itself only, at the cost of the end of another list.
+func TestMissEvictsLittle(t *testing.T) {
+	l := poolFor(10_000).NewRecent(kv.FirstRevision).listed
+	listKeys(l, 0, 9500)
+	for range missesPerEviction {
+		listKeys(l, 10_000, 20_000)
+	}
+	if missed := listKeys(l, 0, 8000); missed > 0 || l.pool.roomForLists() < 500*listedOverhead {
+		t.Errorf("%d keys are evicted, for %d bytes of room", missed, l.pool.roomForLists())
+	}
+}
+
 func TestWritesEvictWhatWasReadLongestAgo(t *testing.T) {
 	pool := poolFor(10_000)
 	written, other := pool.NewRecent(kv.FirstRevision), pool.NewRecent(kv.FirstRevision)

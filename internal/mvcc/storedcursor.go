@@ -17,8 +17,7 @@ type storedCursor struct {
 	// keys reads a part that is in memory, as long as there is more.
 	keys listedCursor
 	more bool
-	// passed counts all keys. lookups counts the seeks in the engine that the next read needs
-	// again: for a key in memory, or for a part that stays out of it.
+	// passed counts the keys from memory, lookups those that needed the engine, too.
 	passed, lookups int
 	// stored reads a part that is not in memory. filling, if set, collects it for the
 	// cache.
@@ -46,7 +45,6 @@ func (c *storedCursor) next() bool {
 		case c.stored != nil:
 			if c.stored.next() {
 				c.current = c.stored.version()
-				c.passed++
 				return true
 			}
 			c.leaveEngine(true)
@@ -65,10 +63,6 @@ func (c *storedCursor) next() bool {
 
 // enter starts the next part.
 func (c *storedCursor) enter() {
-	if c.hasTooManyLookups() {
-		c.finishInEngine(c.left)
-		return
-	}
 	part, cached := c.takePart()
 	if cached != nil && c.layers.at >= cached.since {
 		c.listed.pool.byUse.MoveToFront(cached.use)
@@ -101,22 +95,12 @@ func (c *storedCursor) enterEngine(part kv.Range) {
 	c.stored, c.failure = newEngineCursor(c.layers, part, c.reverse)
 }
 
-// finishInEngine reads all that is left from the engine, and caches none of it.
-func (c *storedCursor) finishInEngine(rest kv.Range) {
-	c.enterEngine(rest)
-	c.ended = true
-}
-
 // A lookup of a key costs as much as lookupSteps keys of a scan. The rest of a range is read
 // from the engine if, beyond the first lookupsFree, lookups cost more than a scan would have.
 const (
 	lookupSteps = 16
 	lookupsFree = 4
 )
-
-func (c *storedCursor) hasTooManyLookups() bool {
-	return c.lookups > lookupsFree+c.passed/lookupSteps
-}
 
 // nextInMemory moves to the part's next key that has a visible version. It reports false at
 // the end, or if the rest is to be read from the engine.
@@ -129,8 +113,9 @@ func (c *storedCursor) nextInMemory() bool {
 		c.passed++
 		v, found, known := newest.visible(c.layers.at)
 		if !known {
-			if c.lookups++; c.hasTooManyLookups() {
-				c.finishInEngine(c.restFrom(newest.key))
+			if c.lookups++; c.lookups > lookupsFree+c.passed/lookupSteps {
+				c.enterEngine(c.restFrom(newest.key))
+				c.ended = true
 				break
 			}
 		}
@@ -164,8 +149,8 @@ func (c *storedCursor) leaveEngine(all bool) {
 	if err := c.stored.close(); c.failure == nil {
 		c.failure = err
 	}
-	if c.filling == nil || c.failure != nil || !c.filling.close(all) {
-		c.lookups++
+	if c.filling != nil && c.failure == nil {
+		c.filling.close(all)
 	}
 	c.stored, c.filling = nil, nil
 }

@@ -203,22 +203,23 @@ func (c iterCounter) NewIter(start, end []byte) (engine.Iterator, error) {
 	return c.Reader.NewIter(start, end)
 }
 
-func TestListPassesOverManySmallRanges(t *testing.T) {
-	r, bounds := iterCounter{created(t, 1000, 2), new(int)}, roomy
-	bounds.ListedBytesMax = 1000 * listedOverhead
+// Locks with unique names leave a range each. They must neither slow a list of all, nor evict one.
+func TestSmallRangesAreBounded(t *testing.T) {
+	values, bounds := valueCounter{created(t, 1000, 2), new(int)}, roomy
+	r := iterCounter{values, new(int)}
+	bounds.ListedBytesMax = 1 << 20
 	v := View{Reader: r, Recent: NewRecent(bounds, 2), Current: 2}
-	for i := range 1000 {
-		empty := kv.PrefixRange(fmt.Appendf(nil, "k%04d/", i))
-		if _, err := v.Range(kv.RangeRequest{Range: empty}); err != nil {
-			t.Fatal(err)
-		}
+	list := kv.RangeRequest{Range: kv.PrefixRange([]byte("k"))}
+	keysRead(t, v, values, list)
+	for i := range 10 * rangesMax {
+		keysRead(t, v, values, kv.RangeRequest{Range: kv.PrefixRange(fmt.Appendf(nil, "l%d/", i))})
 	}
-	for _, reverse := range []bool{false, true} {
-		*r.iters = 0
-		resp, err := v.Range(kv.RangeRequest{Reverse: reverse})
-		if err != nil || len(resp.KVs) != 1000 || *r.iters > 100 {
-			t.Errorf("%d keys by %d iterators, %v", len(resp.KVs), *r.iters, err)
-		}
+	if checkListed(t, v.Recent.listed); keysRead(t, v, values, list) > 0 {
+		t.Error("the list is evicted")
+	}
+	*r.iters = 0
+	if keysRead(t, v, values, kv.RangeRequest{}); *r.iters > rangesMax {
+		t.Errorf("a list of all takes %d iterators", *r.iters)
 	}
 }
 

@@ -173,7 +173,7 @@ func BenchmarkNoteWrite(b *testing.B) {
 				r.learn(inFlight(&writes[i], 2), true, true)
 			}
 			if listed {
-				r.listed.include(listedRange{})
+				r.listed.include(&listedRange{})
 			}
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()
