@@ -32,6 +32,9 @@ func (c *checker) checkLeases(s *checkedShard) error {
 		if err != nil || id == last || s.leaseStates[id] {
 			return nil // mvcc.Check has reported problems of the index itself
 		}
+		if s.givenUp && !s.desc.Range().Contains(user) {
+			return nil // the key is another shard's since a split, and is still to be deleted here
+		}
 		last = id
 		return c.report(s.where(), "%q is attached to lease %d, which the shard was not told of",
 			user, id)

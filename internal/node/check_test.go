@@ -128,6 +128,18 @@ func TestCheckOfAMergedShard(t *testing.T) {
 	}
 }
 
+// A lease was revoked after a split, and the shard that had its key has not cleaned up yet.
+func TestCheckOfALeaseThatASplitGaveAway(t *testing.T) {
+	d := &damage{t: t, disk: clone(t)}
+	d.open()
+	d.set(keyspace.MetaKey(nil, 2, keyspace.KindGivenUp), nil)
+	d.set(keyspace.LeaseIndexKey(nil, 2, 6, []byte("\xf0leased")), nil)
+	d.commit()
+	if problems, err := check(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
+		t.Errorf("%v, %v", problems, err)
+	}
+}
+
 // TestCheckOfADeletedCopy has deleted a copy that has moved by a map which the node lacks.
 func TestCheckOfADeletedCopy(t *testing.T) {
 	d := &damage{t: t, disk: clone(t)}
