@@ -174,9 +174,13 @@ func (r *resources) loadMap(ctx context.Context, joined *transport.Joined) error
 	switch {
 	case err != nil:
 		return err
-	case joined.Cluster != r.dir.desc.Cluster || joined.Node != r.dir.desc.Node:
-		return kv.Invalid("data: %s is that of another node, which had not finished to join; "+
-			"remove the directory", r.dir.path)
+	case joined.Cluster != r.dir.desc.Cluster:
+		return kv.Invalid("data: %s is that of a node that had not finished to join another "+
+			"cluster; remove the directory", r.dir.path)
+	case joined.Node != r.dir.desc.Node: // it was removed meanwhile, and has no data yet
+		if err := r.dir.initialize(joined); err != nil {
+			return err
+		}
 	}
 	return r.loadMap(ctx, joined)
 }

@@ -273,6 +273,32 @@ func TestPowerLossAfterFirstJoin(t *testing.T) {
 	})
 }
 
+// A node is killed right after it has got its ID, and is removed. Its next start makes it a member
+// again, so it must go on as that one.
+func TestRemovedBeforeItHadJoined(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, 1, DurabilityOS)
+	c.awaitAll()
+	dir, joined, err := openAndJoin(t.Context(), c.configs[c.planJoin("n2")].withDefaults())
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(dir.Close(), c.nodes[0].RemoveNode(t.Context(), joined.Node))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.await("the removal", func() error {
+		if nodes := c.status(0).Nodes; len(nodes) > 1 {
+			return fmt.Errorf("the nodes are %+v", nodes)
+		}
+		return nil
+	})
+	c.start(1)
+	if c.awaitReady(1); c.status(1).Node == joined.Node {
+		t.Error("it has the ID of the removed node")
+	}
+}
+
 // TestLateFoundersFound: all nodes have the same settings, and some of them run before the
 // others start. These must not join as nodes without data: nobody would found their shards.
 func TestLateFoundersFound(t *testing.T) {

@@ -20,13 +20,19 @@ import (
 // join plans and starts a node that joins the cluster, and returns its index.
 func (c *testCluster) join(name string) int {
 	c.t.Helper()
+	i := c.planJoin(name)
+	c.start(i)
+	return i
+}
+
+func (c *testCluster) planJoin(name string) int {
+	c.t.Helper()
 	first := c.configs[0]
 	cfg := first
 	cfg.Name, cfg.Dir = name, filepath.Join(filepath.Dir(first.Dir), name)
 	cfg.Listen = freeAddr(c.t)
 	cfg.Cluster = Cluster{Replicas: first.Cluster.Replicas, Join: []string{first.Listen}}
 	c.configs, c.nodes = append(c.configs, cfg), append(c.nodes, nil)
-	c.start(len(c.nodes) - 1)
 	return len(c.nodes) - 1
 }
 
