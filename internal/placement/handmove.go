@@ -75,7 +75,7 @@ func (m *Map) checkMove(s *Shard, mv Move, r *Reports) error {
 		return kv.Because(kv.ErrConflict, "shard %d is being split; try again later", shard)
 	case !r.isSettledBut(s, mv.From):
 		return kv.Because(kv.ErrConflict, "a copy of shard %d is being moved, or does not answer: "+
-			"the shard %s; try again later", shard, m.whereIs(s, r))
+			"the shard %s%s; try again later", shard, m.whereIs(s, r), m.adviseOnSilent(s, r))
 	case m.isReceiving(mv.To, r):
 		return kv.Because(kv.ErrConflict, "%s is getting another copy; try again later", name)
 	}
@@ -105,6 +105,17 @@ func (m *Map) whereIs(s *Shard, r *Reports) string {
 	default:
 		return "is on " + now + " and is moving to " + planned
 	}
+}
+
+// adviseOnSilent names the nodes that are to get a copy and do not answer, "" if there are none.
+func (m *Map) adviseOnSilent(s *Shard, r *Reports) string {
+	silent := slices.DeleteFunc(slices.Clone(s.Nodes), func(node kv.NodeID) bool {
+		return r.answered[node] != nil || slices.Contains(r.votersOf(s), node)
+	})
+	if len(silent) == 0 {
+		return ""
+	}
+	return ". That waits for " + m.namesOf(silent) + " to be started, drained or removed"
 }
 
 // isReceiving reports whether a node is getting a copy.

@@ -126,6 +126,21 @@ func TestHandMovesAreRefused(t *testing.T) {
 	}
 }
 
+func TestMoveBackNamesTheTargetThatIsDown(t *testing.T) {
+	w := newWorld(t, 3, 2)
+	next, err := w.m.Join("n4", "n4", w.told())
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.m = next
+	answers := w.reports()
+	w.m.Shards[0].Nodes, answers[3].Err = []kv.NodeID{1, 2, 4}, errors.New("down")
+	_, _, err = w.m.MoveCopy(Move{Shard: 1, From: 4, To: 3}, NewReports(answers))
+	if !errors.Is(err, kv.ErrConflict) || !strings.Contains(err.Error(), "waits for n4 to be") {
+		t.Errorf("refused with %v", err)
+	}
+}
+
 // An operator whose command was interrupted repeats it: the second time changes nothing,
 // whether the copy is complete or not.
 func TestHandMoveTwice(t *testing.T) {
