@@ -132,7 +132,19 @@ func (s *statusCommand) askAll(ctx context.Context) []overview.Answer {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, askMax, errHangs)
 	defer cancel()
-	return setAside(append(views, ask(ctx, more, s.options)...))
+	return setAside(append(views, withoutStrangers(ask(ctx, more, s.options), views)...))
+}
+
+// withoutStrangers takes nodes for down at whose last known address another cluster serves.
+func withoutStrangers(found, asked []overview.Answer) []overview.Answer {
+	for i, v := range found {
+		if v.Err == nil && !slices.ContainsFunc(asked, func(o overview.Answer) bool {
+			return o.Err == nil && o.Status.Cluster == v.Status.Cluster
+		}) {
+			found[i] = overview.Answer{Endpoint: v.Endpoint, Err: errOtherCluster}
+		}
+	}
+	return found
 }
 
 // errOtherCluster is the error of a node that waits to join another cluster: it lost its

@@ -123,6 +123,14 @@ func TestANodeThatWaitsForAnotherCluster(t *testing.T) {
 	}
 }
 
+func TestAnotherClusterServesAtALastKnownAddress(t *testing.T) {
+	stranger := overview.Answer{Endpoint: "c:1", Status: kv.Status{Cluster: 8, Ready: true}}
+	found := withoutStrangers([]overview.Answer{views()[1], stranger}, views()[:1])
+	if found[0].Err != nil || !errors.Is(found[1].Err, errOtherCluster) {
+		t.Errorf("%+v", found)
+	}
+}
+
 func TestTheOrderOfAnswersDoesNotMatter(t *testing.T) {
 	forward, backward := views(), views()
 	backward[0], backward[2] = backward[2], backward[0]
