@@ -35,7 +35,9 @@ func TestListTellsWhenLostNodeIsReplaced(t *testing.T) {
 		store := &changedStore{Store: kvfake.New(), change: func(st *kv.Status) {
 			st.Nodes = append(st.Nodes, kv.NodeStatus{ID: 2, Name: "n2", Loss: kv.Loss{Lost: true}})
 			st.Shards[0].Replicas = []kv.ReplicaStatus{{Node: holder}}
-			st.Shards = slices.Insert(st.Shards, 0, kv.ShardStatus{ID: kv.SystemShard, Leader: 1})
+			st.Shards = slices.Insert(st.Shards, 0, kv.ShardStatus{
+				ID: kv.SystemShard, Leader: 1, Replicas: []kv.ReplicaStatus{{Node: 1}},
+			})
 		}}
 		server := httptest.NewServer(httpapi.New(store, httpapi.Options{
 			Maintainer: store, Nodes: store,

@@ -132,6 +132,9 @@ func (s *scriptedMerges) Statuses(ctx context.Context) ([]kv.StatusAnswer, error
 		{ID: 1, Leader: 1, End: []byte("m")},
 		{ID: 2, Leader: 1, Start: []byte("m")},
 	}
+	for i := range shards {
+		shards[i].Replicas = []kv.ReplicaStatus{{Node: 1}}
+	}
 	if s.asked.Load() > 0 && s.views.Add(1) == 1 && s.afterwards != nil {
 		s.afterwards(&shards[0], &shards[2])
 	}

@@ -213,9 +213,29 @@ func (w *moveWatch) calledOff(view *overview.View, now time.Time) error {
 		why = w.moved.To + " was drained"
 	case w.shard(view) == nil && view.IsWhole():
 		why = "it was merged into another shard"
+	default:
+		why = w.undone(view)
 	}
 	if !w.doubt.lasts(why != "", now) && !certain {
 		return nil
 	}
 	return fmt.Errorf("the move of shard %d is %w: %s", uint32(w.moved.ID), errCalledOff, why)
+}
+
+// undone says where the shard stays, if another change has overruled the move.
+func (w *moveWatch) undone(view *overview.View) string {
+	s := w.shard(view)
+	// The leader names no nodes if all that the map wants have a replica.
+	if s == nil || !view.HasLeadersList(s) || s.Nodes != nil || len(s.Replicas) > view.Replicas {
+		return ""
+	}
+	at := slices.IndexFunc(s.Replicas, func(r overview.Replica) bool { return r.Node == w.to })
+	switch {
+	case at < 0:
+		return "another change has taken " + w.moved.To + " off its nodes"
+	case s.Replicas[at].Learner:
+		return ""
+	}
+	return fmt.Sprintf("%s has a copy, but %s keeps its own in the place of another one",
+		w.moved.To, w.moved.From)
 }

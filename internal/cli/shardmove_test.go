@@ -34,6 +34,29 @@ func viewWith(shard kv.ShardID, on kv.NodeID) overview.View {
 	return view
 }
 
+// alsoOn gives the shard of viewWith another full copy, and sets how many it should have.
+func alsoOn(node kv.NodeID, replicas int) func(*overview.View) {
+	return func(v *overview.View) {
+		v.Shards[1].Replicas = append(v.Shards[1].Replicas, overview.Replica{Node: node})
+		v.Replicas = replicas
+	}
+}
+
+// The leader was killed and is back with an empty directory. The others still name it.
+func TestMoveWaitsForLeadersList(t *testing.T) {
+	nodes := []kv.NodeStatus{{ID: 1, Name: "n1"}, {ID: 2, Name: "n2"}}
+	learner := kv.ShardStatus{ID: 2, Leader: 1, Joining: true}
+	learner.Nodes = []kv.NodeID{2}
+	view := overview.Merge([]overview.Answer{
+		{Status: kv.Status{Node: 1, Name: "n1", Nodes: nodes}},
+		{Status: kv.Status{Node: 2, Name: "n2", Nodes: nodes, Shards: []kv.ShardStatus{learner}}},
+	})
+	watch := moveWatch{moved: kvjson.ShardMove{ID: 2, To: "n2"}, from: 1, to: 2}
+	if watch.waitsFor(&view) == "" {
+		t.Error("the move is taken for complete")
+	}
+}
+
 func TestMoveIsCalledOff(t *testing.T) {
 	for _, test := range []struct {
 		name   string
@@ -49,6 +72,12 @@ func TestMoveIsCalledOff(t *testing.T) {
 		{"lost", func(v *overview.View) { v.Nodes[1].Lost = true }, "lost", "lost"},
 		{"drained", func(v *overview.View) { v.Nodes[1].Drained = true }, "", "drained"},
 		{"merged", func(v *overview.View) { *v = viewWith(1, 1) }, "", "merged"},
+		{"moved back", func(v *overview.View) { v.Replicas = 1 }, "", "taken n2 off"},
+		{"planned", func(v *overview.View) {
+			v.Replicas, v.Shards[1].Nodes = 1, []kv.NodeID{2, 1}
+		}, "", ""},
+		{"source is leaving", alsoOn(2, 1), "", ""},
+		{"source is needed", alsoOn(2, 2), "", "keeps its own"},
 	} {
 		watch := moveWatch{moved: kvjson.ShardMove{ID: 2, To: "n2"}, from: 1, to: 2}
 		view, now := viewWith(2, 1), time.Now()

@@ -123,6 +123,8 @@ type Shard struct {
 	Replicas   []Replica `json:"replicas"`
 	// NoMajority says that too few of its replicas answer. What they tell may be old.
 	NoMajority bool `json:"no_majority,omitempty"`
+	// Unconfirmed says that no leader has told the replicas. Some may be learners, or not exist.
+	Unconfirmed bool `json:"replicas_unconfirmed,omitempty"`
 }
 
 // Replica is a replica of a shard.
@@ -355,7 +357,7 @@ func (t *View) mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard
 	}
 	var shards []Shard
 	for _, s := range withoutOverlaps(told) {
-		shard := Shard{LeaderName: names[s.Leader]}
+		shard := Shard{LeaderName: names[s.Leader], Unconfirmed: s.Replicas == nil}
 		shard.Replicas = replicasOf(answers, &s, commit[s.ID], names)
 		s.Replicas, s.Traffic.Reads = nil, reads[s.ID]
 		shard.Shard = kvjson.NewStatus(kv.Status{Shards: []kv.ShardStatus{s}}).Shards[0]
@@ -469,8 +471,8 @@ func (t *View) HasPlaces() bool {
 
 // HasLeadersList reports whether the replicas of s are those that its leader has told.
 func (t *View) HasLeadersList(s *Shard) bool {
-	leader := t.Node(s.Leader)
-	return leader != nil && leader.Storage != nil
+	leader := t.Node(s.Leader) // views of earlier versions tell only whether it has answered
+	return !s.Unconfirmed && leader != nil && leader.Storage != nil
 }
 
 // hasAllKeys reports whether the shards together have every key.

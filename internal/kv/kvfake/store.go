@@ -154,7 +154,9 @@ func (s *Store) Status(context.Context) (kv.Status, error) {
 		Ready:    true,
 		Nodes:    slices.Clone(s.nodes),
 		Alarms:   slices.Clone(s.alarms),
-		Shards:   []kv.ShardStatus{{ID: 1, Leader: 1, Revision: s.revision}},
+		Shards: []kv.ShardStatus{{
+			ID: 1, Leader: 1, Revision: s.revision, Replicas: []kv.ReplicaStatus{{Node: 1}},
+		}},
 	}, nil
 }
 
