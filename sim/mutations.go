@@ -9,6 +9,14 @@ type mutation struct {
 // mutations are ordered by layer, from the lowest up.
 var mutations = []mutation{
 	{
+		"leases-served-while-loading", "internal/control/leases.go",
+		"l.term != sys.Term() || l.unloaded != 0:", "l.term != sys.Term():",
+	},
+	{
+		"lease-states-dropped-early", "internal/replica/leasestates.go",
+		"if !s.uncommitted && len(s.cached) >", "if len(s.cached) >",
+	},
+	{
 		"handed-out-untold", "internal/wire/raft.go",
 		"	buf = appendUint(buf, raftAllocated, uint64(m.Allocated))\n", "",
 	},

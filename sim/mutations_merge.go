@@ -33,8 +33,8 @@ var mergeMutations = []mutation{
 		"	x.recent.join(&upper.recent)\n", "",
 	},
 	{
-		"merge-without-leases", "internal/replica/taker.go",
-		"err != nil || !state.Follows(t.leases.states[id])", "err != nil || id != 0",
+		"merge-without-leases", "internal/replica/leasestates.go",
+		"err != nil || !state.Follows(old)", "err != nil || !state.Follows(old) || id != 0",
 	},
 	{
 		"merge-keeps-events", "internal/replica/taker.go",

@@ -50,6 +50,11 @@ var splitMutations = []mutation{
 		"above > c.oracleMark.mark {", "above < 0 {",
 	},
 	{
+		"child-with-old-lease-states", "internal/replica/leasestates.go",
+		"split := s.state.desc.Split; split != nil {",
+		"split := s.state.desc.Split; split != nil && id == 0 {",
+	},
+	{
 		"lease-without-children", "internal/placement/split.go",
 		"followSplit(m.Shards[i].Parent, m.Shards[i].ID)", "_ = i",
 	},

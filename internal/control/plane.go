@@ -82,6 +82,22 @@ func (p *Plane) Run(now wire.Instant) {
 	p.lessor.run(now)
 }
 
+// Work continues work that takes long, a part of it in each pass of the worker.
+func (p *Plane) Work(now wire.Instant) {
+	if p.HasWork() {
+		p.lessor.load(now, p.system())
+	}
+}
+
+// HasWork reports whether Work has something to do.
+func (p *Plane) HasWork() bool {
+	if p.lessor.unloaded == 0 {
+		return false
+	}
+	sys := p.system()
+	return sys != nil && sys.Leading() && sys.Term() == p.lessor.term
+}
+
 // Tick checks timeouts and expired leases.
 func (p *Plane) Tick(now wire.Instant) {
 	p.moveOracle(now)

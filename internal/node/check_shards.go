@@ -43,12 +43,13 @@ func (s *checkedShard) where() string { return fmt.Sprintf("shard %v", s.id) }
 
 // findShards reads all metadata.
 func (c *checker) findShards() error {
+	unborn := map[kv.ShardID]bool{} // children of splits, whose IDs are above their parents'
 	return c.eachKey(keyspace.SpaceMeta, func(key, value []byte) error {
 		id, kind, suffix, err := keyspace.ParseMetaKey(key)
 		if err != nil {
 			return c.report(keyName(key), "%v", err)
 		}
-		if kind == keyspace.KindInherited {
+		if kind == keyspace.KindInherited || kind == keyspace.KindLease && unborn[id] {
 			return nil // the shard has not begun yet
 		}
 		if n := len(c.shards); n == 0 || c.shards[n-1].id != id {
@@ -57,6 +58,9 @@ func (c *checker) findShards() error {
 		s := c.shards[len(c.shards)-1]
 		if err := s.take(kind, suffix, value); err != nil {
 			return c.report(s.where(), "metadata %q: %v", kind, err)
+		}
+		if split := s.desc.Split; split != nil {
+			unborn[split.Child] = true
 		}
 		return nil
 	})

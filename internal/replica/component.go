@@ -109,7 +109,9 @@ func (r *Replica) connect() {
 		locks: r.locks, feed: r.feed, followerReads: r.followerReads,
 	}
 	*r.feed = eventFeed{group: g, closing: r.closing, taker: r.taker, members: r.members}
-	*r.leaseIndex = leaseIndex{group: g, queue: r.queue, locks: r.locks, reads: r.reads}
+	*r.leaseIndex = leaseIndex{
+		group: g, queue: r.queue, locks: r.locks, reads: r.reads, states: leaseStates{group: g},
+	}
 	*r.compaction = Compaction{group: g, locks: r.locks, reads: r.reads, splits: r.splits}
 	*r.alarms = Alarms{entryWaits: entryWaits{group: g}, reads: r.reads}
 	*r.records = records{entryWaits: entryWaits{group: g}, reads: r.reads}
@@ -119,7 +121,7 @@ func (r *Replica) connect() {
 	}
 	*r.splits = Splits{
 		group: g, queue: r.queue, revisions: r.revisions, reads: r.reads, locks: r.locks,
-		clearings: r.clearings, feed: r.feed, states: r.leaseIndex,
+		clearings: r.clearings, feed: r.feed, leases: r.leaseIndex,
 	}
 	*r.giver = Giver{group: g, queue: r.queue, clearings: r.clearings, members: r.members}
 	*r.taker = Taker{

@@ -78,6 +78,8 @@ type Bounds struct {
 	EventBytesMax int
 	// Recent bounds the newest versions that all replicas of the node cache.
 	Recent mvcc.RecentBounds
+	// LeaseStatesMax is how many states of leases a replica caches.
+	LeaseStatesMax int
 	// Counts bounds the key counts in memory. Without BlockKeys there are none, and
 	// counting a range reads all of it.
 	Counts rangestat.Bounds
@@ -95,7 +97,7 @@ func DefaultBounds() Bounds {
 		EffectBytesMax: 8 << 20, ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
 		PartKeysMax: 10_000, TurnBytesMax: 1 << 20,
 		LogKeepEntries: 10_000, LogKeepBytes: 32 << 20,
-		EventBytesMax: 4 << 20, Counts: rangestat.DefaultBounds(),
+		EventBytesMax: 4 << 20, LeaseStatesMax: 10_000, Counts: rangestat.DefaultBounds(),
 		Recent: mvcc.RecentBounds{
 			BytesMax: 16 << 20, ValueBytesMax: 2 << 20, ListedBytesMax: 16 << 20,
 			DescendingOldMin: 32,

@@ -3,7 +3,6 @@ package replica
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"testing"
@@ -123,8 +122,11 @@ func knowledge(r *Replica) (list []string) {
 	for id, o := range r.decisions.outcomes {
 		list = append(list, fmt.Sprint(id, o.state, o.revision, o.unresolved))
 	}
-	for _, id := range slices.Sorted(maps.Keys(r.leaseIndex.states)) {
-		list = append(list, fmt.Sprint(id, r.leaseIndex.states[id]))
+	if r.cfg.Shard != kv.SystemShard {
+		for _, id := range leasesOf(r) {
+			state, _ := r.leaseIndex.states.get(id)
+			list = append(list, fmt.Sprint(id, state))
+		}
 	}
 	list = append(list, fmt.Sprint("alarms ", r.alarms.applied, ", mark ", r.oracleMark.mark))
 	slices.Sort(list)

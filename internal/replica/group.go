@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
@@ -304,26 +305,34 @@ func (g *group) eachRecord(kind keyspace.Kind, f func(suffix, value []byte) erro
 
 // eachLease visits the shard's metadata about leases, from an ID on.
 func (g *group) eachLease(from kv.LeaseID, visit func(id kv.LeaseID, value []byte) error) error {
+	_, err := g.someLeases(from, math.MaxInt, visit)
+	return err
+}
+
+// someLeases is eachLease for up to count leases. It returns the next lease, 0 after the last.
+func (g *group) someLeases(
+	from kv.LeaseID, count int, visit func(id kv.LeaseID, value []byte) error,
+) (next kv.LeaseID, err error) {
 	it, err := g.cfg.Engine.NewIter(keyspace.LeaseMetaKey(nil, g.cfg.Shard, from),
 		keyspace.LeaseMetaSpan(g.cfg.Shard).End)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer func() { _ = it.Close() }()
-	for on := it.First(); on; on = it.Next() {
+	for on := it.First(); on; on, count = it.Next(), count-1 {
 		_, _, suffix, err := keyspace.ParseMetaKey(it.Key())
 		if err != nil {
-			return err
+			return 0, err
 		}
 		id, err := keyspace.ParseLeaseMetaSuffix(suffix)
-		if err != nil {
-			return err
+		if err != nil || count == 0 {
+			return id, err
 		}
 		if err := visit(id, it.Value()); err != nil {
-			return fmt.Errorf("shard %v: lease %d: %w", g.cfg.Shard, id, err)
+			return 0, fmt.Errorf("shard %v: lease %d: %w", g.cfg.Shard, id, err)
 		}
 	}
-	return it.Error()
+	return 0, it.Error()
 }
 
 // deleteRecord deletes a transaction's record of one kind.

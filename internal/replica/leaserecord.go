@@ -40,13 +40,25 @@ func (l *LeaseRecords) Batch() uint64 { return l.batch }
 
 // Visit visits the applied records, ordered by ID.
 func (l *LeaseRecords) Visit(visit func(kv.LeaseID, *keyspace.LeaseRecord)) error {
-	return l.eachLease(0, func(id kv.LeaseID, value []byte) error {
+	return l.eachLease(0, parsing(visit))
+}
+
+// VisitPart is Visit for as many records as may hold up other requests, from a lease on. It
+// returns the next lease, 0 after the last.
+func (l *LeaseRecords) VisitPart(
+	from kv.LeaseID, visit func(kv.LeaseID, *keyspace.LeaseRecord),
+) (next kv.LeaseID, err error) {
+	return l.someLeases(from, max(1, l.cfg.Bounds.PartKeysMax/4), parsing(visit))
+}
+
+func parsing(visit func(kv.LeaseID, *keyspace.LeaseRecord)) func(kv.LeaseID, []byte) error {
+	return func(id kv.LeaseID, value []byte) error {
 		rec, err := keyspace.ParseLeaseRecord(value)
 		if err == nil {
 			visit(id, &rec)
 		}
 		return err
-	})
+	}
 }
 
 func appendLeases(buf []byte, batch uint64, changes []LeaseChange) []byte {

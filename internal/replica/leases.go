@@ -2,7 +2,6 @@ package replica
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,11 +24,10 @@ import (
 // meanwhile, the lease does not become active.
 type leaseIndex struct {
 	*group
-	queue *queue
-	locks *locks
-	reads *reads
-	// states are the applied states.
-	states map[kv.LeaseID]keyspace.LeaseState
+	queue  *queue
+	locks  *locks
+	reads  *reads
+	states leaseStates
 	// attaching has the leases with a pending Attach.
 	attaching map[kv.LeaseID]*attaching
 	// changes are for the next log entry. waiting are the requests whose changes are
@@ -82,22 +80,15 @@ type Attach struct {
 // leaseWaitsMax bounds the waiting requests.
 const leaseWaitsMax = 20_000
 
-// load reads the states from the engine.
+// load forgets the cached states.
 func (l *leaseIndex) load() error {
-	l.states = map[kv.LeaseID]keyspace.LeaseState{}
-	if l.cfg.Shard == kv.SystemShard {
-		return nil
-	}
-	return l.eachLease(0, func(id kv.LeaseID, value []byte) error {
-		m, err := keyspace.ParseLeaseState(value)
-		l.states[id] = m
-		return err
-	})
+	l.states = leaseStates{group: l.group}
+	return nil
 }
 
 // Active implements mvcc.Leases: whether a key can be attached to a lease.
 func (l *leaseIndex) Active(_ []byte, id kv.LeaseID) bool {
-	m, known := l.states[id]
+	m, known := l.states.get(id)
 	return known && !m.Closing
 }
 
@@ -142,8 +133,8 @@ func (l *leaseIndex) submit(now wire.Instant, from Origin, req *wire.Lease, out 
 
 // activate makes a lease active, so that keys can be attached to it.
 func (l *leaseIndex) activate(from Origin, id kv.LeaseID, out *Output) {
-	if l.Active(nil, id) {
-		l.answer(from, leaseResponse(id, l.states[id].GrantID), out)
+	if state, known := l.states.get(id); known && !state.Closing {
+		l.answer(from, leaseResponse(id, state.GrantID), out)
 		return
 	}
 	if l.attaching[id] == nil {
@@ -196,7 +187,7 @@ func (l *leaseIndex) requestState(now wire.Instant, from Origin, m leaseStateCha
 
 // stateReached reports whether a lease has this state or a later one.
 func (l *leaseIndex) stateReached(m leaseStateChange) bool {
-	old, known := l.states[m.id]
+	old, known := l.states.get(m.id)
 	if m.op == leaseForgotten {
 		return !known || old.GrantID > m.grantID
 	}
@@ -230,6 +221,7 @@ func (l *leaseIndex) proposeChanges(out *Output) {
 
 // committed answers the requests whose state is applied.
 func (l *leaseIndex) committed(now wire.Instant, out *Output) {
+	l.states.committed()
 	wants := l.waiting
 	l.waiting = nil
 	for _, w := range wants {
@@ -293,14 +285,14 @@ func (l *leaseIndex) keysResponse(id kv.LeaseID, within kv.Range) *wire.Response
 // be merged into this one between the last two steps.
 func (l *leaseIndex) nextResponse(from kv.LeaseID) *wire.Response {
 	var id kv.LeaseID
-	err := l.eachLease(from, func(first kv.LeaseID, _ []byte) error {
+	_, err := l.someLeases(from, 1, func(first kv.LeaseID, _ []byte) error {
 		id = first
-		return errFound
+		return nil
 	})
-	if err == nil || errors.Is(err, errFound) {
+	if err == nil {
 		id, err = mvcc.FirstLease(l.cfg.Engine, l.cfg.Shard, l.state.desc.Range(), from, id)
 	}
-	switch state := l.states[id]; {
+	switch state, _ := l.states.get(id); {
 	case err != nil:
 		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
 	case id == 0:
@@ -311,9 +303,6 @@ func (l *leaseIndex) nextResponse(from kv.LeaseID) *wire.Response {
 		return leaseResponse(id, max(state.GrantID, 1))
 	}
 }
-
-// errFound ends a visit early.
-var errFound = errors.New("found")
 
 func (l *leaseIndex) pending() bool {
 	return len(l.attaching)+len(l.changes)+len(l.waiting)+len(l.keys) > 0
@@ -356,16 +345,13 @@ func (l *leaseIndex) apply(b engine.Batch, _ *raftpb.Entry, body []byte) error {
 		return err
 	}
 	for _, m := range states {
-		key := keyspace.LeaseMetaKey(nil, l.cfg.Shard, m.id)
-		old, known := l.states[m.id]
+		old, known := l.states.get(m.id)
 		next := keyspace.LeaseState{GrantID: m.grantID, Closing: m.op == leaseClosing}
 		switch {
 		case m.op == leaseForgotten && known && old.GrantID <= m.grantID:
-			delete(l.states, m.id)
-			err = b.Delete(key)
+			err = l.states.set(b, m.id, keyspace.LeaseState{})
 		case m.op != leaseForgotten && next.Follows(old):
-			l.states[m.id] = next
-			err = b.Set(key, keyspace.AppendLeaseState(nil, next))
+			err = l.states.set(b, m.id, next)
 		}
 		if err != nil {
 			return err

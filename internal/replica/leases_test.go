@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"testing"
@@ -59,11 +58,23 @@ func (s *story) attached() {
 	n.input(func(r *Replica, out *Output) { r.leaseIndex.attached(s.c.now, at, resp, out) })
 }
 
+// leasesOf returns the leases of which a data shard has stored states.
+func leasesOf(r *Replica) (ids []kv.LeaseID) {
+	err := r.eachLease(0, func(id kv.LeaseID, _ []byte) error {
+		ids = append(ids, id)
+		return nil
+	})
+	if err != nil {
+		panic(err)
+	}
+	return ids
+}
+
 // states prints a replica's lease states, and the attached keys.
 func (s *story) states() {
 	r := s.node().replica
-	for _, id := range slices.Sorted(maps.Keys(r.leaseIndex.states)) {
-		m := r.leaseIndex.states[id]
+	for _, id := range leasesOf(r) {
+		m, _ := r.leaseIndex.states.get(id)
 		resp := r.leaseIndex.keysResponse(id, kv.Range{})
 		s.c.sayf("%v lease %d grant %d closing %v keys %q", s.node().id, id, m.GrantID, m.Closing,
 			resp.Lease.Lease.Keys)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -24,9 +23,9 @@ import (
 //
 //	planned ──entry──> copying ──> draining ──> frozen ──entry──> the child begins
 //
-// While copying, each replica copies the history and the lease index of the child's
-// keys, and writes new changes to both shards'. Once all that answer have finished, the
-// leader admits no new transactions until none holds a lock or waits for a revision, and
+// While copying, each replica copies the history and the lease index of the child's keys, and
+// the states of leases, and writes new changes to both shards'. Once all that answer have finished,
+// the leader admits no new transactions until none holds a lock or waits for a revision, and
 // freezes: it serves no requests until it has applied the entry. Otherwise other replicas
 // could have applied it, and the child could have new writes that this leader does not know.
 type Splits struct {
@@ -37,7 +36,7 @@ type Splits struct {
 	locks     *locks
 	clearings *clearings
 	feed      *eventFeed
-	states    *leaseIndex
+	leases    *leaseIndex
 	mapped
 	// proposed is the child for which this leader proposed to begin, 0 for none.
 	proposed kv.ShardID
@@ -69,6 +68,10 @@ type copying struct {
 	at    []byte
 	begun bool
 	done  bool
+	// The states of leases are copied first, from nextLease on. That is not stored, and begins
+	// again after a restart: earlier versions copied them only with the last entry.
+	nextLease kv.LeaseID
+	hasLeases bool
 	// durable tells that the whole copy was flushed. Only then is the flush short for which the
 	// child's clients wait.
 	durable bool
@@ -173,7 +176,9 @@ func (s *Splits) inherit(upTo kv.Revision) mvcc.Inherit {
 func (s *Splits) stepDown(*Output) { s.role.pause, s.drain, s.proposed = notPaused, drain{}, 0 }
 
 // isCopying reports whether data is left to copy for a child.
-func (s *Splits) isCopying() bool { return s.state.desc.Split != nil && !s.copying.done }
+func (s *Splits) isCopying() bool {
+	return s.state.desc.Split != nil && !(s.copying.done && s.copying.hasLeases)
+}
 
 // isPreparing reports whether data is left to copy for a child, or to flush.
 func (s *Splits) isPreparing() bool { return s.state.desc.Split != nil && !s.copying.durable }
@@ -216,7 +221,7 @@ func (s *Splits) work(out *Output) bool {
 		return true
 	}
 	s.copyNext()
-	out.FlushSoon = out.FlushSoon || s.copying.done
+	out.FlushSoon = out.FlushSoon || !s.isCopying()
 	return true
 }
 
@@ -232,11 +237,14 @@ func (s *Splits) copyNext() {
 		c.begun, c.Inherit = true, s.inherit(s.state.applied.Revision)
 		err = deleteIndexes(b, split.Child)
 	}
-	if err == nil {
-		c.at, err = c.Copy(s.cfg.Engine, b, c.at, s.copiedMax())
+	if err == nil && !c.hasLeases {
+		c.nextLease, err = s.leases.states.copyTo(b, split.Child, c.nextLease, s.copiedMax())
+		c.hasLeases = c.nextLease == 0
 	}
-	if err == nil {
-		err = b.Set(inheritedKey(split.Child), c.progress())
+	if err == nil && c.hasLeases && !c.done {
+		c.at, err = c.Copy(s.cfg.Engine, b, c.at, s.copiedMax())
+		c.done = c.at == nil
+		err = errors.Join(err, b.Set(inheritedKey(split.Child), c.progress()))
 	}
 	if err == nil {
 		err = b.Commit()
@@ -244,7 +252,6 @@ func (s *Splits) copyNext() {
 	if err != nil {
 		s.broken(s.state.applied.Index, "copy for shard %v: %v", split.Child, err)
 	}
-	c.done = c.at == nil
 }
 
 // deleteIndexes deletes all data of a child from an earlier attempt.
@@ -363,15 +370,9 @@ func (s *Splits) applyDivide(b engine.Batch, e *raftpb.Entry, body []byte) error
 	return putDescriptor(b, rest)
 }
 
-// bootstrapChild writes the first state of the child, with this shard's lease states,
-// applied revision and compaction floor.
+// bootstrapChild writes the first state of the child, with this shard's applied revision and
+// compaction floor.
 func (s *Splits) bootstrapChild(b engine.Batch, child placement.Descriptor) error {
-	for _, id := range slices.Sorted(maps.Keys(s.states.states)) {
-		value := keyspace.AppendLeaseState(nil, s.states.states[id])
-		if err := b.Set(keyspace.LeaseMetaKey(nil, child.Shard, id), value); err != nil {
-			return err
-		}
-	}
 	if err := b.Delete(inheritedKey(child.Shard)); err != nil {
 		return err
 	}

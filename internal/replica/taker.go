@@ -172,15 +172,7 @@ func (t *Taker) take(b engine.Batch, e *raftpb.Entry) error {
 // takeRecords takes over the states of leases, and the outcomes of transactions over
 // several shards, whose parts in other shards are applied already.
 func (t *Taker) takeRecords(b engine.Batch, giver *group) error {
-	err := giver.eachLease(0, func(id kv.LeaseID, value []byte) error {
-		state, err := keyspace.ParseLeaseState(value)
-		if err != nil || !state.Follows(t.leases.states[id]) {
-			return err
-		}
-		t.leases.states[id] = state
-		return b.Set(keyspace.LeaseMetaKey(nil, t.cfg.Shard, id), value)
-	})
-	if err != nil {
+	if err := t.leases.states.take(b, giver); err != nil {
 		return err
 	}
 	return giver.eachRecord(keyspace.KindOutcome, func(_, value []byte) error {

@@ -28,6 +28,7 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 		w.replicas.touch(shard) // the control plane may give their leaders work
 	}
 	working := schedule.work(now, &w.out)
+	w.control.Work(now)
 	busy, applied := true, 0
 	for round := 0; busy && round < roundsMax && applied < passBytesMax; round++ {
 		w.revisions.request(now)
@@ -51,7 +52,8 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 	schedule.endPass()
 	eff = new(Effects)
 	*eff, w.effects = w.effects, Effects{}
-	return eff, busy || w.revisions.requestedLocally || working || schedule.hasLongWork()
+	working = working || schedule.hasLongWork() || w.control.HasWork()
+	return eff, busy || w.revisions.requestedLocally || working
 }
 
 // attachLeases sends the requests of leaders here to attach their shard to a lease.
