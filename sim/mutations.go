@@ -13,10 +13,6 @@ var mutations = []mutation{
 		"l.term != sys.Term() || l.unloaded != 0:", "l.term != sys.Term():",
 	},
 	{
-		"lease-states-dropped-early", "internal/replica/leasestates.go",
-		"if !s.uncommitted && len(s.cached) >", "if len(s.cached) >",
-	},
-	{
 		"handed-out-untold", "internal/wire/raft.go",
 		"	buf = appendUint(buf, raftAllocated, uint64(m.Allocated))\n", "",
 	},

@@ -1,0 +1,73 @@
+package replica
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/engine/memory"
+	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+func newLeaseStates(e engine.Engine, shard kv.ShardID) *leaseStates {
+	cfg := Config{Shard: shard, Engine: e, Bounds: Bounds{LeaseStatesMax: 2}}
+	return &leaseStates{group: &group{cfg: cfg}}
+}
+
+// A batch may have more states than are cached, and a later entry of it reads an earlier one's.
+func TestUncommittedLeaseStatesStayCached(t *testing.T) {
+	e, active := memory.New(), keyspace.LeaseState{GrantID: 7}
+	s, b := newLeaseStates(e, 1), e.NewBatch()
+	expect := func(when string) {
+		for id := kv.LeaseID(20); id > 0; id-- {
+			if state, known := s.get(id); known != (id <= 10) || known && state != active {
+				t.Errorf("%s: lease %d has %+v", when, id, state)
+			}
+		}
+	}
+	for id := kv.LeaseID(1); id <= 10; id++ {
+		if err := s.set(b, id, active); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect("in the batch")
+	if err := b.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	s.committed()
+	if expect("in the engine"); len(s.cached) > 3 {
+		t.Errorf("%d states are cached", len(s.cached))
+	}
+}
+
+func TestMergeKeepsTheLaterLeaseState(t *testing.T) {
+	var none keyspace.LeaseState
+	active := keyspace.LeaseState{GrantID: 7}
+	closing := keyspace.LeaseState{GrantID: 7, Closing: true}
+	cases := []struct{ own, given, want keyspace.LeaseState }{
+		{none, active, active},
+		{active, none, active},
+		{closing, active, closing},
+		{active, closing, closing},
+		{closing, keyspace.LeaseState{GrantID: 8}, keyspace.LeaseState{GrantID: 8}},
+		{none, closing, closing},
+	}
+	e := memory.New()
+	b := e.NewBatch()
+	var err error
+	for i, c := range cases {
+		id := kv.LeaseID(i + 1)
+		err = errors.Join(err, putLeaseState(b, 1, id, c.own), putLeaseState(b, 2, id, c.given))
+	}
+	s, taking := newLeaseStates(e, 1), e.NewBatch()
+	err = errors.Join(err, b.Commit(), s.take(taking, newLeaseStates(e, 2).group), taking.Commit())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, c := range cases {
+		if got, _ := newLeaseStates(e, 1).get(kv.LeaseID(i + 1)); got != c.want {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
