@@ -143,10 +143,14 @@ func answerLine(w http.ResponseWriter, r *http.Request, code int, v any) error {
 
 // readJSON reads a small body into the struct that into points at.
 func readJSON(w http.ResponseWriter, r *http.Request, into any) error {
+	return readLongJSON(w, r, into, bodyBytesMax)
+}
+
+func readLongJSON(w http.ResponseWriter, r *http.Request, into any, bytesMax int) error {
 	if q := parseQuery(r); q.err != nil {
 		return q.err
 	}
-	body, err := readBody(w, r, bodyBytesMax)
+	body, err := readBody(w, r, bytesMax)
 	if err != nil {
 		return err
 	}

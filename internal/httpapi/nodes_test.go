@@ -102,6 +102,28 @@ func TestCauseComesBeforeClientsTimeout(t *testing.T) {
 	})
 }
 
+// splitting is a cluster that makes any border.
+type splitting struct{ *kvfake.Store }
+
+func (splitting) SplitShard(context.Context, []byte) (kv.ShardChange, error) {
+	return kv.ShardChange{Shard: 2}, nil
+}
+
+func TestLongestKeyMayBeABorder(t *testing.T) {
+	store := splitting{kvfake.New()}
+	client, err := httpclient.New(httpclient.Options{
+		Endpoints: []string{"n1:2379"},
+		Transport: direct{httpapi.New(store, httpapi.Options{Nodes: store})},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := strings.Repeat("<", kv.DefaultLimits.KeyBytesMax)
+	if change, err := client.SplitShard(t.Context(), []byte(key)); err != nil || change.Shard != 2 {
+		t.Errorf("%+v, %v", change, err)
+	}
+}
+
 func TestBadTimeoutIsRefused(t *testing.T) {
 	store := kvfake.New()
 	api := httpapi.New(store, httpapi.Options{Nodes: store})

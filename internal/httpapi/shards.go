@@ -23,6 +23,10 @@ func (a *clusterAPI) mergeShard(w http.ResponseWriter, r *http.Request) error {
 	return a.changeShard(w, r, a.nodes.MergeShard)
 }
 
+// borderBodyBytesMax has room for the longest key, with each byte escaped. Automatic splits may
+// choose any key.
+var borderBodyBytesMax = bodyBytesMax + 6*kv.DefaultLimits.KeyBytesMax
+
 // changeShard splits or merges at a key, and answers with the shard that then has the
 // key.
 func (a *clusterAPI) changeShard(
@@ -30,7 +34,7 @@ func (a *clusterAPI) changeShard(
 	change func(ctx context.Context, at []byte) (kv.ShardChange, error),
 ) error {
 	var j kvjson.ShardStart
-	if err := readJSON(w, r, &j); err != nil {
+	if err := readLongJSON(w, r, &j, borderBodyBytesMax); err != nil {
 		return err
 	}
 	start, err := j.Decode()
