@@ -21,9 +21,13 @@ type keySyntax struct {
 
 func addKeySyntax(cmd *cobra.Command) *keySyntax {
 	s := &keySyntax{}
+	s.addTo(cmd)
+	return s
+}
+
+func (s *keySyntax) addTo(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&s.hex, "hex", false,
 		"read and print keys in hexadecimal, such as 00ff")
-	return s
 }
 
 // parse returns the key of an argument or flag called name.
@@ -53,6 +57,22 @@ func (s *keySyntax) show(key []byte) string {
 		return hex.EncodeToString(key)
 	}
 	return printable(key)
+}
+
+// mention returns a key for a sentence, in quotes unless it is a plain word.
+func (s *keySyntax) mention(key []byte) string {
+	if text := s.show(key); text != string(key) {
+		return text
+	}
+	return quoted(string(key))
+}
+
+// keyArgument returns a key for a command that the user may paste.
+func keyArgument(key []byte) string {
+	if printable(key) != string(key) || key[0] == '-' {
+		return "--hex " + hex.EncodeToString(key)
+	}
+	return quoted(string(key))
 }
 
 // printable returns b unchanged if a terminal shows it exactly, and quoted otherwise.
@@ -121,4 +141,32 @@ func (r *keyRange) keys() (kv.Range, error) {
 			r.show(keys.End), r.show(keys.Start))
 	}
 	return keys, nil
+}
+
+// boundsFormat says how a table shows the bounds of a range of keys.
+type boundsFormat struct {
+	keySyntax
+	runesMax int
+}
+
+// shortBounds is for tables with many columns.
+var shortBounds = boundsFormat{runesMax: 16}
+
+// ofShard returns the first key and the end of a shard.
+func (f boundsFormat) ofShard(id kv.ShardID, r kv.Range) (from, to string) {
+	if id == kv.SystemShard {
+		return "(system)", "-"
+	}
+	return f.of(r)
+}
+
+func (f boundsFormat) of(r kv.Range) (from, to string) {
+	from, to = "first key", "last key"
+	if len(r.Start) > 0 {
+		from = shortened(f.show(r.Start), f.runesMax)
+	}
+	if r.End != nil {
+		to = shortened(f.show(r.End), f.runesMax)
+	}
+	return from, to
 }

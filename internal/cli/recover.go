@@ -136,7 +136,7 @@ func (r *recoverCommand) printContents(out io.Writer, found *node.Contents) erro
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tFROM\tTO\tTERM\tINDEX\tREVISION")
 	for _, s := range found.Shards {
-		from, to := bounds(s.ID, s.Range)
+		from, to := shortBounds.ofShard(s.ID, s.Range)
 		fmt.Fprintf(table, "%d\t%s\t%s\t%d\t%d\t%d\n", uint32(s.ID), from, to, s.Term, s.Index,
 			int64(s.Revision))
 	}
@@ -154,7 +154,7 @@ func (r *recoverCommand) printContents(out io.Writer, found *node.Contents) erro
 		}
 	}
 	for _, s := range found.Missing {
-		from, to := bounds(s.ID, s.Range)
+		from, to := shortBounds.ofShard(s.ID, s.Range)
 		lines = append(lines, fmt.Sprintf("shard %d, from %s to %s, as there is no copy of it "+
 			"here: it begins anew, empty", uint32(s.ID), from, to))
 	}
@@ -178,24 +178,4 @@ const lastWrites = "writes after these that only the lost nodes have, and what t
 
 func incomplete(shard kv.ShardID) string {
 	return fmt.Sprintf("any part of shard %d: its copy here was not complete", uint32(shard))
-}
-
-// bounds returns the first key and the end of a shard as text.
-func bounds(id kv.ShardID, r kv.Range) (from, to string) {
-	if id == kv.SystemShard {
-		return "(system)", "-"
-	}
-	return keyBounds(r)
-}
-
-// keyBounds returns the bounds of a range of keys, short enough for a table.
-func keyBounds(r kv.Range) (from, to string) {
-	from, to = "first key", "last key"
-	if len(r.Start) > 0 {
-		from = shortened(printable(r.Start), shownKeyMax)
-	}
-	if r.End != nil {
-		to = shortened(printable(r.End), shownKeyMax)
-	}
-	return from, to
 }

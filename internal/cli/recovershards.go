@@ -127,7 +127,7 @@ func (r *recoverCommand) printOrphans(out io.Writer, orphans []node.Orphan) erro
 	fmt.Fprintln(table, "SHARD\tFROM\tTO\tTERM\tINDEX\tTHIS COPY")
 	for i := range orphans {
 		s := &orphans[i]
-		from, to := bounds(s.ID, s.Range)
+		from, to := shortBounds.ofShard(s.ID, s.Range)
 		fmt.Fprintf(table, "%d\t%s\t%s\t%d\t%d\t%s\n", uint32(s.ID), from, to, s.Term, s.Index,
 			r.fateOf(s))
 	}

@@ -26,15 +26,20 @@ More of them can use more processors and machines.`,
 	}, newShardList(), newShardSplit(), newShardMerge(), newShardMove())
 }
 
+// borderRunesMax is how much of a border the list shows. A merge needs it whole.
+const borderRunesMax = 256
+
 func newShardList() *cobra.Command {
-	c := &userCommand{}
-	return c.addTo(&cobra.Command{
+	c, bounds := &userCommand{}, &boundsFormat{runesMax: borderRunesMax}
+	cmd := c.addTo(&cobra.Command{
 		Use:   "list",
 		Short: "List the shards, their keys and where they are",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(c, cmd, listShards, shardLines)
+			return show(c, cmd, listShards, bounds.shardLines)
 		},
 	}, 0)
+	bounds.addTo(cmd)
+	return cmd
 }
 
 func listShards(ctx context.Context, client *httpclient.Client) (overview.Shards, error) {
@@ -43,19 +48,19 @@ func listShards(ctx context.Context, client *httpclient.Client) (overview.Shards
 }
 
 // shardLines returns a table of shards.
-func shardLines(j overview.Shards) []string {
+func (f *boundsFormat) shardLines(j overview.Shards) []string {
 	var text strings.Builder
 	listed := make([]*overview.Shard, len(j.Shards))
 	for i := range j.Shards {
 		listed[i] = &j.Shards[i]
 	}
-	_ = printShardTable(&text, listed) // a strings.Builder takes everything
+	_ = printShardTable(&text, listed, *f) // a strings.Builder takes everything
 	isSystem := func(s overview.Shard) bool { return s.ID == kv.SystemShard }
 	if !slices.ContainsFunc(j.Shards, isSystem) {
 		text.WriteString("! no node that answers has shard 0, the system shard\n")
 	}
 	for _, gap := range overview.Gaps(j.Shards) {
-		from, to := keyBounds(gap)
+		from, to := f.of(gap)
 		fmt.Fprintf(&text, "! no node that answers has the keys from %s to %s: their shard is "+
 			"new, or its nodes are down\n", from, to)
 	}

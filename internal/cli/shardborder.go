@@ -28,6 +28,7 @@ type borderChange struct {
 	// merges is set for the command that removes a border.
 	merges bool
 	wait   bool
+	syntax keySyntax
 	key    []byte
 	// before is the cluster before the change, empty if nobody has told.
 	before overview.View
@@ -64,17 +65,20 @@ the first shard is down. It goes on if the command times out. To call it off, sp
 func (b *borderChange) command(cmd *cobra.Command) *cobra.Command {
 	cmd.RunE = b.run
 	cmd = b.addTo(cmd, 1)
+	b.syntax.addTo(cmd)
 	cmd.Flags().BoolVar(&b.wait, "wait", false,
 		"wait however long it takes, also for other\nsplits and merges")
 	return cmd
 }
 
-func (b *borderChange) run(cmd *cobra.Command, args []string) error {
+func (b *borderChange) run(cmd *cobra.Command, args []string) (err error) {
 	if args[0] == "" {
 		return usagef("KEY is empty")
 	}
-	b.key = []byte(args[0])
-	err := b.do(cmd, func(ctx context.Context, client *httpclient.Client) (err error) {
+	if b.key, err = b.syntax.parse("KEY", args[0]); err != nil {
+		return err
+	}
+	err = b.do(cmd, func(ctx context.Context, client *httpclient.Client) (err error) {
 		b.before, err = client.Cluster(ctx)
 		return err
 	})
@@ -135,7 +139,7 @@ func beginsAt(s *overview.Shard, key []byte) bool {
 }
 
 func describeSplit(b *borderChange, r borderResult) string {
-	text := fmt.Sprintf("shard %d begins at %s", uint32(r.ID), quoted(string(b.key)))
+	text := fmt.Sprintf("shard %d begins at %s", uint32(r.ID), b.syntax.mention(b.key))
 	switch s := b.before.Locate(b.key); {
 	case r.Unchanged:
 		return text + " already, so nothing was split"
@@ -150,7 +154,7 @@ func describeSplit(b *borderChange, r borderResult) string {
 }
 
 func describeMerge(b *borderChange, r borderResult) string {
-	id, key, s := uint32(r.ID), quoted(string(b.key)), b.before.Locate(b.key)
+	id, key, s := uint32(r.ID), b.syntax.mention(b.key), b.before.Locate(b.key)
 	switch {
 	case !r.Unchanged, beginsAt(s, b.key) && s.MergesInto != 0: // it has waited for that merge
 		return fmt.Sprintf("shard %d now has the keys on both sides of %s", id, key)
@@ -161,7 +165,7 @@ func describeMerge(b *borderChange, r borderResult) string {
 	var borders []string
 	for _, border := range [][]byte{s.Keys().Start, s.Keys().End} {
 		if len(border) > 0 {
-			borders = append(borders, quoted(printable(border)))
+			borders = append(borders, b.syntax.mention(border))
 		}
 	}
 	where := [...]string{
@@ -178,7 +182,7 @@ func (b *borderChange) keyForNumber() string {
 		s := &b.before.Shards[i]
 		if start := s.Keys().Start; len(start) > 0 && fmt.Sprint(uint32(s.ID)) == string(b.key) {
 			return fmt.Sprintf(". To merge shard %s, run: miruvor shard merge %s", b.key,
-				quoted(printable(start)))
+				keyArgument(start))
 		}
 	}
 	return ""
@@ -208,10 +212,12 @@ func (b *borderChange) awaitChange(cmd *cobra.Command) (r kv.ShardChange, err er
 			unanswered = unanswered || mayGoOn(refusal)
 			switch uncertain := errors.Is(refusal, kv.ErrUncertain); {
 			case b.merges && mayGoOn(refusal):
-				watch = mergeWatch{key: b.key, asked: true}
+				watch = mergeWatch{key: b.key, syntax: b.syntax, asked: true}
 				return false, "", nil
 			case uncertain, errors.Is(refusal, httpclient.ErrUnreachable):
 				return false, "", refusal
+			case errors.Is(refusal, context.DeadlineExceeded):
+				return false, "no answer yet", nil
 			case errors.Is(refusal, kv.ErrConflict), errors.Is(refusal, kv.ErrNoLeader),
 				errors.Is(refusal, kv.ErrTimeout), errors.Is(refusal, kv.ErrNotReady):
 				return false, strings.TrimSuffix(refusal.Error(), "; try again later"), nil
@@ -238,7 +244,8 @@ func (b *borderChange) takers() []overview.Shard {
 // mergeWatch follows a merge through views of the cluster, once a request for it has ended
 // without a result. To ask for it again would plan it anew, if somebody has called it off.
 type mergeWatch struct {
-	key []byte
+	key    []byte
+	syntax keySyntax
 	// asked tells that a request may have planned the merge.
 	asked bool
 	// shard is the shard that is to be merged, 0 until a view says so.
@@ -269,13 +276,13 @@ func (w *mergeWatch) look(view *overview.View, now time.Time) (kv.ShardID, strin
 	case now.Sub(w.plannedAt) < oldMapMax:
 	case w.shard != 0:
 		return 0, "", fmt.Errorf("the merge is called off: shard %d begins at %s", uint32(s.ID),
-			quoted(string(w.key)))
+			w.syntax.mention(w.key))
 	case w.leaderless:
 		w.asked = false
 	default:
 		return 0, "", fmt.Errorf("the merge is called off, or the request ended before it was "+
 			"planned: shard %d begins at %s. To plan it, run this again", uint32(s.ID),
-			quoted(string(w.key)))
+			w.syntax.mention(w.key))
 	}
 	return 0, w.waitsFor(view), nil
 }
@@ -290,7 +297,8 @@ func (w *mergeWatch) waitsFor(view *overview.View) string {
 	if reason := view.SystemShardDown(); reason != "" {
 		return reason
 	}
-	const needs = "all copies of both shards have to be well, and have counted their keys"
+	const needs = "both shards need copies on the same nodes, which have to be well, have " +
+		"counted their keys, and have cleaned up after a split"
 	return view.WithAbsent(needs, 0, view.Around(w.key)...) +
-		". To call it off: miruvor shard split " + quoted(string(w.key))
+		". To call it off: miruvor shard split " + keyArgument(w.key)
 }

@@ -1,23 +1,19 @@
 package cli
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"text/tabwriter"
 
-	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/notation"
 	"github.com/miruvor/miruvor/internal/overview"
 )
 
-const (
-	// shardsListedMax is the maximum number of shards that are listed by default.
-	shardsListedMax = 20
-	// shownKeyMax is the maximum length of a shard's bound in the output.
-	shownKeyMax = 16
-)
+// shardsListedMax is the maximum number of shards that are listed by default.
+const shardsListedMax = 20
 
 // print prints t as text, problems and their remedies first. all lists every shard.
 func (t *topology) print(out io.Writer, all bool) error {
@@ -128,14 +124,19 @@ func (t *topology) printShards(out io.Writer, all bool) error {
 	if len(listed) == 0 {
 		return nil
 	}
-	return printShardTable(out, listed)
+	return printShardTable(out, listed, shortBounds)
 }
 
-func printShardTable(out io.Writer, listed []*overview.Shard) error {
+// printShardTable sorts shards by their keys, and prints them.
+func printShardTable(out io.Writer, listed []*overview.Shard, bounds boundsFormat) error {
+	// By ID, the system shard is before the first of keys already.
+	slices.SortStableFunc(listed, func(a, b *overview.Shard) int {
+		return bytes.Compare(a.Keys().Start, b.Keys().Start)
+	})
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tFROM\tTO\tLEADER\tCOPIES")
 	for _, s := range listed {
-		printShard(table, s)
+		printShard(table, s, bounds)
 	}
 	return table.Flush()
 }
@@ -147,8 +148,8 @@ func isWell(s *overview.Shard) bool {
 	})
 }
 
-func printShard(out io.Writer, s *overview.Shard) {
-	from, to := bounds(s.ID, kv.Range{Start: s.ShardStatus.Start, End: s.ShardStatus.End})
+func printShard(out io.Writer, s *overview.Shard, bounds boundsFormat) {
+	from, to := bounds.ofShard(s.ID, s.Keys())
 	fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", s.ID, from, to, orDash(s.LeaderName), copies(s))
 }
 
