@@ -10,7 +10,7 @@ type mutation struct {
 var mutations = []mutation{
 	{
 		"leases-served-while-loading", "internal/control/leases.go",
-		"l.term != sys.Term() || l.unloaded != 0:", "l.term != sys.Term():",
+		"l.term != sys.Term() || l.isLoading():", "l.term != sys.Term():",
 	},
 	{
 		"handed-out-untold", "internal/wire/raft.go",

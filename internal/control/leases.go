@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/lease"
 	"github.com/miruvor/miruvor/internal/placement"
@@ -19,9 +18,8 @@ type lessor struct {
 	lease.Lessor
 	plane *Plane
 	// term is the term that the fields below belong to, 0 while not leading.
-	term uint64
-	// unloaded is the first lease that is not loaded yet, 0 once all are.
-	unloaded kv.LeaseID
+	term    uint64
+	loading loading
 	// batches are not proposed yet; proposed is the number of the last proposed batch.
 	batches  []leaseBatch
 	proposed uint64
@@ -72,38 +70,13 @@ func (l *lessor) run(now wire.Instant) {
 	if l.term != l.plane.term {
 		l.lead(now, sys)
 	}
-	if l.unloaded != 0 {
+	if l.isLoading() {
 		return
 	}
 	l.propose(sys)
 	l.runRevocations(now, sys)
 	l.answerAll(now, sys)
 	l.propose(sys)
-}
-
-// lead begins a term.
-func (l *lessor) lead(now wire.Instant, sys *replica.Replica) {
-	l.term, l.ending, l.proposed = l.plane.term, map[kv.LeaseID]*revocation{}, 0
-	l.Lead(l.term)
-	l.load(now, sys)
-}
-
-// load reads the next part of the leases from the system shard. A million at once would take
-// longer than followers wait for a heartbeat. They don't change before all are loaded.
-func (l *lessor) load(now wire.Instant, sys *replica.Replica) {
-	visit := func(id kv.LeaseID, r *keyspace.LeaseRecord) {
-		l.Load(now, id, r)
-	}
-	next, err := sys.LeaseRecords().VisitPart(l.unloaded, visit)
-	if err != nil {
-		panic(fmt.Sprintf("control: read the leases of the system shard: %v", err))
-	}
-	if l.unloaded = next; next != 0 {
-		return
-	}
-	for _, id := range l.Revoking() {
-		l.revoke(now, id)
-	}
 }
 
 // drop ends a term. Waiting requests are sent to the new leader. A request that must
@@ -113,7 +86,7 @@ func (l *lessor) drop(sys *replica.Replica) {
 	if l.term == 0 {
 		return
 	}
-	l.term, l.unloaded = 0, 0
+	l.term, l.loading = 0, loading{}
 	for i := range l.waiting {
 		l.dropRequest(sys, &l.waiting[i], l.waiting[i].batch <= l.proposed)
 	}
@@ -161,7 +134,7 @@ func (l *lessor) serve(now wire.Instant, from replica.Origin, req *wire.Lease) {
 	switch {
 	case sys == nil || !sys.Leading():
 		l.plane.respond(from, notLeader(sys))
-	case l.term == 0 || l.term != sys.Term() || l.unloaded != 0:
+	case l.term == 0 || l.term != sys.Term() || l.isLoading():
 		l.plane.respond(from, wire.Response{Code: wire.CodeRetry}) // not loaded yet
 	case req.Op == wire.LeaseRevoke && l.handover.isWanted(now):
 		l.plane.respond(from, wire.Response{Code: wire.CodeRetry})
@@ -342,7 +315,7 @@ func (l *lessor) refuse(now wire.Instant, sys *replica.Replica, e leaseRequest) 
 // tick revokes expired leases.
 func (l *lessor) tick(now wire.Instant) {
 	sys := l.plane.system()
-	if sys == nil || l.term == 0 || l.unloaded != 0 || !sys.Leading() {
+	if sys == nil || l.term == 0 || l.isLoading() || !sys.Leading() {
 		return
 	}
 	for _, id := range l.Advance(now) {

@@ -91,7 +91,7 @@ func (p *Plane) Work(now wire.Instant) {
 
 // HasWork reports whether Work has something to do.
 func (p *Plane) HasWork() bool {
-	if p.lessor.unloaded == 0 {
+	if !p.lessor.isLoading() {
 		return false
 	}
 	sys := p.system()

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
 )
@@ -22,6 +23,20 @@ func TestTimeIsUpAtTheDeadline(t *testing.T) {
 	}
 	if s := l.State(deadline, 7); s != Ending {
 		t.Errorf("when its time is up: %v", s)
+	}
+}
+
+func TestLoadingTakesNoTimeFromLeases(t *testing.T) {
+	var l Lessor
+	l.Lead(1)
+	l.Load(0, 7, &keyspace.LeaseRecord{GrantID: 1, TTLSeconds: 2, LeftMillis: 2000})
+	l.Delay(8 * time.Second)
+	deadline := wire.Instant(10 * time.Second)
+	if expired := l.Advance(deadline - 1); len(expired) > 0 {
+		t.Error("it expires early")
+	}
+	if expired := l.Advance(deadline); len(expired) != 1 {
+		t.Error("it does not expire")
 	}
 }
 

@@ -93,6 +93,15 @@ func (l *Lessor) Load(now wire.Instant, id kv.LeaseID, r *keyspace.LeaseRecord) 
 	l.events.add(h)
 }
 
+// Delay gives all leases more time. It follows the last Load: nobody could renew them until then.
+func (l *Lessor) Delay(by time.Duration) {
+	for i := range l.events {
+		h := l.events[i].lease
+		h.deadline, h.checkpoint = after(h.deadline, by), after(h.checkpoint, by)
+		l.events[i].at = h.next()
+	}
+}
+
 // Grant makes a lease; id is not 0, ttl in seconds. It returns
 // kv.ErrLeaseExists, kv.ErrLeaseTTLTooLarge and kv.ErrTooManyRequests.
 func (l *Lessor) Grant(now wire.Instant, id kv.LeaseID, ttl int64) (batch uint64, err error) {

@@ -14,13 +14,13 @@ var patches = []Patch{
 `,
 	},
 	{
-		"internal/control/leases.go",
-		`		l.Load(now, id, r)
+		"internal/control/leases_load.go",
+		`		l.Load(at.began, id, r)
 `,
 		`		if mutant.Is(mutant.ExpireEarly) {
 			r.LeftMillis /= 2
 		}
-		l.Load(now, id, r)
+		l.Load(at.began, id, r)
 `,
 	},
 	{

@@ -43,12 +43,12 @@ func (l *LeaseRecords) Visit(visit func(kv.LeaseID, *keyspace.LeaseRecord)) erro
 	return l.eachLease(0, parsing(visit))
 }
 
-// VisitPart is Visit for as many records as may hold up other requests, from a lease on. It
+// VisitParts is Visit from a lease on, for some parts that take a few milliseconds each. It
 // returns the next lease, 0 after the last.
-func (l *LeaseRecords) VisitPart(
-	from kv.LeaseID, visit func(kv.LeaseID, *keyspace.LeaseRecord),
+func (l *LeaseRecords) VisitParts(
+	from kv.LeaseID, parts int, visit func(kv.LeaseID, *keyspace.LeaseRecord),
 ) (next kv.LeaseID, err error) {
-	return l.someLeases(from, max(1, l.cfg.Bounds.PartKeysMax/4), parsing(visit))
+	return l.someLeases(from, parts*max(1, l.cfg.Bounds.PartKeysMax/4), parsing(visit))
 }
 
 func parsing(visit func(kv.LeaseID, *keyspace.LeaseRecord)) func(kv.LeaseID, []byte) error {

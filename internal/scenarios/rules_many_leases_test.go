@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 )
@@ -64,8 +65,8 @@ func TestSplitCopiesLeasesInParts(t *testing.T) {
 	})
 }
 
-// A new leader loads the leases in parts, and takes none for gone that it has not come to yet.
-func TestNewLeaderLoadsLeasesInParts(t *testing.T) {
+// A new leader loads the leases in parts, up to the last.
+func TestNewLeaderLoadsAllLeases(t *testing.T) {
 	prove(t, setting{bounds: smallParts}, func(st *cluster) {
 		st.grantMany()
 		old := st.leader(kv.SystemShard)
@@ -74,5 +75,33 @@ func TestNewLeaderLoadsLeasesInParts(t *testing.T) {
 		h.keepAlive(manyLeases)
 		h.revoke(manyLeases)
 		h.expect(fmt.Sprint("z", manyLeases), "")
+	})
+}
+
+// A follower has a lease in its cache, and learns of the end of it by a snapshot.
+func TestSnapshotReplacesCachedLeases(t *testing.T) {
+	bounds := func(b *replica.Bounds) {
+		keepFew(b)
+		b.LeaseStatesMax = 10
+	}
+	prove(t, setting{bounds: bounds}, func(st *cluster) {
+		l, behind := st.leader(1), st.node(3)
+		st.grant(7, 1000)
+		l.write(attaches(7, "a"))
+		st.Wait(time.Second)
+		st.isolate(behind)
+		l.revoke(7)
+		st.Wait(time.Second)
+		for range 20 {
+			l.put("b", "1")
+		}
+		l.Flush()
+		st.Wait(time.Second)
+		st.Connect()
+		st.agree()
+		st.transfer(1, behind)
+		if err := st.await(behind.ask(attaches(7, "a"))).Err; !errors.Is(err, kv.ErrLeaseNotFound) {
+			st.Failf("a put with the revoked lease: %v", err)
+		}
 	})
 }
