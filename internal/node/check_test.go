@@ -140,6 +140,20 @@ func TestCheckOfALeaseThatASplitGaveAway(t *testing.T) {
 	}
 }
 
+// The child of a split that is being prepared has states of leases, and no descriptor yet.
+func TestCheckOfAPreparedSplit(t *testing.T) {
+	d := &damage{t: t, disk: clone(t)}
+	d.open()
+	d.describe(3, func(s *placement.Descriptor) {
+		s.Split = &placement.Split{Child: 4, At: []byte("\xf0")}
+	})
+	d.set(keyspace.LeaseMetaKey(nil, 4, 5), d.get(keyspace.LeaseMetaKey(nil, 3, 5)))
+	d.commit()
+	if problems, err := check(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
+		t.Errorf("%v, %v", problems, err)
+	}
+}
+
 // TestCheckOfADeletedCopy has deleted a copy that has moved by a map which the node lacks.
 func TestCheckOfADeletedCopy(t *testing.T) {
 	d := &damage{t: t, disk: clone(t)}

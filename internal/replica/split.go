@@ -68,8 +68,8 @@ type copying struct {
 	at    []byte
 	begun bool
 	done  bool
-	// The states of leases are copied first, from nextLease on. That is not stored, and begins
-	// again after a restart: earlier versions copied them only with the last entry.
+	// The states of leases are copied first, from nextLease on. No progress is stored before
+	// they all are.
 	nextLease kv.LeaseID
 	hasLeases bool
 	// durable tells that the whole copy was flushed. Only then is the flush short for which the
@@ -153,15 +153,17 @@ func (s *Splits) loadCopying() error {
 		return err
 	}
 	in := recordReader{rest: value}
-	s.copying = copying{begun: true, Inherit: s.inherit(in.revision())}
+	s.copying = copying{begun: true, hasLeases: true, Inherit: s.inherit(in.revision())}
 	s.copying.at = in.rest
 	s.copying.done = len(in.rest) == 0
 	in.rest = nil
 	return in.end("inherited")
 }
 
+// inheritedKey returns the key of the progress. Earlier versions have theirs without the suffix,
+// and don't keep the child's states of leases up to date. So each copies anew what the other began.
 func inheritedKey(child kv.ShardID) []byte {
-	return keyspace.MetaKey(nil, child, keyspace.KindInherited)
+	return keyspace.MetaKey(nil, child, keyspace.KindInherited, byte(keyspace.KindLease))
 }
 
 // inherit describes the data to copy for the child, with the history up to a revision.
@@ -176,9 +178,7 @@ func (s *Splits) inherit(upTo kv.Revision) mvcc.Inherit {
 func (s *Splits) stepDown(*Output) { s.role.pause, s.drain, s.proposed = notPaused, drain{}, 0 }
 
 // isCopying reports whether data is left to copy for a child.
-func (s *Splits) isCopying() bool {
-	return s.state.desc.Split != nil && !(s.copying.done && s.copying.hasLeases)
-}
+func (s *Splits) isCopying() bool { return s.state.desc.Split != nil && !s.copying.done }
 
 // isPreparing reports whether data is left to copy for a child, or to flush.
 func (s *Splits) isPreparing() bool { return s.state.desc.Split != nil && !s.copying.durable }
@@ -221,7 +221,7 @@ func (s *Splits) work(out *Output) bool {
 		return true
 	}
 	s.copyNext()
-	out.FlushSoon = out.FlushSoon || !s.isCopying()
+	out.FlushSoon = out.FlushSoon || s.copying.done
 	return true
 }
 
@@ -241,7 +241,7 @@ func (s *Splits) copyNext() {
 		c.nextLease, err = s.leases.states.copyTo(b, split.Child, c.nextLease, s.copiedMax())
 		c.hasLeases = c.nextLease == 0
 	}
-	if err == nil && c.hasLeases && !c.done {
+	if err == nil && c.hasLeases {
 		c.at, err = c.Copy(s.cfg.Engine, b, c.at, s.copiedMax())
 		c.done = c.at == nil
 		err = errors.Join(err, b.Set(inheritedKey(split.Child), c.progress()))
