@@ -26,7 +26,8 @@ More of them can use more processors and machines.`,
 	}, newShardList(), newShardSplit(), newShardMerge(), newShardMove())
 }
 
-// borderRunesMax is how much of a border the list shows. A merge needs it whole.
+// borderRunesMax is how much of a border the list shows. A merge needs it whole, but a key
+// may have 64 KiB: JSON has longer ones.
 const borderRunesMax = 256
 
 func newShardList() *cobra.Command {

@@ -176,12 +176,18 @@ func describeMerge(b *borderChange, r borderResult) string {
 		id, where, strings.Join(borders, " and "), b.keyForNumber())
 }
 
-// keyForNumber returns advice if the key is the number of a shard, as shard move takes it.
+// keyForNumber returns advice if the key is the number of a shard, as shard move takes it, or a
+// binary border as the list shows it.
 func (b *borderChange) keyForNumber() string {
+	typed := string(b.key)
+	if b.syntax.hex {
+		typed = b.syntax.show(b.key)
+	}
 	for i := range b.before.Shards {
 		s := &b.before.Shards[i]
-		if start := s.Keys().Start; len(start) > 0 && fmt.Sprint(uint32(s.ID)) == string(b.key) {
-			return fmt.Sprintf(". To merge shard %s, run: miruvor shard merge %s", b.key,
+		start := s.Keys().Start
+		if len(start) > 0 && (fmt.Sprint(uint32(s.ID)) == typed || printable(start) == typed) {
+			return fmt.Sprintf(". To merge shard %d, run: miruvor shard merge %s", uint32(s.ID),
 				keyArgument(start))
 		}
 	}
