@@ -292,14 +292,22 @@ func (d *decisions) applyForget(b engine.Batch, _ *raftpb.Entry, body []byte) er
 		return err
 	}
 	for _, id := range list {
-		delete(d.outcomes, id)
+		if o := d.outcomes[id]; o != nil {
+			o.forgotten = true
+			delete(d.outcomes, id)
+		}
 		if err := d.deleteRecord(b, keyspace.KindOutcome, id); err != nil {
 			return err
 		}
 	}
-	d.order = slices.DeleteFunc(d.order, func(o *outcome) bool {
-		return d.outcomes[o.txn] == nil
-	})
+	// They are mostly the first of a hundred thousand, and some are forgotten at each tick.
+	for len(d.order) > 0 && d.order[0].forgotten {
+		d.order[0] = nil
+		d.order = d.order[1:]
+	}
+	if len(d.order) > len(d.outcomes) {
+		d.order = slices.DeleteFunc(d.order, func(o *outcome) bool { return o.forgotten })
+	}
 	return nil
 }
 
@@ -311,15 +319,16 @@ func (d *decisions) committed(_ wire.Instant, out *Output) {
 
 // add adds an outcome.
 func (d *decisions) add(rec *decideRecord) *outcome {
-	o := &outcome{txn: rec.txn, state: wire.OutcomeAborted}
+	o := d.outcomes[rec.txn]
+	if o == nil {
+		o = new(outcome)
+		d.outcomes[rec.txn], d.order = o, append(d.order, o)
+	}
+	*o = outcome{txn: rec.txn, state: wire.OutcomeAborted}
 	if rec.commit {
 		o.state, o.revision = wire.OutcomeCommitted, rec.revision
 		o.unresolved = len(rec.others) > 0
 	}
-	if d.outcomes[rec.txn] == nil {
-		d.order = append(d.order, o)
-	}
-	d.outcomes[rec.txn] = o
 	return o
 }
 
@@ -335,5 +344,6 @@ type outcome struct {
 	// since is when this leader first saw the outcome, asked when it last sent it to
 	// other shards.
 	since, asked wire.Instant
-	forgetting   bool
+	// forgetting tells that its deletion is proposed, forgotten that it is applied.
+	forgetting, forgotten bool
 }
