@@ -271,7 +271,7 @@ func (s Sizes) bounds() replica.Bounds {
 		EntryBytesMax: 256, EffectBytesMax: 64 << 10, ClearedKeysMax: 2,
 		AnswerBytesMax: 1 << 20, PartKeysMax: s.Part, TurnBytesMax: 100 * s.Part,
 		LogKeepEntries: s.Tail, LogKeepBytes: 1 << 20, EventBytesMax: 2 << 10,
-		LeaseStatesMax: 2,
+		Leases: replica.LeaseBounds{StatesMax: 2, KeysMax: 10_000},
 		Recent: mvcc.RecentBounds{
 			BytesMax: 6 << 10, ListedBytesMax: 6 << 10, DescendingOldMin: 1,
 			ValueBytesMax: cmp.Or(s.Value, replica.DefaultBounds().Recent.ValueBytesMax),

@@ -1,8 +1,8 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -25,6 +25,8 @@ type lessor struct {
 	proposed uint64
 	// waiting are requests whose batch is not applied yet.
 	waiting []leaseRequest
+	// listers wait for the list of all leases.
+	listers []leaseRequest
 	// ending has the leases that are being revoked, queue their order.
 	ending   map[kv.LeaseID]*revocation
 	queue    revocationQueue
@@ -90,15 +92,28 @@ func (l *lessor) drop(sys *replica.Replica) {
 	for i := range l.waiting {
 		l.dropRequest(sys, &l.waiting[i], l.waiting[i].batch <= l.proposed)
 	}
-	for _, id := range slices.Sorted(maps.Keys(l.ending)) {
-		e := l.ending[id]
+	for i := range l.listers {
+		l.dropRequest(sys, &l.listers[i], false)
+	}
+	for _, e := range l.awaited() {
 		for i := range e.waiting {
 			l.dropRequest(sys, &e.waiting[i], true)
 		}
 		l.dropRequest(sys, &e.revoker, e.step != stepLogged || e.batch <= l.proposed)
 	}
-	l.batches, l.waiting, l.ending, l.queue = nil, nil, nil, revocationQueue{}
+	l.batches, l.waiting, l.listers, l.ending, l.queue = nil, nil, nil, nil, revocationQueue{}
 	l.handover = handover{}
+}
+
+// awaited returns the revocations for which clients wait, by ID.
+func (l *lessor) awaited() (list []*revocation) {
+	for _, e := range l.ending {
+		if e.revoker.req != nil || len(e.waiting) > 0 {
+			list = append(list, e)
+		}
+	}
+	slices.SortFunc(list, func(a, b *revocation) int { return cmp.Compare(a.id, b.id) })
+	return list
 }
 
 func (l *lessor) dropRequest(sys *replica.Replica, e *leaseRequest, proposed bool) {
@@ -138,17 +153,34 @@ func (l *lessor) serve(now wire.Instant, from replica.Origin, req *wire.Lease) {
 		l.plane.respond(from, wire.Response{Code: wire.CodeRetry}) // not loaded yet
 	case req.Op == wire.LeaseRevoke && l.handover.isWanted(now):
 		l.plane.respond(from, wire.Response{Code: wire.CodeRetry})
-	case len(l.waiting) >= leaseRequestsMax:
+	case len(l.waiting)+len(l.listers) >= leaseRequestsMax:
 		l.plane.respond(from, wire.Response{Code: wire.CodeTooManyRequests})
 	case req.Op == wire.LeaseGrant:
 		l.grant(now, sys, e)
 	case req.Op == wire.LeaseList:
-		l.confirm(now, sys, e, &wire.LeaseResponse{IDs: l.IDs()})
+		if l.listers = append(l.listers, e); l.Stats().Held <= listedAtOnceMax {
+			l.answerListers(now, sys)
+		}
 	case req.Op > wire.LeaseAttach:
 		err := kv.Invalid("lease: the system shard does not know operation %d", req.Op)
 		l.plane.respond(from, wire.Response{Code: wire.CodeOf(err), Text: err.Error()})
 	default:
 		l.serveHeld(now, sys, e)
+	}
+}
+
+// listedAtOnceMax is the most leases that are listed for each request by itself. A million take
+// 0.1 s, so with more the requests of a tick share one list.
+const listedAtOnceMax = 10_000
+
+func (l *lessor) answerListers(now wire.Instant, sys *replica.Replica) {
+	listers := l.listers
+	if l.listers = nil; len(listers) == 0 {
+		return
+	}
+	ids := l.IDs()
+	for _, e := range listers {
+		l.confirm(now, sys, e, &wire.LeaseResponse{IDs: ids})
 	}
 }
 
@@ -312,7 +344,7 @@ func (l *lessor) refuse(now wire.Instant, sys *replica.Replica, e leaseRequest) 
 	sys.Confirm(now, e.from, resp, l.plane.cfg.Output)
 }
 
-// tick revokes expired leases.
+// tick revokes expired leases, and lists all.
 func (l *lessor) tick(now wire.Instant) {
 	sys := l.plane.system()
 	if sys == nil || l.term == 0 || l.isLoading() || !sys.Leading() {
@@ -321,4 +353,5 @@ func (l *lessor) tick(now wire.Instant) {
 	for _, id := range l.Advance(now) {
 		l.revoke(now, id)
 	}
+	l.answerListers(now, sys)
 }

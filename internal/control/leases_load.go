@@ -42,16 +42,15 @@ func (l *lessor) load(now wire.Instant, sys *replica.Replica) {
 	parts := min(max((now-at.last)/partTime, 1), partsMax)
 	visit := func(id kv.LeaseID, r *keyspace.LeaseRecord) {
 		l.Load(at.began, id, r)
+		if r.Revoking {
+			l.revoke(now, id)
+		}
 	}
 	next, err := sys.LeaseRecords().VisitParts(at.next, int(parts), visit)
 	if err != nil {
 		panic(fmt.Sprintf("control: read the leases of the system shard: %v", err))
 	}
-	if at.next, at.last = next, now; l.isLoading() {
-		return
-	}
-	l.Delay(time.Duration(now - at.began))
-	for _, id := range l.Revoking() {
-		l.revoke(now, id)
+	if at.next, at.last = next, now; !l.isLoading() {
+		l.Delay(time.Duration(now - at.began))
 	}
 }

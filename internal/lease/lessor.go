@@ -232,18 +232,6 @@ func (l *Lessor) Shards(id kv.LeaseID) (shards []kv.ShardID, firstFuture kv.Shar
 // IDs are all leases, ascending.
 func (l *Lessor) IDs() []kv.LeaseID { return slices.Sorted(maps.Keys(l.leases)) }
 
-// Revoking are the leases that are coming to their end, ascending.
-func (l *Lessor) Revoking() []kv.LeaseID {
-	var ids []kv.LeaseID
-	for id, h := range l.leases {
-		if h.revoking {
-			ids = append(ids, id)
-		}
-	}
-	slices.Sort(ids)
-	return ids
-}
-
 // Stats are the numbers as of now.
 func (l *Lessor) Stats() Stats {
 	s := l.stats

@@ -66,7 +66,7 @@ func (s *story) run(out *strings.Builder) {
 		for id, r := range s.log {
 			l.Load(s.now, id, &r)
 		}
-		fmt.Fprintf(out, "revoking %v\n", l.Revoking())
+		fmt.Fprintf(out, "revoking %v\n", l.revoking())
 	case "show":
 		for _, id := range l.IDs() {
 			lease, _ := l.Lease(s.now, id)
@@ -201,7 +201,7 @@ func (p *promises) lead() {
 		p.latest[id] = p.now + wire.Instant(r.LeftMillis)*wire.Instant(time.Millisecond) +
 			wire.Instant(2*time.Second)
 	}
-	for _, id := range p.lessor.Revoking() {
+	for _, id := range p.lessor.revoking() {
 		p.lessor.Remove(id)
 	}
 }
@@ -323,4 +323,9 @@ func BenchmarkRenew(b *testing.B) {
 	for i := 0; b.Loop(); i++ {
 		l.Renew(1, kv.LeaseID(i%100_000+1))
 	}
+}
+
+// revoking returns the leases that are being revoked, ascending.
+func (l *Lessor) revoking() []kv.LeaseID {
+	return slices.DeleteFunc(l.IDs(), func(id kv.LeaseID) bool { return !l.leases[id].revoking })
 }

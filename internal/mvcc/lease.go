@@ -52,10 +52,10 @@ func (s *scratch) index(b engine.Batch, shard kv.ShardID, w *Write) error {
 
 // LeaseKeys returns the keys in a range that are attached to a lease, ascending. The
 // index may also have keys that the shard has given up. It stops after at least one key
-// once they exceed bytesMax in total; whole reports that it did not. The caller owns
-// the keys.
+// once they are keysMax, or exceed bytesMax in total; whole reports that it did not. The
+// caller owns the keys.
 func LeaseKeys(
-	r engine.Reader, shard kv.ShardID, within kv.Range, lease kv.LeaseID, bytesMax int,
+	r engine.Reader, shard kv.ShardID, within kv.Range, lease kv.LeaseID, keysMax, bytesMax int,
 ) (keys [][]byte, whole bool, err error) {
 	span := keyspace.LeaseIndexSpan(shard, lease)
 	it, err := r.NewIter(span.Start, span.End)
@@ -66,7 +66,7 @@ func LeaseKeys(
 	size := 0
 	first := keyspace.LeaseIndexKey(nil, shard, lease, within.Start)
 	for on := it.SeekGE(first); on; on = it.Next() {
-		if len(keys) > 0 && size >= bytesMax {
+		if len(keys) > 0 && (len(keys) >= keysMax || size >= bytesMax) {
 			return keys, false, nil
 		}
 		_, _, key, err := keyspace.ParseLeaseIndexKey(it.Key())

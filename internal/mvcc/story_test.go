@@ -225,7 +225,7 @@ func (s *story) history(from, to kv.Revision) string {
 
 func (s *story) lease(id string) string {
 	keys, whole, err := LeaseKeys(s.engine, testShard, kv.Range{},
-		kv.LeaseID(parseNumber(s.t, id)), 8)
+		kv.LeaseID(parseNumber(s.t, id)), 100, 8)
 	if err != nil {
 		return outcome(err)
 	}

@@ -78,11 +78,19 @@ type Bounds struct {
 	EventBytesMax int
 	// Recent bounds the newest versions that all replicas of the node cache.
 	Recent mvcc.RecentBounds
-	// LeaseStatesMax is how many states of leases a replica caches.
-	LeaseStatesMax int
+	Leases LeaseBounds
 	// Counts bounds the key counts in memory. Without BlockKeys there are none, and
 	// counting a range reads all of it.
 	Counts rangestat.Bounds
+}
+
+// LeaseBounds limit what a data shard has of leases at a time.
+type LeaseBounds struct {
+	// StatesMax is how many states a replica caches.
+	StatesMax int
+	// KeysMax bounds the keys of a lease in one answer. Once as many are listed, other answers
+	// wait for the next tick. It must be above what a revocation deletes at one revision.
+	KeysMax int
 }
 
 // logWindowBytes is how many bytes of entries a leader sends to a follower before it
@@ -97,7 +105,8 @@ func DefaultBounds() Bounds {
 		EffectBytesMax: 8 << 20, ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
 		PartKeysMax: 10_000, TurnBytesMax: 1 << 20,
 		LogKeepEntries: 10_000, LogKeepBytes: 32 << 20,
-		EventBytesMax: 4 << 20, LeaseStatesMax: 10_000, Counts: rangestat.DefaultBounds(),
+		EventBytesMax: 4 << 20, Counts: rangestat.DefaultBounds(),
+		Leases: LeaseBounds{StatesMax: 10_000, KeysMax: 70_000},
 		Recent: mvcc.RecentBounds{
 			BytesMax: 16 << 20, ValueBytesMax: 2 << 20, ListedBytesMax: 16 << 20,
 			DescendingOldMin: 32,

@@ -36,6 +36,8 @@ type leaseIndex struct {
 	waiting []leaseStateWait
 	// keys are the requests for the keys of a lease.
 	keys []*keysRequest
+	// listed counts the keys in the answers since the last tick.
+	listed int
 }
 
 // attaching is a lease that is becoming active.
@@ -255,7 +257,8 @@ func (l *leaseIndex) answerKeys(now wire.Instant, out *Output) {
 			l.answer(ask.from, &wire.Response{Code: wire.CodeWrongShard}, out)
 			continue
 		}
-		if l.role.movingLeases || l.queue.pendingUpTo(ask.wait) || l.locks.holdsAny(ask.txns) {
+		if l.listed >= l.cfg.Bounds.Leases.KeysMax ||
+			l.role.movingLeases || l.queue.pendingUpTo(ask.wait) || l.locks.holdsAny(ask.txns) {
 			l.keys = append(l.keys, ask)
 			continue
 		}
@@ -269,10 +272,12 @@ func (l *leaseIndex) answerKeys(now wire.Instant, out *Output) {
 
 func (l *leaseIndex) keysResponse(id kv.LeaseID, within kv.Range) *wire.Response {
 	keys, whole, err := mvcc.LeaseKeys(l.cfg.Engine, l.cfg.Shard,
-		within.Intersect(l.state.desc.Range()), id, l.cfg.Bounds.AnswerBytesMax)
+		within.Intersect(l.state.desc.Range()), id,
+		l.cfg.Bounds.Leases.KeysMax, l.cfg.Bounds.AnswerBytesMax)
 	if err != nil {
 		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
 	}
+	l.listed += len(keys)
 	return &wire.Response{Lease: &wire.LeaseResponse{
 		Lease: kv.Lease{ID: id, Keys: keys, Revision: l.state.applied.Revision}, More: !whole,
 	}}
@@ -318,6 +323,7 @@ func (l *leaseIndex) tick(now wire.Instant, out *Output) {
 		l.fail(l.keys[0].from, kv.ErrTimeout, out)
 		l.keys = l.keys[1:]
 	}
+	l.listed = 0
 	l.answerKeys(now, out)
 }
 

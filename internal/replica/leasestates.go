@@ -71,7 +71,7 @@ func (s *leaseStates) committed() {
 }
 
 func (s *leaseStates) trim() {
-	if !s.uncommitted && len(s.cached) > s.cfg.Bounds.LeaseStatesMax {
+	if !s.uncommitted && len(s.cached) > s.cfg.Bounds.Leases.StatesMax {
 		s.cached = nil
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func newLeaseStates(e engine.Engine, shard kv.ShardID) *leaseStates {
-	cfg := Config{Shard: shard, Engine: e, Bounds: Bounds{LeaseStatesMax: 2}}
+	cfg := Config{Shard: shard, Engine: e, Bounds: Bounds{Leases: LeaseBounds{StatesMax: 2}}}
 	return &leaseStates{group: &group{cfg: cfg}}
 }
 

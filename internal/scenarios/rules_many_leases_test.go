@@ -82,7 +82,7 @@ func TestNewLeaderLoadsAllLeases(t *testing.T) {
 func TestSnapshotReplacesCachedLeases(t *testing.T) {
 	bounds := func(b *replica.Bounds) {
 		keepFew(b)
-		b.LeaseStatesMax = 10
+		b.Leases.StatesMax = 10
 	}
 	prove(t, setting{bounds: bounds}, func(st *cluster) {
 		l, behind := st.leader(1), st.node(3)

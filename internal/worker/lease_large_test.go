@@ -97,3 +97,46 @@ func TestLeaseWithManyKeysOnAnEarlierVersion(t *testing.T) {
 		t.Errorf("%q", s.events)
 	}
 }
+
+// A shard lists a bounded number of keys in a tick, for all requests together.
+func TestKeysOfLeasesAreListedOverSeveralTicks(t *testing.T) {
+	s := newScene(t, 1, alone)
+	defer s.close()
+	cfg := s.worker.cfg
+	cfg.Bounds.Leases.KeysMax = 2
+	var err error
+	s.worker, err = Open(cfg, s.now)
+	s.must(err)
+	s.worker.Replicas().Campaign()
+	s.wait(time.Second)
+	s.submit(ofLease(wire.Lease{Op: wire.LeaseGrant, ID: 7, TTL: 1000}))
+	s.submit(attach(7, "a1", "a2", "a3", "a4", "a5"))
+	s.events = nil
+	s.submit(Request{Lease: &wire.Lease{Op: wire.LeaseTimeToLive, ID: 7}, LeaseKeys: true})
+	if len(s.events) > 0 {
+		t.Errorf("answered at once: %q", s.events)
+	}
+	if s.wait(time.Second); len(s.events) != 1 || !strings.Contains(s.events[0], "a5") {
+		t.Errorf("%q", s.events)
+	}
+}
+
+// Lists of very many leases wait for the next tick, and then have all that are there.
+func TestLongListsOfLeasesAreShared(t *testing.T) {
+	const leases = 10_001
+	s := newScene(t, 1, alone)
+	defer s.close()
+	s.wait(time.Second)
+	for id := range kv.LeaseID(leases) {
+		s.submit(ofLease(wire.Lease{Op: wire.LeaseGrant, ID: id + 1, TTL: 1000}))
+	}
+	s.events = nil
+	s.submit(ofLease(wire.Lease{Op: wire.LeaseList}))
+	if s.submit(ofLease(wire.Lease{Op: wire.LeaseList})); len(s.events) > 0 {
+		t.Errorf("%d are answered at once", len(s.events))
+	}
+	s.wait(100 * time.Millisecond)
+	if got := strings.Join(s.events, "\n"); strings.Count(got, fmt.Sprint(leases, "]")) != 2 {
+		t.Errorf("%d answers: %.100s", len(s.events), got)
+	}
+}
