@@ -25,8 +25,9 @@ type lessor struct {
 	proposed uint64
 	// waiting are requests whose batch is not applied yet.
 	waiting []leaseRequest
-	// listers wait for the list of all leases.
+	// listers wait for the list of all leases. listed counts the IDs in lists since the last tick.
 	listers []leaseRequest
+	listed  int
 	// ending has the leases that are being revoked, queue their order.
 	ending   map[kv.LeaseID]*revocation
 	queue    revocationQueue
@@ -158,7 +159,7 @@ func (l *lessor) serve(now wire.Instant, from replica.Origin, req *wire.Lease) {
 	case req.Op == wire.LeaseGrant:
 		l.grant(now, sys, e)
 	case req.Op == wire.LeaseList:
-		if l.listers = append(l.listers, e); l.Stats().Held <= listedAtOnceMax {
+		if l.listers = append(l.listers, e); l.listed+l.Stats().Held <= listedMax {
 			l.answerListers(now, sys)
 		}
 	case req.Op > wire.LeaseAttach:
@@ -169,9 +170,9 @@ func (l *lessor) serve(now wire.Instant, from replica.Origin, req *wire.Lease) {
 	}
 }
 
-// listedAtOnceMax is the most leases that are listed for each request by itself. A million take
-// 0.1 s, so with more the requests of a tick share one list.
-const listedAtOnceMax = 10_000
+// listedMax bounds the IDs that are listed between two ticks: a million take 0.1 s. Further
+// requests share one list at the next tick.
+const listedMax = 50_000
 
 func (l *lessor) answerListers(now wire.Instant, sys *replica.Replica) {
 	listers := l.listers
@@ -179,6 +180,7 @@ func (l *lessor) answerListers(now wire.Instant, sys *replica.Replica) {
 		return
 	}
 	ids := l.IDs()
+	l.listed += len(ids)
 	for _, e := range listers {
 		l.confirm(now, sys, e, &wire.LeaseResponse{IDs: ids})
 	}
@@ -354,4 +356,5 @@ func (l *lessor) tick(now wire.Instant) {
 		l.revoke(now, id)
 	}
 	l.answerListers(now, sys)
+	l.listed = 0
 }

@@ -20,10 +20,11 @@ type loading struct {
 }
 
 // A step loads one part for each partTime since the step before, which is about twice what a part
-// takes. So loading gets half of a busy worker: keep-alives wait for it.
+// takes. So loading keeps up with other work, as keep-alives wait for it. partsMax keeps a step
+// short also where parts take much longer.
 const (
 	partTime = wire.Instant(5 * time.Millisecond)
-	partsMax = 20
+	partsMax = 6
 )
 
 func (l *lessor) isLoading() bool { return l.loading.next != 0 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -79,7 +80,8 @@ func (s *store) Leases(ctx context.Context) (kv.LeaseList, error) {
 	if err != nil {
 		return kv.LeaseList{}, err
 	}
-	return kv.LeaseList{IDs: r.Lease.IDs, Revision: r.Lease.Lease.Revision}, nil
+	ids := slices.Clone(r.Lease.IDs) // requests may share one list
+	return kv.LeaseList{IDs: ids, Revision: r.Lease.Lease.Revision}, nil
 }
 
 func (s *store) lease(ctx context.Context, req *wire.Lease) (kv.Lease, error) {

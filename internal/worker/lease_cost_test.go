@@ -26,7 +26,9 @@ func TestLeasesShareEntries(t *testing.T) {
 			req.ID, req.Deadline = uint64(id)+1, s.now+wire.Instant(time.Second)
 			s.worker.Submit(s.now, req)
 		}
-		s.pass()
+		if s.pass(); op == wire.LeaseList {
+			s.wait(50 * time.Millisecond) // most of so many lists wait for the next tick
+		}
 		if len(s.events) != 1000 {
 			t.Fatalf("%d replies, the first is %q", len(s.events), s.events[:1])
 		}
