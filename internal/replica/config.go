@@ -88,8 +88,8 @@ type Bounds struct {
 type LeaseBounds struct {
 	// StatesMax is how many states a replica caches.
 	StatesMax int
-	// KeysMax bounds the keys of a lease in one answer. Once as many are listed, other answers
-	// wait for the next tick. It must be above what a revocation deletes at one revision.
+	// KeysMax bounds the keys of a lease in one answer. A revocation deletes more than these
+	// at several revisions.
 	KeysMax int
 }
 

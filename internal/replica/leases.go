@@ -9,7 +9,6 @@ import (
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/wire"
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -36,8 +35,6 @@ type leaseIndex struct {
 	waiting []leaseStateWait
 	// keys are the requests for the keys of a lease.
 	keys []*keysRequest
-	// listed counts the keys in the answers since the last tick.
-	listed int
 }
 
 // attaching is a lease that is becoming active.
@@ -53,22 +50,6 @@ type leaseStateWait struct {
 	from  Origin
 	since wire.Instant
 	leaseStateChange
-}
-
-// keysRequest is a request for the keys of a lease. It waits for all transactions that
-// may still attach a key: those evaluated before, and those over several shards that
-// hold locks.
-type keysRequest struct {
-	from  Origin
-	since wire.Instant
-	id    kv.LeaseID
-	keys  kv.Range
-	wait  uint64
-	txns  []wire.TxnID
-	// splits is the shard's number of splits when the request came.
-	splits uint64
-	// next asks for the first lease from id on instead.
-	next bool
 }
 
 // Attach asks the system shard to record that keys of a shard may be attached to a
@@ -236,79 +217,6 @@ func (l *leaseIndex) committed(now wire.Instant, out *Output) {
 	l.answerKeys(now, out)
 }
 
-func (l *leaseIndex) submitKeys(now wire.Instant, from Origin, req *wire.Lease, out *Output) {
-	ask := &keysRequest{
-		from: from, since: now, id: req.ID, keys: kv.Range{Start: req.From},
-		wait: l.nextSeq(), splits: l.state.desc.Splits, next: req.Next,
-	}
-	for _, h := range l.locks.order {
-		ask.txns = append(ask.txns, h.txn)
-	}
-	l.keys = append(l.keys, ask)
-	l.answerKeys(now, out)
-}
-
-// answerKeys answers the requests for keys that need not wait any longer.
-func (l *leaseIndex) answerKeys(now wire.Instant, out *Output) {
-	asks := l.keys
-	l.keys = nil
-	for _, ask := range asks {
-		if ask.splits != l.state.desc.Splits {
-			l.answer(ask.from, &wire.Response{Code: wire.CodeWrongShard}, out)
-			continue
-		}
-		if l.listed >= l.cfg.Bounds.Leases.KeysMax ||
-			l.role.movingLeases || l.queue.pendingUpTo(ask.wait) || l.locks.holdsAny(ask.txns) {
-			l.keys = append(l.keys, ask)
-			continue
-		}
-		if ask.next {
-			l.reads.confirm(now, ask.from, l.nextResponse(ask.id), out)
-			continue
-		}
-		l.reads.confirm(now, ask.from, l.keysResponse(ask.id, ask.keys), out)
-	}
-}
-
-func (l *leaseIndex) keysResponse(id kv.LeaseID, within kv.Range) *wire.Response {
-	keys, whole, err := mvcc.LeaseKeys(l.cfg.Engine, l.cfg.Shard,
-		within.Intersect(l.state.desc.Range()), id,
-		l.cfg.Bounds.Leases.KeysMax, l.cfg.Bounds.AnswerBytesMax)
-	if err != nil {
-		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
-	}
-	l.listed += len(keys)
-	return &wire.Response{Lease: &wire.LeaseResponse{
-		Lease: kv.Lease{ID: id, Keys: keys, Revision: l.state.applied.Revision}, More: !whole,
-	}}
-}
-
-// nextResponse returns the answer with the first lease from an ID on, and the lowest GrantID with
-// which the shard would both take keys of it and close it.
-//
-// A lease may have keys and no state: after a recovery, a revocation may lack a shard, and that may
-// be merged into this one between the last two steps.
-func (l *leaseIndex) nextResponse(from kv.LeaseID) *wire.Response {
-	var id kv.LeaseID
-	_, err := l.someLeases(from, 1, func(first kv.LeaseID, _ []byte) error {
-		id = first
-		return nil
-	})
-	if err == nil {
-		id, err = mvcc.FirstLease(l.cfg.Engine, l.cfg.Shard, l.state.desc.Range(), from, id)
-	}
-	switch state, _ := l.states.get(id); {
-	case err != nil:
-		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
-	case id == 0:
-		return leaseResponse(0, 0)
-	case state.Closing:
-		return leaseResponse(id, state.GrantID+1)
-	default:
-		return leaseResponse(id, max(state.GrantID, 1))
-	}
-}
-
 func (l *leaseIndex) pending() bool {
 	return len(l.attaching)+len(l.changes)+len(l.waiting)+len(l.keys) > 0
 }
@@ -323,7 +231,6 @@ func (l *leaseIndex) tick(now wire.Instant, out *Output) {
 		l.fail(l.keys[0].from, kv.ErrTimeout, out)
 		l.keys = l.keys[1:]
 	}
-	l.listed = 0
 	l.answerKeys(now, out)
 }
 

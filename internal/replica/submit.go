@@ -84,20 +84,22 @@ func (r *Replica) isCopyAwaited() bool {
 }
 
 // Work does a part of a long task for which somebody waits: deleting a range, reading history
-// for a watch, long reads, and at times CopyHistory. It reports whether there was anything to do.
+// for a watch, long reads, the keys of a lease, and at times CopyHistory. It reports whether there
+// was anything to do.
 func (r *Replica) Work(now wire.Instant, out *Output) bool {
 	worked := r.isCopyAwaited() && r.CopyHistory(out)
 	worked = r.prepares.work(now, out) || worked
 	worked = r.clearings.work() || worked
 	worked = r.queue.work(now, out) || worked
 	worked = r.feed.work(out) || worked
+	worked = r.leaseIndex.work(now, out) || worked
 	return r.reads.work(now, out) || worked
 }
 
 // HasWork reports whether Work has something to do.
 func (r *Replica) HasWork() bool {
 	return len(r.reads.running) > 0 || r.prepares.hasWork() || r.clearings.hasWork() ||
-		r.queue.hasWork() || r.feed.hasWork() || r.isCopyAwaited()
+		r.queue.hasWork() || r.feed.hasWork() || r.leaseIndex.hasWork() || r.isCopyAwaited()
 }
 
 // Busy reports whether the replica has work to do or requests to send, without further

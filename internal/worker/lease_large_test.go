@@ -98,32 +98,42 @@ func TestLeaseWithManyKeysOnAnEarlierVersion(t *testing.T) {
 	}
 }
 
-// A shard lists a bounded number of keys in a tick, for all requests together.
-func TestKeysOfLeasesAreListedOverSeveralTicks(t *testing.T) {
+// A shard makes one long list of keys in a pass, so that heartbeats go out between them.
+// Revocations and short lists don't wait for those of clients.
+func TestLongListsOfKeysTakeTurns(t *testing.T) {
+	const lists = 20
 	s := newScene(t, 1, alone)
 	defer s.close()
 	cfg := s.worker.cfg
-	cfg.Bounds.Leases.KeysMax = 2
+	cfg.Bounds.PartKeysMax = 20
 	var err error
 	s.worker, err = Open(cfg, s.now)
 	s.must(err)
 	s.worker.Replicas().Campaign()
 	s.wait(time.Second)
-	s.submit(ofLease(wire.Lease{Op: wire.LeaseGrant, ID: 7, TTL: 1000}))
-	s.submit(attach(7, "a1", "a2", "a3", "a4", "a5"))
-	s.events = nil
-	s.submit(Request{Lease: &wire.Lease{Op: wire.LeaseTimeToLive, ID: 7}, LeaseKeys: true})
-	if len(s.events) > 0 {
-		t.Errorf("answered at once: %q", s.events)
+	for id, keys := range [][]string{{"a1", "a2", "a3"}, {"b1"}, {"c1", "c2", "c3"}} {
+		s.submit(ofLease(wire.Lease{Op: wire.LeaseGrant, ID: kv.LeaseID(id + 1), TTL: 1000}))
+		s.submit(attach(kv.LeaseID(id+1), keys...))
 	}
-	if s.wait(time.Second); len(s.events) != 1 || !strings.Contains(s.events[0], "a5") {
+	for _, id := range append(slices.Repeat([]kv.LeaseID{1}, lists), 2) {
+		req := ofLease(wire.Lease{Op: wire.LeaseTimeToLive, ID: id})
+		req.LeaseKeys, req.Deadline = true, s.now+wire.Instant(time.Second)
+		s.worker.Submit(s.now, req)
+	}
+	s.events = nil
+	s.submit(ofLease(wire.Lease{Op: wire.LeaseRevoke, ID: 3}))
+	place := func(text string) int {
+		return slices.IndexFunc(s.events, func(e string) bool { return strings.Contains(e, text) })
+	}
+	if revoked := place("lease 3"); len(s.events) != lists+2 || place("b1") != 0 ||
+		revoked < 0 || revoked > lists/2 {
 		t.Errorf("%q", s.events)
 	}
 }
 
-// Lists of very many leases wait for the next tick, and then have all that are there.
+// Once many IDs were listed, further lists of leases wait for the next tick.
 func TestLongListsOfLeasesAreShared(t *testing.T) {
-	const leases = 10_001
+	const leases, lists = 10_000, 8
 	s := newScene(t, 1, alone)
 	defer s.close()
 	s.wait(time.Second)
@@ -131,12 +141,14 @@ func TestLongListsOfLeasesAreShared(t *testing.T) {
 		s.submit(ofLease(wire.Lease{Op: wire.LeaseGrant, ID: id + 1, TTL: 1000}))
 	}
 	s.events = nil
-	s.submit(ofLease(wire.Lease{Op: wire.LeaseList}))
-	if s.submit(ofLease(wire.Lease{Op: wire.LeaseList})); len(s.events) > 0 {
+	for range lists {
+		s.submit(ofLease(wire.Lease{Op: wire.LeaseList}))
+	}
+	if len(s.events) != 5 {
 		t.Errorf("%d are answered at once", len(s.events))
 	}
 	s.wait(100 * time.Millisecond)
-	if got := strings.Join(s.events, "\n"); strings.Count(got, fmt.Sprint(leases, "]")) != 2 {
+	if got := strings.Join(s.events, "\n"); strings.Count(got, fmt.Sprint(leases, "]")) != lists {
 		t.Errorf("%d answers: %.100s", len(s.events), got)
 	}
 }

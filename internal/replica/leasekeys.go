@@ -1,0 +1,133 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+// keysRequest is a request for the keys of a lease. It waits for all transactions that
+// may still attach a key: those evaluated before, and those over several shards that
+// hold locks.
+type keysRequest struct {
+	from  Origin
+	since wire.Instant
+	id    kv.LeaseID
+	keys  kv.Range
+	wait  uint64
+	txns  []wire.TxnID
+	// splits is the shard's number of splits when the request came.
+	splits uint64
+	// next asks for the first lease from id on instead.
+	next bool
+	// revokes tells that a revocation asks. long tells that the answer has many keys, and waits
+	// for its turn.
+	revokes, long bool
+}
+
+func (l *leaseIndex) submitKeys(now wire.Instant, from Origin, req *wire.Lease, out *Output) {
+	ask := &keysRequest{
+		from: from, since: now, id: req.ID, keys: kv.Range{Start: req.From},
+		wait: l.nextSeq(), splits: l.state.desc.Splits, next: req.Next, revokes: req.GrantID != 0,
+	}
+	for _, h := range l.locks.order {
+		ask.txns = append(ask.txns, h.txn)
+	}
+	l.keys = append(l.keys, ask)
+	l.answerKeys(now, out)
+}
+
+// shortListPart is the part of PartKeysMax that a list of keys has at most if it is made at once.
+const shortListPart = 10
+
+// answerKeys answers the requests for keys that need not wait any longer, unless they are long.
+func (l *leaseIndex) answerKeys(now wire.Instant, out *Output) {
+	asks := l.keys
+	l.keys = nil
+	for _, ask := range asks {
+		switch {
+		case ask.splits != l.state.desc.Splits:
+			l.answer(ask.from, &wire.Response{Code: wire.CodeWrongShard}, out)
+		case ask.long || l.role.movingLeases || l.queue.pendingUpTo(ask.wait) ||
+			l.locks.holdsAny(ask.txns):
+			l.keys = append(l.keys, ask)
+		case ask.next:
+			l.reads.confirm(now, ask.from, l.nextResponse(ask.id), out)
+		default:
+			resp := l.keysResponse(ask.id, ask.keys, l.cfg.Bounds.PartKeysMax/shortListPart)
+			if ask.long = resp.Lease != nil && resp.Lease.More; ask.long {
+				l.keys = append(l.keys, ask)
+			} else {
+				l.reads.confirm(now, ask.from, resp, out)
+			}
+		}
+	}
+}
+
+// nextLong returns the index of the long request whose turn it is, -1 if there is none.
+// Revocations go first: clients that list keys must not keep leases from ending.
+func (l *leaseIndex) nextLong() int {
+	if l.role.movingLeases {
+		return -1
+	}
+	i := slices.IndexFunc(l.keys, func(ask *keysRequest) bool { return ask.long && ask.revokes })
+	if i < 0 {
+		i = slices.IndexFunc(l.keys, func(ask *keysRequest) bool { return ask.long })
+	}
+	return i
+}
+
+func (l *leaseIndex) hasWork() bool { return l.nextLong() >= 0 }
+
+// work answers one long request for keys, and reports whether there was any. A split has refused
+// them when it was committed.
+func (l *leaseIndex) work(now wire.Instant, out *Output) bool {
+	i := l.nextLong()
+	if i < 0 {
+		return false
+	}
+	ask := l.keys[i]
+	l.keys = slices.Delete(l.keys, i, i+1)
+	resp := l.keysResponse(ask.id, ask.keys, l.cfg.Bounds.Leases.KeysMax)
+	l.reads.confirm(now, ask.from, resp, out)
+	return true
+}
+
+func (l *leaseIndex) keysResponse(id kv.LeaseID, within kv.Range, keysMax int) *wire.Response {
+	keys, whole, err := mvcc.LeaseKeys(l.cfg.Engine, l.cfg.Shard,
+		within.Intersect(l.state.desc.Range()), id, keysMax, l.cfg.Bounds.AnswerBytesMax)
+	if err != nil {
+		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
+	}
+	return &wire.Response{Lease: &wire.LeaseResponse{
+		Lease: kv.Lease{ID: id, Keys: keys, Revision: l.state.applied.Revision}, More: !whole,
+	}}
+}
+
+// nextResponse returns the answer with the first lease from an ID on, and the lowest GrantID with
+// which the shard would both take keys of it and close it.
+//
+// A lease may have keys and no state: after a recovery, a revocation may lack a shard, and that may
+// be merged into this one between the last two steps.
+func (l *leaseIndex) nextResponse(from kv.LeaseID) *wire.Response {
+	var id kv.LeaseID
+	_, err := l.someLeases(from, 1, func(first kv.LeaseID, _ []byte) error {
+		id = first
+		return nil
+	})
+	if err == nil {
+		id, err = mvcc.FirstLease(l.cfg.Engine, l.cfg.Shard, l.state.desc.Range(), from, id)
+	}
+	switch state, _ := l.states.get(id); {
+	case err != nil:
+		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
+	case id == 0:
+		return leaseResponse(0, 0)
+	case state.Closing:
+		return leaseResponse(id, state.GrantID+1)
+	default:
+		return leaseResponse(id, max(state.GrantID, 1))
+	}
+}
