@@ -7,6 +7,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/engine/memory"
 	"github.com/miruvor/miruvor/internal/mvcc"
+	"github.com/miruvor/miruvor/internal/replica"
 )
 
 // The transaction that deletes the keys has the form that shards evaluate in parts. Neither
@@ -31,5 +32,14 @@ func TestDeletionIsEvaluatedInParts(t *testing.T) {
 	})
 	if allocs > keys+10 {
 		t.Errorf("%v allocations for %d keys", allocs, keys)
+	}
+}
+
+// A lease ends at one revision only if a shard's first answer has all its keys.
+func TestOneAnswerHasTheKeysOfOneDeletion(t *testing.T) {
+	shortest := attachedKey{key: []byte("k")}
+	b := replica.DefaultBounds()
+	if b.Leases.KeysMax < attachedBytesMax/shortest.size() || b.AnswerBytesMax < attachedBytesMax {
+		t.Errorf("an answer has %d keys and %d bytes", b.Leases.KeysMax, b.AnswerBytesMax)
 	}
 }
