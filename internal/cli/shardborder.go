@@ -72,10 +72,7 @@ func (b *borderChange) command(cmd *cobra.Command) *cobra.Command {
 }
 
 func (b *borderChange) run(cmd *cobra.Command, args []string) (err error) {
-	if args[0] == "" {
-		return usagef("KEY is empty")
-	}
-	if b.key, err = b.syntax.parse("KEY", args[0]); err != nil {
+	if b.key, err = b.syntax.one(args[0]); err != nil {
 		return err
 	}
 	err = b.do(cmd, func(ctx context.Context, client *httpclient.Client) (err error) {
@@ -173,12 +170,12 @@ func describeMerge(b *borderChange, r borderResult) string {
 		"has it, and the nearest borders are ",
 	}[len(borders)]
 	return fmt.Sprintf("no shard begins at %s, so nothing was merged: shard %d %s%s%s", key,
-		id, where, strings.Join(borders, " and "), b.keyForNumber())
+		id, where, strings.Join(borders, " and "), b.adviseOnKey())
 }
 
-// keyForNumber returns advice if the key is the number of a shard, as shard move takes it, or a
+// adviseOnKey returns advice if the key is the number of a shard, as shard move takes it, or a
 // binary border as the list shows it.
-func (b *borderChange) keyForNumber() string {
+func (b *borderChange) adviseOnKey() string {
 	typed := string(b.key)
 	if b.syntax.hex {
 		typed = b.syntax.show(b.key)

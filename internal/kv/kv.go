@@ -138,6 +138,22 @@ func (r Range) Intersect(o Range) Range {
 	return out
 }
 
+// Gaps sorts ranges that do not overlap, and returns those that are in none of them, ascending.
+func Gaps(ranges []Range) (gaps []Range) {
+	slices.SortFunc(ranges, func(a, b Range) int { return bytes.Compare(a.Start, b.Start) })
+	var end []byte
+	for _, r := range ranges {
+		if !bytes.Equal(r.Start, end) {
+			gaps = append(gaps, Range{Start: end, End: r.Start})
+		}
+		end = r.End
+	}
+	if len(ranges) == 0 || end != nil {
+		gaps = append(gaps, Range{Start: end})
+	}
+	return gaps
+}
+
 // Empty reports whether r holds no key at all.
 func (r Range) Empty() bool {
 	return r.End != nil && bytes.Compare(r.Start, r.End) >= 0

@@ -113,21 +113,13 @@ func (s *Status) CheckPeer(address string) error {
 
 // HasAllKeys reports whether the node has a full copy of every shard of keys.
 func (s *Status) HasAllKeys() bool {
-	ends := map[string][]byte{}
+	var ranges []Range
 	for i := range s.Shards {
 		if shard := &s.Shards[i]; shard.ID != SystemShard && !shard.Joining {
-			ends[string(shard.Start)] = shard.End
+			ranges = append(ranges, Range{Start: shard.Start, End: shard.End})
 		}
 	}
-	var at []byte
-	for range ends {
-		end, here := ends[string(at)]
-		if !here || len(end) == 0 {
-			return here
-		}
-		at = end
-	}
-	return false
+	return len(Gaps(ranges)) == 0
 }
 
 // IsLearner reports whether the node itself is a learner.

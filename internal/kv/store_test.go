@@ -14,9 +14,11 @@ func TestHasAllKeys(t *testing.T) {
 		for i, r := range strings.Fields(ranges) {
 			r, joining := strings.CutSuffix(r, "?")
 			start, end, _ := strings.Cut(r, "-")
-			st.Shards = append(st.Shards, ShardStatus{
-				ID: ShardID(i + 1), Start: []byte(start), End: []byte(end), Joining: joining,
-			})
+			shard := ShardStatus{ID: ShardID(i + 1), Start: []byte(start), Joining: joining}
+			if end != "" {
+				shard.End = []byte(end)
+			}
+			st.Shards = append(st.Shards, shard)
 		}
 		if got := st.HasAllKeys(); got != want {
 			t.Errorf("%q: %v", ranges, got)

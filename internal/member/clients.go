@@ -19,12 +19,8 @@ func (m *Member) recordClient(peer wire.Node) error {
 	if m.clients[peer.ID] == peer.Client {
 		return nil
 	}
-	b := m.cfg.Engine.NewBatch()
-	if err := b.Set(keyspace.ClientKey(peer.ID), []byte(peer.Client)); err != nil {
-		return fmt.Errorf("peer %v: %w", peer.ID, err)
-	}
-	if err := commitDurably(m.cfg.Engine, b); err != nil {
-		return fmt.Errorf("peer %v: %w", peer.ID, err)
+	if err := m.store(peer.ID, keyspace.ClientKey(peer.ID), []byte(peer.Client)); err != nil {
+		return err
 	}
 	m.clients[peer.ID] = peer.Client
 	return nil

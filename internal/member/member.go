@@ -221,15 +221,24 @@ func (m *Member) meet(g *wire.Greeting) error {
 
 // record stores a peer's incarnation durably (invariant 2).
 func (m *Member) record(peer kv.NodeID, inc kv.Incarnation) error {
-	b := m.cfg.Engine.NewBatch()
 	value := binary.BigEndian.AppendUint64(nil, uint64(inc))
-	if err := b.Set(keyspace.PeerKey(nil, peer), value); err != nil {
-		return fmt.Errorf("peer %v: %w", peer, err)
-	}
-	if err := commitDurably(m.cfg.Engine, b); err != nil {
-		return fmt.Errorf("peer %v: %w", peer, err)
+	if err := m.store(peer, keyspace.PeerKey(nil, peer), value); err != nil {
+		return err
 	}
 	m.recorded[peer] = inc
+	return nil
+}
+
+// store writes an entry about a peer durably.
+func (m *Member) store(peer kv.NodeID, key, value []byte) error {
+	b := m.cfg.Engine.NewBatch()
+	err := b.Set(key, value)
+	if err == nil {
+		err = commitDurably(m.cfg.Engine, b)
+	}
+	if err != nil {
+		return fmt.Errorf("peer %v: %w", peer, err)
+	}
 	return nil
 }
 

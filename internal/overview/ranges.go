@@ -34,24 +34,13 @@ func (t *View) Around(key []byte) []Shard {
 
 // Gaps returns the ranges that are in none of the shards, ascending. The shards must not overlap.
 func Gaps(shards []Shard) []kv.Range {
-	var ranges, gaps []kv.Range
+	var ranges []kv.Range
 	for i := range shards {
 		if shards[i].ID != kv.SystemShard {
 			ranges = append(ranges, shards[i].Keys())
 		}
 	}
-	slices.SortFunc(ranges, func(a, b kv.Range) int { return bytes.Compare(a.Start, b.Start) })
-	var end []byte
-	for _, r := range ranges {
-		if !bytes.Equal(r.Start, end) {
-			gaps = append(gaps, kv.Range{Start: end, End: r.Start})
-		}
-		end = r.End
-	}
-	if len(ranges) == 0 || end != nil {
-		gaps = append(gaps, kv.Range{Start: end})
-	}
-	return gaps
+	return kv.Gaps(ranges)
 }
 
 // withoutOverlaps returns shards of which no two have the same key, in any order. Nodes learn

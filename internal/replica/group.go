@@ -303,13 +303,14 @@ func (g *group) eachRecord(kind keyspace.Kind, f func(suffix, value []byte) erro
 	return it.Error()
 }
 
-// eachLease visits the shard's metadata about leases, from an ID on.
-func (g *group) eachLease(from kv.LeaseID, visit func(id kv.LeaseID, value []byte) error) error {
-	_, err := g.someLeases(from, math.MaxInt, visit)
+// eachLease visits the shard's metadata about leases.
+func (g *group) eachLease(visit func(id kv.LeaseID, value []byte) error) error {
+	_, err := g.someLeases(0, math.MaxInt, visit)
 	return err
 }
 
-// someLeases is eachLease for up to count leases. It returns the next lease, 0 after the last.
+// someLeases is eachLease for up to count leases, from an ID on. It returns the next lease, 0 after
+// the last.
 func (g *group) someLeases(
 	from kv.LeaseID, count int, visit func(id kv.LeaseID, value []byte) error,
 ) (next kv.LeaseID, err error) {

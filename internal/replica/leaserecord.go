@@ -40,7 +40,7 @@ func (l *LeaseRecords) Batch() uint64 { return l.batch }
 
 // Visit visits the applied records, ordered by ID.
 func (l *LeaseRecords) Visit(visit func(kv.LeaseID, *keyspace.LeaseRecord)) error {
-	return l.eachLease(0, parsing(visit))
+	return l.eachLease(parsing(visit))
 }
 
 // VisitParts is Visit from a lease on, for some parts that take a few milliseconds each. It

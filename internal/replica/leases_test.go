@@ -60,7 +60,7 @@ func (s *story) attached() {
 
 // leasesOf returns the leases of which a data shard has stored states.
 func leasesOf(r *Replica) (ids []kv.LeaseID) {
-	err := r.eachLease(0, func(id kv.LeaseID, _ []byte) error {
+	err := r.eachLease(func(id kv.LeaseID, _ []byte) error {
 		ids = append(ids, id)
 		return nil
 	})

@@ -95,7 +95,7 @@ func (s *leaseStates) take(b engine.Batch, giver *group) error {
 	}
 	var key []byte
 	on := own.First()
-	err = giver.eachLease(0, func(id kv.LeaseID, value []byte) error {
+	err = giver.eachLease(func(id kv.LeaseID, value []byte) error {
 		state, err := keyspace.ParseLeaseState(value)
 		old, cached := s.cached[id]
 		key = keyspace.LeaseMetaKey(key[:0], s.cfg.Shard, id)
