@@ -34,7 +34,15 @@ var mergeMutations = []mutation{
 	},
 	{
 		"merge-without-leases", "internal/replica/leasestates.go",
-		"err != nil || !state.Follows(old)", "err != nil || !state.Follows(old) || id != 0",
+		"given.Follows(state) {", "given.Follows(state) && id == 0 {",
+	},
+	{
+		"merge-revives-lease", "internal/replica/leasestates.go",
+		"s.write(b, leaseIn{giver, id}, keyspace.LeaseState{}))", "nil)",
+	},
+	{
+		"merge-hides-outcomes", "internal/replica/outcomes.go",
+		"o != nil || d.role.recordsIn == 0 {", "o != nil || d.role.recordsIn != d.cfg.Shard {",
 	},
 	{
 		"merge-keeps-events", "internal/replica/taker.go",

@@ -69,7 +69,7 @@ func (d *decisions) isOld(now wire.Instant) bool {
 // that it is not, the replica must be certain to lead: a deposed leader may lack the
 // prepare entry, and the commit record too.
 func (d *decisions) submit(now wire.Instant, from Origin, req *wire.Decide, out *Output) {
-	h, o := d.locks.txns[req.Txn], d.outcomes[req.Txn]
+	h, o := d.locks.txns[req.Txn], d.outcomeOf(req.Txn)
 	if d.canServe() {
 		d.revisions.AssignOwn(now, out) // evaluated transactions get theirs first
 	}
@@ -285,65 +285,8 @@ func (d *decisions) applyRelease(b engine.Batch, h *txnLocks, resp *wire.Respons
 	return d.deleteRecord(b, keyspace.KindPrepare, h.txn)
 }
 
-// applyForget deletes outcomes that are no longer needed.
-func (d *decisions) applyForget(b engine.Batch, _ *raftpb.Entry, body []byte) error {
-	list, err := decodeForget(body)
-	if err != nil {
-		return err
-	}
-	for _, id := range list {
-		if o := d.outcomes[id]; o != nil {
-			o.forgotten = true
-			delete(d.outcomes, id)
-		}
-		if err := d.deleteRecord(b, keyspace.KindOutcome, id); err != nil {
-			return err
-		}
-	}
-	// They are mostly the first of a hundred thousand, and some are forgotten at each tick.
-	for len(d.order) > 0 && d.order[0].forgotten {
-		d.order[0] = nil
-		d.order = d.order[1:]
-	}
-	if len(d.order) > len(d.outcomes) {
-		d.order = slices.DeleteFunc(d.order, func(o *outcome) bool { return o.forgotten })
-	}
-	return nil
-}
-
 // committed sends the answers that waited for the batch.
 func (d *decisions) committed(_ wire.Instant, out *Output) {
 	out.Answers = append(out.Answers, d.answers...)
 	d.answers = nil
-}
-
-// add adds an outcome.
-func (d *decisions) add(rec *decideRecord) *outcome {
-	o := d.outcomes[rec.txn]
-	if o == nil {
-		o = new(outcome)
-		d.outcomes[rec.txn], d.order = o, append(d.order, o)
-	}
-	*o = outcome{txn: rec.txn, state: wire.OutcomeAborted}
-	if rec.commit {
-		o.state, o.revision = wire.OutcomeCommitted, rec.revision
-		o.unresolved = len(rec.others) > 0
-	}
-	return o
-}
-
-// outcome is the outcome of a transaction whose primary shard this is.
-type outcome struct {
-	txn      wire.TxnID
-	state    wire.OutcomeState
-	revision kv.Revision
-	// unresolved tells that some shards have not confirmed the outcome yet. The leader
-	// that committed it has their parts in memory.
-	unresolved bool
-	parts      []wire.Part
-	// since is when this leader first saw the outcome, asked when it last sent it to
-	// other shards.
-	since, asked wire.Instant
-	// forgetting tells that its deletion is proposed, forgotten that it is applied.
-	forgetting, forgotten bool
 }

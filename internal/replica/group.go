@@ -288,19 +288,31 @@ func (g *group) broken(index uint64, format string, args ...any) {
 // eachRecord calls f with the entries of one kind of metadata: the suffixes of their
 // keys, and their values.
 func (g *group) eachRecord(kind keyspace.Kind, f func(suffix, value []byte) error) error {
-	start := keyspace.MetaKey(nil, g.cfg.Shard, kind)
+	_, err := g.someRecords(kind, nil, math.MaxInt, f)
+	return err
+}
+
+// someRecords is eachRecord for up to count entries, from a suffix on. It returns the next suffix,
+// nil after the last.
+func (g *group) someRecords(
+	kind keyspace.Kind, from []byte, count int, f func(suffix, value []byte) error,
+) (next []byte, err error) {
+	start := keyspace.MetaKey(nil, g.cfg.Shard, kind, from...)
 	it, err := g.cfg.Engine.NewIter(start, keyspace.MetaKey(nil, g.cfg.Shard, kind+1))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { _ = it.Close() }()
-	for on := it.First(); on; on = it.Next() {
-		suffix := slices.Clone(it.Key()[len(start):])
+	for on := it.First(); on; on, count = it.Next(), count-1 {
+		suffix := slices.Clone(it.Key()[len(start)-len(from):])
+		if count == 0 {
+			return suffix, nil
+		}
 		if err := f(suffix, slices.Clone(it.Value())); err != nil {
-			return fmt.Errorf("shard %v: %w", g.cfg.Shard, err)
+			return nil, fmt.Errorf("shard %v: %w", g.cfg.Shard, err)
 		}
 	}
-	return it.Error()
+	return nil, it.Error()
 }
 
 // eachLease visits the shard's metadata about leases.

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"bytes"
 	"errors"
 
 	"github.com/miruvor/miruvor/internal/engine"
@@ -14,37 +13,60 @@ import (
 type leaseStates struct {
 	*group
 	// cached has those that were used lately. It has all that are in an uncommitted batch.
-	cached      map[kv.LeaseID]keyspace.LeaseState
+	cached      map[leaseIn]keyspace.LeaseState
 	uncommitted bool
+}
+
+// leaseIn names a stored state. After a merge, some are under the giver's ID for a while.
+type leaseIn struct {
+	shard kv.ShardID
+	id    kv.LeaseID
 }
 
 // get returns the state of a lease, and whether it has one.
 func (s *leaseStates) get(id kv.LeaseID) (state keyspace.LeaseState, known bool) {
-	state, ok := s.cached[id]
-	if !ok {
-		value, err := s.cfg.Engine.Get(keyspace.LeaseMetaKey(nil, s.cfg.Shard, id))
-		if err == nil {
-			state, err = keyspace.ParseLeaseState(value)
+	state = s.read(leaseIn{s.cfg.Shard, id})
+	if giver := s.role.recordsIn; giver != 0 {
+		if given := s.read(leaseIn{giver, id}); given.Follows(state) {
+			state = given
 		}
-		if err != nil && !errors.Is(err, engine.ErrNotFound) {
-			s.broken(s.state.applied.Index, "state of lease %d: %v", id, err)
-		}
-		s.trim()
-		s.cache(id, state)
 	}
 	return state, state != keyspace.LeaseState{}
 }
 
 // set writes the state of a lease, also for the child of a split that is being prepared.
 func (s *leaseStates) set(b engine.Batch, id kv.LeaseID, state keyspace.LeaseState) error {
-	s.uncommitted = true
-	s.cache(id, state)
+	err := s.write(b, leaseIn{s.cfg.Shard, id}, state)
 	if split := s.state.desc.Split; split != nil {
-		if err := putLeaseState(b, split.Child, id, state); err != nil {
-			return err
-		}
+		err = errors.Join(err, putLeaseState(b, split.Child, id, state))
 	}
-	return putLeaseState(b, s.cfg.Shard, id, state)
+	if giver := s.role.recordsIn; giver != 0 {
+		err = errors.Join(err, s.write(b, leaseIn{giver, id}, keyspace.LeaseState{}))
+	}
+	return err
+}
+
+func (s *leaseStates) read(at leaseIn) keyspace.LeaseState {
+	state, ok := s.cached[at]
+	if ok {
+		return state
+	}
+	value, err := s.cfg.Engine.Get(keyspace.LeaseMetaKey(nil, at.shard, at.id))
+	if err == nil {
+		state, err = keyspace.ParseLeaseState(value)
+	}
+	if err != nil && !errors.Is(err, engine.ErrNotFound) {
+		s.broken(s.state.applied.Index, "state of lease %d: %v", at.id, err)
+	}
+	s.trim()
+	s.cache(at, state)
+	return state
+}
+
+func (s *leaseStates) write(b engine.Batch, at leaseIn, state keyspace.LeaseState) error {
+	s.uncommitted = true
+	s.cache(at, state)
+	return putLeaseState(b, at.shard, at.id, state)
 }
 
 func putLeaseState(
@@ -57,11 +79,11 @@ func putLeaseState(
 	return b.Set(key, keyspace.AppendLeaseState(nil, state))
 }
 
-func (s *leaseStates) cache(id kv.LeaseID, state keyspace.LeaseState) {
+func (s *leaseStates) cache(at leaseIn, state keyspace.LeaseState) {
 	if s.cached == nil {
-		s.cached = map[kv.LeaseID]keyspace.LeaseState{}
+		s.cached = map[leaseIn]keyspace.LeaseState{}
 	}
-	s.cached[id] = state
+	s.cached[at] = state
 }
 
 // committed is called when the engine has all that was set.
@@ -86,29 +108,13 @@ func (s *leaseStates) copyTo(
 	})
 }
 
-// take takes over the states of another shard that follow those of this one.
-func (s *leaseStates) take(b engine.Batch, giver *group) error {
-	span := keyspace.LeaseMetaSpan(s.cfg.Shard)
-	own, err := s.cfg.Engine.NewIter(span.Start, span.End) // far cheaper than a get for each
-	if err != nil {
-		return err
-	}
-	var key []byte
-	on := own.First()
-	err = giver.eachLease(func(id kv.LeaseID, value []byte) error {
-		state, err := keyspace.ParseLeaseState(value)
-		old, cached := s.cached[id]
-		key = keyspace.LeaseMetaKey(key[:0], s.cfg.Shard, id)
-		for on && bytes.Compare(own.Key(), key) < 0 {
-			on = own.Next()
-		}
-		if err == nil && !cached && on && bytes.Equal(own.Key(), key) {
-			old, err = keyspace.ParseLeaseState(own.Value())
-		}
-		if err != nil || !state.Follows(old) {
-			return err
-		}
+// move moves up to count states from the giver of a merge, from a lease on. Of two states, the
+// later one stays. It returns the next lease, 0 after the last.
+func (s *leaseStates) move(
+	b engine.Batch, from kv.LeaseID, count int,
+) (next kv.LeaseID, err error) {
+	return s.of(s.role.recordsIn).someLeases(from, count, func(id kv.LeaseID, _ []byte) error {
+		state, _ := s.get(id)
 		return s.set(b, id, state)
 	})
-	return errors.Join(err, own.Error(), own.Close())
 }

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/engine"
@@ -38,36 +37,5 @@ func TestUncommittedLeaseStatesStayCached(t *testing.T) {
 	s.committed()
 	if expect("in the engine"); len(s.cached) > 3 {
 		t.Errorf("%d states are cached", len(s.cached))
-	}
-}
-
-func TestMergeKeepsTheLaterLeaseState(t *testing.T) {
-	var none keyspace.LeaseState
-	active := keyspace.LeaseState{GrantID: 7}
-	closing := keyspace.LeaseState{GrantID: 7, Closing: true}
-	cases := []struct{ own, given, want keyspace.LeaseState }{
-		{none, active, active},
-		{active, none, active},
-		{closing, active, closing},
-		{active, closing, closing},
-		{closing, keyspace.LeaseState{GrantID: 8}, keyspace.LeaseState{GrantID: 8}},
-		{none, closing, closing},
-	}
-	e := memory.New()
-	b := e.NewBatch()
-	var err error
-	for i, c := range cases {
-		id := kv.LeaseID(i + 1)
-		err = errors.Join(err, putLeaseState(b, 1, id, c.own), putLeaseState(b, 2, id, c.given))
-	}
-	s, taking := newLeaseStates(e, 1), e.NewBatch()
-	err = errors.Join(err, b.Commit(), s.take(taking, newLeaseStates(e, 2).group), taking.Commit())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, c := range cases {
-		if got, _ := newLeaseStates(e, 1).get(kv.LeaseID(i + 1)); got != c.want {
-			t.Errorf("%+v: %+v", c, got)
-		}
 	}
 }

@@ -23,8 +23,8 @@ import (
 // keys, it serves no requests. The taker's replica applies its entry only after the
 // giver's replica on the same node has given the keys.
 //
-// The versions of keys stay in place, as with a split. The lease index and then the
-// history of the giver are moved afterwards, in small steps.
+// The versions of keys stay in place, as with a split. The rest is moved afterwards
+// (taker_move.go).
 //
 // An entry in the giver's log can abort the merge, if it comes before the entry that
 // gives the keys.

@@ -72,7 +72,7 @@ func (p *prepares) refusal(req *wire.Prepare) wire.Code {
 		return wire.CodeRetry
 	case !p.covers(lockSpans(req.Locks)) || !p.covers(readSpans(&req.MultiRead)):
 		return wire.CodeWrongShard
-	case p.decisions.outcomes[req.Txn] != nil || p.decisions.pendingAborts[req.Txn]:
+	case p.decisions.outcomeOf(req.Txn) != nil || p.decisions.pendingAborts[req.Txn]:
 		return wire.CodeAborted
 	}
 	return wire.CodeOK

@@ -137,7 +137,7 @@ func (r *recovery) submit(now wire.Instant, from Origin, s *wire.CheckTxn, out *
 		r.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 		return
 	}
-	h, o := r.locks.txns[s.Txn], r.decisions.outcomes[s.Txn]
+	h, o := r.locks.txns[s.Txn], r.decisions.outcomeOf(s.Txn)
 	resp := outcomeResponse(&outcome{})
 	switch {
 	case o != nil:

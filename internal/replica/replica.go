@@ -88,6 +88,9 @@ type role struct {
 	// shard. movingLeases tells the same of the lease index, which is not read meanwhile.
 	// snapshotAwaited tells that a follower needs a snapshot, which has to wait for the history.
 	converting, movingLeases, snapshotAwaited bool
+	// recordsIn is the merged shard under whose ID some states of leases, or outcomes, are still
+	// stored; 0 for none.
+	recordsIn kv.ShardID
 	// crowded tells that the worker has too many replicas to tick: see SetCrowded.
 	crowded bool
 	// installing counts the snapshots that are being installed. No reads run meanwhile.

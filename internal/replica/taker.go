@@ -7,7 +7,6 @@ import (
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 	"go.etcd.io/raft/v3/raftpb"
@@ -34,9 +33,6 @@ type Taker struct {
 	// reported has the directories with the keys on stable storage.
 	reported map[kv.NodeID]kv.Incarnation
 }
-
-// unmoved has the positions at which moving the other shard's lease index and history continues.
-type unmoved struct{ leases, history []byte }
 
 // Plan sets the number of the planned merge into this shard, 0 for none, and the map's
 // version.
@@ -144,9 +140,6 @@ func (t *Taker) take(b engine.Batch, e *raftpb.Entry) error {
 	if err != nil {
 		return err
 	}
-	if err := t.takeRecords(b, t.of(giver.desc.Shard)); err != nil {
-		return err
-	}
 	t.state.applied.Revision = max(t.state.applied.Revision, giver.applied.Revision)
 	if giver.compacted > t.state.compacted {
 		t.state.compacted = giver.compacted
@@ -161,29 +154,8 @@ func (t *Taker) take(b engine.Batch, e *raftpb.Entry) error {
 	t.revisions.chooseSource()
 	t.takeCounts()
 	t.took, t.reported = true, nil
-	t.setMoving(true)
 	t.Postpone()
-	if err := b.Set(takenKey(giver.desc.Shard), []byte{takenUncopied}); err != nil {
-		return err
-	}
-	return putDescriptor(b, t.state.desc)
-}
-
-// takeRecords takes over the states of leases, and the outcomes of transactions over
-// several shards, whose parts in other shards are applied already.
-func (t *Taker) takeRecords(b engine.Batch, giver *group) error {
-	if err := t.leases.states.take(b, giver); err != nil {
-		return err
-	}
-	return giver.eachRecord(keyspace.KindOutcome, func(_, value []byte) error {
-		rec, err := decodeDecide(value)
-		if err != nil {
-			return err
-		}
-		rec.effect, rec.others = nil, nil
-		t.decisions.add(rec)
-		return b.Set(txnKey(t.cfg.Shard, keyspace.KindOutcome, rec.txn), appendDecide(nil, rec))
-	})
+	return errors.Join(t.beginMoving(b), putDescriptor(b, t.state.desc))
 }
 
 // committed adjusts the replica's memory to the larger range.
@@ -198,69 +170,4 @@ func (t *Taker) committed(_ wire.Instant, out *Output) {
 		t.feed.buffer.start(t.state.applied.Revision, t.feed.buffer.bytesMax)
 	}
 	t.compaction.sweep.restart(t.state.compacted)
-}
-
-// load finds out whether history is left to copy. If the keys came with a snapshot, it
-// had the history too.
-func (t *Taker) load() error {
-	t.took = false
-	t.setMoving(false)
-	if !t.state.desc.HasTaken() {
-		return nil
-	}
-	giver := t.state.desc.Merge.With
-	state, err := t.cfg.Engine.Get(takenKey(giver))
-	if !errors.Is(err, engine.ErrNotFound) {
-		t.setMoving(err == nil && len(state) == 1 && state[0] == takenUncopied)
-		return err
-	}
-	if _, err := loadState(t.cfg.Engine, giver); errors.Is(err, ErrNoState) {
-		return nil
-	}
-	return t.noteWhole(t.cfg.Engine.NewBatch(), giver)
-}
-
-// noteWhole records that nothing is left to copy, and commits the batch.
-func (t *Taker) noteWhole(b engine.Batch, giver kv.ShardID) error {
-	if err := b.Set(takenKey(giver), []byte{takenWhole}); err != nil {
-		return err
-	}
-	return b.Commit()
-}
-
-// setMoving says whether the other shard's lease index and history are to be moved.
-func (t *Taker) setMoving(on bool) {
-	t.role.converting, t.role.movingLeases, t.unmoved = on, on, unmoved{}
-	t.role.snapshotAwaited = false
-}
-
-// hasWork reports whether work has something to do.
-func (t *Taker) hasWork() bool { return t.role.converting && t.role.installing == 0 }
-
-// work moves some entries of the other shard's lease index, for which leases wait, and then of its
-// history. It reports whether there was anything to do.
-func (t *Taker) work() bool {
-	if !t.hasWork() {
-		return false
-	}
-	giver := t.state.desc.Merge.With
-	h := mvcc.Inherit{From: giver, To: t.cfg.Shard, Keys: t.state.desc.Range()}
-	b, at := t.cfg.Engine.NewBatch(), &t.unmoved
-	var err error
-	if t.role.movingLeases {
-		at.leases, err = h.MoveLeases(t.cfg.Engine, b, at.leases, t.splits.copiedMax())
-		t.role.movingLeases = at.leases != nil
-	} else {
-		at.history, err = h.MoveHistory(t.cfg.Engine, b, at.history, t.splits.copiedMax())
-		t.role.converting = at.history != nil
-	}
-	if err == nil && !t.role.converting {
-		err = t.noteWhole(b, giver)
-	} else if err == nil {
-		err = b.Commit()
-	}
-	if err != nil {
-		t.broken(t.state.applied.Index, "move the history of shard %v: %v", giver, err)
-	}
-	return true
 }
