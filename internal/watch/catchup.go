@@ -186,7 +186,8 @@ func (c *catchUp) send(w *watch, after, upTo kv.Revision, events []kv.Event) {
 		return
 	}
 	var b batch
-	for i := range events {
+	room := h.hasRoom(w.stream) // without it, one event is enough to pause the watch
+	for i := 0; i < len(events) && (room || len(b.events) == 0); i++ {
 		if w.wants(&events[i]) {
 			b.add(events, i)
 		}

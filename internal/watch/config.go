@@ -44,7 +44,8 @@ type Bounds struct {
 	// CatchUpsMax is the maximum number of catch-ups that run at the same time.
 	CatchUpsMax int
 	// PassWatchesMax is the maximum number of watches that one call of Process removes because
-	// their stream has ended. Events wait meanwhile.
+	// their stream has ended. Events wait meanwhile. So many paused watches of a stream resume
+	// together at least.
 	PassWatchesMax int
 }
 

@@ -13,6 +13,8 @@ type groups struct {
 	byShards map[string]*group
 	// list has them in the order of their creation.
 	list []*group
+	// watches counts the watches of them all.
+	watches int
 }
 
 func (s *groups) sorted() []*group { return slices.Clone(s.list) }
@@ -70,7 +72,7 @@ func (h *Hub) join(w *watch, at kv.Revision) bool {
 		return false
 	}
 	w.state, w.group = synced, g
-	h.synced++
+	h.groups.watches++
 	g.index.add(w)
 	if w.req.PrevKV {
 		g.prevKVs++
@@ -143,7 +145,7 @@ func withoutPrev(events []kv.Event) []kv.Event {
 func (h *Hub) leave(w *watch) {
 	g := w.group
 	w.pos, w.group = w.position(), nil
-	h.synced--
+	h.groups.watches--
 	g.index.remove(w)
 	if w.req.PrevKV {
 		g.prevKVs--
@@ -173,22 +175,32 @@ func (g *group) take(after, upTo kv.Revision, events []kv.Event) {
 	if g.prevKVs < g.index.size && havePrev(events) {
 		bare = withoutPrev(events)
 	}
+	var full []*watch // whose streams have no room left
 	i := 0
 	offer := func(w *watch) {
 		if !w.wants(&events[i]) {
 			return
 		}
-		if len(w.batch.events) == 0 {
+		if s := w.stream; len(w.batch.events) == 0 {
+			if s.bytes+s.batched >= g.hub.cfg.Bounds.QueueBytesMax {
+				full = append(full, w)
+				return
+			}
 			g.notified = append(g.notified, w)
 		}
+		from := events
 		if bare != nil && !w.req.PrevKV {
-			w.batch.add(bare, i)
-		} else {
-			w.batch.add(events, i)
+			from = bare
 		}
+		w.batch.add(from, i)
+		w.stream.batched += eventSize(&from[i])
 	}
 	for i = range events {
 		g.index.stab(events[i].KV.Key, offer)
+		for _, w := range full {
+			g.hub.pauseAt(w, after)
+		}
+		full = full[:0]
 	}
 	g.flush(after, upTo)
 	g.remember(events)
@@ -198,7 +210,7 @@ func (g *group) take(after, upTo kv.Revision, events []kv.Event) {
 // flush sends the batches. A watch whose stream has no room is paused at after.
 func (g *group) flush(after, upTo kv.Revision) {
 	for i, w := range g.notified {
-		g.notified[i] = nil
+		g.notified[i], w.stream.batched = nil, 0
 		if b := w.batch.take(); !g.hub.send(w, b, upTo) {
 			g.hub.pauseAt(w, after)
 		}

@@ -26,12 +26,12 @@ type Hub struct {
 	awaitingProgress []*stream
 	// ended are the streams that are closed, and still have watches.
 	ended []*stream
-	// synced counts the watches that get their events from a group.
-	synced  int
-	numbers uint64
-	pollers pollers
-	load    Load
-	effects Effects
+	// resuming are the streams that have room for their paused watches.
+	resuming []*stream
+	numbers  uint64
+	pollers  pollers
+	load     Load
+	effects  Effects
 	// spare is memory for the deliveries of a later call of Process.
 	spare []Delivery
 }
@@ -109,6 +109,7 @@ func (h *Hub) Process(now wire.Instant) Effects {
 	h.now = now
 	h.effects.Unfinished = h.dropEnded()
 	h.startCatchUps()
+	h.resume()
 	h.askOracle()
 	eff := h.effects
 	h.effects = Effects{Deliveries: h.spare}
@@ -227,7 +228,10 @@ func (h *Hub) Consumed(now wire.Instant, on StreamID, bytes int) {
 	}
 	s.bytes -= bytes
 	h.load.QueueBytes -= bytes
-	h.resume(s)
+	if len(s.progress) > 0 {
+		h.answerProgress()
+	}
+	h.awaitTurns(s)
 }
 
 // Progress requests a response with ID 0 once all current watches of the stream have
@@ -281,6 +285,6 @@ func (h *Hub) eachReader(f func(*reader)) {
 // Load returns counters and sizes. It is cheap.
 func (h *Hub) Load() Load {
 	l := h.load
-	l.Slow = l.Watches - h.synced
+	l.Slow = l.Watches - h.groups.watches
 	return l
 }

@@ -15,8 +15,9 @@ type stream struct {
 	ended bool
 	// bytes is the number of bytes that are delivered and not consumed.
 	bytes int
-	// paused are the watches that wait for room in the queue; some may have ended.
-	paused []*watch
+	// batched is the size of the events that a group has collected for the stream, and not sent.
+	batched int
+	paused  pausedWatches
 	// progress are the unanswered progress requests, in order.
 	progress []*progress
 }
@@ -193,37 +194,6 @@ func (h *Hub) send(w *watch, b batch, upTo kv.Revision) bool {
 func (h *Hub) endCompacted(w *watch, floor kv.Revision) {
 	h.deliver(w.stream, kv.WatchResponse{ID: w.id, Compacted: floor}, 0)
 	h.drop(w)
-}
-
-// pause stops a watch until its stream has room.
-func (h *Hub) pause(w *watch) {
-	h.detach(w)
-	w.state = paused
-	w.stream.paused = append(w.stream.paused, w)
-}
-
-// pauseAt pauses a watch that has its events up to after, although its reader is ahead.
-func (h *Hub) pauseAt(w *watch, after kv.Revision) {
-	pos := max(w.pos, after)
-	h.pause(w)
-	w.pos = pos
-}
-
-// resume lets paused watches catch up once half of the queue is free.
-func (h *Hub) resume(s *stream) {
-	if len(s.progress) > 0 {
-		h.answerProgress()
-	}
-	if len(s.paused) == 0 || s.bytes > h.cfg.Bounds.QueueBytesMax/2 || !h.hasRoom(s) {
-		return
-	}
-	list := s.paused
-	s.paused = nil
-	for _, w := range list {
-		if w.state == paused {
-			h.awaitRevision(w)
-		}
-	}
 }
 
 // detach removes a watch from its group, or stops its catch-up.
