@@ -132,35 +132,28 @@ func (s *statusCommand) askAll(ctx context.Context) []overview.Answer {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, askMax, errHangs)
 	defer cancel()
-	return setAside(append(views, withoutStrangers(ask(ctx, more, s.options), views)...))
+	return withoutStrangers(append(views, ask(ctx, more, s.options)...), len(views))
 }
 
-// withoutStrangers takes nodes for down at whose last known address another cluster serves.
-func withoutStrangers(found, asked []overview.Answer) []overview.Answer {
-	for i, v := range found {
-		if v.Err == nil && !slices.ContainsFunc(asked, func(o overview.Answer) bool {
-			return o.Err == nil && o.Status.Cluster == v.Status.Cluster
-		}) {
-			found[i] = overview.Answer{Endpoint: v.Endpoint, Err: errOtherCluster}
-		}
-	}
-	return found
-}
-
-// errOtherCluster is the error of a node that waits to join another cluster: it lost its
-// data, and was started with other settings than those of the cluster.
+// errOtherCluster is the error of a node of another cluster. It serves at the last known address
+// of one of ours, or it lost its data and was started with other settings.
 var errOtherCluster = errors.New("a node of another cluster answers")
 
-// setAside takes such nodes for down if there are others that serve.
-func setAside(views []overview.Answer) []overview.Answer {
-	serving := slices.IndexFunc(views, func(v overview.Answer) bool {
-		return v.Err == nil && v.Status.Ready
-	})
-	for i := range views {
-		v := &views[i]
-		if serving >= 0 && v.Err == nil && !v.Status.Ready &&
-			v.Status.Cluster != views[serving].Status.Cluster {
-			*v = overview.Answer{Endpoint: v.Endpoint, Err: errOtherCluster}
+// withoutStrangers takes the nodes of other clusters for down. Ours are the clusters of the first
+// views, whose endpoints the user has named; if some of these serve, only those.
+func withoutStrangers(views []overview.Answer, named int) []overview.Answer {
+	serves := map[kv.ClusterID]bool{}
+	someServe := false
+	for i, v := range views {
+		cluster := v.Status.Cluster
+		if _, known := serves[cluster]; v.Err == nil && (known || i < named) {
+			serves[cluster] = serves[cluster] || v.Status.Ready
+			someServe = someServe || v.Status.Ready
+		}
+	}
+	for i, v := range views {
+		if ok, known := serves[v.Status.Cluster]; v.Err == nil && (!known || someServe && !ok) {
+			views[i] = overview.Answer{Endpoint: v.Endpoint, Err: errOtherCluster}
 		}
 	}
 	return views

@@ -109,7 +109,7 @@ func TestANodeThatWaitsForAnotherCluster(t *testing.T) {
 	answers := append(views()[:2], overview.Answer{Endpoint: "c:1", Status: kv.Status{
 		Cluster: 8, Node: 3, Name: "n3", Waiting: "n1, n2 to start",
 	}})
-	answers = setAside(answers)
+	answers = withoutStrangers(answers, len(answers))
 	if err := usable(answers); err != nil {
 		t.Fatal(err)
 	}
@@ -125,8 +125,8 @@ func TestANodeThatWaitsForAnotherCluster(t *testing.T) {
 
 func TestAnotherClusterServesAtALastKnownAddress(t *testing.T) {
 	stranger := overview.Answer{Endpoint: "c:1", Status: kv.Status{Cluster: 8, Ready: true}}
-	found := withoutStrangers([]overview.Answer{views()[1], stranger}, views()[:1])
-	if found[0].Err != nil || !errors.Is(found[1].Err, errOtherCluster) {
+	found := withoutStrangers(append(views()[:2], stranger), 1)
+	if found[1].Err != nil || !errors.Is(found[2].Err, errOtherCluster) {
 		t.Errorf("%+v", found)
 	}
 }

@@ -36,19 +36,14 @@ func setRevision(header http.Header, revision kv.Revision) {
 // reached sets the revision of a response, and remembers the highest one.
 func (a *api) reached(w http.ResponseWriter, revision kv.Revision) {
 	setRevision(w.Header(), revision)
-	for {
-		seen := a.seen.Load()
-		if int64(revision) <= seen || a.seen.CompareAndSwap(seen, int64(revision)) {
-			return
-		}
-	}
+	a.seen.Raise(revision)
 }
 
 // lastSeen returns the highest revision of all responses, or else the node's own latest
 // one.
 func (a *api) lastSeen(r *http.Request) kv.Revision {
-	if seen := a.seen.Load(); seen != 0 {
-		return kv.Revision(seen)
+	if seen := a.seen.Get(); seen != 0 {
+		return seen
 	}
 	status, err := a.store.Status(auth.AsNode(r.Context()))
 	if err != nil {

@@ -25,7 +25,6 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -84,7 +83,7 @@ type api struct {
 	router   *router
 	metrics  *metrics
 	// seen is the highest revision of all responses.
-	seen atomic.Int64
+	seen kv.Highest
 	// timeout bounds a call of the store, heartbeat the silence of a watch.
 	timeout, heartbeat time.Duration
 	// draining ends when the server shuts down, which calls drain.

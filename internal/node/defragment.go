@@ -33,6 +33,9 @@ func (n *Node) Defragment(ctx context.Context) error {
 	if !s.staysOverQuota(ctx) {
 		return nil
 	}
+	if s.stopping.Err() != nil {
+		return kv.ErrStopped
+	}
 	run, err := s.reclaimAll()
 	if err != nil {
 		return err

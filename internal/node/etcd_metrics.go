@@ -126,7 +126,7 @@ func (c etcdCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	out := sink{ch}
 	standing := c.n.Standing()
-	total := etcdTotals{hasLeader: standing.Leader != 0, revision: c.n.answered.get()}
+	total := etcdTotals{hasLeader: standing.Leader != 0, revision: c.n.answered.Get()}
 	ctx, cancel := context.WithTimeout(c.n.stopping, loadMax)
 	defer cancel()
 	for _, t := range c.n.threads.get() {

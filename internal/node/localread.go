@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -13,32 +12,18 @@ import (
 // that lacks a write of this node.
 const behindMax = 500 * time.Millisecond
 
-// highest is the highest of some revisions. It is safe for concurrent use.
-type highest struct{ atomic.Int64 }
-
-func (h *highest) get() kv.Revision { return kv.Revision(h.Load()) }
-
-func (h *highest) raise(rev kv.Revision) {
-	for {
-		last := h.Load()
-		if int64(rev) <= last || h.CompareAndSwap(last, int64(rev)) {
-			return
-		}
-	}
-}
-
 // noteAnswer records the revision of a reply, for the status.
 func (s *store) noteAnswer(r *worker.Reply) {
 	switch {
 	case r.Range != nil:
-		s.answered.raise(r.Range.Revision)
+		s.answered.Raise(r.Range.Revision)
 	case r.Txn != nil:
-		s.answered.raise(r.Txn.Revision)
+		s.answered.Raise(r.Txn.Revision)
 	}
 }
 
 // noteWrite records the revision of a write before the answer is sent.
-func (s *store) noteWrite(rev kv.Revision) { s.written.raise(rev) }
+func (s *store) noteWrite(rev kv.Revision) { s.written.Raise(rev) }
 
 // noteWriteOf calls noteWrite if the transaction has written.
 func (s *store) noteWriteOf(resp *kv.TxnResponse) {
@@ -62,12 +47,12 @@ func changes(resp *kv.TxnResponse) bool {
 // own writes. If there is no leader, it returns the old state after all, and later
 // reads don't wait for that write again.
 func (s *store) readLocal(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
-	written := s.written.Load()
+	written := s.written.Get()
 	r, err := s.do(ctx, req.Start, worker.Request{Range: &req})
 	if err != nil {
 		return kv.RangeResponse{}, err
 	}
-	if int64(r.Range.Revision) >= written {
+	if r.Range.Revision >= written {
 		return *r.Range, nil
 	}
 	req.Serializable = false
@@ -78,7 +63,7 @@ func (s *store) readLocal(ctx context.Context, req kv.RangeRequest) (kv.RangeRes
 	case err == nil:
 		return *fresh.Range, nil
 	case ctx.Err() == nil: // the caller's timeout was not the cause
-		s.written.CompareAndSwap(written, 0)
+		s.written.Forget(written)
 	}
 	return *r.Range, nil
 }

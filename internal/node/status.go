@@ -21,7 +21,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		Version: n.cfg.Version, Storage: n.space.storage(), Alarms: slices.Clone(n.alarms()),
 		Backups: n.backups.Status(), Zone: n.cfg.Zone, Replicas: n.cfg.Cluster.Replicas,
 	}
-	st.Storage.Slow, st.Revision = n.slowDisk.isSlow(), n.answered.get()
+	st.Storage.Slow, st.Revision = n.slowDisk.isSlow(), n.answered.Get()
 	joining, voting := map[kv.NodeID]bool{}, map[kv.NodeID]bool{}
 	for _, t := range n.threads.get() {
 		ok := t.call(ctx, func(_ wire.Instant, w *worker.Worker) {

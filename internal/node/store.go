@@ -20,9 +20,9 @@ type store struct {
 	// limiters limit the requests to each shard.
 	limiters *shardLimiters
 	// written is the highest revision of a write that this node has answered.
-	written highest
+	written kv.Highest
 	// answered is the same for reads and writes. A node without a copy knows no other.
-	answered highest
+	answered kv.Highest
 }
 
 var _ kv.Store = (*Node)(nil)
