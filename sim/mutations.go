@@ -174,7 +174,7 @@ var mutations = []mutation{
 	},
 	{
 		"promise-at-once", "internal/replica/closing.go",
-		"if c.promise > 0 && index >= c.promiseIndex {", "if c.promise > 0 && index > 0 {",
+		"if index >= p.index {", "if index > 0 {",
 	},
 	{
 		"peer-forgotten", "internal/member/member.go",

@@ -197,7 +197,7 @@ func (m *Mux) startDecision(conn net.Conn, spoken *TLS) {
 		return
 	}
 	m.running.Go(func() {
-		limitUnsent(conn)
+		LimitUnsent(conn)
 		to, whole, err := m.decide(conn, spoken)
 		m.reportClientError(conn, err)
 		switch m.finishDecision(element, err) {

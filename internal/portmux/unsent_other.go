@@ -4,6 +4,7 @@ package portmux
 
 import "net"
 
-func limitUnsent(net.Conn) {}
+// LimitUnsent does nothing on this system.
+func LimitUnsent(net.Conn) {}
 
 func backlog(net.Listener) int { return 0 }

@@ -26,3 +26,16 @@ func TestPromises(t *testing.T) {
 	c.advance(18)
 	at(10, 20)
 }
+
+// A follower that is always some promises behind closes revisions all the same.
+func TestPromisesToALaggingFollower(t *testing.T) {
+	const lag = 3
+	var c closedTracker
+	for index := uint64(lag + 1); index < 100; index++ {
+		c.promised(kv.Revision(index), index)
+		applied := kv.Revision(index - lag)
+		if c.indexApplied(uint64(applied)); c.upTo > applied || c.upTo < applied-lag {
+			t.Fatalf("%v is closed, and %v applied", c.upTo, applied)
+		}
+	}
+}

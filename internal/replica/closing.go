@@ -139,9 +139,15 @@ func (c *Closing) TakeClosed(told *wire.Closed) {
 // could close revisions at which its successor writes.
 type closedTracker struct {
 	upTo kv.Revision
-	// promise is closed once promiseIndex is applied.
-	promise      kv.Revision
-	promiseIndex uint64
+	// last is the leader's last promise. oldest is an earlier one that is not kept yet: a follower
+	// that lags by more than a heartbeat never reaches the last.
+	oldest, last closingPromise
+}
+
+// closingPromise says that rev is closed once index is applied.
+type closingPromise struct {
+	rev   kv.Revision
+	index uint64
 }
 
 // advance closes a revision.
@@ -149,15 +155,21 @@ func (c *closedTracker) advance(rev kv.Revision) { c.upTo = max(c.upTo, rev) }
 
 // promised handles a leader's promise that rev is closed once index is applied.
 func (c *closedTracker) promised(rev kv.Revision, index uint64) {
-	if rev > c.promise {
-		c.promise, c.promiseIndex = rev, index
+	if rev <= c.last.rev {
+		return
 	}
+	if c.oldest.rev <= c.upTo {
+		c.oldest = c.last
+	}
+	c.last = closingPromise{rev, index}
 }
 
-// indexApplied closes the promised revision once its index is applied.
+// indexApplied closes the promised revisions whose index is applied.
 func (c *closedTracker) indexApplied(index uint64) {
-	if c.promise > 0 && index >= c.promiseIndex {
-		c.advance(c.promise)
+	for _, p := range [...]closingPromise{c.oldest, c.last} {
+		if index >= p.index {
+			c.advance(p.rev)
+		}
 	}
 }
 
@@ -203,7 +215,7 @@ func (c *Closing) Wanted() kv.Revision {
 		// A transaction that took locks does not close its revision by itself.
 		want = max(want, c.state.applied.Revision)
 	}
-	if want <= max(c.closed.upTo, c.closed.promise) {
+	if want <= max(c.closed.upTo, c.closed.last.rev) {
 		return 0
 	}
 	return want

@@ -93,6 +93,10 @@ type LeaseBounds struct {
 	KeysMax int
 }
 
+// appendBytesMax bounds the entries in one message; one entry may be larger. Heartbeats wait for
+// such a message, on a link that snapshots may share.
+const appendBytesMax = 64 << 10
+
 // logWindowBytes is how many bytes of entries a leader sends to a follower before it
 // waits for an acknowledgement.
 const logWindowBytes = 8 << 20

@@ -203,7 +203,7 @@ func (r *Replica) start(hard *raftpb.HardState, applied uint64) error {
 		Storage:                   &storage{Group: r.cfg.Log, g: r.group, hard: hard},
 		Applied:                   applied,
 		AsyncStorageWrites:        true,
-		MaxSizePerMsg:             1 << 20,
+		MaxSizePerMsg:             appendBytesMax,
 		MaxCommittedSizePerReady:  1 << 20,
 		MaxInflightMsgs:           256,
 		MaxInflightBytes:          logWindowBytes,

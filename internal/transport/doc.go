@@ -24,9 +24,10 @@
 //     protocol version, cluster, node id and data formats, and Handler.Hello has
 //     accepted the peer.
 //  2. Messages from one node to another arrive in the order sent, each at most once.
-//     Only long answers to ranges may be overtaken. Any message may be lost: the queue is
-//     bounded, a broken connection loses what was written to it and not read, and messages
-//     to an unreachable peer are dropped.
+//     Only long answers to ranges and Raft's appends may be overtaken, and an append not by
+//     one of its shard. Any message may be lost: the queue is bounded, a broken connection
+//     loses what was written to it and not read, and messages to an unreachable peer are
+//     dropped.
 //  3. A message that Lost reports, or that Send counts as dropped, never arrives. Any
 //     other message may have arrived or not.
 //  4. Limits bound the memory that a peer can make a node allocate.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net"
 	"syscall"
+
+	"github.com/miruvor/miruvor/internal/portmux"
 )
 
 // network makes connections.
@@ -31,5 +33,9 @@ func (tcp) listen(address string) (net.Listener, error) {
 }
 
 func (tcp) dial(ctx context.Context, address string) (net.Conn, error) {
-	return (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	if err == nil {
+		portmux.LimitUnsent(conn) // heartbeats can only overtake what is still in the queue
+	}
+	return conn, err
 }

@@ -23,6 +23,8 @@ type queue struct {
 	// overtake them: a burst of lists must not cost a leader its heartbeats.
 	long      []wire.Message
 	longBytes int
+	// appends are those that came when a turn was full. They share the bounds of msgs.
+	appends appends
 }
 
 // longAnswerBytes is the size from which an answer to a range is long.
@@ -68,10 +70,15 @@ func (q *queue) putLocked(msgs []wire.Message) int {
 			m = Refusal(answer)
 			size = m.SizeHint()
 		}
-		if q.bytes+size > q.bytesMax || len(q.msgs) == q.messagesMax {
+		switch {
+		case q.bytes+q.appends.bytes+size > q.bytesMax,
+			len(q.msgs)+q.appends.count == q.messagesMax:
 			return i
+		case isAppend(&m) && (q.bytes+size > turnBytes || q.appends.has(m.Raft.Shard)):
+			q.appends.put(m)
+		default:
+			q.msgs, q.bytes = append(q.msgs, m), q.bytes+size
 		}
-		q.msgs, q.bytes = append(q.msgs, m), q.bytes+size
 	}
 	return len(msgs)
 }
@@ -85,19 +92,20 @@ func Refusal(answer *wire.Response) wire.Message {
 	}}
 }
 
-// take removes and returns all messages, but only the first long one. The queue reuses the
-// slice spare for the next ones.
+// take removes and returns all messages, but only a turn of appends and the first long answer. The
+// queue reuses the slice spare for the next ones.
 func (q *queue) take(spare []wire.Message) []wire.Message {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	msgs := q.msgs
+	msgs := q.appends.take(q.msgs, turnBytes)
 	q.msgs, q.bytes = spare[:0], 0
 	if len(q.long) > 0 {
 		msgs, q.longBytes = append(msgs, q.long[0]), q.longBytes-q.long[0].SizeHint()
 		q.long[0] = wire.Message{}
-		if q.long = q.long[1:]; len(q.long) > 0 {
-			q.wake()
-		}
+		q.long = q.long[1:]
+	}
+	if len(q.long)+q.appends.count > 0 {
+		q.wake()
 	}
 	return msgs
 }
@@ -106,7 +114,7 @@ func (q *queue) take(spare []wire.Message) []wire.Message {
 func (q *queue) close() []wire.Message {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	msgs := append(q.msgs, q.long...)
+	msgs := append(q.appends.take(q.msgs, q.appends.bytes), q.long...)
 	q.open, q.msgs, q.bytes, q.long, q.longBytes = false, nil, 0, nil, 0
 	return msgs
 }
@@ -121,5 +129,5 @@ func (q *queue) reopen() {
 func (q *queue) len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.msgs) + len(q.long)
+	return len(q.msgs) + q.appends.count + len(q.long)
 }

@@ -1,11 +1,13 @@
 package transport
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // Long answers neither take the room of other messages nor delay them.
@@ -35,5 +37,59 @@ func TestOthersOvertakeLongAnswers(t *testing.T) {
 	}
 	if want := []uint64{4, 10, 1, 11, 2, 3}; !slices.Equal(order, want) || q.longBytes != 0 {
 		t.Errorf("they are sent in the order %v, want %v; %d bytes left", order, want, q.longBytes)
+	}
+}
+
+func appendOf(shard kv.ShardID, index uint64, bytes int) wire.Message {
+	return wire.Message{Raft: &wire.Raft{Shard: shard, Msg: &raftpb.Message{
+		Type: raftpb.MsgApp.Enum(), Index: &index,
+		Entries: []*raftpb.Entry{{Data: make([]byte, bytes)}},
+	}}}
+}
+
+// names returns shard/index for each message.
+func names(msgs []wire.Message) (list []string) {
+	for _, m := range msgs {
+		list = append(list, fmt.Sprintf("%d/%d", uint32(m.Raft.Shard), m.Raft.Msg.GetIndex()))
+	}
+	return list
+}
+
+// A shard's many appends keep their order, and delay neither its heartbeats nor other shards.
+func TestOthersOvertakeAppends(t *testing.T) {
+	heartbeat := wire.Message{Raft: &wire.Raft{
+		Shard: 1, Msg: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum()},
+	}}
+	q := newQueue(Limits{QueueBytesMax: 10 * turnBytes, QueueMessagesMax: 20})
+	q.put([]wire.Message{
+		appendOf(1, 1, 10), appendOf(1, 2, turnBytes), appendOf(1, 3, turnBytes),
+		appendOf(1, 4, 10), appendOf(2, 1, turnBytes), heartbeat, appendOf(3, 1, 10),
+		appendOf(2, 1, turnBytes), // a probe again
+	})
+	var turns [][]string
+	for len(q.ready) > 0 {
+		<-q.ready
+		turns = append(turns, names(q.take(nil)))
+	}
+	const want = "[[1/1 1/0 3/1 1/2] [2/1] [1/3] [1/4]]"
+	if got := fmt.Sprint(turns); got != want || q.appends.bytes != 0 || q.len() != 0 {
+		t.Errorf("got %s, want %s; %+v is left", got, want, q.appends)
+	}
+}
+
+func TestOvertakenAppendsAreBoundedAndReturned(t *testing.T) {
+	var msgs []wire.Message
+	for index := range uint64(5) {
+		msgs = append(msgs, appendOf(1, index, turnBytes))
+	}
+	for _, l := range []Limits{
+		{QueueBytesMax: 4 * turnBytes, QueueMessagesMax: 20},
+		{QueueBytesMax: 20 * turnBytes, QueueMessagesMax: 3},
+	} {
+		q := newQueue(l)
+		taken := q.put(msgs)
+		if left := names(q.close()); taken != 3 || !slices.Equal(left, names(msgs[:3])) {
+			t.Errorf("%+v: it takes %d, and returns %v", l, taken, left)
+		}
 	}
 }
