@@ -60,6 +60,13 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 	}
 }
 
+// endsByItself has the streams that are one long answer. They go on while the server drains, as
+// other calls do: clients don't resume them.
+var endsByItself = map[string]bool{
+	"etcdserverpb.KV/RangeStream":       true,
+	"etcdserverpb.Maintenance/Snapshot": true,
+}
+
 func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHandler {
 	underWay, started := g.metrics.streams.WithLabelValues(name), g.metrics.etcds.started(name)
 	return func(srv any, stream grpc.ServerStream) (err error) {
@@ -69,9 +76,12 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 			underWay.Dec()
 			g.metrics.ended.WithLabelValues(name, codeOf(err).String()).Inc()
 		}()
-		ctx, release := g.admitter.trackStream(
-			withCredentials(stream.Context(), g.users, true))
-		defer release()
+		ctx := withCredentials(stream.Context(), g.users, true)
+		if !endsByItself[name] {
+			var release func()
+			ctx, release = g.admitter.trackStream(ctx)
+			defer release()
+		}
 		// A handler that waits for its client only wakes when the stream has ended. So
 		// it may run on after this function has returned.
 		ended := make(chan error, 1)
