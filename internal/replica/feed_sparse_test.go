@@ -61,3 +61,18 @@ func TestSparseHistoryOfManyKeys(t *testing.T) {
 		t.Errorf("%d events of %d, with %d walks of the versions", events, parts, walks)
 	}
 }
+
+// After a split, all entries of the history may be deleted. A part steps over few of them.
+func TestPartOfDeletedHistoryIsShort(t *testing.T) {
+	const entries, cleaned, last = 10, 1000, 5000
+	f := &eventFeed{group: &group{}}
+	f.cfg.Shard, f.cfg.Engine, f.role.cleanedUpTo = 1, memory.New(), cleaned
+	for after, want := range map[kv.Revision]kv.Revision{
+		1: 1 + deletedPerEntry*entries, cleaned: last,
+	} {
+		part := mvcc.HistoryRange{After: after, UpTo: last, EntriesMax: entries}
+		if _, upTo, _, err := f.readPart(part); err != nil || upTo != want {
+			t.Errorf("a part after %v ends at %v, want %v; %v", after, upTo, want, err)
+		}
+	}
+}

@@ -266,6 +266,7 @@ func deleteIndexes(b engine.Batch, child kv.ShardID) error {
 
 // clean deletes the next entries of keys that the shard has given up.
 func (s *Splits) clean() {
+	s.role.cleanedUpTo = s.state.applied.Revision
 	b := s.cfg.Engine.NewBatch()
 	next, err := mvcc.ForgetOthers(s.cfg.Engine, b, s.cfg.Shard, s.state.desc.Range(),
 		s.cleaning.at, s.copiedMax())
