@@ -36,9 +36,9 @@ type followerReads struct {
 	// context, after askedAt, since a restarted process numbers from 1 again.
 	question uint64
 	askedAt  wire.Instant
-	// pausedUntil is set after a read timed out here: until then the leader answers all
-	// reads.
-	pausedUntil wire.Instant
+	// After a read has timed out here, the leader answers all short reads until shortPausedUntil.
+	// If it was a long one, it answers all reads until pausedUntil.
+	shortPausedUntil, pausedUntil wire.Instant
 	// asked are the followers' questions to this replica.
 	asked []*raftpb.Message
 }
@@ -46,6 +46,7 @@ type followerReads struct {
 type followerRead struct {
 	origin Origin
 	since  wire.Instant
+	term   uint64
 	rng    *wire.RangeAt
 	// question is the first question after the read's arrival, 0 before it is sent.
 	// index must be applied first, 0 until the leader has answered.
@@ -56,13 +57,16 @@ const (
 	// followerReadMax is how long a follower tries to answer a read: longer than it
 	// takes to learn of a commit, and much shorter than clients' timeouts.
 	followerReadMax = wire.Instant(100 * time.Millisecond)
-	// followerReadPause is how long the follower then leaves all reads to the leader.
+	// followerLongReadMax is the same for a read whose answer may be long. Such answers from the
+	// leader would fill a slow link, and make the next reads late too.
+	followerLongReadMax = wire.Instant(750 * time.Millisecond)
+	// followerReadPause is how long the follower then leaves reads to the leader.
 	followerReadPause = wire.Instant(time.Second)
 )
 
 // submit takes a read, or reports false: then only the leader can answer it.
 func (f *followerReads) submit(now wire.Instant, from Origin, rng *wire.RangeAt, out *Output) bool {
-	w := followerRead{origin: from, since: now, rng: rng}
+	w := followerRead{origin: from, since: now, term: f.role.term, rng: rng}
 	switch {
 	case f.role.leader || f.role.installing > 0 || f.members.Joining(),
 		(rng.WantCount || rng.CountOnly) && !rng.IsPoint() && f.IsCounting(),
@@ -70,7 +74,8 @@ func (f *followerReads) submit(now wire.Instant, from Origin, rng *wire.RangeAt,
 		return false
 	case rng.IfClosed && w.revision() <= f.closed.upTo:
 		f.readAt(now, &w, rng.At, out)
-	case f.role.lead == 0 || !f.HearsLeader(now) || now < f.pausedUntil:
+	case f.role.lead == 0 || !f.HearsLeader(now) || now < f.pausedUntil,
+		now < f.shortPausedUntil && !rng.MayBeLong():
 		return false
 	case f.revisions.IsSelfSequenced():
 		f.waiting = append(f.waiting, w)
@@ -188,12 +193,22 @@ func (f *followerReads) pending() bool { return len(f.waiting)+len(f.unclosed)+l
 
 // tick sends the reads that have waited too long to the leader.
 func (f *followerReads) tick(now wire.Instant, out *Output) {
-	for _, list := range []*[]followerRead{&f.waiting, &f.unclosed} {
-		for len(*list) > 0 && now-(*list)[0].since > followerReadMax {
-			f.refuse((*list)[0].origin, out)
-			*list, f.pausedUntil = (*list)[1:], now+followerReadPause
+	timedOut := func(w followerRead) bool {
+		switch waited := now - w.since; {
+		case waited <= followerReadMax:
+			return false
+		case !w.rng.MayBeLong():
+			f.shortPausedUntil = now + followerReadPause
+		case waited > followerLongReadMax:
+			f.pausedUntil = now + followerReadPause
+		case w.term == f.role.term && f.HearsLeader(now):
+			return false
 		}
+		f.refuse(w.origin, out)
+		return true
 	}
+	f.waiting = slices.DeleteFunc(f.waiting, timedOut)
+	f.unclosed = slices.DeleteFunc(f.unclosed, timedOut)
 }
 
 func (f *followerReads) refuseAll(out *Output) {

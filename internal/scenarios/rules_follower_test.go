@@ -129,3 +129,46 @@ func TestHandoverSparesFollowerThatCounts(t *testing.T) {
 		})
 	}
 }
+
+// The leader's answers are late, as on a busy link. A follower waits long before it passes a list
+// on: its answer would make the link busier.
+func TestFollowerKeepsListsOnASlowLink(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(1)
+		h := st.others(l)[0]
+		l.put("a", "1")
+		st.Wait(time.Second) // until it knows that it has caught up
+		var late []*sim.Message
+		passed := 0
+		st.Drop = func(m *sim.Message) bool {
+			if m.Request != nil && m.Request.Range != nil && m.From != m.To {
+				passed++
+			}
+			raft := m.RaftOf(1)
+			if raft == nil || raft.Msg.GetType() != raftpb.MsgReadIndexResp {
+				return false
+			}
+			late = append(late, m)
+			return true
+		}
+		list := gets("a")
+		list.Range.End = nil
+		st.await(h.ask(list))
+		if passed != 1 {
+			st.Failf("without any answer it has passed on %d lists", passed)
+		}
+		st.Wait(2 * time.Second)
+		late = nil
+		op := h.ask(list)
+		if st.Wait(400 * time.Millisecond); passed != 1 {
+			st.Failf("it has passed the list on")
+		}
+		st.Drop = nil
+		for _, m := range late {
+			st.Receive(m)
+		}
+		if r := st.await(op); value(r.Range) != "1" {
+			st.Failf("the list has %q", value(r.Range))
+		}
+	})
+}
