@@ -462,7 +462,7 @@ func (s *reads) len() int {`,
 `,
 	},
 	{
-		"internal/watch/stream.go",
+		"internal/watch/pause.go",
 		`	pos := max(w.pos, after)
 `,
 		`	if mutant.Is(mutant.ResumeLate) {

@@ -29,23 +29,28 @@ type Members struct {
 	change    lastChange
 	reads     *reads
 	snapshots *Snapshots
+	leadingTerm
+	// offer waits until this follower has applied all: see postponeOffer.
+	offer postponedOffer
+	// now is the time of the last tick as a leader.
+	now        wire.Instant
+	catchUp    catchUp
+	steadiness steadiness
+}
+
+// leadingTerm is the state of Members that begins anew with each term as the leader.
+type leadingTerm struct {
 	// ticks counts the ticks of this term, transfers the transfers started in it.
-	ticks     int
-	transfers int
+	ticks, transfers int
 	// wantsTransfer tells that another node should lead the system shard. The worker
 	// stops the oracle first, then calls TransferToPreferred.
 	wantsTransfer bool
 	// requested is a transfer that an operator asked for.
 	requested transferRequest
-	// offer waits until this follower has applied all: see postponeOffer.
-	offer postponedOffer
-	// now is the time of the last tick as a leader.
-	now     wire.Instant
-	catchUp catchUp
 }
 
 func (m *Members) lead() {
-	m.ticks, m.transfers, m.wantsTransfer, m.requested = 0, 0, false, transferRequest{}
+	m.leadingTerm = leadingTerm{}
 	m.change.behind, m.change.awaited = 0, false
 }
 
@@ -64,11 +69,13 @@ func (m *Members) tick(now wire.Instant, _ *Output) {
 	if m.peersAt == 0 {
 		m.peersAt = now
 	}
-	if !m.role.leader {
+	if m.role.leader {
+		m.now = now
+		m.ticks++
+	}
+	if m.watchPreferred(now); !m.role.leader {
 		return
 	}
-	m.now = now
-	m.ticks++
 	if m.role.serving {
 		m.settleChange()
 	}
@@ -200,11 +207,12 @@ func (m *Members) match(id kv.ReplicaID) uint64 {
 }
 
 // transferToPreferred transfers the leadership to the preferred node, at most once a
-// term. It waits a while after an election, unless other shards wait for their turns.
+// term. It waits a while after an election, and until that node is steady, unless other shards
+// wait for their turns.
 func (m *Members) transferToPreferred(now wire.Instant) {
 	desc := &m.state.desc
-	if desc.Preferred == m.cfg.Node || m.transfers > 0 ||
-		m.ticks < 5*m.cfg.Timing.ElectionTicks && !m.role.crowded {
+	early := m.ticks < 5*m.cfg.Timing.ElectionTicks || !m.steadiness.isSteady(now)
+	if desc.Preferred == m.cfg.Node || m.transfers > 0 || early && !m.role.crowded {
 		return
 	}
 	to, ok := desc.On(desc.Preferred)

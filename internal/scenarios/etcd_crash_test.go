@@ -7,6 +7,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mutant"
+	"github.com/miruvor/miruvor/internal/replica"
 )
 
 // A member that died under load applied some entries twice, or not at all, since its
@@ -34,6 +35,15 @@ func TestEtcd13766(t *testing.T) {
 			st.Wait(2 * time.Second)
 		}
 		st.agree()
+		h, last := st.leader(1), uint64(0)
+		for range 3 {
+			h.put("a", "last")
+			index, err := replica.AppliedIn(h.Engine(), 1)
+			if st.must(err); index <= last {
+				st.Failf("a write has left the applied index at %d", index)
+			}
+			last = index
+		}
 	}, mutant.LoseApplied, mutant.ApplyTwice)
 }
 

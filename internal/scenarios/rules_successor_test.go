@@ -138,3 +138,29 @@ func TestLeavingLeaderWaitsForNewCopy(t *testing.T) {
 		st.CompareReplicas()
 	})
 }
+
+// A node that has stalled once leads again soon. One that keeps stalling does not, until it has
+// worked for a while.
+func TestStallingNodeDoesNotLead(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		st.awaitPreferred()
+		h := st.leader(1)
+		leads := func() bool { return st.leaderOf(1) == h }
+		stall := func() {
+			h.Pause()
+			st.Wait(2500 * time.Millisecond)
+			h.Resume()
+			st.Wait(500 * time.Millisecond)
+		}
+		stall()
+		st.Until("it to lead again", 5*time.Second, leads)
+		for i := range 4 {
+			stall()
+			// An idle follower may not have noticed the first stall.
+			if st.Wait(10 * time.Second); leads() && i > 0 {
+				st.Failf("it leads between its stalls")
+			}
+		}
+		st.Until("it to lead in the end", 15*time.Second, leads)
+	})
+}

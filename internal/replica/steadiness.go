@@ -1,0 +1,59 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
+)
+
+// steadyAfter is how long a node that has failed twice must work before it gets its leadership
+// back. Each further failure of a leader would cost all clients an election.
+const steadyAfter = wire.Instant(20 * time.Second)
+
+// steadiness tells whether the preferred node of a shard keeps failing.
+type steadiness struct {
+	node kv.NodeID
+	// led tells that it is the last leader that this replica has heard.
+	led bool
+	// missing tells that it does not answer. missedAt is the last time that it was so, 0 for never.
+	missing  bool
+	missedAt wire.Instant
+	// again tells that its last failure came soon after another.
+	again bool
+}
+
+// watchPreferred notes whether the preferred node fails, as this replica's leader or follower.
+func (m *Members) watchPreferred(now wire.Instant) {
+	s := &m.steadiness
+	preferred, ok := m.state.desc.On(m.state.desc.Preferred)
+	if s.node != preferred.Node {
+		*s = steadiness{node: preferred.Node}
+	}
+	if m.role.lead != 0 && m.HearsLeader(now) {
+		s.led = m.role.lead == preferred.ID
+	}
+	switch {
+	case !ok || preferred.ID == m.id || preferred.Learner:
+	case !m.role.leader:
+		s.note(now, s.led && !m.HearsLeader(now))
+	case m.silent(preferred.ID):
+		s.note(now, true)
+	case m.responsive(now, preferred.ID):
+		s.note(now, false)
+	}
+}
+
+func (s *steadiness) note(now wire.Instant, missing bool) {
+	if missing && !s.missing {
+		s.again = s.missedAt != 0 && now-s.missedAt < steadyAfter
+	}
+	if missing || s.missing {
+		s.missedAt = now
+	}
+	s.missing = missing
+}
+
+func (s *steadiness) isSteady(now wire.Instant) bool {
+	return !s.again || now-s.missedAt >= steadyAfter
+}
