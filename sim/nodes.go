@@ -212,8 +212,9 @@ func (n *node) declaredLost() (list []kv.NodeStatus) {
 	return list
 }
 
-// tellMachine adds a node's zone and disk to its status. They follow from the seed: in half of
-// the runs two nodes share each zone, and in a third another program fills one disk.
+// tellMachine adds a node's settings and disk to its status. They follow from the seed: in half of
+// the runs two nodes share each zone, in a third another program fills one disk, and in a fifth
+// one node avoids leading.
 func (n *node) tellMachine(st *kv.Status) {
 	cfg := &n.c.cfg
 	if !cfg.grows() {
@@ -222,6 +223,7 @@ func (n *node) tellMachine(st *kv.Status) {
 	if cfg.Seed%2 == 1 {
 		st.Zone = string(rune('a' + (n.id-1)/2))
 	}
+	st.AvoidsLeading = cfg.Seed%5 == 0 && uint64(n.id) == 1+cfg.Seed/5%4
 	if cfg.Seed%3 == 0 && uint64(n.id) == 1+cfg.Seed/3%4 {
 		st.Storage.DiskUsedBytes, st.Storage.FreeBytes = 98<<30, 2<<30
 	}

@@ -231,6 +231,7 @@ func (o *startOptions) config() (instanceConfig, error) {
 				AutoSplitBytes: o.placement.splitAt(o.placement.autoSplitBytes),
 				AutoSplitLoad:  o.placement.splitAt(o.placement.autoSplitLoad),
 				SnapshotRate:   o.placement.snapshotRate, CacheBytes: o.service.cacheBytes,
+				AvoidLeading: o.placement.avoidLeading,
 			},
 			Version: version(),
 		},

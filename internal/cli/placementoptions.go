@@ -17,6 +17,7 @@ import (
 type placementOptions struct {
 	replaceAfter   time.Duration
 	labels         []string
+	avoidLeading   bool
 	autoSplit      bool
 	autoSplitBytes int64
 	autoSplitLoad  int64
@@ -49,6 +50,9 @@ func (p *placementOptions) addFlags(cmd *cobra.Command) {
 		"zone=NAME: where the node is. The copies of a shard are\n"+
 			"spread over as many zones as there are")
 	flags.Lookup("label").DefValue = "" // instead of []
+	flags.BoolVar(&p.avoidLeading, "avoid-leading", false,
+		"leave the leadership of shards to other nodes: for a node that is\n"+
+			"far from the others and from the clients")
 	flags.BoolVar(&p.autoSplit, "auto-split", true,
 		"split shards at --auto-split-bytes or --auto-split-load")
 	addSize(flags, &p.autoSplitBytes, "auto-split-bytes", autoSplitBytesDefault,

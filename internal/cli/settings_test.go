@@ -82,7 +82,7 @@ func TestEverySettingIsAFlagAVariableAndALine(t *testing.T) {
 		"initial-shards": "3", "split-at": "a%2Cb,c", "replicas": "2", "durability": "os",
 		"storage-engine": "pebble",
 		"auto-split":     "true", "auto-split-bytes": "67108864", "auto-split-load": "500",
-		"snapshot-rate": "2097152", "cache-bytes": "16777216",
+		"snapshot-rate": "2097152", "cache-bytes": "16777216", "avoid-leading": "true",
 		"read-mode": "quorum", "request-timeout": "7s", "max-request-bytes": "4096",
 		"auto-compaction-mode": "revision", "auto-compaction-retention": "1000",
 		"quota-backend-bytes": "5000000000", "watch-progress-notify-interval": "3s",

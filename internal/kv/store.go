@@ -93,11 +93,18 @@ type Status struct {
 	// Backups describe the cluster's automatic backups, nil if this node makes none.
 	Backups *BackupStatus `json:"backups,omitempty"`
 	Shards  []ShardStatus `json:"shards"`
+	PlacementSettings
+}
+
+// PlacementSettings are a node's settings that say where copies and leaders should be.
+type PlacementSettings struct {
 	// Zone is the node's label zone, "" if it has none.
 	Zone string `json:"zone,omitempty"`
 	// Replicas is the node's setting of how many copies a shard should have, 0 from nodes of
 	// earlier versions.
 	Replicas int `json:"replicas,omitempty"`
+	// AvoidsLeading says that other nodes should lead its shards.
+	AvoidsLeading bool `json:"avoids_leading,omitempty"`
 }
 
 // CheckPeer refuses a host and port as a peer address if a running node serves clients there.

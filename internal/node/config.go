@@ -128,6 +128,8 @@ type Upkeep struct {
 	SnapshotRate int64
 	// Zone is the node's zone, or "". The replicas of a shard are spread over zones.
 	Zone string
+	// AvoidLeading has other nodes lead the shards of this one, if they can.
+	AvoidLeading bool
 	// MemoryBytes is the memory that the node should use, 0 for as much as is useful.
 	// It sets the sizes of caches, and is no hard limit.
 	MemoryBytes int64

@@ -94,7 +94,7 @@ func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 	now, reports := p.cfg.hooks.clock(), placement.NewReports(answers)
 	m := p.cluster.namedMap()
 	// The nodes of the configuration have equal shares from the start, or nearly.
-	p.planner.Spread = len(p.shards.Map().Nodes) > 0 || reports.HaveZones()
+	p.planner.Spread = len(p.shards.Map().Nodes) > 0 || reports.HaveWishes()
 	p.planner.Look(now, &m, reports)
 	p.setLosses(p.planner.Losses(now, &m, reports))
 	var plan mapPlan
@@ -170,6 +170,9 @@ func (p *rebalancer) logPlan(plan *mapPlan, err error) {
 		case mv.ClientNode != 0:
 			p.log.Info("has another node lead a shard, because its clients ask there",
 				"shard", mv.Shard, "on", p.nameOf(mv.ClientNode))
+		case mv.Avoided:
+			p.log.Info("has another node lead a shard, because its leader avoids leading",
+				"shard", mv.Shard)
 		case mv.To == 0:
 			p.log.Info("has another node lead a shard, to spread the load", "shard", mv.Shard)
 		case mv.From == 0:

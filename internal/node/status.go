@@ -19,7 +19,10 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	st := kv.Status{
 		Cluster: n.dir.desc.Cluster, Node: n.self.ID, Name: n.cfg.Name,
 		Version: n.cfg.Version, Storage: n.space.storage(), Alarms: slices.Clone(n.alarms()),
-		Backups: n.backups.Status(), Zone: n.cfg.Zone, Replicas: n.cfg.Cluster.Replicas,
+		Backups: n.backups.Status(),
+		PlacementSettings: kv.PlacementSettings{
+			Zone: n.cfg.Zone, Replicas: n.cfg.Cluster.Replicas, AvoidsLeading: n.cfg.AvoidLeading,
+		},
 	}
 	st.Storage.Slow, st.Revision = n.slowDisk.isSlow(), n.answered.Get()
 	joining, voting := map[kv.NodeID]bool{}, map[kv.NodeID]bool{}

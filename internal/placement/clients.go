@@ -63,7 +63,8 @@ func (p *plan) followClients(led *shares) map[kv.ShardID]kv.NodeID {
 			s := &p.Shards[i]
 			to := p.planner.clients[s.ID]
 			leads := to.id == s.Nodes[0]
-			if !to.isSteady() || leads != leading || !leads && !p.mayLead(s, to.id) {
+			if !to.isSteady() || leads != leading || !leads && !p.mayLead(s, to.id) ||
+				p.reports.avoidsLeading(to.id) {
 				continue
 			}
 			sum := taken[to.id].plus(led.shards[s.ID])

@@ -13,7 +13,8 @@ type leaderMoves struct {
 	led shares
 	// followed has the shards that are to be led by the node that their clients ask.
 	followed map[kv.ShardID]kv.NodeID
-	// given has the nodes that get a leader by this plan. A node gets one at a time.
+	// given has the nodes that get no further leader by this plan: a node gets one at a time, and
+	// none if it avoids leading.
 	given map[kv.NodeID]bool
 }
 
@@ -23,6 +24,10 @@ func (p *plan) spreadLeaders() {
 	l := leaderMoves{
 		plan: p, led: leaderShares(&p.Map, &p.planner.loads), given: map[kv.NodeID]bool{},
 	}
+	for id := range p.reports.answered {
+		l.given[id] = p.reports.avoidsLeading(id)
+	}
+	p.all(l.relieve)
 	l.followed = p.followClients(&l.led)
 	for i := range p.Shards {
 		s := &p.Shards[i]
@@ -34,6 +39,23 @@ func (p *plan) spreadLeaders() {
 	if len(p.moves) == 0 && !p.reports.AreMoving(&p.Map) {
 		l.spreadByChains()
 	}
+}
+
+// relieve takes a shard from a leader that avoids leading. It goes to the node that leads the
+// fewest.
+func (l *leaderMoves) relieve(s *Shard) {
+	if !l.reports.avoidsLeading(s.Nodes[0]) || !l.mayChange(s) {
+		return
+	}
+	isGiven := func(id kv.NodeID) bool { return l.given[id] }
+	others := slices.DeleteFunc(slices.Clone(s.Nodes), isGiven)
+	if len(others) == 0 {
+		return
+	}
+	l.change(s, slices.MinFunc(others, func(a, b kv.NodeID) int {
+		return cmp.Compare(l.led.nodes[a].size, l.led.nodes[b].size)
+	}))
+	l.moved[s.ID], l.moves[len(l.moves)-1].Avoided = true, true
 }
 
 func (l *leaderMoves) mayChange(s *Shard) bool {
@@ -54,7 +76,7 @@ func (l *leaderMoves) change(s *Shard, to kv.NodeID) {
 // one shard and hands on another. Only shards without load move, so the loads stay as they are.
 func (l *leaderMoves) spreadByChains() {
 	mostFirst := slices.DeleteFunc(slices.Clone(l.Nodes), func(n Node) bool {
-		return n.State != NodeMember
+		return n.State != NodeMember || l.reports.avoidsLeading(n.ID)
 	})
 	count := func(n Node) float64 { return l.led.nodes[n.ID].size }
 	slices.SortStableFunc(mostFirst, func(a, b Node) int { return cmp.Compare(count(b), count(a)) })
@@ -100,7 +122,7 @@ func (l *leaderMoves) findChain(
 	for queue := []kv.NodeID{from}; len(queue) > 0; queue = queue[1:] {
 		for _, s := range movable[queue[0]] {
 			for _, to := range s.Nodes[1:] {
-				if _, searched := reachedBy[to]; searched {
+				if _, searched := reachedBy[to]; searched || l.reports.avoidsLeading(to) {
 					continue
 				}
 				reachedBy[to], queue = s, append(queue, to)

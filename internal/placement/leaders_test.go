@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -48,5 +49,28 @@ func TestLeadersEndEqualWhereverCopiesAre(t *testing.T) {
 		if _, leaders := w.shares(); slices.Max(leaders) != each || w.copies > 0 {
 			t.Fatalf("seed %d: leaders %v, after %d copies have moved", seed, leaders, w.copies)
 		}
+	}
+}
+
+func TestFarNodesLeadNothing(t *testing.T) {
+	w := newWorld(t, 4, 12)
+	w.far = []kv.NodeID{1, w.join("")}
+	w.traffic = map[kv.ShardID]kv.Traffic{1: {Writes: 100, MostlyFrom: 1}}
+	for range 3 {
+		w.step(time.Minute)
+		w.rest(50)
+	}
+	copies, leaders := w.shares()
+	if leaders[0]+leaders[4] > 0 || slices.Min(leaders[1:4]) < 3 || slices.Min(copies) < 6 ||
+		w.m.System.Nodes[0] == 1 {
+		t.Errorf("copies %v, leaders %v, system shard on %v", copies, leaders, w.m.System.Nodes)
+	}
+}
+
+func TestAllNodesAvoidLeading(t *testing.T) {
+	w := newWorld(t, 3, 3)
+	w.far = []kv.NodeID{1, 2, 3}
+	if moves := w.step(0); len(moves) > 0 {
+		t.Errorf("moves: %v", moves)
 	}
 }

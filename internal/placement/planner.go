@@ -44,6 +44,8 @@ type Move struct {
 	Lost, Full bool
 	// ClientNode is the new leader, if it was chosen because most requests come through it.
 	ClientNode kv.NodeID
+	// Avoided tells that the leader changes because the former one avoids leading.
+	Avoided bool
 }
 
 // Look records the load, and which nodes are reachable. It must be called several times

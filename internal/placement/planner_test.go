@@ -27,6 +27,8 @@ type world struct {
 	disks map[kv.NodeID]*disk
 	// chosen leads all shards, by an operator's choice. If it is 0, the map's first node leads.
 	chosen kv.NodeID
+	// far are the nodes that avoid leading.
+	far []kv.NodeID
 	// copies counts the moved copies, planning is the planner's total time.
 	copies   int
 	planning time.Duration
@@ -70,7 +72,8 @@ func (w *world) join(zone string) kv.NodeID {
 func (w *world) reports() []kv.StatusAnswer {
 	var answers []kv.StatusAnswer
 	for _, n := range w.m.Nodes {
-		a := kv.StatusAnswer{Node: n.ID, Status: kv.Status{Node: n.ID, Zone: w.zones[n.ID]}}
+		a := kv.StatusAnswer{Node: n.ID, Status: kv.Status{Node: n.ID}}
+		a.Status.Zone, a.Status.AvoidsLeading = w.zones[n.ID], slices.Contains(w.far, n.ID)
 		a.Status.Storage = kv.StorageStatus{FreeBytes: 10 << 40, ReserveBytes: 1 << 28}
 		if d := w.disks[n.ID]; d != nil {
 			a.Status.Storage = w.storageOf(n.ID, d)

@@ -81,14 +81,20 @@ func (r *Reports) Replicas(shard kv.ShardID) []kv.ReplicaStatus {
 // cannotReturn reports whether a recovery has taken a node as lost, and no other runs in its place.
 func (r *Reports) cannotReturn(node kv.NodeID) bool { return r.declared[node] && !r.reached[node] }
 
-// HaveZones reports whether any node has a zone.
-func (r *Reports) HaveZones() bool {
+// HaveWishes reports whether any node has a zone, or avoids leading.
+func (r *Reports) HaveWishes() bool {
 	for _, st := range r.answered {
-		if st.Zone != "" {
+		if st.Zone != "" || st.AvoidsLeading {
 			return true
 		}
 	}
 	return false
+}
+
+// avoidsLeading reports whether a node has asked that others lead its shards.
+func (r *Reports) avoidsLeading(node kv.NodeID) bool {
+	st := r.answered[node]
+	return st != nil && st.AvoidsLeading
 }
 
 // Left returns the leaving nodes that have no replicas any more, according to the
