@@ -100,8 +100,8 @@ func (s *statusCommand) askBetweenElections(ctx context.Context) []overview.Answ
 	return views
 }
 
-// isElecting reports whether a node knows no leader of one of its shards, although all nodes
-// answer, have their data, and reach each other.
+// isElecting reports whether a node knows no leader of one of its shards, or none knows the new
+// shard of a split yet, although all nodes answer, have their data, and reach each other.
 func isElecting(views []overview.Answer) (electing bool) {
 	for _, v := range views {
 		isCut := func(n kv.NodeStatus) bool { return !n.Connected }
@@ -112,7 +112,8 @@ func isElecting(views []overview.Answer) (electing bool) {
 			return s.Leader == 0
 		})
 	}
-	return electing
+	shards := merge(views).Shards
+	return electing || len(shards) > 0 && len(overview.Gaps(shards)) > 0
 }
 
 // askAll asks the endpoints, and then the nodes in their answers.

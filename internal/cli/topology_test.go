@@ -131,6 +131,20 @@ func TestAnotherClusterServesAtALastKnownAddress(t *testing.T) {
 	}
 }
 
+// Amid a split, a node lists the shorter shard before the new one.
+func TestStatusWaitsForTheNewShardOfASplit(t *testing.T) {
+	shards := []kv.ShardStatus{
+		{ID: 0, Leader: 1}, {ID: 1, End: []byte("m"), Leader: 1},
+		{ID: 2, Start: []byte("m"), Leader: 1},
+	}
+	for count, want := range map[int]bool{0: false, 2: true, 3: false} {
+		st := kv.Status{Node: 1, Ready: true, Shards: shards[:count]}
+		if got := isElecting([]overview.Answer{{Status: st}}); got != want {
+			t.Errorf("with %d shards: %v", count, got)
+		}
+	}
+}
+
 func TestTheOrderOfAnswersDoesNotMatter(t *testing.T) {
 	forward, backward := views(), views()
 	backward[0], backward[2] = backward[2], backward[0]
