@@ -51,7 +51,7 @@ func (l *leaseIndex) answerKeys(now wire.Instant, out *Output) {
 		case ask.splits != l.state.desc.Splits:
 			l.answer(ask.from, &wire.Response{Code: wire.CodeWrongShard}, out)
 		case ask.long || l.role.movingLeases || l.queue.pendingUpTo(ask.wait) ||
-			l.locks.holdsAny(ask.txns):
+			l.locks.holdsAny(ask.txns), ask.next && l.role.recordsIn != 0:
 			l.keys = append(l.keys, ask)
 		case ask.next:
 			l.reads.confirm(now, ask.from, l.nextResponse(ask.id), out)

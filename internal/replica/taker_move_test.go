@@ -134,3 +134,22 @@ func TestRecordsAreNotMovedWithoutTheNote(t *testing.T) {
 		t.Error("the history was not moved")
 	}
 }
+
+// The repair of leases after a recovery asks for one lease after the other. It must not miss those
+// whose states are not moved yet.
+func TestNextLeaseWaitsForTheStates(t *testing.T) {
+	e := memory.New()
+	commit(t, e, func(b engine.Batch) error {
+		return putLeaseState(b, 2, 1, keyspace.LeaseState{GrantID: 7})
+	})
+	taker := startTaker(t, e)
+	commit(t, e, taker.beginMoving)
+	for taker.role.movingLeases {
+		taker.work()
+	}
+	l := taker.leases
+	l.queue, l.locks = &queue{proposals: &proposals{}}, &locks{}
+	if l.submitKeys(0, Origin{}, &wire.Lease{Next: true}, &Output{}); len(l.keys) != 1 {
+		t.Error("the request does not wait")
+	}
+}
