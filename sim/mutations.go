@@ -154,7 +154,8 @@ var mutations = []mutation{
 		"	c.closed.advance(c.state.applied.Ordered)\n	return nil",
 	},
 	{
-		"untold-forgotten", "internal/replica/recovery.go", "		case o.unresolved:\n", "",
+		"untold-forgotten", "internal/replica/recovery.go",
+		"!o.unresolved && !o.forgetting", "!o.forgetting",
 	},
 	{
 		"memory-outlives-state", "internal/replica/snapshot.go",

@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
@@ -26,6 +25,9 @@ type decisions struct {
 	outcomes  map[wire.TxnID]*outcome
 	// order has the outcomes in the order of their arrival.
 	order []*outcome
+	// settled is how many of the first ones this leader has seen confirmed. There may be a hundred
+	// thousand, which a tick need not visit.
+	settled int
 	// pendingAborts are unknown transactions for which an abort is proposed.
 	pendingAborts map[wire.TxnID]bool
 	// answers are sent once the batch is committed.
@@ -34,7 +36,7 @@ type decisions struct {
 
 // load reads the outcomes from the engine.
 func (d *decisions) load() error {
-	d.outcomes, d.order = map[wire.TxnID]*outcome{}, nil
+	d.outcomes, d.order, d.settled = map[wire.TxnID]*outcome{}, nil, 0
 	d.pendingAborts = map[wire.TxnID]bool{}
 	return d.eachRecord(keyspace.KindOutcome, func(_, value []byte) error {
 		rec, err := decodeDecide(value)
@@ -50,14 +52,24 @@ func (d *decisions) stepDown(*Output) {
 	for _, o := range d.order {
 		o.since, o.asked, o.forgetting, o.parts = 0, 0, false, nil
 	}
+	d.settled = 0
 	clear(d.pendingAborts)
 }
 
 // pending is true until all shards have confirmed the outcomes to the leader. Then these
 // are only kept for a while.
 func (d *decisions) pending() bool {
-	return d.role.leader && (len(d.pendingAborts) > 0 ||
-		slices.ContainsFunc(d.order, func(o *outcome) bool { return o.unresolved || o.since == 0 }))
+	return d.role.leader && (len(d.pendingAborts) > 0 || len(d.unsettled()) > 0)
+}
+
+// unsettled returns the outcomes from the first that this leader has not seen confirmed.
+func (d *decisions) unsettled() []*outcome {
+	for ; d.settled < len(d.order); d.settled++ {
+		if o := d.order[d.settled]; o.unresolved || o.since == 0 {
+			break
+		}
+	}
+	return d.order[d.settled:]
 }
 
 // isOld reports whether the oldest outcome was kept for long enough.

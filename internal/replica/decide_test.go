@@ -32,3 +32,36 @@ func TestOutcomesAreForgottenInAnyOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestUnconfirmedOutcomesStayUnsettled(t *testing.T) {
+	d := &decisions{group: &group{}, outcomes: map[wire.TxnID]*outcome{}}
+	add := func(seq uint64, others ...wire.Part) {
+		id := wire.TxnID{Node: 1, Seq: seq}
+		d.add(&decideRecord{txn: id, commit: true, others: others}).since = 1
+	}
+	forget := func(seq uint64) {
+		entry := appendForget(nil, []wire.TxnID{{Node: 1, Seq: seq}})
+		if err := d.applyForget(memory.New().NewBatch(), nil, entry); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(when string, first uint64) {
+		if list := d.unsettled(); len(list) == 0 || list[0].txn.Seq != first {
+			t.Errorf("%s: %d are unsettled, want those from %d on", when, len(list), first)
+		}
+	}
+	for seq := range uint64(4) {
+		add(seq)
+	}
+	add(4, wire.Part{})
+	add(5)
+	expect("at first", 4)
+	forget(0)
+	expect("without the first", 4)
+	forget(2)
+	expect("without another", 4)
+	add(3, wire.Part{})
+	expect("after one came again", 3)
+	d.stepDown(nil)
+	expect("in a new term", 1)
+}

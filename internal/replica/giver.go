@@ -155,7 +155,7 @@ func (v *Giver) isReady() bool {
 // isDrained reports whether no transaction is pending, and other shards have confirmed
 // the outcomes of all transactions that this one has decided.
 func (v *Giver) isDrained() bool {
-	for _, o := range v.clearings.decisions.order {
+	for _, o := range v.clearings.decisions.unsettled() {
 		if o.unresolved {
 			return false
 		}

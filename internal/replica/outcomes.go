@@ -42,6 +42,8 @@ func (d *decisions) add(rec *decideRecord) *outcome {
 	if o == nil {
 		o = new(outcome)
 		d.outcomes[rec.txn], d.order = o, append(d.order, o)
+	} else {
+		d.settled = 0
 	}
 	*o = newOutcome(rec)
 	return o
@@ -113,10 +115,11 @@ func (d *decisions) applyForget(b engine.Batch, _ *raftpb.Entry, body []byte) er
 	// They are mostly the first of a hundred thousand, and some are forgotten at each tick.
 	for len(d.order) > 0 && d.order[0].forgotten {
 		d.order[0] = nil
-		d.order = d.order[1:]
+		d.order, d.settled = d.order[1:], max(d.settled-1, 0)
 	}
 	if len(d.order) > len(d.outcomes) {
 		d.order = slices.DeleteFunc(d.order, func(o *outcome) bool { return o.forgotten })
+		d.settled = 0
 	}
 	return nil
 }

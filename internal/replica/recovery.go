@@ -76,19 +76,27 @@ func (r *recovery) tick(now wire.Instant, out *Output) {
 // tickOutcomes sends unconfirmed outcomes to the other shards again, and deletes old
 // ones.
 func (r *recovery) tickOutcomes(now wire.Instant, out *Output) {
-	keep := wire.Instant(r.cfg.Timing.KeepOutcomes)
-	var old []wire.TxnID
 	sent, resendMax := 0, max(r.cfg.Bounds.QueueMax/resendPart, 1)
-	for _, o := range r.decisions.order {
+	for _, o := range r.decisions.unsettled() {
 		if o.since == 0 {
 			o.since = now
 		}
-		switch {
-		case o.unresolved && sent < resendMax && (o.asked == 0 || now >= o.asked+askEvery):
+		if o.unresolved && sent < resendMax && (o.asked == 0 || now >= o.asked+askEvery) {
 			sent++
 			r.resolveParticipants(now, o, out)
-		case o.unresolved:
-		case now > o.since+keep && !o.forgetting && len(old) < forgetMax:
+		}
+	}
+	r.forgetOld(now)
+}
+
+// forgetOld proposes to delete the confirmed outcomes that were kept for long enough.
+func (r *recovery) forgetOld(now wire.Instant) {
+	var old []wire.TxnID
+	for _, o := range r.decisions.order {
+		if now <= o.since+wire.Instant(r.cfg.Timing.KeepOutcomes) || len(old) == forgetMax {
+			break
+		}
+		if !o.unresolved && !o.forgetting {
 			old = append(old, o.txn)
 		}
 	}
