@@ -97,7 +97,11 @@ func Refusal(answer *wire.Response) wire.Message {
 func (q *queue) take(spare []wire.Message) []wire.Message {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	msgs := q.appends.take(q.msgs, turnBytes)
+	others := q.bytes // appends get as much, or reads could take the whole link
+	if len(q.long) > 0 {
+		others += q.long[0].SizeHint()
+	}
+	msgs := q.appends.take(q.msgs, max(turnBytes, others))
 	q.msgs, q.bytes = spare[:0], 0
 	if len(q.long) > 0 {
 		msgs, q.longBytes = append(msgs, q.long[0]), q.longBytes-q.long[0].SizeHint()

@@ -93,3 +93,21 @@ func TestOvertakenAppendsAreBoundedAndReturned(t *testing.T) {
 		}
 	}
 }
+
+// However much else there is to send, appends get half of the link.
+func TestAnswersDoNotStarveAppends(t *testing.T) {
+	const appends = 8
+	for _, sizes := range [][]int{{appends * turnBytes}, slices.Repeat([]int{turnBytes}, appends)} {
+		q := newQueue(Limits{QueueBytesMax: 100 * turnBytes, QueueMessagesMax: 100})
+		for _, bytes := range sizes {
+			page := &kv.RangeResponse{KVs: []kv.KeyValue{{Value: make([]byte, bytes)}}}
+			q.put([]wire.Message{{Response: &wire.Response{Range: page}}})
+		}
+		for index := range uint64(2 * appends) {
+			q.put([]wire.Message{appendOf(1, index, turnBytes)})
+		}
+		if q.take(nil); q.len() > appends || q.len() == 0 {
+			t.Errorf("%d appends are left after %d answers", q.len(), len(sizes))
+		}
+	}
+}
