@@ -137,8 +137,8 @@ type History struct {
 	// streams.
 	Watchings []*Watching
 	Progress  []Progress
-	// Leases are all leases of the run, Reigns the times at which the system shard got
-	// a new leader.
+	// Leases are all leases of the run, Reigns the times at which a new leader of the
+	// system shard had loaded them.
 	Leases map[kv.LeaseID]*Tenure
 	Reigns []Time
 	// Freezes are the times at which a node's clock stood still, each from and until.

@@ -19,8 +19,12 @@ func (c *observer) regard(t *thread) {
 		return
 	}
 	if r.Leading() && r.Term() > c.saved.reign {
-		c.saved.reign = r.Term()
+		c.saved.reign, c.saved.loading = r.Term(), true
 		c.history.Reigns = append(c.history.Reigns, c.now)
+	}
+	if c.saved.loading && r.Leading() && r.Term() == c.saved.reign {
+		c.history.Reigns[len(c.history.Reigns)-1] = c.now
+		c.saved.loading = t.worker.Load().Leases.Loading
 	}
 	if r.Applied().Index <= c.saved.regarded {
 		return

@@ -21,6 +21,8 @@ type savedHistories struct {
 	// that regard has seen, reign the last term of its leaders.
 	leases          kv.LeaseID
 	regarded, reign uint64
+	// loading tells that this leader was still loading the leases after its last pass.
+	loading bool
 	// statuses counts how often a node was asked for its own.
 	statuses int
 }

@@ -24,6 +24,8 @@ type LeaseLoad struct {
 	lease.Stats
 	// Waiting counts the requests that wait for the log.
 	Waiting int
+	// Loading tells that a new leader has not read all leases yet. Their time does not run.
+	Loading bool
 }
 
 // Load returns numbers for metrics. It is cheap.
@@ -31,6 +33,8 @@ func (p *Plane) Load() (OracleLoad, LeaseLoad) {
 	leases := LeaseLoad{Stats: p.lessor.Stats(), Waiting: len(p.lessor.waiting)}
 	if p.lessor.term == 0 {
 		leases.Held, leases.Revoking = 0, 0
+	} else {
+		leases.Loading = p.lessor.isLoading()
 	}
 	return p.source().load(), leases
 }
