@@ -40,6 +40,8 @@ type openStream struct {
 	end context.CancelCauseFunc
 	// requiresLeader says that its client has set the metadata hasleader.
 	requiresLeader bool
+	// endless says that it would not end by itself while the server drains.
+	endless bool
 }
 
 func newAdmitter(
@@ -49,7 +51,7 @@ func newAdmitter(
 		maint: maint, limiters: limiters, draining: draining, electionTimeout: election,
 		open: map[*openStream]bool{},
 	}
-	context.AfterFunc(draining, func() { g.endAll(rpctypes.ErrGRPCStopped) })
+	context.AfterFunc(draining, func() { g.endEndless(rpctypes.ErrGRPCStopped) })
 	return g
 }
 
@@ -92,18 +94,20 @@ func requiresLeader(values []string) bool {
 	return len(values) > 0 && values[0] == rpctypes.MetadataHasLeader
 }
 
-// trackStream returns a context for a stream. It ends when the server drains, or, if
-// the client requires a leader, when there was none for too long. The caller has to
+// trackStream returns a context for a stream. It ends when the server drains, if the stream is
+// endless, or, if the client requires a leader, when there was none for too long. The caller has to
 // call release.
-func (g *admitter) trackStream(ctx context.Context) (_ context.Context, release func()) {
+func (g *admitter) trackStream(
+	ctx context.Context, endless bool,
+) (_ context.Context, release func()) {
 	ctx, end := context.WithCancelCause(ctx)
-	s := &openStream{end: end, requiresLeader: requiresLeader(
+	s := &openStream{end: end, endless: endless, requiresLeader: requiresLeader(
 		metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey),
 	)}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.open[s] = true
-	if g.draining.Err() != nil {
+	if endless && g.draining.Err() != nil {
 		end(rpctypes.ErrGRPCStopped)
 	}
 	if s.requiresLeader && g.timer == nil {
@@ -118,11 +122,13 @@ func (g *admitter) trackStream(ctx context.Context) (_ context.Context, release 
 	}
 }
 
-func (g *admitter) endAll(reason error) {
+func (g *admitter) endEndless(reason error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for s := range g.open {
-		s.end(reason)
+		if s.endless {
+			s.end(reason)
+		}
 	}
 }
 

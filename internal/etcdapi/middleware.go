@@ -76,12 +76,9 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 			underWay.Dec()
 			g.metrics.ended.WithLabelValues(name, codeOf(err).String()).Inc()
 		}()
-		ctx := withCredentials(stream.Context(), g.users, true)
-		if !endsByItself[name] {
-			var release func()
-			ctx, release = g.admitter.trackStream(ctx)
-			defer release()
-		}
+		ctx, release := g.admitter.trackStream(
+			withCredentials(stream.Context(), g.users, true), !endsByItself[name])
+		defer release()
 		// A handler that waits for its client only wakes when the stream has ended. So
 		// it may run on after this function has returned.
 		ended := make(chan error, 1)
