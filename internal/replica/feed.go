@@ -256,7 +256,7 @@ func (f *eventFeed) readPart(
 	part mvcc.HistoryRange,
 ) (list []mvcc.Event, upTo kv.Revision, next mvcc.Place, err error) {
 	e, shard := f.cfg.Engine, f.cfg.Shard
-	list, upTo, next, err = mvcc.ReadHistory(e, shard, f.beforeManyDeleted(part))
+	list, upTo, next, err = mvcc.ReadHistory(e, shard, f.role.cleaned.shorten(part))
 	if err != nil || upTo == part.UpTo || !isSparse(list, &part) {
 		return list, upTo, next, err
 	}
@@ -272,19 +272,6 @@ func (f *eventFeed) readPart(
 	}
 	f.narrowFails = 0
 	return mvcc.ReadHistory(e, shard, part)
-}
-
-// deletedPerEntry is how many deleted entries of the history a part steps over for each that it may
-// read.
-const deletedPerEntry = 4
-
-// beforeManyDeleted shortens a part from before a split. The entries of the other keys are deleted
-// there, and the engine steps over each of them until it has compacted them.
-func (f *eventFeed) beforeManyDeleted(part mvcc.HistoryRange) mvcc.HistoryRange {
-	if from := max(part.After, part.From.Revision); from < f.role.cleanedUpTo {
-		part.UpTo = min(part.UpTo, from+kv.Revision(deletedPerEntry*part.EntriesMax))
-	}
-	return part
 }
 
 // isSparse reports whether a part had events, but few and short ones.

@@ -62,17 +62,32 @@ func TestSparseHistoryOfManyKeys(t *testing.T) {
 	}
 }
 
-// After a split, all entries of the history may be deleted. A part steps over few of them.
-func TestPartOfDeletedHistoryIsShort(t *testing.T) {
-	const entries, cleaned, last = 10, 1000, 5000
-	f := &eventFeed{group: &group{}}
-	f.cfg.Shard, f.cfg.Engine, f.role.cleanedUpTo = 1, memory.New(), cleaned
-	for after, want := range map[kv.Revision]kv.Revision{
-		1: 1 + deletedPerEntry*entries, cleaned: last,
-	} {
-		part := mvcc.HistoryRange{After: after, UpTo: last, EntriesMax: entries}
-		if _, upTo, _, err := f.readPart(part); err != nil || upTo != want {
-			t.Errorf("a part after %v ends at %v, want %v; %v", after, upTo, want, err)
+// After a split, all entries of the history may be deleted. A part steps over few of them, however
+// far apart their revisions are.
+func TestPartsOfACleanedHistory(t *testing.T) {
+	const stretches, apart = 5, 1000
+	const last = stretches * stretchSteps * apart
+	g := &group{cfg: Config{Shard: 1, Engine: memory.New()}}
+	g.state.desc.End = []byte("m")
+	commit(t, g.cfg.Engine, func(b engine.Batch) (err error) {
+		for rev := kv.Revision(apart); rev <= last && err == nil; rev += apart {
+			w := mvcc.Write{Key: []byte("z"), Create: apart, Version: int64(rev / apart)}
+			err = mvcc.Apply(b, nil, 1, rev, []mvcc.Write{w})
 		}
+		return err
+	})
+	for s := (&Splits{group: g, cleaning: cleaning{on: true}}); s.cleaning.on; {
+		s.clean()
+	}
+	f, parts := &eventFeed{group: g}, 0
+	for part := (mvcc.HistoryRange{UpTo: last, EntriesMax: 10}); part.After < last; parts++ {
+		list, upTo, _, err := f.readPart(part)
+		if err != nil || len(list) > 0 {
+			t.Fatal(list, err)
+		}
+		part.After = upTo
+	}
+	if parts != stretches {
+		t.Errorf("%d parts, want %d", parts, stretches)
 	}
 }

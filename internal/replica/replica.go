@@ -91,9 +91,8 @@ type role struct {
 	// recordsIn is the merged shard under whose ID some states of leases, or outcomes, are still
 	// stored; 0 for none.
 	recordsIn kv.ShardID
-	// cleanedUpTo is the revision up to which this process has deleted the history of keys that the
-	// shard gave up.
-	cleanedUpTo kv.Revision
+	// cleaned is where this process has deleted the history of keys that the shard gave up.
+	cleaned cleanedHistory
 	// crowded tells that the worker has too many replicas to tick: see SetCrowded.
 	crowded bool
 	// installing counts the snapshots that are being installed. No reads run meanwhile.

@@ -266,7 +266,9 @@ func deleteIndexes(b engine.Batch, child kv.ShardID) error {
 
 // clean deletes the next entries of keys that the shard has given up.
 func (s *Splits) clean() {
-	s.role.cleanedUpTo = s.state.applied.Revision
+	if s.cleaning.at == nil {
+		s.role.cleaned = cleanedHistory{}
+	}
 	b := s.cfg.Engine.NewBatch()
 	next, err := mvcc.ForgetOthers(s.cfg.Engine, b, s.cfg.Shard, s.state.desc.Range(),
 		s.cleaning.at, s.copiedMax())
@@ -279,6 +281,7 @@ func (s *Splits) clean() {
 	if err != nil {
 		s.broken(s.state.applied.Index, "delete what belongs to others: %v", err)
 	}
+	s.role.cleaned.reached(next)
 	if s.cleaning = (cleaning{on: next != nil, at: next}); !s.cleaning.on {
 		// Or each read of the history would step over the deleted entries.
 		reclaimAll(s.cfg.Engine, keyspace.HistorySpan(s.cfg.Shard, 0, 0))
