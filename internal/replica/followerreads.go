@@ -41,6 +41,21 @@ type followerReads struct {
 	shortPausedUntil, pausedUntil wire.Instant
 	// asked are the followers' questions to this replica.
 	asked []*raftpb.Message
+	lag   applyLag
+}
+
+// applyLag tells how long a replica takes to apply the committed entries that it has.
+type applyLag struct {
+	// index was committed here at since.
+	index uint64
+	since wire.Instant
+}
+
+func (l *applyLag) measure(now wire.Instant, committed, applied uint64) wire.Instant {
+	if applied >= l.index {
+		*l = applyLag{committed, now}
+	}
+	return now - l.since
 }
 
 type followerRead struct {
@@ -57,8 +72,9 @@ const (
 	// followerReadMax is how long a follower tries to answer a read: longer than it
 	// takes to learn of a commit, and much shorter than clients' timeouts.
 	followerReadMax = wire.Instant(100 * time.Millisecond)
-	// followerLongReadMax is the same for a read whose answer may be long. Such answers from the
-	// leader would fill a slow link, and make the next reads late too.
+	// followerLongReadMax is the same for a read whose answer may be long, unless the follower
+	// itself is slow. Such answers from the leader would fill a slow link, and make the next reads
+	// late too.
 	followerLongReadMax = wire.Instant(750 * time.Millisecond)
 	// followerReadPause is how long the follower then leaves reads to the leader.
 	followerReadPause = wire.Instant(time.Second)
@@ -193,13 +209,17 @@ func (f *followerReads) pending() bool { return len(f.waiting)+len(f.unclosed)+l
 
 // tick sends the reads that have waited too long to the leader.
 func (f *followerReads) tick(now wire.Instant, out *Output) {
+	if len(f.waiting)+len(f.unclosed) == 0 {
+		return
+	}
+	lag := f.lag.measure(now, f.raft.BasicStatus().GetCommit(), f.state.applied.Index)
 	timedOut := func(w followerRead) bool {
 		switch waited := now - w.since; {
 		case waited <= followerReadMax:
 			return false
 		case !w.rng.MayBeLong():
 			f.shortPausedUntil = now + followerReadPause
-		case waited > followerLongReadMax:
+		case waited > followerLongReadMax, lag >= followerReadMax:
 			f.pausedUntil = now + followerReadPause
 		case w.term == f.role.term && f.HearsLeader(now):
 			return false

@@ -172,3 +172,19 @@ func TestFollowerKeepsListsOnASlowLink(t *testing.T) {
 		}
 	})
 }
+
+// A follower has the entries, but its disk is slow. It soon leaves a list to the leader.
+func TestSlowFollowerPassesListsOn(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(1)
+		h := st.others(l)[0]
+		st.Wait(time.Second) // until it knows that it has caught up
+		h.StallDisk(true)
+		l.put("a", "1")
+		list, began := gets("a"), st.Now()
+		list.Range.End = nil
+		if r := st.await(h.ask(list)); value(r.Range) != "1" || st.Now()-began > time.Second/4 {
+			st.Failf("the list has %q after %v", value(r.Range), st.Now()-began)
+		}
+	})
+}
