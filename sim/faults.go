@@ -363,12 +363,16 @@ func (c *faults) hiccup(n *node) bool {
 	return true
 }
 
-// stallSomebody makes a disk slow for a while.
+// stallSomebody makes a disk slow for a while: with some seeds, until its node no longer leads.
 func (c *faults) stallSomebody() {
 	n := c.anybody()
 	if n.state != down {
 		c.probe.struck(FaultStall)
-		n.disk.stalledUntil = c.now + Time(c.around(500*time.Millisecond))
+		length := c.around(500 * time.Millisecond)
+		if c.cfg.Seed%7 == 0 {
+			length *= 4
+		}
+		n.disk.stalledUntil = c.now + Time(length)
 		n.note("stall", uint64(n.disk.stalledUntil), 0)
 		c.trace.sayf("the disk of %v stalls", n.id)
 	}

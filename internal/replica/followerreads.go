@@ -41,21 +41,8 @@ type followerReads struct {
 	shortPausedUntil, pausedUntil wire.Instant
 	// asked are the followers' questions to this replica.
 	asked []*raftpb.Message
-	lag   applyLag
-}
-
-// applyLag tells how long a replica takes to apply the committed entries that it has.
-type applyLag struct {
-	// index was committed here at since.
-	index uint64
-	since wire.Instant
-}
-
-func (l *applyLag) measure(now wire.Instant, committed, applied uint64) wire.Instant {
-	if applied >= l.index {
-		*l = applyLag{committed, now}
-	}
-	return now - l.since
+	// unapplied tells how long this replica takes to apply the committed entries that it has.
+	unapplied lag
 }
 
 type followerRead struct {
@@ -212,14 +199,14 @@ func (f *followerReads) tick(now wire.Instant, out *Output) {
 	if len(f.waiting)+len(f.unclosed) == 0 {
 		return
 	}
-	lag := f.lag.measure(now, f.raft.BasicStatus().GetCommit(), f.state.applied.Index)
+	behind := f.unapplied.measure(now, f.raft.BasicStatus().GetCommit(), f.state.applied.Index)
 	timedOut := func(w followerRead) bool {
 		switch waited := now - w.since; {
 		case waited <= followerReadMax:
 			return false
 		case !w.rng.MayBeLong():
 			f.shortPausedUntil = now + followerReadPause
-		case waited > followerLongReadMax, lag >= followerReadMax:
+		case waited > followerLongReadMax, behind >= followerReadMax:
 			f.pausedUntil = now + followerReadPause
 		case w.term == f.role.term && f.HearsLeader(now):
 			return false

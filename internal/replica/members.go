@@ -47,6 +47,8 @@ type leadingTerm struct {
 	wantsTransfer bool
 	// requested is a transfer that an operator asked for.
 	requested transferRequest
+	// unsaved tells how long this leader takes to save the entries that are committed.
+	unsaved lag
 }
 
 func (m *Members) lead() {
@@ -73,7 +75,7 @@ func (m *Members) tick(now wire.Instant, _ *Output) {
 		m.now = now
 		m.ticks++
 	}
-	if m.watchPreferred(now); !m.role.leader {
+	if m.watchPreferred(now); !m.role.leader || m.leaveIfStalled(now) {
 		return
 	}
 	if m.role.serving {
@@ -270,12 +272,14 @@ func (m *Members) Handover(now wire.Instant) bool {
 	if m.transfers > 0 && m.raft.BasicStatus().LeadTransferee != 0 {
 		return true
 	}
-	best, ok := m.successor(now, func(placement.Replica) bool { return true })
+	best, ok := m.successor(now, anyReplica)
 	if ok {
 		m.transfer(best)
 	}
 	return ok
 }
+
+func anyReplica(placement.Replica) bool { return true }
 
 // SteppedDownSince reports whether this replica has led after a time, and no longer does.
 func (m *Members) SteppedDownSince(t wire.Instant) bool {

@@ -11,12 +11,36 @@ import (
 // back. Each further failure of a leader would cost all clients an election.
 const steadyAfter = wire.Instant(20 * time.Second)
 
+// stalledAfter is how long a replica may take to save what a majority has saved. After that its
+// disk counts as failing.
+const stalledAfter = wire.Instant(time.Second)
+
+// leaveIfStalled transfers the leadership if this leader's disk hangs, and those of a majority
+// work. It still sends heartbeats, so no follower would campaign, but it can't apply or answer
+// anything. It reports whether that is so.
+//
+// It does not wait for the oracle to stop, which takes a write. The next one leaves a gap, as after
+// a crash.
+func (m *Members) leaveIfStalled(now wire.Instant) bool {
+	if m.unsaved.measure(now, m.raft.BasicStatus().GetCommit(), m.lastIndex()) < stalledAfter {
+		return false
+	}
+	if to, ok := m.successor(now, anyReplica); ok && !m.TransferInProgress() {
+		m.log.Warn("gives up the leadership, because its disk is slower than those of the others")
+		m.transfer(to)
+	}
+	return true
+}
+
 // steadiness tells whether the preferred node of a shard keeps failing.
 type steadiness struct {
 	node kv.NodeID
 	// led tells that it is the last leader that this replica has heard.
 	led bool
-	// missing tells that it does not answer. missedAt is the last time that it was so, 0 for never.
+	// unsaved tells how long it takes to save the entries of this leader.
+	unsaved lag
+	// missing tells that it does not answer, or its disk hangs. missedAt is the last time that it
+	// was so, 0 for never.
 	missing  bool
 	missedAt wire.Instant
 	// again tells that its last failure came soon after another.
@@ -36,11 +60,13 @@ func (m *Members) watchPreferred(now wire.Instant) {
 	switch {
 	case !ok || preferred.ID == m.id || preferred.Learner:
 	case !m.role.leader:
+		s.unsaved = lag{}
 		s.note(now, s.led && !m.HearsLeader(now))
 	case m.silent(preferred.ID):
 		s.note(now, true)
 	case m.responsive(now, preferred.ID):
-		s.note(now, false)
+		commit := m.raft.BasicStatus().GetCommit()
+		s.note(now, s.unsaved.measure(now, commit, m.match(preferred.ID)) >= stalledAfter)
 	}
 }
 
@@ -55,5 +81,5 @@ func (s *steadiness) note(now wire.Instant, missing bool) {
 }
 
 func (s *steadiness) isSteady(now wire.Instant) bool {
-	return !s.again || now-s.missedAt >= steadyAfter
+	return !s.missing && (!s.again || now-s.missedAt >= steadyAfter)
 }

@@ -164,3 +164,47 @@ func TestStallingNodeDoesNotLead(t *testing.T) {
 		st.Until("it to lead in the end", 15*time.Second, leads)
 	})
 }
+
+// A leader whose disk hangs hands over, and does not lead again until the disk works.
+func TestLeaderWithAHungDiskHandsOver(t *testing.T) {
+	proveAlone(t, many(2), func(st *cluster) {
+		st.awaitPreferred()
+		h := st.leader(1)
+		other := st.others(h)[0]
+		h.StallDisk(true)
+		other.ask(puts("a", "1"))
+		other.ask(puts("b", "1"))
+		st.Until("another leader", 2*time.Second, func() bool {
+			return st.leaderOf(1) != nil && st.leaderOf(1) != h
+		})
+		next := st.leader(1)
+		term := next.Replica(1).Term()
+		st.Wait(30 * time.Second)
+		other.put("a", "2")
+		if r := next.Replica(1); r.Term() != term || !r.HoldsLease(next.Now()) {
+			st.Failf("%v has offered the leadership to the node whose disk hangs", next.ID)
+		}
+		h.StallDisk(false)
+		st.awaitPreferred()
+		h.expect("a", "2")
+	})
+}
+
+// If all disks hang, another leader would be no better.
+func TestLeaderStaysIfAllDisksHang(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		st.awaitPreferred()
+		l := st.leader(1)
+		for _, h := range st.nodes {
+			h.StallDisk(true)
+		}
+		put := l.ask(puts("a", "1"))
+		st.Wait(3 * time.Second)
+		for _, h := range st.nodes {
+			h.StallDisk(false)
+		}
+		if r := st.await(put); r.Err != nil || !l.Replica(1).HoldsLease(l.Now()) {
+			st.Failf("it has given up the leadership: %v", r.Err)
+		}
+	})
+}
