@@ -87,3 +87,16 @@ func TestStatusShowsZones(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusShowsWhoAvoidsLeading(t *testing.T) {
+	answers := views()[:2]
+	answers[0].Status.AvoidsLeading = true
+	var out strings.Builder
+	view := merge(answers)
+	err := view.printNodes(&out)
+	lines := strings.Split(out.String(), "\n")
+	if err != nil || !strings.Contains(lines[1], "ready, avoids leading") ||
+		strings.Contains(lines[2], "avoids") {
+		t.Errorf("%v\n%s", err, out.String())
+	}
+}

@@ -94,6 +94,9 @@ func (t *topology) printNodes(out io.Writer) error {
 		if n.Drained {
 			state += ", drained"
 		}
+		if n.AvoidsLeading {
+			state += ", avoids leading"
+		}
 		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\t%s",
 			n.Name, state, n.Leads, behind, stored, free, orDash(n.Client))
 		endLine(orDash(n.Zone))

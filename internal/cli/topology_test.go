@@ -134,7 +134,8 @@ func TestAnotherClusterServesAtALastKnownAddress(t *testing.T) {
 // Amid a split, a node lists the shorter shard before the new one.
 func TestStatusWaitsForTheNewShardOfASplit(t *testing.T) {
 	shards := []kv.ShardStatus{
-		{ID: 0, Leader: 1}, {ID: 1, End: []byte("m"), Leader: 1},
+		{ID: 0, Leader: 1},
+		{ID: 1, End: []byte("m"), Leader: 1},
 		{ID: 2, Start: []byte("m"), Leader: 1},
 	}
 	for count, want := range map[int]bool{0: false, 2: true, 3: false} {

@@ -105,6 +105,8 @@ type Setup struct {
 	Version string `json:"version,omitempty"`
 	// Zone is the node's label zone, if it has one.
 	Zone string `json:"zone,omitempty"`
+	// AvoidsLeading is its setting avoid-leading.
+	AvoidsLeading bool `json:"avoids_leading,omitempty"`
 }
 
 // Membership is the state of a node's membership, whether it runs or not.
@@ -314,6 +316,7 @@ func (n Node) answered(v *Answer) Node {
 	n.ID, n.Name = v.Status.Node, v.Status.Name
 	n.Client = cmp.Or(n.Client, v.Endpoint)
 	n.Version, n.Zone, n.Revision = v.Status.Version, v.Status.Zone, v.Status.Revision
+	n.AvoidsLeading = v.Status.AvoidsLeading
 	n.State, n.Reason, n.Storage = StateReady, "", &v.Status.Storage
 	n.Loss = kv.Loss{}
 	if !v.Status.Ready {
