@@ -372,7 +372,7 @@ func (c *faults) stallSomebody() {
 		if c.cfg.Seed%7 == 0 {
 			length *= 4
 		}
-		n.disk.stalledUntil = c.now + Time(length)
+		n.disk.stalledUntil = max(n.disk.stalledUntil, c.now+Time(length))
 		n.note("stall", uint64(n.disk.stalledUntil), 0)
 		c.trace.sayf("the disk of %v stalls", n.id)
 	}
