@@ -25,6 +25,8 @@ type queue struct {
 	longBytes int
 	// appends are those that came when a turn was full. They share the bounds of msgs.
 	appends appends
+	// owed is how many bytes of them go before the next long answer.
+	owed int
 }
 
 // longAnswerBytes is the size from which an answer to a range is long.
@@ -92,19 +94,17 @@ func Refusal(answer *wire.Response) wire.Message {
 	}}
 }
 
-// take removes and returns all messages, but only a turn of appends and the first long answer. The
-// queue reuses the slice spare for the next ones.
+// take removes and returns all messages, but only a turn of appends and one long answer. Appends
+// get at least half of the link. The queue reuses the slice spare for the next messages.
 func (q *queue) take(spare []wire.Message) []wire.Message {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	others := q.bytes // appends get as much, or reads could take the whole link
-	if len(q.long) > 0 {
-		others += q.long[0].SizeHint()
-	}
-	msgs := q.appends.take(q.msgs, max(turnBytes, others))
-	q.msgs, q.bytes = spare[:0], 0
-	if len(q.long) > 0 {
-		msgs, q.longBytes = append(msgs, q.long[0]), q.longBytes-q.long[0].SizeHint()
+	waiting := q.appends.bytes
+	msgs := q.appends.take(q.msgs, max(turnBytes, q.bytes))
+	q.msgs, q.bytes, q.owed = spare[:0], 0, q.owed-(waiting-q.appends.bytes)
+	if len(q.long) > 0 && (q.owed <= 0 || q.appends.count == 0) {
+		q.owed = q.long[0].SizeHint()
+		msgs, q.longBytes = append(msgs, q.long[0]), q.longBytes-q.owed
 		q.long[0] = wire.Message{}
 		q.long = q.long[1:]
 	}

@@ -3,6 +3,7 @@ package transport
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -94,20 +95,35 @@ func TestOvertakenAppendsAreBoundedAndReturned(t *testing.T) {
 	}
 }
 
-// However much else there is to send, appends get half of the link.
+// However much else there is to send, appends get half of the link. Those that make up for a long
+// answer go in several turns, with heartbeats between them.
 func TestAnswersDoNotStarveAppends(t *testing.T) {
-	const appends = 8
-	for _, sizes := range [][]int{{appends * turnBytes}, slices.Repeat([]int{turnBytes}, appends)} {
+	const long = longAnswerBytes / turnBytes
+	for _, c := range []struct {
+		answers []int
+		want    string
+	}{
+		{[]int{3, 3}, "[aapppppp p p p p]"},
+		{[]int{long, long}, "[pa p p p pa p p p p p]"},
+	} {
 		q := newQueue(Limits{QueueBytesMax: 100 * turnBytes, QueueMessagesMax: 100})
-		for _, bytes := range sizes {
-			page := &kv.RangeResponse{KVs: []kv.KeyValue{{Value: make([]byte, bytes)}}}
+		for _, size := range c.answers {
+			page := &kv.RangeResponse{KVs: []kv.KeyValue{{Value: make([]byte, size*turnBytes)}}}
 			q.put([]wire.Message{{Response: &wire.Response{Range: page}}})
 		}
-		for index := range uint64(2 * appends) {
+		for index := range uint64(10) {
 			q.put([]wire.Message{appendOf(1, index, turnBytes)})
 		}
-		if q.take(nil); q.len() > appends || q.len() == 0 {
-			t.Errorf("%d appends are left after %d answers", q.len(), len(sizes))
+		var turns []string
+		for q.len() > 0 {
+			var turn strings.Builder
+			for _, m := range q.take(nil) {
+				turn.WriteString(map[bool]string{false: "a", true: "p"}[isAppend(&m)])
+			}
+			turns = append(turns, turn.String())
+		}
+		if got := fmt.Sprint(turns); got != c.want {
+			t.Errorf("answers and appends in turns: %s, want %s", got, c.want)
 		}
 	}
 }
