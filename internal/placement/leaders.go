@@ -14,7 +14,7 @@ type leaderMoves struct {
 	// followed has the shards that are to be led by the node that their clients ask.
 	followed map[kv.ShardID]kv.NodeID
 	// given has the nodes that get no further leader by this plan: a node gets one at a time, and
-	// none if it avoids leading.
+	// none if it may avoid leading.
 	given map[kv.NodeID]bool
 }
 
@@ -24,8 +24,8 @@ func (p *plan) spreadLeaders() {
 	l := leaderMoves{
 		plan: p, led: leaderShares(&p.Map, &p.planner.loads), given: map[kv.NodeID]bool{},
 	}
-	for id := range p.reports.answered {
-		l.given[id] = p.reports.avoidsLeading(id)
+	for id := range p.reports.reached {
+		l.given[id] = !p.reports.takesLeaders(id)
 	}
 	p.all(l.relieve)
 	l.followed = p.followClients(&l.led)
@@ -122,7 +122,7 @@ func (l *leaderMoves) findChain(
 	for queue := []kv.NodeID{from}; len(queue) > 0; queue = queue[1:] {
 		for _, s := range movable[queue[0]] {
 			for _, to := range s.Nodes[1:] {
-				if _, searched := reachedBy[to]; searched || l.reports.avoidsLeading(to) {
+				if _, searched := reachedBy[to]; searched || !l.reports.takesLeaders(to) {
 					continue
 				}
 				reachedBy[to], queue = s, append(queue, to)

@@ -74,3 +74,15 @@ func TestAllNodesAvoidLeading(t *testing.T) {
 		t.Errorf("moves: %v", moves)
 	}
 }
+
+// A far node is connected, but its status is late.
+func TestNodeWithoutStatusGetsNoLeader(t *testing.T) {
+	w := newWorld(t, 3, 6)
+	w.far = []kv.NodeID{3}
+	w.rest(20)
+	answers := w.reports()[:2]
+	answers[0].Status.Nodes = []kv.NodeStatus{{ID: 3, Connected: true}}
+	if _, moves := w.planner.Next(w.now, &w.m, NewReports(answers)); len(moves) > 0 {
+		t.Errorf("moves: %v", moves)
+	}
+}

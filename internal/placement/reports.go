@@ -97,6 +97,11 @@ func (r *Reports) avoidsLeading(node kv.NodeID) bool {
 	return st != nil && st.AvoidsLeading
 }
 
+// takesLeaders reports whether a node is known not to avoid leading.
+func (r *Reports) takesLeaders(node kv.NodeID) bool {
+	return r.answered[node] != nil && !r.avoidsLeading(node)
+}
+
 // Left returns the leaving nodes that have no replicas any more, according to the
 // leaders of all shards, and to the nodes themselves if they answer: they must also know
 // that they are leaving, since the others stop to answer them afterwards. It returns none
