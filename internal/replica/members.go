@@ -213,7 +213,7 @@ func (m *Members) match(id kv.ReplicaID) uint64 {
 // wait for their turns.
 func (m *Members) transferToPreferred(now wire.Instant) {
 	desc := &m.state.desc
-	early := m.ticks < 5*m.cfg.Timing.ElectionTicks || !m.steadiness.isSteady(now)
+	early := m.isNewLeader() || !m.steadiness.isSteady(now)
 	if desc.Preferred == m.cfg.Node || m.transfers > 0 || early && !m.role.crowded {
 		return
 	}
@@ -224,6 +224,8 @@ func (m *Members) transferToPreferred(now wire.Instant) {
 	}
 	m.transferIfReady(now, to)
 }
+
+func (m *Members) isNewLeader() bool { return m.ticks < 5*m.cfg.Timing.ElectionTicks }
 
 // transferIfReady transfers the leadership to a voter that has caught up, and counted its keys.
 // For the system shard it sets wantsTransfer instead, because the oracle must stop first.

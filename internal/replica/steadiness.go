@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -25,7 +26,12 @@ func (m *Members) leaveIfStalled(now wire.Instant) bool {
 	if m.unsaved.measure(now, m.raft.BasicStatus().GetCommit(), m.lastIndex()) < stalledAfter {
 		return false
 	}
-	if to, ok := m.successor(now, anyReplica); ok && !m.TransferInProgress() {
+	// It applies nothing, so it does not learn that a leaving replica is removed.
+	to, ok := m.successor(now, func(rep placement.Replica) bool { return !m.isLeaving(&rep) })
+	if !ok {
+		to, ok = m.successor(now, anyReplica)
+	}
+	if ok && !m.TransferInProgress() {
 		m.log.Warn("gives up the leadership, because its disk is slower than those of the others")
 		m.transfer(to)
 	}
@@ -39,8 +45,7 @@ type steadiness struct {
 	led bool
 	// unsaved tells how long it takes to save the entries of this leader.
 	unsaved lag
-	// missing tells that it does not answer, or its disk hangs. missedAt is the last time that it
-	// was so, 0 for never.
+	// missing tells that a failure goes on. missedAt is the last time that it was so, 0 for never.
 	missing  bool
 	missedAt wire.Instant
 	// again tells that its last failure came soon after another.
@@ -54,19 +59,26 @@ func (m *Members) watchPreferred(now wire.Instant) {
 	if s.node != preferred.Node {
 		*s = steadiness{node: preferred.Node}
 	}
+	hadLed := s.led
 	if m.role.lead != 0 && m.HearsLeader(now) {
 		s.led = m.role.lead == preferred.ID
 	}
 	switch {
 	case !ok || preferred.ID == m.id || preferred.Learner:
+	case hadLed && !s.led: // also if it has handed over
+		s.note(now, true)
 	case !m.role.leader:
 		s.unsaved = lag{}
-		s.note(now, s.led && !m.HearsLeader(now))
+		s.note(now, false)
 	case m.silent(preferred.ID):
 		s.note(now, true)
 	case m.responsive(now, preferred.ID):
 		commit := m.raft.BasicStatus().GetCommit()
-		s.note(now, s.unsaved.measure(now, commit, m.match(preferred.ID)) >= stalledAfter)
+		stalled := s.unsaved.measure(now, commit, m.match(preferred.ID)) >= stalledAfter
+		// A node that has handed over may yet stop, and one that is back has yet to catch up. That
+		// is all one failure.
+		goesOn := s.missing && (m.isNewLeader() || !m.caughtUp(now, preferred.ID))
+		s.note(now, stalled || goesOn)
 	}
 }
 

@@ -190,6 +190,63 @@ func TestLeaderWithAHungDiskHandsOver(t *testing.T) {
 	})
 }
 
+// A disk stalls again and again, each time just long enough for a handover.
+func TestLeadershipDoesNotBounce(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		st.awaitPreferred()
+		h := st.leader(1)
+		other, first := st.others(h)[0], h.Replica(1).Term()
+		for range 3 {
+			h.StallDisk(true)
+			other.ask(puts("a", "1"))
+			st.Wait(1500 * time.Millisecond)
+			h.StallDisk(false)
+			st.Wait(6 * time.Second)
+		}
+		if terms := h.Replica(1).Term() - first; terms != 3 {
+			st.Failf("%d elections, want 3: away, back, and away", terms)
+		}
+	})
+}
+
+// A crash and a long catch-up are one failure.
+func TestNodeLeadsSoonAfterALongCatchUp(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		st.awaitPreferred()
+		h := st.leader(1)
+		h.Crash()
+		st.Wait(5 * time.Second)
+		st.others(h)[0].put("a", "1")
+		st.Drop = func(m *sim.Message) bool {
+			return m.To == h.ID && m.Raft != nil && m.Raft.Msg.GetType() == raftpb.MsgApp
+		}
+		h.Start()
+		st.Wait(2500 * time.Millisecond)
+		st.Drop = nil
+		st.Until("it to lead", 2*time.Second, func() bool { return st.leaderOf(1) == h })
+	})
+}
+
+// The leader's disk hangs at the entry that removes a replica. The others apply that.
+func TestHungLeaderSparesRemovedReplica(t *testing.T) {
+	prove(t, setting{nodes: 4}, func(st *cluster) {
+		st.awaitPreferred()
+		l := st.leader(1)
+		others, r := st.others(l), l.Replica(1)
+		st.Wait(2 * time.Second) // until the versions of the nodes are known
+		st.assign(l, others[0], others[1], others[2])
+		st.Until("four voters", 20*time.Second, func() bool { return r.Descriptor().Voters() == 4 })
+		st.Wait(3 * time.Second)
+		st.assign(l, others[0], others[1])
+		st.Until("three nodes", 20*time.Second, func() bool {
+			return len(r.Descriptor().Nodes) == 3 && !l.Saving()
+		})
+		l.StallDisk(true)
+		st.Wait(5 * time.Second)
+		others[0].put("a", "1")
+	})
+}
+
 // If all disks hang, another leader would be no better.
 func TestLeaderStaysIfAllDisksHang(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {
