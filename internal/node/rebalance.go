@@ -94,7 +94,7 @@ func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 	now, reports := p.cfg.hooks.clock(), placement.NewReports(answers)
 	m := p.cluster.namedMap()
 	// The nodes of the configuration have equal shares from the start, or nearly.
-	p.planner.Spread = len(p.shards.Map().Nodes) > 0 || reports.HaveWishes()
+	p.planner.Spread = len(p.shards.Map().Nodes) > 0 || reports.AskForSpread()
 	p.planner.Look(now, &m, reports)
 	p.setLosses(p.planner.Losses(now, &m, reports))
 	var plan mapPlan

@@ -81,8 +81,8 @@ func (r *Reports) Replicas(shard kv.ShardID) []kv.ReplicaStatus {
 // cannotReturn reports whether a recovery has taken a node as lost, and no other runs in its place.
 func (r *Reports) cannotReturn(node kv.NodeID) bool { return r.declared[node] && !r.reached[node] }
 
-// HaveWishes reports whether any node has a zone, or avoids leading.
-func (r *Reports) HaveWishes() bool {
+// AskForSpread reports whether any node has a zone, or avoids leading.
+func (r *Reports) AskForSpread() bool {
 	for _, st := range r.answered {
 		if st.Zone != "" || st.AvoidsLeading {
 			return true

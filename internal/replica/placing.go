@@ -117,8 +117,9 @@ func (m *Members) leave(now wire.Instant) {
 	if _, listed := m.state.desc.Replica(m.id); !listed || m.requested.to != 0 || !m.isOutgoing() {
 		return
 	}
-	stays := func(rep placement.Replica) bool { return !m.isLeaving(&rep) }
-	if to, ok := m.successor(now, stays); ok {
+	if to, ok := m.successor(now, m.stays); ok {
 		m.requested = transferRequest{to.Node, now + leaveTimeout}
 	}
 }
+
+func (m *Members) stays(rep placement.Replica) bool { return !m.isLeaving(&rep) }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/engine"
@@ -151,5 +152,30 @@ func TestNextLeaseWaitsForTheStates(t *testing.T) {
 	l.queue, l.locks = &queue{proposals: &proposals{}}, &locks{}
 	if l.submitKeys(0, Origin{}, &wire.Lease{Next: true}, &Output{}); len(l.keys) != 1 {
 		t.Error("the request does not wait")
+	}
+}
+
+// To take a damaged record for a missing one would abort a committed transaction, or activate a
+// closed lease.
+func TestDamagedRecordsOfTheGiverStopTheReplica(t *testing.T) {
+	txn, e := wire.TxnID{Node: 1, Seq: 1}, memory.New()
+	commit(t, e, func(b engine.Batch) error {
+		return errors.Join(b.Set(txnKey(2, keyspace.KindOutcome, txn), []byte{0xff}),
+			b.Set(keyspace.LeaseMetaKey(nil, 2, 1), []byte{0xff}))
+	})
+	taker := startTaker(t, e)
+	commit(t, e, taker.beginMoving)
+	for what, read := range map[string]func(){
+		"outcome of transaction": func() { taker.decisions.outcomeOf(txn) },
+		"state of lease":         func() { taker.leases.Active(nil, 1) },
+	} {
+		func() {
+			defer func() {
+				if reason, _ := recover().(string); !strings.Contains(reason, what) {
+					t.Errorf("%s: it stops with %q", what, reason)
+				}
+			}()
+			read()
+		}()
 	}
 }
