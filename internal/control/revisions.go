@@ -19,7 +19,7 @@ type revisionRequest struct {
 
 const revisionRequestsMax = 4096
 
-// requestTimeout is how long a client of the oracle waits before it retries.
+// requestTimeout is how long a client of the oracle waits before it asks again.
 const requestTimeout = wire.Instant(300 * time.Millisecond)
 
 // takeMax bounds the revisions of one request.
@@ -100,7 +100,7 @@ func notLeader(r *replica.Replica) wire.Response {
 func (p *Plane) answerRevisions(now wire.Instant, sys *replica.Replica) {
 	for len(p.requests) > 0 {
 		e := p.requests[0]
-		if now-e.since > requestTimeout { // the client has sent a new request
+		if now-e.since > requestTimeout { // the client notices by its next request
 			p.requests = p.requests[1:]
 			continue
 		}

@@ -202,3 +202,49 @@ func TestRenewedLeaseHasFullTime(t *testing.T) {
 		st.agree()
 	})
 }
+
+// An oracle that answers late, or a node that hears it late, leaves no gap.
+func TestSlowOracleLeavesNoGap(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		key, h := keyLedApartFromOracle(st)
+		for _, slow := range []func(*sim.Message) bool{isOracleRequest, isOracleAnswer} {
+			before := h.put(key, "1")
+			st.Hold = slow
+			put := h.ask(puts(key, "2"))
+			st.Wait(time.Second)
+			st.Heal()
+			if after := st.await(put).Txn.Revision; after != before+1 {
+				st.Failf("%v follows %v", after, before)
+			}
+		}
+		st.agree()
+	})
+}
+
+// A write whose revision is lost on its way gets another one, long before its timeout.
+func TestLostRevisionIsReplaced(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		key, h := keyLedApartFromOracle(st)
+		st.Drop = isOracleAnswer
+		put := h.ask(puts(key, "1"))
+		st.Wait(tick)
+		st.Heal()
+		st.Wait(500 * time.Millisecond)
+		if put.reply == nil || put.reply.Err != nil {
+			st.Failf("the put has the reply %+v", put.reply)
+		}
+		st.agree()
+	})
+}
+
+// keyLedApartFromOracle returns a key, and the leader of its shard, which does not run the oracle.
+func keyLedApartFromOracle(st *cluster) (string, *node) {
+	if h := st.leader(1); h != st.leader(kv.SystemShard) {
+		return "a", h
+	}
+	return "z", st.leader(2)
+}
+
+func isOracleRequest(m *sim.Message) bool { return m.Request != nil && m.Request.Oracle != nil }
+
+func isOracleAnswer(m *sim.Message) bool { return m.Response != nil && m.Response.Oracle != nil }

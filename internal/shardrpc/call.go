@@ -36,6 +36,10 @@ type Policy struct {
 	Lifetime wire.Instant
 	// OneTry passes every failure to Done, without another try.
 	OneTry bool
+	// Probe, with OneTry, is a request without effect that the leader answers after all earlier
+	// ones. After the Timeout it is sent until it is answered, and only then the call ends with
+	// CodeTimeout. So the call gets an answer that is just slow.
+	Probe *wire.Request
 }
 
 // timeout returns the timeout of a try, counted from 1.
@@ -102,6 +106,12 @@ const (
 	// shard map, or at dueAt.
 	misrouted
 )
+
+// probing reports whether the tries send Policy.Probe.
+func (c *Call) probing() bool { return c.Policy.Probe != nil && len(c.unanswered) > 0 }
+
+// endsOnFailure reports whether a try that fails is the last.
+func (c *Call) endsOnFailure() bool { return c.Policy.OneTry && !c.probing() }
 
 // Pending reports whether Done will still be called.
 func (c *Call) Pending() bool { return c.state != idle }

@@ -105,6 +105,9 @@ func (c *Client) send(now wire.Instant, call *Call) {
 		call.dueAt = now + t
 	}
 	req := call.Request
+	if call.probing() {
+		req = *call.Policy.Probe
+	}
 	req.ID, req.Shard = call.id, call.Shard
 	c.cfg.Send(now, call.to, &req)
 }
@@ -174,7 +177,7 @@ func (c *Client) end(now wire.Instant, call *Call, resp *wire.Response) {
 // failed plans another try, if the policy allows it. Otherwise it ends the call with
 // resp.
 func (c *Client) failed(now wire.Instant, call *Call, resp *wire.Response) {
-	if call.Policy.OneTry {
+	if call.endsOnFailure() {
 		c.end(now, call, resp)
 		return
 	}
@@ -226,6 +229,9 @@ func (c *Client) answered(now wire.Instant, from kv.NodeID, call *Call, resp *wi
 	if len(c.routes.former) > 0 && slices.Contains(c.nodesOf(call.Shard), from) {
 		delete(c.routes.former, call.Shard)
 	}
+	if call.probing() && resp.ID != call.unanswered[0] { // the request or its answer is lost
+		resp = &wire.Response{Code: wire.CodeTimeout}
+	}
 	c.end(now, call, resp)
 }
 
@@ -246,7 +252,7 @@ func (c *Client) redirect(now wire.Instant, from kv.NodeID, call *Call, resp *wi
 	if resp.Leader == 0 || resp.Leader == from {
 		c.avoidLeader(call.Shard, from)
 		moved := !slices.Contains(c.nodesOf(call.Shard), from)
-		if moved && !call.Policy.OneTry && call.tries%3 != 0 {
+		if moved && !call.endsOnFailure() && call.tries%3 != 0 {
 			c.send(now, call)
 			return
 		}
@@ -254,7 +260,7 @@ func (c *Client) redirect(now wire.Instant, from kv.NodeID, call *Call, resp *wi
 		return
 	}
 	c.routes.leaders[call.Shard] = route{node: resp.Leader, known: true}
-	if call.Policy.OneTry || call.tries%3 == 0 {
+	if call.endsOnFailure() || call.tries%3 == 0 {
 		c.failed(now, call, resp)
 		return
 	}
@@ -302,7 +308,7 @@ func (c *Client) Tick(now wire.Instant) {
 			c.noteDue(call)
 		case call.state == misrouted, call.state == paused && c.Shard(call.Shard) == nil:
 			c.end(now, call, &wire.Response{Code: wire.CodeWrongShard})
-		case call.state == asked && call.Policy.OneTry:
+		case call.state == asked && call.Policy.OneTry && call.Policy.Probe == nil:
 			c.silent(now, call)
 			c.end(now, call, &wire.Response{Code: wire.CodeTimeout})
 		default:

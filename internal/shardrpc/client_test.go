@@ -78,7 +78,7 @@ type story struct {
 	// local is who leads according to the replica on this node.
 	local kv.NodeID
 	calls map[string]*Call
-	// ids are those of each call's last try but one, and of the last.
+	// ids are those of each call's first try, of its last but one, and of the last.
 	ids map[string]uint64
 	// mapID is that of the last request for the shard map.
 	mapID uint64
@@ -110,7 +110,7 @@ func (s *story) run() {
 		s.client.Cancel(s.calls[words[0]])
 	case "avoid":
 		s.client.Avoid(s.now, s.calls[words[0]])
-	case "answer": // answer NAME CODE [leader=2] [late]
+	case "answer": // answer NAME CODE [leader=2] [late|first]
 		s.answer(words[0], words[1], words[2:])
 	case "lost":
 		s.client.Lost(s.now, s.ids[words[0]])
@@ -209,6 +209,8 @@ func (s *story) do(name string, words []string) {
 			call.Policy.Queued = true
 		case "one-try":
 			call.Policy.OneTry = true
+		case "probe":
+			call.Policy.Probe = &wire.Request{Oracle: &wire.OracleRequest{}}
 		case "timeout":
 			call.Policy.Timeout = millis(s.number(word))
 		case "timeout-max":
@@ -232,17 +234,24 @@ func (s *story) send(_ wire.Instant, to kv.NodeID, req *wire.Request) {
 	for name, call := range s.calls {
 		if call.id == req.ID {
 			s.ids[name+" late"], s.ids[name] = s.ids[name], req.ID
-			s.tell("%s asks n%d", name, to)
+			verb := "asks"
+			if req.Oracle != nil {
+				verb = "probes"
+			}
+			s.tell("%s %s n%d", name, verb, to)
+			if call.tries == 1 {
+				s.ids[name+" first"] = req.ID
+			}
 		}
 	}
 }
 
 func (s *story) answer(name, code string, words []string) {
 	resp := &wire.Response{ID: s.ids[name], Code: codes[code]}
-	if slices.Contains(words, "late") {
-		resp.ID = s.ids[name+" late"]
-	}
 	for _, word := range words {
+		if word == "late" || word == "first" {
+			resp.ID = s.ids[name+" "+word]
+		}
 		if strings.HasPrefix(word, "leader=") {
 			resp.Leader = kv.NodeID(s.number(word))
 		}

@@ -119,14 +119,26 @@ func (v *Revisions) sendRequest(now wire.Instant) {
 	v.rpc.Do(now, &shardrpc.Call{
 		Shard:   v.rpc.Map().Oracle(),
 		Request: wire.Request{Oracle: &wire.OracleRequest{Count: batch.Count()}},
-		// Revisions that arrive after later ones can't be used, so replicas that still
-		// need some ask again.
-		Policy: shardrpc.Policy{OneTry: true, Timeout: oracleTimeout},
+		Policy:  v.policyFor(batch),
 		Done: func(now wire.Instant, resp *wire.Response) {
 			v.receive(now, batch, resp)
 		},
 	})
 }
+
+// policyFor returns how to ask for a batch. Revisions that arrive after later ones can't be used,
+// so there is one try, and those who still need some ask again. They do so only when the answer is
+// certainly lost: revisions that nobody waits for leave a gap.
+func (v *Revisions) policyFor(batch *oracle.Batch) shardrpc.Policy {
+	policy := shardrpc.Policy{OneTry: true, Timeout: oracleTimeout}
+	if batch.Count() > 0 {
+		policy.Probe = &askLastRevision
+		policy.Lifetime = wire.Instant(v.replicas.cfg.Timing.RequestTimeout)
+	}
+	return policy
+}
+
+var askLastRevision = wire.Request{Oracle: &wire.OracleRequest{}}
 
 // receive distributes the revisions from the oracle.
 func (v *Revisions) receive(now wire.Instant, batch *oracle.Batch, resp *wire.Response) {
