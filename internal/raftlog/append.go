@@ -60,6 +60,7 @@ func (l *Log) Append(recs []Record) error {
 	if l.broken != nil {
 		return l.broken
 	}
+	recs = l.removals.before(recs)
 	if err := l.check(recs); err != nil {
 		return err
 	}

@@ -18,8 +18,8 @@
 // turn comes, since everything that it overrides went before.
 //
 // Append, Sync, Remove and Close take turns: they are for the one Writer, or
-// for the simulator's single thread. A Group may be read and truncated from
-// any goroutine at any time.
+// for the simulator's single thread. A Group may be read and truncated, and
+// RemoveLater called, from any goroutine at any time.
 //
 // Invariants:
 //

@@ -30,8 +30,9 @@ type Log struct {
 	evictHand   int
 	rewriteHand int
 
-	cached atomic.Int64
-	stats  stats
+	cached   atomic.Int64
+	stats    stats
+	removals removals
 
 	mu     sync.RWMutex
 	groups map[kv.ShardID]*Group
@@ -139,15 +140,6 @@ func (l *Log) takeUnsaved() []*Group {
 	return list
 }
 
-// Remove forgets a group. When it returns, that is on stable storage (with
-// SyncFull), and its records are garbage.
-func (l *Log) Remove(shard kv.ShardID) error {
-	if err := l.Append([]Record{{Shard: shard, Remove: true}}); err != nil {
-		return err
-	}
-	return l.Sync()
-}
-
 // Sync returns once everything appended so far is on stable storage. With SyncOS it
 // does nothing. An error is final: the state of the disk is unknown, so the process has
 // to stop.
@@ -159,15 +151,25 @@ func (l *Log) Sync() error {
 }
 
 // syncData is Sync without the note for a later recovery.
-func (l *Log) syncData() error { return l.onFiles((*files).sync) }
-
-// mark records the synced offset.
-func (l *Log) mark() error { return l.onFiles((*files).mark) }
-
-// onFiles does something to the files of a log that is synced.
-func (l *Log) onFiles(do func(*files) error) error {
+func (l *Log) syncData() error {
 	l.turn.Lock()
 	defer l.turn.Unlock()
+	err := l.onFiles((*files).sync)
+	if err == nil {
+		l.removals.synced()
+	}
+	return err
+}
+
+// mark records the synced offset.
+func (l *Log) mark() error {
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	return l.onFiles((*files).mark)
+}
+
+// onFiles does something to the files of a log that is synced. The caller has the turn.
+func (l *Log) onFiles(do func(*files) error) error {
 	if l.broken != nil {
 		return l.broken
 	}

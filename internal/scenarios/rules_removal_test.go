@@ -134,7 +134,9 @@ func TestLogOutlivesDeletedCopy(t *testing.T) {
 			st.Failf("the log is gone before the engine is flushed")
 		}
 		removed.Flush()
-		if st.Wait(time.Second); slices.Contains(removed.Log().Groups(), 1) {
+		st.Wait(time.Second)
+		st.must(removed.Log().Append(nil)) // as for any other shard
+		if slices.Contains(removed.Log().Groups(), 1) {
 			st.Failf("the log is still there")
 		}
 	})
@@ -143,10 +145,17 @@ func TestLogOutlivesDeletedCopy(t *testing.T) {
 // A node gets a new copy while the log of its deleted one is still there. The new one survives a
 // crash.
 func TestNewCopyAfterDeletedOne(t *testing.T) {
+	t.Run("deletion not durable", func(t *testing.T) { proveNewCopy(t, func(*node) {}) })
+	t.Run("deletion durable", func(t *testing.T) { proveNewCopy(t, (*node).Flush) })
+}
+
+func proveNewCopy(t *testing.T, afterDeletion func(*node)) {
 	prove(t, setting{nodes: 2}, func(st *cluster) {
 		l, removed := st.holdRemoval()
 		st.Hold = nil
 		st.awaitRemoval(l, removed)
+		afterDeletion(removed)
+		st.Wait(tick)
 		next := *l.Map()
 		next.System.Epoch++
 		next.Shards = slices.Clone(next.Shards)

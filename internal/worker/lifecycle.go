@@ -252,11 +252,11 @@ func (l *lifecycle) forget(r *replica.Replica) {
 func (l *lifecycle) removeLogs() {
 	l.deleted = slices.DeleteFunc(l.deleted, func(shard kv.ShardID) bool {
 		done, err := replica.IsDeleted(l.cfg.Engine, shard)
-		if done {
-			err = l.cfg.Log.Remove(shard)
-		}
 		if err != nil {
 			panic(fmt.Sprintf("worker: shard %v: remove a replica: %v", shard, err))
+		}
+		if done {
+			l.cfg.Log.RemoveLater(shard)
 		}
 		return done
 	})
@@ -267,7 +267,7 @@ func (l *lifecycle) removeLogs() {
 func (l *lifecycle) removeLogNow(shard kv.ShardID) error {
 	i := slices.Index(l.deleted, shard)
 	if i < 0 {
-		return nil
+		return l.cfg.Log.FinishRemoval(shard)
 	}
 	l.deleted = slices.Delete(l.deleted, i, i+1)
 	if err := l.cfg.Engine.Flush(); err != nil {
