@@ -109,6 +109,7 @@ func (e *Engine) Close() error {
 	closed := make(chan error, 1)
 	go func() {
 		e.reclaimer.Close()
+		e.closingSnapshots.Wait()
 		closed <- errors.Join(e.db.Close(), e.noting.close())
 	}()
 	var late <-chan time.Time

@@ -29,6 +29,7 @@ package pebble
 import (
 	"errors"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -60,6 +61,8 @@ type Engine struct {
 	tableBytes uint64
 	// behindBytes is how much there is in memtables when the engine is behind.
 	behindBytes uint64
+	// closingSnapshots counts the goroutines of snapshot.Close.
+	closingSnapshots sync.WaitGroup
 }
 
 var _ engine.Engine = (*Engine)(nil)

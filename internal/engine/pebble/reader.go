@@ -148,6 +148,13 @@ func (s snapshot) NewIter(lower, upper []byte) (engine.Iterator, error) {
 	return s.engine.newIter(s.snapshot, lower, upper)
 }
 
+// Close does not wait for Pebble, which looks for compactions then, and first waits until its
+// manifest is synced.
 func (s snapshot) Close() error {
-	return wrap(s.snapshot.Close(), "close snapshot")
+	s.engine.closingSnapshots.Go(func() {
+		if err := s.snapshot.Close(); err != nil {
+			s.engine.events.log.Error("a snapshot of the engine was not closed", "error", err)
+		}
+	})
+	return nil
 }
