@@ -5,9 +5,9 @@ package node
 // (portmux.ConnsMax), the log and files that are being written the rest.
 const (
 	tablesUpperMax  = 16_000
-	inboundUpperMax = 256
+	inboundUpperMax = 512
 	inboundLowerMax = 16
-	inboundPerNode  = 4
+	inboundPerNode  = 5
 
 	tablesDivisor  = 8
 	inboundDivisor = 16

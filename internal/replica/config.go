@@ -93,7 +93,7 @@ type LeaseBounds struct {
 	KeysMax int
 }
 
-// appendBytesMax bounds the entries in one message; one entry may be larger. Heartbeats wait for
+// appendBytesMax bounds the entries in one message; one entry may be larger. Requests wait for
 // such a message, on a link that snapshots may share.
 const appendBytesMax = 64 << 10
 

@@ -26,7 +26,7 @@ var (
 	errAllReceived  = errors.New("the peer has received everything")
 )
 
-// conn is a connection that carries frames, and empty ones as heartbeats. One goroutine
+// conn is a connection that carries frames, and empty ones as signs of life. One goroutine
 // reads; any may write. The first failure closes it.
 type conn struct {
 	// socket is the network connection. raw is the same or, after startTLS, TLS on top
@@ -60,6 +60,8 @@ type route struct {
 	address string
 	// detour is nil on a direct connection.
 	detour *detour
+	// heartbeatsApart says that the peer takes a connection for heartbeats.
+	heartbeatsApart bool
 }
 
 func newConn(raw net.Conn, o *Options) *conn {
@@ -158,7 +160,7 @@ func (c *conn) writeLocked(frame []byte) error {
 	return nil
 }
 
-// read returns the next frame that is not a heartbeat. The caller owns the payload.
+// read returns the next frame that is not an empty one. The caller owns the payload.
 // After an error nothing more can be read. If the error is a refusal (the bytes are no
 // frame) or errClosedByPeer, the connection can still be written to.
 func (c *conn) read() (frameKind, []byte, error) {

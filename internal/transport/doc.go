@@ -11,7 +11,8 @@
 //
 // Each node dials every other node, and sends only on the connections that it dialled.
 // So two nodes keep two connections, one for each direction. All messages that wait for
-// one node share a frame, a system call and a checksum, whatever their shard.
+// one node share a frame, a system call and a checksum, whatever their shard. Only Raft's
+// heartbeats and their answers have a further connection, beside a direct one.
 //
 // If two nodes can't reach each other, they use a detour: a third node, the relay,
 // forwards the bytes between them without reading them:
@@ -24,16 +25,16 @@
 //     protocol version, cluster, node id and data formats, and Handler.Hello has
 //     accepted the peer.
 //  2. Messages from one node to another arrive in the order sent, each at most once.
-//     Only long answers to ranges and Raft's appends may be overtaken, and an append not by
-//     one of its shard. Any message may be lost: the queue is bounded, a broken connection
-//     loses what was written to it and not read, and messages to an unreachable peer are
-//     dropped.
+//     But heartbeats and their answers have no order, and long answers to ranges and Raft's
+//     appends may be overtaken, an append not by one of its shard. Any message may be lost: the
+//     queue is bounded, a broken connection loses what was written to it and not read, and
+//     messages to an unreachable peer are dropped.
 //  3. A message that Lost reports, or that Send counts as dropped, never arrives. Any
 //     other message may have arrived or not.
 //  4. Limits bound the memory that a peer can make a node allocate.
 //  5. Close waits for every goroutine of the Transport.
 //  6. Messages are exchanged with one process of a peer at a time. Another one is refused
-//     until all connections for messages of the first have ended.
+//     until all connections for messages and heartbeats of the first have ended.
 //
 // docs/wire-format.md describes the bytes.
 package transport

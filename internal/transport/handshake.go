@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -94,6 +95,7 @@ func (t *Transport) exchangeHellos(c *conn, hello wire.Hello) error {
 		c.refuse(err)
 		return err
 	}
+	c.heartbeatsApart = answer.HeartbeatsApart
 	return nil
 }
 
@@ -128,7 +130,7 @@ func (t *Transport) acceptHandshake(c *conn) (wire.Hello, error) {
 		return hello, err
 	}
 	answer := wire.Hello{To: hello.Node.ID, Purpose: hello.Purpose, Onward: hello.Onward}
-	answer.Recovered = t.opts.Handler.Recovered(answer.To)
+	answer.Recovered, answer.HeartbeatsApart = t.opts.Handler.Recovered(answer.To), true
 	if err := c.write(t.helloFrame(answer)); err != nil {
 		return hello, err
 	}
@@ -211,6 +213,11 @@ func clause(text string) string {
 	return " (" + text + ")"
 }
 
+// peerPurposes are the purposes of connections between members.
+var peerPurposes = []wire.Purpose{
+	wire.ForMessages, wire.ForSnapshot, wire.ForRelay, wire.ForHeartbeats,
+}
+
 // checkHello returns the reason for rejecting the sender of h, nil if it is accepted.
 func (t *Transport) checkHello(c *conn, h *wire.Hello) error {
 	self, formats := &t.opts.Self, t.opts.Formats
@@ -235,7 +242,7 @@ func (t *Transport) checkHello(c *conn, h *wire.Hello) error {
 		return refuse("%s supports data formats %d to %d, %s formats %d to %d: "+
 			"upgrade the older node", nameOf(h.Node), h.Formats.Min, h.Formats.Max, t.name(),
 			formats.Min, formats.Max)
-	case h.Purpose < wire.ForMessages || h.Purpose > wire.ForRelay:
+	case !slices.Contains(peerPurposes, h.Purpose):
 		return refuse("connection purpose %d is not known to this version", h.Purpose)
 	}
 	if err := t.opts.Handler.Hello(h); err != nil {

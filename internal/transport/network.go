@@ -35,7 +35,7 @@ func (tcp) listen(address string) (net.Listener, error) {
 func (tcp) dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err == nil {
-		portmux.LimitUnsent(conn) // heartbeats can only overtake what is still in the queue
+		portmux.LimitUnsent(conn) // short messages can only overtake what is still in the queue
 	}
 	return conn, err
 }

@@ -108,7 +108,7 @@ type Pair struct {
 }
 
 // Handler receives the messages and snapshots of peers. Its methods may be called at
-// the same time for different peers. They must not call Close.
+// the same time. They must not call Close.
 type Handler interface {
 	// Hello is called in each handshake, whichever side dialled, before anything else
 	// is read from the peer. If it returns an error, the peer is rejected with its
@@ -118,10 +118,9 @@ type Handler interface {
 	// Recovered returns that field of the hello for a peer.
 	Recovered(without kv.NodeID) string
 
-	// Receive gets messages in the order sent, in one call at a time for each sender.
-	// It must not block for long: nothing more is read from the sender meanwhile, which
-	// closes the connection after Timing.Dead. The Handler owns the messages and the
-	// bytes that they alias.
+	// Receive gets messages in the order sent, in one call at a time for each connection.
+	// It must not block for long: nothing more is read there meanwhile, which closes the
+	// connection after Timing.Dead. The Handler owns the messages and the bytes that they alias.
 	Receive(from kv.NodeID, msgs []wire.Message)
 
 	// Lost reports requests that were not sent and never will be, so that they can be

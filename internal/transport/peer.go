@@ -15,9 +15,9 @@ import (
 // peer is another node of the cluster. Its goroutine, run, keeps a connection to it and
 // sends the queued messages.
 type peer struct {
-	id        kv.NodeID
-	t         *Transport
-	queue     *queue
+	id kv.NodeID
+	t  *Transport
+	queues
 	counters  counters
 	connected atomic.Bool
 	// redial has a token after the peer has dialled this node or moved to another
@@ -87,7 +87,7 @@ func (in *inbound) open() bool {
 func (t *Transport) startPeer(node wire.Node) *peer {
 	p := &peer{
 		id: node.ID, t: t, addresses: addresses{node: node, listed: node.Peer},
-		queue: newQueue(t.opts.Limits), redial: make(chan struct{}, 1),
+		queues: newQueues(t.opts.Limits), redial: make(chan struct{}, 1),
 	}
 	p.problems.out = "not reached yet"
 	p.ctx, p.stop = context.WithCancel(t.ctx)

@@ -35,7 +35,7 @@ func (p *peer) admit(c *conn, h *wire.Hello) error {
 	default:
 		return refuse(refusedAsCopy)
 	}
-	if h.Purpose == wire.ForMessages {
+	if h.Purpose == wire.ForMessages || h.Purpose == wire.ForHeartbeats {
 		p.running, p.conns = h.Node, append(p.conns, c)
 	}
 	return nil

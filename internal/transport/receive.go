@@ -111,10 +111,18 @@ func (t *Transport) serveInbound(c *conn) {
 	running.Go(c.keepAlive)
 	defer c.close()
 
-	if hello.Purpose == wire.ForSnapshot {
+	switch hello.Purpose {
+	case wire.ForSnapshot:
 		t.receiveSnapshot(c, p)
-		return
+	case wire.ForHeartbeats:
+		c.refuse(p.receiveMessages(c))
+	default:
+		p.serveMessages(c, &hello)
 	}
+}
+
+// serveMessages serves a connection for messages, in place of the one before.
+func (p *peer) serveMessages(c *conn, hello *wire.Hello) {
 	release := p.replaceInbound(c)
 	if release == nil {
 		return
@@ -124,7 +132,7 @@ func (t *Transport) serveInbound(c *conn) {
 	p.setTold(hello.Node.Peer)
 	p.queue.reopen() // the answers to its requests wait for the connection to it
 	p.redialNow()
-	err = p.receiveMessages(c)
+	err := p.receiveMessages(c)
 	if errors.Is(err, errClosedByPeer) {
 		_ = c.sendAgreed() // the peer waits for this before it replaces a detour
 	}

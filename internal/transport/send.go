@@ -87,18 +87,27 @@ func (p *peer) sendOn(c *conn, directReady <-chan struct{}) error {
 	p.connected.Store(true)
 	defer p.connected.Store(false)
 	defer context.AfterFunc(p.ctx, c.close)()
+	if c.detour == nil && c.heartbeatsApart {
+		ctx, cancel := context.WithCancel(p.ctx)
+		defer cancel()
+		running.Go(func() { p.sendHeartbeats(ctx, c.address) })
+	}
+	return p.sendQueued(c, p.queue, directReady)
+}
 
+// sendQueued is the loop of sendOn, for the messages of a queue.
+func (p *peer) sendQueued(c *conn, q *queue, directReady <-chan struct{}) error {
 	out := batch{limits: p.t.opts.Limits}
 	var msgs []wire.Message
 	for {
 		select {
-		case <-p.queue.ready:
+		case <-q.ready:
 		case <-c.done:
 			return c.cause
 		case <-directReady:
 			return c.drain()
 		}
-		msgs = p.queue.take(msgs)
+		msgs = q.take(msgs)
 		if unsent, err := p.writeMessages(c, &out, msgs); err != nil {
 			p.reportLost(unsent)
 			return err
@@ -153,7 +162,7 @@ func (p *peer) setOut(c *conn) {
 }
 
 // readUntilClosed reads from a connection that this node sends on. The peer sends only
-// heartbeats there, a frameAgreed when it has received everything, or a refusal.
+// empty frames there, a frameAgreed when it has received everything, or a refusal.
 func (c *conn) readUntilClosed() {
 	kind, payload, err := c.read()
 	switch {

@@ -26,6 +26,7 @@ const (
 	helloOnward    = 8<<2 | kindUint
 	helloRecovered = 9<<2 | kindBytes
 	helloUnnamed   = 10<<2 | kindUint
+	helloApart     = 11<<2 | kindUint
 )
 
 // Purpose is the purpose of a connection.
@@ -45,6 +46,8 @@ const (
 	ForJoin Purpose = 4
 	// ForCluster: the dialer only asks which cluster the receiver belongs to.
 	ForCluster Purpose = 5
+	// ForHeartbeats: like ForMessages, for heartbeats and their answers alone.
+	ForHeartbeats Purpose = 6
 )
 
 // Formats is the range of data formats, both ends included, that a node accepts from
@@ -74,6 +77,8 @@ type Hello struct {
 	Recovered string
 	// Unnamed says, in a hello ForJoin, that nobody has chosen the sender's name.
 	Unnamed bool
+	// HeartbeatsApart says, in an answer, that the sender takes connections ForHeartbeats.
+	HeartbeatsApart bool
 }
 
 // AppendNode appends the encoding of n to buf.
@@ -134,6 +139,7 @@ func AppendHello(buf []byte, h *Hello) []byte {
 	buf = appendUint(buf, helloOnward, uint64(h.Onward))
 	buf = appendString(buf, helloRecovered, h.Recovered)
 	buf = appendBool(buf, helloUnnamed, h.Unnamed)
+	buf = appendBool(buf, helloApart, h.HeartbeatsApart)
 	return appendEnd(buf)
 }
 
@@ -164,6 +170,8 @@ func DecodeHello(data []byte) (Hello, error) {
 			out.Recovered = r.string()
 		case helloUnnamed:
 			out.Unnamed = r.bool()
+		case helloApart:
+			out.HeartbeatsApart = r.bool()
 		default:
 			r.skip(tag)
 		}
