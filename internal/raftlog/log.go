@@ -26,9 +26,8 @@ type Log struct {
 	// broken is the first failure of a write or a sync; it is final.
 	broken error
 	// round numbers the Appends.
-	round       uint64
-	evictHand   int
-	rewriteHand int
+	round uint64
+	hands
 
 	cached   atomic.Int64
 	stats    stats
@@ -40,6 +39,9 @@ type Log struct {
 	// unsaved were truncated since the log last said so.
 	unsaved []*Group
 }
+
+// hands are the places in Log.order at which eviction and rewriting go on.
+type hands struct{ evictHand, rewriteHand int }
 
 // Open recovers the log in a directory, or creates a new one. It drops a torn tail,
 // which is the rest of unsynced writes after a crash. Any other failed check is refused

@@ -29,93 +29,85 @@ func heartbeatCounter(heard *atomic.Int32) *recorder {
 	}}
 }
 
-// slowConn carries a megabyte a second.
-type slowConn struct{ net.Conn }
-
-func (s slowConn) Write(p []byte) (int, error) {
-	time.Sleep(time.Duration(len(p)) * time.Microsecond)
-	return s.Conn.Write(p)
-}
-
-// heartbeatPair is two nodes on a slow link. Only the first one dials.
+// heartbeatPair is two nodes on a link that carries a megabyte a second. Only the first one dials.
 type heartbeatPair struct {
 	network *pipes
 	first   *Transport
-	heard   atomic.Int32
 	// dialled has the connections of the first.
 	dialled chan net.Conn
+	// beat sends a heartbeat among other messages, and checks that it arrives within 10 ms.
+	beat func()
 }
 
-func newHeartbeatPair(t *testing.T) *heartbeatPair {
-	p := &heartbeatPair{network: newPipes(), dialled: make(chan net.Conn, 100)}
-	p.network.wrapDialer = func(c net.Conn) net.Conn {
-		p.dialled <- c
-		return slowConn{c}
-	}
-	o := options(p.network, 2, heartbeatCounter(&p.heard))
-	o.network = inboundOnly{p.network}
-	start(t, o)
-	o = options(p.network, 1, &recorder{})
-	o.Peers = o.Peers[:2]
-	p.first = start(t, o)
-	time.Sleep(second)
-	return p
-}
-
-// beat sends a heartbeat among other messages, and checks that it arrives within 10 ms.
-func (p *heartbeatPair) beat(t *testing.T) {
-	t.Helper()
-	before := p.heard.Load()
-	if dropped := p.first.Send(2, request(1, 8), heartbeat(), request(2, 8)); dropped > 0 {
-		t.Errorf("%d messages are dropped", dropped)
-	}
-	if time.Sleep(10 * time.Millisecond); p.heard.Load() != before+1 {
-		t.Errorf("%d heartbeats have arrived, not 1", p.heard.Load()-before)
-	}
+// withHeartbeatPair runs a test in a synctest bubble.
+func withHeartbeatPair(t *testing.T, test func(*testing.T, *heartbeatPair)) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &heartbeatPair{network: newPipes(), dialled: make(chan net.Conn, 100)}
+		p.network.wrapDialer = func(c net.Conn) net.Conn {
+			p.dialled <- c
+			return &faultyConn{Conn: c, act: func(c net.Conn, data []byte) (int, error) {
+				time.Sleep(time.Duration(len(data)) * time.Microsecond)
+				return c.Write(data)
+			}}
+		}
+		var heard atomic.Int32
+		o := options(p.network, 2, heartbeatCounter(&heard))
+		o.network = inboundOnly{p.network}
+		start(t, o)
+		o = options(p.network, 1, &recorder{})
+		o.Peers = o.Peers[:2]
+		p.first = start(t, o)
+		p.beat = func() {
+			dropped := p.first.Send(2, request(1, 8), heartbeat(), request(2, 8))
+			time.Sleep(10 * time.Millisecond)
+			if arrived := heard.Swap(0); arrived != 1 || dropped > 0 {
+				t.Errorf("%d heartbeats have arrived, %d messages are dropped", arrived, dropped)
+			}
+		}
+		time.Sleep(second)
+		test(t, p)
+		time.Sleep(3 * second) // for the writes to end
+	})
 }
 
 func TestHeartbeatsPassLargeMessage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newHeartbeatPair(t)
+	withHeartbeatPair(t, func(t *testing.T, p *heartbeatPair) {
 		if len(p.dialled) != 1 {
 			t.Errorf("%d connections before the first heartbeat", len(p.dialled))
 		}
-		p.beat(t)
+		p.beat()
 		p.first.Send(2, request(3, 2<<20))
-		for range 10 {
-			time.Sleep(100 * time.Millisecond)
-			p.beat(t)
+		for range 100 {
+			p.beat()
 		}
-		time.Sleep(2 * second)
 	})
 }
 
 func TestHeartbeatsGoOnWithoutTheirConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newHeartbeatPair(t)
+	withHeartbeatPair(t, func(t *testing.T, p *heartbeatPair) {
 		<-p.dialled
-		p.beat(t)
+		p.beat()
 		(<-p.dialled).Close()
 		synctest.Wait()
-		p.beat(t)
-		if time.Sleep(second); len(p.dialled) != 1 {
+		for range 100 {
+			p.beat()
+		}
+		if len(p.dialled) != 1 {
 			t.Errorf("%d connections replace the broken one", len(p.dialled))
 		}
-		p.beat(t)
 	})
 }
 
 func TestHeartbeatsEndWithConnectionForMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newHeartbeatPair(t)
-		p.beat(t)
+	withHeartbeatPair(t, func(t *testing.T, p *heartbeatPair) {
+		p.beat()
 		p.network.setWrapDialer(func(c net.Conn) net.Conn {
 			return &faultyConn{Conn: c, act: cutOff}
 		})
 		(<-p.dialled).Close()
-		time.Sleep(second)
-		if dropped := p.first.Send(2, heartbeat()); dropped != 1 {
-			t.Error("a heartbeat goes to a node that gets no entries")
+		synctest.Wait()
+		if (<-p.dialled).SetDeadline(time.Time{}) == nil {
+			t.Error("heartbeats still go to a node that gets no entries")
 		}
 	})
 }
