@@ -13,7 +13,8 @@ import (
 // connect dials a peer and does the handshake, directly or through a detour. The caller
 // releases the connection.
 func (t *Transport) connect(ctx context.Context, p *peer, purpose wire.Purpose) (*conn, error) {
-	if p.breaks.Load() >= breaksForDetour {
+	if p.breaks.Load() >= breaksForDetour ||
+		purpose == wire.ForSnapshot && p.snapshotBreaks.Load() >= breaksForDetour {
 		if c := t.connectByDetour(ctx, p, purpose, errUnstable); c != nil {
 			return c, nil
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/wire"
@@ -149,6 +150,20 @@ func (p *peer) recordLifetime(lasted time.Duration) {
 		p.breaks.Store(0)
 	} else {
 		p.breaks.Store(min(p.breaks.Load()+1, breaksMax))
+	}
+}
+
+// recordSnapshot updates snapshotBreaks after a snapshot has ended with err. After one by a
+// detour, the direct link gets one more try.
+func (p *peer) recordSnapshot(c *conn, err error) {
+	switch {
+	case c.detour != nil:
+		p.snapshotBreaks.Store(min(p.snapshotBreaks.Load(), breaksForDetour-1))
+	case errors.Is(err, errSilence), errors.Is(err, errClosedByPeer),
+		errors.Is(err, syscall.ECONNRESET):
+		p.snapshotBreaks.Add(1)
+	case err == nil:
+		p.snapshotBreaks.Store(0)
 	}
 }
 

@@ -96,6 +96,36 @@ func TestSnapshotByDetour(t *testing.T) {
 	})
 }
 
+// A link that carries only the short frames of an idle connection is no way for snapshots.
+func TestSnapshotAroundLinkThatDropsLongFrames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTrio(t, Limits{})
+		time.Sleep(second)
+		pairs := 0
+		s.handlers[2].snapshot = func(_ kv.NodeID, _ wire.SnapshotHeader, in stream) error {
+			pairs = 0
+			for _, err := range in {
+				if err != nil {
+					return err
+				}
+				pairs++
+			}
+			return nil
+		}
+		s.setHollow(2000)
+		s.set(true, "host1", "host3")
+		for try, arrives := range []bool{false, false, true, false, true} {
+			err := s.nodes[0].SendSnapshot(t.Context(), 3, snapshotHeader(), numberedPairs(5000))
+			if (err == nil) != arrives || (pairs == 5000) != arrives {
+				t.Errorf("try %d: %d pairs arrived, error %v", try, pairs, err)
+			}
+		}
+		if via, _ := s.via(); via != 0 {
+			t.Errorf("messages go by %v", via)
+		}
+	})
+}
+
 // If neither a direct connection nor a detour works, the problem is the error of the
 // direct one, and queued messages are lost.
 func TestNoDetour(t *testing.T) {

@@ -49,6 +49,9 @@ type experience struct {
 	// breaks counts the direct connections in a row that broke before
 	// Timing.StableAfter.
 	breaks atomic.Int32
+	// snapshotBreaks counts the direct connections for snapshots in a row that broke. They may
+	// be the only ones with large packets.
+	snapshotBreaks atomic.Int32
 	// speaksPlain makes the next connection one without TLS, after one with TLS has
 	// failed.
 	speaksPlain atomic.Bool

@@ -51,7 +51,9 @@ func (t *Transport) sendSnapshot(
 	s := &snapshotSender{conn: c, limits: t.opts.Limits, result: make(chan error, 1)}
 	running.Go(c.keepAlive)
 	running.Go(func() { s.result <- c.readResult() })
-	return s.send(header, pairs)
+	err = s.send(header, pairs)
+	p.recordSnapshot(c, err)
+	return err
 }
 
 // snapshotSender writes one snapshot.
