@@ -162,7 +162,7 @@ func (r *recoverCommand) lossesOf(orphans []node.Orphan) []string {
 		case s.Incomplete:
 			lines = append(lines, incomplete(s.ID))
 		case s.ID == kv.SystemShard:
-			lines = append(lines, "the last changes of leases, users and nodes")
+			lines = append(lines, "the last changes of leases, users and nodes, even auth enable")
 		}
 	}
 	return lines

@@ -140,6 +140,8 @@ func findOrphans(
 	for _, s := range o.Shards {
 		d := o.described[s.ID]
 		orphan, ok := o.orphanOf(s, d)
+		named := slices.Contains(loss.Shards, s.ID)
+		ok = ok || orphan.Others != nil && o.mayHaveMissedMove(d, named)
 		switch {
 		case !ok && recovered[s.ID]:
 			o.Recovered = append(o.Recovered, s.ID)
@@ -148,7 +150,7 @@ func findOrphans(
 			o.WithMajority = append(o.WithMajority, s.ID)
 			continue
 		}
-		orphan.Chosen = slices.Contains(loss.Shards, s.ID) ||
+		orphan.Chosen = named ||
 			loss.Shards == nil && orphan.Others == nil && !orphan.Moved && !s.Incomplete
 		orphan.Obstacle = replica.CheckRevival(d, &o.known)
 		o.Orphans = append(o.Orphans, orphan)
@@ -205,10 +207,9 @@ func (o *orphanage) lostNodes(names []string) (map[kv.NodeID]bool, error) {
 // knows. It may have missed changes of members, even its own removal. So the nodes that the
 // map has for the shard count as others too.
 func (o *orphanage) orphanOf(s ShardCopy, d *placement.Descriptor) (Orphan, bool) {
-	isLeft := func(id kv.NodeID) bool { return !o.lost[id] && !o.known.IsGone(id) }
 	orphan, holders, voters := Orphan{ShardCopy: s, Moved: s.Removed}, slices.Clone(d.Nodes), 0
 	for _, rep := range d.Replicas {
-		if holders = append(holders, rep.Node); isLeft(rep.Node) && !rep.Learner {
+		if holders = append(holders, rep.Node); o.isLeft(rep.Node) && !rep.Learner {
 			voters++
 		}
 	}
@@ -218,12 +219,32 @@ func (o *orphanage) orphanOf(s ShardCopy, d *placement.Descriptor) (Orphan, bool
 	}
 	slices.Sort(holders)
 	for _, id := range slices.Compact(holders) {
-		if isLeft(id) && id != o.id.Node {
+		if o.isLeft(id) && id != o.id.Node {
 			orphan.Others = append(orphan.Others, kv.NodeName(id, o.names[id]))
 		}
 	}
 	return orphan, voters <= d.Voters()/2
 }
+
+// mayHaveMissedMove reports whether the map has a shard on nodes without a majority, and a copy
+// does not know of that move. If it knows, the former nodes may still have the shard. Then the
+// operator has to insist.
+func (o *orphanage) mayHaveMissedMove(d *placement.Descriptor, insists bool) bool {
+	mapped := o.known.Shard(d.Shard)
+	if mapped == nil || len(mapped.Nodes) == 0 {
+		return false
+	}
+	left := 0
+	for _, id := range mapped.Nodes {
+		if o.isLeft(id) {
+			left++
+		}
+	}
+	missed := o.known.Version() > d.MapVersion && !slices.Equal(mapped.Nodes, d.Nodes)
+	return left <= len(mapped.Nodes)/2 && (missed || insists)
+}
+
+func (o *orphanage) isLeft(id kv.NodeID) bool { return !o.lost[id] && !o.known.IsGone(id) }
 
 // revisionsUnseen is more than the number of revisions that other shards may have used
 // while this node's copy of the system shard was behind.

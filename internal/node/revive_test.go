@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // recoverShards stops a node, recovers shards there, and starts it again.
@@ -273,4 +274,28 @@ func TestRecoverRefusesUnmetDirectory(t *testing.T) {
 	c.start(0) // with copies of the recovered shards
 	c.awaitReady(0)
 	c.awaitKeys(0, before)
+}
+
+// A copy on n1, n2 and n3 has its majority without n2 and n4. The map may know better.
+func TestRecoverCopyThatMissedMove(t *testing.T) {
+	for _, test := range []struct {
+		name             string
+		mapped, assigned []kv.NodeID
+		listed, ifNamed  bool
+	}{
+		{"no move", []kv.NodeID{1, 2, 3}, []kv.NodeID{1, 2, 3}, false, false},
+		{"moved to nodes that are left", []kv.NodeID{1, 2, 5}, []kv.NodeID{1, 2, 3}, false, false},
+		{"moved to lost nodes", []kv.NodeID{1, 2, 4}, []kv.NodeID{1, 2, 3}, true, true},
+		{"on its way to lost nodes", []kv.NodeID{1, 2, 4}, []kv.NodeID{1, 2, 4}, false, true},
+	} {
+		o := orphanage{lost: map[kv.NodeID]bool{2: true, 4: true}, known: placement.Map{
+			System: placement.Shard{Epoch: 5},
+			Shards: []placement.Shard{{ID: 1, Nodes: test.mapped}},
+		}}
+		d := &placement.Descriptor{Shard: 1, Nodes: test.assigned}
+		listed, ifNamed := o.mayHaveMissedMove(d, false), o.mayHaveMissedMove(d, true)
+		if listed != test.listed || ifNamed != test.ifNamed {
+			t.Errorf("%s: listed %v, and %v if it is named", test.name, listed, ifNamed)
+		}
+	}
 }
