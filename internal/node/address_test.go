@@ -294,17 +294,9 @@ func TestAddressOfJoinThatDoesNotHelp(t *testing.T) {
 	t.Parallel()
 	c, other := newTestCluster(t, 1, 1, DurabilityOS), newTestCluster(t, 1, 1, DurabilityOS)
 	c.awaitReady(0)
-	before := resources{
-		cfg: c.nodes[0].cfg, dir: c.nodes[0].dir, stopping: t.Context(),
-		shards: placement.NewSource(c.nodes[0].shards.Map()),
-	}
-	for address, want := range map[string]string{
-		other.configs[0].Listen:        "belongs to another cluster",
-		c.configs[c.join("n2")].Listen: "does not know n2 yet",
-	} {
-		if err := before.suggestMember(address); !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("got %v, want %q", err, want)
-		}
+	err := c.nodes[0].suggestMember(other.configs[0].Listen)
+	if !strings.Contains(fmt.Sprint(err), "belongs to another cluster") {
+		t.Errorf("got %v", err)
 	}
 }
 

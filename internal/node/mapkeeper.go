@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -31,10 +32,9 @@ type mapKeeper struct {
 	// nameWaitsFor is the last logged reason why the map does not have the node's new name.
 	nameWaitsFor string
 
-	// mu guards unknown: the nodes that the map does not have, with the time of their first
-	// message.
+	// mu guards unknown.
 	mu      sync.Mutex
-	unknown map[kv.NodeID]time.Time
+	unknown map[kv.NodeID]unknownNode
 }
 
 // follow applies a new shard map: it updates the peers, and checks whether this node
@@ -263,10 +263,9 @@ func (k *mapKeeper) checkPeer(peer wire.Node) {
 		return
 	}
 	k.mu.Lock()
-	since := k.unknown[peer.ID]
-	if known == nil && since.IsZero() {
-		since = time.Now()
-		k.unknown[peer.ID] = since
+	since := cmp.Or(k.unknown[peer.ID].since, time.Now())
+	if known == nil {
+		k.unknown[peer.ID] = unknownNode{since: since, address: peer.Peer}
 	}
 	k.mu.Unlock()
 	// A leader of an earlier version announces no map, and an announcement may be lost.

@@ -40,8 +40,7 @@ func (r *resources) suggestMember(address string) error {
 	case hello.Cluster != r.dir.desc.Cluster:
 		return fmt.Errorf("%s belongs to another cluster, %v", hello.Node.Name, hello.Cluster)
 	case !slices.ContainsFunc(r.nodes(), func(n wire.Node) bool { return n.ID == hello.Node.ID }):
-		return fmt.Errorf("this node does not know %s yet: if the members have moved, give the "+
-			"address of one that was a member when this node last ran", hello.Node.Name)
+		// findNewMembers asks it for the map.
 	default:
 		// Not address, which may be that of a load balancer.
 		r.transport.Suggest(hello.Node.ID, hello.Node.Peer)

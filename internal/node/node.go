@@ -141,7 +141,7 @@ func newNode(r *resources) *Node {
 	n.clusterAdmin = &clusterAdmin{resources: r, node: n}
 	n.mapKeeper = &mapKeeper{
 		resources: r, membership: n.membership, cluster: n,
-		unknown:    map[kv.NodeID]time.Time{},
+		unknown:    map[kv.NodeID]unknownNode{},
 		rebalancer: rebalancer{resources: r, cluster: n, statuses: n.statuses},
 	}
 	n.snapshots = &snapshotSender{
@@ -203,9 +203,11 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 		Formats: wire.Formats{Min: member.Format, Max: member.Format},
 		Handler: handler{n},
 		Started: func(t *transport.Transport) { n.transport = t },
-		Join:    n.join,
-		TLS:     n.cfg.Cluster.TLS,
-		Logger:  n.log,
+		Answers: transport.Answers{
+			Join: n.join, Map: func() []byte { return n.shards.Map().Encode() },
+		},
+		TLS:    n.cfg.Cluster.TLS,
+		Logger: n.log,
 	})
 	if err != nil {
 		return err
@@ -222,6 +224,7 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)
 	n.running.Go(n.mapKeeper.run)
+	n.running.Go(n.mapKeeper.findNewMembers)
 	n.running.Go(func() {
 		n.mapKeeper.confirmMap()
 		n.awaitFormerShards()

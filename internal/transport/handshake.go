@@ -121,7 +121,7 @@ func (t *Transport) acceptHandshake(c *conn) (wire.Hello, error) {
 	case hello.Purpose == wire.ForJoin:
 		err = t.serveJoin(c, &hello)
 	case hello.Purpose == wire.ForCluster:
-		return hello, t.tellCluster(c)
+		return hello, t.tellCluster(c, &hello)
 	default:
 		err = t.checkHello(c, &hello)
 	}

@@ -70,6 +70,24 @@ func AskForCluster(ctx context.Context, opts Options, address string) (wire.Hell
 	return answer, err
 }
 
+// AskForMap returns the encoded map of the node at an address, if that is of opts.Cluster. Nodes of
+// earlier versions tell none.
+func AskForMap(ctx context.Context, opts Options, address string) (data []byte, err error) {
+	hello := wire.Hello{Purpose: wire.ForCluster}
+	err = askOnce(ctx, opts, address, hello, func(t *Transport, c *conn) error {
+		if _, err := t.readHello(c); err != nil {
+			return err
+		}
+		kind, payload, err := c.read()
+		if err == nil && kind != frameMap {
+			return errUnexpectedFrame(kind)
+		}
+		data = payload
+		return err
+	})
+	return data, err
+}
+
 // askOnce sends a hello to a node that need not be a peer, and has read take the answer.
 func askOnce(
 	ctx context.Context, opts Options, address string, hello wire.Hello,
@@ -142,11 +160,16 @@ func (t *Transport) serveJoin(c *conn, hello *wire.Hello) error {
 // errJoinServed ends the connection after a new node has got its answer.
 var errJoinServed = errors.New("it was told how to join")
 
-// tellCluster answers a hello ForCluster. It always returns an error, which ends the
-// connection.
-func (t *Transport) tellCluster(c *conn) error {
+// tellCluster answers a hello ForCluster, to a node of this cluster also with the map. It always
+// returns an error, which ends the connection.
+func (t *Transport) tellCluster(c *conn, hello *wire.Hello) error {
 	if err := c.write(t.helloFrame(wire.Hello{Purpose: wire.ForCluster})); err != nil {
 		return err
+	}
+	if hello.Cluster == t.opts.Cluster && t.opts.Map != nil {
+		if err := c.write(newFrame(frameMap, string(t.opts.Map()))); err != nil {
+			return err
+		}
 	}
 	return errors.New("it was told the cluster")
 }

@@ -34,8 +34,7 @@ type Options struct {
 	// Started, if set, is given the transport before any method of the Handler is
 	// called.
 	Started func(*Transport)
-	// Join answers a node that wants to join the cluster; nil refuses all.
-	Join func(ctx context.Context, hello *wire.Hello) (*Joined, error)
+	Answers
 	// TLS, if not nil, encrypts all connections, and both sides need a certificate.
 	TLS    *certs.Peers
 	Logger *slog.Logger
@@ -45,6 +44,14 @@ type Options struct {
 
 	// network is TCP, except in tests.
 	network network
+}
+
+// Answers are for nodes that need not be peers.
+type Answers struct {
+	// Join answers a node that wants to join the cluster; nil refuses all.
+	Join func(ctx context.Context, hello *wire.Hello) (*Joined, error)
+	// Map, if not nil, returns the encoded map of the cluster, for AskForMap.
+	Map func() []byte
 }
 
 // Limits bound the memory and connections that a node uses for its peers.
