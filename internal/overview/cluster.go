@@ -186,7 +186,7 @@ func Merge(answers []Answer) View {
 			n.Reason = t.CopiesOn(n.ID)
 		}
 	}
-	t.diagnose()
+	t.diagnose(answers)
 	return t
 }
 
@@ -476,6 +476,16 @@ func (t *View) HasPlaces() bool {
 func (t *View) HasLeadersList(s *Shard) bool {
 	leader := t.Node(s.Leader) // views of earlier versions tell only whether it has answered
 	return !s.Unconfirmed && leader != nil && leader.Storage != nil
+}
+
+// IsCurrent reports whether the view has all nodes that there are: the leader of the system shard
+// has answered and has a majority or, if no replica of it has answered, a node is ready.
+func (t *View) IsCurrent() bool {
+	at := slices.IndexFunc(t.Shards, func(s Shard) bool { return s.ID == kv.SystemShard })
+	if at < 0 {
+		return t.nodesThatAre(StateReady) > 0
+	}
+	return t.HasLeadersList(&t.Shards[at]) && t.Shards[at].hasMajority()
 }
 
 // hasAllKeys reports whether the shards together have every key.

@@ -27,7 +27,7 @@ const (
 
 // diagnose describes the problems, the worst first, and finds out whether the cluster
 // serves.
-func (t *View) diagnose() {
+func (t *View) diagnose(answers []Answer) {
 	t.Troubles, t.Advice = []string{}, []string{}
 	t.diagnoseSystemShard()
 	t.Serves = t.diagnoseShards()
@@ -35,6 +35,7 @@ func (t *View) diagnose() {
 		t.tell("%s", text)
 	}
 	t.diagnoseAlarms()
+	t.diagnoseLinks(answers)
 	t.diagnoseNodes()
 	t.diagnoseCopies()
 	t.diagnoseMissingCopies()

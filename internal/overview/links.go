@@ -1,0 +1,67 @@
+package overview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// diagnoseLinks reports nodes that run and can connect to no other, and warns of detours.
+func (t *View) diagnoseLinks(answers []Answer) {
+	relayed := map[kv.NodeID][]string{} // by the relay
+	for _, v := range answers {
+		if v.Err != nil {
+			continue
+		}
+		if cause, isCut := dialsNobody(answers, &v.Status); isCut {
+			t.tell("%s can connect to no other node, although they reach it: %s",
+				v.Status.Name, cause)
+			t.advise("Let it reach their peer ports: look at its firewall and its routes.")
+		}
+		for _, to := range v.Status.Nodes {
+			if to.Via != 0 {
+				link := t.nameLink(v.Status.Node, to.ID)
+				relayed[to.Via] = append(relayed[to.Via], link)
+			}
+		}
+	}
+	for _, relay := range slices.Sorted(maps.Keys(relayed)) {
+		slices.Sort(relayed[relay])
+		links := slices.Compact(relayed[relay])
+		if more := len(links) - linksNamedMax; more > 0 {
+			links = append(links[:linksNamedMax], fmt.Sprintf("%d more", more))
+		}
+		t.Warnings = append(t.Warnings, fmt.Sprintf("%s relays for nodes that can't reach each "+
+			"other: %s. Mend the network before you stop or remove it.",
+			t.NameOf(relay), strings.Join(links, ", ")))
+	}
+}
+
+// linksNamedMax is the maximum number of links that a sentence names.
+const linksNamedMax = 4
+
+func (t *View) nameLink(a, b kv.NodeID) string {
+	return t.NameOf(min(a, b)) + " and " + t.NameOf(max(a, b))
+}
+
+// dialsNobody reports whether a node is connected to no other, though one of these is connected to
+// it. cause is why it does not reach that one.
+func dialsNobody(answers []Answer, own *kv.Status) (cause string, isCut bool) {
+	reachesIt := func(n kv.NodeStatus) bool { return n.ID == own.Node && n.Connected }
+	for _, to := range own.Nodes {
+		if to.ID == own.Node {
+			continue
+		}
+		if to.Connected {
+			return "", false
+		}
+		other := answerOf(answers, to.ID)
+		if other != nil && slices.ContainsFunc(other.Status.Nodes, reachesIt) {
+			cause, isCut = to.Problem, true
+		}
+	}
+	return cause, isCut
+}
