@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/overview"
 )
 
 // awaitPause is the time between two checks for the end of an operation.
@@ -38,6 +39,16 @@ func (d *doubt) lasts(isCalledOff bool, now time.Time) bool {
 
 // progress reports whether an operation is done, and if not, the reason.
 type progress func(ctx context.Context, client *httpclient.Client) (bool, string, error)
+
+// lookAt returns the view of one endpoint. If that may be old, the next one is asked the next time:
+// this one may be cut off from the others.
+func lookAt(ctx context.Context, client *httpclient.Client) (overview.View, error) {
+	view, err := client.Cluster(ctx)
+	if err == nil && !view.IsCurrent() {
+		client.AskAnother()
+	}
+	return view, err
+}
 
 // await waits until a long operation is done, and shows its progress. state describes
 // the operation, like "n4 is leaving".

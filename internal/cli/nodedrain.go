@@ -130,7 +130,7 @@ func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
 	watch := drainWatch{node: n}
 	return c.await(cmd, c.endpoints, n.Label()+" is being drained",
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
-			view, err := client.Cluster(ctx)
+			view, err := lookAt(ctx, client)
 			if err != nil {
 				return false, "", err
 			}
@@ -151,7 +151,7 @@ func (c *userCommand) awaitRefilled(cmd *cobra.Command, n *kv.NodeStatus) error 
 	watch := drainWatch{node: n}
 	return c.await(cmd, c.endpoints, n.Label()+" gets shards again",
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
-			view, err := client.Cluster(ctx)
+			view, err := lookAt(ctx, client)
 			if err != nil {
 				return false, "", err
 			}

@@ -20,6 +20,8 @@ import (
 type nodeRemoval struct {
 	*userCommand
 	wait, ifExists bool
+	// begun has the nodes that are down and leave already, by the names that the user gave.
+	begun map[string]kv.NodeStatus
 }
 
 func newNodeRemove() *cobra.Command {
@@ -29,7 +31,7 @@ func newNodeRemove() *cobra.Command {
 		Short: "Remove a node for good",
 		Long: `Remove a node for good. NAME may be its id, too. Other nodes take over its shards,
 and then it stops by itself: do not stop it before. A node that is lost can be removed, too.
-With --wait, several nodes are removed one after the other. Without it, all begin to leave
+With --wait, nodes that run are removed one after the other. Without it, all begin to leave
 at once.
 
 The node can't come back with its data directory. To have it join again, remove the
@@ -98,6 +100,9 @@ func (r *nodeRemoval) run(cmd *cobra.Command, args []string) error {
 	if err := r.checkNames(cmd, args); err != nil {
 		return err
 	}
+	if err := r.beginWithDown(cmd, args); err != nil {
+		return err
+	}
 	for _, name := range args {
 		switch err := r.remove(cmd, name); {
 		case r.mayMiss(err):
@@ -142,9 +147,34 @@ func (r *nodeRemoval) checkNames(cmd *cobra.Command, names []string) error {
 	})
 }
 
+// beginWithDown makes the nodes that are down leave at once, before a wait. The copies of one may
+// be meant for another, or a merge may wait for it.
+func (r *nodeRemoval) beginWithDown(cmd *cobra.Command, names []string) error {
+	if len(names) == 1 || !r.wait {
+		return nil
+	}
+	r.begun = map[string]kv.NodeStatus{}
+	return r.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+		for _, name := range names {
+			n, err := client.Node(ctx, name)
+			if err == nil && !n.Connected {
+				n.Leaving = true
+				r.begun[name], err = n, client.RemoveNode(ctx, n.ID)
+			}
+			if err != nil && !r.mayMiss(err) {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
 func (r *nodeRemoval) remove(cmd *cobra.Command, name string) error {
 	remove := func(ctx context.Context, client *httpclient.Client) (kv.NodeStatus, error) {
 		n, others, err := removeNode(ctx, client, name, cmd.ErrOrStderr())
+		if gone, ok := r.begun[name]; ok && errors.Is(err, kv.ErrNodeNotFound) {
+			return gone, nil
+		}
 		if err != nil {
 			return n, err
 		}
@@ -254,13 +284,15 @@ func (r *nodeRemoval) await(cmd *cobra.Command, n kv.NodeStatus) error {
 func (r *nodeRemoval) look(
 	ctx context.Context, client *httpclient.Client, id kv.NodeID,
 ) (left bool, reason string, err error) {
-	view, err := client.Cluster(ctx)
+	view, err := lookAt(ctx, client)
 	if err != nil {
 		return false, "", err
 	}
-	n := view.Node(id)
-	if n == nil {
-		return true, "", nil
+	if n := view.Node(id); n != nil {
+		return false, n.Reason, nil
 	}
-	return false, n.Reason, nil
+	if !view.IsCurrent() { // the node that was asked may never have heard of it
+		return false, "the leader of the system shard does not answer", nil
+	}
+	return true, "", nil
 }

@@ -203,7 +203,7 @@ func (b *borderChange) awaitChange(cmd *cobra.Command) (r kv.ShardChange, err er
 	err = b.await(cmd, b.endpoints, "waits for the "+cmd.Name(),
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			if watch.asked {
-				view, err := client.Cluster(ctx)
+				view, err := lookAt(ctx, client)
 				if err != nil {
 					return false, "", err
 				}

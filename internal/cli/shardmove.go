@@ -152,7 +152,7 @@ func (m *shardMove) await(cmd *cobra.Command, watch moveWatch) (waited bool, err
 	state := fmt.Sprintf("shard %d is moving", uint32(watch.moved.ID))
 	err = m.userCommand.await(cmd, m.endpoints, state,
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
-			view, err := client.Cluster(ctx)
+			view, err := lookAt(ctx, client)
 			if err != nil {
 				return false, "", err
 			}

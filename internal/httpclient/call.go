@@ -119,6 +119,9 @@ func JoinFailures(first, next error) error {
 	return fmt.Errorf("%w; %w", first, kv.Because(next, "%s", text))
 }
 
+// AskAnother makes the next call ask another endpoint than the last one, if there is one.
+func (c *Client) AskAnother() { c.leave(c.endpoints[c.current.Load()]) }
+
 // leave makes the next call ask another endpoint than from, if there is one.
 func (c *Client) leave(from *url.URL) {
 	at := slices.Index(c.endpoints, from)
