@@ -23,6 +23,8 @@ import (
 type leaderLease struct {
 	// acks has the newest send time that each replica returned in this term.
 	acks map[kv.ReplicaID]wire.Instant
+	// roundTrips has how long each replica took for its last answer in a shard that was not idle.
+	roundTrips map[kv.ReplicaID]wire.Instant
 	// disabled tells that a transfer was started in this term.
 	disabled bool
 	// promised is the time until which this replica refuses to vote.
@@ -56,6 +58,16 @@ func (l *leaderLease) acked(from kv.ReplicaID, stamp wire.Instant) {
 		l.acks = map[kv.ReplicaID]wire.Instant{}
 	}
 	l.acks[from] = max(l.acks[from], stamp)
+}
+
+// timed records the round trip of a heartbeat that was sent at stamp.
+func (l *leaderLease) timed(now wire.Instant, from kv.ReplicaID, stamp wire.Instant) {
+	if l.roundTrips == nil {
+		l.roundTrips = map[kv.ReplicaID]wire.Instant{}
+	}
+	if stamp != 0 {
+		l.roundTrips[from] = now - stamp
+	}
 }
 
 // lead is called when this replica becomes leader.

@@ -288,24 +288,6 @@ func (m *Members) SteppedDownSince(t wire.Instant) bool {
 	return !m.role.leader && m.now != 0 && m.now > t
 }
 
-// successor returns the best leader among some of the other voters that have caught up: one that
-// has counted its keys, with the longest log.
-func (m *Members) successor(
-	now wire.Instant, among func(placement.Replica) bool,
-) (best placement.Replica, ok bool) {
-	for _, rep := range m.state.desc.Replicas {
-		if rep.ID == m.id || rep.Learner || !among(rep) || !m.caughtUp(now, rep.ID) {
-			continue
-		}
-		counts, bestCounts := m.backlogs[rep.ID].Counting, m.backlogs[best.ID].Counting
-		longer := m.match(rep.ID) >= m.match(best.ID)
-		if !ok || bestCounts && !counts || bestCounts == counts && longer {
-			best, ok = rep, true
-		}
-	}
-	return best, ok
-}
-
 // nodesOf lists the nodes of replicas for the log.
 func nodesOf(replicas []placement.Replica) string {
 	var names []string

@@ -314,6 +314,7 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 	case raftpb.MsgHeartbeatResp:
 		if r.role.leader && msg.GetTerm() == r.role.term {
 			r.leaderLease.acked(from, m.Stamp)
+			r.leaderLease.timed(now, from, m.Stamp)
 			r.idling.answered(from, m.Idle)
 			r.noteBacklog(from, m.Backlog)
 		}

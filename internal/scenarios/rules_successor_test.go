@@ -265,3 +265,21 @@ func TestLeaderStaysIfAllDisksHang(t *testing.T) {
 		}
 	})
 }
+
+// A leader that stops hands over to the nearer of two followers.
+func TestHandoverSparesFarFollower(t *testing.T) {
+	for i := range 2 {
+		prove(t, setting{}, func(st *cluster) {
+			l := st.leader(1)
+			far, near := st.others(l)[i], st.others(l)[1-i]
+			st.Hold = func(m *sim.Message) bool {
+				raft := m.RaftOf(1)
+				return raft != nil && m.From == far.ID && l.Now() < raft.Stamp+wire.Instant(tick)
+			}
+			l.put("a", "1")
+			st.Wait(time.Second)
+			l.Worker().Handover(l.Now())
+			st.awaitNextLeader(l, near)
+		})
+	}
+}
