@@ -42,7 +42,8 @@ var mergeMutations = []mutation{
 	},
 	{
 		"merge-hides-outcomes", "internal/replica/outcomes.go",
-		"o != nil || d.role.recordsIn == 0 {", "o != nil || d.role.recordsIn != d.cfg.Shard {",
+		"o != nil || d.reshaping.recordsIn == 0 {",
+		"o != nil || d.reshaping.recordsIn != d.cfg.Shard {",
 	},
 	{
 		"merge-keeps-events", "internal/replica/taker.go",

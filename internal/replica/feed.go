@@ -209,7 +209,7 @@ func (f *eventFeed) historyOf(fd *eventPoll) mvcc.HistoryRange {
 		EntriesMax: f.pollEntries(), BytesMax: fd.bytesMax(),
 		Inside: fd.req.Parts, From: mvcc.Place(fd.from),
 	}
-	if f.role.converting {
+	if f.reshaping.converting {
 		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.taker.unmoved.history
 	}
 	return part
@@ -256,7 +256,7 @@ func (f *eventFeed) readPart(
 	part mvcc.HistoryRange,
 ) (list []mvcc.Event, upTo kv.Revision, next mvcc.Place, err error) {
 	e, shard := f.cfg.Engine, f.cfg.Shard
-	list, upTo, next, err = mvcc.ReadHistory(e, shard, f.role.cleaned.shorten(part))
+	list, upTo, next, err = mvcc.ReadHistory(e, shard, f.reshaping.cleaned.shorten(part))
 	if err != nil || upTo == part.UpTo || !isSparse(list, &part) {
 		return list, upTo, next, err
 	}

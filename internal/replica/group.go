@@ -29,19 +29,38 @@ type group struct {
 	recent *mvcc.Recent
 	statistics
 	role        role
+	reshaping   reshaping
 	leaderLease leaderLease
-	// backlogs has what followers last told this leader of their background work.
-	backlogs map[kv.ReplicaID]wire.Backlog
+	heard
 	closed   closedTracker
 	applying applyQueue
 	// entryKinds is the highest kind of log entry that all nodes can apply.
 	entryKinds wire.EntryKind
 	// seq is the last sequence number. It orders all requests of this replica.
 	seq uint64
+}
+
+// heard is what other replicas have told of themselves.
+type heard struct {
+	// backlogs has what followers last told this leader of their background work.
+	backlogs map[kv.ReplicaID]wire.Backlog
 	// unknownReplicas are replicas that have sent messages and are newer than this
 	// replica's descriptor, with their nodes. A follower that missed member changes
 	// must answer its leader before it can learn of them.
 	unknownReplicas map[kv.ReplicaID]kv.NodeID
+}
+
+// reshaping is how far the stored data has followed the last split or merge.
+type reshaping struct {
+	// converting tells that a part of the history is still stored under the ID of a merged
+	// shard. movingLeases tells the same of the lease index, which is not read meanwhile.
+	// snapshotAwaited tells that a follower needs a snapshot, which has to wait for the history.
+	converting, movingLeases, snapshotAwaited bool
+	// recordsIn is the merged shard under whose ID some states of leases, or outcomes, are still
+	// stored; 0 for none.
+	recordsIn kv.ShardID
+	// cleaned is where this process has deleted the history of keys that the shard gave up.
+	cleaned cleanedHistory
 }
 
 // statistics describe the shard's keys and requests. They are not stored.
@@ -197,7 +216,7 @@ func (g *group) writeIndexes(b engine.Batch, rev kv.Revision, part mvcc.Part) er
 	if err := mvcc.IndexPart(b, g.cfg.Shard, rev, part, kv.Range{}); err != nil {
 		return err
 	}
-	if g.role.movingLeases {
+	if g.reshaping.movingLeases {
 		if err := mvcc.DetachPart(b, g.state.desc.Merge.With, part); err != nil {
 			return err
 		}

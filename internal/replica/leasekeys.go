@@ -50,8 +50,8 @@ func (l *leaseIndex) answerKeys(now wire.Instant, out *Output) {
 		switch {
 		case ask.splits != l.state.desc.Splits:
 			l.answer(ask.from, &wire.Response{Code: wire.CodeWrongShard}, out)
-		case ask.long || l.role.movingLeases || l.queue.pendingUpTo(ask.wait) ||
-			l.locks.holdsAny(ask.txns), ask.next && l.role.recordsIn != 0:
+		case ask.long || l.reshaping.movingLeases || l.queue.pendingUpTo(ask.wait) ||
+			l.locks.holdsAny(ask.txns), ask.next && l.reshaping.recordsIn != 0:
 			l.keys = append(l.keys, ask)
 		case ask.next:
 			l.reads.confirm(now, ask.from, l.nextResponse(ask.id), out)
@@ -69,7 +69,7 @@ func (l *leaseIndex) answerKeys(now wire.Instant, out *Output) {
 // nextLong returns the index of the long request whose turn it is, -1 if there is none.
 // Revocations go first: clients that list keys must not keep leases from ending.
 func (l *leaseIndex) nextLong() int {
-	if l.role.movingLeases {
+	if l.reshaping.movingLeases {
 		return -1
 	}
 	i := slices.IndexFunc(l.keys, func(ask *keysRequest) bool { return ask.long && ask.revokes })

@@ -26,7 +26,7 @@ type leaseIn struct {
 // get returns the state of a lease, and whether it has one.
 func (s *leaseStates) get(id kv.LeaseID) (state keyspace.LeaseState, known bool) {
 	state = s.read(leaseIn{s.cfg.Shard, id})
-	if giver := s.role.recordsIn; giver != 0 {
+	if giver := s.reshaping.recordsIn; giver != 0 {
 		if given := s.read(leaseIn{giver, id}); given.Follows(state) {
 			state = given
 		}
@@ -40,7 +40,7 @@ func (s *leaseStates) set(b engine.Batch, id kv.LeaseID, state keyspace.LeaseSta
 	if split := s.state.desc.Split; split != nil {
 		err = errors.Join(err, putLeaseState(b, split.Child, id, state))
 	}
-	if giver := s.role.recordsIn; giver != 0 {
+	if giver := s.reshaping.recordsIn; giver != 0 {
 		err = errors.Join(err, s.write(b, leaseIn{giver, id}, keyspace.LeaseState{}))
 	}
 	return err
@@ -113,7 +113,7 @@ func (s *leaseStates) copyTo(
 func (s *leaseStates) move(
 	b engine.Batch, from kv.LeaseID, count int,
 ) (next kv.LeaseID, err error) {
-	return s.of(s.role.recordsIn).someLeases(from, count, func(id kv.LeaseID, _ []byte) error {
+	return s.of(s.reshaping.recordsIn).someLeases(from, count, func(id kv.LeaseID, _ []byte) error {
 		state, _ := s.get(id)
 		return s.set(b, id, state)
 	})

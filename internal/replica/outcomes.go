@@ -51,10 +51,10 @@ func (d *decisions) add(rec *decideRecord) *outcome {
 
 // outcomeOf returns the outcome of a transaction, nil if it has none.
 func (d *decisions) outcomeOf(id wire.TxnID) *outcome {
-	if o := d.outcomes[id]; o != nil || d.role.recordsIn == 0 {
+	if o := d.outcomes[id]; o != nil || d.reshaping.recordsIn == 0 {
 		return o
 	}
-	value, err := d.cfg.Engine.Get(txnKey(d.role.recordsIn, keyspace.KindOutcome, id))
+	value, err := d.cfg.Engine.Get(txnKey(d.reshaping.recordsIn, keyspace.KindOutcome, id))
 	if errors.Is(err, engine.ErrNotFound) {
 		return nil
 	}
@@ -80,7 +80,7 @@ func decodeGiven(value []byte) (*decideRecord, error) {
 // move moves up to count outcomes from the giver of a merge, from a position on. It returns the
 // next position, nil after the last.
 func (d *decisions) move(b engine.Batch, from []byte, count int) (next []byte, err error) {
-	giver := d.of(d.role.recordsIn)
+	giver := d.of(d.reshaping.recordsIn)
 	return giver.someRecords(keyspace.KindOutcome, from, count, func(_, value []byte) error {
 		rec, err := decodeGiven(value)
 		if err != nil {
@@ -105,7 +105,7 @@ func (d *decisions) applyForget(b engine.Batch, _ *raftpb.Entry, body []byte) er
 			delete(d.outcomes, id)
 		}
 		err := d.deleteRecord(b, keyspace.KindOutcome, id)
-		if giver := d.role.recordsIn; giver != 0 && err == nil {
+		if giver := d.reshaping.recordsIn; giver != 0 && err == nil {
 			err = b.Delete(txnKey(giver, keyspace.KindOutcome, id))
 		}
 		if err != nil {

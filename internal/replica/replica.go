@@ -84,15 +84,6 @@ type role struct {
 	leader, serving bool
 	// pause is set while a leader splits its shard.
 	pause pauseKind
-	// converting tells that a part of the history is still stored under the ID of a merged
-	// shard. movingLeases tells the same of the lease index, which is not read meanwhile.
-	// snapshotAwaited tells that a follower needs a snapshot, which has to wait for the history.
-	converting, movingLeases, snapshotAwaited bool
-	// recordsIn is the merged shard under whose ID some states of leases, or outcomes, are still
-	// stored; 0 for none.
-	recordsIn kv.ShardID
-	// cleaned is where this process has deleted the history of keys that the shard gave up.
-	cleaned cleanedHistory
 	// crowded tells that the worker has too many replicas to tick: see SetCrowded.
 	crowded bool
 	// installing counts the snapshots that are being installed. No reads run meanwhile.

@@ -42,10 +42,10 @@ func (s *Snapshots) take(index uint64) engine.Ingest {
 
 // send answers Raft's request for a snapshot with the shard's current state.
 func (s *Snapshots) send(to placement.Replica, m *raftpb.Message, out *Output) {
-	if s.role.converting || s.state.desc.HasGiven() {
+	if s.reshaping.converting || s.state.desc.HasGiven() {
 		// A part of the history is still under another shard's ID, or the data now
 		// belongs to another shard.
-		s.role.snapshotAwaited = true
+		s.reshaping.snapshotAwaited = true
 		s.raft.ReportSnapshot(uint64(to.ID), raft.SnapshotFailure)
 		return
 	}

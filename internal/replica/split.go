@@ -267,7 +267,7 @@ func deleteIndexes(b engine.Batch, child kv.ShardID) error {
 // clean deletes the next entries of keys that the shard has given up.
 func (s *Splits) clean() {
 	if s.cleaning.at == nil {
-		s.role.cleaned = cleanedHistory{}
+		s.reshaping.cleaned = cleanedHistory{}
 	}
 	b := s.cfg.Engine.NewBatch()
 	next, err := mvcc.ForgetOthers(s.cfg.Engine, b, s.cfg.Shard, s.state.desc.Range(),
@@ -281,7 +281,7 @@ func (s *Splits) clean() {
 	if err != nil {
 		s.broken(s.state.applied.Index, "delete what belongs to others: %v", err)
 	}
-	s.role.cleaned.reached(next)
+	s.reshaping.cleaned.reached(next)
 	if s.cleaning = (cleaning{on: next != nil, at: next}); !s.cleaning.on {
 		// Or each read of the history would step over the deleted entries.
 		reclaimAll(s.cfg.Engine, keyspace.HistorySpan(s.cfg.Shard, 0, 0))

@@ -79,8 +79,8 @@ func (r *Replica) MovesHistory() bool { return r.taker.hasWork() }
 // isCopyAwaited reports whether a committed entry, a lease or a snapshot waits for CopyHistory.
 func (r *Replica) isCopyAwaited() bool {
 	return r.HasHistoryToCopy() && (len(r.applying.messages) > 0 ||
-		(r.role.movingLeases || r.role.recordsIn != 0) && len(r.leaseIndex.keys) > 0 ||
-		r.role.converting && r.role.snapshotAwaited)
+		(r.reshaping.movingLeases || r.reshaping.recordsIn != 0) && len(r.leaseIndex.keys) > 0 ||
+		r.reshaping.converting && r.reshaping.snapshotAwaited)
 }
 
 // Work does a part of a long task for which somebody waits: deleting a range, reading history

@@ -51,7 +51,7 @@ func (c *Compaction) sweepLimit() kv.Revision {
 func (c *Compaction) Sweep() bool {
 	s := &c.sweep
 	if c.role.installing > 0 || c.state.desc.Split != nil || c.splits.cleaning.on ||
-		c.role.converting || c.state.desc.HasGiven() {
+		c.reshaping.converting || c.state.desc.HasGiven() {
 		return false
 	}
 	limit := c.sweepLimit()

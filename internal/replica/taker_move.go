@@ -32,7 +32,7 @@ func unmovedKey(taker kv.ShardID) []byte {
 func (t *Taker) beginMoving(b engine.Batch) error {
 	giver := t.state.desc.Merge.With
 	t.setMoving(true)
-	t.role.recordsIn = giver
+	t.reshaping.recordsIn = giver
 	return errors.Join(
 		b.Set(takenKey(giver), []byte{takenUncopied}),
 		b.Set(unmovedKey(t.cfg.Shard), appendShard(nil, giver)))
@@ -66,7 +66,7 @@ func (t *Taker) loadUnmoved(giver kv.ShardID) error {
 		return nil
 	}
 	if bytes.Equal(note, appendShard(nil, giver)) {
-		t.role.recordsIn = giver
+		t.reshaping.recordsIn = giver
 	}
 	return err
 }
@@ -81,12 +81,12 @@ func (t *Taker) noteWhole(b engine.Batch, giver kv.ShardID) error {
 
 // setMoving says whether the giver's lease index and history are to be moved.
 func (t *Taker) setMoving(on bool) {
-	t.role.converting, t.role.movingLeases, t.unmoved = on, on, unmoved{}
-	t.role.snapshotAwaited, t.role.recordsIn = false, 0
+	t.reshaping.converting, t.reshaping.movingLeases, t.unmoved = on, on, unmoved{}
+	t.reshaping.snapshotAwaited, t.reshaping.recordsIn = false, 0
 }
 
 // hasWork reports whether work has something to do.
-func (t *Taker) hasWork() bool { return t.role.converting && t.role.installing == 0 }
+func (t *Taker) hasWork() bool { return t.reshaping.converting && t.role.installing == 0 }
 
 // work moves the next entries. It reports whether there was anything to do.
 func (t *Taker) work() bool {
@@ -98,16 +98,16 @@ func (t *Taker) work() bool {
 	b, at, count := t.cfg.Engine.NewBatch(), &t.unmoved, t.splits.copiedMax()
 	var err error
 	switch {
-	case t.role.movingLeases:
+	case t.reshaping.movingLeases:
 		at.leases, err = h.MoveLeases(t.cfg.Engine, b, at.leases, count)
-		t.role.movingLeases = at.leases != nil
-	case t.role.recordsIn != 0:
+		t.reshaping.movingLeases = at.leases != nil
+	case t.reshaping.recordsIn != 0:
 		err = t.moveRecords(b, count)
 	default:
 		at.history, err = h.MoveHistory(t.cfg.Engine, b, at.history, count)
-		t.role.converting = at.history != nil
+		t.reshaping.converting = at.history != nil
 	}
-	if err == nil && !t.role.converting {
+	if err == nil && !t.reshaping.converting {
 		err = t.noteWhole(b, giver)
 	} else if err == nil {
 		err = b.Commit()
@@ -130,6 +130,6 @@ func (t *Taker) moveRecords(b engine.Batch, count int) (err error) {
 	if at.outcomes, err = t.decisions.move(b, at.outcomes, count); at.outcomes != nil {
 		return err
 	}
-	t.role.recordsIn = 0
+	t.reshaping.recordsIn = 0
 	return errors.Join(err, b.Delete(unmovedKey(t.cfg.Shard)))
 }

@@ -145,7 +145,7 @@ func TestNextLeaseWaitsForTheStates(t *testing.T) {
 	})
 	taker := startTaker(t, e)
 	commit(t, e, taker.beginMoving)
-	for taker.role.movingLeases {
+	for taker.reshaping.movingLeases {
 		taker.work()
 	}
 	l := taker.leases
