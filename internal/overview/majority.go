@@ -48,6 +48,20 @@ func (t *View) isElecting() bool {
 	})
 }
 
+// hasMostCopies reports whether all shards are known, and each has a majority of its copies on
+// nodes that are not joining.
+func (t *View) hasMostCopies() bool {
+	return t.IsWhole() && !slices.ContainsFunc(t.Shards, func(s Shard) bool {
+		complete := 0
+		for _, r := range s.Replicas {
+			if n := t.Node(r.Node); n != nil && n.Condition != StateJoining {
+				complete++
+			}
+		}
+		return complete <= len(s.Replicas)/2 || s.Unconfirmed && s.Nodes == nil
+	})
+}
+
 // shardsThatNeed returns the shards without a majority that have a copy on a node.
 func (t *View) shardsThatNeed(node kv.NodeID) []kv.ShardID {
 	var ids []kv.ShardID

@@ -107,3 +107,18 @@ func TestMapMayBeOld(t *testing.T) {
 		t.Error(told(&view))
 	}
 }
+
+// An election while one node joins is no reason to think of a recovery. With two it is.
+func TestAdviceOnNodesThatJoin(t *testing.T) {
+	answers := threeNodes()
+	for i := range answers {
+		shard := &answers[i].Status.Shards[1]
+		shard.Leader, shard.Replicas, shard.Nodes = 0, nil, []kv.NodeID{1, 2, 3}
+	}
+	for i, want := range []string{"An election takes", "have begun without their data"} {
+		answers[2-i].Status.Ready, answers[2-i].Status.Joining = false, true
+		if advice := overview.Merge(answers).Advice[0]; !strings.Contains(advice, want) {
+			t.Errorf("%d nodes join: %s", i+1, advice)
+		}
+	}
+}

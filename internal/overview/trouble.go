@@ -141,7 +141,8 @@ func (t *View) adviseOnMajority() {
 	case t.nodesThatAre(StateDown) > 0:
 		t.advise("If this lasts, run miruvor recover --lost on the other nodes too. If no " +
 			"copy of a shard is left, restore a backup.")
-	case t.nodesThatAre(StateJoining) > 0 && t.nodesThatAre(StateUnreachable) == 0:
+	case t.nodesThatAre(StateJoining) > 0 && t.nodesThatAre(StateUnreachable) == 0 &&
+		!t.hasMostCopies():
 		t.advise(adviceEmpty)
 	default:
 		t.advise("An election takes a second or two. If this lasts, look at the logs of the " +
