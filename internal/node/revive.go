@@ -140,8 +140,7 @@ func findOrphans(
 	for _, s := range o.Shards {
 		d := o.described[s.ID]
 		orphan, ok := o.orphanOf(s, d)
-		named := slices.Contains(loss.Shards, s.ID)
-		ok = ok || orphan.Others != nil && o.mayHaveMissedMove(d, named)
+		ok = ok || orphan.Others != nil && o.hasMissedMoveToLost(d)
 		switch {
 		case !ok && recovered[s.ID]:
 			o.Recovered = append(o.Recovered, s.ID)
@@ -150,7 +149,7 @@ func findOrphans(
 			o.WithMajority = append(o.WithMajority, s.ID)
 			continue
 		}
-		orphan.Chosen = named ||
+		orphan.Chosen = slices.Contains(loss.Shards, s.ID) ||
 			loss.Shards == nil && orphan.Others == nil && !orphan.Moved && !s.Incomplete
 		orphan.Obstacle = replica.CheckRevival(d, &o.known)
 		o.Orphans = append(o.Orphans, orphan)
@@ -226,10 +225,10 @@ func (o *orphanage) orphanOf(s ShardCopy, d *placement.Descriptor) (Orphan, bool
 	return orphan, voters <= d.Voters()/2
 }
 
-// mayHaveMissedMove reports whether the map has a shard on nodes without a majority, and a copy
-// does not know of that move. If it knows, the former nodes may still have the shard. Then the
-// operator has to insist.
-func (o *orphanage) mayHaveMissedMove(d *placement.Descriptor, insists bool) bool {
+// hasMissedMoveToLost reports whether the map has a shard on nodes without a majority, and a copy
+// does not know of that move. If it knows, the move may be under way, and the former nodes may
+// still have a leader: a recovery would make a second one.
+func (o *orphanage) hasMissedMoveToLost(d *placement.Descriptor) bool {
 	mapped := o.known.Shard(d.Shard)
 	if mapped == nil || len(mapped.Nodes) == 0 {
 		return false
@@ -241,7 +240,7 @@ func (o *orphanage) mayHaveMissedMove(d *placement.Descriptor, insists bool) boo
 		}
 	}
 	missed := o.known.Version() > d.MapVersion && !slices.Equal(mapped.Nodes, d.Nodes)
-	return left <= len(mapped.Nodes)/2 && (missed || insists)
+	return left <= len(mapped.Nodes)/2 && missed
 }
 
 func (o *orphanage) isLeft(id kv.NodeID) bool { return !o.lost[id] && !o.known.IsGone(id) }

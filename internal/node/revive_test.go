@@ -281,21 +281,20 @@ func TestRecoverCopyThatMissedMove(t *testing.T) {
 	for _, test := range []struct {
 		name             string
 		mapped, assigned []kv.NodeID
-		listed, ifNamed  bool
+		listed           bool
 	}{
-		{"no move", []kv.NodeID{1, 2, 3}, []kv.NodeID{1, 2, 3}, false, false},
-		{"moved to nodes that are left", []kv.NodeID{1, 2, 5}, []kv.NodeID{1, 2, 3}, false, false},
-		{"moved to lost nodes", []kv.NodeID{1, 2, 4}, []kv.NodeID{1, 2, 3}, true, true},
-		{"on its way to lost nodes", []kv.NodeID{1, 2, 4}, []kv.NodeID{1, 2, 4}, false, true},
+		{"no move", []kv.NodeID{1, 2, 3}, []kv.NodeID{1, 2, 3}, false},
+		{"moved to nodes that are left", []kv.NodeID{1, 2, 5}, []kv.NodeID{1, 2, 3}, false},
+		{"moved to lost nodes", []kv.NodeID{1, 2, 4}, []kv.NodeID{1, 2, 3}, true},
+		{"on its way to lost nodes", []kv.NodeID{1, 2, 4}, []kv.NodeID{1, 2, 4}, false},
 	} {
 		o := orphanage{lost: map[kv.NodeID]bool{2: true, 4: true}, known: placement.Map{
 			System: placement.Shard{Epoch: 5},
 			Shards: []placement.Shard{{ID: 1, Nodes: test.mapped}},
 		}}
 		d := &placement.Descriptor{Shard: 1, Nodes: test.assigned}
-		listed, ifNamed := o.mayHaveMissedMove(d, false), o.mayHaveMissedMove(d, true)
-		if listed != test.listed || ifNamed != test.ifNamed {
-			t.Errorf("%s: listed %v, and %v if it is named", test.name, listed, ifNamed)
+		if listed := o.hasMissedMoveToLost(d); listed != test.listed {
+			t.Errorf("%s: listed %v", test.name, listed)
 		}
 	}
 }
