@@ -2,11 +2,16 @@ package node
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/transport"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // unknownNode is a node of this cluster that has dialled, and that the map did not have then.
@@ -15,15 +20,17 @@ type unknownNode struct {
 	address string
 }
 
-// leaderlessRounds is how many times findPause a node is without a leader before it takes the map
-// of an unknown node. That is longer than an election: the leader of a cluster that was founded a
-// second time must stop instead (checkPeer).
-const leaderlessRounds = 3
+// toldMap is a node's answer to transport.AskForMap.
+type toldMap struct {
+	Map json.RawMessage `json:"map"`
+	// Directories has the incarnations of the node and of all peers that it has ever met.
+	Directories map[kv.NodeID]kv.Incarnation `json:"directories"`
+}
 
 // findNewMembers gets the map from nodes that have joined while this one was away, if the system
 // shard has no leader without them. The transport refuses them until the map lists them.
 func (k *mapKeeper) findNewMembers() {
-	for rounds := 0; ; {
+	for {
 		select {
 		case <-time.After(findPause):
 		case <-k.stopping.Done():
@@ -32,10 +39,6 @@ func (k *mapKeeper) findNewMembers() {
 		// After a recovery, an unknown node may have a map that was given up.
 		recovered := len(k.membership.member.Lost()) > 0
 		if recovered || k.Standing().Leader != 0 || k.threads.get() == nil {
-			rounds = 0
-			continue
-		}
-		if rounds++; rounds < leaderlessRounds {
 			continue
 		}
 		for _, address := range slices.Concat(k.unknownAddresses(), k.cfg.Cluster.Join) {
@@ -64,15 +67,48 @@ func (k *mapKeeper) takeMapAt(address string) error {
 	ctx, cancel := context.WithTimeout(k.stopping, 2*findPause)
 	defer cancel()
 	data, err := transport.AskForMap(ctx, transport.Options{
-		Cluster: k.dir.desc.Cluster, Self: k.self, TLS: k.cfg.Cluster.TLS, Logger: k.log,
+		Cluster: k.dir.desc.Cluster, Self: wire.Node{Name: k.cfg.Name},
+		TLS: k.cfg.Cluster.TLS, Logger: k.log,
 	}, address)
 	if err != nil {
 		return err
 	}
-	m, err := placement.DecodeMap(data)
+	var told toldMap
+	if err := json.Unmarshal(data, &told); err != nil {
+		return err
+	}
+	if !k.hasMetAny(told.Directories) {
+		return errNotRelated
+	}
+	m, err := placement.DecodeMap(told.Map)
 	if err == nil && m.Node(k.self.ID) != nil && k.shards.Offer(&m) {
 		k.log.Info("has missed changes of the cluster, and learns them from another node",
 			"address", address)
 	}
 	return err
+}
+
+// errNotRelated is the error for a node that may be left from an earlier cluster. One that is
+// founded again with the same settings, or from the same backup, has the same ID.
+var errNotRelated = errors.New("it has met none of the data directories that this node has")
+
+func (k *mapKeeper) hasMetAny(directories map[kv.NodeID]kv.Incarnation) bool {
+	for id, incarnation := range k.directories() {
+		if incarnation != 0 && directories[id] == incarnation {
+			return true
+		}
+	}
+	return false
+}
+
+// directories returns toldMap.Directories.
+func (k *mapKeeper) directories() map[kv.NodeID]kv.Incarnation {
+	all := map[kv.NodeID]kv.Incarnation{k.self.ID: k.self.Incarnation}
+	maps.Copy(all, k.membership.state().recorded)
+	return all
+}
+
+// tellMap returns an encoded toldMap.
+func (k *mapKeeper) tellMap() ([]byte, error) {
+	return json.Marshal(toldMap{Map: k.shards.Map().Encode(), Directories: k.directories()})
 }

@@ -70,7 +70,7 @@ func AskForCluster(ctx context.Context, opts Options, address string) (wire.Hell
 	return answer, err
 }
 
-// AskForMap returns the encoded map of the node at an address, if that is of opts.Cluster. Nodes of
+// AskForMap returns Answers.Map of the node at an address, if that is of opts.Cluster. Nodes of
 // earlier versions tell none.
 func AskForMap(ctx context.Context, opts Options, address string) (data []byte, err error) {
 	hello := wire.Hello{Purpose: wire.ForCluster}
@@ -167,7 +167,11 @@ func (t *Transport) tellCluster(c *conn, hello *wire.Hello) error {
 		return err
 	}
 	if hello.Cluster == t.opts.Cluster && t.opts.Map != nil {
-		if err := c.write(newFrame(frameMap, string(t.opts.Map()))); err != nil {
+		answer, err := t.opts.Map()
+		if err == nil {
+			err = c.write(newFrame(frameMap, string(answer)))
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -50,8 +50,8 @@ type Options struct {
 type Answers struct {
 	// Join answers a node that wants to join the cluster; nil refuses all.
 	Join func(ctx context.Context, hello *wire.Hello) (*Joined, error)
-	// Map, if not nil, returns the encoded map of the cluster, for AskForMap.
-	Map func() []byte
+	// Map, if not nil, returns the answer to AskForMap.
+	Map func() ([]byte, error)
 }
 
 // Limits bound the memory and connections that a node uses for its peers.
