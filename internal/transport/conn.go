@@ -46,13 +46,22 @@ type conn struct {
 	madeAt  time.Time
 	// writeLock holds a token while somebody writes.
 	writeLock chan struct{}
-	// wroteLately says that something was written since the last tick of keepAlive.
-	wroteLately atomic.Bool
+	activity
 
 	once  sync.Once
 	done  chan struct{} // closed by fail
 	cause error         // set before done is closed
 }
+
+// activity tells what a connection has written.
+type activity struct {
+	// wroteLately says that something was written since the last tick of keepAlive.
+	wroteLately atomic.Bool
+	// stepAt is when the running step of a write began, as the time since madeAt; or noStep.
+	stepAt atomic.Int64
+}
+
+const noStep = -1
 
 // route says how a connection that this node dialled reaches the peer.
 type route struct {
@@ -71,6 +80,7 @@ func newConn(raw net.Conn, o *Options) *conn {
 		madeAt: time.Now(),
 	}
 	c.in = bufio.NewReaderSize(deadlineReader{raw, c.timing.Dead}, readBufferBytes)
+	c.stepAt.Store(noStep)
 	return c
 }
 
@@ -143,9 +153,12 @@ func (c *conn) write(frame []byte) error {
 
 func (c *conn) writeLocked(frame []byte) error {
 	c.wroteLately.Store(true)
+	defer c.stepAt.Store(noStep)
 	for rest := frame; len(rest) > 0; {
+		now := time.Now()
+		c.stepAt.Store(int64(now.Sub(c.madeAt)))
 		if !c.noWriteDeadline {
-			if err := c.raw.SetWriteDeadline(time.Now().Add(c.timing.Dead)); err != nil {
+			if err := c.raw.SetWriteDeadline(now.Add(c.timing.Dead)); err != nil {
 				return c.failBecause(err)
 			}
 		}
@@ -158,6 +171,12 @@ func (c *conn) writeLocked(frame []byte) error {
 	c.counters.framesSent.Add(1)
 	c.counters.bytesSent.Add(uint64(len(frame)))
 	return nil
+}
+
+// isAdvancing reports whether a write is under way, and has begun a step within Timing.Idle.
+func (c *conn) isAdvancing() bool {
+	at := c.stepAt.Load()
+	return at != noStep && time.Since(c.madeAt)-time.Duration(at) < c.timing.Idle
 }
 
 // read returns the next frame that is not an empty one. The caller owns the payload.

@@ -11,8 +11,8 @@
 //
 // Each node dials every other node, and sends only on the connections that it dialled.
 // So two nodes keep two connections, one for each direction. All messages that wait for
-// one node share a frame, a system call and a checksum, whatever their shard. Only Raft's
-// heartbeats and their answers have a further connection, beside a direct one.
+// one node share a frame, a system call and a checksum, whatever their shard. While that
+// takes long, Raft's heartbeats and their answers use a further connection.
 //
 // If two nodes can't reach each other, they use a detour: a third node, the relay,
 // forwards the bytes between them without reading them:

@@ -11,7 +11,7 @@ import (
 
 // queues has the messages that wait for a peer. Heartbeats and their answers have a queue and a
 // connection of their own: on a slow link, one large append can take longer than an election
-// timeout. While there is no such connection their queue is closed, and they go with the others.
+// timeout. Their queue is closed while there is no such connection.
 type queues struct {
 	queue, heartbeats *queue
 }
@@ -23,19 +23,33 @@ func newQueues(l Limits) queues {
 }
 
 // put adds messages up to the first that does not fit. It returns how many it has added.
-func (q queues) put(msgs []wire.Message) (added int) {
+func (p *peer) put(msgs []wire.Message) (added int) {
 	for added < len(msgs) {
 		run, apart := leadingRun(msgs[added:]), 0
 		if isHeartbeat(&run[0]) {
-			apart = q.heartbeats.put(run)
-			q.heartbeats.wake() // also if it is closed, so that a connection is made
+			apart = p.putApart(run)
 		}
 		if apart < len(run) {
-			if n := apart + q.queue.put(run[apart:]); n < len(run) {
+			if n := apart + p.queue.put(run[apart:]); n < len(run) {
 				return added + n
 			}
 		}
 		added += len(run)
+	}
+	return added
+}
+
+// putApart adds heartbeats to their own queue, if they would wait for a write that advances. They
+// must not pass one that is stuck: a leader that can't send entries has to lose its followers.
+func (p *peer) putApart(heartbeats []wire.Message) (added int) {
+	p.mu.Lock()
+	out := p.out
+	p.mu.Unlock()
+	if out != nil && out.isAdvancing() {
+		added = p.heartbeats.put(heartbeats)
+	}
+	if !p.heartbeats.isOpen() {
+		p.heartbeats.wake() // so that a connection is made
 	}
 	return added
 }
@@ -59,8 +73,7 @@ func isHeartbeat(m *wire.Message) bool {
 	return kind == raftpb.MsgHeartbeat || kind == raftpb.MsgHeartbeatResp
 }
 
-// sendHeartbeats keeps a connection for heartbeats, from the first one on, until ctx ends. It ends
-// with the connection for messages, so that a leader which can't send entries loses its followers.
+// sendHeartbeats keeps a connection for heartbeats, from the first one on, until ctx ends.
 func (p *peer) sendHeartbeats(ctx context.Context, address string) {
 	for retry := (backoff{timing: p.t.opts.Timing}); ; retry.wait(ctx, nil) {
 		select {

@@ -31,42 +31,53 @@ func heartbeatCounter(heard *atomic.Int32) *recorder {
 
 // heartbeatPair is two nodes on a link that carries a megabyte a second. Only the first one dials.
 type heartbeatPair struct {
-	network *pipes
-	first   *Transport
+	first *Transport
+	// dropsLarge makes the next large write take two seconds.
+	dropsLarge atomic.Bool
 	// dialled has the connections of the first.
 	dialled chan net.Conn
-	// beat sends a heartbeat among other messages, and checks that it arrives within 10 ms.
-	beat func()
+	// beat sends a heartbeat among other messages, and reports whether it arrives within 10 ms.
+	beat func() bool
+}
+
+func (p *heartbeatPair) mustBeat(t *testing.T, times int) {
+	t.Helper()
+	for i := range times {
+		if !p.beat() {
+			t.Errorf("heartbeat %d does not arrive", i)
+		}
+	}
 }
 
 // withHeartbeatPair runs a test in a synctest bubble.
 func withHeartbeatPair(t *testing.T, test func(*testing.T, *heartbeatPair)) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &heartbeatPair{network: newPipes(), dialled: make(chan net.Conn, 100)}
-		p.network.wrapDialer = func(c net.Conn) net.Conn {
+		p, network := &heartbeatPair{dialled: make(chan net.Conn, 100)}, newPipes()
+		network.wrapDialer = func(c net.Conn) net.Conn {
 			p.dialled <- c
 			return &faultyConn{Conn: c, act: func(c net.Conn, data []byte) (int, error) {
+				if len(data) > 1200 && p.dropsLarge.CompareAndSwap(true, false) {
+					time.Sleep(2 * second)
+				}
 				time.Sleep(time.Duration(len(data)) * time.Microsecond)
 				return c.Write(data)
 			}}
 		}
 		var heard atomic.Int32
-		o := options(p.network, 2, heartbeatCounter(&heard))
-		o.network = inboundOnly{p.network}
+		o := options(network, 2, heartbeatCounter(&heard))
+		o.network = inboundOnly{network}
 		start(t, o)
-		o = options(p.network, 1, &recorder{})
+		o = options(network, 1, &recorder{})
 		o.Peers = o.Peers[:2]
 		p.first = start(t, o)
-		p.beat = func() {
+		p.beat = func() bool {
 			dropped := p.first.Send(2, request(1, 8), heartbeat(), request(2, 8))
 			time.Sleep(10 * time.Millisecond)
-			if arrived := heard.Swap(0); arrived != 1 || dropped > 0 {
-				t.Errorf("%d heartbeats have arrived, %d messages are dropped", arrived, dropped)
-			}
+			return heard.Swap(0) == 1 && dropped == 0
 		}
 		time.Sleep(second)
 		test(t, p)
-		time.Sleep(3 * second) // for the writes to end
+		time.Sleep(4 * second) // for the writes to end
 	})
 }
 
@@ -75,39 +86,36 @@ func TestHeartbeatsPassLargeMessage(t *testing.T) {
 		if len(p.dialled) != 1 {
 			t.Errorf("%d connections before the first heartbeat", len(p.dialled))
 		}
-		p.beat()
+		p.mustBeat(t, 1)
 		p.first.Send(2, request(3, 2<<20))
-		for range 100 {
-			p.beat()
-		}
+		synctest.Wait()
+		p.mustBeat(t, 100)
 	})
 }
 
 func TestHeartbeatsGoOnWithoutTheirConnection(t *testing.T) {
 	withHeartbeatPair(t, func(t *testing.T, p *heartbeatPair) {
 		<-p.dialled
-		p.beat()
+		p.mustBeat(t, 1)
 		(<-p.dialled).Close()
 		synctest.Wait()
-		for range 100 {
-			p.beat()
-		}
+		p.mustBeat(t, 100)
 		if len(p.dialled) != 1 {
 			t.Errorf("%d connections replace the broken one", len(p.dialled))
 		}
 	})
 }
 
-func TestHeartbeatsEndWithConnectionForMessages(t *testing.T) {
+// Over a link that drops large packets, heartbeats would keep a leader that can't commit.
+func TestHeartbeatsDoNotPassMessageThatIsStuck(t *testing.T) {
 	withHeartbeatPair(t, func(t *testing.T, p *heartbeatPair) {
-		p.beat()
-		p.network.setWrapDialer(func(c net.Conn) net.Conn {
-			return &faultyConn{Conn: c, act: cutOff}
-		})
-		(<-p.dialled).Close()
+		p.mustBeat(t, 1)
+		p.dropsLarge.Store(true)
+		p.first.Send(2, request(3, 1<<20))
 		synctest.Wait()
-		if (<-p.dialled).SetDeadline(time.Time{}) == nil {
-			t.Error("heartbeats still go to a node that gets no entries")
+		p.mustBeat(t, 50)
+		if p.beat() {
+			t.Error("a heartbeat arrives after half a second")
 		}
 	})
 }

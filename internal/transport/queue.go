@@ -130,6 +130,12 @@ func (q *queue) reopen() {
 	q.open = true
 }
 
+func (q *queue) isOpen() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.open
+}
+
 func (q *queue) len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -108,7 +108,7 @@ func (t *Transport) Send(to kv.NodeID, msgs ...wire.Message) (dropped int) {
 	if p == nil {
 		return len(msgs)
 	}
-	dropped = len(msgs) - p.queues.put(msgs)
+	dropped = len(msgs) - p.put(msgs)
 	p.counters.dropped.Add(uint64(dropped))
 	return dropped
 }
