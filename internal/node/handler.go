@@ -23,8 +23,7 @@ var _ transport.Handler = handler{}
 // node's ID.
 func (h handler) Hello(hello *wire.Hello) error {
 	peer := hello.Node
-	lost := h.n.membership.member.Lost()
-	if lost.Has(peer.ID, peer.Incarnation) || h.n.shards.Map().IsGone(peer.ID) {
+	if h.n.membership.lost.Has(peer.ID, peer.Incarnation) || h.n.shards.Map().IsGone(peer.ID) {
 		return transport.ErrRemoved
 	}
 	if err := h.stopIfLost(member.Recovered(hello.Recovered)); err != nil {
@@ -56,7 +55,7 @@ func (h handler) stopIfLost(shards member.Recovered) error {
 
 // Recovered implements transport.Handler.
 func (h handler) Recovered(without kv.NodeID) string {
-	return string(h.n.membership.member.Lost().Without(without))
+	return string(h.n.membership.lost.Without(without))
 }
 
 // Removed implements transport.Handler. One peer's word is enough, since nothing takes a

@@ -56,6 +56,7 @@ func (m *membership) open() error {
 	if err != nil {
 		return err
 	}
+	m.lost = m.member.Lost()
 	self.Incarnation, self.Process = m.member.Identity().Incarnation, rand.Uint64()
 	m.self, m.restarted = self, decided
 	m.publish()

@@ -236,7 +236,7 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 // node that has itself joined or lost a directory may have forgotten it, unless it lost that
 // while the founders still waited for each other.
 func (n *Node) awaitsFounder(id kv.NodeID) bool {
-	if len(n.shards.Map().Nodes) > 0 || n.membership.member.Lost().Has(id, 0) {
+	if len(n.shards.Map().Nodes) > 0 || n.membership.lost.Has(id, 0) {
 		return false
 	}
 	met := n.membership.state()

@@ -23,8 +23,10 @@ type membership struct {
 	received chan greeting
 	// changes has the calls of member by other goroutines.
 	changes chan func()
-	// member flushes the engine, so after open only run uses it, except for Lost.
+	// member flushes the engine, so after open only run uses it.
 	member *member.Member
+	// lost is member.Lost, which never changes.
+	lost member.Lost
 	// restarted says that the node had its role before this start.
 	restarted bool
 	// metHolder says that a node of a shard has told its role since the start: the cluster may

@@ -30,15 +30,16 @@ type toldMap struct {
 // findNewMembers gets the map from nodes that have joined while this one was away, if the system
 // shard has no leader without them. The transport refuses them until the map lists them.
 func (k *mapKeeper) findNewMembers() {
+	if len(k.membership.lost) > 0 {
+		return // after a recovery, an unknown node may have a map that was given up
+	}
 	for {
 		select {
 		case <-time.After(findPause):
 		case <-k.stopping.Done():
 			return
 		}
-		// After a recovery, an unknown node may have a map that was given up.
-		recovered := len(k.membership.member.Lost()) > 0
-		if recovered || k.Standing().Leader != 0 || k.threads.get() == nil {
+		if k.Standing().Leader != 0 || k.threads.get() == nil {
 			continue
 		}
 		for _, address := range slices.Concat(k.unknownAddresses(), k.cfg.Cluster.Join) {

@@ -141,7 +141,7 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 			}
 			st.Unmet = st.Added && node.ID > n.self.ID && met.recorded[node.ID] == 0
 			st.Via, st.Problem = link.Via, link.Problem
-			st.DeclaredLost = n.membership.member.Lost().Has(node.ID, met.recorded[node.ID])
+			st.DeclaredLost = n.membership.lost.Has(node.ID, met.recorded[node.ID])
 			// A node that was down itself may remember a directory from before the lost one.
 			if !link.Connected && (st.DeclaredLost || told.ID != 0) {
 				st.Directory = met.recorded[node.ID]
