@@ -31,6 +31,12 @@ func (l *layers) count(r kv.Range) (within kv.Range, keys int64, ok bool) {
 	return within, keys, true
 }
 
+// canCount reports whether the counts have a part of a range at the revision of l.
+func (l *layers) canCount(r kv.Range) bool {
+	_, _, ok := l.count(r)
+	return ok
+}
+
 // added returns the change in the number of live keys by a write.
 func (w *Write) added() int64 {
 	switch {

@@ -39,6 +39,20 @@ func (c *pastCounts) lookup(at kv.Revision, keys kv.Range) (count int64, known b
 	return 0, false
 }
 
+// earlierPage returns the count of the last known page of a list before the one with keys, nil if
+// there is none. Clients with several endpoints ask another node for each page. It knows only
+// ascending lists: no split takes the keys that these have passed from the shard.
+func (c *pastCounts) earlierPage(at kv.Revision, keys kv.Range) (last *pastCount) {
+	for i := range c.known {
+		k := &c.known[i]
+		if k.at == at && bytes.Equal(k.keys.End, keys.End) && k.keys.ContainsRange(keys) &&
+			(last == nil || last.keys.ContainsRange(k.keys)) {
+			last = k
+		}
+	}
+	return last
+}
+
 // learn remembers the count in the response to a request, and that of the next page.
 func (c *pastCounts) learn(at kv.Revision, req *kv.RangeRequest, resp *kv.RangeResponse) {
 	c.add(at, req.Range, resp.Count)

@@ -9,10 +9,12 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// listInPages reads all pages of a request, and returns how many keys it walked.
-func listInPages(t *testing.T, v View, req kv.RangeRequest) (walked int) {
+// listInPages reads all pages of a request, and returns how many keys it walked. If there are
+// further replicas, they take turns with that of v.
+func listInPages(t *testing.T, v View, req kv.RangeRequest, further ...*Recent) (walked int) {
 	t.Helper()
-	for {
+	for page, replicas := 0, append(further, v.Recent); ; page++ {
+		v.Recent = replicas[page%len(replicas)]
 		want, _ := View{Reader: v.Reader, Current: v.Current}.Range(req)
 		v.Progress = &Progress{}
 		if got, _ := rangeInParts(t, v, req, 7); !reflect.DeepEqual(got, want) {
@@ -57,5 +59,10 @@ func TestListInThePastCountsOnce(t *testing.T) {
 		}
 		req.Revision--
 		listInPages(t, v, req)
+		req.Revision--
+		second, third := NewRecent(roomy, keys+1), NewRecent(roomy, keys+1)
+		if walked := listInPages(t, v, req, second, third); walked > 7*keys && !reverse {
+			t.Errorf("%d keys are walked on three replicas", walked)
+		}
 	}
 }

@@ -81,6 +81,9 @@ type walk struct {
 	err   error
 	// past, if set, learns the count.
 	past *pastCounts
+	// passed, if set, counts the keys between an earlier page and this one, which the count of the
+	// page still includes.
+	passed *walk
 	// A compare has found keys, and a verdict on them. A deletion has its writes and response.
 	found   bool
 	verdict verdict
@@ -100,9 +103,16 @@ func (w *walk) begin(req kv.RangeRequest, l *layers) {
 	w.page.rest = l.counts.WithoutGaps(w.page.rest, l.at, l.unwritten)
 }
 
-// usePast takes the count from past, if that has it.
-func (w *walk) usePast(past *pastCounts, at kv.Revision) {
-	count, known := past.lookup(at, w.req.Range)
+// usePast takes the count from past, if that has it or that of an earlier page.
+func (w *walk) usePast(past *pastCounts, l *layers) {
+	count, known := past.lookup(l.at, w.req.Range)
+	if keys := w.req.Range; !known && !keys.Empty() {
+		if earlier := past.earlierPage(l.at, keys); earlier != nil && !l.canCount(keys) {
+			count, known, w.passed = earlier.count, true, &walk{}
+			passed := kv.Range{Start: earlier.keys.Start, End: keys.Start}
+			w.passed.begin(kv.RangeRequest{Range: passed, CountOnly: true}, l)
+		}
+	}
 	if known {
 		w.page.response.Count, w.req.WantCount = count, false
 	}
@@ -115,6 +125,14 @@ func (w *walk) usePast(past *pastCounts, at kv.Revision) {
 // advance reads as many more keys as p allows; all if p is nil. It returns ErrUnfinished
 // if some are left.
 func (w *walk) advance(l layers, p *Progress) error {
+	if w.passed != nil {
+		if err := w.passed.advance(l, p); err != nil {
+			return err
+		}
+		w.page.response.Count -= w.passed.page.response.Count
+		w.page.walked += w.passed.page.walked
+		w.passed = nil
+	}
 	before := l.budget.spent
 	if l.budget.spent += w.spent; w.done {
 		return w.err

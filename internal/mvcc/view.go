@@ -114,7 +114,7 @@ func (v *View) readMany(w *walk, req *kv.RangeRequest, c *kv.Compare, l *layers)
 		}
 		counts := req.CountOnly || req.WantCount
 		if counts && req.Revision != 0 && l.at <= v.Closed && v.Recent != nil {
-			w.usePast(&v.Recent.past, l.at)
+			w.usePast(&v.Recent.past, l)
 		}
 	}
 	return w.advance(*l, v.Progress)
