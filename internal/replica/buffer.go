@@ -124,28 +124,35 @@ func writtenEvent(rev kv.Revision, w *mvcc.Write) kv.Event {
 // covers reports whether the buffer has all events above after.
 func (g *eventBuffer) covers(after kv.Revision) bool { return g.on && after >= g.floor }
 
+// prevReader returns a change's events with their previous versions, or nil if there are more after
+// bytesMax. The delete of a range has short events, whose previous versions may be gigabytes.
+type prevReader func(c *bufferedChange, bytesMax int) []wire.ShardEvent
+
 // collect returns the events of keys above after, up to and including upTo, or up to an
-// earlier revision if they exceed bytesMax. If prev is not nil, it returns a change's
-// events with previous versions.
+// earlier revision if they exceed bytesMax. With prev they have previous versions, and they also
+// end before a revision that is tooLarge with these.
 func (g *eventBuffer) collect(
-	after, upTo kv.Revision, keys kv.Range, bytesMax int,
-	prev func(*bufferedChange) []wire.ShardEvent,
-) ([]wire.ShardEvent, kv.Revision) {
+	after, upTo kv.Revision, keys kv.Range, bytesMax int, prev prevReader,
+) (list []wire.ShardEvent, end kv.Revision, tooLarge bool) {
 	first, _ := slices.BinarySearchFunc(g.changes, after+1, compareRevision)
-	var list []wire.ShardEvent
 	bytes, last := 0, after
+	eventsBefore, bytesBefore := 0, 0 // of earlier revisions: one may have several changes
 	for i := first; i < len(g.changes) && g.changes[i].rev <= upTo; i++ {
 		c := &g.changes[i]
 		if bytes >= bytesMax && bytes > 0 && c.rev > last {
-			return list, last
+			return list, last, false
 		}
-		last = c.rev
+		if c.rev > last {
+			last, eventsBefore, bytesBefore = c.rev, len(list), bytes
+		}
 		if !touches(c.events, keys) {
 			continue
 		}
 		events := c.events
 		if prev != nil {
-			events = prev(c)
+			if events = prev(c, bytesMax-(bytes-bytesBefore)); events == nil {
+				return list[:eventsBefore], c.rev - 1, true
+			}
 		}
 		for j := range events {
 			if keys.Contains(events[j].KV.Key) {
@@ -154,7 +161,7 @@ func (g *eventBuffer) collect(
 			}
 		}
 	}
-	return list, upTo
+	return list, upTo, false
 }
 
 func compareRevision(c bufferedChange, rev kv.Revision) int { return cmp.Compare(c.rev, rev) }

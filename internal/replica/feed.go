@@ -46,6 +46,8 @@ type eventPoll struct {
 	// the next revision to continue at, zero for its beginning.
 	after kv.Revision
 	from  wire.EventPosition
+	// tooLarge is a revision to read from the history, in parts, although the buffer has it.
+	tooLarge kv.Revision
 	// parts counts the parts of the history that had no events for it.
 	parts int
 }
@@ -56,7 +58,7 @@ func newEventPoll(from Origin, req *wire.PollEvents, now wire.Instant) *eventPol
 
 // inBuffer reports whether the buffer has all requested events.
 func (fd *eventPoll) inBuffer(g *eventBuffer) bool {
-	return fd.from == (wire.EventPosition{}) && g.covers(fd.after)
+	return fd.from == (wire.EventPosition{}) && fd.after >= fd.tooLarge && g.covers(fd.after)
 }
 
 const (
@@ -140,11 +142,14 @@ func (f *eventFeed) answerFromBuffer(fd *eventPoll, out *Output) bool {
 	case !fd.inBuffer(g):
 		return false // Work reads the history
 	}
-	var prev func(*bufferedChange) []wire.ShardEvent
+	var prev prevReader
 	if fd.req.PrevKV {
 		prev = f.withPrev
 	}
-	events, upTo := g.collect(fd.after, closed, fd.req.Keys, fd.bytesMax(), prev)
+	events, upTo, tooLarge := g.collect(fd.after, closed, fd.req.Keys, fd.bytesMax(), prev)
+	if tooLarge {
+		fd.tooLarge = upTo + 1
+	}
 	return f.answerPoll(fd, events, upTo, wire.EventPosition{}, out)
 }
 
@@ -334,8 +339,8 @@ func (f *eventFeed) limitBytes(
 	return events, upTo, next
 }
 
-// withPrev returns a change's events with the previous versions that are not compacted.
-func (f *eventFeed) withPrev(c *bufferedChange) []wire.ShardEvent {
+// withPrev is a prevReader. It leaves out the versions that are compacted.
+func (f *eventFeed) withPrev(c *bufferedChange, bytesMax int) []wire.ShardEvent {
 	if c.rev-1 < f.state.compacted {
 		return c.events
 	}
@@ -344,6 +349,9 @@ func (f *eventFeed) withPrev(c *bufferedChange) []wire.ShardEvent {
 	}
 	events, bytes := slices.Clone(c.events), 0
 	for i := range events {
+		if bytes > bytesMax {
+			return nil
+		}
 		events[i].Prev = f.previousVersion(&events[i])
 		bytes += sizeOf(&events[i])
 	}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -76,5 +77,36 @@ func TestPollReadsOnlyItsRevisions(t *testing.T) {
 	}
 	if want := "[r3 r13 r23 r33 r43 r53 r63 r73 r83 r93]"; fmt.Sprint(got) != want || parts > 10 {
 		t.Errorf("%v in %d parts", got, parts)
+	}
+}
+
+// The events of a range delete are short, but not with their previous versions.
+func TestPreviousVersionsOfLargeRevisionComeInParts(t *testing.T) {
+	p := newPartsTest(t)
+	p.submit(1, wire.Request{PollEvents: &wire.PollEvents{After: 2}}) // the buffer starts
+	p.submit(100, wire.Request{Txn: putAll("a")})
+	p.commit()
+	p.submit(100, wire.Request{Txn: &kv.TxnRequest{Success: []kv.Op{{
+		Delete: &kv.DeleteRequest{Range: kv.PrefixRange([]byte("k"))},
+	}}}})
+	p.finish()
+	poll := wire.PollEvents{Poller: 1, After: 2, PrevKV: true, BytesMax: 1000, Parts: true}
+	var deleted []string
+	for id := uint64(2); poll.After < 4; id++ {
+		p.submit(id, wire.Request{PollEvents: &poll})
+		p.finish()
+		batch := p.answer(id).EventBatch
+		if len(batch.Events) > 10 {
+			t.Fatalf("%d events in one answer", len(batch.Events))
+		}
+		for _, e := range batch.Events {
+			if e.Prev != nil {
+				deleted = append(deleted, string(e.Prev.Key))
+			}
+		}
+		poll.After, poll.From = batch.UpTo, batch.Next
+	}
+	if len(deleted) != 100 || !slices.IsSorted(deleted) || len(slices.Compact(deleted)) != 100 {
+		t.Errorf("the previous versions are of %v", deleted)
 	}
 }
