@@ -34,10 +34,11 @@ type shardSize struct {
 }
 
 const (
-	// sizesPause is the least time between two measurements, which take at most one
-	// part in sizesPart of the time.
-	sizesPause = 10 * time.Second
-	sizesPart  = 200
+	// sizesPause is the least time between two measurements, which take one part in sizesPart
+	// of the time. sizesPauseMax keeps one stall from making the sizes old for long.
+	sizesPause    = 10 * time.Second
+	sizesPauseMax = time.Minute
+	sizesPart     = 200
 )
 
 // measure measures the shards of all threads, if that is due. For shards that should be
@@ -74,7 +75,7 @@ func (z *shardSizes) measure(
 	z.mu.Lock()
 	z.known = known
 	z.mu.Unlock()
-	pause := max(sizesPause, sizesPart*time.Since(began))
+	pause := min(max(sizesPause, sizesPart*time.Since(began)), sizesPauseMax)
 	z.at = time.Now().Add(cmp.Or(cfg.hooks.sizesPause, pause))
 }
 
