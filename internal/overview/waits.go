@@ -40,7 +40,7 @@ func (t *View) withoutMajority(node kv.NodeID) (text string) {
 			waiting = append(waiting, s.ID)
 		}
 	}
-	if len(waiting) > 0 {
+	if len(waiting) > 0 && t.nodesThatAre(StateDown) > 0 { // or else some are just slow
 		text += "; " + haveNoMajority(waiting) + " until nodes that are down are started"
 	}
 	if len(lost) > 0 {
