@@ -27,15 +27,14 @@ func (m *Members) successor(
 	return best, ok
 }
 
-// leadsNoWorse compares two successors. The better one has counted its keys, else it is nearer,
-// else it has the longer log.
+// leadsNoWorse compares two successors. The better one has counted its keys, else it has the
+// longer log, else it is nearer. One with a shorter log may have a disk that hangs.
 func (m *Members) leadsNoWorse(a, b kv.ReplicaID) bool {
 	if m.backlogs[a].Counting != m.backlogs[b].Counting {
 		return m.backlogs[b].Counting
 	}
-	trips := m.leaderLease.roundTrips
-	if nearer := trips[b] - trips[a]; max(nearer, -nearer) >= fartherBy {
-		return nearer > 0
+	if m.match(a) != m.match(b) {
+		return m.match(a) > m.match(b)
 	}
-	return m.match(a) >= m.match(b)
+	return m.leaderLease.roundTrips[a] < m.leaderLease.roundTrips[b]+fartherBy
 }

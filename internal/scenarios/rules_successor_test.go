@@ -266,20 +266,25 @@ func TestLeaderStaysIfAllDisksHang(t *testing.T) {
 	})
 }
 
-// A leader that stops hands over to the nearer of two followers.
+// A leader that stops hands over to the nearer of two followers, unless that one's disk hangs.
 func TestHandoverSparesFarFollower(t *testing.T) {
-	for i := range 2 {
+	for i := range 4 {
 		prove(t, setting{}, func(st *cluster) {
 			l := st.leader(1)
-			far, near := st.others(l)[i], st.others(l)[1-i]
+			far, near, hangs := st.others(l)[i%2], st.others(l)[1-i%2], i >= 2
 			st.Hold = func(m *sim.Message) bool {
 				raft := m.RaftOf(1)
 				return raft != nil && m.From == far.ID && l.Now() < raft.Stamp+wire.Instant(tick)
 			}
+			near.StallDisk(hangs)
 			l.put("a", "1")
-			st.Wait(time.Second)
-			l.Worker().Handover(l.Now())
-			st.awaitNextLeader(l, near)
+			st.Wait(time.Second / 2)
+			if l.Worker().Handover(l.Now()); hangs {
+				st.awaitNextLeader(l, far)
+			} else {
+				st.awaitNextLeader(l, near)
+			}
+			near.StallDisk(false)
 		})
 	}
 }
