@@ -19,6 +19,8 @@ type pastCount struct {
 	at    kv.Revision
 	keys  kv.Range
 	count int64
+	// isNext tells that a list goes on with these keys.
+	isNext bool
 }
 
 // pastCountsMax is about how many lists may be under way.
@@ -45,8 +47,8 @@ func (c *pastCounts) lookup(at kv.Revision, keys kv.Range) (count int64, known b
 func (c *pastCounts) earlierPage(at kv.Revision, keys kv.Range) (last *pastCount) {
 	for i := range c.known {
 		k := &c.known[i]
-		if k.at == at && bytes.Equal(k.keys.End, keys.End) && k.keys.ContainsRange(keys) &&
-			(last == nil || last.keys.ContainsRange(k.keys)) {
+		if k.isNext && k.at == at && bytes.Equal(k.keys.End, keys.End) &&
+			k.keys.ContainsRange(keys) && (last == nil || last.keys.ContainsRange(k.keys)) {
 			last = k
 		}
 	}
@@ -55,7 +57,7 @@ func (c *pastCounts) earlierPage(at kv.Revision, keys kv.Range) (last *pastCount
 
 // learn remembers the count in the response to a request, and that of the next page.
 func (c *pastCounts) learn(at kv.Revision, req *kv.RangeRequest, resp *kv.RangeResponse) {
-	c.add(at, req.Range, resp.Count)
+	c.add(pastCount{at: at, keys: req.Range, count: resp.Count})
 	n := len(resp.KVs)
 	if n == 0 || !resp.More {
 		return
@@ -66,16 +68,16 @@ func (c *pastCounts) learn(at kv.Revision, req *kv.RangeRequest, resp *kv.RangeR
 	} else {
 		rest.Start = append(slices.Clip(last), 0)
 	}
-	c.add(at, rest, resp.Count-int64(n))
+	c.add(pastCount{at: at, keys: rest, count: resp.Count - int64(n), isNext: true})
 }
 
-func (c *pastCounts) add(at kv.Revision, keys kv.Range, count int64) {
-	if i := c.find(at, keys); i >= 0 {
+func (c *pastCounts) add(k pastCount) {
+	if i := c.find(k.at, k.keys); i >= 0 {
 		c.known = slices.Delete(c.known, i, i+1)
 	}
 	if len(c.known) == pastCountsMax {
 		c.known = slices.Delete(c.known, 0, 1)
 	}
-	keys = kv.Range{Start: bytes.Clone(keys.Start), End: bytes.Clone(keys.End)}
-	c.known = append(c.known, pastCount{at, keys, count})
+	k.keys = kv.Range{Start: bytes.Clone(k.keys.Start), End: bytes.Clone(k.keys.End)}
+	c.known = append(c.known, k)
 }
