@@ -124,6 +124,10 @@ func writtenEvent(rev kv.Revision, w *mvcc.Write) kv.Event {
 // covers reports whether the buffer has all events above after.
 func (g *eventBuffer) covers(after kv.Revision) bool { return g.on && after >= g.floor }
 
+// revisionAnswers is how many times the bound of an answer a revision may have with its previous
+// versions. Below that it comes whole, so that no compaction can overtake a part of it.
+const revisionAnswers = 16
+
 // prevReader returns a change's events with their previous versions, or nil if there are more after
 // bytesMax. The delete of a range has short events, whose previous versions may be gigabytes.
 type prevReader func(c *bufferedChange, bytesMax int) []wire.ShardEvent
@@ -150,7 +154,7 @@ func (g *eventBuffer) collect(
 		}
 		events := c.events
 		if prev != nil {
-			if events = prev(c, bytesMax-(bytes-bytesBefore)); events == nil {
+			if events = prev(c, revisionAnswers*bytesMax-(bytes-bytesBefore)); events == nil {
 				return list[:eventsBefore], c.rev - 1, true
 			}
 		}

@@ -90,7 +90,7 @@ func TestPreviousVersionsOfLargeRevisionComeInParts(t *testing.T) {
 		Delete: &kv.DeleteRequest{Range: kv.PrefixRange([]byte("k"))},
 	}}}})
 	p.finish()
-	poll := wire.PollEvents{Poller: 1, After: 2, PrevKV: true, BytesMax: 1000, Parts: true}
+	poll := wire.PollEvents{Poller: 1, After: 2, PrevKV: true, BytesMax: 500, Parts: true}
 	var deleted []string
 	for id := uint64(2); poll.After < 4; id++ {
 		p.submit(id, wire.Request{PollEvents: &poll})
