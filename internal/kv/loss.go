@@ -17,6 +17,8 @@ type Contact struct {
 	// Directory is the data directory that the node had when they last met. It is 0 while they
 	// are connected, and if they have not met since the start, unless it is declared lost.
 	Directory Incarnation `json:"directory,omitempty,string"`
+	// DetourSeconds is how long the detour to the node has lasted, if there is one.
+	DetourSeconds int64 `json:"detour_seconds,omitempty"`
 }
 
 // DeclaredLost returns the nodes that a recovery has taken as lost, by what several nodes report.

@@ -140,7 +140,9 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 				st.RunsAt = told.Peer
 			}
 			st.Unmet = st.Added && node.ID > n.self.ID && met.recorded[node.ID] == 0
-			st.Via, st.Problem = link.Via, link.Problem
+			if st.Via, st.Problem = link.Via, link.Problem; link.Via != 0 {
+				st.DetourSeconds = int64(time.Since(link.ConnectedAt) / time.Second)
+			}
 			st.DeclaredLost = n.membership.lost.Has(node.ID, met.recorded[node.ID])
 			// A node that was down itself may remember a directory from before the lost one.
 			if !link.Connected && (st.DeclaredLost || told.ID != 0) {

@@ -22,7 +22,7 @@ func (t *View) diagnoseLinks(answers []Answer) {
 			t.advise("Let it reach their peer ports: look at its firewall and its routes.")
 		}
 		for _, to := range v.Status.Nodes {
-			if to.Via != 0 {
+			if to.Via != 0 && to.DetourSeconds >= detourSecondsMin {
 				link := t.nameLink(v.Status.Node, to.ID)
 				relayed[to.Via] = append(relayed[to.Via], link)
 			}
@@ -39,6 +39,10 @@ func (t *View) diagnoseLinks(answers []Answer) {
 			t.NameOf(relay), strings.Join(links, ", ")))
 	}
 }
+
+// detourSecondsMin is the age from which on a detour is a risk. A node that starts may be reached
+// by one at first.
+const detourSecondsMin = 10
 
 // linksNamedMax is the maximum number of links that a sentence names.
 const linksNamedMax = 4

@@ -10,6 +10,10 @@ import (
 func TestDetoursAreNamed(t *testing.T) {
 	answers := threeNodes()
 	answers[1].Status.Nodes[2].Via, answers[2].Status.Nodes[1].Via = 1, 1
+	if view := overview.Merge(answers); len(view.Warnings) > 0 {
+		t.Errorf("warnings of new detours: %q", view.Warnings)
+	}
+	answers[1].Status.Nodes[2].DetourSeconds, answers[2].Status.Nodes[1].DetourSeconds = 10, 10
 	view := overview.Merge(answers)
 	want := "n1 relays for nodes that can't reach each other: n2 and n3. " +
 		"Mend the network before you stop or remove it."
