@@ -459,11 +459,7 @@ func (v *Answer) shard(id kv.ShardID) *kv.ShardStatus {
 
 // IsWhole reports whether the shards are complete: the system shard, and shards that
 // together have every key.
-func (t *View) IsWhole() bool {
-	return t.hasAllKeys() && slices.ContainsFunc(t.Shards, func(s Shard) bool {
-		return s.ID == kv.SystemShard
-	})
-}
+func (t *View) IsWhole() bool { return t.hasAllKeys() && t.systemShard() != nil }
 
 // HasPlaces reports whether the leader of each shard has told on which nodes it is.
 func (t *View) HasPlaces() bool {
@@ -481,11 +477,20 @@ func (t *View) HasLeadersList(s *Shard) bool {
 // IsCurrent reports whether the view has all nodes that there are: the leader of the system shard
 // has answered and has a majority or, if no replica of it has answered, a node is ready.
 func (t *View) IsCurrent() bool {
-	at := slices.IndexFunc(t.Shards, func(s Shard) bool { return s.ID == kv.SystemShard })
-	if at < 0 {
+	system := t.systemShard()
+	if system == nil {
 		return t.nodesThatAre(StateReady) > 0
 	}
-	return t.HasLeadersList(&t.Shards[at]) && t.Shards[at].hasMajority()
+	return t.HasLeadersList(system) && system.hasMajority()
+}
+
+// systemShard returns nil if no node has told of it.
+func (t *View) systemShard() *Shard {
+	at := slices.IndexFunc(t.Shards, func(s Shard) bool { return s.ID == kv.SystemShard })
+	if at < 0 {
+		return nil
+	}
+	return &t.Shards[at]
 }
 
 // hasAllKeys reports whether the shards together have every key.

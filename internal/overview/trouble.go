@@ -71,14 +71,13 @@ func (t *View) diagnoseSystemShard() {
 // it may still work: while a node is ready, or runs and could not be asked.
 func (t *View) SystemShardDown() string {
 	const name = "shard 0, the system shard,"
-	at := slices.IndexFunc(t.Shards, func(s Shard) bool { return s.ID == kv.SystemShard })
-	switch {
-	case at < 0 && t.nodesThatAre(StateUnreachable)+t.nodesThatAre(StateReady) > 0:
-	case at < 0:
+	switch system := t.systemShard(); {
+	case system == nil && t.nodesThatAre(StateUnreachable)+t.nodesThatAre(StateReady) > 0:
+	case system == nil:
 		return name + " is on none of the nodes that answer"
-	case !t.isLed(&t.Shards[at]):
+	case !t.isLed(system):
 		return name + " has no leader"
-	case !t.Shards[at].hasMajority():
+	case !system.hasMajority():
 		return name + " has no majority"
 	}
 	return ""
