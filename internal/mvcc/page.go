@@ -115,6 +115,16 @@ func (p *page) count(l *layers) {
 	p.rest = slices.DeleteFunc(rest, kv.Range.Empty)
 }
 
+// skipTo makes a page that only counts go on where another request has: with count keys, and
+// those in rest to come.
+func (p *page) skipTo(count int64, rest []kv.Range) {
+	p.response.More = p.full && count > int64(len(p.response.KVs))
+	p.response.Count = count
+	if !slices.EqualFunc(p.rest, rest, sameKeys) { // otherwise a run of deleted keys goes on
+		p.rest, p.deleted.count = slices.Clone(rest), 0
+	}
+}
+
 // next removes the next part from the rest.
 func (p *page) next() kv.Range {
 	if last := len(p.rest) - 1; p.req.Reverse {

@@ -79,7 +79,7 @@ type walk struct {
 	spent int
 	done  bool
 	err   error
-	// past, if set, learns the count.
+	// past, if set, learns the count, and how far it has got.
 	past *pastCounts
 	// passed, if set, counts the keys between an earlier page and this one, which the count of the
 	// page still includes.
@@ -122,6 +122,9 @@ func (w *walk) usePast(past *pastCounts, l *layers) {
 	w.past = past
 }
 
+// sharesCount reports whether all that is left is a count that other requests may need too.
+func (w *walk) sharesCount() bool { return w.past != nil && w.page.onlyCounts() }
+
 // advance reads as many more keys as p allows; all if p is nil. It returns ErrUnfinished
 // if some are left.
 func (w *walk) advance(l layers, p *Progress) error {
@@ -142,12 +145,18 @@ func (w *walk) advance(l layers, p *Progress) error {
 		keysLeft = &p.keysLeft
 	}
 	l.deleted, w.page.budget = true, l.budget
+	if w.sharesCount() {
+		w.past.resume(l.at, &w.page)
+	}
 	w.done, w.err = w.page.read(&l, keysLeft)
 	w.spent = l.budget.spent - before
 	switch {
 	case w.err != nil:
 		w.done = true
 	case !w.done:
+		if w.sharesCount() {
+			w.past.suspend(l.at, &w.page)
+		}
 		return ErrUnfinished
 	case w.past != nil:
 		w.past.learn(l.at, &w.req, &w.page.response)

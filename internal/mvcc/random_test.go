@@ -346,6 +346,7 @@ func (l *leader) readAt() {
 	}
 	if l.numbered == 0 {
 		l.readInParts(v, req, want)
+		l.listAtClosed(at)
 	}
 }
 
