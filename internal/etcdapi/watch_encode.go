@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/miruvor/miruvor/internal/grpcserver"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -82,15 +83,18 @@ func (m *eventsMessage) size() int {
 	return size
 }
 
-// fragments splits the message into parts below bytesMax. A single event that is larger
-// has its own part. All parts but the last have more set.
-func (m *eventsMessage) fragments(events []kv.Event, bytesMax int) iter.Seq[eventsMessage] {
-	part, rest := *m, m.events
-	part.more, part.events = true, nil
+// fragments splits events for messages below bytesMax, and yields each message, which has no
+// events yet, with its part. A single event that is larger has its own. All messages but the last
+// have more set.
+func (m *eventsMessage) fragments(
+	events []kv.Event, bytesMax int,
+) iter.Seq2[eventsMessage, []kv.Event] {
+	part := *m
+	part.more = true
 	head := part.size()
-	return func(yield func(eventsMessage) bool) {
-		if m.size() < bytesMax {
-			yield(*m)
+	return func(yield func(eventsMessage, []kv.Event) bool) {
+		if m.size()+eventsSize(events) < bytesMax {
+			yield(*m, events)
 			return
 		}
 		for len(events) > 0 {
@@ -102,27 +106,49 @@ func (m *eventsMessage) fragments(events []kv.Event, bytesMax int) iter.Seq[even
 				}
 				n, size = n+1, size+next
 			}
-			events = events[n:]
-			part.more, part.events = len(events) > 0, rest[:size:size]
-			rest = rest[size:]
-			if !yield(part) {
+			if part.more = n < len(events); !yield(part, events[:n]) {
 				return
 			}
+			events = events[n:]
 		}
 	}
 }
 
-// encodeEvents encodes events as fields of a WatchResponse.
-func encodeEvents(events []kv.Event) []byte {
-	size := 0
-	for i := range events {
-		size += eventFieldSize(&events[i])
+// longPartBytes is the size from which on a part of a long message is sent.
+const longPartBytes = 64 << 10
+
+// long returns the message, which has no events yet, with events that are encoded as it is sent.
+func (m *eventsMessage) long(events []kv.Event) *grpcserver.Long {
+	parts := func(yield func([]byte) bool) {
+		b := m.append(nil)
+		for i := range events {
+			if len(b) >= longPartBytes {
+				if !yield(b) {
+					return
+				}
+				b = b[:0]
+			}
+			b = appendEvent(b, &events[i])
+		}
+		yield(b)
 	}
-	b := make([]byte, 0, size)
+	return &grpcserver.Long{Size: m.size() + eventsSize(events), Parts: parts}
+}
+
+// appendEvents appends events as fields of a WatchResponse.
+func appendEvents(b []byte, events []kv.Event) []byte {
 	for i := range events {
 		b = appendEvent(b, &events[i])
 	}
 	return b
+}
+
+// eventsSize returns the size of what appendEvents appends.
+func eventsSize(events []kv.Event) (size int) {
+	for i := range events {
+		size += eventFieldSize(&events[i])
+	}
+	return size
 }
 
 // eventFieldSize returns the encoded size of an event with its tag and length.

@@ -123,7 +123,8 @@ func FuzzEncodedEvents(f *testing.F) {
 	f.Fuzz(func(t *testing.T, seed uint64) {
 		r := random{rand.New(rand.NewPCG(seed, 0))}
 		m, events := r.message(), r.events(20)
-		m.events = encodeEvents(events)
+		empty := m
+		m.events = appendEvents(nil, events)
 		want, err := proto.MarshalOptions{Deterministic: true}.Marshal(etcdMessage(&m, events))
 		if err != nil {
 			t.Fatal(err)
@@ -133,6 +134,13 @@ func FuzzEncodedEvents(f *testing.F) {
 		}
 		if m.size() != len(want) {
 			t.Errorf("the size is %d, want %d", m.size(), len(want))
+		}
+		long, got := empty.long(events), []byte{}
+		for part := range long.Parts {
+			got = append(got, part...)
+		}
+		if !bytes.Equal(got, want) || long.Size != len(want) {
+			t.Errorf("as a long message of %d bytes it is\n%x, want\n%x", long.Size, got, want)
 		}
 	})
 }
@@ -148,13 +156,14 @@ func FuzzFragments(f *testing.F) {
 	f.Fuzz(func(t *testing.T, seed uint64, bound uint16) {
 		r := random{rand.New(rand.NewPCG(seed, 0))}
 		m, events := r.message(), r.events(50)
-		m.events = encodeEvents(events)
+		size := m.size() + eventsSize(events)
 		bytesMax, parts := int(bound)+1, 0
 		if bound == 0 {
-			bytesMax = m.size() + r.IntN(5) - 2
+			bytesMax = size + r.IntN(5) - 2
 		}
 		rest := events
-		for part := range m.fragments(events, bytesMax) {
+		for part, some := range m.fragments(events, bytesMax) {
+			part.events = appendEvents(nil, some)
 			if len(rest) == 0 {
 				t.Fatal("a part without events")
 			}
@@ -184,8 +193,8 @@ func FuzzFragments(f *testing.F) {
 		if len(rest) > 0 {
 			t.Errorf("%d events are in no part", len(rest))
 		}
-		if whole := m.size() < bytesMax || len(events) == 1; whole != (parts == 1) {
-			t.Errorf("%d parts of %d bytes, bound %d", parts, m.size(), bytesMax)
+		if whole := size < bytesMax || len(events) == 1; whole != (parts == 1) {
+			t.Errorf("%d parts of %d bytes, bound %d", parts, size, bytesMax)
 		}
 	})
 }
@@ -216,7 +225,7 @@ func TestSharedEvents(t *testing.T) {
 		"a copy":    append([]kv.Event(nil), batch...),
 		"with prev": {{KV: batch[0].KV}, {KV: batch[1].KV, Prev: &batch[0].KV}},
 	} {
-		if got := shared.encode(other); !bytes.Equal(got.bytes, encodeEvents(other)) {
+		if got := shared.encode(other); !bytes.Equal(got.bytes, appendEvents(nil, other)) {
 			t.Errorf("%s: encoded as others", name)
 		}
 	}

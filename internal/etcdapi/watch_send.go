@@ -176,19 +176,37 @@ func (s *watchSender) awaitWatch(id kv.WatchID) (*watch, error) {
 
 // sendEvents sends events, split into parts if they are long and the client allows it.
 func (s *watchSender) sendEvents(w *watch, resp *kv.WatchResponse) error {
-	encoded := s.api.events.encode(resp.Events)
-	m := eventsMessage{
-		standing: s.api.maint.Standing(), revision: resp.Revision, id: w.id, events: encoded.bytes,
-	}
+	m := eventsMessage{standing: s.api.maint.Standing(), revision: resp.Revision, id: w.id}
 	if !w.fragment {
-		return s.out.putEvents(m)
+		return s.sendMessage(m, resp.Events)
 	}
-	for part := range m.fragments(resp.Events, s.api.fragmentBytes()) {
-		if err := s.out.putEvents(part); err != nil {
+	for part, events := range m.fragments(resp.Events, s.api.fragmentBytes()) {
+		if err := s.sendMessage(part, events); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// sendMessage sends events in one message.
+func (s *watchSender) sendMessage(m eventsMessage, events []kv.Event) error {
+	encoded := s.api.events.encode(events)
+	if encoded == nil {
+		return s.sendLong(m, events)
+	}
+	m.events = encoded.bytes
+	return s.out.putEvents(m)
+}
+
+// sendLong sends a message of any size, as for the delete of a large range, after those in the
+// outbox.
+func (s *watchSender) sendLong(m eventsMessage, events []kv.Event) error {
+	if err := s.out.flush(); err != nil {
+		return err
+	}
+	long := m.long(events)
+	s.api.metrics.etcds.traffic.sent.Add(int64(long.Size)) // the codec does not see it
+	return s.client.SendMsg(long)
 }
 
 // fragmentBytes returns the size from which on responses are split.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -48,6 +50,8 @@ type heardClient struct {
 	ctx     context.Context
 	heard   []*pb.WatchResponse
 	batches int
+	// longest is the size of the longest message, or part of one.
+	longest int
 	// gate blocks messages until it is closed.
 	gate chan struct{}
 }
@@ -61,18 +65,27 @@ func (c *heardClient) SendMsg(message any) error {
 		<-c.gate
 	}
 	c.batches++
+	if long, ok := message.(*grpcserver.Long); ok {
+		return c.hear(long.Parts)
+	}
 	for _, m := range *message.(*grpcserver.Batch) {
 		data, err := codec{}.Append(nil, m)
-		if err != nil {
+		if err = errors.Join(err, c.hear(slices.Values([][]byte{data}))); err != nil {
 			return err
 		}
-		resp := &pb.WatchResponse{}
-		if err := proto.Unmarshal(data, resp); err != nil {
-			return err
-		}
-		c.heard = append(c.heard, resp)
 	}
 	return nil
+}
+
+// hear records the message that has these parts.
+func (c *heardClient) hear(parts iter.Seq[[]byte]) error {
+	var data []byte
+	for part := range parts {
+		data, c.longest = append(data, part...), max(c.longest, len(part))
+	}
+	resp := &pb.WatchResponse{}
+	c.heard = append(c.heard, resp)
+	return proto.Unmarshal(data, resp)
 }
 
 // told returns the messages since its last call, in short form.
@@ -351,6 +364,30 @@ func TestRepliesAmongEvents(t *testing.T) {
 		if n := strings.Count(before, "event"); !found || n > 2*responsesPerRound {
 			t.Errorf("a reply after %d events, found %v, want it before %d",
 				n, found, 2*responsesPerRound)
+		}
+	})
+}
+
+// A revision of any size keeps its place among the responses, and only a part of it is encoded at
+// a time.
+func TestLongResponseIsEncodedInParts(t *testing.T) {
+	inBubble(t, func(s *sending) {
+		s.begin(0, 0, false)
+		s.begin(1, 0, false)
+		s.expect("0 created, 1 created")
+		long := event(1, 6)
+		long.Events[0].Prev = &kv.KeyValue{Value: make([]byte, 1000)}
+		long.Events = slices.Repeat(long.Events, sharedBytesMax/1000)
+		s.tell(event(0, 5))
+		s.tell(long)
+		s.tell(event(0, 7))
+		synctest.Wait()
+		if n := len(s.client.heard[1].Events); n != len(long.Events) {
+			t.Errorf("%d of %d events are sent", n, len(long.Events))
+		}
+		s.expect("0 event, 1 event, 0 event")
+		if most := s.client.longest; most > 2*longPartBytes {
+			t.Errorf("%d bytes are encoded at once", most)
 		}
 	})
 }

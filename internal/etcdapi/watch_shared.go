@@ -29,16 +29,19 @@ type encodedEvents struct {
 	bytes []byte
 }
 
-// encode encodes events, at least one. The caller must not modify the result.
+// encode encodes events, at least one. It returns nil if they exceed sharedBytesMax: each watch
+// would hold a copy. The caller must not modify the result.
 func (s *sharedEvents) encode(events []kv.Event) *encodedEvents {
 	first := &events[0]
 	slot := &s.slots[first.KV.ModRevision%sharedSlots]
 	if e := slot.Load(); e != nil && e.first == first && e.count == len(events) {
 		return e
 	}
-	e := &encodedEvents{first, len(events), encodeEvents(events)}
-	if len(e.bytes) <= sharedBytesMax {
-		slot.Store(e)
+	size := eventsSize(events)
+	if size > sharedBytesMax {
+		return nil
 	}
+	e := &encodedEvents{first, len(events), appendEvents(make([]byte, 0, size), events)}
+	slot.Store(e)
 	return e
 }

@@ -2,9 +2,14 @@ package grpcserver_test
 
 import (
 	"bytes"
+	"errors"
+	"slices"
 	"testing"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/miruvor/miruvor/internal/grpcserver"
@@ -54,5 +59,30 @@ func TestBatchRefused(t *testing.T) {
 	}
 	if err := stream.RecvMsg(new(wrapperspb.BytesValue)); err == nil {
 		t.Error("something arrived")
+	}
+}
+
+// The parts of a long message are received as one message. One that no prefix can announce is
+// refused, and the stream goes on.
+func TestLongMessage(t *testing.T) {
+	want := wrapperspb.Bytes(bytes.Repeat([]byte("long"), 100_000))
+	encoded, err := proto.Marshal(want)
+	if err != nil {
+		t.Fatal(err)
+	}
+	long := &grpcserver.Long{Size: len(encoded), Parts: slices.Chunk(encoded, 70_001)}
+	_, cc := start(t, &echo{bidi: func(stream grpc.ServerStream) error {
+		err := stream.SendMsg(&grpcserver.Long{Size: 1 << 32})
+		if status.Code(err) != codes.ResourceExhausted {
+			t.Errorf("4 GiB are sent with the error %v", err)
+		}
+		return errors.Join(stream.SendMsg(long), stream.SendMsg(long))
+	}}, grpcserver.Options{})
+	stream := chat(t, t.Context(), cc)
+	for range 2 {
+		got := new(wrapperspb.BytesValue)
+		if err := stream.RecvMsg(got); err != nil || !proto.Equal(got, want) {
+			t.Fatalf("%d bytes arrive as %d: %v", len(want.Value), len(got.Value), err)
+		}
 	}
 }

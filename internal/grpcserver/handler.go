@@ -62,17 +62,25 @@ func (s serverStream) Context() context.Context { return s.stream }
 // written to the socket together, which costs less than a SendMsg for each.
 type Batch []any
 
-// SendMsg implements grpc.ServerStream. The message may be a *Batch.
+// SendMsg implements grpc.ServerStream. The message may be a *Batch or a *Long.
 func (s serverStream) SendMsg(message any) error {
+	if long, ok := message.(*Long); ok {
+		return s.sendLong(long)
+	}
 	out := newBuffer()
 	defer out.release()
 	if err := s.encode(out, message); err != nil {
 		return err
 	}
-	c := s.conn
+	return s.send(out.bytes)
+}
+
+// send sends encoded messages, or a part of one.
+func (st *stream) send(encoded []byte) error {
+	c := st.conn
 	c.mu.Lock()
-	c.sendHeaderLocked(s.stream)
-	err := c.sendLocked(s.stream, newPieces(out.bytes, nil))
+	c.sendHeaderLocked(st)
+	err := c.sendLocked(st, newPieces(encoded, nil))
 	c.flushSoonLocked()
 	if err != nil {
 		return status.FromContextError(err).Err()

@@ -2,9 +2,11 @@ package httpapi_test
 
 import (
 	"bufio"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/kvjson"
 )
 
 const ndjson = "application/x-ndjson"
@@ -151,6 +154,35 @@ func TestDeafClient(t *testing.T) {
 		}
 		if _, err := io.ReadAll(resp.Body); err == nil {
 			t.Error("the answer ends as if it was whole")
+		}
+	})
+}
+
+// A large revision is encoded as the client reads it, so each watch holds only a part of it.
+func TestLargeRevisionIsEncodedInParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const keys, valueBytes = 200, 100 << 10
+		fake, net := kvfake.New(), newPipes(t)
+		net.serve("a:1", fake)
+		for i := range keys {
+			put(t, fake, fmt.Sprint(i), []byte(strings.Repeat("v", valueBytes)))
+		}
+		if _, err := kv.Delete(t.Context(), fake, kv.DeleteRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		resp := net.get(fmt.Sprint("http://a:1/v1/watch?prev&revision=", keys+2), "Accept", ndjson)
+		synctest.Wait()
+		runtime.ReadMemStats(&after)
+		// The fake store makes one copy.
+		if n := after.TotalAlloc - before.TotalAlloc; n > keys*valueBytes*3/2 {
+			t.Errorf("%d bytes are allocated for a client that does not read", n)
+		}
+		var message kvjson.Message
+		err := json.NewDecoder(resp.Body).Decode(&message)
+		if err != nil || len(message.Events) != keys {
+			t.Errorf("%d events arrive: %v", len(message.Events), err)
 		}
 	})
 }

@@ -189,19 +189,27 @@ func (s *watcher) sayEvents(events []kv.Event) bool {
 		for n < len(events) && events[n].KV.ModRevision == revision {
 			n++
 		}
-		s.buf = s.begin(s.buf, "", revision)
-		s.buf = s.finish(kvjson.AppendChanges(s.buf, revision, events[:n]))
+		buf := kvjson.AppendChanges(s.begin(s.buf, "", revision), revision, events[:n], s.drain)
+		if buf == nil || s.drain(s.finish(buf)) == nil {
+			return false
+		}
 		s.next = revision + 1
 		events = events[n:]
-		if len(s.buf) >= watchBufferMax {
-			if !s.write() {
-				return false
-			}
-			s.buf = s.buf[:0]
-		}
 	}
 	s.told = time.Now()
 	return s.flush()
+}
+
+// drain makes buf the buffer, and writes and empties it if it is full. It returns the buffer, or
+// nil if the client no longer receives.
+func (s *watcher) drain(buf []byte) []byte {
+	if s.buf = buf; len(buf) >= watchBufferMax {
+		if !s.write() {
+			return nil
+		}
+		s.buf = buf[:0]
+	}
+	return s.buf
 }
 
 // sayProgress sends that the client has all events up to revision. A watch from a

@@ -76,14 +76,20 @@ func AppendEvent(dst []byte, event *kv.Event) []byte {
 	return append(dst, '}')
 }
 
-// AppendChanges appends the message that tells the events of a revision.
-func AppendChanges(dst []byte, revision kv.Revision, events []kv.Event) []byte {
+// AppendChanges appends the message that tells the events of a revision. Between two events it
+// passes dst to drain, and goes on with the result. So the caller can write out a long message in
+// parts. If drain returns nil, so does AppendChanges.
+func AppendChanges(
+	dst []byte, revision kv.Revision, events []kv.Event, drain func([]byte) []byte,
+) []byte {
 	dst = append(dst, `{"revision":`...)
 	dst = strconv.AppendInt(dst, int64(revision), 10)
 	dst = append(dst, `,"events":[`...)
 	for i := range events {
 		if i > 0 {
-			dst = append(dst, ',')
+			if dst = drain(append(dst, ',')); dst == nil {
+				return nil
+			}
 		}
 		dst = AppendEvent(dst, &events[i])
 	}

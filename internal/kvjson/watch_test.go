@@ -17,10 +17,10 @@ func TestMessages(t *testing.T) {
 	for text, want := range map[string]kv.WatchResponse{
 		string(kvjson.AppendProgress(nil, 9)):               {Revision: 9},
 		string(kvjson.AppendCompacted(nil, kv.RevisionMax)): {Compacted: kv.RevisionMax},
-		string(kvjson.AppendChanges(nil, 7, nil)):           {Revision: 7},
-		string(kvjson.AppendChanges(nil, 7, one)):           {Revision: 7, Events: one},
-		string(kvjson.AppendChanges(nil, 8, many)):          {Revision: 8, Events: many},
-		"{}": {},
+		string(changes(7, nil)):                             {Revision: 7},
+		string(changes(7, one)):                             {Revision: 7, Events: one},
+		string(changes(8, many)):                            {Revision: 8, Events: many},
+		"{}":                                                {},
 	} {
 		var m kvjson.Message
 		if err := kvjson.Decode([]byte(text), &m); err != nil {
@@ -78,13 +78,13 @@ func FuzzEvent(f *testing.F) {
 		if withPrev {
 			event.Prev = &pair
 		}
-		text := kvjson.AppendChanges(nil, 5, []kv.Event{event})
+		text := changes(5, []kv.Event{event})
 		var m kvjson.Message
 		if err := kvjson.Decode(text, &m); err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
 		got, err := m.Decode()
-		if err != nil || string(kvjson.AppendChanges(nil, 5, got.Events)) != string(text) {
+		if err != nil || string(changes(5, got.Events)) != string(text) {
 			t.Fatalf("%s became %+v (%v)", text, got, err)
 		}
 	})
@@ -93,7 +93,7 @@ func FuzzEvent(f *testing.F) {
 // FuzzMessage: whatever a client takes from a node says the same when it is
 // written again.
 func FuzzMessage(f *testing.F) {
-	f.Add(kvjson.AppendChanges(nil, 7, randomEvents(3)))
+	f.Add(changes(7, randomEvents(3)))
 	f.Add(kvjson.AppendProgress(nil, 9))
 	f.Add(kvjson.AppendCompacted(nil, 5))
 	f.Add([]byte(`{"error":{"code":"stopped","status":503,"detail":"it stops"}}`))
@@ -109,15 +109,24 @@ func FuzzMessage(f *testing.F) {
 			}
 			return
 		}
-		again := kvjson.AppendChanges(nil, resp.Revision, resp.Events)
+		again := changes(resp.Revision, resp.Events)
 		var m2 kvjson.Message
 		if err := kvjson.Decode(again, &m2); err != nil {
 			t.Fatalf("%s: %v", again, err)
 		}
 		resp2, err := m2.Decode()
-		if third := kvjson.AppendChanges(nil, resp2.Revision, resp2.Events); err != nil ||
+		if third := changes(resp2.Revision, resp2.Events); err != nil ||
 			string(third) != string(again) {
 			t.Fatalf("%s became %s (%v)", again, third, err)
 		}
 	})
+}
+
+// changes returns the message with the events of a revision, put together from its parts.
+func changes(revision kv.Revision, events []kv.Event) (text []byte) {
+	last := kvjson.AppendChanges(nil, revision, events, func(part []byte) []byte {
+		text = append(text, part...)
+		return part[:0]
+	})
+	return append(text, last...)
 }

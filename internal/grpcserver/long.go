@@ -1,0 +1,36 @@
+package grpcserver
+
+import (
+	"encoding/binary"
+	"iter"
+	"math"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// Long is a message for SendMsg that is encoded as the client reads it. So only a part of it is in
+// memory at a time.
+type Long struct {
+	// Size is the length of all parts together.
+	Size int
+	// Parts yields the encoding. It may use the memory of a part for the next one.
+	Parts iter.Seq[[]byte]
+}
+
+// sendLong sends the prefix of a message, and then its parts.
+func (st *stream) sendLong(m *Long) error {
+	if int64(m.Size) > math.MaxUint32 {
+		return status.Errorf(codes.ResourceExhausted,
+			"grpc: a message of %d bytes is too large to send", m.Size)
+	}
+	if err := st.send(binary.BigEndian.AppendUint32([]byte{0}, uint32(m.Size))); err != nil {
+		return err
+	}
+	for part := range m.Parts {
+		if err := st.send(part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
