@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/mutant"
@@ -25,7 +26,7 @@ type disk struct {
 	stalled bool
 }
 
-// job is a save, and the thread to notify when it is done.
+// job is a save, and the thread to notify when it is done. The zero job only makes the log write.
 type job struct {
 	save   replica.Save
 	thread *thread
@@ -72,6 +73,7 @@ func (d *disk) install(group []job) {
 }
 
 func (d *disk) append(group []job) {
+	group = slices.DeleteFunc(group, func(j job) bool { return j.thread == nil })
 	records := make([]raftlog.Record, len(group))
 	for i, j := range group {
 		records[i] = j.save.Record

@@ -205,6 +205,9 @@ func (t *thread) save(eff *worker.Effects, alive func() bool) {
 			return
 		}
 	}
+	if eff.WriteLog {
+		t.node.disk.submit(job{})
+	}
 }
 
 func (t *thread) send(eff *worker.Effects, alive func() bool) {

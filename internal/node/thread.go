@@ -122,6 +122,9 @@ func (t *thread) handle(now wire.Instant, e *event) {
 func (t *thread) carryOut(eff *worker.Effects) {
 	t.send(eff.Sends)
 	t.save(eff.Saves)
+	if eff.WriteLog {
+		_ = t.node.writer.Submit(raftlog.Job{}) // it fails only if the node stops
+	}
 	for i := range eff.Streams {
 		t.node.snapshots.stream(t, eff.Streams[i])
 	}

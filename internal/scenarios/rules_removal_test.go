@@ -85,15 +85,19 @@ func (st *cluster) holdRemoval() (l, removed *node) {
 		}
 		return proposed && m.From == removed.ID && r.Msg.GetType() == raftpb.MsgAppResp
 	}
-	next := *l.Map()
-	next.System.Epoch++
-	next.Shards = slices.Clone(next.Shards)
-	next.Shard(1).Nodes = []kv.NodeID{l.ID}
-	request := worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}}
-	st.must(st.await(l.ask(request)).Err)
+	st.placeOn(l, l.ID)
 	st.Until("the removal to be proposed", 10*time.Second, func() bool { return proposed })
 	st.Wait(tick)
 	return l, removed
+}
+
+// placeOn has a node change the map, so that shard 1 belongs on the given nodes.
+func (st *cluster) placeOn(by *node, nodes ...kv.NodeID) {
+	next := *by.Map()
+	next.System.Epoch++
+	next.Shards = slices.Clone(next.Shards)
+	next.Shard(1).Nodes = nodes
+	st.must(st.await(by.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})).Err)
 }
 
 // A copy moves to the node of a watch, which reads the old copy until the new one is there. It has
@@ -135,7 +139,6 @@ func TestLogOutlivesDeletedCopy(t *testing.T) {
 		}
 		removed.Flush()
 		st.Wait(time.Second)
-		st.must(removed.Log().Append(nil)) // as for any other shard
 		if slices.Contains(removed.Log().Groups(), 1) {
 			st.Failf("the log is still there")
 		}
@@ -156,16 +159,37 @@ func proveNewCopy(t *testing.T, afterDeletion func(*node)) {
 		st.awaitRemoval(l, removed)
 		afterDeletion(removed)
 		st.Wait(tick)
-		next := *l.Map()
-		next.System.Epoch++
-		next.Shards = slices.Clone(next.Shards)
-		next.Shard(1).Nodes = []kv.NodeID{l.ID, removed.ID}
-		st.must(st.await(l.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})).Err)
+		st.placeOn(l, l.ID, removed.ID)
 		st.Until("a new copy", 20*time.Second, st.Healthy)
 		l.put("a", "2")
 		removed.Crash()
 		removed.Start()
 		st.Until("the copy to be back", 20*time.Second, st.Healthy)
+		st.agree()
+	})
+}
+
+// The removal of a deleted copy's log waits for a stalled disk. A new copy does not start with it.
+func TestNewCopyDoesNotGetTheOldLog(t *testing.T) {
+	prove(t, setting{nodes: 2}, func(st *cluster) {
+		l, removed := st.holdRemoval()
+		st.Hold = nil
+		st.awaitRemoval(l, removed)
+		st.Hold = func(m *sim.Message) bool { return m.RaftOf(1) != nil }
+		st.placeOn(l, l.ID, removed.ID)
+		removed.StallDisk(true)
+		removed.Flush()
+		st.Wait(2 * tick)
+		if removed.Replica(1) != nil || !slices.Contains(removed.Log().Groups(), 1) {
+			st.Failf("the new copy is there too early, or the old log is gone")
+		}
+		st.Hold = nil
+		st.Until("a new copy", 5*time.Second, func() bool { return removed.Replica(1) != nil })
+		if slices.Contains(removed.Log().Groups(), 1) {
+			st.Failf("the new copy has the log of the old one")
+		}
+		removed.StallDisk(false)
+		st.Until("the copy to catch up", 20*time.Second, st.Healthy)
 		st.agree()
 	})
 }

@@ -134,6 +134,8 @@ type Effects struct {
 	Given []replica.GivenCounts
 	// FlushSoon asks for a background flush of the engine, for a split, a merge or a deleted copy.
 	FlushSoon bool
+	// WriteLog asks for an append to the log even if there are no Saves: a removal waits for it.
+	WriteLog bool
 	// WakeAt is when to call Process again if no input comes before, 0 for never. A pause ends
 	// then that is shorter than a tick.
 	WakeAt wire.Instant

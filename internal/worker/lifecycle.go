@@ -248,8 +248,10 @@ func (l *lifecycle) forget(r *replica.Replica) {
 	l.deleted, l.replicas.out.FlushSoon = append(l.deleted, r.Shard()), true
 }
 
-// removeLogs removes the logs of replicas whose deletion has become durable.
-func (l *lifecycle) removeLogs() {
+// removeLogs removes the logs of replicas whose deletion has become durable. It reports
+// whether there were any.
+func (l *lifecycle) removeLogs() bool {
+	before := len(l.deleted)
 	l.deleted = slices.DeleteFunc(l.deleted, func(shard kv.ShardID) bool {
 		done, err := replica.IsDeleted(l.cfg.Engine, shard)
 		if err != nil {
@@ -260,6 +262,7 @@ func (l *lifecycle) removeLogs() {
 		}
 		return done
 	})
+	return len(l.deleted) < before
 }
 
 // removeLogNow removes the log of a deleted replica, if that is still there: a new replica of the

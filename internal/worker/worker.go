@@ -147,7 +147,9 @@ func (w *Worker) Tick(now wire.Instant) {
 	w.system.poll(now)
 	w.removalChecks.tick(now)
 	w.lifecycle.removeMerged()
-	w.lifecycle.removeLogs()
+	if w.lifecycle.removeLogs() {
+		w.effects.WriteLog = true
+	}
 	w.replicas.schedule.tick()
 	for _, r := range w.replicas.ticked {
 		r.Closing().ObserveAllocated(now, w.revisions.allocated)
