@@ -39,6 +39,9 @@ func startWithManyKeys(t *testing.T, cluster node.Cluster) *node.Node {
 }
 
 func TestManyShortKeys(t *testing.T) {
+	if testing.Short() {
+		t.Skip("has one client, and takes minutes under the race detector")
+	}
 	for _, cluster := range []node.Cluster{
 		{}, {Shards: 3, SplitAt: [][]byte{shortKey(1000), shortKey(manyKeys - 1000)}},
 	} {
