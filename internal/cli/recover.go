@@ -30,7 +30,8 @@ with --join.
 If the node has stopped because its history differs from that of others, a recovery chooses its
 history. It deletes the file DIVERGED, with --lost only if all copies of the node are recovered.
 
-Never start a lost node with its old directory. If the command is interrupted, run it again.`
+Never start a lost node with its old directory. If the command is interrupted, run it again.
+Afterwards restart clients that watch or hold locks: they may have seen writes that are gone.`
 
 type recoverCommand struct {
 	accept bool

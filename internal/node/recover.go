@@ -136,8 +136,9 @@ func (d *directory) withLog(do func(*raftlog.Log, shardLogs) error) error {
 	return errors.Join(do(log, logs), log.Close())
 }
 
-// revisionsSkipped is a margin for revisions that were assigned, and that the node does not know.
-const revisionsSkipped = 1 << 22
+// revisionsUnseen is more than the number of revisions that the cluster may have used while this
+// node was behind. Clients may have seen them, so a recovery skips them.
+const revisionsUnseen = 1 << 32
 
 // makeAlone makes the node the only member of its cluster.
 func (d *directory) makeAlone(
@@ -150,7 +151,7 @@ func (d *directory) makeAlone(
 	if err != nil {
 		return err
 	}
-	last += revisionsSkipped
+	last += revisionsUnseen
 	if err := inOrder(
 		func() error { return removeUnlisted(e, log, r.id.Node) },
 		func() error { return r.removeOtherLogs(log) },
@@ -210,6 +211,11 @@ func (r *fullContents) appendAlone(
 	merges, err := replica.MergesAlone(e, log, held)
 	if err == nil {
 		err = replica.AppendOracleMark(log, last)
+	}
+	for _, shard := range held {
+		if err == nil {
+			err = replica.SkipRevisions(e, log, shard, last)
+		}
 	}
 	if err != nil {
 		return nil, err

@@ -223,3 +223,41 @@ func changeEngine(t testing.TB, dir string, change func(engine.Engine, engine.Ba
 		t.Fatal(err)
 	}
 }
+
+// The only shard of keys numbers its writes itself. Its copy that is left has missed some, whose
+// revisions clients have seen: no other write gets them.
+func TestRecoveryUsesNoRevisionAgain(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{"alone", "in its cluster"} {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			c := newTestCluster(t, 3, 1, DurabilityOS)
+			c.awaitAll()
+			c.put(0, "kept", "")
+			before := c.all(0)
+			c.awaitApplied()
+			c.stop(0)
+			c.await("a write without the first node", func() error {
+				_, err := kv.Put(t.Context(), c.nodes[1], kv.PutRequest{Key: []byte("lost")})
+				return err
+			})
+			seen := c.put(1, "lost", "")
+			c.stop(1)
+			c.stop(2)
+			if how == "alone" {
+				if _, err := Recover(c.configs[0].Dir); err != nil {
+					t.Fatal(err)
+				}
+				c.start(0)
+			} else {
+				c.recoverShards(0, Loss{Nodes: []string{"n2", "n3"}})
+			}
+			c.nodes, c.configs = c.nodes[:1], c.configs[:1]
+			c.awaitKeys(0, before)
+			if next := c.put(0, "new", ""); next <= seen {
+				t.Errorf("a write gets the revision %v, and clients have seen %v", next, seen)
+			}
+			c.checkStopped()
+		})
+	}
+}

@@ -61,8 +61,8 @@ func FindOrphans(dir string, loss Loss) (survey Survey, err error) {
 
 // RecoverShards makes each chosen orphan the only copy of its shard, and returns what it
 // found. The node stays in its cluster, and other shards are not touched. If it is killed,
-// call it again: one flush of the engine changes all shards or none, and an oracle mark in
-// the log from before is followed by another.
+// call it again: one flush of the engine changes all shards or none, and an entry that skips
+// revisions in the log from before is followed by another.
 //
 // It removes the mark of a Divergence only if it recovers all copies of the node: any other may
 // be the one that contradicts its leader.
@@ -245,10 +245,6 @@ func (o *orphanage) hasMissedMoveToLost(d *placement.Descriptor) bool {
 
 func (o *orphanage) isLeft(id kv.NodeID) bool { return !o.lost[id] && !o.known.IsGone(id) }
 
-// revisionsUnseen is more than the number of revisions that other shards may have used
-// while this node's copy of the system shard was behind.
-const revisionsUnseen = 1 << 32
-
 // changesUnseen is more than the number of changes of members that a copy may have missed, and less
 // than replica.Revive skips.
 const changesUnseen = 1 << 19
@@ -259,7 +255,7 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 	if err := o.repairLogs(e, log); err != nil {
 		return err
 	}
-	b, system := e.NewBatch(), false
+	b := e.NewBatch()
 	var recovered member.Recovered
 	for _, s := range o.Orphans {
 		if !s.Chosen {
@@ -277,7 +273,6 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 				"choose others with --shard, or go on with one node, without --lost",
 				uint32(s.ID), err), b.Close())
 		}
-		system = system || s.ID == kv.SystemShard
 		recovered = recovered.With(s.ID, o.described[s.ID].MemberEpoch+changesUnseen)
 	}
 	if !b.Empty() {
@@ -286,8 +281,17 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 			return errors.Join(err, b.Close())
 		}
 	}
-	if system { // last, since it writes to the log
-		if err := o.reviveSystem(b, e, log); err != nil {
+	for _, s := range o.Orphans { // last, since these write to the log
+		var err error
+		switch {
+		case !s.Chosen:
+		case s.ID == kv.SystemShard:
+			err = o.reviveSystem(b, e, log)
+		case replica.CheckNoSplit(e, log, s.ID) == nil: // after a split the oracle numbers writes
+			err = errors.Join(replica.SkipRevisions(e, log, s.ID, s.Revision+revisionsUnseen),
+				log.Sync())
+		}
+		if err != nil {
 			return errors.Join(err, b.Close())
 		}
 	}

@@ -109,6 +109,16 @@ func AppendOracleMark(log *raftlog.Log, mark kv.Revision) error {
 	return appendAlone(log, kv.SystemShard, appendMark(nil, mark))
 }
 
+// SkipRevisions makes a shard that numbers its own writes go on after a revision, by an effect
+// without writes. It appends that as AppendOracleMark does, and leaves other shards alone.
+func SkipRevisions(e engine.Reader, log *raftlog.Log, shard kv.ShardID, rev kv.Revision) error {
+	st, err := loadState(e, shard)
+	if err != nil || shard == kv.SystemShard || !hasOwnRevisions(&st.desc) {
+		return err
+	}
+	return appendAlone(log, shard, appendEffect([]byte{kindEffects}, effect{rev: rev}))
+}
+
 // appendAlone appends an entry to the log of a shard's single replica.
 func appendAlone(log *raftlog.Log, shard kv.ShardID, data []byte) error {
 	g := log.Group(shard)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -36,8 +37,11 @@ type revisionSource interface {
 // IsSelfSequenced reports whether the shard's revisions come from its own log, because
 // it has all keys.
 func (v *Revisions) IsSelfSequenced() bool {
-	d := &v.state.desc
-	return v.cfg.SelfSequenced && !d.Shared && len(d.Start) == 0 && d.End == nil
+	return v.cfg.SelfSequenced && hasOwnRevisions(&v.state.desc)
+}
+
+func hasOwnRevisions(d *placement.Descriptor) bool {
+	return !d.Shared && len(d.Start) == 0 && d.End == nil
 }
 
 // chooseSource chooses between the two sources. The oracle takes over with the first
