@@ -146,6 +146,12 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 	if errors.Is(err, errInterrupted) {
 		err = nil
 	}
+	if wouldJoinAgain(&config.node, err) {
+		err = i.stop(failedDrainMax, handoverMax)
+		say("removed", removedText)
+		probes := s.options.addresses.probes
+		return errors.Join(err, stayRemoved(cmd.Context(), &config.node, probes))
+	}
 	say("stopping", "")
 	systemd.notifyStopping()
 	drain := drainMax

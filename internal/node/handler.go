@@ -62,9 +62,9 @@ func (h handler) Recovered(without kv.NodeID) string {
 // removal back.
 func (h handler) Removed() { h.n.fail(errRemoved) }
 
-var errRemoved = kv.Invalid("the node has left the cluster, or miruvor recover has taken it as " +
-	"lost: it can't run with this data directory any more. To have it join again, start it " +
-	"with an empty one, and with --join")
+var errRemoved = kv.Because(ErrRemoved, "the node has left the cluster, or miruvor recover has "+
+	"taken it as lost: it can't run with this data directory any more. To have it join again, "+
+	"start it with an empty one, and with --join")
 
 // Receive implements transport.Handler.
 func (h handler) Receive(from kv.NodeID, msgs []wire.Message) { h.n.dispatch(from, msgs) }

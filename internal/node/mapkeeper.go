@@ -48,8 +48,8 @@ func (k *mapKeeper) follow() error {
 	}
 	self := m.Node(k.self.ID)
 	if self == nil || self.State == placement.NodeGone {
-		return kv.Invalid("the node was removed from the cluster. To have it join again, remove " +
-			"its data directory, and start it with --join")
+		return kv.Because(ErrRemoved, "the node was removed from the cluster. To have it join "+
+			"again, remove its data directory, and start it with --join")
 	}
 	k.setPeers(m)
 	// node.json comes last: a node that has it needs the map to start.
@@ -115,8 +115,11 @@ func (k *mapKeeper) finishLeaving(ctx context.Context) {
 // (hasLeft).
 const leavePause = 5 * followPause
 
-var errLeft = kv.Invalid("the node has left the cluster, and its data directory is of no use any " +
-	"more")
+// ErrRemoved is the cause of a node's end if it is no member of its cluster any more.
+var ErrRemoved = kv.Invalid("the node was removed")
+
+var errLeft = kv.Because(ErrRemoved,
+	"the node has left the cluster, and its data directory is of no use any more")
 
 // hasLeft reports whether the node was removed and has no replica any more. It then
 // ends, before the others drop it from the map: until then it can finish the requests

@@ -141,3 +141,31 @@ func (c *cluster) loseMajority() {
 		return nil
 	})
 }
+
+// A node without a disk would forget that it was removed. So its process stays, where a service
+// manager would start another one, which would join.
+func TestRemovedMemoryNodeWaitsForSignal(t *testing.T) {
+	t.Setenv("MIRUVOR_DURABILITY", "memory")
+	c, probes := startCluster(t), freeAddr(t)
+	t.Setenv("MIRUVOR_METRICS", probes)
+	c.join()
+	if out, err := c.command("node", "remove", "n4", "--wait"); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	await(t, "the node to say that it waits", func(context.Context) error {
+		if !strings.Contains(c.outputs(), "n4 is removed: it waits for a signal") {
+			return errors.New("it has not")
+		}
+		return nil
+	})
+	for path, want := range map[string]int{"/livez": 200, "/readyz": 503} {
+		await(t, path, func(context.Context) error {
+			resp, err := http.Get("http://" + probes + path)
+			if err == nil && resp.Body.Close() == nil && resp.StatusCode != want {
+				err = errors.New(resp.Status)
+			}
+			return err
+		})
+	}
+	c.terminate(3)
+}
