@@ -13,6 +13,7 @@ x-node: &node
     MIRUVOR_PEER: :2380
     MIRUVOR_INITIAL_CLUSTER: n1=n1:2380,n2=n2:2380,n3=n3:2380
     MIRUVOR_INITIAL_CLUSTER_TOKEN: compose
+    MIRUVOR_JOIN: n1:2380,n2:2380,n3:2380
   healthcheck:
     test: [CMD, miruvor, status]
     interval: 10s

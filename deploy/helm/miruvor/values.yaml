@@ -37,8 +37,11 @@ backup:
   secret: ""
 
 # The backup that a new cluster begins with: s3://BUCKET/PREFIX/NAME, with the keys of
-# backup.secret. Nodes that have data make no use of it.
+# backup.secret. Nodes that have data make no use of it. Set it to nothing once all are ready.
 restore: ""
+# How far above the backup's revision the cluster begins. Double it for each further restore of the
+# same backup.
+restoreBump: 1000000000
 
 storage:
   size: 10Gi

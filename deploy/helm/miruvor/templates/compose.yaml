@@ -7,6 +7,9 @@ rendered alone: helm template --set compose=true --show-only templates/compose.y
 {{- $founders := list }}{{ $members := list }}
 {{- range $n := untilStep 1 (add1 .Values.initialReplicas | int) 1 }}
 {{- $founders = append $founders (printf "n%d=n%d:2380" $n $n) }}
+{{- end }}
+{{- /* A single founder that has lost its volume finds the cluster at the nodes that came later. */}}
+{{- range $n := untilStep 1 (add1 (min .Values.replicas 3 | max .Values.initialReplicas) | int) 1 }}
 {{- $members = append $members (printf "n%d:2380" $n) }}
 {{- end }}
 {{- $nodes := untilStep 1 (add1 .Values.replicas | int) 1 }}
@@ -24,6 +27,7 @@ x-node: &node
     MIRUVOR_PEER: :2380
     MIRUVOR_INITIAL_CLUSTER: {{ join "," $founders }}
     MIRUVOR_INITIAL_CLUSTER_TOKEN: compose
+    MIRUVOR_JOIN: {{ join "," $members }}
     {{- with .Values.backup }}{{ if .to }}
     MIRUVOR_BACKUP_TO: {{ .to | replace "$" "$$" | quote }}
     MIRUVOR_BACKUP_EVERY: {{ .every | default "1h" | quote }}
@@ -51,7 +55,6 @@ services:
       MIRUVOR_NAME: n{{ $n }}
       {{- if gt $n (len $founders) }}
       MIRUVOR_ADVERTISE_PEER: n{{ $n }}:2380
-      MIRUVOR_JOIN: {{ join "," $members }}
       {{- end }}
     {{- /* 72379 is no port. */}}
     {{- if le $n 6 }}

@@ -116,7 +116,7 @@ spec:
             - restore
             - {{ .Values.restore | quote }}
             - --if-empty
-            - --bump-revision=1000000000
+            - --bump-revision={{ include "miruvor.text" (.Values.restoreBump | default 1000000000) }}
             {{- include "miruvor.args" . | nindent 12 }}
           env: {{- include "miruvor.env" . | nindent 12 }}
           {{- with .Values.backup }}{{ with .secret }}
