@@ -29,7 +29,7 @@ func (p *Planner) Merge(m *Map, r *Reports) (Map, *Shrinkage) {
 		before, s := &m.Shards[i-1], &m.Shards[i]
 		a, b := r.leaders[before.ID], r.leaders[s.ID]
 		if !s.Grown || !isMeasured(before, a) || !isMeasured(s, b) ||
-			a.Bytes+b.Bytes >= p.SplitBytes/mergePart ||
+			a.Bytes+b.Bytes >= p.SplitBytes/mergePart || !r.isWell(before) || !r.isWell(s) ||
 			p.SplitLoad > 0 && !p.loads.areQuiet(before, s) || !r.areRoomy(m.MergeTargets(s), s) {
 			continue
 		}

@@ -18,8 +18,9 @@ type Growth struct {
 
 // Split returns the map that splits the largest shard if that has at least SplitBytes, or
 // else the busiest if that has at least SplitLoad. The Growth is nil if there is none, or
-// if the cluster is changing: there is one split at a time, and none while copies move, a
-// node is down or leaving, or a disk is getting full.
+// if the cluster is changing: there is one split at a time, and none while copies move or a
+// node is leaving. A shard waits while one of its nodes is down, or has a disk that is getting
+// full.
 //
 // The parts do not need another split soon: the measured middle never leaves nearly
 // everything in one part.
@@ -73,7 +74,7 @@ func (p *Planner) busiest(m *Map, r *Reports) (grown *Growth) {
 		traffic := r.leaders[s.ID].Traffic
 		load := traffic.Load()
 		helps := func(n Node) bool {
-			return n.State == NodeMember && led[n.ID] <= load/4 &&
+			return n.State == NodeMember && r.answered[n.ID] != nil && led[n.ID] <= load/4 &&
 				(m.Oracle() == kv.SystemShard || !slices.Contains(s.Nodes, n.ID))
 		}
 		if load >= p.SplitLoad && (grown == nil || load > grown.Load) &&
@@ -84,22 +85,26 @@ func (p *Planner) busiest(m *Map, r *Reports) (grown *Growth) {
 	return grown
 }
 
-// isAtRest reports whether all nodes are healthy, and all shards on their assigned
-// nodes. No shard is being split then.
+// isAtRest reports whether the cluster has no other change to make, and no alarm, and each shard
+// has a leader. A node that is down does not count: a large cluster always has one.
 func (r *Reports) isAtRest(m *Map) bool {
 	for _, n := range m.Nodes {
 		st := r.answered[n.ID]
-		if n.State == NodeDrained && st == nil {
-			continue // it may be switched off
-		}
-		if n.State != NodeGone &&
-			(n.State == NodeLeaving || st == nil || st.Storage.Slow || len(st.Alarms) > 0) {
+		if n.State == NodeLeaving || n.State != NodeGone && st != nil && len(st.Alarms) > 0 {
 			return false
 		}
 	}
-	settled := true
-	m.all(func(s *Shard) { settled = settled && r.isSettled(s) })
-	return settled
+	led := true
+	m.all(func(s *Shard) { led = led && r.leaders[s.ID] != nil })
+	return led && !m.PlansSplit() && !r.AreMoving(m)
+}
+
+// isWell reports whether a shard is settled on nodes that answer, and whose disks are not getting
+// full.
+func (r *Reports) isWell(s *Shard) bool {
+	return r.isSettled(s) && !slices.ContainsFunc(s.Nodes, func(id kv.NodeID) bool {
+		return r.answered[id] == nil || r.answered[id].Storage.Slow
+	})
 }
 
 // canSplit reports whether a shard still has its measured range, and can be split at a
@@ -108,7 +113,7 @@ func (r *Reports) canSplit(s *Shard, at []byte) bool {
 	st := r.leaders[s.ID]
 	return bytes.Equal(s.Range.Start, st.Start) && bytes.Equal(s.Range.End, st.End) &&
 		len(at) > 0 && !bytes.Equal(s.Range.Start, at) && s.Range.Contains(at) &&
-		r.hasSpaceForSplit(s)
+		r.isWell(s) && r.hasSpaceForSplit(s)
 }
 
 // hasSpaceForSplit reports whether all nodes of a shard have room for a split: it

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -132,4 +133,37 @@ func number(key []byte, none int) int {
 		return none
 	}
 	return int(key[0])<<8 + int(key[1])
+}
+
+// Only the shards of a node that is down wait for it, and none once others have its copies.
+func TestLostNodeHoldsUpOnlyItsShards(t *testing.T) {
+	w := newWorld(t, 5, 5)
+	w.planner.SplitBytes = 100
+	w.rest(100)
+	const lost = 5
+	w.down[lost] = true
+	splits := func(i int) bool {
+		sizes := make([]int64, len(w.m.Shards))
+		sizes[i] = 500
+		_, grown := w.planner.Split(&w.m, NewReports(w.measured(sizes)))
+		return grown != nil
+	}
+	for i, s := range w.m.Shards {
+		if got := splits(i); got == slices.Contains(s.Nodes, lost) {
+			t.Errorf("%v is on %v, and is split: %v", s.ID, s.Nodes, got)
+		}
+	}
+	for range 40 {
+		w.step(time.Minute)
+	}
+	for i, s := range w.m.Shards {
+		if !splits(i) {
+			t.Errorf("%v is on %v, and is not split", s.ID, s.Nodes)
+		}
+	}
+	w.m.Shards[1].Grown = true
+	small := NewReports(w.measured([]int64{1, 1, 1, 1, 1}))
+	if _, shrunk := w.planner.Merge(&w.m, small); shrunk == nil {
+		t.Error("small shards are not merged")
+	}
 }
