@@ -165,7 +165,9 @@ func (s *sweeper) typicalSize(e historyEntry, newest kv.Revision) (int, error) {
 	if s.versions.Next() {
 		size = len(s.versions.Key()) + s.versions.ValueBytes()
 	}
-	if !s.versions.Prev() {
+	// Not Prev: from the iterator's bound, Pebble would step back over all of a large batch.
+	s.key = keyspace.VersionKey(s.key[:0], e.key, newest)
+	if !s.versions.SeekGE(s.key) {
 		return 0, s.versions.Error()
 	}
 	return size, nil

@@ -110,7 +110,7 @@ func (g *sweptShard) sweep() {
 	floor := g.floor
 	for {
 		b := g.engine.NewBatch()
-		done, err := Sweep(g.engine, b, testShard, SweepPart{
+		done, err := Sweep(forwardOnly{g.engine}, b, testShard, SweepPart{
 			From: g.from, Floor: floor, Since: g.since, EntriesMax: 1 + g.rng.IntN(60),
 			PointDeletes: pointDeletesMax - g.rng.IntN(100),
 		})
@@ -377,3 +377,16 @@ func TestSweepCountsWhatWasDeleted(t *testing.T) {
 		t.Errorf("%d versions with %d bytes", versions, bytes)
 	}
 }
+
+// forwardOnly has iterators that can't step back.
+type forwardOnly struct{ engine.Reader }
+
+func (f forwardOnly) NewIter(lower, upper []byte) (engine.Iterator, error) {
+	it, err := f.Reader.NewIter(lower, upper)
+	return forwardIterator{it}, err
+}
+
+type forwardIterator struct{ engine.Iterator }
+
+// Prev after Next takes Pebble as long as a large batch in memory has keys: see typicalSize.
+func (forwardIterator) Prev() bool { panic("the sweep steps back") }
