@@ -10,7 +10,7 @@ import (
 
 // keysRequest is a request for the keys of a lease. It waits for all transactions that
 // may still attach a key: those evaluated before, and those over several shards that
-// hold locks.
+// hold locks. For the deletion of a large range it waits only if the lease may have keys there.
 type keysRequest struct {
 	from  Origin
 	since wire.Instant
@@ -25,12 +25,15 @@ type keysRequest struct {
 	// revokes tells that a revocation asks. long tells that the answer has many keys, and waits
 	// for its turn.
 	revokes, long bool
+	// passesClears tells that ranges which are being deleted may not matter to it.
+	passesClears bool
 }
 
 func (l *leaseIndex) submitKeys(now wire.Instant, from Origin, req *wire.Lease, out *Output) {
 	ask := &keysRequest{
 		from: from, since: now, id: req.ID, keys: kv.Range{Start: req.From},
 		wait: l.nextSeq(), splits: l.state.desc.Splits, next: req.Next, revokes: req.GrantID != 0,
+		passesClears: !req.Next,
 	}
 	for _, h := range l.locks.order {
 		ask.txns = append(ask.txns, h.txn)
@@ -51,19 +54,42 @@ func (l *leaseIndex) answerKeys(now wire.Instant, out *Output) {
 		case ask.splits != l.state.desc.Splits:
 			l.answer(ask.from, &wire.Response{Code: wire.CodeWrongShard}, out)
 		case ask.long || l.reshaping.movingLeases || l.queue.pendingUpTo(ask.wait) ||
-			l.locks.holdsAny(ask.txns), ask.next && l.reshaping.recordsIn != 0:
+			l.waitsForLocks(ask), ask.next && l.reshaping.recordsIn != 0:
 			l.keys = append(l.keys, ask)
 		case ask.next:
 			l.reads.confirm(now, ask.from, l.nextResponse(ask.id), out)
 		default:
-			resp := l.keysResponse(ask.id, ask.keys, l.cfg.Bounds.PartKeysMax/shortListPart)
-			if ask.long = resp.Lease != nil && resp.Lease.More; ask.long {
+			if !l.answerShort(now, ask, out) {
 				l.keys = append(l.keys, ask)
-			} else {
-				l.reads.confirm(now, ask.from, resp, out)
 			}
 		}
 	}
+}
+
+// waitsForLocks reports whether a transaction that a request waits for still holds locks.
+func (l *leaseIndex) waitsForLocks(ask *keysRequest) bool {
+	return slices.ContainsFunc(ask.txns, func(id wire.TxnID) bool {
+		h := l.locks.txns[id]
+		return h != nil && (h.clear == nil || !ask.passesClears)
+	})
+}
+
+// answerShort answers a request, and reports whether it did. It does not if the lease has many
+// keys, or one in a range that is being deleted: the index lists that until its turn comes.
+func (l *leaseIndex) answerShort(now wire.Instant, ask *keysRequest, out *Output) bool {
+	resp := l.keysResponse(ask.id, ask.keys, l.cfg.Bounds.PartKeysMax/shortListPart)
+	if found := resp.Lease; found != nil {
+		if ask.passesClears && (found.More || l.locks.clearsAny(found.Lease.Keys)) {
+			if ask.passesClears = false; l.waitsForLocks(ask) {
+				return false
+			}
+		}
+		if ask.long = found.More; ask.long {
+			return false
+		}
+	}
+	l.reads.confirm(now, ask.from, resp, out)
+	return true
 }
 
 // nextLong returns the index of the long request whose turn it is, -1 if there is none.

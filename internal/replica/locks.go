@@ -180,13 +180,11 @@ func (l *locks) stepDown(out *Output) {
 
 func (l *locks) pending() bool { return len(l.order) > 0 }
 
-func (l *locks) holdsAny(txns []wire.TxnID) bool {
-	for _, id := range txns {
-		if l.txns[id] != nil {
-			return true
-		}
-	}
-	return false
+// clearsAny reports whether one of the keys is in a range that is being deleted.
+func (l *locks) clearsAny(keys [][]byte) bool {
+	return slices.ContainsFunc(l.order, func(h *txnLocks) bool {
+		return h.clear != nil && slices.ContainsFunc(keys, h.locks[0].Contains)
+	})
 }
 
 // blocksPast reports whether a transaction may still write at a past revision that g
