@@ -3,6 +3,7 @@ package pebble
 import (
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -51,4 +52,25 @@ func TestIngestWritesBackEarly(t *testing.T) {
 		t.Errorf("%d write-backs while %d bytes were added", n, 8*syncBytes)
 	}
 	noError(t, in.Commit())
+}
+
+// What a crash has left of an ingest may fill the disk, so it goes before anything is written.
+func TestUningestedTablesGoFirst(t *testing.T) {
+	mem := vfs.NewMem()
+	e, err := Open("db", Options{FS: mem})
+	noError(t, err)
+	noError(t, e.Close())
+	left := mem.PathJoin("db", ingestDir, "1.sst")
+	f, err := mem.Create(left, vfs.WriteCategoryUnspecified)
+	noError(t, err)
+	noError(t, f.Close())
+	full := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if _, err := mem.Stat(left); err == nil && op.Kind == errorfs.OpFileWrite {
+			return syscall.ENOSPC
+		}
+		return nil
+	}))
+	e, err = Open("db", Options{FS: full})
+	noError(t, err)
+	noError(t, e.Close())
 }

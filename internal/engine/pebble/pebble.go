@@ -126,6 +126,9 @@ func (e *Engine) open() error {
 	if err != nil {
 		return err
 	}
+	if err := e.dropUningested(); err != nil {
+		return err
+	}
 	e.badNotes = found.note
 	e.noting = newRecordingFS(e.options.FS, e.dir, ledger, blobs, e.events)
 	e.options.FS = e.noting

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -151,6 +152,20 @@ func (t *tables) abort() error {
 	}
 	t.paths = nil
 	return errors.Join(errs...)
+}
+
+// dropUningested removes the tables that a crash has left of an ingest, before Pebble is opened.
+// That writes, and they may fill the disk.
+func (e *Engine) dropUningested() error {
+	names, _ := e.options.FS.List(e.options.FS.PathJoin(e.dir, ingestDir)) // it may not exist
+	if len(names) == 0 || e.options.ReadOnly {
+		return nil
+	}
+	lock, err := pebble.LockDirectory(e.dir, e.options.FS)
+	if err != nil {
+		return err
+	}
+	return errors.Join(e.resetIngestDir(), lock.Close())
 }
 
 // resetIngestDir makes an empty directory for tables.
