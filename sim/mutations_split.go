@@ -106,7 +106,7 @@ var splitMutations = []mutation{
 	},
 	{
 		"split-amid-moves", "internal/placement/autosplit.go",
-		"settled && r.isSettled(s)", "settled && r.leaders[s.ID] != nil",
+		"led && !m.PlansSplit() && !r.AreMoving(m)", "led && !m.PlansSplit()",
 	},
 	{
 		"split-half-grown", "internal/placement/autosplit.go",
