@@ -167,6 +167,14 @@ func (i *instance) causeUnlessReady(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
+// stopAfter stops an instance that has ended with an error, or nil.
+func (i *instance) stopAfter(ended error) error {
+	if ended != nil {
+		return i.stop(failedDrainMax, handoverMax)
+	}
+	return i.stop(drainMax, handoverMax)
+}
+
 // stop waits up to drain for open requests, then stops the node, which has up to
 // handover to transfer its leaderships.
 func (i *instance) stop(drain, handover time.Duration) error {

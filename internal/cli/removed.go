@@ -18,13 +18,14 @@ func wouldJoinAgain(c *node.Config, ended error) bool {
 		len(c.Cluster.Join) > 0
 }
 
-const removedText = "it waits for a signal, since it keeps no data and would join again " +
-	"if it were restarted"
-
 // stayRemoved keeps the process of a removed node alive until ctx ends, also for those who check
 // that at the addresses of --metrics.
-func stayRemoved(ctx context.Context, c *node.Config, probes []listenAddress) error {
-	listeners, err := listenAll("metrics", probes)
+func (s *startCommand) stayRemoved(
+	ctx context.Context, c *node.Config, say func(what, detail string),
+) error {
+	say("removed", "it waits for a signal, since it keeps no data and would join again if it "+
+		"were restarted")
+	listeners, err := listenAll("metrics", s.options.addresses.probes)
 	if err != nil {
 		c.Logger.Warn("health checks get no answer", "error", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -134,6 +135,10 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 		say("stopped", "")
 		return nil
 	}
+	if wouldJoinAgain(&config.node, err) {
+		err = closeAll(slices.Concat(config.further, config.metrics))
+		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.node, say))
+	}
 	if err != nil {
 		return adviseRebuild(err, config.node.Dir)
 	}
@@ -147,18 +152,12 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 		err = nil
 	}
 	if wouldJoinAgain(&config.node, err) {
-		err = i.stop(failedDrainMax, handoverMax)
-		say("removed", removedText)
-		probes := s.options.addresses.probes
-		return errors.Join(err, stayRemoved(cmd.Context(), &config.node, probes))
+		err = i.stopAfter(err)
+		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.node, say))
 	}
 	say("stopping", "")
 	systemd.notifyStopping()
-	drain := drainMax
-	if err != nil {
-		drain = failedDrainMax
-	}
-	if err = errors.Join(err, i.stop(drain, handoverMax)); err == nil {
+	if err = errors.Join(err, i.stopAfter(err)); err == nil {
 		say("stopped", "")
 	}
 	return adviseRebuild(err, config.node.Dir)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/engine"
@@ -65,6 +66,7 @@ func joinCluster(ctx context.Context, c Config) (*transport.Joined, error) {
 // founder. The greetings then decide the node's role (package member). If founders joined
 // instead, a shard could be left without a majority from the beginning.
 func findCluster(ctx context.Context, c Config) (*transport.Joined, error) {
+	alone := len(c.Cluster.Members) <= 1
 	for begin := time.Now(); ; {
 		// Without a timeout: a silent member must not keep the node from asking the
 		// others.
@@ -79,7 +81,14 @@ func findCluster(ctx context.Context, c Config) (*transport.Joined, error) {
 				"cluster", joined.Cluster.String(), "id", uint64(joined.Node))
 			return joined, nil
 		}
-		if ctx.Err() != nil || time.Since(begin) > foundingPause {
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		late := time.Since(begin) > foundingPause
+		if (late && alone || errors.Is(err, transport.ErrJoinRefused)) && mustJoin(ctx, c, alone) {
+			return askToJoin(ctx, c)
+		}
+		if late {
 			return nil, context.Cause(ctx)
 		}
 		select {
@@ -89,6 +98,37 @@ func findCluster(ctx context.Context, c Config) (*transport.Joined, error) {
 		}
 	}
 }
+
+// mustJoin reports whether a founder that nobody lets in may not start by its settings: it is
+// leaving the cluster, or it founds alone and would be a second cluster.
+func mustJoin(ctx context.Context, c Config, alone bool) bool {
+	m := askForMap(ctx, c)
+	return m != nil && len(m.Nodes) > 0 && (alone || isLeaving(m, c.Name))
+}
+
+func isLeaving(m *placement.Map, name string) bool {
+	return m != nil && slices.ContainsFunc(m.Nodes, func(n placement.Node) bool {
+		return n.Name == name && n.State == placement.NodeLeaving
+	})
+}
+
+// askForMap returns the newest map of the members in c.Cluster.Join, nil if none tells one.
+func askForMap(ctx context.Context, c Config) (newest *placement.Map) {
+	for _, address := range c.Cluster.Join {
+		hello, err := askForCluster(ctx, c, address)
+		if err != nil {
+			continue
+		}
+		m, _, err := mapAt(ctx, &c, hello.Cluster, address)
+		if err == nil && (newest == nil || m.Version() > newest.Version()) {
+			newest = &m
+		}
+	}
+	return newest
+}
+
+// errForgotRemoval is for a node without a disk that was restarted while it left.
+var errForgotRemoval = kv.Because(ErrRemoved, "the node is being removed from its cluster")
 
 // askToJoin asks until a member lets the node join. Members may refuse while they have
 // no leader.
@@ -108,6 +148,8 @@ func askToJoin(starting context.Context, c Config) (*transport.Joined, error) {
 		}
 		if !errors.Is(err, transport.ErrJoinRefused) {
 			refusedSince = time.Time{}
+		} else if c.Durability == DurabilityMemory && isLeaving(askForMap(ctx, c), c.Name) {
+			return nil, errForgotRemoval
 		} else if refusedSince.IsZero() {
 			refusedSince = time.Now()
 		} else if time.Since(refusedSince) > refusalsMax {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/faultfs"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -353,4 +354,36 @@ func TestLateFounderOfRestoredClusterJoins(t *testing.T) {
 	late.Join, late.MayFound = []string{c.configs[0].Listen}, true
 	c.start(4)
 	c.awaitAll()
+}
+
+// The first node of a cluster without disks is restarted while the others refuse it. It does not
+// begin a second cluster. And a node that is leaving does not come back.
+func TestRefusedMemoryNodeStaysOut(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, 1, DurabilityMemory)
+	c.awaitAll()
+	second, third := c.join("n2"), c.join("n3")
+	c.awaitCopies(3)
+	c.stop(0)
+	c.stop(second)
+	left := c.nodes[third]
+	m := left.shards.Map()
+	next := *m
+	next.System.Epoch, next.Nodes = m.Version()+1, slices.Clone(m.Nodes)
+	next.Node(2).State = placement.NodeLeaving
+	left.shards.Offer(&next)
+	for i, want := range map[int]error{0: context.DeadlineExceeded, second: ErrRemoved} {
+		cfg := c.configs[i]
+		cfg.Cluster.Join, cfg.Cluster.MayFound = []string{c.configs[third].Listen}, i == 0
+		if i == 0 {
+			cfg.Listen = freeAddr(t) // a new address needs the system shard's leader
+		}
+		wait := map[int]time.Duration{0: 3 * foundingPause, second: time.Minute}[i]
+		ctx, cancel := context.WithTimeout(t.Context(), wait)
+		n, err := StartContext(ctx, cfg)
+		if cancel(); !errors.Is(err, want) {
+			t.Errorf("%s starts with the error %v, want %v", cfg.Name, err, want)
+		}
+		c.nodes[i] = n
+	}
 }

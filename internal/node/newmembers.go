@@ -67,26 +67,36 @@ func (k *mapKeeper) unknownAddresses() (list []string) {
 func (k *mapKeeper) takeMapAt(address string) error {
 	ctx, cancel := context.WithTimeout(k.stopping, 2*findPause)
 	defer cancel()
-	data, err := transport.AskForMap(ctx, transport.Options{
-		Cluster: k.dir.desc.Cluster, Self: wire.Node{Name: k.cfg.Name},
-		TLS: k.cfg.Cluster.TLS, Logger: k.log,
-	}, address)
+	m, directories, err := mapAt(ctx, &k.cfg, k.dir.desc.Cluster, address)
 	if err != nil {
 		return err
 	}
-	var told toldMap
-	if err := json.Unmarshal(data, &told); err != nil {
-		return err
-	}
-	if !k.hasMetAny(told.Directories) {
+	if !k.hasMetAny(directories) {
 		return errNotRelated
 	}
-	m, err := placement.DecodeMap(told.Map)
-	if err == nil && m.Node(k.self.ID) != nil && k.shards.Offer(&m) {
+	if m.Node(k.self.ID) != nil && k.shards.Offer(&m) {
 		k.log.Info("has missed changes of the cluster, and learns them from another node",
 			"address", address)
 	}
-	return err
+	return nil
+}
+
+// mapAt returns the toldMap of the node at an address, if that is of a cluster.
+func mapAt(
+	ctx context.Context, c *Config, cluster kv.ClusterID, address string,
+) (m placement.Map, directories map[kv.NodeID]kv.Incarnation, err error) {
+	data, err := transport.AskForMap(ctx, transport.Options{
+		Cluster: cluster, Self: wire.Node{Name: c.Name}, TLS: c.Cluster.TLS, Logger: c.Logger,
+	}, address)
+	if err != nil {
+		return m, nil, err
+	}
+	var told toldMap
+	if err := json.Unmarshal(data, &told); err != nil {
+		return m, nil, err
+	}
+	m, err = placement.DecodeMap(told.Map)
+	return m, told.Directories, err
 }
 
 // errNotRelated is the error for a node that may be left from an earlier cluster. One that is
