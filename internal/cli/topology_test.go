@@ -230,6 +230,7 @@ func TestStatusFitsATerminal(t *testing.T) {
 	list[1].Status.Storage = kv.StorageStatus{
 		Bytes: 123 << 30, FreeBytes: 200 << 20, ReserveBytes: 256 << 20, Slow: true,
 	}
+	list[0].Status.Storage.NoRoomFor = []kv.ShardID{1, 77} // there is no shard 77 any more
 	list[0].Status.Shards[0].Replicas[1].Lag = 1_234_567
 	merged := merge(list)
 	var out strings.Builder
@@ -243,6 +244,7 @@ func TestStatusFitsATerminal(t *testing.T) {
 	}
 	for _, want := range []string{
 		"n2 had no space left", "the disk of n2 is nearly full", "the disk of n2 is slow",
+		"the disk of n1 has no room for a copy of shard 1:",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("nothing of %q in\n%s", want, out.String())

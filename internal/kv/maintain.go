@@ -94,6 +94,8 @@ type StorageStatus struct {
 	DiskUsedBytes int64 `json:"disk_used_bytes,omitempty"`
 	// Slow says that a write took longer than a second within the last minute.
 	Slow bool `json:"slow,omitempty"`
+	// NoRoomFor are the shards of which a copy has not fit on the disk within the last minutes.
+	NoRoomFor []ShardID `json:"no_room_for,omitempty"`
 }
 
 // BackupStatus is a node's view of the cluster's automatic backups.

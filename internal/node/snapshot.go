@@ -23,6 +23,7 @@ type snapshotSender struct {
 	*resources
 	slots chan struct{}
 	pacer pacer
+	room  snapshotRoom
 }
 
 // streamsMax is the maximum number of snapshots that are sent at the same time.
@@ -152,7 +153,14 @@ func (d *snapshotSender) receive(
 	if err != nil {
 		return err
 	}
+	if pairs, err = d.room.admit(h.Shard, pairs); err != nil {
+		return err
+	}
 	in, err := collect(d.engine, h, spans, pairs)
+	if errors.Is(err, kv.ErrNoSpace) {
+		d.log.Warn("has no room for a copy of a shard, which is stored beside any old one first: "+
+			"enlarge the disk, or drain the node", "shard", h.Shard)
+	}
 	if err != nil {
 		return err
 	}

@@ -137,7 +137,8 @@ func (s *space) measure(d *directory, e engine.Engine, quotaBytes int64) *measur
 		}
 	}
 	s.last.Store(m)
-	s.full.Store(m.full())
+	// Nothing that clients write is stored on a node without a copy.
+	s.full.Store(m.full() && len(s.raftlog.Groups()) > 0)
 	return m
 }
 
@@ -192,7 +193,7 @@ func (s *space) run() {
 // administrator has to clear the alarm.
 func (s *space) update() *measurement {
 	m := s.measure(s.dir, s.engine, s.cfg.QuotaBytes)
-	full := m.full()
+	full := s.full.Load()
 	alarm := kv.Alarm{Node: s.self.ID, Kind: kv.AlarmNoSpace}
 	raised := slices.Contains(s.alarms(), alarm)
 	s.logChange(s.log, m, full || raised)

@@ -25,6 +25,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		},
 	}
 	st.Storage.Slow, st.Revision = n.slowDisk.isSlow(), n.answered.Get()
+	st.Storage.NoRoomFor = n.snapshots.room.lacking()
 	joining, voting := map[kv.NodeID]bool{}, map[kv.NodeID]bool{}
 	for _, t := range n.threads.get() {
 		ok := t.call(ctx, func(_ wire.Instant, w *worker.Worker) {

@@ -305,6 +305,17 @@ func (t *View) diagnoseCopies() {
 	}
 }
 
+// misfits returns the shards that wait for a copy on a node which has no room for it.
+func (t *View) misfits(n *Node) (shards []kv.ShardID) {
+	for _, s := range t.Shards {
+		if n.Storage != nil && slices.Contains(n.Storage.NoRoomFor, s.ID) &&
+			slices.ContainsFunc(s.Replicas, func(r Replica) bool { return r.Node == n.ID }) {
+			shards = append(shards, s.ID)
+		}
+	}
+	return shards
+}
+
 // diagnoseDisks reports nodes that will soon refuse puts, and slow disks.
 func (t *View) diagnoseDisks() {
 	for _, n := range t.Nodes {
@@ -313,8 +324,14 @@ func (t *View) diagnoseDisks() {
 			t.tell("the disk of %s is slow, and writes wait for it: look for other programs that "+
 				"use it, or for a failing disk", n.Name)
 		}
-		switch {
+		switch misfits := t.misfits(&n); {
 		case s == nil:
+		case len(misfits) > 0:
+			t.tell("the disk of %s has no room for a copy of %s: %s free, of which it keeps %s",
+				n.Name, nameShards(misfits), notation.Size(s.FreeBytes),
+				notation.Size(s.ReserveBytes))
+			t.advise("Enlarge the disk, or run miruvor node drain. A new copy is stored beside " +
+				"an old one first: if only one fits, undo the drain once the old one is gone.")
 		case s.ReserveBytes > 0 && s.FreeBytes < 2*s.ReserveBytes:
 			t.tell("the disk of %s is nearly full: %s free, and it refuses puts below %s",
 				n.Name, notation.Size(s.FreeBytes), notation.Size(s.ReserveBytes))

@@ -19,7 +19,8 @@ const (
 )
 
 // fill returns which part of its disk or its quota a node that answered would use with more
-// bytes, whichever is larger. It is 0 if the node tells neither.
+// bytes, whichever is larger. The reserve of a disk is no part of it. It is 0 if the node tells
+// neither.
 func (r *Reports) fill(node kv.NodeID, more int64) float64 {
 	st, fill := &r.answered[node].Storage, 0.0
 	if st.QuotaBytes > 0 {
@@ -27,7 +28,8 @@ func (r *Reports) fill(node kv.NodeID, more int64) float64 {
 	}
 	if st.DiskUsedBytes > 0 {
 		used := min(st.DiskUsedBytes, st.Bytes+foreignBytesMax)
-		fill = max(fill, float64(used+more)/float64(used+st.FreeBytes))
+		usable := max(used+st.FreeBytes-st.ReserveBytes, 1)
+		fill = max(fill, float64(used+more)/float64(usable))
 	}
 	return fill
 }
@@ -111,6 +113,27 @@ func (p *plan) relieve(now wire.Instant) {
 	}
 	for _, s := range shards {
 		p.relieveOf(s, true)
+	}
+}
+
+// moveMisfits gives the copies that have not fit on their nodes to others. No move would end
+// otherwise.
+func (p *plan) moveMisfits() {
+	for _, n := range p.Nodes {
+		st := p.reports.answered[n.ID]
+		if st == nil {
+			continue
+		}
+		for _, id := range st.Storage.NoRoomFor {
+			s := p.Shard(id)
+			if s == nil || p.moved[id] || p.reports.leaders[id] == nil ||
+				!slices.Contains(s.Nodes, n.ID) {
+				continue
+			}
+			if p.move(s, n.ID, func(kv.NodeID) bool { return true }); p.moved[id] {
+				p.moves[len(p.moves)-1].Full = true
+			}
+		}
 	}
 }
 

@@ -8,7 +8,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// disk is a file system or a quota, in gibibytes. Other programs use a part of a file system.
+// disk is a quota, or a file system without its reserve, in gibibytes. Other programs use a part of
+// a file system.
 type disk struct {
 	size, others int64
 	quota        bool
@@ -27,7 +28,8 @@ func (w *world) storageOf(id kv.NodeID, d *disk) kv.StorageStatus {
 			st.DiskUsedBytes += stored[other-1]
 		}
 	}
-	st.FreeBytes, st.ReserveBytes = d.size*gibibyte-st.DiskUsedBytes, 1<<28
+	st.ReserveBytes = 1 << 28
+	st.FreeBytes = d.size*gibibyte - st.DiskUsedBytes + st.ReserveBytes
 	return st
 }
 
@@ -128,5 +130,36 @@ func TestNeededCopiesAvoidFillingDisks(t *testing.T) {
 				t.Errorf("%d spare: %s, %v", spare, placed(m), err)
 			}
 		}
+	}
+}
+
+// A copy that has not fit on a node goes to another, and not back while the node says so.
+func TestCopyThatDoesNotFitMovesOn(t *testing.T) {
+	w := newWorld(t, 3, 1)
+	fourth := w.join("")
+	w.rest(10)
+	next := func(lacking ...kv.NodeID) (Map, []Move) {
+		answers := w.reports()
+		for _, id := range lacking {
+			answers[id-1].Status.Storage.NoRoomFor = []kv.ShardID{1}
+		}
+		return w.planner.Next(w.now, &w.m, NewReports(answers))
+	}
+	m, moves := next(3)
+	if want := (Move{Shard: 1, From: 3, To: fourth, Full: true}); !slices.Contains(moves, want) {
+		t.Fatalf("%+v, want %+v", moves, want)
+	}
+	w.m = m
+	if _, moves := next(3, fourth); len(moves) > 0 {
+		t.Errorf("no other node has room: %+v", moves)
+	}
+}
+
+// Puts are refused at the reserve, which is a quarter of a small disk.
+func TestFillLeavesOutTheReserve(t *testing.T) {
+	storage := kv.StorageStatus{Bytes: 360, DiskUsedBytes: 360, FreeBytes: 152, ReserveBytes: 128}
+	r := NewReports([]kv.StatusAnswer{{Node: 1, Status: kv.Status{Storage: storage}}})
+	if fill := r.fill(1, 0); fill <= fillCritical {
+		t.Errorf("a disk with room for 24 of 384 is filled to %.2f", fill)
 	}
 }

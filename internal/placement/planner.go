@@ -163,6 +163,7 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 	next.followTakers() // a map of an earlier version may have them elsewhere
 	next.count()
 	next.replaceLost()
+	next.moveMisfits()
 	next.relieve(now)
 	if p.Spread {
 		next.addCopies()

@@ -241,7 +241,8 @@ func roomFor(size int64) int64 { return size + size/8 }
 
 // hasRoom reports whether a node that answered has room for another copy of a shard.
 func (r *Reports) hasRoom(node kv.NodeID, m *Map, s *Shard) bool {
-	return r.hasSpace(node, roomFor(m.copiedBytes(s, r)))
+	return r.hasSpace(node, roomFor(m.copiedBytes(s, r))) &&
+		!slices.Contains(r.answered[node].Storage.NoRoomFor, s.ID)
 }
 
 // hasSpace reports whether a node that answered can store need more bytes.

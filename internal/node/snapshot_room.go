@@ -1,0 +1,103 @@
+package node
+
+import (
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/transport"
+)
+
+const (
+	// A snapshot leaves the reserve of the disk free, and one marginPart of that more, for what
+	// else is written. The disk is looked at after each roomCheckBytes.
+	marginPart     = 4
+	roomCheckBytes = 1 << 20
+	// noRoomPause is how long a shard's snapshots are refused after one did not fit, unless the
+	// disk gets more room.
+	noRoomPause = 5 * time.Minute
+)
+
+// snapshotRoom keeps snapshots from filling the disk, which would stop the puts of the whole
+// cluster. The size of a snapshot is known only at its end.
+type snapshotRoom struct {
+	// measure returns the free space and the reserve, both 0 without a file system.
+	measure func() (freeBytes, reserveBytes int64)
+
+	mu      sync.Mutex
+	misfits map[kv.ShardID]misfit
+}
+
+// misfit is a snapshot that did not fit into freeBytes.
+type misfit struct {
+	at        time.Time
+	freeBytes int64
+}
+
+func errNoRoom(shard kv.ShardID) error {
+	return kv.Because(kv.ErrNoSpace, "the disk has no room for a copy of shard %d", uint32(shard))
+}
+
+// admit returns the pairs of a snapshot, which end with an error before they fill the disk. It
+// refuses a snapshot if the last one has shown that it would not fit.
+func (r *snapshotRoom) admit(
+	shard kv.ShardID, pairs iter.Seq2[transport.Pair, error],
+) (iter.Seq2[transport.Pair, error], error) {
+	before, reserve := r.measure()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last, failed := r.misfits[shard]
+	if failed && time.Since(last.at) < noRoomPause && before <= last.freeBytes+reserve/marginPart {
+		return nil, errNoRoom(shard)
+	}
+	delete(r.misfits, shard)
+	return func(yield func(transport.Pair, error) bool) {
+		unchecked := roomCheckBytes
+		for p, err := range pairs {
+			if unchecked += len(p.Key) + len(p.Value); err == nil && unchecked >= roomCheckBytes {
+				unchecked, err = 0, r.check(shard, before)
+			}
+			if !yield(p, err) {
+				return
+			}
+		}
+	}, nil
+}
+
+// check returns an error if a snapshot has to end that began with so much free space.
+func (r *snapshotRoom) check(shard kv.ShardID, before int64) error {
+	if free, reserve := r.measure(); free >= reserve+reserve/marginPart {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.misfits == nil {
+		r.misfits = map[kv.ShardID]misfit{}
+	}
+	r.misfits[shard] = misfit{at: time.Now(), freeBytes: before}
+	return errNoRoom(shard)
+}
+
+// lacking returns the shards whose last snapshot has not fit lately, ascending.
+func (r *snapshotRoom) lacking() (shards []kv.ShardID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for shard, m := range r.misfits {
+		if time.Since(m.at) < noRoomPause {
+			shards = append(shards, shard)
+		}
+	}
+	slices.Sort(shards)
+	return shards
+}
+
+// engineRoom returns the free space of the engine's file system and its reserve.
+func (d *directory) engineRoom() (freeBytes, reserveBytes int64) {
+	usage, err := d.fs.GetDiskUsage(d.join(dirEngine))
+	if err != nil || usage.TotalBytes == 0 {
+		return 0, 0
+	}
+	return int64(usage.AvailBytes), reserveOf(int64(usage.TotalBytes))
+}

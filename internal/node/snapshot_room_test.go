@@ -1,0 +1,75 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/transport"
+)
+
+func TestSnapshotEndsBeforeTheReserve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const reserve = 40 * mib
+		free, stored := int64(0), int64(0)
+		room := snapshotRoom{measure: func() (int64, int64) { return free - stored, reserve }}
+		// try receives a snapshot of 100 MiB, of which it expects so much to be stored.
+		try := func(freeMiB, wantMiB int64) {
+			t.Helper()
+			free, stored = freeMiB*mib, 0
+			pair := transport.Pair{Value: make([]byte, mib)}
+			pairs, err := room.admit(7, func(yield func(transport.Pair, error) bool) {
+				for i := 0; i < 100 && yield(pair, nil); i++ {
+					stored += mib
+				}
+			})
+			if err == nil {
+				for _, err = range pairs {
+					if err != nil {
+						break
+					}
+				}
+			}
+			lacks := wantMiB < 100
+			if stored != wantMiB*mib || errors.Is(err, kv.ErrNoSpace) != lacks ||
+				slices.Contains(room.lacking(), 7) != lacks {
+				t.Errorf("with %d MiB free, %d are stored: %v; no room for %v", freeMiB,
+					stored/mib, err, room.lacking())
+			}
+		}
+		try(100, 51)
+		try(105, 0)
+		time.Sleep(noRoomPause)
+		try(105, 56)
+		try(150, 100)
+	})
+}
+
+// A node whose disk is too small gets no copy and says so, and puts go on, also through it.
+func TestNodeWithoutRoomStopsNoPuts(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, 1, DurabilityOS)
+	c.awaitAll()
+	small, disk := c.planJoin("small"), vfs.NewMem()
+	disk.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 100 * mib, TotalBytes: 10 << 30})
+	c.configs[small].hooks.fs = disk
+	c.start(small)
+	c.await("both copies not to fit", func() error {
+		if got := c.status(small).Storage.NoRoomFor; !slices.Equal(got, []kv.ShardID{0, 1}) {
+			return fmt.Errorf("there is no room for %v", got)
+		}
+		return nil
+	})
+	c.nodes[small].space.measure(c.nodes[small].dir, c.nodes[small].engine, 0)
+	c.put(0, "a", "v")
+	c.put(small, "b", "v")
+	disk.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 8 << 30, TotalBytes: 10 << 30})
+	c.awaitCopies(2)
+	c.put(small, "c", "v")
+}
