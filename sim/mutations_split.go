@@ -101,12 +101,12 @@ var splitMutations = []mutation{
 	},
 	{
 		"split-beside-split", "internal/placement/reports.go",
-		"len(st.Replicas) != len(s.Nodes) || s.Split != nil {",
-		"len(st.Replicas) != len(s.Nodes) {",
+		"len(st.Replicas) == len(s.Nodes) && s.Split == nil &&",
+		"len(st.Replicas) == len(s.Nodes) &&",
 	},
 	{
 		"split-amid-moves", "internal/placement/autosplit.go",
-		"led && !m.PlansSplit() && !r.AreMoving(m)", "led && !m.PlansSplit()",
+		"placed && r.isPlaced(s)", "placed && r.leaders[s.ID] != nil",
 	},
 	{
 		"split-half-grown", "internal/placement/autosplit.go",

@@ -85,8 +85,8 @@ func (p *Planner) busiest(m *Map, r *Reports) (grown *Growth) {
 	return grown
 }
 
-// isAtRest reports whether the cluster has no other change to make, and no alarm, and each shard
-// has a leader. A node that is down does not count: a large cluster always has one.
+// isAtRest reports whether the cluster has no alarm, no node is leaving, and all shards are on
+// their assigned nodes. These need not be up: in a large cluster one is always down.
 func (r *Reports) isAtRest(m *Map) bool {
 	for _, n := range m.Nodes {
 		st := r.answered[n.ID]
@@ -94,9 +94,9 @@ func (r *Reports) isAtRest(m *Map) bool {
 			return false
 		}
 	}
-	led := true
-	m.all(func(s *Shard) { led = led && r.leaders[s.ID] != nil })
-	return led && !m.PlansSplit() && !r.AreMoving(m)
+	placed := true
+	m.all(func(s *Shard) { placed = placed && r.isPlaced(s) })
+	return placed
 }
 
 // isWell reports whether a shard is settled on nodes that answer, and whose disks are not getting

@@ -146,19 +146,20 @@ func (r *Reports) isSettled(s *Shard) bool { return r.isSettledBut(s, 0) }
 
 // isSettledBut is isSettled, except that one node need not answer.
 func (r *Reports) isSettledBut(s *Shard, node kv.NodeID) bool {
-	st := r.leaders[s.ID]
-	if st == nil || len(st.Replicas) != len(s.Nodes) || s.Split != nil {
-		return false
-	}
-	for i := range st.Replicas {
-		rep := &st.Replicas[i]
+	isSilent := func(rep kv.ReplicaStatus) bool {
 		// A new leader takes a while to find a replica silent.
-		silent := rep.Silent || !r.reached[rep.Node]
-		if silent && rep.Node != node || rep.Learner || !slices.Contains(s.Nodes, rep.Node) {
-			return false
-		}
+		return (rep.Silent || !r.reached[rep.Node]) && rep.Node != node
 	}
-	return true
+	return r.isPlaced(s) && !slices.ContainsFunc(r.leaders[s.ID].Replicas, isSilent)
+}
+
+// isPlaced is isSettled, except that no node need answer.
+func (r *Reports) isPlaced(s *Shard) bool {
+	st := r.leaders[s.ID]
+	return st != nil && len(st.Replicas) == len(s.Nodes) && s.Split == nil &&
+		!slices.ContainsFunc(st.Replicas, func(rep kv.ReplicaStatus) bool {
+			return rep.Learner || !slices.Contains(s.Nodes, rep.Node)
+		})
 }
 
 // AreMoving reports whether the leader of a shard is carrying out a move: it has yet to
