@@ -186,3 +186,27 @@ func TestDescribedShards(t *testing.T) {
 		t.Errorf("%v, %v", list, err)
 	}
 }
+
+// A descriptor that can't be decoded may be of any keys.
+func TestDescribedOver(t *testing.T) {
+	e := memory.New()
+	b := e.NewBatch()
+	err := b.Set(keyspace.MetaKey(nil, 9, keyspace.KindDescriptor), []byte("damaged"))
+	for _, s := range build(t, 3, 4, 3, "b", "d", "f").Shards {
+		d, key := NewDescriptor(s), keyspace.MetaKey(nil, s.ID, keyspace.KindDescriptor)
+		err = errors.Join(err, b.Set(key, d.Encode()))
+	}
+	if err := errors.Join(err, b.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	for want, keys := range map[string]kv.Range{
+		"[s1 s9]":       {End: []byte("b")},
+		"[s2 s3 s9]":    {Start: []byte("c"), End: []byte("e")},
+		"[s4 s9]":       {Start: []byte("f")},
+		"[s2 s3 s4 s9]": {Start: []byte("b")},
+	} {
+		if list, err := DescribedOver(e, keys); err != nil || fmt.Sprint(list) != want {
+			t.Errorf("%v: %v, %v; want %s", keys, list, err, want)
+		}
+	}
+}

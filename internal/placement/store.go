@@ -1,6 +1,8 @@
 package placement
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -101,6 +103,22 @@ func eachOfSystem(r engine.Reader, kind keyspace.Kind, visit func(value []byte) 
 // DescribedShards returns the shards that have a descriptor in an engine, ascending.
 // The shard map may be too old to have a new shard.
 func DescribedShards(r engine.Reader) ([]kv.ShardID, error) {
+	return describedShards(r, func([]byte) bool { return true })
+}
+
+// DescribedOver returns those of DescribedShards that may have keys of a range. It decodes only
+// their borders: a node that gets copies asks for each, and may have thousands.
+func DescribedOver(r engine.Reader, keys kv.Range) ([]kv.ShardID, error) {
+	return describedShards(r, func(descriptor []byte) bool {
+		// The borders come before this field. If one did not, the range would only be wider.
+		head, _, _ := bytes.Cut(descriptor, []byte(`,"range_epoch"`))
+		var borders struct{ Start, End []byte }
+		err := json.Unmarshal(append(slices.Clip(head), '}'), &borders)
+		return err != nil || keys.Overlaps(kv.Range(borders))
+	})
+}
+
+func describedShards(r engine.Reader, wants func(descriptor []byte) bool) ([]kv.ShardID, error) {
 	first := keyspace.MetaKey(nil, 0, 0)
 	it, err := r.NewIter(first, []byte{first[0] + 1})
 	if err != nil {
@@ -115,13 +133,13 @@ func DescribedShards(r engine.Reader) ([]kv.ShardID, error) {
 		case kind < keyspace.KindDescriptor:
 			ok = it.SeekGE(keyspace.MetaKey(nil, shard, keyspace.KindDescriptor))
 			continue
-		case kind == keyspace.KindDescriptor:
+		case kind == keyspace.KindDescriptor && wants(it.Value()):
 			list = append(list, shard)
 		}
 		if shard == math.MaxUint32 {
 			break
 		}
-		ok = it.SeekGE(keyspace.MetaKey(nil, shard+1, 0))
+		ok = it.SeekGE(keyspace.MetaKey(nil, shard+1, keyspace.KindDescriptor))
 	}
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
 		return nil, fmt.Errorf("shard descriptors: %w", err)

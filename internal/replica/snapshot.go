@@ -118,7 +118,7 @@ func Keys(e engine.Reader, shard kv.ShardID) (kv.Range, bool, error) {
 func Overlapping(live engine.Engine, desc *placement.Descriptor) (kv.ShardID, error) {
 	e := live.NewSnapshot()
 	defer func() { _ = e.Close() }()
-	list, err := placement.DescribedShards(e)
+	list, err := placement.DescribedOver(e, desc.Range())
 	for _, shard := range list {
 		if shard == desc.Shard || shard == kv.SystemShard || desc.Shard == kv.SystemShard {
 			continue
