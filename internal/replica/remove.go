@@ -144,6 +144,15 @@ func Delete(e engine.Engine, shard kv.ShardID) error {
 	return deleteState(e, &st.desc, st.desc.Range())
 }
 
+// WasDeleted reports whether an engine that has no replica of a shard had one before.
+func WasDeleted(e engine.Reader, shard kv.ShardID) (bool, error) {
+	_, err := e.Get(keyspace.NodeShardKey(keyspace.KindRemoved, shard))
+	if errors.Is(err, engine.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // IsDeleted reports whether no crash can bring back a shard after Delete. The state of a
 // replica that has run is durable.
 func IsDeleted(e engine.Engine, shard kv.ShardID) (bool, error) {

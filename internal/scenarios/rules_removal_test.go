@@ -193,3 +193,34 @@ func TestNewCopyDoesNotGetTheOldLog(t *testing.T) {
 		st.agree()
 	})
 }
+
+// A leader is frozen while a follower needs a snapshot. Both are replaced, and the follower deletes
+// its copy. Then the leader goes on, and reaches only that node. With a new copy from it, the two
+// would be a majority of their old members.
+func TestDeposedLeaderRevivesNoCopy(t *testing.T) {
+	prove(t, setting{nodes: 5, bounds: keepFew}, func(st *cluster) {
+		old, stays, behind := st.node(1), st.node(2), st.node(3)
+		st.leaveBehind(behind, 8)
+		st.Wait(time.Second)
+		old.Pause()
+		st.Heal()
+		st.isolate(old)
+		st.Until("other leaders", 20*time.Second, func() bool {
+			return stays.Replica(1).Leading() || behind.Replica(1).Leading()
+		})
+		st.Wait(3 * time.Second)
+		st.placeOn(stays, 2, 4, 5)
+		st.Until("the copy to go", time.Minute, func() bool { return behind.Replica(1) == nil })
+		stays.put("k", "new")
+		st.Heal()
+		st.isolate(old, stays, st.node(4), st.node(5))
+		st.Hold = func(m *sim.Message) bool { return m.From == old.ID && m.RaftOf(1) == nil }
+		old.Resume()
+		st.Until("the old leader to give up", 10*time.Second, func() bool {
+			if behind.Replica(1) != nil {
+				st.Failf("the deleted copy is back")
+			}
+			return old.Replica(1) == nil || !old.Replica(1).Leading()
+		})
+	})
+}
