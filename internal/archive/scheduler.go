@@ -128,12 +128,14 @@ func (s *Scheduler) Run(ctx context.Context) {
 // shard, the first. It returns 0 if there is none.
 func choose(answers []kv.StatusAnswer) kv.NodeID {
 	var leader kv.NodeID
+	var term uint64
 	var candidates []*kv.StatusAnswer
 	for i := range answers {
 		a := &answers[i]
 		for _, shard := range a.Status.Shards {
-			if shard.ID == kv.SystemShard && shard.Replicas != nil { // only the leader lists them
-				leader = a.Node
+			// Only a leader lists the replicas, but it may not know that it was deposed.
+			if shard.ID == kv.SystemShard && shard.Replicas != nil && shard.Term >= term {
+				leader, term = a.Node, shard.Term
 			}
 		}
 		if b := a.Status.Backups; a.Err == nil && b != nil && (a.Status.Ready || b.Running) {

@@ -34,6 +34,8 @@ func TestChoose(t *testing.T) {
 	silent.Err = errors.New("silent")
 	starting := answer(2, true, well)
 	starting.Status.Ready = false
+	elected := answer(1, true, well)
+	elected.Status.Shards[0].Term++
 	type answers = []kv.StatusAnswer
 	for _, test := range []struct {
 		name    string
@@ -41,6 +43,7 @@ func TestChoose(t *testing.T) {
 		want    kv.NodeID
 	}{
 		{"the leader", answers{answer(1, false, well), answer(2, true, well)}, 2},
+		{"a deposed leader", answers{elected, answer(2, true, well)}, 1},
 		{"one that is at it", answers{answer(1, true, well), answer(2, false, running)}, 2},
 		{"the leader has no plan", answers{answer(3, false, well), answer(2, true, nil)}, 3},
 		{"the leader fails", answers{answer(1, true, failing), answer(2, false, well)}, 2},
