@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/miruvor/miruvor/internal/httpapi"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
 )
 
@@ -21,8 +22,9 @@ func wouldJoinAgain(c *node.Config, ended error) bool {
 // stayRemoved keeps the process of a removed node alive until ctx ends, also for those who check
 // that at the addresses of --metrics.
 func (s *startCommand) stayRemoved(
-	ctx context.Context, c *node.Config, say func(what, detail string),
+	ctx context.Context, c *node.Config, systemd *systemd, say func(what, detail string),
 ) error {
+	systemd.setNode(removedNode{})
 	say("removed", "it waits for a signal, since it keeps no data and would join again if it "+
 		"were restarted")
 	listeners, err := listenAll("metrics", s.options.addresses.probes)
@@ -37,6 +39,13 @@ func (s *startCommand) stayRemoved(
 	<-ctx.Done()
 	defer serving.Wait()
 	return server.Close()
+}
+
+// removedNode tells systemd that the process has started, and what it waits for.
+type removedNode struct{}
+
+func (removedNode) Status(context.Context) (kv.Status, error) {
+	return kv.Status{Waiting: "a signal: the node was removed from its cluster"}, nil
 }
 
 func serveRemoved(w http.ResponseWriter, r *http.Request) {

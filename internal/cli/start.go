@@ -137,7 +137,7 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 	}
 	if wouldJoinAgain(&config.node, err) {
 		err = closeAll(slices.Concat(config.further, config.metrics))
-		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.node, say))
+		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.node, systemd, say))
 	}
 	if err != nil {
 		return adviseRebuild(err, config.node.Dir)
@@ -153,7 +153,7 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 	}
 	if wouldJoinAgain(&config.node, err) {
 		err = i.stopAfter(err)
-		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.node, say))
+		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.node, systemd, say))
 	}
 	say("stopping", "")
 	systemd.notifyStopping()
