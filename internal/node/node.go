@@ -126,7 +126,7 @@ func (n *Node) awaitOpened(opened <-chan error) error {
 func newNode(r *resources) *Node {
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	n := &Node{resources: r}
-	n.space = &space{resources: r}
+	n.space = &space{resources: r, began: time.Now()}
 	n.membership = &membership{
 		resources: r, received: make(chan greeting, receivedMax), changes: make(chan func()),
 	}
@@ -144,6 +144,7 @@ func newNode(r *resources) *Node {
 		unknown:    map[kv.NodeID]unknownNode{},
 		rebalancer: rebalancer{resources: r, cluster: n, statuses: n.statuses},
 	}
+	n.space.isMapCurrent = n.mapKeeper.confirmed.Load
 	n.snapshots = &snapshotSender{
 		resources: r,
 		slots:     make(chan struct{}, streamsMax), pacer: pacer{rate: r.cfg.SnapshotRate},

@@ -153,7 +153,11 @@ func (d *snapshotSender) receive(
 	if err != nil {
 		return err
 	}
-	if pairs, err = d.room.admit(h.Shard, pairs); err != nil {
+	_, replaces, err := replica.Keys(d.engine, h.Shard)
+	if err != nil {
+		return err
+	}
+	if pairs, err = d.room.admit(h.Shard, replaces, pairs); err != nil {
 		return err
 	}
 	in, err := collect(d.engine, h, spans, pairs)

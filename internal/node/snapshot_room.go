@@ -11,9 +11,11 @@ import (
 )
 
 const (
-	// A snapshot leaves the reserve of the disk free, and one marginPart of that more, for what
-	// else is written. The disk is looked at after each roomCheckBytes.
-	marginPart     = 4
+	// A snapshot leaves the reserve of the disk free, and a margin for what else is written: one
+	// marginPart of the reserve, but at most one sparePart of the room. The planner spares more.
+	marginPart = 4
+	sparePart  = 10
+	// The disk is looked at after each roomCheckBytes.
 	roomCheckBytes = 1 << 20
 	// noRoomPause is how long a shard's snapshots are refused after one did not fit, unless the
 	// disk gets more room.
@@ -40,10 +42,19 @@ func errNoRoom(shard kv.ShardID) error {
 	return kv.Because(kv.ErrNoSpace, "the disk has no room for a copy of shard %d", uint32(shard))
 }
 
+// freeLeast returns how much space a snapshot has to leave free. On a disk that is full already,
+// one that replaces a copy may take half of the rest: it may be how deletes arrive.
+func freeLeast(free, reserve int64, replaces bool) int64 {
+	if free < reserve && replaces {
+		return free / 2
+	}
+	return reserve + min(reserve/marginPart, max(free-reserve, 0)/sparePart)
+}
+
 // admit returns the pairs of a snapshot, which end with an error before they fill the disk. It
 // refuses a snapshot if the last one has shown that it would not fit.
 func (r *snapshotRoom) admit(
-	shard kv.ShardID, pairs iter.Seq2[transport.Pair, error],
+	shard kv.ShardID, replaces bool, pairs iter.Seq2[transport.Pair, error],
 ) (iter.Seq2[transport.Pair, error], error) {
 	before, reserve := r.measure()
 	r.mu.Lock()
@@ -54,10 +65,10 @@ func (r *snapshotRoom) admit(
 	}
 	delete(r.misfits, shard)
 	return func(yield func(transport.Pair, error) bool) {
-		unchecked := roomCheckBytes
+		unchecked, least := roomCheckBytes, freeLeast(before, reserve, replaces)
 		for p, err := range pairs {
 			if unchecked += len(p.Key) + len(p.Value); err == nil && unchecked >= roomCheckBytes {
-				unchecked, err = 0, r.check(shard, before)
+				unchecked, err = 0, r.check(shard, before, least)
 			}
 			if !yield(p, err) {
 				return
@@ -67,8 +78,8 @@ func (r *snapshotRoom) admit(
 }
 
 // check returns an error if a snapshot has to end that began with so much free space.
-func (r *snapshotRoom) check(shard kv.ShardID, before int64) error {
-	if free, reserve := r.measure(); free >= reserve+reserve/marginPart {
+func (r *snapshotRoom) check(shard kv.ShardID, before, least int64) error {
+	if free, _ := r.measure(); free >= least {
 		return nil
 	}
 	r.mu.Lock()

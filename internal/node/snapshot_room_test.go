@@ -17,14 +17,14 @@ import (
 func TestSnapshotEndsBeforeTheReserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const reserve = 40 * mib
-		free, stored := int64(0), int64(0)
+		free, stored, replaces := int64(0), int64(0), false
 		room := snapshotRoom{measure: func() (int64, int64) { return free - stored, reserve }}
 		// try receives a snapshot of 100 MiB, of which it expects so much to be stored.
 		try := func(freeMiB, wantMiB int64) {
 			t.Helper()
 			free, stored = freeMiB*mib, 0
 			pair := transport.Pair{Value: make([]byte, mib)}
-			pairs, err := room.admit(7, func(yield func(transport.Pair, error) bool) {
+			pairs, err := room.admit(7, replaces, func(yield func(transport.Pair, error) bool) {
 				for i := 0; i < 100 && yield(pair, nil); i++ {
 					stored += mib
 				}
@@ -43,11 +43,15 @@ func TestSnapshotEndsBeforeTheReserve(t *testing.T) {
 					stored/mib, err, room.lacking())
 			}
 		}
-		try(100, 51)
+		try(100, 55)
 		try(105, 0)
 		time.Sleep(noRoomPause)
-		try(105, 56)
+		try(105, 59)
 		try(150, 100)
+		try(30, 0)
+		time.Sleep(noRoomPause)
+		replaces = true
+		try(30, 16)
 	})
 }
 

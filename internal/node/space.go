@@ -21,6 +21,9 @@ import (
 type space struct {
 	*resources
 	raiseAlarm func(context.Context, kv.Alarm) (changed bool, err error)
+	// isMapCurrent reports whether the node has had the cluster's map since it began.
+	isMapCurrent func() bool
+	began        time.Time
 
 	// full says that this node has no space left. Every write reads it.
 	full atomic.Bool
@@ -197,7 +200,7 @@ func (s *space) update() *measurement {
 	alarm := kv.Alarm{Node: s.self.ID, Kind: kv.AlarmNoSpace}
 	raised := slices.Contains(s.alarms(), alarm)
 	s.logChange(s.log, m, full || raised)
-	if !full || raised || len(s.threads.get()) == 0 {
+	if !full || raised || len(s.threads.get()) == 0 || s.mayBeReplaced() {
 		return m
 	}
 	ctx, cancel := context.WithTimeout(s.stopping, alarmTimeout)
@@ -206,6 +209,16 @@ func (s *space) update() *measurement {
 		s.log.Debug("alarm not raised", "error", err) // it is tried again
 	}
 	return m
+}
+
+// replacedWait is how long after its start a node may take to delete copies that others have now.
+const replacedWait = 5 * time.Second
+
+// mayBeReplaced reports whether the node has just started, and may be about to delete all its
+// copies. Its alarm would stop the cluster until somebody clears it.
+func (s *space) mayBeReplaced() bool {
+	return time.Since(s.began) < replacedWait &&
+		(!s.isMapCurrent() || len(s.shardsOf(s.self.ID)) == 0)
 }
 
 // logChange logs once that the node has run out of space, and once that there is space

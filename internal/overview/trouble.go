@@ -192,6 +192,8 @@ func (t *View) diagnoseAlarms() {
 			remedy := "make room, then run"
 			if !slices.ContainsFunc(t.Nodes, func(n Node) bool { return n.ID == a.Node }) {
 				remedy = "it was removed since, so run"
+			} else if t.HasPlaces() && t.CopiesOn(a.Node) == "" {
+				remedy = "it has no copies any more, so run"
 			}
 			t.tell("%s had no space left, so the cluster refuses puts: %s miruvor alarm disarm "+
 				"(alarm no_space)", name, remedy)

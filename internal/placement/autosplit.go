@@ -19,8 +19,8 @@ type Growth struct {
 // Split returns the map that splits the largest shard if that has at least SplitBytes, or
 // else the busiest if that has at least SplitLoad. The Growth is nil if there is none, or
 // if the cluster is changing: there is one split at a time, and none while copies move or a
-// node is leaving. A shard waits while one of its nodes is down, or has a disk that is getting
-// full.
+// node is leaving. A shard waits while one of its nodes is down, or has a disk that is slow or
+// getting full.
 //
 // The parts do not need another split soon: the measured middle never leaves nearly
 // everything in one part.
@@ -99,8 +99,7 @@ func (r *Reports) isAtRest(m *Map) bool {
 	return placed
 }
 
-// isWell reports whether a shard is settled on nodes that answer, and whose disks are not getting
-// full.
+// isWell reports whether a shard is settled on nodes that answer, and whose disks are not slow.
 func (r *Reports) isWell(s *Shard) bool {
 	return r.isSettled(s) && !slices.ContainsFunc(s.Nodes, func(id kv.NodeID) bool {
 		return r.answered[id] == nil || r.answered[id].Storage.Slow

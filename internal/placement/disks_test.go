@@ -155,6 +155,20 @@ func TestCopyThatDoesNotFitMovesOn(t *testing.T) {
 	}
 }
 
+// The node that a copy was to leave still has it, so it needs no room to keep it.
+func TestCopyThatDoesNotFitStays(t *testing.T) {
+	w := newWorld(t, 3, 1)
+	fourth := w.join("")
+	w.rest(10)
+	w.full[3] = true
+	answers := w.reports()
+	answers[fourth-1].Status.Storage.NoRoomFor = []kv.ShardID{1}
+	w.m.Shard(1).Nodes = []kv.NodeID{1, 2, fourth}
+	if m, moves := w.planner.Next(w.now, &w.m, NewReports(answers)); m.Shard(1).Nodes[2] != 3 {
+		t.Errorf("the moves are %+v", moves)
+	}
+}
+
 // Puts are refused at the reserve, which is a quarter of a small disk.
 func TestFillLeavesOutTheReserve(t *testing.T) {
 	storage := kv.StorageStatus{Bytes: 360, DiskUsedBytes: 360, FreeBytes: 152, ReserveBytes: 128}

@@ -240,9 +240,11 @@ func (r *Reports) sizeOf(s *Shard) int64 {
 // meanwhile. With much more, a node could not be replaced by one with the same disk.
 func roomFor(size int64) int64 { return size + size/8 }
 
-// hasRoom reports whether a node that answered has room for another copy of a shard.
+// hasRoom reports whether a node that answered has room for a copy of a shard.
 func (r *Reports) hasRoom(node kv.NodeID, m *Map, s *Shard) bool {
-	return r.hasSpace(node, roomFor(m.copiedBytes(s, r))) &&
+	st := r.leaders[s.ID]
+	hasOne := st != nil && votesOn(st, node) // the move off it is not over
+	return (hasOne || r.hasSpace(node, roomFor(m.copiedBytes(s, r)))) &&
 		!slices.Contains(r.answered[node].Storage.NoRoomFor, s.ID)
 }
 
