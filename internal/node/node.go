@@ -148,7 +148,7 @@ func newNode(r *resources) *Node {
 	n.snapshots = &snapshotSender{
 		resources: r,
 		slots:     make(chan struct{}, streamsMax), pacer: pacer{rate: r.cfg.SnapshotRate},
-		room: snapshotRoom{measure: r.dir.engineRoom},
+		room: snapshotRoom{measure: r.dir.engineRoom}, turns: newTurns(),
 	}
 	n.backups = archive.NewScheduler(r.cfg.Backups, n, r.log)
 	r.shards.Subscribe(n.limiters.mapChanged)

@@ -24,6 +24,7 @@ type snapshotSender struct {
 	slots chan struct{}
 	pacer pacer
 	room  snapshotRoom
+	turns turns
 }
 
 // streamsMax is the maximum number of snapshots that are sent at the same time.
@@ -143,9 +144,11 @@ func (d *snapshotSender) receive(
 	}
 	t := threads[worker.Slot{Count: len(threads)}.Of(h.Shard)]
 	offer := kv.ErrStopped
+	endTurn := d.turns.take()
 	t.call(t.node.stopping, func(now wire.Instant, w *worker.Worker) {
 		offer = w.Snapshots().Offer(now, h)
 	})
+	endTurn()
 	if offer != nil {
 		return offer
 	}
@@ -168,6 +171,7 @@ func (d *snapshotSender) receive(
 	if err != nil {
 		return err
 	}
+	defer d.turns.take()()
 	// The installation flushes too, while the log of all shards waits. Now that will be short.
 	if err := d.engine.Flush(); err != nil {
 		return errors.Join(err, in.Abort())
