@@ -126,7 +126,7 @@ func (n *Node) awaitOpened(opened <-chan error) error {
 func newNode(r *resources) *Node {
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	n := &Node{resources: r}
-	n.space = &space{resources: r, began: time.Now()}
+	n.space = &space{resources: r}
 	n.membership = &membership{
 		resources: r, received: make(chan greeting, receivedMax), changes: make(chan func()),
 	}

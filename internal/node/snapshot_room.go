@@ -43,10 +43,11 @@ func errNoRoom(shard kv.ShardID) error {
 }
 
 // freeLeast returns how much space a snapshot has to leave free. On a disk that is full already,
-// one that replaces a copy may take half of the rest: it may be how deletes arrive.
+// one that replaces a copy may take half of the rest, down to a margin: it may be how deletes
+// arrive.
 func freeLeast(free, reserve int64, replaces bool) int64 {
 	if free < reserve && replaces {
-		return free / 2
+		return max(free/2, reserve/marginPart)
 	}
 	return reserve + min(reserve/marginPart, max(free-reserve, 0)/sparePart)
 }

@@ -23,7 +23,8 @@ type space struct {
 	raiseAlarm func(context.Context, kv.Alarm) (changed bool, err error)
 	// isMapCurrent reports whether the node has had the cluster's map since it began.
 	isMapCurrent func() bool
-	began        time.Time
+	// opened is when update first saw the replicas open. Only space.run uses it.
+	opened time.Time
 
 	// full says that this node has no space left. Every write reads it.
 	full atomic.Bool
@@ -200,7 +201,7 @@ func (s *space) update() *measurement {
 	alarm := kv.Alarm{Node: s.self.ID, Kind: kv.AlarmNoSpace}
 	raised := slices.Contains(s.alarms(), alarm)
 	s.logChange(s.log, m, full || raised)
-	if !full || raised || len(s.threads.get()) == 0 || s.mayBeReplaced() {
+	if len(s.threads.get()) == 0 || s.mayBeReplaced() || !full || raised {
 		return m
 	}
 	ctx, cancel := context.WithTimeout(s.stopping, alarmTimeout)
@@ -217,7 +218,10 @@ const replacedWait = 5 * time.Second
 // mayBeReplaced reports whether the node has just started, and may be about to delete all its
 // copies. Its alarm would stop the cluster until somebody clears it.
 func (s *space) mayBeReplaced() bool {
-	return time.Since(s.began) < replacedWait &&
+	if s.opened.IsZero() {
+		s.opened = time.Now()
+	}
+	return time.Since(s.opened) < replacedWait &&
 		(!s.isMapCurrent() || len(s.shardsOf(s.self.ID)) == 0)
 }
 

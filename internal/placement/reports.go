@@ -243,8 +243,8 @@ func roomFor(size int64) int64 { return size + size/8 }
 // hasRoom reports whether a node that answered has room for a copy of a shard.
 func (r *Reports) hasRoom(node kv.NodeID, m *Map, s *Shard) bool {
 	st := r.leaders[s.ID]
-	hasOne := st != nil && votesOn(st, node) // the move off it is not over
-	return (hasOne || r.hasSpace(node, roomFor(m.copiedBytes(s, r)))) &&
+	hasAll := st != nil && votesOn(st, node) && m.MergeInto(s) == 0 // the move off it is not over
+	return (hasAll || r.hasSpace(node, roomFor(m.copiedBytes(s, r)))) &&
 		!slices.Contains(r.answered[node].Storage.NoRoomFor, s.ID)
 }
 
