@@ -51,6 +51,7 @@ const (
 	KindClusterMap  Kind = 'm'
 	KindMissed      Kind = 'g'
 	KindRemoved     Kind = 'z'
+	KindDeleted     Kind = 'd'
 	KindLeaseRepair Kind = 'e'
 	KindEmptied     Kind = 'f'
 )

@@ -205,6 +205,23 @@ func AwaitedGiver(e engine.Engine, taker *placement.Descriptor) (kv.ShardID, err
 	return giver, err
 }
 
+// IsMovingTo reports whether a replica of taker in an engine still moves the entries of giver. One
+// that its shard has removed may do so after all others are done, and serve watches meanwhile.
+func IsMovingTo(e engine.Reader, giver, taker kv.ShardID) (bool, error) {
+	state, err := e.Get(takenKey(giver))
+	if errors.Is(err, engine.ErrNotFound) || isWhole(state, err) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	st, err := loadState(e, taker)
+	if errors.Is(err, ErrNoState) {
+		return false, nil
+	}
+	return err == nil && st.desc.HasTaken() && st.desc.Merge.With == giver, err
+}
+
 // DeleteMerged is Delete for a merged shard, once all replicas of the taker
 // have its keys.
 func DeleteMerged(e engine.Engine, shard kv.ShardID) error {

@@ -144,13 +144,29 @@ func Delete(e engine.Engine, shard kv.ShardID) error {
 	return deleteState(e, &st.desc, st.desc.Range())
 }
 
-// WasDeleted reports whether an engine that has no replica of a shard had one before.
-func WasDeleted(e engine.Reader, shard kv.ShardID) (bool, error) {
-	_, err := e.Get(keyspace.NodeShardKey(keyspace.KindRemoved, shard))
+// NoteDeleted records the ID of this replica before Delete: see WasDeleted.
+func (r *Replica) NoteDeleted() error {
+	b := r.cfg.Engine.NewBatch()
+	key := keyspace.NodeShardKey(keyspace.KindDeleted, r.cfg.Shard)
+	if err := b.Set(key, binary.AppendUvarint(nil, uint64(r.id))); err != nil {
+		return errors.Join(err, b.Close())
+	}
+	return b.Commit()
+}
+
+// WasDeleted reports whether an engine without a replica of a shard has deleted the one with an
+// ID, or a later one. That must never come back. A leader that was frozen while it was replaced
+// would get it without its term and vote, and the two may be a majority of their old members.
+func WasDeleted(e engine.Reader, shard kv.ShardID, id kv.ReplicaID) (bool, error) {
+	value, err := e.Get(keyspace.NodeShardKey(keyspace.KindDeleted, shard))
 	if errors.Is(err, engine.ErrNotFound) {
 		return false, nil
 	}
-	return err == nil, err
+	if err != nil {
+		return false, err
+	}
+	in := recordReader{rest: value}
+	return id <= kv.ReplicaID(in.number()), in.end("deleted replica")
 }
 
 // IsDeleted reports whether no crash can bring back a shard after Delete. The state of a

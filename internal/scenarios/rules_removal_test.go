@@ -194,10 +194,15 @@ func TestNewCopyDoesNotGetTheOldLog(t *testing.T) {
 	})
 }
 
-// A leader is frozen while a follower needs a snapshot. Both are replaced, and the follower deletes
-// its copy. Then the leader goes on, and reaches only that node. With a new copy from it, the two
-// would be a majority of their old members.
+// A leader is frozen while a follower needs a snapshot. That is replaced and deletes its copy.
+// Then the leader goes on, and reaches only that node. With a new copy from it, the two would be a
+// majority of their old members.
 func TestDeposedLeaderRevivesNoCopy(t *testing.T) {
+	t.Run("the map has other nodes", func(t *testing.T) { proveNoRevival(t, 2, 4, 5) })
+	t.Run("it has the old nodes again", func(t *testing.T) { proveNoRevival(t, 1, 2, 3) })
+}
+
+func proveNoRevival(t *testing.T, last ...kv.NodeID) {
 	prove(t, setting{nodes: 5, bounds: keepFew}, func(st *cluster) {
 		old, stays, behind := st.node(1), st.node(2), st.node(3)
 		st.leaveBehind(behind, 8)
@@ -209,11 +214,16 @@ func TestDeposedLeaderRevivesNoCopy(t *testing.T) {
 			return stays.Replica(1).Leading() || behind.Replica(1).Leading()
 		})
 		st.Wait(3 * time.Second)
-		st.placeOn(stays, 2, 4, 5)
+		st.placeOn(stays, 1, 2, 4)
 		st.Until("the copy to go", time.Minute, func() bool { return behind.Replica(1) == nil })
 		stays.put("k", "new")
+		st.placeOn(stays, last...)
+		st.Until("the map to arrive", time.Second, func() bool {
+			return behind.Map().Version() == stays.Map().Version()
+		})
 		st.Heal()
 		st.isolate(old, stays, st.node(4), st.node(5))
+		st.isolate(behind, stays, st.node(4), st.node(5))
 		st.Hold = func(m *sim.Message) bool { return m.From == old.ID && m.RaftOf(1) == nil }
 		old.Resume()
 		st.Until("the old leader to give up", 10*time.Second, func() bool {

@@ -216,7 +216,7 @@ func (l *lifecycle) removeReplaced(r *replica.Replica) {
 	}
 	shard := r.Shard()
 	l.log.Info("deletes a copy that its shard has removed", "shard", shard, "replica", r.ID())
-	err := r.NoteMissed(nil)
+	err := errors.Join(r.NoteMissed(nil), r.NoteDeleted())
 	if err == nil {
 		err = replica.Delete(l.cfg.Engine, shard)
 	}
@@ -231,11 +231,21 @@ func (l *lifecycle) removeReplaced(r *replica.Replica) {
 func (l *lifecycle) removeMerged() {
 	for _, g := range l.replicas.rpc.Map().System.Merged {
 		r, ok := l.replicas.byShard[g.ID]
-		if !ok || g.Open || !r.Retire(l.replicas.out) {
+		if !ok || g.Open {
+			continue
+		}
+		moving, err := replica.IsMovingTo(l.cfg.Engine, g.ID, g.Into)
+		if err != nil {
+			panic(fmt.Sprintf("worker: shard %v: remove a replica: %v", g.ID, err))
+		}
+		if moving || !r.Retire(l.replicas.out) {
 			continue // at the next tick, if there is one
 		}
 		l.log.Info("deletes a copy of a shard that was merged", "shard", g.ID)
-		if err := replica.DeleteMerged(l.cfg.Engine, g.ID); err != nil {
+		if err = r.NoteDeleted(); err == nil {
+			err = replica.DeleteMerged(l.cfg.Engine, g.ID)
+		}
+		if err != nil {
 			panic(fmt.Sprintf("worker: shard %v: remove a replica: %v", g.ID, err))
 		}
 		l.forget(r)

@@ -39,7 +39,8 @@ func (s *Snapshots) requestMissing(now wire.Instant, from kv.NodeID, m *wire.Raf
 	if wait, err := s.awaitsSplit(now, m.Shard); wait || err != nil {
 		return // raft repeats it
 	}
-	if gone, err := s.staysDeleted(now, m.Shard, nil); gone || err != nil {
+	to := kv.ReplicaID(m.Msg.GetTo())
+	if gone, err := replica.WasDeleted(s.cfg.Engine, m.Shard, to); gone || err != nil {
 		return // with an answer a deposed leader would go on leading
 	}
 	answer := &raftpb.Message{From: m.Msg.To, To: m.Msg.From, Term: m.Msg.Term}
@@ -58,31 +59,6 @@ func (s *Snapshots) requestMissing(now wire.Instant, from kv.NodeID, m *wire.Raf
 		return
 	}
 	s.effects.send(from, wire.Message{Raft: &wire.Raft{Shard: m.Shard, Msg: answer}})
-}
-
-// staysDeleted reports whether this node has deleted its copy of a shard, and the map gives it no
-// new one from the leader with a descriptor, which is nil if unknown. A leader that was frozen
-// while it was replaced would bring the copy back without its votes, and the two would be a
-// majority of their old members.
-func (s *Snapshots) staysDeleted(
-	now wire.Instant, shard kv.ShardID, desc *placement.Descriptor,
-) (bool, error) {
-	m, mapped := s.replicas.rpc.Map(), s.replicas.rpc.Shard(shard)
-	isMapped := func(id kv.NodeID) bool { return slices.Contains(mapped.Nodes, id) }
-	switch {
-	case mapped == nil, desc != nil && desc.MapVersion > m.Version():
-		return false, nil
-	case !isMapped(s.cfg.Node):
-	case desc == nil, !slices.ContainsFunc(desc.Nodes, func(id kv.NodeID) bool {
-		return !isMapped(id)
-	}):
-		return false, nil
-	}
-	deleted, err := replica.WasDeleted(s.cfg.Engine, shard)
-	if deleted {
-		s.replicas.rpc.RefreshMap(now) // it may be this node's map that is old
-	}
-	return deleted, err
 }
 
 // Offer checks whether this node needs a snapshot that another node starts to send. The
@@ -109,17 +85,17 @@ func (s *Snapshots) Offer(now wire.Instant, h *wire.SnapshotHeader) error {
 		return cmp.Or(err, kv.Because(kv.ErrNotReady, "shard %d is about to be split off here",
 			uint32(h.Shard)))
 	}
-	if gone, err := s.staysDeleted(now, h.Shard, &desc); gone || err != nil {
-		return cmp.Or(err, kv.Because(kv.ErrNotReady,
-			"the copy of shard %d was deleted here, and the map has other nodes for it",
-			uint32(h.Shard)))
+	to := kv.ReplicaID(h.Msg.GetTo())
+	if gone, err := replica.WasDeleted(s.cfg.Engine, h.Shard, to); gone || err != nil {
+		return cmp.Or(err, kv.Invalid("shard %d has removed the replica %d, which was here",
+			uint32(h.Shard), uint64(to)))
 	}
 	if other, err := replica.Overlapping(s.cfg.Engine, &desc); other != 0 || err != nil {
 		return cmp.Or(err, kv.Because(kv.ErrConflict, "shard %d has some of the keys of %d here",
 			uint32(other), uint32(h.Shard)))
 	}
 	self, ok := desc.On(s.cfg.Node)
-	if !ok || self.Incarnation != s.cfg.Incarnation || uint64(self.ID) != h.Msg.GetTo() {
+	if !ok || self.Incarnation != s.cfg.Incarnation || self.ID != to {
 		return fmt.Errorf("%w: shard %v names no replica here", kv.ErrInvalid, h.Shard)
 	}
 	return nil
