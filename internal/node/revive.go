@@ -140,7 +140,7 @@ func findOrphans(
 	for _, s := range o.Shards {
 		d := o.described[s.ID]
 		orphan, ok := o.orphanOf(s, d)
-		ok = ok || orphan.Others != nil && o.hasMissedMoveToLost(d)
+		ok = ok || orphan.Others != nil && !recovered[s.ID] && o.hasMissedMoveToLost(d)
 		switch {
 		case !ok && recovered[s.ID]:
 			o.Recovered = append(o.Recovered, s.ID)
