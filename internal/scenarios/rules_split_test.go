@@ -100,16 +100,16 @@ func TestVoteWithoutParent(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {
 		h := st.node(3)
 		st.splitWithout3()
-		removed := &raftpb.Message{
-			Type: raftpb.MsgHeartbeat.Enum(), To: new(uint64(h.Replica(1).ID())),
+		st.Drop = func(m *sim.Message) bool { // the answer that it was removed has no term
+			return m.RaftOf(1) != nil && m.To == h.ID && m.Raft.Msg.GetTerm() != 0
 		}
-		st.Receive(&sim.Message{From: 1, To: h.ID, Message: wire.Message{
-			Raft: &wire.Raft{Shard: 1, Msg: removed},
-		}})
-		st.Work()
-		if h.Replica(1) != nil {
-			st.Failf("the replica is still there")
+		st.Hold = func(m *sim.Message) bool { return m.RaftOf(2) != nil && m.To == h.ID }
+		st.placeOn(st.node(1), 1, 2)
+		st.Until("the replica to go", 20*time.Second, func() bool { return h.Replica(1) == nil })
+		if h.Replica(2) != nil {
+			st.Failf("it has a replica of the new shard")
 		}
+		st.Hold = nil
 		st.elect()
 		st.agree()
 	})
