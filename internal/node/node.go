@@ -148,7 +148,8 @@ func newNode(r *resources) *Node {
 	n.snapshots = &snapshotSender{
 		resources: r,
 		slots:     make(chan struct{}, streamsMax), pacer: pacer{rate: r.cfg.SnapshotRate},
-		room: snapshotRoom{measure: r.dir.engineRoom}, turns: newTurns(),
+		room:  snapshotRoom{measure: func() (int64, int64) { return r.dir.room(dirEngine) }},
+		turns: newTurns(),
 	}
 	n.backups = archive.NewScheduler(r.cfg.Backups, n, r.log)
 	r.shards.Subscribe(n.limiters.mapChanged)

@@ -104,12 +104,3 @@ func (r *snapshotRoom) lacking() (shards []kv.ShardID) {
 	slices.Sort(shards)
 	return shards
 }
-
-// engineRoom returns the free space of the engine's file system and its reserve.
-func (d *directory) engineRoom() (freeBytes, reserveBytes int64) {
-	usage, err := d.fs.GetDiskUsage(d.join(dirEngine))
-	if err != nil || usage.TotalBytes == 0 {
-		return 0, 0
-	}
-	return int64(usage.AvailBytes), reserveOf(int64(usage.TotalBytes))
-}

@@ -122,11 +122,17 @@ const logRoomPart = 4
 
 // hasRoomForLog reports whether a log that has grown by so much for a snapshot may go on growing.
 func (d *directory) hasRoomForLog(grownBytes int64) bool {
-	usage, err := d.fs.GetDiskUsage(d.join(dirLog))
-	if err != nil || usage.TotalBytes == 0 || grownBytes == 0 {
-		return true
+	free, reserve := d.room(dirLog)
+	return reserve == 0 || grownBytes == 0 || free-reserve >= grownBytes/logRoomPart
+}
+
+// room returns the free space of a part's file system and its reserve, both 0 if that is unknown.
+func (d *directory) room(part string) (freeBytes, reserveBytes int64) {
+	usage, err := d.fs.GetDiskUsage(d.join(part))
+	if err != nil || usage.TotalBytes == 0 {
+		return 0, 0
 	}
-	return int64(usage.AvailBytes)-reserveOf(int64(usage.TotalBytes)) >= grownBytes/logRoomPart
+	return int64(usage.AvailBytes), reserveOf(int64(usage.TotalBytes))
 }
 
 // measure measures the disk space.
