@@ -159,6 +159,8 @@ type MapChanges struct {
 	Join, Lose time.Duration
 	// Merge merges neighbouring shards.
 	Merge time.Duration
+	// Absence pauses a leader while its shard replaces members. It needs a spare node.
+	Absence time.Duration
 }
 
 // Strikes are the mean times between two faults of a kind that wait for a certain
@@ -274,6 +276,9 @@ func Random(seed uint64) Config {
 	}
 	if cfg.Shape.Shards > 1 && rng.IntN(5) == 0 {
 		cfg.Load.addContenders(6)
+	}
+	if cfg.Shape.Nodes > cfg.Shape.Replicas {
+		cfg.Faults.Absence = cfg.Faults.Place
 	}
 	return cfg
 }

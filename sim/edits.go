@@ -50,7 +50,7 @@ func (cfg *Config) faultFields() map[string]any {
 		"split": &f.Split, "join": &f.Join, "lose": &f.Lose, "merge": &f.Merge,
 		"streamfailure": &f.StreamFailure, "votercrash": &f.VoterCrash, "tear": &f.Tear,
 		"streamslow": &f.StreamSlow, "writecrash": &f.WriteCrash, "freshcut": &f.FreshCut,
-		"putback": &f.PutBack,
+		"putback": &f.PutBack, "absence": &f.Absence,
 	}
 }
 

@@ -40,6 +40,7 @@ func (c *faults) scheduleFaults() {
 		{f.Join, c.mapChanges.joinOrLeave},
 		{f.Lose, c.loseSomebody},
 		{f.Merge, c.mapChanges.merge},
+		{f.Absence, c.beginAbsence},
 	}
 	c.instances = make([]int, len(kinds))
 	for i, kind := range kinds {

@@ -9,6 +9,10 @@ type mutation struct {
 // mutations are ordered by layer, from the lowest up.
 var mutations = []mutation{
 	{
+		"deleted-copy-comes-back", "internal/replica/remove.go",
+		"return id <= kv.ReplicaID(in.number()),", "return id == 0*kv.ReplicaID(in.number()),",
+	},
+	{
 		"leases-served-while-loading", "internal/control/leases.go",
 		"l.term != sys.Term() || l.isLoading():", "l.term != sys.Term():",
 	},

@@ -23,6 +23,8 @@ type faults struct {
 	// forgottenPromise and stepFault are armed faults that wait for their moment.
 	forgottenPromise *forgottenPromise
 	stepFault        *armedStepFault
+	// absent tells that an absence is under way.
+	absent bool
 	// instances counts the faults of each kind.
 	instances []int
 }

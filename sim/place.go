@@ -80,7 +80,7 @@ func (c *mapChanges) leastNodes() int {
 // moved handles a map that the system shard has applied.
 func (c *mapChanges) moved(m *placement.Map) {
 	follows := c.driven != nil || c.cfg.Faults.Place > 0 || c.cfg.Faults.Split > 0 ||
-		c.cfg.Faults.Merge > 0 || c.cfg.plans()
+		c.cfg.Faults.Merge > 0 || c.cfg.Faults.Absence > 0 || c.cfg.plans()
 	if follows && m.NewerThan(&c.shards) {
 		c.shards, c.every = *m, nil
 		c.changeNodes(m)

@@ -58,6 +58,7 @@ const (
 	RestartedWithPuts
 	IdleDuringElection
 	BatchUntold
+	ReturnToRemoved
 	rares
 )
 
@@ -259,6 +260,10 @@ var rareTexts = [rares]struct{ name, what string }{
 		"batch-untold",
 		"the primary dies, and nobody else knows that a batch of transactions is committed",
 	},
+	ReturnToRemoved: {
+		"return-to-removed",
+		"a paused leader goes on, and reaches only members that were removed meanwhile",
+	},
 }
 
 func (r Rare) String() string {
@@ -308,6 +313,7 @@ const (
 	FaultMergeCalledOff
 	FaultJoin
 	FaultLose
+	FaultAbsence
 	FaultStream
 	FaultDrop
 	FaultLoss
@@ -322,7 +328,7 @@ var faultNames = [faultKinds]string{
 	"held writes", "forgotten promise", "deposal", "fault at a step", "voter crash", "torn write",
 	"crash amid a write", "cut at first", "stopped clock", "old shard map", "moved replica",
 	"split shard", "grown shard", "merged shard", "merge called off",
-	"joining or leaving", "lost node",
+	"joining or leaving", "lost node", "long absence",
 	"broken snapshot",
 	"dropped message",
 	"lost message", "repeated message", "late message",

@@ -113,6 +113,7 @@ var leans = [rares]func(cfg *Config, rng *rand.Rand){
 		cfg.Load.Keys, cfg.Load.Think = 60*cfg.Shape.Shards, 5*time.Millisecond
 		cfg.Faults.Handover = often(rng) / 2
 	},
+	ReturnToRemoved: absences,
 	PauseWithReads: func(cfg *Config, rng *rand.Rand) {
 		cfg.Faults.Pause = often(rng)
 		cfg.Load.Think = 10 * time.Millisecond
@@ -149,6 +150,15 @@ func compactedSnapshots(cfg *Config, rng *rand.Rand) {
 	laggards(cfg, rng)
 	compactors(cfg, rng)
 	cfg.Faults.Wipe, cfg.Faults.StreamSlow = 800*time.Millisecond, 0.8
+}
+
+// absences pauses leaders for long, with few other faults: those would keep the shard from
+// replacing its members in time.
+func absences(cfg *Config, rng *rand.Rand) {
+	cfg.Shape.Nodes, cfg.Shape.Replicas = 5, 3
+	cfg.Load.Length, cfg.Sizes.Tail = 14*time.Second, 3
+	changes := MapChanges{Split: cfg.Faults.Split, Merge: cfg.Faults.Merge, Absence: often(rng) / 2}
+	cfg.Faults = Faults{MapChanges: changes, Crash: 3 * cfg.Faults.Crash, Move: cfg.Faults.Move}
 }
 
 // rivals makes partitioned leaders go on for a while, one after the other.
