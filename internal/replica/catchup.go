@@ -6,6 +6,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // catchUp tells whether a replica has caught up with its shard since it was opened.
@@ -65,6 +66,19 @@ func (m *Members) Joining() bool {
 func (m *Members) isReplaced(rep *placement.Replica) bool {
 	inc, known := m.peers[rep.Node]
 	return known && inc != rep.Incarnation
+}
+
+// isFromOtherDirectory reports whether a node has answered for a replica that it has lost with
+// its directory, as it does for one that waits for its first snapshot. Raft would count that
+// towards a majority, and a leader that was replaced long ago would never step down.
+func (m *Members) isFromOtherDirectory(answer *wire.Raft) bool {
+	msg := answer.Msg
+	if (msg.GetType() != raftpb.MsgHeartbeatResp || answer.Stamp != 0) &&
+		(msg.GetType() != raftpb.MsgAppResp || !msg.GetReject() || msg.GetRejectHint() != 0) {
+		return false
+	}
+	rep, ok := m.state.desc.Replica(kv.ReplicaID(msg.GetFrom()))
+	return ok && m.isReplaced(&rep)
 }
 
 // respondsAnew reports whether a replica responds, and has done so to a heartbeat that was

@@ -269,7 +269,7 @@ func (r *Replica) Tick(now wire.Instant, out *Output) bool {
 // ErrDiverged if the message shows that.
 func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 	msg := m.Msg
-	if !r.checkHistory(msg) {
+	if !r.checkHistory(msg) || r.members.isFromOtherDirectory(m) {
 		return
 	}
 	from := kv.ReplicaID(msg.GetFrom())

@@ -92,11 +92,13 @@ func (st *cluster) holdRemoval() (l, removed *node) {
 }
 
 // placeOn has a node change the map, so that shard 1 belongs on the given nodes.
-func (st *cluster) placeOn(by *node, nodes ...kv.NodeID) {
+func (st *cluster) placeOn(by *node, nodes ...kv.NodeID) { st.placeShard(by, 1, nodes...) }
+
+func (st *cluster) placeShard(by *node, shard kv.ShardID, nodes ...kv.NodeID) {
 	next := *by.Map()
 	next.System.Epoch++
 	next.Shards = slices.Clone(next.Shards)
-	next.Shard(1).Nodes = nodes
+	next.Shard(shard).Nodes = nodes
 	st.must(st.await(by.ask(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}})).Err)
 }
 
@@ -232,5 +234,29 @@ func proveNoRevival(t *testing.T, last ...kv.NodeID) {
 			}
 			return old.Replica(1) == nil || !old.Replica(1).Leading()
 		})
+	})
+}
+
+// A leader is frozen while it is replaced, and one of its old followers gets a new directory, which
+// has no record of the deleted copy. That node's answers must not keep the leader in its old term.
+func TestDeposedLeaderCountsNoNewDirectory(t *testing.T) {
+	prove(t, setting{nodes: 5}, func(st *cluster) {
+		old, stays, wiped := st.node(1), st.node(2), st.node(3)
+		st.Wait(2 * time.Second) // the nodes tell each other that they can change the map
+		old.Pause()
+		st.isolate(old)
+		st.Wait(5 * time.Second)
+		st.placeOn(stays, 2, 4, 5)
+		st.Until("the copy to go", time.Minute, func() bool { return wiped.Replica(1) == nil })
+		st.Wait(5 * time.Second)
+		wiped.Kill()
+		wiped.Wipe()
+		wiped.Start()
+		st.Wait(5 * time.Second)
+		if st.Connect(); !old.Replica(1).Leading() {
+			st.Failf("the frozen node does not lead")
+		}
+		old.Resume()
+		st.Until("the old copy to go", 20*time.Second, func() bool { return old.Replica(1) == nil })
 	})
 }
