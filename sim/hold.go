@@ -28,7 +28,10 @@ func (c *faults) holdSomebody() {
 func (n *node) hold(held, shedding bool) {
 	n.shedding = shedding
 	for _, t := range n.threads {
-		t.post(input{call: func(wire.Instant) { t.worker.Replicas().PauseWrites(held) }})
+		t.post(input{call: func(wire.Instant) {
+			t.worker.Replicas().SpareEngine(held)
+			t.worker.Replicas().PauseWrites(held)
+		}})
 	}
 }
 

@@ -169,9 +169,8 @@ type Engine interface {
 	// read from the disk.
 	SpanBytes(span Span) (uint64, error)
 
-	// IsBehind reports whether the engine lags behind the writes, so that commits will
-	// soon have to wait. It is cheap and does not block.
-	IsBehind() bool
+	// Lag tells how far the engine lags behind the writes. It is cheap and does not block.
+	Lag() Lag
 
 	// Metrics describes the engine by numbers, name to value. Names are in
 	// Prometheus' style with their unit, without a prefix ("disk_bytes").
@@ -180,6 +179,18 @@ type Engine interface {
 	// Check reads everything and verifies checksums and structure.
 	Check() error
 }
+
+// Lag is how far the flushes and compactions of an engine are behind the writes.
+type Lag int32
+
+const (
+	// KeepsUp is no lag that matters.
+	KeepsUp Lag = iota
+	// Strained is on the way to Behind. Writes that nobody waits for should slow down.
+	Strained
+	// Behind means that commits will soon have to wait.
+	Behind
+)
 
 // Snapshot is a frozen Reader.
 type Snapshot interface {

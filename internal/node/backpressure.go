@@ -3,6 +3,7 @@ package node
 import (
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -16,15 +17,26 @@ const (
 
 // updateBackpressure pauses writes while the engine or the log is behind. Otherwise
 // commits would block on the engine, and with them the thread, which also sends
-// heartbeats. If a disk is full, the sweep has to free it soon.
+// heartbeats. Background work slows down before that, but if a disk is full, the sweep has to
+// free it soon.
 func (t *thread) updateBackpressure() {
 	t.worker.Replicas().HurrySweeps(t.node.space.full.Load() || len(t.node.space.alarms()) > 0)
-	waiting := t.node.writer.Waiting()
+	lag, waiting := engine.Lag(t.node.space.engineLag.Load()), t.node.writer.Waiting()
+	t.worker.Replicas().SpareEngine(lag >= engine.Strained)
 	t.shedding = waiting >= logFullBytes
-	pause := waiting >= logBehindBytes || t.node.space.engineBehind.Load()
+	pause := waiting >= logBehindBytes || lag == engine.Behind
 	if pause != t.writesPaused {
 		t.writesPaused = pause
 		t.worker.Replicas().PauseWrites(pause)
+	}
+}
+
+// measureLag asks the engine how far it is behind.
+func (s *space) measureLag() {
+	lag := s.engine.Lag()
+	s.engineLag.Store(int32(lag))
+	if lag == engine.Behind {
+		s.behindCount.Add(1)
 	}
 }
 

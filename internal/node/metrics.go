@@ -92,6 +92,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	out.put(startTook, c.n.opened.engine.Seconds(), "engine")
 	out.set(engineMetrics, c.n.engine.Metrics())
 	out.put(engineSlowWrites, float64(c.n.slowDisk.engine.Load()))
+	out.put(engineBehind, float64(c.n.space.behindCount.Load())*spacePause.Seconds())
 	out.put(enginePrefetched, float64(c.n.measured.prefetched.Load()))
 	out.log(c.n.raftlog.Metrics())
 	out.put(logSlowWrites, float64(c.n.slowDisk.raftLog.Load()))

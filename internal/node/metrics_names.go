@@ -203,6 +203,8 @@ var startTook = declare("start_seconds",
 var (
 	engineSlowWrites = declare("engine_slow_writes_total",
 		"Operations on the engine's files that took more than a second.")
+	engineBehind = declare("engine_behind_seconds_total",
+		"Time in which the leaders here took no writes, because the engine was behind.")
 	enginePrefetched = declare("engine_prefetched_total",
 		"Versions that were read ahead, many at a time, because reads waited for the disk.")
 	logSlowWrites = declare("log_slow_writes_total",

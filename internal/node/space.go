@@ -30,8 +30,9 @@ type space struct {
 	full atomic.Bool
 	// last is the last measurement.
 	last atomic.Pointer[measurement]
-	// engineBehind says that the engine can't keep up with writes.
-	engineBehind atomic.Bool
+	// engineLag is the last engine.Lag. behindCount counts the measurements of engine.Behind.
+	engineLag   atomic.Int32
+	behindCount atomic.Int64
 	// logged says that the lack of space has been logged, and not yet its end. Only
 	// space.run uses it.
 	logged bool
@@ -185,7 +186,7 @@ func (s *space) run() {
 		if err != nil {
 			s.fail(err)
 		}
-		s.engineBehind.Store(s.engine.IsBehind())
+		s.measureLag()
 		s.slowDisk.checkLog(s.dir.join(dirLog), s.writer.Busy(), s.log)
 		m := s.update()
 		if m.overQuota() && m.freeBytes >= m.reserveBytes && i%int(flushPause/spacePause) == 0 {

@@ -226,6 +226,10 @@ func (rs *Replicas) PauseWrites(held bool) {
 // HurrySweeps lets sweeps run at full speed under any load, while a disk is full.
 func (rs *Replicas) HurrySweeps(hurry bool) { rs.schedule.hurry = hurry }
 
+// SpareEngine slows down the background work that writes, while the engine's compactions lag.
+// Otherwise it would fill the engine until the writes of clients are paused.
+func (rs *Replicas) SpareEngine(spare bool) { rs.schedule.strained = spare }
+
 // Campaign starts elections in the shards that prefer this node as their leader. If there
 // are too many, they wait for their turns.
 func (rs *Replicas) Campaign() {

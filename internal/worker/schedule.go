@@ -28,10 +28,10 @@ type schedule struct {
 	// before the next tick: see replica.EffortMax.
 	sweepsLeft, countsLeft int
 	// inputs counts the requests, messages and saves since the last tick. loaded tells that
-	// there were many before it.
+	// there were many before it, or that the engine is strained.
 	// hurry tells that sweeps come first all the same.
-	inputs        int
-	loaded, hurry bool
+	inputs                  int
+	loaded, strained, hurry bool
 	copying
 }
 
@@ -62,6 +62,8 @@ const (
 	// movePartsLoaded is for a merge on a loaded worker. It writes two records for each entry,
 	// where a split writes one for every other, and the engine has to compact them all.
 	movePartsLoaded = 1
+	// copyIntervalStrained is the interval of a single part while the engine is strained.
+	copyIntervalStrained = wire.Instant(50 * time.Millisecond)
 )
 
 func (s *schedule) activate(r *replica.Replica) {
@@ -93,7 +95,7 @@ func (s *schedule) noteInput() { s.inputs++ }
 // tick allows background work until the next tick.
 func (s *schedule) tick() {
 	s.sweepsLeft, s.countsLeft = sweepsPerTick*replica.EffortMax, countsPerTick*replica.EffortMax
-	s.loaded, s.inputs = s.inputs >= loadedInputs && !s.hurry, 0
+	s.loaded, s.inputs = (s.inputs >= loadedInputs || s.strained) && !s.hurry, 0
 }
 
 // beginPass resets touched.
@@ -134,8 +136,10 @@ func (s *schedule) copyHistory(now wire.Instant, out *replica.Output) {
 	}
 	for range s.active {
 		c.at = (c.at + 1) % len(s.active)
-		r, copied, parts := s.active[c.at], 0, copyPartsMax
-		if s.loaded && r.MovesHistory() {
+		r, copied, parts, interval := s.active[c.at], 0, copyPartsMax, copyInterval
+		if s.strained {
+			parts, interval = 1, copyIntervalStrained
+		} else if s.loaded && r.MovesHistory() {
 			parts = movePartsLoaded
 		}
 		for copied < parts && r.CopyHistory(out) {
@@ -143,7 +147,7 @@ func (s *schedule) copyHistory(now wire.Instant, out *replica.Output) {
 		}
 		if copied > 0 {
 			s.activate(r)
-			c.next = now + copyInterval
+			c.next = now + interval
 			return
 		}
 	}

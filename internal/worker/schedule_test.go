@@ -13,7 +13,7 @@ func TestSweepYieldsToClients(t *testing.T) {
 	const part, tick = 64, 50 * time.Millisecond
 	for name, c := range map[string]struct {
 		gets, puts, least, most int
-		full                    bool
+		full, strained          bool
 	}{
 		"idle":  {least: (sweepsPerTick - 1) * part, most: sweepsPerTick * part},
 		"reads": {gets: loadedInputs, least: part, most: sweepsLoaded * part},
@@ -21,11 +21,13 @@ func TestSweepYieldsToClients(t *testing.T) {
 			gets: loadedInputs, full: true,
 			least: (sweepsPerTick - 1) * part, most: sweepsPerTick * part,
 		},
-		"writes": {puts: 10 * part, least: 12 * part, most: (13 + sweepsLoaded) * part},
+		"a strained engine": {strained: true, least: part, most: sweepsLoaded * part},
+		"writes":            {puts: 10 * part, least: 12 * part, most: (13 + sweepsLoaded) * part},
 	} {
 		s := newScene(t, 1, oneShard)
 		s.wait(time.Second)
 		s.worker.Replicas().HurrySweeps(c.full)
+		s.worker.Replicas().SpareEngine(c.strained)
 		for range 250 {
 			s.submitPuts(part)
 		}

@@ -103,8 +103,8 @@ func (e *Engine) SpanBytes(span engine.Span) (uint64, error) {
 	return uint64(spanBytes(e.freeze(), span.Start, span.End)), nil
 }
 
-// IsBehind implements engine.Engine.
-func (e *Engine) IsBehind() bool { return false }
+// Lag implements engine.Engine.
+func (e *Engine) Lag() engine.Lag { return engine.KeepsUp }
 
 // Metrics implements engine.Engine.
 func (e *Engine) Metrics() map[string]float64 {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/engine"
 )
 
 // stuckFS makes no tables until it is let go.
@@ -33,12 +35,12 @@ func TestBehind(t *testing.T) {
 	e := mustOpen(t, Options{FS: fs, MemtableBytes: 256 << 10})
 	defer func() { noError(t, e.Close()) }()
 	defer fs.release()
-	if e.IsBehind() {
+	if e.Lag() != engine.KeepsUp {
 		t.Error("a new engine is behind")
 	}
 	const batch = 32 << 10
 	written := 0
-	for ; !e.IsBehind(); written += batch {
+	for ; e.Lag() != engine.Behind; written += batch {
 		if uint64(written) > stallFactor*e.behindBytes {
 			t.Fatal("it is never behind")
 		}
@@ -51,7 +53,7 @@ func TestBehind(t *testing.T) {
 		t.Errorf("writes had waited %g times by then", n)
 	}
 	fs.release()
-	for deadline := time.Now().Add(10 * time.Second); e.IsBehind(); {
+	for deadline := time.Now().Add(10 * time.Second); e.Lag() == engine.Behind; {
 		if time.Now().After(deadline) {
 			t.Fatal("it stays behind")
 		}

@@ -41,12 +41,16 @@ func unreferencedBytes(m *pebble.Metrics) uint64 {
 	return uint64(unreferenced * float64(b.LiveSize))
 }
 
-// IsBehind implements engine.Engine. Memtables count by their size: the first of them
+// Lag implements engine.Engine. Memtables count by their size: the first of them
 // are small, and not flushed one by one.
-func (e *Engine) IsBehind() bool {
-	m := e.db.Metrics()
-	return m.MemTable.Size >= e.behindBytes ||
-		int(m.Levels[0].Sublevels) >= l0Behind
+func (e *Engine) Lag() engine.Lag {
+	switch m := e.db.Metrics(); {
+	case m.MemTable.Size >= e.behindBytes || m.Levels[0].Sublevels >= l0Behind:
+		return engine.Behind
+	case m.Levels[0].Sublevels >= l0Strained:
+		return engine.Strained
+	}
+	return engine.KeepsUp
 }
 
 // Metrics implements engine.Engine.

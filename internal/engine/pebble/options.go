@@ -33,11 +33,12 @@ const (
 	// so many bytes instead of all at once.
 	syncBytes = 1 << 20
 	// These count overlapping layers of L0, each of which every read searches. Pebble
-	// compacts from half of l0Compact on, and stalls writes at l0Stop. From l0Behind on
-	// the engine is behind.
-	l0Compact = 4
-	l0Behind  = 12
-	l0Stop    = 24
+	// compacts from half of l0Compact on, and stalls writes at l0Stop. The others are for
+	// Engine.Lag.
+	l0Compact  = 4
+	l0Strained = 7
+	l0Behind   = 12
+	l0Stop     = 24
 	// blobDepthMax bounds the blob files that the values of neighboring keys are in. Over it
 	// a compaction writes the values again, in the order of their keys. That is rare: it takes
 	// much of the disk's time and space.

@@ -38,11 +38,12 @@ const (
 	// tableBytesMax is the maximum size of a table.
 	tableBytesMax = 64 << 20
 	// l0Compact, l0Slow and l0Stop count tables in L0, each of which every read
-	// searches; from l0Behind on the engine is behind.
-	l0Compact = 4
-	l0Behind  = 12
-	l0Slow    = 24
-	l0Stop    = 36
+	// searches; the others are for Engine.Lag.
+	l0Compact  = 4
+	l0Strained = 8
+	l0Behind   = 12
+	l0Slow     = 24
+	l0Stop     = 36
 )
 
 // Engine is an engine.Engine on RocksDB.

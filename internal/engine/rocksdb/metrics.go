@@ -44,10 +44,15 @@ func (e *Engine) garbage() int64 {
 	return idle
 }
 
-// IsBehind implements engine.Engine.
-func (e *Engine) IsBehind() bool {
-	return e.number("cur-size-all-mem-tables") >= int64(e.UnflushedBytes) ||
-		e.number("num-files-at-level0") >= l0Behind
+// Lag implements engine.Engine.
+func (e *Engine) Lag() engine.Lag {
+	switch tables := e.number("num-files-at-level0"); {
+	case tables >= l0Behind || e.number("cur-size-all-mem-tables") >= int64(e.UnflushedBytes):
+		return engine.Behind
+	case tables >= l0Strained:
+		return engine.Strained
+	}
+	return engine.KeepsUp
 }
 
 // Metrics implements engine.Engine.
