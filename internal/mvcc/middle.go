@@ -13,22 +13,88 @@ import (
 // neither part soon grows as large as the range was.
 const smallestPart = 4
 
+// An engine estimates by blocks, and one block may refer to hundreds of long values. So a range
+// with few versions is walked.
+const (
+	// fewBytesMax bounds the keys and short values of such a walk.
+	fewBytesMax = 64 << 10
+	// An estimate below estimateSmall is not worth one: a node may have thousands of such shards.
+	estimateSmall = 1 << 20
+)
+
 // Bytes estimates the space that the versions of a range of keys take in an engine.
 func Bytes(e engine.Engine, keys kv.Range) (int64, error) {
+	n, err := estimate(e, keys)
+	if err != nil || n < estimateSmall {
+		return n, err
+	}
+	few, ok, err := walkFew(e, keys)
+	if ok {
+		n = min(n, few.below(nil))
+	}
+	return n, err
+}
+
+func estimate(e engine.Engine, keys kv.Range) (int64, error) {
 	n, err := e.SpanBytes(engine.Span(keyspace.VersionSpan(keys)))
 	return int64(n), err
+}
+
+// versionSizes are the sizes of all versions of a range, before any compression.
+type versionSizes []versionSize
+
+type versionSize struct {
+	key   []byte
+	bytes int64
+}
+
+// walkFew returns the sizes of a range's versions; ok is false if there are too many.
+func walkFew(e engine.Reader, keys kv.Range) (few versionSizes, ok bool, err error) {
+	span := keyspace.VersionSpan(keys)
+	it, err := e.NewIter(span.Start, span.End)
+	if err != nil {
+		return nil, false, err
+	}
+	walked := 0
+	for more := it.First(); more && err == nil && walked <= fewBytesMax; more = it.Next() {
+		var key []byte
+		key, _, err = keyspace.ParseVersionKey(it.Key())
+		few = append(few, versionSize{bytes.Clone(key), int64(len(it.Key()) + it.ValueBytes())})
+		if walked += len(it.Key()); it.ValueBytes() < engine.ApartBytes {
+			walked += it.ValueBytes()
+		}
+	}
+	err = errors.Join(err, it.Error(), it.Close())
+	return few, err == nil && walked <= fewBytesMax, err
+}
+
+// below returns the size of the keys before end, or of all if that is nil.
+func (few versionSizes) below(end []byte) (n int64) {
+	for _, v := range few {
+		if end == nil || bytes.Compare(v.key, end) < 0 {
+			n += v.bytes
+		}
+	}
+	return n
 }
 
 // Middle returns the stored key that best halves the space of a range of keys; nil if one
 // part would have less than a quarter, as when one key takes most of it. It bisects the
 // range, with a few seeks and one estimate for each step, and may block on the disk.
 func Middle(e engine.Engine, keys kv.Range) ([]byte, error) {
+	few, ok, err := walkFew(e, keys)
+	if err != nil {
+		return nil, err
+	}
 	span := keyspace.VersionSpan(keys)
 	it, err := e.NewIter(span.Start, span.End)
 	if err != nil {
 		return nil, err
 	}
 	b := bisection{engine: e, it: it, keys: keys}
+	if ok {
+		b.few = few
+	}
 	middle := b.middle()
 	if err := errors.Join(b.err, it.Error(), it.Close()); err != nil {
 		return nil, err
@@ -41,7 +107,9 @@ type bisection struct {
 	engine engine.Engine
 	it     engine.Iterator
 	keys   kv.Range
-	err    error
+	// few has all versions of the range, or none if there are many.
+	few versionSizes
+	err error
 }
 
 func (b *bisection) middle() (middle []byte) {
@@ -71,7 +139,10 @@ func (b *bisection) middle() (middle []byte) {
 
 // below returns the space of the range's keys before end.
 func (b *bisection) below(end []byte) int64 {
-	n, err := Bytes(b.engine, kv.Range{Start: b.keys.Start, End: end})
+	if b.few != nil {
+		return b.few.below(end)
+	}
+	n, err := estimate(b.engine, kv.Range{Start: b.keys.Start, End: end})
 	b.err = errors.Join(b.err, err)
 	return n
 }

@@ -111,6 +111,33 @@ func TestMiddleOfLongValues(t *testing.T) {
 	}
 }
 
+// TestSizesWithinOneBlock: all keys are in one block of Pebble, whose estimate of any part of it is
+// that of the whole.
+func TestSizesWithinOneBlock(t *testing.T) {
+	e, err := pebble.Open("", pebble.Options{FS: vfs.NewMem(), CacheBytes: 1 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	value := make([]byte, 200_000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value)
+	for i := range 40 {
+		putVersions(t, e, fmt.Appendf(nil, "%02d", i), 1, value)
+	}
+	if err := e.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Middle(e, kv.Range{}); string(got) != "20" {
+		t.Errorf("the middle is %q, %v", got, err)
+	}
+	for end, want := range map[string]int64{"10/": 0, "11/": 1, "15/": 5} {
+		got, err := Bytes(e, kv.Range{Start: []byte("10."), End: []byte(end)})
+		if got/int64(len(value)) != want || err != nil {
+			t.Errorf("%d values take %d bytes, %v", want, got, err)
+		}
+	}
+}
+
 func putVersions(t *testing.T, e engine.Engine, key []byte, versions int, value []byte) {
 	b := e.NewBatch()
 	for rev := range kv.Revision(versions) {
