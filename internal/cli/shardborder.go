@@ -297,7 +297,8 @@ func hasSystemLeader(view *overview.View) bool {
 }
 
 func (w *mergeWatch) waitsFor(view *overview.View) string {
-	if reason := view.SystemShardDown(); reason != "" {
+	// A busy leader may seem to lack a majority. One that really does soon steps down.
+	if reason := view.SystemShardDown(); reason != "" && !hasSystemLeader(view) {
 		return reason
 	}
 	const needs = "both shards need copies on the same nodes, which have to be well, have " +
