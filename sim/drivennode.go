@@ -81,6 +81,9 @@ func (n *Node) Recover() {
 // Check fails if `miruvor check` finds a problem in the directory. The process must not run.
 func (n *Node) Check() { n.n.check() }
 
+// TakeFoundersForOld makes the process act as if the first release had founded the cluster.
+func (n *Node) TakeFoundersForOld() { n.Worker().Replicas().SetFounders(n.n.c.cfg.founders(), 0) }
+
 // Knows reports whether the node knows which directory another one has. Both must run.
 func (n *Node) Knows(other *Node) bool { return n.n.knows(other.n) }
 

@@ -241,8 +241,7 @@ func (n *node) work(restarted bool) {
 		if err != nil {
 			n.c.failf("%v: open worker %d: %v", n.id, i, err)
 		}
-		w.Replicas().SetFounders(n.c.cfg.founders())
-		w.Replicas().SetFoundingKinds(id.FoundingKinds())
+		w.Replicas().SetFounders(n.c.cfg.founders(), id.FoundingKinds())
 		t := &thread{node: n, boot: n.boot, worker: w}
 		n.threads = append(n.threads, t)
 		if !restarted {

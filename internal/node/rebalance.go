@@ -96,7 +96,7 @@ func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 	// The nodes of the configuration have equal shares from the start, or nearly.
 	p.planner.Spread = len(p.shards.Map().Nodes) > 0 || reports.AskForSpread()
 	p.planner.Look(now, &m, reports)
-	p.setLosses(p.planner.Losses(now, &m, reports))
+	losses := p.planner.Losses(now, &m, reports)
 	var plan mapPlan
 	err = p.cluster.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
 		plan = mapPlan{}
@@ -116,6 +116,10 @@ func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 		}
 		return *m, errSkipChange
 	})
+	if errors.Is(err, kv.ErrNotReady) && len(p.shards.Map().Nodes) == 0 {
+		losses = nil // the first change of the map waits for these very nodes
+	}
+	p.setLosses(losses)
 	p.logPlan(&plan, err)
 	return len(plan.moves) > 0 || plan.replicas > 0, reports.AreMoving(&m)
 }

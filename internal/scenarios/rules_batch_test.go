@@ -95,7 +95,7 @@ func TestNoBatchBesideEarlierRelease(t *testing.T) {
 func TestNoBatchBeforeFirstChange(t *testing.T) {
 	prove(t, twoShards, func(st *cluster) {
 		h := st.coordinator()
-		h.Worker().Replicas().SetFoundingKinds(0)
+		h.TakeFoundersForOld()
 		if tries := h.triesOf(10); tries < 10 {
 			st.Failf("only %d tries were committed", tries)
 		}

@@ -107,11 +107,26 @@ func TestMapOfEarlierVersionIsTakenAsItIs(t *testing.T) {
 	})
 }
 
-// Before the first change, a node that is down may have gone back to the first release.
+// A node that is down has at least the release that founded the cluster.
+func TestFirstChangeWithoutFounder(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		h := st.node(1)
+		st.Wait(2 * time.Second)
+		st.restartWithout(st.node(3))
+		st.must(st.change(h.Map().PlanSplit([]byte("c"))))
+		st.Until("the split", 30*time.Second, func() bool { return len(h.Map().Shards) == 2 })
+	})
+}
+
+// Before the first change of a cluster that the first release has founded, a node that is down
+// may have gone back to that.
 func TestVersionsAreForgottenBeforeFirstChange(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {
 		st.Wait(2 * time.Second)
 		st.restartWithout(st.node(3))
+		for _, h := range st.others(st.node(3)) {
+			h.TakeFoundersForOld()
+		}
 		err := st.change(st.node(1).Map().PlanSplit([]byte("c")))
 		if !errors.Is(err, kv.ErrNotReady) {
 			st.Failf("a split: %v", err)

@@ -1,23 +1,23 @@
 package worker
 
 import (
+	"cmp"
+
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
-// SetFounders sets the nodes with which the cluster began. Call it before the first pass.
-func (rs *Replicas) SetFounders(nodes []kv.NodeID) {
-	rs.founders = nodes
+// SetFounders sets the nodes with which the cluster began, and the highest kind of log entry of
+// their release, 0 if that is unknown. The cluster has no earlier release to go back to. Call it
+// before the first pass.
+func (rs *Replicas) SetFounders(nodes []kv.NodeID, kinds wire.EntryKind) {
+	rs.founders, rs.foundingKinds = nodes, kinds
 	if r, ok := rs.byShard[kv.SystemShard]; ok {
 		rs.tellKinds(r, rs.entryKinds())
 	}
 }
-
-// SetFoundingKinds sets the highest kind of log entry of the release that founded the cluster, if
-// that is known. The cluster has no earlier release to go back to.
-func (rs *Replicas) SetFoundingKinds(kinds wire.EntryKind) { rs.foundingKinds = kinds }
 
 // tellKinds tells a replica the highest kind of log entry that it may write, given entryKinds.
 // The map and the records of the system shard also concern nodes without a copy.
@@ -36,15 +36,24 @@ func (rs *Replicas) entryKinds() wire.EntryKind {
 	}
 	for node := range rs.copies {
 		if node != rs.cfg.Node {
-			lowest = min(lowest, max(m.KindsOf(node, rs.kinds), least))
+			lowest = min(lowest, max(rs.kindsOf(node), least))
 		}
 	}
 	return lowest
 }
 
+// kindsOf returns the highest kind of log entry that a node can apply: what it has told, or else
+// what the map has recorded, or else that of the founding release.
+func (rs *Replicas) kindsOf(node kv.NodeID) wire.EntryKind {
+	if kinds, told := rs.kinds[node]; told {
+		return kinds
+	}
+	return cmp.Or(rs.rpc.Map().System.Kinds, rs.foundingKinds)
+}
+
 // memberKinds returns the highest kind of log entry that all members can apply.
 //
-// Until the map first changes, a member that has not told its version may be of the first
+// Until the map first changes, a member that has not told its version may be of the founding
 // release. Afterwards it is left out: it may be switched off, or never start.
 func (rs *Replicas) memberKinds() wire.EntryKind {
 	m := rs.rpc.Map()
@@ -52,8 +61,8 @@ func (rs *Replicas) memberKinds() wire.EntryKind {
 	changed := len(m.Nodes) > 0 && m.Version() > 1
 	lowest := replica.EntryKindMax
 	for _, node := range rs.members() {
-		if kinds, told := rs.kinds[node]; node != rs.cfg.Node && (told || !changed) {
-			lowest = min(lowest, kinds)
+		if _, told := rs.kinds[node]; node != rs.cfg.Node && (told || !changed) {
+			lowest = min(lowest, rs.kindsOf(node))
 		}
 	}
 	return lowest

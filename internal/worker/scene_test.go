@@ -79,7 +79,7 @@ func (s *scene) open(m placement.Map) {
 		AutoCompaction: s.auto, Logger: slog.New(slog.DiscardHandler),
 	}, s.now)
 	s.must(err)
-	s.worker.Replicas().SetFounders(s.layout.Nodes)
+	s.worker.Replicas().SetFounders(s.layout.Nodes, 0)
 	s.worker.Replicas().Campaign()
 	s.pass()
 	s.events = nil
