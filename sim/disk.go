@@ -24,6 +24,8 @@ type disk struct {
 	// none while stalled is set.
 	steps   []func()
 	stalled bool
+	// flushTakes is the time that the flush after a split takes in a driven cluster.
+	flushTakes time.Duration
 }
 
 // job is a save, and the thread to notify when it is done. The zero job only makes the log write.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -106,6 +107,9 @@ func (n *Node) Resume() {
 
 // StallDisk stops the node's log writes until it is called with false.
 func (n *Node) StallDisk(stalled bool) { n.n.disk.stalled = stalled }
+
+// SlowFlush delays the flushes after which the node opens new shards.
+func (n *Node) SlowFlush(takes time.Duration) { n.n.disk.flushTakes = takes }
 
 // Saving reports whether the log has pending writes.
 func (n *Node) Saving() bool { return n.n.disk.busy || len(n.n.disk.queue) > 0 }

@@ -35,7 +35,8 @@ func (c *mapChanges) split() {
 // births opens the new shards after a split on this node, once the engine is durable.
 func (t *thread) births(list []replica.Birth) {
 	n := t.node
-	n.whenRunning(n.c.around(3*time.Millisecond), func() {
+	stall := max(n.disk.flushTakes, time.Duration(n.disk.stalledUntil-n.c.now))
+	n.whenRunning(stall+n.c.around(3*time.Millisecond), func() {
 		n.flush()
 		for _, b := range list {
 			to := n.threadOf(b.Shard)

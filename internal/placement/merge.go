@@ -252,6 +252,17 @@ func (m *Map) MergedShard(id kv.ShardID) *Merged {
 	return nil
 }
 
+// ParentOf returns the shard from which a possibly merged shard was split off, 0 for none.
+func (m *Map) ParentOf(id kv.ShardID) kv.ShardID {
+	if s := m.Shard(id); s != nil {
+		return s.Parent
+	}
+	if g := m.MergedShard(id); g != nil {
+		return g.Parent
+	}
+	return 0
+}
+
 // Successor returns the shard that has the keys of a possibly merged shard.
 func (m *Map) Successor(id kv.ShardID) kv.ShardID {
 	for g := m.MergedShard(id); g != nil; g = m.MergedShard(id) {

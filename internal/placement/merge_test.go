@@ -127,3 +127,13 @@ func TestGiverElsewhereBlocksNothing(t *testing.T) {
 		t.Errorf("n3 is not replaced: %v", moves)
 	}
 }
+
+func TestParentOfMergedShard(t *testing.T) {
+	m := Map{Shards: []Shard{{ID: 1}, {ID: 3, Parent: 2}}}
+	m.System.Merged = []Merged{{ID: 2, Into: 1, Parent: 1}}
+	for id, want := range []kv.ShardID{0, 0, 1, 2, 0} {
+		if got := m.ParentOf(kv.ShardID(id)); got != want {
+			t.Errorf("shard %d is of %v, want %v", id, got, want)
+		}
+	}
+}

@@ -144,8 +144,14 @@ func Delete(e engine.Engine, shard kv.ShardID) error {
 	return deleteState(e, &st.desc, st.desc.Range())
 }
 
-// NoteDeleted records the ID of this replica before Delete: see WasDeleted.
+// NoteDeleted records the ID of this replica before Delete or DeleteMerged (see WasDeleted), and
+// that it will miss all later splits.
 func (r *Replica) NoteDeleted() error {
+	if !r.state.desc.HasGiven() {
+		if err := r.NoteMissed(nil); err != nil {
+			return err
+		}
+	}
 	b := r.cfg.Engine.NewBatch()
 	key := keyspace.NodeShardKey(keyspace.KindDeleted, r.cfg.Shard)
 	if err := b.Set(key, binary.AppendUvarint(nil, uint64(r.id))); err != nil {

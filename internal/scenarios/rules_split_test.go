@@ -115,6 +115,54 @@ func TestVoteWithoutParent(t *testing.T) {
 	})
 }
 
+// A node missed a split, and then the shard was merged into another one. It can still vote in the
+// new shard.
+func TestVoteWithMergedParent(t *testing.T) {
+	prove(t, setting{nodes: 5}, func(st *cluster) {
+		first, second, away := st.node(1), st.node(2), st.node(3)
+		st.Wait(2 * time.Second) // the nodes tell each other that they can split shards
+		st.split("h")
+		st.placeShard(first, kv.SystemShard, 1, 4, 5)
+		st.placeOn(first, 1, 4, 5)
+		first.put("z", "1")
+		st.Wait(10 * time.Second)
+		away.Kill()
+		st.Wait(3 * time.Second)
+		st.split("t") // shard 3, of nodes 1 to 3
+		st.merge("h")
+		for range 30 {
+			for _, h := range st.others(away) {
+				h.Flush()
+			}
+			st.Wait(500 * time.Millisecond)
+		}
+		if first.Map().MergedShard(2) == nil || first.Map().PlansMerge() {
+			st.Failf("shard 2 is not merged")
+		}
+		second.Kill()
+		st.Wait(5 * time.Second)
+		away.Start()
+		st.Until("shard 3 to elect", 30*time.Second, func() bool { return st.leaderOf(3) != nil })
+		first.expect("z", "1")
+	})
+}
+
+// The followers take long to open a new shard. Its first leader waits for them, and no election
+// is needed.
+func TestFirstLeaderWaitsForFlushes(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		st.Wait(2 * time.Second) // the nodes tell each other that they can split shards
+		l := st.leader(1)
+		for _, h := range st.others(l) {
+			h.SlowFlush(2 * time.Second)
+		}
+		st.split("m")
+		if r := l.Replica(2); !r.Leading() || r.Term() != 1 {
+			st.Failf("the new shard is in term %d", r.Term())
+		}
+	})
+}
+
 // Once the leader has proposed the start of the new shard, it answers nothing until it
 // has applied that entry: other replicas may have applied it before.
 func TestSplitFreezesShard(t *testing.T) {

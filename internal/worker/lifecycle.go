@@ -169,11 +169,11 @@ func (l *lifecycle) create(desc placement.Descriptor) (*replica.Replica, error) 
 func (l *lifecycle) createMissed(shard kv.ShardID, id kv.ReplicaID) (*replica.Replica, error) {
 	m := l.replicas.rpc.Map()
 	s := l.replicas.rpc.Shard(shard)
-	if s == nil || s.Parent == kv.SystemShard {
+	if s == nil {
 		return nil, nil
 	}
-	for parent := m.Shard(s.Parent); parent != nil; parent = m.Shard(parent.Parent) {
-		missed, err := replica.HasMissed(l.cfg.Engine, parent.ID, id, s.Range.Start)
+	for parent := s.Parent; parent != kv.SystemShard; parent = m.ParentOf(parent) {
+		missed, err := replica.HasMissed(l.cfg.Engine, parent, id, s.Range.Start)
 		if err != nil {
 			return nil, err
 		}
@@ -186,9 +186,6 @@ func (l *lifecycle) createMissed(shard kv.ShardID, id kv.ReplicaID) (*replica.Re
 				l.replicas.add(r)
 			}
 			return r, err
-		}
-		if parent.Parent == kv.SystemShard {
-			break
 		}
 	}
 	return nil, nil
@@ -216,7 +213,7 @@ func (l *lifecycle) removeReplaced(r *replica.Replica) {
 	}
 	shard := r.Shard()
 	l.log.Info("deletes a copy that its shard has removed", "shard", shard, "replica", r.ID())
-	err := errors.Join(r.NoteMissed(nil), r.NoteDeleted())
+	err := r.NoteDeleted()
 	if err == nil {
 		err = replica.Delete(l.cfg.Engine, shard)
 	}

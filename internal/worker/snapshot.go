@@ -36,7 +36,7 @@ type Snapshots struct {
 // A leader that believes the log to be here repeats the rejected entry at once, so it
 // gets an answer at most every retryMin.
 func (s *Snapshots) requestMissing(now wire.Instant, from kv.NodeID, m *wire.Raft) {
-	if wait, err := s.awaitsSplit(now, m.Shard); wait || err != nil {
+	if wait, err := s.awaitsSplit(now, m.Shard); err != nil || wait && !s.isForUnopened(m) {
 		return // raft repeats it
 	}
 	to := kv.ReplicaID(m.Msg.GetTo())
@@ -59,6 +59,16 @@ func (s *Snapshots) requestMissing(now wire.Instant, from kv.NodeID, m *wire.Raf
 		return
 	}
 	s.effects.send(from, wire.Message{Raft: &wire.Raft{Shard: m.Shard, Msg: answer}})
+}
+
+// isForUnopened reports whether a message is a heartbeat for a replica that is split off here, and
+// waits for the engine's flush. That may take so long that its first leader would step down.
+func (s *Snapshots) isForUnopened(m *wire.Raft) bool {
+	if m.Msg.GetType() != raftpb.MsgHeartbeat {
+		return false
+	}
+	held, err := replica.StoredID(s.cfg.Engine, m.Shard, s.cfg.Node, s.cfg.Incarnation)
+	return err == nil && held == kv.ReplicaID(m.Msg.GetTo())
 }
 
 // Offer checks whether this node needs a snapshot that another node starts to send. The
