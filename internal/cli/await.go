@@ -12,8 +12,13 @@ import (
 	"github.com/miruvor/miruvor/internal/overview"
 )
 
-// awaitPause is the time between two checks for the end of an operation.
-const awaitPause = 300 * time.Millisecond
+// The time between two checks for the end of an operation grows with the time that a check takes:
+// with a thousand shards, checks would otherwise cost the nodes more than the operation.
+const (
+	awaitPause       = 300 * time.Millisecond
+	awaitPauseMax    = 1500 * time.Millisecond
+	awaitPauseFactor = 5
+)
 
 // errCalledOff ends a wait: the operation will not be completed.
 var errCalledOff = errors.New("called off")
@@ -60,18 +65,19 @@ func (c *userCommand) await(
 		return err
 	}
 	defer client.Close()
-	ticker := time.NewTicker(awaitPause)
-	defer ticker.Stop()
 	told, answered := "", time.Now()
 	for {
 		ctx, cancel := context.WithTimeout(cmd.Context(), c.timeout)
+		began := time.Now()
 		done, reason, err := look(ctx, client)
 		cancel()
+		pause := awaitPause
 		switch {
 		case err == nil && done:
 			return nil
 		case err == nil:
 			answered = time.Now()
+			pause = min(max(pause, awaitPauseFactor*answered.Sub(began)), awaitPauseMax)
 		case errors.Is(err, errCalledOff):
 			return err
 		case time.Since(answered) > c.timeout:
@@ -82,7 +88,7 @@ func (c *userCommand) await(
 			told = reason
 		}
 		select {
-		case <-ticker.C:
+		case <-time.After(pause):
 		case <-cmd.Context().Done():
 			return context.Cause(cmd.Context())
 		}
