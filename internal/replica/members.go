@@ -218,7 +218,7 @@ func (m *Members) transferToPreferred(now wire.Instant) {
 		return
 	}
 	to, ok := desc.On(desc.Preferred)
-	if !ok || to.Learner || m.snapshots.isCopying() {
+	if !ok || to.Learner || m.snapshots.IsCopying() {
 		m.wantsTransfer = false
 		return
 	}

@@ -51,6 +51,12 @@ func (m *Members) isPlaced() bool {
 	return true
 }
 
+// LacksCopy reports whether this replica leads, and has yet to get a voter on an assigned node.
+func (m *Members) LacksCopy() bool {
+	_, _, changes := m.nextPlace()
+	return m.role.leader && (changes || !m.isPlaced())
+}
+
 // isOutgoing reports whether this replica is removed, or is about to be. It then gets no more
 // entries, perhaps not even the commit of its removal.
 func (m *Members) isOutgoing() bool {

@@ -73,9 +73,9 @@ func (s *Snapshots) receiversMatch() uint64 {
 	return upTo
 }
 
-// isCopying reports whether a replica gets a snapshot, or the log after it. Another leader would
+// IsCopying reports whether a replica gets a snapshot, or the log after it. Another leader would
 // begin anew.
-func (s *Snapshots) isCopying() bool {
+func (s *Snapshots) IsCopying() bool {
 	return len(s.sending) > 0 || slices.ContainsFunc(s.state.desc.Replicas, s.catchesUp)
 }
 

@@ -2,12 +2,14 @@ package scenarios
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 	"github.com/miruvor/miruvor/sim"
@@ -258,5 +260,40 @@ func TestDeposedLeaderCountsNoNewDirectory(t *testing.T) {
 		}
 		old.Resume()
 		st.Until("the old copy to go", 20*time.Second, func() bool { return old.Replica(1) == nil })
+	})
+}
+
+// One map wants a further copy of many shards, some of them on a node that is down. Each
+// leader's node makes a few at a time, and those that can't be made keep no others waiting.
+func TestCopiesAreMadeFewAtATime(t *testing.T) {
+	borders := strings.Split("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz", "")
+	prove(t, setting{nodes: 4, splitAt: borders}, func(st *cluster) {
+		by, down := st.node(1), st.node(4)
+		st.Wait(2 * time.Second) // the nodes tell each other that they can change the map
+		down.Kill()
+		st.Wait(5 * time.Second)
+		next := *by.Map()
+		next.System.Epoch++
+		next.Shards = slices.Clone(next.Shards)
+		for i := range next.Shards {
+			next.Shards[i].Nodes = []kv.NodeID{1, 2, 3, 4}
+		}
+		st.must(st.change(next, nil))
+		st.Wait(1500 * time.Millisecond)
+		begun := 0
+		for _, s := range next.Shards {
+			if len(st.leader(s.ID).Replica(s.ID).Descriptor().Nodes) == 4 {
+				begun++
+			}
+		}
+		if begun == 0 || begun > 3*4 {
+			st.Failf("%d of %d shards have begun", begun, len(next.Shards))
+		}
+		st.Until("the copies on nodes that run", 30*time.Second, func() bool {
+			return !slices.ContainsFunc(next.Shards, func(s placement.Shard) bool {
+				return by.Replica(s.ID) == nil || st.node(2).Replica(s.ID) == nil ||
+					st.node(3).Replica(s.ID) == nil
+			})
+		})
 	})
 }

@@ -32,6 +32,7 @@ type Replicas struct {
 	idle   idleShards
 	// crowded tells that there are too many to tick: see replica.Replica.SetCrowded.
 	crowded bool
+	moves   moves
 	peers
 	// copies has the number of data shards that the map places on each node with replicas.
 	copies map[kv.NodeID]int
@@ -117,6 +118,7 @@ func (rs *Replicas) tellAll(f func(r *replica.Replica)) {
 
 // tick ticks the replicas that are not idle.
 func (rs *Replicas) tick(now wire.Instant) {
+	rs.moves.tick(now)
 	rs.turns.tick(now)
 	for _, r := range rs.ticked {
 		if r.Tick(now, rs.out) {
@@ -210,7 +212,7 @@ func (rs *Replicas) place(r *replica.Replica) {
 		r.Giver().Plan(nil)
 		return
 	}
-	r.Members().SetNodes(m.NodesOf(s), m.Version())
+	rs.moves.place(r, s)
 	r.Splits().Plan(s.Split, s.Splits)
 	r.Giver().Plan(s.Merge)
 	r.Taker().Plan(m.MergeInto(s), m.Version())
@@ -290,9 +292,9 @@ func (rs *Replicas) MeasureTraffic(now wire.Instant, busy int64) map[kv.ShardID]
 // yet, to joining. It adds those that have one of a data shard to voting.
 func (rs *Replicas) Joining(joining, voting map[kv.NodeID]bool) {
 	for _, shard := range rs.order {
-		desc := rs.byShard[shard].Descriptor()
-		for _, node := range desc.Nodes {
-			if rep, ok := desc.On(node); !ok || rep.Learner {
+		r := rs.byShard[shard]
+		for _, node := range rs.moves.nodesOf(r) {
+			if rep, ok := r.Descriptor().On(node); !ok || rep.Learner {
 				joining[node] = true
 			} else if shard != kv.SystemShard {
 				voting[node] = true
