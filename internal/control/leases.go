@@ -48,6 +48,8 @@ type leaseRequest struct {
 	since wire.Instant
 	req   *wire.Lease
 	batch uint64
+	// applied tells that an earlier batch of the request is applied.
+	applied bool
 	// last is the cluster's last revision, read after the request arrived; 0 if unknown
 	// yet.
 	last kv.Revision
@@ -91,7 +93,8 @@ func (l *lessor) drop(sys *replica.Replica) {
 	}
 	l.term, l.loading = 0, loading{}
 	for i := range l.waiting {
-		l.dropRequest(sys, &l.waiting[i], l.waiting[i].batch <= l.proposed)
+		e := &l.waiting[i]
+		l.dropRequest(sys, e, e.applied || e.batch <= l.proposed)
 	}
 	for i := range l.listers {
 		l.dropRequest(sys, &l.listers[i], false)
@@ -273,6 +276,7 @@ func (l *lessor) answer(now wire.Instant, sys *replica.Replica, e *leaseRequest)
 		return true
 	}
 	if (granted || e.req.Op == wire.LeaseKeepAlive) && state == lease.Alive {
+		e.applied = true
 		if e.batch = l.Extend(now, id); e.batch > sys.LeaseRecords().Batch() {
 			return false
 		}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mutant"
@@ -450,5 +452,28 @@ func TestTransferDespiteRevocation(t *testing.T) {
 			return st.leaderOf(kv.SystemShard) == st.node(3)
 		})
 		st.Hold = nil
+	})
+}
+
+// A grant is applied so late that it must be logged again with its full time, and the leader is
+// handing over by then. The next leader must not get it again: it would refuse the ID as taken.
+func TestLateGrantIsNotRepeated(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(kv.SystemShard)
+		st.grant(1, 60)
+		l.StallDisk(true)
+		st.Hold = func(m *sim.Message) bool {
+			r := m.RaftOf(kv.SystemShard)
+			return r != nil && r.Msg.GetType() == raftpb.MsgTimeoutNow
+		}
+		grant := l.ask(leaseRequest(wire.Lease{Op: wire.LeaseGrant, ID: 7, TTL: 2}))
+		members := l.Replica(kv.SystemShard).Members()
+		st.Until("a transfer", 5*time.Second, members.TransferInProgress)
+		l.StallDisk(false)
+		st.Wait(tick)
+		st.Hold = nil
+		if err := st.await(grant).Err; !errors.Is(err, kv.ErrUncertain) {
+			st.Failf("the grant: %v", err)
+		}
 	})
 }
