@@ -3,6 +3,7 @@ package mvcc
 import (
 	"bytes"
 	"errors"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
@@ -14,8 +15,10 @@ import (
 const smallestPart = 4
 
 // An engine estimates by blocks, and one block may refer to hundreds of long values. So a range
-// with few versions is walked.
+// of a few blocks is walked.
 const (
+	// fewBlocks is how many times a range may be as large as the blocks at its borders.
+	fewBlocks = 4
 	// fewBytesMax bounds the keys and short values of such a walk.
 	fewBytesMax = 64 << 10
 	// An estimate below estimateSmall is not worth one: a node may have thousands of such shards.
@@ -25,11 +28,11 @@ const (
 // Bytes estimates the space that the versions of a range of keys take in an engine.
 func Bytes(e engine.Engine, keys kv.Range) (int64, error) {
 	n, err := estimate(e, keys)
-	if err != nil || n < estimateSmall {
+	if err != nil || !isCoarse(e, n, keys.Start, keys.End) {
 		return n, err
 	}
-	few, ok, err := walkFew(e, keys)
-	if ok {
+	few, err := walkFew(e, keys)
+	if few != nil {
 		n = min(n, few.below(nil))
 	}
 	return n, err
@@ -40,6 +43,14 @@ func estimate(e engine.Engine, keys kv.Range) (int64, error) {
 	return int64(n), err
 }
 
+// isCoarse reports whether the blocks of some keys make up much of an estimate.
+func isCoarse(e engine.Engine, total int64, keys ...[]byte) bool {
+	return total >= estimateSmall && slices.ContainsFunc(keys, func(key []byte) bool {
+		block, err := estimate(e, kv.PointRange(key))
+		return err == nil && len(key) > 0 && fewBlocks*block >= total
+	})
+}
+
 // versionSizes are the sizes of all versions of a range, before any compression.
 type versionSizes []versionSize
 
@@ -48,14 +59,14 @@ type versionSize struct {
 	bytes int64
 }
 
-// walkFew returns the sizes of a range's versions; ok is false if there are too many.
-func walkFew(e engine.Reader, keys kv.Range) (few versionSizes, ok bool, err error) {
+// walkFew returns the sizes of a range's versions, nil if there are too many.
+func walkFew(e engine.Reader, keys kv.Range) (versionSizes, error) {
 	span := keyspace.VersionSpan(keys)
 	it, err := e.NewIter(span.Start, span.End)
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
-	walked := 0
+	few, walked := versionSizes{}, 0
 	for more := it.First(); more && err == nil && walked <= fewBytesMax; more = it.Next() {
 		var key []byte
 		key, _, err = keyspace.ParseVersionKey(it.Key())
@@ -64,8 +75,10 @@ func walkFew(e engine.Reader, keys kv.Range) (few versionSizes, ok bool, err err
 			walked += it.ValueBytes()
 		}
 	}
-	err = errors.Join(err, it.Error(), it.Close())
-	return few, err == nil && walked <= fewBytesMax, err
+	if err = errors.Join(err, it.Error(), it.Close()); err != nil || walked > fewBytesMax {
+		return nil, err
+	}
+	return few, nil
 }
 
 // below returns the size of the keys before end, or of all if that is nil.
@@ -82,19 +95,12 @@ func (few versionSizes) below(end []byte) (n int64) {
 // part would have less than a quarter, as when one key takes most of it. It bisects the
 // range, with a few seeks and one estimate for each step, and may block on the disk.
 func Middle(e engine.Engine, keys kv.Range) ([]byte, error) {
-	few, ok, err := walkFew(e, keys)
-	if err != nil {
-		return nil, err
-	}
 	span := keyspace.VersionSpan(keys)
 	it, err := e.NewIter(span.Start, span.End)
 	if err != nil {
 		return nil, err
 	}
 	b := bisection{engine: e, it: it, keys: keys}
-	if ok {
-		b.few = few
-	}
 	middle := b.middle()
 	if err := errors.Join(b.err, it.Error(), it.Close()); err != nil {
 		return nil, err
@@ -107,13 +113,17 @@ type bisection struct {
 	engine engine.Engine
 	it     engine.Iterator
 	keys   kv.Range
-	// few has all versions of the range, or none if there are many.
+	// few has all versions of the range, or is nil if there are many.
 	few versionSizes
 	err error
 }
 
 func (b *bisection) middle() (middle []byte) {
 	total, first := b.below(b.keys.End), b.key(b.it.First())
+	if b.err == nil && isCoarse(b.engine, total, first, b.key(b.it.Last())) {
+		b.few, b.err = walkFew(b.engine, b.keys)
+		total = b.below(b.keys.End)
+	}
 	// The byte that halves the range is in the versions of a key from low to high.
 	low, high := first, b.key(b.it.Last())
 	for b.err == nil && low != nil && bytes.Compare(low, high) < 0 {
