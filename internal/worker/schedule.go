@@ -63,7 +63,7 @@ const (
 	// where a split writes one for every other, and the engine has to compact them all.
 	movePartsLoaded = 1
 	// copyIntervalStrained is the interval of a single part while the engine is strained.
-	copyIntervalStrained = wire.Instant(50 * time.Millisecond)
+	copyIntervalStrained = wire.Instant(10 * time.Millisecond)
 )
 
 func (s *schedule) activate(r *replica.Replica) {
@@ -137,7 +137,7 @@ func (s *schedule) copyHistory(now wire.Instant, out *replica.Output) {
 	for range s.active {
 		c.at = (c.at + 1) % len(s.active)
 		r, copied, parts, interval := s.active[c.at], 0, copyPartsMax, copyInterval
-		if s.strained {
+		if s.strained && !s.hurry {
 			parts, interval = 1, copyIntervalStrained
 		} else if s.loaded && r.MovesHistory() {
 			parts = movePartsLoaded

@@ -28,6 +28,33 @@ func (f *stuckFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	return f.FS.Create(name, c)
 }
 
+// stuckCompactions is a stuckFS that lets flushes pass.
+type stuckCompactions struct{ *stuckFS }
+
+func (f stuckCompactions) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if c == "pebble-compaction" {
+		return f.stuckFS.Create(name, c)
+	}
+	return f.FS.Create(name, c)
+}
+
+// An engine with overdue compactions is strained well before it is behind.
+func TestStrained(t *testing.T) {
+	fs := stuckCompactions{&stuckFS{FS: vfs.NewMem(), letGo: make(chan struct{})}}
+	e := mustOpen(t, Options{FS: fs})
+	defer func() { noError(t, e.Close()) }()
+	defer fs.release()
+	flushes := map[engine.Lag]int{}
+	for i := 0; i < l0Stop && e.Lag() != engine.Behind; i++ {
+		flushes[e.Lag()]++
+		fill(t, e, 1, 32, []byte("v"))
+		noError(t, e.Flush())
+	}
+	if flushes[engine.KeepsUp] < l0Strained || flushes[engine.Strained] != l0Behind-l0Strained {
+		t.Errorf("flushes by lag: %v", flushes)
+	}
+}
+
 // TestBehind: an engine with overdue flushes reports that it is behind before writes
 // have to wait, and stops reporting it after the flushes.
 func TestBehind(t *testing.T) {
