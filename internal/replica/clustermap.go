@@ -29,7 +29,7 @@ func (c *ClusterMap) SetKinds(kinds map[kv.NodeID]wire.EntryKind) { c.kinds = ki
 // replicas counts too: it may change the map.
 func (c *ClusterMap) commonKinds() wire.EntryKind {
 	if len(c.stored.Nodes) == 0 {
-		return c.entryKinds // all founders have to tell theirs
+		return c.entryKinds // those of all founders
 	}
 	lowest := EntryKindMax
 	for _, n := range c.stored.Nodes {

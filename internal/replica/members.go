@@ -82,7 +82,7 @@ func (m *Members) tick(now wire.Instant, _ *Output) {
 		m.settleChange()
 	}
 	if !m.role.serving || !m.ChangeSaved() || m.tickRequest(now) ||
-		m.ticks%m.cfg.Timing.ElectionTicks != 0 {
+		!m.isHurried() && m.ticks%m.cfg.Timing.ElectionTicks != 0 {
 		return
 	}
 	if change, desc, ok := m.nextChange(now); ok {
@@ -115,23 +115,21 @@ func (m *Members) nextChange(now wire.Instant) (*raftpb.ConfChange, placement.De
 			return change(raftpb.ConfChangeAddNode, rep.ID), desc.WithVoter(rep.ID), true
 		}
 	}
-	for _, node := range desc.Nodes {
-		inc, known := m.peers[node]
-		if _, ok := desc.On(node); !ok && known && node != m.cfg.Node {
-			next := desc.WithLearner(node, inc)
-			return change(raftpb.ConfChangeAddLearnerNode, desc.NextReplica), next, true
-		}
+	if node := m.missingNode(); node != 0 && !m.placing.held {
+		next := desc.WithLearner(node, m.peers[node])
+		return change(raftpb.ConfChangeAddLearnerNode, desc.NextReplica), next, true
 	}
 	return nil, placement.Descriptor{}, false
 }
 
 // isSettled reports whether this leader has nothing to change, now or once a node is
 // back: the replicas are on their assigned nodes, and the leader on the preferred one
-// if possible.
+// if possible. One that awaits its turn to add a replica is settled until then.
 func (m *Members) isSettled() bool {
-	d := &m.state.desc
+	d, awaits := &m.state.desc, m.AwaitsTurn()
 	if _, _, changes := m.nextPlace(); changes || m.requested.to != 0 || m.wantsTransfer ||
-		m.TransferInProgress() || !m.ChangeSettled() || len(d.Replicas) != len(d.Nodes) {
+		m.TransferInProgress() || !m.ChangeSettled() ||
+		!awaits && (len(d.Replicas) != len(d.Nodes) || m.missingNode() != 0) {
 		return false
 	}
 	to, ok := d.On(d.Preferred)
@@ -139,7 +137,7 @@ func (m *Members) isSettled() bool {
 		return false
 	}
 	return !slices.ContainsFunc(d.Replicas, func(rep placement.Replica) bool {
-		return rep.Learner || m.isReplaced(&rep) || m.isLeaving(&rep)
+		return rep.Learner || m.isReplaced(&rep) || m.isLeaving(&rep) && !awaits
 	})
 }
 
@@ -147,7 +145,8 @@ func (m *Members) isSettled() bool {
 // have counted their keys. After a merge, the leader goes on with the counts of the replica on its
 // node, and lists would wait for those that are missing.
 func (m *Members) isWhole(now wire.Instant) bool {
-	if _, _, changes := m.nextChange(now); changes || !m.ChangeSaved() || m.IsCounting() {
+	if _, _, changes := m.nextChange(now); changes || m.AwaitsTurn() || !m.ChangeSaved() ||
+		m.IsCounting() {
 		return false
 	}
 	return !slices.ContainsFunc(m.state.desc.Replicas, func(rep placement.Replica) bool {

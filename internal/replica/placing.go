@@ -14,12 +14,16 @@ import (
 type placing struct {
 	nodes   []kv.NodeID
 	version uint64
+	// held tells that no replica may be added: see HoldCopies. hurried is the member epoch
+	// at which the next one is added without the usual pause, 0 for none.
+	held    bool
+	hurried uint64
 }
 
 // SetNodes sets the nodes on which the shard should be, by a version of the map.
 func (m *Members) SetNodes(nodes []kv.NodeID, version uint64) {
 	if version > m.placing.version {
-		m.placing = placing{nodes, version}
+		m.placing.nodes, m.placing.version = nodes, version
 	}
 }
 
@@ -51,10 +55,46 @@ func (m *Members) isPlaced() bool {
 	return true
 }
 
-// LacksCopy reports whether this replica leads, and has yet to get a voter on an assigned node.
+// HoldCopies keeps this replica from adding replicas when it leads, or lets it add them now.
+func (m *Members) HoldCopies(held bool) {
+	if m.placing.held, m.placing.hurried = held, 0; !held {
+		m.placing.hurried = m.state.desc.MemberEpoch
+	}
+}
+
+// AwaitsTurn reports whether this replica leads, and would add a replica if it were not held.
+func (m *Members) AwaitsTurn() bool {
+	return m.role.serving && m.placing.held && m.missingNode() != 0
+}
+
+// LacksCopy reports whether this replica leads, and one is yet to be added or to get its data.
 func (m *Members) LacksCopy() bool {
-	_, _, changes := m.nextPlace()
-	return m.role.leader && (changes || !m.isPlaced())
+	isEmpty := func(rep placement.Replica) bool { return rep.Learner && m.match(rep.ID) == 0 }
+	return m.role.leader &&
+		(m.missingNode() != 0 || slices.ContainsFunc(m.state.desc.Replicas, isEmpty))
+}
+
+// missingNode returns an assigned node on which a replica can be added, 0 if there is none.
+func (m *Members) missingNode() kv.NodeID {
+	desc := &m.state.desc
+	for _, node := range desc.Nodes {
+		if _, ok := desc.On(node); !ok && node != m.cfg.Node && !desc.IsFixed() {
+			if _, known := m.peers[node]; known {
+				return node
+			}
+		}
+	}
+	return 0
+}
+
+// isHurried reports whether a replica should be added now, once for each epoch of the members.
+func (m *Members) isHurried() bool {
+	p := &m.placing
+	if p.hurried == 0 || p.hurried > m.state.desc.MemberEpoch || m.missingNode() == 0 {
+		return false
+	}
+	p.hurried = m.state.desc.MemberEpoch + 1
+	return true
 }
 
 // isOutgoing reports whether this replica is removed, or is about to be. It then gets no more

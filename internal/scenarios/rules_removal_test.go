@@ -279,15 +279,19 @@ func TestCopiesAreMadeFewAtATime(t *testing.T) {
 			next.Shards[i].Nodes = []kv.NodeID{1, 2, 3, 4}
 		}
 		st.must(st.change(next, nil))
-		st.Wait(1500 * time.Millisecond)
+		st.Wait(1200 * time.Millisecond)
 		begun := 0
 		for _, s := range next.Shards {
-			if len(st.leader(s.ID).Replica(s.ID).Descriptor().Nodes) == 4 {
+			d := st.leader(s.ID).Replica(s.ID).Descriptor()
+			if len(d.Nodes) != 4 { // a recovery would think that it has missed the move
+				st.Failf("%v has not logged its nodes", s.ID)
+			}
+			if rep, ok := d.On(down.ID); ok && rep.Learner {
 				begun++
 			}
 		}
 		if begun == 0 || begun > 3*4 {
-			st.Failf("%d of %d shards have begun", begun, len(next.Shards))
+			st.Failf("%d shards have begun a copy on the node that is down", begun)
 		}
 		st.Until("the copies on nodes that run", 30*time.Second, func() bool {
 			return !slices.ContainsFunc(next.Shards, func(s placement.Shard) bool {

@@ -64,6 +64,7 @@ func (rs *Replicas) add(r *replica.Replica) {
 	rs.tellKinds(r, rs.entryKinds())
 	r.ClusterMap().SetKinds(rs.kinds)
 	rs.place(r)
+	rs.moves.add(r)
 	rs.ticked = append(rs.ticked, r)
 	r.PauseWrites(rs.writesPaused, rs.out)
 	r.SetCrowded(rs.crowded)
@@ -212,7 +213,7 @@ func (rs *Replicas) place(r *replica.Replica) {
 		r.Giver().Plan(nil)
 		return
 	}
-	rs.moves.place(r, s)
+	r.Members().SetNodes(m.NodesOf(s), m.Version())
 	r.Splits().Plan(s.Split, s.Splits)
 	r.Giver().Plan(s.Merge)
 	r.Taker().Plan(m.MergeInto(s), m.Version())
@@ -292,9 +293,9 @@ func (rs *Replicas) MeasureTraffic(now wire.Instant, busy int64) map[kv.ShardID]
 // yet, to joining. It adds those that have one of a data shard to voting.
 func (rs *Replicas) Joining(joining, voting map[kv.NodeID]bool) {
 	for _, shard := range rs.order {
-		r := rs.byShard[shard]
-		for _, node := range rs.moves.nodesOf(r) {
-			if rep, ok := r.Descriptor().On(node); !ok || rep.Learner {
+		desc := rs.byShard[shard].Descriptor()
+		for _, node := range desc.Nodes {
+			if rep, ok := desc.On(node); !ok || rep.Learner {
 				joining[node] = true
 			} else if shard != kv.SystemShard {
 				voting[node] = true

@@ -80,7 +80,7 @@ func (w *Worker) connect(now wire.Instant) {
 			cfg: &w.cfg, replicas: &w.replicas, waiting: map[*replica.Replica]bool{},
 			until: map[kv.ShardID]wire.Instant{},
 		},
-		moves: moves{replicas: &w.replicas, waiting: map[kv.ShardID]bool{}},
+		moves: moves{replicas: &w.replicas, waiting: map[*replica.Replica]bool{}},
 		idle: idleShards{
 			cfg: &w.cfg, replicas: &w.replicas, revisions: &w.revisions, effects: &w.effects,
 			out: &w.out,
