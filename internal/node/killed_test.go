@@ -16,7 +16,7 @@ import (
 // even if it depends on file names that the killed process had not synced.
 func TestKilledBeforePowerLoss(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(powerSeeds) {
+	for seed := range uint64(tries(powerSeeds)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			run := newPowerRun(t, seed, DurabilitySync)

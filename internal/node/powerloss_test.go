@@ -24,7 +24,7 @@ import (
 // check, and have every answered write.
 func TestPowerLoss(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(powerSeeds) {
+	for seed := range uint64(tries(powerSeeds)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			run := newPowerRun(t, seed, DurabilitySync)
 			for range 4 {
@@ -35,6 +35,14 @@ func TestPowerLoss(t *testing.T) {
 			t.Logf("%d crashes, %d writes answered", run.crashes, run.answered.Load())
 		})
 	}
+}
+
+// tries returns how many of some crashes to try: a third in short runs, as under the race detector.
+func tries(all int) int {
+	if testing.Short() {
+		return all / 3
+	}
+	return all
 }
 
 // TestPowerLossIsSeen runs with a durability that answers without a sync, to show that

@@ -24,7 +24,7 @@ func TestSplitCrash(t *testing.T) {
 	t.Parallel()
 	const keys = 400
 	left, _ := crashesOfSplits(t, keys)
-	for i, fs := range left[:min(len(left), 12)] {
+	for i, fs := range left[:min(len(left), tries(12))] {
 		problems, err := check(fs, checkedDir, func(int64, int64) {})
 		if err != nil || len(problems) > 0 {
 			t.Errorf("crash %d: %v, %v", i, problems, err)
@@ -114,7 +114,7 @@ func TestRecoverAmidSplit(t *testing.T) {
 	t.Parallel()
 	const keys = 400
 	left, after := crashesOfSplits(t, keys)
-	for i, fs := range left[:min(len(left), 16)] {
+	for i, fs := range left[:min(len(left), tries(16))] {
 		if i%2 == 1 {
 			hearMap(t, fs, &after)
 		}
