@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -202,20 +203,26 @@ func (q *queue) currentFor(it *pendingTxn) kv.Revision {
 	return max(q.revisions.lastAssigned, q.state.applied.Revision)
 }
 
-// drop answers all transactions that are not proposed with an error. They have had no
-// effect, and must leave the overlay (invariant 3).
+// drop answers all transactions that are not proposed with an error.
 func (q *queue) drop(code wire.Code, out *Output) {
-	for _, list := range [][]*pendingTxn{q.evaluated, q.arrived, q.blocked, q.takeLong()} {
-		for _, it := range list {
-			q.release(it)
-			q.answer(it.origin, &wire.Response{Code: code, Leader: q.Leader()}, out)
-		}
+	for _, it := range q.takeUnproposed() {
+		q.answer(it.origin, &wire.Response{Code: code, Leader: q.Leader()}, out)
+	}
+}
+
+// takeUnproposed removes and returns all transactions that are not proposed. They have had no
+// effect, and must leave the overlay (invariant 3).
+func (q *queue) takeUnproposed() []*pendingTxn {
+	all := slices.Concat(q.evaluated, q.arrived, q.blocked, q.takeLong())
+	for _, it := range all {
+		q.release(it)
 	}
 	if len(q.evaluated) > 0 {
 		q.overlay.DropFrom(q.evaluated[0].seq)
 	}
 	q.evaluated, q.arrived, q.blocked = nil, nil, nil
 	q.revisions.drop()
+	return all
 }
 
 // refuseOthers refuses the transactions on keys that now belong to another shard.
@@ -244,8 +251,7 @@ func (q *queue) stepDown(out *Output) {
 
 func (q *queue) pending() bool { return q.len() > 0 }
 
-// tick refuses the whole queue if its first transaction is too old: the oracle does not
-// answer, and the others were evaluated on top of it.
+// tick refuses the transactions that have waited too long.
 func (q *queue) tick(now wire.Instant, out *Output) {
 	q.blocked = slices.DeleteFunc(q.blocked, func(it *pendingTxn) bool {
 		if !q.expires(now, it.since) {
@@ -258,7 +264,26 @@ func (q *queue) tick(now wire.Instant, out *Output) {
 	q.expireLong(now, out)
 	if len(q.evaluated) > 0 && q.expires(now, q.evaluated[0].since) ||
 		len(q.arrived) > 0 && q.expires(now, q.arrived[0].since) {
-		q.drop(wire.CodeTimeout, out)
+		q.expire(now, out)
+	}
+}
+
+// expireAhead is the part of the timeout by which expire refuses transactions early.
+const expireAhead = 4
+
+// expire is called when the first transaction is too old, as when the oracle does not answer. The
+// others were evaluated on top of it, so they begin anew. Those with little time left are refused
+// too, or all would be evaluated again at each tick.
+func (q *queue) expire(now wire.Instant, out *Output) {
+	soon := now + wire.Instant(q.cfg.Timing.RequestTimeout/expireAhead)
+	all := q.takeUnproposed()
+	slices.SortStableFunc(all, func(a, b *pendingTxn) int { return cmp.Compare(a.since, b.since) })
+	for _, it := range all {
+		if q.expires(soon, it.since) {
+			q.answer(it.origin, &wire.Response{Code: wire.CodeTimeout, Leader: q.Leader()}, out)
+		} else {
+			q.enqueue(it.since, it.origin, it.req, it.current, out)
+		}
 	}
 }
 
