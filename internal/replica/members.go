@@ -82,7 +82,7 @@ func (m *Members) tick(now wire.Instant, _ *Output) {
 		m.settleChange()
 	}
 	if !m.role.serving || !m.ChangeSaved() || m.tickRequest(now) ||
-		!m.isHurried() && m.ticks%m.cfg.Timing.ElectionTicks != 0 {
+		!m.takeHurry() && m.ticks%m.cfg.Timing.ElectionTicks != 0 {
 		return
 	}
 	if change, desc, ok := m.nextChange(now); ok {
@@ -126,7 +126,7 @@ func (m *Members) nextChange(now wire.Instant) (*raftpb.ConfChange, placement.De
 // back: the replicas are on their assigned nodes, and the leader on the preferred one
 // if possible. One that awaits its turn to add a replica is settled until then.
 func (m *Members) isSettled() bool {
-	d, awaits := &m.state.desc, m.AwaitsTurn()
+	d, awaits := &m.state.desc, m.HeldCopy() != 0
 	if _, _, changes := m.nextPlace(); changes || m.requested.to != 0 || m.wantsTransfer ||
 		m.TransferInProgress() || !m.ChangeSettled() ||
 		!awaits && (len(d.Replicas) != len(d.Nodes) || m.missingNode() != 0) {
@@ -145,7 +145,7 @@ func (m *Members) isSettled() bool {
 // have counted their keys. After a merge, the leader goes on with the counts of the replica on its
 // node, and lists would wait for those that are missing.
 func (m *Members) isWhole(now wire.Instant) bool {
-	if _, _, changes := m.nextChange(now); changes || m.AwaitsTurn() || !m.ChangeSaved() ||
+	if _, _, changes := m.nextChange(now); changes || m.HeldCopy() != 0 || !m.ChangeSaved() ||
 		m.IsCounting() {
 		return false
 	}
@@ -217,7 +217,7 @@ func (m *Members) transferToPreferred(now wire.Instant) {
 		return
 	}
 	to, ok := desc.On(desc.Preferred)
-	if !ok || to.Learner || m.snapshots.IsCopying() {
+	if !ok || to.Learner || m.snapshots.isCopying() {
 		m.wantsTransfer = false
 		return
 	}

@@ -62,16 +62,18 @@ func (m *Members) HoldCopies(held bool) {
 	}
 }
 
-// AwaitsTurn reports whether this replica leads, and would add a replica if it were not held.
-func (m *Members) AwaitsTurn() bool {
-	return m.role.serving && m.placing.held && m.missingNode() != 0
+// HeldCopy returns the node on which this leader would add a replica if it were not held, else 0.
+func (m *Members) HeldCopy() kv.NodeID {
+	if !m.role.serving || !m.placing.held {
+		return 0
+	}
+	return m.missingNode()
 }
 
-// LacksCopy reports whether this replica leads, and one is yet to be added or to get its data.
-func (m *Members) LacksCopy() bool {
-	isEmpty := func(rep placement.Replica) bool { return rep.Learner && m.match(rep.ID) == 0 }
-	return m.role.leader &&
-		(m.missingNode() != 0 || slices.ContainsFunc(m.state.desc.Replicas, isEmpty))
+// LacksCopy reports whether this replica leads, and a node has yet to get its replica or the data.
+func (m *Members) LacksCopy(node kv.NodeID) bool {
+	rep, ok := m.state.desc.On(node)
+	return m.role.leader && (!ok || rep.Learner && m.match(rep.ID) == 0)
 }
 
 // missingNode returns an assigned node on which a replica can be added, 0 if there is none.
@@ -87,8 +89,8 @@ func (m *Members) missingNode() kv.NodeID {
 	return 0
 }
 
-// isHurried reports whether a replica should be added now, once for each epoch of the members.
-func (m *Members) isHurried() bool {
+// takeHurry reports whether a replica should be added now, once for each epoch of the members.
+func (m *Members) takeHurry() bool {
 	p := &m.placing
 	if p.hurried == 0 || p.hurried > m.state.desc.MemberEpoch || m.missingNode() == 0 {
 		return false

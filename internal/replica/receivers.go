@@ -73,11 +73,14 @@ func (s *Snapshots) receiversMatch() uint64 {
 	return upTo
 }
 
-// IsCopying reports whether a replica gets a snapshot, or the log after it. Another leader would
+// isCopying reports whether a replica gets a snapshot, or the log after it. Another leader would
 // begin anew.
-func (s *Snapshots) IsCopying() bool {
+func (s *Snapshots) isCopying() bool {
 	return len(s.sending) > 0 || slices.ContainsFunc(s.state.desc.Replicas, s.catchesUp)
 }
+
+// IsSending reports whether a snapshot is being sent, or waits for that.
+func (s *Snapshots) IsSending() bool { return len(s.sending) > 0 }
 
 // IsWanted reports whether a snapshot that is being sent is still of use.
 func (s *Snapshots) IsWanted(h *wire.SnapshotHeader) bool {

@@ -278,6 +278,7 @@ func TestCopiesAreMadeFewAtATime(t *testing.T) {
 		for i := range next.Shards {
 			next.Shards[i].Nodes = []kv.NodeID{1, 2, 3, 4}
 		}
+		st.HoldSnapshots = true
 		st.must(st.change(next, nil))
 		st.Wait(1200 * time.Millisecond)
 		begun := 0
@@ -293,6 +294,10 @@ func TestCopiesAreMadeFewAtATime(t *testing.T) {
 		if begun == 0 || begun > 3*4 {
 			st.Failf("%d shards have begun a copy on the node that is down", begun)
 		}
+		if st.Wait(5 * time.Second); len(st.Snapshots) == 0 || len(st.Snapshots) > 3*6 {
+			st.Failf("%d snapshots are under way", len(st.Snapshots))
+		}
+		st.HoldSnapshots = false
 		st.Until("the copies on nodes that run", 30*time.Second, func() bool {
 			return !slices.ContainsFunc(next.Shards, func(s placement.Shard) bool {
 				return by.Replica(s.ID) == nil || st.node(2).Replica(s.ID) == nil ||

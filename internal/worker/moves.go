@@ -17,21 +17,25 @@ import (
 // lacks them for one that has missed the move.
 type moves struct {
 	replicas *Replicas
-	// queue has the leaders that wait, the next one first. waiting has the same.
+	// queue has the leaders that wait, the next one first. waiting has the node of each copy.
 	queue   []*replica.Replica
-	waiting map[*replica.Replica]bool
+	waiting map[*replica.Replica]kv.NodeID
 	running []move
 }
 
-// move is the turn of a leader.
+// move is the turn of a leader to add a replica on a node.
 type move struct {
 	r     *replica.Replica
+	to    kv.NodeID
 	began wire.Instant
 }
 
 const (
-	movesMax = 4
-	// A turn ends after moveGrace unless a snapshot is being sent: the new node may be down.
+	// movesMax bounds the turns at a time, movesToNodeMax those for one node. So a node that is
+	// down or slow does not keep the copies for others waiting.
+	movesMax       = 6
+	movesToNodeMax = 4
+	// A turn ends after moveGrace unless a snapshot is being sent.
 	moveGrace = wire.Instant(time.Second)
 )
 
@@ -40,28 +44,50 @@ func (ms *moves) add(r *replica.Replica) { r.Members().HoldCopies(r.Shard() != k
 
 // tick ends turns, and begins the next ones.
 func (ms *moves) tick(now wire.Instant) {
-	rs := ms.replicas
 	ms.running = slices.DeleteFunc(ms.running, func(mv move) bool {
-		begins := now < mv.began+moveGrace && mv.r.Members().LacksCopy()
-		if rs.byShard[mv.r.Shard()] == mv.r && (begins || mv.r.Snapshots().IsCopying()) {
+		begins := now < mv.began+moveGrace && mv.r.Members().LacksCopy(mv.to)
+		if ms.runs(mv.r) && (begins || mv.r.Snapshots().IsSending()) {
 			return false
 		}
 		mv.r.Members().HoldCopies(true)
 		return true
 	})
-	for _, r := range rs.ticked { // a leader is ticked for a while before it becomes idle
-		if r.Members().AwaitsTurn() && !ms.waiting[r] {
-			ms.queue, ms.waiting[r] = append(ms.queue, r), true
+	for _, r := range ms.replicas.ticked { // a leader is ticked for a while before it is idle
+		if to := r.Members().HeldCopy(); to != 0 {
+			if ms.waiting[r] == 0 {
+				ms.queue = append(ms.queue, r)
+			}
+			ms.waiting[r] = to
 		}
 	}
-	for len(ms.queue) > 0 && len(ms.running) < min(movesMax, rs.cfg.TickedMax) {
-		r := ms.queue[0]
-		ms.queue[0], ms.queue = nil, ms.queue[1:]
-		if delete(ms.waiting, r); rs.byShard[r.Shard()] == r && r.Members().AwaitsTurn() {
-			ms.running = append(ms.running, move{r, now})
-			r.Members().HoldCopies(false)
-			r.Idling().Reconsider()
-			rs.wake(r)
+	ms.queue = slices.DeleteFunc(ms.queue, func(r *replica.Replica) bool {
+		if !ms.hasRoom(ms.waiting[r]) {
+			return false
 		}
-	}
+		if delete(ms.waiting, r); ms.runs(r) && r.Members().HeldCopy() != 0 {
+			ms.begin(now, r)
+		}
+		return true
+	})
 }
+
+// hasRoom reports whether a further turn for a node may begin.
+func (ms *moves) hasRoom(to kv.NodeID) bool {
+	same := 0
+	for _, mv := range ms.running {
+		if mv.to == to {
+			same++
+		}
+	}
+	return same < movesToNodeMax && len(ms.running) < min(movesMax, ms.replicas.cfg.TickedMax)
+}
+
+func (ms *moves) begin(now wire.Instant, r *replica.Replica) {
+	ms.running = append(ms.running, move{r, r.Members().HeldCopy(), now})
+	r.Members().HoldCopies(false)
+	r.Idling().Reconsider()
+	ms.replicas.wake(r)
+}
+
+// runs reports whether a replica was not deleted meanwhile.
+func (ms *moves) runs(r *replica.Replica) bool { return ms.replicas.byShard[r.Shard()] == r }

@@ -29,7 +29,8 @@ type schedule struct {
 	sweepsLeft, countsLeft int
 	// inputs counts the requests, messages and saves since the last tick. loaded tells that
 	// there were many before it, or that the engine is strained.
-	// hurry tells that sweeps come first all the same.
+	// hurry tells that a disk is full: sweeps come first all the same, and a split or merge that
+	// they may wait for is not slowed down.
 	inputs                  int
 	loaded, strained, hurry bool
 	copying

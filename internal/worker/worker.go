@@ -80,7 +80,7 @@ func (w *Worker) connect(now wire.Instant) {
 			cfg: &w.cfg, replicas: &w.replicas, waiting: map[*replica.Replica]bool{},
 			until: map[kv.ShardID]wire.Instant{},
 		},
-		moves: moves{replicas: &w.replicas, waiting: map[*replica.Replica]bool{}},
+		moves: moves{replicas: &w.replicas, waiting: map[*replica.Replica]kv.NodeID{}},
 		idle: idleShards{
 			cfg: &w.cfg, replicas: &w.replicas, revisions: &w.revisions, effects: &w.effects,
 			out: &w.out,
