@@ -109,7 +109,7 @@ func (t *topology) printShards(out io.Writer, all bool) error {
 	var listed []*overview.Shard
 	all = all || len(t.Shards) <= shardsListedMax
 	for i := range t.Shards {
-		if s := &t.Shards[i]; all || !isWell(s) && len(listed) < shardsListedMax {
+		if s := &t.Shards[i]; all || !t.isWell(s) && len(listed) < shardsListedMax {
 			listed = append(listed, s)
 		}
 	}
@@ -117,7 +117,7 @@ func (t *topology) printShards(out io.Writer, all bool) error {
 	if !all {
 		well := 0
 		for i := range t.Shards {
-			if isWell(&t.Shards[i]) {
+			if t.isWell(&t.Shards[i]) {
 				well++
 			}
 		}
@@ -145,10 +145,11 @@ func printShardTable(out io.Writer, listed []*overview.Shard, bounds boundsForma
 }
 
 // isWell reports whether the shard has a leader, and all its copies.
-func isWell(s *overview.Shard) bool {
-	return s.Leader != 0 && !slices.ContainsFunc(s.Replicas, func(r overview.Replica) bool {
+func (t *topology) isWell(s *overview.Shard) bool {
+	lacks := func(r overview.Replica) bool {
 		return r.Learner || r.Silent || r.Lag >= overview.BehindMin
-	})
+	}
+	return s.Leader != 0 && !slices.ContainsFunc(s.Replicas, lacks) && !t.HasTooFewCopies(s)
 }
 
 func printShard(out io.Writer, s *overview.Shard, bounds boundsFormat) {

@@ -223,6 +223,22 @@ func TestOfManyShardsOnlyTroublesAreListed(t *testing.T) {
 	}
 }
 
+// A shard that waits for its turn to make a copy has no learner yet.
+func TestShardWithTooFewCopiesIsNotWell(t *testing.T) {
+	answers := manyShards()
+	st := &answers[0].Status
+	st.Replicas, st.Nodes = 3, nodesSeen("a:1", "b:1", "c:1")
+	st.Shards[9].Replicas = []kv.ReplicaStatus{{ID: 1, Node: 1}, {ID: 2, Node: 2}}
+	var text strings.Builder
+	merged := merge(answers)
+	if err := merged.print(&text, false); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(text.String(), "\n1,022 of 1,025 shards are well") {
+		t.Errorf("it prints\n%s", text.String())
+	}
+}
+
 // TestStatusFitsATerminal has long names, many nodes and all problems at once.
 func TestStatusFitsATerminal(t *testing.T) {
 	list := views()

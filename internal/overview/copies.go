@@ -40,8 +40,15 @@ func (t *View) CopiesToCome() string {
 	return "copies of " + nameShards(short) + " are still to be made"
 }
 
-// diagnoseMissingCopies reports the shards that have fewer full copies than they should, and
-// than there are nodes. So a cluster of one or two nodes has no such trouble.
+// HasTooFewCopies reports whether a shard has fewer full copies than it should, and than there are
+// nodes. So a cluster of one or two nodes has no such trouble.
+func (t *View) HasTooFewCopies(s *Shard) bool {
+	usable, drained := t.members()
+	voters, _ := s.voters()
+	return t.HasLeadersList(s) && voters < min(t.Replicas, usable+len(drained))
+}
+
+// diagnoseMissingCopies reports the shards that have too few copies.
 func (t *View) diagnoseMissingCopies() {
 	usable, drained := t.members()
 	wanted := min(t.Replicas, usable+len(drained))
@@ -49,7 +56,7 @@ func (t *View) diagnoseMissingCopies() {
 	fewest := wanted
 	for i := range t.Shards {
 		s := &t.Shards[i]
-		if voters, _ := s.voters(); t.HasLeadersList(s) && voters < wanted {
+		if voters, _ := s.voters(); t.HasTooFewCopies(s) {
 			short, fewest = append(short, s.ID), min(fewest, voters)
 		}
 	}
