@@ -279,6 +279,7 @@ func (r *recovery) replaceLost() {
 func (r *recovery) join() {
 	id := kv.NodeID(len(r.mapChanges.named(&r.shards).Nodes) + 1)
 	delete(r.nodes, id) // it had joined by a map that is lost
+	r.lost = slices.DeleteFunc(r.lost, func(lost kv.NodeID) bool { return lost == id })
 	r.changeMap("the join of "+id.String(),
 		func(m *placement.Map) bool { return m.Node(id) != nil },
 		func(m *placement.Map, all *placement.Reports) (placement.Map, error) {
