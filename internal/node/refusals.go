@@ -77,9 +77,10 @@ func (m *membership) checkRefusals(now time.Time) error {
 			"%s", refusals(m.transport.Peers())[0])
 	}
 	return kv.Invalid("the other nodes refuse this one. %s. To add a node to a cluster, start it "+
-		"with --join and the peer address of a member. If this node is a member, start it with "+
-		"the name, initial-cluster, initial-cluster-token, initial-shards, split-at and replicas "+
-		"that the cluster was created with", refusals(m.transport.Peers())[0])
+		"with --join and the peer address of a member, in an empty data directory: this start has "+
+		"written to it. If this node is a member, start it with the name, initial-cluster, "+
+		"initial-cluster-token, initial-shards, split-at and replicas that the cluster was "+
+		"created with", refusals(m.transport.Peers())[0])
 }
 
 // listFounders returns the members by the node's settings, or "" if these don't count any more.
