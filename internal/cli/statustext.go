@@ -107,9 +107,10 @@ func (t *topology) printNodes(out io.Writer) error {
 // printShards lists all shards, or only those with problems if there are many.
 func (t *topology) printShards(out io.Writer, all bool) error {
 	var listed []*overview.Shard
+	wanted := t.CopiesWanted()
 	all = all || len(t.Shards) <= shardsListedMax
 	for i := range t.Shards {
-		if s := &t.Shards[i]; all || !t.isWell(s) && len(listed) < shardsListedMax {
+		if s := &t.Shards[i]; all || !t.isWell(s, wanted) && len(listed) < shardsListedMax {
 			listed = append(listed, s)
 		}
 	}
@@ -117,7 +118,7 @@ func (t *topology) printShards(out io.Writer, all bool) error {
 	if !all {
 		well := 0
 		for i := range t.Shards {
-			if t.isWell(&t.Shards[i]) {
+			if t.isWell(&t.Shards[i], wanted) {
 				well++
 			}
 		}
@@ -145,11 +146,11 @@ func printShardTable(out io.Writer, listed []*overview.Shard, bounds boundsForma
 }
 
 // isWell reports whether the shard has a leader, and all its copies.
-func (t *topology) isWell(s *overview.Shard) bool {
+func (t *topology) isWell(s *overview.Shard, wanted int) bool {
 	lacks := func(r overview.Replica) bool {
 		return r.Learner || r.Silent || r.Lag >= overview.BehindMin
 	}
-	return s.Leader != 0 && !slices.ContainsFunc(s.Replicas, lacks) && !t.HasTooFewCopies(s)
+	return s.Leader != 0 && !slices.ContainsFunc(s.Replicas, lacks) && !t.HasFewerCopies(s, wanted)
 }
 
 func printShard(out io.Writer, s *overview.Shard, bounds boundsFormat) {

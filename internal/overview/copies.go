@@ -29,8 +29,7 @@ func (t *View) CopiesToCome() string {
 	usable, _ := t.members()
 	var short []kv.ShardID
 	for i := range t.Shards {
-		s := &t.Shards[i]
-		if voters, _ := s.voters(); t.HasLeadersList(s) && voters < min(t.Replicas, usable) {
+		if s := &t.Shards[i]; t.HasFewerCopies(s, min(t.Replicas, usable)) {
 			short = append(short, s.ID)
 		}
 	}
@@ -40,23 +39,28 @@ func (t *View) CopiesToCome() string {
 	return "copies of " + nameShards(short) + " are still to be made"
 }
 
-// HasTooFewCopies reports whether a shard has fewer full copies than it should, and than there are
-// nodes. So a cluster of one or two nodes has no such trouble.
-func (t *View) HasTooFewCopies(s *Shard) bool {
+// CopiesWanted returns how many full copies a shard should have: no more than there are nodes. So a
+// cluster of one or two nodes lacks none.
+func (t *View) CopiesWanted() int {
 	usable, drained := t.members()
+	return min(t.Replicas, usable+len(drained))
+}
+
+// HasFewerCopies reports whether a shard is known to have fewer full copies than wanted.
+func (t *View) HasFewerCopies(s *Shard, wanted int) bool {
 	voters, _ := s.voters()
-	return t.HasLeadersList(s) && voters < min(t.Replicas, usable+len(drained))
+	return t.HasLeadersList(s) && voters < wanted
 }
 
 // diagnoseMissingCopies reports the shards that have too few copies.
 func (t *View) diagnoseMissingCopies() {
 	usable, drained := t.members()
-	wanted := min(t.Replicas, usable+len(drained))
+	wanted := t.CopiesWanted()
 	var short []kv.ShardID
 	fewest := wanted
 	for i := range t.Shards {
 		s := &t.Shards[i]
-		if voters, _ := s.voters(); t.HasTooFewCopies(s) {
+		if voters, _ := s.voters(); t.HasFewerCopies(s, wanted) {
 			short, fewest = append(short, s.ID), min(fewest, voters)
 		}
 	}
