@@ -27,6 +27,8 @@ type Identity struct {
 	// Kinds is the highest kind of log entry of the release that made the directory; 0 for
 	// earlier ones, which did not record it.
 	Kinds wire.EntryKind `json:"kinds,omitempty"`
+	// Founding is what a peer has told a replacement: the Kinds of the founders.
+	Founding wire.EntryKind `json:"founding,omitempty"`
 	// Returns tells that the directory was set aside and is in use again, and that not
 	// all peers know this yet.
 	Returns bool `json:"returns,omitempty"`
@@ -43,10 +45,10 @@ func (id Identity) ReplicaIncarnation() kv.Incarnation {
 
 // FoundingKinds returns the highest kind of log entry with which the cluster began, 0 if unknown.
 func (id Identity) FoundingKinds() wire.EntryKind {
-	if id.Role != wire.RoleFounder {
-		return 0
+	if id.Role == wire.RoleFounder {
+		return id.Kinds
 	}
-	return id.Kinds
+	return id.Founding
 }
 
 func replicaIncarnation(role wire.Role, inc kv.Incarnation) kv.Incarnation {

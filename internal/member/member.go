@@ -179,7 +179,8 @@ func (m *Member) greet(to kv.NodeID, reply bool, known kv.Incarnation) Greeting 
 	self := m.cfg.Self
 	self.Incarnation = cmp.Or(m.confirmed[to], self.Incarnation)
 	return Greeting{To: to, Message: wire.Message{Greeting: &wire.Greeting{
-		Node: self, Role: m.id.Role, Reply: reply, Known: known, Kinds: m.cfg.Kinds,
+		Node: self, Role: m.id.Role, Reply: reply, Known: known,
+		Kinds: m.cfg.Kinds, Founding: m.id.FoundingKinds(),
 	}}}
 }
 
@@ -188,6 +189,9 @@ func (m *Member) greet(to kv.NodeID, reply bool, known kv.Incarnation) Greeting 
 func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 	if from != g.Node.ID || !slices.Contains(m.cfg.Peers, from) {
 		return nil, nil
+	}
+	if err := m.learnFounding(g.Founding); err != nil {
+		return nil, err
 	}
 	if g.Reply {
 		return nil, errors.Join(m.meet(g), m.receiveReply(from, g.Known))
@@ -208,6 +212,18 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 		before = g.Node.Incarnation
 	}
 	return []Greeting{m.greet(from, true, before)}, nil
+}
+
+// learnFounding records with which release the cluster began, unless the node knows that.
+func (m *Member) learnFounding(kinds wire.EntryKind) error {
+	if kinds == 0 || m.id.Founding != 0 || m.id.Role == wire.RoleFounder {
+		return nil
+	}
+	m.id.Founding = kinds
+	if m.id.Role == wire.RoleUndecided {
+		return nil // it is stored with the role
+	}
+	return WriteIdentity(m.cfg.Engine, m.id)
 }
 
 // meet remembers what a peer says of itself, if its incarnation is recorded.

@@ -164,6 +164,33 @@ func TestALostDirectoryIsReplaced(t *testing.T) {
 	}
 }
 
+// A node without copies is a replacement before it has heard of anybody.
+func TestFoundingReleaseIsLearnedLater(t *testing.T) {
+	e := memory.New()
+	open := func() *Member {
+		m, err := Open(Config{
+			Cluster: cluster, Self: wire.Node{ID: 2, Incarnation: 20}, Peers: []kv.NodeID{1},
+			Kinds: 30, Engine: e,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	m := open()
+	if got := m.Identity().FoundingKinds(); got != 0 {
+		t.Fatalf("it takes the founders to know kinds up to %d", got)
+	}
+	greeting := &wire.Greeting{Node: wire.Node{ID: 1}, Reply: true, Founding: 25}
+	if _, err := m.Receive(1, greeting); err != nil {
+		t.Fatal(err)
+	}
+	e = e.Crash(rand.New(rand.NewPCG(1, 1)))
+	if got := open().Greetings()[0].Message.Greeting.Founding; got != 25 {
+		t.Errorf("after a crash it tells %d, want 25", got)
+	}
+}
+
 // A node's records of its peers survive a crash at any time after its answers.
 func TestWitnessesRememberAfterACrash(t *testing.T) {
 	s := newTestCluster(t, 3)

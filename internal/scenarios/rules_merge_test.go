@@ -118,6 +118,19 @@ func TestFirstChangeWithoutFounder(t *testing.T) {
 	})
 }
 
+// So it has for nodes that have replaced founders: they learn the release from their peers.
+func TestFirstChangeByReplacements(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		for _, h := range st.nodes {
+			h.Wipe()
+			h.Start()
+			st.Until("all nodes to be level", 60*time.Second, st.Healthy)
+		}
+		st.restartWithout(st.node(3))
+		st.must(st.change(st.node(1).Map().PlanSplit([]byte("c"))))
+	})
+}
+
 // Before the first change of a cluster that the first release has founded, a node that is down
 // may have gone back to that.
 func TestVersionsAreForgottenBeforeFirstChange(t *testing.T) {

@@ -7,11 +7,12 @@ import (
 )
 
 const (
-	greetingNode  = 1<<2 | kindStruct
-	greetingRole  = 2<<2 | kindUint
-	greetingReply = 3<<2 | kindUint
-	greetingKnown = 4<<2 | kindUint
-	greetingKinds = 5<<2 | kindUint
+	greetingNode     = 1<<2 | kindStruct
+	greetingRole     = 2<<2 | kindUint
+	greetingReply    = 3<<2 | kindUint
+	greetingKnown    = 4<<2 | kindUint
+	greetingKinds    = 5<<2 | kindUint
+	greetingFounding = 6<<2 | kindUint
 )
 
 func appendGreeting(buf []byte, g *Greeting) []byte {
@@ -20,6 +21,7 @@ func appendGreeting(buf []byte, g *Greeting) []byte {
 	buf = appendBool(buf, greetingReply, g.Reply)
 	buf = appendUint(buf, greetingKnown, uint64(g.Known))
 	buf = appendUint(buf, greetingKinds, uint64(g.Kinds))
+	buf = appendUint(buf, greetingFounding, uint64(g.Founding))
 	return appendEnd(buf)
 }
 
@@ -37,6 +39,8 @@ func (r *reader) greeting() *Greeting {
 			out.Known = kv.Incarnation(r.uint())
 		case greetingKinds:
 			out.Kinds = EntryKind(r.uintMax(math.MaxUint8))
+		case greetingFounding:
+			out.Founding = EntryKind(r.uintMax(math.MaxUint8))
 		default:
 			r.skip(tag)
 		}

@@ -227,6 +227,9 @@ type Greeting struct {
 	// Kinds is the highest kind of log entry that the sender can apply; 0 in the first
 	// release, which can apply kinds up to 10.
 	Kinds EntryKind
+	// Founding is the highest kind of the release with which the cluster began, 0 if the
+	// sender does not know it.
+	Founding EntryKind
 }
 
 // EntryKind is the kind of an entry in a shard's log. Package replica has the list.
