@@ -54,7 +54,7 @@ func (a *absence) begin() {
 	}
 	a.probe.struck(FaultAbsence)
 	a.end = a.now + Time(absenceMax)
-	a.pause(a.node, absenceMax+2*time.Second)
+	a.pause(a.node, absenceMax+4*time.Second)
 	if a.chance(0.7) { // or else the messages wait for it
 		a.mend = a.cutLinks(append(a.linksFrom(a.node.id), a.linksTo(a.node.id)...))
 	}
@@ -65,7 +65,7 @@ func (a *absence) begin() {
 func (a *absence) look() {
 	s, leader := a.shards.Shard(a.shard), a.leader(a.shard)
 	if a.healed || a.now >= a.end || s == nil || len(a.removed()) >= a.replaced {
-		a.after(a.between(0, time.Second), a.comeBack)
+		a.after(a.between(0, time.Second), a.wipeRemoved)
 		return
 	}
 	a.after(maintainPause, a.look)
@@ -108,6 +108,22 @@ func (a *absence) removed() []kv.NodeID {
 		}
 	}
 	return nodes
+}
+
+// wipeRemoved at times gives a removed member a new disk before the paused node comes back.
+func (a *absence) wipeRemoved() {
+	removed := a.removed()
+	others := slices.DeleteFunc(slices.Clone(removed), func(id kv.NodeID) bool {
+		return id == a.node.id
+	})
+	if a.healed || a.cfg.Faults.Wipe == 0 || len(others) == 0 || len(others) == len(removed) ||
+		!a.node.serves() || !a.wholeBut(a.node.threadOf(a.shard).worker.Replica(a.shard)) ||
+		!a.chance(0.7) || !a.wipe(a.nodes[others[a.rng.IntN(len(others))]]) {
+		a.comeBack()
+		return
+	}
+	a.probe.reached(ReturnToNewDisk)
+	a.after(a.between(0, 2*time.Second), a.comeBack)
 }
 
 // comeBack resumes the node. For a while it and the removed members reach only one another.

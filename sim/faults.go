@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -194,7 +195,10 @@ func (c *faults) losePower() {
 // whole reports whether all nodes run, and all replicas of all shards are voters and
 // have applied that. A replica that has not applied the promotion of another still
 // counts with two voters, of which it needs both.
-func (c *faults) whole() bool {
+func (c *faults) whole() bool { return c.wholeBut(nil) }
+
+// wholeBut is whole, but leaves out a replica that its shard has removed.
+func (c *faults) wholeBut(removed *replica.Replica) bool {
 	if c.shards.PlansMerge() {
 		return false // replicas may need those of the merged shard, which is in no map any more
 	}
@@ -211,10 +215,13 @@ func (c *faults) whole() bool {
 		}
 		// A node that was away has the replica of a new shard only once it has caught
 		// up with the split.
-		if len(c.replicas(s.ID)) < len(s.Nodes) {
+		replicas := slices.DeleteFunc(c.replicas(s.ID), func(r *replica.Replica) bool {
+			return r == removed
+		})
+		if len(replicas) < len(s.Nodes) {
 			return false
 		}
-		for _, r := range c.replicas(s.ID) {
+		for _, r := range replicas {
 			if r.Descriptor().MemberEpoch != leader.Descriptor().MemberEpoch {
 				return false
 			}

@@ -13,6 +13,10 @@ var mutations = []mutation{
 		"return id <= kv.ReplicaID(in.number()),", "return id == 0*kv.ReplicaID(in.number()),",
 	},
 	{
+		"new-disk-counts-for-quorum", "internal/replica/replica.go",
+		"!r.checkHistory(msg) || r.members.isFromOtherDirectory(m) {", "!r.checkHistory(msg) {",
+	},
+	{
 		"leases-served-while-loading", "internal/control/leases.go",
 		"l.term != sys.Term() || l.isLoading():", "l.term != sys.Term():",
 	},

@@ -59,6 +59,7 @@ const (
 	IdleDuringElection
 	BatchUntold
 	ReturnToRemoved
+	ReturnToNewDisk
 	rares
 )
 
@@ -263,6 +264,10 @@ var rareTexts = [rares]struct{ name, what string }{
 	ReturnToRemoved: {
 		"return-to-removed",
 		"a paused leader goes on, and reaches only members that were removed meanwhile",
+	},
+	ReturnToNewDisk: {
+		"return-to-new-disk",
+		"a paused leader is removed, and one of its former followers loses its directory",
 	},
 }
 

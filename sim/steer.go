@@ -114,6 +114,10 @@ var leans = [rares]func(cfg *Config, rng *rand.Rand){
 		cfg.Faults.Handover = often(rng) / 2
 	},
 	ReturnToRemoved: absences,
+	ReturnToNewDisk: func(cfg *Config, rng *rand.Rand) {
+		absences(cfg, rng)
+		cfg.Faults.Wipe, cfg.Faults.Crash = 30*time.Second, 0
+	},
 	PauseWithReads: func(cfg *Config, rng *rand.Rand) {
 		cfg.Faults.Pause = often(rng)
 		cfg.Load.Think = 10 * time.Millisecond

@@ -15,9 +15,15 @@ import (
 // wipeSomebody deletes a node's directory. A cluster survives that only for one node at
 // a time: every shard must have all its voters, in their current directories.
 func (c *faults) wipeSomebody() {
-	n := c.anybody()
-	if c.cfg.Shape.Replicas < 3 || !c.whole() || c.returning() || !n.mayEnd() || n.boot == 0 {
-		return
+	if n := c.anybody(); c.whole() {
+		c.wipe(n)
+	}
+}
+
+// wipe deletes a node's directory in a cluster that is whole, unless that forbids it otherwise.
+func (c *faults) wipe(n *node) (wiped bool) {
+	if c.cfg.Shape.Replicas < 3 || c.returning() || !n.mayEnd() || n.boot == 0 {
+		return false
 	}
 	c.probe.struck(FaultWipe)
 	n.crash(0)
@@ -30,6 +36,7 @@ func (c *faults) wipeSomebody() {
 	if !c.cfg.Memory && c.chance(c.cfg.Faults.PutBack) {
 		c.after(c.between(100*time.Millisecond, 3*time.Second), func() { c.putBack(n, old) })
 	}
+	return true
 }
 
 // putBack gives a node its lost directory back, unless the cluster needs the new one:
