@@ -52,6 +52,9 @@ func (n *Node) Kill() { n.n.crash(100) }
 // steps of its disk.
 func (n *Node) CrashAfter(effects int) { n.n.crashAfter = effects }
 
+// StopClock stops the node's clock for a time, as a hypervisor does that pauses the machine.
+func (n *Node) StopClock(d time.Duration) { n.n.clock.stop(n.n.c.now, n.n.c.now+Time(d)) }
+
 // Wipe ends the process, and deletes the directory.
 func (n *Node) Wipe() {
 	if n.Runs() {

@@ -92,7 +92,8 @@ func (d *decisions) submit(now wire.Instant, from Origin, req *wire.Decide, out 
 	case o != nil:
 		d.answer(from, outcomeResponse(o), out)
 	case h == nil || h.prepareIndex != req.PrepareIndex || h.primary != d.cfg.Shard:
-		d.reads.confirm(now, from, outcomeResponse(&outcome{state: wire.OutcomeAborted}), out)
+		unknown := &wire.Outcome{State: wire.OutcomeAborted, Forgotten: true}
+		d.reads.confirm(now, from, &wire.Response{Outcome: unknown}, out)
 	case h.ended():
 		h.waiting = append(h.waiting, from)
 	case rev == 0: // the coordinator does not know yet that it must ask the oracle

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/replica"
@@ -106,5 +107,33 @@ func TestNewLeaseBeforeMoreLocks(t *testing.T) {
 		if r := st.await(o); r.Err != nil || len(waited) != 1 {
 			st.Failf("%d tries waited in the second shard: %v", len(waited), r.Err)
 		}
+	})
+}
+
+// A coordinator's machine is paused, with its clock, after it has asked for the commit. When it
+// asks again, the outcome is forgotten. It must not take that for an abort.
+func TestForgottenCommitIsNotRepeated(t *testing.T) {
+	prove(t, setting{splitAt: []string{"m"}, mode: replica.ReadQuorum}, func(st *cluster) {
+		h, other, asked := st.node(3), st.node(1), false
+		st.Drop = func(m *sim.Message) bool {
+			asked = asked || m.From == h.ID && m.Request != nil && m.Request.Decide != nil
+			return asked && m.To == h.ID
+		}
+		o := h.ask(puts("a", "old", "z", "old"))
+		st.Until("the request to commit", time.Second, func() bool { return asked })
+		h.Pause()
+		h.StopClock(time.Minute)
+		end := st.Now() + time.Minute
+		st.Wait(3 * time.Second)
+		other.expect("a", "old")
+		other.write(puts("a", "new", "z", "new"))
+		st.Wait(end - st.Now())
+		st.Drop = nil
+		h.Resume()
+		if err := st.await(o).Err; !errors.Is(err, kv.ErrUncertain) {
+			st.Failf("the transaction ends with %v", err)
+		}
+		st.Wait(time.Second)
+		other.expect("a", "new")
 	})
 }

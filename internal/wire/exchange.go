@@ -135,6 +135,9 @@ type Outcome struct {
 	State    OutcomeState
 	Revision kv.Revision
 	Part     *Part
+	// Forgotten tells that the shard has no record of the transaction. State is OutcomeAborted,
+	// since it can't commit from now on, but it may have committed long ago.
+	Forgotten bool
 }
 
 // PollEvents asks a replica for its shard's events with revisions above After, as far

@@ -53,9 +53,10 @@ const (
 	checkTxnTxn   = 1<<2 | kindStruct
 	checkTxnShard = 2<<2 | kindUint
 
-	outcomeState    = 1<<2 | kindUint
-	outcomeRevision = 2<<2 | kindUint
-	outcomePart     = 3<<2 | kindStruct
+	outcomeState     = 1<<2 | kindUint
+	outcomeRevision  = 2<<2 | kindUint
+	outcomePart      = 3<<2 | kindStruct
+	outcomeForgotten = 4<<2 | kindUint
 )
 
 func appendTxnID(buf []byte, tag byte, id TxnID) []byte {
@@ -269,6 +270,7 @@ func (r *reader) checkTxn() *CheckTxn {
 func appendOutcome(buf []byte, p *Outcome) []byte {
 	buf = appendUint(buf, outcomeState, uint64(p.State))
 	buf = appendUint(buf, outcomeRevision, uint64(p.Revision))
+	buf = appendBool(buf, outcomeForgotten, p.Forgotten)
 	if p.Part != nil {
 		buf = appendPart(append(buf, outcomePart), p.Part)
 	}
@@ -281,6 +283,8 @@ func (r *reader) outcome() *Outcome {
 		switch tag {
 		case outcomeState:
 			out.State = OutcomeState(r.uintMax(uint64(OutcomeCommitted)))
+		case outcomeForgotten:
+			out.Forgotten = r.bool()
 		case outcomeRevision:
 			out.Revision = kv.Revision(r.uint())
 		case outcomePart:

@@ -296,11 +296,16 @@ func (t *txnCoordinator) commit(now wire.Instant, rev kv.Revision) {
 
 // outcomeDecided takes the outcome from the primary shard.
 func (t *txnCoordinator) outcomeDecided(now wire.Instant, o *wire.Outcome) {
-	if o != nil && o.State == wire.OutcomeCommitted {
+	switch {
+	case o != nil && o.State == wire.OutcomeCommitted:
 		t.calls.finish(t.call, Reply{Txn: t.try.Response(o.Revision)})
-		return
+	case o != nil && o.Forgotten && t.try.Writes():
+		// The deadline would have passed, had this node's clock not stood still.
+		t.abort(now, fmt.Errorf("%w: shard %v, which decides, no longer knows the transaction",
+			kv.ErrUncertain, t.try.Primary()))
+	default:
+		t.retry(now)
 	}
-	t.retry(now)
 }
 
 // shardRefused handles an error from a shard.
