@@ -2,6 +2,8 @@ package control
 
 import (
 	"bytes"
+	"errors"
+	"maps"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -142,10 +144,18 @@ func (l *lessor) runRevocations(now wire.Instant, sys *replica.Replica) {
 			mayDelete = false // later ones must not overtake it
 		}
 	}
+	for _, shard := range slices.Sorted(maps.Keys(l.queue.silent)) {
+		if l.plane.appliedMap(sys).Shard(shard) == nil { // nobody asks it any more
+			l.queue.release(shard)
+		}
+	}
 	// The record of a lease that begins no longer changes. It has the parents of shards that
 	// were split off since.
 	for _, e := range l.queue.start(now, logged) {
-		l.enterStep(now, e, e.step)
+		mayWait := e.retryAt == 0 && len(l.queue.silent) > 0
+		if !mayWait || !l.queue.holdBack(e, l.shardsOf(e.id)) {
+			l.enterStep(now, e, e.step)
+		}
 	}
 }
 
@@ -190,9 +200,15 @@ func (l *lessor) askShards(now wire.Instant, e *revocation, op wire.LeaseOp) {
 		}
 		l.plane.cfg.Lease(now, shard, req, l.deadline(now),
 			func(now wire.Instant, resp *wire.LeaseResponse, err error) {
-				if l.term == term {
-					l.shardAnswered(now, e, resp, err)
+				if l.term != term {
+					return
 				}
+				if errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrTimeout) {
+					l.queue.noteSilent(shard)
+				} else {
+					l.queue.release(shard)
+				}
+				l.shardAnswered(now, e, resp, err)
 			})
 	}
 }

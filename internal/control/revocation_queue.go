@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -15,6 +16,9 @@ type revocationQueue struct {
 	// to be tried again. One that has begun from wanted stays in expired until it is first.
 	wanted, expired, failed []*revocation
 	running                 []*revocation
+	// silent has the shards that have not answered in time, and for each the revocations that
+	// wait to begin. Those that have failed there go on asking it.
+	silent map[kv.ShardID][]*revocation
 	// deletedKeys counts the keys in the transactions of running revocations.
 	deletedKeys int
 }
@@ -71,6 +75,40 @@ func (q *revocationQueue) yield(e *revocation) {
 func (q *revocationQueue) retry(e *revocation, at wire.Instant) {
 	q.stop(e)
 	e.retryAt, q.failed = at, append(q.failed, e)
+}
+
+// noteSilent records that a shard has not answered in time.
+func (q *revocationQueue) noteSilent(shard kv.ShardID) {
+	if q.silent == nil {
+		q.silent = map[kv.ShardID][]*revocation{}
+	}
+	if _, known := q.silent[shard]; !known {
+		q.silent[shard] = nil
+	}
+}
+
+// holdBack stops a revocation that is about to begin if one of its shards is silent, and reports
+// whether it did.
+func (q *revocationQueue) holdBack(e *revocation, shards []kv.ShardID) bool {
+	for _, shard := range shards {
+		if waiting, silent := q.silent[shard]; silent {
+			q.stop(e)
+			e.step, q.silent[shard] = stepLogged, append(waiting, e)
+			return true
+		}
+	}
+	return false
+}
+
+// release lets the revocations begin that have waited for a shard.
+func (q *revocationQueue) release(shard kv.ShardID) {
+	for _, e := range q.silent[shard] {
+		if e.revoker.req != nil || len(e.waiting) > 0 {
+			q.wanted = append(q.wanted, e)
+		}
+		q.expired = append(q.expired, e)
+	}
+	delete(q.silent, shard)
 }
 
 // mayDelete reports whether a transaction may delete so many more keys.

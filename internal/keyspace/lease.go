@@ -89,13 +89,20 @@ type LeaseRecord struct {
 	Revoking bool
 	// Shards are the shards in which keys may be attached to it, ascending.
 	Shards []kv.ShardID
+	// FirstFuture, unless 0, is the lowest ID of a shard that can have got such keys by a split.
+	FirstFuture kv.ShardID
 }
 
-const flagRevoking = 1
+const (
+	flagRevoking = 1
+	// futureBase is added to FirstFuture. Earlier versions take the sum for a shard that no
+	// longer exists, and keep it.
+	futureBase = 1 << 31
+)
 
 // AppendLeaseRecord appends the encoding of l:
 //
-//	flags:byte grantID:uvarint ttl:uvarint left:uvarint shard:uvarint …
+//	flags:byte grantID:uvarint ttl:uvarint left:uvarint shard:uvarint … [future:uvarint]
 func AppendLeaseRecord(buf []byte, l LeaseRecord) []byte {
 	flags := byte(0)
 	if l.Revoking {
@@ -106,6 +113,9 @@ func AppendLeaseRecord(buf []byte, l LeaseRecord) []byte {
 	buf = binary.AppendUvarint(buf, uint64(l.LeftMillis))
 	for _, shard := range l.Shards {
 		buf = binary.AppendUvarint(buf, uint64(shard))
+	}
+	if l.FirstFuture != 0 {
+		buf = binary.AppendUvarint(buf, futureBase+uint64(l.FirstFuture))
 	}
 	return buf
 }
@@ -125,6 +135,10 @@ func ParseLeaseRecord(b []byte) (LeaseRecord, error) {
 	lowest := uint64(0)
 	for len(in.rest) > 0 {
 		shard := in.number(lowest, math.MaxUint32)
+		if shard > futureBase && len(in.rest) == 0 {
+			l.FirstFuture = kv.ShardID(shard - futureBase)
+			break
+		}
 		l.Shards = append(l.Shards, kv.ShardID(shard))
 		lowest = shard + 1
 	}

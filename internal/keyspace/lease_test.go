@@ -26,6 +26,9 @@ func FuzzParseLeaseRecord(f *testing.F) {
 	f.Add(AppendLeaseRecord(nil, LeaseRecord{
 		GrantID: 1, TTLSeconds: kv.LeaseTTLMax, Revoking: true, Shards: []kv.ShardID{1, 300},
 	}))
+	f.Add(AppendLeaseRecord(nil, LeaseRecord{
+		GrantID: 1, TTLSeconds: 5, Shards: []kv.ShardID{1}, FirstFuture: 4,
+	}))
 	f.Add([]byte{0, 1, 1, 0, 5, 5})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l, err := ParseLeaseRecord(b)

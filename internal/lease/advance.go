@@ -117,6 +117,7 @@ func (l *Lessor) record(id kv.LeaseID) *keyspace.LeaseRecord {
 	h.dirty = false
 	return &keyspace.LeaseRecord{
 		GrantID: h.grantID, TTLSeconds: int64(h.ttl / time.Second),
-		LeftMillis: h.left.Milliseconds(), Revoking: h.revoking, Shards: h.shards,
+		LeftMillis: h.left.Milliseconds(), Revoking: h.revoking,
+		Shards: h.shards, FirstFuture: h.firstFuture,
 	}
 }

@@ -38,7 +38,7 @@ type leaseState struct {
 	left       time.Duration
 	checkpoint wire.Instant
 	shards     []kv.ShardID
-	// firstFuture is that of the first Attach. It is not in the log, and 0 after Load.
+	// firstFuture is the lowest of any Attach, 0 if it is unknown.
 	firstFuture kv.ShardID
 	revoking    bool
 	// batch holds its last change.
@@ -82,7 +82,7 @@ func (l *Lessor) Load(now wire.Instant, id kv.LeaseID, r *keyspace.LeaseRecord) 
 	h := &leaseState{
 		id: id, grantID: r.GrantID, ttl: seconds(r.TTLSeconds), left: left,
 		deadline: after(now, left),
-		shards:   slices.Clone(r.Shards), revoking: r.Revoking,
+		shards:   slices.Clone(r.Shards), firstFuture: r.FirstFuture, revoking: r.Revoking,
 	}
 	h.checkpoint = after(now, h.interval())
 	l.leases[id] = h
@@ -158,8 +158,9 @@ func (l *Lessor) Extend(now wire.Instant, id kv.LeaseID) (batch uint64) {
 // that are split off from now on have the ID firstFuture or a higher one.
 func (l *Lessor) Attach(id kv.LeaseID, shard, firstFuture kv.ShardID) (batch uint64) {
 	h := l.leases[id]
-	if len(h.shards) == 0 {
+	if len(h.shards) == 0 || firstFuture < h.firstFuture { // a recovery may free IDs
 		h.firstFuture = firstFuture
+		l.change(h)
 	}
 	if i, found := slices.BinarySearch(h.shards, shard); !found {
 		h.shards = slices.Insert(slices.Clip(h.shards), i, shard)
@@ -176,6 +177,10 @@ func (l *Lessor) Adopt(now wire.Instant, id kv.LeaseID, grantID uint64) {
 	if h == nil {
 		h = &leaseState{id: id, ttl: seconds(kv.LeaseTTLMin), deadline: now}
 		l.leases[id] = h
+	}
+	if h.firstFuture != 0 { // the recovery may have undone splits
+		h.firstFuture = 0
+		l.change(h)
 	}
 	if grantID > h.grantID { // or the shard would not close it
 		h.grantID = grantID

@@ -92,8 +92,13 @@ func (m *Map) FinishSplit(shard kv.ShardID, above kv.Revision) Map {
 	return next
 }
 
-// FirstFutureShard returns the lowest ID of a shard that a later map may add.
+// FirstFutureShard returns the lowest ID of a shard that a later map may add. It is 0 until
+// the first split.
 func (m *Map) FirstFutureShard() kv.ShardID {
+	isChild := func(s Shard) bool { return s.Parent != kv.SystemShard }
+	if len(m.System.Merged) == 0 && !slices.ContainsFunc(m.Shards, isChild) {
+		return 0
+	}
 	first := m.newShardID()
 	for i := range m.Shards {
 		if planned := m.Shards[i].Split; planned != nil {

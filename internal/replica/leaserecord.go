@@ -32,6 +32,11 @@ func (l *LeaseRecords) stepDown(*Output) { l.batch = 0 }
 // Raft took it. Batch returns its number once it is applied. Batches of a term are
 // numbered from 1.
 func (l *LeaseRecords) Propose(batch uint64, changes []LeaseChange) bool {
+	for _, c := range changes {
+		if c.Record != nil && l.entryKinds < kindMerge {
+			c.Record.FirstFuture = 0 // some of these versions would wait for such a shard
+		}
+	}
 	return l.proposeEntry(appendLeases(nil, batch, changes))
 }
 

@@ -362,6 +362,21 @@ func TestStuckRevocationsStopNoOthers(t *testing.T) {
 	})
 }
 
+// However many there are, they delay the others by about one request timeout at most.
+func TestRevocationsWaitForSilentShard(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		st.expireMany(2000, 3, "z")
+		st.grant(7, 4)
+		st.node(3).write(attaches(7, "a"))
+		st.Drop = func(m *sim.Message) bool { return m.RaftOf(2) != nil }
+		st.Wait(11 * time.Second)
+		st.node(3).expect("a", "")
+		st.Drop = nil
+		st.Wait(10 * time.Second)
+		st.node(3).expect("z1999", "")
+	})
+}
+
 // A client's revocation does not wait behind leases that have expired.
 func TestClientRevokesFirst(t *testing.T) {
 	prove(t, twoShards, func(st *cluster) {
@@ -377,7 +392,7 @@ func TestClientRevokesFirst(t *testing.T) {
 	})
 }
 
-// A lease ends without a shard that was split off before it had keys.
+// A lease ends without a shard that was split off before it had keys, also under another leader.
 func TestRevocationLeavesOutEarlierChildren(t *testing.T) {
 	prove(t, setting{}, func(st *cluster) {
 		st.node(1).put("z", "1")
@@ -386,6 +401,7 @@ func TestRevocationLeavesOutEarlierChildren(t *testing.T) {
 		st.grant(7, 60)
 		st.node(3).write(attaches(7, "a", "g"))
 		st.split("f")
+		st.transfer(kv.SystemShard, st.others(st.leader(kv.SystemShard))[0])
 		st.Drop = func(m *sim.Message) bool { return m.RaftOf(2) != nil }
 		st.Wait(2 * time.Second)
 		st.node(3).revoke(7)
