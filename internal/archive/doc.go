@@ -119,6 +119,10 @@ func Latest(where string, files []File) (File, error) {
 		}
 	}
 	for _, f := range slices.Backward(files) {
+		if f.Revision > last.Revision && last.Time.After(time.Now()) {
+			return File{}, fmt.Errorf("%s in %s is dated in the future, and is not the newest "+
+				"backup. Choose one from miruvor backup list, such as %s", last.Name, where, f.Name)
+		}
 		if f.Revision > last.Revision {
 			return File{}, fmt.Errorf("the newest backup in %s is of a cluster that began "+
 				"anew: it is at revision %d, and an earlier one at %d. Choose one from "+

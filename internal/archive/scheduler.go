@@ -176,10 +176,14 @@ func (s *Scheduler) learn(answers []kv.StatusAnswer) {
 func (s *Scheduler) saw(begun time.Time, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if begun.After(s.last) {
+	if !s.isAhead(begun) && (begun.After(s.last) || s.isAhead(s.last)) {
 		s.last, s.bytes, s.problem = begun, bytes, ""
 	}
 }
+
+// isAhead reports whether a backup's time is so far in the future that a clock is or was wrong.
+// Such a backup must not hold up the next ones.
+func (s *Scheduler) isAhead(begun time.Time) bool { return time.Until(begun) > s.plan.Every }
 
 // look makes a backup if one is due, and removes old ones.
 func (s *Scheduler) look(ctx context.Context, answers []kv.StatusAnswer) {
@@ -215,7 +219,12 @@ func (s *Scheduler) list(ctx context.Context, cluster kv.ClusterID) ([]File, err
 	}
 	s.listed = true
 	files = slices.DeleteFunc(files, func(f File) bool { return f.Cluster != cluster })
-	for _, f := range files {
+	for i, f := range files {
+		if s.isAhead(f.Time) {
+			s.log.Warn("a backup is dated in the future; check the nodes' clocks, and remove it",
+				"in", s.plan.To, "name", f.Name)
+			return files[:i], nil
+		}
 		s.saw(f.Time, f.Bytes)
 	}
 	return files, nil
@@ -224,7 +233,7 @@ func (s *Scheduler) list(ctx context.Context, cluster kv.ClusterID) ([]File, err
 func (s *Scheduler) isDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Since(s.last) >= s.plan.Every
+	return time.Since(s.last) >= s.plan.Every || s.isAhead(s.last)
 }
 
 // size estimates the size of the next backup by the last one, with room to grow, or if

@@ -128,6 +128,34 @@ func TestBackupsAreMadeAndRemoved(t *testing.T) {
 	})
 }
 
+// TestBackupOfTheFutureStopsNone: a node's clock was a year ahead.
+func TestBackupOfTheFutureStopsNone(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		to := &folder{dir, syncFolder}
+		ahead := time.Now().AddDate(1, 0, 0)
+		name := NameOf(answer(1, true, nil).Status.Cluster, ahead, 1)
+		empty := func(io.Writer) error { return nil }
+		if err := to.Create(t.Context(), name, 0, empty); err != nil {
+			t.Fatal(err)
+		}
+		c, stop := schedule(t, Plan{To: to, Every: time.Hour})
+		defer stop()
+		c.other.Store(new(answer(2, false, &kv.BackupStatus{To: to.String(), Time: &ahead})))
+		time.Sleep(150 * time.Minute)
+		files, err := to.List(t.Context())
+		if err != nil || len(files) != 4 {
+			t.Fatalf("%d backups, %v", len(files), err)
+		}
+		if st := c.scheduler.Status(); st.Late || !st.Time.Equal(files[2].Time) {
+			t.Errorf("%+v", st)
+		}
+		if _, err := Latest(dir, files); err == nil || !strings.Contains(err.Error(), "future") {
+			t.Errorf("the newest: %v", err)
+		}
+	})
+}
+
 // TestTheLastBackupIsKept: when no new ones can be made, however long.
 func TestTheLastBackupIsKept(t *testing.T) {
 	dir := t.TempDir()
