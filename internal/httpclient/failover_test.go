@@ -261,3 +261,48 @@ func TestSilentEndpointIsLeft(t *testing.T) {
 		t.Errorf("%d and %d requests", silent.requests.Load(), good.requests.Load())
 	}
 }
+
+// damaging is a listener whose connections flip a bit of all that they send, once damages is set.
+type damaging struct {
+	net.Listener
+	damages atomic.Bool
+}
+
+type damagingConn struct {
+	net.Conn
+	of *damaging
+}
+
+func (l *damaging) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	return damagingConn{c, l}, err
+}
+
+func (c damagingConn) Write(p []byte) (int, error) {
+	if c.of.damages.Load() {
+		p = slices.Clone(p)
+		p[len(p)-1] ^= 1
+	}
+	return c.Conn.Write(p)
+}
+
+// TLS refuses a damaged answer with an error that also ends handshakes. The write has happened.
+func TestDamagedAnswerIsUncertain(t *testing.T) {
+	l := &damaging{}
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		l.damages.Store(true)
+	}))
+	l.Listener, s.Listener = s.Listener, l
+	s.StartTLS()
+	defer s.Close()
+	c, err := httpclient.New(httpclient.Options{
+		Endpoints: []string{s.URL}, TLS: s.Client().Transport.(*http.Transport).TLSClientConfig,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = kv.Put(t.Context(), c, kv.PutRequest{Key: []byte("k")})
+	if !errors.Is(err, kv.ErrUncertain) {
+		t.Errorf("got %v", err)
+	}
+}
