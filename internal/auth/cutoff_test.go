@@ -149,3 +149,54 @@ func TestRevokedWhileReadWaits(t *testing.T) {
 		})
 	}
 }
+
+// closingStore calls onClose whenever one of its watch streams is closed.
+type closingStore struct {
+	*kvfake.Store
+	onClose func()
+}
+
+type closingStream struct {
+	kv.WatchStream
+	store *closingStore
+}
+
+func (s *closingStore) Watch(ctx context.Context) (kv.WatchStream, error) {
+	stream, err := s.Store.Watch(ctx)
+	return closingStream{stream, s}, err
+}
+
+func (s closingStream) Close() {
+	s.store.onClose()
+	s.WatchStream.Close()
+}
+
+// TestWatchesEndBeforeTheNodeServesAgain: watches hold their events while the node is cut off.
+// Those that were forbidden meanwhile must end before the node lets anything through again.
+func TestWatchesEndBeforeTheNodeServesAgain(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		t := c.t
+		c.enable()
+		c.change(auth.GrantPermission("reader", auth.Permission{Key: []byte("a")}))
+		records, store := &remoteRecords{Store: c.store}, &closingStore{Store: c.store}
+		keeper := auth.NewKeeper(records, slog.New(slog.DiscardHandler), auth.Policy{})
+		defer keeper.Close()
+		guard := auth.NewGuard(store, keeper)
+		served := make(chan error, 1)
+		store.onClose = func() {
+			ctx, cancel := context.WithCancel(as(t.Context(), "root"))
+			cancel()
+			served <- guard.RequireUser(ctx)
+		}
+		watchA(t, guard, as(t.Context(), "alice"))
+		if err := guard.RequireUser(as(t.Context(), "root")); err != nil {
+			t.Fatal(err)
+		}
+		records.cut.Store(true)
+		c.change(auth.RevokeRole("alice", "reader"))
+		records.cut.Store(false)
+		if <-served == nil {
+			t.Error("the node serves, and a forbidden watch is still open")
+		}
+	})
+}

@@ -176,7 +176,12 @@ func (k *Keeper) newest(ctx context.Context) (*view, error) {
 // learn replaces the known users and roles, and ends watches that are not allowed any
 // more. Only the current reader calls it.
 func (k *Keeper) learn(v *view) {
+	k.recheckWatches(v) // first, since the new view lets them send what they hold
 	k.known.Store(v)
+	k.recheckWatches(v) // also those that were added meanwhile
+}
+
+func (k *Keeper) recheckWatches(v *view) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for w := range k.watches {
