@@ -13,48 +13,70 @@ import (
 // with a lease would list its keys.
 type leaseChecks struct {
 	mu   sync.Mutex
-	seen map[leaseCheck]time.Time
+	seen map[leaseCheck]passedCheck
 	// running has a channel for each check in progress, which is closed at its end.
 	running map[leaseCheck]chan struct{}
 }
 
-// leaseCheck is a user, by rights that change with each change of the tables, and a lease.
+// leaseCheck is a user and a lease.
 type leaseCheck struct {
-	lease  kv.LeaseID
-	rights *rights
+	lease kv.LeaseID
+	user  string
 }
 
-const leaseChecksMax = 10_000
+// passedCheck is a check that succeeded. rights change with each change of the tables.
+type passedCheck struct {
+	rights *rights
+	began  time.Time
+}
 
-// age returns how long ago a check succeeded, and false if none did.
-func (c *leaseChecks) age(key leaseCheck) (time.Duration, bool) {
+// holds reports whether the check will do for a request with these rights that began at a time.
+func (p passedCheck) holds(r *rights, at time.Time) bool {
+	return p.rights == r && at.Sub(p.began) < validity
+}
+
+const (
+	leaseChecksMax = 100_000
+	// renewalPatience is how long a keep-alive waits for a check that has succeeded before.
+	renewalPatience = 300 * time.Millisecond
+)
+
+// last returns the last check that succeeded, unless a later one was denied.
+func (c *leaseChecks) last(key leaseCheck) (passedCheck, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	at, ok := c.seen[key]
-	return time.Since(at), ok
+	p, ok := c.seen[key]
+	return p, ok
 }
 
-func (c *leaseChecks) remember(key leaseCheck, when time.Time) {
+func (c *leaseChecks) remember(key leaseCheck, p passedCheck) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.seen == nil || len(c.seen) >= leaseChecksMax {
-		c.seen = map[leaseCheck]time.Time{}
+		c.seen = map[leaseCheck]passedCheck{}
 	}
-	c.seen[key] = when
+	c.seen[key] = p
 }
 
-// begin starts a check. If one is running, it returns its channel instead.
-func (c *leaseChecks) begin(key leaseCheck) (other <-chan struct{}) {
+func (c *leaseChecks) forget(key leaseCheck) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.seen, key)
+}
+
+// begin returns the channel of the running check. If it is a new one, the caller does the check,
+// and then calls end.
+func (c *leaseChecks) begin(key leaseCheck) (ended <-chan struct{}, isNew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if other := c.running[key]; other != nil {
-		return other
+		return other, false
 	}
 	if c.running == nil {
 		c.running = map[leaseCheck]chan struct{}{}
 	}
 	c.running[key] = make(chan struct{})
-	return nil
+	return c.running[key], true
 }
 
 func (c *leaseChecks) end(key leaseCheck) {
@@ -70,27 +92,47 @@ func (g *Guard) mayWriteLease(ctx context.Context, u *User, r *rights, id kv.Lea
 	if needsNoCheck(r, id) {
 		return nil
 	}
-	key, began := leaseCheck{id, r}, time.Now()
-	isValid := func() bool {
-		age, ok := g.leases.age(key)
-		return ok && age < validity+time.Since(began)
-	}
-	if isValid() {
+	key, began := leaseCheck{id, u.Name}, time.Now()
+	if p, _ := g.leases.last(key); p.holds(r, began) {
 		return nil
 	}
-	other := g.leases.begin(key)
-	if other == nil {
+	ended, isNew := g.leases.begin(key)
+	if isNew {
 		defer g.leases.end(key)
 		return g.checkLease(ctx, u, r, id)
 	}
 	select {
-	case <-other:
+	case <-ended:
 	case <-ctx.Done():
 	}
-	if isValid() {
+	if p, _ := g.leases.last(key); p.holds(r, began) {
 		return nil
 	}
 	return g.checkLease(ctx, u, r, id)
+}
+
+// mayRenewLease is mayWriteLease for a keep-alive. If the keys can't be listed soon, the user's
+// last check will do: a shard without a leader must not end the lease.
+func (g *Guard) mayRenewLease(ctx context.Context, u *User, r *rights, id kv.LeaseID) error {
+	key := leaseCheck{id, u.Name}
+	if p, passed := g.leases.last(key); !passed || r.outdated || p.holds(r, time.Now()) {
+		return g.mayWriteLease(ctx, u, r, id)
+	}
+	ended, isNew := g.leases.begin(key)
+	if isNew {
+		go func() {
+			defer g.leases.end(key)
+			_ = g.checkLease(context.WithoutCancel(ctx), u, r, id) // leases has the result
+		}()
+	}
+	select {
+	case <-ended:
+	case <-time.After(renewalPatience):
+	}
+	if _, passed := g.leases.last(key); passed {
+		return nil
+	}
+	return g.mayWriteLease(ctx, u, r, id)
 }
 
 // needsNoCheck reports whether there is no lease, or the rights are for any key that it may have.
@@ -113,8 +155,10 @@ func (g *Guard) checkLease(ctx context.Context, u *User, r *rights, id kv.LeaseI
 		}
 		return nil
 	})
-	if err == nil {
-		g.leases.remember(leaseCheck{id, r}, began)
+	if key := (leaseCheck{id, u.Name}); err == nil {
+		g.leases.remember(key, passedCheck{r, began})
+	} else if errors.Is(err, kv.ErrPermissionDenied) {
+		g.leases.forget(key)
 	}
 	return err
 }
@@ -155,17 +199,10 @@ func (g *Guard) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, er
 	return g.node.LeaseRevoke(ctx, id)
 }
 
-// LeaseKeepAlive implements kv.Store. It needs permission to write all keys of the lease. If
-// they can't be listed, an earlier check will do: a shard without a leader must not end the
-// lease.
+// LeaseKeepAlive implements kv.Store. It needs permission to write all keys of the lease.
 func (g *Guard) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
 	err := g.requireLease(ctx, func(u *User, r *rights) error {
-		err := g.mayWriteLease(ctx, u, r, id)
-		_, known := g.leases.age(leaseCheck{id, r})
-		if known && !errors.Is(err, kv.ErrPermissionDenied) {
-			return nil
-		}
-		return err
+		return g.mayRenewLease(ctx, u, r, id)
 	})
 	if err != nil {
 		return kv.Lease{}, err

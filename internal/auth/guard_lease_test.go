@@ -2,6 +2,7 @@ package auth_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"sync"
@@ -81,5 +82,39 @@ func TestADeniedCheckOfALeaseLetsNoWaitingPutThrough(t *testing.T) {
 			})
 		}
 		puts.Wait()
+	})
+}
+
+// The lease's shard is slow, or has no leader. A user who was checked before keeps the lease
+// alive, also after a change of other users, until a check is denied.
+func TestKeepAliveDoesNotWaitForTheKeys(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.enable()
+		write := auth.Permission{Access: auth.Write, Key: []byte("a")}
+		c.change(auth.GrantPermission("reader", write))
+		c.putWithLease([]byte("a"), 7)
+		store := &slowListing{Store: c.store}
+		keeper := auth.NewKeeper(store, slog.New(slog.DiscardHandler), auth.Policy{})
+		defer keeper.Close()
+		g := auth.NewGuard(store, keeper)
+		renew := func() (time.Duration, error) {
+			began := time.Now()
+			_, err := g.LeaseKeepAlive(as(c.t.Context(), "alice"), 7)
+			took := time.Since(began)
+			<-time.After(5 * time.Second)
+			return took, err
+		}
+		if took, err := renew(); err != nil || took < 3*time.Second {
+			t.Fatalf("the first took %v: %v", took, err)
+		}
+		c.change(auth.AddRole("other"))
+		if took, err := renew(); err != nil || took > time.Second {
+			t.Errorf("the second took %v: %v", took, err)
+		}
+		c.change(auth.RevokeRole("alice", "reader"))
+		_, _ = renew() // starts the check
+		if _, err := renew(); !errors.Is(err, kv.ErrPermissionDenied) {
+			t.Errorf("without the role: %v", err)
+		}
 	})
 }
