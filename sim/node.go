@@ -268,7 +268,8 @@ func (s Sizes) bounds() replica.Bounds {
 	return replica.Bounds{
 		QueueMax: 200, QueueBytesMax: 1 << 20, InFlightBytesMax: 400,
 		EntryBytesMax: 256, EffectBytesMax: 64 << 10, ClearedKeysMax: 2,
-		AnswerBytesMax: 1 << 20, PartKeysMax: s.Part, TurnBytesMax: 100 * s.Part,
+		AnswerBytesMax: 1 << 20, PartKeysMax: s.Part,
+		Turn:           replica.TurnBounds{BytesMax: 100 * s.Part, KeysMax: 10 * s.Part},
 		LogKeepEntries: s.Tail, LogKeepBytes: 1 << 20, EventBytesMax: 2 << 10,
 		Leases: replica.LeaseBounds{StatesMax: 2, KeysMax: 10_000},
 		Recent: mvcc.RecentBounds{

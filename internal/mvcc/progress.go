@@ -23,8 +23,8 @@ type Progress struct {
 	// to next.
 	walks []*walk
 	next  int
-	// keysLeft is how many more keys this part may read, including deleted ones.
-	keysLeft int
+	// keysLeft is how many more keys this part may read, including deleted ones, of keysMax.
+	keysLeft, keysMax int
 	// resumed tells that this is not the first part.
 	resumed bool
 	// deletes is set once a long list of keys to delete is begun.
@@ -33,8 +33,11 @@ type Progress struct {
 
 // NextPart begins a part that reads about keysMax keys.
 func (p *Progress) NextPart(keysMax int) {
-	p.next, p.keysLeft, p.resumed = 0, keysMax, p.Begun()
+	p.next, p.keysLeft, p.keysMax, p.resumed = 0, keysMax, keysMax, p.Begun()
 }
+
+// KeysRead returns how many keys of ranges this part has read.
+func (p *Progress) KeysRead() int { return p.keysMax - p.keysLeft }
 
 // Begun reports whether a part has read from a range, or from a list of keys to delete.
 func (p *Progress) Begun() bool { return len(p.walks) > 0 || p.deletes != nil }

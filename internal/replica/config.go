@@ -65,10 +65,10 @@ type Bounds struct {
 	// another node.
 	AnswerBytesMax int
 	// PartKeysMax is how many keys of a range are read before other requests have their
-	// turn. That takes some milliseconds, which delay heartbeats. TurnBytesMax bounds
-	// the responses of one turn; the last one may exceed it. A part of a lease's keys has
+	// turn. That takes some milliseconds, which delay heartbeats. A part of a lease's keys has
 	// a quarter of PartKeysMax.
-	PartKeysMax, TurnBytesMax int
+	PartKeysMax int
+	Turn        TurnBounds
 	// LogKeepEntries is how many applied entries the log keeps for slow followers, as
 	// long as it is smaller than LogKeepBytes.
 	LogKeepEntries uint64
@@ -101,13 +101,22 @@ const appendBytesMax = 64 << 10
 // waits for an acknowledgement.
 const logWindowBytes = 8 << 20
 
+// TurnBounds limit what a replica does before others have their turn. The last request of a turn
+// may exceed them.
+type TurnBounds struct {
+	// BytesMax bounds the responses to reads.
+	BytesMax int
+	// KeysMax bounds the keys that requests read. A single key counts as seekKeys.
+	KeysMax int
+}
+
 // DefaultBounds returns the limits of a real node.
 func DefaultBounds() Bounds {
 	return Bounds{
 		QueueMax: 5000, QueueBytesMax: 64 << 20, InFlightBytesMax: logWindowBytes,
 		EntryBytesMax:  1 << 20,
 		EffectBytesMax: 8 << 20, ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
-		PartKeysMax: 10_000, TurnBytesMax: 1 << 20,
+		PartKeysMax: 10_000, Turn: TurnBounds{BytesMax: 1 << 20, KeysMax: 10_000},
 		LogKeepEntries: 10_000, LogKeepBytes: 32 << 20,
 		EventBytesMax: 4 << 20, Counts: rangestat.DefaultBounds(),
 		Leases: LeaseBounds{StatesMax: 10_000, KeysMax: 70_000},

@@ -25,7 +25,7 @@ func pollAmongOtherKeys(t *testing.T, before ...string) {
 			key = fmt.Sprint("watched", i%3)
 		}
 		p.submit(100, wire.Request{Txn: putAll(append(before, key)...)})
-		p.commit()
+		p.finish()
 	}
 	last := p.replica.state.applied.Revision
 	poll := func(id uint64, after kv.Revision) *wire.EventBatch {

@@ -251,3 +251,61 @@ func TestKeysOfALeaseAreEvaluatedInParts(t *testing.T) {
 		t.Errorf("left are %+v", left)
 	}
 }
+
+// hundredKeys returns a transaction that takes a tenth of a turn.
+func hundredKeys(prefix int) *kv.TxnRequest {
+	var keys []string
+	for i := range 100 {
+		keys = append(keys, fmt.Sprint("bulk", prefix, "/", i))
+	}
+	return putAll(keys...)
+}
+
+func TestManyTxnsAreEvaluatedInTurns(t *testing.T) {
+	p := newPartsTest(t)
+	p.out.Answers = nil
+	for i := range 50 {
+		p.submit(uint64(1+i), wire.Request{Txn: hundredKeys(i)})
+	}
+	if p.commit(); len(p.out.Answers) > 10 || !p.replica.HasWork() {
+		t.Fatalf("%d are answered in the first turn", len(p.out.Answers))
+	}
+	if turns := p.finish(); turns != 5 || len(p.out.Answers) != 50 {
+		t.Errorf("%d are answered after %d more turns", len(p.out.Answers), turns)
+	}
+}
+
+// So are reads, although their responses are small.
+func TestManyReadsTakeTurns(t *testing.T) {
+	p := newPartsTest(t)
+	p.out.Answers = nil
+	read := &wire.MultiRead{At: p.replica.Applied().Revision}
+	for _, op := range hundredKeys(0).Success {
+		read.Reads = append(read.Reads, kv.RangeRequest{Range: kv.PointRange(op.Put.Key)})
+	}
+	for id := range uint64(50) {
+		p.submit(1+id, wire.Request{MultiRead: read})
+	}
+	if p.commit(); len(p.out.Answers) != 10 {
+		t.Fatalf("%d are answered in the first turn", len(p.out.Answers))
+	}
+	if turns := p.finish(); turns != 4 || len(p.out.Answers) != 50 {
+		t.Errorf("%d are answered after %d more turns", len(p.out.Answers), turns)
+	}
+}
+
+// A put that has waited for a lock comes before the next lock, although the turn is over.
+func TestBlockedTxnNeedsNoTurn(t *testing.T) {
+	p := newPartsTest(t)
+	p.lock(1, "a")
+	p.commit()
+	p.submit(2, wire.Request{Txn: putAll("a")})
+	p.lock(3, "a")
+	for i := range 20 {
+		p.submit(uint64(10+i), wire.Request{Txn: hundredKeys(i)})
+	}
+	p.submit(4, wire.Request{Resolve: &wire.Resolve{Txn: wire.TxnID{Node: 9, Seq: 1}}})
+	if p.commit(); p.answer(2) == nil || p.answer(3) == nil {
+		t.Errorf("the put: %+v; the next lock: %+v", p.answer(2), p.answer(3))
+	}
+}

@@ -36,9 +36,17 @@ type pendingTxn struct {
 	// rev is the revision of its writes, or of its reads if it writes nothing. 0 until
 	// assigned.
 	rev kv.Revision
+	// wasBlocked tells that it has waited for locks. It does not wait for a turn then, in which
+	// others could take the locks again.
+	wasBlocked bool
 }
 
 func (it *pendingTxn) writes() bool { return len(it.eval.Writes) > 0 }
+
+// operations returns about how many compares and operations run.
+func (it *pendingTxn) operations() int {
+	return len(it.req.Compares) + max(len(it.req.Success), len(it.req.Failure))
+}
 
 // queue holds the transactions of a leader in the order of their arrival:
 //
@@ -55,7 +63,7 @@ type queue struct {
 	leases    mvcc.Leases
 	overlay   *mvcc.Overlay
 	// arrived wait for evaluation: the replica does not serve yet, a compare needs a
-	// revision that is not assigned yet, or too much is in flight.
+	// revision that is not assigned yet, too much is in flight, or the turn is over.
 	arrived []*pendingTxn
 	// blocked wait for the locks of a transaction over several shards, or for a long one.
 	blocked []*pendingTxn
@@ -63,12 +71,24 @@ type queue struct {
 	long longTxns
 	// evaluated wait for a revision. The first ones may have it.
 	evaluated []*pendingTxn
-	// bytes is the size of all transactions in the queue, logBytes the size of the log
-	// effects of evaluated and inflight.
-	bytes, logBytes int
+	queueSizes
 	// writesPaused tells that writes wait (PauseWrites).
 	writesPaused bool
 }
+
+// queueSizes are the amounts by which the queue is bounded.
+type queueSizes struct {
+	// bytes is the size of all transactions in the queue, logBytes the size of the log
+	// effects of evaluated and inflight.
+	bytes, logBytes int
+	// turnKeys counts the keys that evaluations have read in this turn. At Turn.KeysMax the
+	// rest waits for the next turn, or hundreds of large transactions would delay heartbeats
+	// until another replica is elected.
+	turnKeys int
+}
+
+// seekKeys is how many keys of a range can be read in the time of a single key.
+const seekKeys = 10
 
 func (q *queue) len() int {
 	return len(q.arrived) + len(q.blocked) + len(q.long.txns) + len(q.evaluated) +
@@ -128,10 +148,14 @@ func (q *queue) evaluate(out *Output) {
 	for len(q.arrived) > 0 && q.mayEvaluate() {
 		it := q.arrived[0]
 		if q.locks.blocksTxn(it.req) || q.long.blocks(it.req) {
-			q.arrived, q.blocked = q.arrived[1:], append(q.blocked, it)
+			q.arrived, q.blocked, it.wasBlocked = q.arrived[1:], append(q.blocked, it), true
 			continue
 		}
+		if q.isTurnOver() && !it.wasBlocked {
+			return
+		}
 		eval, err := q.evaluatePart(it, &q.long.trial)
+		q.turnKeys += q.long.trial.KeysRead() + seekKeys*max(len(eval.Writes), it.operations())
 		q.long.trial = mvcc.Progress{}
 		if errors.Is(err, mvcc.ErrPending) {
 			return // until the revision in its compare is known
@@ -144,6 +168,22 @@ func (q *queue) evaluate(out *Output) {
 		}
 		q.accept(it, eval, err, out)
 	}
+}
+
+func (q *queue) isTurnOver() bool { return q.turnKeys >= q.cfg.Bounds.Turn.KeysMax }
+
+// waitsForTurn reports whether nextTurn has something to do.
+func (q *queue) waitsForTurn() bool { return len(q.arrived) > 0 && q.isTurnOver() }
+
+// nextTurn goes on with the transactions for which the last turn was too short, and reports
+// whether there were any.
+func (q *queue) nextTurn(out *Output) bool {
+	if !q.waitsForTurn() {
+		return false
+	}
+	q.turnKeys = 0
+	q.evaluate(out)
+	return true
 }
 
 // evaluatePart runs a transaction on what is applied and on the writes in flight.

@@ -59,8 +59,13 @@ type reads struct {
 	needRevision, blocked, needWrites, running, awaitingLease, awaitingQuorum []*read
 	// context identifies the last request to a quorum.
 	context uint64
-	// spent is the size of the responses since the last call of work.
-	spent int
+	// spent is the size of the responses since the last call of work, turnKeys counts the keys
+	// that were read for them.
+	spent, turnKeys int
+}
+
+func (s *reads) isTurnOver() bool {
+	return s.spent >= s.cfg.Bounds.Turn.BytesMax || s.turnKeys >= s.cfg.Bounds.Turn.KeysMax
 }
 
 func (s *reads) len() int {
@@ -180,11 +185,11 @@ func (s *reads) carryOut(now wire.Instant, rd *read, out *Output) {
 		return
 	}
 	before := s.spent
-	if rd.result == nil && s.spent < s.cfg.Bounds.TurnBytesMax {
+	if rd.result == nil && !s.isTurnOver() {
 		rd.result = s.result(rd)
 	}
 	switch {
-	case rd.result == nil && s.spent-before >= s.cfg.Bounds.TurnBytesMax:
+	case rd.result == nil && s.spent-before >= s.cfg.Bounds.Turn.BytesMax:
 		// It is complete after a few more parts. In turns, all reads would hold so much.
 		s.running = slices.Insert(s.running, 0, rd)
 	case rd.result == nil:
@@ -217,11 +222,11 @@ func (s *reads) answerConfirmed(out *Output) {
 // work runs a part of one long read, each in turn, or several short ones that exceeded
 // the last turn. It reports whether there was anything to do.
 func (s *reads) work(now wire.Instant, out *Output) bool {
-	s.spent = 0
+	s.spent, s.turnKeys = 0, 0
 	if len(s.running) == 0 {
 		return false
 	}
-	for len(s.running) > 0 && s.spent < s.cfg.Bounds.TurnBytesMax {
+	for len(s.running) > 0 && !s.isTurnOver() {
 		rd := s.running[0]
 		s.running[0] = nil // or the array would keep the result in memory
 		s.running = s.running[1:]
@@ -237,6 +242,7 @@ func (s *reads) result(rd *read) *wire.Response {
 	before := rd.progress.Bytes()
 	rd.progress.NextPart(s.cfg.Bounds.PartKeysMax)
 	resp, err := s.readPart(s.view(rd.at, rd.at, &rd.progress), rd)
+	s.turnKeys += rd.progress.KeysRead() + seekKeys*len(rd.spans)
 	switch {
 	case errors.Is(err, mvcc.ErrUnfinished):
 		s.spent += rd.progress.Bytes() - before

@@ -73,6 +73,9 @@ func (r *Replica) CopyHistory(out *Output) bool {
 // HasHistoryToCopy reports whether CopyHistory has something to do.
 func (r *Replica) HasHistoryToCopy() bool { return r.taker.hasWork() || r.splits.hasWork() }
 
+// Written returns how many versions the replica has applied since it was opened.
+func (r *Replica) Written() int64 { return r.written }
+
 // MovesHistory reports whether CopyHistory works for a merge.
 func (r *Replica) MovesHistory() bool { return r.taker.hasWork() }
 
@@ -83,13 +86,14 @@ func (r *Replica) isCopyAwaited() bool {
 		r.reshaping.converting && r.reshaping.snapshotAwaited)
 }
 
-// Work does a part of a long task for which somebody waits: deleting a range, reading history
-// for a watch, long reads, the keys of a lease, and at times CopyHistory. It reports whether there
-// was anything to do.
+// Work does a part of a long task for which somebody waits: deleting a range, a long queue of
+// transactions, reading history for a watch, long reads, the keys of a lease, and at times
+// CopyHistory. It reports whether there was anything to do.
 func (r *Replica) Work(now wire.Instant, out *Output) bool {
 	worked := r.isCopyAwaited() && r.CopyHistory(out)
 	worked = r.prepares.work(now, out) || worked
 	worked = r.clearings.work() || worked
+	worked = r.queue.nextTurn(out) || worked
 	worked = r.queue.work(now, out) || worked
 	worked = r.feed.work(out) || worked
 	worked = r.leaseIndex.work(now, out) || worked
@@ -99,7 +103,8 @@ func (r *Replica) Work(now wire.Instant, out *Output) bool {
 // HasWork reports whether Work has something to do.
 func (r *Replica) HasWork() bool {
 	return len(r.reads.running) > 0 || r.prepares.hasWork() || r.clearings.hasWork() ||
-		r.queue.hasWork() || r.feed.hasWork() || r.leaseIndex.hasWork() || r.isCopyAwaited()
+		r.queue.hasWork() || r.queue.waitsForTurn() || r.feed.hasWork() ||
+		r.leaseIndex.hasWork() || r.isCopyAwaited()
 }
 
 // Busy reports whether the replica has work to do or requests to send, without further

@@ -74,7 +74,8 @@ func (w *Worker) attachLeases(now wire.Instant) {
 func (w *Worker) commitReady(now wire.Instant) (bytes int, busy bool) {
 	var moved []*replica.Replica
 	for _, r := range w.replicas.schedule.active {
-		if r.Ready(now, &w.out) {
+		if before := r.Written(); r.Ready(now, &w.out) {
+			w.replicas.schedule.written += r.Written() - before
 			w.replicas.wake(r)
 			moved = append(moved, r)
 		}

@@ -41,6 +41,8 @@ type copying struct {
 	// at is the index in active where copying was last continued. It goes on at next.
 	at   int
 	next wire.Instant
+	// written counts the versions that were applied since copying last had its turn.
+	written int64
 }
 
 const (
@@ -60,6 +62,11 @@ const (
 	// would take hundreds of milliseconds.
 	copyPartsMax = 5
 	copyInterval = wire.Instant(4 * time.Millisecond)
+	// Under bulk writes a pass takes much longer than copyInterval, and a shard would grow faster
+	// than it is split. So a part, of 100 entries, is copied for each writesPerPart versions, up to
+	// copyPartsBulk at a time.
+	writesPerPart = 25
+	copyPartsBulk = 40
 	// movePartsLoaded is for a merge on a loaded worker. It writes two records for each entry,
 	// where a split writes one for every other, and the engine has to compact them all.
 	movePartsLoaded = 1
@@ -135,9 +142,11 @@ func (s *schedule) copyHistory(now wire.Instant, out *replica.Output) {
 	if now < c.next {
 		return
 	}
+	usual := min(max(int(c.written/writesPerPart), copyPartsMax), copyPartsBulk)
+	c.written = 0
 	for range s.active {
 		c.at = (c.at + 1) % len(s.active)
-		r, copied, parts, interval := s.active[c.at], 0, copyPartsMax, copyInterval
+		r, copied, parts, interval := s.active[c.at], 0, usual, copyInterval
 		if s.strained && !s.hurry {
 			parts, interval = 1, copyIntervalStrained
 		} else if s.loaded && r.MovesHistory() {

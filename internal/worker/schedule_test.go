@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // TestSweepYieldsToClients: a worker with many requests sweeps slowly, but faster than
@@ -45,6 +46,43 @@ func TestSweepYieldsToClients(t *testing.T) {
 		}
 		if got := int(swept[5] - swept[4]); got < c.least || got > c.most {
 			t.Errorf("%s: %d versions a tick, want %d to %d", name, got, c.least, c.most)
+		}
+		s.close()
+	}
+}
+
+// TestPaceOfSplit: the history is copied faster under bulk writes, and slower while the engine
+// is strained.
+func TestPaceOfSplit(t *testing.T) {
+	const entries = 20_000
+	for name, c := range map[string]struct {
+		puts, perInterval int
+		strained          bool
+	}{
+		"few writes":        {puts: 10, perInterval: 500},
+		"bulk writes":       {puts: 1000, perInterval: 4000},
+		"a strained engine": {puts: 200, perInterval: 100, strained: true},
+	} {
+		s := newScene(t, 1, oneShard)
+		s.wait(time.Second)
+		s.worker.Replicas().SpareEngine(c.strained)
+		for range entries / 1000 {
+			s.submitPuts(1000)
+		}
+		split, err := s.worker.rpc.Map().PlanSplit([]byte("m"))
+		s.must(err)
+		s.submit(Request{Map: &wire.MapRequest{Next: split.Proposal()}})
+		r := s.worker.Replica(1)
+		for !r.HasHistoryToCopy() {
+			s.wait(50 * time.Millisecond)
+		}
+		intervals := 0
+		for ; r.HasHistoryToCopy(); intervals++ {
+			s.now += copyIntervalStrained
+			s.submitPuts(c.puts)
+		}
+		if want := entries / c.perInterval; intervals < want-2 || intervals > want+2 {
+			t.Errorf("%s: %d intervals, want about %d", name, intervals, want)
 		}
 		s.close()
 	}
