@@ -124,7 +124,18 @@ func (c *cluster) ask(n *node, op *Op) {
 		c.lastDeadline = max(c.lastDeadline, c.now+Time(n.local(patience)))
 		t.submit(now, op.request(now+wire.Instant(patience)))
 	}})
-	c.after(n.local(patience)+500*time.Millisecond, func() {
+	c.giveUpAfter(n, op, n.local(patience)+500*time.Millisecond)
+}
+
+// giveUpAfter ends an operation that has no answer after a time. Where outcomes are forgotten
+// soon, the time begins anew after the node was frozen: its late answer must be right too.
+func (c *cluster) giveUpAfter(n *node, op *Op, d time.Duration) {
+	began := c.now
+	c.after(d, func() {
+		if c.cfg.Sizes.Keep > 0 && n.clock.resumesAt > began && c.waiting[op.ID] != nil {
+			c.giveUpAfter(n, op, d)
+			return
+		}
 		c.finish(op, worker.Reply{Err: errGaveUp})
 	})
 }

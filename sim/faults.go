@@ -331,11 +331,25 @@ func (c *faults) pause(n *node, d time.Duration) {
 // machine. Lease reads rely on running clocks, so a cluster that uses them does not get
 // this fault.
 func (c *faults) freezeSomebody() {
-	n := c.anybody()
-	if n.state == down {
+	if n := c.anybody(); n.state != down {
+		c.freeze(n, c.around(1500*time.Millisecond))
+	}
+}
+
+// freezeCoordinator at times freezes a node that has just asked for a commit, until the outcome
+// is forgotten. The answer is lost with the connection.
+func (c *faults) freezeCoordinator(n *node, to kv.NodeID, m *wire.Message) {
+	if m.Request == nil || m.Request.Decide == nil || c.cfg.Faults.Freeze == 0 ||
+		c.cfg.Sizes.Keep == 0 || c.healed || n.pausedUntil > c.now || !c.chance(0.3) {
 		return
 	}
-	d := c.around(1500 * time.Millisecond)
+	d := c.cfg.Sizes.Keep + c.between(0, time.Second)
+	c.cutFor(d, c.linksTo(n.id))
+	c.freeze(n, d)
+	n.after(d, func() { n.unreachable(to) })
+}
+
+func (c *faults) freeze(n *node, d time.Duration) {
 	c.probe.struck(FaultFreeze)
 	c.pause(n, d)
 	n.clock.stop(c.now, c.now+Time(d))

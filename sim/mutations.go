@@ -17,6 +17,10 @@ var mutations = []mutation{
 		"!r.checkHistory(msg) || r.members.isFromOtherDirectory(m) {", "!r.checkHistory(msg) {",
 	},
 	{
+		"forgotten-is-aborted", "internal/worker/coordinator.go",
+		"o.Forgotten && t.try.Writes():", "o.Forgotten && !o.Forgotten:",
+	},
+	{
 		"leases-served-while-loading", "internal/control/leases.go",
 		"l.term != sys.Term() || l.isLoading():", "l.term != sys.Term():",
 	},

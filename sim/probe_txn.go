@@ -97,6 +97,9 @@ func (p *probe) answered(from *node, to kv.NodeID, r *wire.Response) {
 	if r.Outcome == nil {
 		return
 	}
+	if r.Outcome.Forgotten {
+		p.reached(CommitAskedLate)
+	}
 	if id, ok := p.deciding[q]; ok && r.Outcome.State == wire.OutcomeCommitted {
 		p.txn(id).decide(from.id, p.c.now)
 	}

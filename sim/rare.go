@@ -60,6 +60,7 @@ const (
 	BatchUntold
 	ReturnToRemoved
 	ReturnToNewDisk
+	CommitAskedLate
 	rares
 )
 
@@ -268,6 +269,10 @@ var rareTexts = [rares]struct{ name, what string }{
 	ReturnToNewDisk: {
 		"return-to-new-disk",
 		"a paused leader is removed, and one of its former followers loses its directory",
+	},
+	CommitAskedLate: {
+		"commit-asked-late",
+		"a frozen coordinator asks for a commit whose outcome is forgotten",
 	},
 }
 

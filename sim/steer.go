@@ -61,6 +61,7 @@ var leans = [rares]func(cfg *Config, rng *rand.Rand){
 	DecisionUntold:        orphans,
 	BatchUntold:           orphanedBatches,
 	UntoldForLong:         unresolvedOutcomes,
+	CommitAskedLate:       frozenCoordinators,
 	SettledAborted:        orphans,
 	SettledCommitted:      orphans,
 	LatePrepare:           latePrepares,
@@ -222,6 +223,14 @@ func unresolvedOutcomes(cfg *Config, rng *rand.Rand) {
 	cfg.Sizes.Keep = 600*time.Millisecond + often(rng)/2
 	cfg.Faults = Faults{Crash: 4 * often(rng)}
 	cfg.Faults.AtStep, cfg.Faults.At = often(rng)/4, StepFault{stepResolve, false, sever}
+}
+
+// frozenCoordinators stops the clocks of coordinators for longer than outcomes are kept.
+func frozenCoordinators(cfg *Config, rng *rand.Rand) {
+	crossing(cfg)
+	cfg.Load.LeaseHolders, cfg.ReadMode = 0, replica.ReadQuorum
+	cfg.Sizes.Keep = 600*time.Millisecond + often(rng)/2
+	cfg.Faults = Faults{Freeze: 10 * time.Second}
 }
 
 // latePrepares delays one prepare of a transaction until the transaction has ended.

@@ -214,6 +214,7 @@ func (t *thread) send(eff *worker.Effects, alive func() bool) {
 	for i := range eff.Sends {
 		t.node.c.network.send(t.node, t, eff.Sends[i].To, eff.Sends[i].Message)
 		t.node.c.faults.crashVoter(t.node, &eff.Sends[i].Message)
+		t.node.c.faults.freezeCoordinator(t.node, eff.Sends[i].To, &eff.Sends[i].Message)
 		t.node.c.faults.crashAtVoteRequest(t.node, &eff.Sends[i].Message)
 		t.node.c.faults.triggerStepFault(t.node, eff.Sends[i].To, &eff.Sends[i].Message, false)
 		if !alive() {
