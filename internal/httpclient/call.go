@@ -191,10 +191,9 @@ func serverTimeout(left time.Duration) time.Duration {
 // been sent.
 func lost(ctx context.Context, to *url.URL, call *call, sent bool, err error) error {
 	switch plain := certs.Explain(err); {
-	// A record can also be damaged after the handshake.
-	case sent && call.writes && strings.Contains(err.Error(), "bad record MAC"):
-		return noAnswer(kv.ErrUncertain, to, err)
-	case plain != err: // the handshake has failed, so nothing was done
+	// The handshake has failed, so nothing was done. Once it seems complete, only the server's
+	// alert tells that: other errors may be of a damaged answer.
+	case plain != err && (!sent || !call.writes || strings.Contains(err.Error(), "remote error")):
 		return unreachable(to, plain)
 	case sent && call.writes:
 		return noAnswer(kv.ErrUncertain, to, err)

@@ -262,9 +262,11 @@ func TestSilentEndpointIsLeft(t *testing.T) {
 	}
 }
 
-// damaging is a listener whose connections flip a bit of all that they send, once damages is set.
+// damaging is a listener whose connections flip a bit of the byte at an offset of all that they
+// send, once damages is set.
 type damaging struct {
 	net.Listener
+	offset  int
 	damages atomic.Bool
 }
 
@@ -281,14 +283,18 @@ func (l *damaging) Accept() (net.Conn, error) {
 func (c damagingConn) Write(p []byte) (int, error) {
 	if c.of.damages.Load() {
 		p = slices.Clone(p)
-		p[len(p)-1] ^= 1
+		p[c.of.offset] ^= 1
 	}
 	return c.Conn.Write(p)
 }
 
 // TLS refuses a damaged answer with an error that also ends handshakes. The write has happened.
 func TestDamagedAnswerIsUncertain(t *testing.T) {
-	l := &damaging{}
+	t.Run("header", func(t *testing.T) { putWithDamagedAnswer(t, &damaging{offset: 1}) })
+	t.Run("content", func(t *testing.T) { putWithDamagedAnswer(t, &damaging{offset: 9}) })
+}
+
+func putWithDamagedAnswer(t *testing.T, l *damaging) {
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		l.damages.Store(true)
 	}))
