@@ -112,10 +112,12 @@ func (g *Guard) mayWriteLease(ctx context.Context, u *User, r *rights, id kv.Lea
 }
 
 // mayRenewLease is mayWriteLease for a keep-alive. If the keys can't be listed soon, the user's
-// last check will do: a shard without a leader must not end the lease.
+// last check will do, unless the user has lost rights since: a shard without a leader must not end
+// the lease.
 func (g *Guard) mayRenewLease(ctx context.Context, u *User, r *rights, id kv.LeaseID) error {
 	key := leaseCheck{id, u.Name}
-	if p, passed := g.leases.last(key); !passed || r.outdated || p.holds(r, time.Now()) {
+	p, passed := g.leases.last(key)
+	if !passed || r.outdated || !r.include(p.rights) || p.holds(r, time.Now()) {
 		return g.mayWriteLease(ctx, u, r, id)
 	}
 	ended, isNew := g.leases.begin(key)
@@ -157,7 +159,7 @@ func (g *Guard) checkLease(ctx context.Context, u *User, r *rights, id kv.LeaseI
 	})
 	if key := (leaseCheck{id, u.Name}); err == nil {
 		g.leases.remember(key, passedCheck{r, began})
-	} else if errors.Is(err, kv.ErrPermissionDenied) {
+	} else if errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrTooLarge) {
 		g.leases.forget(key)
 	}
 	return err

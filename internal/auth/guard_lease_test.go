@@ -86,7 +86,7 @@ func TestADeniedCheckOfALeaseLetsNoWaitingPutThrough(t *testing.T) {
 }
 
 // The lease's shard is slow, or has no leader. A user who was checked before keeps the lease
-// alive, also after a change of other users, until a check is denied.
+// alive, also after a change of other users, until the user loses rights.
 func TestKeepAliveDoesNotWaitForTheKeys(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.enable()
@@ -112,7 +112,6 @@ func TestKeepAliveDoesNotWaitForTheKeys(t *testing.T) {
 			t.Errorf("the second took %v: %v", took, err)
 		}
 		c.change(auth.RevokeRole("alice", "reader"))
-		_, _ = renew() // starts the check
 		if _, err := renew(); !errors.Is(err, kv.ErrPermissionDenied) {
 			t.Errorf("without the role: %v", err)
 		}
