@@ -294,6 +294,23 @@ func TestManyReadsTakeTurns(t *testing.T) {
 	}
 }
 
+// Transactions that have waited for a lock take turns too.
+func TestBlockedTxnsTakeTurns(t *testing.T) {
+	p := newPartsTest(t)
+	p.lock(100, "bulk0/0")
+	p.commit()
+	for id := range uint64(50) {
+		p.submit(1+id, wire.Request{Txn: hundredKeys(0)})
+	}
+	p.submit(101, wire.Request{Resolve: &wire.Resolve{Txn: wire.TxnID{Node: 9, Seq: 100}}})
+	if p.commit(); p.answer(10) == nil || p.answer(21) != nil {
+		t.Errorf("%d are answered in the first turn", len(p.out.Answers))
+	}
+	if p.finish(); p.answer(50) == nil {
+		t.Error("the last one is not answered")
+	}
+}
+
 // A put that has waited for a lock comes before the next lock, although the turn is over.
 func TestBlockedTxnNeedsNoTurn(t *testing.T) {
 	p := newPartsTest(t)

@@ -36,8 +36,8 @@ type pendingTxn struct {
 	// rev is the revision of its writes, or of its reads if it writes nothing. 0 until
 	// assigned.
 	rev kv.Revision
-	// wasBlocked tells that it has waited for locks. It does not wait for a turn then, in which
-	// others could take the locks again.
+	// wasBlocked tells that it has waited for locks. Its turn is twice as long then: until the next
+	// one, others may take the locks again.
 	wasBlocked bool
 }
 
@@ -151,7 +151,7 @@ func (q *queue) evaluate(out *Output) {
 			q.arrived, q.blocked, it.wasBlocked = q.arrived[1:], append(q.blocked, it), true
 			continue
 		}
-		if q.isTurnOver() && !it.wasBlocked {
+		if q.isTurnOver() && (!it.wasBlocked || q.turnKeys >= 2*q.cfg.Bounds.Turn.KeysMax) {
 			return
 		}
 		eval, err := q.evaluatePart(it, &q.long.trial)

@@ -59,13 +59,16 @@ type reads struct {
 	needRevision, blocked, needWrites, running, awaitingLease, awaitingQuorum []*read
 	// context identifies the last request to a quorum.
 	context uint64
-	// spent is the size of the responses since the last call of work, turnKeys counts the keys
-	// that were read for them.
+	// spent is the size of the responses since the last call of work. turnKeys counts the keys
+	// that transactions have asked for since.
 	spent, turnKeys int
 }
 
-func (s *reads) isTurnOver() bool {
-	return s.spent >= s.cfg.Bounds.Turn.BytesMax || s.turnKeys >= s.cfg.Bounds.Turn.KeysMax
+// hasTurn reports whether a read may run now. A single range waits for no keys of others: it
+// would then wait behind all long reads.
+func (s *reads) hasTurn(rd *read) bool {
+	turn := s.cfg.Bounds.Turn
+	return s.spent < turn.BytesMax && (len(rd.spans) <= 1 || s.turnKeys < turn.KeysMax)
 }
 
 func (s *reads) len() int {
@@ -185,7 +188,7 @@ func (s *reads) carryOut(now wire.Instant, rd *read, out *Output) {
 		return
 	}
 	before := s.spent
-	if rd.result == nil && !s.isTurnOver() {
+	if rd.result == nil && s.hasTurn(rd) {
 		rd.result = s.result(rd)
 	}
 	switch {
@@ -226,7 +229,7 @@ func (s *reads) work(now wire.Instant, out *Output) bool {
 	if len(s.running) == 0 {
 		return false
 	}
-	for len(s.running) > 0 && !s.isTurnOver() {
+	for len(s.running) > 0 && s.hasTurn(s.running[0]) {
 		rd := s.running[0]
 		s.running[0] = nil // or the array would keep the result in memory
 		s.running = s.running[1:]
@@ -242,7 +245,9 @@ func (s *reads) result(rd *read) *wire.Response {
 	before := rd.progress.Bytes()
 	rd.progress.NextPart(s.cfg.Bounds.PartKeysMax)
 	resp, err := s.readPart(s.view(rd.at, rd.at, &rd.progress), rd)
-	s.turnKeys += rd.progress.KeysRead() + seekKeys*len(rd.spans)
+	if len(rd.spans) > 1 {
+		s.turnKeys += seekKeys * len(rd.spans)
+	}
 	switch {
 	case errors.Is(err, mvcc.ErrUnfinished):
 		s.spent += rd.progress.Bytes() - before
