@@ -152,8 +152,7 @@ func (l *lessor) runRevocations(now wire.Instant, sys *replica.Replica) {
 	// The record of a lease that begins no longer changes. It has the parents of shards that
 	// were split off since.
 	for _, e := range l.queue.start(now, logged) {
-		mayWait := e.retryAt == 0 && len(l.queue.silent) > 0
-		if !mayWait || !l.queue.holdBack(e, l.shardsOf(e.id)) {
+		if len(l.queue.silent) == 0 || !l.queue.holdBack(e, l.shardsOf(e.id)) {
 			l.enterStep(now, e, e.step)
 		}
 	}
@@ -198,6 +197,7 @@ func (l *lessor) askShards(now wire.Instant, e *revocation, op wire.LeaseOp) {
 		if s := l.plane.cfg.Map().Shard(shard); s != nil {
 			req.Splits = s.Splits
 		}
+		l.queue.noteAsked(shard)
 		l.plane.cfg.Lease(now, shard, req, l.deadline(now),
 			func(now wire.Instant, resp *wire.LeaseResponse, err error) {
 				if l.term != term {

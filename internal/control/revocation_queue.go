@@ -16,11 +16,16 @@ type revocationQueue struct {
 	// to be tried again. One that has begun from wanted stays in expired until it is first.
 	wanted, expired, failed []*revocation
 	running                 []*revocation
-	// silent has the shards that have not answered in time, and for each the revocations that
-	// wait to begin. Those that have failed there go on asking it.
-	silent map[kv.ShardID][]*revocation
+	// silent has the shards that have not answered in time.
+	silent map[kv.ShardID]*silentShard
 	// deletedKeys counts the keys in the transactions of running revocations.
 	deletedKeys int
+}
+
+// silentShard is asked by one revocation at a time. The others wait for its answer.
+type silentShard struct {
+	isAsked bool
+	waiting []*revocation
 }
 
 const (
@@ -77,38 +82,60 @@ func (q *revocationQueue) retry(e *revocation, at wire.Instant) {
 	e.retryAt, q.failed = at, append(q.failed, e)
 }
 
+// noteAsked records that a request to a shard is under way.
+func (q *revocationQueue) noteAsked(shard kv.ShardID) {
+	if s := q.silent[shard]; s != nil {
+		s.isAsked = true
+	}
+}
+
 // noteSilent records that a shard has not answered in time.
 func (q *revocationQueue) noteSilent(shard kv.ShardID) {
 	if q.silent == nil {
-		q.silent = map[kv.ShardID][]*revocation{}
+		q.silent = map[kv.ShardID]*silentShard{}
 	}
-	if _, known := q.silent[shard]; !known {
-		q.silent[shard] = nil
+	if q.silent[shard] == nil {
+		q.silent[shard] = &silentShard{}
 	}
+	q.silent[shard].isAsked = false
 }
 
-// holdBack stops a revocation that is about to begin if one of its shards is silent, and reports
-// whether it did.
+// holdBack stops a revocation that was just started if it has silent shards, and others ask them
+// all. It reports whether it did.
 func (q *revocationQueue) holdBack(e *revocation, shards []kv.ShardID) bool {
+	var awaited *silentShard
 	for _, shard := range shards {
-		if waiting, silent := q.silent[shard]; silent {
-			q.stop(e)
-			e.step, q.silent[shard] = stepLogged, append(waiting, e)
-			return true
+		if s := q.silent[shard]; s != nil {
+			if !s.isAsked {
+				return false
+			}
+			awaited = s
 		}
 	}
-	return false
+	if awaited != nil {
+		q.stop(e)
+		awaited.waiting = append(awaited.waiting, e)
+	}
+	return awaited != nil
 }
 
-// release lets the revocations begin that have waited for a shard.
+// release lets the revocations go on that have waited for a shard.
 func (q *revocationQueue) release(shard kv.ShardID) {
-	for _, e := range q.silent[shard] {
+	s := q.silent[shard]
+	if s == nil {
+		return
+	}
+	delete(q.silent, shard)
+	for _, e := range s.waiting {
+		if e.retryAt != 0 {
+			q.failed = append(q.failed, e)
+			continue
+		}
+		e.step, q.expired = stepLogged, append(q.expired, e)
 		if e.revoker.req != nil || len(e.waiting) > 0 {
 			q.wanted = append(q.wanted, e)
 		}
-		q.expired = append(q.expired, e)
 	}
-	delete(q.silent, shard)
 }
 
 // mayDelete reports whether a transaction may delete so many more keys.

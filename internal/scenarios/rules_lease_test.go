@@ -362,7 +362,7 @@ func TestStuckRevocationsStopNoOthers(t *testing.T) {
 	})
 }
 
-// However many there are, they delay the others by about one request timeout at most.
+// Thousands of them delay the others by about one request timeout.
 func TestRevocationsWaitForSilentShard(t *testing.T) {
 	prove(t, twoShards, func(st *cluster) {
 		st.expireMany(2000, 3, "z")
@@ -374,6 +374,26 @@ func TestRevocationsWaitForSilentShard(t *testing.T) {
 		st.Drop = nil
 		st.Wait(10 * time.Second)
 		st.node(3).expect("z1999", "")
+	})
+}
+
+// A shard that is back does not wait for one that is still down.
+func TestRevocationsGoOnInShardThatIsBack(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		st.grant(7, 600)
+		st.grant(8, 9)
+		st.node(3).write(attaches(7, "a"))
+		st.node(3).write(attaches(8, "b"))
+		st.expireMany(700, 3, "z")
+		secondIsDown := func(m *sim.Message) bool { return m.RaftOf(2) != nil }
+		st.Drop = secondIsDown
+		st.Wait(8 * time.Second)
+		st.Drop = func(m *sim.Message) bool { return secondIsDown(m) || m.RaftOf(1) != nil }
+		st.Wait(8 * time.Second)
+		st.Drop = secondIsDown
+		st.Wait(3 * time.Second)
+		st.node(3).expect("b", "")
+		st.node(3).revoke(7)
 	})
 }
 
