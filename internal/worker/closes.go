@@ -21,6 +21,8 @@ type closeRequests struct {
 	// calls has the last request for each shard.
 	calls map[kv.ShardID]*shardrpc.Call
 	lags  map[kv.ShardID]lag
+	// stuckUntil is until when shards that lag are not expected to catch up by themselves.
+	stuckUntil wire.Instant
 }
 
 // lag says that a shard had not closed a revision at a time, although another one had.
@@ -34,14 +36,18 @@ const lagPause = wire.Instant(time.Second)
 
 // noteLag is called if a serializable range finds a shard behind another. A leader closes only on
 // request while it, or the oracle, has no lease: with ReadQuorum, or after a transfer that failed.
-// So a shard that does not catch up is asked to, for later reads.
+// So a shard that does not catch up is asked to, for later reads. For a while others are then asked
+// at first sight: splits may bring new ones all the time.
 func (c *closeRequests) noteLag(now wire.Instant, shard kv.ShardID, closed, highest kv.Revision) {
 	last := c.lags[shard]
 	if last.rev != 0 && now < last.at+lagPause {
 		return
 	}
 	c.lags[shard] = lag{highest, now}
-	if closed < last.rev || c.replicas.cfg.ReadMode == replica.ReadQuorum {
+	if closed < last.rev {
+		c.stuckUntil = now + 2*lagPause
+	}
+	if now < c.stuckUntil || c.replicas.cfg.ReadMode == replica.ReadQuorum {
 		c.ask(now, shard, highest)
 	}
 }
