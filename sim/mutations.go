@@ -280,7 +280,7 @@ var mutations = []mutation{
 	},
 	{
 		"lock-within-long-txn", "internal/replica/wait.go",
-		" || p.queue.long.conflicts(want) ||", " ||",
+		"p.queue.long.conflicts(want) || ", "",
 	},
 	{
 		"long-txn-keeps-its-revision", "internal/mvcc/evaluate.go",

@@ -141,9 +141,7 @@ func (d *decisions) refuseParts(
 // confirmation must be certain.
 func (d *decisions) submitResolve(now wire.Instant, from Origin, s *wire.Resolve, out *Output) {
 	h := d.locks.txns[s.Txn]
-	if d.prepares.dropWaiter(s.Txn) {
-		d.locks.unblock(now, out)
-	}
+	d.prepares.dropWaiter(s.Txn)
 	switch {
 	case !d.canServe():
 		d.answer(from, &wire.Response{Code: wire.CodeRetry}, out)

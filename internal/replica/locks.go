@@ -25,6 +25,7 @@ type locks struct {
 	txns      map[wire.TxnID]*txnLocks
 	// order has the same transactions in the order of their arrival.
 	order []*txnLocks
+	index lockIndex[*txnLocks]
 	// retryDue tells that blocked requests should be tried again: locks were released, or a
 	// long transaction, a waiting Prepare or a range that is being cleared is out of the way.
 	retryDue bool
@@ -54,6 +55,7 @@ type txnLocks struct {
 // load reads the locks from the engine.
 func (l *locks) load() error {
 	l.txns, l.order, l.retryDue = map[wire.TxnID]*txnLocks{}, nil, true
+	l.index = lockIndex[*txnLocks]{}
 	err := l.eachRecord(keyspace.KindPrepare, func(_, value []byte) error {
 		in := recordReader{rest: value}
 		index := in.number()
@@ -81,19 +83,18 @@ func (l *locks) add(h *txnLocks) {
 // release removes a transaction's locks.
 func (l *locks) release(h *txnLocks) {
 	delete(l.txns, h.txn)
+	l.index.remove(h)
 	l.order = slices.DeleteFunc(l.order, func(o *txnLocks) bool { return o == h })
 	l.retryDue = true
 }
 
 // conflict reports whether a transaction has locks that conflict with want.
 func (l *locks) conflict(want *lockSet) bool {
-	return slices.ContainsFunc(l.order, func(h *txnLocks) bool { return h.conflicts(want) })
+	return l.index.conflicts(l.order, want, func(*txnLocks) bool { return true })
 }
 
 // ended reports whether a commit or an abort is proposed or applied.
 func (h *txnLocks) ended() bool { return h.deciding || h.clear != nil }
-
-func (h *txnLocks) conflicts(want *lockSet) bool { return h.lockSet().conflicts(want) }
 
 func (h *txnLocks) lockSet() *lockSet {
 	if h.set == nil {
@@ -116,15 +117,9 @@ func (l *locks) lowest() kv.Revision {
 // commit at or below it. Reads don't wait for a range that is being cleared: they know
 // it to be empty.
 func (l *locks) blocksRead(spans []kv.Range, at kv.Revision) bool {
-	for _, h := range l.order {
-		if h.lower >= at || h.clear != nil {
-			continue
-		}
-		if slices.ContainsFunc(spans, h.lockSet().written.overlapOne) {
-			return true
-		}
-	}
-	return false
+	mayCommit := func(h *txnLocks) bool { return h.lower < at && h.clear == nil }
+	return slices.ContainsFunc(l.order, mayCommit) &&
+		l.index.conflicts(l.order, lockSetOf(slices.Clone(spans), nil), mayCommit)
 }
 
 // blocksTxn reports whether a transaction of this shard must wait for the locks of one
@@ -135,8 +130,8 @@ func (l *locks) blocksTxn(req *kv.TxnRequest) bool {
 		return false
 	}
 	want := lockSetOf(mvcc.Footprint(req))
-	return slices.ContainsFunc(l.order, func(h *txnLocks) bool {
-		return h.conflicts(want) && (h.clear == nil || !l.clearings.admits(h, req))
+	return l.index.conflicts(l.order, want, func(h *txnLocks) bool {
+		return h.clear == nil || !l.clearings.admits(h, req)
 	})
 }
 
@@ -148,6 +143,18 @@ func (l *locks) unblock(now wire.Instant, out *Output) {
 	if l.retryDue {
 		l.retryBlocked(now, out)
 	}
+}
+
+// hasWork reports whether Prepares wait that may have had one ahead which has left.
+func (l *locks) hasWork() bool { return l.retryDue && len(l.prepares.waiting) > 0 }
+
+// work tries the blocked requests again, once for all Prepares that have left since the last pass.
+func (l *locks) work(now wire.Instant, out *Output) bool {
+	if !l.hasWork() {
+		return false
+	}
+	l.retryBlocked(now, out)
+	return true
 }
 
 // retryBlocked tries all requests again that wait for locks or for a long transaction.

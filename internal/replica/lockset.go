@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"iter"
 	"sort"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -12,7 +13,12 @@ import (
 // end of a lease may lock tens of thousands.
 type lockSet struct {
 	all, written keyRanges
+	// rest is the result of wide, once it was asked for.
+	rest *lockSet
 }
+
+// singleKeysMax bounds the keys of a set that are looked up one by one.
+const singleKeysMax = 4096
 
 func newLockSet(locks []wire.Lock) *lockSet {
 	var reads, writes []kv.Range
@@ -40,8 +46,47 @@ func (s *lockSet) conflicts(o *lockSet) bool {
 	return s.written.overlap(o.all) || o.written.overlap(s.all)
 }
 
+func (s *lockSet) isEmpty() bool { return len(s.all) == 0 && len(s.written) == 0 }
+
+func (s *lockSet) isLarge() bool { return max(len(s.all), len(s.written)) > singleKeysMax }
+
+// keys returns the single keys of s.all or s.written, none if the set is large.
+func (s *lockSet) keys(of keyRanges) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		if s.isLarge() {
+			return
+		}
+		for _, r := range of {
+			if r.IsPoint() && !yield(r.Start) {
+				return
+			}
+		}
+	}
+}
+
+// wide returns the part of the set that keys leaves out. It is only good for conflicts.
+func (s *lockSet) wide() *lockSet {
+	if s.isLarge() {
+		return s
+	}
+	if s.rest == nil {
+		s.rest = &lockSet{all: s.all.withoutKeys(), written: s.written.withoutKeys()}
+	}
+	return s.rest
+}
+
 // keyRanges are ranges as kv.JoinRanges returns them.
 type keyRanges []kv.Range
+
+// withoutKeys returns the ranges that are not single keys.
+func (rs keyRanges) withoutKeys() (rest keyRanges) {
+	for _, r := range rs {
+		if !r.IsPoint() {
+			rest = append(rest, r)
+		}
+	}
+	return rest
+}
 
 // from returns the ranges that end after a key.
 func (rs keyRanges) from(key []byte) keyRanges {

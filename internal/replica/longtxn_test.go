@@ -267,10 +267,11 @@ func TestManyTxnsAreEvaluatedInTurns(t *testing.T) {
 	for i := range 50 {
 		p.submit(uint64(1+i), wire.Request{Txn: hundredKeys(i)})
 	}
-	if p.commit(); len(p.out.Answers) > 10 || !p.replica.HasWork() {
+	p.submit(51, wire.Request{Txn: putAll("small")})
+	if p.commit(); len(p.out.Answers) > 11 || p.answer(51) == nil || !p.replica.HasWork() {
 		t.Fatalf("%d are answered in the first turn", len(p.out.Answers))
 	}
-	if turns := p.finish(); turns != 5 || len(p.out.Answers) != 50 {
+	if turns := p.finish(); turns != 5 || len(p.out.Answers) != 51 {
 		t.Errorf("%d are answered after %d more turns", len(p.out.Answers), turns)
 	}
 }
@@ -285,6 +286,25 @@ func TestManyReadsTakeTurns(t *testing.T) {
 	}
 	for id := range uint64(50) {
 		p.submit(1+id, wire.Request{MultiRead: read})
+	}
+	if p.commit(); len(p.out.Answers) != 10 {
+		t.Fatalf("%d are answered in the first turn", len(p.out.Answers))
+	}
+	if turns := p.finish(); turns != 4 || len(p.out.Answers) != 50 {
+		t.Errorf("%d are answered after %d more turns", len(p.out.Answers), turns)
+	}
+}
+
+// So are the keys of Prepares read.
+func TestManyPreparesTakeTurns(t *testing.T) {
+	p := newPartsTest(t)
+	p.out.Answers = nil
+	for i := range 50 {
+		var reads []kv.RangeRequest
+		for _, op := range hundredKeys(i).Success {
+			reads = append(reads, kv.RangeRequest{Range: kv.PointRange(op.Put.Key)})
+		}
+		p.lock(uint64(1+i), fmt.Sprint(i), reads...)
 	}
 	if p.commit(); len(p.out.Answers) != 10 {
 		t.Fatalf("%d are answered in the first turn", len(p.out.Answers))

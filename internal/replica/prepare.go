@@ -28,8 +28,11 @@ type prepares struct {
 	clearings  *clearings
 	closing    *Closing
 	leaseIndex *leaseIndex
-	// waiting are the requests that wait for locks, in their order.
-	waiting []*waiter
+	line
+	// turnKeys counts the keys that were read in this turn. deferred tells that Prepares wait for
+	// the next one.
+	turnKeys int
+	deferred bool
 }
 
 // preparing is an unanswered Prepare. Its locks block later requests already, and
@@ -152,6 +155,11 @@ func (p *prepares) answerPrepared(h *txnLocks, out *Output) {
 		p.queue.needsRevisionUpTo(w.numbered) {
 		return
 	}
+	if p.turnKeys >= p.cfg.Bounds.Turn.KeysMax {
+		p.deferred = true
+		return
+	}
+	p.turnKeys += seekKeys * len(w.req.MultiRead.Reads)
 	p.read(h, out)
 }
 
@@ -175,12 +183,16 @@ func (p *prepares) read(h *txnLocks, out *Output) {
 func (h *txnLocks) isReading() bool { return h.preparing != nil && h.preparing.progress.Begun() }
 
 func (p *prepares) hasWork() bool {
-	return slices.ContainsFunc(p.locks.order, (*txnLocks).isReading)
+	return p.deferred || slices.ContainsFunc(p.locks.order, (*txnLocks).isReading)
 }
 
-// work reads a part for the Prepare that has had the fewest, so that none waits for the count of
-// a large range. It reports whether there was one.
+// work begins a turn. It also reads a part for the Prepare that has had the fewest, so that none
+// waits for the count of a large range. It reports whether there was anything to do.
 func (p *prepares) work(now wire.Instant, out *Output) bool {
+	deferred := p.deferred
+	if p.turnKeys, p.deferred = 0, false; deferred {
+		p.answerReady(out)
+	}
 	var next *txnLocks
 	for _, h := range p.locks.order {
 		if !h.isReading() {
@@ -194,7 +206,7 @@ func (p *prepares) work(now wire.Instant, out *Output) bool {
 	if next != nil {
 		p.read(next, out)
 	}
-	return next != nil
+	return next != nil || deferred
 }
 
 // withKept adds the leases of the keys in the results: a put may keep a key's lease.

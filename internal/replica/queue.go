@@ -39,6 +39,8 @@ type pendingTxn struct {
 	// wasBlocked tells that it has waited for locks. Its turn is twice as long then: until the next
 	// one, others may take the locks again.
 	wasBlocked bool
+	// overtakes tells that it is small, and needs no turn.
+	overtakes bool
 }
 
 func (it *pendingTxn) writes() bool { return len(it.eval.Writes) > 0 }
@@ -126,7 +128,11 @@ func (q *queue) enqueue(
 		bytes: req.Size(),
 	}
 	q.bytes += it.bytes
-	q.arrived = append(q.arrived, it)
+	if q.isTurnOver() && q.mayEvaluate() && isSmall(req) {
+		q.arrived, it.overtakes = slices.Insert(q.arrived, 0, it), true
+	} else {
+		q.arrived = append(q.arrived, it)
+	}
 	q.evaluate(out)
 }
 
@@ -151,7 +157,7 @@ func (q *queue) evaluate(out *Output) {
 			q.arrived, q.blocked, it.wasBlocked = q.arrived[1:], append(q.blocked, it), true
 			continue
 		}
-		if q.isTurnOver() && (!it.wasBlocked || q.turnKeys >= 2*q.cfg.Bounds.Turn.KeysMax) {
+		if !q.hasTurn(it) {
 			return
 		}
 		eval, err := q.evaluatePart(it, &q.long.trial)
@@ -171,6 +177,18 @@ func (q *queue) evaluate(out *Output) {
 }
 
 func (q *queue) isTurnOver() bool { return q.turnKeys >= q.cfg.Bounds.Turn.KeysMax }
+
+func (q *queue) hasTurn(it *pendingTxn) bool {
+	return !q.isTurnOver() || it.overtakes ||
+		it.wasBlocked && q.turnKeys < 2*q.cfg.Bounds.Turn.KeysMax
+}
+
+// isSmall reports whether a transaction names only a few single keys.
+func isSmall(req *kv.TxnRequest) bool {
+	const keysMax = 4
+	spans := mvcc.Spans(req)
+	return len(spans) <= keysMax && len(keyRanges(spans).withoutKeys()) == 0
+}
 
 // waitsForTurn reports whether nextTurn has something to do.
 func (q *queue) waitsForTurn() bool { return len(q.arrived) > 0 && q.isTurnOver() }

@@ -91,6 +91,7 @@ func (r *Replica) isCopyAwaited() bool {
 // CopyHistory. It reports whether there was anything to do.
 func (r *Replica) Work(now wire.Instant, out *Output) bool {
 	worked := r.isCopyAwaited() && r.CopyHistory(out)
+	worked = r.locks.work(now, out) || worked
 	worked = r.prepares.work(now, out) || worked
 	worked = r.clearings.work() || worked
 	worked = r.queue.nextTurn(out) || worked
@@ -104,7 +105,7 @@ func (r *Replica) Work(now wire.Instant, out *Output) bool {
 func (r *Replica) HasWork() bool {
 	return len(r.reads.running) > 0 || r.prepares.hasWork() || r.clearings.hasWork() ||
 		r.queue.hasWork() || r.queue.waitsForTurn() || r.feed.hasWork() ||
-		r.leaseIndex.hasWork() || r.isCopyAwaited()
+		r.leaseIndex.hasWork() || r.locks.hasWork() || r.isCopyAwaited()
 }
 
 // Busy reports whether the replica has work to do or requests to send, without further

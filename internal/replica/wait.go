@@ -16,6 +16,33 @@ type waiter struct {
 	since wire.Instant
 	req   *wire.Prepare
 	locks *lockSet
+	// place orders the waiters. It is 0 while they are tried again, until its turn has come.
+	place uint64
+}
+
+func (w *waiter) lockSet() *lockSet { return w.locks }
+
+// line has the Prepares that wait for locks.
+type line struct {
+	// waiting has them in their order.
+	waiting   []*waiter
+	index     lockIndex[*waiter]
+	lastPlace uint64
+}
+
+func (l *line) add(w *waiter) {
+	l.lastPlace++
+	w.place, l.waiting = l.lastPlace, append(l.waiting, w)
+}
+
+// find returns the waiter of a transaction, nil if there is none.
+func (l *line) find(id wire.TxnID) *waiter {
+	for _, w := range l.waiting {
+		if w.req.Txn == id {
+			return w
+		}
+	}
+	return nil
 }
 
 // mustWait reports whether a Prepare conflicts with locks, with a waiting one ahead of it, or
@@ -29,23 +56,16 @@ func (p *prepares) mustWait(req *wire.Prepare) bool {
 
 // conflicts is mustWait for a Prepare whose locks are want.
 func (p *prepares) conflicts(req *wire.Prepare, want *lockSet) bool {
-	for _, w := range p.waiting {
-		if w.req.Txn == req.Txn {
-			break // it need not wait for those behind it
-		}
-		if w.locks.conflicts(want) {
-			return true
-		}
-	}
-	return p.locks.conflict(want) || p.queue.long.conflicts(want) ||
-		p.locks.blocksPast(&req.MultiRead)
+	own := p.find(req.Txn)
+	isAhead := func(w *waiter) bool { return w.place != 0 && (own == nil || w.place < own.place) }
+	return p.index.conflicts(p.waiting, want, isAhead) || p.locks.conflict(want) ||
+		p.queue.long.conflicts(want) || p.locks.blocksPast(&req.MultiRead)
 }
 
 // isKnown reports whether a Prepare, which may be nil, belongs to a transaction that
 // waits or holds locks here. Then it is a retry or the coordinator's heartbeat.
 func (p *prepares) isKnown(req *wire.Prepare) bool {
-	return req != nil && (p.locks.txns[req.Txn] != nil ||
-		slices.ContainsFunc(p.waiting, func(w *waiter) bool { return w.req.Txn == req.Txn }))
+	return req != nil && (p.locks.txns[req.Txn] != nil || p.find(req.Txn) != nil)
 }
 
 // waitForLocks queues a Prepare that conflicts with locks, or refuses it if Wait is not
@@ -55,13 +75,11 @@ func (p *prepares) waitForLocks(now wire.Instant, from Origin, req *wire.Prepare
 		p.fail(from, fmt.Errorf("%w: in shard %v", kv.ErrConflict, p.cfg.Shard), out)
 		return
 	}
-	for _, w := range p.waiting {
-		if w.req.Txn == req.Txn { // a retry keeps its place
-			w.origin, w.since = from, now
-			return
-		}
+	if w := p.find(req.Txn); w != nil { // a retry keeps its place
+		w.origin, w.since = from, now
+		return
 	}
-	p.waiting = append(p.waiting, &waiter{from, now, req, newLockSet(req.Locks)})
+	p.add(&waiter{origin: from, since: now, req: req, locks: newLockSet(req.Locks)})
 }
 
 // stepDown refuses the waiting Prepares.
@@ -69,29 +87,30 @@ func (p *prepares) stepDown(out *Output) {
 	for _, w := range p.waiting {
 		p.refuse(w.origin, out)
 	}
-	p.waiting = nil
+	p.line = line{}
 }
 
-// dropWaiter removes a waiting Prepare, and reports whether there was one.
-func (p *prepares) dropWaiter(id wire.TxnID) bool {
-	return p.dropWaiters(func(w *waiter) bool { return w.req.Txn == id })
+// dropWaiter removes a waiting Prepare, if there is one.
+func (p *prepares) dropWaiter(id wire.TxnID) {
+	p.dropWaiters(func(w *waiter) bool { return w.req.Txn == id })
 }
 
 // dropWaiters removes the matching Prepares, so that others may proceed.
-func (p *prepares) dropWaiters(match func(*waiter) bool) bool {
-	n := len(p.waiting)
-	p.waiting = slices.DeleteFunc(p.waiting, match)
-	dropped := len(p.waiting) < n
-	p.locks.retryDue = p.locks.retryDue || dropped
-	return dropped
+func (p *prepares) dropWaiters(match func(*waiter) bool) {
+	p.waiting = slices.DeleteFunc(p.waiting, func(w *waiter) bool {
+		if !match(w) {
+			return false
+		}
+		p.index.remove(w)
+		p.locks.retryDue = true
+		return true
+	})
 }
 
 // heardWaiter handles a heartbeat for a waiting Prepare.
 func (p *prepares) heardWaiter(now wire.Instant, id wire.TxnID) {
-	for _, w := range p.waiting {
-		if w.req.Txn == id {
-			w.since = now
-		}
+	if w := p.find(id); w != nil {
+		w.since = now
 	}
 }
 
@@ -102,10 +121,14 @@ func (p *prepares) retryWaiters(now wire.Instant, out *Output) {
 	list := p.waiting
 	p.waiting = nil
 	for _, w := range list {
+		w.place = 0
+	}
+	for _, w := range list {
 		if p.refusal(w.req) == wire.CodeOK && p.conflicts(w.req, w.locks) {
-			p.waiting = append(p.waiting, w)
+			p.add(w)
 			continue
 		}
+		p.index.remove(w)
 		p.submit(now, w.origin, w.req, out)
 		if h := p.locks.txns[w.req.Txn]; h != nil {
 			h.since = w.since

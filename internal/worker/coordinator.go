@@ -144,10 +144,14 @@ const heartbeatEvery = wire.Instant(400 * time.Millisecond)
 
 // heartbeat sends a heartbeat to the shards where a try holds or waits for locks. A
 // shard aborts a transaction after a second of silence; without heartbeats none would
-// ever finish in a long queue.
+// ever finish in a long queue, or on busy shards.
 func (t *txnCoordinator) heartbeat(now wire.Instant) {
-	if t.try == nil || !t.inLine || t.committing ||
-		now < t.heartbeatAt+heartbeatEvery {
+	if t.try == nil || t.committing || now < t.heartbeatAt+heartbeatEvery {
+		return
+	}
+	isDown := func(sc *shardCall) bool { return !sc.done && (sc.Paused() || sc.Leaderless()) }
+	if !t.inLine && slices.ContainsFunc(t.call.shardCalls, isDown) {
+		t.heartbeatAt = t.call.req.Deadline // no more: let the other shards release its locks
 		return
 	}
 	t.heartbeatAt = now
