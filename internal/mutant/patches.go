@@ -247,10 +247,10 @@ var changes int
 	},
 	{
 		"internal/replica/locks.go",
-		`		return h.conflicts(want) && (h.clear == nil || !l.clearings.admits(h, req))
+		`		return h.clear == nil || !l.clearings.admits(h, req)
 `,
-		`		return h.conflicts(want) && (h.clear == nil ||
-			!l.clearings.admits(h, req) && !mutant.Is(mutant.WriteHalfCleared))
+		`		return h.clear == nil ||
+			!l.clearings.admits(h, req) && !mutant.Is(mutant.WriteHalfCleared)
 `,
 	},
 	{

@@ -21,7 +21,8 @@ func TestLockIndexFindsWhatComparingFinds(t *testing.T) {
 			x.remove(list[i])
 			list = slices.Delete(list, i, i+1)
 		} else {
-			list = append(list, &waiter{locks: newLockSet(randomLocks(rng)), place: rng.Uint64N(10)})
+			w := &waiter{locks: newLockSet(randomLocks(rng)), place: rng.Uint64N(10)}
+			list = append(list, w)
 		}
 		want, place := newLockSet(randomLocks(rng)), rng.Uint64N(10)
 		counts := func(w *waiter) bool { return w.place == place }
