@@ -25,6 +25,7 @@ every byte and prints a summary. Nothing is changed. The exit code is 1 if there
 problem.`,
 		Example: `  miruvor check miruvor-data/n1
   miruvor check miruvor-monday.backup
+  miruvor check file:///mnt/backups    # the newest backup in a folder
   gunzip -c monday.backup.gz | miruvor check -`,
 		GroupID: groupServer,
 		Args:    cobra.ExactArgs(1),

@@ -58,8 +58,9 @@ func newLeaseKeepAlive() *cobra.Command {
 	cmd := c.addTo(&cobra.Command{
 		Use:   "keep-alive ID",
 		Short: "Renew a lease until Ctrl-C",
-		Long: `Renew a lease whenever a third of its time has passed, until Ctrl-C. Other errors are
-retried until the lease must have expired; if it has, the exit code is 3.`,
+		Long: `Renew a lease whenever a third of its time has passed, until Ctrl-C. After the first
+renewal, errors are retried until the lease must have expired. If the cluster says that it
+is gone, the exit code is 3.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := parseLease("ID", args[0])
