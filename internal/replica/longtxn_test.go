@@ -271,7 +271,7 @@ func TestManyTxnsAreEvaluatedInTurns(t *testing.T) {
 	if p.commit(); len(p.out.Answers) > 11 || p.answer(51) == nil || !p.replica.HasWork() {
 		t.Fatalf("%d are answered in the first turn", len(p.out.Answers))
 	}
-	if turns := p.finish(); turns != 5 || len(p.out.Answers) != 51 {
+	if turns := p.finish(); turns != 4 || len(p.out.Answers) != 51 {
 		t.Errorf("%d are answered after %d more turns", len(p.out.Answers), turns)
 	}
 }
@@ -295,7 +295,45 @@ func TestManyReadsTakeTurns(t *testing.T) {
 	}
 }
 
-// So are the keys of Prepares read.
+// Ranges count with the keys that they read. A single key needs no turn.
+func TestCountsTakeTurns(t *testing.T) {
+	p := newPartsTest(t)
+	p.replica.cfg.Bounds.PartKeysMax, p.replica.cfg.Bounds.Turn.KeysMax = 1000, 1000
+	p.out.Answers = nil
+	at := p.replica.Applied().Revision
+	read := func(id uint64, keys kv.Range) {
+		p.submit(id, wire.Request{Range: &wire.RangeAt{At: at, RangeRequest: kv.RangeRequest{
+			Range: keys, Select: &kv.Selection{MinMod: at + 1},
+		}}})
+	}
+	for id := range uint64(50) {
+		read(1+id, manyKeys)
+	}
+	read(51, kv.PointRange([]byte("k000")))
+	if p.commit(); len(p.out.Answers) != 11 || p.answer(51) == nil {
+		t.Errorf("%d are answered in the first turn", len(p.out.Answers))
+	}
+}
+
+// A transaction with a long compare waits for the revision of a write before it. That is no work.
+func TestPendingTxnEndsNoTurn(t *testing.T) {
+	p := newPartsTest(t)
+	p.replica.cfg.Bounds.Turn.KeysMax = 2 * seekKeys
+	p.submit(1, wire.Request{Txn: putAll("a")})
+	txn := putAll("b", "c", "d", "e", "f")
+	txn.Compares = []kv.Compare{{
+		Key: []byte("a"), Target: kv.CompareMod, Relation: kv.Equal, Number: 4,
+	}}
+	p.submit(2, wire.Request{Txn: txn})
+	if len(p.replica.queue.arrived) != 1 {
+		t.Fatal("it does not wait")
+	}
+	if p.replica.HasWork() {
+		t.Error("it is evaluated again and again")
+	}
+}
+
+// Prepares read their keys in turns too.
 func TestManyPreparesTakeTurns(t *testing.T) {
 	p := newPartsTest(t)
 	p.out.Answers = nil

@@ -161,6 +161,7 @@ func (p *prepares) answerPrepared(h *txnLocks, out *Output) {
 	}
 	p.turnKeys += seekKeys * len(w.req.MultiRead.Reads)
 	p.read(h, out)
+	p.turnKeys += w.progress.KeysRead()
 }
 
 // read reads a part of the locked keys, and answers the Prepare after the last one.

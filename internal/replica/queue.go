@@ -161,11 +161,12 @@ func (q *queue) evaluate(out *Output) {
 			return
 		}
 		eval, err := q.evaluatePart(it, &q.long.trial)
-		q.turnKeys += q.long.trial.KeysRead() + seekKeys*max(len(eval.Writes), it.operations())
+		keys := q.long.trial.KeysRead() + seekKeys*max(len(eval.Writes), it.operations())
 		q.long.trial = mvcc.Progress{}
 		if errors.Is(err, mvcc.ErrPending) {
 			return // until the revision in its compare is known
 		}
+		q.turnKeys += keys
 		q.arrived[0] = nil // or the array would keep the request in memory
 		q.arrived = q.arrived[1:]
 		if errors.Is(err, mvcc.ErrUnfinished) {
@@ -190,18 +191,17 @@ func isSmall(req *kv.TxnRequest) bool {
 	return len(spans) <= keysMax && len(keyRanges(spans).withoutKeys()) == 0
 }
 
-// waitsForTurn reports whether nextTurn has something to do.
+// waitsForTurn reports whether transactions wait for nextTurn.
 func (q *queue) waitsForTurn() bool { return len(q.arrived) > 0 && q.isTurnOver() }
 
-// nextTurn goes on with the transactions for which the last turn was too short, and reports
-// whether there were any.
+// nextTurn begins a turn. It goes on with the transactions for which the last one was too short,
+// and reports whether there were any.
 func (q *queue) nextTurn(out *Output) bool {
-	if !q.waitsForTurn() {
-		return false
+	waited := q.waitsForTurn()
+	if q.turnKeys = 0; waited {
+		q.evaluate(out)
 	}
-	q.turnKeys = 0
-	q.evaluate(out)
-	return true
+	return waited
 }
 
 // evaluatePart runs a transaction on what is applied and on the writes in flight.

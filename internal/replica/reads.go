@@ -60,15 +60,16 @@ type reads struct {
 	// context identifies the last request to a quorum.
 	context uint64
 	// spent is the size of the responses since the last call of work. turnKeys counts the keys
-	// that transactions have asked for since.
+	// that reads which began since have read in their first parts.
 	spent, turnKeys int
 }
 
-// hasTurn reports whether a read may run now. A single range waits for no keys of others: it
-// would then wait behind all long reads.
+// hasTurn reports whether a read may run now. A single key waits for no keys of others: it would
+// then wait behind all long reads.
 func (s *reads) hasTurn(rd *read) bool {
 	turn := s.cfg.Bounds.Turn
-	return s.spent < turn.BytesMax && (len(rd.spans) <= 1 || s.turnKeys < turn.KeysMax)
+	isKey := len(rd.spans) == 1 && rd.spans[0].IsPoint()
+	return s.spent < turn.BytesMax && (isKey || s.turnKeys < turn.KeysMax)
 }
 
 func (s *reads) len() int {
@@ -242,11 +243,11 @@ func (s *reads) work(now wire.Instant, out *Output) bool {
 
 // result runs a part of a read, and returns nil if another one is left.
 func (s *reads) result(rd *read) *wire.Response {
-	before := rd.progress.Bytes()
+	before, begun := rd.progress.Bytes(), rd.progress.Begun()
 	rd.progress.NextPart(s.cfg.Bounds.PartKeysMax)
 	resp, err := s.readPart(s.view(rd.at, rd.at, &rd.progress), rd)
-	if len(rd.spans) > 1 {
-		s.turnKeys += seekKeys * len(rd.spans)
+	if !begun {
+		s.turnKeys += rd.progress.KeysRead() + seekKeys*len(rd.spans)
 	}
 	switch {
 	case errors.Is(err, mvcc.ErrUnfinished):

@@ -51,12 +51,12 @@ func (p *prepares) mustWait(req *wire.Prepare) bool {
 	if len(p.locks.order) == 0 && len(p.waiting) == 0 && !p.queue.long.hasFirst() {
 		return false
 	}
-	return p.conflicts(req, newLockSet(req.Locks))
+	return p.conflicts(req, newLockSet(req.Locks), p.find(req.Txn))
 }
 
-// conflicts is mustWait for a Prepare whose locks are want.
-func (p *prepares) conflicts(req *wire.Prepare, want *lockSet) bool {
-	own := p.find(req.Txn)
+// conflicts is mustWait for a Prepare whose locks are want. own is its waiter, nil if it is not in
+// the line.
+func (p *prepares) conflicts(req *wire.Prepare, want *lockSet, own *waiter) bool {
 	isAhead := func(w *waiter) bool { return w.place != 0 && (own == nil || w.place < own.place) }
 	return p.index.conflicts(p.waiting, want, isAhead) || p.locks.conflict(want) ||
 		p.queue.long.conflicts(want) || p.locks.blocksPast(&req.MultiRead)
@@ -124,7 +124,7 @@ func (p *prepares) retryWaiters(now wire.Instant, out *Output) {
 		w.place = 0
 	}
 	for _, w := range list {
-		if p.refusal(w.req) == wire.CodeOK && p.conflicts(w.req, w.locks) {
+		if p.refusal(w.req) == wire.CodeOK && p.conflicts(w.req, w.locks, nil) {
 			p.add(w)
 			continue
 		}

@@ -120,8 +120,5 @@ func (c *Call) Pending() bool { return c.state != idle }
 // again.
 func (c *Call) Uncertain() bool { return c.state == asked && c.Policy.Once }
 
-// Paused reports whether the last try has failed, and the next one is not sent yet.
-func (c *Call) Paused() bool { return c.state == paused }
-
 // Leaderless reports whether the last node asked knew no leader of the shard.
 func (c *Call) Leaderless() bool { return c.state != idle && c.leaderless }

@@ -16,6 +16,15 @@ const (
 // sendBestEffort sends a request that may get lost: a replica repeats its requests to
 // other shards, and a shard whose locks were not released asks the primary shard.
 func (cs *calls) sendBestEffort(now wire.Instant, ask *replica.Ask) {
+	cs.askBestEffort(now, ask, func(_ wire.Instant, resp *wire.Response) {
+		cs.replicas.receiveAnswer(ask, resp)
+	})
+}
+
+// askBestEffort is sendBestEffort for a caller that takes the answer, if one comes.
+func (cs *calls) askBestEffort(
+	now wire.Instant, ask *replica.Ask, answered func(wire.Instant, *wire.Response),
+) {
 	if cs.bestEffort >= bestEffortMax || cs.answerForMerged(ask) {
 		return
 	}
@@ -23,9 +32,9 @@ func (cs *calls) sendBestEffort(now wire.Instant, ask *replica.Ask) {
 	cs.rpc.Do(now, &shardrpc.Call{
 		Shard: cs.shards().Successor(ask.Shard), Request: ask.Request,
 		Policy: shardrpc.Policy{Lifetime: bestEffortLifetime},
-		Done: func(_ wire.Instant, resp *wire.Response) {
+		Done: func(now wire.Instant, resp *wire.Response) {
 			cs.bestEffort--
-			cs.replicas.receiveAnswer(ask, resp)
+			answered(now, resp)
 		},
 	})
 }

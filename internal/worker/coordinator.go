@@ -26,8 +26,9 @@ type txnCoordinator struct {
 	// inLine tells that a try met locks of other transactions. From then on the
 	// coordinator prepares the shards one by one, and waits for locks.
 	inLine bool
-	// heartbeatAt is the time of the last heartbeat for the locks.
-	heartbeatAt wire.Instant
+	// heartbeatAt is the time of the last heartbeat for the locks. heardAt is when the shards
+	// were asked, or one that the try waited for has last answered.
+	heartbeatAt, heardAt wire.Instant
 	// rev is the try's commit revision, 0 if the primary shard chooses it.
 	rev kv.Revision
 	// committing tells that the primary shard was asked to commit the try.
@@ -131,7 +132,7 @@ func (t *txnCoordinator) prepare(now wire.Instant, at kv.Revision) {
 	for t.next < len(shards) {
 		s := shards[t.next]
 		t.next++
-		t.heartbeatAt = now
+		t.heartbeatAt, t.heardAt = now, now
 		t.calls.askShard(now, t.call, s.ID, requests[s.ID])
 		if t.inLine && !t.try.ReadOnly() {
 			return
@@ -139,8 +140,13 @@ func (t *txnCoordinator) prepare(now wire.Instant, at kv.Revision) {
 	}
 }
 
-// heartbeatEvery is the time between two heartbeats to the shards that hold locks.
-const heartbeatEvery = wire.Instant(400 * time.Millisecond)
+const (
+	// heartbeatEvery is the time between two heartbeats to the shards that hold locks.
+	heartbeatEvery = wire.Instant(400 * time.Millisecond)
+	// A first try sends no more once it has not heard from the shards that it waits for within
+	// silentAfter: these are down, not busy.
+	silentAfter = wire.Instant(1500 * time.Millisecond)
+)
 
 // heartbeat sends a heartbeat to the shards where a try holds or waits for locks. A
 // shard aborts a transaction after a second of silence; without heartbeats none would
@@ -149,18 +155,23 @@ func (t *txnCoordinator) heartbeat(now wire.Instant) {
 	if t.try == nil || t.committing || now < t.heartbeatAt+heartbeatEvery {
 		return
 	}
-	isDown := func(sc *shardCall) bool { return !sc.done && (sc.Paused() || sc.Leaderless()) }
-	if !t.inLine && slices.ContainsFunc(t.call.shardCalls, isDown) {
-		t.heartbeatAt = t.call.req.Deadline // no more: let the other shards release its locks
-		return
+	if !t.inLine && now >= t.heardAt+silentAfter {
+		return // let the other shards release its locks
 	}
 	t.heartbeatAt = now
 	for _, sc := range t.call.shardCalls {
-		if p := sc.Request.Prepare; p != nil {
-			t.calls.sendBestEffort(now, &replica.Ask{Shard: sc.Shard, Request: wire.Request{
-				Prepare: &wire.Prepare{Txn: p.Txn, Primary: p.Primary},
-			}})
+		p := sc.Request.Prepare
+		if p == nil {
+			continue
 		}
+		ask := &replica.Ask{Shard: sc.Shard, Request: wire.Request{
+			Prepare: &wire.Prepare{Txn: p.Txn, Primary: p.Primary},
+		}}
+		t.calls.askBestEffort(now, ask, func(now wire.Instant, resp *wire.Response) {
+			if !sc.done && resp.Outcome != nil {
+				t.heardAt = now
+			}
+		})
 	}
 }
 
@@ -171,6 +182,7 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 		t.outcomeDecided(now, resp.Outcome)
 		return
 	}
+	t.heardAt = now
 	all, err := t.try.Take(sc.Shard, resp)
 	switch {
 	case err != nil:
