@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -167,7 +168,7 @@ func (s *story) locks() {
 	for _, w := range r.prepares.waiting {
 		s.c.sayf("transaction %d waits", w.req.Txn.Seq)
 	}
-	for _, o := range r.decisions.order {
+	for _, o := range slices.Concat(r.decisions.order, r.decisions.aborts) {
 		text := fmt.Sprintf("transaction %d: %s", o.txn.Seq, showOutcome(&wire.Outcome{
 			State: o.state, Revision: o.revision,
 		}))

@@ -11,7 +11,7 @@ import (
 func TestOutcomesAreForgottenInAnyOrder(t *testing.T) {
 	d := &decisions{group: &group{}, outcomes: map[wire.TxnID]*outcome{}}
 	for _, seq := range []uint64{1, 2, 3, 2, 4, 5} {
-		d.add(&decideRecord{txn: wire.TxnID{Node: 1, Seq: seq}})
+		d.add(&decideRecord{txn: wire.TxnID{Node: 1, Seq: seq}, commit: true})
 	}
 	for _, c := range []struct{ forget, left []uint64 }{
 		{[]uint64{1}, []uint64{2, 3, 4, 5}},
@@ -29,6 +29,25 @@ func TestOutcomesAreForgottenInAnyOrder(t *testing.T) {
 		}
 		if err != nil || !slices.Equal(left, c.left) || len(d.outcomes) != len(left) {
 			t.Errorf("after %v: %v in order, of %d; %v", c.forget, left, len(d.outcomes), err)
+		}
+	}
+}
+
+// Of the aborts only those are forgotten that are old, and not among the last.
+func TestLastAbortsAreKept(t *testing.T) {
+	p := newPartsTest(t)
+	d, keep := p.replica.decisions, wire.Instant(p.replica.cfg.Timing.KeepOutcomes)
+	for seq := range uint64(abortsKept + 10) {
+		d.add(&decideRecord{txn: wire.TxnID{Node: 9, Seq: seq}})
+	}
+	for _, c := range []struct {
+		after wire.Instant
+		first uint64
+	}{{0, 0}, {keep, 0}, {keep + 1, 10}, {100 * keep, 10}} {
+		p.replica.recovery.forgetOld(p.now + c.after)
+		p.commit()
+		if first := d.aborts[0].txn.Seq; first != c.first || len(d.outcomes) != len(d.aborts) {
+			t.Errorf("after %v: %d outcomes, from %d on", c.after, len(d.outcomes), first)
 		}
 	}
 }

@@ -39,11 +39,15 @@ func newOutcome(rec *decideRecord) outcome {
 // add adds an outcome.
 func (d *decisions) add(rec *decideRecord) *outcome {
 	o := d.outcomes[rec.txn]
-	if o == nil {
+	switch {
+	case o != nil:
+		d.settled = 0
+	case rec.commit:
 		o = new(outcome)
 		d.outcomes[rec.txn], d.order = o, append(d.order, o)
-	} else {
-		d.settled = 0
+	default:
+		o = new(outcome)
+		d.outcomes[rec.txn], d.aborts = o, append(d.aborts, o)
 	}
 	*o = newOutcome(rec)
 	return o
@@ -99,9 +103,10 @@ func (d *decisions) applyForget(b engine.Batch, _ *raftpb.Entry, body []byte) er
 	if err != nil {
 		return err
 	}
+	isForgotten, anyAbort := func(o *outcome) bool { return o.forgotten }, false
 	for _, id := range list {
 		if o := d.outcomes[id]; o != nil {
-			o.forgotten = true
+			o.forgotten, anyAbort = true, anyAbort || o.state == wire.OutcomeAborted
 			delete(d.outcomes, id)
 		}
 		err := d.deleteRecord(b, keyspace.KindOutcome, id)
@@ -117,9 +122,11 @@ func (d *decisions) applyForget(b engine.Batch, _ *raftpb.Entry, body []byte) er
 		d.order[0] = nil
 		d.order, d.settled = d.order[1:], max(d.settled-1, 0)
 	}
-	if len(d.order) > len(d.outcomes) {
-		d.order = slices.DeleteFunc(d.order, func(o *outcome) bool { return o.forgotten })
-		d.settled = 0
+	if anyAbort {
+		d.aborts = slices.DeleteFunc(d.aborts, isForgotten)
+	}
+	if len(d.order)+len(d.aborts) > len(d.outcomes) {
+		d.order, d.settled = slices.DeleteFunc(d.order, isForgotten), 0
 	}
 	return nil
 }

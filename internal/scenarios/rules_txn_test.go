@@ -137,3 +137,67 @@ func TestForgottenCommitIsNotRepeated(t *testing.T) {
 		other.expect("a", "new")
 	})
 }
+
+// The primary shard aborts a transaction whose coordinator is paused with its clock, and the other
+// shard releases its locks. A minute later the primary's Prepare is repeated.
+func TestOldAbortStillHolds(t *testing.T) {
+	prove(t, setting{splitAt: []string{"m"}, mode: replica.ReadQuorum}, func(st *cluster) {
+		h, prepared := st.node(3), false
+		st.Drop = func(m *sim.Message) bool {
+			prepared = prepared || m.To == h.ID && m.Response != nil && m.Response.Prepared != nil
+			r := m.Request
+			return r != nil && r.Prepare != nil && r.Prepare.Primary == r.Shard
+		}
+		o := h.ask(puts("a", "1", "z", "1"))
+		st.Until("the other shard's answer", time.Second, func() bool { return prepared })
+		st.Wait(tick)
+		h.Pause()
+		h.StopClock(time.Minute)
+		st.Wait(time.Minute)
+		st.Drop = nil
+		h.Resume()
+		st.must(st.await(o).Err)
+		st.node(1).expect("a", "1")
+		st.node(1).expect("z", "1")
+	})
+}
+
+// A transaction that can't reach one shard soon leaves its keys in the other to others.
+func TestLocksDoNotWaitForSilentShard(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h, l := st.node(3), st.leader(2)
+		h.write(puts("a", "0", "z", "0"))
+		st.Wait(tick)
+		st.Drop = func(m *sim.Message) bool {
+			return m.From == h.ID && m.To == l.ID || m.From == l.ID && m.To == h.ID
+		}
+		h.ask(puts("a", "1", "z", "1"))
+		st.Wait(tick)
+		began := st.Now()
+		if st.node(1).put("a", "2"); st.Now() > began+2500*time.Millisecond {
+			st.Failf("the put took %v", st.Now()-began)
+		}
+	})
+}
+
+// One whose shard is slow, but answers heartbeats, keeps its locks and needs no second try.
+func TestFirstTryWaitsForSlowShard(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h, tries := st.node(3), map[wire.TxnID]bool{}
+		st.Drop = func(m *sim.Message) bool {
+			if r := m.Request; r != nil && r.Prepare != nil {
+				tries[r.Prepare.Txn] = true
+			}
+			return false
+		}
+		st.Hold = func(m *sim.Message) bool {
+			return m.From == st.leader(2).ID && m.Response != nil && m.Response.Prepared != nil
+		}
+		o := h.ask(puts("a", "1", "z", "1"))
+		st.Wait(3 * time.Second)
+		st.Hold = nil
+		if st.must(st.await(o).Err); len(tries) != 1 {
+			st.Failf("%d tries", len(tries))
+		}
+	})
+}
