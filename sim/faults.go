@@ -346,7 +346,11 @@ func (c *faults) freezeCoordinator(n *node, to kv.NodeID, m *wire.Message) {
 	d := c.cfg.Sizes.Keep + c.between(0, time.Second)
 	c.cutFor(d, c.linksTo(n.id))
 	c.freeze(n, d)
-	n.after(d, func() { n.unreachable(to) })
+	n.after(d, func() {
+		if !c.healed {
+			n.unreachable(to)
+		}
+	})
 }
 
 func (c *faults) freeze(n *node, d time.Duration) {
