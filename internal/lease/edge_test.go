@@ -74,3 +74,24 @@ func TestGrantAfterAdopt(t *testing.T) {
 		t.Errorf("the GrantID is %x, after %x in term 3", got, uint64(adopted))
 	}
 }
+
+// A recovery may undo splits, and their IDs are used again. Neither must hide a shard from a lease.
+func TestFirstFutureAfterRecovery(t *testing.T) {
+	var l Lessor
+	l.Lead(2)
+	l.Load(0, 7, &keyspace.LeaseRecord{
+		GrantID: 1, TTLSeconds: 60, LeftMillis: 60_000, Shards: []kv.ShardID{1}, FirstFuture: 9,
+	})
+	expectLogged := func(want kv.ShardID) {
+		t.Helper()
+		if _, changes := l.Take(); len(changes) != 1 || changes[0].Record.FirstFuture != want {
+			t.Fatalf("%+v, want a record with %v", changes, want)
+		}
+	}
+	l.Attach(7, 1, 5)
+	expectLogged(5)
+	l.Attach(7, 2, 8)
+	expectLogged(5)
+	l.Adopt(0, 7, 1)
+	expectLogged(0)
+}
