@@ -20,6 +20,8 @@ import (
 type slowListing struct {
 	*kvfake.Store
 	listings atomic.Int64
+	// tooLarge makes it fail, as it does for very many keys.
+	tooLarge atomic.Bool
 }
 
 func (s *slowListing) LeaseTimeToLive(
@@ -27,6 +29,9 @@ func (s *slowListing) LeaseTimeToLive(
 ) (kv.Lease, error) {
 	s.listings.Add(1)
 	<-time.After(3 * time.Second)
+	if s.tooLarge.Load() {
+		return kv.Lease{}, kv.ErrTooLarge
+	}
 	return s.Store.LeaseTimeToLive(ctx, id, keys)
 }
 
@@ -110,6 +115,15 @@ func TestKeepAliveDoesNotWaitForTheKeys(t *testing.T) {
 		c.change(auth.AddRole("other"))
 		if took, err := renew(); err != nil || took > time.Second {
 			t.Errorf("the second took %v: %v", took, err)
+		}
+		store.tooLarge.Store(true)
+		_, _ = renew() // starts the check
+		if _, err := renew(); !errors.Is(err, kv.ErrTooLarge) {
+			t.Errorf("with too many keys: %v", err)
+		}
+		store.tooLarge.Store(false)
+		if _, err := renew(); err != nil {
+			t.Errorf("with few keys again: %v", err)
 		}
 		c.change(auth.RevokeRole("alice", "reader"))
 		if _, err := renew(); !errors.Is(err, kv.ErrPermissionDenied) {

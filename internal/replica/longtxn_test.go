@@ -369,6 +369,24 @@ func TestBlockedTxnsTakeTurns(t *testing.T) {
 	}
 }
 
+// Small puts, which need no turn, don't use up that of a transaction that waits for a lock.
+func TestEachPassBeginsATurn(t *testing.T) {
+	p := newPartsTest(t)
+	p.replica.cfg.Bounds.Turn.KeysMax = 10 * seekKeys
+	p.lock(1, "a")
+	p.finish()
+	p.submit(2, wire.Request{Txn: putAll("a", "b", "c", "d", "e")})
+	p.lock(3, "a")
+	for id := range uint64(30) {
+		p.submit(10+id, wire.Request{Txn: putAll("other")})
+	}
+	p.finish()
+	p.submit(4, wire.Request{Resolve: &wire.Resolve{Txn: wire.TxnID{Node: 9, Seq: 1}}})
+	if p.finish(); p.answer(2) == nil {
+		t.Error("the next lock has come before it")
+	}
+}
+
 // A put that has waited for a lock comes before the next lock, although the turn is over.
 func TestBlockedTxnNeedsNoTurn(t *testing.T) {
 	p := newPartsTest(t)

@@ -39,15 +39,15 @@ func newOutcome(rec *decideRecord) outcome {
 // add adds an outcome.
 func (d *decisions) add(rec *decideRecord) *outcome {
 	o := d.outcomes[rec.txn]
-	switch {
-	case o != nil:
+	if o == nil {
+		list := &d.aborts
+		if rec.commit {
+			list = &d.order
+		}
+		o = new(outcome)
+		d.outcomes[rec.txn], *list = o, append(*list, o)
+	} else {
 		d.settled = 0
-	case rec.commit:
-		o = new(outcome)
-		d.outcomes[rec.txn], d.order = o, append(d.order, o)
-	default:
-		o = new(outcome)
-		d.outcomes[rec.txn], d.aborts = o, append(d.aborts, o)
 	}
 	*o = newOutcome(rec)
 	return o

@@ -187,8 +187,8 @@ func (q *queue) hasTurn(it *pendingTxn) bool {
 // isSmall reports whether a transaction names only a few single keys.
 func isSmall(req *kv.TxnRequest) bool {
 	const keysMax = 4
-	spans := mvcc.Spans(req)
-	return len(spans) <= keysMax && len(keyRanges(spans).withoutKeys()) == 0
+	spans, isRange := mvcc.Spans(req), func(r kv.Range) bool { return !r.IsPoint() }
+	return len(spans) <= keysMax && !slices.ContainsFunc(spans, isRange)
 }
 
 // waitsForTurn reports whether transactions wait for nextTurn.

@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mutant"
 	"github.com/miruvor/miruvor/internal/mvcc"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 	"github.com/miruvor/miruvor/sim"
@@ -426,6 +427,29 @@ func TestRevocationLeavesOutEarlierChildren(t *testing.T) {
 		st.Wait(2 * time.Second)
 		st.node(3).revoke(7)
 		st.node(3).expect("g", "")
+	})
+}
+
+// A version from before merges might take FirstFuture for a shard, and wait for it for ever.
+func TestFirstFutureIsKeptFromOldVersions(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		st.node(1).put("z", "1")
+		st.Wait(2 * time.Second) // the nodes tell each other that they can split shards
+		st.split("m")
+		l := st.leader(kv.SystemShard)
+		st.grant(7, 60)
+		l.write(attaches(7, "a"))
+		l.Worker().Replicas().SetPeer(st.others(l)[0].ID, 0, replica.EntryKindMap)
+		st.grant(8, 60)
+		l.write(attaches(8, "b"))
+		logged := map[kv.LeaseID]kv.ShardID{}
+		records := l.Replica(kv.SystemShard).LeaseRecords()
+		st.must(records.Visit(func(id kv.LeaseID, r *keyspace.LeaseRecord) {
+			logged[id] = r.FirstFuture
+		}))
+		if len(logged) != 2 || logged[7] != 3 || logged[8] != 0 {
+			st.Failf("the records have %v", logged)
+		}
 	})
 }
 
