@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -168,7 +170,9 @@ func (s *story) locks() {
 	for _, w := range r.prepares.waiting {
 		s.c.sayf("transaction %d waits", w.req.Txn.Seq)
 	}
-	for _, o := range slices.Concat(r.decisions.order, r.decisions.aborts) {
+	bySeq := func(a, b *outcome) int { return cmp.Compare(a.txn.Seq, b.txn.Seq) }
+	kept := slices.SortedFunc(maps.Values(r.decisions.lastAborts), bySeq)
+	for _, o := range slices.Concat(r.decisions.order, kept) {
 		text := fmt.Sprintf("transaction %d: %s", o.txn.Seq, showOutcome(&wire.Outcome{
 			State: o.state, Revision: o.revision,
 		}))

@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
@@ -24,9 +23,10 @@ type decisions struct {
 	clearings *clearings
 	feed      *eventFeed
 	outcomes  map[wire.TxnID]*outcome
-	// order has the commits in the order of their arrival, aborts the other outcomes.
-	order, aborts []*outcome
-	// settled is how many of the first commits this leader has seen confirmed. There may be a
+	// lastAborts are kept for good. order has all other outcomes, which are forgotten in turn.
+	lastAborts lastAborts
+	order      []*outcome
+	// settled is how many of the first outcomes this leader has seen confirmed. There may be a
 	// hundred thousand, which a tick need not visit.
 	settled int
 	// pendingAborts are unknown transactions for which an abort is proposed.
@@ -37,8 +37,8 @@ type decisions struct {
 
 // load reads the outcomes from the engine.
 func (d *decisions) load() error {
-	d.outcomes, d.order, d.aborts, d.settled = map[wire.TxnID]*outcome{}, nil, nil, 0
-	d.pendingAborts = map[wire.TxnID]bool{}
+	d.outcomes, d.order, d.settled = map[wire.TxnID]*outcome{}, nil, 0
+	d.lastAborts, d.pendingAborts = lastAborts{}, map[wire.TxnID]bool{}
 	return d.eachRecord(keyspace.KindOutcome, func(_, value []byte) error {
 		rec, err := decodeDecide(value)
 		if err == nil {
@@ -50,7 +50,7 @@ func (d *decisions) load() error {
 
 // stepDown drops the leader's state of outcomes.
 func (d *decisions) stepDown(*Output) {
-	for _, o := range slices.Concat(d.order, d.aborts) {
+	for _, o := range d.order {
 		o.since, o.asked, o.forgetting, o.parts = 0, 0, false, nil
 	}
 	d.settled = 0
@@ -73,7 +73,7 @@ func (d *decisions) unsettled() []*outcome {
 	return d.order[d.settled:]
 }
 
-// isOld reports whether the oldest commit was kept for long enough.
+// isOld reports whether the oldest outcome was kept for long enough.
 func (d *decisions) isOld(now wire.Instant) bool {
 	return len(d.order) > 0 && now > d.order[0].since+wire.Instant(d.cfg.Timing.KeepOutcomes)
 }

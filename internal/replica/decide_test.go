@@ -33,21 +33,34 @@ func TestOutcomesAreForgottenInAnyOrder(t *testing.T) {
 	}
 }
 
-// Of the aborts only those are forgotten that are old, and not among the last.
-func TestLastAbortsAreKept(t *testing.T) {
+// Old aborts are forgotten but for the last of each series. Their tries stay refused, also after
+// a restart.
+func TestForgottenAbortsStayRefused(t *testing.T) {
 	p := newPartsTest(t)
 	d, keep := p.replica.decisions, wire.Instant(p.replica.cfg.Timing.KeepOutcomes)
-	for seq := range uint64(abortsKept + 10) {
-		d.add(&decideRecord{txn: wire.TxnID{Node: 9, Seq: seq}})
+	const other = 5 << seriesBits
+	for _, seq := range []uint64{20, 40, 30, other + 7, other + 9} {
+		p.replica.recovery.abort(wire.TxnID{Node: 9, Seq: seq})
 	}
-	for _, c := range []struct {
-		after wire.Instant
-		first uint64
-	}{{0, 0}, {keep, 0}, {keep + 1, 10}, {100 * keep, 10}} {
-		p.replica.recovery.forgetOld(p.now + c.after)
-		p.commit()
-		if first := d.aborts[0].txn.Seq; first != c.first || len(d.outcomes) != len(d.aborts) {
-			t.Errorf("after %v: %d outcomes, from %d on", c.after, len(d.outcomes), first)
+	p.commit()
+	p.replica.recovery.tickOutcomes(p.now+keep+1, &Output{})
+	p.commit()
+	for _, when := range []string{"at first", "after a restart"} {
+		if len(d.outcomes) != 2 {
+			t.Errorf("%s: %d outcomes are kept, want 2", when, len(d.outcomes))
+		}
+		for id, want := range map[wire.TxnID]wire.Code{
+			{Node: 9, Seq: 20}: wire.CodeAborted, {Node: 9, Seq: 30}: wire.CodeAborted,
+			{Node: 9, Seq: 40}: wire.CodeAborted, {Node: 9, Seq: other + 7}: wire.CodeAborted,
+			{Node: 9, Seq: 41}: wire.CodeOK, {Node: 9, Seq: other - 1}: wire.CodeOK,
+			{Node: 8, Seq: 20}: wire.CodeOK,
+		} {
+			if got := p.replica.prepares.refusal(&wire.Prepare{Txn: id}); got != want {
+				t.Errorf("%s: a Prepare of %v gets %v, want %v", when, id, got, want)
+			}
+		}
+		if err := d.load(); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

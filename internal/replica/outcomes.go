@@ -38,18 +38,15 @@ func newOutcome(rec *decideRecord) outcome {
 
 // add adds an outcome.
 func (d *decisions) add(rec *decideRecord) *outcome {
-	o := d.outcomes[rec.txn]
-	if o == nil {
-		list := &d.aborts
-		if rec.commit {
-			list = &d.order
-		}
-		o = new(outcome)
-		d.outcomes[rec.txn], *list = o, append(*list, o)
-	} else {
-		d.settled = 0
+	if o := d.outcomes[rec.txn]; o != nil {
+		*o, d.settled = newOutcome(rec), 0
+		return o
 	}
-	*o = newOutcome(rec)
+	o := new(newOutcome(rec))
+	d.outcomes[rec.txn] = o
+	if spare := d.lastAborts.exchange(o); spare != nil {
+		d.order = append(d.order, spare)
+	}
 	return o
 }
 
@@ -103,10 +100,10 @@ func (d *decisions) applyForget(b engine.Batch, _ *raftpb.Entry, body []byte) er
 	if err != nil {
 		return err
 	}
-	isForgotten, anyAbort := func(o *outcome) bool { return o.forgotten }, false
 	for _, id := range list {
 		if o := d.outcomes[id]; o != nil {
-			o.forgotten, anyAbort = true, anyAbort || o.state == wire.OutcomeAborted
+			o.forgotten = true
+			d.lastAborts.remove(o) // only leaders of earlier versions forget these
 			delete(d.outcomes, id)
 		}
 		err := d.deleteRecord(b, keyspace.KindOutcome, id)
@@ -122,10 +119,8 @@ func (d *decisions) applyForget(b engine.Batch, _ *raftpb.Entry, body []byte) er
 		d.order[0] = nil
 		d.order, d.settled = d.order[1:], max(d.settled-1, 0)
 	}
-	if anyAbort {
-		d.aborts = slices.DeleteFunc(d.aborts, isForgotten)
-	}
-	if len(d.order)+len(d.aborts) > len(d.outcomes) {
+	if len(d.order)+len(d.lastAborts) > len(d.outcomes) {
+		isForgotten := func(o *outcome) bool { return o.forgotten }
 		d.order, d.settled = slices.DeleteFunc(d.order, isForgotten), 0
 	}
 	return nil

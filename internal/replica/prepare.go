@@ -75,7 +75,8 @@ func (p *prepares) refusal(req *wire.Prepare) wire.Code {
 		return wire.CodeRetry
 	case !p.covers(lockSpans(req.Locks)) || !p.covers(readSpans(&req.MultiRead)):
 		return wire.CodeWrongShard
-	case p.decisions.outcomeOf(req.Txn) != nil || p.decisions.pendingAborts[req.Txn]:
+	case p.decisions.outcomeOf(req.Txn) != nil || p.decisions.pendingAborts[req.Txn],
+		p.locks.txns[req.Txn] == nil && p.decisions.lastAborts.covers(req.Txn):
 		return wire.CodeAborted
 	}
 	return wire.CodeOK

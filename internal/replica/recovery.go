@@ -14,10 +14,6 @@ const (
 	abortAfter = wire.Instant(time.Second)
 	// askEvery is the interval between two requests to another shard.
 	askEvery = wire.Instant(200 * time.Millisecond)
-	// abortsKept is how many of the last aborts are kept however old they are. A coordinator whose
-	// clock stood still may prepare again at any time, and commit with locks that other shards have
-	// released.
-	abortsKept = 4096
 	// forgetMax bounds the outcomes that one entry deletes.
 	forgetMax = 1000
 	// The outcomes that are sent again in one tick take at most one part in resendPart of the other
@@ -95,20 +91,13 @@ func (r *recovery) tickOutcomes(now wire.Instant, out *Output) {
 
 // forgetOld proposes to delete the confirmed outcomes that were kept for long enough.
 func (r *recovery) forgetOld(now wire.Instant) {
-	aborts := r.decisions.aborts
-	for i := len(aborts) - 1; i >= 0 && aborts[i].since == 0; i-- {
-		aborts[i].since = now
-	}
 	var old []wire.TxnID
-	surplus := aborts[:max(len(aborts)-abortsKept, 0)]
-	for _, list := range [...][]*outcome{surplus, r.decisions.order} {
-		for _, o := range list {
-			if now <= o.since+wire.Instant(r.cfg.Timing.KeepOutcomes) || len(old) == forgetMax {
-				break
-			}
-			if !o.unresolved && !o.forgetting {
-				old = append(old, o.txn)
-			}
+	for _, o := range r.decisions.order {
+		if now <= o.since+wire.Instant(r.cfg.Timing.KeepOutcomes) || len(old) == forgetMax {
+			break
+		}
+		if !o.unresolved && !o.forgetting {
+			old = append(old, o.txn)
 		}
 	}
 	if len(old) == 0 || !r.proposeEntry(appendForget([]byte{kindForget}, old)) {
