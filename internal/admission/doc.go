@@ -24,5 +24,5 @@
 //
 // A RequestLimiter has two Limiters: one for the number of requests, and one for their
 // bytes. So a thousand clients with small requests are always admitted, but not a
-// gigabyte of values.
+// gigabyte of values. A Bulk has one for the keys of large transactions, which wait.
 package admission

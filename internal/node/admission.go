@@ -28,6 +28,7 @@ type shardLimiters struct {
 	// byShard is never changed, only replaced.
 	byShard atomic.Pointer[map[kv.ShardID]*shardLimiter]
 	node    nodeLimiter
+	bulk    *admission.Bulk
 }
 
 // shardLimiter limits the requests to one shard. The size of a response is not known
@@ -42,6 +43,7 @@ type shardLimiter struct {
 
 func newShardLimiters(requestTimeout time.Duration, memoryBytes int64) *shardLimiters {
 	l := &shardLimiters{target: requestTimeout / targetPart}
+	l.bulk = admission.NewBulk(l.target)
 	l.node.writeBytesMax = shareOf(memoryBytes, writeDivisor, nodeWriteBytesMax)
 	l.byShard.Store(&map[kv.ShardID]*shardLimiter{})
 	return l

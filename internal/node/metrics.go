@@ -7,6 +7,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/archive"
 	"github.com/miruvor/miruvor/internal/control"
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/transport"
 	"github.com/miruvor/miruvor/internal/watch"
@@ -96,6 +97,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	out.put(enginePrefetched, float64(c.n.measured.prefetched.Load()))
 	out.log(c.n.raftlog.Metrics())
 	out.put(logSlowWrites, float64(c.n.slowDisk.raftLog.Load()))
+	out.bulk(c.n.limiters.bulk)
 	for shard, e := range c.n.limiters.all() {
 		if isListed(shard) {
 			e.metrics.Collect(ch)
@@ -105,6 +107,14 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 
 // sink sends metrics to Prometheus.
 type sink struct{ ch chan<- prometheus.Metric }
+
+func (s sink) bulk(b *admission.Bulk) {
+	keys, waiting := b.Stats()
+	s.put(bulkKeys, float64(keys.Live))
+	s.put(bulkLimit, float64(keys.Limit))
+	s.put(bulkWaiting, float64(waiting))
+	s.put(bulkRefused, float64(keys.Refused))
+}
 
 func (s sink) put(m metric, value float64, labels ...string) {
 	s.ch <- prometheus.MustNewConstMetric(m.desc, m.kind, value, labels...)

@@ -141,6 +141,14 @@ var (
 		"1 if messages can be sent to the peer, else 0.", "node")
 	peerDetour = declare("peer_detour",
 		"1 if the peer is reached through another node only, else 0.", "node")
+	bulkKeys = declare("bulk_keys",
+		"Keys of the large transactions over several shards that this node has let begin.")
+	bulkLimit = declare("bulk_limit_keys",
+		"Maximum of these keys; it follows how many are completed a second.")
+	bulkWaiting = declare("bulk_waiting_txns",
+		"Large transactions over several shards that wait their turn.")
+	bulkRefused = declare("bulk_refused_txns_total",
+		"Large transactions over several shards that did not get their turn in time.")
 	relayConnections = declare("relay_connections",
 		"Connections of one peer to another that lead through this node.")
 	relayBytes = declare("relay_bytes_total",

@@ -53,7 +53,7 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err := s.space.checkRoom(); err != nil && req.Puts() {
 		return kv.TxnResponse{}, err
 	}
-	r, err := s.do(ctx, firstKey(&req), worker.Request{Txn: &req})
+	r, err := s.doTxn(ctx, &req)
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}

@@ -1,0 +1,56 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/worker"
+)
+
+// shortTxnOps is the most compares and operations of a transaction that never waits its turn.
+const shortTxnOps = 16
+
+// doTxn passes a transaction to its thread. A bulk transaction first waits its turn, for up to
+// the request timeout, or half of the client's time.
+func (s *store) doTxn(ctx context.Context, req *kv.TxnRequest) (worker.Reply, error) {
+	keys := keysOfBulk(req, s.shards.Map())
+	if keys == 0 {
+		return s.do(ctx, firstKey(req), worker.Request{Txn: req})
+	}
+	patience := s.cfg.RequestTimeout
+	if at, ok := ctx.Deadline(); ok {
+		patience = min(patience, time.Until(at)/2)
+	}
+	waiting, cancel := context.WithTimeout(ctx, patience)
+	end := s.limiters.bulk.Wait(waiting, int64(keys))
+	cancel()
+	if end == nil {
+		return worker.Reply{}, fmt.Errorf("%w: large transactions over several shards wait their "+
+			"turn on this node, and this one did not get it in time", kv.ErrTooManyRequests)
+	}
+	r, err := s.do(ctx, firstKey(req), worker.Request{Txn: req})
+	end(err == nil || isDone(err))
+	return r, err
+}
+
+// keysOfBulk returns how many keys and ranges a bulk transaction names: one that is not short, and
+// takes locks in several shards. For any other it returns 0.
+func keysOfBulk(req *kv.TxnRequest, m *placement.Map) int {
+	if len(m.Shards) == 1 || len(req.Compares)+len(req.Success)+len(req.Failure) <= shortTxnOps {
+		return 0
+	}
+	reads, writes := mvcc.Footprint(req)
+	if len(writes) == 0 {
+		return 0
+	}
+	spans, first := slices.Concat(writes, reads), m.Locate(writes[0].Start).Range
+	if !slices.ContainsFunc(spans, func(r kv.Range) bool { return !first.ContainsRange(r) }) {
+		return 0
+	}
+	return len(spans)
+}
