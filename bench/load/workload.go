@@ -85,6 +85,21 @@ func Workloads(s *Shape) []Workload {
 	}
 }
 
+// Bulk puts bulkKeys new keys a transaction, spread over the population. It is no row of the
+// comparison, since those count the keys.
+func Bulk(s *Shape) Workload {
+	return Workload{Name: "bulk", Title: "txn: 100 new keys", Clients: s.Clients, next: nextBulk}
+}
+
+const bulkKeys = 100
+
+func nextBulk(c *chance, r *Request) {
+	*r = Request{Kind: Fill, Pairs: make([]Pair, bulkKeys)}
+	for i := range r.Pairs {
+		r.Pairs[i] = Pair{fmt.Appendf(nil, "%016x", c.rand.Uint64()), c.value()}
+	}
+}
+
 func nextPut(c *chance, r *Request) {
 	*r = Request{Kind: Put, Key: c.key(), Value: c.value()}
 }

@@ -41,7 +41,7 @@ func parse(args []string) (*options, error) {
 	f.StringVar(&o.binary, "miruvor", "", "`path` of miruvor, else it is built")
 	f.StringVar(&o.dir, "dir", "overload-data", "new `directory` for the nodes; removed")
 	f.StringVar(&o.out, "out", "", "`directory` for overload.txt, .json and .svg, and the nodes' logs")
-	f.StringVar(&o.row, "row", "put", "put, hot, get, sget, mixed, range or txn")
+	f.StringVar(&o.row, "row", "put", "put, hot, get, sget, mixed, range, txn or bulk")
 	f.DurationVar(&o.length, "length", 8*time.Second, "`time` at each rate")
 	f.DurationVar(&o.patience, "patience", 5*time.Second, "`time` after which a call is given up")
 	f.IntVar(&o.shards, "shards", 1, "`shards`")
@@ -71,7 +71,7 @@ func parse(args []string) (*options, error) {
 
 // workload is that of the flag row.
 func (o *options) workload() (*load.Workload, error) {
-	all := load.Workloads(o.shape)
+	all := append(load.Workloads(o.shape), load.Bulk(o.shape))
 	at := slices.IndexFunc(all, func(w load.Workload) bool {
 		return w.Name == o.row && w.Watchers == 0
 	})
