@@ -4,6 +4,8 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 const target = 500 * time.Millisecond
@@ -184,9 +186,14 @@ func TestRequestLimiter(t *testing.T) {
 			t.Fatal("no room in an idle room")
 		}
 	}
-	if r.Admit(1) {
+	const long = kv.ShortRequestBytes + 1
+	if r.Admit(long) {
 		t.Error("more than the loads allow is let in")
 	}
+	if !r.Admit(long - 1) {
+		t.Error("a short request is refused for the bytes of others")
+	}
+	r.Release(long-1, true)
 	for i := range RequestBounds.Default - 8 {
 		if !r.Admit(0) {
 			t.Fatalf("%d calls are refused because of the load of 8", i)
@@ -204,11 +211,11 @@ func TestRequestLimiter(t *testing.T) {
 	if calls, bytes := r.Live(); calls != 7 || bytes != 7*int64(large) {
 		t.Errorf("%d calls with %d bytes are left", calls, bytes)
 	}
-	if !r.Admit(0) || !r.Reserve(1) || r.Reserve(large) && r.Reserve(1) {
+	if !r.Admit(0) || !r.Reserve(long) || r.Reserve(large) && r.Reserve(long) {
 		t.Error("what became free is not let in, or too much is")
 	}
 	r.Charge(-large)
-	if !r.Reserve(1) {
+	if !r.Reserve(long) {
 		t.Error("what is held no more is counted")
 	}
 }

@@ -1,6 +1,10 @@
 package admission
 
-import "time"
+import (
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
 
 // RequestBounds are for the number of requests. Up to Min clients that each wait for
 // their response before the next request are never refused for their number.
@@ -44,9 +48,14 @@ func (r *RequestLimiter) Continue(bytes int) {
 	r.Charge(bytes)
 }
 
-// Reserve adds bytes to an admitted request, or returns false.
+// Reserve adds bytes to an admitted request, or returns false. A short request is not refused for
+// the bytes of others.
 func (r *RequestLimiter) Reserve(bytes int) bool {
-	return bytes == 0 || r.Bytes.Acquire(int64(bytes))
+	if bytes <= kv.ShortRequestBytes {
+		r.Charge(bytes)
+		return true
+	}
+	return r.Bytes.Acquire(int64(bytes))
 }
 
 // Charge adds bytes that are in memory already, and so never refuses. A negative number

@@ -35,13 +35,9 @@ func newLimiters(
 ) *limiters {
 	target := requestTimeout / targetPart
 	l := &limiters{
-		reads: requestLimiter{
-			admission.NewRequestLimiter(admission.ReadBytes, target, time.Now), shortReadBytes,
-		},
-		writes: requestLimiter{
-			admission.NewRequestLimiter(admission.WriteBytes, target, time.Now), 0,
-		},
-		long: longRanges{bytesMax: longRangeBytes},
+		reads:  requestLimiter{admission.NewRequestLimiter(admission.ReadBytes, target, time.Now)},
+		writes: requestLimiter{admission.NewRequestLimiter(admission.WriteBytes, target, time.Now)},
+		long:   longRanges{bytesMax: longRangeBytes},
 	}
 	l.waiters = admission.NewWaiters(draining, l.reads.Bytes, requestTimeout)
 	return l
@@ -60,14 +56,7 @@ func (r *limiters) forMethod(method string) *requestLimiter {
 }
 
 // requestLimiter is an admission.RequestLimiter as a grpcserver.Slot.
-type requestLimiter struct {
-	*admission.RequestLimiter
-	// shortBytes is the size up to which a request is not refused for the bytes of others.
-	shortBytes int
-}
-
-// shortReadBytes is more than the request of a usual read has. Those wait for room.
-const shortReadBytes = 4 << 10
+type requestLimiter struct{ *admission.RequestLimiter }
 
 var _ grpcserver.Slot = (*requestLimiter)(nil)
 
@@ -81,9 +70,7 @@ func (r *requestLimiter) admit() error {
 
 // Reserve implements grpcserver.Slot.
 func (r *requestLimiter) Reserve(bytes int) error {
-	if bytes <= r.shortBytes {
-		r.Charge(bytes)
-	} else if !r.RequestLimiter.Reserve(bytes) {
+	if !r.RequestLimiter.Reserve(bytes) {
 		return rpctypes.ErrGRPCRequestTooManyRequests
 	}
 	return nil

@@ -72,6 +72,10 @@ func (l Limits) CheckTxn(req *TxnRequest) error {
 	return req.CheckDuplicates()
 }
 
+// ShortRequestBytes is the size up to which an overloaded server refuses requests only for their
+// number, so that clients with large values don't keep out the others.
+const ShortRequestBytes = 4 << 10
+
 // Size returns the size of all keys and values in req, including nested transactions
 // and both branches. Limits, and all bounds on requests in progress, use it.
 func (req *TxnRequest) Size() int {

@@ -28,7 +28,7 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 		r.recovery.submit(now, from, req.CheckTxn, out)
 	case req.Merge != nil:
 		r.taker.submit(now, from, req.Merge, out)
-	case r.isFull() && !r.prepares.isKnown(req.Prepare):
+	case r.isFull(req) && !r.prepares.isKnown(req.Prepare):
 		r.fail(from, kv.ErrTooManyRequests, out)
 	case req.Close != nil:
 		r.closing.submit(now, from, req.Close, out)
@@ -57,11 +57,12 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 
 // isFull reports whether too many requests wait here. This is the only limit at which a
 // leader refuses requests because of load: the log's window and a slow disk make them
-// wait (decision 19).
-func (r *Replica) isFull() bool {
+// wait (decision 19). The bytes of the queue count only against transactions that are not short.
+func (r *Replica) isFull(req *wire.Request) bool {
 	b := &r.cfg.Bounds
 	waiting := r.queue.len() + r.reads.len() + len(r.prepares.waiting)
-	return waiting >= b.QueueMax || r.queue.bytes >= b.QueueBytesMax
+	return waiting >= b.QueueMax ||
+		r.queue.bytes >= b.QueueBytesMax && req.Txn != nil && req.Txn.Size() > kv.ShortRequestBytes
 }
 
 // CopyHistory copies or deletes some entries of the history and the lease index, for a
