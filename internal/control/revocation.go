@@ -129,7 +129,7 @@ func (l *lessor) runRevocations(now wire.Instant, sys *replica.Replica) {
 	logged, mayDelete := sys.LeaseRecords().Batch(), true
 	var due []*revocation // their steps change the list
 	for _, e := range l.queue.running {
-		if e.step == stepFound || e.step == stepRemove && e.batch <= logged {
+		if (e.step == stepFound || e.step == stepRemove) && e.batch <= logged {
 			due = append(due, e)
 		}
 	}
@@ -223,6 +223,11 @@ func (l *lessor) shardAnswered(
 	case err != nil:
 		e.failed = true
 	case e.step == stepKeys:
+		if len(resp.Lease.Keys) > 0 && resp.GrantID != e.grantID {
+			// They may belong to a later lease with this ID. Then this leader is deposed, and
+			// can't commit a record.
+			e.batch = l.Rewrite(e.id)
+		}
 		e.keys = slices.Grow(e.keys, len(resp.Lease.Keys))
 		for _, key := range resp.Lease.Keys {
 			e.keys = append(e.keys, attachedKey{key, resp.Lease.Revision})

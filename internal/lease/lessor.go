@@ -205,6 +205,14 @@ func (l *Lessor) Revoke(now wire.Instant, id kv.LeaseID) (batch uint64) {
 	return h.batch
 }
 
+// Rewrite writes the record of a lease again. Once the batch is applied, it is certain that no
+// other leader had ended the lease before the call.
+func (l *Lessor) Rewrite(id kv.LeaseID) (batch uint64) {
+	h := l.leases[id]
+	l.change(h)
+	return h.batch
+}
+
 // Remove ends a lease that is being revoked.
 func (l *Lessor) Remove(id kv.LeaseID) (batch uint64) {
 	h := l.leases[id]

@@ -77,7 +77,7 @@ func (l *leaseIndex) waitsForLocks(ask *keysRequest) bool {
 // answerShort answers a request, and reports whether it did. It does not if the lease has many
 // keys, or one in a range that is being deleted: the index lists that until its turn comes.
 func (l *leaseIndex) answerShort(now wire.Instant, ask *keysRequest, out *Output) bool {
-	resp := l.keysResponse(ask.id, ask.keys, l.cfg.Bounds.PartKeysMax/shortListPart)
+	resp := l.keysResponse(ask, l.cfg.Bounds.PartKeysMax/shortListPart)
 	if found := resp.Lease; found != nil {
 		if ask.passesClears && (found.More || l.locks.clearsAny(found.Lease.Keys)) {
 			if ask.passesClears = false; l.waitsForLocks(ask) {
@@ -116,20 +116,26 @@ func (l *leaseIndex) work(now wire.Instant, out *Output) bool {
 	}
 	ask := l.keys[i]
 	l.keys = slices.Delete(l.keys, i, i+1)
-	resp := l.keysResponse(ask.id, ask.keys, l.cfg.Bounds.Leases.KeysMax)
+	resp := l.keysResponse(ask, l.cfg.Bounds.Leases.KeysMax)
 	l.reads.confirm(now, ask.from, resp, out)
 	return true
 }
 
-func (l *leaseIndex) keysResponse(id kv.LeaseID, within kv.Range, keysMax int) *wire.Response {
+// keysResponse lists keys. It tells a revocation which grant of the lease they are attached to.
+func (l *leaseIndex) keysResponse(ask *keysRequest, keysMax int) *wire.Response {
 	keys, whole, err := mvcc.LeaseKeys(l.cfg.Engine, l.cfg.Shard,
-		within.Intersect(l.state.desc.Range()), id, keysMax, l.cfg.Bounds.AnswerBytesMax)
+		ask.keys.Intersect(l.state.desc.Range()), ask.id, keysMax, l.cfg.Bounds.AnswerBytesMax)
 	if err != nil {
 		return &wire.Response{Code: wire.CodeOf(err), Text: err.Error()}
 	}
-	return &wire.Response{Lease: &wire.LeaseResponse{
-		Lease: kv.Lease{ID: id, Keys: keys, Revision: l.state.applied.Revision}, More: !whole,
-	}}
+	found := &wire.LeaseResponse{
+		Lease: kv.Lease{ID: ask.id, Keys: keys, Revision: l.state.applied.Revision}, More: !whole,
+	}
+	if ask.revokes && len(keys) > 0 {
+		state, _ := l.states.get(ask.id)
+		found.GrantID = state.GrantID
+	}
+	return &wire.Response{Lease: found}
 }
 
 // nextResponse returns the answer with the first lease from an ID on, and the lowest GrantID with

@@ -75,7 +75,7 @@ func (s *story) states() {
 	r := s.node().replica
 	for _, id := range leasesOf(r) {
 		m, _ := r.leaseIndex.states.get(id)
-		resp := r.leaseIndex.keysResponse(id, kv.Range{}, 100)
+		resp := r.leaseIndex.keysResponse(&keysRequest{id: id}, 100)
 		s.c.sayf("%v lease %d grant %d closing %v keys %q", s.node().id, id, m.GrantID, m.Closing,
 			resp.Lease.Lease.Keys)
 	}
