@@ -65,7 +65,7 @@ func (t *Taker) submit(now wire.Instant, from Origin, req *wire.Merge, out *Outp
 		done = true
 	case req.Step == wire.MergePrepare && begun:
 		done = d.SamePlaces(&giver)
-	case begun && !done:
+	case begun && !done && t.planned == req.Number: // a late request may have begun an old merge
 		t.propose(now, mergeRecord{step: mergeTake, number: req.Number})
 	case !begun && t.members.isWhole(now) && d.SamePlaces(&giver) && !t.splits.cleaning.on:
 		t.propose(now, mergeRecord{
