@@ -90,9 +90,9 @@ func (d *decisions) submit(now wire.Instant, from Origin, req *wire.Decide, out 
 	switch {
 	case !d.canServe():
 		d.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
-	case o != nil:
+	case o != nil && o.answers(req):
 		d.answer(from, outcomeResponse(o), out)
-	case h == nil || h.prepareIndex != req.PrepareIndex || h.primary != d.cfg.Shard:
+	case o != nil, h == nil || h.prepareIndex != req.PrepareIndex || h.primary != d.cfg.Shard:
 		unknown := &wire.Outcome{State: wire.OutcomeAborted, Forgotten: true}
 		d.reads.confirm(now, from, &wire.Response{Outcome: unknown}, out)
 	case h.ended():
@@ -197,6 +197,7 @@ func (d *decisions) apply(b engine.Batch, _ *raftpb.Entry, body []byte) error {
 	if h == nil {
 		return nil
 	}
+	o.prepareIndex = h.prepareIndex
 	return d.applyRelease(b, h, outcomeResponse(o))
 }
 

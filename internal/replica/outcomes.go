@@ -16,6 +16,9 @@ type outcome struct {
 	txn      wire.TxnID
 	state    wire.OutcomeState
 	revision kv.Revision
+	// prepareIndex is that of the locks which the outcome has released. It is 0 if there were none,
+	// or if the outcome was read from the engine.
+	prepareIndex uint64
 	// unresolved tells that some shards have not confirmed the outcome yet. The leader
 	// that committed it has their parts in memory.
 	unresolved bool
@@ -34,6 +37,12 @@ func newOutcome(rec *decideRecord) outcome {
 		o.unresolved = len(rec.others) > 0
 	}
 	return o
+}
+
+// answers reports whether this is the outcome of a Decide. An abort of other locks, or of none, may
+// come from a late copy of a Prepare, after the transaction's commit was forgotten.
+func (o *outcome) answers(req *wire.Decide) bool {
+	return o.state == wire.OutcomeCommitted || o.prepareIndex == req.PrepareIndex
 }
 
 // add adds an outcome.
