@@ -191,9 +191,9 @@ func (s *Scheduler) look(ctx context.Context, answers []kv.StatusAnswer) {
 		return
 	}
 	cluster := answers[0].Status.Cluster
-	files, err := s.list(ctx, cluster)
+	_, err := s.list(ctx, cluster)
 	if err == nil && s.isDue() {
-		err = s.make(ctx, cluster, s.size(answers), files)
+		err = s.make(ctx, cluster, s.size(answers))
 	}
 	if ctx.Err() != nil {
 		return
@@ -251,19 +251,20 @@ func (s *Scheduler) size(answers []kv.StatusAnswer) int64 {
 	return stored
 }
 
-// make makes a backup and then removes old ones, so that there is always a whole one. files
-// are the backups that are there.
-func (s *Scheduler) make(
-	ctx context.Context, cluster kv.ClusterID, size int64, files []File,
-) (err error) {
+// make makes a backup and then removes old ones, so that there is always a whole one.
+func (s *Scheduler) make(ctx context.Context, cluster kv.ClusterID, size int64) (err error) {
 	s.setRunning(true)
 	defer s.setRunning(false)
-	begun := time.Now().UTC().Truncate(time.Second)
+	var begun time.Time
 	var sum backup.Summary
 	for range attempts {
-		if sum, err = s.write(ctx, cluster, begun, size); !errors.Is(err, kv.ErrCompacted) {
+		if sum, begun, err = s.write(ctx, cluster, size); !errors.Is(err, kv.ErrCompacted) {
 			break
 		}
+	}
+	if errors.Is(err, errOvertaken) {
+		s.log.Info("backup dropped", "to", s.plan.To, "cause", errOvertaken)
+		return nil
 	}
 	if err != nil {
 		return err
@@ -272,7 +273,7 @@ func (s *Scheduler) make(
 	s.log.Info("backup made", "to", s.plan.To, "name", NameOf(cluster, begun, sum.Revision),
 		"revision", int64(sum.Revision), "keys", sum.Keys, "bytes", sum.Bytes,
 		"took", time.Since(begun).Round(time.Millisecond))
-	if err = s.writeHistory(ctx, files, sum, size); err != nil {
+	if err = s.writeHistory(ctx, cluster, begun, sum, size); err != nil {
 		err = fmt.Errorf("the backup is made, but not the history before it: %w", err)
 	}
 	if failed := s.removeOld(ctx); failed != nil {
@@ -282,43 +283,65 @@ func (s *Scheduler) make(
 	return err
 }
 
-// write writes a backup as of the current revision.
+// errOvertaken ends the backup of a node that was cut off or paused. Between two others, it would
+// break the chain of their histories.
+var errOvertaken = errors.New("another node has made a later backup meanwhile")
+
+// write writes a backup as of the current revision. It begins only once that is known, so that
+// the times of backups ascend with their revisions.
 func (s *Scheduler) write(
-	ctx context.Context, cluster kv.ClusterID, begun time.Time, size int64,
-) (sum backup.Summary, err error) {
+	ctx context.Context, cluster kv.ClusterID, size int64,
+) (sum backup.Summary, begun time.Time, err error) {
 	now, err := retryingStore{s.cluster}.Range(ctx, kv.RangeRequest{Limit: 1})
 	if err != nil {
-		return sum, err
+		return sum, begun, err
 	}
+	begun = time.Now().UTC().Truncate(time.Second)
 	opts := backup.Options{Time: begun, Revision: now.Revision, Users: s.users}
 	name := NameOf(cluster, begun, now.Revision)
 	err = s.plan.To.Create(ctx, name, size, func(w io.Writer) (err error) {
-		sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, opts)
-		return err
+		if sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, opts); err != nil {
+			return err
+		}
+		// If the list fails, a backup too many is better than none.
+		files, _ := s.list(ctx, cluster)
+		later := func(f File) bool { return f.Name > name && f.Revision >= now.Revision }
+		if slices.ContainsFunc(files, later) {
+			return errOvertaken
+		}
+		return nil
 	})
-	return sum, err
+	return sum, begun, err
 }
 
 func (s *Scheduler) users(ctx context.Context) (*auth.Tables, error) {
 	return auth.ReadTables(ctx, s.cluster)
 }
 
-// writeHistory writes the changes between the cluster's last backup among files and the next
-// one, if the plan says so and there are any.
+// writeHistory writes the changes between a backup that has begun at a time and the one before it,
+// if the plan says so and there are any. Another node may have finished that one since.
 func (s *Scheduler) writeHistory(
-	ctx context.Context, files []File, next backup.Summary, size int64,
+	ctx context.Context, cluster kv.ClusterID, begun time.Time, next backup.Summary, size int64,
 ) error {
-	if !s.plan.History || len(files) == 0 || files[len(files)-1].Revision >= next.Revision {
+	if !s.plan.History {
 		return nil
 	}
-	last := files[len(files)-1]
-	write := func(w io.Writer) error {
-		_, err := backup.WriteHistory(ctx, retryingStore{s.cluster}, w, last.Revision, next,
-			backup.Options{Users: s.users})
-		return err
+	write := func() error {
+		files, err := s.list(ctx, cluster)
+		own := NameOf(cluster, begun, next.Revision)
+		files = slices.DeleteFunc(files, func(f File) bool { return f.Name >= own })
+		if len(files) == 0 || files[len(files)-1].Revision >= next.Revision {
+			return err
+		}
+		last := files[len(files)-1]
+		return s.plan.To.Create(ctx, historyName(last.Name), size, func(w io.Writer) error {
+			_, err := backup.WriteHistory(ctx, retryingStore{s.cluster}, w, last.Revision, next,
+				backup.Options{Users: s.users})
+			return err
+		})
 	}
 	for tried := 1; ; tried++ {
-		err := s.plan.To.Create(ctx, historyName(last.Name), size, write)
+		err := write()
 		if err == nil || errors.Is(err, kv.ErrCompacted) || tried == attempts {
 			return err
 		}
