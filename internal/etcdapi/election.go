@@ -43,7 +43,7 @@ func (s *electionServer) Campaign(
 }
 
 // campaign adds an entry to the queue and waits until it is the first. If that fails or
-// the client stops waiting, it removes the entry.
+// the client stops waiting, it removes the entry, unless an earlier call may have won with it.
 func (a *API) campaign(
 	ctx context.Context, prefix []byte, r *v3electionpb.CampaignRequest,
 ) (p queueEntry, at kv.Revision, err error) {
@@ -58,10 +58,11 @@ func (a *API) campaign(
 	if found != nil && !bytes.Equal(found.Value, r.Value) {
 		_, err = a.proclaim(ctx, p, r.Value)
 	}
+	waited := false
 	if err == nil {
-		_, err = a.waitTurn(ctx, prefix, p)
+		waited, err = a.waitTurn(ctx, prefix, p)
 	}
-	if err != nil {
+	if err != nil && (found == nil || waited) {
 		// If this fails, too, the entry ends with its lease.
 		_, _ = a.dequeue(ctx, p)
 	}

@@ -34,7 +34,7 @@ func (s *lockServer) Lock(
 }
 
 // lock adds an entry to the queue and waits until it is the first. If that fails, it
-// removes the entry.
+// removes the entry, unless an earlier call may have got the lock with it.
 func (a *API) lock(
 	ctx context.Context, prefix []byte, given int64,
 ) (p queueEntry, at kv.Revision, err error) {
@@ -42,7 +42,7 @@ func (a *API) lock(
 	if err != nil {
 		return p, 0, err
 	}
-	p, _, at, err = a.enqueue(ctx, prefix, lease, nil)
+	p, found, at, err := a.enqueue(ctx, prefix, lease, nil)
 	if err != nil {
 		return p, 0, err
 	}
@@ -50,7 +50,7 @@ func (a *API) lock(
 	if err == nil && waited {
 		at, err = a.checkQueued(ctx, p)
 	}
-	if err != nil {
+	if err != nil && (found == nil || waited) {
 		// If this fails, too, the entry ends with its lease.
 		_, _ = a.dequeue(ctx, p)
 	}

@@ -95,12 +95,12 @@ func (a *API) dequeue(ctx context.Context, p queueEntry) (kv.TxnResponse, error)
 }
 
 // waitTurn waits until p is the first entry of its queue. It returns whether it had to
-// wait.
+// wait, or may have had to: p was gone at the first look.
 func (a *API) waitTurn(ctx context.Context, prefix []byte, p queueEntry) (waited bool, err error) {
 	for {
-		before, at, err := a.queueBefore(ctx, prefix, p.created)
+		before, queued, at, err := a.queueBefore(ctx, prefix, p)
 		if err != nil || len(before) == 0 {
-			return waited, err
+			return waited || err == nil && !queued, err
 		}
 		waited = true
 		// Watch only the entry right before p, so that not all clients wake when the
@@ -117,20 +117,21 @@ func (a *API) waitTurn(ctx context.Context, prefix []byte, p queueEntry) (waited
 	}
 }
 
-// queueBefore returns the entries that were created before a revision, and the revision
-// of the read.
+// queueBefore returns the entries that were created before p, whether p is still there,
+// and the revision of the read.
 func (a *API) queueBefore(
-	ctx context.Context, prefix []byte, before kv.Revision,
-) (first []kv.KeyValue, at kv.Revision, err error) {
+	ctx context.Context, prefix []byte, p queueEntry,
+) (first []kv.KeyValue, queued bool, at kv.Revision, err error) {
 	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
 	defer cancel()
 	resp, err := a.readAll(ctx, &kv.RangeRequest{Range: kv.PrefixRange(prefix), KeysOnly: true})
 	for _, other := range resp.KVs {
-		if other.CreateRevision < before {
+		if other.CreateRevision < p.created {
 			first = append(first, other)
 		}
+		queued = queued || other.CreateRevision == p.created && bytes.Equal(other.Key, p.key)
 	}
-	return first, resp.Revision, err
+	return first, queued, resp.Revision, err
 }
 
 // waitDelete waits until a key that existed at a revision is deleted. It also returns

@@ -1,0 +1,86 @@
+package etcdapi_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvfake"
+)
+
+// interrupted is a store that calls a function before the next range, which may fail it.
+type interrupted struct {
+	*kvfake.Store
+	before atomic.Pointer[func() error]
+}
+
+func (s *interrupted) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+	if f := s.before.Swap(nil); f != nil {
+		if err := (*f)(); err != nil {
+			return kv.RangeResponse{}, err
+		}
+	}
+	return s.Store.Range(ctx, req)
+}
+
+// A node reads the queue late: the caller's lease has ended, and the lock has passed it by.
+func TestLateLockIsNotGranted(t *testing.T) {
+	store, ctx := &interrupted{Store: kvfake.New()}, t.Context()
+	client := etcdClient(t, store)
+	service := v3lockpb.NewLockClient(client.ActiveConnection())
+	first, err := service.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("job")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	lease := newSession(t, client).Lease()
+	store.before.Store(new(func() error {
+		_, err := client.Revoke(ctx, lease)
+		if err == nil {
+			_, err = service.Unlock(ctx, &v3lockpb.UnlockRequest{Key: first.Key})
+		}
+		if err == nil {
+			_, err = service.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("job")})
+		}
+		if err != nil {
+			t.Error(err)
+		}
+		return nil
+	}))
+	late, err := service.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("job"), Lease: int64(lease)})
+	if err == nil {
+		t.Errorf("granted at revision %d, when another had the lock", late.Header.Revision)
+	}
+}
+
+// A holder asks again, and a read fails. It must keep what its first call has got.
+func TestFailedRepetitionKeepsTheEntry(t *testing.T) {
+	store, ctx := &interrupted{Store: kvfake.New()}, t.Context()
+	client := etcdClient(t, store)
+	lease, conn := int64(newSession(t, client).Lease()), client.ActiveConnection()
+	for name, ask := range map[string]func() error{
+		"job": func() error {
+			_, err := v3lockpb.NewLockClient(conn).Lock(ctx,
+				&v3lockpb.LockRequest{Name: []byte("job"), Lease: lease})
+			return err
+		},
+		"who": func() error {
+			_, err := v3electionpb.NewElectionClient(conn).Campaign(ctx,
+				&v3electionpb.CampaignRequest{Name: []byte("who"), Lease: lease})
+			return err
+		},
+	} {
+		if err := ask(); err != nil {
+			t.Fatal(err)
+		}
+		store.before.Store(new(func() error { return kv.ErrTooManyRequests }))
+		failure := ask()
+		left, err := store.Range(ctx, kv.RangeRequest{Range: kv.PrefixRange([]byte(name))})
+		if err != nil || len(left.KVs) != 1 {
+			t.Errorf("%s has %d entries after %v: %v", name, len(left.KVs), failure, err)
+		}
+	}
+}
