@@ -3,9 +3,11 @@ package etcdapi
 import (
 	"context"
 	"errors"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -51,7 +53,7 @@ func (s *leaseServer) LeaseTimeToLive(
 	lease, err := s.api.store.LeaseTimeToLive(ctx, kv.LeaseID(r.ID), r.Keys)
 	if errors.Is(err, kv.ErrLeaseNotFound) {
 		lease = kv.Lease{TTL: -1}
-		lease.Revision, err = s.api.currentRevision(ctx, anyKey)
+		lease.Revision, err = s.api.revisionWithoutLease(ctx)
 	}
 	if err != nil {
 		return nil, toEtcdError(err)
@@ -60,6 +62,23 @@ func (s *leaseServer) LeaseTimeToLive(
 		Header: s.api.header(lease.Revision), ID: r.ID, TTL: lease.TTL,
 		GrantedTTL: lease.Granted, Keys: lease.Keys,
 	}, nil
+}
+
+// headerPatience is how long an answer waits for a revision that only its header needs.
+const headerPatience = 500 * time.Millisecond
+
+// revisionWithoutLease returns the revision for the answer that a lease is gone. If the first shard
+// does not tell the current one soon, this node's copy will do: the client must hear of the end.
+func (a *API) revisionWithoutLease(ctx context.Context) (kv.Revision, error) {
+	soon, cancel := context.WithTimeout(ctx, headerPatience)
+	defer cancel()
+	if rev, err := a.currentRevision(soon, anyKey); err == nil {
+		return rev, nil
+	}
+	resp, err := a.store.Range(auth.AsNode(ctx), kv.RangeRequest{
+		Range: kv.PointRange(anyKey), CountOnly: true, Serializable: true,
+	})
+	return resp.Revision, err
 }
 
 // LeaseLeases lists all leases.

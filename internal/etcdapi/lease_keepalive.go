@@ -29,8 +29,12 @@ func (s *leaseServer) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error
 }
 
 const (
-	// renewalsMax bounds the renewals in progress on a stream.
-	renewalsMax = 256
+	// renewalsMax bounds the renewals in progress on a stream, and youngRenewalsMax those that have
+	// run for less than youngFor. So those that wait for the end of their leases don't hold up the
+	// others.
+	renewalsMax      = 16 << 10
+	youngRenewalsMax = 256
+	youngFor         = 50 * time.Millisecond
 	// overtakeAfter is how long a response waits for the one before it.
 	overtakeAfter = 500 * time.Millisecond
 )
@@ -43,6 +47,7 @@ type renewals struct {
 	// results is closed after the last one, and err says why there are no more.
 	results chan renewal
 	err     error
+	slow    slowRenewals
 }
 
 // renewal is the result of a renewal.
@@ -57,7 +62,7 @@ func (r *renewals) receive(ctx context.Context) {
 	var running sync.WaitGroup
 	defer close(r.results)
 	defer running.Wait()
-	slots := make(chan struct{}, renewalsMax)
+	all, young := make(chan struct{}, renewalsMax), make(chan struct{}, youngRenewalsMax)
 	last := make(chan struct{})
 	close(last)
 	for {
@@ -68,25 +73,37 @@ func (r *renewals) receive(ctx context.Context) {
 			}
 			return
 		}
-		select {
-		case slots <- struct{}{}:
-		case <-ctx.Done():
-			r.err = ctx.Err()
-			return
+		id := kv.LeaseID(request.ID)
+		if len(all) >= youngRenewalsMax && r.slow.join(id) { // else a new try may be faster
+			continue
+		}
+		for _, slots := range [...]chan struct{}{all, young} {
+			select {
+			case slots <- struct{}{}:
+			case <-ctx.Done():
+				r.err = ctx.Err()
+				return
+			}
 		}
 		before, done := last, make(chan struct{})
 		last = done
 		running.Go(func() {
-			r.renewAfter(ctx, kv.LeaseID(request.ID), before)
+			aging := time.AfterFunc(youngFor, func() { <-young })
+			r.renewAfter(ctx, id, before)
 			close(done)
-			<-slots
+			if <-all; aging.Stop() {
+				<-young
+			}
 		})
 	}
 }
 
-// renewAfter renews a lease, and passes on the result once before is closed.
+// renewAfter renews a lease, and passes on the result once before is closed. It then answers the
+// requests that have joined it.
 func (r *renewals) renewAfter(ctx context.Context, id kv.LeaseID, before <-chan struct{}) {
+	end := r.slow.begin(id)
 	answer, err := r.api.renew(ctx, id)
+	joined := end()
 	select {
 	case <-before: // as usual, and without a timer
 	default:
@@ -95,8 +112,18 @@ func (r *renewals) renewAfter(ctx context.Context, id kv.LeaseID, before <-chan 
 		case <-time.After(overtakeAfter):
 		}
 	}
+	r.pass(ctx, renewal{answer, err})
+	if joined > 0 && err == nil {
+		answer, err = r.api.renew(ctx, id) // they may have come after the first took effect
+	}
+	for ; joined > 0 && ctx.Err() == nil; joined-- {
+		r.pass(ctx, renewal{answer, err})
+	}
+}
+
+func (r *renewals) pass(ctx context.Context, made renewal) {
 	select {
-	case r.results <- renewal{answer, err}:
+	case r.results <- made:
 	case <-ctx.Done():
 	}
 }
@@ -120,7 +147,7 @@ func (a *API) renew(ctx context.Context, id kv.LeaseID) (*pb.LeaseKeepAliveRespo
 	lease, err := a.store.LeaseKeepAlive(ctx, id)
 	if errors.Is(err, kv.ErrLeaseNotFound) {
 		lease = kv.Lease{}
-		lease.Revision, err = a.currentRevision(ctx, anyKey)
+		lease.Revision, err = a.revisionWithoutLease(ctx)
 	}
 	if err != nil {
 		return nil, err
@@ -128,4 +155,49 @@ func (a *API) renew(ctx context.Context, id kv.LeaseID) (*pb.LeaseKeepAliveRespo
 	return &pb.LeaseKeepAliveResponse{
 		Header: a.header(lease.Revision), ID: int64(id), TTL: lease.TTL,
 	}, nil
+}
+
+// slowRenewals lets requests join a renewal of the same lease that has run for overtakeAfter.
+// etcd's client repeats each unanswered one twice a second.
+type slowRenewals struct {
+	mu    sync.Mutex
+	first map[kv.LeaseID]firstRenewal
+}
+
+// firstRenewal is the oldest running renewal of a lease.
+type firstRenewal struct {
+	began  time.Time
+	joined int
+}
+
+// begin notes a renewal. end returns how many requests have joined it.
+func (s *slowRenewals) begin(id kv.LeaseID) (end func() (joined int)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, running := s.first[id]; running {
+		return func() int { return 0 }
+	}
+	if s.first == nil {
+		s.first = map[kv.LeaseID]firstRenewal{}
+	}
+	s.first[id] = firstRenewal{began: time.Now()}
+	return func() int {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		defer delete(s.first, id)
+		return s.first[id].joined
+	}
+}
+
+// join adds a request to the slow renewal of its lease, and reports whether there is one.
+func (s *slowRenewals) join(id kv.LeaseID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	first, running := s.first[id]
+	if !running || time.Since(first.began) < overtakeAfter {
+		return false
+	}
+	first.joined++
+	s.first[id] = first
+	return true
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -155,6 +156,64 @@ func TestSlowRenewalIsOvertaken(t *testing.T) {
 			if err != nil || id != 1 && (answer.ID == 1 || time.Since(began) > time.Second) {
 				t.Fatalf("lease %d after %v: %v, %v", id, time.Since(began), answer, err)
 			}
+		}
+	})
+}
+
+// endingLeases has thousands of leases that take a minute to end: those from 2 on. Its linearizable
+// reads hang, as if the first shard were down.
+type endingLeases struct {
+	*kvfake.Store
+	asked *atomic.Int64
+}
+
+func (s endingLeases) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
+	if id >= 2 && s.asked.Add(1) <= 3000 {
+		advance(time.Minute)
+	}
+	return s.Store.LeaseKeepAlive(ctx, id)
+}
+
+func (s endingLeases) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+	if !req.Serializable {
+		<-ctx.Done()
+		return kv.RangeResponse{}, kv.ErrTimeout
+	}
+	return s.Store.Range(ctx, req)
+}
+
+// A client repeats the requests for leases that are ending. Its living lease is still renewed in
+// time, and in the end each request has its answer.
+func TestEndingLeasesHoldUpNoOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ending, rounds = 3000, 8
+		store := endingLeases{kvfake.New(), new(atomic.Int64)}
+		conn := serve(t, etcdapi.Options{Store: store, Maintainer: store.Store})
+		_, err := store.LeaseGrant(t.Context(), kv.LeaseGrantRequest{ID: 1, TTL: 3})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stream := keepAlive(t, t.Context(), conn)
+		for range rounds {
+			began := time.Now()
+			for id := int64(ending + 1); id >= 1; id-- {
+				if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			answer, err := stream.Recv()
+			if took := time.Since(began); err != nil || answer.TTL != 3 || took > 2*time.Second {
+				t.Fatalf("after %v: %v, %v", took, answer, err)
+			}
+			advance(time.Second)
+		}
+		for range ending * rounds {
+			if answer, err := stream.Recv(); err != nil || answer.TTL != 0 {
+				t.Fatalf("an ended lease: %v, %v", answer, err)
+			}
+		}
+		if asked := store.asked.Load(); asked != 2*ending {
+			t.Errorf("%d renewals of %d ending leases", asked, ending)
 		}
 	})
 }
