@@ -365,6 +365,9 @@ func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 	s.Nodes = slices.Clone(s.Nodes)
 	if at := slices.Index(s.Nodes, from); at >= 0 {
 		s.Nodes[at] = to
+		if s.ID == kv.SystemShard && at == 0 {
+			p.preferLeader(s)
+		}
 	} else {
 		s.Nodes = append(s.Nodes, to)
 	}
@@ -376,4 +379,14 @@ func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 	p.moved[s.ID] = true
 	lost := p.lost[from] || from != 0 && !p.reports.reached[from]
 	p.moves = append(p.moves, Move{Shard: s.ID, From: from, To: to, Lost: lost})
+}
+
+// preferLeader makes a shard's leader its first node, so that it goes on leading. The planner runs
+// on the leader of the system shard, and another one would wait for lost nodes anew.
+func (p *plan) preferLeader(s *Shard) {
+	if st := p.reports.leaders[s.ID]; st != nil {
+		if i := slices.Index(s.Nodes, st.Leader); i > 0 {
+			s.Nodes[0], s.Nodes[i] = s.Nodes[i], s.Nodes[0]
+		}
+	}
 }

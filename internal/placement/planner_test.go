@@ -197,6 +197,21 @@ func TestLostNodeIsReplaced(t *testing.T) {
 	}
 }
 
+// The planner must stay where it is until all copies are replaced.
+func TestReplacementKeepsTheSystemLeader(t *testing.T) {
+	w := newWorld(t, 3, 2)
+	w.planner.Spread = false
+	w.join("")
+	w.m.System.Nodes = []kv.NodeID{2, 1, 3}
+	w.down[2], w.chosen = true, 3
+	for range 40 {
+		w.step(time.Minute)
+	}
+	if nodes := w.m.System.Nodes; !slices.Equal(nodes, []kv.NodeID{3, 1, 4}) {
+		t.Errorf("n3 leads, and the system shard is placed on %v", nodes)
+	}
+}
+
 // A shard without a majority gets no new copy, so none is promised.
 func TestNoLossWithoutMajority(t *testing.T) {
 	w := newWorld(t, 3, 1)
