@@ -137,7 +137,8 @@ func newCluster(cfg Config) *cluster {
 	c.history.Leases, c.history.Drift = map[kv.LeaseID]*Tenure{}, cfg.Drift
 	harsh := cfg.Faults
 	harsh.Handover = 0
-	c.history.Gentle, c.history.Repeats = harsh.none(), cfg.Net.Duplicate > 0
+	c.history.Gentle, c.history.Repeats = harsh.none(), cfg.Net.Duplicate+cfg.Net.Replay > 0
+	c.history.Replays = cfg.Net.Replay > 0
 	trace.now = func() Time { return c.now }
 	c.parts = newParts(c)
 	c.network = network{

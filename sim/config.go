@@ -119,6 +119,8 @@ type Net struct {
 	// to DelayMax.
 	DelayMin, DelayMean, DelayMax time.Duration
 	Slow, Drop, Duplicate         float64
+	// Replay is the probability that a message arrives again, seconds later.
+	Replay float64
 	// Ordered keeps the messages of a link in their order.
 	Ordered bool
 }
@@ -198,7 +200,7 @@ type Odds struct {
 // other so fast that they can delay a transaction for too long.
 func (c *Config) Calm() bool {
 	return c.Faults.none() && c.Sizes.Split == 0 &&
-		c.Net.Drop == 0 && c.Net.Duplicate == 0 && c.Net.Ordered
+		c.Net.Drop == 0 && c.Net.Duplicate == 0 && c.Net.Replay == 0 && c.Net.Ordered
 }
 
 // none reports whether there are no faults. Tear needs a crash, and PutBack a wipe.
@@ -229,7 +231,7 @@ func Random(seed uint64) Config {
 	}
 	randomTasks(rng, &cfg.Load)
 	if cfg.Faults.none() && rng.IntN(2) == 0 {
-		cfg.Net.Drop, cfg.Net.Duplicate, cfg.Net.Ordered = 0, 0, true
+		cfg.Net.Drop, cfg.Net.Duplicate, cfg.Net.Replay, cfg.Net.Ordered = 0, 0, 0, true
 	}
 	if rng.IntN(2) == 0 {
 		cfg.Load.Compactors = 1 + rng.IntN(2)
@@ -335,6 +337,7 @@ func randomNet(rng *rand.Rand) Net {
 	}
 	if rng.IntN(2) == 0 {
 		n.Duplicate = 0.05 * rng.Float64()
+		n.Replay = max(0, 20*n.Duplicate-0.5) // in half of these runs
 	}
 	return n
 }

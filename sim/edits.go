@@ -41,7 +41,7 @@ func (cfg *Config) fields() map[string]any {
 func (cfg *Config) faultFields() map[string]any {
 	n, f := &cfg.Net, &cfg.Faults
 	return map[string]any{
-		"slow": &n.Slow, "drop": &n.Drop, "duplicate": &n.Duplicate,
+		"slow": &n.Slow, "drop": &n.Drop, "duplicate": &n.Duplicate, "replay": &n.Replay,
 
 		"crash": &f.Crash, "power": &f.PowerLoss, "wipe": &f.Wipe, "handover": &f.Handover,
 		"move": &f.Move, "pause": &f.Pause, "partition": &f.Partition, "stall": &f.Stall,

@@ -473,7 +473,7 @@ func (c *faults) heal() {
 	clear(c.network.cut)
 	clear(c.network.apart)
 	c.network.splitNews = splitNews{}
-	c.cfg.Net.Drop, c.cfg.Net.Slow, c.cfg.Net.Duplicate = 0, 0, 0
+	c.cfg.Net.Drop, c.cfg.Net.Slow, c.cfg.Net.Duplicate, c.cfg.Net.Replay = 0, 0, 0, 0
 	for _, id := range c.order {
 		n := c.nodes[id]
 		n.resume()

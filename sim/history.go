@@ -151,8 +151,9 @@ type History struct {
 	Healed Time
 	Drift  float64
 	Gentle bool
-	// Repeats tells that messages may have arrived twice.
-	Repeats bool
+	// Repeats tells that messages may have arrived twice, and Replays that the second time may have
+	// been seconds later.
+	Repeats, Replays bool
 	// order counts beginnings and ends.
 	order int
 }

@@ -223,7 +223,7 @@ func (l *leaseChecker) checkTimeLeft(id kv.LeaseID, op *Op) error {
 		return fmt.Errorf("it was granted for %v", ttl)
 	case surely >= 0 && left < (ttl-passed-leftSlack).Truncate(time.Second):
 		return fmt.Errorf("no more than %v of %v had passed", passed, ttl)
-	case !h.Gentle, slices.ContainsFunc(h.Outages, func(at Time) bool {
+	case !h.Gentle, h.Replays, slices.ContainsFunc(h.Outages, func(at Time) bool {
 		return at >= surely && at <= op.Answered
 	}):
 		return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/wire"
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // network carries messages between nodes, encoded as on a real one. It delays, drops,
@@ -88,6 +89,41 @@ func (n *network) send(from *node, by sender, to kv.NodeID, m wire.Message) {
 		c.probe.struck(FaultRepeat)
 		n.carry(l, data, 0)
 	}
+	n.replay(l, &m, data)
+}
+
+// A copy of a message may arrive up to replayMax later: after the transaction, lease, merge or term
+// that it belongs to, and after others have taken its place. Of routine messages only one part in
+// routinePart as many are replayed.
+const (
+	replayMax   = 6 * time.Second
+	routinePart = 30
+)
+
+// replay may deliver a message again, much later.
+func (n *network) replay(l link, m *wire.Message, data []byte) {
+	p := n.c.cfg.Net.Replay
+	if isRoutine(m) {
+		p /= routinePart
+	}
+	if p > 0 && !isWrite(m) && n.c.chance(p) {
+		n.c.probe.struck(FaultRepeat)
+		n.carry(l, data, 1+n.c.between(0, replayMax))
+	}
+}
+
+// isRoutine reports whether a message is of a kind that every run has thousands of.
+func isRoutine(m *wire.Message) bool {
+	switch {
+	case m.Raft != nil:
+		t := m.Raft.Msg.GetType()
+		return t == raftpb.MsgApp || t == raftpb.MsgAppResp ||
+			t == raftpb.MsgHeartbeat || t == raftpb.MsgHeartbeatResp
+	case m.Request != nil:
+		q := m.Request
+		return q.Range != nil || q.Oracle != nil || q.PollEvents != nil || q.Close != nil
+	}
+	return m.Greeting == nil
 }
 
 // isApart reports whether a message is from or to an isolated replica.

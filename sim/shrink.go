@@ -97,6 +97,7 @@ func smaller(cfg *Config, instances []int) []func(*Config) {
 func noFaults() []func(*Config) {
 	steps := []func(*Config){
 		func(c *Config) { c.Faults = Faults{Down: c.Faults.Down} },
+		func(c *Config) { c.Net.Replay = 0 },
 		func(c *Config) { c.Net.Slow, c.Net.Drop, c.Net.Duplicate, c.Net.Ordered = 0, 0, 0, true },
 	}
 	for _, name := range slices.Sorted(maps.Keys(new(Config).faultFields())) {
