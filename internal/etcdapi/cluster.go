@@ -28,7 +28,7 @@ func (s *clusterServer) MemberList(
 ) (*pb.MemberListResponse, error) {
 	// A refresh does not prove a majority: a node of an earlier version answers it without one.
 	if r.Linearizable {
-		if _, err := s.api.currentRevision(ctx, []byte{0}); err != nil {
+		if _, err := s.api.currentRevision(ctx); err != nil {
 			return nil, toEtcdError(err)
 		}
 	}

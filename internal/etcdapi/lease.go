@@ -67,12 +67,12 @@ func (s *leaseServer) LeaseTimeToLive(
 // headerPatience is how long an answer waits for a revision that only its header needs.
 const headerPatience = 500 * time.Millisecond
 
-// revisionWithoutLease returns the revision for the answer that a lease is gone. If the first shard
+// revisionWithoutLease returns the revision for the answer that a lease is gone. If the oracle
 // does not tell the current one soon, this node's copy will do: the client must hear of the end.
 func (a *API) revisionWithoutLease(ctx context.Context) (kv.Revision, error) {
 	soon, cancel := context.WithTimeout(ctx, headerPatience)
 	defer cancel()
-	if rev, err := a.currentRevision(soon, anyKey); err == nil {
+	if rev, err := a.currentRevision(soon); err == nil {
 		return rev, nil
 	}
 	resp, err := a.store.Range(auth.AsNode(ctx), kv.RangeRequest{

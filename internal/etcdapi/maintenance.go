@@ -8,7 +8,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -57,11 +56,10 @@ const askRevisionMax = 250 * time.Millisecond
 // askRevision returns the cluster's revision, or 0. A node does not see the writes to shards of
 // which it has no copy, and scripts compact at the revision of any member's status.
 func (s *maintenanceServer) askRevision(ctx context.Context) kv.Revision {
-	ctx, cancel := context.WithTimeout(auth.AsNode(ctx), askRevisionMax)
+	ctx, cancel := context.WithTimeout(ctx, askRevisionMax)
 	defer cancel()
-	anyKey := kv.RangeRequest{Range: kv.PointRange([]byte{0}), KeysOnly: true}
-	resp, _ := s.api.store.Range(ctx, anyKey)
-	return resp.Revision
+	rev, _ := s.api.currentRevision(ctx)
+	return rev
 }
 
 // indexes returns the sums of the commit and applied indexes of the node's shards. etcd

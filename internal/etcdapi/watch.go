@@ -93,12 +93,12 @@ func watchError(ctx context.Context, err error) error {
 }
 
 // currentRevision returns a revision that no write acknowledged before the call
-// exceeds.
-func (a *API) currentRevision(ctx context.Context, key []byte) (kv.Revision, error) {
+// exceeds. It reads no key, so it needs only the oracle, and no other shard.
+func (a *API) currentRevision(ctx context.Context) (kv.Revision, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
 	defer cancel()
 	resp, err := a.store.Range(auth.AsNode(ctx), kv.RangeRequest{
-		Range: kv.PointRange(key), CountOnly: true,
+		Range: kv.Range{Start: anyKey, End: anyKey}, CountOnly: true,
 	})
 	return resp.Revision, err
 }

@@ -51,3 +51,30 @@ func TestWatchOutlivesElections(t *testing.T) {
 		}
 	}
 }
+
+// shardsDown is a store of which only the oracle answers.
+type shardsDown struct{ *kvfake.Store }
+
+func (s shardsDown) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+	if !req.Empty() {
+		<-ctx.Done()
+		return kv.RangeResponse{}, kv.ErrNoLeader
+	}
+	return s.Store.Range(ctx, req)
+}
+
+// All watches of a client share a stream, so none may wait for a shard when it begins or ends.
+func TestWatchesBeginAndEndWithoutShards(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+	defer cancel()
+	client := etcdClient(t, shardsDown{kvfake.New()})
+	for i := range 10 {
+		short, end := context.WithCancel(ctx)
+		if resp := <-client.Watch(short, "k", clientv3.WithCreatedNotify()); !resp.Created {
+			t.Fatalf("watch %d is not created: %v", i, ctx.Err())
+		}
+		if t.Cleanup(end); i > 0 { // the first keeps the stream open
+			end()
+		}
+	}
+}

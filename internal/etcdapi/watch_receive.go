@@ -72,7 +72,7 @@ func (r *watchReceiver) handle(req *pb.WatchRequest) error {
 // client that continues from there on another node misses nothing.
 func (r *watchReceiver) create(req *pb.WatchCreateRequest) error {
 	keys := watchRange(req)
-	current, err := r.currentRevision(keys.Start)
+	current, err := r.currentRevision()
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (r *watchReceiver) cancel(id int64) error {
 	delete(r.watches, id)
 	r.stream.Remove(inner)
 	// Without a leader the reply has an earlier revision. The watch ends all the same.
-	_, _ = r.currentRevision([]byte{0})
+	_, _ = r.currentRevision()
 	return r.commands.put(command{
 		reply: &pb.WatchResponse{
 			Header: r.api.header(r.lastRevision), WatchId: id, Canceled: true,
@@ -159,21 +159,16 @@ func (r *watchReceiver) cancel(id int64) error {
 }
 
 // currentRevision returns the revision for the next reply.
-func (r *watchReceiver) currentRevision(key []byte) (kv.Revision, error) {
-	for {
-		rev, err := r.api.currentRevision(r.commands.ctx, key)
-		r.lastRevision = max(r.lastRevision, rev)
-		switch {
-		case r.commands.ctx.Err() != nil:
-			return 0, context.Cause(r.commands.ctx)
-		case errors.Is(err, kv.ErrInvalid): // the key is too long
-			key = []byte{0}
-		case errors.Is(err, kv.ErrTooManyRequests), errors.Is(err, context.DeadlineExceeded):
-			return 0, kv.ErrTimeout
-		default:
-			return r.lastRevision, err
-		}
+func (r *watchReceiver) currentRevision() (kv.Revision, error) {
+	rev, err := r.api.currentRevision(r.commands.ctx)
+	r.lastRevision = max(r.lastRevision, rev)
+	switch {
+	case r.commands.ctx.Err() != nil:
+		return 0, context.Cause(r.commands.ctx)
+	case errors.Is(err, kv.ErrTooManyRequests), errors.Is(err, context.DeadlineExceeded):
+		return 0, kv.ErrTimeout
 	}
+	return r.lastRevision, err
 }
 
 // watchRange returns the range of a request. As in etcd, an empty key is the first

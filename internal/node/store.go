@@ -38,7 +38,12 @@ func (s *store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 	if err := s.checkFloor(req.Revision); err != nil {
 		return kv.RangeResponse{}, err
 	}
-	r, err := s.do(ctx, req.Start, worker.Request{Range: &req})
+	m := s.shards.Map()
+	shard := m.Locate(req.Start).ID
+	if req.Empty() { // it must not be refused for the requests that wait for a shard of keys
+		shard = m.Oracle()
+	}
+	r, err := s.doAt(ctx, shard, worker.Request{Range: &req})
 	if err != nil {
 		return kv.RangeResponse{}, err
 	}

@@ -188,3 +188,20 @@ func TestSlowFollowerPassesListsOn(t *testing.T) {
 		}
 	})
 }
+
+// An empty range asks for the revision alone, and needs no shard of keys for that.
+func TestEmptyRangeNeedsOnlyOracle(t *testing.T) {
+	prove(t, many(2), func(st *cluster) {
+		l := st.leader(2)
+		written := l.put("z", "1")
+		st.Drop = func(m *sim.Message) bool { return m.Request != nil && m.Request.Range != nil }
+		req := gets("a")
+		req.Range.End = req.Range.Start
+		for _, n := range st.others(st.leader(1)) {
+			if r := st.await(n.ask(req)); r.Err != nil || r.Range.Revision != written {
+				st.Failf("%v tells %+v, %v, want revision %v", n.ID, r.Range, r.Err, written)
+			}
+		}
+		st.Drop = nil
+	})
+}

@@ -143,6 +143,10 @@ func (cs *calls) coordinate(c *call) *txnCoordinator {
 func (cs *calls) routeRange(now wire.Instant, c *call) {
 	req := c.req.Range
 	over := cs.shards().Overlapping(req.Range)
+	if cs.needsOnlyOracle(req) {
+		cs.takeRevision(c, nil)
+		return
+	}
 	if len(over) == 0 { // an empty range lies in any shard, but still needs a revision
 		over = []placement.Shard{*cs.shards().Locate(req.Start)}
 	}
@@ -151,6 +155,13 @@ func (cs *calls) routeRange(now wire.Instant, c *call) {
 		return
 	}
 	cs.takeRevision(c, over)
+}
+
+// needsOnlyOracle reports whether a range asks for nothing but the current revision, and no shard
+// of keys has to be up to tell that.
+func (cs *calls) needsOnlyOracle(req *kv.RangeRequest) bool {
+	return req.Empty() && req.Revision == 0 && !req.Serializable &&
+		cs.shards().Oracle() == kv.SystemShard
 }
 
 // followsHere reports whether a follower of this worker could read at a revision of the oracle.
@@ -163,6 +174,10 @@ func (cs *calls) followsHere(shard kv.ShardID) bool {
 func (cs *calls) read(now wire.Instant, c *call, over []placement.Shard) {
 	if err := mvcc.CheckFloor(c.req.Range.Revision, cs.revisions.compacted); err != nil {
 		cs.finish(c, Reply{Err: err})
+		return
+	}
+	if len(over) == 0 {
+		cs.finish(c, Reply{Range: &kv.RangeResponse{Revision: c.at}})
 		return
 	}
 	if len(over) > 1 {
