@@ -13,6 +13,10 @@ type catchUps struct {
 	far, near []*catchUp
 	open      map[catchUpKey]*catchUp
 	running   []*catchUp
+	// silent are the shards that running catch-ups wait for in vain. The others that need one of
+	// them are held back.
+	silent []kv.ShardID
+	held   []*catchUp
 }
 
 const (
@@ -27,7 +31,7 @@ const (
 	periodDivisor = 64
 )
 
-func (c *catchUps) list() []*catchUp { return slices.Clone(c.running) }
+func (all *catchUps) list() []*catchUp { return slices.Clone(all.running) }
 
 // catchUp reads the events that some watches lack, until they can join their group.
 type catchUp struct {
@@ -38,6 +42,8 @@ type catchUp struct {
 	active  int
 	// bytes is the size of the events so far.
 	bytes int
+	// stalled tells that it waits for a silent shard.
+	stalled bool
 }
 
 // catchUpKey is what the watches of a catch-up have in common. Clients that have lost a node
@@ -75,9 +81,13 @@ func (h *Hub) queueCatchUp(w *watch, revisions kv.Revision) {
 // startCatchUps starts the queued catch-ups, as many as may run at the same time.
 func (h *Hub) startCatchUps() {
 	all, most := &h.catchUps, h.cfg.Bounds.CatchUpsMax
-	for len(all.running) < most {
+	for len(all.far)+len(all.near) > 0 && len(all.running) < most*stalledFactor {
+		working, far := all.working()
+		if working >= most {
+			return
+		}
 		queue := &all.near
-		if len(all.far) > 0 && all.farRunning() < most-most/nearShare {
+		if len(all.far) > 0 && far < most-most/nearShare {
 			queue = &all.far
 		}
 		if len(*queue) == 0 {
@@ -86,20 +96,33 @@ func (h *Hub) startCatchUps() {
 		c := (*queue)[0]
 		(*queue)[0] = nil
 		*queue = (*queue)[1:]
-		if all.open[c.key] == c {
-			delete(all.open, c.key)
+		if h.needsSilentShard(c) {
+			all.held = append(all.held, c)
+			continue
 		}
+		all.seal(c)
 		h.startCatchUp(c)
 	}
 }
 
-func (c *catchUps) farRunning() (n int) {
-	for _, running := range c.running {
-		if running.key.far {
-			n++
+// seal makes a catch-up take no more watches.
+func (all *catchUps) seal(c *catchUp) {
+	if all.open[c.key] == c {
+		delete(all.open, c.key)
+	}
+}
+
+// working counts the running catch-ups that are not stalled, and those of them that are far.
+func (all *catchUps) working() (n, far int) {
+	for _, c := range all.running {
+		if c.stalled {
+			continue
+		}
+		if n++; c.key.far {
+			far++
 		}
 	}
-	return n
+	return n, far
 }
 
 // startCatchUp starts a catch-up, unless all its watches have ended or have no room.

@@ -41,7 +41,8 @@ type Bounds struct {
 	// RecentBytesMax bounds the recent events that a group keeps for watches that join
 	// it a little behind.
 	RecentBytesMax int
-	// CatchUpsMax is the maximum number of catch-ups that run at the same time.
+	// CatchUpsMax is the maximum number of catch-ups that run at the same time, apart from
+	// those that wait for a silent shard.
 	CatchUpsMax int
 	// PassWatchesMax is the maximum number of watches that one call of Process removes because
 	// their stream has ended. Events wait meanwhile. So many paused watches of a stream resume
@@ -70,6 +71,8 @@ const (
 	// oracleTimeout is the time after which another node is asked for the oracle's
 	// revision.
 	oracleTimeout = wire.Instant(300 * time.Millisecond)
+	// silentAfter is how long a catch-up waits for a shard before it makes room for others.
+	silentAfter = wire.Instant(time.Second)
 	// checkEvery is how often groups have to reach the current revision, although no
 	// client asks for progress: a replica may be partitioned from its leader without
 	// knowing it.

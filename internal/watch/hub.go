@@ -269,6 +269,7 @@ func (h *Hub) Tick(now wire.Instant) {
 		h.revisions.checkGroups = true
 	}
 	h.eachReader((*reader).ask)
+	h.findSilentShards()
 }
 
 // eachReader calls f with all readers, in an order that is the same in every simulated

@@ -58,6 +58,8 @@ type shardCursor struct {
 	// revision.
 	call   shardrpc.Call
 	target kv.Revision
+	// overdueAt is when the shard counts as silent if it gets no nearer to target; 0 without one.
+	overdueAt wire.Instant
 }
 
 // pollers numbers cursors. A replica keeps the request of a closed cursor for a second, unless
@@ -172,7 +174,11 @@ func (r *reader) askShard(c *shardCursor, need kv.Revision) {
 		return
 	}
 	h.rpc.Cancel(&c.call)
-	c.target = want
+	if c.target = want; want == 0 {
+		c.overdueAt = 0
+	} else if c.overdueAt == 0 {
+		c.overdueAt = h.now + silentAfter
+	}
 	c.call.Request = wire.Request{PollEvents: &wire.PollEvents{
 		Poller: c.number, After: c.upTo, Want: want,
 		Keys:   r.keys.Intersect(c.keys),
@@ -199,6 +205,9 @@ func (r *reader) receive(now wire.Instant, c *shardCursor, resp *wire.Response) 
 	}
 	for i := range batch.Events {
 		c.bytes += eventSize(&batch.Events[i].Event)
+	}
+	if batch.UpTo > c.upTo || len(batch.Events) > 0 {
+		c.overdueAt = 0
 	}
 	if c.upTo == r.mark && batch.UpTo > r.mark {
 		r.atMark--
