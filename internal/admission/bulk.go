@@ -2,7 +2,9 @@ package admission
 
 import (
 	"context"
-	"sync/atomic"
+	"slices"
+	"sort"
+	"sync"
 	"time"
 )
 
@@ -13,38 +15,94 @@ var BulkBounds = Bounds{Min: 2048, Stalled: 2048, Default: 4096, Max: 128 << 10}
 // the events of watches, for as long as they run. So they wait before they begin, where they
 // hinder nobody.
 type Bulk struct {
-	keys             *Limiter
-	waiting, refused atomic.Int64
+	keys *Limiter
+
+	mu sync.Mutex
+	// waiting is sorted by the end of their patience. In the order of arrival, clients with less
+	// patience than the others would never be first.
+	waiting []*bulkWaiter
+	refused int64
+}
+
+type bulkWaiter struct {
+	keys     int64
+	until    time.Time
+	admitted chan struct{}
 }
 
 // NewBulk makes a limiter that admits as many keys as are finished within about target.
 func NewBulk(target time.Duration) *Bulk { return &Bulk{keys: New(BulkBounds, target, time.Now)} }
 
-// Wait admits a transaction with so many keys in its turn, or returns nil if ctx ends first. The
-// caller calls end once; served says that the transaction was finished in time.
+// Wait admits a transaction with so many keys in its turn. It returns nil if that does not come
+// within patience, or before ctx ends. Otherwise the caller calls end once; served says that the
+// transaction was finished in time.
 //
 // The keys count for at most twice the target. A transaction that takes longer waits for locks or
 // for a shard that is down, and must not stop those of other shards.
-func (b *Bulk) Wait(ctx context.Context, keys int64) (end func(served bool)) {
-	b.waiting.Add(1)
-	defer b.waiting.Add(-1)
-	if !b.keys.acquireInTurn(ctx, keys) {
-		b.refused.Add(1)
-		return nil
+func (b *Bulk) Wait(
+	ctx context.Context, keys int64, patience time.Duration,
+) (end func(served bool)) {
+	w := &bulkWaiter{keys: keys, until: time.Now().Add(patience), admitted: make(chan struct{})}
+	b.add(w)
+	ctx, cancel := context.WithDeadline(ctx, w.until)
+	defer cancel()
+	select {
+	case <-w.admitted:
+	case <-ctx.Done():
+		if b.refuse(w) {
+			return nil
+		}
 	}
-	overdue := time.AfterFunc(2*b.keys.target, func() { b.keys.Charge(-keys) })
+	overdue := time.AfterFunc(2*b.keys.target, func() {
+		b.keys.Charge(-keys)
+		b.admit()
+	})
 	return func(served bool) {
 		if !overdue.Stop() {
 			b.keys.Charge(keys)
 		}
 		b.keys.Release(keys, served)
+		b.admit()
 	}
+}
+
+func (b *Bulk) add(w *bulkWaiter) {
+	b.mu.Lock()
+	at := sort.Search(len(b.waiting), func(i int) bool { return b.waiting[i].until.After(w.until) })
+	b.waiting = slices.Insert(b.waiting, at, w)
+	b.mu.Unlock()
+	b.admit()
+}
+
+// admit admits the first waiters while there is room.
+func (b *Bulk) admit() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for len(b.waiting) > 0 && b.keys.HasRoom(1) {
+		b.keys.Charge(b.waiting[0].keys)
+		close(b.waiting[0].admitted)
+		b.waiting = b.waiting[1:]
+	}
+}
+
+// refuse removes a waiter, unless it was just admitted. It reports whether it did.
+func (b *Bulk) refuse(w *bulkWaiter) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	i := slices.Index(b.waiting, w)
+	if i >= 0 {
+		b.waiting = slices.Delete(b.waiting, i, i+1)
+		b.refused++
+	}
+	return i >= 0
 }
 
 // Stats returns the statistics of the keys, but with the transactions that were refused, and the
 // number of those that wait.
 func (b *Bulk) Stats() (s Stats, waiting int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	s = b.keys.Stats()
-	s.Refused = b.refused.Load()
-	return s, b.waiting.Load()
+	s.Refused = b.refused
+	return s, int64(len(b.waiting))
 }

@@ -17,7 +17,7 @@ func runBulk(b *Bulk, clients int, length time.Duration, run func()) int {
 		go func() {
 			n := 0
 			for ; ctx.Err() == nil; n++ {
-				end := b.Wait(ctx, 100)
+				end := b.Wait(ctx, 100, time.Minute)
 				if end == nil {
 					break
 				}
@@ -61,26 +61,24 @@ func TestBulkGrowsOnSlowLinks(t *testing.T) {
 	})
 }
 
-// Transactions begin in the order of their arrival. Those that hang make room after a while.
+// Transactions with the least patience begin first. Those that hang make room after a while.
 func TestBulkDoesNotWaitForHangingOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, began, order := NewBulk(target), time.Now(), make(chan int, 3)
-		endHanging := b.Wait(t.Context(), BulkBounds.Default)
-		brief, cancel := context.WithTimeout(t.Context(), target)
-		defer cancel()
-		if b.Wait(brief, 1) != nil {
+		endHanging := b.Wait(t.Context(), BulkBounds.Default, 0)
+		if b.Wait(t.Context(), 1, target) != nil {
 			t.Fatal("admitted without room")
 		}
 		for i := range 3 {
 			go func() {
-				end := b.Wait(t.Context(), BulkBounds.Default)
+				end := b.Wait(t.Context(), BulkBounds.Default, time.Duration(3-i)*time.Minute)
 				order <- i
 				end(true)
 			}()
 			synctest.Wait()
 		}
 		got := []int{<-order, <-order, <-order}
-		if took := time.Since(began); took != 2*target || !slices.IsSorted(got) {
+		if took := time.Since(began); took != 2*target || !slices.Equal(got, []int{2, 1, 0}) {
 			t.Errorf("they began after %v, in the order %v", took, got)
 		}
 		endHanging(false)

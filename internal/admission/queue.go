@@ -58,26 +58,6 @@ func (l *Limiter) Wait(ctx context.Context, parts int64, begin func()) bool {
 	return true
 }
 
-// acquireInTurn waits its turn until there is room, and acquires n. It returns false if ctx ends.
-func (l *Limiter) acquireInTurn(ctx context.Context, n int64) bool {
-	q := &l.queue
-	select {
-	case q.head <- struct{}{}:
-		defer func() { <-q.head }()
-	case <-ctx.Done():
-		return false
-	}
-	for !l.HasRoom(1) {
-		select {
-		case <-q.freed:
-		case <-ctx.Done():
-			return false
-		}
-	}
-	l.Charge(n)
-	return true
-}
-
 // HasRoom reports whether less than one part in parts of the limit is in progress.
 func (l *Limiter) HasRoom(parts int64) bool { return l.live.Load() < l.limit.Load()/parts }
 

@@ -26,9 +26,7 @@ func (s *store) doTxn(ctx context.Context, req *kv.TxnRequest) (worker.Reply, er
 	if at, ok := ctx.Deadline(); ok {
 		patience = min(patience, time.Until(at)/2)
 	}
-	waiting, cancel := context.WithTimeout(ctx, patience)
-	end := s.limiters.bulk.Wait(waiting, int64(keys))
-	cancel()
+	end := s.limiters.bulk.Wait(ctx, int64(keys), patience)
 	if end == nil {
 		return worker.Reply{}, fmt.Errorf("%w: large transactions over several shards wait their "+
 			"turn on this node, and this one did not get it in time", kv.ErrTooManyRequests)
@@ -41,7 +39,7 @@ func (s *store) doTxn(ctx context.Context, req *kv.TxnRequest) (worker.Reply, er
 // keysOfBulk returns how many keys and ranges a bulk transaction names: one that is not short, and
 // takes locks in several shards. For any other it returns 0.
 func keysOfBulk(req *kv.TxnRequest, m *placement.Map) int {
-	if len(m.Shards) == 1 || len(req.Compares)+len(req.Success)+len(req.Failure) <= shortTxnOps {
+	if len(m.Shards) == 1 || opsOf(req) <= shortTxnOps {
 		return 0
 	}
 	reads, writes := mvcc.Footprint(req)
@@ -53,4 +51,17 @@ func keysOfBulk(req *kv.TxnRequest, m *placement.Map) int {
 		return 0
 	}
 	return len(spans)
+}
+
+// opsOf counts the compares and operations of a transaction, and of those nested in it.
+func opsOf(req *kv.TxnRequest) int {
+	n := len(req.Compares)
+	for _, branch := range [...][]kv.Op{req.Success, req.Failure} {
+		for _, op := range branch {
+			if n++; op.Txn != nil {
+				n += opsOf(op.Txn)
+			}
+		}
+	}
+	return n
 }

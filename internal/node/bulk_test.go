@@ -17,7 +17,7 @@ func TestOnlyBulkTxnsWaitTheirTurn(t *testing.T) {
 	c.awaitReady(0)
 	n := c.nodes[0]
 	n.limiters.bulk = admission.NewBulk(time.Hour)
-	end := n.limiters.bulk.Wait(t.Context(), admission.BulkBounds.Max)
+	end := n.limiters.bulk.Wait(t.Context(), admission.BulkBounds.Max, 0)
 	put := func(key []byte) kv.Op { return kv.Op{Put: &kv.PutRequest{Key: key}} }
 	get := func(key []byte) kv.Op {
 		return kv.Op{Range: &kv.RangeRequest{Range: kv.PointRange(key)}}
@@ -30,7 +30,7 @@ func TestOnlyBulkTxnsWaitTheirTurn(t *testing.T) {
 		return req
 	}
 
-	bulk := txn(put, shortTxnOps+1, highKey)
+	bulk := kv.TxnRequest{Success: []kv.Op{{Txn: new(txn(put, shortTxnOps, highKey))}}}
 	brief, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if _, err := n.Txn(brief, bulk); !errors.Is(err, kv.ErrTooManyRequests) {
