@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -22,18 +23,21 @@ import (
 func (s *leaseServer) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	r := &renewals{api: s.api, stream: stream, results: make(chan renewal)}
+	r := &renewals{
+		api: s.api, stream: stream, results: make(chan renewal),
+		young: make(chan struct{}, youngRenewalsMax), sending: make(chan struct{}, 1),
+	}
 	// It ends after this function has returned, since Recv fails then.
 	go r.receive(ctx)
 	return r.answer()
 }
 
 const (
-	// renewalsMax bounds the renewals in progress on a stream, and youngRenewalsMax those that have
-	// run for less than youngFor. So those that wait for the end of their leases don't hold up the
-	// others.
-	renewalsMax      = 16 << 10
+	// youngRenewalsMax bounds the renewals of a stream that have run for less than youngFor, and
+	// oldRenewalsMax the others of all streams. So those that wait for the end of their leases
+	// don't hold up the rest.
 	youngRenewalsMax = 256
+	oldRenewalsMax   = 16 << 10
 	youngFor         = 50 * time.Millisecond
 	// overtakeAfter is how long a response waits for the one before it.
 	overtakeAfter = 500 * time.Millisecond
@@ -47,7 +51,12 @@ type renewals struct {
 	// results is closed after the last one, and err says why there are no more.
 	results chan renewal
 	err     error
+	// young has a token for each young renewal. running counts all.
+	young   chan struct{}
+	running atomic.Int64
 	slow    slowRenewals
+	// sending has a token while a response is sent. No renewal begins if the client does not read.
+	sending chan struct{}
 }
 
 // renewal is the result of a renewal.
@@ -62,7 +71,6 @@ func (r *renewals) receive(ctx context.Context) {
 	var running sync.WaitGroup
 	defer close(r.results)
 	defer running.Wait()
-	all, young := make(chan struct{}, renewalsMax), make(chan struct{}, youngRenewalsMax)
 	last := make(chan struct{})
 	close(last)
 	for {
@@ -74,27 +82,51 @@ func (r *renewals) receive(ctx context.Context) {
 			return
 		}
 		id := kv.LeaseID(request.ID)
-		if len(all) >= youngRenewalsMax && r.slow.join(id) { // else a new try may be faster
+		if r.running.Load() >= youngRenewalsMax && r.slow.join(id) { // else a new try may be faster
 			continue
 		}
-		for _, slots := range [...]chan struct{}{all, young} {
-			select {
-			case slots <- struct{}{}:
-			case <-ctx.Done():
-				r.err = ctx.Err()
-				return
-			}
+		release := r.takeSlot(ctx)
+		if release == nil {
+			r.err = ctx.Err()
+			return
 		}
 		before, done := last, make(chan struct{})
 		last = done
 		running.Go(func() {
-			aging := time.AfterFunc(youngFor, func() { <-young })
 			r.renewAfter(ctx, id, before)
 			close(done)
-			if <-all; aging.Stop() {
-				<-young
-			}
+			release()
 		})
+	}
+}
+
+// takeSlot waits until a renewal may begin. It returns nil if ctx ends first.
+func (r *renewals) takeSlot(ctx context.Context) (release func()) {
+	select {
+	case r.young <- struct{}{}:
+	case <-ctx.Done():
+		return nil
+	}
+	r.sending <- struct{}{}
+	<-r.sending
+	r.running.Add(1)
+	slots := make(chan chan struct{}, 1) // where its token is once it is old
+	aging := time.AfterFunc(youngFor, func() {
+		select {
+		case r.api.limiters.oldRenewals <- struct{}{}:
+			<-r.young
+			slots <- r.api.limiters.oldRenewals
+		default:
+			slots <- r.young
+		}
+	})
+	return func() {
+		r.running.Add(-1)
+		if aging.Stop() {
+			<-r.young
+		} else {
+			<-<-slots
+		}
 	}
 }
 
@@ -135,7 +167,10 @@ func (r *renewals) answer() error {
 		if made.err != nil {
 			return toEtcdError(made.err)
 		}
-		if err := r.stream.Send(made.answer); err != nil {
+		r.sending <- struct{}{}
+		err := r.stream.Send(made.answer)
+		<-r.sending
+		if err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -214,6 +215,23 @@ func TestEndingLeasesHoldUpNoOthers(t *testing.T) {
 		}
 		if asked := store.asked.Load(); asked != 2*ending {
 			t.Errorf("%d renewals of %d ending leases", asked, ending)
+		}
+	})
+}
+
+// Renewals do not pile up for a client that reads no answers.
+func TestUnreadAnswersStopRenewals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := kvfake.New()
+		conn := serve(t, etcdapi.Options{Store: fake, Maintainer: fake})
+		stream, before := keepAlive(t, t.Context(), conn), runtime.NumGoroutine()
+		go func() {
+			for stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}) == nil {
+			}
+		}()
+		advance(10 * time.Second)
+		if more := runtime.NumGoroutine() - before; more > 2000 {
+			t.Errorf("%d goroutines more", more)
 		}
 	})
 }

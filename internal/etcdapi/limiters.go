@@ -21,6 +21,8 @@ type limiters struct {
 	others        callCounter
 	long          longRanges
 	waiters       *admission.Waiters
+	// oldRenewals has a token for each renewal that no longer takes a slot of its stream.
+	oldRenewals chan struct{}
 }
 
 // othersMax is more than all watch streams of a node (package watch) with as many other
@@ -38,6 +40,8 @@ func newLimiters(
 		reads:  requestLimiter{admission.NewRequestLimiter(admission.ReadBytes, target, time.Now)},
 		writes: requestLimiter{admission.NewRequestLimiter(admission.WriteBytes, target, time.Now)},
 		long:   longRanges{bytesMax: longRangeBytes},
+
+		oldRenewals: make(chan struct{}, oldRenewalsMax),
 	}
 	l.waiters = admission.NewWaiters(draining, l.reads.Bytes, requestTimeout)
 	return l
