@@ -102,7 +102,9 @@ func Partners(e engine.Engine, log *raftlog.Log, shard kv.ShardID) ([]kv.ShardID
 	decided := func(_ uint64, body []byte) error {
 		rec, err := decodeDecide(body)
 		for _, part := range rec.others {
-			list = append(list, part.Shard)
+			if rec.commit {
+				list = append(list, part.Shard)
+			}
 		}
 		return err
 	}

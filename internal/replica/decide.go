@@ -185,6 +185,9 @@ func (d *decisions) apply(b engine.Batch, _ *raftpb.Entry, body []byte) error {
 		if err := d.applyPart(b, h, rec.revision, rec.effect); err != nil {
 			return err
 		}
+	} else if h != nil {
+		rec.others = []wire.Part{{Shard: d.cfg.Shard, PrepareIndex: h.prepareIndex}}
+		body = appendDecide(nil, rec)
 	}
 	if err := b.Set(txnKey(d.cfg.Shard, keyspace.KindOutcome, rec.txn), body); err != nil {
 		return err
@@ -197,7 +200,6 @@ func (d *decisions) apply(b engine.Batch, _ *raftpb.Entry, body []byte) error {
 	if h == nil {
 		return nil
 	}
-	o.prepareIndex = h.prepareIndex
 	return d.applyRelease(b, h, outcomeResponse(o))
 }
 

@@ -55,7 +55,7 @@ func TestForgottenAbortsStayRefused(t *testing.T) {
 			{Node: 9, Seq: 41}: wire.CodeOK, {Node: 9, Seq: other - 1}: wire.CodeOK,
 			{Node: 8, Seq: 20}: wire.CodeOK,
 		} {
-			if got := p.replica.prepares.refusal(&wire.Prepare{Txn: id}); got != want {
+			if got := p.replica.prepares.refusal(&wire.Prepare{Txn: id, Primary: 1}); got != want {
 				t.Errorf("%s: a Prepare of %v gets %v, want %v", when, id, got, want)
 			}
 		}
@@ -96,4 +96,21 @@ func TestUnconfirmedOutcomesStayUnsettled(t *testing.T) {
 	expect("after one came again", 3)
 	d.stepDown(nil)
 	expect("in a new term", 1)
+}
+
+// An abort is certain only for the locks that it has released, also after a restart.
+func TestAbortAnswersItsOwnLocks(t *testing.T) {
+	p, id := newPartsTest(t), wire.TxnID{Node: 9, Seq: 1}
+	p.submit(1, wire.Request{Prepare: &wire.Prepare{
+		Txn: id, Primary: 1, Locks: []wire.Lock{{Range: manyKeys}},
+	}})
+	p.finish()
+	p.replica.recovery.abort(id)
+	p.commit()
+	p.must(p.replica.decisions.load())
+	o, index := p.replica.decisions.outcomeOf(id), p.answer(1).Prepared.PrepareIndex
+	if !o.answers(&wire.Decide{PrepareIndex: index}) ||
+		o.answers(&wire.Decide{PrepareIndex: index - 1}) {
+		t.Errorf("locks of index %d have the outcome %+v", index, o)
+	}
 }

@@ -16,8 +16,7 @@ type outcome struct {
 	txn      wire.TxnID
 	state    wire.OutcomeState
 	revision kv.Revision
-	// prepareIndex is that of the locks which the outcome has released. It is 0 if there were none,
-	// or if the outcome was read from the engine.
+	// prepareIndex is that of the locks which an abort has released here, 0 if there were none.
 	prepareIndex uint64
 	// unresolved tells that some shards have not confirmed the outcome yet. The leader
 	// that committed it has their parts in memory.
@@ -35,6 +34,8 @@ func newOutcome(rec *decideRecord) outcome {
 	if rec.commit {
 		o.state, o.revision = wire.OutcomeCommitted, rec.revision
 		o.unresolved = len(rec.others) > 0
+	} else if len(rec.others) > 0 {
+		o.prepareIndex = rec.others[0].PrepareIndex
 	}
 	return o
 }
@@ -81,7 +82,7 @@ func (d *decisions) outcomeOf(id wire.TxnID) *outcome {
 // decodeGiven decodes an outcome of the giver of a merge. Its parts are all applied.
 func decodeGiven(value []byte) (*decideRecord, error) {
 	rec, err := decodeDecide(value)
-	if err == nil {
+	if err == nil && rec.commit {
 		rec.effect, rec.others = nil, nil
 	}
 	return rec, err

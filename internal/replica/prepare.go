@@ -76,7 +76,8 @@ func (p *prepares) refusal(req *wire.Prepare) wire.Code {
 	case !p.covers(lockSpans(req.Locks)) || !p.covers(readSpans(&req.MultiRead)):
 		return wire.CodeWrongShard
 	case p.decisions.outcomeOf(req.Txn) != nil || p.decisions.pendingAborts[req.Txn],
-		p.locks.txns[req.Txn] == nil && p.decisions.lastAborts.covers(req.Txn):
+		req.Primary == p.cfg.Shard && p.locks.txns[req.Txn] == nil &&
+			p.decisions.lastAborts.covers(req.Txn):
 		return wire.CodeAborted
 	}
 	return wire.CodeOK

@@ -19,7 +19,7 @@ import (
 //	resolve  txn prepare-index commit:0|1 revision effect
 //	forget   count of txns, txns
 //
-// A txn is a node and a number.
+// A txn is a node and a number. In the engine, the only other of an abort is the shard's own part.
 
 // prepareRecord has the locks of a transaction.
 type prepareRecord struct {

@@ -142,14 +142,17 @@ func TestForgottenCommitIsNotRepeated(t *testing.T) {
 // shard releases its locks. A minute later the primary's Prepare is repeated.
 func TestOldAbortStillHolds(t *testing.T) {
 	prove(t, setting{splitAt: []string{"m"}, mode: replica.ReadQuorum}, func(st *cluster) {
-		h, prepared := st.node(3), false
+		h, prepared := st.node(3), 0
 		st.Drop = func(m *sim.Message) bool {
-			prepared = prepared || m.To == h.ID && m.Response != nil && m.Response.Prepared != nil
+			if m.To == h.ID && m.Response != nil && m.Response.Prepared != nil {
+				prepared++
+			}
 			r := m.Request
 			return r != nil && r.Prepare != nil && r.Prepare.Primary == r.Shard
 		}
 		o := h.ask(puts("a", "1", "z", "1"))
-		st.Until("the other shard's answer", time.Second, func() bool { return prepared })
+		h.ask(puts("b", "1", "y", "1")) // its abort is the one that is kept
+		st.Until("the other shard's answers", time.Second, func() bool { return prepared == 2 })
 		st.Wait(tick)
 		h.Pause()
 		h.StopClock(time.Minute)

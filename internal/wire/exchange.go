@@ -135,8 +135,8 @@ type Outcome struct {
 	State    OutcomeState
 	Revision kv.Revision
 	Part     *Part
-	// Forgotten tells that the shard has no record of the transaction. State is OutcomeAborted,
-	// since it can't commit from now on, but it may have committed long ago.
+	// Forgotten tells that the shard has no record of these locks. State is OutcomeAborted,
+	// since the transaction can't commit from now on, but it may have committed long ago.
 	Forgotten bool
 }
 
