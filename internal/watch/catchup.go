@@ -83,11 +83,12 @@ func (h *Hub) startCatchUps() {
 	all, most := &h.catchUps, h.cfg.Bounds.CatchUpsMax
 	for len(all.far)+len(all.near) > 0 && len(all.running) < most*stalledFactor {
 		working, far := all.working()
-		if working >= most {
+		farMax := most - most/nearShare
+		if working-max(far-farMax, 0) >= most { // there are more once a silent shard is back
 			return
 		}
 		queue := &all.near
-		if len(all.far) > 0 && far < most-most/nearShare {
+		if len(all.far) > 0 && far < farMax {
 			queue = &all.far
 		}
 		if len(*queue) == 0 {
@@ -96,7 +97,8 @@ func (h *Hub) startCatchUps() {
 		c := (*queue)[0]
 		(*queue)[0] = nil
 		*queue = (*queue)[1:]
-		if h.needsSilentShard(c) {
+		// A few may wait: a copy of a shard without a majority still tells its history.
+		if stalled := len(all.running) - working; stalled >= most && h.needsSilentShard(c) {
 			all.held = append(all.held, c)
 			continue
 		}

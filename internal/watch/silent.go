@@ -10,7 +10,7 @@ import (
 const stalledFactor = 16
 
 // findSilentShards notes which catch-ups wait for a shard that is down. They go on, but don't take
-// the turns of those of other shards. No more begin in that shard until it answers.
+// the turns of those of other shards. Few more begin in that shard until it answers.
 func (h *Hub) findSilentShards() {
 	all := &h.catchUps
 	before := all.silent
