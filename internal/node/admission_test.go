@@ -56,6 +56,11 @@ func requests(t *testing.T, n *Node) map[string]func() error {
 	return map[string]func() error{
 		"write low": write(lowKey), "write high": write(highKey),
 		"read low": read(lowKey), "read high": read(highKey),
+		"revision": func() error {
+			empty := kv.Range{Start: lowKey, End: lowKey}
+			_, err := n.Range(t.Context(), kv.RangeRequest{Range: empty})
+			return err
+		},
 		"grant": func() error {
 			_, err := n.LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: 60})
 			return err
@@ -92,7 +97,7 @@ func TestShardLimiters(t *testing.T) {
 		{low.writes, "write low"},
 		{low.reads, "read low"},
 		{n.limiters.all()[kv.SystemShard].writes, "grant"},
-		{n.limiters.all()[kv.SystemShard].reads, ""}, // no client reads it
+		{n.limiters.all()[kv.SystemShard].reads, "revision"},
 	} {
 		empty := fill(test.full)
 		for name, do := range calls {

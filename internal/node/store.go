@@ -40,7 +40,7 @@ func (s *store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 	}
 	m := s.shards.Map()
 	shard := m.Locate(req.Start).ID
-	if req.Empty() { // it must not be refused for the requests that wait for a shard of keys
+	if req.Empty() && req.Revision == 0 { // it needs no shard of keys, which may be overloaded
 		shard = m.Oracle()
 	}
 	r, err := s.doAt(ctx, shard, worker.Request{Range: &req})

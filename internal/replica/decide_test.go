@@ -59,6 +59,10 @@ func TestForgottenAbortsStayRefused(t *testing.T) {
 				t.Errorf("%s: a Prepare of %v gets %v, want %v", when, id, got, want)
 			}
 		}
+		foreign := &wire.Prepare{Txn: wire.TxnID{Node: 9, Seq: 20}, Primary: 2}
+		if got := p.replica.prepares.refusal(foreign); got != wire.CodeOK {
+			t.Errorf("%s: a try that another shard decides gets %v", when, got)
+		}
 		if err := d.load(); err != nil {
 			t.Fatal(err)
 		}
