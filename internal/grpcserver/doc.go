@@ -24,7 +24,8 @@
 //     for messages that wait for a handler, by outBytesMax for responses that a client
 //     does not read, and by abandonedMax for handlers whose calls it has cancelled.
 //     Beyond the last two, the connection is not read. A unary call fails if its
-//     message is not complete within messageTimeout, and releases its Slot.
+//     message is not complete within messageTimeout, or if its client stops reading
+//     the response, and releases its Slot.
 //  3. A client that breaks the protocol gets a GOAWAY with the reason before it is
 //     disconnected. GracefulStop announces itself before calls are refused.
 //  4. Stop returns when no goroutine of the server is left.

@@ -96,6 +96,7 @@ func (c *conn) sendLocked(st *stream, message pieces) error {
 		o.data(st.id, &message, int(n))
 		o.window -= n
 		st.window -= n
+		st.noteSentLocked(n)
 	}
 	return nil
 }
@@ -117,11 +118,12 @@ func (c *conn) awaitWindowLocked(st *stream) error {
 	}
 	for c.streams[st.id] == st {
 		hasWindow := c.windowLocked(st) > 0
-		switch {
-		case hasWindow && o.hasRoom():
+		if hasWindow && o.hasRoom() {
 			leave()
 			return nil
-		case len(o.buf) > 0 && !o.flushing:
+		}
+		st.startStallTimerLocked()
+		if len(o.buf) > 0 && !o.flushing {
 			c.flushLocked()
 			continue
 		}

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// liveness counts what the client sends, and its pings.
+// liveness counts what the client sends and takes, and its pings.
 type liveness struct {
 	// received counts reads from the client.
 	received atomic.Uint64
@@ -16,6 +16,8 @@ type liveness struct {
 	// came too early. The connection's lock guards both.
 	pingedAt time.Time
 	strikes  int
+	// sent counts the bytes of messages for the client. The connection's lock guards it.
+	sent int64
 }
 
 const (

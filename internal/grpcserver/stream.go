@@ -35,6 +35,8 @@ type stream struct {
 	// canSend is signalled when the window may have grown, or the stream was removed.
 	// It is nil until a goroutine waits for it.
 	canSend *sync.Cond
+	// stall is nil until the response of a unary call has to wait.
+	stall *stallTimer
 
 	// header and trailer are metadata set by the handler. Only its goroutine uses them.
 	header, trailer metadata.MD
@@ -202,6 +204,7 @@ func (st *stream) finish(s *status.Status) {
 func (st *stream) finishLocked(s *status.Status) {
 	c := st.conn
 	c.sendTrailersLocked(st, s)
+	st.stopStallTimerLocked()
 	if st.abandoned {
 		c.abandoned--
 		c.out.resumeReader.Broadcast()

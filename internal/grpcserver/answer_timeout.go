@@ -1,0 +1,84 @@
+package grpcserver
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+const (
+	// stallChecksMax is after how many checks in a row without progress a response of a unary
+	// call is given up. It counts in the Slot until it is sent, at the expense of other calls.
+	// Checks are counted, not the time, so that a pause of this process ends no call.
+	stallChecksMax  = 10
+	stallCheckEvery = time.Second
+)
+
+var errNotRead = errors.New("grpcserver: the client does not read")
+
+// stallTimer checks a response that has to wait for its client. The connection's lock guards it.
+type stallTimer struct {
+	timer *time.Timer
+	// sent is that of the connection at the last check.
+	sent int64
+	// checks counts those since the stream has last made progress.
+	checks int
+}
+
+// startStallTimerLocked is called when a stream has to wait before it sends. c.mu is held.
+func (st *stream) startStallTimerLocked() {
+	if st.method.unary != nil && st.stall == nil {
+		st.stall = &stallTimer{sent: st.conn.liveness.sent}
+		st.stall.timer = time.AfterFunc(stallCheckEvery, st.checkStall)
+	}
+}
+
+// noteSentLocked is called after n bytes of a message were sent. c.mu is held.
+func (st *stream) noteSentLocked(n int64) {
+	st.conn.liveness.sent += n
+	if st.stall != nil {
+		st.stall.checks = 0
+	}
+}
+
+// stopStallTimerLocked is called when a call has ended. c.mu is held.
+func (st *stream) stopStallTimerLocked() {
+	if st.stall != nil {
+		st.stall.timer.Stop()
+		st.stall = nil
+	}
+}
+
+// checkStall gives up a response that its client has stopped reading. If the socket takes nothing,
+// it ends the connection: the handler may be the goroutine that writes.
+func (st *stream) checkStall() {
+	stalled, blocked := st.isStalled()
+	switch {
+	case blocked:
+		st.conn.fail(errNotRead)
+	case stalled:
+		st.cancel(context.DeadlineExceeded)
+		st.wake()
+	}
+}
+
+// isStalled makes one check, and reports whether it was the last. blocked says that the whole
+// connection is stuck in a write.
+func (st *stream) isStalled() (stalled, blocked bool) {
+	c := st.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := st.stall
+	if s == nil {
+		return false, false
+	}
+	othersSend := c.liveness.sent != s.sent
+	waitsItsTurn := othersSend && c.windowLocked(st) > 0
+	if s.checks++; waitsItsTurn {
+		s.checks = 0
+	}
+	s.sent = c.liveness.sent
+	s.timer.Reset(stallCheckEvery)
+	stalled = s.checks >= stallChecksMax
+	return stalled, stalled && c.out.flushing && !othersSend
+}
