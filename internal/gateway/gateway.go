@@ -26,7 +26,10 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
+
+	"github.com/gorilla/websocket"
 
 	"github.com/miruvor/miruvor/internal/grpcserver"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -67,6 +70,8 @@ type Gateway struct {
 	probes   map[string]http.Handler
 	link     *link
 	opened   <-chan struct{}
+	// unsent counts the bytes of long answers that clients have yet to read.
+	unsent atomic.Int64
 }
 
 // New makes the gateway.
@@ -143,6 +148,8 @@ func (g *Gateway) serveService(w http.ResponseWriter, r *http.Request, path stri
 	}
 	if takesItsTime[strings.TrimPrefix(path, servicesPath)] {
 		takeTime(w)
+	} else if !websocket.IsWebSocketUpgrade(r) {
+		w = countedAnswer{w, &g.unsent}
 	}
 	g.services.ServeHTTP(w, r)
 }
