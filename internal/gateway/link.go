@@ -40,7 +40,7 @@ func newLink(server *grpcserver.Server) (*link, error) {
 		return nil, errors.Join(err, l.listener.Close())
 	}
 	l.conn = conn
-	go func() { l.served <- server.Serve(l.listener) }()
+	go func() { l.served <- server.ServeShared(l.listener) }()
 	return l, nil
 }
 

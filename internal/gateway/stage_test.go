@@ -86,6 +86,9 @@ func (a *ailing) ail(reads error, waiting string) {
 	a.reads, a.waiting = reads, waiting
 }
 
+// streamsMax bounds the streams of a gRPC client.
+const streamsMax = 4
+
 // stage is a server with a gateway over a fake.
 type stage struct {
 	store *ailing
@@ -102,7 +105,7 @@ func newStage(t *testing.T) *stage {
 	services := etcdapi.New(etcdapi.Options{
 		Store: store, Maintainer: store, Nodes: store, Users: users, Limits: limits,
 		ProgressInterval: 100 * time.Millisecond,
-	}).NewServer(etcdapi.ServerOptions{})
+	}).NewServer(etcdapi.ServerOptions{StreamsMax: streamsMax})
 	g, err := gateway.New(gateway.Options{
 		Server: services, Store: store, Maintainer: store, Limits: limits,
 		Next: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

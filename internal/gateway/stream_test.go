@@ -2,6 +2,7 @@ package gateway_test
 
 import (
 	"bufio"
+	"context"
 	"io"
 	"net/http"
 	"strings"
@@ -231,4 +232,28 @@ func TestWebsocketsOfOtherPages(t *testing.T) {
 		t.Fatalf("connected: %v", err)
 	}
 	_ = resp.Body.Close()
+}
+
+// TestWatchesHoldUpNoOtherClient: the bound for the streams of one gRPC client is not one for all
+// clients of the gateway together.
+func TestWatchesHoldUpNoOtherClient(t *testing.T) {
+	s := newStage(t)
+	for range streamsMax {
+		line(t, s.open(t, "/v3/watch", strings.NewReader(`{"create_request": {"key": "YQ=="}}`)))
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url+"/v3/watch",
+		strings.NewReader(`{"create_request": {"key": "Yg=="}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		t.Errorf("one more watch: %s", resp.Status)
+	}
 }

@@ -58,6 +58,8 @@ type readState struct {
 	hasSettings bool
 	// lastID is the highest stream id that the client has used.
 	lastID uint32
+	// streamsMax bounds the open streams.
+	streamsMax uint32
 	// lastUnary is the unary call that was opened last, while its message is
 	// incomplete.
 	lastUnary *stream
@@ -88,7 +90,7 @@ type connectionError struct {
 
 func (b *connectionError) Error() string { return "grpcserver: " + b.code.String() + ": " + b.why }
 
-func newConn(s *Server, nc net.Conn) *conn {
+func newConn(s *Server, nc net.Conn, streamsMax uint32) *conn {
 	c := &conn{
 		server: s, net: nc, streams: map[uint32]*stream{}, draining: make(chan struct{}),
 	}
@@ -100,6 +102,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 	}
 	c.base, c.cancel = context.WithCancelCause(base)
 	c.in.buffer = bufio.NewReaderSize(nc, readBufferBytes)
+	c.in.streamsMax = streamsMax
 	c.in.requestCache = map[string]request{}
 	c.in.hpack = hpack.NewDecoder(headerTableBytes, c.in.header.add)
 	c.in.hpack.SetMaxStringLength(headerBytesMax)
@@ -107,7 +110,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 	// The settings have to be the first frame.
 	c.out.settings(
 		http2.Setting{ID: http2.SettingInitialWindowSize, Val: streamWindowBytes},
-		http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: s.opts.StreamsMax},
+		http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: streamsMax},
 		http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: headerBytesMax},
 	)
 	c.out.windowUpdate(0, connWindowBytes-windowBytesDefault)

@@ -138,7 +138,13 @@ func (s *Server) GetServiceInfo() map[string]grpc.ServiceInfo { return s.info }
 
 // Serve accepts connections from l, which it closes in the end. It returns nil after
 // the server was stopped, or the error of l.
-func (s *Server) Serve(l net.Listener) error {
+func (s *Server) Serve(l net.Listener) error { return s.serve(l, s.opts.StreamsMax) }
+
+// ServeShared is Serve for connections that carry the calls of many clients. StreamsMax does not
+// apply to them: the open streams of some would hold up all others.
+func (s *Server) ServeShared(l net.Listener) error { return s.serve(l, math.MaxUint32) }
+
+func (s *Server) serve(l net.Listener, streamsMax uint32) error {
 	if !s.addListener(l) {
 		return errors.Join(net.ErrClosed, l.Close())
 	}
@@ -154,7 +160,7 @@ func (s *Server) Serve(l net.Listener) error {
 			}
 			return err
 		}
-		s.accept(nc)
+		s.accept(nc, streamsMax)
 	}
 }
 
@@ -176,8 +182,8 @@ func (s *Server) removeListener(l net.Listener) {
 	_ = l.Close()
 }
 
-func (s *Server) accept(nc net.Conn) {
-	c := newConn(s, nc)
+func (s *Server) accept(nc net.Conn, streamsMax uint32) {
+	c := newConn(s, nc, streamsMax)
 	s.mu.Lock()
 	if s.draining {
 		s.mu.Unlock()

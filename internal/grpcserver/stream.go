@@ -85,7 +85,7 @@ func (c *conn) openStream(id uint32, ends bool, r request) {
 func (c *conn) addStream(st *stream) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.noNewStreams || uint64(len(c.streams)) >= uint64(c.server.opts.StreamsMax) {
+	if c.noNewStreams || uint64(len(c.streams)) >= uint64(c.in.streamsMax) {
 		c.out.reset(st.id, http2.ErrCodeRefusedStream)
 		return false
 	}
