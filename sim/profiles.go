@@ -14,7 +14,7 @@ func Hunt(m mutant.Mutant, seed uint64) Config {
 	cfg.Mutant = m
 	cfg.Shape = Shape{Nodes: 3, Workers: 1, Shards: 2, Replicas: 3}
 	cfg.Load = Load{Clients: 8, Length: 8 * time.Second, Think: 40 * time.Millisecond, Keys: 4}
-	cfg.Faults = huntFaults(m)
+	cfg.Faults, cfg.Net.Replay = huntFaults(m), 0
 	cfg.ReadMode, cfg.Drift = replica.ReadLease, driftMax*0.99
 	cfg.Sizes = ampleSizes()
 	switch m {
