@@ -95,9 +95,10 @@ func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error 
 	return nil
 }
 
-// AwaitPort waits while the answers that clients have yet to read take all room.
-func (w *Waiters) AwaitPort(ctx context.Context) error {
-	if w.unsent.HasRoom(1) {
+// AwaitPort waits while the answers that clients have yet to read take all room. A read of few keys
+// waits only from the highest limit on: one client that stops reading must not stop all gets.
+func (w *Waiters) AwaitPort(ctx context.Context, few bool) error {
+	if w.unsent.HasRoom(1) || few && w.unsent.live.Load() < w.unsent.bounds.Max {
 		return nil
 	}
 	return w.refusal(w.within(ctx, w.timeout, func(ctx context.Context) {

@@ -71,13 +71,29 @@ func TestEndsOfWaiting(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		began := time.Now()
-		err, took := w.AwaitPort(ctx), time.Since(began)
+		err, took := w.AwaitPort(ctx, false), time.Since(began)
 		if !errors.Is(err, kv.ErrTooManyRequests) || took != time.Second/2 {
 			t.Errorf("with a second of time: %v after %v", err, took)
 		}
 		time.AfterFunc(time.Millisecond, drain)
-		if err := w.AwaitPort(t.Context()); !errors.Is(err, kv.ErrStopped) {
+		if err := w.AwaitPort(t.Context(), false); !errors.Is(err, kv.ErrStopped) {
 			t.Errorf("while the server drains: %v", err)
+		}
+	})
+}
+
+// Unread answers keep gets out only once they hold as much as is ever allowed.
+func TestGetsPassUnreadAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := NewWaiters(t.Context(), New(ReadBytes, target, time.Now), time.Second)
+		w.unsent.Charge(ReadBytes.Max - 1)
+		get, list := w.AwaitPort(t.Context(), true), w.AwaitPort(t.Context(), false)
+		if get != nil || !errors.Is(list, kv.ErrTooManyRequests) {
+			t.Errorf("a get has %v, a list %v", get, list)
+		}
+		w.unsent.Charge(1)
+		if err := w.AwaitPort(t.Context(), true); !errors.Is(err, kv.ErrTooManyRequests) {
+			t.Errorf("at the highest limit a get has %v", err)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
+	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -51,7 +52,8 @@ func (s *kvServer) get(ctx context.Context, r *pb.RangeRequest) (reply, error) {
 	if err := checkRange(r); err != nil {
 		return nil, err
 	}
-	if err := s.api.limiters.waiters.AwaitPort(ctx); err != nil {
+	few := len(r.RangeEnd) == 0 || r.CountOnly || admission.IsShort(r.Limit)
+	if err := s.api.limiters.waiters.AwaitPort(ctx, few); err != nil {
 		return nil, toEtcdError(err)
 	}
 	var (
