@@ -17,7 +17,7 @@ func TestMutants(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes about a minute")
 	}
-	if !mutanttest.Planted(t) {
+	if !mutanttest.PlantedBeside(t) {
 		return
 	}
 	for _, m := range mutant.FoundBySeeds() {

@@ -25,6 +25,21 @@ func Planted(t *testing.T) bool {
 	return mutant.Planted
 }
 
+// PlantedBeside is Planted for a long test: the other binary runs beside the package's later tests,
+// so that all of them end within the ten minutes of go test.
+func PlantedBeside(t *testing.T) bool {
+	t.Helper()
+	if mutant.Planted || testing.Short() {
+		return Planted(t)
+	}
+	Binary(t)
+	var running sync.WaitGroup
+	running.Go(func() { Run(t, "^"+t.Name()+"$") })
+	t.Parallel()
+	running.Wait()
+	return false
+}
+
 // Binary compiles the package's tests with the bugs, once, and returns the path.
 func Binary(t *testing.T) string {
 	t.Helper()
