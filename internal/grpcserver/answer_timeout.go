@@ -19,8 +19,9 @@ var errNotRead = errors.New("grpcserver: the client does not read")
 // stallTimer checks a response that has to wait for its client. The connection's lock guards it.
 type stallTimer struct {
 	timer *time.Timer
-	// sent is that of the connection at the last check.
-	sent int64
+	// sent and writes are those of the connection at the last check.
+	sent   int64
+	writes uint64
 	// checks counts those since the stream has last made progress.
 	checks int
 }
@@ -28,7 +29,7 @@ type stallTimer struct {
 // startStallTimerLocked is called when a stream has to wait before it sends. c.mu is held.
 func (st *stream) startStallTimerLocked() {
 	if st.method.unary != nil && st.stall == nil {
-		st.stall = &stallTimer{sent: st.conn.liveness.sent}
+		st.stall = &stallTimer{sent: st.conn.liveness.sent, writes: st.conn.liveness.writes.Load()}
 		st.stall.timer = time.AfterFunc(stallCheckEvery, st.checkStall)
 	}
 }
@@ -63,7 +64,7 @@ func (st *stream) checkStall() {
 }
 
 // isStalled makes one check, and reports whether it was the last. blocked says that the whole
-// connection is stuck in a write.
+// connection is stuck: in a write, or without a window.
 func (st *stream) isStalled() (stalled, blocked bool) {
 	c := st.conn
 	c.mu.Lock()
@@ -74,11 +75,15 @@ func (st *stream) isStalled() (stalled, blocked bool) {
 	}
 	othersSend := c.liveness.sent != s.sent
 	waitsItsTurn := othersSend && c.windowLocked(st) > 0
-	if s.checks++; waitsItsTurn {
+	// On a slow link a stream may have no window because its data is still in the buffer, or
+	// because the connection is not read while that is full.
+	writes := c.liveness.writes.Load()
+	waitsForLink := c.out.flushing && writes != s.writes
+	if s.checks++; waitsItsTurn || waitsForLink {
 		s.checks = 0
 	}
-	s.sent = c.liveness.sent
+	s.sent, s.writes = c.liveness.sent, writes
 	s.timer.Reset(stallCheckEvery)
 	stalled = s.checks >= stallChecksMax
-	return stalled, stalled && c.out.flushing && !othersSend
+	return stalled, stalled && (c.out.flushing || c.out.window <= 0) && !othersSend
 }

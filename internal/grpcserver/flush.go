@@ -4,12 +4,16 @@ import (
 	"container/list"
 	"context"
 	"runtime"
+	"slices"
 	"sync"
 )
 
 // flushRoundsMax is how often one goroutine writes while others keep appending. Then a
 // new goroutine takes over, so that the handler can continue.
 const flushRoundsMax = 16
+
+// writeBytesMax is the longest write. Only the end of a write shows that a slow client reads.
+const writeBytesMax = 64 << 10
 
 // flush writes the buffered output, unless another goroutine does.
 func (c *conn) flush() {
@@ -74,9 +78,12 @@ func (c *conn) writeLocked() {
 	buf := o.buf
 	o.buf, o.spare = o.spare[:0], nil
 	c.mu.Unlock()
-	_, err := c.net.Write(buf)
-	if err != nil {
-		c.fail(err)
+	for part := range slices.Chunk(buf, writeBytesMax) {
+		if _, err := c.net.Write(part); err != nil {
+			c.fail(err)
+			break
+		}
+		c.liveness.writes.Add(1)
 	}
 	c.mu.Lock()
 	o.keep(buf)

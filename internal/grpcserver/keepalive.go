@@ -10,8 +10,8 @@ import (
 
 // liveness counts what the client sends and takes, and its pings.
 type liveness struct {
-	// received counts reads from the client.
-	received atomic.Uint64
+	// received counts reads from the client, writes those to it.
+	received, writes atomic.Uint64
 	// pingedAt is the time of the client's last ping, strikes the number of pings that
 	// came too early. The connection's lock guards both.
 	pingedAt time.Time
