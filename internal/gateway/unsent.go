@@ -13,7 +13,7 @@ const (
 	unsentBytesMax = 64 << 20
 	// A client has stopped reading if it takes no partBytes within stalledAfter.
 	partBytes    = 64 << 10
-	stalledAfter = 2 * time.Second
+	stalledAfter = 10 * time.Second
 )
 
 // countedAnswer counts a long answer until its client has read it. The answer is in memory as a

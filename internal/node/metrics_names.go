@@ -142,7 +142,7 @@ var (
 	peerDetour = declare("peer_detour",
 		"1 if the peer is reached through another node only, else 0.", "node")
 	bulkKeys = declare("bulk_keys",
-		"Keys of the large transactions over several shards that this node has let begin.")
+		"Keys of the large transactions over several shards that are in progress.")
 	bulkLimit = declare("bulk_limit_keys",
 		"Maximum of these keys; it follows how many are completed a second.")
 	bulkWaiting = declare("bulk_waiting_txns",
