@@ -12,8 +12,9 @@ import (
 // new goroutine takes over, so that the handler can continue.
 const flushRoundsMax = 16
 
-// writeBytesMax is the longest write. Only the end of a write shows that a slow client reads.
-const writeBytesMax = 64 << 10
+// writeBytesMax is the longest write. Only the end of a write shows that a slow client reads, but
+// shorter writes make long answers dearer.
+const writeBytesMax = 256 << 10
 
 // flush writes the buffered output, unless another goroutine does.
 func (c *conn) flush() {

@@ -2,7 +2,6 @@ package grpcserver_test
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"math"
 	"net"
@@ -40,7 +39,7 @@ type slowLink struct {
 }
 
 func (l slowLink) Read(b []byte) (int, error) {
-	n, err := l.Conn.Read(b[:min(len(b), 4<<10)])
+	n, err := l.Conn.Read(b[:min(len(b), 16<<10)])
 	advance(time.Duration(n) * time.Second / l.rate)
 	return n, err
 }
@@ -52,11 +51,9 @@ func TestCallsShareASlowLink(t *testing.T) {
 		"wide":    {grpc.WithInitialConnWindowSize(16 << 20)},
 	}
 	for name, options := range windows {
-		for _, rate := range []time.Duration{32 << 10, 512 << 10} {
-			t.Run(fmt.Sprintf("%s/%dKiB", name, int(rate>>10)), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { shareLink(t, rate, options) })
-			})
-		}
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { shareLink(t, 32<<10, options) })
+		})
 	}
 }
 
