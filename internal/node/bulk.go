@@ -9,31 +9,27 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // shortTxnOps is the most compares and operations of a transaction that never waits its turn.
 const shortTxnOps = 16
 
-// doTxn passes a transaction to its thread. A bulk transaction first waits its turn, for up to
-// the request timeout, or half of the client's time.
-func (s *store) doTxn(ctx context.Context, req *kv.TxnRequest) (worker.Reply, error) {
+// awaitTurn lets a bulk transaction wait its turn, for up to the request timeout, or half of the
+// client's time. end is as that of admission.Bulk.
+func (s *store) awaitTurn(ctx context.Context, req *kv.TxnRequest) (end func(bool), err error) {
 	keys := keysOfBulk(req, s.shards.Map())
 	if keys == 0 {
-		return s.do(ctx, firstKey(req), worker.Request{Txn: req})
+		return func(bool) {}, nil
 	}
 	patience := s.cfg.RequestTimeout
 	if at, ok := ctx.Deadline(); ok {
 		patience = min(patience, time.Until(at)/2)
 	}
-	end := s.limiters.bulk.Wait(ctx, int64(keys), patience)
-	if end == nil {
-		return worker.Reply{}, fmt.Errorf("%w: large transactions over several shards wait their "+
+	if end = s.limiters.bulk.Wait(ctx, int64(keys), patience); end == nil {
+		return nil, fmt.Errorf("%w: large transactions over several shards wait their "+
 			"turn on this node, and this one did not get it in time", kv.ErrTooManyRequests)
 	}
-	r, err := s.do(ctx, firstKey(req), worker.Request{Txn: req})
-	end(err == nil || isDone(err))
-	return r, err
+	return end, nil
 }
 
 // keysOfBulk returns how many keys and ranges a bulk transaction names: one that is not short, and

@@ -58,7 +58,12 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err := s.space.checkRoom(); err != nil && req.Puts() {
 		return kv.TxnResponse{}, err
 	}
-	r, err := s.doTxn(ctx, &req)
+	end, err := s.awaitTurn(ctx, &req)
+	if err != nil {
+		return kv.TxnResponse{}, err
+	}
+	r, err := s.do(ctx, firstKey(&req), worker.Request{Txn: &req})
+	end(err == nil || isDone(err))
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
