@@ -34,15 +34,16 @@ type bulkWaiter struct {
 func NewBulk(target time.Duration) *Bulk { return &Bulk{keys: New(BulkBounds, target, time.Now)} }
 
 // Wait admits a transaction with so many keys in its turn. It returns nil if that does not come
-// within patience, or before ctx ends. Otherwise the caller calls end once; served says that the
-// transaction was finished in time.
+// within patience, or half of the client's time. Otherwise the caller calls end once; served says
+// that the transaction was finished in time.
 //
 // The keys count for at most twice the target. A transaction that takes longer waits for locks or
 // for a shard that is down, and must not stop those of other shards.
 func (b *Bulk) Wait(
 	ctx context.Context, keys int64, patience time.Duration,
 ) (end func(served bool)) {
-	w := &bulkWaiter{keys: keys, until: time.Now().Add(patience), admitted: make(chan struct{})}
+	until := time.Now().Add(patienceOf(ctx, patience))
+	w := &bulkWaiter{keys: keys, until: until, admitted: make(chan struct{})}
 	b.add(w)
 	ctx, cancel := context.WithDeadline(ctx, w.until)
 	defer cancel()

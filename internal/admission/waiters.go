@@ -115,16 +115,21 @@ func (w *Waiters) within(
 	if w.count.Add(1) > waitersMax {
 		return nil
 	}
-	if deadline, ok := ctx.Deadline(); ok {
-		patience = min(patience, time.Until(deadline)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, patienceOf(ctx, patience))
 	defer cancel()
 	defer context.AfterFunc(w.draining, cancel)()
 	if wait(ctx); w.draining.Err() != nil {
 		return kv.ErrStopped
 	}
 	return nil
+}
+
+// patienceOf returns how long a request may wait: most, or half of its client's time.
+func patienceOf(ctx context.Context, most time.Duration) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(most, time.Until(deadline)/2)
+	}
+	return most
 }
 
 // refusal returns the error of a read that waits no longer, nil if the port has room for it.

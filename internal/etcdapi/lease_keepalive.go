@@ -51,10 +51,10 @@ type renewals struct {
 	// results is closed after the last one, and err says why there are no more.
 	results chan renewal
 	err     error
-	// young has a token for each young renewal. running counts all.
-	young   chan struct{}
-	running atomic.Int64
-	slow    slowRenewals
+	// young has a token for each young renewal. count counts all.
+	young chan struct{}
+	count atomic.Int64
+	slow  slowRenewals
 	// sending has a token while a response is sent. No renewal begins if the client does not read.
 	sending chan struct{}
 }
@@ -82,7 +82,7 @@ func (r *renewals) receive(ctx context.Context) {
 			return
 		}
 		id := kv.LeaseID(request.ID)
-		if r.running.Load() >= youngRenewalsMax && r.slow.join(id) { // else a new try may be faster
+		if r.count.Load() >= youngRenewalsMax && r.slow.join(id) { // else a new try may be faster
 			continue
 		}
 		release := r.takeSlot(ctx)
@@ -109,7 +109,7 @@ func (r *renewals) takeSlot(ctx context.Context) (release func()) {
 	}
 	r.sending <- struct{}{}
 	<-r.sending
-	r.running.Add(1)
+	r.count.Add(1)
 	slots := make(chan chan struct{}, 1) // where its token is once it is old
 	aging := time.AfterFunc(youngFor, func() {
 		select {
@@ -121,12 +121,12 @@ func (r *renewals) takeSlot(ctx context.Context) (release func()) {
 		}
 	})
 	return func() {
-		r.running.Add(-1)
-		if aging.Stop() {
-			<-r.young
-		} else {
-			<-<-slots
+		r.count.Add(-1)
+		holder := r.young
+		if !aging.Stop() {
+			holder = <-slots
 		}
+		<-holder
 	}
 }
 

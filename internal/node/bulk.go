@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mvcc"
@@ -21,11 +20,7 @@ func (s *store) awaitTurn(ctx context.Context, req *kv.TxnRequest) (end func(boo
 	if keys == 0 {
 		return func(bool) {}, nil
 	}
-	patience := s.cfg.RequestTimeout
-	if at, ok := ctx.Deadline(); ok {
-		patience = min(patience, time.Until(at)/2)
-	}
-	if end = s.limiters.bulk.Wait(ctx, int64(keys), patience); end == nil {
+	if end = s.limiters.bulk.Wait(ctx, int64(keys), s.cfg.RequestTimeout); end == nil {
 		return nil, fmt.Errorf("%w: large transactions over several shards wait their "+
 			"turn on this node, and this one did not get it in time", kv.ErrTooManyRequests)
 	}

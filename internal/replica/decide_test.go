@@ -118,3 +118,14 @@ func TestAbortAnswersItsOwnLocks(t *testing.T) {
 		t.Errorf("locks of index %d have the outcome %+v", index, o)
 	}
 }
+
+// A leader of an earlier version also forgets a highest abort. The next one takes its place.
+func TestHighestAbortMayBeForgotten(t *testing.T) {
+	d := newPartsTest(t).replica.decisions
+	first, next := wire.TxnID{Node: 9, Seq: 1}, wire.TxnID{Node: 9, Seq: 2}
+	d.add(&decideRecord{txn: first})
+	err := d.applyForget(memory.New().NewBatch(), nil, appendForget(nil, []wire.TxnID{first}))
+	if d.add(&decideRecord{txn: next}); err != nil || len(d.order) != 0 || len(d.outcomes) != 1 {
+		t.Errorf("%d of %d outcomes are to be forgotten; %v", len(d.order), len(d.outcomes), err)
+	}
+}
