@@ -164,9 +164,6 @@ func testIngestCrash(t *testing.T, before func(op errorfs.Op) (crash bool, err e
 	if len(images) < 24 {
 		t.Fatalf("only %d crashes", len(images))
 	}
-	if testing.Short() {
-		images = images[len(images)-24:] // around the step that makes the ingest visible
-	}
 	checkImages(t, images)
 }
 
@@ -179,11 +176,15 @@ func crashes(disk *vfs.MemFS, rng *rand.Rand) []*vfs.MemFS {
 	}
 }
 
-// checkImages opens what crashes left.
+// checkImages opens what crashes left, the latest first. A short test ends once it has passed the
+// step that makes the ingest visible. A compaction may put any number of crashes behind that step.
 func checkImages(t *testing.T, images []*vfs.MemFS) {
 	t.Helper()
 	seen := map[string]int{}
-	for i, image := range images {
+	for i, image := range slices.Backward(images) {
+		if testing.Short() && seen[stateBefore] >= 4 {
+			break
+		}
 		left := mustOpen(t, Options{FS: image})
 		got := state(t, left)
 		seen[got]++
