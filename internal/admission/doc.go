@@ -17,7 +17,8 @@
 // A Limiter may be used by any goroutine. Acquire and Release cost an atomic addition
 // or two. Reads take little memory before they begin, so they may Wait for room instead.
 //
-//  1. live never exceeds the limit by more than one request and what is charged.
+//  1. live never exceeds the limit by more than one request, what is charged, and, up to
+//     Bounds.Max, what later requests have overtaken at a Port.
 //  2. The limit lies between Bounds.Min and Max, or falls to Stalled while nothing is
 //     finished. While less than half of it is used, it goes to Default.
 //  3. A request that was admitted is never cancelled.

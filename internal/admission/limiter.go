@@ -35,7 +35,8 @@ type Limiter struct {
 	target time.Duration
 	now    func() time.Time
 
-	live, limit atomic.Int64
+	// overtaken is the part of live that counts only against Bounds.Max. See Port.
+	live, overtaken, limit atomic.Int64
 	// done and refused are counted in this window, refusedTotal since the start.
 	done, refused, refusedTotal atomic.Int64
 	events                      atomic.Uint32
@@ -59,15 +60,19 @@ func New(b Bounds, target time.Duration, now func() time.Time) *Limiter {
 
 // Acquire admits n, or returns false.
 func (l *Limiter) Acquire(n int64) bool {
-	if l.live.Add(n)-n < l.limit.Load() {
+	if live := l.live.Add(n) - n; live < min(l.limit.Load()+l.overtaken.Load(), l.bounds.Max) {
 		return true
 	}
 	l.live.Add(-n)
 	l.queue.wake() // one that waits may have seen n
+	l.countRefusal()
+	return false
+}
+
+func (l *Limiter) countRefusal() {
 	l.refused.Add(1)
 	l.refusedTotal.Add(1)
 	l.event()
-	return false
 }
 
 // Charge adds n that is in progress already, and so never refuses. A negative n subtracts.
@@ -106,7 +111,7 @@ func (l *Limiter) event() {
 // endWindow computes the next limit after a window that was so long.
 func (l *Limiter) endWindow(elapsed time.Duration) {
 	done, refused := l.done.Swap(0), l.refused.Swap(0)
-	limit, live := l.limit.Load(), l.live.Load()
+	limit, live := l.limit.Load(), l.live.Load()-l.overtaken.Load()
 	if refused == 0 && live <= limit/2 {
 		l.stalledFor = 0
 		l.limit.Store(stepToward(limit, l.bounds.Default, elapsed, recoverOver))

@@ -134,7 +134,8 @@ func patienceOf(ctx context.Context, most time.Duration) time.Duration {
 
 // refusal returns the error of a read that waits no longer, nil if the port has room for it.
 func (w *Waiters) refusal(err error) error {
-	if err == nil && !w.unsent.Acquire(0) {
+	if err == nil && !w.unsent.HasRoom(1) {
+		w.unsent.countRefusal()
 		return kv.ErrTooManyRequests
 	}
 	return err

@@ -66,7 +66,7 @@ func (g *admitter) Admit(method string, md metadata.MD) (grpcserver.Slot, error)
 	if limiter == nil {
 		return &g.limiters.others, g.limiters.others.admit()
 	}
-	return limiter, limiter.admit()
+	return admitAt(limiter)
 }
 
 // check checks the metadata of a call: the client's version, and whether it requires a

@@ -17,7 +17,7 @@ import (
 // leases, watches, maintenance) are cheap or have to work under any load. They are only
 // counted.
 type limiters struct {
-	reads, writes requestLimiter
+	reads, writes *admission.Port
 	others        callCounter
 	long          longRanges
 	waiters       *admission.Waiters
@@ -37,52 +37,51 @@ func newLimiters(
 ) *limiters {
 	target := requestTimeout / targetPart
 	l := &limiters{
-		reads:  requestLimiter{admission.NewRequestLimiter(admission.ReadBytes, target, time.Now)},
-		writes: requestLimiter{admission.NewRequestLimiter(admission.WriteBytes, target, time.Now)},
+		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
+		writes: admission.NewPort(admission.WriteBytes, target, time.Now),
 		long:   longRanges{bytesMax: longRangeBytes},
 
 		oldRenewals: make(chan struct{}, oldRenewalsMax),
 	}
-	l.waiters = admission.NewWaiters(draining, l.reads.Bytes, requestTimeout)
+	l.waiters = admission.NewWaiters(draining, l.reads.Limiter().Bytes, requestTimeout)
 	return l
 }
 
 // forMethod returns the limiter for a method, nil if it is among the others.
-func (r *limiters) forMethod(method string) *requestLimiter {
+func (r *limiters) forMethod(method string) *admission.Port {
 	switch method {
 	case "/etcdserverpb.KV/Range":
-		return &r.reads
+		return r.reads
 	case "/etcdserverpb.KV/Put", "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn",
 		"/etcdserverpb.Lease/LeaseGrant":
-		return &r.writes
+		return r.writes
 	}
 	return nil
 }
 
-// requestLimiter is an admission.RequestLimiter as a grpcserver.Slot.
-type requestLimiter struct{ *admission.RequestLimiter }
-
-var _ grpcserver.Slot = (*requestLimiter)(nil)
-
-// admit admits a call, whose bytes are not known yet.
-func (r *requestLimiter) admit() error {
-	if !r.Admit(0) {
-		return rpctypes.ErrGRPCRequestTooManyRequests
+// admitAt admits a call, whose bytes are not known yet.
+func admitAt(port *admission.Port) (grpcserver.Slot, error) {
+	arrivals := port.Admit(0)
+	if arrivals == nil {
+		return nil, rpctypes.ErrGRPCRequestTooManyRequests
 	}
-	return nil
+	return portSlot{arrivals}, nil
 }
+
+// portSlot is the grpcserver.Slot of a read or a write.
+type portSlot struct{ *admission.Arrivals }
 
 // Reserve implements grpcserver.Slot.
-func (r *requestLimiter) Reserve(bytes int) error {
-	if !r.RequestLimiter.Reserve(bytes) {
+func (s portSlot) Reserve(bytes int) error {
+	if !s.Arrivals.Reserve(bytes) {
 		return rpctypes.ErrGRPCRequestTooManyRequests
 	}
 	return nil
 }
 
 // Release implements grpcserver.Slot.
-func (r *requestLimiter) Release(bytes int, code codes.Code) {
-	r.RequestLimiter.Release(bytes, isDone(code))
+func (s portSlot) Release(bytes int, code codes.Code) {
+	s.Arrivals.Release(bytes, isDone(code))
 }
 
 // callCounter limits the number of calls and ignores their bytes.

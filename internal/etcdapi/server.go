@@ -116,7 +116,7 @@ func New(opts Options) *API {
 		api: a, nodes: opts.Nodes, refreshMap: opts.RefreshMap, peersSpeakTLS: opts.PeersSpeakTLS,
 	}
 	opts.Registry.MustRegister(admission.NewCollector("grpc",
-		a.limiters.reads.RequestLimiter, a.limiters.writes.RequestLimiter))
+		a.limiters.reads.Limiter(), a.limiters.writes.Limiter()))
 	return a
 }
 

@@ -14,7 +14,7 @@ import (
 // response, with its body. Other requests (renewals of leases, watches, maintenance)
 // are cheap or have to work under any load, and are not limited.
 type limiters struct {
-	reads, writes *admission.RequestLimiter
+	reads, writes *admission.Port
 	// lists wait for room in shards. Unsent pages don't count: a few slow clients would stop all.
 	lists *admission.Waiters
 }
@@ -25,10 +25,10 @@ const targetPart = 10
 func newLimiters(draining context.Context, requestTimeout time.Duration) limiters {
 	target := requestTimeout / targetPart
 	l := limiters{
-		reads:  admission.NewRequestLimiter(admission.ReadBytes, target, time.Now),
-		writes: admission.NewRequestLimiter(admission.WriteBytes, target, time.Now),
+		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
+		writes: admission.NewPort(admission.WriteBytes, target, time.Now),
 	}
-	l.lists = admission.NewWaiters(draining, l.reads.Bytes, requestTimeout)
+	l.lists = admission.NewWaiters(draining, l.reads.Limiter().Bytes, requestTimeout)
 	return l
 }
 
@@ -38,17 +38,18 @@ func (a *api) reading(handle handler) handler { return a.limited(a.limiters.read
 // writing returns handle with the limit for writes.
 func (a *api) writing(handle handler) handler { return a.limited(a.limiters.writes, handle) }
 
-// limited runs handle if the limiter admits the request.
-func (a *api) limited(limiter *admission.RequestLimiter, handle handler) handler {
+// limited runs handle if the port admits the request.
+func (a *api) limited(port *admission.Port, handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		body := a.bodyOf(r)
-		if !limiter.Admit(body) {
-			calls, bytes := limiter.Live()
+		arrivals := port.Admit(body)
+		if arrivals == nil {
+			calls, bytes := port.Limiter().Live()
 			return fmt.Errorf("%w: %d are under way here, with %d bytes, which is as much as "+
 				"is done in time", kv.ErrTooManyRequests, calls, bytes)
 		}
 		done := false // also if it panics
-		defer func() { limiter.Release(body, done) }()
+		defer func() { arrivals.Release(body, done) }()
 		err := handle(w, r)
 		done = isDone(r, err)
 		return err

@@ -122,7 +122,8 @@ func New(store kv.Store, opts Options) http.Handler {
 	}
 	a.draining, a.drain = context.WithCancel(context.Background())
 	a.limiters = newLimiters(a.draining, opts.RequestTimeout)
-	opts.Registry.MustRegister(admission.NewCollector("http", a.limiters.reads, a.limiters.writes))
+	opts.Registry.MustRegister(admission.NewCollector("http",
+		a.limiters.reads.Limiter(), a.limiters.writes.Limiter()))
 	a.router = newRouter(a.routes(opts))
 	return a
 }

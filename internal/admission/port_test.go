@@ -1,0 +1,134 @@
+package admission
+
+import (
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// portWorld sends requests of one size to a Port in virtual time.
+type portWorld struct {
+	port  *Port
+	at    time.Time
+	bytes int
+	// ends has the releases of admitted requests by their time.
+	ends map[time.Time][]func()
+}
+
+func newPortWorld(bytes int) *portWorld {
+	w := &portWorld{at: time.Unix(1, 0), bytes: bytes, ends: map[time.Time][]func(){}}
+	w.port = NewPort(WriteBytes, target, func() time.Time { return w.at })
+	return w
+}
+
+// send reports whether a request is admitted. It then ends after some milliseconds.
+func (w *portWorld) send(takes time.Duration, served bool) bool {
+	a := w.port.Admit(w.bytes)
+	if a != nil {
+		end := w.at.Add(takes)
+		w.ends[end] = append(w.ends[end], func() { a.Release(w.bytes, served) })
+	}
+	return a != nil
+}
+
+// run calls each for every millisecond of length.
+func (w *portWorld) run(length time.Duration, each func(ms int)) {
+	for ms := range int(length.Milliseconds()) {
+		w.at = w.at.Add(time.Millisecond)
+		for _, end := range w.ends[w.at] {
+			end()
+		}
+		delete(w.ends, w.at)
+		each(ms)
+	}
+}
+
+// Requests that time out in shards that are down don't keep out others, be these many or few.
+func TestOvertakenRequestsLeaveRoom(t *testing.T) {
+	for _, c := range []struct{ bytes, stuckEvery, othersEvery int }{
+		{100, 1, 10}, {100, 2, 3000}, {16 << 10, 2, 10},
+	} {
+		w, refused := newPortWorld(c.bytes), 0
+		w.run(30*time.Second, func(ms int) {
+			if ms%c.stuckEvery == 0 {
+				w.send(5*time.Second, false)
+			}
+			if ms%c.othersEvery == 0 && !w.send(5*time.Millisecond, true) {
+				refused++
+			}
+		})
+		if refused > 0 {
+			t.Errorf("%+v: %d others were refused", c, refused)
+		}
+	}
+}
+
+// Overtaken requests still take memory.
+func TestOvertakenRequestsAreBounded(t *testing.T) {
+	w := newPortWorld(100)
+	w.run(20*time.Second, func(int) {
+		w.send(time.Millisecond, true)
+		w.send(time.Hour, false)
+	})
+	if live, _ := w.port.Limiter().Live(); live != RequestBounds.Max {
+		t.Errorf("%d are in progress", live)
+	}
+}
+
+// A server that is slow for all is overloaded: its old requests count.
+func TestSlowRequestsAreNotOvertaken(t *testing.T) {
+	w, free := newPortWorld(100), time.Unix(1, 0)
+	const each = 4 * time.Millisecond
+	w.run(time.Minute, func(int) {
+		if next := max(free.Sub(w.at), 0) + each; w.send(next, true) {
+			free = w.at.Add(next)
+		}
+	})
+	if live, _ := w.port.Limiter().Live(); live > RequestBounds.Min {
+		t.Errorf("%d are in progress", live)
+	}
+}
+
+// Nothing stays counted, however requests end while they are overtaken.
+func TestPortCountsReturnToZero(t *testing.T) {
+	var clock atomic.Int64
+	p := NewPort(WriteBytes, target, func() time.Time {
+		return time.Unix(1, clock.Add(int64(target/20)))
+	})
+	var all sync.WaitGroup
+	for range 8 {
+		all.Go(func() {
+			var held [16]*Arrivals
+			for range 2000 {
+				i := rand.IntN(len(held))
+				if held[i] != nil {
+					held[i].Charge(3)
+					held[i].Release(10, true)
+				}
+				if held[i] = p.Admit(2); !held[i].Reserve(5) {
+					t.Error("a short request is refused")
+				}
+			}
+			for _, a := range held {
+				a.Release(7, false)
+			}
+		})
+	}
+	all.Wait()
+	for _, l := range []*Limiter{p.limiter.Requests, p.limiter.Bytes} {
+		if live, overtaken := l.live.Load(), l.overtaken.Load(); live != 0 || overtaken != 0 {
+			t.Errorf("%d are in progress, %d overtaken", live, overtaken)
+		}
+	}
+}
+
+// A port that serves nothing does not remember the requests that have ended.
+func TestPortForgetsEndedArrivals(t *testing.T) {
+	w := newPortWorld(100)
+	w.run(time.Minute, func(int) { w.send(time.Millisecond, false) })
+	if len(w.port.pending) > 2 {
+		t.Errorf("it has %d", len(w.port.pending))
+	}
+}
