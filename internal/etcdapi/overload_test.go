@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -171,4 +172,53 @@ func TestOverload(t *testing.T) {
 			t.Errorf("a renewal took %v", took)
 		}
 	})
+}
+
+// TestUnreadLongRangeCountsAsAPage: a long range has reserved its memory, so the port does not
+// refuse the reads of others for it.
+func TestUnreadLongRangeCountsAsAPage(t *testing.T) {
+	for memory, wantMiB := range map[int64]int{1 << 30: 4, 0: 6} {
+		synctest.Test(t, func(t *testing.T) {
+			store, registry := kvfake.New(), prometheus.NewRegistry()
+			for i := range byte(6) {
+				put := kv.PutRequest{Key: []byte{'a', i}, Value: make([]byte, 1<<20)}
+				if _, err := kv.Put(t.Context(), store, put); err != nil {
+					t.Fatal(err)
+				}
+			}
+			conn := serve(t, etcdapi.Options{
+				Store: store, Maintainer: store, LongRangeBytes: memory, Registry: registry,
+			})
+			call, err := conn.NewStream(t.Context(), &grpc.StreamDesc{}, pb.KV_Range_FullMethodName)
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = call.SendMsg(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("b")})
+			if synctest.Wait(); err != nil {
+				t.Fatal(err)
+			}
+			if got := admittedBytes(t, registry) >> 20; got != wantMiB {
+				t.Errorf("with %d bytes for long ranges the port counts %d MiB", memory, got)
+			}
+			err = call.RecvMsg(new(pb.RangeResponse))
+			if synctest.Wait(); err != nil || admittedBytes(t, registry) != 0 {
+				t.Errorf("once it is read: %v, %d bytes", err, admittedBytes(t, registry))
+			}
+		})
+	}
+}
+
+func admittedBytes(t *testing.T, registry *prometheus.Registry) (sum int) {
+	families, err := registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, family := range families {
+		if family.GetName() == "miruvor_admission_bytes" {
+			for _, m := range family.GetMetric() {
+				sum += int(m.GetGauge().GetValue())
+			}
+		}
+	}
+	return sum
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/miruvor/miruvor/internal/grpcserver"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -66,6 +67,10 @@ func (a *API) readPages(ctx context.Context, req kv.RangeRequest) (kv.RangeRespo
 		if err != nil || !isPart(&req, &resp) {
 			return resp, err
 		}
+	}
+	if a.limiters.long.bytesMax > 0 {
+		// Its memory is reserved. If the port counted it too, one slow client would stop all reads.
+		grpcserver.LimitCharge(ctx, pageBytesMax)
 	}
 	resp.KVs = slices.Grow(resp.KVs, int(max(all.keys-int64(len(resp.KVs)), 0)))
 	return a.readRest(kv.WithContinuation(ctx), req, resp)

@@ -1,6 +1,7 @@
 package grpcserver
 
 import (
+	"context"
 	"errors"
 	"runtime"
 	"sync/atomic"
@@ -37,6 +38,27 @@ type admission struct {
 	// bytes were reserved or charged. The lock of the input guards them until the
 	// handler starts. Then only the handler uses them.
 	bytes int
+	// responseMax is set by LimitCharge.
+	responseMax int
+}
+
+// admissionKey is the key of a unary call's admission in its context.
+type admissionKey struct{}
+
+// Value implements context.Context.
+func (st *stream) Value(key any) any {
+	if key == (admissionKey{}) && st.method.unary != nil {
+		return &st.admission
+	}
+	return st.callContext.Value(key)
+}
+
+// LimitCharge makes the response of a unary call count in its Slot with at most so many bytes. The
+// handler calls it if another limit covers the rest. It does nothing for other contexts.
+func LimitCharge(ctx context.Context, bytes int) {
+	if a, ok := ctx.Value(admissionKey{}).(*admission); ok {
+		a.responseMax = bytes
+	}
 }
 
 // lastRefusal remembers the last call that the Admitter refused.

@@ -1,6 +1,7 @@
 package grpcserver
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"sync"
@@ -135,7 +136,7 @@ func (st *stream) serveUnary(message *buffer) {
 		st.finish(statusOf(err))
 		return
 	}
-	st.charge(response.left)
+	st.charge(min(response.left, cmp.Or(st.admission.responseMax, response.left)))
 	st.answer(response)
 }
 
