@@ -53,10 +53,14 @@ func emptiedDuringMove(t *testing.T) *testCluster {
 		_, _ = rand.Read(value)
 		c.put(1, fmt.Sprint(i), string(value))
 	}
-	move := kv.ShardMove{Shard: 1, From: 1, To: 4}
-	if _, err := c.nodes[1].MoveShard(t.Context(), move); err != nil {
-		t.Fatal(err)
-	}
+	// Two copies answered the puts. A move is refused while the third is silent.
+	c.await("the move to be accepted", func() error {
+		_, err := c.nodes[1].MoveShard(t.Context(), kv.ShardMove{Shard: 1, From: 1, To: 4})
+		if err != nil && !errors.Is(err, kv.ErrConflict) {
+			t.Fatal(err)
+		}
+		return err
+	})
 	c.startEmptyAsking(0, 1)
 	return c
 }
