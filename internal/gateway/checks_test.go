@@ -1,24 +1,42 @@
 package gateway_test
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
+// probe asks as a load balancer does, which has little patience. It is for virtual time.
+func probe(t *testing.T, g http.Handler, path string) string {
+	t.Helper()
+	answer, began := httptest.NewRecorder(), time.Now()
+	g.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
+	if took := time.Since(began); took > 300*time.Millisecond {
+		t.Errorf("%s took %v", path, took)
+	}
+	return fmt.Sprintf("%d %s", answer.Code, answer.Body)
+}
+
 // TestChecksOfANodeApart: a node is alive whatever has become of the others, and says that it
-// is not ready before a load balancer loses patience. The stage ends connections after 300 ms.
-func TestChecksOfANodeApart(t *testing.T) {
-	s := newStage(t)
-	s.store.ail(nil, "leaders of shard 1")
-	s.store.mu.Lock()
-	s.store.apart = true
-	s.store.mu.Unlock()
+// is not ready before a load balancer loses patience.
+func TestChecksOfANodeApart(t *testing.T) { synctest.Test(t, testChecksOfANodeApart) }
+
+func testChecksOfANodeApart(t *testing.T) {
+	store, g := newGateway(t)
+	store.ail(nil, "leaders of shard 1")
+	store.mu.Lock()
+	store.apart = true
+	store.mu.Unlock()
 	for path, want := range map[string]string{
 		"/livez":                    "200 ",
 		"/health?serializable=true": "200 ",
 		"/readyz":                   "503 ",
 	} {
-		got := s.ask(t, "GET", path, nil)
+		got := probe(t, g, path)
 		if !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %s", path, got)
 		}
@@ -30,26 +48,30 @@ func TestChecksOfANodeApart(t *testing.T) {
 }
 
 // A node that is to have no copy is well by itself, though it is not ready without the others.
-func TestHealthOfNodeWithoutCopy(t *testing.T) {
-	s := newStage(t)
-	s.store.ail(nil, "an answer of the leader of shard 0")
-	s.store.mu.Lock()
-	s.store.apart, s.store.copyless = true, true
-	s.store.mu.Unlock()
-	if got := s.ask(t, "GET", "/health?serializable=true", nil); !strings.HasPrefix(got, "200 ") {
+func TestHealthOfNodeWithoutCopy(t *testing.T) { synctest.Test(t, testHealthOfNodeWithoutCopy) }
+
+func testHealthOfNodeWithoutCopy(t *testing.T) {
+	store, g := newGateway(t)
+	store.ail(nil, "an answer of the leader of shard 0")
+	store.mu.Lock()
+	store.apart, store.copyless = true, true
+	store.mu.Unlock()
+	if got := probe(t, g, "/health?serializable=true"); !strings.HasPrefix(got, "200 ") {
 		t.Error(got)
 	}
 }
 
 // TestChecksAfterManyDeletes: a node is well though it would take long to find a key that
 // still exists.
-func TestChecksAfterManyDeletes(t *testing.T) {
-	s := newStage(t)
-	s.store.mu.Lock()
-	s.store.slowRanges = true
-	s.store.mu.Unlock()
+func TestChecksAfterManyDeletes(t *testing.T) { synctest.Test(t, testChecksAfterManyDeletes) }
+
+func testChecksAfterManyDeletes(t *testing.T) {
+	store, g := newGateway(t)
+	store.mu.Lock()
+	store.slowRanges = true
+	store.mu.Unlock()
 	for _, path := range []string{"/livez", "/readyz", "/health", "/health?serializable=true"} {
-		if got := s.ask(t, "GET", path, nil); !strings.HasPrefix(got, "200 ") {
+		if got := probe(t, g, path); !strings.HasPrefix(got, "200 ") {
 			t.Errorf("%s: %s", path, got)
 		}
 	}

@@ -95,7 +95,27 @@ type stage struct {
 	url   string
 }
 
-func newStage(t *testing.T) *stage {
+// newStage has a server that waits for requests and answers as long as they take.
+func newStage(t *testing.T) *stage { return newHastyStage(t, 0) }
+
+// newHastyStage has a server that waits so long for a body, and for an answer. On a busy machine
+// any call may take longer, so it is only for streams.
+func newHastyStage(t *testing.T, timeout time.Duration) *stage {
+	t.Helper()
+	server := httptest.NewUnstartedServer(nil)
+	t.Cleanup(func() { // after the gateway has ended its streams
+		server.CloseClientConnections()
+		server.Close()
+	})
+	store, g := newGateway(t)
+	server.Config.Handler = g
+	server.Config.ReadHeaderTimeout = time.Minute
+	server.Config.ReadTimeout, server.Config.WriteTimeout = timeout, timeout
+	server.Start()
+	return &stage{store: store, url: server.URL}
+}
+
+func newGateway(t *testing.T) (*ailing, *gateway.Gateway) {
 	t.Helper()
 	store := &ailing{Store: kvfake.New()}
 	limits := kv.DefaultLimits
@@ -115,20 +135,13 @@ func newStage(t *testing.T) *stage {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Streams go on for longer than an answer may take.
-	server := httptest.NewUnstartedServer(g)
-	server.Config.WriteTimeout = 300 * time.Millisecond
-	server.Config.ReadTimeout = 300 * time.Millisecond
-	server.Start()
 	t.Cleanup(func() {
 		if err := g.Close(); err != nil {
 			t.Error(err)
 		}
 		services.Stop()
-		server.CloseClientConnections()
-		server.Close()
 	})
-	return &stage{store: store, url: server.URL}
+	return store, g
 }
 
 // ask sends a request and returns what came back, with the headers that matter.

@@ -53,7 +53,7 @@ const header = `"header":{"cluster_id":"1","member_id":"1","revision":"`
 // TestWatch is what Patroni and APISIX do: one line for each answer, for much
 // longer than another request may take, with word of progress in between.
 func TestWatch(t *testing.T) {
-	s := newStage(t)
+	s := newHastyStage(t, 300*time.Millisecond)
 	if _, err := kv.Put(t.Context(), s.store, kv.PutRequest{Key: []byte("other")}); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestWatchOfThePast(t *testing.T) {
 // TestKeepAlive is a stream in both directions: an answer comes before the request
 // has ended.
 func TestKeepAlive(t *testing.T) {
-	s := newStage(t)
+	s := newHastyStage(t, 300*time.Millisecond)
 	if _, err := s.store.LeaseGrant(t.Context(), kv.LeaseGrantRequest{ID: 7, TTL: 60}); err != nil {
 		t.Fatal(err)
 	}
