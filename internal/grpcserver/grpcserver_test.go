@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -111,6 +112,22 @@ func start(
 		serving.Wait()
 	})
 	return s, cc
+}
+
+// startPiped is start for a synctest bubble.
+func startPiped(t *testing.T, e *echo) *grpc.ClientConn {
+	t.Helper()
+	_, dial := servePipes(t, e, grpcserver.Options{})
+	cc, err := grpc.NewClient("passthrough:///pipe",
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
+			return dial(), nil
+		}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cc.Close() })
+	return cc
 }
 
 func call(
@@ -219,7 +236,9 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-func TestDeadlinesAndCancels(t *testing.T) {
+func TestDeadlinesAndCancels(t *testing.T) { synctest.Test(t, testDeadlinesAndCancels) }
+
+func testDeadlinesAndCancels(t *testing.T) {
 	ended := make(chan error, 1)
 	e := &echo{
 		unary: func(ctx context.Context, in *wrapperspb.BytesValue) (
@@ -239,7 +258,7 @@ func TestDeadlinesAndCancels(t *testing.T) {
 			return err
 		},
 	}
-	_, cc := start(t, e, grpcserver.Options{})
+	cc := startPiped(t, e)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := call(ctx, cc, []byte("deadline")); status.Code(err) != codes.DeadlineExceeded {

@@ -270,7 +270,9 @@ func TestLastAnswersArrive(t *testing.T) {
 
 // A context that is derived from a call's context ends with it, and a deadline stays
 // the cause.
-func TestContexts(t *testing.T) {
+func TestContexts(t *testing.T) { synctest.Test(t, testContexts) }
+
+func testContexts(t *testing.T) {
 	e := &echo{bidi: func(stream grpc.ServerStream) error {
 		ctx := stream.Context()
 		before := runtime.NumGoroutine()
@@ -291,10 +293,7 @@ func TestContexts(t *testing.T) {
 		}
 		return ctx.Err()
 	}}
-	_, cc := start(t, e, grpcserver.Options{})
-	if _, err := call(t.Context(), cc, nil); err != nil { // so it is connected
-		t.Fatal(err)
-	}
+	cc := startPiped(t, e)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	_ = chat(t, ctx, cc).RecvMsg(new(wrapperspb.BytesValue))
