@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -245,12 +244,15 @@ func TestEndpoints(t *testing.T) {
 // one must not go there again.
 func TestSilentEndpointIsLeft(t *testing.T) {
 	release := make(chan struct{})
-	silent := newNode(t, func(http.ResponseWriter, *http.Request) { <-release })
+	ctx, giveUp := context.WithCancelCause(t.Context())
+	defer giveUp(nil)
+	silent := newNode(t, func(http.ResponseWriter, *http.Request) {
+		giveUp(context.DeadlineExceeded) // a timer could end before the request has arrived
+		<-release
+	})
 	defer close(release)
 	good := newNode(t, works)
 	c := newClient(t, silent.URL, good.URL)
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
 	if _, err := kv.Put(ctx, c, kv.PutRequest{Key: []byte("k")}); !errors.Is(err, kv.ErrUncertain) {
 		t.Errorf("write to the silent endpoint: %v", err)
 	}
