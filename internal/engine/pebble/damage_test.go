@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -392,10 +393,13 @@ func FuzzScanManifest(f *testing.F) {
 
 // TestReadMeetsDamage damages a table under a running engine: the read fails with the
 // position, and OnFailure is called.
-func TestReadMeetsDamage(t *testing.T) {
+func TestReadMeetsDamage(t *testing.T) { synctest.Test(t, testReadMeetsDamage) }
+
+func testReadMeetsDamage(t *testing.T) {
 	disk := faultfs.New(diskOf(t, chained(t)), 1)
 	var told []error
 	e := mustOpen(t, Options{FS: disk, OnFailure: func(err error) { told = append(told, err) }})
+	synctest.Wait() // Pebble reads tables in the background, and would meet the damage first
 	disk.Inject(faultfs.Fault{Ops: faultfs.Read, Files: ".sst", Flip: 4})
 	_, err := prefix(e)
 	wantNamed(t, "read", err)
