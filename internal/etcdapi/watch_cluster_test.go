@@ -55,7 +55,8 @@ func startNodes(t *testing.T, cluster node.Cluster, size int) []running {
 	for _, m := range cluster.Members {
 		n, err := node.Start(node.Config{
 			Name: m.Name, Listen: m.Peer, Cluster: cluster, Durability: node.DurabilityMemory,
-			Logger: slog.New(slog.DiscardHandler),
+			Logger:         slog.New(slog.DiscardHandler),
+			RequestTimeout: 2 * time.Minute, // no test here is about time
 		})
 		if err != nil {
 			t.Fatal(err)
