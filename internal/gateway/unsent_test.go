@@ -43,7 +43,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		}
 		for range 10 {
 			go func() {
-				if send(time.Hour) != nil {
+				if send(time.Minute) != nil {
 					failed.Add(1)
 				}
 			}()
@@ -54,7 +54,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		if got := failed.Load(); got != 9 || unsent.Load() != int64(len(answer)) {
 			t.Errorf("%d were disconnected, want 9; %d bytes are held", got, unsent.Load())
 		}
-		time.Sleep(1000 * time.Hour)
+		time.Sleep(1000 * time.Minute)
 		if got := unsent.Load(); got != 0 {
 			t.Errorf("%d bytes are counted in the end", got)
 		}
