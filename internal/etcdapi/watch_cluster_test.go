@@ -83,7 +83,6 @@ func startNodes(t *testing.T, cluster node.Cluster, size int) []running {
 // below its revision follows.
 func TestWatermarks(t *testing.T) {
 	nodes := startNodes(t, watchSplits(), 3)
-	// The race detector takes half a minute, and more beside other tests.
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	h := &history{changes: map[string]kv.Revision{}}
@@ -91,7 +90,7 @@ func TestWatermarks(t *testing.T) {
 	defer rest()
 	var writers, watchers sync.WaitGroup
 	for seed := range uint64(4) {
-		writers.Go(func() { h.write(ctx, t, nodes, seed, 150) })
+		writers.Go(func() { h.write(ctx, t, nodes, seed, writesEach()) })
 	}
 	var auditors []*auditor
 	for i, n := range nodes {
@@ -113,6 +112,14 @@ func TestWatermarks(t *testing.T) {
 		a.finish(h.last())
 		h.compare(t, a)
 	}
+}
+
+// writesEach is how many transactions each of the four writers makes.
+func writesEach() int {
+	if testing.Short() {
+		return 40
+	}
+	return 150
 }
 
 // history has all changes that the writers have made.
@@ -234,7 +241,7 @@ func (a *auditor) create() {
 		w.keys = kv.Range{Start: []byte{first}, End: []byte{first + byte(1+a.rng.IntN(4))}}
 	}
 	if a.rng.IntN(2) == 0 {
-		w.from = 1 + a.rng.Int64N(300)
+		w.from = 1 + a.rng.Int64N(2*int64(writesEach()))
 	}
 	a.created = append(a.created, w)
 	req := &pb.WatchCreateRequest{
