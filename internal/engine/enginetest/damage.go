@@ -35,12 +35,12 @@ const (
 // RunDamage damages every file of a closed engine: it flips bits, cuts the file, and
 // removes it. The engine must then have its whole state, or return an error that is
 // kv.ErrCorrupt and names a file: never an older state, nor a part of it. For a file of
-// data, Open itself must return it.
-func RunDamage(t *testing.T, f Files) {
+// data, Open itself must return it. Each file is damaged in about so many places.
+func RunDamage(t *testing.T, f Files, places int) {
 	whole := f.write(t)
 	for name, data := range whole {
 		t.Run(name, func(t *testing.T) {
-			step := max(1, len(data)/40)
+			step := max(1, len(data)/places)
 			for at := step / 2; at < len(data); at += step {
 				bad := bytes.Clone(data)
 				bad[at] ^= 1 << (at % 8)

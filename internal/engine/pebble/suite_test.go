@@ -23,7 +23,13 @@ var files = enginetest.Files{
 }
 
 // TestDamageSuite is the part of the tests of damage that all engines pass.
-func TestDamageSuite(t *testing.T) { enginetest.RunDamage(t, files) }
+func TestDamageSuite(t *testing.T) {
+	places := 40
+	if testing.Short() {
+		places = 8
+	}
+	enginetest.RunDamage(t, files, places)
+}
 
 func TestFailedSyncSuite(t *testing.T) { enginetest.RunFailedSync(t, files) }
 

@@ -31,7 +31,7 @@ var files = enginetest.Files{
 	},
 }
 
-func TestDamage(t *testing.T) { enginetest.RunDamage(t, files) }
+func TestDamage(t *testing.T) { enginetest.RunDamage(t, files, 40) }
 
 func TestFailedSync(t *testing.T) { enginetest.RunFailedSync(t, files) }
 
