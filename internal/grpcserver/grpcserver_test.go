@@ -149,7 +149,11 @@ func chat(t testing.TB, ctx context.Context, cc *grpc.ClientConn) grpc.ClientStr
 
 func TestUnaryOfAllSizes(t *testing.T) {
 	_, cc := start(t, &echo{}, grpcserver.Options{MessageBytesMax: 20 << 20})
-	for _, size := range []int{0, 1, 1000, 16 << 10, 16<<10 + 1, 1 << 20, 17 << 20} {
+	sizes := []int{0, 1, 1000, 16 << 10, 16<<10 + 1, 1 << 20}
+	if !testing.Short() {
+		sizes = append(sizes, 17<<20)
+	}
+	for _, size := range sizes {
 		in := bytes.Repeat([]byte{byte(size)}, size)
 		if out, err := call(t.Context(), cc, in); err != nil || !bytes.Equal(out, in) {
 			t.Errorf("%d bytes: %d came back, %v", size, len(out), err)
@@ -163,10 +167,14 @@ func TestUnaryOfAllSizes(t *testing.T) {
 
 func TestManyCallsAtOnce(t *testing.T) {
 	_, cc := start(t, &echo{}, grpcserver.Options{})
+	step := 1
+	if testing.Short() {
+		step = 4
+	}
 	var calls sync.WaitGroup
 	for i := range 64 {
 		calls.Go(func() {
-			for n := range 200 {
+			for n := i % step; n < 200; n += step {
 				in := bytes.Repeat(fmt.Appendf(nil, "%d-%d/", i, n), n*10)
 				if out, err := call(t.Context(), cc, in); err != nil || !bytes.Equal(out, in) {
 					t.Errorf("call %d-%d: %d bytes, %v", i, n, len(out), err)
