@@ -35,7 +35,8 @@ func TestManualCommands(t *testing.T) {
 				t.Fatal(err)
 			}
 			store := kvfake.New()
-			users := auth.NewKeeper(store, slog.New(slog.DiscardHandler), auth.Policy{})
+			policy := auth.Policy{BcryptCost: auth.BcryptCostMin}
+			users := auth.NewKeeper(store, slog.New(slog.DiscardHandler), policy)
 			defer users.Close()
 			guard := auth.NewGuard(store, users)
 			server := httptest.NewServer(httpapi.New(guard, httpapi.Options{

@@ -137,7 +137,8 @@ func newCallStory(t *testing.T) *callStory {
 		},
 		calls: map[string]*pendingCall{},
 	}
-	users := auth.NewKeeper(s.store, slog.New(slog.DiscardHandler), auth.Policy{})
+	policy := auth.Policy{BcryptCost: auth.BcryptCostMin}
+	users := auth.NewKeeper(s.store, slog.New(slog.DiscardHandler), policy)
 	t.Cleanup(users.Close)
 	s.api = etcdapi.New(etcdapi.Options{
 		Store: s.store, Maintainer: s.store, Nodes: s.store, Users: users,

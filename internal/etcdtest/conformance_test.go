@@ -78,20 +78,21 @@ func replay(t *testing.T, splits [][]byte, s *etcdtest.Script) {
 	}
 }
 
-// policyOf returns how users sign in at the server that a script needs.
+// policyOf returns how users sign in at the server that a script needs. Passwords are cheap:
+// under the race detector each one of the usual cost takes seconds.
 func policyOf(t *testing.T, s *etcdtest.Script) auth.Policy {
 	signing, err := s.Signing()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if signing.Algorithm == "" {
-		return auth.Policy{}
+		return auth.Policy{BcryptCost: auth.BcryptCostMin}
 	}
 	tokens, err := auth.NewJWT(signing.Algorithm, signing.Private, signing.Public)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return auth.Policy{JWT: tokens}
+	return auth.Policy{JWT: tokens, BcryptCost: auth.BcryptCostMin}
 }
 
 // TestDifferencesAreShown: each difference names an existing script.

@@ -120,7 +120,8 @@ func newGateway(t *testing.T) (*ailing, *gateway.Gateway) {
 	store := &ailing{Store: kvfake.New()}
 	limits := kv.DefaultLimits
 	limits.RequestBytesMax = 64 << 10
-	users := auth.NewKeeper(store, slog.New(slog.DiscardHandler), auth.Policy{})
+	policy := auth.Policy{BcryptCost: auth.BcryptCostMin}
+	users := auth.NewKeeper(store, slog.New(slog.DiscardHandler), policy)
 	t.Cleanup(users.Close)
 	services := etcdapi.New(etcdapi.Options{
 		Store: store, Maintainer: store, Nodes: store, Users: users, Limits: limits,

@@ -27,7 +27,7 @@ func TestDocsExamples(t *testing.T) {
 	server := httptest.NewUnstartedServer(nil)
 	// Leases do not age, and a watch soon notices that its client has left.
 	fake := kvfake.New(kvfake.WithClock(func() time.Time { return time.Unix(0, 0) }))
-	users := auth.NewKeeper(fake, slog.New(slog.DiscardHandler), auth.Policy{})
+	users := auth.NewKeeper(fake, slog.New(slog.DiscardHandler), quickHashes)
 	defer users.Close()
 	guard := auth.NewGuard(fake, users)
 	handler := httpapi.New(guard, httpapi.Options{

@@ -65,6 +65,10 @@ func TestStories(t *testing.T) {
 	}
 }
 
+// quickHashes is for tests in real time. Under the race detector the usual cost of a password
+// may take longer than a request may.
+var quickHashes = auth.Policy{BcryptCost: auth.BcryptCostMin}
+
 type story struct {
 	doc    *description
 	fake   *kvfake.Store
@@ -80,7 +84,7 @@ func newStory(t *testing.T, doc *description) *story {
 	s := &story{doc: doc, now: time.Unix(0, 0)}
 	s.fake = kvfake.New(kvfake.WithClock(func() time.Time { return s.now }))
 	s.store = &faultyStore{Store: s.fake}
-	users := auth.NewKeeper(s.fake, slog.New(slog.DiscardHandler), auth.Policy{})
+	users := auth.NewKeeper(s.fake, slog.New(slog.DiscardHandler), quickHashes)
 	t.Cleanup(users.Close)
 	guard := auth.NewGuard(struct {
 		*faultyStore
