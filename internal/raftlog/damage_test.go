@@ -126,16 +126,20 @@ func wantSameDisk(t testing.TB, got, want disk) {
 	}
 }
 
+// stride is the distance of the tried places where usually every one is tried.
+func stride() int {
+	if testing.Short() {
+		return 23
+	}
+	return 1
+}
+
 // flipAll flips a bit in every byte of some segments and returns how many
 // flips were refused, and how many there were.
 func flipAll(t *testing.T, d disk, names []string, m model) (refused, total int) {
-	step := 1
-	if testing.Short() {
-		step = 23
-	}
 	for _, name := range names {
 		data := d[name]
-		for at := 0; at < len(data); at += step {
+		for at := 0; at < len(data); at += stride() {
 			bit := byte(1) << (at % 8)
 			data[at] ^= bit
 			if refusedOrWhole(t, d, m, "flip in "+name, at) {
@@ -182,7 +186,7 @@ func TestFlipsAfterPowerLoss(t *testing.T) {
 	must(t, l.Close())
 	names := d.segments()
 	name := names[len(names)-1]
-	for at := range d[name] {
+	for at := 0; at < len(d[name]); at += stride() {
 		d[name][at] ^= 4
 		want := m
 		if at >= end {
@@ -299,10 +303,14 @@ func TestRuinedBlocks(t *testing.T) {
 	fs, l, m := smallLog(t)
 	killed := readDisk(t, fs)
 	must(t, l.Close())
+	sizes := []int{1024}
+	if !testing.Short() {
+		sizes = append(sizes, 512)
+	}
 	for _, d := range []disk{killed, readDisk(t, fs)} {
 		for _, name := range d.segments() {
 			whole := d[name]
-			for _, size := range []int{512, 1024} {
+			for _, size := range sizes {
 				for at := 0; at+size <= len(whole); at += size {
 					ruined := bytes.Clone(whole)
 					clear(ruined[at : at+size])
