@@ -2,12 +2,16 @@ package node
 
 import (
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/member"
+	"github.com/miruvor/miruvor/internal/raftlog"
 )
 
 // TestRecoverShardsIsKilled: wherever the command is killed, it has recovered all shards or
@@ -58,6 +62,64 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 		}
 		c.stop(0)
 	}
+}
+
+// TestKilledRecoveryRefusesLostNodes: a recovery appends entries to the logs that the lost nodes
+// would take for their own. So wherever it is killed, a directory that has one refuses these nodes.
+func TestKilledRecoveryRefusesLostNodes(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 1, DurabilityOS)
+	c.awaitAll()
+	c.put(0, "a", "1")
+	c.awaitApplied()
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	dir, disk := c.configs[0].Dir, vfs.NewCrashableMem()
+	if _, err := vfs.Clone(vfs.Default, disk, dir, dir, vfs.CloneSync); err != nil {
+		t.Fatal(err)
+	}
+	before, _ := entriesAndLost(t, disk, dir)
+	var killed []*vfs.MemFS
+	rng := rand.New(rand.NewPCG(1, 1))
+	files := beforeWrites(disk, func() { killed = append(killed, crashOf(disk, 100, rng)) })
+	if _, err := recoverShardsIn(files, dir, Loss{Nodes: []string{"n2", "n3"}}); err != nil {
+		t.Fatal(err)
+	}
+	if after, _ := entriesAndLost(t, disk, dir); after == before {
+		t.Fatal("the recovery has appended nothing")
+	}
+	for i, left := range killed {
+		if entries, lost := entriesAndLost(t, left, dir); entries != before && len(lost) != 2 {
+			t.Fatalf("killed before write %d: %d new entries, and the lost nodes are %v", i,
+				entries-before, lost)
+		}
+	}
+}
+
+// entriesAndLost returns the sum of a stopped node's last indexes, and the nodes that it refuses.
+func entriesAndLost(t *testing.T, files vfs.FS, dir string) (entries uint64, lost member.Lost) {
+	t.Helper()
+	desc, err := readDescription(files, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := &directory{path: dir, fs: files, desc: *desc}
+	opts := engine.Options{Logger: slog.New(slog.DiscardHandler)}
+	err = d.withEngine(opts, func(e engine.Engine) error {
+		return d.withLog(func(_ *raftlog.Log, logs shardLogs) (err error) {
+			for _, g := range logs {
+				last, _ := g.LastIndex()
+				entries += last
+			}
+			lost, err = member.LoadLost(e)
+			return err
+		})
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return entries, lost
 }
 
 // TestRecoverShardsOfKilledNode: one node has become three, and all are killed. The engine of the
