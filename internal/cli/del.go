@@ -76,6 +76,7 @@ func (d *delCommand) runRange(cmd *cobra.Command, req kv.TxnRequest) error {
 		return err
 	}
 	defer client.Close()
+	d.passSilentNodes(cmd.Context(), client)
 	ctx, cancel := context.WithTimeout(cmd.Context(), d.timeout)
 	defer cancel()
 	resp, err := client.Txn(ctx, req)
@@ -93,6 +94,19 @@ func (d *delCommand) runRange(cmd *cobra.Command, req kv.TxnRequest) error {
 		return err
 	}
 	return d.answer(cmd, parts)
+}
+
+// passSilentNodes moves the client on to an endpoint that answers, or to the last one. A paused
+// node would keep the deletion, and carry it out when it resumes, long after the command has ended.
+func (d *delCommand) passSilentNodes(ctx context.Context, client *httpclient.Client) {
+	for range len(d.endpoints) - 1 {
+		ctx, cancel := context.WithTimeout(ctx, d.timeout)
+		_, err := client.Status(ctx)
+		cancel()
+		if !errors.Is(err, httpclient.ErrNoAnswer) {
+			return
+		}
+	}
 }
 
 // request returns the request. shown is the key as text, if there is a single one.

@@ -184,6 +184,10 @@ func (d *delCommand) inParts(
 	parts.unsure = errors.Is(cause, kv.ErrUncertain)
 	err := parts.run(ctx)
 	progress.end()
+	if parts.unsure {
+		fmt.Fprintln(notes, "miruvor: warning: a deletion that got no answer may still take "+
+			"effect, also on keys that are put later; see that all nodes answer before you put any")
+	}
 	if err == nil {
 		return &parts.deletedParts, nil
 	}
