@@ -2,12 +2,16 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/httpapi"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -66,5 +70,45 @@ func TestDelLeavesNothingAtPausedNode(t *testing.T) {
 		if code != 0 || err != nil || warned != (after > 0) || !warned && len(left.KVs) != 1 {
 			t.Errorf("paused after %d: %d, %q; %d keys, %v", after, code, errs, len(left.KVs), err)
 		}
+	}
+}
+
+// The last value of a key stays when a paused node carries out an earlier transaction of a load.
+func TestLoadIsNotUndoneByPausedNode(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "pairs.env")
+	if err := os.WriteFile(file, []byte("k=1\nk=2\nk=3\nk=4\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for after := range 3 {
+		store := kvfake.New()
+		put(t, store, "k")
+		endpoints, resume := pausedNode(t, store, after)
+		code, _, errs := inProcess(t.Context(),
+			"load", file, "--endpoints", endpoints, "--timeout", "1s")
+		resume()
+		got, err := store.Range(t.Context(), kv.RangeRequest{Range: kv.PointRange([]byte("k"))})
+		if code != 0 || err != nil || string(got.KVs[0].Value) != "4" {
+			t.Errorf("paused after %d: %d, %q; %+v, %v", after, code, errs, got.KVs, err)
+		}
+	}
+}
+
+// blindStore refuses compares, as a cluster does for a user who may only write.
+type blindStore struct{ *kvfake.Store }
+
+func (s blindStore) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+	if len(req.Compares) > 0 {
+		return kv.TxnResponse{}, kv.ErrPermissionDenied
+	}
+	return s.Store.Txn(ctx, req)
+}
+
+func TestLoadWithoutPermissionToRead(t *testing.T) {
+	t.Parallel()
+	w := &loading{store: blindStore{kvfake.New()}, timeout: time.Minute}
+	w.batch = []kv.Op{{Put: &kv.PutRequest{Key: []byte("k")}}}
+	if resp, err := w.put(t.Context()); err != nil || !resp.Succeeded {
+		t.Errorf("%+v, %v", resp, err)
 	}
 }

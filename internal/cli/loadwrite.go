@@ -15,7 +15,7 @@ import (
 )
 
 // loading writes pairs in their order, several in each transaction. It retries
-// temporary errors: putting the same pairs twice does no harm.
+// temporary errors: putting the same pairs twice in a row does no harm.
 type loading struct {
 	store   kv.Store
 	timeout time.Duration
@@ -28,6 +28,8 @@ type loading struct {
 
 	done     int64
 	revision kv.Revision
+	// blind says that the user may not read, so transactions can't compare.
+	blind bool
 }
 
 // batchBytesMax is the approximate maximum size of a transaction's pairs.
@@ -114,8 +116,27 @@ func (w *loading) flush(ctx context.Context) error {
 	return nil
 }
 
+// guardedTries is how often a batch is sent with a compare. Others may keep writing its first key.
+const guardedTries = 3
+
+// put sends the batch on condition that its first key has not changed since a revision that has
+// passed. So a request that got no answer does nothing if it arrives after its repetition.
 func (w *loading) put(ctx context.Context) (kv.TxnResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
+	for try := 0; try < guardedTries && !w.blind; try++ {
+		resp, err := w.store.Txn(ctx, kv.TxnRequest{Success: w.batch, Compares: []kv.Compare{{
+			Key: w.batch[0].Put.Key, Target: kv.CompareMod, Relation: kv.Less,
+			Number: int64(w.revision) + 1,
+		}}})
+		w.blind = errors.Is(err, kv.ErrPermissionDenied)
+		if w.blind || errors.Is(err, kv.ErrTooLarge) {
+			break
+		}
+		if err != nil || resp.Succeeded {
+			return resp, err
+		}
+		w.revision = resp.Revision
+	}
 	return w.store.Txn(ctx, kv.TxnRequest{Success: w.batch})
 }
