@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +12,14 @@ import (
 
 // huntSeeds bounds the seeds until a mutant is found.
 const huntSeeds = 150
+
+// huntFrom has the seeds that last caught the mutants that are hard to find. A hunt begins there,
+// and still tries all seeds if it must.
+var huntFrom = map[mutant.Mutant]uint64{
+	mutant.SkipLeaseCheck: 14, mutant.PromiseNothing: 83, mutant.RenewAfterTransfer: 40,
+	mutant.ForgetVote: 7, mutant.AnswerBeforeRecord: 10, mutant.NoTombstone: 40,
+	mutant.RenewUnlogged: 17, mutant.EndUnclosed: 6, mutant.ForgetFloor: 33,
+}
 
 // TestMutants breaks one rule of the core after the other, and requires that some run
 // fails. A checker that never fails proves nothing.
@@ -23,7 +33,8 @@ func TestMutants(t *testing.T) {
 	for _, m := range mutant.FoundBySeeds() {
 		t.Run(m.String(), func(t *testing.T) {
 			begin := time.Now()
-			for seed := range uint64(huntSeeds) {
+			for try := range uint64(huntSeeds) {
+				seed := (huntFrom[m] + try) % huntSeeds
 				r := run(t, Hunt(m, seed))
 				if r.Err != nil {
 					t.Logf("caught by seed %d in %v: %.300v", seed, time.Since(begin), r.Err)
@@ -37,14 +48,19 @@ func TestMutants(t *testing.T) {
 
 // Without a mutant the same profiles find nothing.
 func TestHuntersFindNothingInSoundCode(t *testing.T) {
+	var tried []Config
 	for i, m := range mutant.FoundBySeeds() {
-		if testing.Short() && i%8 != 0 {
-			continue
-		}
 		cfg := Hunt(m, 1000)
 		cfg.Mutant = mutant.None
-		if r := run(t, cfg); r.Err != nil {
-			t.Errorf("profile of %v: %v", m, r.Err)
+		isSame := func(other Config) bool { return reflect.DeepEqual(cfg, other) }
+		if testing.Short() && i%8 != 0 || slices.ContainsFunc(tried, isSame) {
+			continue
 		}
+		tried = append(tried, cfg)
+		t.Run(m.String(), func(t *testing.T) {
+			if r := run(t, cfg); r.Err != nil {
+				t.Error(r.Err)
+			}
+		})
 	}
 }
