@@ -11,9 +11,12 @@ const (
 	// unsentBytesMax is how much the answers to others may hold before a client that has stopped
 	// reading is disconnected.
 	unsentBytesMax = 64 << 20
-	// A client has stopped reading if it takes no partBytes within stalledAfter.
-	partBytes    = 64 << 10
-	stalledAfter = 10 * time.Second
+	// A client has stopped reading if it takes no partBytes within stalledAfter. That time shrinks
+	// to stalledAfterMin in the ratio by which the others exceed unsentBytesMax.
+	partBytes       = 64 << 10
+	stalledAfter    = 10 * time.Second
+	stalledAfterMin = 2 * time.Second
+	checkEvery      = time.Second
 )
 
 // countedAnswer counts a long answer until its client has read it. The answer is in memory as a
@@ -55,8 +58,9 @@ func (a countedAnswer) Write(b []byte) (int, error) {
 // guard takes an answer out of the count once it is done. It ends the answer before that if the
 // client has stopped reading and the others hold too much.
 func (a countedAnswer) guard(size int64, sent *atomic.Int64, done <-chan struct{}) {
-	check := time.NewTicker(stalledAfter)
+	check := time.NewTicker(checkEvery)
 	defer check.Stop()
+	var stalledFor time.Duration
 	for before := int64(0); ; before = sent.Load() {
 		select {
 		case <-done:
@@ -64,12 +68,20 @@ func (a countedAnswer) guard(size int64, sent *atomic.Int64, done <-chan struct{
 			return
 		case <-check.C:
 		}
+		if stalledFor += checkEvery; sent.Load() != before {
+			stalledFor = 0
+		}
 		all := a.unsent.Load()
-		if sent.Load() == before && all-size > unsentBytesMax &&
-			a.unsent.CompareAndSwap(all, all-size) {
+		if others := all - size; others > unsentBytesMax && stalledFor >= patienceBeside(others) &&
+			a.unsent.CompareAndSwap(all, others) {
 			// Without a connection, as in tests, there is no deadline.
 			_ = http.NewResponseController(a.ResponseWriter).SetWriteDeadline(time.Now())
 			return
 		}
 	}
+}
+
+// patienceBeside returns how long a client may read nothing while others hold so many bytes.
+func patienceBeside(others int64) time.Duration {
+	return max(stalledAfter*unsentBytesMax/time.Duration(others), stalledAfterMin)
 }

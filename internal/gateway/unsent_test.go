@@ -60,3 +60,21 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		}
 	})
 }
+
+// TestUnreadAnswersDoNotPileUp: clients that don't read keep coming, with 30 MiB a second.
+func TestUnreadAnswersDoNotPileUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var unsent atomic.Int64
+		answer, most := make([]byte, 6<<20), int64(0)
+		for range 150 {
+			client := &slowClient{pause: time.Minute, cut: make(chan struct{})}
+			go func() { _, _ = countedAnswer{client, &unsent}.Write(answer) }()
+			time.Sleep(time.Second / 5)
+			most = max(most, unsent.Load())
+		}
+		if most > 3*unsentBytesMax {
+			t.Errorf("they held up to %d MiB", most>>20)
+		}
+		time.Sleep(100 * time.Minute)
+	})
+}
