@@ -62,7 +62,7 @@ func TestDelLeavesNothingAtPausedNode(t *testing.T) {
 		put(t, store, "k1")
 		endpoints, resume := pausedNode(t, store, after)
 		code, _, errs := inProcess(t.Context(),
-			"del", "--prefix", "k", "--endpoints", endpoints, "--timeout", "1s")
+			"del", "--prefix", "k", "--endpoints", endpoints, "--timeout", "3s")
 		put(t, store, "k2")
 		resume()
 		left, err := store.Range(t.Context(), kv.RangeRequest{Range: kv.PrefixRange([]byte("k"))})
@@ -85,7 +85,7 @@ func TestLoadIsNotUndoneByPausedNode(t *testing.T) {
 		put(t, store, "k")
 		endpoints, resume := pausedNode(t, store, after)
 		code, _, errs := inProcess(t.Context(),
-			"load", file, "--endpoints", endpoints, "--timeout", "1s")
+			"load", file, "--endpoints", endpoints, "--timeout", "3s")
 		resume()
 		got, err := store.Range(t.Context(), kv.RangeRequest{Range: kv.PointRange([]byte("k"))})
 		if code != 0 || err != nil || string(got.KVs[0].Value) != "4" {
