@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"testing"
 
@@ -63,6 +64,8 @@ func Run(t *testing.T, pattern string) {
 
 // Main is what a TestMain calls. rerun says that all tests need the bugs.
 func Main(m *testing.M, rerun bool) {
+	// Simulated clusters allocate much and keep little. With this the collector runs less often.
+	ballast := make([]byte, 64<<20)
 	code := 0
 	if rerun && !mutant.Planted {
 		code = again()
@@ -72,6 +75,7 @@ func Main(m *testing.M, rerun bool) {
 	if dir != "" {
 		_ = os.RemoveAll(dir)
 	}
+	runtime.KeepAlive(ballast)
 	os.Exit(code)
 }
 
