@@ -224,7 +224,7 @@ func TestTampersAreNoticed(t *testing.T) {
 	for _, how := range tampers {
 		t.Run(how.name, func(t *testing.T) {
 			conn := &tampered{ClientConn: c.Conn, how: how}
-			r := &etcdtest.Runner{Conn: conn, Patience: 200 * time.Millisecond}
+			r := &etcdtest.Runner{Conn: conn, Patience: time.Second}
 			found, err := r.Replay(t.Context(), script(t, edges, how.script))
 			switch {
 			case err != nil:

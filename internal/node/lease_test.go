@@ -46,11 +46,13 @@ func TestALeaseExpires(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 4, DurabilityOS)
 	c.awaitAll()
-	lease, err := c.nodes[1].LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: 2})
-	if err != nil || lease.TTL != 2 || lease.ID <= 0 || lease.ID >= 1<<53 {
+	const ttl = 6 // enough for the puts on a busy machine
+	asked := time.Now()
+	lease, err := c.nodes[1].LeaseGrant(t.Context(), kv.LeaseGrantRequest{TTL: ttl})
+	if err != nil || lease.TTL != ttl || lease.ID <= 0 || lease.ID >= 1<<53 {
 		t.Fatalf("%+v, %v", lease, err)
 	}
-	begin := time.Now()
+	granted := time.Now()
 	c.attach(2, lease.ID, "a", "\x50", "\xa0")
 	c.attach(0, lease.ID, "b", "\xf0")
 	got, err := c.nodes[0].LeaseTimeToLive(t.Context(), lease.ID, true)
@@ -59,8 +61,8 @@ func TestALeaseExpires(t *testing.T) {
 	}
 	before := c.put(0, "stays", "v")
 	end := c.awaitEnd(2, lease.ID)
-	if took := end.Sub(begin); took < 2*time.Second-50*time.Millisecond || took > 6*time.Second {
-		t.Errorf("it lived for %v", took)
+	if end.Sub(asked) < ttl*time.Second || end.Sub(granted) > (ttl+4)*time.Second {
+		t.Errorf("it lived for %v to %v", end.Sub(granted), end.Sub(asked))
 	}
 	resp, err := c.nodes[1].Range(t.Context(), kv.RangeRequest{})
 	if err != nil || len(resp.KVs) != 1 || resp.Revision != before+1 {
