@@ -23,7 +23,7 @@ func TestFailedSyncs(t *testing.T) {
 	t.Parallel()
 	seeds := uint64(powerSeeds)
 	if testing.Short() {
-		seeds = 2 // each takes a minute under the race detector
+		seeds = 1 // each takes a minute under the race detector
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -42,7 +42,12 @@ func (d *farDisk) files() vfs.FS {
 	}))
 }
 
-const farValues = 1800
+func farValues() int {
+	if testing.Short() {
+		return 900
+	}
+	return 1800
+}
 
 func farKey(i int) []byte   { return fmt.Appendf(nil, "%05d", i) }
 func farValue(i int) []byte { return bytes.Repeat(farKey(i), 2000) }
@@ -87,7 +92,7 @@ func TestColdReadsShareTheirWaits(t *testing.T) {
 		test.read()
 		reads, waits = disk.reads.Load()-reads, disk.waits.Load()-waits
 		t.Logf("%s: %v, %d waits for %d reads", test.name, time.Since(began), waits, reads)
-		if reads < farValues*9/10 || waits > reads/2 {
+		if int(reads) < farValues()*9/10 || waits > reads/2 {
 			t.Errorf("%s: %d waits for %d reads", test.name, waits, reads)
 		}
 	}
@@ -98,7 +103,7 @@ func (c *testCluster) putFarValues() {
 	var clients sync.WaitGroup
 	for client := range 64 {
 		clients.Go(func() {
-			for i := int(next.Add(1) - 1); i < farValues; i = int(next.Add(1) - 1) {
+			for i := int(next.Add(1) - 1); i < farValues(); i = int(next.Add(1) - 1) {
 				_, err := kv.Put(c.t.Context(), c.nodes[client%3],
 					kv.PutRequest{Key: farKey(i), Value: farValue(i)})
 				if err != nil {
@@ -112,7 +117,7 @@ func (c *testCluster) putFarValues() {
 }
 
 func (c *testCluster) listFarValues() {
-	for i := 0; i < farValues; {
+	for i := 0; i < farValues(); {
 		page, err := c.nodes[0].Range(c.t.Context(),
 			kv.RangeRequest{Range: kv.Range{Start: farKey(i)}, Limit: 300})
 		if err != nil || len(page.KVs) == 0 {
@@ -136,7 +141,7 @@ func (c *testCluster) watchFarValues() {
 	if _, err := s.Add(kv.WatchRequest{From: kv.FirstRevision}); err != nil {
 		c.t.Fatal(err)
 	}
-	for events := 0; events < farValues; {
+	for events := 0; events < farValues(); {
 		events += len(c.next(s).Events)
 	}
 }

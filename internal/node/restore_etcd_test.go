@@ -125,7 +125,11 @@ func (p past) equals(t *testing.T, want past) {
 func TestRestoreFromEtcd(t *testing.T) {
 	t.Parallel()
 	file, want := etcdOriginal(t)
-	for nodes, shards := range map[int]int{1: 1, 3: 5} {
+	shapes := map[int]int{1: 1, 3: 5}
+	if testing.Short() {
+		shapes = map[int]int{1: 2}
+	}
+	for nodes, shards := range shapes {
 		t.Run(fmt.Sprintf("%d nodes, %d shards", nodes, shards), func(t *testing.T) {
 			t.Parallel()
 			c := planCluster(t, nodes, Cluster{Shards: shards}, Config{Durability: DurabilityOS})

@@ -17,6 +17,9 @@ import (
 // TestRecoverShardsIsKilled: wherever the command is killed, it has recovered all shards or
 // none. After another call the node serves all keys.
 func TestRecoverShardsIsKilled(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes 20 seconds under the race detector")
+	}
 	t.Parallel()
 	c := newTestCluster(t, 3, 2, DurabilityOS)
 	c.awaitAll()
