@@ -95,7 +95,11 @@ func (j *job) beginOnce(ctx context.Context, overwrite bool) error {
 			return err
 		}
 	}
-	return j.target.commit(ctx, nil, mark{Source: at.cluster, Revision: at.revision})
+	first := mark{Source: at.cluster, Revision: at.revision}
+	if found {
+		return j.target.commit(ctx, nil, first)
+	}
+	return j.target.create(ctx, first)
 }
 
 // refuseItself refuses a target that is the source.

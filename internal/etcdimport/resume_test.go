@@ -306,3 +306,42 @@ func TestLeaseKept(t *testing.T) {
 		})
 	}
 }
+
+// pausedStore keeps its first transaction without an answer, as a paused node does.
+type pausedStore struct {
+	kv.Store
+	kept *kv.TxnRequest
+}
+
+// Txn implements kv.Store.
+func (s *pausedStore) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+	if s.kept == nil {
+		s.kept = &req
+		return kv.TxnResponse{}, kv.ErrUncertain
+	}
+	return s.Store.Txn(ctx, req)
+}
+
+// TestLateFirstMark: the first write of an import arrives after its end. The next import must
+// not find anything to resume, or it would undo what clients have written since.
+func TestLateFirstMark(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.put("a", "old", 0)
+		paused := &pausedStore{Store: w.opts.To}
+		w.opts.To = paused
+		w.do()
+		_, _ = w.to.Txn(w.t.Context(), *paused.kept)
+		w.same()
+		for _, key := range []string{"a", "b"} {
+			put := kv.PutRequest{Key: []byte(key), Value: []byte("new")}
+			if _, err := kv.Put(w.t.Context(), w.to, put); err != nil {
+				w.t.Fatal(err)
+			}
+		}
+		w.refused(etcdimport.ErrNotEmpty)
+		want := []string{"a=new 0", "b=new 0"}
+		if got := contents(w.t, w.to, kv.Range{}); !slices.Equal(got, want) {
+			w.t.Errorf("the target has %v, want %v", got, want)
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -25,6 +26,8 @@ type target struct {
 	mark mark
 	turn kv.Revision
 	by   uint64
+	// lease is the lease with which the mark is written; only create sets one.
+	lease kv.LeaseID
 }
 
 func newTarget(o *Options, keys kv.Range, p *patience) *target {
@@ -127,8 +130,40 @@ func (t *target) commit(ctx context.Context, ops []kv.Op, next mark) error {
 	return t.resolveCommit(next, resp.Results[0].Range.KVs)
 }
 
+// create writes a mark where there is none. That condition holds again after the import, when a
+// request that got no answer may still arrive. So the request also needs a lease, which ends here.
+func (t *target) create(ctx context.Context, first mark) error {
+	var lease kv.Lease
+	req := kv.LeaseGrantRequest{TTL: int64((t.total + 2*t.each + time.Minute) / time.Second)}
+	req.TTL = min(req.TTL, kv.LeaseTTLMax)
+	err := t.persist(ctx, "write to the target", func(ctx context.Context) (err error) {
+		lease, err = t.store.LeaseGrant(ctx, req)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	t.lease = lease.ID
+	err = t.commit(ctx, nil, first)
+	t.lease = 0
+	if err == nil {
+		err = t.commit(ctx, nil, first) // now the mark outlasts the lease
+	}
+	if err != nil {
+		return err // the lease expires
+	}
+	err = t.persist(ctx, "write to the target", func(ctx context.Context) error {
+		_, err := t.store.LeaseRevoke(ctx, lease.ID)
+		return err
+	})
+	if errors.Is(err, kv.ErrLeaseNotFound) {
+		return nil
+	}
+	return err
+}
+
 func (t *target) marking(ops []kv.Op, next mark) kv.TxnRequest {
-	put := kv.Op{Put: &kv.PutRequest{Key: t.markKey, Value: next.encode()}}
+	put := kv.Op{Put: &kv.PutRequest{Key: t.markKey, Value: next.encode(), Lease: t.lease}}
 	look := kv.Op{Range: &kv.RangeRequest{Range: kv.PointRange(t.markKey)}}
 	return kv.TxnRequest{
 		Compares: t.markIsOurs(),
