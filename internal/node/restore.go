@@ -120,11 +120,17 @@ func checkRestoreTarget(c Config) error {
 		return err
 	case found == nil:
 		return refuseForeign(c.hooks.fs, c.Dir)
-	case found.Restored.whole():
-		return kv.Invalid("data: %s holds the node %q already; a backup is restored into "+
-			"a new directory", c.Dir, found.Name)
 	}
-	return nil
+	return refuseNode(c.Dir, found)
+}
+
+// refuseNode refuses to restore into a directory whose description, if any, is that of a node.
+func refuseNode(dir string, found *description) error {
+	if found == nil || !found.Restored.whole() {
+		return nil
+	}
+	return kv.Invalid("data: %s holds the node %q already; a backup is restored into "+
+		"a new directory", dir, found.Name)
 }
 
 // run writes the directory from the results of scanBackup.
@@ -134,6 +140,11 @@ func (r *restorer) run() (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
+	// The directory was not locked while the backup was scanned, so a node may have run in it.
+	found, err := readDescription(d.fs, d.path)
+	if err := errors.Join(err, refuseNode(d.path, found)); err != nil {
+		return err
+	}
 	if err := d.describe(); err != nil {
 		return err
 	}

@@ -11,7 +11,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvfake"
 )
 
 // beforeWrites calls do before each write or sync of a disk, one call at a time.
@@ -118,4 +120,33 @@ func restoreOn(t *testing.T, o original, fs vfs.FS) {
 func tryRestore(o original, fs vfs.FS) error {
 	_, err := Restore(restoreConfig(fs), Backup{Name: "f", File: bytes.NewReader(o.file)})
 	return err
+}
+
+// TestRestoreKeepsNewNode: a node has run in the empty directory while the backup was read for
+// the first time. The restore must not delete its writes.
+func TestRestoreKeepsNewNode(t *testing.T) {
+	t.Parallel()
+	var file bytes.Buffer
+	if _, err := backup.Write(t.Context(), kvfake.New(), &file, backup.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	c := planCluster(t, 1, Cluster{Shards: 1}, Config{Durability: DurabilityOS})
+	run := sync.OnceFunc(func() {
+		c.start(0)
+		c.awaitReady(0)
+		c.put(0, "a", "1")
+		c.stop(0)
+	})
+	_, err := Restore(c.configs[0], Backup{
+		Name: "the-backup", File: bytes.NewReader(file.Bytes()),
+		Progress: func(_, _ int64) { run() },
+	})
+	if !errors.Is(err, kv.ErrInvalid) {
+		t.Errorf("the restore ends with %v", err)
+	}
+	c.start(0)
+	c.awaitReady(0)
+	if got := c.get(0, "a"); got != "1" {
+		t.Errorf("a is %q", got)
+	}
 }
