@@ -54,6 +54,7 @@ const (
 	KindDeleted     Kind = 'd'
 	KindLeaseRepair Kind = 'e'
 	KindEmptied     Kind = 'f'
+	KindRecovering  Kind = 'r'
 )
 
 const (

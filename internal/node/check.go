@@ -218,6 +218,9 @@ func (c *checker) openEngine(dir string) (engine.Engine, error) {
 }
 
 func (c *checker) checkContents() error {
+	if err := refuseUnfinished(c.engine, c.dir); err != nil {
+		return err
+	}
 	steps := []func() error{
 		c.checkIdentity, c.findShards, c.checkPlaces, c.checkMap, c.checkShards, c.checkGaps,
 		c.checkLogs,

@@ -1,9 +1,11 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -67,9 +69,9 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 	}
 }
 
-// TestKilledRecoveryRefusesLostNodes: a recovery appends entries to the logs that the lost nodes
-// would take for their own. So wherever it is killed, a directory that has one refuses these nodes.
-func TestKilledRecoveryRefusesLostNodes(t *testing.T) {
+// TestKilledRecoveryDoesNotStart: a recovery appends entries to the logs that the former group
+// would take for its own. So wherever it is killed, a directory with one is recovered or refused.
+func TestKilledRecoveryDoesNotStart(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
@@ -92,11 +94,27 @@ func TestKilledRecoveryRefusesLostNodes(t *testing.T) {
 	if after, _ := entriesAndLost(t, disk, dir); after == before {
 		t.Fatal("the recovery has appended nothing")
 	}
+	refused := 0
 	for i, left := range killed {
-		if entries, lost := entriesAndLost(t, left, dir); entries != before && len(lost) != 2 {
-			t.Fatalf("killed before write %d: %d new entries, and the lost nodes are %v", i,
-				entries-before, lost)
+		if entries, lost := entriesAndLost(t, left, dir); entries == before || len(lost) == 2 {
+			continue
 		}
+		refused++
+		config := c.configs[0]
+		config.hooks.fs = left
+		n, started := Start(config)
+		if started == nil {
+			t.Fatalf("killed before write %d: it starts, %v", i, n.Stop(t.Context()))
+		}
+		_, checked := check(left, dir, nil)
+		for _, err := range []error{started, checked} {
+			if !errors.Is(err, kv.ErrInvalid) || !strings.Contains(err.Error(), "not finished") {
+				t.Fatalf("killed before write %d: %v", i, err)
+			}
+		}
+	}
+	if refused == 0 {
+		t.Error("it was never killed between the log and the engine")
 	}
 }
 
