@@ -175,19 +175,25 @@ func TestOverload(t *testing.T) {
 }
 
 // TestUnreadLongRangeCountsAsAPage: a long range has reserved its memory, so the port does not
-// refuse the reads of others for it.
+// refuse the reads of others for it. It does count the bytes beyond the estimate.
 func TestUnreadLongRangeCountsAsAPage(t *testing.T) {
-	for memory, wantMiB := range map[int64]int{1 << 30: 4, 0: 6} {
+	for _, c := range []struct {
+		memory         int64
+		small, wantMiB int
+	}{{1 << 30, 0, 4}, {0, 0, 6}, {1 << 30, 80, 9}} {
 		synctest.Test(t, func(t *testing.T) {
 			store, registry := kvfake.New(), prometheus.NewRegistry()
-			for i := range byte(6) {
-				put := kv.PutRequest{Key: []byte{'a', i}, Value: make([]byte, 1<<20)}
+			for i := range c.small + 6 {
+				put := kv.PutRequest{Key: []byte{'a', byte(i)}, Value: make([]byte, 1<<20)}
+				if i < c.small {
+					put.Value = put.Value[:64<<10]
+				}
 				if _, err := kv.Put(t.Context(), store, put); err != nil {
 					t.Fatal(err)
 				}
 			}
 			conn := serve(t, etcdapi.Options{
-				Store: store, Maintainer: store, LongRangeBytes: memory, Registry: registry,
+				Store: store, Maintainer: store, LongRangeBytes: c.memory, Registry: registry,
 			})
 			call, err := conn.NewStream(t.Context(), &grpc.StreamDesc{}, pb.KV_Range_FullMethodName)
 			if err != nil {
@@ -197,8 +203,8 @@ func TestUnreadLongRangeCountsAsAPage(t *testing.T) {
 			if synctest.Wait(); err != nil {
 				t.Fatal(err)
 			}
-			if got := admittedBytes(t, registry) >> 20; got != wantMiB {
-				t.Errorf("with %d bytes for long ranges the port counts %d MiB", memory, got)
+			if got := admittedBytes(t, registry) >> 20; got != c.wantMiB {
+				t.Errorf("%+v: the port counts %d MiB", c, got)
 			}
 			err = call.RecvMsg(new(pb.RangeResponse))
 			if synctest.Wait(); err != nil || admittedBytes(t, registry) != 0 {

@@ -68,12 +68,15 @@ func (a *API) readPages(ctx context.Context, req kv.RangeRequest) (kv.RangeRespo
 			return resp, err
 		}
 	}
-	if a.limiters.long.bytesMax > 0 {
-		// Its memory is reserved. If the port counted it too, one slow client would stop all reads.
-		grpcserver.LimitCharge(ctx, pageBytesMax)
-	}
 	resp.KVs = slices.Grow(resp.KVs, int(max(all.keys-int64(len(resp.KVs)), 0)))
-	return a.readRest(kv.WithContinuation(ctx), req, resp)
+	resp, err = a.readRest(kv.WithContinuation(ctx), req, resp)
+	if err == nil && a.limiters.long.bytesMax > 0 {
+		// If the port counted the reserved memory too, one slow client would stop all reads. It
+		// does count the rest: later pages may have much larger values than the first.
+		unreserved := max(keyValuesSize(resp.KVs)-int(all.bytes), 0)
+		grpcserver.LimitCharge(ctx, pageBytesMax+unreserved)
+	}
+	return resp, err
 }
 
 // isPart reports whether the requested range continues after a page.
