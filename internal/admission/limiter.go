@@ -35,8 +35,10 @@ type Limiter struct {
 	target time.Duration
 	now    func() time.Time
 
-	// overtaken is the part of live that counts only against Bounds.Max. See Port.
-	live, overtaken, limit atomic.Int64
+	live, limit atomic.Int64
+	// overtaken is a part of live. A Port sets it, and overloaded.
+	overtaken  atomic.Int64
+	overloaded atomic.Bool
 	// done and refused are counted in this window, refusedTotal since the start.
 	done, refused, refusedTotal atomic.Int64
 	events                      atomic.Uint32
@@ -60,13 +62,21 @@ func New(b Bounds, target time.Duration, now func() time.Time) *Limiter {
 
 // Acquire admits n, or returns false.
 func (l *Limiter) Acquire(n int64) bool {
-	if live := l.live.Add(n) - n; live < min(l.limit.Load()+l.overtaken.Load(), l.bounds.Max) {
+	if live := l.live.Add(n) - n; live < min(l.limit.Load()+l.exempt(), l.bounds.Max) {
 		return true
 	}
 	l.live.Add(-n)
 	l.queue.wake() // one that waits may have seen n
 	l.countRefusal()
 	return false
+}
+
+// exempt returns the part of live that counts only against Bounds.Max.
+func (l *Limiter) exempt() int64 {
+	if l.overloaded.Load() {
+		return 0
+	}
+	return l.overtaken.Load()
 }
 
 func (l *Limiter) countRefusal() {
@@ -111,7 +121,7 @@ func (l *Limiter) event() {
 // endWindow computes the next limit after a window that was so long.
 func (l *Limiter) endWindow(elapsed time.Duration) {
 	done, refused := l.done.Swap(0), l.refused.Swap(0)
-	limit, live := l.limit.Load(), l.live.Load()-l.overtaken.Load()
+	limit, live := l.limit.Load(), l.live.Load()-l.exempt()
 	if refused == 0 && live <= limit/2 {
 		l.stalledFor = 0
 		l.limit.Store(stepToward(limit, l.bounds.Default, elapsed, recoverOver))

@@ -11,16 +11,29 @@ import (
 //
 // A request is overtaken once one that arrived about two targets later has been served. It does
 // not wait for the node then, but for a shard that is down, a lock or its client. So it counts only
-// against Bounds.Max, and does not keep out the others. Under overload all requests are slow, and
-// none is overtaken.
+// against Bounds.Max, and does not keep out the others.
+//
+// Under overload requests are overtaken too, since some queues are shorter than others. But these
+// are served in the end. While that is common, overtaken requests count like all.
 type Port struct {
 	limiter *RequestLimiter
 	latest  atomic.Pointer[Arrivals]
+	// served counts the requests served since latest began, servedLate the overtaken among them.
+	served, servedLate atomic.Int64
 
 	mu sync.Mutex
 	// pending are the Arrivals that were not overtaken, the oldest first.
 	pending []*Arrivals
+	// overloadedUntil is the time until which overtaken requests count like all.
+	overloadedUntil time.Time
 }
+
+const (
+	// A port is overloaded if over one in latePart of the requests that it serves were overtaken,
+	// and for overloadTargets targets after that.
+	latePart        = 10
+	overloadTargets = 4
+)
 
 // NewPort makes a limiter that admits as much as is finished within about target. Any goroutine
 // may call now, the clock.
@@ -59,11 +72,22 @@ func (p *Port) arrivals() *Arrivals {
 		p.pending = slices.DeleteFunc(p.pending, func(a *Arrivals) bool {
 			return a != latest && a.requests.Load() == 0
 		})
+		p.noteOverload(now)
 		next := &Arrivals{port: p, began: now}
 		p.pending = append(p.pending, next)
 		p.latest.Store(next)
 	}
 	return p.latest.Load()
+}
+
+// noteOverload decides how overtaken requests count from now on. p.mu is held.
+func (p *Port) noteOverload(now time.Time) {
+	if p.servedLate.Swap(0)*latePart > p.served.Swap(0) {
+		p.overloadedUntil = now.Add(overloadTargets * p.limiter.Requests.target)
+	}
+	overloaded := now.Before(p.overloadedUntil)
+	p.limiter.Requests.overloaded.Store(overloaded)
+	p.limiter.Bytes.overloaded.Store(overloaded)
 }
 
 // overtake marks the requests that arrived long before one that was served.
@@ -105,10 +129,20 @@ func (a *Arrivals) Charge(bytes int) {
 func (a *Arrivals) Release(bytes int, served bool) {
 	a.requests.add(-1, a.port.limiter.Requests)
 	a.addBytes(-bytes)
-	if served && !a.servedAny.Load() && !a.servedAny.Swap(true) {
-		a.port.overtake(a)
+	if served {
+		a.noteServed()
 	}
 	a.port.limiter.Release(bytes, served)
+}
+
+func (a *Arrivals) noteServed() {
+	a.port.served.Add(1)
+	if a.requests.Load()&overtaken != 0 {
+		a.port.servedLate.Add(1)
+	}
+	if !a.servedAny.Load() && !a.servedAny.Swap(true) {
+		a.port.overtake(a)
+	}
 }
 
 func (a *Arrivals) addBytes(bytes int) {

@@ -77,17 +77,29 @@ func TestOvertakenRequestsAreBounded(t *testing.T) {
 	}
 }
 
-// A server that is slow for all is overloaded: its old requests count.
-func TestSlowRequestsAreNotOvertaken(t *testing.T) {
-	w, free := newPortWorld(100), time.Unix(1, 0)
-	const each = 4 * time.Millisecond
-	w.run(time.Minute, func(int) {
-		if next := max(free.Sub(w.at), 0) + each; w.send(next, true) {
-			free = w.at.Add(next)
+// Requests that wait in a long queue count, also if others pass it. Once the overload has ended,
+// those to a shard that is down leave room again.
+func TestSlowRequestsCount(t *testing.T) {
+	for _, othersPass := range []bool{false, true} {
+		w, free := newPortWorld(100), time.Unix(1, 0)
+		const each = 4 * time.Millisecond
+		w.run(time.Minute, func(ms int) {
+			if othersPass && ms%10 == 0 {
+				w.send(time.Millisecond, true)
+			}
+			if next := max(free.Sub(w.at), 0) + each; w.send(next, true) {
+				free = w.at.Add(next)
+			}
+		})
+		if live, _ := w.port.Limiter().Live(); live > RequestBounds.Min {
+			t.Errorf("others pass: %t; %d are in progress", othersPass, live)
 		}
-	})
-	if live, _ := w.port.Limiter().Live(); live > RequestBounds.Min {
-		t.Errorf("%d are in progress", live)
+		w.run(20*time.Second, func(ms int) {
+			w.send(5*time.Second, false)
+			if ms%10 == 0 && !w.send(time.Millisecond, true) && ms > 10_000 {
+				t.Fatalf("a request is refused %d ms after the overload", ms)
+			}
+		})
 	}
 }
 
