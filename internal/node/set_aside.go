@@ -87,11 +87,14 @@ func (d *directory) setContentsAside() (string, error) {
 	return to, d.moveAll(d.path, to)
 }
 
-// moveAll moves everything from one directory to another, the description last.
+// moveAll moves everything from one directory to another. The description is last, and before it
+// the file that keeps the node from starting.
 func (d *directory) moveAll(from, to string) error {
 	names, err := listOwn(d.fs, from)
-	if at := slices.Index(names, fileDescription); at >= 0 {
-		names = append(slices.Delete(names, at, at+1), fileDescription)
+	for _, last := range []string{fileDiverged, fileDescription} {
+		if at := slices.Index(names, last); at >= 0 {
+			names = append(slices.Delete(names, at, at+1), last)
+		}
 	}
 	for _, name := range names {
 		if err == nil {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -128,5 +129,31 @@ func TestSetAsideOnAMountPoint(t *testing.T) {
 		c.start(0) // with an empty directory
 		c.awaitReady(0)
 		c.stop(0)
+	}
+}
+
+// Wherever a move is interrupted, a diverged history keeps the file that stops its node.
+func TestInterruptedMoveKeepsDivergence(t *testing.T) {
+	for range 20 { // the names are listed in any order
+		testInterruptedMove(t)
+	}
+}
+
+func testInterruptedMove(t *testing.T) {
+	disk := vfs.NewMem()
+	for _, name := range []string{fileDiverged, dirEngine, dirLog, fileDescription} {
+		if err := disk.MkdirAll(disk.PathJoin("/data", name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d := &directory{path: "/data", fs: beforeWrites(disk, func() {
+		left, _ := listOwn(disk, "/data")
+		hasHistory := slices.Contains(left, dirEngine) || slices.Contains(left, dirLog)
+		if hasHistory && !slices.Contains(left, fileDiverged) {
+			t.Errorf("the directory has %v", left)
+		}
+	})}
+	if _, err := d.setContentsAside(); err != nil {
+		t.Fatal(err)
 	}
 }
