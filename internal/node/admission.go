@@ -84,6 +84,9 @@ type limiterSlot struct {
 	// node counts the request and writeBytes.
 	node       *nodeLimiter
 	writeBytes int
+	// endTurn is set for a bulk transaction. It keeps its turn for as long as the worker has it,
+	// also if its caller gives up.
+	endTurn func(served bool)
 }
 
 // slot returns the slot for a request to a shard.
@@ -189,6 +192,9 @@ func (v *limiterSlot) readmit(ctx context.Context, shard kv.ShardID, req *worker
 func (v *limiterSlot) release(r *worker.Reply, err error) {
 	if v.node != nil {
 		v.node.release(v.writeBytes)
+	}
+	if v.endTurn != nil {
+		v.endTurn(err == nil || isDone(err))
 	}
 	if v.limiter == nil {
 		return

@@ -14,11 +14,11 @@ import (
 const shortTxnOps = 16
 
 // awaitTurn lets a bulk transaction wait its turn, for up to the request timeout, or half of the
-// client's time. end is as that of admission.Bulk.
+// client's time. end is as that of admission.Bulk, and nil for other transactions.
 func (s *store) awaitTurn(ctx context.Context, req *kv.TxnRequest) (end func(bool), err error) {
 	keys := keysOfBulk(req, s.shards.Map())
 	if keys == 0 {
-		return func(bool) {}, nil
+		return nil, nil
 	}
 	if end = s.limiters.bulk.Wait(ctx, int64(keys), s.cfg.RequestTimeout); end == nil {
 		return nil, fmt.Errorf("%w: large transactions over several shards wait their "+

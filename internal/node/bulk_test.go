@@ -9,6 +9,8 @@ import (
 
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // While bulk transactions have no room they are refused without an effect, and all others run.
@@ -56,4 +58,48 @@ func TestOnlyBulkTxnsWaitTheirTurn(t *testing.T) {
 	if s, _ := n.limiters.bulk.Stats(); s.Live != 0 || s.Refused != 1 {
 		t.Errorf("at the end: %+v", s)
 	}
+}
+
+// A transaction goes on when its caller gives up. If the next one got its turn then, clients that
+// give up would lift the limit.
+func TestAbandonedBulkTxnKeepsItsTurn(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 1, Cluster{Shards: 2}, Config{Durability: DurabilityMemory, Workers: 1})
+	c.awaitReady(0)
+	n := c.nodes[0]
+	n.limiters.bulk = admission.NewBulk(time.Hour)
+	req := kv.TxnRequest{Success: []kv.Op{{Put: &kv.PutRequest{Key: highKey}}}}
+	for i := range shortTxnOps {
+		put := &kv.PutRequest{Key: fmt.Appendf(nil, "%s%d", lowKey, i)}
+		req.Success = append(req.Success, kv.Op{Put: put})
+	}
+
+	thread, held, resume := n.threads.get()[0], make(chan struct{}), make(chan struct{})
+	go thread.call(t.Context(), func(wire.Instant, *worker.Worker) { close(held); <-resume })
+	<-held
+	ctx, giveUp := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { _, err := n.Txn(ctx, req); ended <- err }()
+	c.await("the thread to have it", func() error {
+		thread.mu.Lock()
+		defer thread.mu.Unlock()
+		for _, w := range thread.waiting {
+			if w.slot.writeBytes == req.Size() {
+				return nil
+			}
+		}
+		return errors.New("it has not")
+	})
+	giveUp()
+	err := <-ended
+	if s, _ := n.limiters.bulk.Stats(); !errors.Is(err, kv.ErrUncertain) || s.Live == 0 {
+		t.Errorf("after the caller has left: %v, %+v", err, s)
+	}
+	close(resume)
+	c.await("its turn to end", func() error {
+		if s, _ := n.limiters.bulk.Stats(); s.Live != 0 {
+			return fmt.Errorf("%d keys are in progress", s.Live)
+		}
+		return nil
+	})
 }

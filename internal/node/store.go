@@ -62,8 +62,8 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
-	r, err := s.do(ctx, firstKey(&req), worker.Request{Txn: &req})
-	end(err == nil || isDone(err))
+	shard := s.shards.Map().Locate(firstKey(&req)).ID
+	r, err := s.doInTurn(ctx, shard, worker.Request{Txn: &req}, end)
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
@@ -105,8 +105,19 @@ const longValueBytes = 64 << 10
 func (s *store) doAt(
 	ctx context.Context, shard kv.ShardID, req worker.Request,
 ) (worker.Reply, error) {
+	return s.doInTurn(ctx, shard, req, nil)
+}
+
+// doInTurn is doAt. Once the request has ended it calls endTurn, unless that is nil.
+func (s *store) doInTurn(
+	ctx context.Context, shard kv.ShardID, req worker.Request, endTurn func(served bool),
+) (worker.Reply, error) {
 	slot := s.limiters.slot(shard, &req)
+	slot.endTurn = endTurn
 	if err := slot.admitOrWait(ctx, shard, &req); err != nil {
+		if endTurn != nil {
+			endTurn(false)
+		}
 		return worker.Reply{}, err
 	}
 	req.LongValues = slot.estimate != nil && req.Range.IsPoint() && slot.bytes >= longValueBytes
