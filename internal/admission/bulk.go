@@ -38,7 +38,8 @@ func NewBulk(target time.Duration) *Bulk { return &Bulk{keys: New(BulkBounds, ta
 // that the transaction was finished in time.
 //
 // The keys count for at most twice the target. A transaction that takes longer waits for locks or
-// for a shard that is down, and must not stop those of other shards.
+// for a shard that is down, and must not stop those of other shards. Or the limit was too
+// high, so that falls to its minimum: else as many again would begin beside the slow ones.
 func (b *Bulk) Wait(
 	ctx context.Context, keys int64, patience time.Duration,
 ) (end func(served bool)) {
@@ -55,6 +56,7 @@ func (b *Bulk) Wait(
 		}
 	}
 	overdue := time.AfterFunc(2*b.keys.target, func() {
+		b.keys.limit.Store(BulkBounds.Min)
 		b.keys.Charge(-keys)
 		b.admit()
 	})

@@ -88,3 +88,16 @@ func TestBulkDoesNotWaitForHangingOnes(t *testing.T) {
 		}
 	})
 }
+
+// Slow transactions no longer count, but only a few may begin in their place.
+func TestSlowBulkTxnsLowerTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBulk(target)
+		end := b.Wait(t.Context(), BulkBounds.Default, time.Hour)
+		time.Sleep(3 * target)
+		if s, _ := b.Stats(); s.Live != 0 || s.Limit != BulkBounds.Min {
+			t.Errorf("%+v", s)
+		}
+		end(true)
+	})
+}
