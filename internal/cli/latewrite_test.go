@@ -94,21 +94,28 @@ func TestLoadIsNotUndoneByPausedNode(t *testing.T) {
 	}
 }
 
-// blindStore refuses compares, as a cluster does for a user who may only write.
-type blindStore struct{ *kvfake.Store }
+// noCompareStore answers each transaction that has compares with err, or else fails these.
+type noCompareStore struct {
+	*kvfake.Store
+	err error
+}
 
-func (s blindStore) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+func (s noCompareStore) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
 	if len(req.Compares) > 0 {
-		return kv.TxnResponse{}, kv.ErrPermissionDenied
+		return kv.TxnResponse{}, s.err
 	}
 	return s.Store.Txn(ctx, req)
 }
 
-func TestLoadWithoutPermissionToRead(t *testing.T) {
+// A batch goes without its compare if the user may only write, if the compare makes it too large,
+// or if others keep writing its first key.
+func TestLoadWithoutCompare(t *testing.T) {
 	t.Parallel()
-	w := &loading{store: blindStore{kvfake.New()}, timeout: time.Minute}
-	w.batch = []kv.Op{{Put: &kv.PutRequest{Key: []byte("k")}}}
-	if resp, err := w.put(t.Context()); err != nil || !resp.Succeeded {
-		t.Errorf("%+v, %v", resp, err)
+	for _, refusal := range []error{kv.ErrPermissionDenied, kv.ErrTooLarge, nil} {
+		w := &loading{store: noCompareStore{kvfake.New(), refusal}, timeout: time.Minute}
+		w.batch = []kv.Op{{Put: &kv.PutRequest{Key: []byte("k")}}}
+		if resp, err := w.put(t.Context()); err != nil || !resp.Succeeded {
+			t.Errorf("after %v: %+v, %v", refusal, resp, err)
+		}
 	}
 }

@@ -52,6 +52,11 @@ func TestOnlyBulkTxnsWaitTheirTurn(t *testing.T) {
 	}
 
 	end(true)
+	n.limiters.node.requests.Add(nodeRequestsMax) // its turn must end though the node refuses it
+	if _, err := n.Txn(t.Context(), bulk); !errors.Is(err, kv.ErrTooManyRequests) {
+		t.Errorf("on a full node: %v", err)
+	}
+	n.limiters.node.requests.Add(-nodeRequestsMax)
 	if _, err := n.Txn(t.Context(), bulk); err != nil {
 		t.Errorf("with room: %v", err)
 	}
