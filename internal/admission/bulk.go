@@ -38,8 +38,8 @@ func NewBulk(target time.Duration) *Bulk { return &Bulk{keys: New(BulkBounds, ta
 // that the transaction was finished in time.
 //
 // The keys count for at most twice the target. A transaction that takes longer waits for locks or
-// for a shard that is down, and must not stop those of other shards. Or the limit was too
-// high, so that falls to its minimum: else as many again would begin beside the slow ones.
+// for a shard that is down, and must not stop those of other shards. It may also be slow because
+// the limit is too high. So the limit falls to its minimum, and only few begin in its place.
 func (b *Bulk) Wait(
 	ctx context.Context, keys int64, patience time.Duration,
 ) (end func(served bool)) {

@@ -218,7 +218,7 @@ func (c *checker) openEngine(dir string) (engine.Engine, error) {
 }
 
 func (c *checker) checkContents() error {
-	if err := refuseUnfinished(c.engine, c.dir); err != nil {
+	if err := refuseRecovering(c.engine, c.dir); err != nil {
 		return err
 	}
 	steps := []func() error{

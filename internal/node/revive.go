@@ -62,7 +62,7 @@ func FindOrphans(dir string, loss Loss) (survey Survey, err error) {
 // RecoverShards makes each chosen orphan the only copy of its shard, and returns what it
 // found. The node stays in its cluster, and other shards are not touched. If it is killed,
 // call it again: one flush of the engine changes all shards or none, and an entry that skips
-// revisions in the log from before is followed by another. Until then the node does not start.
+// revisions in the log from before is followed by another. The node may not start until then.
 //
 // It removes the mark of a Divergence only if it recovers all copies of the node: any other may
 // be the one that contradicts its leader.
@@ -277,7 +277,7 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 	}
 	if !b.Empty() {
 		err := member.MarkLost(b, e, slices.Collect(maps.Keys(o.lost)), recovered)
-		if err := errors.Join(err, markLeaseRepair(b), o.markUnfinished(e, b)); err != nil {
+		if err := errors.Join(err, markLeaseRepair(b), o.markRecovering(e, b)); err != nil {
 			return errors.Join(err, b.Close())
 		}
 	}

@@ -53,7 +53,7 @@ func (r *resources) openStorage() error {
 	r.writer = raftlog.NewWriter(r.raftlog, r.log, func(err error) {
 		r.fail(fmt.Errorf("raft log: %w", err))
 	})
-	return refuseUnfinished(e, r.dir.path)
+	return refuseRecovering(e, r.dir.path)
 }
 
 // engineFailed ends the node. A worker may wait for the engine for ever, so it can't

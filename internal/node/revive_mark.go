@@ -9,10 +9,10 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// markUnfinished records durably that the recovery of the chosen orphans has begun, and writes into
+// markRecovering records durably that the recovery of the chosen orphans has begun, and writes into
 // last that it has ended. In between it appends entries that no leader has made. The former group
 // may have others with the same term and index, so the node must not start as a member of that.
-func (o *orphanage) markUnfinished(e engine.Engine, last engine.Batch) error {
+func (o *orphanage) markRecovering(e engine.Engine, last engine.Batch) error {
 	b := e.NewBatch()
 	for _, s := range o.Orphans {
 		if !s.Chosen {
@@ -26,8 +26,8 @@ func (o *orphanage) markUnfinished(e engine.Engine, last engine.Batch) error {
 	return inOrder(b.Commit, e.Flush)
 }
 
-// refuseUnfinished refuses a directory in which the recovery of a shard has begun and not ended.
-func refuseUnfinished(e engine.Reader, dir string) error {
+// refuseRecovering refuses a directory in which the recovery of a shard has begun and not ended.
+func refuseRecovering(e engine.Reader, dir string) error {
 	marks := kv.PrefixRange(keyspace.NodeKey(keyspace.KindRecovering))
 	it, err := e.NewIter(marks.Start, marks.End)
 	if err != nil {
