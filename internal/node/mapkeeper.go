@@ -48,8 +48,7 @@ func (k *mapKeeper) follow() error {
 	}
 	self := m.Node(k.self.ID)
 	if self == nil || self.State == placement.NodeGone {
-		return kv.Because(ErrRemoved, "the node was removed from the cluster. To have it join "+
-			"again, remove its data directory, and start it with --join")
+		return errLeft
 	}
 	k.setPeers(m)
 	// node.json comes last: a node that has it needs the map to start.
@@ -118,8 +117,8 @@ const leavePause = 5 * followPause
 // ErrRemoved is the cause of a node's end if it is no member of its cluster any more.
 var ErrRemoved = kv.Invalid("the node was removed")
 
-var errLeft = kv.Because(ErrRemoved,
-	"the node has left the cluster, and its data directory is of no use any more")
+var errLeft = kv.Because(ErrRemoved, "the node has left the cluster, and its data directory is "+
+	"of no use any more. To have it join again, start it with an empty one, and with --join")
 
 // hasLeft reports whether the node was removed and has no replica any more. It then
 // ends, before the others drop it from the map: until then it can finish the requests

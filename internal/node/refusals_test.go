@@ -123,3 +123,24 @@ func TestRefusedNodeHasNotLeft(t *testing.T) {
 		t.Errorf("it ends with %q", why)
 	}
 }
+
+// A node that was down may miss the map in which it is leaving, and get the one without it.
+func TestNodeFindsItselfGone(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 2, 1, DurabilityOS)
+	c.awaitAll()
+	c.stop(0)
+	m := c.nodes[1].namedMap()
+	leaving, err := m.Leave(2, placement.NewReports([]kv.StatusAnswer{{Node: 1}, {Node: 2}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	gone, err := leaving.Remove(2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.nodes[1].shards.Offer(&gone)
+	if why := awaitFailure(t, c.nodes[1]); why != errLeft.Error() {
+		t.Errorf("it ends with %q", why)
+	}
+}
