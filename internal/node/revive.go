@@ -97,6 +97,9 @@ func (d *directory) reviveWith(e engine.Engine, loss Loss) (survey Survey, err e
 		if err != nil {
 			return err
 		}
+		if err := refuseRecovering(e, d.path, found.Orphans...); err != nil {
+			return err
+		}
 		survey = found.Survey
 		if err := found.revive(e, log); err != nil || !found.areAllChosen() {
 			return err

@@ -45,7 +45,9 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 	}
 	// lastWith has the last directory in which so many shards were still to be recovered.
 	lastWith := map[int]*vfs.MemFS{}
+	var unfinished *vfs.MemFS
 	for i, left := range killed {
+		other := crashOf(left, 100, rng)
 		found, err := recoverShardsIn(left, dir, loss)
 		if err != nil {
 			t.Fatalf("killed before write %d: %v", i, err)
@@ -53,7 +55,17 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 		if problems, err := check(left, dir, nil); err != nil || len(problems) > 0 {
 			t.Fatalf("killed before write %d: check: %v, %v", i, problems, err)
 		}
-		lastWith[len(found.Orphans)] = left
+		if lastWith[len(found.Orphans)] = left; len(found.Orphans) > 0 {
+			unfinished = other
+		}
+	}
+	// A shard that has got no entry may be left to another node after all.
+	loss.Shards = []kv.ShardID{0, 1}
+	if _, err := recoverShardsIn(unfinished, dir, loss); err != nil {
+		t.Fatal(err)
+	}
+	if problems, err := check(unfinished, dir, nil); err != nil || len(problems) > 0 {
+		t.Fatalf("with fewer shards: check: %v, %v", problems, err)
 	}
 	if len(lastWith) != 2 || lastWith[0] == nil || lastWith[3] == nil {
 		t.Fatalf("the numbers of shards to recover are not just 0 and 3: %v", lastWith)
@@ -71,6 +83,7 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 
 // TestKilledRecoveryDoesNotStart: a recovery appends entries to the logs that the former group
 // would take for its own. So wherever it is killed, a directory with one is recovered or refused.
+// A second recovery can't leave out such a shard.
 func TestKilledRecoveryDoesNotStart(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
@@ -107,7 +120,9 @@ func TestKilledRecoveryDoesNotStart(t *testing.T) {
 			t.Fatalf("killed before write %d: it starts, %v", i, n.Stop(t.Context()))
 		}
 		_, checked := check(left, dir, nil)
-		for _, err := range []error{started, checked} {
+		fewer := Loss{Nodes: []string{"n2", "n3"}, Shards: []kv.ShardID{kv.SystemShard}}
+		_, repeated := recoverShardsIn(left, dir, fewer)
+		for _, err := range []error{started, checked, repeated} {
 			if !errors.Is(err, kv.ErrInvalid) || !strings.Contains(err.Error(), "not finished") {
 				t.Fatalf("killed before write %d: %v", i, err)
 			}

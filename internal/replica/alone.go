@@ -113,7 +113,7 @@ func AppendOracleMark(log *raftlog.Log, mark kv.Revision) error {
 // without writes. It appends that as AppendOracleMark does, and leaves other shards alone.
 func SkipRevisions(e engine.Reader, log *raftlog.Log, shard kv.ShardID, rev kv.Revision) error {
 	st, err := loadState(e, shard)
-	if err != nil || shard == kv.SystemShard || !hasOwnRevisions(&st.desc) {
+	if err != nil || shard == kv.SystemShard || !HasOwnRevisions(&st.desc) {
 		return err
 	}
 	return appendAlone(log, shard, appendEffect([]byte{kindEffects}, effect{rev: rev}))

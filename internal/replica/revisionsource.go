@@ -37,10 +37,11 @@ type revisionSource interface {
 // IsSelfSequenced reports whether the shard's revisions come from its own log, because
 // it has all keys.
 func (v *Revisions) IsSelfSequenced() bool {
-	return v.cfg.SelfSequenced && hasOwnRevisions(&v.state.desc)
+	return v.cfg.SelfSequenced && HasOwnRevisions(&v.state.desc)
 }
 
-func hasOwnRevisions(d *placement.Descriptor) bool {
+// HasOwnRevisions reports whether a shard of keys may number its writes without the oracle.
+func HasOwnRevisions(d *placement.Descriptor) bool {
 	return !d.Shared && len(d.Start) == 0 && d.End == nil
 }
 
