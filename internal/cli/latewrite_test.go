@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/httpapi"
@@ -88,7 +89,8 @@ func TestLoadIsNotUndoneByPausedNode(t *testing.T) {
 			"load", file, "--endpoints", endpoints, "--timeout", "3s")
 		resume()
 		got, err := store.Range(t.Context(), kv.RangeRequest{Range: kv.PointRange([]byte("k"))})
-		if code != 0 || err != nil || string(got.KVs[0].Value) != "4" {
+		warned := strings.Contains(errs, "may still take effect")
+		if code != 0 || err != nil || !warned || string(got.KVs[0].Value) != "4" {
 			t.Errorf("paused after %d: %d, %q; %+v, %v", after, code, errs, got.KVs, err)
 		}
 	}
@@ -118,4 +120,29 @@ func TestLoadWithoutCompare(t *testing.T) {
 			t.Errorf("after %v: %+v, %v", refusal, resp, err)
 		}
 	}
+}
+
+// distantStore takes three seconds for a transaction.
+type distantStore struct{ *kvfake.Store }
+
+func (s distantStore) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+	select {
+	case <-time.After(3 * time.Second):
+		return s.Store.Txn(ctx, req)
+	case <-ctx.Done():
+		return kv.TxnResponse{}, kv.ErrUncertain
+	}
+}
+
+// A batch whose compare fails has the whole timeout for its next request.
+func TestLoadTimesEachRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := kvfake.New()
+		put(t, store, "k")
+		w := &loading{store: distantStore{store}, timeout: 5 * time.Second}
+		w.batch = []kv.Op{{Put: &kv.PutRequest{Key: []byte("k")}}}
+		if resp, err := w.put(t.Context()); err != nil || !resp.Succeeded {
+			t.Errorf("%+v, %v", resp, err)
+		}
+	})
 }

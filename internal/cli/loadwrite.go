@@ -30,6 +30,8 @@ type loading struct {
 	revision kv.Revision
 	// blind says that the user may not read, so transactions can't compare.
 	blind bool
+	// unsure says that a transaction got no answer.
+	unsure bool
 }
 
 // batchBytesMax is the approximate maximum size of a transaction's pairs.
@@ -53,6 +55,10 @@ func (l *loadCommand) write(
 		err = w.flush(cmd.Context())
 	}
 	w.meter.end()
+	if w.unsure {
+		fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: warning: a transaction that got no answer may "+
+			"still take effect; see that all nodes answer before you change or delete these keys")
+	}
 	if err != nil {
 		err = ended(cmd.Context(), err)
 		if errors.Is(err, errInterrupted) {
@@ -120,12 +126,11 @@ func (w *loading) flush(ctx context.Context) error {
 const guardedTries = 3
 
 // put sends the batch on condition that its first key has not changed since a revision that has
-// passed. So a request that got no answer does nothing if it arrives after its repetition.
+// passed. So a request that got no answer does nothing if it arrives after its repetition, unless
+// that key was deleted since.
 func (w *loading) put(ctx context.Context) (kv.TxnResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, w.timeout)
-	defer cancel()
 	for try := 0; try < guardedTries && !w.blind; try++ {
-		resp, err := w.store.Txn(ctx, kv.TxnRequest{Success: w.batch, Compares: []kv.Compare{{
+		resp, err := w.txn(ctx, kv.TxnRequest{Success: w.batch, Compares: []kv.Compare{{
 			Key: w.batch[0].Put.Key, Target: kv.CompareMod, Relation: kv.Less,
 			Number: int64(w.revision) + 1,
 		}}})
@@ -138,5 +143,13 @@ func (w *loading) put(ctx context.Context) (kv.TxnResponse, error) {
 		}
 		w.revision = resp.Revision
 	}
-	return w.store.Txn(ctx, kv.TxnRequest{Success: w.batch})
+	return w.txn(ctx, kv.TxnRequest{Success: w.batch})
+}
+
+func (w *loading) txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, w.timeout)
+	defer cancel()
+	resp, err := w.store.Txn(ctx, req)
+	w.unsure = w.unsure || errors.Is(err, kv.ErrUncertain)
+	return resp, err
 }
