@@ -311,12 +311,16 @@ func TestLeaseKept(t *testing.T) {
 type pausedStore struct {
 	kv.Store
 	kept *kv.TxnRequest
+	// onPause, if set, is called with that transaction.
+	onPause func()
 }
 
 // Txn implements kv.Store.
 func (s *pausedStore) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
 	if s.kept == nil {
-		s.kept = &req
+		if s.kept = &req; s.onPause != nil {
+			s.onPause()
+		}
 		return kv.TxnResponse{}, kv.ErrUncertain
 	}
 	return s.Store.Txn(ctx, req)
@@ -342,6 +346,22 @@ func TestLateFirstMark(t *testing.T) {
 		want := []string{"a=new 0", "b=new 0"}
 		if got := contents(w.t, w.to, kv.Range{}); !slices.Equal(got, want) {
 			w.t.Errorf("the target has %v, want %v", got, want)
+		}
+	})
+}
+
+// The first write of an import can't take effect either if the user interrupts the wait for it.
+func TestFirstMarkOfInterruptedImport(t *testing.T) {
+	inWorld(t, func(w *world) {
+		ctx, interrupt := context.WithCancel(w.t.Context())
+		defer interrupt()
+		paused := &pausedStore{Store: w.opts.To, onPause: interrupt}
+		w.opts.To = paused
+		if _, err := etcdimport.Import(ctx, w.opts); !errors.Is(err, kv.ErrUncertain) {
+			w.t.Fatalf("the import ends with %v", err)
+		}
+		if _, err := w.to.Txn(w.t.Context(), *paused.kept); !errors.Is(err, kv.ErrLeaseNotFound) {
+			w.t.Errorf("the late write ends with %v", err)
 		}
 	})
 }

@@ -130,6 +130,9 @@ func (t *target) commit(ctx context.Context, ops []kv.Op, next mark) error {
 	return t.resolveCommit(next, resp.Results[0].Range.KVs)
 }
 
+// lastRevokeTimeout is how long a failed or interrupted create tries to revoke its lease.
+const lastRevokeTimeout = 2 * time.Second
+
 // create writes a mark where there is none. That condition holds again after the import, when a
 // request that got no answer may still arrive. So the request also needs a lease, which ends here.
 func (t *target) create(ctx context.Context, first mark) error {
@@ -150,7 +153,10 @@ func (t *target) create(ctx context.Context, first mark) error {
 		err = t.commit(ctx, nil, first) // now the mark outlasts the lease
 	}
 	if err != nil {
-		return err // the lease expires
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastRevokeTimeout)
+		defer cancel()
+		_, _ = t.store.LeaseRevoke(ctx, lease.ID) // or else it expires
+		return err
 	}
 	err = t.persist(ctx, "write to the target", func(ctx context.Context) error {
 		_, err := t.store.LeaseRevoke(ctx, lease.ID)
