@@ -96,6 +96,7 @@ func TestWatermarks(t *testing.T) {
 	for i, n := range nodes {
 		conn := serve(t, etcdapi.Options{
 			Store: n, Maintainer: n, ProgressInterval: 100 * time.Millisecond,
+			RequestTimeout: 2 * time.Minute, // as that of the nodes
 		})
 		stream, err := pb.NewWatchClient(conn).Watch(ctx)
 		if err != nil {

@@ -44,7 +44,7 @@ func (c *testCluster) awaitEnd(i int, id kv.LeaseID) time.Time {
 // one revision.
 func TestALeaseExpires(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, 4, DurabilityOS)
+	c := newClusterOf(t, 3, Cluster{Shards: 4}, Config{Durability: DurabilityOS, hooks: steady})
 	c.awaitAll()
 	const ttl = 6 // enough for the puts on a busy machine
 	asked := time.Now()
