@@ -29,7 +29,9 @@ type listed struct {
 	replacedBytes, emptied int
 	// bytes is the size of all cached versions and ranges.
 	bytes int
-	pool  *RecentPool
+	// crowded counts the reads that would have added a range to nearly rangesMax others.
+	crowded int
+	pool    *RecentPool
 	// The pivots are for searches, which would allocate one each.
 	pivot      listedVersion
 	rangePivot listedRange

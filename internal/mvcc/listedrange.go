@@ -99,6 +99,26 @@ func (l *listed) lastPart(keys kv.Range) (part kv.Range, in *listedRange) {
 	return keys.Intersect(kv.Range{Start: last.End}), nil
 }
 
+// admits reports whether to cache a read of keys that are in no range. Among nearly rangesMax it
+// would soon evict another, so only a few are, and those that continue a range. Otherwise each
+// page from anywhere in a large store would pay for filling the cache.
+func (l *listed) admits(keys kv.Range, reverse bool) bool {
+	if l.ranges.Len() < rangesMax-rangesEvicted || l.continues(keys, reverse) {
+		return true
+	}
+	l.crowded++
+	return l.crowded%missesPerEviction == 0
+}
+
+// continues reports whether a read of keys that are in no range begins at the border of one.
+func (l *listed) continues(keys kv.Range, reverse bool) bool {
+	if reverse {
+		return keys.End != nil && l.find(keys.End) != nil
+	}
+	lower := l.below(keys.Start, false)
+	return lower != nil && bytes.Equal(lower.End, keys.Start)
+}
+
 // include adds a range that overlaps no other, and whose keys are in the trees.
 func (l *listed) include(r *listedRange) {
 	r.Start, r.End = bytes.Clone(r.Start), bytes.Clone(r.End)

@@ -75,6 +75,7 @@ func (c *storedCursor) enter() {
 	seesNewest := !recent.uncommitted && (!c.reverse || recent.wants(c.layers.at))
 	if c.enterEngine(part); c.failure == nil && cached == nil && seesNewest {
 		c.filling = &filling{listed: c.listed, keys: part, reverse: c.reverse}
+		c.filling.full = !c.listed.admits(part, c.reverse)
 		c.stored.filling = c.filling
 	}
 }

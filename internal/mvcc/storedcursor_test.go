@@ -223,6 +223,38 @@ func TestSmallRangesAreBounded(t *testing.T) {
 	}
 }
 
+// Scattered reads reach the bound of ranges long before that of bytes. Few are cached then, but one
+// that is repeated is, and so are the pages that follow it.
+func TestScatteredReadsSeldomFillTheCache(t *testing.T) {
+	key := func(i int) []byte { return fmt.Appendf(nil, "k%04d", i) }
+	keys := func(first, last int) kv.Range { return kv.Range{Start: key(first), End: key(last)} }
+	r, bounds := valueCounter{created(t, 9000, 2), new(int)}, roomy
+	bounds.ListedBytesMax, bounds.DescendingOldMin = 64<<20, 0
+	v := View{Reader: r, Recent: NewRecent(bounds, 2), Current: 2}
+	cached := 0
+	for i := range 4 * rangesMax {
+		one := kv.RangeRequest{Range: keys(2*i, 2*i+1)}
+		if keysRead(t, v, r, one); i >= rangesMax && v.Recent.listed.find(one.Start) != nil {
+			cached++
+		}
+	}
+	if checkListed(t, v.Recent.listed); cached > 3*rangesMax/10 {
+		t.Errorf("%d of the last %d reads were cached", cached, 3*rangesMax)
+	}
+	for i := 0; keysRead(t, v, r, kv.RangeRequest{Range: keys(8500, 8510)}) > 0; i++ {
+		if i == missesPerEviction {
+			t.Fatal("a repeated read is not cached")
+		}
+	}
+	for _, next := range []kv.RangeRequest{
+		{Range: keys(8510, 8520)}, {Range: keys(8490, 8500), Reverse: true},
+	} {
+		if keysRead(t, v, r, next); keysRead(t, v, r, next) > 0 {
+			t.Errorf("the next page, %v, is not cached", next.Range)
+		}
+	}
+}
+
 func TestReadPassesOnlyRangesWithLaterDeletions(t *testing.T) {
 	e, bounds := created(t, 1000, 2), roomy
 	bounds.ListedBytesMax = 1 << 20
