@@ -16,7 +16,8 @@ import (
 //
 // It caches long values only of keys that are read: a put needs the previous revisions,
 // not the value. The rest of a version with a long value is cached when it is applied: in the
-// engine it can't be read without the value.
+// engine it can't be read without the value. While it has an old generation, and so may lack room,
+// it also leaves out unread values that would take more than the rest of their entry.
 //
 // It evicts by generations: keys that were not used while the younger half of its pool
 // filled up go with the older one.
@@ -78,7 +79,9 @@ func (r *Recent) applied(rev kv.Revision, writes []Write) {
 		w := &writes[i]
 		v := inFlight(w, rev)
 		if e := r.find(w.Key); e != nil {
-			v = r.replace(e, v)
+			if own := r.replace(e, v); !own.bare {
+				v = own // both caches share the value
+			}
 		} else if len(v.Value) > longValueBytes {
 			r.learn(v, true, false)
 		}
@@ -158,7 +161,11 @@ func (r *Recent) replace(e *remembered, v version) version {
 // withOwnValue returns a version with a value that lasts, or with none if that is too long.
 // read means that this value, or the previous one, was read.
 func (r *Recent) withOwnValue(v version, read bool) version {
-	if n := len(v.Value); n > r.pool.valueBytesMax() || n > longValueBytes && !read {
+	unreadMax := longValueBytes
+	if len(r.old) > 0 {
+		unreadMax = recentOverhead
+	}
+	if n := len(v.Value); n > r.pool.valueBytesMax() || n > unreadMax && !read {
 		v.Value, v.bare = nil, true
 	}
 	if !v.lasting {

@@ -273,3 +273,43 @@ func TestRecentIsLimited(t *testing.T) {
 		t.Errorf("what was listed takes %d bytes", recent.listed.bytes)
 	}
 }
+
+// Values that nobody reads make way for the revisions of more keys, which is all that puts need.
+// They stay if there is room, and in the cache of ranges.
+func TestUnreadValuesMakeRoom(t *testing.T) {
+	for _, c := range []struct {
+		keys               int
+		listed, keepsValue bool
+	}{{keys: 100, keepsValue: true}, {keys: 1000}, {keys: 1000, listed: true, keepsValue: true}} {
+		e, value := memory.New(), make([]byte, 4000)
+		bounds := RecentBounds{BytesMax: 1 << 20, ValueBytesMax: 1 << 20, ListedBytesMax: 64 << 20}
+		reader := &countedReader{Reader: e}
+		v := View{Reader: reader, Recent: NewRecent(bounds, 1), Current: 1}
+		for pass := range 6 {
+			if c.listed && pass == 2 {
+				keysRead(t, v, valueCounter{e, new(int)}, kv.RangeRequest{})
+			}
+			reader.seeks = 0
+			for i := range c.keys {
+				put := kv.Op{Put: &kv.PutRequest{Key: fmt.Appendf(nil, "%04d", i), Value: value}}
+				result, err := Evaluate(v, &kv.TxnRequest{Success: []kv.Op{put}}, v.Current+1)
+				if err != nil {
+					t.Fatal(err)
+				}
+				v.write(t, e, result.Writes...)
+			}
+			if pass > 1 && reader.seeks > 0 {
+				t.Errorf("%+v: pass %d looks up %d keys", c, pass, reader.seeks)
+			}
+		}
+		for i := range c.keys {
+			one := kv.RangeRequest{Range: kv.PointRange(fmt.Appendf(nil, "%04d", i))}
+			if got, err := v.Range(one); err != nil || !bytes.Equal(got.KVs[0].Value, value) {
+				t.Fatalf("%+v: key %d is wrong: %v", c, i, err)
+			}
+		}
+		if (reader.seeks == 0) != c.keepsValue {
+			t.Errorf("%+v: gets look up %d keys", c, reader.seeks)
+		}
+	}
+}
