@@ -3,6 +3,7 @@ package mvcc
 import (
 	"bytes"
 	"cmp"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
@@ -114,11 +115,25 @@ func (u *Upcoming) addKey(recent *Recent, key []byte, at kv.Revision, withValue 
 // AddTxn adds the single keys within a range that a transaction names, in any branch.
 func (u *Upcoming) AddTxn(recent *Recent, req *kv.TxnRequest, within kv.Range) {
 	reads, writes := Footprint(req)
+	withValues := readsValues(req)
 	for _, r := range append(reads, writes...) {
 		if r.IsPoint() && within.Contains(r.Start) {
-			u.addKey(recent, r.Start, newest, false)
+			u.addKey(recent, r.Start, newest, withValues)
 		}
 	}
+}
+
+// readsValues reports whether a transaction needs any value if its compares hold. They mostly do,
+// and each update of Kubernetes has a get for the other case.
+func readsValues(req *kv.TxnRequest) bool {
+	comparesValue := func(c kv.Compare) bool { return c.Target == kv.CompareValue }
+	return slices.ContainsFunc(req.Compares, comparesValue) ||
+		slices.ContainsFunc(req.Success, func(op kv.Op) bool {
+			return op.Range != nil && needsValues(op.Range) ||
+				op.Put != nil && (op.Put.PrevKV || op.Put.IgnoreValue) ||
+				op.Delete != nil && op.Delete.PrevKV ||
+				op.Txn != nil && readsValues(op.Txn)
+		})
 }
 
 // AddRange adds what a range request reads: its key, or the long values of its first keys.

@@ -162,3 +162,29 @@ func TestLongValueIsKeptForAGet(t *testing.T) {
 		t.Errorf("%d versions were kept, and %d bytes of the value", kept, len(v.Value))
 	}
 }
+
+// A version that is cached without its value is read ahead for the transactions that need that.
+func TestValuesAreReadAheadForTransactions(t *testing.T) {
+	key, recent := []byte("a"), NewRecent(roomy, 2)
+	recent.learn(version{key: key, mod: 2, bare: true}, true, false)
+	one := kv.PointRange(key)
+	put := []kv.Op{{Put: &kv.PutRequest{Key: key}}}
+	get := []kv.Op{{Range: &kv.RangeRequest{Range: one}}}
+	for want, txns := range [][]kv.TxnRequest{
+		0: {{Success: put, Failure: get}},
+		1: {
+			{Compares: []kv.Compare{{Key: key, Target: kv.CompareValue}}, Success: put},
+			{Success: []kv.Op{{Txn: &kv.TxnRequest{Success: get}}}},
+			{Success: []kv.Op{{Put: &kv.PutRequest{Key: key, PrevKV: true}}}},
+			{Success: []kv.Op{{Put: &kv.PutRequest{Key: key, IgnoreValue: true}}}},
+			{Success: []kv.Op{{Delete: &kv.DeleteRequest{Range: one, PrevKV: true}}}},
+		},
+	} {
+		for i := range txns {
+			var u Upcoming
+			if u.AddTxn(recent, &txns[i], kv.Range{}); len(u.Seeks) != want {
+				t.Errorf("transaction %d reads %d versions ahead, want %d", i, len(u.Seeks), want)
+			}
+		}
+	}
+}
