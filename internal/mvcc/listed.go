@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/tidwall/btree"
@@ -29,9 +30,10 @@ type listed struct {
 	replacedBytes, emptied int
 	// bytes is the size of all cached versions and ranges.
 	bytes int
-	// crowded counts the reads that would have added a range to nearly rangesMax others.
-	crowded int
-	pool    *RecentPool
+	// random chooses the reads that add a range to nearly rangesMax others. A counter could keep
+	// choosing the same one of two that alternate.
+	random rand.PCG
+	pool   *RecentPool
 	// The pivots are for searches, which would allocate one each.
 	pivot      listedVersion
 	rangePivot listedRange

@@ -103,11 +103,8 @@ func (l *listed) lastPart(keys kv.Range) (part kv.Range, in *listedRange) {
 // would soon evict another, so only a few are, and those that continue a range. Otherwise each
 // page from anywhere in a large store would pay for filling the cache.
 func (l *listed) admits(keys kv.Range, reverse bool) bool {
-	if l.ranges.Len() < rangesMax-rangesEvicted || l.continues(keys, reverse) {
-		return true
-	}
-	l.crowded++
-	return l.crowded%missesPerEviction == 0
+	return l.ranges.Len() < rangesMax-rangesEvicted || l.continues(keys, reverse) ||
+		l.random.Uint64()%missesPerEviction == 0
 }
 
 // continues reports whether a read of keys that are in no range begins at the border of one.

@@ -241,9 +241,13 @@ func TestScatteredReadsSeldomFillTheCache(t *testing.T) {
 	if checkListed(t, v.Recent.listed); cached > 3*rangesMax/10 {
 		t.Errorf("%d of the last %d reads were cached", cached, 3*rangesMax)
 	}
-	for i := 0; keysRead(t, v, r, kv.RangeRequest{Range: keys(8500, 8510)}) > 0; i++ {
-		if i == missesPerEviction {
-			t.Fatal("a repeated read is not cached")
+	for _, first := range []int{8400, 8500} { // in turn with reads of absent keys
+		for i := 0; keysRead(t, v, r, kv.RangeRequest{Range: keys(first, first+10)}) > 0; i++ {
+			if i == 10*missesPerEviction {
+				t.Fatal("a repeated read is not cached")
+			}
+			absent := kv.PrefixRange(fmt.Appendf(nil, "l%d/%d/", first, i))
+			keysRead(t, v, r, kv.RangeRequest{Range: absent})
 		}
 	}
 	for _, next := range []kv.RangeRequest{
