@@ -35,7 +35,7 @@ type Recent struct {
 }
 
 // remembered is a key's newest version; found is false if it never had one. read means
-// that its value was read.
+// that its value was read or, unless that is long, an earlier one.
 type remembered struct {
 	v           version
 	found, read bool
@@ -150,16 +150,17 @@ func (r *Recent) learn(v version, found, read bool) {
 
 // replace caches a copy of a new version in a young entry, and returns the copy.
 func (r *Recent) replace(e *remembered, v version) version {
+	read := e.read && len(v.Value) <= longValueBytes
 	v = r.withOwnValue(v, e.read)
 	v.key = e.v.key
 	r.grow(len(v.Value) - len(e.v.Value))
-	*e = remembered{v: v, found: true}
+	*e = remembered{v: v, found: true, read: read}
 	r.pool.makeRoom(0)
 	return v
 }
 
 // withOwnValue returns a version with a value that lasts, or with none if that is too long.
-// read means that this value, or the previous one, was read.
+// read means that this value, or an earlier one, was read.
 func (r *Recent) withOwnValue(v version, read bool) version {
 	unreadMax := longValueBytes
 	if len(r.old) > 0 {

@@ -275,7 +275,7 @@ func TestRecentIsLimited(t *testing.T) {
 }
 
 // Values that nobody reads make way for the revisions of more keys, which is all that puts need.
-// They stay if there is room, and in the cache of ranges.
+// They stay in a cache that was never half full, and in the cache of ranges.
 func TestUnreadValuesMakeRoom(t *testing.T) {
 	for _, c := range []struct {
 		keys               int
@@ -311,5 +311,18 @@ func TestUnreadValuesMakeRoom(t *testing.T) {
 		if (reader.seeks == 0) != c.keepsValue {
 			t.Errorf("%+v: gets look up %d keys", c, reader.seeks)
 		}
+	}
+}
+
+// A key that is read keeps its short values, however often it is put in between.
+func TestValuesOfReadKeysStay(t *testing.T) {
+	r, w := NewRecent(roomy, 2), Write{Key: []byte("a"), Value: make([]byte, 4000)}
+	r.learn(version{key: []byte("cold")}, false, false)
+	r.pool.makeRoom(roomy.BytesMax)
+	r.learn(inFlight(&w, 2), true, true)
+	r.applied(3, []Write{w})
+	r.applied(4, []Write{w})
+	if v, _, known := r.lookup(w.Key, newest, true); !known || v.mod != 4 {
+		t.Errorf("the cache has revision %v with its value: %v", v.mod, known)
 	}
 }
