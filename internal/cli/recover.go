@@ -66,7 +66,7 @@ func newRecover() *cobra.Command {
 			"that have no majority without them")
 	cmd.Flags().UintSliceVar(&r.shards, "shard", nil,
 		"with --lost: the shards to recover here, instead of those\nthat have no other copy left")
-	cmd.Flags().Lookup("lost").DefValue, cmd.Flags().Lookup("shard").DefValue = "", "" // not []
+	cmd.Flags().Lookup("shard").DefValue = "" // not []
 	return cmd
 }
 

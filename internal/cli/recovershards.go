@@ -29,7 +29,7 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 	lost, orphans := strings.Join(r.lost, ", "), found.Orphans
 	if len(orphans) == 0 {
 		fmt.Fprintf(out, "all shards here have a majority without %s: there is nothing to "+
-			"recover on this node\n", lost)
+			"recover on this node\nIf more nodes are lost, name all of them with --lost.\n", lost)
 		printWithMajority(out, &found)
 		if r.printDivergence(out, dir) {
 			fmt.Fprintln(out, "Once the shards of other nodes are recovered, start it as before.")
