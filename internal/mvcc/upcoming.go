@@ -3,7 +3,6 @@ package mvcc
 import (
 	"bytes"
 	"cmp"
-	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
@@ -115,25 +114,39 @@ func (u *Upcoming) addKey(recent *Recent, key []byte, at kv.Revision, withValue 
 // AddTxn adds the single keys within a range that a transaction names, in any branch.
 func (u *Upcoming) AddTxn(recent *Recent, req *kv.TxnRequest, within kv.Range) {
 	reads, writes := Footprint(req)
-	withValues := readsValues(req)
 	for _, r := range append(reads, writes...) {
 		if r.IsPoint() && within.Contains(r.Start) {
-			u.addKey(recent, r.Start, newest, withValues)
+			u.addKey(recent, r.Start, newest, false)
+		}
+	}
+	for _, r := range appendValuesRead(nil, req) {
+		if r.IsPoint() && within.Contains(r.Start) {
+			u.addKey(recent, r.Start, newest, true)
 		}
 	}
 }
 
-// readsValues reports whether a transaction needs any value if its compares hold. They mostly do,
-// and each update of Kubernetes has a get for the other case.
-func readsValues(req *kv.TxnRequest) bool {
-	comparesValue := func(c kv.Compare) bool { return c.Target == kv.CompareValue }
-	return slices.ContainsFunc(req.Compares, comparesValue) ||
-		slices.ContainsFunc(req.Success, func(op kv.Op) bool {
-			return op.Range != nil && needsValues(op.Range) ||
-				op.Put != nil && (op.Put.PrevKV || op.Put.IgnoreValue) ||
-				op.Delete != nil && op.Delete.PrevKV ||
-				op.Txn != nil && readsValues(op.Txn)
-		})
+// appendValuesRead appends the ranges whose newest values a transaction needs if its compares
+// hold. They mostly do, and each update of Kubernetes has a get for the other case.
+func appendValuesRead(to []kv.Range, req *kv.TxnRequest) []kv.Range {
+	for i := range req.Compares {
+		if c := &req.Compares[i]; c.Target == kv.CompareValue {
+			to = append(to, c.Keys())
+		}
+	}
+	for _, op := range req.Success {
+		switch {
+		case op.Range != nil && op.Range.Revision == 0 && needsValues(op.Range):
+			to = append(to, op.Range.Range)
+		case op.Put != nil && (op.Put.PrevKV || op.Put.IgnoreValue):
+			to = append(to, kv.PointRange(op.Put.Key))
+		case op.Delete != nil && op.Delete.PrevKV:
+			to = append(to, op.Delete.Range)
+		case op.Txn != nil:
+			to = appendValuesRead(to, op.Txn)
+		}
+	}
+	return to
 }
 
 // AddRange adds what a range request reads: its key, or the long values of its first keys.

@@ -188,3 +188,23 @@ func TestValuesAreReadAheadForTransactions(t *testing.T) {
 		}
 	}
 }
+
+// A transaction that reads one key and overwrites another needs no old value of the other.
+func TestOnlyNeededValuesAreReadAhead(t *testing.T) {
+	guard, blob, recent := []byte("guard"), []byte("blob"), NewRecent(roomy, 2)
+	recent.learn(version{key: guard, mod: 2}, true, true)
+	recent.learn(version{key: blob, mod: 2, bare: true}, true, false)
+	put := kv.Op{Put: &kv.PutRequest{Key: blob}}
+	get := func(req kv.RangeRequest) kv.Op { return kv.Op{Range: &req} }
+	for i, txn := range []kv.TxnRequest{
+		{Compares: []kv.Compare{{Key: guard, Target: kv.CompareValue}}, Success: []kv.Op{put}},
+		{Success: []kv.Op{put, get(kv.RangeRequest{Range: kv.PointRange(guard)})}},
+		{Success: []kv.Op{put, get(kv.RangeRequest{Range: kv.PrefixRange(guard)})}},
+		{Success: []kv.Op{put, get(kv.RangeRequest{Range: kv.PointRange(blob), Revision: 1})}},
+	} {
+		var u Upcoming
+		if u.AddTxn(recent, &txn, kv.Range{}); len(u.Seeks) > 0 {
+			t.Errorf("transaction %d reads %q ahead", i, u.Seeks)
+		}
+	}
+}
