@@ -23,6 +23,8 @@ type Upcoming struct {
 	// steps counts the entries of the engine that were looked at. index finds one of Seeks.
 	steps int
 	index map[string]int
+	// cached counts the keys that need no seek.
+	cached int
 	// newest has an entry for each of Seeks whose result a Recent wants, by its index.
 	newest map[int]*newestRead
 }
@@ -85,6 +87,9 @@ func (u *Upcoming) IsFull() bool {
 	return len(u.Seeks) >= upcomingMax || u.steps >= upcomingStepsMax
 }
 
+// Passed returns how many cached keys and entries of the engine were looked at to find Seeks.
+func (u *Upcoming) Passed() int { return u.cached + u.steps }
+
 // add adds a seek, which it keeps, unless it has that already. It returns its index.
 func (u *Upcoming) add(seek []byte) int {
 	if u.index == nil {
@@ -100,7 +105,11 @@ func (u *Upcoming) add(seek []byte) int {
 
 // addKey adds the version of a key at a revision, unless recent has it.
 func (u *Upcoming) addKey(recent *Recent, key []byte, at kv.Revision, withValue bool) {
-	if _, _, known := recent.lookup(key, at, withValue); known || u.IsFull() {
+	if _, _, known := recent.lookup(key, at, withValue); known {
+		u.cached++
+		return
+	}
+	if u.IsFull() {
 		return
 	}
 	i := u.add(keyspace.VersionKey(nil, key, min(at, kv.RevisionMax)))

@@ -25,6 +25,8 @@ type prefetcher struct {
 	meanBytes atomic.Int64
 	// cached is how many of the owner's next reads are quick only because of the last fetch.
 	cached atomic.Int64
+	// passed counts the keys that fetch has looked at since it last found one to read.
+	passed int
 
 	mu sync.Mutex
 	// These count the current window.
@@ -40,6 +42,9 @@ const (
 	readsWindow = 128
 	slowToBegin = 16
 	slowToGoOn  = 8
+	// It also ends after passedToEnd keys of which none was to be read: without reads, no window
+	// would ever end.
+	passedToEnd = 4096
 	// prefetchesAtOnce is how many reads one prefetcher has in flight.
 	prefetchesAtOnce = 16
 	// prefetchMax is the usual timeMax: a worker's heartbeats wait meanwhile.
@@ -93,7 +98,8 @@ func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
 		return
 	}
 	u := mvcc.Upcoming{ValueBytes: int(p.meanBytes.Load())}
-	if list(&u); len(u.Seeks) < 2 {
+	list(&u)
+	if p.noteNeed(&u); len(u.Seeks) < 2 {
 		return
 	}
 	var taken, size atomic.Int64
@@ -117,6 +123,16 @@ func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
 	}
 	readers.Wait()
 	p.cached.Add(-int64(u.Keep())) // the owner won't read these
+}
+
+// noteNeed ends prefetching once requests need nothing from the disk any more.
+func (p *prefetcher) noteNeed(u *mvcc.Upcoming) {
+	if len(u.Seeks) > 0 {
+		p.passed = 0
+	} else if p.passed += u.Passed(); p.passed >= passedToEnd {
+		p.passed = 0
+		p.slow.Store(false)
+	}
 }
 
 // timedEngine tells a prefetcher of the reads that may wait for the disk one by one.

@@ -213,3 +213,37 @@ func TestCachedReadsDoNotEndPrefetching(t *testing.T) {
 		}
 	}
 }
+
+// TestPrefetchingEndsWhenAllIsCached: the engine is not read then, so no read can be quick.
+func TestPrefetchingEndsWhenAllIsCached(t *testing.T) {
+	recent := mvcc.NewRecent(replica.DefaultBounds().Recent, 1)
+	p := prefetcher{total: new(atomic.Int64), timeMax: patience}
+	p.slow.Store(true)
+	get := func(keys ...int) {
+		p.fetch(noValues{}, func(u *mvcc.Upcoming) {
+			for _, i := range keys {
+				u.AddRange(noValues{}, recent, &kv.RangeRequest{Range: kv.PointRange(farKey(i))})
+			}
+		})
+	}
+	get(0, 1)
+	for _, then := range [][]int{{2}, {0}} {
+		for range passedToEnd - 1 {
+			get(0)
+		}
+		if !p.slow.Load() {
+			t.Fatal("it has ended although a key had to be read")
+		}
+		get(then...)
+	}
+	if p.slow.Load() {
+		t.Error("it goes on")
+	}
+}
+
+// noValues is an empty engine.
+type noValues struct{ engine.Reader }
+
+func (noValues) SeekPrefix(_, _ []byte) (key, value []byte, err error) {
+	return nil, nil, engine.ErrNotFound
+}
