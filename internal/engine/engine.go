@@ -97,6 +97,8 @@ type Iterator interface {
 // Close ends it, and Close after Commit is harmless.
 type Batch interface {
 	Set(key, value []byte) error
+	// SetJoined is Set of head followed by tail. It saves the caller a copy of a long value.
+	SetJoined(key, head, tail []byte) error
 	Delete(key []byte) error
 	// DeleteRange deletes the keys in [start, end). Both bounds are required; an empty
 	// range deletes nothing.

@@ -35,8 +35,8 @@ func ApplyVersions(
 	for i := range part.Writes {
 		w := &part.Writes[i]
 		s.key = keyspace.VersionKey(s.key[:0], w.Key, rev)
-		s.value = keyspace.AppendVersion(s.value[:0], w.stored())
-		if err := b.Set(s.key, s.value); err != nil {
+		s.value = w.appendHead(s.value[:0])
+		if err := b.SetJoined(s.key, s.value, w.Value); err != nil {
 			return err
 		}
 	}

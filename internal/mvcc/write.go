@@ -63,6 +63,13 @@ func (w *Write) stored() keyspace.Version {
 	}
 }
 
+// appendHead appends the encoding of w's version up to its value.
+func (w *Write) appendHead(buf []byte) []byte {
+	head := w.stored()
+	head.Value = nil
+	return keyspace.AppendVersion(buf, head)
+}
+
 // AppendWrites appends the encoding of writes for the log: their number, then each key
 // and version, each with its length before it. If a write has a PrevLease, a zero,
 // which is no valid length of a key, and the lease come first. It panics on a
@@ -81,11 +88,9 @@ func AppendWrites(buf []byte, writes []Write) []byte {
 		}
 		buf = binary.AppendUvarint(buf, uint64(len(w.Key)))
 		buf = append(buf, w.Key...)
-		head := w.stored()
-		head.Value = nil
-		version := keyspace.AppendVersion(space[:0], head)
-		buf = binary.AppendUvarint(buf, uint64(len(version)+len(w.Value)))
-		buf = append(buf, version...)
+		head := w.appendHead(space[:0])
+		buf = binary.AppendUvarint(buf, uint64(len(head)+len(w.Value)))
+		buf = append(buf, head...)
 		buf = append(buf, w.Value...)
 	}
 	return buf

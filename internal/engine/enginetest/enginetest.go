@@ -43,6 +43,7 @@ func Run(t *testing.T, s Subject) {
 	}{
 		{"Point", testPoint},
 		{"PointOwnership", testPointOwnership},
+		{"SetJoined", testSetJoined},
 		{"DeleteRange", testDeleteRange},
 		{"BatchIsAtomic", testBatchIsAtomic},
 		{"BatchKeepsOrder", testBatchKeepsOrder},

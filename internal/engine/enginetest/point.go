@@ -58,6 +58,19 @@ func testPointOwnership(t *testing.T, s Subject) {
 	wantAll(t, e, "key=value")
 }
 
+func testSetJoined(t *testing.T, s Subject) {
+	e := s.open(t)
+	head, tail := []byte("head"), []byte("tail")
+	commit(t, e, func(b engine.Batch) {
+		noError(t, b.SetJoined([]byte("a"), head, tail))
+		noError(t, b.SetJoined([]byte("b"), head, nil))
+		noError(t, b.SetJoined([]byte("c"), nil, tail))
+		noError(t, b.SetJoined([]byte("d"), nil, nil))
+		head[0], tail[0] = 'X', 'X'
+	})
+	wantAll(t, e, "a=headtail", "b=head", "c=tail", "d=")
+}
+
 func testDeleteRange(t *testing.T, s Subject) {
 	e := s.open(t)
 	set(t, e, "a", "1", "b", "2", "bb", "3", "c", "4", "d", "5")

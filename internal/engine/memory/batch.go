@@ -3,6 +3,7 @@ package memory
 import (
 	"bytes"
 	"errors"
+	"slices"
 
 	"github.com/tidwall/btree"
 )
@@ -70,6 +71,10 @@ type batch struct {
 
 func (b *batch) Set(key, value []byte) error {
 	return b.add(opSet, key, value)
+}
+
+func (b *batch) SetJoined(key, head, tail []byte) error {
+	return b.Set(key, slices.Concat(head, tail))
 }
 
 func (b *batch) Delete(key []byte) error {

@@ -24,11 +24,16 @@ type batch struct {
 	batch  *pebble.Batch // nil once used
 }
 
-func (b *batch) Set(key, value []byte) error {
-	if err := errors.Join(checkKey(key), b.room(len(key)+len(value))); err != nil {
+func (b *batch) Set(key, value []byte) error { return b.SetJoined(key, value, nil) }
+
+func (b *batch) SetJoined(key, head, tail []byte) error {
+	if err := errors.Join(checkKey(key), b.room(len(key)+len(head)+len(tail))); err != nil {
 		return err
 	}
-	return b.batch.Set(key, value, nil)
+	op := b.batch.SetDeferred(len(key), len(head)+len(tail))
+	copy(op.Key, key)
+	copy(op.Value[copy(op.Value, head):], tail)
+	return op.Finish()
 }
 
 func (b *batch) Delete(key []byte) error {

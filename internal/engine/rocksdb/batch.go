@@ -54,34 +54,36 @@ func (e *Engine) newBatch() *batch {
 	return &batch{engine: e, data: buffers.Get().(*[]byte)}
 }
 
-// add appends a write of one or two operands.
-func (b *batch) add(kind byte, first, second []byte) error {
+// add appends a write of one or two operands. The second is head followed by tail.
+func (b *batch) add(kind byte, first, head, tail []byte) error {
 	if b.data == nil {
 		return errBatchUsed
 	}
-	data := *b.data
-	if len(data)+len(first)+len(second) > batchBytesMax {
+	data, secondBytes := *b.data, len(head)+len(tail)
+	if len(data)+len(first)+secondBytes > batchBytesMax {
 		return fmt.Errorf("%w: batch of more than %d bytes", kv.ErrTooLarge, batchBytesMax)
 	}
 	data = append(data, kind)
 	data = append(binary.AppendUvarint(data, uint64(len(first))), first...)
 	if kind != kindDelete {
-		data = append(binary.AppendUvarint(data, uint64(len(second))), second...)
+		data = append(append(binary.AppendUvarint(data, uint64(secondBytes)), head...), tail...)
 	}
 	*b.data = data
 	b.count++
 	return nil
 }
 
-func (b *batch) Set(key, value []byte) error { return b.add(kindSet, key, value) }
+func (b *batch) Set(key, value []byte) error { return b.add(kindSet, key, value, nil) }
 
-func (b *batch) Delete(key []byte) error { return b.add(kindDelete, key, nil) }
+func (b *batch) SetJoined(key, head, tail []byte) error { return b.add(kindSet, key, head, tail) }
+
+func (b *batch) Delete(key []byte) error { return b.add(kindDelete, key, nil, nil) }
 
 func (b *batch) DeleteRange(start, end []byte) error {
 	if bytes.Compare(start, end) >= 0 {
 		return nil
 	}
-	return b.add(kindDeleteRange, start, end)
+	return b.add(kindDeleteRange, start, end, nil)
 }
 
 func (b *batch) Empty() bool { return b.data == nil || b.count == 0 }
