@@ -20,8 +20,9 @@ var errBatchUsed = errors.New("pebble: batch was already committed or closed")
 
 // batch implements engine.Batch.
 type batch struct {
-	engine *Engine
-	batch  *pebble.Batch // nil once used
+	engine  *Engine
+	batch   *pebble.Batch // nil once used
+	deletes bool
 }
 
 func (b *batch) Set(key, value []byte) error { return b.SetJoined(key, value, nil) }
@@ -40,6 +41,7 @@ func (b *batch) Delete(key []byte) error {
 	if err := errors.Join(checkKey(key), b.room(len(key))); err != nil {
 		return err
 	}
+	b.deletes = true
 	return b.batch.Delete(key, nil)
 }
 
@@ -51,6 +53,7 @@ func (b *batch) DeleteRange(start, end []byte) error {
 	if bytes.Compare(start, end) >= 0 {
 		return nil
 	}
+	b.deletes = true
 	return b.batch.DeleteRange(start, end, nil)
 }
 
@@ -80,7 +83,7 @@ func (b *batch) Commit() error {
 	if b.batch == nil {
 		return errBatchUsed
 	}
-	err := b.engine.commit(b.batch)
+	err := b.engine.commit(b.batch, b.deletes)
 	b.batch = nil
 	return err
 }

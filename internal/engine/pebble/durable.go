@@ -30,12 +30,17 @@ type durable struct {
 func (d *durable) flushBegins() { d.flushing.Store(d.unflushed.Swap(0)) }
 func (d *durable) flushEnds()   { d.flushing.Store(0) }
 
-// commit applies and closes b without waiting for the disk.
-func (e *Engine) commit(b *pebble.Batch) error {
+// commit commits and closes b without waiting for the disk. deletes tells whether it has
+// deletions.
+func (e *Engine) commit(b *pebble.Batch, deletes bool) (err error) {
 	e.durable.begun.Add(1)
 	e.durable.unflushed.Add(int64(b.Len()))
 	e.events.borders.records.Add(int64(b.Count()))
-	err := b.Commit(pebble.NoSync)
+	if !deletes && !e.options.ReadOnly && e.deferred.accepts(b) {
+		err = e.deferred.add(b)
+	} else if err = e.deferred.apply(); err == nil {
+		err = b.Commit(pebble.NoSync)
+	}
 	e.durable.ended.Add(1)
 	return wrap(errors.Join(err, b.Close()), "commit")
 }
@@ -68,7 +73,9 @@ func (e *Engine) flush() error {
 	broken := e.events.broken
 	var flushed <-chan struct{}
 	if err := broken.unless(func() (err error) {
-		flushed, err = e.db.AsyncFlush()
+		if err = e.deferred.apply(); err == nil {
+			flushed, err = e.db.AsyncFlush()
+		}
 		return wrap(err, "flush")
 	}); err != nil {
 		return err
@@ -110,6 +117,7 @@ func (e *Engine) Close() error {
 	go func() {
 		e.reclaimer.Close()
 		e.closingSnapshots.Wait()
+		e.deferred.background.Wait()
 		closed <- errors.Join(e.db.Close(), e.noting.close())
 	}()
 	var late <-chan time.Time

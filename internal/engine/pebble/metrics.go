@@ -41,10 +41,16 @@ func unreferencedBytes(m *pebble.Metrics) uint64 {
 	return uint64(unreferenced * float64(b.LiveSize))
 }
 
-// Lag implements engine.Engine. Memtables count by their size: the first of them
-// are small, and not flushed one by one.
+// Lag implements engine.Engine. No commits are deferred while it is Behind.
 func (e *Engine) Lag() engine.Lag {
-	switch m := e.db.Metrics(); {
+	lag := e.lagOf(e.db.Metrics())
+	e.deferred.off.Store(lag == engine.Behind)
+	return lag
+}
+
+// lagOf counts memtables by their size: the first of them are small, and not flushed one by one.
+func (e *Engine) lagOf(m *pebble.Metrics) engine.Lag {
+	switch {
 	case m.MemTable.Size >= e.behindBytes || m.Levels[0].Sublevels >= l0Behind:
 		return engine.Behind
 	case m.Levels[0].Sublevels >= l0Strained:

@@ -6,9 +6,9 @@
 // errors and metrics. Only package node and tests open it; everyone else sees
 // engine.Engine.
 //
-//	Commit ──▶ memtable ──flush──▶ L0 ──compaction──▶ L6
-//	                                ▲                 ▲
-//	 large Ingest ── synced tables ─┴─────────────────┘
+//	Commit ──▶ deferred ──▶ memtable ──flush──▶ L0 ──compaction──▶ L6
+//	                                             ▲                 ▲
+//	              large Ingest ── synced tables ─┴─────────────────┘
 //
 // Invariants:
 //
@@ -47,6 +47,8 @@ type Engine struct {
 	options *pebble.Options
 	events  *events
 	durable durable
+	// deferred has the newest commits, which db lacks.
+	deferred *deferred
 	// noting notes how far the manifest is synced, and which tables there are. badNotes
 	// is the damage of these notes that was found, if any.
 	noting   *recordingFS
@@ -135,6 +137,7 @@ func (e *Engine) open() error {
 	if e.db, err = pebble.Open(e.dir, e.options); err != nil {
 		return errors.Join(e.openDamage(err), e.noting.close())
 	}
+	e.deferred = newDeferred(e.db, e.options.MemTableSize, func() { e.Lag() })
 	if err = e.enterTables(); err != nil {
 		return errors.Join(err, e.db.Close(), e.noting.close())
 	}
@@ -147,22 +150,37 @@ func (e *Engine) open() error {
 
 // Get implements engine.Reader.
 func (e *Engine) Get(key []byte) ([]byte, error) {
+	if err := e.deferred.applyFor(key); err != nil {
+		return nil, wrapKey(err, "get", key)
+	}
 	return e.get(e.db, key)
 }
 
 // SeekPrefix implements engine.Reader.
 func (e *Engine) SeekPrefix(prefix, seek []byte) (key, value []byte, err error) {
+	if isVersionPrefix(prefix) {
+		err = e.deferred.applyFor(prefix)
+	} else {
+		err = e.deferred.apply()
+	}
+	if err != nil {
+		return nil, nil, wrapKey(err, "seek", seek)
+	}
 	return e.seekPrefix(e.db, prefix, seek)
 }
 
 // NewIter implements engine.Reader.
 func (e *Engine) NewIter(lower, upper []byte) (engine.Iterator, error) {
+	if err := e.deferred.apply(); err != nil {
+		return nil, wrapKey(err, "iterate from", lower)
+	}
 	return e.newIter(e.db, lower, upper)
 }
 
 // NewSnapshot implements engine.Engine.
 func (e *Engine) NewSnapshot() engine.Snapshot {
-	return snapshot{engine: e, snapshot: e.db.NewSnapshot()}
+	err := wrap(e.deferred.apply(), "snapshot")
+	return snapshot{engine: e, snapshot: e.db.NewSnapshot(), failure: err}
 }
 
 // NewBatch implements engine.Engine.
