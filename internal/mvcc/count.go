@@ -84,6 +84,9 @@ func NoteCounts(counts *rangestat.Index, rev kv.Revision, writes []Write) {
 // keysMax keys and returns how many it read, 0 if all blocks are counted. Call it with
 // no uncommitted batch.
 func CountBlocks(r engine.Reader, counts *rangestat.Index, keysMax int) (seen int, err error) {
+	if _, ok := counts.Uncut(); !ok {
+		return 0, nil // as in nearly each pass of a worker, which should allocate nothing for it
+	}
 	s := getScratch()
 	defer s.release()
 	l := layers{reader: r, at: newest, scratch: s, budget: &s.budget, deleted: true, bare: true}
