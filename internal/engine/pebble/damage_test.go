@@ -466,7 +466,6 @@ func TestOpensWhatHadALog(t *testing.T) {
 	e.options = pebbleOptions(Options{FS: disk}.WithDefaults(), e.events, e.reclaimer, &e.opened)
 	e.options.DisableWAL = false
 	noErr(t, e.open())
-	e.deferred.off.Store(true) // it deferred no commits then
 	chain(t, e, 1, 20)
 	noErr(t, e.Flush())
 	chain(t, e, 21, 50)

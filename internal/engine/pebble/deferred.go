@@ -27,9 +27,7 @@ type deferred struct {
 	// stepBytes is the size from which on the commits are applied in the background. From twice
 	// as much on, committers do it.
 	stepBytes int
-	// afterStep is called in the background after each step. It may set off.
-	afterStep func()
-	// off is set while Pebble may soon make commits wait. Readers must not wait for these.
+	// off is set while the engine is behind: see Engine.mayDefer.
 	off atomic.Bool
 	// waiting is false only if open and taken are empty, and nothing has failed.
 	waiting atomic.Bool
@@ -49,10 +47,9 @@ type deferred struct {
 // stepsAMemtable is about how many steps fill a memtable. A read may have to wait for a step.
 const stepsAMemtable = 16
 
-func newDeferred(db *pebble.DB, memtableBytes uint64, afterStep func()) *deferred {
+func newDeferred(db *pebble.DB, memtableBytes uint64) *deferred {
 	return &deferred{
-		db: db, stepBytes: int(memtableBytes / stepsAMemtable), afterStep: afterStep,
-		open: new(pairs), taken: new(pairs),
+		db: db, stepBytes: int(memtableBytes / stepsAMemtable), open: new(pairs), taken: new(pairs),
 	}
 }
 
@@ -84,10 +81,7 @@ func (d *deferred) copyIn(b *pebble.Batch) (full bool, err error) {
 	}
 	if d.open.size >= d.stepBytes && !d.stepDue {
 		d.stepDue = true
-		d.background.Go(func() {
-			_ = d.apply() // the next commit or read returns the failure
-			d.afterStep()
-		})
+		d.background.Go(func() { _ = d.apply() }) // the next commit or read returns a failure
 	}
 	return d.open.size >= 2*d.stepBytes, d.failure
 }
@@ -140,4 +134,14 @@ func (d *deferred) commitTaken() error {
 		}
 	}
 	return errors.Join(b.Commit(pebble.NoSync), b.Close())
+}
+
+// close returns once nothing more goes to Pebble. What was not applied by then is lost.
+func (d *deferred) close() {
+	d.background.Wait()
+	d.applying.Lock()
+	defer d.applying.Unlock()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.failure = pebble.ErrClosed
 }

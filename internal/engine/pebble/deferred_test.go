@@ -3,7 +3,6 @@ package pebble
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"sync"
@@ -181,20 +180,34 @@ func TestStepsNeedNoReader(t *testing.T) {
 	}
 }
 
+// TestOverwritesAreFlushed: the Raft log would grow for ever under renewals of one lease.
+func TestOverwritesAreFlushed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := mustOpen(t, Options{FS: vfs.NewMem(), MemtableBytes: 256 << 10})
+		defer func() { noError(t, e.Close()) }()
+		for i := range 20_000 {
+			noError(t, setAll(e, strconv.Itoa(i), []byte("key")))
+		}
+		synctest.Wait()
+		if _, err := e.DurableGet([]byte("key")); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // TestReadsGoOnWhileCommitsWait: with a disk that hangs, Pebble stops taking commits. By then
-// none may be deferred.
+// none may be deferred, even if nobody has asked for the lag.
 func TestReadsGoOnWhileCommitsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := &stuckFS{FS: vfs.NewMem(), letGo: make(chan struct{})}
 		e := mustOpen(t, Options{FS: fs, MemtableBytes: 64 << 10})
 		var writer sync.WaitGroup
 		writer.Go(func() {
-			value := fmt.Sprintf("%500d", 0)
-			for i := range stallFactor * int(e.behindBytes) / len(value) {
-				if err := setAll(e, value, benchKey(i, 1)); err != nil {
+			for i := range stallFactor * int(e.behindBytes) / len(benchKey(0, 1)) {
+				if err := setAll(e, "v", benchKey(i, 1)); err != nil {
 					t.Error(err)
 				}
-				e.deferred.background.Wait()
+				e.deferred.background.Wait() // synctest can't wait for who waits for a mutex
 			}
 		})
 		synctest.Wait()
@@ -203,6 +216,8 @@ func TestReadsGoOnWhileCommitsWait(t *testing.T) {
 		}
 		if e.deferred.waiting.Load() {
 			t.Error("a read would wait for deferred commits")
+		} else if value, err := readsOfKey["iterator"](e); string(value) != "v" {
+			t.Errorf("%q, %v", value, err)
 		}
 		fs.release()
 		writer.Wait()

@@ -10,7 +10,7 @@ import (
 // prevent their flush.
 func (e *Engine) DiskUsage() (bytes, inUse int64) {
 	m := e.db.Metrics()
-	used := filesBytes(m) + uint64(e.durable.unflushed.Load()+e.durable.flushing.Load())
+	used := filesBytes(m) + e.durable.bytes()
 	idle := unreferencedBytes(m) + m.BlobFiles.ObsoleteSize + m.BlobFiles.ZombieSize +
 		m.WAL.ObsoletePhysicalSize + m.Table.ObsoleteSize + m.Table.ZombieSize +
 		uint64(m.Compact.InProgressBytes) + // they take the place of other files

@@ -73,14 +73,14 @@ func (p *pairs) compare(a, b pair) int {
 	return cmp.Compare(a.key, b.key)
 }
 
-// sorted yields each key once, with its last value, in ascending order. It does not touch the
-// filter, so mayHave may run meanwhile.
+// sorted yields all pairs in the order of compare. It does not touch the filter, so mayHave may
+// run meanwhile. Values that were replaced stay: only a full memtable leads to a flush, and the
+// Raft log is kept until then.
 func (p *pairs) sorted(yield func(key, value []byte) bool) {
 	for _, list := range p.spaces {
 		slices.SortFunc(list, p.compare)
-		for i, at := range list {
-			replaced := i+1 < len(list) && bytes.Equal(p.key(at), p.key(list[i+1]))
-			if !replaced && !yield(p.key(at), p.data[at.value:at.end]) {
+		for _, at := range list {
+			if !yield(p.key(at), p.data[at.value:at.end]) {
 				return
 			}
 		}

@@ -137,7 +137,7 @@ func (e *Engine) open() error {
 	if e.db, err = pebble.Open(e.dir, e.options); err != nil {
 		return errors.Join(e.openDamage(err), e.noting.close())
 	}
-	e.deferred = newDeferred(e.db, e.options.MemTableSize, func() { e.Lag() })
+	e.deferred = newDeferred(e.db, e.options.MemTableSize)
 	if err = e.enterTables(); err != nil {
 		return errors.Join(err, e.db.Close(), e.noting.close())
 	}
@@ -158,7 +158,7 @@ func (e *Engine) Get(key []byte) ([]byte, error) {
 
 // SeekPrefix implements engine.Reader.
 func (e *Engine) SeekPrefix(prefix, seek []byte) (key, value []byte, err error) {
-	if isVersionPrefix(prefix) {
+	if isVersionPrefix(prefix) && wellFormed(prefix) {
 		err = e.deferred.applyFor(prefix)
 	} else {
 		err = e.deferred.apply()
