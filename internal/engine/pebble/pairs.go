@@ -22,7 +22,7 @@ type pairs struct {
 	filter [filterWords]uint64
 }
 
-// pair is the place of a key in pairs.data, and of its value. word is that of the key in the filter.
+// pair is the place of a key and its value in pairs.data. word is that of the key in the filter.
 type pair struct{ key, value, end, word uint32 }
 
 // pairBytes stands for the time that a pair takes, however short it is.
