@@ -56,7 +56,7 @@ func newDeferred(db *pebble.DB, memtableBytes uint64) *deferred {
 // accepts reports whether a batch without deletions gains by being deferred. Long values would
 // only be copied more often.
 func (d *deferred) accepts(b *pebble.Batch) bool {
-	return b.Len() < min(d.stepBytes, int(b.Count())*engine.ApartBytes) && !d.off.Load()
+	return b.Len() < min(d.stepBytes, int(b.Count())*engine.ApartBytes)
 }
 
 // add commits a batch without deletions. The caller closes it.

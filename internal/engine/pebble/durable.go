@@ -49,10 +49,10 @@ func (e *Engine) commit(b *pebble.Batch, deletes bool) (err error) {
 }
 
 // mayDefer reports whether Pebble is far from making commits wait. Readers would wait with those
-// that are deferred. Lag alone does not tell: it waits for a manifest that hangs. Short records
-// take up to three times their size in a memtable.
+// that are deferred. The last Lag alone does not tell: the next one waits for a manifest that
+// hangs. Short records take up to three times their size in a memtable.
 func (e *Engine) mayDefer() bool {
-	return !e.options.ReadOnly && e.durable.bytes() < e.behindBytes/2
+	return !e.options.ReadOnly && !e.deferred.off.Load() && e.durable.bytes() < e.behindBytes/2
 }
 
 // Flush implements engine.Engine: it writes the memtables to sstables. It
