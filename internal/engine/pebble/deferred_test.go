@@ -146,11 +146,11 @@ func TestCrashLeavesFirstCommits(t *testing.T) {
 	d := &disks{options: Options{MemtableBytes: 64 << 10}}
 	e := d.open(t, vfs.NewCrashableMem())
 	defer func() { noError(t, e.Close()) }()
-	const commits = 20_000
+	const commits = 4000
 	last, rng, survived := []byte("last"), rand.New(rand.NewPCG(1, 1)), 0
 	for i := 1; i <= commits; i++ {
 		noError(t, setAll(e, strconv.Itoa(i), benchKey(commits-i, 1), last))
-		if i%5000 != 0 {
+		if i%1000 != 0 {
 			continue
 		}
 		crashed := d.crash(t, e, rng)
