@@ -35,8 +35,8 @@ func ApplyVersions(
 	for i := range part.Writes {
 		w := &part.Writes[i]
 		s.key = keyspace.VersionKey(s.key[:0], w.Key, rev)
-		s.value = w.appendHead(s.value[:0])
-		if err := b.SetJoined(s.key, s.value, w.Value); err != nil {
+		s.head = w.appendHead(s.head[:0])
+		if err := b.SetJoined(s.key, s.head, w.Value); err != nil {
 			return err
 		}
 	}

@@ -2,10 +2,10 @@ package mvcc
 
 import "sync"
 
-// scratch has buffers for keys and values on their way to the engine. They escape
-// through its interface, so each call would allocate them otherwise.
+// scratch has buffers for keys and the heads of versions on their way to the engine. They
+// escape through its interface, so each call would allocate them otherwise.
 type scratch struct {
-	key, value []byte
+	key, head []byte
 	// budget limits the current call.
 	budget budget
 }
@@ -20,7 +20,7 @@ func getScratch() *scratch {
 }
 
 func (s *scratch) release() {
-	if cap(s.key) <= scratchBytesMax && cap(s.value) <= scratchBytesMax {
+	if cap(s.key) <= scratchBytesMax {
 		scratches.Put(s)
 	}
 }

@@ -36,24 +36,39 @@ func seekValue(r engine.Reader, prefix []byte) ([]byte, error) {
 	return value, err
 }
 
+func firstValue(r engine.Reader) ([]byte, error) {
+	it, err := r.NewIter(nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	var value []byte
+	if it.First() {
+		value = bytes.Clone(it.Value())
+	}
+	return value, it.Close()
+}
+
+func inSnapshot(read func(engine.Reader) ([]byte, error)) func(*Engine) ([]byte, error) {
+	return func(e *Engine) ([]byte, error) {
+		s := e.NewSnapshot()
+		value, err := read(s)
+		return value, errors.Join(err, s.Close())
+	}
+}
+
 // readsOfKey has all ways to read benchKey(1, 5).
 var readsOfKey = map[string]func(e *Engine) ([]byte, error){
 	"get":            func(e *Engine) ([]byte, error) { return e.Get(benchKey(1, 5)) },
 	"newest version": func(e *Engine) ([]byte, error) { return seekValue(e, benchPrefix(1)) },
 	"any prefix":     func(e *Engine) ([]byte, error) { return seekValue(e, benchPrefix(1)[:3]) },
-	"iterator": func(e *Engine) ([]byte, error) {
-		it, err := e.NewIter(nil, nil)
-		if err != nil || !it.First() {
-			return nil, err
-		}
-		value := bytes.Clone(it.Value())
-		return value, it.Close()
-	},
-	"snapshot": func(e *Engine) ([]byte, error) {
-		s := e.NewSnapshot()
-		value, err := s.Get(benchKey(1, 5))
-		return value, errors.Join(err, s.Close())
-	},
+	"iterator":       func(e *Engine) ([]byte, error) { return firstValue(e) },
+	"snapshot, get": inSnapshot(func(r engine.Reader) ([]byte, error) {
+		return r.Get(benchKey(1, 5))
+	}),
+	"snapshot, newest version": inSnapshot(func(r engine.Reader) ([]byte, error) {
+		return seekValue(r, benchPrefix(1))
+	}),
+	"snapshot, iterator": inSnapshot(firstValue),
 	"flush": func(e *Engine) ([]byte, error) {
 		if err := e.Flush(); err != nil {
 			return nil, err

@@ -81,6 +81,7 @@ func (e *Engine) Flush() error {
 // flush is Pebble's, which would wait for ever once flushes fail.
 func (e *Engine) flush() error {
 	broken := e.events.broken
+	// Apart from the flush: an apply that was given up must begin none after Close.
 	if err := broken.unless(func() error { return wrap(e.deferred.apply(), "flush") }); err != nil {
 		return err
 	}
