@@ -1,10 +1,6 @@
 package pebble
 
-import (
-	"sync/atomic"
-
-	"github.com/cockroachdb/pebble/v2"
-)
+import "sync/atomic"
 
 // borderRecordsMin is how many records a flush must have for its tables to end at borders.
 // Fewer would make tiny tables, each with a sync for which a split or a merge waits.
@@ -22,8 +18,8 @@ const historySpace = versionSpace + 1
 type borders struct {
 	// records counts those that were committed since the last flush began.
 	records atomic.Int64
-	// off is set during a small flush. The policy is not told who asks, so a compaction may
-	// then miss a border too.
+	// off is set during a small flush. Pebble does not tell which job asks, so a compaction
+	// may then miss a border too.
 	off atomic.Bool
 }
 
@@ -31,10 +27,10 @@ func (b *borders) flushBegins() { b.off.Store(b.records.Swap(0) < borderRecordsM
 
 func (b *borders) flushEnds() { b.off.Store(false) }
 
-// policy is a pebble.SpanPolicyFunc. It returns the next border after start, nil for none.
-func (b *borders) policy(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
-	if !b.off.Load() && len(start) > 0 && start[0] <= historySpace {
-		end = []byte{max(start[0]+1, versionSpace)}
+// next returns the next border after start, nil for none.
+func (b *borders) next(start []byte) []byte {
+	if b.off.Load() || len(start) == 0 || start[0] > historySpace {
+		return nil
 	}
-	return pebble.SpanPolicy{}, end, nil
+	return []byte{max(start[0]+1, versionSpace)}
 }

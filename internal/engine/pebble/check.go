@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2/objstorage"
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
@@ -87,26 +88,47 @@ func (e *Engine) checkFile(path string) error {
 
 // checkBlocks verifies the blocks of a table or a blob file.
 func (e *Engine) checkBlocks(path string) error {
-	file, err := e.options.FS.Open(path)
-	if err != nil {
-		return wrap(err, "open "+path)
-	}
-	readable, err := sstable.NewSimpleReadable(file)
-	if err != nil {
-		return joinClose(wrap(err, "read "+path), file)
-	}
 	if strings.HasSuffix(path, blobSuffix) {
+		readable, err := e.openReadable(path)
+		if err != nil {
+			return err
+		}
 		if err := checkValues(readable); err != nil {
 			return tableDamage(path, err)
 		}
 		return nil
 	}
-	r, err := sstable.NewReader(context.Background(), readable, e.options.MakeReaderOptions())
+	r, err := e.openTable(path)
 	if err != nil {
-		return tableDamage(path, errors.Join(err, readable.Close()))
+		return err
 	}
 	if err := errors.Join(r.ValidateBlockChecksums(), r.Close()); err != nil {
 		return tableDamage(path, err)
 	}
 	return nil
+}
+
+// openTable opens a table past Pebble's caches.
+func (e *Engine) openTable(path string) (*sstable.Reader, error) {
+	readable, err := e.openReadable(path)
+	if err != nil {
+		return nil, err
+	}
+	r, err := sstable.NewReader(context.Background(), readable, e.options.MakeReaderOptions())
+	if err != nil {
+		return nil, tableDamage(path, errors.Join(err, readable.Close()))
+	}
+	return r, nil
+}
+
+func (e *Engine) openReadable(path string) (objstorage.Readable, error) {
+	file, err := e.options.FS.Open(path)
+	if err != nil {
+		return nil, wrap(err, "open "+path)
+	}
+	readable, err := sstable.NewSimpleReadable(file)
+	if err != nil {
+		return nil, joinClose(wrap(err, "read "+path), file)
+	}
+	return readable, nil
 }

@@ -16,6 +16,7 @@ type events struct {
 	notices *notices
 	durable *durable
 	borders borders
+	cuts    *cuts
 	onFlush func()
 	onWork  func(begins bool)
 	// onFailure is called with the first failure only.
@@ -45,6 +46,7 @@ func newEvents(opts *Options, d *durable) *events {
 		log: opts.Logger, notices: newNotices(opts.Logger),
 		durable: d, onFlush: opts.OnFlush, onWork: opts.OnWork, onFailure: opts.OnFailure,
 		broken: newFailure(), stuck: newFailure(), retries: newRetries(),
+		cuts: newCuts(opts.MemtableBytes),
 	}
 	if ev.onFlush == nil {
 		ev.onFlush = func() {}
@@ -89,22 +91,28 @@ func (e *events) listener() *pebble.EventListener {
 			e.notices.say(slog.LevelWarn, "the disk fills up", "free_bytes", info.AvailBytes,
 				"free_percent_below", info.PercentThreshold)
 		},
-		FlushBegin: func(pebble.FlushInfo) {
+		FlushBegin: func(info pebble.FlushInfo) {
 			e.onWork(true)
 			e.durable.flushBegins()
 			e.borders.flushBegins()
+			e.cuts.flushBegins(info)
 		},
 		FlushEnd: func(info pebble.FlushInfo) {
 			e.onWork(false)
 			e.durable.flushEnds()
 			e.borders.flushEnds()
+			e.cuts.jobEnds(info.JobID)
 			e.flushFailed.Store(&info.Err)
 			e.log.Debug("storage engine flushed", "bytes", info.InputBytes, "took", info.Duration)
 			e.onFlush()
 		},
-		CompactionBegin: func(pebble.CompactionInfo) { e.onWork(true) },
+		CompactionBegin: func(info pebble.CompactionInfo) {
+			e.onWork(true)
+			e.cuts.compactionBegins(info)
+		},
 		CompactionEnd: func(info pebble.CompactionInfo) {
 			e.onWork(false)
+			e.cuts.jobEnds(info.JobID)
 			if info.Err == nil {
 				e.retries.succeeded()
 			}

@@ -100,7 +100,23 @@ func pebbleOptions(
 	// Otherwise a tiny table may take two levels with it, as that has a lower ratio of bytes.
 	o.Experimental.MultiLevelCompactionHeuristic = pebble.NoMultiLevel{}
 	o.Experimental.ValueSeparationPolicy = r.separation
-	o.Experimental.SpanPolicyFunc = ev.borders.policy
+	o.Experimental.SpanPolicyFunc = spanPolicy(&ev.borders, ev.cuts)
+	o.BlockPropertyCollectors = []func() pebble.BlockPropertyCollector{newSampler}
 	o.EnsureDefaults()
 	return o
+}
+
+// spanPolicy ends tables at borders and at cuts.
+func spanPolicy(b *borders, c *cuts) pebble.SpanPolicyFunc {
+	return func(start []byte) (pebble.SpanPolicy, []byte, error) {
+		// A table that begins below the versions and has no border is that of a small flush. It
+		// should not be cut, so it gets no value blocks.
+		end, valueBlocks := b.next(start), false
+		if inVersionSpace(start) {
+			var cut []byte
+			cut, valueBlocks = c.next(start)
+			end = lowerEnd(end, cut)
+		}
+		return pebble.SpanPolicy{DisableValueSeparationBySuffix: !valueBlocks}, end, nil
+	}
 }

@@ -108,7 +108,7 @@ func Open(dir string, opts Options) (*Engine, error) {
 
 // open lets Pebble open the inspected directory.
 func (e *Engine) open() error {
-	e.events.path = e.path
+	e.events.path, e.events.cuts.readSamples = e.path, e.readSamples
 	found, err := inspect(e.options.FS, e.dir, e.options)
 	if err != nil {
 		return err

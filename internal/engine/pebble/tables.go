@@ -1,6 +1,7 @@
 package pebble
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,10 @@ type tables struct {
 	writer *sstable.Writer
 	name   string
 	paths  []string
+	// olderBytes is the size of the current table's values that go to value blocks (see cuts): those
+	// whose key has the same prefix as the one before. prefix is that of the last key.
+	olderBytes uint64
+	prefix     []byte
 }
 
 // newTables begins with the first of spans.
@@ -61,7 +66,7 @@ func (t *tables) add(key, value []byte) error {
 			return err
 		}
 	}
-	if t.writer != nil && t.writer.Raw().EstimatedSize() > t.engine.tableBytes {
+	if t.isFull() {
 		if err := t.endTable(key); err != nil {
 			return err
 		}
@@ -69,7 +74,17 @@ func (t *tables) add(key, value []byte) error {
 	if err := t.open(); err != nil {
 		return err
 	}
+	if prefix := key[:split(key)]; bytes.Equal(prefix, t.prefix) {
+		t.olderBytes += uint64(len(value))
+	} else {
+		t.prefix = append(t.prefix[:0], prefix...)
+	}
 	return t.writer.Set(key, value)
+}
+
+func (t *tables) isFull() bool {
+	return t.writer != nil && (t.writer.Raw().EstimatedSize() > t.engine.tableBytes ||
+		t.olderBytes > t.engine.events.cuts.valueBytesMax)
 }
 
 // open makes sure that there is a table to write to.
@@ -116,7 +131,7 @@ func (t *tables) endTable(end []byte) error {
 	}
 	t.start = append([]byte(nil), end...)
 	err := t.writer.Close()
-	t.writer = nil
+	t.writer, t.olderBytes = nil, 0
 	return err
 }
 

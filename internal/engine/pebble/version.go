@@ -23,6 +23,8 @@ const (
 
 var terminator = []byte{0x00, 0x01}
 
+func inVersionSpace(key []byte) bool { return len(key) > 0 && key[0] == versionSpace }
+
 // split returns the length of key without its revision, or the whole length if it is no
 // version key.
 func split(key []byte) int {
@@ -55,7 +57,7 @@ func checkKey(key []byte) error {
 // cutVersion cuts key after its first terminator, if it is in the version
 // space and has one.
 func cutVersion(key []byte) (prefix, rest []byte, found bool) {
-	if len(key) == 0 || key[0] != versionSpace {
+	if !inVersionSpace(key) {
 		return nil, nil, false
 	}
 	i := bytes.Index(key, terminator)
