@@ -43,8 +43,8 @@ type tables struct {
 	writer *sstable.Writer
 	name   string
 	paths  []string
-	// olderBytes is the size of the current table's values that go to value blocks (see cuts): those
-	// whose key has the same prefix as the one before. prefix is that of the last key.
+	// olderBytes is the size of the current table's values that go to value blocks (see cuts):
+	// those whose key has the same prefix as the one before. prefix is that of the last key.
 	olderBytes uint64
 	prefix     []byte
 }
