@@ -51,7 +51,7 @@ func Hunt(m mutant.Mutant, seed uint64) Config {
 		cfg.Shape.Shards, cfg.Load.Think = 1, 5*time.Millisecond
 		cfg.Load.Clients, cfg.Load.Keys = 24, 8
 	case mutant.ReadWithoutWait, mutant.ReadStaleLast, mutant.CacheRevisions,
-		mutant.CloseInFlight:
+		mutant.CloseInFlight, mutant.ReadBeforeReserved:
 		cfg.Load.Think = 10 * time.Millisecond
 	}
 	return cfg

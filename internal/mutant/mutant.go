@@ -28,6 +28,8 @@ const (
 	CacheRevisions
 	// ReadWithoutWait reads without waiting for overlapping writes in flight.
 	ReadWithoutWait
+	// ReadBeforeReserved waits for no write whose revision is on its way from the oracle.
+	ReadBeforeReserved
 	// ReadStaleLast takes the revision to read at before the request arrived.
 	ReadStaleLast
 	// ApplyTwice replays entries that the engine already holds.
@@ -134,8 +136,8 @@ func upTo(last Mutant) []Mutant {
 var names = [...]string{
 	"none", "answer-before-commit", "ack-before-sync", "skip-lease-check", "promise-nothing",
 	"renew-after-transfer", "reuse-revision", "cache-revisions", "read-without-wait",
-	"read-stale-last", "apply-twice", "lose-applied", "truncate-too-far", "forget-vote",
-	"serve-before-term", "keep-overlay", "close-in-flight", "retry-uncertain",
+	"read-before-reserved", "read-stale-last", "apply-twice", "lose-applied", "truncate-too-far",
+	"forget-vote", "serve-before-term", "keep-overlay", "close-in-flight", "retry-uncertain",
 	"rejoin-as-voter", "snapshot-late",
 	"answer-before-record", "number-before-prepare", "prepare-before-apply", "read-past-lock",
 	"close-past-lock", "no-tombstone", "expire-early", "sweep-readable",

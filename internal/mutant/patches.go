@@ -364,6 +364,14 @@ func (s *reads) len() int {`,
 	},
 	{
 		"internal/replica/revisions.go",
+		"\treturn mvcc.UpTo{Revision: at, Seq: upTo}",
+		`	if mutant.Is(mutant.ReadBeforeReserved) {
+		upTo = 0
+	}
+	return mvcc.UpTo{Revision: at, Seq: upTo}`,
+	},
+	{
+		"internal/replica/revisions.go",
 		"\tcount, _ := v.Needs()",
 		`	count, _ := v.Needs()
 	if mutant.Is(mutant.CacheRevisions) && count > 0 {

@@ -146,7 +146,7 @@ func BenchmarkLastOverlap(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				if _, found := o.LastOverlap(c.keys, 9); !found {
+				if _, found := o.LastOverlap(c.keys, UpTo{9, AllProposals.Seq}); !found {
 					b.Fatal("nothing found")
 				}
 			}

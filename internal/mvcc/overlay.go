@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bytes"
+	"math"
 	"fmt"
 	"slices"
 
@@ -194,16 +195,32 @@ func (c *chain) visible(at kv.Revision) *link {
 	return l
 }
 
-// LastOverlap returns the newest proposal that writes a key of r and may commit at or
-// below at, either by its revision or because it has none yet.
-func (o *Overlay) LastOverlap(r kv.Range, at kv.Revision) (seq uint64, ok bool) {
-	highest := o.lastAt(at)
+// UpTo selects proposals: those with a revision up to Revision, and of those that have none yet,
+// the ones up to Seq.
+type UpTo struct {
+	Revision kv.Revision
+	Seq      uint64
+}
+
+// AllProposals selects all of them.
+var AllProposals = UpTo{Revision: kv.RevisionMax, Seq: math.MaxUint64}
+
+func (u UpTo) has(p *proposal) bool {
+	if IsProvisional(p.rev) {
+		return p.seq <= u.Seq
+	}
+	return p.rev <= u.Revision
+}
+
+// LastOverlap returns the newest of some proposals that writes a key of r.
+func (o *Overlay) LastOverlap(r kv.Range, among UpTo) (seq uint64, ok bool) {
+	highest := o.last(among)
 	if highest == 0 || r.Empty() {
 		return 0, false
 	}
 	if r.IsPoint() {
 		if c := o.chain(r.Start); c != nil {
-			seq = c.lastAt(at)
+			seq = c.last(among)
 		}
 		return seq, seq != 0
 	}
@@ -212,32 +229,27 @@ func (o *Overlay) LastOverlap(r kv.Range, at kv.Revision) (seq uint64, ok bool) 
 		if r.End != nil && bytes.Compare(c.key, r.End) >= 0 {
 			return false
 		}
-		seq = max(seq, c.lastAt(at))
+		seq = max(seq, c.last(among))
 		return seq < highest
 	})
 	return seq, seq != 0
 }
 
-// lastAt returns the newest proposal that may commit at or below at, 0 if there is
-// none.
-func (o *Overlay) lastAt(at kv.Revision) uint64 {
+// last returns the newest of some proposals, 0 if there is none.
+func (o *Overlay) last(among UpTo) uint64 {
 	for i := len(o.proposals) - 1; i >= 0; i-- {
-		if o.proposals[i].couldCommitAt(at) {
+		if among.has(o.proposals[i]) {
 			return o.proposals[i].seq
 		}
 	}
 	return 0
 }
 
-func (c *chain) lastAt(at kv.Revision) uint64 {
+func (c *chain) last(among UpTo) uint64 {
 	for l := c.newest; l != nil; l = l.older {
-		if l.proposal.couldCommitAt(at) {
+		if among.has(l.proposal) {
 			return l.proposal.seq
 		}
 	}
 	return 0
-}
-
-func (p *proposal) couldCommitAt(at kv.Revision) bool {
-	return p.rev <= at || IsProvisional(p.rev)
 }

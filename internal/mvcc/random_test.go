@@ -299,17 +299,20 @@ func (l *leader) lose() {
 // checkOverlap looks for the last overlap the slow way.
 func (l *leader) checkOverlap() {
 	keys, at := l.gen.keys(), 1+kv.Revision(l.gen.Int64N(int64(l.current)+1))
-	want := uint64(0)
+	want, upTo := uint64(0), uint64(0)
+	if n := len(l.flight); n > 0 {
+		upTo = l.flight[int(at)%n].seq
+	}
 	for _, f := range l.flight {
 		rev, known := l.numbers[f.seq]
 		touches := slices.ContainsFunc(f.eval.Writes, func(w Write) bool {
 			return keys.Contains(w.Key)
 		})
-		if touches && (!known || rev <= at) {
+		if touches && (!known && f.seq <= upTo || known && rev <= at) {
 			want = f.seq
 		}
 	}
-	got, found := l.overlay.LastOverlap(keys, at)
+	got, found := l.overlay.LastOverlap(keys, UpTo{at, upTo})
 	if got != want || found != (want != 0) {
 		l.t.Fatalf("last overlap with %v at %v is %d, want %d", keys, at, got, want)
 	}

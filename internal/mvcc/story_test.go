@@ -199,10 +199,10 @@ func (s *story) ranges(d *datadriven.TestData) string {
 }
 
 func (s *story) overlap(d *datadriven.TestData) string {
-	at := revisionArg(s.t, d, "at")
+	among := UpTo{Revision: revisionArg(s.t, d, "at"), Seq: AllProposals.Seq}
 	var out strings.Builder
 	for line := range strings.Lines(d.Input) {
-		seq, found := s.overlay.LastOverlap(parseKeys(s.t, strings.TrimSpace(line)), at)
+		seq, found := s.overlay.LastOverlap(parseKeys(s.t, strings.TrimSpace(line)), among)
 		fmt.Fprintf(&out, "%d %v\n", seq, found)
 	}
 	return out.String()

@@ -63,7 +63,7 @@ func (q *queue) hasWork() bool {
 		return true // writes to its keys have waited since
 	}
 	return !slices.ContainsFunc(q.long.firstKeys().all, func(span kv.Range) bool {
-		_, inFlight := q.overlay.LastOverlap(span, kv.RevisionMax)
+		_, inFlight := q.overlay.LastOverlap(span, mvcc.AllProposals)
 		return inFlight
 	})
 }

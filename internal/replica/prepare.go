@@ -101,12 +101,13 @@ func (p *prepares) prepare(now wire.Instant, from Origin, req *wire.Prepare, out
 func (p *prepares) newPreparing(from Origin, req *wire.Prepare) *preparing {
 	w := &preparing{origin: from, req: req}
 	for _, l := range req.Locks {
-		if seq, ok := p.queue.overlay.LastOverlap(l.Range, kv.RevisionMax); ok {
+		if seq, ok := p.queue.overlay.LastOverlap(l.Range, mvcc.AllProposals); ok {
 			w.writes = max(w.writes, seq)
 		}
 	}
 	for _, span := range pastSpans(&req.MultiRead) {
-		if seq, ok := p.queue.overlay.LastOverlap(span, req.MultiRead.At); ok {
+		visible := p.queue.revisions.mayCommitAt(req.MultiRead.At)
+		if seq, ok := p.queue.overlay.LastOverlap(span, visible); ok {
 			w.writes = max(w.writes, seq)
 		}
 	}

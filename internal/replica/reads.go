@@ -146,8 +146,9 @@ func (s *reads) waitForWrites(now wire.Instant, rd *read, out *Output) {
 		return
 	}
 	if rd.at > s.closed.upTo {
+		visible := s.queue.revisions.mayCommitAt(rd.at)
 		for _, span := range rd.spans {
-			if seq, ok := s.queue.overlay.LastOverlap(span, rd.at); ok {
+			if seq, ok := s.queue.overlay.LastOverlap(span, visible); ok {
 				rd.wait = max(rd.wait, seq)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -207,6 +208,13 @@ func (v *Revisions) reserved() (count uint32, upTo uint64) {
 		upTo = max(upTo, t.upTo)
 	}
 	return count, upTo
+}
+
+// mayCommitAt selects the writes in flight that may commit at or below a revision which is assigned
+// by now. One whose revision is not asked for yet gets a higher one.
+func (v *Revisions) mayCommitAt(at kv.Revision) mvcc.UpTo {
+	_, upTo := v.reserved()
+	return mvcc.UpTo{Revision: at, Seq: upTo}
 }
 
 // drop drops all reservations: the transactions that needed revisions are dropped.
