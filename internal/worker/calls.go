@@ -138,8 +138,8 @@ func (cs *calls) coordinate(c *call) *txnCoordinator {
 	return c.coordinator
 }
 
-// routeRange sends a range to its shards. Several shards all read at one revision,
-// taken after the request arrived. So does a single one if a follower here might answer.
+// routeRange sends a range to its shards. They all read at one revision, taken after the request
+// arrived: here, unless the only shard of the cluster assigns revisions itself.
 func (cs *calls) routeRange(now wire.Instant, c *call) {
 	req := c.req.Range
 	over := cs.shards().Overlapping(req.Range)
@@ -150,7 +150,7 @@ func (cs *calls) routeRange(now wire.Instant, c *call) {
 	if len(over) == 0 { // an empty range lies in any shard, but still needs a revision
 		over = []placement.Shard{*cs.shards().Locate(req.Start)}
 	}
-	if req.Serializable || len(over) == 1 && !cs.followsHere(over[0].ID) {
+	if req.Serializable || len(over) == 1 && cs.shards().Oracle() != kv.SystemShard {
 		cs.read(now, c, over)
 		return
 	}
@@ -162,12 +162,6 @@ func (cs *calls) routeRange(now wire.Instant, c *call) {
 func (cs *calls) needsOnlyOracle(req *kv.RangeRequest) bool {
 	return req.Empty() && req.Revision == 0 && !req.Serializable &&
 		cs.shards().Oracle() == kv.SystemShard
-}
-
-// followsHere reports whether a follower of this worker could read at a revision of the oracle.
-func (cs *calls) followsHere(shard kv.ShardID) bool {
-	r := cs.replicas.byShard[shard]
-	return r != nil && !r.Leading() && cs.shards().Oracle() == kv.SystemShard
 }
 
 // read sends a range to its shards, unless it is compacted: they may not know that yet.

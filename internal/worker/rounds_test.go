@@ -94,22 +94,17 @@ func TestRounds(t *testing.T) {
 	}
 }
 
-// TestReadsDoNotWaitForRounds: a read neither waits for held writes, nor ends their wait, unless
-// it has to ask the oracle anyway.
+// TestReadsDoNotWaitForRounds: a read neither waits for a held write of its key, nor ends its wait.
 func TestReadsDoNotWaitForRounds(t *testing.T) {
-	for _, c := range []struct {
-		layout placement.Layout
-		key    string
-		saves  int
-	}{{oneShard, "last", 1}, {alone, "a", 2}} {
-		s := newSlowScene(t, c.layout)
+	for _, layout := range []placement.Layout{oneShard, alone} {
+		s := newSlowScene(t, layout)
 		s.submitPuts(8)
-		s.submitPuts(1)
+		s.submit(put("held"))
 		s.events = nil
-		s.submit(Request{Range: &kv.RangeRequest{Range: kv.PointRange([]byte(c.key))}})
-		if len(s.events) != 1 || len(s.saves) != c.saves {
-			t.Errorf("%d shards: answers %q and %d saves, want one and %d", c.layout.Shards,
-				s.events, len(s.saves), c.saves)
+		s.submit(Request{Range: &kv.RangeRequest{Range: kv.PointRange([]byte("held"))}})
+		if len(s.events) != 1 || len(s.saves) != 1 {
+			t.Errorf("%d shards: answers %q and %d saves, want one of each", layout.Shards,
+				s.events, len(s.saves))
 		}
 	}
 }
