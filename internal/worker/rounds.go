@@ -30,6 +30,8 @@ type rounds struct {
 	// After its end the next one waits for expected writes, or until a time. Both are 0 before.
 	expected int
 	until    wire.Instant
+	// together tells that few writes came while it was in flight: their clients were in it.
+	together bool
 	// late counts how much more often the expected writes came too late than in time. skipped is
 	// how many more rounds expect none.
 	late, skipped int
@@ -46,7 +48,7 @@ const (
 	// A round does not wait for the slowest part in stragglersPart of the clients.
 	stragglersPart = 8
 	// If fewer writes come during a round than one for togetherPart in it, its clients write
-	// together. The next round then waits twice as long for them.
+	// together. The next round then waits twice as long for them, and they never count as late.
 	togetherPart = 4
 	// Once late is lateMax, skippedRounds expect no writes.
 	lateMax       = 8
@@ -84,7 +86,8 @@ func (s *rounds) noteEnd(now wire.Instant, waiting int) {
 	clients := s.writes + waiting
 	s.expected = min(clients-clients/stragglersPart, roundWritesEnough)
 	took := now - s.began
-	if s.until = now + took; waiting < s.writes/togetherPart {
+	s.until, s.together = now+took, waiting < s.writes/togetherPart
+	if s.together {
 		s.until += took
 	}
 }
@@ -95,7 +98,7 @@ func (s *rounds) begin(now wire.Instant, writes int, active []*replica.Replica) 
 	case s.skipped > 0:
 		s.skipped--
 	case s.until == 0: // the last round was small, or has not ended
-	case writes >= s.expected && now < s.until:
+	case s.together, writes >= s.expected && now < s.until:
 		s.late = max(s.late-1, 0)
 	case s.late+1 < lateMax:
 		s.late++

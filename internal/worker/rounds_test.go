@@ -140,3 +140,18 @@ func TestRoundsStopWaitingInVain(t *testing.T) {
 		t.Errorf("the rounds %v have waited", waited)
 	}
 }
+
+// TestRoundsKeepWaitingForSlowClients: no writes come during a round, so they have no rate of their
+// own, although they are late.
+func TestRoundsKeepWaitingForSlowClients(t *testing.T) {
+	s := newSlowScene(t, oneShard)
+	s.submitPuts(8)
+	for round := range 2 * lateMax {
+		s.endRound()
+		if s.submitPuts(1); len(s.saves) > 0 {
+			t.Fatalf("round %d has not waited", round)
+		}
+		s.now += 2 * roundLength
+		s.submitPuts(7)
+	}
+}
