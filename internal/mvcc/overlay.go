@@ -2,8 +2,8 @@ package mvcc
 
 import (
 	"bytes"
-	"math"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/tidwall/btree"
