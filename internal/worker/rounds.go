@@ -98,8 +98,9 @@ func (s *rounds) begin(now wire.Instant, writes int, active []*replica.Replica) 
 	case s.skipped > 0:
 		s.skipped--
 	case s.until == 0: // the last round was small, or has not ended
-	case s.together, writes >= s.expected && now < s.until:
+	case writes >= s.expected && now < s.until:
 		s.late = max(s.late-1, 0)
+	case s.together: // they have no rate of their own, however slow they are
 	case s.late+1 < lateMax:
 		s.late++
 	default:

@@ -109,6 +109,17 @@ func TestReadsDoNotWaitForRounds(t *testing.T) {
 	}
 }
 
+// TestWritesGoWithAReadOfTheLeader: it has to ask the oracle anyway.
+func TestWritesGoWithAReadOfTheLeader(t *testing.T) {
+	s := newSlowScene(t, alone)
+	s.submitPuts(8)
+	s.submitPuts(1)
+	get := kv.Op{Range: &kv.RangeRequest{Range: kv.PointRange([]byte("a"))}}
+	if s.submit(Request{Txn: &kv.TxnRequest{Success: []kv.Op{get}}}); len(s.saves) != 2 {
+		t.Errorf("%d saves, want 2", len(s.saves))
+	}
+}
+
 // TestHeldWriteThatReadsThePast: such a transaction is a read at first. Its wait ends in time too.
 func TestHeldWriteThatReadsThePast(t *testing.T) {
 	s := newSlowScene(t, oneShard)
