@@ -18,18 +18,23 @@ const historySpace = versionSpace + 1
 type borders struct {
 	// records counts those that were committed since the last flush began.
 	records atomic.Int64
-	// off is set during a small flush. Pebble does not tell which job asks, so a compaction
-	// may then miss a border too.
-	off atomic.Bool
+	// smallFlush is set from the beginning of a small flush until it asks for its first border.
+	smallFlush atomic.Bool
 }
 
-func (b *borders) flushBegins() { b.off.Store(b.records.Swap(0) < borderRecordsMin) }
+func (b *borders) flushBegins() { b.smallFlush.Store(b.records.Swap(0) < borderRecordsMin) }
 
-func (b *borders) flushEnds() { b.off.Store(false) }
+func (b *borders) flushEnds() { b.smallFlush.Store(false) }
 
-// next returns the next border after start, nil for none.
-func (b *borders) next(start []byte) []byte {
-	if b.off.Load() || len(start) == 0 || start[0] > historySpace {
+// isSmallFlush reports whether a table that begins at start is that of a small flush, once. Pebble
+// does not tell which job asks, so a compaction that begins at the same instant may pass for it.
+func (b *borders) isSmallFlush(start []byte) bool {
+	return len(start) > 0 && start[0] < versionSpace && b.smallFlush.Swap(false)
+}
+
+// nextBorder returns the next border after start, nil for none.
+func nextBorder(start []byte) []byte {
+	if len(start) == 0 || start[0] > historySpace {
 		return nil
 	}
 	return []byte{max(start[0]+1, versionSpace)}

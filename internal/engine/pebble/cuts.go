@@ -115,15 +115,14 @@ func mayHaveVersions(table pebble.TableInfo) bool {
 		bytes.Compare(table.Smallest.UserKey, []byte{historySpace}) < 0
 }
 
-// divide cuts samples into as few parts of about bytesMax or less as it can. They are of equal
-// size, so that no tiny table is left over.
+// divide cuts samples into as few equal parts of about bytesMax or less as it can.
 func divide(samples []sample, bytesMax uint64) (plan cutPlan) {
+	samples = joinEqual(samples)
 	total := uint64(0)
 	for _, s := range samples {
 		total += s.valueBytes
 		plan.unknown = plan.unknown || s.valueBytes > bytesMax
 	}
-	slices.SortFunc(samples, func(a, b sample) int { return bytes.Compare(a.key, b.key) })
 	part := total/(total/bytesMax+1) + 1
 	before, due := uint64(0), part
 	for _, s := range samples {
@@ -133,4 +132,18 @@ func divide(samples []sample, bytesMax uint64) (plan cutPlan) {
 		before += s.valueBytes
 	}
 	return plan
+}
+
+// joinEqual sorts samples, and makes one of those with the same key. Long keys may differ only
+// where they were cut off.
+func joinEqual(samples []sample) (joined []sample) {
+	slices.SortFunc(samples, func(a, b sample) int { return bytes.Compare(a.key, b.key) })
+	for _, s := range samples {
+		if last := len(joined) - 1; last >= 0 && bytes.Equal(joined[last].key, s.key) {
+			joined[last].valueBytes += s.valueBytes
+		} else {
+			joined = append(joined, s)
+		}
+	}
+	return joined
 }

@@ -17,7 +17,7 @@ import (
 
 // history is so many versions of each of so many keys. Their values hardly differ, and are
 // eight times what a table may have.
-type history struct{ keys, versions int }
+type history struct{ keys, versions, prefixBytes int }
 
 const historyValueBytes = 512
 
@@ -25,10 +25,10 @@ var histories = []history{{keys: 1024, versions: 32}, {keys: 1, versions: 32 << 
 
 func (h history) String() string { return fmt.Sprintf("%d keys", h.keys) }
 
-func (history) pair(key, version int) (_, value []byte) {
-	k := append(fmt.Appendf([]byte{versionSpace}, "%09d", key), terminator...)
-	k = binary.BigEndian.AppendUint64(k, ^uint64(version))
-	return k, slices.Concat(k, make([]byte, historyValueBytes-len(k)))
+func (h history) pair(key, version int) (_, value []byte) {
+	k := append(fmt.Appendf([]byte{versionSpace}, "%0*d", h.prefixBytes+9, key), terminator...)
+	value = fmt.Appendf(nil, "%-*s", historyValueBytes, fmt.Sprint(key, version))
+	return binary.BigEndian.AppendUint64(k, ^uint64(version)), value
 }
 
 // put writes the versions in the order of time.
@@ -77,6 +77,10 @@ func (h history) rewrite(t *testing.T, e *Engine) {
 	noError(t, b.Set(h.pair(0, h.versions-1)))
 	noError(t, b.Set(h.pair(h.keys-1, 0)))
 	noError(t, b.Commit())
+	compactAll(t, e)
+}
+
+func compactAll(t *testing.T, e *Engine) {
 	noError(t, e.Flush())
 	noError(t, e.db.Compact(t.Context(), engine.Everything.Start, engine.Everything.End, false))
 }
@@ -87,22 +91,27 @@ func openForCuts(t *testing.T) *Engine {
 	return e
 }
 
-// valueBlockBytes returns the uncompressed size of the value blocks of each table.
-func valueBlockBytes(t *testing.T, e *Engine) (sizes []uint64) {
+// wantBound checks that no table has much more than the bound in value blocks, if all values have
+// so many bytes. It returns how much each has.
+func wantBound(t *testing.T, e *Engine, valueBytes int) (sizes []uint64) {
+	t.Helper()
 	levels, err := e.db.SSTables(pebble.WithProperties())
 	noError(t, err)
 	for _, table := range slices.Concat(levels...) {
-		sizes = append(sizes, table.Properties.NumValuesInValueBlocks*historyValueBytes)
+		sizes = append(sizes, table.Properties.NumValuesInValueBlocks*uint64(valueBytes))
+	}
+	if bound := e.events.cuts.valueBytesMax; slices.Max(sizes) > bound+bound/4 {
+		t.Errorf("tables have value blocks of %d bytes, want up to about %d", sizes, bound)
 	}
 	return sizes
 }
 
-// wantCut checks that tables are within the bound, and not much smaller.
+// wantCut checks that tables keep the bound by cuts, and are not much smaller.
 func wantCut(t *testing.T, e *Engine) {
 	t.Helper()
-	sizes, bound := valueBlockBytes(t, e), e.events.cuts.valueBytesMax
-	if most := slices.Max(sizes); most > bound+bound/4 || most < bound/2 || len(sizes) > 16 {
-		t.Errorf("tables have value blocks of %d bytes, want up to about %d", sizes, bound)
+	sizes := wantBound(t, e, historyValueBytes)
+	if slices.Max(sizes) < e.events.cuts.valueBytesMax/2 || len(sizes) > 16 {
+		t.Errorf("tables have value blocks of only %d bytes", sizes)
 	}
 }
 
@@ -137,7 +146,7 @@ func TestLargeTableWithoutSamplesLosesValueBlocksForOneCompaction(t *testing.T) 
 	e.events.cuts.valueBytesMax = bound
 
 	h.rewrite(t, e)
-	if sizes := valueBlockBytes(t, e); slices.Max(sizes) > 0 {
+	if sizes := wantBound(t, e, historyValueBytes); slices.Max(sizes) > 0 {
 		t.Errorf("tables have value blocks of %d bytes, want none", sizes)
 	}
 	h.rewrite(t, e)
@@ -145,7 +154,8 @@ func TestLargeTableWithoutSamplesLosesValueBlocksForOneCompaction(t *testing.T) 
 	h.verify(t, e)
 }
 
-func TestFlushOfManyMemtablesWritesNoValueBlocks(t *testing.T) {
+// TestFlushOfManyMemtablesKeepsTheBound has one huge batch in their place.
+func TestFlushOfManyMemtablesKeepsTheBound(t *testing.T) {
 	h, e := histories[0], openForCuts(t)
 	b := e.NewBatch()
 	for i := range h.keys * h.versions {
@@ -153,8 +163,52 @@ func TestFlushOfManyMemtablesWritesNoValueBlocks(t *testing.T) {
 	}
 	noError(t, b.Commit())
 	noError(t, e.Flush())
-	if sizes := valueBlockBytes(t, e); slices.Max(sizes) > 2*e.events.cuts.valueBytesMax {
-		t.Errorf("tables have value blocks of %d bytes", sizes)
+	wantBound(t, e, historyValueBytes)
+}
+
+// TestLongValuesOfAnIngestAreCut: they stay in their tables, beside references to blob files.
+func TestLongValuesOfAnIngestAreCut(t *testing.T) {
+	const keys, versions = 16, 32
+	e, value := openForCuts(t), make([]byte, 32<<10)
+	in, err := e.NewIngest([]engine.Span{{Start: []byte{versionSpace}, End: []byte{historySpace}}})
+	noError(t, err)
+	for i := range keys * versions {
+		key, _ := history{}.pair(i/versions, versions-1-i%versions)
+		noError(t, in.Add(key, value))
+	}
+	noError(t, in.Commit())
+	for round := range 3 {
+		b := e.NewBatch()
+		for i := range keys {
+			key, _ := history{}.pair(i, versions+round)
+			noError(t, b.Set(key, value))
+		}
+		noError(t, b.Commit())
+		compactAll(t, e)
+		wantBound(t, e, len(value))
+	}
+}
+
+func TestKeysThatDifferOnlyAfterTheirSamplesKeepTheBound(t *testing.T) {
+	e, h := openForCuts(t), history{keys: 64, versions: 256, prefixBytes: sampleBytesMax}
+	h.put(t, e)
+	h.rewrite(t, e)
+	wantBound(t, e, historyValueBytes)
+}
+
+func TestOnlyOneJobPassesForASmallFlush(t *testing.T) {
+	var b borders
+	policy := spanPolicy(&b, newCuts(1<<20))
+	b.flushBegins()
+	for _, c := range []struct {
+		start   byte
+		isFlush bool
+	}{{versionSpace, false}, {2, true}, {2, false}} {
+		got, end, err := policy([]byte{c.start})
+		noError(t, err)
+		if (end == nil) != c.isFlush || got.DisableValueSeparationBySuffix != c.isFlush {
+			t.Errorf("%+v: %+v up to %x", c, got, end)
+		}
 	}
 }
 
@@ -166,8 +220,7 @@ func TestValuesInBlobFilesNeedNoCuts(t *testing.T) {
 		noError(t, b.Set(key, make([]byte, 64<<10)))
 		noError(t, b.Commit())
 	}
-	noError(t, e.Flush())
-	noError(t, e.db.Compact(t.Context(), engine.Everything.Start, engine.Everything.End, false))
+	compactAll(t, e)
 	levels, err := e.db.SSTables()
 	noError(t, err)
 	var input pebble.LevelInfo

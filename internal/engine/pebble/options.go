@@ -106,17 +106,19 @@ func pebbleOptions(
 	return o
 }
 
-// spanPolicy ends tables at borders and at cuts.
+// spanPolicy ends tables at borders and at cuts. A small flush has neither.
 func spanPolicy(b *borders, c *cuts) pebble.SpanPolicyFunc {
-	return func(start []byte) (pebble.SpanPolicy, []byte, error) {
-		// A table that begins below the versions and has no border is that of a small flush. It
-		// should not be cut, so it gets no value blocks.
-		end, valueBlocks := b.next(start), false
-		if inVersionSpace(start) {
-			var cut []byte
-			cut, valueBlocks = c.next(start)
-			end = lowerEnd(end, cut)
+	return func(start []byte) (policy pebble.SpanPolicy, end []byte, _ error) {
+		switch {
+		case b.isSmallFlush(start):
+			policy.DisableValueSeparationBySuffix = true
+		case inVersionSpace(start):
+			cut, valueBlocks := c.next(start)
+			policy.DisableValueSeparationBySuffix = !valueBlocks
+			end = lowerEnd(nextBorder(start), cut)
+		default:
+			end = nextBorder(start)
 		}
-		return pebble.SpanPolicy{DisableValueSeparationBySuffix: !valueBlocks}, end, nil
+		return policy, end, nil
 	}
 }

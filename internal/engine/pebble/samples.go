@@ -8,8 +8,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
-
-	"github.com/miruvor/miruvor/internal/engine"
 )
 
 const (
@@ -121,11 +119,9 @@ func (e *Engine) readSamples(table pebble.TableInfo) ([]sample, error) {
 }
 
 // ownValueBytes estimates the uncompressed size of the values that a table has itself. Pebble
-// counts those in blob files too, so beside these the others are taken to be as long as may be.
+// counts those in blob files too, so all are taken to be equally long. That is too much for short
+// ones, but a snapshot leaves long values in its tables.
 func ownValueBytes(p *sstable.Properties) uint64 {
-	if p.NumValuesInBlobFiles == 0 {
-		return p.RawValueSize
-	}
-	own := p.NumEntries - p.NumDeletions - p.NumValuesInBlobFiles
-	return min(own*engine.ApartBytes, p.RawValueSize)
+	values := max(p.NumEntries-p.NumDeletions, 1)
+	return p.RawValueSize - p.RawValueSize/values*p.NumValuesInBlobFiles
 }
