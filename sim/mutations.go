@@ -85,7 +85,7 @@ var mutations = []mutation{
 		"return Write{Key: v.key, Tombstone: true}, nil",
 	},
 	{
-		"sweep-one-more", "internal/mvcc/sweep.go",
+		"sweep-one-more", "internal/mvcc/sweepstep.go",
 		"if e.rev == newest {\n\t\t\treturn s.sweepBelow(entries, size)",
 		"if e.rev == newest && len(entries) == 1 {\n\t\t\treturn s.sweepBelow(entries, size)",
 	},

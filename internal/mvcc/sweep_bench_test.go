@@ -30,14 +30,15 @@ func BenchmarkSweep(b *testing.B) {
 				}
 			}
 			write(0, live)
-			swept := sweepAll(b, e, Place{}, last)
+			var sweeper Sweeper
+			sweepAll(b, e, &sweeper, last)
 			b.ReportAllocs()
 			b.ResetTimer()
 			for done := 0; done < b.N; done += garbage {
 				b.StopTimer()
 				write(done%live, garbage)
 				b.StartTimer()
-				swept = sweepAll(b, e, swept, last)
+				sweepAll(b, e, &sweeper, last)
 			}
 		})
 	}
@@ -57,21 +58,21 @@ func benchApply(b *testing.B, e engine.Engine, rev kv.Revision, key int) {
 }
 
 // sweepAll sweeps in parts of the size that replicas choose.
-func sweepAll(b *testing.B, e engine.Engine, from Place, floor kv.Revision) Place {
-	since, points := from.Revision, 0
+func sweepAll(b *testing.B, e engine.Engine, s *Sweeper, floor kv.Revision) {
+	part := SweepPart{
+		Shard: testShard, Floor: floor, Since: s.next.Revision, WorkMax: 64, WindowBytes: 8 << 20,
+	}
 	for {
 		batch := e.NewBatch()
-		part, err := Sweep(e, batch, testShard, SweepPart{
-			From: from, Floor: floor, Since: since, EntriesMax: 64, PointDeletes: points,
-		})
+		swept, err := s.Step(e, batch, part)
 		if err == nil {
 			err = batch.Commit()
 		}
 		if err != nil {
 			b.Fatal(err)
 		}
-		if from, points = part.Next, part.PointDeletes; part.Done {
-			return from
+		if swept.Done {
+			return
 		}
 	}
 }

@@ -53,11 +53,12 @@ type sweptShard struct {
 	// written is every write ever, by revision.
 	written map[kv.Revision][]Write
 	last    kv.Revision
-	// floor is the lowest revision that can be read, from where the next part
-	// begins.
-	floor kv.Revision
-	from  Place
-	since kv.Revision
+	// floor is the lowest revision that can be read.
+	floor   kv.Revision
+	since   kv.Revision
+	sweeper Sweeper
+	// ranges counts the range tombstones that step has written.
+	ranges int
 }
 
 func newGarden(t *testing.T, seed uint64, e engine.Engine) *sweptShard {
@@ -110,30 +111,30 @@ func (g *sweptShard) sweep() {
 	floor := g.floor
 	for {
 		b := g.engine.NewBatch()
-		done, err := Sweep(forwardOnly{g.engine}, b, testShard, SweepPart{
-			From: g.from, Floor: floor, Since: g.since, EntriesMax: 1 + g.rng.IntN(60),
-			PointDeletes: pointDeletesMax - g.rng.IntN(100),
+		g.sweeper.pointDeletes = pointDeletesMin - g.rng.IntN(10)
+		done, err := g.sweeper.Step(forwardOnly{g.engine}, b, SweepPart{
+			Shard: testShard, Floor: floor, Since: g.since,
+			WorkMax: 1 + g.rng.IntN(1<<g.rng.IntN(7)), WindowBytes: g.rng.IntN(12 * windowKeyBytes),
 		})
 		g.must(err)
 		g.must(b.Commit())
-		g.from = done.Next
 		g.checkReads()
 		g.checkWhole()
 		if done.Done {
 			g.compare(floor)
 			g.since = floor
 			if g.rng.IntN(10) == 0 {
-				g.from, g.since = Place{}, 0 // a restart
+				g.sweeper, g.since = Sweeper{}, 0 // a restart
 			}
 			return
 		}
 		switch g.rng.IntN(12) {
 		case 0:
-			g.from, g.since = Place{}, 0 // a restart
+			g.sweeper, g.since = Sweeper{}, 0 // a restart
 		case 1:
 			g.write()
 		case 2: // the floor is raised half way
-			g.from, g.since = Place{}, 0
+			g.sweeper, g.since = Sweeper{}, 0
 			g.floor += kv.Revision(g.rng.Int64N(int64(g.last-g.floor) + 1))
 			floor = g.floor
 		}
@@ -237,7 +238,6 @@ func (g *sweptShard) must(err error) {
 // TestSweepCountsWhatGoes sweeps a key that was written often.
 func TestSweepCountsWhatGoes(t *testing.T) {
 	g := newGarden(t, 1, memory.New())
-	bytes := 0
 	for rev := kv.Revision(2); rev < 1002; rev++ {
 		b := g.engine.NewBatch()
 		g.must(Apply(b, nil, testShard, rev, []Write{
@@ -245,24 +245,84 @@ func TestSweepCountsWhatGoes(t *testing.T) {
 		}))
 		g.must(b.Commit())
 	}
-	versions, entries := 0, 0
-	for from, parts := (Place{}), 0; ; parts++ {
-		b := g.engine.NewBatch()
-		part := SweepPart{From: from, Floor: 1001, EntriesMax: 100}
-		done, err := Sweep(g.engine, b, testShard, part)
-		g.must(err)
-		g.must(b.Commit())
-		versions, entries = versions+done.Versions, entries+done.Entries
-		bytes += int(done.VersionBytes + done.HistoryBytes)
-		if from = done.Next; done.Done {
-			if parts != 9 {
-				t.Errorf("%d parts", parts)
-			}
-			break
+	all := g.sweepInSteps(g.engine, SweepPart{Floor: 1001, WorkMax: 100, WindowBytes: 1 << 20})
+	bytes := all.VersionBytes + all.HistoryBytes
+	if all.Versions != 999 || all.Work != 1000+1000/readsPerWork || bytes < 999*100 ||
+		bytes > 1000*170 {
+		t.Errorf("%+v", all)
+	}
+}
+
+// step carries out a step of a sweep.
+func (g *sweptShard) step(r engine.Reader, part SweepPart) Swept {
+	b := rangeCounter{g.engine.NewBatch(), &g.ranges}
+	part.Shard = testShard
+	done, err := g.sweeper.Step(r, b, part)
+	g.must(errors.Join(err, b.Commit()))
+	if done.Work > part.WorkMax {
+		g.t.Fatalf("a step of %d has done %+v", part.WorkMax, done)
+	}
+	return done
+}
+
+// sweepInSteps returns the sum of the steps that a sweep has left.
+func (g *sweptShard) sweepInSteps(r engine.Reader, part SweepPart) (all Swept) {
+	for !all.Done {
+		done := g.step(r, part)
+		all = Swept{
+			done.Done, all.Work + done.Work, all.Versions + done.Versions,
+			all.VersionBytes + done.VersionBytes, all.HistoryBytes + done.HistoryBytes,
 		}
 	}
-	if versions != 999 || entries != 1000 || bytes < 999*100 || bytes > 1000*170 {
-		t.Errorf("%d versions of %d entries, %d bytes", versions, entries, bytes)
+	return all
+}
+
+// putInTurns puts keys one after the other, so many times, and returns the last revision.
+func (g *sweptShard) putInTurns(keys, versions int) kv.Revision {
+	b := g.engine.NewBatch()
+	for i := range keys * versions {
+		g.must(Apply(b, nil, testShard, kv.Revision(2+i), []Write{{
+			Key:    fmt.Appendf(nil, "%06d", i%keys),
+			Create: kv.Revision(2 + i%keys), Version: int64(1 + i/keys),
+		}}))
+	}
+	g.must(b.Commit())
+	return kv.Revision(1 + keys*versions)
+}
+
+// TestSweepSeeksOnceForAllVersionsOfAKey, although the history has the keys in turns.
+func TestSweepSeeksOnceForAllVersionsOfAKey(t *testing.T) {
+	const keys, versions = 200, 20
+	g := newGarden(t, 1, memory.New())
+	r, floor := landings{g.engine, new(int)}, g.putInTurns(keys, versions)
+	all := g.sweepInSteps(r, SweepPart{Floor: floor, Since: 1, WorkMax: 64, WindowBytes: 1 << 20})
+	if steps := keys*versions/64 + 1; *r.count > keys+steps || all.Versions != keys*(versions-1) {
+		t.Errorf("the sweep came to %d versions, and deleted %d", *r.count, all.Versions)
+	}
+}
+
+// TestSweepLeavesTheKeysOfASplit: the other shard has entries for their versions.
+func TestSweepLeavesTheKeysOfASplit(t *testing.T) {
+	const keys, versions = 10, 5
+	g := newGarden(t, 1, memory.New())
+	part := SweepPart{Floor: g.putInTurns(keys, versions), WorkMax: 7, WindowBytes: 1 << 20}
+	before := g.step(g.engine, part)
+	if !g.sweeper.last {
+		t.Fatal("the window does not have all entries")
+	}
+	part.Keys.End = []byte("000004")
+	if got := before.Versions + g.sweepInSteps(g.engine, part).Versions; got != 4*(versions-1) {
+		t.Errorf("%d versions were deleted", got)
+	}
+}
+
+func TestSweepKeepsItsWindowSmall(t *testing.T) {
+	g := newGarden(t, 1, memory.New())
+	part := SweepPart{Floor: g.putInTurns(1000, 2), WorkMax: 64, WindowBytes: 100 * windowKeyBytes}
+	for !g.step(g.engine, part).Done {
+		if w := &g.sweeper.window; w.entries > 100 {
+			t.Fatalf("the window has %d entries, of %d bytes", w.entries, w.bytes)
+		}
 	}
 }
 
@@ -278,7 +338,9 @@ func TestSweepStaysWithinAKey(t *testing.T) {
 	g.must(b.Commit())
 	for since := range kv.Revision(2) {
 		r, b := landings{g.engine, new(int)}, g.engine.NewBatch()
-		_, err := Sweep(r, b, testShard, SweepPart{Floor: 4, Since: since, EntriesMax: 64})
+		_, err := new(Sweeper).Step(r, b, SweepPart{
+			Shard: testShard, Floor: 4, Since: since, WorkMax: 64, WindowBytes: 1 << 20,
+		})
 		g.must(errors.Join(err, b.Close()))
 		if *r.count != 3 {
 			t.Errorf("since %v: the sweep came to %d versions, want each once", since, *r.count)
@@ -324,27 +386,11 @@ func (b rangeCounter) DeleteRange(start, end []byte) error {
 }
 
 func TestSweepWritesFewRangeTombstones(t *testing.T) {
-	const floor = 2 + 2*pointDeletesMax + 1000
 	g := newGarden(t, 1, memory.New())
-	b := g.engine.NewBatch()
-	for rev := kv.Revision(2); rev <= floor; rev++ {
-		g.must(Apply(b, nil, testShard, rev, []Write{
-			{Key: fmt.Append(nil, rev), Create: rev, Version: 1},
-		}))
-	}
-	g.must(b.Commit())
-	ranges := 0
-	for last := (Swept{}); !last.Done; {
-		b := rangeCounter{g.engine.NewBatch(), &ranges}
-		var err error
-		last, err = Sweep(g.engine, b, testShard, SweepPart{
-			From: last.Next, Floor: floor, EntriesMax: 64, PointDeletes: last.PointDeletes,
-		})
-		g.must(err)
-		g.must(b.Commit())
-	}
-	if ranges != 2 {
-		t.Errorf("%d range tombstones, want 2", ranges)
+	floor := g.putInTurns(2*pointDeletesMin+1000, 1)
+	g.sweepInSteps(g.engine, SweepPart{Floor: floor, WorkMax: 64, WindowBytes: 16 << 10})
+	if g.ranges != 2 {
+		t.Errorf("%d range tombstones, want 2", g.ranges)
 	}
 }
 
@@ -363,16 +409,8 @@ func TestSweepCountsWhatWasDeleted(t *testing.T) {
 		apply(rev, Write{Key: key, Create: rev, Version: 1, Value: make([]byte, valueBytes)})
 		apply(rev+keys, Write{Key: key, Tombstone: true})
 	}
-	bytes, versions := 0, 0
-	for from, done := (Place{}), false; !done; {
-		b := g.engine.NewBatch()
-		part, err := Sweep(g.engine, b, testShard,
-			SweepPart{From: from, Floor: 2 + 2*keys, EntriesMax: 30})
-		g.must(err)
-		g.must(b.Commit())
-		bytes, versions = bytes+int(part.VersionBytes), versions+part.Versions
-		from, done = part.Next, part.Done
-	}
+	all := g.sweepInSteps(g.engine, SweepPart{Floor: 2 + 2*keys, WorkMax: 30})
+	bytes, versions := all.VersionBytes, all.Versions
 	if versions != 2*keys || bytes < keys*valueBytes || bytes > 2*keys*valueBytes {
 		t.Errorf("%d versions with %d bytes", versions, bytes)
 	}

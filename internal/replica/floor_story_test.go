@@ -32,7 +32,7 @@ func (s *story) sweep() {
 	n := s.node()
 	before := n.replica.compaction.sweep
 	parts := 0
-	for n.replica.compaction.Sweep() {
+	for n.replica.compaction.Sweep(1 << 20) {
 		parts++
 	}
 	after := n.replica.compaction.sweep

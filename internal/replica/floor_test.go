@@ -49,14 +49,14 @@ func TestLongReadsAndFloors(t *testing.T) {
 	n.replica.state.compacted = floor
 	n.replica.closed.upTo = floor
 
-	if n.replica.compaction.Sweep(); n.replica.compaction.sweep.floor != written {
+	if n.replica.compaction.Sweep(1 << 20); n.replica.compaction.sweep.floor != written {
 		t.Errorf("the sweep goes up to %v, %v is being read", n.replica.compaction.sweep.floor,
 			kv.Revision(written))
 	}
 	if l := n.replica.Load(); l.Swept != 0 || !l.Sweeping {
 		t.Errorf("after the first part of a sweep: %+v", l)
 	}
-	for n.replica.Work(c.now, &out) || n.replica.compaction.Sweep() {
+	for n.replica.Work(c.now, &out) || n.replica.compaction.Sweep(1<<20) {
 		continue
 	}
 	if len(out.Answers) != 2 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 	"go.etcd.io/raft/v3"
@@ -204,6 +205,45 @@ func TestQuietSplit(t *testing.T) {
 	c.wait(time.Second)
 	if !r.CountKeys() {
 		t.Error("the replica does not count keys later")
+	}
+}
+
+// TestSplitAmidSweep: the parent has read history for its sweep that the child has copied since.
+// It leaves the versions to the child.
+func TestSplitAmidSweep(t *testing.T) {
+	c := newCluster(t, 1, DefaultBounds(), ReadLease)
+	defer c.close()
+	leader, r := c.node(1), c.node(1).replica
+	leader.input(func(r *Replica, _ *Output) { r.Campaign() })
+	c.settle()
+	const floor = 4 * sweepEntriesMax
+	b := leader.engine.NewBatch()
+	for rev := kv.Revision(2); rev <= floor; rev++ {
+		c.must(mvcc.Apply(b, nil, 1, rev, []mvcc.Write{
+			{Key: []byte{"az"[rev%2]}, Create: 2 + rev%2, Version: int64(rev / 2)},
+		}))
+	}
+	c.must(b.Commit())
+	r.state.applied.Revision, r.state.compacted, r.closed.upTo = floor, floor, floor
+	if r.compaction.Sweep(1 << 20); !r.compaction.sweep.busy {
+		t.Fatal("the sweep has ended")
+	}
+	for _, entry := range [][]byte{
+		appendSplit(&placement.Split{Child: 9, At: []byte("m")}), appendDivide(9),
+	} {
+		leader.input(func(r *Replica, _ *Output) { r.proposeEntry(entry) })
+		c.settle()
+		for r.CopyHistory(new(Output)) {
+		}
+	}
+	c.wait(time.Second)
+	for r.CopyHistory(new(Output)) || r.compaction.Sweep(1<<20) {
+	}
+	if r.Load().Swept != floor || r.state.desc.Range().End == nil {
+		t.Fatalf("swept up to %v: %+v", r.Load().Swept, r.state.desc)
+	}
+	for p, err := range mvcc.Check(leader.engine, 9, kv.Range{Start: []byte("m")}, floor) {
+		t.Fatal(p, err)
 	}
 }
 

@@ -11,15 +11,12 @@ import (
 // without the log. Losing the progress does no harm: deleted versions have no history
 // entries any more.
 type sweep struct {
-	// floor is the floor of the current or last sweep. next is the start of the next
-	// part. since is the floor of the previous sweep, 0 as long as an earlier process,
-	// or the sender of a snapshot, may have swept further: up to found, the compaction
-	// floor in the loaded state.
+	// floor is the floor of the current or last sweep. since is the floor of the previous sweep, 0
+	// as long as an earlier process, or the sender of a snapshot, may have swept further: up to
+	// found, the compaction floor in the loaded state.
 	floor, since, found kv.Revision
-	next                mvcc.Place
+	sweeper             mvcc.Sweeper
 	busy                bool
-	// pointDeletes is passed from each part to the next.
-	pointDeletes int
 	// versionBytes and historyBytes were deleted by the current sweep.
 	versionBytes, historyBytes int64
 	// caughtUp is the number of the shard's writes for which entries were swept, see Lags.
@@ -28,13 +25,13 @@ type sweep struct {
 	versions, bytes int64
 }
 
-// sweepEntriesMax is how many history entries one part reads, which takes about a
+// sweepEntriesMax is how many history entries one part sweeps, which takes up to a
 // millisecond.
 const sweepEntriesMax = 64
 
-// Under load a sweep deletes sweepLead entries for each sweepLead-1 that are written, so that a
-// backlog shrinks.
-const sweepLead = 5
+// Under load a sweep does the work of sweepLead entries for each sweepLead-1 that are written. That
+// includes reading them, and leaves enough for a backlog to shrink.
+const sweepLead = 4
 
 // sweepLimit returns the revision up to which the sweep may delete: no writes can
 // follow at or below it, and no reads run there.
@@ -46,9 +43,9 @@ func (c *Compaction) sweepLimit() kv.Revision {
 	return limit
 }
 
-// Sweep deletes some of the compacted versions. It reports whether there was anything
-// to do.
-func (c *Compaction) Sweep() bool {
+// Sweep deletes some of the compacted versions. It may hold about windowBytes of memory until
+// the next call. It reports whether there was anything to do.
+func (c *Compaction) Sweep(windowBytes int) bool {
 	s := &c.sweep
 	if c.role.installing > 0 || c.state.desc.Split != nil || c.splits.cleaning.on ||
 		c.reshaping.converting || c.state.desc.HasGiven() {
@@ -62,9 +59,9 @@ func (c *Compaction) Sweep() bool {
 		s.floor, s.busy, s.caughtUp = limit, true, c.written
 	}
 	b := c.cfg.Engine.NewBatch()
-	done, err := mvcc.Sweep(c.cfg.Engine, b, c.cfg.Shard, mvcc.SweepPart{
-		From: s.next, Floor: s.floor, Since: s.since, EntriesMax: sweepEntriesMax,
-		PointDeletes: s.pointDeletes,
+	done, err := s.sweeper.Step(c.cfg.Engine, b, mvcc.SweepPart{
+		Shard: c.cfg.Shard, Keys: c.state.desc.Range(), Floor: s.floor, Since: s.since,
+		WorkMax: sweepEntriesMax, WindowBytes: windowBytes,
 	})
 	if err == nil {
 		err = b.Commit()
@@ -72,9 +69,9 @@ func (c *Compaction) Sweep() bool {
 	if err != nil {
 		c.broken(c.state.applied.Index, "sweep up to %v: %v", s.floor, err)
 	}
-	s.next, s.busy, s.pointDeletes = done.Next, !done.Done, done.PointDeletes
-	c.noteEffort(done.Entries, sweepEntriesMax)
-	s.caughtUp += int64(done.Entries - done.Entries/sweepLead)
+	s.busy = !done.Done
+	c.noteEffort(done.Work, sweepEntriesMax)
+	s.caughtUp += int64(done.Work - done.Work/sweepLead)
 	s.versions += int64(done.Versions)
 	s.bytes += done.VersionBytes + done.HistoryBytes
 	s.versionBytes += done.VersionBytes
@@ -125,5 +122,5 @@ func (c *Compaction) load() error {
 
 // restart drops the progress, because the shard's state was replaced.
 func (s *sweep) restart(compacted kv.Revision) {
-	s.floor, s.since, s.found, s.next, s.busy = 0, 0, compacted, mvcc.Place{}, false
+	s.floor, s.since, s.found, s.sweeper, s.busy = 0, 0, compacted, mvcc.Sweeper{}, false
 }

@@ -53,6 +53,9 @@ const (
 	// the same for counting keys after a start.
 	sweepsPerTick = 32
 	countsPerTick = 32
+	// The active replicas share sweepWindowBytes for the history that they have read to sweep it.
+	sweepWindowBytes    = 16 << 20
+	sweepWindowBytesMin = 16 << 10
 	// A worker with loadedInputs between two ticks leaves its time to clients. It sweeps
 	// sweepsLoaded parts, and more only to keep up with the writes.
 	loadedInputs = 20
@@ -196,9 +199,10 @@ func (s *schedule) continueReads(now wire.Instant, out *replica.Output) bool {
 // sweepVersions deletes some compacted versions. It reports whether there may be more to do
 // before the next tick.
 func (s *schedule) sweepVersions() bool {
+	window := max(sweepWindowBytes/max(len(s.active), 1), sweepWindowBytesMin)
 	return s.inTurn(&s.sweep, &s.sweepsLeft, func(r *replica.Replica) bool {
 		free := !s.loaded || s.sweepsLeft > (sweepsPerTick-sweepsLoaded)*replica.EffortMax
-		return (free || r.Compaction().Lags()) && r.Compaction().Sweep()
+		return (free || r.Compaction().Lags()) && r.Compaction().Sweep(window)
 	})
 }
 
