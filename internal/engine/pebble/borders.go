@@ -18,7 +18,7 @@ const historySpace = versionSpace + 1
 type borders struct {
 	// records counts those that were committed since the last flush began.
 	records atomic.Int64
-	// smallFlush is set from the beginning of a small flush until it asks for its first border.
+	// smallFlush is set from the beginning of a small flush until a job asks for a border.
 	smallFlush atomic.Bool
 }
 
@@ -26,10 +26,11 @@ func (b *borders) flushBegins() { b.smallFlush.Store(b.records.Swap(0) < borderR
 
 func (b *borders) flushEnds() { b.smallFlush.Store(false) }
 
-// isSmallFlush reports whether a table that begins at start is that of a small flush, once. Pebble
-// does not tell which job asks, so a compaction that begins at the same instant may pass for it.
+// isSmallFlush reports whether a table that begins at start is that of a small flush. Pebble does
+// not tell which job asks, so this is the first after such a flush has begun, if it begins below
+// the versions. A flush of nothing but deleted versions does not, and gets borders.
 func (b *borders) isSmallFlush(start []byte) bool {
-	return len(start) > 0 && start[0] < versionSpace && b.smallFlush.Swap(false)
+	return b.smallFlush.Swap(false) && len(start) > 0 && start[0] < versionSpace
 }
 
 // nextBorder returns the next border after start, nil for none.

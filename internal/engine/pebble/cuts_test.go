@@ -199,11 +199,13 @@ func TestKeysThatDifferOnlyAfterTheirSamplesKeepTheBound(t *testing.T) {
 func TestOnlyOneJobPassesForASmallFlush(t *testing.T) {
 	var b borders
 	policy := spanPolicy(&b, newCuts(1<<20))
-	b.flushBegins()
 	for _, c := range []struct {
-		start   byte
-		isFlush bool
-	}{{versionSpace, false}, {2, true}, {2, false}} {
+		start                byte
+		flushBegins, isFlush bool
+	}{{2, true, true}, {2, false, false}, {versionSpace, true, false}, {2, false, false}} {
+		if c.flushBegins {
+			b.flushBegins()
+		}
 		got, end, err := policy([]byte{c.start})
 		noError(t, err)
 		if (end == nil) != c.isFlush || got.DisableValueSeparationBySuffix != c.isFlush {

@@ -23,7 +23,7 @@ const (
 // sample stands for a part of the versions in a table, which begins at key.
 type sample struct {
 	key []byte
-	// valueBytes estimates the uncompressed size of their values, but for those in blob files.
+	// valueBytes estimates the uncompressed size of their values: see ownValueBytes.
 	valueBytes uint64
 }
 
