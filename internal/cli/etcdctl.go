@@ -30,7 +30,7 @@ var etcdctlAdvice = map[string]string{
 	"prev-kv":            "run miruvor get first to see the old value",
 	"ttl":                "write miruvor lease grant 60, and --lease ID for a key",
 	"print-value-only":   "miruvor get prints the value alone; leave it out",
-	"consistency":        "--serializable is etcdctl's --consistency=s",
+	"consistency":        "write --serializable for --consistency=s",
 	"order":              "--reverse is for descending order",
 	"sort-by":            "keys come in their own order",
 	"insecure-transport": "write http:// before the endpoints",
