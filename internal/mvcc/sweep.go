@@ -30,7 +30,8 @@ type SweepPart struct {
 type Swept struct {
 	// Done means that no entry below the floor is left.
 	Done bool
-	// Work counts the entries that were swept, and one for each readsPerWork that were read.
+	// Work counts the entries that were swept, and one for each readsPerWork that were read. Long
+	// keys count as several reads.
 	Work int
 	// Versions were deleted. VersionBytes estimates the size of their keys and values: each
 	// value counts as long as the key's newest one, or the one before its deletion. HistoryBytes is
@@ -42,9 +43,9 @@ type Swept struct {
 const (
 	// readsPerWork entries are read in the time that it takes to sweep one.
 	readsPerWork = 8
-	// windowEntriesMax bounds the deleted entries that no range tombstone covers yet: whoever walks
-	// the history from its beginning steps over them.
-	windowEntriesMax = 1 << 20
+	// windowStoredMax bounds the size of a window's entries in the engine. Until a range tombstone
+	// covers them, whoever walks the history from its beginning steps over those that are deleted.
+	windowStoredMax = 64 << 20
 	// pointDeletesMin is how many entries are deleted one by one before a range tombstone covers
 	// them, so that the engine can drop them together. Many would cost far more: after each,
 	// Pebble sorts all range tombstones of its memtable again.
@@ -70,9 +71,12 @@ type Sweeper struct {
 	// are none up to the floor.
 	next       Place
 	full, last bool
-	// pointDeletes counts the deleted entries that no range tombstone covers.
+	// pointDeletes counts the entries that were deleted since the last range tombstone.
 	pointDeletes int
 }
+
+// WindowBytes returns how much memory the Sweeper holds.
+func (s *Sweeper) WindowBytes() int { return s.window.bytes }
 
 // Step carries out one step. No write may get a revision at or below the floor from the first step
 // on. b gets the deletions; commit it before the next step. Step returns kv.ErrCorrupt for
@@ -80,50 +84,52 @@ type Sweeper struct {
 func (s *Sweeper) Step(r engine.Reader, b engine.Batch, part SweepPart) (Swept, error) {
 	step := sweepStep{batch: b, part: part}
 	if !s.full {
-		read, err := s.fill(r, &part)
-		if step.done.Work = read / readsPerWork; err != nil || !s.full {
+		reads, err := s.fill(r, &part)
+		if step.done.Work = min(reads/readsPerWork, part.WorkMax); err != nil || !s.full {
 			return step.done, err
 		}
 	}
 	if err := step.run(r, &s.window); err != nil {
 		return Swept{}, err
 	}
-	if s.pointDeletes += step.pointDeletes; !s.window.isEmpty() {
-		return step.done, nil
+	s.pointDeletes += step.pointDeletes
+	if !s.window.isEmpty() {
+		return step.done, s.cover(b, part.Shard, Place{Revision: s.window.takenBelow()})
 	}
-	step.done.Done = s.last
-	return step.done, s.endWindow(b, &part)
-}
-
-// fill adds the next entries to the window, and returns their number.
-func (s *Sweeper) fill(r engine.Reader, part *SweepPart) (read int, _ error) {
-	w := &s.window
-	for e, err := range historyIn(r, historySpan(part.Shard, s.next, part.Floor+1)) {
-		s.full = w.entries == windowEntriesMax || w.bytes > part.WindowBytes
-		if err != nil || s.full || read == part.WorkMax*readsPerWork {
-			return read, err
-		}
-		w.add(e)
-		s.next, read = Place{e.rev, e.sub + 1}, read+1
-	}
-	s.full, s.last = true, true
-	return read, nil
-}
-
-// endWindow prepares for the next window, which may be the first of the next sweep.
-func (s *Sweeper) endWindow(b engine.Batch, part *SweepPart) error {
-	next, swept := s.next, s.next
-	if s.last || next.Revision == part.Floor {
+	swept, next := s.next, s.next
+	if s.last || swept.Revision == part.Floor {
 		swept = Place{Revision: part.Floor} // the entries of the floor stay
 	}
-	if s.last {
+	if step.done.Done = s.last; s.last {
 		next = swept
 	}
 	*s = Sweeper{next: next, pointDeletes: s.pointDeletes}
-	if s.pointDeletes < pointDeletesMin {
+	return step.done, s.cover(b, part.Shard, swept)
+}
+
+// fill adds the next entries to the window, and returns how many reads they count as. It takes as
+// many as the rest of the step can sweep, however little memory it may hold.
+func (s *Sweeper) fill(r engine.Reader, part *SweepPart) (reads int, _ error) {
+	w, least := &s.window, max(part.WorkMax-part.WorkMax/readsPerWork, 1)
+	for e, err := range historyIn(r, historySpan(part.Shard, s.next, part.Floor+1)) {
+		s.full = w.stored >= windowStoredMax || w.entries >= least && w.bytes > part.WindowBytes
+		if err != nil || s.full || reads >= part.WorkMax*readsPerWork {
+			return reads, err
+		}
+		w.add(e)
+		s.next, reads = Place{e.rev, e.sub + 1}, reads+1+len(e.key)/bytesPerEntry
+	}
+	s.full, s.last = true, true
+	return reads, nil
+}
+
+// cover writes a range tombstone for the history below a place, all of which is deleted, if that is
+// worth it.
+func (s *Sweeper) cover(b engine.Batch, shard kv.ShardID, below Place) error {
+	if s.pointDeletes < pointDeletesMin || below.Revision == 0 {
 		return nil
 	}
 	s.pointDeletes = 0
-	return b.DeleteRange(keyspace.HistorySpan(part.Shard, 0, 0).Start,
-		keyspace.HistoryKey(nil, part.Shard, swept.Revision, swept.Sub))
+	return b.DeleteRange(keyspace.HistorySpan(shard, 0, 0).Start,
+		keyspace.HistoryKey(nil, shard, below.Revision, below.Sub))
 }

@@ -394,6 +394,37 @@ func TestSweepWritesFewRangeTombstones(t *testing.T) {
 	}
 }
 
+// TestSweepCoversTheEntriesOfOneKeyAsItGoes: after a restart nobody has to step over all of them.
+func TestSweepCoversTheEntriesOfOneKeyAsItGoes(t *testing.T) {
+	g := newGarden(t, 1, memory.New())
+	floor := g.putInTurns(1, 2*pointDeletesMin+1000)
+	g.sweepInSteps(g.engine, SweepPart{Floor: floor, WorkMax: 64, WindowBytes: 1 << 20})
+	if g.ranges != 2 {
+		t.Errorf("%d range tombstones, want 2", g.ranges)
+	}
+}
+
+// TestSweepReadsFewEntriesOfALongKey, in a step and in a window, although they take no memory.
+func TestSweepReadsFewEntriesOfALongKey(t *testing.T) {
+	const keyBytes = 64 << 10
+	g, key := newGarden(t, 1, memory.New()), make([]byte, keyBytes)
+	b := g.engine.NewBatch()
+	part := SweepPart{Floor: windowStoredMax/keyBytes + 10, WorkMax: 64, WindowBytes: 1 << 20}
+	for rev := range part.Floor {
+		g.must(b.Set(keyspace.HistoryKey(nil, testShard, rev+1, 0), key))
+	}
+	g.must(b.Commit())
+	if g.step(g.engine, part); g.sweeper.window.entries != 2 {
+		t.Errorf("a step has read %d entries", g.sweeper.window.entries)
+	}
+	for !g.sweeper.full {
+		g.step(g.engine, part)
+	}
+	if g.sweeper.last {
+		t.Errorf("the window has all %d entries", g.sweeper.window.entries)
+	}
+}
+
 // TestSweepCountsWhatWasDeleted: deleted values count with their size, also if the
 // deletion's entry is in another step.
 func TestSweepCountsWhatWasDeleted(t *testing.T) {

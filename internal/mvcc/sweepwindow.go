@@ -9,15 +9,19 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// windowKeyBytes is the memory that a key takes in a sweepWindow, beside its own bytes.
-const windowKeyBytes = 112
+// Beside its own bytes, a key takes windowKeyBytes in a sweepWindow, and each of its entries
+// storedEntryBytes in the engine.
+const (
+	windowKeyBytes   = 112
+	storedEntryBytes = 24
+)
 
 // sweepWindow holds a stretch of a history, and returns its entries in the order of their keys.
 // Its zero value is empty.
 type sweepWindow struct {
 	keys *btree.BTreeG[*keyEntries]
-	// entries and bytes count all that was added.
-	entries, bytes int
+	// entries counts all that were added. They take bytes of memory, and stored in the engine.
+	entries, bytes, stored int
 	// pivot and hint serve the search for a key.
 	pivot keyEntries
 	hint  btree.PathHint
@@ -51,6 +55,7 @@ func (w *sweepWindow) add(e historyEntry) {
 	k.places = binary.AppendUvarint(k.places, uint64(e.sub))
 	k.added = e.rev
 	w.entries, w.bytes = w.entries+1, w.bytes+cap(k.places)-before
+	w.stored += storedEntryBytes + len(e.key)
 }
 
 func (w *sweepWindow) isEmpty() bool { return w.keys == nil || w.keys.Len() == 0 }
@@ -69,4 +74,13 @@ func (w *sweepWindow) take(list []historyEntry, most int) []historyEntry {
 		w.keys.PopMin()
 	}
 	return list
+}
+
+// takenBelow returns a revision below which all entries are taken, 0 if that is not known: while
+// several keys are left.
+func (w *sweepWindow) takenBelow() kv.Revision {
+	if k, _ := w.keys.Min(); w.keys.Len() == 1 {
+		return k.taken
+	}
+	return 0
 }

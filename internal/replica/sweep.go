@@ -25,8 +25,8 @@ type sweep struct {
 	versions, bytes int64
 }
 
-// sweepEntriesMax is how many history entries one part sweeps, which takes up to a
-// millisecond.
+// sweepEntriesMax is how many history entries one part sweeps, which takes about a
+// millisecond if they have different keys.
 const sweepEntriesMax = 64
 
 // Under load a sweep does the work of sweepLead entries for each sweepLead-1 that are written. That
@@ -84,6 +84,9 @@ func (c *Compaction) Sweep(windowBytes int) bool {
 	}
 	return true
 }
+
+// WindowBytes returns how much memory the sweep holds.
+func (c *Compaction) WindowBytes() int { return c.sweep.sweeper.WindowBytes() }
 
 // Lags reports whether this sweep has deleted too few entries beside those that were written
 // meanwhile. If it always had, old versions would pile up.

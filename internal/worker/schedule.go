@@ -33,6 +33,7 @@ type schedule struct {
 	// they may wait for is not slowed down.
 	inputs                  int
 	loaded, strained, hurry bool
+	windows                 sweepWindows
 	copying
 }
 
@@ -53,9 +54,6 @@ const (
 	// the same for counting keys after a start.
 	sweepsPerTick = 32
 	countsPerTick = 32
-	// The active replicas share sweepWindowBytes for the history that they have read to sweep it.
-	sweepWindowBytes    = 16 << 20
-	sweepWindowBytesMin = 16 << 10
 	// A worker with loadedInputs between two ticks leaves its time to clients. It sweeps
 	// sweepsLoaded parts, and more only to keep up with the writes.
 	loadedInputs = 20
@@ -93,6 +91,7 @@ func (s *schedule) isActive(r *replica.Replica) bool {
 func (s *schedule) remove(r *replica.Replica) {
 	s.active = without(s.active, r)
 	delete(s.touched, r.Shard())
+	s.windows.note(r.Shard(), 0)
 }
 
 // without removes a replica from a list.
@@ -199,10 +198,12 @@ func (s *schedule) continueReads(now wire.Instant, out *replica.Output) bool {
 // sweepVersions deletes some compacted versions. It reports whether there may be more to do
 // before the next tick.
 func (s *schedule) sweepVersions() bool {
-	window := max(sweepWindowBytes/max(len(s.active), 1), sweepWindowBytesMin)
 	return s.inTurn(&s.sweep, &s.sweepsLeft, func(r *replica.Replica) bool {
 		free := !s.loaded || s.sweepsLeft > (sweepsPerTick-sweepsLoaded)*replica.EffortMax
-		return (free || r.Compaction().Lags()) && r.Compaction().Sweep(window)
+		c := r.Compaction()
+		swept := (free || c.Lags()) && c.Sweep(s.windows.room(r.Shard()))
+		s.windows.note(r.Shard(), c.WindowBytes())
+		return swept
 	})
 }
 
