@@ -480,6 +480,17 @@ func (s *reads) len() int {`,
 `,
 	},
 	{
+		"internal/worker/calls.go",
+		"\tcs.takeRevision(c, over)\n}",
+		`	if mutant.Is(mutant.ReadStaleLast) && cs.revisions.allocated > 0 {
+		c.at = cs.revisions.allocated
+		cs.read(now, c, over)
+		return
+	}
+	cs.takeRevision(c, over)
+}`,
+	},
+	{
 		"internal/worker/bundles_sent.go",
 		"b.isLate(now, &cfg.Timing) {",
 		"b.isLate(now, &cfg.Timing) && !mutant.Is(mutant.SleepWithoutAnswers) {",
