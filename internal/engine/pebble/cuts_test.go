@@ -234,6 +234,20 @@ func TestValuesInBlobFilesNeedNoCuts(t *testing.T) {
 	}
 }
 
+func TestUnreadableSamplesCostValueBlocksUntilTheJobEnds(t *testing.T) {
+	c, start := openForCuts(t).events.cuts, []byte{versionSpace}
+	key := pebble.MakeInternalKey(start, 1, pebble.InternalKeyKindSet)
+	missing := pebble.TableInfo{FileNum: 999, Smallest: key, Largest: key}
+	c.compactionBegins(pebble.CompactionInfo{
+		JobID: 999, Input: []pebble.LevelInfo{{Tables: []pebble.TableInfo{missing}}},
+	})
+	_, during := c.next(start)
+	c.jobEnds(999)
+	if _, after := c.next(start); during || !after {
+		t.Errorf("value blocks during the job: %v, after it: %v", during, after)
+	}
+}
+
 func TestDivideMakesEqualParts(t *testing.T) {
 	for samples, want := range map[int]string{0: "", 9: "", 11: "g", 24: "j r"} {
 		var list []sample
