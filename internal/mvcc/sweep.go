@@ -31,8 +31,8 @@ type Swept struct {
 	// Done means that no entry below the floor is left.
 	Done bool
 	// Work counts the entries that were swept, and one for each readsPerWork that were read. Long
-	// keys count as several reads.
-	Work int
+	// keys count as several reads there, but not in Progress.
+	Work, Progress int
 	// Versions were deleted. VersionBytes estimates the size of their keys and values: each
 	// value counts as long as the key's newest one, or the one before its deletion. HistoryBytes is
 	// the size of the deleted entries.
@@ -41,7 +41,7 @@ type Swept struct {
 }
 
 const (
-	// readsPerWork entries are read in the time that it takes to sweep one.
+	// Reading readsPerWork entries counts as much as sweeping one.
 	readsPerWork = 8
 	// windowStoredMax bounds the size of a window's entries in the engine. Until a range tombstone
 	// covers them, whoever walks the history from its beginning steps over those that are deleted.
@@ -84,7 +84,9 @@ func (s *Sweeper) WindowBytes() int { return s.window.bytes }
 func (s *Sweeper) Step(r engine.Reader, b engine.Batch, part SweepPart) (Swept, error) {
 	step := sweepStep{batch: b, part: part}
 	if !s.full {
+		before := s.window.entries
 		reads, err := s.fill(r, &part)
+		step.done.Progress = (s.window.entries - before) / readsPerWork
 		if step.done.Work = min(reads/readsPerWork, part.WorkMax); err != nil || !s.full {
 			return step.done, err
 		}

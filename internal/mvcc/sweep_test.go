@@ -270,7 +270,8 @@ func (g *sweptShard) sweepInSteps(r engine.Reader, part SweepPart) (all Swept) {
 	for !all.Done {
 		done := g.step(r, part)
 		all = Swept{
-			done.Done, all.Work + done.Work, all.Versions + done.Versions,
+			done.Done, all.Work + done.Work, all.Progress + done.Progress,
+			all.Versions + done.Versions,
 			all.VersionBytes + done.VersionBytes, all.HistoryBytes + done.HistoryBytes,
 		}
 	}
@@ -422,6 +423,21 @@ func TestSweepReadsFewEntriesOfALongKey(t *testing.T) {
 	}
 	if g.sweeper.last {
 		t.Errorf("the window has all %d entries", g.sweeper.window.entries)
+	}
+}
+
+// TestSweepOfLongKeysMakesNoMoreProgress: a replica would take it for keeping up with the writes.
+func TestSweepOfLongKeysMakesNoMoreProgress(t *testing.T) {
+	const entries = 800
+	g := newGarden(t, 1, memory.New())
+	b := g.engine.NewBatch()
+	for rev := range kv.Revision(entries) {
+		g.must(b.Set(keyspace.HistoryKey(nil, testShard, rev+1, 0), make([]byte, 8*bytesPerEntry)))
+	}
+	g.must(b.Commit())
+	all := g.sweepInSteps(g.engine, SweepPart{Floor: entries, WorkMax: 64, WindowBytes: 1 << 20})
+	if all.Progress < entries || all.Progress > entries+entries/readsPerWork {
+		t.Errorf("%+v", all)
 	}
 }
 

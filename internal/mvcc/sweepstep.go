@@ -32,6 +32,7 @@ func (s *sweepStep) run(r engine.Reader, w *sweepWindow) (err error) {
 	for s.done.Work < s.part.WorkMax && !w.isEmpty() {
 		entries = w.take(entries[:0], s.part.WorkMax-s.done.Work)
 		s.done.Work += len(entries)
+		s.done.Progress += len(entries)
 		if !s.part.Keys.Contains(entries[0].key) {
 			continue // another shard has the key now, and its entries
 		}

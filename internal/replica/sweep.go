@@ -29,8 +29,8 @@ type sweep struct {
 // millisecond if they have different keys.
 const sweepEntriesMax = 64
 
-// Under load a sweep does the work of sweepLead entries for each sweepLead-1 that are written. That
-// includes reading them, and leaves enough for a backlog to shrink.
+// Under load a sweep makes a progress of sweepLead for each sweepLead-1 entries that are written.
+// That includes reading them, and leaves enough for a backlog to shrink.
 const sweepLead = 4
 
 // sweepLimit returns the revision up to which the sweep may delete: no writes can
@@ -71,7 +71,7 @@ func (c *Compaction) Sweep(windowBytes int) bool {
 	}
 	s.busy = !done.Done
 	c.noteEffort(done.Work, sweepEntriesMax)
-	s.caughtUp += int64(done.Work - done.Work/sweepLead)
+	s.caughtUp += int64(done.Progress - done.Progress/sweepLead)
 	s.versions += int64(done.Versions)
 	s.bytes += done.VersionBytes + done.HistoryBytes
 	s.versionBytes += done.VersionBytes
