@@ -75,6 +75,7 @@ func (m *Members) tick(now wire.Instant, _ *Output) {
 		m.now = now
 		m.ticks++
 	}
+	m.succeedRemoved(now)
 	if m.watchPreferred(now); !m.role.leader || m.leaveIfStalled(now) {
 		return
 	}

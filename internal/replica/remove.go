@@ -51,6 +51,18 @@ func (g *group) isLastVoter(candidate kv.ReplicaID) bool {
 	return ok && !rep.Learner && d.Voters() == 1 && d.IsRemoved(g.id)
 }
 
+// succeedRemoved makes the only voter campaign if its leader was removed, which happens when a new
+// leader commits its own removal. Nobody else could be elected, so no random timeout is needed.
+func (m *Members) succeedRemoved(now wire.Instant) {
+	d := &m.state.desc
+	if m.role.lead == 0 || m.HearsLeader(now) || !d.IsRemoved(m.role.lead) || d.Voters() != 1 {
+		return
+	}
+	if self, ok := d.Replica(m.id); ok && !self.Learner {
+		m.Campaign()
+	}
+}
+
 // removedID returns the ID that putRemoved has recorded, 0 if there is none.
 func removedID(cfg *Config) (kv.ReplicaID, error) {
 	removed, err := loadRemoved(cfg.Engine, cfg.Shard, cfg.Node)

@@ -2,6 +2,9 @@ package replica
 
 import (
 	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/engine/memory"
@@ -25,5 +28,33 @@ func TestDeleteReclaimsOwnKeys(t *testing.T) {
 		if err := deleteState(e, &desc, desc.Range()); err != nil || e.spans != want {
 			t.Errorf("%v: %d spans, %v", shard, e.spans, err)
 		}
+	}
+}
+
+// The last voter leads as soon as the lease of its removed leader is over, and no earlier.
+func TestLastVoterSucceedsRemovedLeader(t *testing.T) {
+	c := idleCluster(t)
+	defer c.close()
+	for _, id := range []kv.ReplicaID{3, 1} {
+		c.node(1).input(func(r *Replica, _ *Output) {
+			next := r.state.desc.Without(id)
+			r.members.proposeChange(change(raftpb.ConfChangeRemoveNode, id), next)
+		})
+		c.settle()
+	}
+	last := c.node(2).replica
+	promised := last.leaderLease.promised
+	if last.Descriptor().Voters() != 1 || promised <= c.now {
+		t.Fatalf("replicas %v, a promise until %v", last.Descriptor().Replicas, promised)
+	}
+	const tick = 50 * time.Millisecond
+	for c.now < promised {
+		if last.Leading() {
+			t.Fatal("it leads during the lease")
+		}
+		c.wait(tick)
+	}
+	if !last.Leading() {
+		t.Errorf("it does not lead %v after the lease", time.Duration(c.now-promised))
 	}
 }
