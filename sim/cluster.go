@@ -171,6 +171,9 @@ func (c *cluster) run() error {
 	c.runUntil("the last answers", 20*time.Second, c.idle)
 	c.runUntil("a healthy cluster", 60*time.Second, c.settled)
 	c.runUntil("the end of all leases", time.Minute, c.leaseless)
+	if stalled := c.history.Healed - c.now; stalled > 0 { // a disk's step has yet to end
+		c.runFor(time.Duration(stalled))
+	}
 	return c.finalChecks.check()
 }
 
@@ -235,13 +238,16 @@ func (c *cluster) addClients() {
 	}
 }
 
+// requestTimeout is how long a request may wait at a replica.
+const requestTimeout = 2 * time.Second
+
 // timing is a real node's timing with shorter timeouts.
 func (c *cluster) timing() replica.Timing {
 	t := replica.DefaultTiming()
 	if c.driven != nil {
 		return t
 	}
-	t.RequestTimeout = 2 * time.Second
+	t.RequestTimeout = requestTimeout
 	if keep := c.cfg.Sizes.Keep; keep > 0 {
 		t.KeepOutcomes = keep
 	}

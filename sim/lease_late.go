@@ -55,9 +55,20 @@ func (l *leaseChecker) lastRenewal(id kv.LeaseID, op *Op) (at Time, ttl time.Dur
 		if leaseOp.Outcome() != Done || leaseOp.End > op.Begin {
 			return 0, 0, false
 		}
-		at = max(at, leaseOp.Answered)
+		at = max(at, lastEffect(leaseOp, l.history.Drift))
 	}
 	return at, ttl, true
+}
+
+// lastEffect returns the latest time at which an answered operation may have renewed its lease.
+// A node sends a renewal again after a second. Each of the two renews the lease when the leader
+// answers it, which may wait for the oracle, and the client gets the first answer.
+func lastEffect(op *Op, drift float64) Time {
+	resent := Time(float64(time.Second) / (1 + drift))
+	if op.Lease.Request.Op == wire.LeaseKeepAlive && op.Answered-op.Asked >= resent {
+		return op.Answered + Time(requestTimeout)
+	}
+	return op.Answered
 }
 
 // checkEnd checks that a lease's keys were not deleted before its end had begun: no

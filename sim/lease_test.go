@@ -132,6 +132,15 @@ func TestCheckerOfLeases(t *testing.T) {
 		"gone":                   {5 * second, says(keep, 7, 0, kv.ErrLeaseNotFound), true},
 		"used in time":           {6 * second, says(ask, 5, 0, nil), true},
 		"used too late":          {7 * second, says(ask, 6, 0, nil), false},
+		"renewed at once": {9 * second, func(h *History) {
+			says(keep, 3, 4, nil)(h)
+			says(ask, 8, 0, nil)(h)
+		}, false},
+		"a renewal that was sent again": {9 * second, func(h *History) {
+			says(keep, 3, 4, nil)(h)
+			h.Ops[len(h.Ops)-1].Asked = 2 * second
+			says(ask, 8, 0, nil)(h)
+		}, true},
 		"a new leader": {7 * second, func(h *History) {
 			h.Reigns = []Time{3 * second}
 			says(ask, 6, 0, nil)(h)
