@@ -122,6 +122,9 @@ type Span struct {
 // releases the pairs; after Commit it does nothing. One goroutine uses it.
 type Ingest interface {
 	Add(key, value []byte) error
+	// Finish may be called after the last pair. It writes what is left, so that Commit is short.
+	// After an error only Abort may follow.
+	Finish() error
 	// Commit returns once the replacement survives a crash. It makes
 	// everything committed before it durable too.
 	Commit() error

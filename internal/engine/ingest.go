@@ -11,6 +11,7 @@ import (
 type IngestOrder struct {
 	spans []Span
 	last  []byte
+	ended bool
 }
 
 // NewIngestOrder checks that spans are not empty, sorted and disjoint, and
@@ -42,9 +43,12 @@ func (o *IngestOrder) Spans() []Span {
 }
 
 // Next accepts the key of the next pair, or refuses it with kv.ErrInvalid because it is
-// not above the previous one or in no span. A refused key changes nothing. Next copies
-// key.
+// not above the previous one, in no span, or comes after End. A refused key changes nothing.
+// Next copies key.
 func (o *IngestOrder) Next(key []byte) error {
+	if o.ended {
+		return kv.Invalid("ingest key %x comes after the ingest was finished", key)
+	}
 	if o.last != nil && bytes.Compare(key, o.last) <= 0 {
 		return kv.Invalid("ingest key %x is not above the last one, %x", key, o.last)
 	}
@@ -56,3 +60,6 @@ func (o *IngestOrder) Next(key []byte) error {
 	}
 	return kv.Invalid("ingest key %x lies in no span", key)
 }
+
+// End notes that there are no more pairs.
+func (o *IngestOrder) End() { o.ended = true }

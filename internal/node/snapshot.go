@@ -204,5 +204,9 @@ func collect(
 			return nil, errors.Join(err, in.Abort())
 		}
 	}
+	if err := in.Finish(); err != nil { // here, since the log of all shards waits for Commit
+		err = fmt.Errorf("snapshot of shard %v: %w", h.Shard, err)
+		return nil, errors.Join(err, in.Abort())
+	}
 	return in, nil
 }

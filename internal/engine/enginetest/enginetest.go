@@ -59,6 +59,7 @@ func Run(t *testing.T, s Subject) {
 		{"Snapshot", testSnapshot},
 		{"IngestReplaces", testIngestReplaces},
 		{"IngestRefuses", testIngestRefuses},
+		{"IngestFinish", testIngestFinish},
 		{"IngestAbort", testIngestAbort},
 		{"IngestAndOpenIterators", testIngestIterators},
 		{"IngestLarge", testIngestLarge},

@@ -92,6 +92,22 @@ func testIngestRefuses(t *testing.T, s Subject) {
 	wantAll(t, e, "b=", "c=", "d=", "g=")
 }
 
+func testIngestFinish(t *testing.T, s Subject) {
+	for _, size := range []int{1, 512 << 10} {
+		e, value := s.open(t), string(bytes.Repeat([]byte("x"), size))
+		set(t, e, "a", "1", "b", "1", "d", "1")
+		spans := []engine.Span{span("b", "c"), span("d", "e")}
+		aborted, in := newIngest(t, e, spans, "b1", value), newIngest(t, e, spans, "b2", value)
+		noError(t, aborted.Finish())
+		noError(t, aborted.Abort())
+		noError(t, in.Finish())
+		wantError(t, in.Add([]byte("d2"), nil), kv.ErrInvalid)
+		wantAll(t, e, "a=1", "b=1", "d=1")
+		noError(t, in.Commit())
+		wantAll(t, e, "a=1", "b2="+value)
+	}
+}
+
 func testIngestAbort(t *testing.T, s Subject) {
 	e := s.open(t)
 	set(t, e, "b", "1")

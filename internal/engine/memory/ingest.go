@@ -28,6 +28,14 @@ func (i *ingest) Add(key, value []byte) error {
 	return nil
 }
 
+func (i *ingest) Finish() error {
+	if i.used {
+		return errIngestUsed
+	}
+	i.order.End()
+	return nil
+}
+
 func (i *ingest) Commit() error {
 	if i.used {
 		return errIngestUsed

@@ -87,6 +87,17 @@ func (i *ingest) spill() error {
 	return err
 }
 
+func (i *ingest) Finish() error {
+	if i.used {
+		return errIngestUsed
+	}
+	i.order.End()
+	if i.tables == nil {
+		return nil
+	}
+	return wrap(i.tables.finish(), "ingest")
+}
+
 func (i *ingest) Commit() error {
 	if i.used {
 		return errIngestUsed

@@ -135,12 +135,20 @@ func (t *tables) endTable(end []byte) error {
 	return err
 }
 
-// commit puts the tables in place. A failure leaves the engine as it was.
-func (t *tables) commit() error {
+// finish ends the spans that are left.
+func (t *tables) finish() error {
 	for t.span < len(t.spans) {
 		if err := t.endSpan(); err != nil {
-			return errors.Join(err, t.abort())
+			return err
 		}
+	}
+	return nil
+}
+
+// commit puts the tables in place. A failure leaves the engine as it was.
+func (t *tables) commit() error {
+	if err := t.finish(); err != nil {
+		return errors.Join(err, t.abort())
 	}
 	// Pebble makes the tables durable at once, and they must not survive a
 	// crash that earlier commits do not.

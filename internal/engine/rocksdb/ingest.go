@@ -73,6 +73,17 @@ func (i *ingest) Add(key, value []byte) error {
 	return nil
 }
 
+func (i *ingest) Finish() error {
+	if i.used {
+		return errIngestUsed
+	}
+	i.order.End()
+	if i.tables == nil {
+		return nil
+	}
+	return i.tables.finish()
+}
+
 func (i *ingest) Commit() error {
 	if i.used {
 		return errIngestUsed
@@ -205,12 +216,20 @@ func (t *tables) close() {
 	}
 }
 
-// commit puts the tables in place. A failure leaves the engine as it was.
-func (t *tables) commit() error {
+// finish ends the spans that are left.
+func (t *tables) finish() error {
 	for t.span < len(t.spans) {
 		if err := t.endSpan(); err != nil {
-			return errors.Join(err, t.abort())
+			return err
 		}
+	}
+	return nil
+}
+
+// commit puts the tables in place. A failure leaves the engine as it was.
+func (t *tables) commit() error {
+	if err := t.finish(); err != nil {
+		return errors.Join(err, t.abort())
 	}
 	// The tables are durable at once, and must not survive a crash that earlier commits do
 	// not.
