@@ -51,8 +51,11 @@ var mergeMutations = []mutation{
 	},
 	{
 		"merge-moves-no-history", "internal/mvcc/split.go",
-		"if err := b.Delete(key); err != nil || !h.Keys.Contains(user) {",
-		"if err := b.Delete(key); err != nil || h.UpTo == 0 {",
+		"if !h.Keys.Contains(user) {", "if h.UpTo == 0 || !h.Keys.Contains(user) {",
+	},
+	{
+		"merge-repeats-moved-events", "internal/mvcc/history.go",
+		"if other != c && compareHistory(other, c) == 0 {", "if other == nil {",
 	},
 	{
 		"members-change-amid-merge", "internal/replica/members.go",

@@ -68,7 +68,8 @@ func historySpan(shard kv.ShardID, from Place, to kv.Revision) keyspace.Span {
 	return span
 }
 
-// historyIn is historyEntries for spans of the histories of shards, together.
+// historyIn is historyEntries for spans of the histories of shards, together. An entry that is in
+// several of them is yielded once.
 func historyIn(r engine.Reader, spans ...keyspace.Span) iter.Seq2[historyEntry, error] {
 	return func(yield func(historyEntry, error) bool) {
 		var cursors []*historyCursor
@@ -87,6 +88,11 @@ func historyIn(r engine.Reader, spans ...keyspace.Span) iter.Seq2[historyEntry, 
 			c := slices.MinFunc(cursors, compareHistory)
 			if c.ended || !yield(c.entry, c.err) || c.err != nil {
 				return
+			}
+			for _, other := range cursors {
+				if other != c && compareHistory(other, c) == 0 {
+					other.read(other.iter.Next())
+				}
 			}
 			c.read(c.iter.Next())
 		}

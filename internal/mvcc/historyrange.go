@@ -25,7 +25,8 @@ type HistoryRange struct {
 	Inside bool
 	From   Place
 	// Giver, unless 0, is a merged shard under whose name a part of the history is still stored:
-	// from Unmoved on, the position of MoveHistory.
+	// from Unmoved on, the position of MoveHistory. A restart resets the position, so some entries
+	// may be under both names.
 	Giver   kv.ShardID
 	Unmoved []byte
 	// only, unless nil, has all revisions at which Keys were written: see Narrow.
@@ -95,7 +96,7 @@ func (s *HistoryRange) allEntries(
 		return historyIn(r, own)
 	}
 	given := historySpan(s.Giver, start, s.UpTo+1)
-	if bytes.Compare(s.Unmoved, given.Start) > 0 { // to step over the moved ones takes long
+	if bytes.Compare(s.Unmoved, given.Start) > 0 {
 		given.Start = slices.MinFunc([][]byte{s.Unmoved, given.End}, bytes.Compare)
 	}
 	return historyIn(r, own, given)

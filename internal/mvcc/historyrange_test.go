@@ -138,16 +138,34 @@ func mergedHistory(t *testing.T) engine.Engine {
 	return e
 }
 
-func TestReadHistoryWithGiver(t *testing.T) {
-	s := historyRange(0, 8, kv.Range{}, 100, 1000)
-	s.Giver = 2
-	list, _, _, err := ReadHistory(mergedHistory(t), 1, s)
-	var got []string
-	for _, event := range list {
-		got = append(got, fmt.Sprintf("%d%s", event.Revision, event.KV.Key))
+// Moving begins anew after a restart, and finds entries under both names.
+func TestReadHistoryWhileItIsMoved(t *testing.T) {
+	e, h := mergedHistory(t), Inherit{From: 2, To: 1}
+	read := func(giver kv.ShardID, unmoved []byte) {
+		t.Helper()
+		s := historyRange(0, 8, kv.Range{}, 100, 1000)
+		s.Giver, s.Unmoved = giver, unmoved
+		list, _, _, err := ReadHistory(e, 1, s)
+		var got []string
+		for _, event := range list {
+			got = append(got, fmt.Sprintf("%d%s", event.Revision, event.KV.Key))
+		}
+		if want := "[2x 3a 5y 5b 5x 7a]"; err != nil || fmt.Sprint(got) != want {
+			t.Errorf("from %x: %v, %v; want %s", unmoved, got, err, want)
+		}
 	}
-	if want := "[2x 3a 5y 5b 5x 7a]"; err != nil || fmt.Sprint(got) != want {
-		t.Errorf("%v, %v; want %s", got, err, want)
+	for at, first := []byte(nil), true; first || at != nil; first = false {
+		read(2, at)
+		read(2, nil)
+		b := e.NewBatch()
+		next, err := h.MoveHistory(e, b, at, 1)
+		if at, err = next, errors.Join(err, b.Commit()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	read(0, nil)
+	for event := range History(e, 2, 0, 0) {
+		t.Errorf("the giver has %v", event)
 	}
 }
 

@@ -50,40 +50,45 @@ func (h *Inherit) Copy(
 	r engine.Reader, b engine.Batch, at []byte, entriesMax int,
 ) (next []byte, err error) {
 	spans := indexSpans(h.From, h.UpTo+1)
+	return eachIndexed(r, spans, at, entriesMax, h.copyInto(b))
+}
+
+// MoveHistory copies up to entriesMax entries of the whole history to h.To. After the last it
+// deletes them all at once: the engine would rewrite the history many times for single deletions.
+// Positions are as in Copy.
+func (h *Inherit) MoveHistory(
+	r engine.Reader, b engine.Batch, at []byte, entriesMax int,
+) (next []byte, err error) {
+	span := keyspace.HistorySpan(h.From, 0, 0)
+	next, err = eachIndexed(r, []keyspace.Span{span}, at, entriesMax, h.copyInto(b))
+	if err != nil || next != nil {
+		return next, err
+	}
+	return nil, b.DeleteRange(span.Start, span.End)
+}
+
+// MoveLeases moves up to entriesMax entries of the lease index to h.To, and deletes those for
+// other keys. Positions are as in Copy.
+func (h *Inherit) MoveLeases(
+	r engine.Reader, b engine.Batch, at []byte, entriesMax int,
+) (next []byte, err error) {
+	spans, copyEntry := []keyspace.Span{keyspace.LeaseIndexSpans(h.From)}, h.copyInto(b)
 	return eachIndexed(r, spans, at, entriesMax, func(key, value, user []byte) error {
+		if err := b.Delete(key); err != nil {
+			return err
+		}
+		return copyEntry(key, value, user)
+	})
+}
+
+// copyInto returns a function that copies an entry to h.To, if it concerns h.Keys.
+func (h *Inherit) copyInto(b engine.Batch) func(key, value, user []byte) error {
+	return func(key, value, user []byte) error {
 		if !h.Keys.Contains(user) {
 			return nil
 		}
 		return b.Set(keyspace.OfShard(bytes.Clone(key), h.To), value)
-	})
-}
-
-// MoveHistory moves up to entriesMax entries of the whole history to h.To, and deletes those for
-// other keys. Positions are as in Copy.
-func (h *Inherit) MoveHistory(
-	r engine.Reader, b engine.Batch, at []byte, entriesMax int,
-) (next []byte, err error) {
-	return h.move(r, b, keyspace.HistorySpan(h.From, 0, 0), at, entriesMax)
-}
-
-// MoveLeases is MoveHistory for the lease index.
-func (h *Inherit) MoveLeases(
-	r engine.Reader, b engine.Batch, at []byte, entriesMax int,
-) (next []byte, err error) {
-	return h.move(r, b, keyspace.LeaseIndexSpans(h.From), at, entriesMax)
-}
-
-func (h *Inherit) move(
-	r engine.Reader, b engine.Batch, span keyspace.Span, at []byte, entriesMax int,
-) (next []byte, err error) {
-	spans := []keyspace.Span{span}
-	return eachIndexed(r, spans, at, entriesMax, func(key, value, user []byte) error {
-		key = bytes.Clone(key)
-		if err := b.Delete(key); err != nil || !h.Keys.Contains(user) {
-			return err
-		}
-		return b.Set(keyspace.OfShard(key, h.To), value)
-	})
+	}
 }
 
 // DetachPart deletes the keys that a transaction detaches from leases from the lease index of

@@ -109,6 +109,7 @@ func (t *Taker) work() bool {
 	}
 	if err == nil && !t.reshaping.converting {
 		err = t.noteWhole(b, giver)
+		reclaimAll(t.cfg.Engine, keyspace.HistorySpan(giver, 0, 0))
 	} else if err == nil {
 		err = b.Commit()
 	}
