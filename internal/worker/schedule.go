@@ -42,6 +42,8 @@ type copying struct {
 	// at is the index in active where copying was last continued. It goes on at next.
 	at   int
 	next wire.Instant
+	// began is the time of the last pass, if a rest has to follow it. That ends at restUntil.
+	began, restUntil wire.Instant
 	// written counts the versions that were applied since copying last had its turn.
 	written int64
 }
@@ -63,13 +65,17 @@ const (
 	// would take hundreds of milliseconds.
 	copyPartsMax = 5
 	copyInterval = wire.Instant(4 * time.Millisecond)
+	// That is too much for a slow or busy machine. So the worker also rests copyRests times as long
+	// as the pass took, up to copyRestMax (decision 40).
+	copyRests   = 4
+	copyRestMax = wire.Instant(40 * time.Millisecond)
 	// Under bulk writes a pass takes much longer than copyInterval, and a shard would grow faster
 	// than it is split. So a part, of 100 entries, is copied for each writesPerPart versions, up to
 	// copyPartsBulk at a time.
 	writesPerPart = 25
 	copyPartsBulk = 40
-	// movePartsLoaded is for a merge on a loaded worker. It writes two records for each entry,
-	// where a split writes one for every other, and the engine has to compact them all.
+	// movePartsLoaded is for a merge on a loaded worker: unlike a split, it need not keep up with
+	// the writes. One part is so short that no rest follows.
 	movePartsLoaded = 1
 	// copyIntervalStrained is the interval of a single part while the engine is strained.
 	copyIntervalStrained = wire.Instant(10 * time.Millisecond)
@@ -135,13 +141,16 @@ func (s *schedule) work(now wire.Instant, out *replica.Output) bool {
 	s.copyHistory(now, out)
 	more := s.continueReads(now, out)
 	more = s.sweepVersions() || more
-	return s.countKeys() || more
+	return s.countKeys() || more || s.copying.began != 0 // the next pass tells how long it took
 }
 
 // copyHistory copies some history of the next replica that splits or merges.
 func (s *schedule) copyHistory(now wire.Instant, out *replica.Output) {
 	c := &s.copying
-	if now < c.next {
+	if c.began != 0 {
+		c.began, c.restUntil = 0, now+min(copyRests*(now-c.began), copyRestMax)
+	}
+	if now < s.nextCopy() {
 		return
 	}
 	usual := min(max(int(c.written/writesPerPart), copyPartsMax), copyPartsBulk)
@@ -159,10 +168,21 @@ func (s *schedule) copyHistory(now wire.Instant, out *replica.Output) {
 		}
 		if copied > 0 {
 			s.activate(r)
-			c.next = now + interval
+			if c.next = now + interval; parts > 1 {
+				c.began = now
+			}
 			return
 		}
 	}
+}
+
+// nextCopy returns when copying may go on. A full disk and many writes end the rest.
+func (s *schedule) nextCopy() wire.Instant {
+	c := &s.copying
+	if s.hurry || c.written >= copyPartsMax*writesPerPart {
+		return c.next
+	}
+	return max(c.next, c.restUntil)
 }
 
 // copyAt returns when copyHistory should be called again, 0 if there is nothing to copy.
@@ -170,7 +190,7 @@ func (s *schedule) copyAt(now wire.Instant) wire.Instant {
 	if !slices.ContainsFunc(s.active, (*replica.Replica).HasHistoryToCopy) {
 		return 0
 	}
-	return max(s.copying.next, now+1)
+	return max(s.nextCopy(), now+1)
 }
 
 // hasLongWork reports whether there is long work to continue: see replica.Replica.Work.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -66,23 +67,63 @@ func TestPaceOfSplit(t *testing.T) {
 		s := newScene(t, 1, oneShard)
 		s.wait(time.Second)
 		s.worker.Replicas().SpareEngine(c.strained)
-		for range entries / 1000 {
-			s.submitPuts(1000)
-		}
-		split, err := s.worker.rpc.Map().PlanSplit([]byte("m"))
-		s.must(err)
-		s.submit(Request{Map: &wire.MapRequest{Next: split.Proposal()}})
-		r := s.worker.Replica(1)
-		for !r.HasHistoryToCopy() {
-			s.wait(50 * time.Millisecond)
-		}
-		intervals := 0
+		r, intervals := s.beginSplit(entries), 0
 		for ; r.HasHistoryToCopy(); intervals++ {
 			s.now += copyIntervalStrained
 			s.submitPuts(c.puts)
 		}
 		if want := entries / c.perInterval; intervals < want-2 || intervals > want+2 {
 			t.Errorf("%s: %d intervals, want about %d", name, intervals, want)
+		}
+		s.close()
+	}
+}
+
+// beginSplit writes some thousand entries, and returns when their shard has begun to copy them.
+func (s *scene) beginSplit(entries int) *replica.Replica {
+	for range entries / 1000 {
+		s.submitPuts(1000)
+	}
+	split, err := s.worker.rpc.Map().PlanSplit([]byte("m"))
+	s.must(err)
+	s.submit(Request{Map: &wire.MapRequest{Next: split.Proposal()}})
+	r := s.worker.Replica(1)
+	for !r.HasHistoryToCopy() {
+		s.wait(50 * time.Millisecond)
+	}
+	return r
+}
+
+// TestCopyingRestsOnSlowMachine: the longer a pass that copies takes, the later the next begins.
+func TestCopyingRestsOnSlowMachine(t *testing.T) {
+	const ms = wire.Instant(time.Millisecond)
+	for name, c := range map[string]struct {
+		took, want wire.Instant
+		puts       int
+		full       bool
+	}{
+		"fast":        {took: ms / 2, want: 4 * ms},
+		"slow":        {took: 3 * ms, want: 15 * ms},
+		"stalled":     {took: 500 * ms, want: 540 * ms},
+		"full disk":   {took: 3 * ms, want: 4 * ms, full: true},
+		"many writes": {took: 3 * ms, want: 4 * ms, puts: 200},
+	} {
+		s := newScene(t, 1, oneShard)
+		s.wait(time.Second)
+		s.beginSplit(20_000)
+		s.worker.Replicas().HurrySweeps(c.full)
+		s.now += copyInterval
+		began := s.now
+		if _, more := s.worker.Process(s.now); !more {
+			t.Errorf("%s: the next pass does not follow at once", name)
+		}
+		if s.now += c.took; c.puts > 0 {
+			s.submitPuts(c.puts)
+		}
+		s.pass()
+		if eff, _ := s.worker.Process(s.now); eff.WakeAt-began != c.want {
+			t.Errorf("%s: goes on after %v, want %v", name, time.Duration(eff.WakeAt-began),
+				time.Duration(c.want))
 		}
 		s.close()
 	}
