@@ -61,8 +61,8 @@ func (l *leaseChecker) lastRenewal(id kv.LeaseID, op *Op) (at Time, ttl time.Dur
 }
 
 // lastEffect returns the latest time at which an answered operation may have renewed its lease.
-// A node sends a renewal again after a second. Each of the two renews the lease when the leader
-// answers it, which may wait for the oracle, and the client gets the first answer.
+// A node sends a renewal again after its read timeout, a second. Each of the two renews the lease
+// when the leader answers it, which may wait for the oracle. The client gets the first answer.
 func lastEffect(op *Op, drift float64) Time {
 	resent := Time(float64(time.Second) / (1 + drift))
 	if op.Lease.Request.Op == wire.LeaseKeepAlive && op.Answered-op.Asked >= resent {

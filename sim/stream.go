@@ -114,6 +114,9 @@ func (s *stream) restore(now wire.Instant, t *thread) {
 			s.c.failf("add to an ingest: %v", err)
 		}
 	}
+	if err := in.Finish(); err != nil {
+		s.c.failf("finish an ingest: %v", err)
+	}
 	err = t.worker.Snapshots().Restore(now, &s.head, spans, in)
 	if err != nil {
 		s.c.trace.sayf("%v does not restore: %v", t.node.id, err)
