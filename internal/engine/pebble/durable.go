@@ -16,6 +16,8 @@ import (
 type durable struct {
 	// begun and ended count commits, before and after they are applied.
 	begun, ended atomic.Uint64
+	// committed is the size of all commits.
+	committed atomic.Uint64
 	// unflushed is roughly the size of the commits since the start of the last flush,
 	// flushing the size of those that it writes.
 	unflushed, flushing atomic.Int64
@@ -37,6 +39,7 @@ func (d *durable) bytes() uint64 { return uint64(d.unflushed.Load() + d.flushing
 // deletions.
 func (e *Engine) commit(b *pebble.Batch, deletes bool) (err error) {
 	e.durable.begun.Add(1)
+	e.durable.committed.Add(uint64(b.Len()))
 	e.durable.unflushed.Add(int64(b.Len()))
 	e.events.borders.records.Add(int64(b.Count()))
 	if !deletes && e.mayDefer() && e.deferred.accepts(b) {

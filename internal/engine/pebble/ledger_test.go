@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/engine"
@@ -161,7 +162,8 @@ func TestLedgerFreesNumbers(t *testing.T) {
 	l, err = readLedger(disk, testDir)
 	noErr(t, err)
 	ev := newEvents(&Options{Logger: discard}, &durable{})
-	n := newRecordingFS(disk, testDir, l, &blobFiles{}, ev)
+	e := &Engine{dir: testDir, options: &pebble.Options{FS: disk}, events: ev}
+	n := newRecordingFS(e, l, &blobFiles{})
 	f, err := n.Create(disk.PathJoin(testDir, "000007.sst"), vfs.WriteCategoryUnspecified)
 	noErr(t, err)
 	_, err = f.Write([]byte("given up"))

@@ -57,6 +57,7 @@ type Engine struct {
 	opened atomic.Bool
 	// reclaimer gives space back.
 	reclaimer *reclaimer
+	throttle  *throttle
 	// ingests counts ingests, to name their files.
 	ingests atomic.Uint64
 	// tableBytes is the size at which an ingest starts another table.
@@ -82,9 +83,11 @@ func Open(dir string, opts Options) (*Engine, error) {
 		tableBytes:  tableBytesDefault,
 		behindBytes: opts.UnflushedBytes,
 		reclaimer:   newReclaimer(),
+		throttle:    newThrottle(opts.MemtableBytes),
 	}
 	e.events = newEvents(&opts, &e.durable)
 	e.options = pebbleOptions(opts, e.events, e.reclaimer, &e.opened)
+	e.options.AddEventListener(e.throttle.listener())
 	if err := e.events.stuck.unless(e.open); err != nil {
 		return nil, wrap(err, "open "+dir)
 	}
@@ -95,6 +98,7 @@ func Open(dir string, opts Options) (*Engine, error) {
 		return nil, joinClose(err, e.db)
 	}
 	e.opened.Store(true)
+	e.throttle.measure.Store(new(e.load))
 	e.reclaimLeftovers()
 	if e.db.Metrics().Compact.EstimatedDebt == 0 {
 		return e, nil
@@ -132,7 +136,7 @@ func (e *Engine) open() error {
 		return err
 	}
 	e.badNotes = found.note
-	e.noting = newRecordingFS(e.options.FS, e.dir, ledger, blobs, e.events)
+	e.noting = newRecordingFS(e, ledger, blobs)
 	e.options.FS = e.noting
 	if e.db, err = pebble.Open(e.dir, e.options); err != nil {
 		return errors.Join(e.openDamage(err), e.noting.close())

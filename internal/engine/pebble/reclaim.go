@@ -86,6 +86,7 @@ func (e *Engine) ReclaimAll() error {
 		return nil
 	}
 	return e.reclaimer.Do(func() error {
+		defer e.throttle.lift()()
 		err := e.compact(engine.Everything, false)
 		if err != nil || unreferencedBytes(e.db.Metrics()) == 0 {
 			return err
@@ -183,15 +184,27 @@ func (e *Engine) compact(span engine.Span, values bool) error {
 		return err
 	}
 	for i := range len(bounds) - 1 {
-		begun, commits := time.Now(), e.durable.begun.Load()
-		if err := e.rewrite(bounds[i], bounds[i+1], values); err != nil {
+		commits := e.durable.begun.Load()
+		took, err := e.compactSlice(bounds[i], bounds[i+1], values)
+		if err != nil {
 			return err
 		}
-		if !e.rest(time.Since(begun), commits) {
+		if !e.rest(took, commits) {
 			return e.reclaimer.Ctx.Err()
 		}
 	}
 	return nil
+}
+
+// compactSlice returns how long a slice took, without the pauses of the throttle. There are none if
+// the next span is due already.
+func (e *Engine) compactSlice(start, end []byte, values bool) (time.Duration, error) {
+	if _, due := e.reclaimer.deletions.Due(e.SpanBytes); due {
+		defer e.throttle.lift()()
+	}
+	begun, paused := time.Now(), e.throttle.paused()
+	err := e.rewrite(start, end, values)
+	return max(time.Since(begun)-(e.throttle.paused()-paused), 0), err
 }
 
 // rest waits as long as a slice took. While there are many commits it waits up to
