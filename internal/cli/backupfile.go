@@ -121,5 +121,20 @@ func checkBackup(cmd *cobra.Command, form *choice, path string) error {
 	if err != nil {
 		return ended(cmd.Context(), err)
 	}
-	return printBackup(cmd.OutOrStdout(), form, in.label(path), sum)
+	if err := printBackup(cmd.OutOrStdout(), form, in.label(path), sum); err != nil {
+		return err
+	}
+	return printVerdict(cmd.OutOrStdout(), form, in.label(path), "is sound")
+}
+
+// printVerdict ends the summary of a file that has passed the check. JSON has only the summary.
+func printVerdict(out io.Writer, form *choice, file, verdict string) error {
+	if form.value == outputJSON {
+		return nil
+	}
+	if file == standardInput {
+		file = "standard input"
+	}
+	_, err := fmt.Fprintln(out, file, verdict)
+	return err
 }

@@ -53,7 +53,14 @@ func checkSnapshot(
 	if err != nil {
 		return ended(cmd.Context(), err)
 	}
-	return printSnapshot(cmd.OutOrStdout(), form, path, &sum)
+	if err := printSnapshot(cmd.OutOrStdout(), form, path, &sum); err != nil {
+		return err
+	}
+	verdict := "is sound"
+	if !sum.Sealed {
+		verdict = "seems sound, but without a checksum a changed key or value is not found"
+	}
+	return printVerdict(cmd.OutOrStdout(), form, path, verdict)
 }
 
 func printSnapshot(out io.Writer, form *choice, path string, sum *etcdfile.Summary) error {
