@@ -46,7 +46,12 @@ type archivedJSON struct {
 	Revision kv.Revision  `json:"revision"`
 	Bytes    int64        `json:"bytes"`
 	Cluster  kv.ClusterID `json:"cluster_id,string"`
+	// InFuture says that Time is more than clockSkewMax ahead of this machine's clock.
+	InFuture bool `json:"in_future,omitempty"`
 }
+
+// clockSkewMax is how far the clocks of a node and this machine may differ without a warning.
+const clockSkewMax = time.Minute
 
 func (l *backupListCommand) run(cmd *cobra.Command, _ []string) error {
 	from := l.from
@@ -66,7 +71,8 @@ func (l *backupListCommand) run(cmd *cobra.Command, _ []string) error {
 	}
 	list := make([]archivedJSON, len(files))
 	for i, f := range files {
-		list[i] = archivedJSON{f.Name, f.Time, f.Revision, f.Bytes, f.Cluster}
+		inFuture := time.Until(f.Time) > clockSkewMax
+		list[i] = archivedJSON{f.Name, f.Time, f.Revision, f.Bytes, f.Cluster, inFuture}
 	}
 	out := cmd.OutOrStdout()
 	if l.output.value == outputJSON {
@@ -85,7 +91,14 @@ func (l *backupListCommand) run(cmd *cobra.Command, _ []string) error {
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", b.Time.Format("2006-01-02 15:04:05 UTC"),
 			int64(b.Revision), notation.Size(b.Bytes), b.Name)
 	}
-	return table.Flush()
+	err = table.Flush()
+	for _, b := range list {
+		if b.InFuture {
+			fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: %s is dated in the future; check the clocks "+
+				"of the nodes and of this machine\n", b.Name)
+		}
+	}
+	return err
 }
 
 // ask asks the cluster for the address of its backups.
