@@ -139,11 +139,19 @@ func printShardTable(out io.Writer, listed []*overview.Shard, bounds boundsForma
 	})
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tFROM\tTO\tLEADER\tCOPIES")
+	hasLag := false
 	for _, s := range listed {
 		printShard(table, s, bounds)
+		hasLag = hasLag || slices.ContainsFunc(s.Replicas, showsLag)
+	}
+	if hasLag {
+		fmt.Fprintln(table, "(-N): the copy is N entries of the log behind")
 	}
 	return table.Flush()
 }
+
+// showsLag reports whether the table has the lag of a replica beside its node.
+func showsLag(r overview.Replica) bool { return r.Lag > 0 && !r.Silent && !r.Learner }
 
 // isWell reports whether the shard has a leader, and all its copies.
 func (t *topology) isWell(s *overview.Shard, wanted int) bool {
@@ -168,7 +176,7 @@ func copies(s *overview.Shard) string {
 			word += " (silent)"
 		case r.Learner:
 			word += " (joining)"
-		case r.Lag > 0:
+		case showsLag(r):
 			word += fmt.Sprintf(" (-%s)", notation.Grouped(r.Lag))
 		}
 		words = append(words, word)

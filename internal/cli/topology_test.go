@@ -98,6 +98,7 @@ SHARD  FROM       TO        LEADER  COPIES
 0      (system)   -         n1      n1, n2, n3 (silent)
 1      first key  m         n2      n2, n1 (-5)
 2      m          last key  -       n1 (-4), n2
+(-N): the copy is N entries of the log behind
 `
 	if got := out.String(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
