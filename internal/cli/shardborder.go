@@ -121,13 +121,24 @@ func isUnchanged(r kv.ShardChange, wasDone bool) bool {
 func (b *borderChange) advise(err error) error {
 	const advice = "To wait for it, run this again with --wait"
 	absent := b.before.Absent(0, b.before.Around(b.key)...)
-	switch {
+	switch lost := b.before.MajorityAbsent(b.needed()...); {
+	case errors.Is(err, kv.ErrUncertain) && lost != "":
+		return kv.Because(kv.ErrUncertain, "outcome unknown, the change may still happen: %s. %s "+
+			"Then run this again with --wait", lost, overview.AdviceNoMajority)
 	case errors.Is(err, kv.ErrUncertain) && absent != "":
 		return fmt.Errorf("%w; %s. %s", err, absent, advice)
 	case mayGoOn(err):
 		return fmt.Errorf("%w. %s", err, advice)
 	}
 	return err
+}
+
+// needed returns the shards that take part in the change: the system shard, and those at the key.
+func (b *borderChange) needed() []overview.Shard {
+	system := slices.DeleteFunc(slices.Clone(b.before.Shards), func(s overview.Shard) bool {
+		return s.ID != kv.SystemShard
+	})
+	return append(system, b.before.Around(b.key)...)
 }
 
 // beginsAt reports whether there is a shard, and it begins at a key.

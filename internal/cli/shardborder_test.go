@@ -244,3 +244,28 @@ func TestMoveNamesNodeThatIsDown(t *testing.T) {
 		t.Errorf("the move waits: %s", got)
 	}
 }
+
+// A leader takes a split in the moments before it finds that it has lost its majority.
+func TestSplitNamesLostMajority(t *testing.T) {
+	b := borderChange{key: []byte("x"), before: viewOfBorder(2, 0)}
+	b.before.Nodes = make([]overview.Node, 3)
+	var replicas []overview.Replica
+	for i := range b.before.Nodes {
+		n := &b.before.Nodes[i]
+		n.ID, n.Name = kv.NodeID(i+1), fmt.Sprint("n", i+1)
+		replicas = append(replicas, overview.Replica{Node: n.ID})
+	}
+	for i := range b.before.Shards {
+		b.before.Shards[i].Replicas = replicas
+	}
+	for i, want := range []string{
+		"n3 does not answer. To wait for it",
+		"may still happen: n2, n3 do not answer, so shards 0, 2 have no majority. Start the nodes",
+	} {
+		b.before.Nodes[2-i].State = overview.StateUnreachable
+		err := b.advise(kv.ErrUncertain)
+		if !mayGoOn(err) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %q, want %q in it", err, want)
+		}
+	}
+}

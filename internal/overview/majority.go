@@ -95,6 +95,32 @@ func haveNoMajority(shards []kv.ShardID) string {
 	return nameShards(shards) + " have no majority"
 }
 
+// MajorityAbsent names those of the shards that have too many voters on nodes that do not answer,
+// and these nodes. It is "" if there are none. It does not wait for leaders to notice the loss.
+func (t *View) MajorityAbsent(shards ...Shard) string {
+	var ids []kv.ShardID
+	var lacking []Shard
+	for _, s := range shards {
+		voters, absent := 0, 0
+		for _, r := range s.Replicas {
+			if r.Learner {
+				continue
+			}
+			voters++
+			if n := t.Node(r.Node); n != nil && n.State == StateUnreachable {
+				absent++
+			}
+		}
+		if absent > 0 && 2*absent >= voters {
+			ids, lacking = append(ids, s.ID), append(lacking, s)
+		}
+	}
+	if len(ids) == 0 {
+		return ""
+	}
+	return t.Absent(0, lacking...) + ", so " + haveNoMajority(ids)
+}
+
 // MayBeOld says why the list of shards may be out of date, "" if there is no reason.
 func MayBeOld(shards []Shard) string {
 	var ids []kv.ShardID
