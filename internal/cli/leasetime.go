@@ -58,9 +58,10 @@ func newLeaseKeepAlive() *cobra.Command {
 	cmd := c.addTo(&cobra.Command{
 		Use:   "keep-alive ID",
 		Short: "Renew a lease until Ctrl-C",
-		Long: `Renew a lease whenever a third of its time has passed, until Ctrl-C. After the first
-renewal, errors are retried until the lease must have expired. If the cluster says that it
-is gone, the exit code is 3.`,
+		Long: `Renew a lease whenever a third of its time has passed, until Ctrl-C. The first
+renewal is retried for --timeout if the cluster is busy or has no leader. After it, errors are
+retried until the lease must have expired. If the cluster says that it is gone, the exit code
+is 3.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := parseLease("ID", args[0])
@@ -79,11 +80,11 @@ is gone, the exit code is 3.`,
 }
 
 // keepAlive renews a lease until the command is interrupted, or renewals have failed
-// for the lease's time to live.
+// for the lease's time to live. That is unknown before the first one, so the timeout stands in.
 func (c *leaseCommand) keepAlive(cmd *cobra.Command, id kv.LeaseID) error {
 	ctx := cmd.Context()
 	var granted time.Duration
-	var until time.Time
+	until := time.Now().Add(c.timeout)
 	for {
 		asked := time.Now()
 		lease, err := c.renew(cmd, id)
@@ -94,7 +95,7 @@ func (c *leaseCommand) keepAlive(cmd *cobra.Command, id kv.LeaseID) error {
 			until = asked.Add(granted)
 		case errors.Is(err, errInterrupted):
 			return nil // this is the normal end
-		case errors.As(err, &gone) || !time.Now().Before(until):
+		case errors.As(err, &gone) || !time.Now().Before(until), granted == 0 && !mayPass(err):
 			return err
 		default:
 			report(cmd.ErrOrStderr(), err)
@@ -105,6 +106,13 @@ func (c *leaseCommand) keepAlive(cmd *cobra.Command, id kv.LeaseID) error {
 			return nil
 		}
 	}
+}
+
+// mayPass reports whether an error may end by itself. A wrong address or password does not.
+func mayPass(err error) bool {
+	return errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrTimeout) ||
+		errors.Is(err, kv.ErrNotReady) || errors.Is(err, kv.ErrTooManyRequests) ||
+		errors.Is(err, kv.ErrStopped)
 }
 
 // renew renews a lease once, and prints it.
