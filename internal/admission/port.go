@@ -51,6 +51,9 @@ func (p *Port) Limiter() *RequestLimiter { return p.limiter }
 
 // Admit admits a request with so many bytes, or returns nil.
 func (p *Port) Admit(bytes int) *Arrivals {
+	if p.limiter.Requests.overloaded.Load() {
+		p.arrivals() // an overload has to end also while all requests are refused
+	}
 	if !p.limiter.Admit(bytes) {
 		return nil
 	}

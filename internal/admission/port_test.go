@@ -103,6 +103,30 @@ func TestSlowRequestsCount(t *testing.T) {
 	}
 }
 
+// An overload ends in time, also if no request is admitted meanwhile.
+func TestOverloadEndsWhileAllAreRefused(t *testing.T) {
+	w := newPortWorld(100)
+	pass := func(length time.Duration) { w.run(length, func(int) {}) }
+	for range RequestBounds.Default / 2 {
+		w.send(time.Hour, false)
+	}
+	w.send(3*target, true) // overtaken and then served: a sign of overload
+	pass(2 * target)
+	w.send(time.Millisecond, true)
+	pass(2 * target)
+	for w.send(time.Hour, false) {
+	}
+	w.run((overloadTargets-1)*target, func(ms int) {
+		if w.send(time.Millisecond, true) {
+			t.Fatalf("a request is admitted %d ms into the overload", ms)
+		}
+	})
+	pass(2 * target)
+	if !w.send(time.Millisecond, true) {
+		t.Error("a request is refused after the overload")
+	}
+}
+
 // Nothing stays counted, however requests end while they are overtaken.
 func TestPortCountsReturnToZero(t *testing.T) {
 	var clock atomic.Int64
