@@ -68,11 +68,16 @@ is 3.`,
 			if err != nil {
 				return err
 			}
-			if once {
-				_, err := c.renew(cmd, id)
+			client, err := c.open() // one for all renewals: it leaves a node that does not answer
+			if err != nil {
 				return err
 			}
-			return c.keepAlive(cmd, id)
+			defer client.Close()
+			if once {
+				_, err := c.renew(cmd, client, id, c.timeout)
+				return err
+			}
+			return c.keepAlive(cmd, client, id)
 		},
 	}, outputTable, outputJSON)
 	cmd.Flags().BoolVar(&once, "once", false, "renew it once, then stop")
@@ -81,18 +86,19 @@ is 3.`,
 
 // keepAlive renews a lease until the command is interrupted, or renewals have failed
 // for the lease's time to live. That is unknown before the first one, so the timeout stands in.
-func (c *leaseCommand) keepAlive(cmd *cobra.Command, id kv.LeaseID) error {
-	ctx := cmd.Context()
+func (c *leaseCommand) keepAlive(
+	cmd *cobra.Command, client *httpclient.Client, id kv.LeaseID,
+) error {
 	var granted time.Duration
-	until := time.Now().Add(c.timeout)
+	until, timeout := time.Now().Add(c.timeout), c.timeout
 	for {
 		asked := time.Now()
-		lease, err := c.renew(cmd, id)
+		lease, err := c.renew(cmd, client, id, timeout)
 		var gone noError
 		switch {
 		case err == nil:
 			granted = time.Duration(lease.Granted) * time.Second
-			until = asked.Add(granted)
+			until, timeout = asked.Add(granted), min(c.timeout, renewalInterval(granted))
 		case errors.Is(err, errInterrupted):
 			return nil // this is the normal end
 		case errors.As(err, &gone) || !time.Now().Before(until), granted == 0 && !mayPass(err):
@@ -101,12 +107,16 @@ func (c *leaseCommand) keepAlive(cmd *cobra.Command, id kv.LeaseID) error {
 			report(cmd.ErrOrStderr(), err)
 		}
 		select {
-		case <-time.After(max(granted/3, time.Second) - time.Since(asked)):
-		case <-ctx.Done():
+		case <-time.After(renewalInterval(granted) - time.Since(asked)):
+		case <-cmd.Context().Done():
 			return nil
 		}
 	}
 }
+
+// renewalInterval is the time between two renewals. None may take longer, so that there is time to
+// ask another node.
+func renewalInterval(granted time.Duration) time.Duration { return max(granted/3, time.Second) }
 
 // mayPass reports whether an error may end by itself. A wrong address or password does not.
 func mayPass(err error) bool {
@@ -116,8 +126,10 @@ func mayPass(err error) bool {
 }
 
 // renew renews a lease once, and prints it.
-func (c *leaseCommand) renew(cmd *cobra.Command, id kv.LeaseID) (lease kv.Lease, err error) {
-	err = c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+func (c *leaseCommand) renew(
+	cmd *cobra.Command, client *httpclient.Client, id kv.LeaseID, timeout time.Duration,
+) (lease kv.Lease, err error) {
+	err = c.doWith(cmd, client, timeout, func(ctx context.Context, client *httpclient.Client) error {
 		if lease, err = client.LeaseKeepAlive(ctx, id); err != nil {
 			return noLease(id, err)
 		}

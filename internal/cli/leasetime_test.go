@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
@@ -21,7 +22,7 @@ type scriptedRenewals struct {
 // LeaseKeepAlive implements kv.Store.
 func (s *scriptedRenewals) LeaseKeepAlive(_ context.Context, id kv.LeaseID) (kv.Lease, error) {
 	err := s.answers[min(int(s.asked.Add(1)), len(s.answers))-1]
-	return kv.Lease{ID: id, TTL: 3, Granted: 3}, err
+	return kv.Lease{ID: id, TTL: 9, Granted: 9}, err
 }
 
 func TestFirstRenewalIsRetried(t *testing.T) {
@@ -49,5 +50,27 @@ func TestFirstRenewalIsRetried(t *testing.T) {
 				t.Errorf("exit code %d: %s%s", code, out, errs)
 			}
 		})
+	}
+}
+
+// A node that hangs must not cost the lease, however long the timeout is.
+func TestRenewalLeavesHangingNode(t *testing.T) {
+	t.Parallel()
+	store := &scriptedRenewals{Store: kvfake.New(), answers: []error{nil, kv.ErrLeaseNotFound}}
+	api := httpapi.New(store, httpapi.Options{})
+	hanging := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if store.asked.Load() == 0 {
+			api.ServeHTTP(w, r)
+			return
+		}
+		<-r.Context().Done()
+	}))
+	defer hanging.Close()
+	other := httptest.NewServer(api)
+	defer other.Close()
+	code, out, errs := inProcess(t.Context(), "lease", "keep-alive", "7", "--timeout=20s",
+		"--endpoints", hanging.URL+","+other.URL)
+	if code != exitNo {
+		t.Errorf("the other node was not asked in time: exit code %d: %s%s", code, out, errs)
 	}
 }

@@ -113,7 +113,15 @@ func (r *remote) do(
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(cmd.Context(), r.timeout)
+	return r.doWith(cmd, client, r.timeout, request)
+}
+
+// doWith runs one of several requests of a client.
+func (r *remote) doWith(
+	cmd *cobra.Command, client *httpclient.Client, timeout time.Duration,
+	request func(context.Context, *httpclient.Client) error,
+) error {
+	ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 	defer cancel()
 	return ended(cmd.Context(), r.withCause(cmd.Context(), client, request(ctx, client)))
 }
