@@ -90,3 +90,33 @@ func TestMergeYieldsToClients(t *testing.T) {
 		st.agree()
 	})
 }
+
+// After a restart the history of a merged shard is copied again. Watches get each event once,
+// although most are under both names then.
+func TestWatchAfterRestartAmidMerge(t *testing.T) {
+	const count = 4000 // which take 3.2 s to move
+	prove(t, setting{nodes: 1, splitAt: []string{"m"}, bounds: smallParts}, func(st *cluster) {
+		h := st.node(1)
+		first := h.put("z", "0")
+		last := first
+		for range count - 1 {
+			last = h.put("z", "1")
+		}
+		st.Wait(2 * time.Second)
+		st.merge("m")
+		st.Until("the move", 10*time.Second, h.Replica(1).MovesHistory)
+		st.Wait(3 * time.Second)
+		h.Flush()
+		h.Crash()
+		h.Start()
+		w := h.watch(everything, first)
+		if !h.Replica(1).MovesHistory() {
+			st.Failf("the move has ended before the watch")
+		}
+		st.Until("all events", 20*time.Second, func() bool { return w.upTo >= last })
+		if len(w.events) != count {
+			st.Failf("%d events of %d puts", len(w.events), count)
+		}
+		st.Until("one shard", 30*time.Second, st.mergedAll)
+	})
+}
