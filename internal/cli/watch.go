@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -27,10 +25,6 @@ type watchCommand struct {
 	noDelete bool
 	// shown is the number of changes printed.
 	shown int
-	// revisionWidth and keyWidth are the widths of these columns, which the first row decides.
-	revisionWidth, keyWidth int
-	// ofOneKey tells that all rows have the same key.
-	ofOneKey bool
 }
 
 func newWatch() *cobra.Command {
@@ -66,7 +60,6 @@ func (w *watchCommand) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	w.ofOneKey = len(args) == 1
 	err = w.follow(cmd, req)
 	if errors.Is(context.Cause(cmd.Context()), errInterrupted) {
 		return nil // this is the normal end
@@ -153,35 +146,21 @@ func (w *watchCommand) print(out io.Writer, resp *kv.WatchResponse) error {
 	return err
 }
 
-// keyWidthMin is the room for the keys of a range, whose lengths are not known in advance.
-const keyWidthMin = 24
-
-// appendRow appends a row of the table, with the header before the first. Later rows are not
-// known yet, so a longer key pushes its value to the right.
+// appendRow appends a row of the table, with the header before the first. Only the
+// first columns are aligned, since later rows are not known yet.
 func (w *watchCommand) appendRow(text []byte, event *kv.Event) []byte {
-	revision, key := fmt.Sprint(int64(event.KV.ModRevision)), w.show(event.KV.Key)
 	if w.shown == 0 {
-		w.revisionWidth = max(len("REVISION"), len(revision))
-		w.keyWidth = max(len("KEY"), utf8.RuneCountInString(key))
-		if !w.ofOneKey {
-			w.keyWidth = max(w.keyWidth, keyWidthMin)
-		}
-		text = w.appendCells(text, "REVISION", "CHANGE", "KEY", "VALUE")
+		text = append(text, "REVISION  CHANGE  KEY  VALUE\n"...)
 	}
-	change, values := "put", []string{shortened(printable(event.KV.Value), shownValueMax)}
+	change, value := "put", "  "+shortened(printable(event.KV.Value), shownValueMax)
 	if event.Deleted {
-		change, values = "delete", nil
+		change, value = "delete", ""
 	}
+	text = fmt.Appendf(text, "%-8d  %-6s  %s%s", int64(event.KV.ModRevision), change,
+		w.show(event.KV.Key), value)
 	if event.Prev != nil {
-		values = append(values, "(was "+shortened(printable(event.Prev.Value), shownValueMax)+")")
+		before := shortened(printable(event.Prev.Value), shownValueMax)
+		text = fmt.Appendf(text, "  (was %s)", before)
 	}
-	return w.appendCells(text, revision, change, key, strings.Join(values, "  "))
-}
-
-func (w *watchCommand) appendCells(text []byte, revision, change, key, value string) []byte {
-	text = fmt.Appendf(text, "%-*s  %-6s  ", w.revisionWidth, revision, change)
-	if value == "" {
-		return fmt.Appendln(text, key)
-	}
-	return fmt.Appendf(text, "%-*s  %s\n", w.keyWidth, key, value)
+	return append(text, '\n')
 }
