@@ -17,22 +17,21 @@ func TestStatuses(t *testing.T) {
 	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityMemory, hooks: steady})
 	c.awaitAll()
 	for i := range c.nodes {
+		c.endStatusRound(i)
 		c.wantStatuses(i, nil)
 	}
 
 	release := make(chan struct{})
 	hangs := c.nodes[2].threads.get()[0]
 	hangs.inbox.put(event{run: func(wire.Instant, *worker.Worker) { <-release }})
-	// The node may be asking already, and have the third one's answer.
-	if _, err := c.nodes[0].Statuses(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	c.endStatusRound(0)
 	begin := time.Now()
 	c.wantStatuses(0, errSilent)
 	if took := time.Since(begin); took > patience {
 		t.Errorf("a node that hangs delays the others by %v", took)
 	}
 	close(release)
+	c.endStatusRound(0)
 	c.wantStatuses(0, nil)
 
 	c.stop(2)
@@ -42,7 +41,17 @@ func TestStatuses(t *testing.T) {
 		}
 		return nil
 	})
+	c.endStatusRound(0)
 	c.wantStatuses(0, errNotConnected)
+}
+
+// endStatusRound makes sure that the next statuses are newer than this call. The node may be asking
+// already for its own purposes, and callers share the answers of a round.
+func (c *testCluster) endStatusRound(i int) {
+	c.t.Helper()
+	if _, err := c.nodes[i].Statuses(c.t.Context()); err != nil {
+		c.t.Fatal(err)
+	}
 }
 
 // wantStatuses asks a node for the status of all. The third node's must be an error.
