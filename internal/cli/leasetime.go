@@ -129,7 +129,7 @@ func mayPass(err error) bool {
 func (c *leaseCommand) renew(
 	cmd *cobra.Command, client *httpclient.Client, id kv.LeaseID, timeout time.Duration,
 ) (lease kv.Lease, err error) {
-	err = c.doWith(cmd, client, timeout, func(ctx context.Context, _ *httpclient.Client) error {
+	err = c.doWith(cmd, client, timeout, func(ctx context.Context) error {
 		if lease, err = client.LeaseKeepAlive(ctx, id); err != nil {
 			return noLease(id, err)
 		}

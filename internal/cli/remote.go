@@ -113,17 +113,19 @@ func (r *remote) do(
 		return err
 	}
 	defer client.Close()
-	return r.doWith(cmd, client, r.timeout, request)
+	return r.doWith(cmd, client, r.timeout, func(ctx context.Context) error {
+		return request(ctx, client)
+	})
 }
 
 // doWith runs one of several requests of a client.
 func (r *remote) doWith(
 	cmd *cobra.Command, client *httpclient.Client, timeout time.Duration,
-	request func(context.Context, *httpclient.Client) error,
+	request func(context.Context) error,
 ) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 	defer cancel()
-	return ended(cmd.Context(), r.withCause(cmd.Context(), client, request(ctx, client)))
+	return ended(cmd.Context(), r.withCause(cmd.Context(), client, request(ctx)))
 }
 
 // withCause adds what a node's status says to an error that only tells that the time was out. A
