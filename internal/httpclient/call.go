@@ -96,6 +96,7 @@ func (c *Client) eachEndpoint(
 			}
 			return err
 		}
+		c.leave(c.endpoints[at]) // so AskAnother leaves the next one, if that hangs
 		// A node's own error says more than an unreachable one.
 		switch {
 		case failed == nil || !errors.Is(next.error, ErrUnreachable):
