@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -73,11 +75,14 @@ is 3.`,
 				return err
 			}
 			defer client.Close()
-			if once {
-				_, err := c.renew(cmd, client, id, c.timeout)
+			if !once {
+				return c.keepAlive(cmd, client, id)
+			}
+			lease, err := c.renew(cmd.Context(), client, id, c.timeout)
+			if err != nil {
 				return err
 			}
-			return c.keepAlive(cmd, client, id)
+			return c.print(cmd.OutOrStdout(), lease, false)
 		},
 	}, outputTable, outputJSON)
 	cmd.Flags().BoolVar(&once, "once", false, "renew it once, then stop")
@@ -89,34 +94,95 @@ is 3.`,
 func (c *leaseCommand) keepAlive(
 	cmd *cobra.Command, client *httpclient.Client, id kv.LeaseID,
 ) error {
-	var granted time.Duration
-	until, timeout := time.Now().Add(c.timeout), c.timeout
+	var renewals sync.WaitGroup
+	defer renewals.Wait()
+	ctx, cancel := context.WithCancel(cmd.Context())
+	defer cancel()
+	answers, s := make(chan renewal), renewalSchedule{until: time.Now().Add(c.timeout)}
 	for {
-		asked := time.Now()
-		lease, err := c.renew(cmd, client, id, timeout)
-		var gone noError
-		switch {
-		case err == nil:
-			granted = time.Duration(lease.Granted) * time.Second
-			until, timeout = asked.Add(granted), min(c.timeout, renewalInterval(granted))
-		case errors.Is(err, errInterrupted):
-			return nil // this is the normal end
-		case errors.As(err, &gone) || !time.Now().Before(until), granted == 0 && !mayPass(err):
-			return err
-		default:
-			report(cmd.ErrOrStderr(), err)
-		}
 		select {
-		case <-time.After(renewalInterval(granted) - time.Since(asked)):
-		case <-cmd.Context().Done():
-			return nil
+		case <-s.due():
+			if s.silent {
+				client.AskAnother()
+			}
+			asked, timeout := s.begin(), min(c.timeout, cmp.Or(s.granted, c.timeout))
+			renewals.Go(func() {
+				lease, err := c.renew(ctx, client, id, timeout)
+				select {
+				case answers <- renewal{asked, lease, err}:
+				case <-ctx.Done():
+				}
+			})
+		case r := <-answers:
+			if r.err == nil {
+				r.err = c.print(cmd.OutOrStdout(), r.lease, false)
+			}
+			if errors.Is(r.err, errInterrupted) {
+				return nil
+			}
+			if goesOn := s.end(r); !goesOn {
+				return r.err
+			}
+			report(cmd.ErrOrStderr(), r.err)
+		case <-ctx.Done():
+			return nil // this is the normal end
 		}
 	}
 }
 
-// renewalInterval is the time between two renewals. None may take longer, so that there is time to
-// ask another node.
-func renewalInterval(granted time.Duration) time.Duration { return max(granted/3, time.Second) }
+// renewal is the outcome of a renewal that began at asked.
+type renewal struct {
+	asked time.Time
+	lease kv.Lease
+	err   error
+}
+
+// renewalSchedule tells when to renew a lease, and when to give up. Renewals may overlap: a node
+// that is slow can't be told from one that hangs, so it keeps its time while another is asked.
+type renewalSchedule struct {
+	// granted is 0 before the first success. The lease lasts at least to until.
+	granted time.Duration
+	until   time.Time
+	// asked is when the last renewal began. silent says that it runs, and none has succeeded since.
+	asked   time.Time
+	silent  bool
+	running int
+}
+
+// due returns a channel for the time of the next renewal, nil if it waits for those that run.
+func (s *renewalSchedule) due() <-chan time.Time {
+	next := s.asked.Add(max(s.granted/3, time.Second))
+	if s.running > 0 && (s.granted == 0 || !next.Before(s.until)) {
+		return nil
+	}
+	return time.After(time.Until(next))
+}
+
+// begin notes that a renewal begins, and returns the time.
+func (s *renewalSchedule) begin() time.Time {
+	s.asked, s.silent = time.Now(), true
+	s.running++
+	return s.asked
+}
+
+// end notes the outcome of a renewal, and reports whether the lease may still be kept.
+func (s *renewalSchedule) end(r renewal) (goesOn bool) {
+	s.running--
+	if r.err == nil || r.asked.Equal(s.asked) {
+		s.silent = false
+	}
+	if r.err == nil {
+		s.granted = time.Duration(r.lease.Granted) * time.Second
+		if until := r.asked.Add(s.granted); r.asked.Equal(s.asked) || until.After(s.until) {
+			s.until = until // else a later renewal has overtaken it
+		}
+		return true
+	}
+	if _, gone := errors.AsType[noError](r.err); gone || s.granted == 0 && !mayPass(r.err) {
+		return false
+	}
+	return s.running > 0 || time.Now().Before(s.until)
+}
 
 // mayPass reports whether an error may end by itself. A wrong address or password does not.
 func mayPass(err error) bool {
@@ -125,15 +191,13 @@ func mayPass(err error) bool {
 		errors.Is(err, kv.ErrStopped)
 }
 
-// renew renews a lease once, and prints it.
+// renew renews a lease once.
 func (c *leaseCommand) renew(
-	cmd *cobra.Command, client *httpclient.Client, id kv.LeaseID, timeout time.Duration,
+	ctx context.Context, client *httpclient.Client, id kv.LeaseID, timeout time.Duration,
 ) (lease kv.Lease, err error) {
-	err = c.doWith(cmd, client, timeout, func(ctx context.Context) error {
-		if lease, err = client.LeaseKeepAlive(ctx, id); err != nil {
-			return noLease(id, err)
-		}
-		return c.print(cmd.OutOrStdout(), lease, false)
+	err = c.doWith(ctx, client, timeout, func(ctx context.Context) error {
+		lease, err = client.LeaseKeepAlive(ctx, id)
+		return noLease(id, err)
 	})
 	return lease, err
 }

@@ -2,12 +2,19 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/httpapi"
+	"github.com/miruvor/miruvor/internal/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 )
@@ -72,5 +79,91 @@ func TestRenewalLeavesHangingNode(t *testing.T) {
 		"--endpoints", hanging.URL+","+other.URL)
 	if code != exitNo {
 		t.Errorf("the other node was not asked in time: exit code %d: %s%s", code, out, errs)
+	}
+}
+
+// delayedNodes is a transport to the nodes of one store. Its first request arrives at once. The
+// others take the time of their host, and fail if that has none.
+type delayedNodes struct {
+	api    http.Handler
+	delays map[string]time.Duration
+	used   atomic.Bool
+}
+
+// RoundTrip implements http.RoundTripper.
+func (n *delayedNodes) RoundTrip(r *http.Request) (*http.Response, error) {
+	if n.used.Swap(true) {
+		delay, runs := n.delays[r.URL.Hostname()]
+		if !runs {
+			return nil, errors.New("refused")
+		}
+		select {
+		case <-time.After(delay):
+		case <-r.Context().Done():
+			return nil, r.Context().Err()
+		}
+	}
+	w := httptest.NewRecorder()
+	n.api.ServeHTTP(w, r)
+	return w.Result(), nil
+}
+
+// expiringLease has a lease of 30 seconds, from its first renewal on.
+type expiringLease struct {
+	*kvfake.Store
+	until atomic.Pointer[time.Time]
+}
+
+func (s *expiringLease) hasExpired() bool {
+	until := s.until.Load()
+	return until != nil && !time.Now().Before(*until)
+}
+
+// LeaseKeepAlive implements kv.Store.
+func (s *expiringLease) LeaseKeepAlive(_ context.Context, id kv.LeaseID) (kv.Lease, error) {
+	if s.hasExpired() {
+		return kv.Lease{}, kv.ErrLeaseNotFound
+	}
+	s.until.Store(new(time.Now().Add(30 * time.Second)))
+	return kv.Lease{ID: id, TTL: 30, Granted: 30}, nil
+}
+
+func TestKeepAliveWithSlowNodes(t *testing.T) {
+	const slow, hangs = 17 * time.Second, time.Hour
+	type delays = map[string]time.Duration
+	for name, test := range map[string]struct {
+		delays delays
+		kept   bool
+	}{
+		"all are slow":            {delays{"a": slow, "b": slow, "c": slow}, true},
+		"one is slow, one hangs":  {delays{"a": slow, "b": hangs}, true},
+		"one is down, one hangs":  {delays{"b": hangs, "c": 0}, true},
+		"one is slow, two are up": {delays{"a": slow, "b": 0, "c": 0}, true},
+		"all hang":                {delays{"a": hangs, "b": hangs, "c": hangs}, false},
+		"all are down":            {delays{}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			store := &expiringLease{Store: kvfake.New()}
+			nodes := &delayedNodes{api: httpapi.New(store, httpapi.Options{}), delays: test.delays}
+			client, err := httpclient.New(httpclient.Options{
+				Endpoints: []string{"a", "b", "c"}, Transport: nodes,
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, interrupt := context.WithCancelCause(t.Context())
+			defer time.AfterFunc(10*time.Minute, func() { interrupt(errInterrupted) }).Stop()
+			cmd, begun := &cobra.Command{}, time.Now()
+			cmd.SetContext(ctx)
+			cmd.SetOut(io.Discard)
+			cmd.SetErr(io.Discard)
+			c := leaseCommand{&remote{timeout: time.Minute}, newChoice(outputTable)}
+			err = c.keepAlive(cmd, client, 7)
+			if (err == nil) != test.kept || store.hasExpired() == test.kept ||
+				!test.kept && time.Since(begun) > time.Minute {
+				t.Errorf("%s: ends after %v with %v; expired: %v",
+					name, time.Since(begun), err, store.hasExpired())
+			}
+		})
 	}
 }
