@@ -65,6 +65,12 @@ type File struct {
 	Bytes    int64
 }
 
+// clockSkewMax is how far the clocks of two machines may differ without a warning.
+const clockSkewMax = time.Minute
+
+// InFuture reports whether a backup's time is so far ahead that a clock is or was wrong.
+func InFuture(begun time.Time) bool { return time.Until(begun) > clockSkewMax }
+
 // A name is miruvor-20261224T014352Z-0123456789abcdef-4711.backup: the time in UTC, the
 // cluster, the revision.
 const (

@@ -74,6 +74,9 @@ type Scheduler struct {
 	running     bool
 	problem     string
 	failures    int64
+	// futureListed and futureTold are the times of a backup that is dated in the future, in the
+	// last list and in the last statuses. They are zero if there was none.
+	futureListed, futureTold time.Time
 }
 
 // NewScheduler returns a scheduler, which starts with Run.
@@ -113,6 +116,9 @@ func (s *Scheduler) Run(ctx context.Context) {
 			continue // it stops
 		}
 		s.learn(answers)
+		if s.hasListedFuture() { // so that the status follows its removal
+			_, _ = s.list(ctx, answers[0].Status.Cluster) // the next backup reports a failure
+		}
 		chosen := choose(answers)
 		if chosen != 0 { // else the cluster has just started
 			pause = min(max(s.plan.Every/looksPerBackup, lookPauseMin), lookPauseMax)
@@ -165,25 +171,29 @@ func choose(answers []kv.StatusAnswer) kv.NodeID {
 
 // learn updates the newest backup from other nodes' statuses.
 func (s *Scheduler) learn(answers []kv.StatusAnswer) {
+	var future time.Time
 	for _, a := range answers {
 		if b := a.Status.Backups; b != nil && b.Time != nil && b.To == s.plan.To.String() {
 			s.saw(*b.Time, b.Bytes)
+			if InFuture(*b.Time) {
+				future = *b.Time
+			}
 		}
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.futureTold = future
 }
 
-// saw notes a whole backup. After a new one, earlier failures do not matter.
+// saw notes a whole backup. After a new one, earlier failures do not matter. One that is dated in
+// the future must not hold up the next ones.
 func (s *Scheduler) saw(begun time.Time, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.isAhead(begun) && (begun.After(s.last) || s.isAhead(s.last)) {
+	if !InFuture(begun) && (begun.After(s.last) || InFuture(s.last)) {
 		s.last, s.bytes, s.problem = begun, bytes, ""
 	}
 }
-
-// isAhead reports whether a backup's time is so far in the future that a clock is or was wrong.
-// Such a backup must not hold up the next ones.
-func (s *Scheduler) isAhead(begun time.Time) bool { return time.Until(begun) > s.plan.Every }
 
 // look makes a backup if one is due, and removes old ones.
 func (s *Scheduler) look(ctx context.Context, answers []kv.StatusAnswer) {
@@ -219,21 +229,39 @@ func (s *Scheduler) list(ctx context.Context, cluster kv.ClusterID) ([]File, err
 	}
 	s.listed = true
 	files = slices.DeleteFunc(files, func(f File) bool { return f.Cluster != cluster })
+	var future File
 	for i, f := range files {
-		if s.isAhead(f.Time) {
-			s.log.Warn("a backup is dated in the future; check the nodes' clocks, and remove it",
-				"in", s.plan.To, "name", f.Name)
-			return files[:i], nil
+		if InFuture(f.Time) {
+			files, future = files[:i], f
+			break
 		}
 		s.saw(f.Time, f.Bytes)
 	}
+	s.noteFuture(future)
 	return files, nil
+}
+
+// noteFuture notes the first backup of a list that is dated in the future, or the zero File.
+func (s *Scheduler) noteFuture(f File) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f.Name != "" && !f.Time.Equal(s.futureListed) {
+		s.log.Warn("a backup is dated in the future; check the nodes' clocks, and remove it",
+			"in", s.plan.To, "name", f.Name)
+	}
+	s.futureListed = f.Time
+}
+
+func (s *Scheduler) hasListedFuture() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return InFuture(s.futureListed)
 }
 
 func (s *Scheduler) isDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Since(s.last) >= s.plan.Every || s.isAhead(s.last)
+	return time.Since(s.last) >= s.plan.Every || InFuture(s.last)
 }
 
 // size estimates the size of the next backup by the last one, with room to grow, or if
@@ -395,9 +423,14 @@ func (s *Scheduler) Status() *kv.BackupStatus {
 		Bytes: s.bytes, Problem: s.problem,
 	}
 	since := s.began
-	if !s.last.IsZero() {
+	if !s.last.IsZero() && !InFuture(s.last) { // the clock may have been set back since
 		last := s.last
 		since, st.Time = last, &last
+	}
+	for _, begun := range []time.Time{s.last, s.futureTold, s.futureListed} {
+		if InFuture(begun) {
+			st.FutureTime = &begun
+		}
 	}
 	st.Late = time.Since(since) > 2*s.plan.Every
 	return st

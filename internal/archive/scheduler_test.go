@@ -116,11 +116,11 @@ func TestBackupsAreMadeAndRemoved(t *testing.T) {
 			t.Errorf("%+v", st)
 		}
 		// Another node has made one: this one is not needed.
-		last := time.Now().Add(50 * time.Minute)
+		last := time.Now()
 		other := answer(2, false, &kv.BackupStatus{To: to.String(), Time: &last})
 		c.other.Store(&other)
 		before := files[len(files)-1]
-		time.Sleep(80 * time.Minute)
+		time.Sleep(55 * time.Minute)
 		if files, err = to.List(t.Context()); err != nil || files[len(files)-1] != before {
 			t.Errorf("%+v was made, %v", files[len(files)-1], err)
 		}
@@ -152,6 +152,54 @@ func TestBackupOfTheFutureStopsNone(t *testing.T) {
 		}
 		if _, err := Latest(dir, files); err == nil || !strings.Contains(err.Error(), "future") {
 			t.Errorf("the newest: %v", err)
+		}
+	})
+}
+
+// TestStatusTellsOfTheFuture: the backup is less than the time between two ahead.
+func TestStatusTellsOfTheFuture(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		to, ahead := &folder{dir, syncFolder}, time.Now().Add(50*time.Minute)
+		name := NameOf(answer(1, true, nil).Status.Cluster, ahead, 1)
+		empty := func(io.Writer) error { return nil }
+		if err := to.Create(t.Context(), name, 0, empty); err != nil {
+			t.Fatal(err)
+		}
+		c, stop := schedule(t, Plan{To: to, Every: time.Hour})
+		defer stop()
+		want := func(when string, told bool) {
+			time.Sleep(time.Minute)
+			st := c.scheduler.Status()
+			if st.Time == nil || st.Time.After(time.Now()) || (st.FutureTime != nil) != told ||
+				told && !st.FutureTime.Equal(ahead) {
+				t.Errorf("%s: %+v", when, st)
+			}
+		}
+		want("in the folder", true)
+		if err := to.Remove(t.Context(), name); err != nil {
+			t.Fatal(err)
+		}
+		want("removed", false)
+		c.other.Store(new(answer(2, false, &kv.BackupStatus{To: to.String(), Time: &ahead})))
+		want("made by another node", true)
+		c.other.Store(nil)
+		want("without that node", false)
+	})
+}
+
+// TestClockSetBackHidesNoFailure: the last backup was made while the clock was a year ahead.
+func TestClockSetBackHidesNoFailure(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "mount")
+	synctest.Test(t, func(t *testing.T) {
+		c, stop := schedule(t, Plan{To: &folder{dir, syncFolder}, Every: time.Hour})
+		defer stop()
+		c.scheduler.mu.Lock()
+		c.scheduler.last = time.Now().AddDate(1, 0, 0)
+		c.scheduler.mu.Unlock()
+		time.Sleep(3 * time.Hour)
+		if st := c.scheduler.Status(); !st.Late || st.Time != nil || st.FutureTime == nil {
+			t.Errorf("%+v", st)
 		}
 	})
 }

@@ -46,12 +46,9 @@ type archivedJSON struct {
 	Revision kv.Revision  `json:"revision"`
 	Bytes    int64        `json:"bytes"`
 	Cluster  kv.ClusterID `json:"cluster_id,string"`
-	// InFuture says that Time is more than clockSkewMax ahead of this machine's clock.
+	// InFuture says that Time is ahead of this machine's clock, see archive.InFuture.
 	InFuture bool `json:"in_future,omitempty"`
 }
-
-// clockSkewMax is how far the clocks of a node and this machine may differ without a warning.
-const clockSkewMax = time.Minute
 
 func (l *backupListCommand) run(cmd *cobra.Command, _ []string) error {
 	from := l.from
@@ -71,7 +68,7 @@ func (l *backupListCommand) run(cmd *cobra.Command, _ []string) error {
 	}
 	list := make([]archivedJSON, len(files))
 	for i, f := range files {
-		inFuture := time.Until(f.Time) > clockSkewMax
+		inFuture := archive.InFuture(f.Time)
 		list[i] = archivedJSON{f.Name, f.Time, f.Revision, f.Bytes, f.Cluster, inFuture}
 	}
 	out := cmd.OutOrStdout()

@@ -113,6 +113,9 @@ type BackupStatus struct {
 	Late bool `json:"late,omitempty"`
 	// Problem is why the node's last attempt has failed.
 	Problem string `json:"problem,omitempty"`
+	// FutureTime is the time of a backup that is dated in the future by the node's clock, nil if
+	// none is known. It does not count for Time and Late.
+	FutureTime *time.Time `json:"future_time,omitempty"`
 }
 
 // Maintainer is what operators ask of a node. All methods are safe for

@@ -107,6 +107,19 @@ func TestMerge(t *testing.T) {
 	}
 }
 
+// TestBackupOfTheFuture: only one node knows of it, and not the one with the last backup.
+func TestBackupOfTheFuture(t *testing.T) {
+	a, last := threeNodes(), time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
+	a[0].Status.Backups = &kv.BackupStatus{To: "/b", Time: &last}
+	a[1].Status.Backups = &kv.BackupStatus{To: "/b", FutureTime: new(last.AddDate(1, 0, 0))}
+	view := overview.Merge(a)
+	const want = "a backup in /b is dated in the future, 2027-03-04 05:06 UTC"
+	if !view.Serves || len(view.Troubles) != 1 || !strings.HasPrefix(view.Troubles[0], want) ||
+		!strings.Contains(view.Advice[0], "clocks") {
+		t.Errorf("%q, %q", view.Troubles, view.Advice)
+	}
+}
+
 // TestAdviceWithoutMajority: what to do depends on why a majority is missing.
 func TestAdviceWithoutMajority(t *testing.T) {
 	want := func(answers []overview.Answer, trouble, advice string) {

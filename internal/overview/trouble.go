@@ -42,6 +42,7 @@ func (t *View) diagnose(answers []Answer) {
 	t.diagnoseZones()
 	t.diagnoseDisks()
 	t.diagnoseBackups()
+	t.diagnoseFutureBackup()
 	t.warnOfTwoNodes()
 }
 
@@ -346,6 +347,9 @@ func (t *View) diagnoseDisks() {
 	}
 }
 
+// backupTime is the layout of a backup's time.
+const backupTime = "2006-01-02 15:04 UTC"
+
 // diagnoseBackups reports a last backup that is too old, or missing.
 func (t *View) diagnoseBackups() {
 	b := t.backups
@@ -354,7 +358,7 @@ func (t *View) diagnoseBackups() {
 	}
 	what := "there is no backup in " + b.To
 	if b.Time != nil {
-		what = fmt.Sprintf("the last backup is of %s", b.Time.UTC().Format("2006-01-02 15:04 UTC"))
+		what = fmt.Sprintf("the last backup is of %s", b.Time.UTC().Format(backupTime))
 	}
 	if b.Problem != "" {
 		what += ": " + b.Problem
@@ -362,6 +366,16 @@ func (t *View) diagnoseBackups() {
 	t.tell("%s", what)
 	t.advise(fmt.Sprintf("One is due every %v; the logs of the nodes say why there is none.",
 		time.Duration(b.EverySeconds)*time.Second))
+}
+
+// diagnoseFutureBackup reports a backup that seems the newest, whatever is made after it.
+func (t *View) diagnoseFutureBackup() {
+	if b := t.backups; b != nil && b.FutureTime != nil {
+		t.tell("a backup in %s is dated in the future, %s, so it seems newer than later ones",
+			b.To, b.FutureTime.UTC().Format(backupTime))
+		t.advise("Check the clocks of the nodes. If the date is wrong, remove the backup once " +
+			"there is a newer one; miruvor backup list names it.")
+	}
 }
 
 // shardsNamedMax is the maximum number of shards that a sentence names.
