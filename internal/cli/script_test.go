@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -79,6 +80,7 @@ func TestScripts(t *testing.T) {
 			"answers":   answers,
 			"alarm":     alarm,
 			"flip":      flip,
+			"unseal":    unseal,
 			"unfinish":  unfinish,
 			"merging":   merging,
 			"private":   private,
@@ -275,6 +277,13 @@ func flip(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	data[offset] ^= 1
 	ts.Check(os.WriteFile(path, data, 0o600))
+}
+
+// unseal FILE cuts the checksum off a snapshot of etcd. A member's own db file has none.
+func unseal(ts *testscript.TestScript, _ bool, args []string) {
+	info, err := os.Stat(ts.MkAbs(args[0]))
+	ts.Check(err)
+	ts.Check(os.Truncate(ts.MkAbs(args[0]), info.Size()-sha256.Size))
 }
 
 // unfinish FILE changes the node.json of a restored directory to its state after a kill
