@@ -75,14 +75,10 @@ is 3.`,
 				return err
 			}
 			defer client.Close()
-			if !once {
-				return c.keepAlive(cmd, client, id)
+			if once {
+				return c.show(cmd, client, renew(cmd.Context(), client, id, c.timeout))
 			}
-			lease, err := c.renew(cmd.Context(), client, id, c.timeout)
-			if err != nil {
-				return err
-			}
-			return c.print(cmd.OutOrStdout(), lease, false)
+			return c.keepAlive(cmd, client, id)
 		},
 	}, outputTable, outputJSON)
 	cmd.Flags().BoolVar(&once, "once", false, "renew it once, then stop")
@@ -107,17 +103,15 @@ func (c *leaseCommand) keepAlive(
 			}
 			asked, timeout := s.begin(), min(c.timeout, cmp.Or(s.granted, c.timeout))
 			renewals.Go(func() {
-				lease, err := c.renew(ctx, client, id, timeout)
+				r := renew(ctx, client, id, timeout)
+				r.asked = asked
 				select {
-				case answers <- renewal{asked, lease, err}:
+				case answers <- r:
 				case <-ctx.Done():
 				}
 			})
 		case r := <-answers:
-			if r.err == nil {
-				r.err = c.print(cmd.OutOrStdout(), r.lease, false)
-			}
-			if errors.Is(r.err, errInterrupted) {
+			if r.err = c.show(cmd, client, r); errors.Is(r.err, errInterrupted) {
 				return nil
 			}
 			if goesOn := s.end(r); !goesOn {
@@ -135,6 +129,25 @@ type renewal struct {
 	asked time.Time
 	lease kv.Lease
 	err   error
+}
+
+// renew renews a lease once.
+func renew(
+	ctx context.Context, client *httpclient.Client, id kv.LeaseID, timeout time.Duration,
+) renewal {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	lease, err := client.LeaseKeepAlive(ctx, id)
+	return renewal{lease: lease, err: noLease(id, err)}
+}
+
+// show prints a renewal, or returns its error. It may ask a node for the cause, so no renewal
+// must begin meanwhile: AskAnother would leave that node.
+func (c *leaseCommand) show(cmd *cobra.Command, client *httpclient.Client, r renewal) error {
+	if r.err != nil {
+		return ended(cmd.Context(), c.withCause(cmd.Context(), client, r.err))
+	}
+	return c.print(cmd.OutOrStdout(), r.lease, false)
 }
 
 // renewalSchedule tells when to renew a lease, and when to give up. Renewals may overlap: a node
@@ -189,15 +202,4 @@ func mayPass(err error) bool {
 	return errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrTimeout) ||
 		errors.Is(err, kv.ErrNotReady) || errors.Is(err, kv.ErrTooManyRequests) ||
 		errors.Is(err, kv.ErrStopped)
-}
-
-// renew renews a lease once.
-func (c *leaseCommand) renew(
-	ctx context.Context, client *httpclient.Client, id kv.LeaseID, timeout time.Duration,
-) (lease kv.Lease, err error) {
-	err = c.doWith(ctx, client, timeout, func(ctx context.Context) error {
-		lease, err = client.LeaseKeepAlive(ctx, id)
-		return noLease(id, err)
-	})
-	return lease, err
 }

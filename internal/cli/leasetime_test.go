@@ -129,18 +129,22 @@ func (s *expiringLease) LeaseKeepAlive(_ context.Context, id kv.LeaseID) (kv.Lea
 }
 
 func TestKeepAliveWithSlowNodes(t *testing.T) {
-	const slow, hangs = 17 * time.Second, time.Hour
+	const quick, slow, hangs = 100 * time.Millisecond, 17 * time.Second, time.Hour
+	const long, third = time.Minute, 10 * time.Second
 	type delays = map[string]time.Duration
 	for name, test := range map[string]struct {
-		delays delays
-		kept   bool
+		delays  delays
+		timeout time.Duration
+		kept    bool
 	}{
-		"all are slow":            {delays{"a": slow, "b": slow, "c": slow}, true},
-		"one is slow, one hangs":  {delays{"a": slow, "b": hangs}, true},
-		"one is down, one hangs":  {delays{"b": hangs, "c": 0}, true},
-		"one is slow, two are up": {delays{"a": slow, "b": 0, "c": 0}, true},
-		"all hang":                {delays{"a": hangs, "b": hangs, "c": hangs}, false},
-		"all are down":            {delays{}, false},
+		"all are slow":             {delays{"a": slow, "b": slow, "c": slow}, long, true},
+		"one is slow, one hangs":   {delays{"a": slow, "b": hangs}, long, true},
+		"one is down, one hangs":   {delays{"b": hangs, "c": 0}, long, true},
+		"one is slow, two are up":  {delays{"a": slow, "b": 0, "c": 0}, long, true},
+		"a timeout as one is due":  {delays{"a": hangs, "b": quick}, third, true},
+		"a timeout just before it": {delays{"a": hangs, "b": quick}, third - quick/2, true},
+		"all hang":                 {delays{"a": hangs, "b": hangs, "c": hangs}, long, false},
+		"all are down":             {delays{}, long, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			store := &expiringLease{Store: kvfake.New()}
@@ -157,7 +161,8 @@ func TestKeepAliveWithSlowNodes(t *testing.T) {
 			cmd.SetContext(ctx)
 			cmd.SetOut(io.Discard)
 			cmd.SetErr(io.Discard)
-			c := leaseCommand{&remote{timeout: time.Minute}, newChoice(outputTable)}
+			r := &remote{timeout: test.timeout, causeTimeout: causeTimeout}
+			c := leaseCommand{r, newChoice(outputTable)}
 			err = c.keepAlive(cmd, client, 7)
 			if (err == nil) != test.kept || store.hasExpired() == test.kept ||
 				!test.kept && time.Since(begun) > time.Minute {

@@ -113,19 +113,9 @@ func (r *remote) do(
 		return err
 	}
 	defer client.Close()
-	return r.doWith(cmd.Context(), client, r.timeout, func(ctx context.Context) error {
-		return request(ctx, client)
-	})
-}
-
-// doWith runs one of several requests of a client.
-func (r *remote) doWith(
-	ctx context.Context, client *httpclient.Client, timeout time.Duration,
-	request func(context.Context) error,
-) error {
-	limited, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(cmd.Context(), r.timeout)
 	defer cancel()
-	return ended(ctx, r.withCause(ctx, client, request(limited)))
+	return ended(cmd.Context(), r.withCause(cmd.Context(), client, request(ctx, client)))
 }
 
 // withCause adds what a node's status says to an error that only tells that the time was out. A

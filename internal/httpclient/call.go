@@ -82,6 +82,7 @@ func (c *Client) eachEndpoint(
 	var failed error
 	for i := range c.endpoints {
 		at := (first + i) % len(c.endpoints)
+		c.asked.Store(int32(at))
 		answered, err := attempt(c.endpoints[at])
 		var next *tryNextError
 		if !errors.As(err, &next) {
@@ -96,7 +97,6 @@ func (c *Client) eachEndpoint(
 			}
 			return err
 		}
-		c.leave(c.endpoints[at]) // so AskAnother leaves the next one, if that hangs
 		// A node's own error says more than an unreachable one.
 		switch {
 		case failed == nil || !errors.Is(next.error, ErrUnreachable):
@@ -120,8 +120,9 @@ func JoinFailures(first, next error) error {
 	return fmt.Errorf("%w; %w", first, kv.Because(next, "%s", text))
 }
 
-// AskAnother makes the next call ask another endpoint than the last one, if there is one.
-func (c *Client) AskAnother() { c.leave(c.endpoints[c.current.Load()]) }
+// AskAnother makes the next call ask another endpoint than the last one, if there is one. The last
+// call may still wait for it.
+func (c *Client) AskAnother() { c.current.Store((c.asked.Load() + 1) % int32(len(c.endpoints))) }
 
 // leave makes the next call ask another endpoint than from, if there is one.
 func (c *Client) leave(from *url.URL) {

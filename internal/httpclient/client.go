@@ -61,8 +61,8 @@ type Client struct {
 	transport http.RoundTripper
 	// own is set if transport is the client's to close.
 	own *http.Transport
-	// current is the index of the endpoint that worked last.
-	current atomic.Int32
+	// current is the index of the endpoint that worked last, asked of the one that was tried last.
+	current, asked atomic.Int32
 	// user is nil if the client does not sign in.
 	user *url.Userinfo
 }
