@@ -12,9 +12,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/storage"
+	"github.com/miruvor/miruvor/internal/transport"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // tableGate makes the creation of tables in a directory wait, from hold to release.
@@ -104,4 +107,35 @@ func (c *testCluster) putAndAwait(i int, key, value string) {
 		}
 		return err
 	})
+}
+
+// TestSnapshotThatCannotBeFinished: the disk fails after the last pair.
+func TestSnapshotThatCannotBeFinished(t *testing.T) {
+	t.Parallel()
+	var fails atomic.Bool
+	disk, tables := vfs.NewMem(), filepath.Join(dirEngine, "ingest")
+	failing := errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if fails.Load() && op.Kind == errorfs.OpFileWrite && filepath.Dir(op.Path) == tables {
+			return errorfs.ErrInjected
+		}
+		return nil
+	})
+	opts := engine.Options{FS: errorfs.Wrap(disk, failing)}
+	e, err := storage.Open(storage.Pebble, dirEngine, opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	pairs := func(yield func(transport.Pair, error) bool) {
+		fails.Store(yield(transport.Pair{Key: []byte("a"), Value: make([]byte, 1<<20)}, nil))
+	}
+	spans := []engine.Span{{Start: []byte("a"), End: []byte("b")}}
+	_, err = collect(e, &wire.SnapshotHeader{Shard: 7}, spans, pairs)
+	if !fails.Load() || !errors.Is(err, errorfs.ErrInjected) ||
+		!strings.Contains(err.Error(), "shard s7") {
+		t.Errorf("the error is %v", err)
+	}
+	if files, err := disk.List(tables); err != nil || len(files) > 0 {
+		t.Errorf("it leaves the files %s, %v", files, err)
+	}
 }

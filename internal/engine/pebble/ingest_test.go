@@ -1,6 +1,7 @@
 package pebble
 
 import (
+	"errors"
 	"path/filepath"
 	"sync/atomic"
 	"syscall"
@@ -52,6 +53,41 @@ func TestIngestWritesBackEarly(t *testing.T) {
 		t.Errorf("%d write-backs while %d bytes were added", n, 8*syncBytes)
 	}
 	noError(t, in.Commit())
+}
+
+// TestIngestFinishFails: the disk fails while Finish ends one table and writes another.
+func TestIngestFinishFails(t *testing.T) {
+	for name, kind := range map[string]errorfs.OpKind{
+		"write": errorfs.OpFileWrite, "sync": errorfs.OpFileSyncData, "create": errorfs.OpCreate,
+	} {
+		var fails atomic.Bool
+		disk := vfs.NewMem()
+		e := ingestEngine(t, disk, func(op errorfs.Op) error {
+			ours := filepath.Base(filepath.Dir(op.Path)) == ingestDir
+			if ours && fails.Load() && op.Kind == kind {
+				return errorfs.ErrInjected
+			}
+			return nil
+		})
+		in, err := e.NewIngest([]engine.Span{
+			{Start: []byte{2}, End: []byte{3}}, {Start: []byte{4}, End: []byte{5}},
+		})
+		noError(t, err)
+		noError(t, in.Add([]byte{2, 'a'}, make([]byte, ingestBatchBytes)))
+		fails.Store(true)
+		if err := in.Finish(); !errors.Is(err, errorfs.ErrInjected) {
+			t.Errorf("%s: Finish returns %v", name, err)
+		}
+		noError(t, in.Abort())
+		fails.Store(false)
+		files, err := disk.List(disk.PathJoin(testDir, ingestDir))
+		noError(t, err)
+		if got := state(t, e); got != stateBefore || len(files) > 0 {
+			t.Errorf("%s: it leaves %s and the files %s", name, got, files)
+		}
+		noError(t, largeIngest(e))
+		noError(t, e.Close())
+	}
 }
 
 // What a crash has left of an ingest may fill the disk, so it goes before anything is written.
