@@ -24,6 +24,8 @@ const (
 	heavyFill = 4 * time.Second
 	// loadInterval is how often the load is measured while the history is compacted.
 	loadInterval = 250 * time.Millisecond
+	// Commits since an earlier measurement count as if they were of the last loadWindowMax.
+	loadWindowMax = time.Second
 )
 
 // throttle slows down compactions of the history, which splits, merges and sweeps cause, so that
@@ -144,13 +146,14 @@ func (t *throttle) pause(now time.Time) (until time.Time, measures bool) {
 }
 
 // note sets the factor by the load since the last call. With hardly any commits there are no
-// pauses, nor with so many that compactions might not keep up.
+// pauses, nor with so many that compactions might not keep up. After a long time it is
+// unknown when the commits came. They count as recent, which the next call corrects.
 func (t *throttle) note(now time.Time, l load) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	seconds := now.Sub(t.measuredAt).Seconds()
 	t.factor = min(pauseFactorMax, pauseFactorStep*max(l0Unthrottled-l.l0Layers, 0))
-	if float64(l.commits-t.last.commits) < loadedCommits*seconds ||
+	if float64(l.commits-t.last.commits) < loadedCommits*min(seconds, loadWindowMax.Seconds()) ||
 		float64(l.bytes-t.last.bytes) >= t.heavyBytes*seconds {
 		t.factor = 0
 	}

@@ -50,18 +50,48 @@ func TestThrottleFollowsTheLoad(t *testing.T) {
 	}
 }
 
+// Requests that have just begun must not vanish in the average of a quiet hour.
+func TestThrottleAfterAQuietSpell(t *testing.T) {
+	th, now := newThrottle(16<<20), time.Now()
+	for i, step := range []struct {
+		after   time.Duration
+		commits uint64
+		want    int
+	}{
+		{0, 100, pauseFactorMax},
+		{time.Hour, 5, 0},
+		{time.Hour, 100, pauseFactorMax},
+		{loadInterval, 0, 0},
+	} {
+		now = now.Add(step.after)
+		th.note(now, load{commits: th.last.commits + step.commits})
+		if th.factor != step.want {
+			t.Errorf("step %d: the factor is %d, want %d", i, th.factor, step.want)
+		}
+	}
+}
+
 func TestOnlyCompactionsOfHistoryAreThrottled(t *testing.T) {
 	byItself := func(e *Engine) error {
 		return e.db.Compact(t.Context(), engine.Everything.Start, engine.Everything.End, false)
+	}
+	// reclaim compacts as the reclaimer does, while so many deleted bytes wait for it.
+	reclaim := func(waiting int64) func(*Engine) error {
+		return func(e *Engine) error {
+			e.reclaimer.deletions.Add(engine.Everything, waiting)
+			return e.compact(engine.Everything, false)
+		}
 	}
 	for name, c := range map[string]struct {
 		space     byte
 		compact   func(*Engine) error
 		throttled bool
 	}{
-		"history":    {historySpace, byItself, true},
-		"versions":   {versionSpace, byItself, false},
-		"defragment": {historySpace, (*Engine).ReclaimAll, false},
+		"history":                {historySpace, byItself, true},
+		"versions":               {versionSpace, byItself, false},
+		"defragment":             {historySpace, (*Engine).ReclaimAll, false},
+		"reclaim":                {historySpace, reclaim(engine.ReclaimBytesMin - 1), true},
+		"reclaim that is behind": {historySpace, reclaim(1 << 30), false},
 	} {
 		e := mustOpen(t, Options{FS: vfs.NewMem()})
 		e.throttle.measure.Store(nil)
@@ -80,6 +110,9 @@ func TestOnlyCompactionsOfHistoryAreThrottled(t *testing.T) {
 		noError(t, c.compact(e))
 		if seconds := e.Metrics()["throttled_seconds_total"]; seconds > 0 != c.throttled {
 			t.Errorf("%s: throttled for %v s", name, seconds)
+		}
+		if e.throttle.lifted.Load() != 0 {
+			t.Errorf("%s: the throttle stays lifted", name)
 		}
 		noError(t, e.Close())
 	}
