@@ -7,11 +7,12 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// In a run without faults an operation takes no longer than promptMax, or promptMoving
-// while a leadership moves to its preferred node: requests lost with the old leader
-// time out first.
+// In a run without faults an operation takes no longer than promptMax, so none can wait for an
+// election, or for locks to time out. promptSlow holds if some messages are slow, and promptMoving
+// while a leadership moves to its preferred node: requests lost with the old leader time out first.
 const (
-	promptMax    = 1500 * time.Millisecond
+	promptMax    = 750 * time.Millisecond
+	promptSlow   = 1500 * time.Millisecond
 	promptMoving = 4 * time.Second
 )
 
@@ -27,6 +28,8 @@ func (c *cluster) checkPrompt(op *Op) {
 	limit := promptMax
 	if moving {
 		limit = promptMoving
+	} else if c.cfg.Net.Slow > 0 {
+		limit = promptSlow
 	}
 	if took := time.Duration(op.Answered - op.Asked); took > limit {
 		c.failf("nothing was wrong, but it took %v: %v", took, op)

@@ -259,6 +259,23 @@ func Random(seed uint64) Config {
 	if cfg.ReadMode == replica.ReadQuorum && cfg.Load.LeaseHolders == 0 && !cfg.Faults.none() {
 		cfg.Faults.Freeze = 2 * time.Second
 	}
+	randomMapChanges(rng, &cfg)
+	if cfg.Shape.Shards > 1 && rng.IntN(5) == 0 {
+		cfg.Load.addContenders(6)
+	}
+	if cfg.Shape.Nodes > cfg.Shape.Replicas {
+		cfg.Faults.Absence = cfg.Faults.Place
+	}
+	if cfg.Calm() {
+		// A slow message holds up all behind it. With more of them a link stands still most of the
+		// time, which is a fault: checkPrompt's bound does not hold for those that wait for locks.
+		cfg.Net.Slow /= 5
+	}
+	return cfg
+}
+
+// randomMapChanges lets nodes and shards change in some runs.
+func randomMapChanges(rng *rand.Rand, cfg *Config) {
 	if !cfg.Faults.none() && rng.IntN(3) == 0 {
 		cfg.Faults.Remap = 300*time.Millisecond + time.Duration(rng.Int64N(int64(2*time.Second)))
 	} else if !cfg.Faults.none() && rng.IntN(3) == 0 {
@@ -271,18 +288,11 @@ func Random(seed uint64) Config {
 		cfg.Faults.Split = 500*time.Millisecond + time.Duration(rng.Int64N(int64(4*time.Second)))
 	}
 	if cfg.Faults.Remap == 0 && rng.IntN(2) == 0 {
-		cfg.Sizes.Split, cfg.Sizes.Busy = 300<<rng.IntN(5), int64(seed%5/3)
+		cfg.Sizes.Split, cfg.Sizes.Busy = 300<<rng.IntN(5), int64(cfg.Seed%5/3)
 	}
 	if !cfg.Faults.none() && cfg.Faults.Remap == 0 && rng.IntN(3) == 0 {
 		cfg.Faults.Merge = 500*time.Millisecond + time.Duration(rng.Int64N(int64(3*time.Second)))
 	}
-	if cfg.Shape.Shards > 1 && rng.IntN(5) == 0 {
-		cfg.Load.addContenders(6)
-	}
-	if cfg.Shape.Nodes > cfg.Shape.Replicas {
-		cfg.Faults.Absence = cfg.Faults.Place
-	}
-	return cfg
 }
 
 func (l *Load) addContenders(clients int) {
