@@ -85,8 +85,8 @@ is 3.`,
 	return cmd
 }
 
-// keepAlive renews a lease until the command is interrupted, or renewals have failed
-// for the lease's time to live. That is unknown before the first one, so the timeout stands in.
+// keepAlive renews a lease until the command is interrupted, or no renewal has succeeded for
+// the lease's time to live. That is unknown before the first one, so the timeout stands in.
 func (c *leaseCommand) keepAlive(
 	cmd *cobra.Command, client *httpclient.Client, id kv.LeaseID,
 ) error {
@@ -94,9 +94,13 @@ func (c *leaseCommand) keepAlive(
 	defer renewals.Wait()
 	ctx, cancel := context.WithCancel(cmd.Context())
 	defer cancel()
-	answers, s := make(chan renewal), renewalSchedule{until: time.Now().Add(c.timeout)}
+	answers := make(chan renewal)
+	s := renewalSchedule{endpoints: client.Endpoints(), until: time.Now().Add(c.timeout)}
 	for {
 		select {
+		case <-s.expired():
+			return cmp.Or(s.failure, kv.Because(kv.ErrTimeout,
+				"no renewal was answered within the lease's time, %v", s.granted))
 		case <-s.due():
 			if s.silent {
 				client.AskAnother()
@@ -153,48 +157,58 @@ func (c *leaseCommand) show(cmd *cobra.Command, client *httpclient.Client, r ren
 // renewalSchedule tells when to renew a lease, and when to give up. Renewals may overlap: a node
 // that is slow can't be told from one that hangs, so it keeps its time while another is asked.
 type renewalSchedule struct {
-	// granted is 0 before the first success. The lease lasts at least to until.
+	endpoints int
+	// granted is 0 before the first success. By until, the last success has run out.
 	granted time.Duration
 	until   time.Time
-	// asked is when the last renewal began. silent says that it runs, and none has succeeded since.
-	asked   time.Time
-	silent  bool
-	running int
+	// asked is when the last renewal began. silent says that it runs, and renewed that one has
+	// succeeded since. failure is the last error since a success.
+	asked           time.Time
+	silent, renewed bool
+	failure         error
 }
 
-// due returns a channel for the time of the next renewal, nil if it waits for those that run.
+// retryMin is the least time between a renewal without success and the next.
+const retryMin = 100 * time.Millisecond
+
+// due returns a channel for the time of the next renewal, nil while the first one runs.
 func (s *renewalSchedule) due() <-chan time.Time {
-	next := s.asked.Add(max(s.granted/3, time.Second))
-	if s.running > 0 && (s.granted == 0 || !next.Before(s.until)) {
+	pause := max(s.granted/3, time.Second)
+	switch {
+	case s.granted == 0 && s.silent:
+		return nil
+	case s.granted > 0 && !s.renewed: // each endpoint gets its turn in the time that is left
+		pause = max((s.granted-pause)/time.Duration(s.endpoints+1), retryMin)
+	}
+	return time.After(time.Until(s.asked.Add(pause)))
+}
+
+// expired returns a channel for the end of the lease, nil if that is unknown.
+func (s *renewalSchedule) expired() <-chan time.Time {
+	if s.granted == 0 {
 		return nil
 	}
-	return time.After(time.Until(next))
+	return time.After(time.Until(s.until))
 }
 
 // begin notes that a renewal begins, and returns the time.
 func (s *renewalSchedule) begin() time.Time {
-	s.asked, s.silent = time.Now(), true
-	s.running++
+	s.asked, s.silent, s.renewed = time.Now(), true, false
 	return s.asked
 }
 
 // end notes the outcome of a renewal, and reports whether the lease may still be kept.
 func (s *renewalSchedule) end(r renewal) (goesOn bool) {
-	s.running--
-	if r.err == nil || r.asked.Equal(s.asked) {
-		s.silent = false
-	}
-	if r.err == nil {
+	if s.failure = r.err; r.err == nil {
 		s.granted = time.Duration(r.lease.Granted) * time.Second
-		if until := r.asked.Add(s.granted); r.asked.Equal(s.asked) || until.After(s.until) {
-			s.until = until // else a later renewal has overtaken it
-		}
+		s.until, s.silent, s.renewed = time.Now().Add(s.granted), false, true
 		return true
 	}
-	if _, gone := errors.AsType[noError](r.err); gone || s.granted == 0 && !mayPass(r.err) {
-		return false
+	if r.asked.Equal(s.asked) {
+		s.silent = false
 	}
-	return s.running > 0 || time.Now().Before(s.until)
+	_, gone := errors.AsType[noError](r.err)
+	return !gone && (s.granted > 0 || mayPass(r.err)) && time.Now().Before(s.until)
 }
 
 // mayPass reports whether an error may end by itself. A wrong address or password does not.

@@ -143,6 +143,8 @@ func TestKeepAliveWithSlowNodes(t *testing.T) {
 		"one is slow, two are up":  {delays{"a": slow, "b": 0, "c": 0}, long, true},
 		"a timeout as one is due":  {delays{"a": hangs, "b": quick}, third, true},
 		"a timeout just before it": {delays{"a": hangs, "b": quick}, third - quick/2, true},
+		"two hang":                 {delays{"a": hangs, "b": hangs, "c": 0}, long, true},
+		"two hang and time out":    {delays{"a": hangs, "b": hangs, "c": 0}, third, true},
 		"all hang":                 {delays{"a": hangs, "b": hangs, "c": hangs}, long, false},
 		"all are down":             {delays{}, long, false},
 	} {
@@ -165,7 +167,7 @@ func TestKeepAliveWithSlowNodes(t *testing.T) {
 			c := leaseCommand{r, newChoice(outputTable)}
 			err = c.keepAlive(cmd, client, 7)
 			if (err == nil) != test.kept || store.hasExpired() == test.kept ||
-				!test.kept && time.Since(begun) > time.Minute {
+				!test.kept && time.Since(begun) > 30*time.Second+causeTimeout {
 				t.Errorf("%s: ends after %v with %v; expired: %v",
 					name, time.Since(begun), err, store.hasExpired())
 			}

@@ -120,6 +120,9 @@ func JoinFailures(first, next error) error {
 	return fmt.Errorf("%w; %w", first, kv.Because(next, "%s", text))
 }
 
+// Endpoints returns how many endpoints there are.
+func (c *Client) Endpoints() int { return len(c.endpoints) }
+
 // AskAnother makes the next call ask another endpoint than the last one, if there is one. The last
 // call may still wait for it.
 func (c *Client) AskAnother() { c.current.Store((c.asked.Load() + 1) % int32(len(c.endpoints))) }
