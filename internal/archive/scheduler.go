@@ -190,9 +190,14 @@ func (s *Scheduler) learn(answers []kv.StatusAnswer) {
 func (s *Scheduler) saw(begun time.Time, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !InFuture(begun) && (begun.After(s.last) || InFuture(s.last)) {
+	if !s.isAhead(begun) && (begun.After(s.last) || s.isAhead(s.last)) {
 		s.last, s.bytes, s.problem = begun, bytes, ""
 	}
+}
+
+// isAhead is InFuture, which allows more than the time between two backups if that is short.
+func (s *Scheduler) isAhead(begun time.Time) bool {
+	return InFuture(begun) || time.Until(begun) > s.plan.Every
 }
 
 // look makes a backup if one is due, and removes old ones.
@@ -261,7 +266,7 @@ func (s *Scheduler) hasListedFuture() bool {
 func (s *Scheduler) isDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Since(s.last) >= s.plan.Every || InFuture(s.last)
+	return time.Since(s.last) >= s.plan.Every || s.isAhead(s.last)
 }
 
 // size estimates the size of the next backup by the last one, with room to grow, or if

@@ -156,6 +156,21 @@ func TestBackupOfTheFutureStopsNone(t *testing.T) {
 	})
 }
 
+// TestFrequentBackupsGoOn: another node's clock is ahead by less than InFuture allows.
+func TestFrequentBackupsGoOn(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		to, ahead := &folder{dir, syncFolder}, time.Now().Add(clockSkewMax)
+		c, stop := schedule(t, Plan{To: to, Every: 10 * time.Second})
+		defer stop()
+		c.other.Store(new(answer(2, false, &kv.BackupStatus{To: to.String(), Time: &ahead})))
+		time.Sleep(45 * time.Second)
+		if files, err := to.List(t.Context()); err != nil || len(files) < 4 {
+			t.Errorf("%d backups, %v", len(files), err)
+		}
+	})
+}
+
 // TestStatusTellsOfTheFuture: the backup is less than the time between two ahead.
 func TestStatusTellsOfTheFuture(t *testing.T) {
 	dir := t.TempDir()
