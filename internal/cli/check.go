@@ -1,10 +1,14 @@
 package cli
 
 import (
+	"context"
 	"fmt"
+	"net/url"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
+	"github.com/miruvor/miruvor/internal/archive"
 	"github.com/miruvor/miruvor/internal/node"
 )
 
@@ -54,7 +58,7 @@ func (c *checkCommand) run(cmd *cobra.Command, args []string) error {
 	found, err := node.Check(args[0], report)
 	end()
 	if err != nil {
-		return err
+		return withBackupHint(cmd.Context(), args[0], err)
 	}
 	list := []problemJSON{}
 	for _, problem := range found {
@@ -70,6 +74,20 @@ func (c *checkCommand) run(cmd *cobra.Command, args []string) error {
 		return fmt.Errorf("%s has a problem", args[0])
 	}
 	return fmt.Errorf("%s has %d problems", args[0], len(list))
+}
+
+// withBackupHint adds to the error of a directory how to check the backups in it, if it has any.
+func withBackupHint(ctx context.Context, dir string, err error) error {
+	path, _ := filepath.Abs(dir) // without it, New fails
+	address := (&url.URL{Scheme: "file", Path: path}).String()
+	folder, failed := archive.New(address)
+	if failed != nil {
+		return err
+	}
+	if files, _ := folder.List(ctx); len(files) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; for the newest backup in it, check %s", err, address)
 }
 
 func (c *checkCommand) print(cmd *cobra.Command, dir string, list []problemJSON) error {
