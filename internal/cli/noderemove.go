@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -55,9 +56,12 @@ func newNodeReplace() *cobra.Command {
 		Short: "Remove a node whose place another one takes",
 		Long: `Remove the node OLD for good, after a check that NEW has joined and runs. NEW takes
 over shards of OLD. Start it with --join before. If a machine was lost and NEW has the
-same name, it takes the place of OLD by itself.`,
+same name, it takes the place of OLD by itself. With --wait, NEW has --timeout to join.`,
 		Example: "  miruvor node replace n3 n4 --wait",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if r.wait {
+				r.awaitSuccessor(cmd, args[1])
+			}
 			err := r.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
 				return r.checkSuccessor(ctx, client, args[0], args[1])
 			})
@@ -72,6 +76,24 @@ same name, it takes the place of OLD by itself.`,
 	cmd.Flags().BoolVar(&r.ifExists, "if-exists", false,
 		"it is no error if the cluster has no node OLD")
 	return cmd
+}
+
+// awaitSuccessor gives a node that was just started the time of a request to join. checkSuccessor
+// then tells what is wrong.
+func (r *nodeRemoval) awaitSuccessor(cmd *cobra.Command, name string) {
+	_ = r.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+		for {
+			n, err := client.Node(ctx, name)
+			if n.Connected || err != nil && !errors.Is(err, kv.ErrNodeNotFound) {
+				return nil
+			}
+			select {
+			case <-time.After(awaitPause):
+			case <-ctx.Done():
+				return nil
+			}
+		}
+	})
 }
 
 // checkSuccessor refuses to replace a node by one that can't take over shards.
