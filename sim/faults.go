@@ -360,7 +360,7 @@ func (c *faults) freeze(n *node, d time.Duration) {
 	c.history.Freezes = append(c.history.Freezes, [2]Time{c.now, c.now + Time(d)})
 }
 
-// resume ends a pause early, and wakes the process's threads and hub at once.
+// resume ends a pause early, and wakes the process's threads, hub and timers at once.
 func (n *node) resume() {
 	if n.pausedUntil <= n.c.now {
 		return
@@ -377,6 +377,10 @@ func (n *node) resume() {
 		n.hub.scheduled = false
 		n.hub.wake(0)
 	}
+	for _, do := range n.postponed {
+		n.whenRunning(0, do)
+	}
+	n.postponed = nil
 }
 
 // hiccup now and then pauses a process between reading its clock and acting on it.

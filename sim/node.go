@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -65,8 +66,10 @@ type store struct {
 // crashes (0 for never), and whether it is shutting down gracefully.
 type faultState struct {
 	pausedUntil Time
-	crashAfter  int
-	leaving     bool
+	// postponed are the events that have met a pause. resume runs those that still wait.
+	postponed  []func()
+	crashAfter int
+	leaving    bool
 	// shedding nodes drop entries from leaders.
 	shedding bool
 	// A suspended process stands still until Resume, which runs the events in later.
@@ -304,7 +307,9 @@ func (n *node) whenRunning(d time.Duration, do func()) {
 			return
 		}
 		if pause := n.pausedUntil - n.c.now; pause > 0 {
-			n.whenRunning(time.Duration(pause), do)
+			once := sync.OnceFunc(do)
+			n.postponed = append(n.postponed, once)
+			n.whenRunning(time.Duration(pause), once)
 			return
 		}
 		do()
@@ -488,7 +493,7 @@ func (n *node) stop() {
 	n.state, n.boot = down, n.boot+1
 	n.threads, n.hub, n.member, n.log, n.greetings = nil, nil, nil, nil, nil
 	n.pausedUntil, n.crashAfter, n.leaving, n.shedding = 0, 0, false, false
-	n.planner, n.suspended, n.suspends, n.later = nil, false, false, nil
+	n.planner, n.suspended, n.suspends, n.later, n.postponed = nil, false, false, nil, nil
 	if n.c.driven != nil {
 		n.c.driven.stopped(n)
 	}
