@@ -73,7 +73,7 @@ func (e *evaluator) compare(c *kv.Compare) (verdict, error) {
 	if !live {
 		return compareMissing(c), nil
 	}
-	return compareVersion(c, &v, e.view.Current), nil
+	return compareVersion(c, &v, e.view.assigned()), nil
 }
 
 func (e *evaluator) compareRange(c *kv.Compare) (verdict, error) {
@@ -87,7 +87,7 @@ func (e *evaluator) compareRange(c *kv.Compare) (verdict, error) {
 		w.begin(c.Read(c.Keys()), &e.layers)
 	}
 	w.page.visit = func(v version) (more bool, err error) {
-		if result := compareVersion(c, &v, e.view.Current); result != holds {
+		if result := compareVersion(c, &v, e.view.assigned()); result != holds {
 			w.verdict = result
 		}
 		w.found = true
@@ -149,6 +149,8 @@ func compareVersion(c *kv.Compare, v *version, current kv.Revision) verdict {
 	}
 	return relate(c.Relation, bytes.Compare(v.Value, c.Value))
 }
+
+func (v *View) assigned() kv.Revision { return cmp.Or(v.Assigned, v.Current) }
 
 // compareRevision compares a revision that may be provisional. The real one will be
 // greater than current and less than any provisional one; a compare with a revision in

@@ -22,6 +22,9 @@ type View struct {
 	// Current is the cluster's latest known revision. Requests for a later one are
 	// refused.
 	Current kv.Revision
+	// Assigned is a revision below those that provisional ones will become, 0 for Current. It is
+	// lower if a transaction over several shards has overtaken writes that wait for theirs.
+	Assigned kv.Revision
 	// Closed is a revision up to which Reader will never get another write, 0 if unknown.
 	Closed kv.Revision
 	// Compacted is the lowest readable revision; 0 if the shard was never compacted. A request

@@ -212,6 +212,7 @@ func (q *queue) evaluatePart(it *pendingTxn, progress *mvcc.Progress) (mvcc.Eval
 		Reader: q.cfg.Engine, Recent: q.recent, Counts: q.counts, Overlay: q.overlay,
 		Current: q.currentFor(it), Compacted: q.revisions.floorFor(it.current), Progress: progress,
 		BytesMax: q.cfg.Bounds.AnswerBytesMax, Leases: q.leases, Cleared: q.locks.cleared(),
+		Assigned: max(q.revisions.lastAssigned, 1),
 	}
 	if q.entryKinds >= EntryKindClear {
 		view.ClearedMax = q.cfg.Bounds.ClearedKeysMax
