@@ -195,7 +195,7 @@ func (s *Scheduler) saw(begun time.Time, bytes int64) {
 	}
 }
 
-// isAhead is InFuture, which allows more than the time between two backups if that is short.
+// isAhead reports whether a backup would hold up the next ones if it counted as the last.
 func (s *Scheduler) isAhead(begun time.Time) bool {
 	return InFuture(begun) || time.Until(begun) > s.plan.Every
 }

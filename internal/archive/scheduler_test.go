@@ -128,17 +128,23 @@ func TestBackupsAreMadeAndRemoved(t *testing.T) {
 	})
 }
 
+// createEmpty stores an empty backup of the cluster, and returns its name.
+func createEmpty(t *testing.T, to Archive, begun time.Time) string {
+	t.Helper()
+	name := NameOf(answer(1, true, nil).Status.Cluster, begun, 1)
+	if err := to.Create(t.Context(), name, 0, func(io.Writer) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	return name
+}
+
 // TestBackupOfTheFutureStopsNone: a node's clock was a year ahead.
 func TestBackupOfTheFutureStopsNone(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		to := &folder{dir, syncFolder}
 		ahead := time.Now().AddDate(1, 0, 0)
-		name := NameOf(answer(1, true, nil).Status.Cluster, ahead, 1)
-		empty := func(io.Writer) error { return nil }
-		if err := to.Create(t.Context(), name, 0, empty); err != nil {
-			t.Fatal(err)
-		}
+		createEmpty(t, to, ahead)
 		c, stop := schedule(t, Plan{To: to, Every: time.Hour})
 		defer stop()
 		c.other.Store(new(answer(2, false, &kv.BackupStatus{To: to.String(), Time: &ahead})))
@@ -176,11 +182,7 @@ func TestStatusTellsOfTheFuture(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		to, ahead := &folder{dir, syncFolder}, time.Now().Add(50*time.Minute)
-		name := NameOf(answer(1, true, nil).Status.Cluster, ahead, 1)
-		empty := func(io.Writer) error { return nil }
-		if err := to.Create(t.Context(), name, 0, empty); err != nil {
-			t.Fatal(err)
-		}
+		name := createEmpty(t, to, ahead)
 		c, stop := schedule(t, Plan{To: to, Every: time.Hour})
 		defer stop()
 		want := func(when string, told bool) {

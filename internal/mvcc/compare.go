@@ -136,12 +136,12 @@ func compareMissing(c *kv.Compare) verdict {
 	return relate(c.Relation, cmp.Compare(0, c.Number))
 }
 
-func compareVersion(c *kv.Compare, v *version, current kv.Revision) verdict {
+func compareVersion(c *kv.Compare, v *version, assigned kv.Revision) verdict {
 	switch c.Target {
 	case kv.CompareCreate:
-		return compareRevision(c, v.Create, current)
+		return compareRevision(c, v.Create, assigned)
 	case kv.CompareMod:
-		return compareRevision(c, v.mod, current)
+		return compareRevision(c, v.mod, assigned)
 	case kv.CompareVersion:
 		return relate(c.Relation, cmp.Compare(v.Count, c.Number))
 	case kv.CompareLease:
@@ -153,13 +153,13 @@ func compareVersion(c *kv.Compare, v *version, current kv.Revision) verdict {
 func (v *View) assigned() kv.Revision { return cmp.Or(v.Assigned, v.Current) }
 
 // compareRevision compares a revision that may be provisional. The real one will be
-// greater than current and less than any provisional one; a compare with a revision in
+// greater than assigned and less than any provisional one; a compare with a revision in
 // between is unknown.
-func compareRevision(c *kv.Compare, rev, current kv.Revision) verdict {
+func compareRevision(c *kv.Compare, rev, assigned kv.Revision) verdict {
 	operand := kv.Revision(c.Number)
 	if IsProvisional(rev) {
 		switch {
-		case operand <= current:
+		case operand <= assigned:
 			return relate(c.Relation, +1)
 		case operand > kv.RevisionMax:
 			return relate(c.Relation, -1)
