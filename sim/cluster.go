@@ -142,7 +142,8 @@ func newCluster(cfg Config) *cluster {
 	trace.now = func() Time { return c.now }
 	c.parts = newParts(c)
 	c.network = network{
-		c: c, cut: map[link]bool{}, last: map[link]Time{}, apart: map[kv.ShardID]kv.NodeID{},
+		c: c, cut: map[link]bool{}, last: map[link]Time{},
+		slowUntil: map[link]Time{}, apart: map[kv.ShardID]kv.NodeID{},
 	}
 	return c
 }

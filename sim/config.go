@@ -106,11 +106,18 @@ type Load struct {
 	// Of the clients, Bankers transfer money, Listers append to lists, Counters
 	// count, and Clearers fill ranges and delete them.
 	Bankers, Listers, Counters, Clearers int
-	// Contenders of them write over the same two shards on one node, so that they form batches.
-	Contenders int
+	Crossers
 	// Plain allows only puts, gets, deletes and compare-and-sets of one key, and only
 	// compares of versions and values.
 	Plain bool
+}
+
+// Crossers are clients that keep writing over the first and the last shard.
+type Crossers struct {
+	// Contenders do so on one node, so that they form batches.
+	Contenders int
+	// Overtakers also write and compare a key beside the locked ones.
+	Overtakers int
 }
 
 // Net is how messages travel.
@@ -182,6 +189,8 @@ type Strikes struct {
 type Odds struct {
 	// Lag delays a message of a transaction over several shards, or repeats it later.
 	Lag float64
+	// SlowOracle delays an answer of the oracle a little. Only steering sets it.
+	SlowOracle float64
 	// StreamFailure breaks a snapshot off half way, StreamSlow makes it take seconds,
 	// and VoterCrash crashes a voter just after it has sent its vote.
 	StreamFailure, StreamSlow, VoterCrash float64

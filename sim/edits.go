@@ -24,7 +24,7 @@ func (cfg *Config) fields() map[string]any {
 		"rest": &l.Rest, "keys": &l.Keys, "compactors": &l.Compactors,
 		"leaseholders": &l.LeaseHolders, "alarmers": &l.Alarmers,
 		"bankers": &l.Bankers, "listers": &l.Listers, "counters": &l.Counters,
-		"clearers": &l.Clearers, "contenders": &l.Contenders,
+		"clearers": &l.Clearers, "contenders": &l.Contenders, "overtakers": &l.Overtakers,
 		"plain": &l.Plain,
 
 		"ordered": &cfg.Net.Ordered, "down": &cfg.Faults.Down,
@@ -50,7 +50,7 @@ func (cfg *Config) faultFields() map[string]any {
 		"split": &f.Split, "join": &f.Join, "lose": &f.Lose, "merge": &f.Merge,
 		"streamfailure": &f.StreamFailure, "votercrash": &f.VoterCrash, "tear": &f.Tear,
 		"streamslow": &f.StreamSlow, "writecrash": &f.WriteCrash, "freshcut": &f.FreshCut,
-		"putback": &f.PutBack, "absence": &f.Absence,
+		"putback": &f.PutBack, "absence": &f.Absence, "sloworacle": &f.SlowOracle,
 	}
 }
 

@@ -20,6 +20,8 @@ type network struct {
 	cut map[link]bool
 	// last is the arrival time of each link's last message.
 	last map[link]Time
+	// slowUntil is until when each link delays the oracle's answers.
+	slowUntil map[link]Time
 	// apart has the isolated replicas, by shard and node: their raft messages are lost
 	// both ways. Other messages of these nodes arrive.
 	apart map[kv.ShardID]kv.NodeID
@@ -75,6 +77,11 @@ func (n *network) send(from *node, by sender, to kv.NodeID, m wire.Message) {
 	}
 	if n.delays(from.id, &m) {
 		n.carry(l, data, c.between(0, lateRevisionMax))
+		return
+	}
+	if late := n.slowOracle(l, &m); late > 0 {
+		c.probe.struck(FaultLag)
+		n.carry(l, data, late)
 		return
 	}
 	if late := c.lag(&m); late > 0 {

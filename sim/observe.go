@@ -9,6 +9,7 @@ import (
 type seen struct {
 	applied, term uint64
 	revision      kv.Revision
+	ordered       kv.Revision // of the last write that took no locks
 	closed        kv.Revision
 	compacted     kv.Revision
 	leading       bool
@@ -45,7 +46,7 @@ func (c *observer) observeReplica(t *thread, r *replica.Replica, before seen) se
 		applied: applied.Index, term: r.Term(), revision: applied.Revision, closed: r.Closed(),
 		compacted: load.Compacted, leading: load.Leading, requests: load.Requests,
 		swept: load.SweptVersions, members: r.Descriptor().MemberEpoch,
-		ranges:   r.Descriptor().RangeEpoch,
+		ranges: r.Descriptor().RangeEpoch, ordered: applied.Ordered,
 		clearing: load.Clearing, putInto: r.PutWhileClearing(),
 	}
 	n := t.node

@@ -148,6 +148,9 @@ func (p *probe) changed(t *thread, r *replica.Replica, before, after seen) {
 			}
 		}
 	}
+	if after.leading && before.ordered < after.ordered && after.ordered < before.revision {
+		p.reached(WriteOvertaken)
+	}
 	if after.putInto > 0 {
 		p.reached(PutDuringClear)
 		if before == (seen{}) {

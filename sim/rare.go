@@ -61,6 +61,7 @@ const (
 	ReturnToRemoved
 	ReturnToNewDisk
 	CommitAskedLate
+	WriteOvertaken
 	rares
 )
 
@@ -273,6 +274,10 @@ var rareTexts = [rares]struct{ name, what string }{
 	CommitAskedLate: {
 		"commit-asked-late",
 		"a frozen coordinator asks for a commit whose outcome is forgotten",
+	},
+	WriteOvertaken: {
+		"write-overtaken",
+		"a write is applied after a transaction over shards with a higher revision",
 	},
 }
 

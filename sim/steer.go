@@ -106,6 +106,7 @@ var leans = [rares]func(cfg *Config, rng *rand.Rand){
 		compactors(cfg, rng)
 		clearers(cfg)
 	},
+	WriteOvertaken: func(cfg *Config, _ *rand.Rand) { overtakenWrites(cfg) },
 	PutDuringClear: func(cfg *Config, _ *rand.Rand) { clearers(cfg) },
 	RestartedWithPuts: func(cfg *Config, rng *rand.Rand) {
 		clearers(cfg)

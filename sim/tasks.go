@@ -35,6 +35,8 @@ func (l *Load) taskOf(id int) task {
 		return counting{}
 	case id < l.tasks()+l.Clearers:
 		return clearing{}
+	case id < l.tasks()+l.Clearers+l.Overtakers && !l.Plain:
+		return &overtaking{}
 	case id >= l.Clients-l.Contenders && id < l.Clients && !l.Plain:
 		return contending{}
 	}
