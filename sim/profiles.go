@@ -38,6 +38,8 @@ func Hunt(m mutant.Mutant, seed uint64) Config {
 		cfg.Load.Think = 150 * time.Millisecond
 	case mutant.EndUnclosed:
 		cfg.Load.Clients, cfg.Load.LeaseHolders, cfg.Load.Think = 2, 8, 15*time.Millisecond
+	case mutant.CompareOvertaken:
+		overtakenWrites(&cfg)
 	case mutant.ForgetAlarms:
 		cfg.Load.Clients, cfg.Load.Alarmers = 1, 3
 	case mutant.DeliverHalf, mutant.ResumeLate:

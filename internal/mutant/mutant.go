@@ -107,6 +107,8 @@ const (
 	ListOldKeys
 	// KeepLists keeps ranges in memory when a snapshot replaces them.
 	KeepLists
+	// CompareOvertaken takes a write without a revision for later than all that is applied.
+	CompareOvertaken
 
 	// Seeds do not find the bugs from here on. A scenario names each.
 
@@ -123,7 +125,7 @@ const (
 func All() []Mutant { return upTo(Mutant(len(names) - 1)) }
 
 // FoundBySeeds are the mutants that the simulator must catch. They are the first of All.
-func FoundBySeeds() []Mutant { return upTo(KeepLists) }
+func FoundBySeeds() []Mutant { return upTo(CompareOvertaken) }
 
 func upTo(last Mutant) []Mutant {
 	all := make([]Mutant, 0, last)
@@ -144,7 +146,7 @@ var names = [...]string{
 	"renew-unlogged", "sweep-unclosed", "end-unclosed", "forget-floor",
 	"deliver-half", "resume-late", "stale-recent", "tell-in-flight", "tell-applied",
 	"forget-alarms", "read-half-cleared", "close-half-cleared", "write-half-cleared",
-	"count-late", "keep-counts", "list-old-keys", "keep-lists",
+	"count-late", "keep-counts", "list-old-keys", "keep-lists", "compare-overtaken",
 	"sleep-forgets-promise", "sleep-without-answers", "follower-reads-compacted",
 }
 

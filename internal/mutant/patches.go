@@ -438,6 +438,16 @@ func (s *reads) len() int {`,
 	},
 	{
 		"internal/replica/queue.go",
+		`	if q.entryKinds >= EntryKindClear {
+`,
+		`	if mutant.Is(mutant.CompareOvertaken) {
+		view.Assigned = view.Current
+	}
+	if q.entryKinds >= EntryKindClear {
+`,
+	},
+	{
+		"internal/replica/queue.go",
 		"\tif len(q.evaluated) > 0 {",
 		"\tif !mutant.Is(mutant.KeepOverlay) && len(q.evaluated) > 0 {",
 	},
