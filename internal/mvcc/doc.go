@@ -17,7 +17,8 @@
 //
 // A write gets its revision from the oracle, maybe long after its evaluation. Until
 // then it has a provisional revision, greater than every real one; Overlay.Number and
-// Evaluation.Resolve replace it.
+// Evaluation.Resolve replace it. The real one may be below applied revisions of other
+// keys: it is only known to be above View.Assigned.
 //
 // Invariants:
 //
