@@ -232,6 +232,7 @@ var engineMetrics = declareSet("engine_", map[string]string{
 	"compactions_total":        "Compactions done.",
 	"compactions_failed_total": "Compactions that failed.",
 	"compaction_debt_bytes":    "Estimated bytes that compactions still have to rewrite.",
+	"postponed_layers":         "Layers of the first level that wait for a larger compaction.",
 	"throttled_seconds_total":  "Time that compactions of the history have paused for requests.",
 	"cache_bytes":              "Bytes of blocks in the cache.",
 	"cache_hits_total":         "Blocks found in the cache.",

@@ -42,6 +42,7 @@ func (b *batch) Delete(key []byte) error {
 		return err
 	}
 	b.deletes = true
+	b.engine.scheduler.charge(deletionCost)
 	return b.batch.Delete(key, nil)
 }
 

@@ -44,7 +44,7 @@ func TestCompactionWaitsForRoomForBlobFiles(t *testing.T) {
 	faulty := faultfs.New(vfs.NewMem(), 1)
 	e := mustOpen(t, Options{FS: faulty})
 	defer func() { noError(t, e.Close()) }()
-	e.opened.Store(false) // or Pebble may compact before that is to fail
+	e.scheduler.on.Store(false) // or Pebble may compact before that is to fail
 	for range 2 {
 		noError(t, flushLong(t, e, 1))
 	}
@@ -52,7 +52,7 @@ func TestCompactionWaitsForRoomForBlobFiles(t *testing.T) {
 	full := faulty.Inject(faultfs.Fault{
 		Ops: faultfs.Write, Files: blobSuffix, Errno: syscall.ENOSPC, Times: 1,
 	})
-	e.opened.Store(true)
+	e.scheduler.start()
 	compact := func() error { return e.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false) }
 	// The fault hits this compaction, or one that Pebble has begun by itself.
 	if err := compact(); err != nil && !errors.Is(err, syscall.ENOSPC) || full.Hits() != 1 {

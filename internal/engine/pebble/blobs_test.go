@@ -129,9 +129,7 @@ func TestReadOfDamagedBlobFile(t *testing.T) {
 // Values that are written or compacted from then on go to blob files.
 func TestOpensOlderFormat(t *testing.T) {
 	disk := vfs.NewMem()
-	e := &Engine{dir: testDir, reclaimer: newReclaimer()}
-	e.events = newEvents(&Options{Logger: discard}, &e.durable)
-	e.options = pebbleOptions(Options{FS: disk}.WithDefaults(), e.events, e.reclaimer, &e.opened)
+	e := newEngine(testDir, Options{FS: disk})
 	e.options.FormatMajorVersion = pebble.FormatTableFormatV6
 	noErr(t, e.open())
 	chain(t, e, 1, 50)

@@ -269,7 +269,7 @@ func TestRefusalChangesNothing(t *testing.T) {
 func TestManifestThatLostItsEnd(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	e := mustOpen(t, Options{FS: disk})
-	e.opened.Store(false) // no compactions: they would delete the tables of older manifests
+	e.scheduler.on.Store(false) // no compactions: they would delete the tables of older manifests
 	for i := range uint64(4) {
 		chain(t, e, 20*i+1, 20*i+20)
 		noErr(t, e.Flush())
@@ -461,10 +461,9 @@ func TestOpenOnAFullDisk(t *testing.T) {
 // which a kill left behind.
 func TestOpensWhatHadALog(t *testing.T) {
 	disk := vfs.NewCrashableMem()
-	e := &Engine{dir: testDir, reclaimer: newReclaimer()}
-	e.events = newEvents(&Options{Logger: discard}, &e.durable)
-	e.options = pebbleOptions(Options{FS: disk}.WithDefaults(), e.events, e.reclaimer, &e.opened)
+	e := newEngine(testDir, Options{FS: disk})
 	e.options.DisableWAL = false
+	e.behindBytes = 0 // nor did it defer commits
 	noErr(t, e.open())
 	chain(t, e, 1, 20)
 	noErr(t, e.Flush())

@@ -130,6 +130,7 @@ func (e *Engine) Close() error {
 	e.events.retries.end()
 	closed := make(chan error, 1)
 	go func() {
+		e.scheduler.Unregister() // first: Pebble panics if it begins a cancelled compaction
 		e.reclaimer.Close()
 		e.closingSnapshots.Wait()
 		e.deferred.close()

@@ -29,13 +29,13 @@ func failedSync(t *testing.T, compact bool) *faultfs.PageCache {
 		}
 		return machine
 	}
-	e.opened.Store(false) // or Pebble may compact before that is to fail
+	e.scheduler.on.Store(false) // or Pebble may compact before that is to fail
 	chain(t, e, 1, 50)
 	noErr(t, e.Flush())
 	chain(t, e, 51, 100)
 	noErr(t, e.Flush())
 	machine.FailSync(manifestPrefix)
-	e.opened.Store(true)
+	e.scheduler.start()
 	go func() { _ = e.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false) }()
 	<-e.events.broken.happened
 	return machine

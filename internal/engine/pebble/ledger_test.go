@@ -20,9 +20,7 @@ import (
 func twins(t *testing.T) (files map[string][]byte, names []string) {
 	t.Helper()
 	disk := vfs.NewMem()
-	e := &Engine{dir: testDir, reclaimer: newReclaimer()}
-	e.events = newEvents(&Options{Logger: discard}, &e.durable)
-	e.options = pebbleOptions(Options{FS: disk}.WithDefaults(), e.events, e.reclaimer, &e.opened)
+	e := newEngine(testDir, Options{FS: disk})
 	e.options.DisableAutomaticCompactions = true
 	noErr(t, e.open())
 	const tables = 10

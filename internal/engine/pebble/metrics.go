@@ -50,10 +50,10 @@ func (e *Engine) Lag() engine.Lag {
 
 // lagOf counts memtables by their size: the first of them are small, and not flushed one by one.
 func (e *Engine) lagOf(m *pebble.Metrics) engine.Lag {
-	switch {
-	case m.MemTable.Size >= e.behindBytes || m.Levels[0].Sublevels >= l0Behind:
+	switch layers := e.scheduler.lagging(m.Levels[0].Sublevels); {
+	case m.MemTable.Size >= e.behindBytes || layers >= l0Behind:
 		return engine.Behind
-	case m.Levels[0].Sublevels >= l0Strained:
+	case layers >= l0Strained:
 		return engine.Strained
 	}
 	return engine.KeepsUp
@@ -74,6 +74,7 @@ func (e *Engine) Metrics() map[string]float64 {
 		"compactions_total":        float64(m.Compact.Count),
 		"compactions_failed_total": float64(m.Compact.FailedCount),
 		"compaction_debt_bytes":    float64(m.Compact.EstimatedDebt),
+		"postponed_layers":         float64(e.scheduler.layers.Load()),
 		"throttled_seconds_total":  e.throttle.paused().Seconds(),
 		"cache_bytes":              float64(m.BlockCache.Size),
 		"cache_hits_total":         float64(m.BlockCache.Hits),

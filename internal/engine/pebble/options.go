@@ -1,7 +1,6 @@
 package pebble
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -33,12 +32,12 @@ const (
 	// so many bytes instead of all at once.
 	syncBytes = 1 << 20
 	// These count overlapping layers of L0, each of which every read searches. Pebble
-	// compacts from half of l0Compact on, and stalls writes at l0Stop. The others are for
-	// Engine.Lag.
-	l0Compact  = 4
+	// picks a compaction from l0Due on, and stalls writes at l0Stop. The others are for
+	// Engine.Lag, which leaves out the layers that were postponed.
+	l0Due      = 2
 	l0Strained = 7
 	l0Behind   = 12
-	l0Stop     = 24
+	l0Stop     = 24 + postponedMax
 	// blobDepthMax bounds the blob files that the values of neighboring keys are in. Over it
 	// a compaction writes the values again, in the order of their keys. That is rare: it takes
 	// much of the disk's time and space.
@@ -53,12 +52,8 @@ const (
 	deleteRangeDelay = 10 * time.Second
 )
 
-// pebbleOptions is Pebble's configuration; opts have their defaults. Pebble
-// waits in Open for compactions that it has begun there, so none is begun, short
-// of a large backlog, before opened is set.
-func pebbleOptions(
-	opts Options, ev *events, r *reclaimer, opened *atomic.Bool,
-) *pebble.Options {
+// pebbleOptions is Pebble's configuration; opts have their defaults.
+func pebbleOptions(opts Options, ev *events, r *reclaimer, s *scheduler) *pebble.Options {
 	o := &pebble.Options{
 		FS:                          opts.FS,
 		Comparer:                    comparer,
@@ -69,7 +64,7 @@ func pebbleOptions(
 		MaxOpenFiles:                opts.TablesMax,
 		DisableWAL:                  true, // the Raft log is the write-ahead log
 		BytesPerSync:                syncBytes,
-		L0CompactionThreshold:       l0Compact,
+		L0CompactionThreshold:       2 * l0Due, // Pebble counts each layer twice
 		L0StopWritesThreshold:       l0Stop,
 		FlushDelayDeleteRange:       deleteRangeDelay,
 		ReadOnly:                    opts.ReadOnly,
@@ -89,12 +84,8 @@ func pebbleOptions(
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
 		o.Levels[i].Compression = func() *sstable.CompressionProfile { return compression }
 	}
-	o.CompactionConcurrencyRange = func() (lower, upper int) {
-		if !opened.Load() {
-			return 0, 1
-		}
-		return 1, opts.Compactions
-	}
+	o.CompactionConcurrencyRange = func() (lower, upper int) { return 1, opts.Compactions }
+	o.Experimental.CompactionScheduler = s
 	// An ingest must be in the sstables when it returns; see invariant 3.
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	// Otherwise a tiny table may take two levels with it, as that has a lower ratio of bytes.

@@ -53,8 +53,8 @@ type Engine struct {
 	// is the damage of these notes that was found, if any.
 	noting   *recordingFS
 	badNotes error
-	// opened is set once compactions may begin.
-	opened atomic.Bool
+	// scheduler begins compactions.
+	scheduler *scheduler
 	// reclaimer gives space back.
 	reclaimer *reclaimer
 	throttle  *throttle
@@ -77,17 +77,7 @@ var discard = slog.New(slog.DiscardHandler)
 // nothing. The time depends on the commits that are in no sstable, not on the size of
 // the data.
 func Open(dir string, opts Options) (*Engine, error) {
-	opts = opts.WithDefaults()
-	e := &Engine{
-		dir:         dir,
-		tableBytes:  tableBytesDefault,
-		behindBytes: opts.UnflushedBytes,
-		reclaimer:   newReclaimer(),
-		throttle:    newThrottle(opts.MemtableBytes),
-	}
-	e.events = newEvents(&opts, &e.durable)
-	e.options = pebbleOptions(opts, e.events, e.reclaimer, &e.opened)
-	e.options.AddEventListener(e.throttle.listener())
+	e := newEngine(dir, opts)
 	if err := e.events.stuck.unless(e.open); err != nil {
 		return nil, wrap(err, "open "+dir)
 	}
@@ -97,17 +87,27 @@ func Open(dir string, opts Options) (*Engine, error) {
 	if err := e.resetIngestDir(); err != nil {
 		return nil, joinClose(err, e.db)
 	}
-	e.opened.Store(true)
+	e.scheduler.start()
 	e.throttle.measure.Store(new(e.load))
 	e.reclaimLeftovers()
-	if e.db.Metrics().Compact.EstimatedDebt == 0 {
-		return e, nil
-	}
-	// After a flush, Pebble checks for possible compactions.
-	if _, err := e.db.AsyncFlush(); err != nil {
-		return nil, joinClose(wrap(err, "flush "+dir), e.db)
-	}
 	return e, nil
+}
+
+// newEngine returns an engine that is not open yet.
+func newEngine(dir string, opts Options) *Engine {
+	opts = opts.WithDefaults()
+	e := &Engine{
+		dir:         dir,
+		tableBytes:  tableBytesDefault,
+		behindBytes: opts.UnflushedBytes,
+		reclaimer:   newReclaimer(),
+		throttle:    newThrottle(opts.MemtableBytes),
+	}
+	e.events = newEvents(&opts, &e.durable)
+	e.scheduler = newScheduler(e.backlog)
+	e.options = pebbleOptions(opts, e.events, e.reclaimer, e.scheduler)
+	e.options.AddEventListener(e.throttle.listener())
+	return e
 }
 
 // open lets Pebble open the inspected directory.
@@ -139,6 +139,7 @@ func (e *Engine) open() error {
 	e.noting = newRecordingFS(e, ledger, blobs)
 	e.options.FS = e.noting
 	if e.db, err = pebble.Open(e.dir, e.options); err != nil {
+		e.scheduler.Unregister() // Pebble leaves that out
 		return errors.Join(e.openDamage(err), e.noting.close())
 	}
 	e.deferred = newDeferred(e.db, e.options.MemTableSize)

@@ -69,7 +69,7 @@ func newThrottle(memtableBytes uint64) *throttle {
 func (e *Engine) load() load {
 	return load{
 		commits: e.durable.begun.Load(), bytes: e.durable.committed.Load(),
-		l0Layers: int(e.db.Metrics().Levels[0].Sublevels),
+		l0Layers: e.scheduler.lagging(e.db.Metrics().Levels[0].Sublevels),
 	}
 }
 
