@@ -86,8 +86,8 @@ var mutations = []mutation{
 	},
 	{
 		"sweep-one-more", "internal/mvcc/sweepstep.go",
-		"if e.rev == newest {\n\t\t\treturn s.sweepBelow(entries, size)",
-		"if e.rev == newest && len(entries) == 1 {\n\t\t\treturn s.sweepBelow(entries, size)",
+		"if e.rev == k.newest {",
+		"if e.rev == k.newest && len(entries) == 1 {",
 	},
 	{
 		"bounds-included", "internal/placement/map.go",

@@ -228,6 +228,9 @@ func (a *shardChecker) checkEntry(entry historyEntry, written map[string]bool) e
 		return a.report(entry.key, entry.rev, "in the history of shard %v, which holds %v",
 			a.shard, a.keys)
 	}
+	if entry.rev < a.compacted {
+		return nil // a sweep may delete the version first
+	}
 	_, err := a.reader.Get(keyspace.VersionKey(nil, entry.key, entry.rev))
 	if errors.Is(err, engine.ErrNotFound) {
 		return a.report(entry.key, entry.rev, "in the history, but there is no such version")

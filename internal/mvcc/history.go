@@ -24,9 +24,9 @@ type Event struct {
 }
 
 // History yields a shard's writes with revisions in [from, to) in order; to 0 is no
-// upper bound. The receiver owns them. An error ends the iteration. Below the
-// compaction floor the history is incomplete. If the shard may be swept meanwhile, r
-// must be a snapshot: an entry without its version is kv.ErrCorrupt.
+// upper bound. The receiver owns them. An error ends the iteration. An entry without its
+// version is kv.ErrCorrupt. A sweep leaves such entries, and gaps, so from must not be below its
+// floor, and r must be a snapshot if it may go on meanwhile.
 func History(
 	r engine.Reader, shard kv.ShardID, from, to kv.Revision,
 ) iter.Seq2[Event, error] {

@@ -24,6 +24,8 @@ type SweepPart struct {
 	Since kv.Revision
 	// WorkMax bounds Swept.Work, and WindowBytes the memory that is held between steps.
 	WorkMax, WindowBytes int
+	// LongWindow is the number of entries from which on a window is long, 0 for never.
+	LongWindow int
 }
 
 // Swept is the result of one step.
@@ -35,7 +37,7 @@ type Swept struct {
 	Work, Progress int
 	// Versions were deleted. VersionBytes estimates the size of their keys and values: each
 	// value counts as long as the key's newest one, or the one before its deletion. HistoryBytes is
-	// the size of the deleted entries.
+	// the size of the swept entries. A new Sweeper may count those of a long window again.
 	Versions                   int
 	VersionBytes, HistoryBytes int64
 }
@@ -43,13 +45,13 @@ type Swept struct {
 const (
 	// Reading readsPerWork entries counts as much as sweeping one.
 	readsPerWork = 8
-	// windowStoredMax bounds the size of a window's entries in the engine. Until a range tombstone
-	// covers them, whoever walks the history from its beginning steps over those that are deleted.
+	// windowStoredMax bounds the size of a window's entries in the engine. A new Sweeper reads
+	// them again.
 	windowStoredMax = 64 << 20
-	// pointDeletesMin is how many entries are deleted one by one before a range tombstone covers
-	// them, so that the engine can drop them together. Many would cost far more: after each,
-	// Pebble sorts all range tombstones of its memtable again.
-	pointDeletesMin = 16 << 10
+	// uncoveredMax is how many entries are swept before a range tombstone covers them, so that the
+	// engine can drop them together. Many would cost far more: after each, Pebble sorts all range
+	// tombstones of its memtable again.
+	uncoveredMax = 16 << 10
 )
 
 // Sweeper deletes, step by step, what no read and no watch at a floor or above can see:
@@ -59,20 +61,23 @@ const (
 //	history       entries below the floor
 //
 // It reads a window of the history into memory, and sweeps that in the order of the keys. So it
-// costs one seek for each key of a window, whatever else is stored.
+// costs one seek for each key of a window, whatever else is stored. The entries of a short window
+// are deleted with their versions. Those of a long one stay until a range tombstone deletes them.
 //
 // The zero value starts at the beginning of the history, a later sweep at the floor of the last.
 // All steps of a sweep have the same floor. A Sweeper may be replaced by a new one at any time,
 // also with a higher floor: versions that it did not reach still have their entries, and a key's
-// versions without one are older than those with one.
+// versions without one are older than those with one. An entry without a version does no harm.
 type Sweeper struct {
 	window sweepWindow
 	// next is where the window ends. full tells that it takes no more entries, last that there
 	// are none up to the floor.
 	next       Place
 	full, last bool
-	// pointDeletes counts the entries that were deleted since the last range tombstone.
-	pointDeletes int
+	// current is the key that was swept last.
+	current sweptKey
+	// uncovered counts the entries that were swept since the last range tombstone.
+	uncovered int
 }
 
 // WindowBytes returns how much memory the Sweeper holds.
@@ -82,7 +87,7 @@ func (s *Sweeper) WindowBytes() int { return s.window.bytes }
 // on. b gets the deletions; commit it before the next step. Step returns kv.ErrCorrupt for
 // undecodable data.
 func (s *Sweeper) Step(r engine.Reader, b engine.Batch, part SweepPart) (Swept, error) {
-	step := sweepStep{batch: b, part: part}
+	step := sweepStep{batch: b, part: part, current: &s.current}
 	if !s.full {
 		before := s.window.entries
 		reads, err := s.fill(r, &part)
@@ -91,12 +96,13 @@ func (s *Sweeper) Step(r engine.Reader, b engine.Batch, part SweepPart) (Swept, 
 			return step.done, err
 		}
 	}
+	step.keepsEntries = part.LongWindow > 0 && s.window.entries >= part.LongWindow
 	if err := step.run(r, &s.window); err != nil {
 		return Swept{}, err
 	}
-	s.pointDeletes += step.pointDeletes
+	s.uncovered += step.entries
 	if !s.window.isEmpty() {
-		return step.done, s.cover(b, part.Shard, Place{Revision: s.window.takenBelow()})
+		return step.done, s.coverMany(b, part.Shard, Place{Revision: s.window.takenBelow()})
 	}
 	swept, next := s.next, s.next
 	if s.last || swept.Revision == part.Floor {
@@ -105,8 +111,11 @@ func (s *Sweeper) Step(r engine.Reader, b engine.Batch, part SweepPart) (Swept, 
 	if step.done.Done = s.last; s.last {
 		next = swept
 	}
-	*s = Sweeper{next: next, pointDeletes: s.pointDeletes}
-	return step.done, s.cover(b, part.Shard, swept)
+	*s = Sweeper{next: next, uncovered: s.uncovered}
+	if step.keepsEntries {
+		return step.done, s.cover(b, part.Shard, swept)
+	}
+	return step.done, s.coverMany(b, part.Shard, swept)
 }
 
 // fill adds the next entries to the window, and returns how many reads they count as. It takes as
@@ -125,13 +134,17 @@ func (s *Sweeper) fill(r engine.Reader, part *SweepPart) (reads int, _ error) {
 	return reads, nil
 }
 
-// cover writes a range tombstone for the history below a place, all of which is deleted, if that is
-// worth it.
-func (s *Sweeper) cover(b engine.Batch, shard kv.ShardID, below Place) error {
-	if s.pointDeletes < pointDeletesMin || below.Revision == 0 {
+// coverMany is cover, if that is worth it.
+func (s *Sweeper) coverMany(b engine.Batch, shard kv.ShardID, below Place) error {
+	if s.uncovered < uncoveredMax || below.Revision == 0 {
 		return nil
 	}
-	s.pointDeletes = 0
+	return s.cover(b, shard, below)
+}
+
+// cover writes a range tombstone for the history below a place, all of which is swept.
+func (s *Sweeper) cover(b engine.Batch, shard kv.ShardID, below Place) error {
+	s.uncovered = 0
 	return b.DeleteRange(keyspace.HistorySpan(shard, 0, 0).Start,
 		keyspace.HistoryKey(nil, shard, below.Revision, below.Sub))
 }

@@ -61,6 +61,7 @@ func benchApply(b *testing.B, e engine.Engine, rev kv.Revision, key int) {
 func sweepAll(b *testing.B, e engine.Engine, s *Sweeper, floor kv.Revision) {
 	part := SweepPart{
 		Shard: testShard, Floor: floor, Since: s.next.Revision, WorkMax: 64, WindowBytes: 8 << 20,
+		LongWindow: 10_000,
 	}
 	for {
 		batch := e.NewBatch()

@@ -108,12 +108,12 @@ func (g *sweptShard) write() {
 
 // sweep sweeps in steps, and sometimes starts again or writes in between.
 func (g *sweptShard) sweep() {
-	floor := g.floor
+	floor, long := g.floor, g.rng.IntN(20)
 	for {
 		b := g.engine.NewBatch()
-		g.sweeper.pointDeletes = pointDeletesMin - g.rng.IntN(10)
+		g.sweeper.uncovered = uncoveredMax - g.rng.IntN(40)
 		done, err := g.sweeper.Step(forwardOnly{g.engine}, b, SweepPart{
-			Shard: testShard, Floor: floor, Since: g.since,
+			Shard: testShard, Floor: floor, Since: g.since, LongWindow: long,
 			WorkMax: 1 + g.rng.IntN(1<<g.rng.IntN(7)), WindowBytes: g.rng.IntN(12 * windowKeyBytes),
 		})
 		g.must(err)
@@ -388,17 +388,52 @@ func (b rangeCounter) DeleteRange(start, end []byte) error {
 
 func TestSweepWritesFewRangeTombstones(t *testing.T) {
 	g := newGarden(t, 1, memory.New())
-	floor := g.putInTurns(2*pointDeletesMin+1000, 1)
+	floor := g.putInTurns(2*uncoveredMax+1000, 1)
 	g.sweepInSteps(g.engine, SweepPart{Floor: floor, WorkMax: 64, WindowBytes: 16 << 10})
 	if g.ranges != 2 {
 		t.Errorf("%d range tombstones, want 2", g.ranges)
 	}
 }
 
+func TestSweepDeletesALongWindowAtOnce(t *testing.T) {
+	const keys, versions = 100, 10
+	g := newGarden(t, 1, memory.New())
+	floor := g.putInTurns(keys, versions)
+	part := SweepPart{Floor: floor, WorkMax: 64, WindowBytes: 1 << 20, LongWindow: keys * versions}
+	for done := false; !done; {
+		if n := g.historyLength(); n != keys*versions {
+			t.Fatalf("%d entries before the last step", n)
+		}
+		done = g.step(g.engine, part).Done
+	}
+	if n := g.historyLength(); n != 1 || g.ranges != 1 {
+		t.Errorf("%d entries are left after %d range tombstones", n, g.ranges)
+	}
+}
+
+func (g *sweptShard) historyLength() (n int) {
+	for _, err := range historyEntries(g.engine, testShard, 0, 0) {
+		g.must(err)
+		n++
+	}
+	return n
+}
+
+// TestSweepLooksUpAKeyTwice, however many steps it takes: after a restart, the engine may have to
+// pass all of its deleted versions for that.
+func TestSweepLooksUpAKeyTwice(t *testing.T) {
+	g := newGarden(t, 1, memory.New())
+	r, floor := landings{g.engine, new(int)}, g.putInTurns(1, 1000)
+	g.sweepInSteps(r, SweepPart{Floor: floor, Since: 1, WorkMax: 64, WindowBytes: 1 << 20})
+	if *r.count != 2 {
+		t.Errorf("the sweep came to %d versions", *r.count)
+	}
+}
+
 // TestSweepCoversTheEntriesOfOneKeyAsItGoes: after a restart nobody has to step over all of them.
 func TestSweepCoversTheEntriesOfOneKeyAsItGoes(t *testing.T) {
 	g := newGarden(t, 1, memory.New())
-	floor := g.putInTurns(1, 2*pointDeletesMin+1000)
+	floor := g.putInTurns(1, 2*uncoveredMax+1000)
 	g.sweepInSteps(g.engine, SweepPart{Floor: floor, WorkMax: 64, WindowBytes: 1 << 20})
 	if g.ranges != 2 {
 		t.Errorf("%d range tombstones, want 2", g.ranges)

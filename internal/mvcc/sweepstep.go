@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -15,10 +16,22 @@ type sweepStep struct {
 	versions engine.Iterator
 	part     SweepPart
 	done     Swept
-	// pointDeletes counts the deleted entries.
-	pointDeletes int
+	current  *sweptKey
+	// entries counts those that were swept. keepsEntries leaves them to a range tombstone.
+	entries      int
+	keepsEntries bool
 	// key, lower and upper are buffers.
 	key, lower, upper []byte
+}
+
+// sweptKey is what the steps know of a key. Looking it up in each of them could mean to pass all of
+// its deleted versions each time.
+type sweptKey struct {
+	key []byte
+	// newest is the revision of its newest version at or below the floor, 0 if there is none.
+	newest kv.Revision
+	// size estimates that of a version.
+	size int
 }
 
 // run sweeps the next entries of a window.
@@ -47,24 +60,38 @@ func (s *sweepStep) run(r engine.Reader, w *sweepWindow) (err error) {
 // older version superfluous. For the oldest entry, that is the version which the last
 // sweep has kept, without its entry.
 func (s *sweepStep) sweepKey(entries []historyEntry) error {
-	newest, found, err := s.seek(entries[0].key)
-	if err != nil || !found {
-		return err
-	}
-	size, err := s.typicalSize(entries[0], newest)
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if e.rev == newest {
-			return s.sweepBelow(entries, size)
-		}
-		s.key = keyspace.VersionKey(s.key[:0], e.key, e.rev)
-		if err := s.drop(size); err != nil {
+	k, last := s.current, entries[len(entries)-1]
+	if !bytes.Equal(k.key, last.key) || last.rev == k.newest {
+		if err := s.lookUp(entries[0]); err != nil {
 			return err
 		}
 	}
-	return nil
+	if k.newest == 0 {
+		return nil
+	}
+	for _, e := range slices.Backward(entries) { // the engine's order, in which it inserts faster
+		if e.rev == k.newest {
+			continue
+		}
+		s.key = keyspace.VersionKey(s.key[:0], e.key, e.rev)
+		if err := s.drop(k.size); err != nil {
+			return err
+		}
+	}
+	if last.rev != k.newest {
+		return nil
+	}
+	return s.sweepBelow(entries, k.size)
+}
+
+// lookUp makes the key of e the current one, and moves to its newest version at or below the floor.
+func (s *sweepStep) lookUp(e historyEntry) error {
+	newest, found, err := s.seek(e.key)
+	*s.current = sweptKey{key: e.key, newest: newest}
+	if found {
+		s.current.size, err = s.typicalSize(e, newest)
+	}
+	return err
 }
 
 // typicalSize estimates the size of e's version by the size of the newest version,
@@ -170,7 +197,7 @@ func (s *sweepStep) drop(size int) error {
 	return s.batch.Delete(s.key)
 }
 
-// forget deletes those of entries that are below the floor.
+// forget counts, and unless they are kept deletes, those of entries that are below the floor.
 func (s *sweepStep) forget(entries []historyEntry) error {
 	for _, e := range entries {
 		if e.rev == s.part.Floor {
@@ -178,7 +205,9 @@ func (s *sweepStep) forget(entries []historyEntry) error {
 		}
 		s.key = keyspace.HistoryKey(s.key[:0], s.part.Shard, e.rev, e.sub)
 		s.done.HistoryBytes += int64(len(s.key) + len(e.key))
-		s.pointDeletes++
+		if s.entries++; s.keepsEntries {
+			continue
+		}
 		if err := s.batch.Delete(s.key); err != nil {
 			return err
 		}

@@ -66,7 +66,7 @@ type Bounds struct {
 	AnswerBytesMax int
 	// PartKeysMax is how many keys of a range are read before other requests have their
 	// turn. That takes some milliseconds, which delay heartbeats. A part of a lease's keys has
-	// a quarter of PartKeysMax.
+	// a quarter of PartKeysMax. A sweep deletes so many history entries, or more, as a range.
 	PartKeysMax int
 	Turn        TurnBounds
 	// LogKeepEntries is how many applied entries the log keeps for slow followers, as

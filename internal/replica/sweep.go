@@ -8,8 +8,8 @@ import (
 )
 
 // sweep has the progress of deleting compacted versions. Each replica sweeps by itself,
-// without the log. Losing the progress does no harm: deleted versions have no history
-// entries any more.
+// without the log. Losing the progress does no harm: versions that are left still have their
+// history entries.
 type sweep struct {
 	// floor is the floor of the current or last sweep. since is the floor of the previous sweep, 0
 	// as long as an earlier process, or the sender of a snapshot, may have swept further: up to
@@ -61,7 +61,7 @@ func (c *Compaction) Sweep(windowBytes int) bool {
 	b := c.cfg.Engine.NewBatch()
 	done, err := s.sweeper.Step(c.cfg.Engine, b, mvcc.SweepPart{
 		Shard: c.cfg.Shard, Keys: c.state.desc.Range(), Floor: s.floor, Since: s.since,
-		WorkMax: sweepEntriesMax, WindowBytes: windowBytes,
+		WorkMax: sweepEntriesMax, WindowBytes: windowBytes, LongWindow: c.cfg.Bounds.PartKeysMax,
 	})
 	if err == nil {
 		err = b.Commit()
