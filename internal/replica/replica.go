@@ -331,19 +331,12 @@ func (r *Replica) Unreachable(now wire.Instant, node kv.NodeID) {
 
 // Status returns the replica's state. Only a leader fills Replicas.
 func (r *Replica) Status() kv.ShardStatus {
-	basic := r.raft.BasicStatus()
-	st := kv.ShardStatus{
-		ID: r.cfg.Shard, Start: r.state.desc.Start, End: r.state.desc.End, Leader: r.Leader(),
-		Term: basic.GetTerm(), Commit: basic.GetCommit(), Applied: r.state.applied.Index,
-		Revision: r.state.applied.Revision, Replica: r.id, Joining: r.members.Joining(),
+	// A removed replica never campaigns, so Raft would keep the last leader for ever.
+	if r.Leader() == 0 || r.state.desc.IsRemoved(r.id) {
+		return r.LeaderlessStatus()
 	}
-	if !r.role.leader {
-		if r.state.desc.IsRemoved(r.id) {
-			st.Leader = 0 // it never campaigns, so Raft would keep the last one for ever
-		}
-		if st.Leader == 0 {
-			st.Nodes = r.state.desc.VotingNodes()
-		}
+	st := r.ownStatus()
+	if st.Leader = r.Leader(); !r.role.leader {
 		return st
 	}
 	if p := r.giver.planned; p != nil {
@@ -359,4 +352,20 @@ func (r *Replica) Status() kv.ShardStatus {
 		})
 	}
 	return st
+}
+
+// LeaderlessStatus is Status as if the replica knew no leader, and did not lead itself.
+func (r *Replica) LeaderlessStatus() kv.ShardStatus {
+	st := r.ownStatus()
+	st.Nodes = r.state.desc.VotingNodes()
+	return st
+}
+
+func (r *Replica) ownStatus() kv.ShardStatus {
+	basic := r.raft.BasicStatus()
+	return kv.ShardStatus{
+		ID: r.cfg.Shard, Start: r.state.desc.Start, End: r.state.desc.End,
+		Term: basic.GetTerm(), Commit: basic.GetCommit(), Applied: r.state.applied.Index,
+		Revision: r.state.applied.Revision, Replica: r.id, Joining: r.members.Joining(),
+	}
 }

@@ -103,6 +103,27 @@ func TestElectionsTakeTurns(t *testing.T) {
 	})
 }
 
+// Replicas that wait for their turn tell of no leader, and of the nodes that could elect one.
+func TestStatusWhileWaitingForTurn(t *testing.T) {
+	prove(t, many(300), func(st *cluster) {
+		h := st.node(1)
+		st.isolate(h)
+		st.Wait(1500 * time.Millisecond)
+		leaderless := 0
+		for _, s := range h.Worker().Replicas().Status() {
+			if s.Leader != 0 {
+				continue
+			}
+			if leaderless++; len(s.Nodes) != 3 || len(s.Replicas) > 0 {
+				st.Failf("%+v", s)
+			}
+		}
+		if leaderless < 200 {
+			st.Failf("only %d shards have no leader", leaderless)
+		}
+	})
+}
+
 // More than a thousand shards learn of a compaction some at a time, and all of them do. Metrics
 // leave out those that sleep.
 func TestCompactionOfManyShards(t *testing.T) {

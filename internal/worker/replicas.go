@@ -269,14 +269,13 @@ func (rs *Replicas) Status() []kv.ShardStatus {
 	return list
 }
 
-// status describes a replica. One that waits for its turn has lost its leader, even if Raft
-// does not know yet.
+// status describes a replica. One that waits for its turn has lost its leader or its majority,
+// even if Raft does not know yet.
 func (rs *Replicas) status(r *replica.Replica) kv.ShardStatus {
-	st := r.Status()
 	if rs.turns.waiting[r] {
-		st.Leader = 0
+		return r.LeaderlessStatus()
 	}
-	return st
+	return r.Status()
 }
 
 // MeasureTraffic returns the requests a second to each replica since the last call: see
