@@ -84,6 +84,7 @@ func (p *proposals) dropSuperseded(term uint64) {
 
 // committed answers the proposals that are applied, and those that never will be.
 func (p *proposals) committed(_ wire.Instant, out *Output) {
+	out.Answers = slices.Grow(out.Answers, len(p.applied))
 	for _, it := range p.applied {
 		p.queue.release(it)
 		if p.role.leader && it.term == p.role.term {

@@ -119,6 +119,7 @@ func (s *reads) submitMultiRead(now wire.Instant, from Origin, g *wire.MultiRead
 func (s *reads) assignRevision(now wire.Instant, upTo uint64, at kv.Revision, out *Output) {
 	list := s.needRevision
 	s.needRevision = nil
+	out.Answers = slices.Grow(out.Answers, len(list))
 	var left []*read
 	for _, rd := range list {
 		switch {

@@ -121,7 +121,7 @@ type Reply struct {
 }
 
 // Effects are the actions for the caller after a pass, in any order, except that Saves
-// keep theirs. The slices belong to the worker and are valid until the next pass.
+// keep theirs. Sends and Replies belong to the worker and are valid until the next pass.
 type Effects struct {
 	Sends   []replica.Send
 	Saves   []replica.Save

@@ -50,10 +50,16 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 	w.rpc.Resume(now)
 	w.collectEffects(now)
 	schedule.endPass()
-	eff = new(Effects)
-	*eff, w.effects = w.effects, Effects{}
+	w.calls.replies = emptied(w.returned.Replies)
+	w.returned, w.effects = w.effects, Effects{Sends: emptied(w.returned.Sends)}
 	working = working || schedule.hasLongWork() || w.control.HasWork()
-	return eff, busy || w.revisions.requestedLocally || working
+	return new(w.returned), busy || w.revisions.requestedLocally || working
+}
+
+// emptied returns the memory of a list, to use it again.
+func emptied[T any](list []T) []T {
+	clear(list)
+	return list[:0]
 }
 
 // attachLeases sends the requests of leaders here to attach their shard to a lease.
@@ -152,7 +158,7 @@ func (w *Worker) collectEffects(now wire.Instant) {
 	w.effects.Streams = append(w.effects.Streams, w.out.Streams...)
 	w.effects.Births = append(w.effects.Births, w.out.Births...)
 	w.effects.FlushSoon = w.out.FlushSoon
-	w.effects.Replies, w.calls.replies = w.calls.replies, nil
+	w.effects.Replies = w.calls.replies
 	w.effects.System = w.system.update(now)
 	w.effects.WakeAt = w.rpc.SoonAt()
 	for _, at := range [...]wire.Instant{
@@ -162,6 +168,6 @@ func (w *Worker) collectEffects(now wire.Instant) {
 			w.effects.WakeAt = at
 		}
 	}
-	w.out.Sends, w.out.Saves, w.out.Streams, w.out.Births = nil, nil, nil, nil
+	w.out.Sends, w.out.Saves, w.out.Streams, w.out.Births = emptied(w.out.Sends), nil, nil, nil
 	w.out.FlushSoon = false
 }

@@ -103,8 +103,8 @@ func (s *scene) pass() {
 	for more := true; more; {
 		var eff *Effects
 		eff, more = s.worker.Process(s.now)
-		for i := range eff.Sends {
-			s.sent(&eff.Sends[i])
+		for _, send := range eff.Sends {
+			s.sent(&send)
 		}
 		if eff.System != nil && s.system {
 			s.sayf("%s", showSystemState(eff.System))
