@@ -3,6 +3,7 @@ package pebble
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"hash/maphash"
 	"slices"
 )
@@ -23,7 +24,11 @@ type pairs struct {
 }
 
 // pair is the place of a key and its value in pairs.data. word is that of the key in the filter.
-type pair struct{ key, value, end, word uint32 }
+// During a sort, rank has eight bytes of the key, which mostly spare a look at the whole.
+type pair struct {
+	key, value, end, word uint32
+	rank                  uint64
+}
 
 // pairBytes stands for the time that a pair takes, however short it is.
 const pairBytes = 128
@@ -67,10 +72,36 @@ func (p *pairs) key(at pair) []byte { return p.data[at.key:at.value] }
 
 // compare orders pairs by their keys, and equal keys by their age.
 func (p *pairs) compare(a, b pair) int {
+	if a.rank != b.rank {
+		return cmp.Compare(a.rank, b.rank)
+	}
 	if order := bytes.Compare(p.key(a), p.key(b)); order != 0 {
 		return order
 	}
 	return cmp.Compare(a.key, b.key)
+}
+
+// rank sets the ranks, from the bytes that follow the prefix which all keys have.
+func (p *pairs) rank(list []pair) {
+	if len(list) == 0 {
+		return
+	}
+	shared := p.key(list[0])
+	for _, at := range list {
+		key, n := p.key(at), 0
+		if bytes.HasPrefix(key, shared) {
+			continue
+		}
+		for n < len(key) && key[n] == shared[n] {
+			n++
+		}
+		shared = shared[:n]
+	}
+	for i, at := range list {
+		var next [8]byte
+		copy(next[:], p.key(at)[len(shared):])
+		list[i].rank = binary.BigEndian.Uint64(next[:])
+	}
 }
 
 // sorted yields all pairs in the order of compare. It does not touch the filter, so mayHave may
@@ -78,6 +109,7 @@ func (p *pairs) compare(a, b pair) int {
 // Raft log is kept until then.
 func (p *pairs) sorted(yield func(key, value []byte) bool) {
 	for _, list := range p.spaces {
+		p.rank(list)
 		slices.SortFunc(list, p.compare)
 		for _, at := range list {
 			if !yield(p.key(at), p.data[at.value:at.end]) {
