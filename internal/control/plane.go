@@ -78,6 +78,7 @@ func New(cfg Config) *Plane {
 // every input and after the shard has applied entries.
 func (p *Plane) Run(now wire.Instant) {
 	p.runOracle(now)
+	p.offerReleased(now)
 	p.compaction.run(now)
 	p.lessor.run(now)
 }

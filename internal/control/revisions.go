@@ -148,7 +148,21 @@ func (p *Plane) moveOracle(now wire.Instant) {
 		(p.offered && !sys.Members().WantsTransfer() || now-p.releasedAt > resumeAfter):
 		p.offered = false
 		p.resumeOracle(now, sys)
-	case sys.Members().WantsTransfer() && p.Release(now):
+	default:
+		p.offer(now, sys)
+	}
+}
+
+// offerReleased goes on with moveOracle as soon as the mark is committed: all requests wait.
+func (p *Plane) offerReleased(now wire.Instant) {
+	if sys := p.system(); sys != nil && p.releasedAt != 0 && !p.offered {
+		p.offer(now, sys)
+	}
+}
+
+// offer releases the oracle if another node is to lead, and begins the transfer once it may.
+func (p *Plane) offer(now wire.Instant, sys *replica.Replica) {
+	if sys.Members().WantsTransfer() && p.Release(now) {
 		sys.Members().TransferToPreferred()
 		p.offered = sys.Members().TransferInProgress()
 	}
