@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"time"
+
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
 )
@@ -12,13 +14,16 @@ type Network struct {
 	// Drop and Hold, if set, report whether a message is lost, and whether it stays in
 	// transit for now.
 	Drop, Hold func(*Message) bool
-	cut        map[link]bool
+	// Delay, if set, returns how long the messages of a link take.
+	Delay func(from, to kv.NodeID) time.Duration
+	cut   map[link]bool
 }
 
 // Message is a message in transit.
 type Message struct {
 	From, To kv.NodeID
 	wire.Message
+	arrives Time
 }
 
 // RaftOf returns the message of a shard's Raft group, nil if it is none.
@@ -37,7 +42,13 @@ func (d *Cluster) send(from, to kv.NodeID, m *wire.Message) {
 	if err != nil || len(rest) > 0 {
 		d.c.failf("a message of %v does not decode: %w", from, err)
 	}
-	d.Messages = append(d.Messages, Message{from, to, decoded})
+	sent := Message{From: from, To: to, Message: decoded}
+	if d.Delay != nil {
+		delay := d.Delay(from, to)
+		sent.arrives = d.c.now + Time(delay)
+		d.c.after(delay, func() {}) // Wait stops there
+	}
+	d.Messages = append(d.Messages, sent)
 }
 
 // deliver delivers all messages that may arrive now. It reports whether there were any.
@@ -56,6 +67,8 @@ func (d *Cluster) deliver() (busy bool) {
 func (d *Cluster) deliverOne(m *Message) bool {
 	to := d.c.nodes[m.To]
 	switch {
+	case m.arrives > d.c.now:
+		d.Messages = append(d.Messages, *m)
 	case to.state == down:
 		d.refuse(m)
 	case d.cut[link{m.From, m.To}] || d.Drop != nil && d.Drop(m):
@@ -109,8 +122,8 @@ func (d *Cluster) Isolate(n *Node, from ...*Node) {
 // Connect ends all cuts.
 func (d *Cluster) Connect() { clear(d.cut) }
 
-// Heal ends all cuts, Drop and Hold.
+// Heal ends all cuts, Drop, Hold and Delay.
 func (d *Cluster) Heal() {
 	d.Connect()
-	d.Drop, d.Hold = nil, nil
+	d.Drop, d.Hold, d.Delay = nil, nil, nil
 }

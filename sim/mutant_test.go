@@ -16,9 +16,9 @@ const huntSeeds = 150
 // huntFrom has the seeds that last caught the mutants that are hard to find. A hunt begins there,
 // and still tries all seeds if it must.
 var huntFrom = map[mutant.Mutant]uint64{
-	mutant.SkipLeaseCheck: 14, mutant.PromiseNothing: 83, mutant.RenewAfterTransfer: 40,
-	mutant.ForgetVote: 7, mutant.AnswerBeforeRecord: 10, mutant.NoTombstone: 40,
-	mutant.RenewUnlogged: 17, mutant.EndUnclosed: 6, mutant.ForgetFloor: 33,
+	mutant.SkipLeaseCheck: 14, mutant.PromiseNothing: 83, mutant.RenewAfterTransfer: 91,
+	mutant.ForgetVote: 7, mutant.AnswerBeforeRecord: 21, mutant.NoTombstone: 57,
+	mutant.RenewUnlogged: 17, mutant.EndUnclosed: 16, mutant.ForgetFloor: 57,
 }
 
 // TestMutants breaks one rule of the core after the other, and requires that some run

@@ -116,7 +116,7 @@ func (c *faults) strikeAt(n *node, peer kv.NodeID, h stepFaultKind) {
 	case isolate:
 		c.isolate(n)
 	case sever: // until a transaction is aborted, so that retries come too late
-		c.cutFor(c.between(800*time.Millisecond, 2500*time.Millisecond), []link{{n.id, peer}})
+		c.cutFor(c.between(800*time.Millisecond, 4*time.Second), []link{{n.id, peer}})
 	case pause:
 		c.pause(n, c.between(0, 3*time.Second))
 	case crashAnother:

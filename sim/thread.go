@@ -26,8 +26,7 @@ type thread struct {
 	seen map[kv.ShardID]seen
 	// mapVersion is the version of the last shard map that the worker has learned.
 	mapVersion uint64
-	// wakeAt is the last time at which the worker has asked for a pass.
-	wakeAt wire.Instant
+	timer      wakeTimer
 }
 
 // input is an input of a worker; exactly one of call, saved, lost, unreachable and
@@ -110,18 +109,21 @@ func (t *thread) readAhead(list func(*mvcc.Upcoming)) {
 	u.Keep()
 }
 
-// setTimer makes the thread run at a time of its node's clock, 0 for never. If that clock stops
-// meanwhile, the timer ends early, and the next pass sets it again.
-func (t *thread) setTimer(now, at wire.Instant) {
-	if at != 0 && at != t.wakeAt {
-		t.node.whenRunning(t.node.local(time.Duration(at-now))+time.Microsecond, func() {
-			if t.wakeAt == at {
-				t.wakeAt = 0
-				t.wake(0)
+// wakeTimer is when a thread or a hub runs next without an input.
+type wakeTimer struct{ at wire.Instant }
+
+// set calls wake at a time of a node's clock, 0 for never. If that clock stops meanwhile, the timer
+// ends early, and the next pass sets it again.
+func (t *wakeTimer) set(n *node, now, at wire.Instant, wake func(time.Duration)) {
+	if at != 0 && at != t.at {
+		n.whenRunning(n.local(time.Duration(at-now))+time.Microsecond, func() {
+			if t.at == at {
+				t.at = 0
+				wake(0)
 			}
 		})
 	}
-	t.wakeAt = at
+	t.at = at
 }
 
 func (t *thread) pass(now wire.Instant) {
@@ -129,7 +131,7 @@ func (t *thread) pass(now wire.Instant) {
 	eff, more := t.worker.Process(now)
 	t.node.c.observer.observe(t)
 	t.node.c.observer.regard(t)
-	t.setTimer(now, eff.WakeAt)
+	t.timer.set(t.node, now, eff.WakeAt, t.wake)
 	if t.node.c.faults.hiccup(t.node) || t.node.suspendsAfter(eff) {
 		t.held = eff
 		t.wake(0)

@@ -23,6 +23,7 @@ type hub struct {
 	lastID    watch.StreamID
 	// mapVersion is the version of the last shard map that the hub has learned.
 	mapVersion uint64
+	timer      wakeTimer
 }
 
 func newHub(n *node) *hub {
@@ -76,6 +77,7 @@ func (h *hub) run() {
 		in(now)
 	}
 	eff := h.machine.Process(now)
+	h.timer.set(h.node, now, eff.WakeAt, h.wake)
 	if h.node.c.faults.hiccup(h.node) {
 		h.held = &eff
 		h.wake(0)

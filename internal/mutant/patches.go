@@ -491,13 +491,13 @@ func (s *reads) len() int {`,
 	},
 	{
 		"internal/worker/calls.go",
-		"\tcs.takeRevision(c, over)\n}",
+		"\tcs.takeRevision(c)\n}",
 		`	if mutant.Is(mutant.ReadStaleLast) && cs.revisions.allocated > 0 {
 		c.at = cs.revisions.allocated
-		cs.read(now, c, over)
+		cs.read(now, c)
 		return
 	}
-	cs.takeRevision(c, over)
+	cs.takeRevision(c)
 }`,
 	},
 	{

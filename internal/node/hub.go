@@ -69,6 +69,8 @@ func (n *Node) endHub() {
 // run handles inputs until the hub ends.
 func (h *hub) run() {
 	var inputs []hubInput
+	timer := newWakeTimer(func() { h.put(func(wire.Instant, *watch.Hub) {}) })
+	defer timer.Stop()
 	for {
 		var ok bool
 		if inputs, ok = h.take(inputs); !ok {
@@ -80,6 +82,7 @@ func (h *hub) run() {
 		}
 		eff := h.machine.Process(now)
 		h.carryOut(eff)
+		timer.set(now, eff.WakeAt)
 		h.machine.Reuse(eff)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mvcc"
@@ -61,8 +60,8 @@ func newThread(n *Node, index int) *thread {
 func (t *thread) run() {
 	defer t.stopForOldCopy()
 	var events []event
-	more, wakeAt := false, wire.Instant(0)
-	timer := time.AfterFunc(time.Hour, func() { t.inbox.put(event{}) })
+	more := false
+	timer := newWakeTimer(func() { t.inbox.put(event{}) })
 	defer timer.Stop()
 	for {
 		var ok bool
@@ -79,10 +78,7 @@ func (t *thread) run() {
 		var eff *worker.Effects
 		eff, more = t.worker.Process(now)
 		t.carryOut(eff)
-		if eff.WakeAt != 0 && eff.WakeAt != wakeAt {
-			timer.Reset(time.Duration(eff.WakeAt - now))
-		}
-		wakeAt = eff.WakeAt
+		timer.set(now, eff.WakeAt)
 	}
 	t.refuseAll()
 }

@@ -77,7 +77,7 @@ func (f *followerReads) submit(now wire.Instant, from Origin, rng *wire.RangeAt,
 		return false
 	case rng.IfClosed && w.revision() <= f.closed.upTo:
 		f.readAt(now, &w, rng.At, out)
-	case f.role.lead == 0 || !f.HearsLeader(now) || now < f.pausedUntil,
+	case f.members.LeaderToAsk() == 0 || !f.HearsLeader(now) || now < f.pausedUntil,
 		now < f.shortPausedUntil && !rng.MayBeLong():
 		return false
 	case f.revisions.IsSelfSequenced():
@@ -116,6 +116,9 @@ func (f *followerReads) readClosed(now wire.Instant, out *Output) {
 
 // ask asks the leader for its commit index, for the reads since the last question.
 func (f *followerReads) ask(now wire.Instant, out *Output) {
+	if len(f.waiting) > 0 && f.waiting[0].term != f.role.term {
+		f.refuseAll(out) // a former leader drops its questions
+	}
 	if n := len(f.waiting); n == 0 || f.waiting[n-1].question != 0 {
 		return
 	}
@@ -180,9 +183,7 @@ func (f *followerReads) read(now wire.Instant, w *followerRead, out *Output) {
 
 func (f *followerReads) readAt(now wire.Instant, w *followerRead, at kv.Revision, out *Output) {
 	switch spans := []kv.Range{w.rng.Range}; {
-	case !f.covers(spans):
-		f.answer(w.origin, &wire.Response{Code: wire.CodeWrongShard}, out)
-	case f.role.installing > 0:
+	case !f.covers(spans), f.role.installing > 0: // the leader may have applied a merge already
 		f.refuse(w.origin, out)
 	default:
 		f.reads.carryOut(now, &read{
@@ -216,6 +217,12 @@ func (f *followerReads) tick(now wire.Instant, out *Output) {
 	}
 	f.waiting = slices.DeleteFunc(f.waiting, timedOut)
 	f.unclosed = slices.DeleteFunc(f.unclosed, timedOut)
+}
+
+// stepDown refuses all reads. A follower gets it when the shard has given its keys, or it ends.
+func (f *followerReads) stepDown(out *Output) {
+	f.waiting, f.unclosed = append(f.waiting, f.unclosed...), nil
+	f.refuseAll(out)
 }
 
 func (f *followerReads) refuseAll(out *Output) {

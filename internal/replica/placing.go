@@ -102,7 +102,19 @@ func (m *Members) takeHurry() bool {
 // isOutgoing reports whether this replica is removed, or is about to be. It then gets no more
 // entries, perhaps not even the commit of its removal.
 func (m *Members) isOutgoing() bool {
-	return !slices.Contains(m.state.desc.Nodes, m.cfg.Node) && m.isPlaced()
+	if slices.Contains(m.state.desc.Nodes, m.cfg.Node) {
+		return false
+	}
+	self, listed := m.state.desc.Replica(m.id)
+	return !listed || self.Learner || m.isPlaced()
+}
+
+// LeaderToAsk is Leader, but 0 on an outgoing follower: it may never hear of the next one.
+func (m *Members) LeaderToAsk() kv.NodeID {
+	if !m.role.leader && m.isOutgoing() {
+		return 0
+	}
+	return m.Leader()
 }
 
 // lastChange is the last change of members that was applied here.

@@ -13,6 +13,10 @@ const (
 	RetryMax = wire.Instant(100 * time.Millisecond)
 )
 
+// NextPause returns the pause that follows one, or 0. Pauses grow slowly, so that a request is not
+// much later than what it waits for.
+func NextPause(last wire.Instant) wire.Instant { return min(max(last+last/4, RetryMin), RetryMax) }
+
 // Policy says how a request is repeated. With the zero value it goes to the leader, and
 // is only sent again if the node is lost.
 type Policy struct {
@@ -71,7 +75,7 @@ type Call struct {
 	listed bool
 	// leaderless says that the last node asked knew no leader.
 	leaderless bool
-	// version is the version of the shard map when the call began. knew is the leader
+	// version is the version of the shard map that chose the shard. knew is the leader
 	// that this node's replica knew at the last try.
 	version uint64
 	knew    kv.NodeID

@@ -64,9 +64,14 @@ func (c *Client) NextID() uint64 {
 }
 
 // Do sends the request of a call that is not pending.
-func (c *Client) Do(now wire.Instant, call *Call) {
+func (c *Client) Do(now wire.Instant, call *Call) { c.DoByMap(now, call, c.shards.Version()) }
+
+// DoByMap is Do for a call whose shard was chosen by a version of the map. If that is an earlier
+// one, and the shard lacks the keys, the call ends without waiting for the next.
+func (c *Client) DoByMap(now wire.Instant, call *Call, version uint64) {
 	call.tries, call.pause, call.hint = 0, 0, 0
 	c.begin(now, call)
+	call.version = version
 	c.send(now, call)
 }
 
@@ -129,7 +134,7 @@ func (c *Client) target(now wire.Instant, call *Call) kv.NodeID {
 // pause plans the next try after a pause.
 func (c *Client) pause(now wire.Instant, call *Call) {
 	delete(c.open, call.id)
-	call.pause = min(max(2*call.pause, RetryMin), RetryMax)
+	call.pause = NextPause(call.pause)
 	call.state, call.dueAt = paused, now+call.pause
 	c.noteDue(call)
 }
@@ -145,9 +150,16 @@ func (c *Client) noteDue(call *Call) {
 	}
 }
 
-// SoonAt returns when Tick should be called because a short pause ends, 0 if none does. An
+// SoonAt returns when EndPauses should be called because a short pause ends, 0 if none does. An
 // owner that waits for its next regular tick only makes that pause longer.
 func (c *Client) SoonAt() wire.Instant { return c.soonAt }
+
+// EndPauses is Tick, if the time of SoonAt has come.
+func (c *Client) EndPauses(now wire.Instant) {
+	if c.soonAt != 0 && now >= c.soonAt {
+		c.Tick(now)
+	}
+}
 
 // Resume sends the requests again that are paused because their shard had no leader, if
 // this node's replica now knows one. It costs nothing if there are none.
@@ -184,6 +196,16 @@ func (c *Client) failed(now wire.Instant, call *Call, resp *wire.Response) {
 	c.pause(now, call)
 }
 
+// askNext is failed for a request to any replica. It makes no pause during the first tries, one for
+// each node that may have the shard. While that moves, several of them have no replica.
+func (c *Client) askNext(now wire.Instant, call *Call, resp *wire.Response) {
+	if call.endsOnFailure() || call.tries >= len(c.holders(call.Shard)) {
+		c.failed(now, call, resp)
+		return
+	}
+	c.send(now, call)
+}
+
 // Receive handles a response, and reports whether it belongs to a pending call.
 func (c *Client) Receive(now wire.Instant, from kv.NodeID, resp *wire.Response) bool {
 	call, ok := c.open[resp.ID]
@@ -201,6 +223,8 @@ func (c *Client) Receive(now wire.Instant, from kv.NodeID, resp *wire.Response) 
 	case wire.CodeRetry:
 		if call.Policy.AnyReplica { // this one is behind, others may not be
 			call.hint = c.after(call.Shard, from)
+			c.askNext(now, call, resp)
+			break
 		}
 		c.failed(now, call, resp)
 	case wire.CodeWrongShard:
@@ -246,7 +270,7 @@ func (c *Client) redirect(now wire.Instant, from kv.NodeID, call *Call, resp *wi
 	}
 	if call.Policy.AnyReplica {
 		c.avoidReplica(now, call.Shard, from)
-		c.failed(now, call, resp)
+		c.askNext(now, call, resp)
 		return
 	}
 	if resp.Leader == 0 || resp.Leader == from {

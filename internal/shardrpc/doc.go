@@ -11,6 +11,8 @@
 //	          ├──wrong shard──> asks for a newer map ──> Done
 //	          └──any other answer──> Done
 //
+// A new request for any replica goes on to the other nodes of its shard without a pause.
+//
 // A client has the shard map, and keeps it current: it asks for a newer one when a shard
 // refuses keys or a node announces one, and takes the maps that its owner gets otherwise
 // (UpdateMap).
@@ -21,6 +23,6 @@
 //  2. A request with Policy.Once is sent again only if no node can have carried it out.
 //  3. Each try has its own request ID. A late result of an earlier try counts, a late
 //     error does not.
-//  4. Done gets CodeWrongShard when the client has a newer map than at Do, or after a
-//     pause. So owners can route the request again at once.
+//  4. Done gets CodeWrongShard when the client has a newer map than the one that chose the
+//     shard, or after a pause. So owners can route the request again at once.
 package shardrpc

@@ -46,6 +46,8 @@ type Effects struct {
 	Map *placement.Map
 	// Unfinished asks for another call of Process, even if there is no input.
 	Unfinished bool
+	// WakeAt asks for one at a time before the next tick, 0 for none.
+	WakeAt wire.Instant
 }
 
 // Send is a request to a node, which may be this one.
@@ -107,11 +109,13 @@ func (h *Hub) nextNumber() uint64 {
 // Process returns the effects of the inputs since the last call.
 func (h *Hub) Process(now wire.Instant) Effects {
 	h.now = now
+	h.rpc.EndPauses(now)
 	h.effects.Unfinished = h.dropEnded()
 	h.startCatchUps()
 	h.resume()
 	h.askOracle()
 	eff := h.effects
+	eff.WakeAt = h.rpc.SoonAt()
 	h.effects = Effects{Deliveries: h.spare}
 	h.spare = nil
 	return eff

@@ -15,6 +15,8 @@ import (
 type call struct {
 	req        Request
 	shardCalls []*shardCall
+	// mapVersion is that of the shard map by which it was last routed.
+	mapVersion uint64
 	// at is the revision from the oracle at which a range is read; 0 if the shard chooses one.
 	at   kv.Revision
 	done bool
@@ -83,6 +85,7 @@ func (cs *calls) begin(now wire.Instant, c *call) {
 
 // route sends a call to its shards, for the first time or again.
 func (cs *calls) route(now wire.Instant, c *call) {
+	c.mapVersion = cs.shards().Version()
 	switch req := &c.req; {
 	case req.Txn != nil:
 		cs.routeTxn(now, c)
@@ -141,20 +144,20 @@ func (cs *calls) coordinate(c *call) *txnCoordinator {
 // routeRange sends a range to its shards. They all read at one revision, taken after the request
 // arrived: here, unless the only shard of the cluster assigns revisions itself.
 func (cs *calls) routeRange(now wire.Instant, c *call) {
-	req := c.req.Range
+	if m := cs.shards(); c.req.Range.Serializable || m.Oracle() != kv.SystemShard {
+		cs.read(now, c)
+		return
+	}
+	cs.takeRevision(c)
+}
+
+// shardsOf returns the shards that a range needs.
+func (cs *calls) shardsOf(req *kv.RangeRequest) []placement.Shard {
 	over := cs.shards().Overlapping(req.Range)
-	if cs.needsOnlyOracle(req) {
-		cs.takeRevision(c, nil)
-		return
+	if len(over) == 0 && !cs.needsOnlyOracle(req) { // an empty range lies in any shard
+		return []placement.Shard{*cs.shards().Locate(req.Start)}
 	}
-	if len(over) == 0 { // an empty range lies in any shard, but still needs a revision
-		over = []placement.Shard{*cs.shards().Locate(req.Start)}
-	}
-	if req.Serializable || len(over) == 1 && cs.shards().Oracle() != kv.SystemShard {
-		cs.read(now, c, over)
-		return
-	}
-	cs.takeRevision(c, over)
+	return over
 }
 
 // needsOnlyOracle reports whether a range asks for nothing but the current revision, and no shard
@@ -165,11 +168,13 @@ func (cs *calls) needsOnlyOracle(req *kv.RangeRequest) bool {
 }
 
 // read sends a range to its shards, unless it is compacted: they may not know that yet.
-func (cs *calls) read(now wire.Instant, c *call, over []placement.Shard) {
+func (cs *calls) read(now wire.Instant, c *call) {
 	if err := mvcc.CheckFloor(c.req.Range.Revision, cs.revisions.compacted); err != nil {
 		cs.finish(c, Reply{Err: err})
 		return
 	}
+	over := cs.shardsOf(c.req.Range)
+	c.mapVersion = cs.shards().Version()
 	if len(over) == 0 {
 		cs.finish(c, Reply{Range: &kv.RangeResponse{Revision: c.at}})
 		return
@@ -181,18 +186,19 @@ func (cs *calls) read(now wire.Instant, c *call, over []placement.Shard) {
 	cs.askShard(now, c, over[0].ID, wire.Request{Range: cs.part(c, over[0])})
 }
 
-// takeRevision asks the oracle for the revision at which to read a range.
-func (cs *calls) takeRevision(c *call, over []placement.Shard) {
+// takeRevision asks the oracle for the revision at which to read a range. The shard map may change
+// meanwhile.
+func (cs *calls) takeRevision(c *call) {
 	cs.revisions.client.Add(oracle.RevisionRequest{
 		Granted: func(now wire.Instant, base kv.Revision) {
 			if !c.done {
 				c.at = base - 1
-				cs.read(now, c, over)
+				cs.read(now, c)
 			}
 		},
 		Lost: func(wire.Instant) {
 			if !c.done {
-				cs.takeRevision(c, over)
+				cs.takeRevision(c)
 			}
 		},
 	})

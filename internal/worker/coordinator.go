@@ -61,7 +61,7 @@ func (t *txnCoordinator) startTry(now wire.Instant) {
 		t.call.req.Deadline = max(t.call.req.Deadline, t.call.req.CountDeadline)
 	}
 	t.tries++
-	t.try = t.plan()
+	t.try, t.call.mapVersion = t.plan(), t.calls.shards().Version()
 	if t.next = 0; t.inLine {
 		t.try.WaitInLine()
 	}

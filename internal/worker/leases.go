@@ -80,7 +80,7 @@ func (cs *calls) leaseInactive(now wire.Instant, sc *shardCall, resp *wire.Respo
 		switch {
 		case sc.call.done:
 		case err == nil:
-			cs.rpc.Do(now, &sc.Call)
+			cs.rpc.DoByMap(now, &sc.Call, sc.call.mapVersion)
 		case errors.Is(err, kv.ErrLeaseNotFound) && !namesLease(sc.Request.Txn, id):
 			// The put keeps the lease of a key, and both are gone.
 			cs.rpc.Retry(now, &sc.Call)

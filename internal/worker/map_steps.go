@@ -22,7 +22,7 @@ type mapSteps struct {
 	// shards are the affected shards of this worker.
 	shards []kv.ShardID
 	// reporting tells that a report is pending. After an error it is repeated at
-	// retryAt.
+	// retryAt, or with the next map.
 	reporting bool
 	retryAt   wire.Instant
 }
@@ -34,7 +34,7 @@ const reportTimeout = wire.Instant(time.Second)
 
 // find finds the affected shards by the current shard map.
 func (s *mapSteps) find() {
-	s.shards = nil
+	s.shards, s.retryAt = nil, 0
 	for _, shard := range s.affected(s.calls.shards()) {
 		if s.replicas.cfg.Slot.has(shard) {
 			s.shards = append(s.shards, shard)
@@ -61,7 +61,7 @@ func (s *mapSteps) report(now wire.Instant) bool {
 			Deadline: now + reportTimeout,
 		}, func(now wire.Instant, r Reply) {
 			s.reporting = false
-			if r.Err != nil {
+			if r.Err != nil && next.NewerThan(s.calls.shards()) {
 				s.retryAt = now + retryMax
 				s.calls.rpc.RefreshMap(now) // another change of the map may have come first
 			}

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -21,9 +22,7 @@ const (
 func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 	schedule := &w.replicas.schedule
 	schedule.beginPass()
-	if at := w.rpc.SoonAt(); at != 0 && now >= at {
-		w.rpc.Tick(now)
-	}
+	w.rpc.EndPauses(now)
 	for _, shard := range [2]kv.ShardID{kv.SystemShard, w.rpc.Map().Oracle()} {
 		w.replicas.touch(shard) // the control plane may give their leaders work
 	}
@@ -50,10 +49,18 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 	w.rpc.Resume(now)
 	w.collectEffects(now)
 	schedule.endPass()
-	w.calls.replies = emptied(w.returned.Replies)
-	w.returned, w.effects = w.effects, Effects{Sends: emptied(w.returned.Sends)}
+	eff = w.takeEffects()
 	working = working || schedule.hasLongWork() || w.control.HasWork()
-	return new(w.returned), busy || w.revisions.requestedLocally || working
+	return eff, busy || w.revisions.requestedLocally || working
+}
+
+// takeEffects returns the effects of this pass. The next one gets the lists of the pass before.
+func (w *Worker) takeEffects() *Effects {
+	eff := new(w.effects)
+	spent := cmp.Or(eff.previous, &Effects{})
+	w.calls.replies, eff.previous = emptied(spent.Replies), nil
+	w.effects = Effects{Sends: emptied(spent.Sends), previous: eff}
+	return eff
 }
 
 // emptied returns the memory of a list, to use it again.

@@ -163,7 +163,7 @@ func (rs *Replicas) wake(r *replica.Replica) {
 // leaderOf returns the leader of a shard if its replica here knows it, else 0.
 func (rs *Replicas) leaderOf(shard kv.ShardID) kv.NodeID {
 	if r, ok := rs.byShard[shard]; ok && !rs.turns.waiting[r] {
-		return r.Leader()
+		return r.Members().LeaderToAsk()
 	}
 	return 0
 }

@@ -20,7 +20,9 @@ type Revisions struct {
 	compacted kv.Revision
 	// pauseUntil is when to ask again after an error; pause is the last pause.
 	pauseUntil, pause wire.Instant
-	rounds            rounds
+	// failures counts the errors since the last answer.
+	failures int
+	rounds   rounds
 	// heldUntil is when the writes that wait for a round go on, 0 if none does.
 	heldUntil wire.Instant
 	// requestedLocally is set by a request to a replica of this worker, which may need a revision,
@@ -140,17 +142,23 @@ func (v *Revisions) policyFor(batch *oracle.Batch) shardrpc.Policy {
 
 var askLastRevision = wire.Request{Oracle: &wire.OracleRequest{}}
 
+// oracleRedirects is how often another node is asked without a pause, when the oracle has moved.
+const oracleRedirects = 4
+
 // receive distributes the revisions from the oracle.
 func (v *Revisions) receive(now wire.Instant, batch *oracle.Batch, resp *wire.Response) {
 	if resp.Oracle != nil {
-		v.pause, v.compacted = 0, max(v.compacted, resp.Oracle.Compacted)
+		v.failures, v.pause, v.compacted = 0, 0, max(v.compacted, resp.Oracle.Compacted)
 		v.client.Answer(now, batch, resp.Oracle.Base)
 		v.ObserveAllocated(now, resp.Oracle.Base-1)
 		return
 	}
 	v.client.Fail(now, batch)
-	if resp.Code != wire.CodeTimeout { // a timeout was pause enough
-		v.pause = min(max(2*v.pause, retryMin), retryMax)
+	switch v.failures++; {
+	case resp.Code == wire.CodeTimeout: // that was pause enough
+	case resp.Code == wire.CodeNotLeader && v.failures <= oracleRedirects:
+	case now >= v.pauseUntil:
+		v.pause = shardrpc.NextPause(v.pause)
 		v.pauseUntil = now + v.pause
 	}
 }

@@ -24,7 +24,7 @@ func (cs *calls) askShard(
 	}
 	sc.Done = func(now wire.Instant, resp *wire.Response) { cs.shardAnswered(now, sc, resp) }
 	c.shardCalls = append(c.shardCalls, sc)
-	cs.rpc.Do(now, &sc.Call)
+	cs.rpc.DoByMap(now, &sc.Call, c.mapVersion)
 	return sc
 }
 

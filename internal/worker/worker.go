@@ -36,10 +36,9 @@ type Worker struct {
 	system    systemMonitor
 	control   *control.Plane
 
-	// out is what the replicas want to be done, effects what the worker does. returned are
-	// the effects of the last pass.
-	out               replica.Output
-	effects, returned Effects
+	// out is what the replicas want to be done, effects what the worker does.
+	out     replica.Output
+	effects Effects
 }
 
 // Open opens this worker's replicas in the engine. When it returns, the first records

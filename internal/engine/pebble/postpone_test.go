@@ -32,7 +32,6 @@ func addLayers(t *testing.T, e *Engine, layers int) {
 // endsOfPostponing each end it, if l0Due+1 layers are postponed.
 var endsOfPostponing = map[string]func(*testing.T, *Engine){
 	"more layers": func(t *testing.T, e *Engine) { addLayers(t, e, postponedMax-1) },
-	"no writes":   func(*testing.T, *Engine) { time.Sleep(postponedIdle) },
 	"defragment":  func(t *testing.T, e *Engine) { noError(t, e.ReclaimAll()) },
 	"lookups": func(_ *testing.T, e *Engine) {
 		for range compactionCost / lookupCost / (l0Due + 1) {
@@ -68,7 +67,7 @@ func TestPostponingEnds(t *testing.T) {
 				}
 				began := time.Now()
 				end(t, e)
-				if took := time.Since(began); took > time.Second && name != "no writes" {
+				if took := time.Since(began); took > time.Second {
 					t.Errorf("%s took %v", name, took)
 				}
 				time.Sleep(2 * scheduleInterval)
@@ -106,13 +105,13 @@ func TestPostponedLayersAreNoLag(t *testing.T) {
 	})
 }
 
-func TestPostponedLayersAreCompactedAfterAStart(t *testing.T) {
+func TestPostponingEndsWithoutWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		opts := Options{FS: sizedFS{vfs.NewMem(), postponedFreeBytes}}
 		e := mustOpen(t, opts)
 		addLayers(t, e, l0Due+1)
 		noError(t, e.Close())
-		e = mustOpen(t, opts)
+		e = mustOpen(t, opts) // also after a start
 		if time.Sleep(postponedIdle + time.Second); e.backlog().l0Layers != 0 {
 			t.Errorf("%+v", e.backlog())
 		}
