@@ -35,10 +35,11 @@ type revocation struct {
 	// batch must be applied before the step is finished.
 	batch uint64
 	// open counts the missing answers to the step that began at since, failed tells that one
-	// was an error. retryAt is when a failed step is repeated; it is 0 until one fails.
-	open           int
-	failed         bool
-	since, retryAt wire.Instant
+	// was an error, outdated that the map had changed by then. retryAt is when a failed step is
+	// repeated; it is 0 until one fails.
+	open             int
+	failed, outdated bool
+	since, retryAt   wire.Instant
 	// keys are the attached keys that were found, and bytesMax bounds the transaction
 	// that deletes them. deletedAt is the revision of their deletion.
 	keys      []attachedKey
@@ -167,7 +168,7 @@ func (l *lessor) enterStep(now wire.Instant, e *revocation, step revokeStep) {
 	if len(e.shards) == 0 && step < stepRemove {
 		step = stepRemove
 	}
-	e.step, e.open, e.failed, e.since = step, 0, false, now
+	e.step, e.open, e.failed, e.outdated, e.since = step, 0, false, false, now
 	switch step {
 	case stepClose:
 		l.askShards(now, e, wire.LeaseClose)
@@ -188,9 +189,12 @@ func (l *lessor) shardsOf(id kv.LeaseID) []kv.ShardID {
 	return l.plane.appliedMap(l.plane.system()).WithChildren(l.Shards(id))
 }
 
+// errOutdated stands for the refusal of a shard that may have been split or merged meanwhile.
+var errOutdated = errors.New("the shard map has changed")
+
 // askShards sends an operation to all shards that may have keys attached to the lease.
 func (l *lessor) askShards(now wire.Instant, e *revocation, op wire.LeaseOp) {
-	term := l.term
+	term, version := l.term, l.plane.cfg.Map().Version()
 	e.open = len(e.shards)
 	for _, shard := range e.shards {
 		req := &wire.Lease{Op: op, ID: e.id, GrantID: e.grantID}
@@ -203,10 +207,14 @@ func (l *lessor) askShards(now wire.Instant, e *revocation, op wire.LeaseOp) {
 				if l.term != term {
 					return
 				}
-				if errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrTimeout) {
+				silent := errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrTimeout)
+				if silent {
 					l.queue.noteSilent(shard)
 				} else {
 					l.queue.release(shard)
+				}
+				if err != nil && !silent && l.plane.cfg.Map().Version() != version {
+					err = errOutdated
 				}
 				l.shardAnswered(now, e, resp, err)
 			})
@@ -220,6 +228,8 @@ func (l *lessor) shardAnswered(
 ) {
 	e.open--
 	switch {
+	case errors.Is(err, errOutdated):
+		e.outdated = true
 	case err != nil:
 		e.failed = true
 	case e.step == stepKeys:
@@ -237,6 +247,8 @@ func (l *lessor) shardAnswered(
 	case e.open > 0:
 	case e.failed:
 		l.queue.retry(e, now+shardrpc.RetryMax)
+	case e.outdated:
+		l.enterStep(now, e, e.step)
 	case e.step == stepClose:
 		l.enterStep(now, e, stepKeys)
 	case e.step == stepKeys && len(e.keys) > 0:

@@ -51,12 +51,12 @@ var patches = []Patch{
 	},
 	{
 		"internal/control/revocation.go",
-		`	e.step, e.open, e.failed, e.since = step, 0, false, now
+		`	e.step, e.open, e.failed, e.outdated, e.since = step, 0, false, false, now
 `,
 		`	if step == stepClose && mutant.Is(mutant.EndUnclosed) {
 		step = stepKeys
 	}
-	e.step, e.open, e.failed, e.since = step, 0, false, now
+	e.step, e.open, e.failed, e.outdated, e.since = step, 0, false, false, now
 `,
 	},
 	{
