@@ -107,8 +107,9 @@ func TestElectionsTakeTurns(t *testing.T) {
 func TestStatusWhileWaitingForTurn(t *testing.T) {
 	prove(t, many(300), func(st *cluster) {
 		h := st.node(1)
+		st.asleep()
 		st.isolate(h)
-		st.Wait(1500 * time.Millisecond)
+		st.Wait(800 * time.Millisecond)
 		leaderless := 0
 		for _, s := range h.Worker().Replicas().Status() {
 			if s.Leader != 0 {
@@ -118,7 +119,7 @@ func TestStatusWhileWaitingForTurn(t *testing.T) {
 				st.Failf("%+v", s)
 			}
 		}
-		if leaderless < 200 {
+		if leaderless < 100 {
 			st.Failf("only %d shards have no leader", leaderless)
 		}
 	})

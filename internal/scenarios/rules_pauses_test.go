@@ -47,6 +47,9 @@ type load struct {
 	watchers []*watcher
 	// unheard are the writes that some watcher has not had.
 	unheard []timedOp
+	// leases are to be revoked, and floor is that of the last compaction.
+	leases []kv.LeaseID
+	floor  kv.Revision
 }
 
 type timedOp struct {
@@ -83,9 +86,7 @@ func (l *load) anyRequest() (kind string, req worker.Request) {
 	case 0:
 		return "put of " + key, puts(key, "v")
 	case 1:
-		req = puts(key, "v")
-		req.Txn.Success[0].Put.Lease = loadLease
-		return "leased put of " + key, req
+		return "leased put of " + key, putsLeased(key, loadLease)
 	case 2:
 		return "transaction of " + key, puts(key, "v", l.anyKey()+"+", "v")
 	case 3:
@@ -95,10 +96,10 @@ func (l *load) anyRequest() (kind string, req worker.Request) {
 	case 4, 5:
 		kind, req = "get of "+key, gets(key)
 	case 6:
-		kind, req = "page from "+key, gets(key)
-		req.Range.End, req.Range.Limit, req.Range.WantCount = nil, 5, true
+		kind, req = "page from "+key, listsFrom(key)
+		req.Range.Limit, req.Range.WantCount = 5, true
 	default:
-		return l.anyLeaseRequest()
+		return l.anyClusterRequest()
 	}
 	if req.Range.Serializable = l.rng.IntN(3) == 0; req.Range.Serializable {
 		kind = "serializable " + kind
@@ -106,10 +107,25 @@ func (l *load) anyRequest() (kind string, req worker.Request) {
 	return kind, req
 }
 
-func (l *load) anyLeaseRequest() (kind string, req worker.Request) {
-	if l.rng.IntN(3) == 0 {
+func putsLeased(key string, lease kv.LeaseID) worker.Request {
+	req := puts(key, "v")
+	req.Txn.Success[0].Put.Lease = lease
+	return req
+}
+
+func (l *load) anyClusterRequest() (kind string, req worker.Request) {
+	const revisionsKept = 100
+	switch choice := l.rng.IntN(5); {
+	case choice == 0:
 		id := loadLease + kv.LeaseID(l.lastOp)
-		return "grant", leaseRequest(wire.Lease{Op: wire.LeaseGrant, ID: id, TTL: 2})
+		return "grant", leaseRequest(wire.Lease{Op: wire.LeaseGrant, ID: id, TTL: 3600})
+	case choice == 1 && len(l.leases) > 0:
+		id := l.leases[0]
+		l.leases = l.leases[1:]
+		return "revocation", leaseRequest(wire.Lease{Op: wire.LeaseRevoke, ID: id})
+	case choice == 2 && l.told > l.floor+revisionsKept+revisionsKept/4:
+		l.floor = l.told - revisionsKept
+		return "compaction", compacts(l.floor)
 	}
 	return "renewal", leaseRequest(wire.Lease{Op: wire.LeaseKeepAlive, ID: loadLease})
 }
@@ -126,7 +142,10 @@ func (l *load) run(d time.Duration) {
 		}
 		l.Wait(time.Duration(l.rng.IntN(5)) * time.Millisecond)
 		h.Resume()
-		l.waiting = slices.DeleteFunc(l.waiting, l.isAnswered)
+		earlier := l.waiting
+		l.waiting = nil // some answers lead to further requests
+		earlier = slices.DeleteFunc(earlier, l.isAnswered)
+		l.waiting = append(earlier, l.waiting...)
 		l.unheard = slices.DeleteFunc(l.unheard, l.isHeard)
 	}
 }
@@ -146,6 +165,11 @@ func (l *load) isAnswered(o timedOp) bool {
 		l.Failf("%s: %s: %w", l.step, o.what, o.reply.Err)
 	case o.Txn != nil && !mvcc.ReadOnly(o.Txn):
 		l.unheard = append(l.unheard, o)
+		if id := o.Txn.Success[0].Put.Lease; id > loadLease {
+			l.leases = append(l.leases, id)
+		}
+	case o.Lease != nil && o.Lease.Op == wire.LeaseGrant:
+		l.ask("put with a new lease", putsLeased(l.anyKey(), o.Lease.ID))
 	}
 	return o.reply != nil
 }
