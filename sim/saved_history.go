@@ -2,13 +2,13 @@ package sim
 
 import (
 	"cmp"
+	"errors"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mvcc"
 )
 
 // savedHistories keeps the commits that replicas sweep.
@@ -151,21 +151,42 @@ func (h *savedHistory) takeUnclosed(
 func (h *savedHistory) readNext(
 	e engine.Reader, shard kv.ShardID, keys kv.Range, upTo kv.Revision,
 ) (commits []Commit, err error) {
-	events, _, _, err := mvcc.ReadHistory(e, shard, mvcc.HistoryRange{
-		After: h.upTo, UpTo: upTo, Keys: keys, EntriesMax: math.MaxInt, BytesMax: math.MaxInt,
-	})
-	for _, event := range events {
-		last := len(commits) - 1
-		if last < 0 || commits[last].Revision != event.Revision {
-			commits = append(commits, Commit{Revision: event.Revision, Shard: shard})
-			last++
-		}
-		w := Write{Sub: event.Sub, Key: string(event.KV.Key), Tombstone: event.Deleted}
-		if !event.Deleted {
-			w.Value, w.Create = string(event.KV.Value), event.KV.CreateRevision
-			w.Version, w.Lease = event.KV.Version, event.KV.Lease
-		}
-		commits[last].Writes = append(commits[last].Writes, w)
+	span := keyspace.HistorySpan(shard, h.upTo+1, upTo+1)
+	it, err := e.NewIter(span.Start, span.End)
+	if err != nil {
+		return nil, err
 	}
-	return commits, err
+	for on := it.First(); on; on = it.Next() {
+		rev, w, err := readWrite(e, it)
+		// A split or a merge may bring entries whose versions another shard has saved and swept.
+		if !keys.Contains(it.Value()) || errors.Is(err, engine.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return nil, errors.Join(err, it.Close())
+		}
+		if n := len(commits); n == 0 || commits[n-1].Revision != rev {
+			commits = append(commits, Commit{Revision: rev, Shard: shard})
+		}
+		last := &commits[len(commits)-1]
+		last.Writes = append(last.Writes, w)
+	}
+	return commits, errors.Join(it.Error(), it.Close())
+}
+
+// readWrite returns the write of the history entry at an iterator.
+func readWrite(e engine.Reader, entry engine.Iterator) (kv.Revision, Write, error) {
+	_, rev, sub, err := keyspace.ParseHistoryKey(entry.Key())
+	if err != nil {
+		return 0, Write{}, err
+	}
+	stored, err := e.Get(keyspace.VersionKey(nil, entry.Value(), rev))
+	if err != nil {
+		return 0, Write{}, err
+	}
+	v, err := keyspace.ParseVersion(stored)
+	return rev, Write{
+		Sub: sub, Key: string(entry.Value()), Tombstone: v.Tombstone,
+		Value: string(v.Value), Create: v.Create, Version: v.Count, Lease: v.Lease,
+	}, err
 }
