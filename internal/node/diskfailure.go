@@ -1,11 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
 	"syscall"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // explainDisk adds advice to an error of the disk that has dir.
@@ -23,6 +26,15 @@ func explainDisk(dir string, err error) error {
 			"of it, %s", err, dir, again)
 	}
 	return err
+}
+
+// causeOf returns err, or that the directory is gone if that explains it. A file that can't be
+// found would otherwise count as damaged, with the advice to rebuild the node.
+func (d *directory) causeOf(err error) error {
+	if !errors.Is(err, kv.ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return cmp.Or(d.checkPresent(), err)
 }
 
 // checkPresent returns an error if the directory, or a part of it, was deleted or

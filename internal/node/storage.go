@@ -51,7 +51,7 @@ func (r *resources) openStorage() error {
 		"cache_bytes", opts.CacheBytes)
 	r.engine = e
 	r.writer = raftlog.NewWriter(r.raftlog, r.log, func(err error) {
-		r.fail(fmt.Errorf("raft log: %w", err))
+		r.fail(fmt.Errorf("raft log: %w", r.dir.causeOf(err)))
 	})
 	return refuseRecovering(e, r.dir.path)
 }
@@ -59,7 +59,7 @@ func (r *resources) openStorage() error {
 // engineFailed ends the node. A worker may wait for the engine for ever, so it can't
 // answer its callers.
 func (r *resources) engineFailed(err error) {
-	r.failure.engineFailed(err)
+	r.failure.engineFailed(r.dir.causeOf(err))
 	for _, t := range r.threads.get() {
 		t.refuseAll()
 	}
