@@ -207,7 +207,11 @@ func (n *network) lose(from *node, by sender, peer *node, m wire.Message) {
 	case 0:
 		from.after(c.around(100*time.Microsecond), func() { by.lost(&m) })
 	case 1:
-		from.after(c.around(50*time.Millisecond), func() { from.unreachable(peer.id) })
+		from.after(c.around(50*time.Millisecond), func() {
+			if !c.healed { // or it would fail the last requests
+				from.unreachable(peer.id)
+			}
+		})
 	}
 }
 
