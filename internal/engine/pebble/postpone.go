@@ -82,7 +82,7 @@ func (p *postponer) postpones(now time.Time, b backlog) bool {
 		return false
 	}
 	beyond := int32(min(b.l0Layers-l0Due, postponedMax))
-	// The layers that are there at first were not postponed.
+	// No layers count as postponed if the first look releases the compaction.
 	if p.grownAt.IsZero() || p.layers.Swap(beyond) < beyond {
 		p.grownAt = now
 	}
