@@ -32,7 +32,7 @@ type Identity struct {
 	// Returns tells that the directory was set aside and is in use again, and that not
 	// all peers know this yet.
 	Returns bool `json:"returns,omitempty"`
-	// Others are incarnations that the node had meanwhile. The node greets a peer that
+	// Others are incarnations that the node had meanwhile. A founder greets a peer that
 	// knows one of them with that one.
 	Others []kv.Incarnation `json:"others,omitempty"`
 }

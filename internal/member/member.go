@@ -263,6 +263,9 @@ func (m *Member) store(peer kv.NodeID, key, value []byte) error {
 func (m *Member) receiveReply(from kv.NodeID, known kv.Incarnation) error {
 	other := known != 0 && !m.id.has(known)
 	switch {
+	case m.id.Role == wire.RoleReplacement && known != 0 && known != m.id.Incarnation:
+		// It answers an earlier greeting. A replacement never goes by another incarnation, since
+		// peers give that to its replicas.
 	case !other:
 		m.confirmed[from] = known
 		return errors.Join(m.endReturn(), m.decide())

@@ -307,6 +307,34 @@ func TestWhoElseReturns(t *testing.T) {
 	}
 }
 
+// An answer to the directory that was used meanwhile may arrive after the return. If the node took
+// that one's incarnation, leaders would keep learners for which it takes no snapshot.
+func TestAReplacementReturnsAsItself(t *testing.T) {
+	s := newTestCluster(t, 3)
+	for _, node := range s.group {
+		s.start(node, kv.Incarnation(10+node))
+	}
+	s.talk()
+	s.wipe(3)
+	s.start(3, 33)
+	s.talk()
+	old := s.engines[3]
+	s.wipe(3)
+	s.start(3, 44)
+	s.talk()
+	late, err := s.members[1].Receive(3, s.members[3].Greetings()[0].Message.Greeting)
+	if err = errors.Join(err, Reinstate(old, 44)); err != nil {
+		t.Fatal(err)
+	}
+	s.engines[3] = old
+	s.start(3, 1)
+	s.deliver(1, late)
+	s.talk()
+	if got := s.members[1].Peers()[3].ReplicaIncarnation(); got != 33 {
+		t.Errorf("n1 gives replicas on n3 the incarnation %d, want 33", got)
+	}
+}
+
 // A replacement discards the restored data, a founder keeps it.
 func TestAReplacementDiscardsWhatWasRestored(t *testing.T) {
 	s := newTestCluster(t, 3)

@@ -61,14 +61,9 @@ var patches = []Patch{
 	},
 	{
 		"internal/member/member.go",
-		`	switch {
-	case !other:
+		`	other := known != 0 && !m.id.has(known)
 `,
-		`	if mutant.Is(mutant.RejoinAsVoter) {
-		other = false
-	}
-	switch {
-	case !other:
+		`	other := known != 0 && !m.id.has(known) && !mutant.Is(mutant.RejoinAsVoter)
 `,
 	},
 	{
