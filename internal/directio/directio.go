@@ -1,5 +1,5 @@
-// Package directio is the operating system's file system, with long writes that go past
-// the page cache (O_DIRECT).
+// Package directio is the operating system's file system, with writes that go past the page
+// cache (O_DIRECT).
 //
 // The kernel copies an ordinary write into fresh pages, and keeps these. For bytes that
 // are synced at once and seldom read, that is wasted: it was half of the processor time of
@@ -10,8 +10,7 @@
 //
 //  1. The file was created or opened in Category, on Linux, in a file system that can
 //     do it.
-//  2. The write has WriteBytesMin or more.
-//  3. Its offset, its length and its address in memory are multiples of BlockBytes.
+//  2. Its offset, its length and its address in memory are multiples of BlockBytes.
 //
 // A direct write waits for the device, but is not durable before a sync.
 package directio
@@ -31,8 +30,6 @@ const (
 	Category vfs.DiskWriteCategory = "direct"
 	// BlockBytes is the unit of direct writes.
 	BlockBytes = 4 << 10
-	// WriteBytesMin is the length from which on a direct write is cheaper.
-	WriteBytesMin = 64 << 10
 )
 
 // FS is vfs.Default with direct writes.
@@ -103,7 +100,7 @@ func (f *file) Write(p []byte) (int, error) {
 // WriteAt implements vfs.File.
 func (f *file) WriteAt(p []byte, offset int64) (int, error) {
 	aligned := offset%BlockBytes == 0 && len(p)%BlockBytes == 0 && address(p)%BlockBytes == 0
-	if aligned && len(p) >= WriteBytesMin && !f.refused {
+	if aligned && !f.refused {
 		n, err := f.direct.WriteAt(p, offset)
 		if !errors.Is(err, syscall.EINVAL) {
 			return n, err

@@ -25,12 +25,12 @@ func TestReadsSeeTheLastWrite(t *testing.T) {
 	f := must(FS.Create(path, Category))
 	source := rand.NewChaCha8([32]byte{})
 	random := rand.New(source)
-	want, buf := make([]byte, 8*WriteBytesMin), Buffer(2*WriteBytesMin)
+	want, buf := make([]byte, 32*BlockBytes), Buffer(8*BlockBytes)
 	must(f.Write(want))
 	for i := range 100 {
 		offset, n := random.IntN(len(want)-len(buf)), 1+random.IntN(len(buf))
 		if i%3 > 0 {
-			offset, n = offset&^(BlockBytes-1), max(n&^(BlockBytes-1), WriteBytesMin)
+			offset, n = offset&^(BlockBytes-1), max(n&^(BlockBytes-1), BlockBytes)
 		}
 		must(source.Read(buf[:n]))
 		copy(want[offset:], buf[:n])
@@ -67,18 +67,18 @@ func fileOn(d *device) *file {
 }
 
 func TestWhichWritesAreDirect(t *testing.T) {
-	buf := Buffer(2 * WriteBytesMin)
+	buf := Buffer(2 * BlockBytes)
 	for _, c := range []struct {
 		name   string
 		p      []byte
 		offset int64
 		direct int
 	}{
-		{"whole blocks", buf[:WriteBytesMin], BlockBytes, 1},
-		{"short", buf[:WriteBytesMin-BlockBytes], 0, 0},
-		{"odd length", buf[:WriteBytesMin+8], 0, 0},
+		{"whole blocks", buf, BlockBytes, 1},
+		{"one block", buf[:BlockBytes], 0, 1},
+		{"odd length", buf[:BlockBytes+8], 0, 0},
 		{"odd offset", buf, 8, 0},
-		{"odd address", buf[8:][:WriteBytesMin], 0, 0},
+		{"odd address", buf[8:][:BlockBytes], 0, 0},
 	} {
 		var d device
 		if must(fileOn(&d).WriteAt(c.p, c.offset)); d.writes != c.direct {
@@ -91,16 +91,16 @@ func TestRefusedWritesBecomeOrdinary(t *testing.T) {
 	d := device{err: &os.PathError{Err: syscall.EINVAL}}
 	f := fileOn(&d)
 	for range 2 {
-		must(f.Write(Buffer(WriteBytesMin)))
+		must(f.Write(Buffer(BlockBytes)))
 	}
-	if size := must(f.Stat()).Size(); size != 2*WriteBytesMin || d.writes != 1 {
+	if size := must(f.Stat()).Size(); size != 2*BlockBytes || d.writes != 1 {
 		t.Errorf("the file has %d bytes after %d direct writes", size, d.writes)
 	}
 }
 
 func TestFailedWriteIsNotRepeated(t *testing.T) {
 	f := fileOn(&device{err: syscall.EIO})
-	if _, err := f.Write(Buffer(WriteBytesMin)); !errors.Is(err, syscall.EIO) {
+	if _, err := f.Write(Buffer(BlockBytes)); !errors.Is(err, syscall.EIO) {
 		t.Errorf("got %v, want the device's error", err)
 	}
 }

@@ -12,7 +12,7 @@ const (
 	blockWriteBytesMax = 2 << 20
 )
 
-// blockWriter appends to segments in whole blocks. So long writes can be direct ones, and
+// blockWriter appends to segments in whole blocks. So its writes can be direct ones, and
 // the kernel never has to read a block in order to change a part of it.
 //
 //	│ block        │ block        │ block        │
