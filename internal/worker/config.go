@@ -147,8 +147,6 @@ type Effects struct {
 	// System is the state of the system shard if it has changed, else nil. Only the
 	// worker that serves the system shard sets it.
 	System *SystemState
-	// previous are the effects of the pass before, until these are returned.
-	previous *Effects
 }
 
 func (e *Effects) send(to kv.NodeID, m wire.Message) {

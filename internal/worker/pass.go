@@ -54,12 +54,17 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 	return eff, busy || w.revisions.requestedLocally || working
 }
 
+// pendingEffects are the effects that the next pass returns. returned are those of the last one.
+type pendingEffects struct {
+	Effects
+	returned *Effects
+}
+
 // takeEffects returns the effects of this pass. The next one gets the lists of the pass before.
 func (w *Worker) takeEffects() *Effects {
-	eff := new(w.effects)
-	spent := cmp.Or(eff.previous, &Effects{})
-	w.calls.replies, eff.previous = emptied(spent.Replies), nil
-	w.effects = Effects{Sends: emptied(spent.Sends), previous: eff}
+	eff, spent := new(w.effects.Effects), cmp.Or(w.effects.returned, &Effects{})
+	w.calls.replies = emptied(spent.Replies)
+	w.effects = pendingEffects{Effects: Effects{Sends: emptied(spent.Sends)}, returned: eff}
 	return eff
 }
 

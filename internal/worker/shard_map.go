@@ -53,7 +53,7 @@ func (w *Worker) learnMap(now wire.Instant) {
 	}
 	w.UpdateMap(now, sys.ClusterMap().Current())
 	if sys.Leading() {
-		w.system.announceMap(sys, &w.effects)
+		w.system.announceMap(sys, &w.effects.Effects)
 	}
 }
 

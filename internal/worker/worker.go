@@ -38,7 +38,7 @@ type Worker struct {
 
 	// out is what the replicas want to be done, effects what the worker does.
 	out     replica.Output
-	effects Effects
+	effects pendingEffects
 }
 
 // Open opens this worker's replicas in the engine. When it returns, the first records
@@ -82,8 +82,8 @@ func (w *Worker) connect(now wire.Instant) {
 		},
 		moves: moves{replicas: &w.replicas, waiting: map[*replica.Replica]kv.NodeID{}},
 		idle: idleShards{
-			cfg: &w.cfg, replicas: &w.replicas, revisions: &w.revisions, effects: &w.effects,
-			out: &w.out,
+			cfg: &w.cfg, replicas: &w.replicas, revisions: &w.revisions,
+			effects: &w.effects.Effects, out: &w.out,
 		},
 		peers: peers{
 			incarnations: map[kv.NodeID]kv.Incarnation{}, kinds: map[kv.NodeID]wire.EntryKind{},
@@ -93,11 +93,11 @@ func (w *Worker) connect(now wire.Instant) {
 	w.replicas.idle.connect()
 	w.lifecycle = lifecycle{cfg: &w.cfg, log: log, replicas: &w.replicas}
 	w.snapshots = Snapshots{
-		cfg: &w.cfg, replicas: &w.replicas, lifecycle: &w.lifecycle, effects: &w.effects,
+		cfg: &w.cfg, replicas: &w.replicas, lifecycle: &w.lifecycle, effects: &w.effects.Effects,
 		rejected: map[kv.ShardID]wire.Instant{},
 	}
 	w.removalChecks = removalChecks{
-		replicas: &w.replicas, lifecycle: &w.lifecycle, effects: &w.effects,
+		replicas: &w.replicas, lifecycle: &w.lifecycle, effects: &w.effects.Effects,
 	}
 	w.early = earlyMessages{}
 	w.steps = [2]mapSteps{
