@@ -7,8 +7,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// spans are the keys that somebody may read or write, as kv.JoinRanges returns them.
-type spans []kv.Range
+// spans are the keys that somebody may read or write.
+type spans kv.RangeSet
 
 // lowestKey is the first key that can exist.
 var lowestKey = []byte{0}
@@ -55,7 +55,9 @@ func rightsOf(t *Tables, u *User) *rights {
 			}
 		}
 	}
-	return &rights{root: u.Has(Root), read: kv.JoinRanges(read), write: kv.JoinRanges(write)}
+	return &rights{
+		root: u.Has(Root), read: spans(kv.JoinRanges(read)), write: spans(kv.JoinRanges(write)),
+	}
 }
 
 func (r *rights) mayRead(keys kv.Range) bool  { return r.root || r.read.allow(keys) }

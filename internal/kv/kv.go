@@ -173,24 +173,6 @@ func (r Range) String() string {
 	return fmt.Sprintf("[%q, %q)", r.Start, r.End)
 }
 
-// JoinRanges returns the same keys in the fewest ranges: ascending, none empty, and with
-// other keys between any two. It overwrites list.
-func JoinRanges(list []Range) []Range {
-	list = slices.DeleteFunc(list, Range.Empty)
-	slices.SortFunc(list, func(a, b Range) int { return bytes.Compare(a.Start, b.Start) })
-	joined := list[:0]
-	for _, r := range list {
-		last := len(joined) - 1
-		switch {
-		case last < 0 || joined[last].End != nil && bytes.Compare(joined[last].End, r.Start) < 0:
-			joined = append(joined, r)
-		case !joined[last].ContainsRange(r):
-			joined[last].End = r.End
-		}
-	}
-	return joined
-}
-
 // KeyValue is one version of a key.
 type KeyValue struct {
 	Key   []byte

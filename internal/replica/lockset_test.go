@@ -39,7 +39,7 @@ func TestLockSetsConflictAsTheirLocksDo(t *testing.T) {
 				want = want || b.Write && a.Overlaps(b.Range)
 				return a.Write && a.Overlaps(b.Range)
 			})
-			if set.written.overlapOne(b.Range) != written {
+			if set.written.Overlaps(b.Range) != written {
 				t.Fatalf("%v writes in %v: %v", as, b, !written)
 			}
 			want = want || written

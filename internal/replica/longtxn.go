@@ -46,7 +46,7 @@ func (l *longTxns) blocks(req *kv.TxnRequest) bool {
 		return false
 	}
 	_, writes := mvcc.Footprint(req)
-	return slices.ContainsFunc(writes, l.firstKeys().all.overlapOne)
+	return slices.ContainsFunc(writes, l.firstKeys().all.Overlaps)
 }
 
 // conflicts reports whether locks have to wait for the first long transaction.

@@ -16,7 +16,9 @@ type planner struct {
 	shards *placement.Map
 	parts  map[kv.ShardID]*part
 	// deleted has the ranges that any branch deletes, put the keys that any puts.
+	// written has both.
 	deleted, put []kv.Range
+	written      kv.RangeSet
 	// points has the keys that are read one by one. A transaction that revokes a lease
 	// reads many, some of them several times.
 	points map[string]*point
@@ -31,6 +33,7 @@ type point struct {
 
 func (p *planner) plan(req *kv.TxnRequest) {
 	p.findWrites(req)
+	p.written = kv.JoinRanges(slices.Concat(p.deleted, p.put))
 	p.txn(req)
 	p.addCompared()
 }
@@ -90,8 +93,7 @@ func (p *planner) op(op kv.Op) {
 
 // isUnwritten reports whether a range has more than one key, and no operation writes to it.
 func (p *planner) isUnwritten(r kv.Range) bool {
-	return !r.IsPoint() && !r.Empty() && !slices.ContainsFunc(p.deleted, r.Overlaps) &&
-		!slices.ContainsFunc(p.put, r.Overlaps)
+	return !r.IsPoint() && !r.Empty() && !p.written.Overlaps(r)
 }
 
 // narrow returns the read that a range operation needs. Shards can apply its limit only if it

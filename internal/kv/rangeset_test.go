@@ -21,3 +21,18 @@ func TestJoinRanges(t *testing.T) {
 		}
 	}
 }
+
+func TestRangeSetContains(t *testing.T) {
+	set := JoinRanges([]Range{
+		{Start: []byte("h")}, PointRange([]byte("b")), {Start: []byte("d"), End: []byte("f")},
+	})
+	var got []byte
+	for _, key := range []byte("abcdefghi") {
+		if set.Contains([]byte{key}) {
+			got = append(got, key)
+		}
+	}
+	if string(got) != "bdehi" || set[:2].Contains([]byte("h")) {
+		t.Errorf("%v has %s", set, got)
+	}
+}
