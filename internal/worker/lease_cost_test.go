@@ -53,6 +53,25 @@ func TestLeasesShareEntries(t *testing.T) {
 	}
 }
 
+// The new leases of a transaction are activated together. One that does not exist does no harm in
+// the branch that does not run.
+func TestNewLeasesOfATransactionShareEntries(t *testing.T) {
+	s := newScene(t, 1, alone)
+	defer s.close()
+	s.wait(time.Second)
+	txn := &kv.TxnRequest{Failure: attach(999, "a").Txn.Success}
+	for id := range kv.LeaseID(100) {
+		s.submit(ofLease(wire.Lease{Op: wire.LeaseGrant, ID: id + 1, TTL: 30}))
+		txn.Success = append(txn.Success, attach(id+1, fmt.Sprintf("a%d", id)).Txn.Success...)
+	}
+	before := s.worker.Replica(1).Applied()
+	s.submit(Request{Txn: txn})
+	after := s.worker.Replica(1).Applied()
+	if after.Revision == before.Revision || after.Index-before.Index > 3 {
+		t.Errorf("the shard has gone from %+v to %+v, want a write within 3 entries", before, after)
+	}
+}
+
 // A lease's time begins with the answer to its grant, even if the disk is slow.
 func TestALeaseBeginsWithTheAnswer(t *testing.T) {
 	s := newScene(t, 1, alone)

@@ -76,6 +76,9 @@ func (cs *calls) leaseInactive(now wire.Instant, sc *shardCall, resp *wire.Respo
 		return
 	}
 	id := resp.Lease.Lease.ID
+	if sc.inactiveLeases++; sc.inactiveLeases == 2 { // mostly only one is new
+		cs.activateOthers(now, sc, id)
+	}
 	cs.activate(now, sc.Shard, id, sc.call.req.Deadline, func(now wire.Instant, err error) {
 		switch {
 		case sc.call.done:
@@ -106,17 +109,37 @@ func (cs *calls) activate(
 	})
 }
 
+// activateOthers activates the leases of a transaction beside one. The shard names one inactive
+// lease at a time, and hundreds may be new. Nobody waits for the answers: only the error of a put
+// that runs counts, and a lease may be being revoked.
+func (cs *calls) activateOthers(now wire.Instant, sc *shardCall, but kv.LeaseID) {
+	leases := appendLeases(nil, sc.Request.Txn)
+	slices.Sort(leases)
+	for _, id := range slices.Compact(leases) {
+		if id != but {
+			cs.activate(now, sc.Shard, id, sc.call.req.Deadline, func(wire.Instant, error) {})
+		}
+	}
+}
+
 // namesLease reports whether a put in a transaction names a lease.
 func namesLease(req *kv.TxnRequest, id kv.LeaseID) bool {
+	return slices.Contains(appendLeases(nil, req), id)
+}
+
+// appendLeases appends the lease of each put that names one, in any branch.
+func appendLeases(to []kv.LeaseID, req *kv.TxnRequest) []kv.LeaseID {
 	for _, ops := range [2][]kv.Op{req.Success, req.Failure} {
-		for i := range ops {
-			put, txn := ops[i].Put, ops[i].Txn
-			if put != nil && put.Lease == id || txn != nil && namesLease(txn, id) {
-				return true
+		for _, op := range ops {
+			switch {
+			case op.Put != nil && op.Put.Lease != 0:
+				to = append(to, op.Put.Lease)
+			case op.Txn != nil:
+				to = appendLeases(to, op.Txn)
 			}
 		}
 	}
-	return false
+	return to
 }
 
 // attachTimeout is how long a shard's leader waits for the system shard.

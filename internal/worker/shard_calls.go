@@ -13,6 +13,8 @@ type shardCall struct {
 	call *call
 	// done tells that the shard answered with success.
 	done bool
+	// inactiveLeases counts its answers that a lease is not active.
+	inactiveLeases int
 }
 
 // askShard sends a request of a call to a shard.
