@@ -210,6 +210,56 @@ func TestBatchHidesNoWritesFromSelection(t *testing.T) {
 	})
 }
 
+// Transactions share a batch if each writes another key of a range that all of them read.
+func TestBatchOfReadersOfOneRange(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		var reqs []worker.Request
+		for i := range 30 {
+			req := puts(fmt.Sprint("k", i), "v")
+			req.Txn.Success = append(req.Txn.Success, kv.Op{Range: &kv.RangeRequest{
+				Range: kv.Range{Start: []byte("b")}, CountOnly: true,
+			}})
+			reqs = append(reqs, req)
+		}
+		ops, counts := st.coordinator().contend(reqs...), map[int64]bool{}
+		tries := st.countDecisions()
+		for _, o := range ops {
+			r := st.await(o)
+			st.must(r.Err)
+			counts[r.Txn.Results[1].Range.Count] = true
+		}
+		if len(tries) > 4 || len(counts) != len(ops) {
+			st.Failf("%d tries were committed, and found the counts %v", len(tries), counts)
+		}
+	})
+}
+
+// Transactions that compare a range share a batch, until one of them writes in that range.
+func TestBatchWithComparedRange(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		const locker = 18
+		reqs := writesBoth(locker + 2)
+		reqs[locker] = puts("a", "", "z", "", "lock/1", "")
+		for _, req := range reqs {
+			req.Txn.Compares = []kv.Compare{{
+				Key: []byte("lock/"), RangeEnd: []byte("lock0"),
+				Target: kv.CompareVersion, Relation: kv.Equal,
+			}}
+		}
+		ops := st.coordinator().contend(reqs...)
+		tries := st.countDecisions()
+		for i, o := range ops {
+			r := st.await(o)
+			if st.must(r.Err); r.Txn.Succeeded != (i <= locker) {
+				st.Failf("the compare of transaction %d is %v", i, r.Txn.Succeeded)
+			}
+		}
+		if len(tries) > 4 {
+			st.Failf("%d tries were committed", len(tries))
+		}
+	})
+}
+
 func asksLeaseKeys(l *sim.Message) bool {
 	return l.Request != nil && l.Request.Lease != nil && l.Request.Lease.Op == wire.LeaseKeys
 }

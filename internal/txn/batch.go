@@ -13,21 +13,18 @@ import (
 // one after the other, each on the writes of those before it. Each that writes gets a revision of
 // its own, and one record commits them all.
 
-// CanBatch reports whether a transaction can be in a batch. It must write, and leave no answer to
+// CanBatch reports whether a transaction can be in a batch. It must write, and leave no range to
 // the shards that the writes of the batch could change.
 func CanBatch(req *kv.TxnRequest) bool {
-	return !mvcc.ReadOnly(req) && !req.DeletesRange() && !mvcc.HasRevision(req) &&
-		!comparesOrSelects(req)
+	return !mvcc.ReadOnly(req) && !req.DeletesRange() && !mvcc.HasRevision(req) && !anySelects(req)
 }
 
-// comparesOrSelects reports whether a transaction compares a range, or selects from one.
-func comparesOrSelects(req *kv.TxnRequest) bool {
+// anySelects reports whether a transaction selects from a range.
+func anySelects(req *kv.TxnRequest) bool {
 	does := func(op kv.Op) bool {
-		return op.Range != nil && selects(op.Range) || op.Txn != nil && comparesOrSelects(op.Txn)
+		return op.Range != nil && selects(op.Range) || op.Txn != nil && anySelects(op.Txn)
 	}
-	wide := func(c kv.Compare) bool { return len(c.RangeEnd) > 0 }
-	return slices.ContainsFunc(req.Compares, wide) ||
-		slices.ContainsFunc(req.Success, does) || slices.ContainsFunc(req.Failure, does)
+	return slices.ContainsFunc(req.Success, does) || slices.ContainsFunc(req.Failure, does)
 }
 
 // NewBatch plans a try of the transactions that are the operations of req: at most mvcc.BatchMax,
@@ -45,6 +42,7 @@ func (t *Try) isBatch() bool { return t.wanted != nil }
 
 // evaluateBatch runs the transactions that are wanted. One that fails is left out. So is one with a
 // compare that depends on the revisions of the batch: they are only known to be above those found.
+// So is one that compares a range in which an earlier one has written (errCompareOutdated).
 // It stops before one with which all results and writes together would exceed view.BytesMax.
 func (t *Try) evaluateBatch(view mvcc.View, found []kv.KeyValue, unseen unseenKeys) {
 	view.Current = 0

@@ -3,6 +3,7 @@ package txn
 import (
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"testing"
@@ -71,15 +72,19 @@ func (w *world) batch() *kv.TxnRequest {
 	return req
 }
 
-// mayBeLeftOut reports whether a transaction fails, or compares the revision of a key that was
-// written after a revision.
+// mayBeLeftOut reports whether a transaction fails, or compares a range or the revision of a key
+// that was written after a revision.
 func (w *world) mayBeLeftOut(req *kv.TxnRequest, after kv.Revision) bool {
 	_, err := mvcc.Evaluate(w.view(), req, mvcc.Provisional(1))
-	return errors.Is(err, kv.ErrKeyNotFound) || w.comparesRevision(req, after)
+	return errors.Is(err, kv.ErrKeyNotFound) || w.comparesWritten(req, after)
 }
 
-func (w *world) comparesRevision(req *kv.TxnRequest, after kv.Revision) bool {
+func (w *world) comparesWritten(req *kv.TxnRequest, after kv.Revision) bool {
 	for _, c := range req.Compares {
+		written, _ := mvcc.NextWrite(w.view().Reader, c.Keys(), after, math.MaxInt)
+		if !c.Keys().IsPoint() && written <= w.last {
+			return true
+		}
 		resp, err := w.view().Range(kv.RangeRequest{Range: c.Keys()})
 		if err == nil && len(resp.KVs) > 0 && resp.KVs[0].ModRevision > after &&
 			(c.Target == kv.CompareMod || c.Target == kv.CompareCreate) {
@@ -87,7 +92,7 @@ func (w *world) comparesRevision(req *kv.TxnRequest, after kv.Revision) bool {
 		}
 	}
 	return slices.ContainsFunc(slices.Concat(req.Success, req.Failure), func(op kv.Op) bool {
-		return op.Txn != nil && w.comparesRevision(op.Txn, after)
+		return op.Txn != nil && w.comparesWritten(op.Txn, after)
 	})
 }
 

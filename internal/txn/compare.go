@@ -1,7 +1,11 @@
 package txn
 
 import (
+	"errors"
+	"slices"
+
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -38,13 +42,45 @@ func (p *planner) addCompared() {
 	}
 }
 
+// ComparedRanges counts the compares of ranges in a transaction, in any branch.
+func ComparedRanges(req *kv.TxnRequest) (n int) {
+	for i := range req.Compares {
+		if len(req.Compares[i].RangeEnd) > 0 {
+			n++
+		}
+	}
+	for _, ops := range [2][]kv.Op{req.Success, req.Failure} {
+		for _, op := range ops {
+			if op.Txn != nil {
+				n += ComparedRanges(op.Txn)
+			}
+		}
+	}
+	return n
+}
+
+// errCompareOutdated means that the keys which the shards have sent no longer decide a compare.
+var errCompareOutdated = errors.New("txn: the batch has written in a range that is compared")
+
 // Compared implements mvcc.Answers. Other reads have keys of the range without their values.
 func (t *Try) Compared(c *kv.Compare) (pairs []kv.KeyValue, ok bool, err error) {
 	for i := range t.compared {
-		if t.compared[i].compare == c {
-			resp, err := t.compared[i].merge()
-			return resp.KVs, true, err
+		if t.compared[i].compare != c {
+			continue
 		}
+		if t.hasWrittenIn(c.Keys()) {
+			return nil, true, errCompareOutdated
+		}
+		resp, err := t.compared[i].merge()
+		return resp.KVs, true, err
 	}
 	return nil, false, nil
+}
+
+// hasWrittenIn reports whether a transaction of a batch that was evaluated writes in a range.
+func (t *Try) hasWrittenIn(keys kv.Range) bool {
+	isInside := func(w mvcc.Write) bool { return keys.Contains(w.Key) }
+	return slices.ContainsFunc(t.evaluated, func(e evaluated) bool {
+		return slices.ContainsFunc(e.Writes, isInside)
+	})
 }

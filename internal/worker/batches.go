@@ -16,10 +16,10 @@ import (
 // (docs/decisions/0037). Otherwise each would hold the locks for several round trips.
 //
 // A transaction that meets locks begins a batch. Those that come while it runs, over the same
-// shards and with a key that it writes, wait here, and are the next batch.
+// shards and with a key that it writes or a range that it locks, wait here, and are the next batch.
 type batches struct {
 	calls *calls
-	// byKey has the batch that writes a key.
+	// byKey has the batch that writes a key, or locks a range.
 	byKey map[batchKey]*batch
 	// shared counts the transactions that were in a batch with others.
 	shared int64
@@ -43,9 +43,11 @@ type batch struct {
 type batchable struct {
 	call   *call
 	shards string
-	// spans are the keys and ranges that it names, and writes those that it may write.
-	spans, writes []kv.Range
-	// keys is their number, where a range counts as rangeKeys.
+	// spans are the keys and ranges that it names. contended leaves out the single keys that it
+	// only reads.
+	spans, contended []kv.Range
+	// keys is their number, where a range counts as rangeKeys, or as comparedKeys if it is
+	// compared: a compare has no limit.
 	keys int
 }
 
@@ -54,9 +56,10 @@ const (
 	batchKeysMax  = 4096
 	batchBytesMax = 1 << 20
 	rangeKeys     = 32
+	comparedKeys  = 128
 )
 
-// join lets a transaction wait for a batch that writes one of its keys, if there is one.
+// join lets a transaction wait for a batch that contends for its keys, if there is one.
 func (bs *batches) join(c *call) bool {
 	if len(bs.byKey) == 0 {
 		return false
@@ -87,7 +90,9 @@ func (bs *batches) describe(c *call) (t batchable, ok bool) {
 		return t, false
 	}
 	reads, writes := mvcc.Footprint(c.req.Txn)
-	t = batchable{call: c, spans: slices.Concat(writes, reads), writes: writes}
+	t = batchable{call: c, spans: slices.Concat(writes, reads)}
+	t.contended = append(writes, slices.DeleteFunc(reads, kv.Range.IsPoint)...)
+	t.keys = txn.ComparedRanges(c.req.Txn) * (comparedKeys - rangeKeys)
 	var ids []kv.ShardID
 	for _, r := range t.spans {
 		if t.keys++; !r.IsPoint() {
@@ -144,7 +149,7 @@ func (bs *batches) add(b *batch, t batchable) {
 	req := &b.call.req
 	req.Txn.Success = append(req.Txn.Success, kv.Op{Txn: t.call.req.Txn})
 	req.Deadline = max(req.Deadline, t.call.req.Deadline)
-	for _, r := range t.writes {
+	for _, r := range t.contended {
 		if key := (batchKey{t.shards, string(r.Start)}); bs.byKey[key] == nil {
 			bs.byKey[key], b.keys = b, append(b.keys, key)
 		}
