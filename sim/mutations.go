@@ -17,6 +17,14 @@ var mutations = []mutation{
 		"!r.checkHistory(msg) || r.members.isFromOtherDirectory(m) {", "!r.checkHistory(msg) {",
 	},
 	{
+		"scan-without-first-range", "internal/watch/scan.go",
+		"kv.JoinRanges(ranges); len(c.needed) == 1", "kv.JoinRanges(ranges[1:]); len(c.needed) < 1",
+	},
+	{
+		"batch-compares-old-range", "internal/txn/compare.go",
+		"if t.hasWrittenIn(c.Keys()) {", "if t.hasWrittenIn(c.Keys()) && !t.isBatch() {",
+	},
+	{
 		"forgotten-is-aborted", "internal/worker/coordinator.go",
 		"o.Forgotten && t.try.Writes():", "o.Forgotten && !o.Forgotten:",
 	},

@@ -20,8 +20,11 @@ type watcher struct {
 
 func newWatcher(c *cluster, id int) *watcher { return &watcher{c: c, id: id} }
 
-// watchesMax bounds the watches of a watcher.
-const watchesMax = 3
+// A watcher adds single watches up to watchesMax, or replayed ones at once.
+const (
+	watchesMax = 3
+	replayed   = 5
+)
 
 // begin opens the first stream after a while, and uses it now and then.
 func (w *watcher) begin() {
@@ -80,6 +83,24 @@ func (w *watcher) act() {
 		}
 	case n < 18:
 		w.move()
+	case n < 19:
+		w.replay()
+	}
+}
+
+// replay replaces all watches but one by others that begin at the same old revision. They may
+// share a scan.
+func (w *watcher) replay() {
+	for len(w.open) > 1 {
+		w.removeOne()
+	}
+	req := w.draw()
+	req.From = kv.Revision(1 + w.c.rng.Int64N(int64(w.c.lastTold())))
+	for range replayed {
+		req.Range = w.drawRange()
+		next := newWatching(w.c, req)
+		w.open = append(w.open, next)
+		w.audience.add(next, req)
 	}
 }
 

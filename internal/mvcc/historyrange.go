@@ -16,6 +16,8 @@ import (
 type HistoryRange struct {
 	After, UpTo kv.Revision
 	Keys        kv.Range
+	// Needed, unless empty, leaves out the keys that are not in it.
+	Needed kv.RangeSet
 	// EntriesMax limits the history entries read, BytesMax the size of their keys and
 	// values. Reading continues to the end of the revision at which it reaches a limit,
 	// unless Inside is set.
@@ -31,6 +33,10 @@ type HistoryRange struct {
 	Unmoved []byte
 	// only, unless nil, has all revisions at which Keys were written: see Narrow.
 	only []kv.Revision
+}
+
+func (s *HistoryRange) selects(key []byte) bool {
+	return s.Keys.Contains(key) && (len(s.Needed) == 0 || s.Needed.Contains(key))
 }
 
 // Narrow finds the revisions at which Keys were written, so that ReadHistory reads no others.
@@ -125,7 +131,7 @@ func ReadHistory(
 			return events, whole, Place{entry.rev, entry.sub}, nil
 		}
 		entries++
-		if !s.Keys.Contains(entry.key) {
+		if !s.selects(entry.key) {
 			continue
 		}
 		event, err := entry.event(r)

@@ -236,7 +236,7 @@ func (u *Upcoming) AddHistory(r engine.Reader, shard kv.ShardID, s HistoryRange,
 		if entries++; err != nil || entries > s.EntriesMax || size >= s.BytesMax || u.IsFull() {
 			return
 		}
-		if !s.Keys.Contains(entry.key) {
+		if !s.selects(entry.key) {
 			continue
 		}
 		size += u.ValueBytes

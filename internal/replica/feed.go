@@ -210,7 +210,7 @@ func (f *eventFeed) needsHistory(fd *eventPoll) bool {
 // historyOf returns the next part of the history for a request.
 func (f *eventFeed) historyOf(fd *eventPoll) mvcc.HistoryRange {
 	part := mvcc.HistoryRange{
-		After: fd.after, UpTo: f.closed.upTo, Keys: fd.req.Keys,
+		After: fd.after, UpTo: f.closed.upTo, Keys: fd.req.Keys, Needed: fd.req.Needed,
 		EntriesMax: f.pollEntries(), BytesMax: fd.bytesMax(),
 		Inside: fd.req.Parts, From: mvcc.Place(fd.from),
 	}
@@ -262,7 +262,7 @@ func (f *eventFeed) readPart(
 ) (list []mvcc.Event, upTo kv.Revision, next mvcc.Place, err error) {
 	e, shard := f.cfg.Engine, f.cfg.Shard
 	list, upTo, next, err = mvcc.ReadHistory(e, shard, f.reshaping.cleaned.shorten(part))
-	if err != nil || upTo == part.UpTo || !isSparse(list, &part) {
+	if err != nil || upTo == part.UpTo || len(part.Needed) > 0 || !isSparse(list, &part) {
 		return list, upTo, next, err
 	}
 	if f.narrowSkips > 0 {

@@ -51,6 +51,24 @@ func pollAmongOtherKeys(t *testing.T, before ...string) {
 	}
 }
 
+func TestPollReadsOnlyTheNeededKeys(t *testing.T) {
+	p := newPartsTest(t)
+	p.submit(100, wire.Request{Txn: putAll("w1", "w2", "w3")})
+	p.commit()
+	p.submit(1, wire.Request{PollEvents: &wire.PollEvents{
+		After: 2, BytesMax: 1000,
+		Needed: kv.RangeSet{kv.PointRange([]byte("w1")), kv.PointRange([]byte("w3"))},
+	}})
+	p.finish()
+	got := ""
+	for _, e := range p.answer(1).EventBatch.Events {
+		got += string(e.KV.Key)
+	}
+	if got != "w1w3" {
+		t.Errorf("events of %q", got)
+	}
+}
+
 // A watch with an event here and there does not read the history between them either.
 func TestPollReadsOnlyItsRevisions(t *testing.T) {
 	p := newPartsTest(t)

@@ -17,6 +17,8 @@ type catchUps struct {
 	// them are held back.
 	silent []kv.ShardID
 	held   []*catchUp
+	// following are the scans that wait for the end of another.
+	following []*catchUp
 }
 
 const (
@@ -40,8 +42,13 @@ type catchUp struct {
 	// watches include those that have left. active counts the others, from the start on.
 	watches []*watch
 	active  int
-	// bytes is the size of the events so far.
-	bytes int
+	// It began to read after began, and has caught up once it is at until.
+	began, until kv.Revision
+	// It has taken so many parts so far, with so many events and bytes.
+	parts, events, bytes int
+	// keyBytes is the size of the ranges of a scan's watches, and index finds the active ones.
+	keyBytes int
+	index    index
 	// stalled tells that it waits for a silent shard.
 	stalled bool
 }
@@ -54,6 +61,10 @@ type catchUpKey struct {
 	// The watches begin in the same period of so many revisions: nearRevisions, or fewer for
 	// those that have waited too long for events that only others lack.
 	period, revisions kv.Revision
+	// In place of a range and a period, the watches of a scan have their shards in common, and the
+	// magnitude of their lag.
+	shards string
+	lag    int
 }
 
 // queueCatchUp queues a watch that has to catch up, with others of the same period.
@@ -64,23 +75,35 @@ func (h *Hub) queueCatchUp(w *watch, revisions kv.Revision) {
 		far:    w.syncedAt-w.pos > nearRevisions,
 		period: w.from() / revisions, revisions: revisions,
 	}
+	if w.sparse {
+		key = h.scanKey(w, key.far)
+	}
 	c := all.open[key]
 	if c == nil {
 		c = &catchUp{key: key}
-		if all.open[key] = c; key.far {
-			all.far = append(all.far, c)
-		} else {
-			all.near = append(all.near, c)
-		}
+		all.open[key] = c
+		all.queue(c)
 	}
-	if c.watches = append(c.watches, w); len(c.watches) == sharersMax {
+	if c.watches = append(c.watches, w); w.sparse {
+		c.keyBytes += len(w.req.Start) + len(w.req.End)
+	}
+	if len(c.watches) == sharersMax || c.keyBytes >= scanKeyBytesMax {
 		delete(all.open, key)
+	}
+}
+
+func (all *catchUps) queue(c *catchUp) {
+	if c.key.far {
+		all.far = append(all.far, c)
+	} else {
+		all.near = append(all.near, c)
 	}
 }
 
 // startCatchUps starts the queued catch-ups, as many as may run at the same time.
 func (h *Hub) startCatchUps() {
 	all, most := &h.catchUps, h.cfg.Bounds.CatchUpsMax
+	all.queueFollowing()
 	for len(all.far)+len(all.near) > 0 && len(all.running) < most*stalledFactor {
 		working, far := all.working()
 		farMax := most - most/nearShare
@@ -100,6 +123,10 @@ func (h *Hub) startCatchUps() {
 		// A few may wait: a copy of a shard without a majority still tells its history.
 		if stalled := len(all.running) - working; stalled >= most && h.needsSilentShard(c) {
 			all.held = append(all.held, c)
+			continue
+		}
+		if all.followsScan(c) {
+			all.following = append(all.following, c)
 			continue
 		}
 		all.seal(c)
@@ -135,6 +162,8 @@ func (h *Hub) startCatchUp(c *catchUp) {
 		case w.state != queued:
 		case !h.hasRoom(w.stream):
 			h.pause(w)
+		case c.isScan() && c.key != h.scanKey(w, c.key.far): // the map has changed
+			h.queueCatchUp(w, nearRevisions)
 		default:
 			w.state, w.catchUp = catchingUp, c
 			c.active++
@@ -144,9 +173,13 @@ func (h *Hub) startCatchUp(c *catchUp) {
 	if c.active == 0 {
 		return
 	}
+	c.watches = slices.DeleteFunc(c.watches, func(w *watch) bool { return w.catchUp != c })
 	w := c.watches[0]
 	c.reader = h.newReader(h.shardsOf(w.req.Range), from, w.req.Range)
-	c.prevKV, c.target = w.req.PrevKV, target
+	c.prevKV, c.target, c.began, c.until = w.req.PrevKV, target, from, target
+	if c.isScan() {
+		c.indexWatches()
+	}
 	h.catchUps.running = append(h.catchUps.running, c)
 	h.load.CatchUps += uint64(c.active)
 	if g := h.groupOf(w); g != nil && !g.includes(w) {
@@ -198,12 +231,17 @@ func (c *catchUp) take(after, upTo kv.Revision, events []kv.Event) {
 		}
 		c.bytes += eventSize(&events[i])
 	}
-	c.each(func(w *watch) { c.send(w, after, upTo, events) })
+	if c.parts, c.events = c.parts+1, c.events+len(events); c.isScan() {
+		c.distribute(after, upTo, events)
+	} else {
+		c.each(func(w *watch) { c.offer(w, after, upTo, events) })
+		c.shareIfSparse()
+	}
 	c.hub.answerProgress()
 }
 
-// send gives a watch its part of the events, and lets it join its group if it can.
-func (c *catchUp) send(w *watch, after, upTo kv.Revision, events []kv.Event) {
+// offer sends a watch its part of the events, unless it is far ahead of them.
+func (c *catchUp) offer(w *watch, after, upTo kv.Revision, events []kv.Event) {
 	h := c.hub
 	if w.from() > upTo && c.bytes > h.cfg.Bounds.QueueBytesMax {
 		h.detach(w)
@@ -217,6 +255,12 @@ func (c *catchUp) send(w *watch, after, upTo kv.Revision, events []kv.Event) {
 			b.add(events, i)
 		}
 	}
+	c.send(w, b, after, upTo)
+}
+
+// send gives a watch its events, and lets it join its group if it can.
+func (c *catchUp) send(w *watch, b batch, after, upTo kv.Revision) {
+	h := c.hub
 	if !h.send(w, b, upTo) {
 		h.pauseAt(w, after)
 		return

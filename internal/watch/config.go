@@ -44,6 +44,9 @@ type Bounds struct {
 	// CatchUpsMax is the maximum number of catch-ups that run at the same time, apart from
 	// those that wait for a silent shard.
 	CatchUpsMax int
+	// A catch-up may give its watches to a scan after SparseParts, if these had less than
+	// SparseBytes on average.
+	SparseParts, SparseBytes int
 	// PassWatchesMax is the maximum number of watches that one call of Process removes because
 	// their stream has ended. Events wait meanwhile. So many paused watches of a stream resume
 	// together at least.
@@ -56,7 +59,7 @@ func DefaultBounds() Bounds {
 		WatchesMax: 1_000_000, StreamWatchesMax: 500_000, StreamsMax: 20_000,
 		QueueBytesMax: 1 << 20, AllBytesMax: 512 << 20,
 		BatchBytesMax: 256 << 10, PendingBytesMax: 256 << 10, RecentBytesMax: 256 << 10,
-		CatchUpsMax: 16, PassWatchesMax: 256,
+		CatchUpsMax: 16, SparseParts: 3, SparseBytes: 64 << 10, PassWatchesMax: 256,
 	}
 }
 

@@ -19,6 +19,7 @@
 // watches that an event matches. A watch that starts in the past, or whose stream's
 // queue is full, has another reader, a catchUp, until it is synced with its group. Few
 // catch-ups run at a time. Watches of the same range that wait for their turn share one.
+// So do those of different ranges whose events turn out to be few among many: a scan.
 //
 // If a shard has other keys in a new shard map, its groups end, and their watches form new
 // ones. They continue after the last revision that they have.

@@ -67,6 +67,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	b.BatchBytesMax, b.PendingBytesMax = 300+rng.IntN(2000), 300+rng.IntN(2000)
 	b.RecentBytesMax, b.CatchUpsMax = rng.IntN(4000), 1+rng.IntN(3)
 	b.PassWatchesMax = 1 + rng.IntN(3)
+	b.SparseParts, b.SparseBytes = 1, rng.IntN(5000)
 	w := &world{
 		t: t, rng: rng, now: wire.Instant(time.Hour), current: 1,
 		stored: stored{closed: map[[2]uint64]kv.Revision{}}, queues: map[StreamID][]Delivery{},
@@ -206,17 +207,20 @@ func (w *world) poll(snd Send) *wire.EventBatch {
 	if w.rng.IntN(2) == 0 {
 		w.closed[at] += kv.Revision(w.rng.Int64N(int64(w.current-w.closed[at]) + 1))
 	}
+	walked, walkedMax := 0, 1+w.rng.IntN(40)
 	batch, bytes := &wire.EventBatch{UpTo: req.After}, 0
 	for _, e := range w.history {
 		rev := e.KV.ModRevision
 		if rev <= req.After || rev > w.closed[at] {
 			continue
 		}
-		if bytes >= int(req.BytesMax) && rev > batch.UpTo {
+		if walked++; (bytes >= int(req.BytesMax) || walked > walkedMax) && rev > batch.UpTo {
 			return batch
 		}
 		batch.UpTo = rev
-		if req.Keys.Contains(e.KV.Key) {
+		// Node 1 is of an earlier version, and sends all.
+		needed := len(req.Needed) == 0 || req.Needed.Contains(e.KV.Key) || snd.To == 1
+		if req.Keys.Contains(e.KV.Key) && needed {
 			if req.PrevKV {
 				e.Prev = &kv.KeyValue{Key: e.KV.Key}
 			}
@@ -426,7 +430,7 @@ func TestRandomWorlds(t *testing.T) {
 			if l.Streams+l.Watches+l.Slow+l.QueueBytes != 0 || h.rpc.Pending() > 0 ||
 				len(h.groups.list)+len(h.groups.byShards) > 0 ||
 				int(h.pollers.last) != len(h.pollers.free) ||
-				len(h.catchUps.running)+len(h.catchUps.open) > 0 {
+				len(h.catchUps.running)+len(h.catchUps.open)+len(h.catchUps.following) > 0 {
 				t.Errorf("something is left: %+v", l)
 			}
 		})

@@ -22,10 +22,12 @@ type reader struct {
 	need, mark kv.Revision
 	atMark     int
 	keys       kv.Range
-	prevKV     bool
-	closed     bool
-	sink       sink
-	portions   portions
+	// needed, unless empty, are those of keys whose events the sink needs. It may get others.
+	needed   kv.RangeSet
+	prevKV   bool
+	closed   bool
+	sink     sink
+	portions portions
 }
 
 // sink takes the events of a reader.
@@ -181,7 +183,7 @@ func (r *reader) askShard(c *shardCursor, need kv.Revision) {
 	}
 	c.call.Request = wire.Request{PollEvents: &wire.PollEvents{
 		Poller: c.number, After: c.upTo, Want: want,
-		Keys:   r.keys.Intersect(c.keys),
+		Keys: r.keys.Intersect(c.keys), Needed: r.needed,
 		PrevKV: r.prevKV, BytesMax: uint32(max(bounds.BatchBytesMax>>c.halvings, 1)),
 		Parts: true, From: c.next,
 	}}

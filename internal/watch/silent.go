@@ -39,10 +39,8 @@ func (all *catchUps) release(again bool) {
 			all.seal(c)
 		case !again:
 			return false
-		case c.key.far:
-			all.far = append(all.far, c)
 		default:
-			all.near = append(all.near, c)
+			all.queue(c)
 		}
 		return true
 	})

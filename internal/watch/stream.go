@@ -72,9 +72,11 @@ type watch struct {
 	pos   kv.Revision
 	// syncedAt is the revision at which the watch may join its group.
 	syncedAt kv.Revision
-	group    *group
-	catchUp  *catchUp
-	batch    batch
+	// sparse tells that it catches up in a scan, until it is synced.
+	sparse  bool
+	group   *group
+	catchUp *catchUp
+	batch   batch
 }
 
 // wants reports whether an event matches the watch.

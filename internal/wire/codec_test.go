@@ -349,6 +349,9 @@ func TestAllocationIsBounded(t *testing.T) {
 			[]byte{messageResponse, responseLease, leaseResponseLease, leaseStateKeys},
 			[]byte{tagEnd},
 		},
+		"key ranges": {
+			[]byte{messageRequest, requestPollEvents, pollEventsNeeded}, []byte{tagEnd},
+		},
 		"numbers": {
 			[]byte{messageRequest, requestPrepare, prepareLeases}, []byte{1},
 		},

@@ -151,6 +151,8 @@ type PollEvents struct {
 	Want   kv.Revision
 	// Keys is the range of the events' keys.
 	Keys kv.Range
+	// Needed, unless empty, allows the replica to leave out the events of other keys.
+	Needed kv.RangeSet
 	// PrevKV also asks for the previous version of each event's key.
 	PrevKV bool
 	// BytesMax bounds the answer. Its last revision may exceed it, or with Parts its last

@@ -60,3 +60,11 @@ func leaseResponseSize(p *LeaseResponse) int {
 }
 
 func numbersSize[T number](list []T) int { return len(list) * binary.MaxVarintLen64 }
+
+func pollEventsSize(q *PollEvents) int {
+	size := len(q.Keys.Start) + len(q.Keys.End)
+	for _, keys := range q.Needed {
+		size += elementOverheadBytes + len(keys.Start) + len(keys.End)
+	}
+	return size
+}

@@ -16,6 +16,10 @@ const (
 	pollEventsBytesMax = 7<<2 | kindUint
 	pollEventsParts    = 8<<2 | kindUint
 	pollEventsFrom     = 9<<2 | kindStruct
+	pollEventsNeeded   = 10<<2 | kindList
+
+	keyRangeStart = 1<<2 | kindBytes
+	keyRangeEnd   = 2<<2 | kindBytes
 
 	eventBatchUpTo      = 1<<2 | kindUint
 	eventBatchEvents    = 2<<2 | kindList
@@ -32,6 +36,7 @@ const (
 	shardEventSub     = 4<<2 | kindUint
 
 	// The size of the shortest element: an event always has its key-value.
+	keyRangeSizeMin   = 1
 	shardEventSizeMin = 2 + keyValueSizeMin
 
 	closeRevision = 1<<2 | kindUint
@@ -50,6 +55,7 @@ func appendPollEvents(buf []byte, q *PollEvents) []byte {
 	buf = appendUint(buf, pollEventsBytesMax, uint64(q.BytesMax))
 	buf = appendBool(buf, pollEventsParts, q.Parts)
 	buf = appendEventPosition(buf, pollEventsFrom, q.From)
+	buf = appendElements(buf, pollEventsNeeded, q.Needed, appendKeyRange)
 	return appendEnd(buf)
 }
 
@@ -75,11 +81,32 @@ func (r *reader) pollEvents() *PollEvents {
 			out.Parts = r.bool()
 		case pollEventsFrom:
 			out.From = r.eventPosition()
+		case pollEventsNeeded:
+			out.Needed = elements(r, keyRangeSizeMin, (*reader).keyRange)
 		default:
 			r.skip(tag)
 		}
 	}
 	return out
+}
+
+func appendKeyRange(buf []byte, keys *kv.Range) []byte {
+	buf = appendBytes(buf, keyRangeStart, keys.Start)
+	buf = appendBytes(buf, keyRangeEnd, keys.End)
+	return appendEnd(buf)
+}
+
+func (r *reader) keyRange(out *kv.Range) {
+	for tag := r.tag(); tag != tagEnd; tag = r.tag() {
+		switch tag {
+		case keyRangeStart:
+			out.Start = r.bytes()
+		case keyRangeEnd:
+			out.End = r.bytes()
+		default:
+			r.skip(tag)
+		}
+	}
 }
 
 func appendEventBatch(buf []byte, p *EventBatch) []byte {

@@ -51,7 +51,7 @@ func requestSize(q *Request) int {
 	case q.Merge != nil:
 		return len(q.Merge.Descriptor)
 	case q.PollEvents != nil:
-		return len(q.PollEvents.Keys.Start) + len(q.PollEvents.Keys.End)
+		return pollEventsSize(q.PollEvents)
 	}
 	return 0
 }

@@ -1,0 +1,107 @@
+package watch
+
+import (
+	"math/bits"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// A scan is a catch-up for watches of different ranges. A replica walks the history of all keys to
+// find the events of a few, and would do so once for each of the clients that have lost a node.
+//
+// Each watch begins without a scan. One with many events would hold up the others there, and one
+// with hardly any is done sooner alone: the replica skips the history for it.
+
+const (
+	// sparseEvents is a sixteenth of the entries that a replica walks for one answer.
+	sparseEvents = 64
+	// A scan takes no more watches once their ranges have scanKeyBytesMax: each request has all.
+	scanKeyBytesMax = 64 << 10
+)
+
+func (c *catchUp) isScan() bool { return c.key.shards != "" }
+
+// scanKey returns the key of a scan for a watch. The lags of its watches differ by a factor of four
+// at most, which bounds how long one waits for history that it does not need.
+func (h *Hub) scanKey(w *watch, far bool) catchUpKey {
+	return catchUpKey{
+		prevKV: w.req.PrevKV, far: far, shards: groupName(h.shardsOf(w.req.Range)),
+		lag: bits.Len64(uint64(w.syncedAt-w.from())) / 2,
+	}
+}
+
+// isSparse reports whether the parts so far had few events, and not because these were long.
+func (c *catchUp) isSparse() bool {
+	b := &c.hub.cfg.Bounds
+	return c.parts >= b.SparseParts && c.events < c.parts*sparseEvents &&
+		c.bytes < c.parts*b.SparseBytes>>c.portions.halvings
+}
+
+// shareIfSparse queues the watches of a sparse catch-up for a scan, if it has most of its way
+// still to go, and others catch up too.
+func (c *catchUp) shareIfSparse() {
+	h, all := c.hub, &c.hub.catchUps
+	others := len(all.running) - 1 + len(all.far) + len(all.near)
+	if !c.isSparse() || others == 0 || c.until-c.pos <= c.pos-c.began {
+		return
+	}
+	c.each(func(w *watch) {
+		h.detach(w)
+		w.sparse = true
+		h.queueCatchUp(w, nearRevisions)
+	})
+}
+
+// followsScan reports whether c is a scan, and another with its key has not caught up yet. While c
+// waits for that, it gathers watches.
+func (all *catchUps) followsScan(c *catchUp) bool {
+	return c.isScan() && slices.ContainsFunc(all.running, func(other *catchUp) bool {
+		return other.key == c.key && other.pos < other.until
+	})
+}
+
+// queueFollowing queues the scans that no longer wait for another.
+func (all *catchUps) queueFollowing() {
+	all.following = slices.DeleteFunc(all.following, func(c *catchUp) bool {
+		isDue := !all.followsScan(c)
+		if isDue {
+			all.queue(c)
+		}
+		return isDue
+	})
+}
+
+// indexWatches makes a scan read only the ranges of its active watches.
+func (c *catchUp) indexWatches() {
+	var ranges []kv.Range
+	c.index = index{}
+	c.each(func(w *watch) {
+		c.index.add(w)
+		ranges = append(ranges, w.req.Range)
+	})
+	if c.keys, c.needed = c.index.hull(), kv.JoinRanges(ranges); len(c.needed) == 1 {
+		c.needed = nil
+	}
+}
+
+// distribute sends each event of a scan to the watches that match.
+func (c *catchUp) distribute(after, upTo kv.Revision, events []kv.Event) {
+	for i := range events {
+		c.index.stab(events[i].KV.Key, func(w *watch) {
+			if w.catchUp == c && w.wants(&events[i]) {
+				w.batch.add(events, i)
+			}
+		})
+	}
+	c.each(func(w *watch) { c.send(w, w.batch.take(), after, upTo) })
+	// The watches of a full stream leave together, or each part of them would have its own scan.
+	c.each(func(w *watch) {
+		if !c.hub.hasRoom(w.stream) {
+			c.hub.pause(w)
+		}
+	})
+	if c.active > 0 && c.active < c.index.size {
+		c.indexWatches()
+	}
+}
