@@ -161,8 +161,8 @@ func (k *leaseClient) grant() *Op {
 	return leaseOp(wire.Lease{Op: wire.LeaseGrant, ID: id, TTL: ttl})
 }
 
-// puts attaches keys of one or several shards to a lease, or writes a key without
-// changing its lease.
+// puts attaches keys of one or several shards to a lease, at times each to another, or writes a
+// key without changing its lease.
 func (k *leaseClient) puts(lease kv.LeaseID) *Op {
 	c := k.c
 	if c.chance(0.1) {
@@ -170,8 +170,12 @@ func (k *leaseClient) puts(lease kv.LeaseID) *Op {
 		return single(kv.Op{Put: &kv.PutRequest{Key: key, IgnoreLease: true}})
 	}
 	txn, taken := &kv.TxnRequest{}, map[string]bool{}
+	several := c.chance(0.2)
 	for range 1 + c.rng.IntN(3) {
 		key := c.keys.pick(c.rng, c.keys.shard(c.rng))
+		if several {
+			lease = k.held[c.rng.IntN(len(k.held))].id
+		}
 		if !taken[string(key)] {
 			taken[string(key)] = true
 			txn.Success = append(txn.Success, kv.Op{Put: &kv.PutRequest{Key: key, Lease: lease}})

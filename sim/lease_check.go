@@ -99,7 +99,7 @@ func (l *leaseChecker) replaces(id kv.LeaseID, op *Op) bool {
 	earlier := false
 	for _, other := range l.history.Ops {
 		names := other.Lease != nil && other.Lease.Request.ID == id ||
-			other.Txn != nil && slices.Contains(leasesOf(nil, other.Txn), id)
+			other.Txn != nil && namesOnly(other.Txn, id)
 		if !names || other.Begin >= op.Begin {
 			continue
 		}
@@ -133,6 +133,10 @@ func (l *leaseChecker) checkPuts(op *Op) error {
 		if len(ids) == 0 {
 			return errors.New("it names no lease")
 		}
+		isCause := func(id kv.LeaseID) bool { return l.mayBeGone(id, op) == nil }
+		if slices.ContainsFunc(ids, isCause) {
+			return nil
+		}
 		return l.mayBeGone(ids[0], op)
 	}
 	for _, id := range ids {
@@ -143,6 +147,11 @@ func (l *leaseChecker) checkPuts(op *Op) error {
 		}
 	}
 	return nil
+}
+
+// namesOnly reports whether a transaction names a lease, and no other that could have made it fail.
+func namesOnly(txn *kv.TxnRequest, id kv.LeaseID) bool {
+	return slices.Equal(slices.Compact(leasesOf(nil, txn)), []kv.LeaseID{id})
 }
 
 // leasesOf adds the leases that a transaction names.
