@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // Balance fills no node beyond fillMax of its disk or quota, and a node beyond fillCritical gives
@@ -89,8 +88,9 @@ func (p *plan) isCritical(node kv.NodeID) bool {
 }
 
 // relieve moves copies off the nodes that are nearly full, the largest first. A full node stops
-// the puts of the whole cluster, so a copy goes to a zone that has one if nothing else helps.
-func (p *plan) relieve(now wire.Instant) {
+// the puts of the whole cluster, so a copy goes to a zone that has one if nothing else helps,
+// and also if it was moved by hand.
+func (p *plan) relieve() {
 	if !p.reports.areMeasured() {
 		return
 	}
@@ -98,7 +98,7 @@ func (p *plan) relieve(now wire.Instant) {
 	for i := range p.Shards {
 		s := &p.Shards[i]
 		if slices.ContainsFunc(s.Nodes, p.isCritical) && p.reports.isSettled(s) &&
-			!p.planner.hand.stays(now, s.ID) && !p.awaitsMerge(s) {
+			!p.awaitsMerge(s) {
 			shards = append(shards, s)
 		}
 	}

@@ -72,6 +72,18 @@ func TestSmallDiskIsNotFilled(t *testing.T) {
 	}
 }
 
+func TestCopyMovedByHandLeavesFullNode(t *testing.T) {
+	w := diskWorld(t, 1, 1)
+	w.planner.Spread = false
+	w.rest(10)
+	w.moveByHand(1, w.m.Shard(1).Nodes[1], 4)
+	w.mustRestAt(4, 1)
+	w.disks[4] = &disk{size: 1, quota: true}
+	if moves := w.step(time.Second); len(moves) != 1 || !w.planner.hand.stays(w.now, 1) {
+		t.Errorf("moved within the hour: %v", moves)
+	}
+}
+
 // Nothing moves between the nodes of a disk that others have filled, but to another disk.
 func TestSharedDiskComesToRest(t *testing.T) {
 	w := diskWorld(t, 6, 1)

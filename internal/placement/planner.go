@@ -164,7 +164,7 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 	next.count()
 	next.replaceLost()
 	next.moveMisfits()
-	next.relieve(now)
+	next.relieve()
 	if p.Spread {
 		next.addCopies()
 		next.spread(now)
