@@ -217,7 +217,7 @@ func (o *startOptions) config() (instanceConfig, error) {
 			AdvertiseClient: o.addresses.advertiseClient,
 			Cluster: node.Cluster{
 				Members: members, Shards: shards, SplitAt: o.cluster.splitAt,
-				Replicas: o.cluster.replicas, Token: o.cluster.token,
+				Replicas: o.cluster.replicas, Token: o.cluster.token, Reachable: o.isReachable(),
 				Join: o.cluster.join, MayFound: mayFound, PeerFromMembers: peerFromMembers,
 			},
 			Durability:     node.Durability(o.service.durability.value),
@@ -335,4 +335,9 @@ func (s *serviceOptions) mode() replica.ReadMode {
 		return replica.ReadQuorum
 	}
 	return replica.ReadLease
+}
+
+// isReachable reports whether nodes on other machines can connect to this one.
+func (o *startOptions) isReachable() bool {
+	return !isLoopback(cmp.Or(o.addresses.advertisePeer, o.addresses.peer))
 }

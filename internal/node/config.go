@@ -67,6 +67,9 @@ type Cluster struct {
 	// MayFound lets the node found the cluster with the other Members if no node of
 	// Join lets it in.
 	MayFound bool
+	// Reachable tells that other machines can connect to the node. If it founds a cluster alone, it
+	// then waits a moment for the nodes of one that it has founded before.
+	Reachable bool
 	// Unnamed tells that the node has DefaultName because it was given none.
 	Unnamed bool
 	// TLS secures the connections between the nodes, unless it is nil.

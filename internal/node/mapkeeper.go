@@ -29,6 +29,8 @@ type mapKeeper struct {
 	announced atomic.Bool
 	// confirmed means that the leader of the system shard has told its map since the start.
 	confirmed atomic.Bool
+	// foundedAgain means that the node has begun a cluster that exists already.
+	foundedAgain atomic.Bool
 	// nameWaitsFor is the last logged reason why the map does not have the node's new name.
 	nameWaitsFor string
 
@@ -264,6 +266,10 @@ func (k *mapKeeper) checkPeer(peer wire.Node) {
 	}) {
 		return
 	}
+	if k.foundsAlone() && k.threads.get() == nil { // so it has let nobody join
+		k.stopAsFoundedAgain(peer)
+		return
+	}
 	k.mu.Lock()
 	since := cmp.Or(k.unknown[peer.ID].since, time.Now())
 	if known == nil {
@@ -281,9 +287,7 @@ func (k *mapKeeper) checkPeer(peer wire.Node) {
 		return
 	}
 	if (len(m.System.Nodes) == 1 || time.Since(since) > unknownNodeGrace) && k.hasFirstMap() {
-		k.fail(kv.Invalid("the node %s belongs to this cluster, and is not known here: this node "+
-			"lost its data directory, and began the cluster anew. Remove the new directory, and "+
-			"start the node with --join %s", peer.Name, peer.Peer))
+		k.stopAsFoundedAgain(peer)
 	}
 }
 

@@ -49,11 +49,7 @@ func (t *thread) stopForOldCopy() {
 // markDiverged creates fileDiverged durably. Its error does not wrap that of the disk, to which
 // explainDisk would add the advice to start the node again.
 func (d *directory) markDiverged() error {
-	f, err := d.fs.Create(d.join(fileDiverged), vfs.WriteCategoryUnspecified)
-	if err == nil {
-		err = errors.Join(f.Sync(), f.Close(), d.sync(d.path))
-	}
-	if err != nil {
+	if err := d.mark(fileDiverged); err != nil {
 		return fmt.Errorf("data: %s could not be written, so see to it that nothing starts the "+
 			"node before you have chosen a history: %s", fileDiverged, err.Error())
 	}
