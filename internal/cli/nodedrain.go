@@ -102,9 +102,6 @@ func drainNode(
 	return n, unchanged, nil
 }
 
-// noPlaces is the reason to wait if it is not known where all copies are.
-const noPlaces = "not all shards have a leader that answers"
-
 // drainWatch notices if somebody takes back a drain, or its undoing.
 type drainWatch struct {
 	// node is the node as the command has left it.
@@ -136,7 +133,7 @@ func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
 			}
 			left := view.CopiesOn(n.ID)
 			if left == "" && !view.HasPlaces() {
-				return false, view.WithAbsent(noPlaces, 0, view.Shards...), nil
+				return false, view.WithAbsent(overview.NoPlaces, 0, view.Shards...), nil
 			}
 			if left == "" {
 				return true, "", nil
@@ -163,7 +160,7 @@ func (c *userCommand) awaitRefilled(cmd *cobra.Command, n *kv.NodeStatus) error 
 			case node != nil && node.Drained:
 				return false, "some nodes still take it for drained", nil
 			case !view.HasPlaces():
-				return false, view.WithAbsent(noPlaces, 0, view.Shards...), nil
+				return false, view.WithAbsent(overview.NoPlaces, 0, view.Shards...), nil
 			case left == "":
 				return true, "", nil
 			case node != nil && node.State == overview.StateUnreachable:

@@ -45,7 +45,8 @@ func (p *placementOptions) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.DurationVar(&p.replaceAfter, "replace-lost-after", replaceAfterDefault,
 		"a node that no other reaches for so long is lost: other nodes\n"+
-			"get its copies, if there are more than --replicas. 0: never")
+			"get its copies, if there are more than --replicas.\n"+
+			"At least 10s; 0: never")
 	flags.StringSliceVar(&p.labels, "label", nil,
 		"zone=NAME: where the node is. The copies of a shard are\n"+
 			"spread over as many zones as there are")
@@ -56,7 +57,7 @@ func (p *placementOptions) addFlags(cmd *cobra.Command) {
 	flags.BoolVar(&p.autoSplit, "auto-split", true,
 		"split shards at --auto-split-bytes or --auto-split-load")
 	addSize(flags, &p.autoSplitBytes, "auto-split-bytes", autoSplitBytesDefault,
-		"size at which a shard is split, on the disk of a node")
+		"size at which a shard is split, on the disk of a node;\nat least 16MiB")
 	flags.Int64Var(&p.autoSplitLoad, "auto-split-load", placement.BusyLoad,
 		"writes a second at which a shard is split, if another node has\n"+
 			"time for half of them. Four reads count as a write. 0: never")

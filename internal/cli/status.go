@@ -136,10 +136,6 @@ func (s *statusCommand) askAll(ctx context.Context) []overview.Answer {
 	return withoutStrangers(append(views, ask(ctx, more, s.options)...), len(views))
 }
 
-// errOtherCluster is the error of a node of another cluster. It serves at the last known address
-// of one of ours, or it lost its data and was started with other settings.
-var errOtherCluster = errors.New("a node of another cluster answers")
-
 // withoutStrangers takes the nodes of other clusters for down. Ours are the clusters of the first
 // views, whose endpoints the user has named; if some of these serve, only those.
 func withoutStrangers(views []overview.Answer, named int) []overview.Answer {
@@ -154,7 +150,7 @@ func withoutStrangers(views []overview.Answer, named int) []overview.Answer {
 	}
 	for i, v := range views {
 		if ok, known := serves[v.Status.Cluster]; v.Err == nil && (!known || someServe && !ok) {
-			views[i] = overview.Answer{Endpoint: v.Endpoint, Err: errOtherCluster}
+			views[i] = overview.Answer{Endpoint: v.Endpoint, Err: overview.ErrOtherCluster}
 		}
 	}
 	return views

@@ -83,7 +83,7 @@ func TestViewsMakeOnePicture(t *testing.T) {
 ! n2 waits for leaders of shard 2
 ! n3 is down: connection refused at c:1
     Start it. If it runs, look at its log, and at the network between the nodes.
-    If its disk is lost, start it with an empty data directory.
+    If its disk is lost, start it with an empty data directory and --join.
 ! if one more node fails, shard 0 can't be read or written
     Stop no node before all copies answer.
 
@@ -119,6 +119,10 @@ func TestANodeThatWaitsForAnotherCluster(t *testing.T) {
 	if !slices.Contains(merged.Troubles, want) {
 		t.Errorf("got %q, want %q in it", merged.Troubles, want)
 	}
+	var out strings.Builder
+	if err := merged.print(&out, false); err != nil || strings.Contains(out.String(), "empty") {
+		t.Errorf("n3 may have the only data, after a recovery: %v\n%s", err, &out)
+	}
 	if answers[0].Err != nil || answers[1].Err != nil {
 		t.Errorf("nodes of this cluster are set aside: %+v", answers)
 	}
@@ -127,7 +131,7 @@ func TestANodeThatWaitsForAnotherCluster(t *testing.T) {
 func TestAnotherClusterServesAtALastKnownAddress(t *testing.T) {
 	stranger := overview.Answer{Endpoint: "c:1", Status: kv.Status{Cluster: 8, Ready: true}}
 	found := withoutStrangers(append(views()[:2], stranger), 1)
-	if found[1].Err != nil || !errors.Is(found[2].Err, errOtherCluster) {
+	if found[1].Err != nil || !errors.Is(found[2].Err, overview.ErrOtherCluster) {
 		t.Errorf("%+v", found)
 	}
 }

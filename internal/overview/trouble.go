@@ -1,8 +1,10 @@
 package overview
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -244,6 +246,10 @@ func (t *View) diagnoseNodes() {
 	}
 }
 
+// ErrOtherCluster is the error of a node of another cluster. It serves at the last known address
+// of one of ours, or it lost its data and was started with other settings.
+var ErrOtherCluster = errors.New("a node of another cluster answers")
+
 // diagnoseDown reports a node that does not run.
 func (t *View) diagnoseDown(n *Node, reason string) {
 	needy := t.shardsThatNeed(n.ID)
@@ -276,10 +282,14 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 		t.tell("%s is down%s; other nodes take over its copies in %v", n.Name, reason,
 			roughly(n.LostIn))
 		t.advise("Start it. If it is gone for good, remove it with miruvor node remove.")
+	case strings.HasPrefix(n.Reason, ErrOtherCluster.Error()):
+		t.tell("%s is down%s", n.Name, reason)
+		t.advise("If it was recovered or restored there, stop the nodes of this cluster, and let " +
+			"them join it. Otherwise start it with its own settings and data directory.")
 	default:
 		t.tell("%s is down%s", n.Name, reason)
 		t.advise("Start it. If it runs, look at its log, and at the network between " +
-			"the nodes. If its disk is lost, start it with an empty data directory.")
+			"the nodes. If its disk is lost, start it with an empty data directory and --join.")
 	}
 }
 

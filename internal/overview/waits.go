@@ -8,10 +8,16 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
+// NoPlaces is the reason to wait if it is not known where all copies are.
+const NoPlaces = "not all shards have a leader that answers"
+
 // remaining returns what a leaving node still waits for.
 func (t *View) remaining(leaving kv.NodeID) string {
 	if text := t.CopiesOn(leaving); text != "" {
 		return text + t.withoutMajority(leaving)
+	}
+	if !t.HasPlaces() {
+		return t.WithAbsent(NoPlaces, leaving, t.Shards...)
 	}
 	const empty = "it has no shards any more"
 	for _, s := range t.Shards {

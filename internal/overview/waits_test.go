@@ -20,6 +20,7 @@ func TestLeavingNamesNodeThatIsDown(t *testing.T) {
 			ShardPlan: kv.ShardPlan{Nodes: []kv.NodeID{1, 3}},
 		},
 		"it still has shard 1": {Replicas: replicas{{Node: 1}, {Node: 2}}},
+		overview.NoPlaces:      {End: []byte("m"), Replicas: replicas{{Node: 1}}},
 		"it has no shards any more, but stays until shard 1 is merged; n3 does not answer": {
 			Replicas: replicas{{Node: 1}, {Node: 3}}, ShardPlan: kv.ShardPlan{MergesInto: 2},
 		},
@@ -31,7 +32,9 @@ func TestLeavingNamesNodeThatIsDown(t *testing.T) {
 			st.Nodes[1].Leaving, st.Nodes[2].Connected, st.Shards = true, false, nil
 		}
 		shard.ID, shard.Leader = 1, 1
-		answers[0].Status.Shards = []kv.ShardStatus{shard}
+		answers[0].Status.Shards = []kv.ShardStatus{
+			{Leader: 1, Replicas: replicas{{Node: 1}}}, shard,
+		}
 		if view := overview.Merge(answers); view.Node(2).Reason != want {
 			t.Errorf("%q, want %q", view.Node(2).Reason, want)
 		}

@@ -97,7 +97,7 @@ func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Ou
 			"the cluster are connected, and have a version of Miruvor that can do it"), out)
 	case c.entryKinds < kindMap && len(c.stored.Nodes) == 0:
 		c.fail(from, kv.Invalid("a node has an earlier version of Miruvor, with which no "+
-			"nodes can join or leave"), out)
+			"nodes can join or leave, and no shards change"), out)
 	case next.PlansMore(c.stored) && c.entryKinds < kindDivide:
 		c.fail(from, kv.Because(kv.ErrNotReady, "shards can be split once all nodes are "+
 			"connected, and have a version of Miruvor that can do it"), out)

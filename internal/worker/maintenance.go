@@ -38,7 +38,7 @@ func (cs *calls) mapReplaced(now wire.Instant, c *call, resp *wire.MapResponse) 
 	m, err := placement.DecodeMap(resp.Data)
 	if err == nil && c.req.Map.Once() && !isAsProposed(&m, c.req.Map.Next) {
 		err = kv.Invalid("a node has an earlier version of Miruvor, with which no nodes can " +
-			"join or leave")
+			"join or leave, and no shards change")
 	}
 	if err != nil {
 		cs.finish(c, Reply{Err: err})
