@@ -144,17 +144,7 @@ func readOwnDescription(c Config) (*description, error) {
 	case found == nil:
 		return nil, refuseForeign(c.hooks.fs, c.Dir)
 	}
-	return found, cmp.Or(found.matches(c), refuseDiverged(c.hooks.fs, c.Dir),
-		refuseFoundedAgain(c.hooks.fs, c.Dir))
-}
-
-// mark creates an empty file durably.
-func (d *directory) mark(name string) error {
-	f, err := d.fs.Create(d.join(name), vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close(), d.sync(d.path))
+	return found, cmp.Or(found.matches(c), refuseDiverged(c.hooks.fs, c.Dir))
 }
 
 // prepare creates the directory if it is missing, locks it, and makes it private.

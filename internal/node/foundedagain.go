@@ -2,9 +2,8 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -14,19 +13,19 @@ import (
 // start. Only the nodes that have joined since show it, by connecting. Until then it would serve
 // an empty cluster under the same ID, and what clients write there is lost.
 
-// fileFoundedAgain keeps such a node from starting. Otherwise it would serve for a moment each
-// time that a supervisor starts it.
-const fileFoundedAgain = "FOUNDED-AGAIN"
-
-// foundsAlone reports whether this start begins a cluster of one node.
-func (k *mapKeeper) foundsAlone() bool {
-	return !k.membership.restarted && k.dir.desc.Node == 0 && len(k.cfg.Cluster.Members) == 1
-}
+// foundedAgainNote is in the fileDiverged of such a node, and foundedAgainProblem explains it.
+const (
+	foundedAgainNote    = "founded again\n"
+	foundedAgainProblem = "the node has stopped because it began a cluster anew whose other " +
+		"nodes still ran. To return to them, start it with --join and an empty data directory"
+)
 
 // awaitFormerMembers gives the nodes of an earlier cluster time to connect, if there may be any.
-// They try each second. It reports whether this node may begin to serve.
+// Most try each second. It reports whether this node may begin to serve.
 func (k *mapKeeper) awaitFormerMembers() bool {
-	if k.foundsAlone() && k.cfg.Cluster.Reachable {
+	if k.foundsAlone && k.cfg.Cluster.Reachable {
+		k.log.Info("waits for the nodes of an earlier cluster before it begins a new one",
+			"time", foundingPause)
 		select {
 		case <-time.After(foundingPause):
 		case <-k.stopping.Done():
@@ -36,21 +35,19 @@ func (k *mapKeeper) awaitFormerMembers() bool {
 	return !k.foundedAgain.Load()
 }
 
-// stopAsFoundedAgain stops the node, to which a member of its earlier cluster has connected.
+// stopAsFoundedAgain stops the node, to which a member of its earlier cluster has connected. It
+// stays down, or it would serve for a moment each time that a supervisor starts it.
 func (k *mapKeeper) stopAsFoundedAgain(peer wire.Node) {
-	k.foundedAgain.Store(true)
-	k.fail(errors.Join(kv.Invalid("the node %s belongs to this cluster, and is not known here: "+
-		"this node lost its data directory, and began the cluster anew. Remove the new directory, "+
-		"and start the node with --join %s", peer.Name, peer.Peer), k.dir.mark(fileFoundedAgain)))
-}
-
-// refuseFoundedAgain refuses a directory that has fileFoundedAgain.
-func refuseFoundedAgain(files vfs.FS, dir string) error {
-	mark := files.PathJoin(dir, fileFoundedAgain)
-	if _, err := files.Stat(mark); err != nil {
-		return nil
+	if k.foundedAgain.Swap(true) {
+		return
 	}
-	return kv.Invalid("data: %s began a cluster anew whose other nodes still ran. To return to "+
-		"them, start the node with an empty directory and --join. To go on with this one, stop "+
-		"them for good, and delete %s", dir, mark)
+	err := kv.Invalid("the node %s belongs to this cluster, and is not known here: this node lost "+
+		"its data, and began the cluster anew. To return to the others, start it with --join %s",
+		peer.Name, peer.Peer)
+	if k.cfg.Durability != DurabilityMemory {
+		err = errors.Join(fmt.Errorf("%w and an empty data directory. If the new cluster is "+
+			"intended, stop the nodes of the old one for good, and delete %s",
+			err, k.dir.join(fileDiverged)), k.dir.markDiverged(foundedAgainNote))
+	}
+	k.fail(err)
 }

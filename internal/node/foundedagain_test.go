@@ -26,7 +26,7 @@ func TestFoundedAgainStaysDown(t *testing.T) {
 	c.stop(0)
 	var err error
 	c.nodes[0], err = Start(c.configs[0])
-	if err == nil || !strings.Contains(err.Error(), fileFoundedAgain) {
+	if err == nil || !strings.Contains(err.Error(), foundedAgainProblem) {
 		t.Errorf("the next start: %v", err)
 	}
 }

@@ -29,7 +29,9 @@ type mapKeeper struct {
 	announced atomic.Bool
 	// confirmed means that the leader of the system shard has told its map since the start.
 	confirmed atomic.Bool
-	// foundedAgain means that the node has begun a cluster that exists already.
+	// foundsAlone means that this start begins a cluster of one node, and foundedAgain that this
+	// cluster has turned out to exist already.
+	foundsAlone  bool
 	foundedAgain atomic.Bool
 	// nameWaitsFor is the last logged reason why the map does not have the node's new name.
 	nameWaitsFor string
@@ -266,7 +268,7 @@ func (k *mapKeeper) checkPeer(peer wire.Node) {
 	}) {
 		return
 	}
-	if k.foundsAlone() && k.threads.get() == nil { // so it has let nobody join
+	if k.foundsAlone && k.threads.get() == nil { // so it has let nobody join
 		k.stopAsFoundedAgain(peer)
 		return
 	}

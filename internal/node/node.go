@@ -173,7 +173,8 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	}
 	// Opening the storage changes its files, so a node that is alone by its configuration asks
 	// before that. Others need the map to know.
-	if n.dir.desc.Node == 0 && len(n.cfg.Cluster.Members) == 1 {
+	alone := n.dir.desc.Node == 0 && len(n.cfg.Cluster.Members) == 1
+	if alone {
 		if err := n.refuseOtherCluster(); err != nil {
 			return err
 		}
@@ -195,6 +196,7 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	if err := n.membership.open(); err != nil {
 		return err
 	}
+	n.mapKeeper.foundsAlone = alone && !n.membership.restarted
 	_, err := transport.Listen(transport.Options{
 		Cluster: n.dir.desc.Cluster,
 		Origin:  n.dir.desc.origin(),

@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -38,7 +39,7 @@ func (t *thread) stopForOldCopy() {
 		t.node.fail(errors.Join(fmt.Errorf("%w. Probably another node was started from an old "+
 			"copy of its directory, or lost power with durability os. %s may have writes that "+
 			"the others lack: keep it, and see %s", err, t.node.dir.path, twoHistoriesPage),
-			t.node.dir.markDiverged()))
+			t.node.dir.markDiverged("")))
 	default:
 		panic(reason)
 	}
@@ -46,10 +47,15 @@ func (t *thread) stopForOldCopy() {
 	t.refuseAll()
 }
 
-// markDiverged creates fileDiverged durably. Its error does not wrap that of the disk, to which
-// explainDisk would add the advice to start the node again.
-func (d *directory) markDiverged() error {
-	if err := d.mark(fileDiverged); err != nil {
+// markDiverged creates fileDiverged durably, with a note in it. Its error does not wrap that of the
+// disk, to which explainDisk would add the advice to start the node again.
+func (d *directory) markDiverged(note string) error {
+	f, err := d.fs.Create(d.join(fileDiverged), vfs.WriteCategoryUnspecified)
+	if err == nil {
+		_, err = io.WriteString(f, note)
+		err = errors.Join(err, f.Sync(), f.Close(), d.sync(d.path))
+	}
+	if err != nil {
 		return fmt.Errorf("data: %s could not be written, so see to it that nothing starts the "+
 			"node before you have chosen a history: %s", fileDiverged, err.Error())
 	}
@@ -73,8 +79,11 @@ func Divergence(dir string) (p Problem, ok bool) { return divergenceIn(vfs.Defau
 
 func divergenceIn(files vfs.FS, dir string) (p Problem, ok bool) {
 	mark := files.PathJoin(dir, fileDiverged)
-	if _, err := files.Stat(mark); err != nil {
+	switch info, err := files.Stat(mark); {
+	case err != nil:
 		return p, false
+	case info.Size() > 0: // there is only one note
+		return Problem{mark, foundedAgainProblem}, true
 	}
 	return Problem{mark, fmt.Sprintf("the node has stopped because %v, and may have writes that "+
 		"the others lack. See %s", replica.ErrDiverged, twoHistoriesPage)}, true

@@ -88,10 +88,10 @@ func (d *directory) setContentsAside() (string, error) {
 }
 
 // moveAll moves everything from one directory to another. The description is last, and before it
-// the files that keep the node from starting.
+// the file that keeps the node from starting.
 func (d *directory) moveAll(from, to string) error {
 	names, err := listOwn(d.fs, from)
-	for _, last := range []string{fileDiverged, fileFoundedAgain, fileDescription} {
+	for _, last := range []string{fileDiverged, fileDescription} {
 		if at := slices.Index(names, last); at >= 0 {
 			names = append(slices.Delete(names, at, at+1), last)
 		}
