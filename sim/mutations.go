@@ -280,7 +280,7 @@ var mutations = []mutation{
 	},
 	{
 		"history-skipped-too-far", "internal/replica/feed.go",
-		"max(next-1, upTo)", "max(next, upTo)",
+		"min(end, next-1)", "min(end, next)",
 	},
 	{
 		"write-within-long-txn", "internal/replica/queue.go",

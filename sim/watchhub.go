@@ -45,7 +45,7 @@ func (c *cluster) watchBounds() watch.Bounds {
 		WatchesMax: 100, StreamWatchesMax: 20, StreamsMax: 20,
 		QueueBytesMax: 2 << 10, AllBytesMax: 6 << 10,
 		BatchBytesMax: 600, PendingBytesMax: 1 << 10, RecentBytesMax: 1 << 10,
-		CatchUpsMax: 2, SparseParts: 1, SparseBytes: 1000, PassWatchesMax: 1,
+		CatchUpsMax: 2, SparseParts: 1, SparseBytes: 2400, PassWatchesMax: 1,
 	}
 }
 

@@ -56,3 +56,13 @@ func (s RangeSet) OverlapsSet(other RangeSet) bool {
 	}
 	return false
 }
+
+// Intersect returns the keys of s that lie in r.
+func (s RangeSet) Intersect(r Range) (both RangeSet) {
+	for _, own := range s.from(r.Start) {
+		if own.Overlaps(r) {
+			both = append(both, own.Intersect(r))
+		}
+	}
+	return both
+}

@@ -136,7 +136,7 @@ type prevReader func(c *bufferedChange, bytesMax int) []wire.ShardEvent
 // earlier revision if they exceed bytesMax. With prev they have previous versions, and they also
 // end before a revision that is tooLarge with these.
 func (g *eventBuffer) collect(
-	after, upTo kv.Revision, keys kv.Range, bytesMax int, prev prevReader,
+	after, upTo kv.Revision, keys kv.RangeSet, bytesMax int, prev prevReader,
 ) (list []wire.ShardEvent, end kv.Revision, tooLarge bool) {
 	first, _ := slices.BinarySearchFunc(g.changes, after+1, compareRevision)
 	bytes, last := 0, after
@@ -170,7 +170,7 @@ func (g *eventBuffer) collect(
 
 func compareRevision(c bufferedChange, rev kv.Revision) int { return cmp.Compare(c.rev, rev) }
 
-func touches(events []wire.ShardEvent, keys kv.Range) bool {
+func touches(events []wire.ShardEvent, keys kv.RangeSet) bool {
 	for i := range events {
 		if keys.Contains(events[i].KV.Key) {
 			return true

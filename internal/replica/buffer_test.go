@@ -18,7 +18,7 @@ func ringWrites(keys string) []mvcc.Write {
 }
 
 func collected(g *eventBuffer, after, upTo kv.Revision, bytesMax int) string {
-	list, to, _ := g.collect(after, upTo, kv.Range{}, bytesMax, nil)
+	list, to, _ := g.collect(after, upTo, kv.RangeSet{{}}, bytesMax, nil)
 	var b strings.Builder
 	for _, e := range list {
 		fmt.Fprintf(&b, "%d.%d%s ", e.KV.ModRevision, e.Sub, e.KV.Key)

@@ -41,7 +41,9 @@ type eventFeed struct {
 type eventPoll struct {
 	origin Origin
 	req    wire.PollEvents
-	since  wire.Instant
+	// keys are those whose events it gets.
+	keys  kv.RangeSet
+	since wire.Instant
 	// after is the revision up to which there were no events. from is the position in
 	// the next revision to continue at, zero for its beginning.
 	after kv.Revision
@@ -53,7 +55,13 @@ type eventPoll struct {
 }
 
 func newEventPoll(from Origin, req *wire.PollEvents, now wire.Instant) *eventPoll {
-	return &eventPoll{origin: from, req: *req, since: now, after: req.After, from: req.From}
+	keys := kv.RangeSet{req.Keys}
+	if len(req.Needed) > 0 {
+		keys = req.Needed.Intersect(req.Keys)
+	}
+	return &eventPoll{
+		origin: from, req: *req, keys: keys, since: now, after: req.After, from: req.From,
+	}
 }
 
 // inBuffer reports whether the buffer has all requested events.
@@ -146,7 +154,7 @@ func (f *eventFeed) answerFromBuffer(fd *eventPoll, out *Output) bool {
 	if fd.req.PrevKV {
 		prev = f.withPrev
 	}
-	events, upTo, tooLarge := g.collect(fd.after, closed, fd.req.Keys, fd.bytesMax(), prev)
+	events, upTo, tooLarge := g.collect(fd.after, closed, fd.keys, fd.bytesMax(), prev)
 	if tooLarge {
 		fd.tooLarge = upTo + 1
 	}
@@ -291,19 +299,33 @@ func isSparse(list []mvcc.Event, part *mvcc.HistoryRange) bool {
 	return bytes < part.BytesMax/2
 }
 
-// skipPartsMax is the last part after which a request tries to skip the history.
-const skipPartsMax = 8
+const (
+	// skipPartsMax is the last part after which a request tries to skip the history.
+	skipPartsMax = 8
+	// A look at rangesAPart ranges costs about as much as a part.
+	rangesAPart = 16
+)
 
 // skipHistory returns a revision up to which a request has no events, if it has none up to
 // upTo. Most watches have few keys, whose versions tell that sooner than the history of all.
-// It looks at no more keys than entries were read in vain, after 1, 2, 4 and 8 parts.
+// It looks at no more keys than entries were read in vain, after 1, 2, 4 and 8 parts. With many
+// ranges, several parts count as one.
 func (f *eventFeed) skipHistory(fd *eventPoll, upTo kv.Revision) (kv.Revision, error) {
 	fd.parts++
-	if upTo >= f.closed.upTo || fd.parts > skipPartsMax || bits.OnesCount(uint(fd.parts)) > 1 {
+	unit := max(len(fd.keys)/rangesAPart, 1)
+	parts, end := fd.parts/unit, f.closed.upTo
+	isDue := fd.parts%unit == 0 && parts <= skipPartsMax && bits.OnesCount(uint(parts)) == 1
+	if upTo >= end || !isDue {
 		return upTo, nil
 	}
-	next, err := mvcc.NextWrite(f.cfg.Engine, fd.req.Keys, upTo, fd.parts*f.pollEntries())
-	return min(max(next-1, upTo), f.closed.upTo), err
+	for _, keys := range fd.keys {
+		keysMax := max(parts*f.pollEntries()/len(fd.keys), 1)
+		next, err := mvcc.NextWrite(f.cfg.Engine, keys, upTo, keysMax)
+		if end = min(end, next-1); err != nil || end <= upTo {
+			return upTo, err
+		}
+	}
+	return end, nil
 }
 
 // pollEntries returns how many history entries are read at a time: by default 1,000.

@@ -51,21 +51,29 @@ func pollAmongOtherKeys(t *testing.T, before ...string) {
 	}
 }
 
+// A poll for several ranges gets no events of the keys between them, and skips their history. The
+// first one reads the history, and the second one the buffer.
 func TestPollReadsOnlyTheNeededKeys(t *testing.T) {
 	p := newPartsTest(t)
-	p.submit(100, wire.Request{Txn: putAll("w1", "w2", "w3")})
-	p.commit()
-	p.submit(1, wire.Request{PollEvents: &wire.PollEvents{
-		After: 2, BytesMax: 1000,
-		Needed: kv.RangeSet{kv.PointRange([]byte("w1")), kv.PointRange([]byte("w3"))},
-	}})
-	p.finish()
-	got := ""
-	for _, e := range p.answer(1).EventBatch.Events {
-		got += string(e.KV.Key)
-	}
-	if got != "w1w3" {
-		t.Errorf("events of %q", got)
+	for id := uint64(1); id <= 2; id++ {
+		after := p.replica.state.applied.Revision
+		for range 100 {
+			p.submit(100, wire.Request{Txn: putAll("w2")})
+			p.commit()
+		}
+		p.submit(100, wire.Request{Txn: putAll("w2", "w3")})
+		p.commit()
+		p.submit(id, wire.Request{PollEvents: &wire.PollEvents{
+			After: after, BytesMax: 1000,
+			Needed: kv.RangeSet{kv.PointRange([]byte("w1")), kv.PointRange([]byte("w3"))},
+		}})
+		parts, got := p.finish(), ""
+		for _, e := range p.answer(id).EventBatch.Events {
+			got += string(e.KV.Key)
+		}
+		if got != "w3" || parts > 2 {
+			t.Errorf("poll %d: events of %q, in %d parts", id, got, parts)
+		}
 	}
 }
 

@@ -75,7 +75,7 @@ func (h *Hub) queueCatchUp(w *watch, revisions kv.Revision) {
 		far:    w.syncedAt-w.pos > nearRevisions,
 		period: w.from() / revisions, revisions: revisions,
 	}
-	if w.sparse {
+	if w.density.sparse {
 		key = h.scanKey(w, key.far)
 	}
 	c := all.open[key]
@@ -84,7 +84,7 @@ func (h *Hub) queueCatchUp(w *watch, revisions kv.Revision) {
 		all.open[key] = c
 		all.queue(c)
 	}
-	if c.watches = append(c.watches, w); w.sparse {
+	if c.watches = append(c.watches, w); w.density.sparse {
 		c.keyBytes += len(w.req.Start) + len(w.req.End)
 	}
 	if len(c.watches) == sharersMax || c.keyBytes >= scanKeyBytesMax {

@@ -45,7 +45,7 @@ type Bounds struct {
 	// those that wait for a silent shard.
 	CatchUpsMax int
 	// A catch-up may give its watches to a scan after SparseParts, if these had less than
-	// SparseBytes on average.
+	// SparseBytes on average. A watch leaves the scan after more parts than that with many events.
 	SparseParts, SparseBytes int
 	// PassWatchesMax is the maximum number of watches that one call of Process removes because
 	// their stream has ended. Events wait meanwhile. So many paused watches of a stream resume

@@ -71,7 +71,7 @@ func (h *Hub) join(w *watch, at kv.Revision) bool {
 	if ahead && (!known || at < g.floor || !g.replay(w)) {
 		return false
 	}
-	w.state, w.group, w.sparse = synced, g, false
+	w.state, w.group, w.density = synced, g, density{}
 	h.groups.watches++
 	g.index.add(w)
 	if w.req.PrevKV {

@@ -16,9 +16,20 @@ import (
 const (
 	// sparseEvents is a sixteenth of the entries that a replica walks for one answer.
 	sparseEvents = 64
+	// Many events of one watch in a part of a scan are one in densePart of Bounds.SparseBytes. By
+	// default that is the size of sparseEvents short ones.
+	densePart = 8
 	// A scan takes no more watches once their ranges have scanKeyBytesMax: each request has all.
 	scanKeyBytesMax = 64 << 10
 )
+
+// density is what catch-ups have found out about a watch since it was last synced.
+type density struct {
+	// A sparse watch catches up in scans. A dense one has left a scan, and gets into no other.
+	sparse, dense bool
+	// denseParts counts the last parts of a scan in a row that had many events for it.
+	denseParts int
+}
 
 func (c *catchUp) isScan() bool { return c.key.shards != "" }
 
@@ -39,18 +50,29 @@ func (c *catchUp) isSparse() bool {
 }
 
 // shareIfSparse queues the watches of a sparse catch-up for a scan, if it has most of its way
-// still to go, and others catch up too.
+// still to go, and many others catch up too.
 func (c *catchUp) shareIfSparse() {
-	h, all := c.hub, &c.hub.catchUps
-	others := len(all.running) - 1 + len(all.far) + len(all.near)
-	if !c.isSparse() || others == 0 || c.until-c.pos <= c.pos-c.began {
+	h := c.hub
+	if !c.isSparse() || c.until-c.pos <= c.pos-c.began || !h.catchUps.areMany() {
 		return
 	}
 	c.each(func(w *watch) {
-		h.detach(w)
-		w.sparse = true
-		h.queueCatchUp(w, nearRevisions)
+		if !w.density.dense {
+			h.queueAs(w, density{sparse: true})
+		}
 	})
+}
+
+// areMany reports whether catch-ups wait for their turn, or did so when a running scan began.
+func (all *catchUps) areMany() bool {
+	return len(all.far)+len(all.near) > 0 || slices.ContainsFunc(all.running, (*catchUp).isScan)
+}
+
+// queueAs takes a watch from its catch-up, and queues it for one that fits its density.
+func (h *Hub) queueAs(w *watch, d density) {
+	h.detach(w)
+	w.density = d
+	h.queueCatchUp(w, nearRevisions)
 }
 
 // followsScan reports whether c is a scan, and another with its key has not caught up yet. While c
@@ -94,11 +116,19 @@ func (c *catchUp) distribute(after, upTo kv.Revision, events []kv.Event) {
 			}
 		})
 	}
-	c.each(func(w *watch) { c.send(w, w.batch.take(), after, upTo) })
-	// The watches of a full stream leave together, or each part of them would have its own scan.
+	h, bounds := c.hub, &c.hub.cfg.Bounds
 	c.each(func(w *watch) {
-		if !c.hub.hasRoom(w.stream) {
-			c.hub.pause(w)
+		if w.density.denseParts++; w.batch.bytes <= bounds.SparseBytes/densePart {
+			w.density.denseParts = 0
+		}
+		c.send(w, w.batch.take(), after, upTo)
+	})
+	c.each(func(w *watch) {
+		switch {
+		case w.density.denseParts > bounds.SparseParts:
+			h.queueAs(w, density{dense: true})
+		case !h.hasRoom(w.stream):
+			h.pause(w) // all of the stream together, or each part of them would have its own scan
 		}
 	})
 	if c.active > 0 && c.active < c.index.size {

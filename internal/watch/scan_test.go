@@ -2,9 +2,11 @@ package watch
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -18,6 +20,8 @@ type longHistory struct {
 	walked, sent int
 	// scanned counts the events that were sent to scans.
 	scanned int
+	// From burstAt on, unless that is 0, every other write is to the first key.
+	burstAt kv.Revision
 	// got counts the events of each watch, and last has the revision of the last one.
 	got  map[kv.WatchID]int
 	last map[kv.WatchID]kv.Revision
@@ -69,6 +73,9 @@ func (l *longHistory) read(poll *wire.PollEvents) *wire.EventBatch {
 	for rev := poll.After + 1; rev <= batch.UpTo; rev++ {
 		var e wire.ShardEvent
 		e.KV = kv.KeyValue{Key: l.keys[rev%historyKeys], ModRevision: rev}
+		if l.burstAt != 0 && rev >= l.burstAt && rev%2 == 1 {
+			e.KV.Key = l.keys[0]
+		}
 		if poll.Keys.Contains(e.KV.Key) && (poll.Needed == nil || poll.Needed.Contains(e.KV.Key)) {
 			batch.Events = append(batch.Events, e)
 		}
@@ -119,6 +126,9 @@ func TestSparseWatchesShareAScan(t *testing.T) {
 			if got := l.got[id+1]; got != historyVersions {
 				t.Errorf("slow %v: watch %d has got %d events", slow, id+1, got)
 			}
+			if d := l.hub.streams[1].watches[id+1].density; d != (density{}) {
+				t.Errorf("slow %v: watch %d is synced, and would catch up as %+v", slow, id+1, d)
+			}
 		}
 		if l.walked > 5*historyEntries || l.sent > historyEntries/3 {
 			t.Errorf("slow %v: %d entries were walked, and %d events sent", slow, l.walked, l.sent)
@@ -134,5 +144,75 @@ func TestDenseWatchCatchesUpAlone(t *testing.T) {
 	l.run(false)
 	if l.got[dense] != historyEntries/2 || l.scanned == 0 || l.scanned > historyEntries/4 {
 		t.Errorf("it has got %d events, and scans have read %d", l.got[dense], l.scanned)
+	}
+}
+
+func TestWatchThatTurnsDenseLeavesItsScan(t *testing.T) {
+	l := newLongHistory(t)
+	l.burstAt = l.rev / 2
+	l.watchKeys()
+	l.run(false)
+	if l.got[1] <= historyEntries/4 || l.scanned == 0 || l.scanned > historyEntries/3 {
+		t.Errorf("it has got %d events, and scans have read %d", l.got[1], l.scanned)
+	}
+}
+
+// As long as each has a turn, a watch is done sooner alone.
+func TestFewWatchesShareNoScan(t *testing.T) {
+	l := newLongHistory(t)
+	for id := range kv.WatchID(4) {
+		l.hub.Add(l.now, 1, id+1, kv.WatchRequest{Range: kv.PointRange(l.keys[id]), From: 2})
+	}
+	if l.run(false); l.scanned > 0 || l.sent != 4*historyVersions {
+		t.Errorf("scans have read %d of %d events", l.scanned, l.sent)
+	}
+}
+
+// queueSparse queues the watch of a key for a scan.
+func (l *longHistory) queueSparse(key string, lag kv.Revision) {
+	l.hub.queueAs(&watch{
+		stream: l.hub.streams[1], number: l.hub.nextNumber(), pos: l.rev - lag, syncedAt: l.rev,
+		req: kv.WatchRequest{Range: kv.PointRange([]byte(key))},
+	}, density{sparse: true})
+}
+
+func TestWhichWatchesShareAScan(t *testing.T) {
+	for name, c := range map[string]struct {
+		key   string
+		lag   kv.Revision
+		scans int
+	}{
+		"alike":      {"a", 600, 1},
+		"far behind": {"a", 5000, 2},
+		"long key":   {strings.Repeat("a", scanKeyBytesMax/2), 600, 2},
+	} {
+		l := newLongHistory(t)
+		l.queueSparse(c.key, c.lag)
+		l.queueSparse("z", 1000)
+		if got := len(l.hub.catchUps.near); got != c.scans {
+			t.Errorf("%s: %d scans, want %d", name, got, c.scans)
+		}
+	}
+}
+
+// A scan reads the shards of its first watch. After a split, others may need other shards.
+func TestQueuedScanFollowsASplit(t *testing.T) {
+	l := newLongHistory(t)
+	l.queueSparse("a", 1000)
+	l.queueSparse("z", 1000)
+	m, err := placement.Layout{
+		Nodes: []kv.NodeID{1}, Replicas: 1, Shards: 2, SplitAt: [][]byte{[]byte("m")},
+	}.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.System.Epoch++
+	l.hub.UpdateMap(l.now, &m)
+	asked := ""
+	for _, s := range l.hub.Process(l.now).Sends {
+		asked += fmt.Sprintf("%v: %s. ", s.Request.Shard, s.Request.PollEvents.Keys.Start)
+	}
+	if asked != "s1: a. s2: z. " {
+		t.Errorf("it asks %q", asked)
 	}
 }

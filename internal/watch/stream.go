@@ -72,11 +72,10 @@ type watch struct {
 	pos   kv.Revision
 	// syncedAt is the revision at which the watch may join its group.
 	syncedAt kv.Revision
-	// sparse tells that it catches up in a scan, until it is synced.
-	sparse  bool
-	group   *group
-	catchUp *catchUp
-	batch   batch
+	density  density
+	group    *group
+	catchUp  *catchUp
+	batch    batch
 }
 
 // wants reports whether an event matches the watch.
