@@ -25,6 +25,10 @@ var mutations = []mutation{
 		"if t.hasWrittenIn(c.Keys()) {", "if t.hasWrittenIn(c.Keys()) && !t.isBatch() {",
 	},
 	{
+		"batch-selects-old-keys", "internal/mvcc/selection.go",
+		"		e.overlay.addProvisionalTo(&answer, req)\n", "",
+	},
+	{
 		"forgotten-is-aborted", "internal/worker/coordinator.go",
 		"o.Forgotten && t.try.Writes():", "o.Forgotten && !o.Forgotten:",
 	},

@@ -89,12 +89,13 @@ func (p *page) prune() {
 	s.pruned = s.size
 }
 
-// selectAnswered selects from the keys that several shards have selected, and from the
-// transaction's own writes, which the shards did not see. It changes answer.
+// selectAnswered selects from the keys that several shards have selected, and from the writes of
+// the transaction and its batch, which the shards did not see. It changes answer.
 func (e *evaluator) selectAnswered(
 	req *kv.RangeRequest, answer kv.RangeResponse,
 ) (kv.RangeResponse, error) {
 	if req.Revision == 0 {
+		e.overlay.addProvisionalTo(&answer, req)
 		e.effect.addTo(&answer, req)
 	}
 	p := page{req: req, budget: e.budget, selector: &selector{Selection: req.Select}}
@@ -108,7 +109,30 @@ func (e *evaluator) selectAnswered(
 	return p.response, err
 }
 
-// addTo changes the answer to a range as the writes do.
+// addProvisionalTo changes the answer to a range as the writes with provisional revisions do. It
+// leaves the keys in any order.
+func (o *Overlay) addProvisionalTo(answer *kv.RangeResponse, req *kv.RangeRequest) {
+	var live []kv.KeyValue
+	written := map[string]bool{}
+	c := newOverlayCursor(o, newest, req.Range, false)
+	defer func() { _ = c.close() }()
+	for c.next() {
+		v := c.version()
+		if !IsProvisional(v.mod) {
+			continue
+		}
+		if written[string(v.key)] = true; !v.Tombstone {
+			live = append(live, v.shared())
+		}
+		for l := c.link; req.WantCount && l != nil && IsProvisional(l.proposal.rev); l = l.older {
+			answer.Count += l.write.added()
+		}
+	}
+	isWritten := func(pair kv.KeyValue) bool { return written[string(pair.Key)] }
+	answer.KVs = append(slices.DeleteFunc(answer.KVs, isWritten), live...)
+}
+
+// addTo changes the answer to a range as the writes do, and sorts its keys.
 func (o *ownWrites) addTo(answer *kv.RangeResponse, req *kv.RangeRequest) {
 	answer.KVs = slices.DeleteFunc(answer.KVs, func(pair kv.KeyValue) bool {
 		_, written := o.find(pair.Key)

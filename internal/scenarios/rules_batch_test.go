@@ -198,14 +198,14 @@ func TestBatchHidesNoWritesFromSelection(t *testing.T) {
 			reqs = append(reqs, req)
 		}
 		ops, lengths := st.coordinator().contend(reqs...), map[int64]bool{}
-		st.Hold = nil
+		tries := st.countDecisions()
 		for _, o := range ops {
 			r := st.await(o)
 			st.must(r.Err)
 			lengths[r.Txn.Results[2].Range.Count] = true
 		}
-		if len(lengths) != len(ops) {
-			st.Failf("the queue had only these lengths: %v", lengths)
+		if len(tries) > 3 || len(lengths) != len(ops) {
+			st.Failf("in %d tries the queue had these lengths: %v", len(tries), lengths)
 		}
 	})
 }

@@ -1,8 +1,6 @@
 package txn
 
 import (
-	"slices"
-
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/placement"
@@ -13,18 +11,31 @@ import (
 // one after the other, each on the writes of those before it. Each that writes gets a revision of
 // its own, and one record commits them all.
 
-// CanBatch reports whether a transaction can be in a batch. It must write, and leave no range to
-// the shards that the writes of the batch could change.
+// CanBatch reports whether a transaction can be in a batch. It must write, but not just delete a
+// range, which may have any number of keys. It must not read at a revision that it names.
 func CanBatch(req *kv.TxnRequest) bool {
-	return !mvcc.ReadOnly(req) && !req.DeletesRange() && !mvcc.HasRevision(req) && !anySelects(req)
+	return !mvcc.ReadOnly(req) && !req.DeletesRange() && !mvcc.HasRevision(req)
 }
 
-// anySelects reports whether a transaction selects from a range.
-func anySelects(req *kv.TxnRequest) bool {
-	does := func(op kv.Op) bool {
-		return op.Range != nil && selects(op.Range) || op.Txn != nil && anySelects(op.Txn)
+// WalkedRanges counts the ranges that a transaction compares or selects from, in any branch. The
+// shards may read all of their keys, however short the answer is.
+func WalkedRanges(req *kv.TxnRequest) (n int) {
+	for i := range req.Compares {
+		if len(req.Compares[i].RangeEnd) > 0 {
+			n++
+		}
 	}
-	return slices.ContainsFunc(req.Success, does) || slices.ContainsFunc(req.Failure, does)
+	for _, ops := range [2][]kv.Op{req.Success, req.Failure} {
+		for _, op := range ops {
+			switch {
+			case op.Range != nil && selects(op.Range):
+				n++
+			case op.Txn != nil:
+				n += WalkedRanges(op.Txn)
+			}
+		}
+	}
+	return n
 }
 
 // NewBatch plans a try of the transactions that are the operations of req: at most mvcc.BatchMax,

@@ -24,6 +24,9 @@ func TestBatchIsOneAfterTheOther(t *testing.T) {
 	for seed := range seeds {
 		w := newWorld(seed)
 		req, unwanted := w.batch(), w.rng.IntN(20)
+		if seed%5 == 0 {
+			w.selectInBatch(req)
+		}
 		try := NewBatch(wire.TxnID{Node: 1, Seq: 1}, req, &w.shards,
 			func(kv.ShardID) bool { return false }, func(i int) bool { return i != unwanted })
 		if err := w.run(t, try); err != nil {
@@ -72,6 +75,23 @@ func (w *world) batch() *kv.TxnRequest {
 	return req
 }
 
+// selectInBatch gives each transaction a range with a selection. It adds long values, so that the
+// shards leave out keys.
+func (w *world) selectInBatch(req *kv.TxnRequest) {
+	w.padding = 17 << 10
+	for range 20 {
+		w.write()
+	}
+	for _, op := range req.Success {
+		op.Txn.Success = append(op.Txn.Success, kv.Op{Range: &kv.RangeRequest{WantCount: true}})
+	}
+	selections := map[*kv.RangeRequest]*kv.Selection{}
+	w.drawSelections(req, selections)
+	for read, s := range selections {
+		read.Select = s
+	}
+}
+
 // mayBeLeftOut reports whether a transaction fails, or compares a range or the revision of a key
 // that was written after a revision.
 func (w *world) mayBeLeftOut(req *kv.TxnRequest, after kv.Revision) bool {
@@ -110,6 +130,8 @@ func (w *world) expect(
 	}
 	finish(&want, w.last)
 	w.apply(&want)
+	applySelections(req, &want.Response)
+	applySelections(req, got)
 	if !reflect.DeepEqual(*got, want.Response) {
 		t.Fatalf("seed %d: the answer is\n%s\nin one store\n%s", seed, show(got),
 			show(&want.Response))

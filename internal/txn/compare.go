@@ -42,23 +42,6 @@ func (p *planner) addCompared() {
 	}
 }
 
-// ComparedRanges counts the compares of ranges in a transaction, in any branch.
-func ComparedRanges(req *kv.TxnRequest) (n int) {
-	for i := range req.Compares {
-		if len(req.Compares[i].RangeEnd) > 0 {
-			n++
-		}
-	}
-	for _, ops := range [2][]kv.Op{req.Success, req.Failure} {
-		for _, op := range ops {
-			if op.Txn != nil {
-				n += ComparedRanges(op.Txn)
-			}
-		}
-	}
-	return n
-}
-
 // errCompareOutdated means that the keys which the shards have sent no longer decide a compare.
 var errCompareOutdated = errors.New("txn: the batch has written in a range that is compared")
 

@@ -8,7 +8,7 @@ import (
 )
 
 // Each shard answers a range with a kv.Selection with its own best keys. The evaluation then
-// selects from these, and from the transaction's own writes.
+// selects from these, and from the writes of the transaction and its batch.
 
 // selects reports whether a range of more than one key has a selection.
 func selects(req *kv.RangeRequest) bool {
@@ -25,7 +25,7 @@ func (p *spreadRead) selectsSame(other spreadRead) bool {
 }
 
 // selection returns the selection of a range for the shards. It has one more key for each that
-// the transaction may replace or delete, and all keys if their number is unknown.
+// the try may replace or delete, and all keys if their number is unknown.
 func (p *planner) selection(req *kv.RangeRequest) *kv.Selection {
 	if req.Select == nil || req.Select.Best == 0 || req.Revision != 0 {
 		return req.Select

@@ -46,8 +46,8 @@ type batchable struct {
 	// spans are the keys and ranges that it names. contended leaves out the single keys that it
 	// only reads.
 	spans, contended []kv.Range
-	// keys is their number, where a range counts as rangeKeys, or as comparedKeys if it is
-	// compared: a compare has no limit.
+	// keys is their number, where a range counts as rangeKeys, or as walkedKeys if it is among the
+	// txn.WalkedRanges.
 	keys int
 }
 
@@ -56,7 +56,7 @@ const (
 	batchKeysMax  = 4096
 	batchBytesMax = 1 << 20
 	rangeKeys     = 32
-	comparedKeys  = 128
+	walkedKeys    = 128
 )
 
 // join lets a transaction wait for a batch that contends for its keys, if there is one.
@@ -92,7 +92,7 @@ func (bs *batches) describe(c *call) (t batchable, ok bool) {
 	reads, writes := mvcc.Footprint(c.req.Txn)
 	t = batchable{call: c, spans: slices.Concat(writes, reads)}
 	t.contended = append(writes, slices.DeleteFunc(reads, kv.Range.IsPoint)...)
-	t.keys = txn.ComparedRanges(c.req.Txn) * (comparedKeys - rangeKeys)
+	t.keys = txn.WalkedRanges(c.req.Txn) * (walkedKeys - rangeKeys)
 	var ids []kv.ShardID
 	for _, r := range t.spans {
 		if t.keys++; !r.IsPoint() {
