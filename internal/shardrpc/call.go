@@ -124,5 +124,8 @@ func (c *Call) Pending() bool { return c.state != idle }
 // again.
 func (c *Call) Uncertain() bool { return c.state == asked && c.Policy.Once }
 
-// Leaderless reports whether the last node asked knew no leader of the shard.
-func (c *Call) Leaderless() bool { return c.state != idle && c.leaderless }
+// Leaderless reports whether the last node that answered knew no leader of the shard, unless the
+// call now waits for one that this node knows.
+func (c *Call) Leaderless() bool {
+	return c.state != idle && c.leaderless && (c.state != asked || c.knew == 0)
+}

@@ -145,12 +145,22 @@ func (s *story) run() {
 			ID:                  s.mapID,
 			MaintenanceResponse: wire.MaintenanceResponse{Map: &wire.MapResponse{Data: data}},
 		})
+	default:
+		s.show(words)
+	}
+}
+
+// show runs the commands that change nothing.
+func (s *story) show(words []string) {
+	switch s.d.Cmd {
 	case "shards": // shards: the ranges of the current map
 		for _, sh := range s.client.Map().Shards {
 			s.tell("shard %v has %v", sh.ID, sh.Range)
 		}
 	case "former": // former shard=1: what this node answers before it has a copy
 		s.tell("asks others to try n%d", s.client.FormerNode(kv.ShardID(s.number(words[0]))))
+	case "leaderless":
+		s.tell("%v", s.calls[words[0]].Leaderless())
 	case "soon":
 		s.tell("wants a tick at %v", time.Duration(s.client.SoonAt()))
 	case "pending":
