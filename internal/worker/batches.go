@@ -37,6 +37,7 @@ type batch struct {
 	keys []batchKey
 	// waiting are the transactions for the next batches.
 	waiting []batchable
+	walks   walkLimit
 }
 
 // batchable is a transaction that can be in a batch.
@@ -46,9 +47,8 @@ type batchable struct {
 	// spans are the keys and ranges that it names. contended leaves out the single keys that it
 	// only reads.
 	spans, contended []kv.Range
-	// keys is their number, where a range counts as rangeKeys, or as walkedKeys if it is among the
-	// txn.WalkedRanges.
-	keys int
+	// keys is their number, where a range counts as rangeKeys. walks is txn.WalkedRanges.
+	keys, walks int
 }
 
 // A batch takes no more transactions once it has so many keys, or bytes.
@@ -56,7 +56,6 @@ const (
 	batchKeysMax  = 4096
 	batchBytesMax = 1 << 20
 	rangeKeys     = 32
-	walkedKeys    = 128
 )
 
 // join lets a transaction wait for a batch that contends for its keys, if there is one.
@@ -72,7 +71,7 @@ func (bs *batches) join(c *call) bool {
 func (bs *batches) take(now wire.Instant, c *call) bool {
 	t, ok := bs.describe(c)
 	if ok && !bs.wait(t) {
-		bs.start(now, []batchable{t})
+		bs.start(now, []batchable{t}, batchWalksMax)
 	}
 	return ok
 }
@@ -92,7 +91,7 @@ func (bs *batches) describe(c *call) (t batchable, ok bool) {
 	reads, writes := mvcc.Footprint(c.req.Txn)
 	t = batchable{call: c, spans: slices.Concat(writes, reads)}
 	t.contended = append(writes, slices.DeleteFunc(reads, kv.Range.IsPoint)...)
-	t.keys = txn.WalkedRanges(c.req.Txn) * (walkedKeys - rangeKeys)
+	t.walks = txn.WalkedRanges(c.req.Txn)
 	var ids []kv.ShardID
 	for _, r := range t.spans {
 		if t.keys++; !r.IsPoint() {
@@ -122,12 +121,16 @@ func (bs *batches) wait(t batchable) bool {
 }
 
 // start starts a batch of the first transactions. The others wait for it.
-func (bs *batches) start(now wire.Instant, list []batchable) {
-	b := &batch{call: &call{req: Request{Txn: &kv.TxnRequest{}}}}
+func (bs *batches) start(now wire.Instant, list []batchable, walksMax int) {
+	b := &batch{
+		call:  &call{req: Request{Txn: &kv.TxnRequest{}}},
+		walks: walkLimit{most: walksMax, began: now},
+	}
 	keys, bytes := 0, 0
 	for _, t := range list {
 		t.call.batch = b
-		if len(b.members) == mvcc.BatchMax || keys >= batchKeysMax || bytes >= batchBytesMax {
+		if len(b.members) == mvcc.BatchMax || keys >= batchKeysMax || bytes >= batchBytesMax ||
+			!b.walks.take(t.walks) {
 			b.waiting = append(b.waiting, t)
 			continue
 		}
@@ -162,6 +165,7 @@ func (bs *batches) finish(now wire.Instant, b *batch, r Reply) {
 		delete(bs.byKey, key)
 	}
 	var next []batchable
+	tooLarge := errors.Is(r.Err, kv.ErrTooLarge)
 	for i, t := range b.members {
 		c, try := t.call, b.call.coordinator.try
 		switch c.batch = nil; {
@@ -173,6 +177,7 @@ func (bs *batches) finish(now wire.Instant, b *batch, r Reply) {
 		case r.Txn.Results[i].Txn != nil:
 			bs.calls.finish(c, Reply{Txn: r.Txn.Results[i].Txn})
 		case try.ErrOf(i) != nil:
+			tooLarge = tooLarge || errors.Is(try.ErrOf(i), kv.ErrTooLarge)
 			c.coordinator.leftOut(now, try, try.ErrOf(i))
 		default: // there was no room for it
 			next = append(next, t)
@@ -181,7 +186,7 @@ func (bs *batches) finish(now wire.Instant, b *batch, r Reply) {
 	next = append(next, b.waiting...)
 	next = slices.DeleteFunc(next, func(t batchable) bool { return t.call.done })
 	if len(next) > 0 {
-		bs.start(now, next)
+		bs.start(now, next, b.walks.next(now, tooLarge))
 	}
 }
 
