@@ -72,7 +72,9 @@ func (r *rebuildCommand) run(cmd *cobra.Command, args []string) error {
 	if r.undo {
 		return r.putBack(cmd, args[0], owner)
 	}
+	peer := ""
 	err = r.await(cmd, func(t *topology, seen floors) error {
+		peer = t.readyPeer()
 		return errors.Join(t.doesWithout(owner, seen)...)
 	})
 	if err != nil {
@@ -84,7 +86,19 @@ func (r *rebuildCommand) run(cmd *cobra.Command, args []string) error {
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is now %s\n"+
 		"start %s as before: it gets its data from the other nodes\n", args[0], to, owner.Name)
+	fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: if nodes have ever joined, left or were renamed, "+
+		"%s needs --join %s\n", owner.Name, peer)
 	return err
+}
+
+// readyPeer returns the peer address of a node that serves, or else a placeholder.
+func (t *topology) readyPeer() string {
+	for _, n := range t.Nodes {
+		if n.State == overview.StateReady {
+			return n.Peer
+		}
+	}
+	return "ADDRESS"
 }
 
 // putBack restores a directory that was set aside.

@@ -17,7 +17,9 @@ import (
 const (
 	foundedAgainNote    = "founded again\n"
 	foundedAgainProblem = "the node has stopped because it began a cluster anew whose other " +
-		"nodes still ran. To return to them, start it with --join and an empty data directory"
+		"nodes still ran. It has none of their data, so miruvor recover belongs on one of them. " +
+		"To return to them, start it with --join and an empty data directory. With this one it " +
+		"can run only if they are stopped for good"
 )
 
 // awaitFormerMembers gives the nodes of an earlier cluster time to connect, if there may be any.
