@@ -185,7 +185,11 @@ const orphanedMax = 5 * time.Second
 func (c *finalChecks) checkLocks() {
 	end := c.history.Healed + Time(orphanedMax)
 	for !c.ready() || !c.unlocked() { // followers may not have applied everything yet
-		if c.now >= end {
+		switch {
+		case c.now < end:
+		case !c.ready():
+			c.failf("all is well since %v, but a shard has no leader", orphanedMax)
+		default:
 			c.failf("all is well since %v, but locks are left: %s", orphanedMax, c.locked())
 		}
 		c.runFor(20 * time.Millisecond)

@@ -104,7 +104,7 @@ func (m *Members) nextChange(now wire.Instant) (*raftpb.ConfChange, placement.De
 		return change, next, true
 	}
 	desc, placed := &m.state.desc, m.isPlaced()
-	for _, rep := range desc.Replicas {
+	for _, rep := range m.absentFirst(now) {
 		switch {
 		case rep.ID == m.id:
 		case m.isReplaced(&rep), m.isLeaving(&rep) && (placed || rep.Learner):
@@ -121,6 +121,20 @@ func (m *Members) nextChange(now wire.Instant) (*raftpb.ConfChange, placement.De
 		return change(raftpb.ConfChangeAddLearnerNode, desc.NextReplica), next, true
 	}
 	return nil, placement.Descriptor{}, false
+}
+
+// absentFirst returns the replicas, first those that are lost or do not respond. To remove another
+// before them would leave a majority that survives fewer failures.
+func (m *Members) absentFirst(now wire.Instant) []placement.Replica {
+	var absent, present []placement.Replica
+	for _, rep := range m.state.desc.Replicas {
+		if m.isReplaced(&rep) || !m.responsive(now, rep.ID) {
+			absent = append(absent, rep)
+		} else {
+			present = append(present, rep)
+		}
+	}
+	return append(absent, present...)
 }
 
 // isSettled reports whether this leader has nothing to change, now or once a node is

@@ -58,3 +58,24 @@ func TestLastVoterSucceedsRemovedLeader(t *testing.T) {
 		t.Errorf("it does not lead %v after the lease", time.Duration(c.now-promised))
 	}
 }
+
+// Of two replicas that leave, the one that is lost or down goes first. The other order would leave
+// three of four voters, of which none may fail.
+func TestAbsentReplicaIsRemovedFirst(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		c := newCluster(t, 5, DefaultBounds(), ReadLease)
+		c.node(1).input(func(r *Replica, _ *Output) { r.Campaign() })
+		c.wait(time.Second)
+		m := c.node(1).replica.members
+		m.state.desc.Nodes = []kv.NodeID{1, 2, 4}
+		if m.leaderLease.acks[5] = 0; lost { // the lost directory has answered a moment ago
+			m.SetPeer(5, 55)
+			m.peersAt = m.leaderLease.acks[2]
+			m.leaderLease.acks[5] = m.peersAt - 1
+		}
+		if cc, _, _ := m.nextChange(c.now); cc.GetNodeId() != 5 {
+			t.Errorf("lost %v: the next change is %v", lost, cc)
+		}
+		c.close()
+	}
+}
