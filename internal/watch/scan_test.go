@@ -208,11 +208,11 @@ func TestQueuedScanFollowsASplit(t *testing.T) {
 	}
 	m.System.Epoch++
 	l.hub.UpdateMap(l.now, &m)
-	asked := ""
+	var asked strings.Builder
 	for _, s := range l.hub.Process(l.now).Sends {
-		asked += fmt.Sprintf("%v: %s. ", s.Request.Shard, s.Request.PollEvents.Keys.Start)
+		fmt.Fprintf(&asked, "%v: %s. ", s.Request.Shard, s.Request.PollEvents.Keys.Start)
 	}
-	if asked != "s1: a. s2: z. " {
-		t.Errorf("it asks %q", asked)
+	if asked.String() != "s1: a. s2: z. " {
+		t.Errorf("it asks %q", &asked)
 	}
 }
