@@ -215,6 +215,9 @@ func showOutcome(o *wire.Outcome) string {
 }
 
 func showAsk(a *Ask) string {
+	if m := a.Request.Merge; m != nil {
+		return fmt.Sprintf("step %d of merge %d", m.Step, m.Number)
+	}
 	if told := a.Request.Resolve; told != nil {
 		return fmt.Sprintf("tells %v that transaction %d is committed at %v", a.Shard,
 			told.Txn.Seq, told.Revision)

@@ -32,6 +32,8 @@ type givingTerm struct {
 	number      uint64
 	since       wire.Instant
 	open, ready bool
+	// epoch is that of the members with which the other shard has compared its own, once ready.
+	epoch uint64
 	// asking tells that a request to the other shard is pending, or no longer needed.
 	asking   bool
 	proposed mergeProposal
@@ -103,11 +105,12 @@ func (v *Giver) callOff(now wire.Instant, out *Output) {
 }
 
 // begin begins the merge in both shards, first in the other one. From then on both keep
-// their replicas.
+// their replicas. If this one's have changed in between, it aborts the merge: a replica of the
+// other shard might have none beside it, and wait for the keys for ever.
 func (v *Giver) begin(now wire.Instant, out *Output) {
 	t := &v.term
 	switch {
-	case t.open && now > t.since+mergeMax:
+	case t.open && now > t.since+mergeMax, t.ready && t.epoch != v.state.desc.MemberEpoch:
 		v.propose(now, mergeRecord{step: mergeGiveUp})
 	case !t.ready && !v.members.isWhole(now):
 	case !t.ready:
@@ -189,7 +192,8 @@ func (v *Giver) receiveAnswer(asked *wire.Merge, resp *wire.Response) {
 	}
 	v.term.asking = resp.Outcome != nil && asked.Step == wire.MergeTake
 	if resp.Outcome != nil && asked.Step == wire.MergePrepare && asked.Number == v.term.number {
-		v.term.ready = true
+		compared, err := placement.DecodeDescriptor(asked.Descriptor)
+		v.term.ready, v.term.epoch = err == nil, compared.MemberEpoch
 	}
 }
 
