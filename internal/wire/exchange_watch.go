@@ -35,7 +35,7 @@ const (
 	shardEventDeleted = 3<<2 | kindUint
 	shardEventSub     = 4<<2 | kindUint
 
-	// The size of the shortest element: an event always has its key-value.
+	// The sizes of the shortest elements. An event always has its key-value.
 	keyRangeSizeMin   = 1
 	shardEventSizeMin = 2 + keyValueSizeMin
 
