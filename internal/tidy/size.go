@@ -11,7 +11,6 @@ import (
 const (
 	fileLinesMax     = 600
 	functionLinesMax = 70
-	structFieldsMax  = 15
 	lineColumnsMax   = 100
 	tabColumns       = 4
 )
@@ -38,32 +37,6 @@ func functionsAreShort(f *file) []Problem {
 				"%s has %d lines, at most %d", name, lines, functionLinesMax))
 		}
 	}
-	return found
-}
-
-func structsAreSmall(f *file) []Problem {
-	var found []Problem
-	report := func(pos token.Pos, name string, s *ast.StructType) {
-		if fields := s.Fields.NumFields(); fields > structFieldsMax {
-			found = append(found, f.problem("struct-size", pos, name,
-				"%s has %d fields, at most %d", name, fields, structFieldsMax))
-		}
-	}
-	named := map[*ast.StructType]bool{}
-	ast.Inspect(f.ast, func(n ast.Node) bool {
-		switch n := n.(type) {
-		case *ast.TypeSpec:
-			if s, ok := n.Type.(*ast.StructType); ok {
-				named[s] = true
-				report(n.Pos(), n.Name.Name, s)
-			}
-		case *ast.StructType:
-			if !named[n] {
-				report(n.Pos(), "struct", n)
-			}
-		}
-		return true
-	})
 	return found
 }
 

@@ -59,7 +59,6 @@ var rules = []func(*file) []Problem{
 	coreIsPure,
 	filesAreShort,
 	functionsAreShort,
-	structsAreSmall,
 	linesAreNarrow,
 	nothingIsLeftForLater,
 	testsDoNotSleep,

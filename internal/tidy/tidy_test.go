@@ -82,9 +82,6 @@ func show(problems []Problem) string {
 func TestBounds(t *testing.T) {
 	lines := func(n int) string { return strings.Repeat("\n", n) }
 	function := func(n int) string { return "package kv\n\nfunc f() {" + lines(n-1) + "}\n" }
-	fields := func(n int) string {
-		return "package kv\n\ntype s struct {\n" + strings.Repeat("\t_ int\n", n) + "}\n"
-	}
 	comment := func(n int) string { return "package kv\n\n//" + strings.Repeat("é", n-2) + "\n" }
 	indented := func(n int) string { return "package kv\n\n\t//" + strings.Repeat("x", n-6) + "\n" }
 	tests := []struct {
@@ -98,7 +95,6 @@ func TestBounds(t *testing.T) {
 			"601 lines, at most 600",
 		},
 		{"function-size", function(70), function(71), "f has 71 lines, at most 70"},
-		{"struct-size", fields(15), fields(16), "s has 16 fields, at most 15"},
 		{"width", comment(100), comment(101), "101 columns, at most 100"},
 		{"width", indented(100), indented(101), "101 columns, at most 100"},
 	}
