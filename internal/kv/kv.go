@@ -44,6 +44,10 @@ type ReplicaID uint64
 // ClusterID tells clusters apart; nodes of different clusters never talk.
 type ClusterID uint64
 
+// FoundingID is random for each founding of a cluster. It tells clusters apart that were founded
+// with the same settings, and so have the same ClusterID. 0 is unknown.
+type FoundingID uint64
+
 // Incarnation is drawn at random when a node's data directory is created. It
 // distinguishes a node that lost its directory from the earlier one.
 type Incarnation uint64
@@ -52,6 +56,7 @@ func (r Revision) String() string    { return fmt.Sprintf("r%d", int64(r)) }
 func (s ShardID) String() string     { return fmt.Sprintf("s%d", uint32(s)) }
 func (n NodeID) String() string      { return fmt.Sprintf("n%d", uint64(n)) }
 func (c ClusterID) String() string   { return fmt.Sprintf("%016x", uint64(c)) }
+func (f FoundingID) String() string  { return fmt.Sprintf("%016x", uint64(f)) }
 func (i Incarnation) String() string { return fmt.Sprintf("%016x", uint64(i)) }
 
 // NameShards names up to most shards for a message, and counts the others.
