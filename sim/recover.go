@@ -11,7 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/placement"
 )
 
-// recovery is a run with Config.Recover. It follows "When a majority is lost" in docs/maintain.md:
+// recovery is a run with Config.Recover. It follows "When a majority is lost" in docs/recover.md:
 //
 //	load and faults ─> nodes are lost ─> the others stop ─> recover ─> start ─> new clients
 //	                        ^─────────────── at times once more ────────────────────┘

@@ -28,13 +28,13 @@ const (
 	WayRefused  Way = "refused"
 )
 
-// refusals are the reasons in docs/maintain.md for which --lost refuses a copy.
+// refusals are the reasons in docs/recover.md for which --lost refuses a copy.
 var refusals = []string{"was being merged", "was being split", "has missed a split or a merge"}
 
 // learnTime stands for the minute in which the nodes that are left run together.
 const learnTime = 3 * time.Second
 
-// recover does what docs/maintain.md tells an operator. It reports whether the cluster goes on.
+// recover does what docs/recover.md tells an operator. It reports whether the cluster goes on.
 func (r *recovery) recover() bool {
 	way, led := cmp.Or(r.next, WayAlone), map[kv.ShardID]bool{}
 	if r.next == "" && len(r.lost) > 0 && r.chance(0.7) {
