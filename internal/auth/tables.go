@@ -177,3 +177,10 @@ func (t *Tables) findRole(name string) (int, bool) {
 		return strings.Compare(r.Name, name)
 	})
 }
+
+// IsEnabled reports whether the record kv.RecordAuth makes users sign in. One that can't be read
+// does.
+func IsEnabled(r kv.Record) bool {
+	t, err := parseTables(r)
+	return err != nil || t.Enabled
+}

@@ -13,8 +13,11 @@ import (
 type Peers struct {
 	Source *Source
 	// AllowedNames, if not empty, restricts the peers: the certificate of each must
-	// have one of these as its common name, or be valid for it.
+	// have one of these as its common name, or be valid for it. With the prefix "cn:" or "host:",
+	// a name counts only as the one or the other.
 	AllowedNames []string
+	// ClientAuthority is the file with the authorities of clients, if there is one.
+	ClientAuthority string
 	// PlainAllowed also allows connections without TLS, in both directions, while a
 	// cluster switches to TLS.
 	PlainAllowed bool
@@ -68,18 +71,46 @@ func (p *Peers) verify(state tls.ConnectionState) error {
 	isServer := func(usage x509.ExtKeyUsage) bool {
 		return usage == x509.ExtKeyUsageServerAuth || usage == x509.ExtKeyUsageAny
 	}
-	hasUsages := len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) > 0
-	if hasUsages && !slices.ContainsFunc(cert.ExtKeyUsage, isServer) {
+	switch {
+	case hasUsages(cert) && !slices.ContainsFunc(cert.ExtKeyUsage, isServer):
 		return fmt.Errorf("the certificate of %s is a client's: a node's has the extended key "+
 			"usages serverAuth and clientAuth", describe(cert))
+	case len(cert.DNSNames)+len(cert.IPAddresses) == 0 && !p.PlainAllowed:
+		return fmt.Errorf("the certificate of %s is a client's: a node's has its host as a "+
+			"subject alternative name", describe(cert))
+	case len(p.AllowedNames) > 0 && !p.allows(cert):
+		return fmt.Errorf("the certificate is of %s, and allowed are %s",
+			describe(cert), strings.Join(p.AllowedNames, ", "))
 	}
-	if len(p.AllowedNames) == 0 || slices.ContainsFunc(p.AllowedNames, func(name string) bool {
-		return cert.Subject.CommonName == name || cert.VerifyHostname(name) == nil
-	}) {
-		return nil
+	return nil
+}
+
+// allows reports whether a certificate has one of the AllowedNames. Earlier versions took etcd's
+// flags for common names and for hosts as the same. A cluster relies on that if this side's own
+// certificate needs it.
+func (p *Peers) allows(cert *x509.Certificate) bool {
+	exact, crossed := p.match(cert)
+	ownExact, ownCrossed := p.match(p.own())
+	return exact || crossed && ownCrossed && !ownExact
+}
+
+// match reports whether a certificate has an allowed name where its prefix says (exact), and
+// whether it has one in the other place (crossed).
+func (p *Peers) match(cert *x509.Certificate) (exact, crossed bool) {
+	for _, name := range p.AllowedNames {
+		name, onlyCN := strings.CutPrefix(name, "cn:")
+		name, onlyHost := strings.CutPrefix(name, "host:")
+		isCN, isHost := cert.Subject.CommonName == name, cert.VerifyHostname(name) == nil
+		exact = exact || isCN && !onlyHost || isHost && !onlyCN
+		crossed = crossed || isCN && onlyHost || isHost && onlyCN
 	}
-	return fmt.Errorf("the certificate is of %s, and allowed are %s",
-		describe(cert), strings.Join(p.AllowedNames, ", "))
+	return exact, crossed
+}
+
+func (p *Peers) own() *x509.Certificate { return p.Source.Latest().Cert.Leaf }
+
+func hasUsages(cert *x509.Certificate) bool {
+	return len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) > 0
 }
 
 // describe names a certificate by its hosts or its common name.

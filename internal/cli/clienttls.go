@@ -117,6 +117,7 @@ func (i *instance) speakTLS(c *instanceConfig, registry *prometheus.Registry) er
 	i.running.Go(func() { source.Watch(i.ctx) })
 	c.node.Cluster.TLS = &certs.Peers{
 		Source: source, AllowedNames: c.peers.allowedNames, PlainAllowed: c.peers.plainAllowed,
+		ClientAuthority: c.tls.files.Authority,
 	}
 	return nil
 }

@@ -208,9 +208,11 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 		Formats: wire.Formats{Min: member.Format, Max: member.Format},
 		Handler: handler{n},
 		Started: func(t *transport.Transport) { n.transport = t },
-		Answers: transport.Answers{Join: n.join, Map: n.mapKeeper.tellMap},
-		TLS:     n.cfg.Cluster.TLS,
-		Logger:  n.log,
+		Answers: transport.Answers{
+			Join: n.join, Map: n.mapKeeper.tellMap, Authorize: n.authorizePeer,
+		},
+		TLS:    n.cfg.Cluster.TLS,
+		Logger: n.log,
 	})
 	if err != nil {
 		return err

@@ -202,7 +202,7 @@ func (t *Transport) readHello(c *conn) (wire.Hello, error) {
 	if err != nil {
 		return wire.Hello{}, refuse("hello: %v", err)
 	}
-	return hello, nil
+	return hello, t.authorize(c, &hello)
 }
 
 // clause returns text in parentheses, to be appended to a sentence, or "".

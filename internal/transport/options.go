@@ -52,6 +52,9 @@ type Answers struct {
 	Join func(ctx context.Context, hello *wire.Hello) (*Joined, error)
 	// Map, if not nil, returns the answer to AskForMap.
 	Map func() ([]byte, error)
+	// Authorize, if not nil, gets each hello that comes over TLS before anybody else does. An
+	// error refuses the other side.
+	Authorize func(context.Context, *wire.Hello, certs.PeerCert) error
 }
 
 // Limits bound the memory and connections that a node uses for its peers.

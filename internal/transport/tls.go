@@ -7,6 +7,8 @@ import (
 	"errors"
 	"io"
 	"net"
+
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // With Options.TLS, connections begin with a TLS handshake, and all frames are inside.
@@ -87,6 +89,19 @@ func (t *Transport) acceptTLS(c *conn) error {
 	t.opts.TLS.Source.CountFailure()
 	_, _ = io.Copy(io.Discard, c.in) // a reset would come before the alert that says why
 	return refuse("%v", err)
+}
+
+// authorize returns a refusal unless the certificate on a connection allows a hello. While
+// connections without TLS are allowed, nobody needs a certificate.
+func (t *Transport) authorize(c *conn, hello *wire.Hello) error {
+	secured, ok := c.raw.(*tls.Conn)
+	if !ok || t.opts.Authorize == nil || t.opts.TLS.PlainAllowed {
+		return nil
+	}
+	if err := t.opts.Authorize(t.ctx, hello, t.opts.TLS.CertOf(secured)); err != nil {
+		return refuse("%v", err)
+	}
+	return nil
 }
 
 // beginsTLS reports whether bytes begin a TLS handshake (RFC 8446, 5.1). Read as the
