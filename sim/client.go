@@ -82,7 +82,7 @@ func (cl *client) next() {
 		op = cl.task.draw(cl)
 	}
 	op.ID, op.Client, op.Node = c.nextOp(), cl.id, cl.node
-	cl.name(op)
+	c.name(op)
 	c.ask(n, op)
 }
 

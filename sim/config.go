@@ -101,6 +101,8 @@ type Load struct {
 	Rest time.Duration
 	// Keys is how many keys there are, spread over all shards.
 	Keys int
+	// LongValue is the length of the longest values, in bytes; with 0 all are short.
+	LongValue int
 	// Compactors compact, LeaseHolders hold leases, Alarmers raise and clear alarms.
 	Compactors, LeaseHolders, Alarmers int
 	// Of the clients, Bankers transfer money, Listers append to lists, Counters

@@ -109,7 +109,7 @@ func describeCompare(c *kv.Compare) string {
 	relations := [...]string{"=", ">", "<", "≠"}
 	what := describeKeys(c.Keys()) + " " + targets[c.Target] + " " + relations[c.Relation]
 	if c.Target == kv.CompareValue {
-		return fmt.Sprintf("%s %q", what, c.Value)
+		return fmt.Sprintf("%s %q", what, abridged(c.Value))
 	}
 	return fmt.Sprintf("%s %d", what, c.Number)
 }
@@ -127,7 +127,7 @@ func describeOps(ops []kv.Op) string {
 	for _, op := range ops {
 		switch {
 		case op.Put != nil:
-			fmt.Fprintf(&text, "put %s=%s;", op.Put.Key, op.Put.Value)
+			fmt.Fprintf(&text, "put %s=%s;", op.Put.Key, abridged(op.Put.Value))
 		case op.Delete != nil:
 			fmt.Fprintf(&text, "delete %s;", describeKeys(op.Delete.Range))
 		case op.Range != nil:
@@ -230,8 +230,8 @@ func describeRangeResponse(r *kv.RangeResponse) string {
 
 // describeKV describes a pair: key=value@mod revision(create revision,version).
 func describeKV(p kv.KeyValue) string {
-	text := fmt.Sprintf("%s=%s@%v(%v,%d)", p.Key, p.Value, p.ModRevision, p.CreateRevision,
-		p.Version)
+	text := fmt.Sprintf("%s=%s@%v(%v,%d)", p.Key, abridged(p.Value), p.ModRevision,
+		p.CreateRevision, p.Version)
 	if p.Lease != 0 {
 		text += fmt.Sprintf(" lease %d", p.Lease)
 	}

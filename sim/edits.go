@@ -25,7 +25,7 @@ func (cfg *Config) fields() map[string]any {
 		"leaseholders": &l.LeaseHolders, "alarmers": &l.Alarmers,
 		"bankers": &l.Bankers, "listers": &l.Listers, "counters": &l.Counters,
 		"clearers": &l.Clearers, "contenders": &l.Contenders, "overtakers": &l.Overtakers,
-		"plain": &l.Plain,
+		"plain": &l.Plain, "longvalue": &l.LongValue,
 
 		"ordered": &cfg.Net.Ordered, "down": &cfg.Faults.Down,
 

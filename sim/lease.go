@@ -87,7 +87,7 @@ func (k *leaseClient) ask(n *node, op *Op, then func()) {
 			then()
 		}
 	}
-	nameValues(op)
+	k.c.name(op)
 	k.c.ask(n, op)
 }
 
@@ -185,12 +185,4 @@ func (k *leaseClient) puts(lease kv.LeaseID) *Op {
 		txn = &kv.TxnRequest{Success: []kv.Op{{Txn: txn}}}
 	}
 	return &Op{Txn: txn}
-}
-
-// nameValues gives every put of an operation a value of its own.
-func nameValues(op *Op) {
-	if op.Txn != nil {
-		n := 0
-		nameTxn(op.ID, op.Txn, &n)
-	}
 }

@@ -87,7 +87,10 @@ func (v *view) scan(r kv.Range) []kv.KeyValue {
 	}
 	var found []kv.KeyValue
 	for _, key := range keys {
-		if pair, live := v.get(key); live && r.Contains(pair.Key) {
+		if !r.Contains([]byte(key)) {
+			continue
+		}
+		if pair, live := v.get(key); live {
 			found = append(found, pair)
 		}
 	}

@@ -264,7 +264,7 @@ func (c *cluster) bounds() replica.Bounds {
 	if c.driven != nil {
 		return c.driven.options.Bounds
 	}
-	return c.cfg.Sizes.bounds()
+	return withRoomFor(c.cfg.Load.LongValue, c.cfg.Sizes.bounds())
 }
 
 func (s Sizes) bounds() replica.Bounds {

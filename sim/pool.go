@@ -257,6 +257,7 @@ func (s runSpec) config() (Config, error) {
 		return Config{}, err
 	}
 	cfg := Steered(s.Seed, towards)
+	cfg.mayEnlarge()
 	m, err := mutant.Named(s.Mutant)
 	if err != nil {
 		return Config{}, err

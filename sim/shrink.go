@@ -84,6 +84,7 @@ func smaller(cfg *Config, instances []int) []func(*Config) {
 		func(c *Config) { c.Shape.Shards = 1 },
 		func(c *Config) { c.Shape.Shards = max(1, c.Shape.Shards-1) },
 		func(c *Config) { c.Shape.Workers = 1 },
+		func(c *Config) { c.Load.LongValue = 0 },
 		func(c *Config) {
 			c.Shape.Nodes, c.Shape.Replicas = min(c.Shape.Nodes, 3), min(c.Shape.Replicas, 3)
 		},

@@ -153,7 +153,7 @@ func (c *splitFaults) askBeside(n *node, op *Op, then func()) {
 		return
 	}
 	op.ID, op.Client, op.Node, op.then = c.nextOp(), len(c.clients)+400, n.id, then
-	nameValues(op)
+	c.name(op)
 	c.ask(n, op)
 }
 

@@ -58,14 +58,11 @@ type clearing struct{}
 
 func (clearing) draw(cl *client) *Op {
 	c := cl.c
-	keys := c.keys.perShard[c.keys.shard(c.rng)]
+	shard := c.keys.shard(c.rng)
 	if c.chance(0.5) {
-		txn := &kv.TxnRequest{}
-		for _, key := range keys {
-			txn.Success = append(txn.Success, kv.Op{Put: &kv.PutRequest{Key: key}})
-		}
-		return &Op{Txn: txn}
+		return cl.fill(shard)
 	}
+	keys := c.keys.perShard[shard]
 	span := kv.Range{
 		Start: slices.MinFunc(keys, bytes.Compare),
 		End:   kv.PointRange(slices.MaxFunc(keys, bytes.Compare)).End,

@@ -13,6 +13,9 @@ func (cl *client) draw() *Op {
 	if c.cfg.Load.Plain {
 		return cl.drawPlain(shard)
 	}
+	if c.cfg.Load.LongValue > 0 && c.chance(0.06) {
+		return cl.fill(shard)
+	}
 	switch n := c.rng.IntN(100); {
 	case n < 22:
 		return single(kv.Op{Put: cl.put(scope{shard})})
@@ -128,26 +131,27 @@ func (cl *client) compare(key []byte) kv.Compare {
 	return cmp
 }
 
-// valuesBytes is about the length of the longest values: some are short enough for a
-// replica to cache, others are not.
+// valuesBytes is about the length of the longest ordinary values: some are short enough
+// for a replica to cache, others are not.
 const valuesBytes = 24
 
 // name gives every put of an operation a unique value, unless it has a value.
-func (cl *client) name(op *Op) {
+func (c *cluster) name(op *Op) {
 	if op.Txn != nil {
 		n := 0
-		nameTxn(op.ID, op.Txn, &n)
+		c.nameTxn(op.ID, op.Txn, &n)
 	}
 }
 
-func nameTxn(id uint64, txn *kv.TxnRequest, n *int) {
+func (c *cluster) nameTxn(id uint64, txn *kv.TxnRequest, n *int) {
 	for _, branch := range [...][]kv.Op{txn.Success, txn.Failure} {
 		for _, o := range branch {
 			switch {
 			case o.Txn != nil:
-				nameTxn(id, o.Txn, n)
+				c.nameTxn(id, o.Txn, n)
 			case o.Put != nil && o.Put.Value == nil && !o.Put.IgnoreValue:
-				o.Put.Value = fmt.Appendf(nil, "%0*d.%d", id%valuesBytes, id, *n)
+				value := fmt.Appendf(nil, "%0*d.%d", id%valuesBytes, id, *n)
+				o.Put.Value = c.mayLengthen(value, *n)
 				*n++
 			}
 		}
