@@ -73,8 +73,8 @@ const (
 	httpHasty = 1
 )
 
-// ask starts a client and keepers for each target, and hasty clients for targets of a
-// single node. Their numbers begin with id.
+// ask starts a client and keepers for each target, hasty clients for targets of a
+// single node, and a bulk client for the last. Their numbers begin with id.
 func (l *load) ask(ctx context.Context, id int, targets []drive.Target, hasty int) {
 	for i, to := range targets {
 		client := &drive.Client{
@@ -87,8 +87,12 @@ func (l *load) ask(ctx context.Context, id int, targets []drive.Target, hasty in
 			l.clients.Go(func() { keeper.Run(ctx) })
 			id++
 		}
-		if i == len(l.cluster.nodes) {
-			return // this target has all nodes
+		if i == len(l.cluster.nodes) { // this target has all nodes
+			bulk := &drive.Bulk{
+				History: l.history, Target: to, ID: id, Rng: l.rand(id), Pause: 5 * l.pause,
+			}
+			l.clients.Go(func() { bulk.Run(ctx) })
+			return
 		}
 		for range hasty {
 			client := &drive.Hasty{

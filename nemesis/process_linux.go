@@ -69,6 +69,8 @@ func (p *process) command() (*exec.Cmd, error) {
 	p.seed++
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", nodeVariable, p.seed),
 		fmt.Sprintf("%s=%d", mutantVariable, p.mutant))
+	// One to three workers on any machine, and another number after each restart.
+	cmd.Env = append(cmd.Env, fmt.Sprintf("GOMAXPROCS=%d", 2*(1+p.seed%3)))
 	if p.epoch != 0 {
 		cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", epochVariable, p.epoch))
 	}

@@ -1,8 +1,8 @@
 // Package drive puts load on a cluster and records the results.
 //
 // It owns clients that make random calls on few keys, so that they get in each other's
-// way, clients with short timeouts, keepers of leases, and watches that start, stop and
-// resume. They use a Target: etcd's API through clientv3, or any kv.Store.
+// way, clients with short timeouts or much data, keepers of leases, and watches that start,
+// stop and resume. They use a Target: etcd's API through clientv3, or any kv.Store.
 //
 //	Client ── draws a Request ──▶ Target.Send ──▶ history.Call ─┐
 //	Watcher ── begins a Watch ──▶ Target.Follow ──▶ Watch.Tell ─┴▶ History

@@ -49,6 +49,8 @@ func judged(t *testing.T, store kv.Store, length time.Duration) *history.Verdict
 		load.Go(func() { k.Run(ctx) })
 		load.Go(func() { r.Run(ctx) })
 	}
+	bulk := Bulk{History: h, Target: to, ID: 30, Rng: rng(30), Pause: 200 * time.Millisecond}
+	load.Go(func() { bulk.Run(ctx) })
 	watcher := Watcher{History: h, Targets: []Target{to, to}, Rng: rng(200)}
 	load.Go(func() { watcher.Run(ctx) })
 	compactor := Compactor{History: h, Target: to, Rng: rng(300), Pause: time.Second}

@@ -156,7 +156,7 @@ func etcdOp(c *history.Call, a history.Action) clientv3.Op {
 		if a.Lease != 0 {
 			opts = append(opts, clientv3.WithLease(clientv3.LeaseID(a.Lease)))
 		}
-		return clientv3.OpPut(a.From, a.Value, opts...)
+		return clientv3.OpPut(a.From, expand(a.Value), opts...)
 	case history.Delete:
 		return clientv3.OpDelete(a.From, opts...)
 	}
@@ -249,7 +249,7 @@ func etcdPairs(kvs []*mvccpb.KeyValue) []history.Pair {
 
 func etcdPair(kv *mvccpb.KeyValue) history.Pair {
 	return history.Pair{
-		Key: string(kv.Key), Value: string(kv.Value), Create: kv.CreateRevision,
+		Key: string(kv.Key), Value: contract(kv.Value), Create: kv.CreateRevision,
 		Mod: kv.ModRevision, Version: kv.Version, Lease: kv.Lease,
 	}
 }

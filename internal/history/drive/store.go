@@ -96,7 +96,7 @@ func storeOps(actions []history.Action) []kv.Op {
 		switch a.Kind {
 		case history.Put:
 			ops = append(ops, kv.Op{Put: &kv.PutRequest{
-				Key: []byte(a.From), Value: []byte(a.Value), Lease: kv.LeaseID(a.Lease),
+				Key: []byte(a.From), Value: []byte(expand(a.Value)), Lease: kv.LeaseID(a.Lease),
 				PrevKV: a.PrevKV,
 			}})
 		case history.Delete:
@@ -150,7 +150,7 @@ func storePairs(kvs []kv.KeyValue) []history.Pair {
 
 func storePair(kv *kv.KeyValue) history.Pair {
 	return history.Pair{
-		Key: string(kv.Key), Value: string(kv.Value), Create: int64(kv.CreateRevision),
+		Key: string(kv.Key), Value: contract(kv.Value), Create: int64(kv.CreateRevision),
 		Mod: int64(kv.ModRevision), Version: kv.Version, Lease: int64(kv.Lease),
 	}
 }
