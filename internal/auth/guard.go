@@ -172,54 +172,6 @@ func (g *Guard) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, erro
 	return g.node.Compact(ctx, rev)
 }
 
-// Status implements kv.Store. It needs a user. As long as the node does not know the
-// users, everybody may see what it waits for, but no shards: their borders are keys.
-func (g *Guard) Status(ctx context.Context) (kv.Status, error) {
-	if !g.knowsUsers(ctx) {
-		return g.statusWithoutShards(ctx)
-	}
-	if !g.Open() {
-		err := g.check(ctx, true, func(*User, *rights) error { return nil })
-		if err != nil {
-			return kv.Status{}, err
-		}
-	}
-	return g.node.Status(ctx)
-}
-
-func (g *Guard) statusWithoutShards(ctx context.Context) (kv.Status, error) {
-	st, err := g.node.Status(ctx)
-	st.Shards = nil
-	return st, err
-}
-
-// knowsUsers reports whether the node knows the users. Once the system shard has a leader, it does
-// not wait for the next regular look: a node that says it is ready must tell its shards.
-func (g *Guard) knowsUsers(ctx context.Context) bool {
-	if g.known.Load() == nil && g.node.Standing().Leader != 0 {
-		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
-		defer cancel()
-		_, err := g.look(ctx, 0)
-		return err == nil
-	}
-	return g.known.Load() != nil
-}
-
-// Statuses implements kv.Maintainer. It needs what Status does.
-func (g *Guard) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
-	if !g.knowsUsers(ctx) {
-		st, err := g.statusWithoutShards(ctx)
-		return []kv.StatusAnswer{{Node: st.Node, Status: st}}, err
-	}
-	if !g.Open() {
-		err := g.check(ctx, true, func(*User, *rights) error { return nil })
-		if err != nil {
-			return nil, err
-		}
-	}
-	return g.node.Statuses(ctx)
-}
-
 // Standing implements kv.Maintainer. It needs no permission: the header of each
 // response has it.
 func (g *Guard) Standing() kv.Standing { return g.node.Standing() }

@@ -224,14 +224,37 @@ func (g *Guard) requireLease(ctx context.Context, allowed func(*User, *rights) e
 func (g *Guard) LeaseTimeToLive(
 	ctx context.Context, id kv.LeaseID, keys bool,
 ) (kv.Lease, error) {
-	if !keys {
-		if err := g.RequireUser(ctx); err != nil {
-			return kv.Lease{}, err
-		}
-	} else if err := g.requireLeaseKeys(ctx, id); err != nil {
+	if err := g.RequireUser(ctx); err != nil {
 		return kv.Lease{}, err
 	}
-	return g.node.LeaseTimeToLive(ctx, id, keys)
+	lease, err := g.node.LeaseTimeToLive(ctx, id, keys)
+	if err != nil || !keys {
+		return lease, err
+	}
+	// The answer itself is checked: another list of the keys may lack one that was just attached.
+	err = g.requireLease(ctx, func(u *User, r *rights) error {
+		for _, key := range lease.Keys {
+			if err := maySeeLeased(u, r, id, kv.PointRange(key)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return kv.Lease{}, err
+	}
+	return lease, nil
+}
+
+// maySeeLeased is mayRead with an error that does not name the key.
+func maySeeLeased(u *User, r *rights, id kv.LeaseID, key kv.Range) error {
+	switch {
+	case r.outdated && !r.root:
+		return ErrTokenRevision
+	case !r.mayRead(key):
+		return denied(u, "see the keys of lease %d", int64(id))
+	}
+	return nil
 }
 
 // requireLeaseKeys returns an error unless the caller may read all keys of some leases.
@@ -245,13 +268,7 @@ func (g *Guard) requireLeaseKeys(ctx context.Context, ids ...kv.LeaseID) error {
 				return nil
 			}
 			err := g.eachLeaseKey(ctx, id, func(key kv.Range) error {
-				if r.outdated {
-					return ErrTokenRevision
-				}
-				if !r.mayRead(key) {
-					return denied(u, "see the keys of lease %d", int64(id))
-				}
-				return nil
+				return maySeeLeased(u, r, id, key)
 			})
 			if err != nil {
 				return err

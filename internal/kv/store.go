@@ -95,6 +95,9 @@ type Status struct {
 	// Backups describe the cluster's automatic backups, nil if this node makes none.
 	Backups *BackupStatus `json:"backups,omitempty"`
 	Shards  []ShardStatus `json:"shards"`
+	// Borders are the first keys of all shards but the first, by the node's map, ascending. They
+	// stay in the process.
+	Borders [][]byte `json:"-"`
 	PlacementSettings
 }
 

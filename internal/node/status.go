@@ -40,6 +40,11 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	slices.SortFunc(st.Shards, func(a, b kv.ShardStatus) int { return int(a.ID) - int(b.ID) })
 	n.mapKeeper.sizes.tell(st.Shards)
 	tellPlans(n.shards.Map(), st.Shards)
+	for _, s := range n.shards.Map().Shards {
+		if len(s.Range.Start) > 0 {
+			st.Borders = append(st.Borders, s.Range.Start)
+		}
+	}
 	for _, s := range st.Shards {
 		st.Revision = max(st.Revision, s.Revision)
 	}

@@ -1,0 +1,138 @@
+package auth
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Status implements kv.Store. It needs a user, and hides the keys that the user may not read. As
+// long as the node does not know the users, everybody may see what it waits for, but no shards.
+func (g *Guard) Status(ctx context.Context) (kv.Status, error) {
+	if !g.knowsUsers(ctx) {
+		return g.statusWithoutShards(ctx)
+	}
+	limited, err := g.limitedRights(ctx)
+	if err != nil {
+		return kv.Status{}, err
+	}
+	st, err := g.node.Status(ctx)
+	if limited != nil {
+		hideKeys(limited, st.Borders, &st)
+	}
+	return st, err
+}
+
+// Statuses implements kv.Maintainer. It needs and hides what Status does.
+func (g *Guard) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
+	if !g.knowsUsers(ctx) {
+		st, err := g.statusWithoutShards(ctx)
+		return []kv.StatusAnswer{{Node: st.Node, Status: st}}, err
+	}
+	limited, err := g.limitedRights(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if limited == nil {
+		return g.node.Statuses(ctx)
+	}
+	own, err := g.node.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	answers, err := g.node.Statuses(ctx)
+	answers = slices.Clone(answers)
+	statuses := make([]*kv.Status, len(answers))
+	for i := range answers {
+		statuses[i] = &answers[i].Status
+	}
+	hideKeys(limited, own.Borders, statuses...)
+	return answers, err
+}
+
+func (g *Guard) statusWithoutShards(ctx context.Context) (kv.Status, error) {
+	st, err := g.node.Status(ctx)
+	st.Shards = nil
+	hideKeys(&rights{}, nil, &st)
+	return st, err
+}
+
+// knowsUsers reports whether the node knows the users. Once the system shard has a leader, it does
+// not wait for the next regular look: a node that says it is ready must tell its shards.
+func (g *Guard) knowsUsers(ctx context.Context) bool {
+	if g.known.Load() == nil && g.node.Standing().Leader != 0 {
+		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+		defer cancel()
+		_, err := g.look(ctx, 0)
+		return err == nil
+	}
+	return g.known.Load() != nil
+}
+
+// limitedRights returns the rights of the caller, or nil if these include reading all keys.
+func (g *Guard) limitedRights(ctx context.Context) (limited *rights, err error) {
+	if g.Open() {
+		return nil, nil
+	}
+	err = g.check(ctx, true, func(_ *User, r *rights) error {
+		if !r.mayRead(kv.Range{}) {
+			limited = r
+		}
+		return nil
+	})
+	return limited, err
+}
+
+// hideKeys takes the keys that r may not read out of statuses. mapped are the borders in the
+// shard map. It copies the slices that it changes.
+func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
+	shown := shownBorders(r, mapped, statuses)
+	for _, st := range statuses {
+		st.Borders, st.Shards = nil, slices.Clone(st.Shards)
+		for i := range st.Shards {
+			s := &st.Shards[i]
+			s.Start, s.End = shown[string(s.Start)], shown[string(s.End)]
+			for _, key := range []*[]byte{&s.Middle, &s.Traffic.Middle} {
+				if !r.mayRead(kv.PointRange(*key)) {
+					*key = nil
+				}
+			}
+		}
+		if st.Backups != nil && st.Backups.Problem != "" {
+			backups := *st.Backups
+			backups.Problem = "the cause may name a key, and is shown to users who may read all"
+			st.Backups = &backups
+		}
+	}
+}
+
+// shownBorders returns what r sees of each border: the key, or a placeholder. Placeholders sort
+// like their keys, and are the same on all nodes that have the same map. So readers can still
+// combine the nodes' answers, and find gaps between shards.
+func shownBorders(r *rights, mapped [][]byte, statuses []*kv.Status) map[string][]byte {
+	borders := slices.Clone(mapped)
+	for _, st := range statuses {
+		for i := range st.Shards {
+			borders = append(borders, st.Shards[i].Start, st.Shards[i].End)
+		}
+	}
+	borders = slices.DeleteFunc(borders, func(key []byte) bool { return len(key) == 0 })
+	slices.SortFunc(borders, bytes.Compare)
+	shown := map[string][]byte{}
+	var last, lastReadable []byte
+	for _, key := range slices.CompactFunc(borders, bytes.Equal) {
+		switch i, inMap := slices.BinarySearchFunc(mapped, key, bytes.Compare); {
+		case r.mayRead(kv.PointRange(key)) && bytes.Compare(key, last) > 0:
+			last, lastReadable = key, key
+		case inMap:
+			last = fmt.Appendf(nil, "%s(hidden-%04d)", lastReadable, i+1)
+		default: // amid a split or a merge. It must not change the numbers of the others
+			last = fmt.Appendf(nil, "%s(hidden)", last)
+		}
+		shown[string(key)] = last
+	}
+	return shown
+}

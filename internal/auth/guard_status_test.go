@@ -1,0 +1,46 @@
+package auth
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+func TestHideKeys(t *testing.T) {
+	r := &rights{read: spans{kv.PrefixRange([]byte("m"))}}
+	mapped := bytes.Fields([]byte("c m1 x y"))
+	for _, test := range []struct{ borders, want string }{
+		{"c m1 x y", "[(hidden-0001) m1 m1(hidden-0003) m1(hidden-0004)]"},
+		{"x y", "[m1(hidden-0003) m1(hidden-0004)]"}, // a node with fewer shards
+		{"a c d m1 p x", "[(hidden) (hidden-0001) (hidden-0001)(hidden) m1 m1(hidden) " +
+			"m1(hidden-0003)]"}, // splits that the map lacks
+	} {
+		backups := &kv.BackupStatus{Problem: `keys from "secret" on`}
+		st := kv.Status{Borders: mapped, Backups: backups}
+		var start []byte
+		for _, end := range append(bytes.Fields([]byte(test.borders)), nil) {
+			s := kv.ShardStatus{ID: 1, Start: start, End: end, Middle: []byte("secret")}
+			s.Traffic.Middle = s.Middle
+			st.Shards, start = append(st.Shards, s), end
+		}
+		hideKeys(r, mapped, &st)
+		var got [][]byte
+		for _, s := range st.Shards[1:] {
+			got = append(got, s.Start)
+			if s.Middle != nil || s.Traffic.Middle != nil {
+				t.Errorf("the middle is shown: %+v", s)
+			}
+			if s.End != nil && bytes.Compare(s.Start, s.End) >= 0 {
+				t.Errorf("%q is not before %q", s.Start, s.End)
+			}
+		}
+		if text := fmt.Sprintf("%s", got); text != test.want || !st.HasAllKeys() {
+			t.Errorf("%s are shown as %s, want %s without gaps", test.borders, text, test.want)
+		}
+		if st.Borders != nil || st.Backups.Problem == backups.Problem {
+			t.Errorf("shown are %q and %q", st.Borders, st.Backups.Problem)
+		}
+	}
+}
