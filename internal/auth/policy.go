@@ -18,6 +18,8 @@ type Policy struct {
 	// BcryptCost is the cost of new passwords; 0 is 10, which takes some 50 ms of CPU
 	// time. Each further one doubles it.
 	BcryptCost int
+	// IgnoreCommonNames keeps client certificates from signing users in.
+	IgnoreCommonNames bool
 	// AuditLog gets a line for each call of a client, unless it is nil. It must not block.
 	AuditLog io.Writer
 	// AuditChanges logs calls that change nothing only if they are refused.

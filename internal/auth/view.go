@@ -89,6 +89,8 @@ func (k *Keeper) caller(ctx context.Context, v *view) (caller, error) {
 		u, err = tokenUser(&v.tables, c.Token, time.Now())
 	case c.User != "":
 		u, err = k.passwords.user(ctx, &v.tables, c.User, c.Password)
+	case k.policy.IgnoreCommonNames:
+		err = ErrNoCredentials
 	default:
 		if u, err = v.tables.User(c.CommonName); err != nil {
 			err = kv.Because(kv.ErrPermissionDenied,

@@ -22,6 +22,7 @@ type signInOptions struct {
 	// auditLog is the path of a file, auditToStderr, or "" for none.
 	auditLog   string
 	auditCalls *choice
+	certSignIn bool
 }
 
 // The choices for the calls in the audit log.
@@ -42,6 +43,8 @@ func (s *signInOptions) addFlags(cmd *cobra.Command) {
 	flags.StringVar(&s.algorithm, "jwt-algorithm", "",
 		"how they are signed, such as RS256, else what the key is\n"+
 			"for. For HS256 the private key is any secret")
+	flags.BoolVar(&s.certSignIn, "client-cert-sign-in", true,
+		"a client's certificate signs in the user of its common\nname")
 	flags.IntVar(&s.bcryptCost, "bcrypt-cost", 10,
 		"work to check a new password; one more takes twice as long")
 	addPath(flags, &s.auditLog, "audit-log", "",
@@ -56,7 +59,7 @@ func (s *signInOptions) addFlags(cmd *cobra.Command) {
 // policy returns the policy of the settings, or all errors.
 func (s *signInOptions) policy() (auth.Policy, error) {
 	p := auth.Policy{
-		TokenTTL: s.tokenTTL, BcryptCost: s.bcryptCost,
+		TokenTTL: s.tokenTTL, BcryptCost: s.bcryptCost, IgnoreCommonNames: !s.certSignIn,
 		AuditChanges: s.auditCalls.value == auditChanges,
 	}
 	var problems []error

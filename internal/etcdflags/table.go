@@ -131,7 +131,10 @@ var Flags = []Flag{
 		Name: "trusted-ca-file", Setting: "client-ca-file",
 		Text: "clients need a certificate, as in etcd",
 	},
-	{Name: "client-cert-auth", Default: "false", Setting: "client-cert-required"},
+	{
+		Name: "client-cert-auth", Default: "false", Setting: "client-cert-required",
+		Text: "only with it does a common name sign in (`client-cert-sign-in`), as in etcd",
+	},
 	{Name: "auto-tls", Default: "false", Setting: "auto-tls"},
 	{Name: "cipher-suites", Setting: "cipher-suites"},
 	{Name: "tls-min-version", Default: "TLS1.2", Setting: "tls-min-version"},

@@ -1,6 +1,7 @@
 package etcdflags
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -8,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // Setting is a setting of miruvor start.
@@ -97,6 +100,7 @@ var special = map[string]func(t *Translation, value string){
 	"trusted-ca-file": func(t *Translation, value string) {
 		t.add("client-ca-file", value)
 		t.add("client-cert-required", "true")
+		t.add("client-cert-sign-in", cmp.Or(t.values["client-cert-auth"], "false"))
 	},
 	"client-cert-auth": func(t *Translation, value string) {
 		if t.values["trusted-ca-file"] == "" {
@@ -113,13 +117,10 @@ var special = map[string]func(t *Translation, value string){
 			t.refuse("--peer-client-cert-auth needs --peer-trusted-ca-file")
 		}
 	},
-	"peer-cert-allowed-cn": func(t *Translation, value string) {
-		t.add("peer-allowed-names",
-			strings.Trim(value+","+t.values["peer-cert-allowed-hostname"], ","))
-	},
-	"peer-cert-allowed-hostname": func(t *Translation, value string) {
+	"peer-cert-allowed-cn": func(t *Translation, _ string) { t.addAllowedNames() },
+	"peer-cert-allowed-hostname": func(t *Translation, _ string) {
 		if t.values["peer-cert-allowed-cn"] == "" {
-			t.add("peer-allowed-names", value)
+			t.addAllowedNames()
 		}
 	},
 	"quota-backend-bytes": func(t *Translation, value string) {
@@ -244,4 +245,16 @@ func FlagOf(setting string) string {
 		}
 	}
 	return ""
+}
+
+// addAllowedNames translates both flags that restrict the certificates of peers.
+func (t *Translation) addAllowedNames() {
+	var names []string
+	for _, name := range notation.List(t.values["peer-cert-allowed-cn"]) {
+		names = append(names, "cn:"+name)
+	}
+	for _, name := range notation.List(t.values["peer-cert-allowed-hostname"]) {
+		names = append(names, "host:"+name)
+	}
+	t.add("peer-allowed-names", strings.Join(names, ","))
 }

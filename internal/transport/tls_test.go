@@ -118,13 +118,16 @@ func TestPeersWithoutTrust(t *testing.T) {
 			"refuses this side's certificate", "the certificate of alice is a client's",
 		},
 		"name not allowed": {
-			node1, func(t *testing.T, c *testCerts) *certs.Peers {
-				p := node2(t, c)
-				p.AllowedNames = []string{"n2", "n3"}
-				return p
-			},
+			node1, allowing("n2", "n3"),
 			"refuses this side's certificate", "is of n1 (127.0.0.1), and allowed are n2, n3",
 		},
+		"host is no common name": {
+			node1, allowing("cn:n2", "cn:127.0.0.1"), "refuses this side's certificate", "allowed",
+		},
+		"common name is no host": {
+			node1, allowing("host:n1"), "refuses this side's certificate", "allowed",
+		},
+		"all have the name in the other place": {node1, allowing("cn:127.0.0.1"), "", ""},
 		"one is plain": {
 			func(*testing.T, *testCerts) *certs.Peers { return nil }, node2,
 			"n2 speaks TLS, and the other node does not", "and the other node does not",
@@ -155,6 +158,14 @@ func TestPeersWithoutTrust(t *testing.T) {
 
 func node1(t *testing.T, c *testCerts) *certs.Peers { return c.peers(t, "n1", "127.0.0.1") }
 func node2(t *testing.T, c *testCerts) *certs.Peers { return c.peers(t, "n2", "127.0.0.1") }
+
+func allowing(names ...string) func(*testing.T, *testCerts) *certs.Peers {
+	return func(t *testing.T, c *testCerts) *certs.Peers {
+		p := node2(t, c)
+		p.AllowedNames = names
+		return p
+	}
+}
 
 func plainAllowed(
 	of func(*testing.T, *testCerts) *certs.Peers,
