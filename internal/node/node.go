@@ -208,11 +208,9 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 		Formats: wire.Formats{Min: member.Format, Max: member.Format},
 		Handler: handler{n},
 		Started: func(t *transport.Transport) { n.transport = t },
-		Answers: transport.Answers{
-			Join: n.join, Map: n.mapKeeper.tellMap, Authorize: n.authorizePeer,
-		},
-		TLS:    n.cfg.Cluster.TLS,
-		Logger: n.log,
+		Answers: n.answers(),
+		TLS:     n.cfg.Cluster.TLS,
+		Logger:  n.log,
 	})
 	if err != nil {
 		return err
@@ -238,4 +236,8 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(func() { n.backups.Run(n.stopping) })
 	return nil
+}
+
+func (n *Node) answers() transport.Answers {
+	return transport.Answers{Join: n.join, Map: n.mapKeeper.tellMap, Authorize: n.authorizePeer}
 }
