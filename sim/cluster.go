@@ -110,7 +110,7 @@ func Run(cfg Config) *Report {
 	r := &Report{Config: cfg, Trace: c.trace}
 	run := c.run
 	if cfg.Recover {
-		run = (&recovery{cluster: c, report: r}).run
+		run = (&recoveryRun{cluster: c, report: r}).run
 	}
 	r.Err = c.guard(run)
 	c.probe.lookBack()

@@ -3,17 +3,20 @@ package sim
 // recoverMutations are deliberate bugs of recoveries. Only seeds with Config.Recover find them.
 var recoverMutations = []mutation{
 	{
-		"recover-by-applied-revisions", "internal/replica/alone_merge.go",
-		"len(data) > 0 && data[0] == kind {",
-		"len(data) > 0 && data[0] == kind && (kind == kindPrepare || kind > kindResolve) {",
+		"recover-from-oldest", "internal/recovery/rank.go",
+		"cmp.Compare(b.Last.Index, a.Last.Index)", "cmp.Compare(a.Last.Index, b.Last.Index)",
 	},
 	{
-		"recover-without-jump", "internal/node/revive.go",
-		"last+revisionsUnseen), log.Sync(),", "min(last, 1)), log.Sync(),",
+		"recover-keeps-unequal", "internal/recovery/rank.go",
+		"h.Written == o.Written && ", "",
 	},
 	{
-		"recover-without-flush", "internal/node/revive.go",
-		"return inOrder(b.Commit, e.Flush)", "return b.Commit()",
+		"recover-without-jump", "internal/recovery/plan.go",
+		"r.Revision+RevisionsSkipped", "r.Revision",
+	},
+	{
+		"recover-without-flush", "internal/recovery/apply.go",
+		"return e.Flush()", "return nil",
 	},
 	{
 		"recover-leaves-leases", "internal/control/leases.go",
@@ -22,9 +25,5 @@ var recoverMutations = []mutation{
 	{
 		"recover-ends-live-leases", "internal/lease/lessor.go",
 		"if grantID > h.grantID {", "if h.deadline = now; grantID > h.grantID {",
-	},
-	{
-		"recover-keeps-old-logs", "internal/node/recover.go",
-		"		if r.described[shard] != nil ||", "		if r.described != nil ||",
 	},
 }

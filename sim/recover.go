@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -11,23 +10,17 @@ import (
 	"github.com/miruvor/miruvor/internal/placement"
 )
 
-// recovery is a run with Config.Recover. It follows "When a majority is lost" in docs/recover.md:
+// recoveryRun is a run with Config.Recover. It follows docs/recover.md:
 //
 //	load and faults ─> nodes are lost ─> the others stop ─> recover ─> start ─> new clients
 //	                        ^─────────────── at times once more ────────────────────┘
 //
 // The recovered nodes repair the leases meanwhile (recover_leases.go).
-// In the end the lost nodes are removed or replaced, and all is checked (recover_check.go).
-type recovery struct {
+// In the end new nodes join, and all is checked (recover_check.go).
+type recoveryRun struct {
 	*cluster
 	report *Report
 	past   past
-	// next is the way that has to follow the last recovery, "" for none.
-	next Way
-	// chosen are the copies that the last recovery has chosen, nil if it was without --lost.
-	chosen map[kv.ShardID]choice
-	// overlooked tells that a shard got no leader after the last recovery.
-	overlooked bool
 }
 
 // forRecovery returns a seed's configuration for a recovery: shorter, with more nodes and more
@@ -43,6 +36,11 @@ func (cfg Config) forRecovery() Config {
 	f.Remap, f.PutBack, cfg.Memory = 0, 0, false
 	for _, mean := range []*time.Duration{&f.Split, &f.Merge, &f.Place} {
 		*mean = meanTime(rng, 2, 200*time.Millisecond, 2*time.Second)
+	}
+	if cfg.losesAmidChange() {
+		shape.Nodes = max(shape.Nodes, 5)
+		f.Split, f.Merge, f.Place = 300*time.Millisecond, 300*time.Millisecond, time.Second
+		f.Crash, f.PowerLoss, f.Partition = 0, 0, 0
 	}
 	if rng.IntN(3) == 0 {
 		l.Clients, l.LeaseHolders, l.Think = 1, 6, 60*time.Millisecond
@@ -76,7 +74,7 @@ func (c *cluster) must(err error) {
 // trafficMax is how long new clients work after a recovery.
 const trafficMax = 2 * time.Second
 
-func (r *recovery) run() error {
+func (r *recoveryRun) run() error {
 	defer func() {
 		for id := range r.repairs {
 			r.endRepair(id)
@@ -86,27 +84,19 @@ func (r *recovery) run() error {
 	r.begin()
 	r.faults.scheduleFaults()
 	r.runFor(r.cfg.Load.Length)
-	for again := true; again; {
-		if r.next == "" {
-			r.loseNodes()
-		}
-		if !r.recover() {
+	for {
+		if r.loseNodes(); !r.recover() {
 			return nil
 		}
-		r.startAgain()
-		if again = r.next != "" || len(r.report.Recoveries) == 1 && r.chance(0.3); again {
-			r.runFor(r.between(0, trafficMax))
-			continue
+		if r.startAgain(); len(r.report.Recoveries) > 1 || r.chance(0.7) {
+			break
 		}
-		r.runFor(trafficMax)
-		r.disturbRepair()
-		r.faults.heal()
-		r.runUntil("the last answers", 20*time.Second, r.idle)
-		r.overlooked = len(r.report.Recoveries) < recoveriesMax && r.hasOverlooked()
-		if again = r.overlooked; again {
-			r.next = WayShards
-		}
+		r.runFor(r.between(0, trafficMax))
 	}
+	r.runFor(trafficMax)
+	r.disturbRepair()
+	r.faults.heal()
+	r.runUntil("the last answers", 20*time.Second, r.idle)
 	r.runUntil("a leader for each shard", 20*time.Second, r.ready)
 	r.replaceLost()
 	r.awaitRepair()
@@ -116,26 +106,14 @@ func (r *recovery) run() error {
 // recoveredShardsMax ends the requests for splits: in the end new nodes get shards one at a time.
 const recoveredShardsMax = 12
 
-// recoveriesMax bounds the recoveries of a run.
-const recoveriesMax = 3
-
-// hasOverlooked reports whether a shard gets no leader that --lost has not recovered. It may have
-// lost its majority only since, by a change of members in its log.
-func (r *recovery) hasOverlooked() bool {
-	for end := r.now + Time(10*time.Second); !r.ready() && r.now < end; {
-		r.runFor(100 * time.Millisecond)
-	}
-	return r.chosen != nil && slices.ContainsFunc(r.allShards(), func(s placement.Shard) bool {
-		_, recovered := r.chosen[s.ID]
-		return !recovered && r.leader(s.ID) == nil
-	})
-}
-
 // loseNodes loses some nodes for good: most, as a rule, but not all. At times one that is left has
 // been cut off before, in all shards or in one, so that its copies are old.
-func (r *recovery) loseNodes() {
+func (r *recoveryRun) loseNodes() {
 	spared := r.anybody()
 	first := len(r.report.Recoveries) == 0
+	if first && r.cfg.losesAmidChange() && r.loseAmidChange() {
+		return
+	}
 	misses := first && r.cfg.Load.LeaseHolders > 0 && r.chance(0.7)
 	if misses {
 		r.missLeases(spared)
@@ -161,7 +139,7 @@ func (r *recovery) loseNodes() {
 	}
 }
 
-func (r *recovery) lose(n *node) {
+func (r *recoveryRun) lose(n *node) {
 	r.trace.sayf("%v is lost for good", n.id)
 	n.crash(0)
 	n.gone, r.lost = true, append(r.lost, n.id)
@@ -171,7 +149,7 @@ func (r *recovery) lose(n *node) {
 }
 
 // stopAll stops or kills the nodes that are left, and ends all that was under way.
-func (r *recovery) stopAll() {
+func (r *recoveryRun) stopAll() {
 	for _, id := range r.order {
 		n := r.nodes[id]
 		if n.state != down && r.chance(0.4) {
@@ -192,7 +170,7 @@ func (r *recovery) stopAll() {
 
 // startAgain starts the nodes and new clients. Terms, maps and histories begin anew, since a
 // recovery may take them back.
-func (r *recovery) startAgain() {
+func (r *recoveryRun) startAgain() {
 	r.forgetTerms()
 	r.history = History{Leases: map[kv.LeaseID]*Tenure{}}
 	r.shards, r.every = *r.newestMap(), nil
@@ -231,7 +209,7 @@ func (s *termState) forgetTerms() {
 }
 
 // newestMap returns the newest map on the disks of the nodes that are left.
-func (r *recovery) newestMap() *placement.Map {
+func (r *recoveryRun) newestMap() *placement.Map {
 	newest := &r.founding
 	for _, id := range r.order {
 		n := r.nodes[id]
@@ -244,28 +222,8 @@ func (r *recovery) newestMap() *placement.Map {
 	return newest
 }
 
-// replaceLost removes the lost nodes or starts them with empty disks, has new nodes join until
-// there are enough for all copies, and waits for these.
-func (r *recovery) replaceLost() {
-	// Without --join, most nodes of five would found the cluster anew.
-	join := len(r.shards.Nodes) > 0 || len(r.lost) > 3
-	for _, id := range slices.Clone(r.lost) {
-		// A removal can't be the first change of a map: the version of the node is unknown.
-		if len(r.shards.Nodes) == 0 || r.isMember(id) && r.chance(0.3) {
-			r.replace(r.nodes[id], join)
-		}
-	}
-	if !slices.ContainsFunc(r.order, r.isMember) && len(r.shards.Nodes) > 0 {
-		r.join() // those that are left were leaving
-	}
-	r.changeMap("the removal of the lost nodes",
-		func(*placement.Map) bool { return !slices.ContainsFunc(r.lost, r.isMember) },
-		func(m *placement.Map, all *placement.Reports) (placement.Map, error) {
-			members := slices.DeleteFunc(slices.Clone(r.lost), func(id kv.NodeID) bool {
-				return !r.isMember(id)
-			})
-			return m.Leave(members[r.rng.IntN(len(members))], all) // one may have to go first
-		})
+// replaceLost has new nodes join until there are enough for all replicas, and waits for these.
+func (r *recoveryRun) replaceLost() {
 	for len(r.order) < r.cfg.Shape.Replicas {
 		r.join()
 	}
@@ -276,10 +234,9 @@ func (r *recovery) replaceLost() {
 }
 
 // join has a new node join.
-func (r *recovery) join() {
+func (r *recoveryRun) join() {
 	id := kv.NodeID(len(r.mapChanges.named(&r.shards).Nodes) + 1)
 	delete(r.nodes, id) // it had joined by a map that is lost
-	r.lost = slices.DeleteFunc(r.lost, func(lost kv.NodeID) bool { return lost == id })
 	r.changeMap("the join of "+id.String(),
 		func(m *placement.Map) bool { return m.Node(id) != nil },
 		func(m *placement.Map, all *placement.Reports) (placement.Map, error) {
@@ -287,26 +244,8 @@ func (r *recovery) join() {
 		})
 }
 
-func (r *recovery) isMember(id kv.NodeID) bool {
-	n := r.shards.Node(id)
-	return n != nil && n.State == placement.NodeMember
-}
-
-// replace starts a lost node with an empty disk, and perhaps with --join.
-func (r *recovery) replace(n *node, join bool) {
-	r.trace.sayf("%v is replaced", n.id)
-	n.format()
-	n.gone, n.wiped, n.kept = false, true, nil
-	if join {
-		n.kept = new(r.mapChanges.named(&r.shards))
-	}
-	r.order = slices.Sorted(slices.Values(append(slices.Clone(r.order), n.id)))
-	r.lost = slices.DeleteFunc(r.lost, func(id kv.NodeID) bool { return id == n.id })
-	n.start()
-}
-
 // changeMap asks for a change of the map until it is done.
-func (r *recovery) changeMap(
+func (r *recoveryRun) changeMap(
 	what string, done func(*placement.Map) bool,
 	change func(*placement.Map, *placement.Reports) (placement.Map, error),
 ) {
@@ -328,5 +267,3 @@ func (r *recovery) changeMap(
 		}
 	}
 }
-
-func sortedKeys[V any](m map[kv.ShardID]V) []kv.ShardID { return slices.Sorted(maps.Keys(m)) }

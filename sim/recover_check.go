@@ -13,8 +13,8 @@ import (
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/mvcc"
-	process "github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/recovery"
 )
 
 // past is what the clients before the last recovery have done, and what must be left of it.
@@ -23,10 +23,8 @@ type past struct {
 	put map[[2]string]bool
 	// kept are the versions that the recovery must not lose.
 	kept []version
-	// told is the revision that new ones must be above, 0 if revisions may be used again.
+	// told is the revision that new ones must be above.
 	told kv.Revision
-	// systemIndex is where the log of the system shard ended at its last recovery with --lost.
-	systemIndex uint64
 	// floor is the highest revision at which a shard may have been compacted.
 	floor kv.Revision
 	// leased are the new puts with leases that were alive up to the revision leasedUpTo.
@@ -34,18 +32,12 @@ type past struct {
 	leasedUpTo kv.Revision
 }
 
-// copyOf names a node's copy of a shard.
-type copyOf struct {
-	node  kv.NodeID
-	shard kv.ShardID
-}
-
 // add adds the operations before a recovery.
 func (p *past) add(ops []*Op) {
 	if p.put == nil {
 		p.put = map[[2]string]bool{}
 	}
-	p.kept, p.told = nil, 0
+	p.kept = nil
 	for _, op := range ops {
 		if op.Compact != nil {
 			p.floor = max(p.floor, op.Compact.Revision)
@@ -69,49 +61,39 @@ func eachOp(txn *kv.TxnRequest, visit func(kv.Op)) {
 	}
 }
 
-// expectOfNode notes that a node that goes on alone keeps what its copies have applied.
-func (p *past) expectOfNode(
-	id kv.NodeID, copies []process.ShardCopy, applied map[copyOf][]version,
+// expect notes what a plan has to keep: all that a survivor has applied, and each acknowledged put
+// of keys that were served to the end, or that the plan calls complete.
+func (p *past) expect(
+	reports []*recovery.Report, plan *recovery.Plan, served []kv.Range,
+	applied map[kv.NodeID][]version, ops []*Op,
 ) {
-	for _, s := range copies {
-		p.kept = append(p.kept, applied[copyOf{id, s.ID}]...)
-	}
-}
-
-// expectOfShards notes that the chosen copies keep what they have applied, and that the other
-// shards lose nothing: neither what any copy has applied, nor a put that was acknowledged.
-func (p *past) expectOfShards(
-	m *placement.Map, chosen map[kv.ShardID]choice, applied map[copyOf][]version, ops []*Op,
-) {
-	for at, versions := range applied {
-		if c, ok := chosen[at.shard]; !ok || c.node.id == at.node {
-			p.kept = append(p.kept, versions...)
-		}
-	}
-	isRecovered := func(key []byte) bool {
-		for _, c := range chosen {
-			if c.ID != kv.SystemShard && c.Range.Contains(key) {
-				return true
+	var partial []kv.Range // the two sides of a merge are newest on different nodes
+	for _, r := range reports {
+		p.kept = append(p.kept, applied[r.Identity.Node]...)
+		for _, rep := range r.Replicas {
+			if rep.Partial && rep.HasTaken() {
+				partial = append(partial, rep.Range())
 			}
 		}
-		return false
 	}
-	goesOn := len(m.Shards) > 1
-	if c, ok := chosen[kv.SystemShard]; ok { // a copy that missed a recovery repeats its jump
-		goesOn, p.systemIndex = goesOn && c.Index > p.systemIndex, c.Index
+	p.kept = slices.DeleteFunc(p.kept, func(v version) bool {
+		return anyContains(partial, []byte(v.Key))
+	})
+	for _, s := range plan.Shards[1:] {
+		if s.State == recovery.Complete {
+			served = append(served, s.Range())
+		}
 	}
 	for _, op := range ops {
 		if op.Txn == nil || op.Outcome() != Done {
 			continue
 		}
-		if goesOn {
-			p.told = max(p.told, op.Revision())
-		}
+		p.told = max(p.told, op.Revision())
 		only := op.Txn.Success
 		if len(op.Txn.Compares) > 0 || len(only) != 1 || only[0].Put == nil {
 			continue
 		}
-		if put := only[0].Put; !put.IgnoreValue && !isRecovered(put.Key) {
+		if put := only[0].Put; !put.IgnoreValue && anyContains(served, put.Key) {
 			p.kept = append(p.kept, version{
 				op.Revision(), Write{Key: string(put.Key), Value: string(put.Value)},
 			})
@@ -120,13 +102,17 @@ func (p *past) expectOfShards(
 	slices.SortFunc(p.kept, compareVersions)
 }
 
+func anyContains(ranges []kv.Range, key []byte) bool {
+	return slices.ContainsFunc(ranges, func(r kv.Range) bool { return r.Contains(key) })
+}
+
 func compareVersions(a, b version) int {
 	return cmp.Or(cmp.Compare(a.rev, b.rev), cmp.Compare(a.Sub, b.Sub), cmp.Compare(a.Key, b.Key))
 }
 
 // appliedVersions returns the versions of all running replicas that have synced their logs.
-func (r *recovery) appliedVersions() map[copyOf][]version {
-	applied := map[copyOf][]version{}
+func (r *recoveryRun) appliedVersions() map[kv.NodeID][]version {
+	applied := map[kv.NodeID][]version{}
 	for _, id := range r.order {
 		n := r.nodes[id]
 		if !n.serves() || n.disk.busy {
@@ -134,7 +120,8 @@ func (r *recovery) appliedVersions() map[copyOf][]version {
 		}
 		for _, s := range r.shards.Shards {
 			if rep := n.threadOf(s.ID).worker.Replica(s.ID); rep != nil {
-				applied[copyOf{id, s.ID}] = r.versionsIn(n.engine, rep.Descriptor().Range())
+				keys := rep.Descriptor().Range()
+				applied[id] = append(applied[id], r.versionsIn(n.engine, keys)...)
 			}
 		}
 	}
@@ -142,7 +129,7 @@ func (r *recovery) appliedVersions() map[copyOf][]version {
 }
 
 // versionsIn returns the versions of some keys, without their numbers in the transactions.
-func (r *recovery) versionsIn(e engine.Reader, keys kv.Range) (list []version) {
+func (r *recoveryRun) versionsIn(e engine.Reader, keys kv.Range) (list []version) {
 	if keys.Empty() {
 		return nil
 	}
@@ -164,7 +151,7 @@ func (r *recovery) versionsIn(e engine.Reader, keys kv.Range) (list []version) {
 }
 
 // checkDisks runs the checks of `miruvor check` on the stopped nodes.
-func (r *recovery) checkDisks() {
+func (r *recoveryRun) checkDisks() {
 	for _, id := range r.order {
 		if n := r.nodes[id]; !n.isBlank() {
 			n.check()
@@ -182,7 +169,7 @@ func (n *node) check() {
 const leasesEndMax = 20 * time.Second
 
 // check checks a cluster that is whole again.
-func (r *recovery) check() error {
+func (r *recoveryRun) check() error {
 	final := r.finalChecks
 	r.runUntil("the end of all locks", 20*time.Second, r.finalChecks.unlocked)
 	if err := r.readEverywhere(); err != nil {
@@ -226,7 +213,7 @@ func (r *recovery) check() error {
 }
 
 // readEverywhere reads all keys from the replicas of each node.
-func (r *recovery) readEverywhere() error {
+func (r *recoveryRun) readEverywhere() error {
 	q := &questions{c: r.cluster}
 	for range r.order {
 		op := &Op{Range: &kv.RangeRequest{Serializable: true}}
@@ -237,7 +224,7 @@ func (r *recovery) readEverywhere() error {
 	return nil
 }
 
-func (r *recovery) hasLeases() bool {
+func (r *recoveryRun) hasLeases() bool {
 	sys, found := r.leader(kv.SystemShard), false
 	if sys != nil {
 		r.must(sys.LeaseRecords().Visit(func(kv.LeaseID, *keyspace.LeaseRecord) { found = true }))
@@ -245,7 +232,7 @@ func (r *recovery) hasLeases() bool {
 	return found || sys == nil
 }
 
-func (r *recovery) hasLeasedKeys(s placement.Shard) bool {
+func (r *recoveryRun) hasLeasedKeys(s placement.Shard) bool {
 	span := keyspace.LeaseIndexSpans(s.ID)
 	it, err := r.nodes[s.Nodes[0]].engine.NewIter(span.Start, span.End)
 	r.must(err)
@@ -255,7 +242,7 @@ func (r *recovery) hasLeasedKeys(s placement.Shard) bool {
 }
 
 // sweepsAreOver reports whether all replicas have swept up to their own floors.
-func (r *recovery) sweepsAreOver() bool {
+func (r *recoveryRun) sweepsAreOver() bool {
 	return !slices.ContainsFunc(r.allShards(), func(s placement.Shard) bool {
 		for _, rep := range r.replicas(s.ID) {
 			if rep.Load().Swept != rep.Compacted() {
@@ -267,7 +254,7 @@ func (r *recovery) sweepsAreOver() bool {
 }
 
 // checkRanges checks that the shards have the ranges in the map, which has each key in one.
-func (r *recovery) checkRanges() error {
+func (r *recoveryRun) checkRanges() error {
 	for _, s := range r.shards.Shards {
 		d := r.leader(s.ID).Descriptor()
 		if !bytes.Equal(d.Start, s.Range.Start) || !bytes.Equal(d.End, s.Range.End) {
@@ -278,7 +265,7 @@ func (r *recovery) checkRanges() error {
 }
 
 // numberedVersions returns a shard's versions, with their numbers as far as its history has them.
-func (r *recovery) numberedVersions(s placement.Shard) []version {
+func (r *recoveryRun) numberedVersions(s placement.Shard) []version {
 	e := r.nodes[s.Nodes[0]].engine
 	events, _, _, err := mvcc.ReadHistory(e, s.ID, mvcc.HistoryRange{
 		After: r.leader(s.ID).Compacted(), UpTo: kv.RevisionMax - 1,

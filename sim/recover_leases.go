@@ -105,7 +105,7 @@ func (p *repair) replied(r *worker.Reply) {
 }
 
 // disturbRepair lets the load and the faults go on for a while if leases are still being repaired.
-func (r *recovery) disturbRepair() {
+func (r *recoveryRun) disturbRepair() {
 	end := r.now + Time(2*trafficMax)
 	for r.cfg.Load.LeaseHolders > 0 && !r.repaired && r.now < end {
 		r.runFor(100 * time.Millisecond)
@@ -114,7 +114,7 @@ func (r *recovery) disturbRepair() {
 
 // awaitRepair waits for the end of all repairs. If the recovered nodes are gone before, as the
 // manual forbids, another one takes their place.
-func (r *recovery) awaitRepair() {
+func (r *recoveryRun) awaitRepair() {
 	owes := func(id kv.NodeID) bool { return r.nodes[id].owesRepair() }
 	for {
 		r.runUntil("the repair of the leases", 20*time.Second, func() bool {
@@ -134,7 +134,7 @@ func (r *recovery) awaitRepair() {
 
 // missLeases has a node's copy of the system shard miss what happens to leases. At times it goes on
 // until a revocation is half done.
-func (r *recovery) missLeases(n *node) {
+func (r *recoveryRun) missLeases(n *node) {
 	r.network.apart[kv.SystemShard] = n.id
 	r.runFor(r.between(time.Second, 3*time.Second))
 	if r.chance(0.5) {
@@ -145,7 +145,7 @@ func (r *recovery) missLeases(n *node) {
 }
 
 // hasClosedLease reports whether a node has a shard that has closed a lease, and not forgotten it.
-func (r *recovery) hasClosedLease(n *node) bool {
+func (r *recoveryRun) hasClosedLease(n *node) bool {
 	return slices.ContainsFunc(r.shards.Shards, func(s placement.Shard) (closed bool) {
 		span := keyspace.LeaseMetaSpan(s.ID)
 		it, err := n.engine.NewIter(span.Start, span.End)
@@ -183,7 +183,7 @@ func longLeases(ops []*Op) map[kv.LeaseID]Time {
 
 // endLongLeases checks that the leases are alive that have to be, and that all shards take keys of
 // those that are. Then it revokes them.
-func (r *recovery) endLongLeases() error {
+func (r *recoveryRun) endLongLeases() error {
 	q, list := &questions{c: r.cluster}, leaseOp(wire.Lease{Op: wire.LeaseList})
 	if q.ask(list); list.Err != nil {
 		return fmt.Errorf("all is well, but %v", list)

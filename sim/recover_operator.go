@@ -1,260 +1,169 @@
 package sim
 
 import (
-	"cmp"
+	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/engine/memory"
-	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	process "github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/recovery"
 )
 
 // Way is how a recovery went.
 type Way string
 
-// The ways of a recovery. It ends as WayRefused if no node that is left has the system shard.
+// The ways of a recovery. It ends as WayRefused if no survivor has the system shard.
 const (
-	WayShards   Way = "--lost"
-	WayNothing  Way = "--lost, but all shards have a majority"
-	WayAlone    Way = "one node"
-	WayFallBack Way = "one node, since --lost can't recover a shard"
-	WayRefused  Way = "refused"
+	WayPlan    Way = "a plan"
+	WayAlone   Way = "one node"
+	WayRefused Way = "refused"
 )
 
-// refusals are the reasons in docs/recover.md for which --lost refuses a copy.
-var refusals = []string{"was being merged", "was being split", "has missed a split or a merge"}
-
-// learnTime stands for the minute in which the nodes that are left run together.
-const learnTime = 3 * time.Second
+// togetherTime is how long the survivors may run without the lost nodes.
+const togetherTime = 3 * time.Second
 
 // recover does what docs/recover.md tells an operator. It reports whether the cluster goes on.
-func (r *recovery) recover() bool {
-	way, led := cmp.Or(r.next, WayAlone), map[kv.ShardID]bool{}
-	if r.next == "" && len(r.lost) > 0 && r.chance(0.7) {
-		way = WayShards
-	}
-	if r.next, r.chosen = "", nil; way == WayShards {
+func (r *recoveryRun) recover() bool {
+	var served []kv.Range
+	if r.chance(0.5) {
 		r.faults.heal()
-		r.runFor(learnTime)
-		for _, s := range r.allShards() {
-			led[s.ID] = r.leader(s.ID) != nil
-		}
-		r.loseWiped(led)
+		r.runFor(togetherTime)
+		served = r.servedKeys()
 	}
 	applied := r.appliedVersions()
 	r.stopAll()
 	r.past.add(r.history.Ops)
-	if way == WayShards {
-		way = r.recoverShards(led, applied)
+	way, carryOut := WayPlan, r.recoverByPlan
+	if r.chance(0.2) {
+		way, carryOut, served = WayAlone, r.recoverAlone, nil
 	}
-	if (way == WayAlone || way == WayFallBack) && !r.recoverAlone(applied) {
+	reports, plan := carryOut()
+	if plan == nil {
 		way = WayRefused
+	} else {
+		r.past.expect(reports, plan, served, applied, r.history.Ops)
 	}
 	r.trace.sayf("the recovery: %s", way)
 	r.report.Recoveries = append(r.report.Recoveries, way)
 	r.checkDisks()
-	return way != WayRefused
+	return plan != nil
 }
 
-// loseWiped takes nodes as lost that have lost their directories, and with them copies of shards
-// without a leader.
-func (r *recovery) loseWiped(led map[kv.ShardID]bool) {
-	for _, s := range r.allShards() {
-		for _, held := range r.replicas(s.ID) {
-			for _, rep := range held.Descriptor().Replicas {
-				n := r.nodes[rep.Node]
-				if !led[s.ID] && n != nil && n.wiped && !n.gone && !n.has(rep) {
-					r.lose(n)
-				}
-			}
+// servedKeys returns the ranges of the shards that have a leader.
+func (r *recoveryRun) servedKeys() (served []kv.Range) {
+	for _, s := range r.shards.Shards {
+		if l := r.leader(s.ID); l != nil && !l.Descriptor().HasGiven() {
+			served = append(served, l.Descriptor().Range())
 		}
 	}
+	return served
 }
 
-// choice is a node's copy that is to go on.
-type choice struct {
-	node *node
-	process.Orphan
-}
-
-// recoverShards is "Recover some shards". led are the shards that had a leader at last.
-func (r *recovery) recoverShards(led map[kv.ShardID]bool, applied map[copyOf][]version) Way {
-	m := r.newestMap()
-	chosen, held := r.chooseOrphans(led)
-	for _, s := range append([]placement.Shard{m.System}, m.Shards...) {
-		if c := chosen[s.ID]; c.Obstacle != nil {
-			r.trace.sayf("%v can't go on: %v", s.ID, c.Obstacle)
-			return WayFallBack
-		}
-	}
-	if len(chosen) == 0 && r.overlooked {
-		r.trace.sayf("no node lists the shard without a leader")
-		return WayFallBack
-	}
-	if c, ok := chosen[kv.SystemShard]; ok && len(r.known(c.node, r.order)) < len(r.order) {
-		r.trace.sayf("%v does not know all nodes that are left", c.node.id)
-		return WayFallBack
-	}
+// readReports returns the reports of the survivors that have data.
+func (r *recoveryRun) readReports() (reports []*recovery.Report) {
 	for _, id := range r.order {
-		n := r.nodes[id]
-		loss := r.lossAt(n)
-		for _, shard := range sortedKeys(chosen) {
-			if chosen[shard].node == n && chosen[shard].Obstacle == nil {
-				loss.Shards = append(loss.Shards, shard)
-			}
-		}
-		if loss.Shards == nil {
+		if r.nodes[id].isBlank() {
 			continue
 		}
-		r.trace.sayf("%v recovers %v", id, loss.Shards)
-		err := r.interrupted(n, func(d process.Disk, again bool) error {
-			if again && r.isDone(d, loss) {
-				return nil
-			}
-			return d.RecoverShards(loss)
-		})
-		if err != nil && slices.ContainsFunc(refusals, func(reason string) bool {
-			return strings.Contains(err.Error(), reason)
-		}) {
-			r.trace.sayf("%v: %v", id, err)
-			return WayFallBack
+		report, err := r.nodes[id].stopped().ReadReport()
+		if r.must(err); report == nil {
+			continue
 		}
+		r.trace.sayf("%v reports %s", id, report.Encode())
+		report, err = recovery.DecodeReport(report.Encode())
 		r.must(err)
+		reports = append(reports, report)
 	}
-	if r.chosen = chosen; lacksCopies(m, held) {
-		r.next = WayFallBack
-	}
-	r.past.expectOfShards(m, chosen, applied, r.history.Ops)
-	if len(chosen) == 0 {
-		return WayNothing
-	}
-	return WayShards
+	return reports
 }
 
-// lacksCopies reports whether no copy is left of a shard, or of one that was just split off.
-func lacksCopies(m *placement.Map, held map[kv.ShardID]process.ShardCopy) bool {
-	return slices.ContainsFunc(append([]placement.Shard{m.System}, m.Shards...),
-		func(s placement.Shard) bool {
-			c, ok := held[s.ID]
-			if ok && s.Split != nil && !c.Range.Contains(s.Split.At) {
-				_, ok = held[s.Split.Child]
-			}
-			return !ok
-		})
-}
-
-// isDone reports whether an interrupted command has recovered its shards. It has all or none.
-func (r *recovery) isDone(d process.Disk, loss process.Loss) bool {
-	orphans, err := d.FindOrphans(process.Loss{Nodes: loss.Nodes})
+// makePlan names all members without a report as lost. The plan is nil if it is refused.
+func (r *recoveryRun) makePlan() ([]*recovery.Report, *recovery.Plan) {
+	all := r.readReports()
+	if len(all) == 0 {
+		return nil, nil
+	}
+	var reports []*recovery.Report
+	var lost []string
+	for _, n := range recovery.NewestMap(all).Nodes {
+		i := slices.IndexFunc(all, func(r *recovery.Report) bool { return r.Identity.Node == n.ID })
+		if i < 0 {
+			lost = append(lost, n.Name)
+		} else if n.State != placement.NodeGone {
+			reports = append(reports, all[i])
+		}
+	}
+	plan, err := recovery.NewPlan(reports, lost)
+	if errors.Is(err, recovery.ErrNoSystemShard) {
+		return nil, nil
+	}
 	r.must(err)
-	return !slices.ContainsFunc(orphans, func(o process.Orphan) bool {
-		return slices.Contains(loss.Shards, o.ID)
-	})
+	r.trace.sayf("the plan is %s", plan.Encode())
+	plan, err = recovery.DecodePlan(plan.Encode())
+	r.must(err)
+	return reports, plan
 }
 
-// chooseOrphans looks at all nodes, and returns the newest copy of each shard without a majority.
-// held has the newest copy of all shards.
-func (r *recovery) chooseOrphans(
-	led map[kv.ShardID]bool,
-) (chosen map[kv.ShardID]choice, held map[kv.ShardID]process.ShardCopy) {
-	chosen, held = map[kv.ShardID]choice{}, map[kv.ShardID]process.ShardCopy{}
-	var well []kv.ShardID
+// recoverByPlan applies a plan on all survivors. At times the operator loses it halfway, and makes
+// another: that must keep what the first one, which is returned, has promised.
+func (r *recoveryRun) recoverByPlan() ([]*recovery.Report, *recovery.Plan) {
+	reports, plan := r.makePlan()
+	if plan == nil {
+		return nil, nil
+	}
+	for _, i := range r.rng.Perm(len(reports)) {
+		r.interrupted(r.nodes[reports[i].Identity.Node], func(d process.Disk) error {
+			return d.ApplyPlan(plan)
+		})
+		if r.chance(0.1) {
+			if _, next := r.recoverByPlan(); next == nil {
+				r.failf("there is no second plan")
+			}
+			return reports, plan
+		}
+	}
+	r.keepSurvivors(plan)
+	return reports, plan
+}
+
+// recoverAlone goes on with any one node that has the system shard.
+func (r *recoveryRun) recoverAlone() ([]*recovery.Report, *recovery.Plan) {
+	reports := r.readReports()
+	for _, i := range r.rng.Perm(len(reports)) {
+		plan, err := recovery.NewPlanAlone(reports[i])
+		if errors.Is(err, recovery.ErrNoSystemShard) {
+			continue
+		}
+		r.must(err)
+		r.growth.id++
+		r.interrupted(r.nodes[reports[i].Identity.Node], func(d process.Disk) error {
+			return d.Recover(r.growth.id)
+		})
+		r.keepSurvivors(plan)
+		return reports[i : i+1], plan
+	}
+	return nil, nil
+}
+
+// keepSurvivors has the nodes of a plan start with their new maps, and all others never.
+func (r *recoveryRun) keepSurvivors(plan *recovery.Plan) {
 	for _, id := range r.order {
 		n := r.nodes[id]
-		if n.isBlank() {
+		if plan.Reports[id] == "" {
+			r.lose(n)
 			continue
 		}
-		copies, err := n.stopped().Copies()
+		report, err := n.stopped().ReadReport()
 		r.must(err)
-		if len(copies) == 0 {
-			continue
-		}
-		orphans, err := n.stopped().FindOrphans(r.lossAt(n))
-		r.must(err)
-		for _, s := range copies {
-			if compareCopies(s, held[s.ID]) >= 0 {
-				held[s.ID] = s
-			}
-			i := slices.IndexFunc(orphans, func(o process.Orphan) bool { return o.ID == s.ID })
-			if i < 0 {
-				r.trace.sayf("%v has %+v, with a majority", id, s)
-				well = append(well, s.ID)
-				continue
-			}
-			r.trace.sayf("%v has %+v", id, orphans[i])
-			if best, ok := chosen[s.ID]; !ok || compareCopies(s, best.ShardCopy) > 0 {
-				chosen[s.ID] = choice{n, orphans[i]}
-			}
-		}
+		n.kept = &report.Map
 	}
-	for _, shard := range well {
-		if led[shard] {
-			delete(chosen, shard)
-		}
-	}
-	return chosen, held
-}
-
-func compareCopies(a, b process.ShardCopy) int {
-	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index))
-}
-
-// lossAt returns the lost nodes that a node knows: the command refuses other names.
-func (r *recovery) lossAt(n *node) process.Loss { return process.Loss{Nodes: r.known(n, r.lost)} }
-
-// known returns the names of those of some nodes that are members by a node's map.
-func (r *recovery) known(n *node, ids []kv.NodeID) (names []string) {
-	m := n.storedMap()
-	if n.kept != nil && n.kept.NewerThan(m) {
-		m = n.kept
-	}
-	named := r.mapChanges.named(m)
-	for _, id := range ids {
-		if named.Named(id.String()) != nil {
-			names = append(names, id.String())
-		}
-	}
-	return names
-}
-
-// recoverAlone is "Go on with one node", with any node that has the system shard: no node need
-// have the newest copy of each shard. It reports whether there is one.
-func (r *recovery) recoverAlone(applied map[copyOf][]version) bool {
-	for _, i := range r.rng.Perm(len(r.order)) {
-		n := r.nodes[r.order[i]]
-		if n.isBlank() {
-			continue
-		}
-		found, err := n.stopped().ReadContents()
-		if err != nil && (strings.Contains(err.Error(), "no copy of the system shard") ||
-			strings.Contains(err.Error(), "has no data yet")) {
-			continue
-		}
-		r.must(err)
-		r.trace.sayf("%v goes on alone with %+v", n.id, found)
-		r.growth.id++
-		r.must(r.interrupted(n, func(d process.Disk, _ bool) error {
-			return d.Recover(r.growth.id)
-		}))
-		data, err := n.engine.Get(keyspace.NodeKey(keyspace.KindClusterMap))
-		r.must(err)
-		m, err := placement.DecodeMap(data)
-		r.must(err)
-		for _, id := range r.order {
-			r.nodes[id].gone = id != n.id
-		}
-		n.kept, r.order, r.lost = &m, []kv.NodeID{n.id}, nil
-		r.past.expectOfNode(n.id, found.Shards, applied)
-		return true
-	}
-	return false
+	r.lost = nil
 }
 
 // stopped returns the node's disk, for the commands.
@@ -268,8 +177,8 @@ func (n *node) stopped() process.Disk {
 
 // interrupted runs a command on a node's disk. At times the power fails before one of its writes
 // or syncs, and it runs again. It also fails after the command: all must be durable then.
-func (r *recovery) interrupted(n *node, command func(d process.Disk, again bool) error) error {
-	for again := false; ; again = true {
+func (r *recoveryRun) interrupted(n *node, command func(process.Disk) error) {
+	for {
 		var images []store
 		step := func() { images = append(images, n.crashed(r.faults.unsyncedPercent())) }
 		d := n.stopped()
@@ -280,9 +189,9 @@ func (r *recovery) interrupted(n *node, command func(d process.Disk, again bool)
 			}
 			return nil
 		}))
-		if err := command(d, again); err != nil || len(images) == 0 || r.chance(0.5) {
+		if r.must(command(d)); len(images) == 0 || r.chance(0.5) {
 			n.store = n.crashed(0)
-			return err
+			return
 		}
 		// The first steps only open the log.
 		i := max(r.rng.IntN(len(images)), r.rng.IntN(len(images)))

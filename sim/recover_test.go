@@ -26,7 +26,7 @@ func TestRecovery(t *testing.T) {
 		}
 	}
 	t.Logf("%d seeds: %v", n, ways)
-	if n >= 30 && (ways[WayShards] == 0 || ways[WayAlone] == 0) {
+	if n >= 30 && (ways[WayPlan] == 0 || ways[WayAlone] == 0) {
 		t.Errorf("not both kinds of recovery were tried: %v", ways)
 	}
 }

@@ -12,26 +12,21 @@ import (
 	"github.com/miruvor/miruvor/internal/node"
 )
 
-const recoverText = `Go on after a majority is lost for good, with the data of a stopped node.
+const recoverText = `Go on after a majority is lost for good, with the data of the survivors.
 
-This is the last resort. If there is a recent backup, consider it first: writes that the lost
-nodes had acknowledged, and this one did not have yet, are lost, and nobody can tell which.
-Without --accept-data-loss nothing is changed: the command shows what the node has.
+This is the last resort: writes that only the lost nodes had are gone, and nobody can tell which.
+Stop all survivors, write a report on each, make one plan from all reports, apply it on each, and
+start them. Then add new nodes, and restart clients that watch or hold locks. Never start a lost
+node with its old directory. If a command is interrupted, run it again.
 
-With --lost, only the shards that have lost their majority with these nodes are recovered, and
-the node stays in its cluster. Look at all nodes that are left before you accept on any, and
-never recover a shard on two. If other nodes may have a copy too, choose one with --shard: until
-then the command exits with 1. Then remove the lost nodes, or start them with new directories.
+Given only a directory, recover uses that node alone. Without --accept-data-loss it shows what the
+node has. With it, the node becomes a new cluster of its own, and the file DIVERGED is deleted.
 
-Without --lost, the node becomes a cluster of its own. Choose the one whose shards have the
-highest term, and then the highest index. Give the others new directories, and have them join
-with --join.
+With a directory and --lost, the node stays in its cluster, and recovers only its shards that have
+lost their majority. You must then compare the survivors yourself, and never recover a shard on
+two of them. Prefer a plan, which also works amid a split or a merge.`
 
-If the node has stopped because its history differs from that of others, a recovery chooses its
-history. It deletes the file DIVERGED, with --lost only if all copies of the node are recovered.
-
-Never start a lost node with its old directory. If the command is interrupted, run it again.
-Afterwards restart clients that watch or hold locks: they may have seen writes that are gone.`
+const acceptUsage = "do it, although acknowledged writes may be lost"
 
 type recoverCommand struct {
 	accept bool
@@ -48,9 +43,9 @@ func newRecover() *cobra.Command {
 		Short:   "Go on after a majority is lost for good",
 		Long:    recoverText,
 		GroupID: groupServer,
-		Example: `  miruvor recover /var/lib/miruvor
-  miruvor recover /var/lib/miruvor --accept-data-loss
-  miruvor recover /var/lib/miruvor --lost n4,n5 --accept-data-loss`,
+		Example: `  miruvor recover report /var/lib/miruvor > n1.report
+  miruvor recover plan n1.report n2.report --lost n3,n4,n5 > recovery.plan
+  miruvor recover apply /var/lib/miruvor recovery.plan --accept-data-loss`,
 		Args: cobra.ExactArgs(1),
 		ValidArgsFunction: func(
 			*cobra.Command, []string, string,
@@ -59,14 +54,14 @@ func newRecover() *cobra.Command {
 		},
 		RunE: r.run,
 	}
-	cmd.Flags().BoolVar(&r.accept, "accept-data-loss", false,
-		"do it, although acknowledged writes may be lost")
+	cmd.Flags().BoolVar(&r.accept, "accept-data-loss", false, acceptUsage)
 	cmd.Flags().StringSliceVar(&r.lost, "lost", nil,
 		"names or ids of the lost nodes: recover only the shards\n"+
 			"that have no majority without them")
 	cmd.Flags().UintSliceVar(&r.shards, "shard", nil,
 		"with --lost: the shards to recover here, instead of those\nthat have no other copy left")
 	cmd.Flags().Lookup("shard").DefValue = "" // not []
+	cmd.AddCommand(newRecoverReport(), newRecoverPlan(), newRecoverApply())
 	return cmd
 }
 
@@ -161,7 +156,7 @@ func (r *recoverCommand) printContents(out io.Writer, found *node.Contents) erro
 	}
 	printLosses(out, "If it goes on alone, this is lost:", lines)
 	if len(found.Missing) > 0 {
-		fmt.Fprintln(out, "\nIf other nodes are left, --lost keeps their shards.")
+		fmt.Fprintln(out, "\nIf other nodes are left, a plan keeps their shards: see --help.")
 	}
 	return nil
 }

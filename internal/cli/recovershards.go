@@ -45,8 +45,8 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 		fmt.Fprintf(out, "\n%s\n", wrapped(adviceCompare, lineMax, ""))
 	}
 	if !slices.ContainsFunc(orphans, func(s node.Orphan) bool { return s.Obstacle == nil }) {
-		return errors.New("nothing was changed: none of these copies can go on. Recover the " +
-			"shards on other nodes, or go on with one node, without --lost")
+		return errors.New("nothing was changed: none of these copies can go on. Use a plan, as " +
+			"miruvor recover --help describes")
 	}
 	if !r.accept {
 		printLosses(out, "If these copies go on, this is lost:", r.lossesOf(orphans))
@@ -111,7 +111,7 @@ func (r *recoverCommand) conclude(out io.Writer, dir string, orphans []node.Orph
 	}
 	if len(left) > 0 {
 		return fmt.Errorf("not recovered here: %s. Each has no leader until you choose a copy "+
-			"with --shard, on one node; if none can go on, go on with one node, without --lost",
+			"with --shard, on one node; if none can go on, use a plan (see --help)",
 			nameAllShards(left))
 	}
 	_, err := fmt.Fprintf(out, "%s. Once all shards have a leader, remove the lost nodes,\n"+

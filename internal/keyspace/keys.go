@@ -55,6 +55,7 @@ const (
 	KindLeaseRepair Kind = 'e'
 	KindEmptied     Kind = 'f'
 	KindRecovering  Kind = 'r'
+	KindPlan        Kind = 'q'
 )
 
 const (

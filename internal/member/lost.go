@@ -64,6 +64,7 @@ func (l Lost) Has(peer kv.NodeID, inc kv.Incarnation) bool {
 // Without returns the shards that went on without a peer. By these, a directory of it that this
 // node has never met can tell whether it is a lost one or has taken the place of that.
 func (l Lost) Without(peer kv.NodeID) (all Recovered) {
+	all = l[anyPeer][0]
 	for _, shards := range l[peer] {
 		all = all.join(shards)
 	}
@@ -88,6 +89,17 @@ func MarkLost(b engine.Batch, r engine.Reader, peers []kv.NodeID, shards Recover
 		}
 	}
 	return nil
+}
+
+// AllShards stands for every shard in a Recovered, after a recovery by a plan.
+const AllShards = ^kv.ShardID(0)
+
+// anyPeer has the mark of MarkRecovered.
+const anyPeer kv.NodeID = 0
+
+// MarkRecovered writes into b that no peer may run with a replica from before a member epoch.
+func MarkRecovered(b engine.Batch, epoch uint64) error {
+	return b.Set(keyspace.LostKey(anyPeer, 0), []byte(Recovered("").With(AllShards, epoch)))
 }
 
 // LoadLost reads the marks. They don't change while the node runs.

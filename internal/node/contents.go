@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/raftlog"
+	"github.com/miruvor/miruvor/internal/recovery"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -23,6 +24,7 @@ type Contents struct {
 	// Shards are the node's copies of shards. Missing are the cluster's other shards.
 	Shards  []ShardCopy
 	Missing []placement.Shard
+	id      member.Identity
 }
 
 // ShardCopy is a stopped node's copy of a shard. Of two copies, the one with the higher
@@ -45,8 +47,7 @@ type ShardCopy struct {
 // a directory that Recover would refuse.
 func ReadContents(dir string) (found Contents, err error) {
 	err = readStopped(dir, func(desc *description, e engine.Reader, logs shardLogs) error {
-		r, err := readFullContents(desc, e, logs)
-		found = r.Contents
+		found, _, err = desc.planAlone(e, logs)
 		return err
 	})
 	return found, err
@@ -85,50 +86,51 @@ func readLogs(files vfs.FS, dir string, read func(shardLogs) error) error {
 		})
 }
 
-// fullContents adds to Contents the data that only a recovery needs.
-type fullContents struct {
-	Contents
-	id member.Identity
-	// described has the descriptor of each of Shards.
-	described map[kv.ShardID]*placement.Descriptor
-	// copies describe the node's shards of keys, merged those that were merged into others.
-	copies, merged []placement.Descriptor
-	// shards is the newest map that the node knows, with the key ranges of its copies.
-	shards placement.Map
-}
-
-// readFullContents reads the contents of a directory, and refuses one that can't be recovered.
-func readFullContents(desc *description, e engine.Reader, logs shardLogs) (fullContents, error) {
-	r, err := readCopies(desc, e, logs)
+// planAlone returns the plan in which only this node survives, and what it keeps.
+func (d *description) planAlone(e engine.Reader, logs shardLogs) (Contents, *recovery.Plan, error) {
+	r, err := d.report(e, logs)
 	if err != nil {
-		return r, err
+		return Contents{}, nil, err
 	}
-	if r.shards, err = newestMap(e); err != nil {
-		return r, err
+	plan, err := recovery.NewPlanAlone(r)
+	if err != nil {
+		return Contents{}, nil, err
 	}
-	r.shards = r.shards.Fit(r.copies, r.merged)
-	holds := map[kv.ShardID]bool{}
-	for i := range r.Shards {
-		holds[r.Shards[i].ID] = true
+	found := Contents{Name: d.Name, Cluster: d.Cluster, id: r.Identity}
+	for _, rep := range r.Replicas {
+		own, listed := rep.Replica(rep.ID)
+		found.Shards = append(found.Shards, ShardCopy{
+			ID: rep.Shard, Range: rep.Range(), Term: rep.Last.Term, Index: rep.Last.Index,
+			Revision: rep.Revision, Incomplete: own.Learner, Removed: !listed,
+		})
 	}
-	if !holds[kv.SystemShard] {
-		return r, errNoSystemShard
-	}
-	for _, s := range r.shards.Shards {
-		if !holds[s.ID] {
-			r.Missing = append(r.Missing, s)
+	for _, s := range plan.Shards {
+		if s.State == recovery.Empty {
+			found.Missing = append(found.Missing, *plan.Map.Shard(s.Shard))
 		}
 	}
-	return r, nil
+	return found, plan, nil
+}
+
+// decidedIdentity returns the identity of a node that has been part of a cluster.
+func decidedIdentity(e engine.Reader) (member.Identity, error) {
+	id, ok, err := member.LoadIdentity(e)
+	if err == nil && (!ok || id.Role == wire.RoleUndecided) {
+		err = errNoData
+	}
+	return id, err
+}
+
+// fullContents adds the descriptor of each of Shards to Contents.
+type fullContents struct {
+	Contents
+	described map[kv.ShardID]*placement.Descriptor
 }
 
 // readCopies reads the contents of a directory, except for the map and what is missing.
 func readCopies(desc *description, e engine.Reader, logs shardLogs) (fullContents, error) {
 	r := fullContents{Contents: Contents{Name: desc.Name, Cluster: desc.Cluster}}
-	id, ok, err := member.LoadIdentity(e)
-	if err == nil && (!ok || id.Role == wire.RoleUndecided) {
-		err = errNoData
-	}
+	id, err := decidedIdentity(e)
 	if err != nil {
 		return r, err
 	}
@@ -149,13 +151,8 @@ func readCopies(desc *description, e engine.Reader, logs shardLogs) (fullContent
 		if err != nil {
 			return r, err
 		}
-		if given {
-			r.merged = append(r.merged, *d)
-			continue
-		}
-		r.Shards, r.described[shard] = append(r.Shards, s), d
-		if shard != kv.SystemShard {
-			r.copies = append(r.copies, *d)
+		if !given {
+			r.Shards, r.described[shard] = append(r.Shards, s), d
 		}
 	}
 	return r, nil
@@ -179,31 +176,24 @@ func (d *description) nodeNames(m *placement.Map) map[kv.NodeID]string {
 }
 
 // newestMap returns the newest shard map in a directory. A node without the system
-// shard has one only if nodes have joined or left.
+// shard has one only if nodes have joined or left; otherwise the map is empty.
 func newestMap(e engine.Reader) (placement.Map, error) {
 	stored, err := placement.LoadMap(e)
 	if err != nil && !errors.Is(err, engine.ErrNotFound) {
 		return stored, err
 	}
-	found := err == nil
 	kept, err := keptMap(e)
 	switch {
 	case err != nil:
 		return stored, err
-	case kept != nil && (!found || kept.NewerThan(&stored)):
+	case kept != nil && kept.NewerThan(&stored):
 		return *kept, nil
-	case !found:
-		return stored, errNoSystemShard
 	}
 	return stored, nil
 }
 
 // errNoData refuses to recover a node that has never been part of a cluster.
-var errNoData = kv.Invalid("data: the node has no data yet")
-
-// errNoSystemShard refuses a recovery that would lose all users and leases.
-var errNoSystemShard = kv.Invalid("data: the node has no copy of the system shard (shard 0), " +
-	"which has the users and the leases: recover another node")
+var errNoData = kv.Invalid("data: the node has no data yet, so it counts as lost")
 
 // readShardCopy returns the copy of a shard and its descriptor with the committed members,
 // which is nil if there is none.

@@ -8,6 +8,8 @@ import (
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/raftlog"
+	"github.com/miruvor/miruvor/internal/recovery"
 )
 
 // Disk is a stopped node's data without node.json, as the simulator has it. Its methods do to the
@@ -26,45 +28,35 @@ func (d Disk) directory() *directory {
 	return &directory{fs: d.FS, desc: description{Name: d.Name, Shape: shape}}
 }
 
-// read opens the log for reading.
-func (d Disk) read(do func(*description, shardLogs) error) error {
-	return readLogs(readOnlyFS{d.FS}, "", func(logs shardLogs) error {
-		return do(&d.directory().desc, logs)
-	})
-}
-
-// ReadContents describes the data.
-func (d Disk) ReadContents() (found Contents, err error) {
-	err = d.read(func(desc *description, logs shardLogs) error {
-		r, err := readFullContents(desc, d.Engine, logs)
-		found = r.Contents
+// ReadReport describes the data. The report is nil if the node has none.
+func (d Disk) ReadReport() (r *recovery.Report, err error) {
+	err = readLogs(readOnlyFS{d.FS}, "", func(logs shardLogs) error {
+		r, err = d.directory().survivorReport(d.Engine, logs)
 		return err
 	})
-	return found, err
+	if errors.Is(err, errNoData) {
+		return nil, nil
+	}
+	return r, err
+}
+
+// ApplyPlan applies a recovery plan.
+func (d Disk) ApplyPlan(plan *recovery.Plan) error {
+	dir := d.directory()
+	return dir.withLog(func(log *raftlog.Log) error {
+		_, err := dir.applyPlan(d.Engine, log, plan)
+		return err
+	})
 }
 
 // Recover turns the node into a new cluster with an ID.
 func (d Disk) Recover(cluster kv.ClusterID) error {
 	dir := d.directory()
 	dir.desc.Recovering = cluster
-	_, err := dir.recoverWith(d.Engine, func(string) error { return nil })
-	return err
-}
-
-// FindOrphans returns the copies of shards that have lost their majority.
-func (d Disk) FindOrphans(loss Loss) (orphans []Orphan, err error) {
-	err = d.read(func(desc *description, logs shardLogs) error {
-		found, err := findOrphans(desc, d.Engine, logs, loss)
-		orphans = found.Orphans
+	return dir.withLog(func(log *raftlog.Log) error {
+		_, err := dir.recoverAlone(d.Engine, log, func(string) error { return nil })
 		return err
 	})
-	return orphans, err
-}
-
-// RecoverShards makes each chosen orphan the only copy of its shard.
-func (d Disk) RecoverShards(loss Loss) error {
-	_, err := d.directory().reviveWith(d.Engine, loss)
-	return err
 }
 
 // Check verifies the log, and the consistency of the contents.
@@ -75,17 +67,4 @@ func (d Disk) Check() ([]Problem, error) {
 		err = nil
 	}
 	return c.found, err
-}
-
-// Copies returns the node's copies of shards, also if it has none of the system shard.
-func (d Disk) Copies() (copies []ShardCopy, err error) {
-	err = d.read(func(desc *description, logs shardLogs) error {
-		r, err := readCopies(desc, d.Engine, logs)
-		copies = r.Shards
-		if errors.Is(err, errNoData) {
-			return nil
-		}
-		return err
-	})
-	return copies, err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/member"
+	"github.com/miruvor/miruvor/internal/recovery"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/transport"
 	"github.com/miruvor/miruvor/internal/watch"
@@ -40,6 +41,12 @@ func (h handler) stopIfLost(shards member.Recovered) error {
 		return nil // it discards what was restored into it
 	}
 	for shard, epoch := range shards.All() {
+		if shard == member.AllShards {
+			if err := recovery.CheckApplied(h.n.engine, epoch); err != nil {
+				h.n.fail(err)
+				return fmt.Errorf("%s has not applied the recovery plan, and stops", h.n.cfg.Name)
+			}
+		}
 		switch d, last, err := replica.Stored(h.n.engine, shard); {
 		case errors.Is(err, replica.ErrNoState):
 		case err != nil:

@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/recovery"
 )
 
 // Earlier versions marked a directory as recovering before they checked it. If they then
@@ -14,7 +15,7 @@ import (
 // isRecoveryRefused reports whether err says that a directory can't be recovered. No
 // step of a recovery leads to that.
 func isRecoveryRefused(err error) bool {
-	return errors.Is(err, errNoSystemShard) || errors.Is(err, errNoData)
+	return errors.Is(err, recovery.ErrNoSystemShard) || errors.Is(err, errNoData)
 }
 
 // isRecovering reports whether a recovery may have changed the directory, and is not
@@ -23,7 +24,7 @@ func (d *description) isRecovering(e engine.Reader, logs shardLogs) bool {
 	if d.Recovering == 0 {
 		return false
 	}
-	_, err := readFullContents(d, e, logs)
+	_, _, err := d.planAlone(e, logs)
 	return !isRecoveryRefused(err)
 }
 
@@ -45,10 +46,5 @@ func unmarkRefusedRecovery(files vfs.FS, dir string) error {
 	if _, err := ReadContents(dir); !isRecoveryRefused(err) {
 		return nil
 	}
-	desc, lock, err := enterStopped(files, dir)
-	if err != nil {
-		return err
-	}
-	d := &directory{path: dir, fs: files, lock: lock, desc: *desc}
-	return errors.Join(d.unmarkRecovery(), d.Close())
+	return changeStopped(files, dir, (*directory).unmarkRecovery)
 }

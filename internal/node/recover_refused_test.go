@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/recovery"
 )
 
 func TestRefusedRecoveryWithoutSystemShard(t *testing.T) {
@@ -14,7 +16,7 @@ func TestRefusedRecoveryWithoutSystemShard(t *testing.T) {
 	second := c.join("n2")
 	c.awaitAll()
 	c.stop(second)
-	c.checkRefusedRecovery(second, errNoSystemShard)
+	c.checkRefusedRecovery(second, recovery.ErrNoSystemShard)
 	markRecovering(t, c.configs[second].Dir)
 	if _, err := FindOrphans(c.configs[second].Dir, Loss{Nodes: []string{"n1"}}); err != nil {
 		t.Errorf("with --lost: %v", err)

@@ -133,7 +133,7 @@ func checkNameFree(c Config) (self wire.Node, alone bool, err error) {
 			return notOwner(c, desc.Name, "It can be renamed once it has run in its cluster")
 		}
 		m, err := newestMap(e)
-		if err != nil && !errors.Is(err, errNoSystemShard) {
+		if err != nil {
 			return err
 		}
 		nodes := nodesOf(&m, c.Cluster)

@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/raftlog"
+	"github.com/miruvor/miruvor/internal/recovery"
 	"github.com/miruvor/miruvor/internal/replica"
 )
 
@@ -70,43 +70,29 @@ func RecoverShards(dir string, loss Loss) (Survey, error) {
 	return recoverShardsIn(vfs.Default, dir, loss)
 }
 
-func recoverShardsIn(files vfs.FS, dir string, loss Loss) (_ Survey, err error) {
-	desc, lock, err := enterStopped(files, dir)
-	if err != nil {
-		return Survey{}, err
-	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
-	d := &directory{path: dir, fs: files, desc: *desc}
-	result := make(chan Survey, 1)
-	err = d.withEngine(engine.Options{Logger: slog.New(slog.DiscardHandler)},
-		func(e engine.Engine) error {
-			found, err := d.reviveWith(e, loss)
-			result <- found
-			return err
+func recoverShardsIn(files vfs.FS, dir string, loss Loss) (survey Survey, err error) {
+	err = changeStopped(files, dir, func(d *directory) error {
+		survey, err = withStores(d, func(e engine.Engine, log *raftlog.Log) (Survey, error) {
+			return d.revive(e, log, loss)
 		})
-	if err != nil {
-		return Survey{}, err
-	}
-	return <-result, nil
-}
-
-// reviveWith changes the contents of the engine and the log, and returns what it found.
-func (d *directory) reviveWith(e engine.Engine, loss Loss) (survey Survey, err error) {
-	err = d.withLog(func(log *raftlog.Log, logs shardLogs) error {
-		found, err := findOrphans(&d.desc, e, logs, loss)
-		if err != nil {
-			return err
-		}
-		if err := refuseRecovering(e, d.path, found.Orphans...); err != nil {
-			return err
-		}
-		survey = found.Survey
-		if err := found.revive(e, log); err != nil || !found.areAllChosen() {
-			return err
-		}
-		return d.unmarkDiverged()
+		return err
 	})
 	return survey, err
+}
+
+// revive changes the contents of the engine and the log, and returns what it found.
+func (d *directory) revive(e engine.Engine, log *raftlog.Log, loss Loss) (Survey, error) {
+	found, err := findOrphans(&d.desc, e, logsOf(log), loss)
+	if err == nil {
+		err = refuseRecovering(e, d.path, found.Orphans...)
+	}
+	if err == nil {
+		err = found.revive(e, log)
+	}
+	if err == nil && found.areAllChosen() {
+		err = d.unmarkDiverged()
+	}
+	return found.Survey, err
 }
 
 // orphanage is a directory with orphans.
@@ -129,7 +115,7 @@ func findOrphans(
 	if o.fullContents, err = readCopies(desc, e, logs); err != nil {
 		return o, err
 	}
-	if o.known, err = newestMap(e); err != nil && !errors.Is(err, errNoSystemShard) {
+	if o.known, err = newestMap(e); err != nil {
 		return o, err
 	}
 	o.names = desc.nodeNames(&o.known)
@@ -273,7 +259,7 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 		}
 		if err != nil {
 			return errors.Join(fmt.Errorf("shard %d can't be recovered here, and so none was: %w; "+
-				"choose others with --shard, or go on with one node, without --lost",
+				"use a plan, as miruvor recover --help describes",
 				uint32(s.ID), err), b.Close())
 		}
 		recovered = recovered.With(s.ID, o.described[s.ID].MemberEpoch+changesUnseen)
@@ -291,8 +277,8 @@ func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 		case s.ID == kv.SystemShard:
 			err = o.reviveSystem(b, e, log)
 		case replica.CheckNoSplit(e, log, s.ID) == nil: // after a split the oracle numbers writes
-			err = errors.Join(replica.SkipRevisions(e, log, s.ID, s.Revision+revisionsUnseen),
-				log.Sync())
+			last := s.Revision + recovery.RevisionsSkipped
+			err = errors.Join(replica.SkipRevisions(e, log, s.ID, last), log.Sync())
 		}
 		if err != nil {
 			return errors.Join(err, b.Close())
@@ -308,6 +294,25 @@ func (o *orphanage) reviveSystem(b engine.Batch, e engine.Reader, log *raftlog.L
 	if err != nil {
 		return err
 	}
-	return errors.Join(replica.AppendOracleMark(log, last+revisionsUnseen), log.Sync(),
+	return errors.Join(replica.AppendOracleMark(log, last+recovery.RevisionsSkipped), log.Sync(),
 		placement.ReplaceMap(b, o.known))
+}
+
+// repairLogs makes the logs of the copies fit the engine.
+func (r *fullContents) repairLogs(e engine.Reader, log *raftlog.Log) error {
+	for _, s := range r.Shards {
+		if err := replica.RepairLog(e, log, s.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lastRevision returns the highest revision that the node knows to be assigned.
+func (r *fullContents) lastRevision(e engine.Reader, log *raftlog.Log) (kv.Revision, error) {
+	last, err := replica.LastOracleMark(e, log.Group(kv.SystemShard))
+	for _, s := range r.Shards {
+		last = max(last, s.Revision)
+	}
+	return last, err
 }

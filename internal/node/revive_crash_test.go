@@ -143,8 +143,8 @@ func entriesAndLost(t *testing.T, files vfs.FS, dir string) (entries uint64, los
 	d := &directory{path: dir, fs: files, desc: *desc}
 	opts := engine.Options{Logger: slog.New(slog.DiscardHandler)}
 	err = d.withEngine(opts, func(e engine.Engine) error {
-		return d.withLog(func(_ *raftlog.Log, logs shardLogs) (err error) {
-			for _, g := range logs {
+		return d.withLog(func(log *raftlog.Log) (err error) {
+			for _, g := range logsOf(log) {
 				last, _ := g.LastIndex()
 				entries += last
 			}

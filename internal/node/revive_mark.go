@@ -1,13 +1,14 @@
 package node
 
 import (
-	"encoding/binary"
 	"errors"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/member"
+	"github.com/miruvor/miruvor/internal/recovery"
 	"github.com/miruvor/miruvor/internal/replica"
 )
 
@@ -36,19 +37,18 @@ func (o *orphanage) markRecovering(e engine.Engine, last engine.Batch) error {
 // refuseRecovering refuses a directory in which the recovery of a shard has begun and not ended,
 // unless that is a chosen one of orphans.
 func refuseRecovering(e engine.Reader, dir string, orphans ...Orphan) error {
-	marks := kv.PrefixRange(keyspace.NodeKey(keyspace.KindRecovering))
-	it, err := e.NewIter(marks.Start, marks.End)
-	if err != nil {
-		return err
+	unfinished, err := recovery.Unfinished(e)
+	if slices.Contains(unfinished, member.AllShards) {
+		return kv.Invalid("data: the recovery of %s was not finished; run miruvor recover apply "+
+			"again", dir)
 	}
-	for more := it.First(); more && err == nil; more = it.Next() {
-		id := kv.ShardID(binary.BigEndian.Uint32(it.Key()[len(marks.Start):]))
+	for _, id := range unfinished {
 		if !slices.ContainsFunc(orphans, func(s Orphan) bool { return s.ID == id && s.Chosen }) {
-			err = kv.Invalid("data: the recovery of shard %d in %s was not finished; run miruvor "+
+			return kv.Invalid("data: the recovery of shard %d in %s was not finished; run miruvor "+
 				"recover again, with the same --lost and --shard. If the lost nodes are back, or "+
 				"another node has recovered that shard, run miruvor rebuild %[2]s instead",
 				uint32(id), dir)
 		}
 	}
-	return errors.Join(err, it.Error(), it.Close())
+	return err
 }

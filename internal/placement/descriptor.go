@@ -42,7 +42,7 @@ type Descriptor struct {
 	Split  *Split `json:"split,omitempty"`
 	Splits uint64 `json:"splits,omitempty"`
 	// SplitsAfter is the index up to which no entry of the log splits the shard: it was recovered
-	// before it applied them (Map.Fit).
+	// before it applied them.
 	SplitsAfter uint64 `json:"splits_after,omitempty"`
 	Merges
 }

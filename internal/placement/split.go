@@ -36,7 +36,7 @@ func (m *Map) PlanSplit(at []byte) (Map, error) {
 	case len(next.Shards) >= ShardsMax:
 		return Map{}, kv.Invalid("the cluster has %d shards, the maximum", ShardsMax)
 	}
-	s.Split = &Split{At: bytes.Clone(at), Child: next.newShardID()}
+	s.Split = &Split{At: bytes.Clone(at), Child: next.NewShardID()}
 	return next, next.Validate()
 }
 
@@ -56,8 +56,8 @@ func (m *Map) PlansMore(than *Map) bool {
 	})
 }
 
-// newShardID returns an ID that was never used.
-func (m *Map) newShardID() kv.ShardID {
+// NewShardID returns an ID that was never used.
+func (m *Map) NewShardID() kv.ShardID {
 	last := kv.SystemShard
 	for _, s := range m.Shards {
 		last = max(last, s.ID)
@@ -99,7 +99,7 @@ func (m *Map) FirstFutureShard() kv.ShardID {
 	if len(m.System.Merged) == 0 && !slices.ContainsFunc(m.Shards, isChild) {
 		return 0
 	}
-	first := m.newShardID()
+	first := m.NewShardID()
 	for i := range m.Shards {
 		if planned := m.Shards[i].Split; planned != nil {
 			first = min(first, planned.Child)

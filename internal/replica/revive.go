@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
@@ -12,7 +14,7 @@ import (
 )
 
 // Revive writes into b that the replica on a node is the only voter of its shard, which
-// has lost its majority. Unlike after MakeAlone, the shard stays in its cluster: it elects
+// has lost its majority. The shard stays in its cluster: it elects
 // this replica, commits its whole log, and gets new replicas by the map.
 //
 // The replica takes an ID above all that the lost majority can have assigned. So it drops
@@ -108,3 +110,75 @@ var (
 	errMerging   = errors.New("it was being merged")
 	errSplitting = errors.New("it was being split, and another copy may be further")
 )
+
+// epochsSkipped exceeds the number of member changes that any replica has in its log
+// but not applied yet. So none of them has an effect after Revive.
+const epochsSkipped = 1 << 20
+
+// AppendOracleMark appends an oracle mark to the system shard's log without Raft, which
+// is safe only for the shard's single replica. The caller syncs the log.
+func AppendOracleMark(log *raftlog.Log, mark kv.Revision) error {
+	return appendAlone(log, kv.SystemShard, appendMark(nil, mark))
+}
+
+// SkipRevisions makes a shard that numbers its own writes go on after a revision, by an effect
+// without writes. It appends that as AppendOracleMark does, and leaves other shards alone.
+func SkipRevisions(e engine.Reader, log *raftlog.Log, shard kv.ShardID, rev kv.Revision) error {
+	st, err := loadState(e, shard)
+	if err != nil || shard == kv.SystemShard || !HasOwnRevisions(&st.desc) {
+		return err
+	}
+	return appendAlone(log, shard, appendEffect([]byte{kindEffects}, effect{rev: rev}))
+}
+
+// appendAlone appends an entry to the log of a shard's single replica.
+func appendAlone(log *raftlog.Log, shard kv.ShardID, data []byte) error {
+	g := log.Group(shard)
+	last, _ := g.LastIndex()
+	term, err := g.Term(last)
+	if err != nil {
+		return fmt.Errorf("log of shard %v: %w", shard, err)
+	}
+	return log.Append([]raftlog.Record{{
+		Shard:   shard,
+		Entries: []*raftpb.Entry{{Index: new(last + 1), Term: new(term), Data: data}},
+	}})
+}
+
+// lastMerge returns a shard's descriptor, and its last merge after all entries of the
+// log, nil if there is none.
+func lastMerge(
+	e engine.Reader, log *raftlog.Log, shard kv.ShardID,
+) (placement.Descriptor, *placement.Merging, error) {
+	st, err := loadState(e, shard)
+	if err != nil {
+		return st.desc, nil, err
+	}
+	merge := st.desc.Merge
+	err = eachUnapplied(log.Group(shard), &st, kindMerge, func(index uint64, body []byte) error {
+		m, err := decodeMerge(body)
+		if err != nil {
+			return errors.Join(kv.ErrCorrupt, err)
+		}
+		if m.step != mergeBegin || m.number > st.desc.MergesAfter {
+			merge = m.after(merge, index)
+		}
+		return nil
+	})
+	return st.desc, merge, err
+}
+
+// after returns a shard's last merge after an entry that had an effect.
+func (m *mergeRecord) after(merge *placement.Merging, index uint64) *placement.Merging {
+	switch {
+	case m.step == mergeBegin && (merge == nil || merge.Number < m.number):
+		return &placement.Merging{Number: m.number, With: m.with, Gives: m.gives, Index: index}
+	case merge == nil || merge.Number != m.number || merge.Done || m.step == mergeBegin:
+		return merge
+	case m.step == mergeGiveUp:
+		return nil
+	}
+	next := *merge
+	next.Done = true
+	return &next
+}

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -35,8 +34,8 @@ func TestRecoveryReadsBatchesInTheLog(t *testing.T) {
 			t.Errorf("the last revision is %v, %v; want %v", got, err, step.want)
 		}
 	}
-	got, err := Partners(s.engine, s.log, c.shard.ID)
-	if !slices.Equal(got, []kv.ShardID{7}) || err != nil {
-		t.Errorf("the partners are %v, %v; want shard 7", got, err)
+	got, err := LastPartner(s.engine, s.log.Group(c.shard.ID), c.shard.ID)
+	if got != 7 || err != nil {
+		t.Errorf("the last partner is %v, %v; want shard 7", got, err)
 	}
 }

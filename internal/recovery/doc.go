@@ -1,0 +1,20 @@
+// Package recovery makes a working cluster of the nodes that survive the loss of a majority.
+//
+//	each stopped survivor        anywhere        each stopped survivor
+//	      ReadReport ─────────> NewPlan ─────────> Plan.Apply
+//
+// A report describes a node's replicas as if each had applied its whole log, so no split or merge
+// is half done. The plan gives each key to the newest replica that has it. That replica and its
+// equals form a new Raft group; all others are deleted, and copied again once the cluster runs.
+//
+// Invariants:
+//
+//  1. A plan depends only on the reports and the lost nodes, not on their order.
+//  2. Its shards tile the key space, and all voters of a shard have the same data.
+//  3. Its map version, member epoch, replica IDs and revisions are far above all reported ones, and
+//     so above those that the lost nodes have used.
+//  4. A node applies a plan only if its data is still as reported.
+//  5. A node does not start between the first and the last write of Apply (Unfinished).
+//
+// See docs/decisions/0033-shards-are-recovered-in-place.md.
+package recovery
