@@ -155,3 +155,19 @@ func FuzzFile(f *testing.F) {
 		}
 	})
 }
+
+func TestLoneBranchIsReported(t *testing.T) {
+	db := write(t, 300)
+	for _, want := range []bool{false, true} {
+		f, err := Open("db", bytes.NewReader(db), int64(len(db)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = f.Each("bucket300", func(_, _ []byte) error { return nil })
+		if err != nil || f.HasLoneBranch() != want {
+			t.Errorf("lone branch: %v, want %v: %v", f.HasLoneBranch(), want, err)
+		}
+		branch := db[len(db)-3*pageBytes:] // the free list and the root follow
+		binary.LittleEndian.PutUint16(branch[10:], 1)
+	}
+}

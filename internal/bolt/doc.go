@@ -14,4 +14,5 @@
 //  1. A File returns keys in ascending order, or an error that wraps kv.ErrCorrupt.
 //  2. What a Writer has written is a database only once Close has returned without an
 //     error: the first two pages are written last.
+//  3. Each branch that a Writer writes has two children or more.
 package bolt

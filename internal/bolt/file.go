@@ -26,6 +26,8 @@ type File struct {
 	src  io.ReaderAt
 	size int64
 	meta meta
+	// loneBranch is set when Each meets a branch with one child.
+	loneBranch bool
 }
 
 // Open reads the first pages of a database, with name for errors and the file's size.
@@ -61,6 +63,10 @@ func Open(name string, src io.ReaderAt, size int64) (*File, error) {
 
 // Bytes returns the size of the database.
 func (f *File) Bytes() int64 { return int64(f.meta.pages) * int64(f.meta.pageBytes) }
+
+// HasLoneBranch reports whether a bucket that was read has a branch with one child. bbolt reads
+// such a file, but may panic when it deletes from it.
+func (f *File) HasLoneBranch() bool { return f.loneBranch }
 
 func (f *File) corrupt(page int64, format string, args ...any) error {
 	return fmt.Errorf("%w: %s: page %d: %s", kv.ErrCorrupt, f.name, page,
@@ -154,6 +160,9 @@ func (w *walk) elements(id int64, page []byte, depth int) error {
 	if flags != flagBranch && flags != flagLeaf || flags == flagBranch && count == 0 ||
 		pageHeaderBytes+count*elementBytes > len(page) {
 		return w.file.corrupt(id, "it is neither a branch nor a leaf")
+	}
+	if flags == flagBranch && count < branchMin {
+		w.file.loneBranch = true
 	}
 	for i := range count {
 		element := page[pageHeaderBytes+i*elementBytes:]

@@ -19,11 +19,10 @@ type level struct {
 	count         int
 	// first is the lowest key in it.
 	first []byte
-	// written says that there are other pages on this level.
-	written bool
 }
 
-// branchMin is how many pages a branch has at least, unless it is the last of its level.
+// branchMin is how many children a branch has at least. bbolt panics if it has to rebalance a
+// page that has no sibling.
 const branchMin = 2
 
 // add adds a pair to the leaf.
@@ -42,17 +41,12 @@ func (t *tree) add(flags uint32, key, value []byte) error {
 	return nil
 }
 
-// addPage adds a page to a branch.
-func (t *tree) addPage(at int, first []byte, id uint64) error {
-	if err := t.makeRoom(at, len(first), branchMin); err != nil {
-		return err
-	}
-	l := &t.levels[at]
+// addChild adds a page to a branch.
+func (l *level) addChild(first []byte, id uint64) {
 	element := binary.LittleEndian.AppendUint32(l.headers, uint32(len(l.data)))
 	element = binary.LittleEndian.AppendUint32(element, uint32(len(first)))
 	l.headers = binary.LittleEndian.AppendUint64(element, id)
 	l.add(first, nil)
-	return nil
 }
 
 func (l *level) add(key, value []byte) {
@@ -78,7 +72,12 @@ func (t *tree) makeRoom(at, size, least int) error {
 	if err != nil {
 		return err
 	}
-	return t.addPage(at+1, t.levels[at].first, id)
+	first := l.first
+	if err := t.makeRoom(at+1, len(first), branchMin); err != nil {
+		return err
+	}
+	t.levels[at+1].addChild(first, id)
+	return nil
 }
 
 // write writes the page of a level, and begins another one.
@@ -95,7 +94,7 @@ func (t *tree) write(at int) (id uint64, err error) {
 	}
 	id = t.out.pages
 	err = t.out.page(flags, l.count, append(l.headers, l.data...))
-	l.headers, l.data, l.count, l.written = l.headers[:0], l.data[:0], 0, true
+	l.headers, l.data, l.count = l.headers[:0], l.data[:0], 0
 	return id, err
 }
 
@@ -105,15 +104,10 @@ func (t *tree) finish() (root uint64, err error) {
 		t.levels = append(t.levels, level{}) // the bucket is empty
 	}
 	for at := 0; ; at++ {
-		if at > 0 && !t.levels[at].written && t.levels[at].count == 1 {
-			return root, nil // it would have nothing but the page below it
-		}
-		alone := !t.levels[at].written
-		if root, err = t.write(at); err != nil || alone {
+		if root, err = t.write(at); err != nil || at == len(t.levels)-1 {
 			return root, err
 		}
-		if err = t.addPage(at+1, t.levels[at].first, root); err != nil {
-			return 0, err
-		}
+		// A full branch overflows: in a new one, the last child would be alone.
+		t.levels[at+1].addChild(t.levels[at].first, root)
 	}
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"io"
 
@@ -26,6 +27,8 @@ type snapshotJSON struct {
 	SHA256    string      `json:"sha256"`
 	// Sealed says that the file ends with this checksum.
 	Sealed bool `json:"sealed"`
+	// CrashesEtcd says that only Miruvor should restore it.
+	CrashesEtcd bool `json:"crashes_etcd,omitempty"`
 }
 
 // checkSnapshot verifies a snapshot of etcd and prints its summary. rest is the whole
@@ -56,11 +59,21 @@ func checkSnapshot(
 	if err := printSnapshot(cmd.OutOrStdout(), form, path, &sum); err != nil {
 		return err
 	}
-	verdict := "is sound"
-	if !sum.Sealed {
-		verdict = "seems sound, but without a checksum a changed key or value is not found"
+	return printVerdict(cmd.OutOrStdout(), form, path, snapshotVerdict(&sum))
+}
+
+func snapshotVerdict(sum *etcdfile.Summary) string {
+	users, _ := json.Marshal(&sum.Tables) // it has only strings, bytes and numbers
+	switch {
+	case sum.CrashesEtcd:
+		return "restores in Miruvor, but may crash etcd: an earlier version of Miruvor wrote it " +
+			"wrongly. For etcd, restore it here and take another snapshot"
+	case len(users) > kv.RecordBytesMax:
+		return "has too many users and roles; it restores only with --without-users"
+	case !sum.Sealed:
+		return "seems sound, but without a checksum a changed key or value is not found"
 	}
-	return printVerdict(cmd.OutOrStdout(), form, path, verdict)
+	return "is sound"
 }
 
 func printSnapshot(out io.Writer, form *choice, path string, sum *etcdfile.Summary) error {
@@ -69,6 +82,7 @@ func printSnapshot(out io.Writer, form *choice, path string, sum *etcdfile.Summa
 		Compacted: max(sum.Compacted, kv.FirstRevision), Versions: sum.Versions,
 		Leases: sum.Leases, Users: len(sum.Tables.Users), Bytes: sum.Bytes,
 		SHA256: hex.EncodeToString(sum.Checksum[:]), Sealed: sum.Sealed,
+		CrashesEtcd: sum.CrashesEtcd,
 	}
 	if form.value == outputJSON {
 		return printJSON(out, s)

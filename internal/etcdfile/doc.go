@@ -42,6 +42,8 @@ type Summary struct {
 	Checksum [sha256.Size]byte
 	// Sealed says that the file has the checksum at its end.
 	Sealed bool
+	// CrashesEtcd says that etcd may panic on the file's tree. Release 9c5eeddf wrote some such.
+	CrashesEtcd bool
 }
 
 // Version is a version of a key, or its deletion, which has only Key and ModRevision.

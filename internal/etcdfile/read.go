@@ -70,6 +70,7 @@ func Read(name string, file io.ReadSeeker, to Sink) (Summary, error) {
 			return Summary{}, err
 		}
 	}
+	r.summary.CrashesEtcd = r.bolt.HasLoneBranch()
 	return r.summary, nil
 }
 
@@ -227,6 +228,9 @@ func (r *reader) versions() error {
 				return r.corrupt("the revisions of %.100q at %v contradict each other", v.Key, rev)
 			}
 		}
+		if err := r.checkSize(&v); err != nil {
+			return err
+		}
 		if r.summary.Versions++; r.summary.Versions%versionsAtOnce == 0 {
 			r.progress(r.summary.Bytes + r.read)
 		}
@@ -242,4 +246,16 @@ func (r *reader) versions() error {
 		r.progress(2 * r.summary.Bytes)
 	}
 	return err
+}
+
+// checkSize refuses a version that nobody could read after a restore.
+func (r *reader) checkSize(v *Version) error {
+	keyBytesMax := kv.DefaultLimits.KeyBytesMax
+	if len(v.Key) <= keyBytesMax && len(v.Value) <= kv.ValueBytesMax {
+		return nil
+	}
+	return kv.Invalid("%s has a key of %d bytes with a value of %d at revision %d: %.100q. The "+
+		"limits are %d and %d. Delete or shorten it in etcd, compact at a later revision, and take "+
+		"another snapshot", r.name, len(v.Key), len(v.Value), int64(v.ModRevision), v.Key,
+		keyBytesMax, kv.ValueBytesMax)
 }

@@ -218,3 +218,32 @@ func TestOvertakenSnapshot(t *testing.T) {
 		t.Errorf("%+v\n%s", sum, got)
 	}
 }
+
+// padding is a store whose keys and values read as having other lengths.
+type padding struct {
+	*compacting
+	keyBytes, valueBytes int
+}
+
+// Range implements kv.Store.
+func (s padding) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
+	resp, err := s.Store.Range(ctx, req)
+	for i := range resp.KVs {
+		resp.KVs[i].Key, resp.KVs[i].Value = make([]byte, s.keyBytes), make([]byte, s.valueBytes)
+	}
+	return resp, err
+}
+
+func TestWhatCannotBeServedIsRefused(t *testing.T) {
+	key := kv.DefaultLimits.KeyBytesMax
+	for sizes, want := range map[[2]int]error{
+		{key, kv.ValueBytesMax}:   nil,
+		{key + 1, 0}:              kv.ErrInvalid,
+		{1, kv.ValueBytesMax + 1}: kv.ErrInvalid,
+	} {
+		store := padding{&compacting{kvfake.New(), t}, sizes[0], sizes[1]}
+		if _, err := Read("f", written(t, store, &auth.Tables{}), Sink{}); !errors.Is(err, want) {
+			t.Errorf("key and value of %d bytes: %v, want %v", sizes, err, want)
+		}
+	}
+}

@@ -27,6 +27,11 @@ var DefaultLimits = Limits{
 	OpsMax:          128,
 }
 
+// ValueBytesMax is the longest value that a cluster can serve: a response has up to 8 MiB, and a
+// message between nodes has to hold an event with its previous value. No request may be as large,
+// but a snapshot of etcd may have such values.
+const ValueBytesMax = 7680 << 10
+
 // CheckRange refuses a read that breaks a rule or a bound, with ErrInvalid.
 func (l Limits) CheckRange(req *RangeRequest) error {
 	switch {

@@ -60,10 +60,6 @@ func (r *restorer) scanEtcd() error {
 }
 
 func (r *restorer) sortVersion(v *etcdfile.Version) error {
-	if len(v.Key) > etcdKeyBytesMax {
-		return kv.Invalid("%s has a key of %d bytes, the limit is %d: %.100q", r.from.Name,
-			len(v.Key), etcdKeyBytesMax, v.Key)
-	}
 	r.key = keyspace.VersionKey(r.key[:0], v.Key, v.ModRevision)
 	r.key = binary.BigEndian.AppendUint32(r.key, ^v.Place)
 	r.value = keyspace.AppendVersion(r.value[:0], keyspace.Version{
@@ -72,9 +68,6 @@ func (r *restorer) sortVersion(v *etcdfile.Version) error {
 	})
 	return r.etcd.sorted.Add(r.key, r.value)
 }
-
-// etcdKeyBytesMax is the maximum length of a key in a snapshot.
-const etcdKeyBytesMax = 1 << 20
 
 // writeEtcd writes the versions and their history.
 func (r *restorer) writeEtcd() error {
