@@ -14,6 +14,9 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
+// us is the cluster under test.
+var us = Owner{Cluster: 7, Founding: 0xf1}
+
 // day is midnight of a day of a month.
 func day(d int) time.Time { return time.Date(2026, 3, d, 0, 0, 0, 0, time.UTC) }
 
@@ -22,12 +25,13 @@ func file(cluster kv.ClusterID, at time.Time) File {
 }
 
 func fileAt(cluster kv.ClusterID, begun time.Time, at kv.Revision) File {
-	return File{Name: NameOf(cluster, begun, at), Cluster: cluster, Time: begun, Revision: at}
+	owner := Owner{Cluster: cluster}
+	return File{Name: NameOf(owner, begun, at), Owner: owner, Time: begun, Revision: at}
 }
 
 // TestNames: what is not exactly the name of a backup is none, so it is never removed.
 func TestNames(t *testing.T) {
-	name := NameOf(0xab, day(4).Add(time.Hour), 5)
+	name := NameOf(Owner{Cluster: 0xab}, day(4).Add(time.Hour), 5)
 	if name != "miruvor-20260304T010000Z-00000000000000ab-5.backup" {
 		t.Error(name)
 	}
@@ -46,17 +50,17 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestExpired: the last backup of each cluster stays, whatever its age.
+// TestExpired: the last backup stays, whatever its age.
 func TestExpired(t *testing.T) {
-	files := []File{file(1, day(1)), file(2, day(1)), file(1, day(2)), file(1, day(5))}
+	files := []File{file(1, day(1)), file(1, day(2)), file(1, day(5))}
 	for _, test := range []struct {
 		before time.Time
 		want   []File
 	}{
 		{day(1), nil},
 		{day(2), files[:1]},
-		{day(3), []File{files[0], files[2]}},
-		{day(20), []File{files[0], files[2]}},
+		{day(3), files[:2]},
+		{day(20), files[:2]},
 	} {
 		if got := expired(files, test.before); len(got) != len(test.want) ||
 			len(got) > 0 && !reflect.DeepEqual(got, test.want) {
@@ -149,7 +153,7 @@ func TestAddresses(t *testing.T) {
 }
 
 func TestNameBehindTheOptions(t *testing.T) {
-	name := NameOf(0xab, day(4), 5)
+	name := NameOf(Owner{Cluster: 0xab}, day(4), 5)
 	for _, address := range []string{
 		"s3://b/a/" + name + "?endpoint=http://127.0.0.1:9",
 		"s3://b/a?endpoint=http://127.0.0.1:9/" + name,
@@ -195,19 +199,19 @@ func TestFolder(t *testing.T) {
 	}
 	testArchive(t, a)
 	for _, name := range []string{
-		"monday.backup", NameOf(1, day(1), 5) + ".5.unfinished", "x.unfinished",
+		"monday.backup", NameOf(us, day(1), 5) + ".5.unfinished", "x.unfinished",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := a.RemoveUnfinished(t.Context(), time.Now().Add(-time.Hour)); err != nil {
+	if err := a.RemoveUnfinished(t.Context(), us, time.Now().Add(-time.Hour)); err != nil {
 		t.Error(err)
 	}
 	if n := countFiles(t, dir); n != 4 {
 		t.Errorf("there are %d files, want 4", n)
 	}
-	if err := a.RemoveUnfinished(t.Context(), time.Now().Add(time.Hour)); err != nil {
+	if err := a.RemoveUnfinished(t.Context(), us, time.Now().Add(time.Hour)); err != nil {
 		t.Error(err)
 	}
 	if n := countFiles(t, dir); n != 3 {
@@ -216,7 +220,7 @@ func TestFolder(t *testing.T) {
 	missing, err := New(filepath.Join(dir, "not mounted"))
 	if err == nil {
 		nothing := func(io.Writer) error { return nil }
-		err = missing.Create(t.Context(), NameOf(1, day(1), 5), 0, nothing)
+		err = missing.Create(t.Context(), NameOf(us, day(1), 5), 0, nothing)
 	}
 	if err == nil || !strings.Contains(err.Error(), "mount its disk") {
 		t.Errorf("%v", err)
@@ -230,7 +234,7 @@ func TestFolderNotSynced(t *testing.T) {
 	a := &folder{t.TempDir(), func(string) error { return failure }}
 	nothing := func(io.Writer) error { return nil }
 	for _, want := range []int{0, 1} {
-		err := a.Create(t.Context(), NameOf(1, day(1), 5), 0, nothing)
+		err := a.Create(t.Context(), NameOf(us, day(1), 5), 0, nothing)
 		if !errors.Is(err, failure) {
 			t.Errorf("%v, want %v", err, failure)
 		}
@@ -250,7 +254,7 @@ func countFiles(t *testing.T, dir string) int {
 	return len(entries)
 }
 
-// testArchive tests an archive that is empty. It leaves one backup of the cluster 1.
+// testArchive tests an archive that is empty. It leaves one backup.
 func testArchive(t *testing.T, a Archive) {
 	t.Helper()
 	ctx := t.Context()
@@ -261,11 +265,11 @@ func testArchive(t *testing.T, a Archive) {
 	}
 	broken := errors.New("the cluster has gone")
 	for _, at := range []int{7, 3} {
-		if err := a.Create(ctx, NameOf(1, day(at), 5), 0, fill); err != nil {
+		if err := a.Create(ctx, NameOf(us, day(at), 5), 0, fill); err != nil {
 			t.Fatal(err)
 		}
 	}
-	err := a.Create(ctx, NameOf(1, day(9), 5), 0, func(w io.Writer) error {
+	err := a.Create(ctx, NameOf(us, day(9), 5), 0, func(w io.Writer) error {
 		return errors.Join(fill(w), broken)
 	})
 	if !errors.Is(err, broken) {

@@ -13,18 +13,16 @@
 // Invariants:
 //
 //  1. List and Open show whole backups only.
-//  2. The newest backup of a cluster is never removed, however old it is. A cluster that
-//     was created again after it lost its disks counts as another one, even with the
-//     same ID.
+//  2. A cluster removes only backups that have its Owner in their name, and never the newest.
 //  3. Nothing is removed that does not have the name of a backup, or of the history
 //     that follows one and goes with it.
-//  4. Only the endpoint of the address is contacted. Keys come from the environment and
-//     AWS's files, and are neither logged nor shown.
+//  4. Only the store of the address is contacted; Amazon's by its dual-stack host name. Keys
+//     come from the environment and AWS's files, and are neither logged nor shown.
+//  5. No request to a store waits for ever.
 package archive
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -49,17 +47,30 @@ type Archive interface {
 	Open(ctx context.Context, name string) (io.ReadCloser, int64, error)
 	// Remove removes a backup, if it is there.
 	Remove(ctx context.Context, name string) error
-	// RemoveUnfinished removes the leftovers of unfinished backups, except those
+	// RemoveUnfinished removes the leftovers of an owner's unfinished backups, except those
 	// modified after before: they may still be in progress.
-	RemoveUnfinished(ctx context.Context, before time.Time) error
+	RemoveUnfinished(ctx context.Context, of Owner, before time.Time) error
 }
+
+// Owner is the cluster that made a backup. Clusters with the same settings have the same ID, so
+// it takes the founding to tell them apart. That is 0 in backups of release 9c5eeddf, and until
+// all nodes are upgraded from it.
+type Owner struct {
+	Cluster  kv.ClusterID
+	Founding kv.FoundingID
+}
+
+func ownerOf(s *kv.Status) Owner { return Owner{s.Cluster, s.Founding} }
+
+// mayOwn reports whether a backup is o's, or may be from before o knew its founding.
+func (o Owner) mayOwn(f File) bool { return f.Owner == o || f.Owner == Owner{Cluster: o.Cluster} }
 
 // File is a whole backup in an archive.
 type File struct {
 	Name string
-	// Cluster is the cluster of the backup, Time when it began, and Revision that of
-	// its keys. Earlier versions may have named a slightly lower one.
-	Cluster  kv.ClusterID
+	Owner
+	// Time is when the backup began, and Revision that of its keys. Earlier versions may have
+	// named a slightly lower one.
 	Time     time.Time
 	Revision kv.Revision
 	Bytes    int64
@@ -71,8 +82,8 @@ const clockSkewMax = time.Minute
 // InFuture reports whether a backup's time is so far ahead that a clock is or was wrong.
 func InFuture(begun time.Time) bool { return time.Until(begun) > clockSkewMax }
 
-// A name is miruvor-20261224T014352Z-0123456789abcdef-4711.backup: the time in UTC, the
-// cluster, the revision.
+// A name is miruvor-20261224T014352Z-0123456789abcdef-fedcba9876543210-4711.backup: the time in
+// UTC, the cluster, its founding unless that is 0, the revision.
 const (
 	namePrefix = "miruvor-"
 	nameSuffix = ".backup"
@@ -80,25 +91,36 @@ const (
 )
 
 // NameOf returns the name of a backup.
-func NameOf(cluster kv.ClusterID, begun time.Time, at kv.Revision) string {
-	return fmt.Sprintf("%s%s-%v-%d%s", namePrefix, begun.UTC().Format(nameTime), cluster,
-		int64(at), nameSuffix)
+func NameOf(owner Owner, begun time.Time, at kv.Revision) string {
+	by := owner.Cluster.String()
+	if owner.Founding != 0 {
+		by += "-" + owner.Founding.String()
+	}
+	return fmt.Sprintf("%s%s-%s-%d%s", namePrefix, begun.UTC().Format(nameTime), by, int64(at),
+		nameSuffix)
 }
 
 // parseName undoes NameOf.
 func parseName(name string) (File, bool) {
-	const fields = 3
+	const fields = 4
 	parts := strings.Split(
 		strings.TrimSuffix(strings.TrimPrefix(name, namePrefix), nameSuffix), "-")
+	if len(parts) == fields-1 {
+		parts = slices.Insert(parts, 2, "0")
+	}
 	if len(parts) != fields {
 		return File{}, false
 	}
-	begun, err := time.Parse(nameTime, parts[0])
-	id, err2 := strconv.ParseUint(parts[1], 16, 64)
-	at, err3 := strconv.ParseInt(parts[2], 10, 64)
-	f := File{Name: name, Cluster: kv.ClusterID(id), Time: begun, Revision: kv.Revision(at)}
-	isName := errors.Join(err, err2, err3) == nil && NameOf(f.Cluster, f.Time, f.Revision) == name
-	return f, isName
+	// A field that can't be parsed leads to another name.
+	begun, _ := time.Parse(nameTime, parts[0])
+	cluster, _ := strconv.ParseUint(parts[1], 16, 64)
+	founding, _ := strconv.ParseUint(parts[2], 16, 64)
+	at, _ := strconv.ParseInt(parts[3], 10, 64)
+	f := File{
+		Name: name, Owner: Owner{kv.ClusterID(cluster), kv.FoundingID(founding)}, Time: begun,
+		Revision: kv.Revision(at),
+	}
+	return f, NameOf(f.Owner, f.Time, f.Revision) == name
 }
 
 // sorted orders backups by time.
@@ -117,9 +139,9 @@ func Latest(where string, files []File) (File, error) {
 		return File{}, fmt.Errorf("there is no backup in %s", where)
 	}
 	last := files[len(files)-1]
-	first := slices.IndexFunc(files, func(f File) bool { return f.Cluster == last.Cluster })
+	first := slices.IndexFunc(files, func(f File) bool { return f.Owner == last.Owner })
 	for _, f := range files[first:] {
-		if f.Cluster != last.Cluster {
+		if f.Owner != last.Owner {
 			return File{}, fmt.Errorf("%s has backups of several clusters; choose one from "+
 				"miruvor backup list, such as %s", where, last.Name)
 		}
@@ -139,18 +161,13 @@ func Latest(where string, files []File) (File, error) {
 	return last, nil
 }
 
-// expired returns the backups to remove: those that began before a time, except the
-// newest of each cluster, also if a new cluster with the same ID has followed it.
-func expired(files []File, before time.Time) []File {
-	next := map[kv.ClusterID]*File{}
-	var old []File
-	for i, f := range slices.Backward(files) {
-		after := next[f.Cluster]
-		next[f.Cluster] = &files[i]
-		if f.Time.Before(before) && after != nil && after.Revision >= f.Revision {
+// expired returns which of a cluster's backups to remove: those that began before a time and are
+// followed by one with all their revisions. So the newest stays, and the last before a loss.
+func expired(files []File, before time.Time) (old []File) {
+	for i, f := range files {
+		if f.Time.Before(before) && i+1 < len(files) && files[i+1].Revision >= f.Revision {
 			old = append(old, f)
 		}
 	}
-	slices.Reverse(old)
 	return old
 }

@@ -140,7 +140,7 @@ func removeIfThere(path string) error {
 }
 
 // RemoveUnfinished implements Archive.
-func (f *folder) RemoveUnfinished(_ context.Context, before time.Time) error {
+func (f *folder) RemoveUnfinished(_ context.Context, of Owner, before time.Time) error {
 	entries, err := os.ReadDir(f.path)
 	if err != nil {
 		return f.explain(err)
@@ -153,7 +153,7 @@ func (f *folder) RemoveUnfinished(_ context.Context, before time.Time) error {
 			continue
 		}
 		info, err := e.Info()
-		if isOurs(name[:end]) && err == nil && info.ModTime().Before(before) {
+		if of.owns(name[:end]) && err == nil && info.ModTime().Before(before) {
 			errs = append(errs, removeIfThere(filepath.Join(f.path, e.Name())))
 		}
 	}

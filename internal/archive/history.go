@@ -20,13 +20,13 @@ func historyName(backup string) string {
 	return strings.TrimSuffix(backup, nameSuffix) + historySuffix
 }
 
-// isOurs reports whether a name is a backup's or a history's.
-func isOurs(name string) bool {
+// owns reports whether a name is that of a backup or a history of o.
+func (o Owner) owns(name string) bool {
 	if stem, isHistory := strings.CutSuffix(name, historySuffix); isHistory {
 		name = stem + nameSuffix
 	}
-	_, ok := parseName(name)
-	return ok
+	f, ok := parseName(name)
+	return ok && f.Owner == o
 }
 
 // Past is what an archive has of one cluster: backups, and the histories that follow them.
@@ -56,7 +56,7 @@ func FindPast(ctx context.Context, address string) (Past, error) {
 	if err != nil {
 		return Past{}, err
 	}
-	files = slices.DeleteFunc(files, func(f File) bool { return f.Cluster != last.Cluster })
+	files = slices.DeleteFunc(files, func(f File) bool { return !last.mayOwn(f) })
 	return Past{in, files}, nil
 }
 

@@ -2,6 +2,8 @@ package archive
 
 import (
 	"bytes"
+	"crypto/md5"
+	"encoding/base64"
 	"encoding/xml"
 	"fmt"
 	"io"
@@ -87,7 +89,13 @@ func (f *fakeS3) upload(w http.ResponseWriter, r *http.Request, key string) {
 			refuse(w, http.StatusForbidden, "QuotaExceeded")
 			return
 		}
-		u.parts[fmt.Sprintf("%05s", q.Get("partNumber"))] = body(r)
+		part := body(r)
+		sum := md5.Sum(part)
+		if r.Header.Get("Content-Md5") != base64.StdEncoding.EncodeToString(sum[:]) {
+			refuse(w, http.StatusBadRequest, "InvalidRequest") // as with Object Lock
+			return
+		}
+		u.parts[fmt.Sprintf("%05s", q.Get("partNumber"))] = part
 		w.Header().Set("ETag", `"e"`)
 	default:
 		var whole []byte
@@ -174,7 +182,7 @@ func TestBucket(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "id")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 	f.objects["some/prefix/monday.backup"] = []byte("not ours")
-	f.objects["some/prefix-2/"+NameOf(1, day(8), 5)] = []byte("of others")
+	f.objects["some/prefix-2/"+NameOf(us, day(8), 5)] = []byte("of others")
 	testArchive(t, a)
 	if len(f.objects) != 3 || len(f.uploads) != 0 {
 		t.Errorf("there are %v, and %d uploads", sortedKeys(f.objects), len(f.uploads))
@@ -201,7 +209,7 @@ func TestFoldersMayBeObjects(t *testing.T) {
 		}
 	}
 	find("") // who reads it says that it is empty
-	f.objects["some/prefix/"+NameOf(1, day(1), 5)] = []byte("backup")
+	f.objects["some/prefix/"+NameOf(us, day(1), 5)] = []byte("backup")
 	find("backup")
 }
 
@@ -211,7 +219,7 @@ func TestBucketFails(t *testing.T) {
 	f, a := newFakeS3(t)
 	f.partsMax = 2
 	parts := 0
-	err := a.Create(t.Context(), NameOf(1, day(1), 5), 0, func(w io.Writer) error {
+	err := a.Create(t.Context(), NameOf(us, day(1), 5), 0, func(w io.Writer) error {
 		for {
 			parts++
 			if _, err := w.Write(make([]byte, partBytesMin)); err != nil {
@@ -226,10 +234,10 @@ func TestBucketFails(t *testing.T) {
 		t.Errorf("%d objects and %d uploads are left", len(f.objects), len(f.uploads))
 	}
 	// A node that is killed removes nothing.
-	f.uploads["dead"] = &fakeUpload{key: "some/prefix/" + NameOf(1, day(1), 5), begun: day(1)}
-	f.uploads["alive"] = &fakeUpload{key: "some/prefix/" + NameOf(1, day(2), 5), begun: time.Now()}
-	f.uploads["of others"] = &fakeUpload{key: "some/prefix/video", begun: day(1)}
-	if err := a.RemoveUnfinished(t.Context(), time.Now().Add(-time.Hour)); err != nil {
+	f.uploads["dead"] = &fakeUpload{key: "some/prefix/" + NameOf(us, day(1), 5), begun: day(1)}
+	f.uploads["alive"] = &fakeUpload{key: "some/prefix/" + NameOf(us, day(2), 5), begun: time.Now()}
+	f.uploads["of others"] = &fakeUpload{key: "some/prefix/" + file(7, day(1)).Name, begun: day(1)}
+	if err := a.RemoveUnfinished(t.Context(), us, time.Now().Add(-time.Hour)); err != nil {
 		t.Error(err)
 	}
 	if left := sortedKeys(f.uploads); !slices.Equal(left, []string{"alive", "of others"}) {
@@ -247,7 +255,7 @@ func TestBucketRefuses(t *testing.T) {
 	}
 	_, a = newFakeS3(t)
 	a.(*bucket).at.bucket = "missing"
-	err = a.Create(t.Context(), NameOf(1, day(1), 5), 0, func(io.Writer) error { return nil })
+	err = a.Create(t.Context(), NameOf(us, day(1), 5), 0, func(io.Writer) error { return nil })
 	if err == nil || !strings.Contains(err.Error(), "there is no bucket missing") {
 		t.Errorf("%v", err)
 	}

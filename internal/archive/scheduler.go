@@ -117,7 +117,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 		}
 		s.learn(answers)
 		if s.hasListedFuture() { // so that the status follows its removal
-			_, _ = s.list(ctx, answers[0].Status.Cluster) // the next backup reports a failure
+			_, _ = s.list(ctx, ownerOf(&answers[0].Status)) // the next backup reports a failure
 		}
 		chosen := choose(answers)
 		if chosen != 0 { // else the cluster has just started
@@ -205,10 +205,10 @@ func (s *Scheduler) look(ctx context.Context, answers []kv.StatusAnswer) {
 	if s.listed && !s.isDue() {
 		return
 	}
-	cluster := answers[0].Status.Cluster
-	_, err := s.list(ctx, cluster)
+	owner := ownerOf(&answers[0].Status)
+	_, err := s.list(ctx, owner)
 	if err == nil && s.isDue() {
-		err = s.make(ctx, cluster, s.size(answers))
+		err = s.make(ctx, owner, s.size(answers))
 	}
 	if ctx.Err() != nil {
 		return
@@ -227,13 +227,13 @@ func (s *Scheduler) look(ctx context.Context, answers []kv.StatusAnswer) {
 }
 
 // list returns the backups of the cluster, and notes the newest.
-func (s *Scheduler) list(ctx context.Context, cluster kv.ClusterID) ([]File, error) {
+func (s *Scheduler) list(ctx context.Context, owner Owner) ([]File, error) {
 	files, err := s.plan.To.List(ctx)
 	if err != nil {
 		return nil, err
 	}
 	s.listed = true
-	files = slices.DeleteFunc(files, func(f File) bool { return f.Cluster != cluster })
+	files = slices.DeleteFunc(files, func(f File) bool { return f.Owner != owner })
 	var future File
 	for i, f := range files {
 		if InFuture(f.Time) {
@@ -285,13 +285,13 @@ func (s *Scheduler) size(answers []kv.StatusAnswer) int64 {
 }
 
 // make makes a backup and then removes old ones, so that there is always a whole one.
-func (s *Scheduler) make(ctx context.Context, cluster kv.ClusterID, size int64) (err error) {
+func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err error) {
 	s.setRunning(true)
 	defer s.setRunning(false)
 	var begun time.Time
 	var sum backup.Summary
 	for range attempts {
-		if sum, begun, err = s.write(ctx, cluster, size); !errors.Is(err, kv.ErrCompacted) {
+		if sum, begun, err = s.write(ctx, owner, size); !errors.Is(err, kv.ErrCompacted) {
 			break
 		}
 	}
@@ -303,13 +303,13 @@ func (s *Scheduler) make(ctx context.Context, cluster kv.ClusterID, size int64) 
 		return err
 	}
 	s.saw(begun, sum.Bytes)
-	s.log.Info("backup made", "to", s.plan.To, "name", NameOf(cluster, begun, sum.Revision),
+	s.log.Info("backup made", "to", s.plan.To, "name", NameOf(owner, begun, sum.Revision),
 		"revision", int64(sum.Revision), "keys", sum.Keys, "bytes", sum.Bytes,
 		"took", time.Since(begun).Round(time.Millisecond))
-	if err = s.writeHistory(ctx, cluster, begun, sum, size); err != nil {
+	if err = s.writeHistory(ctx, owner, begun, sum, size); err != nil {
 		err = fmt.Errorf("the backup is made, but not the history before it: %w", err)
 	}
-	if failed := s.removeOld(ctx); failed != nil {
+	if failed := s.removeOld(ctx, owner); failed != nil {
 		failed = fmt.Errorf("the backup is made, but old ones can't be removed: %w", failed)
 		return errors.Join(err, failed)
 	}
@@ -323,7 +323,7 @@ var errOvertaken = errors.New("another node has made a later backup meanwhile")
 // write writes a backup as of the current revision. It begins only once that is known, so that
 // the times of backups ascend with their revisions.
 func (s *Scheduler) write(
-	ctx context.Context, cluster kv.ClusterID, size int64,
+	ctx context.Context, owner Owner, size int64,
 ) (sum backup.Summary, begun time.Time, err error) {
 	now, err := retryingStore{s.cluster}.Range(ctx, kv.RangeRequest{Limit: 1})
 	if err != nil {
@@ -331,13 +331,13 @@ func (s *Scheduler) write(
 	}
 	begun = time.Now().UTC().Truncate(time.Second)
 	opts := backup.Options{Time: begun, Revision: now.Revision, Users: s.users}
-	name := NameOf(cluster, begun, now.Revision)
+	name := NameOf(owner, begun, now.Revision)
 	err = s.plan.To.Create(ctx, name, size, func(w io.Writer) (err error) {
 		if sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, opts); err != nil {
 			return err
 		}
 		// If the list fails, a backup too many is better than none.
-		files, _ := s.list(ctx, cluster)
+		files, _ := s.list(ctx, owner)
 		later := func(f File) bool { return f.Name > name && f.Revision >= now.Revision }
 		if slices.ContainsFunc(files, later) {
 			return errOvertaken
@@ -354,14 +354,14 @@ func (s *Scheduler) users(ctx context.Context) (*auth.Tables, error) {
 // writeHistory writes the changes between a backup that has begun at a time and the one before it,
 // if the plan says so and there are any. Another node may have finished that one since.
 func (s *Scheduler) writeHistory(
-	ctx context.Context, cluster kv.ClusterID, begun time.Time, next backup.Summary, size int64,
+	ctx context.Context, owner Owner, begun time.Time, next backup.Summary, size int64,
 ) error {
 	if !s.plan.History {
 		return nil
 	}
 	write := func() error {
-		files, err := s.list(ctx, cluster)
-		own := NameOf(cluster, begun, next.Revision)
+		files, err := s.list(ctx, owner)
+		own := NameOf(owner, begun, next.Revision)
 		files = slices.DeleteFunc(files, func(f File) bool { return f.Name >= own })
 		if len(files) == 0 || files[len(files)-1].Revision >= next.Revision {
 			return err
@@ -386,27 +386,37 @@ func (s *Scheduler) writeHistory(
 	}
 }
 
-// removeOld removes expired and unfinished backups.
-func (s *Scheduler) removeOld(ctx context.Context) error {
-	if err := s.plan.To.RemoveUnfinished(ctx, time.Now().Add(-unfinishedAge)); err != nil {
-		return err
+// removeOld removes the cluster's expired and unfinished backups. Without the founding it can't
+// tell them from another cluster's, and removes nothing.
+func (s *Scheduler) removeOld(ctx context.Context, owner Owner) error {
+	if owner.Founding == 0 {
+		return nil
+	}
+	if err := s.plan.To.RemoveUnfinished(ctx, owner, time.Now().Add(-unfinishedAge)); err != nil {
+		s.log.Warn("unfinished backups can't be listed or removed", "in", s.plan.To, "err", err)
 	}
 	if s.plan.Keep == 0 {
 		return nil
 	}
-	files, err := s.plan.To.List(ctx)
-	if err != nil {
-		return err
-	}
+	files, failed := s.list(ctx, owner)
 	for _, f := range expired(files, time.Now().Add(-s.plan.Keep)) {
-		// The history first: nothing would find it without its backup.
-		for _, name := range []string{historyName(f.Name), f.Name} {
-			if err := s.plan.To.Remove(ctx, name); err != nil {
-				return err
-			}
+		err := s.remove(ctx, f)
+		if errors.Is(err, errUnavailable) {
+			return err
 		}
-		s.log.Info("old backup removed", "from", s.plan.To, "name", f.Name)
+		failed = cmp.Or(failed, err) // a locked backup must not keep the later ones
 	}
+	return failed
+}
+
+// remove removes a backup, and first its history: nothing would find that without the backup.
+func (s *Scheduler) remove(ctx context.Context, f File) error {
+	for _, name := range []string{historyName(f.Name), f.Name} {
+		if err := s.plan.To.Remove(ctx, name); err != nil {
+			return err
+		}
+	}
+	s.log.Info("old backup removed", "from", s.plan.To, "name", f.Name)
 	return nil
 }
 

@@ -19,7 +19,9 @@ import (
 
 // answer is the status of a node, which leads the system shard or not.
 func answer(node kv.NodeID, leads bool, b *kv.BackupStatus) kv.StatusAnswer {
-	a := kv.StatusAnswer{Node: node, Status: kv.Status{Cluster: 7, Ready: true, Backups: b}}
+	a := kv.StatusAnswer{Node: node, Status: kv.Status{
+		Cluster: us.Cluster, Founding: us.Founding, Ready: true, Backups: b,
+	}}
 	if leads {
 		a.Status.Shards = []kv.ShardStatus{{Replicas: []kv.ReplicaStatus{{Node: node}}}}
 	}
@@ -131,7 +133,7 @@ func TestBackupsAreMadeAndRemoved(t *testing.T) {
 // createEmpty stores an empty backup of the cluster, and returns its name.
 func createEmpty(t *testing.T, to Archive, begun time.Time) string {
 	t.Helper()
-	name := NameOf(answer(1, true, nil).Status.Cluster, begun, 1)
+	name := NameOf(us, begun, 1)
 	if err := to.Create(t.Context(), name, 0, func(io.Writer) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
@@ -282,5 +284,53 @@ func TestAFolderThatIsNotMounted(t *testing.T) {
 			t.Error("it was created")
 		}
 		stop()
+	})
+}
+
+// locked is an archive that refuses to list uploads, and to remove one backup.
+type locked struct {
+	Archive
+	name string
+}
+
+// RemoveUnfinished implements Archive.
+func (locked) RemoveUnfinished(context.Context, Owner, time.Time) error { return os.ErrPermission }
+
+// Remove implements Archive.
+func (l locked) Remove(ctx context.Context, name string) error {
+	if name == l.name {
+		return os.ErrPermission
+	}
+	return l.Archive.Remove(ctx, name)
+}
+
+// TestOnlyOwnBackupsAreRemoved: others are of another cluster, of a twin with the same ID, and of
+// an earlier version, which may have been a twin.
+func TestOnlyOwnBackupsAreRemoved(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		held := NameOf(us, time.Now().Add(-3*time.Hour), 1)
+		stays := map[string]bool{}
+		for _, owner := range []Owner{us, {8, 0xf2}, {us.Cluster, 0xf2}, {us.Cluster, 0}} {
+			for _, age := range []time.Duration{3 * time.Hour, 2 * time.Hour} {
+				name := NameOf(owner, time.Now().Add(-age), 1)
+				stays[name] = owner != us || name == held
+				if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		to := locked{&folder{dir, syncFolder}, held}
+		c, stop := schedule(t, Plan{To: to, Every: time.Hour, Keep: time.Hour})
+		time.Sleep(time.Minute)
+		stop()
+		if err := c.scheduler.removeOld(t.Context(), Owner{Cluster: us.Cluster}); err != nil {
+			t.Error(err)
+		}
+		for name, want := range stays {
+			if _, err := os.Stat(filepath.Join(dir, name)); (err == nil) != want {
+				t.Errorf("%s: %v, want it kept: %v", name, err, want)
+			}
+		}
 	})
 }

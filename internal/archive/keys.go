@@ -1,0 +1,48 @@
+package archive
+
+import (
+	"errors"
+	"time"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
+)
+
+// keys provides the access keys from AWS's variables, or else from its files. They are
+// read again after a minute, so that new ones work without a restart. No server is
+// asked for keys, such as an instance's metadata service.
+type keys struct {
+	getenv func(string) string
+	read   time.Time
+}
+
+var _ credentials.Provider = (*keys)(nil)
+
+const keysAge = time.Minute
+
+// Retrieve implements credentials.Provider.
+func (k *keys) Retrieve() (credentials.Value, error) { return k.RetrieveWithCredContext(nil) }
+
+// RetrieveWithCredContext implements credentials.Provider.
+func (k *keys) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	k.read = time.Now()
+	v := credentials.Value{
+		AccessKeyID:     k.getenv("AWS_ACCESS_KEY_ID"),
+		SecretAccessKey: k.getenv("AWS_SECRET_ACCESS_KEY"),
+		SessionToken:    k.getenv("AWS_SESSION_TOKEN"),
+		SignerType:      credentials.SignatureV4,
+	}
+	if v.AccessKeyID == "" || v.SecretAccessKey == "" {
+		profile := readProfile(k.getenv)
+		v.AccessKeyID = profile["aws_access_key_id"]
+		v.SecretAccessKey = profile["aws_secret_access_key"]
+		v.SessionToken = profile["aws_session_token"]
+	}
+	if v.AccessKeyID == "" || v.SecretAccessKey == "" {
+		return credentials.Value{}, errors.New("there are no keys for the store: set " +
+			"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write them to ~/.aws/credentials")
+	}
+	return v, nil
+}
+
+// IsExpired implements credentials.Provider.
+func (k *keys) IsExpired() bool { return time.Since(k.read) > keysAge }

@@ -1,0 +1,72 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// How long a store may be silent before a request fails.
+const (
+	answerTimeout   = 50 * time.Second
+	downloadTimeout = 25 * time.Second
+	// partTimeout leaves a slow link time to send what the socket has buffered.
+	partTimeout = 2 * time.Minute
+	// completeTimeout is long because some stores copy all parts to complete an upload.
+	completeTimeout = 15 * time.Minute
+	// abortTimeout is short because a node that stops can't wait.
+	abortTimeout = 3 * time.Second
+)
+
+// How long a transfer is retried that makes no progress. Somebody waits for a download.
+const (
+	downloadRetryFor = 45 * time.Second
+	uploadRetryFor   = 5 * time.Minute
+	transferPause    = time.Second
+)
+
+// errUnavailable is a failure of the store or the network that may pass.
+var errUnavailable = errors.New("the store is unavailable")
+
+// retry repeats a request that fails with errUnavailable, for about so long.
+func retry(ctx context.Context, long time.Duration, request func() error) error {
+	for until := time.Now().Add(long); ; {
+		err := request()
+		if !errors.Is(err, errUnavailable) || time.Now().After(until) {
+			return err
+		}
+		select {
+		case <-time.After(transferPause):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// watchdog cancels a request that makes no progress.
+type watchdog struct {
+	timer   *time.Timer
+	timeout time.Duration
+	cancel  context.CancelCauseFunc
+}
+
+// watch returns a context that ends with errUnavailable unless the watchdog is reset in time. The
+// caller stops the watchdog, which ends the context too.
+func (b *bucket) watch(ctx context.Context, timeout time.Duration) (context.Context, watchdog) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(timeout, func() {
+		cancel(kv.Because(errUnavailable, "no answer from %s for %v", b.at.endpoint.Host, timeout))
+	})
+	return ctx, watchdog{timer, timeout, cancel}
+}
+
+func (w watchdog) reset() { w.timer.Reset(w.timeout) }
+
+func (w watchdog) pause() { w.timer.Stop() }
+
+func (w watchdog) stop() {
+	w.pause()
+	w.cancel(nil)
+}
