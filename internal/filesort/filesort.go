@@ -4,7 +4,8 @@
 //
 //	Add ──> memory ── when that is full: sort ──> runs in the file ── Each ──> merged
 //
-// The file takes as much space as all pairs.
+// The file takes as much space as all pairs. Each run has a checksum in memory, so Each fails if
+// the file was damaged, though it may have visited damaged pairs by then.
 package filesort
 
 import (
@@ -14,6 +15,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
 	"slices"
@@ -38,7 +40,7 @@ type Sorter struct {
 	file   *os.File
 	// runs are parts of the file that are sorted, one behind the other; end is where the
 	// last one ends.
-	runs []io.Reader
+	runs []*checkedReader
 	end  int64
 }
 
@@ -80,7 +82,8 @@ func (s *Sorter) spill() error {
 		s.file = file
 	}
 	s.sort()
-	out := bufio.NewWriterSize(io.NewOffsetWriter(s.file, s.end), runBufferMax)
+	sum := crc32.NewIEEE()
+	out := bufio.NewWriterSize(io.MultiWriter(io.NewOffsetWriter(s.file, s.end), sum), runBufferMax)
 	begin := s.end
 	var head []byte
 	for _, p := range s.pairs {
@@ -98,7 +101,8 @@ func (s *Sorter) spill() error {
 	if err := out.Flush(); err != nil {
 		return fmt.Errorf("sorting: %w", err)
 	}
-	s.runs = append(s.runs, io.NewSectionReader(s.file, begin, s.end-begin))
+	s.runs = append(s.runs,
+		&checkedReader{from: io.NewSectionReader(s.file, begin, s.end-begin), want: sum.Sum32()})
 	s.data, s.pairs = s.data[:0], s.pairs[:0]
 	return nil
 }
@@ -124,7 +128,7 @@ func (s *Sorter) Each(visit func(key, value []byte) error) error {
 	var m merge
 	size := min(max(mergeBytes/len(s.runs), runBufferMin), runBufferMax)
 	for _, from := range s.runs {
-		r := &run{from: bufio.NewReaderSize(from, size)}
+		r := &run{from: bufio.NewReaderSize(from, size), bytes: uint64(from.from.Size())}
 		if err := r.next(); err != nil {
 			return err
 		}
@@ -155,9 +159,28 @@ func (s *Sorter) Close() {
 	}
 }
 
+var errDamaged = errors.New("it does not read as it was written")
+
+// checkedReader returns io.EOF only if all bytes before it had the right checksum.
+type checkedReader struct {
+	from      *io.SectionReader
+	sum, want uint32
+}
+
+// Read implements io.Reader.
+func (c *checkedReader) Read(p []byte) (int, error) {
+	n, err := c.from.Read(p)
+	c.sum = crc32.Update(c.sum, crc32.IEEETable, p[:n])
+	if errors.Is(err, io.EOF) && c.sum != c.want {
+		err = errDamaged
+	}
+	return n, err
+}
+
 // run is a sorted part of the file that is being read, at a pair.
 type run struct {
 	from             *bufio.Reader
+	bytes            uint64
 	key, value, pair []byte
 }
 
@@ -170,6 +193,9 @@ func (r *run) next() error {
 	var valueBytes uint64
 	if err == nil {
 		valueBytes, err = binary.ReadUvarint(r.from)
+	}
+	if max(keyBytes, valueBytes) > r.bytes {
+		err = errDamaged
 	}
 	if err == nil {
 		r.pair = slices.Grow(r.pair[:0], int(keyBytes+valueBytes))[:keyBytes+valueBytes]

@@ -2,6 +2,7 @@ package filesort
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -38,6 +39,28 @@ func TestSorted(t *testing.T) {
 		}
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 			t.Errorf("%v is left: %v", left, err)
+		}
+	}
+}
+
+func TestDamagedFile(t *testing.T) {
+	for at := range int64(12) {
+		for _, cuts := range []bool{false, true} {
+			s := New(t.TempDir())
+			defer s.Close()
+			err := errors.Join(s.Add([]byte("a"), []byte("one")), s.Add([]byte("b"), []byte("two")),
+				s.spill())
+			if err == nil && cuts {
+				err = s.file.Truncate(at)
+			} else if err == nil {
+				_, err = s.file.WriteAt([]byte{0xff}, at)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := s.Each(func(_, _ []byte) error { return nil }); !errors.Is(err, errDamaged) {
+				t.Errorf("byte %d, cut %v: %v", at, cuts, err)
+			}
 		}
 	}
 }
