@@ -65,6 +65,8 @@ type Reader interface {
 // key; after false, Error tells whether that was the end or a failure. A new
 // iterator stands nowhere and is first moved by one of the first four. Past the
 // last key Prev leads back to it, and before the first key Next does.
+//
+// A failure is final: all later moves return false, and Error keeps returning it.
 type Iterator interface {
 	io.Closer
 	First() bool

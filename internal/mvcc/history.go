@@ -115,7 +115,9 @@ func (c *historyCursor) read(on bool) {
 		return
 	}
 	if _, c.entry.rev, c.entry.sub, c.err = keyspace.ParseHistoryKey(c.iter.Key()); c.err == nil {
-		c.entry.key = c.iter.Value()
+		if c.entry.key = c.iter.Value(); c.entry.key == nil {
+			c.err = c.iter.Error()
+		}
 	}
 }
 

@@ -95,29 +95,34 @@ func (e *Engine) newIter(r pebble.Reader, lower, upper []byte) (engine.Iterator,
 	return iterator{Iterator: it, events: e.events}, nil
 }
 
-// iterator is Pebble's, with keys aligned and errors translated.
+// iterator is Pebble's, with keys aligned and errors translated. Pebble forgets an error at the
+// next seek, so a failed iterator does not seek.
 type iterator struct {
 	*pebble.Iterator
 	events *events
 }
 
-func (i iterator) SeekGE(key []byte) bool {
-	return i.Iterator.SeekGE(align(key))
-}
+func (i iterator) ok() bool { return i.Iterator.Error() == nil }
 
-func (i iterator) SeekLT(key []byte) bool {
-	return i.Iterator.SeekLT(align(key))
-}
+func (i iterator) First() bool { return i.ok() && i.Iterator.First() }
+
+func (i iterator) Last() bool { return i.ok() && i.Iterator.Last() }
+
+func (i iterator) SeekGE(key []byte) bool { return i.ok() && i.Iterator.SeekGE(align(key)) }
+
+func (i iterator) SeekLT(key []byte) bool { return i.ok() && i.Iterator.SeekLT(align(key)) }
 
 func (i iterator) NextUserKey(past []byte) bool {
 	if key := i.Key(); split(key) == len(key) {
 		return i.SeekGE(past)
 	}
-	return i.NextPrefix()
+	return i.ok() && i.NextPrefix()
 }
 
 func (i iterator) SetBounds(lower, upper []byte) {
-	i.Iterator.SetBounds(align(lower), align(upper))
+	if i.ok() {
+		i.Iterator.SetBounds(align(lower), align(upper))
+	}
 }
 
 func (i iterator) ValueBytes() int {

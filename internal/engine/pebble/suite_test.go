@@ -34,3 +34,5 @@ func TestDamageSuite(t *testing.T) {
 func TestFailedSyncSuite(t *testing.T) { enginetest.RunFailedSync(t, files) }
 
 func TestOptions(t *testing.T) { enginetest.RunOptions(t, files) }
+
+func TestReadErrors(t *testing.T) { enginetest.RunReadErrors(t, files, 23) }

@@ -33,6 +33,8 @@ var files = enginetest.Files{
 
 func TestDamage(t *testing.T) { enginetest.RunDamage(t, files, 40) }
 
+func TestReadErrors(t *testing.T) { enginetest.RunReadErrors(t, files, 23) }
+
 func TestFailedSync(t *testing.T) { enginetest.RunFailedSync(t, files) }
 
 func TestOptions(t *testing.T) { enginetest.RunOptions(t, files) }

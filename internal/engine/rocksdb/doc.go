@@ -20,4 +20,5 @@
 //     flush, a large one goes to the tables directly.
 //  4. Files in the directory "ingest" belong to no engine state: Open removes what a crash
 //     left there.
+//  5. An iterator reports every failed read, also one that RocksDB loses (failed_reads.cc).
 package rocksdb

@@ -129,7 +129,7 @@ Options make_options(const rocks_options& o, Env* env) {
   options.file_checksum_gen_factory = GetFileChecksumGenCrc32cFactory();
   options.info_log = std::make_shared<Log>(o.owner, o.debug);
   options.listeners.push_back(std::make_shared<Listener>(o.owner));
-  options.statistics = CreateDBStatistics();
+  options.statistics = make_statistics();
   options.statistics->set_stats_level(StatsLevel::kExceptHistogramOrTimers);
   BlockBasedTableOptions table;
   table.block_cache = NewLRUCache(o.cache_bytes);
@@ -221,8 +221,12 @@ rocks_result rocks_seek(rocks_db* d, const void* snapshot, const char* seek, siz
   ReadOptions o = read_options(snapshot);
   o.total_order_seek = !filtered;
   o.prefix_same_as_start = filtered;
+  uint64_t failed = failed_reads();
   std::unique_ptr<Iterator> it(d->db->NewIterator(o));
   it->Seek(Slice(seek, n));
+  if (failed_reads() != failed) {
+    return result(find_read_error(d->db.get(), o, Slice(seek, n), false, *it));
+  }
   if (!it->Valid() || !it->key().starts_with(Slice(seek, prefix))) {
     return result(it->status().ok() ? Status::NotFound() : it->status());
   }
@@ -239,14 +243,22 @@ void rocks_release(rocks_db* d, const void* snapshot) {
 
 struct rocks_iter {
   std::string lower, upper;
+  DB* db;
+  ReadOptions options;
   Slice from, to;
   std::unique_ptr<Iterator> it;
+  // failed says that a read has failed. start is the key at which the last move began.
+  bool failed = false;
+  std::string start;
   // ahead says that it stands at the next pair already. Going back one step would cost as much
   // as a seek.
   bool ahead = false;
 
   void move(int how, const Slice& key) {
     bool stay = std::exchange(ahead, false);
+    bool steps = how == ROCKS_NEXT || how == ROCKS_PREV || how == ROCKS_STAY;
+    Slice at = steps && it->Valid() ? it->key() : key;
+    start.assign(at.data(), at.size());
     switch (how) {
       case ROCKS_FIRST:
         return it->SeekToFirst();
@@ -266,17 +278,38 @@ struct rocks_iter {
         return;
     }
   }
+
+  // copy copies pairs to buf, from the current one on.
+  rocks_result copy(bool back, char* buf, size_t cap, size_t most) {
+    rocks_result r = {ROCKS_OK, nullptr, 0, 0};
+    for (; it->Valid(); back ? it->Prev() : it->Next()) {
+      Slice k = it->key(), v = it->value();
+      uint32_t sizes[2] = {uint32_t(k.size()), uint32_t(v.size())};
+      size_t need = sizeof sizes + k.size() + v.size();
+      if (r.size + need > cap) {
+        if (r.count == 0) r.size = need;
+        ahead = r.count > 0;
+        break;
+      }
+      put(put(put(buf + r.size, Slice(reinterpret_cast<char*>(sizes), sizeof sizes)), k), v);
+      r.size += need;
+      if (++r.count == most) break;
+    }
+    return r;
+  }
 };
 
 rocks_iter* rocks_iter_new(rocks_db* d, const void* snapshot, const char* lower, size_t nl,
                            const char* upper, size_t nu) {
-  auto i = new rocks_iter{std::string(lower, nl), std::string(upper, nu)};
+  auto i = new rocks_iter{std::string(lower, nl), std::string(upper, nu), d->db.get(),
+                          read_options(snapshot)};
   i->from = i->lower;
   i->to = i->upper;
-  ReadOptions o = read_options(snapshot);
-  if (nl) o.iterate_lower_bound = &i->from;
-  if (nu) o.iterate_upper_bound = &i->to;
-  i->it.reset(d->db->NewIterator(o));
+  if (nl) i->options.iterate_lower_bound = &i->from;
+  if (nu) i->options.iterate_upper_bound = &i->to;
+  uint64_t failed = failed_reads();
+  i->it.reset(d->db->NewIterator(i->options));
+  i->failed = failed_reads() != failed;
   return i;
 }
 
@@ -284,23 +317,11 @@ void rocks_iter_free(rocks_iter* i) { delete i; }
 
 rocks_result rocks_iter_move(rocks_iter* i, int move, int back, const char* key, size_t n,
                              char* buf, size_t cap, size_t most) {
-  rocks_result r = {ROCKS_OK, nullptr, 0, 0};
-  for (i->move(move, Slice(key, n)); i->it->Valid(); back ? i->it->Prev() : i->it->Next()) {
-    Slice k = i->it->key(), v = i->it->value();
-    uint32_t sizes[2] = {uint32_t(k.size()), uint32_t(v.size())};
-    size_t need = sizeof sizes + k.size() + v.size();
-    if (r.size + need > cap) {
-      if (r.count == 0) r.size = need;
-      i->ahead = r.count > 0;
-      return r;
-    }
-    put(put(put(buf + r.size, Slice(reinterpret_cast<char*>(sizes), sizeof sizes)), k), v);
-    r.size += need;
-    if (++r.count == most) return r;
-  }
-  rocks_result end = result(i->it->status());
-  if (end.code != ROCKS_OK) return end;
-  return r;
+  uint64_t failed = failed_reads();
+  i->move(move, Slice(key, n));
+  rocks_result r = i->copy(back, buf, cap, most);
+  i->failed |= failed_reads() != failed || !i->it->status().ok();
+  return i->failed ? result(find_read_error(i->db, i->options, i->start, back, *i->it)) : r;
 }
 
 struct rocks_table {

@@ -25,6 +25,17 @@ rocks_result result(const rocksdb::Status& s);
 // make_env is an environment whose files are those of a vfs.FS.
 std::unique_ptr<rocksdb::Env> make_env(uintptr_t files);
 
+// make_statistics returns the statistics that failed_reads needs.
+std::shared_ptr<rocksdb::Statistics> make_statistics();
+
+// failed_reads changes if an iterator fails to read on this thread, even if its status stays ok.
+uint64_t failed_reads();
+
+// find_read_error returns the error that an iterator has met on its way from a key, which is empty
+// for the first or last. It reads that part again, and never returns ok.
+rocksdb::Status find_read_error(rocksdb::DB* db, rocksdb::ReadOptions o, const rocksdb::Slice& from,
+                                bool back, const rocksdb::Iterator& it);
+
 // The callbacks that are written in Go (callbacks.go, files.go). Texts are the caller's.
 extern "C" {
 void rocksLog(uintptr_t owner, int failure, char* text);
