@@ -113,11 +113,14 @@ func TestDownload(t *testing.T) {
 
 func TestSilentStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := inMemory(t, func(_ http.ResponseWriter, r *http.Request, _ int) { <-r.Context().Done() })
+		a := inMemory(t, func(_ http.ResponseWriter, r *http.Request, _ int) {
+			<-r.Context().Done()
+		})
 		ctx := t.Context()
 		_, err := a.List(ctx)
 		for i, err := range []error{
-			err, a.Remove(ctx, "x"), a.RemoveUnfinished(ctx, us, day(1)), a.Create(ctx, "x", 0, nil),
+			err, a.Remove(ctx, "x"), a.RemoveUnfinished(ctx, us, day(1)),
+			a.Create(ctx, "x", 0, nil),
 		} {
 			if !errors.Is(err, errUnavailable) {
 				t.Errorf("request %d: %v", i, err)

@@ -255,7 +255,7 @@ func (r *reader) checkSize(v *Version) error {
 		return nil
 	}
 	return kv.Invalid("%s has a key of %d bytes with a value of %d at revision %d: %.100q. The "+
-		"limits are %d and %d. Delete or shorten it in etcd, compact at a later revision, and take "+
-		"another snapshot", r.name, len(v.Key), len(v.Value), int64(v.ModRevision), v.Key,
+		"limits are %d and %d. Delete or shorten it in etcd, compact at a later revision, and "+
+		"take another snapshot", r.name, len(v.Key), len(v.Value), int64(v.ModRevision), v.Key,
 		keyBytesMax, kv.ValueBytesMax)
 }

@@ -66,7 +66,9 @@ func (f Files) compactDamaged(t *testing.T, name string) {
 func readFaults(size, step int) (faults []faultfs.Fault) {
 	const tailBytes, inBetween = 2 << 10, 4
 	flip := func(at int) faultfs.Fault {
-		return faultfs.Fault{Ops: faultfs.Read, From: int64(at), To: int64(at + 1), Flip: 1 << (at % 8)}
+		return faultfs.Fault{
+			Ops: faultfs.Read, From: int64(at), To: int64(at + 1), Flip: 1 << (at % 8),
+		}
 	}
 	for at := 0; at < size; at += size/inBetween + 1 {
 		failure := flip(at)
@@ -117,7 +119,8 @@ func (f Files) writeLevels(t *testing.T) (*vfs.MemFS, []storedPair) {
 // readLevels reads in all ways. It fails the test for wrong results, and returns the errors.
 func (f Files) readLevels(t *testing.T, disk vfs.FS, want []storedPair) error {
 	// With so few open tables and no cache, reads also open tables and load their indexes.
-	e, err := f.Open(filesDir, engine.Options{FS: disk, ReadOnly: true, TablesMax: 20, CacheBytes: 1})
+	e, err := f.Open(filesDir,
+		engine.Options{FS: disk, ReadOnly: true, TablesMax: 20, CacheBytes: 1})
 	if err != nil {
 		return err
 	}
@@ -130,7 +133,8 @@ func (f Files) readLevels(t *testing.T, disk vfs.FS, want []storedPair) error {
 	for i := 0; i < len(want); i += 10 {
 		p := want[i]
 		check := func(value []byte, failure error) {
-			if errors.Is(failure, engine.ErrNotFound) || failure == nil && !bytes.Equal(value, p.value) {
+			if errors.Is(failure, engine.ErrNotFound) ||
+				failure == nil && !bytes.Equal(value, p.value) {
 				t.Errorf("%q is wrong or missing: %v", p.key, failure)
 			}
 			err = errors.Join(err, failure)
