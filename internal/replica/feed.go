@@ -247,7 +247,11 @@ func (f *eventFeed) readHistory(fd *eventPoll, out *Output) bool {
 		f.fail(fd.origin, err, out)
 		return true
 	}
-	events, upTo, cut := f.limitBytes(fd, list, upTo)
+	events, upTo, cut, err := f.limitBytes(fd, list, upTo)
+	if err != nil {
+		f.fail(fd.origin, err, out)
+		return true
+	}
 	if len(events) < len(list) {
 		next = cut
 	}
@@ -336,7 +340,7 @@ func (f *eventFeed) pollEntries() int { return max(f.cfg.Bounds.PartKeysMax/10, 
 // request takes parts of revisions, before next.
 func (f *eventFeed) limitBytes(
 	fd *eventPoll, list []mvcc.Event, upTo kv.Revision,
-) (events []wire.ShardEvent, whole kv.Revision, next mvcc.Place) {
+) (events []wire.ShardEvent, whole kv.Revision, next mvcc.Place, err error) {
 	events = make([]wire.ShardEvent, 0, len(list))
 	bytes, whole := 0, fd.after
 	for i := range list {
@@ -347,18 +351,20 @@ func (f *eventFeed) limitBytes(
 		}
 		switch full := i > 0 && bytes >= fd.bytesMax(); {
 		case full && ends:
-			return events, whole, next
+			return events, whole, next, nil
 		case full && fd.req.Parts:
-			return events, whole, mvcc.Place{Revision: e.Revision, Sub: e.Sub}
+			return events, whole, mvcc.Place{Revision: e.Revision, Sub: e.Sub}, nil
 		}
 		event := wire.ShardEvent{Event: kv.Event{KV: e.KV, Deleted: e.Deleted}, Sub: e.Sub}
 		if fd.req.PrevKV {
-			event.Prev = f.previousVersion(&event)
+			if event.Prev, err = f.previousVersion(&event); err != nil {
+				return nil, 0, next, err
+			}
 		}
 		events = append(events, event)
 		bytes += sizeOf(&event)
 	}
-	return events, upTo, next
+	return events, upTo, next, nil
 }
 
 // withPrev is a prevReader. It leaves out the versions that are compacted.
@@ -374,7 +380,10 @@ func (f *eventFeed) withPrev(c *bufferedChange, bytesMax int) []wire.ShardEvent 
 		if bytes > bytesMax {
 			return nil
 		}
-		events[i].Prev = f.previousVersion(&events[i])
+		var err error
+		if events[i].Prev, err = f.previousVersion(&events[i]); err != nil {
+			return nil // the history is read instead, which reports errors
+		}
 		bytes += sizeOf(&events[i])
 	}
 	if bytes <= 2*c.bytes { // otherwise the buffer's size would be unbounded
@@ -385,17 +394,17 @@ func (f *eventFeed) withPrev(c *bufferedChange, bytesMax int) []wire.ShardEvent 
 
 // previousVersion returns the version that an event replaced, nil if there was none or
 // it is compacted.
-func (f *eventFeed) previousVersion(e *wire.ShardEvent) *kv.KeyValue {
+func (f *eventFeed) previousVersion(e *wire.ShardEvent) (*kv.KeyValue, error) {
 	at := e.KV.ModRevision - 1
 	if at < f.state.compacted || !e.Deleted && e.KV.Version == 1 {
-		return nil
+		return nil, nil
 	}
 	view := mvcc.View{Reader: f.cfg.Engine, At: at, Current: at}
 	resp, err := view.Range(kv.RangeRequest{Range: kv.PointRange(e.KV.Key)})
 	if err != nil || len(resp.KVs) == 0 {
-		return nil
+		return nil, err
 	}
-	return &resp.KVs[0]
+	return &resp.KVs[0], nil
 }
 
 // refuseOthers refuses the requests for events of keys that now belong to another
