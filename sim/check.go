@@ -235,14 +235,19 @@ func (c *checker) claim(op *Op) error {
 	return nil
 }
 
-// checkGaps checks that the revisions of writes follow one another.
+// checkGaps checks that the revisions of writes follow one another. A bump may come in between:
+// it gets its revision, or the next one if writes have overtaken it.
 func (c *checker) checkGaps() error {
 	next := kv.FirstRevision + 1
 	for _, commit := range c.history.Commits {
-		if commit.Revision != next {
+		mayBump := func(op *Op) bool {
+			return op.BumpTo != 0 && op.BumpTo < commit.Revision &&
+				(op.Outcome() != Done || op.Revision() >= next)
+		}
+		if commit.Revision != next && !slices.ContainsFunc(c.history.Ops, mayBump) {
 			return fmt.Errorf("a revision is skipped: %v follows %v", commit.Revision, next-1)
 		}
-		next++
+		next = commit.Revision + 1
 	}
 	return nil
 }

@@ -209,6 +209,9 @@ func (c *cluster) finish(op *Op, r worker.Reply) {
 func (o *Op) request(deadline wire.Instant) worker.Request {
 	req := worker.Request{ID: o.ID, Txn: o.Txn, Range: o.Range, Deadline: deadline}
 	req.LongValues = o.ID%4 == 0 // so that followers read single keys too
+	if o.BumpTo != 0 {
+		req.Txn, req.BumpTo = nil, o.BumpTo
+	}
 	if o.Compact != nil {
 		req.Compact = &wire.Compact{Revision: o.Compact.Revision}
 	}

@@ -69,7 +69,7 @@ func (j *compactionClient) next() {
 	c.ask(n, op)
 }
 
-// draw returns now and then a compaction, and else a read around the last one.
+// draw returns now and then a compaction or a bump, and else a read around the last one.
 func (j *compactionClient) draw() *Op {
 	c := j.c
 	if c.chance(0.15) || j.floor == 0 {
@@ -79,12 +79,16 @@ func (j *compactionClient) draw() *Op {
 		}
 		return &Op{Compact: &CompactOp{Revision: rev}}
 	}
+	if c.chance(0.01) {
+		return &Op{Txn: &kv.TxnRequest{}, BumpTo: j.known() + 1<<c.rng.IntN(12)}
+	}
 	shard := c.keys.shard(c.rng)
 	read := &kv.RangeRequest{
 		Range: c.keys.anywhere(c.rng), Serializable: c.chance(0.2),
 		Revision: max(1, j.floor+kv.Revision(c.rng.IntN(4))-1),
 	}
 	if c.chance(0.7) {
+		read.Hold = c.chance(0.02) // seldom, since it stops sweeps for seconds
 		return &Op{Range: read}
 	}
 	read.Range, read.Serializable = c.keys.within(c.rng, shard), false
@@ -94,11 +98,7 @@ func (j *compactionClient) draw() *Op {
 // target is a revision to compact at: mostly a known one, at times one that must be
 // refused.
 func (j *compactionClient) target() kv.Revision {
-	c := j.c
-	known := kv.FirstRevision
-	for _, cl := range c.clients {
-		known = max(known, cl.revision)
-	}
+	c, known := j.c, j.known()
 	switch c.rng.IntN(12) {
 	case 0:
 		return known + futureBy
@@ -111,4 +111,13 @@ func (j *compactionClient) target() kv.Revision {
 		return known
 	}
 	return j.floor + 1 + kv.Revision(c.rng.Int64N(int64(known-j.floor)))
+}
+
+// known returns the highest revision that a client has seen.
+func (j *compactionClient) known() kv.Revision {
+	known := kv.FirstRevision
+	for _, cl := range j.c.clients {
+		known = max(known, cl.revision)
+	}
+	return known
 }

@@ -60,7 +60,7 @@ func (c *checker) checkPast(op *Op, told, possible kv.Revision) error {
 		return nil // a lagging replica may know neither the floor nor the current revision
 	case errors.Is(op.Err, kv.ErrFutureRevision) && (!names || highestRead(op) <= c.floors[op]):
 		return errors.New("refused as of the future, but it was told to somebody")
-	case op.Outcome() != Done:
+	case op.Outcome() != Done, op.Range != nil && op.Range.Hold:
 		return nil
 	}
 	if lowest, names = lowestDone(op); names && lowest < told {

@@ -21,6 +21,8 @@ type Op struct {
 	Lease   *LeaseOp
 	Alarm   *AlarmOp
 	Record  *RecordOp
+	// BumpTo skips revisions. Txn is empty then, since the answer is that of such a transaction.
+	BumpTo kv.Revision
 	// Again is the ID of the operation that it repeats, 0 for none.
 	Again uint64
 	Span
@@ -82,6 +84,8 @@ func (o *Op) String() string {
 	text := fmt.Sprintf("op %d of client %d at %v (%d to %d): ", o.ID, o.Client, o.Node,
 		o.Begin, o.End)
 	switch {
+	case o.BumpTo != 0:
+		text += fmt.Sprintf("bump to %v", o.BumpTo)
 	case o.Txn != nil:
 		text += describeTxn(o.Txn)
 	case o.Range != nil:

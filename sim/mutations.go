@@ -113,7 +113,7 @@ var mutations = []mutation{
 	},
 	{
 		"mark-unheeded", "internal/oracle/oracle.go",
-		"if !o.serving || o.last+kv.Revision(count) > o.mark {", "if !o.serving {",
+		"if !o.serving || o.last+count > o.mark {", "if !o.serving {",
 	},
 	{
 		"number-shared", "internal/oracle/client.go",

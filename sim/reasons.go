@@ -42,7 +42,7 @@ func (c *cluster) checkReason(op *Op) {
 func (o *Op) changes() bool {
 	switch {
 	case o.Txn != nil:
-		return !mvcc.ReadOnly(o.Txn)
+		return !mvcc.ReadOnly(o.Txn) || o.BumpTo != 0
 	case o.Lease != nil:
 		return o.Lease.Request.Once()
 	case o.Alarm != nil:

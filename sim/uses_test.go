@@ -41,6 +41,8 @@ func (u uses) ofOp(op *Op) {
 		u["a second try"]++
 	}
 	switch {
+	case op.BumpTo != 0:
+		u["Store.BumpRevision"]++
 	case op.Txn != nil:
 		u["Store.Txn"]++
 		u.ofTxn(op.Txn, 1)

@@ -128,6 +128,11 @@ func (s *Store) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, erro
 	return kv.Revision(resp.Header.Revision), nil
 }
 
+// BumpRevision implements kv.Store.
+func (*Store) BumpRevision(context.Context, kv.Revision) (kv.Revision, error) {
+	return 0, kv.Invalid("etcd bumps its revision only in a restore")
+}
+
 // Status implements kv.Store. An etcd has one shard.
 func (s *Store) Status(ctx context.Context) (kv.Status, error) {
 	resp, err := s.maintenance.Status(ctx, &pb.StatusRequest{})

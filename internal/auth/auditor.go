@@ -61,6 +61,15 @@ func (o *auditor) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, er
 	return current, err
 }
 
+// BumpRevision implements kv.Store.
+func (o *auditor) BumpRevision(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
+	ctx, a := o.guard.audit(ctx, "BumpRevision")
+	a.number("revision", int64(rev))
+	current, err := o.guard.BumpRevision(ctx, rev)
+	a.end(err)
+	return current, err
+}
+
 // LeaseGrant implements kv.Store.
 func (o *auditor) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Lease, error) {
 	ctx, a := o.guard.audit(ctx, "LeaseGrant")

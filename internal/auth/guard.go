@@ -172,6 +172,14 @@ func (g *Guard) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, erro
 	return g.node.Compact(ctx, rev)
 }
 
+// BumpRevision implements kv.Store.
+func (g *Guard) BumpRevision(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
+	if err := g.requireRoot(ctx, "bump the revision"); err != nil {
+		return 0, err
+	}
+	return g.node.BumpRevision(ctx, rev)
+}
+
 // Standing implements kv.Maintainer. It needs no permission: the header of each
 // response has it.
 func (g *Guard) Standing() kv.Standing { return g.node.Standing() }

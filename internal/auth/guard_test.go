@@ -116,6 +116,10 @@ var calls = map[string]struct {
 		_, err := g.Compact(ctx, 2)
 		return err
 	}, root: true},
+	"BumpRevision": {call: func(ctx context.Context, g auth.Front) error {
+		_, err := g.BumpRevision(ctx, 2)
+		return err
+	}, root: true},
 	"Watch": {call: func(ctx context.Context, g auth.Front) error {
 		stream, err := g.Watch(ctx)
 		if err != nil {

@@ -113,7 +113,7 @@ func (p *Plane) Serve(
 ) bool {
 	switch {
 	case req.Oracle != nil:
-		p.source().serve(now, from, r, req.Oracle.Count)
+		p.source().serve(now, from, r, req.Oracle)
 	case req.Compact != nil && req.Shard == kv.SystemShard:
 		p.compaction.serve(now, from, req.Compact.Revision)
 	case req.Lease != nil && req.Shard == kv.SystemShard:

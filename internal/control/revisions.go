@@ -12,9 +12,14 @@ import (
 // revisionRequest is a request for revisions that waits until a higher mark is
 // committed.
 type revisionRequest struct {
+	wire.OracleRequest
 	from  replica.Origin
-	count uint32
 	since wire.Instant
+}
+
+// needs returns how many revisions after last the request uses or skips.
+func (r *revisionRequest) needs(last kv.Revision) kv.Revision {
+	return max(kv.Revision(r.Count), min(r.BumpTo, kv.BumpMax)-last)
 }
 
 const revisionRequestsMax = 4096
@@ -104,19 +109,19 @@ func (p *Plane) answerRevisions(now wire.Instant, sys *replica.Replica) {
 			p.requests = p.requests[1:]
 			continue
 		}
-		base, ok := p.oracle.Take(e.count)
-		if !ok {
+		if _, ok := p.oracle.Take(e.needs(p.oracle.Last())); !ok {
 			break
 		}
 		p.requests = p.requests[1:]
 		resp := &wire.Response{Oracle: &wire.OracleResponse{
-			Base: base, Count: e.count, Compacted: sys.Compacted(),
+			Base: p.oracle.Last() + 1 - kv.Revision(e.Count), Count: e.Count,
+			Compacted: sys.Compacted(),
 		}}
 		sys.Confirm(now, e.from, resp, p.cfg.Output)
 	}
-	need := uint32(0)
+	need := kv.Revision(0)
 	if len(p.requests) > 0 {
-		need = p.requests[0].count
+		need = p.requests[0].needs(p.oracle.Last())
 	}
 	if mark, ok := p.oracle.Extend(need); ok {
 		p.proposeMark(sys, mark)

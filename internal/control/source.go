@@ -11,9 +11,8 @@ import (
 // the system shard, or the log of a single data shard (docs/decisions/0014). If neither
 // is on this node, it sends requests for revisions.
 type revisionSource interface {
-	// serve answers a request to a replica here, for count revisions, or for the last
-	// one if count is 0.
-	serve(now wire.Instant, from replica.Origin, r *replica.Replica, count uint32)
+	// serve answers a request to a replica here.
+	serve(now wire.Instant, from replica.Origin, r *replica.Replica, req *wire.OracleRequest)
 	// allocated returns the last assigned revision, or 0 if another leader may have
 	// assigned later ones.
 	allocated(now wire.Instant) kv.Revision
@@ -41,17 +40,18 @@ func (p *Plane) source() revisionSource {
 type sharedOracle struct{ *Plane }
 
 func (p sharedOracle) serve(
-	now wire.Instant, from replica.Origin, r *replica.Replica, count uint32,
+	now wire.Instant, from replica.Origin, r *replica.Replica, req *wire.OracleRequest,
 ) {
 	switch {
 	case r.Shard() != kv.SystemShard:
 		p.respond(from, wire.Response{Code: wire.CodeWrongShard})
 	case !r.Leading():
 		p.respond(from, notLeader(r))
-	case count > takeMax || len(p.requests) >= revisionRequestsMax:
+	case req.Count > takeMax || len(p.requests) >= revisionRequestsMax:
 		p.respond(from, wire.Response{Code: wire.CodeTooManyRequests})
 	default:
-		p.requests = append(p.requests, revisionRequest{from: from, count: count, since: now})
+		p.requests = append(p.requests,
+			revisionRequest{from: from, OracleRequest: *req, since: now})
 	}
 }
 
@@ -107,12 +107,16 @@ func (p shardLog) replica() *replica.Replica {
 	return r
 }
 
-func (p shardLog) serve(now wire.Instant, from replica.Origin, r *replica.Replica, _ uint32) {
+func (p shardLog) serve(
+	now wire.Instant, from replica.Origin, r *replica.Replica, req *wire.OracleRequest,
+) {
 	switch {
 	case r != p.replica():
 		p.respond(from, wire.Response{Code: wire.CodeWrongShard})
 	case !r.Leading():
 		p.respond(from, notLeader(r))
+	case req.BumpTo > r.Revisions().Last():
+		r.Submit(now, from, &wire.Request{Oracle: req}, p.cfg.Output)
 	default:
 		r.Confirm(now, from, &wire.Response{Oracle: &wire.OracleResponse{
 			Base: r.Revisions().Last() + 1, Compacted: r.Compacted(),

@@ -17,9 +17,9 @@ import (
 const (
 	// pageBytesMax is the size of one page of a range.
 	pageBytesMax = 4 << 20
-	// snapshotTries is how often a read of the latest revision is tried. It fails if
-	// its revision is compacted meanwhile.
-	snapshotTries = 3
+	// snapshotTries is how often a read of the latest revision is tried. A try with a hold fails
+	// only if a shard changes its leader or its range meanwhile.
+	snapshotTries = 5
 	// answerBytesMax is the largest message that gRPC and protobuf can send.
 	answerBytesMax = math.MaxInt32
 )
@@ -33,18 +33,20 @@ func (a *API) readAll(ctx context.Context, req *kv.RangeRequest) (kv.RangeRespon
 	})
 }
 
-// atOneRevision calls read, which reads req in pages. It does so again if the revision of the
-// first page is compacted before the last page is read.
+// atOneRevision calls read, which reads req in pages. If the revision of the first page is
+// compacted before the last page is read, it begins again with a hold, which costs more.
 func atOneRevision(
 	req *kv.RangeRequest, read func(kv.RangeRequest) (kv.RangeResponse, error),
 ) (kv.RangeResponse, error) {
 	req.BytesMax = pageBytesMax
-	for try := 1; ; try++ {
+	for range snapshotTries {
 		resp, err := read(*req)
-		if try == snapshotTries || req.Revision != 0 || !errors.Is(err, kv.ErrCompacted) {
+		if req.Revision != 0 || !errors.Is(err, kv.ErrCompacted) {
 			return resp, err
 		}
+		req.Hold = true
 	}
+	return kv.RangeResponse{}, kv.ErrTimeout // clients retry it
 }
 
 func (a *API) readPages(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
@@ -95,6 +97,7 @@ func (a *API) estimate(
 	if !req.WantCount {
 		counted, err := a.store.Range(kv.WithContinuation(ctx), kv.RangeRequest{
 			Range: req.Range, Revision: cmp.Or(req.Revision, first.Revision), CountOnly: true,
+			Hold: req.Hold,
 		})
 		if err != nil {
 			return answerSize{}, err

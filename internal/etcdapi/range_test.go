@@ -73,14 +73,14 @@ func (o *compactingStore) Range(
 	return o.Store.Range(ctx, req)
 }
 
-// TestCompactedWhileReading: a read of the latest revision starts again, a few times,
+// TestCompactedWhileReading: a read of the latest revision starts again with a hold
 // if its revision is compacted. A read of a given revision fails.
 func TestCompactedWhileReading(t *testing.T) {
 	for _, test := range []struct {
 		left int
 		rev  kv.Revision
 		ok   bool
-	}{{0, 0, true}, {2, 0, true}, {3, 0, false}, {0, 4, true}, {1, 4, false}} {
+	}{{0, 0, true}, {2, 0, true}, {snapshotTries, 0, false}, {0, 4, true}, {1, 4, false}} {
 		store := &compactingStore{Store: kvfake.New(), left: test.left}
 		for _, key := range []string{"a", "b", "c"} {
 			put := kv.PutRequest{Key: []byte(key)}
@@ -96,7 +96,8 @@ func TestCompactedWhileReading(t *testing.T) {
 		case test.ok && (err != nil || len(got.KVs) != 3 || got.Count != 3 || got.More):
 			t.Errorf("%+v: %d keys, count %d, more: %v, %v",
 				test, len(got.KVs), got.Count, got.More, err)
-		case !test.ok && !errors.Is(err, kv.ErrCompacted):
+		case !test.ok && (err == nil || errors.Is(err, kv.ErrCompacted) != (test.rev != 0)),
+			test.ok && store.asked[len(store.asked)-1].Hold != (test.left > 0):
 			t.Errorf("%+v: %v", test, err)
 		}
 		// All pages but the first name the revision, and none counts again.

@@ -163,6 +163,7 @@ func (w *writer) keys(ctx context.Context, before kv.Revision) (at kv.Revision, 
 		err := backup.Persist(ctx, func() (err error) {
 			page, err = w.store.Range(ctx, kv.RangeRequest{
 				Range: kv.Range{Start: start}, Revision: at, BytesMax: w.opts.PageBytes,
+				Hold: before == 0, // the last attempt
 			})
 			return err
 		})

@@ -53,6 +53,7 @@ func (a *api) routes(opts Options) []route {
 		{leaseRoute + "{id}" + keepAliveSuffix, []method{{"POST", a.keepAlive}}},
 		{leaseRoute + "{id}", []method{{"GET", a.getLease}, {"DELETE", a.revokeLease}}},
 		{"/v1/compact", []method{{"POST", a.compact}}},
+		{"/v1/revision", []method{{"POST", a.bumpRevision}}},
 		{"/v1/status", []method{{"GET", a.status}}},
 
 		{"/", []method{{"GET", a.index}}},

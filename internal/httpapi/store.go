@@ -40,6 +40,13 @@ func (s *timedStore) Compact(ctx context.Context, rev kv.Revision) (kv.Revision,
 	return s.Store.Compact(ctx, rev)
 }
 
+// BumpRevision implements kv.Store.
+func (s *timedStore) BumpRevision(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	return s.Store.BumpRevision(ctx, rev)
+}
+
 // LeaseGrant implements kv.Store.
 func (s *timedStore) LeaseGrant(
 	ctx context.Context, req kv.LeaseGrantRequest,

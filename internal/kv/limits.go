@@ -32,6 +32,17 @@ var DefaultLimits = Limits{
 // but a snapshot of etcd may have such values.
 const ValueBytesMax = 7680 << 10
 
+// BumpMax is the highest revision to skip to. It leaves a cluster enough for its writes.
+const BumpMax = RevisionMax / 2
+
+// CheckBump refuses a revision that no cluster may skip to, with ErrInvalid.
+func CheckBump(rev Revision) error {
+	if rev < FirstRevision || rev > BumpMax {
+		return Invalid("revision is %d, it must be from 1 to %d", int64(rev), int64(BumpMax))
+	}
+	return nil
+}
+
 // CheckRange refuses a read that breaks a rule or a bound, with ErrInvalid.
 func (l Limits) CheckRange(req *RangeRequest) error {
 	switch {

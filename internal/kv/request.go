@@ -26,6 +26,10 @@ type RangeRequest struct {
 	WantCount bool
 	// Reverse returns keys in descending order, and limits from the top.
 	Reverse bool
+	// Hold asks the store to keep the revision readable in this range for some seconds, for further
+	// pages that also set Hold, even if it is compacted meanwhile. That involves all shards of the
+	// range. The hold is lost if another replica has to answer. Transactions ignore it.
+	Hold bool
 	// Select, if set, lets the store leave out keys; Count has them, and More does not tell of
 	// them. It excludes Limit, BytesMax, CountOnly and Reverse.
 	Select *Selection

@@ -38,6 +38,11 @@ type Store interface {
 	// freed later, in the background.
 	Compact(ctx context.Context, rev Revision) (Revision, error)
 
+	// BumpRevision skips revisions until the current one is at least rev, and returns the current
+	// one. No key changes, and the history stays. It returns ErrInvalid above BumpMax. It may be
+	// repeated, and may have happened after any other error.
+	BumpRevision(ctx context.Context, rev Revision) (Revision, error)
+
 	// Watch opens a stream of watches. It ends with ctx. It returns
 	// ErrTooManyRequests and ErrStopped.
 	Watch(ctx context.Context) (WatchStream, error)

@@ -502,8 +502,8 @@ func (s *reads) len() int {`,
 	},
 	{
 		"internal/worker/calls.go",
-		"cs.revisions.compacted); err != nil",
-		"cs.revisions.compacted); err != nil && !mutant.Is(mutant.FollowerReadsCompacted)",
+		"err != nil && !c.req.Range.Hold",
+		"err != nil && !c.req.Range.Hold && !mutant.Is(mutant.FollowerReadsCompacted)",
 	},
 	{
 		"internal/worker/coordinator.go",

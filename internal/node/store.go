@@ -35,7 +35,7 @@ func (s *store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 	if req.Serializable && req.Revision == 0 {
 		return s.readLocal(ctx, req)
 	}
-	if err := s.checkFloor(req.Revision); err != nil {
+	if err := s.checkFloor(req.Revision); err != nil && !req.Hold {
 		return kv.RangeResponse{}, err
 	}
 	m := s.shards.Map()
@@ -69,6 +69,19 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	}
 	s.noteWriteOf(r.Txn)
 	return *r.Txn, nil
+}
+
+// BumpRevision implements kv.Store.
+func (s *store) BumpRevision(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
+	if err := kv.CheckBump(rev); err != nil {
+		return 0, err
+	}
+	r, err := s.do(ctx, nil, worker.Request{BumpTo: rev})
+	if err != nil {
+		return 0, err
+	}
+	s.noteWrite(r.Txn.Revision)
+	return r.Txn.Revision, nil
 }
 
 // firstKey returns a key of req. The request goes to the thread that has the key's

@@ -82,27 +82,27 @@ func (o *Oracle) Last() kv.Revision { return o.last }
 // Take assigns count revisions from base on; base-1 is the last one assigned before. It
 // fails while not Serving, or if the mark is too near: then Extend returns a higher one,
 // and the caller tries again later.
-func (o *Oracle) Take(count uint32) (base kv.Revision, ok bool) {
-	if !o.serving || o.last+kv.Revision(count) > o.mark {
+func (o *Oracle) Take(count kv.Revision) (base kv.Revision, ok bool) {
+	if !o.serving || o.last+count > o.mark {
 		return 0, false
 	}
 	base = o.last + 1
-	o.last += kv.Revision(count)
+	o.last += count
 	return base, true
 }
 
 // Extend returns the next mark to commit, once less than half a window is left after the
 // waiting requests. It returns false while a mark is proposed. The window doubles each
 // time, so that a busy oracle needs few marks.
-func (o *Oracle) Extend(need uint32) (mark kv.Revision, ok bool) {
+func (o *Oracle) Extend(need kv.Revision) (mark kv.Revision, ok bool) {
 	if !o.serving || o.proposed != 0 {
 		return 0, false
 	}
-	if o.mark-o.last-kv.Revision(need) >= o.window/2 {
+	if o.mark-o.last-need >= o.window/2 {
 		return 0, false
 	}
 	o.window = min(o.window*2, o.Window.orDefault().Max)
-	o.proposed = o.last + kv.Revision(need) + o.window
+	o.proposed = o.last + need + o.window
 	return o.proposed, true
 }
 

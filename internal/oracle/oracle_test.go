@@ -42,7 +42,7 @@ func TestTermsNeverOverlap(t *testing.T) {
 		o, committed := lead(mark)
 		mark = committed
 		for i := range 3000 {
-			base, ok := o.Take(uint32(i%3 + 1))
+			base, ok := o.Take(kv.Revision(i%3 + 1))
 			if ok {
 				if base <= highest {
 					t.Fatalf("term %d hands out %v after %v", term, base, highest)

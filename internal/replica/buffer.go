@@ -54,7 +54,7 @@ func (g *eventBuffer) stop() { *g = eventBuffer{} }
 // values, because a log entry may be much larger. subs are the writes' places in the
 // transaction; nil is 0, 1, 2 and so on.
 func (g *eventBuffer) add(rev kv.Revision, writes []mvcc.Write, subs []uint32) {
-	if !g.on || rev <= g.floor {
+	if !g.on || rev <= g.floor || len(writes) == 0 {
 		return
 	}
 	if len(writes)*eventBytes > g.bytesMax { // they would be dropped at once

@@ -95,8 +95,9 @@ func (c *Compaction) pending() bool {
 	return len(c.waiting) > 0 || c.sweep.busy || c.sweep.floor < c.state.compacted
 }
 
-// tick refuses the requests that have waited for too long.
+// tick ends old holds, and refuses the requests that have waited for too long.
 func (c *Compaction) tick(now wire.Instant, out *Output) {
+	c.sweep.holds.expire(now)
 	c.filter(func(a floorWait) bool {
 		late := c.timedOut(now, a.since)
 		if late {

@@ -83,7 +83,9 @@ func (r *Replica) connect() {
 		group: g, queue: r.queue, proposals: r.proposals, reads: r.reads, prepares: r.prepares,
 	}
 	r.revisions.chooseSource()
-	*r.reads = reads{group: g, queue: r.queue, locks: r.locks, closing: r.closing}
+	*r.reads = reads{
+		group: g, queue: r.queue, locks: r.locks, closing: r.closing, sweep: &r.compaction.sweep,
+	}
 	*r.followerReads = followerReads{
 		group: g, reads: r.reads, locks: r.locks, members: r.members, revisions: r.revisions,
 	}

@@ -36,6 +36,8 @@ type pendingTxn struct {
 	// rev is the revision of its writes, or of its reads if it writes nothing. 0 until
 	// assigned.
 	rev kv.Revision
+	// bumpTo is the least revision that it gets, if it is there to skip revisions.
+	bumpTo kv.Revision
 	// wasBlocked tells that it has waited for locks. Its turn is twice as long then: until the next
 	// one, others may take the locks again.
 	wasBlocked bool
@@ -43,7 +45,7 @@ type pendingTxn struct {
 	overtakes bool
 }
 
-func (it *pendingTxn) writes() bool { return len(it.eval.Writes) > 0 }
+func (it *pendingTxn) writes() bool { return len(it.eval.Writes) > 0 || it.bumpTo != 0 }
 
 // operations returns about how many compares and operations run.
 func (it *pendingTxn) operations() int {
@@ -133,6 +135,16 @@ func (q *queue) enqueue(
 	} else {
 		q.arrived = append(q.arrived, it)
 	}
+	q.evaluate(out)
+}
+
+// submitBump skips revisions in a shard that counts by itself. It takes the way of a write, with
+// an empty effect.
+func (q *queue) submitBump(now wire.Instant, from Origin, to kv.Revision, out *Output) {
+	q.arrived = append(q.arrived, &pendingTxn{
+		seq: q.nextSeq(), origin: from, since: now, req: &kv.TxnRequest{},
+		bumpTo: min(to, kv.BumpMax),
+	})
 	q.evaluate(out)
 }
 

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -52,6 +53,7 @@ type reads struct {
 	queue   *queue
 	locks   *locks
 	closing *Closing
+	sweep   *sweep
 	// needRevision wait for the revision to read at, blocked for the locks of a
 	// transaction over several shards, needWrites for writes to be applied. running are
 	// long and read in parts. awaitingLease have their results, and wait for proof that
@@ -190,6 +192,9 @@ func (s *reads) carryOut(now wire.Instant, rd *read, out *Output) {
 		s.retryAtNewRevision(rd)
 		return
 	}
+	if rd.rng != nil && rd.rng.Hold {
+		s.sweep.holds.add(now, cmp.Or(rd.rng.Revision, rd.at))
+	}
 	before := s.spent
 	if rd.result == nil && s.hasTurn(rd) {
 		rd.result = s.result(rd)
@@ -284,6 +289,9 @@ func (s *reads) readPart(view mvcc.View, rd *read) (*wire.Response, error) {
 		eval, err := mvcc.Evaluate(view, rd.txn, 0)
 		eval.SetRevision(rd.at)
 		return &wire.Response{Txn: &eval.Response}, err
+	}
+	if rd.rng.Hold {
+		view.Compacted = s.sweep.intactFrom()
 	}
 	resp, err := view.Range(*rd.rng)
 	resp.Revision = rd.at

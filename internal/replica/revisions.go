@@ -166,6 +166,9 @@ func (v *Revisions) assignRange(t Reservation, base kv.Revision) {
 		if next == end {
 			break
 		}
+		if skipped := it.bumpTo - next; skipped > 0 && v.IsSelfSequenced() {
+			next, end = next+skipped, end+skipped
+		}
 		v.assign(it, next)
 		next++
 	}

@@ -74,8 +74,8 @@ func (sharedOracle) appended(*raftpb.Entry)                      {}
 func (sharedOracle) stepDown()                                   {}
 
 // ownLog gives a write the revision after the last one in the log. So there are no
-// gaps, even after a change of leader. Reads get the last committed revision: a later
-// one may be lost with this leader, and another write would get the same revision.
+// gaps but by a bump, even after a change of leader. Reads get the last committed revision: a
+// later one may be lost with this leader, and another write would get the same revision.
 type ownLog struct {
 	*group
 	revisions *Revisions

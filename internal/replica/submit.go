@@ -46,6 +46,8 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 		r.clusterMap.submit(now, from, req.Map, out)
 	case req.Txn != nil:
 		r.queue.submit(now, from, req.Txn, out)
+	case req.Oracle != nil:
+		r.queue.submitBump(now, from, req.Oracle.BumpTo, out)
 	case req.MultiRead != nil:
 		r.reads.submitMultiRead(now, from, req.MultiRead, out)
 	case req.Prepare != nil:

@@ -23,6 +23,7 @@ type sweep struct {
 	caughtUp int64
 	// versions and bytes were deleted since the replica was opened.
 	versions, bytes int64
+	holds           holds
 }
 
 // sweepEntriesMax is how many history entries one part sweeps, which takes about a
@@ -36,7 +37,7 @@ const sweepLead = 4
 // sweepLimit returns the revision up to which the sweep may delete: no writes can
 // follow at or below it, and no reads run there.
 func (c *Compaction) sweepLimit() kv.Revision {
-	limit := min(c.state.compacted, c.closed.upTo, c.locks.lowest())
+	limit := min(c.state.compacted, c.closed.upTo, c.locks.lowest(), c.sweep.holds.lowest())
 	for _, rd := range c.reads.running {
 		limit = min(limit, rd.at)
 	}
@@ -91,6 +92,9 @@ func (c *Compaction) WindowBytes() int { return c.sweep.sweeper.WindowBytes() }
 // Lags reports whether this sweep has deleted too few entries beside those that were written
 // meanwhile. If it always had, old versions would pile up.
 func (c *Compaction) Lags() bool { return c.sweep.busy && c.sweep.caughtUp < c.written }
+
+// intactFrom returns the lowest revision at which no version is deleted yet.
+func (s *sweep) intactFrom() kv.Revision { return max(s.floor, s.found) }
 
 // ended returns the floor of the last completed sweep.
 func (s *sweep) ended() kv.Revision {

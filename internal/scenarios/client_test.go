@@ -66,6 +66,8 @@ func (st *cluster) replied(h *node, r *worker.Reply) {
 	delete(h.ops, r.ID)
 	switch {
 	case r.Err != nil:
+	case o.BumpTo != 0:
+		st.told = max(st.told, r.Txn.Revision)
 	case r.Txn != nil:
 		st.wrote(o, r.Txn)
 	case r.Range != nil:

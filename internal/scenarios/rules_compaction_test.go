@@ -127,3 +127,57 @@ func readsOfZ(rev kv.Revision) []worker.Request {
 		with(puts("y", "1").Txn.Success[0]), with(puts("a", "1").Txn.Success[0]),
 	}
 }
+
+// A read in pages holds its revision in all of its shards, for as long as pages follow.
+func TestHoldOutlastsCompaction(t *testing.T) {
+	proveAlone(t, setting{splitAt: []string{"m"}}, func(st *cluster) {
+		h := st.node(2)
+		at := h.write(puts("a", "old", "b", "old", "z", "old"))
+		page := func(start string, rev kv.Revision, hold bool) *worker.Reply {
+			return st.await(h.ask(worker.Request{Range: &kv.RangeRequest{
+				Range: kv.Range{Start: []byte(start)}, Limit: 1, Revision: rev, Hold: hold,
+			}}))
+		}
+		page("a", 0, true)
+		h.compact(h.write(puts("b", "new", "z", "new")))
+		for _, key := range []string{"b", "b", "b", "z"} {
+			st.Wait(4 * time.Second)
+			if r := page(key, at, true); r.Err != nil || value(r.Range) != "old" {
+				st.Failf("the page from %s: %+v", key, r)
+			}
+		}
+		if r := page("z", at, false); !errors.Is(r.Err, kv.ErrCompacted) {
+			st.Failf("without a hold: %+v", r)
+		}
+		st.Wait(12 * time.Second)
+		if r := page("z", at, true); !errors.Is(r.Err, kv.ErrCompacted) {
+			st.Failf("after the hold: %+v", r)
+		}
+		st.agree()
+	})
+}
+
+// A bump keeps the history, outlasts its leader, and lets a watch begin that waited for it.
+func TestBump(t *testing.T) {
+	const far = 5_000_000_000
+	proveAlone(t, setting{splitAt: []string{"m"}}, func(st *cluster) {
+		l := st.leader(kv.SystemShard)
+		h := st.others(l)[0]
+		before := h.put("a", "1")
+		w := h.watch(kv.Range{}, far+1)
+		for _, to := range []kv.Revision{far, before} {
+			r := st.await(h.ask(worker.Request{BumpTo: to}))
+			if r.Err != nil || r.Txn.Revision != far {
+				st.Failf("a bump to %v: %+v", to, r)
+			}
+		}
+		l.Crash()
+		st.Wait(5 * time.Second)
+		after := h.put("a", "2")
+		w.hears(after, after.String()+" a=2")
+		if got := h.at("a", before) + h.at("a", far); got != "11" {
+			st.Failf("the past reads as %s", got)
+		}
+		st.agree()
+	})
+}

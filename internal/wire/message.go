@@ -144,6 +144,9 @@ func (r *RangeAt) MayBeLong() bool { return !r.IsPoint() && !r.CountOnly && r.Li
 // one.
 type OracleRequest struct {
 	Count uint32
+	// BumpTo asks to skip revisions until the last one is at least this. A shard that counts by
+	// itself does so with a transaction, and answers with its response.
+	BumpTo kv.Revision
 }
 
 // Response answers the Request with the same ID. With CodeOK exactly one of the other

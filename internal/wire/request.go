@@ -31,7 +31,8 @@ const (
 	rangeAtAt       = 2<<2 | kindUint
 	rangeAtIfClosed = 3<<2 | kindUint
 
-	oracleRequestCount = 1<<2 | kindUint
+	oracleRequestCount  = 1<<2 | kindUint
+	oracleRequestBumpTo = 2<<2 | kindUint
 
 	mapRequestNext         = 1<<2 | kindBytes
 	mapRequestKnown        = 2<<2 | kindUint
@@ -49,6 +50,7 @@ func appendRequest(buf []byte, q *Request) []byte {
 		buf = appendRangeAt(append(buf, requestRange), q.Range)
 	case q.Oracle != nil:
 		buf = appendUint(append(buf, requestOracle), oracleRequestCount, uint64(q.Oracle.Count))
+		buf = appendUint(buf, oracleRequestBumpTo, uint64(q.Oracle.BumpTo))
 		buf = appendEnd(buf)
 	case q.Map != nil:
 		buf = appendMapRequest(append(buf, requestMap), q.Map)
@@ -203,6 +205,8 @@ func (r *reader) oracleRequest() *OracleRequest {
 		switch tag {
 		case oracleRequestCount:
 			out.Count = uint32(r.uintMax(math.MaxUint32))
+		case oracleRequestBumpTo:
+			out.BumpTo = kv.Revision(r.uint())
 		default:
 			r.skip(tag)
 		}

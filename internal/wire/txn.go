@@ -30,6 +30,7 @@ const (
 	rangeWantCount    = 9<<2 | kindUint
 	rangeReverse      = 10<<2 | kindUint
 	rangeSelect       = 11<<2 | kindStruct
+	rangeHold         = 12<<2 | kindUint
 
 	selectionMinCreate  = 1<<2 | kindUint
 	selectionMaxCreate  = 2<<2 | kindUint
@@ -192,6 +193,7 @@ func appendRange(buf []byte, q *kv.RangeRequest) []byte {
 	if q.Select != nil {
 		buf = appendSelection(append(buf, rangeSelect), q.Select)
 	}
+	buf = appendBool(buf, rangeHold, q.Hold)
 	return appendEnd(buf)
 }
 
@@ -220,6 +222,8 @@ func (r *reader) rangeRequest(out *kv.RangeRequest) {
 			out.Reverse = r.bool()
 		case rangeSelect:
 			out.Select = r.selection()
+		case rangeHold:
+			out.Hold = r.bool()
 		default:
 			r.skip(tag)
 		}

@@ -91,6 +91,9 @@ func (cs *calls) route(now wire.Instant, c *call) {
 		cs.routeTxn(now, c)
 	case req.Compact != nil:
 		cs.startMaintenance(now, c, wire.Maintenance{Compact: req.Compact})
+	case req.BumpTo != 0:
+		bump := &wire.OracleRequest{BumpTo: req.BumpTo}
+		cs.askShard(now, c, cs.shards().Oracle(), wire.Request{Oracle: bump})
 	case req.Alarm != nil:
 		cs.startMaintenance(now, c, wire.Maintenance{Alarm: req.Alarm})
 	case req.Record != nil:
@@ -169,7 +172,8 @@ func (cs *calls) needsOnlyOracle(req *kv.RangeRequest) bool {
 
 // read sends a range to its shards, unless it is compacted: they may not know that yet.
 func (cs *calls) read(now wire.Instant, c *call) {
-	if err := mvcc.CheckFloor(c.req.Range.Revision, cs.revisions.compacted); err != nil {
+	err := mvcc.CheckFloor(c.req.Range.Revision, cs.revisions.compacted)
+	if err != nil && !c.req.Range.Hold {
 		cs.finish(c, Reply{Err: err})
 		return
 	}

@@ -87,6 +87,8 @@ type Request struct {
 	Range *kv.RangeRequest
 	// Compact raises the compaction floor of the cluster.
 	Compact *wire.Compact
+	// BumpTo skips revisions up to this one. The reply is that of an empty transaction.
+	BumpTo kv.Revision
 	// Lease is a request about a lease; LeaseKeys asks for its keys too. LeaseShard is the shard
 	// to ask: for a client, the system shard.
 	Lease      *wire.Lease

@@ -14,6 +14,21 @@ func (cs *calls) startMaintenance(now wire.Instant, c *call, req wire.Maintenanc
 	cs.askShard(now, c, kv.SystemShard, wire.Request{Maintenance: req})
 }
 
+// bumpDone answers a call with the current revision. A leader with an earlier version of Miruvor
+// ignores the bump.
+func (cs *calls) bumpDone(c *call, resp *wire.Response) {
+	current := resp.Txn
+	if resp.Oracle != nil {
+		current = &kv.TxnResponse{Revision: resp.Oracle.Base - 1, Succeeded: true}
+	}
+	if current == nil || current.Revision < c.req.BumpTo {
+		cs.finish(c, Reply{Err: kv.Because(kv.ErrTimeout, "the revision was not bumped; try "+
+			"again, and upgrade nodes that have an earlier version of Miruvor")})
+		return
+	}
+	cs.finish(c, Reply{Txn: current})
+}
+
 // alarmDone answers a call with the alarms.
 func (cs *calls) alarmDone(now wire.Instant, c *call, resp *wire.Alarms) {
 	if resp == nil {

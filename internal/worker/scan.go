@@ -11,8 +11,8 @@ import (
 // multiShardScan reads a range over several shards. Without a limit it reads them all at
 // once, otherwise one after the other in key order until the limit is reached.
 //
-// A count needs all shards, and so does a serializable range, to find its revision. With a
-// limit, these begin with a survey: the first shard returns keys, and the others only tell
+// A count and a hold need all shards, and so does a serializable range, to find its revision. With
+// a limit, these begin with a survey: the first shard returns keys, and the others only tell
 // whether they have any, or how many.
 type multiShardScan struct {
 	shards []placement.Shard
@@ -47,7 +47,7 @@ func (cs *calls) startScan(now wire.Instant, c *call, over []placement.Shard) {
 	}
 	switch {
 	case req.Limit == 0 && req.BytesMax == 0, req.CountOnly:
-	case req.WantCount, req.Serializable:
+	case req.WantCount, req.Serializable, req.Hold:
 		c.scan.step = surveying
 	default:
 		c.scan.step, over = readingInTurn, over[:1]

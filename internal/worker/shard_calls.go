@@ -42,7 +42,8 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 	}
 	if req.Range != nil {
 		p.AnyReplica = req.Range.Serializable
-		p.Near = !p.AnyReplica && cs.readsNear(&c.req, req.Range)
+		// All pages of a hold go to the leader, which has it.
+		p.Near = !p.AnyReplica && !req.Range.Hold && cs.readsNear(&c.req, req.Range)
 	}
 	return p
 }
@@ -139,6 +140,8 @@ func (cs *calls) shardSucceeded(now wire.Instant, sc *shardCall, resp *wire.Resp
 		cs.leaseDone(now, sc, resp.Lease)
 	case sc.Request.Compact != nil:
 		cs.finish(c, Reply{Compacted: resp.Compacted})
+	case sc.Request.Oracle != nil:
+		cs.bumpDone(c, resp)
 	case sc.Request.Alarm != nil:
 		cs.alarmDone(now, c, resp.Alarms)
 	case sc.Request.Record != nil:

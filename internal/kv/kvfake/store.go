@@ -141,6 +141,19 @@ func (s *Store) Compact(ctx context.Context, revision kv.Revision) (kv.Revision,
 	return s.revision, nil
 }
 
+// BumpRevision implements kv.Store.
+func (s *Store) BumpRevision(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
+	if err := kv.CheckBump(rev); err != nil {
+		return 0, err
+	}
+	if err := s.begin(ctx); err != nil {
+		return 0, err
+	}
+	defer s.end()
+	s.revision = max(s.revision, rev)
+	return s.revision, nil
+}
+
 // Status implements kv.Store. The node is always ready.
 func (s *Store) Status(context.Context) (kv.Status, error) {
 	s.mu.Lock()
