@@ -27,7 +27,7 @@ FILE needs free space for the data twice where temporary files are (TMPDIR).
 
 To continue an import that ended early, run the same command again: its position is
 stored in a key of the target until the import has finished. Keys start at version 1
-and get new revisions.
+and get new revisions, above those of the source.
 
 To change over: run with --follow until the lag is small. Stop what writes to etcd.
 End the import with Ctrl-C, and run it with --until-idle 5s --verify: when that
@@ -38,6 +38,7 @@ type importCommand struct {
 	*keySyntax
 	from    sourceFlags
 	prefix  string
+	dryRun  bool
 	options etcdimport.Options
 	output  *choice
 }
@@ -65,6 +66,7 @@ func newImport() *cobra.Command {
 		"follow until everything is copied and the source has\nnot changed for this long")
 	flags.BoolVar(&o.Overwrite, "overwrite", false,
 		"replace the target's keys, and delete those that the\nsource does not have")
+	flags.BoolVar(&m.dryRun, "dry-run", false, "list the keys that would change, and change none")
 	flags.BoolVar(&o.Verify, "verify", false, "compare all keys of both sides at the end")
 	flags.DurationVar(&o.RetryFor, "retry", 10*time.Minute,
 		"how long to retry when either side does not answer")
@@ -117,6 +119,9 @@ func (m *importCommand) check(args []string) error {
 	if o.Verify && o.Follow && o.UntilIdle == 0 {
 		refuse("--verify compares at the end, which --follow has only with --until-idle")
 	}
+	if m.dryRun && o.Follow {
+		refuse("--dry-run compares once: leave out --follow and --until-idle")
+	}
 	switch {
 	case len(args) == 0:
 		if err := m.from.check(); err != nil {
@@ -160,25 +165,33 @@ func (m *importCommand) run(cmd *cobra.Command, args []string) (err error) {
 	o.From, o.To, o.Prefix = from, target, prefix
 	o.RequestTimeout = m.timeout
 	o.Logger = slog.New(nodelog.Limit(slog.NewTextHandler(progress, nil)))
+	if m.dryRun {
+		return ended(cmd.Context(), adviseOverwrite(m.preview(cmd, o)))
+	}
 	o.Progress = progress.show
 	sum, err := etcdimport.Import(cmd.Context(), o)
 	progress.end()
 	return m.finish(cmd, &sum, err)
 }
 
+// adviseOverwrite adds advice to the error of a target that needs --overwrite.
+func adviseOverwrite(err error) error {
+	switch {
+	case errors.Is(err, etcdimport.ErrNotEmpty):
+		return kv.Because(err, "the target is not empty. --overwrite replaces its keys with those "+
+			"of the source and deletes the rest; with --dry-run it only lists them")
+	case errors.Is(err, etcdimport.ErrOtherSource):
+		return fmt.Errorf("%w; --overwrite replaces what it has copied", err)
+	}
+	return err
+}
+
 // finish prints the result of the import.
 func (m *importCommand) finish(
 	cmd *cobra.Command, sum *etcdimport.Summary, err error,
 ) error {
-	if errors.Is(err, etcdimport.ErrNotEmpty) {
-		return kv.Because(err, "the target is not empty. --overwrite replaces its keys with those "+
-			"of the source and deletes the rest")
-	}
-	if errors.Is(err, etcdimport.ErrOtherSource) {
-		return fmt.Errorf("%w; --overwrite replaces what it has copied", err)
-	}
 	if sum.Rounds == 0 && sum.Position == 0 && err != nil {
-		return ended(cmd.Context(), err)
+		return ended(cmd.Context(), adviseOverwrite(err))
 	}
 	if printed := m.print(cmd.OutOrStdout(), sum); err == nil {
 		return printed

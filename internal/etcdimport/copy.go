@@ -60,6 +60,9 @@ func (j *job) beginCopy(ctx context.Context) error {
 // copyOnce compares the keys after the mark, and writes the differences.
 func (j *job) copyOnce(ctx context.Context) error {
 	mark := j.target.mark
+	if err := j.target.reach(ctx, mark.Revision); err != nil {
+		return err
+	}
 	total, err := j.source.count(ctx, mark.Revision)
 	if err != nil {
 		return err

@@ -30,4 +30,6 @@
 //     alive. If one expires nevertheless, its keys are deleted, and all keys are
 //     compared again.
 //  6. The mark exists while, and only while, an import is unfinished.
+//  7. No change gets a lower revision in the target than it had in the source. So a watch that
+//     moves to the target never waits for a revision that is far ahead.
 package etcdimport

@@ -161,6 +161,9 @@ func (f *follower) write(ctx context.Context, pending *group) error {
 	if len(pending.ops) == 0 {
 		return nil
 	}
+	if err := f.target.reach(ctx, pending.last-1); err != nil {
+		return err
+	}
 	limits := f.target.limits
 	parts := split(pending.ops, limits.OpsMax, limits.RequestBytesMax-len(f.target.markKey))
 	if len(parts) > 1 {
@@ -205,6 +208,9 @@ func (f *follower) tick(ctx context.Context) (idle bool, err error) {
 		return false, &watchError{fmt.Errorf("get the revision of the source: %w", err)}
 	}
 	f.watch.askProgress()
+	if err := f.target.reach(ctx, f.watermark); err != nil {
+		return false, err
+	}
 	if at.revision > f.progress.Head {
 		f.quiet = time.Now()
 	}

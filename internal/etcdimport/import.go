@@ -75,31 +75,37 @@ func (j *job) begin(ctx context.Context, overwrite bool) error {
 }
 
 func (j *job) beginOnce(ctx context.Context, overwrite bool) error {
+	at, resumes, err := j.inspect(ctx, overwrite)
+	first := mark{Source: at.cluster, Revision: at.revision}
+	switch {
+	case err != nil:
+		return err
+	case resumes:
+		return j.resume(ctx, at)
+	case j.target.turn != 0:
+		return j.target.commit(ctx, nil, first)
+	}
+	return j.target.create(ctx, first)
+}
+
+// inspect loads the mark, and refuses a target that the import must not write to.
+func (j *job) inspect(ctx context.Context, overwrite bool) (at sourceHead, resumes bool, _ error) {
 	at, err := j.source.head(ctx)
 	if err != nil {
-		return fmt.Errorf("source: %w", err)
+		return at, false, fmt.Errorf("source: %w", err)
 	}
 	j.summary.Source, j.progress.Head = at.cluster, at.revision
 	found, err := j.target.load(ctx)
 	if err != nil && !errors.Is(err, errMark) {
-		return fmt.Errorf("target: %w", err)
+		return at, false, fmt.Errorf("target: %w", err)
 	}
 	if err := j.refuseItself(ctx, at); err != nil {
-		return err
+		return at, false, err
 	}
-	if found && err == nil && j.target.mark.Source == at.cluster {
-		return j.resume(ctx, at)
+	if resumes = found && err == nil && j.target.mark.Source == at.cluster; resumes || overwrite {
+		return at, resumes, nil
 	}
-	if !overwrite {
-		if err := j.refuse(ctx, found, err); err != nil {
-			return err
-		}
-	}
-	first := mark{Source: at.cluster, Revision: at.revision}
-	if found {
-		return j.target.commit(ctx, nil, first)
-	}
-	return j.target.create(ctx, first)
+	return at, false, j.refuse(ctx, found, err)
 }
 
 // refuseItself refuses a target that is the source.
@@ -227,7 +233,9 @@ func (j *job) phases(ctx context.Context, o *Options) error {
 		}
 	}
 	if o.Verify {
-		return j.verify(ctx)
+		if err := j.verify(ctx); err != nil {
+			return err
+		}
 	}
-	return nil
+	return j.passSource(ctx, o.Overwrite)
 }

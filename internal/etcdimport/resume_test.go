@@ -74,6 +74,7 @@ func killed(w *world, seed uint64) {
 		Store: w.opts.To, t: w.t, random: rand.New(rand.NewPCG(seed, 1)), oneOf: 3,
 	}
 	w.opts.To, w.opts.Follow, w.opts.UntilIdle = store, true, 3*time.Second
+	w.opts.Overwrite = true // keeps the history, which is checked
 	splits := seed%2 == 1
 	if splits {
 		w.opts.Limits.OpsMax = 8
@@ -92,9 +93,6 @@ func killed(w *world, seed uint64) {
 		sum, err = etcdimport.Import(ctx, w.opts)
 		killed := ctx.Err() != nil
 		kill()
-		if lives > 0 && errors.Is(err, etcdimport.ErrNotEmpty) {
-			break // the last one was killed right after it had finished
-		}
 		if (err == nil) != sum.Finished || err != nil && !killed {
 			w.t.Fatalf("life %d: %v", lives, err)
 		}

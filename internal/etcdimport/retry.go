@@ -82,7 +82,7 @@ var (
 	finalErrors = []error{
 		kv.ErrInvalid, kv.ErrTooLarge, kv.ErrTooManyOps, kv.ErrDuplicateKey, kv.ErrKeyNotFound,
 		kv.ErrCompacted, kv.ErrFutureRevision, kv.ErrLeaseNotFound, kv.ErrLeaseExists,
-		kv.ErrLeaseTTLTooLarge, kv.ErrCorrupt,
+		kv.ErrLeaseTTLTooLarge, kv.ErrCorrupt, kv.ErrPermissionDenied,
 	}
 	finalCodes = []codes.Code{
 		codes.InvalidArgument, codes.NotFound, codes.PermissionDenied, codes.Unauthenticated,

@@ -92,6 +92,9 @@ func (s *source) scan(
 				}
 			}
 		}
+		if ctx.Err() != nil { // pages may be missing
+			yield(kv.KeyValue{}, context.Cause(ctx))
+		}
 	}
 }
 

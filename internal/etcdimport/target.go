@@ -26,6 +26,8 @@ type target struct {
 	mark mark
 	turn kv.Revision
 	by   uint64
+	// reached is a revision that the target is known to have.
+	reached kv.Revision
 	// lease is the lease with which the mark is written; only create sets one.
 	lease kv.LeaseID
 }

@@ -101,6 +101,12 @@ type KeyName struct {
 	KeyBase64 *string `json:"key_base64,omitempty"`
 }
 
+// NewKeyName is key as JSON.
+func NewKeyName(key []byte) (j KeyName) {
+	j.Key, j.KeyBase64 = encode(key)
+	return j
+}
+
 // NewLease is l as JSON, with its keys, even if there are none, if they were
 // asked for.
 func NewLease(l kv.Lease, withKeys bool) LeaseStatus {
@@ -108,7 +114,7 @@ func NewLease(l kv.Lease, withKeys bool) LeaseStatus {
 	if withKeys {
 		names := make([]KeyName, len(l.Keys))
 		for i, key := range l.Keys {
-			names[i].Key, names[i].KeyBase64 = encode(key)
+			names[i] = NewKeyName(key)
 		}
 		j.Keys = &names
 	}

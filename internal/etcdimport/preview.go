@@ -1,0 +1,53 @@
+package etcdimport
+
+import (
+	"context"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Action is what an import does to a key of the target.
+type Action string
+
+// The actions.
+const (
+	Create  Action = "create"
+	Replace Action = "replace"
+	Delete  Action = "delete"
+)
+
+// Difference is a key that an import would change.
+type Difference struct {
+	Action Action
+	Key    []byte
+	// ModRevision is that of the target's version, which would be lost. It is 0 with Create.
+	ModRevision kv.Revision
+}
+
+// Preview visits, in order, the keys that Import would change now. It writes nothing. It returns
+// the errors with which Import would refuse to begin, those of either side, and those of visit.
+func Preview(ctx context.Context, o Options, visit func(Difference) error) error {
+	if err := o.complete(); err != nil {
+		return err
+	}
+	j := newJob(&o)
+	at, _, err := j.inspect(ctx, o.Overwrite)
+	if err != nil {
+		return err
+	}
+	for p, err := range merge(j.source.scan(ctx, at.revision, nil), j.target.scan(ctx, nil)) {
+		switch {
+		case err != nil, p.same():
+		case p.target == nil:
+			err = visit(Difference{Create, p.key(), 0})
+		case p.source == nil:
+			err = visit(Difference{Delete, p.key(), p.target.ModRevision})
+		default:
+			err = visit(Difference{Replace, p.key(), p.target.ModRevision})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

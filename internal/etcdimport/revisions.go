@@ -1,0 +1,85 @@
+package etcdimport
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// reach makes sure that the target's next write gets a revision above rev.
+func (t *target) reach(ctx context.Context, rev kv.Revision) error {
+	if max(t.turn, t.reached) >= rev {
+		return nil
+	}
+	const what = "raise the target's revision to the source's, which needs the role root, and " +
+		"this version of Miruvor on its nodes"
+	return t.persist(ctx, what, func(ctx context.Context) (err error) {
+		t.reached, err = t.store.BumpRevision(ctx, rev)
+		return err
+	})
+}
+
+// passSource ends the import above all revisions that clients may have of the source. If that
+// costs no history but the import's, it also compacts them, so that these clients list again.
+func (j *job) passSource(ctx context.Context, overwrite bool) error {
+	at, err := j.present(ctx)
+	if err != nil {
+		return err
+	}
+	t := j.target
+	isNew, err := t.isNew(ctx, at.revision)
+	if err != nil {
+		return err
+	}
+	if overwrite || !isNew {
+		return t.reach(ctx, at.revision)
+	}
+	// A watch resumes one above the revision that it has seen, and the floor itself can be watched.
+	floor := max(at.revision+2, t.turn)
+	if err := t.reach(ctx, floor); err != nil {
+		return err
+	}
+	return t.persist(ctx, "compact the target", func(ctx context.Context) error {
+		_, err := t.store.Compact(ctx, floor)
+		if errors.Is(err, kv.ErrCompacted) {
+			return nil
+		}
+		return err
+	})
+}
+
+// isNew reports whether the target has only imported keys, and was behind the source when the
+// import began. A cluster is never behind its own backup.
+func (t *target) isNew(ctx context.Context, source kv.Revision) (bool, error) {
+	own, err := t.firstKeys(ctx, kv.PointRange(t.markKey))
+	if err != nil || len(own) == 0 || own[0].CreateRevision > source {
+		return false, err
+	}
+	var outside []kv.Range
+	if len(t.keys.Start) > 0 {
+		outside = append(outside, kv.Range{Start: []byte{0}, End: t.keys.Start})
+	}
+	if t.keys.End != nil {
+		outside = append(outside, kv.Range{Start: t.keys.End})
+	}
+	isOther := func(k kv.KeyValue) bool { return !bytes.Equal(k.Key, t.markKey) }
+	for _, keys := range outside {
+		if found, err := t.firstKeys(ctx, keys); err != nil || slices.ContainsFunc(found, isOther) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// firstKeys returns enough keys of a range to tell whether it has more than the mark.
+func (t *target) firstKeys(ctx context.Context, keys kv.Range) ([]kv.KeyValue, error) {
+	var resp kv.RangeResponse
+	err := t.persist(ctx, "read the target", func(ctx context.Context) (err error) {
+		resp, err = t.store.Range(ctx, kv.RangeRequest{Range: keys, Limit: 2, KeysOnly: true})
+		return err
+	})
+	return resp.KVs, err
+}
