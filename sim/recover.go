@@ -39,8 +39,10 @@ func (cfg Config) forRecovery() Config {
 	}
 	if cfg.losesAmidChange() {
 		shape.Nodes = max(shape.Nodes, 5)
-		f.Split, f.Merge, f.Place = 300*time.Millisecond, 300*time.Millisecond, time.Second
-		f.Crash, f.PowerLoss, f.Partition = 0, 0, 0
+		*f, l.Length = Faults{}, 2*time.Second
+		if f.Split = time.Second; cfg.Seed%2 == 0 {
+			f.Merge = 500 * time.Millisecond
+		}
 	}
 	if rng.IntN(3) == 0 {
 		l.Clients, l.LeaseHolders, l.Think = 1, 6, 60*time.Millisecond

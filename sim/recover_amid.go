@@ -16,7 +16,7 @@ func (cfg *Config) losesAmidChange() bool { return cfg.Seed%3 == 0 }
 // loseAmidChange waits for a split or a merge, has one replica miss the rest of it, and then loses
 // most other nodes. It reports whether there was one.
 func (r *recoveryRun) loseAmidChange() bool {
-	merge := r.chance(0.5)
+	merge := r.cfg.Faults.Merge > 0
 	behind, rep := r.awaitReplica(func(_ *node, d *placement.Descriptor) bool {
 		return merge && d.IsFixed() && d.Merge.Gives || !merge && d.Split != nil
 	})
@@ -29,7 +29,7 @@ func (r *recoveryRun) loseAmidChange() bool {
 		missed = old.Merge.With
 	}
 	r.network.apart[missed] = behind.id
-	r.runFor(time.Millisecond << r.rng.IntN(10))
+	r.runFor(4 * time.Millisecond << r.rng.IntN(9))
 	if !merge && r.chance(0.7) { // the other survivor has a child, and not the parent
 		r.moveChild(&old)
 		other, _ = r.awaitReplica(func(n *node, d *placement.Descriptor) bool {
