@@ -101,8 +101,9 @@ func (p *Plan) regroup(b engine.Batch, e engine.Reader, s *Shard) error {
 			return err
 		}
 	}
-	// No log has this entry, so the next start begins each anew, as after a snapshot.
-	first := raftlog.Position{Index: s.Last.Index + skipped, Term: s.Last.Term + 1}
+	// No log has this entry, so the next start begins each anew, as after a snapshot. The term
+	// stays: if other survivors run on without the plan, the next plan takes their newer data.
+	first := raftlog.Position{Index: s.Last.Index + skipped, Term: s.Last.Term}
 	return replica.Regroup(b, e, s.Descriptor, first, p.Revision)
 }
 

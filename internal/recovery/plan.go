@@ -3,6 +3,7 @@ package recovery
 import (
 	"bytes"
 	"cmp"
+	"hash/crc32"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -132,6 +133,8 @@ func newPlanner(reports []*Report, old *placement.Map) *planner {
 			p.firstReplica = max(p.firstReplica, rep.NextReplica+skipped)
 		}
 	}
+	// Of two nodes that have applied different plans, one then stops (CheckApplied).
+	p.epoch += uint64(crc32.ChecksumIEEE(marshal(p.Reports))) % skipped
 	return p
 }
 

@@ -39,7 +39,7 @@ func at(shard kv.ShardID, keys string, index uint64, changes ...change) replica.
 func elected(r *replica.Replayed)   { r.Last.Term++; r.Last.Index++ }
 func partial(r *replica.Replayed)   { r.Partial = true }
 func unborn(r *replica.Replayed)    { r.Unborn = true }
-func recovered(r *replica.Replayed) { r.MemberEpoch += skipped }
+func recovered(r *replica.Replayed) { r.MemberEpoch += skipped; r.Last.Index += skipped }
 func taking(r *replica.Replayed)    { r.Merge = &placement.Merging{With: 2} }
 func taken(r *replica.Replayed)     { r.Merge = &placement.Merging{With: 2, Done: true} }
 
@@ -87,11 +87,12 @@ var plans = map[string]struct {
 		},
 		"s1 -m [n2 n1] complete, s2 m- [n2] behind",
 	},
-	"an earlier recovery goes before a longer log": {
-		[]replicas{{at(1, "-m", 9)}, {at(1, "-m", 5, recovered, func(r *replica.Replayed) {
-			r.Replicas = r.Replicas[1:2]
-		})}},
-		"s1 -m [n2] complete, s2 m- [n1 n2] empty",
+	"a node with an earlier plan, unless the others have run on": {
+		[]replicas{
+			{at(1, "-m", 5, recovered), at(2, "m-", 5, recovered)},
+			{at(1, "-m", 5), at(2, "m-", 6, elected)},
+		},
+		"s1 -m [n1] complete, s2 m- [n2] complete",
 	},
 	"a merge that has not taken the keys is undone": {
 		[]replicas{
@@ -158,6 +159,14 @@ func TestPlans(t *testing.T) {
 				t.Errorf("another order of the reports gives another plan: %v", err)
 			}
 		})
+	}
+}
+
+func TestPlansHaveDifferentEpochs(t *testing.T) {
+	first, err1 := NewPlanAlone(reportsOf(t, replicas{at(1, "-", 5)})[0])
+	second, err2 := NewPlanAlone(reportsOf(t, replicas{at(1, "-", 6)})[0])
+	if err1 != nil || err2 != nil || first.Shards[0].MemberEpoch == second.Shards[0].MemberEpoch {
+		t.Errorf("nodes with these plans would work together: %v, %v", err1, err2)
 	}
 }
 

@@ -17,9 +17,6 @@ type held struct {
 	on replica.Stopped
 }
 
-// era grows with each recovery of a shard. Positions in logs of different eras can't be compared.
-func (h held) era() uint64 { return h.MemberEpoch / skipped }
-
 // equals reports whether two replicas of a shard are known to have the same data.
 func (h held) equals(o held) bool {
 	return h == o || !h.Partial && !o.Partial && h.Written == o.Written && h.Unborn == o.Unborn &&
@@ -28,7 +25,7 @@ func (h held) equals(o held) bool {
 
 // newestFirst orders the replicas of one shard, as an election would.
 func newestFirst(a, b held) int {
-	return cmp.Or(cmp.Compare(b.era(), a.era()), falseFirst(a.Unborn, b.Unborn),
+	return cmp.Or(falseFirst(a.Unborn, b.Unborn),
 		cmp.Compare(b.Last.Term, a.Last.Term), cmp.Compare(b.Last.Index, a.Last.Index),
 		falseFirst(a.Partial, b.Partial), cmp.Compare(a.on.Node, b.on.Node))
 }
