@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/engine/memory"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/mvcc"
 	"github.com/miruvor/miruvor/internal/placement"
@@ -161,7 +162,10 @@ func (n *node) start() {
 	n.openEngine()
 	n.disk = disk{node: n}
 	n.c.probe.starts(n)
-	if n.member, err = member.Open(n.memberConfig()); err != nil {
+	if n.member, err = member.Open(n.memberConfig()); err == nil {
+		err = n.member.Enter(onlyFounding, false)
+	}
+	if err != nil {
 		n.c.failf("%v: open the directory: %v", n.id, err)
 	}
 	n.work(true)
@@ -179,6 +183,9 @@ func (n *node) start() {
 		n.after(n.c.between(0, 300*time.Millisecond), n.storeMap)
 	}
 }
+
+// onlyFounding is the founding of all nodes. Package machines simulates how nodes get theirs.
+var onlyFounding = member.Founding{Directories: []member.Directory{{}}}
 
 func (n *node) memberConfig() member.Config {
 	cfg := member.Config{
@@ -202,21 +209,8 @@ func (n *node) memberConfig() member.Config {
 
 // found writes the initial state of a founder.
 func (n *node) found(b engine.Batch) error {
-	if slices.Contains(n.c.atFirst[0].Nodes, n.id) {
-		first := placement.Map{System: n.c.atFirst[0], Shards: n.c.atFirst[1:]}
-		if err := placement.StoreMap(b, first); err != nil {
-			return err
-		}
-	}
-	for _, s := range n.c.atFirst {
-		if !slices.Contains(s.Nodes, n.id) {
-			continue
-		}
-		if err := replica.Bootstrap(b, placement.NewDescriptor(s)); err != nil {
-			return err
-		}
-	}
-	return nil
+	first := placement.Map{System: n.c.atFirst[0], Shards: n.c.atFirst[1:]}
+	return lifecycle.Bootstrap(b, &first, n.id)
 }
 
 // work starts the workers, once the directory's role is decided.

@@ -47,6 +47,7 @@ type startOptions struct {
 type clusterOptions struct {
 	members  memberList
 	join     []string
+	state    *choice
 	token    string
 	shards   int
 	splitAt  keyList
@@ -114,6 +115,10 @@ func (f *clusterOptions) addFlags(cmd *cobra.Command) {
 			"which a node with a new data directory joins. With\n"+
 			"--initial-cluster: if it is not named there, or if the\ncluster exists already")
 	flags.Lookup("join").DefValue = "" // instead of []
+	f.state = newChoice("new", "existing")
+	addChoice(cmd, f.state, "initial-cluster-state", "",
+		"existing: a node with a new data directory never founds a\n"+
+			"cluster. Set it on all nodes once theirs runs")
 	flags.StringVar(&f.token, "initial-cluster-token", "",
 		"extra identifier; set it when several clusters use the same\nnode names")
 	flags.IntVar(&f.shards, "initial-shards", 1,
@@ -198,14 +203,6 @@ func (o *startOptions) config() (instanceConfig, error) {
 		problems = append(problems, err)
 	}
 	problems = append(problems, o.cluster.checkJoin()...)
-	mayFound := o.cluster.bootstrapOrJoin(entry, o.addresses.advertisePeer)
-	members, shards := o.cluster.members, o.cluster.shards
-	if len(members) == 0 && o.addresses.advertisePeer != "" {
-		members = memberList{{Name: o.name, Peer: o.addresses.advertisePeer}}
-	}
-	if len(o.cluster.splitAt) > 0 && shards == 1 {
-		shards = len(o.cluster.splitAt) + 1
-	}
 	c := instanceConfig{
 		listen: o.addresses.clients, tls: secured, peers: peers, users: users,
 		pprof: o.service.pprof, grpc: o.etcd.options(), progressInterval: o.etcd.progressInterval,
@@ -215,15 +212,11 @@ func (o *startOptions) config() (instanceConfig, error) {
 			Listen:          o.addresses.peer,
 			AdvertisePeer:   o.addresses.advertisePeer,
 			AdvertiseClient: o.addresses.advertiseClient,
-			Cluster: node.Cluster{
-				Members: members, Shards: shards, SplitAt: o.cluster.splitAt,
-				Replicas: o.cluster.replicas, Token: o.cluster.token, Reachable: o.isReachable(),
-				Join: o.cluster.join, MayFound: mayFound, PeerFromMembers: peerFromMembers,
-			},
-			Durability:     node.Durability(o.service.durability.value),
-			ReadMode:       o.service.mode(),
-			Limits:         o.service.limits(),
-			RequestTimeout: o.service.requestTimeout,
+			Cluster:         o.clusterOf(entry, peerFromMembers),
+			Durability:      node.Durability(o.service.durability.value),
+			ReadMode:        o.service.mode(),
+			Limits:          o.service.limits(),
+			RequestTimeout:  o.service.requestTimeout,
 			Upkeep: node.Upkeep{
 				Engine: storage.Name(o.service.engine.value), Zone: zone,
 				AutoCompaction: auto, QuotaBytes: o.service.quotaBytes, Backups: backups,
@@ -240,6 +233,24 @@ func (o *startOptions) config() (instanceConfig, error) {
 		return c, c.node.Validate()
 	}
 	return c, errors.Join(problems...)
+}
+
+// clusterOf returns the cluster of a node that --initial-cluster lists as entry, if at all.
+func (o *startOptions) clusterOf(entry string, peerFromMembers bool) node.Cluster {
+	mayFound := o.cluster.bootstrapOrJoin(entry, o.addresses.advertisePeer)
+	members, shards := o.cluster.members, o.cluster.shards
+	if len(members) == 0 && o.addresses.advertisePeer != "" {
+		members = memberList{{Name: o.name, Peer: o.addresses.advertisePeer}}
+	}
+	if len(o.cluster.splitAt) > 0 && shards == 1 {
+		shards = len(o.cluster.splitAt) + 1
+	}
+	return node.Cluster{
+		Members: members, Shards: shards, SplitAt: o.cluster.splitAt,
+		Replicas: o.cluster.replicas, Token: o.cluster.token, Reachable: o.isReachable(),
+		Join: o.cluster.join, MayFound: mayFound, PeerFromMembers: peerFromMembers,
+		MustExist: o.cluster.state.value == "existing",
+	}
 }
 
 // dir returns the data directory.

@@ -159,7 +159,6 @@ func (e *etcdCommand) apply(t *etcdflags.Translation, name string) {
 	for _, s := range t.Settings {
 		_ = e.flags.Set(s.Name, s.Value) // errors are kept until the start
 	}
-	e.start.mustExist = t.MustExist
 	var ignored []any
 	for _, note := range t.Ignored {
 		ignored = append(ignored, "--"+note.Flag, note.Text)
@@ -177,30 +176,6 @@ type startNote struct {
 
 func (s *startCommand) note(text string, facts ...any) {
 	s.notes = append(s.notes, startNote{text, facts})
-}
-
-// joinExisting makes a node without data join the cluster of --initial-cluster if that
-// exists already: after etcdctl member add, or because the node lost its data
-// directory.
-func (s *startCommand) joinExisting(c *node.Config) error {
-	if !s.mustExist {
-		return nil
-	}
-	for _, m := range c.Cluster.Members {
-		if m.Name != c.Name {
-			c.Cluster.Join = append(c.Cluster.Join, m.Peer)
-		}
-	}
-	// A node with a directory needs the addresses, too, if it was killed while it joined.
-	if _, err := os.Stat(filepath.Join(c.Dir, "node.json")); err == nil {
-		return nil
-	}
-	c.Cluster.Members = nil
-	if len(c.Cluster.Join) == 0 {
-		return fmt.Errorf("--initial-cluster-state is existing, but %s has no data and "+
-			"--initial-cluster names no other node: a new cluster would begin", c.Dir)
-	}
-	return nil
 }
 
 var flagName = regexp.MustCompile(`--[a-z][a-z-]+`)

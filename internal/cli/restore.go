@@ -17,7 +17,8 @@ const restoreText = `Create a node's data directory from a backup of Miruvor, or
 snapshot of etcd, which etcdctl snapshot save writes. Restore the same file for each node
 of the new cluster, with the settings that the node is then started with. Nodes that were
 restored from another backup, or not at all, can't join. The new cluster may have any
-number of nodes and shards.
+number of nodes and shards. Settings with --join need an --initial-cluster that lists the
+node: otherwise each node would become a cluster of its own.
 
 FILE may also be s3://BUCKET/PREFIX or a folder, of which the newest backup is taken, or
 the address of one; see miruvor backup list --help.
@@ -75,7 +76,8 @@ func newRestore() *cobra.Command {
 	cmd.Flags().BoolVar(&r.withoutUsers, "without-users", false,
 		"leave out users and roles: everybody may do everything;\nthe same for all nodes")
 	cmd.Flags().BoolVar(&r.ifEmpty, "if-empty", false,
-		"do nothing if the data directory holds a node already")
+		"do nothing if the data directory holds a node already,\n"+
+			"or if the node only joins a cluster")
 	addChoice(cmd, r.output, "output", "o", "form of the answer")
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		f.Hidden = !slices.Contains(restoreFlags, f.Name)
@@ -109,6 +111,11 @@ func (r *restoreCommand) run(cmd *cobra.Command, args []string) error {
 	if r.ifEmpty {
 		there, err := node.HasNode(config.node.Dir)
 		if there || err != nil {
+			return err
+		}
+		if config.node.Cluster.OnlyJoins() {
+			_, err := fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: nothing is restored: %s is no "+
+				"founder, and gets the data when it joins\n", config.node.Name)
 			return err
 		}
 	}

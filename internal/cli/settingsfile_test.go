@@ -136,8 +136,6 @@ func TestMistakesOfFiles(t *testing.T) {
 			`data: /x`,
 		"name: n1\nlisten-client-urls: http://a:1": "line 2: \"listen-client-urls\" is no " +
 			"setting; write client: http://a:1",
-		"initial-cluster-state: new\n": "for new, leave it out; for existing, " +
-			"give --join",
 		"client-transport-security: {a: b}\n": "write cert-file, key-file and client-ca-file",
 		"quota-backend-bytes: big\n":          "such as 8589934592 or 8GiB",
 		"request-timeout: 90\n":               "write 90s, 90m or 90h",

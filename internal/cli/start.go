@@ -37,9 +37,7 @@ type startCommand struct {
 	settings *settings
 	// prepare is nil except in processes of tests.
 	prepare func(*node.Config)
-	// mustExist says that the node may not bootstrap a cluster by itself.
-	mustExist bool
-	notes     []startNote
+	notes   []startNote
 }
 
 func newStart(prepare func(*node.Config)) *cobra.Command {
@@ -87,7 +85,7 @@ func (s *startCommand) configure(environ []string) (instanceConfig, error) {
 		err = s.settings.locate(s.options.zeros())
 	}
 	err = errors.Join(err, s.settings.locate(err2),
-		s.settings.locate(refuseUnreadData(&config.node)), s.joinExisting(&config.node))
+		s.settings.locate(refuseUnreadData(&config.node)), refuseNobodyToAsk(&config.node))
 	if err != nil {
 		return config, usageError{err}
 	}
@@ -185,6 +183,18 @@ func refuseUnreadData(c *node.Config) error {
 	}
 	return fmt.Errorf("--durability is memory, but %s holds the data of a node, "+
 		"which would not be read: give another --data or another --durability", c.Dir)
+}
+
+// refuseNobodyToAsk refuses a node without data that may not found a cluster, and knows of none.
+func refuseNobodyToAsk(c *node.Config) error {
+	if cl := c.Cluster; !cl.MustExist || len(cl.Members) > 1 || len(cl.Join) > 0 {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Join(c.Dir, "node.json")); err == nil {
+		return nil
+	}
+	return fmt.Errorf("--initial-cluster-state is existing, but %s has no data and "+
+		"--initial-cluster names no other node: a new cluster would begin", c.Dir)
 }
 
 // describeAddresses returns the node's addresses and its data directory as text.

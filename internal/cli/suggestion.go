@@ -73,10 +73,6 @@ var otherNames = foldedNames(map[string]suggestion{
 	"client-ca":                   {setting: "client-ca-file"},
 	"cacert":                      {setting: "client-ca-file"},
 
-	"initial-cluster-state": {
-		instead: "for new, leave it out; for existing, give --join the peer address of a " +
-			"member, or run miruvor etcd, which takes etcd's flags",
-	},
 	"client-transport-security": {instead: "write cert-file, key-file and client-ca-file"},
 	"peer-transport-security": {
 		instead: "write peer-ca-file, peer-cert-file and peer-key-file",

@@ -119,7 +119,7 @@ var Flags = []Flag{
 	{
 		Name: "initial-cluster-state", Default: "new",
 		Text: "a node asks the others whether the cluster exists. With `existing`, one without " +
-			"data joins the nodes that `initial-cluster` names",
+			"data joins the nodes that `initial-cluster` names, if it was added",
 	},
 	{
 		Name: "initial-cluster-token", Default: "etcd-cluster", Setting: "initial-cluster-token",

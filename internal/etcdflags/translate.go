@@ -24,8 +24,6 @@ type Translation struct {
 	Settings []Setting
 	// Ignored are the flags that were given and change nothing.
 	Ignored []Note
-	// MustExist says that the node is of a cluster that exists.
-	MustExist bool
 
 	values   Values
 	problems []error
@@ -92,10 +90,10 @@ var special = map[string]func(t *Translation, value string){
 	"advertise-client-urls": (*Translation).advertiseClient,
 	"initial-cluster":       (*Translation).initialCluster,
 	"initial-cluster-state": func(t *Translation, value string) {
-		t.MustExist = value == "existing"
-		if !t.MustExist {
+		if value != "existing" {
 			t.refuse("--initial-cluster-state is %q, it must be new or existing", value)
 		}
+		t.add("initial-cluster-state", value)
 	},
 	"trusted-ca-file": func(t *Translation, value string) {
 		t.add("client-ca-file", value)

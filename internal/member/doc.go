@@ -6,8 +6,9 @@
 // and ticks in, messages out.
 //
 // A directory is created with a random incarnation. A new directory is undecided: the
-// node has no vote and no replica. It greets its peers. Each of them durably records
-// the new incarnation, and then answers with the one that it had on record before:
+// node has no vote and no replica. Once package lifecycle has found its cluster (Enter),
+// it greets its peers. Each of them durably records the new
+// incarnation, and then answers with the one that it had on record before:
 //
 //	undecided ──enough peers knew nothing──> founder      bootstraps its replicas
 //	          ──a peer knew another one────> replacement  waits for snapshots
@@ -21,8 +22,7 @@
 // known another directory.
 //
 // A cluster may begin with a backup. Then the backup is restored into each directory
-// before its first start: a founder starts from it, a replacement discards it, and a
-// node with an empty directory can only become a replacement.
+// before its first start: a founder starts from it, a replacement discards it.
 //
 // Invariants:
 //

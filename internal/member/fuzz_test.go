@@ -56,7 +56,7 @@ func FuzzPeers(f *testing.F) {
 			return
 		}
 		e := store(t, func(b engine.Batch) error { return b.Set(key, value) })
-		peers, err := loadPeers(e)
+		peers, err := LoadPeers(e)
 		if err != nil && !errors.Is(err, kv.ErrCorrupt) {
 			t.Fatal(err)
 		}

@@ -27,8 +27,10 @@ type Identity struct {
 	// Kinds is the highest kind of log entry of the release that made the directory; 0 for
 	// earlier ones, which did not record it.
 	Kinds wire.EntryKind `json:"kinds,omitempty"`
-	// Founding is what a peer has told a replacement: the Kinds of the founders.
-	Founding wire.EntryKind `json:"founding,omitempty"`
+	// FoundersKinds is what a peer has told a replacement: the Kinds of the founders.
+	FoundersKinds wire.EntryKind `json:"founding,omitempty"`
+	// Founding does not exist until the node has entered a cluster, nor in earlier releases.
+	Founding Founding `json:"founded,omitzero"`
 	// Returns tells that the directory was set aside and is in use again, and that not
 	// all peers know this yet.
 	Returns bool `json:"returns,omitempty"`
@@ -48,7 +50,7 @@ func (id Identity) FoundingKinds() wire.EntryKind {
 	if id.Role == wire.RoleFounder {
 		return id.Kinds
 	}
-	return id.Founding
+	return id.FoundersKinds
 }
 
 func replicaIncarnation(role wire.Role, inc kv.Incarnation) kv.Incarnation {
@@ -118,7 +120,8 @@ func commitDurably(e engine.Engine, b engine.Batch) error {
 	return e.Flush()
 }
 
-func loadPeers(r engine.Reader) (map[kv.NodeID]kv.Incarnation, error) {
+// LoadPeers reads the last incarnation of each peer that the directory has met.
+func LoadPeers(r engine.Reader) (map[kv.NodeID]kv.Incarnation, error) {
 	first := keyspace.PeerKey(nil, 0)
 	end := keyspace.PeerKey(nil, ^kv.NodeID(0))
 	it, err := r.NewIter(first, end)
@@ -146,5 +149,6 @@ func MoveToCluster(b engine.Batch, id Identity, cluster kv.ClusterID) error {
 		return err
 	}
 	id.Cluster, id.Returns, id.Others = cluster, false, nil
+	id.Founding.Restored = true
 	return id.put(b)
 }

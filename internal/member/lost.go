@@ -74,7 +74,7 @@ func (l Lost) Without(peer kv.NodeID) (all Recovered) {
 // MarkLost writes into b that the directories of some peers must never run again: the shards go on
 // without them, and they would be a majority of the former replicas.
 func MarkLost(b engine.Batch, r engine.Reader, peers []kv.NodeID, shards Recovered) error {
-	known, err := loadPeers(r)
+	known, err := LoadPeers(r)
 	if err != nil {
 		return err
 	}

@@ -17,11 +17,6 @@ import (
 // ErrReplaced means that another directory has replaced this one.
 var ErrReplaced = errors.New("another data directory has taken this node's place")
 
-// ErrNotRestored means that the node would found a cluster that begins with a backup,
-// but its directory is empty.
-var ErrNotRestored = errors.New("the cluster begins with a backup, " +
-	"which was not restored into this data directory")
-
 // Config is the configuration of a Member.
 type Config struct {
 	Cluster kv.ClusterID
@@ -37,10 +32,7 @@ type Config struct {
 	// founder. Discard, unless nil, deletes the data of a restored directory in the
 	// batch that makes the node a replacement.
 	Bootstrap, Discard func(engine.Batch) error
-	// MustRejoin tells that the cluster began with a backup, which this directory does
-	// not have. So the node can't be a founder (ErrNotRestored).
-	MustRejoin bool
-	Logger     *slog.Logger
+	Logger             *slog.Logger
 }
 
 // Greeting is a greeting to send.
@@ -97,7 +89,7 @@ func Open(cfg Config) (*Member, error) {
 		return nil, err
 	}
 	cfg.Self.Incarnation = id.Incarnation
-	known, err := loadPeers(cfg.Engine)
+	known, err := LoadPeers(cfg.Engine)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +105,22 @@ func Open(cfg Config) (*Member, error) {
 		cfg: cfg, id: id, recorded: known, clients: clients, lost: lost,
 		confirmed: map[kv.NodeID]kv.Incarnation{}, peers: map[kv.NodeID]Peer{},
 	}
-	return m, m.decide()
+	return m, nil
+}
+
+// Enter durably adds to what the directory knows of its founding. Only then can it get a role. With
+// replaces, an undecided node becomes a replacement at once.
+func (m *Member) Enter(f Founding, replaces bool) error {
+	before, role := m.id.Founding, m.id.Role
+	m.id.Founding = before.Merge(f)
+	if replaces && role == wire.RoleUndecided {
+		return m.become(wire.RoleReplacement)
+	}
+	err := m.decide()
+	if err != nil || m.id.Role != role || m.id.Founding.Encode() == before.Encode() {
+		return err
+	}
+	return WriteIdentity(m.cfg.Engine, m.id)
 }
 
 // WriteIdentity durably stores the identity in an engine. Open does so if there is
@@ -180,7 +187,7 @@ func (m *Member) greet(to kv.NodeID, reply bool, known kv.Incarnation) Greeting 
 	self.Incarnation = cmp.Or(m.confirmed[to], self.Incarnation)
 	return Greeting{To: to, Message: wire.Message{Greeting: &wire.Greeting{
 		Node: self, Role: m.id.Role, Reply: reply, Known: known,
-		Kinds: m.cfg.Kinds, Founding: m.id.FoundingKinds(),
+		Kinds: m.cfg.Kinds, FoundersKinds: m.id.FoundingKinds(),
 	}}}
 }
 
@@ -190,8 +197,13 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 	if from != g.Node.ID || !slices.Contains(m.cfg.Peers, from) {
 		return nil, nil
 	}
-	if err := m.learnFounding(g.Founding); err != nil {
+	if err := m.learnFoundersKinds(g.FoundersKinds); err != nil {
 		return nil, err
+	}
+	if m.id.Role == wire.RoleUndecided && m.mayHaveForgotten(g) {
+		if err := m.become(wire.RoleReplacement); err != nil {
+			return nil, err
+		}
 	}
 	if g.Reply {
 		return nil, errors.Join(m.meet(g), m.receiveReply(from, g.Known))
@@ -214,12 +226,22 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 	return []Greeting{m.greet(from, true, before)}, nil
 }
 
-// learnFounding records with which release the cluster began, unless the node knows that.
-func (m *Member) learnFounding(kinds wire.EntryKind) error {
-	if kinds == 0 || m.id.Founding != 0 || m.id.Role == wire.RoleFounder {
+// mayHaveForgotten reports whether a peer can't witness that this node never voted: the two share a
+// Raft group, and neither directory was there at the founding.
+func (m *Member) mayHaveForgotten(g *wire.Greeting) bool {
+	return g.Role == wire.RoleReplacement &&
+		!m.id.Founding.Has(Directory{m.id.Node, m.id.Incarnation}) &&
+		slices.ContainsFunc(m.cfg.Groups, func(group []kv.NodeID) bool {
+			return slices.Contains(group, g.Node.ID)
+		})
+}
+
+// learnFoundersKinds records with which release the cluster began, unless the node knows that.
+func (m *Member) learnFoundersKinds(kinds wire.EntryKind) error {
+	if kinds == 0 || m.id.FoundersKinds != 0 || m.id.Role == wire.RoleFounder {
 		return nil
 	}
-	m.id.Founding = kinds
+	m.id.FoundersKinds = kinds
 	if m.id.Role == wire.RoleUndecided {
 		return nil // it is stored with the role
 	}
@@ -287,32 +309,30 @@ func (m *Member) receiveReply(from kv.NodeID, known kv.Incarnation) error {
 // decide makes an undecided node a founder once enough peers have answered. A node that
 // belongs to no Raft group always becomes a replacement: it has never voted.
 func (m *Member) decide() error {
-	if m.id.Role != wire.RoleUndecided {
-		return nil
-	}
-	if len(m.cfg.Groups) == 0 {
+	switch {
+	case m.id.Role != wire.RoleUndecided || !m.id.Founding.Exists():
+	case len(m.cfg.Groups) == 0:
 		return m.become(wire.RoleReplacement)
+	case HasWitnesses(m.cfg.Self.ID, m.cfg.Groups, m.isConfirmed):
+		return m.become(wire.RoleFounder)
 	}
-	if m.cfg.MustRejoin {
-		if len(m.confirmed) < len(m.cfg.Peers) {
-			return nil
-		}
-		return ErrNotRestored
-	}
-	for _, group := range m.cfg.Groups {
-		n := len(group)
-		quorum := n/2 + 1
-		clear := 0
+	return nil
+}
+
+// HasWitnesses reports whether each quorum of the groups that contains self contains a witness.
+func HasWitnesses(self kv.NodeID, groups [][]kv.NodeID, isWitness func(kv.NodeID) bool) bool {
+	for _, group := range groups {
+		n, witnesses := len(group), 0
 		for _, node := range group {
-			if node != m.cfg.Self.ID && m.isConfirmed(node) {
-				clear++
+			if node != self && isWitness(node) {
+				witnesses++
 			}
 		}
-		if clear < min(n-quorum+1, n-1) {
-			return nil
+		if quorum := n/2 + 1; witnesses < min(n-quorum+1, n-1) {
+			return false
 		}
 	}
-	return m.become(wire.RoleFounder)
+	return true
 }
 
 // become stores the role together with the data that depends on it (invariant 1).

@@ -14,6 +14,8 @@ import (
 
 const cluster kv.ClusterID = 9
 
+var founding = Founding{Directories: []Directory{{1, 1}}}
+
 // testCluster is a cluster of nodes with their directories.
 type testCluster struct {
 	t       *testing.T
@@ -22,8 +24,6 @@ type testCluster struct {
 	members map[kv.NodeID]*Member
 	// failed has the errors with which members stopped.
 	failed map[kv.NodeID]error
-	// rejoins is Config.MustRejoin.
-	rejoins bool
 }
 
 func newTestCluster(t *testing.T, size int) *testCluster {
@@ -52,11 +52,13 @@ func (s *testCluster) start(node kv.NodeID, incarnation kv.Incarnation) {
 	m, err := Open(Config{
 		Cluster: cluster, Self: wire.Node{ID: node, Incarnation: incarnation, Name: "n"},
 		Peers: peers, Groups: [][]kv.NodeID{s.group}, Engine: s.engines[node],
-		Bootstrap:  func(b engine.Batch) error { return b.Set([]byte("founded"), nil) },
-		Discard:    func(b engine.Batch) error { return b.Delete([]byte("restored")) },
-		MustRejoin: s.rejoins,
-		Logger:     slog.New(slog.DiscardHandler),
+		Bootstrap: func(b engine.Batch) error { return b.Set([]byte("founded"), nil) },
+		Discard:   func(b engine.Batch) error { return b.Delete([]byte("restored")) },
+		Logger:    slog.New(slog.DiscardHandler),
 	})
+	if err == nil {
+		err = m.Enter(founding, false)
+	}
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -172,6 +174,9 @@ func TestFoundingReleaseIsLearnedLater(t *testing.T) {
 			Cluster: cluster, Self: wire.Node{ID: 2, Incarnation: 20}, Peers: []kv.NodeID{1},
 			Kinds: 30, Engine: e,
 		})
+		if err == nil {
+			err = m.Enter(founding, false)
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -181,12 +186,12 @@ func TestFoundingReleaseIsLearnedLater(t *testing.T) {
 	if got := m.Identity().FoundingKinds(); got != 0 {
 		t.Fatalf("it takes the founders to know kinds up to %d", got)
 	}
-	greeting := &wire.Greeting{Node: wire.Node{ID: 1}, Reply: true, Founding: 25}
+	greeting := &wire.Greeting{Node: wire.Node{ID: 1}, Reply: true, FoundersKinds: 25}
 	if _, err := m.Receive(1, greeting); err != nil {
 		t.Fatal(err)
 	}
 	e = e.Crash(rand.New(rand.NewPCG(1, 1)))
-	if got := open().Greetings()[0].Message.Greeting.Founding; got != 25 {
+	if got := open().Greetings()[0].Message.Greeting.FoundersKinds; got != 25 {
 		t.Errorf("after a crash it tells %d, want 25", got)
 	}
 }
@@ -367,30 +372,24 @@ func TestAReplacementDiscardsWhatWasRestored(t *testing.T) {
 	wantRestored(1, true)
 }
 
-// A node without the restored backup can't found a cluster that begins with one; but a
-// node that lost its directory rejoins.
-func TestWhoDidNotRestoreFoundsNothing(t *testing.T) {
-	s := newTestCluster(t, 3)
-	for i := range 3 {
-		s.start(kv.NodeID(i+1), kv.Incarnation(i+10))
+// A founder that lost its directory never founds again, although the only peers that it reaches
+// have lost theirs too, and know nothing of it.
+func TestReplacementsAreNoWitnesses(t *testing.T) {
+	s := newTestCluster(t, 5)
+	for _, node := range s.group {
+		s.start(node, kv.Incarnation(10+node))
 	}
 	s.talk()
-	s.rejoins = true
-	s.wipe(3)
-	s.start(3, 33)
-	s.talk()
-	s.want(3, wire.RoleReplacement)
-
-	s = newTestCluster(t, 3)
-	s.start(1, 11)
-	s.start(2, 12)
-	s.rejoins = true
-	s.start(3, 13)
-	s.talk()
-	if err := s.failed[3]; !errors.Is(err, ErrNotRestored) {
-		t.Errorf("it goes on: %v", err)
+	s.wipe(1)
+	for _, node := range s.group[1:4] {
+		s.wipe(node)
+		s.start(node, kv.Incarnation(20+node))
+		s.talk()
 	}
-	s.want(1, wire.RoleFounder)
+	s.kill(5)
+	s.start(1, 21)
+	s.talk()
+	s.want(1, wire.RoleReplacement)
 }
 
 func TestDirectoriesOfOthersAreRefused(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/certs"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 )
@@ -53,7 +54,7 @@ func TestAllNodesMoveAtOnce(t *testing.T) {
 	var members []Member
 	for i, n := range c.nodes {
 		c.await("the node to store the map", func() error {
-			if m, err := keptMap(n.engine); err != nil || m == nil {
+			if m, err := lifecycle.KeptMap(n.engine); err != nil || m == nil {
 				return errors.Join(err, errors.New("it has not"))
 			}
 			return nil
@@ -175,7 +176,7 @@ func TestAllAddressesChangeBeforeRestarts(t *testing.T) {
 		}
 	}
 	c.await("n1 to store the map", func() error {
-		m, err := keptMap(c.nodes[0].engine)
+		m, err := lifecycle.KeptMap(c.nodes[0].engine)
 		if err != nil || m == nil || m.Node(3).Peer != addresses[2] {
 			return errors.Join(err, errors.New("it has not"))
 		}
@@ -210,7 +211,7 @@ func (c *testCluster) awaitAddresses(want ...string) {
 			continue
 		}
 		c.await(n.cfg.Name+" to store the addresses", func() error {
-			m, err := keptMap(n.engine)
+			m, err := lifecycle.KeptMap(n.engine)
 			if err != nil || m == nil {
 				return errors.Join(err, errors.New("it has no map"))
 			}
@@ -288,16 +289,6 @@ func TestMemberFindsMovedOnesByJoin(t *testing.T) {
 	c.start(2)
 	c.awaitAddresses(now...)
 	c.awaitAll()
-}
-
-func TestAddressOfJoinThatDoesNotHelp(t *testing.T) {
-	t.Parallel()
-	c, other := newTestCluster(t, 1, 1, DurabilityOS), newTestCluster(t, 1, 1, DurabilityOS)
-	c.awaitReady(0)
-	err := c.nodes[0].suggestMember(other.configs[0].Listen)
-	if !strings.Contains(fmt.Sprint(err), "belongs to another cluster") {
-		t.Errorf("got %v", err)
-	}
 }
 
 func TestCertificateLacksTheAddress(t *testing.T) {

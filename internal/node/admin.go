@@ -57,6 +57,8 @@ type newcomer struct {
 	name, peer string
 	// joins tells that the node itself asks, unnamed that nobody has chosen its name.
 	joins, unnamed bool
+	// as is the member that it claims to be, 0 if it may become a new one.
+	as kv.NodeID
 }
 
 // addNode returns the ID of a newcomer, and whether it got that only now.
@@ -70,6 +72,8 @@ func (a *clusterAdmin) addNode(
 		switch {
 		case err != nil:
 			return placement.Map{}, err
+		case node.as != 0 && (known == nil || known.ID != node.as):
+			return placement.Map{}, kv.Because(kv.ErrNodeNotFound, "%s was removed", name)
 		case known != nil && known.State == placement.NodeLeaving:
 			return placement.Map{}, kv.Because(kv.ErrNodeExists, "the node %s is leaving the "+
 				"cluster; wait until it has left, or take another name", known.Name)

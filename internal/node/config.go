@@ -2,6 +2,8 @@ package node
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -18,6 +20,7 @@ import (
 	"github.com/miruvor/miruvor/internal/control"
 	"github.com/miruvor/miruvor/internal/directio"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/storage"
@@ -67,8 +70,11 @@ type Cluster struct {
 	// MayFound lets the node found the cluster with the other Members if no node of
 	// Join lets it in.
 	MayFound bool
-	// Reachable tells that other machines can connect to the node. If it founds a cluster alone, it
-	// then waits a moment for the nodes of one that it has founded before.
+	// MustExist keeps a new directory from founding a cluster. The node joins through Join, or
+	// through the other Members if their cluster lists it.
+	MustExist bool
+	// Reachable is true if other machines can connect to the node. Before it founds a cluster, it
+	// then waits a moment for the nodes of an earlier one.
 	Reachable bool
 	// Unnamed tells that the node has DefaultName because it was given none.
 	Unnamed bool
@@ -333,6 +339,23 @@ func (cl Cluster) id() kv.ClusterID {
 		}
 	}
 	return kv.ClusterID(h.Sum64())
+}
+
+// tokenHash returns lifecycle.Settings.Token.
+func (cl Cluster) tokenHash() uint64 {
+	if cl.Token == "" {
+		return 0
+	}
+	sum := sha256.Sum256([]byte(cl.Token))
+	return binary.BigEndian.Uint64(sum[:]) | 1
+}
+
+// listsFounders reports whether Members describe a cluster. Those of a node that only joins don't.
+func (cl Cluster) listsFounders() bool { return len(cl.Join) == 0 || cl.MayFound }
+
+// listMembers returns the members as text.
+func (cl Cluster) listMembers() string {
+	return lifecycle.ListMembers(lifecycle.Listed(cl.nodes()))
 }
 
 // readable returns a shape with its split points as text.

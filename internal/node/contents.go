@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/raftlog"
@@ -182,7 +183,7 @@ func newestMap(e engine.Reader) (placement.Map, error) {
 	if err != nil && !errors.Is(err, engine.ErrNotFound) {
 		return stored, err
 	}
-	kept, err := keptMap(e)
+	kept, err := lifecycle.KeptMap(e)
 	switch {
 	case err != nil:
 		return stored, err

@@ -15,10 +15,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/storage"
-	"github.com/miruvor/miruvor/internal/transport"
 )
 
 const (
@@ -26,6 +26,8 @@ const (
 	fileLock        = "LOCK"
 	dirEngine       = "engine"
 	dirLog          = "log"
+	// dirEtcd is where etcd keeps its data.
+	dirEtcd = "member"
 	// unfinished is the suffix of a file that is being written.
 	unfinished = ".new"
 )
@@ -74,7 +76,7 @@ type directory struct {
 
 // openDirectory locks the directory and checks that it fits c, which prepareRename has
 // returned. It changes nothing in a directory that it refuses. A new one needs a call of
-// initialize.
+// assign.
 func openDirectory(c Config) (d *directory, isNew bool, err error) {
 	fresh := describeNew(c, c.Cluster.id())
 	if c.Durability == DurabilityMemory {
@@ -97,18 +99,21 @@ func openDirectory(c Config) (d *directory, isNew bool, err error) {
 	return d, found == nil, nil
 }
 
-// initialize describes a new directory. joined is nil if its node founds a cluster.
-func (d *directory) initialize(joined *transport.Joined) error {
-	if joined != nil {
-		d.desc.Format, d.desc.Cluster, d.desc.Node = formatNodes, joined.Cluster, joined.Node
+// assign records durably to which cluster and node the directory belongs.
+func (d *directory) assign(c Config, to *lifecycle.Description, isNew bool) error {
+	if !isNew && d.desc.Cluster == to.Cluster && d.desc.Node == to.Node {
+		return nil
+	}
+	if d.desc.Cluster, d.desc.Node = to.Cluster, to.Node; to.Node != 0 {
+		if !c.Cluster.MayFound { // its settings may list other nodes than the founders
+			c.Cluster.Members = []Member{{Name: c.Name}}
+		}
+		d.desc.Format, d.desc.Shape = formatNodes, c.Cluster.shape()
 	}
 	if d.lock == nil {
 		return nil // in memory
 	}
-	if err := d.describe(); err != nil {
-		return explainOpen(d.path, err)
-	}
-	return nil
+	return d.describe()
 }
 
 // describeNew describes a new directory of c's node.
@@ -144,7 +149,8 @@ func readOwnDescription(c Config) (*description, error) {
 	case found == nil:
 		return nil, refuseForeign(c.hooks.fs, c.Dir)
 	}
-	return found, cmp.Or(found.matches(c), refuseDiverged(c.hooks.fs, c.Dir))
+	return found, cmp.Or(refuseEtcdData(c.hooks.fs, c.Dir), found.matches(c),
+		refuseDiverged(c.hooks.fs, c.Dir))
 }
 
 // prepare creates the directory if it is missing, locks it, and makes it private.
@@ -258,24 +264,35 @@ func refuseForeign(files vfs.FS, dir string) error {
 	// Empty parts may be separate volumes, mounted for a new node.
 	isPart := func(name string) bool { return name == dirLog || name == dirEngine }
 	others := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		return isPart(name) && isEmptyDir(files, files.PathJoin(dir, name))
+		return (isPart(name) || name == dirEtcd) && isEmptyDir(files, files.PathJoin(dir, name))
 	})
 	if slices.ContainsFunc(others, isPart) &&
 		slices.Contains(names, dirLog) && slices.Contains(names, dirEngine) {
 		return fmt.Errorf("%w: data: %s at offset 0: the file is missing",
 			kv.ErrCorrupt, files.PathJoin(dir, fileDescription))
 	}
+	if err := refuseEtcdData(files, dir); err != nil {
+		return err
+	}
 	for _, name := range others {
-		if name == "member" {
-			return kv.Invalid("data: %s holds the data of an etcd: give an empty directory, and "+
-				"copy the keys with miruvor import while that etcd runs", dir)
-		}
 		if name != fileLock && name != fileDescription+unfinished {
 			return kv.Invalid("data: %s holds %q but no %s, so it is not a node's data directory: "+
 				"give an empty directory, or one that does not exist", dir, name, fileDescription)
 		}
 	}
 	return nil
+}
+
+// refuseEtcdData refuses a directory with data of etcd in it. Runbooks for etcd put a restored
+// snapshot there, and a node that ignored it would serve the data from before the restore.
+func refuseEtcdData(files vfs.FS, dir string) error {
+	path := files.PathJoin(dir, dirEtcd)
+	if _, err := files.Stat(path); errors.Is(err, fs.ErrNotExist) || isEmptyDir(files, path) {
+		return nil
+	}
+	return kv.Invalid("data: %s holds the data of an etcd, in %s, which the node would not read. "+
+		"To use that data, give its snapshot (etcdctl snapshot save) to miruvor restore, with a "+
+		"new data directory. To start without it, move %[2]s away", dir, path)
 }
 
 // make creates the directory durably. An existing one may be from a process that was

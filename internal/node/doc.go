@@ -4,7 +4,7 @@
 //
 // It owns the data directory, the clock, every goroutine of a running node, and their
 // order of starting and stopping. The rules of consistency are in packages replica,
-// oracle, member and worker, which the simulator runs too.
+// oracle, lifecycle, member and worker, which the simulator runs too.
 //
 //	Range, Txn ──> inbox ─┐                  ┌─> transport ──> peers
 //	peers ──> transport ──┼─> thread: worker ┼─> writer (log, one fsync for all)
@@ -16,7 +16,7 @@
 //	store           requests of clients, and their limits
 //	threads         one worker each
 //	hub             the watches
-//	membership      greetings between the nodes; this node's role
+//	membership      founds, joins and leaves, as package lifecycle decides
 //	mapKeeper       follows the shard map, and changes it on the system shard's leader
 //	clusterAdmin    changes of the map that administrators ask for
 //	statusRounds    the status of all nodes

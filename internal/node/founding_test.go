@@ -1,12 +1,12 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -26,12 +26,12 @@ func (c *testCluster) startEmptyAsking(i int, asked ...int) {
 	c.start(i)
 }
 
-// awaitKnown waits until a node has a directory of another one on record.
-func (c *testCluster) awaitKnown(i int, other kv.NodeID) {
+// awaitMissing waits until a new directory has met all founders but some.
+func (c *testCluster) awaitMissing(i int, names string) {
 	c.t.Helper()
-	c.await("a greeting", func() error {
-		if recorded := c.nodes[i].membership.state().recorded; recorded[other] == 0 {
-			return fmt.Errorf("n%d knows only %v", i+1, recorded)
+	c.await("the founders to meet", func() error {
+		if waiting := c.status(i).Waiting; !strings.HasPrefix(waiting, names+" to start") {
+			return errors.New("it waits for " + waiting)
 		}
 		return nil
 	})
@@ -54,9 +54,8 @@ func TestFounderEmptiedBeforeFounding(t *testing.T) {
 				Config{Durability: DurabilityOS})
 			c.start(test.witness)
 			c.start(0)
-			c.awaitKnown(test.witness, 1)
+			c.awaitMissing(test.witness, fmt.Sprintf("n%d, n%d", test.late[0]+1, test.late[1]+1))
 			c.startEmptyAsking(0, test.witness)
-			c.awaitRole(0, wire.RoleReplacement)
 			for _, i := range test.late {
 				c.startEmptyAsking(i, 0)
 			}
@@ -67,8 +66,8 @@ func TestFounderEmptiedBeforeFounding(t *testing.T) {
 }
 
 // TestLostNodesJoinRecoveredCluster: the lost nodes still have the settings of founders. n3 starts
-// before the recovered node, so that it begins to found the old cluster. It can't tell the new one
-// from a stranger's, and joins only with an empty directory.
+// before the recovered node, so that it begins to found the old cluster. It stops when it finds
+// the new one, and joins at its next start.
 func TestLostNodesJoinRecoveredCluster(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
@@ -85,12 +84,9 @@ func TestLostNodesJoinRecoveredCluster(t *testing.T) {
 	c.startEmptyAsking(2, 0)
 	c.start(0)
 	c.awaitReady(0)
+	awaitFailure(t, c.nodes[2])
 	c.stop(2)
 	c.start(2)
-	if nodes := c.status(0).Nodes; len(nodes) != 1 {
-		t.Errorf("n3 has made itself a member of another cluster: %+v", nodes)
-	}
-	c.startEmptyAsking(2, 0)
 	c.awaitReady(2)
 	c.startEmptyAsking(1, 0)
 	c.awaitAll()
@@ -100,7 +96,7 @@ func TestLostNodesJoinRecoveredCluster(t *testing.T) {
 }
 
 // TestEmptiedNodeFindsItsNewID: n3 has left and joined again, and then starts empty while the
-// others are down. They refuse it under the ID that its settings give.
+// others are down. It runs under the ID that its settings give until it finds them.
 func TestEmptiedNodeFindsItsNewID(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
@@ -122,7 +118,7 @@ func TestEmptiedNodeFindsItsNewID(t *testing.T) {
 	c.startEmptyAsking(2, 0)
 	c.start(0)
 	c.start(1)
-	if text := awaitFailure(t, c.nodes[2]); !strings.Contains(text, "has left the cluster") {
+	if text := awaitFailure(t, c.nodes[2]); !strings.Contains(text, "and it joins") {
 		t.Errorf("n3 ends with %q", text)
 	}
 	c.stop(2)
@@ -137,11 +133,8 @@ func TestRestartedFounderStillFounds(t *testing.T) {
 	t.Parallel()
 	c := planCluster(t, 4, Cluster{Shards: 1, Replicas: 3}, Config{Durability: DurabilityOS})
 	c.start(3)
-	c.stop(3) // after a restart it assumes that the cluster may have data
-	c.start(3)
-	c.awaitRole(3, wire.RoleReplacement)
 	c.startEmptyAsking(0, 3)
-	c.awaitKnown(3, 1)
+	c.awaitMissing(3, "n2, n3")
 	c.stop(0)
 	for i := range 3 {
 		c.start(i)
@@ -170,28 +163,24 @@ func TestLostFounderJoins(t *testing.T) {
 		c.startEmptyAsking(i, 4)
 		c.awaitReady(i)
 		c.awaitKeys(i, before)
-		if c.nodes[i].mayJoinLate() {
+		if c.nodes[i].membership.role() != wire.RoleReplacement {
 			t.Errorf("n%d has not joined", i+1)
 		}
 	}
 }
 
-// TestEmptiedMemberAwaitsNoFounder: n2 has lost its record of n1 with its directory. It must not
-// let n1 found again, also after a restart at which it meets nobody.
-func TestEmptiedMemberAwaitsNoFounder(t *testing.T) {
+// TestEmptiedMemberIsNoWitness: n2 has lost its record of n1 with its directory. It must not let n1
+// found again, also after a restart at which it meets nobody.
+func TestEmptiedMemberIsNoWitness(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
 	c.stop(0)
 	c.startEmptyAsking(1)
 	c.awaitRole(1, wire.RoleReplacement)
-	if c.nodes[1].awaitsFounder(1) {
-		t.Error("n2 awaits n1, although it has met n3")
-	}
 	c.stop(2)
 	c.stop(1)
 	c.start(1)
-	if c.nodes[1].awaitsFounder(1) {
-		t.Error("n2 awaits n1 after a restart")
-	}
+	c.startEmptyAsking(0)
+	c.awaitRole(0, wire.RoleReplacement)
 }

@@ -4,11 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/member"
-	"github.com/miruvor/miruvor/internal/recovery"
-	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/transport"
 	"github.com/miruvor/miruvor/internal/watch"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -20,42 +19,33 @@ type handler struct{ n *Node }
 
 var _ transport.Handler = handler{}
 
-// Hello implements transport.Handler. The transport has checked the cluster and the
-// node's ID.
+// enterWait is how long a handshake waits for a new directory to enter the cluster of the peer.
+const enterWait = 500 * time.Millisecond
+
+// Hello implements transport.Handler.
 func (h handler) Hello(hello *wire.Hello) error {
-	peer := hello.Node
-	if h.n.membership.lost.Has(peer.ID, peer.Incarnation) || h.n.shards.Map().IsGone(peer.ID) {
-		return transport.ErrRemoved
+	select {
+	case <-h.n.membership.entered:
+	case <-h.n.stopping.Done():
+	case <-time.After(enterWait):
 	}
-	if err := h.stopIfLost(member.Recovered(hello.Recovered)); err != nil {
+	state := h.n.membership.state()
+	state.Map = h.n.shards.Map()
+	switch err := state.Admit(hello); {
+	case errors.Is(err, lifecycle.ErrPeerRemoved):
+		return transport.ErrRemoved
+	case err != nil:
 		return err
 	}
-	h.n.mapKeeper.checkPeer(peer)
-	return nil
-}
-
-// stopIfLost stops the node if it has a copy from before the recovery of one of some shards. A
-// directory that has taken the place of a lost one has none.
-func (h handler) stopIfLost(shards member.Recovered) error {
-	if h.n.membership.role() == wire.RoleUndecided {
-		return nil // it discards what was restored into it
+	if err := state.CheckRecovered(hello, h.n.engine); err != nil {
+		h.n.fail(err)
+		return fmt.Errorf("%s runs with data from before a recovery, and stops", h.n.cfg.Name)
 	}
-	for shard, epoch := range shards.All() {
-		if shard == member.AllShards {
-			if err := recovery.CheckApplied(h.n.engine, epoch); err != nil {
-				h.n.fail(err)
-				return fmt.Errorf("%s has not applied the recovery plan, and stops", h.n.cfg.Name)
-			}
-		}
-		switch d, last, err := replica.Stored(h.n.engine, shard); {
-		case errors.Is(err, replica.ErrNoState):
-		case err != nil:
-			return err
-		case last != 0 && d.MemberEpoch < epoch:
-			h.Removed()
-			// Not ErrRemoved, which would stop the peer.
-			return fmt.Errorf("%s runs with a lost data directory, and stops", h.n.cfg.Name)
-		}
+	// The peer may have just joined, and the announcement of that map may be lost.
+	if threads := h.n.threads.get(); len(threads) > 0 && !state.Knows(hello.Node.ID) {
+		threads[0].inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
+			w.RefreshMap(now)
+		}})
 	}
 	return nil
 }
@@ -65,13 +55,8 @@ func (h handler) Recovered(without kv.NodeID) string {
 	return string(h.n.membership.lost.Without(without))
 }
 
-// Removed implements transport.Handler. One peer's word is enough, since nothing takes a
-// removal back.
-func (h handler) Removed() { h.n.fail(errRemoved) }
-
-var errRemoved = kv.Because(ErrRemoved, "the node has left the cluster, or miruvor recover has "+
-	"taken it as lost: it can't run with this data directory any more. To have it join again, "+
-	"start it with an empty one, and with --join")
+// Removed implements transport.Handler.
+func (h handler) Removed() { h.n.fail(lifecycle.ErrDropped) }
 
 // Receive implements transport.Handler.
 func (h handler) Receive(from kv.NodeID, msgs []wire.Message) { h.n.dispatch(from, msgs) }

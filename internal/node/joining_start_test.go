@@ -16,7 +16,9 @@ import (
 
 	"github.com/miruvor/miruvor/internal/faultfs"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/transport"
 	"github.com/miruvor/miruvor/internal/wire"
 )
 
@@ -139,7 +141,7 @@ func TestStatusTellsUnmetNodes(t *testing.T) {
 	down := c.join("n4")
 	c.awaitAll()
 	c.await("n1 to meet n4", func() error {
-		if c.nodes[0].membership.state().recorded[4] == 0 {
+		if c.nodes[0].membership.state().Met[4] == 0 {
 			return errors.New("it has not")
 		}
 		return nil
@@ -237,7 +239,7 @@ func TestRemovedNodeIsToldSo(t *testing.T) {
 		return nil
 	})
 	c.start(gone)
-	if text := awaitFailure(t, c.nodes[gone]); text != errRemoved.Error() {
+	if text := awaitFailure(t, c.nodes[gone]); text != lifecycle.ErrDropped.Error() {
 		t.Errorf("it ends with %q", text)
 	}
 }
@@ -266,7 +268,7 @@ func TestPowerLossAfterFirstJoin(t *testing.T) {
 	c := &testCluster{t: t, nodes: []*Node{n}}
 	defer c.stop(0) // reports a failure of the node
 	c.await("the map with n2", func() error {
-		err := handler{n}.Hello(&wire.Hello{Node: peer})
+		err := handler{n}.Hello(n.helloOf(peer))
 		if err != nil || n.shards.Map().Node(peer.ID) == nil {
 			return errors.Join(err, errors.New("it is not applied"))
 		}
@@ -280,11 +282,15 @@ func TestRemovedBeforeItHadJoined(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 1, 1, DurabilityOS)
 	c.awaitAll()
-	dir, joined, err := openAndJoin(t.Context(), c.configs[c.planJoin("n2")].withDefaults())
-	if err != nil {
+	cfg := c.configs[c.planJoin("n2")].withDefaults()
+	joined, failed := transport.AskToJoin(t.Context(), cfg.askOptions(), cfg.Cluster.Join[0], false)
+	dir, _, err := openDirectory(cfg)
+	if err := errors.Join(failed, err); err != nil {
 		t.Fatal(err)
 	}
-	err = errors.Join(dir.Close(), c.nodes[0].RemoveNode(t.Context(), joined.Node))
+	ids := &lifecycle.Description{Cluster: joined.Cluster, Node: joined.Node}
+	err = errors.Join(dir.assign(cfg, ids, true), dir.Close(),
+		c.nodes[0].RemoveNode(t.Context(), joined.Node))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -305,8 +311,7 @@ func TestRemovedBeforeItHadJoined(t *testing.T) {
 func TestLateFoundersFound(t *testing.T) {
 	t.Parallel()
 	c := planCluster(t, 5, Cluster{Shards: 1, Replicas: 3}, Config{Durability: DurabilityOS})
-	c.start(4) // it has no shard, so it waits for nobody
-	c.awaitRole(4, wire.RoleReplacement)
+	c.start(4) // it has no shard
 	for i := range 4 {
 		c.configs[i].Cluster.Join = []string{c.configs[4].Listen}
 		c.configs[i].Cluster.MayFound = true
@@ -356,7 +361,7 @@ func TestLateFounderOfRestoredClusterJoins(t *testing.T) {
 	c.awaitAll()
 }
 
-// The first node of a cluster without disks is restarted while the others refuse it. It does not
+// The first node of a cluster without disks is restarted while there is no majority. It does not
 // begin a second cluster. And a node that is leaving does not come back.
 func TestRefusedMemoryNodeStaysOut(t *testing.T) {
 	t.Parallel()
@@ -372,18 +377,15 @@ func TestRefusedMemoryNodeStaysOut(t *testing.T) {
 	next.System.Epoch, next.Nodes = m.Version()+1, slices.Clone(m.Nodes)
 	next.Node(2).State = placement.NodeLeaving
 	left.shards.Offer(&next)
-	for i, want := range map[int]error{0: context.DeadlineExceeded, second: ErrRemoved} {
-		cfg := c.configs[i]
-		cfg.Cluster.Join, cfg.Cluster.MayFound = []string{c.configs[third].Listen}, i == 0
-		if i == 0 {
-			cfg.Listen = freeAddr(t) // a new address needs the system shard's leader
-		}
-		wait := map[int]time.Duration{0: 3 * foundingPause, second: time.Minute}[i]
-		ctx, cancel := context.WithTimeout(t.Context(), wait)
-		n, err := StartContext(ctx, cfg)
-		if cancel(); !errors.Is(err, want) {
-			t.Errorf("%s starts with the error %v, want %v", cfg.Name, err, want)
-		}
-		c.nodes[i] = n
+	for _, i := range []int{0, second} {
+		cl := &c.configs[i].Cluster
+		cl.Join, cl.MayFound = []string{c.configs[third].Listen}, i == 0
+	}
+	c.configs[0].Listen = freeAddr(t) // a new address needs the system shard's leader
+	c.start(0)
+	c.awaitRole(0, wire.RoleReplacement)
+	var err error
+	if c.nodes[second], err = Start(c.configs[second]); !errors.Is(err, ErrRemoved) {
+		t.Errorf("n2 starts with the error %v", err)
 	}
 }

@@ -165,6 +165,12 @@ func TestNodeStaysReadyWhileItGetsShards(t *testing.T) {
 	}
 }
 
+// helloOf returns the hello of another node of n's cluster.
+func (n *Node) helloOf(peer wire.Node) *wire.Hello {
+	own := n.membership.state()
+	return &wire.Hello{Cluster: own.Cluster, Founding: own.Founding.Encode(), Node: peer}
+}
+
 // TestNewcomersAreMet: a node without a copy of the system shard learns of others that have
 // joined as soon as they greet it, also without an announcement of the map. It asks for newer
 // maps by itself, but only every three seconds, and refuses them until then.
@@ -186,7 +192,7 @@ func TestNewcomersAreMet(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.await("n4 to learn of "+peer.Name, func() error {
-			if err := (handler{n}).Hello(&wire.Hello{Node: peer}); err != nil {
+			if err := (handler{n}).Hello(n.helloOf(peer)); err != nil {
 				return err
 			}
 			if n.shards.Map().Node(peer.ID) == nil {
@@ -295,7 +301,7 @@ func TestChangesBuildOnThoseOfOtherNodes(t *testing.T) {
 }
 
 // TestRemovedWhileCutOff: a node is removed and forgotten before it hears of that, as if
-// the network had cut it off. It ends when the others refuse it for long enough.
+// the network had cut it off. It ends when the others refuse it.
 func TestRemovedWhileCutOff(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
@@ -318,17 +324,9 @@ func TestRemovedWhileCutOff(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.await("n4 to end", func() error {
-		select {
-		case <-n.Failed(): // it has heard of it all the same
-			return nil
-		default:
-		}
-		if n.membership.checkRefusals(time.Now().Add(lateRefusalGrace)) != nil {
-			return nil
-		}
-		return errors.New("it goes on")
-	})
+	if text := awaitFailure(t, n); !strings.Contains(text, "has left the cluster") {
+		t.Errorf("it ends with %q", text)
+	}
 }
 
 // loadUntilFailed puts keys through a node until that fails, and returns the failure.

@@ -1,14 +1,13 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
@@ -29,20 +28,11 @@ type mapKeeper struct {
 	announced atomic.Bool
 	// confirmed means that the leader of the system shard has told its map since the start.
 	confirmed atomic.Bool
-	// foundsAlone means that this start begins a cluster of one node, and foundedAgain that this
-	// cluster has turned out to exist already.
-	foundsAlone  bool
-	foundedAgain atomic.Bool
 	// nameWaitsFor is the last logged reason why the map does not have the node's new name.
 	nameWaitsFor string
-
-	// mu guards unknown.
-	mu      sync.Mutex
-	unknown map[kv.NodeID]unknownNode
 }
 
-// follow applies a new shard map: it updates the peers, and checks whether this node
-// still belongs to the cluster.
+// follow applies a new shard map: it updates the peers, and stores the map.
 func (k *mapKeeper) follow() error {
 	m := k.shards.Map()
 	follow := m.Version() > k.version
@@ -52,11 +42,11 @@ func (k *mapKeeper) follow() error {
 	}
 	self := m.Node(k.self.ID)
 	if self == nil || self.State == placement.NodeGone {
-		return errLeft
+		return nil // the node stops (package lifecycle)
 	}
 	k.setPeers(m)
 	// node.json comes last: a node that has it needs the map to start.
-	if err := keepMap(k.engine, m); err != nil {
+	if err := lifecycle.KeepMap(k.engine, m); err != nil {
 		return err
 	}
 	if err := k.dir.followMap(k.self.ID); err != nil {
@@ -114,23 +104,14 @@ func (k *mapKeeper) finishLeaving(ctx context.Context) {
 	}
 }
 
-// leavePause is how long a node has to end before the others remove it from the map
-// (hasLeft).
+// leavePause is how long a node has to end before the others remove it from the map.
 const leavePause = 5 * followPause
 
-// ErrRemoved is the cause of a node's end if it is no member of its cluster any more.
-var ErrRemoved = kv.Invalid("the node was removed")
-
-var errLeft = kv.Because(ErrRemoved, "the node has left the cluster, and its data directory is "+
-	"of no use any more. To have it join again, start it with an empty one, and with --join")
-
-// hasLeft reports whether the node was removed and has no replica any more. It then
-// ends, before the others drop it from the map: until then it can finish the requests
-// of its clients, which then use other nodes.
-func (k *mapKeeper) hasLeft() bool {
+// isDrained reports whether the node is leaving, and has no replica any more.
+func (k *mapKeeper) isDrained() bool {
 	m, threads := k.shards.Map(), k.threads.get()
 	self := m.Node(k.self.ID)
-	if self == nil || self.State != placement.NodeLeaving || len(threads) == 0 || m.PlansMerge() {
+	if self == nil || self.State != placement.NodeLeaving || len(threads) == 0 {
 		return false
 	}
 	held := 0
@@ -166,11 +147,8 @@ func (k *mapKeeper) run() {
 		case <-k.stopping.Done():
 			return
 		}
-		err := k.follow()
-		if err == nil && k.hasLeft() {
-			err = errLeft
-		}
-		if err != nil {
+		k.membership.drained.Store(k.isDrained())
+		if err := k.follow(); err != nil {
 			k.fail(err)
 			return
 		}
@@ -250,53 +228,4 @@ func (k *mapKeeper) noteAnnounced() {
 func (k *mapKeeper) runsAt(address string) bool {
 	return address == k.cfg.AdvertisePeer ||
 		k.cfg.Cluster.PeerFromMembers && address == k.cfg.Listen
-}
-
-// unknownNodeGrace is how long the leader of the system shard accepts a node that its
-// map does not have: another leader may have let it join, and this one not know yet
-// that it was deposed.
-const unknownNodeGrace = 5 * time.Second
-
-// checkPeer handles the first message of a peer. If the map does not list the peer, it has
-// just joined, and there is a newer map. If the map never lists it, this node has lost its
-// directory and started a second cluster: it stops.
-func (k *mapKeeper) checkPeer(peer wire.Node) {
-	m := k.shards.Map()
-	known := m.Node(peer.ID)
-	if known == nil && slices.ContainsFunc(k.nodes(), func(o wire.Node) bool {
-		return o.ID == peer.ID
-	}) {
-		return
-	}
-	if k.foundsAlone && k.threads.get() == nil { // so it has let nobody join
-		k.stopAsFoundedAgain(peer)
-		return
-	}
-	k.mu.Lock()
-	since := cmp.Or(k.unknown[peer.ID].since, time.Now())
-	if known == nil {
-		k.unknown[peer.ID] = unknownNode{since: since, address: peer.Peer}
-	}
-	k.mu.Unlock()
-	// A leader of an earlier version announces no map, and an announcement may be lost.
-	if threads := k.threads.get(); known == nil && len(threads) > 0 {
-		threads[0].inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
-			w.RefreshMap(now)
-		}})
-	}
-	m = k.shards.Map()
-	if known != nil || len(m.Nodes) > 0 || k.Standing().Leader != k.self.ID {
-		return
-	}
-	if (len(m.System.Nodes) == 1 || time.Since(since) > unknownNodeGrace) && k.hasFirstMap() {
-		k.stopAsFoundedAgain(peer)
-	}
-}
-
-// hasFirstMap reports whether the system shard confirms that its map lists no nodes. After a
-// crash, a node leads before it has applied its log, which may have a later map.
-func (k *mapKeeper) hasFirstMap() bool {
-	ctx, cancel := context.WithTimeout(k.stopping, maintainPause)
-	defer cancel()
-	return k.cluster.RefreshMap(ctx) == nil && len(k.shards.Map().Nodes) == 0
 }

@@ -1,51 +1,62 @@
 package node
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
 	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/member"
+	"github.com/miruvor/miruvor/internal/transport"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 )
 
-// membership exchanges greetings with the peers, until the node knows its role and as
-// long as it runs. It has a goroutine of its own, since a greeting may flush the engine.
+// membership runs the node's lifecycle.Machine, and exchanges its greetings with the peers. It has
+// a goroutine of its own, since the machine may flush the engine.
 type membership struct {
 	*resources
-	// received has the greetings that run has not handled yet.
+	// received and heard have the greetings and hellos that run has not handled yet.
 	received chan greeting
-	// changes has the calls of member by other goroutines.
-	changes chan func()
-	// member flushes the engine, so after open only run uses it.
-	member *member.Member
+	heard    chan wire.Hello
+	// calls has the calls of machine by other goroutines.
+	calls chan func()
+	// After open, only run uses machine.
+	machine *lifecycle.Machine
 	// lost is member.Lost, which never changes.
 	lost member.Lost
 	// restarted says that the node had its role before this start.
 	restarted bool
-	// metHolder says that a node of a shard has told its role since the start: the cluster may
-	// have data.
-	metHolder atomic.Bool
+	// joined is the answer by which the node joined at this start, or nil.
+	joined *transport.Joined
+	// entered is closed, and connected set, once the node has a founding and dials its peers.
+	entered   chan struct{}
+	connected bool
+	// drained is lifecycle.Status.Drained.
+	drained atomic.Bool
 
 	// mu guards published.
 	mu        sync.Mutex
 	published memberState
 }
 
-// memberState is a copy of what the member knows. It is replaced, and never changed.
+func newMembership(r *resources) *membership {
+	return &membership{
+		resources: r, calls: make(chan func()), entered: make(chan struct{}),
+		received: make(chan greeting, receivedMax), heard: make(chan wire.Hello, MembersMax),
+	}
+}
+
+// memberState is a copy of what the machine knows. It is replaced, and never changed.
 type memberState struct {
+	lifecycle.State
 	identity member.Identity
 	peers    map[kv.NodeID]member.Peer
-	recorded map[kv.NodeID]kv.Incarnation
 	clients  map[kv.NodeID]string
-	// waiting are the peers whose answer an undecided node needs.
-	waiting []kv.NodeID
+	// unconfirmed are the peers whose answer an undecided node needs.
+	unconfirmed []kv.NodeID
 }
 
 // greeting is a greeting with its sender.
@@ -57,11 +68,8 @@ type greeting struct {
 // receivedMax bounds the greetings that wait. More are dropped: peers repeat them.
 const receivedMax = 1024
 
-// The pause between two rounds of greetings, before and after the node has its role.
-const (
-	greetPauseUndecided = 100 * time.Millisecond
-	greetPause          = time.Second
-)
+// greetPause is the time between two rounds of greetings. An undecided node greets at each step.
+const greetPause = time.Second
 
 // state returns what the member knew after its last call. It does not wait for a flush.
 func (m *membership) state() memberState {
@@ -72,10 +80,10 @@ func (m *membership) state() memberState {
 
 // publish updates the state after a call of the member.
 func (m *membership) publish() {
+	mb := m.machine.Member()
 	state := memberState{
-		identity: m.member.Identity(), peers: maps.Clone(m.member.Peers()),
-		recorded: maps.Clone(m.member.Recorded()), clients: maps.Clone(m.member.Clients()),
-		waiting: m.member.Waiting(),
+		State: m.machine.State(), identity: mb.Identity(), peers: maps.Clone(mb.Peers()),
+		clients: maps.Clone(mb.Clients()), unconfirmed: mb.Waiting(),
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -86,16 +94,11 @@ func (m *membership) role() wire.Role { return m.identity().Role }
 
 func (m *membership) identity() member.Identity { return m.state().identity }
 
-// change has run call f, and waits for that. It reports false if the node stops before.
-func (m *membership) change(f func(*member.Member)) bool {
+// call has the machine's goroutine call f, and waits. It reports false if the node stops before.
+func (m *membership) call(f func()) bool {
 	done := make(chan struct{})
-	call := func() {
-		f(m.member)
-		m.publish()
-		close(done)
-	}
 	select {
-	case m.changes <- call:
+	case m.calls <- func() { f(); close(done) }:
 		<-done
 		return true
 	case <-m.stopping.Done():
@@ -103,29 +106,54 @@ func (m *membership) change(f func(*member.Member)) bool {
 	}
 }
 
+// change is call, for a change of the member.
+func (m *membership) change(f func(*member.Member)) bool {
+	return m.call(func() {
+		f(m.machine.Member())
+		m.publish()
+	})
+}
+
 func (m *membership) setPeers(ids []kv.NodeID) {
 	m.change(func(mb *member.Member) { mb.SetPeers(ids) })
 }
 
-// run greets the peers and handles their greetings, until the node stops.
+// run passes events to the machine and carries out its steps, until the node stops.
 func (m *membership) run() {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
+	ticker := time.NewTicker(lifecycle.StepInterval)
+	defer ticker.Stop()
+	for greeted := time.Now(); ; {
+		var err error
 		select {
 		case g := <-m.received:
-			m.receive(g.from, g.Greeting)
-		case call := <-m.changes:
+			err = m.receive(g.from, g.Greeting)
+		case hello := <-m.heard:
+			err = m.machine.Heard(m.cfg.hooks.clock(), &hello)
+		case call := <-m.calls:
 			call()
-		case now := <-timer.C:
-			timer.Reset(m.greet())
-			if err := cmp.Or(m.checkCopies(now), m.checkRefusals(now)); err != nil {
-				m.fail(err)
-				return
+		case now := <-ticker.C:
+			if m.role() == wire.RoleUndecided || now.Sub(greeted) >= greetPause {
+				m.send(m.machine.Member().Greetings())
+				greeted = now
 			}
 		case <-m.stopping.Done():
 			return
 		}
+		if err == nil {
+			err = m.step()
+		}
+		if err != nil {
+			m.end(err)
+			return
+		}
+	}
+}
+
+// hear passes a hello to run. It does not block: the sender dials again.
+func (m *membership) hear(hello *wire.Hello) {
+	select {
+	case m.heard <- *hello:
+	default:
 	}
 }
 
@@ -137,38 +165,23 @@ func (m *membership) enqueue(from kv.NodeID, g *wire.Greeting) {
 	}
 }
 
-// greet sends a greeting to every peer, and returns the time until the next round.
-func (m *membership) greet() time.Duration {
-	for _, g := range m.member.Greetings() {
+func (m *membership) send(greetings []member.Greeting) {
+	for _, g := range greetings {
 		m.transport.Send(g.To, g.Message)
 	}
-	if m.member.Role() == wire.RoleUndecided {
-		return greetPauseUndecided
-	}
-	return greetPause
 }
 
 // receive handles a peer's greeting.
-func (m *membership) receive(from kv.NodeID, g *wire.Greeting) {
-	if !m.metHolder.Load() && g.Role != wire.RoleUndecided && m.shards.Map().HasReplica(from) {
-		m.metHolder.Store(true)
-	}
-	answers, err := m.member.Receive(from, g)
+func (m *membership) receive(from kv.NodeID, g *wire.Greeting) error {
+	before := m.role()
+	answers, err := m.machine.Receive(from, g)
 	m.publish()
-	for _, a := range answers {
-		m.transport.Send(a.To, a.Message)
-	}
-	switch {
-	case errors.Is(err, member.ErrReplaced):
-		m.fail(fmt.Errorf("%w. Start the node with that one. If %s is no copy, but the directory "+
-			"itself that was set aside or taken back, rename it to %[2]s.aside and run "+
-			"miruvor rebuild --undo %[2]s.aside. If it is an old copy, such as a snapshot, start "+
-			"the node with an empty directory; if most nodes have old copies, see "+
-			"miruvor recover --help first", err, m.dir.path))
-	case err != nil:
-		m.fail(fmt.Errorf("membership: %w", err))
+	m.send(answers)
+	if m.role() != before {
+		m.send(m.machine.Member().Greetings()) // the peers need its role to give it replicas
 	}
 	m.spreadPeers()
+	return err
 }
 
 // spreadPeers passes the incarnations of the peers to the workers. The lock keeps an older

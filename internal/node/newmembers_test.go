@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 )
@@ -39,22 +38,5 @@ func TestMajorityWithMemberThatJoinedMeanwhile(t *testing.T) {
 				t.Error("the node that was down does not have the last write")
 			}
 		})
-	}
-}
-
-// A node is left from a cluster that was founded again since, with the same ID.
-func TestMapOfEarlierClusterIsNotTaken(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1, 1, DurabilityOS)
-	c.awaitReady(0)
-	left := c.join("n2")
-	c.awaitAll()
-	c.stop(0)
-	c.configs[0].Dir, c.configs[0].Listen = t.TempDir(), freeAddr(t) // where n2 does not look
-	c.start(0)
-	c.awaitReady(0)
-	err := c.nodes[0].mapKeeper.takeMapAt(c.configs[left].Listen)
-	if !errors.Is(err, errNotRelated) {
-		t.Errorf("got %v", err)
 	}
 }

@@ -50,14 +50,6 @@ func Start(cfg Config) (*Node, error) { return StartContext(context.Background()
 // StartContext is Start. If ctx ends while the node asks to join a cluster, it returns the
 // cause. ctx has no effect on a node that has started.
 func StartContext(ctx context.Context, cfg Config) (*Node, error) {
-	n, err := startOnce(ctx, cfg)
-	if errors.Is(err, errJoinsLate) {
-		return startOnce(ctx, cfg)
-	}
-	return n, err
-}
-
-func startOnce(ctx context.Context, cfg Config) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -69,19 +61,13 @@ func startOnce(ctx context.Context, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	shards, err := cfg.Cluster.layout().Build()
+	// The directory comes first: a node that fails on it must not have become a member.
+	dir, isNew, err := openDirectory(cfg)
 	if err != nil {
 		return nil, err
-	}
-	dir, joined, err := openAndJoin(ctx, cfg)
-	if err != nil {
-		return nil, err
-	}
-	if dir.desc.Node != 0 {
-		shards.System.Epoch = 0 // loadMap gets the current map
 	}
 	n := newNode(&resources{
-		cfg: cfg, log: cfg.Logger, dir: dir, shards: placement.NewSource(&shards),
+		cfg: cfg, log: cfg.Logger, dir: dir,
 		measured: newMeasured(), stopped: make(chan struct{}),
 		failure: failure{
 			path: dir.path, failed: make(chan error, 1), engineDown: make(chan struct{}),
@@ -89,7 +75,7 @@ func startOnce(ctx context.Context, cfg Config) (*Node, error) {
 	})
 	opened := make(chan error, 1)
 	go func() {
-		err := n.open(ctx, joined)
+		err := n.open(ctx, isNew)
 		if err != nil {
 			err = errors.Join(explainOpen(cfg.Dir, err), n.close())
 		}
@@ -127,9 +113,7 @@ func newNode(r *resources) *Node {
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	n := &Node{resources: r}
 	n.space = &space{resources: r}
-	n.membership = &membership{
-		resources: r, received: make(chan greeting, receivedMax), changes: make(chan func()),
-	}
+	n.membership = newMembership(r)
 	n.store = &store{
 		resources: r, space: n.space, membership: n.membership,
 		limiters: newShardLimiters(r.cfg.RequestTimeout, r.cfg.MemoryBytes),
@@ -141,7 +125,6 @@ func newNode(r *resources) *Node {
 	n.clusterAdmin = &clusterAdmin{resources: r, node: n}
 	n.mapKeeper = &mapKeeper{
 		resources: r, membership: n.membership, cluster: n,
-		unknown:    map[kv.NodeID]unknownNode{},
 		rebalancer: rebalancer{resources: r, cluster: n, statuses: n.statuses},
 	}
 	n.space.isMapCurrent = n.mapKeeper.confirmed.Load
@@ -152,8 +135,6 @@ func newNode(r *resources) *Node {
 		turns: newTurns(),
 	}
 	n.backups = archive.NewScheduler(r.cfg.Backups, n, r.log)
-	r.shards.Subscribe(n.limiters.mapChanged)
-	r.shards.Subscribe(n.newShards.mapChanged)
 	return n
 }
 
@@ -167,67 +148,43 @@ func probe(address string) error {
 }
 
 // open builds the node from the bottom up.
-func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
-	if err := n.dir.complete(); err != nil {
+func (n *Node) open(ctx context.Context, isNew bool) error {
+	if err := n.membership.open(ctx, isNew); err != nil {
 		return err
 	}
-	// Opening the storage changes its files, so a node that is alone by its configuration asks
-	// before that. Others need the map to know.
-	alone := n.dir.desc.Node == 0 && len(n.cfg.Cluster.Members) == 1
-	if alone {
-		if err := n.refuseOtherCluster(); err != nil {
-			return err
-		}
-	}
-	if err := n.openStorage(); err != nil {
-		return err
-	}
-	if err := n.joinLate(ctx); err != nil {
-		return err
-	}
-	if err := n.loadMap(ctx, joined); err != nil {
-		return err
-	}
-	if len(n.shards.Map().Nodes) == 1 { // alone by the map: it was renamed, or has split a shard
-		if err := n.refuseOtherCluster(); err != nil {
-			return err
-		}
-	}
-	if err := n.membership.open(); err != nil {
-		return err
-	}
-	n.mapKeeper.foundsAlone = alone && !n.membership.restarted
+	n.shards = placement.NewSource(n.membership.state().Map)
+	n.shards.Subscribe(n.limiters.mapChanged)
+	n.shards.Subscribe(n.newShards.mapChanged)
 	_, err := transport.Listen(transport.Options{
-		Cluster: n.dir.desc.Cluster,
-		Origin:  n.dir.desc.origin(),
-		Members: n.listFounders(),
-		Self:    n.self,
-		Peers:   n.nodes(),
-		Listen:  n.cfg.Listen,
-		Limits:  transport.Limits{InboundMax: inboundMax(n.cfg.FilesMax, len(n.nodes()))},
-		Formats: wire.Formats{Min: member.Format, Max: member.Format},
-		Handler: handler{n},
-		Started: func(t *transport.Transport) { n.transport = t },
-		Answers: n.answers(),
-		TLS:     n.cfg.Cluster.TLS,
-		Logger:  n.log,
+		Cluster:  n.dir.desc.Cluster,
+		Origin:   n.dir.desc.origin(),
+		Founding: func() string { return n.membership.state().Founding.Encode() },
+		Self:     n.self,
+		Listen:   n.cfg.Listen,
+		Limits:   transport.Limits{InboundMax: inboundMax(n.cfg.FilesMax, len(n.nodes()))},
+		Formats:  wire.Formats{Min: member.Format, Max: member.Format},
+		Handler:  handler{n},
+		Started:  func(t *transport.Transport) { n.transport = t },
+		Answers: transport.Answers{
+			Join: n.join, Report: n.report, Heard: n.membership.hear, Authorize: n.authorizePeer,
+		},
+		TLS:    n.cfg.Cluster.TLS,
+		Logger: n.log,
 	})
 	if err != nil {
 		return err
 	}
-	n.former.isNew = joined != nil && joined.New
-	n.suggestAddresses()
-	for _, address := range n.cfg.Cluster.Join {
-		n.running.Go(func() { n.mapKeeper.findMember(address) })
+	if err := n.membership.step(); err != nil {
+		return n.dir.markIfForked(err)
 	}
-	if joined != nil { // it has told its address, and must not undo a move that follows
-		n.mapKeeper.noteAnnounced()
+	if joined := n.membership.joined; joined != nil {
+		n.former.isNew = joined.New
+		n.mapKeeper.noteAnnounced() // it has told its address, and must not undo a move
 	}
 	n.running.Go(n.membership.run)
 	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)
 	n.running.Go(n.mapKeeper.run)
-	n.running.Go(n.mapKeeper.findNewMembers)
 	n.running.Go(func() {
 		n.mapKeeper.confirmMap()
 		n.awaitFormerShards()
@@ -236,8 +193,4 @@ func (n *Node) open(ctx context.Context, joined *transport.Joined) error {
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(func() { n.backups.Run(n.stopping) })
 	return nil
-}
-
-func (n *Node) answers() transport.Answers {
-	return transport.Answers{Join: n.join, Map: n.mapKeeper.tellMap, Authorize: n.authorizePeer}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/replica"
 )
 
@@ -21,6 +22,26 @@ const (
 // the file or by a recovery. Otherwise a supervisor would start the node again and again, until
 // a snapshot has replaced its history.
 const fileDiverged = "DIVERGED"
+
+// forkNote is in the fileDiverged of the later side of a fork, and forkProblem explains it.
+const (
+	forkNote    = "founded again\n"
+	forkProblem = "the node has stopped because its cluster was begun anew while nodes of the " +
+		"earlier one still existed. It has none of their data, so miruvor recover belongs on one " +
+		"of them. To return to them, move this data directory aside, and start the node with " +
+		"--join. With this directory it can run only if they are stopped for good"
+)
+
+// markIfForked keeps the directory from starting again if the node ends as a fork. It returns the
+// cause of the end, with advice.
+func (d *directory) markIfForked(cause error) error {
+	if !errors.Is(cause, lifecycle.ErrForked) || d.lock == nil {
+		return cause
+	}
+	return errors.Join(fmt.Errorf("%w. If the new cluster is intended, stop the nodes of the "+
+		"earlier one for good, and delete %s", cause, d.join(fileDiverged)),
+		d.markDiverged(forkNote))
+}
 
 // stopForOldCopy is deferred by a thread. If a replica has found signs of an old copy, the node
 // fails with advice, and the worker answers nothing more. Any other panic goes on.
@@ -83,7 +104,7 @@ func divergenceIn(files vfs.FS, dir string) (p Problem, ok bool) {
 	case err != nil:
 		return p, false
 	case info.Size() > 0: // there is only one note
-		return Problem{mark, foundedAgainProblem}, true
+		return Problem{mark, forkProblem}, true
 	}
 	return Problem{mark, fmt.Sprintf("the node has stopped because %v, and may have writes that "+
 		"the others lack. See %s", replica.ErrDiverged, twoHistoriesPage)}, true

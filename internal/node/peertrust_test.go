@@ -104,7 +104,7 @@ func (c *testCluster) wantRefusal(self wire.Node, with *certs.Peers, reason stri
 
 func (c *testCluster) tellsMap(to *certs.Peers) bool {
 	opts := transport.Options{Cluster: c.nodes[0].Standing().Cluster, TLS: to}
-	_, err := transport.AskForMap(c.t.Context(), opts, c.configs[0].Listen)
+	_, _, err := transport.AskForReport(c.t.Context(), opts, c.configs[0].Listen)
 	return err == nil
 }
 

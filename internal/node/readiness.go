@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/placement"
 )
 
@@ -112,21 +113,21 @@ func listShards(shards []kv.ShardID) string { return kv.NameShards(shards, shard
 
 // waitingFor returns what a node without a replica waits for.
 func (m *membership) waitingFor() string {
+	state := m.state()
+	if !state.Founding.Exists() {
+		return state.Waiting
+	}
 	var names []string
-	for _, id := range m.state().waiting {
-		for _, node := range m.nodes() {
-			if node.ID == id {
-				names = append(names, node.Name)
-			}
+	for _, node := range m.nodes() {
+		if slices.Contains(state.unconfirmed, node.ID) {
+			names = append(names, node.Name)
 		}
 	}
 	if len(names) == 0 {
 		return "its replicas to open"
 	}
-	text := strings.Join(names, ", ") +
-		" to start (a node with a new data directory must reach them once)"
-	if list := refusals(m.transport.Peers()); len(list) > 0 {
-		text += "; " + list[0]
+	if list := m.refusals(); len(list) > 0 {
+		return lifecycle.WaitingFor(names, list[0].String())
 	}
-	return text
+	return lifecycle.WaitingFor(names, "")
 }

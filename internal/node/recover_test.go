@@ -80,8 +80,8 @@ func TestRecover(t *testing.T) {
 	c.load(1, 50)
 	c.start(0) // with the old directory
 	c.await("the refusal of an old node", func() error {
-		list := refusals(c.nodes[0].transport.Peers())
-		if len(list) == 0 || strings.Contains(strings.Join(list, ""), "whose members") {
+		list := c.nodes[0].membership.refusals()
+		if len(list) == 0 || strings.Contains(fmt.Sprint(list), "whose members") {
 			return fmt.Errorf("nobody refuses it, or by the old members: %q", list)
 		}
 		return nil

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // awaitFailure waits for the failure of a node, and returns it.
-func awaitFailure(t *testing.T, n *Node) string {
+func awaitFailure(t testing.TB, n *Node) string {
 	t.Helper()
 	select {
 	case err := <-n.Failed():
@@ -38,6 +39,17 @@ func (c *testCluster) startBeside(cfg Config) *Node {
 	return n
 }
 
+// awaitRefusal starts a node, and returns why it ends: in Start, or later if answers are slow.
+func (c *testCluster) awaitRefusal(cfg Config) string {
+	c.t.Helper()
+	n, err := Start(cfg)
+	if err != nil {
+		return err.Error()
+	}
+	defer n.Stop(c.t.Context())
+	return awaitFailure(c.t, n)
+}
+
 // TestFourthNodeIsRefused starts a node whose members are the cluster's and itself.
 func TestFourthNodeIsRefused(t *testing.T) {
 	t.Parallel()
@@ -47,13 +59,12 @@ func TestFourthNodeIsRefused(t *testing.T) {
 	cfg.Name, cfg.Dir, cfg.Listen = "n4", filepath.Join(t.TempDir(), "n4"), freeAddr(t)
 	cfg.Cluster.Members = append(append([]Member{}, cfg.Cluster.Members...),
 		Member{Name: "n4", Peer: cfg.Listen})
-	n := c.startBeside(cfg)
-	why := awaitFailure(t, n)
+	why := c.awaitRefusal(cfg)
 	if !strings.Contains(why, "whose members are "+c.configs[0].Cluster.listMembers()+".") {
 		t.Errorf("it ends with %s", why)
 	}
-	if st, err := n.Status(t.Context()); err != nil || st.Ready {
-		t.Errorf("it is ready: %+v, %v", st, err)
+	if nodes := c.status(0).Nodes; len(nodes) != 3 {
+		t.Errorf("the nodes are %+v", nodes)
 	}
 }
 
@@ -105,25 +116,6 @@ func TestCopyOfRunningNode(t *testing.T) {
 	c.load(0, 10)
 }
 
-// A node that is leaving still has its copies, and is refused by a stranger. It has not left, and
-// the cluster may need its directory.
-func TestRefusedNodeHasNotLeft(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 2, 1, DurabilityOS)
-	c.awaitAll()
-	c.stop(0)
-	m := c.nodes[1].namedMap()
-	leaving, err := m.Leave(2, placement.NewReports([]kv.StatusAnswer{{Node: 1}, {Node: 2}}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.nodes[1].shards.Offer(&leaving)
-	c.startBeside(Config{Name: "stranger", Dir: t.TempDir(), Listen: c.configs[0].Listen})
-	if why := awaitFailure(t, c.nodes[1]); !strings.Contains(why, "stranger to cluster") {
-		t.Errorf("it ends with %q", why)
-	}
-}
-
 // A node that was down may miss the map in which it is leaving, and get the one without it.
 func TestNodeFindsItselfGone(t *testing.T) {
 	t.Parallel()
@@ -140,7 +132,7 @@ func TestNodeFindsItselfGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.nodes[1].shards.Offer(&gone)
-	if why := awaitFailure(t, c.nodes[1]); why != errLeft.Error() {
+	if why := awaitFailure(t, c.nodes[1]); why != lifecycle.ErrLeft.Error() {
 		t.Errorf("it ends with %q", why)
 	}
 }

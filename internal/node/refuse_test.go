@@ -60,6 +60,9 @@ func TestStartRefuses(t *testing.T) {
 			cfg.Dir = t.TempDir()
 			write(t, cfg, "photo.jpg", "x")
 		}, `holds "photo.jpg" but no node.json`, kv.ErrInvalid},
+		{"a restored snapshot of etcd", func(t *testing.T, cfg *Config) {
+			write(t, cfg, "member/snap/db", "x")
+		}, "holds the data of an etcd", kv.ErrInvalid},
 		{"a file", func(t *testing.T, cfg *Config) {
 			cfg.Dir = filepath.Join(cfg.Dir, "node.json")
 		}, "data: ", kv.ErrInvalid},
@@ -175,10 +178,8 @@ func TestForeignClusterIsNotTalkedTo(t *testing.T) {
 	c.configs[2].Cluster.Token = "other"
 	c.start(2)
 	c.await("the stranger to be refused", func() error {
-		for _, p := range c.nodes[2].transport.Peers() {
-			if !strings.Contains(p.Problem, "cluster") {
-				return fmt.Errorf("%v: %q", p.Node.ID, p.Problem)
-			}
+		if waiting := c.status(2).Waiting; !strings.Contains(waiting, "belongs to cluster") {
+			return errors.New(waiting)
 		}
 		return nil
 	})

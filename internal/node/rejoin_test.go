@@ -58,14 +58,8 @@ func TestReadyWithoutShards(t *testing.T) {
 	t.Parallel()
 	c := planCluster(t, 4, Cluster{Shards: 1, Replicas: 3}, Config{Durability: DurabilityOS})
 	c.start(3)
-	c.await("n4 to have a role", func() error {
-		if c.nodes[3].threads.get() == nil {
-			return errors.New("it has none")
-		}
-		return nil
-	})
 	st, err := c.nodes[3].Status(t.Context())
-	if err != nil || st.Ready || st.IsLearner() || !strings.Contains(st.Waiting, "shard 0") {
+	if err != nil || st.Ready || st.IsLearner() || !strings.Contains(st.Waiting, "n3 to start") {
 		t.Errorf("alone, n4 says %+v, %v", st, err)
 	}
 	for i := range 3 {

@@ -184,9 +184,7 @@ func refuseCopy(ctx context.Context, c Config, desc *description, self wire.Node
 
 // askForCluster returns the hello of the node at an address.
 func askForCluster(ctx context.Context, c Config, address string) (wire.Hello, error) {
-	return transport.AskForCluster(ctx, transport.Options{
-		Self: wire.Node{Name: c.Name, Peer: c.AdvertisePeer}, TLS: c.Cluster.TLS, Logger: c.Logger,
-	}, address)
+	return transport.AskForCluster(ctx, c.askOptions(), address)
 }
 
 // announceName writes this node's name into the map, if that has another one. It stops the

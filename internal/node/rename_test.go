@@ -13,6 +13,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
 )
@@ -42,7 +43,7 @@ func (c *testCluster) awaitNames(want ...string) {
 			if n == nil {
 				continue
 			}
-			m, err := keptMap(n.engine)
+			m, err := lifecycle.KeptMap(n.engine)
 			desc, err2 := readDescription(vfs.Default, c.configs[i].Dir)
 			if err != nil || err2 != nil || m == nil || desc.Node == 0 {
 				return errors.Join(err, err2, errors.New(n.cfg.Name+" has stored no map"))

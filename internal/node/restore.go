@@ -98,11 +98,22 @@ func (c Config) validateRestore(bump kv.Revision) error {
 		err = errors.Join(err, kv.Invalid("bump-revision: %d is outside 0 to %d", int64(bump),
 			int64(firstRevisionMax)))
 	}
+	if c.Cluster.OnlyJoins() {
+		err = errors.Join(err, kv.Invalid("initial-cluster: these settings join a cluster, and "+
+			"list no founders, so each restored node would be a cluster of its own. Give all "+
+			"nodes the same --initial-cluster. Or restore only one node, with --join \"\" and "+
+			"--initial-cluster-state new, and start the others with empty directories and --join"))
+	}
 	if c.Cluster.isRestored() {
 		err = errors.Join(err, kv.Invalid("initial-cluster-token: %q is that of a cluster which "+
 			"another restore has made; leave it out, or choose one", c.Cluster.Token))
 	}
 	return err
+}
+
+// OnlyJoins reports whether the settings join a cluster whose founders they don't name.
+func (cl Cluster) OnlyJoins() bool {
+	return !cl.listsFounders() || cl.MustExist && !cl.MayFound && len(cl.Members) <= 1
 }
 
 // HasNode reports whether a directory holds a node. An unfinished restore does not

@@ -409,10 +409,8 @@ func TestNodesOfOtherBackupsAreNoCluster(t *testing.T) {
 	}
 	c.await("all to refuse each other", func() error {
 		for i := range 3 {
-			for _, p := range c.nodes[i].transport.Peers() {
-				if !strings.Contains(p.Problem, "(restored from the backup") {
-					return fmt.Errorf("n%d of %v: %q", i+1, p.Node.ID, p.Problem)
-				}
+			if why := c.status(i).Waiting; !strings.Contains(why, "(restored from the backup") {
+				return fmt.Errorf("n%d: %q", i+1, why)
 			}
 		}
 		return nil
@@ -477,6 +475,10 @@ func TestRestoreRefuses(t *testing.T) {
 	memory.Durability, named.Cluster.Token = DurabilityMemory, tokenPrefix+"x"
 	try(memory, o.file, 0, kv.ErrInvalid, "durability")
 	try(named, o.file, 0, kv.ErrInvalid, "initial-cluster-token")
+	joins, exists := cfg, cfg
+	joins.Cluster.Join, exists.Cluster.MustExist = []string{freeAddr(t)}, true
+	try(joins, o.file, 0, kv.ErrInvalid, "a cluster of its own")
+	try(exists, o.file, 0, kv.ErrInvalid, "a cluster of its own")
 	try(cfg, o.file, -1, kv.ErrInvalid, "bump-revision")
 	try(cfg, o.file, firstRevisionMax+1, kv.ErrInvalid, "bump-revision")
 	try(cfg, o.file, firstRevisionMax, kv.ErrInvalid, "leaves too few revisions")

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -60,16 +58,4 @@ func (d *description) origin() string {
 	}
 	return fmt.Sprintf("restored from the backup %.8s…; its --initial-cluster-token is %s",
 		d.Restored.Checksum, d.Restored.Token)
-}
-
-// discard returns a function that deletes the restored data of a replacement, which
-// gets everything from the others. It is nil if there is none.
-func (d *description) discard() func(engine.Batch) error {
-	if d.Restored == nil {
-		return nil
-	}
-	return func(b engine.Batch) error {
-		all := keyspace.Everything()
-		return b.DeleteRange(all.Start, all.End)
-	}
 }

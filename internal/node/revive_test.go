@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/placement"
 )
 
@@ -121,7 +122,7 @@ func TestRecoverShards(t *testing.T) {
 	}
 	for _, i := range []int{0, 1} { // together they would elect leaders of their own
 		c.start(i)
-		if text := awaitFailure(t, c.nodes[i]); text != errRemoved.Error() {
+		if text := awaitFailure(t, c.nodes[i]); text != lifecycle.ErrDropped.Error() {
 			t.Errorf("n%d ends with %q", i+1, text)
 		}
 		c.stop(i)
@@ -231,7 +232,7 @@ func TestRecoverLeavesReplacedCopies(t *testing.T) {
 	c.stop(1)
 	c.start(2)
 	c.await("n3 to store the map", func() error {
-		m, err := keptMap(c.nodes[2].engine)
+		m, err := lifecycle.KeptMap(c.nodes[2].engine)
 		if err == nil && (m == nil || m.HasReplica(3)) {
 			err = fmt.Errorf("it has %v", m)
 		}
@@ -266,7 +267,7 @@ func TestRecoverRefusesUnmetDirectory(t *testing.T) {
 	}
 	c.recoverShards(4, Loss{Nodes: []string{"n1", "n2", "n3", "n4"}})
 	c.start(0)
-	if text := awaitFailure(t, c.nodes[0]); text != errRemoved.Error() {
+	if text := awaitFailure(t, c.nodes[0]); text != lifecycle.ErrDropped.Error() {
 		t.Errorf("n1 ends with %q", text)
 	}
 	replaceFirst()

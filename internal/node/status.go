@@ -19,7 +19,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	st := kv.Status{
 		Cluster: n.dir.desc.Cluster, Node: n.self.ID, Name: n.cfg.Name,
 		Version: n.cfg.Version, Storage: n.space.storage(), Alarms: slices.Clone(n.alarms()),
-		Backups: n.backups.Status(),
+		Backups: n.backups.Status(), Founding: n.membership.state().Founding.ID(),
 		PlacementSettings: kv.PlacementSettings{
 			Zone: n.cfg.Zone, Replicas: n.cfg.Cluster.Replicas, AvoidsLeading: n.cfg.AvoidLeading,
 		},
@@ -145,14 +145,14 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 			if link.Connected && link.Node.Peer != node.Peer && told.Peer != node.Peer {
 				st.RunsAt = told.Peer
 			}
-			st.Unmet = st.Added && node.ID > n.self.ID && met.recorded[node.ID] == 0
+			st.Unmet = st.Added && node.ID > n.self.ID && met.Met[node.ID] == 0
 			if st.Via, st.Problem = link.Via, link.Problem; link.Via != 0 {
 				st.DetourSeconds = int64(time.Since(link.ConnectedAt) / time.Second)
 			}
-			st.DeclaredLost = n.membership.lost.Has(node.ID, met.recorded[node.ID])
+			st.DeclaredLost = n.membership.lost.Has(node.ID, met.Met[node.ID])
 			// A node that was down itself may remember a directory from before the lost one.
 			if !link.Connected && (st.DeclaredLost || told.ID != 0) {
-				st.Directory = met.recorded[node.ID]
+				st.Directory = met.Met[node.ID]
 			}
 			n.mapKeeper.rebalancer.addLoss(&st)
 		}

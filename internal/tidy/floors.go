@@ -36,6 +36,7 @@ var floors = map[string]int{
 	"internal/oracle":     3,  // revisions
 	"internal/member":     3,  // what a node's directory makes of it
 	"internal/lease":      3,  // who has how much time left
+	"internal/lifecycle":  5,  // founding, joining, leaving
 	"internal/control":    4,  // what the system shard's leader does for the cluster
 	"internal/recovery":   4,  // the plan after a majority is lost
 	"internal/txn":        4,  // coordinator of transactions over shards

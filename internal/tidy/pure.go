@@ -13,6 +13,7 @@ var core = []string{
 	"internal/kv", "internal/wire", "internal/keyspace", "internal/mvcc",
 	"internal/placement", "internal/replica", "internal/oracle", "internal/member",
 	"internal/lease", "internal/txn", "internal/watch", "internal/worker", "internal/recovery",
+	"internal/lifecycle",
 }
 
 // worldly are the packages that reach outside the process.

@@ -37,7 +37,7 @@ const (
 	// error as text.
 	frameSnapshotResult frameKind = 10
 	frameJoined         frameKind = 11 // see join.go
-	frameMap            frameKind = 12 // see AskForMap
+	frameReport         frameKind = 12 // see AskForReport
 )
 
 // errFrame is returned for invalid frames.

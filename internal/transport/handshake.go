@@ -169,6 +169,9 @@ func (c *conn) refuse(err error) {
 func (t *Transport) helloFrame(hello wire.Hello) []byte {
 	hello.Cluster, hello.Origin = t.opts.Cluster, t.opts.Origin
 	hello.Node, hello.Formats = t.opts.Self, t.opts.Formats
+	if t.opts.Founding != nil {
+		hello.Founding = t.opts.Founding()
+	}
 	frame := append(beginFrame(nil), magic...)
 	frame = binary.LittleEndian.AppendUint16(frame, versionMin)
 	frame = binary.LittleEndian.AppendUint16(frame, versionMax)
@@ -220,16 +223,15 @@ var peerPurposes = []wire.Purpose{
 
 // checkHello returns the reason for rejecting the sender of h, nil if it is accepted.
 func (t *Transport) checkHello(c *conn, h *wire.Hello) error {
+	if t.opts.Heard != nil {
+		t.opts.Heard(h)
+	}
 	self, formats := &t.opts.Self, t.opts.Formats
 	switch {
 	case h.Cluster != t.opts.Cluster:
-		text := fmt.Sprintf("%s belongs to cluster %s%s, %s to cluster %s%s",
+		return refuse("%s belongs to cluster %s%s, %s to cluster %s%s",
 			nameOf(h.Node), h.Cluster, clause(h.Origin),
 			t.name(), t.opts.Cluster, clause(t.opts.Origin))
-		if t.opts.Members != "" {
-			text += ", whose members are " + t.opts.Members
-		}
-		return refuse("%s", text)
 	case h.Node.ID == self.ID && h.Node != *self: // or else this process has dialled itself
 		return refuse("two nodes have the same id %d, %s at %s and %s at %s: stop one of them",
 			uint64(self.ID), h.Node.Name, h.Node.Peer, self.Name, self.Peer)

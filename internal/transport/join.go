@@ -22,9 +22,10 @@ type Joined struct {
 	Node    kv.NodeID    `json:"node,string"`
 	// Map is the cluster's map, encoded by package placement.
 	Map json.RawMessage `json:"map"`
-	// Founding says that the node is a founder that has never had a vote, as far as the member
-	// knows.
-	Founding bool `json:"founding,omitempty"`
+	// Founding is wire.Hello.Founding.
+	Founding []byte `json:"founded,omitempty"`
+	// Awaited tells a node of an earlier release that it is a founder that has never had a vote.
+	Awaited bool `json:"founding,omitempty"`
 	// New says that the node got its ID by this request, so it has had no other directory.
 	New bool `json:"new,omitempty"`
 }
@@ -46,7 +47,8 @@ func (atClientPort) Error() string {
 func (atClientPort) Is(target error) bool { return target == ErrJoinRefused }
 
 // AskToJoin asks the member at an address whether opts.Self may join its cluster. It
-// needs only Self and TLS of opts. For unnamed, see wire.Hello.
+// needs only Self and TLS of opts. With an ID in Self, it asks only to be that member. For unnamed,
+// see wire.Hello.
 func AskToJoin(
 	ctx context.Context, opts Options, address string, unnamed bool,
 ) (joined *Joined, err error) {
@@ -70,22 +72,29 @@ func AskForCluster(ctx context.Context, opts Options, address string) (wire.Hell
 	return answer, err
 }
 
-// AskForMap returns Answers.Map of the node at an address, if that is of opts.Cluster. Nodes of
-// earlier versions tell none.
-func AskForMap(ctx context.Context, opts Options, address string) (data []byte, err error) {
-	hello := wire.Hello{Purpose: wire.ForCluster}
-	err = askOnce(ctx, opts, address, hello, func(t *Transport, c *conn) error {
-		if _, err := t.readHello(c); err != nil {
+// AskForReport is AskForCluster, and also returns that node's Answers.Report. A node sends it only
+// if the question names its cluster, so one of another than opts.Cluster is asked twice.
+func AskForReport(
+	ctx context.Context, opts Options, address string,
+) (answer wire.Hello, report []byte, err error) {
+	read := func(t *Transport, c *conn) (err error) {
+		if answer, err = t.readHello(c); err != nil || answer.Cluster != opts.Cluster {
 			return err
 		}
-		kind, payload, err := c.read()
-		if err == nil && kind != frameMap {
+		var kind frameKind
+		if kind, report, err = c.read(); err == nil && kind != frameReport {
 			return errUnexpectedFrame(kind)
 		}
-		data = payload
 		return err
-	})
-	return data, err
+	}
+	for range 2 {
+		err = askOnce(ctx, opts, address, wire.Hello{Purpose: wire.ForCluster}, read)
+		if err != nil || report != nil {
+			return answer, report, err
+		}
+		opts.Cluster = answer.Cluster
+	}
+	return answer, nil, errors.New("nodes of several clusters answer there")
 }
 
 // askOnce sends a hello to a node that need not be a peer, and has read take the answer.
@@ -160,16 +169,16 @@ func (t *Transport) serveJoin(c *conn, hello *wire.Hello) error {
 // errJoinServed ends the connection after a new node has got its answer.
 var errJoinServed = errors.New("it was told how to join")
 
-// tellCluster answers a hello ForCluster, to a node of this cluster also with the map. It always
+// tellCluster answers a hello ForCluster, to a node of this cluster also with a report. It always
 // returns an error, which ends the connection.
 func (t *Transport) tellCluster(c *conn, hello *wire.Hello) error {
 	if err := c.write(t.helloFrame(wire.Hello{Purpose: wire.ForCluster})); err != nil {
 		return err
 	}
-	if hello.Cluster == t.opts.Cluster && t.opts.Map != nil {
-		answer, err := t.opts.Map()
+	if hello.Cluster == t.opts.Cluster && t.opts.Report != nil {
+		answer, err := t.opts.Report()
 		if err == nil {
-			err = c.write(newFrame(frameMap, string(answer)))
+			err = c.write(newFrame(frameReport, string(answer)))
 		}
 		if err != nil {
 			return err

@@ -17,9 +17,8 @@ type Options struct {
 	// Origin says how this cluster was created. Nodes of other clusters show it in
 	// their logs when they are rejected. It may be empty.
 	Origin string
-	// Members lists the nodes of this cluster, for the error that rejected nodes of
-	// other clusters get.
-	Members string
+	// Founding, if not nil, returns that field of each hello.
+	Founding func() string
 	// Self describes this node in the handshake. Its ID must not be 0.
 	Self wire.Node
 	// Peers are the nodes to connect to, with their ID and Peer address. Self may be
@@ -50,8 +49,10 @@ type Options struct {
 type Answers struct {
 	// Join answers a node that wants to join the cluster; nil refuses all.
 	Join func(ctx context.Context, hello *wire.Hello) (*Joined, error)
-	// Map, if not nil, returns the answer to AskForMap.
-	Map func() ([]byte, error)
+	// Heard, if not nil, gets the hello of each handshake for peers before it is checked.
+	Heard func(*wire.Hello)
+	// Report, if not nil, returns the answer to AskForReport.
+	Report func() ([]byte, error)
 	// Authorize, if not nil, gets each hello that comes over TLS before anybody else does. An
 	// error refuses the other side.
 	Authorize func(context.Context, *wire.Hello, certs.PeerCert) error

@@ -12,7 +12,8 @@ const (
 	greetingReply    = 3<<2 | kindUint
 	greetingKnown    = 4<<2 | kindUint
 	greetingKinds    = 5<<2 | kindUint
-	greetingFounding = 6<<2 | kindUint
+	greetingFounders = 6<<2 | kindUint
+	greetingFork     = 7<<2 | kindBytes
 )
 
 func appendGreeting(buf []byte, g *Greeting) []byte {
@@ -21,7 +22,8 @@ func appendGreeting(buf []byte, g *Greeting) []byte {
 	buf = appendBool(buf, greetingReply, g.Reply)
 	buf = appendUint(buf, greetingKnown, uint64(g.Known))
 	buf = appendUint(buf, greetingKinds, uint64(g.Kinds))
-	buf = appendUint(buf, greetingFounding, uint64(g.Founding))
+	buf = appendUint(buf, greetingFounders, uint64(g.FoundersKinds))
+	buf = appendString(buf, greetingFork, g.Fork)
 	return appendEnd(buf)
 }
 
@@ -39,8 +41,10 @@ func (r *reader) greeting() *Greeting {
 			out.Known = kv.Incarnation(r.uint())
 		case greetingKinds:
 			out.Kinds = EntryKind(r.uintMax(math.MaxUint8))
-		case greetingFounding:
-			out.Founding = EntryKind(r.uintMax(math.MaxUint8))
+		case greetingFounders:
+			out.FoundersKinds = EntryKind(r.uintMax(math.MaxUint8))
+		case greetingFork:
+			out.Fork = r.string()
 		default:
 			r.skip(tag)
 		}

@@ -9,8 +9,9 @@
 package wire
 
 import (
-	"github.com/miruvor/miruvor/internal/kv"
 	raftpb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // Instant is a moment on a node's own monotonic clock, in nanoseconds. Instants of
@@ -230,9 +231,11 @@ type Greeting struct {
 	// Kinds is the highest kind of log entry that the sender can apply; 0 in the first
 	// release, which can apply kinds up to 10.
 	Kinds EntryKind
-	// Founding is the highest kind of the release with which the cluster began, 0 if the
+	// FoundersKinds is the highest kind of the release with which the cluster began, 0 if the
 	// sender does not know it.
-	Founding EntryKind
+	FoundersKinds EntryKind
+	// Fork, unless empty, says why the cluster is the later side of a fork. The sender stops.
+	Fork string
 }
 
 // EntryKind is the kind of an entry in a shard's log. Package replica has the list.

@@ -27,6 +27,7 @@ const (
 	helloRecovered = 9<<2 | kindBytes
 	helloUnnamed   = 10<<2 | kindUint
 	helloApart     = 11<<2 | kindUint
+	helloFounding  = 12<<2 | kindBytes
 )
 
 // Purpose is the purpose of a connection.
@@ -79,6 +80,9 @@ type Hello struct {
 	Unnamed bool
 	// HeartbeatsApart says, in an answer, that the sender takes connections ForHeartbeats.
 	HeartbeatsApart bool
+	// Founding is the sender's encoded member.Founding. It is empty if the sender has none yet, or
+	// runs an earlier release.
+	Founding string
 }
 
 // AppendNode appends the encoding of n to buf.
@@ -140,6 +144,7 @@ func AppendHello(buf []byte, h *Hello) []byte {
 	buf = appendString(buf, helloRecovered, h.Recovered)
 	buf = appendBool(buf, helloUnnamed, h.Unnamed)
 	buf = appendBool(buf, helloApart, h.HeartbeatsApart)
+	buf = appendString(buf, helloFounding, h.Founding)
 	return appendEnd(buf)
 }
 
@@ -172,6 +177,8 @@ func DecodeHello(data []byte) (Hello, error) {
 			out.Unnamed = r.bool()
 		case helloApart:
 			out.HeartbeatsApart = r.bool()
+		case helloFounding:
+			out.Founding = r.string()
 		default:
 			r.skip(tag)
 		}
