@@ -23,8 +23,8 @@ type contact struct {
 	heardAt wire.Instant
 	// refuted is true once a report has shown that the node there is not of this one's cluster.
 	refuted bool
-	// foreignFor is how long a node of another cluster has been answering.
-	foreignFor time.Duration
+	// steadyFor is how long the same process has been reporting the same founding.
+	steadyFor time.Duration
 }
 
 const (
@@ -124,10 +124,10 @@ func (m *Machine) Answered(now wire.Instant, address string, r *Report, err erro
 		m.complete(r, address)
 		c.refuted = !r.Founding.Exists() || !m.mayBeHome(r)
 	}
-	if r == nil || c.report == nil || !m.isForeign(r) {
-		c.foreignFor = 0
-	} else {
-		c.foreignFor += time.Duration(now - c.answeredAt)
+	c.steadyFor += time.Duration(now - c.answeredAt)
+	if last := c.report; r == nil || last == nil || last.Node != r.Node ||
+		last.Founding.ID() != r.Founding.ID() {
+		c.steadyFor = 0
 	}
 	c.asking, c.tried, c.report, c.err, c.answeredAt = false, true, r, err, now
 }

@@ -128,7 +128,7 @@ func (m *Machine) Open(now wire.Instant, e engine.Engine) error {
 	cfg := member.Config{
 		Cluster: s.Cluster, Self: s.Self, Engine: e, Groups: m.groups(),
 		Bootstrap: func(b engine.Batch) error { return Bootstrap(b, m.cfg.First, s.Self.ID) },
-		Kinds:     replica.EntryKindMax, Logger: m.cfg.Logger,
+		Kinds:     replica.EntryKindMax, Logger: m.cfg.Logger, HasNoReplica: m.hasNoReplica,
 	}
 	if m.isRestored() {
 		cfg.Bootstrap, cfg.Discard = nil, discard
@@ -153,7 +153,15 @@ func (m *Machine) enter(f member.Founding, replaces bool) error {
 func (m *Machine) readMember() {
 	id := m.member.Identity()
 	m.state.Role, m.state.Founding = id.Role, id.Founding
+	if id.Founding.Exists() {
+		m.state.Waiting, m.state.Empty = "", nil
+	}
 	m.state.Met = maps.Clone(m.member.Recorded())
+}
+
+func (m *Machine) hasNoReplica() bool {
+	shards, err := placement.DescribedShards(m.engine)
+	return err == nil && len(shards) == 0
 }
 
 // groups returns the nodes of each shard that the node has in a new cluster.

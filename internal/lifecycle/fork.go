@@ -22,8 +22,10 @@ func (m *Machine) sharesMachines(r *Report) bool {
 	s := &m.state
 	sender := wire.Node{Name: r.Node.Name, Peer: r.address}
 	listsIt := lists(s.Nodes(), r.Node) || lists(s.Nodes(), sender)
-	entry := r.entry(s.Self)
-	listsMe := entry != nil && entry.Peer == s.Self.Peer
+	listsMe := lists(r.Nodes, s.Self)
+	if entry := r.entry(s.Self); entry != nil && r.Cluster == s.Cluster {
+		listsMe = entry.Peer == s.Self.Peer // it may have been renamed since the founding
+	}
 	if listsIt == listsMe {
 		return listsIt
 	}

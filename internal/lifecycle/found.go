@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 const (
@@ -29,8 +30,9 @@ func (m *Machine) lacksBackup() bool { return m.cfg.NeedsBackup && !m.isRestored
 
 // founders is what the addresses of the other founders answer.
 type founders struct {
-	// empty has the directories that belong to no cluster, this node's too.
+	// empty has the directories that belong to no cluster, this node's too, and nodes the others.
 	empty map[kv.NodeID]kv.Incarnation
+	nodes []wire.Node
 	// hasBackup is true if one of the others is restored.
 	hasBackup bool
 	// missing names the rest. At foreign of their addresses, another cluster keeps answering.
@@ -48,14 +50,15 @@ func (m *Machine) countFounders() founders {
 		if r := c.report; r != nil && !r.Founding.Exists() && !m.isForeign(r) &&
 			m.since(c.answeredAt) < reportLifetime {
 			f.empty[node.ID], f.hasBackup = r.Node.Incarnation, f.hasBackup || r.Origin != ""
+			f.nodes = append(f.nodes, r.Node)
 			continue
 		}
 		f.missing = append(f.missing, node.Name)
-		if c.foreignFor > refusalGrace {
-			f.foreign++
-		}
 		if c.report != nil && m.isForeign(c.report) {
 			f.problem = fmt.Sprintf("%s at %s: %s", node.Name, node.Peer, m.contrast(c.report))
+			if c.steadyFor > refusalGrace {
+				f.foreign++
+			}
 		} else if c.err != nil {
 			f.problem = cmp.Or(f.problem, fmt.Sprintf("%s at %s: %v", node.Name, node.Peer, c.err))
 		}
@@ -77,6 +80,7 @@ func (m *Machine) isForeign(r *Report) bool {
 // found founds a cluster once that is safe, and until then sets State.Waiting.
 func (m *Machine) found(wallTime int64) error {
 	s, f, size := &m.state, m.countFounders(), len(m.cfg.Founders)
+	s.Empty = f.nodes
 	isEmpty := func(id kv.NodeID) bool { return f.empty[id] != 0 }
 	switch caller := m.findCaller(); {
 	case caller != nil:

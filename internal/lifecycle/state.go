@@ -22,8 +22,9 @@ type State struct {
 	// Met has the last directory of each peer that the node has ever met.
 	Met  map[kv.NodeID]kv.Incarnation
 	Lost member.Lost
-	// Waiting says what a node without a founding waits for.
+	// Waiting says what a node without a founding waits for. Empty are founders that wait too.
 	Waiting  string
+	Empty    []wire.Node
 	founders []wire.Node
 }
 
@@ -102,8 +103,13 @@ func (s *State) isPeer(r *Report) bool {
 			r.Founding.IsInferred() && lists(s.Nodes(), r.Node) && lists(r.Nodes, s.Self)
 }
 
-// ErrPeerRemoved is the error of Admit for a node that must never run again with its directory.
-var ErrPeerRemoved = errors.New("the peer was removed")
+// The errors of Admit.
+var (
+	// ErrNoPeer is for a node of another founding.
+	ErrNoPeer = errors.New("no peer")
+	// ErrPeerRemoved is for a node that must never run again with its directory.
+	ErrPeerRemoved = errors.New("the peer was removed")
+)
 
 // Admit returns an error unless the sender of a hello is a peer (invariant 1).
 func (s *State) Admit(h *wire.Hello) error {
@@ -112,10 +118,10 @@ func (s *State) Admit(h *wire.Hello) error {
 	case err != nil:
 		return err
 	case !s.Founding.Exists():
-		return fmt.Errorf("%s has a new data directory, and belongs to no cluster yet", s.Self.Name)
+		return fmt.Errorf("%w: %s belongs to no cluster yet", ErrNoPeer, s.Self.Name)
 	case !s.accepts(h, founding):
-		return fmt.Errorf("%s and %s belong to two clusters that were founded with the same "+
-			"names and token", h.Node.Name, s.Self.Name)
+		return fmt.Errorf("%w: %s and %s belong to two clusters that were founded with the same "+
+			"names and token", ErrNoPeer, h.Node.Name, s.Self.Name)
 	case s.Lost.Has(h.Node.ID, h.Node.Incarnation), s.Map.IsGone(h.Node.ID):
 		return ErrPeerRemoved
 	}

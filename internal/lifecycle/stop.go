@@ -131,10 +131,11 @@ func (m *Machine) checkRefusals(st *Status) error {
 // counts reports whether the refusal at an address may stop this node. If that has data, it must
 // come from a peer, or from a cluster that was restored or recovered in the place of this one.
 func (m *Machine) counts(address string) bool {
-	r := m.addContact(address).report
+	c := m.addContact(address)
+	r := c.report
 	switch {
-	case r != nil && !r.Founding.Exists():
-		return false
+	case r != nil && (!r.Founding.Exists() || c.steadyFor < refusalGrace):
+		return false // the refusal may be that of its predecessor
 	case !m.state.mayHaveData():
 		return true
 	case r == nil:

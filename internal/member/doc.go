@@ -28,6 +28,6 @@
 //
 //  1. A role is decided once, and is durable before anything depends on it.
 //  2. A peer's incarnation is durable here before this node's answer lets it be a founder.
-//  3. A founder whose peers know another incarnation was replaced while it was down: it
+//  3. If a peer with data knows another incarnation of a founder, that was replaced: it
 //     must stop (ErrReplaced), unless an administrator has reinstated it (Reinstate).
 package member

@@ -32,7 +32,10 @@ type Config struct {
 	// founder. Discard, unless nil, deletes the data of a restored directory in the
 	// batch that makes the node a replacement.
 	Bootstrap, Discard func(engine.Batch) error
-	Logger             *slog.Logger
+	// HasNoReplica, unless nil, reports whether the node has no data. Such a node does not turn
+	// away a founder's directory, though it has met another one since.
+	HasNoReplica func() bool
+	Logger       *slog.Logger
 }
 
 // Greeting is a greeting to send.
@@ -212,7 +215,9 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 	if before == 0 && g.Role == wire.RoleUndecided && m.lost.Has(from, 0) {
 		return []Greeting{m.greet(from, true, unmet)}, nil
 	}
-	if before == 0 || (before != g.Node.Incarnation && g.Role == wire.RoleReplacement) {
+	replaces := before != g.Node.Incarnation && (g.Role == wire.RoleReplacement ||
+		g.Role == wire.RoleFounder && m.cfg.HasNoReplica != nil && m.cfg.HasNoReplica())
+	if before == 0 || replaces {
 		if err := m.record(from, g.Node.Incarnation); err != nil {
 			return nil, err
 		}
@@ -220,7 +225,7 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 	if err := m.meet(g); err != nil {
 		return nil, err
 	}
-	if g.Role == wire.RoleReplacement {
+	if replaces {
 		before = g.Node.Incarnation
 	}
 	return []Greeting{m.greet(from, true, before)}, nil

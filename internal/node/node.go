@@ -121,6 +121,7 @@ func newNode(r *resources) *Node {
 	n.space.raiseAlarm = n.store.RaiseAlarm
 	n.statusRounds = &statusRounds{
 		resources: r, statuses: newStatuses(r.cfg.hooks.clock()), own: n.Status,
+		membership: n.membership,
 	}
 	n.clusterAdmin = &clusterAdmin{resources: r, node: n}
 	n.mapKeeper = &mapKeeper{

@@ -141,6 +141,11 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 		} else {
 			link, told := links[node.ID], met.peers[node.ID].Node
 			st.Client, st.Connected = met.clients[node.ID], link.Connected
+			for _, founder := range met.Empty {
+				if founder.ID == node.ID {
+					st.Client, st.Connected = founder.Client, true
+				}
+			}
 			// A founder that has moved may still tell its address among the founders.
 			if link.Connected && link.Node.Peer != node.Peer && told.Peer != node.Peer {
 				st.RunsAt = told.Peer

@@ -26,7 +26,8 @@ type statusRounds struct {
 	*resources
 	statuses *statuses
 	// own returns the status of this node.
-	own func(context.Context) (kv.Status, error)
+	own        func(context.Context) (kv.Status, error)
+	membership *membership
 
 	mu sync.Mutex
 	// current is the current round, nil if there is none.
@@ -78,7 +79,21 @@ func (s *statusRounds) askAll(ctx context.Context) ([]kv.StatusAnswer, error) {
 	}
 	answers[0].Status, answers[0].Err = s.own(context.WithoutCancel(ctx))
 	asking.Wait()
+	s.addEmptyFounders(answers)
 	return answers, answers[0].Err
+}
+
+// addEmptyFounders answers for the founders that wait as this node does. They run, but are no peers
+// before the founding.
+func (s *statusRounds) addEmptyFounders(answers []kv.StatusAnswer) {
+	own := &answers[0].Status
+	for _, node := range s.membership.state().Empty {
+		i := slices.IndexFunc(answers, func(a kv.StatusAnswer) bool { return a.Node == node.ID })
+		answers[i] = kv.StatusAnswer{Node: node.ID, Status: kv.Status{
+			Cluster: own.Cluster, Node: node.ID, Name: node.Name, Version: own.Version,
+			Joining: true, Waiting: "the founding of the cluster",
+		}}
+	}
 }
 
 // answer answers other nodes, one after the other. It waits for the workers, which the

@@ -65,6 +65,12 @@ const (
 	wrongAddressBefore = " but found "
 )
 
+// WrongAddress returns an error for Handler.Hello that the other side does not count as a refusal.
+func WrongAddress(h *wire.Hello, found error) error {
+	return fmt.Errorf("%s expected %s"+wrongAddressBefore+"%w", nameOf(h.Node), numbered(h.To),
+		found)
+}
+
 // refusedByPeer returns the error for a frameRefusal. That of a wrong address is no refusal: the
 // peer was not reached, and may well accept this node elsewhere or on a detour.
 func refusedByPeer(payload []byte) error {
