@@ -80,7 +80,9 @@ func (d drain) set(ctx context.Context, a *faultyCluster, drained bool) error {
 	if err != nil {
 		return err
 	}
-	_, err = a.everybody.DrainNode(ctx, n.ID, drained)
+	if _, err = a.everybody.DrainNode(ctx, n.ID, drained); errors.Is(err, kv.ErrUnfinished) {
+		return nil
+	}
 	return err
 }
 
@@ -107,7 +109,7 @@ func (r rejoin) begin(ctx context.Context, a *faultyCluster) error {
 		return err
 	})
 	if err == nil {
-		err = insist(ctx, func() error { return a.everybody.RemoveNode(ctx, id) })
+		err = insist(ctx, func() error { return a.beginRemoval(ctx, id) })
 	}
 	if err != nil {
 		return err
@@ -125,6 +127,17 @@ func (r rejoin) begin(ctx context.Context, a *faultyCluster) error {
 }
 
 func (rejoin) end(context.Context, *faultyCluster) error { return nil }
+
+// beginRemoval waits only briefly for a removal, so that the next fault strikes in its midst.
+func (a *faultyCluster) beginRemoval(ctx context.Context, id kv.NodeID) error {
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
+	err := a.everybody.RemoveNode(ctx, id)
+	if errors.Is(err, kv.ErrUnfinished) || errors.Is(err, kv.ErrNodeNotFound) {
+		return nil
+	}
+	return err
+}
 
 // hasLeft returns nil once a node has ended by itself, and no other lists it.
 func (a *faultyCluster) hasLeft(ctx context.Context, p *process, id kv.NodeID) error {

@@ -208,7 +208,6 @@ func (c *cluster) build() {
 	for i := range shape.Nodes {
 		c.order = append(c.order, kv.NodeID(i+1))
 	}
-	c.members = shape.Nodes
 	c.keys = newKeys(c.cfg.Load.Keys, shape.Shards, c.cfg.Load.tasks() == 0)
 	layout := placement.Layout{
 		Nodes: c.order, Shards: shape.Shards, SplitAt: c.keys.splits, Replicas: shape.Replicas,
@@ -327,7 +326,7 @@ func (c *cluster) idle() bool { return len(c.waiting) == 0 }
 // settled reports whether all nodes run, and every shard has all its replicas, as
 // voters with the same applied index.
 func (c *cluster) settled() bool {
-	if c.cfg.plans() && !c.resting {
+	if c.cfg.plans() && !c.resting || c.procedures > 0 {
 		return false
 	}
 	for _, id := range c.order {

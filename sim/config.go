@@ -165,7 +165,7 @@ type MapChanges struct {
 	Remap time.Duration
 	// Place moves replicas between nodes, Split splits shards.
 	Place, Split time.Duration
-	// Join makes a node join or leave the cluster. Lose stops a node until others have
+	// Join has the operator change the members. Lose stops a node until others have
 	// its replicas, or nearly.
 	Join, Lose time.Duration
 	// Merge merges neighbouring shards.

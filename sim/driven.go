@@ -58,7 +58,7 @@ func NewCluster(o Options) *Cluster {
 	c.exact = true
 	d := &Cluster{c: c, options: o}
 	c.driven = d
-	c.order, c.members = o.Layout.Nodes, len(o.Layout.Nodes)
+	c.order = o.Layout.Nodes
 	m, err := o.Layout.Build()
 	if err != nil {
 		c.failf("layout: %v", err)

@@ -38,7 +38,7 @@ func (c *faults) scheduleFaults() {
 		{f.Remap, c.mapChanges.remap},
 		{f.Place, c.mapChanges.place},
 		{f.Split, c.mapChanges.split},
-		{f.Join, c.mapChanges.joinOrLeave},
+		{f.Join, c.mapChanges.operate},
 		{f.Lose, c.loseSomebody},
 		{f.Merge, c.mapChanges.merge},
 		{f.Absence, c.beginAbsence},
@@ -207,6 +207,9 @@ func (c *faults) wholeBut(removed *replica.Replica) bool {
 		if leader == nil || leader.Descriptor().Voters() != len(s.Nodes) {
 			return false
 		}
+		if c.cfg.Faults.Join > 0 && len(s.Nodes) < c.mapChanges.leastNodes() {
+			return false
+		}
 		for _, rep := range leader.Descriptor().Replicas {
 			n := c.nodes[rep.Node]
 			if !n.serves() || rep.Incarnation != n.member.Identity().ReplicaIncarnation() {
@@ -218,7 +221,7 @@ func (c *faults) wholeBut(removed *replica.Replica) bool {
 		replicas := slices.DeleteFunc(c.replicas(s.ID), func(r *replica.Replica) bool {
 			return r == removed
 		})
-		if len(replicas) < len(s.Nodes) {
+		if len(replicas) < len(leader.Descriptor().Replicas) {
 			return false
 		}
 		for _, r := range replicas {

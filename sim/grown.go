@@ -66,7 +66,7 @@ func (n *node) checkGrown(m *placement.Map, grown *placement.Growth) {
 			continue // the planner heard from an earlier leader
 		}
 		if s.Split != nil || !c.mapChanges.isPlaced(leader.Descriptor(), s) ||
-			len(leader.Descriptor().Replicas) != len(s.Nodes) {
+			len(leader.Status().Replicas) != len(s.Nodes) {
 			c.failf("%v is split while %v changes: %v, %v", grown.Shard, s.ID, m,
 				leader.Descriptor())
 		}

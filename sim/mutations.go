@@ -107,11 +107,6 @@ var mutations = []mutation{
 		"return bytes.Compare(m.Shards[i].Range.Start, key) >= 0",
 	},
 	{
-		"gone-with-its-copies", "internal/placement/reports.go",
-		"if n.State == NodeLeaving && !holders[n.ID] && all && empty {",
-		"if n.State == NodeLeaving && all && (empty || !empty) {",
-	},
-	{
 		"mark-unheeded", "internal/oracle/oracle.go",
 		"if !o.serving || o.last+count > o.mark {", "if !o.serving {",
 	},
@@ -134,8 +129,8 @@ var mutations = []mutation{
 	},
 	{
 		"votes-of-learners", "internal/replica/members.go",
-		"case rep.Learner && !m.isLeaving(&rep) && m.caughtUp(now, rep.ID):",
-		"case rep.Learner && !m.isLeaving(&rep):",
+		"case rep.Learner && m.isAssigned(&rep) && m.caughtUp(now, rep.ID):",
+		"case rep.Learner && m.isAssigned(&rep):",
 	},
 	{
 		"removed-before-successor", "internal/replica/members.go",

@@ -68,7 +68,8 @@ func TestMutations(t *testing.T) {
 
 // allMutations returns the mutations of all files.
 func allMutations() []mutation {
-	return slices.Concat(mutations, splitMutations, mergeMutations, idleMutations, recoverMutations)
+	return slices.Concat(mutations, splitMutations, mergeMutations, idleMutations, recoverMutations,
+		operatorMutations)
 }
 
 // patch returns the bug as package mutant takes it.

@@ -14,8 +14,8 @@ import (
 type growth struct {
 	// resting tells that the leader had nothing to change when it last looked.
 	resting bool
-	// members counts the members in the newest map.
-	members int
+	// procedures counts those that the operator has begun and not ended.
+	procedures int
 	// id is the cluster's ID, which a recovery may change.
 	id kv.ClusterID
 	// lost are the nodes that are lost for good, and not replaced.
@@ -31,6 +31,11 @@ func (cfg *Config) grows() bool {
 
 // plans reports whether the leader of the system shard changes the map by itself in this run.
 func (cfg *Config) plans() bool { return cfg.grows() || cfg.Sizes.Split > 0 }
+
+// isEverywhere reports whether every voter has every shard in this run, as with etcd's flags.
+func (cfg *Config) isEverywhere() bool {
+	return cfg.Faults.Join > 0 && !cfg.Recover && cfg.Seed/2%2 == 0
+}
 
 // founders returns the nodes with which the cluster begins.
 func (cfg *Config) founders() (ids []kv.NodeID) {
@@ -49,41 +54,15 @@ type membership struct {
 	// wiped tells that it once lost its directory, returned that it once got one back.
 	wiped, returned bool
 	planner         *placement.Planner
+	// drainer is the procedure that has drained it. No other undoes that.
+	drainer *procedure
 }
 
 const (
-	// joinersMax is how many nodes can join, membersLeast how many must stay.
-	joinersMax   = 3
-	membersLeast = 3
 	// lostAfter is how long a node may be down before others get its replicas.
 	lostAfter     = 1500 * time.Millisecond
 	maintainPause = 150 * time.Millisecond
 )
-
-// joinOrLeave makes a node join or leave the cluster.
-func (c *mapChanges) joinOrLeave() {
-	via := c.anybody()
-	if !via.serves() {
-		return
-	}
-	m, reports := c.named(via.shards.Map()), placement.NewReports(via.answers())
-	var next placement.Map
-	var err error
-	id := c.anybody().id
-	if c.members > membersLeast && c.chance(0.5) {
-		next, err = m.Leave(id, reports)
-	} else if len(c.nodes) < c.cfg.Shape.Nodes+joinersMax {
-		name := kv.NodeID(len(m.Nodes) + 1).String()
-		next, err = m.Join(name, name, reports)
-	} else {
-		return
-	}
-	if err == nil {
-		c.probe.struck(FaultJoin)
-		c.trace.sayf("%v asks for shard map %d: %v", via.id, next.Version(), next)
-		via.ask(&next)
-	}
-}
 
 func (c *mapChanges) downNodes() []kv.NodeID {
 	var list []kv.NodeID
@@ -116,7 +95,9 @@ func (c *faults) loseSomebody() {
 func (c *mapChanges) named(m *placement.Map) placement.Map {
 	named := *m
 	if len(m.Nodes) == 0 {
-		named.System.Replicas = c.cfg.Shape.Replicas
+		if named.System.Replicas = c.cfg.Shape.Replicas; c.cfg.isEverywhere() {
+			named.System.Replicas = placement.Everywhere
+		}
 		for _, id := range c.cfg.founders() {
 			name := id.String()
 			named.Nodes = append(named.Nodes, placement.Node{ID: id, Name: name, Peer: name})
@@ -149,11 +130,16 @@ func (n *node) look() {
 	}
 	m, reports := n.c.mapChanges.named(n.shards.Map()), placement.NewReports(n.answers())
 	n.planner.Look(n.now(), &m, reports)
-	if left := reports.Left(&m); len(left) > 0 {
+	if left := placement.Assess(&m, reports).Left(); len(left) > 0 {
 		if next, err := m.Remove(left[0]); err == nil {
 			n.c.resting = false
 			n.ask(&next)
 		}
+		return
+	}
+	if next, ok := m.Widen(reports); ok {
+		n.c.resting = false
+		n.ask(&next)
 		return
 	}
 	next, moves := n.planner.Next(n.now(), &m, reports)
@@ -185,6 +171,7 @@ func (n *node) answers() []kv.StatusAnswer {
 			continue
 		}
 		other.tellMachine(&a.Status)
+		a.Status.MapVersion = other.shards.Map().Version()
 		for _, t := range other.threads {
 			a.Status.Shards = append(a.Status.Shards, other.measured(t.worker.Replicas())...)
 		}
@@ -257,18 +244,13 @@ func (n *node) follow(m *placement.Map) {
 
 // changeNodes starts nodes that have joined, and ends those that have left.
 func (c *mapChanges) changeNodes(m *placement.Map) {
-	c.members = 0
 	for _, member := range m.Nodes {
 		n := c.nodes[member.ID]
 		switch {
 		case member.State == placement.NodeGone:
 			c.endNode(n)
-			continue
 		case n == nil:
 			c.joinNode(member.ID, m)
-		}
-		if member.State == placement.NodeMember {
-			c.members++
 		}
 	}
 }
@@ -285,21 +267,13 @@ func (c *mapChanges) joinNode(id kv.NodeID, m *placement.Map) {
 	})
 }
 
-// endNode ends the process of a node that has left, as a real one ends by itself.
+// endNode switches off a node for good, the moment that it is said to be needed no more.
 func (c *mapChanges) endNode(n *node) {
 	if n == nil || !slices.Contains(c.order, n.id) {
 		return
 	}
 	c.trace.sayf("%v has left", n.id)
-	for _, s := range c.allShards() {
-		leader := c.leader(s.ID)
-		if leader == nil {
-			continue
-		}
-		if rep, ok := leader.Descriptor().On(n.id); ok {
-			c.failf("%v has left, and %v still has replica %d there", n.id, s.ID, rep.ID)
-		}
-	}
+	c.checkUnneeded(n)
 	c.order = slices.Clone(c.order)
 	c.order = slices.DeleteFunc(c.order, func(id kv.NodeID) bool { return id == n.id })
 	n.gone = true

@@ -211,8 +211,8 @@ func (p *probe) streamed(s *stream) {
 
 // restored looks at a snapshot that its receiver has got whole.
 func (p *probe) restored(s *stream) {
-	from := s.from.node
-	if s.from.boot != from.boot || !s.from.worker.Replica(s.head.Shard).Leading() {
+	sender := s.from.worker.Replica(s.head.Shard) // nil if it was removed meanwhile
+	if s.from.boot != s.from.node.boot || sender == nil || !sender.Leading() {
 		p.reached(SnapshotOfDeposed)
 	}
 	r := s.to.threadOf(s.head.Shard).worker.Replica(s.head.Shard)

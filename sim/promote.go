@@ -23,7 +23,9 @@ func (c *observer) checkPromotions(r *replica.Replica) {
 	for _, rep := range d.Replicas {
 		key := learnerOf{r.Shard(), rep.ID}
 		since, known := c.learners[key]
-		switch {
+		switch member := c.shards.Node(rep.Node); {
+		case !rep.Learner && member != nil && member.State == placement.NodeLearner:
+			c.failf("%v: %v votes, and was not promoted", r.Shard(), rep.Node)
 		case rep.Learner && !known:
 			c.learners[key] = applied
 		case !rep.Learner && known && since > laggingMax && c.logless(r.Shard(), rep):

@@ -19,6 +19,16 @@ groups:
           summary: "Shard {{ $labels.shard }} has no leader: its keys can't be read or written"
           runbook_url: docs/alerts.md#miruvorshardwithoutleader
 
+      - alert: MiruvorSurvivesNoFailure
+        expr: |
+          max by (job) (miruvor_failures_survived) == 0
+          and max by (job) (miruvor_voting_members) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster stops if one more node fails"
+          runbook_url: docs/alerts.md#miruvorsurvivesnofailure
+
       - alert: MiruvorNoSpace
         expr: max by (job, node) (miruvor_alarm{kind="no_space"}) > 0
         labels: {severity: critical}

@@ -91,3 +91,20 @@ tests:
             exp_annotations:
               summary: "n1 does not answer"
               runbook_url: docs/alerts.md#miruvornodedown
+
+  - name: no node may fail
+    interval: 1m
+    input_series:
+      - {series: 'miruvor_failures_survived{job="kv",instance="n1"}', values: "1x20 0x40"}
+      - {series: 'miruvor_voting_members{job="kv",instance="n1"}', values: "3x60"}
+      - {series: 'miruvor_failures_survived{job="alone",instance="x"}', values: "0x60"}
+      - {series: 'miruvor_voting_members{job="alone",instance="x"}', values: "1x60"}
+    alert_rule_test:
+      - {eval_time: 25m, alertname: MiruvorSurvivesNoFailure}
+      - eval_time: 50m
+        alertname: MiruvorSurvivesNoFailure
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv}
+            exp_annotations:
+              summary: "The cluster stops if one more node fails"
+              runbook_url: docs/alerts.md#miruvorsurvivesnofailure

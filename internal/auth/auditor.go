@@ -197,6 +197,25 @@ func (o *auditor) RemoveNode(ctx context.Context, id kv.NodeID) error {
 	return err
 }
 
+// AddLearner implements kv.NodeAdmin.
+func (o *auditor) AddLearner(ctx context.Context, name, peer string) (kv.NodeID, error) {
+	ctx, a := o.guard.audit(ctx, "AddLearner")
+	a.text("peer", peer)
+	id, err := o.guard.AddLearner(ctx, name, peer)
+	a.number("node", int64(id))
+	a.end(err)
+	return id, err
+}
+
+// PromoteNode implements kv.NodeAdmin.
+func (o *auditor) PromoteNode(ctx context.Context, id kv.NodeID) error {
+	ctx, a := o.guard.audit(ctx, "PromoteNode")
+	a.number("node", int64(id))
+	err := o.guard.PromoteNode(ctx, id)
+	a.end(err)
+	return err
+}
+
 // DrainNode implements kv.NodeAdmin.
 func (o *auditor) DrainNode(
 	ctx context.Context, id kv.NodeID, drained bool,

@@ -14,6 +14,22 @@ func (g *Guard) AddNode(ctx context.Context, name, peer string) (kv.NodeID, erro
 	return g.node.AddNode(ctx, name, peer)
 }
 
+// AddLearner implements kv.NodeAdmin. It needs the role root.
+func (g *Guard) AddLearner(ctx context.Context, name, peer string) (kv.NodeID, error) {
+	if err := g.requireRoot(ctx, "add a node"); err != nil {
+		return 0, err
+	}
+	return g.node.AddLearner(ctx, name, peer)
+}
+
+// PromoteNode implements kv.NodeAdmin. It needs the role root.
+func (g *Guard) PromoteNode(ctx context.Context, id kv.NodeID) error {
+	if err := g.requireRoot(ctx, "promote a member"); err != nil {
+		return err
+	}
+	return g.node.PromoteNode(ctx, id)
+}
+
 // RemoveNode implements kv.NodeAdmin. It needs the role root.
 func (g *Guard) RemoveNode(ctx context.Context, id kv.NodeID) error {
 	if err := g.requireRoot(ctx, "remove a node"); err != nil {

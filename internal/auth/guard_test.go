@@ -183,6 +183,10 @@ var calls = map[string]struct {
 		_, err := g.AddNode(ctx, "", "127.0.0.1:1")
 		return err
 	}, root: true},
+	"AddLearner": {call: func(ctx context.Context, g auth.Front) error {
+		_, err := g.AddLearner(ctx, "", "127.0.0.1:3")
+		return err
+	}, root: true},
 	"MergeShard": {call: func(ctx context.Context, g auth.Front) error {
 		_, err := g.MergeShard(ctx, []byte("m"))
 		return err
@@ -204,6 +208,9 @@ var calls = map[string]struct {
 	}, root: true},
 	"RemoveNode": {call: func(ctx context.Context, g auth.Front) error {
 		return g.RemoveNode(ctx, 2)
+	}, root: true},
+	"PromoteNode": {call: func(ctx context.Context, g auth.Front) error {
+		return g.PromoteNode(ctx, 3)
 	}, root: true},
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/overview"
 )
 
@@ -55,8 +56,16 @@ func lookAt(ctx context.Context, client *httpclient.Client) (overview.View, erro
 	return view, err
 }
 
+// begun returns nil if a change is made or goes on by itself, and else the error of its request.
+func begun(err error) error {
+	if errors.Is(err, kv.ErrUnfinished) {
+		return nil
+	}
+	return err
+}
+
 // await waits until a long operation is done, and shows its progress. state describes
-// the operation, like "n4 is leaving".
+// the operation, like "n4 is leaving". Without --wait, a --timeout that was given ends it.
 func (c *userCommand) await(
 	cmd *cobra.Command, endpoints []string, state string, look progress,
 ) error {
@@ -66,6 +75,8 @@ func (c *userCommand) await(
 	}
 	defer client.Close()
 	told, answered := "", time.Now()
+	wait, _ := cmd.Flags().GetBool("wait") // all callers have it
+	bounded, end := !wait && cmd.Flags().Changed("timeout"), time.Now().Add(c.timeout)
 	for {
 		ctx, cancel := context.WithTimeout(cmd.Context(), c.timeout)
 		began := time.Now()
@@ -86,6 +97,9 @@ func (c *userCommand) await(
 		if reason != "" && reason != told {
 			fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: %s: %s\n", state, reason)
 			told = reason
+		}
+		if bounded && time.Now().After(end) {
+			return kv.Because(kv.ErrUnfinished, "%s, and that goes on: do not stop it yet", state)
 		}
 		select {
 		case <-time.After(pause):

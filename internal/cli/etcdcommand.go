@@ -50,7 +50,8 @@ func newEtcd(prepare func(*node.Config)) *cobra.Command {
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			e := &etcdCommand{start: &startCommand{prepare: prepare}, environ: os.Environ()}
+			start := &startCommand{prepare: prepare, asEtcd: true}
+			e := &etcdCommand{start: start, environ: os.Environ()}
 			e.flags = e.start.command().Flags()
 			return e.run(cmd, args)
 		},

@@ -29,9 +29,9 @@ func newNode() *cobra.Command {
 		Example: `  miruvor start --name n4 --data /var/lib/miruvor --client 10.0.0.4:2379 \
     --peer 10.0.0.4:2380 --join 10.0.0.1:2380
   miruvor node list
-  miruvor node remove n4 --wait`,
-	}, newNodeList(), newNodeAdd(), newNodeDrain(), newNodeReplace(), newNodeRemove(),
-		newNodeMove())
+  miruvor node remove n4`,
+	}, newNodeList(), newNodeAdd(), newNodePromote(), newNodeDrain(), newNodeReplace(),
+		newNodeRemove(), newNodeMove())
 }
 
 func newNodeList() *cobra.Command {
@@ -105,6 +105,8 @@ func linkState(n *kv.NodeStatus) string {
 		return fmt.Sprintf("not connected, replaced in %v", time.Duration(n.LostIn)*time.Second)
 	case !n.Connected:
 		return "not connected"
+	case n.Learner:
+		return "connected, learner"
 	case n.Joining:
 		return "connected, gets shards" // it may have been a member for long
 	case n.Drained:
@@ -114,13 +116,15 @@ func linkState(n *kv.NodeStatus) string {
 }
 
 func newNodeAdd() *cobra.Command {
+	var learner bool
 	c := &userCommand{}
-	return c.addTo(&cobra.Command{
+	cmd := c.addTo(&cobra.Command{
 		Use:   "add NAME ADDRESS",
 		Short: "Give a node its place before it is started, and print how to start it",
 		Long: `Give a node its place in the cluster before it is started, and print how to start it.
 ADDRESS is where other nodes will reach it. A node that is started with --join gets its
-place by itself, so this is only needed to reserve the name and the address.`,
+place by itself, so this is only needed to reserve the name and the address, or to add
+a learner.`,
 		Example: "  miruvor node add n4 10.0.0.4:2380",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := newcomer(args)
@@ -129,9 +133,13 @@ place by itself, so this is only needed to reserve the name and the address.`,
 			}
 			var members []kv.NodeStatus
 			add := func(ctx context.Context, client *httpclient.Client) (kv.NodeStatus, error) {
+				addNode := client.AddNode
+				if n.Learner = learner; learner {
+					addNode = client.AddLearner
+				}
 				var err error
 				if members, err = client.Nodes(ctx); err == nil {
-					n.ID, err = client.AddNode(ctx, n.Name, n.Peer)
+					n.ID, err = addNode(ctx, n.Name, n.Peer)
 				}
 				return n, err
 			}
@@ -143,6 +151,32 @@ place by itself, so this is only needed to reserve the name and the address.`,
 			})
 		},
 	}, 2)
+	cmd.Flags().BoolVar(&learner, "learner", false, "it votes only after miruvor node promote")
+	return cmd
+}
+
+func newNodePromote() *cobra.Command {
+	c := &userCommand{}
+	return c.addTo(&cobra.Command{
+		Use:   "promote NAME",
+		Short: "Give a learner its vote",
+		Long: `Give a node that was added as a learner its vote. NAME may be its id, too. The
+command fails until the learner has caught up, and returns once it votes in all its shards.`,
+		Example: "  miruvor node promote n4",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			promote := func(ctx context.Context, client *httpclient.Client) (kv.NodeStatus, error) {
+				n, err := client.Node(ctx, args[0])
+				if err != nil {
+					return n, err
+				}
+				n.Learner = false
+				return n, client.PromoteNode(ctx, n.ID)
+			}
+			return show(c, cmd, promote, func(n kv.NodeStatus) []string {
+				return []string{n.Label() + " is a voting member"}
+			})
+		},
+	}, 1)
 }
 
 // newcomer parses the arguments NAME and ADDRESS.

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,10 +24,11 @@ func newNodeDrain() *cobra.Command {
 		Short: "Have other nodes take over the shards of a node, which stays a member",
 		Long: `Have other nodes take over the shards of a node. NAME may be its id, too. The node
 stays a member and passes requests on, but gets no shards until --undo. If there are
-too few other nodes, shards have fewer copies meanwhile.
+too few other nodes, shards have fewer copies meanwhile. The command returns when the
+machine may be switched off. If it is interrupted, the drain goes on.
 
 To restart a node, there is no need to drain it. To remove it, use remove.`,
-		Example: `  miruvor node drain n4 --wait
+		Example: `  miruvor node drain n4
   miruvor node drain n4 --undo --wait`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var unchanged bool
@@ -34,7 +37,7 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 			) (n kv.NodeStatus, err error) {
 				n, unchanged, err = drainNode(ctx, client, args[0], !undo, cmd.ErrOrStderr())
 				switch {
-				case err != nil || !wait:
+				case err != nil || undo && !wait:
 					return n, err
 				case undo:
 					return n, c.awaitRefilled(cmd, &n)
@@ -54,23 +57,13 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 						n.Label() + " may have shards again",
 						"It gets them one at a time; miruvor status shows which lack a copy.",
 					}
-				case wait:
-					return []string{n.Label() + " has no shards any more"}
-				case unchanged:
-					return []string{
-						n.Label() + " is drained; miruvor status shows if shards are left",
-					}
 				}
-				return []string{
-					"Other nodes take over the shards of " + n.Label() + "; miruvor status shows",
-					"how far that is.",
-				}
+				return []string{n.Label() + " has no shards any more"}
 			})
 		},
 	}, 1)
 	cmd.Flags().BoolVar(&wait, "wait", false,
-		"return when the node has no shards any more, or with\n--undo when missing copies are "+
-			"made, and tell\nmeanwhile what it waits for")
+		waitUsage+";\nwith --undo, wait until missing copies are made")
 	cmd.Flags().BoolVar(&undo, "undo", false, "let the node have shards again")
 	return cmd
 }
@@ -83,7 +76,7 @@ func drainNode(
 		return n, false, err
 	}
 	n.Drained = drained
-	if unchanged, err = client.DrainNode(ctx, n.ID, drained); err != nil {
+	if unchanged, err = client.DrainNode(ctx, n.ID, drained); begun(err) != nil {
 		return n, false, err
 	}
 	switch {
@@ -122,10 +115,10 @@ func (w *drainWatch) calledOff(view *overview.View, now time.Time) error {
 	return fmt.Errorf("the undoing is %w: somebody has drained %s again", errCalledOff, seen.Name)
 }
 
-// awaitDrained waits until a drained node has no shards.
+// awaitDrained waits until a drained node may be switched off.
 func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
-	watch := drainWatch{node: n}
-	return c.await(cmd, c.endpoints, n.Label()+" is being drained",
+	watch, state := drainWatch{node: n}, n.Label()+" is being drained"
+	return c.await(cmd, c.endpoints, state,
 		func(ctx context.Context, client *httpclient.Client) (bool, string, error) {
 			view, err := lookAt(ctx, client)
 			if err != nil {
@@ -135,10 +128,17 @@ func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
 			if left == "" && !view.HasPlaces() {
 				return false, view.WithAbsent(overview.NoPlaces, 0, view.Shards...), nil
 			}
-			if left == "" {
-				return true, "", nil
+			switch seen := view.Node(n.ID); {
+			case left != "", seen != nil && !seen.Drained && !seen.Leaving:
+				return false, left, watch.calledOff(&view, time.Now())
+			case seen == nil, seen.Leaving:
+				return seen == nil && view.IsCurrent(), "it is leaving the cluster", nil
 			}
-			return false, left, watch.calledOff(&view, time.Now())
+			// A view lacks the shard map, so the cluster has the last word.
+			if _, err = client.DrainNode(ctx, n.ID, true); errors.Is(err, kv.ErrUnfinished) {
+				return false, strings.TrimPrefix(err.Error(), state+": "), nil
+			}
+			return err == nil, "", err
 		})
 }
 

@@ -25,24 +25,26 @@ type nodeRemoval struct {
 	begun map[string]kv.NodeStatus
 }
 
+// waitUsage describes --wait of a command that waits in any case.
+const waitUsage = "wait as long as it takes, even with --timeout"
+
 func newNodeRemove() *cobra.Command {
 	r := &nodeRemoval{userCommand: &userCommand{}}
 	cmd := r.addTo(&cobra.Command{
 		Use:   "remove NAME...",
 		Short: "Remove a node for good",
 		Long: `Remove a node for good. NAME may be its id, too. Other nodes take over its shards,
-and then it stops by itself: do not stop it before. A node that is lost can be removed, too.
-With --wait, nodes that run are removed one after the other. Without it, all begin to leave
-at once.
+and then it stops by itself. The command returns when the machine may be switched off,
+and tells meanwhile what it waits for. If it is interrupted, the removal goes on. A node
+that is lost can be removed, too. Nodes that run are removed one after the other.
 
 The node can't come back with its data directory. To have it join again, remove the
 directory and start the node with --join.`,
-		Example: "  miruvor node remove n4 --wait",
+		Example: "  miruvor node remove n4",
 		RunE:    r.run,
 	}, 1)
 	cmd.Args = cobra.MinimumNArgs(1)
-	cmd.Flags().BoolVar(&r.wait, "wait", false,
-		"return when the node has left, and tell meanwhile\nwhat it waits for")
+	cmd.Flags().BoolVar(&r.wait, "wait", false, waitUsage)
 	cmd.Flags().BoolVar(&r.ifExists, "if-exists", false,
 		"it is no error if the cluster has no such node")
 	return cmd
@@ -72,7 +74,7 @@ same name, it takes the place of OLD by itself. With --wait, NEW has --timeout t
 		},
 	}, 2)
 	cmd.Flags().BoolVar(&r.wait, "wait", false,
-		"return when OLD has left, and tell meanwhile what it\nwaits for")
+		waitUsage+",\nand for NEW to join")
 	cmd.Flags().BoolVar(&r.ifExists, "if-exists", false,
 		"it is no error if the cluster has no node OLD")
 	return cmd
@@ -112,7 +114,7 @@ func (r *nodeRemoval) checkSuccessor(
 		return usagef("OLD and NEW are the same node, %s", n.Label())
 	case !n.Connected:
 		return kv.Invalid("node %s does not run; start it with --join", cmp.Or(n.Name, after))
-	case n.Leaving || n.Drained:
+	case n.Leaving || n.Drained || n.Learner:
 		return kv.Invalid("node %s gets no shards: it is %s", n.Name, linkState(&n))
 	}
 	return nil
@@ -159,7 +161,7 @@ func (r *nodeRemoval) checkNames(cmd *cobra.Command, names []string) error {
 				return err
 			}
 			left = slices.DeleteFunc(left, func(n kv.NodeStatus) bool {
-				return n.ID == named.ID || n.Leaving || n.Drained
+				return n.ID == named.ID || n.Leaving || n.Drained || n.Learner
 			})
 		}
 		if len(left) == 0 {
@@ -172,23 +174,24 @@ func (r *nodeRemoval) checkNames(cmd *cobra.Command, names []string) error {
 // beginWithDown makes the nodes that are down leave at once, before a wait. The copies of one may
 // be meant for another, or a merge may wait for it.
 func (r *nodeRemoval) beginWithDown(cmd *cobra.Command, names []string) error {
-	if len(names) == 1 || !r.wait {
+	if len(names) == 1 {
 		return nil
 	}
 	r.begun = map[string]kv.NodeStatus{}
-	return r.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
-		for _, name := range names {
+	for _, name := range names {
+		err := r.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
 			n, err := client.Node(ctx, name)
 			if err == nil && !n.Connected {
 				n.Leaving = true
-				r.begun[name], err = n, client.RemoveNode(ctx, n.ID)
+				r.begun[name], err = n, begun(client.RemoveNode(ctx, n.ID))
 			}
-			if err != nil && !r.mayMiss(err) {
-				return err
-			}
+			return err
+		})
+		if err != nil && !r.mayMiss(err) {
+			return err
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 func (r *nodeRemoval) remove(cmd *cobra.Command, name string) error {
@@ -201,34 +204,16 @@ func (r *nodeRemoval) remove(cmd *cobra.Command, name string) error {
 			return n, err
 		}
 		// n may be the only endpoint, so the next removal needs the others, too.
-		if !r.wait {
-			r.endpoints = joinEndpoints(r.endpoints, others)
-			return n, nil
-		}
 		r.endpoints = r.witnesses(&n, others)
 		return n, r.await(cmd, n)
 	}
 	return show(r.userCommand, cmd, remove, func(n kv.NodeStatus) []string {
-		switch {
-		case r.wait:
-			return []string{n.Label() + " has left the cluster"}
-		case !n.Connected:
-			return []string{
-				n.Label() + " is leaving the cluster. It is not connected, and is gone once no " +
-					"shard",
-				"has a copy on it; miruvor status shows how far that is. If it has its data",
-				"directory, keep that until then: a shard may need its vote.",
-			}
-		}
-		return []string{
-			n.Label() + " is leaving the cluster. It stops by itself once other nodes have its",
-			"shards; miruvor status shows how far that is. Do not stop it before.",
-		}
+		return []string{n.Label() + " has left the cluster"}
 	})
 }
 
-// removeNode removes a node. It also returns the client addresses of the others, and writes
-// warnings to notes.
+// removeNode begins to remove a node. It also returns the client addresses of the others, and
+// writes warnings to notes.
 func removeNode(
 	ctx context.Context, client *httpclient.Client, name string, notes io.Writer,
 ) (n kv.NodeStatus, others []string, err error) {
@@ -245,7 +230,7 @@ func removeNode(
 		}
 	}
 	n.Leaving = true
-	if err = client.RemoveNode(ctx, n.ID); err == nil {
+	if err = begun(client.RemoveNode(ctx, n.ID)); err == nil {
 		warnOfFewNodes(notes, nodes, &n)
 	}
 	return n, others, err
@@ -256,7 +241,8 @@ func warnOfFewNodes(notes io.Writer, nodes []kv.NodeStatus, without *kv.NodeStat
 	var left []string
 	for i := range nodes {
 		n := &nodes[i]
-		if n.ID != without.ID && !n.Leaving && !n.Drained && !overview.IsNotStarted(n) {
+		if n.ID != without.ID && !n.Leaving && !n.Drained && !n.Learner &&
+			!overview.IsNotStarted(n) {
 			left = append(left, n.Label())
 		}
 	}

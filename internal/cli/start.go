@@ -33,6 +33,8 @@ On SIGTERM or SIGINT the node finishes requests, hands its leaderships to other 
 and stops. A second signal stops it at once. No acknowledged write is lost either way.`
 
 type startCommand struct {
+	// asEtcd tells that the node was started with etcd's command line.
+	asEtcd   bool
 	options  *startOptions
 	settings *settings
 	// prepare is nil except in processes of tests.
@@ -81,6 +83,7 @@ func (s *startCommand) configure(environ []string) (instanceConfig, error) {
 	config, err2 := s.options.config()
 	config.node.Cluster.Unnamed = !s.settings.given["name"] &&
 		s.options.cluster.peerOf(s.options.name) == ""
+	config.node.Cluster.Everywhere = s.asEtcd && !s.settings.given["replicas"]
 	if err == nil {
 		err = s.settings.locate(s.options.zeros())
 	}

@@ -28,7 +28,11 @@ A node is one of:
   down         neither this command nor the other nodes can reach it
   not started  it was added to the cluster, and has not joined yet
   unreachable  this command can't reach it, but other nodes can
-It is also drained if it is to have no shards: see miruvor node drain --help.
+It is also drained if it is to have no shards: see miruvor node drain --help. It is a
+learner if it has no vote: see miruvor node promote --help.
+
+"survives" is how many more nodes may fail now, whichever they are, while all keys can
+still be read and written.
 
 The exit code is 1 if a shard can't be read or written, if the cluster refuses puts for
 lack of disk space, or if no node answers.`

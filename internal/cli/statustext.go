@@ -29,12 +29,20 @@ func (t *topology) print(out io.Writer, all bool) error {
 	for _, warning := range t.Warnings {
 		fmt.Fprintln(out, wrapped("warning: "+warning, lineMax-2, "  "))
 	}
-	fmt.Fprintf(out, "\ncluster %v, revision %d, version %s\n\n",
-		t.Cluster, int64(t.Revision), t.versions())
+	fmt.Fprintf(out, "\ncluster %v, revision %d, version %s\nsurvives %s\n\n",
+		t.Cluster, int64(t.Revision), t.versions(), nodeFailures(t.Survives))
 	if err := t.printNodes(out); err != nil {
 		return err
 	}
 	return t.printShards(out, all)
+}
+
+// nodeFailures puts a number of failed nodes in words.
+func nodeFailures(count int) string {
+	if count == 1 {
+		return "1 node failure"
+	}
+	return fmt.Sprintf("%d node failures", count)
 }
 
 // lineMax is the minimum width of a terminal.
@@ -93,6 +101,9 @@ func (t *topology) printNodes(out io.Writer) error {
 		state := n.Condition
 		if n.Drained {
 			state += ", drained"
+		}
+		if n.Learner {
+			state += ", learner"
 		}
 		if n.AvoidsLeading {
 			state += ", avoids leading"
@@ -185,6 +196,8 @@ func copies(s *overview.Shard) string {
 	switch {
 	case s.MergeCalledOff:
 		return text + "; its merge is being called off"
+	case s.Takes != 0:
+		return fmt.Sprintf("%s; finishes the merge of %d", text, uint32(s.Takes))
 	case s.MergesInto != 0:
 		return fmt.Sprintf("%s; merges into %d once all are well", text, uint32(s.MergesInto))
 	}

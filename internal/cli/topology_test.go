@@ -88,6 +88,7 @@ func TestViewsMakeOnePicture(t *testing.T) {
     Stop no node before all copies answer.
 
 cluster 0000000000000007, revision 95, version v1 and v2
+survives 0 node failures
 
 NODE  STATE    LEADS  BEHIND  STORED   FREE     CLIENTS
 n1    ready    1      9       2.0 MiB  1.5 GiB  a:1

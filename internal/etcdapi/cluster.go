@@ -15,10 +15,10 @@ type clusterServer struct {
 	pb.UnimplementedClusterServer
 	api *API
 	// nodes is nil if members can't change.
-	nodes         kv.NodeAdmin
-	refreshMap    func(context.Context) error
-	peersSpeakTLS bool
-	promotions    promotions
+	nodes                kv.NodeAdmin
+	refreshMap           func(context.Context) error
+	peersSpeakTLS        bool
+	removals, promotions unconfirmed
 }
 
 // MemberList lists the nodes. With Linearizable it first gets the current map, and fails while

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -16,8 +15,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// MemberAdd adds a node that is not started yet. Whether the request wants a learner
-// makes no difference: a new node gets a vote once it has caught up.
+// MemberAdd adds a node that is not started yet. Unless it is a learner, it gets its vote once it
+// has caught up.
 func (s *clusterServer) MemberAdd(
 	ctx context.Context, r *pb.MemberAddRequest,
 ) (*pb.MemberAddResponse, error) {
@@ -30,14 +29,23 @@ func (s *clusterServer) MemberAdd(
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.api.requestTimeout)
 	defer cancel()
-	id, err := s.nodes.AddNode(ctx, "", peer)
+	add := s.nodes.AddNode
+	if r.IsLearner {
+		add = s.nodes.AddLearner
+	}
+	id, err := add(ctx, "", peer)
 	if err != nil {
 		return nil, toMemberError(err)
 	}
-	members, err := s.members(ctx)
+	st, err := s.api.store.Status(ctx)
 	if err != nil {
-		return nil, err
+		return nil, toEtcdError(err)
 	}
+	isLearner := func(n kv.NodeStatus) bool { return n.ID == id && n.Learner }
+	if r.IsLearner && !slices.ContainsFunc(st.Nodes, isLearner) {
+		s.promotions.members.Store(id, nil) // during an upgrade it gets its vote by itself
+	}
+	members := s.membersOf(st.Nodes)
 	added := s.member(&kv.NodeStatus{ID: id, Peer: peer})
 	added.IsLearner = r.IsLearner
 	if find(members, uint64(id)) == nil { // this node has not heard of it yet
@@ -92,51 +100,57 @@ func find(members []*pb.Member, id uint64) *pb.Member {
 	return members[i]
 }
 
-// MemberRemove removes a node. It waits a while for other nodes to take over its
-// replicas. If that takes longer, the list of members has the node until then.
+// MemberRemove removes a node, and answers once it may be switched off. If the call times out, the
+// removal goes on.
 func (s *clusterServer) MemberRemove(
 	ctx context.Context, r *pb.MemberRemoveRequest,
 ) (*pb.MemberRemoveResponse, error) {
 	if s.nodes == nil {
 		return s.UnimplementedClusterServer.MemberRemove(ctx, r)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.api.requestTimeout)
+	waiting, cancel := s.withDeadline(ctx)
 	defer cancel()
-	err := s.nodes.RemoveNode(ctx, kv.NodeID(r.ID))
-	if errors.Is(err, kv.ErrInvalid) { // it is the last one
+	id := kv.NodeID(r.ID)
+	refusal := s.removals.settle(id, s.nodes.RemoveNode(waiting, id), kv.ErrNodeNotFound)
+	if refusal != nil && !errors.Is(refusal, kv.ErrInvalid) {
+		return nil, toMemberError(refusal)
+	}
+	isDown := func(n kv.NodeStatus) bool { return !n.Connected && n.Name != "" && !n.Learner }
+	st, err := s.api.store.Status(ctx)
+	switch {
+	case err != nil:
+		return nil, toEtcdError(err)
+	case refusal != nil && slices.ContainsFunc(st.Nodes, isDown):
+		return nil, rpctypes.ErrGRPCUnhealthy
+	case refusal != nil:
 		return nil, rpctypes.ErrGRPCMemberNotEnoughStarted
 	}
-	if err != nil {
-		return nil, toMemberError(err)
-	}
-	members, err := s.awaitLeft(ctx, r.ID)
-	if err != nil {
-		return nil, err
-	}
-	return &pb.MemberRemoveResponse{Header: s.api.header(0), Members: members}, nil
+	return &pb.MemberRemoveResponse{Header: s.api.header(0), Members: s.membersOf(st.Nodes)}, nil
 }
 
-// awaitLeft waits until a node has left the cluster, or for half of a request's time.
-// It returns the members.
-func (s *clusterServer) awaitLeft(ctx context.Context, id uint64) ([]*pb.Member, error) {
-	const pause = 20 * time.Millisecond
-	late := time.NewTimer(s.api.requestTimeout / 2)
-	defer late.Stop()
-	ticker := time.NewTicker(pause)
-	defer ticker.Stop()
-	for {
-		members, err := s.members(ctx)
-		if err != nil || find(members, id) == nil {
-			return members, err
-		}
-		select {
-		case <-ticker.C:
-		case <-late.C:
-			return members, nil
-		case <-ctx.Done():
-			return nil, toEtcdError(ctx.Err())
+// withDeadline lets a call wait as long as its client does, or else for the request timeout.
+func (s *clusterServer) withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, s.api.requestTimeout)
+}
+
+// unconfirmed has the members whose change went on after the call had failed. If it ends between
+// two attempts, the next one finds nothing to do, and a client that retries would never succeed.
+type unconfirmed struct{ members sync.Map }
+
+// settle returns the result of an attempt. done is the error which says that nothing is left to do.
+func (u *unconfirmed) settle(id kv.NodeID, err, done error) error {
+	switch {
+	case errors.Is(err, kv.ErrUnfinished), errors.Is(err, kv.ErrUncertain):
+		u.members.Store(id, nil)
+	case err == nil, errors.Is(err, done):
+		if _, ok := u.members.LoadAndDelete(id); ok {
+			return nil
 		}
 	}
+	return err
 }
 
 // MemberUpdate changes a node's address for other nodes.
@@ -165,55 +179,26 @@ func (s *clusterServer) MemberUpdate(
 	return &pb.MemberUpdateResponse{Header: s.api.header(0), Members: members}, nil
 }
 
-// promotions decides which calls of MemberPromote succeed at this node. A learner gets its
-// vote by itself, often before the first call, and the cluster keeps no record of calls.
-type promotions struct {
-	mu sync.Mutex
-	// told has the members that a client asked this node to promote, and whether a call has
-	// succeeded since.
-	told map[kv.NodeID]bool
-}
-
-// promote returns the answer to a call. It is nil once for a member that was a learner.
-func (p *promotions) promote(n *kv.NodeStatus, isLearner bool) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	told, asked := p.told[n.ID]
-	if !isLearner && (told || !asked && !n.Added) {
-		return rpctypes.ErrGRPCMemberNotLearner
-	}
-	if p.told == nil {
-		p.told = map[kv.NodeID]bool{}
-	}
-	p.told[n.ID] = !isLearner
-	if isLearner {
-		return rpctypes.ErrGRPCLearnerNotReady
-	}
-	return nil
-}
-
-// MemberPromote never changes anything: a learner gets its vote by itself once it has
-// caught up. Until then the error says that it is not ready, and after that one call
-// succeeds at each node.
+// MemberPromote gives a learner its vote, and answers once that counts in all its shards.
 func (s *clusterServer) MemberPromote(
 	ctx context.Context, r *pb.MemberPromoteRequest,
 ) (*pb.MemberPromoteResponse, error) {
 	if s.nodes == nil {
 		return s.UnimplementedClusterServer.MemberPromote(ctx, r)
 	}
-	if err := s.api.requireRoot(ctx, "promote a member"); err != nil {
-		return nil, err
+	ctx, cancel := s.withDeadline(ctx)
+	defer cancel()
+	id := kv.NodeID(r.ID)
+	switch err := s.promotions.settle(id, s.nodes.PromoteNode(ctx, id), kv.ErrInvalid); {
+	case errors.Is(err, kv.ErrConflict), errors.Is(err, kv.ErrUnfinished):
+		return nil, rpctypes.ErrGRPCLearnerNotReady
+	case errors.Is(err, kv.ErrInvalid):
+		return nil, rpctypes.ErrGRPCMemberNotLearner
+	case err != nil:
+		return nil, toMemberError(err)
 	}
-	status, err := s.api.store.Status(ctx)
+	members, err := s.members(ctx)
 	if err != nil {
-		return nil, toEtcdError(err)
-	}
-	members := s.membersOf(status.Nodes)
-	i := slices.IndexFunc(members, func(m *pb.Member) bool { return m.ID == r.ID })
-	if i < 0 {
-		return nil, rpctypes.ErrGRPCMemberNotFound
-	}
-	if err := s.promotions.promote(&status.Nodes[i], members[i].IsLearner); err != nil {
 		return nil, err
 	}
 	return &pb.MemberPromoteResponse{Header: s.api.header(0), Members: members}, nil

@@ -30,6 +30,7 @@ var errorTable = []struct{ sentinel, answer error }{
 	{kv.ErrBadTransferee, rpctypes.ErrGRPCBadLeaderTransferee},
 	{kv.ErrNodeNotFound, rpctypes.ErrGRPCMemberNotFound},
 	{kv.ErrNodeExists, rpctypes.ErrGRPCPeerURLExist},
+	{kv.ErrUnfinished, rpctypes.ErrGRPCTimeout},
 	{kv.ErrNoLeader, rpctypes.ErrGRPCNoLeader},
 	{kv.ErrTimeout, rpctypes.ErrGRPCTimeout},
 	{kv.ErrConflict, rpctypes.ErrGRPCRequestTooManyRequests},

@@ -266,7 +266,7 @@ func (s *callStory) run(t *testing.T, d *datadriven.TestData) string {
 		}
 		name := fmt.Sprintf("n%d", node)
 		s.store.SetNode(kv.NodeStatus{
-			ID: kv.NodeID(node), Name: name, Peer: name + ":2380", Connected: true, Added: true,
+			ID: kv.NodeID(node), Name: name, Peer: name + ":2380", Connected: true, Learner: true,
 		})
 	case "drain":
 		s.api.Drain()

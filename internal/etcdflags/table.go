@@ -308,7 +308,7 @@ var Flags = []Flag{
 		Name: "strict-reconfig-check", Default: "true", Effect: Ignored,
 		Text: "no change may leave the cluster without a majority",
 	},
-	{Name: "max-learners", Default: "1", Effect: Ignored, Text: "nodes join one by one"},
+	{Name: "max-learners", Default: "1", Effect: Ignored, Text: "learners have no limit"},
 	{Name: "backend-batch-interval", Default: "0s", Effect: Ignored, Text: ofStorage},
 	{Name: "backend-batch-limit", Default: "0", Effect: Ignored, Text: ofStorage},
 	{Name: "backend-bbolt-freelist-type", Effect: Ignored, Text: ofStorage},

@@ -82,13 +82,17 @@ func (a *clusterAPI) addNode(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 	defer cancel()
-	id, err := a.nodes.AddNode(ctx, j.Name, peer)
+	add, learner := a.nodes.AddNode, j.Learner != nil && *j.Learner
+	if learner {
+		add = a.nodes.AddLearner
+	}
+	id, err := add(ctx, j.Name, peer)
 	if err != nil {
 		return err
 	}
 	w.Header().Set("Location", nodeRoute+strconv.FormatUint(uint64(id), 10))
 	return a.answerNode(w, r, http.StatusCreated, kv.NodeStatus{
-		ID: id, Name: j.Name, Peer: peer, Joining: true,
+		ID: id, Name: j.Name, Peer: peer, Joining: true, Learner: learner,
 	})
 }
 
@@ -127,8 +131,8 @@ func (a *clusterAPI) getNode(w http.ResponseWriter, r *http.Request) error {
 	return a.answerNode(w, r, http.StatusOK, n)
 }
 
-// changeNode is PATCH /v1/nodes/{node}: it changes the address of a node, drains it, or
-// ends that.
+// changeNode is PATCH /v1/nodes/{node}: it changes the address of a node, promotes it, drains it,
+// or ends that.
 func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.NodeChange
 	if err := readJSON(w, r, &j); err != nil {
@@ -142,8 +146,11 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 		return kv.Invalid("name is %q, but the node is %q: to rename it, restart it with its "+
 			"data directory and the new --name", j.Name, n.Name)
 	}
-	if j.Peer == "" && j.Drained == nil {
-		return kv.Invalid("there is nothing to change: give peer, drained or both")
+	if j.Peer == "" && j.Drained == nil && j.Learner == nil {
+		return kv.Invalid("there is nothing to change: give peer, drained or learner")
+	}
+	if j.Learner != nil && *j.Learner {
+		return kv.Invalid("learner is true, but only a new node can become one")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 	defer cancel()
@@ -157,6 +164,12 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 		}
 		n = n.Moved(peer)
 	}
+	if j.Learner != nil {
+		if err := a.nodes.PromoteNode(ctx, n.ID); err != nil {
+			return err
+		}
+		n.Learner = false
+	}
 	unchanged := false
 	if j.Drained != nil {
 		n.Drained = *j.Drained
@@ -166,11 +179,12 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 	}
 	setRevision(w.Header(), a.lastSeen(r))
 	return answerLine(w, r, http.StatusOK, kvjson.ChangedNode{
-		NodeStatus: n, Unchanged: unchanged && j.Peer == "",
+		NodeStatus: n, Unchanged: unchanged && j.Peer == "" && j.Learner == nil,
 	})
 }
 
-// removeNode is DELETE /v1/nodes/{node}. The node leaves after the answer.
+// removeNode is DELETE /v1/nodes/{node}. It answers once the node has left, with the status and
+// the body that clients of earlier versions expect.
 func (a *clusterAPI) removeNode(w http.ResponseWriter, r *http.Request) error {
 	if err := saysNothing(w, r); err != nil {
 		return err

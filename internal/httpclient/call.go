@@ -247,6 +247,7 @@ func (r *reply) failure(call *call) error {
 		return fmt.Errorf("%w: %s: %s", kv.ErrUncertain, r.endpoint.Host, p.Detail)
 	case err == nil:
 		return fmt.Errorf("%s: %s", r.endpoint.Host, cmp.Or(p.Detail, p.Title))
+	case errors.Is(err, kv.ErrUnfinished): // another node would only wait again
 	case r.status == http.StatusServiceUnavailable && !(p.Uncertain && call.writes):
 		return &tryNextError{err}
 	}

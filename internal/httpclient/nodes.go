@@ -40,11 +40,24 @@ func (c *Client) Node(ctx context.Context, name string) (kv.NodeStatus, error) {
 
 // AddNode implements kv.NodeAdmin.
 func (c *Client) AddNode(ctx context.Context, name, peer string) (kv.NodeID, error) {
+	return c.addNode(ctx, kvjson.NodeChange{Name: name, Peer: peer})
+}
+
+// AddLearner implements kv.NodeAdmin.
+func (c *Client) AddLearner(ctx context.Context, name, peer string) (kv.NodeID, error) {
+	return c.addNode(ctx, kvjson.NodeChange{Name: name, Peer: peer, Learner: new(true)})
+}
+
+func (c *Client) addNode(ctx context.Context, node kvjson.NodeChange) (kv.NodeID, error) {
 	var n kv.NodeStatus
-	err := c.exchange(ctx, http.MethodPost, nodesPath, kvjson.NodeChange{
-		Name: name, Peer: peer,
-	}, &n)
+	err := c.exchange(ctx, http.MethodPost, nodesPath, node, &n)
 	return n.ID, err
+}
+
+// PromoteNode implements kv.NodeAdmin.
+func (c *Client) PromoteNode(ctx context.Context, id kv.NodeID) error {
+	change := kvjson.NodeChange{Learner: new(false)}
+	return c.exchange(ctx, http.MethodPatch, nodePath(id), change, nil)
 }
 
 // RemoveNode implements kv.NodeAdmin.

@@ -44,6 +44,9 @@ var (
 	ErrNodeNotFound = errors.New("node not found")
 	// ErrNodeExists is a node whose name or address another one has.
 	ErrNodeExists = errors.New("node already exists")
+	// ErrUnfinished means that a change of the members has begun, and goes on by itself. No
+	// node may be switched off on its account until a repeated call succeeds.
+	ErrUnfinished = errors.New("the change is not finished yet")
 	// ErrNoLeader means that a shard has had no leader for too long.
 	ErrNoLeader = errors.New("no leader")
 	// ErrTimeout means that the request's time ran out before it had any

@@ -28,15 +28,22 @@ type NodeAdmin interface {
 	// A name or an address that another node has is ErrNodeExists, a name that no node can
 	// start with ErrInvalid.
 	AddNode(ctx context.Context, name, peer string) (NodeID, error)
-	// RemoveNode removes a node for good, and returns at once: other nodes take over
-	// its replicas, and then it stops. Status shows the progress. The last node can't be
+	// AddLearner is AddNode for a node that votes only after PromoteNode. While a member has a
+	// version without learners, it is just AddNode.
+	AddLearner(ctx context.Context, name, peer string) (NodeID, error)
+	// PromoteNode makes a learner a voting member, and returns once it votes in all its shards,
+	// or with ErrUnfinished. A learner that has not caught up is ErrConflict, a node that votes
+	// already ErrInvalid.
+	PromoteNode(ctx context.Context, id NodeID) error
+	// RemoveNode removes a node for good. It returns once the node is no longer listed and may
+	// be switched off, or with ErrUnfinished when ctx ends. The last node can't be
 	// removed, nor one whose replicas need a node that is down (ErrInvalid), or more room
 	// than the others have (ErrNoSpace). An unknown node is ErrNodeNotFound.
 	RemoveNode(ctx context.Context, id NodeID) error
 	// DrainNode makes other nodes take over the replicas of a node, which stays a member
-	// without any, and returns at once. With drained false, the node may have replicas
-	// again. It is refused when RemoveNode would be. unchanged says that the node was in that
-	// state already.
+	// without any. It waits and is refused like RemoveNode. With drained false, the node may
+	// have replicas again, and the call does not wait for them. unchanged says that the node was
+	// in that state already.
 	DrainNode(ctx context.Context, id NodeID, drained bool) (unchanged bool, err error)
 	// MoveNode tells the cluster another address of a node.
 	MoveNode(ctx context.Context, id NodeID, peer string) error

@@ -103,6 +103,8 @@ type Status struct {
 	// Borders are the first keys of all shards but the first, by the node's map, ascending. They
 	// stay in the process.
 	Borders [][]byte `json:"-"`
+	// MapVersion is the version of the node's shard map, 0 from nodes of earlier versions.
+	MapVersion uint64 `json:"map_version,omitempty"`
 	PlacementSettings
 }
 
@@ -113,6 +115,9 @@ type PlacementSettings struct {
 	// Replicas is the node's setting of how many copies a shard should have, 0 from nodes of
 	// earlier versions.
 	Replicas int `json:"replicas,omitempty"`
+	// Everywhere says that every voting member should have every shard. Replicas then grows
+	// with their number.
+	Everywhere bool `json:"replicas_everywhere,omitempty"`
 	// AvoidsLeading says that other nodes should lead its shards.
 	AvoidsLeading bool `json:"avoids_leading,omitempty"`
 }
@@ -146,9 +151,9 @@ func (s *Status) IsLearner() bool {
 	})
 }
 
-// IsLearner reports whether the node waits for its first shard of keys. Clients of etcd send
-// a learner no requests.
-func (n NodeStatus) IsLearner() bool { return n.Joining && !n.HasOthers }
+// IsLearner reports whether the node waits for its promotion, or for its first shard of keys.
+// Clients of etcd send a learner no requests.
+func (n NodeStatus) IsLearner() bool { return n.Learner || n.Joining && !n.HasOthers }
 
 // Label returns what messages call the node; see NodeName.
 func (n NodeStatus) Label() string { return NodeName(n.ID, n.Name) }
@@ -178,9 +183,8 @@ type NodeStatus struct {
 	Joining bool `json:"joining,omitempty"`
 	// HasOthers says that a joining node does have a voter of another shard of keys.
 	HasOthers bool `json:"has_others,omitempty"`
-	// Added says that the node may have joined after the cluster was created. A node that
-	// has joined does not know the founders, and says so of all but the first.
-	Added bool `json:"-"`
+	// Learner says that the node was added as a learner, and has not been promoted.
+	Learner bool `json:"learner,omitempty"`
 	Contact
 	// Leaving means that the node was removed and still has replicas.
 	Leaving bool `json:"leaving,omitempty"`
@@ -220,8 +224,12 @@ type ShardStatus struct {
 	// Traffic has the requests that this replica served lately.
 	Traffic Traffic `json:"traffic,omitzero"`
 	ShardPlan
-	// Replicas is filled by the shard's leader alone.
+	// Replicas is filled by the shard's leader alone, as are the next fields.
 	Replicas []ReplicaStatus `json:"replicas,omitempty"`
+	// Standbys are the replicas on nodes that are learners. They are not among Replicas.
+	Standbys []ReplicaStatus `json:"standbys,omitempty"`
+	// Changing says that no majority has saved the commit of the last change of voters yet.
+	Changing bool `json:"changing,omitempty"`
 }
 
 // ShardPlan is what the shard map says of a shard.
@@ -232,6 +240,8 @@ type ShardPlan struct {
 	// MergeCalledOff says that the shard's merge is called off, and that the shard has not given
 	// it up yet. That takes a leader, so all replicas fill it.
 	MergeCalledOff bool `json:"merge_called_off,omitempty"`
+	// Takes is a shard that was merged into this one, as long as a replica lacks its keys.
+	Takes ShardID `json:"takes,omitempty"`
 	// Nodes are the nodes that should have a replica, and without a leader also those that still
 	// vote. The leader fills it only if one of them has no replica, and nodes of earlier
 	// versions never do. It must not be changed.

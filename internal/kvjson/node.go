@@ -15,6 +15,8 @@ type NodeChange struct {
 	Peer string `json:"peer,omitempty"`
 	// Drained, if it is not nil, drains a node, or lets it have shards again.
 	Drained *bool `json:"drained,omitempty"`
+	// Learner is true to add a node as a learner, and false to promote one.
+	Learner *bool `json:"learner,omitempty"`
 }
 
 // ChangedNode is a node after a NodeChange.

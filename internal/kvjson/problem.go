@@ -112,6 +112,7 @@ var kinds = []Kind{
 	{Code: "bad_transferee", Status: 400, Err: kv.ErrBadTransferee},
 	{Code: "node_not_found", Status: 404, Err: kv.ErrNodeNotFound},
 	{Code: "node_exists", Status: 409, Err: kv.ErrNodeExists},
+	{Code: "unfinished", Status: 503, Err: kv.ErrUnfinished, RetryAfterSeconds: 1},
 	{Code: "no_leader", Status: 503, Err: kv.ErrNoLeader, RetryAfterSeconds: 1},
 	{Code: "timeout", Status: 504, Err: kv.ErrTimeout},
 	{Code: "unauthenticated", Status: 401, Err: kv.ErrUnauthenticated},

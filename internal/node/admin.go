@@ -33,16 +33,26 @@ var _ kv.NodeAdmin = (*clusterAdmin)(nil)
 
 // AddNode implements kv.NodeAdmin.
 func (a *clusterAdmin) AddNode(ctx context.Context, name, peer string) (kv.NodeID, error) {
-	if name != "" && !validName(name) {
-		return 0, kv.Invalid("name: %q %s", name, nameRule)
+	return a.announce(ctx, newcomer{name: name, peer: peer})
+}
+
+// AddLearner implements kv.NodeAdmin.
+func (a *clusterAdmin) AddLearner(ctx context.Context, name, peer string) (kv.NodeID, error) {
+	return a.announce(ctx, newcomer{name: name, peer: peer, learner: true})
+}
+
+// announce adds a node that has not started yet.
+func (a *clusterAdmin) announce(ctx context.Context, node newcomer) (kv.NodeID, error) {
+	if node.name != "" && !validName(node.name) {
+		return 0, kv.Invalid("name: %q %s", node.name, nameRule)
 	}
-	a.awaitLeft(ctx, name, peer)
-	id, _, err := a.addNode(ctx, newcomer{name: name, peer: peer})
+	a.awaitLeft(ctx, node.name, node.peer)
+	id, _, err := a.addNode(ctx, node)
 	return id, err
 }
 
-// awaitLeft waits a while if a node with a name or an address is leaving. Scripts for etcd remove
-// a member and add it again at once.
+// awaitLeft waits a while if a node with a name or an address is leaving. A node of an earlier
+// version confirms a removal before it is over, and scripts then add the member again at once.
 func (a *clusterAdmin) awaitLeft(ctx context.Context, name, peer string) {
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.RequestTimeout/2)
 	defer cancel()
@@ -55,6 +65,7 @@ func (a *clusterAdmin) awaitLeft(ctx context.Context, name, peer string) {
 // newcomer is a node that is to become a member.
 type newcomer struct {
 	name, peer string
+	learner    bool
 	// joins tells that the node itself asks, unnamed that nobody has chosen its name.
 	joins, unnamed bool
 	// as is the member that it claims to be, 0 if it may become a new one.
@@ -105,7 +116,11 @@ func (a *clusterAdmin) addNode(
 		if err != nil {
 			return placement.Map{}, err
 		}
-		next, err := m.Join(name, peer, reports)
+		join := m.Join
+		if node.learner {
+			join = m.JoinAsLearner
+		}
+		next, err := join(name, peer, reports)
 		if err == nil {
 			id = next.Nodes[len(next.Nodes)-1].ID
 		}
@@ -118,52 +133,6 @@ func (a *clusterAdmin) addNode(
 func (a *clusterAdmin) reports(ctx context.Context) (*placement.Reports, error) {
 	answers, err := a.node.Statuses(ctx)
 	return placement.NewReports(answers), err
-}
-
-// RemoveNode implements kv.NodeAdmin.
-func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
-	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		node := m.Node(id)
-		switch {
-		case node == nil || node.State == placement.NodeGone:
-			return placement.Map{}, kv.ErrNodeNotFound
-		case node.State == placement.NodeLeaving:
-			return *m, nil
-		}
-		reports, err := a.reports(ctx)
-		if err != nil {
-			return placement.Map{}, err
-		}
-		return m.Leave(id, reports)
-	})
-	return a.explainNoMajority(err, id)
-}
-
-// DrainNode implements kv.NodeAdmin.
-func (a *clusterAdmin) DrainNode(
-	ctx context.Context, id kv.NodeID, drained bool,
-) (unchanged bool, err error) {
-	err = a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		unchanged = false
-		node := m.Node(id)
-		switch {
-		case node == nil || node.State == placement.NodeGone:
-			return placement.Map{}, kv.ErrNodeNotFound
-		case node.State == placement.NodeLeaving:
-			return placement.Map{}, kv.Invalid("node %q is leaving the cluster", node.Name)
-		case drained == (node.State == placement.NodeDrained) && !(drained && m.HasReplica(id)):
-			unchanged = true
-			return *m, nil
-		case !drained:
-			return m.Refill(id)
-		}
-		reports, err := a.reports(ctx)
-		if err != nil {
-			return placement.Map{}, err
-		}
-		return m.Drain(id, reports)
-	})
-	return unchanged, a.explainNoMajority(err, id)
 }
 
 // MoveNode implements kv.NodeAdmin.
@@ -296,7 +265,9 @@ func (a *clusterAdmin) namedMap() placement.Map {
 	if len(m.Nodes) > 0 {
 		return m
 	}
-	m.System.Replicas = a.cfg.Cluster.Replicas
+	if m.System.Replicas = a.cfg.Cluster.Replicas; a.cfg.Cluster.Everywhere {
+		m.System.Replicas = placement.Everywhere
+	}
 	for _, node := range a.listedNodes(&m) {
 		m.Nodes = append(m.Nodes, placement.Node{ID: node.ID, Name: node.Name, Peer: node.Peer})
 	}

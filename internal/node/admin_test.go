@@ -21,8 +21,13 @@ type laggingNode struct {
 	refreshErr error
 }
 
-func (n *laggingNode) Statuses(context.Context) ([]kv.StatusAnswer, error) { return nil, nil }
-func (n *laggingNode) isRunning(kv.NodeID) bool                            { return true }
+func (n *laggingNode) Statuses(context.Context) ([]kv.StatusAnswer, error) {
+	alone := []kv.ReplicaStatus{{Node: 1}}
+	shards := []kv.ShardStatus{{Replicas: alone}, {ID: 1, Replicas: alone}}
+	return []kv.StatusAnswer{{Node: 1, Status: kv.Status{Shards: shards}}}, nil
+}
+
+func (n *laggingNode) isRunning(kv.NodeID) bool { return true }
 
 func (n *laggingNode) RefreshMap(context.Context) error {
 	if n.refreshErr == nil {

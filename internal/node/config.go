@@ -60,6 +60,9 @@ type Cluster struct {
 	SplitAt [][]byte
 	// Replicas is the maximum number of replicas of a shard, 0 for 3.
 	Replicas int
+	// Everywhere gives every voting member every shard. Replicas then only shapes the first map,
+	// on which the cluster's ID depends.
+	Everywhere bool
 	// Token distinguishes clusters whose members have the same names; without a token,
 	// their first addresses do. Restore sets the token of a cluster that starts from a
 	// backup.
@@ -83,7 +86,7 @@ type Cluster struct {
 }
 
 // MembersMax is the maximum number of nodes of a cluster.
-const MembersMax = 64
+const MembersMax = placement.Everywhere
 
 // Config has the settings of a node.
 type Config struct {

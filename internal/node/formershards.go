@@ -2,7 +2,6 @@ package node
 
 import (
 	"errors"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -101,44 +100,12 @@ func (n *Node) askLacking() (lacking []kv.ShardID, ok bool) {
 	return lackingShards(n.shards.Map(), answers)
 }
 
-// lackingShards returns the shards of which the first node of the answers has no full copy, and
-// that have too few voters without it, or count on its vote. It leaves out those with a node that
-// nobody reaches: they may lack a copy for ever.
+// lackingShards is placement.Safety.Lacking for the first node of the answers.
 func lackingShards(m *placement.Map, answers []kv.StatusAnswer) (lacking []kv.ShardID, ok bool) {
 	for _, a := range answers {
 		if errors.Is(a.Err, errNoStatus) {
 			return nil, true // an earlier version never tells
 		}
 	}
-	self, r := answers[0].Node, placement.NewReports(answers)
-	shards := m.ByID()
-	for _, s := range answers[0].Status.Shards {
-		if !s.Joining {
-			delete(shards, s.ID)
-		}
-	}
-	isDown := func(id kv.NodeID) bool { return !r.Reaches(id) }
-	for id, s := range shards {
-		if !slices.ContainsFunc(s.Nodes, isDown) && !isWholeWithout(self, s, r.Replicas(id)) {
-			lacking = append(lacking, id)
-		}
-	}
-	slices.Sort(lacking)
-	// Without this answer, nodes may look down that this one has just not reached yet.
-	return lacking, r.Replicas(kv.SystemShard) != nil
-}
-
-// isWholeWithout reports whether a shard has all the voters that it should, and none on a node.
-func isWholeWithout(node kv.NodeID, s *placement.Shard, replicas []kv.ReplicaStatus) bool {
-	voters := 0
-	for _, r := range replicas {
-		if r.Learner {
-			continue
-		}
-		if r.Node == node {
-			return false
-		}
-		voters++
-	}
-	return voters >= len(s.Nodes)
+	return placement.Assess(m, placement.NewReports(answers)).Lacking(answers[0].Node)
 }

@@ -109,30 +109,6 @@ func TestDirectoryOfAnotherClusterDoesNotJoin(t *testing.T) {
 	}
 }
 
-// etcd's MemberPromote needs to know at each node which members began as learners.
-func TestStatusTellsAddedNodes(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 2, 1, DurabilityOS)
-	c.awaitAll()
-	c.join("n3")
-	c.awaitAll()
-	c.awaitCopies(3)
-	for i, want := range []string{"n3", "n3", "n2 n3"} {
-		c.await("the added nodes "+want, func() error {
-			var added []string
-			for _, n := range c.status(i).Nodes {
-				if n.Added {
-					added = append(added, n.Name)
-				}
-			}
-			if got := strings.Join(added, " "); got != want {
-				return errors.New("they are " + got)
-			}
-			return nil
-		})
-	}
-}
-
 // A node that is down is told from one that has never started, also after a restart.
 func TestStatusTellsUnmetNodes(t *testing.T) {
 	t.Parallel()

@@ -261,6 +261,7 @@ func TestDrain(t *testing.T) {
 	if err := c.nodes[0].RemoveNode(t.Context(), 2); err != nil {
 		t.Fatal(err)
 	}
+	<-c.nodes[1].Failed()
 	c.await("n3 to take over shards", func() error {
 		if copies() == 0 {
 			return errors.New("it has none")

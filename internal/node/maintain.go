@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
 )
@@ -67,7 +69,7 @@ func (n *Node) MoveLeader(ctx context.Context, to kv.NodeID) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, n.cfg.RequestTimeout, kv.ErrTimeout)
 	defer cancel()
-	if err := n.threads.prefer(ctx, to, n.cfg.RequestTimeout); err != nil {
+	if err := n.offerLeadership(ctx, to); err != nil {
 		return err
 	}
 	tick := time.NewTicker(handoverPause)
@@ -78,6 +80,30 @@ func (n *Node) MoveLeader(ctx context.Context, to kv.NodeID) error {
 			return fmt.Errorf("%w: node %d does not lead yet", kv.ErrTimeout, uint64(to))
 		case <-tick.C:
 		}
+	}
+	return nil
+}
+
+// offerLeadership begins the transfers of MoveLeader. A voting member that has no replica of the
+// system shard gets one first.
+func (n *Node) offerLeadership(ctx context.Context, to kv.NodeID) error {
+	err := n.threads.prefer(ctx, to, n.cfg.RequestTimeout)
+	if !errors.Is(err, kv.ErrBadTransferee) || !n.isRunning(to) {
+		return err
+	}
+	err = n.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		reports, err := n.reports(ctx)
+		if err != nil {
+			return placement.Map{}, err
+		}
+		return m.PrepareLeader(to, reports)
+	})
+	if err != nil {
+		return err
+	}
+	// MoveLeader reports it if the time runs out.
+	for pauseMap(ctx) &&
+		errors.Is(n.threads.prefer(ctx, to, n.cfg.RequestTimeout), kv.ErrBadTransferee) {
 	}
 	return nil
 }

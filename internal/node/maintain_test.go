@@ -59,11 +59,10 @@ func TestMoveLeader(t *testing.T) {
 		to   kv.NodeID
 		want error
 	}{
-		"from a follower":          {1, 1, kv.ErrNotLeader},
-		"from who has no replica":  {3, 1, kv.ErrNotLeader},
-		"to a stranger":            {0, 9, kv.ErrBadTransferee},
-		"to one without a replica": {0, 4, kv.ErrBadTransferee},
-		"to itself":                {0, 1, nil},
+		"from a follower":         {1, 1, kv.ErrNotLeader},
+		"from who has no replica": {3, 1, kv.ErrNotLeader},
+		"to a stranger":           {0, 9, kv.ErrBadTransferee},
+		"to itself":               {0, 1, nil},
 	} {
 		if err := c.nodes[test.at].MoveLeader(ctx, test.to); !errors.Is(err, test.want) {
 			t.Errorf("%s: %v", what, err)

@@ -82,7 +82,7 @@ func (k *mapKeeper) finishLeaving(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	left := placement.NewReports(answers).Left(m)
+	left := placement.Assess(m, placement.NewReports(answers)).Left()
 	if len(left) == 0 {
 		return
 	}
@@ -122,7 +122,7 @@ func (k *mapKeeper) isDrained() bool {
 			return false // the node stops
 		}
 	}
-	return held == 0
+	return held == 0 && k.ownRemovals.Load() == 0
 }
 
 // followPause is the pause between two checks for a new map, maintainPause that between

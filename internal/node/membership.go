@@ -173,12 +173,13 @@ func (m *membership) send(greetings []member.Greeting) {
 
 // receive handles a peer's greeting.
 func (m *membership) receive(from kv.NodeID, g *wire.Greeting) error {
-	before := m.role()
+	before, met := m.role(), len(m.state().peers)
 	answers, err := m.machine.Receive(from, g)
 	m.publish()
 	m.send(answers)
-	if m.role() != before {
-		m.send(m.machine.Member().Greetings()) // the peers need its role to give it replicas
+	// The peers need its role to give it replicas, and a new one may lead before the next round.
+	if m.role() != before || len(m.state().peers) > met {
+		m.send(m.machine.Member().Greetings())
 	}
 	m.spreadPeers()
 	return err

@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/archive"
 	"github.com/miruvor/miruvor/internal/control"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/transport"
 	"github.com/miruvor/miruvor/internal/watch"
 	"github.com/miruvor/miruvor/internal/wire"
@@ -16,8 +17,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Metrics returns the node's metrics for Prometheus. Collecting asks each worker once
-// and reads counters, but no files. It collects nothing after Stop, which must not run
+// Metrics returns the node's metrics for Prometheus. Collecting asks the workers and the other
+// nodes, and reads counters, but no files. It collects nothing after Stop, which must not run
 // at the same time.
 func (n *Node) Metrics() prometheus.Collector { return collector{n} }
 
@@ -80,6 +81,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		out.watches(&load)
 	}
 	out.sizes(&c.n.mapKeeper.sizes, isListed)
+	out.safety(ctx, c.n)
 	out.space(c.n.space)
 	out.alarms(c.n.alarms())
 	out.backups(c.n.backups, c.n.cfg.Backups.Every)
@@ -107,6 +109,31 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 
 // sink sends metrics to Prometheus.
 type sink struct{ ch chan<- prometheus.Metric }
+
+// survival is a result of placement.Safety.Survives, and until when metrics repeat it.
+type survival struct {
+	failures int
+	until    time.Time
+}
+
+// survivalPauses times assessPause is how long a survival is repeated: every node is scraped, and
+// asks all others.
+const survivalPauses = 10
+
+func (s sink) safety(ctx context.Context, n *Node) {
+	m, last := n.namedMap(), n.survival.Load()
+	s.put(votingMembers, float64(m.Voters()))
+	if last == nil || time.Now().After(last.until) {
+		reports, err := n.reports(ctx)
+		if err != nil {
+			return // its disk hangs
+		}
+		until := time.Now().Add(survivalPauses * assessPause(&m))
+		last = &survival{placement.Assess(&m, reports).Survives(), until}
+		n.survival.Store(last)
+	}
+	s.put(failuresSurvived, float64(last.failures))
+}
 
 func (s sink) bulk(b *admission.Bulk) {
 	keys, waiting := b.Stats()

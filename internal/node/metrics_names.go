@@ -35,6 +35,10 @@ func describe(name, help string, labels ...string) metric {
 }
 
 var (
+	failuresSurvived = declare("failures_survived",
+		"How many more nodes may fail, whichever they are, while all shards keep a majority.")
+	votingMembers = declare("voting_members",
+		"Members of the cluster that are not learners, drained or leaving.")
 	shardLeader = declare("shard_leader_node",
 		"Node id of the shard's leader as this node knows it, 0 for none.", "shard")
 	shardLeading = declare("shard_leading",

@@ -35,6 +35,8 @@ type Node struct {
 	// hadCopies tells that the node has had full copies of all its shards since it started.
 	hadCopies atomic.Bool
 	former    formerShards
+	// survival is what the metrics last found, nil at first.
+	survival atomic.Pointer[survival]
 	// hub is nil until the member's role is decided.
 	hub atomic.Pointer[hub]
 	// stopErr is the result of Stop.

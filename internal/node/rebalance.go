@@ -23,8 +23,10 @@ type rebalancer struct {
 	// at is when the next step is due. problem is the last error that was logged.
 	at      time.Time
 	problem string
-	// members are the map's nodes at the last step. If they change, a step is due at once.
+	// members are the map's nodes at the last step, and system those of the system shard. If they
+	// change, a step is due at once. Only the latter show a drain that was undone in between.
 	members []placement.Node
+	system  []kv.NodeID
 
 	mu sync.Mutex
 	// losses are the nodes that no other node reaches, with the time until their
@@ -66,10 +68,11 @@ func (p *rebalancer) step(ctx context.Context) {
 		}
 	}
 	m := p.shards.Map()
-	if time.Now().Before(p.at) && slices.Equal(p.members, m.Nodes) {
+	if time.Now().Before(p.at) && slices.Equal(p.members, m.Nodes) &&
+		slices.Equal(p.system, m.System.Nodes) {
 		return
 	}
-	p.members = m.Nodes
+	p.members, p.system = m.Nodes, m.System.Nodes
 	cost := time.Duration(1 + len(m.Shards)/shardsPerPause)
 	pause := rebalancePauseIdle * cost
 	if p.cfg.ReplaceAfter > 0 {
@@ -105,6 +108,9 @@ func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 			plan.replicas = next.System.Replicas
 			return next, nil
 		}
+		if next, plan.widens = m.Widen(reports); plan.widens {
+			return next, nil
+		}
 		if next, plan.moves = p.planner.Next(now, m, reports); len(plan.moves) > 0 {
 			return next, nil
 		}
@@ -121,12 +127,14 @@ func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 	}
 	p.setLosses(losses)
 	p.logPlan(&plan, err)
-	return len(plan.moves) > 0 || plan.replicas > 0, reports.AreMoving(&m)
+	awaitsVoter := p.cfg.Cluster.Everywhere && len(m.System.Nodes) < m.Voters()
+	return len(plan.moves) > 0 || plan.replicas > 0, awaitsVoter || reports.AreMoving(&m)
 }
 
-// mapPlan is one change of the map: a number of replicas, moves, a split or a merge.
+// mapPlan is one change of the map: a number of replicas, more of them, moves, a split or a merge.
 type mapPlan struct {
 	replicas int
+	widens   bool
 	moves    []placement.Move
 	grown    *placement.Growth
 	shrunk   *placement.Shrinkage
@@ -149,7 +157,10 @@ func (p *rebalancer) logPlan(plan *mapPlan, err error) {
 		return
 	}
 	p.problem = ""
-	if plan.replicas > 0 {
+	if plan.widens {
+		p.log.Info("gives every voting member a replica of every shard")
+	}
+	if plan.replicas > 0 && plan.replicas != placement.Everywhere {
 		p.log.Info("takes the number of copies from the settings", "replicas", plan.replicas)
 	}
 	if grown := plan.grown; grown != nil && grown.Load > 0 {

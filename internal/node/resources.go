@@ -31,6 +31,10 @@ type resources struct {
 	// systemState is the last known state of the system shard, nil at first.
 	systemState systemState
 	measured    *measured
+	// widening tells that the founders are getting their replicas: see widen.
+	widening atomic.Bool
+	// ownRemovals counts the calls that wait for the removal of this node. It stays to answer.
+	ownRemovals atomic.Int32
 	// running counts the node's own goroutines; stopping ends them, stopped is closed
 	// when the threads have ended.
 	running  sync.WaitGroup

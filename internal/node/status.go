@@ -19,10 +19,8 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	st := kv.Status{
 		Cluster: n.dir.desc.Cluster, Node: n.self.ID, Name: n.cfg.Name,
 		Version: n.cfg.Version, Storage: n.space.storage(), Alarms: slices.Clone(n.alarms()),
-		Backups: n.backups.Status(), Founding: n.membership.state().Founding.ID(),
-		PlacementSettings: kv.PlacementSettings{
-			Zone: n.cfg.Zone, Replicas: n.cfg.Cluster.Replicas, AvoidsLeading: n.cfg.AvoidLeading,
-		},
+		Backups: n.backups.Status(), PlacementSettings: n.placementSettings(),
+		MapVersion: n.shards.Map().Version(), Founding: n.membership.state().Founding.ID(),
 	}
 	st.Storage.Slow, st.Revision = n.slowDisk.isSlow(), n.answered.Get()
 	st.Storage.NoRoomFor = n.snapshots.room.lacking()
@@ -56,12 +54,27 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	if st.Waiting == "" {
 		st.Waiting = n.waitingForFormerShards()
 	}
+	if st.Waiting == "" && n.widening.Load() {
+		st.Waiting = "all members of the new cluster to get their replicas"
+	}
 	st.Ready = st.Waiting == ""
 	if !st.Ready && isUnreachable(n.transport.Peers()) {
 		st.Waiting += fmt.Sprintf("; it reaches other nodes, but none has reached it at %s: %s",
 			n.cfg.AdvertisePeer, n.cfg.adviseOnUnreachable())
 	}
 	return st, ctx.Err()
+}
+
+func (n *Node) placementSettings() kv.PlacementSettings {
+	s := kv.PlacementSettings{
+		Zone: n.cfg.Zone, AvoidsLeading: n.cfg.AvoidLeading,
+		Replicas: n.cfg.Cluster.Replicas, Everywhere: n.cfg.Cluster.Everywhere,
+	}
+	if s.Everywhere {
+		m := n.namedMap()
+		s.Replicas = max(s.Replicas, m.Voters())
+	}
+	return s
 }
 
 // adviseOnUnreachable says what to do if no peer reaches this node.
@@ -86,15 +99,16 @@ func isUnreachable(peers []transport.PeerStatus) bool {
 		})
 }
 
-// tellPlans adds to the shards what the map says: whether a merge is called off, and the nodes,
+// tellPlans adds to the shards what the map says: the state of their merges, and the nodes,
 // unless a leader's list of replicas has them all.
 func tellPlans(m *placement.Map, shards []kv.ShardStatus) {
-	byID := m.ByID()
+	byID, open := m.ByID(), m.OpenMerges()
 	for i := range shards {
 		s, planned := &shards[i], byID[shards[i].ID]
 		if planned == nil {
 			continue
 		}
+		s.Takes = open[s.ID]
 		s.MergeCalledOff = planned.Merge != nil && planned.Merge.CalledOff
 		if s.Replicas != nil && areAllOn(s.Replicas, planned.Nodes) {
 			continue
@@ -127,10 +141,11 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 	for _, node := range n.listedNodes(m) {
 		st := kv.NodeStatus{
 			ID: node.ID, Name: node.Name, Peer: node.Peer, Joining: joining[node.ID],
-			HasOthers: joining[node.ID] && voting[node.ID], Added: int(node.ID) > founders,
+			HasOthers: joining[node.ID] && voting[node.ID],
 		}
 		if known := m.Node(node.ID); known != nil {
 			st.Leaving = known.State == placement.NodeLeaving
+			st.Learner = known.State == placement.NodeLearner
 			st.Drained = known.State == placement.NodeDrained
 		}
 		if node.ID == n.self.ID {
@@ -150,7 +165,7 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 			if link.Connected && link.Node.Peer != node.Peer && told.Peer != node.Peer {
 				st.RunsAt = told.Peer
 			}
-			st.Unmet = st.Added && node.ID > n.self.ID && met.Met[node.ID] == 0
+			st.Unmet = int(node.ID) > founders && node.ID > n.self.ID && met.Met[node.ID] == 0
 			if st.Via, st.Problem = link.Via, link.Problem; link.Via != 0 {
 				st.DetourSeconds = int64(time.Since(link.ConnectedAt) / time.Second)
 			}

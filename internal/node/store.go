@@ -58,6 +58,9 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err := s.space.checkRoom(); err != nil && req.Puts() {
 		return kv.TxnResponse{}, err
 	}
+	if err := s.awaitWidening(ctx); err != nil {
+		return kv.TxnResponse{}, err
+	}
 	end, err := s.awaitTurn(ctx, &req)
 	if err != nil {
 		return kv.TxnResponse{}, err

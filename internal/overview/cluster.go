@@ -35,6 +35,9 @@ type View struct {
 	Alarms []kv.Alarm `json:"alarms,omitempty"`
 	// Serves says that every shard can be read, and takes puts.
 	Serves bool `json:"serves"`
+	// Survives is how many more nodes may fail, whichever they are, while all shards keep a
+	// majority.
+	Survives int `json:"failures_survived"`
 	// Troubles are the problems, in words, the worst first.
 	Troubles []string `json:"troubles"`
 	// Advice has a remedy for each of Troubles, "" if its text has it.
@@ -115,6 +118,8 @@ type Membership struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// Drained says that other nodes take over its replicas, or have done so.
 	Drained bool `json:"drained,omitempty"`
+	// Learner says that it does not vote until it is promoted.
+	Learner bool `json:"learner,omitempty"`
 }
 
 // Shard is a shard as its leader sees it or, without a leader, as the most advanced
@@ -178,12 +183,16 @@ func Merge(answers []Answer) View {
 		}
 		shard.NoMajority = shard.lacksMajority(answers)
 	}
+	safety := t.assess(answers)
+	if t.IsWhole() {
+		t.Survives = safety.Survives()
+	}
 	for i := range t.Nodes {
 		switch n := &t.Nodes[i]; {
 		case n.Leaving:
-			n.Reason = t.remaining(n.ID)
+			n.Reason = cmp.Or(t.remaining(n.ID, safety), noShards+", and is about to go")
 		case n.Drained && n.Condition == StateReady:
-			n.Reason = t.CopiesOn(n.ID)
+			n.Reason = t.remaining(n.ID, safety)
 		}
 	}
 	t.diagnose(answers)
@@ -212,6 +221,11 @@ func (n *Node) count(s *Shard) {
 	if n.ID == s.Leader {
 		n.Leads++
 	}
+	for _, r := range s.Standbys {
+		if r.Node == n.ID {
+			n.Behind += r.Lag
+		}
+	}
 	for _, r := range s.Replicas {
 		if r.Node != n.ID {
 			continue
@@ -238,6 +252,7 @@ func mergeNodes(answers []Answer) []Node {
 				Reason: cmp.Or(known.Reason, n.Problem),
 				Membership: Membership{
 					Leaving: known.Leaving || n.Leaving, Drained: known.Drained || n.Drained,
+					Learner: known.Learner || n.Learner,
 				},
 				Loss: kv.Loss{
 					LostIn: max(known.LostIn, n.LostIn), Lost: known.Lost || n.Lost,
@@ -359,7 +374,7 @@ func (t *View) mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard
 		}
 		told = append(told, s)
 	}
-	var shards []Shard
+	shards := []Shard{}
 	for _, s := range withoutOverlaps(told) {
 		shard := Shard{LeaderName: names[s.Leader], Unconfirmed: s.Replicas == nil}
 		shard.Replicas = replicasOf(answers, &s, commit[s.ID], names)

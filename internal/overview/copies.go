@@ -13,7 +13,7 @@ import (
 func (t *View) members() (usable int, drained []string) {
 	for _, n := range t.Nodes {
 		switch {
-		case n.Leaving, n.Condition == StateNotStarted:
+		case n.Leaving, n.Learner, n.Condition == StateNotStarted:
 		case n.Drained:
 			drained = append(drained, n.Name)
 		default:

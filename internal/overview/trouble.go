@@ -39,6 +39,7 @@ func (t *View) diagnose(answers []Answer) {
 	t.diagnoseAlarms()
 	t.diagnoseLinks(answers)
 	t.diagnoseNodes()
+	t.diagnoseMerges()
 	t.diagnoseCopies()
 	t.diagnoseMissingCopies()
 	t.diagnoseZones()
@@ -46,6 +47,7 @@ func (t *View) diagnose(answers []Answer) {
 	t.diagnoseBackups()
 	t.diagnoseFutureBackup()
 	t.warnOfTwoNodes()
+	t.warnOfLearners()
 }
 
 func (t *View) tell(format string, args ...any) {
@@ -264,6 +266,9 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 		if !t.Serves && t.CopiesOn(n.ID) != "" && !n.DeclaredLost {
 			t.advise("Start it with its data directory: its shards may need its vote.")
 		}
+	case n.Drained && slices.ContainsFunc(t.Shards, func(s Shard) bool { return s.Takes != 0 }):
+		t.tell("%s is down, and an open merge may need it", n.Name)
+		t.advise("Start it with its data directory.")
 	case (n.Lost || n.Drained && t.HasPlaces()) && t.CopiesOn(n.ID) == "":
 		t.tell("%s is down, and has no copies any more: other nodes have them", n.Name)
 		t.advise("Remove it with miruvor node remove, or start it again.")
@@ -299,6 +304,34 @@ func roughly(seconds int64) string {
 		return fmt.Sprintf("%d minutes", minutes)
 	}
 	return fmt.Sprintf("%d seconds", seconds)
+}
+
+// diagnoseMerges reports the merges that stay open because a replica has not taken the keys.
+func (t *View) diagnoseMerges() {
+	for _, s := range t.Shards {
+		var late []string
+		for _, r := range s.Replicas {
+			if n := t.Node(r.Node); s.Takes != 0 && n != nil && n.State != StateReady {
+				late = append(late, n.Name)
+			}
+		}
+		if len(late) > 0 {
+			t.tell("the merge of shard %d into shard %d is open: it waits for %s", uint32(s.Takes),
+				uint32(s.ID), strings.Join(late, ", "))
+			t.advise("Start the nodes that are down, or remove those that it waits for. Until " +
+				"then no drain or removal of another node ends.")
+		}
+	}
+}
+
+// warnOfLearners names the nodes that wait for their promotion.
+func (t *View) warnOfLearners() {
+	for _, n := range t.Nodes {
+		if n.Learner && n.Condition == StateReady {
+			t.Warnings = append(t.Warnings, fmt.Sprintf("%s is a learner, and has no vote. To "+
+				"give it one, run miruvor node promote %[1]s.", n.Name))
+		}
+	}
 }
 
 // diagnoseCopies reports the shards that one more failure would stop.

@@ -1,36 +1,52 @@
 package overview
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // NoPlaces is the reason to wait if it is not known where all copies are.
 const NoPlaces = "not all shards have a leader that answers"
 
-// remaining returns what a leaving node still waits for.
-func (t *View) remaining(leaving kv.NodeID) string {
+const noShards = "it has no shards any more"
+
+// assess returns the safety of the cluster, by as much of its map as the answers show.
+func (t *View) assess(answers []Answer) *placement.Safety {
+	var m placement.Map
+	for _, n := range t.Nodes {
+		m.Nodes = append(m.Nodes, placement.Node{ID: n.ID, Name: n.Name})
+	}
+	for _, s := range t.Shards {
+		if s.ID != kv.SystemShard {
+			m.Shards = append(m.Shards, placement.Shard{ID: s.ID, Range: s.Keys(), Nodes: s.Nodes})
+		}
+		if s.Takes != 0 {
+			merged := placement.Merged{ID: s.Takes, Into: s.ID, Open: true}
+			m.System.Merged = append(m.System.Merged, merged)
+		}
+	}
+	told := make([]kv.StatusAnswer, len(answers))
+	for i, a := range answers {
+		told[i] = kv.StatusAnswer{Node: a.Status.Node, Status: a.Status, Err: a.Err}
+	}
+	return placement.Assess(&m, placement.NewReports(told))
+}
+
+// remaining returns why a leaving or drained node must not be switched off yet, "" if it may.
+func (t *View) remaining(leaving kv.NodeID, safety *placement.Safety) string {
 	if text := t.CopiesOn(leaving); text != "" {
 		return text + t.withoutMajority(leaving)
 	}
 	if !t.HasPlaces() {
 		return t.WithAbsent(NoPlaces, leaving, t.Shards...)
 	}
-	const empty = "it has no shards any more"
-	for _, s := range t.Shards {
-		if s.MergesInto != 0 {
-			text := fmt.Sprintf("%s, but stays until shard %d is merged", empty, uint32(s.ID))
-			return t.WithAbsent(text, leaving, t.Around(s.ShardStatus.Start)...)
-		}
+	if err := safety.MayGo(leaving); err != nil {
+		return t.WithAbsent(noShards+", but "+err.Error(), leaving, t.Shards...)
 	}
-	// No node tells of a split, or of a merge that waits only for the last copies.
-	if absent := t.Absent(leaving, t.Shards...); absent != "" {
-		return empty + ", and goes once all have a leader and none is split or merged; " + absent
-	}
-	return empty + ", and is about to go"
+	return ""
 }
 
 // withoutMajority names a node's shards that have no majority, and what gives them one. Each

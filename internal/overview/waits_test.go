@@ -2,6 +2,7 @@ package overview_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -21,8 +22,9 @@ func TestLeavingNamesNodeThatIsDown(t *testing.T) {
 		},
 		"it still has shard 1": {Replicas: replicas{{Node: 1}, {Node: 2}}},
 		overview.NoPlaces:      {End: []byte("m"), Replicas: replicas{{Node: 1}}},
-		"it has no shards any more, but stays until shard 1 is merged; n3 does not answer": {
-			Replicas: replicas{{Node: 1}, {Node: 3}}, ShardPlan: kv.ShardPlan{MergesInto: 2},
+		"it has no shards any more, but shard 1 is finishing a merge; n3 does not answer": {
+			Replicas:  replicas{{Node: 1}, {Node: 3, Learner: true}},
+			ShardPlan: kv.ShardPlan{Takes: 2},
 		},
 	} {
 		answers := threeNodes()
@@ -44,5 +46,24 @@ func TestLeavingNamesNodeThatIsDown(t *testing.T) {
 func TestSeveralAbsentNodesAreNamed(t *testing.T) {
 	if got := overview.NameAbsent([]string{"n2", "n3"}); got != "n2, n3 do not answer" {
 		t.Error(got)
+	}
+}
+
+func TestOpenMergeIsNamed(t *testing.T) {
+	answers := threeNodes()
+	answers[2] = overview.Answer{Node: 3, Err: errors.New("no answer")}
+	for _, a := range answers[:2] {
+		a.Status.Shards[1].Takes = 7
+	}
+	const want = "the merge of shard 7 into shard 1 is open: it waits for n3"
+	if got := overview.Merge(answers).Troubles; !slices.Contains(got, want) {
+		t.Errorf("%q", got)
+	}
+}
+
+// JSON would have null for nil.
+func TestShardsAreAListBeforeAnyIsKnown(t *testing.T) {
+	if view := overview.Merge([]overview.Answer{{Status: kv.Status{Node: 1}}}); view.Shards == nil {
+		t.Error("the shards are nil")
 	}
 }

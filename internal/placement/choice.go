@@ -42,6 +42,18 @@ func (c *choice) candidates(s *Shard) (ids []kv.NodeID) {
 	return ids
 }
 
+// fill adds copies to the shards with fewer than a number, and reports whether it added any.
+func (c *choice) fill(replicas int) (added bool) {
+	c.m.all(func(s *Shard) {
+		for s.Merge == nil && len(s.Nodes) < replicas &&
+			c.addCopy(s, c.m.copiedBytes(s, c.reports)) {
+			added = true
+		}
+	})
+	c.m.followTakers()
+	return added
+}
+
 // addCopy gives a copy of a shard to the best node, and reports whether any can take it.
 func (c *choice) addCopy(s *Shard, size int64) bool {
 	best, bestRank := kv.NodeID(0), []int(nil)
@@ -99,6 +111,9 @@ func (c *choice) takeOver(s *Shard, id kv.NodeID) error {
 	case at >= 0 && down && len(s.Nodes) == 1 && st == nil:
 		return kv.Invalid("%s is down, and has the only copy of shard %d: start it first",
 			c.m.NameOf(id), uint32(s.ID))
+	case at >= 0 && c.m.System.Replicas == Everywhere && len(c.heirs(s, id)) > 0:
+		s.Nodes = c.heirs(s, id)
+		c.addCopy(s, c.m.copiedBytes(s, c.reports))
 	case at >= 0:
 		size := c.m.copiedBytes(s, c.reports) // perhaps only this node tells it
 		s.Nodes = slices.Delete(slices.Clone(s.Nodes), at, at+1)
@@ -113,6 +128,15 @@ func (c *choice) takeOver(s *Shard, id kv.NodeID) error {
 		return nil
 	}
 	return c.checkRest(s, id)
+}
+
+// heirs returns the nodes of a shard without one that leaves, and without those that are down and
+// have no vote yet. The shard would wait for them. Widen adds them again once they run.
+func (c *choice) heirs(s *Shard, leaving kv.NodeID) []kv.NodeID {
+	st := c.reports.leaders[s.ID]
+	return slices.DeleteFunc(slices.Clone(s.Nodes), func(id kv.NodeID) bool {
+		return id == leaving || !c.reports.reached[id] && st != nil && !votesOn(st, id)
+	})
 }
 
 // refuse returns why none of the candidates can take a node's copy.

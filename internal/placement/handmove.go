@@ -46,6 +46,40 @@ func (m *Map) MoveCopy(mv Move, r *Reports) (next Map, warning string, err error
 	return next, m.zoneWarning(s, mv, r), next.Validate()
 }
 
+// PrepareLeader returns the map in which a voting member has the system shard, so that it can lead
+// the cluster. It takes the place of a node that is down, else of one in its zone, and of the
+// leader only if there is no other. It returns m itself if the member has the shard.
+func (m *Map) PrepareLeader(to kv.NodeID, r *Reports) (Map, error) {
+	st, led := r.answered[to], r.leaders[kv.SystemShard]
+	switch n := m.Node(to); {
+	case slices.Contains(m.System.Nodes, to):
+		return *m, nil
+	case n == nil || n.State != NodeMember || st == nil:
+		return Map{}, kv.Because(kv.ErrBadTransferee, "%s is no voting member that runs",
+			m.NameOf(to))
+	}
+	next := m.next()
+	next.System.Nodes = append(slices.Clone(m.System.Nodes), to)
+	if len(next.System.Nodes) <= m.replicas(r) {
+		return next, next.Validate()
+	}
+	worth := func(id kv.NodeID) int {
+		switch other := r.answered[id]; {
+		case other == nil:
+			return 0
+		case led != nil && led.Leader == id:
+			return 3
+		case other.Zone == st.Zone:
+			return 1
+		}
+		return 2
+	}
+	from := slices.MinFunc(m.System.Nodes, func(a, b kv.NodeID) int { return worth(a) - worth(b) })
+	at := slices.Index(m.System.Nodes, from)
+	next.System.Nodes = slices.Delete(next.System.Nodes, at, at+1)
+	return next, next.Validate()
+}
+
 // checkMove checks that a node can take a copy, and that the shard is not changing
 // already.
 func (m *Map) checkMove(s *Shard, mv Move, r *Reports) error {
@@ -61,6 +95,8 @@ func (m *Map) checkMove(s *Shard, mv Move, r *Reports) error {
 			m.whereIs(s, r))
 	case to.State == NodeLeaving:
 		return kv.Invalid("%s is leaving the cluster, it gets no copies", name)
+	case to.State == NodeLearner:
+		return kv.Invalid("%s is a learner: promote it first", name)
 	case to.State == NodeDrained:
 		return kv.Invalid("%s is drained, it gets no copies", name)
 	case st == nil:

@@ -125,11 +125,14 @@ func (m *Map) ByID() map[kv.ShardID]*Shard {
 // Copies returns the number of data shards on each node that should have any replica.
 func (m *Map) Copies() map[kv.NodeID]int {
 	copies := map[kv.NodeID]int{}
-	for _, node := range m.System.Nodes {
+	for _, node := range slices.Concat(m.System.Nodes, m.StandbysOf(&m.System)) {
 		copies[node] = 0
 	}
 	for i := range m.Shards {
 		for _, node := range m.Shards[i].Nodes {
+			copies[node]++
+		}
+		for _, node := range m.StandbysOf(&m.Shards[i]) {
 			copies[node]++
 		}
 	}

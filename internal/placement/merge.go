@@ -138,10 +138,17 @@ func (m *Map) merges(id kv.ShardID) bool {
 }
 
 // isTaking reports whether a shard has taken the keys of another, but not all its replicas have.
-func (m *Map) isTaking(id kv.ShardID) bool {
-	return slices.ContainsFunc(m.System.Merged, func(g Merged) bool {
-		return g.Open && g.Into == id
-	})
+func (m *Map) isTaking(id kv.ShardID) bool { return m.OpenMerges()[id] != 0 }
+
+// OpenMerges returns the merged shards whose keys not all replicas have taken, by their takers.
+func (m *Map) OpenMerges() map[kv.ShardID]kv.ShardID {
+	givers := map[kv.ShardID]kv.ShardID{}
+	for _, g := range m.System.Merged {
+		if g.Open {
+			givers[g.Into] = g.ID
+		}
+	}
+	return givers
 }
 
 func errTaking(id kv.ShardID) error {

@@ -25,6 +25,8 @@ type NodeState string
 const (
 	// NodeMember has replicas, or may get some.
 	NodeMember NodeState = ""
+	// NodeLearner is among the nodes of no shard, so it never votes. It has standbys instead.
+	NodeLearner NodeState = "learner"
 	// NodeDrained gets no replicas, and loses its current ones, but stays a member.
 	NodeDrained NodeState = "drained"
 	// NodeLeaving is drained, too, and then goes.
@@ -104,23 +106,24 @@ func (m *Map) all(visit func(*Shard)) {
 // Join returns the map after a node has joined. Shards with too few replicas get more: on the
 // new node, whose room is not known yet, and on others that run and have room.
 func (m *Map) Join(name, peer string, r *Reports) (Map, error) {
+	return m.add(Node{Name: name, Peer: peer}, r)
+}
+
+// add returns the map with a new node, which gets the next ID.
+func (m *Map) add(n Node, r *Reports) (Map, error) {
 	if len(m.Nodes) == 0 {
 		return Map{}, kv.Invalid("a map without nodes can't get another")
 	}
-	if n, err := m.Find(name, peer); n != nil || err != nil {
+	if known, err := m.Find(n.Name, n.Peer); known != nil || err != nil {
 		return Map{}, cmp.Or(err, kv.ErrNodeExists)
 	}
 	next := m.next()
-	id := next.Nodes[len(next.Nodes)-1].ID + 1
-	next.Nodes = append(next.Nodes, Node{ID: id, Name: name, Peer: peer})
-	c, replicas := newChoice(&next, r), m.replicas(r)
+	n.ID = next.Nodes[len(next.Nodes)-1].ID + 1
+	next.Nodes = append(next.Nodes, n)
 	next.System.Replicas = m.knownReplicas(r)
-	c.joining = id
-	next.all(func(s *Shard) {
-		for s.Merge == nil && len(s.Nodes) < replicas && c.addCopy(s, m.copiedBytes(s, r)) {
-		}
-	})
-	next.followTakers()
+	c := newChoice(&next, r)
+	c.joining = n.ID
+	c.fill(m.replicas(r))
 	return next, next.Validate()
 }
 
@@ -153,6 +156,9 @@ func (m *Map) empty(id kv.NodeID, state NodeState, r *Reports) (Map, error) {
 	n := next.Node(id)
 	if n == nil || n.State == NodeGone {
 		return Map{}, fmt.Errorf("%w: %d", kv.ErrNodeNotFound, uint64(id))
+	}
+	if n.State == NodeLearner && state == NodeDrained { // to undo that would give it a vote
+		return Map{}, kv.Invalid("%s is a learner: promote it, or remove it", m.NameOf(id))
 	}
 	n.State = state
 	if !slices.ContainsFunc(next.Nodes, func(n Node) bool { return n.State == NodeMember }) {

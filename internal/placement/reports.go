@@ -67,17 +67,6 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 	return r
 }
 
-// Reaches reports whether a node has answered, or one that has is connected to it.
-func (r *Reports) Reaches(node kv.NodeID) bool { return r.reached[node] }
-
-// Replicas returns the replicas of a shard as its leader lists them, nil if none has answered.
-func (r *Reports) Replicas(shard kv.ShardID) []kv.ReplicaStatus {
-	if st := r.leaders[shard]; st != nil {
-		return st.Replicas
-	}
-	return nil
-}
-
 // cannotReturn reports whether a recovery has taken a node as lost, and no other runs in its place.
 func (r *Reports) cannotReturn(node kv.NodeID) bool { return r.declared[node] && !r.reached[node] }
 
@@ -100,44 +89,6 @@ func (r *Reports) avoidsLeading(node kv.NodeID) bool {
 // takesLeaders reports whether a node is known not to avoid leading.
 func (r *Reports) takesLeaders(node kv.NodeID) bool {
 	return r.answered[node] != nil && !r.avoidsLeading(node)
-}
-
-// Left returns the leaving nodes that have no replicas any more, according to the
-// leaders of all shards, and to the nodes themselves if they answer: they must also know
-// that they are leaving, since the others stop to answer them afterwards. It returns none
-// while a shard is being split or merged: the new one may be there, or a log that another
-// node needs.
-func (r *Reports) Left(m *Map) []kv.NodeID {
-	if m.PlansSplit() || m.PlansMerge() {
-		return nil
-	}
-	holders, all := map[kv.NodeID]bool{}, true
-	m.all(func(s *Shard) {
-		st := r.leaders[s.ID]
-		if st == nil {
-			all = false
-			return
-		}
-		for i := range st.Replicas {
-			holders[st.Replicas[i].Node] = true
-		}
-	})
-	var left []kv.NodeID
-	for _, n := range m.Nodes {
-		st := r.answered[n.ID]
-		empty := st == nil || len(st.Shards) == 0 && knowsToLeave(st, n.ID)
-		if n.State == NodeLeaving && !holders[n.ID] && all && empty {
-			left = append(left, n.ID)
-		}
-	}
-	return left
-}
-
-// knowsToLeave reports whether a node has the map by which it leaves.
-func knowsToLeave(st *kv.Status, node kv.NodeID) bool {
-	return slices.ContainsFunc(st.Nodes, func(n kv.NodeStatus) bool {
-		return n.ID == node && n.Leaving
-	})
 }
 
 // isSettled reports whether a shard has its replicas on the nodes of the map, and all

@@ -56,10 +56,10 @@ func (m *Members) noteApplied(now wire.Instant) {
 }
 
 // Joining reports whether this replica is not a full copy of the shard yet: it has not
-// caught up since it was opened, or has no vote.
+// caught up since it was opened, or waits for its vote.
 func (m *Members) Joining() bool {
 	self, ok := m.state.desc.On(m.cfg.Node)
-	return !ok || self.ID != m.id || self.Learner || !m.catchUp.done
+	return !ok || self.ID != m.id || self.Learner && !m.isStandby(&self) || !m.catchUp.done
 }
 
 // isReplaced reports whether a replica's node has another directory now.

@@ -88,7 +88,7 @@ func (f *eventFeed) submit(now wire.Instant, from Origin, req *wire.PollEvents, 
 	case !f.covers([]kv.Range{req.Keys}):
 		f.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)
 		return
-	case f.members.isOutgoing():
+	case f.members.IsOutgoing():
 		f.refuse(from, out)
 		return
 	}
@@ -426,7 +426,7 @@ func (f *eventFeed) pending() bool { return f.buffer.on && len(f.waiting) == 0 }
 // tick answers the requests that have waited too long, and stops buffering events if no
 // client polls. An outgoing replica refuses all, so that they go to one that gets the next events.
 func (f *eventFeed) tick(now wire.Instant, out *Output) {
-	if len(f.waiting) > 0 && f.members.isOutgoing() {
+	if len(f.waiting) > 0 && f.members.IsOutgoing() {
 		for _, fd := range f.waiting {
 			f.refuse(fd.origin, out)
 		}

@@ -120,7 +120,7 @@ func TestIdleEnds(t *testing.T) {
 			r.Idling().Reconsider()
 		},
 		"move": func(r *Replica, _ *Output) {
-			r.Members().SetNodes([]kv.NodeID{1, 2, 4}, 9)
+			r.Members().SetNodes([]kv.NodeID{1, 2, 4}, nil, 9)
 			r.Idling().Reconsider()
 		},
 	} {

@@ -42,6 +42,10 @@ type Members struct {
 type leadingTerm struct {
 	// ticks counts the ticks of this term, transfers the transfers started in it.
 	ticks, transfers int
+	// leavingTicks counts the ticks at which it could have handed over to leave the shard.
+	leavingTicks int
+	// proposedEpoch is the member epoch after the last change that was proposed.
+	proposedEpoch uint64
 	// wantsTransfer tells that another node should lead the system shard. The worker
 	// stops the oracle first, then calls TransferToPreferred.
 	wantsTransfer bool
@@ -82,16 +86,21 @@ func (m *Members) tick(now wire.Instant, _ *Output) {
 	if m.role.serving {
 		m.settleChange()
 	}
-	if !m.role.serving || !m.ChangeSaved() || m.tickRequest(now) ||
-		!m.takeHurry() && m.ticks%m.cfg.Timing.ElectionTicks != 0 {
+	if !m.role.serving || !m.ChangeSaved() || m.tickRequest(now) {
+		return
+	}
+	// An operator may wait for a move, so its steps follow each other without a pause.
+	regular, epoch := m.ticks%m.cfg.Timing.ElectionTicks == 0, m.state.desc.MemberEpoch
+	if !regular && (m.proposedEpoch > epoch || !m.isMoving()) {
 		return
 	}
 	if change, desc, ok := m.nextChange(now); ok {
 		m.proposeChange(change, desc)
 		return
 	}
-	m.leave(now)
-	m.transferToPreferred(now)
+	if m.leave(now); regular {
+		m.transferToPreferred(now)
+	}
 }
 
 // nextChange returns the next step towards the assigned replicas. Each step changes one
@@ -112,7 +121,7 @@ func (m *Members) nextChange(now wire.Instant) (*raftpb.ConfChange, placement.De
 				continue
 			}
 			return change(raftpb.ConfChangeRemoveNode, rep.ID), desc.Without(rep.ID), true
-		case rep.Learner && !m.isLeaving(&rep) && m.caughtUp(now, rep.ID):
+		case rep.Learner && m.isAssigned(&rep) && m.caughtUp(now, rep.ID):
 			return change(raftpb.ConfChangeAddNode, rep.ID), desc.WithVoter(rep.ID), true
 		}
 	}
@@ -144,7 +153,7 @@ func (m *Members) isSettled() bool {
 	d, awaits := &m.state.desc, m.HeldCopy() != 0
 	if _, _, changes := m.nextPlace(); changes || m.requested.to != 0 || m.wantsTransfer ||
 		m.TransferInProgress() || !m.ChangeSettled() ||
-		!awaits && (len(d.Replicas) != len(d.Nodes) || m.missingNode() != 0) {
+		!awaits && (d.Voters() != len(d.Nodes) || m.missingNode() != 0) {
 		return false
 	}
 	to, ok := d.On(d.Preferred)
@@ -152,7 +161,8 @@ func (m *Members) isSettled() bool {
 		return false
 	}
 	return !slices.ContainsFunc(d.Replicas, func(rep placement.Replica) bool {
-		return rep.Learner || m.isReplaced(&rep) || m.isLeaving(&rep) && !awaits
+		return rep.Learner && !m.isStandby(&rep) || m.isReplaced(&rep) ||
+			m.isLeaving(&rep) && !awaits
 	})
 }
 
@@ -178,7 +188,9 @@ func (m *Members) proposeChange(cc *raftpb.ConfChange, next placement.Descriptor
 	cc.Context = next.Encode()
 	if err := m.raft.ProposeConfChange(cc); err != nil {
 		m.log.Debug("change of members not taken", "error", err)
+		return
 	}
+	m.proposedEpoch = next.MemberEpoch
 }
 
 func unmarshalChange(data []byte, cc *raftpb.ConfChange) error {
@@ -338,10 +350,11 @@ func (m *Members) apply(b engine.Batch, e *raftpb.Entry) error {
 			return err
 		}
 	}
+	promotes := next.Voters() > m.state.desc.Voters()
 	m.state.desc = next
 	m.change = lastChange{
 		applied: e.GetIndex(), saved: m.change.saved, fresh: true,
-		removal: m.change.removal || cc.GetType() == raftpb.ConfChangeRemoveNode,
+		quorum: m.change.quorum || promotes || cc.GetType() == raftpb.ConfChangeRemoveNode,
 	}
 	m.reads.askAgain()
 	m.log.Info("members changed", "epoch", next.MemberEpoch, "copies", nodesOf(next.Replicas))

@@ -12,18 +12,18 @@ import (
 
 // placing has the shard's nodes in the cluster's map.
 type placing struct {
-	nodes   []kv.NodeID
-	version uint64
-	// held tells that no replica may be added: see HoldCopies. hurried is the member epoch
-	// at which the next one is added without the usual pause, 0 for none.
-	held    bool
-	hurried uint64
+	// standbys are the nodes that should have a replica that never votes. No descriptor has them,
+	// so a leader with an old map may add or remove such a replica, but never promotes it.
+	nodes, standbys []kv.NodeID
+	version         uint64
+	// held tells that no replica may be added: see HoldCopies.
+	held bool
 }
 
 // SetNodes sets the nodes on which the shard should be, by a version of the map.
-func (m *Members) SetNodes(nodes []kv.NodeID, version uint64) {
-	if version > m.placing.version {
-		m.placing.nodes, m.placing.version = nodes, version
+func (m *Members) SetNodes(nodes, standbys []kv.NodeID, version uint64) {
+	if p := &m.placing; version > p.version {
+		p.nodes, p.standbys, p.version = nodes, standbys, version
 	}
 }
 
@@ -40,7 +40,17 @@ func (m *Members) nextPlace() (*raftpb.ConfChange, placement.Descriptor, bool) {
 
 // isLeaving reports whether a replica's node should no longer have one.
 func (m *Members) isLeaving(rep *placement.Replica) bool {
-	return !slices.Contains(m.state.desc.Nodes, rep.Node)
+	return !m.isAssigned(rep) && !m.isStandby(rep)
+}
+
+// isAssigned reports whether a replica's node should have a voter.
+func (m *Members) isAssigned(rep *placement.Replica) bool {
+	return slices.Contains(m.state.desc.Nodes, rep.Node)
+}
+
+// isStandby reports whether a replica should stay a learner.
+func (m *Members) isStandby(rep *placement.Replica) bool {
+	return rep.Learner && slices.Contains(m.placing.standbys, rep.Node) && !m.isAssigned(rep)
 }
 
 // isPlaced reports whether all assigned nodes have a voter. Before that, no other
@@ -56,11 +66,7 @@ func (m *Members) isPlaced() bool {
 }
 
 // HoldCopies keeps this replica from adding replicas when it leads, or lets it add them now.
-func (m *Members) HoldCopies(held bool) {
-	if m.placing.held, m.placing.hurried = held, 0; !held {
-		m.placing.hurried = m.state.desc.MemberEpoch
-	}
-}
+func (m *Members) HoldCopies(held bool) { m.placing.held = held }
 
 // HeldCopy returns the node on which this leader would add a replica if it were not held, else 0.
 func (m *Members) HeldCopy() kv.NodeID {
@@ -79,7 +85,7 @@ func (m *Members) LacksCopy(node kv.NodeID) bool {
 // missingNode returns an assigned node on which a replica can be added, 0 if there is none.
 func (m *Members) missingNode() kv.NodeID {
 	desc := &m.state.desc
-	for _, node := range desc.Nodes {
+	for _, node := range append(slices.Clip(desc.Nodes), m.placing.standbys...) {
 		if _, ok := desc.On(node); !ok && node != m.cfg.Node && !desc.IsFixed() {
 			if _, known := m.peers[node]; known {
 				return node
@@ -89,29 +95,28 @@ func (m *Members) missingNode() kv.NodeID {
 	return 0
 }
 
-// takeHurry reports whether a replica should be added now, once for each epoch of the members.
-func (m *Members) takeHurry() bool {
-	p := &m.placing
-	if p.hurried == 0 || p.hurried > m.state.desc.MemberEpoch || m.missingNode() == 0 {
-		return false
-	}
-	p.hurried = m.state.desc.MemberEpoch + 1
-	return true
+// isMoving reports whether the replicas are not yet as the map wants them.
+func (m *Members) isMoving() bool {
+	_, _, changes := m.nextPlace()
+	return changes || m.missingNode() != 0 ||
+		slices.ContainsFunc(m.state.desc.Replicas, func(rep placement.Replica) bool {
+			return m.isLeaving(&rep) || rep.Learner && m.isAssigned(&rep)
+		})
 }
 
-// isOutgoing reports whether this replica is removed, or is about to be. It then gets no more
+// IsOutgoing reports whether this replica is removed, or is about to be. It then gets no more
 // entries, perhaps not even the commit of its removal.
-func (m *Members) isOutgoing() bool {
+func (m *Members) IsOutgoing() bool {
 	if slices.Contains(m.state.desc.Nodes, m.cfg.Node) {
 		return false
 	}
 	self, listed := m.state.desc.Replica(m.id)
-	return !listed || self.Learner || m.isPlaced()
+	return !listed || !m.isStandby(&self) && (self.Learner || m.isPlaced())
 }
 
 // LeaderToAsk is Leader, but 0 on an outgoing follower: it may never hear of the next one.
 func (m *Members) LeaderToAsk() kv.NodeID {
-	if !m.role.leader && m.isOutgoing() {
+	if !m.role.leader && m.IsOutgoing() {
 		return 0
 	}
 	return m.Leader()
@@ -122,10 +127,10 @@ type lastChange struct {
 	applied, saved uint64
 	// fresh tells that no save of its commit has begun.
 	fresh bool
-	// removal tells that it removed a replica. behind is the index of an entry that
-	// this leader proposed after applying the removal, 0 if there is none. awaited
+	// quorum tells that it removed or promoted a replica. behind is the index of an entry that
+	// this leader proposed after applying the change, 0 if there is none. awaited
 	// tells that the next appended entry is that one.
-	removal bool
+	quorum  bool
 	behind  uint64
 	awaited bool
 }
@@ -139,10 +144,10 @@ func (m *Members) takeChange() uint64 {
 	return m.change.applied
 }
 
-// settleChange proposes an entry after a removal. A replica that saves it also saves
-// that the removal is committed.
+// settleChange proposes an entry after a removal or a promotion. A replica that saves it also
+// saves that the change is committed.
 func (m *Members) settleChange() {
-	if c := &m.change; c.removal && c.behind == 0 && !c.awaited {
+	if c := &m.change; c.quorum && c.behind == 0 && !c.awaited {
 		c.awaited = m.proposeEntry(nil)
 	}
 }
@@ -160,7 +165,7 @@ func (m *Members) appended(e *raftpb.Entry) {
 func (m *Members) ChangeSettled() bool {
 	c := &m.change
 	return m.role.serving && m.ChangeSaved() &&
-		(!c.removal || c.behind != 0 && c.behind <= m.state.applied.Index)
+		(!c.quorum || c.behind != 0 && c.behind <= m.state.applied.Index)
 }
 
 // ChangeSaved reports whether the last change of members survives a crash of this node.
@@ -174,12 +179,24 @@ const leaveTimeout = wire.Instant(5 * time.Second)
 // leave transfers the leadership if this node should no longer have a replica: the next
 // leader removes it.
 func (m *Members) leave(now wire.Instant) {
-	if _, listed := m.state.desc.Replica(m.id); !listed || m.requested.to != 0 || !m.isOutgoing() {
+	if _, listed := m.state.desc.Replica(m.id); !listed || m.requested.to != 0 || !m.IsOutgoing() {
 		return
 	}
-	if to, ok := m.successor(now, m.stays); ok {
-		m.requested = transferRequest{to.Node, now + leaveTimeout}
+	to, ok := m.successor(now, m.stays)
+	if !ok {
+		return
 	}
+	// The successor becomes the preferred leader, so the one that the map has chosen gets a moment
+	// to catch up.
+	chosen, ok := m.state.desc.On(m.state.desc.Preferred)
+	if m.leavingTicks++; ok && m.stays(chosen) && m.caughtUp(now, chosen.ID) {
+		if m.leadsNoWorse(chosen.ID, to.ID) {
+			to = chosen
+		} else if m.leavingTicks < m.cfg.Timing.ElectionTicks {
+			return
+		}
+	}
+	m.requested = transferRequest{to.Node, now + leaveTimeout}
 }
 
 func (m *Members) stays(rep placement.Replica) bool { return !m.isLeaving(&rep) }

@@ -342,10 +342,15 @@ func (r *Replica) Status() kv.ShardStatus {
 	if p := r.giver.planned; p != nil {
 		st.MergesInto = p.Into
 	}
+	st.Changing = !r.members.ChangeSettled()
 	last := r.lastIndex()
 	for _, rep := range r.state.desc.Replicas {
 		match := r.members.match(rep.ID)
-		st.Replicas = append(st.Replicas, kv.ReplicaStatus{
+		list := &st.Replicas
+		if r.members.isStandby(&rep) {
+			list = &st.Standbys
+		}
+		*list = append(*list, kv.ReplicaStatus{
 			ID: rep.ID, Node: rep.Node, Learner: rep.Learner,
 			Match: match, Lag: last - min(match, last),
 			Silent: r.members.silent(rep.ID),

@@ -27,7 +27,7 @@ var floors = map[string]int{
 	"internal/kv/kvtest":  2,  // the conformance suite of kv.Store
 	"internal/storage":    2,  // opens an engine by its name
 	"internal/raftlog":    2,  // the shared durable log
-	"internal/overview":   2,  // a cluster as all its nodes see it
+	"internal/overview":   3,  // a cluster as all its nodes see it
 	"internal/mvcc":       2,  // versions, evaluation, history
 	"internal/placement":  2,  // the shard map
 	"internal/transport":  2,  // how messages travel

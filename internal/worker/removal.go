@@ -17,14 +17,26 @@ type removalChecks struct {
 	replicas  *Replicas
 	lifecycle *lifecycle
 	effects   *Effects
-	// askedAt is when tick last asked.
-	askedAt wire.Instant
+	// askedAt is when tick last asked about replicas without a leader, outgoingAt about those
+	// that expect their removal.
+	askedAt, outgoingAt wire.Instant
 }
 
-// removalCheckPause is the time between two checks.
-const removalCheckPause = wire.Instant(time.Second)
+// The times between two checks. An operator may wait for an outgoing replica.
+const (
+	removalCheckPause  = wire.Instant(time.Second)
+	outgoingCheckPause = wire.Instant(100 * time.Millisecond)
+)
 
 func (c *removalChecks) tick(now wire.Instant) {
+	if now >= c.outgoingAt+outgoingCheckPause {
+		c.outgoingAt = now
+		for _, r := range c.replicas.ticked {
+			if !r.IsEmpty() && r.Members().IsOutgoing() && r.HearsLeader(now) {
+				c.askAbout(r)
+			}
+		}
+	}
 	if now < c.askedAt+removalCheckPause {
 		return
 	}

@@ -213,7 +213,7 @@ func (rs *Replicas) place(r *replica.Replica) {
 		r.Giver().Plan(nil)
 		return
 	}
-	r.Members().SetNodes(m.NodesOf(s), m.Version())
+	r.Members().SetNodes(m.NodesOf(s), m.StandbysOf(s), m.Version())
 	r.Splits().Plan(s.Split, s.Splits)
 	r.Giver().Plan(s.Merge)
 	r.Taker().Plan(m.MergeInto(s), m.Version())

@@ -238,7 +238,8 @@ func (s *Snapshots) awaitsSplit(now wire.Instant, shard kv.ShardID) (bool, error
 	}
 	for parent := m.Shard(child.Parent); parent != nil; parent = m.Shard(parent.Parent) {
 		keys, ok, err := replica.Keys(s.cfg.Engine, parent.ID)
-		awaited := !ok && slices.Contains(parent.Nodes, s.cfg.Node)
+		awaited := !ok && (slices.Contains(parent.Nodes, s.cfg.Node) ||
+			slices.Contains(m.StandbysOf(parent), s.cfg.Node))
 		if err != nil || awaited || ok && keys.Contains(child.Range.Start) {
 			return true, err
 		}

@@ -76,6 +76,7 @@ function verdict(c) {
   document.title = (c.serves ? (troubles ? `(${troubles}) ` : '') : '! ') + 'Miruvor'
   return [
     element('h1', { class: state }, title),
+    element('p', {}, `It survives ${plural(c.failures_survived, 'node failure')} now.`),
     troubles + warnings.length > 0 &&
       element(
         'ul',
@@ -148,6 +149,7 @@ function nodes(c) {
           { class: conditions[n.condition] },
           n.condition,
           n.drained && ', drained',
+          n.learner && ', learner',
         ),
         plural(n.leads, 'shard'),
         n.behind ? plural(n.behind, 'entry').replace('entrys', 'entries') : '–',

@@ -130,7 +130,7 @@ func next(t *testing.T, stream kv.WatchStream) kv.WatchResponse {
 func TestLeavingNode(t *testing.T) {
 	s := kvfake.New(kvfake.WithNodes(kv.NodeStatus{ID: 1, Connected: true},
 		kv.NodeStatus{ID: 5, Name: "n5", Connected: true}))
-	if err := s.RemoveNode(t.Context(), 5); err != nil {
+	if err := s.RemoveNode(t.Context(), 5); !errors.Is(err, kv.ErrUnfinished) {
 		t.Fatal(err)
 	}
 	if err := s.RemoveNode(t.Context(), 1); !errors.Is(err, kv.ErrInvalid) {

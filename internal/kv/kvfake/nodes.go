@@ -17,6 +17,15 @@ func WithNodes(nodes ...kv.NodeStatus) Option {
 
 // AddNode implements kv.NodeAdmin. The node never starts, unless SetNode says so.
 func (s *Store) AddNode(ctx context.Context, name, peer string) (kv.NodeID, error) {
+	return s.addNode(ctx, name, peer, false)
+}
+
+// AddLearner implements kv.NodeAdmin.
+func (s *Store) AddLearner(ctx context.Context, name, peer string) (kv.NodeID, error) {
+	return s.addNode(ctx, name, peer, true)
+}
+
+func (s *Store) addNode(ctx context.Context, name, peer string, learner bool) (kv.NodeID, error) {
 	if err := s.begin(ctx); err != nil {
 		return 0, err
 	}
@@ -35,8 +44,28 @@ func (s *Store) AddNode(ctx context.Context, name, peer string) (kv.NodeID, erro
 	s.lastNode = id + 1
 	s.nodes = append(s.nodes, kv.NodeStatus{
 		ID: s.lastNode, Name: name, Peer: peer, Joining: true, Contact: kv.Contact{Unmet: true},
+		Learner: learner,
 	})
 	return s.lastNode, nil
+}
+
+// PromoteNode implements kv.NodeAdmin. A learner has caught up unless it is joining.
+func (s *Store) PromoteNode(ctx context.Context, id kv.NodeID) error {
+	if err := s.begin(ctx); err != nil {
+		return err
+	}
+	defer s.end()
+	n, err := s.node(id)
+	switch {
+	case err != nil:
+		return err
+	case !n.Learner && !n.Joining:
+		return kv.Invalid("%s is no learner", n.Label())
+	case n.Learner && n.Joining:
+		return kv.Because(kv.ErrConflict, "%s has not caught up", n.Label())
+	}
+	n.Learner = false
+	return nil
 }
 
 // RemoveNode implements kv.NodeAdmin. A node that is not connected is gone at once. Another
@@ -55,10 +84,10 @@ func (s *Store) RemoveNode(ctx context.Context, id kv.NodeID) error {
 	}) {
 		return kv.Invalid("node %q is the last one, it can't be removed", n.Name)
 	}
-	n.Leaving = true
-	if !n.Connected {
-		s.drop(id)
+	if n.Leaving = true; n.Connected {
+		return kv.Because(kv.ErrUnfinished, "%s is leaving: it still has shard 1", n.Label())
 	}
+	s.drop(id)
 	return nil
 }
 

@@ -27,7 +27,7 @@ func RunNodeAdmin(t *testing.T, store Administered) {
 	if err != nil || id == 0 || id == self.ID {
 		t.Fatalf("a node is added as %v, %v", id, err)
 	}
-	nameless, err := store.AddNode(ctx, "", other)
+	nameless, err := store.AddLearner(ctx, "", other)
 	if err != nil || nameless <= id {
 		t.Fatalf("a node without a name is added as %v, %v", nameless, err)
 	}
@@ -36,15 +36,17 @@ func RunNodeAdmin(t *testing.T, store Administered) {
 		t.Errorf("a node that never started is told of as %+v", n)
 	}
 	for name, step := range map[string]struct{ got, want error }{
-		"add a name that is taken":      {addNode(ctx, store, "added", third), kv.ErrNodeExists},
-		"add an address that is taken":  {addNode(ctx, store, "more", peer), kv.ErrNodeExists},
-		"add without an address":        {addNode(ctx, store, "more", ""), kv.ErrInvalid},
-		"remove an unknown node":        {store.RemoveNode(ctx, id+1000), kv.ErrNodeNotFound},
-		"move an unknown node":          {store.MoveNode(ctx, id+1000, third), kv.ErrNodeNotFound},
-		"move to an address of another": {store.MoveNode(ctx, id, other), kv.ErrNodeExists},
-		"move to no address":            {store.MoveNode(ctx, id, ""), kv.ErrInvalid},
-		"move":                          {store.MoveNode(ctx, id, third), nil},
-		"move to where it is":           {store.MoveNode(ctx, id, third), nil},
+		"add a name that is taken":       {addNode(ctx, store, "added", third), kv.ErrNodeExists},
+		"add an address that is taken":   {addNode(ctx, store, "more", peer), kv.ErrNodeExists},
+		"add without an address":         {addNode(ctx, store, "more", ""), kv.ErrInvalid},
+		"remove an unknown node":         {store.RemoveNode(ctx, id+1000), kv.ErrNodeNotFound},
+		"promote an unknown node":        {store.PromoteNode(ctx, id+1000), kv.ErrNodeNotFound},
+		"promote a learner that is down": {store.PromoteNode(ctx, nameless), kv.ErrConflict},
+		"move an unknown node":           {store.MoveNode(ctx, id+1000, third), kv.ErrNodeNotFound},
+		"move to an address of another":  {store.MoveNode(ctx, id, other), kv.ErrNodeExists},
+		"move to no address":             {store.MoveNode(ctx, id, ""), kv.ErrInvalid},
+		"move":                           {store.MoveNode(ctx, id, third), nil},
+		"move to where it is":            {store.MoveNode(ctx, id, third), nil},
 	} {
 		if !errors.Is(step.got, step.want) {
 			t.Errorf("%s: %v, want %v", name, step.got, step.want)

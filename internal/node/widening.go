@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+)
+
+// wideningMax is how long writes wait for widen, from the first election on.
+const wideningMax = 3 * time.Second
+
+// beginWidening starts widen in a new cluster whose first map leaves out some of its voters.
+func (n *Node) beginWidening() {
+	m := n.namedMap()
+	if m.System.Replicas == placement.Everywhere && m.Version() == 1 &&
+		len(m.System.Nodes) < m.Voters() && !n.membership.restarted {
+		n.widening.Store(true)
+		n.running.Go(n.widen)
+	}
+}
+
+// widen gives all founders their replicas. The rebalancer would do so a little later. But whoever
+// has started five members and seen a write succeed counts on five votes, so writes wait meanwhile.
+func (n *Node) widen() {
+	defer n.widening.Store(false)
+	for n.Standing().Leader == 0 && pauseMap(n.stopping) {
+	}
+	ctx, cancel := context.WithTimeout(n.stopping, wideningMax)
+	defer cancel()
+	for !n.tryWidening(ctx) && pauseMap(ctx) {
+	}
+}
+
+// tryWidening does a step of widen, and reports whether all members vote.
+func (n *Node) tryWidening(ctx context.Context) bool {
+	m := n.namedMap()
+	reports, err := n.reports(ctx)
+	if err != nil {
+		return false
+	}
+	if next, ok := m.Widen(reports); ok {
+		_ = n.proposeMap(ctx, &next, time.Now()) // another founder may be first
+		return false
+	}
+	f := placement.Assess(&m, reports)
+	lacksVote := func(id kv.NodeID) bool { return f.Votes(id) != nil }
+	return len(m.System.Nodes) == m.Voters() && !slices.ContainsFunc(m.System.Nodes, lacksVote)
+}
+
+// awaitWidening holds a write back while widen runs.
+func (r *resources) awaitWidening(ctx context.Context) error {
+	if !r.widening.Load() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.RequestTimeout)
+	defer cancel()
+	for r.widening.Load() {
+		if !pauseMap(ctx) {
+			return fmt.Errorf("%w: the cluster is still being founded", kv.ErrTimeout)
+		}
+	}
+	return nil
+}

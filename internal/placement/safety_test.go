@@ -1,0 +1,162 @@
+package placement
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// scene is a cluster of five nodes that all answer. The system shard and shard 1 are on the first
+// ones, and led by n1.
+type scene struct {
+	m       Map
+	answers []kv.StatusAnswer
+}
+
+func newScene(replicas int) *scene {
+	ids := []kv.NodeID{1, 2, 3, 4, 5}
+	m, _ := Layout{Nodes: ids, Shards: 1, Replicas: replicas}.Build()
+	m.System.Replicas = replicas
+	s := &scene{m: m}
+	for _, id := range ids {
+		s.m.Nodes = append(s.m.Nodes, Node{ID: id, Name: id.String(), Peer: id.String()})
+		s.answers = append(s.answers, kv.StatusAnswer{Node: id, Status: kv.Status{MapVersion: 1}})
+	}
+	for _, id := range m.System.Nodes {
+		s.answers[id-1].Status.Shards = []kv.ShardStatus{{Leader: 1}, {ID: 1, Leader: 1}}
+		for shard := range 2 {
+			led := s.at(1, shard)
+			led.Replicas = append(led.Replicas, kv.ReplicaStatus{Node: id})
+		}
+	}
+	return s
+}
+
+// at returns what a node reports of a shard.
+func (s *scene) at(node, shard int) *kv.ShardStatus {
+	return &s.answers[node-1].Status.Shards[shard]
+}
+
+func (s *scene) stop(node int)     { s.answers[node-1].Err = errors.New("it is down") }
+func (s *scene) reports() *Reports { return NewReports(s.answers) }
+func (s *scene) openMerge()        { s.m.System.Merged = []Merged{{ID: 2, Into: 1, Open: true}} }
+
+func TestMayGo(t *testing.T) {
+	for _, c := range []struct {
+		change func(*scene)
+		want   string
+	}{
+		{func(*scene) {}, "<nil>"},
+		{func(s *scene) { s.stop(3) }, "<nil>"},
+		{func(s *scene) { s.m.Shards[0].Split = &Split{} }, "<nil>"},
+		{func(s *scene) { s.at(1, 1).Replicas[2].Node = 4 }, "it still has shard 1"},
+		{func(s *scene) { s.m.System.Nodes[2] = 4 }, "it still has shard 0"},
+		{func(s *scene) { s.at(1, 1).Changing = true }, "shard 1 is changing its voters"},
+		{func(s *scene) { s.at(2, 1).Term++ }, "shard 1 has no leader that answers"},
+		{func(s *scene) { s.at(1, 1).End = []byte("m") }, "shard 1 is being split or merged"},
+		{func(s *scene) { s.m.System.Epoch++ }, "shard 0 follows an old shard map"},
+		{
+			func(s *scene) { s.openMerge(); s.stop(3) },
+			"shard 1 is finishing a merge, and waits for n3",
+		},
+		{
+			func(s *scene) { s.at(2, 1).Joining, s.at(3, 1).Joining = true, true },
+			"shard 1 has no majority that is up to date",
+		},
+	} {
+		s := newScene(3)
+		c.change(s)
+		if got := fmt.Sprint(Assess(&s.m, s.reports()).MayGo(4)); got != c.want {
+			t.Errorf("%s, want %s", got, c.want)
+		}
+	}
+}
+
+func TestSurvives(t *testing.T) {
+	for name, c := range map[string]struct {
+		replicas, want int
+		change         func(*scene)
+	}{
+		"two of five":       {2, 0, func(*scene) {}},
+		"three of five":     {3, 1, func(*scene) {}},
+		"all five":          {5, 2, func(*scene) {}},
+		"a spare is down":   {3, 1, func(s *scene) { s.stop(5) }},
+		"a voter is down":   {5, 1, func(s *scene) { s.stop(5) }},
+		"no leader":         {5, 0, func(s *scene) { s.stop(1) }},
+		"one is silent":     {5, 1, func(s *scene) { s.at(1, 1).Replicas[4].Silent = true }},
+		"one has no vote":   {5, 1, func(s *scene) { s.at(1, 1).Replicas[4].Learner = true }},
+		"one was emptied":   {5, 1, func(s *scene) { s.answers[4].Status.Shards = nil }},
+		"one lacks a merge": {3, 0, func(s *scene) { s.openMerge(); s.at(3, 1).End = []byte("m") }},
+	} {
+		s := newScene(c.replicas)
+		c.change(s)
+		if got := Assess(&s.m, s.reports()).Survives(); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestPromoteNeedsAllStandbys(t *testing.T) {
+	s := newScene(4)
+	s.m.System.Replicas, s.m.Nodes[4].State = Everywhere, NodeLearner
+	if _, widens := s.m.Widen(s.reports()); widens {
+		t.Error("the learner gets votes without a promotion")
+	}
+	if _, err := s.m.Drain(5, s.reports()); !errors.Is(err, kv.ErrInvalid) {
+		t.Errorf("the learner is drained: %v", err)
+	}
+	s.at(1, 0).Standbys = []kv.ReplicaStatus{{Node: 5, Match: 9}}
+	for standby, want := range map[kv.ReplicaStatus]error{
+		{Node: 5}:                                   kv.ErrConflict,
+		{Node: 5, Match: 9, Silent: true}:           kv.ErrConflict,
+		{Node: 5, Match: 9, Lag: standbyLagMax + 1}: kv.ErrConflict,
+		{Node: 5, Match: 9, Lag: 3}:                 nil,
+	} {
+		s.at(1, 1).Standbys = []kv.ReplicaStatus{standby}
+		next, err := s.m.Promote(5, s.reports())
+		if !errors.Is(err, want) || err == nil && len(next.ShardsOn(5)) != 2 {
+			t.Errorf("with %+v: %v, %v", standby, next, err)
+		}
+	}
+}
+
+func TestNoLearnerBesideAnEarlierVersion(t *testing.T) {
+	for version, want := range []NodeState{NodeMember, NodeLearner} {
+		s := newScene(3)
+		s.answers[1].Status.MapVersion = uint64(version)
+		next, err := s.m.JoinAsLearner("n6", "n6", s.reports())
+		if err != nil || next.Node(6).State != want {
+			t.Errorf("%v, %v, want the state %q", next.Nodes, err, want)
+		}
+	}
+}
+
+// The nodes are upgraded one by one, except n5, which is down.
+func TestEverywhereAfterAnUpgrade(t *testing.T) {
+	s := newScene(3)
+	s.stop(5)
+	for i := range 4 {
+		if _, adopted := s.m.AdoptReplicas(s.reports()); adopted {
+			t.Fatalf("the setting counts after %d upgrades", i)
+		}
+		s.answers[i].Status.Everywhere = true
+	}
+	m, _ := s.m.AdoptReplicas(s.reports())
+	if m, ok := m.Widen(s.reports()); !ok || len(m.ShardsOn(4)) != 2 || m.HasReplica(5) {
+		t.Errorf("the map is %v", m)
+	}
+}
+
+func TestRemovalDoesNotWaitForMemberThatNeverStarted(t *testing.T) {
+	s := newScene(Everywhere)
+	m, err := s.m.Join("", "n6", s.reports())
+	if err == nil {
+		m, err = m.Leave(2, s.reports())
+	}
+	if err != nil || !slices.Equal(m.System.Nodes, []kv.NodeID{1, 3, 4, 5}) {
+		t.Errorf("%v, %v", m, err)
+	}
+}
