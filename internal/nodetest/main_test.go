@@ -18,10 +18,16 @@ import (
 // processVariable makes a process of the test binary run the miruvor command.
 const processVariable = "NODETEST_PROCESS"
 
+// commandVariable is the same for a command that ends by itself, and may read its input.
+const commandVariable = "NODETEST_COMMAND"
+
 func TestMain(m *testing.M) {
+	if os.Getenv(commandVariable) != "" {
+		os.Exit(cli.Main())
+	}
 	keys := os.Getenv(loadVariable)
 	if os.Getenv(processVariable) == "" && keys == "" {
-		os.Exit(m.Run())
+		os.Exit(runTests(m))
 	}
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
@@ -32,4 +38,14 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	os.Exit(cli.MainWith(failingDisk()))
+}
+
+func runTests(m *testing.M) int {
+	var err error
+	if releases, err = os.MkdirTemp("", "releases"); err != nil {
+		fmt.Println(err)
+		return 1
+	}
+	defer func() { _ = os.RemoveAll(releases) }()
+	return m.Run()
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -14,13 +15,20 @@ import (
 var upgradeFrom = flag.String("upgrade-from", "",
 	"the commit from which the tests of upgrades begin, such as 26596b8")
 
+// releases is the folder in which buildRelease keeps its programs until all tests have ended.
+var releases string
+
 // buildRelease builds the program of a commit of this repository.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
 	if commit == "" {
 		t.Skip("compiles an earlier release, so it needs -upgrade-from")
 	}
-	dir := t.TempDir()
+	dir := filepath.Join(releases, commit)
+	program := filepath.Join(dir, "miruvor")
+	if _, err := os.Stat(program); err == nil {
+		return program
+	}
 	run := func(dir string, input []byte, args ...string) []byte {
 		var problems bytes.Buffer
 		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
@@ -31,9 +39,9 @@ func buildRelease(t *testing.T, commit string) string {
 		}
 		return out
 	}
-	run(dir, run("../..", nil, "git", "archive", commit), "tar", "-x")
+	run(releases, run("../..", nil, "git", "archive", "--prefix", commit+"/", commit), "tar", "-x")
 	run(dir, nil, "go", "build", "-buildvcs=false", "-o", "miruvor", ".")
-	return filepath.Join(dir, "miruvor")
+	return program
 }
 
 // TestRollingUpgrade restarts the nodes of an earlier release with this program, one after

@@ -1,0 +1,219 @@
+package nodetest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// runbook is a test that runs the commands of a section of the manual, from its text.
+type runbook struct {
+	name, section string
+	test          func(*testing.T, *section)
+}
+
+const (
+	recoverSection = "recover.md: Recover from the survivors"
+	restoreSection = "restore.md: Restore all nodes"
+	fourShards     = "initial-shards: 4\nsplit-at: [g, m, t]"
+)
+
+var runbooks = []runbook{
+	{"recover two of five amid a merge", recoverSection, recoverAmidMerge},
+	{"recover three of five", recoverSection, recoverThreeOfFive},
+	{"recover two of three", recoverSection, recoverTwoOfThree},
+	{"recover alone", "recover.md: Go on with one node", recoverAlone},
+	{"recover shards", "recover.md: Recover some shards", recoverShards},
+	{"restore", restoreSection, restoreAll},
+	{"restore grown", "restore.md: Restore a cluster that has grown", restoreGrown},
+	{"replace disk", "replace.md: Replace a disk or a machine", replaceDisk},
+	{"replace node", "replace.md: Replace a node with one of another name", replaceNode},
+	{"undo", "backup.md: Undo a mistake", undoMistake},
+	{"upgrade", "upgrade.md: Upgrade a cluster", upgrade},
+}
+
+func TestRunbooks(t *testing.T) {
+	for _, r := range runbooks {
+		t.Run(r.name, func(t *testing.T) {
+			t.Parallel()
+			r.follow(t)
+		})
+	}
+}
+
+// recoverWithout follows the five steps. The lost machines come back with new disks.
+func (s *site) recoverWithout(doc *section, survivors, lost []*machine) {
+	var names []string
+	for _, m := range lost {
+		names = append(names, m.name)
+	}
+	s.replaced = append(s.replaced, "n3,n4,n5", strings.Join(names, ","))
+	doc.next(survivors...)
+	doc.next(survivors[0])
+	doc.next(survivors...)
+	doc.next(survivors...)
+	s.expectOneCluster(survivors...)
+	doc.next(lost...)
+	doc.next(lost...)
+	s.expectOneCluster(s.machines...)
+	s.check()
+}
+
+func recoverTwoOfThree(t *testing.T, doc *section) {
+	s := newSite(t, 3)
+	s.found(3, "")
+	s.lose(s.machines[1:]...)
+	s.machines[0].Kill()
+	s.recoverWithout(doc, s.machines[:1], s.machines[1:])
+}
+
+func recoverThreeOfFive(t *testing.T, doc *section) {
+	s := newSite(t, 5)
+	s.found(5, "replicas: 5")
+	s.lose(s.machines[2:]...)
+	s.recoverWithout(doc, s.machines[:2], s.machines[2:])
+}
+
+// recoverAmidMerge loses the majority of two shards whose merge waits for the first lost node.
+func recoverAmidMerge(t *testing.T, doc *section) {
+	s := newSite(t, 5)
+	s.found(5, fourShards)
+	n1 := s.machines[0]
+	s.lose(s.machines[4])
+	go func() { _, _ = n1.client.MergeShard(t.Context(), []byte("t")) }()
+	n1.run("miruvor shard list # until merge")
+	s.lose(s.machines[3])
+	s.recoverWithout(doc, s.machines[:3], s.machines[3:])
+}
+
+func recoverAlone(t *testing.T, doc *section) {
+	s := newSite(t, 3)
+	s.found(3, "")
+	s.lose(s.machines[1:]...)
+	doc.next(s.machines[0])
+	doc.next(s.machines[0])
+	s.expectOneCluster(s.machines[0])
+	step5 := readSection(t, recoverSection)
+	step5.done = 4
+	step5.next(s.machines[1:]...)
+	step5.next(s.machines[1:]...)
+	s.expectOneCluster(s.machines...)
+}
+
+func recoverShards(t *testing.T, doc *section) {
+	s := newSite(t, 3)
+	s.found(3, "")
+	s.lose(s.machines[1:]...)
+	doc.next(s.machines[0])
+	s.expectOneCluster(s.machines[0])
+}
+
+// backUp makes the manual's backup, and a write that a restore must undo.
+func (s *site) backUp() {
+	s.machines[0].run("miruvor backup monday.backup")
+	s.machines[0].run("miruvor put after backup")
+}
+
+const existing = "join: [10.0.0.1:2380, 10.0.0.2:2380]\ninitial-cluster-state: existing"
+
+func restoreAll(t *testing.T, doc *section) {
+	s := newSite(t, 3)
+	s.found(3, fourShards)
+	s.backUp()
+	for _, m := range s.machines {
+		m.set(existing)
+	}
+	for range 3 {
+		doc.next(s.machines...)
+	}
+	s.expectOneCluster(s.machines...)
+}
+
+func restoreGrown(t *testing.T, doc *section) {
+	s := newSite(t, 3)
+	s.found(1, "")
+	for _, m := range s.machines {
+		delete(m.settings, "initial-cluster")
+		m.set(existing)
+		m.run("sudo systemctl start miruvor")
+	}
+	s.expectOneCluster(s.machines...)
+	s.backUp()
+	readSection(t, restoreSection).next(s.machines...)
+	doc.next(s.machines[0])
+	doc.next(s.machines[1:]...)
+	doc.next(s.machines[1:]...)
+	s.expectOneCluster(s.machines...)
+}
+
+// undoMistake gets a deleted key back, and keeps the good writes after that.
+func undoMistake(t *testing.T, doc *section) {
+	s := newSite(t, 1)
+	s.found(1, "")
+	n1 := s.machines[0]
+	n1.put("app/1", "old")
+	before := int64(n1.put("app/2", "needed"))
+	n1.run("miruvor del app/2")
+	n1.put("app/1", "newer")
+	n1.put("app/new", "order")
+	s.replaced = append(s.replaced, "81000", "1", "81233", fmt.Sprint(before))
+	for _, named := range []string{"app/2", "app/new", "app/2"} {
+		if out := doc.next(n1); !strings.Contains(out, named) {
+			t.Errorf("step %d does not name %s: %s", doc.done, named, out)
+		}
+	}
+	s.expectOneCluster(n1)
+}
+
+// replaceDisk replaces the disk of n1, and then the machine of n3.
+func replaceDisk(t *testing.T, doc *section) {
+	s := newSite(t, 4)
+	s.found(3, "")
+	n1, n2, n3, spare := s.machines[0], s.machines[1], s.machines[2], s.machines[3]
+	s.lose(n1)
+	s.expectOneCluster(n2, n3)
+	doc.next(n1)
+	doc.next(n1)
+	s.lose(n3)
+	s.expectOneCluster(n1, n2)
+	spare.set("name: n3")
+	doc.done = 0
+	doc.next(spare)
+	doc.next(spare)
+	s.lose(n2)
+	s.expectOneCluster(n1, spare)
+}
+
+func replaceNode(t *testing.T, doc *section) {
+	s := newSite(t, 4)
+	s.found(3, "")
+	n1, n2, n3, n4 := s.machines[0], s.machines[1], s.machines[2], s.machines[3]
+	s.lose(n3)
+	clear(n4.settings)
+	doc.next(n4)
+	doc.next(n4)
+	s.awaitReady(3) // as systemctl does
+	doc.next(n1)
+	s.lose(n1)
+	s.expectOneCluster(n2, n4)
+}
+
+// upgrade begins with the release of -upgrade-from, or else with this program.
+func upgrade(t *testing.T, doc *section) {
+	s := newSite(t, 3)
+	if *upgradeFrom != "" {
+		old := buildRelease(t, *upgradeFrom)
+		for _, m := range s.machines {
+			s.install(old, m.root+"/usr/local/bin")
+		}
+	}
+	s.found(3, fourShards)
+	doc.next(s.machines[0])
+	doc.next(s.machines[0])
+	for _, m := range s.machines[1:] {
+		s.expectOneCluster(s.machines...)
+		doc.again(m)
+	}
+	s.expectOneCluster(s.machines...)
+	s.check()
+}
