@@ -64,21 +64,11 @@ func eachOp(txn *kv.TxnRequest, visit func(kv.Op)) {
 // expect notes what a plan has to keep: all that a survivor has applied, and each acknowledged put
 // of keys that were served to the end, or that the plan calls complete.
 func (p *past) expect(
-	reports []*recovery.Report, plan *recovery.Plan, served []kv.Range,
-	applied map[kv.NodeID][]version, ops []*Op,
+	plan *recovery.Plan, served []kv.Range, applied map[kv.NodeID][]version, ops []*Op,
 ) {
-	var partial []kv.Range // the two sides of a merge are newest on different nodes
-	for _, r := range reports {
-		p.kept = append(p.kept, applied[r.Identity.Node]...)
-		for _, rep := range r.Replicas {
-			if rep.Partial && rep.HasTaken() {
-				partial = append(partial, rep.Range())
-			}
-		}
+	for id := range plan.Reports {
+		p.kept = append(p.kept, applied[id]...)
 	}
-	p.kept = slices.DeleteFunc(p.kept, func(v version) bool {
-		return anyContains(partial, []byte(v.Key))
-	})
 	for _, s := range plan.Shards[1:] {
 		if s.State == recovery.Complete {
 			served = append(served, s.Range())

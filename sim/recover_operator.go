@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -43,11 +44,11 @@ func (r *recoveryRun) recover() bool {
 	if r.chance(0.2) {
 		way, carryOut, served = WayAlone, r.recoverAlone, nil
 	}
-	reports, plan := carryOut()
+	plan := carryOut()
 	if plan == nil {
 		way = WayRefused
 	} else {
-		r.past.expect(reports, plan, served, applied, r.history.Ops)
+		r.past.expect(plan, served, applied, r.history.Ops)
 	}
 	r.trace.sayf("the recovery: %s", way)
 	r.report.Recoveries = append(r.report.Recoveries, way)
@@ -84,10 +85,10 @@ func (r *recoveryRun) readReports() (reports []*recovery.Report) {
 }
 
 // makePlan names all members without a report as lost. The plan is nil if it is refused.
-func (r *recoveryRun) makePlan() ([]*recovery.Report, *recovery.Plan) {
+func (r *recoveryRun) makePlan() *recovery.Plan {
 	all := r.readReports()
 	if len(all) == 0 {
-		return nil, nil
+		return nil
 	}
 	var reports []*recovery.Report
 	var lost []string
@@ -101,39 +102,38 @@ func (r *recoveryRun) makePlan() ([]*recovery.Report, *recovery.Plan) {
 	}
 	plan, err := recovery.NewPlan(reports, lost)
 	if errors.Is(err, recovery.ErrNoSystemShard) {
-		return nil, nil
+		return nil
 	}
 	r.must(err)
 	r.trace.sayf("the plan is %s", plan.Encode())
 	plan, err = recovery.DecodePlan(plan.Encode())
 	r.must(err)
-	return reports, plan
+	return plan
 }
 
 // recoverByPlan applies a plan on all survivors. At times the operator loses it halfway, and makes
 // another: that must keep what the first one, which is returned, has promised.
-func (r *recoveryRun) recoverByPlan() ([]*recovery.Report, *recovery.Plan) {
-	reports, plan := r.makePlan()
+func (r *recoveryRun) recoverByPlan() *recovery.Plan {
+	plan := r.makePlan()
 	if plan == nil {
-		return nil, nil
+		return nil
 	}
-	for _, i := range r.rng.Perm(len(reports)) {
-		r.interrupted(r.nodes[reports[i].Identity.Node], func(d process.Disk) error {
-			return d.ApplyPlan(plan)
-		})
+	ids := slices.Sorted(maps.Keys(plan.Reports))
+	for _, i := range r.rng.Perm(len(ids)) {
+		r.interrupted(r.nodes[ids[i]], func(d process.Disk) error { return d.ApplyPlan(plan) })
 		if r.chance(0.1) {
-			if _, next := r.recoverByPlan(); next == nil {
+			if r.recoverByPlan() == nil {
 				r.failf("there is no second plan")
 			}
-			return reports, plan
+			return plan
 		}
 	}
 	r.keepSurvivors(plan)
-	return reports, plan
+	return plan
 }
 
 // recoverAlone goes on with any one node that has the system shard.
-func (r *recoveryRun) recoverAlone() ([]*recovery.Report, *recovery.Plan) {
+func (r *recoveryRun) recoverAlone() *recovery.Plan {
 	reports := r.readReports()
 	for _, i := range r.rng.Perm(len(reports)) {
 		plan, err := recovery.NewPlanAlone(reports[i])
@@ -146,9 +146,9 @@ func (r *recoveryRun) recoverAlone() ([]*recovery.Report, *recovery.Plan) {
 			return d.Recover(r.growth.id)
 		})
 		r.keepSurvivors(plan)
-		return reports[i : i+1], plan
+		return plan
 	}
-	return nil, nil
+	return nil
 }
 
 // keepSurvivors has the nodes of a plan start with their new maps, and all others never.

@@ -37,8 +37,8 @@ type Replayed struct {
 	Revision kv.Revision `json:"revision"`
 	// Unborn means that only the replay splits the shard off. The positions are its parent's.
 	Unborn bool `json:"unborn,omitempty"`
-	// Partial means that the data may not be what the log says: the log merges a shard whose
-	// replica on this node lacks its last entries.
+	// Partial means that the data may not be what Written says. The replay has stopped before a
+	// merge, or an earlier one was interrupted.
 	Partial bool `json:"partial,omitempty"`
 }
 
@@ -165,7 +165,8 @@ func (p *replay) run() ([]Replayed, error) {
 	return p.finish()
 }
 
-// errNoGiver ends the replay of a log before a merge.
+// errNoGiver ends the replay of a log before a merge whose giver lacks its last entries here. The
+// later writes would follow versions that are missing.
 var errNoGiver = errors.New("the keys to take are not here")
 
 func (p *replay) replayShard(g *raftlog.Group, st state) error {
@@ -186,13 +187,8 @@ func (p *replay) replayShard(g *raftlog.Group, st state) error {
 		var out Output
 		for r.waitsFor(e) && r.splits.work(&out) {
 		}
-		if r.waitsFor(e) {
-			if found.Partial = true; e.GetIndex() == found.Written.Index {
-				return errNoGiver // no write needs the merge, and another node may have more keys
-			}
-			if err := r.forceGiver(); err != nil {
-				return err
-			}
+		if found.Partial = r.waitsFor(e); found.Partial {
+			return errNoGiver
 		}
 		r.applyOne(e, &out)
 		r.putApplied(true, &out)
@@ -225,24 +221,6 @@ func changesDescriptor(e *raftpb.Entry) bool {
 func (r *Replica) finishTaking() {
 	for r.taker.work() {
 	}
-}
-
-// forceGiver has the shard to the right give its keys as they are, though its log here ends before
-// that. The later entries of this replica write to them.
-func (r *Replica) forceGiver() error {
-	d := &r.state.desc
-	giver, err := loadState(r.cfg.Engine, d.Merge.With)
-	if errors.Is(err, ErrNoState) || err == nil && !bytes.Equal(giver.desc.Start, d.End) {
-		return errNoGiver
-	}
-	if err != nil {
-		return err
-	}
-	giver.desc.Merge = &placement.Merging{
-		Number: d.Merge.Number, With: d.Shard, Gives: true, Done: true,
-	}
-	b := r.cfg.Engine.NewBatch()
-	return commitUnless(b, putDescriptor(b, giver.desc))
 }
 
 // finish drops merged shards and prepared splits, and describes the replicas that are left.
