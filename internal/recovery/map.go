@@ -44,7 +44,7 @@ func (p *planner) place(d *placement.Descriptor, before []kv.NodeID) []kv.NodeID
 			d.Nodes = append(d.Nodes, id)
 		}
 	}
-	if len(d.Nodes) == 0 { // the node was about to give the replica away, and has to stay
+	if len(d.Nodes) == 0 { // a learner, or a node that was giving the replica away, has to vote
 		d.Nodes = d.VotingNodes()[:1]
 		p.Map.Node(d.Nodes[0]).State = placement.NodeMember
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/member"
 	"github.com/miruvor/miruvor/internal/placement"
 )
 
@@ -14,7 +15,7 @@ func checkReports(reports []*Report, m *placement.Map) error {
 	first := &reports[0].Identity
 	for i, r := range reports {
 		switch id := &r.Identity; {
-		case id.Cluster != first.Cluster:
+		case !sameCluster(id, first):
 			return kv.Invalid("%s and %s belong to different clusters", first.Name, id.Name)
 		case i > 0 && id.Node == reports[i-1].Identity.Node:
 			return kv.Invalid("there are two reports of %s: give only the latest", id.Name)
@@ -27,6 +28,13 @@ func checkReports(reports []*Report, m *placement.Map) error {
 		}
 	}
 	return nil
+}
+
+// sameCluster also tells clusters with the same settings apart, unless an earlier release has
+// left a directory without its founding.
+func sameCluster(a, b *member.Identity) bool {
+	return a.Cluster == b.Cluster &&
+		(!a.Founding.Exists() || !b.Founding.Exists() || a.Founding.Matches(b.Founding))
 }
 
 // checkLost checks that each member of m has either a report, or its name or ID in lost.

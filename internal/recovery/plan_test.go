@@ -179,6 +179,10 @@ func TestRefusals(t *testing.T) {
 		{"n2 n3", "n2 is named as lost", nil},
 		{"n3 n9", `knows a node "n9"`, nil},
 		{"n3", "different clusters", func(_, n2 *Report) { n2.Identity.Cluster++ }},
+		{"n3", "different clusters", func(n1, n2 *Report) {
+			n1.Identity.Founding.Directories = []member.Directory{{Node: 1, Incarnation: 5}}
+			n2.Identity.Founding.Directories = []member.Directory{{Node: 1, Incarnation: 7}}
+		}},
 		{"n3", "two reports of n1", func(n1, n2 *Report) { *n2 = *n1 }},
 		{"n3", "history of n2 differs", func(_, n2 *Report) { n2.Diverged = true }},
 		{"n3", "no member", func(n1, _ *Report) { n1.Map.Node(2).State = placement.NodeGone }},
