@@ -43,6 +43,9 @@ func (m *Machine) hasFounder(r *Report, founder placement.Node) bool {
 		return true // it may spell the address otherwise
 	}
 	return slices.ContainsFunc(r.Nodes, func(n placement.Node) bool {
+		if n.Peer == "" { // a recovery has listed it, and directories don't have the first addresses
+			return n.Name == founder.Name && n.ID == founder.ID
+		}
 		return n.Peer == founder.Peer && (n.Name == founder.Name || n.ID == founder.ID)
 	})
 }

@@ -154,8 +154,8 @@ func (m *Machine) followPeers(st *Status) (step Step) {
 			continue
 		}
 		step.Moved = append(step.Moved, r.Node)
-		// After a recovery, an unknown node may have a map that was given up.
-		if len(m.state.Lost) == 0 && r.Map != nil && r.Map.NewerThan(m.state.Map) &&
+		// After a recovery without a plan, an unknown node may have a map that was given up.
+		if !m.state.Lost.NamesPeers() && r.Map != nil && r.Map.NewerThan(m.state.Map) &&
 			r.Map.Node(m.state.Self.ID) != nil {
 			m.cfg.Logger.Info("has missed changes of the cluster, and learns them from another "+
 				"node", "address", r.address)

@@ -102,6 +102,9 @@ func MarkRecovered(b engine.Batch, epoch uint64) error {
 	return b.Set(keyspace.LostKey(anyPeer, 0), []byte(Recovered("").With(AllShards, epoch)))
 }
 
+// NamesPeers reports whether there is a mark of MarkLost.
+func (l Lost) NamesPeers() bool { return len(l) > 1 || len(l) == 1 && l[anyPeer] == nil }
+
 // LoadLost reads the marks. They don't change while the node runs.
 func LoadLost(r engine.Reader) (Lost, error) {
 	prefix := keyspace.NodeKey(keyspace.KindLost)
