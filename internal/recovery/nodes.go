@@ -30,11 +30,11 @@ func checkReports(reports []*Report, m *placement.Map) error {
 	return nil
 }
 
-// sameCluster also tells clusters with the same settings apart, unless an earlier release has
-// left a directory without its founding.
+// sameCluster also tells clusters with the same settings apart, unless an earlier release founded
+// one.
 func sameCluster(a, b *member.Identity) bool {
 	return a.Cluster == b.Cluster &&
-		(!a.Founding.Exists() || !b.Founding.Exists() || a.Founding.Matches(b.Founding))
+		(a.Founding.IsInferred() || b.Founding.IsInferred() || a.Founding.Matches(b.Founding))
 }
 
 // checkLost checks that each member of m has either a report, or its name or ID in lost.

@@ -180,6 +180,7 @@ func TestRefusals(t *testing.T) {
 		{"n3 n9", `knows a node "n9"`, nil},
 		{"n3", "different clusters", func(_, n2 *Report) { n2.Identity.Cluster++ }},
 		{"n3", "different clusters", func(n1, n2 *Report) {
+			n1.Identity.Founding.Time, n2.Identity.Founding.Time = 1, 2
 			n1.Identity.Founding.Directories = []member.Directory{{Node: 1, Incarnation: 5}}
 			n2.Identity.Founding.Directories = []member.Directory{{Node: 1, Incarnation: 7}}
 		}},
