@@ -52,13 +52,8 @@ func (ms *moves) tick(now wire.Instant) {
 		mv.r.Members().HoldCopies(true)
 		return true
 	})
-	for _, r := range ms.replicas.ticked { // a leader is ticked for a while before it is idle
-		if to := r.Members().HeldCopy(); to != 0 {
-			if ms.waiting[r] == 0 {
-				ms.queue = append(ms.queue, r)
-			}
-			ms.waiting[r] = to
-		}
+	for _, r := range ms.replicas.ticked {
+		ms.enqueue(r)
 	}
 	ms.queue = slices.DeleteFunc(ms.queue, func(r *replica.Replica) bool {
 		if !ms.hasRoom(ms.waiting[r]) {
@@ -69,6 +64,17 @@ func (ms *moves) tick(now wire.Instant) {
 		}
 		return true
 	})
+}
+
+// enqueue has a leader wait for a turn, if it needs one. An idle one is not ticked, so call it also
+// when the map or a peer has changed.
+func (ms *moves) enqueue(r *replica.Replica) {
+	if to := r.Members().HeldCopy(); to != 0 {
+		if ms.waiting[r] == 0 {
+			ms.queue = append(ms.queue, r)
+		}
+		ms.waiting[r] = to
+	}
 }
 
 // hasRoom reports whether a further turn for a node may begin.

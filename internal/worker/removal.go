@@ -4,10 +4,11 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/replica"
 	"github.com/miruvor/miruvor/internal/wire"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // removalChecks ask other nodes whether replicas here without a leader were removed:

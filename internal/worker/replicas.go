@@ -114,6 +114,7 @@ func (rs *Replicas) tellAll(f func(r *replica.Replica)) {
 		if f(r); !rs.idle.sleeps(r) || !r.Idling().On() {
 			rs.wake(r)
 		}
+		rs.moves.enqueue(r)
 	}
 }
 
