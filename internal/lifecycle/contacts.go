@@ -71,6 +71,11 @@ func (m *Machine) addresses(st *Status) (list []string) {
 	}
 	if seeks {
 		nodes = append(nodes, s.Map.Nodes...)
+		for r := range m.reports() {
+			if entry := r.entry(s.Self); entry != nil {
+				list = append(list, entry.Peer) // see isVacant
+			}
+		}
 	}
 	for _, node := range nodes {
 		if node.Name != s.Self.Name && node.State != placement.NodeGone {
@@ -80,7 +85,9 @@ func (m *Machine) addresses(st *Status) (list []string) {
 	for _, r := range st.Refusals {
 		list = append(list, r.By.Peer)
 	}
-	return slices.DeleteFunc(list, func(address string) bool { return address == s.Self.Peer })
+	return slices.DeleteFunc(list, func(address string) bool {
+		return address == s.Self.Peer || address == ""
+	})
 }
 
 // updateContacts adds and drops contacts, and returns the addresses that are due for a question.

@@ -32,9 +32,20 @@ func (m *Machine) sharesMachines(r *Report) bool {
 	return !slices.ContainsFunc(s.Nodes(), func(n placement.Node) bool {
 		isFounder := s.Founding.IsInferred() || int(n.ID) <= s.Founding.Founders
 		// An empty node may replace a lost one at another address.
-		mayMove := n.ID == s.Self.ID && s.Role == wire.RoleUndecided
+		mayMove := n.ID == s.Self.ID && s.Role == wire.RoleUndecided && m.isVacant(r)
 		return isFounder && !mayMove && !m.hasFounder(r, n)
 	})
+}
+
+// isVacant reports whether no other process is this node in a reported cluster.
+func (m *Machine) isVacant(r *Report) bool {
+	entry := r.entry(m.state.Self)
+	if entry == nil || entry.Peer == "" || entry.Peer == m.state.Self.Peer {
+		return true
+	}
+	c := m.contact(entry.Peer)
+	return c != nil && c.tried &&
+		(c.report == nil || !c.report.sameCluster(r) || c.report.Node.ID != entry.ID)
 }
 
 // hasFounder reports whether a reported cluster has or had a node at the address of a founder.
@@ -43,7 +54,7 @@ func (m *Machine) hasFounder(r *Report, founder placement.Node) bool {
 		return true // it may spell the address otherwise
 	}
 	return slices.ContainsFunc(r.Nodes, func(n placement.Node) bool {
-		if n.Peer == "" { // a recovery has listed it, and directories don't have the first addresses
+		if n.Peer == "" { // a recovery has listed it, and directories lack the first addresses
 			return n.Name == founder.Name && n.ID == founder.ID
 		}
 		return n.Peer == founder.Peer && (n.Name == founder.Name || n.ID == founder.ID)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
@@ -33,20 +34,20 @@ var _ kv.NodeAdmin = (*clusterAdmin)(nil)
 
 // AddNode implements kv.NodeAdmin.
 func (a *clusterAdmin) AddNode(ctx context.Context, name, peer string) (kv.NodeID, error) {
-	return a.announce(ctx, newcomer{name: name, peer: peer})
+	return a.announce(ctx, lifecycle.Newcomer{Name: name, Peer: peer})
 }
 
 // AddLearner implements kv.NodeAdmin.
 func (a *clusterAdmin) AddLearner(ctx context.Context, name, peer string) (kv.NodeID, error) {
-	return a.announce(ctx, newcomer{name: name, peer: peer, learner: true})
+	return a.announce(ctx, lifecycle.Newcomer{Name: name, Peer: peer, Learner: true})
 }
 
 // announce adds a node that has not started yet.
-func (a *clusterAdmin) announce(ctx context.Context, node newcomer) (kv.NodeID, error) {
-	if node.name != "" && !validName(node.name) {
-		return 0, kv.Invalid("name: %q %s", node.name, nameRule)
+func (a *clusterAdmin) announce(ctx context.Context, node lifecycle.Newcomer) (kv.NodeID, error) {
+	if node.Name != "" && !validName(node.Name) {
+		return 0, kv.Invalid("name: %q %s", node.Name, nameRule)
 	}
-	a.awaitLeft(ctx, node.name, node.peer)
+	a.awaitLeft(ctx, node.Name, node.Peer)
 	id, _, err := a.addNode(ctx, node)
 	return id, err
 }
@@ -62,46 +63,20 @@ func (a *clusterAdmin) awaitLeft(ctx context.Context, name, peer string) {
 	})
 }
 
-// newcomer is a node that is to become a member.
-type newcomer struct {
-	name, peer string
-	learner    bool
-	// joins tells that the node itself asks, unnamed that nobody has chosen its name.
-	joins, unnamed bool
-	// as is the member that it claims to be, 0 if it may become a new one.
-	as kv.NodeID
-}
-
 // addNode returns the ID of a newcomer, and whether it got that only now.
 func (a *clusterAdmin) addNode(
-	ctx context.Context, node newcomer,
+	ctx context.Context, node lifecycle.Newcomer,
 ) (id kv.NodeID, isNew bool, err error) {
-	name, peer := node.name, node.peer
+	name, peer := node.Name, node.Peer
 	err = a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		known, err := m.Find(name, peer)
+		known, err := node.Find(m, a.node.isRunning)
 		isNew = known == nil
 		switch {
 		case err != nil:
 			return placement.Map{}, err
-		case node.as != 0 && (known == nil || known.ID != node.as):
-			return placement.Map{}, kv.Because(kv.ErrNodeNotFound, "%s was removed", name)
-		case known != nil && known.State == placement.NodeLeaving:
-			return placement.Map{}, kv.Because(kv.ErrNodeExists, "the node %s is leaving the "+
-				"cluster; wait until it has left, or take another name", known.Name)
-		case known != nil && !node.joins:
-			return placement.Map{}, kv.Because(kv.ErrNodeExists, "node %q has the address %s "+
-				"already", known.Name, known.Peer)
 		case known != nil && known.Name == name && known.Peer == peer:
 			id = known.ID
 			return *m, errSkipChange // a member must be able to join again without a leader
-		case known != nil && a.node.isRunning(known.ID):
-			return placement.Map{}, kv.Because(kv.ErrNodeExists, "the name %s is taken by the "+
-				"node at %s, which runs; give this one its own name with --name",
-				known.Name, known.Peer)
-		case known != nil && known.Name == name && node.unnamed:
-			return placement.Map{}, kv.Because(kv.ErrNodeExists, "the name %s is taken by the "+
-				"node at %s; give this one its own name with --name. If it is to replace that "+
-				"node, start it with --name %[1]s", known.Name, known.Peer)
 		case known != nil:
 			id = known.ID
 			return m.Rename(known.ID, name, peer)
@@ -117,7 +92,7 @@ func (a *clusterAdmin) addNode(
 			return placement.Map{}, err
 		}
 		join := m.Join
-		if node.learner {
+		if node.Learner {
 			join = m.JoinAsLearner
 		}
 		next, err := join(name, peer, reports)

@@ -62,8 +62,8 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 	case n.threads.get() == nil:
 		return nil, kv.Because(kv.ErrNotReady, "%s is starting", n.cfg.Name)
 	}
-	id, isNew, err := n.addNode(ctx, newcomer{
-		name: node.Name, peer: node.Peer, joins: true, unnamed: hello.Unnamed, as: node.ID,
+	id, isNew, err := n.addNode(ctx, lifecycle.Newcomer{
+		Name: node.Name, Peer: node.Peer, Joins: true, Unnamed: hello.Unnamed, As: node.ID,
 	})
 	if err != nil {
 		return nil, err

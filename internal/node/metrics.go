@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/miruvor/miruvor/internal/admission"
 	"github.com/miruvor/miruvor/internal/archive"
 	"github.com/miruvor/miruvor/internal/control"
@@ -14,7 +16,6 @@ import (
 	"github.com/miruvor/miruvor/internal/watch"
 	"github.com/miruvor/miruvor/internal/wire"
 	"github.com/miruvor/miruvor/internal/worker"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Metrics returns the node's metrics for Prometheus. Collecting asks the workers and the other

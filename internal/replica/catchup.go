@@ -3,10 +3,11 @@ package replica
 import (
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // catchUp tells whether a replica has caught up with its shard since it was opened.

@@ -4,9 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/wire"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // idleCluster returns a shard on three nodes that is idle on the first, which leads.

@@ -5,14 +5,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/wire"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // Members has the leader's regular work for its group: it moves replicas to the nodes

@@ -4,10 +4,11 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/wire"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // placing has the shard's nodes in the cluster's map.
