@@ -95,7 +95,9 @@ func (s *site) found(nodes int, settings string) {
 		m.set(settings + "\ninitial-cluster: {" + strings.Join(members, ", ") + "}")
 		m.run("sudo systemctl start miruvor")
 	}
-	s.machines[0].run("miruvor status # until all is well")
+	for i := range nodes {
+		s.awaitReady(i)
+	}
 	s.expectOneCluster(s.machines[:nodes]...)
 }
 
