@@ -144,6 +144,7 @@ func (r *restoreCommand) restore(
 	from := node.Backup{
 		Name: in.name, Bump: kv.Revision(r.bump), WithoutUsers: r.withoutUsers,
 		Temp: temp, Progress: report, Stopped: cmd.Context().Err,
+		Alone: r.settings.given["join"] && len(c.Cluster.Join) == 0,
 	}
 	if in.file != nil {
 		from.File = &interruptible{cmd.Context(), in.file}

@@ -12,8 +12,9 @@ import (
 // contact is an address that the machine asks for reports.
 type contact struct {
 	address string
-	// asking is true from a question to its result, tried from the first result on.
-	asking, tried bool
+	// asking is true from a question to its result, tried from the first result on, hasReported
+	// from the first report on.
+	asking, tried, hasReported bool
 	// report or err is the last result, which came at answeredAt.
 	report     *Report
 	err        error
@@ -23,7 +24,7 @@ type contact struct {
 	heardAt wire.Instant
 	// refuted is true once a report has shown that the node there is not of this one's cluster.
 	refuted bool
-	// steadyFor is how long the same process has been reporting the same founding.
+	// steadyFor is how long the same process has been reporting the same state.
 	steadyFor time.Duration
 }
 
@@ -71,10 +72,11 @@ func (m *Machine) addresses(st *Status) (list []string) {
 	}
 	if seeks {
 		nodes = append(nodes, s.Map.Nodes...)
-		for r := range m.reports() {
-			if entry := r.entry(s.Self); entry != nil {
-				list = append(list, entry.Peer) // see isVacant
-			}
+	}
+	for r := range m.reports() {
+		// Who answers where another cluster lists this node's name? It may be this process.
+		if entry := r.entry(s.Self); entry != nil && !s.isPeer(r) {
+			list = append(list, entry.Peer)
 		}
 	}
 	for _, node := range nodes {
@@ -125,7 +127,7 @@ func (m *Machine) awaitsAnswers(most time.Duration) bool {
 func (m *Machine) Answered(now wire.Instant, address string, r *Report, err error) {
 	c := m.addContact(address)
 	if r != nil && r.Node == m.state.Self {
-		r = nil // the address leads back to this process
+		r, m.aliases[address] = nil, true
 	}
 	if r != nil {
 		m.complete(r, address)
@@ -133,10 +135,21 @@ func (m *Machine) Answered(now wire.Instant, address string, r *Report, err erro
 	}
 	c.steadyFor += time.Duration(now - c.answeredAt)
 	if last := c.report; r == nil || last == nil || last.Node != r.Node ||
-		last.Founding.ID() != r.Founding.ID() {
+		last.Founding.ID() != r.Founding.ID() || last.HasLeader != r.HasLeader {
 		c.steadyFor = 0
 	}
 	c.asking, c.tried, c.report, c.err, c.answeredAt = false, true, r, err, now
+	c.hasReported = c.hasReported || r != nil
+	m.resolveAliases()
+}
+
+// resolveAliases replaces other spellings of this node's address in all reports.
+func (m *Machine) resolveAliases() {
+	for r := range m.reports() {
+		if entry := r.entry(m.state.Self); entry != nil && m.aliases[entry.Peer] {
+			entry.Peer = m.state.Self.Peer
+		}
+	}
 }
 
 // Heard takes the hello of each handshake, whether the sender is admitted or not. An error is one

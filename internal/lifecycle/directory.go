@@ -22,11 +22,10 @@ type Description struct {
 	Node kv.NodeID
 	// Name is the name with which the node last ran.
 	Name string
-	// Origin describes the backup that was restored into the directory, "" for none.
+	// Origin describes the backup that was restored into the directory, "" for none. Up to the
+	// semicolon it depends on the backup alone.
 	Origin string
 }
-
-func (m *Machine) isRestored() bool { return m.desc.Origin != "" }
 
 // founderID returns the node's ID by its settings, 0 if they don't list it.
 func (m *Machine) founderID() kv.NodeID {
@@ -44,7 +43,7 @@ func (m *Machine) Load(desc Description, e engine.Reader) error {
 	if err != nil {
 		return err
 	}
-	m.desc = desc
+	m.desc, m.foundsAlone = desc, id.FoundsAlone
 	if id.Role == wire.RoleUndecided && desc.Node == 0 && !m.isRestored() {
 		// It has no data, so a first start with a wrong address or token does not bind it.
 		m.desc.Cluster = m.cfg.Cluster

@@ -29,11 +29,13 @@ func (m *Machine) sharesMachines(r *Report) bool {
 	if listsIt == listsMe {
 		return listsIt
 	}
+	// A name is no proof to a member: a lost founder's machine may have joined a stranger.
+	byName := listsMe || s.Role == wire.RoleUndecided
 	return !slices.ContainsFunc(s.Nodes(), func(n placement.Node) bool {
 		isFounder := s.Founding.IsInferred() || int(n.ID) <= s.Founding.Founders
 		// An empty node may replace a lost one at another address.
 		mayMove := n.ID == s.Self.ID && s.Role == wire.RoleUndecided && m.isVacant(r)
-		return isFounder && !mayMove && !m.hasFounder(r, n)
+		return isFounder && !mayMove && !m.hasFounder(r, n, byName)
 	})
 }
 
@@ -48,16 +50,18 @@ func (m *Machine) isVacant(r *Report) bool {
 		(c.report == nil || !c.report.sameCluster(r) || c.report.Node.ID != entry.ID)
 }
 
-// hasFounder reports whether a reported cluster has or had a node at the address of a founder.
-func (m *Machine) hasFounder(r *Report, founder placement.Node) bool {
-	if c := m.contact(founder.Peer); c != nil && c.report != nil && c.report.sameCluster(r) {
-		return true // it may spell the address otherwise
-	}
+// hasFounder reports whether a reported cluster has or had a founder of this node's: at its
+// address, and under its ID or, with byName, its name.
+func (m *Machine) hasFounder(r *Report, founder placement.Node, byName bool) bool {
+	c := m.contact(founder.Peer)
 	return slices.ContainsFunc(r.Nodes, func(n placement.Node) bool {
 		if n.Peer == "" { // a recovery has listed it, and directories lack the first addresses
 			return n.Name == founder.Name && n.ID == founder.ID
 		}
-		return n.Peer == founder.Peer && (n.Name == founder.Name || n.ID == founder.ID)
+		answersThere := c != nil && c.report != nil && c.report.sameCluster(r) &&
+			c.report.Node.ID == n.ID // the cluster may spell the address otherwise
+		return (n.Peer == founder.Peer || answersThere) &&
+			(n.ID == founder.ID || byName && n.Name == founder.Name)
 	})
 }
 
@@ -74,7 +78,7 @@ func (m *Machine) findFork() string {
 		return ""
 	}
 	for r := range m.reports() {
-		// A restore or a recovery is meant to replace the cluster before it.
+		// A restore or a recovery is meant to replace the cluster before it: see checkRestore.
 		replaced := s.Founding.Restored && r.Cluster != s.Cluster
 		if !s.isPeer(r) && !replaced && m.isEarlier(r) && m.sharesToken(r, s.Founding.Token) &&
 			m.sharesMachines(r) {
@@ -89,15 +93,15 @@ func (m *Machine) findFork() string {
 // isEarlier reports whether a reported cluster was founded before this node's.
 func (m *Machine) isEarlier(r *Report) bool {
 	s := &m.state
-	switch {
-	case !r.Founding.IsInferred():
+	if !r.Founding.IsInferred() {
 		return r.Founding.Time < s.Founding.Time
-	case !s.Founding.IsInferred():
-		return len(r.Directories) > 1 // or else it may just have joined this cluster
 	}
-	// Neither has a time. The other one is earlier if it has met this node's predecessor.
-	entry := r.entry(s.Self)
-	return r.Cluster == s.Cluster && entry != nil && r.Directories[entry.ID] != 0 &&
+	// It has no time, so it must have met this node's predecessor.
+	if entry := r.entry(s.Self); entry == nil || r.Directories[entry.ID] == 0 {
+		return false
+	}
+	// If neither has a time, the reverse must not hold.
+	return !s.Founding.IsInferred() || r.Cluster == s.Cluster &&
 		!slices.ContainsFunc(s.Nodes(), func(n placement.Node) bool {
 			return n.Name == r.Node.Name
 		})

@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,12 +20,6 @@ const (
 	// reportLifetime is how long a founder's report shows that it is empty.
 	reportLifetime = 2 * askInterval
 )
-
-// ErrNotRestored means that a cluster begins with a backup, and no founder has it.
-var ErrNotRestored = errors.New("the cluster begins with a backup, " +
-	"which was not restored into this data directory")
-
-func (m *Machine) lacksBackup() bool { return m.cfg.NeedsBackup && !m.isRestored() }
 
 // founders is what the addresses of the other founders answer.
 type founders struct {

@@ -25,6 +25,8 @@ type Settings struct {
 	Join []string
 	// MayFound is false if the cluster must exist already.
 	MayFound bool
+	// OnlyJoins is true if the settings do not even name the founders.
+	OnlyJoins bool
 	// NeedsBackup is true if only restored directories may found the cluster.
 	NeedsBackup bool
 	// Reachable is true if other machines can connect to the node.
@@ -73,7 +75,11 @@ type Machine struct {
 	state      State
 	began, now wire.Instant
 	contacts   []*contact
-	joining    joining
+	// aliases are other addresses than its own at which the process has reached itself.
+	aliases map[string]bool
+	joining joining
+	// foundsAlone is member.Identity.FoundsAlone.
+	foundsAlone bool
 	// engine and member are nil until Open.
 	engine engine.Engine
 	member *member.Member
@@ -85,7 +91,7 @@ type Machine struct {
 // New returns the machine of a process. If its directory is not new, call Load next.
 func New(now wire.Instant, cfg Settings) *Machine {
 	m := &Machine{
-		cfg: cfg, began: now, now: now,
+		cfg: cfg, began: now, now: now, aliases: map[string]bool{},
 		desc:  Description{Cluster: cfg.Cluster, Name: cfg.Self.Name},
 		state: State{Cluster: cfg.Cluster, Self: cfg.Self, Map: cfg.First, founders: cfg.Founders},
 	}
@@ -104,7 +110,7 @@ const StepInterval = 100 * time.Millisecond
 
 // Next returns the next step. Call it after each other input too. Before Open, st is zero.
 func (m *Machine) Next(now wire.Instant, st Status) Step {
-	m.now = now
+	m.now, m.state.HasLeader = now, st.HasLeader
 	if st.Map != nil && st.Map.NewerThan(m.state.Map) {
 		m.state.Map = st.Map
 	}

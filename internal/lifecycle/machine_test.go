@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -215,6 +216,68 @@ func TestWhoseRefusalStopsNodeWithData(t *testing.T) {
 		p.status.Refusals = []Refusal{{By: other.Node, For: time.Hour}}
 		if err := p.run(time.Minute); (err != nil) != stops {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestForkIsFoundUnderAnotherSpelling(t *testing.T) {
+	p, other := newProcess(t, nodes("a")), earlier(nodes("alias", "b"))
+	p.must(p.run(time.Second))
+	p.answers["b"], p.answers["alias"] = other, &Report{Node: p.state.Self}
+	p.dialledBy(other)
+	if err := p.run(time.Minute); !errors.Is(err, ErrForked) {
+		t.Error(err)
+	}
+}
+
+// The node has joined a cluster whose only founder, n0, now answers for an earlier one.
+func TestFounderThatJoinsStrangerIsNoFork(t *testing.T) {
+	for id, forked := range map[kv.NodeID]bool{1: true, 2: false} {
+		p, other := newProcess(t, nodes("a")), earlier(nodes("x", "y"))
+		other.Node = wire.Node{ID: id, Name: "n0", Peer: "b"}
+		other.Nodes[id-1] = Listed([]wire.Node{other.Node})[0]
+		own := &placement.Map{Nodes: []placement.Node{
+			{ID: 1, Name: "n0", Peer: "b"}, {ID: 2, Name: "n1", Peer: "a"},
+		}}
+		p.Joined(Joined{Cluster: clusterID, Node: 2, Map: own, Founding: member.Founding{
+			Time: foundedAt, Founders: 1, Directories: []member.Directory{{Node: 1}},
+		}})
+		p.must(p.run(time.Second))
+		p.answers["b"], p.status.Refusals = other, []Refusal{{By: other.Node}}
+		if err := p.run(time.Minute); errors.Is(err, ErrForked) != forked {
+			t.Errorf("as its %v: %v", id, err)
+		}
+	}
+}
+
+func TestRestoredNodeStopsOnlyBesideServingCluster(t *testing.T) {
+	for _, serves := range []bool{false, true} {
+		p, old := newProcess(t, nodes("a"), "b"), earlier(nodes("a", "b"))
+		p.desc.Origin, old.Cluster, old.HasLeader = "backup;", 1, serves
+		p.must(p.run(time.Minute))
+		if p.answers["b"] = old; serves {
+			p.cfg.Join = nil
+		}
+		p.dialledBy(old)
+		if err := p.run(time.Minute); errors.Is(err, ErrNotReplaced) != serves ||
+			!serves && err != nil {
+			t.Errorf("the old cluster serves %v: %v", serves, err)
+		}
+	}
+}
+
+func TestFirstStartAfterRestore(t *testing.T) {
+	for want, change := range map[string]func(*process, *Report){
+		"a cluster of its own":   func(p *process, _ *Report) { p.cfg.OnlyJoins = true },
+		"with other settings":    func(_ *process, r *Report) { r.Cluster, r.HasLeader = 1, true },
+		"the same backup before": func(*process, *Report) {},
+	} {
+		p, other := newProcess(t, nodes("a", "b")), earlier(nodes("a", "b"))
+		p.desc.Origin, other.Origin, p.answers["b"] = "backup; 1", "backup; 2", other
+		change(p, other)
+		err := p.run(time.Minute)
+		if !strings.Contains(fmt.Sprint(err, p.state.Waiting), want) || p.state.Founding.Exists() {
+			t.Errorf("%v in %+v, want %q", err, p.state, want)
 		}
 	}
 }

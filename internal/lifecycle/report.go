@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/member"
@@ -24,6 +25,8 @@ type Report struct {
 	Nodes []placement.Node
 	// Directories has the node's directory and those that it has met.
 	Directories map[kv.NodeID]kv.Incarnation
+	// HasLeader is Status.HasLeader, false for an earlier release.
+	HasLeader bool
 	// earlierRelease is true if the node runs a release without foundings.
 	earlierRelease bool
 	// address is where the node was asked.
@@ -35,12 +38,15 @@ type reportBody struct {
 	Map         json.RawMessage              `json:"map"`
 	Directories map[kv.NodeID]kv.Incarnation `json:"directories"`
 	Nodes       []placement.Node             `json:"nodes,omitempty"`
+	HasLeader   bool                         `json:"has_leader,omitempty"`
 }
 
 // EncodeReport returns the part of the node's report that its hello lacks. nodes is State.Nodes,
 // with the addresses at which the node reaches them.
 func (s *State) EncodeReport(nodes []placement.Node) ([]byte, error) {
-	return json.Marshal(reportBody{Map: s.Map.Encode(), Directories: s.directories(), Nodes: nodes})
+	return json.Marshal(reportBody{
+		Map: s.Map.Encode(), Directories: s.directories(), Nodes: nodes, HasLeader: s.HasLeader,
+	})
 }
 
 // DecodeReport reads a hello and the result of EncodeReport, which may be nil.
@@ -59,9 +65,9 @@ func DecodeReport(h *wire.Hello, encoded []byte) (*Report, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.Map, r.Nodes = &m, m.Nodes
+		r.Map, r.Nodes = &m, slices.Clone(m.Nodes)
 	}
-	r.Directories = body.Directories
+	r.Directories, r.HasLeader = body.Directories, body.HasLeader
 	if body.Nodes != nil {
 		r.Nodes = body.Nodes
 	} else if !founding.Exists() {
@@ -70,6 +76,9 @@ func DecodeReport(h *wire.Hello, encoded []byte) (*Report, error) {
 	}
 	return r, nil
 }
+
+// mayServe reports whether the reported cluster has a leader, or does not tell.
+func (r *Report) mayServe() bool { return r.HasLeader || r.earlierRelease }
 
 // version returns the version of the report's map, 0 if that is unknown.
 func (r *Report) version() uint64 {

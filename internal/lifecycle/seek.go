@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -101,6 +102,11 @@ func (m *Machine) enterAsListed(home *Report) Step {
 		m.lacksBackup() || m.shardsChanged(home)
 	if !replaces {
 		return Step{Stop: m.enter(home.Founding, false)}
+	}
+	if m.isRestored() && !home.mayServe() { // nobody could send it what it would discard
+		s.Waiting = fmt.Sprintf("a leader of the cluster of %v, which was restored from the same "+
+			"backup before. To begin with the backup again, stop and restore all its nodes", home)
+		return Step{}
 	}
 	m.cfg.Logger.Warn("the cluster exists already; this node rejoins as a replacement",
 		"peer", home.Node.Name)

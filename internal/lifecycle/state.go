@@ -14,11 +14,12 @@ import (
 
 // State is what a node knows of itself. What it refers to is immutable.
 type State struct {
-	Cluster  kv.ClusterID
-	Self     wire.Node
-	Role     wire.Role
-	Founding member.Founding
-	Map      *placement.Map
+	Cluster   kv.ClusterID
+	Self      wire.Node
+	Role      wire.Role
+	Founding  member.Founding
+	Map       *placement.Map
+	HasLeader bool
 	// Met has the last directory of each peer that the node has ever met.
 	Met  map[kv.NodeID]kv.Incarnation
 	Lost member.Lost

@@ -55,7 +55,7 @@ const (
 )
 
 func (m *Machine) reasonToStop(st *Status) error {
-	return cmp.Or(m.checkLeft(st), m.checkJoinSetting(), m.checkRefusals(st))
+	return cmp.Or(m.checkLeft(st), m.checkRestore(), m.checkJoinSetting(), m.checkRefusals(st))
 }
 
 // checkLeft stops a node that was removed. It ends once it is drained, before the others drop it
@@ -92,7 +92,7 @@ func (m *Machine) checkJoinSetting() error {
 			r.Founding.Time > s.Founding.Time
 		isAttempt := m.since(m.began) < startTime && !s.Founding.Restored
 		if slices.Contains(m.cfg.Join, r.address) && r.Cluster != s.Cluster &&
-			(!beganEmpty || isAttempt) {
+			(!beganEmpty || isAttempt) && (r.mayServe() || !m.replacesCluster()) {
 			return kv.Invalid("join: %s holds a cluster of its own, %v, but %s belongs to cluster "+
 				"%v. To join that one, give a new data directory. To go on alone, leave out --join",
 				m.cfg.Dir, s.Cluster, r.address, r.Cluster)
@@ -121,7 +121,7 @@ func (m *Machine) checkRefusals(st *Status) error {
 	switch {
 	case len(counted) == 0 || st.HasLeader || 2*len(counted) <= len(m.state.Others()):
 		return nil
-	case m.state.mayHaveData():
+	case m.state.mayHaveData() || m.isRestored():
 		return kv.Invalid("the other nodes refuse this one. %v. Keep its data directory until "+
 			"the cluster works without it", counted[0])
 	}
@@ -136,8 +136,8 @@ func (m *Machine) counts(address string) bool {
 	switch {
 	case r != nil && (!r.Founding.Exists() || c.steadyFor < refusalGrace):
 		return false // the refusal may be that of its predecessor
-	case !m.state.mayHaveData():
-		return true
+	case !m.state.mayHaveData() && !m.isRestored():
+		return r != nil || !c.hasReported
 	case r == nil:
 		return false
 	}

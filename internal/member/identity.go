@@ -31,6 +31,8 @@ type Identity struct {
 	FoundersKinds wire.EntryKind `json:"founding,omitempty"`
 	// Founding does not exist until the node has entered a cluster, nor in earlier releases.
 	Founding Founding `json:"founded,omitzero"`
+	// FoundsAlone is true if a restore was told to ignore that the settings join a cluster.
+	FoundsAlone bool `json:"founds_alone,omitempty"`
 	// Returns tells that the directory was set aside and is in use again, and that not
 	// all peers know this yet.
 	Returns bool `json:"returns,omitempty"`

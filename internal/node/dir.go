@@ -80,7 +80,10 @@ type directory struct {
 func openDirectory(c Config) (d *directory, isNew bool, err error) {
 	fresh := describeNew(c, c.Cluster.id())
 	if c.Durability == DurabilityMemory {
-		return &directory{path: "memory", fs: vfs.NewMem(), desc: fresh}, true, nil
+		if c.Dir != "" {
+			err = refuseEtcdData(c.hooks.fs, c.Dir)
+		}
+		return &directory{path: "memory", fs: vfs.NewMem(), desc: fresh}, true, err
 	}
 	if err := unmarkRefusedRecovery(c.hooks.fs, c.Dir); err != nil {
 		return nil, false, err
@@ -287,7 +290,7 @@ func refuseForeign(files vfs.FS, dir string) error {
 // snapshot there, and a node that ignored it would serve the data from before the restore.
 func refuseEtcdData(files vfs.FS, dir string) error {
 	path := files.PathJoin(dir, dirEtcd)
-	if _, err := files.Stat(path); errors.Is(err, fs.ErrNotExist) || isEmptyDir(files, path) {
+	if _, err := files.Stat(path); err != nil || isEmptyDir(files, path) {
 		return nil
 	}
 	return kv.Invalid("data: %s holds the data of an etcd, in %s, which the node would not read. "+

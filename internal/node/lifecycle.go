@@ -61,7 +61,7 @@ func (m *membership) settings() (lifecycle.Settings, error) {
 			Incarnation: kv.Incarnation(rand.Uint64() | 1), Process: rand.Uint64(),
 		},
 		Cluster: cl.id(), Founders: cl.nodes(), First: &first, Token: cl.tokenHash(),
-		Join: cl.Join, MayFound: cl.listsFounders() && !cl.MustExist,
+		Join: cl.Join, MayFound: cl.listsFounders() && !cl.MustExist, OnlyJoins: cl.OnlyJoins(),
 		NeedsBackup: cl.isRestored(), Reachable: cl.Reachable,
 		Volatile: m.cfg.Durability == DurabilityMemory, Dir: m.dir.path, Logger: m.log,
 	}, err

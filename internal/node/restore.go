@@ -33,6 +33,8 @@ type Backup struct {
 	Bump kv.Revision
 	// WithoutUsers leaves out the users and roles, so everybody may do everything.
 	WithoutUsers bool
+	// Alone lets the node found its cluster even if it is started with settings that only join.
+	Alone bool
 	// Temp is the directory of a temporary file for a snapshot of etcd, about as large
 	// as its contents. Empty is the system's.
 	Temp string
@@ -220,6 +222,6 @@ func (r *restorer) identity() member.Identity {
 	return member.Identity{
 		Format: member.Format, Cluster: r.result.Cluster, Node: r.self, Name: r.cfg.Name,
 		Incarnation: kv.Incarnation(rand.Uint64() | 1),
-		Kinds:       replica.EntryKindMax,
+		Kinds:       replica.EntryKindMax, FoundsAlone: r.from.Alone,
 	}
 }

@@ -15,7 +15,7 @@
 //
 //  1. After each procedure, every member serves every acknowledged write, and no other.
 //  2. Nodes of two clusters from one template never connect.
-//  3. No node with data stops, unless it was removed or its cluster was restored.
+//  3. No node with data stops, unless it was removed or a restore is under way.
 //  4. A cluster that was founded anew stops once a node of the earlier one runs.
 //  5. A removed node without --join does not become a member again.
 package machines

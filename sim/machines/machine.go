@@ -90,7 +90,7 @@ func (m *machine) end(err error) {
 		return
 	}
 	m.sayf("%v ends: %v", m, cmp.Or(err, errors.New("killed")))
-	if err != nil && m.disk.needed {
+	if err != nil && m.disk.needed && !errors.Is(err, lifecycle.ErrNotReplaced) {
 		m.failf("%v has data, and stops: %v", m, err)
 	}
 	if m.disk.forked = errors.Is(err, lifecycle.ErrForked); m.disk.forked {
