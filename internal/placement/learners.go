@@ -73,7 +73,11 @@ const standbyLagMax = 1000
 
 func (r *Reports) hasCaughtUp(node kv.NodeID, shard kv.ShardID) bool {
 	st := r.leaders[shard]
-	return st != nil && slices.ContainsFunc(st.Standbys, func(rep kv.ReplicaStatus) bool {
+	if st == nil {
+		return false
+	}
+	// A recovery may have made the standby the shard's voter.
+	return votesOn(st, node) || slices.ContainsFunc(st.Standbys, func(rep kv.ReplicaStatus) bool {
 		return rep.Node == node && !rep.Silent && rep.Match > 0 && rep.Lag <= standbyLagMax
 	})
 }

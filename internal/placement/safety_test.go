@@ -123,6 +123,15 @@ func TestPromoteNeedsAllStandbys(t *testing.T) {
 	}
 }
 
+func TestPromoteAfterRecoveryOnLearner(t *testing.T) {
+	s := newScene(1)
+	s.m.System.Replicas, s.m.Nodes[0].State = Everywhere, NodeLearner
+	s.m.System.Nodes, s.m.Shards[0].Nodes = []kv.NodeID{2}, []kv.NodeID{2}
+	if _, err := s.m.Promote(1, s.reports()); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestNoLearnerBesideAnEarlierVersion(t *testing.T) {
 	for version, want := range []NodeState{NodeMember, NodeLearner} {
 		s := newScene(3)
