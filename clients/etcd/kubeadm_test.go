@@ -175,6 +175,12 @@ func (a *authority) newControlPlane(number int, initialCluster func(own string) 
 // start runs the manifest's command with another image, and waits as the startup probe does.
 func (m *controlPlane) start(ctx context.Context, t *testing.T) {
 	t.Helper()
+	m.launch(t)
+	m.awaitReady(ctx, t)
+}
+
+func (m *controlPlane) launch(t *testing.T) {
+	t.Helper()
 	p := newProcess(programs.miruvor, append([]string{"etcd"}, m.args...))
 	if err := p.Start(); err != nil {
 		t.Fatal(err)
@@ -186,6 +192,10 @@ func (m *controlPlane) start(ctx context.Context, t *testing.T) {
 			t.Logf("%s: %s", m.name, &p.output)
 		}
 	})
+}
+
+func (m *controlPlane) awaitReady(ctx context.Context, t *testing.T) {
+	t.Helper()
 	for m.probe("/readyz") != http.StatusOK {
 		select {
 		case <-time.After(50 * time.Millisecond):
@@ -230,7 +240,7 @@ func (a *authority) join(ctx context.Context, client *clientv3.Client, number in
 		}
 		return strings.Join(list, ",")
 	})
-	m.start(ctx, t)
+	m.launch(t) // as in etcd, a learner is not ready
 	for {
 		_, err := client.MemberPromote(ctx, id)
 		if err == nil {
@@ -253,6 +263,7 @@ func (a *authority) join(ctx context.Context, client *clientv3.Client, number in
 			t.Fatalf("%s is not promoted: %v", m.name, err)
 		}
 	}
+	m.awaitReady(ctx, t)
 	if err := client.Sync(ctx); err != nil {
 		t.Fatal(err)
 	}
