@@ -54,7 +54,10 @@ func (m *Machine) Load(desc Description, e engine.Reader) error {
 		s.Self.ID = m.founderID()
 	}
 	if !known || id.Role == wire.RoleUndecided && id.Cluster != s.Cluster {
-		return nil
+		if desc.Node == 0 {
+			return nil
+		}
+		return m.loadMap(e) // it ended while it joined, and the map says whom to ask again
 	}
 	s.Self.Incarnation, s.Role, s.Founding = id.Incarnation, id.Role, id.Founding
 	if s.Met, err = member.LoadPeers(e); err != nil {
