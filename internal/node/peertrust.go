@@ -55,12 +55,9 @@ func (n *Node) isMemberCert(hello *wire.Hello, cert certs.PeerCert) bool {
 }
 
 func notAMember(hello *wire.Hello, cert certs.PeerCert, reason string) error {
-	err := fmt.Errorf("the certificate of %s may be a client's, and %s", cert, reason)
-	if hello.Purpose == wire.ForCluster {
-		return err
-	}
-	return fmt.Errorf("%w: first run \"miruvor node add %s %s\", or \"node move\" if it is a "+
-		"member with a new address", err, hello.Node.Name, hello.Node.Peer)
+	return fmt.Errorf("the certificate of %s may be a client's, and %s: first run \"miruvor node "+
+		"add %s %s\", or \"node move\" if it is a member with a new address",
+		cert, reason, hello.Node.Name, hello.Node.Peer)
 }
 
 // usersTimeout is how long a handshake waits for the system shard.
