@@ -2,6 +2,8 @@ package archive
 
 import (
 	"errors"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -26,9 +28,9 @@ func (k *keys) Retrieve() (credentials.Value, error) { return k.RetrieveWithCred
 func (k *keys) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
 	k.read = time.Now()
 	v := credentials.Value{
-		AccessKeyID:     k.getenv("AWS_ACCESS_KEY_ID"),
-		SecretAccessKey: k.getenv("AWS_SECRET_ACCESS_KEY"),
-		SessionToken:    k.getenv("AWS_SESSION_TOKEN"),
+		AccessKeyID:     k.variable("AWS_ACCESS_KEY_ID"),
+		SecretAccessKey: k.variable("AWS_SECRET_ACCESS_KEY"),
+		SessionToken:    k.variable("AWS_SESSION_TOKEN"),
 		SignerType:      credentials.SignatureV4,
 	}
 	if v.AccessKeyID == "" || v.SecretAccessKey == "" {
@@ -42,6 +44,15 @@ func (k *keys) RetrieveWithCredContext(*credentials.CredContext) (credentials.Va
 			"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write them to ~/.aws/credentials")
 	}
 	return v, nil
+}
+
+// variable returns the content of the file that NAME_FILE names, or else the variable NAME. A
+// file can change while the process runs. It may be missing: most secrets have no session token.
+func (k *keys) variable(name string) string {
+	if text, err := os.ReadFile(k.getenv(name + "_FILE")); err == nil {
+		return strings.TrimSpace(string(text))
+	}
+	return k.getenv(name)
 }
 
 // IsExpired implements credentials.Provider.
