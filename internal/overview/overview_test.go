@@ -404,6 +404,18 @@ func TestDrainOfTheLastNodeOfAZone(t *testing.T) {
 	}
 }
 
+func TestTooFewZones(t *testing.T) {
+	for zones, want := range map[string]int{"abc": 0, "aaa": 0, "aab": 1} {
+		answers := threeNodes()
+		for i, zone := range zones {
+			answers[i].Status.Zone = string(zone)
+		}
+		if got := overview.Merge(answers).Warnings; len(got) != want {
+			t.Errorf("%s: warnings %q", zones, got)
+		}
+	}
+}
+
 // A majority in one zone is a problem only if other nodes could prevent it. Each letter is the
 // zone of a node; the first three have the copies.
 func TestMajorityInOneZone(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// diagnoseZones reports the shards that have a majority of their copies in one zone, although
-// the nodes of other zones could prevent that.
+// diagnoseZones reports the shards that have a majority of their copies in one zone. That is a
+// trouble if the nodes of other zones could prevent it, and otherwise a warning.
 func (t *View) diagnoseZones() {
 	usable, withDrained := map[string]int{}, map[string]int{}
 	for _, n := range t.Nodes {
@@ -21,15 +21,26 @@ func (t *View) diagnoseZones() {
 			usable[n.Zone]++
 		}
 	}
+	crowded := ""
 	atRisk, needsDrained := map[string][]kv.ShardID{}, false
 	for i := range t.Shards {
 		s := &t.Shards[i]
 		voters, _ := s.voters()
 		zone := t.zoneWithMore(s, voters/2)
-		if zone != "" && t.HasLeadersList(s) && placesIn(withDrained, voters/2) >= voters {
+		switch {
+		case zone == "" || !t.HasLeadersList(s):
+		case placesIn(withDrained, voters/2) < voters:
+			if voters >= 3 && len(withDrained) > 1 {
+				crowded = zone
+			}
+		default:
 			atRisk[zone] = append(atRisk[zone], s.ID)
 			needsDrained = needsDrained || placesIn(usable, voters/2) < voters
 		}
+	}
+	if crowded != "" {
+		t.Warnings = append(t.Warnings, fmt.Sprintf("the zone %s has the majority of a shard, "+
+			"and must not fail. Spread the nodes evenly over three zones.", crowded))
 	}
 	advice := "Copies move to other zones by themselves, if nodes there have room. " +
 		"Those that were moved by hand stay for an hour."
