@@ -58,6 +58,7 @@ type clusterOptions struct {
 type serviceOptions struct {
 	durability, readMode *choice
 	engine               *choice
+	stopWait             time.Duration
 	requestTimeout       time.Duration
 	requestBytesMax      int
 	txnOpsMax            int
@@ -144,6 +145,9 @@ func (s *serviceOptions) addFlags(cmd *cobra.Command) {
 		"what keeps the data. A directory stays with the engine that\n"+
 			"it began with; memory needs --durability memory")
 	flags := cmd.Flags()
+	flags.DurationVar(&s.stopWait, "stop-wait", 0,
+		"after SIGTERM, serve on for up to so long while other nodes\n"+
+			"are down and a shard needs this one for its majority")
 	flags.DurationVar(&s.requestTimeout, "request-timeout", 5*time.Second,
 		"maximum time of a request; one that takes longer fails")
 	addSize(flags, &s.requestBytesMax, "max-request-bytes", kv.DefaultLimits.RequestBytesMax,

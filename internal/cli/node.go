@@ -31,7 +31,7 @@ func newNode() *cobra.Command {
   miruvor node list
   miruvor node remove n4`,
 	}, newNodeList(), newNodeAdd(), newNodePromote(), newNodeDrain(), newNodeReplace(),
-		newNodeRemove(), newNodeMove())
+		newNodeRemove(), newNodeMove(), newNodePrepare())
 }
 
 func newNodeList() *cobra.Command {

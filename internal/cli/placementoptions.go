@@ -74,13 +74,13 @@ func (p *placementOptions) splitAt(limit int64) int64 {
 	return limit
 }
 
-// zone returns the label zone.
+// zone returns the label zone. It may be empty, as from a template on a machine without one.
 func (p *placementOptions) zone() (string, error) {
 	zone := ""
 	for _, label := range p.labels {
 		name, value, ok := strings.Cut(label, "=")
-		if !ok || name != "zone" || value == "" || len(value) > zoneBytesMax {
-			return "", fmt.Errorf("--label is %q, it must be zone=NAME, with a name of 1 to %d "+
+		if !ok || name != "zone" || len(value) > zoneBytesMax {
+			return "", fmt.Errorf("--label is %q, it must be zone=NAME, with a name of up to %d "+
 				"bytes", label, zoneBytesMax)
 		}
 		zone = value

@@ -144,10 +144,12 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 		return adviseRebuild(err, config.node.Dir)
 	}
 	systemd.setNode(i.node)
-	err = i.waitReady(cmd.Context(), func(waiting string) { say("waiting", waiting) })
-	if err == nil {
+	tellWaiting := func(waiting string) { say("waiting", waiting) }
+	if err = i.waitReady(cmd.Context(), tellWaiting); err == nil {
 		say("ready", describeAddresses(&config))
-		err = i.wait(cmd.Context())
+		if err = i.wait(cmd.Context()); err == nil {
+			err = i.awaitSafeStop(s.options.service.stopWait, tellWaiting)
+		}
 	}
 	if errors.Is(err, errInterrupted) {
 		err = nil

@@ -90,6 +90,8 @@ type Status struct {
 	Ready    bool     `json:"ready"`
 	// Waiting describes what the node waits for while it is not ready.
 	Waiting string `json:"waiting,omitempty"`
+	// Stopping says that the node stops as soon as no shard needs it for a majority.
+	Stopping bool `json:"stopping,omitempty"`
 	// Joining says that the node lacks a full copy of a shard that it is to hold, so
 	// that the others must not be stopped.
 	Joining bool          `json:"joining,omitempty"`

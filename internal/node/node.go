@@ -39,6 +39,8 @@ type Node struct {
 	survival atomic.Pointer[survival]
 	// hub is nil until the member's role is decided.
 	hub atomic.Pointer[hub]
+	// wantsToStop is set by AskToStop.
+	wantsToStop atomic.Bool
 	// stopErr is the result of Stop.
 	stopOnce sync.Once
 	stopErr  error

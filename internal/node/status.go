@@ -21,6 +21,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		Version: n.cfg.Version, Storage: n.space.storage(), Alarms: slices.Clone(n.alarms()),
 		Backups: n.backups.Status(), PlacementSettings: n.placementSettings(),
 		MapVersion: n.shards.Map().Version(), Founding: n.membership.state().Founding.ID(),
+		Stopping: n.wantsToStop.Load(),
 	}
 	st.Storage.Slow, st.Revision = n.slowDisk.isSlow(), n.answered.Get()
 	st.Storage.NoRoomFor = n.snapshots.room.lacking()
