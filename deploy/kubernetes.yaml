@@ -49,6 +49,20 @@ spec:
       app.kubernetes.io/name: miruvor
       app.kubernetes.io/instance: miruvor
 ---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: miruvor-state
+  namespace: "miruvor"
+  labels:
+    app.kubernetes.io/name: miruvor
+    app.kubernetes.io/instance: miruvor
+    app.kubernetes.io/version: "0.1.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: "miruvor-0.1.0-dev"
+data:
+  state: new
+---
 # For clients: any ready node answers for all.
 apiVersion: v1
 kind: Service
@@ -115,7 +129,8 @@ metadata:
 spec:
   serviceName: miruvor-peers
   replicas: 3
-  # The first start needs all nodes at once. Updates restart one after the other all the same.
+  # The first start needs all nodes at once. Kubernetes then restarts a pod even while another is
+  # down, so the node itself waits: see --stop-wait.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -129,7 +144,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 86460
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -170,6 +185,8 @@ spec:
             # The same for all: nodes that the first list does not name join the others.
             - --initial-cluster=miruvor-0=miruvor-0.miruvor-peers.miruvor.svc:2380,miruvor-1=miruvor-1.miruvor-peers.miruvor.svc:2380,miruvor-2=miruvor-2.miruvor-peers.miruvor.svc:2380
             - --join=miruvor-0.miruvor-peers.miruvor.svc:2380,miruvor-1.miruvor-peers.miruvor.svc:2380,miruvor-2.miruvor-peers.miruvor.svc:2380
+            - --stop-wait=86400s
+            - --label=zone=$(ZONE)
           env:
             - name: POD
               valueFrom:
@@ -178,6 +195,13 @@ spec:
             # For commands that are run in the container.
             - name: MIRUVOR_ENDPOINTS
               value: localhost:2379
+            - name: ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            - name: MIRUVOR_INITIAL_CLUSTER_STATE
+              valueFrom:
+                configMapKeyRef: {name: miruvor-state, key: state}
           ports:
             - name: client
               containerPort: 2379
@@ -191,12 +215,14 @@ spec:
               port: metrics
             periodSeconds: 2
             failureThreshold: 300
+            terminationGracePeriodSeconds: 60
           livenessProbe:
             httpGet:
               path: /livez
               port: metrics
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           readinessProbe:
             httpGet:
               path: /readyz

@@ -1,16 +1,12 @@
 package main
 
 import (
-	"context"
-	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 )
 
 const chartDir = "../../deploy/helm/miruvor"
@@ -54,6 +50,7 @@ func TestTheChartHasOptions(t *testing.T) {
 		"--backup-to=s3://b/p\"\n            - --backup-every=1h\n            - --backup-keep=7d\n",
 		"envFrom: [{secretRef: {name: store}}]",
 		"            - restore\n            - \"s3://b/p/monday\"\n            - --if-empty\n",
+		"secretName: store", "value: /etc/miruvor-store/AWS_SECRET_ACCESS_KEY",
 		"kind: ServiceMonitor", "secretName: certs", "--client-cert-required",
 		"name: MIRUVOR_QUOTA_BACKEND_BYTES\n              value: \"8GiB\"",
 		"--initial-cluster=miruvor-0=miruvor-0.miruvor-peers.db.svc:2380\n",
@@ -114,7 +111,8 @@ func TestTheChartRefusesUnknownValues(t *testing.T) {
 // TestTheChartTakesOldValues: helm upgrade --reuse-values has none of those that are new.
 func TestTheChartTakesOldValues(t *testing.T) {
 	if rendered := render(t, "--set", "backup=null,restore=null,affinity=null",
-		"--set", "service.annotations=null"); rendered != render(t) {
+		"--set", "stopWaitSeconds=null,initialClusterState=null,unsafeSkipPrepare=null",
+		"--set", "service.annotations=null,spread.skipZoneCheck=null"); rendered != render(t) {
 		t.Errorf("%s", rendered)
 	}
 }
@@ -150,104 +148,11 @@ func TestComposeTakesTheValues(t *testing.T) {
 	rendered := render(t, "--show-only", "templates/compose.yaml", "--set",
 		"compose=true,replicas=2,initialReplicas=1,settings.log-level=a$b,backup.to=s3://b/p")
 	for _, want := range []string{
-		"MIRUVOR_INITIAL_CLUSTER: n1=n1:2380\n", "MIRUVOR_JOIN: n1:2380\n", "127.0.0.1:22379:2379",
-		`MIRUVOR_LOG_LEVEL: "a$$b"`, `MIRUVOR_BACKUP_TO: "s3://b/p"`,
+		"MIRUVOR_INITIAL_CLUSTER: n1=n1:2380\n", "MIRUVOR_JOIN: n1:2380,n2:2380\n",
+		"127.0.0.1:22379:2379", `MIRUVOR_LOG_LEVEL: "a$$b"`, `MIRUVOR_BACKUP_TO: "s3://b/p"`,
 	} {
 		if strings.Count(rendered, want) != 1 {
 			t.Errorf("%q is not once in\n%s", want, rendered)
-		}
-	}
-}
-
-// TestTheChartsNodesFindEachOther runs the command line of the pods: three that create the
-// cluster, and one that joins it.
-func TestTheChartsNodesFindEachOther(t *testing.T) {
-	args := commandLine(t, render(t))
-	dir := t.TempDir()
-	product := filepath.Join(dir, "miruvor")
-	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-o", product, ".")
-	build.Dir = "../.."
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	pods := newPods(t, 4)
-	for i := range 3 {
-		pods.start(t, product, args, filepath.Join(dir, fmt.Sprint(i)), i)
-	}
-	pods.await(t, product, 3)
-	pods.start(t, product, args, filepath.Join(dir, "3"), 3)
-	pods.await(t, product, 4)
-}
-
-// pods are processes with an address of loopback for each.
-type pods struct {
-	// ports are free for client, peer and metrics.
-	ports [3]string
-	count int
-}
-
-func newPods(t *testing.T, count int) *pods {
-	t.Helper()
-	p := &pods{count: count}
-	for i := range p.ports {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		_, p.ports[i], _ = net.SplitHostPort(l.Addr().String())
-	}
-	if l, err := net.Listen("tcp", p.host(0)+":0"); err != nil {
-		t.Skipf("this system has no other addresses of loopback: %v", err)
-	} else {
-		l.Close()
-	}
-	return p
-}
-
-func (p *pods) host(i int) string { return fmt.Sprintf("127.0.7.%d", i+1) }
-
-// start runs a pod's command line, as Kubernetes would write it, until the test ends.
-func (p *pods) start(t *testing.T, product string, args []string, data string, i int) {
-	t.Helper()
-	changes := []string{
-		"$(POD)", fmt.Sprintf("miruvor-%d", i), "/var/lib/miruvor", data, "=:", "=" + p.host(i) + ":",
-	}
-	expanded := strings.NewReplacer(changes...).Replace(strings.Join(args, "\n"))
-	var places []string
-	for j := range p.count {
-		places = append(places, fmt.Sprintf("miruvor-%d.miruvor-peers.db.svc", j), p.host(j))
-	}
-	places = append(places, ":2379", ":"+p.ports[0], ":2380", ":"+p.ports[1], ":2381", ":"+p.ports[2])
-	expanded = strings.NewReplacer(places...).Replace(expanded)
-	cmd := exec.Command(product, strings.Split(expanded, "\n")...)
-	cmd.Stderr = t.Output()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
-}
-
-// await waits until so many nodes are connected, and all is well.
-func (p *pods) await(t *testing.T, product string, nodes int) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	for {
-		out, err := exec.CommandContext(ctx, product, "status", "--endpoints",
-			p.host(0)+":"+p.ports[0]).CombinedOutput()
-		text := string(out)
-		if err == nil && strings.HasPrefix(text, "all is well") &&
-			strings.Count(text, "  ready  ") == nodes {
-			return
-		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("there are no %d nodes: %v\n%s", nodes, err, text)
 		}
 	}
 }

@@ -1,9 +1,19 @@
-# Nodes. New ones join by themselves. If you lower it, helm upgrade has the last ones leave the
-# cluster before their pods are deleted. kubectl scale does not.
+# Nodes. New ones join by themselves. If you lower it, Helm and Argo CD have the last ones leave
+# the cluster before their pods are deleted. kubectl scale does not.
 replicas: 3
 
 # Nodes that create the cluster. Never change it afterwards.
 initialReplicas: 3
+
+# With existing, a pod with a new volume never founds a cluster. helm upgrade sets that by itself
+# once a pod has been ready. With Argo CD or plain manifests, set it after the first start.
+initialClusterState: ""
+
+# How long a deleted pod goes on serving while a shard would have no majority without it.
+stopWaitSeconds: 86400
+
+# Upgrade although pods are down or can't be asked. Do not lower replicas meanwhile.
+unsafeSkipPrepare: false
 
 image:
   repository: miruvor
@@ -25,7 +35,7 @@ tls:
   clientCertRequired: true
 
 # If the cluster has users: a secret with MIRUVOR_USER and MIRUVOR_PASSWORD of an administrator.
-# Nodes are removed with it when replicas is lowered.
+# Each upgrade needs it, to check the nodes and to remove some.
 adminSecret: ""
 
 # Backups of the whole cluster, which one of the nodes makes.
@@ -60,6 +70,9 @@ resources:
 spread:
   machines: ScheduleAnyway
   zones: ScheduleAnyway
+  # Before Kubernetes 1.35 pods have no zone label, and the chart refuses more pods than a shard
+  # has replicas. Set this if there is one zone, or if a webhook of yours adds the label.
+  skipZoneCheck: false
 
 # The service for clients. LoadBalancer and NodePort let clients outside the Kubernetes
 # cluster in: set tls.secret first.

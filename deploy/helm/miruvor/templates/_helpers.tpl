@@ -10,7 +10,8 @@ app.kubernetes.io/name: {{ .Chart.Name }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{/* The job that removes nodes. It must not match the selector of the services. */}}
+{{/* The job before an upgrade. It must not match the selector of the services, and must match the
+network policy of the installed release. */}}
 {{- define "miruvor.scaledown" -}}
 app.kubernetes.io/name: {{ .Chart.Name }}-scale-down
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -119,6 +120,13 @@ volume finds the cluster at the pods that came later. */}}
 - name: MIRUVOR_ENDPOINTS
   value: localhost:2379
 {{- end }}
+{{- with .Values.backup }}{{ if .secret }}
+# Kubernetes updates these files when the secret changes, but not variables.
+{{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" "AWS_SESSION_TOKEN" }}
+- name: {{ . }}_FILE
+  value: /etc/miruvor-store/{{ . }}
+{{- end }}
+{{- end }}{{ end }}
 {{- range $setting, $value := .Values.settings }}
 - name: {{ include "miruvor.variable" $setting }}
   value: {{ include "miruvor.text" $value | quote }}
@@ -140,4 +148,9 @@ capabilities:
   mountPath: /etc/miruvor
   readOnly: true
 {{- end }}
+{{- with .Values.backup }}{{ if .secret }}
+- name: store
+  mountPath: /etc/miruvor-store
+  readOnly: true
+{{- end }}{{ end }}
 {{- end }}

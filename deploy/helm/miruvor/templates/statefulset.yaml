@@ -6,6 +6,12 @@
 {{- if and .Values.restore (gt (int .Values.replicas) (int .Values.initialReplicas)) }}
 {{- fail "restore is for the nodes of initialReplicas: leave it out, and then raise replicas" }}
 {{- end }}
+{{- $settings := .Values.settings | default dict }}
+{{- $copies := dig "replicas" 3 $settings | int }}
+{{- if and (gt (int .Values.replicas) $copies) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) (not .Values.spread.skipZoneCheck) (not .Values.compose) }}
+{{- fail (printf "before Kubernetes 1.35 pods do not know their zone, so with %v pods one zone may get most of a shard's %d replicas. Set replicas and settings.replicas to the same odd number, or spread.skipZoneCheck=true if there is one zone or you label the pods yourself: see Zones in docs/helm.md" .Values.replicas $copies) }}
+{{- end }}
+{{- $stopWait := .Values.stopWaitSeconds | default 86400 | int }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -15,7 +21,8 @@ metadata:
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ .Values.replicas }}
-  # The first start needs all nodes at once. Updates restart one after the other all the same.
+  # The first start needs all nodes at once. Kubernetes then restarts a pod even while another is
+  # down, so the node itself waits: see --stop-wait.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "miruvor.selector" . | nindent 6 }}
@@ -30,7 +37,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: {{ add $stopWait 60 }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -75,7 +82,20 @@ spec:
           args:
             - start
             {{- include "miruvor.args" . | nindent 12 }}
+            - --stop-wait={{ $stopWait }}s
+            {{- if not $settings.label }}
+            - --label=zone=$(ZONE)
+            {{- end }}
           env: {{- include "miruvor.env" . | nindent 12 }}
+            - name: ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            {{- if not (hasKey $settings "initial-cluster-state") }}
+            - name: MIRUVOR_INITIAL_CLUSTER_STATE
+              valueFrom:
+                configMapKeyRef: {name: {{ $name }}-state, key: state}
+            {{- end }}
           {{- with .Values.backup }}{{ with .secret }}
           envFrom: [{secretRef: {name: {{ . }}}}]
           {{- end }}{{ end }}
@@ -92,12 +112,14 @@ spec:
               port: metrics
             periodSeconds: 2
             failureThreshold: 300
+            terminationGracePeriodSeconds: 60
           livenessProbe:
             httpGet:
               path: /livez
               port: metrics
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           readinessProbe:
             httpGet:
               path: /readyz
@@ -126,12 +148,17 @@ spec:
           securityContext: {{- include "miruvor.confined" . | nindent 12 }}
           volumeMounts: {{- include "miruvor.mounts" . | nindent 12 }}
       {{- end }}
-      {{- with .Values.tls.secret }}
+      {{- $store := dig "secret" "" (.Values.backup | default dict) }}
+      {{- if or .Values.tls.secret $store }}
       volumes:
-        - name: tls
+        {{- range $volume, $secret := dict "tls" .Values.tls.secret "store" $store }}
+        {{- if $secret }}
+        - name: {{ $volume }}
           secret:
-            secretName: {{ . }}
+            secretName: {{ $secret }}
             defaultMode: 0440
+        {{- end }}
+        {{- end }}
       {{- end }}
   volumeClaimTemplates:
     - metadata:

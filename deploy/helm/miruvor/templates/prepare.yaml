@@ -1,24 +1,29 @@
-{{- /* With fewer replicas than before, the last nodes leave the cluster before their pods are
-deleted. Without access to a Kubernetes cluster, as in helm template, this is empty. */}}
+{{- /* Before pods are restarted or deleted, this job checks that none is down, and has the last
+nodes leave if replicas is lower. It asks the cluster itself, because lookup finds nothing under
+Argo CD, which runs it before each sync, even the first. It is left out only if lookup shows that
+there is nothing to lose: no pod is ready, and none is deleted. */}}
 {{- $name := include "miruvor.name" . }}
-{{- $had := dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) | int }}
-{{- if gt $had (int .Values.replicas) }}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $shrinks := gt (dig "spec" "replicas" 0 $set | int) (int .Values.replicas) }}
+{{- $needed := or (not $set) $shrinks (dig "status" "readyReplicas" 0 $set) }}
+{{- if and $needed (or $shrinks (not .Values.unsafeSkipPrepare)) }}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-scale-down
+  name: {{ $name }}-prepare
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "miruvor.labels" . | nindent 4 }}
   annotations:
-    helm.sh/hook: pre-upgrade
+    helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 3
+  ttlSecondsAfterFinished: 3600
   template:
     metadata:
       labels: {{- include "miruvor.scaledown" . | nindent 8 }}
     spec:
-      restartPolicy: OnFailure
+      restartPolicy: Never
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -46,12 +51,10 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - node
-            - remove
-            - --wait
-            - --if-exists
-            {{- range $i := until (int (sub $had .Values.replicas)) }}
-            - {{ $name }}-{{ sub (sub $had 1) $i }}
-            {{- end }}
+            - prepare
+            - {{ $name }}
+            - {{ .Values.replicas | quote }}
+            - --if-resolves={{ $name }}.{{ .Release.Namespace }}.svc
           env:
             - name: MIRUVOR_ENDPOINTS
               value: {{ if .Values.tls.secret }}https{{ else }}http{{ end }}://{{ $name }}.{{ .Release.Namespace }}.svc:2379
@@ -64,7 +67,7 @@ spec:
               value: /etc/miruvor/tls.key
             {{- end }}
           {{- with .Values.adminSecret }}
-          envFrom: [{secretRef: {name: {{ . }}}}]
+          envFrom: [{secretRef: {name: {{ . }}, optional: true}}]
           {{- end }}
           resources:
             requests: {cpu: 50m, memory: 64Mi}
@@ -82,5 +85,6 @@ spec:
           secret:
             secretName: {{ . }}
             defaultMode: 0440
+            optional: true
       {{- end }}
 {{- end }}
