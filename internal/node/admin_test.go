@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/lifecycle"
 	"github.com/miruvor/miruvor/internal/placement"
 )
 
@@ -133,7 +134,7 @@ func TestChangeWithoutLeader(t *testing.T) {
 		t.Errorf("a refusal: %v", err)
 	}
 	m := n.namedMap()
-	again := newcomer{name: m.Node(2).Name, peer: m.Node(2).Peer, joins: true}
+	again := lifecycle.Newcomer{Name: m.Node(2).Name, Peer: m.Node(2).Peer, Joins: true}
 	if id, isNew, err := n.addNode(ctx, again); id != 2 || isNew || err != nil {
 		t.Errorf("a member joins again as %v, new %v: %v", id, isNew, err)
 	}
