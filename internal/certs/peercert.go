@@ -38,10 +38,20 @@ func (c PeerCert) HasName(name string) bool {
 func (c PeerCert) LacksUsages() bool { return !hasUsages(c.leaf) && hasUsages(c.peers.own()) }
 
 // ProvesNode reports whether the certificate can't be a client's: its name is an allowed one, or
-// it has the same names as this side's, or clients have another authority.
+// it has the same names as this side's, or both were made for nodes, or clients have another
+// authority.
 func (c PeerCert) ProvesNode() bool {
 	return len(c.peers.AllowedNames) > 0 || sameNames(c.leaf, c.peers.own()) ||
-		c.clientsHaveOtherAuthority()
+		isMadeForNode(c.leaf) && isMadeForNode(c.peers.own()) || c.clientsHaveOtherAuthority()
+}
+
+// isMadeForNode reports whether a certificate has exactly the form that Make gives a node's, and
+// never a client's. Other tools often give a client's both usages, so these alone prove nothing.
+func isMadeForNode(cert *x509.Certificate) bool {
+	made := (&Request{Name: cert.Subject.CommonName, Hosts: []string{"node"}}).template()
+	return cert.Subject.String() == made.Subject.String() && cert.KeyUsage == made.KeyUsage &&
+		slices.Equal(cert.ExtKeyUsage, made.ExtKeyUsage) && cert.SubjectKeyId == nil &&
+		!cert.BasicConstraintsValid
 }
 
 func sameNames(a, b *x509.Certificate) bool {

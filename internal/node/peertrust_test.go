@@ -24,6 +24,8 @@ type testAuthority struct {
 	signer *certs.Set
 	// plain leaves out the extended key usages, as openssl does by default.
 	plain bool
+	// ownTool leaves the certificates as miruvor cert makes them.
+	ownTool bool
 }
 
 func newTestAuthority(t *testing.T) *testAuthority {
@@ -51,11 +53,13 @@ func (a *testAuthority) issue(name string, hosts ...string) *certs.Peers {
 	files := a.newFiles()
 	request := certs.Request{Name: name, Hosts: hosts, Lifetime: time.Hour}
 	a.must(certs.Make(files, a.signer, request))
-	if a.plain {
+	if !a.ownTool {
 		set, err := certs.Load(files)
 		a.must(err)
 		cert, ca := set.Cert.Leaf, a.signer.Cert
-		cert.ExtKeyUsage = nil
+		if cert.BasicConstraintsValid = true; a.plain {
+			cert.ExtKeyUsage = nil
+		}
 		der, err := x509.CreateCertificate(rand.Reader, cert, ca.Leaf, cert.PublicKey,
 			ca.PrivateKey)
 		a.must(err)
@@ -190,4 +194,19 @@ func TestCertificateProvesNode(t *testing.T) {
 			c.awaitAll()
 		})
 	}
+}
+
+// A certificate of miruvor cert node is no client's, so its node joins without root.
+func TestNodeCertificateJoinsWithUsers(t *testing.T) {
+	t.Parallel()
+	a := newTestAuthority(t)
+	a.ownTool = true
+	c := startWithUsers(t, a.issue("n1", "127.0.0.1"))
+	i := c.planJoin("n2")
+	c.configs[i].Cluster.TLS = a.issue("n2", "127.0.0.1")
+	c.start(i)
+	c.awaitAll()
+	a.ownTool = false
+	app := wire.Node{Name: "app", Peer: freeAddr(t)}
+	c.wantRefusal(app, a.issue("app", "127.0.0.1"), "only root")
 }
