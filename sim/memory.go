@@ -1,6 +1,10 @@
 package sim
 
-import "github.com/miruvor/miruvor/internal/placement"
+import (
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/placement"
+)
 
 // mayEnd reports whether the process may end: always, unless its data is lost with it
 // (Config.Memory). Then each shard must keep a majority of its voters, by the members
@@ -15,23 +19,33 @@ func (n *node) mayEnd() bool {
 	}
 	for _, s := range n.c.allShards() {
 		for _, r := range n.c.replicas(s.ID) {
-			voters, left := 0, 0
-			for _, rep := range r.Descriptor().Replicas {
-				other := n.c.nodes[rep.Node]
-				there := other != n && other.has(rep)
-				if !rep.Learner || !there {
-					voters++
-				}
-				if !rep.Learner && there {
-					left++
-				}
-			}
-			if left <= voters/2 {
+			d := r.Descriptor()
+			// A removal may be under way, after which only the assigned nodes count.
+			stay := slices.DeleteFunc(slices.Clone(d.Replicas), func(rep placement.Replica) bool {
+				return !slices.Contains(d.Nodes, rep.Node)
+			})
+			if !n.leavesMajority(d.Replicas) || !n.leavesMajority(stay) {
 				return false
 			}
 		}
 	}
 	return true
+}
+
+// leavesMajority reports whether most voters among some replicas run without this node.
+func (n *node) leavesMajority(replicas []placement.Replica) bool {
+	voters, left := 0, 0
+	for _, rep := range replicas {
+		other := n.c.nodes[rep.Node]
+		there := other != n && other.has(rep)
+		if !rep.Learner || !there {
+			voters++
+		}
+		if !rep.Learner && there {
+			left++
+		}
+	}
+	return left > voters/2
 }
 
 // has reports whether the node runs with a replica's directory, and is not about to

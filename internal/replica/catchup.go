@@ -105,6 +105,8 @@ func (m *Members) canRemove(now wire.Instant, id kv.ReplicaID) bool {
 		if rep.Learner {
 			continue
 		}
+		// Changes follow each other faster than a failure shows, so an older answer does not count.
+		responds = responds && m.leaderLease.acks[rep.ID] >= m.change.at
 		isWell := rep.ID == m.id || responds && !replaced
 		voters++
 		if isWell {

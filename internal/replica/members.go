@@ -354,7 +354,7 @@ func (m *Members) apply(b engine.Batch, e *raftpb.Entry) error {
 	promotes := next.Voters() > m.state.desc.Voters()
 	m.state.desc = next
 	m.change = lastChange{
-		applied: e.GetIndex(), saved: m.change.saved, fresh: true,
+		applied: e.GetIndex(), saved: m.change.saved, fresh: true, at: m.now,
 		quorum: m.change.quorum || promotes || cc.GetType() == raftpb.ConfChangeRemoveNode,
 	}
 	m.reads.askAgain()

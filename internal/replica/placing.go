@@ -126,6 +126,8 @@ func (m *Members) LeaderToAsk() kv.NodeID {
 // lastChange is the last change of members that was applied here.
 type lastChange struct {
 	applied, saved uint64
+	// at is the time of the leader's last tick before it.
+	at wire.Instant
 	// fresh tells that no save of its commit has begun.
 	fresh bool
 	// quorum tells that it removed or promoted a replica. behind is the index of an entry that
