@@ -46,8 +46,10 @@ type restoreCommand struct {
 	bump     int64
 	// withoutUsers leaves out the users and roles.
 	withoutUsers bool
-	ifEmpty      bool
-	output       *choice
+	// alone is node.Backup.Alone.
+	alone   bool
+	ifEmpty bool
+	output  *choice
 }
 
 func newRestore() *cobra.Command {
@@ -119,6 +121,7 @@ func (r *restoreCommand) run(cmd *cobra.Command, args []string) error {
 			return err
 		}
 	}
+	r.alone = r.settings.given["join"] && len(config.node.Cluster.Join) == 0
 	in, err := openBackup(cmd, args[0])
 	if err != nil {
 		return err
@@ -144,7 +147,7 @@ func (r *restoreCommand) restore(
 	from := node.Backup{
 		Name: in.name, Bump: kv.Revision(r.bump), WithoutUsers: r.withoutUsers,
 		Temp: temp, Progress: report, Stopped: cmd.Context().Err,
-		Alone: r.settings.given["join"] && len(c.Cluster.Join) == 0,
+		Alone: r.alone,
 	}
 	if in.file != nil {
 		from.File = &interruptible{cmd.Context(), in.file}
