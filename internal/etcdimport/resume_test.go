@@ -74,7 +74,8 @@ func killed(w *world, seed uint64) {
 		Store: w.opts.To, t: w.t, random: rand.New(rand.NewPCG(seed, 1)), oneOf: 3,
 	}
 	w.opts.To, w.opts.Follow, w.opts.UntilIdle = store, true, 3*time.Second
-	w.opts.Overwrite = true // keeps the history, which is checked
+	w.opts.Overwrite = true
+	w.bump(w.to, 2) // a target that was written keeps the history, which is checked
 	splits := seed%2 == 1
 	if splits {
 		w.opts.Limits.OpsMax = 8

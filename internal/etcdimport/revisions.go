@@ -22,19 +22,26 @@ func (t *target) reach(ctx context.Context, rev kv.Revision) error {
 	})
 }
 
-// passSource ends the import above all revisions that clients may have of the source. If that
-// costs no history but the import's, it also compacts them, so that these clients list again.
+// passSource ends the import above all revisions that clients may have of the source. If the
+// target has nothing but the import, it also compacts them, so that these clients list again.
 func (j *job) passSource(ctx context.Context, overwrite bool) error {
 	at, err := j.present(ctx)
 	if err != nil {
 		return err
 	}
-	t := j.target
-	isNew, err := t.isNew(ctx, at.revision)
+	t, began := j.target, at.revision
+	if overwrite { // the history has what was overwritten, unless the target had never been written
+		began = min(began, kv.FirstRevision+1)
+	}
+	isNew, err := t.isNew(ctx, began)
 	if err != nil {
 		return err
 	}
-	if overwrite || !isNew {
+	if !isNew {
+		if t.reached != 0 {
+			j.logger.Warn("the target keeps its history, so a watch that resumes here misses " +
+				"deletions from before the copy; restart such clients, or run miruvor compact")
+		}
 		return t.reach(ctx, at.revision)
 	}
 	// A watch resumes one above the revision that it has seen, and the floor itself can be watched.
@@ -51,11 +58,11 @@ func (j *job) passSource(ctx context.Context, overwrite bool) error {
 	})
 }
 
-// isNew reports whether the target has only imported keys, and was behind the source when the
+// isNew reports whether the target has only imported keys, and was at most at a revision when the
 // import began. A cluster is never behind its own backup.
-func (t *target) isNew(ctx context.Context, source kv.Revision) (bool, error) {
+func (t *target) isNew(ctx context.Context, began kv.Revision) (bool, error) {
 	own, err := t.firstKeys(ctx, kv.PointRange(t.markKey))
-	if err != nil || len(own) == 0 || own[0].CreateRevision > source {
+	if err != nil || len(own) == 0 || own[0].CreateRevision > began {
 		return false, err
 	}
 	var outside []kv.Range

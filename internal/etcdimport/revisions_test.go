@@ -3,6 +3,7 @@ package etcdimport_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,9 +40,10 @@ func (w *world) resumes(key string, from kv.Revision) kv.WatchResponse {
 // and the watch gets the keys as events.
 func TestWatchMovesToTarget(t *testing.T) {
 	for target, prepare := range map[string]func(*world){
-		"new":         func(*world) {},
-		"ahead":       func(w *world) { w.bump(w.to, 1000) },
-		"overwritten": func(w *world) { w.opts.Overwrite = true },
+		"new":            func(*world) {},
+		"ahead":          func(w *world) { w.bump(w.to, 1000) },
+		"new, overwrite": func(w *world) { w.opts.Overwrite = true },
+		"overwritten":    func(w *world) { w.opts.Overwrite = true; w.bump(w.to, 5) },
 		"shared": func(w *world) {
 			if _, err := kv.Put(w.t.Context(), w.to, kv.PutRequest{Key: []byte("0")}); err != nil {
 				w.t.Fatal(err)
@@ -55,7 +57,8 @@ func TestWatchMovesToTarget(t *testing.T) {
 			prepare(w)
 			w.do()
 			for _, from := range []kv.Revision{2, 1001} {
-				if resp := w.resumes("a", from); (resp.Compacted != 0) != (target == "new") {
+				resp := w.resumes("a", from)
+				if (resp.Compacted != 0) != strings.HasPrefix(target, "new") {
 					t.Errorf("%s, from %v: %+v", target, from, resp)
 				}
 			}
