@@ -59,6 +59,9 @@ func testHealthOfNodeWithoutCopy(t *testing.T) {
 	if got := probe(t, g, "/health?serializable=true"); !strings.HasPrefix(got, "200 ") {
 		t.Error(got)
 	}
+	if got := probe(t, g, "/health"); !strings.Contains(got, "waiting for an answer") {
+		t.Error(got)
+	}
 }
 
 // TestChecksAfterManyDeletes: a node is well though it would take long to find a key that

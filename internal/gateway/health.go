@@ -50,17 +50,20 @@ func (c *checker) serveHealth(w http.ResponseWriter, r *http.Request) {
 
 // problem returns the current problem, in etcd's words, "" if there is none.
 func (c *checker) problem(ctx context.Context, excluded []string, serializable bool) string {
-	alarms, err := c.alarms(ctx)
+	status, err := c.store.Status(ctx)
 	if err != nil {
 		return "RANGE ERROR:" + err.Error()
 	}
-	for _, alarm := range alarms {
+	for _, alarm := range status.Alarms {
 		if name := pb.AlarmType(alarm.Kind).String(); !slices.Contains(excluded, name) {
 			return "ALARM " + name
 		}
 	}
 	if !serializable && c.maint.Standing().Leader == 0 {
 		return "RAFT NO LEADER"
+	}
+	if !serializable && status.Joining { // other nodes would answer the read in its place
+		return "RANGE ERROR:waiting for " + status.Waiting
 	}
 	if err := c.read(ctx, serializable); err != nil {
 		return "RANGE ERROR:" + err.Error()

@@ -49,7 +49,7 @@ func (a *ailing) Status(ctx context.Context) (kv.Status, error) {
 	defer a.mu.Unlock()
 	status.Waiting, status.Ready = a.waiting, a.waiting == ""
 	if a.copyless {
-		status.Shards = nil
+		status.Shards, status.Joining = nil, true
 	} else if a.apart {
 		status.Shards = []kv.ShardStatus{{ID: kv.SystemShard}, {ID: 2, Start: []byte("m")}}
 	}
