@@ -31,27 +31,39 @@ func (n *Node) authorizePeer(ctx context.Context, hello *wire.Hello, cert certs.
 	return nil
 }
 
-// isMemberCert reports whether a certificate has the name or the host of the member that a hello
-// claims to be. A hello without an ID may be any member's.
+// isMemberCert reports whether a certificate is that of the member that a hello claims to be. A
+// hello without an ID may be any member's.
 func (n *Node) isMemberCert(hello *wire.Hello, cert certs.PeerCert) bool {
 	claim := hello.Node
 	if hello.Purpose == wire.ForJoin {
 		m := n.namedMap()
 		known, _ := m.Find(claim.Name, claim.Peer) // nil if the address is another member's
-		return known != nil && (known.Peer == claim.Peer || cert.HasName(known.Name))
+		return known != nil &&
+			n.isCertOf(wire.Node{ID: known.ID, Name: known.Name, Peer: known.Peer}, 0, cert)
 	}
 	if hello.Purpose != wire.ForCluster && n.shards.Map().IsGone(claim.ID) {
 		return true // the handler refuses it, and tells it that it was removed
 	}
+	return slices.ContainsFunc(n.nodes(), func(known wire.Node) bool {
+		return (claim.ID == 0 || claim.ID == known.ID) && n.isCertOf(known, claim.Incarnation, cert)
+	})
+}
+
+// isCertOf reports whether a member may have a certificate while it runs with a directory. Clients
+// are often named after machines, so a name counts alone only with the member's known directory.
+func (n *Node) isCertOf(known wire.Node, directory kv.Incarnation, cert certs.PeerCert) bool {
 	// The settings count too: the map is out of date if all nodes have moved.
-	return slices.ContainsFunc(n.cfg.Cluster.Join, cert.ValidFor) ||
-		slices.ContainsFunc(n.nodes(), func(known wire.Node) bool {
-			inSettings := func(m Member) bool {
-				return m.Name == known.Name && cert.ValidFor(m.Peer)
-			}
-			return (claim.ID == 0 || claim.ID == known.ID) && (cert.HasName(known.Name) ||
-				cert.ValidFor(known.Peer) || slices.ContainsFunc(n.cfg.Cluster.Members, inSettings))
-		})
+	inSettings := func(m Member) bool { return m.Name == known.Name && cert.ValidFor(m.Peer) }
+	hasHost := cert.ValidFor(known.Peer) ||
+		slices.ContainsFunc(n.cfg.Cluster.Members, inSettings) ||
+		slices.ContainsFunc(n.cfg.Cluster.Join, cert.ValidFor)
+	switch n.membership.state().Met[known.ID] {
+	case 0:
+		return hasHost
+	case directory:
+		return hasHost || cert.HasName(known.Name)
+	}
+	return hasHost && (!cert.LacksUsages() || cert.HasName(known.Name))
 }
 
 func notAMember(hello *wire.Hello, cert certs.PeerCert, reason string) error {

@@ -130,8 +130,10 @@ func TestClientIsNoPeer(t *testing.T) {
 			t.Error("a client got the map")
 		}
 	}
-	if !c.tellsMap(c.configs[2].Cluster.TLS) || !c.tellsMap(a.issue("n3", clientHost)) {
-		t.Error("a member got no map, at its host or at a new one")
+	named := a.issue("n3", clientHost)
+	c.wantRefusal(wire.Node{Name: "n3", Peer: clientHost + ":1"}, named, "only root")
+	if !c.tellsMap(c.configs[2].Cluster.TLS) || c.tellsMap(named) {
+		t.Error("a member got no map, or a client with its name did")
 	}
 
 	// With the settings of a founder, a node connects without asking to join.
