@@ -59,6 +59,9 @@ func testHealthOfNodeWithoutCopy(t *testing.T) {
 	if got := probe(t, g, "/health?serializable=true"); !strings.HasPrefix(got, "200 ") {
 		t.Error(got)
 	}
+	store.mu.Lock()
+	store.apart, store.joining = false, true
+	store.mu.Unlock()
 	if got := probe(t, g, "/health"); !strings.Contains(got, "waiting for an answer") {
 		t.Error(got)
 	}

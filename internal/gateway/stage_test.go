@@ -40,6 +40,7 @@ type ailing struct {
 	copyless bool
 	// slowRanges says that only single keys are read in time: many were deleted.
 	slowRanges bool
+	joining    bool
 }
 
 // Status implements kv.Store.
@@ -48,8 +49,9 @@ func (a *ailing) Status(ctx context.Context) (kv.Status, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	status.Waiting, status.Ready = a.waiting, a.waiting == ""
+	status.Joining = a.joining
 	if a.copyless {
-		status.Shards, status.Joining = nil, true
+		status.Shards = nil
 	} else if a.apart {
 		status.Shards = []kv.ShardStatus{{ID: kv.SystemShard}, {ID: 2, Start: []byte("m")}}
 	}
