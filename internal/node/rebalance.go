@@ -158,7 +158,7 @@ func (p *rebalancer) logPlan(plan *mapPlan, err error) {
 	}
 	p.problem = ""
 	if plan.widens {
-		p.log.Info("gives every voting member a replica of every shard")
+		p.log.Info("places every shard on the voting members that run")
 	}
 	if plan.replicas > 0 && plan.replicas != placement.Everywhere {
 		p.log.Info("takes the number of copies from the settings", "replicas", plan.replicas)

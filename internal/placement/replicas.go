@@ -3,6 +3,8 @@ package placement
 import (
 	"cmp"
 	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // Everywhere is the number of replicas with which every voting member has every shard. It is as
@@ -10,13 +12,25 @@ import (
 const Everywhere = 64
 
 // Widen returns the map in which all voting members that run and have room have all shards, if m
-// asks for that. ok is false if there is nothing to add.
+// asks for that. A shard that is to lose a voter drops the members that it would wait for: see
+// heirs. ok is false if there is nothing to change.
 func (m *Map) Widen(r *Reports) (next Map, ok bool) {
 	if m.System.Replicas != Everywhere {
 		return Map{}, false
 	}
 	next = m.next()
-	return next, newChoice(&next, r).fill(Everywhere)
+	c := newChoice(&next, r)
+	next.all(func(s *Shard) {
+		leaves := func(id kv.NodeID) bool { return !slices.Contains(s.Nodes, id) }
+		if s.Merge != nil || !slices.ContainsFunc(r.votersOf(s), leaves) {
+			return
+		}
+		if heirs := c.heirs(s, 0); len(heirs) > 0 && len(heirs) < len(s.Nodes) {
+			s.Nodes, ok = heirs, true
+		}
+	})
+	ok = c.fill(Everywhere) || ok
+	return next, ok
 }
 
 // Voters counts the members that may vote.

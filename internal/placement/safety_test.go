@@ -169,3 +169,16 @@ func TestRemovalDoesNotWaitForMemberThatNeverStarted(t *testing.T) {
 		t.Errorf("%v, %v", m, err)
 	}
 }
+
+// The removal is asked for during an election, when nobody tells that n6 has no vote.
+func TestRemovalStopsWaitingForMemberThatNeverStarted(t *testing.T) {
+	s := newScene(Everywhere)
+	m, _ := s.m.Join("", "n6", s.reports())
+	m, err := m.Leave(2, NewReports(append(s.answers[1:], kv.StatusAnswer{Node: 1})))
+	if err != nil || !m.HasReplica(6) {
+		t.Fatalf("%v, %v", m, err)
+	}
+	if m, ok := m.Widen(s.reports()); !ok || m.HasReplica(6) {
+		t.Errorf("the map is %v", m)
+	}
+}
