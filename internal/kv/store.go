@@ -83,7 +83,8 @@ type Status struct {
 	Node    NodeID    `json:"node_id"`
 	Name    string    `json:"name"`
 	Version string    `json:"version"`
-	// Founding is 0 until the node knows it. It does not change afterwards.
+	// Founding is 0 until the node knows it. It can change until all founders have met, or
+	// until all nodes of an earlier release are upgraded.
 	Founding FoundingID `json:"founding_id,omitempty,string"`
 	// Revision is the highest that the node has seen.
 	Revision Revision `json:"revision"`
