@@ -26,7 +26,7 @@ const (
 )
 
 var (
-	errSilent       = fmt.Errorf("it has not answered within %v", statusTimeout)
+	errSilent       = kv.Because(kv.ErrTimeout, "it has not answered within %v", statusTimeout)
 	errNotConnected = errors.New("there is no connection")
 	errNoStatus     = errors.New("its version of Miruvor does not tell other nodes its status")
 )

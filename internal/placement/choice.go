@@ -152,8 +152,9 @@ func (c *choice) refuse(s *Shard, id kv.NodeID, candidates []kv.NodeID) error {
 // checkRest checks that the leader of a shard will be able to remove a node's replica: the
 // other nodes all get a vote, and most of them run.
 func (c *choice) checkRest(s *Shard, id kv.NodeID) error {
-	// A node that hangs is still connected to the others, so only an answer counts.
-	answers := func(id kv.NodeID) bool { return c.reports.answered[id] != nil }
+	answers := func(id kv.NodeID) bool {
+		return c.reports.reached[id] && !slices.Contains(c.reports.hanging, id)
+	}
 	down, st := slices.DeleteFunc(slices.Clone(s.Nodes), answers), c.reports.leaders[s.ID]
 	for _, other := range down {
 		if 2*len(down) >= len(s.Nodes) || st != nil && !votesOn(st, other) {

@@ -132,3 +132,16 @@ func TestOnlyCopyStays(t *testing.T) {
 		t.Errorf("the node that never got the copy does not leave: %v", err)
 	}
 }
+
+// The others reach n3. It counts unless it hangs: it may have joined a moment ago.
+func TestNoRemovalBesideHangingVoter(t *testing.T) {
+	for problem, refused := range map[error]bool{kv.ErrTimeout: true, kv.ErrNotReady: false} {
+		w := spareWorld(t, 3, 0)
+		answers := w.reports()
+		answers[0].Status.Nodes = []kv.NodeStatus{{ID: 3, Connected: true}}
+		answers[2].Err = problem
+		if _, err := w.m.Leave(2, NewReports(answers)); (err != nil) != refused {
+			t.Errorf("n3 answers %q: %v", problem, err)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -12,6 +13,8 @@ type Reports struct {
 	// connected.
 	answered map[kv.NodeID]*kv.Status
 	reached  map[kv.NodeID]bool
+	// hanging has the nodes that are connected, and have not answered in time.
+	hanging []kv.NodeID
 	// declared has the nodes that a recovery has taken as lost. Only nodes on which shards were
 	// recovered tell that.
 	declared map[kv.NodeID]bool
@@ -35,6 +38,9 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 	}
 	var nodes []kv.NodeStatus
 	for i := range answers {
+		if errors.Is(answers[i].Err, kv.ErrTimeout) {
+			r.hanging = append(r.hanging, answers[i].Node)
+		}
 		if answers[i].Err != nil {
 			continue
 		}
