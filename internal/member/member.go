@@ -67,9 +67,11 @@ type Member struct {
 	// confirmed has the peers that know no other directory of this node, with the
 	// incarnation that they have on record for it.
 	confirmed map[kv.NodeID]kv.Incarnation
-	peers     map[kv.NodeID]Peer
-	clients   map[kv.NodeID]string
-	lost      Lost
+	// replaced has the peers that have greeted as replacements.
+	replaced map[kv.NodeID]bool
+	peers    map[kv.NodeID]Peer
+	clients  map[kv.NodeID]string
+	lost     Lost
 }
 
 // Open reads the directory's identity, or creates one with the incarnation of cfg.Self.
@@ -107,6 +109,7 @@ func Open(cfg Config) (*Member, error) {
 	m := &Member{
 		cfg: cfg, id: id, recorded: known, clients: clients, lost: lost,
 		confirmed: map[kv.NodeID]kv.Incarnation{}, peers: map[kv.NodeID]Peer{},
+		replaced: map[kv.NodeID]bool{},
 	}
 	return m, nil
 }
@@ -203,10 +206,8 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 	if err := m.learnFoundersKinds(g.FoundersKinds); err != nil {
 		return nil, err
 	}
-	if m.id.Role == wire.RoleUndecided && m.mayHaveForgotten(g) {
-		if err := m.become(wire.RoleReplacement); err != nil {
-			return nil, err
-		}
+	if g.Role == wire.RoleReplacement {
+		m.replaced[from] = true
 	}
 	if g.Reply {
 		return nil, errors.Join(m.meet(g), m.receiveReply(from, g.Known))
@@ -229,16 +230,6 @@ func (m *Member) Receive(from kv.NodeID, g *wire.Greeting) ([]Greeting, error) {
 		before = g.Node.Incarnation
 	}
 	return []Greeting{m.greet(from, true, before)}, nil
-}
-
-// mayHaveForgotten reports whether a peer can't witness that this node never voted: the two share a
-// Raft group, and neither directory was there at the founding.
-func (m *Member) mayHaveForgotten(g *wire.Greeting) bool {
-	return g.Role == wire.RoleReplacement &&
-		!m.id.Founding.Has(Directory{m.id.Node, m.id.Incarnation}) &&
-		slices.ContainsFunc(m.cfg.Groups, func(group []kv.NodeID) bool {
-			return slices.Contains(group, g.Node.ID)
-		})
 }
 
 // learnFoundersKinds records with which release the cluster began, unless the node knows that.
@@ -316,12 +307,26 @@ func (m *Member) receiveReply(from kv.NodeID, known kv.Incarnation) error {
 func (m *Member) decide() error {
 	switch {
 	case m.id.Role != wire.RoleUndecided || !m.id.Founding.Exists():
-	case len(m.cfg.Groups) == 0:
+	case len(m.cfg.Groups) == 0, !m.wouldBeRemembered(func(kv.NodeID) bool { return true }):
 		return m.become(wire.RoleReplacement)
-	case HasWitnesses(m.cfg.Self.ID, m.cfg.Groups, m.isConfirmed):
+	case HasWitnesses(m.cfg.Self.ID, m.cfg.Groups, m.isConfirmed) &&
+		m.wouldBeRemembered(m.isConfirmed):
 		return m.become(wire.RoleFounder)
 	}
 	return nil
+}
+
+// wouldBeRemembered reports whether one of some peers would know of an earlier directory that
+// founded this node's groups. That had n-q+1 witnesses in each, so any q-1 peers include one, but
+// replacements may have forgotten it. A directory of the founding has had no earlier one.
+func (m *Member) wouldBeRemembered(among func(kv.NodeID) bool) bool {
+	return m.id.Founding.Has(Directory{m.id.Node, m.id.Incarnation}) ||
+		!slices.ContainsFunc(m.cfg.Groups, func(group []kv.NodeID) bool {
+			originals := slices.DeleteFunc(slices.Clone(group), func(node kv.NodeID) bool {
+				return node == m.id.Node || m.replaced[node] || !among(node)
+			})
+			return len(originals) < len(group)/2
+		})
 }
 
 // HasWitnesses reports whether each quorum of the groups that contains self contains a witness.

@@ -392,6 +392,21 @@ func TestReplacementsAreNoWitnesses(t *testing.T) {
 	s.want(1, wire.RoleReplacement)
 }
 
+// n2 loses its directory before n1 has ever started. The group has no majority unless n1 founds.
+func TestLateFounderFoundsBesideReplacement(t *testing.T) {
+	s := newTestCluster(t, 3)
+	s.start(2, 12)
+	s.start(3, 13)
+	s.talk()
+	s.wipe(2)
+	s.start(2, 22)
+	s.talk()
+	s.start(1, 11)
+	s.talk()
+	s.want(1, wire.RoleFounder)
+	s.want(2, wire.RoleReplacement)
+}
+
 func TestDirectoriesOfOthersAreRefused(t *testing.T) {
 	e := memory.New()
 	open := func(c kv.ClusterID, node kv.NodeID, name string) error {
