@@ -53,7 +53,7 @@ type Client struct {
 func New(cfg Config) *Client {
 	return &Client{
 		cfg: cfg, lastID: cfg.FirstID, shards: cfg.Map, open: map[uint64]*Call{},
-		byID: cfg.Map.ByID(), routes: newRoutes(),
+		byID: cfg.Map.ByID(), routes: newRoutes(cfg.Map),
 	}
 }
 

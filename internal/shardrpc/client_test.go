@@ -70,6 +70,19 @@ func TestMapIsSoughtAtMovedLeader(t *testing.T) {
 	}
 }
 
+// A node starts while a shard is still on a leaving node, where its map no longer has it.
+func TestShardIsSoughtAtLeavingNode(t *testing.T) {
+	m := &placement.Map{
+		System: placement.Shard{Nodes: []kv.NodeID{2}},
+		Shards: []placement.Shard{{ID: 1, Nodes: []kv.NodeID{2}}},
+		Nodes:  []placement.Node{{ID: 1, State: placement.NodeLeaving}, {ID: 2}, {ID: 3}},
+	}
+	c := New(Config{Node: 3, Map: m})
+	if c.avoidLeader(1, 2); c.LeaderOf(1) != 1 {
+		t.Errorf("after n2 it asks %v", c.LeaderOf(1))
+	}
+}
+
 type story struct {
 	t      *testing.T
 	d      *datadriven.TestData

@@ -22,11 +22,24 @@ type routes struct {
 	former map[kv.ShardID][]kv.NodeID
 }
 
-func newRoutes() routes {
-	return routes{
+// newRoutes returns the routes of a node that starts with a map. It has seen no earlier ones, so
+// any shard may still be on the nodes that are being emptied.
+func newRoutes(m *placement.Map) routes {
+	r := routes{
 		leaders: map[kv.ShardID]route{}, replicas: map[kv.ShardID]route{},
 		former: map[kv.ShardID][]kv.NodeID{},
 	}
+	for _, node := range m.Nodes {
+		if node.State != placement.NodeLeaving && node.State != placement.NodeDrained {
+			continue
+		}
+		for id, s := range m.ByID() {
+			if !slices.Contains(s.Nodes, node.ID) {
+				r.former[id] = append(r.former[id], node.ID)
+			}
+		}
+	}
+	return r
 }
 
 type route struct {
