@@ -61,6 +61,7 @@ func (c *cluster) do(name string, procedure func(*cluster) bool) {
 	if procedure(c) {
 		c.result.Reached[name]++
 		c.check()
+		c.updateJoin()
 	}
 }
 

@@ -41,6 +41,8 @@ type flags struct {
 	existing bool
 }
 
+func (f flags) mayFound() bool { return !f.existing && (f.founders != nil || f.join == nil) }
+
 // disk is a data directory.
 type disk struct {
 	// desc is nil in an empty directory.
@@ -109,7 +111,7 @@ func (m *machine) settings() lifecycle.Settings {
 			Incarnation: kv.Incarnation(m.rng.Uint64() | 1), Process: m.rng.Uint64(),
 		},
 		Token: t.token, Join: m.flags.join, Reachable: t.reachable, Dir: "data", Logger: discard,
-		MayFound: !m.flags.existing && (founders != nil || m.flags.join == nil),
+		MayFound: m.flags.mayFound(),
 	}
 	if founders == nil {
 		founders = []*machine{m}

@@ -110,13 +110,16 @@ func (c *cluster) remove() bool {
 		c.wait(4 * time.Second)
 		gone.switchOff()
 	}
-	// Flags that name no member any more lead nowhere.
+	return true
+}
+
+// updateJoin gives the members' addresses to each node whose flags name no other member.
+func (c *cluster) updateJoin() {
 	for _, m := range c.members {
-		if !m.settings().MayFound && !c.namesMember(m) {
+		if !m.flags.mayFound() && !c.namesMember(m) {
 			m.flags.join = c.addresses()
 		}
 	}
-	return true
 }
 
 func (c *cluster) addresses() (list []string) {
