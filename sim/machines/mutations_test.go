@@ -18,9 +18,10 @@ var mutations = map[string]struct{ file, old, new, want string }{
 		"fork.go", "if !s.isPeer(r) && !replaced", "if false && !replaced", "acknowledged writes",
 	},
 	"earlier-side-stops": {
-		"fork.go", "r.Founding.Time < s.Founding.Time", "true", "has data, and stops",
+		"fork.go", "r.Founding.Time < s.Founding.Time", "r.Founding.Time > s.Founding.Time",
+		"has data, and stops",
 	},
-	"fork-is-not-passed-on": {"fork.go", "m.fork = g.Fork", "", "acknowledged writes"},
+	"fork-is-not-passed-on": {"fork.go", "m.fork = g.Fork", "", "has not heard"},
 	"twin-is-home": {
 		"fork.go", "return isFounder && !mayMove", "return false && isFounder && !mayMove",
 		"are of two clusters",
