@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/history"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/plot"
+	"github.com/miruvor/miruvor/internal/testing/history"
+	"github.com/miruvor/miruvor/internal/testing/plot"
 )
 
 // buckets is the maximum number of buckets over the time of a chart, bucketMin the

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/faultfs"
-	"github.com/miruvor/miruvor/internal/history"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/netlab"
+	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/history"
+	"github.com/miruvor/miruvor/internal/testing/netlab"
 )
 
 // fault is a fault that is injected into a cluster, and removed.

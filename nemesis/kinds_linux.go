@@ -4,9 +4,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/faultfs"
-	"github.com/miruvor/miruvor/internal/history/drive"
-	"github.com/miruvor/miruvor/internal/netlab"
+	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/history/drive"
+	"github.com/miruvor/miruvor/internal/testing/netlab"
 )
 
 const ms = time.Millisecond

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
 
 // leaderFaults injects faults into one leader after the other, each time just after a

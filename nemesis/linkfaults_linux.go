@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/netlab"
+	"github.com/miruvor/miruvor/internal/testing/netlab"
 )
 
 // links is a network fault, either of the pairs in cut, or of all links of some nodes.

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/history"
-	"github.com/miruvor/miruvor/internal/history/drive"
-	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/testing/history"
+	"github.com/miruvor/miruvor/internal/testing/history/drive"
 )
 
 // load has the clients and watches of a run.

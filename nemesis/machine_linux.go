@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/miruvor/miruvor/internal/history"
+	"github.com/miruvor/miruvor/internal/testing/history"
 )
 
 const (

@@ -15,11 +15,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/history"
-	"github.com/miruvor/miruvor/internal/history/drive"
-	"github.com/miruvor/miruvor/internal/mutant"
-	"github.com/miruvor/miruvor/internal/netlab"
 	"github.com/miruvor/miruvor/internal/storage"
+	"github.com/miruvor/miruvor/internal/testing/history"
+	"github.com/miruvor/miruvor/internal/testing/history/drive"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/netlab"
 )
 
 // The exit codes.
@@ -62,7 +62,8 @@ func parse() (*options, error) {
 	flag.BoolVar(&o.list, "list", false, "only print the schedule")
 	flag.StringVar(&o.judge, "judge", "", "only judge a history.jsonl.gz again")
 	only := flag.String("only", "", "the kinds of faults there are, with commas; all if empty")
-	bug := flag.String("mutant", "", "a deliberate bug that the nodes have (internal/mutant)")
+	bug := flag.String("mutant", "",
+		"a deliberate bug that the nodes have (internal/testing/mutant)")
 	flag.Parse()
 	var err error
 	if c.only, err = kindsNamed(*only); err != nil {

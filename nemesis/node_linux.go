@@ -15,11 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miruvor/miruvor/internal/cli"
-	"github.com/miruvor/miruvor/internal/directio"
-	"github.com/miruvor/miruvor/internal/faultfs"
-	"github.com/miruvor/miruvor/internal/mutant"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/node"
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/storage/directio"
+	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
 )
 
 const (

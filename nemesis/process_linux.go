@@ -12,9 +12,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/miruvor/miruvor/internal/mutant"
-	"github.com/miruvor/miruvor/internal/netlab"
-	"github.com/miruvor/miruvor/internal/processes"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/netlab"
+	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
 // process is a node: its host, its directory, and its process while it runs.

@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/miruvor/miruvor/internal/history"
-	"github.com/miruvor/miruvor/internal/mutant"
 	"github.com/miruvor/miruvor/internal/storage"
+	"github.com/miruvor/miruvor/internal/testing/history"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
 )
 
 // problemsMax is the number of problems in a report, problemBytesMax the size of each.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/history"
-	"github.com/miruvor/miruvor/internal/mutant"
-	"github.com/miruvor/miruvor/internal/netlab"
+	"github.com/miruvor/miruvor/internal/testing/history"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/netlab"
 )
 
 // reported returns a run of twenty seconds, with a write every second. From 5 s to 10 s

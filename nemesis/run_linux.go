@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/history"
-	"github.com/miruvor/miruvor/internal/history/drive"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/testing/history"
+	"github.com/miruvor/miruvor/internal/testing/history/drive"
 )
 
 // run is a cluster under load, and a schedule of faults.

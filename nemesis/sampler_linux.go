@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/history"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/history"
 )
 
 // samplePause is the time between two requests for the leaders.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/history/drive"
-	"github.com/miruvor/miruvor/internal/netlab"
+	"github.com/miruvor/miruvor/internal/testing/history/drive"
+	"github.com/miruvor/miruvor/internal/testing/netlab"
 )
 
 func testConfig(seed uint64, nodes int, readMode string) clusterConfig {

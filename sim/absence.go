@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // absence is a long pause of a shard's leader, as when a machine is suspended. Meanwhile the

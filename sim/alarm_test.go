@@ -3,8 +3,8 @@ package sim
 import (
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // alarmOp is an operation on a node's alarm, answered with the raised alarms.

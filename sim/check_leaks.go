@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/watch"
-	"github.com/miruvor/miruvor/internal/worker"
+	"github.com/miruvor/miruvor/internal/core/watch"
+	"github.com/miruvor/miruvor/internal/core/worker"
 )
 
 // checkLeftovers checks that finished work leaks nothing: no answered request or byte

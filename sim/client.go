@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
-	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // client does one operation after the other, mostly on its own node. It does not retry

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/core/replica"
 )
 
 // frozen is a seed's configuration in which machines are paused together with their

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/mutant"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/replica"
 )
 
 // cluster is a whole run: nodes, network, clients and faults.

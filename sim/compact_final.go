@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mvcc"
-	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // floor is the system shard's compaction floor, which holds for the cluster.

@@ -3,8 +3,8 @@ package sim
 import (
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // compaction is an operation that compacts. Its answer has the revision current, or an

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // describe describes a message for the trace.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/mutant"
-	"github.com/miruvor/miruvor/internal/raftlog"
-	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
 )
 
 // disk is a node's log writer in virtual time. Like raftlog.Writer it appends all

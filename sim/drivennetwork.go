@@ -3,8 +3,8 @@ package sim
 import (
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // Network has the messages of a Cluster. It loses and delays only those that the test

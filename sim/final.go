@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mvcc"
-	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // check tries all kinds of requests once more, then compares the replicas, and checks

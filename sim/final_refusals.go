@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // refusal is a request that must fail, and the expected error.

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
 // holdSomebody delays a node's writes for a while, as package node does while its

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // LeaseOp is a client's request about a lease, and its response.

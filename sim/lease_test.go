@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // If leaders only change by graceful handover, a lease keeps its remaining time, up to

@@ -3,7 +3,7 @@ package sim
 import (
 	"fmt"
 
-	"github.com/miruvor/miruvor/internal/raftlog"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
 const (

@@ -3,7 +3,7 @@ package sim
 import (
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/core/placement"
 )
 
 // mayEnd reports whether the process may end: always, unless its data is lost with it

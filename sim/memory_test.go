@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/mutant"
-	"github.com/miruvor/miruvor/internal/mutant/mutanttest"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/mutant/mutanttest"
 )
 
 // inMemory is the configuration of a seed whose nodes keep nothing on disk, and end often.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 

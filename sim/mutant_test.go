@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/mutant"
-	"github.com/miruvor/miruvor/internal/mutant/mutanttest"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/mutant/mutanttest"
 )
 
 // huntSeeds bounds the seeds until a mutant is found.

@@ -4,15 +4,15 @@ package sim
 // -set idle=60ms,rest=1s,shards=4,length=25s,crash=3s,partition=4s.
 var idleMutations = []mutation{
 	{
-		"idle-promises-nothing", "internal/replica/idling.go",
+		"idle-promises-nothing", "internal/core/replica/idling.go",
 		"	i.leaderLease.promise(now, i.cfg.Timing.Lease)\n", "",
 	},
 	{
-		"idle-closes-too-much", "internal/replica/idling.go",
+		"idle-closes-too-much", "internal/core/replica/idling.go",
 		"		h.Index == i.state.applied.Index && ", "		",
 	},
 	{
-		"idle-with-locks", "internal/replica/locks.go",
+		"idle-with-locks", "internal/core/replica/locks.go",
 		"func (l *locks) pending() bool { return len(l.order) > 0 }",
 		"func (l *locks) pending() bool { return false }",
 	},

@@ -3,76 +3,76 @@ package sim
 // splitMutations are deliberate bugs of splits.
 var splitMutations = []mutation{
 	{
-		"split-block-uncounted", "internal/replica/count.go",
+		"split-block-uncounted", "internal/core/replica/count.go",
 		"g.counts.Split(border, resp.Count)", "g.counts.Split(border, 0*resp.Count)",
 	},
 	{
-		"split-with-locks", "internal/replica/split.go",
+		"split-with-locks", "internal/core/replica/split.go",
 		"len(s.locks.order) == 0 && len(s.queue.evaluated) == 0", "len(s.queue.evaluated) == 0",
 	},
 	{
-		"split-with-writes-in-flight", "internal/replica/split.go",
+		"split-with-writes-in-flight", "internal/core/replica/split.go",
 		"len(s.locks.order) == 0 && len(s.queue.evaluated) == 0", "len(s.locks.order) == 0",
 	},
 	{
-		"serve-while-frozen", "internal/replica/group.go",
+		"serve-while-frozen", "internal/core/replica/group.go",
 		"return g.role.serving && g.role.pause != frozen", "return g.role.serving",
 	},
 	{
-		"child-misses-new-history", "internal/replica/group.go",
+		"child-misses-new-history", "internal/core/replica/group.go",
 		"if split := g.state.desc.Split; split != nil {",
 		"if split := g.state.desc.Split; split != nil && rev == 0 {",
 	},
 	{
-		"child-misses-old-history", "internal/replica/split.go",
+		"child-misses-old-history", "internal/core/replica/split.go",
 		"return divides && s.isCopying()", "return divides && s.isCopying() && s.role.leader",
 	},
 	{
-		"copy-from-the-start", "internal/replica/split.go",
+		"copy-from-the-start", "internal/core/replica/split.go",
 		"s.copying.done = len(in.rest) == 0", "s.copying.done = true",
 	},
 	{
-		"child-begins-anew", "internal/replica/split.go",
+		"child-begins-anew", "internal/core/replica/split.go",
 		"Revision: s.state.applied.Revision, Ordered: s.state.applied.Ordered,",
 		"Revision: kv.FirstRevision,",
 	},
 	{
-		"child-without-floor", "internal/replica/split.go",
+		"child-without-floor", "internal/core/replica/split.go",
 		"	if s.state.compacted > 0 {", "	if s.state.compacted < 0 {",
 	},
 	{
-		"child-without-leases", "internal/mvcc/split.go",
+		"child-without-leases", "internal/core/mvcc/split.go",
 		"	spans := indexSpans(h.From, h.UpTo+1)\n",
 		"	spans := indexSpans(h.From, h.UpTo+1)\n	spans[1].Start = spans[1].End\n",
 	},
 	{
-		"oracle-below-the-log", "internal/replica/clustermap.go",
+		"oracle-below-the-log", "internal/core/replica/clustermap.go",
 		"above > c.oracleMark.mark {", "above < 0 {",
 	},
 	{
-		"child-with-old-lease-states", "internal/replica/leasestates.go",
+		"child-with-old-lease-states", "internal/core/replica/leasestates.go",
 		"split := s.state.desc.Split; split != nil {",
 		"split := s.state.desc.Split; split != nil && id == 0 {",
 	},
 	{
-		"lease-without-children", "internal/placement/split.go",
+		"lease-without-children", "internal/core/placement/split.go",
 		"followSplit(m.Shards[i].Parent, m.Shards[i].ID)", "_ = i",
 	},
 	{
-		"lease-without-planned-child", "internal/placement/split.go",
+		"lease-without-planned-child", "internal/core/placement/split.go",
 		"			first = min(first, planned.Child)\n", "",
 	},
 	{
-		"lease-of-half-a-shard", "internal/replica/leases.go",
+		"lease-of-half-a-shard", "internal/core/replica/leases.go",
 		"req.Op != wire.LeaseActivate && req.Splits != l.state.desc.Splits:",
 		"req.Op != wire.LeaseActivate && req.Splits > l.state.desc.Splits:",
 	},
 	{
-		"snapshot-before-split", "internal/replica/snapshot.go",
+		"snapshot-before-split", "internal/core/replica/snapshot.go",
 		"return st.desc.Range(), err == nil", "return kv.Range{End: []byte{}}, err == nil",
 	},
 	{
-		"split-untold-after-restart", "internal/worker/worker.go",
+		"split-untold-after-restart", "internal/core/worker/worker.go",
 		"	w.findSteps()\n	return w, nil\n", "	return w, nil\n",
 	},
 	{
@@ -80,36 +80,36 @@ var splitMutations = []mutation{
 		"n.flush()", "",
 	},
 	{
-		"members-forget-split", "internal/replica/members.go",
+		"members-forget-split", "internal/core/replica/members.go",
 		"	next.Split = m.state.desc.Split // which may have begun after the proposal\n", "",
 	},
 	{
-		"reads-of-given-up-keys", "internal/replica/split.go",
+		"reads-of-given-up-keys", "internal/core/replica/split.go",
 		"	s.reads.refuseOthers(out)\n", "",
 	},
 	{
-		"events-of-given-up-keys", "internal/replica/split.go",
+		"events-of-given-up-keys", "internal/core/replica/split.go",
 		"	s.feed.refuseOthers(out)\n", "",
 	},
 	{
-		"two-first-leaders", "internal/replica/split.go",
+		"two-first-leaders", "internal/core/replica/split.go",
 		"first := s.role.leader && e.GetTerm() == s.role.term", "first := s.role.leader",
 	},
 	{
-		"split-at-the-edge", "internal/mvcc/middle.go",
+		"split-at-the-edge", "internal/core/mvcc/middle.go",
 		"least := max(total/smallestPart, 1)", "least := int64(1)",
 	},
 	{
-		"split-beside-split", "internal/placement/reports.go",
+		"split-beside-split", "internal/core/placement/reports.go",
 		"len(st.Replicas) == len(s.Nodes) && s.Split == nil &&",
 		"len(st.Replicas) == len(s.Nodes) &&",
 	},
 	{
-		"split-amid-moves", "internal/placement/autosplit.go",
+		"split-amid-moves", "internal/core/placement/autosplit.go",
 		"placed && r.isPlaced(s)", "placed && r.leaders[s.ID] != nil",
 	},
 	{
-		"split-half-grown", "internal/placement/autosplit.go",
+		"split-half-grown", "internal/core/placement/autosplit.go",
 		"st.Bytes >= p.SplitBytes &&", "st.Bytes >= p.SplitBytes/2 &&",
 	},
 }

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/mutant"
-	"github.com/miruvor/miruvor/internal/mutant/mutanttest"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/mutant/mutanttest"
 )
 
 var (

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // growth is the state of joins, leaves and replacements of nodes. The leader of the

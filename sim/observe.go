@@ -1,8 +1,8 @@
 package sim
 
 import (
+	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/replica"
 )
 
 // seen is the last observed state of a replica, to compare its next state with.

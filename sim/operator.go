@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // procedure is a series of commands by which an operator changes the members. Several may run at

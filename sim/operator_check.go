@@ -3,8 +3,8 @@ package sim
 import (
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // checkUnneeded checks by the replicas themselves that a node may be switched off: it votes in no

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // overtakenWrites lets transactions over several shards be applied while writes with lower

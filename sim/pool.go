@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/mutant"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
 )
 
 // pool simulates several runs at the same time. Raft's random numbers have one source a

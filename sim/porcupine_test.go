@@ -9,8 +9,8 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mutant"
-	"github.com/miruvor/miruvor/internal/mutant/mutanttest"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/mutant/mutanttest"
 )
 
 // register is the state of one key for porcupine. It has no revisions, so that

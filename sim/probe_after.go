@@ -3,8 +3,8 @@ package sim
 import (
 	"errors"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // lookBack finds the rare states that only the whole history shows.

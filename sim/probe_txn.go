@@ -3,9 +3,9 @@ package sim
 import (
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mvcc"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // txnSight is the state of a transaction over several shards, as its messages show it.

@@ -3,8 +3,8 @@ package sim
 import (
 	"time"
 
-	"github.com/miruvor/miruvor/internal/mutant"
-	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
 )
 
 // Hunt is the configuration in which a seed looks for a mutant: the seed's random one,

@@ -1,9 +1,9 @@
 package sim
 
 import (
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/replica"
 )
 
 // learnerOf names a replica that was once a learner.

@@ -3,8 +3,8 @@ package sim
 import (
 	"errors"
 
+	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mvcc"
 )
 
 // reasons are the errors with which a valid request may end. The checkers verify those

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // RecordOp is a client's request about a record of the cluster, and its response.

@@ -3,8 +3,8 @@ package sim
 import (
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // recordOp is an operation on the record: with data it replaces a version.

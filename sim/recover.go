@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // recoveryRun is a run with Config.Recover. It follows docs/recover.md:

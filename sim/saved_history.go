@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // savedHistories keeps the commits that replicas sweep.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/replica"
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
 // split requests the split of a shard at some key.

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/replica"
+	"github.com/miruvor/miruvor/internal/core/replica"
 )
 
 // Steered is the configuration of a seed that leans towards a rare state: the random

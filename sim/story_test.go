@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/mutant"
-	"github.com/miruvor/miruvor/internal/mutant/mutanttest"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/mutant/mutanttest"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )

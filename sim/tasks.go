@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/txn"
 )
 
 // task draws a client's operations. A task with an invariant has separate keys, behind

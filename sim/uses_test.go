@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // uses counts which parts of kv.Store the workload used: methods, set fields of

@@ -1,9 +1,9 @@
 package sim
 
 import (
+	"github.com/miruvor/miruvor/internal/core/watch"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/watch"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // audience is the client's end of one stream of watches on a node, until the node

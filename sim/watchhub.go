@@ -3,9 +3,9 @@ package sim
 import (
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/watch"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/watch"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // hub runs a node's watch.Hub as thread runs a worker. Inputs queue up; then it takes

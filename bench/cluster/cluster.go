@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/processes"
+	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
 const (

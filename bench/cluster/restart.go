@@ -6,7 +6,7 @@ import (
 	"os/exec"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/processes"
+	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
 // Kill ends a member at once, as kill -9 does.

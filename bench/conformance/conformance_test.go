@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/etcdtest"
-	"github.com/miruvor/miruvor/internal/etcdtest/cluster"
+	"github.com/miruvor/miruvor/internal/testing/etcdtest"
+	"github.com/miruvor/miruvor/internal/testing/etcdtest/cluster"
 )
 
 var (

@@ -1,4 +1,4 @@
-// Package conformance runs the scripts of internal/etcdtest at etcd itself, in
+// Package conformance runs the scripts of internal/testing/etcdtest at etcd itself, in
 // this process: to record its answers (bench/record), to see whether it would
 // give them again, and to compare Miruvor with it on sequences that nobody
 // recorded (its tests).
@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/miruvor/miruvor/bench/etcdstore"
-	"github.com/miruvor/miruvor/internal/etcdtest"
+	"github.com/miruvor/miruvor/internal/testing/etcdtest"
 )
 
 // quiet is long beside the tenth of a second after which etcd catches up what

@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/miruvor/miruvor/bench/cluster"
-	"github.com/miruvor/miruvor/internal/etcdflags"
+	"github.com/miruvor/miruvor/internal/server/etcdflags"
 )
 
 // TestFlags: miruvor etcd knows every flag of etcd's, with etcd's default, and no others.

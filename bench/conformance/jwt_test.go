@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/etcdtest"
-	"github.com/miruvor/miruvor/internal/etcdtest/cluster"
+	"github.com/miruvor/miruvor/internal/testing/etcdtest"
+	"github.com/miruvor/miruvor/internal/testing/etcdtest/cluster"
 )
 
 // TestJWT: with the same key, etcd and Miruvor take each other's tokens.

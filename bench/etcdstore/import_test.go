@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/miruvor/miruvor/bench/etcdstore"
-	"github.com/miruvor/miruvor/internal/etcdimport"
+	"github.com/miruvor/miruvor/internal/backup/etcdimport"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 )

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/bench/cluster"
-	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/api/httpclient"
 )
 
 // step is a change of the cluster: a node joins, or a command of miruvor is run.

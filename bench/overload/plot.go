@@ -6,7 +6,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/plot"
+	"github.com/miruvor/miruvor/internal/testing/plot"
 )
 
 // The plot has two panels, over the load in parts of what fits, on a logarithmic scale: what was

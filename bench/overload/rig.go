@@ -10,7 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/bench/cluster"
 	"github.com/miruvor/miruvor/bench/load"
-	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/api/httpclient"
 )
 
 // rig is the running cluster, and what loads and watches it.

@@ -1,4 +1,4 @@
-// Command record asks an etcd for the answers that internal/etcdtest compares
+// Command record asks an etcd for the answers that internal/testing/etcdtest compares
 // Miruvor's with, and writes them into its testdata.
 //
 //	cd bench && go run ./record               # everything
@@ -14,11 +14,11 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/bench/conformance"
-	"github.com/miruvor/miruvor/internal/etcdtest"
+	"github.com/miruvor/miruvor/internal/testing/etcdtest"
 )
 
 func main() {
-	dir := flag.String("dir", "../internal/etcdtest/testdata", "where the scripts are")
+	dir := flag.String("dir", "../internal/testing/etcdtest/testdata", "where the scripts are")
 	only := flag.String("only", "", "record only scripts with this in their path")
 	walks := flag.Int("walks", 2000, "how many random sequences to record")
 	flag.Parse()

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/miruvor/miruvor/bench/conformance"
-	"github.com/miruvor/miruvor/internal/etcdtest"
+	"github.com/miruvor/miruvor/internal/testing/etcdtest"
 )
 
 // A file of walks holds so many sequences; so many are recorded at once, each

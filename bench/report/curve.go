@@ -8,7 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/miruvor/miruvor/internal/plot"
+	"github.com/miruvor/miruvor/internal/testing/plot"
 )
 
 // Curve has comparisons that differ in a setting. All have the same systems and rows.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/miruvor/miruvor/internal/plot"
+	"github.com/miruvor/miruvor/internal/testing/plot"
 )
 
 // The plot is a grid: workloads down, metrics across. A cell has a bar for each system, as long as

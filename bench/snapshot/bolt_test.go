@@ -13,7 +13,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/miruvor/miruvor/internal/bolt"
+	"github.com/miruvor/miruvor/internal/backup/bolt"
 )
 
 const treeBucket = "key"

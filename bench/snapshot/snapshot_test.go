@@ -22,8 +22,8 @@ import (
 
 	"github.com/miruvor/miruvor/bench/etcdstore"
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/bolt"
-	"github.com/miruvor/miruvor/internal/etcdfile"
+	"github.com/miruvor/miruvor/internal/backup/bolt"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
 )

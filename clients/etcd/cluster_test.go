@@ -16,7 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/miruvor/miruvor/internal/processes"
+	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mvcc"
 )
 
 // node is the store behind a Guard.

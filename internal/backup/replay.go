@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/filesort"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
 // Replay makes a backup as of any revision between two backups. Give it the first of them

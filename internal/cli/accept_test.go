@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
-	"github.com/miruvor/miruvor/internal/portmux"
+	"github.com/miruvor/miruvor/internal/net/portmux"
 )
 
 // shortOfMemory is a listener whose first calls of Accept fail as Linux's do while the

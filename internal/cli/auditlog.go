@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/miruvor/miruvor/internal/nodelog"
+	"github.com/miruvor/miruvor/internal/server/nodelog"
 )
 
 // auditToStderr is the value of --audit-log for the log of the process.

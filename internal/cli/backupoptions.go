@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/miruvor/miruvor/internal/archive"
+	"github.com/miruvor/miruvor/internal/backup/archive"
 )
 
 // backupOptions say where and when the cluster writes its backups.

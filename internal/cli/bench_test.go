@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/bench"
-	"github.com/miruvor/miruvor/internal/httpapi"
+	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/cli/bench"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
-	"github.com/miruvor/miruvor/internal/kvjson"
 )
 
 // TestAnInterruptedBenchLeavesNothing: it deletes its own keys, and no others.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/certs"
+	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
 const certText = `Make the certificates of a cluster: an authority, and with it a certificate for

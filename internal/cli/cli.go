@@ -32,7 +32,7 @@ import (
 	"google.golang.org/grpc/grpclog"
 
 	"github.com/miruvor/miruvor/internal/node"
-	"github.com/miruvor/miruvor/internal/nodelog"
+	"github.com/miruvor/miruvor/internal/server/nodelog"
 )
 
 // Main runs the command of the process and returns its exit code.

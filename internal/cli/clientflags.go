@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/certs"
+	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
 // clientFlags are the TLS settings of a client command, with etcdctl's names.

@@ -12,16 +12,16 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/miruvor/miruvor/internal/api/dashboard"
+	"github.com/miruvor/miruvor/internal/api/etcdapi"
+	"github.com/miruvor/miruvor/internal/api/gateway"
+	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/certs"
-	"github.com/miruvor/miruvor/internal/dashboard"
-	"github.com/miruvor/miruvor/internal/etcdapi"
-	"github.com/miruvor/miruvor/internal/gateway"
-	"github.com/miruvor/miruvor/internal/grpcserver"
-	"github.com/miruvor/miruvor/internal/httpapi"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/net/grpcserver"
+	"github.com/miruvor/miruvor/internal/net/portmux"
 	"github.com/miruvor/miruvor/internal/node"
-	"github.com/miruvor/miruvor/internal/portmux"
 )
 
 // backend is the store behind the APIs: a node, or a store in another process.

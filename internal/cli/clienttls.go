@@ -11,8 +11,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/miruvor/miruvor/internal/certs"
-	"github.com/miruvor/miruvor/internal/portmux"
+	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/net/portmux"
 )
 
 // speakTLS enables TLS on the port, if the configuration has it. The certificates are

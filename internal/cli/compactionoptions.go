@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/control"
+	"github.com/miruvor/miruvor/internal/core/control"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/control"
+	"github.com/miruvor/miruvor/internal/core/control"
 )
 
 func TestAutoCompactionSettings(t *testing.T) {

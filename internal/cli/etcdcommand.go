@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/miruvor/miruvor/internal/etcdapi"
-	"github.com/miruvor/miruvor/internal/etcdflags"
+	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/server/etcdflags"
 )
 
 // etcdCommand is miruvor etcd: miruvor start with etcd's flags.

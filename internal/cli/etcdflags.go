@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/etcdapi"
+	"github.com/miruvor/miruvor/internal/api/etcdapi"
 )
 
 // etcdOptions are the settings of etcd's API. Names and defaults are etcd's.

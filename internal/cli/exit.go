@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 

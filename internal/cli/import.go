@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/miruvor/miruvor/internal/etcdimport"
+	"github.com/miruvor/miruvor/internal/backup/etcdimport"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/nodelog"
 	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/server/nodelog"
 )
 
 const importText = `Copy all keys and leases of an etcd, as of one revision, into the cluster that

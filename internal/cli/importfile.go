@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/miruvor/miruvor/internal/certs"
-	"github.com/miruvor/miruvor/internal/etcdapi"
-	"github.com/miruvor/miruvor/internal/grpcserver"
+	"github.com/miruvor/miruvor/internal/api/etcdapi"
+	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/net/grpcserver"
 	"github.com/miruvor/miruvor/internal/node"
 )
 

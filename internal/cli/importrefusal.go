@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"github.com/miruvor/miruvor/internal/certs"
+	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
 // refusalTimeout is how long to wait for a server to refuse a connection.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/certs"
+	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
 // TestSourceRefuses: an import reports wrong TLS settings before it starts.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/net/portmux"
 	"github.com/miruvor/miruvor/internal/notation"
-	"github.com/miruvor/miruvor/internal/portmux"
 )
 
 // listenAddress is an address for clients, or for metrics and health checks.

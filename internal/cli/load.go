@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/filesort"
-	"github.com/miruvor/miruvor/internal/pairfile"
+	"github.com/miruvor/miruvor/internal/cli/pairfile"
+	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
 type loadCommand struct {

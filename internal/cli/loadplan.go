@@ -6,9 +6,9 @@ import (
 	"hash/maphash"
 	"io"
 
+	"github.com/miruvor/miruvor/internal/cli/pairfile"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/notation"
-	"github.com/miruvor/miruvor/internal/pairfile"
 )
 
 // loadPlan is the summary of a file before any of it is written.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/httpapi"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/overview"
+	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // TestRolloutPlan goes to three pods, from nodes that are ready (r) or down (-).

@@ -6,8 +6,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/httpclient"
-	"github.com/miruvor/miruvor/internal/overview"
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // A node that is cut off from the others does not list one that has joined since.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/httpapi"
-	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/kv/kvtest"

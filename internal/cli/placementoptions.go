@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/core/placement"
 )
 
 // placementOptions are the settings of placement: the node's zone, when lost nodes are

@@ -8,8 +8,8 @@ import (
 	"path"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/httpapi"
-	"github.com/miruvor/miruvor/internal/portmux"
+	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/net/portmux"
 )
 
 // probePaths are the paths on the port of --metrics. They change nothing and show no

@@ -14,7 +14,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
-	"github.com/miruvor/miruvor/internal/portmux"
+	"github.com/miruvor/miruvor/internal/net/portmux"
 )
 
 // leisurelyBackend answers ranges slowly, and stops when the client leaves.

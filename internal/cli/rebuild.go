@@ -12,7 +12,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
-	"github.com/miruvor/miruvor/internal/overview"
+	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 const rebuildText = `Replace the damaged data of a stopped node with a copy from the other nodes.

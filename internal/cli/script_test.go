@@ -28,14 +28,14 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/httpapi"
-	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
-	"github.com/miruvor/miruvor/internal/placement"
 	"github.com/miruvor/miruvor/internal/storage"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 var update = flag.Bool("update", false, "write the golden texts of scripts anew")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/nodelog"
+	"github.com/miruvor/miruvor/internal/server/nodelog"
 )
 
 // open redirects the standard error of cmd to a server log that never blocks: a slow or

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/httpclient"
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kvjson"
-	"github.com/miruvor/miruvor/internal/overview"
+	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // borderChange is a command that makes a border between shards, or removes one. Asking again

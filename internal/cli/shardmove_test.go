@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/httpapi"
+	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
-	"github.com/miruvor/miruvor/internal/kvjson"
-	"github.com/miruvor/miruvor/internal/overview"
+	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // viewWith returns a cluster of n1 and n2 with the system shard and one other, which are on

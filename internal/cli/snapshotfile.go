@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/etcdfile"
-	"github.com/miruvor/miruvor/internal/filesort"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
 // snapshotJSON is the JSON form of a snapshot of etcd.

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/miruvor/miruvor/internal/backup"
-	"github.com/miruvor/miruvor/internal/etcdfile"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 )
 
 // spool is a backup from a pipe. A restore reads it twice, so at the first read it is

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/miruvor/miruvor/internal/node/overview"
 	"github.com/miruvor/miruvor/internal/notation"
-	"github.com/miruvor/miruvor/internal/overview"
 )
 
 // shardsListedMax is the maximum number of shards that are listed by default.

@@ -1,6 +1,6 @@
 package cli
 
-import "github.com/miruvor/miruvor/internal/overview"
+import "github.com/miruvor/miruvor/internal/node/overview"
 
 // topology is the merged state of a cluster, with the answer of each node.
 type topology struct {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/overview"
+	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // absent says which nodes are not connected to this one, of those for which among is true. It

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/certs"
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/lifecycle"
-	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
 // restartAt restarts a node at another address, and waits until it serves.

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/lifecycle"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // laggingNode is a node that gets the leader's map only by asking for it.

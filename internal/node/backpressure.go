@@ -3,8 +3,8 @@ package node
 import (
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // Limits for the bytes that wait for the node's log, over all shards. From

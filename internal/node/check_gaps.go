@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/raftlog"
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
 // checkGaps looks for entries between the spans of the shards, where there must be

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // progress counts the bytes that a check has read. A check reads the log once and the

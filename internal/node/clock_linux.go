@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
 // readClock reads CLOCK_BOOTTIME. Unlike Go's monotonic clock, it also runs while the

@@ -5,7 +5,7 @@ package node
 import (
 	"time"
 
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
 var clockStart = time.Now()

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
-	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // BenchmarkPutBesideASweep puts keys, 8 at a time, on a node that has a hundred and

@@ -3,7 +3,7 @@ package node
 import (
 	"runtime"
 
-	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // cpus is the number of CPUs that the process may use, or GOMAXPROCS of the environment. It is

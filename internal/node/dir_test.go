@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/member"
+	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/storage"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/miruvor/miruvor/internal/faultfs"
 	"github.com/miruvor/miruvor/internal/storage"
+	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
 
 // TestFailedSyncs fails a sync of some file, perhaps another one in the next process,

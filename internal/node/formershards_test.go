@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // TestReadyAfterShardHasMovedAway: n1 returns empty while its shard moves to n4. The shard would

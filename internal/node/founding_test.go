@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
 // startEmptyAsking starts a node with an empty directory. It asks some nodes to let it join, and

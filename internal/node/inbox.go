@@ -4,10 +4,10 @@ import (
 	"runtime"
 	"sync"
 
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/replica"
-	"github.com/miruvor/miruvor/internal/wire"
-	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // event is an input of a worker. One of its fields is set, or none for just a pass.

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/member"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/lifecycle"
-	"github.com/miruvor/miruvor/internal/member"
-	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/transport"
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/net/transport"
 )
 
 // askToJoin asks one member after the other, and passes the result to the machine.

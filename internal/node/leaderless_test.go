@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // A node without a leader knows that a write did not happen, and where the other copies are.

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
-	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // chosenIDBits is the size of the IDs chosen here: a JSON number holds them exactly.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // behindMax is the timeout for the linearizable read that follows a serializable one if

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // Each node leads, is asked to remove itself, and is stopped as soon as it has answered.

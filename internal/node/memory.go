@@ -3,11 +3,11 @@ package node
 import (
 	"cmp"
 
-	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/storage"
-	"github.com/miruvor/miruvor/internal/watch"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
 // Shares of a node's memory (Upkeep.MemoryBytes): a tenth for the engine's cache, a

@@ -3,7 +3,7 @@ package node
 import (
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // TestEngineKeepsToItsShare: the engine's memory and the garbage collector's limit fit

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"context"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // MergeShard implements kv.NodeAdmin.

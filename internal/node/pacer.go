@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/transport"
+	"github.com/miruvor/miruvor/internal/net/transport"
 )
 
 // pacer limits the bytes a second of all snapshots that the node sends.

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/transport"
+	"github.com/miruvor/miruvor/internal/net/transport"
 )
 
 // pairsOf yields so many pairs of a KiB.

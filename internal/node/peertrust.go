@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/certs"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
 // authorizePeer decides whether a certificate allows what a hello asks for. One authority may

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // setAside stops a node and sets its directory aside.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/lifecycle"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // holdsAll reports whether there is a replica here of each shard that should have one.

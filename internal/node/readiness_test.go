@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // TestReadyWithShardsOfSplits: a node that returns empty is ready only with all its shards, also

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // rebalancer moves replicas between nodes: away from nodes that are lost, and so that

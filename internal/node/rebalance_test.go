@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // awaitShares waits until the nodes' numbers of copies and leaderships, as the leaders

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // The leases of TestRecoveryRepairsLeases, by what the system shard loses of them.

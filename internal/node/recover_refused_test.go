@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/miruvor/miruvor/internal/recovery"
+	"github.com/miruvor/miruvor/internal/core/recovery"
 )
 
 func TestRefusedRecoveryWithoutSystemShard(t *testing.T) {

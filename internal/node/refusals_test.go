@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/lifecycle"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // awaitFailure waits for the failure of a node, and returns it.

@@ -11,11 +11,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/member"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/lifecycle"
-	"github.com/miruvor/miruvor/internal/member"
-	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // restartAs restarts a node with a name, and waits until its directory has that.

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/worker"
+	"github.com/miruvor/miruvor/internal/core/worker"
 )
 
 // The time of the loss stays while elections fail, and a new node has lost no leader.

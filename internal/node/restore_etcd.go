@@ -7,11 +7,11 @@ import (
 	"fmt"
 
 	"github.com/miruvor/miruvor/internal/backup"
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/etcdfile"
-	"github.com/miruvor/miruvor/internal/filesort"
-	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
 // etcdVersions has the versions of an etcd snapshot. The snapshot has them by revision;

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
 // roughClock tells the time of the node's clock without a system call, for the deadlines of

@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // raced is a node of a cluster of two whose system shard takes every map. If lose is set, another

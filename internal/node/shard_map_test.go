@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // TestOldShardMap: a node whose shard map is behind asks the wrong shard, is refused,

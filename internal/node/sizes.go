@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/engine"
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mvcc"
-	"github.com/miruvor/miruvor/internal/wire"
-	"github.com/miruvor/miruvor/internal/worker"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // shardSizes has the sizes of this node's shards on disk, and their requests a second.

@@ -9,13 +9,13 @@ import (
 	"math"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/keyspace"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/replica"
-	"github.com/miruvor/miruvor/internal/transport"
-	"github.com/miruvor/miruvor/internal/wire"
-	"github.com/miruvor/miruvor/internal/worker"
+	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // snapshotSender sends snapshots to other nodes. It limits their number and their rate.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/transport"
+	"github.com/miruvor/miruvor/internal/net/transport"
 )
 
 const (

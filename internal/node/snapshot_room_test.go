@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/transport"
+	"github.com/miruvor/miruvor/internal/net/transport"
 )
 
 func TestSnapshotEndsBeforeTheReserve(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/wire"
-	"github.com/miruvor/miruvor/internal/worker"
 )
 
 // TestStatuses: each node returns the status of all nodes, also while one hangs, and

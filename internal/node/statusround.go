@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kvjson"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // statusRound asks all nodes for their status. Callers that come meanwhile share its

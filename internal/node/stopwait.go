@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"github.com/miruvor/miruvor/internal/placement"
+	"github.com/miruvor/miruvor/internal/core/placement"
 )
 
 // AskToStop returns nil if the node may stop now (placement.Safety.MayStop), or else the reason.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/raftlog"
 	"github.com/miruvor/miruvor/internal/storage"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
 // stores are the log and the engine of a node.

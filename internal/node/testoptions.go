@@ -5,10 +5,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/watch"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/replica"
-	"github.com/miruvor/miruvor/internal/watch"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // testHooks are settings for tests. Zero fields are the defaults.
@@ -37,7 +37,7 @@ type testHooks struct {
 // TestOptions are for tests in other packages and the processes that they start. Zero
 // fields are the defaults.
 type TestOptions struct {
-	// Files is the file system of the directory (internal/faultfs).
+	// Files is the file system of the directory (internal/testing/faultfs).
 	Files vfs.FS
 	// Clock never goes back. It is read from any goroutine.
 	Clock func() wire.Instant

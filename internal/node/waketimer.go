@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
 // wakeTimer wakes the goroutine of a state machine between two ticks.

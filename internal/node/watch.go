@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/watch"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/watch"
-	"github.com/miruvor/miruvor/internal/wire"
 )
 
 // Watch implements kv.Store.

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/mvcc"
-	"github.com/miruvor/miruvor/internal/watch"
 )
 
 // eightShards splits the keys that randomWrite makes.

@@ -3,7 +3,7 @@ package node
 import (
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/watch"
+	"github.com/miruvor/miruvor/internal/core/watch"
 )
 
 // watchQueue holds the deliveries of a stream that its receiver has not taken. Once it

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/watch"
 )
 
 // A queue returns deliveries in order, whatever is dropped in between.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/miruvor/miruvor/internal/engine"
 	"github.com/miruvor/miruvor/internal/storage"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // withEngine opens the engine of a node that does not run, and closes it after do. If the

@@ -2,7 +2,7 @@
 
 package storage
 
-import "github.com/miruvor/miruvor/internal/engine"
+import "github.com/miruvor/miruvor/internal/storage/engine"
 
 const hasRocksDB = false
 

@@ -3,8 +3,8 @@
 package storage
 
 import (
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/engine/rocksdb"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/engine/rocksdb"
 )
 
 const hasRocksDB = true

@@ -13,10 +13,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/miruvor/miruvor/internal/engine"
-	"github.com/miruvor/miruvor/internal/engine/memory"
-	"github.com/miruvor/miruvor/internal/engine/pebble"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/engine/memory"
+	"github.com/miruvor/miruvor/internal/storage/engine/pebble"
 )
 
 // Name is the name of a storage engine. Data directories have it in their node.json.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/mutant"
+	"github.com/miruvor/miruvor/internal/testing/mutant"
 )
 
 var mutationsFlag = flag.Bool("mutations", false, "compile each deliberate bug, and hunt it")
@@ -42,7 +42,7 @@ var mutations = map[string]struct{ file, old, new, want string }{
 // tools/mutants gives, the seeds must find each.
 func TestMutations(t *testing.T) {
 	for name, m := range mutations {
-		patch := mutant.Patch{File: "internal/lifecycle/" + m.file, Old: m.old, New: m.new}
+		patch := mutant.Patch{File: "internal/core/lifecycle/" + m.file, Old: m.old, New: m.new}
 		if _, err := patch.Apply("../..", nil); err != nil {
 			t.Errorf("%s: %v", name, err)
 		} else if *mutationsFlag && !strings.Contains(hunt(t, patch), m.want) {

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/placement"
 )
 
 // procedures are what the operator does to a whole cluster. Each reports whether it was possible.

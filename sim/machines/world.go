@@ -8,7 +8,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/wire"
+	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
 // world is one run.

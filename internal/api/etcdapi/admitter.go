@@ -1,0 +1,159 @@
+package etcdapi
+
+import (
+	"context"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/grpcserver"
+)
+
+// leaderlessMax is the number of election timeouts without a leader after which the
+// streams end that require one.
+const leaderlessMax = 3
+
+// admitter admits or refuses each call when its header has arrived. It also ends
+// streams: when the server drains, or when there is no leader and their clients require
+// one.
+type admitter struct {
+	maint    kv.Maintainer
+	limiters *limiters
+	draining context.Context
+	// electionTimeout is about how long an election takes.
+	electionTimeout time.Duration
+
+	mu sync.Mutex
+	// open are the open streams. While any of them requires a leader, timer calls
+	// checkLeader. leaderless counts its calls in a row without a leader.
+	open       map[*openStream]bool
+	timer      *time.Timer
+	leaderless int
+}
+
+// openStream is a stream that the admitter can end.
+type openStream struct {
+	end context.CancelCauseFunc
+	// requiresLeader says that its client has set the metadata hasleader.
+	requiresLeader bool
+	// endless says that it would not end by itself while the server drains.
+	endless bool
+}
+
+func newAdmitter(
+	maint kv.Maintainer, limiters *limiters, draining context.Context, election time.Duration,
+) *admitter {
+	g := &admitter{
+		maint: maint, limiters: limiters, draining: draining, electionTimeout: election,
+		open: map[*openStream]bool{},
+	}
+	context.AfterFunc(draining, func() { g.endEndless(rpctypes.ErrGRPCStopped) })
+	return g
+}
+
+var _ grpcserver.Admitter = (*admitter)(nil)
+
+// Admit implements grpcserver.Admitter.
+func (g *admitter) Admit(method string, md metadata.MD) (grpcserver.Slot, error) {
+	if err := g.check(md); err != nil {
+		return nil, err
+	}
+	limiter := g.limiters.forMethod(method)
+	if limiter == nil {
+		return &g.limiters.others, g.limiters.others.admit()
+	}
+	return admitAt(limiter)
+}
+
+// check checks the metadata of a call: the client's version, and whether it requires a
+// leader.
+func (g *admitter) check(md metadata.MD) error {
+	version := md[rpctypes.MetadataClientAPIVersionKey]
+	if len(version) > 0 && !utf8.ValidString(version[0]) {
+		return rpctypes.ErrGRPCInvalidClientAPIVersion
+	}
+	if requiresLeader(md[rpctypes.MetadataRequireLeaderKey]) && g.lacksLeader() {
+		return rpctypes.ErrGRPCNoLeader
+	}
+	return nil
+}
+
+// lacksLeader reports whether there is no leader, and that is no planned transfer any more. Those
+// are frequent while copies move, and Kubernetes lists all keys anew if a watch is refused.
+func (g *admitter) lacksLeader() bool {
+	st := g.maint.Standing()
+	return st.Leader == 0 && time.Since(st.LeaderLostAt) >= g.electionTimeout
+}
+
+// requiresLeader reports whether the values of the metadata hasleader require one.
+func requiresLeader(values []string) bool {
+	return len(values) > 0 && values[0] == rpctypes.MetadataHasLeader
+}
+
+// trackStream returns a context for a stream. It ends when the server drains, if the stream is
+// endless, or, if the client requires a leader, when there was none for too long. The caller has to
+// call release.
+func (g *admitter) trackStream(
+	ctx context.Context, endless bool,
+) (_ context.Context, release func()) {
+	ctx, end := context.WithCancelCause(ctx)
+	s := &openStream{end: end, endless: endless, requiresLeader: requiresLeader(
+		metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey),
+	)}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.open[s] = true
+	if endless && g.draining.Err() != nil {
+		end(rpctypes.ErrGRPCStopped)
+	}
+	if s.requiresLeader && g.timer == nil {
+		g.leaderless = 0
+		g.timer = time.AfterFunc(g.electionTimeout, g.checkLeader)
+	}
+	return ctx, func() {
+		end(nil)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.open, s)
+	}
+}
+
+func (g *admitter) endEndless(reason error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for s := range g.open {
+		if s.endless {
+			s.end(reason)
+		}
+	}
+}
+
+// checkLeader ends the streams that require a leader, if there was none for too long.
+// It runs again as long as there are such streams.
+func (g *admitter) checkLeader() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.leaderless++
+	if g.maint.Standing().Leader != 0 {
+		g.leaderless = 0
+	}
+	anyRequires := false
+	for s := range g.open {
+		if !s.requiresLeader {
+			continue
+		}
+		anyRequires = true
+		if g.leaderless >= leaderlessMax {
+			s.end(rpctypes.ErrGRPCNoLeader)
+		}
+	}
+	if !anyRequires {
+		g.timer = nil
+		return
+	}
+	g.timer.Reset(g.electionTimeout)
+}

@@ -1,0 +1,51 @@
+package etcdapi
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/net/grpcserver"
+)
+
+// ServerOptions configure NewServer. Zero fields get etcd's defaults.
+type ServerOptions struct {
+	// StreamsMax limits the open requests and streams of a connection; 0 is no limit.
+	StreamsMax uint32
+	// KeepaliveMinTime is the shortest time between two pings of a client. A client
+	// that pings more often is disconnected.
+	KeepaliveMinTime time.Duration
+	// KeepaliveInterval is the time without a frame before a client is pinged,
+	// KeepaliveTimeout the time that it has to answer.
+	KeepaliveInterval, KeepaliveTimeout time.Duration
+	// ConnContext is passed on in grpcserver.Options.
+	ConnContext func(context.Context, net.Conn) context.Context
+}
+
+const (
+	// messageOverheadBytes is the most that a message may have beyond its keys and
+	// values.
+	messageOverheadBytes = 512 << 10
+)
+
+// NewServer makes a server with all services. The caller has to call Serve and Stop.
+func (a *API) NewServer(opts ServerOptions) *grpcserver.Server {
+	admitter := newAdmitter(a.maint, a.limiters, a.draining, a.electionTimeout)
+	server := grpcserver.New(grpcserver.Options{
+		Codec:           codec{traffic: &a.metrics.etcds.traffic},
+		MessageBytesMax: a.limits.RequestBytesMax + messageOverheadBytes,
+		StreamsMax:      opts.StreamsMax,
+		Keepalive: grpcserver.Keepalive{
+			MinTime: opts.KeepaliveMinTime, Interval: opts.KeepaliveInterval,
+			Timeout: opts.KeepaliveTimeout,
+		},
+		Admitter:    admitter,
+		ConnContext: opts.ConnContext,
+	})
+	wrapped := middleware{
+		Server: server, log: a.log, metrics: a.metrics, admitter: admitter, users: a.users,
+	}
+	a.Register(wrapped)
+	registerReflection(wrapped)
+	return server
+}

@@ -1,0 +1,139 @@
+package etcdapi
+
+import (
+	"cmp"
+	"context"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/admission"
+)
+
+// kvServer is etcd's KV service. Its handlers return replies, not etcd's messages. So
+// kvDescription registers them, and they don't implement pb.KVServer.
+type kvServer struct {
+	pb.UnimplementedKVServer
+	api *API
+}
+
+// kvDescription returns etcd's description of the KV service, with the handlers of
+// kvServer.
+func kvDescription() *grpc.ServiceDesc {
+	desc := pb.KV_ServiceDesc
+	desc.Methods = []grpc.MethodDesc{
+		{MethodName: "Range", Handler: handler((*kvServer).get)},
+		{MethodName: "Put", Handler: handler((*kvServer).put)},
+		{MethodName: "DeleteRange", Handler: handler((*kvServer).delete)},
+		{MethodName: "Txn", Handler: handler((*kvServer).txn)},
+		{MethodName: "Compact", Handler: handler((*kvServer).compact)},
+	}
+	return &desc
+}
+
+// handler makes a gRPC handler of a method.
+func handler[Request any](
+	call func(*kvServer, context.Context, *Request) (reply, error),
+) grpc.MethodHandler {
+	return func(
+		srv any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor,
+	) (any, error) {
+		r := new(Request)
+		if err := decode(r); err != nil {
+			return nil, err
+		}
+		return call(srv.(*kvServer), ctx, r)
+	}
+}
+
+// get reads a key or a range of them.
+func (s *kvServer) get(ctx context.Context, r *pb.RangeRequest) (reply, error) {
+	if err := checkRange(r); err != nil {
+		return nil, err
+	}
+	few := len(r.RangeEnd) == 0 || r.CountOnly || admission.IsShort(r.Limit)
+	if err := s.api.limiters.waiters.AwaitPort(ctx, few); err != nil {
+		return nil, toEtcdError(err)
+	}
+	var (
+		req  = rangeRequest(r)
+		read kv.RangeResponse
+		err  error
+	)
+	switch waiters := s.api.limiters.waiters; {
+	case len(r.RangeEnd) == 0:
+		read, err = s.api.store.Range(ctx, req)
+	case selects(r):
+		read, err = s.api.readSelection(waiters.ForList(ctx, r.Limit), r, &req)
+	default:
+		read, err = s.api.readAll(waiters.ForList(ctx, r.Limit), &req)
+	}
+	if err != nil {
+		return nil, toEtcdError(err)
+	}
+	applyRangeOptions(r, &read)
+	return &rangeReply{replyHeader: s.api.replyHeader(read.Revision), read: read}, nil
+}
+
+// put sets a key.
+func (s *kvServer) put(ctx context.Context, r *pb.PutRequest) (reply, error) {
+	if err := checkPut(r); err != nil {
+		return nil, err
+	}
+	var lone struct {
+		put kv.PutRequest
+		ops [1]kv.Op
+	}
+	lone.put = putRequest(r)
+	lone.ops[0].Put = &lone.put
+	resp, err := s.api.store.Txn(ctx, kv.TxnRequest{Success: lone.ops[:]})
+	if err != nil {
+		return nil, toEtcdError(err)
+	}
+	return &putReply{
+		replyHeader: s.api.replyHeader(resp.Revision), prev: resp.Results[0].Put.Prev,
+	}, nil
+}
+
+// delete deletes a key or a range of them.
+func (s *kvServer) delete(ctx context.Context, r *pb.DeleteRangeRequest) (reply, error) {
+	if err := checkDelete(r); err != nil {
+		return nil, err
+	}
+	resp, err := kv.Delete(ctx, s.api.store, deleteRequest(r))
+	if err != nil {
+		return nil, toEtcdError(err)
+	}
+	return &deleteReply{
+		replyHeader: s.api.replyHeader(resp.Revision), deleted: *resp.Results[0].Delete,
+	}, nil
+}
+
+// txn runs a transaction.
+func (s *kvServer) txn(ctx context.Context, r *pb.TxnRequest) (reply, error) {
+	if err := checkTxn(r, s.api.limits.OpsMax); err != nil {
+		return nil, err
+	}
+	req, err := txnRequest(r)
+	if err != nil {
+		return nil, toEtcdError(err)
+	}
+	resp, err := s.api.store.Txn(ctx, req)
+	if err != nil {
+		// As in etcd, duplicate keys are reported before missing permissions.
+		return nil, toEtcdError(cmp.Or(req.CheckDuplicates(), err))
+	}
+	return &txnReply{replyHeader: s.api.replyHeader(resp.Revision), request: r, resp: resp}, nil
+}
+
+// compact removes the history below a revision. Once it has returned, reads and watches
+// below that fail. The disk space is freed in the background, and the option Physical
+// does not wait for it.
+func (s *kvServer) compact(ctx context.Context, r *pb.CompactionRequest) (reply, error) {
+	rev, err := s.api.store.Compact(ctx, kv.Revision(r.Revision))
+	if err != nil {
+		return nil, toEtcdError(err)
+	}
+	return s.api.replyHeader(rev), nil
+}

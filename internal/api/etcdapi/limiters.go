@@ -1,0 +1,118 @@
+package etcdapi
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+
+	"github.com/miruvor/miruvor/internal/net/grpcserver"
+	"github.com/miruvor/miruvor/internal/node/admission"
+)
+
+// limiters limit the calls in progress. Reads and writes are limited separately, so
+// that a flood of one kind does not block the other. All other calls (renewals of
+// leases, watches, maintenance) are cheap or have to work under any load. They are only
+// counted.
+type limiters struct {
+	reads, writes *admission.Port
+	others        callCounter
+	long          longRanges
+	waiters       *admission.Waiters
+	// oldRenewals has a token for each renewal that no longer takes a slot of its stream.
+	oldRenewals chan struct{}
+}
+
+// othersMax is more than all watch streams of a node (package watch) with as many other
+// streams.
+const othersMax = 32 << 10
+
+// targetPart: under overload a request takes at most this part of its timeout here.
+const targetPart = 10
+
+func newLimiters(
+	draining context.Context, requestTimeout time.Duration, longRangeBytes int64,
+) *limiters {
+	target := requestTimeout / targetPart
+	l := &limiters{
+		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
+		writes: admission.NewPort(admission.WriteBytes, target, time.Now),
+		long:   longRanges{bytesMax: longRangeBytes},
+
+		oldRenewals: make(chan struct{}, oldRenewalsMax),
+	}
+	l.waiters = admission.NewWaiters(draining, l.reads.Limiter().Bytes, requestTimeout)
+	return l
+}
+
+// forMethod returns the limiter for a method, nil if it is among the others.
+func (r *limiters) forMethod(method string) *admission.Port {
+	switch method {
+	case "/etcdserverpb.KV/Range":
+		return r.reads
+	case "/etcdserverpb.KV/Put", "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn",
+		"/etcdserverpb.Lease/LeaseGrant":
+		return r.writes
+	}
+	return nil
+}
+
+// admitAt admits a call, whose bytes are not known yet.
+func admitAt(port *admission.Port) (grpcserver.Slot, error) {
+	arrivals := port.Admit(0)
+	if arrivals == nil {
+		return nil, rpctypes.ErrGRPCRequestTooManyRequests
+	}
+	return portSlot{arrivals}, nil
+}
+
+// portSlot is the grpcserver.Slot of a read or a write.
+type portSlot struct{ *admission.Arrivals }
+
+// Reserve implements grpcserver.Slot.
+func (s portSlot) Reserve(bytes int) error {
+	if !s.Arrivals.Reserve(bytes) {
+		return rpctypes.ErrGRPCRequestTooManyRequests
+	}
+	return nil
+}
+
+// Release implements grpcserver.Slot.
+func (s portSlot) Release(bytes int, code codes.Code) {
+	s.Arrivals.Release(bytes, isDone(code))
+}
+
+// callCounter limits the number of calls and ignores their bytes.
+type callCounter struct{ live atomic.Int64 }
+
+var _ grpcserver.Slot = (*callCounter)(nil)
+
+func (c *callCounter) admit() error {
+	if c.live.Add(1) > othersMax {
+		c.live.Add(-1)
+		return rpctypes.ErrGRPCRequestTooManyRequests
+	}
+	return nil
+}
+
+// Reserve implements grpcserver.Slot.
+func (c *callCounter) Reserve(int) error { return nil }
+
+// Charge implements grpcserver.Slot.
+func (c *callCounter) Charge(int) {}
+
+// Release implements grpcserver.Slot.
+func (c *callCounter) Release(int, codes.Code) { c.live.Add(-1) }
+
+// isDone reports whether a call with this code was finished in time, and so shows the
+// server's capacity.
+func isDone(code codes.Code) bool {
+	switch code {
+	case codes.ResourceExhausted, codes.Unavailable, codes.DeadlineExceeded, codes.Canceled,
+		codes.Internal:
+		return false
+	}
+	return true
+}

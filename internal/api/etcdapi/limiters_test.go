@@ -1,0 +1,44 @@
+package etcdapi
+
+import (
+	"errors"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+
+	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/net/grpcserver"
+)
+
+// TestOtherCallsAreBounded: the number of streams and waiting calls is bounded, and
+// they don't count for the limits of reads and writes.
+func TestOtherCallsAreBounded(t *testing.T) {
+	limiters := newLimiters(t.Context(), requestTimeoutDefault, 0)
+	g := newAdmitter(kvfake.New(), limiters, t.Context(), electionTimeoutDefault)
+	const watch, put = "/etcdserverpb.Watch/Watch", "/etcdserverpb.KV/Put"
+	var last grpcserver.Slot
+	for i := range othersMax {
+		slot, err := g.Admit(watch, nil)
+		if err != nil {
+			t.Fatalf("stream %d: %v", i, err)
+		}
+		last = slot
+	}
+	for range 2 {
+		for _, method := range []string{watch, "/v3lockpb.Lock/Lock"} {
+			if _, err := g.Admit(method, nil); !errors.Is(
+				err, rpctypes.ErrGRPCRequestTooManyRequests,
+			) {
+				t.Errorf("%s, one too many: %v", method, err)
+			}
+		}
+		if slot, err := g.Admit(put, nil); err != nil || slot == last {
+			t.Errorf("put: %v, with the slot of streams: %t", err, slot == last)
+		}
+		last.Release(0, codes.OK)
+		if _, err := g.Admit(watch, nil); err != nil {
+			t.Errorf("after one has ended: %v", err)
+		}
+	}
+}

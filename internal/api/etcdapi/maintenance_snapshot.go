@@ -1,0 +1,103 @@
+package etcdapi
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/storage/filesort"
+)
+
+// Snapshot sends a snapshot of the whole cluster at one revision, which is a database
+// of etcd with its SHA-256. It is written to a temporary file first: its first page
+// depends on all others.
+func (s *maintenanceServer) Snapshot(
+	_ *pb.SnapshotRequest, stream grpc.ServerStreamingServer[pb.SnapshotResponse],
+) error {
+	ctx := stream.Context()
+	if err := s.api.requireRoot(ctx, "take a snapshot"); err != nil {
+		return err
+	}
+	tables := &auth.Tables{}
+	if s.api.users != nil {
+		var err error
+		if tables, err = s.api.users.Tables(ctx, nil); err != nil {
+			return toEtcdError(err)
+		}
+	}
+	file, err := filesort.Temporary(s.api.snapshotDir)
+	if err != nil {
+		return toEtcdError(err)
+	}
+	defer filesort.Discard(file)
+	size, err := s.writeSnapshot(ctx, tables, file)
+	if err != nil {
+		return toEtcdError(err)
+	}
+	return toEtcdError(sendSnapshot(stream, file, size))
+}
+
+// writeSnapshot writes one snapshot at a time. They are sent at the same time: a client
+// that reads nothing holds up no other.
+func (s *maintenanceServer) writeSnapshot(
+	ctx context.Context, tables *auth.Tables, file *os.File,
+) (size int64, err error) {
+	select {
+	case s.snapshots <- struct{}{}:
+		defer func() { <-s.snapshots }()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	summary, err := etcdfile.Write(ctx, s.api.store, tables, file, etcdfile.Options{
+		Temp: s.api.snapshotDir, HasRoom: func() error { return s.hasRoom(ctx) },
+	})
+	return summary.Bytes, err
+}
+
+// snapshotReserveBytes are left on the disk in addition to what the node keeps free: it
+// would refuse writes.
+const snapshotReserveBytes = 256 << 20
+
+// hasRoom returns an error if a snapshot must not take more of the disk.
+func (s *maintenanceServer) hasRoom(ctx context.Context) error {
+	st, err := s.api.store.Status(ctx)
+	if err != nil || st.Storage.FreeBytes == 0 ||
+		st.Storage.FreeBytes-st.Storage.ReserveBytes > snapshotReserveBytes {
+		return err
+	}
+	return status.Errorf(codes.ResourceExhausted, "the disk of node %s has too little space: a "+
+		"snapshot is written there first, and takes up to twice the size of the data. Ask "+
+		"another node, or use miruvor backup, which needs no space there", st.Name)
+}
+
+// snapshotBlobBytes is the size of the part in each message, as in etcd.
+const snapshotBlobBytes = 32 << 10
+
+// sendSnapshot sends a file in parts, each with the number of bytes that are left.
+func sendSnapshot(
+	stream grpc.ServerStreamingServer[pb.SnapshotResponse], file *os.File, size int64,
+) error {
+	from := io.NewSectionReader(file, 0, size)
+	for left := size; left > 0; {
+		blob := make([]byte, min(left, snapshotBlobBytes)) // the stream owns it from then on
+		if _, err := io.ReadFull(from, blob); err != nil {
+			return errors.Join(err, errors.New("the temporary file of the snapshot"))
+		}
+		left -= int64(len(blob))
+		err := stream.Send(&pb.SnapshotResponse{
+			RemainingBytes: uint64(left), Blob: blob, Version: StorageVersion,
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,115 @@
+package etcdapi
+
+import (
+	"context"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/net/grpcserver"
+)
+
+// middleware wraps the handlers of all services that are registered with it. It counts
+// their responses, and turns a panic into an error. It costs less than interceptors,
+// since handlers are wrapped once and not for each call.
+type middleware struct {
+	*grpcserver.Server
+	log      *slog.Logger
+	metrics  *metrics
+	admitter *admitter
+	users    *auth.Keeper
+}
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (g middleware) RegisterService(desc *grpc.ServiceDesc, impl any) {
+	wrapped := *desc
+	wrapped.Methods = slices.Clone(desc.Methods)
+	for i, m := range desc.Methods {
+		name := desc.ServiceName + "/" + m.MethodName
+		wrapped.Methods[i].Handler = g.unary(name, m.Handler)
+	}
+	wrapped.Streams = slices.Clone(desc.Streams)
+	for i, s := range desc.Streams {
+		name := desc.ServiceName + "/" + s.StreamName
+		g.metrics.etcds.method(name, streamType(&s))
+		wrapped.Streams[i].Handler = g.stream(name, s.Handler)
+	}
+	g.Server.RegisterService(&wrapped, impl)
+}
+
+func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHandler {
+	tally, started := g.metrics.method(name), g.metrics.etcds.method(name, unary)
+	return func(
+		srv any, ctx context.Context, decode func(any) error, by grpc.UnaryServerInterceptor,
+	) (answer any, err error) {
+		started.Inc()
+		began := time.Now()
+		defer func() {
+			if reason := recover(); reason != nil {
+				answer, err = nil, g.panicked(name, reason)
+			}
+			tally.observe(err, time.Since(began))
+		}()
+		return handle(srv, withCredentials(ctx, g.users, false), decode, by)
+	}
+}
+
+// endsByItself has the streams that are one long answer. They go on while the server drains, as
+// other calls do: clients don't resume them.
+var endsByItself = map[string]bool{
+	"etcdserverpb.KV/RangeStream":       true,
+	"etcdserverpb.Maintenance/Snapshot": true,
+}
+
+func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHandler {
+	underWay, started := g.metrics.streams.WithLabelValues(name), g.metrics.etcds.started(name)
+	return func(srv any, stream grpc.ServerStream) (err error) {
+		started.Inc()
+		underWay.Inc()
+		defer func() {
+			underWay.Dec()
+			g.metrics.ended.WithLabelValues(name, codeOf(err).String()).Inc()
+		}()
+		ctx, release := g.admitter.trackStream(
+			withCredentials(stream.Context(), g.users, true), !endsByItself[name])
+		defer release()
+		// A handler that waits for its client only wakes when the stream has ended. So
+		// it may run on after this function has returned.
+		ended := make(chan error, 1)
+		go func() {
+			defer func() {
+				if reason := recover(); reason != nil {
+					ended <- g.panicked(name, reason)
+				}
+			}()
+			ended <- handle(srv, &endedStream{stream, ctx})
+		}()
+		select {
+		case err := <-ended:
+			return err
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// endedStream is a stream whose context may end earlier.
+type endedStream struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+// Context implements grpc.ServerStream.
+func (s *endedStream) Context() context.Context { return s.ctx }
+
+func (g middleware) panicked(name string, reason any) error {
+	g.log.Error("a handler panicked", "method", name, "reason", reason,
+		"stack", string(debug.Stack()))
+	return status.Error(codes.Internal, "etcdserver: internal error")
+}

@@ -1,0 +1,149 @@
+package etcdapi
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+	"google.golang.org/grpc"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/admission"
+)
+
+// Options configure New. Store and Maintainer are required.
+type Options struct {
+	// Store and Maintainer check what callers may do, by the rules of Users.
+	Store      kv.Store
+	Maintainer kv.Maintainer
+	// Nodes adds and removes members, after the same check. Without it they can't
+	// change.
+	Nodes kv.NodeAdmin
+	// RefreshMap makes the store's Status list the nodes that the cluster has by now. Nil if it
+	// always does.
+	RefreshMap func(context.Context) error
+	// Users has the users and roles. Without it there are none, and they can't be
+	// changed.
+	Users *auth.Keeper
+	// Logger gets errors of the server. Nil discards them.
+	Logger *slog.Logger
+	// Registry gets the metrics; nil makes a new one.
+	Registry *prometheus.Registry
+	// Limits are checked before the store gets a request. They should be the store's.
+	// Zero is kv.DefaultLimits.
+	Limits kv.Limits
+	// RequestTimeout bounds requests that the services make themselves; 0 is 5 s. For
+	// the calls of KV and Lease, the store has the timeout.
+	RequestTimeout time.Duration
+	// ElectionTimeout is about how long an election takes; 0 is 1 s. Streams that
+	// require a leader end after three times that without one.
+	ElectionTimeout time.Duration
+	// ProgressInterval is how often a watch without events gets a progress
+	// notification, if it asked for them; 0 is etcd's 10 minutes.
+	ProgressInterval time.Duration
+	// PeersSpeakTLS says that the nodes speak TLS with each other; MemberList shows it.
+	PeersSpeakTLS bool
+	// SnapshotDir is the directory for snapshots until they are sent. Empty is the
+	// system's directory for temporary files.
+	SnapshotDir string
+	// LongRangeBytes limits the memory for responses to long ranges; 0 is no limit.
+	LongRangeBytes int64
+}
+
+const (
+	requestTimeoutDefault   = 5 * time.Second
+	electionTimeoutDefault  = time.Second
+	progressIntervalDefault = 10 * time.Minute
+)
+
+// API has the services of one store.
+type API struct {
+	store            kv.Store
+	maint            kv.Maintainer
+	users            *auth.Keeper
+	log              *slog.Logger
+	limits           kv.Limits
+	requestTimeout   time.Duration
+	electionTimeout  time.Duration
+	progressInterval time.Duration
+	snapshotDir      string
+	cluster          *clusterServer
+	metrics          *metrics
+	events           sharedEvents
+	limiters         *limiters
+	// draining ends when Drain calls drain.
+	draining context.Context
+	drain    context.CancelFunc
+}
+
+// New makes the services.
+func New(opts Options) *API {
+	if opts.Logger == nil {
+		opts.Logger = slog.New(slog.DiscardHandler)
+	}
+	if opts.Limits == (kv.Limits{}) {
+		opts.Limits = kv.DefaultLimits
+	}
+	if opts.RequestTimeout == 0 {
+		opts.RequestTimeout = requestTimeoutDefault
+	}
+	if opts.ElectionTimeout == 0 {
+		opts.ElectionTimeout = electionTimeoutDefault
+	}
+	if opts.Registry == nil {
+		opts.Registry = prometheus.NewRegistry()
+	}
+	if opts.ProgressInterval == 0 {
+		opts.ProgressInterval = progressIntervalDefault
+	}
+	a := &API{
+		store: opts.Store, maint: opts.Maintainer, users: opts.Users, log: opts.Logger,
+		limits:         opts.Limits,
+		requestTimeout: opts.RequestTimeout, electionTimeout: opts.ElectionTimeout,
+		progressInterval: max(opts.ProgressInterval, progressIntervalMin),
+		snapshotDir:      opts.SnapshotDir,
+		metrics:          newMetrics(opts.Registry),
+	}
+	a.draining, a.drain = context.WithCancel(context.Background())
+	a.limiters = newLimiters(a.draining, opts.RequestTimeout, opts.LongRangeBytes)
+	a.cluster = &clusterServer{
+		api: a, nodes: opts.Nodes, refreshMap: opts.RefreshMap, peersSpeakTLS: opts.PeersSpeakTLS,
+	}
+	opts.Registry.MustRegister(admission.NewCollector("grpc",
+		a.limiters.reads.Limiter(), a.limiters.writes.Limiter()))
+	return a
+}
+
+// Register adds all services to a server.
+func (a *API) Register(r grpc.ServiceRegistrar) {
+	r.RegisterService(kvDescription(), &kvServer{api: a})
+	pb.RegisterLeaseServer(r, &leaseServer{api: a})
+	pb.RegisterWatchServer(r, &watchServer{api: a})
+	pb.RegisterClusterServer(r, a.cluster)
+	pb.RegisterMaintenanceServer(r, &maintenanceServer{
+		api: a, snapshots: make(chan struct{}, 1),
+	})
+	if a.users != nil {
+		pb.RegisterAuthServer(r, &authServer{api: a})
+	} else {
+		pb.RegisterAuthServer(r, pb.UnimplementedAuthServer{})
+	}
+	v3lockpb.RegisterLockServer(r, &lockServer{api: a})
+	v3electionpb.RegisterElectionServer(r, &electionServer{api: a})
+	healthpb.RegisterHealthServer(r, &healthServer{api: a})
+}
+
+// header returns the header of a response at a revision.
+func (a *API) header(rev kv.Revision) *pb.ResponseHeader {
+	s := a.maint.Standing()
+	return &pb.ResponseHeader{
+		ClusterId: uint64(s.Cluster), MemberId: uint64(s.Node),
+		Revision: int64(rev), RaftTerm: s.Term,
+	}
+}

@@ -1,0 +1,105 @@
+package gateway
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+)
+
+// boundedJSON is etcd's form of JSON with a bound for each message that is
+// read.
+type boundedJSON struct {
+	runtime.HTTPBodyMarshaler
+	messageBytesMax int
+}
+
+func newJSON(messageBytesMax int) *boundedJSON {
+	form := &runtime.JSONPb{
+		MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
+		UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
+	}
+	return &boundedJSON{runtime.HTTPBodyMarshaler{Marshaler: form}, messageBytesMax}
+}
+
+// NewDecoder implements runtime.Marshaler.
+func (j *boundedJSON) NewDecoder(r io.Reader) runtime.Decoder {
+	bounded := &boundedReader{r: r}
+	decoder := j.HTTPBodyMarshaler.NewDecoder(bounded)
+	return runtime.DecoderFunc(func(v any) error {
+		bounded.left = j.messageBytesMax
+		return readable(decoder.Decode(v))
+	})
+}
+
+// misfit matches protojson's error about a field. The space behind "proto:" may be another
+// one with each build.
+var misfit = regexp.MustCompile(
+	`^proto:\s*\x{a0}?\(line (\d+):(\d+)\): invalid value for (\w+) field (\w+): (.*)$`)
+
+// fieldTypes describes the JSON types of fields.
+var fieldTypes = map[string]string{
+	"bytes": "base64", "string": "a string", "bool": "true or false",
+	"int64": "a whole number", "int32": "a whole number",
+	"uint64": "a whole number from 0", "uint32": "a whole number from 0",
+}
+
+// readable describes an error in a message in terms of JSON, not of Go's parsers.
+func readable(err error) error {
+	var syntax *json.SyntaxError
+	switch {
+	case err == nil || errors.Is(err, io.EOF):
+		return err // which ends a stream
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("the body ends in the middle of its JSON")
+	case errors.As(err, &syntax):
+		return fmt.Errorf("byte %d of the body is not JSON: %s", syntax.Offset,
+			kvjson.SyntaxReason(syntax))
+	}
+	if m := misfit.FindStringSubmatch(err.Error()); m != nil && fieldTypes[m[3]] != "" {
+		return fmt.Errorf("%s is %s, it must be %s (line %s, column %s)",
+			m[4], m[5], fieldTypes[m[3]], m[1], m[2])
+	}
+	return err
+}
+
+// boundedReader reads no more than left, and passes over a byte order mark in front.
+type boundedReader struct {
+	r     io.Reader
+	left  int
+	begun bool
+}
+
+// mark is the byte order mark that some editors begin a file with.
+var mark = []byte("\ufeff")
+
+var errMessageTooLarge = errors.New(rpctypes.ErrorDesc(rpctypes.ErrGRPCRequestTooLarge))
+
+// Read implements io.Reader.
+func (b *boundedReader) Read(p []byte) (int, error) {
+	if b.left <= 0 {
+		return 0, errMessageTooLarge
+	}
+	p = p[:min(len(p), b.left)]
+	n, err := b.r.Read(p)
+	if !b.begun && n > 0 {
+		b.begun = true
+		for n < len(mark) && err == nil && n < len(p) && bytes.HasPrefix(mark, p[:n]) {
+			more := 0
+			more, err = b.r.Read(p[n:])
+			n += more
+		}
+		n = copy(p, bytes.TrimPrefix(p[:n], mark))
+	}
+	b.left -= n
+	return n, err
+}

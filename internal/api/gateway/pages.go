@@ -1,0 +1,168 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gorilla/websocket"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/net/certs"
+)
+
+// pages decides which requests of web pages are answered: only requests of pages that
+// were loaded from this port, or through a proxy in front of it. Otherwise any page in
+// a browser could send requests to a node on localhost, or in the browser's network.
+//
+//  1. A page of another site is known by what browsers add and pages can't change:
+//     Sec-Fetch-Site, or Origin. It may not write, open a websocket or embed what is
+//     stored. A link that somebody follows is a read that the page does not see.
+//  2. A page may have its own name lead here once it is loaded (DNS rebinding), and is
+//     then of the same site. Over loopback, browsers have to use a name of this machine.
+//  3. Programs send none of these headers, and are not looked at.
+type pages struct {
+	protection http.CrossOriginProtection
+	// names are the machine's, in lower case.
+	names []string
+}
+
+func newPages(names []string) *pages {
+	p := &pages{}
+	for _, name := range names {
+		p.names = append(p.names, strings.ToLower(name))
+	}
+	return p
+}
+
+// refusal says why a request is not answered, "" if it is.
+func (p *pages) refusal(r *http.Request) string {
+	origin := cmp.Or(r.Header.Get("Origin"), "another site")
+	if origin == "null" {
+		origin = "no site, as a file is" // or a frame in a sandbox
+	}
+	switch {
+	case p.isCrossSite(r):
+		return fmt.Sprintf("the page is of %s, and only pages of %s://%s itself may do this. "+
+			"Send the request from a program, or serve the page and the node from one address, "+
+			"by a reverse proxy that passes on the Host header",
+			origin, certs.Scheme(r.Context()), r.Host)
+	case p.isRebound(r):
+		return fmt.Sprintf("the page calls this node %q, which is no name of its machine. If it "+
+			"should be one, add it to the hosts file there, or set --advertise-client to it",
+			hostOf(r.Host))
+	}
+	return ""
+}
+
+func (p *pages) isCrossSite(r *http.Request) bool {
+	header := r.Header
+	if header["Sec-Fetch-Site"] == nil && header["Origin"] == nil {
+		return false
+	}
+	asked := *r
+	if websocket.IsWebSocketUpgrade(r) {
+		asked.Method = http.MethodPost // it begins as a GET, and may do anything
+	}
+	if p.protection.Check(&asked) != nil {
+		// Pages of other sites can't add this header, proxies do.
+		forwarded, _, _ := strings.Cut(header.Get("X-Forwarded-Host"), ",")
+		asked.Host = strings.TrimSpace(forwarded)
+		if asked.Host == "" || p.protection.Check(&asked) != nil {
+			return true
+		}
+	}
+	return header.Get("Sec-Fetch-Site") == "cross-site" && isEmbedded(header)
+}
+
+// isEmbedded reports whether a page loads the response as a part of itself, such as an
+// image. It could learn whether a key exists.
+func isEmbedded(header http.Header) bool {
+	switch header.Get("Sec-Fetch-Dest") {
+	case "object", "embed":
+		return true
+	}
+	mode := header.Get("Sec-Fetch-Mode")
+	return mode != "" && mode != "navigate"
+}
+
+// isRebound reports whether a browser came over loopback by a name that is not the
+// machine's. Browsers leave out Sec-Fetch-Site where neither TLS nor localhost is in the
+// address; with it, or an origin of https, a proxy with TLS passed the request on.
+func (p *pages) isRebound(r *http.Request) bool {
+	header := r.Header
+	origin := header.Get("Origin")
+	byTLS := strings.HasPrefix(origin, "https://") ||
+		(origin == "" && header["Sec-Fetch-Site"] != nil)
+	return !byTLS && isBrowser(header) && isLoopback(r) && !p.isOwn(r.Context(), hostOf(r.Host))
+}
+
+// isBrowser reports whether a browser sent this. A page can change the first two of
+// these headers, but not take them away.
+func isBrowser(header http.Header) bool {
+	return strings.HasPrefix(header.Get("User-Agent"), "Mozilla/") ||
+		header["Accept-Language"] != nil || header["Origin"] != nil
+}
+
+func isLoopback(r *http.Request) bool {
+	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	return ok && local.IP.IsLoopback()
+}
+
+// hostOf is a Host header without its port.
+func hostOf(host string) string {
+	u := url.URL{Host: host}
+	return strings.ToLower(strings.TrimSuffix(u.Hostname(), "."))
+}
+
+// privateNames are the ends of names that nobody can have a page under, since they are
+// not in the public DNS (RFC 6761, RFC 6762 appendix G, RFC 8375).
+var privateNames = []string{
+	".localhost", ".local", ".internal", ".home.arpa", ".lan", ".home", ".corp", ".intranet",
+	".private",
+}
+
+// isOwn reports whether a name may belong to this machine.
+func (p *pages) isOwn(ctx context.Context, name string) bool {
+	if _, err := netip.ParseAddr(name); err == nil || !strings.Contains(name, ".") {
+		return true
+	}
+	isEnd := func(end string) bool { return strings.HasSuffix(name, end) }
+	return slices.ContainsFunc(privateNames, isEnd) || slices.Contains(p.names, name) ||
+		isInHostsFile(ctx, name)
+}
+
+// isInHostsFile asks Go's resolver, which reads the machine's hosts file and is not let
+// to any DNS server.
+func isInHostsFile(ctx context.Context, name string) bool {
+	resolver := net.Resolver{
+		PreferGo: true,
+		Dial: func(context.Context, string, string) (net.Conn, error) {
+			return nil, errors.ErrUnsupported
+		},
+	}
+	found, err := resolver.LookupHost(ctx, name)
+	return err == nil && len(found) > 0
+}
+
+// refusePage answers with a problem document that says why.
+func refusePage(w http.ResponseWriter, r *http.Request, why string) {
+	p := kvjson.CrossSite.New(why)
+	p.Instance = r.URL.EscapedPath()
+	body := p.Indented()
+	header := w.Header()
+	header.Set("Content-Type", kvjson.ProblemType)
+	header.Set("Content-Length", strconv.Itoa(len(body)))
+	w.WriteHeader(p.Status)
+	if r.Method != http.MethodHead {
+		_, _ = w.Write(body)
+	}
+}

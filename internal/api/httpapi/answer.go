@@ -1,0 +1,78 @@
+package httpapi
+
+import (
+	"net/http"
+	"strconv"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Header values that never change; net/http does not write to them.
+var (
+	bytesType = []string{kvjson.BytesType}
+	noSniff   = []string{"nosniff"}
+	noCache   = []string{"no-cache"}
+)
+
+// answer writes a whole response.
+func answer(w http.ResponseWriter, r *http.Request, code int, mediaType string, body []byte) {
+	header := w.Header()
+	header["Content-Type"] = []string{mediaType}
+	header["Content-Length"] = []string{strconv.Itoa(len(body))}
+	header["X-Content-Type-Options"] = noSniff
+	w.WriteHeader(code)
+	if r.Method != http.MethodHead {
+		// If this fails, the client is gone.
+		_, _ = w.Write(body)
+	}
+}
+
+func setRevision(header http.Header, revision kv.Revision) {
+	header[kvjson.Revision] = []string{strconv.FormatInt(int64(revision), 10)}
+}
+
+// reached sets the revision of a response, and remembers the highest one.
+func (a *api) reached(w http.ResponseWriter, revision kv.Revision) {
+	setRevision(w.Header(), revision)
+	a.seen.Raise(revision)
+}
+
+// lastSeen returns the highest revision of all responses, or else the node's own latest
+// one.
+func (a *api) lastSeen(r *http.Request) kv.Revision {
+	if seen := a.seen.Get(); seen != 0 {
+		return seen
+	}
+	status, err := a.store.Status(auth.AsNode(r.Context()))
+	if err != nil {
+		return 0
+	}
+	return status.Revision
+}
+
+// describeKey sets the headers with a key's metadata. One array has all values, as this
+// runs for every read.
+func describeKey(header http.Header, pair *kv.KeyValue) {
+	values := [4]string{
+		etag(pair.ModRevision),
+		strconv.FormatInt(int64(pair.CreateRevision), 10),
+		strconv.FormatInt(pair.Version, 10),
+	}
+	header[kvjson.ETag] = values[0:1:1]
+	header[kvjson.CreateRevision] = values[1:2:2]
+	header[kvjson.Version] = values[2:3:3]
+	if pair.Lease != 0 {
+		values[3] = leaseText(pair.Lease)
+		header[kvjson.Lease] = values[3:4:4]
+	}
+}
+
+// etag returns the entity tag of a key's version.
+func etag(mod kv.Revision) string {
+	b := make([]byte, 0, 20)
+	b = append(b, '"')
+	b = strconv.AppendInt(b, int64(mod), 10)
+	return string(append(b, '"'))
+}

@@ -1,0 +1,189 @@
+// Package httpapi serves a kv.Store over HTTP: routes, headers and status codes.
+//
+// It owns no data and no JSON form (see kvjson); it turns a request into one call of
+// the store, and the result into one response:
+//
+//		request → router → route's handler → kv.Store
+//		                        ↓ error
+//		                     problem document
+//
+//	 1. A key is never rewritten or redirected: it is what follows the route's
+//	    prefix in the escaped path, percent-decoded once. That is why there is
+//	    a router of our own: http.ServeMux cleans paths.
+//	 2. A request has no effect unless it is understood whole: an unknown query
+//	    parameter or field is refused with a problem that names it.
+//	 3. Every answer carries Miruvor-Revision. An error carries the highest
+//	    revision that this API has answered with, if the store told none.
+//	 4. Memory is bounded: requests in progress by limiters, bodies by Limits, JSON
+//	    answers and NDJSON streams by a page, and a watch by a revision. So is the time
+//	    that a client may take for each.
+//
+// docs/http-api.md describes the API for users, openapi.json for programs.
+package httpapi
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/admission"
+)
+
+const (
+	// requestTimeoutDefault bounds a call of the store.
+	requestTimeoutDefault = 5 * time.Second
+	watchHeartbeatDefault = 15 * time.Second
+)
+
+// Options configure New. The zero Options are usable.
+type Options struct {
+	// Logger gets errors on the server's side. Nil discards them.
+	Logger *slog.Logger
+	// Registry has the metrics for /metrics, and gets those of requests. Nil makes a
+	// new one.
+	Registry *prometheus.Registry
+	// RequestTimeout bounds every call of the store except watches. In a stream it
+	// applies to each page; 0 is 5 s.
+	RequestTimeout time.Duration
+	// Maintainer has the alarms. If nil, they have no routes.
+	Maintainer kv.Maintainer
+	// Nodes adds and removes nodes. If nil, there are no routes for that.
+	Nodes kv.NodeAdmin
+	// RefreshMap makes the store's Status list the nodes that the cluster has by now. Nil if it
+	// always does.
+	RefreshMap func(context.Context) error
+	// Users are the users and roles by which the store checks calls, nil if there are
+	// none.
+	Users *auth.Keeper
+	// Limits bound keys and bodies before the store sees them; zero is
+	// kv.DefaultLimits. They should be the store's.
+	Limits kv.Limits
+	// WatchHeartbeat is the longest silence of a watch before it sends a sign of life;
+	// 0 is 15 s.
+	WatchHeartbeat time.Duration
+	// Pprof adds /debug/pprof.
+	Pprof bool
+}
+
+// api is the handler that New returns. It serves keys and leases itself; the other
+// resources have types of their own: watchAPI, clusterAPI and userAPI.
+type api struct {
+	store kv.Store
+	log   *slog.Logger
+	// users is nil without authentication.
+	users *auth.Keeper
+
+	limits   kv.Limits
+	limiters limiters
+	router   *router
+	metrics  *metrics
+	// seen is the highest revision of all responses.
+	seen kv.Highest
+	// timeout bounds a call of the store, heartbeat the silence of a watch.
+	timeout, heartbeat time.Duration
+	// draining ends when the server shuts down, which calls drain.
+	draining context.Context
+	drain    context.CancelFunc
+}
+
+// New returns the API of store. It is safe for concurrent use. No handler before it may
+// clean or decode paths: that changes keys.
+func New(store kv.Store, opts Options) http.Handler {
+	if opts.Logger == nil {
+		opts.Logger = slog.New(slog.DiscardHandler)
+	}
+	if opts.Registry == nil {
+		opts.Registry = prometheus.NewRegistry()
+	}
+	if opts.RequestTimeout == 0 {
+		opts.RequestTimeout = requestTimeoutDefault
+	}
+	if opts.WatchHeartbeat == 0 {
+		opts.WatchHeartbeat = watchHeartbeatDefault
+	}
+	if opts.Limits == (kv.Limits{}) {
+		opts.Limits = kv.DefaultLimits
+	}
+	a := &api{
+		store: &timedStore{store, opts.RequestTimeout},
+		log:   opts.Logger,
+
+		users:   opts.Users,
+		limits:  opts.Limits,
+		metrics: newMetrics(opts.Registry),
+
+		timeout:   opts.RequestTimeout,
+		heartbeat: opts.WatchHeartbeat,
+	}
+	a.draining, a.drain = context.WithCancel(context.Background())
+	a.limiters = newLimiters(a.draining, opts.RequestTimeout)
+	opts.Registry.MustRegister(admission.NewCollector("http",
+		a.limiters.reads.Limiter(), a.limiters.writes.Limiter()))
+	a.router = newRouter(a.routes(opts))
+	return a
+}
+
+// ServeHTTP implements http.Handler.
+func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	begin := time.Now()
+	rec := &recorder{ResponseWriter: w}
+	r = withCredentials(r, a.users)
+	route, handle := a.router.find(r)
+	defer func() {
+		if reason := recover(); reason != nil {
+			a.recovered(rec, r, reason)
+		}
+		a.metrics.observe(route, r.Method, rec.code, rec.took(route, begin))
+	}()
+	if r.Method == http.MethodOptions {
+		setRevision(w.Header(), a.lastSeen(r))
+	}
+	err := refuseConditions(route, r)
+	if err == nil {
+		err = handle(rec, r)
+	}
+	if err != nil {
+		a.fail(rec, r, err)
+	}
+}
+
+// recorder remembers the status code of a response.
+type recorder struct {
+	http.ResponseWriter
+	// code is 0 until the header is written, at that time.
+	code   int
+	headed time.Time
+}
+
+// took returns the time from begin to the end of the response, or to its header if the
+// client decides how long the rest takes.
+func (rec *recorder) took(route string, begin time.Time) time.Duration {
+	if route == watchRoute {
+		return rec.headed.Sub(begin)
+	}
+	return time.Since(begin)
+}
+
+// WriteHeader implements http.ResponseWriter.
+func (rec *recorder) WriteHeader(code int) {
+	if rec.code == 0 {
+		rec.code, rec.headed = code, time.Now()
+	}
+	rec.ResponseWriter.WriteHeader(code)
+}
+
+// Write implements http.ResponseWriter.
+func (rec *recorder) Write(b []byte) (int, error) {
+	if rec.code == 0 {
+		rec.WriteHeader(http.StatusOK)
+	}
+	return rec.ResponseWriter.Write(b)
+}
+
+// Unwrap lets http.ResponseController find the inner writer.
+func (rec *recorder) Unwrap() http.ResponseWriter { return rec.ResponseWriter }

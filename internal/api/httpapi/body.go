@@ -1,0 +1,47 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// identityCoding is the name for no content coding.
+const identityCoding = "identity"
+
+// readBody reads the whole body, up to bytesMax bytes. It refuses a compressed one,
+// which would otherwise be stored compressed without notice.
+func readBody(w http.ResponseWriter, r *http.Request, bytesMax int) ([]byte, error) {
+	if coding := r.Header.Get("Content-Encoding"); coding != "" &&
+		!strings.EqualFold(coding, identityCoding) {
+		w.Header().Set("Accept-Encoding", identityCoding)
+		return nil, problemError{kvjson.UnsupportedEncoding.New(fmt.Sprintf(
+			"Content-Encoding is %q; send the body as it is, without that header", coding))}
+	}
+	size := r.ContentLength
+	if size > int64(bytesMax) {
+		return nil, fmt.Errorf("%w: the body is %d bytes, the limit is %d",
+			kv.ErrTooLarge, size, bytesMax)
+	}
+	var body []byte
+	var err error
+	if size >= 0 {
+		body = make([]byte, size)
+		_, err = io.ReadFull(r.Body, body)
+	} else {
+		body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, int64(bytesMax)))
+	}
+	var tooLarge *http.MaxBytesError
+	switch {
+	case errors.As(err, &tooLarge):
+		return nil, fmt.Errorf("%w: the body is more than %d bytes", kv.ErrTooLarge, bytesMax)
+	case err != nil:
+		return nil, kv.Invalid("the body cannot be read: %v", err)
+	}
+	return body, nil
+}

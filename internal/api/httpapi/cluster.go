@@ -1,0 +1,53 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/overview"
+)
+
+// clusterAPI serves the nodes, shards and alarms of the cluster.
+type clusterAPI struct {
+	*api
+	maintainer kv.Maintainer
+	nodes      kv.NodeAdmin
+	refreshMap func(context.Context) error
+}
+
+// cluster is GET /v1/cluster: the cluster as all its nodes see it.
+func (a *clusterAPI) cluster(w http.ResponseWriter, r *http.Request) error {
+	view, err := a.view(r)
+	if err != nil {
+		return err
+	}
+	a.reached(w, view.Revision)
+	return answerJSON(w, r, view)
+}
+
+// listShards is GET /v1/shards: the shards of the whole cluster.
+func (a *clusterAPI) listShards(w http.ResponseWriter, r *http.Request) error {
+	view, err := a.view(r)
+	if err != nil {
+		return err
+	}
+	a.reached(w, view.Revision)
+	return answerJSON(w, r, overview.Shards{Shards: view.Shards})
+}
+
+// view returns the combined status of all nodes.
+func (a *clusterAPI) view(r *http.Request) (overview.View, error) {
+	if q := parseQuery(r); q.err != nil {
+		return overview.View{}, q.err
+	}
+	told, err := a.maintainer.Statuses(r.Context())
+	if err != nil {
+		return overview.View{}, err
+	}
+	answers := make([]overview.Answer, len(told))
+	for i, t := range told {
+		answers[i] = overview.Answer{Node: t.Node, Status: t.Status, Err: t.Err}
+	}
+	return overview.Merge(answers), nil
+}

@@ -1,0 +1,28 @@
+package httpapi
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/net/certs"
+)
+
+// withCredentials returns a request whose context has its credentials: a user name and
+// a password, or a token. If they are needed neither for authentication nor for a log,
+// it returns r.
+func withCredentials(r *http.Request, users *auth.Keeper) *http.Request {
+	if users == nil || users.Open() && !users.HasAuditLog() {
+		return r
+	}
+	var c auth.Credentials
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if strings.EqualFold(scheme, "Bearer") {
+		c.Token = strings.TrimSpace(token)
+	} else if user, password, ok := r.BasicAuth(); ok {
+		c.User, c.Password = user, password
+	} else {
+		c.CommonName = certs.ClientName(r.Context())
+	}
+	return r.WithContext(auth.NewContext(r.Context(), c))
+}

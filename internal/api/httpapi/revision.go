@@ -1,0 +1,21 @@
+package httpapi
+
+import (
+	"net/http"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+)
+
+// bumpRevision is POST /v1/revision.
+func (a *api) bumpRevision(w http.ResponseWriter, r *http.Request) error {
+	var j kvjson.Bump
+	if err := readJSON(w, r, &j); err != nil {
+		return err
+	}
+	current, err := a.store.BumpRevision(r.Context(), j.Revision)
+	if err != nil {
+		return err
+	}
+	a.reached(w, current)
+	return answerLine(w, r, http.StatusOK, kvjson.Bump{Revision: current})
+}

@@ -1,0 +1,112 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// The limits of a stream: the size of a page, and the time that the client has to
+// receive it.
+const (
+	streamKeysMax      = 1000
+	streamBytesMax     = 256 << 10
+	streamWriteTimeout = 30 * time.Second
+)
+
+// stream answers with a range of any length, a line for each key, all at one revision.
+// It reads the first page before it sends the header, so that an early error has its
+// own status code; a later one is the last line.
+func (a *api) stream(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) error {
+	s := stream{rc: http.NewResponseController(w), req: req, limit: req.Limit}
+	ctx := a.limiters.lists.ForStream(r.Context(), int64(req.Limit))
+	page, err := s.next(ctx, a)
+	if err != nil {
+		return err
+	}
+	a.reached(w, page.Revision)
+	s.req.Revision = snapshotOf(&req, &page)
+	header := w.Header()
+	header["Content-Type"] = []string{kvjson.NDJSONType}
+	header["X-Content-Type-Options"] = noSniff
+	header["Cache-Control"] = noCache
+	w.WriteHeader(http.StatusOK)
+	if r.Method == http.MethodHead {
+		return nil
+	}
+	rest := kv.WithContinuation(ctx)
+	for s.send(w, &page) {
+		if page, err = s.next(rest, a); err != nil {
+			s.end(w, r, err)
+			return err
+		}
+	}
+	return nil
+}
+
+// stream is an NDJSON response in progress.
+type stream struct {
+	rc *http.ResponseController
+	// req is the request for the rest of the range.
+	req kv.RangeRequest
+	// limit is how many keys may still be sent, if there is a limit.
+	limit int
+	buf   []byte
+}
+
+// next reads the next page.
+func (s *stream) next(ctx context.Context, a *api) (kv.RangeResponse, error) {
+	page := s.req
+	page.WantCount = false
+	page.BytesMax = streamBytesMax
+	page.Limit = streamKeysMax
+	if s.req.Limit > 0 {
+		page.Limit = min(streamKeysMax, s.limit)
+	}
+	return a.store.Range(ctx, page)
+}
+
+// send writes page and reports whether there is more to send.
+func (s *stream) send(w http.ResponseWriter, page *kv.RangeResponse) bool {
+	s.buf = s.buf[:0]
+	for i := range page.KVs {
+		s.buf = kvjson.AppendKeyValue(s.buf, &page.KVs[i], s.req.KeysOnly)
+		s.buf = append(s.buf, '\n')
+	}
+	if !s.write(w) || !page.More {
+		return false
+	}
+	if s.req.Limit > 0 {
+		if s.limit -= len(page.KVs); s.limit <= 0 {
+			return false
+		}
+	}
+	s.req.Range = after(s.req, page.KVs[len(page.KVs)-1].Key)
+	return true
+}
+
+// write sends the buffer, and reports whether the client still receives.
+func (s *stream) write(w http.ResponseWriter) bool {
+	// Both are refused by a writer that has no connection, as in tests.
+	_ = s.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
+	if _, err := w.Write(s.buf); err != nil {
+		return false
+	}
+	_ = s.rc.Flush()
+	return true
+}
+
+// end makes err the last line: {"error":{…}}, a problem document.
+func (s *stream) end(w http.ResponseWriter, r *http.Request, err error) {
+	p, _ := problemOf(r, err)
+	line, err := json.Marshal(map[string]kvjson.Problem{"error": p})
+	if err != nil {
+		panic(err) // a struct of strings always has a JSON form
+	}
+	s.buf = append(line, '\n')
+	s.write(w)
+}

@@ -1,0 +1,54 @@
+package httpapi
+
+import (
+	"net/http"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// txnBytesPerByte is how much larger a transaction may be in JSON: base64 turns 3 bytes
+// into 4, escapes 1 into 6, and there are field names.
+const txnBytesPerByte = 4
+
+// txn is POST /v1/txn.
+func (a *api) txn(w http.ResponseWriter, r *http.Request) error {
+	if q := parseQuery(r); q.err != nil {
+		return q.err
+	}
+	body, err := readBody(w, r, txnBytesPerByte*a.limits.RequestBytesMax)
+	if err != nil {
+		return err
+	}
+	var j kvjson.Txn
+	if err := kvjson.Decode(body, &j); err != nil {
+		return err
+	}
+	req, err := j.Decode()
+	if err != nil {
+		return err
+	}
+	boundReads(&req)
+	resp, err := a.store.Txn(r.Context(), req)
+	if err != nil {
+		return err
+	}
+	a.reached(w, resp.Revision)
+	result := kvjson.AppendTxnResult(nil, &req, &resp)
+	answer(w, r, http.StatusOK, kvjson.JSONType, append(result, '\n'))
+	return nil
+}
+
+// boundReads limits every read in req to a page.
+func boundReads(req *kv.TxnRequest) {
+	for _, branch := range [...][]kv.Op{req.Success, req.Failure} {
+		for _, op := range branch {
+			if get := op.Range; get != nil && (get.BytesMax == 0 || get.BytesMax > pageBytesMax) {
+				get.BytesMax = pageBytesMax
+			}
+			if op.Txn != nil {
+				boundReads(op.Txn)
+			}
+		}
+	}
+}

@@ -1,0 +1,300 @@
+package httpclient
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/certs"
+)
+
+// replyBytesMax limits the size of a response.
+const replyBytesMax = 1 << 30
+
+// call is a request before it is known which endpoint gets it.
+type call struct {
+	method string
+	// path is escaped.
+	path  string
+	query url.Values
+	body  []byte
+	// writes tells that the call may change something.
+	writes bool
+	// tellsTimeout asks the server to answer before the context ends, with the cause of a delay.
+	tellsTimeout bool
+}
+
+// reply is an answer, read whole.
+type reply struct {
+	status   int
+	header   http.Header
+	body     []byte
+	endpoint *url.URL
+}
+
+// revision returns the revision in the response's header.
+func (r *reply) revision() kv.Revision {
+	return kv.Revision(r.number(kvjson.Revision))
+}
+
+// number returns the value of a header as a number, 0 if it is not one.
+func (r *reply) number(name string) int64 {
+	n, err := strconv.ParseInt(r.header.Get(name), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+// do sends call to the endpoint that worked last, and to the next ones if the rules of
+// the package allow it. It returns a reply only for a success.
+func (c *Client) do(ctx context.Context, call *call) (*reply, error) {
+	var got *reply
+	err := c.eachEndpoint(ctx, func(to *url.URL) (answered bool, err error) {
+		got, err = c.attempt(ctx, to, call)
+		return got != nil, err
+	})
+	return got, err
+}
+
+// eachEndpoint runs attempt on the endpoint that worked last, and on those
+// behind it while it fails with a tryNextError.
+func (c *Client) eachEndpoint(
+	ctx context.Context, attempt func(to *url.URL) (answered bool, err error),
+) error {
+	first := int(c.current.Load())
+	var failed error
+	for i := range c.endpoints {
+		at := (first + i) % len(c.endpoints)
+		c.asked.Store(int32(at))
+		answered, err := attempt(c.endpoints[at])
+		var next *tryNextError
+		if !errors.As(err, &next) {
+			if !answered {
+				at++ // the next call asks another
+			}
+			c.current.Store(int32(at % len(c.endpoints)))
+			if err != nil && !answered && failed != nil && !errors.Is(failed, ErrUnreachable) {
+				// The refusal took the time that this node lacked, and tells why. It is not
+				// wrapped, since it would say that a write has not happened.
+				return fmt.Errorf("%w; before that, another node said: %v", err, failed)
+			}
+			return err
+		}
+		// A node's own error says more than an unreachable one.
+		switch {
+		case failed == nil || !errors.Is(next.error, ErrUnreachable):
+			failed = next.error
+		case errors.Is(failed, ErrUnreachable):
+			failed = JoinFailures(failed, next.error)
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return failed
+}
+
+// JoinFailures returns the errors of two endpoints as one, in one line. first may be nil.
+func JoinFailures(first, next error) error {
+	if first == nil {
+		return next
+	}
+	text := strings.TrimPrefix(next.Error(), ErrUnreachable.Error()+": ")
+	return fmt.Errorf("%w; %w", first, kv.Because(next, "%s", text))
+}
+
+// Endpoints returns how many endpoints there are.
+func (c *Client) Endpoints() int { return len(c.endpoints) }
+
+// AskAnother makes the next call ask another endpoint than the last one, if there is one. The last
+// call may still wait for it.
+func (c *Client) AskAnother() { c.current.Store((c.asked.Load() + 1) % int32(len(c.endpoints))) }
+
+// leave makes the next call ask another endpoint than from, if there is one.
+func (c *Client) leave(from *url.URL) {
+	at := slices.Index(c.endpoints, from)
+	c.current.CompareAndSwap(int32(at), int32((at+1)%len(c.endpoints)))
+}
+
+// tryNextError is a failure after which another endpoint may be asked.
+type tryNextError struct{ error }
+
+func (e *tryNextError) Unwrap() error { return e.error }
+
+// attempt sends call to one endpoint.
+func (c *Client) attempt(ctx context.Context, to *url.URL, call *call) (*reply, error) {
+	sent := false
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent = true }}
+	req, err := c.newRequest(httptrace.WithClientTrace(ctx, trace), to, call)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := c.transport.RoundTrip(req)
+	if err != nil {
+		return nil, lost(ctx, to, call, sent, err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, replyBytesMax))
+	if err != nil {
+		return nil, lost(ctx, to, call, true, err)
+	}
+	got := &reply{status: resp.StatusCode, header: resp.Header, body: body, endpoint: to}
+	if got.status/100 == 2 {
+		return got, nil
+	}
+	return got, got.failure(call)
+}
+
+func (c *Client) newRequest(
+	ctx context.Context, to *url.URL, call *call,
+) (*http.Request, error) {
+	target := to.String() + call.path
+	if len(call.query) > 0 {
+		target += "?" + call.query.Encode()
+	}
+	req, err := http.NewRequestWithContext(ctx, call.method, target, bytes.NewReader(call.body))
+	if err != nil {
+		return nil, fmt.Errorf("request to %s: %w", to.Host, err)
+	}
+	if c.user != nil {
+		password, _ := c.user.Password()
+		req.SetBasicAuth(c.user.Username(), password)
+	}
+	if deadline, ok := ctx.Deadline(); ok && call.tellsTimeout {
+		req.Header.Set(kvjson.Timeout, serverTimeout(time.Until(deadline)).String())
+	}
+	return req, nil
+}
+
+// marginMin is the least time that is kept for connecting, and for the answer to arrive.
+const marginMin = 100 * time.Millisecond
+
+// serverTimeout returns the server's part of the time that is left for a call.
+func serverTimeout(left time.Duration) time.Duration {
+	margin := min(max(left/10, marginMin), left/2)
+	return max((left - margin).Truncate(time.Millisecond), time.Millisecond)
+}
+
+// lost returns the error for a missing response. sent means that the request may have
+// been sent.
+func lost(ctx context.Context, to *url.URL, call *call, sent bool, err error) error {
+	switch plain := certs.Explain(err); {
+	// The handshake has failed, so nothing was done. Once it seems complete, only the server's
+	// alert tells that: other errors may be of a damaged answer.
+	case plain != err && (!sent || !call.writes || strings.Contains(err.Error(), "remote error")):
+		return unreachable(to, plain)
+	case sent && call.writes:
+		return noAnswer(kv.ErrUncertain, to, err)
+	case ctx.Err() != nil:
+		return noAnswer(kv.ErrTimeout, to, err)
+	}
+	return unreachable(to, err)
+}
+
+// noAnswer returns the error for a node that did not respond in time, of this kind.
+func noAnswer(kind error, from *url.URL, cause error) error {
+	if errors.Is(cause, context.DeadlineExceeded) || errors.Is(cause, context.Canceled) {
+		return fmt.Errorf("%w: %w from %s", kind, ErrNoAnswer, from.Host)
+	}
+	return fmt.Errorf("%w: no answer from %s: %w", kind, from.Host, cause)
+}
+
+// unreachable explains why there is no connection to a node, without the names of Go's
+// functions.
+func unreachable(to *url.URL, err error) error {
+	if call, ok := errors.AsType[*os.SyscallError](err); ok {
+		err = call.Err
+	} else if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
+		err = errors.New("it does not speak TLS: write http:// instead of https://")
+	} else {
+		err = certs.Explain(err)
+	}
+	return &tryNextError{fmt.Errorf("%w: %s: %w", ErrUnreachable, to.Host, err)}
+}
+
+// errNoRoute means that the server does not have the requested route.
+var errNoRoute = errors.New(kvjson.RouteNotFound.Title)
+
+// failure returns the error of a response without success.
+func (r *reply) failure(call *call) error {
+	var p kvjson.Problem
+	kind, _, _ := mime.ParseMediaType(r.header.Get("Content-Type"))
+	if kind != kvjson.ProblemType || json.Unmarshal(r.body, &p) != nil {
+		return r.strange(call)
+	}
+	err := p.Err()
+	switch {
+	case p.Code == kvjson.RouteNotFound.Code:
+		return fmt.Errorf("%s: %w: %s", r.endpoint.Host, errNoRoute, p.Detail)
+	case p.Uncertain && call.writes && !errors.Is(err, kv.ErrUncertain):
+		return fmt.Errorf("%w: %s: %s", kv.ErrUncertain, r.endpoint.Host, p.Detail)
+	case err == nil:
+		return fmt.Errorf("%s: %s", r.endpoint.Host, cmp.Or(p.Detail, p.Title))
+	case errors.Is(err, kv.ErrUnfinished): // another node would only wait again
+	case r.status == http.StatusServiceUnavailable && !(p.Uncertain && call.writes):
+		return &tryNextError{err}
+	}
+	return err
+}
+
+// strange returns the error for an answer that is not a node's, but a proxy's or another
+// program's.
+func (r *reply) strange(call *call) error {
+	err := fmt.Errorf("%s: the answer, with status %d, is not from a client port of Miruvor",
+		r.endpoint.Host, r.status)
+	kind, _, _ := mime.ParseMediaType(r.header.Get("Content-Type"))
+	if line := firstLine(r.body); kind == "text/plain" && line != "" {
+		err = fmt.Errorf("%w: %s", err, line)
+	}
+	switch {
+	// A peer port answers which port to use, a port with TLS which address to write.
+	case r.status == http.StatusMisdirectedRequest,
+		r.status == http.StatusBadRequest && len(r.body) > 0:
+		return &tryNextError{fmt.Errorf("%s: %s", r.endpoint.Host, firstLine(r.body))}
+	case r.status == http.StatusRequestHeaderFieldsTooLarge:
+		return kv.Invalid("the keys are too long for the header of a request")
+	case call.writes && r.status >= http.StatusInternalServerError:
+		return fmt.Errorf("%w: %w", kv.ErrUncertain, err)
+	case r.status >= http.StatusInternalServerError:
+		return &tryNextError{err}
+	}
+	return err
+}
+
+// lineBytesMax limits the part that is shown of a response that is not a node's.
+const lineBytesMax = 500
+
+func firstLine(body []byte) string {
+	line, _, _ := bytes.Cut(body[:min(len(body), lineBytesMax)], []byte("\n"))
+	return strings.ToValidUTF8(string(bytes.TrimSpace(line)), "?")
+}
+
+// decode decodes the JSON of a successful response. If that fails, the outcome of a
+// write is unknown.
+func (r *reply) decode(call *call, into any) error {
+	err := json.Unmarshal(r.body, into)
+	switch {
+	case err == nil:
+		return nil
+	case call.writes:
+		return fmt.Errorf("%w: answer of %s: %w", kv.ErrUncertain, r.endpoint.Host, err)
+	}
+	return fmt.Errorf("answer of %s: %w", r.endpoint.Host, err)
+}

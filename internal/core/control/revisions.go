@@ -1,0 +1,186 @@
+package control
+
+import (
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// revisionRequest is a request for revisions that waits until a higher mark is
+// committed.
+type revisionRequest struct {
+	wire.OracleRequest
+	from  replica.Origin
+	since wire.Instant
+}
+
+// needs returns how many revisions after last the request uses or skips.
+func (r *revisionRequest) needs(last kv.Revision) kv.Revision {
+	return max(kv.Revision(r.Count), min(r.BumpTo, kv.BumpMax)-last)
+}
+
+const revisionRequestsMax = 4096
+
+// requestTimeout is how long a client of the oracle waits before it asks again.
+const requestTimeout = wire.Instant(300 * time.Millisecond)
+
+// takeMax bounds the revisions of one request.
+const takeMax = 100_000
+
+// runOracle starts and stops the oracle with the leadership of the system shard, and
+// updates its committed mark.
+func (p *Plane) runOracle(now wire.Instant) {
+	sys := p.system()
+	if sys == nil {
+		return
+	}
+	leading, term := sys.Leading(), sys.Term()
+	shared := p.isShared(sys)
+	switch {
+	case !leading && p.leading:
+		p.oracle.Stop()
+		p.leading = false
+		p.refuseRevisions(sys)
+		return
+	case leading && (!p.leading || term != p.term || shared != p.shared):
+		p.leading, p.term, p.mark, p.releasedAt = true, term, sys.OracleMark().Current(), 0
+		p.offered = false
+		if p.shared = shared; shared {
+			p.proposeMark(sys, p.oracle.Start(p.mark))
+		}
+	case leading && sys.OracleMark().Current() != p.mark:
+		p.mark = sys.OracleMark().Current()
+		p.oracle.Committed(p.mark)
+	}
+	p.answerRevisions(now, sys)
+}
+
+// isShared reports whether revisions come from the oracle. It uses the applied map, so
+// that the oracle does not start before its mark is high enough.
+func (p *Plane) isShared(sys *replica.Replica) bool {
+	return p.appliedMap(sys).Oracle() == kv.SystemShard
+}
+
+// appliedMap returns the map that the system shard has applied here. The worker learns
+// it only after the pass.
+func (p *Plane) appliedMap(sys *replica.Replica) *placement.Map {
+	if m := sys.ClusterMap().Current(); m != nil {
+		return m
+	}
+	return p.cfg.Map()
+}
+
+func (p *Plane) proposeMark(sys *replica.Replica, mark kv.Revision) {
+	if !sys.OracleMark().Propose(mark) {
+		p.oracle.Dropped()
+	}
+}
+
+// LastAllocated returns the last assigned revision, or 0 if another leader may have
+// assigned later ones.
+func (p *Plane) LastAllocated(now wire.Instant) kv.Revision { return p.source().allocated(now) }
+
+// Release prepares for a transfer of the system shard's leadership. It returns true once
+// that may begin, or if this node does not lead the shard.
+func (p *Plane) Release(now wire.Instant) bool {
+	sys := p.system()
+	return sys == nil || !sys.Leading() || p.lessor.mayHandOver(now) && p.source().release(now)
+}
+
+// notLeader returns an error with the leader, as far as r knows it. r may be nil.
+func notLeader(r *replica.Replica) wire.Response {
+	resp := wire.Response{Code: wire.CodeNotLeader}
+	if r != nil {
+		resp.Leader = r.Leader()
+	}
+	return resp
+}
+
+// answerRevisions assigns revisions, and proposes a higher mark before they run out.
+// Each answer is sent only if the leader lease still holds after its revisions were
+// taken.
+func (p *Plane) answerRevisions(now wire.Instant, sys *replica.Replica) {
+	for len(p.requests) > 0 {
+		e := p.requests[0]
+		if now-e.since > requestTimeout { // the client notices by its next request
+			p.requests = p.requests[1:]
+			continue
+		}
+		if _, ok := p.oracle.Take(e.needs(p.oracle.Last())); !ok {
+			break
+		}
+		p.requests = p.requests[1:]
+		resp := &wire.Response{Oracle: &wire.OracleResponse{
+			Base: p.oracle.Last() + 1 - kv.Revision(e.Count), Count: e.Count,
+			Compacted: sys.Compacted(),
+		}}
+		sys.Confirm(now, e.from, resp, p.cfg.Output)
+	}
+	need := kv.Revision(0)
+	if len(p.requests) > 0 {
+		need = p.requests[0].needs(p.oracle.Last())
+	}
+	if mark, ok := p.oracle.Extend(need); ok {
+		p.proposeMark(sys, mark)
+	} else if mark, ok := p.oracle.Retry(); ok {
+		p.proposeMark(sys, mark)
+	}
+}
+
+// refuseRevisions answers all waiting requests with the new leader.
+func (p *Plane) refuseRevisions(sys *replica.Replica) {
+	for _, e := range p.requests {
+		p.respond(e.from, wire.Response{Code: wire.CodeNotLeader, Leader: sys.Leader()})
+	}
+	p.requests = nil
+}
+
+// resumeAfter is how long a released oracle waits for the leadership transfer to begin. It
+// continues after that, or once Raft has given up the transfer and no other try follows.
+const resumeAfter = wire.Instant(2 * time.Second)
+
+// moveOracle transfers the leadership of the system shard to its preferred node. The
+// oracle first commits its last assigned revision as the mark, so that the next oracle
+// continues without a gap.
+func (p *Plane) moveOracle(now wire.Instant) {
+	sys := p.system()
+	switch {
+	case sys == nil || !sys.Leading():
+	case p.releasedAt != 0 && !sys.Members().TransferInProgress() &&
+		(p.offered && !sys.Members().WantsTransfer() || now-p.releasedAt > resumeAfter):
+		p.offered = false
+		p.resumeOracle(now, sys)
+	default:
+		p.offer(now, sys)
+	}
+}
+
+// offerReleased goes on with moveOracle as soon as the mark is committed: all requests wait.
+func (p *Plane) offerReleased(now wire.Instant) {
+	if sys := p.system(); sys != nil && p.releasedAt != 0 && !p.offered {
+		p.offer(now, sys)
+	}
+}
+
+// offer releases the oracle if another node is to lead, and begins the transfer once it may.
+func (p *Plane) offer(now wire.Instant, sys *replica.Replica) {
+	if sys.Members().WantsTransfer() && p.Release(now) {
+		sys.Members().TransferToPreferred()
+		p.offered = sys.Members().TransferInProgress()
+	}
+}
+
+// resumeOracle restarts the oracle in the term in which it was released. The mark of
+// the release must be applied first: otherwise it could follow a higher one in the log.
+func (p *Plane) resumeOracle(now wire.Instant, sys *replica.Replica) {
+	if sys.OracleMark().Current() != p.oracle.Last() {
+		p.releasedAt = now
+		p.proposeMark(sys, p.oracle.Last())
+		return
+	}
+	p.releasedAt, p.mark = 0, sys.OracleMark().Current()
+	p.proposeMark(sys, p.oracle.Start(sys.OracleMark().Current()))
+}

@@ -1,0 +1,276 @@
+package lease
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Lessor knows all leases. Its zero value knows none.
+type Lessor struct {
+	leases map[kv.LeaseID]*leaseState
+	// events has one event for each lease that is not being revoked, at or before the
+	// time of its next expiry or checkpoint.
+	events events
+	// dirty are the leases whose records differ from those in batches, each once.
+	dirty []kv.LeaseID
+	// batch is the number of the next one.
+	batch uint64
+	// lastGrantID is the highest GrantID in use.
+	lastGrantID uint64
+	stats       Stats
+}
+
+// leaseState is what the lessor knows of a lease.
+type leaseState struct {
+	id      kv.LeaseID
+	grantID uint64
+	ttl     time.Duration
+	// deadline is the time of expiry; left is the remaining time in the log, or after
+	// the current batch. At checkpoint the log needs a lower one.
+	deadline   wire.Instant
+	left       time.Duration
+	checkpoint wire.Instant
+	shards     []kv.ShardID
+	// firstFuture is the lowest of any Attach, 0 if it is unknown.
+	firstFuture kv.ShardID
+	revoking    bool
+	// batch holds its last change.
+	batch uint64
+	dirty bool
+}
+
+// State is the state of a lease, as clients see it.
+type State uint8
+
+// The states. A lease that is Ending has expired or is being revoked: it will be
+// Unknown soon, and can't be used any more.
+const (
+	Unknown State = iota
+	Alive
+	Ending
+)
+
+// Stats are numbers about leases.
+type Stats struct {
+	// Held counts the leases, Revoking those that are being revoked.
+	Held, Revoking int
+	// Granted, Renewed, Expired and Checkpoints count what happened here.
+	Granted, Renewed, Expired, Checkpoints uint64
+}
+
+// leasesMax bounds the leases of a cluster.
+const leasesMax = 1_000_000
+
+// Lead forgets everything and begins a term. Load follows, with every record.
+func (l *Lessor) Lead(term uint64) {
+	*l = Lessor{
+		leases: map[kv.LeaseID]*leaseState{}, batch: 1, lastGrantID: term << 32, stats: l.stats,
+	}
+	l.stats.Revoking = 0
+}
+
+// Load takes up a lease as the log has it.
+func (l *Lessor) Load(now wire.Instant, id kv.LeaseID, r *keyspace.LeaseRecord) {
+	left := time.Duration(r.LeftMillis) * time.Millisecond
+	h := &leaseState{
+		id: id, grantID: r.GrantID, ttl: seconds(r.TTLSeconds), left: left,
+		deadline: after(now, left),
+		shards:   slices.Clone(r.Shards), firstFuture: r.FirstFuture, revoking: r.Revoking,
+	}
+	h.checkpoint = after(now, h.interval())
+	l.leases[id] = h
+	if h.revoking {
+		l.stats.Revoking++
+		return
+	}
+	l.events.add(h)
+}
+
+// Delay gives all leases more time. It follows the last Load: nobody could renew them until then.
+func (l *Lessor) Delay(by time.Duration) {
+	for i := range l.events {
+		h := l.events[i].lease
+		h.deadline, h.checkpoint = after(h.deadline, by), after(h.checkpoint, by)
+		l.events[i].at = h.next()
+	}
+}
+
+// Grant makes a lease; id is not 0, ttl in seconds. It returns
+// kv.ErrLeaseExists, kv.ErrLeaseTTLTooLarge and kv.ErrTooManyRequests.
+func (l *Lessor) Grant(now wire.Instant, id kv.LeaseID, ttl int64) (batch uint64, err error) {
+	switch _, taken := l.leases[id]; {
+	case ttl > kv.LeaseTTLMax:
+		return 0, fmt.Errorf("%w: %d seconds, the limit is %d", kv.ErrLeaseTTLTooLarge, ttl,
+			int64(kv.LeaseTTLMax))
+	case taken:
+		return 0, fmt.Errorf("%w: %d", kv.ErrLeaseExists, id)
+	case len(l.leases) >= leasesMax:
+		return 0, fmt.Errorf("%w: there are %d leases already", kv.ErrTooManyRequests, leasesMax)
+	}
+	l.lastGrantID++
+	h := &leaseState{id: id, grantID: l.lastGrantID, ttl: seconds(max(ttl, kv.LeaseTTLMin))}
+	l.leases[id] = h
+	l.stats.Granted++
+	h.renew(now)
+	l.change(h)
+	l.events.add(h)
+	return h.batch, nil
+}
+
+// State returns the state of a lease.
+func (l *Lessor) State(now wire.Instant, id kv.LeaseID) State {
+	h, ok := l.leases[id]
+	switch {
+	case !ok:
+		return Unknown
+	case h.revoking || h.deadline <= now:
+		return Ending
+	}
+	return Alive
+}
+
+// Renew gives a lease that is Alive its full time again.
+func (l *Lessor) Renew(now wire.Instant, id kv.LeaseID) (batch uint64) {
+	l.stats.Renewed++
+	return l.Extend(now, id)
+}
+
+// Extend repeats Renew when its batch is applied: the time to live starts with the
+// answer. If the batch differs, there was a checkpoint meanwhile, and the answer has to
+// wait again.
+func (l *Lessor) Extend(now wire.Instant, id kv.LeaseID) (batch uint64) {
+	h := l.leases[id]
+	if h.left < h.ttl {
+		l.change(h)
+	}
+	h.renew(now)
+	return h.batch
+}
+
+// Attach notes that keys of a shard may be attached to a lease that is not being revoked. Shards
+// that are split off from now on have the ID firstFuture or a higher one.
+func (l *Lessor) Attach(id kv.LeaseID, shard, firstFuture kv.ShardID) (batch uint64) {
+	h := l.leases[id]
+	if len(h.shards) == 0 || firstFuture < h.firstFuture { // a recovery may free IDs
+		h.firstFuture = firstFuture
+		l.change(h)
+	}
+	if i, found := slices.BinarySearch(h.shards, shard); !found {
+		h.shards = slices.Insert(slices.Clip(h.shards), i, shard)
+		l.change(h)
+	}
+	return h.batch
+}
+
+// Adopt takes up a lease that a shard knows with a GrantID, and of which a recovery may have lost
+// a part here. If it is Unknown, it is Ending afterwards, and the caller revokes it. Adopt is
+// followed by Attach.
+func (l *Lessor) Adopt(now wire.Instant, id kv.LeaseID, grantID uint64) {
+	h := l.leases[id]
+	if h == nil {
+		h = &leaseState{id: id, ttl: seconds(kv.LeaseTTLMin), deadline: now}
+		l.leases[id] = h
+	}
+	if h.firstFuture != 0 { // the recovery may have undone splits
+		h.firstFuture = 0
+		l.change(h)
+	}
+	if grantID > h.grantID { // or the shard would not close it
+		h.grantID = grantID
+		l.change(h)
+	}
+	if grantID>>32 == l.lastGrantID>>32 { // a higher term's would overtake those of the next leader
+		l.lastGrantID = max(l.lastGrantID, grantID)
+	}
+}
+
+// Revoke begins the end of a lease that exists.
+func (l *Lessor) Revoke(now wire.Instant, id kv.LeaseID) (batch uint64) {
+	h := l.leases[id]
+	if !h.revoking {
+		if h.deadline <= now {
+			l.stats.Expired++
+		}
+		h.revoking = true
+		l.stats.Revoking++
+		l.change(h)
+	}
+	return h.batch
+}
+
+// Rewrite writes the record of a lease again. Once the batch is applied, it is certain that no
+// other leader had ended the lease before the call.
+func (l *Lessor) Rewrite(id kv.LeaseID) (batch uint64) {
+	h := l.leases[id]
+	l.change(h)
+	return h.batch
+}
+
+// Remove ends a lease that is being revoked.
+func (l *Lessor) Remove(id kv.LeaseID) (batch uint64) {
+	h := l.leases[id]
+	l.change(h)
+	delete(l.leases, id)
+	l.stats.Revoking--
+	return h.batch
+}
+
+// Lease describes a lease that exists.
+func (l *Lessor) Lease(now wire.Instant, id kv.LeaseID) (lease kv.Lease, batch uint64) {
+	h := l.leases[id]
+	left := time.Duration(max(0, h.deadline-now))
+	return kv.Lease{
+		ID: id, TTL: int64(left / time.Second), Granted: int64(h.ttl / time.Second),
+	}, h.batch
+}
+
+// GrantID returns the GrantID of a lease that exists.
+func (l *Lessor) GrantID(id kv.LeaseID) uint64 { return l.leases[id].grantID }
+
+// Shards are those where keys may be attached to a lease that exists, ascending. They
+// are the Lessor's. Shards that were split off from them may have such keys too, unless
+// their ID is below firstFuture.
+func (l *Lessor) Shards(id kv.LeaseID) (shards []kv.ShardID, firstFuture kv.ShardID) {
+	h := l.leases[id]
+	return h.shards, h.firstFuture
+}
+
+// IDs are all leases, ascending.
+func (l *Lessor) IDs() []kv.LeaseID { return slices.Sorted(maps.Keys(l.leases)) }
+
+// Stats are the numbers as of now.
+func (l *Lessor) Stats() Stats {
+	s := l.stats
+	s.Held = len(l.leases)
+	return s
+}
+
+// renew gives the lease its full time again.
+func (h *leaseState) renew(now wire.Instant) {
+	h.deadline, h.left = after(now, h.ttl), h.ttl
+	h.checkpoint = after(now, h.interval())
+}
+
+// interval lies between two checkpoints: how exactly a new leader knows the time
+// left.
+func (h *leaseState) interval() time.Duration { return max(time.Second, h.ttl/10) }
+
+// seconds is a duration of n seconds, at most the longest one there is.
+func seconds(n int64) time.Duration {
+	return time.Duration(min(n, math.MaxInt64/int64(time.Second))) * time.Second
+}
+
+// after is d later than now, at most the last instant there is.
+func after(now wire.Instant, d time.Duration) wire.Instant {
+	if wire.Instant(d) > math.MaxInt64-now {
+		return math.MaxInt64
+	}
+	return now + wire.Instant(d)
+}

@@ -1,0 +1,45 @@
+package mvcc
+
+import (
+	"fmt"
+
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+)
+
+// Apply adds a transaction's writes to a batch: each key's version, its history entry,
+// and changes of the lease index. It refuses writes with impossible revisions with
+// kv.ErrCorrupt; the batch must then not be committed. It updates recent, which may be
+// nil.
+func Apply(
+	b engine.Batch, recent *Recent, shard kv.ShardID, rev kv.Revision, writes []Write,
+) error {
+	part := Part{Writes: writes}
+	if err := ApplyVersions(b, recent, shard, rev, part); err != nil {
+		return err
+	}
+	return IndexPart(b, shard, rev, part, kv.Range{})
+}
+
+// ApplyVersions is Apply for a shard's part of a transaction, without the history and the lease
+// index: IndexPart must add them to the same batch.
+func ApplyVersions(
+	b engine.Batch, recent *Recent, shard kv.ShardID, rev kv.Revision, part Part,
+) error {
+	if err := part.Check(rev); err != nil {
+		return fmt.Errorf("shard %v: %w", shard, err)
+	}
+	s := getScratch()
+	defer s.release()
+	for i := range part.Writes {
+		w := &part.Writes[i]
+		s.key = keyspace.VersionKey(s.key[:0], w.Key, rev)
+		s.head = w.appendHead(s.head[:0])
+		if err := b.SetJoined(s.key, s.head, w.Value); err != nil {
+			return err
+		}
+	}
+	recent.applied(rev, part.Writes)
+	return nil
+}

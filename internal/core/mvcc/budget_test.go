@@ -1,0 +1,46 @@
+package mvcc
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/core/rangestat"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// A page ends where the response is full, wherever that is in a block of the counts or in a part.
+func TestPageEndsWithTheBudget(t *testing.T) {
+	const keys, size = 100, len("k0000v") + pairBytes
+	e, counts := created(t, keys, 2), rangestat.New(rangestat.Bounds{BlockKeys: 8}, kv.Range{}, 2)
+	if _, err := CountBlocks(e, counts, 10*keys); err != nil {
+		t.Fatal(err)
+	}
+	for fit := 1; fit <= keys; fit++ {
+		for i := range 4 {
+			req := kv.RangeRequest{Limit: fit, WantCount: i&1 > 0, Reverse: i&2 > 0}
+			v := View{Reader: e, At: 2, Current: 2, Counts: counts}
+			want, _ := v.Range(req)
+			req.Limit, req.BytesMax, v.BytesMax = 0, 1<<20, fit*size
+			if got, _ := rangeInParts(t, v, req, 7); !reflect.DeepEqual(got, want) {
+				t.Fatalf("%+v: %d keys of %d, more: %v; want %d of %d",
+					req, len(got.KVs), got.Count, got.More, fit, want.Count)
+			}
+		}
+	}
+}
+
+func TestBudgetRefusesWhatCannotGoOn(t *testing.T) {
+	v := View{Reader: created(t, 100, 2), At: 2, Current: 2, BytesMax: 1000}
+	paged := kv.RangeRequest{BytesMax: 1 << 20}
+	_, whole := v.Range(kv.RangeRequest{})
+	_, forTxn := v.RangeFor(paged, nil)
+	_, inTxn := Evaluate(v, &kv.TxnRequest{Success: []kv.Op{{Range: &paged}}}, 0)
+	v.BytesMax = 1
+	_, firstKey := v.Range(paged)
+	for i, err := range []error{whole, forTxn, inTxn, firstKey} {
+		if !errors.Is(err, kv.ErrTooLarge) {
+			t.Errorf("%d: %v", i, err)
+		}
+	}
+}

@@ -1,0 +1,129 @@
+package mvcc
+
+import (
+	"bytes"
+
+	"github.com/miruvor/miruvor/internal/core/rangestat"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+)
+
+// count returns the number of live keys in a part of r that it can count without
+// reading them, and that part; false if there is none. No part of r may be cleared.
+func (l *layers) count(r kv.Range) (within kv.Range, keys int64, ok bool) {
+	if l.counts == nil {
+		return kv.Range{}, 0, false
+	}
+	within, keys, ok = l.counts.Count(r, l.at)
+	if !ok {
+		return kv.Range{}, 0, false
+	}
+	if l.overlay != nil && l.overlay.Len() > 0 {
+		keys += l.overlay.added(within, l.at)
+	}
+	if l.own != nil {
+		for i := range l.own.writes {
+			if w := &l.own.writes[i]; within.Contains(w.Key) {
+				keys += w.added()
+			}
+		}
+	}
+	return within, keys, true
+}
+
+// canCount reports whether the counts have a part of a range at the revision of l.
+func (l *layers) canCount(r kv.Range) bool {
+	_, _, ok := l.count(r)
+	return ok
+}
+
+// added returns the change in the number of live keys by a write.
+func (w *Write) added() int64 {
+	switch {
+	case w.Tombstone:
+		return -1
+	case w.Version == 1:
+		return 1
+	}
+	return 0
+}
+
+// added returns the change in the number of live keys in r by the writes in flight at
+// or below a revision.
+func (o *Overlay) added(r kv.Range, at kv.Revision) int64 {
+	n := int64(0)
+	o.pivot.key = r.Start
+	o.chains.Ascend(&o.pivot, func(c *chain) bool {
+		if r.End != nil && bytes.Compare(c.key, r.End) >= 0 {
+			return false
+		}
+		for l := c.visible(at); l != nil; l = l.older {
+			n += l.write.added()
+		}
+		return true
+	})
+	return n
+}
+
+// NoteCounts updates counts, if set, for writes that Apply adds to a batch.
+func NoteCounts(counts *rangestat.Index, rev kv.Revision, writes []Write) {
+	if counts == nil {
+		return
+	}
+	for i := range writes {
+		switch w := &writes[i]; w.added() {
+		case 1:
+			counts.Created(w.Key, rev)
+		case -1:
+			counts.Deleted(w.Key, rev)
+		}
+	}
+}
+
+// CountBlocks counts the keys of blocks that counts doesn't have yet. It reads about
+// keysMax keys and returns how many it read, 0 if all blocks are counted. Call it with
+// no uncommitted batch.
+func CountBlocks(r engine.Reader, counts *rangestat.Index, keysMax int) (seen int, err error) {
+	if _, ok := counts.Uncut(); !ok {
+		return 0, nil // as in nearly each pass of a worker, which should allocate nothing for it
+	}
+	s := getScratch()
+	defer s.release()
+	l := layers{reader: r, at: newest, scratch: s, budget: &s.budget, deleted: true, bare: true}
+	for seen < keysMax {
+		uncut, ok := counts.Uncut()
+		if !ok {
+			break
+		}
+		n, err := l.countBlock(counts, uncut, keysMax-seen)
+		if err != nil {
+			return seen, err
+		}
+		seen += n + 1
+	}
+	return seen, nil
+}
+
+// countBlock counts a block, and splits it into smaller ones. uncut is the block's
+// range.
+func (l *layers) countBlock(
+	counts *rangestat.Index, uncut kv.Range, keysMax int,
+) (seen int, err error) {
+	start, live := uncut.Start, int64(0)
+	for v, err := range l.scan(uncut, false) {
+		if err != nil {
+			return seen, err
+		}
+		if live == counts.BlockKeys() || seen >= keysMax {
+			if !counts.Cut(start, v.key, live) || seen >= keysMax {
+				return seen, nil
+			}
+			start, live = bytes.Clone(v.key), 0
+		}
+		if seen++; !v.Tombstone {
+			live++
+		}
+	}
+	counts.Cut(start, nil, live)
+	return seen, nil
+}

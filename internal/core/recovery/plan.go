@@ -1,0 +1,218 @@
+package recovery
+
+import (
+	"bytes"
+	"cmp"
+	"hash/crc32"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
+)
+
+// Plan says what the cluster is after a recovery.
+type Plan struct {
+	// Reports has the checksum of each survivor's report.
+	Reports map[kv.NodeID]string `json:"reports"`
+	// Lost are the names of the nodes that the plan removes.
+	Lost []string      `json:"lost"`
+	Map  placement.Map `json:"map"`
+	// Shards has the system shard, and then the others in the order of their keys.
+	Shards []Shard `json:"shards"`
+	// Splits cut a source of which only some keys are the newest, from right to left.
+	Splits map[kv.ShardID][]placement.Split `json:"splits,omitempty"`
+	// Revision is the one after which the cluster continues.
+	Revision kv.Revision `json:"revision"`
+}
+
+// Shard is a shard after the recovery. Its replicas are the ones that stay.
+type Shard struct {
+	placement.Descriptor
+	State State `json:"state"`
+	// Source is the shard whose replicas have the data, and Last the end of their logs.
+	Source kv.ShardID       `json:"source"`
+	Last   raftlog.Position `json:"last"`
+}
+
+// State says how much of a shard's data is left.
+type State uint8
+
+const (
+	// Complete shards have kept a majority, and all that they have committed.
+	Complete State = iota
+	// Behind shards lack the writes that only lost nodes had, if there were any.
+	Behind
+	// Outdated shards are from before a split or a merge, and lack all writes since.
+	Outdated
+	// Empty shards have no replica left.
+	Empty
+)
+
+const (
+	// RevisionsSkipped is more than the cluster may have assigned while the survivors were behind.
+	// Clients may have seen these revisions, so they are not used again.
+	RevisionsSkipped = 1 << 32
+	// skipped is the same for versions of the map, member epochs and replica IDs.
+	skipped = 1 << 20
+)
+
+// ErrNoSystemShard refuses a recovery that would lose all users and leases.
+var ErrNoSystemShard = kv.Invalid("there is no replica of the system shard (shard 0), which has " +
+	"the users and the leases: recover with a node that has one, or restore a backup")
+
+// NewPlan returns the plan for the survivors' reports. lost has the names or IDs of all other
+// members. Its errors are kv.ErrInvalid.
+func NewPlan(reports []*Report, lost []string) (*Plan, error) {
+	if len(reports) == 0 {
+		return nil, ErrNoSystemShard
+	}
+	reports = slices.SortedFunc(slices.Values(reports), func(a, b *Report) int {
+		return cmp.Compare(a.Identity.Node, b.Identity.Node)
+	})
+	m := NewestMap(reports)
+	if err := cmp.Or(checkReports(reports, m), checkLost(reports, m, lost)); err != nil {
+		return nil, err
+	}
+	return plan(reports, m)
+}
+
+// NewPlanAlone returns the plan in which one node survives, even if it has left its cluster.
+func NewPlanAlone(r *Report) (*Plan, error) { return plan([]*Report{r}, &r.Map) }
+
+// ID identifies the plan.
+func (p *Plan) ID() string { return sum(p) }
+
+// planner builds a Plan.
+type planner struct {
+	Plan
+	old     *placement.Map
+	entries map[kv.ShardID]*placement.Shard
+	// taken has the ranges of Shards, in order.
+	taken []kv.Range
+	// reported has the shards of which there is a replica.
+	reported  map[kv.ShardID]bool
+	lastShard kv.ShardID
+	// epoch is the member epoch of all shards, firstReplica the ID of their first replicas.
+	epoch        uint64
+	firstReplica kv.ReplicaID
+}
+
+func plan(reports []*Report, old *placement.Map) (*Plan, error) {
+	system, ranked := rankSources(reports, old)
+	if system == nil {
+		return nil, ErrNoSystemShard
+	}
+	p := newPlanner(reports, old)
+	p.add(system, kv.SystemShard, kv.Range{})
+	for _, s := range ranked {
+		p.addNewestKeys(s)
+	}
+	for _, s := range old.Shards {
+		p.addEmpty(&s, system.equal)
+	}
+	slices.SortFunc(p.Shards[1:], func(a, b Shard) int { return bytes.Compare(a.Start, b.Start) })
+	p.buildMap()
+	return &p.Plan, p.Map.Validate()
+}
+
+func newPlanner(reports []*Report, old *placement.Map) *planner {
+	p := &planner{
+		old: old, entries: old.ByID(), reported: map[kv.ShardID]bool{},
+		lastShard: old.NewShardID() - 1,
+	}
+	p.Reports, p.Splits = map[kv.NodeID]string{}, map[kv.ShardID][]placement.Split{}
+	for _, r := range reports {
+		p.Reports[r.Identity.Node] = sum(r)
+		p.Revision = max(p.Revision, r.Revision+RevisionsSkipped)
+		p.lastShard = max(p.lastShard, r.LastShard)
+		for _, rep := range r.Replicas {
+			p.reported[rep.Shard] = true
+			p.epoch = max(p.epoch, rep.MemberEpoch+skipped)
+			p.firstReplica = max(p.firstReplica, rep.NextReplica+skipped)
+		}
+	}
+	// Of two nodes that have applied different plans, one then stops (CheckApplied).
+	p.epoch += uint64(crc32.ChecksumIEEE(marshal(p.Reports))) % skipped
+	return p
+}
+
+// addNewestKeys makes shards of the keys of a source that no better one has.
+func (p *planner) addNewestKeys(s *source) {
+	var splits []placement.Split
+	split := func(at []byte) kv.ShardID {
+		p.lastShard++
+		splits = slices.Insert(splits, 0, placement.Split{At: at, Child: p.lastShard})
+		return p.lastShard
+	}
+	for _, keys := range p.take(s.Range()) {
+		id := s.Shard
+		if !bytes.Equal(keys.Start, s.Start) {
+			id = split(keys.Start)
+		}
+		if !bytes.Equal(keys.End, s.End) {
+			split(keys.End)
+		}
+		if len(splits) > 0 {
+			s.state, p.Splits[s.Shard] = Outdated, splits
+		}
+		p.add(s, id, keys)
+	}
+}
+
+// addEmpty makes empty shards, in some directories, of the keys of an entry that no source has.
+func (p *planner) addEmpty(entry *placement.Shard, on []replica.Stopped) {
+	for _, keys := range p.take(entry.Range) {
+		id := entry.ID
+		if p.reported[id] || !bytes.Equal(keys.Start, entry.Range.Start) {
+			p.lastShard++
+			id = p.lastShard
+		}
+		nothing := held{Replayed: new(replica.Replayed)}
+		p.add(&source{held: nothing, equal: on, state: Empty}, id, keys)
+	}
+}
+
+// take takes and returns the parts of a range that are not taken yet, in order.
+func (p *planner) take(keys kv.Range) (free []kv.Range) {
+	for _, t := range p.taken {
+		if !t.Overlaps(keys) {
+			continue
+		}
+		if bytes.Compare(keys.Start, t.Start) < 0 {
+			free = append(free, kv.Range{Start: keys.Start, End: t.Start})
+		}
+		if keys.Start = t.End; t.End == nil {
+			keys.End = []byte{}
+		}
+	}
+	if !keys.Empty() {
+		free = append(free, keys)
+	}
+	for _, r := range free {
+		i, _ := slices.BinarySearchFunc(p.taken, r, func(a, b kv.Range) int {
+			return bytes.Compare(a.Start, b.Start)
+		})
+		p.taken = slices.Insert(p.taken, i, r)
+	}
+	return free
+}
+
+// add adds a shard with some keys of a source.
+func (p *planner) add(s *source, id kv.ShardID, keys kv.Range) {
+	d := placement.Descriptor{
+		Shard: id, Start: keys.Start, End: keys.End, RangeEpoch: s.RangeEpoch, Splits: s.Splits,
+		MemberEpoch: p.epoch, NextReplica: p.firstReplica,
+	}
+	if s.state >= Outdated { // its range is not the one that the cluster gave it last
+		d.RangeEpoch = max(d.RangeEpoch, p.old.Locate(keys.Start).Epoch) + 1
+	}
+	for _, on := range s.equal {
+		d.Replicas = append(d.Replicas,
+			placement.Replica{ID: d.NextReplica, Node: on.Node, Incarnation: on.Incarnation})
+		d.NextReplica++
+	}
+	d.Shared = s.Shared || p.old.System.Shared
+	p.Shards = append(p.Shards, Shard{Descriptor: d, State: s.state, Source: s.Shard, Last: s.Last})
+}

@@ -1,0 +1,120 @@
+package recovery
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// held is a replica on a survivor.
+type held struct {
+	*replica.Replayed
+	on replica.Stopped
+}
+
+// equals reports whether two replicas of a shard are known to have the same data.
+func (h held) equals(o held) bool {
+	return h == o || !h.Partial && !o.Partial && h.Written == o.Written && h.Unborn == o.Unborn &&
+		bytes.Equal(h.Encode(), o.Encode())
+}
+
+// newestFirst orders the replicas of one shard, as an election would.
+func newestFirst(a, b held) int {
+	return cmp.Or(falseFirst(a.Unborn, b.Unborn),
+		cmp.Compare(b.Last.Term, a.Last.Term), cmp.Compare(b.Last.Index, a.Last.Index),
+		falseFirst(a.Partial, b.Partial), cmp.Compare(a.on.Node, b.on.Node))
+}
+
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
+}
+
+// source is the newest replica of a shard.
+type source struct {
+	held
+	// equal are the directories with the same data, its own first.
+	equal []replica.Stopped
+	state State
+}
+
+// newSource chooses among the replicas of a shard. If they are a majority of the voters, the
+// newest has all committed entries.
+func newSource(replicas []held) *source {
+	slices.SortFunc(replicas, newestFirst)
+	s, votes := &source{held: replicas[0], state: Behind}, 0
+	for _, h := range replicas {
+		if s.equals(h) {
+			s.equal = append(s.equal, h.on)
+		}
+		if voter, ok := s.Replica(h.ID); ok && !voter.Learner && !h.Partial {
+			votes++
+		}
+	}
+	if votes > s.Voters()/2 && !s.Partial {
+		s.state = Complete
+	}
+	return s
+}
+
+// rankSources returns the source of the system shard, nil if there is none, and those of the other
+// shards. Where the ranges of two overlap, the first has the newer keys. m is the newest map.
+func rankSources(reports []*Report, m *placement.Map) (system *source, ranked []*source) {
+	replicas, merged := map[kv.ShardID][]held{}, map[kv.ShardID]bool{}
+	for _, r := range reports {
+		for i := range r.Replicas {
+			h := held{&r.Replicas[i], stopped(&r.Identity)}
+			replicas[h.Shard] = append(replicas[h.Shard], h)
+		}
+	}
+	sources := map[kv.ShardID]*source{}
+	for id, all := range replicas {
+		s := newSource(all)
+		if sources[id] = s; s.HasTaken() {
+			merged[s.Merge.With] = true
+		}
+	}
+	for _, g := range m.System.Merged {
+		merged[g.ID] = true
+	}
+	system, mapped := sources[kv.SystemShard], m.ByID()
+	delete(sources, kv.SystemShard)
+	for _, id := range slices.Sorted(maps.Keys(sources)) {
+		s := sources[id]
+		switch {
+		case merged[id], mapped[id] != nil && mapped[id].Epoch > s.RangeEpoch:
+			s.state = Outdated
+		case s.HasGiven() && !sources[s.Merge.With].awaits(s):
+			s.state = Behind // the taker may have written to its keys
+		}
+		ranked = append(ranked, s)
+	}
+	slices.SortStableFunc(ranked, newerKeysFirst)
+	return system, ranked
+}
+
+// awaits reports whether s, which may be nil, has certainly not taken the keys of a giver.
+func (s *source) awaits(giver *source) bool {
+	return s != nil && s.state == Complete && s.IsFixed() && s.Merge.Number == giver.Merge.Number
+}
+
+// newerKeysFirst orders sources of different shards. Splits and merges hand on the revision, so of
+// two owners of a key the later has at least that of the earlier. Two complete ones overlap only
+// if one was split off by an entry that the other's log has replaced.
+func newerKeysFirst(a, b *source) int {
+	byRevision := cmp.Compare(b.Revision, a.Revision)
+	if a.state == Complete {
+		byRevision = 0
+	}
+	return cmp.Or(cmp.Compare(a.state, b.state), byRevision, bytes.Compare(a.Start, b.Start))
+}

@@ -1,0 +1,66 @@
+package recovery
+
+import (
+	"github.com/miruvor/miruvor/internal/core/member"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
+)
+
+// Report describes the data directory of a stopped node. It has no values, and no keys but the
+// borders of shards.
+type Report struct {
+	Identity member.Identity `json:"identity"`
+	// Map is the newest map that the node has stored. It always lists the nodes, but has no shards
+	// if the node has stored none.
+	Map      placement.Map      `json:"map"`
+	Replicas []replica.Replayed `json:"replicas"`
+	// Revision is the highest that the node knows to be assigned.
+	Revision kv.Revision `json:"revision"`
+	// LastShard is the highest ID of a shard that its replicas and their transactions name.
+	LastShard kv.ShardID `json:"last_shard"`
+	// Diverged means that the node has stopped because its history contradicts that of others.
+	Diverged bool `json:"diverged,omitempty"`
+}
+
+// ReadReport describes the engine and the logs of a node with an identity and a map. It changes
+// nothing.
+func ReadReport(
+	id member.Identity, m placement.Map, e engine.Reader, logs map[kv.ShardID]*raftlog.Group,
+) (Report, error) {
+	r := Report{Identity: id, Map: m}
+	unfinished, err := Unfinished(e)
+	if err != nil {
+		return r, err
+	}
+	if r.Replicas, err = stopped(&id).Preview(e, logs); err != nil {
+		return r, err
+	}
+	for i := range r.Replicas {
+		rep := &r.Replicas[i]
+		rep.Partial = rep.Partial || len(unfinished) > 0
+		r.Revision, r.LastShard = max(r.Revision, rep.Revision), max(r.LastShard, rep.Shard)
+		if rep.Shard == kv.SystemShard {
+			mark, err := replica.LastOracleMark(e, logs[kv.SystemShard])
+			if err != nil {
+				return r, err
+			}
+			r.Revision = max(r.Revision, mark)
+		}
+	}
+	stored, err := placement.DescribedShards(e)
+	for _, shard := range stored {
+		partner, err := replica.LastPartner(e, logs[shard], shard)
+		if err != nil {
+			return r, err
+		}
+		r.LastShard = max(r.LastShard, shard, partner)
+	}
+	return r, err
+}
+
+func stopped(id *member.Identity) replica.Stopped {
+	return replica.Stopped{Node: id.Node, Incarnation: id.ReplicaIncarnation()}
+}

@@ -1,0 +1,146 @@
+package replica
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// ClusterMap has the map of the cluster, in the system shard: its nodes, and the nodes
+// of each shard.
+type ClusterMap struct {
+	entryWaits
+	reads      *reads
+	oracleMark *OracleMark
+	stored     *placement.Map
+	// kinds has the highest kinds of log entries that other nodes can apply.
+	kinds map[kv.NodeID]wire.EntryKind
+}
+
+// SetKinds gives the component the worker's map of kinds, which may change.
+func (c *ClusterMap) SetKinds(kinds map[kv.NodeID]wire.EntryKind) { c.kinds = kinds }
+
+// commonKinds returns the highest kind of log entry that all members can apply. A node without
+// replicas counts too: it may change the map.
+func (c *ClusterMap) commonKinds() wire.EntryKind {
+	if len(c.stored.Nodes) == 0 {
+		return c.entryKinds // those of all founders
+	}
+	lowest := EntryKindMax
+	for _, n := range c.stored.Nodes {
+		if n.ID != c.cfg.Node && n.State != placement.NodeGone {
+			lowest = min(lowest, c.stored.KindsOf(n.ID, c.kinds))
+		}
+	}
+	return lowest
+}
+
+// mapWaitsMax is far more than operators change at a time.
+const mapWaitsMax = 64
+
+// Current returns the map as of the last applied entry, nil if this is not the system shard.
+// It must not be changed.
+func (c *ClusterMap) Current() *placement.Map { return c.stored }
+
+// load reads the map from the engine.
+func (c *ClusterMap) load() error {
+	if c.cfg.Shard != kv.SystemShard {
+		return nil
+	}
+	m, err := placement.LoadMap(c.cfg.Engine)
+	if errors.Is(err, engine.ErrNotFound) {
+		return nil // a snapshot will bring it
+	}
+	c.stored = &m
+	return err
+}
+
+// submit returns the map once it is certain that this replica still leads, or proposes the next.
+func (c *ClusterMap) submit(now wire.Instant, from Origin, req *wire.MapRequest, out *Output) {
+	switch {
+	case c.cfg.Shard != kv.SystemShard:
+		c.fail(from, kv.Invalid("map: shard %v does not keep it", c.cfg.Shard), out)
+	case !c.canServe() || c.stored == nil:
+		c.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
+	case req.Once():
+		c.replace(now, from, req.Next, out)
+	case req.Known >= c.stored.Version():
+		c.reads.confirm(now, from, mapResponse(nil), out)
+	default:
+		c.reads.confirm(now, from, mapResponse(c.stored.Encode()), out)
+	}
+}
+
+func mapResponse(data []byte) *wire.Response {
+	return &wire.Response{MaintenanceResponse: wire.MaintenanceResponse{
+		Map: &wire.MapResponse{Data: data},
+	}}
+}
+
+// replace proposes the next map.
+func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Output) {
+	next, err := placement.DecodeMap(data)
+	switch {
+	case err != nil:
+		c.fail(from, kv.Invalid("map: %v", err), out)
+	// This comes first: the other checks mean nothing for a change of an old map.
+	case next.Version() != c.stored.Version()+1:
+		c.answer(from, &wire.Response{Code: wire.CodeConflict}, out)
+	// Later maps are as safe as the first one, even if a node is lost or was never started.
+	case c.entryKinds == 0 && len(c.stored.Nodes) == 0:
+		c.fail(from, kv.Because(kv.ErrNotReady, "nodes can join and leave once all nodes of "+
+			"the cluster are connected, and have a version of Miruvor that can do it"), out)
+	case c.entryKinds < kindMap && len(c.stored.Nodes) == 0:
+		c.fail(from, kv.Invalid("a node has an earlier version of Miruvor, with which no "+
+			"nodes can join or leave, and no shards change"), out)
+	case next.PlansMore(c.stored) && c.entryKinds < kindDivide:
+		c.fail(from, kv.Because(kv.ErrNotReady, "shards can be split once all nodes are "+
+			"connected, and have a version of Miruvor that can do it"), out)
+	case next.PlansMerge() && !c.stored.PlansMerge() &&
+		min(c.entryKinds, c.commonKinds()) < kindMerge:
+		c.fail(from, kv.Because(kv.ErrNotReady, "shards can be merged once all nodes are "+
+			"connected, and have a version of Miruvor that can do it"), out)
+	case len(c.waiting) >= mapWaitsMax:
+		c.fail(from, kv.ErrTooManyRequests, out)
+	default:
+		if kinds := c.commonKinds(); next.System.Kinds != 0 && kinds != next.System.Kinds {
+			next.System.Kinds = kinds
+			data = next.Encode()
+		}
+		c.propose(now, from, func(seq uint64) []byte {
+			return append(binary.AppendUvarint([]byte{kindMap}, seq), data...)
+		}, out)
+	}
+}
+
+// apply replaces the map, unless another one was first.
+func (c *ClusterMap) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
+	in := recordReader{rest: body}
+	seq := in.number()
+	data := in.rest
+	in.rest = nil
+	if err := in.end("map"); err != nil {
+		return err
+	}
+	next, err := placement.DecodeMap(data)
+	if err != nil {
+		return err
+	}
+	if next.Version() != c.stored.Version()+1 {
+		c.respond(e, seq, &wire.Response{Code: wire.CodeConflict})
+		return nil
+	}
+	if above := next.System.Above; above > c.oracleMark.mark {
+		if err := c.oracleMark.put(b, e, above); err != nil {
+			return err
+		}
+	}
+	c.stored = &next
+	c.respond(e, seq, mapResponse(next.Encode()))
+	return placement.ReplaceMap(b, next)
+}

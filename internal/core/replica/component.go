@@ -1,0 +1,247 @@
+package replica
+
+import (
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// component is a part of a replica with its own state and requests. It has the group,
+// and pointers to the other components that it needs. byKind lists the appliers of log
+// entries.
+type component interface {
+	// load reads its state from the engine, at the start and after a snapshot.
+	load() error
+	// committed is called when the applied entries are in the engine. Requests that
+	// waited for them are answered.
+	committed(now wire.Instant, out *Output)
+	// tick is called at a fixed interval, whether or not this replica leads. It refuses
+	// requests that have waited for too long.
+	tick(now wire.Instant, out *Output)
+	// stepDown refuses the requests that only a leader can answer, and drops the
+	// leader's state.
+	stepDown(out *Output)
+	// pending reports whether it has requests or work left, also for a later tick. The
+	// shard is not idle then.
+	pending() bool
+}
+
+// noops is embedded by components that have nothing to do at some of these events.
+type noops struct{}
+
+func (noops) load() error                     { return nil }
+func (noops) committed(wire.Instant, *Output) {}
+func (noops) tick(wire.Instant, *Output)      {}
+func (noops) stepDown(*Output)                {}
+func (noops) pending() bool                   { return false }
+
+// applier applies the body of a log entry: it writes to the batch, and changes the
+// state in memory accordingly.
+type applier func(b engine.Batch, e *raftpb.Entry, body []byte) error
+
+// newReplica creates a replica and its components, without their state.
+func newReplica(cfg Config, id kv.ReplicaID, st state) *Replica {
+	g := newGroup(cfg, id, st)
+	r := &Replica{
+		group: g,
+		queue: new(queue), proposals: new(proposals), revisions: new(Revisions),
+		reading: reading{reads: new(reads), followerReads: new(followerReads)},
+		transactions: transactions{
+			locks: new(locks), prepares: new(prepares), decisions: new(decisions),
+			recovery: new(recovery), clearings: new(clearings),
+		},
+		watching:   watching{closing: new(Closing), feed: new(eventFeed)},
+		leaseIndex: new(leaseIndex),
+		outbox:     new(outbox), compaction: new(Compaction), idling: new(Idling),
+		membership: membership{
+			members: &Members{group: g}, snapshots: new(Snapshots), splits: new(Splits),
+			giver: new(Giver), taker: new(Taker),
+		},
+		systemState: systemState{
+			oracleMark: &OracleMark{group: g}, leaseRecords: &LeaseRecords{group: g},
+			alarms: new(Alarms), records: new(records), clusterMap: new(ClusterMap),
+		},
+	}
+	r.connect()
+	r.components = r.inOrder()
+	r.idling.components = r.components
+	r.appliers = r.byKind()
+	return r
+}
+
+// connect gives each component the others that it needs.
+func (r *Replica) connect() {
+	g := r.group
+	*r.queue = queue{
+		group: g, proposals: r.proposals, revisions: r.revisions, reads: r.reads, locks: r.locks,
+		leases: r.leaseIndex, overlay: mvcc.NewOverlay(),
+	}
+	*r.proposals = proposals{group: g, queue: r.queue, feed: r.feed}
+	*r.revisions = Revisions{
+		group: g, queue: r.queue, proposals: r.proposals, reads: r.reads, prepares: r.prepares,
+	}
+	r.revisions.chooseSource()
+	*r.reads = reads{
+		group: g, queue: r.queue, locks: r.locks, closing: r.closing, sweep: &r.compaction.sweep,
+	}
+	*r.followerReads = followerReads{
+		group: g, reads: r.reads, locks: r.locks, members: r.members, revisions: r.revisions,
+	}
+	*r.locks = locks{
+		group: g, queue: r.queue, reads: r.reads, prepares: r.prepares, clearings: r.clearings,
+	}
+	*r.prepares = prepares{
+		group: g, locks: r.locks, queue: r.queue, revisions: r.revisions, reads: r.reads,
+		decisions: r.decisions, clearings: r.clearings, closing: r.closing,
+		leaseIndex: r.leaseIndex,
+	}
+	*r.decisions = decisions{
+		group: g, locks: r.locks, prepares: r.prepares, reads: r.reads, revisions: r.revisions,
+		clearings: r.clearings, feed: r.feed,
+	}
+	*r.recovery = recovery{group: g, locks: r.locks, prepares: r.prepares, decisions: r.decisions}
+	*r.clearings = clearings{
+		group: g, locks: r.locks, queue: r.queue, revisions: r.revisions,
+		decisions: r.decisions,
+	}
+	*r.closing = Closing{
+		group: g, queue: r.queue, proposals: r.proposals, revisions: r.revisions, reads: r.reads,
+		locks: r.locks, feed: r.feed, followerReads: r.followerReads,
+	}
+	*r.feed = eventFeed{group: g, closing: r.closing, taker: r.taker, members: r.members}
+	*r.leaseIndex = leaseIndex{
+		group: g, queue: r.queue, locks: r.locks, reads: r.reads, states: leaseStates{group: g},
+	}
+	*r.compaction = Compaction{group: g, locks: r.locks, reads: r.reads, splits: r.splits}
+	*r.alarms = Alarms{entryWaits: entryWaits{group: g}, reads: r.reads}
+	*r.records = records{entryWaits: entryWaits{group: g}, reads: r.reads}
+	r.members.reads = r.reads
+	*r.clusterMap = ClusterMap{
+		entryWaits: entryWaits{group: g}, reads: r.reads, oracleMark: r.oracleMark,
+	}
+	*r.splits = Splits{
+		group: g, queue: r.queue, revisions: r.revisions, reads: r.reads, locks: r.locks,
+		clearings: r.clearings, feed: r.feed, leases: r.leaseIndex,
+	}
+	*r.giver = Giver{group: g, queue: r.queue, clearings: r.clearings, members: r.members}
+	*r.taker = Taker{
+		group: g, revisions: r.revisions, decisions: r.decisions, leases: r.leaseIndex,
+		feed: r.feed, compaction: r.compaction, splits: r.splits, members: r.members,
+	}
+	*r.outbox = outbox{
+		group: g, revisions: r.revisions, reads: r.reads, snapshots: r.snapshots,
+		members: r.members, idling: r.idling, splits: r.splits,
+	}
+	*r.snapshots = Snapshots{group: g, members: r.members}
+	r.members.snapshots = r.snapshots
+	*r.idling = Idling{
+		group: g, members: r.members, revisions: r.revisions, closing: r.closing, feed: r.feed,
+		decisions: r.decisions,
+	}
+}
+
+// inOrder returns the components in the order in which they learn of a commit. Applied
+// requests are answered first, which makes room for more proposals. Then released locks
+// go to waiting requests, and revisions are closed. At last the requests that waited
+// for any of these proceed: reads, transactions, and parts of transactions over several
+// shards. After a split, requests for keys of the child are refused before all that.
+//
+// At the start, locks are loaded before clearings, which refer to them, and before
+// closing, which closes no revision above a lock.
+func (r *Replica) inOrder() []component {
+	return []component{
+		keyCounts{group: r.group},
+		r.splits, r.giver, r.taker,
+		r.outbox, r.proposals, r.decisions, r.locks, r.clearings,
+		r.compaction, r.leaseIndex, r.oracleMark, r.leaseRecords, r.alarms, r.records, r.clusterMap,
+		r.closing, r.feed, r.members,
+		r.reads, r.followerReads, r.queue, r.revisions, r.prepares, r.recovery, r.idling,
+	}
+}
+
+// byKind returns the applier of each kind of log entry.
+func (r *Replica) byKind() []applier {
+	return []applier{
+		kindEffects:     r.proposals.apply,
+		kindMark:        r.oracleMark.apply,
+		kindPrepare:     r.prepares.apply,
+		kindDecide:      r.decisions.apply,
+		kindResolve:     r.decisions.applyResolve,
+		kindForget:      r.decisions.applyForget,
+		kindFloor:       r.compaction.apply,
+		kindLeases:      r.leaseRecords.apply,
+		kindLeaseStates: r.leaseIndex.apply,
+		kindAlarm:       r.alarms.apply,
+		kindClear:       r.clearings.apply,
+		kindRecord:      r.records.apply,
+		kindMap:         r.clusterMap.apply,
+		kindSplit:       r.splits.apply,
+		kindDivide:      r.splits.applyDivide,
+		kindClearPut:    r.clearings.applyWanted,
+		kindMerge:       r.applyMerge,
+
+		kindDecideBatch:  r.decisions.apply,
+		kindResolveBatch: r.decisions.applyResolve,
+	}
+}
+
+// Revisions returns the component that assigns revisions.
+func (r *Replica) Revisions() *Revisions { return r.revisions }
+
+// LeaseRecords returns the records of leases, which the system shard has.
+func (r *Replica) LeaseRecords() *LeaseRecords { return r.leaseRecords }
+
+// Compaction returns the component that raises the compaction floor and sweeps below it.
+func (r *Replica) Compaction() *Compaction { return r.compaction }
+
+// OracleMark returns the oracle's mark, which the system shard has.
+func (r *Replica) OracleMark() *OracleMark { return r.oracleMark }
+
+// Alarms returns the cluster's alarms, which the system shard has.
+func (r *Replica) Alarms() *Alarms { return r.alarms }
+
+// ClusterMap returns the map of the cluster, which the system shard has.
+func (r *Replica) ClusterMap() *ClusterMap { return r.clusterMap }
+
+// Splits returns the component that splits the shard.
+func (r *Replica) Splits() *Splits { return r.splits }
+
+// Giver returns the component that gives the shard's keys to another one.
+func (r *Replica) Giver() *Giver { return r.giver }
+
+// Taker returns the component that takes the keys of another shard.
+func (r *Replica) Taker() *Taker { return r.taker }
+
+// Members returns the component that changes the members of the group and its leader.
+func (r *Replica) Members() *Members { return r.members }
+
+// Snapshots returns the component that sends and receives snapshots.
+func (r *Replica) Snapshots() *Snapshots { return r.snapshots }
+
+// Idling returns the component that makes an idle shard cheap.
+func (r *Replica) Idling() *Idling { return r.idling }
+
+// Closing returns the component that closes revisions.
+func (r *Replica) Closing() *Closing { return r.closing }
+
+// ReceiveAnswer handles the answer to an Ask.
+func (r *Replica) ReceiveAnswer(ask *Ask, resp *wire.Response) {
+	if asked := ask.Request.Merge; asked != nil {
+		r.giver.receiveAnswer(asked, resp)
+		return
+	}
+	r.recovery.receiveAnswer(ask, resp)
+}
+
+// Attached handles the answer to an Attach.
+func (r *Replica) Attached(now wire.Instant, at Attach, resp *wire.Response, out *Output) {
+	r.leaseIndex.attached(now, at, resp, out)
+}
+
+// Confirm sends resp once it is certain that this replica led after the call. The
+// oracle takes a revision first, then calls Confirm.
+func (r *Replica) Confirm(now wire.Instant, to Origin, resp *wire.Response, out *Output) {
+	r.reads.confirm(now, to, resp, out)
+}

@@ -1,0 +1,221 @@
+package replica
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/rangestat"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
+)
+
+// ReadMode is how a leader makes sure that it still leads before it answers a read.
+type ReadMode uint8
+
+const (
+	// ReadLease relies on the leader lease, and so on clocks that drift less than
+	// Timing.Drift allows.
+	ReadLease ReadMode = iota
+	// ReadQuorum asks a quorum for each batch of reads, and relies on no clock.
+	ReadQuorum
+)
+
+// Timing has a replica's intervals. Lease must be shorter than ElectionTicks ticks: the
+// lease has to end before another leader can be elected.
+type Timing struct {
+	// ElectionTicks is after how many ticks without a leader a follower campaigns (up
+	// to twice as many, at random). HeartbeatTicks is the number of ticks between
+	// heartbeats.
+	ElectionTicks, HeartbeatTicks int
+	// Lease is how long a voter that acknowledged a heartbeat refuses to vote. The
+	// leader counts on Lease minus Drift, since its clock may be the slower one.
+	Lease, Drift time.Duration
+	// RequestTimeout is how long a request may wait here.
+	RequestTimeout time.Duration
+	// KeepOutcomes is how long the primary shard of a transaction keeps its outcome:
+	// several times the request timeout, so that none of the coordinator's messages is
+	// still in transit. Outcomes that other shards have not confirmed are kept for
+	// longer.
+	KeepOutcomes time.Duration
+	// IdleAfter is how long a leader must be without work until its shard is idle
+	// (Idling), 0 for never.
+	IdleAfter time.Duration
+}
+
+// Bounds limit a replica's memory and its part of the log.
+type Bounds struct {
+	// QueueMax bounds the waiting requests, QueueBytesMax the size of their
+	// transactions and of these transactions' writes.
+	QueueMax, QueueBytesMax int
+	// InFlightBytesMax bounds the proposed bytes that are not applied yet. One
+	// transaction may exceed it.
+	InFlightBytesMax int
+	// EntryBytesMax is the size at which a batch is split into entries.
+	EntryBytesMax int
+	// EffectBytesMax bounds the effect of one transaction in the log. A small request
+	// can delete a large range, and its effect lists every key.
+	EffectBytesMax int
+	// ClearedKeysMax bounds the keys in the effect of a deleted range. A range with
+	// more keys is deleted in smaller parts, with other requests served in between.
+	ClearedKeysMax int
+	// AnswerBytesMax bounds a response, which must fit in memory and in a message to
+	// another node.
+	AnswerBytesMax int
+	// PartKeysMax is how many keys of a range are read before other requests have their
+	// turn. That takes some milliseconds, which delay heartbeats. A part of a lease's keys has
+	// a quarter of PartKeysMax. A sweep deletes so many history entries, or more, as a range.
+	PartKeysMax int
+	Turn        TurnBounds
+	// LogKeepEntries is how many applied entries the log keeps for slow followers, as
+	// long as it is smaller than LogKeepBytes.
+	LogKeepEntries uint64
+	LogKeepBytes   int64
+	// EventBytesMax bounds the recent events that are kept in memory while clients poll
+	// for events. With 0 all events are read from the history.
+	EventBytesMax int
+	// Recent bounds the newest versions that all replicas of the node cache.
+	Recent mvcc.RecentBounds
+	Leases LeaseBounds
+	// Counts bounds the key counts in memory. Without BlockKeys there are none, and
+	// counting a range reads all of it.
+	Counts rangestat.Bounds
+}
+
+// LeaseBounds limit what a data shard has of leases at a time.
+type LeaseBounds struct {
+	// StatesMax is how many states a replica caches.
+	StatesMax int
+	// KeysMax bounds the keys of a lease in one answer. A revocation deletes more than these
+	// at several revisions.
+	KeysMax int
+}
+
+// appendBytesMax bounds the entries in one message; one entry may be larger. Requests wait for
+// such a message, on a link that snapshots may share.
+const appendBytesMax = 64 << 10
+
+// logWindowBytes is how many bytes of entries a leader sends to a follower before it
+// waits for an acknowledgement.
+const logWindowBytes = 8 << 20
+
+// TurnBounds limit what a replica does before others have their turn. The last request of a turn
+// may exceed them.
+type TurnBounds struct {
+	// BytesMax bounds the responses to reads.
+	BytesMax int
+	// KeysMax bounds the keys that requests read. A single key counts as seekKeys.
+	KeysMax int
+}
+
+// DefaultBounds returns the limits of a real node.
+func DefaultBounds() Bounds {
+	return Bounds{
+		QueueMax: 5000, QueueBytesMax: 64 << 20, InFlightBytesMax: logWindowBytes,
+		EntryBytesMax:  1 << 20,
+		EffectBytesMax: 8 << 20, ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
+		PartKeysMax: 10_000, Turn: TurnBounds{BytesMax: 1 << 20, KeysMax: 10_000},
+		LogKeepEntries: 10_000, LogKeepBytes: 32 << 20,
+		EventBytesMax: 4 << 20, Counts: rangestat.DefaultBounds(),
+		Leases: LeaseBounds{StatesMax: 10_000, KeysMax: 70_000},
+		Recent: mvcc.RecentBounds{
+			BytesMax: 16 << 20, ValueBytesMax: 2 << 20, ListedBytesMax: 16 << 20,
+			DescendingOldMin: 32,
+		},
+	}
+}
+
+// DefaultTiming returns the intervals of a real node, whose ticks are 50 ms apart.
+func DefaultTiming() Timing {
+	return Timing{
+		ElectionTicks: 12, HeartbeatTicks: 2,
+		Lease: 500 * time.Millisecond, Drift: 50 * time.Millisecond,
+		RequestTimeout: 5 * time.Second, KeepOutcomes: 50 * time.Second,
+		IdleAfter: 2 * time.Second,
+	}
+}
+
+// Config has the settings of a replica.
+type Config struct {
+	Shard       kv.ShardID
+	Node        kv.NodeID
+	Incarnation kv.Incarnation // of the replicas' entries: 0 on a founder
+	Engine      engine.Engine
+	Log         *raftlog.Group
+	Timing      Timing
+	Bounds      Bounds
+	ReadMode    ReadMode
+	// Recent is the memory for cached versions that the replica shares with others of its
+	// goroutine. With nil it has its own.
+	Recent *mvcc.RecentPool
+	// Restarted tells that an earlier process may have acknowledged a leader's
+	// heartbeat, so that this one must not vote at once.
+	Restarted bool
+	// LeadsFirst tells that the shard was just split off, and this replica leads it in
+	// its first term. All replicas begin in that term, so no other can be a candidate
+	// in it.
+	LeadsFirst bool
+	// SelfSequenced tells that as long as the shard has all keys, its leader assigns
+	// revisions itself (Revisions.AssignOwn), without the oracle.
+	SelfSequenced bool
+	Logger        *slog.Logger
+}
+
+// Origin is the node that sent a request, and the request's ID there.
+type Origin struct {
+	Node kv.NodeID
+	ID   uint64
+}
+
+// Answer is a response to a node.
+type Answer struct {
+	Node     kv.NodeID
+	Response wire.Response
+}
+
+// Send is a message to another node.
+type Send struct {
+	To      kv.NodeID
+	Message wire.Message
+}
+
+// Save is a record that must be on stable storage before Raft goes on. The worker
+// writes all saves to the log in their order, and calls Saved after the sync.
+type Save struct {
+	Replica *Replica
+	Record  raftlog.Record
+	// Install, if not nil, is a snapshot to commit to the engine before the record.
+	Install engine.Ingest
+}
+
+// Stream is a snapshot to send to another node: all pairs of View in the shard's spans.
+// The sender closes View.
+type Stream struct {
+	To     kv.NodeID
+	Header wire.SnapshotHeader
+	View   engine.Snapshot
+	Range  kv.Range
+}
+
+// Output collects the effects that replicas ask for. The worker first commits Batch,
+// then calls Committed on the replicas that applied something. The rest may be done in
+// any order, but Saves keep theirs.
+type Output struct {
+	Batch   engine.Batch
+	Sends   []Send
+	Saves   []Save
+	Answers []Answer
+	Streams []Stream
+	// Attaches are requests to the system shard. The worker calls Attached with each
+	// answer.
+	Attaches []Attach
+	Asks     []Ask
+	// Births are the new shards after splits. The worker opens them once the engine is
+	// flushed. FlushSoon asks for an early flush, which shortens that wait.
+	Births    []Birth
+	FlushSoon bool
+	// Given are for OfferCounts of the taker.
+	Given []GivenCounts
+}

@@ -1,0 +1,137 @@
+package replica
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// outcome is the outcome of a transaction whose primary shard this is.
+type outcome struct {
+	txn      wire.TxnID
+	state    wire.OutcomeState
+	revision kv.Revision
+	// prepareIndex is that of the locks which an abort has released here, 0 if there were none.
+	prepareIndex uint64
+	// unresolved tells that some shards have not confirmed the outcome yet. The leader
+	// that committed it has their parts in memory.
+	unresolved bool
+	parts      []wire.Part
+	// since is when this leader first saw the outcome, asked when it last sent it to
+	// other shards.
+	since, asked wire.Instant
+	// forgetting tells that its deletion is proposed, forgotten that it is applied.
+	forgetting, forgotten bool
+}
+
+func newOutcome(rec *decideRecord) outcome {
+	o := outcome{txn: rec.txn, state: wire.OutcomeAborted}
+	if rec.commit {
+		o.state, o.revision = wire.OutcomeCommitted, rec.revision
+		o.unresolved = len(rec.others) > 0
+	} else if len(rec.others) > 0 {
+		o.prepareIndex = rec.others[0].PrepareIndex
+	}
+	return o
+}
+
+// answers reports whether this is the outcome of a Decide. An abort of other locks, or of none, may
+// come from a late copy of a Prepare, after the transaction's commit was forgotten.
+func (o *outcome) answers(req *wire.Decide) bool {
+	return o.state == wire.OutcomeCommitted || o.prepareIndex == req.PrepareIndex
+}
+
+// add adds an outcome.
+func (d *decisions) add(rec *decideRecord) *outcome {
+	if o := d.outcomes[rec.txn]; o != nil {
+		*o, d.settled = newOutcome(rec), 0
+		return o
+	}
+	o := new(newOutcome(rec))
+	d.outcomes[rec.txn] = o
+	if spare := d.lastAborts.exchange(o); spare != nil {
+		d.order = append(d.order, spare)
+	}
+	return o
+}
+
+// outcomeOf returns the outcome of a transaction, nil if it has none.
+func (d *decisions) outcomeOf(id wire.TxnID) *outcome {
+	if o := d.outcomes[id]; o != nil || d.reshaping.recordsIn == 0 {
+		return o
+	}
+	value, err := d.cfg.Engine.Get(txnKey(d.reshaping.recordsIn, keyspace.KindOutcome, id))
+	if errors.Is(err, engine.ErrNotFound) {
+		return nil
+	}
+	var rec *decideRecord
+	if err == nil {
+		rec, err = decodeGiven(value)
+	}
+	if err != nil {
+		d.broken(d.state.applied.Index, "outcome of transaction %v: %v", id, err)
+	}
+	return new(newOutcome(rec))
+}
+
+// decodeGiven decodes an outcome of the giver of a merge. Its parts are all applied.
+func decodeGiven(value []byte) (*decideRecord, error) {
+	rec, err := decodeDecide(value)
+	if err == nil && rec.commit {
+		rec.effect, rec.others = nil, nil
+	}
+	return rec, err
+}
+
+// move moves up to count outcomes from the giver of a merge, from a position on. It returns the
+// next position, nil after the last.
+func (d *decisions) move(b engine.Batch, from []byte, count int) (next []byte, err error) {
+	giver := d.of(d.reshaping.recordsIn)
+	return giver.someRecords(keyspace.KindOutcome, from, count, func(_, value []byte) error {
+		rec, err := decodeGiven(value)
+		if err != nil {
+			return err
+		}
+		d.add(rec)
+		return errors.Join(
+			b.Set(txnKey(d.cfg.Shard, keyspace.KindOutcome, rec.txn), appendDecide(nil, rec)),
+			giver.deleteRecord(b, keyspace.KindOutcome, rec.txn))
+	})
+}
+
+// applyForget deletes outcomes that are no longer needed.
+func (d *decisions) applyForget(b engine.Batch, _ *raftpb.Entry, body []byte) error {
+	list, err := decodeForget(body)
+	if err != nil {
+		return err
+	}
+	for _, id := range list {
+		if o := d.outcomes[id]; o != nil {
+			o.forgotten = true
+			d.lastAborts.remove(o) // only leaders of earlier versions forget these
+			delete(d.outcomes, id)
+		}
+		err := d.deleteRecord(b, keyspace.KindOutcome, id)
+		if giver := d.reshaping.recordsIn; giver != 0 && err == nil {
+			err = b.Delete(txnKey(giver, keyspace.KindOutcome, id))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	// They are mostly the first of a hundred thousand, and some are forgotten at each tick.
+	for len(d.order) > 0 && d.order[0].forgotten {
+		d.order[0] = nil
+		d.order, d.settled = d.order[1:], max(d.settled-1, 0)
+	}
+	if len(d.order)+len(d.lastAborts) > len(d.outcomes) {
+		isForgotten := func(o *outcome) bool { return o.forgotten }
+		d.order, d.settled = slices.DeleteFunc(d.order, isForgotten), 0
+	}
+	return nil
+}

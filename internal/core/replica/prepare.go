@@ -1,0 +1,274 @@
+package replica
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// lockedTxnsMax bounds the transactions that hold locks.
+const lockedTxnsMax = 4096
+
+// prepares are the requests of transactions over several shards for locks.
+type prepares struct {
+	noops
+	*group
+	locks      *locks
+	queue      *queue
+	revisions  *Revisions
+	reads      *reads
+	decisions  *decisions
+	clearings  *clearings
+	closing    *Closing
+	leaseIndex *leaseIndex
+	line
+	// turnKeys counts the keys that were read in this turn. deferred tells that Prepares wait for
+	// the next one.
+	turnKeys int
+	deferred bool
+}
+
+// preparing is an unanswered Prepare. Its locks block later requests already, and
+// earlier requests must finish first.
+type preparing struct {
+	origin Origin
+	req    *wire.Prepare
+	// writes is the last write that overlaps the locks. numbered is the last evaluated
+	// transaction: it may have read keys that are now locked, so it needs a lower
+	// revision. Both are seqs of the queue, 0 for none.
+	writes, numbered uint64
+	// progress is how far its ranges are read, in so many parts.
+	progress mvcc.Progress
+	parts    int
+}
+
+func (p *prepares) submit(now wire.Instant, from Origin, req *wire.Prepare, out *Output) {
+	switch h, code := p.locks.txns[req.Txn], p.refusal(req); {
+	case code != wire.CodeOK:
+		p.answer(from, &wire.Response{Code: code}, out)
+	case h != nil:
+		p.prepareAgain(now, from, h, req, out)
+	case req.Empty():
+		p.heardWaiter(now, req.Txn)
+		p.answer(from, &wire.Response{Code: wire.CodeAborted}, out)
+	case len(p.locks.order) >= lockedTxnsMax:
+		p.fail(from, kv.ErrTooManyRequests, out)
+	case p.mustWait(req):
+		p.waitForLocks(now, from, req, out)
+	default:
+		p.dropWaiter(req.Txn) // a repeated request goes ahead of those behind it
+		p.prepare(now, from, req, out)
+	}
+}
+
+// refusal returns why a Prepare can neither take locks nor wait for them, or CodeOK.
+func (p *prepares) refusal(req *wire.Prepare) wire.Code {
+	switch {
+	case !p.canServe(), p.role.pause != notPaused && p.locks.txns[req.Txn] == nil && !req.Empty():
+		return wire.CodeRetry
+	case !p.covers(lockSpans(req.Locks)) || !p.covers(readSpans(&req.MultiRead)):
+		return wire.CodeWrongShard
+	case p.decisions.outcomeOf(req.Txn) != nil || p.decisions.pendingAborts[req.Txn],
+		req.Primary == p.cfg.Shard && p.locks.txns[req.Txn] == nil &&
+			p.decisions.lastAborts.covers(req.Txn):
+		return wire.CodeAborted
+	}
+	return wire.CodeOK
+}
+
+// prepare takes the locks: at once for later requests, and durably by a log entry.
+func (p *prepares) prepare(now wire.Instant, from Origin, req *wire.Prepare, out *Output) {
+	h := &txnLocks{since: now, prepareRecord: prepareRecord{
+		txn: req.Txn, primary: req.Primary, locks: req.Locks, lower: max(p.revisions.lastAssigned,
+			p.state.applied.Revision, p.closed.upTo, p.closing.allocatedMax),
+	}}
+	data := appendPrepare([]byte{kindPrepare}, &h.prepareRecord)
+	if !p.proposeEntry(data) {
+		p.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
+		return
+	}
+	h.preparing = p.newPreparing(from, req)
+	p.locks.add(h)
+}
+
+func (p *prepares) newPreparing(from Origin, req *wire.Prepare) *preparing {
+	w := &preparing{origin: from, req: req}
+	for _, l := range req.Locks {
+		if seq, ok := p.queue.overlay.LastOverlap(l.Range, mvcc.AllProposals); ok {
+			w.writes = max(w.writes, seq)
+		}
+	}
+	for _, span := range pastSpans(&req.MultiRead) {
+		visible := p.queue.revisions.mayCommitAt(req.MultiRead.At)
+		if seq, ok := p.queue.overlay.LastOverlap(span, visible); ok {
+			w.writes = max(w.writes, seq)
+		}
+	}
+	if list := p.queue.evaluated; len(list) > 0 {
+		w.numbered = list[len(list)-1].seq
+	}
+	return w
+}
+
+// prepareAgain answers a repeated Prepare or a heartbeat: the coordinator is alive.
+func (p *prepares) prepareAgain(
+	now wire.Instant, from Origin, h *txnLocks, req *wire.Prepare, out *Output,
+) {
+	if h.ended() {
+		p.answer(from, &wire.Response{Code: wire.CodeAborted}, out)
+		return
+	}
+	h.since = now
+	if req.Empty() {
+		p.answer(from, outcomeResponse(&outcome{}), out)
+		return
+	}
+	if h.isReading() {
+		h.preparing.origin = from // reading continues
+		return
+	}
+	h.preparing = p.newPreparing(from, req)
+	p.answerPrepared(h, out)
+}
+
+func (p *prepares) pending() bool { return len(p.waiting) > 0 }
+
+// committed answers the Prepares for which everything before them is applied.
+func (p *prepares) committed(_ wire.Instant, out *Output) { p.answerReady(out) }
+
+// answerReady answers the Prepares that need not wait any longer.
+func (p *prepares) answerReady(out *Output) {
+	for _, h := range p.locks.order {
+		if h.preparing != nil && !h.isReading() {
+			p.answerPrepared(h, out)
+		}
+	}
+}
+
+func (p *prepares) answerPrepared(h *txnLocks, out *Output) {
+	w := h.preparing
+	if h.prepareIndex == 0 || p.queue.pendingUpTo(w.writes) ||
+		p.queue.needsRevisionUpTo(w.numbered) {
+		return
+	}
+	if p.turnKeys >= p.cfg.Bounds.Turn.KeysMax {
+		p.deferred = true
+		return
+	}
+	p.turnKeys += seekKeys * len(w.req.MultiRead.Reads)
+	p.read(h, out)
+	p.turnKeys += w.progress.KeysRead()
+}
+
+// read reads a part of the locked keys, and answers the Prepare after the last one.
+func (p *prepares) read(h *txnLocks, out *Output) {
+	w := h.preparing
+	w.parts++
+	w.progress.NextPart(p.cfg.Bounds.PartKeysMax)
+	results, err := multiRead(p.reads.view(0, w.req.MultiRead.At, &w.progress), &w.req.MultiRead)
+	if err != nil {
+		return // work goes on
+	}
+	h.preparing = nil
+	p.answer(w.origin, &wire.Response{Prepared: &wire.Prepared{
+		PrepareIndex: h.prepareIndex, MultiRead: results,
+		Missing: p.leaseIndex.missing(withKept(w.req.Leases, &results)),
+	}}, out)
+}
+
+// isReading reports whether the locked ranges are being read in parts.
+func (h *txnLocks) isReading() bool { return h.preparing != nil && h.preparing.progress.Begun() }
+
+func (p *prepares) hasWork() bool {
+	return p.deferred || slices.ContainsFunc(p.locks.order, (*txnLocks).isReading)
+}
+
+// work begins a turn. It also reads a part for the Prepare that has had the fewest, so that none
+// waits for the count of a large range. It reports whether there was anything to do.
+func (p *prepares) work(now wire.Instant, out *Output) bool {
+	deferred := p.deferred
+	if p.turnKeys, p.deferred = 0, false; deferred {
+		p.answerReady(out)
+	}
+	var next *txnLocks
+	for _, h := range p.locks.order {
+		if !h.isReading() {
+			continue
+		}
+		h.since = now // the coordinator waits for this replica
+		if next == nil || h.preparing.parts < next.preparing.parts {
+			next = h
+		}
+	}
+	if next != nil {
+		p.read(next, out)
+	}
+	return next != nil || deferred
+}
+
+// withKept adds the leases of the keys in the results: a put may keep a key's lease.
+func withKept(named []kv.LeaseID, g *wire.MultiReadResponse) []kv.LeaseID {
+	all := slices.Clone(named)
+	for i := range g.Results {
+		for _, pair := range g.Results[i].Range.KVs {
+			if pair.Lease != 0 {
+				all = append(all, pair.Lease)
+			}
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func readSpans(g *wire.MultiRead) []kv.Range {
+	spans := make([]kv.Range, len(g.Reads))
+	for i := range g.Reads {
+		spans[i] = g.Reads[i].Range
+	}
+	return spans
+}
+
+// pastSpans returns the ranges that g reads at past revisions.
+func pastSpans(g *wire.MultiRead) []kv.Range {
+	var spans []kv.Range
+	for i := range g.Reads {
+		if g.Reads[i].Revision != 0 {
+			spans = append(spans, g.Reads[i].Range)
+		}
+	}
+	return spans
+}
+
+func lockSpans(list []wire.Lock) []kv.Range {
+	spans := make([]kv.Range, len(list))
+	for i := range list {
+		spans[i] = list[i].Range
+	}
+	return spans
+}
+
+// apply stores a transaction's locks.
+func (p *prepares) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
+	rec, err := decodePrepare(body)
+	if err != nil {
+		return err
+	}
+	h := p.locks.txns[rec.txn]
+	if h == nil {
+		h = &txnLocks{prepareRecord: *rec}
+		p.locks.add(h)
+	}
+	if h.prepareIndex != 0 {
+		return fmt.Errorf("transaction %v is prepared twice", rec.txn)
+	}
+	h.prepareIndex = e.GetIndex()
+	value := append(binary.AppendUvarint(nil, h.prepareIndex), body...)
+	return b.Set(txnKey(p.cfg.Shard, keyspace.KindPrepare, rec.txn), value)
+}

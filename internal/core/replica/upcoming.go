@@ -1,0 +1,27 @@
+package replica
+
+import (
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+)
+
+// AddUpcoming adds the versions that a request would read from the engine, if it were
+// submitted now and this replica answered it. Some of them end in its cache, so it adds only
+// keys whose writes this replica applies.
+func (r *Replica) AddUpcoming(req *wire.Request, u *mvcc.Upcoming) {
+	own := r.state.desc.Range()
+	switch {
+	case r.role.installing > 0 || r.IsEmpty() || r.state.desc.HasGiven() || u.IsFull():
+	case req.Txn != nil && r.role.leader:
+		u.AddTxn(r.recent, req.Txn, own)
+	case req.Range != nil && own.Contains(req.Range.Start):
+		part := req.Range.RangeRequest
+		part.Range = part.Intersect(own)
+		u.AddRange(r.cfg.Engine, r.recent, &part)
+	case req.PollEvents != nil:
+		poll := newEventPoll(Origin{}, req.PollEvents, 0)
+		if r.feed.needsHistory(poll) {
+			u.AddHistory(r.cfg.Engine, r.cfg.Shard, r.feed.historyOf(poll), poll.req.PrevKV)
+		}
+	}
+}

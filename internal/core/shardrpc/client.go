@@ -1,0 +1,377 @@
+package shardrpc
+
+import (
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Config has the settings of a client, and functions of its owner.
+type Config struct {
+	Node kv.NodeID
+	// FirstID is the ID before the one of the first request. IDs only grow.
+	FirstID uint64
+	// Map is the first shard map. MapChanged, if not nil, is called with each newer
+	// one.
+	Map        *placement.Map
+	MapChanged func(now wire.Instant, m *placement.Map)
+	// Leader, if not nil, returns the leader of a shard that the replica on this node
+	// knows, 0 if it knows none.
+	Leader func(kv.ShardID) kv.NodeID
+	// Send sends a request, which it owns from now on, to a node, which may be this
+	// one. It must not call the client.
+	Send func(now wire.Instant, to kv.NodeID, req *wire.Request)
+}
+
+// Client sends the requests of one owner. See the package documentation.
+type Client struct {
+	cfg    Config
+	lastID uint64
+	// shards is the current map. mapCall asks for a newer one, for the mapTries'th
+	// time.
+	shards   *placement.Map
+	byID     map[kv.ShardID]*placement.Shard
+	mapCall  Call
+	mapTries int
+	// announced is the newest map that another node has announced.
+	announced announcement
+	routes    routes
+	// open has the calls that may still be answered, by the request IDs of their tries.
+	open map[uint64]*Call
+	// calls has the pending calls in the order in which they began, so that a simulated
+	// run can be repeated. Tick removes those that have ended.
+	calls []*Call
+	// leaderless says that calls may be paused because their shard had no leader.
+	leaderless bool
+	// soonAt is when the first short pause ends, 0 if there is none.
+	soonAt wire.Instant
+}
+
+// New makes a client without calls.
+func New(cfg Config) *Client {
+	return &Client{
+		cfg: cfg, lastID: cfg.FirstID, shards: cfg.Map, open: map[uint64]*Call{},
+		byID: cfg.Map.ByID(), routes: newRoutes(cfg.Map),
+	}
+}
+
+// NextID returns an unused request ID.
+func (c *Client) NextID() uint64 {
+	c.lastID++
+	return c.lastID
+}
+
+// Do sends the request of a call that is not pending.
+func (c *Client) Do(now wire.Instant, call *Call) { c.DoByMap(now, call, c.shards.Version()) }
+
+// DoByMap is Do for a call whose shard was chosen by a version of the map. If that is an earlier
+// one, and the shard lacks the keys, the call ends without waiting for the next.
+func (c *Client) DoByMap(now wire.Instant, call *Call, version uint64) {
+	call.tries, call.pause, call.hint = 0, 0, 0
+	c.begin(now, call)
+	call.version = version
+	c.send(now, call)
+}
+
+// Retry is like Do, but sends the request after a pause, which grows with each try.
+func (c *Client) Retry(now wire.Instant, call *Call) {
+	c.begin(now, call)
+	c.pause(now, call)
+}
+
+func (c *Client) begin(now wire.Instant, call *Call) {
+	call.began, call.leaderless, call.version = now, false, c.shards.Version()
+	if !call.listed {
+		call.listed = true
+		c.calls = append(c.calls, call)
+	}
+}
+
+// Cancel drops a call. A node may still carry out the request.
+func (c *Client) Cancel(call *Call) {
+	delete(c.open, call.id)
+	for _, id := range call.unanswered {
+		delete(c.open, id)
+	}
+	call.unanswered = nil
+	call.state = idle
+}
+
+// send sends the next try of a call.
+func (c *Client) send(now wire.Instant, call *Call) {
+	call.id, call.knew = c.NextID(), c.localLeader(call.Shard)
+	c.open[call.id] = call
+	call.to, call.hint = c.target(now, call), 0
+	call.tries++
+	call.state, call.dueAt = asked, 0
+	if t := call.Policy.timeout(call.tries); t != 0 && !call.Policy.Once {
+		call.dueAt = now + t
+	}
+	req := call.Request
+	if call.probing() {
+		req = *call.Policy.Probe
+	}
+	req.ID, req.Shard = call.id, call.Shard
+	c.cfg.Send(now, call.to, &req)
+}
+
+func (c *Client) target(now wire.Instant, call *Call) kv.NodeID {
+	switch {
+	case call.hint != 0:
+		return call.hint
+	case call == &c.mapCall:
+		return c.mapSource(now)
+	case call.Policy.AnyReplica:
+		return c.replicaOf(now, call.Shard)
+	case call.Policy.Near && call.tries == 0 && slices.Contains(c.nodesOf(call.Shard), c.cfg.Node):
+		return c.cfg.Node
+	}
+	return c.LeaderOf(call.Shard)
+}
+
+// pause plans the next try after a pause.
+func (c *Client) pause(now wire.Instant, call *Call) {
+	delete(c.open, call.id)
+	call.pause = NextPause(call.pause)
+	call.state, call.dueAt = paused, now+call.pause
+	c.noteDue(call)
+}
+
+// noteDue keeps soonAt up to date. Pauses end together, at steps of half the shortest.
+func (c *Client) noteDue(call *Call) {
+	const step = RetryMin / 2
+	if call.state != paused || call.pause > RetryMax/2 {
+		return
+	}
+	if at := (call.dueAt + step - 1) / step * step; c.soonAt == 0 || at < c.soonAt {
+		c.soonAt = at
+	}
+}
+
+// SoonAt returns when EndPauses should be called because a short pause ends, 0 if none does. An
+// owner that waits for its next regular tick only makes that pause longer.
+func (c *Client) SoonAt() wire.Instant { return c.soonAt }
+
+// EndPauses is Tick, if the time of SoonAt has come.
+func (c *Client) EndPauses(now wire.Instant) {
+	if c.soonAt != 0 && now >= c.soonAt {
+		c.Tick(now)
+	}
+}
+
+// Resume sends the requests again that are paused because their shard had no leader, if
+// this node's replica now knows one. It costs nothing if there are none.
+func (c *Client) Resume(now wire.Instant) {
+	if !c.leaderless {
+		return
+	}
+	c.leaderless = false
+	for _, call := range c.calls {
+		if call.state != paused || !call.leaderless || call.Policy.AnyReplica {
+			continue
+		}
+		if leader := c.localLeader(call.Shard); leader != 0 && leader != call.knew {
+			c.send(now, call)
+		} else {
+			c.leaderless = true
+		}
+	}
+}
+
+// end ends a call with a response.
+func (c *Client) end(now wire.Instant, call *Call, resp *wire.Response) {
+	c.Cancel(call)
+	call.Done(now, resp)
+}
+
+// failed plans another try, if the policy allows it. Otherwise it ends the call with
+// resp.
+func (c *Client) failed(now wire.Instant, call *Call, resp *wire.Response) {
+	if call.endsOnFailure() {
+		c.end(now, call, resp)
+		return
+	}
+	c.pause(now, call)
+}
+
+// askNext is failed for a request to any replica. It makes no pause during the first tries, one for
+// each node that may have the shard. While that moves, several of them have no replica.
+func (c *Client) askNext(now wire.Instant, call *Call, resp *wire.Response) {
+	if call.endsOnFailure() || call.tries >= len(c.holders(call.Shard)) {
+		c.failed(now, call, resp)
+		return
+	}
+	c.send(now, call)
+}
+
+// Receive handles a response, and reports whether it belongs to a pending call.
+func (c *Client) Receive(now wire.Instant, from kv.NodeID, resp *wire.Response) bool {
+	call, ok := c.open[resp.ID]
+	if !ok {
+		return false
+	}
+	if resp.ID != call.id {
+		c.receiveLate(now, from, call, resp)
+		return true
+	}
+	delete(c.open, resp.ID)
+	switch resp.Code {
+	case wire.CodeNotLeader:
+		c.redirect(now, from, call, resp)
+	case wire.CodeRetry:
+		if call.Policy.AnyReplica { // this one is behind, others may not be
+			call.hint = c.after(call.Shard, from)
+			c.askNext(now, call, resp)
+			break
+		}
+		c.failed(now, call, resp)
+	case wire.CodeWrongShard:
+		c.refused(now, from, call, resp)
+	default:
+		c.answered(now, from, call, resp)
+	}
+	return true
+}
+
+// receiveLate handles the response to an earlier try. A result is as good as one of the
+// last try, which may have gone to a dead node. An error says nothing about the later
+// tries.
+func (c *Client) receiveLate(now wire.Instant, from kv.NodeID, call *Call, resp *wire.Response) {
+	delete(c.open, resp.ID)
+	if resp.Code == wire.CodeOK {
+		c.answered(now, from, call, resp)
+	}
+}
+
+// answered ends a call, and remembers the node as the shard's leader.
+func (c *Client) answered(now wire.Instant, from kv.NodeID, call *Call, resp *wire.Response) {
+	if !call.Policy.AnyReplica && !(call.Policy.Near && from == c.cfg.Node) {
+		c.routes.leaders[call.Shard] = route{node: from, known: true}
+	}
+	if len(c.routes.former) > 0 && slices.Contains(c.nodesOf(call.Shard), from) {
+		delete(c.routes.former, call.Shard)
+	}
+	if call.probing() && resp.ID != call.unanswered[0] { // the request or its answer is lost
+		resp = &wire.Response{Code: wire.CodeTimeout}
+	}
+	c.end(now, call, resp)
+}
+
+// redirect handles CodeNotLeader. It asks the leader that the response names at once, or
+// if the shard has left the node, the next one. But every third time it does so after a
+// pause, in case the nodes name each other.
+func (c *Client) redirect(now wire.Instant, from kv.NodeID, call *Call, resp *wire.Response) {
+	call.leaderless = resp.Leader == 0
+	c.leaderless = c.leaderless || call.leaderless
+	if call.leaderless && call.tries%3 == 0 && now >= c.mapCall.began+movedPause {
+		c.requestMap(now) // the shard may have moved
+	}
+	if call.Policy.AnyReplica {
+		c.avoidReplica(now, call.Shard, from)
+		c.askNext(now, call, resp)
+		return
+	}
+	if resp.Leader == 0 || resp.Leader == from {
+		c.avoidLeader(call.Shard, from)
+		moved := !slices.Contains(c.nodesOf(call.Shard), from)
+		if moved && !call.endsOnFailure() && call.tries%3 != 0 {
+			c.send(now, call)
+			return
+		}
+		c.failed(now, call, resp)
+		return
+	}
+	c.routes.leaders[call.Shard] = route{node: resp.Leader, known: true}
+	if call.endsOnFailure() || call.tries%3 == 0 {
+		c.failed(now, call, resp)
+		return
+	}
+	call.hint = resp.Leader
+	c.send(now, call)
+}
+
+// Lost reports that a request never left this node. It returns whether the request
+// belongs to a pending call.
+func (c *Client) Lost(now wire.Instant, id uint64) bool {
+	call, ok := c.open[id]
+	if ok && id == call.id {
+		c.Avoid(now, call)
+		c.failed(now, call, &wire.Response{Code: wire.CodeRetry})
+	}
+	return ok
+}
+
+// Unreachable reports that requests to a node, or its responses, are lost.
+func (c *Client) Unreachable(now wire.Instant, node kv.NodeID) {
+	c.avoidNode(now, node)
+	for _, call := range c.calls {
+		switch {
+		case call.state != asked || call.to != node:
+		case call.Policy.Once:
+			c.end(now, call, &wire.Response{Code: wire.CodeUncertain})
+		default:
+			c.Avoid(now, call)
+			c.failed(now, call, &wire.Response{Code: wire.CodeRetry})
+		}
+	}
+}
+
+// Tick is called regularly. It ends the calls whose time is up, and does the tries that
+// are due.
+func (c *Client) Tick(now wire.Instant) {
+	c.soonAt = 0
+	for _, call := range c.calls {
+		switch life := call.Policy.Lifetime; {
+		case call.state == idle:
+		case life != 0 && now >= call.began+life:
+			c.silent(now, call)
+			c.end(now, call, &wire.Response{Code: wire.CodeTimeout})
+		case call.dueAt == 0 || now < call.dueAt:
+			c.noteDue(call)
+		case call.state == misrouted, call.state == paused && c.Shard(call.Shard) == nil:
+			c.end(now, call, &wire.Response{Code: wire.CodeWrongShard})
+		case call.state == asked && call.Policy.OneTry && call.Policy.Probe == nil:
+			c.silent(now, call)
+			c.end(now, call, &wire.Response{Code: wire.CodeTimeout})
+		default:
+			if call.state == asked {
+				call.unanswered = append(call.unanswered, call.id)
+			}
+			c.silent(now, call)
+			c.send(now, call)
+		}
+	}
+	c.sweep()
+}
+
+// silent makes the next try go to another node, if the node asked does not answer.
+func (c *Client) silent(now wire.Instant, call *Call) {
+	if call.state == asked && !(call.Policy.Queued && call.tries%2 != 0) {
+		c.Avoid(now, call)
+	}
+}
+
+// sweep removes ended calls from the list.
+func (c *Client) sweep() {
+	left := c.calls[:0]
+	for _, call := range c.calls {
+		if call.listed = call.state != idle; call.listed {
+			left = append(left, call)
+		}
+	}
+	clear(c.calls[len(left):])
+	c.calls = left
+}
+
+// Pending returns the number of pending calls.
+func (c *Client) Pending() int {
+	n := 0
+	for _, call := range c.calls {
+		if call.state != idle {
+			n++
+		}
+	}
+	return n
+}

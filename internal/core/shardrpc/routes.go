@@ -1,0 +1,205 @@
+package shardrpc
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// routes has the nodes to ask about each shard, where this node's replica does not know
+// the leader.
+type routes struct {
+	// leaders are the nodes that others named as leaders, or that are tried next.
+	leaders map[kv.ShardID]route
+	// replicas replace, for a while, a replica that could not answer.
+	replicas map[kv.ShardID]route
+	// former has the nodes that earlier maps assign to a shard, until one of its current
+	// nodes has answered. A shard stays where it was until it is copied.
+	former map[kv.ShardID][]kv.NodeID
+}
+
+// newRoutes returns the routes of a node that starts with a map. It has seen no earlier ones, so
+// any shard may still be on the nodes that are being emptied.
+func newRoutes(m *placement.Map) routes {
+	r := routes{
+		leaders: map[kv.ShardID]route{}, replicas: map[kv.ShardID]route{},
+		former: map[kv.ShardID][]kv.NodeID{},
+	}
+	for _, node := range m.Nodes {
+		if node.State != placement.NodeLeaving && node.State != placement.NodeDrained {
+			continue
+		}
+		for id, s := range m.ByID() {
+			if !slices.Contains(s.Nodes, node.ID) {
+				r.former[id] = append(r.former[id], node.ID)
+			}
+		}
+	}
+	return r
+}
+
+type route struct {
+	node kv.NodeID
+	// known says that the node was named as the leader, or answered as such.
+	known bool
+	since wire.Instant
+}
+
+// avoidFor is how long a replica that could not answer is not asked.
+const avoidFor = wire.Instant(10 * time.Second)
+
+// LeaderOf returns the node to send a request for the leader of a shard to: the leader
+// if it is known, else the shard's nodes in turn, this one first.
+func (c *Client) LeaderOf(shard kv.ShardID) kv.NodeID {
+	if leader := c.localLeader(shard); leader != 0 {
+		return leader
+	}
+	return c.guessLeader(shard)
+}
+
+// localLeader returns the leader of a shard that this node's replica knows, 0 if it
+// knows none.
+func (c *Client) localLeader(shard kv.ShardID) kv.NodeID {
+	if c.cfg.Leader == nil {
+		return 0
+	}
+	return c.cfg.Leader(shard)
+}
+
+func (c *Client) guessLeader(shard kv.ShardID) kv.NodeID {
+	if r, ok := c.routes.leaders[shard]; ok {
+		return r.node
+	}
+	nodes := c.nodesOf(shard)
+	if slices.Contains(nodes, c.cfg.Node) {
+		return c.cfg.Node
+	}
+	return nodes[0]
+}
+
+// KnownLeader returns the leader of a shard according to the last response, 0 if there
+// was none.
+func (c *Client) KnownLeader(shard kv.ShardID) kv.NodeID {
+	if r := c.routes.leaders[shard]; r.known {
+		return r.node
+	}
+	return 0
+}
+
+// replicaOf returns the node to send a request for any replica of a shard to: this one
+// if it has a replica. Other nodes choose different ones.
+func (c *Client) replicaOf(now wire.Instant, shard kv.ShardID) kv.NodeID {
+	if r, ok := c.routes.replicas[shard]; ok && now < r.since+avoidFor {
+		return r.node
+	}
+	return c.nearest(shard)
+}
+
+func (c *Client) nearest(shard kv.ShardID) kv.NodeID {
+	nodes := c.nodesOf(shard)
+	if slices.Contains(nodes, c.cfg.Node) {
+		return c.cfg.Node
+	}
+	return nodes[int(c.cfg.Node)%len(nodes)] // other nodes ask others
+}
+
+// Avoid makes the next try of a call go to another node, as the last one could not
+// answer.
+func (c *Client) Avoid(now wire.Instant, call *Call) {
+	if call.Policy.AnyReplica {
+		c.avoidReplica(now, call.Shard, call.to)
+		return
+	}
+	c.avoidLeader(call.Shard, call.to)
+}
+
+// avoidLeader makes requests for the leader go to the next node of the shard. If many
+// calls report the same node, only the first changes something.
+func (c *Client) avoidLeader(shard kv.ShardID, node kv.NodeID) {
+	if c.guessLeader(shard) == node {
+		c.routes.leaders[shard] = route{node: c.after(shard, node)}
+	}
+}
+
+func (c *Client) avoidReplica(now wire.Instant, shard kv.ShardID, node kv.NodeID) {
+	if c.replicaOf(now, shard) == node {
+		c.routes.replicas[shard] = route{node: c.after(shard, node), since: now}
+	}
+}
+
+// avoidNode makes requests go to other nodes than one that can't be reached.
+func (c *Client) avoidNode(now wire.Instant, node kv.NodeID) {
+	for shard, r := range c.routes.leaders {
+		if r.node == node {
+			c.avoidLeader(shard, node)
+		}
+	}
+	for shard, r := range c.routes.replicas {
+		if r.node == node {
+			c.avoidReplica(now, shard, node)
+		}
+	}
+}
+
+// after returns the node to try after another one: the shard's nodes in turn, then its
+// former ones.
+func (c *Client) after(shard kv.ShardID, node kv.NodeID) kv.NodeID {
+	nodes := c.holders(shard)
+	return nodes[(slices.Index(nodes, node)+1)%len(nodes)]
+}
+
+// holders returns the nodes that may have a replica of a shard.
+func (c *Client) holders(shard kv.ShardID) []kv.NodeID {
+	nodes := c.nodesOf(shard)
+	return append(nodes[:len(nodes):len(nodes)], c.routes.former[shard]...)
+}
+
+// FormerNode returns a node to ask about a shard that only this node should have, but does
+// not have yet, 0 if none is known. If other nodes should have it as well, these know more:
+// the former node may be lost.
+func (c *Client) FormerNode(shard kv.ShardID) kv.NodeID {
+	former, nodes := c.routes.former[shard], c.nodesOf(shard)
+	if len(former) == 0 || len(nodes) != 1 || nodes[0] != c.cfg.Node {
+		return 0
+	}
+	return former[0]
+}
+
+// follow adapts the routes to a new map.
+func (c *Client) follow(before *placement.Map) {
+	c.moved(&before.System, &c.shards.System)
+	for i := range before.Shards {
+		if s := c.Shard(before.Shards[i].ID); s != nil {
+			c.moved(&before.Shards[i], s)
+		}
+	}
+	for shard, former := range c.routes.former {
+		former = slices.DeleteFunc(former, c.shards.IsGone)
+		if c.routes.former[shard] = former; len(former) == 0 || c.Shard(shard) == nil {
+			delete(c.routes.former, shard)
+		}
+	}
+	for _, known := range []map[kv.ShardID]route{c.routes.leaders, c.routes.replicas} {
+		maps.DeleteFunc(known, func(shard kv.ShardID, to route) bool {
+			return c.Shard(shard) == nil || !slices.Contains(c.holders(shard), to.node)
+		})
+	}
+}
+
+// moved remembers the nodes that a shard has left, the last ones first.
+func (c *Client) moved(from, to *placement.Shard) {
+	if slices.Equal(from.Nodes, to.Nodes) {
+		return
+	}
+	var former []kv.NodeID
+	for _, node := range slices.Concat(from.Nodes, c.routes.former[to.ID]) {
+		if !slices.Contains(to.Nodes, node) && !slices.Contains(former, node) {
+			former = append(former, node)
+		}
+	}
+	c.routes.former[to.ID] = former
+}

@@ -1,0 +1,169 @@
+package txn
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// TestBatchIsOneAfterTheOther evaluates random transactions as a batch, and one after the other
+// on the whole store: results, revisions and writes are the same.
+func TestBatchIsOneAfterTheOther(t *testing.T) {
+	seeds := uint64(5000)
+	if testing.Short() {
+		seeds = 300
+	}
+	ran, several := 0, 0
+	for seed := range seeds {
+		w := newWorld(seed)
+		req, unwanted := w.batch(), w.rng.IntN(20)
+		if seed%5 == 0 {
+			w.selectInBatch(req)
+		}
+		try := NewBatch(wire.TxnID{Node: 1, Seq: 1}, req, &w.shards,
+			func(kv.ShardID) bool { return false }, func(i int) bool { return i != unwanted })
+		if err := w.run(t, try); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+		before, rev := w.last, w.last
+		if try.Writes() {
+			rev++
+		}
+		writes := batchWrites(t, try, rev)
+		var want []string
+		for i, got := range try.Response(rev).Results {
+			if got.Txn == nil && (i == unwanted || w.mayBeLeftOut(req.Success[i].Txn, before)) {
+				continue
+			}
+			if i == unwanted {
+				t.Fatalf("seed %d: transaction %d is not wanted, and has run", seed, i)
+			}
+			ran++
+			want = append(want, w.expect(t, seed, req.Success[i].Txn, got.Txn)...)
+		}
+		if slices.Sort(want); !slices.Equal(writes, want) {
+			t.Fatalf("seed %d: it writes\n%q\none after the other\n%q", seed, writes, want)
+		}
+		if got := kv.Revision(try.Revisions()); got != w.last-before {
+			t.Fatalf("seed %d: it takes %d revisions, not %d", seed, got, w.last-before)
+		}
+		if try.Revisions() > 1 {
+			several++
+		}
+	}
+	if ran < int(seeds*3) || several < int(seeds/2) {
+		t.Errorf("in %d batches only %d transactions ran; %d took several revisions", seeds, ran,
+			several)
+	}
+}
+
+// batch draws transactions that can be in a batch.
+func (w *world) batch() *kv.TxnRequest {
+	req := &kv.TxnRequest{}
+	for n := 2 + w.rng.IntN(8); len(req.Success) < n; {
+		if txn := w.txn(1); CanBatch(txn) && kv.DefaultLimits.CheckTxn(txn) == nil {
+			req.Success = append(req.Success, kv.Op{Txn: txn})
+		}
+	}
+	return req
+}
+
+// selectInBatch gives each transaction a range with a selection. It adds long values, so that the
+// shards leave out keys.
+func (w *world) selectInBatch(req *kv.TxnRequest) {
+	w.padding = 17 << 10
+	for range 20 {
+		w.write()
+	}
+	for _, op := range req.Success {
+		op.Txn.Success = append(op.Txn.Success, kv.Op{Range: &kv.RangeRequest{WantCount: true}})
+	}
+	selections := map[*kv.RangeRequest]*kv.Selection{}
+	w.drawSelections(req, selections)
+	for read, s := range selections {
+		read.Select = s
+	}
+}
+
+// mayBeLeftOut reports whether a transaction fails, or compares a range or the revision of a key
+// that was written after a revision.
+func (w *world) mayBeLeftOut(req *kv.TxnRequest, after kv.Revision) bool {
+	_, err := mvcc.Evaluate(w.view(), req, mvcc.Provisional(1))
+	return errors.Is(err, kv.ErrKeyNotFound) || w.comparesWritten(req, after)
+}
+
+func (w *world) comparesWritten(req *kv.TxnRequest, after kv.Revision) bool {
+	for _, c := range req.Compares {
+		written, _ := mvcc.NextWrite(w.view().Reader, c.Keys(), after, math.MaxInt)
+		if !c.Keys().IsPoint() && written <= w.last {
+			return true
+		}
+		resp, err := w.view().Range(kv.RangeRequest{Range: c.Keys()})
+		if err == nil && len(resp.KVs) > 0 && resp.KVs[0].ModRevision > after &&
+			(c.Target == kv.CompareMod || c.Target == kv.CompareCreate) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(slices.Concat(req.Success, req.Failure), func(op kv.Op) bool {
+		return op.Txn != nil && w.comparesWritten(op.Txn, after)
+	})
+}
+
+// expect runs a transaction on the whole store, compares the answer, and returns the writes.
+func (w *world) expect(
+	t *testing.T, seed uint64, req *kv.TxnRequest, got *kv.TxnResponse,
+) (writes []string) {
+	t.Helper()
+	want, err := mvcc.Evaluate(w.view(), req, mvcc.Provisional(1))
+	if err != nil || got == nil {
+		t.Fatalf("seed %d: the answer is %v, in one store the error is %v", seed, got, err)
+	}
+	if len(want.Writes) > 0 {
+		w.last++
+	}
+	finish(&want, w.last)
+	w.apply(&want)
+	applySelections(req, &want.Response)
+	applySelections(req, got)
+	if !reflect.DeepEqual(*got, want.Response) {
+		t.Fatalf("seed %d: the answer is\n%s\nin one store\n%s", seed, show(got),
+			show(&want.Response))
+	}
+	for i := range want.Writes {
+		writes = append(writes, placed(w.last, uint32(i), &want.Writes[i]))
+	}
+	return writes
+}
+
+// batchWrites returns what the effects of all shards write, sorted.
+func batchWrites(t *testing.T, try *Try, rev kv.Revision) (writes []string) {
+	t.Helper()
+	d := try.Commit(rev)
+	for _, p := range append([]wire.Part{{Effect: d.Effect}}, d.Others...) {
+		if len(p.Effect) == 0 {
+			continue
+		}
+		parts, err := mvcc.DecodeBatch(p.Effect)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, part := range parts {
+			for i, sub := range part.Subs {
+				writes = append(writes, placed(rev+kv.Revision(part.Offset), sub, &part.Writes[i]))
+			}
+		}
+	}
+	slices.Sort(writes)
+	return writes
+}
+
+func placed(rev kv.Revision, sub uint32, w *mvcc.Write) string {
+	return fmt.Sprintf("%v.%d %s", rev, sub, printed(w))
+}

@@ -1,0 +1,330 @@
+package txn
+
+import (
+	"bytes"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Try is one try of a transaction over several shards.
+type Try struct {
+	ID  wire.TxnID
+	req *kv.TxnRequest
+	// parts has a part for each shard, in the order of their keys.
+	parts   []*part
+	primary *part
+	// at is the revision for reads without a requested one, if NeedsRevision.
+	at kv.Revision
+	// answered are the reads that the shards answer, since no write of the transaction changes
+	// their result, or they select. counted are the others whose keys the shards count.
+	answered, counted []spreadRead
+	// compared are the compares of ranges.
+	compared []spreadCompare
+	// evaluated has the transaction once it is evaluated, or those of a batch. firstSeq is in the
+	// provisional revision of the first one that writes.
+	evaluated []evaluated
+	firstSeq  uint64
+	// wanted is set for a batch: see NewBatch. errs has the errors of its transactions.
+	wanted func(i int) bool
+	errs   map[int]error
+	// clears tells that the try deletes a range with many keys: the shards only count
+	// them now, and delete them after the commit. cleared is their number.
+	clears  bool
+	cleared int64
+}
+
+// evaluated is a transaction that has run.
+type evaluated struct {
+	mvcc.Evaluation
+	// index is its place in a batch, and offset is how many before it write.
+	index  int
+	offset uint32
+}
+
+// part is a try's request to one shard, and the response.
+type part struct {
+	shard    placement.Shard
+	prepare  wire.Prepare
+	writes   bool
+	prepared *wire.Prepared
+	// wide are the reads of more than one key.
+	wide []kv.RangeRequest
+	// answers has the indexes of the reads that are parts of answered ones, or of compares.
+	answers map[int]bool
+}
+
+// spreadRead is a range operation, and its places in the parts.
+type spreadRead struct {
+	req    *kv.RangeRequest
+	places []place
+}
+
+type place struct {
+	part *part
+	read int
+}
+
+// New plans a try over the shards of a map, which must be more than one. here reports
+// whether a shard's leader is on the coordinator's node; the primary is such a shard,
+// if one of them writes.
+func New(
+	id wire.TxnID, req *kv.TxnRequest, m *placement.Map, here func(kv.ShardID) bool,
+) *Try {
+	t := &Try{ID: id, req: req}
+	t.plan(m, here)
+	return t
+}
+
+// NewClear plans a try of a transaction that DeletesRange, over one or more shards,
+// whose range has too many keys to list them.
+func NewClear(
+	id wire.TxnID, req *kv.TxnRequest, m *placement.Map, here func(kv.ShardID) bool,
+) *Try {
+	t := &Try{ID: id, req: req, clears: true}
+	t.plan(m, here)
+	return t
+}
+
+// ListMax bounds the keys that a shard lists for a transaction that DeletesRange: if a
+// shard has more, Evaluate returns mvcc.ErrManyKeys. 0 is no bound.
+func (t *Try) ListMax(keysMax int) {
+	for _, p := range t.parts {
+		p.prepare.MultiRead.Reads[0].Limit = keysMax
+	}
+}
+
+func (t *Try) plan(m *placement.Map, here func(kv.ShardID) bool) {
+	p := planner{
+		try: t, shards: m, parts: map[kv.ShardID]*part{},
+		points: make(map[string]*point, len(t.req.Success)),
+	}
+	p.plan(t.req)
+	slices.SortFunc(t.parts, func(a, b *part) int {
+		return bytes.Compare(a.shard.Range.Start, b.shard.Range.Start)
+	})
+	for _, part := range t.parts {
+		part.prepare.Txn = t.ID
+		if t.primary == nil || !t.primary.writes && part.writes ||
+			part.writes && here(part.shard.ID) && !here(t.primary.shard.ID) {
+			t.primary = part
+		}
+	}
+	for _, part := range t.parts {
+		part.prepare.Primary = t.primary.shard.ID
+	}
+}
+
+// ReadOnly reports whether the try only reads. It then takes no locks.
+func (t *Try) ReadOnly() bool { return mvcc.ReadOnly(t.req) }
+
+// NeedsRevision reports whether the requests need the current revision.
+func (t *Try) NeedsRevision() bool { return t.ReadOnly() || mvcc.HasRevision(t.req) }
+
+// Requests returns the request to each shard: a Prepare, or if the try only reads, a
+// MultiRead. at is the revision to read at if NeedsRevision.
+func (t *Try) Requests(at kv.Revision) map[kv.ShardID]wire.Request {
+	t.at = at
+	requests := map[kv.ShardID]wire.Request{}
+	for _, p := range t.parts {
+		prepare := p.prepare // a copy: a request must not change once it is sent
+		prepare.MultiRead.At = at
+		if t.ReadOnly() {
+			requests[p.shard.ID] = wire.Request{MultiRead: &prepare.MultiRead}
+		} else {
+			requests[p.shard.ID] = wire.Request{Prepare: &prepare}
+		}
+	}
+	return requests
+}
+
+// WaitInLine makes the requests wait for locks. They must then be sent one after the
+// other, in the order of Shards.
+func (t *Try) WaitInLine() {
+	for _, p := range t.parts {
+		p.prepare.Wait = true
+	}
+}
+
+// At returns the revision that was passed to Requests.
+func (t *Try) At() kv.Revision { return t.at }
+
+// Shards returns the participating shards, in the order of their keys.
+func (t *Try) Shards() []placement.Shard {
+	list := make([]placement.Shard, len(t.parts))
+	for i, p := range t.parts {
+		list[i] = p.shard
+	}
+	return list
+}
+
+// Primary returns the shard whose record decides the transaction.
+func (t *Try) Primary() kv.ShardID { return t.primary.shard.ID }
+
+// Take takes a shard's answer, and reports whether it was the last one.
+func (t *Try) Take(shard kv.ShardID, resp *wire.Response) (all bool, err error) {
+	all = true
+	for _, p := range t.parts {
+		if p.shard.ID == shard {
+			p.prepared = resp.Prepared
+			if resp.MultiRead != nil {
+				p.prepared = &wire.Prepared{MultiRead: *resp.MultiRead}
+			}
+			if p.prepared == nil ||
+				len(p.prepared.MultiRead.Results) != len(p.prepare.MultiRead.Reads) {
+				return false, fmt.Errorf("%w: shard %v answers something else",
+					kv.ErrCorrupt, shard)
+			}
+		}
+		all = all && p.prepared != nil
+	}
+	return all, nil
+}
+
+// Writes reports whether the evaluated try writes anything.
+func (t *Try) Writes() bool { return t.Revisions() > 0 }
+
+// Revisions returns how many revisions the evaluated try takes. Only a batch takes several.
+func (t *Try) Revisions() (n uint32) {
+	if t.cleared > 0 {
+		return 1
+	}
+	for i := range t.evaluated {
+		if len(t.evaluated[i].Writes) > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// Bytes returns the approximate size of the writes in the log.
+func (t *Try) Bytes() (n int) {
+	for i := range t.evaluated {
+		n += mvcc.EffectBytes(t.evaluated[i].Writes)
+	}
+	return n
+}
+
+// Active implements mvcc.Leases: a key can be attached to a lease that is active in its
+// shard.
+func (t *Try) Active(key []byte, id kv.LeaseID) bool {
+	return !slices.Contains(t.partOf(key).prepared.Missing, id)
+}
+
+// ShardsWithout returns the shards in which a lease is not known to be active, although
+// the transaction may attach their keys to it.
+func (t *Try) ShardsWithout(id kv.LeaseID) []kv.ShardID {
+	var list []kv.ShardID
+	for _, p := range t.parts {
+		doubtful := p.prepare.Leases
+		if p.prepared != nil {
+			doubtful = p.prepared.Missing
+		}
+		if slices.Contains(doubtful, id) {
+			list = append(list, p.shard.ID)
+		}
+	}
+	return list
+}
+
+// Leases yields the leases that puts name, each with the shard of its put.
+func (t *Try) Leases() iter.Seq2[kv.ShardID, kv.LeaseID] {
+	return func(yield func(kv.ShardID, kv.LeaseID) bool) {
+		for _, p := range t.parts {
+			for _, id := range p.prepare.Leases {
+				if !yield(p.shard.ID, id) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// MissingLeases returns the leases that puts name, and that are not active in those of their
+// shards that have answered.
+func (t *Try) MissingLeases() []kv.LeaseID {
+	var ids []kv.LeaseID
+	for _, p := range t.parts {
+		for _, id := range p.prepare.Leases {
+			if p.prepared != nil && slices.Contains(p.prepared.Missing, id) {
+				ids = append(ids, id)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+func (t *Try) partOf(key []byte) *part {
+	for _, p := range t.parts {
+		if p.shard.Range.Contains(key) {
+			return p
+		}
+	}
+	return nil
+}
+
+// Commit returns the request to the primary shard. rev is the first of the Revisions, which
+// were taken after all shards were prepared.
+func (t *Try) Commit(rev kv.Revision) *wire.Decide {
+	parts := t.number(rev)
+	d := &wire.Decide{Txn: t.ID, Revision: rev, PrepareIndex: t.primary.prepared.PrepareIndex}
+	sub := int64(0)
+	for _, p := range t.parts {
+		var effect []byte
+		if t.clears && p.count() > 0 {
+			effect = mvcc.AppendClear(nil, mvcc.Clear{Sub: uint32(sub)})
+			sub += p.count()
+		}
+		if writes := parts[p.shard.ID]; writes != nil {
+			effect = mvcc.AppendBatch(nil, writes)
+		}
+		if p == t.primary {
+			d.Effect = effect
+			continue
+		}
+		d.Others = append(d.Others, wire.Part{
+			Shard: p.shard.ID, PrepareIndex: p.prepared.PrepareIndex, Effect: effect,
+		})
+	}
+	return d
+}
+
+// number replaces the provisional revisions, and returns the writes by shard.
+func (t *Try) number(rev kv.Revision) map[kv.ShardID][]mvcc.BatchPart {
+	parts := map[kv.ShardID][]mvcc.BatchPart{}
+	shardOf := func(key []byte) kv.ShardID { return t.partOf(key).shard.ID }
+	for i := range t.evaluated {
+		e := &t.evaluated[i]
+		e.Resolve(func(seq uint64) (kv.Revision, bool) {
+			return rev + kv.Revision(seq-t.firstSeq), true
+		})
+		for shard, part := range mvcc.Split(e.Writes, shardOf) {
+			parts[shard] = append(parts[shard], mvcc.BatchPart{Offset: e.offset, Part: *part})
+		}
+	}
+	return parts
+}
+
+// count returns the shard's number of keys in a range to clear.
+func (p *part) count() int64 { return p.prepared.MultiRead.Results[0].Range.Count }
+
+// Response returns the answer of the evaluated try: rev is the first revision of its writes,
+// or that of its reads if it writes nothing.
+func (t *Try) Response(rev kv.Revision) *kv.TxnResponse {
+	if t.clears {
+		return &kv.TxnResponse{Revision: rev, Succeeded: true, Results: []kv.Result{
+			{Delete: &kv.DeleteResponse{Deleted: t.cleared}},
+		}}
+	}
+	if t.isBatch() {
+		return t.batchResponse(rev)
+	}
+	t.evaluated[0].SetRevision(rev)
+	return &t.evaluated[0].Response
+}

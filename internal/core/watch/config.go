@@ -1,0 +1,98 @@
+package watch
+
+import (
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Owner marks the ids of a hub's requests in their top 8 bits, where others
+// have the number of a worker.
+const Owner = 255
+
+// Owns reports whether a request or response with this id is a hub's.
+func Owns(id uint64) bool { return id>>56 == Owner }
+
+// Config has the settings of a hub.
+type Config struct {
+	Node kv.NodeID
+	// Map is the node's shard map at the start; UpdateMap tells newer ones.
+	Map    *placement.Map
+	Limits kv.Limits
+	Bounds Bounds
+	// Began is when this process started, by its own clock. Request IDs contain it, so
+	// that answers to an earlier process are ignored.
+	Began wire.Instant
+}
+
+// Bounds limit a hub's memory.
+type Bounds struct {
+	// WatchesMax bounds the watches of the node, StreamWatchesMax those of a
+	// stream, StreamsMax the streams.
+	WatchesMax, StreamWatchesMax, StreamsMax int
+	// QueueBytesMax bounds the bytes of a stream that are delivered and not consumed
+	// yet, AllBytesMax the sum over all streams. One response may exceed it.
+	QueueBytesMax, AllBytesMax int
+	// BatchBytesMax bounds the response of a replica, PendingBytesMax the pending
+	// events of a shard from which on a reader requests no more.
+	BatchBytesMax, PendingBytesMax int
+	// RecentBytesMax bounds the recent events that a group keeps for watches that join
+	// it a little behind.
+	RecentBytesMax int
+	// CatchUpsMax is the maximum number of catch-ups that run at the same time, apart from
+	// those that wait for a silent shard.
+	CatchUpsMax int
+	// A catch-up may give its watches to a scan after SparseParts, if these had less than
+	// SparseBytes on average. A watch leaves the scan after more parts than that with many events.
+	SparseParts, SparseBytes int
+	// PassWatchesMax is the maximum number of watches that one call of Process removes because
+	// their stream has ended. Events wait meanwhile. So many paused watches of a stream resume
+	// together at least.
+	PassWatchesMax int
+}
+
+// DefaultBounds returns the limits of a real node.
+func DefaultBounds() Bounds {
+	return Bounds{
+		WatchesMax: 1_000_000, StreamWatchesMax: 500_000, StreamsMax: 20_000,
+		QueueBytesMax: 1 << 20, AllBytesMax: 512 << 20,
+		BatchBytesMax: 256 << 10, PendingBytesMax: 256 << 10, RecentBytesMax: 256 << 10,
+		CatchUpsMax: 16, SparseParts: 3, SparseBytes: 64 << 10, PassWatchesMax: 256,
+	}
+}
+
+// ReportBytes returns how many bytes a receiver may consume before it calls Consumed.
+func (b *Bounds) ReportBytes() int { return b.QueueBytesMax / 4 }
+
+// Timeouts of a hub.
+const (
+	// pollTimeout is the timeout of a request for events; replicas answer within a
+	// second, with or without events.
+	pollTimeout = wire.Instant(2500 * time.Millisecond)
+	// oracleTimeout is the time after which another node is asked for the oracle's
+	// revision.
+	oracleTimeout = wire.Instant(300 * time.Millisecond)
+	// silentAfter is how long a catch-up waits for a shard before it makes room for others.
+	silentAfter = wire.Instant(time.Second)
+	// checkEvery is how often groups have to reach the current revision, although no
+	// client asks for progress: a replica may be partitioned from its leader without
+	// knowing it.
+	checkEvery = wire.Instant(2 * time.Second)
+)
+
+// batchBytes is the size at which a reader ends a batch of events, so that a stream's
+// queue fills in small steps.
+const batchBytes = 128 << 10
+
+// groupNarrowMax is the largest number of watches for which a group reads only the
+// range between their first and last key.
+const groupNarrowMax = 8
+
+// replayMax is the largest number of recent events that are searched for a new watch. Thousands
+// may begin at once.
+const replayMax = 128
+
+// progressMax is the maximum number of unanswered progress requests of a stream.
+const progressMax = 1000

@@ -1,0 +1,334 @@
+package worker
+
+import (
+	"fmt"
+
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/oracle"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// call is a client request that is not answered yet.
+type call struct {
+	req        Request
+	shardCalls []*shardCall
+	// mapVersion is that of the shard map by which it was last routed.
+	mapVersion uint64
+	// at is the revision from the oracle at which a range is read; 0 if the shard chooses one.
+	at   kv.Revision
+	done bool
+	// then takes the reply to the worker's own request; nil for a client's.
+	then func(wire.Instant, Reply)
+	// lease is the system shard's answer, while shards are asked for the lease's keys.
+	// leaseBytes is the size of those that have come.
+	lease      *wire.LeaseResponse
+	leaseBytes int
+	// retryAt is when the call is routed again, 0 if it is running.
+	retryAt wire.Instant
+	// coordinator runs a transaction over several shards.
+	coordinator *txnCoordinator
+	// batch is the one that the transaction is in, or waits for.
+	batch *batch
+	// scan reads a range over several shards.
+	scan *multiShardScan
+}
+
+// calls has the unanswered requests of clients and of the worker itself. They send
+// requests to shards, and do not use the replicas here.
+type calls struct {
+	cfg *Config
+	rpc *shardrpc.Client
+	// revisions asks the oracle for revisions.
+	revisions *Revisions
+	replicas  *Replicas
+	system    *systemMonitor
+	closes    *closeRequests
+	batches   batches
+	// list has the calls in the order of their arrival. Answered ones are removed by
+	// the next tick.
+	list []*call
+	live int
+	// coordinated counts the transactions over several shards, coordinatedAgain their
+	// retries.
+	coordinated, coordinatedAgain int64
+	// bestEffort counts the pending best-effort requests.
+	bestEffort int
+	// replies are for clients, own for the worker itself.
+	replies []Reply
+	own     []ownReply
+}
+
+// shards returns the current shard map.
+func (cs *calls) shards() *placement.Map { return cs.rpc.Map() }
+
+// firstID returns the first request id of a worker that starts at now. Answers to
+// requests from before a restart may still arrive, and must not match a new request:
+// each start uses its own part of 2^55 ids.
+func firstID(now wire.Instant) uint64 { return scramble(uint64(now)) >> 9 }
+
+// scramble stands in for a random number (a step of splitmix64).
+func scramble(z uint64) uint64 {
+	z += 0x9e3779b97f4a7c15
+	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
+	z = (z ^ z>>27) * 0x94d049bb133111eb
+	return z ^ z>>31
+}
+
+func (cs *calls) begin(now wire.Instant, c *call) {
+	cs.live++
+	cs.list = append(cs.list, c)
+	cs.route(now, c)
+}
+
+// route sends a call to its shards, for the first time or again.
+func (cs *calls) route(now wire.Instant, c *call) {
+	c.mapVersion = cs.shards().Version()
+	switch req := &c.req; {
+	case req.Txn != nil:
+		cs.routeTxn(now, c)
+	case req.Compact != nil:
+		cs.startMaintenance(now, c, wire.Maintenance{Compact: req.Compact})
+	case req.BumpTo != 0:
+		bump := &wire.OracleRequest{BumpTo: req.BumpTo}
+		cs.askShard(now, c, cs.shards().Oracle(), wire.Request{Oracle: bump})
+	case req.Alarm != nil:
+		cs.startMaintenance(now, c, wire.Maintenance{Alarm: req.Alarm})
+	case req.Record != nil:
+		cs.startMaintenance(now, c, wire.Maintenance{Record: req.Record})
+	case req.Map != nil:
+		cs.startMaintenance(now, c, wire.Maintenance{Map: req.Map})
+	case req.Lease != nil:
+		cs.askShard(now, c, c.req.LeaseShard, wire.Request{Lease: req.Lease})
+	default:
+		cs.routeRange(now, c)
+	}
+}
+
+// routeTxn sends a transaction to the shard that has its keys. If there are several,
+// this worker coordinates it.
+func (cs *calls) routeTxn(now wire.Instant, c *call) {
+	if c.coordinator != nil {
+		c.coordinator.startTry(now)
+		return
+	}
+	var shard *placement.Shard
+	for _, span := range mvcc.Spans(c.req.Txn) {
+		over := cs.shards().Overlapping(span)
+		if len(over) == 0 {
+			continue // an empty range lies in any shard
+		}
+		if shard == nil {
+			shard = &over[0]
+		}
+		if last := &over[len(over)-1]; len(over) > 1 || last.ID != shard.ID {
+			cs.coordinate(c).start(now)
+			return
+		}
+	}
+	if shard == nil {
+		shard = &cs.shards().Shards[0]
+	}
+	cs.askShard(now, c, shard.ID, wire.Request{Txn: c.req.Txn})
+}
+
+// coordinate returns the coordinator of a transaction over several shards. It creates
+// it if there is none.
+func (cs *calls) coordinate(c *call) *txnCoordinator {
+	if c.coordinator == nil {
+		c.coordinator = &txnCoordinator{calls: cs, call: c}
+		cs.coordinated++
+	}
+	return c.coordinator
+}
+
+// routeRange sends a range to its shards. They all read at one revision, taken after the request
+// arrived: here, unless the only shard of the cluster assigns revisions itself.
+func (cs *calls) routeRange(now wire.Instant, c *call) {
+	if m := cs.shards(); c.req.Range.Serializable || m.Oracle() != kv.SystemShard {
+		cs.read(now, c)
+		return
+	}
+	cs.takeRevision(c)
+}
+
+// shardsOf returns the shards that a range needs.
+func (cs *calls) shardsOf(req *kv.RangeRequest) []placement.Shard {
+	over := cs.shards().Overlapping(req.Range)
+	if len(over) == 0 && !cs.needsOnlyOracle(req) { // an empty range lies in any shard
+		return []placement.Shard{*cs.shards().Locate(req.Start)}
+	}
+	return over
+}
+
+// needsOnlyOracle reports whether a range asks for nothing but the current revision, and no shard
+// of keys has to be up to tell that.
+func (cs *calls) needsOnlyOracle(req *kv.RangeRequest) bool {
+	return req.Empty() && req.Revision == 0 && !req.Serializable &&
+		cs.shards().Oracle() == kv.SystemShard
+}
+
+// read sends a range to its shards, unless it is compacted: they may not know that yet.
+func (cs *calls) read(now wire.Instant, c *call) {
+	err := mvcc.CheckFloor(c.req.Range.Revision, cs.revisions.compacted)
+	if err != nil && !c.req.Range.Hold {
+		cs.finish(c, Reply{Err: err})
+		return
+	}
+	over := cs.shardsOf(c.req.Range)
+	c.mapVersion = cs.shards().Version()
+	if len(over) == 0 {
+		cs.finish(c, Reply{Range: &kv.RangeResponse{Revision: c.at}})
+		return
+	}
+	if len(over) > 1 {
+		cs.startScan(now, c, over)
+		return
+	}
+	cs.askShard(now, c, over[0].ID, wire.Request{Range: cs.part(c, over[0])})
+}
+
+// takeRevision asks the oracle for the revision at which to read a range. The shard map may change
+// meanwhile.
+func (cs *calls) takeRevision(c *call) {
+	cs.revisions.client.Add(oracle.RevisionRequest{
+		Granted: func(now wire.Instant, base kv.Revision) {
+			if !c.done {
+				c.at = base - 1
+				cs.read(now, c)
+			}
+		},
+		Lost: func(wire.Instant) {
+			if !c.done {
+				cs.takeRevision(c)
+			}
+		},
+	})
+}
+
+// rereadCompacted restarts a range without a requested revision, if the revision taken
+// for it was compacted before all shards had read there. It reports whether it did.
+func (cs *calls) rereadCompacted(now wire.Instant, sc *shardCall, resp *wire.Response) bool {
+	c := sc.call
+	if resp.Code != wire.CodeCompacted || sc.Request.Range == nil || c.req.Range.Revision != 0 {
+		return false
+	}
+	cs.restart(c, now+retryMin)
+	return true
+}
+
+// readOnLeaders sends a serializable range to the leaders, if a replica does not have all of the
+// requested revision yet, or has compacted the newest that another shard has here. That shard may
+// never get further: a recovery can lose the compaction. It reports whether it did.
+func (cs *calls) readOnLeaders(now wire.Instant, sc *shardCall, resp *wire.Response) bool {
+	c := sc.call
+	apart := resp.Code == wire.CodeCompacted && c.at != 0 && c.req.Range != nil &&
+		c.req.Range.Revision == 0
+	if !sc.Policy.AnyReplica || resp.Code != wire.CodeFutureRevision && !apart {
+		return false
+	}
+	req := *c.req.Range
+	req.Serializable = false
+	c.req.Range = &req
+	cs.restart(c, 0)
+	cs.routeRange(now, c)
+	return true
+}
+
+// part returns the request for the part of a range in a shard.
+func (cs *calls) part(c *call, s placement.Shard) *wire.RangeAt {
+	part := &wire.RangeAt{RangeRequest: *c.req.Range, At: c.at}
+	part.Range = c.req.Range.Intersect(s.Range)
+	part.IfClosed = c.at != 0 && !part.Serializable && cs.shards().Oracle() == kv.SystemShard
+	return part
+}
+
+// cancel drops a request: see Worker.Cancel.
+func (cs *calls) cancel(now wire.Instant, id uint64) {
+	for _, c := range cs.list {
+		tc := c.coordinator
+		if c.req.ID == id && c.then == nil {
+			c.req.CountDeadline = 0 // counting may not have begun
+		}
+		if c.req.ID == id && c.then == nil && !c.done && tc != nil && tc.clears && !tc.committing {
+			tc.releaseLocks(now)
+			cs.finish(c, Reply{Err: kv.ErrTimeout})
+		}
+	}
+}
+
+// finish answers a call, once.
+func (cs *calls) finish(c *call, r Reply) {
+	if c.done {
+		return
+	}
+	c.done = true
+	cs.live--
+	cs.cancelShardCalls(c)
+	cs.reply(c, r)
+}
+
+func (cs *calls) reply(c *call, r Reply) {
+	if c.then != nil {
+		cs.own = append(cs.own, ownReply{c.then, r})
+		return
+	}
+	r.ID = c.req.ID
+	cs.replies = append(cs.replies, r)
+}
+
+// tick ends the calls past their deadline, and routes calls again that are due for a
+// retry.
+func (cs *calls) tick(now wire.Instant) {
+	list := cs.list
+	cs.list = nil
+	var left []*call
+	for _, c := range list {
+		switch {
+		case c.done:
+			continue
+		case now >= c.req.Deadline:
+			if tc := c.coordinator; tc != nil && !tc.committing {
+				tc.releaseLocks(now)
+			}
+			cs.finish(c, Reply{Err: c.expired()})
+			continue
+		}
+		if c.retryAt != 0 && now >= c.retryAt {
+			c.retryAt = 0
+			cs.route(now, c)
+		}
+		if c.coordinator != nil {
+			c.coordinator.heartbeat(now)
+		}
+		left = append(left, c)
+	}
+	cs.list = append(left, cs.list...)
+}
+
+// expired returns the error of a call that is past its deadline.
+func (c *call) expired() error {
+	waitsFor := c
+	if c.batch != nil {
+		if c.batch.mayCommit(c) {
+			return fmt.Errorf("%w: it was not committed in time", kv.ErrUncertain)
+		}
+		waitsFor = c.batch.call
+	}
+	for _, sc := range waitsFor.shardCalls {
+		switch {
+		case sc.done:
+		case sc.Request.Decide != nil && c.batch == nil && c.coordinator.try.Writes():
+			return fmt.Errorf("%w: shard %v, which decides, did not answer in time",
+				kv.ErrUncertain, sc.Shard)
+		case sc.Uncertain():
+			return fmt.Errorf("%w: shard %v did not answer in time", kv.ErrUncertain, sc.Shard)
+		case sc.Leaderless():
+			return kv.Because(kv.ErrNoLeader, "shard %d has no leader, because too few of its "+
+				"nodes are up; see miruvor status", uint32(sc.Shard))
+		}
+	}
+	return kv.ErrTimeout
+}

@@ -1,0 +1,87 @@
+package worker
+
+import (
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// closeTimeout is how long a leader may take to close a revision. It answers within a
+// second.
+const closeTimeout = wire.Instant(1500 * time.Millisecond)
+
+// closeRequests ask leaders on other nodes to close the revisions for which watches
+// and reads here wait.
+type closeRequests struct {
+	replicas *Replicas
+	rpc      *shardrpc.Client
+	// calls has the last request for each shard.
+	calls map[kv.ShardID]*shardrpc.Call
+	lags  map[kv.ShardID]lag
+	// stuckUntil is until when shards that lag are not expected to catch up by themselves.
+	stuckUntil wire.Instant
+}
+
+// lag says that a shard had not closed a revision at a time, although another one had.
+type lag struct {
+	rev kv.Revision
+	at  wire.Instant
+}
+
+// lagPause is the time between two looks at a shard that lags. Heartbeats bring it up sooner.
+const lagPause = wire.Instant(time.Second)
+
+// noteLag is called if a serializable range finds a shard behind another. A leader closes only on
+// request while it, or the oracle, has no lease: with ReadQuorum, or after a transfer that failed.
+// So a shard that does not catch up is asked to, for later reads. For a while others are then asked
+// at first sight: splits may bring new ones all the time.
+func (c *closeRequests) noteLag(now wire.Instant, shard kv.ShardID, closed, highest kv.Revision) {
+	last := c.lags[shard]
+	if last.rev != 0 && now < last.at+lagPause {
+		return
+	}
+	c.lags[shard] = lag{highest, now}
+	if closed < last.rev {
+		c.stuckUntil = now + 2*lagPause
+	}
+	if now < c.stuckUntil || c.replicas.cfg.ReadMode == replica.ReadQuorum {
+		c.ask(now, shard, highest)
+	}
+}
+
+// send sends the necessary requests.
+func (c *closeRequests) send(now wire.Instant) {
+	for _, r := range c.replicas.schedule.active {
+		if rev := r.Closing().Wanted(); rev != 0 && !r.Leading() {
+			c.ask(now, r.Shard(), rev)
+		}
+	}
+}
+
+func (c *closeRequests) ask(now wire.Instant, shard kv.ShardID, rev kv.Revision) {
+	call := c.calls[shard]
+	if call == nil {
+		call = &shardrpc.Call{Shard: shard, Policy: shardrpc.Policy{Lifetime: closeTimeout}}
+		call.Done = func(now wire.Instant, resp *wire.Response) { c.receive(now, call, resp) }
+		c.calls[shard] = call
+	}
+	if !call.Pending() {
+		call.Request = wire.Request{Close: &wire.Close{Revision: rev}}
+		c.rpc.Do(now, call)
+	}
+}
+
+func (c *closeRequests) receive(now wire.Instant, call *shardrpc.Call, resp *wire.Response) {
+	switch {
+	case resp.Closed != nil:
+		if r, ok := c.replicas.touch(call.Shard); ok {
+			r.Closing().TakeClosed(resp.Closed)
+		}
+	case c.rpc.Shard(call.Shard) == nil: // it was merged into another one
+	case resp.Code != wire.CodeTimeout: // the next pass repeats timed-out ones
+		c.rpc.Retry(now, call)
+	}
+}

@@ -1,0 +1,416 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/oracle"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/txn"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// txnCoordinator runs a transaction over several shards; package txn has the protocol.
+type txnCoordinator struct {
+	calls *calls
+	call  *call
+	try   *txn.Try
+	// tries counts its own tries. It is at least 1 once it was in a batch.
+	tries int
+	// next is the index of the shard to prepare next.
+	next int
+	// inLine tells that a try met locks of other transactions. From then on the
+	// coordinator prepares the shards one by one, and waits for locks.
+	inLine bool
+	// heartbeatAt is the time of the last heartbeat for the locks. heardAt is when the shards
+	// were asked, or one that the try waited for has last answered.
+	heartbeatAt, heardAt wire.Instant
+	// rev is the try's commit revision, 0 if the primary shard chooses it.
+	rev kv.Revision
+	// committing tells that the primary shard was asked to commit the try.
+	committing bool
+	// clears tells that the range to delete has too many keys to list them.
+	clears bool
+	// activated tells that a try has met a lease that was not active.
+	activated bool
+	// batch is set if the call is one. alone keeps a transaction out of batches.
+	batch *batch
+	alone bool
+}
+
+// triesMax bounds the tries of a transaction.
+const triesMax = 100
+
+// start starts a transaction over several shards, unless it waits for a batch.
+func (t *txnCoordinator) start(now wire.Instant) {
+	if !t.calls.batches.join(t.call) {
+		t.startTry(now)
+	}
+}
+
+// startTry starts the first or another try.
+func (t *txnCoordinator) startTry(now wire.Instant) {
+	if t.tries > 0 {
+		t.calls.coordinatedAgain++
+	}
+	if t.clears {
+		t.call.req.Deadline = max(t.call.req.Deadline, t.call.req.CountDeadline)
+	}
+	t.tries++
+	t.try, t.call.mapVersion = t.plan(), t.calls.shards().Version()
+	if t.next = 0; t.inLine {
+		t.try.WaitInLine()
+	}
+	if t.batch != nil && t.tries == 1 {
+		t.activateAhead(now)
+	}
+	switch {
+	case t.try.NeedsRevision():
+		t.askRevision(0, func(now wire.Instant, base kv.Revision) {
+			t.prepare(now, base-1)
+		})
+	default:
+		t.prepare(now, 0)
+	}
+}
+
+func (t *txnCoordinator) plan() *txn.Try {
+	id := wire.TxnID{Node: t.calls.cfg.Node, Seq: t.calls.rpc.NextID()}
+	req, shards := t.call.req.Txn, t.calls.shards()
+	here := func(shard kv.ShardID) bool { return t.calls.rpc.LeaderOf(shard) == t.calls.cfg.Node }
+	switch {
+	case t.batch != nil:
+		return txn.NewBatch(id, req, shards, here, t.batch.wants)
+	case t.clears:
+		return txn.NewClear(id, req, shards, here)
+	}
+	try := txn.New(id, req, shards, here)
+	if req.DeletesRange() && t.calls.replicas.entryKinds() >= replica.EntryKindClear {
+		try.ListMax(t.calls.cfg.Bounds.ClearedKeysMax)
+	}
+	return try
+}
+
+// clearRange deletes a range that has too many keys to list them in one log entry: the
+// shards lock it and count its keys, and their leaders then delete them in parts, all at
+// one revision.
+func (t *txnCoordinator) clearRange(now wire.Instant) {
+	// Another try would count again, so this one waits for locks.
+	t.clears, t.inLine = true, true
+	t.dropTry(now)
+	t.startTry(now)
+}
+
+// askRevision asks the oracle for count revisions for the current try.
+func (t *txnCoordinator) askRevision(
+	count uint32, granted func(now wire.Instant, base kv.Revision),
+) {
+	try := t.try
+	t.calls.revisions.client.Add(oracle.RevisionRequest{
+		Count: count,
+		Granted: func(now wire.Instant, base kv.Revision) {
+			if !t.call.done && t.try == try {
+				granted(now, base)
+			}
+		},
+		Lost: func(wire.Instant) {
+			if !t.call.done && t.try == try {
+				t.askRevision(count, granted)
+			}
+		},
+	})
+}
+
+// prepare asks the shards of a try to lock and read their keys: all at once, or one
+// after the other if the try waits for locks.
+func (t *txnCoordinator) prepare(now wire.Instant, at kv.Revision) {
+	requests, shards := t.try.Requests(at), t.try.Shards()
+	for t.next < len(shards) {
+		s := shards[t.next]
+		t.next++
+		t.heartbeatAt, t.heardAt = now, now
+		t.calls.askShard(now, t.call, s.ID, requests[s.ID])
+		if t.inLine && !t.try.ReadOnly() {
+			return
+		}
+	}
+}
+
+const (
+	// heartbeatEvery is the time between two heartbeats to the shards that hold locks.
+	heartbeatEvery = wire.Instant(400 * time.Millisecond)
+	// A first try sends no more once it has not heard from the shards that it waits for within
+	// silentAfter: these are down, not busy.
+	silentAfter = wire.Instant(1500 * time.Millisecond)
+)
+
+// heartbeat sends a heartbeat to the shards where a try holds or waits for locks. A
+// shard aborts a transaction after a second of silence; without heartbeats none would
+// ever finish in a long queue, or on busy shards.
+func (t *txnCoordinator) heartbeat(now wire.Instant) {
+	if t.try == nil || t.committing || now < t.heartbeatAt+heartbeatEvery {
+		return
+	}
+	if !t.inLine && now >= t.heardAt+silentAfter {
+		return // let the other shards release its locks
+	}
+	t.heartbeatAt = now
+	for _, sc := range t.call.shardCalls {
+		p := sc.Request.Prepare
+		if p == nil {
+			continue
+		}
+		ask := &replica.Ask{Shard: sc.Shard, Request: wire.Request{
+			Prepare: &wire.Prepare{Txn: p.Txn, Primary: p.Primary},
+		}}
+		t.calls.askBestEffort(now, ask, func(now wire.Instant, resp *wire.Response) {
+			if !sc.done && resp.Outcome != nil {
+				t.heardAt = now
+			}
+		})
+	}
+}
+
+// shardPrepared takes a shard's answer. After the last one it evaluates the
+// transaction.
+func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wire.Response) {
+	if sc.Request.Decide != nil {
+		t.outcomeDecided(now, resp.Outcome)
+		return
+	}
+	t.heardAt = now
+	all, err := t.try.Take(sc.Shard, resp)
+	switch {
+	case err != nil:
+		t.abort(now, err)
+		return
+	case !all && t.activatesEarly() && len(t.try.MissingLeases()) > 0:
+		t.activateLeases(now, 0, t.try.MissingLeases()) // before it waits for more locks in vain
+		return
+	case !all:
+		t.prepare(now, t.try.At())
+		return
+	}
+	var inactive *mvcc.InactiveLease
+	switch err := t.try.Evaluate(t.calls.cfg.Bounds.AnswerBytesMax, t.calls.revisions.compacted); {
+	case errors.As(err, &inactive):
+		t.activateLease(now, inactive.ID)
+	case err != nil:
+		t.abort(now, err)
+	case t.try.Bytes() > t.calls.cfg.Bounds.EffectBytesMax:
+		t.abort(now, fmt.Errorf("%w: it takes %d bytes of log, the limit is %d",
+			kv.ErrTooLarge, t.try.Bytes(), t.calls.cfg.Bounds.EffectBytesMax))
+	default:
+		t.commitEvaluated(now)
+	}
+}
+
+// activateAhead activates the leases of a batch while that waits for locks. A transaction whose
+// lease is new in a shard would otherwise wait in line twice. Nobody waits for the answers: the
+// shards tell the try which leases they miss.
+func (t *txnCoordinator) activateAhead(now wire.Instant) {
+	for shard, id := range t.try.Leases() {
+		t.calls.activate(now, shard, id, t.call.req.Deadline, func(wire.Instant, error) {})
+	}
+}
+
+// activatesEarly reports whether leases are activated as soon as a shard misses them. A batch
+// leaves that to its transactions: all would wait for a lease that is being revoked.
+func (t *txnCoordinator) activatesEarly() bool { return t.inLine && !t.activated && t.batch == nil }
+
+// activateLease activates the lease of a put that ran. From the second time on it activates the
+// other leases too, of which there may be hundreds.
+func (t *txnCoordinator) activateLease(now wire.Instant, lease kv.LeaseID) {
+	leases := []kv.LeaseID{lease}
+	if t.activated {
+		same := func(id kv.LeaseID) bool { return id == lease }
+		leases = append(leases, slices.DeleteFunc(t.try.MissingLeases(), same)...)
+	}
+	t.activateLeases(now, lease, leases)
+}
+
+// activateLeases activates leases, then starts another try. It releases the locks first: a
+// revocation may be waiting for them.
+func (t *txnCoordinator) activateLeases(now wire.Instant, needed kv.LeaseID, leases []kv.LeaseID) {
+	t.releaseLocks(now)
+	t.activateAfter(now, t.try, needed, leases)
+}
+
+// activateAfter activates leases in all shards that may not know them, as a try has found. Only
+// the error of needed, which may be 0, counts. Those of the others count once their puts run.
+func (t *txnCoordinator) activateAfter(
+	now wire.Instant, try *txn.Try, needed kv.LeaseID, leases []kv.LeaseID,
+) {
+	t.try, t.activated = nil, true
+	open, failed := 0, error(nil)
+	for _, id := range leases {
+		done := func(now wire.Instant, err error) {
+			if open--; failed == nil && id == needed {
+				failed = err
+			}
+			if open == 0 && !t.call.done {
+				t.leaseActivated(now, needed, failed)
+			}
+		}
+		for _, shard := range try.ShardsWithout(id) {
+			open++
+			t.calls.activate(now, shard, id, t.call.req.Deadline, done)
+		}
+	}
+}
+
+// leaseActivated starts another try once all shards know the lease, or ends the
+// transaction if that failed.
+func (t *txnCoordinator) leaseActivated(now wire.Instant, lease kv.LeaseID, err error) {
+	switch {
+	case err == nil && t.tries < triesMax:
+		t.tryAgain(now) // no need to pause
+	case err == nil || errors.Is(err, kv.ErrLeaseNotFound) && !namesLease(t.call.req.Txn, lease):
+		t.retry(now) // the put keeps the lease of a key, and both are gone
+	default:
+		t.calls.finish(t.call, Reply{Err: err})
+	}
+}
+
+// commitEvaluated takes a revision for an evaluated try, and commits it.
+func (t *txnCoordinator) commitEvaluated(now wire.Instant) {
+	if t.clears {
+		// The keys are counted. The rest is as fast as any request, and the primary
+		// shard must keep the outcome until the deadline.
+		timeout := wire.Instant(t.calls.cfg.Timing.RequestTimeout)
+		t.call.req.Deadline = min(t.call.req.Deadline, now+timeout)
+	}
+	switch {
+	case t.try.ReadOnly():
+		t.calls.finish(t.call, Reply{Txn: t.try.Response(t.try.At())})
+	case !t.try.Writes():
+		// The reads show the state at that revision only if the locks were still held
+		// when it was taken. The primary shard confirms that.
+		t.askRevision(0, func(now wire.Instant, base kv.Revision) {
+			t.commit(now, base-1)
+		})
+	case t.calls.shards().Oracle() != kv.SystemShard:
+		t.commit(now, 0) // the single data shard assigns its revisions itself
+	default:
+		t.askRevision(t.try.Revisions(), t.commit)
+	}
+}
+
+// commit asks the primary shard to write the commit record. A repeated request gets the
+// same answer.
+func (t *txnCoordinator) commit(now wire.Instant, rev kv.Revision) {
+	if now >= t.call.req.Deadline {
+		return // the shards may have dropped the outcome by now
+	}
+	t.rev, t.committing = rev, true
+	t.calls.askShard(now, t.call, t.try.Primary(), wire.Request{Decide: t.try.Commit(rev)})
+}
+
+// outcomeDecided takes the outcome from the primary shard.
+func (t *txnCoordinator) outcomeDecided(now wire.Instant, o *wire.Outcome) {
+	switch {
+	case o != nil && o.State == wire.OutcomeCommitted:
+		t.calls.finish(t.call, Reply{Txn: t.try.Response(o.Revision)})
+	case o != nil && o.Forgotten && t.try.Writes():
+		// The deadline would have passed, had this node's clock not stood still.
+		t.abort(now, fmt.Errorf("%w: shard %v, which decides, no longer knows the transaction",
+			kv.ErrUncertain, t.try.Primary()))
+	default:
+		t.retry(now)
+	}
+}
+
+// shardRefused handles an error from a shard.
+func (t *txnCoordinator) shardRefused(now wire.Instant, sc *shardCall, resp *wire.Response) {
+	switch {
+	case sc.Request.Decide != nil:
+		t.calls.rpc.Retry(now, &sc.Call) // the client needs the outcome
+	case resp.Code == wire.CodeConflict && !t.inLine:
+		t.inLine = true
+		t.tryAgain(now)
+	case resp.Code == wire.CodeConflict || resp.Code == wire.CodeAborted:
+		t.retry(now)
+	default:
+		t.abort(now, resp.Err())
+	}
+}
+
+// abort ends a transaction with an error. It does nothing if err is nil.
+func (t *txnCoordinator) abort(now wire.Instant, err error) {
+	switch {
+	case err == nil:
+	case errors.Is(err, txn.ErrStale):
+		t.retry(now)
+	case errors.Is(err, mvcc.ErrManyKeys):
+		t.clearRange(now)
+	default:
+		t.releaseLocks(now)
+		t.calls.finish(t.call, Reply{Err: err})
+	}
+}
+
+// tryAgain starts another try at once. If that has to wait for locks, it does so in a batch.
+func (t *txnCoordinator) tryAgain(now wire.Instant) {
+	t.dropTry(now)
+	if !t.inLine || t.alone || !t.calls.batches.take(now, t.call) {
+		t.startTry(now)
+	}
+}
+
+// leftOut goes on with a transaction that has failed in a batch's try, which is committed.
+func (t *txnCoordinator) leftOut(now wire.Instant, try *txn.Try, err error) {
+	var inactive *mvcc.InactiveLease
+	switch {
+	case errors.Is(err, kv.ErrKeyNotFound):
+		t.calls.finish(t.call, Reply{Err: err})
+	case errors.As(err, &inactive):
+		// The lease may have ended, and then there is no need to wait for locks again. From the
+		// second time on the transaction runs alone, where it activates all its leases at once.
+		t.alone = t.activated
+		t.activateAfter(now, try, inactive.ID, []kv.LeaseID{inactive.ID})
+	default:
+		t.startAlone(now)
+	}
+}
+
+// startAlone gives a transaction tries of its own. The others of its batch may have caused its
+// error.
+func (t *txnCoordinator) startAlone(now wire.Instant) {
+	t.alone = true
+	t.startTry(now)
+}
+
+// retry starts another try after a pause.
+func (t *txnCoordinator) retry(now wire.Instant) {
+	t.dropTry(now)
+	if t.tries >= triesMax {
+		err := fmt.Errorf("%w: %d tries met locks of other transactions", kv.ErrConflict, t.tries)
+		t.calls.finish(t.call, Reply{Err: err})
+		return
+	}
+	t.call.retryAt = now + min(retryMin<<min(t.tries-1, 4), retryMax)
+}
+
+// dropTry aborts the current try.
+func (t *txnCoordinator) dropTry(now wire.Instant) {
+	t.releaseLocks(now)
+	t.calls.cancelShardCalls(t.call)
+	t.try, t.rev, t.committing = nil, 0, false
+}
+
+// releaseLocks asks all shards of a try to release its locks, prepared or not. A shard
+// that misses the message asks the primary shard later.
+func (t *txnCoordinator) releaseLocks(now wire.Instant) {
+	if t.try == nil || t.try.ReadOnly() {
+		return
+	}
+	for _, s := range t.try.Shards() {
+		t.calls.sendBestEffort(now, &replica.Ask{
+			Shard: s.ID, Request: wire.Request{Resolve: &wire.Resolve{Txn: t.try.ID}},
+		})
+	}
+}

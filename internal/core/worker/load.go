@@ -1,0 +1,55 @@
+package worker
+
+import (
+	"github.com/miruvor/miruvor/internal/core/control"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Load has the numbers of a worker for metrics.
+type Load struct {
+	// Calls counts the clients' unanswered requests.
+	Calls int
+	// Coordinated counts the transactions over several shards since the start,
+	// CoordinatedAgain their retries, and Batched those that shared a try with others.
+	Coordinated, CoordinatedAgain, Batched int64
+	Oracle                                 control.OracleLoad
+	Leases                                 control.LeaseLoad
+	Replicas                               ReplicaCounts
+	// Shards are the replicas here, in the order of their shards. In a cluster of more than
+	// ShardsListedMax, those that sleep are left out.
+	Shards []ShardLoad
+}
+
+// ShardsListedMax keeps the metrics of a node below 30,000 lines while most shards are idle.
+const ShardsListedMax = 1024
+
+// ReplicaCounts has the numbers of a worker's replicas that are ticked, that wait for their
+// turn, and that are idle and awake or asleep.
+type ReplicaCounts struct{ Active, Waiting, Idle, Asleep int }
+
+// ShardLoad has the status and the numbers of a replica.
+type ShardLoad struct {
+	kv.ShardStatus
+	replica.Load
+}
+
+// Load returns numbers for metrics. It is cheap.
+func (w *Worker) Load() Load {
+	l := Load{
+		Calls: w.calls.live, Coordinated: w.calls.coordinated,
+		CoordinatedAgain: w.calls.coordinatedAgain, Batched: w.calls.batches.shared,
+	}
+	rs, all := &w.replicas, len(w.rpc.Map().Shards) <= ShardsListedMax
+	l.Replicas = ReplicaCounts{
+		Active: len(rs.ticked), Waiting: len(rs.turns.waiting), Idle: len(rs.idle.list),
+		Asleep: len(rs.idle.sent.byShard) + len(rs.idle.heard.byShard),
+	}
+	for _, shard := range rs.order {
+		if r := rs.byShard[shard]; all || !rs.idle.sleeps(r) {
+			l.Shards = append(l.Shards, ShardLoad{ShardStatus: rs.status(r), Load: r.Load()})
+		}
+	}
+	l.Oracle, l.Leases = w.control.Load()
+	return l
+}

@@ -1,0 +1,71 @@
+package worker
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// startMaintenance sends a maintenance request to the system shard.
+func (cs *calls) startMaintenance(now wire.Instant, c *call, req wire.Maintenance) {
+	cs.askShard(now, c, kv.SystemShard, wire.Request{Maintenance: req})
+}
+
+// bumpDone answers a call with the current revision. A leader with an earlier version of Miruvor
+// ignores the bump.
+func (cs *calls) bumpDone(c *call, resp *wire.Response) {
+	current := resp.Txn
+	if resp.Oracle != nil {
+		current = &kv.TxnResponse{Revision: resp.Oracle.Base - 1, Succeeded: true}
+	}
+	if current == nil || current.Revision < c.req.BumpTo {
+		cs.finish(c, Reply{Err: kv.Because(kv.ErrTimeout, "the revision was not bumped; try "+
+			"again, and upgrade nodes that have an earlier version of Miruvor")})
+		return
+	}
+	cs.finish(c, Reply{Txn: current})
+}
+
+// alarmDone answers a call with the alarms.
+func (cs *calls) alarmDone(now wire.Instant, c *call, resp *wire.Alarms) {
+	if resp == nil {
+		cs.finish(c, Reply{Err: fmt.Errorf("%w: an answer without alarms", kv.ErrUncertain)})
+		return
+	}
+	cs.system.hear(now, resp)
+	cs.finish(c, Reply{Alarms: resp})
+}
+
+// mapReplaced answers a call with the cluster's map, which may be new. A leader with an
+// earlier version of Miruvor answers with its old map.
+func (cs *calls) mapReplaced(now wire.Instant, c *call, resp *wire.MapResponse) {
+	if resp == nil {
+		cs.finish(c, Reply{Err: fmt.Errorf("%w: an answer without a map", kv.ErrUncertain)})
+		return
+	}
+	if len(resp.Data) == 0 && !c.req.Map.Once() { // the caller has it already
+		cs.finish(c, Reply{Map: cs.shards()})
+		return
+	}
+	m, err := placement.DecodeMap(resp.Data)
+	if err == nil && c.req.Map.Once() && !isAsProposed(&m, c.req.Map.Next) {
+		err = kv.Invalid("a node has an earlier version of Miruvor, with which no nodes can " +
+			"join or leave, and no shards change")
+	}
+	if err != nil {
+		cs.finish(c, Reply{Err: err})
+		return
+	}
+	cs.rpc.UpdateMap(now, &m)
+	cs.finish(c, Reply{Map: &m})
+}
+
+// isAsProposed reports whether m is the proposed map, but for the kinds, which the leader sets.
+func isAsProposed(m *placement.Map, data []byte) bool {
+	proposed, err := placement.DecodeMap(data)
+	proposed.System.Kinds = m.System.Kinds
+	return err == nil && bytes.Equal(proposed.Encode(), m.Encode())
+}

@@ -1,0 +1,324 @@
+package worker
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Replicas are the replicas of a worker, and what all of them are told: about the other
+// nodes, and about their shard's place in the shard map.
+type Replicas struct {
+	cfg *Config
+	// rpc has the shard map.
+	rpc *shardrpc.Client
+	out *replica.Output
+
+	byShard map[kv.ShardID]*replica.Replica
+	// order has the shards of byShard, ascending. All loops follow it, so that a
+	// simulated run can be repeated.
+	order    []kv.ShardID
+	schedule schedule
+	// ticked has the replicas that are ticked, turns those that wait for it, and idle those of
+	// idle shards.
+	ticked []*replica.Replica
+	turns  turns
+	idle   idleShards
+	// crowded tells that there are too many to tick: see replica.Replica.SetCrowded.
+	crowded bool
+	moves   moves
+	peers
+	// copies has the number of data shards that the map places on each node with replicas.
+	copies map[kv.NodeID]int
+	// recent is the memory for the versions that the replicas cache.
+	recent *mvcc.RecentPool
+	// writesPaused tells that the writes of the leaders here wait: see PauseWrites.
+	writesPaused bool
+}
+
+// peers describes the other nodes.
+type peers struct {
+	incarnations map[kv.NodeID]kv.Incarnation
+	// kinds has the highest kind of log entry that each can apply, once it has told that.
+	kinds map[kv.NodeID]wire.EntryKind
+	// founders are the members of the cluster as long as the map lists none.
+	founders []kv.NodeID
+	// foundingKinds is the highest kind of their first release, 0 if unknown.
+	foundingKinds wire.EntryKind
+}
+
+// add starts to run a replica.
+func (rs *Replicas) add(r *replica.Replica) {
+	rs.byShard[r.Shard()] = r
+	i, _ := slices.BinarySearch(rs.order, r.Shard())
+	rs.order = slices.Insert(slices.Clone(rs.order), i, r.Shard())
+	for node, inc := range rs.incarnations {
+		r.Members().SetPeer(node, inc)
+	}
+	rs.tellKinds(r, rs.entryKinds())
+	r.ClusterMap().SetKinds(rs.kinds)
+	rs.place(r)
+	rs.moves.add(r)
+	rs.ticked = append(rs.ticked, r)
+	r.PauseWrites(rs.writesPaused, rs.out)
+	r.SetCrowded(rs.crowded)
+	rs.countReplicas()
+	rs.wake(r)
+}
+
+// remove stops running a replica.
+func (rs *Replicas) remove(r *replica.Replica) {
+	delete(rs.byShard, r.Shard())
+	rs.order = slices.DeleteFunc(slices.Clone(rs.order), func(s kv.ShardID) bool {
+		return s == r.Shard()
+	})
+	rs.schedule.remove(r)
+	rs.ticked = without(rs.ticked, r)
+	rs.turns.remove(r)
+	rs.idle.remove(r)
+	r.ForgetRecent()
+	rs.countReplicas()
+}
+
+// touch returns the replica of a shard and makes it active: the caller is about to give
+// it an input.
+func (rs *Replicas) touch(shard kv.ShardID) (*replica.Replica, bool) {
+	r, ok := rs.byShard[shard]
+	if ok {
+		rs.idle.wake(shard)
+		rs.turns.touch(r)
+		rs.schedule.activate(r)
+	}
+	return r, ok
+}
+
+// touchAll calls f with each replica, and makes the next pass look at all of them.
+func (rs *Replicas) touchAll(f func(r *replica.Replica)) {
+	for _, shard := range rs.order {
+		r, _ := rs.touch(shard)
+		f(r)
+	}
+}
+
+// tellAll is touchAll for news that means nothing to a replica as long as it stays idle. It
+// lets these sleep.
+func (rs *Replicas) tellAll(f func(r *replica.Replica)) {
+	for _, shard := range rs.order {
+		r := rs.byShard[shard]
+		if f(r); !rs.idle.sleeps(r) || !r.Idling().On() {
+			rs.wake(r)
+		}
+		rs.moves.enqueue(r)
+	}
+}
+
+// tick ticks the replicas that are not idle.
+func (rs *Replicas) tick(now wire.Instant) {
+	rs.moves.tick(now)
+	rs.turns.tick(now)
+	for _, r := range rs.ticked {
+		if r.Tick(now, rs.out) {
+			rs.wake(r)
+		}
+	}
+}
+
+// limitRecent gives the worker the part of the node's memory for cached versions that it has of
+// the node's data shards.
+func (rs *Replicas) limitRecent() {
+	own := len(rs.order)
+	if rs.byShard[kv.SystemShard] != nil {
+		own--
+	}
+	own = max(own, 1)
+	rs.recent.Limit(rs.cfg.Bounds.Recent.BytesMax * own / max(own, rs.copies[rs.cfg.Node]))
+}
+
+// countReplicas is called after their number has changed. It finds out whether the worker is
+// crowded.
+func (rs *Replicas) countReplicas() {
+	rs.limitRecent()
+	if crowded := len(rs.order) > rs.cfg.TickedMax; crowded != rs.crowded {
+		rs.crowded = crowded
+		rs.touchAll(func(r *replica.Replica) { r.SetCrowded(crowded) })
+	}
+}
+
+// isBusy reports whether work for idle shards should wait, because too many are active.
+func (rs *Replicas) isBusy() bool { return len(rs.ticked) > rs.cfg.TickedMax }
+
+// wake makes a replica active, unless it was removed.
+func (rs *Replicas) wake(r *replica.Replica) {
+	if rs.byShard[r.Shard()] == r {
+		rs.idle.wake(r.Shard())
+		rs.schedule.activate(r)
+	}
+}
+
+// leaderOf returns the leader of a shard if its replica here knows it, else 0.
+func (rs *Replicas) leaderOf(shard kv.ShardID) kv.NodeID {
+	if r, ok := rs.byShard[shard]; ok && !rs.turns.waiting[r] {
+		return r.Members().LeaderToAsk()
+	}
+	return 0
+}
+
+// receiveAnswer passes an answer on to the replica that asked another shard, if one
+// did.
+func (rs *Replicas) receiveAnswer(ask *replica.Ask, resp *wire.Response) {
+	if r, here := rs.touch(ask.From); here && ask.From != kv.SystemShard {
+		r.ReceiveAnswer(ask, resp)
+	}
+}
+
+// SetPeer sets the incarnation of another node, and the highest kind of log entry that
+// it can apply.
+func (rs *Replicas) SetPeer(node kv.NodeID, inc kv.Incarnation, kinds wire.EntryKind) {
+	if old, ok := rs.incarnations[node]; !ok || old != inc {
+		rs.incarnations[node] = inc
+		rs.tellAll(func(r *replica.Replica) {
+			r.Members().SetPeer(node, inc)
+			r.Idling().Reconsider()
+		})
+	}
+	if old, ok := rs.kinds[node]; !ok || old != kinds {
+		rs.kinds[node] = kinds
+		all := rs.entryKinds()
+		rs.tellAll(func(r *replica.Replica) { rs.tellKinds(r, all) })
+	}
+}
+
+// mapChanged tells all replicas about a newer shard map.
+func (rs *Replicas) mapChanged() {
+	rs.copies = rs.rpc.Map().Copies()
+	rs.limitRecent()
+	all := rs.entryKinds()
+	rs.tellAll(func(r *replica.Replica) {
+		rs.tellKinds(r, all)
+		rs.place(r)
+	})
+}
+
+// place gives a replica its shard's place in the map.
+func (rs *Replicas) place(r *replica.Replica) {
+	defer r.Idling().Reconsider()
+	m := rs.rpc.Map()
+	s := rs.rpc.Shard(r.Shard())
+	if s == nil {
+		r.Giver().Plan(nil)
+		return
+	}
+	r.Members().SetNodes(m.NodesOf(s), m.StandbysOf(s), m.Version())
+	r.Splits().Plan(s.Split, s.Splits)
+	r.Giver().Plan(s.Merge)
+	r.Taker().Plan(m.MergeInto(s), m.Version())
+}
+
+// PauseWrites pauses or resumes the writes of the leaders here: see
+// Replica.PauseWrites.
+func (rs *Replicas) PauseWrites(held bool) {
+	rs.writesPaused = held
+	rs.tellAll(func(r *replica.Replica) { r.PauseWrites(held, rs.out) })
+}
+
+// HurrySweeps lets sweeps run at full speed under any load, while a disk is full.
+func (rs *Replicas) HurrySweeps(hurry bool) { rs.schedule.hurry = hurry }
+
+// SpareEngine slows down the background work that writes, while the engine's compactions lag.
+// Otherwise it would fill the engine until the writes of clients are paused.
+func (rs *Replicas) SpareEngine(spare bool) { rs.schedule.strained = spare }
+
+// Campaign starts elections in the shards that prefer this node as their leader. If there
+// are too many, they wait for their turns.
+func (rs *Replicas) Campaign() {
+	rs.touchAll(func(r *replica.Replica) {
+		waits := rs.crowded && r.Shard() != kv.SystemShard
+		if r.Descriptor().Preferred == rs.cfg.Node && !waits {
+			r.Campaign()
+		}
+	})
+}
+
+// TransferLeadership transfers the leaderships here to a node, in the shards where it
+// has a vote, and retries until a deadline. The error is about the system shard, if
+// this worker has it.
+func (rs *Replicas) TransferLeadership(to kv.NodeID, until wire.Instant) error {
+	var err error
+	rs.touchAll(func(r *replica.Replica) {
+		if refused := r.Members().RequestTransfer(to, until); r.Shard() == kv.SystemShard {
+			err = refused
+		}
+		r.Idling().Reconsider()
+	})
+	return err
+}
+
+// Status describes the replicas, in the order of their shards, without merged shards.
+func (rs *Replicas) Status() []kv.ShardStatus {
+	list := make([]kv.ShardStatus, 0, len(rs.order))
+	for _, shard := range rs.order {
+		if rs.rpc.Map().MergedShard(shard) == nil {
+			list = append(list, rs.status(rs.byShard[shard]))
+		}
+	}
+	return list
+}
+
+// status describes a replica. One that waits for its turn has lost its leader or its majority,
+// even if Raft does not know yet.
+func (rs *Replicas) status(r *replica.Replica) kv.ShardStatus {
+	if rs.turns.waiting[r] {
+		return r.LeaderlessStatus()
+	}
+	return r.Status()
+}
+
+// MeasureTraffic returns the requests a second to each replica since the last call: see
+// Replica.MeasureTraffic.
+func (rs *Replicas) MeasureTraffic(now wire.Instant, busy int64) map[kv.ShardID]kv.Traffic {
+	all := make(map[kv.ShardID]kv.Traffic, len(rs.order))
+	for _, shard := range rs.order {
+		all[shard] = rs.byShard[shard].MeasureTraffic(now, busy)
+	}
+	return all
+}
+
+// Joining adds the nodes that should have a voter of a shard here, but don't have one
+// yet, to joining. It adds those that have one of a data shard to voting.
+func (rs *Replicas) Joining(joining, voting map[kv.NodeID]bool) {
+	for _, shard := range rs.order {
+		desc := rs.byShard[shard].Descriptor()
+		for _, node := range desc.Nodes {
+			if rep, ok := desc.On(node); !ok || rep.Learner {
+				joining[node] = true
+			} else if shard != kv.SystemShard {
+				voting[node] = true
+			}
+		}
+	}
+}
+
+// TruncateLogs removes log entries that the engine has on stable storage.
+func (rs *Replicas) TruncateLogs() error {
+	for _, shard := range rs.order {
+		if !rs.byShard[shard].Snapshots().CanTruncate() {
+			continue
+		}
+		data, err := rs.cfg.Engine.DurableGet(keyspace.MetaKey(nil, shard, keyspace.KindApplied))
+		if err != nil {
+			continue // not flushed yet
+		}
+		applied, err := keyspace.ParseApplied(data)
+		if err != nil {
+			return fmt.Errorf("shard %v: %w", shard, err)
+		}
+		rs.byShard[shard].Snapshots().TruncateLog(applied.Index)
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+package worker
+
+import (
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// shardCall is a request to one shard on behalf of a call.
+type shardCall struct {
+	shardrpc.Call
+	call *call
+	// done tells that the shard answered with success.
+	done bool
+	// inactiveLeases counts its answers that a lease is not active.
+	inactiveLeases int
+}
+
+// askShard sends a request of a call to a shard.
+func (cs *calls) askShard(
+	now wire.Instant, c *call, shard kv.ShardID, req wire.Request,
+) *shardCall {
+	sc := &shardCall{
+		call: c, Call: shardrpc.Call{Shard: shard, Request: req, Policy: cs.policy(c, &req)},
+	}
+	sc.Done = func(now wire.Instant, resp *wire.Response) { cs.shardAnswered(now, sc, resp) }
+	c.shardCalls = append(c.shardCalls, sc)
+	cs.rpc.DoByMap(now, &sc.Call, c.mapVersion)
+	return sc
+}
+
+// policy returns how a request may be retried. Long ranges get longer timeouts, since
+// early retries would slow all of them down.
+func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
+	p := shardrpc.Policy{
+		Once: writes(req), Timeout: readTimeout,
+		Queued: req.Prepare != nil && req.Prepare.Wait,
+	}
+	if req.Range != nil || req.MultiRead != nil || req.Txn != nil {
+		p.TimeoutMax = readTimeoutMax
+	}
+	if req.Range != nil {
+		p.AnyReplica = req.Range.Serializable
+		// All pages of a hold go to the leader, which has it.
+		p.Near = !p.AnyReplica && !req.Range.Hold && cs.readsNear(&c.req, req.Range)
+	}
+	return p
+}
+
+// readsNear reports whether this node's replica is asked first, even if it does not lead. With
+// a revision of the oracle it may answer at once. Otherwise it has to ask its leader, which pays
+// if that saves the transfer of a long answer.
+func (cs *calls) readsNear(req *Request, r *wire.RangeAt) bool {
+	if cs.shards().Oracle() == kv.SystemShard {
+		return r.IfClosed
+	}
+	return req.LongValues || r.MayBeLong()
+}
+
+// writes reports whether repeating a request could have a second effect.
+func writes(req *wire.Request) bool {
+	return req.Compact != nil || req.Lease.Once() || req.Alarm.Once() ||
+		req.Record.Once() || req.Map.Once() || req.Txn != nil && !mvcc.ReadOnly(req.Txn)
+}
+
+// cancelShardCalls drops all shard calls of a call.
+func (cs *calls) cancelShardCalls(c *call) {
+	for _, sc := range c.shardCalls {
+		cs.rpc.Cancel(&sc.Call)
+	}
+	c.shardCalls = nil
+}
+
+func (cs *calls) shardAnswered(now wire.Instant, sc *shardCall, resp *wire.Response) {
+	switch resp.Code {
+	case wire.CodeOK:
+		sc.done = true
+		cs.shardSucceeded(now, sc, resp)
+	case wire.CodeWrongShard:
+		cs.routeAgain(now, sc)
+	case wire.CodeLeaseInactive:
+		cs.leaseInactive(now, sc, resp)
+	case wire.CodeManyKeys:
+		cs.coordinate(sc.call).clearRange(now)
+	default:
+		cs.shardRefused(now, sc, resp)
+	}
+}
+
+func (cs *calls) shardRefused(now wire.Instant, sc *shardCall, resp *wire.Response) {
+	switch {
+	case sc.call.coordinator != nil:
+		sc.call.coordinator.shardRefused(now, sc, resp)
+	case cs.readOnLeaders(now, sc, resp), cs.rereadCompacted(now, sc, resp):
+	default:
+		cs.finish(sc.call, Reply{Err: resp.Err()})
+	}
+}
+
+// routeAgain routes a whole call again by the current shard map, after a shard answered
+// that it does not have all of the keys. Only a commit request stays with the
+// transaction's primary shard.
+func (cs *calls) routeAgain(now wire.Instant, sc *shardCall) {
+	switch c := sc.call; {
+	case sc.Request.Decide != nil && c.coordinator.rev == 0 &&
+		cs.shards().Oracle() == kv.SystemShard:
+		// The shard was the single data shard, and no longer assigns revisions itself.
+		c.coordinator.askRevision(1, c.coordinator.commit)
+	case c.req.Lease != nil && c.req.LeaseShard != kv.SystemShard:
+		// The caller must ask the new shards too.
+		cs.finish(c, Reply{Err: (&wire.Response{Code: wire.CodeWrongShard}).Err()})
+	case sc.Request.Decide != nil:
+		sc.Shard = cs.shards().Successor(sc.Shard)
+		cs.rpc.Retry(now, &sc.Call)
+	case c.coordinator != nil:
+		c.coordinator.dropTry(now)
+		c.coordinator.startTry(now)
+	default:
+		cs.restart(c, 0)
+		cs.route(now, c)
+	}
+}
+
+// restart drops a call's results so far, and routes it again at a given time.
+func (cs *calls) restart(c *call, at wire.Instant) {
+	cs.cancelShardCalls(c)
+	c.scan, c.at, c.lease, c.retryAt = nil, 0, nil, at
+}
+
+// shardSucceeded continues a call with the result of a shard call.
+func (cs *calls) shardSucceeded(now wire.Instant, sc *shardCall, resp *wire.Response) {
+	c := sc.call
+	switch {
+	case c.coordinator != nil:
+		c.coordinator.shardPrepared(now, sc, resp)
+	case sc.Request.Txn != nil:
+		cs.finish(c, Reply{Txn: resp.Txn})
+	case sc.Request.Lease != nil:
+		cs.leaseDone(now, sc, resp.Lease)
+	case sc.Request.Compact != nil:
+		cs.finish(c, Reply{Compacted: resp.Compacted})
+	case sc.Request.Oracle != nil:
+		cs.bumpDone(c, resp)
+	case sc.Request.Alarm != nil:
+		cs.alarmDone(now, c, resp.Alarms)
+	case sc.Request.Record != nil:
+		cs.finish(c, Reply{Record: resp.Record})
+	case sc.Request.Map != nil:
+		cs.mapReplaced(now, c, resp.Map)
+	case c.scan != nil:
+		cs.takePart(now, c, sc, resp.Range)
+	default:
+		cs.finish(c, Reply{Range: resp.Range})
+	}
+}

@@ -1,0 +1,120 @@
+package worker
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// turns limits the elections of a worker with many replicas. After a start, or the loss of a
+// node, thousands may need one. If all were ticked, heartbeats would take longer than leases
+// last, and no shard would ever become idle.
+//
+// So while the worker is crowded, a replica that is out of touch with its group is ticked
+// only when it is its turn. Until then it still answers messages and requests.
+type turns struct {
+	cfg      *Config
+	replicas *Replicas
+	// queue has the replicas that are not ticked, the next one first, and some that have left
+	// it early. waiting has only the former.
+	queue   []*replica.Replica
+	waiting map[*replica.Replica]bool
+	// touched has those that have had an input since the last tick.
+	touched []*replica.Replica
+	// until has the end of each turn.
+	until map[kv.ShardID]wire.Instant
+}
+
+const (
+	// tickedMax is the usual number of replicas beyond which a worker is crowded.
+	// Ticking that many takes a fifth of a processor.
+	tickedMax = 256
+	// A tick begins turns for one part in turnsPart of that number at most, and for one in
+	// turnsPartLeast however many replicas are ticked.
+	turnsPart      = 8
+	turnsPartLeast = 128
+	// turnLength is enough for two elections.
+	turnLength = wire.Instant(3 * time.Second)
+)
+
+// touch is called when a replica gets an input.
+func (t *turns) touch(r *replica.Replica) {
+	if t.waiting[r] {
+		t.touched = append(t.touched, r)
+	}
+}
+
+// tick chooses the replicas that are ticked.
+func (t *turns) tick(now wire.Instant) {
+	most := t.cfg.TickedMax
+	count := len(t.waiting)
+	if t.replicas.crowded {
+		t.enqueue(now)
+		count = max(min(most-len(t.replicas.ticked), most/turnsPart), most/turnsPartLeast, 1)
+	}
+	for _, r := range t.touched {
+		switch {
+		case !t.waiting[r]:
+		case !r.Idling().IsOutOfTouch(now):
+			t.release(r)
+		case count > 0 && r.Idling().IsAsked(now):
+			t.begin(now, r)
+			count--
+		}
+	}
+	t.touched = nil
+	for ; count > 0 && len(t.queue) > 0; t.queue = t.queue[1:] {
+		if r := t.queue[0]; t.waiting[r] {
+			t.begin(now, r)
+			count--
+		}
+	}
+}
+
+// enqueue makes the replicas wait that are out of touch and have no turn.
+func (t *turns) enqueue(now wire.Instant) {
+	rs, first := t.replicas, len(t.queue)
+	rs.ticked = slices.DeleteFunc(rs.ticked, func(r *replica.Replica) bool {
+		waits := now >= t.until[r.Shard()] && r.Idling().IsOutOfTouch(now)
+		if waits {
+			t.queue, t.waiting[r] = append(t.queue, r), true
+		}
+		return waits
+	})
+	slices.SortFunc(t.queue[first:], func(a, b *replica.Replica) int {
+		return cmp.Compare(t.rank(a), t.rank(b))
+	})
+}
+
+// begin gives a replica its turn.
+func (t *turns) begin(now wire.Instant, r *replica.Replica) {
+	t.release(r)
+	t.until[r.Shard()] = now + turnLength
+	t.replicas.wake(r)
+	r.Idling().BeginTurn()
+}
+
+// release makes a waiting replica ticked again.
+func (t *turns) release(r *replica.Replica) {
+	delete(t.waiting, r)
+	t.replicas.ticked = append(t.replicas.ticked, r)
+}
+
+// rank puts the shards that prefer this node first. It orders the others differently on each
+// node, so that two replicas of a shard seldom campaign at the same time.
+func (t *turns) rank(r *replica.Replica) uint64 {
+	if r.Descriptor().Preferred == t.cfg.Node {
+		return uint64(r.Shard())
+	}
+	return 1<<63 | scramble(uint64(t.cfg.Node)<<32|uint64(r.Shard()))
+}
+
+// remove removes a deleted replica.
+func (t *turns) remove(r *replica.Replica) {
+	delete(t.waiting, r)
+	delete(t.until, r.Shard())
+}

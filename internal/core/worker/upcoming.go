@@ -1,0 +1,46 @@
+package worker
+
+import (
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+)
+
+// AddUpcoming adds the versions that Receive of a message would read from the engine.
+func (w *Worker) AddUpcoming(m *wire.Message, u *mvcc.Upcoming) {
+	if m.Request == nil {
+		return
+	}
+	if r := w.replicas.byShard[m.Request.Shard]; r != nil {
+		r.AddUpcoming(m.Request, u)
+	}
+}
+
+// AddUpcomingCall adds the versions that Submit of a request would read from the engine, in
+// the shard of its first key. What other workers serve reaches them as a message.
+func (w *Worker) AddUpcomingCall(req *Request, u *mvcc.Upcoming) {
+	m, first := w.rpc.Map(), wire.Request{Txn: req.Txn}
+	var key []byte
+	switch {
+	case req.Range != nil:
+		key, first.Range = req.Range.Start, &wire.RangeAt{RangeRequest: *req.Range}
+	case req.Txn != nil:
+		reads, writes := mvcc.Footprint(req.Txn)
+		if all := append(reads, writes...); len(all) > 0 {
+			key = all[0].Start
+		}
+	default:
+		return
+	}
+	r := w.replicas.byShard[m.Locate(key).ID]
+	if r == nil {
+		return
+	}
+	var near bool
+	if rng := first.Range; rng != nil {
+		rng.IfClosed = true // as it will be if revisions come from the oracle
+		near = rng.Serializable || w.calls.readsNear(req, rng)
+	}
+	if near || r.Leading() {
+		r.AddUpcoming(&first, u)
+	}
+}

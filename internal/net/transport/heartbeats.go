@@ -1,0 +1,107 @@
+package transport
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// queues has the messages that wait for a peer. Heartbeats and their answers have a queue and a
+// connection of their own: on a slow link, one large append can take longer than an election
+// timeout. Their queue is closed while there is no such connection.
+type queues struct {
+	queue, heartbeats *queue
+}
+
+func newQueues(l Limits) queues {
+	q := queues{queue: newQueue(l), heartbeats: newQueue(l)}
+	q.heartbeats.close()
+	return q
+}
+
+// put adds messages up to the first that does not fit. It returns how many it has added.
+func (p *peer) put(msgs []wire.Message) (added int) {
+	for added < len(msgs) {
+		run, apart := leadingRun(msgs[added:]), 0
+		if isHeartbeat(&run[0]) {
+			apart = p.putApart(run)
+		}
+		if apart < len(run) {
+			if n := apart + p.queue.put(run[apart:]); n < len(run) {
+				return added + n
+			}
+		}
+		added += len(run)
+	}
+	return added
+}
+
+// putApart adds heartbeats to their own queue, if they would wait for a write that advances. They
+// must not pass one that is stuck: a leader that can't send entries has to lose its followers.
+func (p *peer) putApart(heartbeats []wire.Message) (added int) {
+	p.mu.Lock()
+	out := p.out
+	p.mu.Unlock()
+	if out != nil && out.isAdvancing() {
+		added = p.heartbeats.put(heartbeats)
+	}
+	if !p.heartbeats.isOpen() {
+		p.heartbeats.wake() // so that a connection is made
+	}
+	return added
+}
+
+// leadingRun returns the first messages, as long as all of them or none are heartbeats.
+func leadingRun(msgs []wire.Message) []wire.Message {
+	first := isHeartbeat(&msgs[0])
+	end := slices.IndexFunc(msgs, func(m wire.Message) bool { return isHeartbeat(&m) != first })
+	if end < 0 {
+		return msgs
+	}
+	return msgs[:end]
+}
+
+// isHeartbeat reports whether a message is a heartbeat or the answer to one.
+func isHeartbeat(m *wire.Message) bool {
+	if m.Raft == nil {
+		return m.Heartbeats != nil
+	}
+	kind := m.Raft.Msg.GetType()
+	return kind == raftpb.MsgHeartbeat || kind == raftpb.MsgHeartbeatResp
+}
+
+// sendHeartbeats keeps a connection for heartbeats, from the first one on, until ctx ends.
+func (p *peer) sendHeartbeats(ctx context.Context, address string) {
+	for retry := (backoff{timing: p.t.opts.Timing}); ; retry.wait(ctx, nil) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-p.heartbeats.ready:
+		}
+		c, err := p.t.dial(ctx, p, address, p.t.opts.Timing.Handshake)
+		if err == nil {
+			c, err = p.t.handshake(ctx, c, p, wire.Hello{Purpose: wire.ForHeartbeats})
+		}
+		if err == nil {
+			err = p.sendHeartbeatsOn(ctx, c)
+		}
+		p.t.log.Debug("no connection for heartbeats", "peer", p.id, "cause", err)
+	}
+}
+
+// sendHeartbeatsOn sends heartbeats until the connection fails or ctx ends, and releases it.
+func (p *peer) sendHeartbeatsOn(ctx context.Context, c *conn) error {
+	var running sync.WaitGroup
+	defer p.t.release(c)
+	defer running.Wait()
+	defer context.AfterFunc(ctx, c.close)()
+	running.Go(c.keepAlive)
+	running.Go(c.readUntilClosed)
+
+	p.heartbeats.reopen()
+	defer func() { p.reportLost(p.heartbeats.close()) }()
+	return p.sendQueued(c, p.heartbeats, nil)
+}

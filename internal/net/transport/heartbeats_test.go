@@ -1,0 +1,121 @@
+package transport
+
+import (
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+func heartbeat() wire.Message {
+	return wire.Message{Raft: &wire.Raft{
+		Shard: 1, Msg: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum()},
+	}}
+}
+
+// heartbeatCounter is a recorder that counts heartbeats.
+func heartbeatCounter(heard *atomic.Int32) *recorder {
+	return &recorder{receive: func(_ kv.NodeID, msgs []wire.Message) {
+		for i := range msgs {
+			if isHeartbeat(&msgs[i]) {
+				heard.Add(1)
+			}
+		}
+	}}
+}
+
+// heartbeatPair is two nodes on a link that carries a megabyte a second. Only the first one dials.
+type heartbeatPair struct {
+	first *Transport
+	// dropsLarge makes the next large write take two seconds.
+	dropsLarge atomic.Bool
+	// dialled has the connections of the first.
+	dialled chan net.Conn
+	// beat sends a heartbeat among other messages, and reports whether it arrives within 10 ms.
+	beat func() bool
+}
+
+func (p *heartbeatPair) mustBeat(t *testing.T, times int) {
+	t.Helper()
+	for i := range times {
+		if !p.beat() {
+			t.Errorf("heartbeat %d does not arrive", i)
+		}
+	}
+}
+
+// withHeartbeatPair runs a test in a synctest bubble.
+func withHeartbeatPair(t *testing.T, test func(*testing.T, *heartbeatPair)) {
+	synctest.Test(t, func(t *testing.T) {
+		p, network := &heartbeatPair{dialled: make(chan net.Conn, 100)}, newPipes()
+		network.wrapDialer = func(c net.Conn) net.Conn {
+			p.dialled <- c
+			return &faultyConn{Conn: c, act: func(c net.Conn, data []byte) (int, error) {
+				if len(data) > 1200 && p.dropsLarge.CompareAndSwap(true, false) {
+					time.Sleep(2 * second)
+				}
+				time.Sleep(time.Duration(len(data)) * time.Microsecond)
+				return c.Write(data)
+			}}
+		}
+		var heard atomic.Int32
+		o := options(network, 2, heartbeatCounter(&heard))
+		o.network = inboundOnly{network}
+		start(t, o)
+		o = options(network, 1, &recorder{})
+		o.Peers = o.Peers[:2]
+		p.first = start(t, o)
+		p.beat = func() bool {
+			dropped := p.first.Send(2, request(1, 8), heartbeat(), request(2, 8))
+			time.Sleep(10 * time.Millisecond)
+			return heard.Swap(0) == 1 && dropped == 0
+		}
+		time.Sleep(second)
+		test(t, p)
+		time.Sleep(4 * second) // for the writes to end
+	})
+}
+
+func TestHeartbeatsPassLargeMessage(t *testing.T) {
+	withHeartbeatPair(t, func(t *testing.T, p *heartbeatPair) {
+		if len(p.dialled) != 1 {
+			t.Errorf("%d connections before the first heartbeat", len(p.dialled))
+		}
+		p.mustBeat(t, 1)
+		p.first.Send(2, request(3, 2<<20))
+		synctest.Wait()
+		p.mustBeat(t, 100)
+	})
+}
+
+func TestHeartbeatsGoOnWithoutTheirConnection(t *testing.T) {
+	withHeartbeatPair(t, func(t *testing.T, p *heartbeatPair) {
+		<-p.dialled
+		p.mustBeat(t, 1)
+		(<-p.dialled).Close()
+		synctest.Wait()
+		p.mustBeat(t, 100)
+		if len(p.dialled) != 1 {
+			t.Errorf("%d connections replace the broken one", len(p.dialled))
+		}
+	})
+}
+
+// Over a link that drops large packets, heartbeats would keep a leader that can't commit.
+func TestHeartbeatsDoNotPassMessageThatIsStuck(t *testing.T) {
+	withHeartbeatPair(t, func(t *testing.T, p *heartbeatPair) {
+		p.mustBeat(t, 1)
+		p.dropsLarge.Store(true)
+		p.first.Send(2, request(3, 1<<20))
+		synctest.Wait()
+		p.mustBeat(t, 50)
+		if p.beat() {
+			t.Error("a heartbeat arrives after half a second")
+		}
+	})
+}

@@ -1,0 +1,188 @@
+package transport
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// A node without a cluster sends a hello ForJoin to any member, and gets a frameJoined
+// or a frameRefusal. Then the connection ends.
+
+// Joined is a member's answer to a node that may join its cluster.
+type Joined struct {
+	Cluster kv.ClusterID `json:"cluster,string"`
+	Node    kv.NodeID    `json:"node,string"`
+	// Map is the cluster's map, encoded by package placement.
+	Map json.RawMessage `json:"map"`
+	// Founding is wire.Hello.Founding.
+	Founding []byte `json:"founded,omitempty"`
+	// Awaited tells a node of an earlier release that it is a founder that has never had a vote.
+	Awaited bool `json:"founding,omitempty"`
+	// New says that the node got its ID by this request, so it has had no other directory.
+	New bool `json:"new,omitempty"`
+}
+
+// joinTimeout is the timeout for a member's answer. The new node retries.
+const joinTimeout = 2 * time.Second
+
+// ErrJoinRefused means that a member has refused the node, and that retries are of no
+// use.
+var ErrJoinRefused = errors.New("the cluster refuses this node")
+
+// atClientPort is an ErrJoinRefused from a client port.
+type atClientPort struct{}
+
+func (atClientPort) Error() string {
+	return "a client port answers there: give the peer port of a member (2380 by default)"
+}
+
+func (atClientPort) Is(target error) bool { return target == ErrJoinRefused }
+
+// AskToJoin asks the member at an address whether opts.Self may join its cluster. It
+// needs only Self and TLS of opts. With an ID in Self, it asks only to be that member. For unnamed,
+// see wire.Hello.
+func AskToJoin(
+	ctx context.Context, opts Options, address string, unnamed bool,
+) (joined *Joined, err error) {
+	hello := wire.Hello{Purpose: wire.ForJoin, Unnamed: unnamed}
+	err = askOnce(ctx, opts, address, hello, func(t *Transport, c *conn) (err error) {
+		joined, err = t.readJoined(c)
+		return err
+	})
+	return joined, err
+}
+
+// AskForCluster returns the hello of the node at an address, which has its cluster, and changes
+// nothing there. It needs only Self and TLS of opts. Nodes of earlier versions refuse it.
+func AskForCluster(ctx context.Context, opts Options, address string) (wire.Hello, error) {
+	var answer wire.Hello
+	hello := wire.Hello{Purpose: wire.ForCluster}
+	err := askOnce(ctx, opts, address, hello, func(t *Transport, c *conn) (err error) {
+		answer, err = t.readHello(c)
+		return err
+	})
+	return answer, err
+}
+
+// AskForReport is AskForCluster, and also returns that node's Answers.Report. A node sends it only
+// if the question names its cluster, so one of another than opts.Cluster is asked twice.
+func AskForReport(
+	ctx context.Context, opts Options, address string,
+) (answer wire.Hello, report []byte, err error) {
+	read := func(t *Transport, c *conn) (err error) {
+		if answer, err = t.readHello(c); err != nil || answer.Cluster != opts.Cluster {
+			return err
+		}
+		var kind frameKind
+		if kind, report, err = c.read(); err == nil && kind != frameReport {
+			return errUnexpectedFrame(kind)
+		}
+		return err
+	}
+	for range 2 {
+		err = askOnce(ctx, opts, address, wire.Hello{Purpose: wire.ForCluster}, read)
+		if err != nil || report != nil {
+			return answer, report, err
+		}
+		opts.Cluster = answer.Cluster
+	}
+	return answer, nil, errors.New("nodes of several clusters answer there")
+}
+
+// askOnce sends a hello to a node that need not be a peer, and has read take the answer.
+func askOnce(
+	ctx context.Context, opts Options, address string, hello wire.Hello,
+	read func(*Transport, *conn) error,
+) error {
+	opts = opts.withDefaults()
+	ctx, cancel := context.WithTimeout(ctx, opts.Timing.Handshake+joinTimeout)
+	defer cancel()
+	raw, err := opts.network.dial(ctx, address)
+	if err != nil {
+		return withoutAddresses(err)
+	}
+	c := newConn(raw, &opts)
+	defer c.close()
+	defer context.AfterFunc(ctx, c.close)()
+	t := &Transport{opts: opts, log: opts.Logger}
+	if opts.TLS != nil {
+		secure := func(raw net.Conn) *tls.Conn { return opts.TLS.Client(raw, address) }
+		if err := c.startTLS(secure); err != nil {
+			return c.failBecause(err)
+		}
+	}
+	if err := c.write(t.helloFrame(hello)); err != nil {
+		return err
+	}
+	return read(t, c)
+}
+
+func (t *Transport) readJoined(c *conn) (*Joined, error) {
+	if c.firstBytes() == responsePrefix {
+		return nil, atClientPort{}
+	}
+	kind, payload, err := readFrame(c.in, t.opts.Limits.FrameBytesMax)
+	switch {
+	case err != nil:
+		return nil, c.failBecause(err)
+	case kind == frameRefusal:
+		return nil, fmt.Errorf("%w: %s", ErrJoinRefused, refusedByPeer(payload))
+	case kind != frameJoined:
+		return nil, errUnexpectedFrame(kind)
+	}
+	joined := new(Joined)
+	if err := json.Unmarshal(payload, joined); err != nil {
+		return nil, fmt.Errorf("the answer can't be read: %w", err)
+	}
+	return joined, nil
+}
+
+// serveJoin answers a node that wants to join.
+func (t *Transport) serveJoin(c *conn, hello *wire.Hello) error {
+	if t.opts.Join == nil {
+		return refuse("%s lets nobody join", t.name())
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, joinTimeout)
+	defer cancel()
+	joined, err := t.opts.Join(ctx, hello)
+	if err != nil {
+		return refuse("%v", err)
+	}
+	payload, err := json.Marshal(joined)
+	if err != nil {
+		return refuse("%v", err)
+	}
+	if err := c.write(newFrame(frameJoined, string(payload))); err != nil {
+		return err
+	}
+	return errJoinServed
+}
+
+// errJoinServed ends the connection after a new node has got its answer.
+var errJoinServed = errors.New("it was told how to join")
+
+// tellCluster answers a hello ForCluster, to a node of this cluster also with a report. It always
+// returns an error, which ends the connection.
+func (t *Transport) tellCluster(c *conn, hello *wire.Hello) error {
+	if err := c.write(t.helloFrame(wire.Hello{Purpose: wire.ForCluster})); err != nil {
+		return err
+	}
+	if hello.Cluster == t.opts.Cluster && t.opts.Report != nil {
+		answer, err := t.opts.Report()
+		if err == nil {
+			err = c.write(newFrame(frameReport, string(answer)))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return errors.New("it was told the cluster")
+}

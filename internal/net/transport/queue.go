@@ -1,0 +1,143 @@
+package transport
+
+import (
+	"sync"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// queue holds the messages that wait to be sent to a peer. It is closed while the peer
+// can't be reached: then put drops messages at once, so that no caller waits for a node
+// that is down.
+type queue struct {
+	bytesMax, messagesMax int
+	// ready has a token after messages were added.
+	ready chan struct{}
+
+	mu    sync.Mutex
+	open  bool
+	msgs  []wire.Message
+	bytes int
+	// long are the long answers to ranges. They have a bound of their own, and other messages
+	// overtake them: a burst of lists must not cost a leader its heartbeats.
+	long      []wire.Message
+	longBytes int
+	// appends are those that came when a turn was full. They share the bounds of msgs.
+	appends appends
+	// owed is how many bytes of them go before the next long answer.
+	owed int
+}
+
+// longAnswerBytes is the size from which an answer to a range is long.
+const longAnswerBytes = 256 << 10
+
+func newQueue(l Limits) *queue {
+	return &queue{
+		bytesMax: l.QueueBytesMax, messagesMax: l.QueueMessagesMax,
+		ready: make(chan struct{}, 1), open: true,
+	}
+}
+
+// put adds messages up to the first that does not fit. It returns how many it has
+// added.
+func (q *queue) put(msgs []wire.Message) int {
+	q.mu.Lock()
+	taken := q.putLocked(msgs)
+	q.mu.Unlock()
+	if taken > 0 {
+		q.wake()
+	}
+	return taken
+}
+
+func (q *queue) wake() {
+	select {
+	case q.ready <- struct{}{}:
+	default:
+	}
+}
+
+func (q *queue) putLocked(msgs []wire.Message) int {
+	if !q.open {
+		return 0
+	}
+	for i, m := range msgs {
+		size, answer := m.SizeHint(), m.Response
+		if size >= longAnswerBytes && answer != nil && answer.Range != nil {
+			if q.longBytes+size <= 2*q.bytesMax {
+				q.long, q.longBytes = append(q.long, m), q.longBytes+size
+				continue
+			}
+			m = Refusal(answer)
+			size = m.SizeHint()
+		}
+		switch {
+		case q.bytes+q.appends.bytes+size > q.bytesMax,
+			len(q.msgs)+q.appends.count == q.messagesMax:
+			return i
+		case isAppend(&m) && (q.bytes+size > turnBytes || q.appends.has(m.Raft.Shard)):
+			q.appends.put(m)
+		default:
+			q.msgs, q.bytes = append(q.msgs, m), q.bytes+size
+		}
+	}
+	return len(msgs)
+}
+
+// Refusal returns the short error that takes the place of an answer to a range, if the queue has
+// no room for that. Without any answer the caller would read again, and make it worse.
+func Refusal(answer *wire.Response) wire.Message {
+	return wire.Message{Response: &wire.Response{
+		ID: answer.ID, Code: wire.CodeTooManyRequests,
+		Text: kv.ErrTooManyRequests.Error() + ": too many answers are on their way",
+	}}
+}
+
+// take removes and returns all messages, but only a turn of appends and one long answer. Appends
+// get at least half of the link. The queue reuses the slice spare for the next messages.
+func (q *queue) take(spare []wire.Message) []wire.Message {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	waiting := q.appends.bytes
+	msgs := q.appends.take(q.msgs, max(turnBytes, q.bytes))
+	q.msgs, q.bytes, q.owed = spare[:0], 0, q.owed-(waiting-q.appends.bytes)
+	if len(q.long) > 0 && (q.owed <= 0 || q.appends.count == 0) {
+		q.owed = q.long[0].SizeHint()
+		msgs, q.longBytes = append(msgs, q.long[0]), q.longBytes-q.owed
+		q.long[0] = wire.Message{}
+		q.long = q.long[1:]
+	}
+	if len(q.long)+q.appends.count > 0 {
+		q.wake()
+	}
+	return msgs
+}
+
+// close closes the queue, and removes and returns its messages.
+func (q *queue) close() []wire.Message {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	msgs := append(q.appends.take(q.msgs, q.appends.bytes), q.long...)
+	q.open, q.msgs, q.bytes, q.long, q.longBytes = false, nil, 0, nil, 0
+	return msgs
+}
+
+// reopen makes the queue take messages again.
+func (q *queue) reopen() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.open = true
+}
+
+func (q *queue) isOpen() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.open
+}
+
+func (q *queue) len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.msgs) + q.appends.count + len(q.long)
+}

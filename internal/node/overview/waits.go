@@ -1,0 +1,137 @@
+package overview
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// NoPlaces is the reason to wait if it is not known where all copies are.
+const NoPlaces = "not all shards have a leader that answers"
+
+const noShards = "it has no shards any more"
+
+// assess returns the safety of the cluster, by as much of its map as the answers show.
+func (t *View) assess(answers []Answer) *placement.Safety {
+	var m placement.Map
+	for _, n := range t.Nodes {
+		m.Nodes = append(m.Nodes, placement.Node{ID: n.ID, Name: n.Name})
+	}
+	for _, s := range t.Shards {
+		if s.ID != kv.SystemShard {
+			m.Shards = append(m.Shards, placement.Shard{ID: s.ID, Range: s.Keys(), Nodes: s.Nodes})
+		}
+		if s.Takes != 0 {
+			merged := placement.Merged{ID: s.Takes, Into: s.ID, Open: true}
+			m.System.Merged = append(m.System.Merged, merged)
+		}
+	}
+	told := make([]kv.StatusAnswer, len(answers))
+	for i, a := range answers {
+		told[i] = kv.StatusAnswer{Node: a.Status.Node, Status: a.Status, Err: a.Err}
+	}
+	return placement.Assess(&m, placement.NewReports(told))
+}
+
+// remaining returns why a leaving or drained node must not be switched off yet, "" if it may.
+func (t *View) remaining(leaving kv.NodeID, safety *placement.Safety) string {
+	if text := t.CopiesOn(leaving); text != "" {
+		return text + t.withoutMajority(leaving)
+	}
+	if !t.HasPlaces() {
+		return t.WithAbsent(NoPlaces, leaving, t.Shards...)
+	}
+	if err := safety.MayGo(leaving); err != nil {
+		return t.WithAbsent(noShards+", but "+err.Error(), leaving, t.Shards...)
+	}
+	return ""
+}
+
+// withoutMajority names a node's shards that have no majority, and what gives them one. Each
+// clause begins with a semicolon.
+func (t *View) withoutMajority(node kv.NodeID) (text string) {
+	var waiting, lost []kv.ShardID
+	for i := range t.Shards {
+		switch s := &t.Shards[i]; {
+		case !s.NoMajority || !s.IsOn(node):
+		case t.needsRecovery(s):
+			lost = append(lost, s.ID)
+		default:
+			waiting = append(waiting, s.ID)
+		}
+	}
+	if len(waiting) > 0 && t.nodesThatAre(StateDown) > 0 { // or else some are just slow
+		text += "; " + haveNoMajority(waiting) + " until nodes that are down are started"
+	}
+	if len(lost) > 0 {
+		text += "; " + haveNoMajority(lost) + " without the lost nodes: see miruvor recover --help"
+	}
+	return text
+}
+
+// CopiesOn names the shards of a node that others have to take over, and their other nodes
+// that do not answer. It is "" if there are no such shards.
+func (t *View) CopiesOn(leaving kv.NodeID) string {
+	var held []Shard
+	var ids []kv.ShardID
+	var heirs []string
+	for _, s := range t.Shards {
+		if !s.IsOn(leaving) {
+			continue
+		}
+		held, ids = append(held, s), append(ids, s.ID)
+		for _, r := range s.Replicas {
+			if r.Learner && !r.Silent && r.Node != leaving && !slices.Contains(heirs, r.NodeName) {
+				heirs = append(heirs, r.NodeName)
+			}
+		}
+	}
+	if len(held) == 0 {
+		return ""
+	}
+	text := "it still has " + nameShards(ids)
+	if len(heirs) > 0 {
+		slices.Sort(heirs)
+		text += "; copies are being made on " + strings.Join(heirs, ", ")
+	}
+	return t.WithAbsent(text, leaving, held...)
+}
+
+// IsOn reports whether the shard has a replica on a node, which may be incomplete.
+func (s *Shard) IsOn(node kv.NodeID) bool {
+	return slices.ContainsFunc(s.Replicas, func(r Replica) bool { return r.Node == node })
+}
+
+// Absent names the nodes that do not answer, and have or should have a replica of one of the
+// shards, in the words of NameAbsent. It leaves out the node but.
+func (t *View) Absent(but kv.NodeID, shards ...Shard) string {
+	var names []string
+	for _, n := range t.Nodes {
+		needs := func(s Shard) bool { return s.IsOn(n.ID) || slices.Contains(s.Nodes, n.ID) }
+		if n.ID != but && n.State == StateUnreachable && slices.ContainsFunc(shards, needs) {
+			names = append(names, n.Name)
+		}
+	}
+	return NameAbsent(names)
+}
+
+// NameAbsent names the nodes that a change waits for: "n3 does not answer", "" for none.
+func NameAbsent(names []string) string {
+	switch len(names) {
+	case 0:
+		return ""
+	case 1:
+		return names[0] + " does not answer"
+	}
+	return strings.Join(names, ", ") + " do not answer"
+}
+
+// WithAbsent returns text, followed by what Absent says.
+func (t *View) WithAbsent(text string, but kv.NodeID, shards ...Shard) string {
+	if absent := t.Absent(but, shards...); absent != "" {
+		return text + "; " + absent
+	}
+	return text
+}

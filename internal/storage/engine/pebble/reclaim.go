@@ -1,0 +1,272 @@
+package pebble
+
+import (
+	"bytes"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/miruvor/miruvor/internal/storage/engine"
+)
+
+// Spans with much deleted data are compacted a slice at a time: see engine.Deletions. That leaves
+// long values in their blob files, each of which is deleted when no key refers to it. If the others
+// still have much garbage, the span's values are written again. That is the last resort: it takes
+// long, and frees space only near its end.
+const (
+	reclaimSliceBytes = 32 << 20
+	// From loadedCommits a second on, reclaiming takes only one part of the time in
+	// 1+restsLoaded.
+	loadedCommits = 20
+	restsLoaded   = 15
+	// leftoversPause is the time from the last deletions to a check for garbage in blob
+	// files. It doubles after each time that the check had to rewrite them all.
+	leftoversPause    = time.Minute
+	leftoversPauseMax = time.Hour
+)
+
+// reclaimer compacts in the background. Its goroutine begins with the first
+// deletions and ends with the engine.
+type reclaimer struct {
+	*engine.Background
+	wake    chan struct{}
+	running atomic.Bool
+	// sliceBytes of disk space are compacted in one go.
+	sliceBytes uint64
+	// movesValues is set while compactions are to write long values again.
+	movesValues atomic.Bool
+	// rewriting is held during the compaction of a slice.
+	rewriting sync.Mutex
+	deletions engine.Deletions
+	// unflushed is how much was deleted since the reclaimer's last flush.
+	unflushed atomic.Int64
+}
+
+func newReclaimer() *reclaimer {
+	return &reclaimer{
+		Background: engine.NewBackground(), wake: make(chan struct{}, 1),
+		sliceBytes: reclaimSliceBytes,
+	}
+}
+
+// separation tells a new compaction which values to move to blob files. Pebble could
+// also rewrite single blob files, but would panic if one is damaged.
+func (r *reclaimer) separation() pebble.ValueSeparationPolicy {
+	policy := pebble.ValueSeparationPolicy{
+		Enabled: true, MinimumSize: engine.ApartBytes, MaxBlobReferenceDepth: blobDepthMax,
+		TargetGarbageRatio: 1, // never
+	}
+	if r.movesValues.Load() {
+		policy.MaxBlobReferenceDepth = 0 // so that values leave their files
+	}
+	return policy
+}
+
+// Reclaim implements engine.Engine.
+func (e *Engine) Reclaim(span engine.Span, deleted int64) {
+	r := e.reclaimer
+	if e.options.ReadOnly || deleted <= 0 {
+		return
+	}
+	r.deletions.Add(span, deleted)
+	r.unflushed.Add(deleted)
+	e.startReclaimer()
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+// ReclaimAll implements engine.Engine.
+func (e *Engine) ReclaimAll() error {
+	if e.options.ReadOnly {
+		return nil
+	}
+	return e.reclaimer.Do(func() error {
+		defer e.throttle.lift()()
+		err := e.compact(engine.Everything, false)
+		if err != nil || unreferencedBytes(e.db.Metrics()) == 0 {
+			return err
+		}
+		return e.compact(engine.Everything, true)
+	})
+}
+
+// startReclaimer starts the reclaimer, unless it runs. It also looks for garbage in blob files from
+// time to time.
+func (e *Engine) startReclaimer() {
+	if r := e.reclaimer; !r.running.Swap(true) {
+		r.Go(e.runReclaimer)
+	}
+}
+
+// reclaimLeftovers starts the reclaimer if an earlier process was ended before it had given all
+// space back.
+func (e *Engine) reclaimLeftovers() {
+	if e.hasLeftovers() {
+		e.startReclaimer()
+	}
+}
+
+// hasLeftovers reports whether much of the space is garbage in blob files. It remains from an
+// earlier process, from errors, and from deleted spans whose values shared files with
+// other spans.
+func (e *Engine) hasLeftovers() bool {
+	m := e.db.Metrics()
+	idle, all := unreferencedBytes(m), m.BlobFiles.LiveSize+uint64(m.Total().TablesSize)
+	return idle >= engine.ReclaimBytesMin && idle >= all/engine.ReclaimPart
+}
+
+func (e *Engine) runReclaimer() {
+	r := e.reclaimer
+	for pause := leftoversPause; ; {
+		select {
+		case <-r.Ctx.Done():
+			return
+		case <-r.wake:
+			pause = leftoversPause
+			e.flushDeletions()
+		case <-time.After(pause):
+			if e.hasLeftovers() {
+				pause = min(2*pause, leftoversPauseMax)
+				e.reclaim(engine.Everything)
+			}
+			continue
+		}
+		for span, ok := r.next(e); ok; span, ok = r.next(e) {
+			e.reclaim(span)
+		}
+	}
+}
+
+// flushDeletions makes many deletions count as garbage: Pebble estimates that only for tables.
+func (e *Engine) flushDeletions() {
+	if r := e.reclaimer; r.unflushed.Load() >= engine.ReclaimBytesMin {
+		r.unflushed.Store(0)
+		_ = e.Flush() // OnFailure reports it
+	}
+}
+
+// reclaim frees the space of a span's deleted data. It first brings all keys to the lowest
+// level. That may be enough, and otherwise each value is written once instead of on every level.
+func (e *Engine) reclaim(span engine.Span) {
+	err := e.compact(span, false)
+	if err == nil && e.hasLeftovers() {
+		err = e.compact(span, true)
+	}
+	switch {
+	case err == nil:
+		e.events.counts.reclaims.Add(1)
+	case e.reclaimer.Ctx.Err() == nil:
+		e.events.notices.say(slog.LevelWarn,
+			"the space of deleted keys can't be given back yet", "err", err)
+	}
+}
+
+// next removes and returns a span with enough deleted data.
+func (r *reclaimer) next(e *Engine) (span engine.Span, ok bool) {
+	s, ok := r.deletions.Due(e.SpanBytes)
+	if !ok || r.Ctx.Err() != nil {
+		return engine.Span{}, false
+	}
+	r.deletions.Add(s.Span, -s.Bytes)
+	return s.Span, true
+}
+
+// compact compacts a span, and rests after each slice, so that others get the disk. With
+// values, it also writes the long values again.
+func (e *Engine) compact(span engine.Span, values bool) error {
+	bounds, err := e.slices(span)
+	if err != nil {
+		return err
+	}
+	for i := range len(bounds) - 1 {
+		commits := e.durable.begun.Load()
+		took, err := e.compactSlice(bounds[i], bounds[i+1], values)
+		if err != nil {
+			return err
+		}
+		if !e.rest(took, commits) {
+			return e.reclaimer.Ctx.Err()
+		}
+	}
+	return nil
+}
+
+// compactSlice returns how long a slice took, without the pauses of the throttle. There are none if
+// the next span is due already.
+func (e *Engine) compactSlice(start, end []byte, values bool) (time.Duration, error) {
+	if _, due := e.reclaimer.deletions.Due(e.SpanBytes); due {
+		defer e.throttle.lift()()
+	}
+	begun, paused := time.Now(), e.throttle.paused()
+	err := e.rewrite(start, end, values)
+	return max(time.Since(begun)-(e.throttle.paused()-paused), 0), err
+}
+
+// rest waits as long as a slice took. While there are many commits it waits up to
+// restsLoaded times as long, unless the next span is due already. commits is their number
+// before the slice. It returns false if the engine is being closed.
+func (e *Engine) rest(took time.Duration, commits uint64) bool {
+	r := e.reclaimer
+	for range restsLoaded {
+		select {
+		case <-r.Ctx.Done():
+			return false
+		case <-time.After(took):
+		}
+		before := commits
+		commits = e.durable.begun.Load()
+		_, due := r.deletions.Due(e.SpanBytes)
+		if due || float64(commits-before) < loadedCommits*took.Seconds() {
+			break
+		}
+	}
+	return true
+}
+
+// rewrite compacts all tables of a range, and perhaps their values. Pebble skips tables
+// of the lowest level if nothing above overlaps them, even if their blob files have
+// much garbage. So this first writes something that overlaps: a deletion of range keys,
+// of which there are none.
+func (e *Engine) rewrite(start, end []byte, values bool) error {
+	if err := e.db.RangeKeyDelete(start, end, pebble.NoSync); err != nil {
+		return err
+	}
+	e.reclaimer.rewriting.Lock()
+	defer e.reclaimer.rewriting.Unlock()
+	e.reclaimer.movesValues.Store(values)
+	defer e.reclaimer.movesValues.Store(false)
+	defer e.scheduler.hurry()()
+	return e.db.Compact(e.reclaimer.Ctx, start, end, false)
+}
+
+// slices are the bounds of the parts that a span is compacted in, ascending.
+func (e *Engine) slices(span engine.Span) ([][]byte, error) {
+	bounds := [][]byte{align(span.Start)}
+	levels, err := e.db.SSTables()
+	if err != nil {
+		return nil, err
+	}
+	size := uint64(0)
+	for _, t := range levels[len(levels)-1] {
+		start := t.Smallest.UserKey
+		start = start[:split(start)]
+		if size >= e.reclaimer.sliceBytes && bytes.Compare(start, bounds[len(bounds)-1]) > 0 &&
+			bytes.Compare(start, span.End) < 0 {
+			bounds, size = append(bounds, start), 0
+		}
+		if bytes.Compare(t.Largest.UserKey, span.Start) < 0 {
+			continue
+		}
+		used, err := e.db.EstimateDiskUsage(start, t.Largest.UserKey) // with values in blob files
+		if err != nil {
+			return nil, err
+		}
+		size += used
+	}
+	return append(bounds, align(span.End)), nil
+}

@@ -1,0 +1,201 @@
+package scenarios
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/sim"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// copyDirectory ends the process, and returns a copy of its directory.
+func (h *node) copyDirectory() sim.Directory {
+	h.Kill()
+	old := h.Directory()
+	h.Start()
+	h.Kill() // the node goes on with an image of the directory
+	return old
+}
+
+// goBack ends all processes, and starts some with old copies. The clients forget what they
+// were told.
+func (st *cluster) goBack(copies map[*node]sim.Directory) {
+	for _, h := range st.nodes {
+		h.Kill()
+	}
+	st.Messages, st.told = nil, 0
+	clear(st.writes)
+	for _, h := range st.nodes {
+		if old, ok := copies[h]; ok {
+			h.SetDirectory(old)
+			h.Start()
+		}
+	}
+}
+
+// winsElections lets no other node campaign, so that a term has one leader in both histories.
+// The simulator insists on that.
+func (h *node) winsElections() {
+	h.st.Drop = func(m *sim.Message) bool {
+		return m.From != h.ID && m.Raft != nil && m.Raft.Msg.GetType() == raftpb.MsgPreVote
+	}
+}
+
+func (h *node) putTimes(count int, value string) {
+	for i := range count {
+		h.put("a", fmt.Sprint(value, i))
+	}
+}
+
+// expectStop starts a node, and fails unless its replica of shard 1 stops for a reason.
+func (h *node) expectStop(reason string) {
+	st := h.st
+	st.Drop = func(m *sim.Message) bool {
+		return m.To == h.ID && m.RaftOf(kv.SystemShard) != nil // it might stop first
+	}
+	h.Start()
+	err := sim.Guard(func() { st.Wait(10 * time.Second) })
+	if err == nil {
+		st.Failf("%v goes on", h.ID)
+	}
+	want := fmt.Sprintf("shard %v, replica %d, ", kv.ShardID(1), h.Replica(1).ID())
+	if text := err.Error(); !strings.Contains(text, want) || !strings.Contains(text, reason) {
+		st.Failf("%v should stop with %q and %q: %w", h.ID, want, reason, err)
+	}
+}
+
+// A follower with an old copy stops when its leader counts on entries that it lacks.
+func TestOldCopyOfOneNodeStops(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		l := st.leader(1)
+		h := st.others(l)[0]
+		old := h.copyDirectory()
+		h.Start()
+		l.putTimes(5, "new")
+		st.Wait(time.Second)
+		h.Kill()
+		h.SetDirectory(old)
+		h.expectStop("has acknowledged")
+	})
+}
+
+// historySizes are the numbers of writes after the copies were made: before the nodes went back
+// to them, and since.
+var historySizes = []struct{ before, since int }{{20, 0}, {20, 5}, {20, 20}, {5, 20}}
+
+// Two nodes go on from old copies in a new term. The third stops when it comes back, also if it
+// has truncated its log.
+func TestOldMajorityStopsTheThird(t *testing.T) {
+	for _, size := range historySizes {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			set := setting{bounds: func(b *replica.Bounds) { b.LogKeepEntries = 0 }}
+			prove(t, set, func(st *cluster) {
+				third := st.leader(1)
+				copies := map[*node]sim.Directory{}
+				for _, h := range st.others(third) {
+					copies[h] = h.copyDirectory()
+					h.Start()
+					st.Wait(time.Second)
+				}
+				third.putTimes(size.before, "lost")
+				third.Flush()
+				third.put("a", "last") // saves the truncation
+				st.goBack(copies)
+				st.Wait(3 * time.Second)
+				st.others(third)[0].putTimes(size.since, "other")
+				third.expectStop("but the leader has index")
+			})
+		})
+	}
+}
+
+// The copies are of a stopped cluster, so both histories go on in the same term.
+func TestOldMajorityInTheSameTerm(t *testing.T) {
+	for _, size := range historySizes {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			prove(t, setting{}, func(st *cluster) {
+				l := st.leader(1)
+				second, third := st.others(l)[0], st.others(l)[1]
+				l.winsElections()
+				copies := map[*node]sim.Directory{l: l.copyDirectory()}
+				copies[second] = second.copyDirectory()
+				l.Start()
+				second.Start()
+				st.Wait(3 * time.Second)
+				l.putTimes(size.before, "lost")
+				st.Wait(time.Second)
+				third.Flush()
+				term := l.Replica(1).Term()
+
+				st.goBack(copies)
+				st.Wait(3 * time.Second)
+				l.putTimes(size.since, "other")
+				if now := l.Replica(1).Term(); now != term {
+					st.Failf("the terms are %d and %d", term, now)
+				}
+				third.expectStop("different histories")
+			})
+		})
+	}
+}
+
+// The third node has the higher term, and wins the election. Then a node with an old copy stops.
+func TestOldCopyStopsUnderTheThird(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		third := st.leader(1)
+		h, other := st.others(third)[0], st.others(third)[1]
+		copies := map[*node]sim.Directory{h: h.copyDirectory(), other: other.copyDirectory()}
+		h.Start()
+		other.Start()
+		h.winsElections()
+		third.Kill()
+		st.Wait(3 * time.Second)
+		third.Start()
+		st.awaitPreferred()
+		third.putTimes(5, "lost")
+		st.goBack(copies)
+		st.Wait(3 * time.Second)
+		h.putTimes(5, "other")
+		h.Kill()
+		other.Kill()
+		third.Start()
+		h.expectStop("different histories")
+	})
+}
+
+// Appends and acknowledgements that come again, long after their entries were applied, stop
+// nobody: neither in their term nor in a later one.
+func TestLateMessagesShowNoOldCopy(t *testing.T) {
+	prove(t, setting{}, func(st *cluster) {
+		var seen []sim.Message
+		record := func(m *sim.Message) bool {
+			if m.RaftOf(1) != nil {
+				seen = append(seen, *m)
+			}
+			return false
+		}
+		repeat := func() {
+			st.Drop, st.Messages = nil, append(st.Messages, seen...)
+			st.Wait(time.Second)
+		}
+		l := st.leader(1)
+		st.Drop = record
+		l.putTimes(5, "first")
+		repeat()
+
+		st.Drop = func(m *sim.Message) bool { return m.From == l.ID && !record(m) }
+		l.ask(puts("a", "never committed"))
+		st.Until("another leader", 10*time.Second, func() bool {
+			next := st.leaderOf(1)
+			return next != nil && next != l
+		})
+		st.Heal()
+		st.leader(1).putTimes(5, "second")
+		repeat()
+		st.agree()
+	})
+}
