@@ -112,7 +112,7 @@ func syncDir(fs vfs.FS, dir string) error {
 }
 
 // batchMagic begins each batch of the raft log, at a multiple of 8 bytes
-// (docs/disk-format.md); its header takes 32.
+// (docs/internals/disk-format.md); its header takes 32.
 const (
 	batchMagic       = "RMB1"
 	batchHeaderBytes = 32

@@ -54,5 +54,5 @@
 //     the network never repeats a client's write. Only a recovery goes beyond them.
 //  3. After heal, every cluster answers again within bounded time.
 //
-// FOUND.md lists what it found. docs/fault-injection.md tells how to use it.
+// FOUND.md lists what it found. docs/internals/fault-injection.md tells how to use it.
 package sim

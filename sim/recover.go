@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// recoveryRun is a run with Config.Recover. It follows docs/recover.md:
+// recoveryRun is a run with Config.Recover. It follows docs/guide/recover.md:
 //
 //	load and faults ─> nodes are lost ─> the others stop ─> recover ─> start ─> new clients
 //	                        ^─────────────── at times once more ────────────────────┘

@@ -29,7 +29,7 @@ const (
 // togetherTime is how long the survivors may run without the lost nodes.
 const togetherTime = 3 * time.Second
 
-// recover does what docs/recover.md tells an operator. It reports whether the cluster goes on.
+// recover does what docs/guide/recover.md says. It reports whether the cluster goes on.
 func (r *recoveryRun) recover() bool {
 	var served []kv.Range
 	if r.chance(0.5) {

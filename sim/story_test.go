@@ -71,19 +71,19 @@ func TestStoryOfNobodyIsTheEnd(t *testing.T) {
 	}
 }
 
-// The failing example in docs/testing.md fails.
+// The failing example in docs/internals/testing.md fails.
 func TestExampleFails(t *testing.T) {
 	if !mutanttest.Planted(t) {
 		return
 	}
-	doc, err := os.ReadFile("../docs/testing.md")
+	doc, err := os.ReadFile("../docs/internals/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	example := regexp.MustCompile(`TestSeeds -mutant ([a-z-]+) -seed ([0-9]+)`)
 	found := example.FindSubmatch(doc)
 	if found == nil {
-		t.Fatal("docs/testing.md has no example of a mutant that is caught")
+		t.Fatal("docs/internals/testing.md has no example of a mutant that is caught")
 	}
 	m, err := mutant.Named(string(found[1]))
 	if err != nil {

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/alerts.md says what to do about each.
+# Alert rules for Prometheus. docs/reference/alerts.md says what to do about each.
 # The nodes of a cluster are those of one job.
 groups:
   - name: miruvor
@@ -9,7 +9,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          runbook_url: docs/alerts.md#miruvornodedown
+          runbook_url: docs/reference/alerts.md#miruvornodedown
 
       - alert: MiruvorShardWithoutLeader
         expr: max by (job, shard) (miruvor_shard_leading) == 0
@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Shard {{ $labels.shard }} has no leader: its keys can't be read or written"
-          runbook_url: docs/alerts.md#miruvorshardwithoutleader
+          runbook_url: docs/reference/alerts.md#miruvorshardwithoutleader
 
       - alert: MiruvorSurvivesNoFailure
         expr: |
@@ -27,14 +27,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The cluster stops if one more node fails"
-          runbook_url: docs/alerts.md#miruvorsurvivesnofailure
+          runbook_url: docs/reference/alerts.md#miruvorsurvivesnofailure
 
       - alert: MiruvorNoSpace
         expr: max by (job, node) (miruvor_alarm{kind="no_space"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "Node {{ $labels.node }} is full, and the cluster refuses puts"
-          runbook_url: docs/alerts.md#miruvornospace
+          runbook_url: docs/reference/alerts.md#miruvornospace
 
       - alert: MiruvorDiskFillsUp
         expr: |
@@ -49,14 +49,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} will soon be full"
-          runbook_url: docs/alerts.md#miruvordiskfillsup
+          runbook_url: docs/reference/alerts.md#miruvordiskfillsup
 
       - alert: MiruvorDamagedData
         expr: miruvor_engine_corruptions_total > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has read damaged data from its disk"
-          runbook_url: docs/alerts.md#miruvordamageddata
+          runbook_url: docs/reference/alerts.md#miruvordamageddata
 
       - alert: MiruvorSlowDisk
         expr: |
@@ -66,7 +66,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} takes long to write its log"
-          runbook_url: docs/alerts.md#miruvorslowdisk
+          runbook_url: docs/reference/alerts.md#miruvorslowdisk
 
       - alert: MiruvorReplicaBehind
         expr: min_over_time(miruvor_raft_follower_lag_entries[10m]) > 5000
@@ -74,7 +74,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} does not keep up with shard {{ $labels.shard }}"
-          runbook_url: docs/alerts.md#miruvorreplicabehind
+          runbook_url: docs/reference/alerts.md#miruvorreplicabehind
 
       - alert: MiruvorNodesDisconnected
         expr: miruvor_peer_connected == 0 or miruvor_peer_detour == 1
@@ -82,14 +82,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} can't reach node {{ $labels.node }} directly"
-          runbook_url: docs/alerts.md#miruvornodesdisconnected
+          runbook_url: docs/reference/alerts.md#miruvornodesdisconnected
 
       - alert: MiruvorManyElections
         expr: max by (job, shard) (increase(miruvor_raft_term[15m])) > 5
         labels: {severity: warning}
         annotations:
           summary: "Shard {{ $labels.shard }} changes its leader again and again"
-          runbook_url: docs/alerts.md#miruvormanyelections
+          runbook_url: docs/reference/alerts.md#miruvormanyelections
 
       - alert: MiruvorOverloaded
         expr: sum by (job, instance) (rate(miruvor_admission_refused_requests_total[5m])) > 1
@@ -97,7 +97,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses requests, because there are too many"
-          runbook_url: docs/alerts.md#miruvoroverloaded
+          runbook_url: docs/reference/alerts.md#miruvoroverloaded
 
       - alert: MiruvorLeasesNotRevoked
         expr: min_over_time(miruvor_leases_revoking[5m]) > 0
@@ -105,7 +105,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Keys of expired leases are still there"
-          runbook_url: docs/alerts.md#miruvorleasesnotrevoked
+          runbook_url: docs/reference/alerts.md#miruvorleasesnotrevoked
 
       - alert: MiruvorBackupMissing
         expr: |
@@ -115,4 +115,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The last backup of the cluster is {{ $value | humanizeDuration }} old"
-          runbook_url: docs/alerts.md#miruvorbackupmissing
+          runbook_url: docs/reference/alerts.md#miruvorbackupmissing

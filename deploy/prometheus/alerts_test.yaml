@@ -64,14 +64,14 @@ tests:
           - exp_labels: {severity: warning, job: kv, instance: n2}
             exp_annotations:
               summary: n2 does not answer
-              runbook_url: docs/alerts.md#miruvornodedown
+              runbook_url: docs/reference/alerts.md#miruvornodedown
       - eval_time: 50m
         alertname: MiruvorBackupMissing
         exp_alerts:
           - exp_labels: {severity: warning, job: kv}
             exp_annotations:
               summary: The last backup of the cluster is 50m 0s old
-              runbook_url: docs/alerts.md#miruvorbackupmissing
+              runbook_url: docs/reference/alerts.md#miruvorbackupmissing
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 50m
@@ -90,7 +90,7 @@ tests:
           - exp_labels: {severity: warning, job: kv, instance: n1}
             exp_annotations:
               summary: "n1 does not answer"
-              runbook_url: docs/alerts.md#miruvornodedown
+              runbook_url: docs/reference/alerts.md#miruvornodedown
 
   - name: no node may fail
     interval: 1m
@@ -107,4 +107,4 @@ tests:
           - exp_labels: {severity: warning, job: kv}
             exp_annotations:
               summary: "The cluster stops if one more node fails"
-              runbook_url: docs/alerts.md#miruvorsurvivesnofailure
+              runbook_url: docs/reference/alerts.md#miruvorsurvivesnofailure

@@ -12,7 +12,7 @@
 //	kv.Store ── WriteHistory ──> history ──┬── Replay ──> backup
 //	                   the backup before ──┘
 //
-// The file (docs/disk-format.md has it byte by byte):
+// The file (docs/internals/disk-format.md has it byte by byte):
 //
 //	header | users | keys … | leases … | end, padding | SHA-256
 //	         └ blocks of about a MiB, each with a CRC-32C

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// TestTheManualHasEverySetting compares the table of docs/configure.md with the flags,
+// TestTheManualHasEverySetting compares the table of docs/reference/configure.md with the flags,
 // in both directions.
 func TestTheManualHasEverySetting(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/configure.md")
+	manual, err := os.ReadFile("../../docs/reference/configure.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestTheManualHasEverySetting(t *testing.T) {
 // TestTheManualHasEveryCommand checks that each "miruvor COMMAND" in README.md and the
 // pages of docs/ exists.
 func TestTheManualHasEveryCommand(t *testing.T) {
-	pages, err := filepath.Glob("../../docs/*.md")
+	pages, err := filepath.Glob("../../docs/[gri]*/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func TestAlertsAreExplained(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../docs/alerts.md")
+	page, err := os.ReadFile("../../docs/reference/alerts.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,9 +107,10 @@ func TestAlertsAreExplained(t *testing.T) {
 	for _, m := range names {
 		name := string(m[1])
 		if !strings.Contains(string(page), "\n## "+name+"\n") {
-			t.Errorf("docs/alerts.md has no section %s", name)
+			t.Errorf("docs/reference/alerts.md has no section %s", name)
 		}
-		if !strings.Contains(string(rules), "docs/alerts.md#"+strings.ToLower(name)+"\n") {
+		runbook := "docs/reference/alerts.md#" + strings.ToLower(name)
+		if !strings.Contains(string(rules), runbook+"\n") {
 			t.Errorf("the rule %s does not name its section", name)
 		}
 	}

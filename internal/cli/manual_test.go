@@ -25,10 +25,10 @@ var (
 		`(?m)^.*\b(go (build|test)|demo|start|watch|keep-alive|bench|etcdctl)\b.*\n`)
 )
 
-// TestManualCommands runs the commands of README.md and docs/cli.md, those of each page
+// TestManualCommands runs the commands of README.md and docs/reference/cli.md, those of each page
 // with a new store. A command that fails ends the script.
 func TestManualCommands(t *testing.T) {
-	for _, page := range []string{"README.md", "docs/cli.md"} {
+	for _, page := range []string{"README.md", "docs/reference/cli.md"} {
 		t.Run(page, func(t *testing.T) {
 			text, err := os.ReadFile(filepath.Join("../..", page))
 			if err != nil {

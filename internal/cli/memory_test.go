@@ -51,7 +51,7 @@ func TestCacheIsSetAside(t *testing.T) {
 	}
 }
 
-// TestAdviceForTheCache: with the memory that docs/configure.md advises for a cache, all else has
+// TestAdviceForTheCache: with the memory that the manual advises for a cache, all else has
 // as much as in a container of 1 GiB.
 func TestAdviceForTheCache(t *testing.T) {
 	const usual = 1 << 30

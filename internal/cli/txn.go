@@ -22,7 +22,7 @@ func newTxn() *cobra.Command {
 		Use:   "txn [FILE | -]",
 		Short: "Run a transaction, written as JSON",
 		Long: `Run a transaction and print its result. The transaction is read from a file, or from
-standard input. Both are in the JSON of POST /v1/txn, which docs/http-api.md describes.
+standard input. Both are in the JSON of POST /v1/txn, which docs/reference/http-api.md describes.
 If a compare does not hold, the else branch runs, and the exit code is 3.`,
 		Example: `  miruvor txn transfer.json
   echo '{"then": [{"put": {"key": "a", "value": "1"}}, {"delete": {"key": "b"}}]}' | miruvor txn`,

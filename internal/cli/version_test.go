@@ -40,7 +40,7 @@ func TestTheVersionHasTheCommit(t *testing.T) {
 // TestTheVersionIsTheSameEverywhere: deployments, and commands for users to copy, have
 // the source's version.
 func TestTheVersionIsTheSameEverywhere(t *testing.T) {
-	pages, err := filepath.Glob("../../docs/*.md")
+	pages, err := filepath.Glob("../../docs/[gri]*/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestTheVersionIsTheSameEverywhere(t *testing.T) {
 			}
 		}
 	}
-	if count[compose] != 1 || count[chart] != 2 || count["../../docs/install.md"] < 2 {
+	if count[compose] != 1 || count[chart] != 2 || count["../../docs/guide/install.md"] < 2 {
 		t.Errorf("versions are found so often: %v", count)
 	}
 }

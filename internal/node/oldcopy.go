@@ -14,8 +14,8 @@ import (
 
 // These parts of the manual say what to do.
 const (
-	oldCopiesPage    = `"Old copies of directories" in docs/troubleshoot.md`
-	twoHistoriesPage = `"Two histories" in docs/troubleshoot.md`
+	oldCopiesPage    = `"Old copies of directories" in docs/guide/troubleshoot.md`
+	twoHistoriesPage = `"Two histories" in docs/guide/troubleshoot.md`
 )
 
 // fileDiverged keeps a node from starting until an operator has chosen its history, by deleting

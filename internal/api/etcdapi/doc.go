@@ -4,7 +4,7 @@
 // It owns no data and decides no conflict: a handler translates a request into calls of
 // the store, and the store's response into etcd's. What etcd does and the store does
 // not is done here: sorting and filtering ranges, reading long ones in pages, etcd's
-// error texts. docs/etcd.md lists what still differs from etcd.
+// error texts. docs/reference/etcd.md lists what still differs from etcd.
 //
 //	connection → grpcserver → admitter → middleware → handler → kv.Store, kv.Maintainer
 //

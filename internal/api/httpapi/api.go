@@ -18,7 +18,7 @@
 //	    answers and NDJSON streams by a page, and a watch by a revision. So is the time
 //	    that a client may take for each.
 //
-// docs/http-api.md describes the API for users, openapi.json for programs.
+// docs/reference/http-api.md describes the API for users, openapi.json for programs.
 package httpapi
 
 import (

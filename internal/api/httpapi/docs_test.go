@@ -16,7 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 )
 
-const docs = "../../../docs/http-api.md"
+const docs = "../../../docs/reference/http-api.md"
 
 // TestDocsExamples runs the curl commands of the documentation and compares their
 // output.

@@ -14,7 +14,7 @@ import (
 const ProblemType = "application/problem+json"
 
 // problemDocs is where codes are explained; a code's heading follows.
-const problemDocs = "https://github.com/miruvor/miruvor/blob/main/docs/http-api.md#"
+const problemDocs = "https://github.com/miruvor/miruvor/blob/main/docs/reference/http-api.md#"
 
 // Problem is an error as clients get it.
 type Problem struct {

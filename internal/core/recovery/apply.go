@@ -143,7 +143,7 @@ func CheckApplied(e engine.Reader, epoch uint64) error {
 			return err
 		default:
 			return kv.Invalid("other nodes have applied a recovery plan, and this one has not. " +
-				"Keep its directory, and run miruvor recover apply: see docs/recover.md")
+				"Keep its directory, and run miruvor recover apply: see docs/guide/recover.md")
 		}
 	}
 	return err

@@ -15,14 +15,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-const formatDoc = "../../../docs/wire-format.md"
+const formatDoc = "../../../docs/internals/wire-format.md"
 
 var (
 	fieldInCode = regexp.MustCompile(`(?m)^\s+(\w+)\s+= (\d+)<<2 \| kind(\w+)`)
 	fieldInDoc  = regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\d+) \\| (\\w+) \\|")
 )
 
-// The tables of docs/wire-format.md list the fields in the code, with their numbers and
+// The tables of docs/internals/wire-format.md list the fields in the code, with their numbers and
 // kinds.
 func TestFormatIsDocumented(t *testing.T) {
 	files, err := filepath.Glob("*.go")

@@ -36,5 +36,5 @@
 //  6. Messages are exchanged with one process of a peer at a time. Another one is refused
 //     until all connections for messages and heartbeats of the first have ended.
 //
-// docs/wire-format.md describes the bytes.
+// docs/internals/wire-format.md describes the bytes.
 package transport

@@ -8,16 +8,16 @@ import (
 	"testing"
 )
 
-// TestTheManualHasEveryFlag holds the tables of docs/etcd-flags.md against the flags.
+// TestTheManualHasEveryFlag holds the tables of docs/reference/etcd-flags.md against the flags.
 func TestTheManualHasEveryFlag(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/etcd-flags.md")
+	manual, err := os.ReadFile("../../../docs/reference/etcd-flags.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, rows := range []string{doneRows(), otherRows(Refused), otherRows(Ignored)} {
 		table := "|---|\n" + strings.ReplaceAll(rows, "|  |", "| |") + "\n"
 		if !strings.Contains(string(manual)+"\n", table) {
-			t.Errorf("a table of docs/etcd-flags.md needs these rows, and no others:\n%s", rows)
+			t.Errorf("a table of etcd-flags.md needs these rows, and no others:\n%s", rows)
 		}
 	}
 }

@@ -3,7 +3,7 @@
 //
 // It owns the files of one directory and, in memory, an index of every live
 // entry plus a bounded cache of recent ones. It knows nothing of what entries
-// mean. docs/disk-format.md has the bytes and the recovery rules.
+// mean. docs/internals/disk-format.md has the bytes and the recovery rules.
 //
 //	Submit ─▶ Writer ─▶ Append ─▶ ┌────────────┬────────────┬──────────────┐
 //	          one Sync for all    │ 7.log dead │ 8.log      │ 9.log (head) │

@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 )
 
-// The sizes and marks of the disk format; docs/disk-format.md has the map.
+// The sizes and marks of the disk format; docs/internals/disk-format.md has the map.
 const (
 	fileMagic     = "MIRULOG\n"
 	formatVersion = 1

@@ -13,7 +13,7 @@ type Difference struct {
 	Script   string
 	Requests []string
 	Answer   string
-	// Why is the reason for users, in docs/etcd.md.
+	// Why is the reason for users, in docs/reference/etcd.md.
 	Why string
 }
 

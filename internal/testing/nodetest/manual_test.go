@@ -16,7 +16,7 @@ type block struct {
 // readBlocks returns the blocks of a page by its sections, named as in "page.md: Heading". It
 // leaves out those that show output (text).
 func readBlocks(t *testing.T, page string) map[string][]block {
-	data, err := os.ReadFile("../../../docs/" + page)
+	data, err := os.ReadFile("../../../docs/guide/" + page)
 	if err != nil {
 		t.Fatal(err)
 	}

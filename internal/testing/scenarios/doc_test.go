@@ -3,7 +3,7 @@
 // or message is late, and when. It holds tests only.
 //
 // Most scenarios reproduce bugs of other systems that could have been ours, and are
-// named after their reports. docs/known-bugs.md lists them, and TestPageListsScenarios
+// named after their reports. docs/internals/known-bugs.md lists them, and TestPageListsScenarios
 // keeps it complete. Where such a bug was above or below the simulated core, the test
 // is in the package concerned. The scenarios in rules_*_test.go check rules of
 // Miruvor's own.

@@ -12,7 +12,7 @@ import (
 )
 
 // page has a row for each scenario.
-const page = "docs/known-bugs.md"
+const page = "docs/internals/known-bugs.md"
 
 var (
 	testName   = regexp.MustCompile("`(Test\\w+)`")
@@ -21,7 +21,7 @@ var (
 	mutantName = regexp.MustCompile(`mutant\.([A-Z]\w+)`)
 )
 
-// TestPageListsScenarios compares the tables of docs/known-bugs.md with the code: they
+// TestPageListsScenarios compares the tables of docs/internals/known-bugs.md with the code: they
 // have every scenario, with its bugs, and name only tests that exist.
 func TestPageListsScenarios(t *testing.T) {
 	if raced {

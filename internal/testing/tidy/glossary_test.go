@@ -14,9 +14,9 @@ var (
 	namePart = regexp.MustCompile(`[A-Z]?[a-z]+`)
 )
 
-// TestGlossary looks in all Go files for words that docs/glossary.md replaces.
+// TestGlossary looks in all Go files for words that docs/reference/glossary.md replaces.
 func TestGlossary(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/glossary.md")
+	page, err := os.ReadFile("../../../docs/reference/glossary.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@
 {{- $settings := .Values.settings | default dict }}
 {{- $copies := dig "replicas" 3 $settings | int }}
 {{- if and (gt (int .Values.replicas) $copies) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) (not .Values.spread.skipZoneCheck) (not .Values.compose) }}
-{{- fail (printf "before Kubernetes 1.35 pods do not know their zone, so with %v pods one zone may get most of a shard's %d replicas. Set replicas and settings.replicas to the same odd number, or spread.skipZoneCheck=true if there is one zone or you label the pods yourself: see Zones in docs/helm.md" .Values.replicas $copies) }}
+{{- fail (printf "before Kubernetes 1.35 pods do not know their zone, so with %v pods one zone may get most of a shard's %d replicas. Set replicas and settings.replicas to the same odd number, or spread.skipZoneCheck=true if there is one zone or you label the pods yourself: see Zones in docs/guide/helm.md" .Values.replicas $copies) }}
 {{- end }}
 {{- $stopWait := .Values.stopWaitSeconds | default 86400 | int }}
 apiVersion: apps/v1

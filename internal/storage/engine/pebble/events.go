@@ -87,7 +87,7 @@ func (e *events) listener() *pebble.EventListener {
 			e.notices.say(slog.LevelInfo, "writes are no longer delayed")
 		},
 		LowDiskSpace: func(info pebble.LowDiskSpaceInfo) {
-			// Writes are refused much later, if at all: see docs/disk-space.md.
+			// Writes are refused much later, if at all: see docs/guide/disk-space.md.
 			e.notices.say(slog.LevelWarn, "the disk fills up", "free_bytes", info.AvailBytes,
 				"free_percent_below", info.PercentThreshold)
 		},
