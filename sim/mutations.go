@@ -142,12 +142,12 @@ var mutations = []mutation{
 		"return !v.Tombstone && v.mod < c.Revision", "return !v.Tombstone",
 	},
 	{
-		"puts-not-loaded", "internal/core/replica/clear.go",
+		"puts-not-loaded", "internal/core/replica/txn_clear.go",
 		"c.put, err = mvcc.KeysWritten(cs.cfg.Engine, cs.cfg.Shard, h.locks[0].Range, c.rev)",
 		"c.put = new(mvcc.KeySet)",
 	},
 	{
-		"locks-not-loaded", "internal/core/replica/locks.go",
+		"locks-not-loaded", "internal/core/replica/txn_locks.go",
 		"			l.add(&txnLocks{prepareRecord: *rec, prepareIndex: index})\n", "",
 	},
 	{
@@ -173,7 +173,7 @@ var mutations = []mutation{
 		"	c.closed.advance(c.state.applied.Ordered)\n	return nil",
 	},
 	{
-		"untold-forgotten", "internal/core/replica/recovery.go",
+		"untold-forgotten", "internal/core/replica/txn_recovery.go",
 		"!o.unresolved && !o.forgetting", "!o.forgetting",
 	},
 	{
@@ -274,7 +274,7 @@ var mutations = []mutation{
 		"if p != nil {\n\t\treturn false\n\t}",
 	},
 	{
-		"errors-at-once", "internal/core/replica/queue.go",
+		"errors-at-once", "internal/core/replica/txn_queue.go",
 		"	if isOfState(err) {", "	if errors.Is(err, kv.ErrStopped) {",
 	},
 	{
@@ -282,11 +282,11 @@ var mutations = []mutation{
 		"min(end, next-1)", "min(end, next)",
 	},
 	{
-		"write-within-long-txn", "internal/core/replica/queue.go",
+		"write-within-long-txn", "internal/core/replica/txn_queue.go",
 		"q.locks.blocksTxn(it.req) || q.long.blocks(it.req)", "q.locks.blocksTxn(it.req)",
 	},
 	{
-		"lock-within-long-txn", "internal/core/replica/wait.go",
+		"lock-within-long-txn", "internal/core/replica/txn_wait.go",
 		"p.queue.long.conflicts(want) || ", "",
 	},
 	{

@@ -12,7 +12,7 @@ var idleMutations = []mutation{
 		"		h.Index == i.state.applied.Index && ", "		",
 	},
 	{
-		"idle-with-locks", "internal/core/replica/locks.go",
+		"idle-with-locks", "internal/core/replica/txn_locks.go",
 		"func (l *locks) pending() bool { return len(l.order) > 0 }",
 		"func (l *locks) pending() bool { return false }",
 	},

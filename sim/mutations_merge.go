@@ -7,7 +7,7 @@ var mergeMutations = []mutation{
 		"		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.taker.unmoved.history\n", "",
 	},
 	{
-		"merge-with-locks", "internal/core/replica/giver.go",
+		"merge-with-locks", "internal/core/replica/merge_source.go",
 		"len(v.clearings.locks.order) == 0 && len(v.queue.evaluated) == 0",
 		"len(v.queue.evaluated) == 0",
 	},
@@ -16,12 +16,12 @@ var mergeMutations = []mutation{
 		"	if !desc.HasTaken() {\n", "	if desc.HasTaken() {\n",
 	},
 	{
-		"take-before-given", "internal/core/replica/taker.go",
+		"take-before-given", "internal/core/replica/merge_target.go",
 		"return !given || t.splits.cleaning.on, err",
 		"return !given && t.splits.cleaning.on, err",
 	},
 	{
-		"forget-giver-early", "internal/core/replica/taker.go",
+		"forget-giver-early", "internal/core/replica/merge_target.go",
 		"t.took, t.reported = true, nil", "t.took = true",
 	},
 	{
@@ -41,12 +41,12 @@ var mergeMutations = []mutation{
 		"s.write(b, leaseIn{giver, id}, keyspace.LeaseState{}))", "nil)",
 	},
 	{
-		"merge-hides-outcomes", "internal/core/replica/outcomes.go",
+		"merge-hides-outcomes", "internal/core/replica/txn_outcomes.go",
 		"o != nil || d.reshaping.recordsIn == 0 {",
 		"o != nil || d.reshaping.recordsIn != d.cfg.Shard {",
 	},
 	{
-		"merge-keeps-events", "internal/core/replica/taker.go",
+		"merge-keeps-events", "internal/core/replica/merge_target.go",
 		"if t.feed.buffer.on { // which", "if t.feed.buffer.on && t.took { // which",
 	},
 	{

@@ -46,7 +46,7 @@ var splitMutations = []mutation{
 		"	spans := indexSpans(h.From, h.UpTo+1)\n	spans[1].Start = spans[1].End\n",
 	},
 	{
-		"oracle-below-the-log", "internal/core/replica/clustermap.go",
+		"oracle-below-the-log", "internal/core/replica/system_map.go",
 		"above > c.oracleMark.mark {", "above < 0 {",
 	},
 	{

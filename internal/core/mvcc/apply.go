@@ -43,3 +43,29 @@ func ApplyVersions(
 	recent.applied(rev, part.Writes)
 	return nil
 }
+
+// IndexPart adds history and lease index entries for those writes of a part that are in keys.
+// shard is the one that applies them, or one that is about to take over the keys.
+func IndexPart(
+	b engine.Batch, shard kv.ShardID, rev kv.Revision, part Part, keys kv.Range,
+) error {
+	s := getScratch()
+	defer s.release()
+	for i := range part.Writes {
+		if w := &part.Writes[i]; keys.Contains(w.Key) {
+			s.key = keyspace.HistoryKey(s.key[:0], shard, rev, part.sub(i))
+			if err := b.Set(s.key, w.Key); err != nil {
+				return err
+			}
+		}
+	}
+	// One space after the other: the engine takes a large batch faster if it is nearly sorted.
+	for i := range part.Writes {
+		if w := &part.Writes[i]; keys.Contains(w.Key) {
+			if err := s.index(b, shard, w); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

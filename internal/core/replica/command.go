@@ -13,7 +13,7 @@ import (
 //
 //	1  effects   repeated: seq uvarint, revision uvarint, writes (mvcc.AppendWrites)
 //	2  mark      revision uvarint: the oracle's mark, in the system shard
-//	3  prepare   locks of a transaction over several shards (record.go)
+//	3  prepare   locks of a transaction over several shards (txn_record.go)
 //	4  decide    its outcome, in its primary shard
 //	5  resolve   its outcome, in another shard
 //	6  forget    old outcomes to delete
@@ -23,12 +23,12 @@ import (
 //	9  states    repeated: lease uvarint, 0 active, 1 closing or 2 forgotten,
 //	             grantID uvarint
 //	10 alarm     seq uvarint, 1 to raise or 0 to clear, node uvarint, kind byte
-//	11 clear     a part of a range that a transaction deletes (clear.go)
+//	11 clear     a part of a range that a transaction deletes (txn_clear.go)
 //	12 record    seq uvarint, name uvarint, version to replace uvarint, data
 //	13 map       seq uvarint, the cluster's next map (placement.Map.Encode)
 //	14 split     child uvarint, key: prepare to give the keys from there on to a child
 //	15 divide    child uvarint: the child has these keys now
-//	16 clear put keys of such a range to delete before the others (clear_put.go)
+//	16 clear put keys of such a range to delete before the others (txn_clear_put.go)
 //	17 merge     a step of a merge with another shard (merge.go)
 //	18 decide    as 4, with the effect of a batch of transactions (mvcc.AppendBatch)
 //	19 resolve   as 5, likewise

@@ -47,7 +47,7 @@
 //
 // A long transaction may write, and reads too many keys for one step. It leaves the queue
 // and is evaluated in parts, between other requests. Writes and locks on its keys wait
-// meanwhile. Then it gets its revision and is proposed like any other (longtxn.go).
+// meanwhile. Then it gets its revision and is proposed like any other (txn_long.go).
 //
 // Invariants:
 //

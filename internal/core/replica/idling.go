@@ -21,7 +21,7 @@ import (
 // The replicas of a shard need not agree on whether it is idle. A leader that is active
 // sends heartbeats of Raft, which make its followers active. A follower that can't be
 // idle refuses the shared heartbeat, which makes the leader active. The replicas of a
-// crowded worker stay idle longer: see crowded.go.
+// crowded worker stay idle longer: see idling_limit.go.
 type Idling struct {
 	noops
 	*group

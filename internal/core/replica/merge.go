@@ -24,7 +24,7 @@ import (
 // giver's replica on the same node has given the keys.
 //
 // The versions of keys stay in place, as with a split. The rest is moved afterwards
-// (taker_move.go).
+// (merge_move.go).
 //
 // An entry in the giver's log can abort the merge, if it comes before the entry that
 // gives the keys.

@@ -115,7 +115,7 @@ var changes int
 `,
 	},
 	{
-		"internal/core/replica/alarms.go",
+		"internal/core/replica/system_alarms.go",
 		"\ta.applied = keyspace.Alarms{Index: e.GetIndex(), Raised: raised}",
 		`	a.applied = keyspace.Alarms{Index: e.GetIndex(), Raised: raised}
 	if mutant.Is(mutant.ForgetAlarms) {
@@ -129,7 +129,7 @@ var changes int
 	if !changed || out.Batch == nil || lost {`,
 	},
 	{
-		"internal/core/replica/locks.go",
+		"internal/core/replica/txn_locks.go",
 		"func (l *locks) cleared() []mvcc.Cleared {",
 		`func (l *locks) cleared() []mvcc.Cleared {
 	if mutant.Is(mutant.ReadHalfCleared) {
@@ -170,7 +170,7 @@ var changes int
 `,
 	},
 	{
-		"internal/core/replica/decide.go",
+		"internal/core/replica/txn_decide.go",
 		`		d.revisions.source.decided(rev)
 		h.waiting = append(h.waiting, from)
 	}
@@ -186,17 +186,17 @@ var changes int
 }`,
 	},
 	{
-		"internal/core/replica/decide.go",
+		"internal/core/replica/txn_decide.go",
 		"\tif rev <= h.lower || rev <= d.closed.upTo {",
 		"\tif rev <= h.lower || rev <= d.closed.upTo && !mutant.Is(mutant.ClosePastLock) {",
 	},
 	{
-		"internal/core/replica/lease.go",
+		"internal/core/replica/leader_lease.go",
 		"\tif g.leaderLease.disabled {",
 		"\tif g.leaderLease.disabled && !mutant.Is(mutant.RenewAfterTransfer) {",
 	},
 	{
-		"internal/core/replica/lease.go",
+		"internal/core/replica/leader_lease.go",
 		"func (g *group) HoldsLease(now wire.Instant) bool {",
 		`func (g *group) HoldsLease(now wire.Instant) bool {
 	if mutant.Is(mutant.SkipLeaseCheck) {
@@ -204,7 +204,7 @@ var changes int
 	}`,
 	},
 	{
-		"internal/core/replica/lease.go",
+		"internal/core/replica/leader_lease.go",
 		"func (g *group) refuseVote(now wire.Instant, m *raftpb.Message) bool {",
 		`func (g *group) refuseVote(now wire.Instant, m *raftpb.Message) bool {
 	if mutant.Is(mutant.PromiseNothing) {
@@ -212,7 +212,7 @@ var changes int
 	}`,
 	},
 	{
-		"internal/core/replica/locks.go",
+		"internal/core/replica/txn_locks.go",
 		"\tlowest := kv.RevisionMax",
 		`	lowest := kv.RevisionMax
 	if mutant.Is(mutant.ClosePastLock) {
@@ -220,7 +220,7 @@ var changes int
 	}`,
 	},
 	{
-		"internal/core/replica/locks.go",
+		"internal/core/replica/txn_locks.go",
 		"func (l *locks) blocksRead(spans []kv.Range, at kv.Revision) bool {",
 		`func (l *locks) blocksRead(spans []kv.Range, at kv.Revision) bool {
 	if mutant.Is(mutant.ReadPastLock) {
@@ -228,7 +228,7 @@ var changes int
 	}`,
 	},
 	{
-		"internal/core/replica/locks.go",
+		"internal/core/replica/txn_locks.go",
 		`	for _, h := range l.order {
 		lowest = min(lowest, h.lower)
 	}
@@ -241,7 +241,7 @@ var changes int
 `,
 	},
 	{
-		"internal/core/replica/locks.go",
+		"internal/core/replica/txn_locks.go",
 		`		return h.clear == nil || !l.clearings.admits(h, req)
 `,
 		`		return h.clear == nil ||
@@ -249,7 +249,7 @@ var changes int
 `,
 	},
 	{
-		"internal/core/replica/prepare.go",
+		"internal/core/replica/txn_prepare.go",
 		`		p.queue.needsRevisionUpTo(w.numbered) {
 		return
 	}
@@ -262,7 +262,7 @@ var changes int
 `,
 	},
 	{
-		"internal/core/replica/prepare.go",
+		"internal/core/replica/txn_prepare.go",
 		`	p.locks.add(h)
 }
 `,
@@ -276,7 +276,7 @@ var changes int
 `,
 	},
 	{
-		"internal/core/replica/propose.go",
+		"internal/core/replica/txn_propose.go",
 		"\t\tq.proposals.add(it)",
 		`		q.proposals.add(it)
 		if mutant.Is(mutant.AnswerBeforeCommit) {
@@ -337,7 +337,7 @@ func (s *reads) len() int {`,
 	o.saves = append(o.saves, done)`,
 	},
 	{
-		"internal/core/replica/recovery.go",
+		"internal/core/replica/txn_recovery.go",
 		"\t\tresp.Outcome.Part = r.storedPart(o, s.Shard)",
 		`		resp.Outcome.Part = r.storedPart(o, s.Shard)
 	case h == nil && mutant.Is(mutant.NoTombstone):
@@ -397,7 +397,7 @@ func (s *reads) len() int {`,
 `,
 	},
 	{
-		"internal/core/replica/sleep.go",
+		"internal/core/replica/idling_sleep.go",
 		`	i.leaderLease.promise(heardAt, i.cfg.Timing.Lease)
 `,
 		`	if !mutant.Is(mutant.SleepForgetsPromise) {
@@ -432,7 +432,7 @@ func (s *reads) len() int {`,
 	}`,
 	},
 	{
-		"internal/core/replica/queue.go",
+		"internal/core/replica/txn_queue.go",
 		`	if q.entryKinds >= EntryKindClear {
 `,
 		`	if mutant.Is(mutant.CompareOvertaken) {
@@ -442,7 +442,7 @@ func (s *reads) len() int {`,
 `,
 	},
 	{
-		"internal/core/replica/queue.go",
+		"internal/core/replica/txn_queue.go",
 		"\tif len(q.evaluated) > 0 {",
 		"\tif !mutant.Is(mutant.KeepOverlay) && len(q.evaluated) > 0 {",
 	},

@@ -71,7 +71,7 @@ type queue struct {
 	arrived []*pendingTxn
 	// blocked wait for the locks of a transaction over several shards, or for a long one.
 	blocked []*pendingTxn
-	// long read too many keys for one part: see longtxn.go.
+	// long read too many keys for one part: see txn_long.go.
 	long longTxns
 	// evaluated wait for a revision. The first ones may have it.
 	evaluated []*pendingTxn

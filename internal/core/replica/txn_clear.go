@@ -34,7 +34,7 @@ type clearings struct {
 // next ones, and proposes their deletions. The locks stay until the last part is
 // applied. A read at or above the revision finds the range empty, one below it finds
 // the old keys. A put waits until its own key is deleted, which gets priority
-// (clear_put.go). No revision at or above this one is closed before the end: watches
+// (txn_clear_put.go). No revision at or above this one is closed before the end: watches
 // and serializable reads see the whole deletion or none of it.
 type rangeClear struct {
 	rev kv.Revision
