@@ -60,13 +60,13 @@ func (c *observer) saveGiven(t *thread) {
 		if r == nil || !r.Descriptor().HasTaken() {
 			continue
 		}
-		giver := r.Descriptor().Merge.With
-		h := c.savedHistoryOf(giver)
+		source := r.Descriptor().Merge.With
+		h := c.savedHistoryOf(source)
 		if h.upTo == kv.RevisionMax-1 {
 			continue
 		}
-		if err := h.take(t.node.engine, giver, kv.Range{}, kv.RevisionMax-1); err != nil {
-			c.failf("%v %v: the last history: %v", t.node.id, giver, err)
+		if err := h.take(t.node.engine, source, kv.Range{}, kv.RevisionMax-1); err != nil {
+			c.failf("%v %v: the last history: %v", t.node.id, source, err)
 		}
 	}
 }

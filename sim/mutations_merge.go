@@ -3,8 +3,8 @@ package sim
 // mergeMutations are deliberate bugs of merges.
 var mergeMutations = []mutation{
 	{
-		"watch-without-givers-history", "internal/core/replica/feed.go",
-		"		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.taker.unmoved.history\n", "",
+		"watch-without-sources-history", "internal/core/replica/feed.go",
+		"		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.mergeTarget.unmoved.history\n", "",
 	},
 	{
 		"merge-with-locks", "internal/core/replica/merge_source.go",
@@ -21,7 +21,7 @@ var mergeMutations = []mutation{
 		"return !given && t.splits.cleaning.on, err",
 	},
 	{
-		"forget-giver-early", "internal/core/replica/merge_target.go",
+		"forget-source-early", "internal/core/replica/merge_target.go",
 		"t.took, t.reported = true, nil", "t.took = true",
 	},
 	{
@@ -29,7 +29,7 @@ var mergeMutations = []mutation{
 		"	x.recent = newChanges(x.bounds.ChangesMax, max(through, x.recent.through))\n", "",
 	},
 	{
-		"merge-without-givers-changes", "internal/core/rangestat/reshape.go",
+		"merge-without-sources-changes", "internal/core/rangestat/reshape.go",
 		"	x.recent.join(&upper.recent)\n", "",
 	},
 	{
@@ -38,7 +38,7 @@ var mergeMutations = []mutation{
 	},
 	{
 		"merge-revives-lease", "internal/core/replica/leasestates.go",
-		"s.write(b, leaseIn{giver, id}, keyspace.LeaseState{}))", "nil)",
+		"s.write(b, leaseIn{source, id}, keyspace.LeaseState{}))", "nil)",
 	},
 	{
 		"merge-hides-outcomes", "internal/core/replica/txn_outcomes.go",

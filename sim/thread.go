@@ -189,7 +189,7 @@ func (t *thread) carryOut(eff *worker.Effects) {
 		n.whenRunning(n.c.between(0, 300*time.Millisecond), n.flush)
 	}
 	for _, given := range eff.Given {
-		to := n.threadOf(given.Taker)
+		to := n.threadOf(given.Target)
 		n.whenRunning(n.c.between(0, 20*time.Millisecond), func() { // often after the keys
 			to.post(input{call: func(wire.Instant) { to.worker.OfferCounts(given) }})
 		})

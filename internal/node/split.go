@@ -37,7 +37,7 @@ func (r *resources) adopt(list []replica.Birth) {
 // offerCounts passes the counts of a merged shard to the thread of the shard that takes its keys.
 func (r *resources) offerCounts(given replica.GivenCounts) {
 	threads := r.threads.get()
-	t := threads[worker.Slot{Count: len(threads)}.Of(given.Taker)]
+	t := threads[worker.Slot{Count: len(threads)}.Of(given.Target)]
 	t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) { w.OfferCounts(given) }})
 }
 

@@ -50,7 +50,7 @@ func (c *choice) fill(replicas int) (added bool) {
 			added = true
 		}
 	})
-	c.m.followTakers()
+	c.m.followTargets()
 	return added
 }
 

@@ -42,7 +42,7 @@ func (m *Map) MoveCopy(mv Move, r *Reports) (next Map, warning string, err error
 	}
 	s.Nodes = slices.Clone(s.Nodes)
 	s.Nodes[at] = mv.To
-	next.followTakers()
+	next.followTargets()
 	return next, m.zoneWarning(s, mv, r), next.Validate()
 }
 

@@ -77,10 +77,10 @@ func (d *Descriptor) SamePlaces(other *Descriptor) bool {
 }
 
 // Take returns the descriptor of a shard that has taken the keys of the one behind it.
-func (d *Descriptor) Take(giver *Descriptor) Descriptor {
+func (d *Descriptor) Take(source *Descriptor) Descriptor {
 	next, merge := *d, *d.Merge
 	merge.Done, merge.NextReplica = true, d.NextReplica
-	next.End, next.Merge, next.Shared = giver.End, &merge, true
+	next.End, next.Merge, next.Shared = source.End, &merge, true
 	next.RangeEpoch++
 	return next
 }
@@ -140,15 +140,15 @@ func (m *Map) merges(id kv.ShardID) bool {
 // isTaking reports whether a shard has taken the keys of another, but not all its replicas have.
 func (m *Map) isTaking(id kv.ShardID) bool { return m.OpenMerges()[id] != 0 }
 
-// OpenMerges returns the merged shards whose keys not all replicas have taken, by their takers.
+// OpenMerges returns the merged shards whose keys not all replicas have taken, by their targets.
 func (m *Map) OpenMerges() map[kv.ShardID]kv.ShardID {
-	givers := map[kv.ShardID]kv.ShardID{}
+	sources := map[kv.ShardID]kv.ShardID{}
 	for _, g := range m.System.Merged {
 		if g.Open {
-			givers[g.Into] = g.ID
+			sources[g.Into] = g.ID
 		}
 	}
-	return givers
+	return sources
 }
 
 func errTaking(id kv.ShardID) error {
@@ -182,9 +182,9 @@ func (m *Map) NodesOf(s *Shard) []kv.NodeID {
 	return s.Nodes
 }
 
-// followTakers gives each shard that is to be merged the nodes of the shard that takes its keys.
+// followTargets gives each shard that is to be merged the nodes of the shard that takes its keys.
 // Its replicas follow these (NodesOf), so a copy on another node would never be made.
-func (m *Map) followTakers() {
+func (m *Map) followTargets() {
 	for i := range m.Shards {
 		if m.Shards[i].Merge != nil {
 			m.Shards[i].Nodes = m.Shards[i-1].Nodes

@@ -88,7 +88,7 @@ func mustBeTogether(t *testing.T, what string, m *Map) {
 }
 
 // A shard that is to be merged moves only with the one that takes its keys.
-func TestGiverFollowsTaker(t *testing.T) {
+func TestSourceFollowsTarget(t *testing.T) {
 	w := mergeWaits(t)
 	_, _, err := w.m.MoveCopy(Move{Shard: 2, From: 3, To: 4}, w.told())
 	if !errors.Is(err, kv.ErrInvalid) {
@@ -110,8 +110,8 @@ func TestGiverFollowsTaker(t *testing.T) {
 	mustBeTogether(t, "lost", &w.m)
 }
 
-// A stored map may have the giver on a node that will never get it. That node takes other copies.
-func TestGiverElsewhereBlocksNothing(t *testing.T) {
+// A stored map may have the source on a node that will never get it. That node takes other copies.
+func TestSourceElsewhereBlocksNothing(t *testing.T) {
 	w := mergeWaits(t)
 	w.down[5] = true
 	r := w.told()

@@ -173,7 +173,7 @@ func (m *Map) empty(id kv.NodeID, state NodeState, r *Reports) (Map, error) {
 	if err != nil {
 		return Map{}, err
 	}
-	next.followTakers()
+	next.followTargets()
 	return next, next.Validate()
 }
 

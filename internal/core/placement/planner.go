@@ -160,7 +160,7 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 	if p.hand.look(now, m) {
 		p.sizes = pastSizes{} // to make up for that move, copies may have to return
 	}
-	next.followTakers() // a map of an earlier version may have them elsewhere
+	next.followTargets() // a map of an earlier version may have them elsewhere
 	next.count()
 	next.replaceLost()
 	next.moveMisfits()
@@ -170,7 +170,7 @@ func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 		next.spread(now)
 		next.spreadLeaders()
 	}
-	next.followTakers()
+	next.followTargets()
 	p.hand.plan(&next.Map, next.moves)
 	p.past.note(now, next.moves)
 	p.sizes.note(m, r, next.moves)

@@ -100,7 +100,7 @@ var plans = map[string]struct {
 		},
 		"s1 -m [n1] complete, s2 m- [n1] complete",
 	},
-	"a taker without a majority may have had the keys": {
+	"a target without a majority may have had the keys": {
 		[]replicas{{at(1, "-m", 5, taking), at(2, "m-", 5, given)}, {at(2, "m-", 5, given)}},
 		"s1 -m [n1] behind, s2 m- [n1 n2] behind",
 	},

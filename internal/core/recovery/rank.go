@@ -95,7 +95,7 @@ func rankSources(reports []*Report, m *placement.Map) (system *source, ranked []
 		case merged[id], mapped[id] != nil && mapped[id].Epoch > s.RangeEpoch:
 			s.state = Outdated
 		case s.HasGiven() && !sources[s.Merge.With].awaits(s):
-			s.state = Behind // the taker may have written to its keys
+			s.state = Behind // the target may have written to its keys
 		}
 		ranked = append(ranked, s)
 	}
@@ -103,9 +103,9 @@ func rankSources(reports []*Report, m *placement.Map) (system *source, ranked []
 	return system, ranked
 }
 
-// awaits reports whether s, which may be nil, has certainly not taken the keys of a giver.
-func (s *source) awaits(giver *source) bool {
-	return s != nil && s.state == Complete && s.IsFixed() && s.Merge.Number == giver.Merge.Number
+// awaits reports whether s, which may be nil, has certainly not taken the keys of a merged shard.
+func (s *source) awaits(merged *source) bool {
+	return s != nil && s.state == Complete && s.IsFixed() && s.Merge.Number == merged.Merge.Number
 }
 
 // newerKeysFirst orders sources of different shards. Splits and merges hand on the revision, so of

@@ -3,8 +3,9 @@ package replica
 import (
 	"fmt"
 
-	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -41,7 +42,7 @@ func (r *Replica) apply(out *Output) bool {
 
 // waitsFor reports whether an entry can't be applied yet.
 func (r *Replica) waitsFor(e *raftpb.Entry) bool {
-	waits, err := r.taker.waitsFor(e)
+	waits, err := r.mergeTarget.waitsFor(e)
 	if err != nil {
 		r.broken(e.GetIndex(), "entry of term %d: %v", e.GetTerm(), err)
 	}

@@ -1,11 +1,12 @@
 package replica
 
 import (
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // component is a part of a replica with its own state and requests. It has the group,
@@ -57,7 +58,7 @@ func newReplica(cfg Config, id kv.ReplicaID, st state) *Replica {
 		outbox:     new(outbox), compaction: new(Compaction), idling: new(Idling),
 		membership: membership{
 			members: &Members{group: g}, snapshots: new(Snapshots), splits: new(Splits),
-			giver: new(Giver), taker: new(Taker),
+			mergeSource: new(MergeSource), mergeTarget: new(MergeTarget),
 		},
 		systemState: systemState{
 			oracleMark: &OracleMark{group: g}, leaseRecords: &LeaseRecords{group: g},
@@ -110,7 +111,7 @@ func (r *Replica) connect() {
 		group: g, queue: r.queue, proposals: r.proposals, revisions: r.revisions, reads: r.reads,
 		locks: r.locks, feed: r.feed, followerReads: r.followerReads,
 	}
-	*r.feed = eventFeed{group: g, closing: r.closing, taker: r.taker, members: r.members}
+	*r.feed = eventFeed{group: g, closing: r.closing, mergeTarget: r.mergeTarget, members: r.members}
 	*r.leaseIndex = leaseIndex{
 		group: g, queue: r.queue, locks: r.locks, reads: r.reads, states: leaseStates{group: g},
 	}
@@ -125,8 +126,8 @@ func (r *Replica) connect() {
 		group: g, queue: r.queue, revisions: r.revisions, reads: r.reads, locks: r.locks,
 		clearings: r.clearings, feed: r.feed, leases: r.leaseIndex,
 	}
-	*r.giver = Giver{group: g, queue: r.queue, clearings: r.clearings, members: r.members}
-	*r.taker = Taker{
+	*r.mergeSource = MergeSource{group: g, queue: r.queue, clearings: r.clearings, members: r.members}
+	*r.mergeTarget = MergeTarget{
 		group: g, revisions: r.revisions, decisions: r.decisions, leases: r.leaseIndex,
 		feed: r.feed, compaction: r.compaction, splits: r.splits, members: r.members,
 	}
@@ -153,7 +154,7 @@ func (r *Replica) connect() {
 func (r *Replica) inOrder() []component {
 	return []component{
 		keyCounts{group: r.group},
-		r.splits, r.giver, r.taker,
+		r.splits, r.mergeSource, r.mergeTarget,
 		r.outbox, r.proposals, r.decisions, r.locks, r.clearings,
 		r.compaction, r.leaseIndex, r.oracleMark, r.leaseRecords, r.alarms, r.records, r.clusterMap,
 		r.closing, r.feed, r.members,
@@ -208,11 +209,11 @@ func (r *Replica) ClusterMap() *ClusterMap { return r.clusterMap }
 // Splits returns the component that splits the shard.
 func (r *Replica) Splits() *Splits { return r.splits }
 
-// Giver returns the component that gives the shard's keys to another one.
-func (r *Replica) Giver() *Giver { return r.giver }
+// MergeSource returns the component that gives the shard's keys to another one.
+func (r *Replica) MergeSource() *MergeSource { return r.mergeSource }
 
-// Taker returns the component that takes the keys of another shard.
-func (r *Replica) Taker() *Taker { return r.taker }
+// MergeTarget returns the component that takes the keys of another shard.
+func (r *Replica) MergeTarget() *MergeTarget { return r.mergeTarget }
 
 // Members returns the component that changes the members of the group and its leader.
 func (r *Replica) Members() *Members { return r.members }
@@ -229,7 +230,7 @@ func (r *Replica) Closing() *Closing { return r.closing }
 // ReceiveAnswer handles the answer to an Ask.
 func (r *Replica) ReceiveAnswer(ask *Ask, resp *wire.Response) {
 	if asked := ask.Request.Merge; asked != nil {
-		r.giver.receiveAnswer(asked, resp)
+		r.mergeSource.receiveAnswer(asked, resp)
 		return
 	}
 	r.recovery.receiveAnswer(ask, resp)

@@ -216,6 +216,6 @@ type Output struct {
 	// flushed. FlushSoon asks for an early flush, which shortens that wait.
 	Births    []Birth
 	FlushSoon bool
-	// Given are for OfferCounts of the taker.
+	// Given are for OfferCounts of the target.
 	Given []GivenCounts
 }

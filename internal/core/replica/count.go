@@ -102,9 +102,9 @@ func (g *group) InheritCounts(counts *rangestat.Index) {
 }
 
 // GivenCounts are the counts of the keys that a shard has given away in a merge. The replica of
-// the taker on the same node goes on with them, if it gets them before it takes the keys.
+// the target on the same node goes on with them, if it gets them before it takes the keys.
 type GivenCounts struct {
-	Taker kv.ShardID
+	Target kv.ShardID
 	// merge is the number of the merge.
 	merge  uint64
 	counts *rangestat.Index
@@ -113,7 +113,7 @@ type GivenCounts struct {
 // giveCounts passes on the counts of a shard that has given its keys.
 func (g *group) giveCounts(out *Output) {
 	if m := g.state.desc.Merge; g.counts != nil {
-		out.Given = append(out.Given, GivenCounts{Taker: m.With, merge: m.Number, counts: g.counts})
+		out.Given = append(out.Given, GivenCounts{Target: m.With, merge: m.Number, counts: g.counts})
 		g.counts = nil
 	}
 }
@@ -125,7 +125,7 @@ func (g *group) OfferCounts(given GivenCounts) {
 	}
 }
 
-// takeCounts extends the counts to the keys that were just taken. Without those of the giver,
+// takeCounts extends the counts to the keys that were just taken. Without those of the source,
 // these keys are counted anew, and lists wait for that.
 func (g *group) takeCounts() {
 	given, d := g.offered, &g.state.desc

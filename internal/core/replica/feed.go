@@ -19,11 +19,11 @@ import (
 type eventFeed struct {
 	noops
 	*group
-	closing *Closing
-	taker   *Taker
-	members *Members
-	buffer  eventBuffer
-	waiting []*eventPoll
+	closing     *Closing
+	mergeTarget *MergeTarget
+	members     *Members
+	buffer      eventBuffer
+	waiting     []*eventPoll
 	// asked is the time of the last request.
 	asked wire.Instant
 	// seen is the closed revision when the waiting requests were last checked. fresh
@@ -223,7 +223,7 @@ func (f *eventFeed) historyOf(fd *eventPoll) mvcc.HistoryRange {
 		Inside: fd.req.Parts, From: mvcc.Place(fd.from),
 	}
 	if f.reshaping.converting {
-		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.taker.unmoved.history
+		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.mergeTarget.unmoved.history
 	}
 	return part
 }

@@ -17,7 +17,7 @@ type leaseStates struct {
 	uncommitted bool
 }
 
-// leaseIn names a stored state. After a merge, some are under the giver's ID for a while.
+// leaseIn names a stored state. After a merge, some are under the source's ID for a while.
 type leaseIn struct {
 	shard kv.ShardID
 	id    kv.LeaseID
@@ -26,8 +26,8 @@ type leaseIn struct {
 // get returns the state of a lease, and whether it has one.
 func (s *leaseStates) get(id kv.LeaseID) (state keyspace.LeaseState, known bool) {
 	state = s.read(leaseIn{s.cfg.Shard, id})
-	if giver := s.reshaping.recordsIn; giver != 0 {
-		if given := s.read(leaseIn{giver, id}); given.Follows(state) {
+	if source := s.reshaping.recordsIn; source != 0 {
+		if given := s.read(leaseIn{source, id}); given.Follows(state) {
 			state = given
 		}
 	}
@@ -40,8 +40,8 @@ func (s *leaseStates) set(b engine.Batch, id kv.LeaseID, state keyspace.LeaseSta
 	if split := s.state.desc.Split; split != nil {
 		err = errors.Join(err, putLeaseState(b, split.Child, id, state))
 	}
-	if giver := s.reshaping.recordsIn; giver != 0 {
-		err = errors.Join(err, s.write(b, leaseIn{giver, id}, keyspace.LeaseState{}))
+	if source := s.reshaping.recordsIn; source != 0 {
+		err = errors.Join(err, s.write(b, leaseIn{source, id}, keyspace.LeaseState{}))
 	}
 	return err
 }
@@ -108,7 +108,7 @@ func (s *leaseStates) copyTo(
 	})
 }
 
-// move moves up to count states from the giver of a merge, from a lease on. Of two states, the
+// move moves up to count states from the source of a merge, from a lease on. Of two states, the
 // later one stays. It returns the next lease, 0 after the last.
 func (s *leaseStates) move(
 	b engine.Batch, from kv.LeaseID, count int,

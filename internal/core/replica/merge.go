@@ -5,28 +5,29 @@ import (
 	"errors"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
-// A merge takes entries in the logs of two shards, the giver and the taker before it:
+// A merge takes entries in the logs of two shards, the source and the target before it:
 //
-//	taker  begins ────────────────────────────────────> takes ──> copies the history
-//	giver          begins ──> drains ──> gives ──> asks ──┘
+//	target begins ────────────────────────────────────> takes ──> copies the history
+//	source         begins ──> drains ──> gives ──> asks ──┘
 //
 // From its beginning on, neither shard may add or remove replicas, so that each replica
-// of the taker has one of the giver on the same node. Once the giver has given its
-// keys, it serves no requests. The taker's replica applies its entry only after the
-// giver's replica on the same node has given the keys.
+// of the target has one of the source on the same node. Once the source has given its
+// keys, it serves no requests. The target's replica applies its entry only after the
+// source's replica on the same node has given the keys.
 //
 // The versions of keys stay in place, as with a split. The rest is moved afterwards
 // (merge_move.go).
 //
-// An entry in the giver's log can abort the merge, if it comes before the entry that
+// An entry in the source's log can abort the merge, if it comes before the entry that
 // gives the keys.
 
 // mergeStep is the step of a merge that an entry does.
@@ -97,9 +98,9 @@ func (r *Replica) applyMerge(b engine.Batch, e *raftpb.Entry, body []byte) error
 	case m.step == mergeGive && underWay && d.Merge.Gives:
 		merge := *d.Merge
 		merge.Done = true
-		d.Merge, r.giver.gave = &merge, true
+		d.Merge, r.mergeSource.gave = &merge, true
 	case m.step == mergeTake && underWay && !d.Merge.Gives:
-		return r.taker.take(b, e)
+		return r.mergeTarget.take(b, e)
 	default:
 		return nil
 	}
@@ -121,10 +122,10 @@ func (p *mergeProposal) isDue(now wire.Instant, m *mergeRecord) bool {
 	return p.step != m.step || p.number != m.number || now >= p.at+mergeAgain
 }
 
-// takenKey is the key of the taker's note that it has the keys of a giver on the same
-// node: takenUncopied, or takenWhole once the giver's history is copied.
-func takenKey(giver kv.ShardID) []byte {
-	return keyspace.MetaKey(nil, giver, keyspace.KindTaken)
+// takenKey is the key of the target's note that it has the keys of a source on the same
+// node: takenUncopied, or takenWhole once the source's history is copied.
+func takenKey(source kv.ShardID) []byte {
+	return keyspace.MetaKey(nil, source, keyspace.KindTaken)
 }
 
 const (
@@ -138,8 +139,8 @@ func isWhole(state []byte, err error) bool {
 }
 
 // isTaken reports whether the keys of a shard in an engine now belong to another shard.
-func isTaken(e engine.Reader, giver kv.ShardID) (bool, error) {
-	_, err := e.Get(takenKey(giver))
+func isTaken(e engine.Reader, source kv.ShardID) (bool, error) {
+	_, err := e.Get(takenKey(source))
 	if errors.Is(err, engine.ErrNotFound) {
 		return false, nil
 	}
@@ -148,81 +149,81 @@ func isTaken(e engine.Reader, giver kv.ShardID) (bool, error) {
 
 // IsGiven reports whether the keys of a shard in an engine are another one's now, as a
 // snapshot of that may say alone.
-func IsGiven(e engine.Reader, giver *placement.Descriptor) (bool, error) {
-	if !giver.HasGiven() {
+func IsGiven(e engine.Reader, source *placement.Descriptor) (bool, error) {
+	if !source.HasGiven() {
 		return false, nil
 	}
-	taker, err := loadState(e, giver.Merge.With)
+	target, err := loadState(e, source.Merge.With)
 	if errors.Is(err, ErrNoState) {
-		return isTaken(e, giver.Shard)
+		return isTaken(e, source.Shard)
 	}
 	if err != nil {
 		return false, err
 	}
-	return isGivenTo(e, giver.Shard, &taker.desc)
+	return isGivenTo(e, source.Shard, &target.desc)
 }
 
-// isGivenTo reports whether the keys of a shard in an engine now belong to taker, or
-// will be replaced by its snapshot: taker then has a replica here that existed at the
+// isGivenTo reports whether the keys of a shard in an engine now belong to target, or
+// will be replaced by its snapshot: target then has a replica here that existed at the
 // merge.
-func isGivenTo(e engine.Reader, giver kv.ShardID, taker *placement.Descriptor) (bool, error) {
-	if taken, err := isTaken(e, giver); taken || err != nil {
+func isGivenTo(e engine.Reader, source kv.ShardID, target *placement.Descriptor) (bool, error) {
+	if taken, err := isTaken(e, source); taken || err != nil {
 		return taken, err
 	}
-	if !taker.HasTaken() || taker.Merge.With != giver {
+	if !target.HasTaken() || target.Merge.With != source {
 		return false, nil
 	}
-	_, here, err := Keys(e, taker.Shard)
+	_, here, err := Keys(e, target.Shard)
 	if err != nil || !here {
 		return false, err
 	}
-	st, err := loadState(e, giver)
-	return err == nil && st.desc.HasGiven() && st.desc.Merge.Number == taker.Merge.Number, err
+	st, err := loadState(e, source)
+	return err == nil && st.desc.HasGiven() && st.desc.Merge.Number == target.Merge.Number, err
 }
 
-// AwaitedGiver returns the shard whose keys a snapshot of taker has, if that shard's
+// AwaitedSource returns the shard whose keys a snapshot of target has, if that shard's
 // replica in an engine has given them, but a crash could still undo this; otherwise 0.
 // The snapshot itself is durable at once.
-func AwaitedGiver(e engine.Engine, taker *placement.Descriptor) (kv.ShardID, error) {
-	giver := taker.Merge.With
-	if _, err := loadState(e, giver); err != nil {
+func AwaitedSource(e engine.Engine, target *placement.Descriptor) (kv.ShardID, error) {
+	source := target.Merge.With
+	if _, err := loadState(e, source); err != nil {
 		if errors.Is(err, ErrNoState) {
 			err = nil
 		}
 		return 0, err
 	}
-	data, err := e.DurableGet(keyspace.MetaKey(nil, giver, keyspace.KindDescriptor))
+	data, err := e.DurableGet(keyspace.MetaKey(nil, source, keyspace.KindDescriptor))
 	if errors.Is(err, engine.ErrNotFound) {
-		return giver, nil
+		return source, nil
 	}
 	if err != nil {
-		return giver, err
+		return source, err
 	}
 	d, err := placement.DecodeDescriptor(data)
 	if d.HasGiven() {
 		return 0, err
 	}
-	return giver, err
+	return source, err
 }
 
-// IsMovingTo reports whether a replica of taker in an engine still moves the entries of giver. One
+// IsMovingTo reports whether a replica of target in an engine still moves the entries of source. One
 // that its shard has removed may do so after all others are done, and serve watches meanwhile.
-func IsMovingTo(e engine.Reader, giver, taker kv.ShardID) (bool, error) {
-	state, err := e.Get(takenKey(giver))
+func IsMovingTo(e engine.Reader, source, target kv.ShardID) (bool, error) {
+	state, err := e.Get(takenKey(source))
 	if errors.Is(err, engine.ErrNotFound) || isWhole(state, err) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	st, err := loadState(e, taker)
+	st, err := loadState(e, target)
 	if errors.Is(err, ErrNoState) {
 		return false, nil
 	}
-	return err == nil && st.desc.HasTaken() && st.desc.Merge.With == giver, err
+	return err == nil && st.desc.HasTaken() && st.desc.Merge.With == source, err
 }
 
-// DeleteMerged is Delete for a merged shard, once all replicas of the taker
+// DeleteMerged is Delete for a merged shard, once all replicas of the target
 // have its keys.
 func DeleteMerged(e engine.Engine, shard kv.ShardID) error {
 	st, err := loadState(e, shard)

@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// After a merge, each replica of the taker moves what is stored under the giver's ID, in small
+// After a merge, each replica of the target moves what is stored under the source's ID, in small
 // steps: the lease index, the records, and the history. The records are the states of leases and
 // the outcomes of transactions. Until they are moved, they are read and deleted under both IDs.
 
@@ -21,80 +21,80 @@ type unmoved struct {
 	statesMoved               bool
 }
 
-// unmovedKey is the key of the taker's note that records are left to move. Its value names the
-// giver. A snapshot replaces the note, and then the giver's records are out of date. So they are
+// unmovedKey is the key of the target's note that records are left to move. Its value names the
+// source. A snapshot replaces the note, and then the source's records are out of date. So they are
 // after an earlier version, which copied them at once.
-func unmovedKey(taker kv.ShardID) []byte {
-	return keyspace.MetaKey(nil, taker, keyspace.KindInherited, byte(keyspace.KindTaken))
+func unmovedKey(target kv.ShardID) []byte {
+	return keyspace.MetaKey(nil, target, keyspace.KindInherited, byte(keyspace.KindTaken))
 }
 
 // beginMoving notes that everything is left to move.
-func (t *Taker) beginMoving(b engine.Batch) error {
-	giver := t.state.desc.Merge.With
+func (t *MergeTarget) beginMoving(b engine.Batch) error {
+	source := t.state.desc.Merge.With
 	t.setMoving(true)
-	t.reshaping.recordsIn = giver
+	t.reshaping.recordsIn = source
 	return errors.Join(
-		b.Set(takenKey(giver), []byte{takenUncopied}),
-		b.Set(unmovedKey(t.cfg.Shard), appendShard(nil, giver)))
+		b.Set(takenKey(source), []byte{takenUncopied}),
+		b.Set(unmovedKey(t.cfg.Shard), appendShard(nil, source)))
 }
 
 // load finds out what is left to move. If the keys came with a snapshot, it had the rest too.
-func (t *Taker) load() error {
+func (t *MergeTarget) load() error {
 	t.took = false
 	t.setMoving(false)
 	if !t.state.desc.HasTaken() {
 		return nil
 	}
-	giver := t.state.desc.Merge.With
-	state, err := t.cfg.Engine.Get(takenKey(giver))
+	source := t.state.desc.Merge.With
+	state, err := t.cfg.Engine.Get(takenKey(source))
 	if err == nil && bytes.Equal(state, []byte{takenUncopied}) {
 		t.setMoving(true)
-		return t.loadUnmoved(giver)
+		return t.loadUnmoved(source)
 	}
 	if !errors.Is(err, engine.ErrNotFound) {
 		return err
 	}
-	if _, err := loadState(t.cfg.Engine, giver); errors.Is(err, ErrNoState) {
+	if _, err := loadState(t.cfg.Engine, source); errors.Is(err, ErrNoState) {
 		return nil
 	}
-	return t.noteWhole(t.cfg.Engine.NewBatch(), giver)
+	return t.noteWhole(t.cfg.Engine.NewBatch(), source)
 }
 
-func (t *Taker) loadUnmoved(giver kv.ShardID) error {
+func (t *MergeTarget) loadUnmoved(source kv.ShardID) error {
 	note, err := t.cfg.Engine.Get(unmovedKey(t.cfg.Shard))
 	if errors.Is(err, engine.ErrNotFound) {
 		return nil
 	}
-	if bytes.Equal(note, appendShard(nil, giver)) {
-		t.reshaping.recordsIn = giver
+	if bytes.Equal(note, appendShard(nil, source)) {
+		t.reshaping.recordsIn = source
 	}
 	return err
 }
 
 // noteWhole records that nothing is left to move, and commits the batch.
-func (t *Taker) noteWhole(b engine.Batch, giver kv.ShardID) error {
-	if err := b.Set(takenKey(giver), []byte{takenWhole}); err != nil {
+func (t *MergeTarget) noteWhole(b engine.Batch, source kv.ShardID) error {
+	if err := b.Set(takenKey(source), []byte{takenWhole}); err != nil {
 		return err
 	}
 	return b.Commit()
 }
 
-// setMoving says whether the giver's lease index and history are to be moved.
-func (t *Taker) setMoving(on bool) {
+// setMoving says whether the source's lease index and history are to be moved.
+func (t *MergeTarget) setMoving(on bool) {
 	t.reshaping.converting, t.reshaping.movingLeases, t.unmoved = on, on, unmoved{}
 	t.reshaping.snapshotAwaited, t.reshaping.recordsIn = false, 0
 }
 
 // hasWork reports whether work has something to do.
-func (t *Taker) hasWork() bool { return t.reshaping.converting && t.role.installing == 0 }
+func (t *MergeTarget) hasWork() bool { return t.reshaping.converting && t.role.installing == 0 }
 
 // work moves the next entries. It reports whether there was anything to do.
-func (t *Taker) work() bool {
+func (t *MergeTarget) work() bool {
 	if !t.hasWork() {
 		return false
 	}
-	giver := t.state.desc.Merge.With
-	h := mvcc.Inherit{From: giver, To: t.cfg.Shard, Keys: t.state.desc.Range()}
+	source := t.state.desc.Merge.With
+	h := mvcc.Inherit{From: source, To: t.cfg.Shard, Keys: t.state.desc.Range()}
 	b, at, count := t.cfg.Engine.NewBatch(), &t.unmoved, t.splits.copiedMax()
 	var err error
 	switch {
@@ -108,20 +108,20 @@ func (t *Taker) work() bool {
 		t.reshaping.converting = at.history != nil
 	}
 	if err == nil && !t.reshaping.converting {
-		err = t.noteWhole(b, giver)
-		reclaimAll(t.cfg.Engine, keyspace.HistorySpan(giver, 0, 0))
+		err = t.noteWhole(b, source)
+		reclaimAll(t.cfg.Engine, keyspace.HistorySpan(source, 0, 0))
 	} else if err == nil {
 		err = b.Commit()
 	}
 	if err != nil {
-		t.broken(t.state.applied.Index, "move the entries of shard %v: %v", giver, err)
+		t.broken(t.state.applied.Index, "move the entries of shard %v: %v", source, err)
 	}
 	t.leases.states.committed()
 	return true
 }
 
 // moveRecords moves up to count states of leases, or outcomes.
-func (t *Taker) moveRecords(b engine.Batch, count int) (err error) {
+func (t *MergeTarget) moveRecords(b engine.Batch, count int) (err error) {
 	at := &t.unmoved
 	if !at.statesMoved {
 		at.state, err = t.leases.states.move(b, at.state, count)

@@ -13,18 +13,18 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 )
 
-// startTaker loads shard 1, which has taken the keys of shard 2. It moves one entry at a time.
-func startTaker(t *testing.T, e engine.Engine) *Taker {
+// startTarget loads shard 1, which has taken the keys of shard 2. It moves one entry at a time.
+func startTarget(t *testing.T, e engine.Engine) *MergeTarget {
 	g := newLeaseStates(e, 1).group
 	g.state.desc.Merge = &placement.Merging{With: 2, Done: true}
-	taker := &Taker{
+	target := &MergeTarget{
 		group: g, decisions: &decisions{group: g}, leases: &leaseIndex{group: g},
 		splits: &Splits{group: g},
 	}
-	if err := errors.Join(taker.load(), taker.decisions.load(), taker.leases.load()); err != nil {
+	if err := errors.Join(target.load(), target.decisions.load(), target.leases.load()); err != nil {
 		t.Fatal(err)
 	}
-	return taker
+	return target
 }
 
 func commit(t *testing.T, e engine.Engine, write func(engine.Batch) error) {
@@ -37,26 +37,26 @@ func commit(t *testing.T, e engine.Engine, write func(engine.Batch) error) {
 // atEachStep writes a state, merges it, and makes a change after each number of steps. Then it
 // checks after each further step, with and without restarts.
 func atEachStep(
-	t *testing.T, write func(engine.Batch) error, change func(*Taker, engine.Batch) error,
-	check func(*Taker),
+	t *testing.T, write func(engine.Batch) error, change func(*MergeTarget, engine.Batch) error,
+	check func(*MergeTarget),
 ) {
 	for steps, more := 0, true; more; steps++ {
 		for _, restarts := range []bool{false, true} {
 			e := memory.New()
 			commit(t, e, write)
-			taker := startTaker(t, e)
-			commit(t, e, taker.beginMoving)
+			target := startTarget(t, e)
+			commit(t, e, target.beginMoving)
 			for range steps {
-				more = taker.work()
+				more = target.work()
 			}
-			commit(t, e, func(b engine.Batch) error { return change(taker, b) })
-			if check(taker); restarts {
-				taker = startTaker(t, e)
+			commit(t, e, func(b engine.Batch) error { return change(target, b) })
+			if check(target); restarts {
+				target = startTarget(t, e)
 			}
-			for check(taker); taker.work(); {
-				check(taker)
+			for check(target); target.work(); {
+				check(target)
 			}
-			check(startTaker(t, e))
+			check(startTarget(t, e))
 			if _, err := e.Get(unmovedKey(1)); !errors.Is(err, engine.ErrNotFound) {
 				t.Errorf("the note is left: %v", err)
 			}
@@ -82,12 +82,12 @@ func TestMergeKeepsTheLaterLeaseState(t *testing.T) {
 			err = errors.Join(err, putLeaseState(b, 1, id, c.own), putLeaseState(b, 2, id, c.given))
 		}
 		return err
-	}, func(taker *Taker, b engine.Batch) error {
+	}, func(mergeTarget *MergeTarget, b engine.Batch) error {
 		forget := appendLeaseStates(nil, []leaseStateChange{{forgotten, leaseForgotten, 7}})
-		return taker.leases.apply(b, nil, forget[1:])
-	}, func(taker *Taker) {
+		return target.leases.apply(b, nil, forget[1:])
+	}, func(mergeTarget *MergeTarget) {
 		for id, c := range cases {
-			if got, _ := taker.leases.states.get(id); got != c.want {
+			if got, _ := target.leases.states.get(id); got != c.want {
 				t.Fatalf("%+v: %+v", c, got)
 			}
 		}
@@ -105,11 +105,11 @@ func TestMergeKeepsOutcomes(t *testing.T) {
 			err = errors.Join(err, b.Set(key, appendDecide(nil, rec)))
 		}
 		return err
-	}, func(taker *Taker, b engine.Batch) error {
-		return taker.decisions.applyForget(b, nil, appendForget(nil, []wire.TxnID{forgotten}))
-	}, func(taker *Taker) {
+	}, func(mergeTarget *MergeTarget, b engine.Batch) error {
+		return target.decisions.applyForget(b, nil, appendForget(nil, []wire.TxnID{forgotten}))
+	}, func(mergeTarget *MergeTarget) {
 		for _, id := range ids {
-			o := taker.decisions.outcomeOf(id)
+			o := target.decisions.outcomeOf(id)
 			if (o == nil) != (id == forgotten) || o != nil && (o.revision != 9 || o.unresolved) {
 				t.Fatalf("transaction %v: %+v", id, o)
 			}
@@ -117,7 +117,7 @@ func TestMergeKeepsOutcomes(t *testing.T) {
 	})
 }
 
-// An earlier version has copied the records, or a snapshot has brought them. Since then the taker
+// An earlier version has copied the records, or a snapshot has brought them. Since then the target
 // has forgotten a lease.
 func TestRecordsAreNotMovedWithoutTheNote(t *testing.T) {
 	e := memory.New()
@@ -125,9 +125,9 @@ func TestRecordsAreNotMovedWithoutTheNote(t *testing.T) {
 		return errors.Join(putLeaseState(b, 2, 1, keyspace.LeaseState{GrantID: 7}),
 			b.Set(takenKey(2), []byte{takenUncopied}))
 	})
-	taker := startTaker(t, e)
-	for more := true; more; more = taker.work() {
-		if taker.leases.Active(nil, 1) {
+	target := startTarget(t, e)
+	for more := true; more; more = target.work() {
+		if target.leases.Active(nil, 1) {
 			t.Fatal("the lease is active again")
 		}
 	}
@@ -143,12 +143,12 @@ func TestNextLeaseWaitsForTheStates(t *testing.T) {
 	commit(t, e, func(b engine.Batch) error {
 		return putLeaseState(b, 2, 1, keyspace.LeaseState{GrantID: 7})
 	})
-	taker := startTaker(t, e)
-	commit(t, e, taker.beginMoving)
-	for taker.reshaping.movingLeases {
-		taker.work()
+	target := startTarget(t, e)
+	commit(t, e, target.beginMoving)
+	for target.reshaping.movingLeases {
+		target.work()
 	}
-	l := taker.leases
+	l := target.leases
 	l.queue, l.locks = &queue{proposals: &proposals{}}, &locks{}
 	if l.submitKeys(0, Origin{}, &wire.Lease{Next: true}, &Output{}); len(l.keys) != 1 {
 		t.Error("the request does not wait")
@@ -157,17 +157,17 @@ func TestNextLeaseWaitsForTheStates(t *testing.T) {
 
 // To take a damaged record for a missing one would abort a committed transaction, or activate a
 // closed lease.
-func TestDamagedRecordsOfTheGiverStopTheReplica(t *testing.T) {
+func TestDamagedRecordsOfTheSourceStopTheReplica(t *testing.T) {
 	txn, e := wire.TxnID{Node: 1, Seq: 1}, memory.New()
 	commit(t, e, func(b engine.Batch) error {
 		return errors.Join(b.Set(txnKey(2, keyspace.KindOutcome, txn), []byte{0xff}),
 			b.Set(keyspace.LeaseMetaKey(nil, 2, 1), []byte{0xff}))
 	})
-	taker := startTaker(t, e)
-	commit(t, e, taker.beginMoving)
+	target := startTarget(t, e)
+	commit(t, e, target.beginMoving)
 	for what, read := range map[string]func(){
-		"outcome of transaction": func() { taker.decisions.outcomeOf(txn) },
-		"state of lease":         func() { taker.leases.Active(nil, 1) },
+		"outcome of transaction": func() { target.decisions.outcomeOf(txn) },
+		"state of lease":         func() { target.leases.Active(nil, 1) },
 	} {
 		func() {
 			defer func() {

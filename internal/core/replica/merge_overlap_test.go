@@ -37,25 +37,25 @@ func (s interleavedSnapshot) Get(key []byte) ([]byte, error) {
 
 // The log's goroutine installs the snapshot of a shard that has taken the keys of another, while
 // the worker deletes that one.
-func TestOverlappingWhileGiverIsDeleted(t *testing.T) {
+func TestOverlappingWhileSourceIsDeleted(t *testing.T) {
 	m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 2, Replicas: 1}.Build()
 	if err != nil {
 		t.Fatal(err)
 	}
-	taker, giver := placement.NewDescriptor(m.Shards[0]), placement.NewDescriptor(m.Shards[1])
-	taker.Merge = &placement.Merging{Number: 5, With: giver.Shard}
-	giver.Merge = &placement.Merging{Number: 5, With: taker.Shard, Gives: true, Done: true}
-	merged := taker.Take(&giver)
+	target, source := placement.NewDescriptor(m.Shards[0]), placement.NewDescriptor(m.Shards[1])
+	target.Merge = &placement.Merging{Number: 5, With: source.Shard}
+	source.Merge = &placement.Merging{Number: 5, With: target.Shard, Gives: true, Done: true}
+	merged := target.Take(&source)
 	for at := range 12 {
 		e := memory.New()
 		b := e.NewBatch()
-		if err := errors.Join(Bootstrap(b, taker), Bootstrap(b, giver), b.Commit()); err != nil {
+		if err := errors.Join(Bootstrap(b, target), Bootstrap(b, source), b.Commit()); err != nil {
 			t.Fatal(err)
 		}
 		reads := 0
 		deletes := func() {
 			if reads++; reads == 1+at {
-				if err := DeleteMerged(e, giver.Shard); err != nil {
+				if err := DeleteMerged(e, source.Shard); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -7,9 +7,9 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
-// Giver gives the shard's keys to the shard before it, if the cluster's map plans that
+// MergeSource gives the shard's keys to the shard before it, if the cluster's map plans that
 // merge (merge.go).
-type Giver struct {
+type MergeSource struct {
 	noops
 	*group
 	queue     *queue
@@ -49,23 +49,23 @@ const (
 )
 
 // Plan sets the merge in the cluster's map, nil for none.
-func (v *Giver) Plan(p *placement.Merge) { v.planned = p }
+func (v *MergeSource) Plan(p *placement.Merge) { v.planned = p }
 
-func (v *Giver) pending() bool { return v.planned != nil || v.state.desc.IsFixed() }
+func (v *MergeSource) pending() bool { return v.planned != nil || v.state.desc.IsFixed() }
 
 // HasGivenUp reports whether the planned merge was aborted.
-func (v *Giver) HasGivenUp() bool {
+func (v *MergeSource) HasGivenUp() bool {
 	return v.planned != nil && v.planned.Number <= v.state.desc.MergesAfter &&
 		!v.state.desc.HasGiven()
 }
 
 // stepDown drops the leader's state.
-func (v *Giver) stepDown(*Output) {
+func (v *MergeSource) stepDown(*Output) {
 	v.role.pause, v.term = notPaused, givingTerm{}
 }
 
 // advance does the leader's next step.
-func (v *Giver) advance(now wire.Instant, out *Output) {
+func (v *MergeSource) advance(now wire.Instant, out *Output) {
 	if v.planned == nil || !v.role.serving || v.HasGivenUp() {
 		return
 	}
@@ -87,13 +87,13 @@ func (v *Giver) advance(now wire.Instant, out *Output) {
 
 // isCalledOff reports whether the map calls the merge off, or this leader has proposed to
 // abort it: a node of an earlier version drops the request from the map that it changes.
-func (v *Giver) isCalledOff() bool {
+func (v *MergeSource) isCalledOff() bool {
 	last := v.term.proposed
 	return v.planned.CalledOff || last.step == mergeGiveUp && last.number == v.planned.Number
 }
 
 // callOff aborts the merge, unless the entry that gives the keys is proposed already.
-func (v *Giver) callOff(now wire.Instant, out *Output) {
+func (v *MergeSource) callOff(now wire.Instant, out *Output) {
 	if v.role.pause == frozen {
 		return
 	}
@@ -107,7 +107,7 @@ func (v *Giver) callOff(now wire.Instant, out *Output) {
 // begin begins the merge in both shards, first in the other one. From then on both keep
 // their replicas. If this one's have changed in between, it aborts the merge: a replica of the
 // other shard might have none beside it, and wait for the keys for ever.
-func (v *Giver) begin(now wire.Instant, out *Output) {
+func (v *MergeSource) begin(now wire.Instant, out *Output) {
 	t := &v.term
 	switch {
 	case t.open && now > t.since+mergeMax, t.ready && t.epoch != v.state.desc.MemberEpoch:
@@ -126,7 +126,7 @@ func (v *Giver) begin(now wire.Instant, out *Output) {
 }
 
 // give admits no new transactions until none is pending, and then gives the keys.
-func (v *Giver) give(now wire.Instant, out *Output) {
+func (v *MergeSource) give(now wire.Instant, out *Output) {
 	t := &v.term
 	switch pause := v.role.pause; {
 	case pause == notPaused && now > t.since+mergeMax:
@@ -146,7 +146,7 @@ func (v *Giver) give(now wire.Instant, out *Output) {
 
 // isReady reports whether all replicas have the log up to the beginning of the merge.
 // Then they can get the rest of it from any other replica, without a snapshot.
-func (v *Giver) isReady() bool {
+func (v *MergeSource) isReady() bool {
 	for _, rep := range v.state.desc.Replicas {
 		if v.members.match(rep.ID) < v.state.desc.Merge.Index {
 			return false
@@ -157,7 +157,7 @@ func (v *Giver) isReady() bool {
 
 // isDrained reports whether no transaction is pending, and other shards have confirmed
 // the outcomes of all transactions that this one has decided.
-func (v *Giver) isDrained() bool {
+func (v *MergeSource) isDrained() bool {
 	for _, o := range v.clearings.decisions.unsettled() {
 		if o.unresolved {
 			return false
@@ -167,7 +167,7 @@ func (v *Giver) isDrained() bool {
 }
 
 // propose proposes an entry for the planned merge, unless it has just done so.
-func (v *Giver) propose(now wire.Instant, m mergeRecord) {
+func (v *MergeSource) propose(now wire.Instant, m mergeRecord) {
 	m.number = v.planned.Number
 	if v.term.proposed.isDue(now, &m) && v.proposeEntry(appendMerge(&m)) {
 		v.term.proposed = mergeProposal{m.step, m.number, now}
@@ -175,7 +175,7 @@ func (v *Giver) propose(now wire.Instant, m mergeRecord) {
 }
 
 // ask asks the other shard to do its step.
-func (v *Giver) ask(step wire.MergeStep, out *Output) {
+func (v *MergeSource) ask(step wire.MergeStep, out *Output) {
 	if v.term.asking {
 		return
 	}
@@ -186,7 +186,7 @@ func (v *Giver) ask(step wire.MergeStep, out *Output) {
 }
 
 // receiveAnswer handles the answer of the other shard.
-func (v *Giver) receiveAnswer(asked *wire.Merge, resp *wire.Response) {
+func (v *MergeSource) receiveAnswer(asked *wire.Merge, resp *wire.Response) {
 	if asked.Step == wire.MergeTaken {
 		return
 	}
@@ -199,7 +199,7 @@ func (v *Giver) receiveAnswer(asked *wire.Merge, resp *wire.Response) {
 
 // refuseGiven refuses all requests once the keys are given.
 func (r *Replica) refuseGiven(out *Output) {
-	r.giver.gave, out.FlushSoon = false, true
+	r.mergeSource.gave, out.FlushSoon = false, true
 	r.log.Info("has given its keys to another shard", "to", r.state.desc.Merge.With)
 	r.splits.refuseOthers(out)
 	for _, c := range r.components {
@@ -210,7 +210,7 @@ func (r *Replica) refuseGiven(out *Output) {
 
 // tick reports regularly that this node has the keys in the other shard, on stable
 // storage. Once all nodes have them, the shard is deleted.
-func (v *Giver) tick(now wire.Instant, out *Output) {
+func (v *MergeSource) tick(now wire.Instant, out *Output) {
 	d := &v.state.desc
 	if !d.HasGiven() || now < v.reported+reportPause {
 		return

@@ -4,16 +4,17 @@ import (
 	"errors"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Taker takes the keys of the next shard (merge.go).
-type Taker struct {
+// MergeTarget takes the keys of the next shard (merge.go).
+type MergeTarget struct {
 	noops
 	*group
 	revisions  *Revisions
@@ -36,19 +37,19 @@ type Taker struct {
 
 // Plan sets the number of the planned merge into this shard, 0 for none, and the map's
 // version.
-func (t *Taker) Plan(number, version uint64) { t.planned, t.version = number, version }
+func (t *MergeTarget) Plan(number, version uint64) { t.planned, t.version = number, version }
 
-func (t *Taker) pending() bool { return t.planned != 0 || t.hasWork() }
+func (t *MergeTarget) pending() bool { return t.planned != 0 || t.hasWork() }
 
-func (t *Taker) stepDown(*Output) { t.proposed, t.reported = mergeProposal{}, nil }
+func (t *MergeTarget) stepDown(*Output) { t.proposed, t.reported = mergeProposal{}, nil }
 
 // submit handles a request from the other shard, which repeats it until the answer is
 // an outcome.
-func (t *Taker) submit(now wire.Instant, from Origin, req *wire.Merge, out *Output) {
+func (t *MergeTarget) submit(now wire.Instant, from Origin, req *wire.Merge, out *Output) {
 	d := &t.state.desc
-	giver, err := placement.Descriptor{}, error(nil)
+	source, err := placement.Descriptor{}, error(nil)
 	if req.Step != wire.MergeTaken {
-		giver, err = placement.DecodeDescriptor(req.Descriptor)
+		source, err = placement.DecodeDescriptor(req.Descriptor)
 	}
 	begun := d.Merge != nil && d.Merge.Number == req.Number && !d.Merge.Gives
 	done := begun && d.Merge.Done
@@ -64,10 +65,10 @@ func (t *Taker) submit(now wire.Instant, from Origin, req *wire.Merge, out *Outp
 		}
 		done = true
 	case req.Step == wire.MergePrepare && begun:
-		done = d.SamePlaces(&giver)
+		done = d.SamePlaces(&source)
 	case begun && !done && t.planned == req.Number: // a late request may have begun an old merge
 		t.propose(now, mergeRecord{step: mergeTake, number: req.Number})
-	case !begun && t.members.isWhole(now) && d.SamePlaces(&giver) && !t.splits.cleaning.on:
+	case !begun && t.members.isWhole(now) && d.SamePlaces(&source) && !t.splits.cleaning.on:
 		t.propose(now, mergeRecord{
 			step: mergeBegin, number: req.Number, with: req.From, epoch: d.MemberEpoch,
 		})
@@ -79,7 +80,7 @@ func (t *Taker) submit(now wire.Instant, from Origin, req *wire.Merge, out *Outp
 	t.answer(from, &wire.Response{Outcome: &wire.Outcome{}}, out)
 }
 
-func (t *Taker) report(node kv.NodeID, inc kv.Incarnation) {
+func (t *MergeTarget) report(node kv.NodeID, inc kv.Incarnation) {
 	if t.reported == nil {
 		t.reported = map[kv.NodeID]kv.Incarnation{}
 	}
@@ -88,7 +89,7 @@ func (t *Taker) report(node kv.NodeID, inc kv.Incarnation) {
 
 // IsEverywhere reports whether this leader knows that all replicas have the taken keys:
 // they have reported so, or were added later.
-func (t *Taker) IsEverywhere() bool {
+func (t *MergeTarget) IsEverywhere() bool {
 	d := &t.state.desc
 	return t.role.serving && d.HasTaken() &&
 		!slices.ContainsFunc(d.Replicas, func(r placement.Replica) bool {
@@ -98,7 +99,7 @@ func (t *Taker) IsEverywhere() bool {
 }
 
 // propose proposes an entry, unless it has just done so.
-func (t *Taker) propose(now wire.Instant, m mergeRecord) {
+func (t *MergeTarget) propose(now wire.Instant, m mergeRecord) {
 	if t.proposed.isDue(now, &m) && t.proposeEntry(appendMerge(&m)) {
 		t.proposed = mergeProposal{m.step, m.number, now}
 	}
@@ -106,7 +107,7 @@ func (t *Taker) propose(now wire.Instant, m mergeRecord) {
 
 // advance ends an aborted merge, so that replicas can change again. The map drops the
 // merge once the abort is certain; a map from before the merge does not count.
-func (t *Taker) advance(now wire.Instant) {
+func (t *MergeTarget) advance(now wire.Instant) {
 	m := t.state.desc.Merge
 	if m != nil && !m.Gives && !m.Done && t.role.serving && t.version >= m.Number &&
 		t.planned != m.Number {
@@ -117,7 +118,7 @@ func (t *Taker) advance(now wire.Instant) {
 // waitsFor reports whether an entry can't be applied yet: it takes keys that the other
 // shard's replica on this node has not given yet, or this replica must first delete old
 // data of these keys from before a split.
-func (t *Taker) waitsFor(e *raftpb.Entry) (bool, error) {
+func (t *MergeTarget) waitsFor(e *raftpb.Entry) (bool, error) {
 	if e.GetType() != raftpb.EntryNormal || len(e.GetData()) == 0 || e.GetData()[0] != kindMerge {
 		return false, nil
 	}
@@ -126,31 +127,31 @@ func (t *Taker) waitsFor(e *raftpb.Entry) (bool, error) {
 	if err != nil || m.step != mergeTake || !m.isUnderWay(d) || d.Merge.Gives {
 		return false, err
 	}
-	giver, err := loadState(t.cfg.Engine, d.Merge.With)
+	source, err := loadState(t.cfg.Engine, d.Merge.With)
 	if errors.Is(err, ErrNoState) {
 		return true, nil
 	}
-	given := giver.desc.HasGiven() && giver.desc.Merge.Number == m.number
+	given := source.desc.HasGiven() && source.desc.Merge.Number == m.number
 	return !given || t.splits.cleaning.on, err
 }
 
-// take adds the giver's state to this shard's.
-func (t *Taker) take(b engine.Batch, e *raftpb.Entry) error {
-	giver, err := loadState(t.cfg.Engine, t.state.desc.Merge.With)
+// take adds the source's state to this shard's.
+func (t *MergeTarget) take(b engine.Batch, e *raftpb.Entry) error {
+	source, err := loadState(t.cfg.Engine, t.state.desc.Merge.With)
 	if err != nil {
 		return err
 	}
-	t.state.applied.Revision = max(t.state.applied.Revision, giver.applied.Revision)
-	if giver.compacted > t.state.compacted {
-		t.state.compacted = giver.compacted
+	t.state.applied.Revision = max(t.state.applied.Revision, source.applied.Revision)
+	if source.compacted > t.state.compacted {
+		t.state.compacted = source.compacted
 		err := putApplied(b, t.cfg.Shard, keyspace.KindCompacted, keyspace.Applied{
-			Index: e.GetIndex(), Term: e.GetTerm(), Revision: giver.compacted,
+			Index: e.GetIndex(), Term: e.GetTerm(), Revision: source.compacted,
 		})
 		if err != nil {
 			return err
 		}
 	}
-	t.state.desc = t.state.desc.Take(&giver.desc)
+	t.state.desc = t.state.desc.Take(&source.desc)
 	t.revisions.chooseSource()
 	t.takeCounts()
 	t.took, t.reported = true, nil
@@ -159,7 +160,7 @@ func (t *Taker) take(b engine.Batch, e *raftpb.Entry) error {
 }
 
 // committed adjusts the replica's memory to the larger range.
-func (t *Taker) committed(_ wire.Instant, out *Output) {
+func (t *MergeTarget) committed(_ wire.Instant, out *Output) {
 	if !t.took {
 		return
 	}

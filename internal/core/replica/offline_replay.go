@@ -165,9 +165,9 @@ func (p *replay) run() ([]Replayed, error) {
 	return p.finish()
 }
 
-// errNoGiver ends the replay of a log before a merge whose giver lacks its last entries here. The
+// errNoSource ends the replay of a log before a merge whose source lacks its last entries here. The
 // later writes would follow versions that are missing.
-var errNoGiver = errors.New("the keys to take are not here")
+var errNoSource = errors.New("the keys to take are not here")
 
 func (p *replay) replayShard(g *raftlog.Group, st state) error {
 	r, err := p.open(p.engine, g, st.desc.Shard)
@@ -188,7 +188,7 @@ func (p *replay) replayShard(g *raftlog.Group, st state) error {
 		for r.waitsFor(e) && r.splits.work(&out) {
 		}
 		if found.Partial = r.waitsFor(e); found.Partial {
-			return errNoGiver
+			return errNoSource
 		}
 		r.applyOne(e, &out)
 		r.putApplied(true, &out)
@@ -200,7 +200,7 @@ func (p *replay) replayShard(g *raftlog.Group, st state) error {
 		children = append(children, out.Births...)
 		return nil
 	})
-	if err != nil && !errors.Is(err, errNoGiver) {
+	if err != nil && !errors.Is(err, errNoSource) {
 		return err
 	}
 	found.Last = r.state.position()
@@ -219,7 +219,7 @@ func changesDescriptor(e *raftpb.Entry) bool {
 }
 
 func (r *Replica) finishTaking() {
-	for r.taker.work() {
+	for r.mergeTarget.work() {
 	}
 }
 

@@ -3,10 +3,11 @@ package replica
 import (
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/core/wire"
-	"github.com/miruvor/miruvor/internal/kv"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // Ready moves Raft's output into out, and reports whether there was any. If so, the
@@ -19,8 +20,8 @@ func (r *Replica) Ready(now wire.Instant, out *Output) bool {
 	r.followerReads.readClosed(now, out)
 	r.leaseIndex.proposeChanges(out)
 	r.splits.advance(now, out)
-	r.giver.advance(now, out)
-	r.taker.advance(now)
+	r.mergeSource.advance(now, out)
+	r.mergeTarget.advance(now)
 	r.outbox.answerFalseAck(now, out)
 	if r.apply(out) {
 		r.saveChange(out)
@@ -79,7 +80,7 @@ func (r *Replica) Committed(now wire.Instant, out *Output) {
 	for _, c := range r.components {
 		c.committed(now, out)
 	}
-	if r.giver.gave {
+	if r.mergeSource.gave {
 		r.refuseGiven(out)
 	}
 }

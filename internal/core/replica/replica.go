@@ -50,11 +50,11 @@ type watching struct {
 // membership has the components for changes of the group and its keys, and for lagging
 // replicas.
 type membership struct {
-	members   *Members
-	snapshots *Snapshots
-	splits    *Splits
-	giver     *Giver
-	taker     *Taker
+	members     *Members
+	snapshots   *Snapshots
+	splits      *Splits
+	mergeSource *MergeSource
+	mergeTarget *MergeTarget
 }
 
 // systemState has the components that only the system shard uses.
@@ -340,7 +340,7 @@ func (r *Replica) Status() kv.ShardStatus {
 	if st.Leader = r.Leader(); !r.role.leader {
 		return st
 	}
-	if p := r.giver.planned; p != nil {
+	if p := r.mergeSource.planned; p != nil {
 		st.MergesInto = p.Into
 	}
 	st.Changing = !r.members.ChangeSettled()

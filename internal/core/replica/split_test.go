@@ -5,12 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // newWaiting creates a cluster whose leader, node 1, has committed the last entry of a
@@ -177,7 +178,7 @@ func TestSnapshotHastensMerge(t *testing.T) {
 	c := newCluster(t, 3, DefaultBounds(), ReadLease)
 	defer c.close()
 	r := c.node(1).replica
-	r.taker.setMoving(true)
+	r.mergeTarget.setMoving(true)
 	before := r.isCopyAwaited()
 	r.snapshots.send(r.state.desc.Replicas[1], &raftpb.Message{}, &Output{})
 	if after := r.isCopyAwaited(); before || !after {

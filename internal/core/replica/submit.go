@@ -27,7 +27,7 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 	case req.CheckTxn != nil:
 		r.recovery.submit(now, from, req.CheckTxn, out)
 	case req.Merge != nil:
-		r.taker.submit(now, from, req.Merge, out)
+		r.mergeTarget.submit(now, from, req.Merge, out)
 	case r.isFull(req) && !r.prepares.isKnown(req.Prepare):
 		r.fail(from, kv.ErrTooManyRequests, out)
 	case req.Close != nil:
@@ -70,17 +70,17 @@ func (r *Replica) isFull(req *wire.Request) bool {
 // CopyHistory copies or deletes some entries of the history and the lease index, for a
 // split or a merge. It reports whether there was anything to do.
 func (r *Replica) CopyHistory(out *Output) bool {
-	return r.taker.work() || r.splits.work(out)
+	return r.mergeTarget.work() || r.splits.work(out)
 }
 
 // HasHistoryToCopy reports whether CopyHistory has something to do.
-func (r *Replica) HasHistoryToCopy() bool { return r.taker.hasWork() || r.splits.hasWork() }
+func (r *Replica) HasHistoryToCopy() bool { return r.mergeTarget.hasWork() || r.splits.hasWork() }
 
 // Written returns how many versions the replica has applied since it was opened.
 func (r *Replica) Written() int64 { return r.written }
 
 // MovesHistory reports whether CopyHistory works for a merge.
-func (r *Replica) MovesHistory() bool { return r.taker.hasWork() }
+func (r *Replica) MovesHistory() bool { return r.mergeTarget.hasWork() }
 
 // isCopyAwaited reports whether a committed entry, a lease or a snapshot waits for CopyHistory.
 func (r *Replica) isCopyAwaited() bool {

@@ -4,11 +4,12 @@ import (
 	"errors"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // outcome is the outcome of a transaction whose primary shard this is.
@@ -79,7 +80,7 @@ func (d *decisions) outcomeOf(id wire.TxnID) *outcome {
 	return new(newOutcome(rec))
 }
 
-// decodeGiven decodes an outcome of the giver of a merge. Its parts are all applied.
+// decodeGiven decodes an outcome of the source of a merge. Its parts are all applied.
 func decodeGiven(value []byte) (*decideRecord, error) {
 	rec, err := decodeDecide(value)
 	if err == nil && rec.commit {
@@ -88,11 +89,11 @@ func decodeGiven(value []byte) (*decideRecord, error) {
 	return rec, err
 }
 
-// move moves up to count outcomes from the giver of a merge, from a position on. It returns the
+// move moves up to count outcomes from the source of a merge, from a position on. It returns the
 // next position, nil after the last.
 func (d *decisions) move(b engine.Batch, from []byte, count int) (next []byte, err error) {
-	giver := d.of(d.reshaping.recordsIn)
-	return giver.someRecords(keyspace.KindOutcome, from, count, func(_, value []byte) error {
+	source := d.of(d.reshaping.recordsIn)
+	return source.someRecords(keyspace.KindOutcome, from, count, func(_, value []byte) error {
 		rec, err := decodeGiven(value)
 		if err != nil {
 			return err
@@ -100,7 +101,7 @@ func (d *decisions) move(b engine.Batch, from []byte, count int) (next []byte, e
 		d.add(rec)
 		return errors.Join(
 			b.Set(txnKey(d.cfg.Shard, keyspace.KindOutcome, rec.txn), appendDecide(nil, rec)),
-			giver.deleteRecord(b, keyspace.KindOutcome, rec.txn))
+			source.deleteRecord(b, keyspace.KindOutcome, rec.txn))
 	})
 }
 
@@ -117,8 +118,8 @@ func (d *decisions) applyForget(b engine.Batch, _ *raftpb.Entry, body []byte) er
 			delete(d.outcomes, id)
 		}
 		err := d.deleteRecord(b, keyspace.KindOutcome, id)
-		if giver := d.reshaping.recordsIn; giver != 0 && err == nil {
-			err = b.Delete(txnKey(giver, keyspace.KindOutcome, id))
+		if source := d.reshaping.recordsIn; source != 0 && err == nil {
+			err = b.Delete(txnKey(source, keyspace.KindOutcome, id))
 		}
 		if err != nil {
 			return err

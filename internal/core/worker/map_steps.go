@@ -104,7 +104,7 @@ func merging(m *placement.Map) []kv.ShardID {
 // nextMergeStep returns the map after the last step of a leader's merge, if the map
 // lacks that step.
 func nextMergeStep(m *placement.Map, r *replica.Replica) (next placement.Map, ok bool) {
-	if r.Giver().HasGivenUp() {
+	if r.MergeSource().HasGivenUp() {
 		return m.RetryMerge(r.Shard()), true
 	}
 	d := r.Descriptor()
@@ -115,7 +115,7 @@ func nextMergeStep(m *placement.Map, r *replica.Replica) (next placement.Map, ok
 		return m.FinishMerge(s.ID), true
 	}
 	g := m.MergedShard(d.Merge.With)
-	if g != nil && g.Open && r.Taker().IsEverywhere() {
+	if g != nil && g.Open && r.MergeTarget().IsEverywhere() {
 		return m.CloseMerge(g.ID), true
 	}
 	return next, false

@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"fmt"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // roundsMax bounds the rounds of a pass, passBytesMax the bytes it applies. Heartbeats
@@ -112,11 +113,11 @@ func (w *Worker) commitReady(now wire.Instant) (bytes int, busy bool) {
 	return bytes, len(moved) > 0
 }
 
-// passCounts passes on the counts of shards that have given their keys. A taker here gets them at
+// passCounts passes on the counts of shards that have given their keys. A target here gets them at
 // once, since it may take the keys in the next round.
 func (w *Worker) passCounts() {
 	for _, given := range w.out.Given {
-		if w.cfg.Slot.has(given.Taker) {
+		if w.cfg.Slot.has(given.Target) {
 			w.OfferCounts(given)
 		} else {
 			w.effects.Given = append(w.effects.Given, given)

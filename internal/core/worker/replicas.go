@@ -211,13 +211,13 @@ func (rs *Replicas) place(r *replica.Replica) {
 	m := rs.rpc.Map()
 	s := rs.rpc.Shard(r.Shard())
 	if s == nil {
-		r.Giver().Plan(nil)
+		r.MergeSource().Plan(nil)
 		return
 	}
 	r.Members().SetNodes(m.NodesOf(s), m.StandbysOf(s), m.Version())
 	r.Splits().Plan(s.Split, s.Splits)
-	r.Giver().Plan(s.Merge)
-	r.Taker().Plan(m.MergeInto(s), m.Version())
+	r.MergeSource().Plan(s.Merge)
+	r.MergeTarget().Plan(m.MergeInto(s), m.Version())
 }
 
 // PauseWrites pauses or resumes the writes of the leaders here: see

@@ -89,7 +89,7 @@ func (s *Snapshots) Offer(now wire.Instant, h *wire.SnapshotHeader) error {
 			return fmt.Errorf("%w: the snapshot of shard %v is not needed", kv.ErrInvalid, h.Shard)
 		}
 		if !r.IsEmpty() {
-			return s.awaitsGiver(&desc)
+			return s.awaitsSource(&desc)
 		}
 	}
 	if wait, err := s.awaitsSplit(now, h.Shard); wait || err != nil {
@@ -251,15 +251,15 @@ func (s *Snapshots) awaitsSplit(now wire.Instant, shard kv.ShardID) (bool, error
 	return false, nil
 }
 
-// awaitsGiver returns an error if a snapshot has the keys of a merged shard whose
+// awaitsSource returns an error if a snapshot has the keys of a merged shard whose
 // replica here has not given them yet.
-func (s *Snapshots) awaitsGiver(desc *placement.Descriptor) error {
+func (s *Snapshots) awaitsSource(desc *placement.Descriptor) error {
 	if !desc.HasTaken() {
 		return nil
 	}
 	other, err := replica.Overlapping(s.cfg.Engine, desc)
 	if other == 0 && err == nil {
-		other, err = replica.AwaitedGiver(s.cfg.Engine, desc)
+		other, err = replica.AwaitedSource(s.cfg.Engine, desc)
 	}
 	if other == 0 || err != nil {
 		return err

@@ -294,7 +294,7 @@ func (w *Worker) Adopt(now wire.Instant, birth replica.Birth) error {
 
 // OfferCounts gives a shard here the counts of the keys that it is about to take.
 func (w *Worker) OfferCounts(given replica.GivenCounts) {
-	if r, ok := w.replicas.byShard[given.Taker]; ok {
+	if r, ok := w.replicas.byShard[given.Target]; ok {
 		r.OfferCounts(given)
 	}
 }
