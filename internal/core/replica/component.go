@@ -48,22 +48,16 @@ func newReplica(cfg Config, id kv.ReplicaID, st state) *Replica {
 	r := &Replica{
 		group: g,
 		queue: new(queue), proposals: new(proposals), revisions: new(Revisions),
-		reading: reading{reads: new(reads), followerReads: new(followerReads)},
-		transactions: transactions{
-			locks: new(locks), prepares: new(prepares), decisions: new(decisions),
-			recovery: new(recovery), clearings: new(clearings),
-		},
-		watching:   watching{closing: new(Closing), feed: new(eventFeed)},
+		reads: new(reads), followerReads: new(followerReads),
+		locks: new(locks), prepares: new(prepares), decisions: new(decisions),
+		recovery: new(recovery), clearings: new(clearings),
+		closing: new(Closing), feed: new(eventFeed),
 		leaseIndex: new(leaseIndex),
 		outbox:     new(outbox), compaction: new(Compaction), idling: new(Idling),
-		membership: membership{
-			members: &Members{group: g}, snapshots: new(Snapshots), splits: new(Splits),
-			mergeSource: new(MergeSource), mergeTarget: new(MergeTarget),
-		},
-		systemState: systemState{
-			oracleMark: &OracleMark{group: g}, leaseRecords: &LeaseRecords{group: g},
-			alarms: new(Alarms), records: new(records), clusterMap: new(ClusterMap),
-		},
+		members: &Members{group: g}, snapshots: new(Snapshots), splits: new(Splits),
+		mergeSource: new(MergeSource), mergeTarget: new(MergeTarget),
+		oracleMark: &OracleMark{group: g}, leaseRecords: &LeaseRecords{group: g},
+		alarms: new(Alarms), records: new(records), clusterMap: new(ClusterMap),
 	}
 	r.connect()
 	r.components = r.inOrder()
@@ -111,7 +105,9 @@ func (r *Replica) connect() {
 		group: g, queue: r.queue, proposals: r.proposals, revisions: r.revisions, reads: r.reads,
 		locks: r.locks, feed: r.feed, followerReads: r.followerReads,
 	}
-	*r.feed = eventFeed{group: g, closing: r.closing, mergeTarget: r.mergeTarget, members: r.members}
+	*r.feed = eventFeed{
+		group: g, closing: r.closing, mergeTarget: r.mergeTarget, members: r.members,
+	}
 	*r.leaseIndex = leaseIndex{
 		group: g, queue: r.queue, locks: r.locks, reads: r.reads, states: leaseStates{group: g},
 	}
@@ -126,7 +122,9 @@ func (r *Replica) connect() {
 		group: g, queue: r.queue, revisions: r.revisions, reads: r.reads, locks: r.locks,
 		clearings: r.clearings, feed: r.feed, leases: r.leaseIndex,
 	}
-	*r.mergeSource = MergeSource{group: g, queue: r.queue, clearings: r.clearings, members: r.members}
+	*r.mergeSource = MergeSource{
+		group: g, queue: r.queue, clearings: r.clearings, members: r.members,
+	}
 	*r.mergeTarget = MergeTarget{
 		group: g, revisions: r.revisions, decisions: r.decisions, leases: r.leaseIndex,
 		feed: r.feed, compaction: r.compaction, splits: r.splits, members: r.members,

@@ -113,7 +113,8 @@ type GivenCounts struct {
 // giveCounts passes on the counts of a shard that has given its keys.
 func (g *group) giveCounts(out *Output) {
 	if m := g.state.desc.Merge; g.counts != nil {
-		out.Given = append(out.Given, GivenCounts{Target: m.With, merge: m.Number, counts: g.counts})
+		given := GivenCounts{Target: m.With, merge: m.Number, counts: g.counts}
+		out.Given = append(out.Given, given)
 		g.counts = nil
 	}
 }

@@ -206,7 +206,7 @@ func AwaitedSource(e engine.Engine, target *placement.Descriptor) (kv.ShardID, e
 	return source, err
 }
 
-// IsMovingTo reports whether a replica of target in an engine still moves the entries of source. One
+// IsMovingTo reports whether a replica of target in an engine still moves source's entries. One
 // that its shard has removed may do so after all others are done, and serve watches meanwhile.
 func IsMovingTo(e engine.Reader, source, target kv.ShardID) (bool, error) {
 	state, err := e.Get(takenKey(source))

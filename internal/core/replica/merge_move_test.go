@@ -21,7 +21,8 @@ func startTarget(t *testing.T, e engine.Engine) *MergeTarget {
 		group: g, decisions: &decisions{group: g}, leases: &leaseIndex{group: g},
 		splits: &Splits{group: g},
 	}
-	if err := errors.Join(target.load(), target.decisions.load(), target.leases.load()); err != nil {
+	err := errors.Join(target.load(), target.decisions.load(), target.leases.load())
+	if err != nil {
 		t.Fatal(err)
 	}
 	return target

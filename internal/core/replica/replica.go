@@ -14,65 +14,49 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
-// Replica is one copy of a shard. See the package documentation.
+// Replica is one node's replica of a shard. See the package documentation.
 type Replica struct {
 	*group
 	components []component
 	// appliers apply the entries of each kind.
-	appliers  []applier
-	outbox    *outbox
+	appliers []applier
+	outbox   *outbox
+
+	// Transactions within the shard.
 	queue     *queue
 	proposals *proposals
 	revisions *Revisions
-	reading
-	transactions
-	watching
-	leaseIndex *leaseIndex
-	compaction *Compaction
-	idling     *Idling
-	membership
-	systemState
-}
 
-// reading has the components that answer reads: reads on the leader, followerReads on
-// the others.
-type reading struct {
-	reads         *reads
-	followerReads *followerReads
-}
-
-// watching has the components that watches need.
-type watching struct {
-	closing *Closing
-	feed    *eventFeed
-}
-
-// membership has the components for changes of the group and its keys, and for lagging
-// replicas.
-type membership struct {
-	members     *Members
-	snapshots   *Snapshots
-	splits      *Splits
-	mergeSource *MergeSource
-	mergeTarget *MergeTarget
-}
-
-// systemState has the components that only the system shard uses.
-type systemState struct {
-	oracleMark   *OracleMark
-	leaseRecords *LeaseRecords
-	alarms       *Alarms
-	records      *records
-	clusterMap   *ClusterMap
-}
-
-// transactions has the components for transactions over several shards.
-type transactions struct {
+	// Transactions over several shards.
 	locks     *locks
 	prepares  *prepares
 	decisions *decisions
 	recovery  *recovery
 	clearings *clearings
+
+	// Reads and watches.
+	reads         *reads
+	followerReads *followerReads
+	closing       *Closing
+	feed          *eventFeed
+
+	leaseIndex *leaseIndex
+	compaction *Compaction
+	idling     *Idling
+
+	// Changes of the group's members and of its range.
+	members     *Members
+	snapshots   *Snapshots
+	splits      *Splits
+	mergeSource *MergeSource
+	mergeTarget *MergeTarget
+
+	// Only the system shard uses these.
+	oracleMark   *OracleMark
+	leaseRecords *LeaseRecords
+	alarms       *Alarms
+	records      *records
+	clusterMap   *ClusterMap
 }
 
 // role is this replica's role in its Raft group.
