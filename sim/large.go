@@ -40,8 +40,8 @@ func (cfg *Config) mayEnlarge() {
 func withRoomFor(valueBytes int, b replica.Bounds) replica.Bounds {
 	b.InFlightBytesMax += valueBytes / 2
 	b.EventBytesMax += valueBytes
-	b.Recent.BytesMax += 2 * valueBytes
-	b.Recent.ListedBytesMax += 2 * valueBytes
+	b.Cache.BytesMax += 2 * valueBytes
+	b.Cache.RangeBytesMax += 2 * valueBytes
 	b.EffectBytesMax += 10 * valueBytes
 	b.QueueBytesMax += 20 * valueBytes
 	b.AnswerBytesMax += 100 * valueBytes

@@ -79,12 +79,12 @@ var mutations = []mutation{
 		"w.Create, w.Version, w.PrevLease = prev.Create, prev.Count, prev.Lease",
 	},
 	{
-		"long-values-remembered-empty", "internal/core/mvcc/recent.go",
+		"long-values-remembered-empty", "internal/core/mvcc/pointcache.go",
 		"v.Value, v.bare = nil, true", "v.Value = nil",
 	},
 	{
-		"past-read-ahead-as-newest", "internal/core/mvcc/upcoming.go",
-		"if recent.wants(at) {", "if recent != nil {",
+		"past-read-ahead-as-newest", "internal/core/mvcc/prefetch.go",
+		"if derived.wants(at) {", "if derived != nil {",
 	},
 	{
 		"limit-forgets-more", "internal/core/mvcc/page.go",
@@ -178,7 +178,7 @@ var mutations = []mutation{
 	},
 	{
 		"memory-outlives-state", "internal/core/replica/snapshot.go",
-		"	r.recent.Clear(st.applied.Revision)\n", "",
+		"	r.derived.Clear(st.applied.Revision)\n", "",
 	},
 	{
 		"held-for-ever", "internal/core/replica/submit.go",

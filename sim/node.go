@@ -269,9 +269,9 @@ func (s Sizes) bounds() replica.Bounds {
 		Turn:           replica.TurnBounds{BytesMax: 100 * s.Part, KeysMax: 10 * s.Part},
 		LogKeepEntries: s.Tail, LogKeepBytes: 1 << 20, EventBytesMax: 2 << 10,
 		Leases: replica.LeaseBounds{StatesMax: 2, KeysMax: 10_000},
-		Recent: mvcc.RecentBounds{
-			BytesMax: 6 << 10, ListedBytesMax: 6 << 10, DescendingOldMin: 1,
-			ValueBytesMax: cmp.Or(s.Value, replica.DefaultBounds().Recent.ValueBytesMax),
+		Cache: mvcc.CacheBounds{
+			BytesMax: 6 << 10, RangeBytesMax: 6 << 10, DescendingOldMin: 1,
+			ValueBytesMax: cmp.Or(s.Value, replica.DefaultBounds().Cache.ValueBytesMax),
 		},
 		Counts: rangestat.Bounds{BlockKeys: 1, ChangesMax: 20 * s.Part, GapKeys: 1},
 	}

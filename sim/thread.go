@@ -84,24 +84,24 @@ func (t *thread) take(now wire.Instant, in *input) {
 	case in.unreachable != 0:
 		t.worker.Unreachable(now, in.unreachable)
 	default:
-		t.readAhead(func(u *mvcc.Upcoming) { t.worker.AddUpcoming(&in.message, u) })
+		t.readAhead(func(u *mvcc.PrefetchSet) { t.worker.AddPrefetch(&in.message, u) })
 		t.worker.Receive(now, in.from, in.message)
 	}
 }
 
 // submit hands a client's request to the worker.
 func (t *thread) submit(now wire.Instant, req worker.Request) {
-	t.readAhead(func(u *mvcc.Upcoming) { t.worker.AddUpcomingCall(&req, u) })
+	t.readAhead(func(u *mvcc.PrefetchSet) { t.worker.AddPrefetchCall(&req, u) })
 	t.worker.Submit(now, req)
 }
 
 // readAhead reads and caches the versions that list adds, in a quarter of the seeds. A node
 // does so while its disk is slow.
-func (t *thread) readAhead(list func(*mvcc.Upcoming)) {
+func (t *thread) readAhead(list func(*mvcc.PrefetchSet)) {
 	if t.node.c.cfg.Seed%4 != 0 {
 		return
 	}
-	u := mvcc.Upcoming{ValueBytes: 1}
+	u := mvcc.PrefetchSet{ValueBytes: 1}
 	list(&u)
 	for i := range u.Seeks {
 		u.Read(t.node.engine, i)

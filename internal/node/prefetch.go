@@ -93,11 +93,11 @@ func (p *prefetcher) count(r timedRead) {
 
 // fetch reads the versions that list adds, if reads are slow. It leaves out the last ones if
 // the others have taken much time or memory.
-func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
+func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.PrefetchSet)) {
 	if !p.slow.Load() {
 		return
 	}
-	u := mvcc.Upcoming{ValueBytes: int(p.meanBytes.Load())}
+	u := mvcc.PrefetchSet{ValueBytes: int(p.meanBytes.Load())}
 	list(&u)
 	if p.noteNeed(&u); len(u.Seeks) < 2 {
 		return
@@ -110,7 +110,7 @@ func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
 		readers.Go(func() {
 			for {
 				i, began := int(taken.Add(1)-1), time.Now()
-				if i >= len(u.Seeks) || size.Load() >= mvcc.UpcomingBytesMax || began.After(end) {
+				if i >= len(u.Seeks) || size.Load() >= mvcc.PrefetchBytesMax || began.After(end) {
 					return
 				}
 				read := u.Read(r, i)
@@ -126,7 +126,7 @@ func (p *prefetcher) fetch(r engine.Reader, list func(*mvcc.Upcoming)) {
 }
 
 // noteNeed ends prefetching once requests need nothing from the disk any more.
-func (p *prefetcher) noteNeed(u *mvcc.Upcoming) {
+func (p *prefetcher) noteNeed(u *mvcc.PrefetchSet) {
 	if len(u.Seeks) > 0 {
 		p.passed = 0
 	} else if p.passed += u.Passed(); p.passed >= passedToEnd {
@@ -204,7 +204,7 @@ func (p *prefetcher) iterate(r engine.Reader, span keyspace.Span) (engine.Iterat
 func (it *prefetchingIterator) Value() []byte {
 	a, long := &it.ahead, it.ValueBytes() >= engine.ApartBytes
 	if long && a.Start != nil && bytes.Compare(it.Key(), a.Start) >= 0 {
-		it.prefetcher.fetch(it.reader, func(u *mvcc.Upcoming) {
+		it.prefetcher.fetch(it.reader, func(u *mvcc.PrefetchSet) {
 			a.Start = u.AddSpan(it.reader, keyspace.Span{Start: it.Key(), End: a.End})
 		})
 	}

@@ -184,11 +184,11 @@ func (hugeValues) SeekPrefix(_, seek []byte) (key, value []byte, err error) {
 // time is up.
 func TestPrefetchingIsBounded(t *testing.T) {
 	for timeMax, most := range map[time.Duration]int64{
-		patience: mvcc.UpcomingBytesMax>>20 + prefetchesAtOnce, -1: 0,
+		patience: mvcc.PrefetchBytesMax>>20 + prefetchesAtOnce, -1: 0,
 	} {
 		p := prefetcher{total: new(atomic.Int64), timeMax: timeMax}
 		p.slow.Store(true)
-		p.fetch(hugeValues{}, func(u *mvcc.Upcoming) {
+		p.fetch(hugeValues{}, func(u *mvcc.PrefetchSet) {
 			for i := range 1000 {
 				u.Seeks = append(u.Seeks, keyspace.VersionKey(nil, farKey(i), 2))
 			}
@@ -216,11 +216,11 @@ func TestCachedReadsDoNotEndPrefetching(t *testing.T) {
 
 // TestPrefetchingEndsWhenAllIsCached: the engine is not read then, so no read can be quick.
 func TestPrefetchingEndsWhenAllIsCached(t *testing.T) {
-	recent := mvcc.NewRecent(replica.DefaultBounds().Recent, 1)
+	recent := mvcc.NewPointCache(replica.DefaultBounds().Cache, 1)
 	p := prefetcher{total: new(atomic.Int64), timeMax: patience}
 	p.slow.Store(true)
 	get := func(keys ...int) {
-		p.fetch(noValues{}, func(u *mvcc.Upcoming) {
+		p.fetch(noValues{}, func(u *mvcc.PrefetchSet) {
 			for _, i := range keys {
 				u.AddRange(noValues{}, recent, &kv.RangeRequest{Range: kv.PointRange(farKey(i))})
 			}

@@ -68,7 +68,7 @@ func (t *thread) run() {
 		if events, ok = t.inbox.take(events, !more); !ok {
 			break
 		}
-		t.prefetcher.fetch(t.node.engine, func(u *mvcc.Upcoming) { t.addUpcoming(events, u) })
+		t.prefetcher.fetch(t.node.engine, func(u *mvcc.PrefetchSet) { t.addPrefetch(events, u) })
 		now := t.node.cfg.hooks.clock()
 		t.clock.set(now)
 		t.updateBackpressure()
@@ -83,15 +83,15 @@ func (t *thread) run() {
 	t.refuseAll()
 }
 
-// addUpcoming adds the versions that the worker will read for events.
-func (t *thread) addUpcoming(events []event, u *mvcc.Upcoming) {
+// addPrefetch adds the versions that the worker will read for events.
+func (t *thread) addPrefetch(events []event, u *mvcc.PrefetchSet) {
 	for i := range events {
 		e := &events[i]
 		if e.request != nil {
-			t.worker.AddUpcomingCall(e.request, u)
+			t.worker.AddPrefetchCall(e.request, u)
 		}
 		for j := range e.messages {
-			t.worker.AddUpcoming(&e.messages[j], u)
+			t.worker.AddPrefetch(&e.messages[j], u)
 		}
 	}
 }

@@ -145,7 +145,7 @@ func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config 
 	bounds := n.cfg.hooks.bounds
 	bounds.LogKeepBytes = min(bounds.LogKeepBytes, n.dir.partBytes())
 	cached := recentBytes(n.cfg.MemoryBytes)
-	bounds.Recent.BytesMax, bounds.Recent.ListedBytesMax = cached, cached
+	bounds.Cache.BytesMax, bounds.Cache.RangeBytesMax = cached, cached
 	return worker.Config{
 		Slot: worker.Slot{Index: index, Count: count}, Node: n.self.ID,
 		Incarnation: id.ReplicaIncarnation(), Engine: n.engine, Commit: n.measured.commit,

@@ -10,13 +10,13 @@ import (
 
 // Apply adds a transaction's writes to a batch: each key's version, its history entry,
 // and changes of the lease index. It refuses writes with impossible revisions with
-// kv.ErrCorrupt; the batch must then not be committed. It updates recent, which may be
+// kv.ErrCorrupt; the batch must then not be committed. It updates derived, which may be
 // nil.
 func Apply(
-	b engine.Batch, recent *Recent, shard kv.ShardID, rev kv.Revision, writes []Write,
+	b engine.Batch, derived *PointCache, shard kv.ShardID, rev kv.Revision, writes []Write,
 ) error {
 	part := Part{Writes: writes}
-	if err := ApplyVersions(b, recent, shard, rev, part); err != nil {
+	if err := ApplyVersions(b, derived, shard, rev, part); err != nil {
 		return err
 	}
 	return IndexPart(b, shard, rev, part, kv.Range{})
@@ -25,7 +25,7 @@ func Apply(
 // ApplyVersions is Apply for a shard's part of a transaction, without the history and the lease
 // index: IndexPart must add them to the same batch.
 func ApplyVersions(
-	b engine.Batch, recent *Recent, shard kv.ShardID, rev kv.Revision, part Part,
+	b engine.Batch, derived *PointCache, shard kv.ShardID, rev kv.Revision, part Part,
 ) error {
 	if err := part.Check(rev); err != nil {
 		return fmt.Errorf("shard %v: %w", shard, err)
@@ -40,7 +40,7 @@ func ApplyVersions(
 			return err
 		}
 	}
-	recent.applied(rev, part.Writes)
+	derived.applied(rev, part.Writes)
 	return nil
 }
 

@@ -318,7 +318,7 @@ func (c *engineCursor) take(prefix []byte, rev kv.Revision) error {
 		return err
 	}
 	if c.layers.lazy && c.iter.ValueBytes() > longValueBytes {
-		if v, known := c.layers.recent.peek(key, rev); known {
+		if v, known := c.layers.derived.peek(key, rev); known {
 			c.prefix, c.current = append(c.prefix[:0], prefix...), v
 			return nil
 		}

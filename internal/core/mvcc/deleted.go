@@ -60,10 +60,10 @@ func (p *page) noteGap(l *layers, read kv.Range) {
 	}
 	at := l.at
 	if at == newest {
-		if !l.recent.wants(at) || len(l.cleared) > 0 {
+		if !l.derived.wants(at) || len(l.cleared) > 0 {
 			return
 		}
-		at = l.recent.through
+		at = l.derived.through
 	}
 	gap := kv.Range{Start: run.first, End: read.End}
 	if p.req.Reverse {

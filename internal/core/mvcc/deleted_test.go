@@ -54,8 +54,9 @@ func TestTransactionsPassDeleted(t *testing.T) {
 	r := valueCounter{e, new(int)}
 	bounds := rangestat.Bounds{BlockKeys: 4, GapKeys: 20, ChangesMax: 100}
 	v = View{
-		Reader: r, Current: v.Current, Overlay: NewOverlay(), Recent: NewRecent(roomy, v.Current),
-		Counts: rangestat.New(bounds, kv.Range{}, v.Current),
+		Reader: r, Current: v.Current, Overlay: NewOverlay(),
+		Derived: NewPointCache(roomy, v.Current),
+		Counts:  rangestat.New(bounds, kv.Range{}, v.Current),
 	}
 	for i, most := range []int{2000, 20, 20} {
 		seq := uint64(1 + i)
@@ -98,7 +99,8 @@ func TestManyWritesInAGap(t *testing.T) {
 func TestClearedKeysAreNoGap(t *testing.T) {
 	_, v := queueOf(t)
 	bounds := rangestat.Bounds{BlockKeys: 4, GapKeys: 20, ChangesMax: 100}
-	v.Counts, v.Recent = rangestat.New(bounds, kv.Range{}, v.Current), NewRecent(roomy, v.Current)
+	v.Counts = rangestat.New(bounds, kv.Range{}, v.Current)
+	v.Derived = NewPointCache(roomy, v.Current)
 	clearing := v
 	clearing.At = 0
 	clearing.Cleared = []Cleared{{Range: kv.PrefixRange([]byte("k099")), Revision: v.Current + 1}}
@@ -140,8 +142,8 @@ func TestRunEndsAtCountedBlocks(t *testing.T) {
 func TestDeletedKeysNeedNoRoomInTheCache(t *testing.T) {
 	e, v := queueOf(t)
 	r, bounds := valueCounter{e, new(int)}, roomy
-	bounds.ListedBytesMax = 2 * listedOverhead // for a range, but for no key in it
-	v.Reader, v.Recent = r, NewRecent(bounds, v.Current)
+	bounds.RangeBytesMax = 2 * rangeOverhead // for a range, but for no key in it
+	v.Reader, v.Derived = r, NewPointCache(bounds, v.Current)
 	for _, most := range []int{1000, 10} {
 		*r.values = 0
 		resp, err := v.Range(kv.RangeRequest{})
@@ -187,11 +189,12 @@ const runsKeys = 60
 func newRuns(t *testing.T, seed uint64) *runs {
 	w := &runs{rand.New(rand.NewPCG(seed, 2)), t, memory.New(), View{}, map[int]Write{}}
 	bounds := roomy
-	bounds.ListedBytesMax = w.IntN(3) * w.IntN(100) * listedOverhead
+	bounds.RangeBytesMax = w.IntN(3) * w.IntN(100) * rangeOverhead
 	counts := rangestat.Bounds{BlockKeys: 1 + w.Int64N(3), GapKeys: 1 + w.IntN(5), ChangesMax: 200}
 	w.view = View{
-		Reader: w.engine, Current: kv.FirstRevision, Recent: NewRecent(bounds, kv.FirstRevision),
-		Counts: rangestat.New(counts, kv.Range{}, kv.FirstRevision),
+		Reader: w.engine, Current: kv.FirstRevision,
+		Derived: NewPointCache(bounds, kv.FirstRevision),
+		Counts:  rangestat.New(counts, kv.Range{}, kv.FirstRevision),
 	}
 	return w
 }

@@ -77,7 +77,7 @@ func getEvaluator(v View, own kv.Revision) *evaluator {
 	e.view = v
 	e.effect.rev = own
 	e.layers = layers{
-		own: &e.effect, overlay: v.Overlay, reader: v.Reader, recent: v.Recent,
+		own: &e.effect, overlay: v.Overlay, reader: v.Reader, derived: v.Derived,
 		at: newest, last: &e.last, scratch: &e.buffers, budget: &e.buffers.budget,
 		cleared: v.Cleared, counts: v.Counts,
 	}

@@ -54,7 +54,7 @@ type layers struct {
 	own     *ownWrites
 	overlay *Overlay
 	reader  engine.Reader
-	recent  *Recent
+	derived *PointCache
 	// counts, if set, has the number of live keys in reader.
 	counts *rangestat.Index
 	// at is the highest visible revision.
@@ -127,11 +127,11 @@ func (l *layers) stored(key []byte, withValue bool) (v version, found bool, err 
 }
 
 func (l *layers) seek(key []byte, withValue bool) (v version, found bool, err error) {
-	if v, found, known := l.recent.lookup(key, l.at, withValue); known {
+	if v, found, known := l.derived.lookup(key, l.at, withValue); known {
 		return v, found, nil
 	}
-	if v, found, err = l.read(key); err == nil && l.recent.wants(l.at) {
-		l.recent.learn(v, found, withValue)
+	if v, found, err = l.read(key); err == nil && l.derived.wants(l.at) {
+		l.derived.learn(v, found, withValue)
 	}
 	return v, found, err
 }

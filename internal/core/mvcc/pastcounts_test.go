@@ -13,10 +13,10 @@ import (
 
 // listInPages reads all pages of a request, and returns how many keys it walked. If there are
 // further replicas, they take turns with that of v.
-func listInPages(t *testing.T, v View, req kv.RangeRequest, further ...*Recent) (walked int) {
+func listInPages(t *testing.T, v View, req kv.RangeRequest, further ...*PointCache) (walked int) {
 	t.Helper()
-	for page, replicas := 0, append(further, v.Recent); ; page++ {
-		v.Recent = replicas[page%len(replicas)]
+	for page, replicas := 0, append(further, v.Derived); ; page++ {
+		v.Derived = replicas[page%len(replicas)]
 		want, _ := View{Reader: v.Reader, Current: v.Current}.Range(req)
 		v.Progress = &Progress{}
 		if got, _ := rangeInParts(t, v, req, 7); !reflect.DeepEqual(got, want) {
@@ -53,7 +53,9 @@ func TestListInThePastCountsOnce(t *testing.T) {
 	const keys, at = 200, 101 // at which half of them exist
 	e := createdOneByOne(t, keys)
 	for _, reverse := range []bool{false, true} {
-		v := View{Reader: e, Recent: NewRecent(roomy, keys+1), Current: keys + 1, Closed: at - 1}
+		v := View{
+			Reader: e, Derived: NewPointCache(roomy, keys+1), Current: keys + 1, Closed: at - 1,
+		}
 		req := kv.RangeRequest{Limit: 5, WantCount: true, Revision: at, Reverse: reverse}
 		if walked := listInPages(t, v, req); walked < 8*keys {
 			t.Errorf("only %d keys are walked at a revision that may still get writes", walked)
@@ -68,7 +70,7 @@ func TestListInThePastCountsOnce(t *testing.T) {
 		req.Revision--
 		listInPages(t, v, req)
 		req.Revision--
-		second, third := NewRecent(roomy, keys+1), NewRecent(roomy, keys+1)
+		second, third := NewPointCache(roomy, keys+1), NewPointCache(roomy, keys+1)
 		if walked := listInPages(t, v, req, second, third); walked > 7*keys && !reverse {
 			t.Errorf("%d keys are walked on three replicas", walked)
 		}
@@ -86,7 +88,7 @@ func TestCountInThePastOutlastsItsRequest(t *testing.T) {
 		{Limit: 1, WantCount: true, Revision: at, Reverse: true},
 	}
 	for first := range forms {
-		v := View{Reader: e, Recent: NewRecent(roomy, keys+1), Current: keys + 1, Closed: at}
+		v := View{Reader: e, Derived: NewPointCache(roomy, keys+1), Current: keys + 1, Closed: at}
 		for try, err := 0, ErrUnfinished; err != nil; try++ {
 			if !errors.Is(err, ErrUnfinished) || try > keys/partKeys {
 				t.Fatalf("after %d tries: %v", try, err)
@@ -110,7 +112,7 @@ func TestCountInThePastOutlastsItsRequest(t *testing.T) {
 func TestCountsInThePastShareTheirWalk(t *testing.T) {
 	const keys, at = 200, 101
 	v := View{
-		Reader: createdOneByOne(t, keys), Recent: NewRecent(roomy, keys+1),
+		Reader: createdOneByOne(t, keys), Derived: NewPointCache(roomy, keys+1),
 		Current: keys + 1, Closed: at,
 	}
 	req := kv.RangeRequest{Limit: 1, WantCount: true, Revision: at}

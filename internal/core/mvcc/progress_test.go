@@ -77,12 +77,12 @@ func TestReadingPassesDeleted(t *testing.T) {
 	t.Run("engine", func(t *testing.T) { testReadingPassesDeleted(t, nil) })
 	t.Run("memory", func(t *testing.T) {
 		bounds := roomy
-		bounds.ListedBytesMax = 64 << 20 // so that all keys are in one range
-		testReadingPassesDeleted(t, NewRecent(bounds, kv.FirstRevision))
+		bounds.RangeBytesMax = 64 << 20 // so that all keys are in one range
+		testReadingPassesDeleted(t, NewPointCache(bounds, kv.FirstRevision))
 	})
 }
 
-func testReadingPassesDeleted(t *testing.T, recent *Recent) {
+func testReadingPassesDeleted(t *testing.T, derived *PointCache) {
 	const keys = 1000
 	e := memory.New()
 	counts := rangestat.New(rangestat.Bounds{BlockKeys: 8, GapKeys: 100, ChangesMax: 10_000},
@@ -92,21 +92,21 @@ func testReadingPassesDeleted(t *testing.T, recent *Recent) {
 		rev++
 		w.Key = fmt.Appendf(nil, "k%04d", i)
 		b := e.NewBatch()
-		if err := Apply(b, recent, 1, rev, []Write{w}); err != nil {
+		if err := Apply(b, derived, 1, rev, []Write{w}); err != nil {
 			t.Fatal(err)
 		}
 		if err := b.Commit(); err != nil {
 			t.Fatal(err)
 		}
-		if recent != nil {
-			recent.Committed(rev)
+		if derived != nil {
+			derived.Committed(rev)
 		}
 		NoteCounts(counts, rev, []Write{w})
 	}
 	put := func(i int) { write(i, Write{Value: []byte("v"), Create: rev + 1, Version: 1}) }
 	// steps returns the number of parts of a read, and its result.
 	steps := func(at kv.Revision, req kv.RangeRequest) (parts int, found string) {
-		v := View{Reader: e, Recent: recent, Counts: counts, At: at, Current: rev}
+		v := View{Reader: e, Derived: derived, Counts: counts, At: at, Current: rev}
 		resp, parts := rangeInParts(t, v, req, 10)
 		for _, found := range resp.KVs {
 			return parts, string(found.Key)
@@ -130,7 +130,7 @@ func testReadingPassesDeleted(t *testing.T, recent *Recent) {
 			t.Errorf("%s: %q in %d parts, want %q in %d", name, found, parts, key, partsMax)
 		}
 	}
-	if recent != nil {
+	if derived != nil {
 		want("the present, from the cache", first, rev, 1, "k0999")
 	}
 	if parts, _ := steps(rev-1, first); parts < keys/20 {

@@ -66,7 +66,7 @@ type leader struct {
 	current kv.Revision
 	// numbers is every number ever given.
 	numbers map[uint64]kv.Revision
-	recent  *Recent
+	derived *PointCache
 	counts  *rangestat.Index
 }
 
@@ -85,9 +85,9 @@ func newLeader(t *testing.T, seed uint64, e engine.Engine) *leader {
 		model: newModel(), engine: e, overlay: NewOverlay(),
 		current: kv.FirstRevision, numbers: map[uint64]kv.Revision{},
 		// So little that it forgets all the time, and some values are too long.
-		recent: NewRecent(RecentBounds{
-			BytesMax: 4 * recentOverhead, ValueBytesMax: 2,
-			ListedBytesMax: int(seed%16)*listedOverhead + int(seed%3)*longValueBytes,
+		derived: NewPointCache(CacheBounds{
+			BytesMax: 4 * pointOverhead, ValueBytesMax: 2,
+			RangeBytesMax: int(seed%16)*rangeOverhead + int(seed%3)*longValueBytes,
 		}, kv.FirstRevision),
 		counts: rangestat.New(rangestat.Bounds{BlockKeys: 1, ChangesMax: 9, GapKeys: 1},
 			kv.Range{}, kv.FirstRevision),
@@ -96,8 +96,8 @@ func newLeader(t *testing.T, seed uint64, e engine.Engine) *leader {
 
 func (l *leader) run(steps int) {
 	for range steps {
-		if l.step(); l.recent != nil && l.recent.listed != nil {
-			checkListed(l.t, l.recent.listed)
+		if l.step(); l.derived != nil && l.derived.ranges != nil {
+			checkRangeCache(l.t, l.derived.ranges)
 		}
 		if l.gen.oneIn(20) {
 			if err := l.engine.Flush(); err != nil {
@@ -198,7 +198,7 @@ func (l *leader) evaluateInParts(req *kv.TxnRequest) (eval Evaluation, seq uint6
 
 func (l *leader) view() View {
 	return View{
-		Reader: l.engine, Recent: l.recent, Overlay: l.overlay, Current: l.current,
+		Reader: l.engine, Derived: l.derived, Overlay: l.overlay, Current: l.current,
 		Counts: l.counts,
 	}
 }
@@ -250,7 +250,7 @@ func (l *leader) apply() {
 		l.t.Fatalf("decoding: %v, %d bytes left", err, len(rest))
 	}
 	b := l.engine.NewBatch()
-	if err := Apply(b, l.recent, testShard, rev, writes); err != nil {
+	if err := Apply(b, l.derived, testShard, rev, writes); err != nil {
 		l.t.Fatal(err)
 	}
 	if l.gen.oneIn(2) {
@@ -259,7 +259,7 @@ func (l *leader) apply() {
 	if err := b.Commit(); err != nil {
 		l.t.Fatal(err)
 	}
-	l.recent.Committed(rev)
+	l.derived.Committed(rev)
 	NoteCounts(l.counts, rev, writes)
 	l.overlay.Done(f.seq)
 	l.flight, l.numbered = l.flight[1:], l.numbered-1

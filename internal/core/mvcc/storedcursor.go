@@ -8,14 +8,14 @@ import (
 // others from the engine, which caches them.
 type storedCursor struct {
 	layers  *layers
-	listed  *listed
+	ranges  *rangeCache
 	reverse bool
 	// left is the rest of the range after the current part. ended means that there is
 	// none.
 	left  kv.Range
 	ended bool
 	// keys reads a part that is in memory, as long as there is more.
-	keys listedCursor
+	keys cacheCursor
 	more bool
 	// passed counts the keys from memory, lookups those that needed the engine, too.
 	passed, lookups int
@@ -30,10 +30,10 @@ type storedCursor struct {
 
 // newStoredCursor returns a cursor over a range of keys below the overlay.
 func newStoredCursor(l *layers, keys kv.Range, reverse bool) (cursor, error) {
-	if l.recent == nil || l.recent.listed == nil || l.bare {
+	if l.derived == nil || l.derived.ranges == nil || l.bare {
 		return newEngineCursor(l, keys, reverse)
 	}
-	return &storedCursor{layers: l, listed: l.recent.listed, reverse: reverse, left: keys}, nil
+	return &storedCursor{layers: l, ranges: l.derived.ranges, reverse: reverse, left: keys}, nil
 }
 
 func (c *storedCursor) version() version { return c.current }
@@ -65,28 +65,28 @@ func (c *storedCursor) next() bool {
 func (c *storedCursor) enter() {
 	part, cached := c.takePart()
 	if cached != nil && c.layers.at >= cached.since {
-		c.listed.pool.byUse.MoveToFront(cached.use)
-		c.keys.open(c.listed, part, c.reverse, c.layers.at < cached.lastDeletion)
+		c.ranges.pool.byUse.MoveToFront(cached.use)
+		c.keys.open(c.ranges, part, c.reverse, c.layers.at < cached.lastDeletion)
 		c.more = true
 		return
 	}
 	// Descending, the engine's cursor does not pass the versions that are too new for it.
-	recent := c.layers.recent
-	seesNewest := !recent.uncommitted && (!c.reverse || recent.wants(c.layers.at))
+	derived := c.layers.derived
+	seesNewest := !derived.uncommitted && (!c.reverse || derived.wants(c.layers.at))
 	if c.enterEngine(part); c.failure == nil && cached == nil && seesNewest {
-		c.filling = &filling{listed: c.listed, keys: part, reverse: c.reverse}
-		c.filling.full = !c.listed.admits(part, c.reverse)
+		c.filling = &filling{ranges: c.ranges, keys: part, reverse: c.reverse}
+		c.filling.full = !c.ranges.admits(part, c.reverse)
 		c.stored.filling = c.filling
 	}
 }
 
 // takePart takes the next part from the rest, and returns it with the cached range that has it.
-func (c *storedCursor) takePart() (part kv.Range, cached *listedRange) {
+func (c *storedCursor) takePart() (part kv.Range, cached *cachedRange) {
 	if c.reverse {
-		part, cached = c.listed.lastPart(c.left)
+		part, cached = c.ranges.lastPart(c.left)
 		c.left.End, c.ended = part.Start, len(part.Start) == 0
 	} else {
-		part, cached = c.listed.firstPart(c.left)
+		part, cached = c.ranges.firstPart(c.left)
 		c.left.Start, c.ended = part.End, part.End == nil
 	}
 	return part, cached

@@ -24,11 +24,11 @@ func (c lookupCounter) SeekPrefix(prefix, seek []byte) (key, value []byte, err e
 	return c.Reader.SeekPrefix(prefix, seek)
 }
 
-// listedView returns a view in which all keys are cached.
-func listedView(t testing.TB, r engine.Reader, rev kv.Revision) View {
+// cachedView returns a view in which all keys are cached.
+func cachedView(t testing.TB, r engine.Reader, rev kv.Revision) View {
 	bounds := roomy
-	bounds.ListedBytesMax = 64 << 20
-	v := View{Reader: r, Recent: NewRecent(bounds, rev), Current: rev}
+	bounds.RangeBytesMax = 64 << 20
+	v := View{Reader: r, Derived: NewPointCache(bounds, rev), Current: rev}
 	if _, err := v.Range(kv.RangeRequest{}); err != nil {
 		t.Fatal(err)
 	}
@@ -39,11 +39,11 @@ func listedView(t testing.TB, r engine.Reader, rev kv.Revision) View {
 func (v *View) write(t testing.TB, e engine.Engine, writes ...Write) {
 	v.Current++
 	b := e.NewBatch()
-	if err := errors.Join(Apply(b, v.Recent, 1, v.Current, writes), b.Commit()); err != nil {
+	if err := errors.Join(Apply(b, v.Derived, 1, v.Current, writes), b.Commit()); err != nil {
 		t.Fatal(err)
 	}
-	if v.Recent != nil {
-		v.Recent.Committed(v.Current)
+	if v.Derived != nil {
+		v.Derived.Committed(v.Current)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestPastOfListedKeysIsWalked(t *testing.T) {
 		(&View{Current: 2}).write(t, e, writes...)
 		values := valueCounter{e, new(int)}
 		r := lookupCounter{values, new(int)}
-		v, req := listedView(t, r, 3), kv.RangeRequest{Revision: 2}
+		v, req := cachedView(t, r, 3), kv.RangeRequest{Revision: 2}
 		want, _ := View{Reader: e, Current: 3}.Range(req)
 		*values.values = 0
 		got, err := v.Range(req)
@@ -74,7 +74,7 @@ func TestPastOfListedKeysIsWalked(t *testing.T) {
 
 func TestLaterListedKeysArePassedInParts(t *testing.T) {
 	e := created(t, 0, 2)
-	v := listedView(t, e, 2)
+	v := cachedView(t, e, 2)
 	for i := range 100 {
 		v.write(t, e, Write{Key: fmt.Appendf(nil, "k%04d", i), Create: v.Current + 1, Version: 1})
 	}
@@ -98,7 +98,7 @@ func BenchmarkCountInThePast(b *testing.B) {
 			Create: v.Current + 1, Version: 1,
 		})
 	}
-	v = listedView(b, e, v.Current)
+	v = cachedView(b, e, v.Current)
 	for b.Loop() {
 		req := kv.RangeRequest{CountOnly: true, Revision: kv.FirstRevision + keys/4}
 		if resp, _ := rangeInParts(b, v, req, 10_000); resp.Count != keys/4 {
@@ -118,8 +118,8 @@ func TestDescendingListsAreCached(t *testing.T) {
 		Write{Key: []byte("k0080"), Create: 2, Version: 1 + oldMin},
 		Write{Key: []byte("k0010"), Create: 2, Version: 1 + oldMin})
 	r, bounds := valueCounter{e, new(int)}, roomy
-	bounds.ListedBytesMax, bounds.DescendingOldMin = 64<<20, oldMin
-	v := View{Reader: r, Recent: NewRecent(bounds, 3), Current: 3}
+	bounds.RangeBytesMax, bounds.DescendingOldMin = 64<<20, oldMin
+	v := View{Reader: r, Derived: NewPointCache(bounds, 3), Current: 3}
 	for _, c := range []struct {
 		req    kv.RangeRequest
 		cached bool
@@ -157,8 +157,8 @@ func keysRead(t *testing.T, v View, r valueCounter, req kv.RangeRequest) int {
 
 func TestSmallRangeStaysCachedBesideLongLists(t *testing.T) {
 	r, bounds := valueCounter{created(t, 1000, 2), new(int)}, roomy
-	bounds.ListedBytesMax = 200 * listedOverhead
-	v := View{Reader: r, Recent: NewRecent(bounds, 2), Current: 2}
+	bounds.RangeBytesMax = 200 * rangeOverhead
+	v := View{Reader: r, Derived: NewPointCache(bounds, 2), Current: 2}
 	small := kv.RangeRequest{Range: kv.PrefixRange([]byte("k099"))}
 	keysRead(t, v, r, kv.RangeRequest{})
 	for i := 0; keysRead(t, v, r, small) > 0; i++ {
@@ -179,8 +179,8 @@ func TestDeletionLimitsOnlyThePastOfItsRange(t *testing.T) {
 	e := created(t, 100, 2)
 	(&View{Current: 2}).write(t, e, Write{Key: []byte("k0095"), Tombstone: true})
 	r, bounds := valueCounter{e, new(int)}, roomy
-	bounds.ListedBytesMax = 1 << 20
-	v := View{Reader: r, Recent: NewRecent(bounds, 3), Current: 3}
+	bounds.RangeBytesMax = 1 << 20
+	v := View{Reader: r, Derived: NewPointCache(bounds, 3), Current: 3}
 	whole, deleted := kv.PrefixRange([]byte("k001")), kv.PrefixRange([]byte("k009"))
 	keysRead(t, v, r, kv.RangeRequest{Range: whole})
 	keysRead(t, v, r, kv.RangeRequest{Range: deleted})
@@ -207,14 +207,14 @@ func (c iterCounter) NewIter(start, end []byte) (engine.Iterator, error) {
 func TestSmallRangesAreBounded(t *testing.T) {
 	values, bounds := valueCounter{created(t, 1000, 2), new(int)}, roomy
 	r := iterCounter{values, new(int)}
-	bounds.ListedBytesMax = 1 << 20
-	v := View{Reader: r, Recent: NewRecent(bounds, 2), Current: 2}
+	bounds.RangeBytesMax = 1 << 20
+	v := View{Reader: r, Derived: NewPointCache(bounds, 2), Current: 2}
 	list := kv.RangeRequest{Range: kv.PrefixRange([]byte("k"))}
 	keysRead(t, v, values, list)
 	for i := range 10 * rangesMax {
 		keysRead(t, v, values, kv.RangeRequest{Range: kv.PrefixRange(fmt.Appendf(nil, "l%d/", i))})
 	}
-	if checkListed(t, v.Recent.listed); keysRead(t, v, values, list) > 0 {
+	if checkRangeCache(t, v.Derived.ranges); keysRead(t, v, values, list) > 0 {
 		t.Error("the list is evicted")
 	}
 	*r.iters = 0
@@ -229,16 +229,16 @@ func TestScatteredReadsSeldomFillTheCache(t *testing.T) {
 	key := func(i int) []byte { return fmt.Appendf(nil, "k%04d", i) }
 	keys := func(first, last int) kv.Range { return kv.Range{Start: key(first), End: key(last)} }
 	r, bounds := valueCounter{created(t, 9000, 2), new(int)}, roomy
-	bounds.ListedBytesMax, bounds.DescendingOldMin = 64<<20, 0
-	v := View{Reader: r, Recent: NewRecent(bounds, 2), Current: 2}
+	bounds.RangeBytesMax, bounds.DescendingOldMin = 64<<20, 0
+	v := View{Reader: r, Derived: NewPointCache(bounds, 2), Current: 2}
 	cached := 0
 	for i := range 4 * rangesMax {
 		one := kv.RangeRequest{Range: keys(2*i, 2*i+1)}
-		if keysRead(t, v, r, one); i >= rangesMax && v.Recent.listed.find(one.Start) != nil {
+		if keysRead(t, v, r, one); i >= rangesMax && v.Derived.ranges.find(one.Start) != nil {
 			cached++
 		}
 	}
-	if checkListed(t, v.Recent.listed); cached > 3*rangesMax/10 {
+	if checkRangeCache(t, v.Derived.ranges); cached > 3*rangesMax/10 {
 		t.Errorf("%d of the last %d reads were cached", cached, 3*rangesMax)
 	}
 	for _, first := range []int{8400, 8500} { // in turn with reads of absent keys
@@ -261,8 +261,8 @@ func TestScatteredReadsSeldomFillTheCache(t *testing.T) {
 
 func TestReadPassesOnlyRangesWithLaterDeletions(t *testing.T) {
 	e, bounds := created(t, 1000, 2), roomy
-	bounds.ListedBytesMax = 1 << 20
-	v := View{Reader: e, Recent: NewRecent(bounds, 2), Current: 2}
+	bounds.RangeBytesMax = 1 << 20
+	v := View{Reader: e, Derived: NewPointCache(bounds, 2), Current: 2}
 	if _, err := v.Range(kv.RangeRequest{}); err != nil {
 		t.Fatal(err)
 	}

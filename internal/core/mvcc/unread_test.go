@@ -42,8 +42,8 @@ func TestCountsReadNoLongValues(t *testing.T) {
 		t.Errorf("%d values are read for the counts: %v", *r.values, err)
 	}
 	bounds := roomy
-	bounds.ListedBytesMax = 1 << 20
-	v := View{Reader: r, Recent: NewRecent(bounds, 9)}
+	bounds.RangeBytesMax = 1 << 20
+	v := View{Reader: r, Derived: NewPointCache(bounds, 9)}
 	page, err := v.Range(kv.RangeRequest{Limit: 2, WantCount: true})
 	if err != nil || page.Count != int64(len(keys)) || *r.values != 2 {
 		t.Errorf("%d values are read for a page of 2 out of %d: %v", *r.values, page.Count, err)
@@ -84,10 +84,10 @@ func TestPageReadsOnlyItsKeys(t *testing.T) {
 // reads counts the values that are read from the engine.
 func withLongValues(t *testing.T, keys int) (v View, reads *int) {
 	e, bounds := memory.New(), roomy
-	bounds.ListedBytesMax, reads = 1<<20, new(int)
+	bounds.RangeBytesMax, reads = 1<<20, new(int)
 	v = View{
-		Reader: lookupCounter{valueCounter{e, reads}, reads},
-		Recent: NewRecent(bounds, kv.FirstRevision), Current: kv.FirstRevision,
+		Reader:  lookupCounter{valueCounter{e, reads}, reads},
+		Derived: NewPointCache(bounds, kv.FirstRevision), Current: kv.FirstRevision,
 	}
 	for i := range byte(keys) {
 		value := bytes.Repeat([]byte{i}, 2*longValueBytes)

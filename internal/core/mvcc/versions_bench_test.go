@@ -54,8 +54,8 @@ func fillVersions(b *testing.B, e engine.Engine, versions int) View {
 	b.Helper()
 	rev := kv.FirstRevision
 	counts := rangestat.New(rangestat.DefaultBounds(), kv.Range{}, rev)
-	recent := NewRecent(RecentBounds{
-		BytesMax: 64 << 20, ValueBytesMax: 64 << 10, ListedBytesMax: 64 << 20,
+	derived := NewPointCache(CacheBounds{
+		BytesMax: 64 << 20, ValueBytesMax: 64 << 10, RangeBytesMax: 64 << 20,
 	}, rev)
 	created := make([]kv.Revision, versionsKeys)
 	value := make([]byte, 256)
@@ -69,12 +69,12 @@ func fillVersions(b *testing.B, e engine.Engine, versions int) View {
 			Key: benchKey(at), Value: value, Create: created[at], Version: int64(v + 1),
 		}}
 		batch := e.NewBatch()
-		err := Apply(batch, recent, testShard, rev, writes)
+		err := Apply(batch, derived, testShard, rev, writes)
 		if err := errors.Join(err, batch.Commit()); err != nil {
 			b.Fatal(err)
 		}
 		NoteCounts(counts, rev, writes)
-		recent.Committed(rev)
+		derived.Committed(rev)
 	}
 	for v := range versions {
 		for i := range versionsKeys {
@@ -84,7 +84,7 @@ func fillVersions(b *testing.B, e engine.Engine, versions int) View {
 	if _, err := CountBlocks(e, counts, 10*versionsKeys); err != nil {
 		b.Fatal(err)
 	}
-	v := View{Reader: e, Recent: recent, At: rev, Current: rev, Counts: counts}
+	v := View{Reader: e, Derived: derived, At: rev, Current: rev, Counts: counts}
 	if _, err := v.Range(kv.RangeRequest{}); err != nil {
 		b.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func benchVersions(b *testing.B, v View) {
 	} {
 		b.Run("Memory/"+c.name, func(b *testing.B) { benchRange(b, c.view, c.keys, false) })
 		b.Run("First/"+c.name, func(b *testing.B) { benchRange(b, c.view, c.keys, true) })
-		c.view.Recent = nil
+		c.view.Derived = nil
 		b.Run("Engine/"+c.name, func(b *testing.B) { benchRange(b, c.view, c.keys, false) })
 	}
 }
@@ -122,7 +122,7 @@ func benchRange(b *testing.B, v View, keys int, forget bool) {
 	defer runtime.UnlockOSThread()
 	read := func(i int) {
 		if forget {
-			v.Recent.Clear(v.Current)
+			v.Derived.Clear(v.Current)
 		}
 		first := i * 31 % (versionsKeys - keys + 1)
 		req := kv.RangeRequest{
@@ -164,8 +164,8 @@ func BenchmarkNoteWrite(b *testing.B) {
 	const keys = 50_000
 	for _, listed := range []bool{false, true} {
 		b.Run(fmt.Sprintf("Listed=%v", listed), func(b *testing.B) {
-			r := NewRecent(RecentBounds{
-				BytesMax: 64 << 20, ValueBytesMax: 64 << 10, ListedBytesMax: 64 << 20,
+			r := NewPointCache(CacheBounds{
+				BytesMax: 64 << 20, ValueBytesMax: 64 << 10, RangeBytesMax: 64 << 20,
 			}, kv.FirstRevision)
 			writes := make([]Write, keys)
 			for i := range writes {
@@ -173,7 +173,7 @@ func BenchmarkNoteWrite(b *testing.B) {
 				r.learn(inFlight(&writes[i], 2), true, true)
 			}
 			if listed {
-				r.listed.include(&listedRange{})
+				r.ranges.include(&cachedRange{})
 			}
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()

@@ -14,9 +14,9 @@ type View struct {
 	// Overlay lies above Reader. It is nil if no write in flight matters, as for a read
 	// at a revision that has waited for overlapping writes.
 	Overlay *Overlay
-	// Recent, if set, caches newest versions in Reader, and Counts its number of keys.
-	Recent *Recent
-	Counts *rangestat.Index
+	// Derived, if set, caches newest versions in Reader, and Counts its number of keys.
+	Derived *PointCache
+	Counts  *rangestat.Index
 	// At is the revision to read; 0 is the newest state, with the whole overlay.
 	At kv.Revision
 	// Current is the cluster's latest known revision. Requests for a later one are
@@ -77,7 +77,7 @@ func (v View) rangeWithin(b budget, req *kv.RangeRequest, c *kv.Compare) (kv.Ran
 	defer s.release()
 	s.budget = b
 	return v.readRange(req, c, layers{
-		reader: v.Reader, recent: v.Recent, overlay: v.Overlay, scratch: s, budget: &s.budget,
+		reader: v.Reader, derived: v.Derived, overlay: v.Overlay, scratch: s, budget: &s.budget,
 		cleared: v.Cleared, counts: v.Counts,
 	})
 }
@@ -116,8 +116,8 @@ func (v *View) readMany(w *walk, req *kv.RangeRequest, c *kv.Compare, l *layers)
 			w.page.keepDeciding(c)
 		}
 		counts := req.CountOnly || req.WantCount
-		if counts && req.Revision != 0 && l.at <= v.Closed && v.Recent != nil {
-			w.usePast(&v.Recent.past, l)
+		if counts && req.Revision != 0 && l.at <= v.Closed && v.Derived != nil {
+			w.usePast(&v.Derived.past, l)
 		}
 	}
 	return w.advance(*l, v.Progress)

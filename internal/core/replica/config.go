@@ -76,8 +76,8 @@ type Bounds struct {
 	// EventBytesMax bounds the recent events that are kept in memory while clients poll
 	// for events. With 0 all events are read from the history.
 	EventBytesMax int
-	// Recent bounds the newest versions that all replicas of the node cache.
-	Recent mvcc.RecentBounds
+	// Cache bounds the newest versions that all replicas of the node cache.
+	Cache  mvcc.CacheBounds
 	Leases LeaseBounds
 	// Counts bounds the key counts in memory. Without BlockKeys there are none, and
 	// counting a range reads all of it.
@@ -120,8 +120,8 @@ func DefaultBounds() Bounds {
 		LogKeepEntries: 10_000, LogKeepBytes: 32 << 20,
 		EventBytesMax: 4 << 20, Counts: rangestat.DefaultBounds(),
 		Leases: LeaseBounds{StatesMax: 10_000, KeysMax: 70_000},
-		Recent: mvcc.RecentBounds{
-			BytesMax: 16 << 20, ValueBytesMax: 2 << 20, ListedBytesMax: 16 << 20,
+		Cache: mvcc.CacheBounds{
+			BytesMax: 16 << 20, ValueBytesMax: 2 << 20, RangeBytesMax: 16 << 20,
 			DescendingOldMin: 32,
 		},
 	}
@@ -147,9 +147,9 @@ type Config struct {
 	Timing      Timing
 	Bounds      Bounds
 	ReadMode    ReadMode
-	// Recent is the memory for cached versions that the replica shares with others of its
+	// Cache is the memory for cached versions that the replica shares with others of its
 	// goroutine. With nil it has its own.
-	Recent *mvcc.RecentPool
+	Cache *mvcc.CachePool
 	// Restarted tells that an earlier process may have acknowledged a leader's
 	// heartbeat, so that this one must not vote at once.
 	Restarted bool

@@ -7,6 +7,9 @@ import (
 	"math"
 	"slices"
 
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -14,19 +17,17 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // group is shared by all components of a replica: the Raft group, the applied state,
 // and the answers to requests. It does not refer to the components.
 type group struct {
-	cfg    Config
-	id     kv.ReplicaID
-	log    *slog.Logger
-	raft   *raft.RawNode
-	state  state
-	recent *mvcc.Recent
+	cfg     Config
+	id      kv.ReplicaID
+	log     *slog.Logger
+	raft    *raft.RawNode
+	state   state
+	derived *mvcc.PointCache
 	statistics
 	role        role
 	reshaping   reshaping
@@ -94,13 +95,13 @@ func (s *statistics) noteEffort(read, most int) { s.effort = min(1+read*EffortMa
 const unknownReplicasMax = 16
 
 func newGroup(cfg Config, id kv.ReplicaID, st state) *group {
-	if cfg.Recent == nil {
-		cfg.Recent = mvcc.NewRecentPool(cfg.Bounds.Recent)
+	if cfg.Cache == nil {
+		cfg.Cache = mvcc.NewCachePool(cfg.Bounds.Cache)
 	}
 	return &group{
 		cfg: cfg, id: id, state: st,
-		log:    cfg.Logger.With("shard", cfg.Shard, "replica", uint64(id)),
-		recent: cfg.Recent.NewRecent(st.applied.Revision),
+		log:     cfg.Logger.With("shard", cfg.Shard, "replica", uint64(id)),
+		derived: cfg.Cache.NewPointCache(st.applied.Revision),
 	}
 }
 
@@ -202,7 +203,7 @@ func (g *group) write(b engine.Batch, rev kv.Revision, part mvcc.Part) error {
 }
 
 func (g *group) writeVersions(b engine.Batch, rev kv.Revision, part mvcc.Part) error {
-	if err := mvcc.ApplyVersions(b, g.recent, g.cfg.Shard, rev, part); err != nil {
+	if err := mvcc.ApplyVersions(b, g.derived, g.cfg.Shard, rev, part); err != nil {
 		return err
 	}
 	mvcc.NoteCounts(g.counts, rev, part.Writes)

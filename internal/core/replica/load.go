@@ -33,7 +33,7 @@ type Load struct {
 }
 
 // ForgetRecent gives the memory of cached versions back, when the replica is removed.
-func (r *Replica) ForgetRecent() { r.recent.Clear(r.state.applied.Revision) }
+func (r *Replica) ForgetRecent() { r.derived.Clear(r.state.applied.Revision) }
 
 // PutWhileClearing counts the keys that were put into ranges while these are being
 // deleted.
@@ -55,7 +55,7 @@ func (r *Replica) Load() Load {
 		TxnBytes: r.queue.bytes,
 		LogBytes: r.cfg.Log.Bytes(), Locks: len(r.locks.order), Leading: r.role.serving,
 		LockWaiters: len(r.prepares.waiting) + len(r.queue.blocked) + len(r.reads.blocked),
-		Settled:     r.recovery.aborted, Remembered: r.recent.Len(),
+		Settled:     r.recovery.aborted, Remembered: r.derived.Len(),
 		Compacted: r.state.compacted, Sweeping: r.compaction.sweep.busy,
 		Swept:         r.compaction.sweep.ended(),
 		SweptVersions: r.compaction.sweep.versions, SweptBytes: r.compaction.sweep.bytes,

@@ -166,7 +166,7 @@ func (t *MergeTarget) committed(_ wire.Instant, out *Output) {
 	}
 	t.took, out.FlushSoon = false, true
 	t.log.Info("has taken the keys of another shard", "from", t.state.desc.Merge.With)
-	t.recent.Clear(t.state.applied.Revision)
+	t.derived.Clear(t.state.applied.Revision)
 	if t.feed.buffer.on { // which lacks the events of the other shard
 		t.feed.buffer.start(t.state.applied.Revision, t.feed.buffer.bytesMax)
 	}

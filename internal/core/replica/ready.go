@@ -76,7 +76,7 @@ func (r *Replica) saveChange(out *Output) {
 
 // Committed is called after the commit of the batch that Ready wrote to.
 func (r *Replica) Committed(now wire.Instant, out *Output) {
-	r.recent.Committed(r.state.applied.Revision)
+	r.derived.Committed(r.state.applied.Revision)
 	for _, c := range r.components {
 		c.committed(now, out)
 	}

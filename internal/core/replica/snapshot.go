@@ -6,13 +6,14 @@ import (
 	"math"
 	"slices"
 
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // Snapshots has the snapshots that are being sent and received.
@@ -210,7 +211,7 @@ func (r *Replica) restored(out *Output) {
 	}
 	r.role.installing--
 	r.state = st
-	r.recent.Clear(st.applied.Revision)
+	r.derived.Clear(st.applied.Revision)
 	if err := r.load(); err != nil {
 		r.broken(st.applied.Index, "%v", err)
 	}

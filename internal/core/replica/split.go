@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -14,7 +16,6 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // Splits turns a part of the shard's keys into a new shard, the child, on the same
@@ -413,7 +414,7 @@ func (s *Splits) committed(_ wire.Instant, out *Output) {
 	child, first := s.made.Child, s.made.first
 	s.made, s.role.pause, s.drain = nil, notPaused, drain{}
 	s.log.Info("was split", "at", s.state.desc.End, "child", child)
-	s.recent.Clear(s.state.applied.Revision) // it may have keys of the child
+	s.derived.Clear(s.state.applied.Revision) // it may have keys of the child
 	out.Births = append(out.Births, Birth{Shard: child, First: first, Counts: s.splitCounts()})
 	s.refuseOthers(out)
 }

@@ -221,7 +221,7 @@ func (q *queue) evaluatePart(it *pendingTxn, progress *mvcc.Progress) (mvcc.Eval
 	it.seq = q.nextSeq()
 	progress.NextPart(q.cfg.Bounds.PartKeysMax)
 	view := mvcc.View{
-		Reader: q.cfg.Engine, Recent: q.recent, Counts: q.counts, Overlay: q.overlay,
+		Reader: q.cfg.Engine, Derived: q.derived, Counts: q.counts, Overlay: q.overlay,
 		Current: q.currentFor(it), Compacted: q.revisions.floorFor(it.current), Progress: progress,
 		BytesMax: q.cfg.Bounds.AnswerBytesMax, Leases: q.leases, Cleared: q.locks.cleared(),
 		Assigned: max(q.revisions.lastAssigned, 1),

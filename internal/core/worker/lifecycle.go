@@ -105,7 +105,7 @@ func (l *lifecycle) config(shard kv.ShardID) replica.Config {
 		Shard: shard, Node: l.cfg.Node, Incarnation: l.cfg.Incarnation,
 		Engine: l.cfg.Engine, Log: l.cfg.Log.Group(shard), Timing: l.cfg.Timing,
 		Bounds: l.cfg.Bounds, ReadMode: l.cfg.ReadMode, Restarted: l.cfg.Restarted,
-		SelfSequenced: shard != kv.SystemShard, Recent: l.replicas.recent,
+		SelfSequenced: shard != kv.SystemShard, Cache: l.replicas.cache,
 		Logger: l.cfg.Logger,
 	}
 }

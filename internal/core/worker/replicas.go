@@ -36,8 +36,8 @@ type Replicas struct {
 	peers
 	// copies has the number of data shards that the map places on each node with replicas.
 	copies map[kv.NodeID]int
-	// recent is the memory for the versions that the replicas cache.
-	recent *mvcc.RecentPool
+	// cache is the memory for the versions that the replicas cache.
+	cache *mvcc.CachePool
 	// writesPaused tells that the writes of the leaders here wait: see PauseWrites.
 	writesPaused bool
 }
@@ -137,7 +137,7 @@ func (rs *Replicas) limitRecent() {
 		own--
 	}
 	own = max(own, 1)
-	rs.recent.Limit(rs.cfg.Bounds.Recent.BytesMax * own / max(own, rs.copies[rs.cfg.Node]))
+	rs.cache.Limit(rs.cfg.Bounds.Cache.BytesMax * own / max(own, rs.copies[rs.cfg.Node]))
 }
 
 // countReplicas is called after their number has changed. It finds out whether the worker is

@@ -88,7 +88,7 @@ func (w *Worker) connect(now wire.Instant) {
 		peers: peers{
 			incarnations: map[kv.NodeID]kv.Incarnation{}, kinds: map[kv.NodeID]wire.EntryKind{},
 		},
-		copies: w.cfg.Map.Copies(), recent: mvcc.NewRecentPool(w.cfg.Bounds.Recent),
+		copies: w.cfg.Map.Copies(), cache: mvcc.NewCachePool(w.cfg.Bounds.Cache),
 	}
 	w.replicas.idle.connect()
 	w.lifecycle = lifecycle{cfg: &w.cfg, log: log, replicas: &w.replicas}

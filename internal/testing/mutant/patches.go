@@ -67,7 +67,7 @@ var patches = []Patch{
 `,
 	},
 	{
-		"internal/core/mvcc/listed.go",
+		"internal/core/mvcc/rangecache.go",
 		`	own, other := l.trees(n)
 `,
 		`	_, live := l.keys.Get(n)
@@ -78,12 +78,12 @@ var patches = []Patch{
 `,
 	},
 	{
-		"internal/core/mvcc/recent.go",
-		"	if r.listed != nil {\n		r.listed.clear()",
-		"	if r.listed != nil && !mutant.Is(mutant.KeepLists) {\n		r.listed.clear()",
+		"internal/core/mvcc/pointcache.go",
+		"	if r.ranges != nil {\n		r.ranges.clear()",
+		"	if r.ranges != nil && !mutant.Is(mutant.KeepLists) {\n		r.ranges.clear()",
 	},
 	{
-		"internal/core/mvcc/recent.go",
+		"internal/core/mvcc/pointcache.go",
 		`		w := &writes[i]
 		v := inFlight(w, rev)
 `,
@@ -95,7 +95,7 @@ var patches = []Patch{
 `,
 	},
 	{
-		"internal/core/mvcc/recent.go",
+		"internal/core/mvcc/pointcache.go",
 		"// remembered is a key",
 		`// changes counts for a bug that misses some.
 var changes int

@@ -9,13 +9,13 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// Upcoming lists versions that will soon be read from the engine one by one. Its owner can
+// PrefetchSet lists versions that will soon be read from the engine one by one. Its owner can
 // read them before, many at a time, so that the engine has them in its cache. The newest
-// versions of single keys go to their Recent, which saves the second lookup.
+// versions of single keys go to their PointCache, which saves the second lookup.
 //
 // Which versions it lists is a guess, so errors only end the list: the real read will meet
 // them again. But what Keep caches is answered to clients, and must be exact.
-type Upcoming struct {
+type PrefetchSet struct {
 	// Seeks are version keys. Each stands for the newest version at or below its revision.
 	Seeks [][]byte
 	// ValueBytes is the expected size of a value, where it can't be known without reading it.
@@ -25,13 +25,13 @@ type Upcoming struct {
 	index map[string]int
 	// cached counts the keys that need no seek.
 	cached int
-	// newest has an entry for each of Seeks whose result a Recent wants, by its index.
+	// newest has an entry for each of Seeks whose result a PointCache wants, by its index.
 	newest map[int]*newestRead
 }
 
 // newestRead is the read of a key's newest version.
 type newestRead struct {
-	recent    *Recent
+	derived   *PointCache
 	withValue bool
 	// v has only the key until done is set.
 	v           version
@@ -39,18 +39,18 @@ type newestRead struct {
 }
 
 const (
-	// upcomingMax bounds the versions of an Upcoming, upcomingStepsMax the work to find them.
-	upcomingMax      = 1024
-	upcomingStepsMax = 4096
-	// UpcomingBytesMax bounds the values that are read at a time, far below the engine's cache.
-	UpcomingBytesMax = 4 << 20
+	// prefetchMax bounds the versions of a PrefetchSet, prefetchStepsMax the work to find them.
+	prefetchMax      = 1024
+	prefetchStepsMax = 4096
+	// PrefetchBytesMax bounds the values that are read at a time, far below the engine's cache.
+	PrefetchBytesMax = 4 << 20
 	// shortInARow short values end the search for long ones.
 	shortInARow = 32
 )
 
 // Read reads the version of Seeks[i], and returns its size. Calls for different seeks may run
 // at the same time.
-func (u *Upcoming) Read(r engine.Reader, i int) int {
+func (u *PrefetchSet) Read(r engine.Reader, i int) int {
 	prefix, _, err := keyspace.SplitVersionKey(u.Seeks[i])
 	if err != nil {
 		return 0
@@ -68,14 +68,14 @@ func (u *Upcoming) Read(r engine.Reader, i int) int {
 // Keep caches the newest versions that Read has found, and returns how many of them need no
 // second lookup. The owner of the caches calls it, and must not have applied anything since
 // the seeks were added.
-func (u *Upcoming) Keep() (kept int) {
+func (u *PrefetchSet) Keep() (kept int) {
 	for i := range u.Seeks { // in order: the simulator's runs must be repeatable
 		n := u.newest[i]
 		if n == nil || !n.done {
 			continue
 		}
-		n.recent.learn(n.v, n.found, n.withValue)
-		if !n.withValue || len(n.v.Value) <= n.recent.pool.valueBytesMax() {
+		n.derived.learn(n.v, n.found, n.withValue)
+		if !n.withValue || len(n.v.Value) <= n.derived.pool.valueBytesMax() {
 			kept++
 		}
 	}
@@ -83,15 +83,15 @@ func (u *Upcoming) Keep() (kept int) {
 }
 
 // IsFull reports whether nothing more is added.
-func (u *Upcoming) IsFull() bool {
-	return len(u.Seeks) >= upcomingMax || u.steps >= upcomingStepsMax
+func (u *PrefetchSet) IsFull() bool {
+	return len(u.Seeks) >= prefetchMax || u.steps >= prefetchStepsMax
 }
 
 // Passed returns how many cached keys and entries of the engine were looked at to find Seeks.
-func (u *Upcoming) Passed() int { return u.cached + u.steps }
+func (u *PrefetchSet) Passed() int { return u.cached + u.steps }
 
 // add adds a seek, which it keeps, unless it has that already. It returns its index.
-func (u *Upcoming) add(seek []byte) int {
+func (u *PrefetchSet) add(seek []byte) int {
 	if u.index == nil {
 		u.index, u.newest = map[string]int{}, map[int]*newestRead{}
 	}
@@ -103,9 +103,9 @@ func (u *Upcoming) add(seek []byte) int {
 	return i
 }
 
-// addKey adds the version of a key at a revision, unless recent has it.
-func (u *Upcoming) addKey(recent *Recent, key []byte, at kv.Revision, withValue bool) {
-	if _, _, known := recent.lookup(key, at, withValue); known {
+// addKey adds the version of a key at a revision, unless derived has it.
+func (u *PrefetchSet) addKey(derived *PointCache, key []byte, at kv.Revision, withValue bool) {
+	if _, _, known := derived.lookup(key, at, withValue); known {
 		u.cached++
 		return
 	}
@@ -115,22 +115,22 @@ func (u *Upcoming) addKey(recent *Recent, key []byte, at kv.Revision, withValue 
 	i := u.add(keyspace.VersionKey(nil, key, min(at, kv.RevisionMax)))
 	if n := u.newest[i]; n != nil {
 		n.withValue = n.withValue || withValue
-	} else if recent.wants(at) {
-		u.newest[i] = &newestRead{recent: recent, withValue: withValue, v: version{key: key}}
+	} else if derived.wants(at) {
+		u.newest[i] = &newestRead{derived: derived, withValue: withValue, v: version{key: key}}
 	}
 }
 
 // AddTxn adds the single keys within a range that a transaction names, in any branch.
-func (u *Upcoming) AddTxn(recent *Recent, req *kv.TxnRequest, within kv.Range) {
+func (u *PrefetchSet) AddTxn(derived *PointCache, req *kv.TxnRequest, within kv.Range) {
 	reads, writes := Footprint(req)
 	for _, r := range append(reads, writes...) {
 		if r.IsPoint() && within.Contains(r.Start) {
-			u.addKey(recent, r.Start, newest, false)
+			u.addKey(derived, r.Start, newest, false)
 		}
 	}
 	for _, r := range appendValuesRead(nil, req) {
 		if r.IsPoint() && within.Contains(r.Start) {
-			u.addKey(recent, r.Start, newest, true)
+			u.addKey(derived, r.Start, newest, true)
 		}
 	}
 }
@@ -159,18 +159,18 @@ func appendValuesRead(to []kv.Range, req *kv.TxnRequest) []kv.Range {
 }
 
 // AddRange adds what a range request reads: its key, or the long values of its first keys.
-func (u *Upcoming) AddRange(r engine.Reader, recent *Recent, req *kv.RangeRequest) {
+func (u *PrefetchSet) AddRange(r engine.Reader, derived *PointCache, req *kv.RangeRequest) {
 	at := cmp.Or(req.Revision, newest)
 	switch {
 	case req.IsPoint():
-		u.addKey(recent, req.Start, at, needsValues(req))
+		u.addKey(derived, req.Start, at, needsValues(req))
 		return
 	case req.Empty() || req.Reverse || !needsValues(req):
 		return
 	case u.ValueBytes > 0 && u.ValueBytes < engine.ApartBytes/2:
 		return // long values are rare, and looking for them would cost a quarter of a page
 	}
-	left := cmp.Or(req.Limit, upcomingMax)
+	left := cmp.Or(req.Limit, prefetchMax)
 	var past []byte
 	u.walk(r, keyspace.VersionSpan(req.Range), func(it engine.Iterator, long *longValues) bool {
 		prefix, rev, err := keyspace.SplitVersionKey(it.Key())
@@ -186,7 +186,7 @@ func (u *Upcoming) AddRange(r engine.Reader, recent *Recent, req *kv.RangeReques
 
 // AddSpan adds the first long values in a span of versions, old ones too. It returns the
 // first key that it has not looked at, nil if there is none.
-func (u *Upcoming) AddSpan(r engine.Reader, span keyspace.Span) (next []byte) {
+func (u *PrefetchSet) AddSpan(r engine.Reader, span keyspace.Span) (next []byte) {
 	return u.walk(r, span, func(it engine.Iterator, long *longValues) bool {
 		long.take(it)
 		return it.Next()
@@ -195,7 +195,7 @@ func (u *Upcoming) AddSpan(r engine.Reader, span keyspace.Span) (next []byte) {
 
 // longValues collects the long values of a walk.
 type longValues struct {
-	upcoming *Upcoming
+	set *PrefetchSet
 	// bytes is their size. short counts the values since the last of them.
 	bytes, short int
 }
@@ -206,12 +206,12 @@ func (l *longValues) take(it engine.Iterator) {
 		return
 	}
 	l.short, l.bytes = 0, l.bytes+it.ValueBytes()
-	l.upcoming.add(bytes.Clone(it.Key()))
+	l.set.add(bytes.Clone(it.Key()))
 }
 
 // walk calls step, which moves the iterator, until that reports false or there are enough
 // values. In the latter case it returns the next key.
-func (u *Upcoming) walk(
+func (u *PrefetchSet) walk(
 	r engine.Reader, span keyspace.Span, step func(engine.Iterator, *longValues) bool,
 ) (next []byte) {
 	it, err := r.NewIter(span.Start, span.End)
@@ -219,9 +219,9 @@ func (u *Upcoming) walk(
 		return nil
 	}
 	defer func() { _ = it.Close() }()
-	long := longValues{upcoming: u}
+	long := longValues{set: u}
 	for on := it.First(); on; on = step(it, &long) {
-		if u.steps++; u.IsFull() || long.short >= shortInARow || long.bytes >= UpcomingBytesMax {
+		if u.steps++; u.IsFull() || long.short >= shortInARow || long.bytes >= PrefetchBytesMax {
 			return bytes.Clone(it.Key())
 		}
 	}
@@ -229,7 +229,7 @@ func (u *Upcoming) walk(
 }
 
 // AddHistory adds the versions that ReadHistory reads, and if withPrev those before them.
-func (u *Upcoming) AddHistory(r engine.Reader, shard kv.ShardID, s HistoryRange, withPrev bool) {
+func (u *PrefetchSet) AddHistory(r engine.Reader, shard kv.ShardID, s HistoryRange, withPrev bool) {
 	entries, size := 0, 0
 	for entry, err := range s.entries(r, shard) {
 		u.steps++

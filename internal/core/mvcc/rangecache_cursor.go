@@ -8,8 +8,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// listedCursor iterates over the newest versions of the keys of a cached range.
-type listedCursor struct {
+// cacheCursor iterates over the newest versions of the keys of a cached range.
+type cacheCursor struct {
 	keys    kv.Range
 	reverse bool
 	// live and dead are at the next key of each tree.
@@ -18,19 +18,19 @@ type listedCursor struct {
 
 // treeHead is at the next key of a tree; item is nil after the last.
 type treeHead struct {
-	iter btree.IterG[*listedVersion]
-	item *listedVersion
+	iter btree.IterG[*cachedVersion]
+	item *cachedVersion
 }
 
 // open begins with keys. It leaves out deleted ones, unless withDead is set.
-func (c *listedCursor) open(l *listed, keys kv.Range, reverse, withDead bool) {
-	*c = listedCursor{keys: keys, reverse: reverse}
+func (c *cacheCursor) open(l *rangeCache, keys kv.Range, reverse, withDead bool) {
+	*c = cacheCursor{keys: keys, reverse: reverse}
 	if c.seek(&c.live, l, l.keys); withDead {
 		c.seek(&c.dead, l, l.dead)
 	}
 }
 
-func (c *listedCursor) seek(h *treeHead, l *listed, tree *btree.BTreeG[*listedVersion]) {
+func (c *cacheCursor) seek(h *treeHead, l *rangeCache, tree *btree.BTreeG[*cachedVersion]) {
 	if h.iter, l.pivot.key = tree.Iter(), c.keys.Start; c.reverse {
 		l.pivot.key = c.keys.End
 	}
@@ -51,7 +51,7 @@ func (h *treeHead) take(found bool) {
 }
 
 // next returns the next key, nil at the end.
-func (c *listedCursor) next() *listedVersion {
+func (c *cacheCursor) next() *cachedVersion {
 	h := &c.live
 	if d := c.dead.item; d != nil &&
 		(h.item == nil || (bytes.Compare(d.key, h.item.key) < 0) != c.reverse) {

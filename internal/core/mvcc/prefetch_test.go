@@ -30,48 +30,48 @@ func lettered(t *testing.T, keys string) engine.Engine {
 	return e
 }
 
-// TestUpcoming lists the versions that requests will read.
-func TestUpcoming(t *testing.T) {
+// TestPrefetchSet lists the versions that requests will read.
+func TestPrefetchSet(t *testing.T) {
 	e := lettered(t, "ABCaBb")
-	recent := NewRecent(roomy, 7)
+	derived := NewPointCache(roomy, 7)
 	point := func(key string) kv.Range { return kv.PointRange([]byte(key)) }
-	view := View{Reader: e, Recent: recent}
+	view := View{Reader: e, Derived: derived}
 	if _, err := view.Range(kv.RangeRequest{Range: point("b")}); err != nil {
 		t.Fatal(err)
 	}
-	ranging := func(req kv.RangeRequest) func(*Upcoming) {
-		return func(u *Upcoming) { u.AddRange(e, recent, &req) }
+	ranging := func(req kv.RangeRequest) func(*PrefetchSet) {
+		return func(u *PrefetchSet) { u.AddRange(e, derived, &req) }
 	}
 	for _, test := range []struct {
 		name string
-		add  func(*Upcoming)
+		add  func(*PrefetchSet)
 		want string
 	}{
 		{"all", ranging(kv.RangeRequest{}), "A2 B6 C4"},
 		{"limit", ranging(kv.RangeRequest{Limit: 2}), "A2 B6"},
 		{"past", ranging(kv.RangeRequest{Revision: 3}), "A2 B3"},
-		{"short values", func(u *Upcoming) {
+		{"short values", func(u *PrefetchSet) {
 			u.ValueBytes = 100
 			ranging(kv.RangeRequest{})(u)
 		}, ""},
 		{"keys only", ranging(kv.RangeRequest{KeysOnly: true}), ""},
 		{"a key", ranging(kv.RangeRequest{Range: point("a"), Revision: 6}), "a6"},
-		{"twice", func(u *Upcoming) {
+		{"twice", func(u *PrefetchSet) {
 			ranging(kv.RangeRequest{Limit: 1})(u)
 			ranging(kv.RangeRequest{Limit: 2})(u)
 		}, "A2 B6"},
-		{"after many steps", func(u *Upcoming) {
-			for range upcomingStepsMax {
+		{"after many steps", func(u *PrefetchSet) {
+			for range prefetchStepsMax {
 				ranging(kv.RangeRequest{Range: kv.Range{Start: []byte("a")}})(u)
 			}
 			ranging(kv.RangeRequest{})(u)
 		}, ""},
 		{"a cached key", ranging(kv.RangeRequest{Range: point("b")}), ""},
-		{"span", func(u *Upcoming) {
+		{"span", func(u *PrefetchSet) {
 			u.AddSpan(e, keyspace.VersionSpan(kv.Range{}))
 		}, "A2 B6 B3 C4"},
-		{"transaction", func(u *Upcoming) {
-			u.AddTxn(recent, &kv.TxnRequest{
+		{"transaction", func(u *PrefetchSet) {
+			u.AddTxn(derived, &kv.TxnRequest{
 				Success: []kv.Op{{Put: &kv.PutRequest{Key: []byte("a")}}},
 				Failure: []kv.Op{
 					{Put: &kv.PutRequest{Key: []byte("b")}},
@@ -79,12 +79,12 @@ func TestUpcoming(t *testing.T) {
 				},
 			}, kv.Range{End: []byte("m")})
 		}, fmt.Sprintf("a%d", int64(kv.RevisionMax))},
-		{"history", func(u *Upcoming) {
+		{"history", func(u *PrefetchSet) {
 			u.ValueBytes = 50
 			u.AddHistory(e, 1, historyRange(2, 7, kv.Range{End: []byte("a")}, 100, 100), true)
 		}, "B3 B2 C4 C3"},
 	} {
-		var u Upcoming
+		var u PrefetchSet
 		test.add(&u)
 		var got []string
 		for _, seek := range u.Seeks {
@@ -125,14 +125,14 @@ func TestNewestVersionsAreReadOnce(t *testing.T) {
 		{"with an error", "a", 0, brokenReader{}, 4, 1},
 		{"not at all", "a", 0, nil, 4, 1},
 	} {
-		var u Upcoming
-		recent, keys := NewRecent(roomy, 4), kv.PointRange([]byte(test.key))
-		u.AddRange(e, recent, &kv.RangeRequest{Range: keys, Revision: test.at})
+		var u PrefetchSet
+		derived, keys := NewPointCache(roomy, 4), kv.PointRange([]byte(test.key))
+		u.AddRange(e, derived, &kv.RangeRequest{Range: keys, Revision: test.at})
 		if test.ahead != nil {
 			u.Read(test.ahead, 0)
 		}
 		kept, reader := u.Keep(), &countedReader{Reader: e}
-		got, err := View{Reader: reader, Recent: recent}.Range(kv.RangeRequest{Range: keys})
+		got, err := View{Reader: reader, Derived: derived}.Range(kv.RangeRequest{Range: keys})
 		var mod kv.Revision
 		if len(got.KVs) > 0 && string(got.KVs[0].Value) == "short" {
 			mod = got.KVs[0].ModRevision
@@ -152,21 +152,21 @@ func TestLongValueIsKeptForAGet(t *testing.T) {
 	if err := errors.Join(Apply(b, nil, 1, 2, []Write{w}), b.Commit()); err != nil {
 		t.Fatal(err)
 	}
-	var u Upcoming
-	recent := NewRecent(roomy, 2)
-	u.AddTxn(recent, &kv.TxnRequest{Success: []kv.Op{{Put: &kv.PutRequest{Key: key}}}}, kv.Range{})
-	u.AddRange(e, recent, &kv.RangeRequest{Range: kv.PointRange(key)})
+	var u PrefetchSet
+	derived := NewPointCache(roomy, 2)
+	u.AddTxn(derived, &kv.TxnRequest{Success: []kv.Op{{Put: &kv.PutRequest{Key: key}}}}, kv.Range{})
+	u.AddRange(e, derived, &kv.RangeRequest{Range: kv.PointRange(key)})
 	u.Read(e, 0)
 	kept := u.Keep()
-	if v, _, _ := recent.lookup(key, newest, true); kept != 1 || len(v.Value) != len(w.Value) {
+	if v, _, _ := derived.lookup(key, newest, true); kept != 1 || len(v.Value) != len(w.Value) {
 		t.Errorf("%d versions were kept, and %d bytes of the value", kept, len(v.Value))
 	}
 }
 
 // A version that is cached without its value is read ahead for the transactions that need that.
 func TestValuesAreReadAheadForTransactions(t *testing.T) {
-	key, recent := []byte("a"), NewRecent(roomy, 2)
-	recent.learn(version{key: key, mod: 2, bare: true}, true, false)
+	key, derived := []byte("a"), NewPointCache(roomy, 2)
+	derived.learn(version{key: key, mod: 2, bare: true}, true, false)
 	one := kv.PointRange(key)
 	put := []kv.Op{{Put: &kv.PutRequest{Key: key}}}
 	get := []kv.Op{{Range: &kv.RangeRequest{Range: one}}}
@@ -181,8 +181,8 @@ func TestValuesAreReadAheadForTransactions(t *testing.T) {
 		},
 	} {
 		for i := range txns {
-			var u Upcoming
-			if u.AddTxn(recent, &txns[i], kv.Range{}); len(u.Seeks) != want {
+			var u PrefetchSet
+			if u.AddTxn(derived, &txns[i], kv.Range{}); len(u.Seeks) != want {
 				t.Errorf("transaction %d reads %d versions ahead, want %d", i, len(u.Seeks), want)
 			}
 		}
@@ -191,9 +191,9 @@ func TestValuesAreReadAheadForTransactions(t *testing.T) {
 
 // A transaction that reads one key and overwrites another needs no old value of the other.
 func TestOnlyNeededValuesAreReadAhead(t *testing.T) {
-	guard, blob, recent := []byte("guard"), []byte("blob"), NewRecent(roomy, 2)
-	recent.learn(version{key: guard, mod: 2}, true, true)
-	recent.learn(version{key: blob, mod: 2, bare: true}, true, false)
+	guard, blob, derived := []byte("guard"), []byte("blob"), NewPointCache(roomy, 2)
+	derived.learn(version{key: guard, mod: 2}, true, true)
+	derived.learn(version{key: blob, mod: 2, bare: true}, true, false)
 	put := kv.Op{Put: &kv.PutRequest{Key: blob}}
 	get := func(req kv.RangeRequest) kv.Op { return kv.Op{Range: &req} }
 	for i, txn := range []kv.TxnRequest{
@@ -202,8 +202,8 @@ func TestOnlyNeededValuesAreReadAhead(t *testing.T) {
 		{Success: []kv.Op{put, get(kv.RangeRequest{Range: kv.PrefixRange(guard)})}},
 		{Success: []kv.Op{put, get(kv.RangeRequest{Range: kv.PointRange(blob), Revision: 1})}},
 	} {
-		var u Upcoming
-		if u.AddTxn(recent, &txn, kv.Range{}); len(u.Seeks) > 0 {
+		var u PrefetchSet
+		if u.AddTxn(derived, &txn, kv.Range{}); len(u.Seeks) > 0 {
 			t.Errorf("transaction %d reads %q ahead", i, u.Seeks)
 		}
 	}

@@ -5,19 +5,19 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
-// AddUpcoming adds the versions that Receive of a message would read from the engine.
-func (w *Worker) AddUpcoming(m *wire.Message, u *mvcc.Upcoming) {
+// AddPrefetch adds the versions that Receive of a message would read from the engine.
+func (w *Worker) AddPrefetch(m *wire.Message, u *mvcc.PrefetchSet) {
 	if m.Request == nil {
 		return
 	}
 	if r := w.replicas.byShard[m.Request.Shard]; r != nil {
-		r.AddUpcoming(m.Request, u)
+		r.AddPrefetch(m.Request, u)
 	}
 }
 
-// AddUpcomingCall adds the versions that Submit of a request would read from the engine, in
+// AddPrefetchCall adds the versions that Submit of a request would read from the engine, in
 // the shard of its first key. What other workers serve reaches them as a message.
-func (w *Worker) AddUpcomingCall(req *Request, u *mvcc.Upcoming) {
+func (w *Worker) AddPrefetchCall(req *Request, u *mvcc.PrefetchSet) {
 	m, first := w.rpc.Map(), wire.Request{Txn: req.Txn}
 	var key []byte
 	switch {
@@ -41,6 +41,6 @@ func (w *Worker) AddUpcomingCall(req *Request, u *mvcc.Upcoming) {
 		near = rng.Serializable || w.calls.readsNear(req, rng)
 	}
 	if near || r.Leading() {
-		r.AddUpcoming(&first, u)
+		r.AddPrefetch(&first, u)
 	}
 }

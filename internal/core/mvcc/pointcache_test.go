@@ -12,15 +12,15 @@ import (
 )
 
 // roomy has room for everything that a test writes.
-var roomy = RecentBounds{BytesMax: 1 << 20, ValueBytesMax: 64 << 10}
+var roomy = CacheBounds{BytesMax: 1 << 20, ValueBytesMax: 64 << 10}
 
-// TestRecentLearnsNothingUnsettled reads between an Apply and its commit, when the
+// TestPointCacheLearnsNothingUnsettled reads between an Apply and its commit, when the
 // engine's answer is about to be outdated.
-func TestRecentLearnsNothingUnsettled(t *testing.T) {
-	e, recent := memory.New(), NewRecent(roomy, kv.FirstRevision)
+func TestPointCacheLearnsNothingUnsettled(t *testing.T) {
+	e, derived := memory.New(), NewPointCache(roomy, kv.FirstRevision)
 	get := func(at kv.Revision) string {
 		t.Helper()
-		v := View{Reader: e, Recent: recent, At: at, Current: at}
+		v := View{Reader: e, Derived: derived, At: at, Current: at}
 		resp, err := v.Range(kv.RangeRequest{Range: kv.PointRange([]byte("a"))})
 		if err != nil {
 			t.Fatal(err)
@@ -33,22 +33,22 @@ func TestRecentLearnsNothingUnsettled(t *testing.T) {
 	for rev := kv.Revision(2); rev < 6; rev++ {
 		b := e.NewBatch()
 		write := Write{Key: []byte("a"), Value: []byte(rev.String()), Create: 2, Version: 1}
-		if err := Apply(b, recent, testShard, rev, []Write{write}); err != nil {
+		if err := Apply(b, derived, testShard, rev, []Write{write}); err != nil {
 			t.Fatal(err)
 		}
 		before := "nothing"
 		if rev > 2 {
 			before = (rev - 1).String()
 		}
-		recent.Clear(rev - 1) // so that it would have to learn
-		recent.applied(rev, nil)
+		derived.Clear(rev - 1) // so that it would have to learn
+		derived.applied(rev, nil)
 		if got := get(rev - 1); got != before {
 			t.Errorf("before the commit of %v: %s", rev, got)
 		}
 		if err := b.Commit(); err != nil {
 			t.Fatal(err)
 		}
-		recent.Committed(rev)
+		derived.Committed(rev)
 		for range 2 { // from the engine, then from memory
 			if got, want := get(rev), rev.String(); got != want {
 				t.Errorf("after the commit of %v: %s", rev, got)
@@ -57,10 +57,10 @@ func TestRecentLearnsNothingUnsettled(t *testing.T) {
 	}
 }
 
-// TestRecentIsBounded fills it with more than it may remember.
-func TestRecentIsBounded(t *testing.T) {
-	const bytesMax = 100 * (recentOverhead + 8)
-	r := NewRecent(RecentBounds{BytesMax: bytesMax}, kv.FirstRevision)
+// TestPointCacheIsBounded fills it with more than it may remember.
+func TestPointCacheIsBounded(t *testing.T) {
+	const bytesMax = 100 * (pointOverhead + 8)
+	r := NewPointCache(CacheBounds{BytesMax: bytesMax}, kv.FirstRevision)
 	for i := range 1000 {
 		r.learn(version{key: fmt.Appendf(nil, "%08d", i)}, false, false)
 		if n := len(r.young) + len(r.old); n > 101 {
@@ -80,11 +80,11 @@ func TestRecentIsBounded(t *testing.T) {
 	}
 }
 
-// TestRecentForgetsWhatGrows overwrites a value with one that is too long to cache, and
+// TestPointCacheForgetsWhatGrows overwrites a value with one that is too long to cache, and
 // that one with a short one.
-func TestRecentForgetsWhatGrows(t *testing.T) {
+func TestPointCacheForgetsWhatGrows(t *testing.T) {
 	e := memory.New()
-	r := NewRecent(RecentBounds{BytesMax: 1 << 20, ValueBytesMax: 4}, kv.FirstRevision)
+	r := NewPointCache(CacheBounds{BytesMax: 1 << 20, ValueBytesMax: 4}, kv.FirstRevision)
 	rev := kv.FirstRevision
 	for _, value := range []string{"1", "1234", "12345", "5", "123456", "1234567", ""} {
 		rev++
@@ -97,7 +97,7 @@ func TestRecentForgetsWhatGrows(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Committed(rev)
-		v := View{Reader: e, Recent: r, At: rev, Current: rev}
+		v := View{Reader: e, Derived: r, At: rev, Current: rev}
 		for range 2 { // the first time, it may be learned
 			resp, err := v.Range(kv.RangeRequest{Range: kv.PointRange([]byte("a"))})
 			if err != nil {
@@ -113,9 +113,9 @@ func TestRecentForgetsWhatGrows(t *testing.T) {
 	}
 }
 
-// TestRecentClearForgetsAll fills both generations, and replaces the state below.
-func TestRecentClearForgetsAll(t *testing.T) {
-	r := NewRecent(RecentBounds{BytesMax: 4 * (recentOverhead + 1)}, kv.FirstRevision)
+// TestPointCacheClearForgetsAll fills both generations, and replaces the state below.
+func TestPointCacheClearForgetsAll(t *testing.T) {
+	r := NewPointCache(CacheBounds{BytesMax: 4 * (pointOverhead + 1)}, kv.FirstRevision)
 	keys := []string{"a", "b", "c", "d"}
 	for _, key := range keys {
 		r.learn(version{key: []byte(key)}, true, false)
@@ -134,8 +134,8 @@ func TestRecentClearForgetsAll(t *testing.T) {
 	}
 }
 
-func BenchmarkRecent(b *testing.B) {
-	r := NewRecent(roomy, kv.FirstRevision)
+func BenchmarkPointCache(b *testing.B) {
+	r := NewPointCache(roomy, kv.FirstRevision)
 	key := []byte("a key of some length")
 	r.learn(version{key: key}, true, false)
 	b.ReportAllocs()
@@ -159,7 +159,7 @@ func (r *countedReader) SeekPrefix(prefix, seek []byte) (key, value []byte, err 
 // requests that need it.
 func TestPutsReadNoLongValues(t *testing.T) {
 	e := memory.New()
-	r, reader := NewRecent(roomy, kv.FirstRevision), &countedReader{Reader: e}
+	r, reader := NewPointCache(roomy, kv.FirstRevision), &countedReader{Reader: e}
 	rev := kv.FirstRevision
 	valueAt := func(rev kv.Revision) []byte {
 		return bytes.Repeat([]byte{byte(rev)}, 2*longValueBytes)
@@ -168,7 +168,7 @@ func TestPutsReadNoLongValues(t *testing.T) {
 		t.Helper()
 		rev++
 		request := kv.PutRequest{Key: []byte("a"), Value: valueAt(rev), PrevKV: prevKV}
-		v := View{Reader: reader, Recent: r, Current: rev - 1}
+		v := View{Reader: reader, Derived: r, Current: rev - 1}
 		result, err := Evaluate(v, &kv.TxnRequest{Success: []kv.Op{{Put: &request}}}, rev)
 		if err != nil {
 			t.Fatal(err)
@@ -204,22 +204,22 @@ func TestPutsReadNoLongValues(t *testing.T) {
 // TestLongValuesAreNotCopied reads a long value that is in memory: the answer refers to it,
 // and stays as it is when the key is put again.
 func TestLongValuesAreNotCopied(t *testing.T) {
-	e, recent := memory.New(), NewRecent(roomy, kv.FirstRevision)
+	e, derived := memory.New(), NewPointCache(roomy, kv.FirstRevision)
 	put := func(rev kv.Revision) {
 		t.Helper()
 		b := e.NewBatch()
 		value := bytes.Repeat([]byte{byte(rev)}, 32<<10)
 		write := Write{Key: []byte("a"), Value: value, Create: 2, Version: int64(rev - 1)}
-		err := Apply(b, recent, testShard, rev, []Write{write})
+		err := Apply(b, derived, testShard, rev, []Write{write})
 		if err := errors.Join(err, b.Commit()); err != nil {
 			t.Fatal(err)
 		}
-		recent.Committed(rev)
+		derived.Committed(rev)
 		clear(value) // the log's buffer may be used again
 	}
 	get := func(rev kv.Revision) []byte {
 		t.Helper()
-		v := View{Reader: e, Recent: recent, At: rev, Current: rev}
+		v := View{Reader: e, Derived: derived, At: rev, Current: rev}
 		resp, err := v.Range(kv.RangeRequest{Range: kv.PointRange([]byte("a"))})
 		if err != nil || len(resp.KVs) != 1 {
 			t.Fatal(resp, err)
@@ -239,38 +239,38 @@ func TestLongValuesAreNotCopied(t *testing.T) {
 	}
 }
 
-// TestRecentIsLimited lowers the bound, as when a node gets more replicas.
-func TestRecentIsLimited(t *testing.T) {
+// TestPointCacheIsLimited lowers the bound, as when a node gets more replicas.
+func TestPointCacheIsLimited(t *testing.T) {
 	e, bounds := memory.New(), roomy
-	bounds.ListedBytesMax = bounds.BytesMax
-	recent := NewRecent(bounds, kv.FirstRevision)
+	bounds.RangeBytesMax = bounds.BytesMax
+	derived := NewPointCache(bounds, kv.FirstRevision)
 	b := e.NewBatch()
 	for i := range 100 {
 		key := fmt.Appendf(nil, "%03d", i)
 		write := Write{Key: key, Value: make([]byte, 100), Create: 2, Version: 1}
-		if err := Apply(b, recent, testShard, 2, []Write{write}); err != nil {
+		if err := Apply(b, derived, testShard, 2, []Write{write}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := b.Commit(); err != nil {
 		t.Fatal(err)
 	}
-	recent.Committed(2)
+	derived.Committed(2)
 	list := func() {
 		t.Helper()
-		v := View{Reader: e, Recent: recent, At: 2, Current: 2}
+		v := View{Reader: e, Derived: derived, At: 2, Current: 2}
 		if resp, err := v.Range(kv.RangeRequest{}); err != nil || len(resp.KVs) != 100 {
 			t.Fatal(len(resp.KVs), err)
 		}
 	}
 	list()
-	if n := recent.listed.keys.Len(); n != 100 {
+	if n := derived.ranges.keys.Len(); n != 100 {
 		t.Errorf("%d keys are in memory", n)
 	}
-	recent.pool.Limit(10 * listedOverhead)
+	derived.pool.Limit(10 * rangeOverhead)
 	list()
-	if recent.listed.bytes == 0 || recent.listed.bytes > 10*listedOverhead {
-		t.Errorf("what was listed takes %d bytes", recent.listed.bytes)
+	if derived.ranges.bytes == 0 || derived.ranges.bytes > 10*rangeOverhead {
+		t.Errorf("what was listed takes %d bytes", derived.ranges.bytes)
 	}
 }
 
@@ -282,9 +282,9 @@ func TestUnreadValuesMakeRoom(t *testing.T) {
 		listed, keepsValue bool
 	}{{keys: 100, keepsValue: true}, {keys: 1000}, {keys: 1000, listed: true, keepsValue: true}} {
 		e, value := memory.New(), make([]byte, 4000)
-		bounds := RecentBounds{BytesMax: 1 << 20, ValueBytesMax: 1 << 20, ListedBytesMax: 64 << 20}
+		bounds := CacheBounds{BytesMax: 1 << 20, ValueBytesMax: 1 << 20, RangeBytesMax: 64 << 20}
 		reader := &countedReader{Reader: e}
-		v := View{Reader: reader, Recent: NewRecent(bounds, 1), Current: 1}
+		v := View{Reader: reader, Derived: NewPointCache(bounds, 1), Current: 1}
 		for pass := range 6 {
 			if c.listed && pass == 2 {
 				keysRead(t, v, valueCounter{e, new(int)}, kv.RangeRequest{})
@@ -316,7 +316,7 @@ func TestUnreadValuesMakeRoom(t *testing.T) {
 
 // A key that is read keeps its short values, however often it is put in between.
 func TestValuesOfReadKeysStay(t *testing.T) {
-	r, w := NewRecent(roomy, 2), Write{Key: []byte("a"), Value: make([]byte, 4000)}
+	r, w := NewPointCache(roomy, 2), Write{Key: []byte("a"), Value: make([]byte, 4000)}
 	r.learn(version{key: []byte("cold")}, false, false)
 	r.pool.makeRoom(roomy.BytesMax)
 	r.learn(inFlight(&w, 2), true, true)

@@ -7,7 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-func learnKeys(r *Recent, n int) {
+func learnKeys(r *PointCache, n int) {
 	for i := range n {
 		r.learn(version{key: fmt.Appendf(nil, "%08d", i)}, false, false)
 	}
@@ -15,13 +15,13 @@ func learnKeys(r *Recent, n int) {
 
 func TestBusyCacheTakesThePool(t *testing.T) {
 	const keysMax = 100
-	pool := NewRecentPool(RecentBounds{BytesMax: keysMax * (recentOverhead + 8)})
-	var idle []*Recent
+	pool := NewCachePool(CacheBounds{BytesMax: keysMax * (pointOverhead + 8)})
+	var idle []*PointCache
 	for range 10 {
-		idle = append(idle, pool.NewRecent(kv.FirstRevision))
+		idle = append(idle, pool.NewPointCache(kv.FirstRevision))
 		learnKeys(idle[len(idle)-1], 3)
 	}
-	busy := pool.NewRecent(kv.FirstRevision)
+	busy := pool.NewPointCache(kv.FirstRevision)
 	if learnKeys(busy, 20); idle[0].Len() != 3 {
 		t.Errorf("%d of 3 keys are left, though there is room", idle[0].Len())
 	}
@@ -36,11 +36,11 @@ func TestBusyCacheTakesThePool(t *testing.T) {
 
 // listKeys reads the keys from first to before last, as a list does. It returns how many of them
 // were not cached.
-func listKeys(l *listed, first, last int) (missed int) {
+func listKeys(l *rangeCache, first, last int) (missed int) {
 	key := func(i int) []byte { return fmt.Appendf(nil, "%08d", i) }
 	for i := first; i < last; {
 		part, cached := l.firstPart(kv.Range{Start: key(i), End: key(last)})
-		f := filling{listed: l, keys: part}
+		f := filling{ranges: l, keys: part}
 		for ; part.Contains(key(i)); i++ {
 			if cached == nil {
 				missed++
@@ -57,38 +57,38 @@ func listKeys(l *listed, first, last int) (missed int) {
 }
 
 // poolFor returns a pool with room for about so many keys of listKeys.
-func poolFor(keys int) *RecentPool {
-	return NewRecentPool(RecentBounds{ListedBytesMax: keys * (listedOverhead + 8)})
+func poolFor(keys int) *CachePool {
+	return NewCachePool(CacheBounds{RangeBytesMax: keys * (rangeOverhead + 8)})
 }
 
 func TestListsShareThePool(t *testing.T) {
 	pool := poolFor(10_000)
-	a, b := pool.NewRecent(kv.FirstRevision), pool.NewRecent(kv.FirstRevision)
-	if listKeys(a.listed, 0, 9500); listKeys(a.listed, 0, 9500) > 0 {
+	a, b := pool.NewPointCache(kv.FirstRevision), pool.NewPointCache(kv.FirstRevision)
+	if listKeys(a.ranges, 0, 9500); listKeys(a.ranges, 0, 9500) > 0 {
 		t.Error("the first list is not cached")
 	}
 	for range 20 * missesPerEviction {
-		listKeys(b.listed, 0, 9500)
+		listKeys(b.ranges, 0, 9500)
 	}
-	if missed := listKeys(b.listed, 0, 9500); missed > 0 || a.listed.keys.Len() > 500 {
+	if missed := listKeys(b.ranges, 0, 9500); missed > 0 || a.ranges.keys.Len() > 500 {
 		t.Errorf("%d keys of the list that is read are not cached, %d of the other are",
-			missed, a.listed.keys.Len())
+			missed, a.ranges.keys.Len())
 	}
 	a.Clear(kv.FirstRevision)
-	if b.Clear(kv.FirstRevision); pool.listedBytes != 0 || pool.listing != 0 {
-		t.Errorf("%d bytes of %d caches are left", pool.listedBytes, pool.listing)
+	if b.Clear(kv.FirstRevision); pool.rangesBytes != 0 || pool.listing != 0 {
+		t.Errorf("%d bytes of %d caches are left", pool.rangesBytes, pool.listing)
 	}
 }
 
 // Half of a list that is twice too long stays cached, though each page is the one read longest ago.
 func TestLongListDoesNotEvictItself(t *testing.T) {
-	l := poolFor(10_000).NewRecent(kv.FirstRevision).listed
+	l := poolFor(10_000).NewPointCache(kv.FirstRevision).ranges
 	for pass := range 30 {
 		missed := 0
 		for i := 0; i < 20_000; i += 100 {
 			missed += listKeys(l, i, i+100)
 		}
-		if checkListed(t, l); pass > 0 && missed > 12_000 {
+		if checkRangeCache(t, l); pass > 0 && missed > 12_000 {
 			t.Fatalf("pass %d misses %d keys of 20,000", pass, missed)
 		}
 	}
@@ -96,29 +96,29 @@ func TestLongListDoesNotEvictItself(t *testing.T) {
 
 // One long read makes room for a part of itself only, at the cost of the end of another list.
 func TestMissEvictsLittle(t *testing.T) {
-	l := poolFor(10_000).NewRecent(kv.FirstRevision).listed
+	l := poolFor(10_000).NewPointCache(kv.FirstRevision).ranges
 	listKeys(l, 0, 9500)
 	for range missesPerEviction {
 		listKeys(l, 10_000, 20_000)
 	}
-	if missed := listKeys(l, 0, 8000); missed > 0 || l.pool.roomForLists() < 500*listedOverhead {
+	if missed := listKeys(l, 0, 8000); missed > 0 || l.pool.roomForLists() < 500*rangeOverhead {
 		t.Errorf("%d keys are evicted, for %d bytes of room", missed, l.pool.roomForLists())
 	}
 }
 
 func TestWritesEvictWhatWasReadLongestAgo(t *testing.T) {
 	pool := poolFor(10_000)
-	written, other := pool.NewRecent(kv.FirstRevision), pool.NewRecent(kv.FirstRevision)
-	listKeys(other.listed, 0, 9000)
-	listKeys(other.listed, 8990, 9000)
-	listKeys(written.listed, 0, 10)
+	written, other := pool.NewPointCache(kv.FirstRevision), pool.NewPointCache(kv.FirstRevision)
+	listKeys(other.ranges, 0, 9000)
+	listKeys(other.ranges, 8990, 9000)
+	listKeys(written.ranges, 0, 10)
 	for rev := range kv.Revision(3000) {
 		written.applied(2+rev, []Write{{Key: fmt.Appendf(nil, "00000001/%d", rev), Version: 1}})
 	}
-	if n := written.listed.keys.Len(); n != 3010 || pool.listedRoom() < 0 {
-		t.Errorf("%d of 3,010 keys are left, and %d bytes of room", n, pool.listedRoom())
+	if n := written.ranges.keys.Len(); n != 3010 || pool.rangesRoom() < 0 {
+		t.Errorf("%d of 3,010 keys are left, and %d bytes of room", n, pool.rangesRoom())
 	}
-	if missed := listKeys(other.listed, 8990, 9000); missed > 0 {
+	if missed := listKeys(other.ranges, 8990, 9000); missed > 0 {
 		t.Errorf("%d keys that were read lately are evicted", missed)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// checkListed checks the ranges of a cache that is alone in its pool, and what is counted.
-func checkListed(t testing.TB, l *listed) {
+// checkRangeCache checks the ranges of a cache that is alone in its pool, and what is counted.
+func checkRangeCache(t testing.TB, l *rangeCache) {
 	t.Helper()
 	total, ranges := 0, l.ranges.Items()
 	for i, r := range ranges {
@@ -18,13 +18,13 @@ func checkListed(t testing.TB, l *listed) {
 			t.Fatalf("range %d is %v", i, r.Range)
 		}
 	}
-	newest := map[*listedRange]int{}
+	newest := map[*cachedRange]int{}
 	for _, v := range append(l.keys.Items(), l.dead.Items()...) {
-		if newest[l.find(v.key)] += v.listedSize(); newest[nil] > 0 {
+		if newest[l.find(v.key)] += v.cachedSize(); newest[nil] > 0 {
 			t.Fatalf("%q is in no range", v.key)
 		}
 		for ; v != nil; v = v.older {
-			total += v.listedSize()
+			total += v.cachedSize()
 		}
 	}
 	for _, r := range ranges {
@@ -32,23 +32,23 @@ func checkListed(t testing.TB, l *listed) {
 			t.Fatalf("%v has %d bytes, and counts %d", r.Range, newest[r], r.bytes)
 		}
 	}
-	if p := l.pool; total != l.bytes || total != p.listedBytes || p.listedRoom() < 0 ||
+	if p := l.pool; total != l.bytes || total != p.rangesBytes || p.rangesRoom() < 0 ||
 		p.byUse.Len() != len(ranges) || p.listing != min(1, len(ranges)) {
 		t.Fatalf("%d bytes in %d ranges; counted: %d; in the pool: %d in %d ranges of %d caches",
-			total, len(ranges), l.bytes, p.listedBytes, p.byUse.Len(), p.listing)
+			total, len(ranges), l.bytes, p.rangesBytes, p.byUse.Len(), p.listing)
 	}
 }
 
 // listingAll returns a cache with one range for all keys, of which there are none.
-func listingAll(bytesMax int) *Recent {
-	r := NewRecent(RecentBounds{ListedBytesMax: bytesMax}, kv.FirstRevision)
-	r.listed.include(&listedRange{})
+func listingAll(bytesMax int) *PointCache {
+	r := NewPointCache(CacheBounds{RangeBytesMax: bytesMax}, kv.FirstRevision)
+	r.ranges.include(&cachedRange{})
 	return r
 }
 
 func TestSmallRangesAreJoined(t *testing.T) {
 	const bytesMax = 1 << 20
-	l := NewRecent(RecentBounds{ListedBytesMax: bytesMax}, kv.FirstRevision).listed
+	l := NewPointCache(CacheBounds{RangeBytesMax: bytesMax}, kv.FirstRevision).ranges
 	for _, c := range []struct {
 		start, end string
 		bytes      int
@@ -62,7 +62,7 @@ func TestSmallRangesAreJoined(t *testing.T) {
 		{"e", "f", bytesMax / rangePart, 2, `["e", "f") 2`},
 	} {
 		keys := kv.Range{Start: []byte(c.start), End: []byte(c.end)}
-		l.include(&listedRange{Range: keys, bytes: c.bytes, since: c.since})
+		l.include(&cachedRange{Range: keys, bytes: c.bytes, since: c.since})
 		r := l.find(keys.Start)
 		if got := fmt.Sprintf("%v %d", r.Range, r.since); got != c.want {
 			t.Errorf("%v is in %s, want %s", keys, got, c.want)
@@ -79,14 +79,14 @@ func TestQueueLeavesNoRangesBehind(t *testing.T) {
 			{Key: fmt.Appendf(nil, "%06d", i), Tombstone: true},
 		})
 	}
-	if checkListed(t, r.listed); r.listed.ranges.Len() > 50 {
-		t.Errorf("%d ranges have %d bytes", r.listed.ranges.Len(), r.listed.bytes)
+	if checkRangeCache(t, r.ranges); r.ranges.ranges.Len() > 50 {
+		t.Errorf("%d ranges have %d bytes", r.ranges.ranges.Len(), r.ranges.bytes)
 	}
 }
 
 func TestEvictedWritesAreForgotten(t *testing.T) {
 	r := listingAll(1 << 20)
-	l := r.listed
+	l := r.ranges
 	l.split(l.find(nil), []byte("a"))
 	for i := range 1000 {
 		r.applied(kv.Revision(2+i), []Write{{Key: fmt.Appendf(nil, "a%d", i), Version: 1}})
@@ -95,7 +95,7 @@ func TestEvictedWritesAreForgotten(t *testing.T) {
 		last, _ := l.ranges.Max()
 		l.evict(last)
 	}
-	if checkListed(t, l); len(l.written) > 0 {
+	if checkRangeCache(t, l); len(l.written) > 0 {
 		t.Errorf("%d writes are kept", len(l.written))
 	}
 }
@@ -109,22 +109,22 @@ func TestEvictedValuesAreFreed(t *testing.T) {
 		r.applied(kv.Revision(2000-2*i), []Write{w})
 		r.applied(kv.Revision(2001-2*i), []Write{w})
 	}
-	held, l := 0, r.listed
+	held, l := 0, r.ranges
 	for _, v := range l.written {
 		held += len(v.Value)
 	}
-	if checkListed(t, l); held > bytesMax || l.bytes < bytesMax/2 || l.replacedBytes < 0 {
+	if checkRangeCache(t, l); held > bytesMax || l.bytes < bytesMax/2 || l.replacedBytes < 0 {
 		t.Errorf("%d bytes are held, %d counted, %d replaced", held, l.bytes, l.replacedBytes)
 	}
 }
 
 func TestDeletedKeysAreEvicted(t *testing.T) {
 	r := listingAll(64 << 10)
-	l := r.listed
+	l := r.ranges
 	upper := l.split(l.find(nil), []byte("b"))
 	r.applied(2, []Write{{Key: []byte("a"), Version: 1}, {Key: []byte("b"), Tombstone: true}})
 	l.evict(upper)
-	if checkListed(t, l); l.keys.Len() != 1 || l.dead.Len() != 0 {
+	if checkRangeCache(t, l); l.keys.Len() != 1 || l.dead.Len() != 0 {
 		t.Errorf("%d live keys are left, and %d deleted ones", l.keys.Len(), l.dead.Len())
 	}
 }

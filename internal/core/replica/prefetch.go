@@ -5,19 +5,19 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
-// AddUpcoming adds the versions that a request would read from the engine, if it were
+// AddPrefetch adds the versions that a request would read from the engine, if it were
 // submitted now and this replica answered it. Some of them end in its cache, so it adds only
 // keys whose writes this replica applies.
-func (r *Replica) AddUpcoming(req *wire.Request, u *mvcc.Upcoming) {
+func (r *Replica) AddPrefetch(req *wire.Request, u *mvcc.PrefetchSet) {
 	own := r.state.desc.Range()
 	switch {
 	case r.role.installing > 0 || r.IsEmpty() || r.state.desc.HasGiven() || u.IsFull():
 	case req.Txn != nil && r.role.leader:
-		u.AddTxn(r.recent, req.Txn, own)
+		u.AddTxn(r.derived, req.Txn, own)
 	case req.Range != nil && own.Contains(req.Range.Start):
 		part := req.Range.RangeRequest
 		part.Range = part.Intersect(own)
-		u.AddRange(r.cfg.Engine, r.recent, &part)
+		u.AddRange(r.cfg.Engine, r.derived, &part)
 	case req.PollEvents != nil:
 		poll := newEventPoll(Origin{}, req.PollEvents, 0)
 		if r.feed.needsHistory(poll) {

@@ -9,9 +9,9 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// listedRange is a range whose keys are cached. It is evicted as a whole, so a long list is
+// cachedRange is a range whose keys are cached. It is evicted as a whole, so a long list is
 // cached as several.
-type listedRange struct {
+type cachedRange struct {
 	kv.Range
 	// since is the lowest revision that may be read.
 	since kv.Revision
@@ -19,8 +19,8 @@ type listedRange struct {
 	lastDeletion kv.Revision
 	// bytes is the size of the newest versions of its keys, with the deleted ones.
 	bytes int
-	cache *listed
-	// use is its place in RecentPool.byUse.
+	cache *rangeCache
+	// use is its place in CachePool.byUse.
 	use *list.Element
 }
 
@@ -32,18 +32,18 @@ const (
 )
 
 // size returns what a range takes beside its keys.
-func (r *listedRange) size() int { return len(r.Start) + len(r.End) + listedOverhead }
+func (r *cachedRange) size() int { return len(r.Start) + len(r.End) + rangeOverhead }
 
-func newRangeTree() *btree.BTreeG[*listedRange] {
+func newRangeTree() *btree.BTreeG[*cachedRange] {
 	return btree.NewBTreeGOptions(
-		func(a, b *listedRange) bool { return bytes.Compare(a.Start, b.Start) < 0 },
+		func(a, b *cachedRange) bool { return bytes.Compare(a.Start, b.Start) < 0 },
 		btree.Options{NoLocks: true})
 }
 
 // below returns the last range that starts below key, or at it if that is allowed.
-func (l *listed) below(key []byte, orAt bool) (found *listedRange) {
+func (l *rangeCache) below(key []byte, orAt bool) (found *cachedRange) {
 	l.rangePivot.Start = key
-	l.ranges.Descend(&l.rangePivot, func(r *listedRange) bool {
+	l.ranges.Descend(&l.rangePivot, func(r *cachedRange) bool {
 		if orAt || !bytes.Equal(r.Start, key) {
 			found = r
 		}
@@ -53,9 +53,9 @@ func (l *listed) below(key []byte, orAt bool) (found *listedRange) {
 }
 
 // from returns the first range that starts at key or above.
-func (l *listed) from(key []byte) (found *listedRange) {
+func (l *rangeCache) from(key []byte) (found *cachedRange) {
 	l.rangePivot.Start = key
-	l.ranges.Ascend(&l.rangePivot, func(r *listedRange) bool {
+	l.ranges.Ascend(&l.rangePivot, func(r *cachedRange) bool {
 		found = r
 		return false
 	})
@@ -63,7 +63,7 @@ func (l *listed) from(key []byte) (found *listedRange) {
 }
 
 // find returns the range that has key, or nil. A nil cache has none.
-func (l *listed) find(key []byte) *listedRange {
+func (l *rangeCache) find(key []byte) *cachedRange {
 	if l == nil || l.ranges.Len() == 0 {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (l *listed) find(key []byte) *listedRange {
 }
 
 // firstPart returns the first part of keys that lies in one range, and that range, or in none.
-func (l *listed) firstPart(keys kv.Range) (part kv.Range, in *listedRange) {
+func (l *rangeCache) firstPart(keys kv.Range) (part kv.Range, in *cachedRange) {
 	if r := l.find(keys.Start); r != nil {
 		return keys.Intersect(r.Range), r
 	}
@@ -85,7 +85,7 @@ func (l *listed) firstPart(keys kv.Range) (part kv.Range, in *listedRange) {
 }
 
 // lastPart is firstPart for descending reads.
-func (l *listed) lastPart(keys kv.Range) (part kv.Range, in *listedRange) {
+func (l *rangeCache) lastPart(keys kv.Range) (part kv.Range, in *cachedRange) {
 	last, _ := l.ranges.Max()
 	if keys.End != nil {
 		last = l.below(keys.End, false)
@@ -102,13 +102,13 @@ func (l *listed) lastPart(keys kv.Range) (part kv.Range, in *listedRange) {
 // admits reports whether to cache a read of keys that are in no range. Among nearly rangesMax it
 // would soon evict another, so only a few are, and those that continue a range. Otherwise each
 // page from anywhere in a large store would pay for filling the cache.
-func (l *listed) admits(keys kv.Range, reverse bool) bool {
+func (l *rangeCache) admits(keys kv.Range, reverse bool) bool {
 	return l.ranges.Len() < rangesMax-rangesEvicted || l.continues(keys, reverse) ||
 		l.random.Uint64()%missesPerEviction == 0
 }
 
 // continues reports whether a read of keys that are in no range begins at the border of one.
-func (l *listed) continues(keys kv.Range, reverse bool) bool {
+func (l *rangeCache) continues(keys kv.Range, reverse bool) bool {
 	if reverse {
 		return keys.End != nil && l.find(keys.End) != nil
 	}
@@ -117,7 +117,7 @@ func (l *listed) continues(keys kv.Range, reverse bool) bool {
 }
 
 // include adds a range that overlaps no other, and whose keys are in the trees.
-func (l *listed) include(r *listedRange) {
+func (l *rangeCache) include(r *cachedRange) {
 	r.Start, r.End = bytes.Clone(r.Start), bytes.Clone(r.End)
 	r.use = l.pool.byUse.PushFront(r)
 	l.add(r)
@@ -130,7 +130,7 @@ func (l *listed) include(r *listedRange) {
 
 // resize notes that the keys of a range have so many more bytes, and keeps it near the usual size.
 // Otherwise a queue would leave empty ranges behind, which each read of its head has to pass.
-func (l *listed) resize(r *listedRange, bytes int) {
+func (l *rangeCache) resize(r *cachedRange, bytes int) {
 	if r.bytes += bytes; bytes < 0 && l.pool.isSmall(r) {
 		l.joinSmall(r)
 	}
@@ -138,8 +138,8 @@ func (l *listed) resize(r *listedRange, bytes int) {
 }
 
 // joinSmall lets r take in the ranges that it touches, as long as it stays within the usual size.
-func (l *listed) joinSmall(r *listedRange) {
-	fits := func(other *listedRange) bool {
+func (l *rangeCache) joinSmall(r *cachedRange) {
+	fits := func(other *cachedRange) bool {
 		return other != nil && r.bytes+other.bytes <= l.pool.rangeBytes()
 	}
 	if lower := l.below(r.Start, false); fits(lower) && bytes.Equal(lower.End, r.Start) {
@@ -151,7 +151,7 @@ func (l *listed) joinSmall(r *listedRange) {
 }
 
 // join removes a neighbor of r, and gives r the keys of both.
-func (l *listed) join(r, neighbor *listedRange, both kv.Range) {
+func (l *rangeCache) join(r, neighbor *cachedRange, both kv.Range) {
 	l.remove(neighbor)
 	l.setKeys(r, both)
 	r.bytes += neighbor.bytes
@@ -160,7 +160,7 @@ func (l *listed) join(r, neighbor *listedRange, both kv.Range) {
 }
 
 // setKeys changes the ends of a range. It keeps its place among the others.
-func (l *listed) setKeys(r *listedRange, keys kv.Range) {
+func (l *rangeCache) setKeys(r *cachedRange, keys kv.Range) {
 	before := r.size()
 	r.Range = keys
 	l.grow(r.size() - before)
@@ -168,25 +168,25 @@ func (l *listed) setKeys(r *listedRange, keys kv.Range) {
 
 // splitLarge splits a range that has grown to twice the usual size. The higher parts are
 // evicted first.
-func (l *listed) splitLarge(r *listedRange) {
+func (l *rangeCache) splitLarge(r *cachedRange) {
 	usual := l.pool.rangeBytes()
 	if r.bytes <= 2*usual {
 		return
 	}
-	var c listedCursor
+	var c cacheCursor
 	c.open(l, r.Range, false, true)
 	r.bytes = 0
 	for v := c.next(); v != nil; v = c.next() {
 		if r.bytes >= usual {
 			r = l.split(r, bytes.Clone(v.key))
 		}
-		r.bytes += v.listedSize()
+		r.bytes += v.cachedSize()
 	}
 }
 
 // split ends a range at a key, and returns a new one for the rest.
-func (l *listed) split(r *listedRange, key []byte) *listedRange {
-	rest := &listedRange{
+func (l *rangeCache) split(r *cachedRange, key []byte) *cachedRange {
+	rest := &cachedRange{
 		Range: kv.Range{Start: key, End: r.End}, since: r.since, lastDeletion: r.lastDeletion,
 	}
 	rest.use = l.pool.byUse.InsertAfter(rest, r.use)
@@ -196,7 +196,7 @@ func (l *listed) split(r *listedRange, key []byte) *listedRange {
 }
 
 // add enters a range that has its place in the pool.
-func (l *listed) add(r *listedRange) {
+func (l *rangeCache) add(r *cachedRange) {
 	if l.ranges.Len() == 0 {
 		l.pool.listing++
 	}
@@ -206,7 +206,7 @@ func (l *listed) add(r *listedRange) {
 }
 
 // remove takes a range out of the cache and the pool, and leaves its keys in the trees.
-func (l *listed) remove(r *listedRange) {
+func (l *rangeCache) remove(r *cachedRange) {
 	l.pool.byUse.Remove(r.use)
 	l.ranges.Delete(r)
 	l.grow(-r.size())
@@ -216,9 +216,9 @@ func (l *listed) remove(r *listedRange) {
 }
 
 // evictSmall evicts the small ranges that were read longest ago.
-func (l *listed) evictSmall() {
+func (l *rangeCache) evictSmall() {
 	for e := l.pool.byUse.Back(); e != nil && l.ranges.Len() > rangesMax-rangesEvicted; {
-		r := e.Value.(*listedRange)
+		r := e.Value.(*cachedRange)
 		if e = e.Prev(); r.cache == l && l.pool.isSmall(r) {
 			l.evict(r)
 		}
@@ -226,13 +226,13 @@ func (l *listed) evictSmall() {
 }
 
 // evict drops a range with its keys.
-func (l *listed) evict(r *listedRange) {
+func (l *rangeCache) evict(r *cachedRange) {
 	if l.ranges.Len() == 1 {
 		l.clear()
 		return
 	}
-	var keys []*listedVersion
-	var c listedCursor
+	var keys []*cachedVersion
+	var c cacheCursor
 	c.open(l, r.Range, false, true)
 	for v := c.next(); v != nil; v = c.next() {
 		keys = append(keys, v)

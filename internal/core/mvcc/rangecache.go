@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// listed caches the newest versions of all keys in recently read ranges, so that the
+// rangeCache caches the newest versions of all keys in recently read ranges, so that the
 // cost of listing them again depends on the number of keys, not of versions.
 //
 // Replaced versions stay for a while, for reads a little in the past.
@@ -20,70 +20,72 @@ import (
 //  1. keys and dead have every key of a range that is live at its revision since or later, and
 //     no key outside of the ranges. dead has those whose newest version is a deletion.
 //  2. The engine has no version between two that follow each other in a list of versions.
-type listed struct {
+type rangeCache struct {
 	// ranges do not overlap.
-	ranges     *btree.BTreeG[*listedRange]
-	keys, dead *btree.BTreeG[*listedVersion]
+	ranges     *btree.BTreeG[*cachedRange]
+	keys, dead *btree.BTreeG[*cachedVersion]
 	// written has the latest writes to the ranges, oldest first. replacedBytes is the
 	// size of the versions that they replaced, and emptied at least the number that are evicted.
-	written                []*listedVersion
+	written                []*cachedVersion
 	replacedBytes, emptied int
 	// bytes is the size of all cached versions and ranges.
 	bytes int
 	// random chooses the reads that add a range to nearly rangesMax others. A counter could keep
 	// choosing the same one of two that alternate.
 	random rand.PCG
-	pool   *RecentPool
+	pool   *CachePool
 	// The pivots are for searches, which would allocate one each.
-	pivot      listedVersion
-	rangePivot listedRange
+	pivot      cachedVersion
+	rangePivot cachedRange
 }
 
-// listedVersion is a key's newest version or a replaced one.
-type listedVersion struct {
+// cachedVersion is a key's newest version or a replaced one.
+type cachedVersion struct {
 	version
 	// older is the previous version, if known. first means that the key was not live
 	// before this version, from the since of its range on.
-	older *listedVersion
+	older *cachedVersion
 	first bool
 }
 
 const (
-	// listedOverhead estimates the overhead of a version or a range beside its bytes.
-	listedOverhead = 240
+	// rangeOverhead estimates the overhead of a version or a range beside its bytes.
+	rangeOverhead = 240
 	// writtenMax is how many writes in the past reads are served from memory, unless
 	// the replaced versions take too much of it.
 	writtenMax   = 1 << 16
 	replacedPart = 4
 )
 
-func newListed(pool *RecentPool) *listed {
-	return &listed{pool: pool, ranges: newRangeTree(), keys: newListedTree(), dead: newListedTree()}
+func newRangeCache(pool *CachePool) *rangeCache {
+	return &rangeCache{
+		pool: pool, ranges: newRangeTree(), keys: newVersionTree(), dead: newVersionTree(),
+	}
 }
 
 // grow notes that the cached versions have so many more bytes.
-func (l *listed) grow(bytes int) {
+func (l *rangeCache) grow(bytes int) {
 	l.bytes += bytes
-	l.pool.listedBytes += bytes
+	l.pool.rangesBytes += bytes
 }
 
 // clear forgets everything.
-func (l *listed) clear() {
+func (l *rangeCache) clear() {
 	for _, r := range l.ranges.Items() {
 		l.remove(r)
 	}
 	l.grow(-l.bytes)
-	*l = *newListed(l.pool)
+	*l = *newRangeCache(l.pool)
 }
 
-func newListedTree() *btree.BTreeG[*listedVersion] {
+func newVersionTree() *btree.BTreeG[*cachedVersion] {
 	return btree.NewBTreeGOptions(
-		func(a, b *listedVersion) bool { return bytes.Compare(a.key, b.key) < 0 },
+		func(a, b *cachedVersion) bool { return bytes.Compare(a.key, b.key) < 0 },
 		btree.Options{NoLocks: true})
 }
 
 // trees returns the tree for a key with this newest version, and the other one.
-func (l *listed) trees(newest *listedVersion) (own, other *btree.BTreeG[*listedVersion]) {
+func (l *rangeCache) trees(newest *cachedVersion) (own, other *btree.BTreeG[*cachedVersion]) {
 	if newest.Tombstone {
 		return l.dead, l.keys
 	}
@@ -91,7 +93,7 @@ func (l *listed) trees(newest *listedVersion) (own, other *btree.BTreeG[*listedV
 }
 
 // lookup returns the version of key at a revision, if known.
-func (l *listed) lookup(key []byte, at kv.Revision) (v version, found, known bool) {
+func (l *rangeCache) lookup(key []byte, at kv.Revision) (v version, found, known bool) {
 	if r := l.find(key); r == nil || at < r.since {
 		return v, false, false
 	}
@@ -107,7 +109,7 @@ func (l *listed) lookup(key []byte, at kv.Revision) (v version, found, known boo
 }
 
 // visible returns the version at a revision, if known. v is the newest one.
-func (v *listedVersion) visible(at kv.Revision) (_ version, found, known bool) {
+func (v *cachedVersion) visible(at kv.Revision) (_ version, found, known bool) {
 	for v.mod > at {
 		if v.older == nil {
 			return version{key: v.key}, false, v.first
@@ -117,17 +119,17 @@ func (v *listedVersion) visible(at kv.Revision) (_ version, found, known bool) {
 	return v.version, true, true
 }
 
-// listedSize returns what a version takes in the cache.
-func (v *version) listedSize() int {
+// cachedSize returns what a version takes in the cache.
+func (v *version) cachedSize() int {
 	if len(v.Value) > longValueBytes {
-		return len(v.key) + listedOverhead
+		return len(v.key) + rangeOverhead
 	}
-	return len(v.key) + len(v.Value) + listedOverhead
+	return len(v.key) + len(v.Value) + rangeOverhead
 }
 
 // write adds a new version of a key in a range.
-func (l *listed) write(r *listedRange, v version) {
-	n := &listedVersion{version: v}
+func (l *rangeCache) write(r *cachedRange, v version) {
+	n := &cachedVersion{version: v}
 	n.keep()
 	own, other := l.trees(n)
 	old, replaced := own.Set(n)
@@ -139,23 +141,23 @@ func (l *listed) write(r *listedRange, v version) {
 	}
 	oldBytes := 0
 	if n.first = !replaced; replaced {
-		n.older, oldBytes = old, old.listedSize()
+		n.older, oldBytes = old, old.cachedSize()
 	}
 	l.replacedBytes += oldBytes
-	l.grow(n.listedSize())
-	l.resize(r, n.listedSize()-oldBytes)
+	l.grow(n.cachedSize())
+	l.resize(r, n.cachedSize()-oldBytes)
 	l.written = append(l.written, n)
-	replacedMax := l.pool.bounds.ListedBytesMax / replacedPart / l.pool.listing
+	replacedMax := l.pool.bounds.RangeBytesMax / replacedPart / l.pool.listing
 	for len(l.written) > writtenMax || l.replacedBytes > replacedMax {
 		l.dropReplaced(l.written[0])
 		l.written[0] = nil
 		l.written = l.written[1:]
 	}
-	l.pool.evictListed(0)
+	l.pool.evictRanges(0)
 }
 
 // keep copies bytes that will change, and leaves out a long value.
-func (v *listedVersion) keep() {
+func (v *cachedVersion) keep() {
 	if len(v.Value) > longValueBytes {
 		v.Value, v.bare = nil, true
 	}
@@ -172,23 +174,23 @@ func (v *listedVersion) keep() {
 
 // dropReplaced drops the version that the oldest write replaced, and the key if the
 // write deleted it.
-func (l *listed) dropReplaced(v *listedVersion) {
+func (l *rangeCache) dropReplaced(v *cachedVersion) {
 	l.forgetOlder(v)
 	if !v.Tombstone {
 		return
 	}
 	if newest, ok := l.dead.Get(v); ok && newest == v {
 		l.dead.Delete(v)
-		l.grow(-v.listedSize())
+		l.grow(-v.cachedSize())
 		r := l.find(v.key)
 		r.since = max(r.since, v.mod)
-		l.resize(r, -v.listedSize())
+		l.resize(r, -v.cachedSize())
 	}
 }
 
-func (l *listed) forgetOlder(v *listedVersion) {
+func (l *rangeCache) forgetOlder(v *cachedVersion) {
 	for v.older != nil {
-		size := v.older.listedSize()
+		size := v.older.cachedSize()
 		l.grow(-size)
 		l.replacedBytes -= size
 		v.older, v = nil, v.older
@@ -197,21 +199,21 @@ func (l *listed) forgetOlder(v *listedVersion) {
 
 // dropKeys drops keys by their newest versions. It empties all their versions, which written may
 // have, and takes them out of that once they may be half of it.
-func (l *listed) dropKeys(keys []*listedVersion) {
+func (l *rangeCache) dropKeys(keys []*cachedVersion) {
 	for _, newest := range keys {
 		own, _ := l.trees(newest)
 		own.Delete(newest)
 		for v := newest; v != nil; l.emptied++ {
-			if l.grow(-v.listedSize()); v != newest {
-				l.replacedBytes -= v.listedSize()
+			if l.grow(-v.cachedSize()); v != newest {
+				l.replacedBytes -= v.cachedSize()
 			}
 			older := v.older
-			*v = listedVersion{}
+			*v = cachedVersion{}
 			v = older
 		}
 	}
 	if l.emptied > len(l.written)/2 {
-		isEmpty := func(v *listedVersion) bool { return v.mod == 0 }
+		isEmpty := func(v *cachedVersion) bool { return v.mod == 0 }
 		l.written, l.emptied = slices.Clone(slices.DeleteFunc(l.written, isEmpty)), 0
 	}
 }

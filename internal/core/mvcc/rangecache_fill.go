@@ -8,12 +8,12 @@ import (
 
 // filling is a range whose keys are being read from the engine, for the cache of ranges.
 type filling struct {
-	listed  *listed
+	ranges  *rangeCache
 	keys    kv.Range
 	reverse bool
 	// found has the newest versions of its live keys. since is the revision of the last
 	// deletion among the others.
-	found []*listedVersion
+	found []*cachedVersion
 	since kv.Revision
 	// bytes is the size of found, and missed that of the keys after it, which had no room.
 	bytes, missed int
@@ -34,12 +34,12 @@ func (f *filling) add(v *version) {
 		return
 	}
 	f.old += v.Count - 1
-	size := v.listedSize()
-	if f.full = f.full || f.bytes+size > f.listed.pool.roomForLists(); f.full {
+	size := v.cachedSize()
+	if f.full = f.full || f.bytes+size > f.ranges.pool.roomForLists(); f.full {
 		f.missed += size
 		return
 	}
-	n := &listedVersion{version: *v}
+	n := &cachedVersion{version: *v}
 	n.keep()
 	if !n.bare {
 		v.Value, v.lasting = n.Value, true
@@ -50,7 +50,7 @@ func (f *filling) add(v *version) {
 // close adds the part that was read to the ranges in memory, as far as it has room. all means
 // that none is left to read.
 func (f *filling) close(all bool) {
-	l := f.listed
+	l := f.ranges
 	if f.reverse && f.old < l.pool.bounds.DescendingOldMin {
 		return
 	}
@@ -60,8 +60,8 @@ func (f *filling) close(all bool) {
 			l.keys.SetHint(v, &near)
 		}
 		l.grow(f.bytes)
-		l.include(&listedRange{Range: keys, since: f.since, bytes: f.bytes})
-		l.pool.evictListed(0)
+		l.include(&cachedRange{Range: keys, since: f.since, bytes: f.bytes})
+		l.pool.evictRanges(0)
 	}
 	if f.missed > 0 {
 		l.pool.noteMiss(f.missed)

@@ -7,9 +7,9 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Recent caches the newest applied versions of recently used keys, so that a point
+// PointCache caches the newest applied versions of recently used keys, so that a point
 // read, or a put that needs the previous version, costs no seek in the engine. It
-// belongs to one shard's replica and one goroutine. A nil Recent caches nothing.
+// belongs to one shard's replica and one goroutine. A nil PointCache caches nothing.
 //
 // It always agrees with the engine as of the next commit: Apply updates it, and until
 // Committed it takes nothing from the engine, which doesn't have the batch yet.
@@ -21,16 +21,16 @@ import (
 //
 // It evicts by generations: keys that were not used while the younger half of its pool
 // filled up go with the older one.
-type Recent struct {
+type PointCache struct {
 	young, old map[string]*remembered
-	pool       *RecentPool
+	pool       *CachePool
 	// bytes is the size of young. member tells that the pool lists this cache.
 	bytes               int
 	member, uncommitted bool
 	// through is the highest revision in the engine.
 	through kv.Revision
-	// listed caches whole ranges; nil if there are none.
-	listed *listed
+	// ranges caches whole ranges; nil if there are none.
+	ranges *rangeCache
 	past   pastCounts
 }
 
@@ -41,36 +41,36 @@ type remembered struct {
 	found, read bool
 }
 
-// recentOverhead estimates a key's overhead beside its bytes.
-const recentOverhead = 160
+// pointOverhead estimates a key's overhead beside its bytes.
+const pointOverhead = 160
 
 // longValueBytes is the length above which a value is cached only if the previous one
 // was read.
 const longValueBytes = 8 << 10
 
-// NewRecent returns an empty cache with a pool of its own: see RecentPool.NewRecent.
-func NewRecent(bounds RecentBounds, through kv.Revision) *Recent {
-	return NewRecentPool(bounds).NewRecent(through)
+// NewPointCache returns an empty cache with a pool of its own: see CachePool.NewPointCache.
+func NewPointCache(bounds CacheBounds, through kv.Revision) *PointCache {
+	return NewCachePool(bounds).NewPointCache(through)
 }
 
 // Clear empties the cache after the state was replaced by one up to and including
 // revision through.
-func (r *Recent) Clear(through kv.Revision) {
+func (r *PointCache) Clear(through kv.Revision) {
 	r.grow(-r.bytes)
 	r.young, r.old, r.past, r.through = nil, nil, pastCounts{}, through
-	if r.listed != nil {
-		r.listed.clear()
+	if r.ranges != nil {
+		r.ranges.clear()
 	}
 }
 
 // Len returns the number of cached keys.
-func (r *Recent) Len() int { return len(r.young) + len(r.old) }
+func (r *PointCache) Len() int { return len(r.young) + len(r.old) }
 
 // Committed is called after the commit of all writes up to and including through.
-func (r *Recent) Committed(through kv.Revision) { r.uncommitted, r.through = false, through }
+func (r *PointCache) Committed(through kv.Revision) { r.uncommitted, r.through = false, through }
 
 // applied updates the cache for writes that were added to a batch.
-func (r *Recent) applied(rev kv.Revision, writes []Write) {
+func (r *PointCache) applied(rev kv.Revision, writes []Write) {
 	if r == nil {
 		return
 	}
@@ -85,15 +85,15 @@ func (r *Recent) applied(rev kv.Revision, writes []Write) {
 		} else if len(v.Value) > longValueBytes {
 			r.learn(v, true, false)
 		}
-		if in := r.listed.find(w.Key); in != nil {
-			r.listed.write(in, v)
+		if in := r.ranges.find(w.Key); in != nil {
+			r.ranges.write(in, v)
 		}
 	}
 }
 
 // lookup returns the cached newest version of key if it is at or below at, and has its
 // value if the caller needs it.
-func (r *Recent) lookup(
+func (r *PointCache) lookup(
 	key []byte, at kv.Revision, withValue bool,
 ) (v version, found, known bool) {
 	if r == nil {
@@ -104,15 +104,15 @@ func (r *Recent) lookup(
 		e.read = e.read || withValue
 		return e.v, e.found, true
 	}
-	if r.listed == nil {
+	if r.ranges == nil {
 		return v, false, false
 	}
-	v, found, known = r.listed.lookup(key, at)
+	v, found, known = r.ranges.lookup(key, at)
 	return v, found, known && !(withValue && v.bare)
 }
 
 // peek returns a certain version of key, if it is cached. That does not count as a use.
-func (r *Recent) peek(key []byte, mod kv.Revision) (v version, known bool) {
+func (r *PointCache) peek(key []byte, mod kv.Revision) (v version, known bool) {
 	if r == nil {
 		return v, false
 	}
@@ -124,7 +124,7 @@ func (r *Recent) peek(key []byte, mod kv.Revision) (v version, known bool) {
 }
 
 // find returns the cached entry of key and moves it to the young generation.
-func (r *Recent) find(key []byte) *remembered {
+func (r *PointCache) find(key []byte) *remembered {
 	if e, ok := r.young[string(key)]; ok {
 		return e
 	}
@@ -137,11 +137,13 @@ func (r *Recent) find(key []byte) *remembered {
 }
 
 // wants reports whether a read at a revision sees the newest version.
-func (r *Recent) wants(at kv.Revision) bool { return r != nil && !r.uncommitted && at >= r.through }
+func (r *PointCache) wants(at kv.Revision) bool {
+	return r != nil && !r.uncommitted && at >= r.through
+}
 
 // learn caches the engine's version of key, or that it has none. read means that its value
 // was needed.
-func (r *Recent) learn(v version, found, read bool) {
+func (r *PointCache) learn(v version, found, read bool) {
 	v = r.withOwnValue(v, read)
 	v.key = bytes.Clone(v.key)
 	r.forget(v.key)
@@ -149,7 +151,7 @@ func (r *Recent) learn(v version, found, read bool) {
 }
 
 // replace caches a copy of a new version in a young entry, and returns the copy.
-func (r *Recent) replace(e *remembered, v version) version {
+func (r *PointCache) replace(e *remembered, v version) version {
 	read := e.read && len(v.Value) <= longValueBytes
 	v = r.withOwnValue(v, e.read)
 	v.key = e.v.key
@@ -161,10 +163,10 @@ func (r *Recent) replace(e *remembered, v version) version {
 
 // withOwnValue returns a version with a value that lasts, or with none if that is too long.
 // read means that this value, or an earlier one, was read.
-func (r *Recent) withOwnValue(v version, read bool) version {
+func (r *PointCache) withOwnValue(v version, read bool) version {
 	unreadMax := longValueBytes
 	if len(r.old) > 0 {
-		unreadMax = recentOverhead
+		unreadMax = pointOverhead
 	}
 	if n := len(v.Value); n > r.pool.valueBytesMax() || n > unreadMax && !read {
 		v.Value, v.bare = nil, true
@@ -175,7 +177,7 @@ func (r *Recent) withOwnValue(v version, read bool) version {
 	return v
 }
 
-func (r *Recent) forget(key []byte) {
+func (r *PointCache) forget(key []byte) {
 	if e, ok := r.young[string(key)]; ok {
 		r.grow(-e.size())
 		delete(r.young, string(key))
@@ -183,7 +185,7 @@ func (r *Recent) forget(key []byte) {
 	delete(r.old, string(key))
 }
 
-func (r *Recent) add(e *remembered) {
+func (r *PointCache) add(e *remembered) {
 	r.pool.makeRoom(e.size())
 	if !r.member {
 		r.member, r.pool.members = true, append(r.pool.members, r)
@@ -196,9 +198,9 @@ func (r *Recent) add(e *remembered) {
 }
 
 // grow notes that the young generation has so many more bytes.
-func (r *Recent) grow(bytes int) {
+func (r *PointCache) grow(bytes int) {
 	r.bytes += bytes
 	r.pool.youngBytes += bytes
 }
 
-func (e *remembered) size() int { return len(e.v.key) + len(e.v.Value) + recentOverhead }
+func (e *remembered) size() int { return len(e.v.key) + len(e.v.Value) + pointOverhead }

@@ -1,0 +1,129 @@
+package mvcc
+
+import (
+	"container/list"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// CachePool is the memory that several PointCaches share, all of one goroutine. They evict as
+// if they were one cache, so one shard may get all of it.
+type CachePool struct {
+	bounds CacheBounds
+	// members are the PointCaches that may have single keys. youngBytes is the size of their young
+	// generations; each generation has half of BytesMax.
+	members    []*PointCache
+	youngBytes int
+	// byUse has each *cachedRange, the one that was read last in front. listing is the number
+	// of caches that have some, and rangesBytes their size.
+	byUse                list.List
+	listing, rangesBytes int
+	// misses counts the reads that found no room for their ranges.
+	misses int
+}
+
+// CacheBounds limits a CachePool.
+type CacheBounds struct {
+	// BytesMax is the approximate size of the caches. Values longer than ValueBytesMax, or
+	// than one part in valuePart of that, are not cached, only the rest of their versions.
+	BytesMax, ValueBytesMax int
+	// RangeBytesMax is the approximate size of the caches for whole ranges, beside
+	// BytesMax; 0 disables them.
+	RangeBytesMax int
+	// DescendingOldMin is for how many old versions a descending read is cached. Most ask for the
+	// newest keys of a prefix, and all that are appended there would displace other lists.
+	DescendingOldMin int64
+}
+
+const (
+	// valuePart keeps one value from displacing most others.
+	valuePart = 8
+	// rangePart is the part of RangeBytesMax that a long list has in one range. Reads leave
+	// as much free for writes, which would else evict what the next read puts back.
+	rangePart = 128
+	// missesPerEviction is after how many reads without room some is made. If it was made for
+	// each, lists of more than fits would evict every range just before they need it again.
+	missesPerEviction = 16
+	// evictedPart is the part of RangeBytesMax that is evicted at most for one read.
+	evictedPart = 16
+)
+
+// NewCachePool returns a pool without caches.
+func NewCachePool(bounds CacheBounds) *CachePool { return &CachePool{bounds: bounds} }
+
+// NewPointCache returns an empty cache of an engine that has all revisions up to and including
+// through.
+func (p *CachePool) NewPointCache(through kv.Revision) *PointCache {
+	r := &PointCache{pool: p, through: through}
+	if p.bounds.RangeBytesMax > 0 {
+		r.ranges = newRangeCache(p)
+	}
+	return r
+}
+
+// Limit changes the size for single keys, and that for ranges. Lower ones take effect at once.
+func (p *CachePool) Limit(bytesMax int) {
+	if bytesMax < p.bounds.BytesMax {
+		for _, r := range p.members {
+			r.old = nil
+		}
+	}
+	p.bounds.BytesMax = bytesMax
+	if p.bounds.RangeBytesMax > 0 {
+		p.bounds.RangeBytesMax = max(bytesMax, 1)
+	}
+	p.evictRanges(0)
+}
+
+// valueBytesMax returns the length of the longest value that is cached with a single key.
+func (p *CachePool) valueBytesMax() int {
+	return min(p.bounds.ValueBytesMax, p.bounds.BytesMax/valuePart)
+}
+
+// makeRoom drops the old generations and begins young ones, unless so many more bytes fit.
+func (p *CachePool) makeRoom(bytes int) {
+	if p.youngBytes+bytes <= p.bounds.BytesMax/2 {
+		return
+	}
+	p.youngBytes = 0
+	p.members = slices.DeleteFunc(p.members, func(r *PointCache) bool {
+		r.young, r.old, r.bytes = nil, r.young, 0
+		r.member = len(r.old) > 0
+		return !r.member
+	})
+}
+
+// rangesRoom returns how many more bytes fit into the caches of ranges.
+func (p *CachePool) rangesRoom() int { return p.bounds.RangeBytesMax - p.rangesBytes }
+
+// roomForLists returns how many more bytes reads may put there.
+func (p *CachePool) roomForLists() int { return p.rangesRoom() - p.spareBytes() }
+
+// spareBytes returns what the keys of a read leave free: for their range, and for writes.
+func (p *CachePool) spareBytes() int { return rangeOverhead + p.bounds.RangeBytesMax/rangePart }
+
+// rangeBytes returns the size to which cached ranges are joined and split.
+func (p *CachePool) rangeBytes() int {
+	return max(p.bounds.RangeBytesMax/rangePart, 4*rangeOverhead)
+}
+
+// isSmall reports whether a range has at most a quarter of the usual size. Fewer than rangesMax
+// others fit into the pool.
+func (p *CachePool) isSmall(r *cachedRange) bool { return r.bytes <= p.rangeBytes()/4 }
+
+// noteMiss is called after a read that had no room for so many bytes.
+func (p *CachePool) noteMiss(bytes int) {
+	if p.misses++; p.misses%missesPerEviction == 0 {
+		bytesMax := max(p.bounds.RangeBytesMax/evictedPart, p.rangeBytes())
+		p.evictRanges(p.spareBytes() + min(bytes, bytesMax))
+	}
+}
+
+// evictRanges evicts the ranges that were read longest ago, until there is so much room.
+func (p *CachePool) evictRanges(room int) {
+	for p.rangesRoom() < room && p.byUse.Len() > 0 {
+		r := p.byUse.Back().Value.(*cachedRange)
+		r.cache.evict(r)
+	}
+}
