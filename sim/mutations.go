@@ -210,7 +210,7 @@ var mutations = []mutation{
 		"if n := p.req.Fit(out.KVs); n < 0 {",
 	},
 	{
-		"batch-blind-to-itself", "internal/core/txn/batch.go",
+		"batch-blind-to-itself", "internal/core/txn/evaluate.go",
 		"			view.Overlay.Add(seq, mvcc.Provisional(seq), eval.Writes)\n", "",
 	},
 	{
@@ -283,22 +283,23 @@ var mutations = []mutation{
 	},
 	{
 		"write-within-long-txn", "internal/core/replica/txn_queue.go",
-		"q.locks.blocksTxn(it.req) || q.long.blocks(it.req)", "q.locks.blocksTxn(it.req)",
+		"q.locks.blocksTxn(it.req) || q.writesHeld(it.req)", "q.locks.blocksTxn(it.req)",
 	},
 	{
 		"lock-within-long-txn", "internal/core/replica/txn_wait.go",
-		"p.queue.long.conflicts(want) || ", "",
+		"p.queue.holdsAgainst(want) || ", "",
 	},
 	{
 		"long-txn-keeps-its-revision", "internal/core/mvcc/evaluate.go",
-		"	v.Progress.renumber(own)\n", "",
+		"	r.results(e.response.Results)\n", "",
 	},
 	{
-		"write-within-key-list", "internal/core/mvcc/footprint.go",
-		"return nil, keyListSpans(req)", "return nil, nil",
+		"write-within-key-list", "internal/core/mvcc/request.go",
+		"addSpans(op.Txn, reads, writes, pastReads)",
+		"addSpans(op.Txn, reads, pastReads, pastReads)",
 	},
 	{
-		"key-list-of-one-part", "internal/core/mvcc/keydeletes.go",
-		"len(d.results) < n {", "len(d.results) < 1 {",
+		"key-list-of-one-part", "internal/core/mvcc/evaluate.go",
+		"			return ErrUnfinished\n", "			return nil\n",
 	},
 }

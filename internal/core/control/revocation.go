@@ -315,7 +315,7 @@ func (e *revocation) deletion() (txn *kv.TxnRequest, size int) {
 }
 
 // keyDeletion has the memory of the nested transaction for one key, so that tens of thousands
-// take one allocation. Shards evaluate a list of these in parts (mvcc/keydeletes.go).
+// take one allocation.
 type keyDeletion struct {
 	txn      kv.TxnRequest
 	compares [2]kv.Compare

@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 )
 
-// The transaction that deletes the keys has the form that shards evaluate in parts. Neither
+// Shards evaluate the transaction that deletes the keys in parts. Neither
 // making it nor routing it takes more than one allocation a key.
 func TestDeletionIsEvaluatedInParts(t *testing.T) {
 	const keys = 1000

@@ -9,9 +9,6 @@ import (
 // pairBytes estimates a key's overhead in a response or an effect, beside its bytes.
 const pairBytes = 32
 
-// Spent returns what a response takes of View.BytesMax.
-func Spent(resp *kv.RangeResponse) int { return resp.Size() + pairBytes*len(resp.KVs) }
-
 // budget limits the bytes that a request may return and delete: even a small request
 // can name a huge range. most 0 is no limit.
 type budget struct {

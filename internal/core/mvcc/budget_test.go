@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/rangestat"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -34,7 +35,8 @@ func TestBudgetRefusesWhatCannotGoOn(t *testing.T) {
 	v := View{Reader: created(t, 100, 2), At: 2, Current: 2, BytesMax: 1000}
 	paged := kv.RangeRequest{BytesMax: 1 << 20}
 	_, whole := v.Range(kv.RangeRequest{})
-	_, forTxn := v.RangeFor(paged, nil)
+	multi, _ := v.MultiRead(&wire.MultiRead{Reads: []kv.RangeRequest{paged}})
+	forTxn := (&wire.Response{Code: multi.Results[0].Code}).Err()
 	_, inTxn := Evaluate(v, &kv.TxnRequest{Success: []kv.Op{{Range: &paged}}}, 0)
 	v.BytesMax = 1
 	_, firstKey := v.Range(paged)

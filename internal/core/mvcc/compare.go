@@ -21,40 +21,29 @@ const (
 	unknown
 )
 
-// decide evaluates the compares of req and of the nested transactions that will run,
-// all on the state before the first write.
-func (e *evaluator) decide(req *kv.TxnRequest) error {
-	succeeded, err := e.compareAll(req.Compares)
-	if err != nil {
-		return err
-	}
-	e.path = append(e.path, succeeded)
-	for _, op := range branch(req, succeeded) {
-		if op.Txn == nil {
-			continue
+// chooseBranch runs the remaining compares of a transaction, and reports whether all hold. One
+// false compare decides, even if others are unknown.
+func (e *evaluator) chooseBranch(f *frame) (bool, error) {
+	for list := f.req.Compares; f.compared < len(list); f.compared++ {
+		if e.view.Progress.exhausted() {
+			return false, ErrUnfinished
 		}
-		if err := e.decide(op.Txn); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// compareAll reports whether all compares hold. One false compare decides, even if
-// others are unknown.
-func (e *evaluator) compareAll(compares []kv.Compare) (bool, error) {
-	pending := false
-	for i := range compares {
-		v, err := e.compare(&compares[i])
+		c := &list[f.compared]
+		v, err := e.compare(c)
 		if err != nil {
 			return false, err
 		}
+		seeks := 1
+		if f.compared > 0 && len(c.RangeEnd) == 0 && bytes.Equal(c.Key, list[f.compared-1].Key) {
+			seeks = 0 // see lookupCache
+		}
+		e.view.Progress.endStep(seeks)
 		if v == fails {
 			return false, nil
 		}
-		pending = pending || v == unknown
+		f.pending = f.pending || v == unknown
 	}
-	if pending {
+	if f.pending {
 		return false, ErrPending
 	}
 	return true, nil
@@ -82,7 +71,7 @@ func (e *evaluator) compareRange(c *kv.Compare) (verdict, error) {
 			return comparePairs(c, pairs), err
 		}
 	}
-	w := e.view.Progress.nextWalk()
+	w := e.view.Progress.currentWalk()
 	if w.isNew() {
 		w.begin(c.Read(c.Keys()), &e.layers)
 	}
@@ -115,7 +104,7 @@ func comparePairs(c *kv.Compare, pairs []kv.KeyValue) verdict {
 	return holds
 }
 
-// keepDeciding makes a page keep only the key that decides a compare: see View.RangeFor.
+// keepDeciding makes a page keep only the key that decides a compare: see View.MultiRead.
 func (p *page) keepDeciding(c *kv.Compare) {
 	p.visit = func(v version) (more bool, err error) {
 		failed := compareVersion(c, &v, 0) == fails

@@ -2,9 +2,11 @@ package mvcc
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"sync"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -19,17 +21,18 @@ type Evaluation struct {
 	Writes []Write
 	// Spent is what it took of View.BytesMax.
 	Spent int
-	// own is the revision with which Writes were evaluated.
+	// own stands for the transaction's revision in the headers of the response.
 	own kv.Revision
 	// unnumbered is set while the writes or the response may have provisional
 	// revisions.
 	unnumbered bool
 }
 
-// Evaluate runs a validated transaction in v. Its writes get the revision own, usually
-// a provisional one, which must be greater than all in the overlay. In a view at a
-// revision the transaction must be read-only. It returns the errors of View.Range,
-// kv.ErrKeyNotFound, kv.ErrDuplicateKey, kv.ErrInvalid, ErrPending and *InactiveLease.
+// Evaluate runs a validated transaction in v, or its next part: see Progress. Its writes get the
+// revision own of the last part, usually a provisional one, which must be greater than all in the
+// overlay. In a view at a revision the transaction must be read-only. It returns the errors of
+// View.Range, kv.ErrKeyNotFound, kv.ErrDuplicateKey, kv.ErrInvalid, ErrPending, ErrManyKeys and
+// *InactiveLease.
 func Evaluate(v View, req *kv.TxnRequest, own kv.Revision) (Evaluation, error) {
 	if v.At != 0 && !ReadOnly(req) {
 		return Evaluation{}, kv.Invalid("a transaction that writes has no revision to read at")
@@ -37,82 +40,169 @@ func Evaluate(v View, req *kv.TxnRequest, own kv.Revision) (Evaluation, error) {
 	if !req.DeletesRange() {
 		v.ClearedMax = 0
 	}
-	v.Progress.renumber(own)
-	e := getEvaluator(v, own)
-	defer e.release()
-	if v.Progress.takesKeyList(req) {
-		return e.deleteKeyList(req)
+	var e *evaluator
+	resumed := v.Progress != nil && v.Progress.txn != nil
+	if resumed {
+		e, v.Progress.txn = v.Progress.txn, nil
+	} else {
+		e = newEvaluator(req, own, v.BytesMax)
 	}
-	if err := e.decide(req); err != nil {
+	err := e.advance(v)
+	if errors.Is(err, ErrUnfinished) {
+		v.Progress.txn = e
 		return Evaluation{}, err
 	}
-	response, err := e.run(req)
+	defer e.release()
+	if err == nil && resumed {
+		err = e.revalidate(own)
+	}
 	if err != nil {
 		return Evaluation{}, err
 	}
 	return Evaluation{
-		Response: response, Writes: e.effect.writes, Spent: e.budget.spent,
-		own: own, unnumbered: e.unnumbered,
+		Response: e.response, Writes: e.effect.writes, Spent: e.budget.spent,
+		own: e.effect.rev, unnumbered: e.unnumbered,
 	}, nil
 }
 
-// evaluator runs one transaction.
+// evaluator runs one transaction in two phases, as etcd does. First plan runs the compares, nested
+// ones too, on the state before any write, and lists the operations of the chosen branches. Then
+// run executes that list. Both can stop after any key, and resume from the fields below.
 type evaluator struct {
 	layers
-	view   View
-	effect ownWrites
-	last   lookupCache
-	// path has the result of the compares of each transaction that runs, nested ones
-	// included, in order; step is the number that have run.
-	path       []bool
-	step       int
+	view View
+	// stack has the transactions that plan has entered, the innermost last.
+	stack []frame
+	// steps are the operations to execute. The first executed of them are done.
+	steps    []step
+	executed int
+
+	response   kv.TxnResponse
+	effect     ownWrites
 	unnumbered bool
+	last       lookupCache
 	buffers    scratch
+}
+
+// frame is the position of plan in one transaction.
+type frame struct {
+	req  *kv.TxnRequest
+	resp *kv.TxnResponse
+	// compared and listed count the compares and the operations that are behind.
+	compared, listed int
+	// pending is set if a compare was unknown, and chosen once the branch is known.
+	pending, chosen bool
+}
+
+// step is an operation with the place for its result, or else the end of a transaction.
+type step struct {
+	op     *kv.Op
+	result *kv.Result
+	ends   *kv.TxnResponse
 }
 
 var evaluators = sync.Pool{New: func() any { return new(evaluator) }}
 
-func getEvaluator(v View, own kv.Revision) *evaluator {
+func newEvaluator(req *kv.TxnRequest, own kv.Revision, bytesMax int) *evaluator {
 	e := evaluators.Get().(*evaluator)
-	e.view = v
-	e.effect.rev = own
+	e.effect.rev, e.buffers.budget = own, budget{most: bytesMax}
+	e.stack = append(e.stack, frame{req: req, resp: &e.response})
+	return e
+}
+
+// release returns e to the pool, unless its buffers are large.
+func (e *evaluator) release() {
+	if cap(e.buffers.key) > scratchBytesMax || len(e.steps) > cost.SliceSeeks {
+		return
+	}
+	clear(e.stack[:cap(e.stack)])
+	clear(e.steps)
+	*e = evaluator{
+		stack: e.stack[:0], steps: e.steps[:0], buffers: e.buffers,
+		effect: ownWrites{order: e.effect.order[:0]},
+	}
+	evaluators.Put(e)
+}
+
+// advance runs one part. The view's caches may have been replaced since the last one.
+func (e *evaluator) advance(v View) error {
+	v.Progress.noteFloor(v.Compacted)
+	e.view, e.last = v, lookupCache{}
 	e.layers = layers{
 		own: &e.effect, overlay: v.Overlay, reader: v.Reader, derived: v.Derived,
 		at: newest, last: &e.last, scratch: &e.buffers, budget: &e.buffers.budget,
 		cleared: v.Cleared, counts: v.Counts,
 	}
-	e.buffers.budget = budget{most: v.BytesMax}
 	if v.At != 0 {
 		e.at = v.At
 	}
-	return e
+	if err := e.plan(); err != nil {
+		return err
+	}
+	return e.run()
 }
 
-func (e *evaluator) release() {
-	if cap(e.buffers.key) > scratchBytesMax {
-		return
+func (e *evaluator) plan() error {
+	for len(e.stack) > 0 {
+		f := &e.stack[len(e.stack)-1]
+		if !f.chosen {
+			succeeded, err := e.chooseBranch(f)
+			if err != nil {
+				return err
+			}
+			f.chosen, f.resp.Succeeded = true, succeeded
+			if n := len(branch(f.req, succeeded)); n > 0 {
+				f.resp.Results = make([]kv.Result, n)
+			}
+		}
+		if f.listed == len(f.resp.Results) {
+			e.steps, e.stack = append(e.steps, step{ends: f.resp}), e.stack[:len(e.stack)-1]
+			continue
+		}
+		op, result := &branch(f.req, f.resp.Succeeded)[f.listed], &f.resp.Results[f.listed]
+		f.listed++
+		if op.Txn == nil {
+			e.steps = append(e.steps, step{op: op, result: result})
+			continue
+		}
+		result.Txn = &kv.TxnResponse{}
+		e.stack = append(e.stack, frame{req: op.Txn, resp: result.Txn})
 	}
-	order := e.effect.order[:0]
-	*e = evaluator{path: e.path[:0], buffers: e.buffers}
-	e.effect.order = order
-	evaluators.Put(e)
+	return nil
 }
 
-// run executes the branch that decide chose.
-func (e *evaluator) run(req *kv.TxnRequest) (kv.TxnResponse, error) {
-	response := kv.TxnResponse{Succeeded: e.path[e.step]}
-	e.step++
-	ops := branch(req, response.Succeeded)
-	if len(ops) > 0 {
-		response.Results = make([]kv.Result, len(ops))
+func (e *evaluator) run() error {
+	for ; e.executed < len(e.steps); e.executed++ {
+		s, written := e.steps[e.executed], len(e.effect.writes)
+		if s.ends != nil {
+			s.ends.Revision = e.revision()
+			continue
+		}
+		if e.view.Progress.exhausted() {
+			return ErrUnfinished
+		}
+		if err := e.execute(s.op, s.result); err != nil {
+			return err
+		}
+		e.view.Progress.endStep(max(1, len(e.effect.writes)-written))
 	}
-	for i := range ops {
-		if err := e.execute(&ops[i], &response.Results[i]); err != nil {
-			return kv.TxnResponse{}, err
+	return nil
+}
+
+// revalidate handles the two things that can change between parts although the keys don't: a
+// lease may have begun to end, and other writes have taken the revisions below own.
+func (e *evaluator) revalidate(own kv.Revision) error {
+	// No write to the keys is in flight, so any provisional revision is this transaction's.
+	r := resolver{number: func(uint64) (kv.Revision, bool) { return own, true }}
+	r.results(e.response.Results)
+	for i := range e.effect.writes {
+		w := &e.effect.writes[i]
+		r.revision(&w.Create)
+		if err := e.checkLease(w.Key, w.Lease); err != nil {
+			return err
 		}
 	}
-	response.Revision = e.revision()
-	return response, nil
+	return nil
 }
 
 func branch(req *kv.TxnRequest, succeeded bool) []kv.Op {
@@ -130,10 +220,6 @@ func (e *evaluator) execute(op *kv.Op, result *kv.Result) error {
 		return e.put(op.Put, result)
 	case op.Delete != nil:
 		return e.delete(op.Delete, result)
-	case op.Txn != nil:
-		response, err := e.run(op.Txn)
-		result.Txn = &response
-		return err
 	}
 	return kv.Invalid("an operation is empty")
 }
@@ -235,7 +321,7 @@ func (e *evaluator) delete(req *kv.DeleteRequest, result *kv.Result) error {
 
 // findDeleted walks a range to delete.
 func (e *evaluator) findDeleted(req *kv.DeleteRequest) (*walk, error) {
-	w, most := e.view.Progress.nextWalk(), e.view.ClearedMax
+	w, most := e.view.Progress.currentWalk(), e.view.ClearedMax
 	if w.isNew() {
 		w.begin(kv.RangeRequest{Range: req.Range, KeysOnly: !req.PrevKV}, &e.layers)
 	}

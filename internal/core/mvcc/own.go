@@ -50,6 +50,9 @@ func (o *ownWrites) find(key []byte) (i int, found bool) {
 }
 
 func (o *ownWrites) search(key []byte) (i int, found bool) {
+	if n := len(o.order); n > 0 && bytes.Compare(o.writes[o.order[n-1]].Key, key) < 0 {
+		return n, false // long lists of writes mostly ascend
+	}
 	return slices.BinarySearchFunc(o.order, key, func(i int32, key []byte) int {
 		return bytes.Compare(o.writes[i].Key, key)
 	})

@@ -19,10 +19,11 @@ func listInPages(t *testing.T, v View, req kv.RangeRequest, further ...*PointCac
 		v.Derived = replicas[page%len(replicas)]
 		want, _ := View{Reader: v.Reader, Current: v.Current}.Range(req)
 		v.Progress = &Progress{}
+		w := v.Progress.currentWalk()
 		if got, _ := rangeInParts(t, v, req, 7); !reflect.DeepEqual(got, want) {
 			t.Fatalf("%+v reads %+v; want %+v", req, got, want)
 		}
-		if walked += v.Progress.walks[0].page.walked; !want.More {
+		if walked += w.page.walked; !want.More {
 			return walked
 		}
 		if last := want.KVs[len(want.KVs)-1].Key; req.Reverse {

@@ -4,84 +4,90 @@ import (
 	"errors"
 	"math"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// ErrUnfinished means that a part has read all the keys that it may. See Progress.
-var ErrUnfinished = errors.New("mvcc: more keys are to be read")
+// ErrUnfinished means that a request has used up its time slice. See Progress.
+var ErrUnfinished = errors.New("mvcc: the time slice is used up")
 
-// Progress lets a request read its ranges in parts, so that its caller can do other work in
-// between. The zero value is that of a request that has not begun.
+// Progress is the position of a request that runs in parts, one in each time slice. The zero
+// value is a request that has not begun. A nil Progress has no limit.
 //
-// For each part the caller calls NextPart, and then makes the same calls of View.Range or
-// Evaluate as before, until none returns ErrUnfinished. Single keys are read again each
-// time. Ranges, and a list of keys to delete (keydeletes.go), go on where they stopped. So
-// the caller must prevent that the keys of the request change meanwhile, and that writes to
-// them are in flight.
+// For each part, call NextPart and then Evaluate, View.Range or View.MultiRead. If that returns
+// ErrUnfinished, the same call in the next part resumes where it stopped. Nothing is read twice,
+// so the caller must keep the request's keys unchanged meanwhile, with no write to them in flight.
 type Progress struct {
-	// walks are the ranges that were begun, in order. next is the one that this part comes
-	// to next.
-	walks []*walk
-	next  int
-	// keysLeft is how many more keys this part may read, including deleted ones, of keysMax.
+	parts int
+	// keysMax is the budget of this part and keysLeft its rest, in the unit of package cost.
 	keysLeft, keysMax int
-	// resumed tells that this is not the first part.
-	resumed bool
-	// deletes is set once a long list of keys to delete is begun.
-	deletes *keyDeletes
+	// floor is the compaction floor at the first part.
+	floor kv.Revision
+	// bytes is the size of the ranges that are complete.
+	bytes int
+	// These hold the suspended range, transaction and MultiRead.
+	walk  *walk
+	txn   *evaluator
+	reads multiRead
 }
 
-// NextPart begins a part that reads about keysMax keys.
-func (p *Progress) NextPart(keysMax int) {
-	p.next, p.keysLeft, p.keysMax, p.resumed = 0, keysMax, keysMax, p.Begun()
+// NextPart begins a part with a positive budget, in the unit of package cost. The part's last
+// step may exceed it.
+func (p *Progress) NextPart(budget int) {
+	p.parts++
+	p.keysLeft, p.keysMax = budget, budget
 }
 
-// KeysRead returns how many keys of ranges this part has read.
-func (p *Progress) KeysRead() int { return p.keysMax - p.keysLeft }
+// Cost returns how much of its budget this part has used.
+func (p *Progress) Cost() int { return p.keysMax - p.keysLeft }
 
-// Begun reports whether a part has read from a range, or from a list of keys to delete.
-func (p *Progress) Begun() bool { return len(p.walks) > 0 || p.deletes != nil }
+// Parts returns the number of parts so far.
+func (p *Progress) Parts() int { return p.parts }
 
-// Bytes returns the size of the keys and values that are kept for the response.
-func (p *Progress) Bytes() (n int) {
-	for _, w := range p.walks {
-		n += w.page.bytes
+// Begun reports whether a part has run.
+func (p *Progress) Begun() bool { return p.parts > 0 }
+
+// Bytes returns the size of the keys and values that ranges have kept for the response.
+func (p *Progress) Bytes() int {
+	if p.walk == nil {
+		return p.bytes
 	}
-	return n
+	return p.bytes + p.walk.page.bytes
 }
 
-// nextWalk returns the walk of the request's next range. It is a new one unless an earlier
-// part has come to it.
-func (p *Progress) nextWalk() *walk {
+func (p *Progress) noteFloor(floor kv.Revision) {
+	if p != nil && p.parts == 1 {
+		p.floor = floor
+	}
+}
+
+func (p *Progress) exhausted() bool { return p != nil && p.keysLeft <= 0 }
+
+// endStep ends a compare or an operation, and charges its seeks.
+func (p *Progress) endStep(seeks int) {
+	if p != nil {
+		p.bytes, p.walk = p.Bytes(), nil
+		p.keysLeft -= seeks * cost.Seek
+	}
+}
+
+// currentWalk returns the walk of this step. It is new unless the last part stopped in it.
+func (p *Progress) currentWalk() *walk {
 	if p == nil {
 		return &walk{}
 	}
-	if p.next++; p.next > len(p.walks) {
-		p.walks = append(p.walks, &walk{})
+	if p.walk == nil {
+		p.walk = &walk{}
 	}
-	return p.walks[p.next-1]
-}
-
-// renumber gives the transaction's own writes, where earlier parts have read them, the
-// revision that they have in this part. No other revision there is provisional.
-func (p *Progress) renumber(own kv.Revision) {
-	if p == nil {
-		return
-	}
-	r := resolver{number: func(uint64) (kv.Revision, bool) { return own, true }}
-	for _, w := range p.walks {
-		r.keyValues(w.page.response.KVs)
-	}
+	return p.walk
 }
 
 // walk is the state of one range of a request.
 type walk struct {
 	req  kv.RangeRequest
 	page page
-	// spent is what it has taken of the request's budget. If it is done, err is its result.
+	// spent is what the request had taken of its bytes when the walk was suspended.
 	spent int
-	done  bool
-	err   error
 	// past, if set, learns the count, and how far it has got.
 	past *pastCounts
 	// passed, if set, counts the keys between an earlier page and this one, which the count of the
@@ -139,10 +145,7 @@ func (w *walk) advance(l layers, p *Progress) error {
 		w.page.walked += w.passed.page.walked
 		w.passed = nil
 	}
-	before := l.budget.spent
-	if l.budget.spent += w.spent; w.done {
-		return w.err
-	}
+	l.budget.spent = max(l.budget.spent, w.spent)
 	keysLeft := new(math.MaxInt)
 	if p != nil {
 		keysLeft = &p.keysLeft
@@ -151,12 +154,12 @@ func (w *walk) advance(l layers, p *Progress) error {
 	if w.sharesCount() {
 		w.past.resume(l.at, &w.page)
 	}
-	w.done, w.err = w.page.read(&l, keysLeft)
-	w.spent = l.budget.spent - before
+	done, err := w.page.read(&l, keysLeft)
+	w.spent = l.budget.spent
 	switch {
-	case w.err != nil:
-		w.done = true
-	case !w.done:
+	case err != nil:
+		return err
+	case !done:
 		if w.sharesCount() {
 			w.past.suspend(l.at, &w.page)
 		}
@@ -164,5 +167,5 @@ func (w *walk) advance(l layers, p *Progress) error {
 	case w.past != nil:
 		w.past.learn(l.at, &w.req, &w.page.response)
 	}
-	return w.err
+	return nil
 }

@@ -214,23 +214,3 @@ func TestCountsAreReplacedBetweenParts(t *testing.T) {
 		t.Errorf("%d keys, want 100", resp.Count)
 	}
 }
-
-// One range of a request fails between two parts. The next one still goes on with its own keys.
-func TestCompactionBetweenParts(t *testing.T) {
-	v := View{Reader: created(t, 100, 2), At: 3, Current: 3, Progress: &Progress{}}
-	past := kv.RangeRequest{Range: kv.Range{End: []byte("k0005")}, Revision: 2}
-	for part := 0; ; part++ {
-		v.Progress.NextPart(10)
-		if _, err := v.Range(past); errors.Is(err, kv.ErrCompacted) != (part > 0) {
-			t.Fatalf("part %d: %v", part, err)
-		}
-		resp, err := v.Range(kv.RangeRequest{CountOnly: true})
-		if v.Compacted = 4; errors.Is(err, ErrUnfinished) {
-			continue
-		}
-		if err != nil || resp.Count != 100 {
-			t.Errorf("%+v, %v", resp, err)
-		}
-		return
-	}
-}

@@ -1,9 +1,12 @@
 package mvcc
 
 import (
+	"errors"
 	"math"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/rangestat"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -52,7 +55,7 @@ type View struct {
 // No write of the transaction changes these results, except those of a range with a selection.
 type Answers interface {
 	Range(req *kv.RangeRequest) (resp kv.RangeResponse, ok bool, err error)
-	// Compared returns keys that decide a compare of a range: see View.RangeFor.
+	// Compared returns keys that decide a compare of a range: see View.MultiRead.
 	Compared(c *kv.Compare) (pairs []kv.KeyValue, ok bool, err error)
 }
 
@@ -66,28 +69,57 @@ func (v View) Range(req kv.RangeRequest) (kv.RangeResponse, error) {
 	return v.rangeWithin(budget{most: v.BytesMax, paged: req.BytesMax > 0}, &req, nil)
 }
 
-// RangeFor is Range for a transaction. With a compare it returns only the key that decides it:
-// the first for which it fails, or else the first of all. No revision may be provisional then.
-func (v View) RangeFor(req kv.RangeRequest, c *kv.Compare) (kv.RangeResponse, error) {
-	return v.rangeWithin(budget{most: v.BytesMax}, &req, c)
+// multiRead has the results of a MultiRead so far, and what they take of View.BytesMax.
+type multiRead struct {
+	results []wire.ReadResult
+	spent   int
+}
+
+// MultiRead reads this shard's ranges of a transaction over several shards. For a compare it
+// returns only the deciding key: the first for which it fails, or else the first of all. The view
+// must have no overlay. The only error is ErrUnfinished; any other is the result of its range.
+func (v View) MultiRead(req *wire.MultiRead) (wire.MultiReadResponse, error) {
+	m := &multiRead{}
+	if v.Progress != nil {
+		m = &v.Progress.reads
+	}
+	m.results = slices.Grow(m.results, len(req.Reads)-len(m.results))
+	for i := len(m.results); i < len(req.Reads); i++ {
+		if v.Progress.exhausted() {
+			return wire.MultiReadResponse{}, ErrUnfinished
+		}
+		b := budget{most: v.BytesMax, spent: m.spent}
+		resp, err := v.rangeWithin(b, &req.Reads[i], req.CompareOf(i))
+		result := wire.ReadResult{Range: resp}
+		switch {
+		case errors.Is(err, ErrUnfinished):
+			return wire.MultiReadResponse{}, err
+		case err != nil:
+			result.Code, result.Text = wire.CodeOf(err), err.Error()
+		}
+		m.results = append(m.results, result)
+		m.spent += resp.Size() + pairBytes*len(resp.KVs)
+	}
+	return wire.MultiReadResponse{Results: m.results}, nil
 }
 
 func (v View) rangeWithin(b budget, req *kv.RangeRequest, c *kv.Compare) (kv.RangeResponse, error) {
 	s := getScratch()
 	defer s.release()
 	s.budget = b
-	return v.readRange(req, c, layers{
+	v.Progress.noteFloor(v.Compacted)
+	resp, err := v.readRange(req, c, layers{
 		reader: v.Reader, derived: v.Derived, overlay: v.Overlay, scratch: s, budget: &s.budget,
 		cleared: v.Cleared, counts: v.Counts,
 	})
+	if !errors.Is(err, ErrUnfinished) {
+		v.Progress.endStep(1)
+	}
+	return resp, err
 }
 
-// readRange reads from l at the revision of req, or else of v. c is as in RangeFor.
+// readRange reads from l at the revision of req, or else of v. c is as in MultiRead.
 func (v View) readRange(req *kv.RangeRequest, c *kv.Compare, l layers) (kv.RangeResponse, error) {
-	var w *walk
-	if !req.IsPoint() {
-		w = v.Progress.nextWalk() // before any error, which a later part may have first
-	}
 	var err error
 	if l.at, err = v.revision(req.Revision); err != nil {
 		return kv.RangeResponse{}, err
@@ -97,9 +129,10 @@ func (v View) readRange(req *kv.RangeRequest, c *kv.Compare, l layers) (kv.Range
 		l.own, l.last, revision = nil, nil, v.Current
 	}
 	p := &page{req: req, budget: l.budget}
-	if w == nil {
+	if req.IsPoint() {
 		err = p.readKey(&l)
 	} else {
+		w := v.Progress.currentWalk()
 		p, err = &w.page, v.readMany(w, req, c, &l)
 	}
 	if err != nil {
@@ -129,8 +162,8 @@ func (v View) revision(rev kv.Revision) (kv.Revision, error) {
 		return 0, kv.Because(kv.ErrFutureRevision, "revision %d does not exist yet; "+
 			"the current revision is %d", int64(rev), int64(v.Current))
 	}
-	if rev == 0 && v.At != 0 && v.Progress != nil && v.Progress.resumed {
-		return v.At, nil // see Compacted
+	if rev == 0 && v.At != 0 && v.Progress != nil {
+		return v.At, CheckFloor(v.At, v.Progress.floor) // see Compacted
 	}
 	if rev == 0 {
 		rev = v.At

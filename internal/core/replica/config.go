@@ -106,7 +106,7 @@ const logWindowBytes = 8 << 20
 type TurnBounds struct {
 	// BytesMax bounds the responses to reads.
 	BytesMax int
-	// KeysMax bounds the keys that requests read. A single key counts as seekKeys.
+	// KeysMax bounds the keys that requests read. A single key counts as cost.Seek.
 	KeysMax int
 }
 

@@ -13,7 +13,6 @@
 // the end of a term by one interface, in the order of inOrder (component.go).
 //
 //	queue, proposals                 transactions: evaluated, proposed, answered
-//	longTxns, a part of queue        those that read many keys: evaluated in parts
 //	Revisions                        their revisions, from the oracle or the log
 //	reads                            linearizable and local reads
 //	locks, prepares, decisions,
@@ -45,8 +44,8 @@
 // that could commit at or below that revision, reads there, and is answered if the
 // leader lease still holds.
 //
-// A long transaction may write, and reads too many keys for one step. It leaves the queue
-// and is evaluated in parts, between other requests. Writes and locks on its keys wait
+// A long transaction may write, and does not finish within a time slice. It is suspended
+// and resumes in parts, between other requests. Writes and locks on its keys wait
 // meanwhile. Then it gets its revision and is proposed like any other (txn_long.go).
 //
 // Invariants:

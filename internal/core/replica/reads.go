@@ -255,7 +255,7 @@ func (s *reads) result(rd *read) *wire.Response {
 	rd.progress.NextPart(s.cfg.Bounds.PartKeysMax)
 	resp, err := s.readPart(s.view(rd.at, rd.at, &rd.progress), rd)
 	if !begun {
-		s.turnKeys += rd.progress.KeysRead() + seekKeys*len(rd.spans)
+		s.turnKeys += rd.progress.Cost()
 	}
 	switch {
 	case errors.Is(err, mvcc.ErrUnfinished):
@@ -284,7 +284,7 @@ func (s *reads) view(at, current kv.Revision, progress *mvcc.Progress) mvcc.View
 func (s *reads) readPart(view mvcc.View, rd *read) (*wire.Response, error) {
 	switch {
 	case rd.multiRead != nil:
-		results, err := multiRead(view, rd.multiRead)
+		results, err := view.MultiRead(rd.multiRead)
 		return &wire.Response{MultiRead: &results}, err
 	case rd.txn != nil:
 		eval, err := mvcc.Evaluate(view, rd.txn, 0)
@@ -297,24 +297,6 @@ func (s *reads) readPart(view mvcc.View, rd *read) (*wire.Response, error) {
 	resp, err := view.Range(*rd.rng)
 	resp.Revision = rd.at
 	return &wire.Response{Range: &resp}, err
-}
-
-// multiRead reads several ranges. Its only error is mvcc.ErrUnfinished; others are results.
-func multiRead(view mvcc.View, g *wire.MultiRead) (wire.MultiReadResponse, error) {
-	results := make([]wire.ReadResult, len(g.Reads))
-	for i := range g.Reads {
-		resp, err := view.RangeFor(g.Reads[i], g.CompareOf(i))
-		switch {
-		case errors.Is(err, mvcc.ErrUnfinished):
-			return wire.MultiReadResponse{}, err
-		case err != nil:
-			results[i] = wire.ReadResult{Code: wire.CodeOf(err), Text: err.Error()}
-		default:
-			results[i].Range = resp
-			view.BytesMax = max(view.BytesMax-mvcc.Spent(&resp), 1)
-		}
-	}
-	return wire.MultiReadResponse{Results: results}, nil
 }
 
 // askQuorum makes Raft confirm the leadership for all reads that wait for proof. One

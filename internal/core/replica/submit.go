@@ -97,7 +97,6 @@ func (r *Replica) Work(now wire.Instant, out *Output) bool {
 	worked = r.locks.work(now, out) || worked
 	worked = r.prepares.work(now, out) || worked
 	worked = r.clearings.work() || worked
-	worked = r.queue.nextTurn(out) || worked
 	worked = r.queue.work(now, out) || worked
 	worked = r.feed.work(out) || worked
 	worked = r.leaseIndex.work(now, out) || worked
@@ -107,7 +106,7 @@ func (r *Replica) Work(now wire.Instant, out *Output) bool {
 // HasWork reports whether Work has something to do.
 func (r *Replica) HasWork() bool {
 	return len(r.reads.running) > 0 || r.prepares.hasWork() || r.clearings.hasWork() ||
-		r.queue.hasWork() || r.queue.waitsForTurn() || r.feed.hasWork() ||
+		r.queue.hasWork() || r.feed.hasWork() ||
 		r.leaseIndex.hasWork() || r.locks.hasWork() || r.isCopyAwaited()
 }
 

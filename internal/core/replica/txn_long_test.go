@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
@@ -252,6 +253,13 @@ func TestKeysOfALeaseAreEvaluatedInParts(t *testing.T) {
 	}
 }
 
+// newBacklogTest is newPartsTest with parts so large that no request needs two.
+func newBacklogTest(t *testing.T) *partsTest {
+	p := newPartsTest(t)
+	p.replica.cfg.Bounds.PartKeysMax = cost.Slice
+	return p
+}
+
 // hundredKeys returns a transaction that takes a tenth of a turn.
 func hundredKeys(prefix int) *kv.TxnRequest {
 	var keys []string
@@ -262,7 +270,7 @@ func hundredKeys(prefix int) *kv.TxnRequest {
 }
 
 func TestManyTxnsAreEvaluatedInTurns(t *testing.T) {
-	p := newPartsTest(t)
+	p := newBacklogTest(t)
 	p.out.Answers = nil
 	for i := range 50 {
 		p.submit(uint64(1+i), wire.Request{Txn: hundredKeys(i)})
@@ -278,7 +286,7 @@ func TestManyTxnsAreEvaluatedInTurns(t *testing.T) {
 
 // So are reads, although their responses are small.
 func TestManyReadsTakeTurns(t *testing.T) {
-	p := newPartsTest(t)
+	p := newBacklogTest(t)
 	p.out.Answers = nil
 	read := &wire.MultiRead{At: p.replica.Applied().Revision}
 	for _, op := range hundredKeys(0).Success {
@@ -297,7 +305,7 @@ func TestManyReadsTakeTurns(t *testing.T) {
 
 // Ranges count with the keys that they read. A single key needs no turn.
 func TestCountsTakeTurns(t *testing.T) {
-	p := newPartsTest(t)
+	p := newBacklogTest(t)
 	p.replica.cfg.Bounds.PartKeysMax, p.replica.cfg.Bounds.Turn.KeysMax = 1000, 1000
 	p.out.Answers = nil
 	at := p.replica.Applied().Revision
@@ -317,8 +325,8 @@ func TestCountsTakeTurns(t *testing.T) {
 
 // A transaction with a long compare waits for the revision of a write before it. That is no work.
 func TestPendingTxnEndsNoTurn(t *testing.T) {
-	p := newPartsTest(t)
-	p.replica.cfg.Bounds.Turn.KeysMax = 2 * seekKeys
+	p := newBacklogTest(t)
+	p.replica.cfg.Bounds.Turn.KeysMax = 2 * cost.Seek
 	p.submit(1, wire.Request{Txn: putAll("a")})
 	txn := putAll("b", "c", "d", "e", "f")
 	txn.Compares = []kv.Compare{{
@@ -335,7 +343,7 @@ func TestPendingTxnEndsNoTurn(t *testing.T) {
 
 // Prepares read their keys in turns too.
 func TestManyPreparesTakeTurns(t *testing.T) {
-	p := newPartsTest(t)
+	p := newBacklogTest(t)
 	p.out.Answers = nil
 	for i := range 50 {
 		var reads []kv.RangeRequest
@@ -354,7 +362,7 @@ func TestManyPreparesTakeTurns(t *testing.T) {
 
 // Transactions that have waited for a lock take turns too.
 func TestBlockedTxnsTakeTurns(t *testing.T) {
-	p := newPartsTest(t)
+	p := newBacklogTest(t)
 	p.lock(100, "bulk0/0")
 	p.commit()
 	for id := range uint64(50) {
@@ -371,8 +379,8 @@ func TestBlockedTxnsTakeTurns(t *testing.T) {
 
 // Small puts, which need no turn, don't use up that of a transaction that waits for a lock.
 func TestEachPassBeginsATurn(t *testing.T) {
-	p := newPartsTest(t)
-	p.replica.cfg.Bounds.Turn.KeysMax = 10 * seekKeys
+	p := newBacklogTest(t)
+	p.replica.cfg.Bounds.Turn.KeysMax = 10 * cost.Seek
 	p.lock(1, "a")
 	p.finish()
 	p.submit(2, wire.Request{Txn: putAll("a", "b", "c", "d", "e")})
@@ -389,7 +397,7 @@ func TestEachPassBeginsATurn(t *testing.T) {
 
 // A put that has waited for a lock comes before the next lock, although the turn is over.
 func TestBlockedTxnNeedsNoTurn(t *testing.T) {
-	p := newPartsTest(t)
+	p := newBacklogTest(t)
 	p.lock(1, "a")
 	p.commit()
 	p.submit(2, wire.Request{Txn: putAll("a")})

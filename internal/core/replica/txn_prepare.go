@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // lockedTxnsMax bounds the transactions that hold locks.
@@ -29,9 +30,9 @@ type prepares struct {
 	closing    *Closing
 	leaseIndex *leaseIndex
 	line
-	// turnKeys counts the keys that were read in this turn. deferred tells that Prepares wait for
+	// spent is the cost of the reads in this time slice. deferred is set if Prepares wait for
 	// the next one.
-	turnKeys int
+	spent    int
 	deferred bool
 }
 
@@ -44,9 +45,8 @@ type preparing struct {
 	// transaction: it may have read keys that are now locked, so it needs a lower
 	// revision. Both are seqs of the queue, 0 for none.
 	writes, numbered uint64
-	// progress is how far its ranges are read, in so many parts.
+	// progress is how far its ranges are read.
 	progress mvcc.Progress
-	parts    int
 }
 
 func (p *prepares) submit(now wire.Instant, from Origin, req *wire.Prepare, out *Output) {
@@ -158,21 +158,19 @@ func (p *prepares) answerPrepared(h *txnLocks, out *Output) {
 		p.queue.needsRevisionUpTo(w.numbered) {
 		return
 	}
-	if p.turnKeys >= p.cfg.Bounds.Turn.KeysMax {
+	if p.spent >= p.cfg.Bounds.Turn.KeysMax {
 		p.deferred = true
 		return
 	}
-	p.turnKeys += seekKeys * len(w.req.MultiRead.Reads)
 	p.read(h, out)
-	p.turnKeys += w.progress.KeysRead()
+	p.spent += w.progress.Cost()
 }
 
 // read reads a part of the locked keys, and answers the Prepare after the last one.
 func (p *prepares) read(h *txnLocks, out *Output) {
 	w := h.preparing
-	w.parts++
 	w.progress.NextPart(p.cfg.Bounds.PartKeysMax)
-	results, err := multiRead(p.reads.view(0, w.req.MultiRead.At, &w.progress), &w.req.MultiRead)
+	results, err := p.reads.view(0, w.req.MultiRead.At, &w.progress).MultiRead(&w.req.MultiRead)
 	if err != nil {
 		return // work goes on
 	}
@@ -190,11 +188,11 @@ func (p *prepares) hasWork() bool {
 	return p.deferred || slices.ContainsFunc(p.locks.order, (*txnLocks).isReading)
 }
 
-// work begins a turn. It also reads a part for the Prepare that has had the fewest, so that none
-// waits for the count of a large range. It reports whether there was anything to do.
+// work begins a time slice. It also reads a part for the Prepare that has had the fewest, so that
+// none waits for the count of a large range. It reports whether there was anything to do.
 func (p *prepares) work(now wire.Instant, out *Output) bool {
 	deferred := p.deferred
-	if p.turnKeys, p.deferred = 0, false; deferred {
+	if p.spent, p.deferred = 0, false; deferred {
 		p.answerReady(out)
 	}
 	var next *txnLocks
@@ -203,7 +201,7 @@ func (p *prepares) work(now wire.Instant, out *Output) bool {
 			continue
 		}
 		h.since = now // the coordinator waits for this replica
-		if next == nil || h.preparing.parts < next.preparing.parts {
+		if next == nil || h.preparing.progress.Parts() < next.preparing.progress.Parts() {
 			next = h
 		}
 	}

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -38,19 +40,14 @@ type pendingTxn struct {
 	rev kv.Revision
 	// bumpTo is the least revision that it gets, if it is there to skip revisions.
 	bumpTo kv.Revision
-	// wasBlocked tells that it has waited for locks. Its turn is twice as long then: until the next
-	// one, others may take the locks again.
-	wasBlocked bool
-	// overtakes tells that it is small, and needs no turn.
-	overtakes bool
+	// small is set if it names only a few single keys. It is then evaluated in one part.
+	small bool
+	// overdraft is by how much the queue may have exceeded its time slice for it to run.
+	overdraft int
+	progress  mvcc.Progress
 }
 
 func (it *pendingTxn) writes() bool { return len(it.eval.Writes) > 0 || it.bumpTo != 0 }
-
-// operations returns about how many compares and operations run.
-func (it *pendingTxn) operations() int {
-	return len(it.req.Compares) + max(len(it.req.Success), len(it.req.Failure))
-}
 
 // queue holds the transactions of a leader in the order of their arrival:
 //
@@ -67,35 +64,27 @@ type queue struct {
 	leases    mvcc.Leases
 	overlay   *mvcc.Overlay
 	// arrived wait for evaluation: the replica does not serve yet, a compare needs a
-	// revision that is not assigned yet, too much is in flight, or the turn is over.
+	// revision that is not assigned yet, too much is in flight, or the time slice is over.
 	arrived []*pendingTxn
 	// blocked wait for the locks of a transaction over several shards, or for a long one.
 	blocked []*pendingTxn
-	// long read too many keys for one part: see txn_long.go.
-	long longTxns
+	// long did not finish in one part, and held has the keys of the first: see txn_long.go.
+	long []*pendingTxn
+	held *lockSet
 	// evaluated wait for a revision. The first ones may have it.
 	evaluated []*pendingTxn
-	queueSizes
+	// bytes is the size of all transactions in the queue, logBytes the size of the log
+	// effects of evaluated and inflight.
+	bytes, logBytes int
+	// spent is the cost of the evaluations in this time slice. Without that limit, hundreds of
+	// large transactions would delay heartbeats until another replica is elected.
+	spent int
 	// writesPaused tells that writes wait (PauseWrites).
 	writesPaused bool
 }
 
-// queueSizes are the amounts by which the queue is bounded.
-type queueSizes struct {
-	// bytes is the size of all transactions in the queue, logBytes the size of the log
-	// effects of evaluated and inflight.
-	bytes, logBytes int
-	// turnKeys counts the keys that evaluations have read in this turn. At Turn.KeysMax the
-	// rest waits for the next turn, or hundreds of large transactions would delay heartbeats
-	// until another replica is elected.
-	turnKeys int
-}
-
-// seekKeys is how many keys of a range can be read in the time of a single key.
-const seekKeys = 10
-
 func (q *queue) len() int {
-	return len(q.arrived) + len(q.blocked) + len(q.long.txns) + len(q.evaluated) +
+	return len(q.arrived) + len(q.blocked) + len(q.long) + len(q.evaluated) +
 		len(q.proposals.inflight)
 }
 
@@ -127,11 +116,11 @@ func (q *queue) enqueue(
 ) {
 	it := &pendingTxn{
 		seq: q.nextSeq(), origin: from, since: now, req: req, current: current,
-		bytes: req.Size(),
+		bytes: req.Size(), small: isSmall(req),
 	}
 	q.bytes += it.bytes
-	if q.isTurnOver() && q.mayEvaluate() && isSmall(req) {
-		q.arrived, it.overtakes = slices.Insert(q.arrived, 0, it), true
+	if it.small && q.isSliceOver(0) && q.mayEvaluate() { // it overtakes the backlog
+		q.arrived, it.overdraft = slices.Insert(q.arrived, 0, it), math.MaxInt
 	} else {
 		q.arrived = append(q.arrived, it)
 	}
@@ -161,70 +150,80 @@ func (q *queue) mayEvaluate() bool {
 		!q.revisions.source.undecided()
 }
 
-// evaluate evaluates the arrived transactions in order, as far as possible.
+// evaluate evaluates the arrived transactions in order, until the time slice ends.
 func (q *queue) evaluate(out *Output) {
 	for len(q.arrived) > 0 && q.mayEvaluate() {
 		it := q.arrived[0]
-		if q.locks.blocksTxn(it.req) || q.long.blocks(it.req) {
-			q.arrived, q.blocked, it.wasBlocked = q.arrived[1:], append(q.blocked, it), true
+		if q.locks.blocksTxn(it.req) || q.writesHeld(it.req) {
+			// If it then also waited for a time slice, others could take the locks again.
+			it.overdraft = max(it.overdraft, q.cfg.Bounds.Turn.KeysMax)
+			q.arrived, q.blocked = q.arrived[1:], append(q.blocked, it)
 			continue
 		}
-		if !q.hasTurn(it) {
+		if q.isSliceOver(it.overdraft) {
 			return
 		}
-		eval, err := q.evaluatePart(it, &q.long.trial)
-		keys := q.long.trial.KeysRead() + seekKeys*max(len(eval.Writes), it.operations())
-		q.long.trial = mvcc.Progress{}
+		eval, err := q.evaluatePart(it)
 		if errors.Is(err, mvcc.ErrPending) {
+			it.progress = mvcc.Progress{}
 			return // until the revision in its compare is known
 		}
-		q.turnKeys += keys
+		q.spent += max(it.progress.Cost(), cost.Seek)
 		q.arrived[0] = nil // or the array would keep the request in memory
 		q.arrived = q.arrived[1:]
 		if errors.Is(err, mvcc.ErrUnfinished) {
-			q.long.txns = append(q.long.txns, it)
-			continue
+			q.suspend(it)
+		} else {
+			q.accept(it, eval, err, out)
 		}
-		q.accept(it, eval, err, out)
 	}
 }
 
-func (q *queue) isTurnOver() bool { return q.turnKeys >= q.cfg.Bounds.Turn.KeysMax }
-
-func (q *queue) hasTurn(it *pendingTxn) bool {
-	return !q.isTurnOver() || it.overtakes ||
-		it.wasBlocked && q.turnKeys < 2*q.cfg.Bounds.Turn.KeysMax
+func (q *queue) isSliceOver(overdraft int) bool {
+	return q.spent-overdraft >= q.cfg.Bounds.Turn.KeysMax
 }
 
-// isSmall reports whether a transaction names only a few single keys.
+// isSmall reports whether a transaction has only a few compares and operations, on single keys.
 func isSmall(req *kv.TxnRequest) bool {
-	const keysMax = 4
-	spans, isRange := mvcc.Spans(req), func(r kv.Range) bool { return !r.IsPoint() }
-	return len(spans) <= keysMax && !slices.ContainsFunc(spans, isRange)
+	const stepsMax = 4
+	comparesRange := func(c kv.Compare) bool { return len(c.RangeEnd) > 0 }
+	isWide := func(op kv.Op) bool {
+		return op.Txn != nil || op.Range != nil && !op.Range.IsPoint() ||
+			op.Delete != nil && !op.Delete.IsPoint()
+	}
+	return len(req.Compares)+len(req.Success)+len(req.Failure) <= stepsMax &&
+		!slices.ContainsFunc(req.Compares, comparesRange) &&
+		!slices.ContainsFunc(req.Success, isWide) && !slices.ContainsFunc(req.Failure, isWide)
 }
 
-// waitsForTurn reports whether transactions wait for nextTurn.
-func (q *queue) waitsForTurn() bool { return len(q.arrived) > 0 && q.isTurnOver() }
+func (q *queue) hasWork() bool { return len(q.arrived) > 0 && q.isSliceOver(0) || q.canResume() }
 
-// nextTurn begins a turn. It goes on with the transactions for which the last one was too short,
-// and reports whether there were any.
-func (q *queue) nextTurn(out *Output) bool {
-	waited := q.waitsForTurn()
-	if q.turnKeys = 0; waited {
-		q.evaluate(out)
+// work begins a time slice, for the transactions that the last one left over and for a part of a
+// long one. It reports whether there were any.
+func (q *queue) work(now wire.Instant, out *Output) bool {
+	worked := q.hasWork()
+	if q.spent = 0; !worked {
+		return false
 	}
-	return waited
+	if q.evaluate(out); q.canResume() {
+		q.resume(now, out)
+	}
+	return true
 }
 
 // evaluatePart runs a transaction on what is applied and on the writes in flight.
-func (q *queue) evaluatePart(it *pendingTxn, progress *mvcc.Progress) (mvcc.Evaluation, error) {
+func (q *queue) evaluatePart(it *pendingTxn) (mvcc.Evaluation, error) {
 	it.seq = q.nextSeq()
-	progress.NextPart(q.cfg.Bounds.PartKeysMax)
+	budget := q.cfg.Bounds.PartKeysMax
+	if it.small {
+		budget = math.MaxInt
+	}
+	it.progress.NextPart(budget)
 	view := mvcc.View{
 		Reader: q.cfg.Engine, Derived: q.derived, Counts: q.counts, Overlay: q.overlay,
-		Current: q.currentFor(it), Compacted: q.revisions.floorFor(it.current), Progress: progress,
+		Current: q.currentFor(it), Compacted: q.revisions.floorFor(it.current),
 		BytesMax: q.cfg.Bounds.AnswerBytesMax, Leases: q.leases, Cleared: q.locks.cleared(),
-		Assigned: max(q.revisions.lastAssigned, 1),
+		Assigned: max(q.revisions.lastAssigned, 1), Progress: &it.progress,
 	}
 	if q.entryKinds >= EntryKindClear {
 		view.ClearedMax = q.cfg.Bounds.ClearedKeysMax
@@ -332,7 +331,11 @@ func (q *queue) tick(now wire.Instant, out *Output) {
 		q.fail(it.origin, kv.ErrTimeout, out)
 		return true
 	})
-	q.expireLong(now, out)
+	for len(q.long) > 0 && q.expires(now, q.long[0].since) {
+		q.release(q.long[0])
+		q.fail(q.long[0].origin, kv.ErrTimeout, out)
+		q.nextLong(now, out)
+	}
 	if len(q.evaluated) > 0 && q.expires(now, q.evaluated[0].since) ||
 		len(q.arrived) > 0 && q.expires(now, q.arrived[0].since) {
 		q.expire(now, out)

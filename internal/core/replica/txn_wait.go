@@ -48,7 +48,7 @@ func (l *line) find(id wire.TxnID) *waiter {
 // mustWait reports whether a Prepare conflicts with locks, with a waiting one ahead of it, or
 // with a transaction that is evaluated in parts.
 func (p *prepares) mustWait(req *wire.Prepare) bool {
-	if len(p.locks.order) == 0 && len(p.waiting) == 0 && !p.queue.long.hasFirst() {
+	if len(p.locks.order) == 0 && len(p.waiting) == 0 && p.queue.held == nil {
 		return false
 	}
 	return p.conflicts(req, newLockSet(req.Locks), p.find(req.Txn))
@@ -59,7 +59,7 @@ func (p *prepares) mustWait(req *wire.Prepare) bool {
 func (p *prepares) conflicts(req *wire.Prepare, want *lockSet, own *waiter) bool {
 	isAhead := func(w *waiter) bool { return w.place != 0 && (own == nil || w.place < own.place) }
 	return p.index.conflicts(p.waiting, want, isAhead) || p.locks.conflict(want) ||
-		p.queue.long.conflicts(want) || p.locks.blocksPast(&req.MultiRead)
+		p.queue.holdsAgainst(want) || p.locks.blocksPast(&req.MultiRead)
 }
 
 // isKnown reports whether a Prepare, which may be nil, belongs to a transaction that

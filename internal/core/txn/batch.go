@@ -51,38 +51,6 @@ func NewBatch(
 
 func (t *Try) isBatch() bool { return t.wanted != nil }
 
-// evaluateBatch runs the transactions that are wanted. One that fails is left out. So is one with a
-// compare that depends on the revisions of the batch: they are only known to be above those found.
-// So is one that compares a range in which an earlier one has written (errCompareOutdated).
-// It stops before one with which all results and writes together would exceed view.BytesMax.
-func (t *Try) evaluateBatch(view mvcc.View, found []kv.KeyValue, unseen unseenKeys) {
-	view.Current = 0
-	for i := range found {
-		view.Current = max(view.Current, found[i].ModRevision)
-	}
-	seq, bytes := t.firstSeq, 0
-	for i, op := range t.req.Success {
-		if !t.wanted(i) {
-			continue
-		}
-		eval, err := mvcc.Evaluate(view, op.Txn, mvcc.Provisional(seq))
-		if err != nil {
-			t.errs[i] = err
-			continue
-		}
-		bytes += eval.Spent + mvcc.EffectBytes(eval.Writes)
-		if bytes > view.BytesMax && len(t.evaluated) > 0 {
-			return
-		}
-		unseen.add(op.Txn, &eval.Response)
-		t.evaluated = append(t.evaluated, evaluated{eval, i, uint32(seq - t.firstSeq)})
-		if len(eval.Writes) > 0 {
-			view.Overlay.Add(seq, mvcc.Provisional(seq), eval.Writes)
-			seq++
-		}
-	}
-}
-
 // ErrOf returns why a wanted transaction of an evaluated batch was left out; nil if there was no
 // room for it.
 func (t *Try) ErrOf(i int) error { return t.errs[i] }

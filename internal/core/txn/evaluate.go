@@ -9,15 +9,19 @@ import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 )
 
 // ErrStale means that the try's read revision was compacted meanwhile: start a new try.
 var ErrStale = errors.New("txn: the revision to read at is compacted")
 
-// Evaluate runs the transaction on the results of all shards, and keeps its evaluation.
-// bytesMax bounds the size of its results and deletions. floor is the cluster's compaction
-// floor, which the shards may not have yet. It returns the errors of mvcc.Evaluate.
+// Evaluate runs the try's transactions on the answers of all shards, each on the writes of those
+// before it. bytesMax bounds the size of all results and writes; a batch ends before it would
+// exceed that. floor is the cluster's compaction floor, which the shards may not have yet.
+//
+// It returns the errors of mvcc.Evaluate. A batch leaves a failed transaction out instead: see
+// ErrOf. That includes one whose compare depends on a revision of the batch (mvcc.ErrPending), or
+// on a range in which the batch has written (errCompareOutdated).
 func (t *Try) Evaluate(bytesMax int, floor kv.Revision) error {
 	if t.clears {
 		return t.countCleared()
@@ -27,21 +31,42 @@ func (t *Try) Evaluate(bytesMax int, floor kv.Revision) error {
 		return err
 	}
 	unseen := t.countUnseen(found)
-	overlay, own := overlayOf(found)
 	view := mvcc.View{
-		Reader: nothing{}, Overlay: overlay, Current: kv.RevisionMax, BytesMax: bytesMax,
-		Compacted: floor, Answers: t, Leases: t,
+		Reader: memory.New(), Current: kv.RevisionMax, Assigned: kv.FirstRevision,
+		BytesMax: bytesMax, Compacted: floor, Answers: t, Leases: t,
 	}
-	if t.firstSeq = own; t.isBatch() {
-		t.evaluateBatch(view, found, unseen)
-		return nil
+	for i := range found {
+		view.Assigned = max(view.Assigned, found[i].ModRevision)
 	}
-	eval, err := mvcc.Evaluate(view, t.req, mvcc.Provisional(own))
-	if err != nil {
-		return err
+	view.Overlay, t.firstSeq = overlayOf(found)
+	txns := []kv.Op{{Txn: t.req}}
+	if t.isBatch() {
+		txns = t.req.Success
 	}
-	unseen.add(t.req, &eval.Response)
-	t.evaluated = []evaluated{{Evaluation: eval}}
+	seq, bytes := t.firstSeq, 0
+	for i, op := range txns {
+		if t.isBatch() && !t.wanted(i) {
+			continue
+		}
+		eval, err := mvcc.Evaluate(view, op.Txn, mvcc.Provisional(seq))
+		if err != nil && !t.isBatch() {
+			return err
+		}
+		if err != nil {
+			t.errs[i] = err
+			continue
+		}
+		bytes += eval.Spent + mvcc.EffectBytes(eval.Writes)
+		if bytes > bytesMax && len(t.evaluated) > 0 {
+			break
+		}
+		unseen.add(op.Txn, &eval.Response)
+		t.evaluated = append(t.evaluated, evaluated{eval, i, uint32(seq - t.firstSeq)})
+		if len(eval.Writes) > 0 && i+1 < len(txns) {
+			view.Overlay.Add(seq, mvcc.Provisional(seq), eval.Writes)
+			seq++
+		}
+	}
 	return nil
 }
 
@@ -150,33 +175,3 @@ func (p *spreadRead) merge() (kv.RangeResponse, error) {
 	}
 	return out, nil
 }
-
-// nothing is an empty engine.
-type nothing struct{}
-
-var _ engine.Reader = nothing{}
-
-func (nothing) Get([]byte) ([]byte, error) { return nil, engine.ErrNotFound }
-
-func (nothing) SeekPrefix(_, _ []byte) (key, value []byte, err error) {
-	return nil, nil, engine.ErrNotFound
-}
-
-func (nothing) NewIter(_, _ []byte) (engine.Iterator, error) { return nowhere{}, nil }
-
-// nowhere is an empty iterator.
-type nowhere struct{}
-
-func (nowhere) Close() error              { return nil }
-func (nowhere) First() bool               { return false }
-func (nowhere) Last() bool                { return false }
-func (nowhere) SeekGE(_ []byte) bool      { return false }
-func (nowhere) SeekLT(_ []byte) bool      { return false }
-func (nowhere) Next() bool                { return false }
-func (nowhere) NextUserKey(_ []byte) bool { return false }
-func (nowhere) Prev() bool                { return false }
-func (nowhere) SetBounds(_, _ []byte)     {}
-func (nowhere) Key() []byte               { return nil }
-func (nowhere) Value() []byte             { return nil }
-func (nowhere) ValueBytes() int           { return 0 }
-func (nowhere) Error() error              { return nil }

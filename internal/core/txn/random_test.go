@@ -253,23 +253,19 @@ func (w *world) multiRead(
 	t *testing.T, s placement.Shard, g *wire.MultiRead,
 ) *wire.MultiReadResponse {
 	t.Helper()
-	told := &wire.MultiReadResponse{}
 	if w.rng.IntN(4) == 0 { // as an earlier release
 		g.Compares = nil
 	}
-	for i, read := range g.Reads {
+	for _, read := range g.Reads {
 		if !read.Empty() && !s.Range.ContainsRange(read.Range) {
 			t.Fatalf("shard %v of %v is asked for %v", s.ID, s.Range, read.Range)
 		}
-		var part wire.ReadResult
-		resp, err := w.view().RangeFor(read, g.CompareOf(i))
-		if err != nil {
-			part.Code, part.Text = wire.CodeOf(err), err.Error()
-		}
-		part.Range = resp
-		told.Results = append(told.Results, part)
 	}
-	return told
+	told, err := w.view().MultiRead(g)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &told
 }
 
 func (w *world) key() []byte {

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 )
@@ -25,8 +26,8 @@ func deleteUnless(lease kv.LeaseID, keys ...string) *kv.TxnRequest {
 	return req
 }
 
-// A list of keys deleted in parts equals that deleted at once. Transactions that only look like
-// such a list take one part.
+// Keys deleted in parts give the same result as at once. Each part runs two compares or
+// operations, and none runs twice.
 func TestDeletingKeysInParts(t *testing.T) {
 	e := memory.New()
 	b := e.NewBatch()
@@ -49,17 +50,17 @@ func TestDeletingKeysInParts(t *testing.T) {
 		req             *kv.TxnRequest
 		bytesMax, parts int
 	}{
-		"some":        {deleteUnless(7, all...), 0, 4},
-		"all":         {deleteUnless(9, all...), 0, 4},
+		"some":        {deleteUnless(7, all...), 0, 7},
+		"all":         {deleteUnless(9, all...), 0, 8},
 		"none":        {deleteUnless(7, "a", "k0", "k2"), 0, 2},
-		"too large":   {deleteUnless(9, all...), 100, 2},
-		"few":         {deleteUnless(7, "k1", "k3"), 0, 1},
-		"a key twice": {deleteUnless(7, "k1", "k3", "k3"), 0, 1},
-		"descending":  {deleteUnless(7, "k5", "k3", "k1"), 0, 1},
-		"other key":   {changed(func(x *txn) { x.Compares[0].Key = []byte("k1") }), 0, 1},
-		"value":       {changed(func(x *txn) { x.Success[0].Delete.PrevKV = true }), 0, 1},
-		"range":       {changed(func(x *txn) { x.Success[0].Delete.End = nil }), 0, 1},
-		"failure":     {changed(func(x *txn) { x.Failure = x.Success }), 0, 1},
+		"too large":   {deleteUnless(9, all...), 100, 6},
+		"few":         {deleteUnless(7, "k1", "k3"), 0, 2},
+		"a key twice": {deleteUnless(7, "k1", "k3", "k3"), 0, 3},
+		"descending":  {deleteUnless(7, "k5", "k3", "k1"), 0, 3},
+		"other key":   {changed(func(x *txn) { x.Compares[0].Key = []byte("k1") }), 0, 3},
+		"value":       {changed(func(x *txn) { x.Success[0].Delete.PrevKV = true }), 0, 3},
+		"range":       {changed(func(x *txn) { x.Success[0].Delete.End = nil }), 0, 3},
+		"failure":     {changed(func(x *txn) { x.Failure = x.Success }), 0, 3},
 	} {
 		v := View{Reader: e, Current: 2, BytesMax: test.bytesMax}
 		want, wantErr := Evaluate(v, test.req, Provisional(uint64(test.parts)))
@@ -67,15 +68,36 @@ func TestDeletingKeysInParts(t *testing.T) {
 		got, parts, err := Evaluation{}, 0, ErrUnfinished
 		for errors.Is(err, ErrUnfinished) {
 			parts++
-			v.Progress.NextPart(2 * singleKeyCost)
+			v.Progress.NextPart(2 * cost.Seek)
 			got, err = Evaluate(v, test.req, Provisional(uint64(parts)))
 		}
-		if len(got.Writes) == 0 {
-			got.Writes = nil
-		}
+		got.SetRevision(3)
+		want.SetRevision(3)
+		got.own = want.own
 		if !reflect.DeepEqual(got, want) || !reflect.DeepEqual(err, wantErr) ||
 			parts != test.parts {
 			t.Errorf("%s: %d parts: %+v, %v; want %+v, %v", name, parts, got, err, want, wantErr)
 		}
+	}
+}
+
+type allLeases struct{ active bool }
+
+func (l allLeases) Active([]byte, kv.LeaseID) bool { return l.active }
+
+// A revocation does not wait for a suspended transaction, so it would miss the key.
+func TestLeaseEndsBetweenParts(t *testing.T) {
+	req := &kv.TxnRequest{Success: []kv.Op{
+		{Put: &kv.PutRequest{Key: []byte("a"), Lease: 7}}, {Put: &kv.PutRequest{Key: []byte("b")}},
+	}}
+	v := View{Reader: memory.New(), Leases: allLeases{active: true}, Progress: &Progress{}}
+	v.Progress.NextPart(cost.Seek)
+	if _, err := Evaluate(v, req, Provisional(1)); !errors.Is(err, ErrUnfinished) {
+		t.Fatal(err)
+	}
+	v.Leases = allLeases{}
+	v.Progress.NextPart(cost.Seek)
+	if _, err := Evaluate(v, req, Provisional(2)); !errors.As(err, new(*InactiveLease)) {
+		t.Errorf("the last part: %v", err)
 	}
 }
