@@ -69,3 +69,21 @@ func IndexPart(
 	}
 	return nil
 }
+
+// index adds a write's changes of the lease index to a batch.
+func (s *scratch) index(b engine.Batch, shard kv.ShardID, w *Write) error {
+	if w.Lease == w.PrevLease {
+		return nil
+	}
+	if w.PrevLease != 0 {
+		s.key = keyspace.LeaseIndexKey(s.key[:0], shard, w.PrevLease, w.Key)
+		if err := b.Delete(s.key); err != nil {
+			return err
+		}
+	}
+	if w.Lease == 0 {
+		return nil
+	}
+	s.key = keyspace.LeaseIndexKey(s.key[:0], shard, w.Lease, w.Key)
+	return b.Set(s.key, nil)
+}

@@ -384,3 +384,11 @@ func (e *evaluator) write(w Write) error {
 func (e *evaluator) note(rev kv.Revision) {
 	e.unnumbered = e.unnumbered || IsProvisional(rev)
 }
+
+// checkLease checks that a key can be attached to a lease.
+func (e *evaluator) checkLease(key []byte, id kv.LeaseID) error {
+	if id == 0 || e.view.Leases == nil || e.view.Leases.Active(key, id) {
+		return nil
+	}
+	return &InactiveLease{Key: key, ID: id}
+}

@@ -24,32 +24,6 @@ func (e *InactiveLease) Error() string {
 	return fmt.Sprintf("mvcc: %q is put on lease %d, which is not active", e.Key, e.ID)
 }
 
-// checkLease checks that a key can be attached to a lease.
-func (e *evaluator) checkLease(key []byte, id kv.LeaseID) error {
-	if id == 0 || e.view.Leases == nil || e.view.Leases.Active(key, id) {
-		return nil
-	}
-	return &InactiveLease{Key: key, ID: id}
-}
-
-// index adds a write's changes of the lease index to a batch.
-func (s *scratch) index(b engine.Batch, shard kv.ShardID, w *Write) error {
-	if w.Lease == w.PrevLease {
-		return nil
-	}
-	if w.PrevLease != 0 {
-		s.key = keyspace.LeaseIndexKey(s.key[:0], shard, w.PrevLease, w.Key)
-		if err := b.Delete(s.key); err != nil {
-			return err
-		}
-	}
-	if w.Lease == 0 {
-		return nil
-	}
-	s.key = keyspace.LeaseIndexKey(s.key[:0], shard, w.Lease, w.Key)
-	return b.Set(s.key, nil)
-}
-
 // LeaseKeys returns the keys in a range that are attached to a lease, ascending. The
 // index may also have keys that the shard has given up. It stops after at least one key
 // once they are keysMax, or exceed bytesMax in total; whole reports that it did not. The

@@ -3,6 +3,7 @@ package mvcc
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -157,4 +158,146 @@ func cutBytes(data []byte) (cut, rest []byte, err error) {
 	}
 	end := size + int(length)
 	return data[size:end:end], data[end:], nil
+}
+
+// Part has a transaction's writes in one shard.
+type Part struct {
+	Writes []Write
+	// Subs are the positions of Writes among all writes of the transaction, ascending.
+	// Nil means 0, 1, 2 and so on: all writes are in this shard.
+	Subs []uint32
+}
+
+func (p *Part) sub(i int) uint32 {
+	if p.Subs == nil {
+		return uint32(i)
+	}
+	return p.Subs[i]
+}
+
+// Check returns kv.ErrCorrupt if the part can't be applied at a revision: the revision
+// is impossible, or a key was created later.
+func (p *Part) Check(rev kv.Revision) error {
+	if rev < kv.FirstRevision || rev > kv.RevisionMax {
+		return fmt.Errorf("%w: the impossible revision %d", kv.ErrCorrupt, int64(rev))
+	}
+	for i := range p.Writes {
+		if w := &p.Writes[i]; w.Create > rev {
+			return fmt.Errorf("%w: %q at %v is created later, at %v",
+				kv.ErrCorrupt, w.Key, rev, w.Create)
+		}
+	}
+	return nil
+}
+
+// Split divides a transaction's writes into parts by shard; of returns the shard of a
+// key. The parts share bytes with writes.
+func Split(writes []Write, of func(key []byte) kv.ShardID) map[kv.ShardID]*Part {
+	parts := map[kv.ShardID]*Part{}
+	for i := range writes {
+		shard := of(writes[i].Key)
+		part := parts[shard]
+		if part == nil {
+			part = &Part{}
+			parts[shard] = part
+		}
+		part.Writes = append(part.Writes, writes[i])
+		part.Subs = append(part.Subs, uint32(i))
+	}
+	return parts
+}
+
+// AppendPart appends the encoding of a part with Subs: the writes (AppendWrites), then
+// the difference of each sub to the previous one.
+func AppendPart(buf []byte, p *Part) []byte {
+	buf = AppendWrites(buf, p.Writes)
+	next := uint32(0)
+	for _, sub := range p.Subs {
+		buf = binary.AppendUvarint(buf, uint64(sub-next))
+		next = sub + 1
+	}
+	return buf
+}
+
+// DecodePart undoes AppendPart. The writes alias data. It returns an error
+// that wraps kv.ErrCorrupt.
+func DecodePart(data []byte) (Part, error) {
+	writes, rest, err := DecodeWrites(data)
+	if err != nil {
+		return Part{}, err
+	}
+	p := Part{Writes: writes, Subs: make([]uint32, len(writes))}
+	next := uint64(0)
+	for i := range writes {
+		gap, size := binary.Uvarint(rest)
+		if size <= 0 || gap > math.MaxUint32 || next+gap > math.MaxUint32 {
+			return Part{}, fmt.Errorf("%w: write %d has no place", kv.ErrCorrupt, i)
+		}
+		p.Subs[i] = uint32(next + gap)
+		next += gap + 1
+		rest = rest[size:]
+	}
+	if len(rest) > 0 {
+		return Part{}, fmt.Errorf("%w: %d bytes follow a part", kv.ErrCorrupt, len(rest))
+	}
+	return p, nil
+}
+
+// BatchPart is a shard's part of one of several transactions that commit together, at
+// revisions that follow one another.
+type BatchPart struct {
+	// Offset is how far its revision is above the first of the batch.
+	Offset uint32
+	Part
+}
+
+// BatchMax bounds the transactions of a batch.
+const BatchMax = 1024
+
+// AppendBatch appends the effect of parts whose offsets ascend: two zeros, then the offset, the
+// length and the encoding of each. One part with offset 0 is encoded as by AppendPart.
+func AppendBatch(buf []byte, parts []BatchPart) []byte {
+	switch {
+	case len(parts) == 0:
+		return buf
+	case len(parts) == 1 && parts[0].Offset == 0:
+		return AppendPart(buf, &parts[0].Part)
+	}
+	buf = append(buf, 0, 0)
+	var encoded []byte
+	for i := range parts {
+		encoded = AppendPart(encoded[:0], &parts[i].Part)
+		buf = binary.AppendUvarint(buf, uint64(parts[i].Offset))
+		buf = binary.AppendUvarint(buf, uint64(len(encoded)))
+		buf = append(buf, encoded...)
+	}
+	return buf
+}
+
+// IsBatch reports whether an effect has the form that only DecodeBatch reads.
+func IsBatch(data []byte) bool { return len(data) > 2 && data[0] == 0 && data[1] == 0 }
+
+// DecodeBatch undoes AppendBatch, and so AppendPart too. The writes alias data. It returns an
+// error that wraps kv.ErrCorrupt.
+func DecodeBatch(data []byte) (parts []BatchPart, err error) {
+	if !IsBatch(data) {
+		part, err := DecodePart(data)
+		return []BatchPart{{Part: part}}, err
+	}
+	for rest, least := data[2:], uint64(0); len(rest) > 0; {
+		offset, n := binary.Uvarint(rest)
+		size, m := binary.Uvarint(rest[max(n, 0):])
+		if n <= 0 || m <= 0 || offset < least || offset >= BatchMax ||
+			size > uint64(len(rest)-n-m) {
+			return nil, fmt.Errorf("%w: part %d of a batch", kv.ErrCorrupt, len(parts))
+		}
+		rest = rest[n+m:]
+		part, err := DecodePart(rest[:size])
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, BatchPart{uint32(offset), part})
+		rest, least = rest[size:], offset+1
+	}
+	return parts, nil
 }

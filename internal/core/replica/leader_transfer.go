@@ -2,10 +2,13 @@ package replica
 
 import (
 	"fmt"
+	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // transferRequest is a leadership transfer that an operator requested: to a node, 0 for
@@ -90,4 +93,123 @@ func (m *Members) takeOffer(now wire.Instant) {
 	if err := m.raft.Step(offer.message); err != nil {
 		m.log.Debug("offer of the leadership not taken", "error", err)
 	}
+}
+
+// fartherBy is the difference of round trips from which on one node counts as farther away than
+// another. Nodes in one region differ by less.
+const fartherBy = wire.Instant(20 * time.Millisecond)
+
+// successor returns the best leader among some of the other voters that have caught up.
+func (m *Members) successor(
+	now wire.Instant, among func(placement.Replica) bool,
+) (best placement.Replica, ok bool) {
+	for _, rep := range m.state.desc.Replicas {
+		if rep.ID == m.id || rep.Learner || !among(rep) || !m.caughtUp(now, rep.ID) {
+			continue
+		}
+		if !ok || m.leadsNoWorse(rep.ID, best.ID) {
+			best, ok = rep, true
+		}
+	}
+	return best, ok
+}
+
+// leadsNoWorse compares two successors. The better one has counted its keys, else it has the
+// longer log, else it is nearer. One with a shorter log may have a disk that hangs.
+func (m *Members) leadsNoWorse(a, b kv.ReplicaID) bool {
+	if m.backlogs[a].Counting != m.backlogs[b].Counting {
+		return m.backlogs[b].Counting
+	}
+	if m.match(a) != m.match(b) {
+		return m.match(a) > m.match(b)
+	}
+	return m.leaderLease.roundTrips[a] < m.leaderLease.roundTrips[b]+fartherBy
+}
+
+// stalledAfter is how long a replica may take to save what a majority has saved. After that its
+// disk counts as failing.
+const stalledAfter = wire.Instant(time.Second)
+
+// leaveIfStalled transfers the leadership if this leader's disk hangs, and those of a majority
+// work. It still sends heartbeats, so no follower would campaign, but it can't apply or answer
+// anything. It reports whether that is so.
+//
+// It does not wait for the oracle to stop, which takes a write. The next one leaves a gap, as after
+// a crash.
+func (m *Members) leaveIfStalled(now wire.Instant) bool {
+	if m.unsaved.measure(now, m.raft.BasicStatus().GetCommit(), m.lastIndex()) < stalledAfter {
+		return false
+	}
+	// It applies nothing, so it does not learn that a leaving replica is removed.
+	to, ok := m.successor(now, m.stays)
+	if !ok {
+		to, ok = m.successor(now, anyReplica)
+	}
+	if ok && !m.TransferInProgress() {
+		m.log.Warn("gives up the leadership, because its disk is slower than those of the others")
+		m.transfer(to)
+	}
+	return true
+}
+
+// steadyAfter is how long a node that has failed twice must work before it gets its leadership
+// back. Each further failure of a leader would cost all clients an election.
+const steadyAfter = wire.Instant(20 * time.Second)
+
+// steadiness tells whether the preferred node of a shard keeps failing.
+type steadiness struct {
+	node kv.NodeID
+	// led tells that it is the last leader that this replica has heard.
+	led bool
+	// unsaved tells how long it takes to save the entries of this leader.
+	unsaved lag
+	// missing tells that a failure goes on. missedAt is the last time that it was so, 0 for never.
+	missing  bool
+	missedAt wire.Instant
+	// again tells that its last failure came soon after another.
+	again bool
+}
+
+// watchPreferred notes whether the preferred node fails, as this replica's leader or follower.
+func (m *Members) watchPreferred(now wire.Instant) {
+	s := &m.steadiness
+	preferred, ok := m.state.desc.On(m.state.desc.Preferred)
+	if s.node != preferred.Node {
+		*s = steadiness{node: preferred.Node}
+	}
+	hadLed := s.led
+	if m.role.lead != 0 && m.HearsLeader(now) {
+		s.led = m.role.lead == preferred.ID
+	}
+	switch {
+	case !ok || preferred.ID == m.id || preferred.Learner:
+	case hadLed && !s.led: // also if it has handed over
+		s.note(now, true)
+	case !m.role.leader:
+		s.unsaved = lag{}
+		s.note(now, false)
+	case m.silent(preferred.ID):
+		s.note(now, true)
+	case m.responsive(now, preferred.ID):
+		commit := m.raft.BasicStatus().GetCommit()
+		stalled := s.unsaved.measure(now, commit, m.match(preferred.ID)) >= stalledAfter
+		// A node that has handed over may yet stop, and one that is back has yet to catch up. That
+		// is all one failure.
+		goesOn := s.missing && (m.isNewLeader() || !m.caughtUp(now, preferred.ID))
+		s.note(now, stalled || goesOn)
+	}
+}
+
+func (s *steadiness) note(now wire.Instant, missing bool) {
+	if missing && !s.missing {
+		s.again = s.missedAt != 0 && now-s.missedAt < steadyAfter
+	}
+	if missing || s.missing {
+		s.missedAt = now
+	}
+	s.missing = missing
+}
+
+func (s *steadiness) isSteady(now wire.Instant) bool {
+	return !s.missing && (!s.again || now-s.missedAt >= steadyAfter)
 }

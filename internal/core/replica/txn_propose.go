@@ -1,8 +1,15 @@
 package replica
 
 import (
-	"github.com/miruvor/miruvor/internal/core/wire"
+	"fmt"
+	"slices"
+
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 // propose proposes all transactions with a revision, in one message to Raft. Read-only
@@ -85,4 +92,128 @@ func (q *queue) finishReadOnly(now wire.Instant, it *pendingTxn, out *Output) {
 		return
 	}
 	q.reads.carryOut(now, rd, out)
+}
+
+// proposals has the transactions in flight: proposed, but not answered.
+type proposals struct {
+	noops
+	*group
+	queue *queue
+	feed  *eventFeed
+	// inflight are ordered by term and seq. After a loss of leadership they stay until
+	// the log shows whether they were committed.
+	inflight []*pendingTxn
+	// applied are the first ones of inflight that are applied, but not answered.
+	// superseded are proposals that can't be committed any more.
+	applied, superseded []*pendingTxn
+}
+
+// add adds a transaction that was just proposed.
+func (p *proposals) add(it *pendingTxn) {
+	it.term = p.role.term
+	p.inflight = append(p.inflight, it)
+}
+
+// apply applies the effects of transactions. It writes their history last: the engine inserts
+// neighboring keys faster if they follow one another.
+func (p *proposals) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
+	effects, err := decodeEffects(body)
+	if err != nil {
+		return err
+	}
+	for _, eff := range effects {
+		if eff.rev <= p.state.applied.Ordered {
+			return fmt.Errorf("revision %v follows %v", eff.rev, p.state.applied.Ordered)
+		}
+		if err := p.writeVersions(b, eff.rev, mvcc.Part{Writes: eff.writes}); err != nil {
+			return err
+		}
+		p.queue.locks.notePut(eff.writes)
+		p.state.applied.Ordered = eff.rev
+		p.state.applied.Revision = max(p.state.applied.Revision, eff.rev)
+		p.feed.applied(eff.rev, eff.writes, nil)
+		p.markApplied(e.GetTerm(), eff.seq)
+	}
+	for _, eff := range effects {
+		if err := p.writeIndexes(b, eff.rev, mvcc.Part{Writes: eff.writes}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// markApplied marks the oldest proposal as applied, if it is this one.
+func (p *proposals) markApplied(term, seq uint64) {
+	next := len(p.applied)
+	if next < len(p.inflight) && p.inflight[next].term == term && p.inflight[next].seq == seq {
+		p.applied = p.inflight[:next+1]
+	}
+}
+
+// dropSuperseded drops the proposals of earlier terms that are not applied before the
+// first entry of a later term: they never will be.
+func (p *proposals) dropSuperseded(term uint64) {
+	rest := p.inflight[len(p.applied):]
+	n := 0
+	for n < len(rest) && rest[n].term < term {
+		n++
+	}
+	if n > 0 {
+		p.superseded = append(p.superseded, rest[:n]...)
+		p.inflight = append(p.inflight[:len(p.applied):len(p.applied)], rest[n:]...)
+		p.applied = p.inflight[:len(p.applied)]
+	}
+}
+
+// committed answers the proposals that are applied, and those that never will be.
+func (p *proposals) committed(_ wire.Instant, out *Output) {
+	out.Answers = slices.Grow(out.Answers, len(p.applied))
+	for _, it := range p.applied {
+		p.queue.release(it)
+		if p.role.leader && it.term == p.role.term {
+			p.queue.overlay.Done(it.seq)
+		}
+		p.finish(it, out)
+	}
+	p.inflight, p.applied = p.inflight[len(p.applied):], nil
+	for _, it := range p.superseded {
+		p.queue.release(it)
+		p.answer(it.origin, &wire.Response{Code: wire.CodeNotLeader, Leader: p.Leader()}, out)
+	}
+	p.superseded = nil
+}
+
+// finish answers a transaction that is applied.
+func (p *proposals) finish(it *pendingTxn, out *Output) {
+	p.answer(it.origin, &wire.Response{Txn: &it.eval.Response}, out)
+	it.origin = Origin{}
+}
+
+// tick answers the transactions that have waited too long. They may still be committed.
+func (p *proposals) tick(now wire.Instant, out *Output) {
+	for _, it := range p.inflight {
+		if !p.timedOut(now, it.since) {
+			break
+		}
+		if it.origin.ID != 0 {
+			p.fail(it.origin, kv.ErrUncertain, out)
+			it.origin = Origin{}
+		}
+	}
+}
+
+// unanswered reports whether a former leader still has transactions to answer.
+func (p *proposals) unanswered() bool {
+	return !p.role.leader &&
+		slices.ContainsFunc(p.inflight, func(it *pendingTxn) bool { return it.origin.ID != 0 })
+}
+
+// abandon answers all transactions: a snapshot has replaced the entries that would show
+// their outcome.
+func (p *proposals) abandon(out *Output) {
+	for _, it := range p.inflight {
+		p.fail(it.origin, kv.ErrUncertain, out)
+		p.queue.release(it)
+	}
+	p.inflight = nil
 }

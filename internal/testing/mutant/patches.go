@@ -123,7 +123,7 @@ var changes int
 	}`,
 	},
 	{
-		"internal/core/replica/apply.go",
+		"internal/core/replica/ready.go",
 		`	if !changed || out.Batch == nil {`,
 		`	lost := mutant.Is(mutant.LoseApplied) && r.state.applied.Index%8 != 0
 	if !changed || out.Batch == nil || lost {`,
@@ -374,7 +374,7 @@ func (s *reads) len() int {`,
 	}`,
 	},
 	{
-		"internal/core/replica/revisionsource.go",
+		"internal/core/replica/revisions.go",
 		"\tif commit == o.state.applied.Index {",
 		"\tif commit == o.state.applied.Index || mutant.Is(mutant.TellApplied) {",
 	},
@@ -384,7 +384,7 @@ func (s *reads) len() int {`,
 		"\t\tif it.seq > covered && !mutant.Is(mutant.CacheRevisions) {",
 	},
 	{
-		"internal/core/replica/revisionsource.go",
+		"internal/core/replica/revisions.go",
 		`		t, last := v.Reserve(now), o.lastProposed()
 		v.assignReserved(now, t, last+1, o.last(), out)
 `,
