@@ -275,7 +275,7 @@ var mutations = []mutation{
 	},
 	{
 		"errors-at-once", "internal/core/replica/txn_queue.go",
-		"	if isOfState(err) {", "	if errors.Is(err, kv.ErrStopped) {",
+		"	if dependsOnState(err) {", "	if errors.Is(err, kv.ErrStopped) {",
 	},
 	{
 		"history-skipped-too-far", "internal/core/replica/feed.go",

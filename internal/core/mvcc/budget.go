@@ -13,7 +13,7 @@ const pairBytes = 32
 // can name a huge range. most 0 is no limit.
 type budget struct {
 	most, spent int
-	// paged tells that the response is a page, whose client asks for the rest. It ends before
+	// paged means that the response is a page, whose client asks for the rest. It ends before
 	// a key that does not fit.
 	paged bool
 }

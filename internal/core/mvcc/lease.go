@@ -9,7 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// Leases tells to which leases keys can be attached.
+// Leases reports to which leases keys can be attached.
 type Leases interface {
 	Active(key []byte, id kv.LeaseID) bool
 }

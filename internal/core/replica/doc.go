@@ -1,4 +1,4 @@
-// Package replica is one shard's copy on one node: a pure state machine over
+// Package replica is one node's replica of a shard: a pure state machine over
 // raft.RawNode.
 //
 // It owns the shard's part of the engine (versions, history, metadata), its Raft group,
@@ -22,6 +22,7 @@
 //	Compaction                       the compaction floor, and the sweep below it
 //	Members, Snapshots               members and leader of the group, lagging replicas
 //	Splits                           gives a part of the keys to a new shard
+//	MergeSource, MergeTarget         give all keys to the shard before, and take them
 //	Idling                           makes a shard without work cheap
 //	OracleMark, LeaseRecords, Alarms the system shard's state
 //	outbox                           records to save and messages to send for Raft

@@ -18,7 +18,7 @@ import (
 //     read, which makes it active.
 //   - Replicas that need an election take turns. Raft is safe whenever it is ticked.
 
-// SetCrowded tells whether the replica's worker is crowded.
+// SetCrowded reports whether the replica's worker is crowded.
 func (g *group) SetCrowded(crowded bool) { g.role.crowded = crowded }
 
 // askedFor is how long a request makes a replica's turn come first.

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // leaderLease has both sides of the leader lease. It is modelled on YugabyteDB's, and
@@ -25,7 +26,7 @@ type leaderLease struct {
 	acks map[kv.ReplicaID]wire.Instant
 	// roundTrips has how long each replica took for its last answer in a shard that was not idle.
 	roundTrips map[kv.ReplicaID]wire.Instant
-	// disabled tells that a transfer was started in this term.
+	// disabled means that a transfer was started in this term.
 	disabled bool
 	// promised is the time until which this replica refuses to vote.
 	promised wire.Instant

@@ -156,17 +156,17 @@ func (m *Members) leaveIfStalled(now wire.Instant) bool {
 // back. Each further failure of a leader would cost all clients an election.
 const steadyAfter = wire.Instant(20 * time.Second)
 
-// steadiness tells whether the preferred node of a shard keeps failing.
+// steadiness reports whether the preferred node of a shard keeps failing.
 type steadiness struct {
 	node kv.NodeID
-	// led tells that it is the last leader that this replica has heard.
+	// led means that it is the last leader that this replica has heard.
 	led bool
 	// unsaved tells how long it takes to save the entries of this leader.
 	unsaved lag
-	// missing tells that a failure goes on. missedAt is the last time that it was so, 0 for never.
+	// missing means that a failure goes on. missedAt is the last time that it was so, 0 for never.
 	missing  bool
 	missedAt wire.Instant
-	// again tells that its last failure came soon after another.
+	// again means that its last failure came soon after another.
 	again bool
 }
 

@@ -22,10 +22,10 @@ type keysRequest struct {
 	splits uint64
 	// next asks for the first lease from id on instead.
 	next bool
-	// revokes tells that a revocation asks. long tells that the answer has many keys, and waits
-	// for its turn.
+	// revokes means that a revocation asks. long means that the answer has many keys, and waits
+	// for a time slice.
 	revokes, long bool
-	// passesClears tells that ranges which are being deleted may not matter to it.
+	// passesClears means that ranges which are being deleted may not matter to it.
 	passesClears bool
 }
 

@@ -47,7 +47,7 @@ type leadingTerm struct {
 	leavingTicks int
 	// proposedEpoch is the member epoch after the last change that was proposed.
 	proposedEpoch uint64
-	// wantsTransfer tells that another node should lead the system shard. The worker
+	// wantsTransfer means that another node should lead the system shard. The worker
 	// stops the oracle first, then calls TransferToPreferred.
 	wantsTransfer bool
 	// requested is a transfer that an operator asked for.

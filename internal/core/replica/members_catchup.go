@@ -10,8 +10,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// catchUp tells whether a replica has caught up with its shard since it was opened.
-// Before that it is not a full copy: after a restart it lacks the writes made
+// catchUp reports whether a replica has caught up with its shard since it was opened.
+// Before that it is incomplete: after a restart it lacks the writes made
 // meanwhile, and in a new directory it lacks everything.
 //
 // It uses rounds (Ongaro's dissertation, 4.2.1). A round starts with the leader's
@@ -56,7 +56,7 @@ func (m *Members) noteApplied(now wire.Instant) {
 	m.catchUp.applied(now, m.state.applied.Index, m.cfg.Timing.Lease)
 }
 
-// Joining reports whether this replica is not a full copy of the shard yet: it has not
+// Joining reports whether this replica is incomplete of the shard yet: it has not
 // caught up since it was opened, or waits for its vote.
 func (m *Members) Joining() bool {
 	self, ok := m.state.desc.On(m.cfg.Node)

@@ -17,7 +17,7 @@ type placing struct {
 	// so a leader with an old map may add or remove such a replica, but never promotes it.
 	nodes, standbys []kv.NodeID
 	version         uint64
-	// held tells that no replica may be added: see HoldCopies.
+	// held means that no replica may be added: see HoldCopies.
 	held bool
 }
 
@@ -128,11 +128,11 @@ type lastChange struct {
 	applied, saved uint64
 	// at is the time of the leader's last tick before it.
 	at wire.Instant
-	// fresh tells that no save of its commit has begun.
+	// fresh means that no save of its commit has begun.
 	fresh bool
-	// quorum tells that it removed or promoted a replica. behind is the index of an entry that
+	// quorum means that it removed or promoted a replica. behind is the index of an entry that
 	// this leader proposed after applying the change, 0 if there is none. awaited
-	// tells that the next appended entry is that one.
+	// means that the next appended entry is that one.
 	quorum  bool
 	behind  uint64
 	awaited bool

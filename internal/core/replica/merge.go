@@ -44,7 +44,7 @@ const (
 type mergeRecord struct {
 	step   mergeStep
 	number uint64
-	// For mergeBegin, with is the other shard, and gives tells that this one gives its
+	// For mergeBegin, with is the other shard, and gives means that this one gives its
 	// keys. The entry has no effect if the shard's members have changed since epoch.
 	with  kv.ShardID
 	gives bool
@@ -147,8 +147,8 @@ func isTaken(e engine.Reader, source kv.ShardID) (bool, error) {
 	return err == nil, err
 }
 
-// IsGiven reports whether the keys of a shard in an engine are another one's now, as a
-// snapshot of that may say alone.
+// IsGiven reports whether the keys of a shard in an engine belong to its merge target. The
+// target may have got them with a snapshot, without applying the merge.
 func IsGiven(e engine.Reader, source *placement.Descriptor) (bool, error) {
 	if !source.HasGiven() {
 		return false, nil
@@ -181,9 +181,8 @@ func isGivenTo(e engine.Reader, source kv.ShardID, target *placement.Descriptor)
 	return err == nil && st.desc.HasGiven() && st.desc.Merge.Number == target.Merge.Number, err
 }
 
-// AwaitedSource returns the shard whose keys a snapshot of target has, if that shard's
-// replica in an engine has given them, but a crash could still undo this; otherwise 0.
-// The snapshot itself is durable at once.
+// AwaitedSource returns the merge source that a snapshot of target must wait for, or 0. The
+// snapshot is durable at once, so the source's replica must first have given its keys durably.
 func AwaitedSource(e engine.Engine, target *placement.Descriptor) (kv.ShardID, error) {
 	source := target.Merge.With
 	if _, err := loadState(e, source); err != nil {

@@ -22,8 +22,8 @@ type unmoved struct {
 }
 
 // unmovedKey is the key of the target's note that records are left to move. Its value names the
-// source. A snapshot replaces the note, and then the source's records are out of date. So they are
-// after an earlier version, which copied them at once.
+// source. A snapshot replaces the note, and then the source's records are out of date. They are
+// also out of date if an earlier release did the merge, because that copied them at once.
 func unmovedKey(target kv.ShardID) []byte {
 	return keyspace.MetaKey(nil, target, keyspace.KindInherited, byte(keyspace.KindTaken))
 }

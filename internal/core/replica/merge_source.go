@@ -17,24 +17,24 @@ type MergeSource struct {
 	members   *Members
 	// planned is the merge in the map, nil for none.
 	planned *placement.Merge
-	// gave tells that the keys were just given.
+	// gave means that the keys were just given.
 	gave bool
 	// reported is when this node last reported that it has the keys in the other shard.
 	reported wire.Instant
-	term     givingTerm
+	term     sourceTerm
 }
 
-// givingTerm is a leader's state of a merge.
-type givingTerm struct {
-	// number is the number of the merge, planned since that time. open tells that the
+// sourceTerm is a leader's state of a merge.
+type sourceTerm struct {
+	// number is the number of the merge, planned since that time. open means that the
 	// other shard may have begun the merge, and so keep its replicas; ready that it
 	// certainly has.
 	number      uint64
 	since       wire.Instant
 	open, ready bool
-	// epoch is that of the members with which the other shard has compared its own, once ready.
+	// epoch identifies the members that the target agreed to. It is set with ready.
 	epoch uint64
-	// asking tells that a request to the other shard is pending, or no longer needed.
+	// asking means that a request to the other shard is pending, or no longer needed.
 	asking   bool
 	proposed mergeProposal
 	drain    drain
@@ -61,7 +61,7 @@ func (v *MergeSource) HasGivenUp() bool {
 
 // stepDown drops the leader's state.
 func (v *MergeSource) stepDown(*Output) {
-	v.role.pause, v.term = notPaused, givingTerm{}
+	v.role.pause, v.term = notPaused, sourceTerm{}
 }
 
 // advance does the leader's next step.

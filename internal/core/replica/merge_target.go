@@ -27,7 +27,7 @@ type MergeTarget struct {
 	// planned is the number of the planned merge into this shard, 0 for none, and
 	// version the version of the map.
 	planned, version uint64
-	// took tells that the keys were just taken.
+	// took means that the keys were just taken.
 	took     bool
 	unmoved  unmoved
 	proposed mergeProposal

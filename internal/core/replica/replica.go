@@ -64,12 +64,12 @@ type role struct {
 	term uint64
 	// lead is the term's leader, 0 if unknown.
 	lead kv.ReplicaID
-	// leader tells that this replica leads, serving that it has also applied an entry
+	// leader means that this replica leads, serving that it has also applied an entry
 	// of its term (invariant 1).
 	leader, serving bool
 	// pause is set while a leader splits its shard.
 	pause pauseKind
-	// crowded tells that the worker has too many replicas to tick: see SetCrowded.
+	// crowded means that the worker has too many replicas to tick: see SetCrowded.
 	crowded bool
 	// installing counts the snapshots that are being installed. No reads run meanwhile.
 	installing int
@@ -77,7 +77,7 @@ type role struct {
 	savedHard hardState
 }
 
-// hardState is Raft's hard state. dirty tells that the last change is not in a record
+// hardState is Raft's hard state. dirty means that the last change is not in a record
 // for the log yet.
 type hardState struct {
 	term, vote, commit uint64

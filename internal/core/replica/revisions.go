@@ -34,7 +34,7 @@ type Revisions struct {
 	lastAssigned kv.Revision
 	// unnumbered counts the evaluated transactions that write and have no revision yet.
 	unnumbered uint32
-	// source assigns the revisions, or tells that the oracle does.
+	// source assigns the revisions, or leaves that to the oracle.
 	source revisionSource
 	// floor is the cluster's compaction floor, as the oracle last told it.
 	floor kv.Revision
@@ -382,7 +382,7 @@ func (o *ownLog) lastProposed() kv.Revision {
 	return max(last, o.last())
 }
 
-// closable includes the compaction floor, which a recovered copy may be below.
+// closable includes the compaction floor, which a recovered replica may be below.
 func (o *ownLog) closable(rev kv.Revision) kv.Revision {
 	return min(rev, max(o.state.applied.Revision, o.state.compacted))
 }

@@ -48,7 +48,7 @@ type Splits struct {
 	made *madeSplit
 }
 
-// madeSplit is an applied split. first tells that the child's first leader is here.
+// madeSplit is an applied split. first means that the child's first leader is here.
 type madeSplit struct {
 	placement.Split
 	first bool
@@ -73,13 +73,13 @@ type copying struct {
 	// they all are.
 	nextLease kv.LeaseID
 	hasLeases bool
-	// durable tells that the whole copy was flushed. Only then is the flush short for which the
-	// child's clients wait.
+	// durable means that the whole copy was flushed. The child's clients then wait only for
+	// a short flush.
 	durable bool
 }
 
 // cleaning is a replica's progress with deleting the history and lease index of
-// given-up keys: on tells that entries are left, from at on.
+// given-up keys: on means that entries are left, from at on.
 type cleaning struct {
 	on bool
 	at []byte
@@ -112,7 +112,7 @@ const (
 	drainMin   = wire.Instant(50 * time.Millisecond)
 	drainMax   = wire.Instant(2 * time.Second)
 	drainPause = wire.Instant(time.Second)
-	// reportTime is enough for followers to tell that they copy: two heartbeats.
+	// reportTime is enough for followers to report that they are copying: two heartbeats.
 	reportTime = wire.Instant(200 * time.Millisecond)
 )
 
@@ -162,7 +162,7 @@ func (s *Splits) loadCopying() error {
 }
 
 // inheritedKey returns the key of the progress. Earlier versions have theirs without the suffix,
-// and don't keep the child's states of leases up to date. So each copies anew what the other began.
+// and don't keep the child's states of leases up to date. So neither resumes what the other began.
 func inheritedKey(child kv.ShardID) []byte {
 	return keyspace.MetaKey(nil, child, keyspace.KindInherited, byte(keyspace.KindLease))
 }
@@ -400,7 +400,7 @@ func (s *Splits) bootstrapChild(b engine.Batch, child placement.Descriptor) erro
 // worker that serves it opens it once the state is durable.
 type Birth struct {
 	Shard kv.ShardID
-	// First tells that its first leader is here (Config.LeadsFirst).
+	// First means that its first leader is here (Config.LeadsFirst).
 	First bool
 	// Counts, if set, has the numbers of its keys: see InheritCounts.
 	Counts *rangestat.Index

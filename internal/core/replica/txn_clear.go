@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // clearings has the ranges that are being deleted in parts.
@@ -49,13 +50,13 @@ type rangeClear struct {
 }
 
 // clearProposals has the start of the next part to propose. open counts the proposed
-// parts that are not applied yet. whole tells that all parts are proposed.
+// parts that are not applied yet. whole means that all parts are proposed.
 type clearProposals struct {
 	next  []byte
 	sub   uint32
 	open  int
 	whole bool
-	// dropped tells that Raft refused the last proposal. It is repeated at the next
+	// dropped means that Raft refused the last proposal. It is repeated at the next
 	// tick.
 	dropped bool
 	puts    clearPuts

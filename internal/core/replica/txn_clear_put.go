@@ -3,10 +3,11 @@ package replica
 import (
 	"fmt"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // clearPuts has the puts of this leader into a range that is being cleared:
@@ -17,7 +18,7 @@ type clearPuts struct {
 	// proposed.
 	wanted [][]byte
 	sent   *mvcc.KeySet
-	// wait tells that a put waits for the deletion of its key.
+	// wait means that a put waits for the deletion of its key.
 	wait bool
 	// admitted counts the put keys that need not wait any more.
 	admitted int
@@ -92,7 +93,7 @@ func (cs *clearings) proposeWanted(h *txnLocks) bool {
 	return true
 }
 
-// applyWanted deletes keys before their turn.
+// applyWanted deletes keys ahead of their part.
 func (cs *clearings) applyWanted(b engine.Batch, _ *raftpb.Entry, body []byte) error {
 	in := recordReader{rest: body}
 	txn := in.txn()

@@ -4,12 +4,13 @@ import (
 	"errors"
 	"fmt"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // decisions has the outcomes of the transactions whose primary shard this is.
@@ -23,7 +24,7 @@ type decisions struct {
 	clearings *clearings
 	feed      *eventFeed
 	outcomes  map[wire.TxnID]*outcome
-	// lastAborts are kept for good. order has all other outcomes, which are forgotten in turn.
+	// lastAborts are kept for ever. order has all other outcomes, which are forgotten in order.
 	lastAborts lastAborts
 	order      []*outcome
 	// settled is how many of the first outcomes this leader has seen confirmed. There may be a

@@ -8,8 +8,8 @@ type locker interface {
 	lockSet() *lockSet
 }
 
-// lockIndex finds the transactions of a list whose locks conflict with others. To compare the keys
-// of hundreds of large transactions with those of each other would take seconds.
+// lockIndex finds the transactions of a list whose locks conflict with others. Comparing hundreds
+// of large transactions pairwise would take seconds.
 //
 // The list only grows at its end. Its transactions are indexed once it is long and is searched, so
 // that the usual few cost nothing.
@@ -26,7 +26,7 @@ type keyLockers[T locker] struct{ all, writers []T }
 // fewLockers are compared one by one.
 const fewLockers = 8
 
-// conflicts reports whether a transaction of the list conflicts with want, and counts.
+// conflicts reports whether a transaction of the list that passes counts conflicts with want.
 func (x *lockIndex[T]) conflicts(list []T, want *lockSet, counts func(T) bool) bool {
 	compare := func(want *lockSet) bool {
 		return slices.ContainsFunc(list, func(t T) bool {

@@ -26,7 +26,7 @@ type locks struct {
 	// order has the same transactions in the order of their arrival.
 	order []*txnLocks
 	index lockIndex[*txnLocks]
-	// retryDue tells that blocked requests should be tried again: locks were released, or a
+	// retryDue means that blocked requests should be tried again: locks were released, or a
 	// long transaction, a waiting Prepare or a range that is being cleared is out of the way.
 	retryDue bool
 }
@@ -34,7 +34,7 @@ type locks struct {
 // txnLocks are the locks of one transaction.
 type txnLocks struct {
 	prepareRecord
-	// set has the same locks, once they were compared.
+	// set caches the result of lockSet.
 	set *lockSet
 	// prepareIndex is the index of its prepare entry, 0 until that is applied.
 	prepareIndex uint64
@@ -42,7 +42,7 @@ type txnLocks struct {
 	since wire.Instant
 	// preparing is the Prepare that is not answered yet.
 	preparing *preparing
-	// deciding tells that a commit or an abort is proposed. waiting are answered once
+	// deciding means that a commit or an abort is proposed. waiting are answered once
 	// it is applied.
 	deciding bool
 	waiting  []Origin

@@ -11,11 +11,11 @@ import (
 // end of a lease may lock tens of thousands.
 type lockSet struct {
 	all, written kv.RangeSet
-	// rest is the result of wide, once it was asked for.
+	// rest caches the result of wide.
 	rest *lockSet
 }
 
-// singleKeysMax bounds the keys of a set that are looked up one by one.
+// singleKeysMax is the size up to which a set is indexed key by key.
 const singleKeysMax = 4096
 
 func newLockSet(locks []wire.Lock) *lockSet {
@@ -62,7 +62,7 @@ func (s *lockSet) keys(of kv.RangeSet) iter.Seq[[]byte] {
 	}
 }
 
-// wide returns the part of the set that keys leaves out. It is only good for conflicts.
+// wide returns the part of the set that keys leaves out. Only conflicts may use the result.
 func (s *lockSet) wide() *lockSet {
 	if s.isLarge() {
 		return s

@@ -19,14 +19,14 @@ type outcome struct {
 	revision kv.Revision
 	// prepareIndex is that of the locks which an abort has released here, 0 if there were none.
 	prepareIndex uint64
-	// unresolved tells that some shards have not confirmed the outcome yet. The leader
+	// unresolved means that some shards have not confirmed the outcome yet. The leader
 	// that committed it has their parts in memory.
 	unresolved bool
 	parts      []wire.Part
 	// since is when this leader first saw the outcome, asked when it last sent it to
 	// other shards.
 	since, asked wire.Instant
-	// forgetting tells that its deletion is proposed, forgotten that it is applied.
+	// forgetting means that its deletion is proposed, forgotten that it is applied.
 	forgetting, forgotten bool
 }
 
@@ -42,7 +42,7 @@ func newOutcome(rec *decideRecord) outcome {
 }
 
 // answers reports whether this is the outcome of a Decide. An abort of other locks, or of none, may
-// come from a late copy of a Prepare, after the transaction's commit was forgotten.
+// come from a late duplicate of a Prepare, after the transaction's commit was forgotten.
 func (o *outcome) answers(req *wire.Decide) bool {
 	return o.state == wire.OutcomeCommitted || o.prepareIndex == req.PrepareIndex
 }
@@ -125,7 +125,7 @@ func (d *decisions) applyForget(b engine.Batch, _ *raftpb.Entry, body []byte) er
 			return err
 		}
 	}
-	// They are mostly the first of a hundred thousand, and some are forgotten at each tick.
+	// This runs at each tick on a long list. Forgotten outcomes are mostly at its front.
 	for len(d.order) > 0 && d.order[0].forgotten {
 		d.order[0] = nil
 		d.order, d.settled = d.order[1:], max(d.settled-1, 0)

@@ -26,7 +26,7 @@ type pendingTxn struct {
 	// current is the highest revision that it may name, 0 if it names none.
 	current kv.Revision
 	// term is the term in which it was proposed, index the index of its log entry, 0
-	// until Raft has appended it. firstInEntry tells that it is the first transaction
+	// until Raft has appended it. firstInEntry means that it is the first transaction
 	// of the entry.
 	term, index  uint64
 	firstInEntry bool
@@ -79,7 +79,7 @@ type queue struct {
 	// spent is the cost of the evaluations in this time slice. Without that limit, hundreds of
 	// large transactions would delay heartbeats until another replica is elected.
 	spent int
-	// writesPaused tells that writes wait (PauseWrites).
+	// writesPaused means that writes wait (PauseWrites).
 	writesPaused bool
 }
 
@@ -238,7 +238,7 @@ func (q *queue) accept(it *pendingTxn, eval mvcc.Evaluation, err error, out *Out
 		err = fmt.Errorf("%w: it changes %d keys, which takes %d bytes of log, "+
 			"the limit is %d; delete in parts", kv.ErrTooLarge, len(eval.Writes), effect, most)
 	}
-	if isOfState(err) {
+	if dependsOnState(err) {
 		it.refused, eval, effect, err = err, mvcc.Evaluation{}, 0, nil
 	}
 	if err != nil {
@@ -258,9 +258,9 @@ func (q *queue) accept(it *pendingTxn, eval mvcc.Evaluation, err error, out *Out
 	q.evaluated = append(q.evaluated, it)
 }
 
-// isOfState reports whether a transaction failed because of the stored keys, not
+// dependsOnState reports whether a transaction failed because of the stored keys, not
 // because of the request itself.
-func isOfState(err error) bool {
+func dependsOnState(err error) bool {
 	return errors.Is(err, kv.ErrKeyNotFound) || errors.Is(err, kv.ErrFutureRevision) ||
 		errors.Is(err, kv.ErrTooLarge) || errors.Is(err, kv.ErrDuplicateKey)
 }

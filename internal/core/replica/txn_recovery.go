@@ -16,7 +16,7 @@ const (
 	askEvery = wire.Instant(200 * time.Millisecond)
 	// forgetMax bounds the outcomes that one entry deletes.
 	forgetMax = 1000
-	// The outcomes that are sent again in one tick take at most one part in resendPart of the other
+	// Outcomes resent in one tick fill at most 1/resendPart of the other
 	// shard's queue. Without a lease they wait there for a quorum.
 	resendPart = 10
 )
@@ -233,7 +233,7 @@ func (r *recovery) finishTxn(id wire.TxnID, told *wire.Outcome) {
 	r.decisions.propose(h, rec.entry())
 }
 
-// abort proposes to abort a transaction for good, even if it is unknown here and may
+// abort proposes to abort a transaction for ever, even if it is unknown here and may
 // still arrive.
 func (r *recovery) abort(id wire.TxnID) {
 	h := r.locks.txns[id]

@@ -16,7 +16,7 @@ type waiter struct {
 	since wire.Instant
 	req   *wire.Prepare
 	locks *lockSet
-	// place orders the waiters. It is 0 while they are tried again, until its turn has come.
+	// place orders the waiters. It is 0 while they are tried again, until its own retry.
 	place uint64
 }
 

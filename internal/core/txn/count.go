@@ -11,7 +11,7 @@ import (
 // the first keys, and count the others. The evaluation counts the keys that it was given, with
 // the transaction's own writes: a put always reads its key. The others are added afterwards.
 
-// unseenKeys tells how many keys each counted range has beside those that were found.
+// unseenKeys records how many keys each counted range has beside those that were found.
 type unseenKeys map[*kv.RangeRequest]int64
 
 // countUnseen takes the keys that were found, in their order.

@@ -33,7 +33,7 @@ type Try struct {
 	// wanted is set for a batch: see NewBatch. errs has the errors of its transactions.
 	wanted func(i int) bool
 	errs   map[int]error
-	// clears tells that the try deletes a range with many keys: the shards only count
+	// clears means that the try deletes a range with many keys: the shards only count
 	// them now, and delete them after the commit. cleared is their number.
 	clears  bool
 	cleared int64

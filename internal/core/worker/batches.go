@@ -223,7 +223,7 @@ func (l *walkLimit) take(walks int) bool {
 	return true
 }
 
-// next returns the bound for the batch that follows. tooLarge tells that the answers of a shard
+// next returns the bound for the batch that follows. tooLarge means that the answers of a shard
 // did not all fit.
 func (l *walkLimit) next(now wire.Instant, tooLarge bool) int {
 	if l.taken == 0 {

@@ -23,7 +23,7 @@ type txnCoordinator struct {
 	tries int
 	// next is the index of the shard to prepare next.
 	next int
-	// inLine tells that a try met locks of other transactions. From then on the
+	// inLine means that a try met locks of other transactions. From then on the
 	// coordinator prepares the shards one by one, and waits for locks.
 	inLine bool
 	// heartbeatAt is the time of the last heartbeat for the locks. heardAt is when the shards
@@ -31,13 +31,13 @@ type txnCoordinator struct {
 	heartbeatAt, heardAt wire.Instant
 	// rev is the try's commit revision, 0 if the primary shard chooses it.
 	rev kv.Revision
-	// committing tells that the primary shard was asked to commit the try.
+	// committing means that the primary shard was asked to commit the try.
 	committing bool
-	// clears tells that the range to delete has too many keys to list them.
+	// clears means that the range to delete has too many keys to list them.
 	clears bool
-	// activated tells that a try has met a lease that was not active.
+	// activated means that a try has met a lease that was not active.
 	activated bool
-	// batch is set if the call is one. alone keeps a transaction out of batches.
+	// batch is set if the call is a batch. alone keeps a transaction out of batches.
 	batch *batch
 	alone bool
 }
@@ -189,7 +189,7 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 		t.abort(now, err)
 		return
 	case !all && t.activatesEarly() && len(t.try.MissingLeases()) > 0:
-		t.activateLeases(now, 0, t.try.MissingLeases()) // before it waits for more locks in vain
+		t.activateLeases(now, 0, t.try.MissingLeases()) // before it waits for more locks
 		return
 	case !all:
 		t.prepare(now, t.try.At())
