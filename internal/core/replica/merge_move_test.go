@@ -83,10 +83,10 @@ func TestMergeKeepsTheLaterLeaseState(t *testing.T) {
 			err = errors.Join(err, putLeaseState(b, 1, id, c.own), putLeaseState(b, 2, id, c.given))
 		}
 		return err
-	}, func(mergeTarget *MergeTarget, b engine.Batch) error {
+	}, func(target *MergeTarget, b engine.Batch) error {
 		forget := appendLeaseStates(nil, []leaseStateChange{{forgotten, leaseForgotten, 7}})
 		return target.leases.apply(b, nil, forget[1:])
-	}, func(mergeTarget *MergeTarget) {
+	}, func(target *MergeTarget) {
 		for id, c := range cases {
 			if got, _ := target.leases.states.get(id); got != c.want {
 				t.Fatalf("%+v: %+v", c, got)
@@ -106,9 +106,9 @@ func TestMergeKeepsOutcomes(t *testing.T) {
 			err = errors.Join(err, b.Set(key, appendDecide(nil, rec)))
 		}
 		return err
-	}, func(mergeTarget *MergeTarget, b engine.Batch) error {
+	}, func(target *MergeTarget, b engine.Batch) error {
 		return target.decisions.applyForget(b, nil, appendForget(nil, []wire.TxnID{forgotten}))
-	}, func(mergeTarget *MergeTarget) {
+	}, func(target *MergeTarget) {
 		for _, id := range ids {
 			o := target.decisions.outcomeOf(id)
 			if (o == nil) != (id == forgotten) || o != nil && (o.revision != 9 || o.unresolved) {
