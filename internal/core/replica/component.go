@@ -84,23 +84,7 @@ func (r *Replica) connect() {
 	*r.followerReads = followerReads{
 		group: g, reads: r.reads, locks: r.locks, members: r.members, revisions: r.revisions,
 	}
-	*r.locks = locks{
-		group: g, queue: r.queue, reads: r.reads, prepares: r.prepares, clearings: r.clearings,
-	}
-	*r.prepares = prepares{
-		group: g, locks: r.locks, queue: r.queue, revisions: r.revisions, reads: r.reads,
-		decisions: r.decisions, clearings: r.clearings, closing: r.closing,
-		leaseIndex: r.leaseIndex,
-	}
-	*r.decisions = decisions{
-		group: g, locks: r.locks, prepares: r.prepares, reads: r.reads, revisions: r.revisions,
-		clearings: r.clearings, feed: r.feed,
-	}
-	*r.recovery = recovery{group: g, locks: r.locks, prepares: r.prepares, decisions: r.decisions}
-	*r.clearings = clearings{
-		group: g, locks: r.locks, queue: r.queue, revisions: r.revisions,
-		decisions: r.decisions,
-	}
+	r.connectTwoPhase()
 	*r.closing = Closing{
 		group: g, queue: r.queue, proposals: r.proposals, revisions: r.revisions, reads: r.reads,
 		locks: r.locks, feed: r.feed, followerReads: r.followerReads,
@@ -137,6 +121,28 @@ func (r *Replica) connect() {
 	r.members.snapshots = r.snapshots
 	*r.idling = Idling{
 		group: g, members: r.members, revisions: r.revisions, closing: r.closing, feed: r.feed,
+		decisions: r.decisions,
+	}
+}
+
+// connectTwoPhase connects the components for transactions over several shards.
+func (r *Replica) connectTwoPhase() {
+	g := r.group
+	*r.locks = locks{
+		group: g, queue: r.queue, reads: r.reads, prepares: r.prepares, clearings: r.clearings,
+	}
+	*r.prepares = prepares{
+		group: g, locks: r.locks, queue: r.queue, revisions: r.revisions, reads: r.reads,
+		decisions: r.decisions, clearings: r.clearings, closing: r.closing,
+		leaseIndex: r.leaseIndex,
+	}
+	*r.decisions = decisions{
+		group: g, locks: r.locks, prepares: r.prepares, reads: r.reads, revisions: r.revisions,
+		clearings: r.clearings, feed: r.feed,
+	}
+	*r.recovery = recovery{group: g, locks: r.locks, prepares: r.prepares, decisions: r.decisions}
+	*r.clearings = clearings{
+		group: g, locks: r.locks, queue: r.queue, revisions: r.revisions,
 		decisions: r.decisions,
 	}
 }
