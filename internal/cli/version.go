@@ -11,7 +11,7 @@ import (
 )
 
 // release is the version of this source.
-const release = "0.1.0-dev"
+const release = "0.3.0-dev"
 
 // version returns the release, and the commit if the binary was built from one.
 func version() string {

@@ -53,7 +53,7 @@ type Archive interface {
 }
 
 // Owner is the cluster that made a backup. Clusters with the same settings have the same ID, so
-// it takes the founding to tell them apart. That is 0 in backups of release 9c5eeddf, and of a
+// it takes the founding to tell them apart. That is 0 in backups of release 0.2.0, and of a
 // node that does not know it yet.
 type Owner struct {
 	Cluster  kv.ClusterID

@@ -42,7 +42,7 @@ type Summary struct {
 	Checksum [sha256.Size]byte
 	// Sealed says that the file has the checksum at its end.
 	Sealed bool
-	// CrashesEtcd says that etcd may panic on the file's tree. Release 9c5eeddf wrote some such.
+	// CrashesEtcd says that etcd may panic on the file's tree. Release 0.2.0 wrote some such.
 	CrashesEtcd bool
 }
 
