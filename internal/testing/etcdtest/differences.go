@@ -24,27 +24,27 @@ var Differences = []Difference{
 		Script: "auth_enabled", Requests: []string{`Authenticate name:"bob"`},
 		Answer: "error InvalidArgument: etcdserver: authentication failed, invalid user ID or " +
 			"password\n",
-		Why: "etcd tells strangers that a user exists and has no password",
+		Why: "etcd's error reveals that the user exists and has no password",
 	},
 	{
 		Script: "cluster", Requests: []string{"Downgrade"},
 		Answer: "error Unimplemented: method Downgrade not implemented\n",
-		Why:    "the files on disk are not etcd's, so there is no version of etcd to go back to",
+		Why:    "the data files are not in etcd's format",
 	},
 	{
 		Script: "cluster", Requests: []string{`Check service:"etcdserverpb.KV"`},
 		Answer: "status=SERVING\n",
-		Why:    "every service has a health of its own; etcd knows that of the server alone",
+		Why:    "each service also reports its own health",
 	},
 	{
 		Script: "compare", Requests: []string{`Txn compare:{key:"a" target:17`},
 		Answer: "error InvalidArgument: compare target is 17, the highest is 4\n",
-		Why:    "etcd takes a target that it does not know for one that holds; it is refused",
+		Why:    "an unknown target must not count as true",
 	},
 	{
 		Script: "compare", Requests: []string{`Txn compare:{key:"a" target:VERSION result:9`},
 		Answer: "error InvalidArgument: compare result is 9, the highest is 3\n",
-		Why:    "etcd takes a relation that it does not know for one that holds; it is refused",
+		Why:    "an unknown relation must not count as true",
 	},
 	{
 		Script: "duplicates_overlooked",
@@ -54,8 +54,7 @@ var Differences = []Difference{
 			"Txn\nsuccess:{request_txn:{success:{request_put",
 		},
 		Answer: "error InvalidArgument: etcdserver: duplicate key given in txn request\n",
-		Why: "etcd overlooks some puts that a delete of the same transaction meets; one revision " +
-			"would hold two changes of a key",
+		Why:    "one revision cannot hold two changes to a key",
 	},
 	{
 		Script: "lease_negative", Requests: []string{"LeaseGrant ID:-5"},
@@ -67,15 +66,13 @@ var Differences = []Difference{
 		Requests: []string{"Txn success", "Range", "DeleteRange"},
 		Answer: "error InvalidArgument: " +
 			"range start is 1600000 bytes, the limit is 65537\n",
-		Why: "keys have a bound of their own, which etcd has not",
+		Why: "keys have a separate limit",
 	},
 	{
-		Why: "etcd 3.7 never again answers a request for progress on a stream of which a watch " +
-			"was canceled for what was compacted; we do",
+		Why: "etcd 3.7 stops answering once a watch on the stream was canceled as compacted",
 	},
 	{
-		Why: "etcd 3.7 tells a watch what was before an event, though it did not ask, if another " +
-			"watch asked and was served first; we tell those that asked",
+		Why: "etcd 3.7 also sends it if another watch asked for it and was served first",
 	},
 }
 

@@ -46,7 +46,7 @@ func TestRenameWithTLS(t *testing.T) {
 	c.check()
 }
 
-// TestOldCopiesOfMostDirectories follows docs/guide/troubleshoot.md. Two nodes get copies of
+// TestOldCopiesOfMostDirectories follows docs/guide/old-copies.md. Two nodes get copies of
 // directories that were replaced since. They stop, and the third is recovered.
 func TestOldCopiesOfMostDirectories(t *testing.T) {
 	c := startCluster(t)

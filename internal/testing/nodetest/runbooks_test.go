@@ -22,13 +22,13 @@ var runbooks = []runbook{
 	{"recover two of five amid a merge", recoverSection, recoverAmidMerge},
 	{"recover three of five", recoverSection, recoverThreeOfFive},
 	{"recover two of three", recoverSection, recoverTwoOfThree},
-	{"recover alone", "recover.md: Go on with one node", recoverAlone},
+	{"recover alone", "recover.md: Make a new cluster from one node", recoverAlone},
 	{"recover shards", "recover.md: Recover some shards", recoverShards},
 	{"restore", restoreSection, restoreAll},
 	{"restore grown", "restore.md: Restore a cluster that has grown", restoreGrown},
 	{"replace disk", "replace.md: Replace a disk or a machine", replaceDisk},
-	{"replace node", "replace.md: Replace a node with one of another name", replaceNode},
-	{"undo", "backup.md: Undo a mistake", undoMistake},
+	{"replace node", "replace.md: Replace a node under a new name", replaceNode},
+	{"undo", "undo.md: Undo a mistake", undoMistake},
 	{"upgrade", "upgrade.md: Upgrade a cluster", upgrade},
 }
 
