@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/history"
 	"github.com/miruvor/miruvor/internal/testing/history/drive"
 )
@@ -312,7 +312,7 @@ func (r *run) checkDirectories() {
 		if !hung.Stop() {
 			r.fail(fmt.Errorf("%s did not stop within %v", p.name, stopMax))
 		}
-		found, err := node.Check(p.dir, nil)
+		found, err := repair.Check(p.dir, nil)
 		for _, problem := range found {
 			err = errors.Join(err, fmt.Errorf("%v", problem))
 		}

@@ -66,7 +66,7 @@ type clientState struct {
 	lastDeadline Time
 	// repairs are the running repairs of leases. repaired tells that one has ended since the last
 	// recovery, or that none is needed.
-	repairs  map[kv.NodeID]*repair
+	repairs  map[kv.NodeID]*leaseRepair
 	repaired bool
 	// driven is the cluster as a test drives it, nil in a random run.
 	driven *Cluster

@@ -9,7 +9,7 @@ import (
 )
 
 // procedure is a series of commands by which an operator changes the members. Several may run at
-// once. Like node/member_admin.go, a command changes the map, and succeeds when placement.Assess
+// once. Like node/admin_nodes.go, a command changes the map, and succeeds when placement.Assess
 // says so. The operator relies on that at once.
 type procedure struct {
 	*mapChanges

@@ -82,7 +82,7 @@ func (r *recoveryRun) run() error {
 			r.endRepair(id)
 		}
 	}()
-	r.repairs, r.repaired = map[kv.NodeID]*repair{}, true
+	r.repairs, r.repaired = map[kv.NodeID]*leaseRepair{}, true
 	r.begin()
 	r.faults.scheduleFaults()
 	r.runFor(r.cfg.Load.Length)

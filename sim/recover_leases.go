@@ -15,9 +15,9 @@ import (
 	process "github.com/miruvor/miruvor/internal/node"
 )
 
-// repair is a recovered node's repair of the leases, which ends with its process. It waits for its
+// leaseRepair is a recovered node's repair of the leases, which ends with its process. It waits for its
 // replies, so it runs as a coroutine.
-type repair struct {
+type leaseRepair struct {
 	node *node
 	// next runs it up to its next request, or to a nil one after an error.
 	next  func() (*worker.Request, bool)
@@ -43,7 +43,7 @@ func (n *node) beginRepair() {
 	if !n.c.cfg.Recover || !n.owesRepair() {
 		return
 	}
-	p := &repair{node: n, slowness: time.Millisecond << n.c.rng.IntN(8)}
+	p := &leaseRepair{node: n, slowness: time.Millisecond << n.c.rng.IntN(8)}
 	p.next, p.stop = iter.Pull(p.run)
 	n.c.repairs[n.id] = p
 	p.goOn(n.c.around(10 * p.slowness))
@@ -56,7 +56,7 @@ func (c *cluster) endRepair(id kv.NodeID) {
 	}
 }
 
-func (p *repair) run(yield func(*worker.Request) bool) {
+func (p *leaseRepair) run(yield func(*worker.Request) bool) {
 	n, stopped := p.node, false
 	r := process.LeaseRepair{Ask: func(req worker.Request) (worker.Reply, error) {
 		if stopped = stopped || !yield(&req); stopped {
@@ -78,7 +78,7 @@ func (p *repair) run(yield func(*worker.Request) bool) {
 }
 
 // goOn sends the next request after a pause.
-func (p *repair) goOn(pause time.Duration) {
+func (p *leaseRepair) goOn(pause time.Duration) {
 	n := p.node
 	n.whenRunning(pause, func() {
 		switch req, ok := p.next(); {
@@ -95,7 +95,7 @@ func (p *repair) goOn(pause time.Duration) {
 	})
 }
 
-func (p *repair) replied(r *worker.Reply) {
+func (p *leaseRepair) replied(r *worker.Reply) {
 	c := p.node.c
 	if p.reply = *r; c.healed {
 		p.goOn(0)

@@ -11,7 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/kv"
-	process "github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 )
@@ -120,7 +120,7 @@ func (r *recoveryRun) recoverByPlan() *recovery.Plan {
 	}
 	ids := slices.Sorted(maps.Keys(plan.Reports))
 	for _, i := range r.rng.Perm(len(ids)) {
-		r.interrupted(r.nodes[ids[i]], func(d process.Disk) error { return d.ApplyPlan(plan) })
+		r.interrupted(r.nodes[ids[i]], func(d repair.Disk) error { return d.ApplyPlan(plan) })
 		if r.chance(0.1) {
 			if r.recoverByPlan() == nil {
 				r.failf("there is no second plan")
@@ -142,7 +142,7 @@ func (r *recoveryRun) recoverAlone() *recovery.Plan {
 		}
 		r.must(err)
 		r.growth.id++
-		r.interrupted(r.nodes[reports[i].Identity.Node], func(d process.Disk) error {
+		r.interrupted(r.nodes[reports[i].Identity.Node], func(d repair.Disk) error {
 			return d.Recover(r.growth.id)
 		})
 		r.keepSurvivors(plan)
@@ -167,8 +167,8 @@ func (r *recoveryRun) keepSurvivors(plan *recovery.Plan) {
 }
 
 // stopped returns the node's disk, for the commands.
-func (n *node) stopped() process.Disk {
-	d := process.Disk{FS: n.fs, Engine: n.engine, Name: n.id.String()}
+func (n *node) stopped() repair.Disk {
+	d := repair.Disk{FS: n.fs, Engine: n.engine, Name: n.id.String()}
 	for _, id := range n.c.cfg.founders() {
 		d.Founders = append(d.Founders, id.String())
 	}
@@ -177,7 +177,7 @@ func (n *node) stopped() process.Disk {
 
 // interrupted runs a command on a node's disk. At times the power fails before one of its writes
 // or syncs, and it runs again. It also fails after the command: all must be durable then.
-func (r *recoveryRun) interrupted(n *node, command func(process.Disk) error) {
+func (r *recoveryRun) interrupted(n *node, command func(repair.Disk) error) {
 	for {
 		var images []store
 		step := func() { images = append(images, n.crashed(r.faults.unsyncedPercent())) }

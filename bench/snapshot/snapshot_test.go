@@ -26,6 +26,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // TestThereAndBack: an etcd that begins with a snapshot of a Miruvor that began with a
@@ -166,7 +167,7 @@ func throughMiruvor(t *testing.T, from, to string, shards int) auth.Tables {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	if _, err := node.Restore(config, node.Backup{Name: from, File: file}); err != nil {
+	if _, err := node.Restore(config, repair.Backup{Name: from, File: file}); err != nil {
 		t.Fatal(err)
 	}
 	n, err := node.Start(config)

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/backup/archive"
-	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 type checkCommand struct {
@@ -55,7 +55,7 @@ func (c *checkCommand) run(cmd *cobra.Command, args []string) error {
 		return checkBackup(cmd, c.output, args[0])
 	}
 	report, end := meterOfBytes(cmd.ErrOrStderr())
-	found, err := node.Check(args[0], report)
+	found, err := repair.Check(args[0], report)
 	end()
 	if err != nil {
 		return withBackupHint(cmd.Context(), args[0], err)

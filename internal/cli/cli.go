@@ -11,8 +11,8 @@
 //		etcd ──> etcdflags ──> start
 //		demo ───────────────────────────────────────────> several instances
 //		clientServer ──> portmux ──> grpcserver(etcdapi), http.Server(gateway, httpapi)
-//		check ──> node.Check, backup.Read
-//		rebuild ──> httpclient, node.SetAside
+//		check ──> repair.Check, backup.Read
+//		rebuild ──> httpclient, repair.SetAside
 //		restore ──> node.Restore
 //		cert ──> certs
 //

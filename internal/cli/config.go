@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/notation"
 	"github.com/miruvor/miruvor/internal/storage"
 )
@@ -308,7 +309,7 @@ func (f *clusterOptions) bootstrapOrJoin(name, own string) (mayFound bool) {
 // entryOf returns the name by which --initial-cluster lists the node of a directory. That may
 // be one from before it was renamed.
 func (f *clusterOptions) entryOf(name, dir string) string {
-	for _, entry := range append([]string{name}, node.FormerNames(dir)...) {
+	for _, entry := range append([]string{name}, datadir.FormerNames(dir)...) {
 		if f.peerOf(entry) != "" {
 			return entry
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/overview"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 const rebuildText = `Replace the damaged data of a stopped node with a copy from the other nodes.
@@ -58,7 +58,7 @@ func newRebuild() *cobra.Command {
 }
 
 func (r *rebuildCommand) run(cmd *cobra.Command, args []string) error {
-	owner, err := node.OwnerOf(args[0])
+	owner, err := repair.OwnerOf(args[0])
 	switch {
 	case errors.Is(err, kv.ErrCorrupt) && r.name == "":
 		return fmt.Errorf("node.json is damaged, so give the node's --name: %w", err)
@@ -80,7 +80,7 @@ func (r *rebuildCommand) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	to, err := node.SetAside(args[0])
+	to, err := repair.SetAside(args[0])
 	if err != nil {
 		return err
 	}
@@ -102,8 +102,8 @@ func (t *topology) readyPeer() string {
 }
 
 // putBack restores a directory that was set aside.
-func (r *rebuildCommand) putBack(cmd *cobra.Command, aside string, owner node.Owner) error {
-	var copies map[kv.ShardID]node.Copy
+func (r *rebuildCommand) putBack(cmd *cobra.Command, aside string, owner repair.Owner) error {
+	var copies map[kv.ShardID]repair.Copy
 	err := r.await(cmd, func(t *topology, seen floors) error {
 		at, err := t.stopped(owner)
 		if err == nil {
@@ -114,7 +114,7 @@ func (r *rebuildCommand) putBack(cmd *cobra.Command, aside string, owner node.Ow
 	if err != nil {
 		return err
 	}
-	dir, instead, err := node.PutBack(aside, copies)
+	dir, instead, err := repair.PutBack(aside, copies)
 	if err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (r *rebuildCommand) putBack(cmd *cobra.Command, aside string, owner node.Ow
 }
 
 // stopped returns a node that does not run.
-func (t *topology) stopped(owner node.Owner) (at int, err error) {
+func (t *topology) stopped(owner repair.Owner) (at int, err error) {
 	at = slices.IndexFunc(t.Nodes, func(n overview.Node) bool { return n.Name == owner.Name })
 	switch {
 	case owner.Cluster != 0 && owner.Cluster != t.Cluster:
@@ -143,15 +143,15 @@ func (t *topology) stopped(owner node.Owner) (at int, err error) {
 }
 
 // copiesOn returns the copies that a node should have, as the leaders know them.
-func (t *topology) copiesOn(id kv.NodeID, seen floors) map[kv.ShardID]node.Copy {
-	copies := map[kv.ShardID]node.Copy{}
+func (t *topology) copiesOn(id kv.NodeID, seen floors) map[kv.ShardID]repair.Copy {
+	copies := map[kv.ShardID]repair.Copy{}
 	for i := range t.Shards {
 		s := &t.Shards[i]
 		leader := t.told(s.ID, s.Leader)
 		if leader == nil || leader.Replicas == nil || s.Leader == id {
 			continue
 		}
-		c := node.Copy{Needed: t.lacks(s, id, seen[s.ID])}
+		c := repair.Copy{Needed: t.lacks(s, id, seen[s.ID])}
 		for _, r := range leader.Replicas {
 			if r.Node == id {
 				c.Replica = r.ID
@@ -197,7 +197,7 @@ func (r *rebuildCommand) await(
 }
 
 // doesWithout returns the reasons why the cluster needs the data of a node, if any.
-func (t *topology) doesWithout(owner node.Owner, seen floors) []error {
+func (t *topology) doesWithout(owner repair.Owner, seen floors) []error {
 	isThis := owner.Cluster == 0 || owner.Cluster == t.Cluster
 	if isThis && len(t.Nodes) == 1 && t.Nodes[0].Name == owner.Name {
 		return []error{fmt.Errorf("nothing was changed: %s is the only node: no other has a "+

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/overview"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 type nodeAnswers = []overview.Answer
@@ -43,25 +43,25 @@ func threeNodes() []overview.Answer {
 // in the result.
 type need struct {
 	name  string
-	owner node.Owner
+	owner repair.Owner
 	do    func(views nodeAnswers) nodeAnswers
 	want  string
 }
 
-var n3 = node.Owner{Name: "n3", Cluster: 7}
+var n3 = repair.Owner{Name: "n3", Cluster: 7}
 
 var needs = []need{
 	{"fine", n3, func(v nodeAnswers) nodeAnswers { return v }, ""},
-	{"unknown name of the cluster", node.Owner{Name: "n3"}, func(v nodeAnswers) nodeAnswers {
+	{"unknown name of the cluster", repair.Owner{Name: "n3"}, func(v nodeAnswers) nodeAnswers {
 		return v
 	}, ""},
-	{"another cluster", node.Owner{Name: "n3", Cluster: 8}, func(v nodeAnswers) nodeAnswers {
+	{"another cluster", repair.Owner{Name: "n3", Cluster: 8}, func(v nodeAnswers) nodeAnswers {
 		return v
 	}, "belongs to cluster"},
-	{"no such node", node.Owner{Name: "n4", Cluster: 7}, func(v nodeAnswers) nodeAnswers {
+	{"no such node", repair.Owner{Name: "n4", Cluster: 7}, func(v nodeAnswers) nodeAnswers {
 		return v
 	}, `no node "n4"`},
-	{"it runs", node.Owner{Name: "n2", Cluster: 7}, func(v nodeAnswers) nodeAnswers {
+	{"it runs", repair.Owner{Name: "n2", Cluster: 7}, func(v nodeAnswers) nodeAnswers {
 		return v
 	}, "n2 is running"},
 	{"one more is down", n3, func(v nodeAnswers) nodeAnswers {

@@ -9,7 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 const recoverText = `Go on after a majority is lost for good, with the data of the survivors.
@@ -32,7 +33,7 @@ type recoverCommand struct {
 	accept bool
 	lost   []string
 	shards []uint
-	// diverged tells that the directory had the mark of a node.Divergence at first.
+	// diverged tells that the directory had the mark of a datadir.Divergence at first.
 	diverged bool
 }
 
@@ -70,7 +71,7 @@ func (r *recoverCommand) run(cmd *cobra.Command, args []string) error {
 	if len(r.lost) == 0 && len(r.shards) > 0 {
 		return usagef("--shard needs --lost, with the names of the lost nodes")
 	}
-	if mark, ok := node.Divergence(args[0]); ok {
+	if mark, ok := datadir.Divergence(args[0]); ok {
 		r.diverged = true
 		fmt.Fprintf(out, "%s\n\n", wrapped(mark.String()+".", lineMax, ""))
 	}
@@ -83,7 +84,7 @@ func (r *recoverCommand) run(cmd *cobra.Command, args []string) error {
 // recoverAlone is recover without --lost.
 func (r *recoverCommand) recoverAlone(out io.Writer, dir string) error {
 	if !r.accept {
-		found, err := node.ReadContents(dir)
+		found, err := repair.ReadContents(dir)
 		if err != nil {
 			return err
 		}
@@ -93,7 +94,7 @@ func (r *recoverCommand) recoverAlone(out io.Writer, dir string) error {
 		return errors.New("nothing was changed: to go on with this node alone, add " +
 			"--accept-data-loss")
 	}
-	found, err := node.Recover(dir)
+	found, err := repair.Recover(dir)
 	if err != nil {
 		return err
 	}
@@ -103,10 +104,10 @@ func (r *recoverCommand) recoverAlone(out io.Writer, dir string) error {
 	return err
 }
 
-// printDivergence says what has become of the mark of a node.Divergence, if there was one. It
+// printDivergence says what has become of the mark of a datadir.Divergence, if there was one. It
 // reports whether the node can start.
 func (r *recoverCommand) printDivergence(out io.Writer, dir string) (starts bool) {
-	mark, stays := node.Divergence(dir)
+	mark, stays := datadir.Divergence(dir)
 	switch {
 	case stays:
 		fmt.Fprintln(out, wrapped("The node does not start yet: a copy that was not recovered "+
@@ -127,7 +128,7 @@ func (r *recoverCommand) commonLosses() []string {
 }
 
 // printContents prints a node's contents, and the data that would be lost.
-func (r *recoverCommand) printContents(out io.Writer, found *node.Contents) error {
+func (r *recoverCommand) printContents(out io.Writer, found *repair.Contents) error {
 	fmt.Fprintf(out, "%s of cluster %v has:\n\n", found.Name, found.Cluster)
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tFROM\tTO\tTERM\tINDEX\tREVISION")

@@ -14,7 +14,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/recovery"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 func newRecoverReport() *cobra.Command {
@@ -27,7 +27,7 @@ It changes nothing. The report has no values, and no keys but the borders of sha
 		Example: "  miruvor recover report /var/lib/miruvor > n1.report",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			report, err := node.ReadReport(args[0])
+			report, err := repair.ReadReport(args[0])
 			if err == nil {
 				_, err = cmd.OutOrStdout().Write(report.Encode())
 			}
@@ -88,7 +88,7 @@ Without --accept-data-loss it only shows the plan. PLAN may be - for standard in
 				return errors.Join(printPlan(cmd.OutOrStdout(), plan),
 					errors.New("nothing was changed: to apply the plan, add --accept-data-loss"))
 			}
-			if err := node.ApplyPlan(args[0], plan); err != nil {
+			if err := repair.ApplyPlan(args[0], plan); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "plan %s is applied here\nonce it is on all "+

@@ -9,18 +9,18 @@ import (
 	"text/tabwriter"
 
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // recoverShards is recover with --lost.
 func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
-	loss := node.Loss{Nodes: r.lost}
+	loss := repair.Loss{Nodes: r.lost}
 	for _, id := range r.shards {
 		loss.Shards = append(loss.Shards, kv.ShardID(id))
 	}
-	find := node.FindOrphans
+	find := repair.FindOrphans
 	if r.accept {
-		find = node.RecoverShards
+		find = repair.RecoverShards
 	}
 	found, err := find(dir, loss)
 	if err != nil {
@@ -44,7 +44,7 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 	if slices.ContainsFunc(orphans, needsComparison) {
 		fmt.Fprintf(out, "\n%s\n", wrapped(adviceCompare, lineMax, ""))
 	}
-	if !slices.ContainsFunc(orphans, func(s node.Orphan) bool { return s.Obstacle == nil }) {
+	if !slices.ContainsFunc(orphans, func(s repair.Orphan) bool { return s.Obstacle == nil }) {
 		return errors.New("nothing was changed: none of these copies can go on. Use a plan, as " +
 			"miruvor recover --help describes")
 	}
@@ -52,7 +52,7 @@ func (r *recoverCommand) recoverShards(out io.Writer, dir string) error {
 		printLosses(out, "If these copies go on, this is lost:", r.lossesOf(orphans))
 	}
 	switch {
-	case !slices.ContainsFunc(orphans, func(s node.Orphan) bool { return s.Chosen }):
+	case !slices.ContainsFunc(orphans, func(s repair.Orphan) bool { return s.Chosen }):
 		return errors.New("nothing was changed: no copy here goes on unless you choose it, " +
 			"with --shard and --accept-data-loss")
 	case !r.accept:
@@ -66,13 +66,13 @@ const adviceCompare = "To compare, run this command there without --accept-data-
 	"INDEX: this one if there is no other. Choose none if a node has recovered the shard " +
 	"already, or if it had a leader and a node says that it has a majority."
 
-func needsComparison(s node.Orphan) bool {
+func needsComparison(s repair.Orphan) bool {
 	return !s.Chosen && s.Obstacle == nil && len(s.Others) > 0
 }
 
 // printWithMajority names the node's other copies. An operator who compares nodes has to tell a
 // shard that has its majority here from one of which there is no copy.
-func printWithMajority(out io.Writer, found *node.Survey) {
+func printWithMajority(out io.Writer, found *repair.Survey) {
 	text := "This node has no copy of any other shard."
 	if len(found.WithMajority) > 0 {
 		text = "With a majority: " + nameAllShards(found.WithMajority) + ". " + text
@@ -89,7 +89,7 @@ func printWithMajority(out io.Writer, found *node.Survey) {
 
 // conclude says what to do after some orphans were recovered. It fails if others are left, unless
 // the operator has left them out and other nodes may have them.
-func (r *recoverCommand) conclude(out io.Writer, dir string, orphans []node.Orphan) error {
+func (r *recoverCommand) conclude(out io.Writer, dir string, orphans []repair.Orphan) error {
 	var left, elsewhere []kv.ShardID
 	for i := range orphans {
 		switch s := &orphans[i]; {
@@ -122,7 +122,7 @@ func (r *recoverCommand) conclude(out io.Writer, dir string, orphans []node.Orph
 // nameAllShards names some shards, and leaves none out.
 func nameAllShards(ids []kv.ShardID) string { return kv.NameShards(ids, len(ids)) }
 
-func (r *recoverCommand) printOrphans(out io.Writer, orphans []node.Orphan) error {
+func (r *recoverCommand) printOrphans(out io.Writer, orphans []repair.Orphan) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tFROM\tTO\tTERM\tINDEX\tTHIS COPY")
 	for i := range orphans {
@@ -135,7 +135,7 @@ func (r *recoverCommand) printOrphans(out io.Writer, orphans []node.Orphan) erro
 }
 
 // fateOf says what happens to a copy, or what the operator has to decide.
-func (r *recoverCommand) fateOf(s *node.Orphan) string {
+func (r *recoverCommand) fateOf(s *repair.Orphan) string {
 	switch {
 	case s.Obstacle != nil:
 		return "can't go on: " + s.Obstacle.Error()
@@ -155,7 +155,7 @@ func (r *recoverCommand) fateOf(s *node.Orphan) string {
 	return "is left out"
 }
 
-func (r *recoverCommand) lossesOf(orphans []node.Orphan) []string {
+func (r *recoverCommand) lossesOf(orphans []repair.Orphan) []string {
 	lines := r.commonLosses()
 	for i := range orphans {
 		switch s := &orphans[i]; {

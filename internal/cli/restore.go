@@ -11,6 +11,8 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 const restoreText = `Create a node's data directory from a backup of Miruvor, or from a
@@ -46,7 +48,7 @@ type restoreCommand struct {
 	bump     int64
 	// withoutUsers leaves out the users and roles.
 	withoutUsers bool
-	// alone is node.Backup.Alone.
+	// alone is repair.Backup.Alone.
 	alone   bool
 	ifEmpty bool
 	output  *choice
@@ -111,7 +113,7 @@ func (r *restoreCommand) run(cmd *cobra.Command, args []string) error {
 		fmt.Fprintln(cmd.ErrOrStderr(), "miruvor:", warning)
 	}
 	if r.ifEmpty {
-		there, err := node.HasNode(config.node.Dir)
+		there, err := datadir.HasNode(config.node.Dir)
 		if there || err != nil {
 			return err
 		}
@@ -137,14 +139,14 @@ func (r *restoreCommand) run(cmd *cobra.Command, args []string) error {
 // restore creates the directory of c.
 func (r *restoreCommand) restore(
 	cmd *cobra.Command, c node.Config, in *input,
-) (node.Restoration, error) {
+) (repair.Restoration, error) {
 	report, end := meterOfBytes(cmd.ErrOrStderr())
 	defer end()
 	temp, err := existing(c.Dir)
 	if err != nil {
-		return node.Restoration{}, err
+		return repair.Restoration{}, err
 	}
-	from := node.Backup{
+	from := repair.Backup{
 		Name: in.name, Bump: kv.Revision(r.bump), WithoutUsers: r.withoutUsers,
 		Temp: temp, Progress: report, Stopped: cmd.Context().Err,
 		Alone: r.alone,
@@ -176,7 +178,7 @@ type restoredJSON struct {
 }
 
 func (r *restoreCommand) print(
-	cmd *cobra.Command, c *node.Config, file string, made *node.Restoration,
+	cmd *cobra.Command, c *node.Config, file string, made *repair.Restoration,
 ) error {
 	out := cmd.OutOrStdout()
 	b := describeBackup(file, made.Summary)

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
 // restartAt restarts a node at another address, and waits until it serves.
@@ -109,7 +110,9 @@ func TestMoveInFirstSecondStays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &resources{shards: placement.NewSource(&first), dir: &directory{}, self: wire.Node{ID: 1}}
+	r := &resources{
+		shards: placement.NewSource(&first), dir: &datadir.Dir{}, self: wire.Node{ID: 1},
+	}
 	r.cfg.AdvertisePeer, r.cfg.Cluster.Members = "a:1", []Member{{Name: "a", Peer: "a:1"}}
 	moved := first
 	moved.System.Epoch++
@@ -335,7 +338,9 @@ func TestAddressIsAnnouncedWithTheFirstMap(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.Nodes = []placement.Node{{ID: 1, Name: "a", Peer: "old:1"}}
-		r := &resources{shards: placement.NewSource(&m), dir: &directory{}, self: wire.Node{ID: 1}}
+		r := &resources{
+			shards: placement.NewSource(&m), dir: &datadir.Dir{}, self: wire.Node{ID: 1},
+		}
 		r.cfg.Name, r.cfg.AdvertisePeer, r.stopping = name, "new:1", t.Context()
 		leader := &laggingNode{shards: r.shards, leaders: &m}
 		k := &mapKeeper{resources: r, cluster: adminControl{&clusterAdmin{r, leader}, leader}}

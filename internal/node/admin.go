@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -32,127 +30,10 @@ type adminNode interface {
 
 var _ kv.NodeAdmin = (*clusterAdmin)(nil)
 
-// AddNode implements kv.NodeAdmin.
-func (a *clusterAdmin) AddNode(ctx context.Context, name, peer string) (kv.NodeID, error) {
-	return a.announce(ctx, lifecycle.Newcomer{Name: name, Peer: peer})
-}
-
-// AddLearner implements kv.NodeAdmin.
-func (a *clusterAdmin) AddLearner(ctx context.Context, name, peer string) (kv.NodeID, error) {
-	return a.announce(ctx, lifecycle.Newcomer{Name: name, Peer: peer, Learner: true})
-}
-
-// announce adds a node that has not started yet.
-func (a *clusterAdmin) announce(ctx context.Context, node lifecycle.Newcomer) (kv.NodeID, error) {
-	if node.Name != "" && !validName(node.Name) {
-		return 0, kv.Invalid("name: %q %s", node.Name, nameRule)
-	}
-	a.awaitLeft(ctx, node.Name, node.Peer)
-	id, _, err := a.addNode(ctx, node)
-	return id, err
-}
-
-// awaitLeft waits a while if a node with a name or an address is leaving. A node of an earlier
-// version confirms a removal before it is over, and scripts then add the member again at once.
-func (a *clusterAdmin) awaitLeft(ctx context.Context, name, peer string) {
-	ctx, cancel := context.WithTimeout(ctx, a.cfg.RequestTimeout/2)
-	defer cancel()
-	a.awaitMap(ctx, func(m *placement.Map) bool {
-		known, _ := m.Find(name, peer) // addNode reports the error
-		return known == nil || known.State != placement.NodeLeaving
-	})
-}
-
-// addNode returns the ID of a newcomer, and whether it got that only now.
-func (a *clusterAdmin) addNode(
-	ctx context.Context, node lifecycle.Newcomer,
-) (id kv.NodeID, isNew bool, err error) {
-	name, peer := node.Name, node.Peer
-	err = a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		known, err := node.Find(m, a.node.isRunning)
-		isNew = known == nil
-		switch {
-		case err != nil:
-			return placement.Map{}, err
-		case known != nil && known.Name == name && known.Peer == peer:
-			id = known.ID
-			return *m, errSkipChange // a member must be able to join again without a leader
-		case known != nil:
-			id = known.ID
-			return m.Rename(known.ID, name, peer)
-		}
-		if _, _, err := net.SplitHostPort(peer); err != nil {
-			return placement.Map{}, kv.Invalid("%q is not host:port: %v", peer, err)
-		}
-		if len(nodesOf(m, a.cfg.Cluster)) >= MembersMax {
-			return placement.Map{}, kv.Invalid("the cluster has %d nodes, the maximum", MembersMax)
-		}
-		reports, err := a.reports(ctx)
-		if err != nil {
-			return placement.Map{}, err
-		}
-		join := m.Join
-		if node.Learner {
-			join = m.JoinAsLearner
-		}
-		next, err := join(name, peer, reports)
-		if err == nil {
-			id = next.Nodes[len(next.Nodes)-1].ID
-		}
-		return next, err
-	})
-	return id, isNew, err
-}
-
 // reports asks all nodes for their status.
 func (a *clusterAdmin) reports(ctx context.Context) (*placement.Reports, error) {
 	answers, err := a.node.Statuses(ctx)
 	return placement.NewReports(answers), err
-}
-
-// MoveNode implements kv.NodeAdmin.
-func (a *clusterAdmin) MoveNode(ctx context.Context, id kv.NodeID, peer string) error {
-	return a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		return a.withAddress(ctx, m, id, peer)
-	})
-}
-
-// withAddress returns a map in which a node has a peer address. It gets that of another node only
-// if it answers there. The other one then has the node's old address until it tells its own: no
-// address is listed twice, and nodes that have exchanged theirs don't wait for each other.
-func (r *resources) withAddress(
-	ctx context.Context, m *placement.Map, id kv.NodeID, peer string,
-) (placement.Map, error) {
-	node := m.Node(id)
-	if node == nil || node.State == placement.NodeGone {
-		return placement.Map{}, kv.ErrNodeNotFound
-	}
-	if _, _, err := net.SplitHostPort(peer); err != nil {
-		return placement.Map{}, kv.Invalid("%q is not host:port: %v", peer, err)
-	}
-	switch other, err := m.Find("", peer); {
-	case err != nil:
-		return placement.Map{}, err
-	case other != nil && other.ID == id:
-		return *m, nil
-	case other != nil && r.answersAt(ctx, id, peer):
-		return m.ExchangeAddresses(id, other.ID)
-	case other != nil:
-		return placement.Map{}, kv.Because(kv.ErrNodeExists,
-			"the address %s is that of node %s", peer, other.Name)
-	}
-	return m.Rename(id, node.Name, peer)
-}
-
-// answerWait is how long answersAt waits.
-const answerWait = time.Second
-
-// answersAt reports whether a node of this cluster, which may be this one, answers at an address.
-func (r *resources) answersAt(ctx context.Context, id kv.NodeID, address string) bool {
-	ctx, cancel := context.WithTimeout(ctx, answerWait)
-	defer cancel()
-	hello, err := askForCluster(ctx, r.cfg, address)
-	return err == nil && hello.Cluster == r.dir.desc.Cluster && hello.Node.ID == id
 }
 
 // errSkipChange is returned by a change that has nothing to do, and does not mind if the map is

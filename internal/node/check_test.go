@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
@@ -75,7 +76,7 @@ func clone(t *testing.T) *vfs.MemFS {
 
 func TestCheckOfAHealthyDirectory(t *testing.T) {
 	var done, total int64
-	problems, err := check(clone(t), checkedDir, func(d, of int64) {
+	problems, err := repair.CheckFS(clone(t), checkedDir, func(d, of int64) {
 		if d < done || d > of {
 			t.Errorf("progress goes from %d to %d of %d", done, d, of)
 		}
@@ -106,7 +107,7 @@ func TestCheckOfAMissedSplit(t *testing.T) {
 	}
 	d.must(l.Close())
 	d.commit()
-	if problems, err := check(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
+	if problems, err := repair.CheckFS(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
 		t.Errorf("%v, %v", problems, err)
 	}
 }
@@ -123,7 +124,7 @@ func TestCheckOfAMergedShard(t *testing.T) {
 	b := d.engine.NewBatch()
 	d.must(errors.Join(placement.ReplaceMap(b, m), b.Commit()))
 	d.commit()
-	if problems, err := check(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
+	if problems, err := repair.CheckFS(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
 		t.Errorf("%v, %v", problems, err)
 	}
 }
@@ -135,7 +136,7 @@ func TestCheckOfALeaseThatASplitGaveAway(t *testing.T) {
 	d.set(keyspace.MetaKey(nil, 2, keyspace.KindGivenUp), nil)
 	d.set(keyspace.LeaseIndexKey(nil, 2, 6, []byte("\xf0leased")), nil)
 	d.commit()
-	if problems, err := check(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
+	if problems, err := repair.CheckFS(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
 		t.Errorf("%v, %v", problems, err)
 	}
 }
@@ -149,7 +150,7 @@ func TestCheckOfAPreparedSplit(t *testing.T) {
 	})
 	d.set(keyspace.LeaseMetaKey(nil, 4, 5), d.get(keyspace.LeaseMetaKey(nil, 3, 5)))
 	d.commit()
-	if problems, err := check(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
+	if problems, err := repair.CheckFS(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
 		t.Errorf("%v, %v", problems, err)
 	}
 }
@@ -160,7 +161,7 @@ func TestCheckOfADeletedCopy(t *testing.T) {
 	d.open()
 	d.must(replica.Delete(d.engine, 3))
 	d.commit()
-	if problems, err := check(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
+	if problems, err := repair.CheckFS(d.disk, checkedDir, nil); err != nil || len(problems) > 0 {
 		t.Errorf("%v, %v", problems, err)
 	}
 }
@@ -195,7 +196,7 @@ func TestCheckOfAMovingCopy(t *testing.T) {
 			test.change(s)
 		})
 		d.commit()
-		problems, err := check(d.disk, checkedDir, nil)
+		problems, err := repair.CheckFS(d.disk, checkedDir, nil)
 		if err != nil || (len(problems) == 0) != (test.want == "") ||
 			!strings.Contains(fmt.Sprint(problems), test.want) {
 			t.Errorf("%s: %v, %v", name, problems, err)
@@ -222,7 +223,7 @@ var damages = []struct {
 	{"bad node.json", func(d *damage) { d.write("node.json", "{") }, "corrupt data"},
 	{"other node.json", func(d *damage) {
 		other := describeNew(Config{Name: "n1"}, 7)
-		text, err := other.encode(true)
+		text, err := other.Encode(true)
 		d.must(err)
 		d.write("node.json", string(text))
 	}, "node identity: the engine belongs to node"},
@@ -322,7 +323,7 @@ func TestCheckFindsDamage(t *testing.T) {
 			d := &damage{t: t, disk: clone(t)}
 			test.do(d)
 			d.commit()
-			problems, err := check(d.disk, checkedDir, nil)
+			problems, err := repair.CheckFS(d.disk, checkedDir, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -345,7 +346,7 @@ func TestCheckOfANodeThatNeverBegan(t *testing.T) {
 	l, err := raftlog.Open(raftlog.Options{FS: d.disk, Dir: d.path("log")})
 	d.must(err)
 	d.must(l.Close())
-	problems, err := check(d.disk, checkedDir, nil)
+	problems, err := repair.CheckFS(d.disk, checkedDir, nil)
 	if err != nil || len(problems) > 0 {
 		t.Errorf("%v, %v", problems, err)
 	}
@@ -357,7 +358,8 @@ func TestCheckRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := check(disk, checkedDir, nil); !strings.Contains(fmt.Sprint(err), "in use") {
+	_, err = repair.CheckFS(disk, checkedDir, nil)
+	if !strings.Contains(fmt.Sprint(err), "in use") {
 		t.Errorf("in use: %v", err)
 	}
 	if err := lock.Close(); err != nil {
@@ -365,11 +367,12 @@ func TestCheckRefuses(t *testing.T) {
 	}
 	d := &damage{t: t, disk: disk}
 	d.write("node.json", `{"format":99}`)
-	if _, err := check(disk, checkedDir, nil); !strings.Contains(fmt.Sprint(err), "newer version") {
+	_, err = repair.CheckFS(disk, checkedDir, nil)
+	if !strings.Contains(fmt.Sprint(err), "newer version") {
 		t.Errorf("newer: %v", err)
 	}
 	for _, dir := range []string{"/data", "/nowhere"} {
-		if _, err := check(disk, dir, nil); !errors.Is(err, kv.ErrInvalid) {
+		if _, err := repair.CheckFS(disk, dir, nil); !errors.Is(err, kv.ErrInvalid) {
 			t.Errorf("%s: %v", dir, err)
 		}
 	}

@@ -393,11 +393,3 @@ func (cl Cluster) shape() string {
 	}
 	return b.String()
 }
-
-// founders returns the names that shape was given, in the order of their IDs. For a node that
-// has joined, that is usually only its own. Nothing else in node.json has the names, and a new
-// field would fail the checksum in earlier versions.
-func (d *description) founders() []string {
-	list, _, _ := strings.Cut(strings.TrimPrefix(d.Shape, "nodes"), ",")
-	return strings.Fields(strings.ReplaceAll(list, `"`, "")) // see validName
-}

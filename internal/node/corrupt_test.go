@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 var (
@@ -89,7 +90,7 @@ func (e *savedDir) pick(rng *rand.Rand) string {
 // judge checks the damaged files and starts a node on them. It returns how that ended.
 func (e *savedDir) judge(t *testing.T, what string, r *corruption) string {
 	t.Helper()
-	problems, err := check(diskWith(t, r.files), savedDirPath, nil)
+	problems, err := repair.CheckFS(diskWith(t, r.files), savedDirPath, nil)
 	found := fmt.Sprint(problems, err)
 	sound := err == nil && len(problems) == 0
 	var refused, wrong error

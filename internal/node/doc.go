@@ -2,9 +2,9 @@
 // time, disk and network, and implements kv.Store and kv.Maintainer for the APIs above
 // it.
 //
-// It owns the data directory, the clock, every goroutine of a running node, and their
-// order of starting and stopping. The rules of consistency are in packages replica,
-// oracle, lifecycle, member and worker, which the simulator runs too.
+// It owns the clock and every goroutine of a running node, and the order in which they start and
+// stop. Decisions are made by the packages in core, which the simulator runs too. Package datadir
+// has the data directory, and package repair all that is done to a stopped node.
 //
 //	Range, Txn ──> inbox ─┐                  ┌─> transport ──> peers
 //	peers ──> transport ──┼─> thread: worker ┼─> writer (log, one fsync for all)
@@ -26,11 +26,4 @@
 // Goroutines: one thread for each worker, the ticker, the log's writer, the transport's, one
 // each for hub, membership, mapKeeper, statusRounds, space and scheduled backups, one for each
 // snapshot in transfer, and some for a moment to read ahead. Stop waits for all of them.
-//
-// The directory:
-//
-//	node.json   the node's identity; read before anything is changed
-//	LOCK        held while a process uses the directory
-//	engine/     the storage engine that node.json names (package storage)
-//	log/        the shared Raft log
 package node

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
@@ -40,7 +41,7 @@ func TestFailedSyncs(t *testing.T) {
 					t.Fatalf("seed %d, the last process: %v", seed, err)
 				}
 				machine = machine.LosePower(run.rng)
-				problems, err := check(machine, powerDir, nil)
+				problems, err := repair.CheckFS(machine, powerDir, nil)
 				if err != nil || len(problems) > 0 {
 					t.Fatalf("seed %d, after a loss of power: %v, %v", seed, problems, err)
 				}

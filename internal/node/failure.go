@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
 // failure has the error that stops the node.
@@ -23,7 +24,7 @@ type failure struct {
 // fail stops the node with an error. The first error counts, as it may cause the
 // others.
 func (f *failure) fail(err error) {
-	f.once.Do(func() { f.failed <- explainDisk(f.path, err) })
+	f.once.Do(func() { f.failed <- datadir.ExplainDisk(f.path, err) })
 }
 
 // engineFailed reports a failure of the engine, after which it may not even be closed.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
 // empty stops some nodes, and deletes their directories.
@@ -43,7 +44,7 @@ func TestLaterSideOfForkStops(t *testing.T) {
 			t.Errorf("a put on n%d: %v", i+1, err)
 		}
 		c.stop(i)
-		refused(t, c.configs[i], kv.ErrInvalid, forkProblem)
+		refused(t, c.configs[i], kv.ErrInvalid, datadir.ForkProblem)
 	}
 	c.stop(1) // reports a failure of the node
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // startEmptyAsking starts a node with an empty directory. It asks some nodes to let it join, and
@@ -78,7 +79,7 @@ func TestLostNodesJoinRecoveredCluster(t *testing.T) {
 	for i := range c.nodes {
 		c.stop(i)
 	}
-	if _, err := Recover(c.configs[0].Dir); err != nil {
+	if _, err := repair.Recover(c.configs[0].Dir); err != nil {
 		t.Fatal(err)
 	}
 	c.startEmptyAsking(2, 0)
@@ -157,7 +158,7 @@ func TestLostFounderJoins(t *testing.T) {
 	for i := range c.nodes {
 		c.stop(i)
 	}
-	c.recoverShards(4, Loss{Nodes: []string{"n1", "n2", "n3", "n4"}})
+	c.recoverShards(4, repair.Loss{Nodes: []string{"n1", "n2", "n3", "n4"}})
 	c.awaitReady(4)
 	for i := range 2 { // n5 has met n2
 		c.startEmptyAsking(i, 4)

@@ -19,6 +19,8 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
 
@@ -66,7 +68,7 @@ func TestStartEndsWithItsContext(t *testing.T) {
 		if _, err := StartContext(ctx, cfg); !errors.Is(err, signal) {
 			t.Fatalf("may found %v: %v", mayFound, err)
 		}
-		if desc, err := readDescription(vfs.Default, cfg.Dir); desc != nil || err != nil {
+		if desc, err := datadir.ReadDescription(vfs.Default, cfg.Dir); desc != nil || err != nil {
 			t.Errorf("may found %v: it leaves %+v, %v", mayFound, desc, err)
 		}
 	}
@@ -172,7 +174,7 @@ func TestAddressChangesBeforeRestart(t *testing.T) {
 	}
 	c.await("all to follow the map", func() error {
 		for _, n := range c.nodes {
-			desc, err := readDescription(vfs.Default, n.dir.path)
+			desc, err := datadir.ReadDescription(vfs.Default, n.dir.Path)
 			if err != nil || desc.Node == 0 {
 				return errors.Join(err, errors.New(n.cfg.Name+" does not"))
 			}
@@ -265,7 +267,7 @@ func TestRemovedBeforeItHadJoined(t *testing.T) {
 		t.Fatal(err)
 	}
 	ids := &lifecycle.Description{Cluster: joined.Cluster, Node: joined.Node}
-	err = errors.Join(dir.assign(cfg, ids, true), dir.Close(),
+	err = errors.Join(assignIDs(dir, cfg, ids, true), dir.Close(),
 		c.nodes[0].RemoveNode(t.Context(), joined.Node))
 	if err != nil {
 		t.Fatal(err)
@@ -328,7 +330,7 @@ func TestLateFounderOfRestoredClusterJoins(t *testing.T) {
 	c := planCluster(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
 	late := &c.configs[4].Cluster
 	for i := range 4 {
-		late.Token = c.restore(i, o, Backup{}).Token
+		late.Token = c.restore(i, o, repair.Backup{}).Token
 		c.start(i)
 	}
 	c.awaitReady(0)

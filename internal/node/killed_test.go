@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // TestKilledBeforePowerLoss kills a node at any change to its files, reads everything
@@ -31,7 +33,7 @@ func TestKilledBeforePowerLoss(t *testing.T) {
 				run.disk = run.disk.CrashClone(vfs.CrashCloneCfg{
 					UnsyncedDataPercent: []int{0, 50}[run.rng.IntN(2)], RNG: run.rng,
 				})
-				problems, err := check(run.disk, powerDir, nil)
+				problems, err := repair.CheckFS(run.disk, powerDir, nil)
 				if err != nil || len(problems) > 0 {
 					t.Fatalf("seed %d, after a loss of power: %v, %v", seed, problems, err)
 				}

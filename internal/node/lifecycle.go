@@ -25,7 +25,9 @@ func (m *membership) open(ctx context.Context, isNew bool) error {
 		return err
 	}
 	if !isNew {
-		err = inOrder(m.dir.complete, m.openStorage)
+		if err = m.dir.CheckComplete(); err == nil {
+			err = m.openStorage()
+		}
 	}
 	m.machine = lifecycle.New(m.cfg.hooks.clock(), settings)
 	if err == nil && !isNew {
@@ -36,7 +38,7 @@ func (m *membership) open(ctx context.Context, isNew bool) error {
 	}
 	desc, err := m.awaitIDs(ctx)
 	if err == nil {
-		err = m.dir.assign(m.cfg, desc, isNew)
+		err = assignIDs(m.dir, m.cfg, desc, isNew)
 	}
 	if err == nil && isNew {
 		err = m.openStorage()
@@ -63,20 +65,20 @@ func (m *membership) settings() (lifecycle.Settings, error) {
 		Cluster: cl.id(), Founders: cl.nodes(), First: &first, Token: cl.tokenHash(),
 		Join: cl.Join, MayFound: cl.listsFounders() && !cl.MustExist, OnlyJoins: cl.OnlyJoins(),
 		NeedsBackup: cl.isRestored(), Reachable: cl.Reachable,
-		Volatile: m.cfg.Durability == DurabilityMemory, Dir: m.dir.path, Logger: m.log,
+		Volatile: m.cfg.Durability == DurabilityMemory, Dir: m.dir.Path, Logger: m.log,
 	}, err
 }
 
 // load reads an existing directory. One that has lost its engine, but not its log, must not look
 // new.
 func (m *membership) load() error {
-	d := &m.dir.desc
+	d := &m.dir.Desc
 	err := m.machine.Load(lifecycle.Description{
-		Cluster: d.Cluster, Node: d.Node, Name: d.Name, Origin: d.origin(),
+		Cluster: d.Cluster, Node: d.Node, Name: d.Name, Origin: d.Origin(),
 	}, m.engine)
 	m.restarted = m.machine.State().Role != wire.RoleUndecided
 	if err == nil && !m.restarted && len(m.raftlog.Groups()) > 0 {
-		return m.dir.incomplete("a log", "engine")
+		return m.dir.IncompleteError("a log", "engine")
 	}
 	return err
 }
@@ -88,7 +90,7 @@ func (m *membership) awaitIDs(ctx context.Context) (*lifecycle.Description, erro
 		m.ask(step.Ask)
 		switch {
 		case step.Stop != nil:
-			return nil, m.dir.markIfForked(step.Stop)
+			return nil, m.markIfForked(step.Stop)
 		case step.Open != nil:
 			return step.Open, nil
 		case step.Join != nil:
@@ -138,10 +140,18 @@ func (m *membership) step() error {
 func (m *membership) end(err error) {
 	if errors.Is(err, lifecycle.ErrForked) {
 		m.threads.end()
-		err = m.dir.markIfForked(err)
+		err = m.dir.MarkForked(err)
 		<-time.After(farewellPause)
 	}
 	m.fail(err)
+}
+
+// markIfForked keeps the directory from starting again if err ends the node as a fork.
+func (m *membership) markIfForked(err error) error {
+	if errors.Is(err, lifecycle.ErrForked) {
+		return m.dir.MarkForked(err)
+	}
+	return err
 }
 
 // ask asks addresses for their reports, in the background.

@@ -25,7 +25,7 @@ func TestStanding(t *testing.T) {
 				return fmt.Errorf("%v leads in term %d, or %v in term %d", st.Leader, st.Term,
 					first.Leader, first.Term)
 			}
-			if st.Node != kv.NodeID(i+1) || st.Cluster != n.dir.desc.Cluster {
+			if st.Node != kv.NodeID(i+1) || st.Cluster != n.dir.Desc.Cluster {
 				return fmt.Errorf("node %d stands as %+v", i+1, st)
 			}
 		}

@@ -48,7 +48,7 @@ func (c *testCluster) holdInFlush(n *Node) (release func()) {
 	held := heldFlush{n.engine, make(chan struct{}), make(chan struct{})}
 	peers := slices.AppendSeq([]kv.NodeID{newcomer}, maps.Keys(n.membership.state().peers))
 	reopened, err := member.Open(member.Config{
-		Cluster: n.dir.desc.Cluster, Self: n.self, Peers: peers, Engine: held,
+		Cluster: n.dir.Desc.Cluster, Self: n.self, Peers: peers, Engine: held,
 		Kinds: replica.EntryKindMax, Logger: n.log,
 	})
 	if err != nil {

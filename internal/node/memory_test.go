@@ -3,6 +3,7 @@ package node
 import (
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -11,7 +12,7 @@ import (
 func TestEngineKeepsToItsShare(t *testing.T) {
 	for _, memory := range []int64{0, 64 << 20, 1 << 30, 64 << 30} {
 		var o engine.Options
-		engineMemory(memory, partBytesMax, &o)
+		engineMemory(memory, datadir.PartBytesMax, &o)
 		most := 2 * shareOf(memory, cacheDivisor, unflushedBytesMax)
 		if usual := o.CacheBytes + 4*int64(o.MemtableBytes); usual > most {
 			t.Errorf("of %d bytes the engine takes %d, not at most %d", memory, usual, most)
@@ -21,12 +22,14 @@ func TestEngineKeepsToItsShare(t *testing.T) {
 		}
 	}
 	var o engine.Options
-	engineMemory(0, partBytesMin, &o)
-	if o.MemtableBytes != partBytesMin || o.UnflushedBytes != unflushedParts*partBytesMin {
+	engineMemory(0, datadir.PartBytesMin, &o)
+	if o.MemtableBytes != datadir.PartBytesMin ||
+		o.UnflushedBytes != unflushedParts*datadir.PartBytesMin {
 		t.Errorf("on a small disk the engine has %+v", o)
 	}
 	o = engine.Options{CacheBytes: 4 << 30}
-	if engineMemory(1<<30, partBytesMax, &o); o.CacheBytes != 4<<30 || o.MemtableBytes == 0 {
+	if engineMemory(1<<30, datadir.PartBytesMax, &o); o.CacheBytes != 4<<30 ||
+		o.MemtableBytes == 0 {
 		t.Errorf("with a cache that is set the engine has %+v", o)
 	}
 }

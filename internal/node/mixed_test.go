@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage"
 )
 
@@ -30,7 +31,8 @@ func TestMixedEngines(t *testing.T) {
 			c.start(i)
 			c.awaitReady(i)
 			c.load(i, 50)
-			at, err := storage.Of(c.nodes[i].dir.fs, filepath.Join(c.configs[i].Dir, dirEngine))
+			at, err := storage.Of(c.nodes[i].dir.FS, filepath.Join(c.configs[i].Dir,
+				datadir.EngineDir))
 			if at != to || err != nil {
 				t.Errorf("n%d is on %q, %v; want %q", i+1, at, err, to)
 			}

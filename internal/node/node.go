@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
 // tickInterval is the unit of elections and heartbeats.
@@ -74,14 +75,14 @@ func StartContext(ctx context.Context, cfg Config) (*Node, error) {
 		cfg: cfg, log: cfg.Logger, dir: dir,
 		measured: newMeasured(), stopped: make(chan struct{}),
 		failure: failure{
-			path: dir.path, failed: make(chan error, 1), engineDown: make(chan struct{}),
+			path: dir.Path, failed: make(chan error, 1), engineDown: make(chan struct{}),
 		},
 	})
 	opened := make(chan error, 1)
 	go func() {
 		err := n.open(ctx, isNew)
 		if err != nil {
-			err = errors.Join(explainOpen(cfg.Dir, err), n.close())
+			err = errors.Join(datadir.ExplainOpen(cfg.Dir, err), n.close())
 		}
 		opened <- err
 	}()
@@ -136,7 +137,9 @@ func newNode(r *resources) *Node {
 	n.snapshots = &snapshotSender{
 		resources: r,
 		slots:     make(chan struct{}, streamsMax), pacer: pacer{rate: r.cfg.SnapshotRate},
-		room:  snapshotRoom{measure: func() (int64, int64) { return r.dir.room(dirEngine) }},
+		room: snapshotRoom{
+			measure: func() (int64, int64) { return r.dir.Room(datadir.EngineDir) },
+		},
 		turns: newTurns(),
 	}
 	n.backups = archive.NewScheduler(r.cfg.Backups, n, r.log)
@@ -161,8 +164,8 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.shards.Subscribe(n.limiters.mapChanged)
 	n.shards.Subscribe(n.newShards.mapChanged)
 	_, err := transport.Listen(transport.Options{
-		Cluster:  n.dir.desc.Cluster,
-		Origin:   n.dir.desc.origin(),
+		Cluster:  n.dir.Desc.Cluster,
+		Origin:   n.dir.Desc.Origin(),
 		Founding: func() string { return n.membership.state().Founding.Encode() },
 		Self:     n.self,
 		Listen:   n.cfg.Listen,
@@ -180,7 +183,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		return err
 	}
 	if err := n.membership.step(); err != nil {
-		return n.dir.markIfForked(err)
+		return n.membership.markIfForked(err)
 	}
 	if joined := n.membership.joined; joined != nil {
 		n.former.isNew = joined.New

@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
 
@@ -93,7 +94,8 @@ func TestOtherHistoryFailsWithAdvice(t *testing.T) {
 		failed = 2
 	case <-time.After(patience):
 	}
-	if !errors.Is(err, replica.ErrDiverged) || !strings.Contains(err.Error(), twoHistoriesPage) {
+	if !errors.Is(err, replica.ErrDiverged) ||
+		!strings.Contains(err.Error(), datadir.TwoHistoriesPage) {
 		t.Errorf("a node should fail for its history, with advice: %v", err)
 	}
 	for i, n := range c.nodes {
@@ -103,7 +105,7 @@ func TestOtherHistoryFailsWithAdvice(t *testing.T) {
 		}
 	}
 	// A supervisor can't start it again, but an operator can.
-	mark := filepath.Join(c.configs[failed].Dir, fileDiverged)
+	mark := filepath.Join(c.configs[failed].Dir, datadir.DivergedFile)
 	if err := Preflight(c.configs[failed]); err == nil || !strings.Contains(err.Error(), mark) {
 		t.Errorf("a start should be refused, and name %s: %v", mark, err)
 	}
@@ -117,8 +119,8 @@ func TestOtherHistoryFailsWithAdvice(t *testing.T) {
 func TestMarkThatCannotBeWritten(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]faultfs.Fault{
-		"no space": {Ops: faultfs.Create, Files: fileDiverged, Errno: syscall.ENOSPC},
-		"no sync":  {Ops: faultfs.Sync, Files: fileDiverged, Errno: syscall.EIO},
+		"no space": {Ops: faultfs.Create, Files: datadir.DivergedFile, Errno: syscall.ENOSPC},
+		"no sync":  {Ops: faultfs.Sync, Files: datadir.DivergedFile, Errno: syscall.EIO},
 	} {
 		disk := faultfs.New(vfs.NewMem(), 1)
 		n := startOn(t, disk)
@@ -127,7 +129,9 @@ func TestMarkThatCannotBeWritten(t *testing.T) {
 			run: func(wire.Instant, *worker.Worker) { panic(replica.ErrDiverged) },
 		})
 		err := <-n.Failed()
-		for _, want := range []string{twoHistoriesPage, "not be written", fault.Errno.Error()} {
+		for _, want := range []string{
+			datadir.TwoHistoriesPage, "not be written", fault.Errno.Error(),
+		} {
 			if !errors.Is(err, replica.ErrDiverged) || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: the node fails without %q: %v", name, want, err)
 			}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // TestPowerLoss runs a node on the real engine and the real log under load, and cuts
@@ -123,7 +124,7 @@ func (r *powerRun) cycle() error {
 
 // check checks the disk. One that lost its power early may hold no node yet.
 func (r *powerRun) check() error {
-	problems, err := check(r.disk, powerDir, nil)
+	problems, err := repair.CheckFS(r.disk, powerDir, nil)
 	if errors.Is(err, kv.ErrInvalid) && r.answered.Load() == 0 {
 		return nil
 	}

@@ -9,13 +9,14 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // setAside stops a node and sets its directory aside.
 func (c *testCluster) setAside(i int) string {
 	c.t.Helper()
 	c.stop(i)
-	to, err := SetAside(c.configs[i].Dir)
+	to, err := repair.SetAside(c.configs[i].Dir)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -23,9 +24,9 @@ func (c *testCluster) setAside(i int) string {
 }
 
 // copiesOn returns the copies that a node should have, as the shards' leaders report.
-func (c *testCluster) copiesOn(id kv.NodeID) map[kv.ShardID]Copy {
+func (c *testCluster) copiesOn(id kv.NodeID) map[kv.ShardID]repair.Copy {
 	c.t.Helper()
-	copies := map[kv.ShardID]Copy{}
+	copies := map[kv.ShardID]repair.Copy{}
 	for i, n := range c.nodes {
 		if n == nil {
 			continue
@@ -34,7 +35,7 @@ func (c *testCluster) copiesOn(id kv.NodeID) map[kv.ShardID]Copy {
 			if s.Leader != n.membership.self.ID || s.Replicas == nil {
 				continue
 			}
-			var held Copy
+			var held repair.Copy
 			for _, r := range s.Replicas {
 				if r.Node == id {
 					held.Replica = r.ID
@@ -71,7 +72,7 @@ func TestLastButOneCopyComesBack(t *testing.T) {
 	c.awaitRole(2, wire.RoleReplacement)
 	c.awaitRole(1, wire.RoleReplacement)
 	c.stop(1)
-	dir, instead, err := PutBack(second, c.copiesOn(2))
+	dir, instead, err := repair.PutBack(second, c.copiesOn(2))
 	if err != nil || dir != c.configs[1].Dir || instead == "" {
 		t.Fatalf("%s, %s, %v", dir, instead, err)
 	}
@@ -88,7 +89,7 @@ func TestLastButOneCopyComesBack(t *testing.T) {
 	// The third node has a copy in its new directory now, so the old one is of no use.
 	c.stop(2)
 	c.await("the others to lead, and to refuse it", func() error {
-		_, _, err := PutBack(third, c.copiesOn(3))
+		_, _, err := repair.PutBack(third, c.copiesOn(3))
 		if !errors.Is(err, kv.ErrInvalid) || !strings.Contains(err.Error(), "have replaced all") {
 			return fmt.Errorf("put back: %w", err)
 		}
@@ -131,7 +132,7 @@ func TestPartOfADirectoryComesBack(t *testing.T) {
 		}
 		return nil
 	})
-	if _, _, err := PutBack(aside, c.copiesOn(3)); err != nil {
+	if _, _, err := repair.PutBack(aside, c.copiesOn(3)); err != nil {
 		t.Fatal(err)
 	}
 	c.start(2)
@@ -152,7 +153,7 @@ func TestTwoDirectoriesComeBack(t *testing.T) {
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	putBack := func(i int, aside string) {
 		t.Helper()
-		if _, _, err := PutBack(aside, nil); err != nil {
+		if _, _, err := repair.PutBack(aside, nil); err != nil {
 			t.Fatal(err)
 		}
 		c.start(i)
@@ -202,9 +203,10 @@ func TestPutBackRefuses(t *testing.T) {
 	c := newTestCluster(t, 1, 1, DurabilityOS)
 	c.awaitAll()
 	dir := c.configs[0].Dir
-	refused := func(from string, copies map[kv.ShardID]Copy, want string) {
+	refused := func(from string, copies map[kv.ShardID]repair.Copy, want string) {
 		t.Helper()
-		if _, _, err := PutBack(from, copies); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := repair.PutBack(from, copies); err == nil ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", from, err, want)
 		}
 	}
@@ -215,9 +217,9 @@ func TestPutBackRefuses(t *testing.T) {
 	refused(dir+".aside", nil, "in use by another process")
 	c.stop(0)
 	refused(dir+".aside", nil, "has no leader among the others")
-	needed := Copy{Needed: "needs 2 full copies"}
-	refused(dir+".aside", map[kv.ShardID]Copy{0: needed, 1: needed}, "needs 2 full copies")
-	refused(dir+".aside", map[kv.ShardID]Copy{0: {}, 1: {}}, "can't be read")
+	needed := repair.Copy{Needed: "needs 2 full copies"}
+	refused(dir+".aside", map[kv.ShardID]repair.Copy{0: needed, 1: needed}, "needs 2 full copies")
+	refused(dir+".aside", map[kv.ShardID]repair.Copy{0: {}, 1: {}}, "can't be read")
 	c.start(0)
 	c.awaitReady(0)
 }

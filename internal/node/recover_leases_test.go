@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -29,12 +30,14 @@ const (
 func TestRecoveryRepairsLeases(t *testing.T) {
 	t.Parallel()
 	for name, recoverLast := range map[string]func(c *testCluster){
-		"lost": func(c *testCluster) { c.recoverShards(2, Loss{Nodes: []string{"n1", "n2"}}) },
+		"lost": func(c *testCluster) {
+			c.recoverShards(2, repair.Loss{Nodes: []string{"n1", "n2"}})
+		},
 		"alone": func(c *testCluster) {
 			changeEngine(c.t, c.configs[2].Dir, func(_ engine.Engine, b engine.Batch) error {
 				return b.Delete(keyspace.LeaseMetaKey(nil, 1, leaseWithoutState))
 			})
-			if _, err := Recover(c.configs[2].Dir); err != nil {
+			if _, err := repair.Recover(c.configs[2].Dir); err != nil {
 				c.t.Fatal(err)
 			}
 			c.start(2)
@@ -53,7 +56,7 @@ func TestRecoveryRepairsLeases(t *testing.T) {
 			forgetLeases(t, c.configs[2].Dir)
 			recoverLast(c)
 			c.await("the repair", func() error {
-				_, err := c.nodes[2].engine.Get(leaseRepairKey())
+				_, err := c.nodes[2].engine.Get(repair.LeaseRepairKey())
 				if !errors.Is(err, engine.ErrNotFound) {
 					return fmt.Errorf("the mark is left: %v", err)
 				}

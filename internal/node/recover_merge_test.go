@@ -16,6 +16,8 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
@@ -79,7 +81,7 @@ func TestRecoverAfterMerge(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	found, err := recoverIn(left, checkedDir, nil)
+	found, err := repair.RecoverFS(left, checkedDir, nil)
 	if err != nil || len(found.Missing) > 0 {
 		t.Fatalf("recover: %+v, %v", found, err)
 	}
@@ -93,7 +95,7 @@ func TestRecoverAfterMerge(t *testing.T) {
 	if err := n.Stop(context.WithoutCancel(t.Context())); err != nil {
 		t.Error(err)
 	}
-	if problems, err := check(left, checkedDir, nil); err != nil || len(problems) > 0 {
+	if problems, err := repair.CheckFS(left, checkedDir, nil); err != nil || len(problems) > 0 {
 		t.Errorf("check: %v, %v", problems, err)
 	}
 }
@@ -167,7 +169,7 @@ func TestRecoverWithoutMergedShard(t *testing.T) {
 		t.Fatal(err)
 	}
 	loseShard(t, disk, 1)
-	found, err := recoverIn(disk, checkedDir, nil)
+	found, err := repair.RecoverFS(disk, checkedDir, nil)
 	if err != nil || len(found.Missing) != 1 {
 		t.Fatalf("recover: %+v, %v", found, err)
 	}
@@ -192,14 +194,15 @@ func TestRecoverWithoutMergedShard(t *testing.T) {
 func loseShard(t *testing.T, fs *vfs.MemFS, shard kv.ShardID) {
 	t.Helper()
 	quiet := slog.New(slog.DiscardHandler)
-	e, err := storage.Open(storage.Default, fs.PathJoin(checkedDir, dirEngine), engine.Options{
-		FS: fs, Logger: quiet,
-	})
+	e, err := storage.Open(storage.Default, fs.PathJoin(checkedDir, datadir.EngineDir),
+		engine.Options{
+			FS: fs, Logger: quiet,
+		})
 	if err != nil {
 		t.Fatal(err)
 	}
 	log, err := raftlog.Open(raftlog.Options{
-		FS: fs, Dir: fs.PathJoin(checkedDir, dirLog), Logger: quiet,
+		FS: fs, Dir: fs.PathJoin(checkedDir, datadir.LogDir), Logger: quiet,
 	})
 	if err != nil {
 		t.Fatal(err)

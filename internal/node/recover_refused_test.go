@@ -7,6 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/core/recovery"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 func TestRefusedRecoveryWithoutSystemShard(t *testing.T) {
@@ -18,7 +20,8 @@ func TestRefusedRecoveryWithoutSystemShard(t *testing.T) {
 	c.stop(second)
 	c.checkRefusedRecovery(second, recovery.ErrNoSystemShard)
 	markRecovering(t, c.configs[second].Dir)
-	if _, err := FindOrphans(c.configs[second].Dir, Loss{Nodes: []string{"n1"}}); err != nil {
+	_, err := repair.FindOrphans(c.configs[second].Dir, repair.Loss{Nodes: []string{"n1"}})
+	if err != nil {
 		t.Errorf("with --lost: %v", err)
 	}
 }
@@ -28,7 +31,7 @@ func TestRefusedRecoveryWithoutData(t *testing.T) {
 	c := planCluster(t, 3, Cluster{}, Config{Durability: DurabilityOS})
 	c.start(0)
 	c.stop(0)
-	c.checkRefusedRecovery(0, errNoData)
+	c.checkRefusedRecovery(0, repair.ErrNoData)
 }
 
 // checkRefusedRecovery checks that a stopped node is refused, and starts afterwards, also
@@ -36,10 +39,10 @@ func TestRefusedRecoveryWithoutData(t *testing.T) {
 func (c *testCluster) checkRefusedRecovery(i int, want error) {
 	c.t.Helper()
 	dir := c.configs[i].Dir
-	if _, err := ReadContents(dir); !errors.Is(err, want) {
+	if _, err := repair.ReadContents(dir); !errors.Is(err, want) {
 		c.t.Errorf("the dry run: %v", err)
 	}
-	_, err := recoverIn(vfs.Default, dir, func(step string) error {
+	_, err := repair.RecoverFS(vfs.Default, dir, func(step string) error {
 		c.t.Errorf("the recovery gets to the step %q", step)
 		return nil
 	})
@@ -54,22 +57,23 @@ func (c *testCluster) checkRefusedRecovery(i int, want error) {
 	c.stop(i)
 
 	markRecovering(c.t, dir)
-	if _, err := Recover(dir); !errors.Is(err, want) {
+	if _, err := repair.Recover(dir); !errors.Is(err, want) {
 		c.t.Errorf("recover with the mark: %v", err)
 	}
-	if desc, err := readDescription(vfs.Default, dir); err != nil || desc.Recovering != 0 {
+	if desc, err := datadir.ReadDescription(vfs.Default, dir); err != nil || desc.Recovering != 0 {
 		c.t.Errorf("it leaves %+v, %v", desc, err)
 	}
 }
 
 func markRecovering(t testing.TB, dir string) {
 	t.Helper()
-	desc, err := readDescription(vfs.Default, dir)
+	desc, err := datadir.ReadDescription(vfs.Default, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	desc.Recovering = 7
-	if err := (&directory{path: dir, fs: vfs.Default, desc: *desc}).describe(); err != nil {
+	err = (&datadir.Dir{Path: dir, FS: vfs.Default, Desc: *desc}).WriteDescription()
+	if err != nil {
 		t.Fatal(err)
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -42,13 +44,13 @@ func TestRecover(t *testing.T) {
 		c.stop(i)
 	}
 	dir := c.configs[1].Dir
-	found, err := ReadContents(dir)
+	found, err := repair.ReadContents(dir)
 	if err != nil || len(found.Shards) != 3 || len(found.Missing) != 0 || found.Name != "n2" {
 		t.Fatalf("survey: %+v, %v", found, err)
 	}
 	killed := errors.New("killed")
 	for _, end := range []string{"begin", "log", "engine", "finish"} {
-		_, err := recoverIn(vfs.Default, dir, func(step string) error {
+		_, err := repair.RecoverFS(vfs.Default, dir, func(step string) error {
 			if step == end {
 				return killed
 			}
@@ -65,11 +67,11 @@ func TestRecover(t *testing.T) {
 			t.Fatalf("ended before %s, it starts: %v", end, err)
 		}
 	}
-	after, err := Recover(dir)
+	after, err := repair.Recover(dir)
 	if err != nil || after.Cluster == found.Cluster || after.Cluster == 0 {
 		t.Fatalf("recover: %+v, %v", after, err)
 	}
-	if problems, err := Check(dir, nil); err != nil || len(problems) > 0 {
+	if problems, err := repair.Check(dir, nil); err != nil || len(problems) > 0 {
 		t.Fatalf("check: %v, %v", problems, err)
 	}
 	c.start(1)
@@ -112,12 +114,12 @@ func TestRecoverWithoutAllShards(t *testing.T) {
 	for i := range c.nodes {
 		c.stop(i)
 	}
-	_, err := Recover(c.configs[3].Dir)
+	_, err := repair.Recover(c.configs[3].Dir)
 	if err == nil || !strings.Contains(err.Error(), "shard 0") {
 		t.Errorf("without the system shard: %v", err)
 	}
 	unlist(t, c.configs[0].Dir, 1, 1, false)
-	found, err := Recover(c.configs[0].Dir)
+	found, err := repair.Recover(c.configs[0].Dir)
 	if err != nil || len(found.Missing) != 3 || len(found.Shards) != 3 {
 		t.Fatalf("recover: %+v, %v", found, err)
 	}
@@ -158,15 +160,15 @@ func TestRecoverRemovedCopy(t *testing.T) {
 			unlist(t, dir, 0, 1, true)
 			unlist(t, dir, 1, 1, true)
 			if how == "alone" {
-				found, err := Recover(dir)
+				found, err := repair.Recover(dir)
 				if err != nil || len(found.Missing) > 0 || !found.Shards[1].Removed {
 					t.Fatalf("recover: %+v, %v", found, err)
 				}
 				c.nodes, c.configs = c.nodes[:1], c.configs[:1]
 				c.start(0)
 			} else {
-				loss := Loss{Nodes: []string{"n2"}}
-				found, err := FindOrphans(dir, loss)
+				loss := repair.Loss{Nodes: []string{"n2"}}
+				found, err := repair.FindOrphans(dir, loss)
 				offered := found.Orphans
 				if err != nil || len(offered) != 2 || !offered[1].Moved || offered[1].Chosen {
 					t.Fatalf("offered: %+v, %v", offered, err)
@@ -210,12 +212,12 @@ func unlist(t *testing.T, dir string, shard kv.ShardID, node kv.NodeID, votes bo
 // changeEngine commits a batch to the engine of a stopped node.
 func changeEngine(t testing.TB, dir string, change func(engine.Engine, engine.Batch) error) {
 	t.Helper()
-	desc, err := readDescription(vfs.Default, dir)
+	desc, err := datadir.ReadDescription(vfs.Default, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &directory{path: dir, fs: vfs.Default, desc: *desc}
-	err = d.withEngine(engine.Options{}, func(e engine.Engine) error {
+	d := &datadir.Dir{Path: dir, FS: vfs.Default, Desc: *desc}
+	err = d.WithEngine(engine.Options{}, func(e engine.Engine) error {
 		b := e.NewBatch()
 		return errors.Join(change(e, b), b.Commit())
 	})
@@ -245,12 +247,12 @@ func TestRecoveryUsesNoRevisionAgain(t *testing.T) {
 			c.stop(1)
 			c.stop(2)
 			if how == "alone" {
-				if _, err := Recover(c.configs[0].Dir); err != nil {
+				if _, err := repair.Recover(c.configs[0].Dir); err != nil {
 					t.Fatal(err)
 				}
 				c.start(0)
 			} else {
-				c.recoverShards(0, Loss{Nodes: []string{"n2", "n3"}})
+				c.recoverShards(0, repair.Loss{Nodes: []string{"n2", "n3"}})
 			}
 			c.nodes, c.configs = c.nodes[:1], c.configs[:1]
 			c.awaitKeys(0, before)

@@ -15,6 +15,8 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage"
 )
 
@@ -96,7 +98,7 @@ func TestStartRefusesAnotherEngine(t *testing.T) {
 	c.awaitReady(0)
 	c.stop(0)
 	cfg := c.configs[0]
-	foreign, err := describeNew(cfg.withDefaults(), 1).encode(true)
+	foreign, err := describeNew(cfg.withDefaults(), 1).Encode(true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,19 +137,19 @@ func TestDirectoryKeepsItsEngine(t *testing.T) {
 	}
 	c.stop(0)
 	cfg := c.configs[0]
-	desc, err := readDescription(vfs.Default, cfg.Dir)
+	desc, err := datadir.ReadDescription(vfs.Default, cfg.Dir)
 	if err != nil || desc.Format != member.Format || desc.Engine != "" {
 		t.Errorf("a program before there were other engines can't read %+v, %v", desc, err)
 	}
-	desc.Format, desc.Engine = formatEngine, storage.RocksDB
-	text, err := desc.encode(true)
+	desc.Format, desc.Engine = datadir.FormatEngine, storage.RocksDB
+	text, err := desc.Encode(true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, &cfg, fileDescription, string(text))
+	write(t, &cfg, datadir.DescriptionFile, string(text))
 	if storage.RocksDB.Check() != nil {
 		refused(t, cfg, kv.ErrInvalid, "rocksdb, which this program was built without")
-		if _, err := Check(cfg.Dir, nil); !errors.Is(err, kv.ErrInvalid) {
+		if _, err := repair.Check(cfg.Dir, nil); !errors.Is(err, kv.ErrInvalid) {
 			t.Errorf("check: %v", err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -262,7 +263,7 @@ func (c *testCluster) checkStopped() {
 	c.t.Helper()
 	for i := range c.nodes {
 		c.stop(i)
-		problems, err := Check(c.configs[i].Dir, nil)
+		problems, err := repair.Check(c.configs[i].Dir, nil)
 		if err != nil || len(problems) > 0 {
 			c.t.Errorf("n%d: %v, %v", i+1, problems, err)
 		}

@@ -9,13 +9,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -31,28 +31,6 @@ import (
 // DefaultName is the name of a node that was given none. No node is renamed to it.
 const DefaultName = "default"
 
-// FormerNames returns the names by which initial-cluster may still list the node of a
-// directory: the last one, and the first. It is nil if the directory can't be read.
-func FormerNames(dir string) []string {
-	desc, _ := readDescription(vfs.Default, dir) // a start reports the error
-	if desc == nil {
-		return nil
-	}
-	return []string{desc.Name, desc.firstName()}
-}
-
-// firstName returns the name with which the directory was created, or the present one if that
-// is not known.
-func (d *description) firstName() string {
-	switch founders := d.founders(); {
-	case len(founders) == 1:
-		return founders[0]
-	case d.Node != 0 && int(d.Node) <= len(founders):
-		return founders[d.Node-1]
-	}
-	return d.Name
-}
-
 // lists reports whether a member has a name.
 func (cl Cluster) lists(name string) bool {
 	return slices.ContainsFunc(cl.Members, func(m Member) bool { return m.Name == name })
@@ -64,8 +42,9 @@ func (c Config) hasID() bool {
 	if c.Durability == DurabilityMemory {
 		return false
 	}
-	desc, _ := readDescription(c.hooks.fs, c.Dir) // a start reports the error
-	return desc != nil && desc.Restored.whole() && (desc.Node != 0 || c.Cluster.lists(desc.Name))
+	desc, _ := datadir.ReadDescription(c.hooks.fs, c.Dir) // a start reports the error
+	return desc != nil && desc.Restored.IsFinished() && (desc.Node != 0 ||
+		c.Cluster.lists(desc.Name))
 }
 
 // prepareRename checks a start with another name than the directory has, and changes nothing.
@@ -74,7 +53,7 @@ func prepareRename(ctx context.Context, c Config) (Config, error) {
 	if c.Durability == DurabilityMemory {
 		return c, nil
 	}
-	desc, err := readDescription(c.hooks.fs, c.Dir)
+	desc, err := datadir.ReadDescription(c.hooks.fs, c.Dir)
 	if err != nil || desc == nil || desc.Name == c.Name {
 		return c, err
 	}
@@ -88,7 +67,7 @@ func prepareRename(ctx context.Context, c Config) (Config, error) {
 	if desc.Node == 0 && created.shape() == desc.Shape {
 		c.Cluster = created
 	}
-	if err := desc.matches(c); err != nil {
+	if err := checkSettings(desc, c); err != nil {
 		return c, err
 	}
 	if c.Name == DefaultName {
@@ -124,7 +103,9 @@ func nameTaken(c Config, owner string) error {
 // the directory's node, with the address at which the cluster has it, and whether that is the
 // only member.
 func checkNameFree(c Config) (self wire.Node, alone bool, err error) {
-	err = readStopped(c.Dir, func(desc *description, e engine.Reader, _ shardLogs) error {
+	err = datadir.ReadStopped(c.Dir, func(
+		desc *datadir.Description, e engine.Reader, _ datadir.Logs,
+	) error {
 		id, ok, err := member.LoadIdentity(e)
 		if err != nil {
 			return err
@@ -132,7 +113,7 @@ func checkNameFree(c Config) (self wire.Node, alone bool, err error) {
 		if !ok || id.Role == wire.RoleUndecided {
 			return notOwner(c, desc.Name, "It can be renamed once it has run in its cluster")
 		}
-		m, err := newestMap(e)
+		m, err := repair.NewestMap(e)
 		if err != nil {
 			return err
 		}
@@ -156,7 +137,7 @@ const renameWait = time.Second
 
 // refuseCopy asks at the node's old address and at those of the configuration. It refuses a
 // directory whose node runs already, and one of another cluster than the configuration means.
-func refuseCopy(ctx context.Context, c Config, desc *description, self wire.Node) error {
+func refuseCopy(ctx context.Context, c Config, desc *datadir.Description, self wire.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, renameWait)
 	defer cancel()
 	addresses := append([]string{self.Peer}, c.Cluster.Join...)
@@ -218,10 +199,10 @@ func (k *mapKeeper) keepName(stored *placement.Node) error {
 	}
 	var err error
 	called := k.membership.change(func(m *member.Member) { err = m.Rename(stored.Name) })
-	if !called || err != nil || k.dir.desc.Name == stored.Name {
+	if !called || err != nil || k.dir.Desc.Name == stored.Name {
 		return err
 	}
-	k.log.Info("the node is renamed", "from", k.dir.desc.Name, "to", stored.Name)
-	k.dir.desc.Name = stored.Name
-	return k.dir.describe()
+	k.log.Info("the node is renamed", "from", k.dir.Desc.Name, "to", stored.Name)
+	k.dir.Desc.Name = stored.Name
+	return k.dir.WriteDescription()
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -26,7 +28,7 @@ func (c *testCluster) restartAs(i int, name string) {
 	c.start(i)
 	c.awaitReady(i)
 	c.await("the directory to have the name "+name, func() error {
-		desc, err := readDescription(vfs.Default, c.configs[i].Dir)
+		desc, err := datadir.ReadDescription(vfs.Default, c.configs[i].Dir)
 		if err == nil && desc.Name != name {
 			err = errors.New("it has " + desc.Name)
 		}
@@ -44,7 +46,7 @@ func (c *testCluster) awaitNames(want ...string) {
 				continue
 			}
 			m, err := lifecycle.KeptMap(n.engine)
-			desc, err2 := readDescription(vfs.Default, c.configs[i].Dir)
+			desc, err2 := datadir.ReadDescription(vfs.Default, c.configs[i].Dir)
 			if err != nil || err2 != nil || m == nil || desc.Node == 0 {
 				return errors.Join(err, err2, errors.New(n.cfg.Name+" has stored no map"))
 			}
@@ -141,7 +143,7 @@ func TestRenameSingleNode(t *testing.T) {
 	if !strings.Contains(err.Error(), "holds a cluster of its own") {
 		t.Errorf("told to join another cluster: %v", err)
 	}
-	if found, err := Recover(c.configs[0].Dir); err != nil || found.Name != "one" {
+	if found, err := repair.Recover(c.configs[0].Dir); err != nil || found.Name != "one" {
 		t.Fatalf("recover: %+v, %v", found, err)
 	}
 	c.restartAs(0, "two")
@@ -242,13 +244,13 @@ func TestRenameIsInterrupted(t *testing.T) {
 			c.restartAs(0, "z")
 			c.stop(0)
 			d := c.stoppedDirectory(0)
-			err := d.withEngine(engine.Options{Logger: slog.New(slog.DiscardHandler)},
+			err := d.WithEngine(engine.Options{Logger: slog.New(slog.DiscardHandler)},
 				func(e engine.Engine) error {
 					id, _, err := member.LoadIdentity(e)
 					id.Name = "n1"
 					return errors.Join(err, member.WriteIdentity(e, id))
 				})
-			if err := errors.Join(err, first.describe()); err != nil {
+			if err := errors.Join(err, first.WriteDescription()); err != nil {
 				c.t.Fatal(err)
 			}
 		},
@@ -256,11 +258,11 @@ func TestRenameIsInterrupted(t *testing.T) {
 			c.restartAs(0, "z")
 			c.stop(0)
 			d := c.stoppedDirectory(0)
-			d.desc.Name = "n1"
-			if err := d.describe(); err != nil {
+			d.Desc.Name = "n1"
+			if err := d.WriteDescription(); err != nil {
 				c.t.Fatal(err)
 			}
-			if problems, err := Check(d.path, nil); err != nil || len(problems) > 0 {
+			if problems, err := repair.Check(d.Path, nil); err != nil || len(problems) > 0 {
 				c.t.Errorf("check: %v, %v", problems, err)
 			}
 		},
@@ -281,13 +283,13 @@ func TestRenameIsInterrupted(t *testing.T) {
 }
 
 // stoppedDirectory returns the directory of a stopped node, not locked.
-func (c *testCluster) stoppedDirectory(i int) *directory {
+func (c *testCluster) stoppedDirectory(i int) *datadir.Dir {
 	c.t.Helper()
-	desc, err := readDescription(vfs.Default, c.configs[i].Dir)
+	desc, err := datadir.ReadDescription(vfs.Default, c.configs[i].Dir)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return &directory{path: c.configs[i].Dir, fs: vfs.Default, desc: *desc}
+	return &datadir.Dir{Path: c.configs[i].Dir, FS: vfs.Default, Desc: *desc}
 }
 
 func TestFirstName(t *testing.T) {
@@ -305,8 +307,8 @@ func TestFirstName(t *testing.T) {
 		{one, 1, "b"},
 		{one, 5, "b"},
 	} {
-		d := description{Name: "now", Shape: c.created.shape(), Node: c.id}
-		if got := d.firstName(); got != c.want {
+		d := datadir.Description{Name: "now", Shape: c.created.shape(), Node: c.id}
+		if got := d.FirstName(); got != c.want {
 			t.Errorf("%s, ID %d: %q, want %q", d.Shape, c.id, got, c.want)
 		}
 	}

@@ -13,13 +13,14 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
 // resources are what the parts of a node share.
 type resources struct {
 	cfg Config
 	log *slog.Logger
-	dir *directory
+	dir *datadir.Dir
 	// shards has the shard map.
 	shards *placement.Source
 	stores
@@ -46,7 +47,7 @@ type resources struct {
 
 // Standing implements kv.Maintainer.
 func (r *resources) Standing() kv.Standing {
-	st := kv.Standing{Cluster: r.dir.desc.Cluster, Node: r.self.ID}
+	st := kv.Standing{Cluster: r.dir.Desc.Cluster, Node: r.self.ID}
 	if known := r.systemState.Load(); known != nil {
 		st.Leader, st.Term = known.Leader, known.Term
 	}

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
 // The time of the loss stays while elections fail, and a new node has lost no leader.
 func TestStandingTellsWhenLeaderWasLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &resources{dir: &directory{}}
+		r := &resources{dir: &datadir.Dir{}}
 		r.systemState.update(&worker.SystemState{Term: 1})
 		if at := r.Standing().LeaderLostAt; !at.IsZero() {
 			t.Errorf("without any leader: lost at %v", at)

@@ -14,6 +14,8 @@ import (
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // beforeWrites calls do before each write or sync of a disk, one call at a time.
@@ -70,11 +72,11 @@ func TestRestoreSurvivesPowerLoss(t *testing.T) {
 // wholeOn checks that a restored directory is complete and has no problems.
 func wholeOn(t *testing.T, disk vfs.FS) {
 	t.Helper()
-	problems, err := check(disk, powerDir, nil)
+	problems, err := repair.CheckFS(disk, powerDir, nil)
 	if err != nil || len(problems) > 0 {
 		t.Fatalf("%v, %v", problems, err)
 	}
-	if desc, err := readDescription(disk, powerDir); err != nil || !desc.Restored.Finished {
+	if desc, err := datadir.ReadDescription(disk, powerDir); err != nil || !desc.Restored.Finished {
 		t.Fatalf("%+v, %v", desc, err)
 	}
 }
@@ -82,7 +84,7 @@ func wholeOn(t *testing.T, disk vfs.FS) {
 // isWhole reports whether the directory may be started.
 func isWhole(t *testing.T, disk *vfs.MemFS) bool {
 	t.Helper()
-	desc, err := readDescription(disk, powerDir)
+	desc, err := datadir.ReadDescription(disk, powerDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +120,7 @@ func restoreOn(t *testing.T, o original, fs vfs.FS) {
 }
 
 func tryRestore(o original, fs vfs.FS) error {
-	_, err := Restore(restoreConfig(fs), Backup{Name: "f", File: bytes.NewReader(o.file)})
+	_, err := Restore(restoreConfig(fs), repair.Backup{Name: "f", File: bytes.NewReader(o.file)})
 	return err
 }
 
@@ -137,7 +139,7 @@ func TestRestoreKeepsNewNode(t *testing.T) {
 		c.put(0, "a", "1")
 		c.stop(0)
 	})
-	_, err := Restore(c.configs[0], Backup{
+	_, err := Restore(c.configs[0], repair.Backup{
 		Name: "the-backup", File: bytes.NewReader(file.Bytes()),
 		Progress: func(_, _ int64) { run() },
 	})

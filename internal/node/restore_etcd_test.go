@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // etcdOriginal returns an etcd snapshot of a cluster, taken while clients wrote, and
@@ -133,9 +134,9 @@ func TestRestoreFromEtcd(t *testing.T) {
 		t.Run(fmt.Sprintf("%d nodes, %d shards", nodes, shards), func(t *testing.T) {
 			t.Parallel()
 			c := planCluster(t, nodes, Cluster{Shards: shards}, Config{Durability: DurabilityOS})
-			var made Restoration
+			var made repair.Restoration
 			for i := range nodes {
-				made = c.restore(i, original{file: file}, Backup{Temp: t.TempDir()})
+				made = c.restore(i, original{file: file}, repair.Backup{Temp: t.TempDir()})
 			}
 			c.checkStopped()
 			for range 2 {
@@ -174,7 +175,7 @@ func TestRestoreFromEtcdWithBump(t *testing.T) {
 	t.Parallel()
 	file, want := etcdOriginal(t)
 	c := planCluster(t, 1, Cluster{Shards: 2}, Config{Durability: DurabilityOS})
-	made := c.restore(0, original{file: file}, Backup{Bump: 1000})
+	made := c.restore(0, original{file: file}, repair.Backup{Bump: 1000})
 	c.checkStopped()
 	c.start(0)
 	c.awaitAll()
@@ -197,7 +198,7 @@ func TestDamagedEtcdSnapshot(t *testing.T) {
 	file, _ := etcdOriginal(t)
 	c := planCluster(t, 1, Cluster{}, Config{Durability: DurabilityOS})
 	file[len(file)/2] ^= 1
-	_, err := Restore(c.configs[0], Backup{Name: "f", File: bytes.NewReader(file)})
+	_, err := Restore(c.configs[0], repair.Backup{Name: "f", File: bytes.NewReader(file)})
 	if !errors.Is(err, kv.ErrCorrupt) || !strings.Contains(err.Error(), "SHA-256") {
 		t.Error(err)
 	}
@@ -212,7 +213,7 @@ func TestStoppedRestoreFromEtcd(t *testing.T) {
 	t.Parallel()
 	file, _ := etcdOriginal(t)
 	c := planCluster(t, 1, Cluster{}, Config{Durability: DurabilityOS})
-	_, err := Restore(c.configs[0], Backup{
+	_, err := Restore(c.configs[0], repair.Backup{
 		Name: "f", File: bytes.NewReader(file), Stopped: func() error { return context.Canceled },
 	})
 	if !errors.Is(err, context.Canceled) {
@@ -221,7 +222,7 @@ func TestStoppedRestoreFromEtcd(t *testing.T) {
 	if _, err := Start(c.configs[0]); err == nil {
 		t.Error("a node starts with half a snapshot")
 	}
-	c.restore(0, original{file: file}, Backup{})
+	c.restore(0, original{file: file}, repair.Backup{})
 	c.checkStopped()
 	c.start(0)
 	c.awaitAll()

@@ -19,6 +19,8 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // original is a backup of a cluster, and its contents.
@@ -120,7 +122,9 @@ func (c *testCluster) writeOn() (stop, wait func()) {
 }
 
 // restoredCluster restores o into size nodes and starts them.
-func restoredCluster(t *testing.T, o original, size int, cl Cluster, from Backup) *testCluster {
+func restoredCluster(
+	t *testing.T, o original, size int, cl Cluster, from repair.Backup,
+) *testCluster {
 	t.Helper()
 	c := planCluster(t, size, cl, Config{Durability: DurabilityOS})
 	for i := range size {
@@ -134,7 +138,7 @@ func restoredCluster(t *testing.T, o original, size int, cl Cluster, from Backup
 	return c
 }
 
-func (c *testCluster) restore(i int, o original, from Backup) Restoration {
+func (c *testCluster) restore(i int, o original, from repair.Backup) repair.Restoration {
 	c.t.Helper()
 	from.Name, from.File = "the-backup", bytes.NewReader(o.file)
 	made, err := Restore(c.configs[i], from)
@@ -150,7 +154,9 @@ func TestRestoreWithoutUsers(t *testing.T) {
 	t.Parallel()
 	o := takeOriginal(t)
 	c := planCluster(t, 2, Cluster{Shards: 1}, Config{Durability: DurabilityOS})
-	with, without := c.restore(0, o, Backup{}), c.restore(1, o, Backup{WithoutUsers: true})
+	with, without := c.restore(0, o, repair.Backup{}), c.restore(1, o, repair.Backup{
+		WithoutUsers: true,
+	})
 	if with.Token == without.Token || with.Cluster == without.Cluster {
 		t.Errorf("both are of the cluster %v", with.Cluster)
 	}
@@ -161,13 +167,13 @@ func TestRestoreIntoOtherShapes(t *testing.T) {
 	o := takeOriginal(t)
 	t.Run("1 node, 1 shard", func(t *testing.T) {
 		t.Parallel()
-		c := restoredCluster(t, o, 1, Cluster{Shards: 1}, Backup{})
+		c := restoredCluster(t, o, 1, Cluster{Shards: 1}, repair.Backup{})
 		c.equals(o, o.sum.Revision+1)
 		c.hasLeases(o)
 	})
 	t.Run("3 nodes, 8 shards", func(t *testing.T) {
 		t.Parallel()
-		c := restoredCluster(t, o, 3, Cluster{Shards: 8}, Backup{Bump: 1000})
+		c := restoredCluster(t, o, 3, Cluster{Shards: 8}, repair.Backup{Bump: 1000})
 		c.equals(o, o.sum.Revision+1000)
 		c.hasLeases(o)
 		c.sameEverywhere()
@@ -177,7 +183,7 @@ func TestRestoreIntoOtherShapes(t *testing.T) {
 		t.Parallel()
 		c := restoredCluster(t, o, 5, Cluster{
 			Shards: 3, SplitAt: [][]byte{{0x10}, {0xf0, 0}}, Replicas: 1,
-		}, Backup{})
+		}, repair.Backup{})
 		c.equals(o, o.sum.Revision+1)
 		c.checkStopped()
 	})
@@ -323,7 +329,7 @@ func TestBackupOutlivesANode(t *testing.T) {
 func TestRestoredVersionsAreCollected(t *testing.T) {
 	t.Parallel()
 	o := takeOriginal(t)
-	c := restoredCluster(t, o, 1, Cluster{Shards: 2}, Backup{})
+	c := restoredCluster(t, o, 1, Cluster{Shards: 2}, repair.Backup{})
 	var last kv.Revision
 	for i := range o.kvs {
 		last = c.put(0, string(o.kvs[i].Key), "again")
@@ -363,9 +369,9 @@ func (c *testCluster) versions(i int) int {
 func TestRestoredNodeLosesItsDirectory(t *testing.T) {
 	t.Parallel()
 	o := takeOriginal(t)
-	c := restoredCluster(t, o, 3, Cluster{Shards: 2}, Backup{})
+	c := restoredCluster(t, o, 3, Cluster{Shards: 2}, repair.Backup{})
 	c.load(0, 100)
-	token := c.nodes[0].dir.desc.Restored.Token
+	token := c.nodes[0].dir.Desc.Restored.Token
 	replaced := func(self placement.Replica) error {
 		if self.ID <= 3 || self.Learner || self.Incarnation == 0 {
 			return fmt.Errorf("n3 has the replica %+v, want a new one that votes", self)
@@ -382,7 +388,7 @@ func TestRestoredNodeLosesItsDirectory(t *testing.T) {
 			c.configs[2].Cluster.Token = token
 		case "restored again":
 			c.configs[2].Cluster.Token = ""
-			c.restore(2, o, Backup{})
+			c.restore(2, o, repair.Backup{})
 		case "join":
 			c.configs[2].Cluster = Cluster{Replicas: 3, Join: []string{c.configs[0].Listen}}
 		}
@@ -402,8 +408,8 @@ func TestNodesOfOtherBackupsAreNoCluster(t *testing.T) {
 	other := o
 	other.file = emptyBackup(t)
 	c := planCluster(t, 3, Cluster{Shards: 2}, Config{Durability: DurabilityOS})
-	c.restore(0, o, Backup{})
-	c.restore(1, other, Backup{})
+	c.restore(0, o, repair.Backup{})
+	c.restore(1, other, repair.Backup{})
 	for i := range 3 {
 		c.start(i)
 	}
@@ -466,7 +472,7 @@ func TestRestoreRefuses(t *testing.T) {
 	cfg := c.configs[0]
 	try := func(cfg Config, file []byte, bump kv.Revision, want error, text string) {
 		t.Helper()
-		_, err := Restore(cfg, Backup{Name: "f", File: bytes.NewReader(file), Bump: bump})
+		_, err := Restore(cfg, repair.Backup{Name: "f", File: bytes.NewReader(file), Bump: bump})
 		if !errors.Is(err, want) || !strings.Contains(err.Error(), text) {
 			t.Errorf("%v, want %q", err, text)
 		}
@@ -480,13 +486,13 @@ func TestRestoreRefuses(t *testing.T) {
 	try(joins, o.file, 0, kv.ErrInvalid, "a cluster of its own")
 	try(exists, o.file, 0, kv.ErrInvalid, "a cluster of its own")
 	try(cfg, o.file, -1, kv.ErrInvalid, "bump-revision")
-	try(cfg, o.file, firstRevisionMax+1, kv.ErrInvalid, "bump-revision")
-	try(cfg, o.file, firstRevisionMax, kv.ErrInvalid, "leaves too few revisions")
+	try(cfg, o.file, repair.FirstRevisionMax+1, kv.ErrInvalid, "bump-revision")
+	try(cfg, o.file, repair.FirstRevisionMax, kv.ErrInvalid, "leaves too few revisions")
 	try(cfg, o.file[:len(o.file)-1], 0, kv.ErrCorrupt, "offset")
 	if _, err := os.Stat(cfg.Dir); !os.IsNotExist(err) {
 		t.Errorf("a refused restore made the directory: %v", err)
 	}
-	c.restore(0, o, Backup{})
+	c.restore(0, o, repair.Backup{})
 	try(cfg, o.file, 0, kv.ErrInvalid, "already")
 	cfg.Dir = filepath.Dir(cfg.Dir)
 	try(cfg, o.file, 0, kv.ErrInvalid, "no node.json")
@@ -498,14 +504,14 @@ func TestRestoreThatWasKilled(t *testing.T) {
 	o := original{file: emptyBackup(t)}
 	c := planCluster(t, 1, Cluster{}, Config{Durability: DurabilityOS})
 	cfg := c.configs[0]
-	c.restore(0, o, Backup{})
-	path := filepath.Join(cfg.Dir, fileDescription)
-	desc, err := readDescription(vfs.Default, cfg.Dir)
+	c.restore(0, o, repair.Backup{})
+	path := filepath.Join(cfg.Dir, datadir.DescriptionFile)
+	desc, err := datadir.ReadDescription(vfs.Default, cfg.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	desc.Restored.Finished = false
-	half, err := desc.encode(true)
+	half, err := desc.Encode(true)
 	if err = errors.Join(err, os.WriteFile(path, half, 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -513,10 +519,10 @@ func TestRestoreThatWasKilled(t *testing.T) {
 		!strings.Contains(err.Error(), "was not finished") {
 		t.Errorf("start: %v", err)
 	}
-	if _, err := Check(cfg.Dir, nil); !errors.Is(err, kv.ErrInvalid) {
+	if _, err := repair.Check(cfg.Dir, nil); !errors.Is(err, kv.ErrInvalid) {
 		t.Errorf("check: %v", err)
 	}
-	c.restore(0, o, Backup{})
+	c.restore(0, o, repair.Backup{})
 	c.start(0)
 	c.awaitAll()
 	c.put(0, "a", "1")

@@ -12,6 +12,8 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
@@ -32,7 +34,7 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 	for i := range c.nodes {
 		c.stop(i)
 	}
-	dir, loss := c.configs[0].Dir, Loss{Nodes: []string{"n2", "n3"}}
+	dir, loss := c.configs[0].Dir, repair.Loss{Nodes: []string{"n2", "n3"}}
 	disk := vfs.NewCrashableMem()
 	if _, err := vfs.Clone(vfs.Default, disk, dir, dir, vfs.CloneSync); err != nil {
 		t.Fatal(err)
@@ -40,7 +42,7 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 	var killed []*vfs.MemFS
 	rng := rand.New(rand.NewPCG(1, 1))
 	files := beforeWrites(disk, func() { killed = append(killed, crashOf(disk, 100, rng)) })
-	if _, err := recoverShardsIn(files, dir, loss); err != nil {
+	if _, err := repair.RecoverShardsFS(files, dir, loss); err != nil {
 		t.Fatal(err)
 	}
 	// lastWith has the last directory in which so many shards were still to be recovered.
@@ -48,11 +50,11 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 	var unfinished *vfs.MemFS
 	for i, left := range killed {
 		other := crashOf(left, 100, rng)
-		found, err := recoverShardsIn(left, dir, loss)
+		found, err := repair.RecoverShardsFS(left, dir, loss)
 		if err != nil {
 			t.Fatalf("killed before write %d: %v", i, err)
 		}
-		if problems, err := check(left, dir, nil); err != nil || len(problems) > 0 {
+		if problems, err := repair.CheckFS(left, dir, nil); err != nil || len(problems) > 0 {
 			t.Fatalf("killed before write %d: check: %v, %v", i, problems, err)
 		}
 		if lastWith[len(found.Orphans)] = left; len(found.Orphans) > 0 {
@@ -61,10 +63,10 @@ func TestRecoverShardsIsKilled(t *testing.T) {
 	}
 	// A shard that has got no entry may be left to another node after all.
 	loss.Shards = []kv.ShardID{0, 1}
-	if _, err := recoverShardsIn(unfinished, dir, loss); err != nil {
+	if _, err := repair.RecoverShardsFS(unfinished, dir, loss); err != nil {
 		t.Fatal(err)
 	}
-	if problems, err := check(unfinished, dir, nil); err != nil || len(problems) > 0 {
+	if problems, err := repair.CheckFS(unfinished, dir, nil); err != nil || len(problems) > 0 {
 		t.Fatalf("with fewer shards: check: %v, %v", problems, err)
 	}
 	if len(lastWith) != 2 || lastWith[0] == nil || lastWith[3] == nil {
@@ -101,7 +103,8 @@ func TestKilledRecoveryDoesNotStart(t *testing.T) {
 	var killed []*vfs.MemFS
 	rng := rand.New(rand.NewPCG(1, 1))
 	files := beforeWrites(disk, func() { killed = append(killed, crashOf(disk, 100, rng)) })
-	if _, err := recoverShardsIn(files, dir, Loss{Nodes: []string{"n2", "n3"}}); err != nil {
+	_, err := repair.RecoverShardsFS(files, dir, repair.Loss{Nodes: []string{"n2", "n3"}})
+	if err != nil {
 		t.Fatal(err)
 	}
 	if after, _ := entriesAndLost(t, disk, dir); after == before {
@@ -119,9 +122,9 @@ func TestKilledRecoveryDoesNotStart(t *testing.T) {
 		if started == nil {
 			t.Fatalf("killed before write %d: it starts, %v", i, n.Stop(t.Context()))
 		}
-		_, checked := check(left, dir, nil)
-		fewer := Loss{Nodes: []string{"n2", "n3"}, Shards: []kv.ShardID{kv.SystemShard}}
-		_, repeated := recoverShardsIn(left, dir, fewer)
+		_, checked := repair.CheckFS(left, dir, nil)
+		fewer := repair.Loss{Nodes: []string{"n2", "n3"}, Shards: []kv.ShardID{kv.SystemShard}}
+		_, repeated := repair.RecoverShardsFS(left, dir, fewer)
 		for _, err := range []error{started, checked, repeated} {
 			if !errors.Is(err, kv.ErrInvalid) || !strings.Contains(err.Error(), "not finished") {
 				t.Fatalf("killed before write %d: %v", i, err)
@@ -136,15 +139,15 @@ func TestKilledRecoveryDoesNotStart(t *testing.T) {
 // entriesAndLost returns the sum of a stopped node's last indexes, and the nodes that it refuses.
 func entriesAndLost(t *testing.T, files vfs.FS, dir string) (entries uint64, lost member.Lost) {
 	t.Helper()
-	desc, err := readDescription(files, dir)
+	desc, err := datadir.ReadDescription(files, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &directory{path: dir, fs: files, desc: *desc}
+	d := &datadir.Dir{Path: dir, FS: files, Desc: *desc}
 	opts := engine.Options{Logger: slog.New(slog.DiscardHandler)}
-	err = d.withEngine(opts, func(e engine.Engine) error {
-		return d.withLog(func(log *raftlog.Log) (err error) {
-			for _, g := range logsOf(log) {
+	err = d.WithEngine(opts, func(e engine.Engine) error {
+		return d.WithLog(func(log *raftlog.Log) (err error) {
+			for _, g := range repair.LogsOf(log) {
 				last, _ := g.LastIndex()
 				entries += last
 			}
@@ -195,10 +198,10 @@ func TestRecoverShardsOfKilledNode(t *testing.T) {
 		if _, err := vfs.Clone(killed, vfs.Default, dir, dir); err != nil {
 			t.Fatal(err)
 		}
-		if found, err := ReadContents(dir); err != nil || found.Shards[1].Revision != last {
+		if found, err := repair.ReadContents(dir); err != nil || found.Shards[1].Revision != last {
 			t.Errorf("n%d has %+v, %v; want %v", i+1, found, err, last)
 		}
-		if got := fmt.Sprint(c.recoverShards(i, Loss{Nodes: lost})); got != "[s0 s1]" {
+		if got := fmt.Sprint(c.recoverShards(i, repair.Loss{Nodes: lost})); got != "[s0 s1]" {
 			t.Errorf("n%d recovers %s", i+1, got)
 		} else {
 			c.awaitKeys(i, before)
@@ -223,7 +226,8 @@ func TestRecoverAgainAfterKill(t *testing.T) {
 	if _, err := vfs.Clone(vfs.Default, disk, dir, dir, vfs.CloneSync); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := recoverShardsIn(disk, dir, Loss{Nodes: []string{"n2", "n3"}}); err != nil {
+	_, err := repair.RecoverShardsFS(disk, dir, repair.Loss{Nodes: []string{"n2", "n3"}})
+	if err != nil {
 		t.Fatal(err)
 	}
 	c.configs[0].hooks.fs = disk
@@ -232,7 +236,7 @@ func TestRecoverAgainAfterKill(t *testing.T) {
 	last := c.put(0, "a", "2")
 	killed := crashOf(disk, 100, rand.New(rand.NewPCG(1, 1)))
 	c.stop(0)
-	if _, err := recoverIn(killed, dir, nil); err != nil {
+	if _, err := repair.RecoverFS(killed, dir, nil); err != nil {
 		t.Fatal(err)
 	}
 	c.configs[0].hooks.fs = killed

@@ -9,24 +9,24 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
-	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // recoverShards stops a node, recovers shards there, and starts it again.
-func (c *testCluster) recoverShards(i int, loss Loss) (recovered []kv.ShardID) {
+func (c *testCluster) recoverShards(i int, loss repair.Loss) (recovered []kv.ShardID) {
 	c.t.Helper()
 	c.stop(i)
 	dir := c.configs[i].Dir
-	planned, err := FindOrphans(dir, loss)
+	planned, err := repair.FindOrphans(dir, loss)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	found, err := RecoverShards(dir, loss)
+	found, err := repair.RecoverShards(dir, loss)
 	if err != nil || !reflect.DeepEqual(found, planned) {
 		c.t.Fatalf("recovered %+v, %v; planned %+v", found, err, planned)
 	}
-	if problems, err := Check(dir, nil); err != nil || len(problems) > 0 {
+	if problems, err := repair.Check(dir, nil); err != nil || len(problems) > 0 {
 		c.t.Fatalf("check: %v, %v", problems, err)
 	}
 	c.start(i)
@@ -106,7 +106,7 @@ func TestRecoverShards(t *testing.T) {
 	c.awaitApplied()
 	c.stop(0)
 	c.stop(1)
-	loss := Loss{Nodes: []string{"n1", "n2"}}
+	loss := repair.Loss{Nodes: []string{"n1", "n2"}}
 	for i, want := range map[int]string{2: "[s0 s1]", 3: "[]", 4: "[s5]"} {
 		if got := fmt.Sprint(c.recoverShards(i, loss)); got != want {
 			t.Errorf("n%d recovers %s, want %s", i+1, got, want)
@@ -154,7 +154,7 @@ func TestRecoverOneOfTwoCopies(t *testing.T) {
 	for i := range 3 {
 		c.stop(i)
 	}
-	loss := Loss{Nodes: []string{"n1", "n2", "n3"}}
+	loss := repair.Loss{Nodes: []string{"n1", "n2", "n3"}}
 	if got := c.recoverShards(3, loss); len(got) > 0 {
 		t.Fatalf("%v are recovered without a choice", got)
 	}
@@ -192,13 +192,13 @@ func TestRecoverRefusesWrongTurns(t *testing.T) {
 	c.awaitAll()
 	c.load(0, 5)
 	c.stop(0)
-	for want, loss := range map[string]Loss{
+	for want, loss := range map[string]repair.Loss{
 		"shard 1 has a majority": {Nodes: []string{"n2"}, Shards: []kv.ShardID{1}},
 		`has no node "n7"`:       {Nodes: []string{"n2", "n7"}},
 		"1 is not lost: this":    {Nodes: []string{"1", "2"}},
 		"n1 is not lost":         {Nodes: []string{"n1", "n2"}},
 	} {
-		_, err := RecoverShards(c.configs[0].Dir, loss)
+		_, err := repair.RecoverShards(c.configs[0].Dir, loss)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", loss, err, want)
 		}
@@ -238,7 +238,7 @@ func TestRecoverLeavesReplacedCopies(t *testing.T) {
 		}
 		return err
 	})
-	if got := c.recoverShards(2, Loss{Nodes: []string{"n1", "n2"}}); len(got) > 0 {
+	if got := c.recoverShards(2, repair.Loss{Nodes: []string{"n1", "n2"}}); len(got) > 0 {
 		t.Errorf("n3 recovers %v", got)
 	}
 }
@@ -265,7 +265,7 @@ func TestRecoverRefusesUnmetDirectory(t *testing.T) {
 	for i := range c.nodes {
 		c.stop(i)
 	}
-	c.recoverShards(4, Loss{Nodes: []string{"n1", "n2", "n3", "n4"}})
+	c.recoverShards(4, repair.Loss{Nodes: []string{"n1", "n2", "n3", "n4"}})
 	c.start(0)
 	if text := awaitFailure(t, c.nodes[0]); text != lifecycle.ErrDropped.Error() {
 		t.Errorf("n1 ends with %q", text)
@@ -275,27 +275,4 @@ func TestRecoverRefusesUnmetDirectory(t *testing.T) {
 	c.start(0) // with copies of the recovered shards
 	c.awaitReady(0)
 	c.awaitKeys(0, before)
-}
-
-// A copy on n1, n2 and n3 has its majority without n2 and n4. The map may know better.
-func TestRecoverCopyThatMissedMove(t *testing.T) {
-	for _, test := range []struct {
-		name             string
-		mapped, assigned []kv.NodeID
-		listed           bool
-	}{
-		{"no move", []kv.NodeID{1, 2, 3}, []kv.NodeID{1, 2, 3}, false},
-		{"moved to nodes that are left", []kv.NodeID{1, 2, 5}, []kv.NodeID{1, 2, 3}, false},
-		{"moved to lost nodes", []kv.NodeID{1, 2, 4}, []kv.NodeID{1, 2, 3}, true},
-		{"on its way to lost nodes", []kv.NodeID{1, 2, 4}, []kv.NodeID{1, 2, 4}, false},
-	} {
-		o := orphanage{lost: map[kv.NodeID]bool{2: true, 4: true}, known: placement.Map{
-			System: placement.Shard{Epoch: 5},
-			Shards: []placement.Shard{{ID: 1, Nodes: test.mapped}},
-		}}
-		d := &placement.Descriptor{Shard: 1, Nodes: test.assigned}
-		if listed := o.hasMissedMoveToLost(d); listed != test.listed {
-			t.Errorf("%s: listed %v", test.name, listed)
-		}
-	}
 }

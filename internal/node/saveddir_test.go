@@ -15,6 +15,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 )
 
 const savedDirPath = "/data/n1"
@@ -121,7 +122,7 @@ func randomText(rng *rand.Rand, n int) string {
 func readFiles(t *testing.T, fs vfs.FS) map[string][]byte {
 	t.Helper()
 	files := map[string][]byte{}
-	for _, dir := range []string{"", dirLog, dirEngine} {
+	for _, dir := range []string{"", datadir.LogDir, datadir.EngineDir} {
 		names, err := fs.List(fs.PathJoin(savedDirPath, dir))
 		if err != nil {
 			t.Fatal(err)
@@ -149,7 +150,7 @@ func readFiles(t *testing.T, fs vfs.FS) map[string][]byte {
 func diskWith(t *testing.T, files map[string][]byte) *vfs.MemFS {
 	t.Helper()
 	fs := vfs.NewMem()
-	for _, dir := range []string{"", dirLog, dirEngine} {
+	for _, dir := range []string{"", datadir.LogDir, datadir.EngineDir} {
 		if err := fs.MkdirAll(fs.PathJoin(savedDirPath, dir), 0o755); err != nil {
 			t.Fatal(err)
 		}

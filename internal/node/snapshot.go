@@ -92,7 +92,7 @@ func awaitUnwanted(ctx context.Context, t *thread, h *wire.SnapshotHeader) error
 		if !wanted {
 			return errUnwanted
 		}
-		if least = min(least, kept); !t.node.dir.hasRoomForLog(kept - least) {
+		if least = min(least, kept); !t.node.dir.HasRoomForLog(kept - least) {
 			return errLogTooLong
 		}
 	}

@@ -64,7 +64,7 @@ func TestLogForSnapshotIsBounded(t *testing.T) {
 	if check(); kept() < 40*mib {
 		t.Fatalf("only %d bytes are kept while there is room", kept())
 	}
-	leader.dir.fs.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
+	leader.dir.FS.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
 		AvailBytes: (256 + 1) * mib, TotalBytes: 10 << 30,
 	})
 	c.await("the log to be dropped, without further writes", func() error {

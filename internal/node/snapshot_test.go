@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -73,7 +74,7 @@ func TestSnapshotFlushesBesideTheLog(t *testing.T) {
 		})
 	}
 
-	dir := filepath.Join(c.configs[2].Dir, dirEngine)
+	dir := filepath.Join(c.configs[2].Dir, datadir.EngineDir)
 	snapshot, flush := newTableGate(filepath.Join(dir, "ingest")), newTableGate(dir)
 	defer snapshot.release()
 	defer flush.release()
@@ -113,7 +114,7 @@ func (c *testCluster) putAndAwait(i int, key, value string) {
 func TestSnapshotThatCannotBeFinished(t *testing.T) {
 	t.Parallel()
 	var fails atomic.Bool
-	disk, tables := vfs.NewMem(), filepath.Join(dirEngine, "ingest")
+	disk, tables := vfs.NewMem(), filepath.Join(datadir.EngineDir, "ingest")
 	failing := errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if fails.Load() && op.Kind == errorfs.OpFileWrite && filepath.Dir(op.Path) == tables {
 			return errorfs.ErrInjected
@@ -121,7 +122,7 @@ func TestSnapshotThatCannotBeFinished(t *testing.T) {
 		return nil
 	})
 	opts := engine.Options{FS: errorfs.Wrap(disk, failing)}
-	e, err := storage.Open(storage.Pebble, dirEngine, opts)
+	e, err := storage.Open(storage.Pebble, datadir.EngineDir, opts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,10 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -59,89 +58,18 @@ const (
 	// flushPause is the time between two flushes while the quota is exceeded. Only a flush tells
 	// the engine how much space deletions free, and how well new data is compressed.
 	flushPause = time.Second
+	// writablePause is the time between two checks whether the disk can be written.
+	writablePause = 2 * time.Second
 	// alarmTimeout bounds a try to raise the alarm.
 	alarmTimeout = 2 * time.Second
 )
 
-// Of a file system, a twentieth is kept free, up to 256 MiB. On a small one it is
-// more, up to a quarter: one compaction of the engine takes tens of MiB, however
-// little is stored.
-const (
-	reserveDivisor      = 20
-	reserveBytesMax     = 256 << 20
-	reserveSmallDivisor = 4
-	reserveSmallBytes   = 128 << 20
-	reserveBytesMin     = 16 << 20
-)
-
-// reserveOf returns how much of a file system to keep free.
-func reserveOf(totalBytes int64) int64 {
-	return max(reserveBytesMin, min(totalBytes/reserveSmallDivisor, reserveSmallBytes),
-		min(totalBytes/reserveDivisor, reserveBytesMax))
-}
-
-// The parts that the log and the engine write at a time are smaller on a small
-// disk, so that the reserve holds some of them.
-const (
-	partDivisor  = 64
-	partBytesMin = 4 << 20
-	partBytesMax = 64 << 20
-)
-
-func partOf(totalBytes int64) int64 {
-	return max(partBytesMin, min(totalBytes/partDivisor, partBytesMax))
-}
-
-// partBytes returns the size of a log segment and of a memtable, and the maximum size
-// of log entries that a shard keeps for slow followers.
-func (d *directory) partBytes() int64 {
-	part := int64(partBytesMax)
-	for _, v := range d.volumes() {
-		part = min(part, partOf(int64(v.TotalBytes)))
-	}
-	return part
-}
-
-// volumes returns the known file systems of the log and of the engine. Each may be a
-// separate volume; until they exist, the directory's counts.
-func (d *directory) volumes() []vfs.DiskUsage {
-	var list []vfs.DiskUsage
-	for _, part := range []string{dirLog, dirEngine} {
-		usage, err := d.fs.GetDiskUsage(d.join(part))
-		if err != nil {
-			usage, err = d.fs.GetDiskUsage(d.path)
-		}
-		if err == nil && usage.TotalBytes > 0 {
-			list = append(list, usage)
-		}
-	}
-	return list
-}
-
-// logRoomPart is the part of a growing log's size that has to stay free beside the reserve.
-const logRoomPart = 4
-
-// hasRoomForLog reports whether a log that has grown by so much for a snapshot may go on growing.
-func (d *directory) hasRoomForLog(grownBytes int64) bool {
-	free, reserve := d.room(dirLog)
-	return reserve == 0 || grownBytes == 0 || free-reserve >= grownBytes/logRoomPart
-}
-
-// room returns the free space of a part's file system and its reserve, both 0 if that is unknown.
-func (d *directory) room(part string) (freeBytes, reserveBytes int64) {
-	usage, err := d.fs.GetDiskUsage(d.join(part))
-	if err != nil || usage.TotalBytes == 0 {
-		return 0, 0
-	}
-	return int64(usage.AvailBytes), reserveOf(int64(usage.TotalBytes))
-}
-
 // measure measures the disk space.
-func (s *space) measure(d *directory, e engine.Engine, quotaBytes int64) *measurement {
+func (s *space) measure(d *datadir.Dir, e engine.Engine, quotaBytes int64) *measurement {
 	m := &measurement{quotaBytes: quotaBytes}
 	m.usedBytes, m.inUseBytes = e.DiskUsage()
-	for i, v := range d.volumes() {
-		free, reserve := int64(v.AvailBytes), reserveOf(int64(v.TotalBytes))
+	for i, v := range d.Volumes() {
+		free, reserve := int64(v.AvailBytes), datadir.ReserveOf(int64(v.TotalBytes))
 		if i == 0 || free-reserve < m.freeBytes-m.reserveBytes {
 			m.freeBytes, m.reserveBytes, m.totalBytes = free, reserve, int64(v.TotalBytes)
 			m.diskUsedBytes = int64(v.UsedBytes)
@@ -179,15 +107,15 @@ func (s *space) run() {
 	tick := time.NewTicker(spacePause)
 	defer tick.Stop()
 	for i := 0; ; i++ {
-		err := s.dir.checkPresent()
+		err := s.dir.CheckPresent()
 		if err == nil && i%int(writablePause/spacePause) == 0 {
-			err = s.dir.checkWritable()
+			err = s.dir.CheckWritable()
 		}
 		if err != nil {
 			s.fail(err)
 		}
 		s.measureLag()
-		s.slowDisk.checkLog(s.dir.join(dirLog), s.writer.Busy(), s.log)
+		s.slowDisk.checkLog(s.dir.Join(datadir.LogDir), s.writer.Busy(), s.log)
 		m := s.update()
 		if m.overQuota() && m.freeBytes >= m.reserveBytes && i%int(flushPause/spacePause) == 0 {
 			_ = s.engine.Flush() // an engine whose flush fails stops the node

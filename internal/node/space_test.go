@@ -16,27 +16,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
 const mib = 1 << 20
-
-func TestReserve(t *testing.T) {
-	for _, test := range []struct{ totalMiB, reserveMiB, partMiB int64 }{
-		{32, 16, 4},
-		{64, 16, 4},
-		{256, 64, 4},
-		{1024, 128, 16},
-		{4096, 204, 64},
-		{100 << 10, 256, 64},
-		{1 << 20, 256, 64},
-	} {
-		reserve, part := reserveOf(test.totalMiB*mib)/mib, partOf(test.totalMiB*mib)/mib
-		if reserve != test.reserveMiB || part != test.partMiB {
-			t.Errorf("of %d MiB, %d are kept free, and parts have %d", test.totalMiB, reserve, part)
-		}
-	}
-}
 
 // tryPut puts a key through a node, and returns the error.
 func (c *testCluster) tryPut(i int, key string) error {
@@ -61,7 +45,7 @@ func TestFullDisk(t *testing.T) {
 	c := newClusterOf(t, 4, Cluster{}, Config{Durability: DurabilityMemory})
 	c.awaitAll()
 	c.put(0, "a", "v")
-	c.nodes[1].dir.fs.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
+	c.nodes[1].dir.FS.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
 		AvailBytes: 100 * mib, TotalBytes: 10 << 30,
 	})
 	full := kv.Alarm{Node: 2, Kind: kv.AlarmNoSpace}
@@ -95,7 +79,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		return nil
 	})
-	c.nodes[1].dir.fs.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
+	c.nodes[1].dir.FS.(*vfs.MemFS).TestingSetDiskUsage(vfs.DiskUsage{
 		AvailBytes: 8 << 30, TotalBytes: 10 << 30,
 	})
 	c.await("room", func() error {
@@ -272,7 +256,7 @@ func (v *volumes) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 // either may be full.
 func TestFullVolumeOfAPart(t *testing.T) {
 	t.Parallel()
-	for _, part := range []string{dirLog, dirEngine} {
+	for _, part := range []string{datadir.LogDir, datadir.EngineDir} {
 		files := &volumes{FS: vfs.Default, part: part}
 		c := newClusterOf(t, 1, Cluster{}, Config{
 			Durability: DurabilityOS, hooks: testHooks{fs: files},
@@ -304,7 +288,7 @@ func TestLowSpaceAlert(t *testing.T) {
 	} {
 		m := measurement{
 			usedBytes: test.used, freeBytes: test.free, totalBytes: 100 * gib,
-			reserveBytes: reserveOf(100 * gib),
+			reserveBytes: datadir.ReserveOf(100 * gib),
 		}
 		if fires := float64(test.used)/float64(m.room()) > 0.95; fires != test.fires {
 			t.Errorf("%d bytes used, %d free: the alert fires: %v", test.used, test.free, fires)

@@ -14,6 +14,8 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -25,7 +27,7 @@ func TestSplitCrash(t *testing.T) {
 	const keys = 400
 	left, _ := crashesOfSplits(t, keys)
 	for i, fs := range left[:min(len(left), tries(12))] {
-		problems, err := check(fs, checkedDir, func(int64, int64) {})
+		problems, err := repair.CheckFS(fs, checkedDir, func(int64, int64) {})
 		if err != nil || len(problems) > 0 {
 			t.Errorf("crash %d: %v, %v", i, problems, err)
 		}
@@ -118,7 +120,7 @@ func TestRecoverAmidSplit(t *testing.T) {
 		if i%2 == 1 {
 			hearMap(t, fs, &after)
 		}
-		found, err := recoverIn(fs, checkedDir, nil)
+		found, err := repair.RecoverFS(fs, checkedDir, nil)
 		if err != nil || len(found.Missing) > 0 {
 			t.Errorf("crash %d: %+v, %v", i, found, err)
 			continue
@@ -156,13 +158,14 @@ func splitOnceMerged(t *testing.T, n *Node, at string) error {
 // it.
 func hearMap(t *testing.T, fs *vfs.MemFS, m *placement.Map) {
 	t.Helper()
-	desc, err := readDescription(fs, checkedDir)
+	desc, err := datadir.ReadDescription(fs, checkedDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := storage.Open(desc.engine(), fs.PathJoin(checkedDir, dirEngine), engine.Options{
-		FS: fs, Logger: slog.New(slog.DiscardHandler),
-	})
+	e, err := storage.Open(desc.EngineName(), fs.PathJoin(checkedDir, datadir.EngineDir),
+		engine.Options{
+			FS: fs, Logger: slog.New(slog.DiscardHandler),
+		})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 // Status implements kv.Store.
 func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	st := kv.Status{
-		Cluster: n.dir.desc.Cluster, Node: n.self.ID, Name: n.cfg.Name,
+		Cluster: n.dir.Desc.Cluster, Node: n.self.ID, Name: n.cfg.Name,
 		Version: n.cfg.Version, Storage: n.space.storage(), Alarms: slices.Clone(n.alarms()),
 		Backups: n.backups.Status(), PlacementSettings: n.placementSettings(),
 		MapVersion: n.shards.Map().Version(), Founding: n.membership.state().Founding.ID(),
@@ -138,7 +138,7 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 	}
 	met := n.membership.state()
 	var list []kv.NodeStatus
-	m, founders := n.shards.Map(), len(n.dir.desc.founders())
+	m, founders := n.shards.Map(), len(n.dir.Desc.Founders())
 	for _, node := range n.listedNodes(m) {
 		st := kv.NodeStatus{
 			ID: node.ID, Name: node.Name, Peer: node.Peer, Joining: joining[node.ID],

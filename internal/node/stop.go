@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -66,7 +67,7 @@ func (n *Node) awaitClosed(closed <-chan error) error {
 			}
 			return fmt.Errorf("the disk that holds %s takes longer than %v to write what is "+
 				"in memory; nothing is lost, the next start takes it from the log",
-				n.dir.path, closeMax)
+				n.dir.Path, closeMax)
 		}
 	}
 }
@@ -167,4 +168,16 @@ func (n *Node) close() error {
 		errs = append(errs, n.engine.Close())
 	}
 	return errors.Join(append(errs, n.slowDisk.close(), n.dir.Close())...)
+}
+
+// AskToStop returns nil if the node may stop now (placement.Safety.MayStop), or else the reason.
+// From the first call on, other nodes see that it wants to stop. It goes on serving.
+func (n *Node) AskToStop(ctx context.Context) error {
+	n.wantsToStop.Store(true)
+	reports, err := n.reports(ctx)
+	if err != nil {
+		return err
+	}
+	m := n.namedMap()
+	return placement.Assess(&m, reports).MayStop(n.self.ID)
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
@@ -27,7 +29,7 @@ type opened struct {
 
 // openStorage opens the log and the engine.
 func (r *resources) openStorage() error {
-	part := r.dir.partBytes()
+	part := r.dir.PartBytes()
 	begun := time.Now()
 	if err := r.openLog(part); err != nil {
 		return fmt.Errorf("log: %w", err)
@@ -35,14 +37,14 @@ func (r *resources) openStorage() error {
 	r.opened.log = time.Since(begun)
 	begun = time.Now()
 	opts := engine.Options{
-		FS:     r.slowDisk.watchEngine(r.dir.fs, r.log),
+		FS:     r.slowDisk.watchEngine(r.dir.FS, r.log),
 		Logger: r.log, OnFlush: r.truncateLogs, OnFailure: r.engineFailed,
 		OnWork: r.cfg.OnEngineWork, MemtableBytes: r.cfg.hooks.memtableBytes,
 		Compactions: compactionCount(), CacheBytes: r.cfg.CacheBytes,
 	}
 	engineMemory(r.cfg.MemoryBytes, part, &opts)
 	opts.TablesMax = tablesMax(r.cfg.FilesMax)
-	e, err := storage.Open(r.dir.desc.engine(), r.dir.join(dirEngine), opts)
+	e, err := storage.Open(r.dir.Desc.EngineName(), r.dir.Join(datadir.EngineDir), opts)
 	if err != nil {
 		return fmt.Errorf("engine: %w", err)
 	}
@@ -51,15 +53,15 @@ func (r *resources) openStorage() error {
 		"cache_bytes", opts.CacheBytes)
 	r.engine = e
 	r.writer = raftlog.NewWriter(r.raftlog, r.log, func(err error) {
-		r.fail(fmt.Errorf("raft log: %w", r.dir.causeOf(err)))
+		r.fail(fmt.Errorf("raft log: %w", r.dir.CauseOf(err)))
 	})
-	return refuseRecovering(e, r.dir.path)
+	return repair.RefuseRecovering(e, r.dir.Path)
 }
 
 // engineFailed ends the node. A worker may wait for the engine for ever, so it can't
 // answer its callers.
 func (r *resources) engineFailed(err error) {
-	r.failure.engineFailed(r.dir.causeOf(err))
+	r.failure.engineFailed(r.dir.CauseOf(err))
 	for _, t := range r.threads.get() {
 		t.refuseAll()
 	}
@@ -67,7 +69,7 @@ func (r *resources) engineFailed(err error) {
 
 func (r *resources) openLog(part int64) (err error) {
 	opts := raftlog.Options{
-		FS: r.dir.fs, Dir: r.dir.join(dirLog), Logger: r.log,
+		FS: r.dir.FS, Dir: r.dir.Join(datadir.LogDir), Logger: r.log,
 		SegmentBytes: cmp.Or(r.cfg.hooks.segmentBytes, part),
 		CacheBytes:   logCacheBytes(r.cfg.MemoryBytes),
 	}

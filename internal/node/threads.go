@@ -126,7 +126,7 @@ func (n *Node) startThreads() error {
 		t.clock.set(n.cfg.hooks.clock())
 	}
 	n.log.Info("started", "role", roleName(identity.Role), "workers", count,
-		"engine", string(n.dir.desc.engine()),
+		"engine", string(n.dir.Desc.EngineName()),
 		"cluster", identity.Cluster.String(), "incarnation", identity.Incarnation.String())
 	n.threads.start(list)
 	for _, t := range list {
@@ -143,7 +143,7 @@ func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config 
 	timing.KeepOutcomes = max(timing.KeepOutcomes, 10*timing.RequestTimeout)
 	timing.ElectionTicks = cmp.Or(n.cfg.hooks.electionTicks, timing.ElectionTicks)
 	bounds := n.cfg.hooks.bounds
-	bounds.LogKeepBytes = min(bounds.LogKeepBytes, n.dir.partBytes())
+	bounds.LogKeepBytes = min(bounds.LogKeepBytes, n.dir.PartBytes())
 	cached := recentBytes(n.cfg.MemoryBytes)
 	bounds.Cache.BytesMax, bounds.Cache.RangeBytesMax = cached, cached
 	return worker.Config{

@@ -1,10 +1,7 @@
 package node
 
 import (
-	"errors"
 	"io"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,7 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
 
@@ -31,7 +29,7 @@ func TestStartExplainsTheVolume(t *testing.T) {
 		{syscall.EIO, "has failed"},
 	} {
 		// LOCK is the first file, node.json the second; the engine's come late.
-		for _, file := range []string{"LOCK", fileDescription, "MANIFEST"} {
+		for _, file := range []string{"LOCK", datadir.DescriptionFile, "MANIFEST"} {
 			if file != "LOCK" && c.errno == syscall.EROFS {
 				continue
 			}
@@ -60,25 +58,6 @@ func (f lockingFS) Lock(name string) (io.Closer, error) {
 	return file, nil
 }
 
-// TestExplainLock distinguishes a lock that is taken from one that can't be.
-func TestExplainLock(t *testing.T) {
-	for _, c := range []struct {
-		err  error
-		want string
-	}{
-		{syscall.EAGAIN, "in use by another process"},
-		{syscall.EACCES, "in use by another process"},
-		{errors.New("lock held by current process"), "in use by another process"},
-		{syscall.ENOLCK, "can't be locked"},
-		{&fs.PathError{Op: "open", Path: "d/LOCK", Err: syscall.EACCES}, "chown"},
-	} {
-		err := explainLock(t.TempDir(), c.err)
-		if !errors.Is(err, kv.ErrInvalid) || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%v: %v, want %q", c.err, err, c.want)
-		}
-	}
-}
-
 // TestCheckOnAReadOnlyFileSystem: nothing can be locked there, nor changed.
 func TestCheckOnAReadOnlyFileSystem(t *testing.T) {
 	c := newTestCluster(t, 1, 1, DurabilityOS)
@@ -86,26 +65,9 @@ func TestCheckOnAReadOnlyFileSystem(t *testing.T) {
 	c.stop(0)
 	disk := faultfs.New(vfs.Default, 1)
 	disk.Inject(faultfs.Fault{Ops: faultfs.Create, Errno: syscall.EROFS})
-	if found, err := check(lockingFS{disk}, c.configs[0].Dir, nil); err != nil || len(found) > 0 {
+	if found, err := repair.CheckFS(lockingFS{disk}, c.configs[0].Dir, nil); err != nil ||
+		len(found) > 0 {
 		t.Errorf("%v, %v", found, err)
-	}
-}
-
-// TestKeepPrivateFollowsLinks: a part of the directory may be on another disk.
-func TestKeepPrivateFollowsLinks(t *testing.T) {
-	dir, disk := t.TempDir(), t.TempDir()
-	file := filepath.Join(disk, "1.seg")
-	err := errors.Join(os.WriteFile(file, nil, 0o644), os.Chmod(disk, 0o755),
-		os.Symlink(disk, filepath.Join(dir, dirLog)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &directory{path: dir, fs: vfs.Default}
-	d.keepPrivate(Config{}.withDefaults().Logger)
-	for _, path := range []string{dir, disk, file} {
-		if info, err := os.Stat(path); err != nil || info.Mode()&othersMode != 0 {
-			t.Errorf("%s: %v, %v", path, info.Mode(), err)
-		}
 	}
 }
 
@@ -119,11 +81,11 @@ func TestSetAsideOnAMountPoint(t *testing.T) {
 	for _, want := range []string{".aside", ".aside-2"} {
 		disk := faultfs.New(vfs.Default, 1)
 		disk.Inject(faultfs.Fault{Ops: faultfs.Rename, Errno: syscall.EBUSY, Times: 1})
-		to, err := setAside(disk, dir)
+		to, err := repair.SetAsideFS(disk, dir)
 		if err != nil || to != filepath.Join(dir, want) {
 			t.Fatalf("%q, %v", to, err)
 		}
-		if found, err := Check(to, nil); err != nil || len(found) > 0 {
+		if found, err := repair.Check(to, nil); err != nil || len(found) > 0 {
 			t.Errorf("%s: %v, %v", to, found, err)
 		}
 		c.start(0) // with an empty directory
@@ -141,19 +103,22 @@ func TestInterruptedMoveKeepsDivergence(t *testing.T) {
 
 func testInterruptedMove(t *testing.T) {
 	disk := vfs.NewMem()
-	for _, name := range []string{fileDiverged, dirEngine, dirLog, fileDescription} {
+	for _, name := range []string{
+		datadir.DivergedFile, datadir.EngineDir, datadir.LogDir, datadir.DescriptionFile,
+	} {
 		if err := disk.MkdirAll(disk.PathJoin("/data", name), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
-	d := &directory{path: "/data", fs: beforeWrites(disk, func() {
-		left, _ := listOwn(disk, "/data")
-		hasHistory := slices.Contains(left, dirEngine) || slices.Contains(left, dirLog)
-		if hasHistory && !slices.Contains(left, fileDiverged) {
+	d := &datadir.Dir{Path: "/data", FS: beforeWrites(disk, func() {
+		left, _ := datadir.List(disk, "/data")
+		hasHistory := slices.Contains(left, datadir.EngineDir) ||
+			slices.Contains(left, datadir.LogDir)
+		if hasHistory && !slices.Contains(left, datadir.DivergedFile) {
 			t.Errorf("the directory has %v", left)
 		}
 	})}
-	if _, err := d.setContentsAside(); err != nil {
+	if _, err := d.SetContentsAside(); err != nil {
 		t.Fatal(err)
 	}
 }

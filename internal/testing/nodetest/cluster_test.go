@@ -14,7 +14,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
@@ -205,7 +205,7 @@ func (c *cluster) check() {
 	c.t.Helper()
 	for i, p := range c.processes {
 		c.terminate(i)
-		problems, err := node.Check(p.dir, nil)
+		problems, err := repair.Check(p.dir, nil)
 		if err != nil || len(problems) > 0 {
 			c.t.Errorf("%s: %v, %v", p.name, problems, err)
 		}

@@ -16,7 +16,7 @@ var floors = map[string]int{
 	"internal/core/cost":         0,  // how long work takes
 	"internal/notation":          0,  // what people type: numbers, times, addresses, text
 	"internal/server/etcdflags":  1,  // etcd's flags as settings of ours
-	"internal/testing/mutant":    9,  // deliberate bugs that prove the tests
+	"internal/testing/mutant":    10, // deliberate bugs that prove the tests
 	"internal/testing/tidy":      0,  // these rules
 	"internal/kv/kvfake":         1,  // kv.Store in memory, for tests
 	"internal/node/admission":    1,  // how much may be under way
@@ -43,9 +43,11 @@ var floors = map[string]int{
 	"internal/core/txn":          4,  // coordinator of transactions over shards
 	"internal/core/watch":        4,  // merger and hub of watches
 	"internal/core/worker":       5,  // the replicas of one thread
-	"internal/node":              6,  // one process
-	"internal/api/httpapi":       7,  // HTTP over kv.Store
-	"internal/api/etcdapi":       7,  // etcd's gRPC services over kv.Store
+	"internal/node/datadir":      5,  // the data directory
+	"internal/node/repair":       6,  // what is done to a stopped node
+	"internal/node":              7,  // one process
+	"internal/api/httpapi":       8,  // HTTP over kv.Store
+	"internal/api/etcdapi":       8,  // etcd's gRPC services over kv.Store
 	"internal/auth":              3,  // users and roles, and what they may do
 	"internal/backup":            4,  // the file of a backup
 	"internal/backup/archive":    5,  // where backups are kept, and when they are made
@@ -53,7 +55,7 @@ var floors = map[string]int{
 	"internal/backup/etcdfile":   5,  // the file of a snapshot of etcd
 	"internal/backup/bolt":       1,  // the database that such a file is
 	"internal/storage/filesort":  0,  // sorts what does not fit into memory
-	"internal/api/gateway":       8,  // etcd's JSON over its gRPC services
+	"internal/api/gateway":       9,  // etcd's JSON over its gRPC services
 	"internal/testing/faultfs":   0,  // a file system that fails on demand
 	"internal/storage/directio":  0,  // long writes past the page cache
 	"internal/storage/watermark": 0,  // how far a file is known to be synced
@@ -63,18 +65,18 @@ var floors = map[string]int{
 	"internal/server/nodelog":    0,  // a log that nobody has to read
 	"internal/net/grpcserver":    0,  // gRPC over HTTP/2, for little CPU
 	"internal/api/httpclient":    6,  // kv.Store over HTTP
-	"internal/backup/etcdimport": 8,  // keys of an etcd into a kv.Store
-	"internal/cli/bench":         7,  // load over HTTP
-	"internal/cli":               9,  // commands and wiring
-	"internal/testing/nodetest":  10, // clusters of real processes, killed under load
-	"internal/testing/etcdtest":  10, // etcd's recorded answers, compared with ours
+	"internal/backup/etcdimport": 9,  // keys of an etcd into a kv.Store
+	"internal/cli/bench":         8,  // load over HTTP
+	"internal/cli":               10, // commands and wiring
+	"internal/testing/nodetest":  11, // clusters of real processes, killed under load
+	"internal/testing/etcdtest":  11, // etcd's recorded answers, compared with ours
 	"internal/testing/history":   2,  // what clients were told, and the judgement of it
 	"internal/testing/plot":      0,  // pictures of what happened over time
 	"internal/testing/netlab":    0,  // hosts in network namespaces, and a network with faults
-	"internal/testing/scenarios": 11, // schedules on simulated clusters; bugs of other systems
-	"sim":                        10, // whole clusters in virtual time
-	"nemesis":                    10, // clusters of real processes under a schedule of faults
-	".":                          10, // main
+	"internal/testing/scenarios": 12, // schedules on simulated clusters; bugs of other systems
+	"sim":                        11, // whole clusters in virtual time
+	"nemesis":                    11, // clusters of real processes under a schedule of faults
+	".":                          11, // main
 }
 
 // importsGoDown: a package imports only rooms on strictly lower floors, and of

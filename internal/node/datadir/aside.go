@@ -1,0 +1,62 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// asideMax is the maximum number of directories that are set aside.
+const asideMax = 100
+
+// AsideName returns an unused path derived from the given one.
+func AsideName(files vfs.FS, path string) (string, error) {
+	to := path
+	for i := range asideMax {
+		if i > 0 {
+			to = fmt.Sprintf("%s-%d", path, i+1)
+		}
+		if _, err := files.Stat(to); errors.Is(err, fs.ErrNotExist) {
+			return to, nil
+		}
+	}
+	return "", kv.Invalid("data: there are %d directories like %s already", asideMax, to)
+}
+
+// SetContentsAside leaves the directory where it is. The description is moved last: if
+// the move is interrupted, the directory is refused and a rebuild can be repeated.
+func (d *Dir) SetContentsAside() (string, error) {
+	to, err := AsideName(d.FS, d.Join(".aside"))
+	if err != nil {
+		return "", err
+	}
+	if err := d.FS.MkdirAll(to, 0o700); err != nil {
+		return "", err
+	}
+	return to, d.MoveAll(d.Path, to)
+}
+
+// MoveAll moves everything from one directory to another. The description is last, and before it
+// the file that keeps the node from starting.
+func (d *Dir) MoveAll(from, to string) error {
+	names, err := List(d.FS, from)
+	for _, last := range []string{DivergedFile, DescriptionFile} {
+		if at := slices.Index(names, last); at >= 0 {
+			names = append(slices.Delete(names, at, at+1), last)
+		}
+	}
+	for _, name := range names {
+		if err == nil {
+			err = d.FS.Rename(d.FS.PathJoin(from, name), d.FS.PathJoin(to, name))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(to), d.Sync(from))
+}

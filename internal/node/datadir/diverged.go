@@ -1,0 +1,102 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// These parts of the manual say what to do.
+const (
+	OldCopiesPage    = `"Old copies of directories" in docs/guide/troubleshoot.md`
+	TwoHistoriesPage = `"Two histories" in docs/guide/troubleshoot.md`
+)
+
+// DivergedFile keeps a node from starting until an operator has chosen its history, by deleting
+// the file or by a recovery. Otherwise a supervisor would start the node again and again, until
+// a snapshot has replaced its history.
+const DivergedFile = "DIVERGED"
+
+// forkNote is in the DivergedFile of the later side of a fork, and ForkProblem explains it.
+const (
+	forkNote    = "founded again\n"
+	ForkProblem = "the node has stopped because its cluster was begun anew while nodes of the " +
+		"earlier one still existed. It has none of their data, so miruvor recover belongs on one " +
+		"of them. To return to them, move this data directory aside, and start the node with " +
+		"--join. With this directory it can run only if they are stopped for good"
+)
+
+// MarkForked keeps the later side of a fork from starting again. It returns cause, with advice.
+func (d *Dir) MarkForked(cause error) error {
+	if d.volatile {
+		return cause
+	}
+	return errors.Join(fmt.Errorf("%w. If the new cluster is intended, stop the nodes of the "+
+		"earlier one for good, and delete %s", cause, d.Join(DivergedFile)),
+		d.MarkDiverged(forkNote))
+}
+
+// MarkDiverged creates DivergedFile durably, with a note in it. Its error does not wrap that of the
+// disk, to which ExplainDisk would add the advice to start the node again.
+func (d *Dir) MarkDiverged(note string) error {
+	f, err := d.FS.Create(d.Join(DivergedFile), vfs.WriteCategoryUnspecified)
+	if err == nil {
+		_, err = io.WriteString(f, note)
+		err = errors.Join(err, f.Sync(), f.Close(), d.Sync(d.Path))
+	}
+	if err != nil {
+		return fmt.Errorf("data: %s could not be written, so see to it that nothing starts the "+
+			"node before you have chosen a history: %s", DivergedFile, err.Error())
+	}
+	return nil
+}
+
+// UnmarkDiverged removes DivergedFile durably, if it is there.
+func (d *Dir) UnmarkDiverged() error {
+	if _, ok := DivergenceFS(d.FS, d.Path); !ok {
+		return nil
+	}
+	if err := d.FS.Remove(d.Join(DivergedFile)); err != nil {
+		return fmt.Errorf("data: %w", err)
+	}
+	return d.Sync(d.Path)
+}
+
+// Problem is a defect of a data directory.
+type Problem struct {
+	// Where is a file, with an offset if there is one, a shard, or a key.
+	Where string
+	// What describes the problem.
+	What string
+}
+
+func (p Problem) String() string { return p.Where + ": " + p.What }
+
+// Divergence returns the file that keeps a node from starting because its history contradicts
+// that of others, and what that means. ok is false if the data directory has no such file.
+func Divergence(dir string) (p Problem, ok bool) { return DivergenceFS(vfs.Default, dir) }
+
+func DivergenceFS(files vfs.FS, dir string) (p Problem, ok bool) {
+	mark := files.PathJoin(dir, DivergedFile)
+	switch info, err := files.Stat(mark); {
+	case err != nil:
+		return p, false
+	case info.Size() > 0: // there is only one note
+		return Problem{mark, ForkProblem}, true
+	}
+	return Problem{mark, fmt.Sprintf("the node has stopped because %v, and may have writes that "+
+		"the others lack. See %s", replica.ErrDiverged, TwoHistoriesPage)}, true
+}
+
+// RefuseDiverged refuses a directory that has DivergedFile.
+func RefuseDiverged(files vfs.FS, dir string) error {
+	if p, ok := DivergenceFS(files, dir); ok {
+		return kv.Invalid("data: %s. To start it all the same, delete %s", p.What, p.Where)
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package datadir
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
+)
+
+// enterStopped locks the directory of a stopped node, and returns its description.
+func enterStopped(files vfs.FS, dir string) (*Description, io.Closer, error) {
+	desc, err := ReadDescription(files, dir)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case desc == nil:
+		err = kv.Invalid("data: %s is not a data directory, it has no %s", dir, DescriptionFile)
+	default:
+		err = cmp.Or(desc.CheckReadable(dir), desc.CheckEngine(dir))
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	lock, err := Lock(files, dir)
+	return desc, lock, err
+}
+
+// ChangeStopped holds the lock of a stopped node's directory during change.
+func ChangeStopped(files vfs.FS, dir string, change func(*Dir) error) error {
+	desc, lock, err := enterStopped(files, dir)
+	if err != nil {
+		return err
+	}
+	d := &Dir{Path: dir, FS: files, lock: lock, Desc: *desc}
+	return errors.Join(change(d), d.Close())
+}
+
+// Logs has the logs of a node's shards.
+type Logs = map[kv.ShardID]*raftlog.Group
+
+// ReadStopped opens the directory of a stopped node for reading, and closes it after read.
+func ReadStopped(dir string, read func(*Description, engine.Reader, Logs) error) error {
+	files := ReadOnlyFS{FS: vfs.Default}
+	desc, lock, err := enterStopped(files, dir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = lock.Close() }()
+	return ReadLogs(files, dir, func(logs Logs) error {
+		e, err := storage.Open(desc.EngineName(), files.PathJoin(dir, EngineDir),
+			engine.Options{FS: files, ReadOnly: true})
+		if err != nil {
+			return fmt.Errorf("data: %s: engine: %w", dir, err)
+		}
+		return errors.Join(read(desc, e, logs), e.Close())
+	})
+}
+
+// ReadLogs opens the log in a data directory for reading, and closes it after read.
+func ReadLogs(files vfs.FS, dir string, read func(Logs) error) error {
+	return raftlog.Read(files, files.PathJoin(dir, LogDir),
+		func(logs Logs, problems []raftlog.Problem) error {
+			if len(problems) > 0 {
+				return fmt.Errorf("data: %s: log: %w: %s: run miruvor check %[1]s",
+					dir, kv.ErrCorrupt, problems[0].What)
+			}
+			return read(logs)
+		})
+}
+
+// WithEngine opens the engine of a node that does not run, and closes it after do. If the
+// engine fails meanwhile, do may wait for it for ever. WithEngine then returns the
+// failure, and can't close the engine.
+func (d *Dir) WithEngine(opts engine.Options, do func(engine.Engine) error) error {
+	failed := make(chan error, 1)
+	opts.FS, opts.OnFailure = d.FS, func(err error) { failed <- err }
+	e, err := storage.Open(d.Desc.EngineName(), d.Join(EngineDir), opts)
+	if err != nil {
+		return fmt.Errorf("data: %s: engine: %w", d.Path, err)
+	}
+	done := make(chan error, 1)
+	go func() { done <- do(e) }()
+	select {
+	case err := <-done:
+		return errors.Join(err, e.Close())
+	case err := <-failed:
+		return fmt.Errorf("data: %s: engine: %w", d.Path, err)
+	}
+}
+
+// WithLog opens the log of a node that does not run, and closes it after do.
+func (d *Dir) WithLog(do func(*raftlog.Log) error) error {
+	log, err := raftlog.Open(raftlog.Options{
+		FS: d.FS, Dir: d.Join(LogDir), Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		return fmt.Errorf("data: %s: log: %w", d.Path, err)
+	}
+	return errors.Join(do(log), log.Close())
+}
+
+// ReadOnlyFS allows reading a directory on a read-only file system: no process can
+// change it, so it counts as locked although the lock file can't be opened.
+type ReadOnlyFS struct{ vfs.FS }
+
+// Lock implements vfs.FS.
+func (f ReadOnlyFS) Lock(name string) (io.Closer, error) {
+	lock, err := f.FS.Lock(name)
+	if errors.Is(err, syscall.EROFS) {
+		return io.NopCloser(nil), nil
+	}
+	return lock, err
+}
+
+// Unwrap implements vfs.FS.
+func (f ReadOnlyFS) Unwrap() vfs.FS { return f.FS }

@@ -1,0 +1,154 @@
+package datadir
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Of a file system, a twentieth is kept free, up to 256 MiB. On a small one it is
+// more, up to a quarter: one compaction of the engine takes tens of MiB, however
+// little is stored.
+const (
+	reserveDivisor      = 20
+	reserveBytesMax     = 256 << 20
+	reserveSmallDivisor = 4
+	reserveSmallBytes   = 128 << 20
+	reserveBytesMin     = 16 << 20
+)
+
+// ReserveOf returns how much of a file system to keep free.
+func ReserveOf(totalBytes int64) int64 {
+	return max(reserveBytesMin, min(totalBytes/reserveSmallDivisor, reserveSmallBytes),
+		min(totalBytes/reserveDivisor, reserveBytesMax))
+}
+
+// The parts that the log and the engine write at a time are smaller on a small
+// disk, so that the reserve holds some of them.
+const (
+	partDivisor  = 64
+	PartBytesMin = 4 << 20
+	PartBytesMax = 64 << 20
+)
+
+func partOf(totalBytes int64) int64 {
+	return max(PartBytesMin, min(totalBytes/partDivisor, PartBytesMax))
+}
+
+// PartBytes returns the size of a log segment and of a memtable, and the maximum size
+// of log entries that a shard keeps for slow followers.
+func (d *Dir) PartBytes() int64 {
+	part := int64(PartBytesMax)
+	for _, v := range d.Volumes() {
+		part = min(part, partOf(int64(v.TotalBytes)))
+	}
+	return part
+}
+
+// Volumes returns the known file systems of the log and of the engine. Each may be a
+// separate volume; until they exist, the directory's counts.
+func (d *Dir) Volumes() []vfs.DiskUsage {
+	var list []vfs.DiskUsage
+	for _, part := range []string{LogDir, EngineDir} {
+		usage, err := d.FS.GetDiskUsage(d.Join(part))
+		if err != nil {
+			usage, err = d.FS.GetDiskUsage(d.Path)
+		}
+		if err == nil && usage.TotalBytes > 0 {
+			list = append(list, usage)
+		}
+	}
+	return list
+}
+
+// logRoomPart is the part of a growing log's size that has to stay free beside the reserve.
+const logRoomPart = 4
+
+// HasRoomForLog reports whether a log that has grown by so much for a snapshot may go on growing.
+func (d *Dir) HasRoomForLog(grownBytes int64) bool {
+	free, reserve := d.Room(LogDir)
+	return reserve == 0 || grownBytes == 0 || free-reserve >= grownBytes/logRoomPart
+}
+
+// Room returns the free space of a part's file system and its reserve, both 0 if that is unknown.
+func (d *Dir) Room(part string) (freeBytes, reserveBytes int64) {
+	usage, err := d.FS.GetDiskUsage(d.Join(part))
+	if err != nil || usage.TotalBytes == 0 {
+		return 0, 0
+	}
+	return int64(usage.AvailBytes), ReserveOf(int64(usage.TotalBytes))
+}
+
+// CauseOf returns err, or that the directory is gone if that explains it. A file that can't be
+// found would otherwise count as damaged, with the advice to rebuild the node.
+func (d *Dir) CauseOf(err error) error {
+	if !errors.Is(err, kv.ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return cmp.Or(d.CheckPresent(), err)
+}
+
+// CheckPresent returns an error if the directory, or a part of it, was deleted or
+// renamed. The node would then write to files without names, which are lost when the
+// process ends.
+func (d *Dir) CheckPresent() error {
+	if d.volatile {
+		return nil // there is none
+	}
+	gone := func(path string) bool {
+		_, err := d.FS.Stat(path)
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	lost := d.Path
+	if !gone(d.Join(DescriptionFile)) {
+		parts := []string{d.Join(LogDir), d.Join(EngineDir)}
+		at := slices.IndexFunc(parts, gone)
+		if at < 0 {
+			return nil
+		}
+		lost = parts[at]
+	}
+	return fmt.Errorf("data: %s was removed or renamed while the node used it", lost)
+}
+
+// fileSynced is a file that both the log and the storage engine have, and never delete.
+const fileSynced = "SYNCED"
+
+// CheckWritable returns an error if the disk takes no writes any more. Linux makes a file
+// system read-only after an error, and a volume can go away; a node that is not asked to
+// write would not notice, and go on as ready. The check writes nothing. It looks at the log
+// and the engine, which may have volumes of their own.
+func (d *Dir) CheckWritable() error {
+	if d.volatile {
+		return nil // there is no directory
+	}
+	for _, part := range []string{LogDir, EngineDir} {
+		if err := d.openForWriting(d.FS.PathJoin(d.Join(part), fileSynced)); err != nil {
+			return fmt.Errorf("data: %w", err)
+		}
+	}
+	return nil
+}
+
+// openForWriting opens an existing file, and returns the errors that tell of a failed disk.
+func (d *Dir) openForWriting(path string) error {
+	_, err := d.FS.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // opening it would make one
+	}
+	f, err := d.FS.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
+	switch {
+	case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EIO):
+		return err
+	case err != nil:
+		return nil // such as too many open files
+	}
+	return f.Close()
+}

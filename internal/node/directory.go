@@ -1,0 +1,127 @@
+package node
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/member"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/storage"
+)
+
+// Preflight returns the error with which Start would refuse cfg at once: an invalid
+// setting or peer address, or a directory that belongs to another node, has a newer
+// format or is in use. It changes nothing, so that several nodes can be checked before
+// one starts.
+func Preflight(cfg Config) error {
+	cfg = cfg.withDefaults()
+	if err := cfg.Validate(); err != nil {
+		return err
+	}
+	if err := probe(cfg.Listen); err != nil {
+		return err
+	}
+	if cfg.Durability == DurabilityMemory {
+		return nil
+	}
+	cfg, err := prepareRename(context.Background(), cfg)
+	if err != nil {
+		return err
+	}
+	if _, err := readOwnDescription(cfg); err != nil {
+		return err
+	}
+	return datadir.CheckUnlocked(cfg.hooks.fs, cfg.Dir)
+}
+
+// openDirectory locks the directory and checks that it fits c, which prepareRename has
+// returned. It changes nothing in a directory that it refuses. A new one needs a call of
+// assignIDs.
+func openDirectory(c Config) (d *datadir.Dir, isNew bool, err error) {
+	fresh := describeNew(c, c.Cluster.id())
+	if c.Durability == DurabilityMemory {
+		if c.Dir != "" {
+			err = datadir.RefuseEtcdData(c.hooks.fs, c.Dir)
+		}
+		return datadir.InMemory(fresh), true, err
+	}
+	if err := repair.UnmarkRefusedRecovery(c.hooks.fs, c.Dir); err != nil {
+		return nil, false, err
+	}
+	found, err := readOwnDescription(c)
+	if err != nil {
+		return nil, false, err
+	}
+	d = &datadir.Dir{Path: c.Dir, FS: c.hooks.fs, Desc: fresh}
+	if found != nil {
+		d.Desc = *found
+	}
+	if err := d.Open(c.Logger); err != nil {
+		return nil, false, err
+	}
+	return d, found == nil, nil
+}
+
+// readOwnDescription returns the directory's description, nil if the directory is new.
+// It refuses one that contradicts c.
+func readOwnDescription(c Config) (*datadir.Description, error) {
+	found, err := datadir.ReadDescription(c.hooks.fs, c.Dir)
+	switch {
+	case err != nil:
+		return nil, err
+	case found == nil:
+		return nil, datadir.RefuseForeign(c.hooks.fs, c.Dir)
+	}
+	return found, cmp.Or(datadir.RefuseEtcdData(c.hooks.fs, c.Dir), checkSettings(found, c),
+		datadir.RefuseDiverged(c.hooks.fs, c.Dir))
+}
+
+// checkSettings refuses a directory that a node with these settings must not open.
+func checkSettings(d *datadir.Description, c Config) error {
+	if err := d.CheckReadable(c.Dir); err != nil {
+		return err
+	}
+	shape := c.Cluster.shape()
+	switch {
+	case d.Recovering != 0:
+		return d.RecoveringError(c.Dir)
+	case d.Node == 0 && d.Shape != shape:
+		return kv.Invalid("data: %s was created with %s; the options say %s. They only "+
+			"describe a new cluster: start with what it was created with, and then use `miruvor "+
+			"shard` or `miruvor node` to change it; or give another directory",
+			c.Dir, readable(d.Shape), readable(shape))
+	case c.Engine != "" && d.EngineName() != c.Engine:
+		return kv.Invalid("storage-engine: %s holds data of %s, not of %s; start the node with "+
+			"%[2]s, or have a new directory get the data from the other nodes",
+			c.Dir, d.EngineName(), c.Engine)
+	}
+	return d.CheckEngine(c.Dir)
+}
+
+// describeNew describes a new directory of c's node.
+func describeNew(c Config, cluster kv.ClusterID) datadir.Description {
+	d := datadir.Description{
+		Format: member.Format, Cluster: cluster, Name: c.Name, Shape: c.Cluster.shape(),
+	}
+	if name := cmp.Or(c.Engine, storage.Default); name != storage.Pebble {
+		d.Format, d.Engine = datadir.FormatEngine, name
+	}
+	return d
+}
+
+// assignIDs records durably to which cluster and node the directory belongs.
+func assignIDs(d *datadir.Dir, c Config, to *lifecycle.Description, isNew bool) error {
+	if !isNew && d.Desc.Cluster == to.Cluster && d.Desc.Node == to.Node {
+		return nil
+	}
+	if d.Desc.Cluster, d.Desc.Node = to.Cluster, to.Node; to.Node != 0 {
+		if !c.Cluster.MayFound { // its settings may list other nodes than the founders
+			c.Cluster.Members = []Member{{Name: c.Name}}
+		}
+		d.Desc.Format, d.Desc.Shape = datadir.FormatNodes, c.Cluster.shape()
+	}
+	return d.WriteDescription()
+}

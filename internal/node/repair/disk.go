@@ -1,0 +1,71 @@
+package repair
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/core/recovery"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
+)
+
+// Disk is a stopped node's data without node.json, as the simulator has it. Its methods do to the
+// engine and the log what the functions with their names do to a data directory.
+type Disk struct {
+	// FS has the log in its directory "log".
+	FS     vfs.FS
+	Engine engine.Engine
+	// Name is the node's name. Founders are those of the cluster's first nodes, by their IDs.
+	Name     string
+	Founders []string
+}
+
+func (d Disk) directory() *datadir.Dir {
+	shape := "nodes " + strings.Join(d.Founders, " ")
+	return &datadir.Dir{FS: d.FS, Desc: datadir.Description{Name: d.Name, Shape: shape}}
+}
+
+// ReadReport describes the data. The report is nil if the node has none.
+func (d Disk) ReadReport() (r *recovery.Report, err error) {
+	err = datadir.ReadLogs(datadir.ReadOnlyFS{FS: d.FS}, "", func(logs datadir.Logs) error {
+		r, err = survivorReport(d.directory(), d.Engine, logs)
+		return err
+	})
+	if errors.Is(err, ErrNoData) {
+		return nil, nil
+	}
+	return r, err
+}
+
+// ApplyPlan applies a recovery plan.
+func (d Disk) ApplyPlan(plan *recovery.Plan) error {
+	dir := d.directory()
+	return dir.WithLog(func(log *raftlog.Log) error {
+		_, err := applyPlan(dir, d.Engine, log, plan)
+		return err
+	})
+}
+
+// Recover turns the node into a new cluster with an ID.
+func (d Disk) Recover(cluster kv.ClusterID) error {
+	dir := d.directory()
+	dir.Desc.Recovering = cluster
+	return dir.WithLog(func(log *raftlog.Log) error {
+		_, err := recoverAlone(dir, d.Engine, log, func(string) error { return nil })
+		return err
+	})
+}
+
+// Check verifies the log, and the consistency of the contents.
+func (d Disk) Check() ([]datadir.Problem, error) {
+	c := &checker{fs: datadir.ReadOnlyFS{FS: d.FS}, engine: d.Engine}
+	err := inOrder(c.checkLog, c.checkContents)
+	if errors.Is(err, errTooManyProblems) {
+		err = nil
+	}
+	return c.found, err
+}

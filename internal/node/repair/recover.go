@@ -1,0 +1,153 @@
+package repair
+
+import (
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/member"
+	"github.com/miruvor/miruvor/internal/core/recovery"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
+)
+
+// Recover turns a stopped node into a new cluster with the node's data. The cluster has
+// a new ID, so that nodes of the old one can't rejoin. So no other history can meet the
+// node's, and Recover removes the mark of a Divergence.
+//
+// If it is killed, call it again. After all checks, node.json records the start of the
+// recovery, which keeps the node from starting, and at the end its completion.
+func Recover(dir string) (Contents, error) { return RecoverFS(vfs.Default, dir, nil) }
+
+// RecoverFS is Recover on any file system. It calls step, unless nil, before each step, and stops
+// there if that returns an error.
+func RecoverFS(files vfs.FS, dir string, step func(name string) error) (found Contents, err error) {
+	if step == nil {
+		step = func(string) error { return nil }
+	}
+	err = datadir.ChangeStopped(files, dir, func(d *datadir.Dir) error {
+		found, err = withStores(d, func(e engine.Engine, log *raftlog.Log) (Contents, error) {
+			return recoverAlone(d, e, log, step)
+		})
+		if isRecoveryRefused(err) {
+			err = errors.Join(err, unmarkRecovery(d))
+		}
+		if err != nil {
+			return err
+		}
+		d.Desc.Format, d.Desc.Node, d.Desc.Restored = datadir.FormatNodes, found.id.Node, nil
+		d.Desc.Cluster, d.Desc.Recovering = d.Desc.Recovering, 0
+		found.Cluster = d.Desc.Cluster
+		return inOrder(func() error { return step("finish") }, d.UnmarkDiverged, d.WriteDescription)
+	})
+	return found, err
+}
+
+// recoverAlone applies the plan in which only this node survives, and moves it to a new cluster.
+func recoverAlone(
+	d *datadir.Dir, e engine.Engine, log *raftlog.Log, step func(name string) error,
+) (Contents, error) {
+	found, plan, err := planAlone(&d.Desc, e, LogsOf(log))
+	if err != nil || found.id.Cluster == d.Desc.Recovering {
+		return found, err // that was done before
+	}
+	if d.Desc.Recovering == 0 {
+		d.Desc.Recovering = kv.ClusterID(rand.Uint64() | 1)
+		if err := inOrder(func() error { return step("begin") }, d.WriteDescription); err != nil {
+			return found, err
+		}
+	}
+	if err := step("log"); err != nil {
+		return found, err
+	}
+	return found, plan.Apply(e, log, &found.id, func(b engine.Batch) error {
+		return errors.Join(step("engine"), member.MoveToCluster(b, found.id, d.Desc.Recovering),
+			markLeaseRepair(b))
+	})
+}
+
+// inOrder calls functions in order, until one fails.
+func inOrder(things ...func() error) error {
+	for _, do := range things {
+		if err := do(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withStores opens the engine and the log of a node that does not run, and closes them after do.
+func withStores[T any](d *datadir.Dir, do func(engine.Engine, *raftlog.Log) (T, error)) (T, error) {
+	var result, none T
+	opts := engine.Options{Logger: slog.New(slog.DiscardHandler)}
+	err := d.WithEngine(opts, func(e engine.Engine) error {
+		return d.WithLog(func(log *raftlog.Log) (err error) {
+			result, err = do(e, log)
+			return err
+		})
+	})
+	if err != nil {
+		return none, err // do may still run
+	}
+	return result, nil
+}
+
+// LogsOf returns the logs of all shards.
+func LogsOf(log *raftlog.Log) datadir.Logs {
+	logs := datadir.Logs{}
+	for _, shard := range log.Groups() {
+		logs[shard] = log.Group(shard)
+	}
+	return logs
+}
+
+// LeaseRepairKey returns the key that marks an engine whose leases need repair after a recovery.
+func LeaseRepairKey() []byte { return keyspace.NodeKey(keyspace.KindLeaseRepair) }
+
+// markLeaseRepair writes into b that the node has to repair the leases when it runs.
+func markLeaseRepair(b engine.Batch) error { return b.Set(LeaseRepairKey(), nil) }
+
+// Earlier versions marked a directory as recovering before they checked it. If they then
+// refused it, they had changed nothing else, and the mark means nothing.
+
+// isRecoveryRefused reports whether err says that a directory can't be recovered. No
+// step of a recovery leads to that.
+func isRecoveryRefused(err error) bool {
+	return errors.Is(err, recovery.ErrNoSystemShard) || errors.Is(err, ErrNoData)
+}
+
+// isRecovering reports whether a recovery may have changed the directory, and is not
+// finished.
+func isRecovering(d *datadir.Description, e engine.Reader, logs datadir.Logs) bool {
+	if d.Recovering == 0 {
+		return false
+	}
+	_, _, err := planAlone(d, e, logs)
+	return !isRecoveryRefused(err)
+}
+
+// unmarkRecovery removes the mark of a recovery, if there is one.
+func unmarkRecovery(d *datadir.Dir) error {
+	if d.Desc.Recovering == 0 {
+		return nil
+	}
+	d.Desc.Recovering = 0
+	return d.WriteDescription()
+}
+
+// UnmarkRefusedRecovery removes the mark of a refused recovery from a stopped node's
+// directory. It leaves all other directories, and their errors, to the start.
+func UnmarkRefusedRecovery(files vfs.FS, dir string) error {
+	if desc, _ := datadir.ReadDescription(files, dir); desc == nil || desc.Recovering == 0 {
+		return nil
+	}
+	if _, err := ReadContents(dir); !isRecoveryRefused(err) {
+		return nil
+	}
+	return datadir.ChangeStopped(files, dir, unmarkRecovery)
+}

@@ -1,0 +1,364 @@
+package repair
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/member"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/recovery"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/raftlog"
+)
+
+// Loss says which nodes of a cluster are lost for good.
+type Loss struct {
+	// Nodes are their names, or else their IDs.
+	Nodes []string
+	// Shards are the shards to recover. Without any, it is those of which a node has the
+	// only copy that is left.
+	Shards []kv.ShardID
+}
+
+// Orphan is a stopped node's copy of a shard that has lost its majority.
+type Orphan struct {
+	ShardCopy
+	// Others are the names of the other nodes that are left and have a copy of it, or should
+	// have one.
+	Others []string
+	// Moved tells that the map no longer has the shard on this node: the copy may be old.
+	Moved bool
+	// Chosen tells that this copy is to go on. Obstacle is why it can't, or nil.
+	Chosen   bool
+	Obstacle error
+}
+
+// Survey has all copies of a stopped node, by what a Loss means for their shards.
+type Survey struct {
+	Orphans []Orphan
+	// Of the node's other copies, an earlier run has Recovered some without one of the lost nodes.
+	// The rest are WithMajority. Both are ascending.
+	Recovered, WithMajority []kv.ShardID
+}
+
+// FindOrphans finds a stopped node's copies of shards that have lost their majority. It
+// changes nothing.
+func FindOrphans(dir string, loss Loss) (survey Survey, err error) {
+	err = datadir.ReadStopped(dir, func(
+		desc *datadir.Description, e engine.Reader, logs datadir.Logs,
+	) error {
+		found, err := findOrphans(desc, e, logs, loss)
+		survey = found.Survey
+		return err
+	})
+	return survey, err
+}
+
+// RecoverShards makes each chosen orphan the only copy of its shard, and returns what it
+// found. The node stays in its cluster, and other shards are not touched. If it is killed,
+// call it again: one flush of the engine changes all shards or none, and an entry that skips
+// revisions in the log from before is followed by another. The node may not start until then.
+//
+// It removes the mark of a Divergence only if it recovers all copies of the node: any other may
+// be the one that contradicts its leader.
+func RecoverShards(dir string, loss Loss) (Survey, error) {
+	return RecoverShardsFS(vfs.Default, dir, loss)
+}
+
+// RecoverShardsFS is RecoverShards on any file system.
+func RecoverShardsFS(files vfs.FS, dir string, loss Loss) (survey Survey, err error) {
+	err = datadir.ChangeStopped(files, dir, func(d *datadir.Dir) error {
+		survey, err = withStores(d, func(e engine.Engine, log *raftlog.Log) (Survey, error) {
+			return revive(d, e, log, loss)
+		})
+		return err
+	})
+	return survey, err
+}
+
+// revive changes the contents of the engine and the log, and returns what it found.
+func revive(d *datadir.Dir, e engine.Engine, log *raftlog.Log, loss Loss) (Survey, error) {
+	found, err := findOrphans(&d.Desc, e, LogsOf(log), loss)
+	if err == nil {
+		err = RefuseRecovering(e, d.Path, found.Orphans...)
+	}
+	if err == nil {
+		err = found.revive(e, log)
+	}
+	if err == nil && found.areAllChosen() {
+		err = d.UnmarkDiverged()
+	}
+	return found.Survey, err
+}
+
+// orphanage is a directory with orphans.
+type orphanage struct {
+	fullContents
+	Survey
+	// known is the newest map that the node knows.
+	known placement.Map
+	names map[kv.NodeID]string
+	lost  map[kv.NodeID]bool
+}
+
+func findOrphans(
+	desc *datadir.Description, e engine.Reader, logs datadir.Logs, loss Loss,
+) (o orphanage, err error) {
+	if isRecovering(desc, e, logs) {
+		return o, kv.Invalid("data: the recovery of %s as a cluster of its own is not finished; "+
+			"run it again, without --lost", desc.Name)
+	}
+	if o.fullContents, err = readCopies(desc, e, logs); err != nil {
+		return o, err
+	}
+	if o.known, err = NewestMap(e); err != nil {
+		return o, err
+	}
+	o.names = nodeNames(desc, &o.known)
+	if o.lost, err = o.lostNodes(loss.Nodes); err != nil {
+		return o, err
+	}
+	recovered, err := o.recoveredBefore(e)
+	if err != nil {
+		return o, err
+	}
+	for _, s := range o.Shards {
+		d := o.described[s.ID]
+		orphan, ok := o.orphanOf(s, d)
+		ok = ok || orphan.Others != nil && !recovered[s.ID] && o.hasMissedMoveToLost(d)
+		switch {
+		case !ok && recovered[s.ID]:
+			o.Recovered = append(o.Recovered, s.ID)
+			continue
+		case !ok:
+			o.WithMajority = append(o.WithMajority, s.ID)
+			continue
+		}
+		orphan.Chosen = slices.Contains(loss.Shards, s.ID) ||
+			loss.Shards == nil && orphan.Others == nil && !orphan.Moved && !s.Incomplete
+		orphan.Obstacle = replica.CheckRevival(d, &o.known)
+		o.Orphans = append(o.Orphans, orphan)
+	}
+	for _, id := range loss.Shards {
+		if !slices.ContainsFunc(o.Orphans, func(s Orphan) bool { return s.ID == id }) {
+			return o, kv.Invalid("shard %d has a majority without the lost nodes, or %s has no "+
+				"copy of it", uint32(id), o.Name)
+		}
+	}
+	return o, nil
+}
+
+// recoveredBefore returns the shards that went on here without one of the lost nodes.
+func (o *orphanage) recoveredBefore(e engine.Reader) (map[kv.ShardID]bool, error) {
+	marks, err := member.LoadLost(e)
+	shards := map[kv.ShardID]bool{}
+	for node := range o.lost {
+		for shard := range marks.Without(node).All() {
+			shards[shard] = true
+		}
+	}
+	return shards, err
+}
+
+// areAllChosen reports whether each copy of the node is a chosen orphan.
+func (o *orphanage) areAllChosen() bool {
+	return len(o.Orphans) > 0 && len(o.Orphans) == len(o.Shards) &&
+		!slices.ContainsFunc(o.Orphans, func(s Orphan) bool { return !s.Chosen })
+}
+
+// lostNodes returns the IDs of the nodes with some names.
+func (o *orphanage) lostNodes(names []string) (map[kv.NodeID]bool, error) {
+	lost := map[kv.NodeID]bool{}
+	for _, name := range names {
+		id := kv.NodeID(0)
+		for other, known := range o.names {
+			if known == name || id == 0 && strconv.FormatUint(uint64(other), 10) == name {
+				id = other
+			}
+		}
+		switch id {
+		case 0:
+			return nil, kv.Invalid("the cluster has no node %q", name)
+		case o.id.Node:
+			return nil, kv.Invalid("%s is not lost: this is its directory", name)
+		}
+		lost[id] = true
+	}
+	return lost, nil
+}
+
+// orphanOf reports whether a shard has no majority without the lost nodes, as far as a copy
+// knows. It may have missed changes of members, even its own removal. So the nodes that the
+// map has for the shard count as others too.
+func (o *orphanage) orphanOf(s ShardCopy, d *placement.Descriptor) (Orphan, bool) {
+	orphan, holders, voters := Orphan{ShardCopy: s, Moved: s.Removed}, slices.Clone(d.Nodes), 0
+	for _, rep := range d.Replicas {
+		if holders = append(holders, rep.Node); o.isLeft(rep.Node) && !rep.Learner {
+			voters++
+		}
+	}
+	if mapped := o.known.Shard(s.ID); mapped != nil && mapped.Nodes != nil {
+		holders = append(holders, mapped.Nodes...)
+		orphan.Moved = s.Removed || !slices.Contains(mapped.Nodes, o.id.Node)
+	}
+	slices.Sort(holders)
+	for _, id := range slices.Compact(holders) {
+		if o.isLeft(id) && id != o.id.Node {
+			orphan.Others = append(orphan.Others, kv.NodeName(id, o.names[id]))
+		}
+	}
+	return orphan, voters <= d.Voters()/2
+}
+
+// hasMissedMoveToLost reports whether the map has a shard on nodes without a majority, and a copy
+// does not know of that move. If it knows, the move may be under way, and the former nodes may
+// still have a leader: a recovery would make a second one.
+func (o *orphanage) hasMissedMoveToLost(d *placement.Descriptor) bool {
+	mapped := o.known.Shard(d.Shard)
+	if mapped == nil || len(mapped.Nodes) == 0 {
+		return false
+	}
+	left := 0
+	for _, id := range mapped.Nodes {
+		if o.isLeft(id) {
+			left++
+		}
+	}
+	missed := o.known.Version() > d.MapVersion && !slices.Equal(mapped.Nodes, d.Nodes)
+	return left <= len(mapped.Nodes)/2 && missed
+}
+
+func (o *orphanage) isLeft(id kv.NodeID) bool { return !o.lost[id] && !o.known.IsGone(id) }
+
+// changesUnseen is more than the number of changes of members that a copy may have missed, and less
+// than replica.Revive skips.
+const changesUnseen = 1 << 19
+
+// revive makes the chosen orphans the only copies of their shards. If there are any, the node
+// refuses the directories of the lost nodes from then on.
+func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
+	if err := o.repairLogs(e, log); err != nil {
+		return err
+	}
+	b := e.NewBatch()
+	var recovered member.Recovered
+	for _, s := range o.Orphans {
+		if !s.Chosen {
+			continue
+		}
+		err := s.Obstacle
+		if err == nil && s.Others != nil {
+			err = replica.CheckNoSplit(e, log, s.ID)
+		}
+		if err == nil {
+			err = replica.Revive(b, e, log, s.ID, o.id.Node, &o.known)
+		}
+		if err != nil {
+			return errors.Join(fmt.Errorf("shard %d can't be recovered here, and so none was: %w; "+
+				"use a plan, as miruvor recover --help describes",
+				uint32(s.ID), err), b.Close())
+		}
+		recovered = recovered.With(s.ID, o.described[s.ID].MemberEpoch+changesUnseen)
+	}
+	if !b.Empty() {
+		err := member.MarkLost(b, e, slices.Collect(maps.Keys(o.lost)), recovered)
+		if err := errors.Join(err, markLeaseRepair(b), o.markRecovering(e, b)); err != nil {
+			return errors.Join(err, b.Close())
+		}
+	}
+	for _, s := range o.Orphans { // last, since these write to the log
+		var err error
+		switch {
+		case !s.Chosen:
+		case s.ID == kv.SystemShard:
+			err = o.reviveSystem(b, e, log)
+		case replica.CheckNoSplit(e, log, s.ID) == nil: // after a split the oracle numbers writes
+			last := s.Revision + recovery.RevisionsSkipped
+			err = errors.Join(replica.SkipRevisions(e, log, s.ID, last), log.Sync())
+		}
+		if err != nil {
+			return errors.Join(err, b.Close())
+		}
+	}
+	return inOrder(b.Commit, e.Flush)
+}
+
+// reviveSystem keeps the system shard from assigning revisions again, and from going back
+// to a map that is older than the node's.
+func (o *orphanage) reviveSystem(b engine.Batch, e engine.Reader, log *raftlog.Log) error {
+	last, err := o.lastRevision(e, log)
+	if err != nil {
+		return err
+	}
+	return errors.Join(replica.AppendOracleMark(log, last+recovery.RevisionsSkipped), log.Sync(),
+		placement.ReplaceMap(b, o.known))
+}
+
+// repairLogs makes the logs of the copies fit the engine.
+func (r *fullContents) repairLogs(e engine.Reader, log *raftlog.Log) error {
+	for _, s := range r.Shards {
+		if err := replica.RepairLog(e, log, s.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lastRevision returns the highest revision that the node knows to be assigned.
+func (r *fullContents) lastRevision(e engine.Reader, log *raftlog.Log) (kv.Revision, error) {
+	last, err := replica.LastOracleMark(e, log.Group(kv.SystemShard))
+	for _, s := range r.Shards {
+		last = max(last, s.Revision)
+	}
+	return last, err
+}
+
+// markRecovering records durably that the recovery of the chosen orphans that assign revisions has
+// begun, and writes into last that it has ended. In between these get entries that no leader has
+// made. The former group may have others with the same term and index, so the node must not start
+// as a member of that.
+func (o *orphanage) markRecovering(e engine.Engine, last engine.Batch) error {
+	b := e.NewBatch()
+	for _, s := range o.Orphans {
+		if !s.Chosen {
+			continue
+		}
+		d, _, err := replica.Stored(e, s.ID)
+		if err == nil && (s.ID == kv.SystemShard || replica.HasOwnRevisions(&d)) {
+			key := keyspace.NodeShardKey(keyspace.KindRecovering, s.ID)
+			err = errors.Join(b.Set(key, nil), last.Delete(key))
+		}
+		if err != nil {
+			return errors.Join(err, b.Close())
+		}
+	}
+	return inOrder(b.Commit, e.Flush)
+}
+
+// RefuseRecovering refuses a directory in which the recovery of a shard has begun and not ended,
+// unless that is a chosen one of orphans.
+func RefuseRecovering(e engine.Reader, dir string, orphans ...Orphan) error {
+	unfinished, err := recovery.Unfinished(e)
+	if slices.Contains(unfinished, member.AllShards) {
+		return kv.Invalid("data: the recovery of %s was not finished; run miruvor recover apply "+
+			"again", dir)
+	}
+	for _, id := range unfinished {
+		if !slices.ContainsFunc(orphans, func(s Orphan) bool { return s.ID == id && s.Chosen }) {
+			return kv.Invalid("data: the recovery of shard %d in %s was not finished; run miruvor "+
+				"recover again, with the same --lost and --shard. If the lost nodes are back, or "+
+				"another node has recovered that shard, run miruvor rebuild %[2]s instead",
+				uint32(id), dir)
+		}
+	}
+	return err
+}

@@ -1,0 +1,278 @@
+package repair
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+)
+
+// restorer writes a backup to an engine.
+type restorer struct {
+	to     Target
+	from   Backup
+	result Restoration
+	// holds has the shards that are placed on this node.
+	holds  map[kv.ShardID]bool
+	leases map[kv.LeaseID]*restoredLease
+	// users are nil if there are none.
+	users *auth.Tables
+	// etcd is nil if the file is not etcd's.
+	etcd   *etcdVersions
+	engine engine.Engine
+	batch  engine.Batch
+	// key and value are buffers.
+	key, value []byte
+}
+
+// restoredLease is a lease of the backup.
+type restoredLease struct {
+	granted int64
+	// shards are the shards in which keys are attached to the lease, ascending.
+	shards []kv.ShardID
+}
+
+// restoredGrantID is the grant ID of all leases from a backup. It belongs to term 1, in
+// which no leader grants leases.
+const restoredGrantID = 1 << 32
+
+// restoreBatchBytes is the approximate size of a batch.
+const restoreBatchBytes = 1 << 20
+
+// scanBackup reads the file for the first time: it verifies it and assigns keys and
+// leases to shards.
+func scanBackup(to Target, from Backup) (*restorer, error) {
+	r := &restorer{
+		to: to, from: from, holds: map[kv.ShardID]bool{}, leases: map[kv.LeaseID]*restoredLease{},
+	}
+	for _, s := range r.to.Shards.ShardsOn(r.to.Node) {
+		r.holds[s.ID] = true
+	}
+	if ofEtcd, err := etcdfile.Is(from.File); err != nil {
+		return nil, err
+	} else if ofEtcd {
+		return r, r.scanEtcd()
+	}
+	r.from.Bump = max(from.Bump, 1) // the history of the backup's own revision is not in it
+	sum, err := r.read(0, backup.Sink{
+		Users: func(t *auth.Tables) error { r.users = t; return nil },
+		Key:   r.noteKey, Lease: r.noteLease,
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = r.chooseIdentity(sum)
+	r.result.Compacted = r.result.First
+	return r, err
+}
+
+// close deletes temporary files.
+func (r *restorer) close() {
+	if r.etcd != nil {
+		r.etcd.sorted.Close()
+	}
+}
+
+// chooseIdentity sets the ID and the token of the new cluster.
+func (r *restorer) chooseIdentity(sum backup.Summary) error {
+	first := sum.Revision + r.from.Bump
+	if first > FirstRevisionMax {
+		return kv.Invalid("bump-revision: %d above %v leaves too few revisions, "+
+			"the cluster may begin at %v at most", int64(r.from.Bump), sum.Revision,
+			FirstRevisionMax)
+	}
+	r.result = Restoration{Summary: sum, First: first}
+	r.result.Cluster, r.result.Token = r.to.Cluster(sum.Checksum, first)
+	return nil
+}
+
+// read reads the whole file; half is 0 the first time, 1 the second.
+func (r *restorer) read(half int64, to backup.Sink) (backup.Summary, error) {
+	size, err := r.from.File.Seek(0, io.SeekEnd)
+	if err == nil {
+		_, err = r.from.File.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return backup.Summary{}, err
+	}
+	to.Progress = r.progress(half, size)
+	return backup.Read(r.from.Name, r.from.File, to)
+}
+
+// progress returns a function that reports the bytes done in a half of the work.
+func (r *restorer) progress(half, size int64) func(done int64) {
+	return func(done int64) {
+		if r.from.Progress != nil {
+			r.from.Progress(half*size+done, 2*size)
+		}
+	}
+}
+
+// noteKey records the shard of a key that is attached to a lease.
+func (r *restorer) noteKey(k *kv.KeyValue) error {
+	if k.Lease == 0 {
+		return nil
+	}
+	l := r.leases[k.Lease]
+	if l == nil {
+		l = &restoredLease{}
+		r.leases[k.Lease] = l
+	}
+	shard := r.to.Shards.Locate(k.Key).ID
+	if n := len(l.shards); n == 0 || l.shards[n-1] != shard {
+		l.shards = append(l.shards, shard) // keys and shards are in the same order
+	}
+	return nil
+}
+
+// noteLease records a lease.
+func (r *restorer) noteLease(l *kv.Lease) error {
+	if r.leases[l.ID] == nil {
+		r.leases[l.ID] = &restoredLease{}
+	}
+	r.leases[l.ID].granted = l.Granted
+	return nil
+}
+
+// write writes the backup to the engine durably.
+func (r *restorer) write(e engine.Engine) error {
+	r.engine, r.batch = e, e.NewBatch()
+	write := r.writeKeys
+	if r.etcd != nil {
+		write = r.writeEtcd
+	}
+	err := write()
+	if err == nil {
+		err = r.writeLeases()
+	}
+	if err == nil {
+		err = r.writeUsers()
+	}
+	if err == nil {
+		err = r.writeShards()
+	}
+	if err != nil {
+		return errors.Join(err, r.batch.Close())
+	}
+	if err := r.batch.Commit(); err != nil {
+		return err
+	}
+	return e.Flush()
+}
+
+// writeKeys reads the file for the second time.
+func (r *restorer) writeKeys() error {
+	all := keyspace.VersionSpan(kv.Range{})
+	in, err := r.engine.NewIngest([]engine.Span{engine.Span(all)})
+	if err != nil {
+		return err
+	}
+	sum, err := r.read(1, backup.Sink{Key: func(k *kv.KeyValue) error {
+		return r.writeKey(in, k)
+	}})
+	if err == nil && sum != r.result.Summary {
+		err = kv.Invalid("%s was changed while it was restored", r.from.Name)
+	}
+	if err != nil {
+		return errors.Join(err, in.Abort())
+	}
+	return in.Commit()
+}
+
+func (r *restorer) writeKey(in engine.Ingest, k *kv.KeyValue) error {
+	shard := r.to.Shards.Locate(k.Key).ID
+	if !r.holds[shard] {
+		return nil
+	}
+	r.key = keyspace.VersionKey(r.key[:0], k.Key, k.ModRevision)
+	r.value = keyspace.AppendVersion(r.value[:0], keyspace.Version{
+		Create: k.CreateRevision, Count: k.Version, Lease: k.Lease, Value: k.Value,
+	})
+	if err := in.Add(r.key, r.value); err != nil || k.Lease == 0 {
+		return err
+	}
+	r.key = keyspace.LeaseIndexKey(r.key[:0], shard, k.Lease, k.Key)
+	return r.set(r.key, nil)
+}
+
+// writeLeases writes the leases' metadata of the system shard and the data shards.
+func (r *restorer) writeLeases() error {
+	state := keyspace.AppendLeaseState(nil, keyspace.LeaseState{GrantID: restoredGrantID})
+	for _, id := range slices.Sorted(maps.Keys(r.leases)) {
+		l := r.leases[id]
+		for _, shard := range l.shards {
+			if !r.holds[shard] {
+				continue
+			}
+			r.key = keyspace.LeaseMetaKey(r.key[:0], shard, id)
+			if err := r.set(r.key, state); err != nil {
+				return err
+			}
+		}
+		if !r.holds[kv.SystemShard] {
+			continue
+		}
+		r.key = keyspace.LeaseMetaKey(r.key[:0], kv.SystemShard, id)
+		r.value = keyspace.AppendLeaseRecord(r.value[:0], keyspace.LeaseRecord{
+			GrantID: restoredGrantID, TTLSeconds: l.granted, LeftMillis: l.granted * 1000,
+			Shards: l.shards,
+		})
+		if err := r.set(r.key, r.value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeUsers writes the users and roles.
+func (r *restorer) writeUsers() error {
+	if !r.holds[kv.SystemShard] || r.from.WithoutUsers || r.users == nil || r.users.IsEmpty() {
+		return nil
+	}
+	data, err := json.Marshal(r.users)
+	if err != nil {
+		return err
+	}
+	if len(data) > kv.RecordBytesMax {
+		return kv.Invalid("%s has users and roles of %d bytes, the limit is %d", r.from.Name,
+			len(data), kv.RecordBytesMax)
+	}
+	return r.set(keyspace.RecordKey(nil, kv.RecordAuth),
+		keyspace.AppendRecord(nil, kv.Record{Version: 1, Data: data}))
+}
+
+// writeShards writes the initial state of each shard.
+func (r *restorer) writeShards() error {
+	for _, s := range r.to.Shards.ShardsOn(r.to.Node) {
+		err := replica.BootstrapAt(r.batch, placement.NewDescriptor(*s), r.result.Compacted,
+			r.result.First)
+		if err == nil && s.ID == kv.SystemShard {
+			err = placement.StoreMap(r.batch, r.to.Shards)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// set writes a pair, in batches of limited size.
+func (r *restorer) set(key, value []byte) error {
+	if r.batch.Size() >= restoreBatchBytes {
+		if err := r.batch.Commit(); err != nil {
+			return err
+		}
+		r.batch = r.engine.NewBatch()
+	}
+	return r.batch.Set(key, value)
+}

@@ -1,0 +1,59 @@
+package repair
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+)
+
+// Owner is the node that a data directory belongs to.
+type Owner struct {
+	Name    string
+	Cluster kv.ClusterID
+}
+
+// OwnerOf returns the owner of a data directory. It returns kv.ErrInvalid if dir is no
+// data directory or in use, and kv.ErrCorrupt if its description is damaged.
+func OwnerOf(dir string) (Owner, error) {
+	desc, err := datadir.ReadDescription(vfs.Default, dir)
+	if err == nil && desc == nil {
+		if err = datadir.RefuseForeign(vfs.Default, dir); !errors.Is(err, kv.ErrCorrupt) {
+			err = kv.Invalid("data: %s is not a data directory, it has no %s", dir,
+				datadir.DescriptionFile)
+		}
+	}
+	if err != nil {
+		return Owner{}, err
+	}
+	return Owner{Name: desc.Name, Cluster: desc.Cluster}, datadir.CheckUnlocked(vfs.Default, dir)
+}
+
+// SetAside renames a data directory that no process uses, and returns the new path,
+// beside the old one. If it can't be renamed, as a mount point, its contents move to a
+// hidden directory in it. The next node there starts with an empty directory.
+func SetAside(dir string) (to string, err error) { return SetAsideFS(vfs.Default, dir) }
+
+// SetAsideFS is SetAside on any file system.
+func SetAsideFS(files vfs.FS, dir string) (to string, err error) {
+	if err := datadir.CheckUnlocked(files, dir); err != nil {
+		return "", err
+	}
+	d := &datadir.Dir{Path: filepath.Clean(dir), FS: files}
+	if to, err = datadir.AsideName(files, d.Path+".aside"); err != nil {
+		return "", err
+	}
+	d.KeepPrivate(slog.New(slog.DiscardHandler)) // for as long as it is kept
+	if err := files.Rename(d.Path, to); err != nil {
+		if to, err2 := d.SetContentsAside(); err2 == nil {
+			return to, nil
+		}
+		return "", fmt.Errorf("data: %w", err)
+	}
+	return to, d.Sync(files.PathDir(d.Path))
+}
