@@ -390,15 +390,8 @@ func (n *node) receiveGreeting(from kv.NodeID, g *wire.Greeting) {
 
 // tellPeers passes the member's knowledge of other nodes on to the workers.
 func (n *node) tellPeers() {
-	peers := n.member.Peers()
-	for _, id := range n.c.order {
-		p, ok := peers[id]
-		if !ok {
-			continue
-		}
-		for _, t := range n.threads {
-			t.worker.Replicas().SetPeer(id, p.ReplicaIncarnation(), p.Kinds)
-		}
+	for _, t := range n.threads {
+		t.worker.Replicas().SetMember(n.member.Identity(), n.member.Peers())
 	}
 }
 

@@ -28,7 +28,7 @@ func (a *clusterAdmin) explainNotReady(err error) error {
 	switch {
 	case absent == "" || a.threads.get() == nil:
 		return err
-	case len(a.shards.Map().Nodes) == 0:
+	case a.shards.Map().IsFirst():
 		return kv.Because(kv.ErrNotReady, "%s, and the first change of nodes or shards needs "+
 			"all nodes that the cluster began with. Instead of one that is lost, start a node "+
 			"with its name and an empty directory", absent)

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -16,7 +17,7 @@ import (
 )
 
 // In a cluster that the first release has founded, the first change waits for a founder that is
-// down. The refusal names it.
+// down. The refusal names it, and its advice also works at another address.
 func TestFirstChangeNamesOldFounder(t *testing.T) {
 	t.Parallel()
 	c := newClusterOf(t, 3, Cluster{Shards: 1}, Config{Durability: DurabilityOS})
@@ -39,6 +40,37 @@ func TestFirstChangeNamesOldFounder(t *testing.T) {
 	if !errors.Is(err, kv.ErrNotReady) ||
 		!strings.Contains(err.Error(), "n3 does not answer, and the first change") {
 		t.Errorf("a split: %v", err)
+	}
+	spare := c.planJoin("n3")
+	c.configs[spare].Dir = t.TempDir()
+	c.start(spare)
+	defer c.stop(spare)
+	c.awaitReady(spare)
+	c.await("the new address", func() error {
+		if n := c.nodes[0].shards.Map().Node(3); n == nil || n.Peer != c.configs[spare].Listen {
+			return fmt.Errorf("the map has %+v", n)
+		}
+		return nil
+	})
+}
+
+// A replacement that has never heard a lost founder can remove it, as the first change of all.
+func TestReplacementRemovesLostFounder(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
+	c.awaitAll()
+	c.stop(4)
+	c.startEmptyAsking(0, 1)
+	c.awaitReady(0)
+	n := c.nodes[0]
+	c.await("the replacement to lead", func() error {
+		if n.Standing().Leader != 1 { // the map prefers it
+			return kv.ErrNotLeader
+		}
+		return nil
+	})
+	if err := n.RemoveNode(t.Context(), 5); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -65,6 +65,11 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 	id, isNew, err := n.addNode(ctx, lifecycle.Newcomer{
 		Name: node.Name, Peer: node.Peer, Joins: true, Unnamed: hello.Unnamed, As: node.ID,
 	})
+	// The first change may wait for the version of the very founder that asks from a new address.
+	// So it is let in first, tells its version, and then announces the address itself.
+	if id != 0 && !isNew && errors.Is(err, kv.ErrNotReady) && n.shards.Map().IsFirst() {
+		err = nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +77,7 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 	return &transport.Joined{
 		Cluster: own.Cluster, Node: id, Map: m.Encode(), New: isNew,
 		Founding: []byte(own.Founding.Encode()),
-		Awaited: m.Version() == 1 && own.Role == wire.RoleFounder && own.Met[id] == 0 &&
+		Awaited: m.IsFirst() && own.Role == wire.RoleFounder && own.Met[id] == 0 &&
 			!own.Lost.Has(id, 0),
 	}, nil
 }

@@ -173,29 +173,28 @@ func (m *membership) send(greetings []member.Greeting) {
 
 // receive handles a peer's greeting.
 func (m *membership) receive(from kv.NodeID, g *wire.Greeting) error {
-	before, met := m.role(), len(m.state().peers)
+	before, met := m.role(), m.state().peers
 	answers, err := m.machine.Receive(from, g)
 	m.publish()
 	m.send(answers)
-	// The peers need its role to give it replicas, and a new one may lead before the next round.
-	if m.role() != before || len(m.state().peers) > met {
+	// Peers need this node's role to give it replicas. One that is new or replaced needs its
+	// version too, and may lead before the next round.
+	if m.role() != before || !maps.Equal(m.state().peers, met) {
 		m.send(m.machine.Member().Greetings())
 	}
 	m.spreadPeers()
 	return err
 }
 
-// spreadPeers passes the incarnations of the peers to the workers. The lock keeps an older
-// state from arriving after a newer one.
+// spreadPeers passes the member's state to the workers. The lock keeps an older state from
+// arriving after a newer one.
 func (m *membership) spreadPeers() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for node, peer := range m.published.peers {
-		inc, kinds := peer.ReplicaIncarnation(), peer.Kinds
-		for _, t := range m.threads.get() {
-			t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) {
-				w.Replicas().SetPeer(node, inc, kinds)
-			}})
-		}
+	identity, peers := m.published.identity, m.published.peers
+	for _, t := range m.threads.get() {
+		t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) {
+			w.Replicas().SetMember(identity, peers)
+		}})
 	}
 }

@@ -122,7 +122,7 @@ func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 		}
 		return *m, errSkipChange
 	})
-	if errors.Is(err, kv.ErrNotReady) && len(p.shards.Map().Nodes) == 0 {
+	if errors.Is(err, kv.ErrNotReady) && p.shards.Map().IsFirst() {
 		losses = nil // the first change of the map waits for these very nodes
 	}
 	p.setLosses(losses)

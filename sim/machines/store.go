@@ -45,11 +45,7 @@ func (p *process) openStore() {
 }
 
 func (s *store) tellPeers() {
-	for _, node := range s.peers() {
-		if peer, ok := s.life.Member().Peers()[node.ID]; ok {
-			s.worker.Replicas().SetPeer(node.ID, peer.ReplicaIncarnation(), peer.Kinds)
-		}
-	}
+	s.worker.Replicas().SetMember(s.life.Member().Identity(), s.life.Member().Peers())
 }
 
 func (s *store) tick() {

@@ -46,6 +46,10 @@ func (m *Map) Node(id kv.NodeID) *Node {
 	return &m.Nodes[i]
 }
 
+// IsFirst reports whether m is the map with which the cluster was founded. It lists no nodes,
+// except on a founder that has joined again.
+func (m *Map) IsFirst() bool { return m.Version() == 1 }
+
 // IsGone reports whether a node has left the cluster.
 func (m *Map) IsGone(id kv.NodeID) bool {
 	n := m.Node(id)

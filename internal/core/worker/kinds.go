@@ -2,7 +2,10 @@ package worker
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -17,6 +20,23 @@ func (rs *Replicas) SetFounders(nodes []kv.NodeID, kinds wire.EntryKind) {
 	if r, ok := rs.byShard[kv.SystemShard]; ok {
 		rs.tellKinds(r, rs.entryKinds())
 	}
+}
+
+// SetMember passes on all that greetings have told the node. Call it after each greeting: a node
+// that joins starts its workers first, and only then learns with which release the cluster began.
+func (rs *Replicas) SetMember(id member.Identity, peers map[kv.NodeID]member.Peer) {
+	for _, node := range slices.Sorted(maps.Keys(peers)) {
+		rs.SetPeer(node, peers[node].ReplicaIncarnation(), peers[node].Kinds)
+	}
+	if kinds := id.FoundingKinds(); id.Role == wire.RoleReplacement && kinds != rs.foundingKinds {
+		rs.foundingKinds = kinds
+		rs.kindsChanged()
+	}
+}
+
+func (rs *Replicas) kindsChanged() {
+	all := rs.entryKinds()
+	rs.tellAll(func(r *replica.Replica) { rs.tellKinds(r, all) })
 }
 
 // tellKinds tells a replica the highest kind of log entry that it may write, given entryKinds.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -93,5 +94,30 @@ func TestOnlyKindsMayDifferFromProposal(t *testing.T) {
 	}
 	if isAsProposed(&m, proposal) {
 		t.Error("the old map counts as the proposed one")
+	}
+}
+
+// A replacement starts its worker before a peer tells it the founding release. From then on the
+// first change does not wait for a founder that is lost, unless that release is the first one.
+func TestFoundingKindsArriveAfterTheStart(t *testing.T) {
+	for kinds, want := range map[wire.EntryKind]string{
+		0: "once all nodes", replica.EntryKindMax: "map 2",
+	} {
+		s := newScene(t, 1, placement.Layout{Nodes: []kv.NodeID{1, 2, 3}, Shards: 1, Replicas: 1})
+		s.network = func(*replica.Send) {}
+		s.wait(time.Second)
+		id := member.Identity{Role: wire.RoleReplacement, FoundersKinds: kinds}
+		s.worker.Replicas().SetMember(id, map[kv.NodeID]member.Peer{
+			2: {Kinds: replica.EntryKindMax},
+		})
+		m, err := s.layout.Build()
+		s.must(err)
+		m.Nodes = []placement.Node{{ID: 1}, {ID: 2}, {ID: 3}}
+		m.System.Epoch++
+		s.submit(Request{Map: &wire.MapRequest{Next: m.Encode()}})
+		if got := strings.Join(s.events, "\n"); !strings.Contains(got, want) {
+			t.Errorf("founded with kinds up to %d: got %q, want %q", kinds, got, want)
+		}
+		s.close()
 	}
 }

@@ -189,8 +189,7 @@ func (rs *Replicas) SetPeer(node kv.NodeID, inc kv.Incarnation, kinds wire.Entry
 	}
 	if old, ok := rs.kinds[node]; !ok || old != kinds {
 		rs.kinds[node] = kinds
-		all := rs.entryKinds()
-		rs.tellAll(func(r *replica.Replica) { rs.tellKinds(r, all) })
+		rs.kindsChanged()
 	}
 }
 
