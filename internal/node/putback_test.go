@@ -219,7 +219,7 @@ func TestPutBackRefuses(t *testing.T) {
 	refused(dir+".aside", nil, "has no leader among the others")
 	needed := repair.Copy{Needed: "needs 2 full copies"}
 	refused(dir+".aside", map[kv.ShardID]repair.Copy{0: needed, 1: needed}, "needs 2 full copies")
-	refused(dir+".aside", map[kv.ShardID]repair.Copy{0: {}, 1: {}}, "can't be read")
+	refused(dir+".aside", map[kv.ShardID]repair.Copy{0: {}, 1: {}}, "no node.json")
 	c.start(0)
 	c.awaitReady(0)
 }

@@ -1,14 +1,13 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -70,101 +69,58 @@ func prepareRename(ctx context.Context, c Config) (Config, error) {
 	if err := checkSettings(desc, c); err != nil {
 		return c, err
 	}
+	return c, checkRename(ctx, c, desc.Name)
+}
+
+// checkRename reads the directory and asks other nodes, for lifecycle.Rename.Check.
+func checkRename(ctx context.Context, c Config, from string) error {
+	r := c.renameFrom(from)
 	if c.Name == DefaultName {
-		return c, notOwner(c, desc.Name, "Start it with --name "+desc.Name)
+		return r.Refuse("Start it with --name " + from)
 	}
-	self, alone, err := checkNameFree(c)
-	if err != nil {
-		return c, err
+	ask := func(addresses []string) []*wire.Hello {
+		hellos := make([]*wire.Hello, len(addresses))
+		var asking sync.WaitGroup
+		for i, address := range addresses {
+			asking.Go(func() {
+				if hello, err := askForCluster(ctx, c, address); err == nil {
+					hellos[i] = &hello
+				}
+			})
+		}
+		asking.Wait()
+		return hellos
 	}
-	if err := refuseCopy(ctx, c, desc, self); err != nil || alone || self.Peer == c.AdvertisePeer {
-		return c, err
-	}
-	// The original of a copy may be stopped. With both running, one replica would vote twice.
-	return c, notOwner(c, desc.Name, "The cluster has that node at "+self.Peer+". If this is a "+
-		"copy of its directory, give the new node an empty one. To change both name and "+
-		"address, change one in each start")
-}
-
-// notOwner refuses to rename the owner of c's directory.
-func notOwner(c Config, owner, reason string) error {
-	return kv.Invalid("data: %s belongs to the node %q, not to %q. %s", c.Dir, owner, c.Name,
-		reason)
-}
-
-// nameTaken refuses to rename the owner of c's directory to the name of another member.
-func nameTaken(c Config, owner string) error {
-	return notOwner(c, owner, fmt.Sprintf("That is another member: %[1]s was not renamed. "+
-		"To run %[2]s, set --data to the directory of %[2]s. To run %[1]s, set --name to %[1]s, "+
-		"or to a new name that no member has", owner, c.Name))
-}
-
-// checkNameFree refuses a name that the directory knows as that of another member. It returns
-// the directory's node, with the address at which the cluster has it, and whether that is the
-// only member.
-func checkNameFree(c Config) (self wire.Node, alone bool, err error) {
-	err = datadir.ReadStopped(c.Dir, func(
-		desc *datadir.Description, e engine.Reader, _ datadir.Logs,
-	) error {
-		id, ok, err := member.LoadIdentity(e)
+	return datadir.ReadStopped(c.Dir, func(_ *datadir.Dir, e engine.Reader, _ datadir.Logs) error {
+		id, _, err := member.LoadIdentity(e)
 		if err != nil {
 			return err
-		}
-		if !ok || id.Role == wire.RoleUndecided {
-			return notOwner(c, desc.Name, "It can be renamed once it has run in its cluster")
 		}
 		m, err := repair.NewestMap(e)
 		if err != nil {
 			return err
 		}
-		nodes := nodesOf(&m, c.Cluster)
-		alone = len(nodes) == 1
-		for _, node := range nodes {
-			if node.ID == id.Node {
-				self = node
-			} else if node.Name == c.Name {
-				return fmt.Errorf("%w. If the name %s has become free since %s last ran, start "+
-					"it once as %[3]s first", nameTaken(c, desc.Name), c.Name, desc.Name)
-			}
-		}
-		return nil
+		return r.Check(id, nodesOf(&m, c.Cluster), ask)
 	})
-	return self, alone, err
 }
 
-// renameWait is how long a start with a new name waits for the answers of other nodes.
-const renameWait = time.Second
-
-// refuseCopy asks at the node's old address and at those of the configuration. It refuses a
-// directory whose node runs already, and one of another cluster than the configuration means.
-func refuseCopy(ctx context.Context, c Config, desc *datadir.Description, self wire.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, renameWait)
-	defer cancel()
-	addresses := append([]string{self.Peer}, c.Cluster.Join...)
+func (c Config) renameFrom(name string) lifecycle.Rename {
+	others := slices.Clone(c.Cluster.Join)
 	for _, m := range c.Cluster.Members {
-		addresses = append(addresses, m.Peer)
+		others = append(others, m.Peer)
 	}
-	problems := make([]error, len(addresses))
-	var asking sync.WaitGroup
-	for i, address := range addresses {
-		asking.Go(func() {
-			switch other, err := askForCluster(ctx, c, address); {
-			case err != nil:
-			case other.Cluster == desc.Cluster && other.Node.ID == self.ID:
-				problems[i] = notOwner(c, desc.Name, "That node runs at "+address+", so this "+
-					"is a copy of its directory: give a new node an empty one")
-			case other.Cluster != desc.Cluster && i > 0: // the old address may be reused
-				problems[i] = notOwner(c, desc.Name, "The node at "+address+" belongs to "+
-					"another cluster: to join that one, give a new data directory")
-			}
-		})
+	return lifecycle.Rename{
+		Dir: c.Dir, From: name, To: c.Name, Peer: c.AdvertisePeer, Others: others,
 	}
-	asking.Wait()
-	return cmp.Or(problems...)
 }
+
+// helloTimeout bounds askForCluster.
+const helloTimeout = time.Second
 
 // askForCluster returns the hello of the node at an address.
 func askForCluster(ctx context.Context, c Config, address string) (wire.Hello, error) {
+	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
+	defer cancel()
 	return transport.AskForCluster(ctx, c.askOptions(), address)
 }
 
@@ -184,7 +140,7 @@ func (k *mapKeeper) announceName(ctx context.Context) error {
 	})
 	switch {
 	case errors.Is(err, kv.ErrNodeExists):
-		k.fail(nameTaken(k.cfg, m.Node(k.self.ID).Name))
+		k.fail(k.cfg.renameFrom(m.Node(k.self.ID).Name).NameTaken())
 	case err != nil && ctx.Err() == nil && err.Error() != k.nameWaitsFor:
 		k.nameWaitsFor = err.Error()
 		k.log.Warn("the cluster keeps the node's old name for now", "cause", err)

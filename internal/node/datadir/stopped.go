@@ -16,52 +16,44 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
-// enterStopped locks the directory of a stopped node, and returns its description.
-func enterStopped(files vfs.FS, dir string) (*Description, io.Closer, error) {
+// WithLock reads the description of a stopped node's directory, and holds its lock during do.
+func WithLock(files vfs.FS, dir string, do func(*Dir) error) error {
 	desc, err := ReadDescription(files, dir)
-	switch {
-	case err != nil:
-		return nil, nil, err
-	case desc == nil:
-		err = kv.Invalid("data: %s is not a data directory, it has no %s", dir, DescriptionFile)
-	default:
-		err = cmp.Or(desc.CheckReadable(dir), desc.CheckEngine(dir))
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	lock, err := Lock(files, dir)
-	return desc, lock, err
-}
-
-// ChangeStopped holds the lock of a stopped node's directory during change.
-func ChangeStopped(files vfs.FS, dir string, change func(*Dir) error) error {
-	desc, lock, err := enterStopped(files, dir)
 	if err != nil {
 		return err
 	}
-	d := &Dir{Path: dir, FS: files, lock: lock, Desc: *desc}
-	return errors.Join(change(d), d.Close())
+	if desc == nil {
+		return NoDescriptionError(dir)
+	}
+	if err := cmp.Or(desc.CheckReadable(dir), desc.CheckEngine(dir)); err != nil {
+		return err
+	}
+	lock, err := Lock(files, dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(&Dir{Path: dir, FS: files, Desc: *desc}), lock.Close())
+}
+
+// NoDescriptionError returns the error for a directory that belongs to no node.
+func NoDescriptionError(dir string) error {
+	return kv.Invalid("data: %s is not a data directory, it has no %s", dir, DescriptionFile)
 }
 
 // Logs has the logs of a node's shards.
 type Logs = map[kv.ShardID]*raftlog.Group
 
 // ReadStopped opens the directory of a stopped node for reading, and closes it after read.
-func ReadStopped(dir string, read func(*Description, engine.Reader, Logs) error) error {
-	files := ReadOnlyFS{FS: vfs.Default}
-	desc, lock, err := enterStopped(files, dir)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = lock.Close() }()
-	return ReadLogs(files, dir, func(logs Logs) error {
-		e, err := storage.Open(desc.EngineName(), files.PathJoin(dir, EngineDir),
-			engine.Options{FS: files, ReadOnly: true})
-		if err != nil {
-			return fmt.Errorf("data: %s: engine: %w", dir, err)
-		}
-		return errors.Join(read(desc, e, logs), e.Close())
+func ReadStopped(dir string, read func(*Dir, engine.Reader, Logs) error) error {
+	return WithLock(ReadOnlyFS{vfs.Default}, dir, func(d *Dir) error {
+		return ReadLogs(d.FS, dir, func(logs Logs) error {
+			opts := engine.Options{FS: d.FS, ReadOnly: true}
+			e, err := storage.Open(d.Desc.EngineName(), d.Join(EngineDir), opts)
+			if err != nil {
+				return fmt.Errorf("data: %s: engine: %w", dir, err)
+			}
+			return errors.Join(read(d, e, logs), e.Close())
+		})
 	})
 }
 

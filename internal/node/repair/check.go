@@ -132,8 +132,7 @@ func (c *checker) open() (io.Closer, error) {
 	case err != nil:
 		err = c.damaged(where, err)
 	case desc == nil && !c.exists(datadir.EngineDir) && !c.exists(datadir.LogDir):
-		err = kv.Invalid("data: %s is not a data directory, it has no %s", c.dir,
-			datadir.DescriptionFile)
+		err = datadir.NoDescriptionError(c.dir)
 	case desc == nil:
 		err = c.report(where, "the file is missing")
 	case desc.Recovering != 0:
@@ -215,16 +214,8 @@ func (c *checker) checkContents() error {
 	if err := RefuseRecovering(c.engine, c.dir); err != nil {
 		return err
 	}
-	steps := []func() error{
-		c.checkIdentity, c.findShards, c.checkPlaces, c.checkMap, c.checkShards, c.checkGaps,
-		c.checkLogs,
-	}
-	for _, step := range steps {
-		if err := step(); err != nil {
-			return err
-		}
-	}
-	return nil
+	return inOrder(c.checkIdentity, c.findShards, c.checkPlaces, c.checkMap, c.checkShards,
+		c.checkGaps, c.checkLogs)
 }
 
 // checkIdentity compares the node's identity in the engine with node.json.

@@ -20,14 +20,14 @@ import (
 type checkedShard struct {
 	id   kv.ShardID
 	desc placement.Descriptor
-	// described says that desc could be read, readable that applied could.
+	// described is true if desc could be read, readable that applied could.
 	described, readable bool
 	applied             keyspace.Applied
 	compacted           kv.Revision
-	// givenUp says that a split gave keys to another shard, and some of their history
+	// givenUp is true if a split gave keys to another shard, and some of their history
 	// and leases are still here.
 	givenUp bool
-	// taken says that a merge gave the keys to another shard. uncopied says that this
+	// taken is true if a merge gave the keys to another shard. uncopied is true if this
 	// shard still has a part of their history and leases.
 	taken, uncopied bool
 	// leaseStates are the leases that keys may be attached to.

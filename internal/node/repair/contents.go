@@ -39,20 +39,18 @@ type ShardCopy struct {
 	// applied or not.
 	Term, Index uint64
 	Revision    kv.Revision
-	// Incomplete says that the copy was a learner's, so it may lack any part of the
+	// Incomplete is true if the copy was a learner's, so it may lack any part of the
 	// data.
 	Incomplete bool
-	// Removed says that the shard has removed the copy, which lacks all writes since.
+	// Removed is true if the shard has removed the copy, which lacks all writes since.
 	Removed bool
 }
 
 // ReadContents describes the directory of a stopped node. It changes nothing. It refuses
 // a directory that Recover would refuse.
 func ReadContents(dir string) (found Contents, err error) {
-	err = datadir.ReadStopped(dir, func(
-		desc *datadir.Description, e engine.Reader, logs datadir.Logs,
-	) error {
-		found, _, err = planAlone(desc, e, logs)
+	err = datadir.ReadStopped(dir, func(d *datadir.Dir, e engine.Reader, logs datadir.Logs) error {
+		found, _, err = planAlone(&d.Desc, e, logs)
 		return err
 	})
 	return found, err

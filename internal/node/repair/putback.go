@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"path/filepath"
 	"regexp"
 
@@ -107,9 +106,7 @@ func refuseIfNeeded(d *datadir.Dir, copies map[kv.ShardID]Copy) error {
 // incarnationsOf returns the incarnations by which peers may know a directory. There are none if
 // it is missing or damaged, which must not keep another from taking its place.
 func incarnationsOf(dir string) (list []kv.Incarnation) {
-	_ = datadir.ReadStopped(dir, func(
-		_ *datadir.Description, e engine.Reader, _ datadir.Logs,
-	) error {
+	_ = datadir.ReadStopped(dir, func(_ *datadir.Dir, e engine.Reader, _ datadir.Logs) error {
 		id, ok, err := member.LoadIdentity(e)
 		if ok {
 			list = id.Incarnations()
@@ -123,40 +120,20 @@ func incarnationsOf(dir string) (list []kv.Incarnation) {
 // have replaced all its copies. meanwhile is for member.Reinstate.
 func reinstate(
 	files vfs.FS, dir string, copies map[kv.ShardID]Copy, meanwhile []kv.Incarnation,
-) (err error) {
-	lock, err := datadir.Lock(files, dir)
-	if err != nil {
+) error {
+	return datadir.WithLock(files, dir, func(d *datadir.Dir) error {
+		useful, err := withStores(d, func(e engine.Engine, log *raftlog.Log) (bool, error) {
+			if useful, err := hasCurrent(e, log.Groups(), copies); err != nil || !useful {
+				return false, err
+			}
+			return true, member.Reinstate(e, meanwhile...)
+		})
+		if err == nil && !useful {
+			err = kv.Invalid("data: the other nodes have replaced all that %s holds: "+
+				"start the node without it, and it gets its data from them", dir)
+		}
 		return err
-	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
-	desc, err := datadir.ReadDescription(files, dir)
-	if err != nil || desc == nil || desc.CheckEngine(dir) != nil {
-		return errors.Join(err, kv.Invalid("data: %s can't be read", dir))
-	}
-	d := &datadir.Dir{Path: dir, FS: files, Desc: *desc}
-	return d.WithEngine(engine.Options{Logger: slog.New(slog.DiscardHandler)},
-		func(e engine.Engine) error { return reinstateWith(d, e, copies, meanwhile) })
-}
-
-func reinstateWith(
-	d *datadir.Dir, e engine.Engine, copies map[kv.ShardID]Copy, meanwhile []kv.Incarnation,
-) (err error) {
-	log, err := raftlog.Open(raftlog.Options{
-		FS: d.FS, Dir: d.Join(datadir.LogDir), Logger: slog.New(slog.DiscardHandler),
 	})
-	if err != nil {
-		return fmt.Errorf("data: %s: log: %w", d.Path, err)
-	}
-	defer func() { err = errors.Join(err, log.Close()) }()
-	useful, err := hasCurrent(e, log.Groups(), copies)
-	switch {
-	case err != nil:
-		return fmt.Errorf("data: %s: %w", d.Path, err)
-	case !useful:
-		return kv.Invalid("data: the other nodes have replaced all that %s holds: "+
-			"start the node without it, and it gets its data from them", d.Path)
-	}
-	return member.Reinstate(e, meanwhile...)
 }
 
 // hasCurrent reports whether a directory has a copy that is still a replica of its

@@ -30,7 +30,7 @@ func RecoverFS(files vfs.FS, dir string, step func(name string) error) (found Co
 	if step == nil {
 		step = func(string) error { return nil }
 	}
-	err = datadir.ChangeStopped(files, dir, func(d *datadir.Dir) error {
+	err = datadir.WithLock(files, dir, func(d *datadir.Dir) error {
 		found, err = withStores(d, func(e engine.Engine, log *raftlog.Log) (Contents, error) {
 			return recoverAlone(d, e, log, step)
 		})
@@ -149,5 +149,5 @@ func UnmarkRefusedRecovery(files vfs.FS, dir string) error {
 	if _, err := ReadContents(dir); !isRecoveryRefused(err) {
 		return nil
 	}
-	return datadir.ChangeStopped(files, dir, unmarkRecovery)
+	return datadir.WithLock(files, dir, unmarkRecovery)
 }

@@ -15,10 +15,8 @@ import (
 
 // ReadReport describes the directory of a stopped node for recovery.NewPlan. It changes nothing.
 func ReadReport(dir string) (r *recovery.Report, err error) {
-	err = datadir.ReadStopped(dir, func(
-		desc *datadir.Description, e engine.Reader, logs datadir.Logs,
-	) error {
-		r, err = survivorReport((&datadir.Dir{Path: dir, FS: vfs.Default, Desc: *desc}), e, logs)
+	err = datadir.ReadStopped(dir, func(d *datadir.Dir, e engine.Reader, logs datadir.Logs) error {
+		r, err = survivorReport(d, e, logs)
 		return err
 	})
 	return r, err
@@ -27,7 +25,7 @@ func ReadReport(dir string) (r *recovery.Report, err error) {
 // ApplyPlan applies a plan to the directory of a stopped node. If it is killed, call it again: the
 // node may not start until then. It does nothing if the plan has been applied.
 func ApplyPlan(dir string, plan *recovery.Plan) error {
-	return datadir.ChangeStopped(vfs.Default, dir, func(d *datadir.Dir) error {
+	return datadir.WithLock(vfs.Default, dir, func(d *datadir.Dir) error {
 		id, err := withStores(d, func(e engine.Engine, log *raftlog.Log) (kv.NodeID, error) {
 			return applyPlan(d, e, log, plan)
 		})

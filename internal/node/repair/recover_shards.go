@@ -35,9 +35,9 @@ type Orphan struct {
 	// Others are the names of the other nodes that are left and have a copy of it, or should
 	// have one.
 	Others []string
-	// Moved tells that the map no longer has the shard on this node: the copy may be old.
+	// Moved is true if the map no longer has the shard on this node: the copy may be old.
 	Moved bool
-	// Chosen tells that this copy is to go on. Obstacle is why it can't, or nil.
+	// Chosen is true if this copy is to go on. Obstacle is why it can't, or nil.
 	Chosen   bool
 	Obstacle error
 }
@@ -53,10 +53,8 @@ type Survey struct {
 // FindOrphans finds a stopped node's copies of shards that have lost their majority. It
 // changes nothing.
 func FindOrphans(dir string, loss Loss) (survey Survey, err error) {
-	err = datadir.ReadStopped(dir, func(
-		desc *datadir.Description, e engine.Reader, logs datadir.Logs,
-	) error {
-		found, err := findOrphans(desc, e, logs, loss)
+	err = datadir.ReadStopped(dir, func(d *datadir.Dir, e engine.Reader, logs datadir.Logs) error {
+		found, err := findOrphans(&d.Desc, e, logs, loss)
 		survey = found.Survey
 		return err
 	})
@@ -76,7 +74,7 @@ func RecoverShards(dir string, loss Loss) (Survey, error) {
 
 // RecoverShardsFS is RecoverShards on any file system.
 func RecoverShardsFS(files vfs.FS, dir string, loss Loss) (survey Survey, err error) {
-	err = datadir.ChangeStopped(files, dir, func(d *datadir.Dir) error {
+	err = datadir.WithLock(files, dir, func(d *datadir.Dir) error {
 		survey, err = withStores(d, func(e engine.Engine, log *raftlog.Log) (Survey, error) {
 			return revive(d, e, log, loss)
 		})

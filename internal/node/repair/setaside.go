@@ -24,8 +24,7 @@ func OwnerOf(dir string) (Owner, error) {
 	desc, err := datadir.ReadDescription(vfs.Default, dir)
 	if err == nil && desc == nil {
 		if err = datadir.RefuseForeign(vfs.Default, dir); !errors.Is(err, kv.ErrCorrupt) {
-			err = kv.Invalid("data: %s is not a data directory, it has no %s", dir,
-				datadir.DescriptionFile)
+			err = datadir.NoDescriptionError(dir)
 		}
 	}
 	if err != nil {
