@@ -137,23 +137,15 @@ func (n *node) look() {
 		}
 		return
 	}
-	if next, ok := m.Widen(reports); ok {
-		n.c.resting = false
-		n.ask(&next)
-		return
-	}
-	next, moves := n.planner.Next(n.now(), &m, reports)
-	n.c.resting = len(moves) == 0 && !slices.ContainsFunc(m.Nodes, func(node placement.Node) bool {
-		return node.State == placement.NodeLeaving
-	})
-	if len(moves) > 0 {
-		n.c.trace.sayf("%v wants %+v", n.id, moves)
-		n.ask(&next)
-		return
-	}
-	if next, grown := n.planner.Split(&m, reports); grown != nil {
-		n.c.resting = false
-		n.splitGrown(&m, &next, grown)
+	step, due := n.planner.Step(n.now(), &m, reports)
+	due = due && step.Shrunk == nil // merges are a fault of their own
+	n.c.resting = !due && !m.HasLeaving()
+	switch {
+	case step.Grown != nil:
+		n.splitGrown(&m, &step.Map, step.Grown)
+	case due:
+		n.c.trace.sayf("%v wants %+v", n.id, step.Moves)
+		n.ask(&step.Map)
 	}
 }
 

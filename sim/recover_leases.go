@@ -38,7 +38,7 @@ func (n *node) owesRepair() bool {
 	return err == nil
 }
 
-// beginRepair does what a real node does once it runs (node/recover_leases.go).
+// beginRepair does what a real node does once it runs (node/leaserepair.go).
 func (n *node) beginRepair() {
 	if !n.c.cfg.Recover || !n.owesRepair() {
 		return

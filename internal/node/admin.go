@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // clusterAdmin changes the cluster's map for administrators: its nodes, and the
@@ -69,27 +71,44 @@ func (a *clusterAdmin) changeMap(
 		case a.shards.Map().Version() > m.Version():
 		case !replaces:
 			return refusal
-		case !pauseMap(ctx): // a node of an earlier version may have answered with an old map
+		case !sleep(ctx, pollPause): // an earlier version may have answered with an old map
 			return fmt.Errorf("%w: the cluster's map changes all the time", kv.ErrTimeout)
 		}
 	}
 }
 
-// changeShards is changeMap, and reports whether the map had the change already. The last call
-// of change counts: only that one has got the map of the system shard.
-func (a *clusterAdmin) changeShards(
-	ctx context.Context, change func(*placement.Map) (placement.Map, error),
+// request is changeMap for a change that needs the status of all nodes. It reports whether the map
+// had the change already. The last call of change counts: only that one has got the leader's map.
+func (a *clusterAdmin) request(
+	ctx context.Context, change func(*placement.Map, *placement.Reports) (placement.Map, error),
 ) (unchanged bool, err error) {
 	err = a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		next, err := change(m)
-		unchanged = next.Version() == m.Version()
+		reports, err := a.reports(ctx)
+		if err != nil {
+			return placement.Map{}, err
+		}
+		next, err := change(m, reports)
+		unchanged = err == nil && next.Version() == m.Version()
 		return next, err
 	})
 	return unchanged, err
 }
 
-// proposeMap has the system shard replace the map. It retries if a node has just started, and
-// returns kv.ErrConflict if another change came first.
+// mapPollPause is the time between two looks at this node's own map.
+const mapPollPause = 5 * time.Millisecond
+
+// awaitMap returns the first map for which done is true, nil if ctx ends before.
+func (a *clusterAdmin) awaitMap(
+	ctx context.Context, done func(*placement.Map) bool,
+) (m *placement.Map) {
+	if !poll(ctx, mapPollPause, func() bool { m = a.shards.Map(); return done(m) }) {
+		return nil
+	}
+	return m
+}
+
+// proposeMap has the system shard replace the map. It returns kv.ErrConflict if another change
+// came first. It retries while a node that has just started may not have greeted the leader.
 func (a *clusterAdmin) proposeMap(ctx context.Context, next *placement.Map, began time.Time) error {
 	for {
 		replaced, err := a.node.replaceMap(ctx, next)
@@ -97,21 +116,19 @@ func (a *clusterAdmin) proposeMap(ctx context.Context, next *placement.Map, bega
 		case err == nil:
 			a.shards.Offer(replaced)
 			return nil
-		case !errors.Is(err, kv.ErrNotReady):
+		case !errors.Is(err, kv.ErrNotReady), a.threads.get() == nil:
 			return err
-		case !a.awaitsGreeting(began):
-			return a.explainNotReady(err)
-		case !pauseMap(ctx):
+		case a.outage().Exists():
+			return a.outage().ExplainNotReady(err)
+		case time.Since(began) >= 2*greetPause, !sleep(ctx, pollPause):
 			return err
 		}
 	}
 }
 
-// awaitsGreeting reports whether all nodes are connected, but one may not have told the leader its
-// version since a time. It does so with its next greeting.
-func (a *clusterAdmin) awaitsGreeting(since time.Time) bool {
-	return time.Since(since) < 2*greetPause && a.threads.get() != nil &&
-		a.absent(func(kv.NodeID) bool { return true }) == ""
+// outage describes the nodes that this one does not reach.
+func (a *clusterAdmin) outage() overview.Outage {
+	return overview.Outage{Map: new(a.namedMap()), Runs: a.node.isRunning}
 }
 
 // namedMap returns the map. If it has no nodes yet, the nodes of the configuration are
@@ -124,23 +141,8 @@ func (a *clusterAdmin) namedMap() placement.Map {
 	if m.System.Replicas = a.cfg.Cluster.Replicas; a.cfg.Cluster.Everywhere {
 		m.System.Replicas = placement.Everywhere
 	}
-	for _, node := range a.listedNodes(&m) {
-		m.Nodes = append(m.Nodes, placement.Node{ID: node.ID, Name: node.Name, Peer: node.Peer})
-	}
+	m.Nodes = lifecycle.Listed(a.listedNodes(&m))
 	return m
-}
-
-// mapPause is the time between two attempts to change the map.
-const mapPause = 50 * time.Millisecond
-
-// pauseMap waits for mapPause. It reports false if ctx ends before.
-func pauseMap(ctx context.Context) bool {
-	select {
-	case <-time.After(mapPause):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // replaceMap asks the system shard to replace the cluster's map, and returns its

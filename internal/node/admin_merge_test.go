@@ -33,19 +33,6 @@ func TestCallOffOfMergedShardIsTooLate(t *testing.T) {
 	}
 }
 
-// A command that repeats its request must learn that the merge is called off, and stop.
-func TestMergeIsRefusedWhileCalledOff(t *testing.T) {
-	t.Parallel()
-	m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 2, Replicas: 1}.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.Shards[1].Merge = &placement.Merge{Into: m.Shards[0].ID, Number: 1, CalledOff: true}
-	if _, err := requestMerge(&m, m.Shards[1].Range.Start); !errors.Is(err, kv.ErrInvalid) {
-		t.Errorf("the merge is asked for again: %v", err)
-	}
-}
-
 // leaderlessShards is a node whose system shard takes every map, while no other shard acts on it.
 type leaderlessShards struct{ adminNode }
 
@@ -72,7 +59,7 @@ func TestCallOffGoesOnAfterTimeout(t *testing.T) {
 		a.cfg.Limits = kv.DefaultLimits
 		isTold := func() bool {
 			shards := []kv.ShardStatus{{ID: 2}}
-			tellPlans(a.shards.Map(), shards)
+			a.shards.Map().Annotate(shards)
 			return shards[0].MergeCalledOff
 		}
 		if isTold() {
@@ -93,21 +80,6 @@ func TestCallOffGoesOnAfterTimeout(t *testing.T) {
 			t.Errorf("again: shard %v, %v; the status has the call-off: %v", r.Shard, err, isTold())
 		}
 	})
-}
-
-func TestLeaderTellsNodesWithoutReplica(t *testing.T) {
-	t.Parallel()
-	m, err := placement.Layout{Nodes: []kv.NodeID{1, 2}, Shards: 1, Replicas: 2}.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	shards := []kv.ShardStatus{
-		{ID: 0, Replicas: []kv.ReplicaStatus{{Node: 1}, {Node: 2}}},
-		{ID: 1, Replicas: []kv.ReplicaStatus{{Node: 1}}},
-	}
-	if tellPlans(&m, shards); shards[0].Nodes != nil || len(shards[1].Nodes) != 2 {
-		t.Errorf("the nodes are %v and %v", shards[0].Nodes, shards[1].Nodes)
-	}
 }
 
 // fullNode is a cluster in which node 1 has no room.

@@ -19,22 +19,11 @@ func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
 		a.ownRemovals.Add(1)
 		defer a.ownRemovals.Add(-1)
 	}
-	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		node := m.Node(id)
-		switch {
-		case node == nil || node.State == placement.NodeGone:
-			return placement.Map{}, kv.ErrNodeNotFound
-		case node.State == placement.NodeLeaving:
-			return *m, nil
-		}
-		reports, err := a.reports(ctx)
-		if err != nil {
-			return placement.Map{}, err
-		}
-		return m.Leave(id, reports)
+	_, err := a.request(ctx, func(m *placement.Map, r *placement.Reports) (placement.Map, error) {
+		return m.RequestLeave(id, r)
 	})
 	if err != nil {
-		return a.explainNoMajority(err, id)
+		return a.outage().ExplainNoMajority(err, id)
 	}
 	return a.awaitGone(ctx, id)
 }
@@ -43,8 +32,8 @@ func (a *clusterAdmin) RemoveNode(ctx context.Context, id kv.NodeID) error {
 // waits, finishLeaving does that.
 func (a *clusterAdmin) awaitGone(ctx context.Context, id kv.NodeID) error {
 	var leftAt time.Time
-	return a.awaitSafety(ctx, id, "is leaving", func(m *placement.Map, f *placement.Safety) error {
-		if m.IsGone(id) {
+	return a.awaitSafety(ctx, id, "is leaving", func(f *placement.Safety, id kv.NodeID) error {
+		if a.shards.Map().IsGone(id) {
 			return nil
 		}
 		if err := f.HasLeft(id); err != nil {
@@ -54,82 +43,58 @@ func (a *clusterAdmin) awaitGone(ctx context.Context, id kv.NodeID) error {
 		if id != a.self.ID && a.node.isRunning(id) && time.Since(leftAt) < leavePause {
 			return kv.Because(kv.ErrUnfinished, "it is answering its last requests")
 		}
-		err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-			if m.IsGone(id) {
-				return *m, errSkipChange
-			}
-			return m.Remove(id)
-		})
-		if err != nil {
+		if err := a.changeMap(ctx, dropNode(id)); err != nil {
 			return kv.Because(kv.ErrUnfinished, "it is still listed: %v", err)
 		}
 		return nil
 	})
 }
 
+// dropNode returns the change that drops a node which has left.
+func dropNode(id kv.NodeID) func(*placement.Map) (placement.Map, error) {
+	return func(m *placement.Map) (placement.Map, error) {
+		if m.IsGone(id) {
+			return *m, errSkipChange
+		}
+		return m.Remove(id)
+	}
+}
+
 // DrainNode implements kv.NodeAdmin.
 func (a *clusterAdmin) DrainNode(
 	ctx context.Context, id kv.NodeID, drained bool,
 ) (unchanged bool, err error) {
-	err = a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		unchanged = false
-		node := m.Node(id)
-		switch {
-		case node == nil || node.State == placement.NodeGone:
-			return placement.Map{}, kv.ErrNodeNotFound
-		case node.State == placement.NodeLeaving:
-			return placement.Map{}, kv.Invalid("node %q is leaving the cluster", node.Name)
-		case drained == (node.State == placement.NodeDrained) && !(drained && m.HasReplica(id)):
-			unchanged = true
-			return *m, nil
-		case !drained:
-			return m.Refill(id)
-		}
-		reports, err := a.reports(ctx)
-		if err != nil {
-			return placement.Map{}, err
-		}
-		return m.Drain(id, reports)
-	})
-	if err != nil || !drained {
-		return unchanged, a.explainNoMajority(err, id)
+	drain := func(m *placement.Map, r *placement.Reports) (placement.Map, error) {
+		return m.RequestDrain(id, drained, r)
 	}
-	mayGo := func(m *placement.Map, f *placement.Safety) error {
-		if m.Node(id).State == placement.NodeMember {
-			return kv.Invalid("the drain of %s is called off: somebody has undone it", m.NameOf(id))
-		}
-		return f.MayGo(id)
+	if unchanged, err = a.request(ctx, drain); err != nil || !drained {
+		return unchanged, a.outage().ExplainNoMajority(err, id)
 	}
-	return unchanged, a.awaitSafety(ctx, id, "is being drained", mayGo)
+	return unchanged, a.awaitSafety(ctx, id, "is being drained", (*placement.Safety).HasDrained)
 }
 
 // PromoteNode implements kv.NodeAdmin.
 func (a *clusterAdmin) PromoteNode(ctx context.Context, id kv.NodeID) error {
-	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		reports, err := a.reports(ctx)
-		if err != nil {
-			return placement.Map{}, err
-		}
-		return m.Promote(id, reports)
+	_, err := a.request(ctx, func(m *placement.Map, r *placement.Reports) (placement.Map, error) {
+		return m.Promote(id, r)
 	})
 	if err != nil {
 		return err
 	}
-	votes := func(_ *placement.Map, f *placement.Safety) error { return f.Votes(id) }
-	return a.awaitSafety(ctx, id, "is being promoted", votes)
+	return a.awaitSafety(ctx, id, "is being promoted", (*placement.Safety).Votes)
 }
 
 // awaitSafety assesses the cluster until check returns anything but kv.ErrUnfinished. If ctx ends
 // first, the error has the node, its state, and the last reason.
 func (a *clusterAdmin) awaitSafety(
 	ctx context.Context, id kv.NodeID, state string,
-	check func(*placement.Map, *placement.Safety) error,
+	check func(*placement.Safety, kv.NodeID) error,
 ) error {
 	reason := kv.ErrUnfinished
 	for {
 		m := a.namedMap()
 		if reports, err := a.reports(ctx); err == nil {
-			reason = check(&m, placement.Assess(&m, reports))
+			reason = check(placement.Assess(&m, reports), id)
 			if !errors.Is(reason, kv.ErrUnfinished) {
 				return reason
 			}
@@ -146,7 +111,7 @@ func (a *clusterAdmin) awaitSafety(
 
 // assessPause returns the least time between two assessments. Their cost grows with the shards.
 func assessPause(m *placement.Map) time.Duration {
-	return mapPause + time.Duration(len(m.Shards))*time.Second/shardsPerPause
+	return pollPause + time.Duration(len(m.Shards))*time.Second/placement.ShardsPerPause
 }
 
 // AddNode implements kv.NodeAdmin.
@@ -184,37 +149,15 @@ func (a *clusterAdmin) awaitLeft(ctx context.Context, name, peer string) {
 func (a *clusterAdmin) addNode(
 	ctx context.Context, node lifecycle.Newcomer,
 ) (id kv.NodeID, isNew bool, err error) {
-	name, peer := node.Name, node.Peer
-	err = a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		known, err := node.Find(m, a.node.isRunning)
-		isNew = known == nil
-		switch {
-		case err != nil:
-			return placement.Map{}, err
-		case known != nil && known.Name == name && known.Peer == peer:
-			id = known.ID
-			return *m, errSkipChange // a member must be able to join again without a leader
-		case known != nil:
-			id = known.ID
-			return m.Rename(known.ID, name, peer)
-		}
-		if _, _, err := net.SplitHostPort(peer); err != nil {
-			return placement.Map{}, kv.Invalid("%q is not host:port: %v", peer, err)
-		}
-		if len(nodesOf(m, a.cfg.Cluster)) >= MembersMax {
-			return placement.Map{}, kv.Invalid("the cluster has %d nodes, the maximum", MembersMax)
-		}
-		reports, err := a.reports(ctx)
-		if err != nil {
-			return placement.Map{}, err
-		}
-		join := m.Join
-		if node.Learner {
-			join = m.JoinAsLearner
-		}
-		next, err := join(name, peer, reports)
-		if err == nil {
-			id = next.Nodes[len(next.Nodes)-1].ID
+	if err := checkAddress(node.Peer); err != nil {
+		return 0, false, err
+	}
+	reports := func() (*placement.Reports, error) { return a.reports(ctx) }
+	err = a.changeMap(ctx, func(m *placement.Map) (next placement.Map, err error) {
+		next, id, err = node.Admit(m, a.node.isRunning, reports)
+		isNew = m.Node(id) == nil
+		if err == nil && !next.NewerThan(m) {
+			err = errSkipChange // a member must be able to join again without a leader
 		}
 		return next, err
 	})
@@ -228,40 +171,20 @@ func (a *clusterAdmin) MoveNode(ctx context.Context, id kv.NodeID, peer string) 
 	})
 }
 
-// withAddress returns a map in which a node has a peer address. It gets that of another node only
-// if it answers there. The other one then has the node's old address until it tells its own: no
-// address is listed twice, and nodes that have exchanged theirs don't wait for each other.
+// withAddress is placement.Map.RequestAddress. If necessary, it asks who answers at the address.
 func (r *resources) withAddress(
 	ctx context.Context, m *placement.Map, id kv.NodeID, peer string,
 ) (placement.Map, error) {
-	node := m.Node(id)
-	if node == nil || node.State == placement.NodeGone {
-		return placement.Map{}, kv.ErrNodeNotFound
-	}
-	if _, _, err := net.SplitHostPort(peer); err != nil {
-		return placement.Map{}, kv.Invalid("%q is not host:port: %v", peer, err)
-	}
-	switch other, err := m.Find("", peer); {
-	case err != nil:
-		return placement.Map{}, err
-	case other != nil && other.ID == id:
-		return *m, nil
-	case other != nil && r.answersAt(ctx, id, peer):
-		return m.ExchangeAddresses(id, other.ID)
-	case other != nil:
-		return placement.Map{}, kv.Because(kv.ErrNodeExists,
-			"the address %s is that of node %s", peer, other.Name)
-	}
-	return m.Rename(id, node.Name, peer)
+	next, err := m.RequestAddress(id, peer, func() bool {
+		hello, err := askForCluster(ctx, r.cfg, peer)
+		return err == nil && hello.Cluster == r.dir.Desc.Cluster && hello.Node.ID == id
+	})
+	return next, cmp.Or(err, checkAddress(peer))
 }
 
-// answerWait is how long answersAt waits.
-const answerWait = time.Second
-
-// answersAt reports whether a node of this cluster, which may be this one, answers at an address.
-func (r *resources) answersAt(ctx context.Context, id kv.NodeID, address string) bool {
-	ctx, cancel := context.WithTimeout(ctx, answerWait)
-	defer cancel()
-	hello, err := askForCluster(ctx, r.cfg, address)
-	return err == nil && hello.Cluster == r.dir.Desc.Cluster && hello.Node.ID == id
+func checkAddress(peer string) error {
+	if _, _, err := net.SplitHostPort(peer); err != nil {
+		return kv.Invalid("%q is not host:port: %v", peer, err)
+	}
+	return nil
 }

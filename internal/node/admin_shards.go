@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -12,52 +11,27 @@ import (
 
 // MoveShard implements kv.NodeAdmin.
 func (a *clusterAdmin) MoveShard(ctx context.Context, move kv.ShardMove) (kv.ShardChange, error) {
-	reports, err := a.reports(ctx)
-	if err != nil {
-		return kv.ShardChange{}, err
-	}
 	var warning string
-	unchanged, err := a.changeShards(ctx, func(m *placement.Map) (next placement.Map, err error) {
-		next, warning, err = m.MoveCopy(placement.Move{
-			Shard: move.Shard, From: move.From, To: move.To,
-		}, reports)
+	change := func(m *placement.Map, r *placement.Reports) (next placement.Map, err error) {
+		mv := placement.Move{Shard: move.Shard, From: move.From, To: move.To}
+		next, warning, err = m.MoveCopy(mv, r)
 		return next, err
-	})
+	}
+	unchanged, err := a.request(ctx, change)
 	if s := a.shards.Map().Shard(move.Shard); s != nil {
-		// A copy can be moved off a node that is down.
+		// A replica can be moved off a node that is down.
 		staying := slices.DeleteFunc(slices.Clone(s.Nodes), func(id kv.NodeID) bool {
 			return id == move.From
 		})
-		err = a.explainWait(err, staying)
+		err = a.outage().ExplainWait(err, staying)
 	}
 	return kv.ShardChange{Shard: move.Shard, Unchanged: unchanged, Warning: warning}, err
-}
-
-// mapPollPause is the time between two looks at the map, while a change of shards goes on.
-const mapPollPause = 5 * time.Millisecond
-
-// awaitMap returns the first map for which done is true, nil if ctx ends before.
-func (a *clusterAdmin) awaitMap(
-	ctx context.Context, done func(*placement.Map) bool,
-) *placement.Map {
-	ticker := time.NewTicker(mapPollPause)
-	defer ticker.Stop()
-	for {
-		if m := a.shards.Map(); done(m) {
-			return m
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return nil
-		}
-	}
 }
 
 // SplitShard implements kv.NodeAdmin.
 func (a *clusterAdmin) SplitShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
 	change, err := a.splitShard(ctx, at)
-	return change, a.explainWait(err, a.nodesAround(at))
+	return change, a.outage().ExplainWait(err, a.shards.Map().NodesAround(at))
 }
 
 func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
@@ -67,12 +41,7 @@ func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardChang
 	var merging kv.ShardID // the shard whose merge is called off, 0 for none
 	var unchanged bool     // a request that only makes an automatic border stay splits nothing
 	err := a.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		s := m.Locate(at)
-		begins := bytes.Equal(s.Range.Start, at)
-		merging, unchanged = 0, begins || s.Split != nil && bytes.Equal(s.Split.At, at)
-		if begins && s.Merge != nil {
-			merging, unchanged = s.ID, s.Merge.CalledOff
-		}
+		unchanged, merging = m.BorderAt(at)
 		return m.RequestBorder(at)
 	})
 	if err != nil {
@@ -96,20 +65,17 @@ func (a *clusterAdmin) splitShard(ctx context.Context, at []byte) (kv.ShardChang
 // MergeShard implements kv.NodeAdmin.
 func (a *clusterAdmin) MergeShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
 	change, err := a.mergeShard(ctx, at)
-	return change, a.explainWait(err, a.nodesAround(at))
+	return change, a.outage().ExplainWait(err, a.shards.Map().NodesAround(at))
 }
 
 func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardChange, error) {
 	if len(at) == 0 {
 		return kv.ShardChange{}, kv.Invalid("the first shard can't be merged into another one")
 	}
-	unchanged, err := a.changeShards(ctx, func(m *placement.Map) (placement.Map, error) {
-		next, err := requestMerge(m, at)
-		if err == nil && next.NewerThan(m) {
-			err = a.checkMergeRoom(ctx, m, m.Locate(at))
-		}
-		return next, err
-	})
+	merge := func(m *placement.Map, r *placement.Reports) (placement.Map, error) {
+		return m.RequestMerge(at, r)
+	}
+	unchanged, err := a.request(ctx, merge)
 	if err != nil {
 		return kv.ShardChange{}, err
 	}
@@ -124,40 +90,9 @@ func (a *clusterAdmin) mergeShard(ctx context.Context, at []byte) (kv.ShardChang
 	}
 	s := m.Locate(at)
 	if bytes.Equal(s.Range.Start, at) {
-		return kv.ShardChange{}, errCalledOff(s)
+		return kv.ShardChange{}, s.CalledOffError()
 	}
 	return kv.ShardChange{Shard: s.ID, Unchanged: unchanged}, nil
-}
-
-// requestMerge returns the map that plans the merge at a key, m itself if there is nothing to do.
-func requestMerge(m *placement.Map, at []byte) (placement.Map, error) {
-	switch s := m.Locate(at); {
-	case !bytes.Equal(s.Range.Start, at):
-	case s.Merge == nil:
-		return m.PlanMerge(at)
-	case s.Merge.CalledOff:
-		return *m, errCalledOff(s)
-	}
-	return *m, nil
-}
-
-// checkMergeRoom asks the nodes for their room, if the merge of a shard makes copies of it.
-func (a *clusterAdmin) checkMergeRoom(
-	ctx context.Context, m *placement.Map, s *placement.Shard,
-) error {
-	if len(m.MergeTargets(s)) == 0 {
-		return nil
-	}
-	reports, err := a.reports(ctx)
-	if err != nil {
-		return err
-	}
-	return m.CheckMergeRoom(s, reports)
-}
-
-// errCalledOff is not kv.ErrConflict, after which callers would plan the merge again.
-func errCalledOff(s *placement.Shard) error {
-	return kv.Invalid("the merge is called off: shard %d begins at %q", uint32(s.ID), s.Range.Start)
 }
 
 // awaitCalledOff waits until a shard has given up the merge that is called off. It returns

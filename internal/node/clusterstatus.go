@@ -147,7 +147,7 @@ type statuses struct {
 	mu sync.Mutex
 	// last is the ID of this node's last request; waiting has the callers by request.
 	last    uint64
-	waiting map[uint64]chan<- statusAnswer
+	waiting map[uint64]chan<- *wire.Response
 }
 
 type statusQuestion struct {
@@ -155,13 +155,11 @@ type statusQuestion struct {
 	id   uint64
 }
 
-// statusAnswer is the answer to a request. response is nil if it was lost.
-type statusAnswer struct{ response *wire.Response }
-
 func newStatuses(began wire.Instant) *statuses {
 	return &statuses{
-		asked: make(chan statusQuestion, statusQueueMax), waiting: map[uint64]chan<- statusAnswer{},
-		last: uint64(began) & (1<<56 - 1), // an answer to an earlier process fits nothing
+		asked:   make(chan statusQuestion, statusQueueMax),
+		waiting: map[uint64]chan<- *wire.Response{},
+		last:    uint64(began) & (1<<56 - 1), // an answer to an earlier process fits nothing
 	}
 }
 
@@ -169,22 +167,22 @@ func newStatuses(began wire.Instant) *statuses {
 func ownsStatus(id uint64) bool { return id>>56 == statusOwner }
 
 // begin returns the ID of a new request, and the channel for its answer.
-func (s *statuses) begin() (id uint64, answer <-chan statusAnswer) {
+func (s *statuses) begin() (id uint64, answer <-chan *wire.Response) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last = (s.last + 1) & (1<<56 - 1)
 	id = statusOwner<<56 | s.last
-	c := make(chan statusAnswer, 1)
+	c := make(chan *wire.Response, 1)
 	s.waiting[id] = c
 	return id, c
 }
 
-// end forgets a request, and hands its answer over if there is one.
-func (s *statuses) end(id uint64, answer *statusAnswer) {
+// end forgets a request, and passes its answer to the caller: nil if the request was lost.
+func (s *statuses) end(id uint64, answer *wire.Response) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c, ok := s.waiting[id]; ok && answer != nil {
-		c <- *answer
+	if c, ok := s.waiting[id]; ok {
+		c <- answer
 	}
 	delete(s.waiting, id)
 }
@@ -204,7 +202,7 @@ func (s *statuses) ask(
 	}
 	select {
 	case a := <-answer:
-		return readStatus(a.response)
+		return readStatus(a)
 	case <-ctx.Done():
 		return kv.Status{}, context.Cause(ctx)
 	}
@@ -234,7 +232,7 @@ func (s *statuses) take(from kv.NodeID, m *wire.Message) bool {
 		}
 		return true
 	case m.Response != nil && ownsStatus(m.Response.ID):
-		s.end(m.Response.ID, &statusAnswer{m.Response})
+		s.end(m.Response.ID, m.Response)
 		return true
 	}
 	return false

@@ -186,7 +186,7 @@ func (n *Node) lost(msgs []wire.Message) {
 			continue
 		}
 		if ownsStatus(m.Request.ID) {
-			n.statuses.end(m.Request.ID, &statusAnswer{})
+			n.statuses.end(m.Request.ID, nil)
 			continue
 		}
 		if h := n.hub.Load(); h != nil && watch.Owns(m.Request.ID) {

@@ -67,7 +67,7 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 	})
 	// The first change may wait for the version of the very founder that asks from a new address.
 	// So it is let in first, tells its version, and then announces the address itself.
-	if id != 0 && !isNew && errors.Is(err, kv.ErrNotReady) && n.shards.Map().IsFirst() {
+	if !isNew && errors.Is(err, kv.ErrNotReady) && n.shards.Map().IsFirst() {
 		err = nil
 	}
 	if err != nil {

@@ -155,7 +155,8 @@ func TestNodeStaysReadyWhileItGetsShards(t *testing.T) {
 			t.Errorf("a node that had all its shards waits for %q", waiting)
 		}
 	}
-	n.hadCopies.Store(false)
+	c.stop(0) // or a status round may set hadReplicas again
+	n.hadReplicas.Store(false)
 	if _, joining := n.notReady(shards); !joining {
 		t.Error("a node that has just started does not wait for its shards")
 	}

@@ -50,7 +50,7 @@ func TestLeaderlessShardNamesItsLeavingVoter(t *testing.T) {
 	}
 	shards := []kv.ShardStatus{{ID: 0}, {ID: 1}}
 	shards[1].Nodes = []kv.NodeID{2, 1}
-	tellPlans(&m, shards)
+	m.Annotate(shards)
 	if got := fmt.Sprint(shards[0].Nodes, shards[1].Nodes); got != "[n1] [n1 n2]" {
 		t.Errorf("the shards are on %s", got)
 	}

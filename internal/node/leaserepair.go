@@ -155,9 +155,7 @@ func (s *store) repairLeases() {
 		if try%repairFailuresLogged == 0 {
 			s.log.Warn("the leases are not checked yet after the recovery", "error", err)
 		}
-		select {
-		case <-time.After(repairPause):
-		case <-s.stopping.Done():
+		if !sleep(s.stopping, repairPause) {
 			return
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -72,14 +71,8 @@ func (n *Node) MoveLeader(ctx context.Context, to kv.NodeID) error {
 	if err := n.offerLeadership(ctx, to); err != nil {
 		return err
 	}
-	tick := time.NewTicker(handoverPause)
-	defer tick.Stop()
-	for n.Standing().Leader != to {
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%w: node %d does not lead yet", kv.ErrTimeout, uint64(to))
-		case <-tick.C:
-		}
+	if !poll(ctx, handoverPause, func() bool { return n.Standing().Leader == to }) {
+		return fmt.Errorf("%w: node %d does not lead yet", kv.ErrTimeout, uint64(to))
 	}
 	return nil
 }
@@ -91,19 +84,15 @@ func (n *Node) offerLeadership(ctx context.Context, to kv.NodeID) error {
 	if !errors.Is(err, kv.ErrBadTransferee) || !n.isRunning(to) {
 		return err
 	}
-	err = n.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		reports, err := n.reports(ctx)
-		if err != nil {
-			return placement.Map{}, err
-		}
-		return m.PrepareLeader(to, reports)
+	_, err = n.request(ctx, func(m *placement.Map, r *placement.Reports) (placement.Map, error) {
+		return m.PrepareLeader(to, r)
 	})
 	if err != nil {
 		return err
 	}
 	// MoveLeader reports it if the time runs out.
-	for pauseMap(ctx) &&
-		errors.Is(n.threads.prefer(ctx, to, n.cfg.RequestTimeout), kv.ErrBadTransferee) {
-	}
+	poll(ctx, pollPause, func() bool {
+		return !errors.Is(n.threads.prefer(ctx, to, n.cfg.RequestTimeout), kv.ErrBadTransferee)
+	})
 	return nil
 }

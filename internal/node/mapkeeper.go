@@ -72,10 +72,7 @@ func (k *mapKeeper) setPeers(m *placement.Map) {
 // Only the leader of the system shard does that.
 func (k *mapKeeper) finishLeaving(ctx context.Context) {
 	m := k.shards.Map()
-	leaving := slices.ContainsFunc(m.Nodes, func(node placement.Node) bool {
-		return node.State == placement.NodeLeaving
-	})
-	if !leaving || k.Standing().Leader != k.self.ID {
+	if !m.HasLeaving() || k.Standing().Leader != k.self.ID {
 		return
 	}
 	answers, err := k.cluster.Statuses(ctx)
@@ -83,20 +80,12 @@ func (k *mapKeeper) finishLeaving(ctx context.Context) {
 		return
 	}
 	left := placement.Assess(m, placement.NewReports(answers)).Left()
-	if len(left) == 0 {
-		return
-	}
-	select {
-	case <-time.After(leavePause):
-	case <-ctx.Done():
+	if len(left) == 0 || !sleep(ctx, leavePause) {
 		return
 	}
 	for _, id := range left {
-		err := k.cluster.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-			return m.Remove(id)
-		})
 		name := m.Node(id).Name
-		if err != nil {
+		if err := k.cluster.changeMap(ctx, dropNode(id)); err != nil {
 			k.log.Debug("a node that has left is still in the map", "name", name, "error", err)
 			continue
 		}
@@ -135,18 +124,10 @@ const (
 // run follows the shard map and maintains it. It has a goroutine of its own because
 // storing a map takes a sync.
 func (k *mapKeeper) run() {
-	ticker := time.NewTicker(followPause)
-	defer ticker.Stop()
 	if len(k.shards.Map().Nodes) == 0 { // now, or it would undo a move in the first second
 		k.noteAnnounced()
 	}
-	maintained := time.Now()
-	for {
-		select {
-		case <-ticker.C:
-		case <-k.stopping.Done():
-			return
-		}
+	for maintained := time.Now(); sleep(k.stopping, followPause); {
 		k.membership.drained.Store(k.isDrained())
 		if err := k.follow(); err != nil {
 			k.fail(err)
@@ -163,10 +144,9 @@ func (k *mapKeeper) run() {
 // of any age. It then announces the node's address without waiting for maintain, since until then
 // it looks as if the node had yet to be restarted at its old one.
 func (k *mapKeeper) confirmMap() {
-	for k.cluster.RefreshMap(k.stopping) != nil {
-		if !pauseMap(k.stopping) {
-			return
-		}
+	refresh := func() bool { return k.cluster.RefreshMap(k.stopping) == nil }
+	if !poll(k.stopping, pollPause, refresh) {
+		return
 	}
 	k.confirmed.Store(true)
 	if self := k.shards.Map().Node(k.self.ID); self != nil && self.Name == k.cfg.Name {

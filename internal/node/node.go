@@ -33,9 +33,9 @@ type Node struct {
 	snapshots  *snapshotSender
 	backups    *archive.Scheduler
 	newShards  newShards
-	// hadCopies tells that the node has had full copies of all its shards since it started.
-	hadCopies atomic.Bool
-	former    formerShards
+	// hadReplicas is lifecycle.Readiness.HadAll.
+	hadReplicas atomic.Bool
+	former      formerShards
 	// survival is what the metrics last found, nil at first.
 	survival atomic.Pointer[survival]
 	// hub is nil until the member's role is decided.

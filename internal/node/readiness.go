@@ -1,10 +1,8 @@
 package node
 
 import (
-	"bytes"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,106 +15,26 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// holdsAll reports whether there is a replica here of each shard that should have one.
-func (n *Node) holdsAll(shards []kv.ShardStatus) bool {
-	held := n.shardsOf(n.self.ID)
-	isNew := func(s *placement.Shard) bool { return n.hadCopies.Load() && n.newShards.has(s.ID) }
-	return len(shards) >= len(held) || len(shards) >= len(slices.DeleteFunc(held, isNew))
+// readiness gathers the facts for lifecycle.Readiness, after the status of the replicas.
+func (n *Node) readiness(replicas []kv.ShardStatus) *lifecycle.Readiness {
+	return &lifecycle.Readiness{
+		Self: n.self.ID, Replicas: replicas, MapConfirmed: n.mapKeeper.confirmed.Load(),
+		Map: n.shards.Map(), HasLeader: n.Standing().Leader != 0, HadAll: n.hadReplicas.Load(),
+		IsNew: n.newShards.has,
+	}
 }
 
-// notReady returns what the node waits for, "" if it serves. joining means that it
-// waits for a complete copy of one of its shards. The next node is restarted when this one is
-// ready, so it waits for all that a current map gives it: its first one may lack any number. Once
-// it has had them, it doesn't wait for those that are added: after the removal of a node, all
-// others may get some at once.
-func (n *Node) notReady(shards []kv.ShardStatus) (waiting string, joining bool) {
+// notReady returns what the node waits for, "" if it is ready. joining is true if it lacks data.
+func (n *Node) notReady(replicas []kv.ShardStatus) (waiting string, joining bool) {
 	if n.threads.get() == nil || n.hub.Load() == nil { // which starts last
 		return n.membership.waitingFor(), true
 	}
-	here := make(map[kv.ShardID]*kv.ShardStatus, len(shards))
-	for i := range shards {
-		here[shards[i].ID] = &shards[i]
+	v := n.readiness(replicas).Check()
+	if v.HasAll {
+		n.hadReplicas.Store(true)
 	}
-	// The map is read after this, so it is no older.
-	system := here[kv.SystemShard]
-	knowsShards := n.mapKeeper.confirmed.Load() || system != nil && !system.Joining
-	var incomplete, leaderless, alone []kv.ShardID
-	hadAll, hasKeys := n.hadCopies.Load(), false
-	for _, id := range dueShards(n.shardsOf(n.self.ID), here, !hadAll) {
-		hasKeys = hasKeys || id != kv.SystemShard
-		switch st, ok := here[id]; {
-		case hadAll && (!ok || st.Joining || st.Leader == 0 && n.newShards.has(id)):
-		case ok && st.Leader == 0:
-			leaderless = append(leaderless, id)
-		case !ok || st.Joining:
-			incomplete = append(incomplete, id)
-		case silentMajority(st.Replicas):
-			alone = append(alone, id)
-		}
-	}
-	if knowsShards && hasKeys && len(incomplete)+len(leaderless) == 0 {
-		n.hadCopies.Store(true)
-	}
-	var reasons []string
-	tell := func(what string, shards []kv.ShardID) {
-		if len(shards) > 0 {
-			reasons = append(reasons, what+" "+listShards(shards))
-		}
-	}
-	tell("the other nodes to send it the data of", incomplete)
-	tell("leaders of", leaderless)
-	tell("a majority of the nodes of", alone)
-	if len(reasons) == 0 && (n.Standing().Leader == 0 || !knowsShards && !hadAll) {
-		reasons = append(reasons, "an answer of the leader of shard 0, on another node")
-	}
-	if len(reasons) > 0 && isMergedToOne(n.shards.Map()) && (n.Standing().Leader == 0 ||
-		slices.Contains(leaderless, kv.SystemShard) || slices.Contains(alone, kv.SystemShard)) {
-		reasons = append(reasons, "no key can be read or written without shard 0, the system "+
-			"shard, which still gives the revisions after a merge")
-	}
-	return strings.Join(reasons, "; "), len(incomplete) > 0
+	return v.Waiting, v.Joining
 }
-
-// dueShards returns the shards of which a node should have a replica: those of the map and, if
-// withChildren, those of the splits that its replicas have made and the map has not finished.
-func dueShards(
-	mapped []*placement.Shard, here map[kv.ShardID]*kv.ShardStatus, withChildren bool,
-) (due []kv.ShardID) {
-	for _, s := range mapped {
-		due = append(due, s.ID)
-		st := here[s.ID]
-		if withChildren && s.Split != nil && st != nil && bytes.Equal(st.End, s.Split.At) {
-			due = append(due, s.Split.Child)
-		}
-	}
-	return due
-}
-
-// isMergedToOne reports whether a single shard of keys needs the system shard. The list of shards
-// does not show that, as it does if there are several.
-func isMergedToOne(m *placement.Map) bool {
-	return len(m.Shards) == 1 && m.Oracle() == kv.SystemShard
-}
-
-// silentMajority reports whether a majority of voters is silent, so that their leader,
-// which made the list, can't commit.
-func silentMajority(replicas []kv.ReplicaStatus) bool {
-	voters, well := 0, 0
-	for _, r := range replicas {
-		if !r.Learner {
-			voters++
-		}
-		if !r.Learner && !r.Silent {
-			well++
-		}
-	}
-	return voters > 0 && well < voters/2+1
-}
-
-// shardsNamedMax is the maximum number of shards that a message names.
-const shardsNamedMax = 8
-
-func listShards(shards []kv.ShardID) string { return kv.NameShards(shards, shardsNamedMax) }
 
 // waitingFor returns what a node without a replica waits for.
 func (m *membership) waitingFor() string {
@@ -144,7 +62,7 @@ func (m *membership) waitingFor() string {
 const newShardGrace = 5 * time.Second
 
 // newShards remembers when this node first saw each shard in the map. After a start these are
-// old shards too, so it only counts once the node has had all its copies.
+// old shards too, so it only counts once the node has had all its replicas.
 type newShards struct {
 	mu    sync.Mutex
 	since map[kv.ShardID]time.Time
@@ -171,14 +89,14 @@ func (y *newShards) has(shard kv.ShardID) bool {
 	return time.Since(y.since[shard]) < newShardGrace
 }
 
-// formerShardsPause is the time between two questions, for each shardsPerPause shards.
+// formerShardsPause is the time between two questions, with few shards.
 const formerShardsPause = 200 * time.Millisecond
 
 // formerShards is what a node knows of the shards that an earlier directory of it may have had.
 type formerShards struct {
-	// isNew tells that the node got its ID at this start, so there are none.
+	// isNew is true if the node got its ID at this start, so there are none.
 	isNew bool
-	// unchecked tells that some may lack a copy. The engine has a mark as long, for a restart.
+	// unchecked is true while some may lack a replica. The engine has a mark, for restarts.
 	unchecked atomic.Bool
 	// lacking has those that do, nil until that is known.
 	lacking atomic.Pointer[[]kv.ShardID]
@@ -209,7 +127,7 @@ func (n *Node) waitingForFormerShards() string {
 	switch lacking := n.former.lacking.Load(); {
 	case !n.former.unchecked.Load():
 	case lacking != nil:
-		return "other nodes to complete the copies of " + listShards(*lacking) +
+		return "other nodes to complete the copies of " + lifecycle.ListShards(*lacking) +
 			", which its former data directory may have had"
 	case len(n.shardsOf(n.self.ID)) <= len(n.shards.Map().Shards): // some are elsewhere
 		return "the leaders of the shards on other nodes to answer"
@@ -218,8 +136,8 @@ func (n *Node) waitingForFormerShards() string {
 }
 
 // awaitFormerShards waits for the shards that were moving away when the node lost its directory.
-// They can't bear the next restart until another node has its copy. The node has forgotten which
-// these are, so it asks until none lacks a copy.
+// Until their new replicas are complete, the next restart could cost them their quorum. The node
+// has forgotten which shards these are, so it asks until none lacks a replica.
 func (n *Node) awaitFormerShards() {
 	for n.former.unchecked.Load() {
 		switch lacking, ok := n.askLacking(); {
@@ -234,18 +152,16 @@ func (n *Node) awaitFormerShards() {
 			n.former.unchecked.Store(false)
 			return
 		}
-		cost := time.Duration(1 + len(n.shards.Map().Shards)/shardsPerPause)
-		select {
-		case <-time.After(formerShardsPause * cost):
-		case <-n.stopping.Done():
+		cost := time.Duration(1 + len(n.shards.Map().Shards)/placement.ShardsPerPause)
+		if !sleep(n.stopping, formerShardsPause*cost) {
 			return
 		}
 	}
 }
 
-// askLacking returns the shards that lack a copy. ok is false if it is too early to tell.
+// askLacking returns the shards that lack a replica. ok is false if it is too early to tell.
 func (n *Node) askLacking() (lacking []kv.ShardID, ok bool) {
-	// Its own copies come first: those that it still lacks may move away too.
+	// Its own replicas come first: those that it still lacks may move away too.
 	if own, err := n.Status(n.stopping); err != nil || own.Joining || own.Ready {
 		return nil, own.Ready
 	}

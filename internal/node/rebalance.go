@@ -11,8 +11,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// rebalancer moves replicas between nodes: away from nodes that are lost, and so that
-// each node has its share. It works on the node that leads the system shard.
+// rebalancer runs a placement.Planner while this node leads the system shard, and carries out its
+// steps. On other nodes it only fetches the leader's list of lost nodes, for the status.
 type rebalancer struct {
 	*resources
 	cluster  clusterControl
@@ -44,14 +44,6 @@ type clusterControl interface {
 	changeMap(context.Context, func(*placement.Map) (placement.Map, error)) error
 }
 
-// The pause between two checks of the placement, during moves and otherwise.
-const (
-	rebalancePause     = time.Second
-	rebalancePauseIdle = 10 * time.Second
-	// A check takes the longer the more shards there are, so the pause grows with them.
-	shardsPerPause = 1000
-)
-
 // step does the next step, if one is due. Only mapKeeper calls it.
 func (p *rebalancer) step(ctx context.Context) {
 	standing := p.cluster.Standing()
@@ -73,26 +65,16 @@ func (p *rebalancer) step(ctx context.Context) {
 		return
 	}
 	p.members, p.system = m.Nodes, m.System.Nodes
-	cost := time.Duration(1 + len(m.Shards)/shardsPerPause)
-	pause := rebalancePauseIdle * cost
-	if p.cfg.ReplaceAfter > 0 {
-		pause = max(rebalancePause, min(pause, p.cfg.ReplaceAfter/10))
-	}
-	switch planned, moving := p.planMoves(ctx); {
-	case planned:
-		pause = rebalancePause
-	case moving: // the next moves wait for these
-		pause = min(pause, rebalancePause*cost)
-	}
-	p.at = time.Now().Add(pause)
+	step, moving := p.plan(ctx)
+	p.at = time.Now().Add(p.planner.Pause(m, &step, moving))
 }
 
-// planMoves asks all nodes for their status, and changes the map if a replica should
-// move. It reports whether one should, and whether earlier moves are still in progress.
-func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
+// plan asks all nodes for their status, and carries out the planner's next step. moving is true
+// while earlier moves are unfinished.
+func (p *rebalancer) plan(ctx context.Context) (step placement.Step, moving bool) {
 	answers, err := p.cluster.Statuses(ctx)
 	if err != nil {
-		return false, false
+		return step, false
 	}
 	now, reports := p.cfg.hooks.clock(), placement.NewReports(answers)
 	m := p.cluster.namedMap()
@@ -100,55 +82,30 @@ func (p *rebalancer) planMoves(ctx context.Context) (planned, moving bool) {
 	p.planner.Spread = len(p.shards.Map().Nodes) > 0 || reports.AskForSpread()
 	p.planner.Look(now, &m, reports)
 	losses := p.planner.Losses(now, &m, reports)
-	var plan mapPlan
 	err = p.cluster.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		plan = mapPlan{}
-		next, adopted := m.AdoptReplicas(reports)
-		if adopted {
-			plan.replicas = next.System.Replicas
-			return next, nil
+		var due bool
+		if step, due = p.planner.Step(now, m, reports); !due {
+			return *m, errSkipChange
 		}
-		if next, plan.widens = m.Widen(reports); plan.widens {
-			return next, nil
-		}
-		if next, plan.moves = p.planner.Next(now, m, reports); len(plan.moves) > 0 {
-			return next, nil
-		}
-		if next, plan.grown = p.planner.Split(m, reports); plan.grown != nil {
-			return next, nil
-		}
-		if next, plan.shrunk = p.planner.Merge(m, reports); plan.shrunk != nil {
-			return next, nil
-		}
-		return *m, errSkipChange
+		return step.Map, nil
 	})
 	if errors.Is(err, kv.ErrNotReady) && p.shards.Map().IsFirst() {
 		losses = nil // the first change of the map waits for these very nodes
 	}
 	p.setLosses(losses)
-	p.logPlan(&plan, err)
-	awaitsVoter := p.cfg.Cluster.Everywhere && len(m.System.Nodes) < m.Voters()
-	return len(plan.moves) > 0 || plan.replicas > 0, awaitsVoter || reports.AreMoving(&m)
+	p.logStep(&step, err)
+	return step, p.cfg.Cluster.Everywhere && m.IsNarrow() || reports.AreMoving(&m)
 }
 
-// mapPlan is one change of the map: a number of replicas, more of them, moves, a split or a merge.
-type mapPlan struct {
-	replicas int
-	widens   bool
-	moves    []placement.Move
-	grown    *placement.Growth
-	shrunk   *placement.Shrinkage
-}
-
-// logPlan logs a change of the map, or the error that prevents it.
-func (p *rebalancer) logPlan(plan *mapPlan, err error) {
+// logStep logs a change of the map, or the error that prevents it.
+func (p *rebalancer) logStep(step *placement.Step, err error) {
 	if err != nil {
 		if text := err.Error(); text != p.problem && !errors.Is(err, kv.ErrStopped) {
 			what := "copies should move to other nodes, and can't yet"
 			switch {
-			case plan.grown != nil:
+			case step.Grown != nil:
 				what = "a shard is large or busy and should be split, and can't be yet"
-			case plan.shrunk != nil:
+			case step.Shrunk != nil:
 				what = "two small shards should be merged, and can't be yet"
 			}
 			p.log.Warn(what, "cause", text)
@@ -157,24 +114,24 @@ func (p *rebalancer) logPlan(plan *mapPlan, err error) {
 		return
 	}
 	p.problem = ""
-	if plan.widens {
+	if step.Widens {
 		p.log.Info("places every shard on the voting members that run")
 	}
-	if plan.replicas > 0 && plan.replicas != placement.Everywhere {
-		p.log.Info("takes the number of copies from the settings", "replicas", plan.replicas)
+	if step.Replicas > 0 && step.Replicas != placement.Everywhere {
+		p.log.Info("takes the number of copies from the settings", "replicas", step.Replicas)
 	}
-	if grown := plan.grown; grown != nil && grown.Load > 0 {
+	if grown := step.Grown; grown != nil && grown.Load > 0 {
 		p.log.Info("splits a shard, because it is busy", "shard", grown.Shard,
 			"load", grown.Load, "limit", p.planner.SplitLoad, "at", string(grown.At))
 	} else if grown != nil {
 		p.log.Info("splits a shard, because it has grown", "shard", grown.Shard,
 			"bytes", grown.Bytes, "limit", p.planner.SplitBytes, "at", string(grown.At))
 	}
-	if shrunk := plan.shrunk; shrunk != nil {
+	if shrunk := step.Shrunk; shrunk != nil {
 		p.log.Info("merges two shards, because they are small and quiet", "shard", shrunk.Shard,
 			"into", shrunk.Into, "bytes", shrunk.Bytes)
 	}
-	for _, mv := range plan.moves {
+	for _, mv := range step.Moves {
 		switch {
 		case mv.Lost:
 			p.log.Warn("replaces a copy of a node that nobody reaches", "shard", mv.Shard,
@@ -240,7 +197,7 @@ func (p *rebalancer) setLosses(losses map[kv.NodeID]time.Duration) {
 	}
 }
 
-// addLoss adds to a node's status whether it is lost, or when its copies will be replaced. A
+// addLoss adds to a node's status whether it is lost, or when its replicas will be replaced. A
 // node without a name has never started, so it has none.
 func (p *rebalancer) addLoss(st *kv.NodeStatus) {
 	p.mu.Lock()

@@ -137,7 +137,7 @@ func (c *slowCopies) changeMap(
 
 func (c *slowCopies) Statuses(context.Context) ([]kv.StatusAnswer, error) {
 	c.asked++
-	if time.Since(c.changed) > rebalancePause {
+	if time.Since(c.changed) > time.Second {
 		c.placed = c.shards.Map()
 	}
 	answers := []kv.StatusAnswer{{Node: 1}, {Node: 2}, {Node: 3}}

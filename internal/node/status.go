@@ -38,7 +38,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	}
 	slices.SortFunc(st.Shards, func(a, b kv.ShardStatus) int { return int(a.ID) - int(b.ID) })
 	n.mapKeeper.sizes.tell(st.Shards)
-	tellPlans(n.shards.Map(), st.Shards)
+	n.shards.Map().Annotate(st.Shards)
 	for _, s := range n.shards.Map().Shards {
 		if len(s.Range.Start) > 0 {
 			st.Borders = append(st.Borders, s.Range.Start)
@@ -47,7 +47,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 	for _, s := range st.Shards {
 		st.Revision = max(st.Revision, s.Revision)
 	}
-	if n.threads.get() != nil && !n.holdsAll(st.Shards) {
+	if n.threads.get() != nil && n.readiness(st.Shards).LacksReplicas() {
 		joining[st.Node] = true
 	}
 	st.Nodes = n.nodeStatus(joining, voting)
@@ -98,37 +98,6 @@ func isUnreachable(peers []transport.PeerStatus) bool {
 		slices.ContainsFunc(peers, func(p transport.PeerStatus) bool {
 			return p.Connected && time.Since(p.ConnectedAt) > dialBackMax
 		})
-}
-
-// tellPlans adds to the shards what the map says: the state of their merges, and the nodes,
-// unless a leader's list of replicas has them all.
-func tellPlans(m *placement.Map, shards []kv.ShardStatus) {
-	byID, open := m.ByID(), m.OpenMerges()
-	for i := range shards {
-		s, planned := &shards[i], byID[shards[i].ID]
-		if planned == nil {
-			continue
-		}
-		s.Takes = open[s.ID]
-		s.MergeCalledOff = planned.Merge != nil && planned.Merge.CalledOff
-		if s.Replicas != nil && areAllOn(s.Replicas, planned.Nodes) {
-			continue
-		}
-		voters := s.Nodes
-		s.Nodes = slices.Clip(planned.Nodes)
-		for _, node := range voters {
-			if !slices.Contains(s.Nodes, node) {
-				s.Nodes = append(s.Nodes, node) // it is leaving, and an election may need it
-			}
-		}
-	}
-}
-
-// areAllOn reports whether each of the nodes has one of the replicas.
-func areAllOn(replicas []kv.ReplicaStatus, nodes []kv.NodeID) bool {
-	return !slices.ContainsFunc(nodes, func(id kv.NodeID) bool {
-		return !slices.ContainsFunc(replicas, func(r kv.ReplicaStatus) bool { return r.Node == id })
-	})
 }
 
 func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {

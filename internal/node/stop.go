@@ -79,22 +79,16 @@ func (n *Node) handover(ctx context.Context) {
 	for _, t := range n.threads.get() {
 		for t.isNeeded(ctx) {
 			hasLed = true
-			select {
-			case <-ctx.Done():
+			if !sleep(ctx, handoverPause) {
 				return
-			case <-time.After(handoverPause):
 			}
 		}
 		hasLed = hasLed || t.hasSteppedDownLately(ctx)
 	}
-	if !hasLed {
-		return
+	if hasLed {
+		sleep(ctx, farewellPause)
+		n.farewell(ctx)
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(farewellPause):
-	}
-	n.farewell(ctx)
 }
 
 // farewell waits until the other nodes know the next leaders, and have the last answers
@@ -102,12 +96,8 @@ func (n *Node) handover(ctx context.Context) {
 // nodes keep their order: a node's status arrives after the requests that it sent before,
 // and the next one shows that it has the answers to them.
 func (n *Node) farewell(ctx context.Context) {
-	for n.isTakenForLeader(ctx) {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(handoverPause):
-		}
+	if !poll(ctx, handoverPause, func() bool { return !n.isTakenForLeader(ctx) }) {
+		return
 	}
 	for _, t := range n.threads.get() {
 		t.call(ctx, func(wire.Instant, *worker.Worker) {}) // it has read the requests now

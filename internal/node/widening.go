@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -16,8 +15,8 @@ const wideningMax = 3 * time.Second
 // beginWidening starts widen in a new cluster whose first map leaves out some of its voters.
 func (n *Node) beginWidening() {
 	m := n.namedMap()
-	if m.System.Replicas == placement.Everywhere && m.Version() == 1 &&
-		len(m.System.Nodes) < m.Voters() && !n.membership.restarted {
+	if m.System.Replicas == placement.Everywhere && m.IsFirst() && m.IsNarrow() &&
+		!n.membership.restarted {
 		n.widening.Store(true)
 		n.running.Go(n.widen)
 	}
@@ -27,12 +26,10 @@ func (n *Node) beginWidening() {
 // has started five members and seen a write succeed counts on five votes, so writes wait meanwhile.
 func (n *Node) widen() {
 	defer n.widening.Store(false)
-	for n.Standing().Leader == 0 && pauseMap(n.stopping) {
-	}
+	poll(n.stopping, pollPause, func() bool { return n.Standing().Leader != 0 })
 	ctx, cancel := context.WithTimeout(n.stopping, wideningMax)
 	defer cancel()
-	for !n.tryWidening(ctx) && pauseMap(ctx) {
-	}
+	poll(ctx, pollPause, func() bool { return n.tryWidening(ctx) })
 }
 
 // tryWidening does a step of widen, and reports whether all members vote.
@@ -46,9 +43,7 @@ func (n *Node) tryWidening(ctx context.Context) bool {
 		_ = n.proposeMap(ctx, &next, time.Now()) // another founder may be first
 		return false
 	}
-	f := placement.Assess(&m, reports)
-	lacksVote := func(id kv.NodeID) bool { return f.Votes(id) != nil }
-	return len(m.System.Nodes) == m.Voters() && !slices.ContainsFunc(m.System.Nodes, lacksVote)
+	return placement.Assess(&m, reports).AllVote()
 }
 
 // awaitWidening holds a write back while widen runs.
@@ -58,10 +53,8 @@ func (r *resources) awaitWidening(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.RequestTimeout)
 	defer cancel()
-	for r.widening.Load() {
-		if !pauseMap(ctx) {
-			return fmt.Errorf("%w: the cluster is still being founded", kv.ErrTimeout)
-		}
+	if !poll(ctx, pollPause, func() bool { return !r.widening.Load() }) {
+		return fmt.Errorf("%w: the cluster is still being founded", kv.ErrTimeout)
 	}
 	return nil
 }

@@ -189,24 +189,14 @@ func (p *process) letIn(n lifecycle.Newcomer, answer func(lifecycle.Joined, erro
 			Cluster: s.Cluster, Node: id, Map: p.named(), Founding: s.Founding,
 		}, err)
 	}
-	known, err := n.Find(m, p.isConnected)
-	var next placement.Map
-	switch {
-	case err != nil:
-	case known == nil:
-		next, err = m.Join(n.Name, n.Peer, p.reports())
-	case known.Name != n.Name || known.Peer != n.Peer:
-		next, err = m.Rename(known.ID, n.Name, n.Peer)
-	default:
-		done(known.ID, nil)
-		return
-	}
-	if err != nil {
-		done(0, err)
+	reports := func() (*placement.Reports, error) { return p.reports(), nil }
+	next, id, err := n.Admit(m, p.isConnected, reports)
+	if err != nil || !next.NewerThan(m) {
+		done(id, err)
 		return
 	}
 	p.store.submit(worker.Request{Map: &wire.MapRequest{Next: next.Proposal()}},
-		func(r worker.Reply) { done(next.Named(n.Name).ID, r.Err) })
+		func(r worker.Reply) { done(id, r.Err) })
 }
 
 // reports returns the status of all nodes, as this one gets it.

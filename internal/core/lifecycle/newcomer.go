@@ -1,6 +1,8 @@
 package lifecycle
 
 import (
+	"slices"
+
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -15,9 +17,41 @@ type Newcomer struct {
 	As kv.NodeID
 }
 
-// Find returns the member whose place the newcomer takes, nil if it is a new one, or why it is
-// refused. runs reports whether a member is running.
-func (n Newcomer) Find(m *placement.Map, runs func(kv.NodeID) bool) (*placement.Node, error) {
+// Admit returns the map that has the newcomer, and its ID there. That is m itself if a member joins
+// again at its address. runs reports whether a member is running. reports is called only for a new
+// member.
+func (n Newcomer) Admit(
+	m *placement.Map, runs func(kv.NodeID) bool, reports func() (*placement.Reports, error),
+) (next placement.Map, id kv.NodeID, err error) {
+	isGone := func(n placement.Node) bool { return n.State == placement.NodeGone }
+	switch known, err := n.find(m, runs); {
+	case err != nil:
+		return next, 0, err
+	case known != nil && known.Name == n.Name && known.Peer == n.Peer:
+		return *m, known.ID, nil
+	case known != nil:
+		next, err = m.Rename(known.ID, n.Name, n.Peer)
+		return next, known.ID, err
+	case len(slices.DeleteFunc(slices.Clone(m.Nodes), isGone)) >= placement.Everywhere:
+		return next, 0, kv.Invalid("the cluster has %d nodes, the maximum", placement.Everywhere)
+	}
+	r, err := reports()
+	if err != nil {
+		return next, 0, err
+	}
+	join := m.Join
+	if n.Learner {
+		join = m.JoinAsLearner
+	}
+	if next, err = join(n.Name, n.Peer, r); err != nil {
+		return next, 0, err
+	}
+	return next, next.Nodes[len(next.Nodes)-1].ID, nil
+}
+
+// find returns the member whose place the newcomer takes, nil if it is a new one, or why it is
+// refused.
+func (n Newcomer) find(m *placement.Map, runs func(kv.NodeID) bool) (*placement.Node, error) {
 	known, err := m.Find(n.Name, n.Peer)
 	switch {
 	case err != nil:

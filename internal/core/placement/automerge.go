@@ -30,7 +30,7 @@ func (p *Planner) Merge(m *Map, r *Reports) (Map, *Shrinkage) {
 		a, b := r.leaders[before.ID], r.leaders[s.ID]
 		if !s.Grown || !isMeasured(before, a) || !isMeasured(s, b) ||
 			a.Bytes+b.Bytes >= p.SplitBytes/mergePart || !r.isWell(before) || !r.isWell(s) ||
-			p.SplitLoad > 0 && !p.loads.areQuiet(before, s) || !r.areRoomy(m.MergeTargets(s), s) {
+			p.SplitLoad > 0 && !p.loads.areQuiet(before, s) || !r.areRoomy(m.mergeTargets(s), s) {
 			continue
 		}
 		next, err := m.PlanMerge(s.Range.Start)
@@ -48,30 +48,6 @@ func (r *Reports) areRoomy(nodes []kv.NodeID, s *Shard) bool {
 		return r.answered[id] == nil || !r.hasSpace(id, roomFor(r.sizeOf(s))) ||
 			!r.staysRoomy(id, s, 0)
 	})
-}
-
-// RequestBorder returns the map with a border at a key that no automatic merge removes: it plans
-// a split, or marks a border that is there or planned. It returns m itself if nothing is to do.
-//
-// A merge that is planned there is called off. The border goes all the same if the shard has
-// given its keys already.
-func (m *Map) RequestBorder(at []byte) (Map, error) {
-	next := m.next()
-	s := next.Locate(at)
-	begins, planned := bytes.Equal(s.Range.Start, at), s.Split != nil && bytes.Equal(s.Split.At, at)
-	switch {
-	case begins && s.Merge != nil && !s.Merge.CalledOff:
-		s.callOffMerge()
-	case begins && s.Grown:
-		s.Grown = false
-	case planned && s.Split.Grown:
-		s.Split = &Split{At: s.Split.At, Child: s.Split.Child}
-	case begins || planned:
-		return *m, nil
-	default:
-		return m.PlanSplit(at)
-	}
-	return next, nil
 }
 
 // isMeasured reports whether the size of a shard is known for its current range.

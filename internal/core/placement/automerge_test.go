@@ -115,7 +115,7 @@ func TestMergeNeedsRoom(t *testing.T) {
 			Bytes: 60, InUseBytes: 50, QuotaBytes: c.quota,
 		}
 		r := NewReports(answers)
-		if err := w.m.CheckMergeRoom(second, r); errors.Is(err, kv.ErrNoSpace) == c.hand {
+		if err := w.m.checkMergeRoom(second, r); errors.Is(err, kv.ErrNoSpace) == c.hand {
 			t.Errorf("%+v: by hand: %v", c, err)
 		}
 		if _, shrunk := w.planner.Merge(&w.m, r); (shrunk != nil) != c.auto {

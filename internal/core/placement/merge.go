@@ -108,19 +108,19 @@ func (m *Map) PlanMerge(at []byte) (Map, error) {
 	return next, next.Validate()
 }
 
-// MergeTargets returns the nodes that need a copy of a shard before it can be merged into the one
+// mergeTargets returns the nodes that need a copy of a shard before it can be merged into the one
 // before it, which must exist.
-func (m *Map) MergeTargets(s *Shard) []kv.NodeID {
+func (m *Map) mergeTargets(s *Shard) []kv.NodeID {
 	before := &m.Shards[m.indexOf(s.Range.Start)-1]
 	return slices.DeleteFunc(slices.Clone(before.Nodes), func(id kv.NodeID) bool {
 		return slices.Contains(s.Nodes, id)
 	})
 }
 
-// CheckMergeRoom returns kv.ErrNoSpace if one of MergeTargets has no room for its copy. That node
+// checkMergeRoom returns kv.ErrNoSpace if one of mergeTargets has no room for its copy. That node
 // would stop the puts of the whole cluster.
-func (m *Map) CheckMergeRoom(s *Shard, r *Reports) error {
-	for _, id := range m.MergeTargets(s) {
+func (m *Map) checkMergeRoom(s *Shard, r *Reports) error {
+	for _, id := range m.mergeTargets(s) {
 		if r.answered[id] != nil && !r.hasRoom(id, m, s) {
 			return kv.Because(kv.ErrNoSpace, "%s has no room for a copy of shard %d, which a "+
 				"merge needs on all nodes of the shard before it: first move that one off %[1]s",

@@ -56,6 +56,11 @@ func (m *Map) IsGone(id kv.NodeID) bool {
 	return n != nil && n.State == NodeGone
 }
 
+// HasLeaving reports whether any node is leaving.
+func (m *Map) HasLeaving() bool {
+	return slices.ContainsFunc(m.Nodes, func(n Node) bool { return n.State == NodeLeaving })
+}
+
 // KindsOf returns the highest kind of log entry that a member can apply: what it has told since
 // this node started, or else what the map has recorded.
 func (m *Map) KindsOf(id kv.NodeID, told map[kv.NodeID]wire.EntryKind) wire.EntryKind {
@@ -230,17 +235,6 @@ func (m *Map) Rename(id kv.NodeID, name, peer string) (Map, error) {
 		}
 	}
 	n.Name, n.Peer = name, peer
-	return next, next.Validate()
-}
-
-// ExchangeAddresses returns the map after each of two nodes got the address of the other.
-func (m *Map) ExchangeAddresses(id, other kv.NodeID) (Map, error) {
-	next := m.next()
-	a, b := next.Node(id), next.Node(other)
-	if a == nil || b == nil {
-		return Map{}, kv.ErrNodeNotFound
-	}
-	a.Peer, b.Peer = b.Peer, a.Peer
 	return next, next.Validate()
 }
 

@@ -33,6 +33,9 @@ func (m *Map) Widen(r *Reports) (next Map, ok bool) {
 	return next, ok
 }
 
+// IsNarrow reports whether the system shard is not on all voting members.
+func (m *Map) IsNarrow() bool { return len(m.System.Nodes) < m.Voters() }
+
 // Voters counts the members that may vote.
 func (m *Map) Voters() (count int) {
 	for _, n := range m.Nodes {

@@ -214,3 +214,34 @@ func (r *Reports) hasSpace(node kv.NodeID, need int64) bool {
 	onDisk := to.FreeBytes > 0 || to.ReserveBytes > 0
 	return !onDisk || to.FreeBytes-to.ReserveBytes > need
 }
+
+// Annotate adds to a node's report what the map says: the state of merges, and the nodes,
+// unless a leader's list of replicas has them all.
+func (m *Map) Annotate(shards []kv.ShardStatus) {
+	byID, open := m.ByID(), m.OpenMerges()
+	for i := range shards {
+		s, planned := &shards[i], byID[shards[i].ID]
+		if planned == nil {
+			continue
+		}
+		s.Takes = open[s.ID]
+		s.MergeCalledOff = planned.Merge != nil && planned.Merge.CalledOff
+		if s.Replicas != nil && areAllOn(s.Replicas, planned.Nodes) {
+			continue
+		}
+		voters := s.Nodes
+		s.Nodes = slices.Clip(planned.Nodes)
+		for _, node := range voters {
+			if !slices.Contains(s.Nodes, node) {
+				s.Nodes = append(s.Nodes, node) // it is leaving, and an election may need it
+			}
+		}
+	}
+}
+
+// areAllOn reports whether each of the nodes has one of the replicas.
+func areAllOn(replicas []kv.ReplicaStatus, nodes []kv.NodeID) bool {
+	return !slices.ContainsFunc(nodes, func(id kv.NodeID) bool {
+		return !slices.ContainsFunc(replicas, func(r kv.ReplicaStatus) bool { return r.Node == id })
+	})
+}

@@ -113,6 +113,20 @@ func (f *Safety) Votes(node kv.NodeID) error {
 	})
 }
 
+// AllVote reports whether Votes holds for all voting members, and all have the system shard.
+func (f *Safety) AllVote() bool {
+	lacksVote := func(id kv.NodeID) bool { return f.Votes(id) != nil }
+	return !f.m.IsNarrow() && !slices.ContainsFunc(f.m.System.Nodes, lacksVote)
+}
+
+// HasDrained is MayGo for a node that is drained. It returns kv.ErrInvalid if that was undone.
+func (f *Safety) HasDrained(node kv.NodeID) error {
+	if f.m.Node(node).State == NodeMember {
+		return kv.Invalid("the drain of %s is called off: somebody has undone it", f.m.NameOf(node))
+	}
+	return f.MayGo(node)
+}
+
 // require returns kv.ErrUnfinished if a shard fails a test, or is in doubt.
 func (f *Safety) require(failure string, fails func(*shardSafety) bool) error {
 	if failed := f.shardsThat(fails); len(failed) > 0 {

@@ -1,0 +1,57 @@
+package lifecycle
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+func TestReadiness(t *testing.T) {
+	// Each case changes a node that has just started, with the shards 0 to 2. The last is new.
+	type change = func(*Readiness)
+	hadAll := func(r *Readiness) { r.HadAll = true }
+	confirmed := func(r *Readiness) { r.MapConfirmed = true }
+	lacksNew := func(r *Readiness) { r.Replicas = r.Replicas[:2] }
+	newElects := func(r *Readiness) { r.Replicas[2].Leader = 0 }
+	oldElects := func(r *Readiness) { r.Replicas[1].Leader = 0 }
+	silent := func(r *Readiness) { r.Replicas[1].Replicas = []kv.ReplicaStatus{{}, {Silent: true}} }
+	noSystem := func(r *Readiness) { r.Map.System.Nodes, r.Replicas = nil, r.Replicas[1:] }
+	at := []byte("\xff")
+	plansSplit := func(r *Readiness) { r.Map.Shards[1].Split = &placement.Split{At: at, Child: 3} }
+	hasSplit := func(r *Readiness) { r.Replicas[2].End = at }
+	for name, c := range map[string]struct {
+		changes       []change
+		waiting       string
+		hasAll, lacks bool
+	}{
+		"complete":          {nil, "", true, false},
+		"lacks a shard":     {[]change{lacksNew}, "the data of shard 2", false, true},
+		"lacks it later":    {[]change{lacksNew, hadAll}, "", true, false},
+		"new shard elects":  {[]change{newElects, hadAll}, "", true, false},
+		"old shard elects":  {[]change{oldElects, hadAll}, "leaders of shard 1", false, false},
+		"no quorum":         {[]change{silent}, "a majority of the nodes of shard 1", true, false},
+		"map may be old":    {[]change{noSystem}, "the leader of shard 0", false, false},
+		"map is confirmed":  {[]change{noSystem, confirmed}, "", true, false},
+		"split is planned":  {[]change{plansSplit}, "", true, false},
+		"map lacks a child": {[]change{plansSplit, hasSplit}, "the data of shard 3", false, false},
+	} {
+		m, err := placement.Layout{Nodes: []kv.NodeID{1}, Shards: 2, Replicas: 1}.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &Readiness{
+			Self: 1, Map: &m, HasLeader: true, IsNew: func(id kv.ShardID) bool { return id == 2 },
+			Replicas: []kv.ShardStatus{{Leader: 1}, {ID: 1, Leader: 1}, {ID: 2, Leader: 1}},
+		}
+		for _, change := range c.changes {
+			change(r)
+		}
+		v := r.Check()
+		if !strings.Contains(v.Waiting, c.waiting) || (v.Waiting == "") != (c.waiting == "") ||
+			v.HasAll != c.hasAll || r.LacksReplicas() != c.lacks {
+			t.Errorf("%s: %+v, lacks replicas: %v", name, v, r.LacksReplicas())
+		}
+	}
+}

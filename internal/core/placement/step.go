@@ -1,0 +1,63 @@
+package placement
+
+import (
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+)
+
+// Step is one automatic change of the map. Exactly one field besides Map is set.
+type Step struct {
+	Map Map
+	// Replicas is the new number of replicas of each shard: see AdoptReplicas.
+	Replicas int
+	Widens   bool
+	Moves    []Move
+	Grown    *Growth
+	Shrunk   *Shrinkage
+}
+
+// Step returns the most urgent change of the map, and false if none is due. Call Look before.
+func (p *Planner) Step(now wire.Instant, m *Map, r *Reports) (Step, bool) {
+	if next, ok := m.AdoptReplicas(r); ok {
+		return Step{Map: next, Replicas: next.System.Replicas}, true
+	}
+	if next, ok := m.Widen(r); ok {
+		return Step{Map: next, Widens: true}, true
+	}
+	if next, moves := p.Next(now, m, r); len(moves) > 0 {
+		return Step{Map: next, Moves: moves}, true
+	}
+	if next, grown := p.Split(m, r); grown != nil {
+		return Step{Map: next, Grown: grown}, true
+	}
+	next, shrunk := p.Merge(m, r)
+	return Step{Map: next, Shrunk: shrunk}, shrunk != nil
+}
+
+// The time between two steps while replicas move, and at rest.
+const (
+	stepPause     = time.Second
+	stepPauseIdle = 10 * time.Second
+)
+
+// ShardsPerPause scales the pauses between status rounds, whose cost grows with the shards: for
+// each so many shards, a caller waits once more.
+const ShardsPerPause = 1000
+
+// Pause returns how long to wait after a step. moving is true while earlier moves are unfinished,
+// for which the next ones wait.
+func (p *Planner) Pause(m *Map, last *Step, moving bool) time.Duration {
+	if len(last.Moves) > 0 || last.Replicas > 0 {
+		return stepPause
+	}
+	pause := stepPauseIdle
+	if moving {
+		pause = stepPause
+	}
+	pause *= time.Duration(1 + len(m.Shards)/ShardsPerPause)
+	if p.ReplaceAfter > 0 { // Look needs several calls in that time
+		return max(stepPause, min(pause, p.ReplaceAfter/10))
+	}
+	return pause
+}
