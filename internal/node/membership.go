@@ -27,7 +27,7 @@ type membership struct {
 	machine *lifecycle.Machine
 	// lost is member.Lost, which never changes.
 	lost member.Lost
-	// restarted says that the node had its role before this start.
+	// restarted is true if the node had its role before this start.
 	restarted bool
 	// joined is the answer by which the node joined at this start, or nil.
 	joined *transport.Joined

@@ -32,7 +32,7 @@ type resources struct {
 	// systemState is the last known state of the system shard, nil at first.
 	systemState systemState
 	measured    *measured
-	// widening tells that the founders are getting their replicas: see widen.
+	// widening is true if the founders are getting their replicas: see widen.
 	widening atomic.Bool
 	// ownRemovals counts the calls that wait for the removal of this node. It stays to answer.
 	ownRemovals atomic.Int32

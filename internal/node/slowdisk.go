@@ -25,7 +25,7 @@ type slowDisk struct {
 	engine, raftLog atomic.Int64
 	// watched stops the health checks of the engine's files.
 	watched io.Closer
-	// reported says that the log's running operation has been counted. Only
+	// reported is true if the log's running operation has been counted. Only
 	// space.run uses it.
 	reported bool
 

@@ -25,14 +25,14 @@ type space struct {
 	// opened is when update first saw the replicas open. Only space.run uses it.
 	opened time.Time
 
-	// full says that this node has no space left. Every write reads it.
+	// full is true if this node has no space left. Every write reads it.
 	full atomic.Bool
 	// last is the last measurement.
 	last atomic.Pointer[measurement]
 	// engineLag is the last engine.Lag. behindCount counts the measurements of engine.Behind.
 	engineLag   atomic.Int32
 	behindCount atomic.Int64
-	// logged says that the lack of space has been logged, and not yet its end. Only
+	// logged is true if the lack of space has been logged, and not yet its end. Only
 	// space.run uses it.
 	logged bool
 
@@ -76,7 +76,7 @@ func (s *space) measure(d *datadir.Dir, e engine.Engine, quotaBytes int64) *meas
 		}
 	}
 	s.last.Store(m)
-	// Nothing that clients write is stored on a node without a copy.
+	// Nothing that clients write is stored on a node without a replica.
 	s.full.Store(m.full() && len(s.raftlog.Groups()) > 0)
 	return m
 }
@@ -147,11 +147,11 @@ func (s *space) update() *measurement {
 	return m
 }
 
-// replacedWait is how long after its start a node may take to delete copies that others have now.
+// replacedWait is how long after its start a node may take to delete replicas that others have now.
 const replacedWait = 5 * time.Second
 
 // mayBeReplaced reports whether the node has just started, and may be about to delete all its
-// copies. Its alarm would stop the cluster until somebody clears it.
+// replicas. Its alarm would stop the cluster until somebody clears it.
 func (s *space) mayBeReplaced() bool {
 	if s.opened.IsZero() {
 		s.opened = time.Now()

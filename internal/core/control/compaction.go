@@ -43,7 +43,7 @@ type floorScan struct {
 	// floor was the cluster's at the beginning, 0 if the scan has not begun.
 	floor, lowest kv.Revision
 	next          int
-	// answered tells that a request has ended meanwhile, so another scan may find more.
+	// answered is true if a request has ended meanwhile, so another scan may find more.
 	answered bool
 }
 
@@ -55,7 +55,7 @@ type compactJob struct {
 	since wire.Instant
 	// current is the last revision when the floor was proposed, 0 before.
 	current kv.Revision
-	// last is the answer of another node's oracle, 0 before; asking tells that a
+	// last is the answer of another node's oracle, 0 before; asking is true if a
 	// request is pending.
 	last   kv.Revision
 	asking bool
@@ -64,7 +64,7 @@ type compactJob struct {
 // shardFloor is the compaction floor that a data shard has confirmed.
 type shardFloor struct {
 	acked kv.Revision
-	// asking tells that a request to raise it is pending.
+	// asking is true if a request to raise it is pending.
 	asking bool
 }
 

@@ -48,7 +48,7 @@ type leaseRequest struct {
 	since wire.Instant
 	req   *wire.Lease
 	batch uint64
-	// applied tells that an earlier batch of the request is applied.
+	// applied is true if an earlier batch of the request is applied.
 	applied bool
 	// last is the cluster's last revision, read after the request arrived; 0 if unknown
 	// yet.

@@ -8,7 +8,7 @@ import (
 // OracleLoad describes the oracle, where this node leads its shard
 // (placement.Map.Oracle).
 type OracleLoad struct {
-	// Here tells that this worker has a replica of that shard.
+	// Here is true if this worker has a replica of that shard.
 	Here    bool
 	Serving bool
 	// Last is the last assigned revision, Mark the last one that can be assigned
@@ -24,7 +24,7 @@ type LeaseLoad struct {
 	lease.Stats
 	// Waiting counts the requests that wait for the log.
 	Waiting int
-	// Loading tells that a new leader has not read all leases yet. Their time does not run.
+	// Loading is true if a new leader has not read all leases yet. Their time does not run.
 	Loading bool
 }
 

@@ -50,7 +50,7 @@ type Plane struct {
 	// term is the system shard's term while leading; the fields below belong to it.
 	term    uint64
 	leading bool
-	// shared tells that the oracle serves all shards; otherwise a single data shard
+	// shared is true if the oracle serves all shards; otherwise a single data shard
 	// assigns its own revisions.
 	shared bool
 	oracle oracle.Oracle
@@ -59,7 +59,7 @@ type Plane struct {
 	mark kv.Revision
 	// releasedAt is when the oracle was released in this term, 0 if it was not.
 	releasedAt wire.Instant
-	// offered tells that a transfer of the leadership has begun since then.
+	// offered is true if a transfer of the leadership has begun since then.
 	offered bool
 	// requests wait until a higher mark is committed.
 	requests   []revisionRequest

@@ -34,7 +34,7 @@ type revocation struct {
 	step    revokeStep
 	// batch must be applied before the step is finished.
 	batch uint64
-	// open counts the missing answers to the step that began at since, failed tells that one
+	// open counts the missing answers to the step that began at since, failed is true if one
 	// was an error, outdated that the map had changed by then. retryAt is when a failed step is
 	// repeated; it is 0 until one fails.
 	open             int

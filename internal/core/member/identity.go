@@ -33,7 +33,7 @@ type Identity struct {
 	Founding Founding `json:"founded,omitzero"`
 	// FoundsAlone is true if a restore was told to ignore that the settings join a cluster.
 	FoundsAlone bool `json:"founds_alone,omitempty"`
-	// Returns tells that the directory was set aside and is in use again, and that not
+	// Returns is true if the directory was set aside and is in use again, and not
 	// all peers know this yet.
 	Returns bool `json:"returns,omitempty"`
 	// Others are incarnations that the node had meanwhile. A founder greets a peer that

@@ -42,7 +42,7 @@ func (p *Planner) Merge(m *Map, r *Reports) (Map, *Shrinkage) {
 	return Map{}, nil
 }
 
-// areRoomy reports whether all these nodes may get a copy that the shard could do without.
+// areRoomy reports whether all these nodes may get a replica that the shard could do without.
 func (r *Reports) areRoomy(nodes []kv.NodeID, s *Shard) bool {
 	return !slices.ContainsFunc(nodes, func(id kv.NodeID) bool {
 		return r.answered[id] == nil || !r.hasSpace(id, roomFor(r.sizeOf(s))) ||

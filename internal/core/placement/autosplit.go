@@ -18,7 +18,7 @@ type Growth struct {
 
 // Split returns the map that splits the largest shard if that has at least SplitBytes, or
 // else the busiest if that has at least SplitLoad. The Growth is nil if there is none, or
-// if the cluster is changing: there is one split at a time, and none while copies move or a
+// if the cluster is changing: there is one split at a time, and none while replicas move or a
 // node is leaving. A shard waits while one of its nodes is down, or has a disk that is slow or
 // getting full.
 //
@@ -60,7 +60,7 @@ func (p *Planner) largest(m *Map, r *Reports) (grown *Growth) {
 //
 // A split makes each request more expensive. It pays only if a node has time to lead one
 // of the parts. The first split also ends revisions without gaps, so it needs more: a
-// node that has no work at all for lack of a copy.
+// node that has no work at all for lack of a replica.
 func (p *Planner) busiest(m *Map, r *Reports) (grown *Growth) {
 	if p.SplitLoad == 0 {
 		return nil

@@ -6,13 +6,13 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// choice chooses the nodes for all copies that a join, a drain or a removal needs at once.
+// choice chooses the nodes for all replicas that a join, a drain or a removal needs at once.
 type choice struct {
 	m       *Map
 	reports *Reports
 	// joining is the node that joins, 0 for none. It does not run yet.
 	joining kv.NodeID
-	// held counts the copies of each node in the map. comingBytes is the size of those that
+	// held counts the replicas of each node in the map. comingBytes is the size of those that
 	// it has yet to get.
 	held        map[kv.NodeID]int
 	comingBytes map[kv.NodeID]int64
@@ -32,7 +32,7 @@ func newChoice(m *Map, r *Reports) *choice {
 	return c
 }
 
-// candidates returns the members without a copy of a shard.
+// candidates returns the members without a replica of a shard.
 func (c *choice) candidates(s *Shard) (ids []kv.NodeID) {
 	for _, n := range c.m.Nodes {
 		if n.State == NodeMember && !slices.Contains(s.Nodes, n.ID) {
@@ -42,7 +42,7 @@ func (c *choice) candidates(s *Shard) (ids []kv.NodeID) {
 	return ids
 }
 
-// fill adds copies to the shards with fewer than a number, and reports whether it added any.
+// fill adds replicas to the shards with fewer than a number, and reports whether it added any.
 func (c *choice) fill(replicas int) (added bool) {
 	c.m.all(func(s *Shard) {
 		for s.Merge == nil && len(s.Nodes) < replicas &&
@@ -54,7 +54,7 @@ func (c *choice) fill(replicas int) (added bool) {
 	return added
 }
 
-// addCopy gives a copy of a shard to the best node, and reports whether any can take it.
+// addCopy gives a replica of a shard to the best node, and reports whether any can take it.
 func (c *choice) addCopy(s *Shard, size int64) bool {
 	best, bestRank := kv.NodeID(0), []int(nil)
 	for _, id := range c.candidates(s) {
@@ -74,7 +74,7 @@ func (c *choice) addCopy(s *Shard, size int64) bool {
 	return true
 }
 
-// canTake reports whether a node runs, and is not known to lack the room for a copy.
+// canTake reports whether a node runs, and is not known to lack the room for a replica.
 func (c *choice) canTake(id kv.NodeID, size int64) bool {
 	if c.reports.answered[id] == nil {
 		return c.reports.reached[id] || id == c.joining
@@ -82,8 +82,8 @@ func (c *choice) canTake(id kv.NodeID, size int64) bool {
 	return c.reports.hasSpace(id, c.comingBytes[id]+roomFor(size))
 }
 
-// rank is the lower the better a node suits a copy: it is known not to get full, its zone has few
-// copies of the shard, and it has few copies itself.
+// rank is the lower the better a node suits a replica: it is known not to get full, its zone has
+// few replicas of the shard, and it has few replicas itself.
 func (c *choice) rank(s *Shard, id kv.NodeID, size int64) []int {
 	st, doubt, sharing := c.reports.answered[id], 0, 0
 	switch {
@@ -101,7 +101,7 @@ func (c *choice) rank(s *Shard, id kv.NodeID, size int64) []int {
 	return []int{doubt, sharing, c.held[id]}
 }
 
-// takeOver gives a node's copy of a shard to another, if it has one. See Map.Leave for the
+// takeOver gives a node's replica of a shard to another, if it has one. See Map.Leave for the
 // errors.
 func (c *choice) takeOver(s *Shard, id kv.NodeID) error {
 	// Without the leader's report, it may be the asking node that is cut off.
@@ -139,7 +139,7 @@ func (c *choice) heirs(s *Shard, leaving kv.NodeID) []kv.NodeID {
 	})
 }
 
-// refuse returns why none of the candidates can take a node's copy.
+// refuse returns why none of the candidates can take a node's replica.
 func (c *choice) refuse(s *Shard, id kv.NodeID, candidates []kv.NodeID) error {
 	if down := c.reports.downOf(candidates); len(down) > 0 {
 		return kv.Invalid("%s can't hand over shard %d while %s, which could take it, is down: "+

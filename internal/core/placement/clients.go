@@ -78,7 +78,7 @@ func (p *plan) followClients(led *shares) map[kv.ShardID]kv.NodeID {
 	return chosen
 }
 
-// mayLead reports whether a node has a copy of a shard, and may become its leader. It may not
+// mayLead reports whether a node has a replica of a shard, and may become its leader. It may not
 // if an operator has chosen another leader than the map.
 func (p *plan) mayLead(s *Shard, node kv.NodeID) bool {
 	st := p.reports.leaders[s.ID]

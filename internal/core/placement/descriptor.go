@@ -9,11 +9,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Replica is a shard's copy on a node.
+// Replica is a member of a shard's Raft group.
 type Replica struct {
 	ID   kv.ReplicaID `json:"id"`
 	Node kv.NodeID    `json:"node"`
-	// Incarnation names the node's directory that holds the copy; 0 is the directory
+	// Incarnation names the node's directory that holds the replica; 0 is the directory
 	// with which the node founded the cluster.
 	Incarnation kv.Incarnation `json:"incarnation,string"`
 	Learner     bool           `json:"learner,omitempty"`

@@ -8,7 +8,7 @@ import (
 )
 
 // Balance fills no node beyond fillMax of its disk or quota, and a node beyond fillCritical gives
-// copies away. The gap keeps a copy from moving back and forth.
+// replicas away. The gap keeps a replica from moving back and forth.
 const (
 	fillMax      = 0.8
 	fillCritical = 0.9
@@ -33,14 +33,14 @@ func (r *Reports) fill(node kv.NodeID, more int64) float64 {
 	return fill
 }
 
-// transit has the bytes of the copies that are moving, which the reports of disks lack.
+// transit has the bytes of the replicas that are moving, which the reports of disks lack.
 type transit struct {
 	// coming is what all nodes together are getting, going what each is about to delete.
 	coming int64
 	going  map[kv.NodeID]int64
 }
 
-// newTransit returns the copies by which the shards differ from a map.
+// newTransit returns the replicas by which the shards differ from a map.
 func newTransit(m *Map, r *Reports) transit {
 	t := transit{going: map[kv.NodeID]int64{}}
 	m.all(func(s *Shard) {
@@ -62,8 +62,8 @@ func newTransit(m *Map, r *Reports) transit {
 	return t
 }
 
-// staysRoomy reports whether a node may get a copy that the shard could do without. Nodes may
-// share a disk, so it must not become critical even with all copies that are moving.
+// staysRoomy reports whether a node may get a replica that the shard could do without. Nodes may
+// share a disk, so it must not become critical even with all replicas that are moving.
 func (p *plan) staysRoomy(to kv.NodeID, s *Shard) bool { return p.staysRoomyBesides(to, s, 0) }
 
 // staysRoomyBesides is staysRoomy if more bytes are about to move.
@@ -87,8 +87,8 @@ func (p *plan) isCritical(node kv.NodeID) bool {
 	return p.reports.fill(node, -freed) > fillCritical
 }
 
-// relieve moves copies off the nodes that are nearly full, the largest first. A full node stops
-// the puts of the whole cluster, so a copy goes to a zone that has one if nothing else helps,
+// relieve moves replicas off the nodes that are nearly full, the largest first. A full node stops
+// the puts of the whole cluster, so a replica goes to a zone that has one if nothing else helps,
 // and also if it was moved by hand.
 func (p *plan) relieve() {
 	if !p.reports.areMeasured() {
@@ -116,7 +116,7 @@ func (p *plan) relieve() {
 	}
 }
 
-// moveMisfits gives the copies that have not fit on their nodes to others. No move would end
+// moveMisfits gives the replicas that have not fit on their nodes to others. No move would end
 // otherwise.
 func (p *plan) moveMisfits() {
 	for _, n := range p.Nodes {
@@ -137,7 +137,7 @@ func (p *plan) moveMisfits() {
 	}
 }
 
-// relieveOf moves one copy of a shard off a node that is nearly full.
+// relieveOf moves one replica of a shard off a node that is nearly full.
 func (p *plan) relieveOf(s *Shard, anyZone bool) {
 	for _, from := range s.Nodes {
 		if p.moved[s.ID] || !p.isCritical(from) {

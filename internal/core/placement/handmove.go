@@ -10,8 +10,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// MoveCopy returns the map that moves a copy of a shard as an operator requests, by the
-// planner's rules for nodes that get copies. It returns m itself if the map has the move
+// MoveCopy returns the map that moves a replica of a shard as an operator requests, by the
+// planner's rules for nodes that get replicas. It returns m itself if the map has the move
 // already. warning names a drawback of the move, "" for none.
 func (m *Map) MoveCopy(mv Move, r *Reports) (next Map, warning string, err error) {
 	next = m.next()
@@ -80,7 +80,7 @@ func (m *Map) PrepareLeader(to kv.NodeID, r *Reports) (Map, error) {
 	return next, next.Validate()
 }
 
-// checkMove checks that a node can take a copy, and that the shard is not changing
+// checkMove checks that a node can take a replica, and that the shard is not changing
 // already.
 func (m *Map) checkMove(s *Shard, mv Move, r *Reports) error {
 	to, shard, name := m.Node(mv.To), uint32(s.ID), m.NameOf(mv.To)
@@ -118,7 +118,7 @@ func (m *Map) checkMove(s *Shard, mv Move, r *Reports) error {
 	return nil
 }
 
-// votersOf returns the nodes that have a full copy of a shard now, none if it has no leader.
+// votersOf returns the nodes that have a full replica of a shard now, none if it has no leader.
 func (r *Reports) votersOf(s *Shard) (nodes []kv.NodeID) {
 	if st := r.leaders[s.ID]; st != nil {
 		for _, rep := range st.Replicas {
@@ -130,7 +130,7 @@ func (r *Reports) votersOf(s *Shard) (nodes []kv.NodeID) {
 	return nodes
 }
 
-// whereIs says where the copies of a shard are now, and where the map wants them if that differs.
+// whereIs says where the replicas of a shard are now, and where the map wants them if that differs.
 func (m *Map) whereIs(s *Shard, r *Reports) string {
 	now := m.namesOf(slices.Sorted(slices.Values(r.votersOf(s))))
 	switch planned := m.namesOf(slices.Sorted(slices.Values(s.Nodes))); now {
@@ -143,7 +143,7 @@ func (m *Map) whereIs(s *Shard, r *Reports) string {
 	}
 }
 
-// adviseOnSilent names the nodes that are to get a copy and do not answer, "" if there are none.
+// adviseOnSilent names the nodes that are to get a replica and do not answer, "" if there are none.
 func (m *Map) adviseOnSilent(s *Shard, r *Reports) string {
 	silent := slices.DeleteFunc(slices.Clone(s.Nodes), func(node kv.NodeID) bool {
 		return r.answered[node] != nil || slices.Contains(r.votersOf(s), node)
@@ -154,7 +154,7 @@ func (m *Map) adviseOnSilent(s *Shard, r *Reports) string {
 	return ". That waits for " + m.namesOf(silent) + " to be started, drained or removed"
 }
 
-// isReceiving reports whether a node is getting a copy.
+// isReceiving reports whether a node is getting a replica.
 func (m *Map) isReceiving(node kv.NodeID, r *Reports) bool {
 	receiving := false
 	m.all(func(s *Shard) {
@@ -216,7 +216,7 @@ type handMoves struct {
 // handPause is how long a shard stays where an operator has moved it.
 const handPause = wire.Instant(time.Hour)
 
-// look compares a map with the last one, and reports whether an operator has moved a copy.
+// look compares a map with the last one, and reports whether an operator has moved a replica.
 func (h *handMoves) look(now wire.Instant, m *Map) (moved bool) {
 	if h.last == nil {
 		*h = handMoves{

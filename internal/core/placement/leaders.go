@@ -72,8 +72,9 @@ func (l *leaderMoves) change(s *Shard, to kv.NodeID) {
 }
 
 // spreadByChains evens the numbers of leaders where no single move can: a node that leads few
-// shards may have no copy of those of a node that leads many. Then each node between the two gets
-// one shard and hands on another. Only shards without load move, so the loads stay as they are.
+// shards may have no replica of those of a node that leads many. Then each node between the two
+// gets one shard and hands on another. Only shards without load move, so the loads stay as they
+// are.
 func (l *leaderMoves) spreadByChains() {
 	mostFirst := slices.DeleteFunc(slices.Clone(l.Nodes), func(n Node) bool {
 		return n.State != NodeMember || l.reports.avoidsLeading(n.ID)

@@ -9,8 +9,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// loadMoves moves copies from busy nodes to others, once the sizes are balanced. It makes no
-// move after which a copy would move for its size. So the two rules do not undo one another, and
+// loadMoves moves replicas from busy nodes to others, once the sizes are balanced. It makes no
+// move after which a replica would move for its size. So the two rules do not undo one another, and
 // nothing moves when the load ends.
 type loadMoves struct {
 	*plan
@@ -25,13 +25,14 @@ type loadMoves struct {
 	tries int
 }
 
-// A plan tries about triesMax moves at most, each in exchange for at most partnersMax other copies.
+// A plan tries about triesMax moves at most, each in exchange for at most partnersMax other
+// replicas.
 const (
 	triesMax    = 1000
 	partnersMax = 8
 )
 
-// spreadLoad moves copies of the shards, which are sorted with the busiest first.
+// spreadLoad moves replicas of the shards, which are sorted with the busiest first.
 func (p *plan) spreadLoad(now wire.Instant, shards []*Shard) {
 	l := loadMoves{
 		plan: p, latest: copyShares(&p.Map, p.reports, p.planner.loads.latestWrites),
@@ -66,8 +67,8 @@ func (l *loadMoves) mayMove(s *Shard) bool {
 		!l.awaitsMerge(s)
 }
 
-// moveCopy moves one copy of a shard, if that helps: to the quietest node that can take it, and
-// the leader's copy only if no other can move.
+// moveCopy moves one replica of a shard, if that helps: to the quietest node that can take it, and
+// the leader's replica only if no other can move.
 func (l *loadMoves) moveCopy(s *Shard) {
 	for _, from := range slices.Backward(s.Nodes) {
 		for _, to := range l.targets {
@@ -82,25 +83,26 @@ func (l *loadMoves) moveCopy(s *Shard) {
 	}
 }
 
-// canGo reports whether a node can take another's copy now, while besides more bytes are copied.
+// canGo reports whether a node can take another's replica now, while besides more bytes are copied.
 func (l *loadMoves) canGo(s *Shard, from, to kv.NodeID, besides int64) bool {
 	return slices.Contains(l.targets, to) && !l.lost[to] && l.keepsZones(s, from, to) &&
 		!l.planner.past.hasLeft(s.ID, to) && l.reports.hasRoom(to, &l.Map, s) &&
 		l.staysRoomyBesides(to, s, besides)
 }
 
-// keepsZones reports whether a node lacks a shard, and its zone suits the copy of another as well.
+// keepsZones reports whether a node lacks a shard, and its zone suits the replica of another as
+// well.
 func (l *loadMoves) keepsZones(s *Shard, from, to kv.NodeID) bool {
 	return !slices.Contains(s.Nodes, to) && l.sharingWithout(s, to, from) <= l.sharing(s, from)
 }
 
-// exchange is the move of a busy copy, and of a quieter one the other way, nil for none.
+// exchange is the move of a busy replica, and of a quieter one the other way, nil for none.
 type exchange struct {
 	busy, quiet *Shard
 	from, to    kv.NodeID
 }
 
-// try makes the move of a busy copy if the sizes allow it, alone or in exchange for another.
+// try makes the move of a busy replica if the sizes allow it, alone or in exchange for another.
 func (l *loadMoves) try(e exchange) bool {
 	l.tries++
 	if !l.keepsSizes(e) {
@@ -123,7 +125,7 @@ func (l *loadMoves) moveTo(s *Shard, from, to kv.NodeID) {
 	l.done = append(l.done, s)
 }
 
-// partners returns copies that could go the other way, those nearest in size first.
+// partners returns replicas that could go the other way, those nearest in size first.
 func (l *loadMoves) partners(e exchange) (quiet []*Shard) {
 	if !slices.Contains(l.targets, e.from) {
 		return nil
@@ -140,8 +142,8 @@ func (l *loadMoves) partners(e exchange) (quiet []*Shard) {
 	return quiet[:min(len(quiet), partnersMax)]
 }
 
-// keepsSizes reports whether no copy would move for its size after an exchange. None does before,
-// so it looks only at the shards that move, and at nodes whose sizes get further apart.
+// keepsSizes reports whether no replica would move for its size after an exchange. None does
+// before, so it looks only at the shards that move, and at nodes whose sizes get further apart.
 func (l *loadMoves) keepsSizes(e exchange) bool {
 	moving, net := []*Shard{withCopyOn(e.busy, e.from, e.to)}, l.size(e.busy)
 	if e.quiet != nil {
@@ -160,7 +162,7 @@ func (l *loadMoves) keepsSizes(e exchange) bool {
 	})
 }
 
-// wouldMove reports whether any copy of a shard would move for its size.
+// wouldMove reports whether any replica of a shard would move for its size.
 func (l *loadMoves) wouldMove(s *Shard, growth map[kv.NodeID]float64) bool {
 	for _, from := range s.Nodes {
 		for _, to := range l.Nodes {
@@ -180,7 +182,8 @@ func withCopyOn(s *Shard, from, to kv.NodeID) *Shard {
 	return &after
 }
 
-// wouldGive reports whether an exchange would make a node give another a copy that has not moved.
+// wouldGive reports whether an exchange would make a node give another a replica that has not
+// moved.
 func (l *loadMoves) wouldGive(e exchange, from, to kv.NodeID, growth map[kv.NodeID]float64) bool {
 	if growth[from] <= growth[to] {
 		return false
@@ -196,7 +199,7 @@ func (l *loadMoves) wouldGive(e exchange, from, to kv.NodeID, growth map[kv.Node
 	return false
 }
 
-// isTooFar reports whether two nodes would differ by enough for a copy to move between them. An
+// isTooFar reports whether two nodes would differ by enough for a replica to move between them. An
 // exchange may use only half of the margin, since sizes change.
 func (l *loadMoves) isTooFar(s *Shard, from, to kv.NodeID, growth map[kv.NodeID]float64) bool {
 	grown, margin := growth[from]-growth[to], l.shares.sizeMargin(s.ID)
@@ -206,7 +209,7 @@ func (l *loadMoves) isTooFar(s *Shard, from, to kv.NodeID, growth map[kv.NodeID]
 	return l.shares.nodes[from].size-l.shares.nodes[to].size+grown-l.size(s) > margin
 }
 
-// couldGo reports whether zones and disks would let a copy move, now or later.
+// couldGo reports whether zones and disks would let a replica move, now or later.
 func (l *loadMoves) couldGo(s *Shard, from, to kv.NodeID, growth map[kv.NodeID]float64) bool {
 	return l.reports.answered[to] != nil && l.keepsZones(s, from, to) &&
 		l.Node(to).State == NodeMember &&

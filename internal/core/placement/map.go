@@ -26,7 +26,7 @@ type Shard struct {
 	Splits uint64 `json:",omitempty"`
 	// Parent is the shard from which this one was split off, 0 for none.
 	Parent kv.ShardID `json:",omitempty"`
-	// Grown tells that the shard was split off because its parent was large or busy.
+	// Grown is true if the shard was split off because its parent was large or busy.
 	Grown bool `json:",omitempty"`
 	// Merge is set while a merge into the shard before it is planned.
 	Merge *Merge `json:",omitempty"`
@@ -34,11 +34,11 @@ type Shard struct {
 	// the last revision that the data shard assigned itself.
 	Above kv.Revision `json:",omitempty"`
 	// Merged is set for the system shard: all shards that were merged into others.
-	// Shared tells that the oracle assigns revisions even if only one data shard is
+	// Shared is true if the oracle assigns revisions even if only one data shard is
 	// left.
 	Merged []Merged `json:",omitempty"`
 	Shared bool     `json:",omitempty"`
-	// Replicas is set for the system shard: how many copies each shard should have. It is 0
+	// Replicas is set for the system shard: how many replicas each shard should have. It is 0
 	// until the map lists the nodes, and in maps that earlier versions wrote.
 	Replicas int `json:",omitempty"`
 	// Kinds is set for the system shard, by its leader: the highest kind of log entry that all

@@ -34,11 +34,11 @@ type Merged struct {
 type Merging struct {
 	Number uint64     `json:"number"`
 	With   kv.ShardID `json:"with"`
-	// Gives tells that this shard gives its keys to the other one.
+	// Gives is true if this shard gives its keys to the other one.
 	Gives bool `json:"gives,omitempty"`
 	// Index is the index of the log entry that began the merge here.
 	Index uint64 `json:"index"`
-	// Done tells that the shard has taken the keys, or has given them and no longer
+	// Done is true if the shard has taken the keys, or has given them and no longer
 	// serves requests. Replicas from NextReplica on were added after that.
 	Done        bool         `json:"done,omitempty"`
 	NextReplica kv.ReplicaID `json:"next_replica,omitempty"`
@@ -49,7 +49,7 @@ type Merges struct {
 	// Merge is the last merge. Merges up to the number MergesAfter were aborted.
 	Merge       *Merging `json:"merge,omitempty"`
 	MergesAfter uint64   `json:"merges_after,omitempty"`
-	// Shared tells that the shard's revisions come from the oracle, even if it has all
+	// Shared is true if the shard's revisions come from the oracle, even if it has all
 	// keys.
 	Shared bool `json:"shared,omitempty"`
 }
@@ -108,8 +108,8 @@ func (m *Map) PlanMerge(at []byte) (Map, error) {
 	return next, next.Validate()
 }
 
-// mergeTargets returns the nodes that need a copy of a shard before it can be merged into the one
-// before it, which must exist.
+// mergeTargets returns the nodes that need a replica of a shard before it can be merged into the
+// one before it, which must exist.
 func (m *Map) mergeTargets(s *Shard) []kv.NodeID {
 	before := &m.Shards[m.indexOf(s.Range.Start)-1]
 	return slices.DeleteFunc(slices.Clone(before.Nodes), func(id kv.NodeID) bool {
@@ -117,8 +117,8 @@ func (m *Map) mergeTargets(s *Shard) []kv.NodeID {
 	})
 }
 
-// checkMergeRoom returns kv.ErrNoSpace if one of mergeTargets has no room for its copy. That node
-// would stop the puts of the whole cluster.
+// checkMergeRoom returns kv.ErrNoSpace if one of mergeTargets has no room for its replica. That
+// node would stop the puts of the whole cluster.
 func (m *Map) checkMergeRoom(s *Shard, r *Reports) error {
 	for _, id := range m.mergeTargets(s) {
 		if r.answered[id] != nil && !r.hasRoom(id, m, s) {
@@ -183,7 +183,7 @@ func (m *Map) NodesOf(s *Shard) []kv.NodeID {
 }
 
 // followTargets gives each shard that is to be merged the nodes of the shard that takes its keys.
-// Its replicas follow these (NodesOf), so a copy on another node would never be made.
+// Its replicas follow these (NodesOf), so a replica on another node would never be made.
 func (m *Map) followTargets() {
 	for i := range m.Shards {
 		if m.Shards[i].Merge != nil {
@@ -195,7 +195,7 @@ func (m *Map) followTargets() {
 // awaitsMerge reports whether a planned merge gives or takes a shard's keys.
 func (m *Map) awaitsMerge(s *Shard) bool { return s.Merge != nil || m.MergeInto(s) != 0 }
 
-// copiedBytes returns how much a node gets with a copy of a shard: a shard that is to be merged
+// copiedBytes returns how much a node gets with a replica of a shard: a shard that is to be merged
 // into it follows.
 func (m *Map) copiedBytes(s *Shard, r *Reports) int64 {
 	if m.MergeInto(s) != 0 {

@@ -8,11 +8,11 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// pastMoves has the moves of copies since the writes last went to other shards.
+// pastMoves has the moves of replicas since the writes last went to other shards.
 type pastMoves struct {
 	// parts has each shard's part of all writes at that time.
 	parts map[kv.ShardID]float64
-	// left has when copies have left nodes. No move for load brings one back: that would gain
+	// left has when replicas have left nodes. No move for load brings one back: that would gain
 	// little, and waste the first move.
 	left map[departure]wire.Instant
 	// shiftedAt is since when the reports have differed from parts, 0 if the last did not.
@@ -27,7 +27,7 @@ type departure struct {
 }
 
 const (
-	// shiftedPart is how much of all writes must go to other shards before copies may return,
+	// shiftedPart is how much of all writes must go to other shards before replicas may return,
 	// and for shiftedPause: a single report may lack a leader.
 	shiftedPart  = 0.25
 	shiftedPause = wire.Instant(30 * time.Second)

@@ -9,11 +9,11 @@ import (
 
 // pastSizes keeps moves for size from undoing earlier moves, until sizes or members change.
 //
-// The margin of a move does not do that. It only keeps the same two nodes from passing the copy
+// The margin of a move does not do that. It only keeps the same two nodes from passing the replica
 // back. But noise can start a move that was nearly due, and after a large one its node has small
-// copies to give away, to any node.
+// replicas to give away, to any node.
 type pastSizes struct {
-	// left has the nodes that copies have left for balance.
+	// left has the nodes that replicas have left for balance.
 	left map[departure]bool
 	// The sizes of the shards, their number and the members at the last of these moves.
 	bytes   map[kv.ShardID]int64
@@ -63,7 +63,7 @@ func (p *pastSizes) hasLeft(shard kv.ShardID, node kv.NodeID) bool {
 	return p.left[departure{shard, node}]
 }
 
-// memberIDs returns the nodes that may get copies.
+// memberIDs returns the nodes that may get replicas.
 func memberIDs(m *Map) (ids []kv.NodeID) {
 	for _, n := range m.Nodes {
 		if n.State == NodeMember {

@@ -14,10 +14,10 @@ import (
 // balances the others. It runs on the leader of the system shard, and a new leader
 // starts with an empty one.
 type Planner struct {
-	// ReplaceAfter is how long a node may be unreachable before others get its copies;
+	// ReplaceAfter is how long a node may be unreachable before others get its replicas;
 	// 0 is for ever. Otherwise there is no wait for a node that a recovery has taken as lost.
 	ReplaceAfter time.Duration
-	// Spread turns balancing on. Otherwise copies only leave nodes that are lost or nearly full.
+	// Spread turns balancing on. Otherwise replicas only leave nodes that are lost or nearly full.
 	Spread bool
 	// SplitBytes is the size at which a shard is split, SplitLoad the load; 0 is never.
 	SplitBytes, SplitLoad int64
@@ -36,21 +36,21 @@ type Planner struct {
 }
 
 // Move is a change of the nodes of one shard. From is 0 if the shard gets an additional
-// copy. Both are 0 if only the preferred leader changes.
+// replica. Both are 0 if only the preferred leader changes.
 type Move struct {
 	Shard    kv.ShardID
 	From, To kv.NodeID
-	// Lost tells that From is unreachable, Full that its disk or quota is nearly used up.
+	// Lost is true if From is unreachable, Full if its disk or quota is nearly used up.
 	Lost, Full bool
 	// ClientNode is the new leader, if it was chosen because most requests come through it.
 	ClientNode kv.NodeID
-	// Avoided tells that the leader changes because the former one avoids leading.
+	// Avoided is true if the leader changes because the former one avoids leading.
 	Avoided bool
 }
 
 // Look records the load, and which nodes are reachable. It must be called several times
 // within ReplaceAfter: after a longer gap a node may have been back meanwhile, so the
-// waiting starts again. It also starts again unless most nodes with copies are reachable.
+// waiting starts again. It also starts again unless most nodes with replicas are reachable.
 func (p *Planner) Look(now wire.Instant, m *Map, r *Reports) {
 	p.loads.look(now, m, r, p.SplitLoad)
 	p.past.look(now, m, r)
@@ -76,7 +76,7 @@ func (p *Planner) Look(now wire.Instant, m *Map, r *Reports) {
 	}
 }
 
-// isMajority reports whether well holds for most of the nodes that should have copies, without
+// isMajority reports whether well holds for most of the nodes that should have replicas, without
 // those that can't return.
 func (r *Reports) isMajority(m *Map, well func(kv.NodeID) bool) bool {
 	counted := map[kv.NodeID]bool{}
@@ -95,8 +95,8 @@ func (r *Reports) isMajority(m *Map, well func(kv.NodeID) bool) bool {
 	return count > len(counted)/2
 }
 
-// Losses returns, for each unreachable node, the time until others get its copies, 0 if
-// that is due. It leaves out nodes whose copies no other node can take.
+// Losses returns, for each unreachable node, the time until others get its replicas, 0 if
+// that is due. It leaves out nodes whose replicas no other node can take.
 func (p *Planner) Losses(now wire.Instant, m *Map, r *Reports) map[kv.NodeID]time.Duration {
 	losses := map[kv.NodeID]time.Duration{}
 	for id := range p.absent {
@@ -122,8 +122,8 @@ func (p *Planner) replacedIn(
 	return max(0, p.ReplaceAfter-time.Duration(now-since)), true
 }
 
-// canReplace reports whether another node could take one of a node's copies, or the
-// node has none. A shard without a majority gets no new copy.
+// canReplace reports whether another node could take one of a node's replicas, or the
+// node has none. A shard without a majority gets no new replica.
 func (r *Reports) canReplace(m *Map, node kv.NodeID) bool {
 	none, can := true, false
 	m.all(func(s *Shard) {
@@ -142,14 +142,14 @@ func (r *Reports) canReplace(m *Map, node kv.NodeID) bool {
 	return none || can
 }
 
-// incomingMax is how many copies a node gets at a time: more would only take the disk and the
+// incomingMax is how many replicas a node gets at a time: more would only take the disk and the
 // network from the clients.
 const incomingMax = 1
 
 // Next returns the map with the next few moves, none if no change is needed. Call Look
 // first, with the same arguments. The moves of earlier maps may still be in progress.
 //
-// The leader of a shard keeps each copy until the new one has caught up.
+// The leader of a shard keeps each replica until the new one has caught up.
 func (p *Planner) Next(now wire.Instant, m *Map, r *Reports) (Map, []Move) {
 	next := &plan{Map: m.next(), planner: p, reports: r, lost: map[kv.NodeID]bool{}}
 	known := r.isMajority(m, func(n kv.NodeID) bool { return r.answered[n] != nil })
@@ -185,7 +185,7 @@ type plan struct {
 	lost    map[kv.NodeID]bool
 	shares  shares
 	transit transit
-	// targets are the nodes that can take a copy, the emptiest first.
+	// targets are the nodes that can take a replica, the emptiest first.
 	targets []kv.NodeID
 	moves   []Move
 	moved   map[kv.ShardID]bool
@@ -215,7 +215,7 @@ func (p *plan) count() {
 	})
 }
 
-// replaceLost gives the copies of lost nodes to others. A shard without a leader must
+// replaceLost gives the replicas of lost nodes to others. A shard without a leader must
 // wait.
 func (p *plan) replaceLost() {
 	p.all(func(s *Shard) {
@@ -227,7 +227,7 @@ func (p *plan) replaceLost() {
 	})
 }
 
-// misses reports whether a shard has too few copies, because an unreachable node has none. That
+// misses reports whether a shard has too few replicas, because an unreachable node has none. That
 // is so after a recovery. To wait for the node would save nothing, unless it is never replaced.
 func (p *plan) misses(s *Shard, node kv.NodeID) bool {
 	replicas := p.reports.leaders[s.ID].Replicas
@@ -235,7 +235,7 @@ func (p *plan) misses(s *Shard, node kv.NodeID) bool {
 		!slices.ContainsFunc(replicas, func(r kv.ReplicaStatus) bool { return r.Node == node })
 }
 
-// addCopies adds copies to shards with too few, for example after a node was removed
+// addCopies adds replicas to shards with too few, for example after a node was removed
 // without a replacement.
 func (p *plan) addCopies() {
 	replicas := p.replicas(p.reports)
@@ -246,14 +246,14 @@ func (p *plan) addCopies() {
 	})
 }
 
-// spread moves copies to other zones, from fuller nodes to others, and then from busier ones. It
-// moves a leader's copy only if no other can move, and no shard that an operator has moved.
+// spread moves replicas to other zones, from fuller nodes to others, and then from busier ones. It
+// moves a leader's replica only if no other can move, and no shard that an operator has moved.
 func (p *plan) spread(now wire.Instant) {
 	if !p.reports.areMeasured() {
 		return
 	}
 	shards := p.busiestFirst()
-	// visit reports whether all copies are where the map wants them afterwards.
+	// visit reports whether all replicas are where the map wants them afterwards.
 	visit := func(shards iter.Seq2[int, *Shard]) bool {
 		for _, s := range shards {
 			if !p.planner.hand.stays(now, s.ID) {
@@ -266,12 +266,12 @@ func (p *plan) spread(now wire.Instant) {
 		return
 	}
 	// Zones and small disks may keep some nodes far from the average, and all others on one side
-	// of it. Moves among those come later, because most copies then move only once.
+	// of it. Moves among those come later, because most replicas then move only once.
 	p.shares.anyPair = true
 	if !visit(slices.All(shards)) || p.shares.total.load == 0 {
 		return
 	}
-	// Load decides which copy evens the sizes, not whether one does: it would move when the load
+	// Load decides which replica evens the sizes, not whether one does: it would move when the load
 	// ends.
 	p.shares.anyLoad = true
 	if visit(slices.Backward(shards)) {
@@ -295,7 +295,7 @@ func (p *plan) busiestFirst() []*Shard {
 	return append(busy, quiet...)
 }
 
-// spreadShard moves one copy of a shard, if that helps zones or sizes. The system shard has no
+// spreadShard moves one replica of a shard, if that helps zones or sizes. The system shard has no
 // weight, so it moves only to other zones.
 func (p *plan) spreadShard(s *Shard) {
 	for _, from := range slices.Backward(s.Nodes) {

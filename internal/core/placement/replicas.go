@@ -46,7 +46,7 @@ func (m *Map) Voters() (count int) {
 	return count
 }
 
-// AdoptReplicas returns the map with another number of copies for each shard, if all nodes are
+// AdoptReplicas returns the map with another number of replicas for each shard, if all nodes are
 // set to that, or if m lacks the number and a node tells it. ok is false otherwise.
 func (m *Map) AdoptReplicas(r *Reports) (next Map, ok bool) {
 	replicas := m.knownReplicas(r)
@@ -58,13 +58,14 @@ func (m *Map) AdoptReplicas(r *Reports) (next Map, ok bool) {
 	return next, true
 }
 
-// replicas returns how many copies each shard should have. While nobody knows, it is as many as
+// replicas returns how many replicas each shard should have. While nobody knows, it is as many as
 // the system shard has.
 func (m *Map) replicas(r *Reports) int { return cmp.Or(m.knownReplicas(r), len(m.System.Nodes)) }
 
 // knownReplicas returns the setting that all nodes share, else the number of the map, else the
 // setting of the oldest node, else 0. A node that joins may have the default, and so must not
-// decide by itself. Everywhere takes no copy away, so it does not wait for a minority that is down.
+// decide by itself. Everywhere takes no replica away, so it does not wait for a minority that is
+// down.
 func (m *Map) knownReplicas(r *Reports) int {
 	var settings []int
 	everywhere, numbered := 0, false

@@ -193,11 +193,11 @@ func (r *Reports) sizeOf(s *Shard) int64 {
 	return size
 }
 
-// roomFor returns the room that a new copy needs: an eighth more than its size, for the writes
+// roomFor returns the room that a new replica needs: an eighth more than its size, for the writes
 // meanwhile. With much more, a node could not be replaced by one with the same disk.
 func roomFor(size int64) int64 { return size + size/8 }
 
-// hasRoom reports whether a node that answered has room for a copy of a shard.
+// hasRoom reports whether a node that answered has room for a replica of a shard.
 func (r *Reports) hasRoom(node kv.NodeID, m *Map, s *Shard) bool {
 	st := r.leaders[s.ID]
 	hasAll := st != nil && votesOn(st, node) && m.MergeInto(s) == 0 // the move off it is not over

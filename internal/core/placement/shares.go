@@ -2,11 +2,11 @@ package placement
 
 import "github.com/miruvor/miruvor/internal/kv"
 
-// shares has what each node carries of all copies, or of all leaders.
+// shares has what each node carries of all replicas, or of all leaders.
 //
 // A leader moves only if that reduces the sum of the squares of all shares, sizes and loads
-// together. A copy moves if that reduces the sum for the sizes; once none does, if it reduces the
-// sum for the loads and leaves the sizes balanced (loadMoves). So the moves come to an end.
+// together. A replica moves if that reduces the sum for the sizes; once none does, if it reduces
+// the sum for the loads and leaves the sizes balanced (loadMoves). So the moves come to an end.
 type shares struct {
 	nodes  map[kv.NodeID]weight
 	shards map[kv.ShardID]weight
@@ -14,7 +14,7 @@ type shares struct {
 	// slack is by how much more than a shard's weight the shares of two nodes must differ
 	// before the shard moves.
 	slack weight
-	// noise is the part of a node's load that is no reason to move a copy. It is 0 until the
+	// noise is the part of a node's load that is no reason to move a replica. It is 0 until the
 	// cluster is at rest, so what was nearly worth a move does not become so by chance.
 	noise float64
 	// anyPair allows moves between two nodes on the same side of the average, and anyLoad
@@ -29,8 +29,8 @@ func (w weight) plus(o weight) weight  { return weight{w.size + o.size, w.load +
 func (w weight) minus(o weight) weight { return weight{w.size - o.size, w.load - o.load} }
 
 const (
-	// A copy counts with its bytes plus copyBytes, so that nodes with about equally many
-	// bytes also get equally many copies.
+	// A replica counts with its bytes plus copyBytes, so that nodes with about equally many
+	// bytes also get equally many replicas.
 	copyBytes = 64 << 20
 	// The slack is a twentieth of the average node's bytes, and a quarter of its load, which
 	// varies more.
@@ -38,13 +38,13 @@ const (
 	loadSlackPart = 4
 	// The noise is a quarter of that slack.
 	noisePart = 4
-	// A copy of a shard that is busy with writes counts as much as busyBytes, and the
+	// A replica of a shard that is busy with writes counts as much as busyBytes, and the
 	// leader of a busy shard as much as busyLeaders idle ones.
 	busyBytes   = 8 << 30
 	busyLeaders = 16
 )
 
-// copyShares returns the shares of copies: their bytes, and the writes that each has to
+// copyShares returns the shares of replicas: their bytes, and the writes that each has to
 // apply. It ignores the system shard, which is small.
 func copyShares(m *Map, r *Reports, writes func(*Shard) float64) shares {
 	s := shares{nodes: map[kv.NodeID]weight{}, shards: map[kv.ShardID]weight{}}
@@ -113,7 +113,7 @@ func (s *shares) best(shard *Shard, given map[kv.NodeID]bool) kv.NodeID {
 	return best
 }
 
-// evensSize reports whether a copy should move for its size: the nodes differ by a margin more
+// evensSize reports whether a replica should move for its size: the nodes differ by a margin more
 // than that, and it goes from one above the average to one below, unless anyPair is set.
 func (s *shares) evensSize(shard kv.ShardID, from, to kv.NodeID) bool {
 	more, less, count := s.nodes[from].size, s.nodes[to].size, float64(len(s.nodes))
@@ -132,8 +132,8 @@ func (s *shares) sparesLoad(shard kv.ShardID, from, to kv.NodeID) bool {
 		s.nodes[from].load-s.nodes[to].load >= s.shards[shard].load
 }
 
-// evensLoad reports whether a copy should move for its load: the nodes differ by a margin more
-// than that, and it goes from one above the average to one below. The larger the copy, the more
+// evensLoad reports whether a replica should move for its load: the nodes differ by a margin more
+// than that, and it goes from one above the average to one below. The larger the replica, the more
 // load it takes.
 func (s *shares) evensLoad(shard kv.ShardID, from, to kv.NodeID) bool {
 	more, less := s.nodes[from].load-s.noise, s.nodes[to].load+s.noise

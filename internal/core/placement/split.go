@@ -13,7 +13,7 @@ import (
 type Split struct {
 	At    []byte
 	Child kv.ShardID
-	// Grown tells that the split is automatic, because the shard is large or busy.
+	// Grown is true if the split is automatic, because the shard is large or busy.
 	Grown bool `json:",omitempty"`
 }
 

@@ -107,7 +107,7 @@ func DescribedShards(r engine.Reader) ([]kv.ShardID, error) {
 }
 
 // DescribedOver returns those of DescribedShards that may have keys of a range. It decodes only
-// their borders: a node that gets copies asks for each, and may have thousands.
+// their borders: a node that gets replicas asks for each, and may have thousands.
 func DescribedOver(r engine.Reader, keys kv.Range) ([]kv.ShardID, error) {
 	return describedShards(r, func(descriptor []byte) bool {
 		// The borders come before this field. If one did not, the range would only be wider.

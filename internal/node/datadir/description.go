@@ -59,7 +59,7 @@ type Restored struct {
 	// keys.
 	Checksum string      `json:"checksum"`
 	Revision kv.Revision `json:"revision"`
-	// Finished says that the restore is complete.
+	// Finished is true if the restore is complete.
 	Finished bool `json:"finished"`
 }
 

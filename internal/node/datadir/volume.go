@@ -30,8 +30,7 @@ func ReserveOf(totalBytes int64) int64 {
 		min(totalBytes/reserveDivisor, reserveBytesMax))
 }
 
-// The parts that the log and the engine write at a time are smaller on a small
-// disk, so that the reserve holds some of them.
+// Log segments and memtables are smaller on a small disk, so that the reserve holds several.
 const (
 	partDivisor  = 64
 	PartBytesMin = 4 << 20
@@ -137,7 +136,7 @@ func (d *Dir) CheckWritable() error {
 	return nil
 }
 
-// openForWriting opens an existing file, and returns the errors that tell of a failed disk.
+// openForWriting opens an existing file, and returns only errors that mean a failed disk.
 func (d *Dir) openForWriting(path string) error {
 	_, err := d.FS.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {

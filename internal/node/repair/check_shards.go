@@ -20,7 +20,7 @@ import (
 type checkedShard struct {
 	id   kv.ShardID
 	desc placement.Descriptor
-	// described is true if desc could be read, readable that applied could.
+	// described is true if desc could be read, readable if applied could.
 	described, readable bool
 	applied             keyspace.Applied
 	compacted           kv.Revision

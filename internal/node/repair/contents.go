@@ -24,13 +24,13 @@ import (
 type Contents struct {
 	Name    string
 	Cluster kv.ClusterID
-	// Shards are the node's copies of shards. Missing are the cluster's other shards.
+	// Shards are the node's replicas of shards. Missing are the cluster's other shards.
 	Shards  []ShardCopy
 	Missing []placement.Shard
 	id      member.Identity
 }
 
-// ShardCopy is a stopped node's copy of a shard. Of two copies, the one with the higher
+// ShardCopy is a stopped node's replica of a shard. Of two replicas, the one with the higher
 // term is newer, and at equal terms the one with the higher index.
 type ShardCopy struct {
 	ID    kv.ShardID
@@ -39,10 +39,10 @@ type ShardCopy struct {
 	// applied or not.
 	Term, Index uint64
 	Revision    kv.Revision
-	// Incomplete is true if the copy was a learner's, so it may lack any part of the
+	// Incomplete is true if the replica was a learner's, so it may lack any part of the
 	// data.
 	Incomplete bool
-	// Removed is true if the shard has removed the copy, which lacks all writes since.
+	// Removed is true if the shard has removed the replica, which lacks all writes since.
 	Removed bool
 }
 
@@ -169,7 +169,7 @@ func NewestMap(e engine.Reader) (placement.Map, error) {
 // ErrNoData refuses to recover a node that has never been part of a cluster.
 var ErrNoData = kv.Invalid("data: the node has no data yet, so it counts as lost")
 
-// readShardCopy returns the copy of a shard and its descriptor with the committed members,
+// readShardCopy returns the replica of a shard and its descriptor with the committed members,
 // which is nil if there is none.
 func readShardCopy(
 	e engine.Reader, g *raftlog.Group, shard kv.ShardID, id *member.Identity,

@@ -17,11 +17,11 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
-// Copy is the other nodes' view of a stopped node's copy of a shard.
+// Copy is the other nodes' view of a stopped node's replica of a shard.
 type Copy struct {
-	// Replica is the copy's ID at the shard's leader, 0 if the leader knows none.
+	// Replica is the replica's ID at the shard's leader, 0 if the leader knows none.
 	Replica kv.ReplicaID
-	// Needed says why the others need the copy, "" if they don't.
+	// Needed says why the others need the replica, "" if they don't.
 	Needed string
 }
 
@@ -29,8 +29,8 @@ type Copy struct {
 var asideForm = regexp.MustCompile(`^(.*[^/])(/?)\.aside(-[0-9]+)?$`)
 
 // PutBack undoes SetAside: the node continues as if it had only been stopped. copies
-// are the copies that the node should have; leave out shards without a leader. The
-// running node deletes copies that were replaced meanwhile, and gets new ones.
+// are the replicas that the node should have; leave out shards without a leader. The
+// running node deletes replicas that were replaced meanwhile, and gets new ones.
 //
 // The directory that the node was started with instead, if any, is set aside in turn,
 // and returned as instead, unless the others need its data.
@@ -77,7 +77,7 @@ func PutBack(aside string, copies map[kv.ShardID]Copy) (dir, instead string, err
 	return d.Path, instead, d.Sync(files.PathDir(d.Path))
 }
 
-// refuseIfNeeded returns an error if the directory has a copy that the other nodes
+// refuseIfNeeded returns an error if the directory has a replica that the other nodes
 // need.
 func refuseIfNeeded(d *datadir.Dir, copies map[kv.ShardID]Copy) error {
 	if _, err := d.FS.Stat(d.Path); errors.Is(err, fs.ErrNotExist) {
@@ -117,7 +117,7 @@ func incarnationsOf(dir string) (list []kv.Incarnation) {
 }
 
 // reinstate lets a directory that was set aside be used again, unless the other nodes
-// have replaced all its copies. meanwhile is for member.Reinstate.
+// have replaced all its replicas. meanwhile is for member.Reinstate.
 func reinstate(
 	files vfs.FS, dir string, copies map[kv.ShardID]Copy, meanwhile []kv.Incarnation,
 ) error {
@@ -136,7 +136,7 @@ func reinstate(
 	})
 }
 
-// hasCurrent reports whether a directory has a copy that is still a replica of its
+// hasCurrent reports whether a directory has a replica that is still a member of its
 // shard, as far as the leader knows.
 func hasCurrent(
 	e engine.Engine, shards []kv.ShardID, copies map[kv.ShardID]Copy,

@@ -25,32 +25,32 @@ type Loss struct {
 	// Nodes are their names, or else their IDs.
 	Nodes []string
 	// Shards are the shards to recover. Without any, it is those of which a node has the
-	// only copy that is left.
+	// only replica that is left.
 	Shards []kv.ShardID
 }
 
-// Orphan is a stopped node's copy of a shard that has lost its majority.
+// Orphan is a stopped node's replica of a shard that has lost its majority.
 type Orphan struct {
 	ShardCopy
-	// Others are the names of the other nodes that are left and have a copy of it, or should
+	// Others are the names of the other nodes that are left and have a replica of it, or should
 	// have one.
 	Others []string
-	// Moved is true if the map no longer has the shard on this node: the copy may be old.
+	// Moved is true if the map no longer has the shard on this node: the replica may be old.
 	Moved bool
-	// Chosen is true if this copy is to go on. Obstacle is why it can't, or nil.
+	// Chosen is true if this replica is to go on. Obstacle is why it can't, or nil.
 	Chosen   bool
 	Obstacle error
 }
 
-// Survey has all copies of a stopped node, by what a Loss means for their shards.
+// Survey has all replicas of a stopped node, by what a Loss means for their shards.
 type Survey struct {
 	Orphans []Orphan
-	// Of the node's other copies, an earlier run has Recovered some without one of the lost nodes.
-	// The rest are WithMajority. Both are ascending.
+	// Of the node's other replicas, an earlier run has Recovered some without one of the lost
+	// nodes. The rest are WithMajority. Both are ascending.
 	Recovered, WithMajority []kv.ShardID
 }
 
-// FindOrphans finds a stopped node's copies of shards that have lost their majority. It
+// FindOrphans finds a stopped node's replicas of shards that have lost their majority. It
 // changes nothing.
 func FindOrphans(dir string, loss Loss) (survey Survey, err error) {
 	err = datadir.ReadStopped(dir, func(d *datadir.Dir, e engine.Reader, logs datadir.Logs) error {
@@ -61,12 +61,12 @@ func FindOrphans(dir string, loss Loss) (survey Survey, err error) {
 	return survey, err
 }
 
-// RecoverShards makes each chosen orphan the only copy of its shard, and returns what it
+// RecoverShards makes each chosen orphan the only replica of its shard, and returns what it
 // found. The node stays in its cluster, and other shards are not touched. If it is killed,
 // call it again: one flush of the engine changes all shards or none, and an entry that skips
 // revisions in the log from before is followed by another. The node may not start until then.
 //
-// It removes the mark of a Divergence only if it recovers all copies of the node: any other may
+// It removes the mark of a Divergence only if it recovers all replicas of the node: any other may
 // be the one that contradicts its leader.
 func RecoverShards(dir string, loss Loss) (Survey, error) {
 	return RecoverShardsFS(vfs.Default, dir, loss)
@@ -167,7 +167,7 @@ func (o *orphanage) recoveredBefore(e engine.Reader) (map[kv.ShardID]bool, error
 	return shards, err
 }
 
-// areAllChosen reports whether each copy of the node is a chosen orphan.
+// areAllChosen reports whether each replica of the node is a chosen orphan.
 func (o *orphanage) areAllChosen() bool {
 	return len(o.Orphans) > 0 && len(o.Orphans) == len(o.Shards) &&
 		!slices.ContainsFunc(o.Orphans, func(s Orphan) bool { return !s.Chosen })
@@ -194,7 +194,7 @@ func (o *orphanage) lostNodes(names []string) (map[kv.NodeID]bool, error) {
 	return lost, nil
 }
 
-// orphanOf reports whether a shard has no majority without the lost nodes, as far as a copy
+// orphanOf reports whether a shard has no majority without the lost nodes, as far as a replica
 // knows. It may have missed changes of members, even its own removal. So the nodes that the
 // map has for the shard count as others too.
 func (o *orphanage) orphanOf(s ShardCopy, d *placement.Descriptor) (Orphan, bool) {
@@ -217,9 +217,9 @@ func (o *orphanage) orphanOf(s ShardCopy, d *placement.Descriptor) (Orphan, bool
 	return orphan, voters <= d.Voters()/2
 }
 
-// hasMissedMoveToLost reports whether the map has a shard on nodes without a majority, and a copy
-// does not know of that move. If it knows, the move may be under way, and the former nodes may
-// still have a leader: a recovery would make a second one.
+// hasMissedMoveToLost reports whether the map has a shard on nodes without a majority, and a
+// replica does not know of that move. If it knows, the move may be under way, and the former nodes
+// may still have a leader: a recovery would make a second one.
 func (o *orphanage) hasMissedMoveToLost(d *placement.Descriptor) bool {
 	mapped := o.known.Shard(d.Shard)
 	if mapped == nil || len(mapped.Nodes) == 0 {
@@ -237,11 +237,11 @@ func (o *orphanage) hasMissedMoveToLost(d *placement.Descriptor) bool {
 
 func (o *orphanage) isLeft(id kv.NodeID) bool { return !o.lost[id] && !o.known.IsGone(id) }
 
-// changesUnseen is more than the number of changes of members that a copy may have missed, and less
-// than replica.Revive skips.
+// changesUnseen is more than the number of changes of members that a replica may have missed, and
+// less than replica.Revive skips.
 const changesUnseen = 1 << 19
 
-// revive makes the chosen orphans the only copies of their shards. If there are any, the node
+// revive makes the chosen orphans the only replicas of their shards. If there are any, the node
 // refuses the directories of the lost nodes from then on.
 func (o *orphanage) revive(e engine.Engine, log *raftlog.Log) error {
 	if err := o.repairLogs(e, log); err != nil {
@@ -301,7 +301,7 @@ func (o *orphanage) reviveSystem(b engine.Batch, e engine.Reader, log *raftlog.L
 		placement.ReplaceMap(b, o.known))
 }
 
-// repairLogs makes the logs of the copies fit the engine.
+// repairLogs makes the logs of the replicas fit the engine.
 func (r *fullContents) repairLogs(e engine.Reader, log *raftlog.Log) error {
 	for _, s := range r.Shards {
 		if err := replica.RepairLog(e, log, s.ID); err != nil {

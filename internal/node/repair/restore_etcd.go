@@ -22,7 +22,7 @@ type etcdVersions struct {
 	sorted *filesort.Sorter
 	// count is the number of versions, read the number processed so far.
 	count, read int64
-	// last is the engine key of the previous version. settled says that its revision
+	// last is the engine key of the previous version. settled is true if its revision
 	// was at or below the compacted one: all older versions of its key are compacted.
 	last    []byte
 	settled bool
