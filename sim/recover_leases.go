@@ -15,7 +15,7 @@ import (
 	process "github.com/miruvor/miruvor/internal/node"
 )
 
-// leaseRepair is a recovered node's repair of the leases, which ends with its process. It waits for its
+// leaseRepair repairs the leases on a recovered node, and ends with its process. It waits for its
 // replies, so it runs as a coroutine.
 type leaseRepair struct {
 	node *node

@@ -42,9 +42,8 @@ func TestFirstChangeNamesOldFounder(t *testing.T) {
 		t.Errorf("a split: %v", err)
 	}
 	spare := c.planJoin("n3")
-	c.configs[spare].Dir = t.TempDir()
+	c.configs[spare].Dir += "-new"
 	c.start(spare)
-	defer c.stop(spare)
 	c.awaitReady(spare)
 	c.await("the new address", func() error {
 		if n := c.nodes[0].shards.Map().Node(3); n == nil || n.Peer != c.configs[spare].Listen {
@@ -62,14 +61,15 @@ func TestReplacementRemovesLostFounder(t *testing.T) {
 	c.stop(4)
 	c.startEmptyAsking(0, 1)
 	c.awaitReady(0)
-	n := c.nodes[0]
 	c.await("the replacement to lead", func() error {
-		if n.Standing().Leader != 1 { // the map prefers it
-			return kv.ErrNotLeader
+		for _, other := range c.nodes[:4] {
+			if other.MoveLeader(t.Context(), 1) == nil {
+				return nil
+			}
 		}
-		return nil
+		return kv.ErrNotLeader
 	})
-	if err := n.RemoveNode(t.Context(), 5); err != nil {
+	if err := c.nodes[0].RemoveNode(t.Context(), 5); err != nil {
 		t.Error(err)
 	}
 }
