@@ -151,20 +151,20 @@ var mutations = []mutation{
 		"			l.add(&txnLocks{prepareRecord: *rec, prepareIndex: index})\n", "",
 	},
 	{
-		"follower-asks-nobody", "internal/core/replica/followerreads.go",
+		"follower-asks-nobody", "internal/core/replica/reads_follower.go",
 		"if w.index == 0 || w.index > f.state.applied.Index {",
 		"if w.index > f.state.applied.Index {",
 	},
 	{
-		"follower-reads-unclosed", "internal/core/replica/followerreads.go",
+		"follower-reads-unclosed", "internal/core/replica/reads_follower.go",
 		"case rng.IfClosed && w.revision() <= f.closed.upTo:", "case rng.IfClosed:",
 	},
 	{
-		"follower-behind", "internal/core/replica/followerreads.go",
+		"follower-behind", "internal/core/replica/reads_follower.go",
 		"if w.index == 0 || w.index > f.state.applied.Index {", "if w.index == 0 {",
 	},
 	{
-		"follower-told-by-old-leader", "internal/core/replica/followerreads.go",
+		"follower-told-by-old-leader", "internal/core/replica/reads_follower.go",
 		"if !known || !f.canServe() || !f.HoldsLease(now) {", "if !known || !f.canServe() {",
 	},
 	{

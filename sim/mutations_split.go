@@ -3,7 +3,7 @@ package sim
 // splitMutations are deliberate bugs of splits.
 var splitMutations = []mutation{
 	{
-		"split-block-uncounted", "internal/core/replica/count.go",
+		"split-block-uncounted", "internal/core/replica/derived.go",
 		"g.counts.Split(border, resp.Count)", "g.counts.Split(border, 0*resp.Count)",
 	},
 	{

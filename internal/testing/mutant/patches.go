@@ -161,7 +161,7 @@ var changes int
 `,
 	},
 	{
-		"internal/core/replica/count.go",
+		"internal/core/replica/derived.go",
 		"func (c keyCounts) load() error {\n",
 		`func (c keyCounts) load() error {
 	if mutant.Is(mutant.KeepCounts) && c.counts != nil {
