@@ -151,21 +151,20 @@ var mutations = []mutation{
 		"			l.add(&txnLocks{prepareRecord: *rec, prepareIndex: index})\n", "",
 	},
 	{
-		"follower-asks-nobody", "internal/core/replica/reads_follower.go",
-		"if w.index == 0 || w.index > f.state.applied.Index {",
-		"if w.index > f.state.applied.Index {",
+		"follower-asks-nobody", "internal/core/replica/reads.go",
+		"rd.wait != 0 && rd.wait <=", "rd.wait <=",
 	},
 	{
 		"follower-reads-unclosed", "internal/core/replica/reads_follower.go",
-		"case rng.IfClosed && w.revision() <= f.closed.upTo:", "case rng.IfClosed:",
+		"return revisionRead(req, current) <= s.closed.upTo", "return true",
 	},
 	{
-		"follower-behind", "internal/core/replica/reads_follower.go",
-		"if w.index == 0 || w.index > f.state.applied.Index {", "if w.index == 0 {",
+		"follower-behind", "internal/core/replica/reads.go",
+		" && rd.wait <= s.state.applied.Index", "",
 	},
 	{
-		"follower-told-by-old-leader", "internal/core/replica/reads_follower.go",
-		"if !known || !f.canServe() || !f.HoldsLease(now) {", "if !known || !f.canServe() {",
+		"follower-told-by-old-leader", "internal/core/replica/reads_leader.go",
+		"if !known || !s.canServe() || !s.HoldsLease(now) {", "if !known || !s.canServe() {",
 	},
 	{
 		"closed-over-locks", "internal/core/replica/closing.go",

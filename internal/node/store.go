@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/readplan"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -32,18 +33,18 @@ func (s *store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 	if err := s.cfg.Limits.CheckRange(&req); err != nil {
 		return kv.RangeResponse{}, err
 	}
-	if req.Serializable && req.Revision == 0 {
-		return s.readLocal(ctx, req)
-	}
 	if err := s.checkFloor(req.Revision); err != nil && !req.Hold {
 		return kv.RangeResponse{}, err
 	}
-	m := s.shards.Map()
+	m, call := s.shards.Map(), worker.Request{Range: &req}
 	shard := m.Locate(req.Start).ID
-	if req.Empty() && req.Revision == 0 { // it needs no shard of keys, which may be overloaded
-		shard = m.Oracle()
+	switch plan := call.ReadPlan(m); {
+	case plan == readplan.Local && req.Revision == 0:
+		return s.readLocal(ctx, req)
+	case plan == readplan.OracleOnly:
+		shard = m.Oracle() // the other shard may be overloaded
 	}
-	r, err := s.doAt(ctx, shard, worker.Request{Range: &req})
+	r, err := s.doAt(ctx, shard, call)
 	if err != nil {
 		return kv.RangeResponse{}, err
 	}

@@ -12,13 +12,12 @@ import (
 type Closing struct {
 	noops
 	*group
-	queue         *queue
-	proposals     *proposals
-	revisions     *Revisions
-	reads         *reads
-	locks         *locks
-	feed          *eventFeed
-	followerReads *followerReads
+	queue     *queue
+	proposals *proposals
+	revisions *Revisions
+	reads     *reads
+	locks     *locks
+	feed      *eventFeed
 	// allocatedMax is the highest revision that the oracle is known to have allocated.
 	allocatedMax kv.Revision
 	waiting      []closeRequest
@@ -67,7 +66,7 @@ func (c *Closing) askQuorum(now wire.Instant, want kv.Revision) {
 		return
 	}
 	c.confirm = &read{seq: c.nextSeq(), since: now, at: want, closes: true}
-	c.reads.awaitingLease = append(c.reads.awaitingLease, c.confirm)
+	c.reads.unconfirmed = append(c.reads.unconfirmed, c.confirm)
 }
 
 // confirmed closes rd.at, which was allocated before the quorum was asked.
@@ -207,7 +206,7 @@ func (c *Closing) Wanted() kv.Revision {
 	if c.state.desc.HasGiven() {
 		return 0
 	}
-	want := max(c.want, c.state.compacted, c.followerReads.wanted())
+	want := max(c.want, c.state.compacted, c.reads.toClose())
 	for _, fd := range c.feed.waiting {
 		want = max(want, fd.req.Want)
 	}

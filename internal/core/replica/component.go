@@ -48,7 +48,7 @@ func newReplica(cfg Config, id kv.ReplicaID, st state) *Replica {
 	r := &Replica{
 		group: g,
 		queue: new(queue), proposals: new(proposals), revisions: new(Revisions),
-		reads: new(reads), followerReads: new(followerReads),
+		reads: new(reads),
 		locks: new(locks), prepares: new(prepares), decisions: new(decisions),
 		recovery: new(recovery), clearings: new(clearings),
 		closing: new(Closing), feed: new(eventFeed),
@@ -80,14 +80,12 @@ func (r *Replica) connect() {
 	r.revisions.chooseSource()
 	*r.reads = reads{
 		group: g, queue: r.queue, locks: r.locks, closing: r.closing, sweep: &r.compaction.sweep,
-	}
-	*r.followerReads = followerReads{
-		group: g, reads: r.reads, locks: r.locks, members: r.members, revisions: r.revisions,
+		members: r.members,
 	}
 	r.connectTwoPhase()
 	*r.closing = Closing{
 		group: g, queue: r.queue, proposals: r.proposals, revisions: r.revisions, reads: r.reads,
-		locks: r.locks, feed: r.feed, followerReads: r.followerReads,
+		locks: r.locks, feed: r.feed,
 	}
 	*r.feed = eventFeed{
 		group: g, closing: r.closing, mergeTarget: r.mergeTarget, members: r.members,
@@ -162,7 +160,7 @@ func (r *Replica) inOrder() []component {
 		r.outbox, r.proposals, r.decisions, r.locks, r.clearings,
 		r.compaction, r.leaseIndex, r.oracleMark, r.leaseRecords, r.alarms, r.records, r.clusterMap,
 		r.closing, r.feed, r.members,
-		r.reads, r.followerReads, r.queue, r.revisions, r.prepares, r.recovery, r.idling,
+		r.reads, r.queue, r.revisions, r.prepares, r.recovery, r.idling,
 	}
 }
 

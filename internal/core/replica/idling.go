@@ -147,7 +147,7 @@ func (i *Idling) Tick(now wire.Instant, allocated kv.Revision, out *Output) bool
 	if len(i.feed.waiting) > 0 || i.feed.buffer.on {
 		i.feed.tick(now, out)
 	}
-	if reads := i.closing.followerReads; reads.pending() {
+	if reads := i.closing.reads; reads.pending() {
 		reads.tick(now, out)
 	}
 	if len(i.closing.waiting) > 0 {

@@ -35,7 +35,7 @@ func (i *Idling) IsOutOfTouch(now wire.Instant) bool {
 		return i.members.ticks > i.cfg.Timing.ElectionTicks && now >= i.leaseEnd() &&
 			!i.leaderLease.disabled && !i.isPending()
 	}
-	return !i.HearsLeader(now) && !i.closing.followerReads.pending()
+	return !i.HearsLeader(now) && !i.closing.reads.pending()
 }
 
 // BeginTurn makes a follower campaign: it has waited long enough.

@@ -54,8 +54,9 @@ func (r *Replica) Load() Load {
 		Requests: r.queue.len() + r.reads.len(), Txns: r.queue.len(),
 		TxnBytes: r.queue.bytes,
 		LogBytes: r.cfg.Log.Bytes(), Locks: len(r.locks.order), Leading: r.role.serving,
-		LockWaiters: len(r.prepares.waiting) + len(r.queue.blocked) + len(r.reads.blocked),
-		Settled:     r.recovery.aborted, Remembered: r.derived.Len(),
+		LockWaiters: len(r.prepares.waiting) + len(r.queue.blocked) +
+			r.reads.countWaiting(forLocks),
+		Settled: r.recovery.aborted, Remembered: r.derived.Len(),
 		Compacted: r.state.compacted, Sweeping: r.compaction.sweep.busy,
 		Swept:         r.compaction.sweep.ended(),
 		SweptVersions: r.compaction.sweep.versions, SweptBytes: r.compaction.sweep.bytes,

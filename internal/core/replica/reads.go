@@ -2,23 +2,22 @@ package replica
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"slices"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/readplan"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// read is a read that the leader has not answered yet. It passes the lists of reads in
-// this order, and skips those where it need not wait:
-//
-//	needRevision ──assignRevision──> blocked ──unlocked──> needWrites ──applied──> running
-//	running ──result──> awaitingLease ──askQuorum──> awaitingQuorum ──confirmed──> answered
+// read is an unanswered read.
 type read struct {
+	// plan says how it proves its freshness. Only ranges have another one than Leader.
+	plan   readplan.Plan
 	seq    uint64
 	origin Origin
 	since  wire.Instant
@@ -26,42 +25,79 @@ type read struct {
 	rng       *kv.RangeRequest
 	multiRead *wire.MultiRead
 	txn       *kv.TxnRequest
-	// evaluate tells that txn may write. It only needs a revision first, to check the
+	// evaluate is true if txn may write. It only needs a revision first, to check the
 	// revisions at which it asks to read.
 	evaluate bool
-	// closes tells that there is no request to answer: revision at is closed once the
+	// closes is true if there is no request to answer: revision at is closed once the
 	// leadership is confirmed.
 	closes bool
 	spans  []kv.Range
-	// at is the revision to read at, 0 until known. taken tells that this replica asked
+	// at is the revision to read at, 0 until known. taken is true if this replica asked
 	// for it.
 	at    kv.Revision
 	taken bool
-	// wait is the seq of the newest write that must be applied first.
-	wait uint64
-	// progress is how far its ranges are read. local tells that it is answered whether or
-	// not this replica leads.
+	// waitsFor is why it is in reads.waiting. wait is the seq of the write, or the log index,
+	// that must be applied first; 0 if none is known.
+	waitsFor waitReason
+	wait     uint64
+	// question numbers the ReadIndex request that was sent for it, 0 before that. term is the
+	// term in which a follower accepted it.
+	question, term uint64
+	// progress is how far its ranges are read.
 	progress mvcc.Progress
-	local    bool
 	// result is set once the read is done.
 	result *wire.Response
 }
 
-// reads has the unanswered reads, in one list for each reason to wait.
+// waitReason is why the data of a read is not in the engine yet.
+type waitReason uint8
+
+const (
+	forLocks   waitReason = iota // a transaction over several shards may commit below it
+	forWrites                    // overlapping writes are in flight
+	forIndex                     // the leader's commit index is not known, or not applied
+	forClosing                   // its revision is not closed
+)
+
+// readList has reads in the order of their arrival there.
+type readList []*read
+
+// take removes the reads that match, and returns them.
+func (l *readList) take(match func(*read) bool) (taken readList) {
+	*l = slices.DeleteFunc(*l, func(rd *read) bool {
+		matches := match(rd)
+		if matches {
+			taken = append(taken, rd)
+		}
+		return matches
+	})
+	return taken
+}
+
+// reads serves all reads of a replica, each by its readplan.Plan. A read passes four stages, and
+// skips those where it need not wait. Only plan Leader has the first and the last:
+//
+//	needRevision   gets a revision that was current after its arrival
+//	waiting        until the engine has all writes up to that revision
+//	running        reads, in time slices if it is long
+//	unconfirmed    has its result, and needs proof that this replica still leads
 type reads struct {
 	noops
 	*group
 	queue   *queue
 	locks   *locks
 	closing *Closing
+	members *Members
 	sweep   *sweep
-	// needRevision wait for the revision to read at, blocked for the locks of a
-	// transaction over several shards, needWrites for writes to be applied. running are
-	// long and read in parts. awaitingLease have their results, and wait for proof that
-	// this replica still leads; for awaitingQuorum Raft is asking a quorum.
-	needRevision, blocked, needWrites, running, awaitingLease, awaitingQuorum []*read
-	// context identifies the last request to a quorum.
-	context uint64
+
+	needRevision, waiting, running, unconfirmed readList
+	// question numbers this replica's last ReadIndex request. askedAt is when it last sent one
+	// as a follower.
+	question uint64
+	askedAt  wire.Instant
+	// fromFollowers are the ReadIndex requests that this replica has to answer.
+	fromFollowers []*raftpb.Message
+	backoff       followerBackoff
 	// spent is the size of the responses since the last call of work. turnKeys counts the keys
 	// that reads which began since have read in their first parts.
 	spent, turnKeys int
@@ -76,121 +112,128 @@ func (s *reads) hasTurn(rd *read) bool {
 }
 
 func (s *reads) len() int {
-	return len(s.needRevision) + len(s.blocked) + len(s.needWrites) + len(s.running) +
-		len(s.awaitingLease) + len(s.awaitingQuorum)
+	return len(s.needRevision) + len(s.waiting) + len(s.running) + len(s.unconfirmed)
 }
 
-func (s *reads) add(rd *read) { s.needRevision = append(s.needRevision, rd) }
-
-// wants reports whether a read that arrived after upTo needs a revision.
-func (s *reads) wants(upTo uint64) bool {
-	return len(s.needRevision) > 0 && s.needRevision[len(s.needRevision)-1].seq > upTo
-}
-
-func (s *reads) submit(now wire.Instant, from Origin, req *wire.RangeAt, out *Output) {
-	if !s.covers([]kv.Range{req.Range}) {
-		s.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)
-		return
+// countWaiting returns how many reads wait for a reason.
+func (s *reads) countWaiting(reason waitReason) (n int) {
+	for _, rd := range s.waiting {
+		if rd.waitsFor == reason {
+			n++
+		}
 	}
+	return n
+}
+
+// park makes a read wait for its data.
+func (s *reads) park(rd *read, reason waitReason) {
+	rd.waitsFor, s.waiting = reason, append(s.waiting, rd)
+}
+
+// plan returns the plan for a range, given the state of this replica.
+func (s *reads) plan(now wire.Instant, req *wire.RangeAt, full bool) readplan.Plan {
+	state := readplan.State{Leads: true}
+	if !s.role.leader {
+		state = s.followerState(now, req, full)
+	}
+	return readplan.For(&req.RangeRequest, state)
+}
+
+// submit starts to read a range. full is true if too many requests wait at this replica.
+func (s *reads) submit(now wire.Instant, from Origin, req *wire.RangeAt, full bool, out *Output) {
 	rd := &read{
-		seq: s.nextSeq(), origin: from, since: now,
+		plan: s.plan(now, req, full), seq: s.nextSeq(), origin: from, since: now,
 		rng: &req.RangeRequest, spans: []kv.Range{req.Range}, at: req.At,
 	}
-	if rd.at == 0 || !s.canServe() {
-		s.add(rd)
-		return
+	switch {
+	case rd.plan == readplan.Local:
+		s.startLocal(now, rd, out)
+	case rd.plan.OnFollower():
+		s.startOnFollower(now, rd, out)
+	case !s.role.leader:
+		s.refuse(from, out)
+	case full:
+		s.fail(from, kv.ErrTooManyRequests, out)
+	default:
+		s.startOnLeader(now, rd, out)
 	}
-	s.waitForWrites(now, rd, out)
 }
 
-// submitMultiRead reads several ranges at a given revision.
+// submitMultiRead starts to read several ranges at a given revision, on the leader.
 func (s *reads) submitMultiRead(now wire.Instant, from Origin, g *wire.MultiRead, out *Output) {
-	spans := readSpans(g)
-	if !s.covers(spans) || g.At == 0 {
+	if g.At == 0 {
 		s.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)
 		return
 	}
-	rd := &read{seq: s.nextSeq(), origin: from, since: now, multiRead: g, spans: spans, at: g.At}
-	if !s.canServe() {
-		s.add(rd)
-		return
-	}
-	s.waitForWrites(now, rd, out)
+	s.startOnLeader(now, &read{
+		seq: s.nextSeq(), origin: from, since: now, multiRead: g, spans: readSpans(g), at: g.At,
+	}, out)
 }
 
-// assignRevision lets the reads up to and including a seq proceed at a revision.
-func (s *reads) assignRevision(now wire.Instant, upTo uint64, at kv.Revision, out *Output) {
-	list := s.needRevision
-	s.needRevision = nil
-	out.Answers = slices.Grow(out.Answers, len(list))
-	var left []*read
-	for _, rd := range list {
-		switch {
-		case rd.seq > upTo && rd.at == 0:
-			left = append(left, rd)
-			continue
-		case rd.at == 0:
-			rd.at, rd.taken = at, true
-		}
-		s.waitForWrites(now, rd, out)
-	}
-	s.needRevision = append(left, s.needRevision...)
-}
-
-// waitForWrites starts a read that has its revision. It waits for the writes in flight
-// that overlap and may commit at or below that revision, which none does if it is closed. A
-// transaction that writes and reads the past finds this shard's writes in the overlay.
-func (s *reads) waitForWrites(now wire.Instant, rd *read, out *Output) {
-	if s.locks.blocksRead(rd.spans, rd.at) {
-		s.blocked = append(s.blocked, rd)
-		return
-	}
-	if rd.evaluate {
-		s.queue.enqueue(now, rd.origin, rd.txn, rd.at, out)
-		return
-	}
-	if rd.at > s.closed.upTo {
-		visible := s.queue.revisions.mayCommitAt(rd.at)
-		for _, span := range rd.spans {
-			if seq, ok := s.queue.overlay.LastOverlap(span, visible); ok {
-				rd.wait = max(rd.wait, seq)
-			}
-		}
-	}
-	if rd.wait > 0 {
-		s.needWrites = append(s.needWrites, rd)
-		return
-	}
-	s.carryOut(now, rd, out)
-}
-
-// unblock lets the reads that waited for locks proceed.
-func (s *reads) unblock(now wire.Instant, out *Output) {
-	blocked := s.blocked
-	s.blocked = nil
-	for _, rd := range blocked {
-		s.waitForWrites(now, rd, out)
-	}
-}
-
-// committed runs the reads whose writes are applied.
-func (s *reads) committed(now wire.Instant, out *Output) {
-	var left []*read
-	for _, rd := range s.needWrites {
-		if s.queue.pendingUpTo(rd.wait) {
-			left = append(left, rd)
-			continue
-		}
+// startLocal starts a serializable read, by default at this replica's closed revision.
+func (s *reads) startLocal(now wire.Instant, rd *read, out *Output) {
+	latest := rd.at == 0 && rd.rng.Revision == 0
+	rd.at = cmp.Or(rd.at, s.closed.upTo)
+	switch {
+	case s.role.installing > 0 || s.state.applied.Index == 0:
+		s.answer(rd.origin, &wire.Response{Code: wire.CodeRetry}, out)
+	case !s.covers(rd.spans):
+		s.answer(rd.origin, &wire.Response{Code: wire.CodeWrongShard}, out)
+	case rd.at > s.closed.upTo, latest && rd.at < s.state.compacted:
+		s.answer(rd.origin, &wire.Response{Code: wire.CodeRetry}, out)
+	case s.len() >= s.cfg.Bounds.QueueMax:
+		s.fail(rd.origin, kv.ErrTooManyRequests, out)
+	default:
 		s.carryOut(now, rd, out)
 	}
-	s.needWrites = left
 }
 
-// carryOut runs a read, and answers it if this replica certainly still leads. Work
-// continues long ranges.
+// advance sends and answers ReadIndex requests, and runs the reads whose revision was closed.
+// Ready calls it before it takes Raft's output.
+func (s *reads) advance(now wire.Instant, out *Output) {
+	s.askQuorum()
+	s.answerFollowers(now, out)
+	s.askLeader(now, out)
+	for _, rd := range s.waiting.take(func(rd *read) bool {
+		return rd.waitsFor == forClosing && s.isClosed(rd.rng, rd.at)
+	}) {
+		s.runOnFollower(now, rd, out)
+	}
+}
+
+// takeReadStates handles the answers to ReadIndex requests. The length of a context shows in
+// which role this replica asked.
+func (s *reads) takeReadStates(states []raft.ReadState, out *Output) {
+	for _, state := range states {
+		switch len(state.RequestCtx) {
+		case 8:
+			s.quorumConfirmed(state, out)
+		case 16:
+			s.leaderAnswered(state)
+		}
+	}
+}
+
+// committed runs the reads that waited for the applied entries.
+func (s *reads) committed(now wire.Instant, out *Output) {
+	for _, rd := range s.waiting.take(func(rd *read) bool {
+		return rd.waitsFor == forWrites && !s.queue.pendingUpTo(rd.wait) ||
+			rd.waitsFor == forIndex && rd.wait != 0 && rd.wait <= s.state.applied.Index
+	}) {
+		if rd.plan.OnFollower() {
+			s.runOnFollower(now, rd, out)
+		} else {
+			s.carryOut(now, rd, out)
+		}
+	}
+}
+
+// carryOut runs a read whose data is in the engine, and answers it if it needs no more proof.
+// work continues long reads.
 func (s *reads) carryOut(now wire.Instant, rd *read, out *Output) {
 	if rd.result == nil && s.isCompacted(rd) {
-		s.retryAtNewRevision(rd)
+		rd.seq, rd.at, rd.taken, rd.wait = s.nextSeq(), 0, false, 0
+		s.add(rd)
 		return
 	}
 	if rd.rng != nil && rd.rng.Hold {
@@ -202,33 +245,19 @@ func (s *reads) carryOut(now wire.Instant, rd *read, out *Output) {
 	}
 	switch {
 	case rd.result == nil && s.spent-before >= s.cfg.Bounds.Turn.BytesMax:
-		// It is complete after a few more parts. In turns, all reads would hold so much.
+		// Finish it first: with round-robin, all large reads would hold their memory at once.
 		s.running = slices.Insert(s.running, 0, rd)
 	case rd.result == nil:
 		s.running = append(s.running, rd)
-	case rd.local:
+	case rd.plan != readplan.Leader:
 		s.answer(rd.origin, rd.result, out)
 	case s.HoldsLease(now):
-		s.answerConfirmed(out)
+		// Earlier reads go first: the oracle's clients drop an answer that is out of order.
+		s.answerConfirmed(func(*read) bool { return true }, out)
 		s.answer(rd.origin, rd.result, out)
 	default:
-		s.awaitingLease = append(s.awaitingLease, rd)
+		s.unconfirmed = append(s.unconfirmed, rd)
 	}
-}
-
-// answerConfirmed answers the reads that waited for the lease, before any later one: an
-// oracle's answer that arrives after a later one is dropped.
-func (s *reads) answerConfirmed(out *Output) {
-	for _, list := range [][]*read{s.awaitingQuorum, s.awaitingLease} {
-		for _, rd := range list {
-			if rd.closes {
-				s.closing.confirmed(rd)
-			}
-			s.answer(rd.origin, rd.result, out)
-			rd.origin = Origin{}
-		}
-	}
-	s.awaitingLease = nil
 }
 
 // work runs a part of one long read, each in turn, or several short ones that exceeded
@@ -299,64 +328,19 @@ func (s *reads) readPart(view mvcc.View, rd *read) (*wire.Response, error) {
 	return &wire.Response{Range: &resp}, err
 }
 
-// askQuorum makes Raft confirm the leadership for all reads that wait for proof. One
-// request is pending at a time, and a context is never reused.
-func (s *reads) askQuorum() {
-	if len(s.awaitingLease) == 0 || len(s.awaitingQuorum) > 0 || !s.role.serving {
-		return
-	}
-	s.awaitingQuorum, s.awaitingLease = s.awaitingLease, nil
-	s.context++
-	s.raft.ReadIndex(binary.BigEndian.AppendUint64(nil, s.context))
-}
+func (s *reads) pending() bool { return s.len()+len(s.fromFollowers) > 0 }
 
-// askAgain makes askQuorum ask Raft again after a change of members: otherwise Raft
-// would wait for a removed member.
-func (s *reads) askAgain() {
-	s.awaitingLease = append(s.awaitingQuorum, s.awaitingLease...)
-	s.awaitingQuorum = nil
+// remove removes the reads that match from all stages, and returns them.
+func (s *reads) remove(match func(*read) bool) readList {
+	return slices.Concat(s.needRevision.take(match), s.waiting.take(match),
+		s.running.take(match), s.unconfirmed.take(match))
 }
-
-// quorumConfirmed answers the reads for which a quorum has confirmed the leadership.
-func (s *reads) quorumConfirmed(states []raft.ReadState, out *Output) {
-	for _, state := range states {
-		if len(state.RequestCtx) != 8 || binary.BigEndian.Uint64(state.RequestCtx) != s.context {
-			continue
-		}
-		for _, rd := range s.awaitingQuorum {
-			if rd.closes {
-				s.closing.confirmed(rd)
-			}
-			s.answer(rd.origin, rd.result, out)
-		}
-		s.awaitingQuorum = nil
-	}
-}
-
-// confirm sends resp once it is certain that this replica led after the call. The
-// oracle takes a revision first, then calls Confirm.
-func (s *reads) confirm(now wire.Instant, to Origin, resp *wire.Response, out *Output) {
-	s.carryOut(now, &read{seq: s.nextSeq(), origin: to, since: now, result: resp}, out)
-}
-
-func (s *reads) pending() bool { return s.len() > 0 }
 
 // tick refuses the reads that have waited too long.
 func (s *reads) tick(now wire.Instant, out *Output) {
-	for _, list := range []*[]*read{
-		&s.needRevision, &s.blocked, &s.needWrites, &s.running, &s.awaitingLease,
-	} {
-		for len(*list) > 0 && s.timedOut(now, (*list)[0].since) {
-			s.fail((*list)[0].origin, kv.ErrTimeout, out)
-			(*list)[0] = nil
-			*list = (*list)[1:]
-		}
-	}
-	for _, rd := range s.awaitingQuorum {
-		if s.timedOut(now, rd.since) {
-			s.fail(rd.origin, kv.ErrTimeout, out)
-			rd.origin = Origin{}
-		}
+	s.redirectSlow(now, out)
+	for _, rd := range s.remove(func(rd *read) bool { return s.timedOut(now, rd.since) }) {
+		s.fail(rd.origin, kv.ErrTimeout, out)
 	}
 }
 
@@ -365,64 +349,19 @@ func (s *reads) stepDown(out *Output) { s.refuseAll(out) }
 
 // refuseAll answers all reads with "not the leader".
 func (s *reads) refuseAll(out *Output) {
-	for _, list := range [][]*read{
-		s.needRevision, s.blocked, s.needWrites, s.running, s.awaitingLease, s.awaitingQuorum,
-	} {
-		for _, rd := range list {
-			s.refuse(rd.origin, out)
+	for _, rd := range s.remove(func(*read) bool { return true }) {
+		s.refuse(rd.origin, out)
+	}
+}
+
+// refuseOthers refuses the unfinished reads of keys that now belong to another shard.
+func (s *reads) refuseOthers(out *Output) {
+	isOther := func(rd *read) bool { return rd.result == nil && !s.covers(rd.spans) }
+	for _, rd := range s.remove(isOther) {
+		if rd.plan.OnFollower() {
+			s.refuse(rd.origin, out) // the leader may have got the keys back by a merge
+		} else {
+			s.answer(rd.origin, &wire.Response{Code: wire.CodeWrongShard}, out)
 		}
 	}
-	s.needRevision, s.blocked, s.needWrites, s.running = nil, nil, nil, nil
-	s.awaitingLease, s.awaitingQuorum = nil, nil
-}
-
-// refuseOthers refuses the reads of keys that now belong to another shard.
-func (s *reads) refuseOthers(out *Output) {
-	for _, list := range []*[]*read{&s.needRevision, &s.blocked, &s.needWrites, &s.running} {
-		*list = slices.DeleteFunc(*list, func(rd *read) bool {
-			if s.covers(rd.spans) {
-				return false
-			}
-			s.answer(rd.origin, &wire.Response{Code: wire.CodeWrongShard}, out)
-			return true
-		})
-	}
-}
-
-// submitLocal reads this replica's own state, whether or not it leads. With At 0 it reads
-// at the highest revision that is complete here.
-func (s *reads) submitLocal(now wire.Instant, from Origin, req *wire.RangeAt, out *Output) {
-	at := req.At
-	if at == 0 {
-		at = s.closed.upTo
-	}
-	switch {
-	case s.role.installing > 0 || s.state.applied.Index == 0:
-		s.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
-	case !s.covers([]kv.Range{req.Range}):
-		s.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)
-	case at > s.closed.upTo, req.At == 0 && req.Revision == 0 && at < s.state.compacted:
-		s.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
-	case s.len() >= s.cfg.Bounds.QueueMax:
-		s.fail(from, kv.ErrTooManyRequests, out)
-	default:
-		s.carryOut(now, &read{
-			seq: s.nextSeq(), origin: from, since: now,
-			rng: &req.RangeRequest, spans: []kv.Range{req.Range}, at: at, local: true,
-		}, out)
-	}
-}
-
-// isCompacted reports whether a read's assigned revision was compacted before the read
-// began. Once it has begun, the sweep waits for it. A read at a requested revision is
-// refused instead.
-func (s *reads) isCompacted(rd *read) bool {
-	return rd.taken && !rd.progress.Begun() && rd.at < s.state.compacted &&
-		(rd.rng == nil || rd.rng.Revision == 0)
-}
-
-// retryAtNewRevision makes a read wait for another revision.
-func (s *reads) retryAtNewRevision(rd *read) {
-	rd.seq, rd.at, rd.taken, rd.wait = s.nextSeq(), 0, false, 0
-	s.add(rd)
 }

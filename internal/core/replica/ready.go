@@ -17,10 +17,7 @@ import (
 // worker commits out.Batch, calls Committed, and calls Ready again.
 func (r *Replica) Ready(now wire.Instant, out *Output) bool {
 	r.feed.answerWaiting(now, out)
-	r.reads.askQuorum()
-	r.followerReads.answerFollowers(now, out)
-	r.followerReads.ask(now, out)
-	r.followerReads.readClosed(now, out)
+	r.reads.advance(now, out)
 	r.leaseIndex.proposeChanges(out)
 	r.splits.advance(now, out)
 	r.mergeSource.advance(now, out)
@@ -54,8 +51,7 @@ func (r *Replica) Ready(now wire.Instant, out *Output) bool {
 		}
 	}
 	r.snapshots.dropReceived()
-	r.reads.quorumConfirmed(rd.ReadStates, out)
-	r.followerReads.answered(rd.ReadStates)
+	r.reads.takeReadStates(rd.ReadStates, out)
 	return true
 }
 

@@ -35,10 +35,9 @@ type Replica struct {
 	clearings *clearings
 
 	// Reads and watches.
-	reads         *reads
-	followerReads *followerReads
-	closing       *Closing
-	feed          *eventFeed
+	reads   *reads
+	closing *Closing
+	feed    *eventFeed
 
 	leaseIndex *leaseIndex
 	compaction *Compaction
@@ -285,7 +284,7 @@ func (r *Replica) Receive(now wire.Instant, node kv.NodeID, m *wire.Raft) {
 			return
 		}
 	case raftpb.MsgReadIndex:
-		r.followerReads.receive(msg)
+		r.reads.fromFollowers = append(r.reads.fromFollowers, msg)
 		return
 	case raftpb.MsgHeartbeatResp:
 		if r.role.leader && msg.GetTerm() == r.role.term {

@@ -203,8 +203,14 @@ func (s *story) show() {
 	q := r.queue
 	s.c.sayf("  transactions: %d arrived, %d evaluated, %d in flight, %d in the overlay",
 		len(q.arrived), len(q.evaluated), len(q.proposals.inflight), q.overlay.Len())
+	asked := 0
+	for _, rd := range r.reads.unconfirmed {
+		if rd.question != 0 {
+			asked++
+		}
+	}
 	s.c.sayf("  reads: %d fresh, %d waiting, %d unsure, %d asked", len(r.reads.needRevision),
-		len(r.reads.needWrites), len(r.reads.awaitingLease), len(r.reads.awaitingQuorum))
+		r.reads.countWaiting(forWrites), len(r.reads.unconfirmed)-asked, asked)
 	if r.role.leader {
 		s.c.sayf("  lease: %s", showLease(r, s.c.now))
 	}

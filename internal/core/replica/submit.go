@@ -12,14 +12,12 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 	switch {
 	case r.state.desc.HasGiven():
 		r.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)
-	case req.Range != nil && req.Range.Serializable:
-		r.reads.submitLocal(now, from, req.Range, out)
+	case req.Range != nil:
+		r.reads.submit(now, from, req.Range, r.isFull(req), out)
 	case req.PollEvents != nil:
 		r.feed.submit(now, from, req.PollEvents, out)
 	case !r.role.leader:
-		if req.Range == nil || !r.followerReads.submit(now, from, req.Range, out) {
-			r.refuse(from, out)
-		}
+		r.refuse(from, out)
 	case req.Decide != nil:
 		r.decisions.submit(now, from, req.Decide, out)
 	case req.Resolve != nil:
@@ -32,8 +30,6 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 		r.fail(from, kv.ErrTooManyRequests, out)
 	case req.Close != nil:
 		r.closing.submit(now, from, req.Close, out)
-	case req.Range != nil:
-		r.reads.submit(now, from, req.Range, out)
 	case req.Compact != nil:
 		r.compaction.submit(now, from, req.Compact.Revision, out)
 	case req.Lease != nil:

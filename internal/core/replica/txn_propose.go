@@ -88,7 +88,7 @@ func (q *queue) finishReadOnly(now wire.Instant, it *pendingTxn, out *Output) {
 	}
 	if n := len(q.proposals.inflight); n > 0 {
 		rd.wait = q.proposals.inflight[n-1].seq
-		q.reads.needWrites = append(q.reads.needWrites, rd)
+		q.reads.park(rd, forWrites)
 		return
 	}
 	q.reads.carryOut(now, rd, out)

@@ -182,7 +182,7 @@ func (s *story) locks() {
 		s.c.sayf("%s", text)
 	}
 	s.c.sayf("blocked: %d transactions, %d reads; closed %v", len(r.queue.blocked),
-		len(r.reads.blocked), r.closed.upTo)
+		r.reads.countWaiting(forLocks), r.closed.upTo)
 }
 
 func showReadResults(g *wire.MultiReadResponse) string {

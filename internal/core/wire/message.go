@@ -138,9 +138,6 @@ type RangeAt struct {
 	IfClosed bool
 }
 
-// MayBeLong reports whether the answer may have many keys.
-func (r *RangeAt) MayBeLong() bool { return !r.IsPoint() && !r.CountOnly && r.Limit != 1 }
-
 // OracleRequest asks for Count new revisions, or with Count 0 for the last assigned
 // one.
 type OracleRequest struct {

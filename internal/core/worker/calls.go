@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
-	"github.com/miruvor/miruvor/internal/core/oracle"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -142,107 +141,6 @@ func (cs *calls) coordinate(c *call) *txnCoordinator {
 		cs.coordinated++
 	}
 	return c.coordinator
-}
-
-// routeRange sends a range to its shards. They all read at one revision, taken after the request
-// arrived: here, unless the only shard of the cluster assigns revisions itself.
-func (cs *calls) routeRange(now wire.Instant, c *call) {
-	if m := cs.shards(); c.req.Range.Serializable || m.Oracle() != kv.SystemShard {
-		cs.read(now, c)
-		return
-	}
-	cs.takeRevision(c)
-}
-
-// shardsOf returns the shards that a range needs.
-func (cs *calls) shardsOf(req *kv.RangeRequest) []placement.Shard {
-	over := cs.shards().Overlapping(req.Range)
-	if len(over) == 0 && !cs.needsOnlyOracle(req) { // an empty range lies in any shard
-		return []placement.Shard{*cs.shards().Locate(req.Start)}
-	}
-	return over
-}
-
-// needsOnlyOracle reports whether a range asks for nothing but the current revision, and no shard
-// of keys has to be up to tell that.
-func (cs *calls) needsOnlyOracle(req *kv.RangeRequest) bool {
-	return req.Empty() && req.Revision == 0 && !req.Serializable &&
-		cs.shards().Oracle() == kv.SystemShard
-}
-
-// read sends a range to its shards, unless it is compacted: they may not know that yet.
-func (cs *calls) read(now wire.Instant, c *call) {
-	err := mvcc.CheckFloor(c.req.Range.Revision, cs.revisions.compacted)
-	if err != nil && !c.req.Range.Hold {
-		cs.finish(c, Reply{Err: err})
-		return
-	}
-	over := cs.shardsOf(c.req.Range)
-	c.mapVersion = cs.shards().Version()
-	if len(over) == 0 {
-		cs.finish(c, Reply{Range: &kv.RangeResponse{Revision: c.at}})
-		return
-	}
-	if len(over) > 1 {
-		cs.startScan(now, c, over)
-		return
-	}
-	cs.askShard(now, c, over[0].ID, wire.Request{Range: cs.part(c, over[0])})
-}
-
-// takeRevision asks the oracle for the revision at which to read a range. The shard map may change
-// meanwhile.
-func (cs *calls) takeRevision(c *call) {
-	cs.revisions.client.Add(oracle.RevisionRequest{
-		Granted: func(now wire.Instant, base kv.Revision) {
-			if !c.done {
-				c.at = base - 1
-				cs.read(now, c)
-			}
-		},
-		Lost: func(wire.Instant) {
-			if !c.done {
-				cs.takeRevision(c)
-			}
-		},
-	})
-}
-
-// rereadCompacted restarts a range without a requested revision, if the revision taken
-// for it was compacted before all shards had read there. It reports whether it did.
-func (cs *calls) rereadCompacted(now wire.Instant, sc *shardCall, resp *wire.Response) bool {
-	c := sc.call
-	if resp.Code != wire.CodeCompacted || sc.Request.Range == nil || c.req.Range.Revision != 0 {
-		return false
-	}
-	cs.restart(c, now+retryMin)
-	return true
-}
-
-// readOnLeaders sends a serializable range to the leaders, if a replica does not have all of the
-// requested revision yet, or has compacted the newest that another shard has here. That shard may
-// never get further: a recovery can lose the compaction. It reports whether it did.
-func (cs *calls) readOnLeaders(now wire.Instant, sc *shardCall, resp *wire.Response) bool {
-	c := sc.call
-	apart := resp.Code == wire.CodeCompacted && c.at != 0 && c.req.Range != nil &&
-		c.req.Range.Revision == 0
-	if !sc.Policy.AnyReplica || resp.Code != wire.CodeFutureRevision && !apart {
-		return false
-	}
-	req := *c.req.Range
-	req.Serializable = false
-	c.req.Range = &req
-	cs.restart(c, 0)
-	cs.routeRange(now, c)
-	return true
-}
-
-// part returns the request for the part of a range in a shard.
-func (cs *calls) part(c *call, s placement.Shard) *wire.RangeAt {
-	part := &wire.RangeAt{RangeRequest: *c.req.Range, At: c.at}
-	part.Range = c.req.Range.Intersect(s.Range)
-	part.IfClosed = c.at != 0 && !part.Serializable && cs.shards().Oracle() == kv.SystemShard
-	return part
 }
 
 // cancel drops a request: see Worker.Cancel.

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/readplan"
 	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
@@ -35,12 +36,7 @@ func (w *Worker) AddPrefetchCall(req *Request, u *mvcc.PrefetchSet) {
 	if r == nil {
 		return
 	}
-	var near bool
-	if rng := first.Range; rng != nil {
-		rng.IfClosed = true // as it will be if revisions come from the oracle
-		near = rng.Serializable || w.calls.readsNear(req, rng)
-	}
-	if near || r.Leading() {
+	if r.Leading() || req.Range != nil && req.ReadPlan(m) != readplan.Leader {
 		r.AddPrefetch(&first, u)
 	}
 }

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/readplan"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -42,21 +43,10 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 		p.TimeoutMax = readTimeoutMax
 	}
 	if req.Range != nil {
-		p.AnyReplica = req.Range.Serializable
-		// All pages of a hold go to the leader, which has it.
-		p.Near = !p.AnyReplica && !req.Range.Hold && cs.readsNear(&c.req, req.Range)
+		plan := c.req.ReadPlan(cs.shards())
+		p.AnyReplica, p.Near = plan == readplan.Local, plan.OnFollower()
 	}
 	return p
-}
-
-// readsNear reports whether this node's replica is asked first, even if it does not lead. With
-// a revision of the oracle it may answer at once. Otherwise it has to ask its leader, which pays
-// if that saves the transfer of a long answer.
-func (cs *calls) readsNear(req *Request, r *wire.RangeAt) bool {
-	if cs.shards().Oracle() == kv.SystemShard {
-		return r.IfClosed
-	}
-	return req.LongValues || r.MayBeLong()
 }
 
 // writes reports whether repeating a request could have a second effect.

@@ -145,7 +145,8 @@ func TestLongValuesAreReadHere(t *testing.T) {
 	get := &wire.Request{Range: &wire.RangeAt{}}
 	get.Range.Range = kv.PointRange([]byte("a"))
 	for _, long := range []bool{false, true} {
-		if p := s.worker.calls.policy(&call{req: Request{LongValues: long}}, get); p.Near != long {
+		c := &call{req: Request{Range: &get.Range.RangeRequest, LongValues: long}}
+		if p := s.worker.calls.policy(c, get); p.Near != long {
 			t.Errorf("long values: %v, near: %v", long, p.Near)
 		}
 	}

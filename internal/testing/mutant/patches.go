@@ -284,26 +284,25 @@ var changes int
 		}`,
 	},
 	{
-		"internal/core/replica/reads.go",
+		"internal/core/replica/reads_leader.go",
 		"\tif rd.wait > 0 {",
 		"\tif rd.wait > 0 && !mutant.Is(mutant.ReadWithoutWait) {",
 	},
 	{
-		"internal/core/replica/reads.go",
-		`	list := s.needRevision
-`,
-		`	lastRead[s] = at
-	list := s.needRevision
-`,
+		"internal/core/replica/reads_leader.go",
+		"	ready := s.needRevision",
+		"	lastRead[s] = at\n	ready := s.needRevision",
 	},
 	{
-		"internal/core/replica/reads.go",
-		`	if rd.at == 0 || !s.canServe() {
+		"internal/core/replica/reads_leader.go",
+		`	switch {
+	case !s.covers(rd.spans):
 `,
 		`	if mutant.Is(mutant.ReadStaleLast) && rd.at == 0 {
 		rd.at = lastRead[s]
 	}
-	if rd.at == 0 || !s.canServe() {
+	switch {
+	case !s.covers(rd.spans):
 `,
 	},
 	{
@@ -485,7 +484,7 @@ func (s *reads) len() int {`,
 `,
 	},
 	{
-		"internal/core/worker/calls.go",
+		"internal/core/worker/reads.go",
 		"\tcs.takeRevision(c)\n}",
 		`	if mutant.Is(mutant.ReadStaleLast) && cs.revisions.allocated > 0 {
 		c.at = cs.revisions.allocated
@@ -501,7 +500,7 @@ func (s *reads) len() int {`,
 		"b.isLate(now, &cfg.Timing) && !mutant.Is(mutant.SleepWithoutAnswers) {",
 	},
 	{
-		"internal/core/worker/calls.go",
+		"internal/core/worker/reads.go",
 		"err != nil && !c.req.Range.Hold",
 		"err != nil && !c.req.Range.Hold && !mutant.Is(mutant.FollowerReadsCompacted)",
 	},

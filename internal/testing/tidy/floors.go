@@ -25,6 +25,7 @@ var floors = map[string]int{
 	"internal/storage/engine":    1,  // storage seam; pebble, memory
 	"internal/core/keyspace":     1,  // every byte in the engine
 	"internal/core/rangestat":    1,  // how many keys a range has
+	"internal/core/readplan":     1,  // which replica serves a read
 	"internal/kv/kvtest":         2,  // the conformance suite of kv.Store
 	"internal/storage":           2,  // opens an engine by its name
 	"internal/storage/raftlog":   2,  // the shared durable log
