@@ -84,7 +84,7 @@ var mutations = []mutation{
 	},
 	{
 		"past-read-ahead-as-newest", "internal/core/mvcc/prefetch.go",
-		"if derived.wants(at) {", "if derived != nil {",
+		"if derived.seesNewest(at) {", "if derived != nil {",
 	},
 	{
 		"limit-forgets-more", "internal/core/mvcc/page.go",
@@ -176,8 +176,8 @@ var mutations = []mutation{
 		"!o.unresolved && !o.forgetting", "!o.forgetting",
 	},
 	{
-		"memory-outlives-state", "internal/core/replica/snapshot.go",
-		"	r.derived.Clear(st.applied.Revision)\n", "",
+		"memory-outlives-state", "internal/core/mvcc/derived.go",
+		"	d.clearCaches()\n	if d.through", "	if d.through",
 	},
 	{
 		"held-for-ever", "internal/core/replica/submit.go",

@@ -3,8 +3,8 @@ package sim
 // splitMutations are deliberate bugs of splits.
 var splitMutations = []mutation{
 	{
-		"split-block-uncounted", "internal/core/replica/derived.go",
-		"g.counts.Split(border, resp.Count)", "g.counts.Split(border, 0*resp.Count)",
+		"split-block-uncounted", "internal/core/mvcc/derived.go",
+		"d.counts.Split(kept.End, resp.Count)", "d.counts.Split(kept.End, 0*resp.Count)",
 	},
 	{
 		"split-with-locks", "internal/core/replica/split.go",

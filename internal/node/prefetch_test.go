@@ -216,13 +216,15 @@ func TestCachedReadsDoNotEndPrefetching(t *testing.T) {
 
 // TestPrefetchingEndsWhenAllIsCached: the engine is not read then, so no read can be quick.
 func TestPrefetchingEndsWhenAllIsCached(t *testing.T) {
-	recent := mvcc.NewPointCache(replica.DefaultBounds().Cache, 1)
+	bounds := replica.DefaultBounds()
+	derived := mvcc.NewDerived(mvcc.NewCachePool(bounds.Cache), bounds.Counts)
+	derived.Reset(kv.Range{}, 1)
 	p := prefetcher{total: new(atomic.Int64), timeMax: patience}
 	p.slow.Store(true)
 	get := func(keys ...int) {
 		p.fetch(noValues{}, func(u *mvcc.PrefetchSet) {
 			for _, i := range keys {
-				u.AddRange(noValues{}, recent, &kv.RangeRequest{Range: kv.PointRange(farKey(i))})
+				u.AddRange(noValues{}, derived, &kv.RangeRequest{Range: kv.PointRange(farKey(i))})
 			}
 		})
 	}

@@ -13,7 +13,7 @@ import (
 // kv.ErrCorrupt; the batch must then not be committed. It updates derived, which may be
 // nil.
 func Apply(
-	b engine.Batch, derived *PointCache, shard kv.ShardID, rev kv.Revision, writes []Write,
+	b engine.Batch, derived *Derived, shard kv.ShardID, rev kv.Revision, writes []Write,
 ) error {
 	part := Part{Writes: writes}
 	if err := ApplyVersions(b, derived, shard, rev, part); err != nil {
@@ -25,7 +25,7 @@ func Apply(
 // ApplyVersions is Apply for a shard's part of a transaction, without the history and the lease
 // index: IndexPart must add them to the same batch.
 func ApplyVersions(
-	b engine.Batch, derived *PointCache, shard kv.ShardID, rev kv.Revision, part Part,
+	b engine.Batch, derived *Derived, shard kv.ShardID, rev kv.Revision, part Part,
 ) error {
 	if err := part.Check(rev); err != nil {
 		return fmt.Errorf("shard %v: %w", shard, err)
@@ -40,7 +40,9 @@ func ApplyVersions(
 			return err
 		}
 	}
-	derived.applied(rev, part.Writes)
+	if derived != nil {
+		derived.Applied(rev, part.Writes)
+	}
 	return nil
 }
 

@@ -14,13 +14,13 @@ import (
 func TestPageEndsWithTheBudget(t *testing.T) {
 	const keys, size = 100, len("k0000v") + pairBytes
 	e, counts := created(t, keys, 2), rangestat.New(rangestat.Bounds{BlockKeys: 8}, kv.Range{}, 2)
-	if _, err := CountBlocks(e, counts, 10*keys); err != nil {
+	if _, err := countBlocks(e, counts, newest, 10*keys); err != nil {
 		t.Fatal(err)
 	}
 	for fit := 1; fit <= keys; fit++ {
 		for i := range 4 {
 			req := kv.RangeRequest{Limit: fit, WantCount: i&1 > 0, Reverse: i&2 > 0}
-			v := View{Reader: e, At: 2, Current: 2, Counts: counts}
+			v := View{Reader: e, At: 2, Current: 2, Derived: counting(counts)}
 			want, _ := v.Range(req)
 			req.Limit, req.BytesMax, v.BytesMax = 0, 1<<20, fit*size
 			if got, _ := rangeInParts(t, v, req, 7); !reflect.DeepEqual(got, want) {

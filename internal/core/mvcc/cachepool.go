@@ -3,11 +3,9 @@ package mvcc
 import (
 	"container/list"
 	"slices"
-
-	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// CachePool is the memory that several PointCaches share, all of one goroutine. They evict as
+// CachePool is the memory for the caches of all replicas of a goroutine. They evict as
 // if they were one cache, so one shard may get all of it.
 type CachePool struct {
 	bounds CacheBounds
@@ -51,16 +49,6 @@ const (
 
 // NewCachePool returns a pool without caches.
 func NewCachePool(bounds CacheBounds) *CachePool { return &CachePool{bounds: bounds} }
-
-// NewPointCache returns an empty cache of an engine that has all revisions up to and including
-// through.
-func (p *CachePool) NewPointCache(through kv.Revision) *PointCache {
-	r := &PointCache{pool: p, through: through}
-	if p.bounds.RangeBytesMax > 0 {
-		r.ranges = newRangeCache(p)
-	}
-	return r
-}
 
 // Limit changes the size for single keys, and that for ranges. Lower ones take effect at once.
 func (p *CachePool) Limit(bytesMax int) {

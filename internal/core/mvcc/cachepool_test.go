@@ -7,30 +7,31 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-func learnKeys(r *PointCache, n int) {
+func learnKeys(r *Derived, n int) {
 	for i := range n {
-		r.learn(version{key: fmt.Appendf(nil, "%08d", i)}, false, false)
+		r.points.learn(version{key: fmt.Appendf(nil, "%08d", i)}, false, false)
 	}
 }
 
 func TestBusyCacheTakesThePool(t *testing.T) {
 	const keysMax = 100
 	pool := NewCachePool(CacheBounds{BytesMax: keysMax * (pointOverhead + 8)})
-	var idle []*PointCache
+	var idle []*Derived
 	for range 10 {
-		idle = append(idle, pool.NewPointCache(kv.FirstRevision))
+		idle = append(idle, inPool(pool))
 		learnKeys(idle[len(idle)-1], 3)
 	}
-	busy := pool.NewPointCache(kv.FirstRevision)
-	if learnKeys(busy, 20); idle[0].Len() != 3 {
-		t.Errorf("%d of 3 keys are left, though there is room", idle[0].Len())
+	busy := inPool(pool)
+	if learnKeys(busy, 20); idle[0].CachedKeys() != 3 {
+		t.Errorf("%d of 3 keys are left, though there is room", idle[0].CachedKeys())
 	}
-	busy.Clear(kv.FirstRevision)
-	if learnKeys(busy, 10*keysMax+20); busy.Len() != keysMax {
-		t.Errorf("the busy cache has %d keys, %d fit", busy.Len(), keysMax)
+	busy.Reset(kv.Range{}, kv.FirstRevision)
+	if learnKeys(busy, 10*keysMax+20); busy.CachedKeys() != keysMax {
+		t.Errorf("the busy cache has %d keys, %d fit", busy.CachedKeys(), keysMax)
 	}
-	if idle[0].Len() != 0 || len(pool.members) != 1 {
-		t.Errorf("an idle cache has %d keys, the pool %d members", idle[0].Len(), len(pool.members))
+	if idle[0].CachedKeys() != 0 || len(pool.members) != 1 {
+		t.Errorf("an idle cache has %d keys, the pool %d members",
+			idle[0].CachedKeys(), len(pool.members))
 	}
 }
 
@@ -63,7 +64,7 @@ func poolFor(keys int) *CachePool {
 
 func TestListsShareThePool(t *testing.T) {
 	pool := poolFor(10_000)
-	a, b := pool.NewPointCache(kv.FirstRevision), pool.NewPointCache(kv.FirstRevision)
+	a, b := inPool(pool), inPool(pool)
 	if listKeys(a.ranges, 0, 9500); listKeys(a.ranges, 0, 9500) > 0 {
 		t.Error("the first list is not cached")
 	}
@@ -74,15 +75,15 @@ func TestListsShareThePool(t *testing.T) {
 		t.Errorf("%d keys of the list that is read are not cached, %d of the other are",
 			missed, a.ranges.keys.Len())
 	}
-	a.Clear(kv.FirstRevision)
-	if b.Clear(kv.FirstRevision); pool.rangesBytes != 0 || pool.listing != 0 {
+	a.Reset(kv.Range{}, kv.FirstRevision)
+	if b.Reset(kv.Range{}, kv.FirstRevision); pool.rangesBytes != 0 || pool.listing != 0 {
 		t.Errorf("%d bytes of %d caches are left", pool.rangesBytes, pool.listing)
 	}
 }
 
 // Half of a list that is twice too long stays cached, though each page is the one read longest ago.
 func TestLongListDoesNotEvictItself(t *testing.T) {
-	l := poolFor(10_000).NewPointCache(kv.FirstRevision).ranges
+	l := inPool(poolFor(10_000)).ranges
 	for pass := range 30 {
 		missed := 0
 		for i := 0; i < 20_000; i += 100 {
@@ -96,7 +97,7 @@ func TestLongListDoesNotEvictItself(t *testing.T) {
 
 // One long read makes room for a part of itself only, at the cost of the end of another list.
 func TestMissEvictsLittle(t *testing.T) {
-	l := poolFor(10_000).NewPointCache(kv.FirstRevision).ranges
+	l := inPool(poolFor(10_000)).ranges
 	listKeys(l, 0, 9500)
 	for range missesPerEviction {
 		listKeys(l, 10_000, 20_000)
@@ -108,12 +109,12 @@ func TestMissEvictsLittle(t *testing.T) {
 
 func TestWritesEvictWhatWasReadLongestAgo(t *testing.T) {
 	pool := poolFor(10_000)
-	written, other := pool.NewPointCache(kv.FirstRevision), pool.NewPointCache(kv.FirstRevision)
+	written, other := inPool(pool), inPool(pool)
 	listKeys(other.ranges, 0, 9000)
 	listKeys(other.ranges, 8990, 9000)
 	listKeys(written.ranges, 0, 10)
 	for rev := range kv.Revision(3000) {
-		written.applied(2+rev, []Write{{Key: fmt.Appendf(nil, "00000001/%d", rev), Version: 1}})
+		written.Applied(2+rev, []Write{{Key: fmt.Appendf(nil, "00000001/%d", rev), Version: 1}})
 	}
 	if n := written.ranges.keys.Len(); n != 3010 || pool.rangesRoom() < 0 {
 		t.Errorf("%d of 3,010 keys are left, and %d bytes of room", n, pool.rangesRoom())

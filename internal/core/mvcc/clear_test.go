@@ -256,7 +256,7 @@ func TestCountAfterClearedRange(t *testing.T) {
 	}
 	v := View{
 		Reader: e, At: 6, Current: 6,
-		Counts:  rangestat.New(rangestat.DefaultBounds(), kv.Range{}, 6),
+		Derived: counting(rangestat.New(rangestat.DefaultBounds(), kv.Range{}, 6)),
 		Cleared: []Cleared{{Range: kv.Range{End: []byte("b\x00")}, Revision: 5, Put: put}},
 	}
 	r, err := v.Range(kv.RangeRequest{Range: kv.Range{End: []byte("x")}, Limit: 1, WantCount: true})

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bytes"
+	"math"
 
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -11,7 +12,7 @@ import (
 // count returns the number of live keys in a part of r that it can count without
 // reading them, and that part; false if there is none. No part of r may be cleared.
 func (l *layers) count(r kv.Range) (within kv.Range, keys int64, ok bool) {
-	if l.counts == nil {
+	if l.counts == nil || l.derived.uncommitted { // the overlay may have the same writes
 		return kv.Range{}, 0, false
 	}
 	within, keys, ok = l.counts.Count(r, l.at)
@@ -29,12 +30,6 @@ func (l *layers) count(r kv.Range) (within kv.Range, keys int64, ok bool) {
 		}
 	}
 	return within, keys, true
-}
-
-// canCount reports whether the counts have a part of a range at the revision of l.
-func (l *layers) canCount(r kv.Range) bool {
-	_, _, ok := l.count(r)
-	return ok
 }
 
 // added returns the change in the number of live keys by a write.
@@ -65,31 +60,43 @@ func (o *Overlay) added(r kv.Range, at kv.Revision) int64 {
 	return n
 }
 
-// NoteCounts updates counts, if set, for writes that Apply adds to a batch.
-func NoteCounts(counts *rangestat.Index, rev kv.Revision, writes []Write) {
-	if counts == nil {
-		return
+// countPast gives l the counts at a closed revision that is too old for the shard's own. It counts
+// the range first, unless another request has. Otherwise each page of a list there would walk all
+// keys behind it. It may return ErrUnfinished.
+func (v *View) countPast(w *walk, l *layers) error {
+	req := &w.req
+	if !req.CountOnly && !req.WantCount || req.Revision == 0 || l.at > v.Closed {
+		return nil
 	}
-	for i := range writes {
-		switch w := &writes[i]; w.added() {
-		case 1:
-			counts.Created(w.Key, rev)
-		case -1:
-			counts.Deleted(w.Key, rev)
+	if w.past == nil {
+		if w.past = l.counts.Past(l.at, req.Range); w.past == nil {
+			return nil
 		}
 	}
+	keysLeft := new(math.MaxInt)
+	if v.Progress != nil {
+		keysLeft = &v.Progress.keysLeft
+	}
+	seen, err := countBlocks(l.reader, w.past, l.at, *keysLeft)
+	if err != nil {
+		return err
+	}
+	*keysLeft -= seen
+	if w.page.walked += seen; !w.past.IsWhole() {
+		return ErrUnfinished
+	}
+	l.counts = w.past
+	return nil
 }
 
-// CountBlocks counts the keys of blocks that counts doesn't have yet. It reads about
-// keysMax keys and returns how many it read, 0 if all blocks are counted. Call it with
-// no uncommitted batch.
-func CountBlocks(r engine.Reader, counts *rangestat.Index, keysMax int) (seen int, err error) {
-	if _, ok := counts.Uncut(); !ok {
-		return 0, nil // as in nearly each pass of a worker, which should allocate nothing for it
-	}
+// countBlocks counts the blocks that counts doesn't have yet, at a revision. It reads about
+// keysMax keys and returns how many it read, 0 if all blocks are counted.
+func countBlocks(
+	r engine.Reader, counts *rangestat.Index, at kv.Revision, keysMax int,
+) (seen int, err error) {
 	s := getScratch()
 	defer s.release()
-	l := layers{reader: r, at: newest, scratch: s, budget: &s.budget, deleted: true, bare: true}
+	l := layers{reader: r, at: at, scratch: s, budget: &s.budget, deleted: true, bare: true}
 	for seen < keysMax {
 		uncut, ok := counts.Uncut()
 		if !ok {

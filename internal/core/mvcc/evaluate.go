@@ -131,7 +131,7 @@ func (e *evaluator) advance(v View) error {
 	e.layers = layers{
 		own: &e.effect, overlay: v.Overlay, reader: v.Reader, derived: v.Derived,
 		at: newest, last: &e.last, scratch: &e.buffers, budget: &e.buffers.budget,
-		cleared: v.Cleared, counts: v.Counts,
+		cleared: v.Cleared, counts: v.Derived.index(),
 	}
 	if v.At != 0 {
 		e.at = v.At

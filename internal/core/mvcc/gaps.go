@@ -60,7 +60,7 @@ func (p *page) noteGap(l *layers, read kv.Range) {
 	}
 	at := l.at
 	if at == newest {
-		if !l.derived.wants(at) || len(l.cleared) > 0 {
+		if !l.derived.seesNewest(at) || len(l.cleared) > 0 {
 			return
 		}
 		at = l.derived.through

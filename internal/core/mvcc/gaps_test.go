@@ -34,8 +34,8 @@ func TestCountsPassDeleted(t *testing.T) {
 	} {
 		e, v := queueOf(t)
 		bounds := rangestat.Bounds{BlockKeys: 4, GapKeys: 20, ChangesMax: 100}
-		v.Counts = rangestat.New(bounds, kv.Range{}, v.Current)
-		if _, err := CountBlocks(e, v.Counts, 10_000); err != nil {
+		v.Derived = counting(rangestat.New(bounds, kv.Range{}, v.Current))
+		if _, err := v.Derived.Count(e, 10_000); err != nil {
 			t.Fatal(err)
 		}
 		first, before := rangeInParts(t, v, req, 50)
@@ -55,8 +55,8 @@ func TestTransactionsPassDeleted(t *testing.T) {
 	bounds := rangestat.Bounds{BlockKeys: 4, GapKeys: 20, ChangesMax: 100}
 	v = View{
 		Reader: r, Current: v.Current, Overlay: NewOverlay(),
-		Derived: NewPointCache(roomy, v.Current),
-		Counts:  rangestat.New(bounds, kv.Range{}, v.Current),
+		Derived: caching(roomy, v.Current).with(
+			rangestat.New(bounds, kv.Range{}, v.Current)),
 	}
 	for i, most := range []int{2000, 20, 20} {
 		seq := uint64(1 + i)
@@ -78,8 +78,8 @@ func TestTransactionsPassDeleted(t *testing.T) {
 func TestManyWritesInAGap(t *testing.T) {
 	_, v := queueOf(t)
 	bounds := rangestat.Bounds{BlockKeys: 4, GapKeys: 20, ChangesMax: 100}
-	v.Counts, v.At = rangestat.New(bounds, kv.Range{}, v.Current), 0
-	v.Counts.NoteGap(kv.Range{End: []byte("k0990")}, v.Current)
+	v.Derived, v.At = counting(rangestat.New(bounds, kv.Range{}, v.Current)), 0
+	v.Derived.counts.NoteGap(kv.Range{End: []byte("k0990")}, v.Current)
 	var req kv.TxnRequest
 	for i := range 2 * writtenKeysMax {
 		put := &kv.PutRequest{Key: fmt.Appendf(nil, "k%04d", i)}
@@ -99,8 +99,8 @@ func TestManyWritesInAGap(t *testing.T) {
 func TestClearedKeysAreNoGap(t *testing.T) {
 	_, v := queueOf(t)
 	bounds := rangestat.Bounds{BlockKeys: 4, GapKeys: 20, ChangesMax: 100}
-	v.Counts = rangestat.New(bounds, kv.Range{}, v.Current)
-	v.Derived = NewPointCache(roomy, v.Current)
+	v.Derived = counting(rangestat.New(bounds, kv.Range{}, v.Current))
+	v.Derived.Committed(v.Current)
 	clearing := v
 	clearing.At = 0
 	clearing.Cleared = []Cleared{{Range: kv.PrefixRange([]byte("k099")), Revision: v.Current + 1}}
@@ -121,8 +121,9 @@ func TestRunEndsAtCountedBlocks(t *testing.T) {
 	for keysMax := range 10 {
 		e := created(t, 40, 2)
 		bounds := rangestat.Bounds{BlockKeys: 8, GapKeys: 5, ChangesMax: 100}
-		v := View{Reader: e, Current: 2, At: 3, Counts: rangestat.New(bounds, kv.Range{}, 2)}
-		if _, err := CountBlocks(e, v.Counts, 100); err != nil {
+		v := View{Reader: e, Current: 2, At: 3}
+		v.Derived = counting(rangestat.New(bounds, kv.Range{}, 2))
+		if _, err := v.Derived.Count(e, 100); err != nil {
 			t.Fatal(err)
 		}
 		var deletions []Write
@@ -130,7 +131,6 @@ func TestRunEndsAtCountedBlocks(t *testing.T) {
 			deletions = append(deletions, Write{Key: fmt.Appendf(nil, "k%04d", i), Tombstone: true})
 		}
 		v.write(t, e, deletions...)
-		NoteCounts(v.Counts, v.Current, deletions)
 		for range 2 {
 			if resp, _ := rangeInParts(t, v, req, 1+keysMax); resp.Count != 24 {
 				t.Errorf("in parts of %d: %d keys", 1+keysMax, resp.Count)
@@ -143,7 +143,7 @@ func TestDeletedKeysNeedNoRoomInTheCache(t *testing.T) {
 	e, v := queueOf(t)
 	r, bounds := valueCounter{e, new(int)}, roomy
 	bounds.RangeBytesMax = 2 * rangeOverhead // for a range, but for no key in it
-	v.Reader, v.Derived = r, NewPointCache(bounds, v.Current)
+	v.Reader, v.Derived = r, caching(bounds, v.Current)
 	for _, most := range []int{1000, 10} {
 		*r.values = 0
 		resp, err := v.Range(kv.RangeRequest{})
@@ -161,7 +161,7 @@ func TestRandomRunsOfDeletedKeys(t *testing.T) {
 			if w.IntN(4) == 0 {
 				w.writeRun()
 			}
-			if _, err := CountBlocks(w.engine, w.view.Counts, w.IntN(10)); err != nil {
+			if _, err := w.view.Derived.Count(w.engine, w.IntN(10)); err != nil {
 				t.Fatal(err)
 			}
 			req, v := w.request(), w.view
@@ -193,8 +193,8 @@ func newRuns(t *testing.T, seed uint64) *runs {
 	counts := rangestat.Bounds{BlockKeys: 1 + w.Int64N(3), GapKeys: 1 + w.IntN(5), ChangesMax: 200}
 	w.view = View{
 		Reader: w.engine, Current: kv.FirstRevision,
-		Derived: NewPointCache(bounds, kv.FirstRevision),
-		Counts:  rangestat.New(counts, kv.Range{}, kv.FirstRevision),
+		Derived: caching(bounds, kv.FirstRevision).with(
+			rangestat.New(counts, kv.Range{}, kv.FirstRevision)),
 	}
 	return w
 }
@@ -218,7 +218,6 @@ func (w *runs) writeRun() {
 	}
 	if len(writes) > 0 {
 		w.view.write(w.t, w.engine, writes...)
-		NoteCounts(w.view.Counts, w.view.Current, writes)
 	}
 }
 

@@ -55,7 +55,7 @@ type layers struct {
 	own     *ownWrites
 	overlay *Overlay
 	reader  engine.Reader
-	derived *PointCache
+	derived *Derived
 	// counts, if set, has the number of live keys in reader.
 	counts *rangestat.Index
 	// at is the highest visible revision.
@@ -131,8 +131,8 @@ func (l *layers) seek(key []byte, withValue bool) (v version, found bool, err er
 	if v, found, known := l.derived.lookup(key, l.at, withValue); known {
 		return v, found, nil
 	}
-	if v, found, err = l.read(key); err == nil && l.derived.wants(l.at) {
-		l.derived.learn(v, found, withValue)
+	if v, found, err = l.read(key); err == nil && l.derived.seesNewest(l.at) {
+		l.derived.points.learn(v, found, withValue)
 	}
 	return v, found, err
 }

@@ -81,7 +81,7 @@ const (
 // countBlocks counts the next keys for all later requests, if they are among those to
 // count here.
 func (p *page) countBlocks(l *layers, keysMax int) (seen int, err error) {
-	if !p.skipsKeys(l) {
+	if !p.skipsKeys(l) || l.derived.uncommitted {
 		return 0, nil
 	}
 	next, ok := l.counts.Uncounted(l.at)
@@ -90,7 +90,7 @@ func (p *page) countBlocks(l *layers, keysMax int) (seen int, err error) {
 	}) {
 		return 0, nil
 	}
-	return CountBlocks(l.reader, l.counts, min(keysMax, countedMax))
+	return countBlocks(l.reader, l.counts, newest, min(keysMax, countedMax))
 }
 
 // onlyCounts reports whether the request needs no more keys, only their number.
@@ -113,16 +113,6 @@ func (p *page) count(l *layers) {
 		}
 	}
 	p.rest = slices.DeleteFunc(rest, kv.Range.Empty)
-}
-
-// skipTo makes a page that only counts go on where another request has: with count keys, and
-// those in rest to come.
-func (p *page) skipTo(count int64, rest []kv.Range) {
-	p.response.More = p.full && count > int64(len(p.response.KVs))
-	p.response.Count = count
-	if !slices.EqualFunc(p.rest, rest, sameKeys) { // otherwise a run of deleted keys goes on
-		p.rest, p.deleted.count = slices.Clone(rest), 0
-	}
 }
 
 // next removes the next part from the rest.

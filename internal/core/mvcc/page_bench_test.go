@@ -21,6 +21,7 @@ func BenchmarkPage(b *testing.B) {
 		}
 		rev := kv.FirstRevision
 		counts := rangestat.New(rangestat.DefaultBounds(), kv.Range{}, rev)
+		derived := counting(counts)
 		created := make([]kv.Revision, c.keys)
 		for v := range c.versions {
 			for i := range c.keys {
@@ -39,15 +40,16 @@ func BenchmarkPage(b *testing.B) {
 				if err := batch.Commit(); err != nil {
 					b.Fatal(err)
 				}
-				NoteCounts(counts, rev, writes)
+				derived.Applied(rev, writes)
+				derived.Committed(rev)
 			}
 		}
-		if _, err := CountBlocks(e, counts, 10*c.keys); err != nil {
+		if _, err := countBlocks(e, counts, newest, 10*c.keys); err != nil {
 			b.Fatal(err)
 		}
 		for _, name := range []string{"Page", "Range"} {
 			b.Run(fmt.Sprintf("%s/%d/%d", name, c.keys, c.versions), func(b *testing.B) {
-				v := View{Reader: e, At: rev, Current: rev, Counts: counts}
+				v := View{Reader: e, At: rev, Current: rev, Derived: derived}
 				for i := 0; b.Loop(); i++ {
 					first := i * 31 % (c.keys / 2)
 					req := kv.RangeRequest{
@@ -77,6 +79,7 @@ func BenchmarkCreate(b *testing.B) {
 			}
 			rev := kv.FirstRevision
 			counts := rangestat.New(rangestat.DefaultBounds(), kv.Range{}, rev)
+			derived := counting(counts)
 			batch := e.NewBatch()
 			for b.Loop() {
 				rev++
@@ -88,7 +91,8 @@ func BenchmarkCreate(b *testing.B) {
 					b.Fatal(err)
 				}
 				if counted {
-					NoteCounts(counts, rev, writes)
+					derived.Applied(rev, writes)
+					derived.Committed(rev)
 				}
 				if rev%32 != 0 {
 					continue
@@ -98,7 +102,7 @@ func BenchmarkCreate(b *testing.B) {
 				}
 				batch = e.NewBatch()
 				if counted {
-					if _, err := CountBlocks(e, counts, 500); err != nil {
+					if _, err := countBlocks(e, counts, newest, 500); err != nil {
 						b.Fatal(err)
 					}
 				}

@@ -17,7 +17,7 @@ var roomy = CacheBounds{BytesMax: 1 << 20, ValueBytesMax: 64 << 10}
 // TestPointCacheLearnsNothingUnsettled reads between an Apply and its commit, when the
 // engine's answer is about to be outdated.
 func TestPointCacheLearnsNothingUnsettled(t *testing.T) {
-	e, derived := memory.New(), NewPointCache(roomy, kv.FirstRevision)
+	e, derived := memory.New(), caching(roomy, kv.FirstRevision)
 	get := func(at kv.Revision) string {
 		t.Helper()
 		v := View{Reader: e, Derived: derived, At: at, Current: at}
@@ -40,8 +40,8 @@ func TestPointCacheLearnsNothingUnsettled(t *testing.T) {
 		if rev > 2 {
 			before = (rev - 1).String()
 		}
-		derived.Clear(rev - 1) // so that it would have to learn
-		derived.applied(rev, nil)
+		derived.Reset(kv.Range{}, rev-1) // so that it would have to learn
+		derived.Applied(rev, nil)
 		if got := get(rev - 1); got != before {
 			t.Errorf("before the commit of %v: %s", rev, got)
 		}
@@ -60,10 +60,10 @@ func TestPointCacheLearnsNothingUnsettled(t *testing.T) {
 // TestPointCacheIsBounded fills it with more than it may remember.
 func TestPointCacheIsBounded(t *testing.T) {
 	const bytesMax = 100 * (pointOverhead + 8)
-	r := NewPointCache(CacheBounds{BytesMax: bytesMax}, kv.FirstRevision)
+	r := caching(CacheBounds{BytesMax: bytesMax}, kv.FirstRevision)
 	for i := range 1000 {
-		r.learn(version{key: fmt.Appendf(nil, "%08d", i)}, false, false)
-		if n := len(r.young) + len(r.old); n > 101 {
+		r.points.learn(version{key: fmt.Appendf(nil, "%08d", i)}, false, false)
+		if n := len(r.points.young) + len(r.points.old); n > 101 {
 			t.Fatalf("%d keys are remembered, 100 fit", n)
 		}
 		if _, _, known := r.lookup([]byte("00000000"), newest, true); !known {
@@ -73,9 +73,9 @@ func TestPointCacheIsBounded(t *testing.T) {
 	if _, _, known := r.lookup([]byte("00000001"), newest, true); known {
 		t.Error("key 1, never used again, is remembered")
 	}
-	r.learn(version{key: []byte("00000000")}, true, false)
-	r.learn(version{key: []byte("00000000")}, true, false)
-	if n := len(r.young) + len(r.old); n > 101 {
+	r.points.learn(version{key: []byte("00000000")}, true, false)
+	r.points.learn(version{key: []byte("00000000")}, true, false)
+	if n := len(r.points.young) + len(r.points.old); n > 101 {
 		t.Errorf("%d keys after keeping one again", n)
 	}
 }
@@ -84,7 +84,7 @@ func TestPointCacheIsBounded(t *testing.T) {
 // that one with a short one.
 func TestPointCacheForgetsWhatGrows(t *testing.T) {
 	e := memory.New()
-	r := NewPointCache(CacheBounds{BytesMax: 1 << 20, ValueBytesMax: 4}, kv.FirstRevision)
+	r := caching(CacheBounds{BytesMax: 1 << 20, ValueBytesMax: 4}, kv.FirstRevision)
 	rev := kv.FirstRevision
 	for _, value := range []string{"1", "1234", "12345", "5", "123456", "1234567", ""} {
 		rev++
@@ -113,31 +113,31 @@ func TestPointCacheForgetsWhatGrows(t *testing.T) {
 	}
 }
 
-// TestPointCacheClearForgetsAll fills both generations, and replaces the state below.
-func TestPointCacheClearForgetsAll(t *testing.T) {
-	r := NewPointCache(CacheBounds{BytesMax: 4 * (pointOverhead + 1)}, kv.FirstRevision)
+// TestPointCacheResetForgetsAll fills both generations, and replaces the state below.
+func TestPointCacheResetForgetsAll(t *testing.T) {
+	r := caching(CacheBounds{BytesMax: 4 * (pointOverhead + 1)}, kv.FirstRevision)
 	keys := []string{"a", "b", "c", "d"}
 	for _, key := range keys {
-		r.learn(version{key: []byte(key)}, true, false)
+		r.points.learn(version{key: []byte(key)}, true, false)
 	}
-	if len(r.young) == 0 || len(r.old) == 0 {
-		t.Fatalf("%d keys are young and %d old", len(r.young), len(r.old))
+	if len(r.points.young) == 0 || len(r.points.old) == 0 {
+		t.Fatalf("%d keys are young and %d old", len(r.points.young), len(r.points.old))
 	}
-	r.Clear(9)
+	r.Reset(kv.Range{}, 9)
 	for _, key := range keys {
 		if _, _, known := r.lookup([]byte(key), newest, true); known {
 			t.Errorf("%s is remembered from before", key)
 		}
 	}
-	if r.bytes != 0 || r.wants(8) || !r.wants(9) {
-		t.Errorf("after Clear: %d bytes, through %v", r.bytes, r.through)
+	if r.points.bytes != 0 || r.seesNewest(8) || !r.seesNewest(9) {
+		t.Errorf("after Reset: %d bytes, through %v", r.points.bytes, r.through)
 	}
 }
 
 func BenchmarkPointCache(b *testing.B) {
-	r := NewPointCache(roomy, kv.FirstRevision)
+	r := caching(roomy, kv.FirstRevision)
 	key := []byte("a key of some length")
-	r.learn(version{key: key}, true, false)
+	r.points.learn(version{key: key}, true, false)
 	b.ReportAllocs()
 	for b.Loop() {
 		r.lookup(key, newest, true)
@@ -159,7 +159,7 @@ func (r *countedReader) SeekPrefix(prefix, seek []byte) (key, value []byte, err 
 // requests that need it.
 func TestPutsReadNoLongValues(t *testing.T) {
 	e := memory.New()
-	r, reader := NewPointCache(roomy, kv.FirstRevision), &countedReader{Reader: e}
+	r, reader := caching(roomy, kv.FirstRevision), &countedReader{Reader: e}
 	rev := kv.FirstRevision
 	valueAt := func(rev kv.Revision) []byte {
 		return bytes.Repeat([]byte{byte(rev)}, 2*longValueBytes)
@@ -204,7 +204,7 @@ func TestPutsReadNoLongValues(t *testing.T) {
 // TestLongValuesAreNotCopied reads a long value that is in memory: the answer refers to it,
 // and stays as it is when the key is put again.
 func TestLongValuesAreNotCopied(t *testing.T) {
-	e, derived := memory.New(), NewPointCache(roomy, kv.FirstRevision)
+	e, derived := memory.New(), caching(roomy, kv.FirstRevision)
 	put := func(rev kv.Revision) {
 		t.Helper()
 		b := e.NewBatch()
@@ -243,7 +243,7 @@ func TestLongValuesAreNotCopied(t *testing.T) {
 func TestPointCacheIsLimited(t *testing.T) {
 	e, bounds := memory.New(), roomy
 	bounds.RangeBytesMax = bounds.BytesMax
-	derived := NewPointCache(bounds, kv.FirstRevision)
+	derived := caching(bounds, kv.FirstRevision)
 	b := e.NewBatch()
 	for i := range 100 {
 		key := fmt.Appendf(nil, "%03d", i)
@@ -267,7 +267,7 @@ func TestPointCacheIsLimited(t *testing.T) {
 	if n := derived.ranges.keys.Len(); n != 100 {
 		t.Errorf("%d keys are in memory", n)
 	}
-	derived.pool.Limit(10 * rangeOverhead)
+	derived.points.pool.Limit(10 * rangeOverhead)
 	list()
 	if derived.ranges.bytes == 0 || derived.ranges.bytes > 10*rangeOverhead {
 		t.Errorf("what was listed takes %d bytes", derived.ranges.bytes)
@@ -284,7 +284,7 @@ func TestUnreadValuesMakeRoom(t *testing.T) {
 		e, value := memory.New(), make([]byte, 4000)
 		bounds := CacheBounds{BytesMax: 1 << 20, ValueBytesMax: 1 << 20, RangeBytesMax: 64 << 20}
 		reader := &countedReader{Reader: e}
-		v := View{Reader: reader, Derived: NewPointCache(bounds, 1), Current: 1}
+		v := View{Reader: reader, Derived: caching(bounds, 1), Current: 1}
 		for pass := range 6 {
 			if c.listed && pass == 2 {
 				keysRead(t, v, valueCounter{e, new(int)}, kv.RangeRequest{})
@@ -316,12 +316,12 @@ func TestUnreadValuesMakeRoom(t *testing.T) {
 
 // A key that is read keeps its short values, however often it is put in between.
 func TestValuesOfReadKeysStay(t *testing.T) {
-	r, w := NewPointCache(roomy, 2), Write{Key: []byte("a"), Value: make([]byte, 4000)}
-	r.learn(version{key: []byte("cold")}, false, false)
-	r.pool.makeRoom(roomy.BytesMax)
-	r.learn(inFlight(&w, 2), true, true)
-	r.applied(3, []Write{w})
-	r.applied(4, []Write{w})
+	r, w := caching(roomy, 2), Write{Key: []byte("a"), Value: make([]byte, 4000)}
+	r.points.learn(version{key: []byte("cold")}, false, false)
+	r.points.pool.makeRoom(roomy.BytesMax)
+	r.points.learn(inFlight(&w, 2), true, true)
+	r.Applied(3, []Write{w})
+	r.Applied(4, []Write{w})
 	if v, _, known := r.lookup(w.Key, newest, true); !known || v.mod != 4 {
 		t.Errorf("the cache has revision %v with its value: %v", v.mod, known)
 	}

@@ -31,7 +31,7 @@ type PrefetchSet struct {
 
 // newestRead is the read of a key's newest version.
 type newestRead struct {
-	derived   *PointCache
+	derived   *Derived
 	withValue bool
 	// v has only the key until done is set.
 	v           version
@@ -74,8 +74,8 @@ func (u *PrefetchSet) Keep() (kept int) {
 		if n == nil || !n.done {
 			continue
 		}
-		n.derived.learn(n.v, n.found, n.withValue)
-		if !n.withValue || len(n.v.Value) <= n.derived.pool.valueBytesMax() {
+		n.derived.points.learn(n.v, n.found, n.withValue)
+		if !n.withValue || len(n.v.Value) <= n.derived.points.pool.valueBytesMax() {
 			kept++
 		}
 	}
@@ -104,7 +104,7 @@ func (u *PrefetchSet) add(seek []byte) int {
 }
 
 // addKey adds the version of a key at a revision, unless derived has it.
-func (u *PrefetchSet) addKey(derived *PointCache, key []byte, at kv.Revision, withValue bool) {
+func (u *PrefetchSet) addKey(derived *Derived, key []byte, at kv.Revision, withValue bool) {
 	if _, _, known := derived.lookup(key, at, withValue); known {
 		u.cached++
 		return
@@ -115,13 +115,13 @@ func (u *PrefetchSet) addKey(derived *PointCache, key []byte, at kv.Revision, wi
 	i := u.add(keyspace.VersionKey(nil, key, min(at, kv.RevisionMax)))
 	if n := u.newest[i]; n != nil {
 		n.withValue = n.withValue || withValue
-	} else if derived.wants(at) {
+	} else if derived.seesNewest(at) {
 		u.newest[i] = &newestRead{derived: derived, withValue: withValue, v: version{key: key}}
 	}
 }
 
 // AddTxn adds the single keys within a range that a transaction names, in any branch.
-func (u *PrefetchSet) AddTxn(derived *PointCache, req *kv.TxnRequest, within kv.Range) {
+func (u *PrefetchSet) AddTxn(derived *Derived, req *kv.TxnRequest, within kv.Range) {
 	reads, writes := Footprint(req)
 	for _, r := range append(reads, writes...) {
 		if r.IsPoint() && within.Contains(r.Start) {
@@ -159,7 +159,7 @@ func appendValuesRead(to []kv.Range, req *kv.TxnRequest) []kv.Range {
 }
 
 // AddRange adds what a range request reads: its key, or the long values of its first keys.
-func (u *PrefetchSet) AddRange(r engine.Reader, derived *PointCache, req *kv.RangeRequest) {
+func (u *PrefetchSet) AddRange(r engine.Reader, derived *Derived, req *kv.RangeRequest) {
 	at := cmp.Or(req.Revision, newest)
 	switch {
 	case req.IsPoint():

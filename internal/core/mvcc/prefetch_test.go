@@ -33,7 +33,7 @@ func lettered(t *testing.T, keys string) engine.Engine {
 // TestPrefetchSet lists the versions that requests will read.
 func TestPrefetchSet(t *testing.T) {
 	e := lettered(t, "ABCaBb")
-	derived := NewPointCache(roomy, 7)
+	derived := caching(roomy, 7)
 	point := func(key string) kv.Range { return kv.PointRange([]byte(key)) }
 	view := View{Reader: e, Derived: derived}
 	if _, err := view.Range(kv.RangeRequest{Range: point("b")}); err != nil {
@@ -126,7 +126,7 @@ func TestNewestVersionsAreReadOnce(t *testing.T) {
 		{"not at all", "a", 0, nil, 4, 1},
 	} {
 		var u PrefetchSet
-		derived, keys := NewPointCache(roomy, 4), kv.PointRange([]byte(test.key))
+		derived, keys := caching(roomy, 4), kv.PointRange([]byte(test.key))
 		u.AddRange(e, derived, &kv.RangeRequest{Range: keys, Revision: test.at})
 		if test.ahead != nil {
 			u.Read(test.ahead, 0)
@@ -153,7 +153,7 @@ func TestLongValueIsKeptForAGet(t *testing.T) {
 		t.Fatal(err)
 	}
 	var u PrefetchSet
-	derived := NewPointCache(roomy, 2)
+	derived := caching(roomy, 2)
 	u.AddTxn(derived, &kv.TxnRequest{Success: []kv.Op{{Put: &kv.PutRequest{Key: key}}}}, kv.Range{})
 	u.AddRange(e, derived, &kv.RangeRequest{Range: kv.PointRange(key)})
 	u.Read(e, 0)
@@ -165,8 +165,8 @@ func TestLongValueIsKeptForAGet(t *testing.T) {
 
 // A version that is cached without its value is read ahead for the transactions that need that.
 func TestValuesAreReadAheadForTransactions(t *testing.T) {
-	key, derived := []byte("a"), NewPointCache(roomy, 2)
-	derived.learn(version{key: key, mod: 2, bare: true}, true, false)
+	key, derived := []byte("a"), caching(roomy, 2)
+	derived.points.learn(version{key: key, mod: 2, bare: true}, true, false)
 	one := kv.PointRange(key)
 	put := []kv.Op{{Put: &kv.PutRequest{Key: key}}}
 	get := []kv.Op{{Range: &kv.RangeRequest{Range: one}}}
@@ -191,9 +191,9 @@ func TestValuesAreReadAheadForTransactions(t *testing.T) {
 
 // A transaction that reads one key and overwrites another needs no old value of the other.
 func TestOnlyNeededValuesAreReadAhead(t *testing.T) {
-	guard, blob, derived := []byte("guard"), []byte("blob"), NewPointCache(roomy, 2)
-	derived.learn(version{key: guard, mod: 2}, true, true)
-	derived.learn(version{key: blob, mod: 2, bare: true}, true, false)
+	guard, blob, derived := []byte("guard"), []byte("blob"), caching(roomy, 2)
+	derived.points.learn(version{key: guard, mod: 2}, true, true)
+	derived.points.learn(version{key: blob, mod: 2, bare: true}, true, false)
 	put := kv.Op{Put: &kv.PutRequest{Key: blob}}
 	get := func(req kv.RangeRequest) kv.Op { return kv.Op{Range: &req} }
 	for i, txn := range []kv.TxnRequest{

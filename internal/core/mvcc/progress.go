@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
+	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -88,11 +89,8 @@ type walk struct {
 	page page
 	// spent is what the request had taken of its bytes when the walk was suspended.
 	spent int
-	// past, if set, learns the count, and how far it has got.
-	past *pastCounts
-	// passed, if set, counts the keys between an earlier page and this one, which the count of the
-	// page still includes.
-	passed *walk
+	// past, if set, has the counts at its revision: see countPast.
+	past *rangestat.Index
 	// A compare has found keys, and a verdict on them. A deletion has its writes and response.
 	found   bool
 	verdict verdict
@@ -112,60 +110,19 @@ func (w *walk) begin(req kv.RangeRequest, l *layers) {
 	w.page.rest = l.counts.WithoutGaps(w.page.rest, l.at, l.unwritten)
 }
 
-// usePast takes the count from past, if that has it or that of an earlier page.
-func (w *walk) usePast(past *pastCounts, l *layers) {
-	count, known := past.lookup(l.at, w.req.Range)
-	if keys := w.req.Range; !known && !keys.Empty() {
-		if earlier := past.earlierPage(l.at, keys); earlier != nil && !l.canCount(keys) {
-			count, known, w.passed = earlier.count, true, &walk{}
-			passed := kv.Range{Start: earlier.keys.Start, End: keys.Start}
-			w.passed.begin(kv.RangeRequest{Range: passed, CountOnly: true}, l)
-		}
-	}
-	if known {
-		w.page.response.Count, w.req.WantCount = count, false
-	}
-	if known && w.req.CountOnly {
-		w.page.rest = nil
-	}
-	w.past = past
-}
-
-// sharesCount reports whether all that is left is a count that other requests may need too.
-func (w *walk) sharesCount() bool { return w.past != nil && w.page.onlyCounts() }
-
 // advance reads as many more keys as p allows; all if p is nil. It returns ErrUnfinished
 // if some are left.
 func (w *walk) advance(l layers, p *Progress) error {
-	if w.passed != nil {
-		if err := w.passed.advance(l, p); err != nil {
-			return err
-		}
-		w.page.response.Count -= w.passed.page.response.Count
-		w.page.walked += w.passed.page.walked
-		w.passed = nil
-	}
 	l.budget.spent = max(l.budget.spent, w.spent)
 	keysLeft := new(math.MaxInt)
 	if p != nil {
 		keysLeft = &p.keysLeft
 	}
 	l.deleted, w.page.budget = true, l.budget
-	if w.sharesCount() {
-		w.past.resume(l.at, &w.page)
-	}
 	done, err := w.page.read(&l, keysLeft)
 	w.spent = l.budget.spent
-	switch {
-	case err != nil:
-		return err
-	case !done:
-		if w.sharesCount() {
-			w.past.suspend(l.at, &w.page)
-		}
+	if err == nil && !done {
 		return ErrUnfinished
-	case w.past != nil:
-		w.past.learn(l.at, &w.req, &w.page.response)
 	}
-	return nil
+	return err
 }

@@ -32,8 +32,8 @@ func TestReadingInParts(t *testing.T) {
 	}
 	v := View{Reader: e, At: 10, Current: 10}
 	counted := v
-	counted.Counts = rangestat.New(rangestat.Bounds{BlockKeys: 2}, kv.Range{}, 10)
-	if n, err := CountBlocks(e, counted.Counts, 100); n < 10 || err != nil {
+	counted.Derived = counting(rangestat.New(rangestat.Bounds{BlockKeys: 2}, kv.Range{}, 10))
+	if n, err := counted.Derived.Count(e, 100); n < 10 || err != nil {
 		t.Fatal(n, err)
 	}
 	all := kv.Range{Start: []byte("k"), End: []byte("l")}
@@ -74,19 +74,20 @@ func TestReadingInParts(t *testing.T) {
 // TestReadingPassesDeleted: after one read has come through many deleted keys, the next ones
 // do not look at them, also where some were created since.
 func TestReadingPassesDeleted(t *testing.T) {
-	t.Run("engine", func(t *testing.T) { testReadingPassesDeleted(t, nil) })
+	t.Run("engine", func(t *testing.T) { testReadingPassesDeleted(t, counting(nil)) })
 	t.Run("memory", func(t *testing.T) {
 		bounds := roomy
 		bounds.RangeBytesMax = 64 << 20 // so that all keys are in one range
-		testReadingPassesDeleted(t, NewPointCache(bounds, kv.FirstRevision))
+		testReadingPassesDeleted(t, caching(bounds, kv.FirstRevision))
 	})
 }
 
-func testReadingPassesDeleted(t *testing.T, derived *PointCache) {
+func testReadingPassesDeleted(t *testing.T, derived *Derived) {
 	const keys = 1000
 	e := memory.New()
 	counts := rangestat.New(rangestat.Bounds{BlockKeys: 8, GapKeys: 100, ChangesMax: 10_000},
 		kv.Range{}, kv.FirstRevision)
+	derived.counts = counts
 	rev := kv.Revision(kv.FirstRevision)
 	write := func(i int, w Write) {
 		rev++
@@ -98,15 +99,12 @@ func testReadingPassesDeleted(t *testing.T, derived *PointCache) {
 		if err := b.Commit(); err != nil {
 			t.Fatal(err)
 		}
-		if derived != nil {
-			derived.Committed(rev)
-		}
-		NoteCounts(counts, rev, []Write{w})
+		derived.Committed(rev)
 	}
 	put := func(i int) { write(i, Write{Value: []byte("v"), Create: rev + 1, Version: 1}) }
 	// steps returns the number of parts of a read, and its result.
 	steps := func(at kv.Revision, req kv.RangeRequest) (parts int, found string) {
-		v := View{Reader: e, Derived: derived, Counts: counts, At: at, Current: rev}
+		v := View{Reader: e, Derived: derived, At: at, Current: rev}
 		resp, parts := rangeInParts(t, v, req, 10)
 		for _, found := range resp.KVs {
 			return parts, string(found.Key)
@@ -130,7 +128,7 @@ func testReadingPassesDeleted(t *testing.T, derived *PointCache) {
 			t.Errorf("%s: %q in %d parts, want %q in %d", name, found, parts, key, partsMax)
 		}
 	}
-	if derived != nil {
+	if derived.ranges != nil {
 		want("the present, from the cache", first, rev, 1, "k0999")
 	}
 	if parts, _ := steps(rev-1, first); parts < keys/20 {
@@ -196,7 +194,7 @@ func TestLaterKeysArePassedInParts(t *testing.T) {
 func TestCountsAreReplacedBetweenParts(t *testing.T) {
 	e, bounds := created(t, 100, 2), rangestat.Bounds{BlockKeys: 8, ChangesMax: 100}
 	v := View{
-		Reader: e, At: 2, Current: 2, Counts: rangestat.New(bounds, kv.Range{}, 2),
+		Reader: e, At: 2, Current: 2, Derived: counting(rangestat.New(bounds, kv.Range{}, 2)),
 		Progress: &Progress{},
 	}
 	req := kv.RangeRequest{CountOnly: true}
@@ -204,12 +202,12 @@ func TestCountsAreReplacedBetweenParts(t *testing.T) {
 	if _, err := v.Range(req); !errors.Is(err, ErrUnfinished) {
 		t.Fatal(err)
 	}
-	v.Counts = rangestat.New(bounds, kv.Range{}, 2)
+	v.Derived = counting(rangestat.New(bounds, kv.Range{}, 2))
 	b, writes := e.NewBatch(), []Write{{Key: []byte("k0090x"), Create: 3, Version: 1}}
-	if err := errors.Join(Apply(b, nil, 1, 3, writes), b.Commit()); err != nil {
+	if err := errors.Join(Apply(b, v.Derived, 1, 3, writes), b.Commit()); err != nil {
 		t.Fatal(err)
 	}
-	NoteCounts(v.Counts, 3, writes)
+	v.Derived.Committed(3)
 	if resp, _ := rangeInParts(t, v, req, 10); resp.Count != 100 {
 		t.Errorf("%d keys, want 100", resp.Count)
 	}

@@ -66,8 +66,7 @@ type leader struct {
 	current kv.Revision
 	// numbers is every number ever given.
 	numbers map[uint64]kv.Revision
-	derived *PointCache
-	counts  *rangestat.Index
+	derived *Derived
 }
 
 type flying struct {
@@ -85,12 +84,12 @@ func newLeader(t *testing.T, seed uint64, e engine.Engine) *leader {
 		model: newModel(), engine: e, overlay: NewOverlay(),
 		current: kv.FirstRevision, numbers: map[uint64]kv.Revision{},
 		// So little that it forgets all the time, and some values are too long.
-		derived: NewPointCache(CacheBounds{
+		derived: caching(CacheBounds{
 			BytesMax: 4 * pointOverhead, ValueBytesMax: 2,
 			RangeBytesMax: int(seed%16)*rangeOverhead + int(seed%3)*longValueBytes,
-		}, kv.FirstRevision),
-		counts: rangestat.New(rangestat.Bounds{BlockKeys: 1, ChangesMax: 9, GapKeys: 1},
-			kv.Range{}, kv.FirstRevision),
+		}, kv.FirstRevision).with(rangestat.New(
+			rangestat.Bounds{BlockKeys: 1, ChangesMax: 9, GapKeys: 1},
+			kv.Range{}, kv.FirstRevision)),
 	}
 }
 
@@ -199,7 +198,6 @@ func (l *leader) evaluateInParts(req *kv.TxnRequest) (eval Evaluation, seq uint6
 func (l *leader) view() View {
 	return View{
 		Reader: l.engine, Derived: l.derived, Overlay: l.overlay, Current: l.current,
-		Counts: l.counts,
 	}
 }
 
@@ -224,9 +222,9 @@ func (l *leader) number() {
 func (l *leader) countBlocks() {
 	if l.gen.oneIn(30) {
 		bounds := rangestat.Bounds{BlockKeys: 2, ChangesMax: 90, GapKeys: 2}
-		l.counts = rangestat.New(bounds, kv.Range{}, l.current)
+		l.derived.counts = rangestat.New(bounds, kv.Range{}, l.current)
 	}
-	if _, err := CountBlocks(l.engine, l.counts, 1+l.gen.IntN(4)); err != nil {
+	if _, err := l.derived.Count(l.engine, 1+l.gen.IntN(4)); err != nil {
 		l.t.Fatal(err)
 	}
 }
@@ -260,7 +258,6 @@ func (l *leader) apply() {
 		l.t.Fatal(err)
 	}
 	l.derived.Committed(rev)
-	NoteCounts(l.counts, rev, writes)
 	l.overlay.Done(f.seq)
 	l.flight, l.numbered = l.flight[1:], l.numbered-1
 }

@@ -40,15 +40,15 @@ func checkRangeCache(t testing.TB, l *rangeCache) {
 }
 
 // listingAll returns a cache with one range for all keys, of which there are none.
-func listingAll(bytesMax int) *PointCache {
-	r := NewPointCache(CacheBounds{RangeBytesMax: bytesMax}, kv.FirstRevision)
+func listingAll(bytesMax int) *Derived {
+	r := caching(CacheBounds{RangeBytesMax: bytesMax}, kv.FirstRevision)
 	r.ranges.include(&cachedRange{})
 	return r
 }
 
 func TestSmallRangesAreJoined(t *testing.T) {
 	const bytesMax = 1 << 20
-	l := NewPointCache(CacheBounds{RangeBytesMax: bytesMax}, kv.FirstRevision).ranges
+	l := caching(CacheBounds{RangeBytesMax: bytesMax}, kv.FirstRevision).ranges
 	for _, c := range []struct {
 		start, end string
 		bytes      int
@@ -74,7 +74,7 @@ func TestQueueLeavesNoRangesBehind(t *testing.T) {
 	const backlog = 50
 	r, value := listingAll(1<<20), make([]byte, 1000)
 	for i := range 20_000 {
-		r.applied(kv.Revision(2+i), []Write{
+		r.Applied(kv.Revision(2+i), []Write{
 			{Key: fmt.Appendf(nil, "%06d", i+backlog), Value: value, Version: 1},
 			{Key: fmt.Appendf(nil, "%06d", i), Tombstone: true},
 		})
@@ -89,7 +89,7 @@ func TestEvictedWritesAreForgotten(t *testing.T) {
 	l := r.ranges
 	l.split(l.find(nil), []byte("a"))
 	for i := range 1000 {
-		r.applied(kv.Revision(2+i), []Write{{Key: fmt.Appendf(nil, "a%d", i), Version: 1}})
+		r.Applied(kv.Revision(2+i), []Write{{Key: fmt.Appendf(nil, "a%d", i), Version: 1}})
 	}
 	for l.ranges.Len() > 1 {
 		last, _ := l.ranges.Max()
@@ -106,8 +106,8 @@ func TestEvictedValuesAreFreed(t *testing.T) {
 	r := listingAll(bytesMax)
 	for i := 999; i > 0; i-- {
 		w := Write{Key: fmt.Appendf(nil, "%03d", i), Value: make([]byte, 1000), Version: 1}
-		r.applied(kv.Revision(2000-2*i), []Write{w})
-		r.applied(kv.Revision(2001-2*i), []Write{w})
+		r.Applied(kv.Revision(2000-2*i), []Write{w})
+		r.Applied(kv.Revision(2001-2*i), []Write{w})
 	}
 	held, l := 0, r.ranges
 	for _, v := range l.written {
@@ -122,7 +122,7 @@ func TestDeletedKeysAreEvicted(t *testing.T) {
 	r := listingAll(64 << 10)
 	l := r.ranges
 	upper := l.split(l.find(nil), []byte("b"))
-	r.applied(2, []Write{{Key: []byte("a"), Version: 1}, {Key: []byte("b"), Tombstone: true}})
+	r.Applied(2, []Write{{Key: []byte("a"), Version: 1}, {Key: []byte("b"), Tombstone: true}})
 	l.evict(upper)
 	if checkRangeCache(t, l); l.keys.Len() != 1 || l.dead.Len() != 0 {
 		t.Errorf("%d live keys are left, and %d deleted ones", l.keys.Len(), l.dead.Len())

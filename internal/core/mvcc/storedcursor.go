@@ -72,7 +72,7 @@ func (c *storedCursor) enter() {
 	}
 	// Descending, the engine's cursor does not pass the versions that are too new for it.
 	derived := c.layers.derived
-	seesNewest := !derived.uncommitted && (!c.reverse || derived.wants(c.layers.at))
+	seesNewest := !derived.uncommitted && (!c.reverse || derived.seesNewest(c.layers.at))
 	if c.enterEngine(part); c.failure == nil && cached == nil && seesNewest {
 		c.filling = &filling{ranges: c.ranges, keys: part, reverse: c.reverse}
 		c.filling.full = !c.ranges.admits(part, c.reverse)

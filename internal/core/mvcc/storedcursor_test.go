@@ -28,7 +28,7 @@ func (c lookupCounter) SeekPrefix(prefix, seek []byte) (key, value []byte, err e
 func cachedView(t testing.TB, r engine.Reader, rev kv.Revision) View {
 	bounds := roomy
 	bounds.RangeBytesMax = 64 << 20
-	v := View{Reader: r, Derived: NewPointCache(bounds, rev), Current: rev}
+	v := View{Reader: r, Derived: caching(bounds, rev), Current: rev}
 	if _, err := v.Range(kv.RangeRequest{}); err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +119,7 @@ func TestDescendingListsAreCached(t *testing.T) {
 		Write{Key: []byte("k0010"), Create: 2, Version: 1 + oldMin})
 	r, bounds := valueCounter{e, new(int)}, roomy
 	bounds.RangeBytesMax, bounds.DescendingOldMin = 64<<20, oldMin
-	v := View{Reader: r, Derived: NewPointCache(bounds, 3), Current: 3}
+	v := View{Reader: r, Derived: caching(bounds, 3), Current: 3}
 	for _, c := range []struct {
 		req    kv.RangeRequest
 		cached bool
@@ -158,7 +158,7 @@ func keysRead(t *testing.T, v View, r valueCounter, req kv.RangeRequest) int {
 func TestSmallRangeStaysCachedBesideLongLists(t *testing.T) {
 	r, bounds := valueCounter{created(t, 1000, 2), new(int)}, roomy
 	bounds.RangeBytesMax = 200 * rangeOverhead
-	v := View{Reader: r, Derived: NewPointCache(bounds, 2), Current: 2}
+	v := View{Reader: r, Derived: caching(bounds, 2), Current: 2}
 	small := kv.RangeRequest{Range: kv.PrefixRange([]byte("k099"))}
 	keysRead(t, v, r, kv.RangeRequest{})
 	for i := 0; keysRead(t, v, r, small) > 0; i++ {
@@ -180,7 +180,7 @@ func TestDeletionLimitsOnlyThePastOfItsRange(t *testing.T) {
 	(&View{Current: 2}).write(t, e, Write{Key: []byte("k0095"), Tombstone: true})
 	r, bounds := valueCounter{e, new(int)}, roomy
 	bounds.RangeBytesMax = 1 << 20
-	v := View{Reader: r, Derived: NewPointCache(bounds, 3), Current: 3}
+	v := View{Reader: r, Derived: caching(bounds, 3), Current: 3}
 	whole, deleted := kv.PrefixRange([]byte("k001")), kv.PrefixRange([]byte("k009"))
 	keysRead(t, v, r, kv.RangeRequest{Range: whole})
 	keysRead(t, v, r, kv.RangeRequest{Range: deleted})
@@ -208,7 +208,7 @@ func TestSmallRangesAreBounded(t *testing.T) {
 	values, bounds := valueCounter{created(t, 1000, 2), new(int)}, roomy
 	r := iterCounter{values, new(int)}
 	bounds.RangeBytesMax = 1 << 20
-	v := View{Reader: r, Derived: NewPointCache(bounds, 2), Current: 2}
+	v := View{Reader: r, Derived: caching(bounds, 2), Current: 2}
 	list := kv.RangeRequest{Range: kv.PrefixRange([]byte("k"))}
 	keysRead(t, v, values, list)
 	for i := range 10 * rangesMax {
@@ -230,7 +230,7 @@ func TestScatteredReadsSeldomFillTheCache(t *testing.T) {
 	keys := func(first, last int) kv.Range { return kv.Range{Start: key(first), End: key(last)} }
 	r, bounds := valueCounter{created(t, 9000, 2), new(int)}, roomy
 	bounds.RangeBytesMax, bounds.DescendingOldMin = 64<<20, 0
-	v := View{Reader: r, Derived: NewPointCache(bounds, 2), Current: 2}
+	v := View{Reader: r, Derived: caching(bounds, 2), Current: 2}
 	cached := 0
 	for i := range 4 * rangesMax {
 		one := kv.RangeRequest{Range: keys(2*i, 2*i+1)}
@@ -262,7 +262,7 @@ func TestScatteredReadsSeldomFillTheCache(t *testing.T) {
 func TestReadPassesOnlyRangesWithLaterDeletions(t *testing.T) {
 	e, bounds := created(t, 1000, 2), roomy
 	bounds.RangeBytesMax = 1 << 20
-	v := View{Reader: e, Derived: NewPointCache(bounds, 2), Current: 2}
+	v := View{Reader: e, Derived: caching(bounds, 2), Current: 2}
 	if _, err := v.Range(kv.RangeRequest{}); err != nil {
 		t.Fatal(err)
 	}

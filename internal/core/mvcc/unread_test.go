@@ -38,12 +38,12 @@ func TestCountsReadNoLongValues(t *testing.T) {
 	const keys = "ABCDEFGH"
 	r := valueCounter{lettered(t, keys), new(int)}
 	counts := rangestat.New(rangestat.DefaultBounds(), kv.Range{}, 9)
-	if _, err := CountBlocks(r, counts, 100); err != nil || *r.values != 0 {
+	if _, err := countBlocks(r, counts, newest, 100); err != nil || *r.values != 0 {
 		t.Errorf("%d values are read for the counts: %v", *r.values, err)
 	}
 	bounds := roomy
 	bounds.RangeBytesMax = 1 << 20
-	v := View{Reader: r, Derived: NewPointCache(bounds, 9)}
+	v := View{Reader: r, Derived: caching(bounds, 9)}
 	page, err := v.Range(kv.RangeRequest{Limit: 2, WantCount: true})
 	if err != nil || page.Count != int64(len(keys)) || *r.values != 2 {
 		t.Errorf("%d values are read for a page of 2 out of %d: %v", *r.values, page.Count, err)
@@ -63,10 +63,10 @@ func TestCountsReadNoLongValues(t *testing.T) {
 func TestPageReadsOnlyItsKeys(t *testing.T) {
 	r := valueCounter{created(t, 100, 2), new(int)}
 	counts := rangestat.New(rangestat.Bounds{BlockKeys: 10}, kv.Range{}, 2)
-	if _, err := CountBlocks(r, counts, 1000); err != nil {
+	if _, err := countBlocks(r, counts, newest, 1000); err != nil {
 		t.Fatal(err)
 	}
-	v := View{Reader: r, Counts: counts, At: 2, Current: 2}
+	v := View{Reader: r, Derived: counting(counts), At: 2, Current: 2}
 	for _, req := range []kv.RangeRequest{
 		{Range: kv.Range{Start: []byte("k0025")}},
 		{Range: kv.Range{End: []byte("k0075")}, Reverse: true},
@@ -87,7 +87,7 @@ func withLongValues(t *testing.T, keys int) (v View, reads *int) {
 	bounds.RangeBytesMax, reads = 1<<20, new(int)
 	v = View{
 		Reader:  lookupCounter{valueCounter{e, reads}, reads},
-		Derived: NewPointCache(bounds, kv.FirstRevision), Current: kv.FirstRevision,
+		Derived: caching(bounds, kv.FirstRevision), Current: kv.FirstRevision,
 	}
 	for i := range byte(keys) {
 		value := bytes.Repeat([]byte{i}, 2*longValueBytes)

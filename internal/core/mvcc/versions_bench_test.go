@@ -54,9 +54,9 @@ func fillVersions(b *testing.B, e engine.Engine, versions int) View {
 	b.Helper()
 	rev := kv.FirstRevision
 	counts := rangestat.New(rangestat.DefaultBounds(), kv.Range{}, rev)
-	derived := NewPointCache(CacheBounds{
+	derived := caching(CacheBounds{
 		BytesMax: 64 << 20, ValueBytesMax: 64 << 10, RangeBytesMax: 64 << 20,
-	}, rev)
+	}, rev).with(counts)
 	created := make([]kv.Revision, versionsKeys)
 	value := make([]byte, 256)
 	put := func(v, i int) {
@@ -73,7 +73,6 @@ func fillVersions(b *testing.B, e engine.Engine, versions int) View {
 		if err := errors.Join(err, batch.Commit()); err != nil {
 			b.Fatal(err)
 		}
-		NoteCounts(counts, rev, writes)
 		derived.Committed(rev)
 	}
 	for v := range versions {
@@ -81,10 +80,10 @@ func fillVersions(b *testing.B, e engine.Engine, versions int) View {
 			put(v, i)
 		}
 	}
-	if _, err := CountBlocks(e, counts, 10*versionsKeys); err != nil {
+	if _, err := countBlocks(e, counts, newest, 10*versionsKeys); err != nil {
 		b.Fatal(err)
 	}
-	v := View{Reader: e, Derived: derived, At: rev, Current: rev, Counts: counts}
+	v := View{Reader: e, Derived: derived, At: rev, Current: rev}
 	if _, err := v.Range(kv.RangeRequest{}); err != nil {
 		b.Fatal(err)
 	}
@@ -111,7 +110,7 @@ func benchVersions(b *testing.B, v View) {
 	} {
 		b.Run("Memory/"+c.name, func(b *testing.B) { benchRange(b, c.view, c.keys, false) })
 		b.Run("First/"+c.name, func(b *testing.B) { benchRange(b, c.view, c.keys, true) })
-		c.view.Derived = nil
+		c.view.Derived = counting(v.Derived.counts)
 		b.Run("Engine/"+c.name, func(b *testing.B) { benchRange(b, c.view, c.keys, false) })
 	}
 }
@@ -122,7 +121,7 @@ func benchRange(b *testing.B, v View, keys int, forget bool) {
 	defer runtime.UnlockOSThread()
 	read := func(i int) {
 		if forget {
-			v.Derived.Clear(v.Current)
+			v.Derived.clearCaches()
 		}
 		first := i * 31 % (versionsKeys - keys + 1)
 		req := kv.RangeRequest{
@@ -164,13 +163,13 @@ func BenchmarkNoteWrite(b *testing.B) {
 	const keys = 50_000
 	for _, listed := range []bool{false, true} {
 		b.Run(fmt.Sprintf("Listed=%v", listed), func(b *testing.B) {
-			r := NewPointCache(CacheBounds{
+			r := caching(CacheBounds{
 				BytesMax: 64 << 20, ValueBytesMax: 64 << 10, RangeBytesMax: 64 << 20,
 			}, kv.FirstRevision)
 			writes := make([]Write, keys)
 			for i := range writes {
 				writes[i] = Write{Key: benchKey(i), Value: make([]byte, 256), Create: 2, Version: 1}
-				r.learn(inFlight(&writes[i], 2), true, true)
+				r.points.learn(inFlight(&writes[i], 2), true, true)
 			}
 			if listed {
 				r.ranges.include(&cachedRange{})
@@ -181,7 +180,7 @@ func BenchmarkNoteWrite(b *testing.B) {
 			for b.Loop() {
 				rev++
 				at := int(rev) * 7919 % keys
-				r.applied(rev, writes[at:at+1])
+				r.Applied(rev, writes[at:at+1])
 			}
 			spent := threadTime(b) - before
 			b.ReportMetric(float64(spent.Nanoseconds())/1e3/float64(b.N), "cpu-µs/op")

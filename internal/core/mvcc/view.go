@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -17,9 +16,8 @@ type View struct {
 	// Overlay lies above Reader. It is nil if no write in flight matters, as for a read
 	// at a revision that has waited for overlapping writes.
 	Overlay *Overlay
-	// Derived, if set, caches newest versions in Reader, and Counts its number of keys.
-	Derived *PointCache
-	Counts  *rangestat.Index
+	// Derived, if set, has the caches and the key counts of Reader.
+	Derived *Derived
 	// At is the revision to read; 0 is the newest state, with the whole overlay.
 	At kv.Revision
 	// Current is the cluster's latest known revision. Requests for a later one are
@@ -110,7 +108,7 @@ func (v View) rangeWithin(b budget, req *kv.RangeRequest, c *kv.Compare) (kv.Ran
 	v.Progress.noteFloor(v.Compacted)
 	resp, err := v.readRange(req, c, layers{
 		reader: v.Reader, derived: v.Derived, overlay: v.Overlay, scratch: s, budget: &s.budget,
-		cleared: v.Cleared, counts: v.Counts,
+		cleared: v.Cleared, counts: v.Derived.index(),
 	})
 	if !errors.Is(err, ErrUnfinished) {
 		v.Progress.endStep(1)
@@ -148,10 +146,9 @@ func (v *View) readMany(w *walk, req *kv.RangeRequest, c *kv.Compare, l *layers)
 		if w.begin(*req, l); c != nil {
 			w.page.keepDeciding(c)
 		}
-		counts := req.CountOnly || req.WantCount
-		if counts && req.Revision != 0 && l.at <= v.Closed && v.Derived != nil {
-			w.usePast(&v.Derived.past, l)
-		}
+	}
+	if err := v.countPast(w, l); err != nil {
+		return err
 	}
 	return w.advance(*l, v.Progress)
 }

@@ -11,7 +11,7 @@
 //	     [h ·················· r)      a range: Count answers for [k, p)
 //
 // It also remembers the last creations and deletions, and so can count the live keys at
-// recent revisions.
+// recent revisions. An older revision gets an Index of its own: see Past.
 //
 // Deleted keys are stored until they are compacted, and take as long to skip as live
 // ones. So an Index also remembers gaps: ranges with many deleted keys, and no live

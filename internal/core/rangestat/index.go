@@ -38,6 +38,8 @@ type Index struct {
 	wide   []string
 	recent changes
 	gaps   []gap
+	// past has the results of Past, the most recently used last.
+	past []*Index
 }
 
 // group has consecutive blocks, so that adding a block moves only a few others, and

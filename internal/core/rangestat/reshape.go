@@ -29,7 +29,7 @@ func (x *Index) Split(border []byte, before int64) (upper *Index) {
 		x.takeFrom(p)
 		x.uncounted = false
 	}
-	x.keys.End = border
+	x.keys.End, x.past = border, nil
 	wide, gaps, recent := x.wide, x.gaps, x.recent
 	for _, part := range []*Index{x, upper} {
 		part.keep(wide, gaps, &recent)
@@ -107,3 +107,6 @@ func (x *Index) Join(upper *Index) bool {
 
 // Range returns the keys that the index is for.
 func (x *Index) Range() kv.Range { return x.keys }
+
+// IsOf reports whether the index is for exactly these keys.
+func (x *Index) IsOf(r kv.Range) bool { return x.keys.ContainsRange(r) && r.ContainsRange(x.keys) }

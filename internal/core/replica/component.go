@@ -155,7 +155,7 @@ func (r *Replica) connectTwoPhase() {
 // closing, which closes no revision above a lock.
 func (r *Replica) inOrder() []component {
 	return []component{
-		keyCounts{group: r.group},
+		derivedState{group: r.group},
 		r.splits, r.mergeSource, r.mergeTarget,
 		r.outbox, r.proposals, r.decisions, r.locks, r.clearings,
 		r.compaction, r.leaseIndex, r.oracleMark, r.leaseRecords, r.alarms, r.records, r.clusterMap,

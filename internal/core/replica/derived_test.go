@@ -25,7 +25,7 @@ func TestDamagedKeysAreNotCounted(t *testing.T) {
 	r := n.replica
 	sound := r.cfg.Engine
 	r.cfg.Engine = damagedEngine{sound}
-	if err := (keyCounts{group: r.group}).load(); err != nil {
+	if err := (derivedState{group: r.group}).load(); err != nil {
 		t.Fatal(err)
 	}
 	if r.CountKeys() || !r.countFailed {
@@ -55,7 +55,7 @@ func TestCountingKeepsUpWithAnImport(t *testing.T) {
 	for p.replica.CountKeys() {
 		calls++
 	}
-	_, keys, _ := p.replica.counts.Count(kv.Range{}, kv.RevisionMax)
+	keys, _ := countedKeys(p.replica)
 	if keys < passes*keysPerPass || calls*countedUsual > 2*keysPerPass {
 		t.Errorf("%d keys are counted, after %d more calls", keys, calls)
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
-	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -27,7 +26,7 @@ type group struct {
 	log     *slog.Logger
 	raft    *raft.RawNode
 	state   state
-	derived *mvcc.PointCache
+	derived *mvcc.Derived
 	statistics
 	role        role
 	reshaping   reshaping
@@ -66,8 +65,6 @@ type reshaping struct {
 
 // statistics describe the shard's keys and requests. They are not stored.
 type statistics struct {
-	// counts has the number of keys of each part of the shard, nil without counts.
-	counts *rangestat.Index
 	// offered are the counts of the keys that a merge is about to add.
 	offered GivenCounts
 	// countFailed tells that CountKeys found unreadable data.
@@ -101,7 +98,7 @@ func newGroup(cfg Config, id kv.ReplicaID, st state) *group {
 	return &group{
 		cfg: cfg, id: id, state: st,
 		log:     cfg.Logger.With("shard", cfg.Shard, "replica", uint64(id)),
-		derived: cfg.Cache.NewPointCache(st.applied.Revision),
+		derived: mvcc.NewDerived(cfg.Cache, cfg.Bounds.Counts),
 	}
 }
 
@@ -206,7 +203,6 @@ func (g *group) writeVersions(b engine.Batch, rev kv.Revision, part mvcc.Part) e
 	if err := mvcc.ApplyVersions(b, g.derived, g.cfg.Shard, rev, part); err != nil {
 		return err
 	}
-	mvcc.NoteCounts(g.counts, rev, part.Writes)
 	g.written += int64(len(part.Writes))
 	return nil
 }

@@ -32,9 +32,6 @@ type Load struct {
 	SweptVersions, SweptBytes int64
 }
 
-// ForgetRecent gives the memory of cached versions back, when the replica is removed.
-func (r *Replica) ForgetRecent() { r.derived.Clear(r.state.applied.Revision) }
-
 // PutWhileClearing counts the keys that were put into ranges while these are being
 // deleted.
 func (r *Replica) PutWhileClearing() int {
@@ -56,7 +53,7 @@ func (r *Replica) Load() Load {
 		LogBytes: r.cfg.Log.Bytes(), Locks: len(r.locks.order), Leading: r.role.serving,
 		LockWaiters: len(r.prepares.waiting) + len(r.queue.blocked) +
 			r.reads.countWaiting(forLocks),
-		Settled: r.recovery.aborted, Remembered: r.derived.Len(),
+		Settled: r.recovery.aborted, Remembered: r.derived.CachedKeys(),
 		Compacted: r.state.compacted, Sweeping: r.compaction.sweep.busy,
 		Swept:         r.compaction.sweep.ended(),
 		SweptVersions: r.compaction.sweep.versions, SweptBytes: r.compaction.sweep.bytes,

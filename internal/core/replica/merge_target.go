@@ -153,7 +153,7 @@ func (t *MergeTarget) take(b engine.Batch, e *raftpb.Entry) error {
 	}
 	t.state.desc = t.state.desc.Take(&source.desc)
 	t.revisions.chooseSource()
-	t.takeCounts()
+	t.mergeDerived()
 	t.took, t.reported = true, nil
 	t.Postpone()
 	return errors.Join(t.beginMoving(b), putDescriptor(b, t.state.desc))
@@ -166,7 +166,6 @@ func (t *MergeTarget) committed(_ wire.Instant, out *Output) {
 	}
 	t.took, out.FlushSoon = false, true
 	t.log.Info("has taken the keys of another shard", "from", t.state.desc.Merge.With)
-	t.derived.Clear(t.state.applied.Revision)
 	if t.feed.buffer.on { // which lacks the events of the other shard
 		t.feed.buffer.start(t.state.applied.Revision, t.feed.buffer.bytesMax)
 	}

@@ -303,7 +303,7 @@ func (s *reads) result(rd *read) *wire.Response {
 // view returns the applied state at a revision; at 0 as of the last applied entry.
 func (s *reads) view(at, current kv.Revision, progress *mvcc.Progress) mvcc.View {
 	return mvcc.View{
-		Reader: s.cfg.Engine, Derived: s.derived, Counts: s.counts, At: at, Current: current,
+		Reader: s.cfg.Engine, Derived: s.derived, At: at, Current: current,
 		Compacted: s.queue.revisions.floorFor(current), Closed: s.closed.upTo,
 		BytesMax: s.cfg.Bounds.AnswerBytesMax,
 		Cleared:  s.locks.cleared(), Progress: progress,

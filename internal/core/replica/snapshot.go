@@ -211,7 +211,6 @@ func (r *Replica) restored(out *Output) {
 	}
 	r.role.installing--
 	r.state = st
-	r.derived.Clear(st.applied.Revision)
 	if err := r.load(); err != nil {
 		r.broken(st.applied.Index, "%v", err)
 	}

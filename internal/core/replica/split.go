@@ -414,8 +414,8 @@ func (s *Splits) committed(_ wire.Instant, out *Output) {
 	child, first := s.made.Child, s.made.first
 	s.made, s.role.pause, s.drain = nil, notPaused, drain{}
 	s.log.Info("was split", "at", s.state.desc.End, "child", child)
-	s.derived.Clear(s.state.applied.Revision) // it may have keys of the child
-	out.Births = append(out.Births, Birth{Shard: child, First: first, Counts: s.splitCounts()})
+	counts := s.derived.Split(s.cfg.Engine, s.state.desc.Range(), s.cfg.Bounds.PartKeysMax)
+	out.Births = append(out.Births, Birth{Shard: child, First: first, Counts: counts})
 	s.refuseOthers(out)
 }
 

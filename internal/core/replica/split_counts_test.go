@@ -1,14 +1,15 @@
 package replica
 
 import (
-	"math"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
@@ -38,8 +39,11 @@ func (p *partsTest) finishSplit() (*Replica, Birth) {
 
 // countedKeys returns how many keys a replica has counted, and whether these are all.
 func countedKeys(r *Replica) (keys int64, all bool) {
-	_, keys, _ = r.counts.Count(kv.Range{}, math.MaxInt64)
-	return keys, r.counts.IsWhole()
+	// The engine is empty, so only the counts can answer.
+	view := mvcc.View{Reader: memory.New(), Derived: r.derived}
+	all = !r.IsCounting()
+	resp, _ := view.Range(kv.RangeRequest{Range: r.state.desc.Range(), CountOnly: true})
+	return resp.Count, all
 }
 
 // After a split, neither shard has to count its keys again.
@@ -61,7 +65,7 @@ func TestSplitInALargeBlockDropsCounts(t *testing.T) {
 	p := newPartsTest(t)
 	p.beginSplit("k060")
 	_, birth := p.finishSplit()
-	if counted := p.replica.counts.IsWhole(); counted || birth.Counts != nil {
+	if counted := !p.replica.IsCounting(); counted || birth.Counts != nil {
 		t.Errorf("counted: %v, and the new shard gets %v", counted, birth.Counts)
 	}
 	for p.replica.postponed = 0; p.replica.CountKeys(); {
@@ -77,7 +81,7 @@ func TestLateCountsAreNotInherited(t *testing.T) {
 	p.beginSplit("k035")
 	child, birth := p.finishSplit()
 	child.state.applied.Index++
-	if child.InheritCounts(birth.Counts); child.counts == birth.Counts {
+	if child.InheritCounts(birth.Counts); !child.IsCounting() {
 		t.Error("it has taken them")
 	}
 }

@@ -275,12 +275,9 @@ const emptyPartsMax = 64
 
 // noteGaps records that a range is empty, except for keys put there since.
 func (cs *clearings) noteGaps(keys kv.Range, c *rangeClear) {
-	if cs.counts == nil {
-		return
-	}
 	noted := 0
 	for gap := range c.put.Gaps(keys) {
-		cs.counts.NoteGap(gap, c.rev)
+		cs.derived.Emptied(gap, c.rev)
 		if noted++; noted == emptyPartsMax {
 			return
 		}

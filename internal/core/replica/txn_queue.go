@@ -220,7 +220,7 @@ func (q *queue) evaluatePart(it *pendingTxn) (mvcc.Evaluation, error) {
 	}
 	it.progress.NextPart(budget)
 	view := mvcc.View{
-		Reader: q.cfg.Engine, Derived: q.derived, Counts: q.counts, Overlay: q.overlay,
+		Reader: q.cfg.Engine, Derived: q.derived, Overlay: q.overlay,
 		Current: q.currentFor(it), Compacted: q.revisions.floorFor(it.current),
 		BytesMax: q.cfg.Bounds.AnswerBytesMax, Leases: q.leases, Cleared: q.locks.cleared(),
 		Assigned: max(q.revisions.lastAssigned, 1), Progress: &it.progress,

@@ -82,7 +82,7 @@ func (rs *Replicas) remove(r *replica.Replica) {
 	rs.ticked = without(rs.ticked, r)
 	rs.turns.remove(r)
 	rs.idle.remove(r)
-	r.ForgetRecent()
+	r.Release()
 	rs.countReplicas()
 }
 

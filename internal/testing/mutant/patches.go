@@ -78,29 +78,26 @@ var patches = []Patch{
 `,
 	},
 	{
-		"internal/core/mvcc/pointcache.go",
-		"	if r.ranges != nil {\n		r.ranges.clear()",
-		"	if r.ranges != nil && !mutant.Is(mutant.KeepLists) {\n		r.ranges.clear()",
+		"internal/core/mvcc/derived.go",
+		"d.points.clear(); d.ranges != nil",
+		"d.points.clear(); d.ranges != nil && !mutant.Is(mutant.KeepLists)",
 	},
 	{
 		"internal/core/mvcc/pointcache.go",
-		`		w := &writes[i]
-		v := inFlight(w, rev)
-`,
-		`		w := &writes[i]
-		if changes++; mutant.Is(mutant.StaleRecent) && changes%8 == 0 {
-			continue
-		}
-		v := inFlight(w, rev)
+		"func (c *PointCache) write(v version) version {\n",
+		`func (c *PointCache) write(v version) version {
+	if changes++; mutant.Is(mutant.StaleRecent) && changes%8 == 0 {
+		return v
+	}
 `,
 	},
 	{
 		"internal/core/mvcc/pointcache.go",
-		"// remembered is a key",
+		"// pointEntry is a key",
 		`// changes counts for a bug that misses some.
 var changes int
 
-// remembered is a key`,
+// pointEntry is a key`,
 	},
 	{
 		"internal/core/rangestat/changes.go",
@@ -161,13 +158,9 @@ var changes int
 `,
 	},
 	{
-		"internal/core/replica/derived.go",
-		"func (c keyCounts) load() error {\n",
-		`func (c keyCounts) load() error {
-	if mutant.Is(mutant.KeepCounts) && c.counts != nil {
-		return nil
-	}
-`,
+		"internal/core/mvcc/derived.go",
+		"d.bounds.BlockKeys > 0",
+		"d.bounds.BlockKeys > 0 && !(mutant.Is(mutant.KeepCounts) && d.counts != nil)",
 	},
 	{
 		"internal/core/replica/txn_decide.go",

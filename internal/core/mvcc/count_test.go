@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
@@ -13,7 +14,7 @@ import (
 
 // listInPages reads all pages of a request, and returns how many keys it walked. If there are
 // further replicas, they take turns with that of v.
-func listInPages(t *testing.T, v View, req kv.RangeRequest, further ...*PointCache) (walked int) {
+func listInPages(t *testing.T, v View, req kv.RangeRequest, further ...*Derived) (walked int) {
 	t.Helper()
 	for page, replicas := 0, append(further, v.Derived); ; page++ {
 		v.Derived = replicas[page%len(replicas)]
@@ -50,12 +51,17 @@ func createdOneByOne(t *testing.T, keys kv.Revision) engine.Engine {
 	return e
 }
 
+// startedAt returns derived state whose counts don't reach below a revision.
+func startedAt(rev kv.Revision) *Derived {
+	return counting(rangestat.New(rangestat.Bounds{BlockKeys: 1}, kv.Range{}, rev))
+}
+
 func TestListInThePastCountsOnce(t *testing.T) {
 	const keys, at = 200, 101 // at which half of them exist
 	e := createdOneByOne(t, keys)
 	for _, reverse := range []bool{false, true} {
 		v := View{
-			Reader: e, Derived: NewPointCache(roomy, keys+1), Current: keys + 1, Closed: at - 1,
+			Reader: e, Derived: startedAt(keys + 1), Current: keys + 1, Closed: at - 1,
 		}
 		req := kv.RangeRequest{Limit: 5, WantCount: true, Revision: at, Reverse: reverse}
 		if walked := listInPages(t, v, req); walked < 8*keys {
@@ -71,8 +77,8 @@ func TestListInThePastCountsOnce(t *testing.T) {
 		req.Revision--
 		listInPages(t, v, req)
 		req.Revision--
-		second, third := NewPointCache(roomy, keys+1), NewPointCache(roomy, keys+1)
-		if walked := listInPages(t, v, req, second, third); walked > 7*keys && !reverse {
+		second, third := startedAt(keys+1), startedAt(keys+1)
+		if walked := listInPages(t, v, req, second, third); walked > 7*keys {
 			t.Errorf("%d keys are walked on three replicas", walked)
 		}
 	}
@@ -89,7 +95,7 @@ func TestCountInThePastOutlastsItsRequest(t *testing.T) {
 		{Limit: 1, WantCount: true, Revision: at, Reverse: true},
 	}
 	for first := range forms {
-		v := View{Reader: e, Derived: NewPointCache(roomy, keys+1), Current: keys + 1, Closed: at}
+		v := View{Reader: e, Derived: startedAt(keys + 1), Current: keys + 1, Closed: at}
 		for try, err := 0, ErrUnfinished; err != nil; try++ {
 			if !errors.Is(err, ErrUnfinished) || try > keys/partKeys {
 				t.Fatalf("after %d tries: %v", try, err)
@@ -113,7 +119,7 @@ func TestCountInThePastOutlastsItsRequest(t *testing.T) {
 func TestCountsInThePastShareTheirWalk(t *testing.T) {
 	const keys, at = 200, 101
 	v := View{
-		Reader: createdOneByOne(t, keys), Derived: NewPointCache(roomy, keys+1),
+		Reader: createdOneByOne(t, keys), Derived: startedAt(keys + 1),
 		Current: keys + 1, Closed: at,
 	}
 	req := kv.RangeRequest{Limit: 1, WantCount: true, Revision: at}
@@ -158,7 +164,6 @@ func (l *leader) tryAtClosed(req *kv.RangeRequest, parts int) {
 	v.Overlay, v.Closed, v.Progress = nil, l.current, &Progress{}
 	for range parts {
 		l.countBlocks()
-		v.Counts = l.counts
 		v.Progress.NextPart(1 + l.gen.IntN(3))
 		got, err := v.Range(*req)
 		if errors.Is(err, ErrUnfinished) {
