@@ -270,7 +270,7 @@ func (s Sizes) bounds() replica.Bounds {
 		LogKeepEntries: s.Tail, LogKeepBytes: 1 << 20, EventBytesMax: 2 << 10,
 		Leases: replica.LeaseBounds{StatesMax: 2, KeysMax: 10_000},
 		Cache: mvcc.CacheBounds{
-			BytesMax: 6 << 10, RangeBytesMax: 6 << 10, DescendingOldMin: 1,
+			BytesMax: 6 << 10, RangeBytesMax: 6 << 10,
 			ValueBytesMax: cmp.Or(s.Value, replica.DefaultBounds().Cache.ValueBytesMax),
 		},
 		Counts: rangestat.Bounds{BlockKeys: 1, ChangesMax: 20 * s.Part, GapKeys: 1},

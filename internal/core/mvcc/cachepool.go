@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"container/list"
+	"math/rand/v2"
 	"slices"
 )
 
@@ -13,12 +14,13 @@ type CachePool struct {
 	// generations; each generation has half of BytesMax.
 	members    []*PointCache
 	youngBytes int
-	// byUse has each *cachedRange, the one that was read last in front. listing is the number
+	// byUse is the LRU list of each *cachedRange, most recent in front. listing is the number
 	// of caches that have some, and rangesBytes their size.
 	byUse                list.List
 	listing, rangesBytes int
-	// misses counts the reads that found no room for their ranges.
-	misses int
+	// random picks the reads that may evict. A counter could always pick the same one of two
+	// that alternate.
+	random rand.PCG
 }
 
 // CacheBounds limits a CachePool.
@@ -29,9 +31,6 @@ type CacheBounds struct {
 	// RangeBytesMax is the approximate size of the caches for whole ranges, beside
 	// BytesMax; 0 disables them.
 	RangeBytesMax int
-	// DescendingOldMin is for how many old versions a descending read is cached. Most ask for the
-	// newest keys of a prefix, and all that are appended there would displace other lists.
-	DescendingOldMin int64
 }
 
 const (
@@ -40,8 +39,7 @@ const (
 	// rangePart is the part of RangeBytesMax that a long list has in one range. Reads leave
 	// as much free for writes, which would else evict what the next read puts back.
 	rangePart = 128
-	// missesPerEviction is after how many reads without room some is made. If it was made for
-	// each, lists of more than fits would evict every range just before they need it again.
+	// One in missesPerEviction reads from the engine may evict: see rangeCache.admit.
 	missesPerEviction = 16
 	// evictedPart is the part of RangeBytesMax that is evicted at most for one read.
 	evictedPart = 16
@@ -100,15 +98,7 @@ func (p *CachePool) rangeBytes() int {
 // others fit into the pool.
 func (p *CachePool) isSmall(r *cachedRange) bool { return r.bytes <= p.rangeBytes()/4 }
 
-// noteMiss is called after a read that had no room for so many bytes.
-func (p *CachePool) noteMiss(bytes int) {
-	if p.misses++; p.misses%missesPerEviction == 0 {
-		bytesMax := max(p.bounds.RangeBytesMax/evictedPart, p.rangeBytes())
-		p.evictRanges(p.spareBytes() + min(bytes, bytesMax))
-	}
-}
-
-// evictRanges evicts the ranges that were read longest ago, until there is so much room.
+// evictRanges evicts the least recently used ranges, until there is so much room.
 func (p *CachePool) evictRanges(room int) {
 	for p.rangesRoom() < room && p.byUse.Len() > 0 {
 		r := p.byUse.Back().Value.(*cachedRange)

@@ -41,7 +41,10 @@ func listKeys(l *rangeCache, first, last int) (missed int) {
 	key := func(i int) []byte { return fmt.Appendf(nil, "%08d", i) }
 	for i := first; i < last; {
 		part, cached := l.firstPart(kv.Range{Start: key(i), End: key(last)})
-		f := filling{ranges: l, keys: part}
+		var f *filling
+		if cached == nil {
+			f = l.admit(part, false)
+		}
 		for ; part.Contains(key(i)); i++ {
 			if cached == nil {
 				missed++
@@ -99,11 +102,11 @@ func TestLongListDoesNotEvictItself(t *testing.T) {
 func TestMissEvictsLittle(t *testing.T) {
 	l := inPool(poolFor(10_000)).ranges
 	listKeys(l, 0, 9500)
-	for range missesPerEviction {
+	for i := 0; l.find([]byte("00009499")) != nil && i < 10*missesPerEviction; i++ {
 		listKeys(l, 10_000, 20_000)
 	}
-	if missed := listKeys(l, 0, 8000); missed > 0 || l.pool.roomForLists() < 500*rangeOverhead {
-		t.Errorf("%d keys are evicted, for %d bytes of room", missed, l.pool.roomForLists())
+	if missed := listKeys(l, 0, 8000); missed > 0 || l.find([]byte("00010500")) == nil {
+		t.Errorf("%d keys are evicted, or too few of the new list are cached", missed)
 	}
 }
 

@@ -2,7 +2,6 @@ package mvcc
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"slices"
 
 	"github.com/tidwall/btree"
@@ -30,10 +29,7 @@ type rangeCache struct {
 	replacedBytes, emptied int
 	// bytes is the size of all cached versions and ranges.
 	bytes int
-	// random chooses the reads that add a range to nearly rangesMax others. A counter could keep
-	// choosing the same one of two that alternate.
-	random rand.PCG
-	pool   *CachePool
+	pool  *CachePool
 	// The pivots are for searches, which would allocate one each.
 	pivot      cachedVersion
 	rangePivot cachedRange

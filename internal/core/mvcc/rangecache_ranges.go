@@ -99,23 +99,6 @@ func (l *rangeCache) lastPart(keys kv.Range) (part kv.Range, in *cachedRange) {
 	return keys.Intersect(kv.Range{Start: last.End}), nil
 }
 
-// admits reports whether to cache a read of keys that are in no range. Among nearly rangesMax it
-// would soon evict another, so only a few are, and those that continue a range. Otherwise each
-// page from anywhere in a large store would pay for filling the cache.
-func (l *rangeCache) admits(keys kv.Range, reverse bool) bool {
-	return l.ranges.Len() < rangesMax-rangesEvicted || l.continues(keys, reverse) ||
-		l.random.Uint64()%missesPerEviction == 0
-}
-
-// continues reports whether a read of keys that are in no range begins at the border of one.
-func (l *rangeCache) continues(keys kv.Range, reverse bool) bool {
-	if reverse {
-		return keys.End != nil && l.find(keys.End) != nil
-	}
-	lower := l.below(keys.Start, false)
-	return lower != nil && bytes.Equal(lower.End, keys.Start)
-}
-
 // include adds a range that overlaps no other, and whose keys are in the trees.
 func (l *rangeCache) include(r *cachedRange) {
 	r.Start, r.End = bytes.Clone(r.Start), bytes.Clone(r.End)
@@ -215,7 +198,7 @@ func (l *rangeCache) remove(r *cachedRange) {
 	}
 }
 
-// evictSmall evicts the small ranges that were read longest ago.
+// evictSmall evicts the least recently used small ranges.
 func (l *rangeCache) evictSmall() {
 	for e := l.pool.byUse.Back(); e != nil && l.ranges.Len() > rangesMax-rangesEvicted; {
 		r := e.Value.(*cachedRange)

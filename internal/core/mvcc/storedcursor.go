@@ -74,8 +74,7 @@ func (c *storedCursor) enter() {
 	derived := c.layers.derived
 	seesNewest := !derived.uncommitted && (!c.reverse || derived.seesNewest(c.layers.at))
 	if c.enterEngine(part); c.failure == nil && cached == nil && seesNewest {
-		c.filling = &filling{ranges: c.ranges, keys: part, reverse: c.reverse}
-		c.filling.full = !c.ranges.admits(part, c.reverse)
+		c.filling = c.ranges.admit(part, c.reverse)
 		c.stored.filling = c.filling
 	}
 }

@@ -110,22 +110,18 @@ func BenchmarkCountInThePast(b *testing.B) {
 	}
 }
 
-// Descending lists use the cache. They fill it where keys have had many versions.
+// Descending lists use the cache, and fill it.
 func TestDescendingListsAreCached(t *testing.T) {
-	const oldMin = 32
 	e := created(t, 100, 2)
-	(&View{Current: 2}).write(t, e, Write{Key: []byte("k0093"), Create: 2, Version: 1 + oldMin},
-		Write{Key: []byte("k0080"), Create: 2, Version: 1 + oldMin},
-		Write{Key: []byte("k0010"), Create: 2, Version: 1 + oldMin})
 	r, bounds := valueCounter{e, new(int)}, roomy
-	bounds.RangeBytesMax, bounds.DescendingOldMin = 64<<20, oldMin
+	bounds.RangeBytesMax = 64 << 20
 	v := View{Reader: r, Derived: caching(bounds, 3), Current: 3}
 	for _, c := range []struct {
 		req    kv.RangeRequest
 		cached bool
 	}{
 		{kv.RangeRequest{Reverse: true, Limit: 1}, false},
-		{kv.RangeRequest{Reverse: true, Limit: 1}, false},
+		{kv.RangeRequest{Reverse: true, Limit: 1}, true},
 		{kv.RangeRequest{Reverse: true, Limit: 10}, false},
 		{kv.RangeRequest{Reverse: true, Limit: 10}, true},
 		{kv.RangeRequest{Range: kv.Range{Start: []byte("k0095")}}, true},
@@ -229,7 +225,7 @@ func TestScatteredReadsSeldomFillTheCache(t *testing.T) {
 	key := func(i int) []byte { return fmt.Appendf(nil, "k%04d", i) }
 	keys := func(first, last int) kv.Range { return kv.Range{Start: key(first), End: key(last)} }
 	r, bounds := valueCounter{created(t, 9000, 2), new(int)}, roomy
-	bounds.RangeBytesMax, bounds.DescendingOldMin = 64<<20, 0
+	bounds.RangeBytesMax = 64 << 20
 	v := View{Reader: r, Derived: caching(bounds, 2), Current: 2}
 	cached := 0
 	for i := range 4 * rangesMax {

@@ -122,7 +122,6 @@ func DefaultBounds() Bounds {
 		Leases: LeaseBounds{StatesMax: 10_000, KeysMax: 70_000},
 		Cache: mvcc.CacheBounds{
 			BytesMax: 16 << 20, ValueBytesMax: 2 << 20, RangeBytesMax: 16 << 20,
-			DescendingOldMin: 32,
 		},
 	}
 }
