@@ -3,6 +3,7 @@ package kv
 import (
 	"bytes"
 	"cmp"
+	"slices"
 )
 
 // Selection says which keys of a range a client will use: those that pass its filters, and of
@@ -65,4 +66,40 @@ func (t SortTarget) Compare(a, b *KeyValue) int {
 		return bytes.Compare(a.Value, b.Value)
 	}
 	return bytes.Compare(a.Key, b.Key)
+}
+
+// Selector applies a Selection to keys that come in batches, so that the caller need not keep all.
+type Selector struct {
+	Selection
+	// Unknown, if set, reports whether a revision only stands in for the real one. A key that was
+	// modified there is always kept, and displaces no other.
+	Unknown func(Revision) bool
+	// worst is the last of the best keys, once Prune has seen more than Best.
+	worst *KeyValue
+}
+
+func (s *Selector) isUnknown(p *KeyValue) bool {
+	return s.Unknown != nil && s.Unknown(p.ModRevision)
+}
+
+// Excludes reports whether a pair is known to be of no use. hasValue is false if the caller has
+// not read its value yet.
+func (s *Selector) Excludes(p *KeyValue, hasValue bool) bool {
+	ranks := s.worst != nil && (hasValue || s.SortBy != SortByValue)
+	return !s.isUnknown(p) && (!s.Passes(p) || ranks && s.Compare(p, s.worst) > 0)
+}
+
+// Prune deletes all but the best pairs, in place. The others keep their order.
+func (s *Selector) Prune(pairs []KeyValue) []KeyValue {
+	var ranked []*KeyValue
+	for i := range pairs {
+		if p := &pairs[i]; s.Best > 0 && !s.isUnknown(p) && !s.Excludes(p, true) {
+			ranked = append(ranked, p)
+		}
+	}
+	if len(ranked) > s.Best {
+		slices.SortFunc(ranked, s.Compare)
+		s.worst = new(*ranked[s.Best-1])
+	}
+	return slices.DeleteFunc(pairs, func(p KeyValue) bool { return s.Excludes(&p, true) })
 }

@@ -81,7 +81,9 @@ func applyRangeOptions(r *pb.RangeRequest, read *kv.RangeResponse) {
 		read.Count = int64(len(read.KVs))
 	}
 	if sortingOf(r) != asStored {
-		read.KVs = filtered(read.KVs, r)
+		filter := kv.Selector{Selection: selectionOf(r)}
+		filter.Best = 0 // etcd's order of equal keys depends on all that pass
+		read.KVs = filter.Prune(read.KVs)
 		sortBy(r, read.KVs)
 		limit := limitOf(r)
 		read.More = limit > 0 && len(read.KVs) > limit

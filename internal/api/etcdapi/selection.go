@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -103,12 +102,13 @@ func (a *API) selectFrom(
 	ctx context.Context, r *pb.RangeRequest, req kv.RangeRequest, page kv.RangeResponse,
 ) (resp kv.RangeResponse, err error) {
 	resp.Revision = page.Revision
+	selector := kv.Selector{Selection: selectionOf(r)}
 	for err == nil {
 		resp.Count += int64(len(page.KVs))
 		if page.More {
 			advance(&req, page.KVs[len(page.KVs)-1].Key)
 		}
-		resp.KVs = best(r, append(resp.KVs, cloned(best(r, filtered(page.KVs, r)))...))
+		resp.KVs = selector.Prune(append(resp.KVs, cloned(selector.Prune(page.KVs))...))
 		switch {
 		case req.CountOnly:
 			resp.Count += page.Count
@@ -126,19 +126,6 @@ func (a *API) selectFrom(
 
 func isInKeyOrder(r *pb.RangeRequest) bool {
 	return r.SortTarget == pb.RangeRequest_KEY && r.SortOrder != pb.RangeRequest_DESCEND
-}
-
-// best returns the keys within the limit of r, and one more, which tells that there are more.
-// It changes kvs. They are in the order of keys, before and after.
-func best(r *pb.RangeRequest, kvs []kv.KeyValue) []kv.KeyValue {
-	most := limitOf(r) + 1
-	if r.Limit <= 0 || len(kvs) <= most {
-		return kvs
-	}
-	sortBy(r, kvs)
-	kvs = slices.Delete(kvs, most, len(kvs))
-	slices.SortFunc(kvs, func(a, b kv.KeyValue) int { return bytes.Compare(a.Key, b.Key) })
-	return kvs
 }
 
 // cloned gives each pair its own bytes, which would otherwise keep its page in memory.

@@ -1,22 +1,12 @@
 package etcdapi
 
 import (
-	"slices"
 	"sort"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
-
-// filtered applies the revision filters of r to kvs, in place.
-func filtered(kvs []kv.KeyValue, r *pb.RangeRequest) []kv.KeyValue {
-	if !hasFilters(r) {
-		return kvs
-	}
-	s := selectionOf(r)
-	return slices.DeleteFunc(kvs, func(pair kv.KeyValue) bool { return !s.Passes(&pair) })
-}
 
 // sortBy sorts kvs, which are in the order of keys, as r says. Equal elements come in
 // the order in which package sort leaves them, as in etcd.

@@ -105,7 +105,7 @@ func (w *walk) begin(req kv.RangeRequest, l *layers) {
 	w.req = req
 	w.page = page{req: &w.req, rest: l.uncleared(req.Range)}
 	if req.Select != nil {
-		w.page.selector = &selector{Selection: req.Select}
+		w.page.selector = newSelector(req.Select)
 	}
 	w.page.rest = l.counts.WithoutGaps(w.page.rest, l.at, l.unwritten)
 }

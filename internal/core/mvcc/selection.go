@@ -7,19 +7,17 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// selector keeps the keys of a range that a kv.Selection may use, in the order of keys. It
-// takes them as they come, and drops all but the best whenever their size has doubled. Only
-// what is left at the end is taken of the budget.
-//
-// A key with a provisional revision is always kept and displaces no other: whether it passes the
-// filters is not known yet.
+// selector bounds the memory of a page with a kv.Selection. It prunes the keys whenever their size
+// has doubled. Only what is left at the end counts against the budget.
 type selector struct {
-	*kv.Selection
+	kv.Selector
 	// size is what the kept keys would take of the budget, pruned what they took after the last
 	// call of prune.
 	size, pruned int
-	// worst, if set, is the last of the best keys so far.
-	worst *kv.KeyValue
+}
+
+func newSelector(s *kv.Selection) *selector {
+	return &selector{Selector: kv.Selector{Selection: *s, Unknown: IsProvisional}}
 }
 
 // unprunedBytes is the size up to which all keys that pass the filters are kept. The order in
@@ -28,15 +26,7 @@ const unprunedBytes = 32 << 10
 
 // excludes reports whether a key is of no use. It does not need the value of a bare version.
 func (s *selector) excludes(v *version) bool {
-	if s == nil || IsProvisional(v.mod) {
-		return false
-	}
-	pair := v.shared()
-	if !s.Passes(&pair) {
-		return true
-	}
-	return s.worst != nil && !(v.bare && s.SortBy == kv.SortByValue) &&
-		s.Compare(&pair, s.worst) > 0
+	return s != nil && s.Excludes(new(v.shared()), !v.bare)
 }
 
 // offer gives the next live key to the page's selector.
@@ -62,7 +52,7 @@ func (p *page) endSelection() error {
 	if p.selector == nil {
 		return nil
 	}
-	if p.selector.worst != nil || p.selector.size > unprunedBytes {
+	if p.selector.pruned > 0 {
 		p.prune()
 	}
 	return p.budget.take(p.selector.size)
@@ -70,20 +60,8 @@ func (p *page) endSelection() error {
 
 // prune drops all keys but the best.
 func (p *page) prune() {
-	s, pairs := p.selector, p.response.KVs
-	var certain []*kv.KeyValue
-	for i := range pairs {
-		if !IsProvisional(pairs[i].ModRevision) {
-			certain = append(certain, &pairs[i])
-		}
-	}
-	if s.Best > 0 && len(certain) > s.Best {
-		slices.SortFunc(certain, s.Compare)
-		s.worst = new(*certain[s.Best-1])
-		p.response.KVs = slices.DeleteFunc(pairs, func(pair kv.KeyValue) bool {
-			return !IsProvisional(pair.ModRevision) && s.Compare(&pair, s.worst) > 0
-		})
-	}
+	s := p.selector
+	p.response.KVs = s.Prune(p.response.KVs)
 	p.bytes = p.response.Size()
 	s.size = p.bytes + len(p.response.KVs)*pairBytes
 	s.pruned = s.size
@@ -98,7 +76,7 @@ func (e *evaluator) selectAnswered(
 		e.overlay.addProvisionalTo(&answer, req)
 		e.effect.addTo(&answer, req)
 	}
-	p := page{req: req, budget: e.budget, selector: &selector{Selection: req.Select}}
+	p := page{req: req, budget: e.budget, selector: newSelector(req.Select)}
 	p.response.Count = answer.Count
 	for i := range answer.KVs {
 		if p.offer(versionOf(&answer.KVs[i])); p.err != nil {
