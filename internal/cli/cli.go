@@ -31,8 +31,13 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/grpclog"
 
+	"github.com/miruvor/miruvor/internal/cli/ctl"
+	"github.com/miruvor/miruvor/internal/cli/offline"
+	"github.com/miruvor/miruvor/internal/cli/settings"
+	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server/nodelog"
+	"github.com/miruvor/miruvor/internal/server/process"
 )
 
 // Main runs the command of the process and returns its exit code.
@@ -41,17 +46,12 @@ func Main() int { return MainWith(nil) }
 // MainWith is Main for processes of tests: prepare, unless nil, changes the
 // configuration of a node before its start.
 func MainWith(prepare func(*node.Config)) int {
-	keepFilesPrivate()
+	process.KeepFilesPrivate()
 	// gRPC's own log messages are about single clients.
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
-	ctx, stop := untilSignal(context.Background())
+	ctx, stop := term.UntilSignal(context.Background())
 	defer stop()
 	return runRoot(ctx, newRoot(prepare), calledAs(os.Args), os.Stdin, os.Stdout, os.Stderr)
-}
-
-// run runs one command and returns its exit code.
-func run(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int {
-	return runRoot(ctx, newRoot(nil), args, in, out, errs)
 }
 
 func runRoot(
@@ -62,11 +62,11 @@ func runRoot(
 	root.SetOut(out)
 	root.SetErr(errs)
 	err := root.ExecuteContext(ctx)
-	report(root.ErrOrStderr(), err)
+	term.Report(root.ErrOrStderr(), err)
 	if log, isServer := root.ErrOrStderr().(*nodelog.Log); isServer {
 		log.Close()
 	}
-	return exitCode(err)
+	return term.ExitCode(err)
 }
 
 const rootText = `Miruvor is a distributed, sharded, strictly serializable key-value store.
@@ -99,26 +99,14 @@ func newRoot(prepare func(*node.Config)) *cobra.Command {
 		}
 		return unknownCommand(cmd, args[0])
 	}
-	root.AddGroup(
-		&cobra.Group{ID: groupServer, Title: "Servers:"},
-		&cobra.Group{ID: groupClient, Title: "Clients:"},
-	)
-	root.AddCommand(newDemo(), newStart(prepare), newEtcd(prepare), newCheck(), newRebuild(),
-		newRecover(), newRestore(), newCert(), newConfig())
-	root.AddCommand(newPut(), newGet(), newDel(), newScan(), newTxn(), newWatch(), newLease(),
-		newLoad(), newDump(), newUser(), newRole(), newAuth(), newCompact(), newStatus(), newTop(),
-		newNode(), newShard(), newAlarm(), newBench(), newBackup(), newImport(), newShell(),
+	root.AddGroup(&cobra.Group{ID: term.GroupServer, Title: "Servers:"})
+	root.AddCommand(newDemo(), newStart(prepare), newEtcd(prepare), newConfig(), newShell(),
 		newVersion(), newMan())
+	offline.AddCommands(root)
+	ctl.AddCommands(root)
 	root.SetFlagErrorFunc(explainFlag)
-	addWatchFlags(root)
 	addAliases(root)
-	tolerateForms(root)
+	settings.TolerateForms(root)
 	refuseUsage(root)
 	return root
 }
-
-// The groups of commands in the help.
-const (
-	groupServer = "server"
-	groupClient = "client"
-)

@@ -5,13 +5,16 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/server/process"
 )
 
 func newConfig() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "config",
 		Short:   "Check a configuration file",
-		GroupID: groupServer,
+		GroupID: term.GroupServer,
 		Args:    cobra.ExactArgs(0),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -32,21 +35,21 @@ wrong, print each problem with its line, and exit with 2. Nothing is started or 
 
 func checkConfig(cmd *cobra.Command, path string, environ []string) error {
 	start := &startCommand{}
-	if err := start.command().Flags().Set(start.settings.file, path); err != nil {
+	if err := start.command().Flags().Set(start.settings.File, path); err != nil {
 		return err
 	}
 	config, err := start.configure(environ)
 	if err != nil {
 		return err
 	}
-	for _, warning := range start.settings.warnings {
+	for _, warning := range start.settings.Warnings {
 		fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: %s\n", warning)
 	}
 	// The file may be for a larger machine.
-	if _, err := besideCache(memoryLimit(), config.node.CacheBytes); err != nil {
+	if _, err := process.BesideCache(process.MemoryLimit(), config.Node.CacheBytes); err != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: it would not start here: %v\n", err)
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is right: node %s, %s\n", path,
-		config.node.Name, describeAddresses(&config))
+		config.Node.Name, describeAddresses(&config))
 	return err
 }

@@ -9,6 +9,12 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/cli/ctl"
+	"github.com/miruvor/miruvor/internal/cli/settings"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/server"
+	"github.com/miruvor/miruvor/internal/server/process"
 )
 
 type demoCommand struct {
@@ -16,9 +22,9 @@ type demoCommand struct {
 	data                   string
 	ephemeral              bool
 	clientPorts, peerPorts portList
-	splitAt                keyList
-	compacting             compactionOptions
-	logging                logOptions
+	splitAt                settings.KeyList
+	compacting             settings.CompactionOptions
+	logging                settings.LogOptions
 }
 
 func newDemo() *cobra.Command {
@@ -31,7 +37,7 @@ that is started again with the same flags finds it.
 
 Peers listen on the port after the client port of their node, or a thousand
 above it if that is taken by another node of the demo.`,
-		GroupID: groupServer,
+		GroupID: term.GroupServer,
 		Example: `  miruvor demo
   miruvor demo --nodes 5 --ephemeral
   miruvor demo --nodes 4 --client-ports 4001,4002,4003,4004`,
@@ -51,40 +57,41 @@ func (d *demoCommand) addFlags(cmd *cobra.Command) {
 	flags.Var(&d.splitAt, "split-at",
 		"a,b: first keys of the second shard, the third and so\n"+
 			"on, percent-encoded; else letters and digits are spread")
-	addPath(flags, &d.data, "data", dataDefault, "data directory, one below it for each node")
+	term.AddPath(flags, &d.data, "data", settings.DataDefault,
+		"data directory, one below it for each node")
 	flags.BoolVar(&d.ephemeral, "ephemeral", false, "keep everything in memory")
 	flags.Var(&d.clientPorts, "client-ports",
 		"a port for each node's clients, else 2379,22379,32379")
 	flags.Var(&d.peerPorts, "peer-ports", "a port for each node's peers, else as said above")
-	d.compacting.addFlags(cmd)
-	d.logging.addFlags(cmd, "warn")
+	d.compacting.AddFlags(cmd)
+	d.logging.AddFlags(cmd, "warn")
 }
 
 func (d *demoCommand) run(cmd *cobra.Command, _ []string) error {
 	if err := d.complete(cmd); err != nil {
-		return usageError{err}
+		return term.Usage(err)
 	}
-	screen := newScreen(cmd.ErrOrStderr())
-	log := d.logging.open(cmd)
-	screen.out = log
-	for _, text := range unread(cmd, variablesOf(os.Environ())) {
+	screen := term.NewScreen(cmd.ErrOrStderr())
+	log := d.logging.Open(cmd)
+	screen.Out = log
+	for _, text := range settings.Unread(cmd, term.VariablesOf(os.Environ())) {
 		fmt.Fprintln(screen, "miruvor:", text)
 	}
 	logger := slog.New(log.Handler(screen))
 	configs := d.configs(logger, log)
 	if !cmd.Flags().Changed("log-level") {
 		// Nodes that start and stop together miss each other, and log it.
-		d.logging.least.Set(slog.LevelError)
+		d.logging.Least.Set(slog.LevelError)
 	}
-	each, err := shareMemory(len(configs), 0)
+	each, err := process.ShareMemory(len(configs), 0)
 	if err != nil {
 		return err
 	}
-	files := shareFiles(len(configs), logger)
-	relaxTimers()
+	files := process.ShareFiles(len(configs), logger)
+	process.RelaxTimers()
 	for i := range configs {
-		configs[i].node.MemoryBytes, configs[i].node.FilesMax = each, files
-		configs[i].node.OnEngineWork = processThreads().noteWork
+		configs[i].Node.MemoryBytes, configs[i].Node.FilesMax = each, files
+		configs[i].Node.OnEngineWork = process.ProcessThreads().NoteWork
 	}
 	cluster, err := startDemo(configs)
 	if err != nil {
@@ -92,15 +99,15 @@ func (d *demoCommand) run(cmd *cobra.Command, _ []string) error {
 	}
 	err = cluster.waitReady(cmd.Context(), screen)
 	if err == nil {
-		d.logging.least.Set(d.logging.chosen())
-		d.logging.tell(cmd.OutOrStdout(), d.banner(configs))
+		d.logging.Least.Set(d.logging.Chosen())
+		d.logging.Tell(cmd.OutOrStdout(), d.banner(configs))
 		err = cluster.watch(cmd.Context(), screen)
 	}
-	if errors.Is(err, errInterrupted) {
+	if errors.Is(err, term.ErrInterrupted) {
 		err = nil
 	}
-	screen.end()
-	d.logging.least.Set(slog.LevelError)
+	screen.End()
+	d.logging.Least.Set(slog.LevelError)
 	fmt.Fprintln(screen, "miruvor: stopping")
 	if err = errors.Join(err, cluster.stop()); err == nil {
 		fmt.Fprintln(screen, "miruvor: stopped, "+d.farewell())
@@ -140,7 +147,7 @@ func (d *demoCommand) complete(cmd *cobra.Command) error {
 	if d.shards < 1 || d.shards > demoShardsMax {
 		bad("--shards is %d, it must be from 1 to %d", d.shards, demoShardsMax)
 	}
-	if _, err := d.compacting.auto(); err != nil {
+	if _, err := d.compacting.Auto(); err != nil {
 		problems = append(problems, err)
 	}
 	if d.ephemeral && given("data") {
@@ -159,20 +166,21 @@ func (d *demoCommand) complete(cmd *cobra.Command) error {
 }
 
 // banner returns the addresses of the nodes and commands to try.
-func (d *demoCommand) banner(configs []instanceConfig) string {
+func (d *demoCommand) banner(configs []server.InstanceConfig) string {
 	var b strings.Builder
 	where := "data in " + d.data
 	if d.ephemeral {
 		where = "all in memory"
 	}
 	fmt.Fprintf(&b, "Miruvor %s, a demo: %d nodes, %d shards, %s\n\n",
-		version(), d.nodes, d.shards, where)
+		server.Version(), d.nodes, d.shards, where)
 	for _, c := range configs {
-		fmt.Fprintf(&b, "  %s  clients http://%s  peers %s\n", c.node.Name, c.node.AdvertiseClient, c.node.Listen)
+		fmt.Fprintf(&b, "  %s  clients http://%s  peers %s\n", c.Node.Name, c.Node.AdvertiseClient,
+			c.Node.Listen)
 	}
-	first, last := configs[0].node.AdvertiseClient, configs[len(configs)-1].node.AdvertiseClient
+	first, last := configs[0].Node.AdvertiseClient, configs[len(configs)-1].Node.AdvertiseClient
 	command, endpoints := commandName(), ""
-	if first != endpointDefault {
+	if first != ctl.EndpointDefault {
 		endpoints = " --endpoints " + first
 	}
 	fmt.Fprintf(&b, "\nOpen http://%s in a browser to look around.\n", first)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -61,7 +62,7 @@ func plan(t *testing.T, args string) (*demoCommand, string) {
 		t.Fatal(err)
 	}
 	var text strings.Builder
-	report(&text, d.complete(cmd))
+	term.Report(&text, d.complete(cmd))
 	return d, text.String()
 }
 

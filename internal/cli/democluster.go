@@ -10,26 +10,28 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/server"
 )
 
 // demoCluster has the running nodes of a demo.
 type demoCluster struct {
-	instances []*instance
+	instances []*server.Server
 }
 
 // startDemo checks all settings, then starts all nodes or none.
-func startDemo(configs []instanceConfig) (*demoCluster, error) {
+func startDemo(configs []server.InstanceConfig) (*demoCluster, error) {
 	listeners, err := bindDemo(configs)
 	if err != nil {
 		return nil, err
 	}
 	c := &demoCluster{}
 	for i := range configs {
-		started, err := startInstance(context.Background(), configs[i], listeners[i])
+		started, err := server.Start(context.Background(), configs[i], listeners[i])
 		if err != nil {
-			return nil, errors.Join(err, closeAll(listeners[i+1:]), c.stop())
+			return nil, errors.Join(err, server.CloseAll(listeners[i+1:]), c.stop())
 		}
 		c.instances = append(c.instances, started)
 	}
@@ -37,44 +39,36 @@ func startDemo(configs []instanceConfig) (*demoCluster, error) {
 }
 
 // bindDemo binds the ports for clients, after all settings were checked.
-func bindDemo(configs []instanceConfig) ([]net.Listener, error) {
+func bindDemo(configs []server.InstanceConfig) ([]net.Listener, error) {
 	var listeners []net.Listener
 	var problems []error
 	for i := range configs {
-		client, err := listenFor("client-ports", configs[i].node.AdvertiseClient)
+		client, err := server.ListenFor("client-ports", configs[i].Node.AdvertiseClient)
 		if err == nil {
 			listeners = append(listeners, client)
 		}
-		peer, err2 := listenFor("peer-ports", configs[i].node.Listen)
+		peer, err2 := server.ListenFor("peer-ports", configs[i].Node.Listen)
 		if err2 == nil {
 			err2 = peer.Close()
 		}
 		problems = append(problems, err, err2)
 	}
 	if err := errors.Join(problems...); err != nil {
-		return nil, errors.Join(err, closeAll(listeners))
+		return nil, errors.Join(err, server.CloseAll(listeners))
 	}
 	for i := range configs {
-		if err := node.Preflight(configs[i].node); err != nil {
-			return nil, errors.Join(err, closeAll(listeners))
+		if err := node.Preflight(configs[i].Node); err != nil {
+			return nil, errors.Join(err, server.CloseAll(listeners))
 		}
 	}
 	return listeners, nil
 }
 
-func closeAll(listeners []net.Listener) error {
-	var errs []error
-	for _, listener := range listeners {
-		errs = append(errs, listener.Close())
-	}
-	return errors.Join(errs...)
-}
-
 // waitReady waits until all nodes serve.
-func (c *demoCluster) waitReady(ctx context.Context, s *screen) error {
+func (c *demoCluster) waitReady(ctx context.Context, s *term.Screen) error {
 	for _, i := range c.instances {
-		tell := func(waiting string) { s.show("waiting for "+waiting, "") }
-		if err := i.waitReady(ctx, tell); err != nil {
+		tell := func(waiting string) { s.Show("waiting for "+waiting, "") }
+		if err := i.WaitReady(ctx, tell); err != nil {
 			return err
 		}
 	}
@@ -82,7 +76,7 @@ func (c *demoCluster) waitReady(ctx context.Context, s *screen) error {
 }
 
 // watch shows the state of the cluster, until ctx ends or a node fails.
-func (c *demoCluster) watch(ctx context.Context, s *screen) error {
+func (c *demoCluster) watch(ctx context.Context, s *term.Screen) error {
 	ctx, cancel := context.WithCancel(ctx)
 	failed := make(chan error, len(c.instances))
 	var wg sync.WaitGroup
@@ -90,7 +84,7 @@ func (c *demoCluster) watch(ctx context.Context, s *screen) error {
 	defer cancel()
 	for _, i := range c.instances {
 		wg.Go(func() {
-			if err := i.wait(ctx); err != nil {
+			if err := i.Wait(ctx); err != nil {
 				failed <- err
 			}
 		})
@@ -100,7 +94,7 @@ func (c *demoCluster) watch(ctx context.Context, s *screen) error {
 	pace := pace{}
 	for {
 		statuses := c.statuses(ctx)
-		s.show(demoState(statuses), pace.measure(statuses, time.Now()))
+		s.Show(demoState(statuses), pace.measure(statuses, time.Now()))
 		select {
 		case <-ctx.Done():
 			return nil
@@ -115,7 +109,7 @@ func (c *demoCluster) watch(ctx context.Context, s *screen) error {
 func (c *demoCluster) statuses(ctx context.Context) []kv.Status {
 	var statuses []kv.Status
 	for _, i := range c.instances {
-		if status, err := i.node.Status(ctx); err == nil {
+		if status, err := i.Node.Status(ctx); err == nil {
 			statuses = append(statuses, status)
 		}
 	}
@@ -180,7 +174,7 @@ func (c *demoCluster) stop() error {
 	errs := make([]error, len(c.instances))
 	var wg sync.WaitGroup
 	for n, i := range c.instances {
-		wg.Go(func() { errs[n] = i.stop(drainMax, 0) })
+		wg.Go(func() { errs[n] = i.Stop(server.DrainMax, 0) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)

@@ -7,39 +7,42 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/miruvor/miruvor/internal/cli/settings"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/server"
 )
 
 // configs returns the configurations of the demo's nodes, n1 and so on. process has the
 // metrics of their common process.
 func (d *demoCommand) configs(
 	logger *slog.Logger, process prometheus.Collector,
-) []instanceConfig {
+) []server.InstanceConfig {
 	cluster := node.Cluster{Shards: d.shards, SplitAt: d.splitAt}
-	auto, _ := d.compacting.auto() // complete has checked it
-	configs := make([]instanceConfig, d.nodes)
+	auto, _ := d.compacting.Auto() // complete has checked it
+	configs := make([]server.InstanceConfig, d.nodes)
 	for i := range configs {
 		name := fmt.Sprintf("n%d", i+1)
 		c := &configs[i]
 		client := loopback(d.clientPorts[i])
-		c.listen, c.process = []listenAddress{{address: client}}, process
-		c.node = node.Config{
+		c.Listen, c.Process = []server.ListenAddress{{Address: client}}, process
+		c.Node = node.Config{
 			Name: name, Dir: filepath.Join(d.data, name), Durability: node.DurabilitySync,
 			Listen: loopback(d.peerPorts[i]), AdvertiseClient: client,
 			Upkeep:  node.Upkeep{AutoCompaction: auto},
-			Version: version(), Logger: logger.With("node", name),
+			Version: server.Version(), Logger: logger.With("node", name),
 		}
 		if d.ephemeral {
-			c.node.Dir, c.node.Durability = "", node.DurabilityMemory
+			c.Node.Dir, c.Node.Durability = "", node.DurabilityMemory
 		}
-		cluster.Members = append(cluster.Members, node.Member{Name: name, Peer: c.node.Listen})
+		cluster.Members = append(cluster.Members, node.Member{Name: name, Peer: c.Node.Listen})
 	}
 	for i := range configs {
-		configs[i].node.Cluster = cluster
+		configs[i].Node.Cluster = cluster
 	}
 	return configs
 }
@@ -123,7 +126,7 @@ func (d *demoCommand) checkNodesOfData() []error {
 //
 //	4 shards:  6 g q     "/registry" "42" in the 1st, "config" in the 2nd,
 //	                     "key" in the 3rd, "user" in the 4th
-func spreadSplits(n int) keyList {
+func spreadSplits(n int) settings.KeyList {
 	const heads = "0123456789abcdefghijklmnopqrstuvwxyz"
 	const signs = 4
 	// With many shards, these characters do not need a shard of their own.
@@ -131,7 +134,7 @@ func spreadSplits(n int) keyList {
 	if n > (len(heads)+signs)/signs {
 		first = 0
 	}
-	var splits keyList
+	var splits settings.KeyList
 	for i := 1; i < n; i++ {
 		at := i*(len(heads)+first)*len(heads)/n - first*len(heads)
 		key := []byte{heads[at/len(heads)]}
@@ -141,4 +144,33 @@ func spreadSplits(n int) keyList {
 		splits = append(splits, key)
 	}
 	return splits
+}
+
+// portList is a list of ports.
+type portList []int
+
+// String implements pflag.Value.
+func (l *portList) String() string {
+	items := make([]string, len(*l))
+	for i, port := range *l {
+		items[i] = strconv.Itoa(port)
+	}
+	return strings.Join(items, ",")
+}
+
+// Type implements pflag.Value.
+func (l *portList) Type() string { return "ports" }
+
+// Set implements pflag.Value.
+func (l *portList) Set(text string) error {
+	list := portList{}
+	for item := range strings.SplitSeq(text, ",") {
+		port, err := strconv.Atoi(strings.TrimSpace(item))
+		if err != nil || port < 1 || port > notation.PortMax {
+			return fmt.Errorf("%q is not a port from 1 to %d", item, notation.PortMax)
+		}
+		list = append(list, port)
+	}
+	*l = list
+	return nil
 }

@@ -15,7 +15,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
+	"github.com/miruvor/miruvor/internal/cli/settings"
+	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/server"
 	"github.com/miruvor/miruvor/internal/server/etcdflags"
 )
 
@@ -44,7 +47,7 @@ func newEtcd(prepare func(*node.Config)) *cobra.Command {
 		Use:                etcdName + " [etcd's flags]",
 		Short:              "Start a node with etcd's flags, variables or configuration file",
 		Long:               etcdHelp(),
-		GroupID:            groupServer,
+		GroupID:            term.GroupServer,
 		DisableFlagParsing: true,
 
 		DisableFlagsInUseLine: true,
@@ -64,22 +67,22 @@ func (e *etcdCommand) run(cmd *cobra.Command, args []string) error {
 	case values["help"] == "true":
 		return cmd.Help()
 	case err != nil:
-		return usageError{err}
+		return term.Usage(err)
 	case values["version"] == "true":
 		_, err := fmt.Fprintf(cmd.OutOrStdout(), "etcd Version: %s\nMiruvor Version: %s\n"+
-			"Go Version: %s\nGo OS/Arch: %s\n", etcdapi.Version, version(),
+			"Go Version: %s\nGo OS/Arch: %s\n", etcdapi.Version, server.Version(),
 			runtime.Version(), platform)
 		return err
 	}
 	if values, err = e.read(values); err != nil {
-		return usageError{err}
+		return term.Usage(err)
 	}
 	t, err := etcdflags.Translate(values)
 	if err != nil {
-		return usageError{err}
+		return term.Usage(err)
 	}
 	e.apply(t, cmp.Or(values["name"], "default"))
-	isEtcds := func(entry string) bool { return strings.HasPrefix(entry, etcdPrefix) }
+	isEtcds := func(entry string) bool { return strings.HasPrefix(entry, settings.EtcdPrefix) }
 	return inEtcdsWords(e.start.runWith(cmd, slices.DeleteFunc(e.environ, isEtcds)))
 }
 
@@ -94,60 +97,20 @@ func (e *etcdCommand) read(values etcdflags.Values) (etcdflags.Values, error) {
 			e.start.note("the configuration file replaces etcd's other flags and variables",
 				"file", path)
 		}
-		return e.readFile(path)
+		values, unknown, err := settings.ReadEtcdFile(path)
+		if len(unknown) > 0 {
+			e.start.note("etcd has no settings for these lines of the configuration file",
+				"lines", unknown)
+		}
+		return values, err
 	}
 	others = slices.DeleteFunc(others, func(name string) bool {
-		return isOfService(name, variablesOf(e.environ)[name])
+		return settings.IsOfService(name, term.VariablesOf(e.environ)[name])
 	})
 	if len(others) > 0 {
 		e.start.note("etcd has no settings for these variables", "variables", others)
 	}
 	return values, err
-}
-
-// readFile reads etcd's configuration file. As in etcd, unknown names are ignored.
-func (e *etcdCommand) readFile(path string) (etcdflags.Values, error) {
-	file, err := readSettingsFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("--config-file: %w", err)
-	}
-	values := etcdflags.Values{}
-	var problems []error
-	var unknown []string
-	take := func(section string, line fileLine) {
-		items, err := itemsOf(line.value, 0)
-		known := true
-		if isNothing(resolved(line.value)) {
-			return // it counts as no line
-		}
-		if err == nil {
-			known, err = values.SetFromFile(section, line.name, strings.Join(items, ","))
-		}
-		if !known {
-			unknown = append(unknown, line.name)
-		}
-		if err != nil {
-			problems = append(problems, file.errorf(line.number, "%w", err))
-		}
-	}
-	for _, line := range file.lines {
-		if !etcdflags.IsSection(line.name) {
-			take("", line)
-			continue
-		}
-		members, err := membersOf(resolved(line.value), 0)
-		if err != nil {
-			problems = append(problems, file.place(line.name, err))
-		}
-		for _, member := range members {
-			take(line.name, member)
-		}
-	}
-	if len(unknown) > 0 {
-		e.start.note("etcd has no settings for these lines of the configuration file",
-			"lines", unknown)
-	}
-	return values, errors.Join(problems...)
 }
 
 // apply sets the translated settings. Variables that begin with MIRUVOR_ may set other
@@ -186,32 +149,22 @@ func inEtcdsWords(err error) error {
 	if err == nil {
 		return nil
 	}
-	isUsage := errors.As(err, new(usageError))
+	isUsage := errors.As(err, new(term.UsageError))
 	var list []error
-	for _, problem := range problems(err) {
+	for _, problem := range term.Problems(err) {
 		text := flagName.ReplaceAllStringFunc(problem.Error(), func(name string) string {
 			if flag := etcdflags.FlagOf(strings.TrimPrefix(name, "--")); flag != "" {
 				return "--" + flag
 			}
 			return name
 		})
-		list = append(list, rewordedError{problem, text})
+		list = append(list, term.Reword(problem, text))
 	}
 	if err = errors.Join(list...); isUsage {
-		return usageError{err}
+		return term.Usage(err)
 	}
 	return err
 }
-
-// rewordedError is an error with another text.
-type rewordedError struct {
-	error
-	text string
-}
-
-func (e rewordedError) Error() string { return e.text }
-
-func (e rewordedError) Unwrap() error { return e.error }
 
 const etcdText = `Start a node with the flags, environment variables (ETCD_NAME for --name) or the
 configuration file of etcd 3.7. A binary or link that is called etcd does the same.

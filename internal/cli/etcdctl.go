@@ -10,21 +10,6 @@ import (
 
 // Differences between etcdctl's syntax and the commands here.
 
-// etcdctlFlags has flags of etcdctl, with their names here.
-var etcdctlFlags = map[string]string{
-	"rev": "revision", "write-out": "output", "command-timeout": "timeout",
-	"prev-kv": "prev", "count-only": "count", "endpoint": "endpoints",
-	"insecure-skip-tls-verify": "insecure-skip-verify",
-}
-
-// etcdctlFlag implements pflag.NormalizeFunc.
-func etcdctlFlag(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-	if ours, ok := etcdctlFlags[name]; ok {
-		name = ours
-	}
-	return pflag.NormalizedName(name)
-}
-
 // etcdctlAdvice has advice for flags of etcdctl without a counterpart.
 var etcdctlAdvice = map[string]string{
 	"prev-kv":            "run miruvor get first to see the old value",

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
@@ -18,13 +20,13 @@ import (
 
 // server runs a node as a process, whose standard error is log, and waits until it
 // serves.
-type server struct {
+type serverProcess struct {
 	*exec.Cmd
 	url   string
 	ended chan error
 }
 
-func startServer(t *testing.T, log *os.File, command string) *server {
+func startServer(t *testing.T, log *os.File, command string) *serverProcess {
 	t.Helper()
 	client, err := freePort()
 	peer, err2 := freePort()
@@ -32,7 +34,7 @@ func startServer(t *testing.T, log *os.File, command string) *server {
 		t.Fatal(err)
 	}
 	ports := strings.NewReplacer("$CLIENT", client, "$PEER", peer)
-	s := &server{
+	s := &serverProcess{
 		Cmd: exec.Command("sh", "-c", "exec "+ports.Replace(command)),
 		url: "http://127.0.0.1:" + client, ended: make(chan error, 1),
 	}
@@ -47,7 +49,7 @@ func startServer(t *testing.T, log *os.File, command string) *server {
 }
 
 // until waits until a condition of the server is true.
-func (s *server) until(t *testing.T, what string, isTrue func() bool) {
+func (s *serverProcess) until(t *testing.T, what string, isTrue func() bool) {
 	t.Helper()
 	ticker, late := time.NewTicker(20*time.Millisecond), time.After(time.Minute)
 	defer ticker.Stop()
@@ -61,7 +63,7 @@ func (s *server) until(t *testing.T, what string, isTrue func() bool) {
 }
 
 // answers returns the status code of a response, 0 if there is none.
-func (s *server) answers(method, path string) int {
+func (s *serverProcess) answers(method, path string) int {
 	req, err := http.NewRequest(method, s.url+path, strings.NewReader("x"))
 	if err != nil {
 		return 0
@@ -76,7 +78,7 @@ func (s *server) answers(method, path string) int {
 }
 
 // signalled sends a signal and returns the exit code that follows.
-func (s *server) signalled(t *testing.T, signal os.Signal) int {
+func (s *serverProcess) signalled(t *testing.T, signal os.Signal) int {
 	t.Helper()
 	if err := s.Process.Signal(signal); err != nil {
 		t.Fatal(err)
@@ -205,5 +207,45 @@ func TestLastWords(t *testing.T) {
 		if got := <-read; !strings.Contains(got, want) {
 			t.Errorf("%v: %q is not in the log:\n%s", signal, want, got)
 		}
+	}
+}
+
+// TestNotify starts a node as systemd does, with a socket in a directory and an
+// abstract one.
+func TestNotify(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts nodes")
+	}
+	dir, err := os.MkdirTemp("", "n") // the path of a socket must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	for _, socket := range []string{filepath.Join(dir, "s"), "@miruvor" + filepath.Base(dir)} {
+		conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		r, w := pipe(t)
+		_ = r.Close()
+		s := startServer(t, w, "env NOTIFY_SOCKET="+socket+" "+aNode)
+		hears := func(want string) {
+			for b := make([]byte, 4096); ; {
+				if err := conn.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+					t.Fatal(err)
+				}
+				n, err := conn.Read(b)
+				if err != nil {
+					t.Fatalf("%s: no %s: %v", socket, want, err)
+				}
+				if strings.Contains(string(b[:n]), want) {
+					return
+				}
+			}
+		}
+		hears("READY=1\nSTATUS=ready: clients at http://127.0.0.1:")
+		s.signalled(t, syscall.SIGTERM)
+		hears("STOPPING=1\n")
 	}
 }

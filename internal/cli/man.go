@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/server"
 )
 
 // newMan returns the command that writes manual pages from the help texts.
@@ -62,7 +64,7 @@ func pageName(cmd *cobra.Command) string {
 func manPage(cmd *cobra.Command) string {
 	cmd.InitDefaultHelpFlag()
 	p := &page{}
-	p.linef(`.TH %s 1 "" "Miruvor %s"`, strings.ToUpper(pageName(cmd)), release)
+	p.linef(`.TH %s 1 "" "Miruvor %s"`, strings.ToUpper(pageName(cmd)), server.Release)
 	p.linef(".nh\n.ad l") // hyphenated or justified names can't be copied
 	p.linef(".SH NAME\n%s \\- %s", pageName(cmd), roff(cmd.Short))
 	p.linef(".SH SYNOPSIS\n%s", roff(cmd.UseLine()))

@@ -10,6 +10,8 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/server"
+	"github.com/miruvor/miruvor/internal/server/process"
 )
 
 // wouldJoinAgain reports whether a node has ended because it was removed, and would forget that. A
@@ -22,12 +24,12 @@ func wouldJoinAgain(c *node.Config, ended error) bool {
 // stayRemoved keeps the process of a removed node alive until ctx ends, also for those who check
 // that at the addresses of --metrics.
 func (s *startCommand) stayRemoved(
-	ctx context.Context, c *node.Config, systemd *systemd, say func(what, detail string),
+	ctx context.Context, c *node.Config, systemd *process.Systemd, say func(what, detail string),
 ) error {
-	systemd.setNode(removedNode{})
+	systemd.SetNode(removedNode{})
 	say("removed", "it waits for a signal, since it keeps no data and would join again if it "+
 		"were restarted")
-	listeners, err := listenAll("metrics", s.options.addresses.probes)
+	listeners, err := server.ListenAll("metrics", s.options.Addresses.Probes)
 	if err != nil {
 		c.Logger.Warn("health checks get no answer", "error", err)
 	}

@@ -13,7 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"golang.org/x/term"
+	xterm "golang.org/x/term"
+
+	"github.com/miruvor/miruvor/internal/cli/ctl"
+	"github.com/miruvor/miruvor/internal/cli/term"
 )
 
 const shellText = `Run client commands one after the other, without "miruvor" before them:
@@ -28,7 +31,7 @@ lines are run.`
 
 // shell runs commands that a user types.
 type shell struct {
-	*remote
+	*ctl.Remote
 	cmd *cobra.Command
 }
 
@@ -41,19 +44,19 @@ func newShell() *cobra.Command {
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE:              s.run,
 	}
-	takeArgument(cmd, "ENDPOINT", "endpoints")
-	s.remote, s.cmd = addRemote(cmd), cmd
+	term.TakeArgument(cmd, "ENDPOINT", "endpoints")
+	s.Remote, s.cmd = ctl.AddRemote(cmd), cmd
 	return cmd
 }
 
 func (s *shell) run(cmd *cobra.Command, _ []string) error {
 	file, ok := cmd.InOrStdin().(*os.File)
-	if !ok || !term.IsTerminal(int(file.Fd())) {
+	if !ok || !xterm.IsTerminal(int(file.Fd())) {
 		return s.runLines(cmd)
 	}
 	// Ctrl-C is for the commands. Otherwise the first one would end the shell.
 	signal.Reset(os.Interrupt)
-	terminal := term.NewTerminal(screenAndKeys{file, cmd.OutOrStdout()}, "miruvor> ")
+	terminal := xterm.NewTerminal(screenAndKeys{file, cmd.OutOrStdout()}, "miruvor> ")
 	terminal.AutoCompleteCallback = func(line string, pos int, key rune) (string, int, bool) {
 		if key != '\t' {
 			return "", 0, false
@@ -69,7 +72,7 @@ func (s *shell) run(cmd *cobra.Command, _ []string) error {
 		if err != nil {
 			return err
 		}
-		ctx, stop := untilSignal(context.WithoutCancel(cmd.Context()))
+		ctx, stop := term.UntilSignal(context.WithoutCancel(cmd.Context()))
 		_, ends := s.runLine(ctx, line, file)
 		if ctx.Err() != nil {
 			fmt.Fprintln(cmd.OutOrStdout()) // after the ^C
@@ -88,25 +91,25 @@ type screenAndKeys struct {
 }
 
 // readLine switches the terminal to single keys until a line is complete.
-func readLine(ctx context.Context, file *os.File, terminal *term.Terminal) (string, error) {
-	before, err := term.MakeRaw(int(file.Fd()))
+func readLine(ctx context.Context, file *os.File, terminal *xterm.Terminal) (string, error) {
+	before, err := xterm.MakeRaw(int(file.Fd()))
 	if err != nil {
 		return "", err
 	}
-	restore := func() { _ = term.Restore(int(file.Fd()), before) }
+	restore := func() { _ = xterm.Restore(int(file.Fd()), before) }
 	defer restore()
 	end := context.AfterFunc(ctx, func() { // SIGTERM during the input
 		restore()
-		os.Exit(exitInterrupted)
+		os.Exit(term.ExitInterrupted)
 	})
 	defer end()
-	if width, height, err := term.GetSize(int(file.Fd())); err == nil && width > 0 {
+	if width, height, err := xterm.GetSize(int(file.Fd())); err == nil && width > 0 {
 		if err := terminal.SetSize(width, height); err != nil {
 			return "", err
 		}
 	}
 	line, err := terminal.ReadLine()
-	if errors.Is(err, term.ErrPasteIndicator) {
+	if errors.Is(err, xterm.ErrPasteIndicator) {
 		err = nil
 	}
 	return line, err
@@ -115,10 +118,10 @@ func readLine(ctx context.Context, file *os.File, terminal *term.Terminal) (stri
 // runLines runs the lines of a file until one fails.
 func (s *shell) runLines(cmd *cobra.Command) error {
 	lines := bufio.NewScanner(cmd.InOrStdin())
-	lines.Buffer(nil, valueBytesMax)
+	lines.Buffer(nil, term.ValueBytesMax)
 	for n := 1; lines.Scan(); n++ {
 		code, ends := s.runLine(cmd.Context(), lines.Text(), strings.NewReader(""))
-		if code != exitOK {
+		if code != term.ExitOK {
 			return fmt.Errorf("line %d failed, the next ones were not run", n)
 		}
 		if ends {
@@ -133,30 +136,30 @@ func (s *shell) runLine(ctx context.Context, line string, in io.Reader) (code in
 	out, errs := s.cmd.OutOrStdout(), s.cmd.ErrOrStderr()
 	words, err := splitWords(line)
 	if err != nil {
-		report(errs, err)
-		return exitUsage, false
+		term.Report(errs, err)
+		return term.ExitUsage, false
 	}
 	if len(words) > 0 && words[0] == "miruvor" {
 		words = words[1:]
 	}
 	if len(words) == 0 || strings.HasPrefix(words[0], "#") {
-		return exitOK, false
+		return term.ExitOK, false
 	}
 	if words[0] == "exit" || words[0] == "quit" {
-		return exitOK, true
+		return term.ExitOK, true
 	}
 	root := newRoot(nil)
 	if len(words) == 1 && words[0] == "help" {
 		printShellCommands(out, root)
-		return exitOK, false
+		return term.ExitOK, false
 	}
 	if found, _, err := root.Find(words); err == nil {
 		for found.HasParent() && found.Parent() != root {
 			found = found.Parent()
 		}
-		if found.GroupID == groupServer || found.Name() == "shell" {
-			report(errs, usagef("%s can't run in the shell: type it outside", words[0]))
-			return exitUsage, false
+		if found.GroupID == term.GroupServer || found.Name() == "shell" {
+			term.Report(errs, term.Usagef("%s can't run in the shell: type it outside", words[0]))
+			return term.ExitUsage, false
 		}
 	}
 	code = runRoot(ctx, root, s.withFlags(root, words), in, out, errs)
@@ -167,7 +170,7 @@ func (s *shell) runLine(ctx context.Context, line string, in io.Reader) (code in
 func printShellCommands(out io.Writer, root *cobra.Command) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, cmd := range root.Commands() {
-		if cmd.GroupID == groupClient && cmd.IsAvailableCommand() && cmd.Name() != "shell" {
+		if cmd.GroupID == term.GroupClient && cmd.IsAvailableCommand() && cmd.Name() != "shell" {
 			fmt.Fprintf(table, "%s\t%s\n", cmd.Name(), cmd.Short)
 		}
 	}
@@ -189,7 +192,7 @@ func (s *shell) withFlags(root *cobra.Command, words []string) []string {
 		}
 	}
 	s.cmd.Flags().Visit(add)
-	if f := s.cmd.Flags().Lookup("password"); s.signIn.password != "" && !f.Changed {
+	if f := s.cmd.Flags().Lookup("password"); s.Password() != "" && !f.Changed {
 		add(f) // it was not given as a flag
 	}
 	return append(args, rest...)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/cli/ctl"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 )
@@ -48,7 +49,7 @@ func TestShellCompletes(t *testing.T) {
 	if err := cmd.Flags().Set("endpoints", strings.TrimPrefix(server.URL, "http://")); err != nil {
 		t.Fatal(err)
 	}
-	s := &shell{remote: &remote{}, cmd: cmd}
+	s := &shell{Remote: &ctl.Remote{}, cmd: cmd}
 	for _, c := range []struct{ line, want, listed string }{
 		{line: "sc|", want: "scan |"},
 		{line: "lease gr| 7", want: "lease grant | 7"},

@@ -12,8 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/miruvor/miruvor/internal/cli/settings"
+	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/server"
+	"github.com/miruvor/miruvor/internal/server/process"
 )
 
 const startText = `Start a node. With --join it joins a cluster that runs. With
@@ -35,8 +39,8 @@ and stops. A second signal stops it at once. No acknowledged write is lost eithe
 type startCommand struct {
 	// asEtcd tells that the node was started with etcd's command line.
 	asEtcd   bool
-	options  *startOptions
-	settings *settings
+	options  *settings.StartOptions
+	settings *settings.Settings
 	// prepare is nil except in processes of tests.
 	prepare func(*node.Config)
 	notes   []startNote
@@ -51,7 +55,7 @@ func (s *startCommand) command() *cobra.Command {
 		Use:     "start",
 		Short:   "Start a node, alone or as a member of a cluster",
 		Long:    startText,
-		GroupID: groupServer,
+		GroupID: term.GroupServer,
 		Example: `  miruvor start
   miruvor start /etc/miruvor.yaml
   miruvor start --name n1 --data /var/lib/miruvor --client 10.0.0.1:2379 --peer 10.0.0.1:2380 \
@@ -60,10 +64,10 @@ func (s *startCommand) command() *cobra.Command {
 			return s.runWith(cmd, os.Environ())
 		},
 	}
-	s.options = addStartFlags(cmd)
+	s.options = settings.AddStartFlags(cmd)
 	cmd.Flags().String("config", "", "YAML file of settings")
-	s.settings = newSettings(cmd.Flags(), "config")
-	takeArgument(cmd, "FILE", "config")
+	s.settings = settings.New(cmd.Flags(), "config")
+	term.TakeArgument(cmd, "FILE", "config")
 	take := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 {
@@ -78,19 +82,19 @@ func (s *startCommand) command() *cobra.Command {
 
 // configure returns the node of the settings, or all errors. environ is the
 // environment.
-func (s *startCommand) configure(environ []string) (instanceConfig, error) {
-	err := s.settings.load(environ)
-	config, err2 := s.options.config()
-	config.node.Cluster.Unnamed = !s.settings.given["name"] &&
-		s.options.cluster.peerOf(s.options.name) == ""
-	config.node.Cluster.Everywhere = s.asEtcd && !s.settings.given["replicas"]
+func (s *startCommand) configure(environ []string) (server.InstanceConfig, error) {
+	err := s.settings.Load(environ)
+	config, err2 := s.options.Config()
+	config.Node.Cluster.Unnamed = !s.settings.Given["name"] &&
+		s.options.Cluster.PeerOf(s.options.Name) == ""
+	config.Node.Cluster.Everywhere = s.asEtcd && !s.settings.Given["replicas"]
 	if err == nil {
-		err = s.settings.locate(s.options.zeros())
+		err = s.settings.Locate(s.options.Zeros())
 	}
-	err = errors.Join(err, s.settings.locate(err2),
-		s.settings.locate(refuseUnreadData(&config.node)), refuseNobodyToAsk(&config.node))
+	err = errors.Join(err, s.settings.Locate(err2),
+		s.settings.Locate(refuseUnreadData(&config.Node)), refuseNobodyToAsk(&config.Node))
 	if err != nil {
-		return config, usageError{err}
+		return config, term.Usage(err)
 	}
 	return config, nil
 }
@@ -101,69 +105,69 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 	if err != nil {
 		return err
 	}
-	if config.node.MemoryBytes, err = shareMemory(1, config.node.CacheBytes); err != nil {
-		return usageError{s.settings.locate(err)}
+	if config.Node.MemoryBytes, err = process.ShareMemory(1, config.Node.CacheBytes); err != nil {
+		return term.Usage(s.settings.Locate(err))
 	}
-	log := s.options.log.open(cmd)
-	logger := slog.New(log.Handler(log)).With("node", config.node.Name)
-	config.node.Logger, config.process = logger, log
-	for _, warning := range s.settings.warnings {
+	log := s.options.Log.Open(cmd)
+	logger := slog.New(log.Handler(log)).With("node", config.Node.Name)
+	config.Node.Logger, config.Process = logger, log
+	for _, warning := range s.settings.Warnings {
 		logger.Warn(warning)
 	}
 	for _, note := range s.notes {
 		logger.Info(note.text, note.facts...)
 	}
 	if s.prepare != nil {
-		s.prepare(&config.node)
+		s.prepare(&config.Node)
 	}
-	closeAudit, err := s.options.signIn.openAudit(&config, log)
+	closeAudit, err := s.options.SignIn.OpenAudit(&config, log)
 	if err != nil {
 		return err
 	}
 	defer closeAudit()
-	listener, err := config.listenForAll(s.options.addresses.probes)
+	listener, err := config.ListenForAll(s.options.Addresses.Probes)
 	if err != nil {
 		return err
 	}
-	config.node.OnEngineWork = processThreads().noteWork
-	config.node.FilesMax = shareFiles(1, logger)
-	relaxTimers()
-	systemd := newSystemd(os.Getenv, describeAddresses(&config))
-	defer systemd.start()()
+	config.Node.OnEngineWork = process.ProcessThreads().NoteWork
+	config.Node.FilesMax = process.ShareFiles(1, logger)
+	process.RelaxTimers()
+	systemd := process.NewSystemd(os.Getenv, describeAddresses(&config))
+	defer systemd.Start()()
 	say := s.announcer(log, logger)
-	i, err := startInstance(cmd.Context(), config, listener)
-	if errors.Is(err, errInterrupted) {
+	i, err := server.Start(cmd.Context(), config, listener)
+	if errors.Is(err, term.ErrInterrupted) {
 		say("stopped", "")
 		return nil
 	}
-	if wouldJoinAgain(&config.node, err) {
-		err = closeAll(slices.Concat(config.further, config.metrics))
-		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.node, systemd, say))
+	if wouldJoinAgain(&config.Node, err) {
+		err = server.CloseAll(slices.Concat(config.Further, config.Metrics))
+		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.Node, systemd, say))
 	}
 	if err != nil {
-		return adviseRebuild(err, config.node.Dir)
+		return adviseRebuild(err, config.Node.Dir)
 	}
-	systemd.setNode(i.node)
+	systemd.SetNode(i.Node)
 	tellWaiting := func(waiting string) { say("waiting", waiting) }
-	if err = i.waitReady(cmd.Context(), tellWaiting); err == nil {
+	if err = i.WaitReady(cmd.Context(), tellWaiting); err == nil {
 		say("ready", describeAddresses(&config))
-		if err = i.wait(cmd.Context()); err == nil {
-			err = i.awaitSafeStop(s.options.service.stopWait, tellWaiting)
+		if err = i.Wait(cmd.Context()); err == nil {
+			err = i.AwaitSafeStop(s.options.Service.StopWait, tellWaiting)
 		}
 	}
-	if errors.Is(err, errInterrupted) {
+	if errors.Is(err, term.ErrInterrupted) {
 		err = nil
 	}
-	if wouldJoinAgain(&config.node, err) {
-		err = i.stopAfter(err)
-		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.node, systemd, say))
+	if wouldJoinAgain(&config.Node, err) {
+		err = i.StopAfter(err)
+		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.Node, systemd, say))
 	}
 	say("stopping", "")
-	systemd.notifyStopping()
-	if err = errors.Join(err, i.stopAfter(err)); err == nil {
+	systemd.NotifyStopping()
+	if err = errors.Join(err, i.StopAfter(err)); err == nil {
 		say("stopped", "")
 	}
-	return adviseRebuild(err, config.node.Dir)
+	return adviseRebuild(err, config.Node.Dir)
 }
 
 // adviseRebuild adds advice to an error about damage.
@@ -203,22 +207,22 @@ func refuseNobodyToAsk(c *node.Config) error {
 }
 
 // describeAddresses returns the node's addresses and its data directory as text.
-func describeAddresses(c *instanceConfig) string {
-	data := "in " + c.node.Dir
-	if c.node.Durability == node.DurabilityMemory {
+func describeAddresses(c *server.InstanceConfig) string {
+	data := "in " + c.Node.Dir
+	if c.Node.Durability == node.DurabilityMemory {
 		data = "in memory only"
 	}
-	clients := c.node.AdvertiseClient
+	clients := c.Node.AdvertiseClient
 	if !strings.HasPrefix(clients, "https://") {
 		clients = "http://" + clients
 	}
 	return fmt.Sprintf("clients at %s, peers at %s, data %s", clients,
-		c.node.AdvertisePeer, data)
+		c.Node.AdvertisePeer, data)
 }
 
 // announcer returns a function that logs the node's state in plain words.
 func (s *startCommand) announcer(w io.Writer, logger *slog.Logger) func(what, detail string) {
-	if s.options.log.format.value == "json" {
+	if s.options.Log.Format.Value == "json" {
 		return func(what, detail string) { logger.Info(what, "detail", detail) }
 	}
 	return func(what, detail string) {
@@ -228,6 +232,6 @@ func (s *startCommand) announcer(w io.Writer, logger *slog.Logger) func(what, de
 		case detail != "":
 			what += ": " + detail
 		}
-		fmt.Fprintf(w, "miruvor: %s is %s\n", s.options.name, what)
+		fmt.Fprintf(w, "miruvor: %s is %s\n", s.options.Name, what)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 )
@@ -50,9 +51,9 @@ func TestAnswersThatCannotBeWritten(t *testing.T) {
 	} {
 		var errs strings.Builder
 		args := append(strings.Fields(command), "--endpoints", endpoint)
-		code := run(t.Context(), args, strings.NewReader(""), full{}, &errs)
+		code := runRoot(t.Context(), newRoot(nil), args, strings.NewReader(""), full{}, &errs)
 		text := errs.String()
-		if code != exitError || strings.Count(text, "no space left on device") != 1 ||
+		if code != term.ExitError || strings.Count(text, "no space left on device") != 1 ||
 			strings.Count(text, "\n") != 1 {
 			t.Errorf("%s: %d, %q", command, code, text)
 		}
@@ -72,7 +73,7 @@ func TestAWatchWithoutAReader(t *testing.T) {
 	_, _ = w.Close(), r.Close()
 	var exit *exec.ExitError
 	err := watch.Wait()
-	if !errors.As(err, &exit) || exit.ExitCode() != exitUnread || errs.String() != "" {
+	if !errors.As(err, &exit) || exit.ExitCode() != term.ExitUnread || errs.String() != "" {
 		t.Errorf("%v, %q", err, errs.String())
 	}
 }

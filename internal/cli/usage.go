@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/miruvor/miruvor/internal/cli/settings"
+	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
@@ -17,15 +19,15 @@ import (
 
 func unknownCommand(cmd *cobra.Command, name string) error {
 	if instead := otherCommands[name]; instead != "" {
-		return usagef("unknown command %q: %s", name, instead)
+		return term.Usagef("unknown command %q: %s", name, instead)
 	}
 	// Of three letters, two others make another word.
 	cmd.SuggestionsMinimumDistance = min(max(len(name)/2, 1), 2)
 	if near := cmd.SuggestionsFor(name); len(near) > 0 {
-		return usagef("unknown command %q, is it %s? miruvor help lists all",
+		return term.Usagef("unknown command %q, is it %s? miruvor help lists all",
 			name, strings.Join(near, " or "))
 	}
-	return usagef("unknown command %q, miruvor help lists all", name)
+	return term.Usagef("unknown command %q, miruvor help lists all", name)
 }
 
 // refuseUsage makes the wrong number of arguments a usage error everywhere.
@@ -36,18 +38,18 @@ func refuseUsage(cmd *cobra.Command) {
 			if err == nil {
 				return nil
 			}
-			if _, isExplained := errors.AsType[usageError](err); isExplained {
+			if _, isExplained := errors.AsType[term.UsageError](err); isExplained {
 				return err
 			}
 			if advice := argsAdvice(cmd, args); advice != "" {
-				return usagef("%s: %s", cmd.Name(), advice)
+				return term.Usagef("%s: %s", cmd.Name(), advice)
 			}
 			if missing := missingArgument(cmd, args); missing != "" {
 				err = fmt.Errorf("%s is missing", missing)
 			} else if extra := extraArgument(cmd, args, check); extra != "" {
 				err = fmt.Errorf("%q is one argument too many", extra)
 			}
-			return usagef("%s: %v; the usage is: %s", cmd.Name(), err, cmd.UseLine())
+			return term.Usagef("%s: %v; the usage is: %s", cmd.Name(), err, cmd.UseLine())
 		}
 	}
 	for _, sub := range cmd.Commands() {
@@ -100,7 +102,7 @@ func argsAdvice(cmd *cobra.Command, args []string) string {
 	case name != "put" && keyArguments[name] == 1 && len(args) == 2:
 		return fmt.Sprintf("it takes one argument; for the keys from %[2]s up to %[3]s, "+
 			"without the last, type miruvor %[1]s --start %[2]s --end %[3]s",
-			name, quoted(args[0]), quoted(args[1]))
+			name, term.Quoted(args[0]), term.Quoted(args[1]))
 	case name == "put" && len(args) > 2:
 		return fmt.Sprintf("%q is one argument too many; put a value with spaces in quotes",
 			args[2])
@@ -128,7 +130,7 @@ func explainFlag(cmd *cobra.Command, err error) error {
 			err = fmt.Errorf("%w; %s", err, advice)
 		}
 	}
-	return usageError{err}
+	return term.Usage(err)
 }
 
 func flagAdvice(cmd *cobra.Command, unknown *pflag.NotExistError) string {
@@ -143,8 +145,8 @@ func flagAdvice(cmd *cobra.Command, unknown *pflag.NotExistError) string {
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	if cmd.Flags().Lookup("initial-cluster") != nil {
-		if m := suggestSetting(name, names); m != nil {
-			return strings.TrimSpace(m.advice("--", " ", ""))
+		if m := settings.Suggest(name, names); m != nil {
+			return strings.TrimSpace(m.Advice("--", " ", ""))
 		}
 		return ""
 	}

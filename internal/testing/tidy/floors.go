@@ -57,6 +57,13 @@ var floors = map[string]int{
 	"internal/backup/bolt":       1,  // the database that such a file is
 	"internal/storage/filesort":  0,  // sorts what does not fit into memory
 	"internal/api/gateway":       9,  // etcd's JSON over its gRPC services
+	"internal/server/process":    8,  // process-wide state: GC, threads, umask, systemd
+	"internal/server":            10, // assembles a node, its listeners and its APIs
+	"internal/cli/term":          8,  // input, output and exit codes of commands
+	"internal/cli/settings":      11, // reads a node's flags, variables and YAML file
+	"internal/cli/offline":       12, // commands that work on files
+	"internal/cli/ctl":           13, // commands that call a cluster
+	"internal/cli":               14, // the root command, start, etcd and demo
 	"internal/testing/faultfs":   0,  // a file system that fails on demand
 	"internal/storage/directio":  0,  // long writes past the page cache
 	"internal/storage/watermark": 0,  // how far a file is known to be synced
@@ -68,16 +75,15 @@ var floors = map[string]int{
 	"internal/api/httpclient":    6,  // kv.Store over HTTP
 	"internal/backup/etcdimport": 9,  // keys of an etcd into a kv.Store
 	"internal/cli/bench":         8,  // load over HTTP
-	"internal/cli":               10, // commands and wiring
-	"internal/testing/nodetest":  11, // clusters of real processes, killed under load
-	"internal/testing/etcdtest":  11, // etcd's recorded answers, compared with ours
+	"internal/testing/nodetest":  15, // clusters of real processes, killed under load
+	"internal/testing/etcdtest":  15, // etcd's recorded answers, compared with ours
 	"internal/testing/history":   2,  // what clients were told, and the judgement of it
 	"internal/testing/plot":      0,  // pictures of what happened over time
 	"internal/testing/netlab":    0,  // hosts in network namespaces, and a network with faults
-	"internal/testing/scenarios": 12, // schedules on simulated clusters; bugs of other systems
-	"sim":                        11, // whole clusters in virtual time
-	"nemesis":                    11, // clusters of real processes under a schedule of faults
-	".":                          11, // main
+	"internal/testing/scenarios": 16, // schedules on simulated clusters; bugs of other systems
+	"sim":                        15, // whole clusters in virtual time
+	"nemesis":                    15, // clusters of real processes under a schedule of faults
+	".":                          15, // main
 }
 
 // importsGoDown: a package imports only rooms on strictly lower floors, and of

@@ -1,0 +1,87 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+func newAlarm() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "alarm",
+		Short: "List alarms, and disarm them",
+		Long: `A node raises an alarm when somebody has to act. While a node is out of disk space,
+the cluster refuses puts and new leases, but accepts deletes and compactions, which
+free space. An alarm stays until it is disarmed. A node that is still out of space
+raises it again at once.`,
+		Example: "  miruvor alarm list\n  miruvor alarm disarm",
+	}
+	return term.WithSubcommands(cmd, newAlarmList(), newAlarmDisarm())
+}
+
+// alarmCommand has the common parts of the commands for alarms.
+type alarmCommand struct {
+	*Remote
+	output *term.Choice
+}
+
+func (c *alarmCommand) addTo(cmd *cobra.Command) *cobra.Command {
+	c.Remote, c.output = AddRemote(cmd), term.NewChoice(term.OutputTable, term.OutputJSON)
+	term.AddChoice(cmd, c.output, "output", "o", "form of the answer")
+	cmd.Args, cmd.ValidArgsFunction = cobra.ExactArgs(0), cobra.NoFileCompletions
+	return cmd
+}
+
+func newAlarmList() *cobra.Command {
+	c := &alarmCommand{}
+	return c.addTo(&cobra.Command{
+		Use:   "list",
+		Short: "List the alarms of the cluster",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return c.show(cmd, (*httpclient.Client).Alarms)
+		},
+	})
+}
+
+func newAlarmDisarm() *cobra.Command {
+	c, node := &alarmCommand{}, uint64(0)
+	cmd := c.addTo(&cobra.Command{
+		Use:   "disarm",
+		Short: "Clear the alarms of the cluster, and print which there were",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			of := kv.Alarm{Node: kv.NodeID(node)}
+			return c.show(cmd, func(
+				client *httpclient.Client, ctx context.Context,
+			) ([]kv.Alarm, error) {
+				return client.ClearAlarms(ctx, of)
+			})
+		},
+	})
+	cmd.Flags().Uint64Var(&node, "node", 0, "only the alarms of the node with this id")
+	return cmd
+}
+
+// show prints the returned alarms, one a line.
+func (c *alarmCommand) show(
+	cmd *cobra.Command, get func(*httpclient.Client, context.Context) ([]kv.Alarm, error),
+) error {
+	return c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+		alarms, err := get(client, ctx)
+		if err != nil {
+			return err
+		}
+		out := cmd.OutOrStdout()
+		if c.output.Value == term.OutputJSON {
+			return term.PrintJSON(out, kvjson.NewAlarms(alarms))
+		}
+		return term.PrintLines(out, alarms, func(a kv.Alarm) string {
+			return fmt.Sprintf("node %d: %v", uint64(a.Node), a.Kind)
+		})
+	})
+}

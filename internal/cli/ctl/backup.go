@@ -1,0 +1,314 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/backup/archive"
+	"github.com/miruvor/miruvor/internal/cli/offline"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+type backupCommand struct {
+	*Remote
+	format, output *term.Choice
+	revision       int64
+	from           string
+}
+
+// The formats of a backup.
+const (
+	formatMiruvor = "miruvor"
+	formatEtcd    = "etcd"
+)
+
+func newBackup() *cobra.Command {
+	b := &backupCommand{
+		format: term.NewChoice(formatMiruvor, formatEtcd),
+		output: term.NewChoice(term.OutputTable, term.OutputJSON),
+	}
+	cmd := &cobra.Command{
+		Use:   "backup FILE",
+		Short: "Write all keys, leases and users to a file, as of one revision",
+		Long: `Write all keys and leases, as of one revision, and the users and roles to a file.
+Clients can read and write meanwhile. The file appears when it is complete and on disk; an
+existing file is not overwritten. - writes to standard output. Verify a backup with
+miruvor check FILE, and make a new cluster of it with miruvor restore. If authentication
+is enabled, that needs a user with the role root.
+
+--revision writes the keys as they were, as far as the history reaches: before somebody
+deleted too much, for example. Leases, users and roles are always those of now. Restore the
+file, or give it to miruvor import, which can bring back a part of the keys. With
+--from they come from the bucket or folder of nodes with --backup-history, and no cluster is
+needed; miruvor backup changes shows what is there.
+
+--format etcd writes a snapshot of etcd, as etcdctl snapshot save does, with the history
+since the last compaction. etcdutl snapshot restore makes an etcd of it.`,
+		Example: `  miruvor backup miruvor-monday.backup
+  miruvor backup - | ssh elsewhere 'cat > miruvor.backup'
+  miruvor backup before.backup --revision 81233
+  miruvor backup before.backup --revision 81233 --from s3://bucket/prefix
+  miruvor backup etcd.snapshot --format etcd`,
+		Args: cobra.ExactArgs(1),
+		RunE: b.run,
+	}
+	b.Remote = AddRemote(cmd)
+	cmd.Flags().Int64Var(&b.revision, "revision", 0, "keys as of this revision, 0 for now")
+	cmd.Flags().StringVar(&b.from, "from", "",
+		"s3://BUCKET/PREFIX or a folder that has the revision")
+	term.AddChoice(cmd, b.format, "format", "", "form of the file")
+	term.AddChoice(cmd, b.output, "output", "o", "form of the answer")
+	cmd.AddGroup(&cobra.Group{ID: term.GroupClient, Title: "Commands:"})
+	cmd.AddCommand(newBackupList(), newBackupChanges())
+	return cmd
+}
+
+func (b *backupCommand) run(cmd *cobra.Command, args []string) error {
+	if b.revision < 0 {
+		return term.Usagef("--revision is %d, it must not be negative", b.revision)
+	}
+	if b.revision != 0 && b.format.Value == formatEtcd {
+		return term.Usagef("--revision is for backups of Miruvor: leave out --format etcd")
+	}
+	if b.from != "" {
+		return term.Ended(cmd.Context(), b.fromArchive(cmd, args[0]))
+	}
+	client, err := b.open()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if b.format.Value == formatEtcd {
+		return term.Ended(cmd.Context(), b.snapshot(cmd, client, args[0]))
+	}
+	if args[0] == term.StandardInput || args[0] == "/dev/stdout" {
+		return term.Ended(cmd.Context(), b.toOutput(cmd, client))
+	}
+	if info, err := os.Stat(args[0]); err == nil && !info.Mode().IsRegular() && !info.IsDir() {
+		return term.Ended(cmd.Context(), b.toPipe(cmd, client, args[0]))
+	}
+	sum, err := b.toFile(cmd, client, args[0])
+	if err != nil {
+		return term.Ended(cmd.Context(), err)
+	}
+	return offline.PrintBackup(cmd.OutOrStdout(), b.output, args[0], sum)
+}
+
+// fromArchive writes a file from a backup and the history that follows it.
+func (b *backupCommand) fromArchive(cmd *cobra.Command, path string) error {
+	if b.revision == 0 {
+		return term.Usagef("--from needs --revision; miruvor backup changes shows the revisions")
+	}
+	if path == term.StandardInput {
+		return term.Usagef("--from writes a file, not standard output")
+	}
+	past, err := archive.FindPast(cmd.Context(), b.from)
+	if err != nil {
+		return err
+	}
+	var sum backup.Summary
+	err = createWhole(path, func(file *os.File) (err error) {
+		sum, err = past.Write(cmd.Context(), file, kv.Revision(b.revision), filepath.Dir(path))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return offline.PrintBackup(cmd.OutOrStdout(), b.output, path, sum)
+}
+
+// toOutput writes the backup to standard output, and nothing else.
+func (b *backupCommand) toOutput(cmd *cobra.Command, client *httpclient.Client) error {
+	if term.IsTerminal(cmd.OutOrStdout()) {
+		return term.Usagef("standard output is a terminal, which can't hold a backup")
+	}
+	sum, err := b.write(cmd, client, cmd.OutOrStdout())
+	if err != nil {
+		return err
+	}
+	return offline.PrintBackup(cmd.ErrOrStderr(), b.output, "-", sum)
+}
+
+// toPipe writes to an existing path that is not a regular file, such as the shell's
+// >(…).
+func (b *backupCommand) toPipe(
+	cmd *cobra.Command, client *httpclient.Client, path string,
+) error {
+	pipe, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	sum, err := b.write(cmd, client, pipe)
+	if err = errors.Join(err, pipe.Close()); err != nil {
+		return err
+	}
+	return offline.PrintBackup(cmd.OutOrStdout(), b.output, path, sum)
+}
+
+// backupAttempts is how often a backup is tried if its revision is compacted.
+const backupAttempts = 3
+
+func (b *backupCommand) toFile(
+	cmd *cobra.Command, client *httpclient.Client, path string,
+) (sum backup.Summary, err error) {
+	err = createWhole(path, func(file *os.File) (err error) {
+		sum, err = b.fill(cmd, client, file)
+		return err
+	})
+	return sum, err
+}
+
+// createWhole creates a file atomically: it appears with all its contents, or not at
+// all.
+func createWhole(path string, fill func(*os.File) error) error {
+	if _, err := os.Lstat(path); err == nil {
+		return existsAlready(path)
+	}
+	dir, name := filepath.Split(path)
+	unfinished := leftovers{filepath.Clean(dir + "."), name + ".", ".unfinished"}
+	unfinished.remove()
+	file, used, err := unfinished.makeFile()
+	if err != nil {
+		return cannotCreate(path, err)
+	}
+	defer used.Close()
+	if err = fill(file); err == nil {
+		err = file.Sync()
+	}
+	err = errors.Join(err, file.Close())
+	if err == nil {
+		err = publish(file.Name(), path)
+	}
+	return errors.Join(err, removeIfThere(file.Name()))
+}
+
+// fill writes a backup to a file, and starts again if its revision is compacted.
+func (b *backupCommand) fill(
+	cmd *cobra.Command, client *httpclient.Client, file *os.File,
+) (sum backup.Summary, err error) {
+	for range backupAttempts {
+		if sum, err = b.write(cmd, client, file); !errors.Is(err, kv.ErrCompacted) {
+			break
+		}
+		_, err2 := file.Seek(0, io.SeekStart)
+		if err2 = errors.Join(err2, file.Truncate(0)); err2 != nil {
+			return sum, errors.Join(err, err2)
+		}
+	}
+	return sum, err
+}
+
+// cannotCreate explains an error of os.CreateTemp, which names a file that the user
+// does not know.
+func cannotCreate(path string, err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s can't be created: there is no directory %s", path, filepath.Dir(path))
+	}
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		err = failed.Err
+	}
+	return fmt.Errorf("%s can't be created: %w", path, err)
+}
+
+func existsAlready(path string) error {
+	return fmt.Errorf("%s exists already, it is not overwritten", path)
+}
+
+func removeIfThere(path string) error {
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// publish gives a complete file its final name, durably. It uses a link, which fails if
+// the name exists by now; on file systems without links it uses a rename, which would
+// replace that file.
+func publish(unfinished, path string) error {
+	err := os.Link(unfinished, path)
+	if errors.Is(err, fs.ErrExist) {
+		return existsAlready(path)
+	}
+	if err != nil {
+		if _, err := os.Lstat(path); err == nil {
+			return existsAlready(path)
+		}
+		err = os.Rename(unfinished, path)
+	}
+	if err != nil {
+		return err
+	}
+	return archive.KeepName(path)
+}
+
+func (b *backupCommand) write(
+	cmd *cobra.Command, client *httpclient.Client, out io.Writer,
+) (backup.Summary, error) {
+	bar := &term.Meter{}
+	defer func() { bar.End() }()
+	opts := backup.Options{Revision: kv.Revision(b.revision)}
+	opts.Users = func(ctx context.Context) (*auth.Tables, error) {
+		ctx, cancel := context.WithTimeout(ctx, b.timeout)
+		defer cancel()
+		return client.ExportUsers(ctx)
+	}
+	if term.IsTerminal(cmd.ErrOrStderr()) {
+		opts.Progress = func(p backup.Progress) {
+			if bar.Bar == nil {
+				bar = term.NewMeter(cmd.ErrOrStderr(), "keys", p.Total)
+			}
+			bar.Set(p.Keys)
+		}
+	}
+	return backup.Write(cmd.Context(), storeWithTimeout{client, b.timeout}, out, opts)
+}
+
+// storeWithTimeout is a store with a timeout for each request.
+type storeWithTimeout struct {
+	kv.Store
+	timeout time.Duration
+}
+
+// Range implements kv.Store.
+func (p storeWithTimeout) Range(
+	ctx context.Context, req kv.RangeRequest,
+) (kv.RangeResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	return p.Store.Range(ctx, req)
+}
+
+// Leases implements kv.Store.
+func (p storeWithTimeout) Leases(ctx context.Context) (kv.LeaseList, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	return p.Store.Leases(ctx)
+}
+
+// LeaseTimeToLive implements kv.Store.
+func (p storeWithTimeout) LeaseTimeToLive(
+	ctx context.Context, id kv.LeaseID, keys bool,
+) (kv.Lease, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	return p.Store.LeaseTimeToLive(ctx, id, keys)
+}
+
+// Status implements kv.Store.
+func (p storeWithTimeout) Status(ctx context.Context) (kv.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	return p.Store.Status(ctx)
+}

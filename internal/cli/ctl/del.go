@@ -1,0 +1,154 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+type delCommand struct {
+	*Remote
+	*keyRange
+	condition
+	output *term.Choice
+	atomic bool
+}
+
+func newDel() *cobra.Command {
+	d := &delCommand{output: term.NewChoice(term.OutputTable, term.OutputJSON)}
+	cmd := &cobra.Command{
+		Use:   "del KEY | --prefix P | --start A --end B",
+		Short: "Delete a key, or a range of keys at once",
+		Long: `Delete a key, or a range of keys. A range is deleted atomically, at one revision. One
+that is too large for that is deleted in several parts, and the answer says in how many.
+Other clients can then see some keys deleted and others not yet, and keys that are put
+meanwhile may stay. With --atomic such a range is refused instead.`,
+		Example: `  miruvor del greeting
+  miruvor del greeting --if-revision 7
+  miruvor del --prefix user/alice/`,
+		Args:                  cobra.MaximumNArgs(1),
+		DisableFlagsInUseLine: true,
+		RunE:                  d.run,
+	}
+	d.Remote, d.keyRange = AddRemote(cmd), addKeyRange(cmd)
+	cmd.ValidArgsFunction = d.completeKeys
+	addRevisionCondition(cmd, &d.condition)
+	cmd.Flags().BoolVar(&d.atomic, "atomic", false,
+		"delete all keys of a range at one revision, or none")
+	term.AddChoice(cmd, d.output, "output", "o", "form of the answer")
+	return cmd
+}
+
+func (d *delCommand) run(cmd *cobra.Command, args []string) error {
+	if err := d.condition.check(); err != nil {
+		return err
+	}
+	req, shown, err := d.request(args)
+	if err != nil {
+		return err
+	}
+	if len(args) == 0 {
+		return d.runRange(cmd, req)
+	}
+	return d.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+		resp, err := client.Txn(ctx, req)
+		switch {
+		case err != nil:
+			return err
+		case !resp.Succeeded:
+			return d.refused(shown, &resp)
+		case resp.Results[0].Delete.Deleted == 0:
+			return term.Nof("there is no key %s", shown)
+		}
+		return d.answer(cmd, &deletedParts{revision: resp.Revision, deleted: 1, parts: 1})
+	})
+}
+
+// runRange deletes a range at one revision if possible, otherwise in parts.
+func (d *delCommand) runRange(cmd *cobra.Command, req kv.TxnRequest) error {
+	client, err := d.open()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	d.passSilentNodes(cmd.Context(), client)
+	ctx, cancel := context.WithTimeout(cmd.Context(), d.timeout)
+	defer cancel()
+	resp, err := client.Txn(ctx, req)
+	if err == nil {
+		return d.answer(cmd, &deletedParts{
+			revision: resp.Revision, deleted: resp.Results[0].Delete.Deleted, parts: 1,
+		})
+	}
+	if d.atomic || cmd.Context().Err() != nil || !errors.Is(err, kv.ErrTooLarge) && !passes(err) {
+		return term.Ended(cmd.Context(), err)
+	}
+	keys := req.Success[0].Delete.Range
+	parts, err := d.inParts(cmd.Context(), client, keys, cmd.ErrOrStderr(), err)
+	if err != nil {
+		return err
+	}
+	return d.answer(cmd, parts)
+}
+
+// passSilentNodes moves the client on to an endpoint that answers, or to the last one. A paused
+// node would keep the deletion, and carry it out when it resumes, long after the command has ended.
+func (d *delCommand) passSilentNodes(ctx context.Context, client *httpclient.Client) {
+	for range len(d.endpoints) - 1 {
+		ctx, cancel := context.WithTimeout(ctx, d.timeout)
+		_, err := client.Status(ctx)
+		cancel()
+		if !errors.Is(err, httpclient.ErrNoAnswer) {
+			return
+		}
+	}
+}
+
+// request returns the request. shown is the key as text, if there is a single one.
+func (d *delCommand) request(args []string) (req kv.TxnRequest, shown string, err error) {
+	switch {
+	case len(args) == 1 && d.given():
+		return req, "", term.Usagef("KEY goes not with --prefix, --start or --end")
+	case len(args) == 0 && !d.given():
+		return req, "", term.Usagef("no keys are named: give KEY, or --prefix, --start or --end; " +
+			"--prefix= is every key")
+	case len(args) == 0 && d.revision != 0:
+		return req, "", term.Usagef("--if-revision goes with KEY only")
+	case len(args) == 0:
+		keys, err := d.keys()
+		return kv.TxnRequest{Success: []kv.Op{{Delete: &kv.DeleteRequest{Range: keys}}}}, "", err
+	}
+	key, err := d.One(args[0])
+	if err != nil {
+		return req, "", err
+	}
+	del := &kv.DeleteRequest{Range: kv.PointRange(key)}
+	return d.guard(key, kv.Op{Delete: del}), d.Show(key), nil
+}
+
+func (d *delCommand) answer(cmd *cobra.Command, done *deletedParts) error {
+	if d.output.Value == term.OutputJSON {
+		answer := struct {
+			Revision kv.Revision `json:"revision"`
+			Deleted  int64       `json:"deleted"`
+			Parts    int         `json:"parts,omitempty"`
+			AtLeast  bool        `json:"at_least,omitempty"`
+		}{done.revision, done.deleted, done.parts, done.unsure}
+		if done.parts == 1 {
+			answer.Parts = 0 // earlier versions had no parts
+		}
+		return term.PrintJSON(cmd.OutOrStdout(), answer)
+	}
+	text := fmt.Sprintf("deleted %d", done.deleted)
+	if done.parts != 1 {
+		text = done.String()
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "revision %d, %s\n", int64(done.revision), text)
+	return err
+}

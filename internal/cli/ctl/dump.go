@@ -1,0 +1,81 @@
+package ctl
+
+import (
+	"io"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/cli/pairfile"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// The formats of files that dump writes in addition to JSON.
+const (
+	outputCSV = "csv"
+	outputEnv = "env"
+)
+
+func newDump() *cobra.Command {
+	s := &scanCommand{output: term.NewChoice(term.OutputJSON, outputCSV, outputEnv)}
+	cmd := &cobra.Command{
+		Use:   "dump [FILE | -]",
+		Short: "Write keys and values to a CSV, JSON or key=value file",
+		Long: `Write a range of keys with their values to a new file, or to standard output,
+all as of one revision. Without --prefix, --start and --end it is every key. The format
+is that of the file's name: .csv, .jsonl or .env. miruvor load reads these files.
+
+Only JSON can hold bytes that are no text. In CSV, text that a spreadsheet would run as a
+formula has an apostrophe in front, which load removes.
+
+For a whole cluster with its leases and users, make a backup.`,
+		Example: `  miruvor dump settings.csv --prefix app/
+  miruvor dump --format env --prefix app/ > .env`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 && args[0] != term.StandardInput {
+				s.file = args[0]
+			}
+			if s.file != "" && !cmd.Flags().Changed("format") {
+				var err error
+				if s.output.Value, err = dumpFormat(s.file); err != nil {
+					return err
+				}
+			}
+			return s.run(cmd, nil)
+		},
+	}
+	s.Remote, s.keyRange, s.reading = AddRemote(cmd), addKeyRange(cmd), addReading(cmd)
+	term.AddChoice(cmd, s.output, "format", "", "format of the file")
+	return cmd
+}
+
+// dumpFormat returns the format for a file, by its name.
+func dumpFormat(file string) (string, error) {
+	switch strings.ToLower(filepath.Ext(file)) {
+	case ".csv":
+		return outputCSV, nil
+	case ".env", ".properties":
+		return outputEnv, nil
+	case ".xlsx", ".xls", ".ods":
+		return "", term.Usagef("%s would be no spreadsheet: name the file .csv, which these "+
+			"programs open", file)
+	}
+	return term.OutputJSON, nil
+}
+
+// filePrinter prints keys in a format that load reads.
+type filePrinter struct{ to pairfile.Writer }
+
+func newFilePrinter(format string, out io.Writer) *filePrinter {
+	if format == outputCSV {
+		return &filePrinter{pairfile.NewCSVWriter(out)}
+	}
+	return &filePrinter{pairfile.NewEnvWriter(out)}
+}
+
+func (p *filePrinter) print(pair *kv.KeyValue) error { return p.to.Write(pair.Key, pair.Value) }
+
+func (p *filePrinter) end() error { return p.to.Flush() }

@@ -1,0 +1,308 @@
+package ctl
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/miruvor/miruvor/internal/backup/etcdimport"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/server/nodelog"
+)
+
+const importText = `Copy all keys and leases of an etcd, as of one revision, into the cluster that
+runs at --endpoints. The source is a running etcd, or any server with its API, or FILE: a
+snapshot of etcdctl snapshot save, or a backup of Miruvor. With --follow, every later
+change of a running etcd is applied too, in order, until Ctrl-C.
+
+miruvor restore takes the same files, but founds a new cluster, which has their revisions,
+history, users and roles. An import adds keys to a cluster that has others, or none.
+FILE needs free space for the data twice where temporary files are (TMPDIR).
+
+To continue an import that ended early, run the same command again: its position is
+stored in a key of the target until the import has finished. Keys start at version 1
+and get new revisions, above those of the source.
+
+To change over: run with --follow until the lag is small. Stop what writes to etcd.
+End the import with Ctrl-C, and run it with --until-idle 5s --verify: when that
+exits with 0, all is there. Start what you stopped with the new addresses.`
+
+type importCommand struct {
+	*Remote
+	*term.KeySyntax
+	from    sourceFlags
+	prefix  string
+	dryRun  bool
+	options etcdimport.Options
+	output  *term.Choice
+}
+
+func newImport() *cobra.Command {
+	m := &importCommand{output: term.NewChoice(term.OutputTable, term.OutputJSON)}
+	cmd := &cobra.Command{
+		Use:   "import FILE | http://etcd:2379",
+		Short: "Copy all keys of a snapshot or a running etcd, and follow its changes",
+		Long:  importText,
+		Example: `  miruvor import --from http://10.0.0.1:2379,http://10.0.0.2:2379
+  miruvor import http://10.0.0.1:2379 --follow
+  miruvor import http://10.0.0.1:2379 --until-idle 5s --verify
+  miruvor import etcd.snapshot --prefix app/ --verify`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: m.run,
+	}
+	m.Remote, m.KeySyntax = AddRemote(cmd), term.AddKeySyntax(cmd)
+	m.from.add(cmd)
+	m.options.Limits = kv.DefaultLimits
+	flags, o := cmd.Flags(), &m.options
+	flags.StringVar(&m.prefix, "prefix", "", "only the keys that begin with this")
+	flags.BoolVar(&o.Follow, "follow", false, "after the copy, apply the changes of the source")
+	flags.DurationVar(&o.UntilIdle, "until-idle", 0,
+		"follow until everything is copied and the source has\nnot changed for this long")
+	flags.BoolVar(&o.Overwrite, "overwrite", false,
+		"replace the target's keys, and delete those that the\nsource does not have")
+	flags.BoolVar(&m.dryRun, "dry-run", false, "list the keys that would change, and change none")
+	flags.BoolVar(&o.Verify, "verify", false, "compare all keys of both sides at the end")
+	flags.DurationVar(&o.RetryFor, "retry", 10*time.Minute,
+		"how long to retry when either side does not answer")
+	flags.IntVar(&o.Limits.OpsMax, "max-txn-ops", o.Limits.OpsMax,
+		"max-txn-ops of the target")
+	flags.IntVar(&o.Limits.RequestBytesMax, "max-request-bytes", o.Limits.RequestBytesMax,
+		"max-request-bytes of the target")
+	term.AddChoice(cmd, m.output, "output", "o", "form of the answer")
+	return cmd
+}
+
+// openSource returns a client of the source, and a function that closes it.
+func (m *importCommand) openSource(
+	cmd *cobra.Command, args []string,
+) (*clientv3.Client, io.Closer, error) {
+	if len(args) > 0 {
+		file, err := openFileSource(cmd, args[0])
+		if err != nil {
+			return nil, nil, err
+		}
+		return file.client, file, nil
+	}
+	client, err := m.from.open(cmd.Context(), m.timeout)
+	return client, client, err
+}
+
+// check returns all errors of the flags. args may name a file.
+func (m *importCommand) check(args []string) error {
+	o := &m.options
+	var problems []error
+	refuse := func(format string, args ...any) {
+		problems = append(problems, fmt.Errorf(format, args...))
+	}
+	if o.UntilIdle != 0 {
+		o.Follow = true
+	}
+	if o.UntilIdle != 0 && o.UntilIdle < time.Second {
+		refuse("--until-idle is %v, it must be 1s at least", o.UntilIdle)
+	}
+	if o.RetryFor <= 0 {
+		refuse("--retry is %v, it must be positive", o.RetryFor)
+	}
+	if o.Limits.OpsMax < 1 {
+		refuse("--max-txn-ops is %d, it must be 1 at least", o.Limits.OpsMax)
+	}
+	if o.Limits.RequestBytesMax < requestBytesLeast {
+		refuse("--max-request-bytes is %d, it must be %d at least", o.Limits.RequestBytesMax,
+			requestBytesLeast)
+	}
+	if o.Verify && o.Follow && o.UntilIdle == 0 {
+		refuse("--verify compares at the end, which --follow has only with --until-idle")
+	}
+	if m.dryRun && o.Follow {
+		refuse("--dry-run compares once: leave out --follow and --until-idle")
+	}
+	switch {
+	case len(args) == 0:
+		if err := m.from.check(); err != nil {
+			problems = append(problems, err)
+		}
+	case len(m.from.endpoints) > 0:
+		refuse("--from names a running etcd: leave it out, or %s", args[0])
+	case o.Follow:
+		refuse("--follow and --until-idle are for a running etcd: %s does not change", args[0])
+	}
+	if len(problems) > 0 {
+		return term.Usage(errors.Join(problems...))
+	}
+	return nil
+}
+
+// requestBytesLeast is enough for the mark of an import.
+const requestBytesLeast = 1 << 10
+
+func (m *importCommand) run(cmd *cobra.Command, args []string) (err error) {
+	if len(args) == 1 && isURL(args[0]) && len(m.from.endpoints) == 0 {
+		m.from.endpoints, args = notation.List(args[0]), nil
+	}
+	err = m.check(args)
+	prefix, err2 := m.Parse("--prefix", m.prefix)
+	if err = errors.Join(err, err2); err != nil {
+		return term.Usage(err)
+	}
+	target, err := m.open()
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	from, source, err := m.openSource(cmd, args)
+	if err != nil {
+		return term.Ended(cmd.Context(), err)
+	}
+	defer func() { err = errors.Join(err, source.Close()) }()
+	progress := newImportProgress(cmd.ErrOrStderr())
+	o := m.options
+	o.From, o.To, o.Prefix = from, target, prefix
+	o.RequestTimeout = m.timeout
+	o.Logger = slog.New(nodelog.Limit(slog.NewTextHandler(progress, nil)))
+	if m.dryRun {
+		return term.Ended(cmd.Context(), adviseOverwrite(m.preview(cmd, o)))
+	}
+	o.Progress = progress.show
+	sum, err := etcdimport.Import(cmd.Context(), o)
+	progress.end()
+	return m.finish(cmd, &sum, err)
+}
+
+// adviseOverwrite adds advice to the error of a target that needs --overwrite.
+func adviseOverwrite(err error) error {
+	switch {
+	case errors.Is(err, etcdimport.ErrNotEmpty):
+		return kv.Because(err, "the target is not empty. --overwrite replaces its keys with those "+
+			"of the source and deletes the rest; with --dry-run it only lists them")
+	case errors.Is(err, etcdimport.ErrOtherSource):
+		return fmt.Errorf("%w; --overwrite replaces what it has copied", err)
+	}
+	return err
+}
+
+// finish prints the result of the import.
+func (m *importCommand) finish(
+	cmd *cobra.Command, sum *etcdimport.Summary, err error,
+) error {
+	if sum.Rounds == 0 && sum.Position == 0 && err != nil {
+		return term.Ended(cmd.Context(), adviseOverwrite(err))
+	}
+	if printed := m.print(cmd.OutOrStdout(), sum); err == nil {
+		return printed
+	}
+	if err := term.Ended(cmd.Context(), err); !errors.Is(err, term.ErrInterrupted) {
+		return fmt.Errorf("%w; run the same command again to continue", err)
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: run the same command again to continue")
+	return term.ErrInterrupted
+}
+
+// importJSON is the JSON form of an import's result.
+type importJSON struct {
+	Source   kv.ClusterID `json:"source_cluster_id,string"`
+	Revision kv.Revision  `json:"source_revision"`
+	Lag      int64        `json:"lag"`
+	Keys     int64        `json:"keys_read"`
+	Puts     int64        `json:"puts"`
+	Deletes  int64        `json:"deletes"`
+	Bytes    int64        `json:"bytes"`
+	Leases   int64        `json:"leases"`
+	Rounds   int          `json:"rounds"`
+	Resumed  bool         `json:"resumed"`
+	Finished bool         `json:"finished"`
+	Verified int64        `json:"verified"`
+}
+
+func (m *importCommand) print(out io.Writer, sum *etcdimport.Summary) error {
+	lag := int64(sum.Head - sum.Position)
+	if m.output.Value == term.OutputJSON {
+		return term.PrintJSON(out, importJSON{
+			sum.Source, sum.Position, lag, sum.Keys, sum.Puts, sum.Deletes, sum.Bytes,
+			sum.Leases, sum.Rounds, sum.Resumed, sum.Finished, sum.Verified,
+		})
+	}
+	revision := "none yet, keys are being copied"
+	if sum.Position != 0 {
+		revision = fmt.Sprintf("%d of the source, lag %d", int64(sum.Position), lag)
+	}
+	fields := []term.Field{
+		{"source", sum.Source},
+		{"revision", revision},
+		{"keys read", sum.Keys},
+		{"puts", sum.Puts},
+		{"deletes", sum.Deletes},
+		{"bytes", sum.Bytes},
+		{"leases", sum.Leases},
+		{"resumed", sum.Resumed},
+		{"finished", sum.Finished},
+	}
+	if m.options.Verify {
+		fields = append(fields, term.Field{"verified", sum.Verified})
+	}
+	return term.PrintFields(out, fields)
+}
+
+// importProgress shows a bar while keys are copied or compared, and a line while the
+// import follows the source. Log lines are written to it.
+type importProgress struct {
+	out    io.Writer
+	phase  etcdimport.Phase
+	meter  *term.Meter
+	screen *term.Screen
+}
+
+func newImportProgress(out io.Writer) *importProgress {
+	return &importProgress{out: out, meter: &term.Meter{}, screen: term.NewScreen(out)}
+}
+
+// show shows the progress of the import.
+func (p *importProgress) show(at etcdimport.Progress) {
+	bytes := mebibytes(at.Bytes)
+	if at.Phase == etcdimport.Following {
+		p.meter.End()
+		p.phase, p.meter = at.Phase, &term.Meter{}
+		p.screen.Show(fmt.Sprintf("following, lag %d revisions", at.Lag()),
+			fmt.Sprintf("revision %d of %d, %d changes, %s",
+				int64(at.Position), int64(at.Head), at.Keys, bytes))
+		return
+	}
+	if p.phase != at.Phase {
+		p.meter.End()
+		p.screen.End()
+		p.phase, p.meter = at.Phase, term.NewMeter(p.out, string(at.Phase), at.Total)
+	}
+	if p.meter.Bar == nil {
+		p.screen.Show(string(at.Phase), fmt.Sprintf("%d of %d keys, %s", at.Keys, at.Total, bytes))
+		return
+	}
+	p.meter.Bar.Describe(fmt.Sprintf("%s keys, %s", at.Phase, bytes))
+	p.meter.Set(at.Keys)
+}
+
+// Write implements io.Writer.
+func (p *importProgress) Write(line []byte) (int, error) {
+	if p.meter.Bar != nil {
+		_ = p.meter.Bar.Clear() // errors of the bar don't matter
+	}
+	return p.screen.Write(line)
+}
+
+func (p *importProgress) end() {
+	p.meter.End()
+	p.screen.End()
+}
+
+func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
+
+// isURL reports whether an argument is the address of a server, and no file.
+func isURL(arg string) bool {
+	return strings.HasPrefix(arg, "http://") || strings.HasPrefix(arg, "https://")
+}

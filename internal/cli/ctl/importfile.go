@@ -1,0 +1,143 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"math"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/miruvor/miruvor/internal/api/etcdapi"
+	"github.com/miruvor/miruvor/internal/cli/offline"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/net/grpcserver"
+	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/server"
+)
+
+// fileSource is an imported snapshot or backup. A node inside this process starts from
+// it, in a temporary directory, and serves it like a running etcd.
+type fileSource struct {
+	dir string
+	// used keeps other processes from deleting the directory.
+	used   io.Closer
+	node   *node.Node
+	server *grpcserver.Server
+	// served gets the error that ended the server.
+	served chan error
+	client *clientv3.Client
+}
+
+// linkBytes is the buffer size of the connection inside the process, for each
+// direction.
+const linkBytes = 256 << 10
+
+// openFileSource reads a file. The caller closes the source.
+func openFileSource(cmd *cobra.Command, path string) (*fileSource, error) {
+	in, err := offline.OpenBackup(cmd, path)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	imports := leftovers{prefix: "miruvor-import-"}
+	imports.remove()
+	s := &fileSource{}
+	if s.dir, s.used, err = imports.makeDir(); err != nil {
+		return nil, err
+	}
+	if err := s.start(cmd, in); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+func (s *fileSource) start(cmd *cobra.Command, in *term.Input) error {
+	const host = "127.0.0.1"
+	config := node.Config{
+		Name: "import", Dir: filepath.Join(s.dir, "data"), Listen: host + ":0",
+		AdvertiseClient: host + ":0", Durability: node.DurabilityOS, Version: server.Version(),
+		Logger: slog.New(slog.DiscardHandler),
+	}
+	// No other process has the key for the port for nodes.
+	files := certs.Files{
+		Cert: filepath.Join(s.dir, "node.crt"), Key: filepath.Join(s.dir, "node.key"),
+	}
+	err := certs.Make(files, nil, certs.Request{
+		Name: config.Name, Hosts: []string{host}, Lifetime: 365 * 24 * time.Hour,
+	})
+	if err != nil {
+		return err
+	}
+	files.Authority = files.Cert
+	source, err := certs.NewSource(files, "peer", config.Logger)
+	if err != nil {
+		return err
+	}
+	config.Cluster.TLS = &certs.Peers{Source: source}
+	if _, err := offline.Restore(cmd, config, in, repair.Backup{WithoutUsers: true}); err != nil {
+		return err
+	}
+	if s.node, err = node.Start(config); err != nil {
+		return err
+	}
+	ready := server.Readiness{Store: s.node, NodeFailed: s.node.Failed()}
+	if err := ready.Await(cmd.Context()); err != nil {
+		return err
+	}
+	return s.serve()
+}
+
+// serve starts the server and its client, whose connection stays inside the process.
+func (s *fileSource) serve() error {
+	api := etcdapi.New(etcdapi.Options{Store: s.node, Maintainer: s.node, Nodes: s.node})
+	s.server = api.NewServer(etcdapi.ServerOptions{})
+	s.served = make(chan error, 1)
+	listener := bufconn.Listen(linkBytes)
+	go func() { s.served <- s.server.Serve(listener) }()
+	var err error
+	s.client, err = clientv3.New(clientv3.Config{
+		Endpoints: []string{"http://snapshot"}, Logger: zap.NewNop(),
+		DialOptions: []grpc.DialOption{
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+				return listener.DialContext(ctx)
+			}),
+			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
+		},
+	})
+	return err
+}
+
+// Close stops the node and deletes its directory.
+func (s *fileSource) Close() error {
+	var err error
+	if s.client != nil {
+		err = s.client.Close()
+	}
+	if s.server != nil {
+		s.server.Stop()
+		<-s.served // it was stopped, so its error does not matter
+	}
+	if s.node != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), server.HandoverMax)
+		defer cancel()
+		err = errors.Join(err, s.node.Stop(ctx))
+	}
+	if removed := os.RemoveAll(s.dir); removed != nil {
+		err = errors.Join(err, fmt.Errorf("delete it by hand: %w", removed))
+	}
+	_ = s.used.Close() // it was only locked
+	return err
+}

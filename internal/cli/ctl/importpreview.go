@@ -1,0 +1,44 @@
+package ctl
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/backup/etcdimport"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// differenceJSON is the JSON form of a key that an import would change.
+type differenceJSON struct {
+	Action etcdimport.Action `json:"action"`
+	kvjson.KeyName
+	ModRevision kv.Revision `json:"mod_revision,omitempty"`
+}
+
+// preview prints a line for each key that the import would change.
+func (m *importCommand) preview(cmd *cobra.Command, o etcdimport.Options) error {
+	out, counts := cmd.OutOrStdout(), map[etcdimport.Action]int{}
+	err := etcdimport.Preview(cmd.Context(), o, func(d etcdimport.Difference) error {
+		counts[d.Action]++
+		if m.output.Value == term.OutputJSON {
+			return term.PrintJSON(out, differenceJSON{
+				d.Action, kvjson.NewKeyName(d.Key),
+				d.ModRevision,
+			})
+		}
+		line := fmt.Sprintf("%-8s %s", d.Action, m.Show(d.Key))
+		if d.ModRevision != 0 {
+			line += fmt.Sprintf("  (written at revision %d)", int64(d.ModRevision))
+		}
+		_, err := fmt.Fprintln(out, line)
+		return err
+	})
+	if err == nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "dry run: %d to create, %d to replace, %d to delete\n",
+			counts[etcdimport.Create], counts[etcdimport.Replace], counts[etcdimport.Delete])
+	}
+	return err
+}

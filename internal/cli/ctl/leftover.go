@@ -1,0 +1,88 @@
+package ctl
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Temporary files and directories with a name remain if the process is killed. The
+// process that uses one locks it, so that later processes can find the leftovers.
+
+// leftovers are the files or directories in dir whose names have the prefix and the
+// suffix. An empty dir is the system's directory for temporary files.
+type leftovers struct{ dir, prefix, suffix string }
+
+// remove deletes unused leftovers. It keeps those that it can't open or lock.
+func (l leftovers) remove() {
+	entries, err := os.ReadDir(l.place())
+	if err != nil {
+		return
+	}
+	for _, entry := range entries {
+		name := entry.Name()
+		if len(name) <= len(l.prefix+l.suffix) || !strings.HasPrefix(name, l.prefix) ||
+			!strings.HasSuffix(name, l.suffix) || !entry.IsDir() && !entry.Type().IsRegular() {
+			continue
+		}
+		path := filepath.Join(l.place(), name)
+		if file, err := os.Open(path); err == nil {
+			if lockFile(file, false) {
+				_ = os.RemoveAll(path) // the next one tries again
+			}
+			_ = file.Close()
+		}
+	}
+}
+
+func (l leftovers) place() string {
+	if l.dir == "" {
+		return os.TempDir()
+	}
+	return l.dir
+}
+
+// makeDir creates a directory, which is in use until the caller closes used.
+func (l leftovers) makeDir() (path string, used io.Closer, err error) {
+	for {
+		path, err = os.MkdirTemp(l.dir, l.prefix+"*"+l.suffix)
+		if err != nil {
+			return "", nil, err
+		}
+		if used = use(path); used != nil {
+			return path, used, nil
+		}
+	}
+}
+
+// makeFile creates a file, which is in use until the caller closes used.
+func (l leftovers) makeFile() (file *os.File, used io.Closer, err error) {
+	for {
+		file, err = os.CreateTemp(l.dir, l.prefix+"*"+l.suffix)
+		if err != nil {
+			return nil, nil, err
+		}
+		if used = use(file.Name()); used != nil {
+			return file, used, nil
+		}
+		_ = file.Close()
+	}
+}
+
+// use locks a new file or directory. It returns nil if another process has already
+// taken it for a leftover.
+func use(path string) io.Closer {
+	file, err := os.Open(path)
+	if err == nil {
+		_ = lockFile(file, true) // without locks, no process removes it
+		_, err = os.Lstat(path)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		_ = file.Close()
+		return nil
+	}
+	return file
+}

@@ -1,0 +1,174 @@
+package ctl
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/cli/pairfile"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/storage/filesort"
+)
+
+type loadCommand struct {
+	*Remote
+	*term.KeySyntax
+	output  *term.Choice
+	options pairfile.Options
+	prefix  string
+	dryRun  bool
+}
+
+func newLoad() *cobra.Command {
+	l := &loadCommand{output: term.NewChoice(term.OutputTable, term.OutputJSON)}
+	cmd := &cobra.Command{
+		Use:   "load FILE | -",
+		Short: "Put the keys and values of a CSV, JSON or key=value file",
+		Long: `Put the keys and values of a file, or of standard input. The file is read to its end
+first: if a line is wrong, nothing is written.
+
+CSV needs a column for the key and one for the value; without --value-column, a row of
+more than two columns is stored as a JSON object. JSON is one object after the other, as
+scan -o json and dump write them, an array of these, or one object that maps keys to
+values. Values stay as they are typed: 007 is 007.`,
+		Example: `  miruvor load settings.env --prefix app/
+  miruvor load stock.csv --key-column id --value-column price --dry-run
+  miruvor load users.jsonl --key-column email --prefix users/
+  zcat pairs.csv.gz | miruvor load - --format csv`,
+		Args: cobra.ExactArgs(1),
+		RunE: l.run,
+	}
+	l.Remote, l.KeySyntax = AddRemote(cmd), term.AddKeySyntax(cmd)
+	flags, o := cmd.Flags(), &l.options
+	flags.StringVar(&l.prefix, "prefix", "", "put this before each key")
+	flags.BoolVar(&l.dryRun, "dry-run", false, "read the file, and print what would be written")
+	flags.StringVar(&o.Format, "format", "",
+		"csv, json or env (key=value), else by name or content")
+	flags.StringVar(&o.Encoding, "encoding", "",
+		"such as windows-1252, if the file is neither UTF-8\nnor UTF-16")
+	flags.StringVar(&o.Key, "key-column", "", "column or field with the key, by name or number")
+	flags.StringVar(&o.Value, "value-column", "", "column or field with the value")
+	flags.StringVar(&o.Separator, "separator", "", "what separates the columns of CSV")
+	flags.StringVar(&o.Header, "header", "",
+		"whether the first row of CSV names the columns: yes or no")
+	flags.StringVar(&o.Dotenv, "dotenv", "",
+		"whether quotes and comments of key=value are those of\na .env file: yes or no")
+	flags.BoolVar(&o.Trim, "trim", false, "remove spaces around keys, values and cells")
+	term.AddChoice(cmd, l.output, "output", "o", "form of the answer")
+	return cmd
+}
+
+// decisions has the flags for ambiguous files, by the option of pairfile.
+var decisions = map[string]string{
+	"format":    "--format csv, json or env",
+	"encoding":  "--encoding windows-1252, for example",
+	"separator": `--separator ";", for example`,
+	"key":       "--key-column NAME",
+	"value":     "--value-column NAME",
+	"header":    "--header yes or no",
+	"dotenv":    "--dotenv yes or no",
+}
+
+// otherWords are other words that people use for the values of flags.
+var otherWords = map[string]string{
+	"true": "yes", "false": "no", "jsonl": pairfile.JSON, "ndjson": pairfile.JSON,
+	"tsv": pairfile.CSV, "properties": pairfile.Env, "dotenv": pairfile.Env,
+}
+
+func (l *loadCommand) check() error {
+	for _, c := range []struct {
+		flag  string
+		value *string
+		words []string
+	}{
+		{"format", &l.options.Format, []string{pairfile.CSV, pairfile.JSON, pairfile.Env}},
+		{"header", &l.options.Header, []string{"yes", "no"}},
+		{"dotenv", &l.options.Dotenv, []string{"yes", "no"}},
+	} {
+		word := strings.ToLower(strings.TrimSpace(*c.value))
+		word = cmp.Or(otherWords[word], word)
+		if word != "" && !slices.Contains(c.words, word) {
+			return term.Usagef("--%s is %q, it must be one of %s", c.flag, *c.value,
+				strings.Join(c.words, ", "))
+		}
+		*c.value = word
+	}
+	return nil
+}
+
+func (l *loadCommand) run(cmd *cobra.Command, args []string) error {
+	if err := l.check(); err != nil {
+		return err
+	}
+	in, err := term.OpenInput(cmd, args[0])
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	file, name := in.File, in.Name
+	if file == nil && !l.dryRun {
+		// Data from a pipe is stored, since it is read twice.
+		if file, err = filesort.Temporary(""); err != nil {
+			return err
+		}
+		defer filesort.Discard(file)
+		if _, err := io.Copy(file, in); err != nil {
+			return term.Ended(cmd.Context(), fmt.Errorf("%s: %w", name, err))
+		}
+	}
+	var from io.Reader = in
+	if file != nil {
+		from = &term.Interruptible{cmd.Context(), file}
+		if _, err := file.Seek(0, io.SeekStart); err != nil {
+			return err
+		}
+	}
+	found, err := l.look(name, from)
+	if err != nil {
+		return term.Ended(cmd.Context(), refused(name, err))
+	}
+	if l.dryRun {
+		return l.printPlan(cmd.OutOrStdout(), found)
+	}
+	found.warn(cmd.ErrOrStderr())
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	return l.write(cmd, name, from, found)
+}
+
+// each calls f with all pairs of a file.
+func (l *loadCommand) each(
+	name string, from io.Reader, f func(*pairfile.Pair) error,
+) (form string, err error) {
+	r, err := pairfile.NewReader(name, from, &l.options)
+	if err != nil {
+		return "", err
+	}
+	for {
+		pair, err := r.Next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return r.Form, nil
+		case err != nil:
+			return "", err
+		}
+		pair.Key = append([]byte(l.prefix), pair.Key...)
+		if err := f(&pair); err != nil {
+			return "", err
+		}
+	}
+}
+
+// refused adds the file to an error, and the flag that resolves it if there is one.
+func refused(file string, err error) error {
+	if c, ok := errors.AsType[*pairfile.Choice](err); ok {
+		return term.Usagef("%s: %w, with %s", file, err, decisions[c.Option])
+	}
+	return fmt.Errorf("%s: %w", file, err)
+}

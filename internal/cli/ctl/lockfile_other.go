@@ -1,0 +1,8 @@
+//go:build !unix || solaris || aix
+
+package ctl
+
+import "os"
+
+// lockFile returns false, as this system has no locks.
+func lockFile(*os.File, bool) bool { return false }

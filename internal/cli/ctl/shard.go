@@ -1,0 +1,73 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/overview"
+)
+
+func newShard() *cobra.Command {
+	return term.WithSubcommands(&cobra.Command{
+		Use:   "shard",
+		Short: "List the shards of a cluster, split, merge and move them",
+		Long: `Keys are spread over shards, each with a leader of its own. A new cluster has one.
+More of them can use more processors and machines.`,
+		Example: `  miruvor shard list
+  miruvor shard split /registry/events/
+  miruvor shard merge /registry/events/
+  miruvor shard move 3 --from n1 --to n4 --wait`,
+	}, newShardList(), newShardSplit(), newShardMerge(), newShardMove())
+}
+
+// borderRunesMax is how much of a border the list shows. A merge needs it whole, but a key
+// may have 64 KiB: JSON has longer ones.
+const borderRunesMax = 256
+
+func newShardList() *cobra.Command {
+	c, bounds := &userCommand{}, &term.BoundsFormat{RunesMax: borderRunesMax}
+	cmd := c.addTo(&cobra.Command{
+		Use:   "list",
+		Short: "List the shards, their keys and where they are",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return show(c, cmd, listShards, bounds.shardLines)
+		},
+	}, 0)
+	bounds.AddTo(cmd)
+	return cmd
+}
+
+func listShards(ctx context.Context, client *httpclient.Client) (overview.Shards, error) {
+	shards, err := client.Shards(ctx)
+	return overview.Shards{Shards: shards}, err
+}
+
+// shardLines returns a table of shards.
+func (f *term.BoundsFormat) shardLines(j overview.Shards) []string {
+	var text strings.Builder
+	listed := make([]*overview.Shard, len(j.Shards))
+	for i := range j.Shards {
+		listed[i] = &j.Shards[i]
+	}
+	_ = printShardTable(&text, listed, *f) // a strings.Builder takes everything
+	isSystem := func(s overview.Shard) bool { return s.ID == kv.SystemShard }
+	if !slices.ContainsFunc(j.Shards, isSystem) {
+		text.WriteString("! no node that answers has shard 0, the system shard\n")
+	}
+	for _, gap := range overview.Gaps(j.Shards) {
+		from, to := f.Of(gap)
+		fmt.Fprintf(&text, "! no node that answers has the keys from %s to %s: their shard is "+
+			"new, or its nodes are down\n", from, to)
+	}
+	if old := overview.MayBeOld(j.Shards); old != "" {
+		text.WriteString("! " + old + "\n")
+	}
+	return strings.Split(strings.TrimSpace(text.String()), "\n")
+}

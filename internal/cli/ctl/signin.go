@@ -1,0 +1,53 @@
+package ctl
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/cli/term"
+)
+
+// signIn is the user of a client command.
+type signIn struct {
+	user, password string
+}
+
+func (s *signIn) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&s.user, "user", "",
+		"user to sign in as, NAME or NAME:PASSWORD;\nwithout a password it is asked for\n["+
+			term.EnvName("user")+"]")
+	cmd.Flags().StringVar(&s.password, "password", "",
+		"password of --user. Better use the variable: others may\nsee the command line\n["+
+			term.EnvName("password")+"]")
+}
+
+// complete reads the environment variables, and asks for a missing password.
+func (s *signIn) complete(cmd *cobra.Command) error {
+	if s.user == "" {
+		s.user = term.Variable(os.Getenv(term.EnvName("user")))
+	}
+	if s.password == "" {
+		s.password = os.Getenv(term.EnvName("password"))
+	}
+	name, password := term.SplitUser(s.user)
+	if password != "" {
+		s.password = password
+	}
+	s.user = name
+	switch {
+	case name == "" && s.password != "":
+		return term.Usagef("--password goes with --user")
+	case name == "" || s.password != "":
+		return nil
+	case !term.IsTerminal(os.Stdin):
+		return term.Usagef("--user %s has no password: write NAME:PASSWORD, or set %s", name,
+			term.EnvName("password"))
+	}
+	var err error
+	s.password, err = term.ReadPassword(cmd, name, false)
+	return err
+}
+
+// Password returns the password that was given or typed, or "".
+func (r *Remote) Password() string { return r.signIn.password }

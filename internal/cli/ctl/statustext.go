@@ -1,0 +1,187 @@
+package ctl
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/node/overview"
+	"github.com/miruvor/miruvor/internal/notation"
+)
+
+// shardsListedMax is the maximum number of shards that are listed by default.
+const shardsListedMax = 20
+
+// print prints t as text, problems and their remedies first. all lists every shard.
+func (t *topology) print(out io.Writer, all bool) error {
+	if len(t.Troubles)+len(t.Warnings) == 0 {
+		fmt.Fprintln(out, "all is well")
+	}
+	for i, trouble := range t.Troubles {
+		fmt.Fprintln(out, "! "+term.Wrapped(trouble, term.LineMax-2, "  "))
+		if advice := t.Advice[i]; advice != "" && !slices.Contains(t.Advice[:i], advice) {
+			fmt.Fprintln(out, "    "+term.Wrapped(advice, term.LineMax-4, "    "))
+		}
+	}
+	for _, warning := range t.Warnings {
+		fmt.Fprintln(out, term.Wrapped("warning: "+warning, term.LineMax-2, "  "))
+	}
+	fmt.Fprintf(out, "\ncluster %v, revision %d, version %s\nsurvives %s\n\n",
+		t.Cluster, int64(t.Revision), t.versions(), nodeFailures(t.Survives))
+	if err := t.printNodes(out); err != nil {
+		return err
+	}
+	return t.printShards(out, all)
+}
+
+// nodeFailures puts a number of failed nodes in words.
+func nodeFailures(count int) string {
+	if count == 1 {
+		return "1 node failure"
+	}
+	return fmt.Sprintf("%d node failures", count)
+}
+
+// versions returns the versions of the nodes.
+func (t *topology) versions() string {
+	var list []string
+	for _, n := range t.Nodes {
+		if n.Version != "" && !slices.Contains(list, n.Version) {
+			list = append(list, n.Version)
+		}
+	}
+	return orDash(strings.Join(list, " and "))
+}
+
+func (t *topology) printNodes(out io.Writer) error {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	hasZones := slices.ContainsFunc(t.Nodes, func(n overview.Node) bool { return n.Zone != "" })
+	endLine := func(zone string) {
+		if hasZones {
+			fmt.Fprint(table, "\t", zone)
+		}
+		fmt.Fprintln(table)
+	}
+	fmt.Fprint(table, "NODE\tSTATE\tLEADS\tBEHIND\tSTORED\tFREE\tCLIENTS")
+	endLine("ZONE")
+	for _, n := range t.Nodes {
+		stored, free := "-", "-"
+		if n.Storage != nil {
+			stored = notation.Size(n.Storage.Bytes)
+		}
+		if n.Storage != nil && n.Storage.ReserveBytes > 0 {
+			free = notation.Size(n.Storage.FreeBytes)
+		}
+		behind := notation.Grouped(n.Behind)
+		if n.Behind == 0 && n.State == overview.StateUnreachable {
+			behind = "-" // a leader may not know
+		}
+		state := n.Condition
+		if n.Drained {
+			state += ", drained"
+		}
+		if n.Learner {
+			state += ", learner"
+		}
+		if n.AvoidsLeading {
+			state += ", avoids leading"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\t%s",
+			n.Name, state, n.Leads, behind, stored, free, orDash(n.Client))
+		endLine(orDash(n.Zone))
+	}
+	return table.Flush()
+}
+
+// printShards lists all shards, or only those with problems if there are many.
+func (t *topology) printShards(out io.Writer, all bool) error {
+	var listed []*overview.Shard
+	wanted := t.CopiesWanted()
+	all = all || len(t.Shards) <= shardsListedMax
+	for i := range t.Shards {
+		if s := &t.Shards[i]; all || !t.isWell(s, wanted) && len(listed) < shardsListedMax {
+			listed = append(listed, s)
+		}
+	}
+	fmt.Fprintln(out)
+	if !all {
+		well := 0
+		for i := range t.Shards {
+			if t.isWell(&t.Shards[i], wanted) {
+				well++
+			}
+		}
+		fmt.Fprintf(out, "%s of %s shards are well; --all lists them\n",
+			notation.Grouped(uint64(well)), notation.Grouped(uint64(len(t.Shards))))
+	}
+	if len(listed) == 0 {
+		return nil
+	}
+	return printShardTable(out, listed, term.ShortBounds)
+}
+
+// printShardTable sorts shards by their keys, and prints them.
+func printShardTable(out io.Writer, listed []*overview.Shard, bounds term.BoundsFormat) error {
+	// By ID, the system shard is before the first of keys already.
+	slices.SortStableFunc(listed, func(a, b *overview.Shard) int {
+		return bytes.Compare(a.Keys().Start, b.Keys().Start)
+	})
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "SHARD\tFROM\tTO\tLEADER\tCOPIES")
+	hasLag := false
+	for _, s := range listed {
+		printShard(table, s, bounds)
+		hasLag = hasLag || slices.ContainsFunc(s.Replicas, showsLag)
+	}
+	if hasLag {
+		fmt.Fprintln(table, "(-N): the copy is N entries of the log behind")
+	}
+	return table.Flush()
+}
+
+// showsLag reports whether the table has the lag of a replica beside its node.
+func showsLag(r overview.Replica) bool { return r.Lag > 0 && !r.Silent && !r.Learner }
+
+// isWell reports whether the shard has a leader, and all its copies.
+func (t *topology) isWell(s *overview.Shard, wanted int) bool {
+	lacks := func(r overview.Replica) bool {
+		return r.Learner || r.Silent || r.Lag >= overview.BehindMin
+	}
+	return s.Leader != 0 && !slices.ContainsFunc(s.Replicas, lacks) && !t.HasFewerCopies(s, wanted)
+}
+
+func printShard(out io.Writer, s *overview.Shard, bounds term.BoundsFormat) {
+	from, to := bounds.OfShard(s.ID, s.Keys())
+	fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", s.ID, from, to, orDash(s.LeaderName), copies(s))
+}
+
+// copies lists the shard's replicas, with their problems.
+func copies(s *overview.Shard) string {
+	var words []string
+	for _, r := range s.Replicas {
+		word := r.NodeName
+		switch {
+		case r.Silent:
+			word += " (silent)"
+		case r.Learner:
+			word += " (joining)"
+		case showsLag(r):
+			word += fmt.Sprintf(" (-%s)", notation.Grouped(r.Lag))
+		}
+		words = append(words, word)
+	}
+	text := strings.Join(words, ", ")
+	switch {
+	case s.MergeCalledOff:
+		return text + "; its merge is being called off"
+	case s.Takes != 0:
+		return fmt.Sprintf("%s; finishes the merge of %d", text, uint32(s.Takes))
+	case s.MergesInto != 0:
+		return fmt.Sprintf("%s; merges into %d once all are well", text, uint32(s.MergesInto))
+	}
+	return text
+}

@@ -1,8 +1,0 @@
-//go:build !unix || solaris || aix
-
-package cli
-
-import "os"
-
-// lockFile returns false, as this system has no locks.
-func lockFile(*os.File, bool) bool { return false }

@@ -1,0 +1,92 @@
+// Package term has what all commands share: types of flags, environment variables, input,
+// output, progress bars, signals, error messages and exit codes.
+package term
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"unicode"
+	"unicode/utf8"
+)
+
+// PrintLines prints a line for each item.
+func PrintLines[T any](out io.Writer, items []T, line func(T) string) error {
+	var text strings.Builder
+	for _, item := range items {
+		text.WriteString(line(item))
+		text.WriteByte('\n')
+	}
+	_, err := io.WriteString(out, text.String())
+	return err
+}
+
+// PrintJSON prints v on one line.
+func PrintJSON(out io.Writer, v any) error {
+	encoder := json.NewEncoder(out)
+	encoder.SetEscapeHTML(false)
+	return encoder.Encode(v)
+}
+
+// LineMax is the minimum width of a terminal.
+const LineMax = 80
+
+// Wrapped breaks text into lines of up to width characters. Longer words stay whole.
+func Wrapped(text string, width int, indent string) string {
+	var lines []string
+	line := ""
+	for word := range strings.FieldsSeq(text) {
+		if line != "" && len(line)+1+len(word) > width {
+			lines, line = append(lines, line), ""
+		}
+		if line != "" {
+			line += " "
+		}
+		line += word
+	}
+	return strings.Join(append(lines, line), "\n"+indent)
+}
+
+var plainWord = regexp.MustCompile(`^[\w%+,./:=@-]+$`)
+
+// Quoted returns an argument quoted for a shell.
+func Quoted(arg string) string {
+	if plainWord.MatchString(arg) {
+		return arg
+	}
+	return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+}
+
+// Printable returns b unchanged if a terminal shows it exactly, and quoted otherwise.
+func Printable(b []byte) string {
+	text := string(b)
+	odd := func(r rune) bool { return !unicode.IsPrint(r) }
+	if text == "" || !utf8.Valid(b) || text[0] == '"' || strings.TrimSpace(text) != text ||
+		strings.ContainsFunc(text, odd) {
+		return strconv.Quote(text)
+	}
+	return text
+}
+
+// Shortened returns text, truncated to runesMax characters.
+func Shortened(text string, runesMax int) string {
+	if utf8.RuneCountInString(text) <= runesMax {
+		return text
+	}
+	return string([]rune(text)[:runesMax-1]) + "…"
+}
+
+// Field is a line of output: a name and a value.
+type Field [2]any
+
+func PrintFields(out io.Writer, fields []Field) error {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for _, f := range fields {
+		fmt.Fprintf(table, "%s\t%v\n", f[0], f[1])
+	}
+	return table.Flush()
+}

@@ -1,6 +1,0 @@
-//go:build !unix
-
-package cli
-
-// keepFilesPrivate does nothing on this system.
-func keepFilesPrivate() {}

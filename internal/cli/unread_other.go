@@ -1,8 +1,0 @@
-//go:build !unix
-
-package cli
-
-import "io"
-
-// whenUnread works only on Unix.
-func whenUnread(io.Writer, func()) {}

@@ -1,0 +1,46 @@
+package process
+
+import (
+	"runtime"
+	"testing"
+	"time"
+)
+
+func TestRoomOfHeap(t *testing.T) {
+	const mib = 1 << 20
+	for name, c := range map[string]struct {
+		live, scanned uint64
+		want          int
+	}{
+		"empty":        {0, 0, 600},
+		"pointers":     {300 * mib, 300 * mib, 300},
+		"some buffers": {96 * mib, 8 * mib, 100},
+		"half buffers": {400 * mib, 200 * mib, 150},
+		"all buffers":  {4000 * mib, 8 * mib, 30},
+	} {
+		if got := roomPercent(c.live, c.scanned); got != c.want {
+			t.Errorf("%s: %d %%, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestAfterCollections(t *testing.T) {
+	called := make(chan struct{}, 1)
+	afterCollections(func() {
+		select {
+		case called <- struct{}{}:
+		default:
+		}
+	})
+	for calls, deadline := 0, time.Now().Add(time.Minute); calls < 3; {
+		runtime.GC()
+		select {
+		case <-called:
+			calls++
+		default:
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%d calls", calls)
+		}
+	}
+}

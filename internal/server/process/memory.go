@@ -1,0 +1,106 @@
+// Package process has all that affects the whole process.
+package process
+
+import (
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"runtime/debug"
+	"strconv"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/node"
+)
+
+// memoryPercent is the share of the machine's or container's memory for a server. The
+// kernel needs the rest: sockets and the page cache count in a container, too.
+const memoryPercent = 75
+
+const (
+	// cacheCostPercent is what a cache of the engine takes, with the room that the collector
+	// needs for the blocks that it has dropped.
+	cacheCostPercent = 100 + roomPercentLeast
+	// restBytesLeast must be left beside a cache that the user sets, or half of a smaller
+	// memory.
+	restBytesLeast = 512 << 20
+)
+
+// ShareMemory makes the garbage collector keep a server within the available memory,
+// and returns each node's share. It respects GOGC and GOMEMLIMIT; the latter counts for
+// the whole server, including the engine's memory outside of Go's heap. cacheBytes is what
+// the user has set aside for each node's cache, and no part of the share.
+func ShareMemory(nodes int, cacheBytes int64) (int64, error) {
+	node.LimitArenas()
+	if os.Getenv("GOGC") == "" {
+		paceCollector()
+	}
+	limit := MemoryLimit()
+	if limit == 0 {
+		return 0, nil
+	}
+	each, err := BesideCache(limit/int64(nodes), cacheBytes)
+	if err != nil {
+		return 0, err
+	}
+	debug.SetMemoryLimit(limit - int64(nodes)*node.MemoryOutsideHeap(each, cacheBytes))
+	return each, nil
+}
+
+// MemoryLimit returns the memory that a server may use, 0 if that is unknown or unlimited.
+func MemoryLimit() int64 {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		return memoryMax(os.DirFS("/")) / 100 * memoryPercent
+	}
+	if limit := debug.SetMemoryLimit(-1); limit != math.MaxInt64 {
+		return limit
+	}
+	return 0
+}
+
+// BesideCache returns what a cache leaves of a node's memory, or an error if that is too
+// little. 0 is an unlimited amount.
+func BesideCache(memoryBytes, cacheBytes int64) (int64, error) {
+	if memoryBytes == 0 {
+		return 0, nil
+	}
+	mostMiB := (memoryBytes - min(memoryBytes/2, restBytesLeast)) >> 20 * 100 / cacheCostPercent
+	if cacheBytes > mostMiB<<20 {
+		return 0, fmt.Errorf("cache-bytes: at most %dMiB fit into the node's %dMiB of memory, "+
+			"which is GOMEMLIMIT or else %d %% of the container or machine",
+			mostMiB, memoryBytes>>20, memoryPercent)
+	}
+	return memoryBytes - cacheBytes*cacheCostPercent/100, nil
+}
+
+// memoryMax returns the available memory, by the limits of this process's control
+// groups and the size of the machine; 0 if unknown.
+func memoryMax(root fs.FS) int64 {
+	least := int64(math.MaxInt64)
+	consider := func(bytes int64) {
+		if bytes > 0 {
+			least = min(least, bytes)
+		}
+	}
+	consider(machineMemory(root))
+	v2 := []string{"memory.max", "memory.high"}
+	for _, bytes := range groupLimits(root, "memory", "memory.limit_in_bytes", v2...) {
+		consider(bytes)
+	}
+	if least == math.MaxInt64 {
+		return 0
+	}
+	return least
+}
+
+// machineMemory returns the memory of the machine, 0 if it is not known.
+func machineMemory(root fs.FS) int64 {
+	text, _ := fs.ReadFile(root, "proc/meminfo")
+	for line := range strings.Lines(string(text)) {
+		if fields := strings.Fields(line); len(fields) == 3 && fields[0] == "MemTotal:" {
+			kib, _ := strconv.ParseInt(fields[1], 10, 64)
+			return kib << 10
+		}
+	}
+	return 0
+}

@@ -1,0 +1,38 @@
+package server
+
+import (
+	"regexp"
+	"runtime/debug"
+)
+
+// Release is the version of this source.
+const Release = "0.3.0-dev"
+
+// Version returns the release, and the commit if the binary was built from one.
+func Version() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return Release
+	}
+	return versionOf(info)
+}
+
+// pseudoVersion matches the version that go install gives to a commit without a tag,
+// such as v0.0.0-20261224013000-0123456789ab.
+var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})$`)
+
+func versionOf(info *debug.BuildInfo) string {
+	revision, modified := "", ""
+	if match := pseudoVersion.FindStringSubmatch(info.Main.Version); match != nil {
+		revision = "+" + match[1]
+	}
+	for _, setting := range info.Settings {
+		switch {
+		case setting.Key == "vcs.revision":
+			revision = "+" + setting.Value[:min(len(setting.Value), 12)]
+		case setting.Key == "vcs.modified" && setting.Value == "true":
+			modified = ".modified"
+		}
+	}
+	return Release + revision + modified
+}
