@@ -1,26 +1,18 @@
-// Package cli is the miruvor command: its command lines, and the wiring of a process.
+// Package cli is the command line. It parses and prints; other packages do the work.
 //
-// It owns flags, environment variables and the configuration file, texts, exit codes,
-// signals, and the order in which a process starts and stops its parts. It has no rules
-// about data: client commands use a kv.Store over HTTP, servers start nodes and serve
-// the APIs for them.
+//	start ──> settings ──> config ──> process, server
+//	etcd ───> etcdflags ──> start
+//	demo ───> config ──> process, server.Group
+//	put, get, status, backup and others: package ctl
+//	check, recover, restore, cert: package offline
 //
-//		put get del scan txn watch lease compact status node bench backup import load dump
-//		      └──> httpclient, bench, backup, etcdimport ──> a node's client port
-//		start ──> config (flag > environment > file) ──> instance: node + clientServer
-//		etcd ──> etcdflags ──> start
-//		demo ───────────────────────────────────────────> several instances
-//		clientServer ──> portmux ──> grpcserver(etcdapi), http.Server(gateway, httpapi)
-//		check ──> repair.Check, backup.Read
-//		rebuild ──> httpclient, repair.SetAside
-//		restore ──> node.Restore
-//		cert ──> certs
+// All commands follow these rules:
 //
-//	 1. What is wrong with a command line is said before anything is touched,
-//	    all of it at once, naming the flag and the bound.
-//	 2. Standard output carries answers only; all else goes to standard error,
-//	    a line a problem, as "miruvor: …".
-//	 3. The exit code says what happened (see exit.go).
+//  1. Errors in a command line are reported before anything is changed, all at once, each with
+//     its flag and the bound.
+//  2. Standard output has only results. All else goes to standard error, a line for each
+//     problem, as "miruvor: …".
+//  3. The exit code says what happened (term/exit.go).
 package cli
 
 import (
@@ -29,7 +21,6 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/grpclog"
 
 	"github.com/miruvor/miruvor/internal/cli/ctl"
 	"github.com/miruvor/miruvor/internal/cli/offline"
@@ -46,9 +37,7 @@ func Main() int { return MainWith(nil) }
 // MainWith is Main for processes of tests: prepare, unless nil, changes the
 // configuration of a node before its start.
 func MainWith(prepare func(*node.Config)) int {
-	process.KeepFilesPrivate()
-	// gRPC's own log messages are about single clients.
-	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
+	process.Init()
 	ctx, stop := term.UntilSignal(context.Background())
 	defer stop()
 	return runRoot(ctx, newRoot(prepare), calledAs(os.Args), os.Stdin, os.Stdout, os.Stderr)

@@ -35,7 +35,7 @@ wrong, print each problem with its line, and exit with 2. Nothing is started or 
 
 func checkConfig(cmd *cobra.Command, path string, environ []string) error {
 	start := &startCommand{}
-	if err := start.command().Flags().Set(start.settings.File, path); err != nil {
+	if err := start.command().Flags().Set("config", path); err != nil {
 		return err
 	}
 	config, err := start.configure(environ)
@@ -46,10 +46,10 @@ func checkConfig(cmd *cobra.Command, path string, environ []string) error {
 		fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: %s\n", warning)
 	}
 	// The file may be for a larger machine.
-	if _, err := process.BesideCache(process.MemoryLimit(), config.Node.CacheBytes); err != nil {
+	if err := process.CheckCache(config.Node.CacheBytes); err != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: it would not start here: %v\n", err)
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is right: node %s, %s\n", path,
-		config.Node.Name, describeAddresses(&config))
+		config.Node.Name, describeAddresses(config))
 	return err
 }

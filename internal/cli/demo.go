@@ -13,7 +13,9 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/ctl"
 	"github.com/miruvor/miruvor/internal/cli/settings"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server"
+	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/server/process"
 )
 
@@ -23,8 +25,9 @@ type demoCommand struct {
 	ephemeral              bool
 	clientPorts, peerPorts portList
 	splitAt                settings.KeyList
-	compacting             settings.CompactionOptions
-	logging                settings.LogOptions
+	// base has the settings that all nodes share.
+	base    config.Config
+	logging settings.Log
 }
 
 func newDemo() *cobra.Command {
@@ -50,6 +53,7 @@ above it if that is taken by another node of the demo.`,
 }
 
 func (d *demoCommand) addFlags(cmd *cobra.Command) {
+	d.base = config.Default()
 	flags := cmd.Flags()
 	flags.SortFlags = false
 	flags.IntVar(&d.nodes, "nodes", 3, "number of nodes")
@@ -57,13 +61,13 @@ func (d *demoCommand) addFlags(cmd *cobra.Command) {
 	flags.Var(&d.splitAt, "split-at",
 		"a,b: first keys of the second shard, the third and so\n"+
 			"on, percent-encoded; else letters and digits are spread")
-	term.AddPath(flags, &d.data, "data", settings.DataDefault,
+	term.AddPath(flags, &d.data, "data", config.DataRoot,
 		"data directory, one below it for each node")
 	flags.BoolVar(&d.ephemeral, "ephemeral", false, "keep everything in memory")
 	flags.Var(&d.clientPorts, "client-ports",
 		"a port for each node's clients, else 2379,22379,32379")
 	flags.Var(&d.peerPorts, "peer-ports", "a port for each node's peers, else as said above")
-	d.compacting.AddFlags(cmd)
+	settings.AddCompaction(cmd, &d.base)
 	d.logging.AddFlags(cmd, "warn")
 }
 
@@ -71,45 +75,48 @@ func (d *demoCommand) run(cmd *cobra.Command, _ []string) error {
 	if err := d.complete(cmd); err != nil {
 		return term.Usage(err)
 	}
+	configs, err := d.configs()
+	if err != nil {
+		return err
+	}
 	screen := term.NewScreen(cmd.ErrOrStderr())
 	log := d.logging.Open(cmd)
 	screen.Out = log
+	logger := slog.New(log.Handler(screen))
+	if !cmd.Flags().Changed("log-level") {
+		// Nodes that start and stop together miss each other, and log it.
+		d.logging.Mute()
+	}
+	var nodes []*node.Config
+	for _, c := range configs {
+		c.Node.Logger = logger.With("node", c.Node.Name)
+		nodes = append(nodes, &c.Node)
+	}
+	if err := process.Tune(logger, nodes...); err != nil {
+		return err
+	}
 	for _, text := range settings.Unread(cmd, term.VariablesOf(os.Environ())) {
 		fmt.Fprintln(screen, "miruvor:", text)
 	}
-	logger := slog.New(log.Handler(screen))
-	configs := d.configs(logger, log)
-	if !cmd.Flags().Changed("log-level") {
-		// Nodes that start and stop together miss each other, and log it.
-		d.logging.Least.Set(slog.LevelError)
-	}
-	each, err := process.ShareMemory(len(configs), 0)
+	cluster, err := server.StartGroup(configs, log)
 	if err != nil {
 		return err
 	}
-	files := process.ShareFiles(len(configs), logger)
-	process.RelaxTimers()
-	for i := range configs {
-		configs[i].Node.MemoryBytes, configs[i].Node.FilesMax = each, files
-		configs[i].Node.OnEngineWork = process.ProcessThreads().NoteWork
-	}
-	cluster, err := startDemo(configs)
-	if err != nil {
-		return err
-	}
-	err = cluster.waitReady(cmd.Context(), screen)
+	err = cluster.WaitReady(cmd.Context(), func(reason string) {
+		screen.Show("waiting for "+reason, "")
+	})
 	if err == nil {
-		d.logging.Least.Set(d.logging.Chosen())
-		d.logging.Tell(cmd.OutOrStdout(), d.banner(configs))
-		err = cluster.watch(cmd.Context(), screen)
+		d.logging.Unmute()
+		d.logging.Print(cmd.OutOrStdout(), d.banner(configs))
+		err = watchDemo(cmd.Context(), cluster, screen)
 	}
 	if errors.Is(err, term.ErrInterrupted) {
 		err = nil
 	}
 	screen.End()
-	d.logging.Least.Set(slog.LevelError)
+	d.logging.Mute()
 	fmt.Fprintln(screen, "miruvor: stopping")
-	if err = errors.Join(err, cluster.stop()); err == nil {
+	if err = errors.Join(err, cluster.Stop()); err == nil {
 		fmt.Fprintln(screen, "miruvor: stopped, "+d.farewell())
 	}
 	return err
@@ -147,7 +154,7 @@ func (d *demoCommand) complete(cmd *cobra.Command) error {
 	if d.shards < 1 || d.shards > demoShardsMax {
 		bad("--shards is %d, it must be from 1 to %d", d.shards, demoShardsMax)
 	}
-	if _, err := d.compacting.Auto(); err != nil {
+	if err := d.base.Validate(); err != nil {
 		problems = append(problems, err)
 	}
 	if d.ephemeral && given("data") {
@@ -166,7 +173,7 @@ func (d *demoCommand) complete(cmd *cobra.Command) error {
 }
 
 // banner returns the addresses of the nodes and commands to try.
-func (d *demoCommand) banner(configs []server.InstanceConfig) string {
+func (d *demoCommand) banner(configs []*config.Resolved) string {
 	var b strings.Builder
 	where := "data in " + d.data
 	if d.ephemeral {

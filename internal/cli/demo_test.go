@@ -140,7 +140,7 @@ func TestTheDemosLine(t *testing.T) {
 	if got := demoState(statuses); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	var p pace
+	var p throughput
 	begin := time.Unix(100, 0)
 	if got := p.measure(statuses, begin); got != "revision 70" {
 		t.Errorf("at first: %q", got)

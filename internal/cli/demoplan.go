@@ -2,49 +2,39 @@ package cli
 
 import (
 	"fmt"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/miruvor/miruvor/internal/cli/settings"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/notation"
-	"github.com/miruvor/miruvor/internal/server"
+	"github.com/miruvor/miruvor/internal/server/config"
 )
 
-// configs returns the configurations of the demo's nodes, n1 and so on. process has the
-// metrics of their common process.
-func (d *demoCommand) configs(
-	logger *slog.Logger, process prometheus.Collector,
-) []server.InstanceConfig {
-	cluster := node.Cluster{Shards: d.shards, SplitAt: d.splitAt}
-	auto, _ := d.compacting.Auto() // complete has checked it
-	configs := make([]server.InstanceConfig, d.nodes)
-	for i := range configs {
-		name := fmt.Sprintf("n%d", i+1)
-		c := &configs[i]
-		client := loopback(d.clientPorts[i])
-		c.Listen, c.Process = []server.ListenAddress{{Address: client}}, process
-		c.Node = node.Config{
-			Name: name, Dir: filepath.Join(d.data, name), Durability: node.DurabilitySync,
-			Listen: loopback(d.peerPorts[i]), AdvertiseClient: client,
-			Upkeep:  node.Upkeep{AutoCompaction: auto},
-			Version: server.Version(), Logger: logger.With("node", name),
-		}
-		if d.ephemeral {
-			c.Node.Dir, c.Node.Durability = "", node.DurabilityMemory
-		}
-		cluster.Members = append(cluster.Members, node.Member{Name: name, Peer: c.Node.Listen})
+// configs returns the configurations of the demo's nodes, n1 and so on.
+func (d *demoCommand) configs() (configs []*config.Resolved, err error) {
+	c := d.base
+	c.InitialShards, c.SplitAt, c.AutoSplit = d.shards, d.splitAt, false
+	if d.ephemeral {
+		c.Durability = string(node.DurabilityMemory)
 	}
-	for i := range configs {
-		configs[i].Node.Cluster = cluster
+	for i, port := range d.peerPorts {
+		c.InitialCluster = append(c.InitialCluster,
+			node.Member{Name: fmt.Sprintf("n%d", i+1), Peer: loopback(port)})
 	}
-	return configs
+	for i, m := range c.InitialCluster {
+		c.Name, c.Dir = m.Name, filepath.Join(d.data, m.Name)
+		c.Client, c.Peer, c.AdvertisePeer = loopback(d.clientPorts[i]), m.Peer, m.Peer
+		resolved, err := c.Resolve()
+		if err != nil {
+			return nil, err
+		}
+		configs = append(configs, resolved)
+	}
+	return configs, nil
 }
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

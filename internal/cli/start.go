@@ -1,14 +1,12 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -17,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server"
+	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/server/process"
 )
 
@@ -37,10 +36,9 @@ On SIGTERM or SIGINT the node finishes requests, hands its leaderships to other 
 and stops. A second signal stops it at once. No acknowledged write is lost either way.`
 
 type startCommand struct {
-	// asEtcd tells that the node was started with etcd's command line.
+	// asEtcd is true if the node was started with etcd's command line.
 	asEtcd   bool
-	options  *settings.StartOptions
-	settings *settings.Settings
+	settings *settings.Node
 	// prepare is nil except in processes of tests.
 	prepare func(*node.Config)
 	notes   []startNote
@@ -64,9 +62,7 @@ func (s *startCommand) command() *cobra.Command {
 			return s.runWith(cmd, os.Environ())
 		},
 	}
-	s.options = settings.AddStartFlags(cmd)
-	cmd.Flags().String("config", "", "YAML file of settings")
-	s.settings = settings.New(cmd.Flags(), "config")
+	s.settings = settings.AddNode(cmd)
 	term.TakeArgument(cmd, "FILE", "config")
 	take := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -80,94 +76,91 @@ func (s *startCommand) command() *cobra.Command {
 	return cmd
 }
 
-// configure returns the node of the settings, or all errors. environ is the
-// environment.
-func (s *startCommand) configure(environ []string) (server.InstanceConfig, error) {
-	err := s.settings.Load(environ)
-	config, err2 := s.options.Config()
-	config.Node.Cluster.Unnamed = !s.settings.Given["name"] &&
-		s.options.Cluster.PeerOf(s.options.Name) == ""
-	config.Node.Cluster.Everywhere = s.asEtcd && !s.settings.Given["replicas"]
-	if err == nil {
-		err = s.settings.Locate(s.options.Zeros())
+// configure returns the configuration of the node, or all errors.
+func (s *startCommand) configure(environ []string) (*config.Resolved, error) {
+	n := s.settings
+	loadErr := n.Load(environ)
+	n.Config.Unnamed = !n.Given["name"]
+	n.Config.ReplicateEverywhere = s.asEtcd && !n.Given["replicas"]
+	c, err := n.Config.Resolve()
+	if err := errors.Join(loadErr, n.Locate(err), n.Locate(c.CheckDir())); err != nil {
+		return nil, term.Usage(err)
 	}
-	err = errors.Join(err, s.settings.Locate(err2),
-		s.settings.Locate(refuseUnreadData(&config.Node)), refuseNobodyToAsk(&config.Node))
-	if err != nil {
-		return config, term.Usage(err)
-	}
-	return config, nil
+	return c, nil
 }
 
 // runWith runs the node until a signal. environ is the environment.
 func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
-	config, err := s.configure(environ)
+	c, err := s.configure(environ)
 	if err != nil {
 		return err
 	}
-	if config.Node.MemoryBytes, err = process.ShareMemory(1, config.Node.CacheBytes); err != nil {
+	log := s.settings.Log.Open(cmd)
+	c.Node.Logger = slog.New(log.Handler(log)).With("node", c.Node.Name)
+	if err := process.Tune(c.Node.Logger, &c.Node); err != nil {
 		return term.Usage(s.settings.Locate(err))
 	}
-	log := s.options.Log.Open(cmd)
-	logger := slog.New(log.Handler(log)).With("node", config.Node.Name)
-	config.Node.Logger, config.Process = logger, log
 	for _, warning := range s.settings.Warnings {
-		logger.Warn(warning)
+		c.Node.Logger.Warn(warning)
 	}
 	for _, note := range s.notes {
-		logger.Info(note.text, note.facts...)
+		c.Node.Logger.Info(note.text, note.facts...)
 	}
 	if s.prepare != nil {
-		s.prepare(&config.Node)
+		s.prepare(&c.Node)
 	}
-	closeAudit, err := s.options.SignIn.OpenAudit(&config, log)
-	if err != nil {
+	o := server.Options{Stderr: log}
+	if s.settings.Config.Pprof {
+		o.Profiles = process.Profiles()
+	}
+	if o.Listeners, err = server.Listen(c); err != nil {
 		return err
 	}
-	defer closeAudit()
-	listener, err := config.ListenForAll(s.options.Addresses.Probes)
-	if err != nil {
-		return err
-	}
-	config.Node.OnEngineWork = process.ProcessThreads().NoteWork
-	config.Node.FilesMax = process.ShareFiles(1, logger)
-	process.RelaxTimers()
-	systemd := process.NewSystemd(os.Getenv, describeAddresses(&config))
+	return adviseRebuild(s.serve(cmd.Context(), c, o), c.Node.Dir)
+}
+
+// serve runs the server until ctx ends, and reports each of its states to the log and to systemd.
+func (s *startCommand) serve(ctx context.Context, c *config.Resolved, o server.Options) error {
+	systemd := process.NewSystemd(os.Getenv, describeAddresses(c))
 	defer systemd.Start()()
-	say := s.announcer(log, logger)
-	i, err := server.Start(cmd.Context(), config, listener)
-	if errors.Is(err, term.ErrInterrupted) {
+	say := s.announcer(o.Stderr, c.Node.Logger)
+	sayWaiting := func(reason string) { say("waiting", reason) }
+	stayRemoved := func() error {
+		systemd.SetNode(server.Removed{})
+		say("removed", "it waits for a signal, since it keeps no data and would join again if it "+
+			"were restarted")
+		return server.Removed{}.Serve(ctx, c)
+	}
+
+	srv, err := server.Start(ctx, c, o)
+	switch {
+	case errors.Is(err, term.ErrInterrupted):
 		say("stopped", "")
 		return nil
+	case server.WouldRejoin(c, err):
+		return stayRemoved()
+	case err != nil:
+		return err
 	}
-	if wouldJoinAgain(&config.Node, err) {
-		err = server.CloseAll(slices.Concat(config.Further, config.Metrics))
-		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.Node, systemd, say))
-	}
-	if err != nil {
-		return adviseRebuild(err, config.Node.Dir)
-	}
-	systemd.SetNode(i.Node)
-	tellWaiting := func(waiting string) { say("waiting", waiting) }
-	if err = i.WaitReady(cmd.Context(), tellWaiting); err == nil {
-		say("ready", describeAddresses(&config))
-		if err = i.Wait(cmd.Context()); err == nil {
-			err = i.AwaitSafeStop(s.options.Service.StopWait, tellWaiting)
+	systemd.SetNode(srv)
+	if err = srv.WaitReady(ctx, sayWaiting); err == nil {
+		say("ready", describeAddresses(c))
+		if err = srv.Wait(ctx); err == nil {
+			err = srv.WaitSafeToStop(s.settings.Config.StopWait, sayWaiting)
 		}
 	}
-	if errors.Is(err, term.ErrInterrupted) {
+	switch {
+	case errors.Is(err, term.ErrInterrupted):
 		err = nil
-	}
-	if wouldJoinAgain(&config.Node, err) {
-		err = i.StopAfter(err)
-		return errors.Join(err, s.stayRemoved(cmd.Context(), &config.Node, systemd, say))
+	case server.WouldRejoin(c, err):
+		return errors.Join(srv.Stop(context.Background()), stayRemoved())
 	}
 	say("stopping", "")
 	systemd.NotifyStopping()
-	if err = errors.Join(err, i.StopAfter(err)); err == nil {
+	if err = errors.Join(err, srv.Stop(context.Background())); err == nil {
 		say("stopped", "")
 	}
-	return adviseRebuild(err, config.Node.Dir)
+	return err
 }
 
 // adviseRebuild adds advice to an error about damage.
@@ -181,48 +174,19 @@ func adviseRebuild(err error, dir string) error {
 		err, dir)
 }
 
-// refuseUnreadData refuses --durability memory if the directory has data, since the
-// node would not read it.
-func refuseUnreadData(c *node.Config) error {
-	if c.Durability != node.DurabilityMemory {
-		return nil
-	}
-	if _, err := os.Stat(filepath.Join(c.Dir, "node.json")); err != nil {
-		return nil
-	}
-	return fmt.Errorf("--durability is memory, but %s holds the data of a node, "+
-		"which would not be read: give another --data or another --durability", c.Dir)
-}
-
-// refuseNobodyToAsk refuses a node without data that may not found a cluster, and knows of none.
-func refuseNobodyToAsk(c *node.Config) error {
-	if cl := c.Cluster; !cl.MustExist || len(cl.Members) > 1 || len(cl.Join) > 0 {
-		return nil
-	}
-	if _, err := os.Stat(filepath.Join(c.Dir, "node.json")); err == nil {
-		return nil
-	}
-	return fmt.Errorf("--initial-cluster-state is existing, but %s has no data and "+
-		"--initial-cluster names no other node: a new cluster would begin", c.Dir)
-}
-
 // describeAddresses returns the node's addresses and its data directory as text.
-func describeAddresses(c *server.InstanceConfig) string {
+func describeAddresses(c *config.Resolved) string {
 	data := "in " + c.Node.Dir
 	if c.Node.Durability == node.DurabilityMemory {
 		data = "in memory only"
 	}
-	clients := c.Node.AdvertiseClient
-	if !strings.HasPrefix(clients, "https://") {
-		clients = "http://" + clients
-	}
-	return fmt.Sprintf("clients at %s, peers at %s, data %s", clients,
+	return fmt.Sprintf("clients at %s, peers at %s, data %s", c.ClientURL(),
 		c.Node.AdvertisePeer, data)
 }
 
 // announcer returns a function that logs the node's state in plain words.
 func (s *startCommand) announcer(w io.Writer, logger *slog.Logger) func(what, detail string) {
-	if s.options.Log.Format.Value == "json" {
+	if s.settings.Log.IsJSON() {
 		return func(what, detail string) { logger.Info(what, "detail", detail) }
 	}
 	return func(what, detail string) {
@@ -232,6 +196,6 @@ func (s *startCommand) announcer(w io.Writer, logger *slog.Logger) func(what, de
 		case detail != "":
 			what += ": " + detail
 		}
-		fmt.Fprintf(w, "miruvor: %s is %s\n", s.options.Name, what)
+		fmt.Fprintf(w, "miruvor: %s is %s\n", s.settings.Config.Name, what)
 	}
 }

@@ -52,7 +52,7 @@ type Member struct {
 // Cluster describes a new cluster. All its nodes get the same description.
 type Cluster struct {
 	Members []Member
-	// PeerFromMembers tells that the node's AdvertisePeer was not set, but taken from Members,
+	// PeerFromMembers is true if the node's AdvertisePeer was not set, but taken from Members,
 	// which may be out of date.
 	PeerFromMembers bool
 	// Shards and SplitAt split the key space (placement.Layout).
@@ -79,7 +79,7 @@ type Cluster struct {
 	// Reachable is true if other machines can connect to the node. Before it founds a cluster, it
 	// then waits a moment for the nodes of an earlier one.
 	Reachable bool
-	// Unnamed tells that the node has DefaultName because it was given none.
+	// Unnamed is true if the node has DefaultName because it was given none.
 	Unnamed bool
 	// TLS secures the connections between the nodes, unless it is nil.
 	TLS *certs.Peers
@@ -98,23 +98,16 @@ type Config struct {
 	Listen          string
 	AdvertisePeer   string
 	AdvertiseClient string
-	Cluster         Cluster
-	Durability      Durability
-	ReadMode        replica.ReadMode
+	// Listener, unless nil, is bound to Listen already. A node that has started closes it.
+	Listener   net.Listener
+	Cluster    Cluster
+	Durability Durability
+	ReadMode   replica.ReadMode
 	// Workers is the number of threads, 0 for a default by the number of processors.
 	Workers        int
 	Limits         kv.Limits
 	RequestTimeout time.Duration
-	Upkeep
-	Version string
-	Logger  *slog.Logger
 
-	// hooks are settings for tests.
-	hooks testHooks
-}
-
-// Upkeep has the settings for a node's storage and its maintenance.
-type Upkeep struct {
 	// Engine is the storage engine. "" is the directory's engine, or storage.Default
 	// for a new directory.
 	Engine storage.Name
@@ -153,13 +146,19 @@ type Upkeep struct {
 	FilesMax int
 	// OnEngineWork, if set, is the engine's Options.OnWork.
 	OnEngineWork func(begins bool)
+
+	Version string
+	Logger  *slog.Logger
+
+	// hooks are settings for tests.
+	hooks testHooks
 }
 
 const (
 	workersMax = 64
-	// requestBytesCeil keeps a request's effect, which is a little larger, below the
+	// RequestBytesCeil keeps a request's effect, which is a little larger, below the
 	// limits of the log and of messages.
-	requestBytesCeil    = 4 << 20
+	RequestBytesCeil    = 4 << 20
 	requestTimeoutMax   = 10 * time.Minute
 	defaultReplicas     = 3
 	defaultRequestLimit = 5 * time.Second
@@ -217,8 +216,8 @@ func (c Config) Validate() error {
 		bad("storage-engine: memory keeps nothing on disk, so it needs durability memory, not %s",
 			c.Durability)
 	}
-	if c.Limits.RequestBytesMax > requestBytesCeil {
-		bad("max-request-bytes: %d, the limit is %d", c.Limits.RequestBytesMax, requestBytesCeil)
+	if c.Limits.RequestBytesMax > RequestBytesCeil {
+		bad("max-request-bytes: %d, the limit is %d", c.Limits.RequestBytesMax, RequestBytesCeil)
 	}
 	if c.Workers < 0 || c.Workers > workersMax {
 		bad("workers: %d is outside 0 to %d", c.Workers, workersMax)
@@ -291,7 +290,7 @@ func (cl Cluster) validate(self string) []error {
 		switch {
 		case names[m.Name]:
 			bad("initial-cluster: the name %q is given twice", m.Name)
-		case !validName(m.Name) && m.Name != self: // Validate tells of its own name
+		case !validName(m.Name) && m.Name != self: // Validate reports the node's own name
 			bad("initial-cluster: %q %s", m.Name, nameRule)
 		}
 		names[m.Name] = true

@@ -7,7 +7,7 @@ import (
 )
 
 // cpus is the number of CPUs that the process may use, or GOMAXPROCS of the environment. It is
-// read when the process starts: later GOMAXPROCS may include spare threads (package cli).
+// read when the process starts: later GOMAXPROCS may include spare threads (package process).
 var cpus = runtime.GOMAXPROCS(0)
 
 // workerCount returns the default number of worker threads. It does not depend on the number

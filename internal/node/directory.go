@@ -21,7 +21,7 @@ func Preflight(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	if err := probe(cfg.Listen); err != nil {
+	if err := cfg.checkListen(); err != nil {
 		return err
 	}
 	if cfg.Durability == DurabilityMemory {

@@ -45,7 +45,7 @@ func TestRestartKeepsWaitForFormerShards(t *testing.T) {
 func emptiedDuringMove(t *testing.T) *testCluster {
 	t.Helper()
 	c := newClusterOf(t, 4, Cluster{Shards: 1, Replicas: 3}, Config{
-		Durability: DurabilityOS, Upkeep: Upkeep{SnapshotRate: 1 << 20},
+		Durability: DurabilityOS, SnapshotRate: 1 << 20,
 	})
 	c.awaitAll()
 	value := make([]byte, 1<<20)

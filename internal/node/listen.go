@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"syscall"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // ExplainListen returns in plain words why an address can't be bound.
@@ -22,4 +24,16 @@ func ExplainListen(address string, err error) error {
 			"or only :PORT for all of them", address, unknown.Name)
 	}
 	return err
+}
+
+// checkListen makes sure that the peer address can be bound.
+func (c *Config) checkListen() error {
+	if c.Listener != nil {
+		return nil
+	}
+	l, err := net.Listen("tcp", c.Listen)
+	if err != nil {
+		return kv.Invalid("peer: %v", ExplainListen(c.Listen, err))
+	}
+	return l.Close()
 }

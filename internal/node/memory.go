@@ -10,13 +10,13 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
-// Shares of a node's memory (Upkeep.MemoryBytes): a tenth for the engine's cache, a
+// Shares of a node's memory (Config.MemoryBytes): a tenth for the engine's cache, a
 // fifth for its memtables if the disk does not keep up, a sixteenth for the newest log
 // entries, a twelfth for the newest versions of single keys, and as much for the newest
 // versions in ranges. Half of it may hold responses to long ranges, an eighth pending
 // writes, and as much events that clients have not read. The rest is for other requests
 // and the garbage collector. Larger sizes than these limits are of little use, except for the
-// engine's cache (Upkeep.CacheBytes).
+// engine's cache (Config.CacheBytes).
 const (
 	cacheBytesMax     = 128 << 20
 	cacheBytesMin     = 8 << 20 // of one that is set
@@ -58,13 +58,13 @@ func engineMemory(memoryBytes, part int64, o *engine.Options) {
 }
 
 // checkCache checks the size of the engine's cache, if it is set.
-func (u *Upkeep) checkCache() error {
+func (c *Config) checkCache() error {
 	switch {
-	case u.CacheBytes == 0:
-	case u.CacheBytes < cacheBytesMin:
+	case c.CacheBytes == 0:
+	case c.CacheBytes < cacheBytesMin:
 		return kv.Invalid("cache-bytes: %d, it must be 0 or at least %dMiB",
-			u.CacheBytes, cacheBytesMin>>20)
-	case u.Engine == storage.Memory:
+			c.CacheBytes, cacheBytesMin>>20)
+	case c.Engine == storage.Memory:
 		return kv.Invalid("cache-bytes: storage-engine memory has no files, so it has no cache")
 	}
 	return nil
@@ -106,13 +106,9 @@ func watchBounds(memoryBytes int64) watch.Bounds {
 	return bounds
 }
 
-// MemoryOutsideHeap returns the maximum memory that the engine allocates in C, which
-// Go's garbage collector does not count. It is 0 in a program without cgo. cacheBytes is
-// Upkeep.CacheBytes.
-func MemoryOutsideHeap(memoryBytes, cacheBytes int64) int64 {
-	if !usesC {
-		return 0
-	}
+// EngineBytesMax returns the maximum size of the engine's cache and memtables, for a
+// Config's MemoryBytes and CacheBytes.
+func EngineBytesMax(memoryBytes, cacheBytes int64) int64 {
 	share := shareOf(memoryBytes, cacheDivisor, unflushedBytesMax)
 	return share + max(share, cacheBytes)
 }

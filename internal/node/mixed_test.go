@@ -17,7 +17,7 @@ import (
 func TestMixedEngines(t *testing.T) {
 	t.Parallel()
 	c := newClusterOf(t, 3, Cluster{Shards: 3}, Config{
-		Durability: DurabilityOS, Upkeep: Upkeep{Engine: storage.Pebble},
+		Durability: DurabilityOS, Engine: storage.Pebble,
 	})
 	c.awaitAll()
 	c.load(0, 200)

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
-	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 )
@@ -59,7 +57,7 @@ func StartContext(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if err := probe(cfg.Listen); err != nil {
+	if err := cfg.checkListen(); err != nil {
 		return nil, err
 	}
 	cfg, err := prepareRename(ctx, cfg)
@@ -146,15 +144,6 @@ func newNode(r *resources) *Node {
 	return n
 }
 
-// probe makes sure that an address can be bound.
-func probe(address string) error {
-	l, err := net.Listen("tcp", address)
-	if err != nil {
-		return kv.Invalid("peer: %v", ExplainListen(address, err))
-	}
-	return l.Close()
-}
-
 // open builds the node from the bottom up.
 func (n *Node) open(ctx context.Context, isNew bool) error {
 	if err := n.membership.open(ctx, isNew); err != nil {
@@ -169,6 +158,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		Founding: func() string { return n.membership.state().Founding.Encode() },
 		Self:     n.self,
 		Listen:   n.cfg.Listen,
+		Listener: n.cfg.Listener,
 		Limits:   transport.Limits{InboundMax: inboundMax(n.cfg.FilesMax, len(n.nodes()))},
 		Formats:  wire.Formats{Min: member.Format, Max: member.Format},
 		Handler:  handler{n},

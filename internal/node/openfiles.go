@@ -1,6 +1,6 @@
 package node
 
-// Shares of the files that a node may have open (Upkeep.FilesMax): an eighth for the engine's
+// Shares of the files that a node may have open (Config.FilesMax): an eighth for the engine's
 // tables, a sixteenth for connections from other nodes. Clients have a good half
 // (portmux.ConnsMax), the log and files that are being written the rest.
 const (

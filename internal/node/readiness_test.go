@@ -18,7 +18,7 @@ func TestReadyWithShardsOfSplits(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := newClusterOf(t, test.nodes, Cluster{Shards: 2, Replicas: 3}, Config{
-				Durability: DurabilityMemory, Upkeep: Upkeep{SnapshotRate: 1 << 20},
+				Durability: DurabilityMemory, SnapshotRate: 1 << 20,
 			})
 			c.awaitAll()
 			for i := range 3 {

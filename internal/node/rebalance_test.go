@@ -54,7 +54,7 @@ func TestLostNodeIsReplaced(t *testing.T) {
 	}
 	t.Parallel()
 	c := newClusterOf(t, 3, Cluster{Shards: 1},
-		Config{Durability: DurabilityOS, Upkeep: Upkeep{ReplaceAfter: 8 * time.Second}})
+		Config{Durability: DurabilityOS, ReplaceAfter: 8 * time.Second})
 	c.awaitAll()
 	c.load(0, 100)
 	c.join("n4")

@@ -124,7 +124,7 @@ func TestStartRefusesAnotherEngine(t *testing.T) {
 // other, and not by a program without it.
 func TestDirectoryKeepsItsEngine(t *testing.T) {
 	c := newClusterOf(t, 1, Cluster{}, Config{
-		Durability: DurabilityOS, Upkeep: Upkeep{Engine: storage.Pebble},
+		Durability: DurabilityOS, Engine: storage.Pebble,
 	})
 	c.awaitReady(0)
 	c.put(0, "a", "1")

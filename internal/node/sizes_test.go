@@ -21,7 +21,7 @@ func TestGrownShardsAreSplit(t *testing.T) {
 	// The values stay in tables: the sizes of those in blob files are known only to a MiB.
 	const limit, keys, valueBytes = 2 << 20, 3200, 1000
 	c := newClusterOf(t, 1, Cluster{Shards: 1}, Config{
-		Durability: DurabilityOS, Upkeep: Upkeep{AutoSplitBytes: limit, ReplaceAfter: time.Second},
+		Durability: DurabilityOS, AutoSplitBytes: limit, ReplaceAfter: time.Second,
 		hooks: testHooks{memtableBytes: 32 << 10, sizesPause: time.Second},
 	})
 	c.awaitAll()
@@ -76,9 +76,9 @@ func TestShardIsSplitAmongFewLargeKeys(t *testing.T) {
 	}
 	t.Parallel()
 	c := newClusterOf(t, 1, Cluster{Shards: 1}, Config{
-		Durability: DurabilityOS,
-		Upkeep:     Upkeep{AutoSplitBytes: 1 << 20, ReplaceAfter: time.Second},
-		hooks:      testHooks{memtableBytes: 32 << 10, sizesPause: time.Second},
+		Durability:     DurabilityOS,
+		AutoSplitBytes: 1 << 20, ReplaceAfter: time.Second,
+		hooks: testHooks{memtableBytes: 32 << 10, sizesPause: time.Second},
 	})
 	c.awaitAll()
 	n := c.nodes[0]
@@ -110,10 +110,8 @@ func TestBusyShardIsSplit(t *testing.T) {
 	}
 	t.Parallel()
 	c := newClusterOf(t, 2, Cluster{Shards: 1, Replicas: 1}, Config{
-		Durability: DurabilityOS,
-		Upkeep: Upkeep{
-			AutoSplitBytes: 1 << 30, AutoSplitLoad: 10, ReplaceAfter: 10 * time.Second,
-		},
+		Durability:     DurabilityOS,
+		AutoSplitBytes: 1 << 30, AutoSplitLoad: 10, ReplaceAfter: 10 * time.Second,
 		hooks: testHooks{sizesPause: time.Second},
 	})
 	c.awaitAll()

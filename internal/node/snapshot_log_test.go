@@ -22,7 +22,7 @@ func TestLogForSnapshotIsBounded(t *testing.T) {
 	bounds.LogKeepBytes = 64 << 10
 	checks := make(chan struct{})
 	c := newClusterOf(t, 1, Cluster{Replicas: 3}, Config{
-		Durability: DurabilityMemory, Workers: 1, Upkeep: Upkeep{SnapshotRate: 1 << 10},
+		Durability: DurabilityMemory, Workers: 1, SnapshotRate: 1 << 10,
 		hooks: testHooks{
 			bounds: bounds, memtableBytes: mib,
 			snapshotChecks: map[kv.ShardID]chan struct{}{1: checks},

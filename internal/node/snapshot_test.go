@@ -57,7 +57,7 @@ func TestSnapshotFlushesBesideTheLog(t *testing.T) {
 	bounds := replica.DefaultBounds()
 	bounds.LogKeepEntries, bounds.LogKeepBytes = 20, 128<<10
 	c := newClusterOf(t, 3, Cluster{Shards: 2, SplitAt: [][]byte{[]byte("m")}}, Config{
-		Durability: DurabilityOS, Upkeep: Upkeep{Engine: storage.Pebble},
+		Durability: DurabilityOS, Engine: storage.Pebble,
 		hooks: testHooks{bounds: bounds},
 	})
 	c.awaitAll()

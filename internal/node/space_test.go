@@ -105,7 +105,7 @@ func TestQuota(t *testing.T) {
 	t.Parallel()
 	const quota = 24 * mib
 	c := newClusterOf(t, 1, Cluster{}, Config{
-		Durability: DurabilityMemory, Upkeep: Upkeep{QuotaBytes: quota},
+		Durability: DurabilityMemory, QuotaBytes: quota,
 		hooks: testHooks{memtableBytes: 1 << 20},
 	})
 	c.awaitReady(0)

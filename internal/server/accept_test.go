@@ -15,6 +15,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/net/portmux"
+	"github.com/miruvor/miruvor/internal/server/config"
 )
 
 // shortOfMemory is a listener whose first calls of Accept fail as Linux's do while the
@@ -52,14 +53,15 @@ func (s *shortOfMemory) Accept() (net.Conn, error) {
 // without, and the node continues.
 func TestAcceptErrorsPass(t *testing.T) {
 	cert, _ := makeCertificates(t, t.TempDir())
-	for scheme, with := range map[string]ClientTLS{"http": {}, "https": {Files: cert}} {
+	for scheme, with := range map[string]config.ClientTLS{"http": {}, "https": {Files: cert}} {
 		t.Run(scheme, func(t *testing.T) {
 			clients, probes := listenShortOfMemory(t), listenShortOfMemory(t)
-			config := &InstanceConfig{Tls: with, Metrics: []net.Listener{portmux.Plain(probes)}}
-			config.Node.Logger = slog.New(slog.DiscardHandler)
+			c := &config.Resolved{ClientTLS: with}
+			c.Node.Logger = slog.New(slog.DiscardHandler)
 			failed := make(chan error, 1)
 			server, err := newClientServer(
-				kvfake.New(), config, prometheus.NewRegistry(), clients, failed)
+				kvfake.New(), c, on(clients, portmux.Plain(probes)),
+				prometheus.NewRegistry(), failed)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"sync"
@@ -22,9 +21,10 @@ import (
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 	"github.com/miruvor/miruvor/internal/net/portmux"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/server/config"
 )
 
-// backend is the store behind the APIs: a node, or a store in another process.
+// backend is the store behind the APIs: a node, or a fake in tests.
 type backend interface {
 	kv.Store
 	kv.Maintainer
@@ -59,68 +59,73 @@ type clientServer struct {
 // get an error that says what the node waits for.
 const readyWaitMax = 30 * time.Second
 
-// newClientServer serves clients of a backend on listener, which it owns from then on.
+// newClientServer serves clients of a backend on o.Listeners, which stop closes.
 // It sends the first fatal error to failed, which needs room for it.
 func newClientServer(
-	behind backend, c *InstanceConfig, registry *prometheus.Registry,
-	listener net.Listener, failed chan<- error,
+	behind backend, c *config.Resolved, o Options, registry *prometheus.Registry,
+	failed chan<- error,
 ) (*clientServer, error) {
 	logger, limits, timeout := c.Node.Logger, c.Node.Limits, c.Node.RequestTimeout
-	c.Grpc.ConnContext = connContext
-	users := auth.NewKeeper(behind, logger, c.Users)
+	c.GRPC.ConnContext = connContext
+	users := auth.NewKeeper(behind, logger, c.Auth)
 	guard := auth.NewGuard(behind, users).Front()
 	api := etcdapi.New(etcdapi.Options{
 		Store: guard, Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
 		Users: users, Logger: logger, Registry: registry,
 		Limits: limits, RequestTimeout: timeout, ProgressInterval: c.ProgressInterval,
-		PeersSpeakTLS: c.Peers.Enabled(), SnapshotDir: snapshotDir(&c.Node),
+		PeersSpeakTLS: c.PeerTLS.Enabled(), SnapshotDir: snapshotDir(&c.Node),
 		LongRangeBytes: node.LongRangeBytes(c.Node.MemoryBytes),
 	})
 	own := httpapi.New(guard, httpapi.Options{
 		Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
 		Users: users, Logger: logger, Registry: registry,
-		RequestTimeout: timeout, Limits: limits, Pprof: c.Pprof,
+		RequestTimeout: timeout, Limits: limits, Profiles: o.Profiles,
 	})
-	d := &clientServer{
-		mux: portmux.New(listener, portmux.ConnsMax(c.Node.FilesMax)),
-		api: api, grpc: api.NewServer(c.Grpc),
+	s := &clientServer{
+		mux: newMux(o.Listeners.Clients, portmux.ConnsMax(c.Node.FilesMax), logger),
+		api: api, grpc: api.NewServer(c.GRPC),
 		http: httpapi.NewServer(own, logger), backend: behind, users: users,
 		acceptsGRPC: make(chan struct{}),
 	}
-	for _, further := range c.Further {
-		d.mux.Add(further)
-	}
-	d.mux.OnAcceptError = warnOfAccept(logger)
-	d.http.ConnState = d.last.connState
-	d.http.ConnContext = connContext
-	d.ctx, d.cancel = context.WithCancel(context.Background())
-	if err := d.speakTLS(c, registry); err != nil {
-		users.Close()
-		d.cancel()
-		return nil, errors.Join(err, listener.Close())
-	}
+	s.http.ConnState = s.last.connState
+	s.http.ConnContext = connContext
+	s.ctx, s.cancel = context.WithCancel(context.Background())
 	var err error
 	// The gateway itself uses the node only for health checks, which need no
 	// authentication.
-	d.gateway, err = gateway.New(gateway.Options{
-		Server: d.grpc, Store: behind, Maintainer: behind,
-		Limits: limits, RequestTimeout: timeout, Next: dashboard.New(own), Opened: d.acceptsGRPC,
-		Hostnames: c.hostnames(),
+	s.gateway, err = gateway.New(gateway.Options{
+		Server: s.grpc, Store: behind, Maintainer: behind,
+		Limits: limits, RequestTimeout: timeout, Next: dashboard.New(own), Opened: s.acceptsGRPC,
+		Hostnames: hostnames(c),
 	})
+	if err == nil {
+		if err = s.enableTLS(c, registry); err != nil {
+			err = errors.Join(err, s.gateway.Close())
+		}
+	}
 	if err != nil {
-		d.cancel()
+		s.cancel()
 		users.Close()
-		return nil, errors.Join(err, listener.Close())
+		return nil, err
 	}
-	d.last.next = d.gateway
-	d.http.Handler = &d.last
-	d.serve(failed)
-	if len(c.Metrics) > 0 {
-		d.probes = d.newProbePort(c)
-		d.run("metrics port", failed, d.probes.mux.Serve)
-		d.run("metrics port", failed, d.probes.serve)
+	s.last.next = s.gateway
+	s.http.Handler = &s.last
+	s.serve(failed)
+	if len(o.Listeners.Metrics) > 0 {
+		s.probes = s.newProbePort(&c.Node, o.Listeners.Metrics)
+		s.run("metrics port", failed, s.probes.mux.Serve)
+		s.run("metrics port", failed, s.probes.serve)
 	}
-	return d, nil
+	return s, nil
+}
+
+// snapshotDir returns where snapshots are written before they are sent. The data directory has
+// room for them; a node in memory has none.
+func snapshotDir(c *node.Config) string {
+	if c.Durability == node.DurabilityMemory {
+		return ""
+	}
+	return c.Dir
 }
 
 // connContext adds the address and the certificate of a connection to ctx.
@@ -128,17 +133,9 @@ func connContext(ctx context.Context, conn net.Conn) context.Context {
 	return auth.WithAddress(certs.ConnContext(ctx, conn), conn.RemoteAddr().String())
 }
 
-// warnOfAccept returns a function that logs temporary errors of Accept.
-func warnOfAccept(logger *slog.Logger) func(error) {
-	return func(err error) {
-		logger.Warn("a client's connection was not accepted; the node goes on accepting others",
-			"err", err)
-	}
-}
-
 // run runs one of the port's servers until stop is called.
-func (d *clientServer) run(port string, failed chan<- error, serve func() error) {
-	d.servers.Go(func() {
+func (s *clientServer) run(port string, failed chan<- error, serve func() error) {
+	s.servers.Go(func() {
 		err := serve()
 		if err == nil || errors.Is(err, net.ErrClosed) || errors.Is(err, http.ErrServerClosed) {
 			return
@@ -151,50 +148,58 @@ func (d *clientServer) run(port string, failed chan<- error, serve func() error)
 }
 
 // serve starts the servers of the port.
-func (d *clientServer) serve(failed chan<- error) {
+func (s *clientServer) serve(failed chan<- error) {
 	const port = "client port"
-	d.run(port, failed, d.mux.Serve)
-	d.run(port, failed, func() error {
-		d.awaitReady()
-		close(d.acceptsGRPC)
-		return d.grpc.Serve(d.mux.HTTP2())
+	s.run(port, failed, s.mux.Serve)
+	s.run(port, failed, func() error {
+		s.awaitReady()
+		close(s.acceptsGRPC)
+		return s.grpc.Serve(s.mux.HTTP2())
 	})
-	d.run(port, failed, func() error { return d.http.Serve(d.mux.HTTP1()) })
+	s.run(port, failed, func() error { return s.http.Serve(s.mux.HTTP1()) })
 }
 
 // awaitReady returns when the backend is ready, after readyWaitMax, or when stop is
 // called. Until then clients of etcd's API get no answer at all, as from etcd: they
 // wait for a connection, but don't retry after an error.
-func (d *clientServer) awaitReady() {
-	ctx, cancel := context.WithTimeout(d.ctx, readyWaitMax)
+func (s *clientServer) awaitReady() {
+	ctx, cancel := context.WithTimeout(s.ctx, readyWaitMax)
 	defer cancel()
-	// After a timeout the calls of clients tell what is wrong.
-	_ = Readiness{Store: d.backend, patient: true}.Await(ctx)
+	for ctx.Err() == nil {
+		asked := time.Now()
+		if status, err := s.backend.Status(ctx); err == nil && status.Ready {
+			return
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(pollPause(asked)):
+		}
+	}
 }
 
 // stop accepts no more connections, and gives running requests some time to end. Then
 // it closes all connections.
-func (d *clientServer) stop(drain time.Duration) error {
-	d.cancel()
-	err := d.mux.EndListening()
-	d.last.wait()
-	err = errors.Join(err, d.mux.Close())
+func (s *clientServer) stop(drain time.Duration) error {
+	s.cancel()
+	err := s.mux.EndListening()
+	s.last.wait()
+	err = errors.Join(err, s.mux.Close())
 	ctx, cancel := context.WithTimeout(context.Background(), drain)
 	defer cancel()
 	var ended sync.WaitGroup
-	ended.Go(func() { d.api.Stop(ctx, d.grpc) })
+	ended.Go(func() { s.api.Stop(ctx, s.grpc) })
 	ended.Go(func() {
-		if d.http.Shutdown(ctx) != nil {
+		if s.http.Shutdown(ctx) != nil {
 			// Streams that continue are disconnected.
-			_ = d.http.Close()
+			_ = s.http.Close()
 		}
 	})
 	ended.Wait()
-	if d.probes != nil {
-		err = errors.Join(err, d.probes.close())
+	if s.probes != nil {
+		err = errors.Join(err, s.probes.close())
 	}
-	err = errors.Join(err, d.gateway.Close())
-	d.servers.Wait()
-	d.users.Close()
+	err = errors.Join(err, s.gateway.Close())
+	s.servers.Wait()
+	s.users.Close()
 	return err
 }

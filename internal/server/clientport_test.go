@@ -16,6 +16,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/server/config"
 )
 
 // waitingBackend is a fake store that is not ready at first.
@@ -61,10 +62,10 @@ func newClientPort(t *testing.T) *clientPort {
 		backend: &waitingBackend{Store: kvfake.New()}, url: "http://" + listener.Addr().String(),
 		failed: make(chan error, 1),
 	}
-	config := &InstanceConfig{}
-	config.Node.Logger = slog.New(slog.DiscardHandler)
+	c := &config.Resolved{}
+	c.Node.Logger = slog.New(slog.DiscardHandler)
 	p.clients, err = newClientServer(
-		p.backend, config, prometheus.NewRegistry(), listener, p.failed)
+		p.backend, c, on(listener), prometheus.NewRegistry(), p.failed)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,4 +190,8 @@ func TestStopEndsStreams(t *testing.T) {
 	if err := early.clients.stop(time.Minute); err != nil {
 		t.Error(err)
 	}
+}
+
+func on(client net.Listener, metrics ...net.Listener) Options {
+	return Options{Listeners: Listeners{Clients: []net.Listener{client}, Metrics: metrics}}
 }

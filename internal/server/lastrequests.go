@@ -40,7 +40,7 @@ func (l *lastRequests) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // connState is for http.Server.ConnState.
 func (l *lastRequests) connState(conn net.Conn, state http.ConnState) {
-	tellIfAnswering(conn, state)
+	markAnswering(conn, state)
 	switch state {
 	case http.StateNew:
 		l.conns.Add(1)

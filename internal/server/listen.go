@@ -1,40 +1,101 @@
 package server
 
 import (
-	"errors"
+	"fmt"
+	"log/slog"
 	"net"
+	"os"
+	"slices"
+	"strings"
 
 	"github.com/miruvor/miruvor/internal/net/portmux"
+	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/server/config"
 )
 
-func CloseAll(listeners []net.Listener) error {
-	var errs []error
-	for _, listener := range listeners {
-		errs = append(errs, listener.Close())
+// Listeners are the bound ports of a server. Those of portmux.Plain never use TLS.
+type Listeners struct {
+	// Clients has at least one.
+	Clients, Metrics []net.Listener
+	// Peer is nil if the node binds its address itself.
+	Peer net.Listener
+}
+
+// Listen binds all addresses for clients and metrics, or none.
+func Listen(c *config.Resolved) (l Listeners, err error) {
+	if l.Clients, err = bindAll("client", c.Clients); err != nil {
+		return Listeners{}, err
 	}
-	return errors.Join(errs...)
+	if l.Metrics, err = bindAll("metrics", c.Metrics); err != nil {
+		l.Close()
+		return Listeners{}, err
+	}
+	return l, nil
 }
 
-// ListenAddress is an address for clients, or for metrics and health checks.
-type ListenAddress struct {
-	// Address is host:port.
-	Address string
-	// Secure says that the port uses TLS.
-	Secure bool
-}
+// Close closes the listeners that are still open.
+func (l Listeners) Close() { closeAll(append(slices.Concat(l.Clients, l.Metrics), l.Peer)) }
 
-// ListenAll binds all addresses of a flag, or none.
-func ListenAll(flag string, list []ListenAddress) ([]net.Listener, error) {
-	var listeners []net.Listener
-	for _, a := range list {
-		listener, err := ListenFor(flag, a.Address)
-		if err != nil {
-			return nil, errors.Join(err, CloseAll(listeners))
+func closeAll(listeners []net.Listener) {
+	for _, l := range listeners {
+		if l != nil {
+			_ = l.Close() // it fails only if it is closed already
 		}
-		if !a.Secure {
+	}
+}
+
+// Bind binds the address of a flag. An error names the flag.
+func Bind(flag, address string) (net.Listener, error) {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("--%s: %w", flag, node.ExplainListen(address, err))
+	}
+	return listener, nil
+}
+
+// bindAll binds all addresses of a flag, or none.
+func bindAll(flag string, addresses []config.Address) (listeners []net.Listener, err error) {
+	for _, a := range addresses {
+		listener, err := Bind(flag, a.HostPort)
+		if err != nil {
+			closeAll(listeners)
+			return nil, err
+		}
+		if !a.TLS {
 			listener = portmux.Plain(listener)
 		}
 		listeners = append(listeners, listener)
 	}
 	return listeners, nil
+}
+
+// newMux returns one Mux for all listeners.
+func newMux(listeners []net.Listener, connsMax int, log *slog.Logger) *portmux.Mux {
+	mux := portmux.New(listeners[0], connsMax)
+	for _, l := range listeners[1:] {
+		mux.Add(l)
+	}
+	mux.OnAcceptError = func(err error) {
+		log.Warn("a client's connection was not accepted; the node goes on accepting others",
+			"err", err)
+	}
+	return mux
+}
+
+// hostnames returns the known names of the node's machine.
+func hostnames(c *config.Resolved) []string {
+	var names []string
+	addresses := []string{strings.TrimPrefix(c.Node.AdvertiseClient, "https://")}
+	for _, a := range c.Clients {
+		addresses = append(addresses, a.HostPort)
+	}
+	for _, address := range addresses {
+		if host, _, err := net.SplitHostPort(address); err == nil && host != "" {
+			names = append(names, host)
+		}
+	}
+	if name, err := os.Hostname(); err == nil {
+		names = append(names, name)
+	}
+	return names
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/net/portmux"
+	"github.com/miruvor/miruvor/internal/node"
 )
 
 // probePaths are the paths on the port of --metrics. They change nothing and show no
@@ -28,27 +29,22 @@ type probePort struct {
 // clients.
 const probeConnsMax = 256
 
-// newProbePort returns the port that serves probePaths of the gateway, and nothing
-// else.
-func (d *clientServer) newProbePort(c *InstanceConfig) *probePort {
+// newProbePort returns a port that serves only probePaths.
+func (s *clientServer) newProbePort(c *node.Config, listeners []net.Listener) *probePort {
 	p := &probePort{
-		mux:    portmux.New(c.Metrics[0], min(probeConnsMax, portmux.ConnsMax(c.Node.FilesMax)/8)),
-		server: httpapi.NewServer(http.HandlerFunc(d.serveProbe), c.Node.Logger),
+		mux:    newMux(listeners, min(probeConnsMax, portmux.ConnsMax(c.FilesMax)/8), c.Logger),
+		server: httpapi.NewServer(http.HandlerFunc(s.serveProbe), c.Logger),
 	}
-	for _, further := range c.Metrics[1:] {
-		p.mux.Add(further)
-	}
-	p.mux.TLS, p.mux.OnClientError = d.mux.TLS, d.mux.OnClientError
-	p.mux.OnAcceptError = warnOfAccept(c.Node.Logger)
-	p.server.ConnState = tellIfAnswering
+	p.mux.TLS, p.mux.OnClientError = s.mux.TLS, s.mux.OnClientError
+	p.server.ConnState = markAnswering
 	return p
 }
 
 // serveProbe answers a request at the port of --metrics. It also answers /, the default
 // path of load balancers.
-func (d *clientServer) serveProbe(w http.ResponseWriter, r *http.Request) {
+func (s *clientServer) serveProbe(w http.ResponseWriter, r *http.Request) {
 	if isProbe(r.URL.Path) {
-		d.gateway.ServeHTTP(w, r)
+		s.gateway.ServeHTTP(w, r)
 		return
 	}
 	const text = "this port has only /metrics, /livez, /readyz and /health"
@@ -79,21 +75,7 @@ func (p *probePort) serve() error {
 
 func (p *probePort) close() error { return errors.Join(p.mux.Close(), p.server.Close()) }
 
-// tellIfAnswering passes the state in the http.Server to a Mux's connection.
-func tellIfAnswering(conn net.Conn, state http.ConnState) {
+// markAnswering passes the state in the http.Server to a Mux's connection.
+func markAnswering(conn net.Conn, state http.ConnState) {
 	portmux.SetAnswering(conn, state == http.StateActive)
-}
-
-// ListenForAll binds the ports for clients and, if there are any, for metrics. It
-// returns the first one for clients.
-func (c *InstanceConfig) ListenForAll(probes []ListenAddress) (net.Listener, error) {
-	listeners, err := ListenAll("client", c.Listen)
-	if err != nil {
-		return nil, err
-	}
-	if c.Metrics, err = ListenAll("metrics", probes); err != nil {
-		return nil, errors.Join(err, CloseAll(listeners))
-	}
-	c.Further = listeners[1:]
-	return listeners[0], nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/net/portmux"
+	"github.com/miruvor/miruvor/internal/server/config"
 )
 
 // leisurelyBackend answers ranges slowly, and stops when the client leaves.
@@ -43,11 +44,12 @@ func TestProbePort(t *testing.T) {
 		return listener
 	}
 	probes := listen()
-	config := &InstanceConfig{Metrics: []net.Listener{portmux.Plain(probes)}}
-	config.Node.Logger = slog.New(slog.DiscardHandler)
+	c := &config.Resolved{}
+	c.Node.Logger = slog.New(slog.DiscardHandler)
 	backend := leisurelyBackend{kvfake.New()}
 	failed := make(chan error, 1)
-	clients, err := newClientServer(backend, config, prometheus.NewRegistry(), listen(), failed)
+	clients, err := newClientServer(backend, c, on(listen(), portmux.Plain(probes)),
+		prometheus.NewRegistry(), failed)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,188 +1,185 @@
-// Package server assembles a running node with its listeners.
+// Package server assembles a running node with its listeners. The commands start, etcd and demo
+// and package embed all use it.
+//
+//	client port ──> portmux ──┬─> grpcserver ──> etcdapi ──────────────┬─> auth ──> node
+//	                          └─> http.Server ──> gateway ──> httpapi ─┘
+//	metrics port ──> /metrics and health checks of the gateway
+//
+// One goroutine calls Start, WaitReady, Wait and Stop, in this order. A failure is returned
+// once, by the first of them that sees it.
+//
+// The package changes nothing process-wide, and does not import package process, which does.
 package server
 
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
-	"os"
-	"strings"
-	"sync"
+	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"github.com/miruvor/miruvor/internal/api/etcdapi"
-	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/server/config"
+	"github.com/miruvor/miruvor/internal/server/nodelog"
 )
 
-// How long a stopping instance waits for its requests, and then for the transfer of its
-// leaderships.
+// How long Stop waits for requests in flight. A server that has failed can answer only a few.
 const (
-	DrainMax    = 5 * time.Second
-	HandoverMax = 5 * time.Second
-	// failedDrainMax is the time for requests if the instance has failed, and can
-	// answer only a few.
+	drainMax       = 5 * time.Second
 	failedDrainMax = 500 * time.Millisecond
 )
 
-// InstanceConfig configures a node and its port for clients.
-type InstanceConfig struct {
-	Node node.Config
-	// Listen has the addresses for clients, at least one.
-	Listen []ListenAddress
-	Tls    ClientTLS
-	Peers  PeerTLS
-	Users  auth.Policy
-	// Further are more listeners for clients, metrics those for metrics and health
-	// checks.
-	Further, Metrics []net.Listener
-	Pprof            bool
-	// Grpc and ProgressInterval are settings of etcd's API.
-	Grpc             etcdapi.ServerOptions
-	ProgressInterval time.Duration
-	// Process has metrics of the process in addition to Go's own; it may be nil.
-	Process prometheus.Collector
-	// AuditDropped counts the lines missing in the audit log; it is nil without one.
-	AuditDropped prometheus.Collector
+// Options are what a server gets from its process.
+type Options struct {
+	// Listeners belong to the server, also if Start fails.
+	Listeners Listeners
+	// Stderr is the log of the process, or nil. The server exports its metrics, and needs it for
+	// the audit log "stderr".
+	Stderr *nodelog.Log
+	// Profiles serves /debug/pprof, unless it is nil.
+	Profiles http.Handler
 }
 
-// hostnames returns the known names of the node's machine.
-func (c *InstanceConfig) hostnames() []string {
-	var names []string
-	addresses := []string{strings.TrimPrefix(c.Node.AdvertiseClient, "https://")}
-	for _, l := range c.Listen {
-		addresses = append(addresses, l.Address)
-	}
-	for _, address := range addresses {
-		if host, _, err := net.SplitHostPort(address); err == nil && host != "" {
-			names = append(names, host)
-		}
-	}
-	if name, err := os.Hostname(); err == nil {
-		names = append(names, name)
-	}
-	return names
-}
-
-// Server is a running node with its port for clients.
+// Server is a running node with its ports for clients and metrics.
 type Server struct {
-	Node    *node.Node
+	node    *node.Node
 	clients *clientServer
-	// failed delivers the error after which the instance can't continue.
-	failed chan error
-	// ctx ends with stop.
-	ctx    context.Context
-	cancel context.CancelFunc
-	// running counts the goroutine that reads certificates.
-	running sync.WaitGroup
+	// portFailed delivers the first fatal error of a port.
+	portFailed chan error
+	hasFailed  bool
+	// cleanups release what the node and the ports use, after these have stopped.
+	cleanups []func()
 }
 
-// ListenFor binds an address. An error names the flag.
-func ListenFor(flag, address string) (net.Listener, error) {
-	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		return nil, fmt.Errorf("--%s: %w", flag, node.ExplainListen(address, err))
-	}
-	return listener, nil
-}
-
-// Start starts a node and serves its clients on listener, which it
-// owns from then on. ctx ends the attempts to join a cluster.
-func Start(
-	ctx context.Context, c InstanceConfig, listener net.Listener,
-) (*Server, error) {
-	registry := prometheus.NewRegistry()
-	i := &Server{failed: make(chan error, 1)}
-	i.ctx, i.cancel = context.WithCancel(context.Background())
-	err := i.speakTLS(&c, registry)
-	if err == nil {
-		i.Node, err = node.StartContext(ctx, c.Node)
-	}
-	if err != nil {
-		i.cancel()
-		return nil, errors.Join(err, listener.Close())
-	}
-	registry.MustRegister(i.Node.Metrics(), i.Node.EtcdMetrics(), collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	if c.Process != nil {
-		registry.MustRegister(c.Process)
-	}
-	if c.AuditDropped != nil {
-		registry.MustRegister(c.AuditDropped)
-	}
-	i.clients, err = newClientServer(i.Node, &c, registry, listener, i.failed)
-	if err != nil {
-		i.cancel()
-		ctx, cancel := context.WithTimeout(context.Background(), HandoverMax)
-		defer cancel()
-		return nil, errors.Join(err, i.Node.Stop(ctx))
-	}
-	return i, nil
-}
-
-// Wait returns the error after which the instance can't continue, or nil when ctx ends.
-func (i *Server) Wait(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return nil
-	case err := <-i.failed:
-		return err
-	case err := <-i.Node.Failed():
-		return err
-	}
-}
-
-// WaitReady waits until the instance serves. At growing intervals it calls tell with
-// the reason why it does not.
-func (i *Server) WaitReady(ctx context.Context, tell func(waiting string)) error {
-	const tellPauseMax = time.Minute
-	tellPause := 2 * time.Second
-	told, since := "", time.Now()
-	ready := Readiness{Store: i.Node, NodeFailed: i.Node.Failed(), portFailed: i.failed}
-	ready.waits = func(reason string) {
-		if reason != told && time.Since(since) > tellPause {
-			told, since = reason, time.Now()
-			tellPause = min(2*tellPause, tellPauseMax)
-			tell(told)
+// Start starts a node and serves its clients. It returns while the cluster still forms. ctx ends
+// the attempts to join a cluster, and has no effect later. c.Node.Logger must be set.
+func Start(ctx context.Context, c *config.Resolved, o Options) (*Server, error) {
+	s := &Server{portFailed: make(chan error, 1)}
+	if err := s.start(ctx, *c, o); err != nil {
+		if s.node != nil {
+			err = errors.Join(err, s.node.Stop(context.Background()))
 		}
+		o.Listeners.Close()
+		s.cleanUp()
+		return nil, err
 	}
-	err := ready.Await(ctx)
-	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
-		return i.causeUnlessReady(ctx)
+	return s, nil
+}
+
+func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err error) {
+	registry := prometheus.NewRegistry()
+	if err := s.openAuditLog(&c, o.Stderr, registry); err != nil {
+		return err
 	}
+	if err := s.enablePeerTLS(&c, registry); err != nil {
+		return err
+	}
+	c.Node.Version, c.Node.Listener = Version(), o.Listeners.Peer
+	if s.node, err = node.StartContext(ctx, c.Node); err != nil {
+		return err
+	}
+	registry.MustRegister(s.node.Metrics(), s.node.EtcdMetrics(), collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	if o.Stderr != nil {
+		registry.MustRegister(o.Stderr)
+	}
+	s.clients, err = newClientServer(s.node, &c, o, registry, s.portFailed)
 	return err
 }
 
-// causeUnlessReady returns why ctx has ended, or nil if the node has become ready since it
-// was last asked. It may have served clients by now, so its log must say that it was ready.
-func (i *Server) causeUnlessReady(ctx context.Context) error {
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), failedDrainMax)
+// Status returns the status of the node. Any goroutine may call it.
+func (s *Server) Status(ctx context.Context) (kv.Status, error) { return s.node.Status(ctx) }
+
+// WaitReady returns nil once the server serves, else its failure or the cause of ctx's end. At
+// growing intervals it calls progress with what the node waits for.
+func (s *Server) WaitReady(ctx context.Context, progress func(waiting string)) error {
+	interval, last, lastAt := 2*time.Second, "", time.Now()
+	for ctx.Err() == nil {
+		asked := time.Now()
+		switch status, err := s.node.Status(ctx); {
+		case ctx.Err() != nil:
+		case err != nil || status.Ready:
+			s.hasFailed = err != nil
+			return err
+		case status.Waiting != last && time.Since(lastAt) > interval:
+			interval, last, lastAt = min(2*interval, time.Minute), status.Waiting, time.Now()
+			progress(last)
+		}
+		if err := s.pause(ctx, pollPause(asked)); err != nil {
+			return err
+		}
+	}
+	// The node may have served clients since the last poll. Its log must then say that it was
+	// ready.
+	once, cancel := context.WithTimeout(context.Background(), failedDrainMax)
 	defer cancel()
-	if status, err := i.Node.Status(last); err == nil && status.Ready {
+	if status, err := s.node.Status(once); err == nil && status.Ready {
 		return nil
 	}
 	return context.Cause(ctx)
 }
 
-// StopAfter stops an instance that has ended with an error, or nil.
-func (i *Server) StopAfter(ended error) error {
-	if ended != nil {
-		return i.Stop(failedDrainMax, HandoverMax)
-	}
-	return i.Stop(DrainMax, HandoverMax)
+// pollPause returns the pause after a call of Status that began at asked. It grows with the call's
+// latency: with thousands of shards, polling would keep the node busy.
+func pollPause(asked time.Time) time.Duration {
+	return min(10*time.Millisecond+20*time.Since(asked), time.Second)
 }
 
-// Stop waits up to drain for open requests, then stops the node, which has up to
-// handover to transfer its leaderships.
-func (i *Server) Stop(drain, handover time.Duration) error {
-	i.cancel()
-	i.running.Wait()
-	err := i.clients.stop(drain)
-	ctx, cancel := context.WithTimeout(context.Background(), handover)
+// Wait returns the error after which the server can't continue, or nil when ctx ends.
+func (s *Server) Wait(ctx context.Context) (err error) {
+	select {
+	case <-ctx.Done():
+		return nil
+	case err = <-s.portFailed:
+	case err = <-s.node.Failed():
+	}
+	s.hasFailed = true
+	return err
+}
+
+func (s *Server) pause(ctx context.Context, d time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
-	return errors.Join(err, i.Node.Stop(ctx))
+	return s.Wait(ctx)
+}
+
+// WaitSafeToStop waits up to limit while a shard needs this node for its quorum, and calls
+// progress with each new reason. It returns an error only if the server fails meanwhile.
+func (s *Server) WaitSafeToStop(limit time.Duration, progress func(waiting string)) error {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	for last := ""; ctx.Err() == nil; {
+		reason := s.node.AskToStop(ctx)
+		if reason == nil {
+			break
+		}
+		if reason.Error() != last && ctx.Err() == nil {
+			last = reason.Error()
+			progress("other nodes before it stops: " + last)
+		}
+		if err := s.pause(ctx, 500*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Stop drains the requests in flight, and stops the node. That transfers its leaderships first,
+// unless handover has ended.
+func (s *Server) Stop(handover context.Context) error {
+	defer s.cleanUp()
+	drain := drainMax
+	if s.hasFailed {
+		drain = failedDrainMax
+	}
+	return errors.Join(s.clients.stop(drain), s.node.Stop(handover))
+}
+
+func (s *Server) cleanUp() {
+	for _, f := range s.cleanups {
+		f()
+	}
 }

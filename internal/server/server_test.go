@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvtest"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
@@ -26,21 +27,21 @@ func TestNodeAdmin(t *testing.T) {
 		t.Fatal(err)
 	}
 	member := node.Member{Name: "n1", Peer: peer}
-	i, err := Start(t.Context(), InstanceConfig{Node: node.Config{
+	s, err := Start(t.Context(), &config.Resolved{Node: node.Config{
 		Name: member.Name, Listen: member.Peer, AdvertiseClient: listener.Addr().String(),
 		Cluster:    node.Cluster{Members: []node.Member{member}, Shards: 1, Replicas: 3},
 		Durability: node.DurabilityMemory, Version: "test", Limits: kv.DefaultLimits,
 		RequestTimeout: 5 * time.Second, Logger: slog.New(slog.DiscardHandler),
-	}}, listener)
+	}}, on(listener))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
-		if err := i.Stop(0, time.Second); err != nil {
+		if err := s.Stop(t.Context()); err != nil {
 			t.Error(err)
 		}
 	}()
-	if err := i.WaitReady(t.Context(), func(string) {}); err != nil {
+	if err := s.WaitReady(t.Context(), func(string) {}); err != nil {
 		t.Fatal(err)
 	}
 	client, err := httpclient.New(httpclient.Options{

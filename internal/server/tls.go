@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -13,19 +14,20 @@ import (
 
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/portmux"
+	"github.com/miruvor/miruvor/internal/server/config"
 )
 
-// speakTLS enables TLS on the port, if the configuration has it. The certificates are
-// read again and again until stop.
-func (d *clientServer) speakTLS(c *InstanceConfig, registry *prometheus.Registry) error {
+// enableTLS enables TLS on the port, if the configuration has it. The certificates are
+// reloaded until stop.
+func (s *clientServer) enableTLS(c *config.Resolved, registry *prometheus.Registry) error {
 	refused := &refusedClients{log: c.Node.Logger}
-	d.mux.OnClientError = refused.report
-	if !c.Tls.Enabled() {
+	s.mux.OnClientError = refused.report
+	if !c.ClientTLS.Enabled() {
 		return nil
 	}
-	files := c.Tls.Files
-	if c.Tls.Auto {
-		made, err := certs.SelfSigned(c.Node.Dir, c.Node.Name, c.certificateHosts())
+	files := c.ClientTLS.Files
+	if c.ClientTLS.Auto {
+		made, err := certs.SelfSigned(c.Node.Dir, c.Node.Name, certificateHosts(c))
 		if err != nil {
 			return err
 		}
@@ -35,28 +37,28 @@ func (d *clientServer) speakTLS(c *InstanceConfig, registry *prometheus.Registry
 	if err != nil {
 		return err
 	}
-	if c.Tls.Auto {
+	if c.ClientTLS.Auto {
 		c.Node.Logger.Info("speaks TLS with a self-signed certificate; give it to clients as "+
 			"--cacert", "file", files.Cert, "sha256", source.Latest().Fingerprint())
 	}
-	if c.Tls.PlainAllowed {
+	if c.ClientTLS.PlainAllowed {
 		c.Node.Logger.Warn("accepts connections without TLS as well, because of --allow-plaintext")
 	}
 	registry.MustRegister(source)
 	refused.source = source
-	options := c.Tls.Options
+	options := c.ClientTLS.Options
 	options.Source = source
-	d.mux.TLS = &portmux.TLS{
-		Config: certs.ServerConfig(options), PlainAllowed: c.Tls.PlainAllowed,
+	s.mux.TLS = &portmux.TLS{
+		Config: certs.ServerConfig(options), PlainAllowed: c.ClientTLS.PlainAllowed,
 	}
-	d.servers.Go(func() { source.Watch(d.ctx) })
+	s.servers.Go(func() { source.Watch(s.ctx) })
 	return nil
 }
 
 // certificateHosts returns the hosts in a certificate of --auto-tls.
-func (c *InstanceConfig) certificateHosts() []string {
+func certificateHosts(c *config.Resolved) []string {
 	hosts := []string{"localhost", "127.0.0.1", "::1"}
-	for _, host := range c.hostnames() {
+	for _, host := range hostnames(c) {
 		isAny := net.ParseIP(host).IsUnspecified()
 		if !isAny && !slices.Contains(hosts, host) {
 			hosts = append(hosts, host)
@@ -103,42 +105,24 @@ func (r *refusedClients) report(client net.Addr, err error) {
 		"from", host, "cause", cause)
 }
 
-// speakTLS enables TLS between the nodes, if the configuration has it. The certificates
-// are read again and again until stop.
-func (i *Server) speakTLS(c *InstanceConfig, registry *prometheus.Registry) error {
-	if !c.Peers.Enabled() {
+// enablePeerTLS enables TLS between the nodes, if the configuration has it. The certificates
+// are reloaded until stop.
+func (s *Server) enablePeerTLS(c *config.Resolved, registry *prometheus.Registry) error {
+	if !c.PeerTLS.Enabled() {
 		return nil
 	}
-	source, err := certs.NewSource(c.Peers.Files, "peer", c.Node.Logger)
+	source, err := certs.NewSource(c.PeerTLS.Files, "peer", c.Node.Logger)
 	if err != nil {
 		return err
 	}
 	registry.MustRegister(source)
-	i.running.Go(func() { source.Watch(i.ctx) })
+	ctx, cancel := context.WithCancel(context.Background())
+	var reloading sync.WaitGroup
+	reloading.Go(func() { source.Watch(ctx) })
+	s.cleanups = append(s.cleanups, cancel, reloading.Wait)
 	c.Node.Cluster.TLS = &certs.Peers{
-		Source: source, AllowedNames: c.Peers.AllowedNames, PlainAllowed: c.Peers.PlainAllowed,
-		ClientAuthority: c.Tls.Files.Authority,
+		Source: source, AllowedNames: c.PeerTLS.AllowedNames, PlainAllowed: c.PeerTLS.PlainAllowed,
+		ClientAuthority: c.ClientTLS.Files.Authority,
 	}
 	return nil
 }
-
-// ClientTLS is the TLS configuration of the port for clients.
-type ClientTLS struct {
-	Files certs.Files
-	// Auto creates a certificate in the data directory.
-	Auto         bool
-	Options      certs.ServerOptions
-	PlainAllowed bool
-}
-
-func (c *ClientTLS) Enabled() bool { return c.Auto || c.Files.Cert != "" }
-
-// PeerTLS is the TLS configuration between the nodes. Without an authority they use
-// none.
-type PeerTLS struct {
-	Files        certs.Files
-	AllowedNames []string
-	PlainAllowed bool
-}
-
-func (p *PeerTLS) Enabled() bool { return p.Files.Authority != "" }

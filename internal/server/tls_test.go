@@ -19,6 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/server/config"
 )
 
 // guestBook is a ready fake store that records the client certificate of each
@@ -79,10 +80,10 @@ func TestOnePortForAllOverTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	store := &guestBook{Store: kvfake.New()}
-	config := &InstanceConfig{Tls: ClientTLS{Files: node}}
-	config.Node.Logger = slog.New(slog.DiscardHandler)
+	c := &config.Resolved{ClientTLS: config.ClientTLS{Files: node}}
+	c.Node.Logger = slog.New(slog.DiscardHandler)
 	failed := make(chan error, 1)
-	clients, err := newClientServer(store, config, prometheus.NewRegistry(), listener, failed)
+	clients, err := newClientServer(store, c, on(listener), prometheus.NewRegistry(), failed)
 	if err != nil {
 		t.Fatal(err)
 	}

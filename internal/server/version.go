@@ -11,7 +11,7 @@ const Release = "0.3.0-dev"
 // Version returns the release, and the commit if the binary was built from one.
 func Version() string {
 	info, ok := debug.ReadBuildInfo()
-	if !ok {
+	if !ok || info.Main.Path != "github.com/miruvor/miruvor" { // the commit would be the host's
 		return Release
 	}
 	return versionOf(info)

@@ -66,8 +66,8 @@ type Options struct {
 	// WatchHeartbeat is the longest silence of a watch before it sends a sign of life;
 	// 0 is 15 s.
 	WatchHeartbeat time.Duration
-	// Pprof adds /debug/pprof.
-	Pprof bool
+	// Profiles serves /debug/pprof/ to root, unless it is nil.
+	Profiles http.Handler
 }
 
 // api is the handler that New returns. It serves keys and leases itself; the other

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	_ "net/http/pprof" // adds its routes to http.DefaultServeMux
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -27,6 +28,6 @@ func PatternOf(r *http.Request) string {
 }
 
 var allRoutes = Options{
-	Pprof: true, Registry: prometheus.NewRegistry(), Maintainer: kvfake.New(),
+	Profiles: http.DefaultServeMux, Registry: prometheus.NewRegistry(), Maintainer: kvfake.New(),
 	Nodes: kvfake.New(), Users: new(auth.Keeper),
 }

@@ -3,8 +3,6 @@ package httpapi
 import (
 	"encoding/json"
 	"net/http"
-	"net/http/pprof"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -46,23 +44,16 @@ func (a *api) metricsHandler(registry *prometheus.Registry) handler {
 // pprofRoute begins the paths of profiles.
 const pprofRoute = "/debug/pprof/"
 
-// profile is GET /debug/pprof/….
-func (a *api) profile(w http.ResponseWriter, r *http.Request) error {
-	if a.users != nil {
-		if err := a.users.RequireRoot(r.Context(), "profile the node"); err != nil {
-			return err
+// profile returns the handler of GET /debug/pprof/….
+func (a *api) profile(profiles http.Handler) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		if a.users != nil {
+			if err := a.users.RequireRoot(r.Context(), "profile the node"); err != nil {
+				return err
+			}
 		}
+		setRevision(w.Header(), a.lastSeen(r))
+		profiles.ServeHTTP(w, r)
+		return nil
 	}
-	setRevision(w.Header(), a.lastSeen(r))
-	serve, ok := map[string]http.HandlerFunc{
-		"cmdline": pprof.Cmdline,
-		"profile": pprof.Profile,
-		"symbol":  pprof.Symbol,
-		"trace":   pprof.Trace,
-	}[strings.TrimPrefix(r.URL.Path, pprofRoute)]
-	if !ok {
-		serve = pprof.Index
-	}
-	serve(w, r)
-	return nil
 }

@@ -76,8 +76,8 @@ func (a *api) routes(opts Options) []route {
 	if opts.Users != nil {
 		routes = append(routes, (&userAPI{a}).userRoutes()...)
 	}
-	if opts.Pprof {
-		routes = append(routes, route{pprofRoute, []method{{"GET", a.profile}}})
+	if opts.Profiles != nil {
+		routes = append(routes, route{pprofRoute, []method{{"GET", a.profile(opts.Profiles)}}})
 	}
 	return routes
 }

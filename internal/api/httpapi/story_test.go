@@ -92,7 +92,7 @@ func newStory(t *testing.T, doc *description) *story {
 		kv.NodeAdmin
 	}{s.store, s.fake, s.fake}, users)
 	s.server = httptest.NewServer(httpapi.New(guard, httpapi.Options{
-		Pprof: true, Maintainer: guard, Nodes: guard, Users: users,
+		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
 	}))
 	t.Cleanup(s.server.Close)
 	return s

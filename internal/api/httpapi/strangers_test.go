@@ -39,7 +39,7 @@ func TestStrangers(t *testing.T) {
 	}
 	guard := auth.NewGuard(store, users)
 	api := httpapi.New(guard, httpapi.Options{
-		Pprof: true, Maintainer: guard, Nodes: guard, Users: users,
+		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
 	})
 	for pattern, path := range loadDescription(t).Paths.Map() {
 		for method, operation := range path.Operations() {

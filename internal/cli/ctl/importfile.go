@@ -25,7 +25,6 @@ import (
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/repair"
-	"github.com/miruvor/miruvor/internal/server"
 )
 
 // fileSource is an imported snapshot or backup. A node inside this process starts from
@@ -68,7 +67,7 @@ func (s *fileSource) start(cmd *cobra.Command, in *term.Input) error {
 	const host = "127.0.0.1"
 	config := node.Config{
 		Name: "import", Dir: filepath.Join(s.dir, "data"), Listen: host + ":0",
-		AdvertiseClient: host + ":0", Durability: node.DurabilityOS, Version: server.Version(),
+		AdvertiseClient: host + ":0", Durability: node.DurabilityOS,
 		Logger: slog.New(slog.DiscardHandler),
 	}
 	// No other process has the key for the port for nodes.
@@ -93,11 +92,21 @@ func (s *fileSource) start(cmd *cobra.Command, in *term.Input) error {
 	if s.node, err = node.Start(config); err != nil {
 		return err
 	}
-	ready := server.Readiness{Store: s.node, NodeFailed: s.node.Failed()}
-	if err := ready.Await(cmd.Context()); err != nil {
-		return err
+	for {
+		switch status, err := s.node.Status(cmd.Context()); {
+		case err != nil:
+			return err
+		case status.Ready:
+			return s.serve()
+		}
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-cmd.Context().Done():
+			return context.Cause(cmd.Context())
+		case err := <-s.node.Failed():
+			return err
+		}
 	}
-	return s.serve()
 }
 
 // serve starts the server and its client, whose connection stays inside the process.
@@ -131,9 +140,7 @@ func (s *fileSource) Close() error {
 		<-s.served // it was stopped, so its error does not matter
 	}
 	if s.node != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), server.HandoverMax)
-		defer cancel()
-		err = errors.Join(err, s.node.Stop(ctx))
+		err = errors.Join(err, s.node.Stop(context.Background()))
 	}
 	if removed := os.RemoveAll(s.dir); removed != nil {
 		err = errors.Join(err, fmt.Errorf("delete it by hand: %w", removed))

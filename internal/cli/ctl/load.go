@@ -123,7 +123,7 @@ func (l *loadCommand) run(cmd *cobra.Command, args []string) error {
 	}
 	var from io.Reader = in
 	if file != nil {
-		from = &term.Interruptible{cmd.Context(), file}
+		from = term.Interruptible(cmd.Context(), file)
 		if _, err := file.Seek(0, io.SeekStart); err != nil {
 			return err
 		}

@@ -15,11 +15,11 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/api/kvjson"
-	"github.com/miruvor/miruvor/internal/cli/settings"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/overview"
 	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/server/config"
 )
 
 func newNode() *cobra.Command {
@@ -188,8 +188,8 @@ func newcomer(args []string) (kv.NodeStatus, error) {
 		return n, term.Usagef("NAME is empty")
 	}
 	address, err := notation.ParseAddress(args[1], notation.PeerPort)
-	if err == nil && !settings.IsConcrete(address.String()) {
-		err = settings.ErrEveryInterface
+	if err == nil && !config.IsConcrete(address.String()) {
+		err = config.ErrEveryInterface
 	}
 	if err != nil {
 		return n, term.Usagef("ADDRESS is %q: %w", args[1], err)

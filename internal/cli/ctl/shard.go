@@ -37,7 +37,9 @@ func newShardList() *cobra.Command {
 		Use:   "list",
 		Short: "List the shards, their keys and where they are",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(c, cmd, listShards, bounds.shardLines)
+			return show(c, cmd, listShards, func(j overview.Shards) []string {
+				return shardLines(*bounds, j)
+			})
 		},
 	}, 0)
 	bounds.AddTo(cmd)
@@ -50,13 +52,13 @@ func listShards(ctx context.Context, client *httpclient.Client) (overview.Shards
 }
 
 // shardLines returns a table of shards.
-func (f *term.BoundsFormat) shardLines(j overview.Shards) []string {
+func shardLines(f term.BoundsFormat, j overview.Shards) []string {
 	var text strings.Builder
 	listed := make([]*overview.Shard, len(j.Shards))
 	for i := range j.Shards {
 		listed[i] = &j.Shards[i]
 	}
-	_ = printShardTable(&text, listed, *f) // a strings.Builder takes everything
+	_ = printShardTable(&text, listed, f) // a strings.Builder takes everything
 	isSystem := func(s overview.Shard) bool { return s.ID == kv.SystemShard }
 	if !slices.ContainsFunc(j.Shards, isSystem) {
 		text.WriteString("! no node that answers has shard 0, the system shard\n")

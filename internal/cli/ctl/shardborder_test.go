@@ -208,7 +208,7 @@ func TestMergeTexts(t *testing.T) {
 }
 
 func TestShardListMarksGaps(t *testing.T) {
-	lines := term.ShortBounds.shardLines(overview.Shards{Shards: viewOfBorder(2, 0).Shards[:2]})
+	lines := shardLines(term.ShortBounds, overview.Shards{Shards: viewOfBorder(2, 0).Shards[:2]})
 	if last := lines[len(lines)-1]; !strings.Contains(last, "has the keys from m to last key") {
 		t.Errorf("the list is %q", lines)
 	}
@@ -220,7 +220,7 @@ func TestSystemShardIsMissed(t *testing.T) {
 	if got := new(mergeWatch).waitsFor(&view); got != "shard 0, the system shard, has no leader" {
 		t.Errorf("the merge waits: %s", got)
 	}
-	lines := term.ShortBounds.shardLines(overview.Shards{Shards: view.Shards[1:]})
+	lines := shardLines(term.ShortBounds, overview.Shards{Shards: view.Shards[1:]})
 	if last := lines[len(lines)-1]; !strings.Contains(last, "no node that answers has shard 0") {
 		t.Errorf("the list is %q", lines)
 	}
@@ -230,7 +230,7 @@ func TestShardListShowsCallOff(t *testing.T) {
 	for _, into := range []kv.ShardID{1, 0} { // only a leader tells the other shard
 		shards := viewOfBorder(2, into).Shards
 		shards[2].MergeCalledOff = true
-		lines := term.ShortBounds.shardLines(overview.Shards{Shards: shards})
+		lines := shardLines(term.ShortBounds, overview.Shards{Shards: shards})
 		if !strings.HasSuffix(lines[len(lines)-1], "; its merge is being called off") {
 			t.Errorf("the list is %q", lines)
 		}

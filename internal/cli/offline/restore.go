@@ -45,8 +45,7 @@ All settings of miruvor start are accepted, from flags, environment and file, so
 you can give the same ones; only those below have an effect.`
 
 type restoreCommand struct {
-	options  *settings.StartOptions
-	settings *settings.Settings
+	settings *settings.Node
 	bump     int64
 	// withoutUsers leaves out the users and roles.
 	withoutUsers bool
@@ -71,9 +70,7 @@ func newRestore() *cobra.Command {
 		Args: cobra.ExactArgs(1),
 		RunE: r.run,
 	}
-	r.options = settings.AddStartFlags(cmd)
-	cmd.Flags().String("config", "", "YAML file of settings, as of miruvor start")
-	r.settings = settings.New(cmd.Flags(), "config")
+	r.settings = settings.AddNode(cmd)
 	cmd.Flags().Int64Var(&r.bump, "bump-revision", 0,
 		"how far the new cluster's first revision is above the\nbackup's "+
 			"(1 at least, unless that is of etcd)")
@@ -98,11 +95,8 @@ var restoreFlags = []string{
 
 func (r *restoreCommand) run(cmd *cobra.Command, args []string) error {
 	err := r.settings.Load(os.Environ())
-	r.options.Backup.To = "" // a restore may run without the variables of the node
-	config, err2 := r.options.Config()
-	if err == nil {
-		err = r.options.Zeros()
-	}
+	r.settings.Config.BackupTo = "" // a restore may run without the variables of the node
+	config, err2 := r.settings.Config.Resolve()
 	if r.bump < 0 {
 		err = errors.Join(err, fmt.Errorf("--bump-revision is %d, it must not be negative", r.bump))
 	}
@@ -150,7 +144,7 @@ func Restore(
 	}
 	from.Name, from.Temp, from.Progress, from.Stopped = in.Name, temp, report, cmd.Context().Err
 	if in.File != nil {
-		from.File = in.Seekable(cmd.Context())
+		from.File = term.Interruptible(cmd.Context(), in.File)
 		return node.Restore(c, from)
 	}
 	arriving := term.NewMeter(cmd.ErrOrStderr(), "bytes arrived", -1)

@@ -39,7 +39,7 @@ func checkSnapshot(
 ) error {
 	var file io.ReadSeeker
 	if in.File != nil {
-		file = in.Seekable(cmd.Context())
+		file = term.Interruptible(cmd.Context(), in.File)
 	} else {
 		kept, err := filesort.Temporary("")
 		if err != nil {

@@ -12,11 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/cli/term"
-	"github.com/miruvor/miruvor/internal/server"
 )
 
 // splits returns the split keys of a configuration.
-func splits(c *server.InstanceConfig) string {
+func splits(c *loaded) string {
 	var keys []string
 	for _, key := range c.Node.Cluster.SplitAt {
 		keys = append(keys, string(key))
@@ -59,7 +58,7 @@ func TestNumbersOfAFile(t *testing.T) {
 	c, problems := load(t, nil, nil, "max-txn-ops: 1e3\nquota-backend-bytes: 9007199254740993\n"+
 		"replicas: 2.0\nmax-request-bytes: 1_048_576\npprof: yes\nrequest-timeout: 1 m\n")
 	if problems != "" || c.Node.Limits.OpsMax != 1000 || c.Node.Cluster.Replicas != 2 ||
-		c.Node.Upkeep.QuotaBytes != 9007199254740993 || c.Node.Limits.RequestBytesMax != 1<<20 ||
+		c.Node.QuotaBytes != 9007199254740993 || c.Node.Limits.RequestBytesMax != 1<<20 ||
 		!c.Pprof || c.Node.RequestTimeout.Minutes() != 1 {
 		t.Errorf("%s: %+v", problems, c.Node)
 	}
@@ -159,10 +158,10 @@ func TestOrdinaryFormsOfSettings(t *testing.T) {
 		"--quota-backend-bytes=8 GiB", "--request-timeout=1 m", "--log-level=INFO",
 		"--auto-compaction-retention=7d", "--advertise-client", "LOCALHOST",
 	}, nil, "")
-	if problems != "" || c.Listen[0].Address != "0.0.0.0:2379" ||
+	if problems != "" || c.Clients[0].HostPort != "0.0.0.0:2379" ||
 		c.Node.Listen != "10.0.0.1:2380" ||
-		c.Node.Dir != filepath.Join(home, "data") || c.Node.Upkeep.QuotaBytes != 8<<30 ||
-		c.Node.Upkeep.AutoCompaction.Retention.Hours() != 168 ||
+		c.Node.Dir != filepath.Join(home, "data") || c.Node.QuotaBytes != 8<<30 ||
+		c.Node.AutoCompaction.Retention.Hours() != 168 ||
 		c.Node.AdvertiseClient != "LOCALHOST:2379" {
 		t.Errorf("%s: %+v", problems, c)
 	}
@@ -245,9 +244,7 @@ func TestWarningsWithProblems(t *testing.T) {
 // TestEmptyFlags: --data=$DIR with an unset variable uses the default, with a warning.
 func TestEmptyFlags(t *testing.T) {
 	cmd := &cobra.Command{}
-	AddStartFlags(cmd)
-	cmd.Flags().String("config", "", "")
-	s := New(cmd.Flags(), "config")
+	s := AddNode(cmd)
 	if err := cmd.ParseFlags([]string{"--data=", "--advertise-peer="}); err != nil {
 		t.Fatal(err)
 	}
@@ -262,9 +259,7 @@ func TestEmptyFlags(t *testing.T) {
 // TestWarnings: variables that may belong to an image cause warnings, not errors.
 func TestWarnings(t *testing.T) {
 	cmd := &cobra.Command{}
-	AddStartFlags(cmd)
-	cmd.Flags().String("config", "", "")
-	s := New(cmd.Flags(), "config")
+	s := AddNode(cmd)
 	s.checkVariables(term.VariablesOf([]string{
 		"MIRUVOR_PORT=4000", "MIRUVOR_VERSION=1.2", "ETCD_NAME=n1", "MIRUVOR_SERVICE_HOST=a",
 	}), map[string]bool{})

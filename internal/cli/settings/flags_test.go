@@ -4,15 +4,16 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
-	"github.com/miruvor/miruvor/internal/server"
+	"github.com/miruvor/miruvor/internal/core/control"
 )
 
 // shown returns a configuration as text, for comparisons.
-func shown(c *server.InstanceConfig) string {
+func shown(c *loaded) string {
 	node := c.Node
 	node.Logger = nil
-	return fmt.Sprintf("%v %v %+v", c.Listen, c.Pprof, node)
+	return fmt.Sprintf("%v %v %+v", c.Clients, c.Pprof, node)
 }
 
 func TestAddressesThatFollowFromOthers(t *testing.T) {
@@ -53,7 +54,7 @@ func TestAddressesThatFollowFromOthers(t *testing.T) {
 				t.Errorf("told %s and %s, want %s and %s", c.Node.AdvertisePeer,
 					c.Node.AdvertiseClient, test.peer, test.client)
 			}
-			if got := c.Listen[0].Address + " " + c.Node.Listen; got != test.listening {
+			if got := c.Clients[0].HostPort + " " + c.Node.Listen; got != test.listening {
 				t.Errorf("it listens on %s, want %s", got, test.listening)
 			}
 		})
@@ -94,6 +95,43 @@ func TestSettingsThatDoNotGoTogether(t *testing.T) {
 		_, problems := load(t, strings.Fields(args), nil, "")
 		if !strings.Contains(problems, want) {
 			t.Errorf("%s: %q does not say %q", args, problems, want)
+		}
+	}
+}
+
+func TestAutoCompactionSettings(t *testing.T) {
+	for _, c := range []struct {
+		mode, retention string
+		want            control.AutoCompaction
+		problem         string
+	}{
+		{"periodic", "0", control.AutoCompaction{}, ""},
+		{"periodic", "2", control.AutoCompaction{Retention: 2 * time.Hour}, ""},
+		{"periodic", "30m", control.AutoCompaction{Retention: 30 * time.Minute}, ""},
+		{"periodic", "0s", control.AutoCompaction{}, ""},
+		{"revision", "0", control.AutoCompaction{}, ""},
+		{"revision", "1000", control.AutoCompaction{Revisions: 1000}, ""},
+		{"periodic", "10ms", control.AutoCompaction{}, "10ms, it must be from 1s to 366 days"},
+		{"periodic", "-1", control.AutoCompaction{}, "-1h0m0s, it must be from 1s to 366 days"},
+		{"periodic", "99999999999", control.AutoCompaction{}, "it must be from 1s to 366 days"},
+		{"periodic", "long", control.AutoCompaction{}, `"long", it must be an age like 30m`},
+		{"revision", "1h", control.AutoCompaction{}, `"1h", it must be a number of revisions`},
+		{"revision", "-5", control.AutoCompaction{}, `"-5", it must be a number of revisions`},
+		{"revision", "9999999999999999", control.AutoCompaction{}, "revisions are outside 0 to"},
+	} {
+		config, problems := load(t, []string{
+			"--auto-compaction-mode", c.mode, "--auto-compaction-retention", c.retention,
+		}, nil, "")
+		if c.problem != "" {
+			if !strings.Contains(problems, "auto-compaction-retention") ||
+				!strings.Contains(problems, c.problem) {
+				t.Errorf("%s %s: the problem is %q, want %q", c.mode, c.retention, problems,
+					c.problem)
+			}
+			continue
+		}
+		if got := config.Node.AutoCompaction; problems != "" || got != c.want {
+			t.Errorf("%s %s: %+v, want %+v; %s", c.mode, c.retention, got, c.want, problems)
 		}
 	}
 }

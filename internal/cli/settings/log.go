@@ -4,35 +4,55 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os/signal"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/server/nodelog"
 )
 
-// Open redirects the standard error of cmd to a server log that never blocks: a slow or
-// missing reader neither ends the process nor makes it wait. runRoot closes the log.
-func (l *LogOptions) Open(cmd *cobra.Command) *nodelog.Log {
-	signal.Ignore(syscall.SIGPIPE)
-	l.Least.Set(l.Chosen())
+// Log has the level and the format of a server's log.
+type Log struct {
+	level, format string
+	current       slog.LevelVar
+}
+
+// AddFlags adds the flags, with a default level.
+func (l *Log) AddFlags(cmd *cobra.Command, level string) {
+	l.level, l.format = level, "text"
+	f := flags{cmd: cmd}
+	f.choice(&l.level, "log-level", "debug|info|warn|error",
+		"log this level and above, to standard error")
+	f.choice(&l.format, "log-format", "text|json", "format of the log")
+}
+
+// Open redirects the standard error of cmd to a log that never waits for its reader. Whoever runs
+// the root command closes it.
+func (l *Log) Open(cmd *cobra.Command) *nodelog.Log {
+	l.Unmute()
 	log := nodelog.New(cmd.ErrOrStderr(), l.handler)
 	cmd.Root().SetErr(log)
 	return log
 }
 
-// handler returns a handler that logs to w, from the chosen level on.
-func (l *LogOptions) handler(w io.Writer) slog.Handler {
-	options := &slog.HandlerOptions{Level: &l.Least}
-	if l.Format.Value == "json" {
+// Mute leaves only errors in the log.
+func (l *Log) Mute() { l.current.Set(slog.LevelError) }
+
+// Unmute returns to the level of the flag, which slog can always parse.
+func (l *Log) Unmute() { _ = l.current.UnmarshalText([]byte(l.level)) }
+
+// IsJSON reports whether the format is JSON.
+func (l *Log) IsJSON() bool { return l.format == "json" }
+
+func (l *Log) handler(w io.Writer) slog.Handler {
+	options := &slog.HandlerOptions{Level: &l.current}
+	if l.IsJSON() {
 		return slog.NewJSONHandler(w, options)
 	}
 	return slog.NewTextHandler(w, options)
 }
 
-// Tell prints text that is not essential: it does not wait forever for a reader.
-func (l *LogOptions) Tell(w io.Writer, text string) {
+// Print prints text that is not essential: it does not wait forever for a reader.
+func (l *Log) Print(w io.Writer, text string) {
 	out := nodelog.New(w, l.handler)
 	defer out.Close()
 	fmt.Fprint(out, text)

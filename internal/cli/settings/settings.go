@@ -24,8 +24,8 @@ import (
 // return all errors.
 type Settings struct {
 	flags *pflag.FlagSet
-	// File is the name of the flag for the file; it can't be set in a file.
-	File     string
+	// file is the name of the flag for the file; it can't be set in a file.
+	file     string
 	problems []error
 	// Warnings are about variables that no command reads.
 	Warnings []string
@@ -37,10 +37,10 @@ type Settings struct {
 	Given map[string]bool
 }
 
-// New returns the settings of flags, which must be complete. The flag called
+// newSettings returns the settings of flags, which must be complete. The flag called
 // file names the file.
-func New(flags *pflag.FlagSet, file string) *Settings {
-	s := &Settings{flags: flags, File: file}
+func newSettings(flags *pflag.FlagSet, file string) *Settings {
+	s := &Settings{flags: flags, file: file}
 	flags.VisitAll(func(f *pflag.Flag) {
 		f.Value = &keptValue{Value: term.Tolerant(f.Value), name: f.Name, settings: s}
 		f.Usage += "\n[" + term.EnvName(f.Name) + "]"
@@ -72,9 +72,9 @@ func (s *Settings) set(value pflag.Value, source, text string) {
 func (s *Settings) Load(environ []string) error {
 	variables := term.VariablesOf(environ)
 	fromFile := map[string]fileLine{}
-	path := s.flags.Lookup(s.File).Value.String()
+	path := s.flags.Lookup(s.file).Value.String()
 	if path == "" {
-		path = variables[term.EnvName(s.File)]
+		path = variables[term.EnvName(s.file)]
 	}
 	file, err := s.openFile(path)
 	if err != nil {
@@ -97,7 +97,7 @@ func (s *Settings) Load(environ []string) error {
 				"is not set: the default is used", f.Name))
 		}
 		switch {
-		case !ok || f.Changed || f.Name == s.File:
+		case !ok || f.Changed || f.Name == s.file:
 		case text != "":
 			s.set(kept.Value, term.EnvName(f.Name), text)
 		case inFile:
@@ -121,11 +121,11 @@ func (s *Settings) openFile(path string) (*settingsFile, error) {
 	}
 	path, err := term.AtHome(path)
 	if err != nil {
-		return nil, fmt.Errorf("--%s is %q: %w", s.File, path, err)
+		return nil, fmt.Errorf("--%s is %q: %w", s.file, path, err)
 	}
 	file, err := readSettingsFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("--%s: %w", s.File, err)
+		return nil, fmt.Errorf("--%s: %w", s.file, err)
 	}
 	return file, nil
 }
@@ -136,7 +136,7 @@ func (s *Settings) settingsOf(file *settingsFile) map[string]fileLine {
 	lines := map[string]fileLine{}
 	for _, line := range file.lines {
 		name := s.find(line.name)
-		if name != "" && name != s.File {
+		if name != "" && name != s.file {
 			lines[name] = line
 			continue
 		}
@@ -157,7 +157,7 @@ func (s *Settings) settingsOf(file *settingsFile) map[string]fileLine {
 func (s *Settings) names() []string {
 	var names []string
 	s.flags.VisitAll(func(f *pflag.Flag) {
-		if _, ok := f.Value.(*keptValue); ok && f.Name != s.File && f.Name != "help" {
+		if _, ok := f.Value.(*keptValue); ok && f.Name != s.file && f.Name != "help" {
 			names = append(names, f.Name)
 		}
 	})

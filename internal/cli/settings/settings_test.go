@@ -12,18 +12,21 @@ import (
 
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/notation"
-	"github.com/miruvor/miruvor/internal/server"
+	"github.com/miruvor/miruvor/internal/server/config"
 )
+
+type loaded struct {
+	config.Resolved
+	Pprof bool
+}
 
 // load loads the settings of start, and returns them with the messages of the command.
 func load(
 	t *testing.T, args []string, env map[string]string, file string,
-) (server.InstanceConfig, string) {
+) (loaded, string) {
 	t.Helper()
 	cmd := &cobra.Command{}
-	options := AddStartFlags(cmd)
-	cmd.Flags().String("config", "", "")
-	settings := New(cmd.Flags(), "config")
+	settings := AddNode(cmd)
 	if file != "" {
 		path := filepath.Join(t.TempDir(), "c.yaml")
 		if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
@@ -39,11 +42,11 @@ func load(
 		environ = append(environ, name+"="+value)
 	}
 	problems := settings.Load(environ)
-	config, err := options.Config()
+	config, err := settings.Config.Resolve()
 	var text strings.Builder
 	term.Report(&text, problems)
 	term.Report(&text, err)
-	return config, text.String()
+	return loaded{*config, settings.Config.Pprof}, text.String()
 }
 
 func TestFlagWinsOverEnvironmentOverFileOverDefault(t *testing.T) {
@@ -96,7 +99,7 @@ func TestEverySettingIsAFlagAVariableAndALine(t *testing.T) {
 		"max-txn-ops": "9", "pprof": "true", "log-level": "warn", "log-format": "json",
 	}
 	cmd := &cobra.Command{}
-	AddStartFlags(cmd)
+	AddNode(cmd)
 	var args []string
 	env, file := map[string]string{}, ""
 	for name, value := range values {
@@ -115,9 +118,9 @@ func TestEverySettingIsAFlagAVariableAndALine(t *testing.T) {
 		t.Errorf("the first split is %q, want a,b", got)
 	}
 	want := shown(&byFlag)
-	for name, load := range map[string]func() (server.InstanceConfig, string){
-		"environment": func() (server.InstanceConfig, string) { return load(t, nil, env, "") },
-		"file":        func() (server.InstanceConfig, string) { return load(t, nil, nil, file) },
+	for name, load := range map[string]func() (loaded, string){
+		"environment": func() (loaded, string) { return load(t, nil, env, "") },
+		"file":        func() (loaded, string) { return load(t, nil, nil, file) },
 	} {
 		config, problems := load()
 		if got := shown(&config); problems != "" || got != want {
@@ -204,7 +207,7 @@ func FuzzSettings(f *testing.F) {
 		flags.StringSlice("list", nil, "")
 		flags.StringToString("map", nil, "")
 		given := flags.String("given", "", "")
-		s := New(flags, "config")
+		s := newSettings(flags, "config")
 		if err := flags.Parse([]string{"--given=this"}); err != nil {
 			t.Fatal(err)
 		}

@@ -71,11 +71,11 @@ func Unread(cmd *cobra.Command, variables map[string]string) []string {
 // warns of it: an image may have variables of its own.
 func (s *Settings) checkOwn(name, rest, value string) {
 	if flag := s.find(rest); flag != "" && term.EnvName(flag) == name ||
-		name == term.EnvName(s.File) ||
+		name == term.EnvName(s.file) ||
 		slices.Contains(ownVariables, name) {
 		return
 	}
-	m := Suggest(rest, append(s.names(), s.File))
+	m := Suggest(rest, append(s.names(), s.file))
 	if m == nil || m.setting == "" {
 		advice := "miruvor start --help lists those that are"
 		switch {

@@ -6,44 +6,52 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 )
 
 // Choice is a flag whose value is one of a few words.
 type Choice struct {
 	Value string
-	Words []string
+	words []string
 }
 
-var _ pflag.Value = (*Choice)(nil)
+// choiceValue is the pflag.Value of a choice.
+type choiceValue struct {
+	value *string
+	words []string
+}
 
 // NewChoice returns a choice of words. The first one is the default.
-func NewChoice(words ...string) *Choice { return &Choice{Value: words[0], Words: words} }
+func NewChoice(words ...string) *Choice { return &Choice{Value: words[0], words: words} }
 
 // String implements pflag.Value.
-func (c *Choice) String() string { return c.Value }
+func (c choiceValue) String() string { return *c.value }
 
 // Type implements pflag.Value. The help shows it.
-func (c *Choice) Type() string { return strings.Join(c.Words, "|") }
+func (c choiceValue) Type() string { return strings.Join(c.words, "|") }
 
 // Set implements pflag.Value. Case does not matter.
-func (c *Choice) Set(word string) error {
+func (c choiceValue) Set(word string) error {
 	word = strings.ToLower(strings.TrimSpace(word))
 	if word == "warning" {
 		word = "warn" // the name in some loggers
 	}
 	word = strings.TrimPrefix(word, "tls") // etcd's form is TLS1.3
-	if !slices.Contains(c.Words, word) {
-		return fmt.Errorf("it must be one of %s", strings.Join(c.Words, ", "))
+	if !slices.Contains(c.words, word) {
+		return fmt.Errorf("it must be one of %s", strings.Join(c.words, ", "))
 	}
-	c.Value = word
+	*c.value = word
 	return nil
 }
 
-// AddChoice adds c to the flags of cmd, with shell completion.
+// AddChoice adds c to the flags of cmd.
 func AddChoice(cmd *cobra.Command, c *Choice, name, shorthand, usage string) {
-	cmd.Flags().VarP(c, name, shorthand, usage)
-	complete := cobra.FixedCompletions(c.Words, cobra.ShellCompDirectiveNoFileComp)
+	ChoiceVar(cmd, &c.Value, c.words, name, shorthand, usage)
+}
+
+// ChoiceVar adds a flag that sets *value to one of words, with shell completion.
+func ChoiceVar(cmd *cobra.Command, value *string, words []string, name, shorthand, usage string) {
+	cmd.Flags().VarP(choiceValue{value, words}, name, shorthand, usage)
+	complete := cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
 	if err := cmd.RegisterFlagCompletionFunc(name, complete); err != nil {
 		panic(err) // the flag was added a line above
 	}

@@ -72,9 +72,6 @@ func (in *Input) Label(path string) string {
 	return path
 }
 
-// Seekable returns File, which can then be read until ctx ends.
-func (in *Input) Seekable(ctx context.Context) io.ReadSeeker { return &interruptible{ctx, in.File} }
-
 // Close closes the file. It was only read, so errors don't matter.
 func (in *Input) Close() {
 	if in.File != nil {
@@ -102,7 +99,9 @@ func UntilEnded(ctx context.Context, open func() (io.ReadCloser, error)) io.Read
 	return r
 }
 
-// interruptible is a file that can be read until ctx ends.
+// Interruptible returns a file that can be read until ctx ends.
+func Interruptible(ctx context.Context, f *os.File) io.ReadSeeker { return &interruptible{ctx, f} }
+
 type interruptible struct {
 	ctx context.Context
 	*os.File

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"net"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -27,6 +28,8 @@ type Options struct {
 	// Listen is the address to bind (host:port). It may differ from Self.Peer, the
 	// address that other nodes dial.
 	Listen string
+	// Listener, unless nil, is bound to Listen already. Close closes it.
+	Listener net.Listener
 	// Formats are the data formats that this version of the software can read.
 	Formats wire.Formats
 	Handler Handler

@@ -44,9 +44,12 @@ func Listen(opts Options) (*Transport, error) {
 	if err := opts.validate(); err != nil {
 		return nil, err
 	}
-	listener, err := opts.network.listen(opts.Listen)
-	if err != nil {
-		return nil, err
+	listener := opts.Listener
+	if listener == nil {
+		var err error
+		if listener, err = opts.network.listen(opts.Listen); err != nil {
+			return nil, err
+		}
 	}
 	t := &Transport{
 		opts: opts, log: opts.Logger, listener: listener,

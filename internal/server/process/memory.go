@@ -1,4 +1,3 @@
-// Package process has all that affects the whole process.
 package process
 
 import (
@@ -26,29 +25,37 @@ const (
 	restBytesLeast = 512 << 20
 )
 
-// ShareMemory makes the garbage collector keep a server within the available memory,
+// shareMemory makes the garbage collector keep a server within the available memory,
 // and returns each node's share. It respects GOGC and GOMEMLIMIT; the latter counts for
 // the whole server, including the engine's memory outside of Go's heap. cacheBytes is what
 // the user has set aside for each node's cache, and no part of the share.
-func ShareMemory(nodes int, cacheBytes int64) (int64, error) {
-	node.LimitArenas()
+func shareMemory(nodes int, cacheBytes int64) (int64, error) {
+	limitArenas()
 	if os.Getenv("GOGC") == "" {
 		paceCollector()
 	}
-	limit := MemoryLimit()
+	limit := memoryLimit()
 	if limit == 0 {
 		return 0, nil
 	}
-	each, err := BesideCache(limit/int64(nodes), cacheBytes)
+	each, err := besideCache(limit/int64(nodes), cacheBytes)
 	if err != nil {
 		return 0, err
 	}
-	debug.SetMemoryLimit(limit - int64(nodes)*node.MemoryOutsideHeap(each, cacheBytes))
+	debug.SetMemoryLimit(limit - int64(nodes)*outsideHeap(each, cacheBytes))
 	return each, nil
 }
 
-// MemoryLimit returns the memory that a server may use, 0 if that is unknown or unlimited.
-func MemoryLimit() int64 {
+// outsideHeap returns how much a node's engine allocates in C, which the collector does not count.
+func outsideHeap(memoryBytes, cacheBytes int64) int64 {
+	if !usesC {
+		return 0
+	}
+	return node.EngineBytesMax(memoryBytes, cacheBytes)
+}
+
+// memoryLimit returns the memory that a server may use, 0 if that is unknown or unlimited.
+func memoryLimit() int64 {
 	if os.Getenv("GOMEMLIMIT") == "" {
 		return memoryMax(os.DirFS("/")) / 100 * memoryPercent
 	}
@@ -58,9 +65,9 @@ func MemoryLimit() int64 {
 	return 0
 }
 
-// BesideCache returns what a cache leaves of a node's memory, or an error if that is too
+// besideCache returns what a cache leaves of a node's memory, or an error if that is too
 // little. 0 is an unlimited amount.
-func BesideCache(memoryBytes, cacheBytes int64) (int64, error) {
+func besideCache(memoryBytes, cacheBytes int64) (int64, error) {
 	if memoryBytes == 0 {
 		return 0, nil
 	}

@@ -5,8 +5,6 @@ import (
 	"runtime/debug"
 	"testing"
 	"testing/fstest"
-
-	"github.com/miruvor/miruvor/internal/node"
 )
 
 // TestShareMemory: the garbage collector leaves room for the engines' memory outside of
@@ -16,12 +14,12 @@ func TestShareMemory(t *testing.T) {
 	t.Setenv("GOGC", "100")
 	t.Setenv("GOMEMLIMIT", "1GiB")
 	check := func(total int64) {
-		each, err := ShareMemory(2, 0)
+		each, err := shareMemory(2, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		heap := debug.SetMemoryLimit(-1)
-		if each != total/2 || heap != total-2*node.MemoryOutsideHeap(each, 0) || heap < total/2 {
+		if each != total/2 || heap != total-2*outsideHeap(each, 0) || heap < total/2 {
 			t.Errorf("of %d bytes each node may take %d, and the heap %d", total, each, heap)
 		}
 	}
@@ -38,10 +36,10 @@ func TestCacheIsSetAside(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(total))
 	t.Setenv("GOGC", "100")
 	t.Setenv("GOMEMLIMIT", "1812MiB")
-	if _, err := ShareMemory(1, cache+1); err == nil {
+	if _, err := shareMemory(1, cache+1); err == nil {
 		t.Error("a cache that leaves too little is accepted")
 	}
-	rest, err := ShareMemory(1, cache)
+	rest, err := shareMemory(1, cache)
 	if err != nil || rest != restBytesLeast {
 		t.Errorf("beside the cache there are %d bytes: %v", rest, err)
 	}
@@ -56,7 +54,7 @@ func TestCacheIsSetAside(t *testing.T) {
 func TestAdviceForTheCache(t *testing.T) {
 	const usual = 1 << 30
 	for _, cache := range []int64{8 << 20, 512 << 20, 2 << 30, 1 << 40} {
-		rest, err := BesideCache((usual+2*cache)/100*memoryPercent, cache)
+		rest, err := besideCache((usual+2*cache)/100*memoryPercent, cache)
 		if err != nil || rest < usual/100*memoryPercent {
 			t.Errorf("beside a cache of %d bytes there are %d: %v", cache, rest, err)
 		}

@@ -5,9 +5,9 @@ import "log/slog"
 // filesWanted is how many files a node needs if it has many clients and much data.
 const filesWanted = 512
 
-// ShareFiles returns how many files each node of the process may have open, 0 if that is
+// shareFiles returns how many files each node of the process may have open, 0 if that is
 // unknown. It warns if they are few.
-func ShareFiles(nodes int, logger *slog.Logger) int {
+func shareFiles(nodes int, logger *slog.Logger) int {
 	each := filesMax() / nodes
 	if each > 0 && each < filesWanted {
 		logger.Warn("few files may be open, so the node can fail when it has many clients or "+

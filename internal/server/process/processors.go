@@ -31,9 +31,9 @@ const (
 	spareThreadsLinger = 500 * time.Millisecond
 )
 
-// ProcessThreads returns the spare threads of this process. It has none if the environment sets
+// processThreads returns the spare threads of this process. It has none if the environment sets
 // GOMAXPROCS.
-var ProcessThreads = sync.OnceValue(func() *spareThreads {
+var processThreads = sync.OnceValue(func() *spareThreads {
 	s := &spareThreads{cpus: runtime.NumCPU()}
 	if os.Getenv("GOMAXPROCS") == "" && needsSpares(os.DirFS("/"), s.cpus) {
 		s.set = func(threads int) { runtime.GOMAXPROCS(threads) }
@@ -47,9 +47,9 @@ func needsSpares(root fs.FS, cpus int) bool {
 	return cpus <= smallCPUsMax && len(groupLimits(root, "cpu", "cpu.cfs_quota_us", "cpu.max")) == 0
 }
 
-// NoteWork is called when a flush or a compaction begins, and when it ends. It does not block:
+// noteWork is called when a flush or a compaction begins, and when it ends. It does not block:
 // a change of GOMAXPROCS waits for the garbage collector.
-func (s *spareThreads) NoteWork(begins bool) {
+func (s *spareThreads) noteWork(begins bool) {
 	switch {
 	case s.set == nil:
 	case begins:

@@ -47,7 +47,7 @@ func TestSpareThreadsFollowTheEngine(t *testing.T) {
 			{true, time.Minute, 4},
 			{false, 2 * spareThreadsLinger, 2},
 		} {
-			s.NoteWork(step.begins)
+			s.noteWork(step.begins)
 			if time.Sleep(step.then); threads.Load() != step.want {
 				t.Errorf("step %d: %d threads", i, threads.Load())
 			}

@@ -18,7 +18,7 @@ func TestRelaxTimers(t *testing.T) {
 		t.Skipf("the timer slack can't be set here: %v", err)
 	}
 	defer os.WriteFile(path, before, 0)
-	RelaxTimers()
+	relaxTimers()
 	after, err := os.ReadFile(path)
 	if err != nil || strings.TrimSpace(string(after)) != timerSlack {
 		t.Errorf("the timer slack is %s, %v", after, err)

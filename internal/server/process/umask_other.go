@@ -2,5 +2,5 @@
 
 package process
 
-// KeepFilesPrivate does nothing on this system.
-func KeepFilesPrivate() {}
+// keepFilesPrivate does nothing on this system.
+func keepFilesPrivate() {}

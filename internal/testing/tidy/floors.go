@@ -57,6 +57,7 @@ var floors = map[string]int{
 	"internal/backup/bolt":       1,  // the database that such a file is
 	"internal/storage/filesort":  0,  // sorts what does not fit into memory
 	"internal/api/gateway":       9,  // etcd's JSON over its gRPC services
+	"internal/server/config":     9,  // the settings of a server
 	"internal/server/process":    8,  // process-wide state: GC, threads, umask, systemd
 	"internal/server":            10, // assembles a node, its listeners and its APIs
 	"internal/cli/term":          8,  // input, output and exit codes of commands

@@ -1,10 +1,10 @@
 //go:build !cgo
 
-package node
+package process
 
 // usesC says that Pebble allocates its cache and memtables in C. Here it uses Go's
 // heap.
 const usesC = false
 
-// LimitArenas does nothing in a program without C's allocator.
-func LimitArenas() {}
+// limitArenas does nothing in a program without C's allocator.
+func limitArenas() {}

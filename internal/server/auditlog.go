@@ -1,4 +1,4 @@
-package settings
+package server
 
 import (
 	"fmt"
@@ -9,42 +9,37 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/miruvor/miruvor/internal/server"
+	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/server/nodelog"
 )
 
-// auditToStderr is the value of --audit-log for the log of the process.
-const auditToStderr = "stderr"
-
-// OpenAudit opens the audit log of the settings, if any. log is the process's log. Call
-// close after the last request.
-func (s *signInOptions) OpenAudit(
-	c *server.InstanceConfig, log *nodelog.Log,
-) (closeLog func(), err error) {
-	switch s.auditLog {
+// openAuditLog sets c.Auth.AuditLog, if c asks for one.
+func (s *Server) openAuditLog(
+	c *config.Resolved, stderr *nodelog.Log, registry *prometheus.Registry,
+) error {
+	switch c.AuditLog {
 	case "":
-		return func() {}, nil
-	case auditToStderr:
-		c.Users.AuditLog = log
-		return func() {}, nil
+		return nil
+	case "stderr":
+		c.Auth.AuditLog = stderr
+		return nil
 	}
-	file, err := openAuditFile(s.auditLog)
+	file, err := openAuditFile(c.AuditLog)
 	if err != nil {
-		return nil, fmt.Errorf("--audit-log: %w", err)
+		return fmt.Errorf("--audit-log: %w", err)
 	}
 	audit := nodelog.New(file, func(w io.Writer) slog.Handler {
 		return slog.NewJSONHandler(w, nil)
 	})
-	c.Users.AuditLog = audit
-	c.AuditDropped = prometheus.NewCounterFunc(prometheus.CounterOpts{
+	c.Auth.AuditLog = audit
+	s.cleanups = append(s.cleanups, audit.Close, func() {
+		_ = file.file.Close() // all that could be written is written
+	})
+	return registry.Register(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "miruvor_audit_dropped_lines_total",
 		Help: "Lines of the audit log that were dropped, because its file could not be written " +
 			"fast enough.",
-	}, func() float64 { return float64(audit.Unread()) })
-	return func() {
-		audit.Close()
-		_ = file.file.Close() // all that could be written is written
-	}, nil
+	}, func() float64 { return float64(audit.Unread()) }))
 }
 
 // auditFile is a file that others may rename or delete: it then creates a new one. Only
@@ -52,22 +47,22 @@ func (s *signInOptions) OpenAudit(
 type auditFile struct {
 	path string
 	file *os.File
-	// looked is the time of the last check of the path.
-	looked time.Time
+	// checked is the time of the last check of the path.
+	checked time.Time
 }
 
-// lookPause is the time between two checks whether the file has been renamed.
-const lookPause = time.Second
+// rotationCheckInterval is how often a write checks whether the file was rotated.
+const rotationCheckInterval = time.Second
 
 func openAuditFile(path string) (*auditFile, error) {
 	file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-	return &auditFile{path: path, file: file, looked: time.Now()}, err
+	return &auditFile{path: path, file: file, checked: time.Now()}, err
 }
 
 // Write implements io.Writer.
 func (f *auditFile) Write(line []byte) (int, error) {
-	if time.Since(f.looked) > lookPause {
-		f.looked = time.Now()
+	if time.Since(f.checked) > rotationCheckInterval {
+		f.checked = time.Now()
 		f.follow()
 	}
 	return f.file.Write(line)

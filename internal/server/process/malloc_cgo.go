@@ -1,6 +1,6 @@
 //go:build cgo
 
-package node
+package process
 
 /*
 #include <stdlib.h>
@@ -22,8 +22,8 @@ import "C"
 // usesC says that Pebble allocates its cache and memtables in C.
 const usesC = true
 
-// LimitArenas makes glibc's allocator return the memory that engines free. By default
+// limitArenas makes glibc's allocator return the memory that engines free. By default
 // it has up to eight arenas for each processor, and keeps free memory in all of them:
-// 80 MB more in a container of 1 GiB. If MALLOC_ARENA_MAX is set, LimitArenas changes
+// 80 MB more in a container of 1 GiB. If MALLOC_ARENA_MAX is set, limitArenas changes
 // nothing.
-func LimitArenas() { C.limit_arenas() }
+func limitArenas() { C.limit_arenas() }

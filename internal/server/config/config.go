@@ -1,0 +1,139 @@
+// Package config has the settings of a server: their defaults, their bounds, and what follows
+// from them.
+//
+//	flags, variables, YAML ──┐
+//	etcd's flags ────────────┼──> Config ──Resolve──> Resolved ──> server.Start
+//	demo, embed ─────────────┘
+//
+// The package reads certificates and keys, but writes nothing. Errors name settings by their
+// flags. docs/reference/configure.md describes each of them.
+package config
+
+import (
+	"math"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/node"
+)
+
+// DataRoot is the parent of the default data directories.
+const DataRoot = "miruvor-data"
+
+// Config has the settings of a server as users give them. Start from Default: the zero value
+// is not valid.
+type Config struct {
+	Name string
+	// Unnamed is true if the user has not chosen Name.
+	Unnamed bool
+	// Dir is the data directory; "" is DataRoot/Name.
+	Dir string
+
+	// Client, Peer and Metrics are addresses to listen on. Client and Metrics are comma-separated
+	// lists. Advertised addresses that are empty follow from these.
+	Client, Peer, Metrics          string
+	AdvertiseClient, AdvertisePeer string
+
+	// TLS.
+	ClientCerts, PeerCerts certs.Files
+	ClientCertRequired     bool
+	AutoTLS                bool
+	TLSMinVersion          string // 1.2 or 1.3
+	CipherSuites           string
+	PeerAllowedNames       string
+	AllowPlaintext         bool
+
+	// Authentication.
+	TokenTTL                    time.Duration
+	JWTPrivateKey, JWTPublicKey string
+	JWTAlgorithm                string
+	ClientCertSignIn            bool
+	BcryptCost                  int
+	AuditLog                    string // a path, "stderr", or "" for none
+	AuditCalls                  string // all or changes
+
+	// The cluster to found or to join: see node.Cluster.
+	InitialCluster      []node.Member
+	InitialClusterState string // new or existing
+	InitialClusterToken string
+	Join                []string
+	InitialShards       int
+	SplitAt             [][]byte
+	Replicas            int
+	ReplicateEverywhere bool
+
+	// Storage.
+	Durability              string // sync, os or memory
+	StorageEngine           string
+	QuotaBytes, CacheBytes  int64
+	CompactionMode          string // periodic or revision
+	CompactionRetention     string
+	BackupTo                string
+	BackupEvery, BackupKeep time.Duration
+	BackupHistory           bool
+
+	// Requests.
+	ReadMode                   string // lease or quorum
+	RequestTimeout             time.Duration
+	RequestBytesMax, TxnOpsMax int
+	StopWait                   time.Duration
+	Pprof                      bool
+
+	// etcd's API. A KeepaliveInterval or KeepaliveTimeout of 0 means never.
+	WatchProgressInterval               time.Duration
+	StreamsMax                          uint32
+	KeepaliveMinTime                    time.Duration
+	KeepaliveInterval, KeepaliveTimeout time.Duration
+
+	// Placement.
+	ReplaceLostAfter              time.Duration
+	Labels                        []string
+	AvoidLeading                  bool
+	AutoSplit                     bool
+	AutoSplitBytes, AutoSplitLoad int64
+	SnapshotRate                  int64
+}
+
+// Default returns the settings of a single node on loopback. Those of etcd's API are etcd's.
+func Default() Config {
+	return Config{
+		Name:                  node.DefaultName,
+		Client:                "127.0.0.1:2379",
+		Peer:                  "127.0.0.1:2380",
+		TLSMinVersion:         "1.2",
+		TokenTTL:              24 * time.Hour,
+		ClientCertSignIn:      true,
+		BcryptCost:            10,
+		AuditCalls:            "all",
+		InitialClusterState:   "new",
+		InitialShards:         1,
+		Replicas:              3,
+		Durability:            string(node.DurabilitySync),
+		CompactionMode:        "periodic",
+		CompactionRetention:   "0",
+		BackupEvery:           time.Hour,
+		BackupKeep:            7 * 24 * time.Hour,
+		ReadMode:              "lease",
+		RequestTimeout:        5 * time.Second,
+		RequestBytesMax:       kv.DefaultLimits.RequestBytesMax,
+		TxnOpsMax:             kv.DefaultLimits.OpsMax,
+		WatchProgressInterval: 10 * time.Minute,
+		StreamsMax:            math.MaxUint32,
+		KeepaliveMinTime:      5 * time.Second,
+		KeepaliveInterval:     2 * time.Hour,
+		KeepaliveTimeout:      20 * time.Second,
+		ReplaceLostAfter:      30 * time.Minute,
+		AutoSplit:             true,
+		AutoSplitBytes:        8 << 30,
+		AutoSplitLoad:         placement.BusyLoad,
+		SnapshotRate:          32 << 20, // 8 GiB take less than five minutes
+	}
+}
+
+// Validate returns all errors in c, joined.
+func (c Config) Validate() error {
+	_, err := c.Resolve()
+	return err
+}

@@ -1,0 +1,165 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/api/etcdapi"
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup/archive"
+	"github.com/miruvor/miruvor/internal/core/control"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/storage"
+)
+
+// Resolved is a Config in the types of the packages that use it.
+type Resolved struct {
+	// Node lacks what the process provides: the logger, and its share of memory and files.
+	Node node.Config
+	// Clients has at least one address.
+	Clients, Metrics []Address
+	ClientTLS        ClientTLS
+	PeerTLS          PeerTLS
+	Auth             auth.Policy
+	AuditLog         string
+	GRPC             etcdapi.ServerOptions
+	ProgressInterval time.Duration
+}
+
+// resolver collects the errors in a Config.
+type resolver struct {
+	Config
+	errs []error
+}
+
+// add records err unless it is nil.
+func (r *resolver) add(err error) {
+	if err != nil {
+		r.errs = append(r.errs, err)
+	}
+}
+
+func (r *resolver) refuseIf(wrong bool, format string, args ...any) {
+	if wrong {
+		r.add(fmt.Errorf(format, args...))
+	}
+}
+
+// Resolve checks c, fills in what follows from it, and reads the keys that it names. If there are
+// errors, it returns all of them, with an incomplete result.
+func (c Config) Resolve() (*Resolved, error) {
+	c.Dir = cmp.Or(c.Dir, filepath.Join(DataRoot, c.Name))
+	r := &resolver{Config: c}
+	r.checkZeros()
+	zeros := len(r.errs)
+	r.checkRequests()
+	out := &Resolved{
+		ClientTLS: r.clientTLS(), PeerTLS: r.peerTLS(), Auth: r.authPolicy(),
+		AuditLog: c.AuditLog, GRPC: c.grpc(), ProgressInterval: c.WatchProgressInterval,
+	}
+	listed := c.listedPeer()
+	r.resolveAddresses(out, listed)
+	out.Node = r.node()
+	r.checkPlacement()
+	out.Node.Cluster = r.cluster(listed != "")
+	out.Node.Cluster.PeerFromMembers = c.AdvertisePeer == "" && listed != ""
+	if len(r.errs) == zeros { // the node would repeat any other error
+		r.add(out.Node.Validate())
+	}
+	return out, errors.Join(r.errs...)
+}
+
+func (r *resolver) node() node.Config {
+	n := node.Config{
+		Name: r.Name, Dir: r.Dir,
+		Listen: r.Peer, AdvertisePeer: r.AdvertisePeer, AdvertiseClient: r.AdvertiseClient,
+		Durability: node.Durability(r.Durability), Engine: storage.Name(r.StorageEngine),
+		QuotaBytes: r.QuotaBytes, CacheBytes: r.CacheBytes,
+		AutoCompaction: r.autoCompaction(), Backups: r.backups(),
+		ReadMode: replica.ReadLease, RequestTimeout: r.RequestTimeout, Limits: kv.DefaultLimits,
+		Zone: r.zone(), AvoidLeading: r.AvoidLeading,
+		ReplaceAfter: r.ReplaceLostAfter, SnapshotRate: r.SnapshotRate,
+	}
+	n.Limits.RequestBytesMax, n.Limits.OpsMax = r.RequestBytesMax, r.TxnOpsMax
+	if r.ReadMode == "quorum" {
+		n.ReadMode = replica.ReadQuorum
+	}
+	if r.AutoSplit {
+		n.AutoSplitBytes, n.AutoSplitLoad = r.AutoSplitBytes, r.AutoSplitLoad
+	}
+	return n
+}
+
+func (c *Config) grpc() etcdapi.ServerOptions {
+	const never = math.MaxInt64
+	return etcdapi.ServerOptions{
+		StreamsMax:        c.StreamsMax,
+		KeepaliveMinTime:  max(c.KeepaliveMinTime, 1), // 0 would select the default
+		KeepaliveInterval: cmp.Or(c.KeepaliveInterval, never),
+		KeepaliveTimeout:  cmp.Or(c.KeepaliveTimeout, never),
+	}
+}
+
+func (r *resolver) autoCompaction() control.AutoCompaction {
+	const hoursMax = 1 << 20 // more than the node accepts, and no overflow
+	text := r.CompactionRetention
+	number, err := notation.Whole(text)
+	if r.CompactionMode == "revision" {
+		r.refuseIf(err != nil || number < 0,
+			"--auto-compaction-retention is %q, it must be a number of revisions", text)
+		return control.AutoCompaction{Revisions: number}
+	}
+	age := time.Duration(min(max(number, -1), hoursMax)) * time.Hour
+	if err != nil {
+		age, err = notation.Duration(text)
+	}
+	r.refuseIf(err != nil, "--auto-compaction-retention is %q, it must be an age like 30m or 7d, "+
+		"or a number of hours", text)
+	return control.AutoCompaction{Retention: age}
+}
+
+func (r *resolver) backups() archive.Plan {
+	if r.BackupTo == "" {
+		return archive.Plan{}
+	}
+	to, err := archive.New(r.BackupTo)
+	r.refuseIf(err != nil, "--backup-to: %w", err)
+	return archive.Plan{To: to, Every: r.BackupEvery, Keep: r.BackupKeep, History: r.BackupHistory}
+}
+
+// zone returns the label zone. It may be empty, as from a template on a machine without one.
+func (r *resolver) zone() (zone string) {
+	const bytesMax = 64
+	for _, label := range r.Labels {
+		var ok bool
+		zone, ok = strings.CutPrefix(label, "zone=")
+		r.refuseIf(!ok || len(zone) > bytesMax,
+			"--label is %q, it must be zone=NAME, with a name of up to %d bytes", label, bytesMax)
+	}
+	return zone
+}
+
+// CheckDir refuses a start that would ignore the data in the directory, or that needs data which
+// is not there.
+func (c *Resolved) CheckDir() error {
+	dir, cluster := c.Node.Dir, &c.Node.Cluster
+	switch _, err := os.Stat(filepath.Join(dir, datadir.DescriptionFile)); {
+	case err == nil && c.Node.Durability == node.DurabilityMemory:
+		return fmt.Errorf("--durability is memory, but %s holds the data of a node, "+
+			"which would not be read: give another --data or another --durability", dir)
+	case err != nil && cluster.MustExist && len(cluster.Members) <= 1 && len(cluster.Join) == 0:
+		return fmt.Errorf("--initial-cluster-state is existing, but %s has no data and "+
+			"--initial-cluster names no other node: a new cluster would begin", dir)
+	}
+	return nil
+}

@@ -1,0 +1,60 @@
+// Package process has all that affects the whole process of a server: the garbage collector,
+// GOMAXPROCS, C's allocator, timer slack, the umask, the limit of open files, gRPC's logger,
+// profiles, and systemd.
+//
+// Only the commands import it. An embedded server leaves these to its host (docs/decisions/0044).
+package process
+
+import (
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/pprof"
+	"os/signal"
+	"syscall"
+
+	"google.golang.org/grpc/grpclog"
+
+	"github.com/miruvor/miruvor/internal/node"
+)
+
+// Init prepares the process for any command.
+func Init() {
+	keepFilesPrivate()
+	// gRPC's own log messages are about single clients.
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
+}
+
+// Tune prepares the process for running nodes, and sets each node's share of the memory and of
+// the open files. They must have the same CacheBytes. It fails if their caches don't fit.
+func Tune(log *slog.Logger, nodes ...*node.Config) error {
+	signal.Ignore(syscall.SIGPIPE) // a server outlives the reader of its log
+	memory, err := shareMemory(len(nodes), nodes[0].CacheBytes)
+	if err != nil {
+		return err
+	}
+	files := shareFiles(len(nodes), log)
+	relaxTimers()
+	for _, n := range nodes {
+		n.MemoryBytes, n.FilesMax, n.OnEngineWork = memory, files, processThreads().noteWork
+	}
+	return nil
+}
+
+// CheckCache returns the error that Tune would return for one node. It changes nothing.
+func CheckCache(cacheBytes int64) error {
+	_, err := besideCache(memoryLimit(), cacheBytes)
+	return err
+}
+
+// Profiles returns the handler of /debug/pprof/. It is here because importing net/http/pprof adds
+// routes to http.DefaultServeMux.
+func Profiles() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/debug/pprof/", pprof.Index)
+	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
+	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
+	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	return mux
+}

@@ -1,0 +1,54 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"sync"
+
+	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/server/config"
+)
+
+// WouldRejoin reports whether a node has ended because it was removed, and would forget that. A
+// service manager that restarted it would undo the removal.
+func WouldRejoin(c *config.Resolved, ended error) bool {
+	return errors.Is(ended, node.ErrRemoved) && c.Node.Durability == node.DurabilityMemory &&
+		len(c.Node.Cluster.Join) > 0
+}
+
+// Removed stands in for such a node, so that nothing restarts its process.
+type Removed struct{}
+
+// Status says what the process waits for.
+func (Removed) Status(context.Context) (kv.Status, error) {
+	return kv.Status{Waiting: "a signal: the node was removed from its cluster"}, nil
+}
+
+// Serve answers health checks at the addresses for metrics, until ctx ends.
+func (r Removed) Serve(ctx context.Context, c *config.Resolved) error {
+	listeners, err := bindAll("metrics", c.Metrics)
+	if err != nil {
+		c.Node.Logger.Warn("health checks get no answer", "error", err)
+	}
+	server := httpapi.NewServer(r, c.Node.Logger)
+	var serving sync.WaitGroup
+	for _, l := range listeners {
+		serving.Go(func() { _ = server.Serve(l) }) // it ends with Close
+	}
+	<-ctx.Done()
+	defer serving.Wait()
+	return server.Close()
+}
+
+// ServeHTTP implements http.Handler: the process is alive, and not ready.
+func (Removed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/livez" {
+		_, _ = io.WriteString(w, "ok\n")
+		return
+	}
+	http.Error(w, "the node was removed from its cluster", http.StatusServiceUnavailable)
+}
