@@ -3,9 +3,7 @@ package ctl
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -16,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/backup/archive"
+	"github.com/miruvor/miruvor/internal/backup/tempfile"
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -119,7 +118,7 @@ func (b *backupCommand) fromArchive(cmd *cobra.Command, path string) error {
 		return err
 	}
 	var sum backup.Summary
-	err = createWhole(path, func(file *os.File) (err error) {
+	err = tempfile.CreateWhole(path, func(file *os.File) (err error) {
 		sum, err = past.Write(cmd.Context(), file, kv.Revision(b.revision), filepath.Dir(path))
 		return err
 	})
@@ -163,35 +162,11 @@ const backupAttempts = 3
 func (b *backupCommand) toFile(
 	cmd *cobra.Command, client *httpclient.Client, path string,
 ) (sum backup.Summary, err error) {
-	err = createWhole(path, func(file *os.File) (err error) {
+	err = tempfile.CreateWhole(path, func(file *os.File) (err error) {
 		sum, err = b.fill(cmd, client, file)
 		return err
 	})
 	return sum, err
-}
-
-// createWhole creates a file atomically: it appears with all its contents, or not at
-// all.
-func createWhole(path string, fill func(*os.File) error) error {
-	if _, err := os.Lstat(path); err == nil {
-		return existsAlready(path)
-	}
-	dir, name := filepath.Split(path)
-	unfinished := leftovers{filepath.Clean(dir + "."), name + ".", ".unfinished"}
-	unfinished.remove()
-	file, used, err := unfinished.makeFile()
-	if err != nil {
-		return cannotCreate(path, err)
-	}
-	defer used.Close()
-	if err = fill(file); err == nil {
-		err = file.Sync()
-	}
-	err = errors.Join(err, file.Close())
-	if err == nil {
-		err = publish(file.Name(), path)
-	}
-	return errors.Join(err, removeIfThere(file.Name()))
 }
 
 // fill writes a backup to a file, and starts again if its revision is compacted.
@@ -208,49 +183,6 @@ func (b *backupCommand) fill(
 		}
 	}
 	return sum, err
-}
-
-// cannotCreate explains an error of os.CreateTemp, which names a file that the user
-// does not know.
-func cannotCreate(path string, err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s can't be created: there is no directory %s", path, filepath.Dir(path))
-	}
-	if failed, ok := errors.AsType[*fs.PathError](err); ok {
-		err = failed.Err
-	}
-	return fmt.Errorf("%s can't be created: %w", path, err)
-}
-
-func existsAlready(path string) error {
-	return fmt.Errorf("%s exists already, it is not overwritten", path)
-}
-
-func removeIfThere(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
-
-// publish gives a complete file its final name, durably. It uses a link, which fails if
-// the name exists by now; on file systems without links it uses a rename, which would
-// replace that file.
-func publish(unfinished, path string) error {
-	err := os.Link(unfinished, path)
-	if errors.Is(err, fs.ErrExist) {
-		return existsAlready(path)
-	}
-	if err != nil {
-		if _, err := os.Lstat(path); err == nil {
-			return existsAlready(path)
-		}
-		err = os.Rename(unfinished, path)
-	}
-	if err != nil {
-		return err
-	}
-	return archive.KeepName(path)
 }
 
 func (b *backupCommand) write(

@@ -15,6 +15,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/backup/tempfile"
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -35,7 +36,7 @@ func (b *backupCommand) snapshot(
 		return b.fetch(cmd, node, cmd.OutOrStdout())
 	}
 	var sum etcdfile.Summary
-	err := createWhole(path, func(file *os.File) error {
+	err := tempfile.CreateWhole(path, func(file *os.File) error {
 		err := b.fetch(cmd, node, file)
 		if err == nil {
 			sum, err = etcdfile.Read(path, file, etcdfile.Sink{})

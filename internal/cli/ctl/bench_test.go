@@ -22,7 +22,7 @@ import (
 // TestAnInterruptedBenchLeavesNothing: it deletes its own keys, and no others.
 func TestAnInterruptedBenchLeavesNothing(t *testing.T) {
 	store := kvfake.New()
-	put(t, store, "mine")
+	putKey(t, store, "mine")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	api, puts := httpapi.New(store, httpapi.Options{}), atomic.Int64{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

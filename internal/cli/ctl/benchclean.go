@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/bench"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/bulk"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
@@ -86,16 +87,16 @@ func (c *cleaning) clean(ctx context.Context, client *httpclient.Client, prefix 
 	keys := kv.PrefixRange([]byte(prefix))
 	for {
 		request, cancel := context.WithTimeout(ctx, c.remote.timeout)
-		resp, err := client.Txn(request, deletionOf(keys))
+		resp, err := client.Txn(request, bulk.DeletionOf(keys))
 		cancel()
 		deleted := int64(0)
 		switch {
 		case err == nil:
 			deleted = resp.Results[0].Delete.Deleted
 		case errors.Is(err, kv.ErrTooLarge):
-			parts := newDeletion(client, c.remote.timeout, keys, &term.Meter{})
-			err = parts.run(ctx)
-			deleted = parts.deleted
+			parts := bulk.NewDeletion(client, c.remote.timeout, keys, func(int64) {})
+			err = parts.Run(ctx)
+			deleted = parts.Deleted
 		}
 		if err == nil {
 			c.answered.Store(time.Now().UnixNano())
@@ -103,10 +104,11 @@ func (c *cleaning) clean(ctx context.Context, client *httpclient.Client, prefix 
 			return nil
 		}
 		idle := time.Since(time.Unix(0, c.answered.Load()))
-		if !passes(err) && !errors.Is(err, httpclient.ErrUnreachable) || idle >= c.remote.timeout {
+		if !bulk.IsTemporary(err) && !errors.Is(err, httpclient.ErrUnreachable) ||
+			idle >= c.remote.timeout {
 			return err
 		}
-		if err := pausePart(ctx); err != nil {
+		if err := bulk.Backoff(ctx); err != nil {
 			return err
 		}
 	}

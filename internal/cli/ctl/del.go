@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/bulk"
 )
 
 type delCommand struct {
@@ -66,7 +68,7 @@ func (d *delCommand) run(cmd *cobra.Command, args []string) error {
 		case resp.Results[0].Delete.Deleted == 0:
 			return term.Nof("there is no key %s", shown)
 		}
-		return d.answer(cmd, &deletedParts{revision: resp.Revision, deleted: 1, parts: 1})
+		return d.answer(cmd, &bulk.DeletedParts{Revision: resp.Revision, Deleted: 1, Parts: 1})
 	})
 }
 
@@ -82,11 +84,12 @@ func (d *delCommand) runRange(cmd *cobra.Command, req kv.TxnRequest) error {
 	defer cancel()
 	resp, err := client.Txn(ctx, req)
 	if err == nil {
-		return d.answer(cmd, &deletedParts{
-			revision: resp.Revision, deleted: resp.Results[0].Delete.Deleted, parts: 1,
+		return d.answer(cmd, &bulk.DeletedParts{
+			Revision: resp.Revision, Deleted: resp.Results[0].Delete.Deleted, Parts: 1,
 		})
 	}
-	if d.atomic || cmd.Context().Err() != nil || !errors.Is(err, kv.ErrTooLarge) && !passes(err) {
+	if d.atomic || cmd.Context().Err() != nil || !errors.Is(err, kv.ErrTooLarge) &&
+		!bulk.IsTemporary(err) {
 		return term.Ended(cmd.Context(), err)
 	}
 	keys := req.Success[0].Delete.Range
@@ -132,23 +135,47 @@ func (d *delCommand) request(args []string) (req kv.TxnRequest, shown string, er
 	return d.guard(key, kv.Op{Delete: del}), d.Show(key), nil
 }
 
-func (d *delCommand) answer(cmd *cobra.Command, done *deletedParts) error {
+func (d *delCommand) answer(cmd *cobra.Command, done *bulk.DeletedParts) error {
 	if d.output.Value == term.OutputJSON {
 		answer := struct {
 			Revision kv.Revision `json:"revision"`
 			Deleted  int64       `json:"deleted"`
 			Parts    int         `json:"parts,omitempty"`
 			AtLeast  bool        `json:"at_least,omitempty"`
-		}{done.revision, done.deleted, done.parts, done.unsure}
-		if done.parts == 1 {
+		}{done.Revision, done.Deleted, done.Parts, done.Unsure}
+		if done.Parts == 1 {
 			answer.Parts = 0 // earlier versions had no parts
 		}
 		return term.PrintJSON(cmd.OutOrStdout(), answer)
 	}
-	text := fmt.Sprintf("deleted %d", done.deleted)
-	if done.parts != 1 {
+	text := fmt.Sprintf("deleted %d", done.Deleted)
+	if done.Parts != 1 {
 		text = done.String()
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "revision %d, %s\n", int64(done.revision), text)
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "revision %d, %s\n", int64(done.Revision), text)
 	return err
+}
+
+// inParts deletes a range in parts if it is too large for a single transaction, and
+// tells the user first.
+func (d *delCommand) inParts(
+	ctx context.Context, store kv.Store, keys kv.Range, notes io.Writer, cause error,
+) (*bulk.DeletedParts, error) {
+	fmt.Fprintf(notes, "miruvor: the keys were not deleted at one revision: %s\n"+
+		"miruvor: they are deleted in parts now, each at a revision of its own\n",
+		term.OneLine(cause))
+	progress := term.NewMeter(notes, "keys", -1)
+	parts := bulk.NewDeletion(store, d.timeout, keys, progress.Set)
+	parts.Unsure = errors.Is(cause, kv.ErrUncertain)
+	err := parts.Run(ctx)
+	progress.End()
+	if parts.Unsure {
+		fmt.Fprintln(notes, "miruvor: warning: a deletion that got no answer may still take "+
+			"effect, also on keys that are put later; see that all nodes answer before you put any")
+	}
+	if err == nil {
+		return &parts.DeletedParts, nil
+	}
+	fmt.Fprintf(notes, "miruvor: %v; the same command deletes the rest\n", &parts.DeletedParts)
+	return nil, term.Ended(ctx, err)
 }

@@ -12,8 +12,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/miruvor/miruvor/internal/backup/etcdimport"
+	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/notation"
 	"github.com/miruvor/miruvor/internal/server/nodelog"
 )
@@ -85,11 +88,19 @@ func (m *importCommand) openSource(
 	cmd *cobra.Command, args []string,
 ) (*clientv3.Client, io.Closer, error) {
 	if len(args) > 0 {
-		file, err := openFileSource(cmd, args[0])
+		in, err := offline.OpenBackup(cmd, args[0])
 		if err != nil {
 			return nil, nil, err
 		}
-		return file.client, file, nil
+		defer in.Close()
+		file, err := etcdimport.OpenFile(cmd.Context(), func(c node.Config) error {
+			_, err := offline.Restore(cmd, c, in, repair.Backup{WithoutUsers: true})
+			return err
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+		return file.Client, file, nil
 	}
 	client, err := m.from.open(cmd.Context(), m.timeout)
 	return client, client, err

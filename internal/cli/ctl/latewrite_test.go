@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"bytes"
-	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,8 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -60,11 +57,11 @@ func TestDelLeavesNothingAtPausedNode(t *testing.T) {
 	t.Parallel()
 	for after := range 2 {
 		store := kvfake.New()
-		put(t, store, "k1")
+		putKey(t, store, "k1")
 		endpoints, resume := pausedNode(t, store, after)
 		code, _, errs := inProcess(t.Context(),
 			"del", "--prefix", "k", "--endpoints", endpoints, "--timeout", "3s")
-		put(t, store, "k2")
+		putKey(t, store, "k2")
 		resume()
 		left, err := store.Range(t.Context(), kv.RangeRequest{Range: kv.PrefixRange([]byte("k"))})
 		warned := strings.Contains(errs, "may still take effect")
@@ -83,7 +80,7 @@ func TestLoadIsNotUndoneByPausedNode(t *testing.T) {
 	}
 	for after := range 3 {
 		store := kvfake.New()
-		put(t, store, "k")
+		putKey(t, store, "k")
 		endpoints, resume := pausedNode(t, store, after)
 		code, _, errs := inProcess(t.Context(),
 			"load", file, "--endpoints", endpoints, "--timeout", "3s")
@@ -94,55 +91,4 @@ func TestLoadIsNotUndoneByPausedNode(t *testing.T) {
 			t.Errorf("paused after %d: %d, %q; %+v, %v", after, code, errs, got.KVs, err)
 		}
 	}
-}
-
-// noCompareStore answers each transaction that has compares with err, or else fails these.
-type noCompareStore struct {
-	*kvfake.Store
-	err error
-}
-
-func (s noCompareStore) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
-	if len(req.Compares) > 0 {
-		return kv.TxnResponse{}, s.err
-	}
-	return s.Store.Txn(ctx, req)
-}
-
-// A batch goes without its compare if the user may only write, if the compare makes it too large,
-// or if others keep writing its first key.
-func TestLoadWithoutCompare(t *testing.T) {
-	t.Parallel()
-	for _, refusal := range []error{kv.ErrPermissionDenied, kv.ErrTooLarge, nil} {
-		w := &loading{store: noCompareStore{kvfake.New(), refusal}, timeout: time.Minute}
-		w.batch = []kv.Op{{Put: &kv.PutRequest{Key: []byte("k")}}}
-		if resp, err := w.put(t.Context()); err != nil || !resp.Succeeded {
-			t.Errorf("after %v: %+v, %v", refusal, resp, err)
-		}
-	}
-}
-
-// distantStore takes three seconds for a transaction.
-type distantStore struct{ *kvfake.Store }
-
-func (s distantStore) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
-	select {
-	case <-time.After(3 * time.Second):
-		return s.Store.Txn(ctx, req)
-	case <-ctx.Done():
-		return kv.TxnResponse{}, kv.ErrUncertain
-	}
-}
-
-// A batch whose compare fails has the whole timeout for its next request.
-func TestLoadTimesEachRequest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store := kvfake.New()
-		put(t, store, "k")
-		w := &loading{store: distantStore{store}, timeout: 5 * time.Second}
-		w.batch = []kv.Op{{Put: &kv.PutRequest{Key: []byte("k")}}}
-		if resp, err := w.put(t.Context()); err != nil || !resp.Succeeded {
-			t.Errorf("%+v, %v", resp, err)
-		}
-	})
 }

@@ -12,6 +12,9 @@ import (
 
 	"github.com/miruvor/miruvor/internal/cli/pairfile"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/bulk"
+	"github.com/miruvor/miruvor/internal/notation"
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
@@ -171,4 +174,45 @@ func refused(file string, err error) error {
 		return term.Usagef("%s: %w, with %s", file, err, decisions[c.Option])
 	}
 	return fmt.Errorf("%s: %w", file, err)
+}
+
+// write puts all pairs of a file that look has read before.
+func (l *loadCommand) write(
+	cmd *cobra.Command, name string, from io.Reader, plan *loadPlan,
+) error {
+	client, err := l.open()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	meter := term.NewMeter(cmd.ErrOrStderr(), "keys", plan.pairs)
+	w := bulk.NewLoader(client, l.timeout, meter.Set)
+	_, err = l.each(name, from, func(p *pairfile.Pair) error { return w.Add(cmd.Context(), p) })
+	if err == nil {
+		err = w.Flush(cmd.Context())
+	}
+	meter.End()
+	if w.Unsure {
+		fmt.Fprintln(cmd.ErrOrStderr(), "miruvor: warning: a transaction that got no answer may "+
+			"still take effect; see that all nodes answer before you change or delete these keys")
+	}
+	if err != nil {
+		err = term.Ended(cmd.Context(), err)
+		if errors.Is(err, term.ErrInterrupted) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "miruvor: %s of %s were written\n",
+				notation.Grouped(w.Done), counted(plan.pairs, "key"))
+			return err
+		}
+		return fmt.Errorf("%s: %w; %s of %s were written", name, err, notation.Grouped(w.Done),
+			counted(plan.pairs, "key"))
+	}
+	if l.output.Value == term.OutputJSON {
+		return term.PrintJSON(cmd.OutOrStdout(), struct {
+			Revision kv.Revision `json:"revision"`
+			Keys     int64       `json:"keys"`
+		}{w.Revision, w.Done})
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "revision %d, put %s\n", w.Revision,
+		counted(w.Done, "key"))
+	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/api/survey"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/overview"
@@ -163,4 +164,9 @@ func etcdctlFlag(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		name = ours
 	}
 	return pflag.NormalizedName(name)
+}
+
+// askAll asks all nodes of the cluster for their status.
+func (r *Remote) askAll(ctx context.Context) []overview.Answer {
+	return survey.AskAll(ctx, r.options(r.endpoints...))
 }

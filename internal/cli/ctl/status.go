@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/api/survey"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/overview"
@@ -64,7 +62,7 @@ func (s *statusCommand) run(cmd *cobra.Command, _ []string) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), s.timeout)
 	defer cancel()
 	views := s.askBetweenElections(ctx)
-	if err := usable(views); err != nil {
+	if err := survey.Usable(views); err != nil {
 		return term.Ended(cmd.Context(), err)
 	}
 	t := merge(views)
@@ -119,119 +117,6 @@ func isElecting(views []overview.Answer) (electing bool) {
 	}
 	shards := merge(views).Shards
 	return electing || len(shards) > 0 && len(overview.Gaps(shards)) > 0
-}
-
-// askAll asks the endpoints, and then the nodes in their answers.
-func (s *statusCommand) askAll(ctx context.Context) []overview.Answer {
-	views := ask(ctx, s.endpoints, s.options)
-	var more []string
-	for _, v := range views {
-		for _, node := range v.Status.Nodes {
-			answered := slices.ContainsFunc(views, func(o overview.Answer) bool {
-				return o.Err == nil && o.Status.Node == node.ID
-			})
-			if node.Client != "" && !answered && !slices.Contains(s.endpoints, node.Client) &&
-				!slices.Contains(more, node.Client) {
-				more = append(more, node.Client)
-			}
-		}
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, askMax, errHangs)
-	defer cancel()
-	return withoutStrangers(append(views, ask(ctx, more, s.options)...), len(views))
-}
-
-// withoutStrangers takes the nodes of other clusters for down. Ours are the clusters of the first
-// views, whose endpoints the user has named; if some of these serve, only those.
-func withoutStrangers(views []overview.Answer, named int) []overview.Answer {
-	serves := map[kv.ClusterID]bool{}
-	someServe := false
-	for i, v := range views {
-		cluster := v.Status.Cluster
-		if _, known := serves[cluster]; v.Err == nil && (known || i < named) {
-			serves[cluster] = serves[cluster] || v.Status.Ready
-			someServe = someServe || v.Status.Ready
-		}
-	}
-	for i, v := range views {
-		if ok, known := serves[v.Status.Cluster]; v.Err == nil && (!known || someServe && !ok) {
-			views[i] = overview.Answer{Endpoint: v.Endpoint, Err: overview.ErrOtherCluster}
-		}
-	}
-	return views
-}
-
-// askMax is how long to wait for the other nodes after the first answer, so that one
-// that hangs doesn't delay the overview.
-const askMax = time.Second
-
-// errHangs is the error of a node that was given up because the others had answered.
-var errHangs = errors.New("no answer")
-
-// ask asks each endpoint for its own status, all at the same time.
-func ask(
-	ctx context.Context, endpoints []string, options func(endpoints ...string) httpclient.Options,
-) []overview.Answer {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	views := make([]overview.Answer, len(endpoints))
-	var wg sync.WaitGroup
-	var first sync.Once
-	for i, endpoint := range endpoints {
-		wg.Go(func() {
-			views[i] = askOne(ctx, endpoint, options(endpoint))
-			if views[i].Err == nil {
-				first.Do(func() { time.AfterFunc(askMax, func() { cancel(errHangs) }) })
-			} else if errors.Is(context.Cause(ctx), errHangs) {
-				views[i].Err = errHangs
-			}
-		})
-	}
-	wg.Wait()
-	return views
-}
-
-func askOne(ctx context.Context, endpoint string, options httpclient.Options) overview.Answer {
-	v := overview.Answer{Endpoint: strings.TrimPrefix(endpoint, "http://")}
-	client, err := httpclient.New(options)
-	if err != nil {
-		v.Err = err
-		return v
-	}
-	defer client.Close()
-	v.Status, v.Err = client.Status(ctx)
-	return v
-}
-
-// usable refuses answers that can't be merged: none, or from several clusters.
-func usable(views []overview.Answer) error {
-	var first *overview.Answer
-	for i := range views {
-		v := &views[i]
-		switch {
-		case v.Err != nil:
-		case first == nil:
-			first = v
-		case v.Status.Cluster != first.Status.Cluster:
-			return fmt.Errorf("%s belongs to cluster %v, %s to cluster %v: ask for one at a time",
-				first.Endpoint, first.Status.Cluster, v.Endpoint, v.Status.Cluster)
-		}
-	}
-	if first == nil {
-		return failures(views)
-	}
-	return nil
-}
-
-// failures returns the errors of all answers, without repeating one.
-func failures(views []overview.Answer) (all error) {
-	for i, v := range views {
-		same := func(o overview.Answer) bool { return o.Err.Error() == v.Err.Error() }
-		if !slices.ContainsFunc(views[:i], same) {
-			all = httpclient.JoinFailures(all, v.Err)
-		}
-	}
-	return all
 }
 
 func orDash(text string) string {

@@ -16,6 +16,12 @@ import (
 // shardsListedMax is the maximum number of shards that are listed by default.
 const shardsListedMax = 20
 
+// topology prints the merged state of a cluster.
+type topology struct{ overview.View }
+
+// merge combines the answers of the endpoints, at least one of which succeeded.
+func merge(answers []overview.Answer) topology { return topology{overview.Merge(answers)} }
+
 // print prints t as text, problems and their remedies first. all lists every shard.
 func (t *topology) print(out io.Writer, all bool) error {
 	if len(t.Troubles)+len(t.Warnings) == 0 {

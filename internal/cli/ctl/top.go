@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	xterm "golang.org/x/term"
 
+	"github.com/miruvor/miruvor/internal/api/survey"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/notation"
@@ -83,7 +84,7 @@ func (t *topCommand) look(ctx context.Context, out io.Writer) {
 	now := time.Now()
 	fmt.Fprint(out, now.Format(time.TimeOnly))
 	views := t.askAll(ctx)
-	if err := usable(views); err != nil {
+	if err := survey.Usable(views); err != nil {
 		t.last = 0
 		fmt.Fprintf(out, "  %v\n", err)
 		return

@@ -1,19 +1,14 @@
 package ctl
 
 import (
-	"context"
 	"errors"
-	"net"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/api/survey"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
@@ -107,37 +102,6 @@ SHARD  FROM       TO        LEADER  COPIES
 	}
 }
 
-// TestANodeThatWaitsForAnotherCluster does not keep the others from being shown.
-func TestANodeThatWaitsForAnotherCluster(t *testing.T) {
-	answers := append(views()[:2], overview.Answer{Endpoint: "c:1", Status: kv.Status{
-		Cluster: 8, Node: 3, Name: "n3", Waiting: "n1, n2 to start",
-	}})
-	answers = withoutStrangers(answers, len(answers))
-	if err := usable(answers); err != nil {
-		t.Fatal(err)
-	}
-	merged := merge(answers)
-	const want = "n3 is down: a node of another cluster answers at c:1"
-	if !slices.Contains(merged.Troubles, want) {
-		t.Errorf("got %q, want %q in it", merged.Troubles, want)
-	}
-	var out strings.Builder
-	if err := merged.print(&out, false); err != nil || strings.Contains(out.String(), "empty") {
-		t.Errorf("n3 may have the only data, after a recovery: %v\n%s", err, &out)
-	}
-	if answers[0].Err != nil || answers[1].Err != nil {
-		t.Errorf("nodes of this cluster are set aside: %+v", answers)
-	}
-}
-
-func TestAnotherClusterServesAtALastKnownAddress(t *testing.T) {
-	stranger := overview.Answer{Endpoint: "c:1", Status: kv.Status{Cluster: 8, Ready: true}}
-	found := withoutStrangers(append(views()[:2], stranger), 1)
-	if found[1].Err != nil || !errors.Is(found[2].Err, overview.ErrOtherCluster) {
-		t.Errorf("%+v", found)
-	}
-}
-
 // Amid a split, a node lists the shorter shard before the new one.
 func TestStatusWaitsForTheNewShardOfASplit(t *testing.T) {
 	shards := []kv.ShardStatus{
@@ -170,11 +134,11 @@ func TestTheOrderOfAnswersDoesNotMatter(t *testing.T) {
 
 func TestViewsThatMakeNoPicture(t *testing.T) {
 	refused := errors.New("refused")
-	err := usable([]overview.Answer{{Err: refused}, {Err: errors.New("other")}})
+	err := survey.Usable([]overview.Answer{{Err: refused}, {Err: errors.New("other")}})
 	if !errors.Is(err, refused) {
 		t.Errorf("without an answer the error is %v, want the first one's", err)
 	}
-	err = usable([]overview.Answer{
+	err = survey.Usable([]overview.Answer{
 		{Endpoint: "a:1", Status: kv.Status{Cluster: 1}},
 		{Err: refused},
 		{Endpoint: "b:1", Status: kv.Status{Cluster: 2}},
@@ -184,7 +148,7 @@ func TestViewsThatMakeNoPicture(t *testing.T) {
 	if err == nil || err.Error() != want {
 		t.Errorf("of two clusters: %v, want %s", err, want)
 	}
-	if err := usable(views()); err != nil {
+	if err := survey.Usable(views()); err != nil {
 		t.Errorf("of three nodes one of which is away: %v", err)
 	}
 }
@@ -275,21 +239,33 @@ func TestStatusFitsATerminal(t *testing.T) {
 	}
 }
 
-// TestOneHungNodeDelaysNothing asks two nodes, one of which accepts connections and
-// never answers.
-func TestOneHungNodeDelaysNothing(t *testing.T) {
-	server := httptest.NewServer(httpapi.New(kvfake.New(), httpapi.Options{}))
-	defer server.Close()
-	hung, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
+// TestANodeThatWaitsForAnotherCluster does not keep the others from being shown.
+func TestANodeThatWaitsForAnotherCluster(t *testing.T) {
+	answers := append(views()[:2], overview.Answer{Endpoint: "c:1", Status: kv.Status{
+		Cluster: 8, Node: 3, Name: "n3", Waiting: "n1, n2 to start",
+	}})
+	answers = survey.WithoutStrangers(answers, len(answers))
+	if err := survey.Usable(answers); err != nil {
 		t.Fatal(err)
 	}
-	defer hung.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	views := ask(ctx, []string{hung.Addr().String(), server.Listener.Addr().String()},
-		new(Remote).options)
-	if !errors.Is(views[0].Err, errHangs) || views[1].Err != nil || ctx.Err() != nil {
-		t.Errorf("the hung node: %v, the other: %v, %v", views[0].Err, views[1].Err, ctx.Err())
+	merged := merge(answers)
+	const want = "n3 is down: a node of another cluster answers at c:1"
+	if !slices.Contains(merged.Troubles, want) {
+		t.Errorf("got %q, want %q in it", merged.Troubles, want)
+	}
+	var out strings.Builder
+	if err := merged.print(&out, false); err != nil || strings.Contains(out.String(), "empty") {
+		t.Errorf("n3 may have the only data, after a recovery: %v\n%s", err, &out)
+	}
+	if answers[0].Err != nil || answers[1].Err != nil {
+		t.Errorf("nodes of this cluster are set aside: %+v", answers)
+	}
+}
+
+func TestAnotherClusterServesAtALastKnownAddress(t *testing.T) {
+	stranger := overview.Answer{Endpoint: "c:1", Status: kv.Status{Cluster: 8, Ready: true}}
+	found := survey.WithoutStrangers(append(views()[:2], stranger), 1)
+	if found[1].Err != nil || !errors.Is(found[2].Err, overview.ErrOtherCluster) {
+		t.Errorf("%+v", found)
 	}
 }

@@ -57,6 +57,7 @@ var floors = map[string]int{
 	"internal/backup/bolt":       1,  // the database that such a file is
 	"internal/storage/filesort":  0,  // sorts what does not fit into memory
 	"internal/api/gateway":       9,  // etcd's JSON over its gRPC services
+	"internal/api/survey":        9,  // the status of all nodes, by HTTP
 	"internal/server/config":     9,  // the settings of a server
 	"internal/server/process":    8,  // process-wide state: GC, threads, umask, systemd
 	"internal/server":            10, // assembles a node, its listeners and its APIs
@@ -74,6 +75,8 @@ var floors = map[string]int{
 	"internal/server/nodelog":    0,  // a log that nobody has to read
 	"internal/net/grpcserver":    0,  // gRPC over HTTP/2, for little CPU
 	"internal/api/httpclient":    6,  // kv.Store over HTTP
+	"internal/kv/bulk":           6,  // puts and deletes of many keys, in batches
+	"internal/backup/tempfile":   6,  // temporary files, and their removal after a crash
 	"internal/backup/etcdimport": 9,  // keys of an etcd into a kv.Store
 	"internal/cli/bench":         8,  // load over HTTP
 	"internal/testing/nodetest":  15, // clusters of real processes, killed under load

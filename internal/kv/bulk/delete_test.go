@@ -1,14 +1,12 @@
-package ctl
+package bulk
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 )
@@ -77,9 +75,10 @@ func TestDeletionInParts(t *testing.T) {
 			}
 			put(t, store.Store, "events0")
 			put(t, store.Store, "event")
-			d := newDeletion(store, time.Minute, kv.PrefixRange([]byte("events/")), &term.Meter{})
+			d := NewDeletion(store, time.Minute, kv.PrefixRange([]byte("events/")),
+				func(int64) {})
 			d.pause = func(context.Context) error { return nil }
-			if err := d.run(t.Context()); err != nil {
+			if err := d.Run(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			if got := d.String(); !strings.HasPrefix(got, test.says) {
@@ -90,21 +89,6 @@ func TestDeletionInParts(t *testing.T) {
 				t.Errorf("%d keys are left (%v), want 2", left.Count, err)
 			}
 		})
-	}
-}
-
-// TestDeletionGivesUp: a permanent error ends a deletion, which reports how many keys
-// it has deleted.
-func TestDeletionGivesUp(t *testing.T) {
-	store := &narrowStore{Store: kvfake.New(), keysMax: 10, failures: []error{kv.ErrInvalid}}
-	for i := range 30 {
-		put(t, store.Store, fmt.Sprintf("k%02d", i))
-	}
-	var notes bytes.Buffer
-	d := &delCommand{Remote: &Remote{timeout: time.Minute}}
-	_, err := d.inParts(t.Context(), store, kv.Range{}, &notes, kv.ErrTooLarge)
-	if err == nil || !strings.Contains(notes.String(), "deleted 0 in 0 parts") {
-		t.Errorf("error %v, notes:\n%s", err, &notes)
 	}
 }
 

@@ -1,4 +1,4 @@
-package ctl
+package etcdimport
 
 import (
 	"context"
@@ -12,24 +12,21 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
-	"github.com/miruvor/miruvor/internal/cli/offline"
-	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/backup/tempfile"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 	"github.com/miruvor/miruvor/internal/node"
-	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
-// fileSource is an imported snapshot or backup. A node inside this process starts from
+// File is an imported snapshot or backup. A node inside this process starts from
 // it, in a temporary directory, and serves it like a running etcd.
-type fileSource struct {
+type File struct {
 	dir string
 	// used keeps other processes from deleting the directory.
 	used   io.Closer
@@ -37,33 +34,28 @@ type fileSource struct {
 	server *grpcserver.Server
 	// served gets the error that ended the server.
 	served chan error
-	client *clientv3.Client
+	Client *clientv3.Client
 }
 
 // linkBytes is the buffer size of the connection inside the process, for each
 // direction.
 const linkBytes = 256 << 10
 
-// openFileSource reads a file. The caller closes the source.
-func openFileSource(cmd *cobra.Command, path string) (*fileSource, error) {
-	in, err := offline.OpenBackup(cmd, path)
-	if err != nil {
+// OpenFile serves the data that restore puts into the directory of a node. The caller closes
+// the source.
+func OpenFile(ctx context.Context, restore func(node.Config) error) (*File, error) {
+	var err error
+	s := &File{}
+	if s.dir, s.used, err = tempfile.Dir("miruvor-import-"); err != nil {
 		return nil, err
 	}
-	defer in.Close()
-	imports := leftovers{prefix: "miruvor-import-"}
-	imports.remove()
-	s := &fileSource{}
-	if s.dir, s.used, err = imports.makeDir(); err != nil {
-		return nil, err
-	}
-	if err := s.start(cmd, in); err != nil {
+	if err := s.start(ctx, restore); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
 
-func (s *fileSource) start(cmd *cobra.Command, in *term.Input) error {
+func (s *File) start(ctx context.Context, restore func(node.Config) error) error {
 	const host = "127.0.0.1"
 	config := node.Config{
 		Name: "import", Dir: filepath.Join(s.dir, "data"), Listen: host + ":0",
@@ -86,14 +78,14 @@ func (s *fileSource) start(cmd *cobra.Command, in *term.Input) error {
 		return err
 	}
 	config.Cluster.TLS = &certs.Peers{Source: source}
-	if _, err := offline.Restore(cmd, config, in, repair.Backup{WithoutUsers: true}); err != nil {
+	if err := restore(config); err != nil {
 		return err
 	}
 	if s.node, err = node.Start(config); err != nil {
 		return err
 	}
 	for {
-		switch status, err := s.node.Status(cmd.Context()); {
+		switch status, err := s.node.Status(ctx); {
 		case err != nil:
 			return err
 		case status.Ready:
@@ -101,8 +93,8 @@ func (s *fileSource) start(cmd *cobra.Command, in *term.Input) error {
 		}
 		select {
 		case <-time.After(10 * time.Millisecond):
-		case <-cmd.Context().Done():
-			return context.Cause(cmd.Context())
+		case <-ctx.Done():
+			return context.Cause(ctx)
 		case err := <-s.node.Failed():
 			return err
 		}
@@ -110,14 +102,14 @@ func (s *fileSource) start(cmd *cobra.Command, in *term.Input) error {
 }
 
 // serve starts the server and its client, whose connection stays inside the process.
-func (s *fileSource) serve() error {
+func (s *File) serve() error {
 	api := etcdapi.New(etcdapi.Options{Store: s.node, Maintainer: s.node, Nodes: s.node})
 	s.server = api.NewServer(etcdapi.ServerOptions{})
 	s.served = make(chan error, 1)
 	listener := bufconn.Listen(linkBytes)
 	go func() { s.served <- s.server.Serve(listener) }()
 	var err error
-	s.client, err = clientv3.New(clientv3.Config{
+	s.Client, err = clientv3.New(clientv3.Config{
 		Endpoints: []string{"http://snapshot"}, Logger: zap.NewNop(),
 		DialOptions: []grpc.DialOption{
 			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
@@ -130,10 +122,10 @@ func (s *fileSource) serve() error {
 }
 
 // Close stops the node and deletes its directory.
-func (s *fileSource) Close() error {
+func (s *File) Close() error {
 	var err error
-	if s.client != nil {
-		err = s.client.Close()
+	if s.Client != nil {
+		err = s.Client.Close()
 	}
 	if s.server != nil {
 		s.server.Stop()

@@ -1,4 +1,4 @@
-package ctl
+package tempfile
 
 import (
 	"errors"
@@ -8,9 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 )
-
-// Temporary files and directories with a name remain if the process is killed. The
-// process that uses one locks it, so that later processes can find the leftovers.
 
 // leftovers are the files or directories in dir whose names have the prefix and the
 // suffix. An empty dir is the system's directory for temporary files.

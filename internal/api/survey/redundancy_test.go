@@ -1,4 +1,4 @@
-package ctl
+package survey
 
 import (
 	"errors"
@@ -118,10 +118,9 @@ var needs = []need{
 
 func TestDoesWithout(t *testing.T) {
 	for _, test := range needs {
-		picture := merge(test.do(threeNodes()))
-		seen := floors{}
-		seen.learn(&picture)
-		err := errors.Join(picture.doesWithout(test.owner, seen)...)
+		var picture Redundancy
+		picture.Update(test.do(threeNodes()))
+		err := errors.Join(picture.WhyNeeded(test.owner)...)
 		if test.want == "" && err != nil ||
 			test.want != "" && (err == nil || !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%s: %v, want %q", test.name, err, test.want)

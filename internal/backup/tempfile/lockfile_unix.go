@@ -1,6 +1,6 @@
 //go:build unix && !solaris && !aix
 
-package ctl
+package tempfile
 
 import (
 	"errors"

@@ -1,0 +1,129 @@
+// Package survey asks all nodes of a cluster for their status over HTTP, and judges by the answers
+// whether the cluster can do without a node's data.
+package survey
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/overview"
+)
+
+// AskAll asks the endpoints, and then the nodes in their answers.
+func AskAll(ctx context.Context, o httpclient.Options) []overview.Answer {
+	answers := ask(ctx, o.Endpoints, o)
+	var more []string
+	for _, v := range answers {
+		for _, node := range v.Status.Nodes {
+			answered := slices.ContainsFunc(answers, func(a overview.Answer) bool {
+				return a.Err == nil && a.Status.Node == node.ID
+			})
+			if node.Client != "" && !answered && !slices.Contains(o.Endpoints, node.Client) &&
+				!slices.Contains(more, node.Client) {
+				more = append(more, node.Client)
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, askMax, errHangs)
+	defer cancel()
+	return WithoutStrangers(append(answers, ask(ctx, more, o)...), len(answers))
+}
+
+// WithoutStrangers takes the nodes of other clusters for down. Ours are the clusters of the first
+// answers, whose endpoints the user has named; if some of these serve, only those.
+func WithoutStrangers(answers []overview.Answer, named int) []overview.Answer {
+	serves := map[kv.ClusterID]bool{}
+	someServe := false
+	for i, v := range answers {
+		cluster := v.Status.Cluster
+		if _, known := serves[cluster]; v.Err == nil && (known || i < named) {
+			serves[cluster] = serves[cluster] || v.Status.Ready
+			someServe = someServe || v.Status.Ready
+		}
+	}
+	for i, v := range answers {
+		if ok, known := serves[v.Status.Cluster]; v.Err == nil && (!known || someServe && !ok) {
+			answers[i] = overview.Answer{Endpoint: v.Endpoint, Err: overview.ErrOtherCluster}
+		}
+	}
+	return answers
+}
+
+// askMax is how long to wait for the other nodes after the first answer, so that one
+// that hangs doesn't delay the overview.
+const askMax = time.Second
+
+// errHangs is the error of a node that was given up because the others had answered.
+var errHangs = errors.New("no answer")
+
+// ask asks each endpoint for its own status, all at the same time.
+func ask(ctx context.Context, endpoints []string, o httpclient.Options) []overview.Answer {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	answers := make([]overview.Answer, len(endpoints))
+	var wg sync.WaitGroup
+	var first sync.Once
+	for i, endpoint := range endpoints {
+		wg.Go(func() {
+			answers[i] = askOne(ctx, endpoint, o)
+			if answers[i].Err == nil {
+				first.Do(func() { time.AfterFunc(askMax, func() { cancel(errHangs) }) })
+			} else if errors.Is(context.Cause(ctx), errHangs) {
+				answers[i].Err = errHangs
+			}
+		})
+	}
+	wg.Wait()
+	return answers
+}
+
+func askOne(ctx context.Context, endpoint string, options httpclient.Options) overview.Answer {
+	v := overview.Answer{Endpoint: strings.TrimPrefix(endpoint, "http://")}
+	options.Endpoints = []string{endpoint}
+	client, err := httpclient.New(options)
+	if err != nil {
+		v.Err = err
+		return v
+	}
+	defer client.Close()
+	v.Status, v.Err = client.Status(ctx)
+	return v
+}
+
+// Usable refuses answers that can't be merged: none, or from several clusters.
+func Usable(answers []overview.Answer) error {
+	var first *overview.Answer
+	for i := range answers {
+		v := &answers[i]
+		switch {
+		case v.Err != nil:
+		case first == nil:
+			first = v
+		case v.Status.Cluster != first.Status.Cluster:
+			return fmt.Errorf("%s belongs to cluster %v, %s to cluster %v: ask for one at a time",
+				first.Endpoint, first.Status.Cluster, v.Endpoint, v.Status.Cluster)
+		}
+	}
+	if first == nil {
+		return failures(answers)
+	}
+	return nil
+}
+
+// failures returns the errors of all answers, without repeating one.
+func failures(answers []overview.Answer) (all error) {
+	for i, v := range answers {
+		same := func(o overview.Answer) bool { return o.Err.Error() == v.Err.Error() }
+		if !slices.ContainsFunc(answers[:i], same) {
+			all = httpclient.JoinFailures(all, v.Err)
+		}
+	}
+	return all
+}

@@ -1,0 +1,33 @@
+package survey
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/kv/kvfake"
+)
+
+// TestOneHungNodeDelaysNothing asks two nodes, one of which accepts connections and
+// never answers.
+func TestOneHungNodeDelaysNothing(t *testing.T) {
+	server := httptest.NewServer(httpapi.New(kvfake.New(), httpapi.Options{}))
+	defer server.Close()
+	hung, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hung.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	views := ask(ctx, []string{hung.Addr().String(), server.Listener.Addr().String()},
+		httpclient.Options{})
+	if !errors.Is(views[0].Err, errHangs) || views[1].Err != nil || ctx.Err() != nil {
+		t.Errorf("the hung node: %v, the other: %v, %v", views[0].Err, views[1].Err, ctx.Err())
+	}
+}
