@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"runtime/debug"
 	"sync"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -15,8 +16,9 @@ type failure struct {
 	once sync.Once
 	// failed holds the error until somebody receives it.
 	failed chan error
-	// engineDown is closed when the engine has failed, and may not answer any more.
+	// engineDown is closed when the engine or a worker has failed, and may not answer any more.
 	// engineErr is set before.
+	engineOnce sync.Once
 	engineDown chan struct{}
 	engineErr  error
 }
@@ -28,15 +30,40 @@ func (f *failure) fail(err error) {
 }
 
 // engineFailed reports a failure of the engine, after which it may not even be closed.
-// It is called once.
 func (f *failure) engineFailed(err error) {
 	f.fail(fmt.Errorf("engine: %w", err))
-	f.engineErr = err
-	close(f.engineDown)
+	f.markDown(err)
 }
 
-// Failed delivers the error after which the node can't continue. The process should
-// then stop. If nobody receives it, Stop returns it.
+func (f *failure) markDown(err error) {
+	f.engineOnce.Do(func() {
+		f.engineErr = err
+		close(f.engineDown)
+	})
+}
+
+// recoverPanic is deferred by goroutines that run a worker: see Config.RecoverPanics.
+func (r *resources) recoverPanic() {
+	if !r.cfg.RecoverPanics {
+		return
+	}
+	reason := recover()
+	if reason == nil {
+		return
+	}
+	err := fmt.Errorf("%v", reason)
+	r.log.Error("a worker has failed, so the node stops", "err", err,
+		"stack", string(debug.Stack()))
+	r.fail(err)
+	r.markDown(err)
+	for _, t := range r.threads.get() {
+		t.inbox.close()
+		t.refuseAll()
+	}
+}
+
+// Failed delivers the error after which the node can't continue. Its owner should
+// then stop it. If nobody receives it, Stop returns it.
 func (f *failure) Failed() <-chan error { return f.failed }
 
 // untaken returns the failure that nobody has received from Failed.

@@ -62,6 +62,7 @@ func (n *Node) awaitClosed(closed <-chan error) error {
 		case <-engineDown:
 			engineDown, late = nil, time.After(engineDownCloseMax)
 		case <-late:
+			go n.transport.Close() // frees the port, and may then wait for the disk too
 			if n.hasEngineFailed() {
 				return n.untaken()
 			}

@@ -58,6 +58,7 @@ func newThread(n *Node, index int) *thread {
 // run handles events until the inbox is closed. The clock is read after the inbox is
 // emptied: see invariant 3 of package worker.
 func (t *thread) run() {
+	defer t.node.recoverPanic()
 	defer t.stopForOldCopy()
 	var events []event
 	more := false
@@ -289,12 +290,13 @@ func (t *thread) refuse(id uint64, w *waiter) {
 // run, because ctx is done, the engine has failed or the thread has ended. A thread whose
 // disk hangs does not get to f.
 func (t *thread) call(ctx context.Context, f func(now wire.Instant, w *worker.Worker)) bool {
-	done := make(chan struct{})
+	done, returned := make(chan struct{}), false
 	var taken atomic.Bool // by the thread, or by the caller when it gives up
 	ok := t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
 		if taken.CompareAndSwap(false, true) {
+			defer close(done) // f may panic
 			f(now, w)
-			close(done)
+			returned = true
 		}
 	}})
 	if !ok {
@@ -302,7 +304,7 @@ func (t *thread) call(ctx context.Context, f func(now wire.Instant, w *worker.Wo
 	}
 	select {
 	case <-done:
-		return true
+		return returned
 	case <-ctx.Done():
 	case <-t.node.engineDown:
 	case <-t.node.stopped:
@@ -312,7 +314,7 @@ func (t *thread) call(ctx context.Context, f func(now wire.Instant, w *worker.Wo
 	}
 	select {
 	case <-done:
-		return true
+		return returned
 	case <-t.node.stopped:
 		return false
 	}

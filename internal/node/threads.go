@@ -80,6 +80,7 @@ func (s *threads) prefer(ctx context.Context, to kv.NodeID, timeout time.Duratio
 
 // runThreads starts the threads once the node's role is decided, and ticks them.
 func (n *Node) runThreads() {
+	defer n.recoverPanic()
 	n.beginWidening()
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()

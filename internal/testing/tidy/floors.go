@@ -61,6 +61,7 @@ var floors = map[string]int{
 	"internal/server/config":     9,  // the settings of a server
 	"internal/server/process":    8,  // process-wide state: GC, threads, umask, systemd
 	"internal/server":            10, // assembles a node, its listeners and its APIs
+	"embed":                      11, // a server inside a Go program
 	"internal/cli/term":          8,  // input, output and exit codes of commands
 	"internal/cli/settings":      11, // reads a node's flags, variables and YAML file
 	"internal/cli/offline":       12, // commands that work on files
