@@ -20,7 +20,7 @@ func newConfig() *cobra.Command {
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "check FILE",
-		Short: "Say whether miruvor start would take a configuration file",
+		Short: "Validate a configuration file of miruvor start",
 		Long: `Read a configuration file as miruvor start --config does, with the environment and
 the certificates that the file names, and print what the node would be. If something is
 wrong, print each problem with its line, and exit with 2. Nothing is started or changed.`,

@@ -39,7 +39,7 @@ func newShell() *cobra.Command {
 	s := &shell{}
 	cmd := &cobra.Command{
 		Use:               "shell",
-		Short:             "Run client commands one after the other, with completion of keys",
+		Short:             "Run client commands interactively, with completion of keys",
 		Long:              shellText,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE:              s.run,

@@ -34,6 +34,6 @@ func newVersion() *cobra.Command {
 			return printVersion(cmd.OutOrStdout())
 		},
 	}
-	term.AddChoice(cmd, output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, output, "output", "o", "output format")
 	return cmd
 }

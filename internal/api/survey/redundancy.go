@@ -58,7 +58,7 @@ func (c *Redundancy) Stopped(owner repair.Owner) (at int, err error) {
 	return at, err
 }
 
-// ReplicasOn returns the copies that a node should have, as the leaders know them.
+// ReplicasOn returns the replicas that a node should have, as the leaders know them.
 func (c *Redundancy) ReplicasOn(id kv.NodeID) map[kv.ShardID]repair.Copy {
 	copies := map[kv.ShardID]repair.Copy{}
 	for i := range c.Shards {
@@ -105,8 +105,8 @@ func (c *Redundancy) WhyNeeded(owner repair.Owner) []error {
 	return problems
 }
 
-// lacks returns why a shard needs a node, "" if it does not. Only full copies count: a
-// node may answer and have no data yet. A full copy votes, answers the leader, and has
+// lacks returns why a shard needs a node, "" if it does not. Only full replicas count: a
+// node may answer and have no data yet. A full replica votes, answers the leader, and has
 // all entries committed when the command began (floor), since perhaps only the node to
 // remove and one other have acknowledged them.
 func (c *Redundancy) lacks(s *overview.Shard, without kv.NodeID, floor uint64) string {
@@ -117,7 +117,7 @@ func (c *Redundancy) lacks(s *overview.Shard, without kv.NodeID, floor uint64) s
 	if !slices.ContainsFunc(leader.Replicas, func(r kv.ReplicaStatus) bool {
 		return r.Node == without
 	}) {
-		return "" // it has no copy
+		return "" // it has no replica
 	}
 	voters := 0
 	var full, poor []string
@@ -145,7 +145,7 @@ func (c *Redundancy) lacks(s *overview.Shard, without kv.NodeID, floor uint64) s
 	return text
 }
 
-// isFull reports whether a replica in its leader's list is a full copy, and its node
+// isFull reports whether a replica in its leader's list is a full replica, and its node
 // confirms it.
 func (c *Redundancy) isFull(shard kv.ShardID, r *kv.ReplicaStatus, floor uint64) bool {
 	node, own := c.Node(r.Node), c.ownStatus(shard, r.Node)
@@ -155,7 +155,7 @@ func (c *Redundancy) isFull(shard kv.ShardID, r *kv.ReplicaStatus, floor uint64)
 }
 
 // ownStatus returns a node's own status of a shard, nil if the node does not answer or has
-// no copy.
+// no replica.
 func (c *Redundancy) ownStatus(shard kv.ShardID, node kv.NodeID) *kv.ShardStatus {
 	for i := range c.answers {
 		v := &c.answers[i]

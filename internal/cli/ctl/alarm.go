@@ -33,7 +33,7 @@ type alarmCommand struct {
 
 func (c *alarmCommand) addTo(cmd *cobra.Command) *cobra.Command {
 	c.Remote, c.output = AddRemote(cmd), term.NewChoice(term.OutputTable, term.OutputJSON)
-	term.AddChoice(cmd, c.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, c.output, "output", "o", "output format")
 	cmd.Args, cmd.ValidArgsFunction = cobra.ExactArgs(0), cobra.NoFileCompletions
 	return cmd
 }

@@ -68,7 +68,7 @@ since the last compaction. etcdutl snapshot restore makes an etcd of it.`,
 	cmd.Flags().StringVar(&b.from, "from", "",
 		"s3://BUCKET/PREFIX or a folder that has the revision")
 	term.AddChoice(cmd, b.format, "format", "", "form of the file")
-	term.AddChoice(cmd, b.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, b.output, "output", "o", "output format")
 	cmd.AddGroup(&cobra.Group{ID: term.GroupClient, Title: "Commands:"})
 	cmd.AddCommand(newBackupList(), newBackupChanges())
 	return cmd

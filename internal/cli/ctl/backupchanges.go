@@ -30,7 +30,7 @@ the oldest first. That needs no cluster. It finds the revision of a mistake; mir
 	}
 	w.keyRange = addKeyRange(cmd)
 	cmd.Flags().Int64Var(&w.revision, "revision", 0, "first revision, 0 for the oldest")
-	term.AddChoice(cmd, w.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, w.output, "output", "o", "output format")
 	return cmd
 }
 

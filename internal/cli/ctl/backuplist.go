@@ -23,11 +23,10 @@ func newBackupList() *cobra.Command {
 	l := &backupListCommand{output: term.NewChoice(term.OutputTable, term.OutputJSON)}
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the backups that the cluster has made by itself",
+		Short: "List the automatic backups",
 		Long: `List the backups in a bucket or a folder, the oldest first: those that nodes with
---backup-to make. Without a PLACE the cluster is asked where they are. Give the name of
-one, behind the address, to miruvor check or miruvor restore. They take the address alone
-for the newest.`,
+--backup-to make. Without a PLACE the cluster is asked where they are. miruvor check and
+miruvor restore take PLACE/NAME, or PLACE alone for the newest.`,
 		Example: `  miruvor backup list
   miruvor backup list s3://bucket/prefix
   miruvor backup list /mnt/backups`,
@@ -36,7 +35,7 @@ for the newest.`,
 	term.TakeArgument(cmd, "PLACE", "from")
 	l.Remote = AddRemote(cmd)
 	cmd.Flags().StringVar(&l.from, "from", "", "s3://BUCKET/PREFIX or a folder")
-	term.AddChoice(cmd, l.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, l.output, "output", "o", "output format")
 	return cmd
 }
 
@@ -47,7 +46,7 @@ type archivedJSON struct {
 	Revision kv.Revision  `json:"revision"`
 	Bytes    int64        `json:"bytes"`
 	Cluster  kv.ClusterID `json:"cluster_id,string"`
-	// InFuture says that Time is ahead of this machine's clock, see archive.InFuture.
+	// InFuture is true if Time is ahead of this machine's clock, see archive.InFuture.
 	InFuture bool `json:"in_future,omitempty"`
 }
 

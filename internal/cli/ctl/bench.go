@@ -60,14 +60,14 @@ are deleted at the end, also after an error or Ctrl-C. If the command is killed,
 	flags.Int64Var(&b.config.Total, "total", 0, "stop after this many operations, not after a time")
 	flags.IntVar(&b.config.ReadPercent, "reads", 50, "percentage of reads in mixed")
 	flags.BoolVar(&b.config.Serializable, "serializable", false,
-		"read the copy of the node that is asked: faster, but\npossibly out of date")
+		"read the endpoint's own replica: lower latency, but\npossibly stale")
 	flags.IntVar(&b.config.Keys, "keys", 10_000, "number of different keys")
 	term.AddSize(flags, &b.config.KeyBytes, "key-size", 24, "size of a key")
 	term.AddSize(flags, &b.config.ValueBytes, "value-size", 100, "size of a value, such as 4KiB")
 	flags.StringVar(&b.config.Prefix, "prefix", "", "begin every key with this")
 	flags.Uint64Var(&b.config.Seed, "seed", 1, "the same seed chooses the same keys")
 	flags.StringVar(&b.remove, "remove", "", "delete the keys of a run that was killed, and stop")
-	term.AddChoice(cmd, b.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, b.output, "output", "o", "output format")
 	return cmd
 }
 

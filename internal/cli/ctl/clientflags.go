@@ -23,11 +23,11 @@ func (f *clientFlags) add(cmd *cobra.Command) {
 		term.AddPath(flags, path, name, "", usage+"\n["+term.EnvName(name)+"]")
 	}
 	add(&f.Authority, "cacert",
-		"authorities that sign the nodes' certificates, a PEM file;\nelse the machine's")
+		"CAs that sign the nodes' certificates, a PEM file;\nelse the system's")
 	add(&f.Cert, "cert", "certificate of this client")
 	add(&f.Key, "key", "private key of --cert")
 	flags.BoolVar(&f.InsecureSkipVerify, "insecure-skip-verify", false,
-		"speak TLS with whoever answers; only for tests")
+		"don't verify the server's certificate; only for tests")
 }
 
 // given reports whether any of the flags is set: endpoints without http:// then use

@@ -24,14 +24,14 @@ func newCompact() *cobra.Command {
 		Short: "Delete history older than a revision",
 		Long: `Delete the history older than a revision, in the whole cluster. The newest version
 of each key stays. Reads and watches below that revision are refused from then on;
-the space is given back in the background. It prints the cluster's current revision.`,
+the space is reclaimed in the background. It prints the cluster's current revision.`,
 		Example:           "  miruvor compact 1000",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE:              c.run,
 	}
 	c.Remote = AddRemote(cmd)
-	term.AddChoice(cmd, c.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, c.output, "output", "o", "output format")
 	return cmd
 }
 

@@ -43,7 +43,7 @@ meanwhile may stay. With --atomic such a range is refused instead.`,
 	addRevisionCondition(cmd, &d.condition)
 	cmd.Flags().BoolVar(&d.atomic, "atomic", false,
 		"delete all keys of a range at one revision, or none")
-	term.AddChoice(cmd, d.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, d.output, "output", "o", "output format")
 	return cmd
 }
 
@@ -88,8 +88,8 @@ func (d *delCommand) runRange(cmd *cobra.Command, req kv.TxnRequest) error {
 			Revision: resp.Revision, Deleted: resp.Results[0].Delete.Deleted, Parts: 1,
 		})
 	}
-	if d.atomic || cmd.Context().Err() != nil || !errors.Is(err, kv.ErrTooLarge) &&
-		!bulk.IsTemporary(err) {
+	if d.atomic || cmd.Context().Err() != nil ||
+		!errors.Is(err, kv.ErrTooLarge) && !bulk.IsTemporary(err) {
 		return term.Ended(cmd.Context(), err)
 	}
 	keys := req.Success[0].Delete.Range

@@ -16,7 +16,7 @@ import (
 type endpointList struct {
 	list  *[]string
 	given bool
-	// open says that a use ended with a comma, argsBefore is the number of arguments
+	// open is true if a use ended with a comma, argsBefore is the number of arguments
 	// before it.
 	open       bool
 	argsBefore int

@@ -24,7 +24,7 @@ func addReading(cmd *cobra.Command) *reading {
 	r := &reading{}
 	cmd.Flags().Int64Var(&r.revision, "revision", 0, "read the keys as of this revision")
 	cmd.Flags().BoolVar(&r.serializable, "serializable", false,
-		"read the copy of the node that is asked: faster, but\npossibly out of date")
+		"read the endpoint's own replica: lower latency, but\npossibly stale")
 	return r
 }
 

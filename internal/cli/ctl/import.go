@@ -34,7 +34,7 @@ To continue an import that ended early, run the same command again: its position
 stored in a key of the target until the import has finished. Keys start at version 1
 and get new revisions, above those of the source.
 
-To change over: run with --follow until the lag is small. Stop what writes to etcd.
+To cut over: run with --follow until the lag is small. Stop what writes to etcd.
 End the import with Ctrl-C, and run it with --until-idle 5s --verify: when that
 exits with 0, all is there. Start what you stopped with the new addresses.`
 
@@ -79,7 +79,7 @@ func newImport() *cobra.Command {
 		"max-txn-ops of the target")
 	flags.IntVar(&o.Limits.RequestBytesMax, "max-request-bytes", o.Limits.RequestBytesMax,
 		"max-request-bytes of the target")
-	term.AddChoice(cmd, m.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, m.output, "output", "o", "output format")
 	return cmd
 }
 

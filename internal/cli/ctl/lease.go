@@ -19,7 +19,7 @@ import (
 func newLease() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lease",
-		Short: "Grant leases, keep them alive, look at them, revoke them",
+		Short: "Grant, renew, inspect and revoke leases",
 		Long: `A lease has a time to live (TTL). Keys can be attached to it; when it expires or is
 revoked they are all deleted, at one revision.
 
@@ -58,7 +58,7 @@ type leaseCommand struct {
 
 func (c *leaseCommand) addTo(cmd *cobra.Command, outputs ...string) *cobra.Command {
 	c.Remote, c.output = AddRemote(cmd), term.NewChoice(outputs...)
-	term.AddChoice(cmd, c.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, c.output, "output", "o", "output format")
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	return cmd
 }

@@ -162,7 +162,7 @@ type renewalSchedule struct {
 	// granted is 0 before the first success. By until, the last success has run out.
 	granted time.Duration
 	until   time.Time
-	// asked is when the last renewal began. silent says that it runs, and renewed that one has
+	// asked is when the last renewal began. silent is true if it runs, and renewed that one has
 	// succeeded since. failure is the last error since a success.
 	asked           time.Time
 	silent, renewed bool

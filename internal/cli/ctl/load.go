@@ -62,7 +62,7 @@ values. Values stay as they are typed: 007 is 007.`,
 	flags.StringVar(&o.Dotenv, "dotenv", "",
 		"whether quotes and comments of key=value are those of\na .env file: yes or no")
 	flags.BoolVar(&o.Trim, "trim", false, "remove spaces around keys, values and cells")
-	term.AddChoice(cmd, l.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, l.output, "output", "o", "output format")
 	return cmd
 }
 

@@ -73,7 +73,7 @@ func adviseOnNodes(notes io.Writer, nodes []kv.NodeStatus) {
 	}
 }
 
-// nodeLines returns a table of nodes. view tells where the copies are, and may be empty.
+// nodeLines returns a table of nodes. view tells where the replicas are, and may be empty.
 func nodeLines(nodes []kv.NodeStatus, view *overview.View) []string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
@@ -122,10 +122,10 @@ func newNodeAdd() *cobra.Command {
 	c := &userCommand{}
 	cmd := c.addTo(&cobra.Command{
 		Use:   "add NAME ADDRESS",
-		Short: "Give a node its place before it is started, and print how to start it",
-		Long: `Give a node its place in the cluster before it is started, and print how to start it.
-ADDRESS is where other nodes will reach it. A node that is started with --join gets its
-place by itself, so this is only needed to reserve the name and the address, or to add
+		Short: "Add a node before it is started, and print how to start it",
+		Long: `Add a node to the cluster before it is started, and print how to start it.
+ADDRESS is where other nodes will reach it. A node that is started with --join is added
+automatically, so this is only needed to reserve the name and the address, or to add
 a learner.`,
 		Example: "  miruvor node add n4 10.0.0.4:2380",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -161,8 +161,8 @@ func newNodePromote() *cobra.Command {
 	c := &userCommand{}
 	return c.addTo(&cobra.Command{
 		Use:   "promote NAME",
-		Short: "Give a learner its vote",
-		Long: `Give a node that was added as a learner its vote. NAME may be its id, too. The
+		Short: "Promote a learner to a voter",
+		Long: `Promote a learner to a voter. NAME may be its id, too. The
 command fails until the learner has caught up, and returns once it votes in all its shards.`,
 		Example: "  miruvor node promote n4",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -221,8 +221,8 @@ func newNodeMove() *cobra.Command {
 	c := &userCommand{}
 	return c.addTo(&cobra.Command{
 		Use:   "move NAME ADDRESS",
-		Short: "Tell the cluster another address of a node",
-		Long: `Tell the cluster at which address the others reach a node. NAME may be its id, too.
+		Short: "Change the peer address of a node",
+		Long: `Change the peer address of a node. NAME may be its id, too.
 A node that runs stays at its old address until you restart it with the new one.
 
 A node that is started with another address than the cluster knows tells the others by

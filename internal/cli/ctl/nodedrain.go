@@ -21,10 +21,10 @@ func newNodeDrain() *cobra.Command {
 	c := &userCommand{}
 	cmd := c.addTo(&cobra.Command{
 		Use:   "drain NAME",
-		Short: "Have other nodes take over the shards of a node, which stays a member",
-		Long: `Have other nodes take over the shards of a node. NAME may be its id, too. The node
-stays a member and passes requests on, but gets no shards until --undo. If there are
-too few other nodes, shards have fewer copies meanwhile. The command returns when the
+		Short: "Move all replicas off a node, which stays a member",
+		Long: `Move all replicas of a node to other nodes. NAME may be its id, too. The node
+stays a member and forwards requests, but gets no shards until --undo. If there are
+too few other nodes, shards have fewer replicas meanwhile. The command returns when the
 machine may be switched off. If it is interrupted, the drain goes on.
 
 To restart a node, there is no need to drain it. To remove it, use remove.`,
@@ -63,7 +63,7 @@ To restart a node, there is no need to drain it. To remove it, use remove.`,
 		},
 	}, 1)
 	cmd.Flags().BoolVar(&wait, "wait", false,
-		waitUsage+";\nwith --undo, wait until missing copies are made")
+		waitUsage+";\nwith --undo, wait until missing replicas are added")
 	cmd.Flags().BoolVar(&undo, "undo", false, "let the node have shards again")
 	return cmd
 }
@@ -142,7 +142,7 @@ func (c *userCommand) awaitDrained(cmd *cobra.Command, n *kv.NodeStatus) error {
 		})
 }
 
-// awaitRefilled waits until the shards have the copies that they lacked while a node was
+// awaitRefilled waits until the shards have the replicas that they lacked while a node was
 // drained. It does not wait for those that move there only for balance.
 func (c *userCommand) awaitRefilled(cmd *cobra.Command, n *kv.NodeStatus) error {
 	watch := drainWatch{node: n}

@@ -36,7 +36,7 @@ func newNodeRemove() *cobra.Command {
 		Short: "Remove a node for good",
 		Long: `Remove a node for good. NAME may be its id, too. Other nodes take over its shards,
 and then it stops by itself. The command returns when the machine may be switched off,
-and tells meanwhile what it waits for. If it is interrupted, the removal goes on. A node
+and prints its progress. If it is interrupted, the removal goes on. A node
 that is lost can be removed, too. Nodes that run are removed one after the other.
 
 The node can't come back with its data directory. To have it join again, remove the
@@ -56,7 +56,7 @@ func newNodeReplace() *cobra.Command {
 	r := &nodeRemoval{userCommand: &userCommand{}}
 	cmd := r.addTo(&cobra.Command{
 		Use:   "replace OLD NEW",
-		Short: "Remove a node whose place another one takes",
+		Short: "Replace a node by one that has joined",
 		Long: `Remove the node OLD for good, after a check that NEW has joined and runs. NEW takes
 over shards of OLD. Start it with --join before. If a machine was lost and NEW has the
 same name, it takes the place of OLD by itself. With --wait, NEW has --timeout to join.`,
@@ -172,7 +172,7 @@ func (r *nodeRemoval) checkNames(cmd *cobra.Command, names []string) error {
 	})
 }
 
-// beginWithDown makes the nodes that are down leave at once, before a wait. The copies of one may
+// beginWithDown makes the nodes that are down leave at once, before a wait. The replicas of one may
 // be meant for another, or a merge may wait for it.
 func (r *nodeRemoval) beginWithDown(cmd *cobra.Command, names []string) error {
 	if len(names) == 1 {

@@ -45,7 +45,7 @@ write -- before the key.`,
 	cmd.Flags().StringVar(&p.lease, "lease", "", "attach the key to this lease")
 	cmd.Flags().BoolVar(&p.absent, "if-absent", false, "only if there is no such key")
 	addRevisionCondition(cmd, &p.condition)
-	term.AddChoice(cmd, p.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, p.output, "output", "o", "output format")
 	return cmd
 }
 

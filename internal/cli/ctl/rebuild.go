@@ -17,7 +17,7 @@ import (
 const rebuildText = `Replace the damaged data of a stopped node with a copy from the other nodes.
 
 The command first asks the cluster whether the other nodes have all data: every shard
-needs a leader and a majority of full copies without this node. If so, the directory is
+needs a leader and a quorum of up-to-date replicas without this node. If so, DIR is
 renamed to DIR.aside; nothing else is changed. Then start the node with the same
 settings. It gets its data from the others, and is ready when all of it is there.
 

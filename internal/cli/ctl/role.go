@@ -15,7 +15,7 @@ import (
 func newRole() *cobra.Command {
 	return term.WithSubcommands(&cobra.Command{
 		Use:   "role",
-		Short: "Add roles, and say what they allow",
+		Short: "Manage roles and their permissions",
 		Long: `A role allows reading or writing keys. The role root may do everything.
 Give roles to users with "miruvor user grant-role".`,
 		Example: `  miruvor role add app
@@ -128,8 +128,8 @@ func newPermission(grant bool) *cobra.Command {
 	c, prefix, fromKey, before := &userCommand{}, false, false, 1
 	cmd := &cobra.Command{
 		Use:     "revoke-permission ROLE KEY [END]",
-		Short:   "Take a permission from a role",
-		Long:    "Take a permission from a role. Name the same keys as when it was granted.",
+		Short:   "Revoke a permission from a role",
+		Long:    "Revoke a permission from a role. Name the same keys as when it was granted.",
 		Example: "  miruvor role revoke-permission app app/ --prefix",
 	}
 	if grant {

@@ -58,7 +58,7 @@ func (s *scanCommand) addFlags(cmd *cobra.Command) {
 	flags.BoolVar(&s.keysOnly, "keys-only", false, "print keys without values")
 	flags.BoolVar(&s.reverse, "reverse", false, "descending order; --limit counts from the end")
 	flags.BoolVar(&s.count, "count", false, "print only the number of keys")
-	term.AddChoice(cmd, s.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, s.output, "output", "o", "output format")
 }
 
 // run prints the keys selected by the flags, or the single key in args.

@@ -39,12 +39,12 @@ func newShardSplit() *cobra.Command {
 	b := &borderChange{change: (*httpclient.Client).SplitShard, describe: describeSplit}
 	return b.command(&cobra.Command{
 		Use:   "split KEY",
-		Short: "Have a shard begin at a key",
-		Long: `Have a shard begin at KEY: it takes over that key and all that follow it in the shard
-where they are now. Clients and watches go on meanwhile. To undo it, merge. After the first
+		Short: "Split a shard at a key",
+		Long: `Split the shard that has KEY. The new shard gets KEY and all keys after it.
+Clients and watches are not interrupted. To undo it, merge. After the first
 split, revisions still grow with each write, but may have gaps.
 
-If the shard that begins at KEY waits to be merged, that merge is called off.`,
+If the shard that begins at KEY waits to be merged, that merge is cancelled.`,
 		Example: "  miruvor shard split /registry/events/ --wait",
 	})
 }
@@ -57,8 +57,8 @@ func newShardMerge() *cobra.Command {
 		Use:   "merge KEY",
 		Short: "Merge the shard that begins at a key into the one before it",
 		Long: `Merge the shard that begins at KEY into the one before it. Clients and watches go on
-meanwhile. If no shard begins at KEY, nothing changes. A merge waits while a node with a copy of
-the first shard is down. It goes on if the command times out. To call it off, split at KEY.`,
+meanwhile. If no shard begins at KEY, nothing changes. A merge waits while a replica of
+the first shard is down. It goes on if the command times out. To cancel it, split at KEY.`,
 		Example: "  miruvor shard merge /registry/events/ --wait",
 	})
 }
@@ -261,14 +261,14 @@ func (b *borderChange) takers() []overview.Shard {
 type mergeWatch struct {
 	key    []byte
 	syntax term.KeySyntax
-	// asked tells that a request may have planned the merge.
+	// asked is true if a request may have planned the merge.
 	asked bool
 	// shard is the shard that is to be merged, 0 until a view says so.
 	shard kv.ShardID
 	// plannedAt is the time of the last view by which the merge may be planned, zero before the
 	// first view.
 	plannedAt time.Time
-	// leaderless tells that the system shard had no leader in the first view. Without one, a
+	// leaderless is true if the system shard had no leader in the first view. Without one, a
 	// merge is neither planned nor called off.
 	leaderless bool
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
-// shardMove is the command that moves a copy of a shard.
+// shardMove is the command that moves a replica of a shard.
 type shardMove struct {
 	*userCommand
 	from, to string
@@ -30,17 +30,17 @@ func newShardMove() *cobra.Command {
 	m := &shardMove{userCommand: &userCommand{}}
 	cmd := m.addTo(&cobra.Command{
 		Use:   "move SHARD",
-		Short: "Move a copy of a shard to another node",
-		Long: `Move a copy of a shard from one node to another, while clients work. SHARD is its
-number in miruvor shard list. The old copy goes when the new one is complete. The new one
-stays for an hour; the cluster may move others, so that nodes store equally much.`,
+		Short: "Move a replica of a shard to another node",
+		Long: `Move a replica of a shard to another node, without downtime. SHARD is its
+number in miruvor shard list. The old replica is removed once the new one has caught up.
+The new one stays for an hour; the cluster may move others to rebalance the nodes.`,
 		Example: "  miruvor shard move 3 --from n1 --to n4 --wait",
 		RunE:    m.run,
 	}, 1)
-	cmd.Flags().StringVar(&m.from, "from", "", "node that loses its copy")
-	cmd.Flags().StringVar(&m.to, "to", "", "node that gets a copy")
+	cmd.Flags().StringVar(&m.from, "from", "", "node that loses its replica")
+	cmd.Flags().StringVar(&m.to, "to", "", "node that gets a replica")
 	cmd.Flags().BoolVar(&m.wait, "wait", false,
-		"return when the copy has moved, and tell meanwhile\nwhat it waits for")
+		"wait until the replica has moved, and print the progress")
 	return cmd
 }
 
@@ -74,7 +74,7 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 		}
 		moved.From, moved.To = from.Label(), to.Label()
 		watch := moveWatch{moved: moved.ShardMove, from: from.ID, to: to.ID}
-		// While the copy moves the other way, the leader also tells where it should be.
+		// While the replica moves the other way, the leader also tells where it should be.
 		moved.wasComplete = watch.waitsFor(&before) == "" && watch.shard(&before).Nodes == nil
 		order := kv.ShardMove{Shard: moved.ID, From: from.ID, To: to.ID}
 		answer, err := client.MoveShard(ctx, order)
@@ -95,9 +95,9 @@ func (m *shardMove) run(cmd *cobra.Command, args []string) error {
 type moveResult struct {
 	kvjson.ShardMove
 	Unchanged bool `json:"unchanged,omitempty"`
-	// wasComplete says that the copy was there before the command.
+	// wasComplete is true if the replica was there before the command.
 	wasComplete bool
-	// wasUnderWay says that the command has waited for the move.
+	// wasUnderWay is true if the command has waited for the move.
 	wasUnderWay bool
 }
 
@@ -148,7 +148,7 @@ func (m *shardMove) awaitTurn(
 	return answer, cmp.Or(err, refusal)
 }
 
-// await waits until the copy has moved, or the move is called off. It reports whether there was
+// await waits until the replica has moved, or the move is called off. It reports whether there was
 // anything to wait for.
 func (m *shardMove) await(cmd *cobra.Command, watch moveWatch) (waited bool, err error) {
 	state := fmt.Sprintf("shard %d is moving", uint32(watch.moved.ID))

@@ -22,7 +22,7 @@ than %d shards only those in trouble are listed, unless --all is given.
 A node is one of:
   ready        it serves requests
   waiting      it can't serve yet; the first lines say what it waits for
-  joining      it has no full copy of its shards yet: stop no other node until it is
+  joining      its replicas are still catching up: stop no other node until it is
                ready
   down         neither this command nor the other nodes can reach it
   not started  it was added to the cluster, and has not joined yet
@@ -53,7 +53,7 @@ func newStatus() *cobra.Command {
 	}
 	term.TakeArgument(cmd, "ENDPOINT", "endpoints")
 	s.Remote = AddRemote(cmd)
-	term.AddChoice(cmd, s.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, s.output, "output", "o", "output format")
 	cmd.Flags().BoolVar(&s.all, "all", false, "list every shard, however many there are")
 	return cmd
 }

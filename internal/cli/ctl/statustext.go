@@ -152,7 +152,7 @@ func printShardTable(out io.Writer, listed []*overview.Shard, bounds term.Bounds
 // showsLag reports whether the table has the lag of a replica beside its node.
 func showsLag(r overview.Replica) bool { return r.Lag > 0 && !r.Silent && !r.Learner }
 
-// isWell reports whether the shard has a leader, and all its copies.
+// isWell reports whether the shard has a leader, and all its replicas.
 func (t *topology) isWell(s *overview.Shard, wanted int) bool {
 	lacks := func(r overview.Replica) bool {
 		return r.Learner || r.Silent || r.Lag >= overview.BehindMin
@@ -165,7 +165,7 @@ func printShard(out io.Writer, s *overview.Shard, bounds term.BoundsFormat) {
 	fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", s.ID, from, to, orDash(s.LeaderName), copies(s))
 }
 
-// copies lists the shard's replicas, with their problems.
+// replicas lists the shard's replicas, with their problems.
 func copies(s *overview.Shard) string {
 	var words []string
 	for _, r := range s.Replicas {

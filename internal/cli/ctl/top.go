@@ -31,10 +31,9 @@ type topCommand struct {
 func newTop() *cobra.Command {
 	t := &topCommand{statusCommand: &statusCommand{output: term.NewChoice(term.OutputTable)}}
 	cmd := &cobra.Command{
-		Use:   "top",
-		Short: "Show the state of the cluster as it changes, with the writes a second",
-		Long: `Show what miruvor status shows, again and again, and how many writes there are a
-second. Ctrl-C ends it.`,
+		Use:               "top",
+		Short:             "Show the cluster's status and write throughput, live",
+		Long:              "Show miruvor status live, with the write throughput, until Ctrl-C.",
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE:              t.run,
 	}

@@ -52,7 +52,7 @@ shortens long values; -o json prints them in full, one change on each line.`,
 	flags.BoolVar(&w.noPut, "no-put", false, "leave puts out")
 	flags.BoolVar(&w.noDelete, "no-delete", false, "leave deletions out")
 	flags.IntVar(&w.limit, "limit", 0, "stop after this many changes, 0 for never")
-	term.AddChoice(cmd, w.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, w.output, "output", "o", "output format")
 	return cmd
 }
 

@@ -13,12 +13,12 @@ import (
 	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
-const certText = `Make the certificates of a cluster: an authority, and with it a certificate for
+const certText = `Make the certificates of a cluster: a CA, and with it a certificate for
 each node and client. Other tools' certificates work as well.
 
 A certificate is a file NAME.crt, which may be read by everybody, with its key in
 NAME.key, which only its owner may read. Keep ca.key away from the nodes: with it one can
-make certificates for anybody. No existing key or authority is overwritten.`
+make certificates for anybody. No existing key or CA is overwritten.`
 
 // The lifetimes of certificates, in days.
 const (

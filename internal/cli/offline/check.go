@@ -41,7 +41,7 @@ problem.`,
 		},
 		RunE: c.run,
 	}
-	term.AddChoice(cmd, c.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, c.output, "output", "o", "output format")
 	return cmd
 }
 

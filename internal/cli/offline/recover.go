@@ -14,7 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
-const recoverText = `Go on after a majority is lost for good, with the data of the survivors.
+const recoverText = `Recover from the permanent loss of a quorum, with the data of the survivors.
 
 This is the last resort: writes that only the lost nodes had are gone, and nobody can tell which.
 Stop all survivors, write a report on each, make one plan from all reports, apply it on each, and
@@ -25,7 +25,7 @@ Given only a directory, recover uses that node alone. Without --accept-data-loss
 node has. With it, the node becomes a new cluster of its own, and the file DIVERGED is deleted.
 
 With a directory and --lost, the node stays in its cluster, and recovers only its shards that have
-lost their majority. You must then compare the survivors yourself, and never recover a shard on
+lost their quorum. You must then compare the survivors yourself, and never recover a shard on
 two of them. Prefer a plan, which also works amid a split or a merge.`
 
 const acceptUsage = "do it, although acknowledged writes may be lost"
@@ -34,7 +34,7 @@ type recoverCommand struct {
 	accept bool
 	lost   []string
 	shards []uint
-	// diverged tells that the directory had the mark of a datadir.Divergence at first.
+	// diverged is true if the directory had the mark of a datadir.Divergence at first.
 	diverged bool
 }
 
@@ -42,7 +42,7 @@ func newRecover() *cobra.Command {
 	r := &recoverCommand{}
 	cmd := &cobra.Command{
 		Use:     "recover DIR",
-		Short:   "Go on after a majority is lost for good",
+		Short:   "Recover from the permanent loss of a quorum",
 		Long:    recoverText,
 		GroupID: term.GroupServer,
 		Example: `  miruvor recover report /var/lib/miruvor > n1.report
@@ -61,7 +61,7 @@ func newRecover() *cobra.Command {
 		"names or ids of the lost nodes: recover only the shards\n"+
 			"that have no majority without them")
 	cmd.Flags().UintSliceVar(&r.shards, "shard", nil,
-		"with --lost: the shards to recover here, instead of those\nthat have no other copy left")
+		"with --lost: the shards to recover here, instead of those\nwithout another replica")
 	cmd.Flags().Lookup("shard").DefValue = "" // not []
 	cmd.AddCommand(newRecoverReport(), newRecoverPlan(), newRecoverApply())
 	return cmd
@@ -112,7 +112,8 @@ func (r *recoverCommand) printDivergence(out io.Writer, dir string) (starts bool
 	switch {
 	case stays:
 		fmt.Fprintln(out, term.Wrapped("The node does not start yet: a copy that was not "+
-			"recovered now may be the one with the other history. To keep the history of this node, delete "+
+			"recovered now may be the one with the other history. To keep the history "+
+			"of this node, delete "+
 			mark.Where+". To keep that of the others, rebuild the node.", term.LineMax, ""))
 	case r.diverged:
 		fmt.Fprintln(out, "The history of this node goes on, so DIVERGED is deleted.")

@@ -24,7 +24,7 @@ func newRecoverReport() *cobra.Command {
 		Short: "Describe the data of a stopped survivor",
 		Long: `Describe the data of a stopped survivor, for miruvor recover plan.
 
-It changes nothing. The report has no values, and no keys but the borders of shards.`,
+It changes nothing. The report has no values, and no keys but the shard boundaries.`,
 		Example: "  miruvor recover report /var/lib/miruvor > n1.report",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -41,8 +41,8 @@ func newRecoverPlan() *cobra.Command {
 	var lost []string
 	cmd := &cobra.Command{
 		Use:   "plan REPORT...",
-		Short: "Work out one plan from the reports of all survivors",
-		Long: `Work out one plan from the reports of all survivors, on any machine.
+		Short: "Compute one plan from the reports of all survivors",
+		Long: `Compute one plan from the reports of all survivors, on any machine.
 
 It changes nothing. The plan goes to standard output, and what it keeps and loses to standard
 error. Each member of the cluster must have a report, or be named with --lost.`,

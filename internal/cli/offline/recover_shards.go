@@ -71,8 +71,8 @@ func needsComparison(s repair.Orphan) bool {
 	return !s.Chosen && s.Obstacle == nil && len(s.Others) > 0
 }
 
-// printWithMajority names the node's other copies. An operator who compares nodes has to tell a
-// shard that has its majority here from one of which there is no copy.
+// printWithMajority names the node's other replicas. An operator who compares nodes has to tell a
+// shard that has its majority here from one of which there is no replica.
 func printWithMajority(out io.Writer, found *repair.Survey) {
 	text := "This node has no copy of any other shard."
 	if len(found.WithMajority) > 0 {
@@ -135,7 +135,7 @@ func (r *recoverCommand) printOrphans(out io.Writer, orphans []repair.Orphan) er
 	return table.Flush()
 }
 
-// fateOf says what happens to a copy, or what the operator has to decide.
+// fateOf says what happens to a replica, or what the operator has to decide.
 func (r *recoverCommand) fateOf(s *repair.Orphan) string {
 	switch {
 	case s.Obstacle != nil:

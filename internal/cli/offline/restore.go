@@ -79,7 +79,7 @@ func newRestore() *cobra.Command {
 	cmd.Flags().BoolVar(&r.ifEmpty, "if-empty", false,
 		"do nothing if the data directory holds a node already,\n"+
 			"or if the node only joins a cluster")
-	term.AddChoice(cmd, r.output, "output", "o", "form of the answer")
+	term.AddChoice(cmd, r.output, "output", "o", "output format")
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		f.Hidden = !slices.Contains(restoreFlags, f.Name)
 	})

@@ -26,9 +26,9 @@ type snapshotJSON struct {
 	Users     int         `json:"users"`
 	Bytes     int64       `json:"bytes"`
 	SHA256    string      `json:"sha256"`
-	// Sealed says that the file ends with this checksum.
+	// Sealed is true if the file ends with this checksum.
 	Sealed bool `json:"sealed"`
-	// CrashesEtcd says that only Miruvor should restore it.
+	// CrashesEtcd is true if only Miruvor should restore it.
 	CrashesEtcd bool `json:"crashes_etcd,omitempty"`
 }
 

@@ -18,7 +18,7 @@ import (
 // numbers and booleans would change 01, 1e3 and no.
 type settingsFile struct {
 	path string
-	// isEmpty says that the file has not even a comment, as after a failed write.
+	// isEmpty is true if the file has not even a comment, as after a failed write.
 	isEmpty bool
 	// lines are in the order of the file, followed by those merged with <<.
 	lines []fileLine

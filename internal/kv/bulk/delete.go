@@ -38,7 +38,7 @@ type DeletedParts struct {
 	Revision kv.Revision
 	Deleted  int64
 	Parts    int
-	// Unsure says that an answer was lost: more keys may be deleted than were counted.
+	// Unsure is true if an answer was lost: more keys may be deleted than were counted.
 	Unsure bool
 }
 

@@ -25,9 +25,9 @@ type Loader struct {
 
 	Done     int64
 	Revision kv.Revision
-	// blind says that the user may not read, so transactions can't compare.
+	// blind is true if the user may not read, so transactions can't compare.
 	blind bool
-	// Unsure says that a transaction got no answer.
+	// Unsure is true if a transaction got no answer.
 	Unsure bool
 }
 

@@ -19,7 +19,7 @@ static void limit_arenas(void) {
 */
 import "C"
 
-// usesC says that Pebble allocates its cache and memtables in C.
+// usesC is true if Pebble allocates its cache and memtables in C.
 const usesC = true
 
 // limitArenas makes glibc's allocator return the memory that engines free. By default

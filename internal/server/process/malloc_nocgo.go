@@ -2,7 +2,7 @@
 
 package process
 
-// usesC says that Pebble allocates its cache and memtables in C. Here it uses Go's
+// usesC is true if Pebble allocates its cache and memtables in C. Here it uses Go's
 // heap.
 const usesC = false
 

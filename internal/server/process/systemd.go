@@ -134,7 +134,7 @@ func (s *Systemd) run() {
 type nodeState struct {
 	// text describes the state, "" if it has not changed.
 	text string
-	// started says that there is a node, ready that it serves.
+	// started is true if there is a node, ready that it serves.
 	started, ready bool
 }
 
@@ -159,7 +159,7 @@ func (s *Systemd) state() nodeState {
 // systemdStatus is the state last sent to systemd.
 type systemdStatus struct {
 	text string
-	// watched says that systemd wants regular messages.
+	// watched is true if systemd wants regular messages.
 	watched bool
 	// ready is set once READY=1 was sent.
 	ready bool
