@@ -85,7 +85,7 @@ func Open(dir string, opts Options) (*Engine, error) {
 		return e, nil
 	}
 	if err := e.resetIngestDir(); err != nil {
-		return nil, joinClose(err, e.db)
+		return nil, errors.Join(err, e.db.Close(), e.noting.close())
 	}
 	e.scheduler.start()
 	e.throttle.measure.Store(new(e.load))
