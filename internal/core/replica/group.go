@@ -27,47 +27,10 @@ type group struct {
 	raft    *raft.RawNode
 	state   state
 	derived *mvcc.Derived
-	statistics
-	role        role
-	reshaping   reshaping
-	leaderLease leaderLease
-	heard
-	closed   closedTracker
-	applying applyQueue
-	// entryKinds is the highest kind of log entry that all nodes can apply.
-	entryKinds wire.EntryKind
-	// seq is the last sequence number. It orders all requests of this replica.
-	seq uint64
-}
 
-// heard is what other replicas have told of themselves.
-type heard struct {
-	// backlogs has what followers last told this leader of their background work.
-	backlogs map[kv.ReplicaID]wire.Backlog
-	// unknownReplicas are replicas that have sent messages and are newer than this
-	// replica's descriptor, with their nodes. A follower that missed member changes
-	// must answer its leader before it can learn of them.
-	unknownReplicas map[kv.ReplicaID]kv.NodeID
-}
-
-// reshaping is how far the stored data has followed the last split or merge.
-type reshaping struct {
-	// converting tells that a part of the history is still stored under the ID of a merged
-	// shard. movingLeases tells the same of the lease index, which is not read meanwhile.
-	// snapshotAwaited tells that a follower needs a snapshot, which has to wait for the history.
-	converting, movingLeases, snapshotAwaited bool
-	// recordsIn is the merged shard under whose ID some states of leases, or outcomes, are still
-	// stored; 0 for none.
-	recordsIn kv.ShardID
-	// cleaned is where this process has deleted the history of keys that the shard gave up.
-	cleaned cleanedHistory
-}
-
-// statistics describe the shard's keys and requests. They are not stored.
-type statistics struct {
 	// offered are the counts of the keys that a merge is about to add.
 	offered GivenCounts
-	// countFailed tells that CountKeys found unreadable data.
+	// countFailed means that CountKeys found unreadable data.
 	countFailed bool
 	// postponed is the number of ticks until CountKeys goes on.
 	postponed int
@@ -77,6 +40,37 @@ type statistics struct {
 	written, writtenAtCount int64
 	// effort is that of the last part of counting keys, or of a sweep.
 	effort int
+
+	role        role
+	reshaping   reshaping
+	leaderLease leaderLease
+
+	// backlogs has what followers last told this leader of their background work.
+	backlogs map[kv.ReplicaID]wire.Backlog
+	// unknownReplicas are replicas that have sent messages and are newer than this
+	// replica's descriptor, with their nodes. A follower that missed member changes
+	// must answer its leader before it can learn of them.
+	unknownReplicas map[kv.ReplicaID]kv.NodeID
+
+	closed   closedTracker
+	applying applyQueue
+	// entryKinds is the highest kind of log entry that all nodes can apply.
+	entryKinds wire.EntryKind
+	// seq is the last sequence number. It orders all requests of this replica.
+	seq uint64
+}
+
+// reshaping is how far the stored data has followed the last split or merge.
+type reshaping struct {
+	// converting means that a part of the history is still stored under the ID of a merged
+	// shard. movingLeases means the same of the lease index, which is not read meanwhile.
+	// snapshotAwaited means that a follower needs a snapshot, which has to wait for the history.
+	converting, movingLeases, snapshotAwaited bool
+	// recordsIn is the merged shard under whose ID some states of leases, or outcomes, are still
+	// stored; 0 for none.
+	recordsIn kv.ShardID
+	// cleaned is where this process has deleted the history of keys that the shard gave up.
+	cleaned cleanedHistory
 }
 
 // EffortMax is the effort of a whole part of background work.
@@ -84,9 +78,9 @@ const EffortMax = 16
 
 // Effort returns how much the last call of CountKeys or Compaction.Sweep had to read, from 1
 // to EffortMax.
-func (s *statistics) Effort() int { return s.effort }
+func (g *group) Effort() int { return g.effort }
 
-func (s *statistics) noteEffort(read, most int) { s.effort = min(1+read*EffortMax/most, EffortMax) }
+func (g *group) noteEffort(read, most int) { g.effort = min(1+read*EffortMax/most, EffortMax) }
 
 // unknownReplicasMax is far more than the members of a shard.
 const unknownReplicasMax = 16

@@ -38,7 +38,11 @@ type Splits struct {
 	clearings *clearings
 	feed      *eventFeed
 	leases    *leaseIndex
-	mapped
+
+	// planned is the next split in the cluster's map, nil for none; known counts the finished ones.
+	planned *placement.Split
+	known   uint64
+
 	// proposed is the child for which this leader proposed to begin, 0 for none.
 	proposed kv.ShardID
 	copying  copying
@@ -52,13 +56,6 @@ type Splits struct {
 type madeSplit struct {
 	placement.Split
 	first bool
-}
-
-// mapped has the shard's splits in the cluster's map: planned is the next one, nil for
-// none, and known the number of finished ones.
-type mapped struct {
-	planned *placement.Split
-	known   uint64
 }
 
 // copying is a replica's progress with copying for its child. The engine stores it
@@ -118,7 +115,7 @@ const (
 
 // Plan sets the planned split in the cluster's map, nil for none, and the map's number
 // of finished splits.
-func (s *Splits) Plan(p *placement.Split, known uint64) { s.mapped = mapped{p, known} }
+func (s *Splits) Plan(p *placement.Split, known uint64) { s.planned, s.known = p, known }
 
 // isUnknown reports whether the map lacks a child of the shard. The child then gets no
 // requests yet.

@@ -33,24 +33,21 @@ type Replicas struct {
 	// crowded tells that there are too many to tick: see replica.Replica.SetCrowded.
 	crowded bool
 	moves   moves
-	peers
+
+	incarnations map[kv.NodeID]kv.Incarnation
+	// kinds has the highest kind of log entry that each node has reported it can apply.
+	kinds map[kv.NodeID]wire.EntryKind
+	// founders are the members of the cluster as long as the map lists none.
+	founders []kv.NodeID
+	// foundingKinds is the highest kind of their first release, 0 if unknown.
+	foundingKinds wire.EntryKind
+
 	// copies has the number of data shards that the map places on each node with replicas.
 	copies map[kv.NodeID]int
 	// cache is the memory for the versions that the replicas cache.
 	cache *mvcc.CachePool
 	// writesPaused tells that the writes of the leaders here wait: see PauseWrites.
 	writesPaused bool
-}
-
-// peers describes the other nodes.
-type peers struct {
-	incarnations map[kv.NodeID]kv.Incarnation
-	// kinds has the highest kind of log entry that each can apply, once it has told that.
-	kinds map[kv.NodeID]wire.EntryKind
-	// founders are the members of the cluster as long as the map lists none.
-	founders []kv.NodeID
-	// foundingKinds is the highest kind of their first release, 0 if unknown.
-	foundingKinds wire.EntryKind
 }
 
 // add starts to run a replica.

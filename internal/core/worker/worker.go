@@ -85,9 +85,7 @@ func (w *Worker) connect(now wire.Instant) {
 			cfg: &w.cfg, replicas: &w.replicas, revisions: &w.revisions,
 			effects: &w.effects.Effects, out: &w.out,
 		},
-		peers: peers{
-			incarnations: map[kv.NodeID]kv.Incarnation{}, kinds: map[kv.NodeID]wire.EntryKind{},
-		},
+		incarnations: map[kv.NodeID]kv.Incarnation{}, kinds: map[kv.NodeID]wire.EntryKind{},
 		copies: w.cfg.Map.Copies(), cache: mvcc.NewCachePool(w.cfg.Bounds.Cache),
 	}
 	w.replicas.idle.connect()
