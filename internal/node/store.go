@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/readplan"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -113,9 +114,9 @@ func (s *store) do(ctx context.Context, key []byte, req worker.Request) (worker.
 	return s.doAt(ctx, s.shards.Map().Locate(key).ID, req)
 }
 
-// longValueBytes is the usual size of values from which on a follower reads them itself.
+// localReadBytes is the usual size of values from which on a follower reads them itself.
 // Shorter ones come more cheaply from the leader.
-const longValueBytes = 64 << 10
+const localReadBytes = 8 * cost.LongValueBytes
 
 // doAt passes a request to the thread that has a shard on this node, unless the shard
 // or the node is overloaded.
@@ -137,7 +138,7 @@ func (s *store) doInTurn(
 		}
 		return worker.Reply{}, err
 	}
-	req.LongValues = slot.estimate != nil && req.Range.IsPoint() && slot.bytes >= longValueBytes
+	req.LongValues = slot.estimate != nil && req.Range.IsPoint() && slot.bytes >= localReadBytes
 	r, err := s.doAdmitted(ctx, shard, req, slot)
 	if errors.Is(err, kv.ErrTooManyRequests) && slot.readmit(ctx, shard, &req) {
 		r, err = s.doAdmitted(ctx, shard, req, slot)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -212,8 +213,8 @@ func (c *engineCursor) leave() bool {
 }
 
 // stepsMax is how many steps advance tries before it seeks. The target is mostly near,
-// and a seek costs as much as a few steps.
-const stepsMax = 4
+// and a miss wastes only half a seek.
+const stepsMax = cost.Seek / 2
 
 // advance moves to the first entry at or after target, which must lie ahead.
 func (c *engineCursor) advance(target []byte) bool {
@@ -317,7 +318,7 @@ func (c *engineCursor) take(prefix []byte, rev kv.Revision) error {
 	if err != nil {
 		return err
 	}
-	if c.layers.lazy && c.iter.ValueBytes() > longValueBytes {
+	if c.layers.lazy && c.iter.ValueBytes() > cost.LongValueBytes {
 		if v, known := c.layers.derived.peek(key, rev); known {
 			c.prefix, c.current = append(c.prefix[:0], prefix...), v
 			return nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -71,11 +72,11 @@ func (p *page) read(l *layers, keysLeft *int) (done bool, err error) {
 
 const (
 	// countedMax is how many keys are counted before the page uses the counts.
-	countedMax = 1000
+	countedMax = cost.Slice / 10
 	// walkedMax is how many keys a request reads before it also counts those before its
 	// range. Keys are counted from the lowest on, so even a cancelled request helps the
 	// next one.
-	walkedMax = 20_000
+	walkedMax = 2 * cost.Slice
 )
 
 // countBlocks counts the next keys for all later requests, if they are among those to
@@ -127,10 +128,6 @@ func (p *page) next() kv.Range {
 	return r
 }
 
-// bytesPerKey of a value count as one more key. Long values may each take a read from the
-// disk, and the caller's heartbeats wait meanwhile.
-const bytesPerKey = 128
-
 // scan reads the keys of r and returns how many. It stops after keysMax keys, or where
 // the others can be counted without reading them, and puts the rest of r back.
 func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
@@ -157,7 +154,7 @@ func (p *page) scan(l *layers, r kv.Range, keysMax int) (seen int, err error) {
 			return seen, p.err
 		}
 		l.counting = p.onlyCounts()
-		if seen += 1 + len(v.Value)/bytesPerKey; seen >= keysMax {
+		if seen += cost.Scan(len(v.Value)); seen >= keysMax {
 			p.putBack(r, v.key)
 			return seen, nil
 		}

@@ -2,6 +2,8 @@ package mvcc
 
 import (
 	"bytes"
+
+	"github.com/miruvor/miruvor/internal/core/cost"
 )
 
 // PointCache caches the newest versions of recently used keys, so that a get, or a put that needs
@@ -30,10 +32,6 @@ type pointEntry struct {
 // pointOverhead estimates a key's overhead beside its bytes.
 const pointOverhead = 160
 
-// longValueBytes is the length above which a value is cached only if the previous one
-// was read.
-const longValueBytes = 8 << 10
-
 func (c *PointCache) clear() {
 	c.grow(-c.bytes)
 	c.young, c.old = nil, nil
@@ -47,7 +45,7 @@ func (c *PointCache) write(v version) version {
 		if own := c.replace(e, v); !own.bare {
 			return own
 		}
-	} else if len(v.Value) > longValueBytes {
+	} else if len(v.Value) > cost.LongValueBytes {
 		c.learn(v, true, false) // the engine can't read its revisions without the value
 	}
 	return v
@@ -77,7 +75,7 @@ func (c *PointCache) learn(v version, found, read bool) {
 
 // replace caches a copy of a new version in a young entry, and returns the copy.
 func (c *PointCache) replace(e *pointEntry, v version) version {
-	read := e.read && len(v.Value) <= longValueBytes
+	read := e.read && len(v.Value) <= cost.LongValueBytes
 	v = c.withOwnValue(v, e.read)
 	v.key = e.v.key
 	c.grow(len(v.Value) - len(e.v.Value))
@@ -89,7 +87,7 @@ func (c *PointCache) replace(e *pointEntry, v version) version {
 // withOwnValue returns a version with a value that lasts, or with none if that is too long.
 // read means that this value, or an earlier one, was read.
 func (c *PointCache) withOwnValue(v version, read bool) version {
-	unreadMax := longValueBytes
+	unreadMax := cost.LongValueBytes
 	if len(c.old) > 0 {
 		unreadMax = pointOverhead
 	}

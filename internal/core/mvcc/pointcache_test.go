@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
@@ -162,7 +163,7 @@ func TestPutsReadNoLongValues(t *testing.T) {
 	r, reader := caching(roomy, kv.FirstRevision), &countedReader{Reader: e}
 	rev := kv.FirstRevision
 	valueAt := func(rev kv.Revision) []byte {
-		return bytes.Repeat([]byte{byte(rev)}, 2*longValueBytes)
+		return bytes.Repeat([]byte{byte(rev)}, 2*cost.LongValueBytes)
 	}
 	put := func(prevKV bool) kv.PutResponse {
 		t.Helper()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -148,7 +149,7 @@ func TestNewestVersionsAreReadOnce(t *testing.T) {
 func TestLongValueIsKeptForAGet(t *testing.T) {
 	e, key := memory.New(), []byte("a")
 	b := e.NewBatch()
-	w := Write{Key: key, Value: make([]byte, 2*longValueBytes), Create: 2, Version: 1}
+	w := Write{Key: key, Value: make([]byte, 2*cost.LongValueBytes), Create: 2, Version: 1}
 	if err := errors.Join(Apply(b, nil, 1, 2, []Write{w}), b.Commit()); err != nil {
 		t.Fatal(err)
 	}

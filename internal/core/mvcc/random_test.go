@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -86,7 +87,7 @@ func newLeader(t *testing.T, seed uint64, e engine.Engine) *leader {
 		// So little that it forgets all the time, and some values are too long.
 		derived: caching(CacheBounds{
 			BytesMax: 4 * pointOverhead, ValueBytesMax: 2,
-			RangeBytesMax: int(seed%16)*rangeOverhead + int(seed%3)*longValueBytes,
+			RangeBytesMax: int(seed%16)*rangeOverhead + int(seed%3)*cost.LongValueBytes,
 		}, kv.FirstRevision).with(rangestat.New(
 			rangestat.Bounds{BlockKeys: 1, ChangesMax: 9, GapKeys: 1},
 			kv.Range{}, kv.FirstRevision)),

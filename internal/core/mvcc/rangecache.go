@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -117,7 +118,7 @@ func (v *cachedVersion) visible(at kv.Revision) (_ version, found, known bool) {
 
 // cachedSize returns what a version takes in the cache.
 func (v *version) cachedSize() int {
-	if len(v.Value) > longValueBytes {
+	if len(v.Value) > cost.LongValueBytes {
 		return len(v.key) + rangeOverhead
 	}
 	return len(v.key) + len(v.Value) + rangeOverhead
@@ -154,7 +155,7 @@ func (l *rangeCache) write(r *cachedRange, v version) {
 
 // keep copies bytes that will change, and leaves out a long value.
 func (v *cachedVersion) keep() {
-	if len(v.Value) > longValueBytes {
+	if len(v.Value) > cost.LongValueBytes {
 		v.Value, v.bare = nil, true
 	}
 	if v.lasting {

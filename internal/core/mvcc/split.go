@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -100,9 +101,6 @@ func indexSpans(shard kv.ShardID, below kv.Revision) []keyspace.Span {
 	}
 }
 
-// bytesPerEntry of a user key count as one more entry.
-const bytesPerEntry = 256
-
 // eachIndexed visits entries with their user keys, and returns the first one that it
 // did not visit.
 func eachIndexed(
@@ -134,7 +132,7 @@ func eachIndexed(
 			if err != nil {
 				return nil, errors.Join(err, it.Close())
 			}
-			entriesMax -= 1 + len(user)/bytesPerEntry
+			entriesMax -= cost.Scan(len(user))
 		}
 		if err := errors.Join(it.Error(), it.Close()); err != nil {
 			return nil, err

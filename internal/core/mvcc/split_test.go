@@ -11,7 +11,7 @@ import (
 
 // Requests wait for a step of the copy, so it takes fewer keys if they are long.
 func TestCopyStepsAreBoundedByBytes(t *testing.T) {
-	for length, want := range map[int]int{20: 1, 2500: 10, 30_000: 100} {
+	for length, want := range map[int]int{20: 1, 1250: 10, 30_000: 100} {
 		e := memory.New()
 		b := e.NewBatch()
 		for rev := range kv.Revision(100) {

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -95,12 +96,9 @@ func (c *storedCursor) enterEngine(part kv.Range) {
 	c.stored, c.failure = newEngineCursor(c.layers, part, c.reverse)
 }
 
-// A lookup of a key costs as much as lookupSteps keys of a scan. The rest of a range is read
+// A lookup of a key costs as much as cost.Seek keys of a scan. The rest of a range is read
 // from the engine if, beyond the first lookupsFree, lookups cost more than a scan would have.
-const (
-	lookupSteps = 16
-	lookupsFree = 4
-)
+const lookupsFree = 4
 
 // nextInMemory moves to the part's next key that has a visible version. It reports false at
 // the end, or if the rest is to be read from the engine.
@@ -113,7 +111,7 @@ func (c *storedCursor) nextInMemory() bool {
 		c.passed++
 		v, found, known := newest.visible(c.layers.at)
 		if !known {
-			if c.lookups++; c.lookups > lookupsFree+c.passed/lookupSteps {
+			if c.lookups++; c.lookups > lookupsFree+c.passed/cost.Seek {
 				c.enterEngine(c.restFrom(newest.key))
 				c.ended = true
 				break

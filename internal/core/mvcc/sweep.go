@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -32,7 +33,7 @@ type SweepPart struct {
 type Swept struct {
 	// Done means that no entry below the floor is left.
 	Done bool
-	// Work counts the entries that were swept, and one for each readsPerWork that were read. Long
+	// Work counts the entries that were swept, and one for each cost.Seek that were read. Long
 	// keys count as several reads there, but not in Progress.
 	Work, Progress int
 	// Versions were deleted. VersionBytes estimates the size of their keys and values: each
@@ -43,8 +44,6 @@ type Swept struct {
 }
 
 const (
-	// Reading readsPerWork entries counts as much as sweeping one.
-	readsPerWork = 8
 	// windowStoredMax bounds the size of a window's entries in the engine. A new Sweeper reads
 	// them again.
 	windowStoredMax = 64 << 20
@@ -91,8 +90,8 @@ func (s *Sweeper) Step(r engine.Reader, b engine.Batch, part SweepPart) (Swept, 
 	if !s.full {
 		before := s.window.entries
 		reads, err := s.fill(r, &part)
-		step.done.Progress = (s.window.entries - before) / readsPerWork
-		if step.done.Work = min(reads/readsPerWork, part.WorkMax); err != nil || !s.full {
+		step.done.Progress = (s.window.entries - before) / cost.Seek
+		if step.done.Work = min(reads/cost.Seek, part.WorkMax); err != nil || !s.full {
 			return step.done, err
 		}
 	}
@@ -121,14 +120,14 @@ func (s *Sweeper) Step(r engine.Reader, b engine.Batch, part SweepPart) (Swept, 
 // fill adds the next entries to the window, and returns how many reads they count as. It takes as
 // many as the rest of the step can sweep, however little memory it may hold.
 func (s *Sweeper) fill(r engine.Reader, part *SweepPart) (reads int, _ error) {
-	w, least := &s.window, max(part.WorkMax-part.WorkMax/readsPerWork, 1)
+	w, least := &s.window, max(part.WorkMax-part.WorkMax/cost.Seek, 1)
 	for e, err := range historyIn(r, historySpan(part.Shard, s.next, part.Floor+1)) {
 		s.full = w.stored >= windowStoredMax || w.entries >= least && w.bytes > part.WindowBytes
-		if err != nil || s.full || reads >= part.WorkMax*readsPerWork {
+		if err != nil || s.full || reads >= part.WorkMax*cost.Seek {
 			return reads, err
 		}
 		w.add(e)
-		s.next, reads = Place{e.rev, e.sub + 1}, reads+1+len(e.key)/bytesPerEntry
+		s.next, reads = Place{e.rev, e.sub + 1}, reads+cost.Scan(len(e.key))
 	}
 	s.full, s.last = true, true
 	return reads, nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -247,7 +248,7 @@ func TestSweepCountsWhatGoes(t *testing.T) {
 	}
 	all := g.sweepInSteps(g.engine, SweepPart{Floor: 1001, WorkMax: 100, WindowBytes: 1 << 20})
 	bytes := all.VersionBytes + all.HistoryBytes
-	if all.Versions != 999 || all.Work != 1000+1000/readsPerWork || bytes < 999*100 ||
+	if all.Versions != 999 || all.Work != 1000+1000/cost.Seek || bytes < 999*100 ||
 		bytes > 1000*170 {
 		t.Errorf("%+v", all)
 	}
@@ -467,11 +468,11 @@ func TestSweepOfLongKeysMakesNoMoreProgress(t *testing.T) {
 	g := newGarden(t, 1, memory.New())
 	b := g.engine.NewBatch()
 	for rev := range kv.Revision(entries) {
-		g.must(b.Set(keyspace.HistoryKey(nil, testShard, rev+1, 0), make([]byte, 8*bytesPerEntry)))
+		g.must(b.Set(keyspace.HistoryKey(nil, testShard, rev+1, 0), make([]byte, 8*cost.KeyBytes)))
 	}
 	g.must(b.Commit())
 	all := g.sweepInSteps(g.engine, SweepPart{Floor: entries, WorkMax: 64, WindowBytes: 1 << 20})
-	if all.Progress < entries || all.Progress > entries+entries/readsPerWork {
+	if all.Progress < entries || all.Progress > entries+entries/cost.Seek {
 		t.Errorf("%+v", all)
 	}
 }

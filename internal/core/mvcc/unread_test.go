@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -90,7 +91,7 @@ func withLongValues(t *testing.T, keys int) (v View, reads *int) {
 		Derived: caching(bounds, kv.FirstRevision), Current: kv.FirstRevision,
 	}
 	for i := range byte(keys) {
-		value := bytes.Repeat([]byte{i}, 2*longValueBytes)
+		value := bytes.Repeat([]byte{i}, 2*cost.LongValueBytes)
 		v.write(t, e, Write{Key: []byte{'a' + i}, Value: value, Create: v.Current + 1, Version: 1})
 	}
 	return v, reads

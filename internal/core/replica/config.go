@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -64,9 +65,8 @@ type Bounds struct {
 	// AnswerBytesMax bounds a response, which must fit in memory and in a message to
 	// another node.
 	AnswerBytesMax int
-	// PartKeysMax is how many keys of a range are read before other requests have their
-	// turn. That takes some milliseconds, which delay heartbeats. A part of a lease's keys has
-	// a quarter of PartKeysMax. A sweep deletes so many history entries, or more, as a range.
+	// PartKeysMax is the budget of one part of a long request, in the unit of package cost.
+	// Background work derives the size of its steps from it.
 	PartKeysMax int
 	Turn        TurnBounds
 	// LogKeepEntries is how many applied entries the log keeps for slow followers, as
@@ -101,12 +101,11 @@ const appendBytesMax = 64 << 10
 // waits for an acknowledgement.
 const logWindowBytes = 8 << 20
 
-// TurnBounds limit what a replica does before others have their turn. The last request of a turn
-// may exceed them.
+// TurnBounds limit all requests of one time slice together. The last one may exceed them.
 type TurnBounds struct {
 	// BytesMax bounds the responses to reads.
 	BytesMax int
-	// KeysMax bounds the keys that requests read. A single key counts as cost.Seek.
+	// KeysMax bounds their cost.
 	KeysMax int
 }
 
@@ -116,7 +115,7 @@ func DefaultBounds() Bounds {
 		QueueMax: 5000, QueueBytesMax: 64 << 20, InFlightBytesMax: logWindowBytes,
 		EntryBytesMax:  1 << 20,
 		EffectBytesMax: 8 << 20, ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
-		PartKeysMax: 10_000, Turn: TurnBounds{BytesMax: 1 << 20, KeysMax: 10_000},
+		PartKeysMax: cost.Slice, Turn: TurnBounds{BytesMax: cost.SliceBytes, KeysMax: cost.Slice},
 		LogKeepEntries: 10_000, LogKeepBytes: 32 << 20,
 		EventBytesMax: 4 << 20, Counts: rangestat.DefaultBounds(),
 		Leases: LeaseBounds{StatesMax: 10_000, KeysMax: 70_000},

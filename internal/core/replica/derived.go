@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -29,11 +30,11 @@ func (g *group) IsCounting() bool {
 const (
 	// countedUsual is how many keys one call of CountKeys may always read, which takes less
 	// than a millisecond.
-	countedUsual = 500
+	countedUsual = cost.Slice / 20
 	// To keep up with an import it reads countedPerWrite keys for each write since the last call,
 	// but countedMax at most. Otherwise blocks would grow, and each page would walk one.
 	countedPerWrite = 2
-	countedMax      = 50_000
+	countedMax      = 5 * cost.Slice
 )
 
 // CountKeys counts keys in parts of the shard without a count: after a start, and where

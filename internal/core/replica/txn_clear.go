@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -67,7 +68,7 @@ const (
 	clearsOpenMax = 4
 	// A part has clearShare of ClearedKeysMax keys, and about clearBytesMax at most.
 	clearShare    = 4
-	clearBytesMax = 128 << 10
+	clearBytesMax = cost.SliceBytes / 10
 )
 
 // rewind drops the proposals: a new term continues from the applied state.

@@ -3,6 +3,7 @@ package replica
 import (
 	"iter"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -16,7 +17,7 @@ type lockSet struct {
 }
 
 // singleKeysMax is the size up to which a set is indexed key by key.
-const singleKeysMax = 4096
+const singleKeysMax = 4 * cost.SliceSeeks
 
 func newLockSet(locks []wire.Lock) *lockSet {
 	var reads, writes []kv.Range

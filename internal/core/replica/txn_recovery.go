@@ -3,6 +3,7 @@ package replica
 import (
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -15,7 +16,7 @@ const (
 	// askEvery is the interval between two requests to another shard.
 	askEvery = wire.Instant(200 * time.Millisecond)
 	// forgetMax bounds the outcomes that one entry deletes.
-	forgetMax = 1000
+	forgetMax = cost.SliceSeeks
 	// Outcomes resent in one tick fill at most 1/resendPart of the other
 	// shard's queue. Without a lease they wait there for a quorum.
 	resendPart = 10

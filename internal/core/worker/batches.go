@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/txn"
@@ -54,7 +55,7 @@ type batchable struct {
 
 // A batch takes no more transactions once it has so many keys, or bytes.
 const (
-	batchKeysMax  = 4096
+	batchKeysMax  = 4 * cost.SliceSeeks
 	batchBytesMax = 1 << 20
 	rangeKeys     = 32
 )

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -15,7 +16,7 @@ import (
 // are sent only when a pass ends, so it must not take long.
 const (
 	roundsMax    = 64
-	passBytesMax = 1 << 20
+	passBytesMax = cost.SliceBytes
 )
 
 // Process does one pass: it handles the inputs since the last one, and returns the
