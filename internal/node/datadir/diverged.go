@@ -13,8 +13,8 @@ import (
 
 // These parts of the manual say what to do.
 const (
-	OldCopiesPage    = `"Old copies of directories" in docs/guide/troubleshoot.md`
-	TwoHistoriesPage = `"Two histories" in docs/guide/troubleshoot.md`
+	OldCopiesPage    = `"Old copies of directories" in docs/guide/old-copies.md`
+	TwoHistoriesPage = `"Two histories" in docs/guide/old-copies.md`
 )
 
 // DivergedFile keeps a node from starting until an operator has chosen its history, by deleting
