@@ -1,6 +1,6 @@
 //go:build cgo && linux && amd64
 
-package node
+package process
 
 import (
 	"errors"
@@ -24,7 +24,7 @@ func TestLimitArenas(t *testing.T) {
 	const variable = "MIRUVOR_TEST_ARENAS"
 	switch os.Getenv(variable) {
 	case "limited":
-		LimitArenas()
+		limitArenas()
 		fallthrough
 	case "free":
 		readOnThreads(t)
