@@ -18,8 +18,8 @@ import (
 // auditRangesMax bounds the keys and ranges in a line of the audit log. Others are counted.
 const auditRangesMax = 16
 
-// audited is a call with a line in the audit log. It is nil if there is no log, or the
-// node makes the call on its own behalf.
+// audited is the audit log entry of a call in progress. It is nil if there is no audit
+// log, or for the node's internal calls.
 type audited struct {
 	log  io.Writer
 	call string
@@ -30,8 +30,8 @@ type audited struct {
 	// changes means that the call may change something; with changesOnly, other calls
 	// are logged only if they are refused.
 	changes, changesOnly bool
-	// facts are further members of the line, each after a comma; ranges is its list of
-	// keys, a long one in part.
+	// facts holds extra JSON fields, each preceded by a comma. ranges holds the first
+	// auditRangesMax key ranges.
 	facts, ranges []byte
 	rangeCount    int
 }
@@ -52,8 +52,8 @@ func Address(ctx context.Context) string {
 	return address
 }
 
-// readingCalls change nothing, except the time of a renewed lease. Transactions without
-// writes are reads as well.
+// readingCalls are the calls that count as reads. They include lease renewals, and
+// transactions unless they write.
 var readingCalls = []string{
 	"Txn", "Range", "Watch", "LeaseKeepAlive", "LeaseTimeToLive", "Leases", "Status", "Statuses",
 	"Alarms", "ReadUsers",
@@ -63,7 +63,8 @@ var readingCalls = []string{
 // if authentication is disabled.
 func (k *Keeper) HasAuditLog() bool { return k.policy.AuditLog != nil }
 
-// audit begins a call. The guard learns of it by the context, and the caller ends it.
+// audit starts a call's entry and stores it in the context for the guard. The caller must
+// call end.
 func (k *Keeper) audit(ctx context.Context, call string) (context.Context, *audited) {
 	if k.policy.AuditLog == nil || ctx.Value(nodeKey{}) != nil {
 		return ctx, nil
@@ -101,14 +102,14 @@ func (a *audited) name(failed bool) string {
 	return c.CommonName
 }
 
-// text adds a member to the line.
+// text adds a string field to the entry.
 func (a *audited) text(name, value string) {
 	if a != nil {
 		a.facts = kvjson.AppendField(append(a.facts, ','), name, []byte(value))
 	}
 }
 
-// number adds a member to the line.
+// number adds a numeric field to the entry.
 func (a *audited) number(name string, value int64) {
 	if a != nil {
 		a.facts = append(append(append(a.facts, `,"`...), name...), `":`...)

@@ -9,24 +9,23 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Front is what APIs are served over.
+// Front is everything that the APIs need from a node.
 type Front interface {
 	kv.Store
 	kv.Maintainer
 	kv.NodeAdmin
 }
 
-// auditor writes a line to the audit log for each call of a guard, whether that lets it pass
-// or not. As in the guard, each method is written out. The calls about users and roles are
-// logged by the Keeper.
+// auditor wraps a Guard and logs each call, allowed or not. Like Guard, it spells out
+// every method. The Keeper logs calls about users and roles.
 type auditor struct {
 	guard *Guard
 }
 
 var _ Front = (*auditor)(nil)
 
-// Front returns what both APIs must be served over: the guard, behind the audit log if there
-// is one.
+// Front returns what the APIs must use: the guard, wrapped by the auditor if there is an
+// audit log.
 func (g *Guard) Front() Front {
 	if !g.HasAuditLog() {
 		return g
@@ -132,7 +131,7 @@ func (o *auditor) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
 	return list, err
 }
 
-// Standing implements kv.Maintainer. It is no call of a client's.
+// Standing implements kv.Maintainer. It is not a client call, so it is not logged.
 func (o *auditor) Standing() kv.Standing { return o.guard.Standing() }
 
 // Alarms implements kv.Maintainer.
@@ -267,8 +266,8 @@ func (o *auditor) MoveShard(ctx context.Context, move kv.ShardMove) (kv.ShardCha
 	return change, err
 }
 
-// Watch implements kv.Store. Each watch of the stream gets a line, and the end of all if they
-// are not allowed any more.
+// Watch implements kv.Store. It logs each added watch, and the end of a stream that loses
+// its permission.
 func (o *auditor) Watch(ctx context.Context) (kv.WatchStream, error) {
 	ctx, a := o.guard.audit(ctx, "Watch")
 	stream, err := o.guard.Watch(ctx)

@@ -13,7 +13,7 @@ import (
 // modify.
 type Change func(t Tables) (Tables, error)
 
-// errUnchanged says that the tables are already as the change would make them.
+// errUnchanged means that a change is a no-op.
 var errUnchanged = errors.New("nothing to change")
 
 // neededRoot is the error for a change after which nobody could disable authentication.
@@ -42,8 +42,8 @@ func replaced[T any](list []T, i int, element T) []T {
 	return list
 }
 
-// Enable makes every request need a user. tokenKey signs the tokens from now on. As in
-// etcd, the revision stays.
+// Enable enables authentication, with tokenKey as the new signing key. As in etcd, the
+// revision does not change.
 func Enable(tokenKey []byte) Change {
 	return func(t Tables) (Tables, error) {
 		root, err := t.User(Root)
@@ -60,7 +60,7 @@ func Enable(tokenKey []byte) Change {
 	}
 }
 
-// Disable lets everybody do everything. Users and roles stay.
+// Disable disables authentication. Users and roles are kept.
 func Disable(t Tables) (Tables, error) {
 	if !t.Enabled {
 		return t, errUnchanged
@@ -99,7 +99,7 @@ func DeleteUser(name string) Change {
 	}
 }
 
-// SetPassword replaces a user's password. A user without one stays so.
+// SetPassword replaces a user's password. A passwordless user stays passwordless.
 func SetPassword(name string, passwordHash []byte) Change {
 	return func(t Tables) (Tables, error) {
 		i, found := t.findUser(name)
@@ -237,7 +237,7 @@ func RevokePermission(role string, key, rangeEnd []byte) Change {
 	}
 }
 
-// All makes several changes in one step, or none.
+// All combines changes into one atomic change.
 func All(changes ...Change) Change {
 	return func(t Tables) (Tables, error) {
 		before := t.Revision
@@ -323,7 +323,7 @@ func SetPermissions(role string, permissions []Permission) Change {
 	}
 }
 
-// RequireUserExists refuses the changes with it unless there is a user.
+// RequireUserExists is a precondition for All: it fails unless the user exists.
 func RequireUserExists(name string) Change {
 	return func(t Tables) (Tables, error) {
 		if _, err := t.User(name); err != nil {
@@ -333,7 +333,7 @@ func RequireUserExists(name string) Change {
 	}
 }
 
-// RequireRoleExists refuses the changes with it unless there is a role.
+// RequireRoleExists is a precondition for All: it fails unless the role exists.
 func RequireRoleExists(name string) Change {
 	return func(t Tables) (Tables, error) {
 		if _, err := t.Role(name); err != nil {

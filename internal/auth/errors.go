@@ -29,7 +29,7 @@ var (
 	ErrRoleNotGranted = errors.New("the user does not have the role")
 	// ErrPermissionMissing is a request that names no permission.
 	ErrPermissionMissing = errors.New("no permission is named")
-	// ErrPermissionNotGranted is a permission to take from a role that does not have it.
+	// ErrPermissionNotGranted refuses to revoke a permission that the role doesn't have.
 	ErrPermissionNotGranted = errors.New("the role does not have the permission")
 	// ErrNotAllowed is a change that makes no sense, or would lock everybody out.
 	ErrNotAllowed = errors.New("the change is not allowed")
@@ -37,12 +37,11 @@ var (
 	// ErrNoCredentials is a request without a user.
 	ErrNoCredentials = kv.Because(kv.ErrUnauthenticated,
 		"sign in: a user name and password, a token, or a client certificate is needed")
-	// ErrSignIn is a user name and a password that don't belong together.
+	// ErrSignIn means that the user name or password is wrong.
 	ErrSignIn = kv.Because(kv.ErrUnauthenticated, "the user name or the password is wrong")
-	// ErrToken is a token that is malformed, too old, or of before a change of the user's
-	// password.
+	// ErrToken means that a token is malformed, expired, or older than the user's password.
 	ErrToken = kv.Because(kv.ErrUnauthenticated, "the token is not valid; sign in again")
-	// ErrTokenRevision is a JSON Web Token of before a change of the users and roles.
+	// ErrTokenRevision means that a JSON Web Token predates a change of users or roles.
 	ErrTokenRevision = kv.Because(kv.ErrUnauthenticated,
 		"the users and roles have changed since the token was made; sign in again")
 	// ErrVerifyOnly is a request for a token at a node that has only the public key. The text

@@ -15,13 +15,13 @@ type node interface {
 	kv.NodeAdmin
 }
 
-// Guard is a kv.Store, a kv.Maintainer and a kv.NodeAdmin that lets callers do what
-// their roles allow. Both APIs use it, so there is no way around it. It embeds none of
-// the interfaces: a new method does not compile until its permissions are decided.
+// Guard is a kv.Store, a kv.Maintainer and a kv.NodeAdmin that enforces the caller's
+// permissions. Both APIs use it, so there is no way around it. It embeds none of the
+// interfaces: a new method does not compile until its permissions are decided.
 type Guard struct {
 	*Keeper
 	node node
-	// leases are those whose keys a user may write, as was seen lately.
+	// leases caches recent permission checks of leases.
 	leases leaseChecks
 }
 
@@ -31,7 +31,7 @@ var (
 	_ kv.NodeAdmin  = (*Guard)(nil)
 )
 
-// NewGuard returns a guard before a node, by the rules that the keeper knows.
+// NewGuard wraps n in a guard that enforces k's rules.
 func NewGuard(n node, k *Keeper) *Guard { return &Guard{Keeper: k, node: n} }
 
 // Range implements kv.Store. It needs permission to read the range, before and after the read: a
@@ -153,7 +153,7 @@ func mayWrite(u *User, r *rights, keys kv.Range) error {
 	return denied(u, "write %s", describe(keys))
 }
 
-// describe names keys for people.
+// describe formats a key range for an error message.
 func describe(keys kv.Range) string {
 	switch {
 	case keys.IsPoint():

@@ -30,14 +30,15 @@ type passedCheck struct {
 	began  time.Time
 }
 
-// holds reports whether the check will do for a request with these rights that began at a time.
+// holds reports whether the cached check is valid for a request with rights r that
+// started at the given time.
 func (p passedCheck) holds(r *rights, at time.Time) bool {
 	return p.rights == r && at.Sub(p.began) < validity
 }
 
 const (
 	leaseChecksMax = 100_000
-	// renewalPatience is how long a keep-alive waits for a check that has succeeded before.
+	// renewalPatience is how long a keep-alive waits to refresh a check that passed before.
 	renewalPatience = 300 * time.Millisecond
 )
 
@@ -64,8 +65,8 @@ func (c *leaseChecks) forget(key leaseCheck) {
 	delete(c.seen, key)
 }
 
-// begin returns the channel of the running check. If it is a new one, the caller does the check,
-// and then calls end.
+// begin deduplicates concurrent checks. If isNew is true, the caller runs the check and
+// then calls end.
 func (c *leaseChecks) begin(key leaseCheck) (ended <-chan struct{}, isNew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,8 +87,8 @@ func (c *leaseChecks) end(key leaseCheck) {
 	delete(c.running, key)
 }
 
-// mayWriteLease returns an error unless a user may write all keys of a lease. A check that began
-// at most two seconds before will do, so many puts at once list the keys once.
+// mayWriteLease returns an error unless a user may write all keys of a lease. Results are
+// cached for viewTTL, so concurrent puts list the keys only once.
 func (g *Guard) mayWriteLease(ctx context.Context, u *User, r *rights, id kv.LeaseID) error {
 	if needsNoCheck(r, id) {
 		return nil
@@ -111,9 +112,9 @@ func (g *Guard) mayWriteLease(ctx context.Context, u *User, r *rights, id kv.Lea
 	return g.checkLease(ctx, u, r, id)
 }
 
-// mayRenewLease is mayWriteLease for a keep-alive. If the keys can't be listed soon, the user's
-// last check will do, unless the user has lost rights since: a shard without a leader must not end
-// the lease.
+// mayRenewLease is mayWriteLease for a keep-alive. If the keys can't be listed soon, it
+// falls back to the user's last check, unless the user has lost rights since: a shard
+// without a leader must not end the lease.
 func (g *Guard) mayRenewLease(ctx context.Context, u *User, r *rights, id kv.LeaseID) error {
 	key := leaseCheck{id, u.Name}
 	p, passed := g.leases.last(key)
@@ -142,7 +143,7 @@ func needsNoCheck(r *rights, id kv.LeaseID) bool {
 	return id == 0 || r.root || !r.outdated && r.mayWrite(kv.Range{})
 }
 
-// checkLease is mayWriteLease by the keys that the lease has now.
+// checkLease is mayWriteLease without reading the cache.
 func (g *Guard) checkLease(ctx context.Context, u *User, r *rights, id kv.LeaseID) error {
 	if needsNoCheck(r, id) {
 		return nil
@@ -231,7 +232,7 @@ func (g *Guard) LeaseTimeToLive(
 	if err != nil || !keys {
 		return lease, err
 	}
-	// The answer itself is checked: another list of the keys may lack one that was just attached.
+	// Check the response itself: a separate listing could miss a key that was just attached.
 	err = g.requireLease(ctx, func(u *User, r *rights) error {
 		for _, key := range lease.Keys {
 			if err := maySeeLeased(u, r, id, kv.PointRange(key)); err != nil {

@@ -60,8 +60,9 @@ func (g *Guard) statusWithoutShards(ctx context.Context) (kv.Status, error) {
 	return st, err
 }
 
-// knowsUsers reports whether the node knows the users. Once the system shard has a leader, it does
-// not wait for the next regular look: a node that says it is ready must tell its shards.
+// knowsUsers reports whether the users are loaded. Once the system shard has a leader it
+// fetches them without waiting for the next poll, because a node that reports ready must
+// list its shards.
 func (g *Guard) knowsUsers(ctx context.Context) bool {
 	if g.known.Load() == nil && g.node.Standing().Leader != 0 {
 		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
@@ -86,8 +87,8 @@ func (g *Guard) limitedRights(ctx context.Context) (limited *rights, err error) 
 	return limited, err
 }
 
-// hideKeys takes the keys that r may not read out of statuses. mapped are the borders in the
-// shard map. It copies the slices that it changes.
+// hideKeys redacts the keys that r may not read. mapped are the borders in the shard map.
+// It copies the slices that it changes.
 func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 	shown := shownBorders(r, mapped, statuses)
 	for _, st := range statuses {

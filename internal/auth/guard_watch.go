@@ -22,8 +22,7 @@ type guardedWatches struct {
 	user *User
 	// refused is why the stream has ended.
 	refused error
-	// held is a response that waits until it is known that the caller may have it. Only
-	// Next touches it.
+	// held is a response that awaits its permission check. Only Next uses it.
 	held *kv.WatchResponse
 }
 
@@ -134,7 +133,7 @@ func (w *guardedWatches) recheck(v *view) {
 // the watches began, but after a change of the password the user has to sign in again.
 func (w *guardedWatches) currentUser(v *view) (User, error) {
 	if w.user == nil {
-		ctx, cancel := context.WithTimeout(w.caller, lookPause) // for a place to run bcrypt
+		ctx, cancel := context.WithTimeout(w.caller, lookPause) // for a bcrypt slot
 		defer cancel()
 		c, err := w.keeper.caller(ctx, v)
 		return c.User, err

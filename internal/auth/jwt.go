@@ -20,8 +20,8 @@ type JWT struct {
 	parser             *jwt.Parser
 
 	mu sync.Mutex
-	// verified has the claims of tokens whose signature was right. To verify one takes up
-	// to a millisecond, and clients send theirs with every request.
+	// verified caches the claims of tokens with a valid signature. Verification takes up
+	// to a millisecond, and clients send their token with every request.
 	verified map[string]jwt.MapClaims
 }
 

@@ -81,8 +81,8 @@ func algorithmsFor(public crypto.PublicKey) []string {
 	return nil
 }
 
-// readKeys reads one key or both. The public one may come from the private one, else they
-// must belong together.
+// readKeys parses one key or both. It derives a missing public key from the private one,
+// and checks that a given pair matches.
 func readKeys(privateKey, publicKey []byte) (private crypto.Signer, public any, err error) {
 	if len(publicKey) > 0 {
 		public = firstKey(publicKey, func(der []byte) (any, error) {

@@ -15,40 +15,39 @@ import (
 )
 
 const (
-	// pollPause is the time between two looks at the users and roles of the cluster.
+	// pollPause is the interval between polls of the users and roles.
 	pollPause = 500 * time.Millisecond
-	// validity is how long a node uses the users and roles that it has read. After a
-	// change that revokes something, Change waits for this time, so that no node grants
-	// it any more.
+	// validity is how long a node trusts the users and roles that it has fetched. After a
+	// revocation, Change waits this long, so that every node's view has expired.
 	validity = 2 * time.Second
-	// pollTimeout bounds one look.
+	// pollTimeout limits one fetch.
 	pollTimeout = time.Second
-	// lookPause is the time between two looks of a request that can't do without.
+	// lookPause is the pause between failed fetches while a request waits.
 	lookPause = 50 * time.Millisecond
 	// newestTimeout is how long a call waits for the newest users and roles, while the system
 	// shard elects a leader.
 	newestTimeout = 5 * time.Second
-	// changeTries is how often a change is tried that others get in the way of.
+	// changeTries limits the attempts at a change that conflicts with others.
 	changeTries = 100
 	// After a conflict, a change pauses for about as long as its tries took, up to changePauseMax.
 	changePauseMax = 100 * time.Millisecond
 )
 
-// Keeper knows the users and roles of the cluster, and changes them. Its methods are safe
-// for concurrent use.
+// Keeper caches and updates the cluster's users and roles. Its methods are safe for
+// concurrent use.
 type Keeper struct {
 	records   kv.RecordStore
 	log       *slog.Logger
 	policy    Policy
 	passwords *passwords
 	known     atomic.Pointer[view]
-	// failure is why the last look has failed, nil if it has not.
+	// failure is the error of the last fetch, or nil.
 	failure atomic.Pointer[error]
-	// looks counts the looks that have begun.
+	// looks counts the fetches started.
 	looks atomic.Uint64
-	// looked is closed after the first look, whether it succeeded or not.
+	// looked is closed after the first fetch, successful or not.
 	looked chan struct{}
-	// looking is a semaphore: one goroutine reads at a time.
+	// looking serializes fetches.
 	looking chan struct{}
 	stop    context.CancelFunc
 	stopped sync.WaitGroup
@@ -58,7 +57,7 @@ type Keeper struct {
 	watches map[*guardedWatches]struct{}
 }
 
-// NewKeeper starts to follow the users and roles. The caller has to call Close.
+// NewKeeper starts polling the users and roles. The caller has to call Close.
 func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper {
 	k := &Keeper{
 		records: records, log: log, policy: policy, passwords: newPasswords(policy.bcryptCost()),
@@ -82,7 +81,7 @@ func (k *Keeper) Close() {
 	k.stopped.Wait()
 }
 
-// follow looks at the users and roles again and again.
+// follow refreshes the users and roles until ctx ends.
 func (k *Keeper) follow(ctx context.Context) {
 	ticker := time.NewTicker(pollPause)
 	defer ticker.Stop()
@@ -100,7 +99,8 @@ func (k *Keeper) follow(ctx context.Context) {
 	}
 }
 
-// look returns the result of a read that began after read number after.
+// look returns a view whose fetch number is greater than after. Concurrent callers share
+// one fetch.
 func (k *Keeper) look(ctx context.Context, after uint64) (*view, error) {
 	select {
 	case k.looking <- struct{}{}:
@@ -142,7 +142,7 @@ func (k *Keeper) look(ctx context.Context, after uint64) (*view, error) {
 	return next, nil
 }
 
-// unknown is the error of a request that could not wait for the users and roles any longer.
+// unknown returns the error for a request that timed out waiting for the users and roles.
 func (k *Keeper) unknown() error {
 	cause := kv.ErrTimeout
 	if failure := k.failure.Load(); failure != nil {
@@ -173,8 +173,7 @@ func (k *Keeper) newest(ctx context.Context) (*view, error) {
 	}
 }
 
-// learn replaces the known users and roles, and ends watches that are not allowed any
-// more. Only the current reader calls it.
+// learn publishes a new view and ends the watches that it forbids. The caller holds k.fetching.
 func (k *Keeper) learn(v *view) {
 	k.recheckWatches(v) // first, since the new view lets them send what they hold
 	k.known.Store(v)
@@ -189,20 +188,21 @@ func (k *Keeper) recheckWatches(v *view) {
 	}
 }
 
-// Open reports whether requests need no user.
+// Open reports whether authentication is known to be disabled.
 func (k *Keeper) Open() bool {
 	v := k.known.Load()
 	return v.counts() && !v.tables.Enabled
 }
 
-// stillCounts reports whether the users and roles are those of an earlier view, which may be nil.
+// stillCounts reports whether the current view is fresh and has the same version as
+// before, which may be nil.
 func (k *Keeper) stillCounts(before *view) bool {
 	v := k.known.Load()
 	return before != nil && v.counts() && v.version == before.version
 }
 
-// view returns the users and roles that count for a request. With stale, old ones will
-// do: it is for reads of old data.
+// view returns a fresh view, fetching one if necessary. With stale, which is for
+// serializable reads, an expired view is accepted.
 func (k *Keeper) view(ctx context.Context, stale bool) (*view, error) {
 	if v := k.known.Load(); v.counts() {
 		return v, nil
@@ -278,7 +278,8 @@ func denied(u *User, format string, args ...any) error {
 		fmt.Sprintf(format, args...))
 }
 
-// RequireUser returns an error if authentication is enabled and the caller is no user.
+// RequireUser returns an error if authentication is enabled and the caller is not
+// authenticated.
 func (k *Keeper) RequireUser(ctx context.Context) error {
 	if k.Open() {
 		return nil
@@ -286,8 +287,8 @@ func (k *Keeper) RequireUser(ctx context.Context) error {
 	return k.check(ctx, false, func(*User, *rights) error { return nil })
 }
 
-// RequireRoot returns an error unless the caller has the role root. what completes "may
-// not". It is for calls that a Guard does not see.
+// RequireRoot returns an error unless the caller has the role root. what names the
+// action, as in "may not <what>". It is for calls that a Guard does not see.
 func (k *Keeper) RequireRoot(ctx context.Context, what string) error {
 	ctx, a := k.audit(ctx, what)
 	err := k.requireRoot(ctx, what)
@@ -307,8 +308,8 @@ func (k *Keeper) requireRoot(ctx context.Context, what string) error {
 	})
 }
 
-// Tables returns the users and roles as of now. The caller sees all of them, so it needs
-// the role root, unless self says that it is about its own user and roles.
+// Tables returns all current users and roles. It needs the role root, unless self reports
+// that the request concerns only the caller's own user or roles.
 func (k *Keeper) Tables(ctx context.Context, self func(u *User) bool) (*Tables, error) {
 	ctx, a := k.audit(ctx, "ReadUsers")
 	t, err := k.readTables(ctx, self)
@@ -330,7 +331,7 @@ func (k *Keeper) readTables(ctx context.Context, self func(u *User) bool) (*Tabl
 	return &v.tables, err
 }
 
-// State reports whether requests need a user, and the revision of the users and roles.
+// State reports whether authentication is enabled, and the revision of the users and roles.
 func (k *Keeper) State(ctx context.Context) (enabled bool, revision uint64, err error) {
 	v, err := k.newest(ctx)
 	if err != nil {
@@ -391,8 +392,8 @@ func (k *Keeper) HashPassword(ctx context.Context, password string) ([]byte, err
 	return hashPassword(password, k.policy.bcryptCost())
 }
 
-// Change changes the users and roles; the caller needs the role root. When it returns
-// after a change that takes something away, no node grants that any more.
+// Change changes the users and roles; the caller needs the role root. It returns from a
+// revocation only once no node grants the permission.
 func (k *Keeper) Change(ctx context.Context, c Change) error {
 	ctx, a := k.audit(ctx, "ChangeUsers")
 	err := k.change(ctx, c, a)
@@ -412,7 +413,7 @@ func (k *Keeper) change(ctx context.Context, c Change, a *audited) error {
 		after, err := c(v.tables)
 		switch {
 		case errors.Is(err, errUnchanged):
-			// It may be a moment ago that somebody has made the change.
+			// Another caller may have made the same change just now.
 			return waitValidity(ctx, v.since, v.tables.Enabled)
 		case err != nil:
 			return err
@@ -423,7 +424,7 @@ func (k *Keeper) change(ctx context.Context, c Change, a *audited) error {
 			a.changed(&v.tables, &after)
 			return err
 		}
-		// Callers that try again at once get in each other's way again.
+		// Back off with jitter, or the same callers would conflict again.
 		select {
 		case <-time.After(rand.N(min(1+time.Since(began)*time.Duration(1+try), changePauseMax))):
 		case <-ctx.Done():

@@ -13,7 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// decoyHash is well-formed, and the hash of no password. The number is bcrypt's cost.
+// decoyHash is a well-formed bcrypt hash that matches no password. The verb is for the cost.
 const decoyHash = "$2a$%02d$....................................................."
 
 // hashPassword returns the hash to store for a password, which may be empty, as in
@@ -33,10 +33,9 @@ func hashPassword(password string, cost int) ([]byte, error) {
 // password with every request, so correct ones are cached by a keyed hash.
 type passwords struct {
 	key []byte
-	// decoy is checked in place of the hash that a user has not.
+	// decoy is checked if a user has no hash, to keep the timing the same.
 	decoy []byte
-	// checking is a semaphore for running checks, so that strangers who try passwords
-	// can't use all processors.
+	// checking limits concurrent bcrypt runs, so that password guessing can't take all CPUs.
 	checking chan struct{}
 
 	mu    sync.Mutex
@@ -55,7 +54,7 @@ func newPasswords(cost int) *passwords {
 	}
 }
 
-// begin waits for a place to run bcrypt. end gives it to others.
+// begin acquires a bcrypt slot, which end releases.
 func (p *passwords) begin(ctx context.Context) (end func(), err error) {
 	select {
 	case p.checking <- struct{}{}:
@@ -65,9 +64,8 @@ func (p *passwords) begin(ctx context.Context) (end func(), err error) {
 	}
 }
 
-// user returns the user with a name and a password, or ErrSignIn. That takes the same
-// time if there is no such user, or one without a password, so that strangers don't
-// learn the names of users.
+// user authenticates a user, or returns ErrSignIn. It takes the same time for an unknown
+// or passwordless user, to prevent user enumeration.
 func (p *passwords) user(
 	ctx context.Context, t *Tables, name, password string,
 ) (User, error) {

@@ -13,10 +13,10 @@ import (
 type Policy struct {
 	// JWT signs and verifies tokens instead of Miruvor's own, unless it is nil.
 	JWT *JWT
-	// TokenTTL is how long a token is valid after somebody has signed in; 0 is a day.
+	// TokenTTL is how long a token is valid after sign-in; 0 is a day.
 	TokenTTL time.Duration
 	// BcryptCost is the cost of new passwords; 0 is 10, which takes some 50 ms of CPU
-	// time. Each further one doubles it.
+	// time. Each increment doubles the time.
 	BcryptCost int
 	// IgnoreCommonNames keeps client certificates from signing users in.
 	IgnoreCommonNames bool
@@ -26,7 +26,7 @@ type Policy struct {
 	AuditChanges bool
 }
 
-// The bounds of Policy.BcryptCost. More than the highest takes longer than a request may.
+// The bounds of Policy.BcryptCost. A higher cost would exceed the request timeout.
 const (
 	BcryptCostMin = bcrypt.MinCost
 	BcryptCostMax = 16

@@ -7,7 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// spans are the keys that somebody may read or write.
+// spans are the keys that a user may read or write.
 type spans kv.RangeSet
 
 // lowestKey is the first key that can exist.
@@ -32,8 +32,8 @@ func (s spans) allow(r kv.Range) bool {
 type rights struct {
 	// root may do everything.
 	root bool
-	// outdated means that the caller has a JSON Web Token of another revision. As in
-	// etcd it is not valid for keys any more, but for everything else.
+	// outdated is true if the caller's JSON Web Token has another auth revision. As in
+	// etcd, it is then valid for everything except access to keys.
 	outdated    bool
 	read, write spans
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Root is the user that authentication can't be enabled without, and the role that may
-// do everything.
+// Root names both the superuser role and the user that must exist before authentication
+// can be enabled.
 const Root = "root"
 
 // Access is the kind of access that a permission grants.
@@ -82,26 +82,24 @@ type Role struct {
 	Permissions []Permission `json:"permissions,omitempty"`
 }
 
-// Tables has all users and roles, ordered by name. Changes return new tables and leave
-// the old ones as they are.
+// Tables has all users and roles, ordered by name. Tables are immutable: a change returns
+// a new value.
 type Tables struct {
 	// Revision grows with each change. It is 1 in a new cluster.
 	Revision uint64 `json:"revision"`
-	// Enabled says that every request needs a user.
+	// Enabled is true if authentication is enabled.
 	Enabled bool   `json:"enabled"`
 	Users   []User `json:"users,omitempty"`
 	Roles   []Role `json:"roles,omitempty"`
 	// TokenKey signs tokens. Enabling authentication creates a new one. Without one, as
-	// after a restore, no token is valid, and the next user who signs in causes a new
-	// key.
+	// after a restore, no token is valid, and the next sign-in creates a key.
 	TokenKey []byte `json:"token_key,omitempty"`
 }
 
 // IsEmpty reports whether there is neither a user nor a role.
 func (t *Tables) IsEmpty() bool { return len(t.Users)+len(t.Roles) == 0 }
 
-// Portable returns the tables as a backup has them. The key that signs tokens stays in its
-// cluster.
+// Portable returns the tables for a backup, without the token signing key.
 func (t *Tables) Portable() *Tables {
 	portable := *t
 	portable.TokenKey = nil
@@ -153,8 +151,7 @@ func (t *Tables) Role(name string) (Role, error) {
 	return t.Roles[i], nil
 }
 
-// notePasswords notes the revision for users that are new since the tables before, or have
-// another password.
+// notePasswords sets PasswordRevision for users who are new or whose password changed.
 func (t *Tables) notePasswords(before *Tables) {
 	t.Users = slices.Clone(t.Users)
 	for i := range t.Users {
@@ -178,8 +175,8 @@ func (t *Tables) findRole(name string) (int, bool) {
 	})
 }
 
-// IsEnabled reports whether the record kv.RecordAuth makes users sign in. One that can't be read
-// does.
+// IsEnabled reports whether a kv.RecordAuth record enables authentication. It fails
+// closed: an unreadable record counts as enabled.
 func IsEnabled(r kv.Record) bool {
 	t, err := parseTables(r)
 	return err != nil || t.Enabled

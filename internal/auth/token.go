@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// A token has no state on any node: it names the user, says until when it is valid, and
-// is signed with the key of the tables. The signature covers the hash of the user's
-// password as well, so a new password ends all earlier tokens.
+// A token is stateless: it holds the user name and expiry, signed with Tables.TokenKey.
+// The signature also covers the user's password hash, so a password change invalidates
+// all earlier tokens.
 //
 //	base64url( expiry in seconds, 8 bytes | signature, 32 bytes | user name )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// withTokenKey creates a key to sign tokens if there is none. Backups have none, so
-// that an old one is of no use to sign tokens for a restored cluster.
+// withTokenKey creates a token signing key if there is none. Backups omit the key, so
+// that an old backup can't be used to forge tokens for a restored cluster.
 func (k *Keeper) withTokenKey(ctx context.Context, v *view) (*view, error) {
 	for range changeTries {
 		if len(v.tables.TokenKey) > 0 {

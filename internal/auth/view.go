@@ -8,7 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Credentials identify a caller. If there are several, the first in this order counts.
+// Credentials identify a caller. If there are several, the first field that is set wins.
 type Credentials struct {
 	// Token is what SignIn returned.
 	Token string
@@ -29,26 +29,26 @@ func NewContext(ctx context.Context, c Credentials) context.Context {
 }
 
 // AsNode returns a context for the requests that a node makes on its own behalf. They
-// may do everything, so callers must not see their results unless they have the
+// bypass authorization, so callers must not see their results unless they have the
 // permission.
 func AsNode(ctx context.Context) context.Context {
 	return context.WithValue(ctx, nodeKey{}, true)
 }
 
-// view is a node's state of the users and roles. It is never modified.
+// view is an immutable snapshot of the users and roles.
 type view struct {
 	tables  Tables
 	version uint64
 	rights  map[string]*rights
-	// confirmed is the start of the last read that showed this to be the newest
-	// version, and look its number; since is the start of the first such read. All are
-	// zero for the stored copy.
+	// confirmed is the start of the last fetch that found this version current, and fetch
+	// is its number. since is the start of the first such fetch. All are zero for a view
+	// loaded from local storage.
 	confirmed, since time.Time
 	look             uint64
 }
 
-// counts reports whether requests may be checked by v. As long as authentication is
-// disabled, it does so until another look shows that it is not.
+// counts reports whether v may be used to authorize requests. A view with authentication
+// disabled does not expire.
 func (v *view) counts() bool {
 	return v != nil && !v.confirmed.IsZero() &&
 		(!v.tables.Enabled || time.Since(v.confirmed) < validity)
@@ -71,11 +71,11 @@ func newView(r kv.Record) (*view, error) {
 // caller is the user that a call is from.
 type caller struct {
 	User
-	// outdated says that the token is of another revision of the tables.
+	// outdated is true if the token was issued at another auth revision.
 	outdated bool
 }
 
-// caller returns the user that a context's credentials are of.
+// caller authenticates the credentials in ctx.
 func (k *Keeper) caller(ctx context.Context, v *view) (caller, error) {
 	c, _ := ctx.Value(credentialsKey{}).(*Credentials)
 	var u User
@@ -100,7 +100,7 @@ func (k *Keeper) caller(ctx context.Context, v *view) (caller, error) {
 	return caller{User: u}, err
 }
 
-// narrows reports whether somebody may do less after a change than before.
+// narrows reports whether a change revokes anyone's access.
 func narrows(before, after *Tables) bool {
 	if !after.Enabled || !before.Enabled {
 		return after.Enabled

@@ -10,8 +10,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// decoder reads the fields of a body. After a malformed byte it has a problem, and
-// returns only zeros. Byte slices that it returns alias buf.
+// decoder reads the fields of a body. Errors are sticky: after a malformed byte, problem
+// is set and all reads return zeros. Byte slices that it returns alias buf.
 type decoder struct {
 	buf     []byte
 	problem string

@@ -1,13 +1,13 @@
-// Package backup has the file format of backups: all keys of a cluster at one revision,
-// with their leases, and its users and roles.
+// Package backup defines the file format of backups: all keys of a cluster at one
+// revision, with their leases, and its users and roles.
 //
 // It owns the bytes of that file, and knows no cluster: Write reads any kv.Store, and
 // Read passes the contents to a Sink.
 //
 //	kv.Store ── Write ──> file ── Read ──> Sink: node.Restore, or nobody (a check)
 //
-// A history is a file of the same form with changes in place of keys: all between two
-// backups. Replay makes a backup as of any revision of it.
+// A history has the same format, but holds all changes between two backups instead of
+// keys. Replay builds a backup as of any revision in it.
 //
 //	kv.Store ── WriteHistory ──> history ──┬── Replay ──> backup
 //	                   the backup before ──┘
@@ -44,20 +44,20 @@ type Header struct {
 	Revision kv.Revision
 	// Time is when it was begun, to the millisecond.
 	Time time.Time
-	// After is 0 in a backup. A history has the changes above it, up to Revision. There the
-	// next backup was made, whose Summary.KeysCRC is NextKeysCRC.
+	// After is 0 in a backup. A history holds the changes in (After, Revision].
+	// NextKeysCRC is the Summary.KeysCRC of the next backup, taken at Revision.
 	After       kv.Revision
 	NextKeysCRC uint32
 }
 
-// Summary is a whole backup in a few numbers.
+// Summary describes a complete backup.
 type Summary struct {
 	Header
 	Keys   int64
 	Leases int64
 	// KeysCRC is the CRC-32C of the records of all keys.
 	KeysCRC uint32
-	// Users counts the users, and AuthEnabled says that every request needs one.
+	// Users counts the users. AuthEnabled is true if authentication is enabled.
 	Users       int
 	AuthEnabled bool
 	// Bytes is the size of the file.

@@ -6,8 +6,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// foreigners are other files that people take for backups, recognized by bytes at an
-// offset.
+// foreigners are file formats that users mistake for backups, with their magic bytes.
 var foreigners = []struct {
 	at          int
 	bytes, what string
@@ -22,8 +21,8 @@ var foreigners = []struct {
 		"that can't be read here"},
 }
 
-// foreign returns an error for a file that begins with head and is no backup. It names
-// the kind of the file if known.
+// foreign returns the error for a file that is not a backup, naming its format if head
+// reveals it.
 func (r *reader) foreign(head []byte) error {
 	for _, f := range foreigners {
 		if len(head) > f.at && strings.HasPrefix(string(head[f.at:]), f.bytes) {

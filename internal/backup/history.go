@@ -13,9 +13,9 @@ import (
 // silenceMax is how long a watch may deliver nothing before WriteHistory gives up.
 const silenceMax = 5 * time.Minute
 
-// WriteHistory writes a history to w: every change of store above the revision after, up to
-// the backup next, which was just made of store. It has the leases of these changes, and the
-// users and roles, as a backup has them. Of opts it uses Users alone.
+// WriteHistory writes a history to w: every change of store above the revision after, up
+// to the backup next, which was just made of store. It has the leases of these changes,
+// and the users and roles, like a backup. Only opts.Users is used.
 //
 // It returns kv.ErrCompacted if some of the changes are gone, and errors of the store and of
 // w. After an error, the data in w is not a valid history.

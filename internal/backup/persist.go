@@ -8,7 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// pauses are the times between the attempts of a request.
+// pauses is the backoff schedule of Persist.
 var pauses = [...]time.Duration{
 	100 * time.Millisecond, 300 * time.Millisecond, time.Second, 3 * time.Second,
 }
@@ -19,7 +19,7 @@ var final = [...]error{
 	kv.ErrStopped, kv.ErrUnauthenticated, kv.ErrPermissionDenied,
 }
 
-// Persist repeats a request until it succeeds or fails permanently, for some seconds.
+// Persist retries a request until it succeeds or fails permanently, for some seconds.
 func Persist(ctx context.Context, request func() error) error {
 	err := request()
 	for _, pause := range pauses {

@@ -33,8 +33,8 @@ type Sink struct {
 // data is only valid if Read returns without an error. Memory is bounded by a block and
 // the IDs of the leases.
 //
-// It returns kv.ErrCorrupt with name and offset for damaged files and others that are
-// no backup; kv.ErrInvalid for a newer format, and for files that people take for
+// It returns kv.ErrCorrupt with name and offset for damaged files and others that are not
+// backups; kv.ErrInvalid for a newer format, and for files that users mistake for
 // backups; and errors of src and the sink.
 func Read(name string, src io.Reader, to Sink) (Summary, error) {
 	r := &reader{
@@ -52,7 +52,7 @@ type reader struct {
 	src  io.Reader
 	sink Sink
 	sum  hash.Hash
-	// isHistory says that the file is to be a history.
+	// isHistory is true if a history is expected.
 	isHistory bool
 	// at is the offset of the next read.
 	at      int64
@@ -164,7 +164,7 @@ func (r *reader) next() error {
 	return r.records(start+blockHeaderBytes, int(h.records))
 }
 
-// body reads the body of a block. It allocates no memory for missing bytes.
+// body reads the body of a block. It allocates as data arrives, rather than trusting size.
 func (r *reader) body(size int) error {
 	const step = 1 << 20
 	r.block = r.block[:0]

@@ -19,7 +19,7 @@ import (
 // The keys and changes wait in a temporary file, as large as both files together. The same
 // files and revision always make the same bytes.
 type Replay struct {
-	// versions has each key and change, behind its place in the order of reading.
+	// versions holds each key and change, prefixed with a sequence number.
 	versions *filesort.Sorter
 	count    uint64
 	record   []byte
@@ -42,7 +42,7 @@ func NewReplay(dir string) *Replay {
 // Close removes the temporary file.
 func (p *Replay) Close() { p.versions.Close() }
 
-// Start reads the backup before the history. It has the errors of Read.
+// Start reads the backup before the history. It returns the errors of Read.
 func (p *Replay) Start(name string, src io.Reader) (err error) {
 	p.start, err = Read(name, src, Sink{
 		Key: func(k *kv.KeyValue) error { return p.add(&kv.Event{KV: *k}) },
@@ -54,7 +54,7 @@ func (p *Replay) Start(name string, src io.Reader) (err error) {
 	return err
 }
 
-// Continue reads the history. It has the errors of Read.
+// Continue reads the history. It returns the errors of Read.
 func (p *Replay) Continue(name string, src io.Reader) (err error) {
 	p.history, err = ReadHistory(name, src, Sink{
 		Users: func(t *auth.Tables) error {
@@ -77,7 +77,7 @@ func (p *Replay) Continue(name string, src io.Reader) (err error) {
 	return err
 }
 
-// placeBytes is the size of a version's place in the order of reading.
+// placeBytes is the size of a version's sequence number.
 const placeBytes = 8
 
 func (p *Replay) add(e *kv.Event) error {
@@ -128,14 +128,13 @@ func (p *Replay) Write(w io.Writer, at kv.Revision) (Summary, error) {
 	return sum, nil
 }
 
-// merger gets all versions of one key after those of another, and writes the version that
-// each key had at a revision.
+// merger consumes versions grouped by key, and writes each key's version as of revision at.
 type merger struct {
 	out *writer
 	at  kv.Revision
 	key []byte
-	// then and last are the key's newest version up to the revision, and of all. They are
-	// empty if there is none. The later of two is the greater, as its place comes first.
+	// then is the key's newest version up to at, and last its newest overall; either may
+	// be empty. Later versions compare greater, because the sequence number comes first.
 	then, last []byte
 	// lastCRC is the Summary.KeysCRC of the last versions.
 	lastCRC uint32

@@ -109,7 +109,7 @@ func (w writes) checkDelete(del writtenRange) error {
 	return nil
 }
 
-// quote prints a key for an error text, and of a long one its beginning.
+// quote formats a key for an error message, truncating a long one.
 func quote(key []byte) string {
 	const shown = 64
 	if len(key) > shown {

@@ -24,17 +24,16 @@ var (
 	ErrCompacted = errors.New("required revision has been compacted")
 	// ErrFutureRevision is a read above the current revision.
 	ErrFutureRevision = errors.New("required revision is a future revision")
-	// ErrConflict means that a transaction over several shards was in the way
-	// of others again and again. It has had no effect.
+	// ErrConflict means that a cross-shard transaction conflicted too many times. It has
+	// had no effect.
 	ErrConflict = errors.New("transaction conflicts with others")
 	// ErrLeaseNotFound is a lease that does not exist, or has expired.
 	ErrLeaseNotFound = errors.New("requested lease not found")
-	// ErrLeaseExists is a lease to grant under an id that is taken.
+	// ErrLeaseExists means that the requested lease ID is taken.
 	ErrLeaseExists = errors.New("lease already exists")
 	// ErrLeaseTTLTooLarge is a time to live above LeaseTTLMax.
 	ErrLeaseTTLTooLarge = errors.New("too large lease TTL")
-	// ErrNoSpace is a write that needs room while a node of the cluster has
-	// none; see Alarm.
+	// ErrNoSpace rejects a write that needs space while some node is out of it; see Alarm.
 	ErrNoSpace = errors.New("database space exceeded")
 	// ErrNotLeader is a request that only the leader can carry out.
 	ErrNotLeader = errors.New("not leader")
@@ -42,10 +41,10 @@ var (
 	ErrBadTransferee = errors.New("bad leader transferee")
 	// ErrNodeNotFound is a node that the cluster does not have.
 	ErrNodeNotFound = errors.New("node not found")
-	// ErrNodeExists is a node whose name or address another one has.
+	// ErrNodeExists means that a node's name or address is already in use.
 	ErrNodeExists = errors.New("node already exists")
-	// ErrUnfinished means that a change of the members has begun, and goes on by itself. No
-	// node may be switched off on its account until a repeated call succeeds.
+	// ErrUnfinished means that a membership change has started and continues in the
+	// background. It is not safe to shut a node down until a retry succeeds.
 	ErrUnfinished = errors.New("the change is not finished yet")
 	// ErrNoLeader means that a shard has had no leader for too long.
 	ErrNoLeader = errors.New("no leader")
@@ -54,7 +53,7 @@ var (
 	ErrTimeout = errors.New("request timed out")
 	// ErrUncertain means that a write may or may not take effect.
 	ErrUncertain = errors.New("outcome unknown, the write may or may not have happened")
-	// ErrUnauthenticated means that credentials are missing, wrong or too old.
+	// ErrUnauthenticated means that credentials are missing, wrong or expired.
 	ErrUnauthenticated = errors.New("user name and password, or a token, are needed")
 	// ErrPermissionDenied means that the user may not do this.
 	ErrPermissionDenied = errors.New("permission denied")
@@ -69,7 +68,7 @@ var (
 	ErrCorrupt = errors.New("corrupt data")
 )
 
-// Because builds an error that wraps sentinel and says in its own words what happened.
+// Because returns an error that wraps sentinel but has only the formatted message.
 func Because(sentinel error, format string, args ...any) error {
 	return &reason{fmt.Sprintf(format, args...), sentinel}
 }
@@ -82,6 +81,6 @@ type reason struct {
 func (r *reason) Error() string { return r.text }
 func (r *reason) Unwrap() error { return r.sentinel }
 
-// Invalid builds an ErrInvalid whose text names the field and the bound. It does not
-// begin with the sentinel's: that the request is refused is plain from where the text stands.
+// Invalid returns an ErrInvalid with a message that should name the field and the bound.
+// It omits the sentinel's text, which the context makes obvious.
 func Invalid(format string, args ...any) error { return Because(ErrInvalid, format, args...) }

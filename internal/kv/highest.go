@@ -2,13 +2,13 @@ package kv
 
 import "sync/atomic"
 
-// Highest is the highest of some revisions, 0 before the first. It is safe for concurrent use.
+// Highest is an atomic high-water mark of revisions. It starts at 0.
 type Highest struct{ revision atomic.Int64 }
 
 // Get returns the highest revision so far.
 func (h *Highest) Get() Revision { return Revision(h.revision.Load()) }
 
-// Raise adds a revision.
+// Raise lifts the mark to at least rev.
 func (h *Highest) Raise(rev Revision) {
 	for last := h.Get(); rev > last; last = h.Get() {
 		if h.revision.CompareAndSwap(int64(last), int64(rev)) {
@@ -17,5 +17,5 @@ func (h *Highest) Raise(rev Revision) {
 	}
 }
 
-// Forget goes back to 0, unless a revision above rev was added.
+// Forget resets the mark to 0 if it still equals rev.
 func (h *Highest) Forget(rev Revision) { h.revision.CompareAndSwap(int64(rev), 0) }

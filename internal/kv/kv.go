@@ -1,6 +1,5 @@
-// Package kv is Miruvor's vocabulary: the nouns every other package speaks,
-// the Store interface that protocols are written against, and the sentinel
-// errors that all layers share.
+// Package kv defines what all layers share: keys, revisions and requests, the Store
+// interface that the APIs are written against, and the sentinel errors.
 //
 // It owns no behaviour beyond small helpers on its own types and imports
 // nothing of the project. The data model is etcd's (etcd.io/docs, "Data
@@ -41,11 +40,11 @@ type NodeID uint64
 // only ever grows and is never used twice. It is never zero.
 type ReplicaID uint64
 
-// ClusterID tells clusters apart; nodes of different clusters never talk.
+// ClusterID identifies a cluster; nodes of different clusters never talk.
 type ClusterID uint64
 
-// FoundingID is random for each founding of a cluster. It tells clusters apart that were founded
-// with the same settings, and so have the same ClusterID. 0 is unknown.
+// FoundingID is drawn at random when a cluster is bootstrapped. It distinguishes clusters
+// that were created with the same settings, and so share a ClusterID. 0 means unknown.
 type FoundingID uint64
 
 // Incarnation is drawn at random when a node's data directory is created. It
@@ -59,7 +58,8 @@ func (c ClusterID) String() string   { return fmt.Sprintf("%016x", uint64(c)) }
 func (f FoundingID) String() string  { return fmt.Sprintf("%016x", uint64(f)) }
 func (i Incarnation) String() string { return fmt.Sprintf("%016x", uint64(i)) }
 
-// NameShards names up to most shards for a message, and counts the others.
+// NameShards formats a list of shards for a message. It names the first most and counts
+// the rest.
 func NameShards(shards []ShardID, most int) string {
 	var names []string
 	for _, s := range shards[:min(len(shards), most)] {
@@ -78,8 +78,8 @@ func NameShards(shards []ShardID, most int) string {
 // of another node.
 func (n NodeID) LogValue() slog.Value { return slog.Uint64Value(uint64(n)) }
 
-// NodeName returns what messages call a node: its name, or "node 5" if that is "". They do not use
-// NodeID.String, for the reason that the log does not.
+// NodeName returns a node's display name: its name, or "node 5" if it has none. It avoids
+// NodeID.String for the same reason as LogValue.
 func NodeName(id NodeID, name string) string {
 	if name == "" {
 		return fmt.Sprintf("node %d", uint64(id))
@@ -100,8 +100,7 @@ func PointRange(key []byte) Range {
 	return Range{Start: buf[:len(key):len(key)], End: buf}
 }
 
-// PrefixRange is the range of all keys that begin with prefix. The prefix is
-// not copied as Start.
+// PrefixRange is the range of all keys that begin with prefix. Start aliases prefix.
 func PrefixRange(prefix []byte) Range {
 	end := bytes.Clone(prefix)
 	for i := len(end) - 1; i >= 0; i-- {
@@ -143,7 +142,8 @@ func (r Range) Intersect(o Range) Range {
 	return out
 }
 
-// Gaps sorts ranges that do not overlap, and returns those that are in none of them, ascending.
+// Gaps returns, in order, the parts of the key space that the ranges do not cover. The
+// ranges must be disjoint, and are sorted in place.
 func Gaps(ranges []Range) (gaps []Range) {
 	slices.SortFunc(ranges, func(a, b Range) int { return bytes.Compare(a.Start, b.Start) })
 	var end []byte

@@ -19,7 +19,7 @@ type LeaseGrantRequest struct {
 	TTL int64
 }
 
-// Lease is a lease as it stands. Keys attached to it are deleted, all at one
+// Lease is the current state of a lease. Keys attached to it are deleted, all at one
 // revision, when it expires or is revoked.
 type Lease struct {
 	ID LeaseID
@@ -32,7 +32,7 @@ type Lease struct {
 	Revision Revision
 }
 
-// LeaseList are the leases there are, by id.
+// LeaseList lists all leases, sorted by ID.
 type LeaseList struct {
 	IDs      []LeaseID
 	Revision Revision

@@ -2,21 +2,20 @@ package kv
 
 import "fmt"
 
-// TxnDepthMax is how deep transactions may nest: 1 is one without another
-// inside.
+// TxnDepthMax limits the nesting of transactions. A flat transaction has depth 1.
 const TxnDepthMax = 128
 
 // Limits are the limits of one request. The zero Limits refuse everything; start with
 // DefaultLimits.
 type Limits struct {
-	// KeyBytesMax is the longest key. A bound of a range may be one byte
-	// longer, so that the range of one key can be written down.
+	// KeyBytesMax is the longest key. A bound of a range may be one byte longer, so that
+	// the range of one key can be expressed.
 	KeyBytesMax int
-	// RequestBytesMax is the most that all keys and values of a
-	// transaction, taken or not, add up to.
+	// RequestBytesMax limits the total size of a transaction's keys and values, in both
+	// branches.
 	RequestBytesMax int
-	// OpsMax is the most compares, and the most operations in a branch. A
-	// nested transaction gets what its parent left.
+	// OpsMax limits the number of compares, and of operations per branch. A nested
+	// transaction gets what its parent leaves over.
 	OpsMax int
 }
 
@@ -32,10 +31,10 @@ var DefaultLimits = Limits{
 // but a snapshot of etcd may have such values.
 const ValueBytesMax = 7680 << 10
 
-// BumpMax is the highest revision to skip to. It leaves a cluster enough for its writes.
+// BumpMax is the highest target of BumpRevision. It leaves enough revisions for later writes.
 const BumpMax = RevisionMax / 2
 
-// CheckBump refuses a revision that no cluster may skip to, with ErrInvalid.
+// CheckBump returns ErrInvalid unless rev is a valid target of BumpRevision.
 func CheckBump(rev Revision) error {
 	if rev < FirstRevision || rev > BumpMax {
 		return Invalid("revision is %d, it must be from 1 to %d", int64(rev), int64(BumpMax))
@@ -88,8 +87,8 @@ func (l Limits) CheckTxn(req *TxnRequest) error {
 	return req.CheckDuplicates()
 }
 
-// ShortRequestBytes is the size up to which an overloaded server refuses requests only for their
-// number, so that clients with large values don't keep out the others.
+// ShortRequestBytes is the size up to which admission control exempts a request from its
+// byte limit, so that large values can't starve small ones.
 const ShortRequestBytes = 4 << 10
 
 // Size returns the size of all keys and values in req, including nested transactions

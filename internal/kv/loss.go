@@ -1,18 +1,19 @@
 package kv
 
-// Loss describes a node that nobody reaches: in LostIn seconds others get its copies. Lost says
-// that they do now, or have them. The leader of the system shard decides that.
+// Loss describes an unreachable node. In LostIn seconds its replicas will be rebuilt on
+// other nodes; Lost is set once that has started. The leader of the system shard decides.
 type Loss struct {
 	LostIn int64 `json:"lost_in_seconds,omitempty"`
 	Lost   bool  `json:"lost,omitempty"`
-	// DeclaredLost says that a recovery has taken its data directory as lost, and that no other
-	// one has taken its place.
+	// DeclaredLost is true if a recovery declared the node's data directory lost, and no
+	// new one has replaced it.
 	DeclaredLost bool `json:"declared_lost,omitempty"`
 }
 
 // Contact is what the reporting node remembers of another.
 type Contact struct {
-	// Unmet says that the node was added after this one, which has never heard from it.
+	// Unmet is true if the node was added after the reporting node, which has never heard
+	// from it.
 	Unmet bool `json:"unmet,omitempty"`
 	// Directory is the data directory that the node had when they last met. It is 0 while they
 	// are connected, and if they have not met since the start, unless it is declared lost.
@@ -21,9 +22,9 @@ type Contact struct {
 	DetourSeconds int64 `json:"detour_seconds,omitempty"`
 }
 
-// DeclaredLost returns the nodes that a recovery has taken as lost, by what several nodes report.
-// It leaves out a node of which one knows a directory that nobody has declared lost: that may have
-// taken the place of the lost one while the others were down.
+// DeclaredLost merges several nodes' reports into the set of nodes that a recovery
+// declared lost. It omits a node if some report knows a data directory of it that nobody
+// declared lost: that may have replaced the lost one while the other reporters were down.
 func DeclaredLost(reports []NodeStatus) map[NodeID]bool {
 	type directory struct {
 		node NodeID
@@ -37,7 +38,7 @@ func DeclaredLost(reports []NodeStatus) map[NodeID]bool {
 	}
 	for i := range reports {
 		n := &reports[i]
-		// Who has declared a node lost without knowing its directory meant any.
+		// A declaration without a directory covers all of the node's directories.
 		if n.Directory != 0 && !lost[directory{n.ID, n.Directory}] && !lost[directory{n.ID, 0}] {
 			delete(nodes, n.ID)
 		}

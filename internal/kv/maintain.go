@@ -11,8 +11,8 @@ import (
 type AlarmKind uint8
 
 const (
-	// AlarmNoSpace: a node has no room for more. Puts and lease grants are
-	// refused in the whole cluster until it is cleared (ErrNoSpace).
+	// AlarmNoSpace: a node is out of space. Puts and lease grants are refused in the
+	// whole cluster until it is cleared (ErrNoSpace).
 	AlarmNoSpace AlarmKind = 1
 	// AlarmCorrupt: a node's data is damaged.
 	AlarmCorrupt AlarmKind = 2
@@ -31,7 +31,7 @@ func (k AlarmKind) String() string {
 // MarshalText implements encoding.TextMarshaler with the name of the kind.
 func (k AlarmKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
-// UnmarshalText undoes MarshalText. It returns ErrInvalid for an unknown kind.
+// UnmarshalText is the inverse of MarshalText. It returns ErrInvalid for an unknown kind.
 func (k *AlarmKind) UnmarshalText(text []byte) error {
 	for _, known := range [...]AlarmKind{AlarmNoSpace, AlarmCorrupt} {
 		if string(text) == known.String() {
@@ -54,7 +54,7 @@ func (a Alarm) Compare(b Alarm) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Kind, b.Kind))
 }
 
-// Check refuses an alarm that can't be one, with ErrInvalid.
+// Check returns ErrInvalid if the alarm has no node or an unknown kind.
 func (a Alarm) Check() error {
 	switch {
 	case a.Node == 0:
@@ -77,13 +77,13 @@ type Standing struct {
 	LeaderLostAt time.Time
 }
 
-// StorageStatus is how much a node has stored.
+// StorageStatus is a node's disk usage.
 type StorageStatus struct {
-	// Bytes is the engine's size on disk, InUseBytes the part of it without deleted
-	// data that is not freed yet.
+	// Bytes is the engine's size on disk. InUseBytes excludes deleted data that is not
+	// reclaimed yet.
 	Bytes      int64 `json:"bytes"`
 	InUseBytes int64 `json:"in_use_bytes"`
-	// QuotaBytes is the most that InUseBytes may be, 0 if only the disk bounds it.
+	// QuotaBytes limits InUseBytes; 0 means no quota.
 	QuotaBytes int64 `json:"quota_bytes"`
 	// FreeBytes is the free space of the file system, ReserveBytes the part of it that
 	// is kept free. Both are 0 without a file system.
@@ -92,24 +92,24 @@ type StorageStatus struct {
 	// DiskUsedBytes is what all programs store in that file system, 0 from nodes of earlier
 	// versions.
 	DiskUsedBytes int64 `json:"disk_used_bytes,omitempty"`
-	// Slow says that a write took longer than a second within the last minute.
+	// Slow is true if a write took longer than a second within the last minute.
 	Slow bool `json:"slow,omitempty"`
-	// NoRoomFor are the shards of which a copy has not fit on the disk within the last minutes.
+	// NoRoomFor lists the shards whose replica did not fit on the disk in the last few minutes.
 	NoRoomFor []ShardID `json:"no_room_for,omitempty"`
 }
 
 // BackupStatus is a node's view of the cluster's automatic backups.
 type BackupStatus struct {
-	// To is where they go.
+	// To is the destination.
 	To string `json:"to"`
-	// EverySeconds is the time between two.
+	// EverySeconds is the interval between backups.
 	EverySeconds int64 `json:"every_seconds"`
-	// Time is when the last whole one was begun, nil if none is known; Bytes is its size.
+	// Time is when the last complete backup started, nil if none is known; Bytes is its size.
 	Time  *time.Time `json:"time,omitempty"`
 	Bytes int64      `json:"bytes,omitempty"`
-	// Running says that the node is making one.
+	// Running is true while the node is taking a backup.
 	Running bool `json:"running,omitempty"`
-	// Late says that there has been none for more than twice as long as there should.
+	// Late is true if there has been no backup for more than two intervals.
 	Late bool `json:"late,omitempty"`
 	// Problem is why the node's last attempt has failed.
 	Problem string `json:"problem,omitempty"`
@@ -118,8 +118,8 @@ type BackupStatus struct {
 	FutureTime *time.Time `json:"future_time,omitempty"`
 }
 
-// Maintainer is what operators ask of a node. All methods are safe for
-// concurrent use; those with a context block until done or until it ends.
+// Maintainer is a node's administrative interface. All methods are safe for concurrent
+// use; those with a context block until done or until it ends.
 type Maintainer interface {
 	// Standing is local, cheap, and never blocks.
 	Standing() Standing
@@ -133,8 +133,9 @@ type Maintainer interface {
 	// that one leads. It returns ErrNotLeader if this node does not lead the system
 	// shard, and ErrBadTransferee if the other can't lead it.
 	MoveLeader(ctx context.Context, to NodeID) error
-	// Defragment frees all garbage of this node if it is over its quota, and else does nothing.
-	// The work goes on if ctx ends. It returns ErrNoSpace if the disk has no room for it.
+	// Defragment reclaims this node's unused disk space if it is over its quota, and else
+	// does nothing. The work continues if ctx ends. It returns ErrNoSpace if the disk has
+	// no room for it.
 	Defragment(ctx context.Context) error
 	// Statuses asks all nodes of the cluster for their status, this one first. One that
 	// hangs delays the others by a second at most.

@@ -6,11 +6,10 @@ import (
 	"sort"
 )
 
-// RangeSet is a set of keys in the fewest ranges: ascending, none empty, and with other keys
-// between any two.
+// RangeSet is a set of keys, held as sorted, non-empty ranges that neither overlap nor touch.
 type RangeSet []Range
 
-// JoinRanges returns the keys of all ranges. It overwrites list.
+// JoinRanges returns the union of the ranges. It overwrites list.
 func JoinRanges(list []Range) RangeSet {
 	list = slices.DeleteFunc(list, Range.Empty)
 	slices.SortFunc(list, func(a, b Range) int { return bytes.Compare(a.Start, b.Start) })
@@ -46,7 +45,8 @@ func (s RangeSet) Overlaps(r Range) bool {
 	return len(s) > 0 && s[0].Overlaps(r)
 }
 
-// OverlapsSet reports whether some key lies in both. Each skips to where the other goes on.
+// OverlapsSet reports whether some key lies in both. It leapfrogs through the two sets by
+// binary search.
 func (s RangeSet) OverlapsSet(other RangeSet) bool {
 	for len(other) > 0 {
 		if s = s.from(other[0].Start); len(s) > 0 && s[0].Overlaps(other[0]) {

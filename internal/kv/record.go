@@ -21,15 +21,14 @@ const RecordAuth RecordName = 1
 
 // RecordStore has the records of a cluster. Its methods are safe for concurrent use.
 type RecordStore interface {
-	// Record returns the record as of some time after the call began. If its version is
-	// still known, it comes without data.
+	// Record is a linearizable read. It omits Data if the version equals known.
 	Record(ctx context.Context, name RecordName, known uint64) (Record, error)
-	// LocalRecord returns what this node has stored. It may be old, and is missing on a
+	// LocalRecord returns what this node has stored. It may be stale, and is missing on a
 	// node without the system shard.
 	LocalRecord(name RecordName) (r Record, ok bool)
 	// ReplaceRecord writes a record if it still has the given version, and returns the
-	// new version. It returns ErrConflict if the version is another one, ErrTooLarge,
-	// and ErrUncertain if it may have been written.
+	// new version. It returns ErrConflict on a version mismatch, ErrTooLarge, and
+	// ErrUncertain if it may have been written.
 	ReplaceRecord(
 		ctx context.Context, name RecordName, version uint64, data []byte,
 	) (uint64, error)

@@ -26,12 +26,12 @@ type RangeRequest struct {
 	WantCount bool
 	// Reverse returns keys in descending order, and limits from the top.
 	Reverse bool
-	// Hold asks the store to keep the revision readable in this range for some seconds, for further
-	// pages that also set Hold, even if it is compacted meanwhile. That involves all shards of the
-	// range. The hold is lost if another replica has to answer. Transactions ignore it.
+	// Hold pins the revision in this range for a few seconds, so that later pages that
+	// also set Hold survive a compaction. It contacts all shards of the range, and is
+	// lost if another replica has to answer. Transactions ignore it.
 	Hold bool
-	// Select, if set, lets the store leave out keys; Count has them, and More does not tell of
-	// them. It excludes Limit, BytesMax, CountOnly and Reverse.
+	// Select, if set, lets the store omit keys. Omitted keys are included in Count and
+	// don't set More. It can't be combined with Limit, BytesMax, CountOnly or Reverse.
 	Select *Selection
 }
 
@@ -42,13 +42,13 @@ type RangeResponse struct {
 	// the cluster's current revision.
 	Revision Revision
 	KVs      []KeyValue
-	// More tells that keys were left out because of Limit or BytesMax.
+	// More is true if keys were left out because of Limit or BytesMax.
 	More bool
 	// Count is the number of keys in the range, if it was asked for.
 	Count int64
 }
 
-// Size is how many bytes of keys and values an answer carries.
+// Size returns the total size of the keys and values.
 func (r *RangeResponse) Size() int {
 	n := 0
 	for i := range r.KVs {
@@ -57,7 +57,7 @@ func (r *RangeResponse) Size() int {
 	return n
 }
 
-// Fit is how many of some pairs an answer may hold by Limit and BytesMax.
+// Fit returns how many leading pairs fit within Limit and BytesMax.
 func (req *RangeRequest) Fit(pairs []KeyValue) int {
 	size := 0
 	for i := range pairs {
@@ -75,7 +75,7 @@ type PutRequest struct {
 	Value []byte
 	// Lease is the lease to attach the key to, 0 for none.
 	Lease LeaseID
-	// PrevKV asks for the version before.
+	// PrevKV asks for the previous version.
 	PrevKV bool
 	// IgnoreValue keeps the current value, IgnoreLease the current lease;
 	// both need the key to exist (ErrKeyNotFound).
@@ -150,7 +150,7 @@ func (c Compare) Keys() Range {
 	return Range{Start: c.Key, End: c.RangeEnd}
 }
 
-// Read returns the request for what c needs to know of keys, which are all or some of its Keys.
+// Read returns the request that reads what c needs from keys, a subrange of c.Keys().
 func (c Compare) Read(keys Range) RangeRequest {
 	return RangeRequest{Range: keys, KeysOnly: c.Target != CompareValue}
 }
@@ -165,8 +165,8 @@ type TxnRequest struct {
 	Failure  []Op
 }
 
-// DeleteTimeout is how long a server may count the keys of a range to delete, if the
-// client waits. Other requests have the shorter timeout of the server's settings.
+// DeleteTimeout limits a range delete, which has to count its keys, if the client waits
+// that long. Other requests get the server's shorter request timeout.
 const DeleteTimeout = 50 * time.Second
 
 // DeletesRange reports whether t only deletes a range of keys, and counts them. Such a
@@ -179,8 +179,8 @@ func (t *TxnRequest) DeletesRange() bool {
 	return del != nil && !del.PrevKV && !del.IsPoint()
 }
 
-// Puts reports whether some operation of t, in either branch and however deep,
-// is a put: whether t may need room.
+// Puts reports whether t contains a put, in any branch at any depth, and so may need disk
+// space.
 func (t *TxnRequest) Puts() bool {
 	for _, branch := range [...][]Op{t.Success, t.Failure} {
 		for i := range branch {
@@ -212,9 +212,9 @@ type Result struct {
 
 // PutResponse answers a PutRequest.
 type PutResponse struct {
-	// Prev is the version before, nil if there was none or none was asked.
+	// Prev is the previous version, or nil if there was none or PrevKV was not set.
 	Prev *KeyValue
-	// Version is the key's version now: 1 tells that the put created it.
+	// Version is the key's new version; 1 means that the put created it.
 	Version int64
 }
 

@@ -6,16 +6,15 @@ import (
 	"slices"
 )
 
-// Selection says which keys of a range a client will use: those that pass its filters, and of
-// these the best by an order. A store may leave out the others, but need not. So the client
-// still filters and sorts.
+// Selection pushes a client's filters and top-k down to the store. It is only a hint: the
+// store may return other keys too, so the client still filters and sorts.
 type Selection struct {
 	// The filters are bounds of a key's revisions, inclusive; 0 is no bound.
 	MinCreate, MaxCreate, MinMod, MaxMod Revision
-	// SortBy and Descending are the order. Of keys that it finds equal the lower one is better.
+	// SortBy and Descending define the order. Ties go to the lower key.
 	SortBy     SortTarget
 	Descending bool
-	// Best is how many keys are used; 0 is all that pass.
+	// Best is the k of top-k; 0 means all keys that pass.
 	Best int
 }
 
@@ -41,7 +40,7 @@ func within(rev, low, high Revision) bool {
 	return (low == 0 || rev >= low) && (high == 0 || rev <= high)
 }
 
-// Compare returns a negative number if a is better than b, and 0 only if they have the same key.
+// Compare returns a negative number if a sorts before b, and 0 only if they have the same key.
 func (s *Selection) Compare(a, b *KeyValue) int {
 	sign := s.SortBy.Compare(a, b)
 	switch {

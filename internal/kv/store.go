@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Store is Miruvor as its APIs use it. A node, a remote client and a fake implement it
-// and pass one conformance suite.
+// Store is the key-value interface behind all APIs. A node, a remote client and a fake
+// implement it and pass one conformance suite.
 //
 // All methods block until done or until ctx ends, and are safe for concurrent use. They
 // don't modify requests. The caller must not do so either, even after an error: the
@@ -38,9 +38,9 @@ type Store interface {
 	// freed later, in the background.
 	Compact(ctx context.Context, rev Revision) (Revision, error)
 
-	// BumpRevision skips revisions until the current one is at least rev, and returns the current
-	// one. No key changes, and the history stays. It returns ErrInvalid above BumpMax. It may be
-	// repeated, and may have happened after any other error.
+	// BumpRevision skips revisions until the current one is at least rev, and returns the
+	// current one. No key changes, and the history stays. It returns ErrInvalid above
+	// BumpMax. It is idempotent, and may have happened after any other error.
 	BumpRevision(ctx context.Context, rev Revision) (Revision, error)
 
 	// Watch opens a stream of watches. It ends with ctx. It returns
@@ -50,14 +50,14 @@ type Store interface {
 	// LeaseGrant creates a lease. It returns ErrLeaseExists, ErrLeaseTTLTooLarge,
 	// ErrInvalid, and the errors of Txn when there is no leader.
 	LeaseGrant(ctx context.Context, req LeaseGrantRequest) (Lease, error)
-	// LeaseRevoke ends a lease and deletes its keys at one revision, which it
-	// returns; the current one if there were none. ErrLeaseNotFound.
+	// LeaseRevoke ends a lease and deletes its keys atomically. It returns the revision
+	// of the deletion, the current one if there were no keys, or ErrLeaseNotFound.
 	LeaseRevoke(ctx context.Context, id LeaseID) (Revision, error)
 	// LeaseKeepAlive gives the lease its full time to live again. It returns
 	// ErrLeaseNotFound for a lease that is not there or has expired.
 	LeaseKeepAlive(ctx context.Context, id LeaseID) (Lease, error)
-	// LeaseTimeToLive tells how much time a lease has left, with its keys if
-	// they are asked for. ErrLeaseNotFound.
+	// LeaseTimeToLive returns a lease's remaining time and optionally its keys, or
+	// ErrLeaseNotFound.
 	LeaseTimeToLive(ctx context.Context, id LeaseID, keys bool) (Lease, error)
 	// Leases lists all leases.
 	Leases(ctx context.Context) (LeaseList, error)
@@ -91,10 +91,10 @@ type Status struct {
 	Ready    bool     `json:"ready"`
 	// Waiting describes what the node waits for while it is not ready.
 	Waiting string `json:"waiting,omitempty"`
-	// Stopping says that the node stops as soon as no shard needs it for a majority.
+	// Stopping is true if the node will stop as soon as no shard needs it for a quorum.
 	Stopping bool `json:"stopping,omitempty"`
-	// Joining says that the node lacks a full copy of a shard that it is to hold, so
-	// that the others must not be stopped.
+	// Joining is true while the node lacks a complete replica of a shard assigned to it.
+	// Other nodes must not be stopped meanwhile.
 	Joining bool          `json:"joining,omitempty"`
 	Nodes   []NodeStatus  `json:"nodes"`
 	Storage StorageStatus `json:"storage"`
@@ -103,25 +103,23 @@ type Status struct {
 	// Backups describe the cluster's automatic backups, nil if this node makes none.
 	Backups *BackupStatus `json:"backups,omitempty"`
 	Shards  []ShardStatus `json:"shards"`
-	// Borders are the first keys of all shards but the first, by the node's map, ascending. They
-	// stay in the process.
+	// Borders are the split keys of the node's shard map, ascending. They are not serialized.
 	Borders [][]byte `json:"-"`
 	// MapVersion is the version of the node's shard map, 0 from nodes of earlier versions.
 	MapVersion uint64 `json:"map_version,omitempty"`
 	PlacementSettings
 }
 
-// PlacementSettings are a node's settings that say where copies and leaders should be.
+// PlacementSettings are a node's settings for placing replicas and leaders.
 type PlacementSettings struct {
-	// Zone is the node's label zone, "" if it has none.
+	// Zone is the node's zone label, or "".
 	Zone string `json:"zone,omitempty"`
-	// Replicas is the node's setting of how many copies a shard should have, 0 from nodes of
-	// earlier versions.
+	// Replicas is the node's configured replication factor, 0 from nodes of earlier versions.
 	Replicas int `json:"replicas,omitempty"`
-	// Everywhere says that every voting member should have every shard. Replicas then grows
-	// with their number.
+	// Everywhere is true if every voting member should have every shard. Replicas then
+	// grows with their number.
 	Everywhere bool `json:"replicas_everywhere,omitempty"`
-	// AvoidsLeading says that other nodes should lead its shards.
+	// AvoidsLeading is true if other nodes should lead its shards.
 	AvoidsLeading bool `json:"avoids_leading,omitempty"`
 }
 
@@ -136,7 +134,7 @@ func (s *Status) CheckPeer(address string) error {
 	return nil
 }
 
-// HasAllKeys reports whether the node has a full copy of every shard of keys.
+// HasAllKeys reports whether the node has a complete replica of every user shard.
 func (s *Status) HasAllKeys() bool {
 	var ranges []Range
 	for i := range s.Shards {
@@ -158,10 +156,10 @@ func (s *Status) IsLearner() bool {
 // Clients of etcd send a learner no requests.
 func (n NodeStatus) IsLearner() bool { return n.Learner || n.Joining && !n.HasOthers }
 
-// Label returns what messages call the node; see NodeName.
+// Label returns the node's display name; see NodeName.
 func (n NodeStatus) Label() string { return NodeName(n.ID, n.Name) }
 
-// Moved returns n as it is after the cluster was told another peer address.
+// Moved returns n with its registered peer address changed to peer.
 func (n NodeStatus) Moved(peer string) NodeStatus {
 	n.Peer, n.RunsAt = peer, cmp.Or(n.RunsAt, n.Peer)
 	if !n.Connected || n.RunsAt == peer {
@@ -182,20 +180,21 @@ type NodeStatus struct {
 	Connected bool   `json:"connected"`
 	// Via is the relay of a detour to the node, 0 if there is no detour.
 	Via NodeID `json:"via,omitempty"`
-	// Joining says that a shard here has no voter on it yet, though it should.
+	// Joining is true if one of the reporting node's shards should have a voter on this
+	// node, but has none yet.
 	Joining bool `json:"joining,omitempty"`
-	// HasOthers says that a joining node does have a voter of another shard of keys.
+	// HasOthers is true if a joining node already votes in another user shard.
 	HasOthers bool `json:"has_others,omitempty"`
-	// Learner says that the node was added as a learner, and has not been promoted.
+	// Learner is true if the node was added as a learner, and has not been promoted.
 	Learner bool `json:"learner,omitempty"`
 	Contact
 	// Leaving means that the node was removed and still has replicas.
 	Leaving bool `json:"leaving,omitempty"`
-	// Drained means that other nodes take over its replicas, or have done so, and that it
-	// gets no others.
+	// Drained is true if the node's replicas are being or have been moved away, and it
+	// gets no new ones.
 	Drained bool `json:"drained,omitempty"`
 	Loss
-	// Problem is why it is not reached, or not straight, or was refused.
+	// Problem explains why the node is unreachable, relayed or refused.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -215,8 +214,8 @@ type ShardStatus struct {
 	// Replica is the ID of the replica that made this status, 0 from nodes of earlier
 	// versions.
 	Replica ReplicaID `json:"replica,omitempty"`
-	// Joining says that it is no full copy yet: it has not caught up with the shard since
-	// its node started, or does not vote.
+	// Joining is true if the replica has not caught up since its node started, or is not
+	// a voter.
 	Joining bool `json:"joining,omitempty"`
 	// Bytes estimates the size of the keys on disk, 0 if it is small or not measured
 	// yet.
@@ -224,14 +223,15 @@ type ShardStatus struct {
 	// Middle is the key that splits the shard into halves. It is set if the node finds
 	// the shard large enough for a split.
 	Middle []byte `json:"-"`
-	// Traffic has the requests that this replica served lately.
+	// Traffic is this replica's recent request rate.
 	Traffic Traffic `json:"traffic,omitzero"`
 	ShardPlan
 	// Replicas is filled by the shard's leader alone, as are the next fields.
 	Replicas []ReplicaStatus `json:"replicas,omitempty"`
 	// Standbys are the replicas on nodes that are learners. They are not among Replicas.
 	Standbys []ReplicaStatus `json:"standbys,omitempty"`
-	// Changing says that no majority has saved the commit of the last change of voters yet.
+	// Changing is true until a quorum has persisted that the last change of voters is
+	// committed.
 	Changing bool `json:"changing,omitempty"`
 }
 
@@ -240,8 +240,8 @@ type ShardPlan struct {
 	// MergesInto is the shard that this one is to be merged into, 0 for none. It is filled by the
 	// shard's leader alone.
 	MergesInto ShardID `json:"merges_into,omitempty"`
-	// MergeCalledOff says that the shard's merge is called off, and that the shard has not given
-	// it up yet. That takes a leader, so all replicas fill it.
+	// MergeCalledOff is true if the merge is cancelled but the shard has not aborted it
+	// yet. Aborting needs a leader, so every replica reports this.
 	MergeCalledOff bool `json:"merge_called_off,omitempty"`
 	// Takes is a shard that was merged into this one, as long as a replica lacks its keys.
 	Takes ShardID `json:"takes,omitempty"`
@@ -251,22 +251,22 @@ type ShardPlan struct {
 	Nodes []NodeID `json:"nodes,omitempty"`
 }
 
-// Traffic has the requests a second to a shard.
+// Traffic is a shard's request rate, per second.
 type Traffic struct {
 	Reads  int64 `json:"reads_per_second"`
 	Writes int64 `json:"writes_per_second"`
 	// Middle is the key that halves the load. It is set if the node finds the shard busy
 	// enough for a split.
 	Middle []byte `json:"middle_base64,omitempty"`
-	// MostlyFrom is the node through which three quarters of the load came that needed the
-	// leader. It is 0 if there is none, or if there was little such load.
+	// MostlyFrom is the node that sent at least three quarters of the leader's load. It
+	// is 0 if there is none, or if that load was low.
 	MostlyFrom NodeID `json:"mostly_from,omitempty"`
 }
 
-// ReadsPerWrite is how many reads take as much processor time as a write.
+// ReadsPerWrite is the CPU cost of a write, in reads.
 const ReadsPerWrite = 4
 
-// Load returns the writes a second that would be as much work as all requests.
+// Load returns the total load in write equivalents per second.
 func (t Traffic) Load() int64 { return t.Writes + t.Reads/ReadsPerWrite }
 
 // ReplicaStatus is a replica as its leader sees it.
@@ -278,6 +278,6 @@ type ReplicaStatus struct {
 	// entries the leader's log is ahead of it.
 	Match uint64 `json:"match"`
 	Lag   uint64 `json:"lag"`
-	// Silent says that it has not answered the leader recently.
+	// Silent is true if it has not answered the leader recently.
 	Silent bool `json:"silent,omitempty"`
 }

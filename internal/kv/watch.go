@@ -11,7 +11,7 @@ type WatchRequest struct {
 	// From is the first revision to deliver. 0 means everything after the watch began.
 	// The watch waits for a future revision, and delivers nothing before.
 	From Revision
-	// PrevKV asks for the version before each event, unless it is compacted.
+	// PrevKV asks for each event's previous version, unless it is compacted.
 	PrevKV bool
 	// NoPut and NoDelete leave out events.
 	NoPut, NoDelete bool
@@ -22,16 +22,15 @@ type Event struct {
 	// KV is the version written. Of a deletion only Key and ModRevision are
 	// set.
 	KV KeyValue
-	// Prev is the version before, if it was asked for, existed and is not
-	// compacted.
+	// Prev is the previous version, if it was asked for, existed and is not compacted.
 	Prev    *KeyValue
 	Deleted bool
 }
 
 // WatchResponse is a response of a watch.
 type WatchResponse struct {
-	// ID is the watch that it is of. 0 is the answer to Progress: it is of
-	// all watches of the stream.
+	// ID identifies the watch. 0 marks a response to Progress, which covers all watches
+	// of the stream.
 	ID WatchID
 	// Revision is a watermark: every event of the watch up to and including
 	// it was delivered, with this response at the latest.

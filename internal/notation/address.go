@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// The ports that addresses without one mean: etcd's.
+// The default ports, as in etcd.
 const (
 	ClientPort = 2379
 	PeerPort   = 2380
@@ -20,7 +20,7 @@ const PortMax = 65535
 
 // Address is a host and a port, as they were typed.
 type Address struct {
-	// Secure tells that https:// stood before it.
+	// Secure is true if the address started with https://.
 	Secure bool
 	// Host is empty in ":2379". An IPv6 address has no brackets.
 	Host string
@@ -30,12 +30,12 @@ type Address struct {
 // String is host:port.
 func (a Address) String() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.Port)) }
 
-// errScheme is what else may not stand before an address.
+// errScheme rejects schemes other than http and https.
 var errScheme = errors.New("it must be host:port, http://host:port or https://host:port")
 
-// ParseAddress reads an address: host:port, a host alone, which is given port, or
-// :port; with http:// or https:// before it and a slash behind it, or without. An
-// IPv6 address needs brackets only where it could be another with a port.
+// ParseAddress parses host:port, :port, or a bare host, which gets the given port. An
+// http:// or https:// prefix and a trailing slash are optional. An IPv6 address needs
+// brackets only if its last group could be mistaken for a port.
 func ParseAddress(text string, port int) (Address, error) {
 	text = strings.TrimSpace(text)
 	scheme, rest, isURL := strings.Cut(text, "://")
@@ -78,7 +78,7 @@ func ParseAddress(text string, port int) (Address, error) {
 	return a, nil
 }
 
-// splitPort parts host and port, which is empty if there is none.
+// splitPort splits text into a host and a possibly empty port.
 func splitPort(text string) (host, port string, err error) {
 	if inner, ok := strings.CutPrefix(text, "["); ok {
 		host, port, ok = strings.Cut(inner, "]")
@@ -100,8 +100,7 @@ func splitPort(text string) (host, port string, err error) {
 	return text, "", nil
 }
 
-// splitBare takes an IPv6 address without brackets, if it has no port and what is
-// behind its last colon does not look like one.
+// splitBare accepts an IPv6 address without brackets, unless its last group looks like a port.
 func splitBare(text string, last int) (host, port string, err error) {
 	_, whole := netip.ParseAddr(text)
 	_, before := netip.ParseAddr(text[:last])
@@ -117,8 +116,7 @@ func splitBare(text string, last int) (host, port string, err error) {
 	return text, "", nil
 }
 
-// List parts what is listed with commas, spaces or both. Nothing between two
-// commas is no item.
+// List splits text at commas and white space, dropping empty items.
 func List(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r <= ' ' })
 }

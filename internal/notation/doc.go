@@ -1,12 +1,12 @@
-// Package notation reads what people type and save: numbers, sizes, durations,
-// addresses, names, and text in the encodings of their editors.
+// Package notation parses human input: numbers, sizes, durations, addresses, names, and
+// text in common editor encodings.
 //
-// It owns the forms, in one place for flags, variables, files and requests; what
-// a value may be is for those who take it. Two rules hold for every form:
+// It defines the syntax once for flags, variables, files and requests. Callers validate
+// the values. Two rules hold throughout:
 //
-//  1. What can mean one thing only is taken, however it is written.
-//  2. What can mean two things is refused, with the text to type for each.
+//  1. Unambiguous input is accepted, however it is written.
+//  2. Ambiguous input is rejected, and the error shows how to write each meaning.
 //
-// Errors say what is expected, but not of whom: callers put the name of the flag
-// or the file before them. Grouped and Size write numbers for people.
+// Errors say what was expected; callers add the name of the flag or file. Grouped and
+// Size format numbers for display.
 package notation

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// spans are the units of durations and their names, in lower case.
+// spans maps lower-case unit names to durations.
 var spans = map[string]time.Duration{
 	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond,
 	"μs": time.Microsecond, "ms": time.Millisecond,
@@ -29,8 +29,8 @@ var (
 	spanForm    = regexp.MustCompile(`^\s*(\d+(?:\.\d*)?|\.\d+)\s*([a-zA-Zµμ]+)\s*`)
 )
 
-// Duration reads a duration: as Go writes it, with days and weeks, with spaces, or
-// with units written out. A number other than 0 needs a unit.
+// Duration parses a duration in Go's syntax, extended with days, weeks, spaces and
+// spelled-out units. Any number but 0 needs a unit.
 func Duration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil

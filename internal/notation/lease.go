@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// etcdctlDigits is how many hexadecimal digits etcdctl shows of a lease.
+// etcdctlDigits is the width of a lease ID in etcdctl's hexadecimal output.
 const etcdctlDigits = 16
 
 var errLease = errors.New("it must be a positive whole number, " +
 	"or hexadecimal as etcdctl shows it")
 
-// Lease reads the id of a lease: in decimal, or in hexadecimal if it has letters,
-// begins with 0x, or has zeros in front that make it as long as etcdctl shows ids.
+// Lease parses a lease ID. It is decimal, unless it has letters, starts with 0x, or is
+// zero-padded to etcdctl's width.
 func Lease(text string) (int64, error) {
 	text = strings.TrimSpace(text)
 	digits, isHex := strings.CutPrefix(strings.ToLower(text), "0x")
@@ -33,8 +33,8 @@ func Lease(text string) (int64, error) {
 	return id, nil
 }
 
-// LeaseAdvice says what to type if id, in decimal, was meant to be hexadecimal. It is
-// "" if etcdctl shows no such id.
+// LeaseAdvice returns a hint for a decimal id that may have been copied from etcdctl's
+// hexadecimal output, or "".
 func LeaseAdvice(id int64) string {
 	text := strconv.FormatInt(id, 10)
 	if len(text) != etcdctlDigits {

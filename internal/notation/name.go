@@ -2,8 +2,7 @@ package notation
 
 import "strings"
 
-// Fold is name without what people write in different ways: its case, and the
-// signs between its words.
+// Fold normalizes a name by lowering its case and removing word separators.
 func Fold(name string) string {
 	return strings.ToLower(strings.Map(func(r rune) rune {
 		if r == '-' || r == '_' || r == ' ' || r == '.' {
@@ -13,8 +12,8 @@ func Fold(name string) string {
 	}, name))
 }
 
-// Nearest is the one of names that name was most likely meant to be, or "" if none
-// is near. Of several it is the first.
+// Nearest returns the closest match for a misspelled name, or "" if none is close. The
+// first wins a tie.
 func Nearest(name string, names []string) string {
 	name = Fold(name)
 	best, least := "", max(1, len(name)/4)
@@ -33,8 +32,8 @@ func Nearest(name string, names []string) string {
 	return best
 }
 
-// distance is how many letters have to be put in, left out, replaced, or exchanged
-// with the next to make b of a (optimal string alignment).
+// distance returns the edit distance between a and b, counting insertions, deletions,
+// substitutions and adjacent transpositions (optimal string alignment).
 func distance(a, b string) int {
 	var before, row []int
 	next := make([]int, len(b)+1)

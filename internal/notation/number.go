@@ -14,11 +14,11 @@ var (
 	errRange = errors.New("it is out of range")
 )
 
-// decimal is a number that is not written in digits alone. Its exponent is bounded,
-// so that none takes long to read.
+// decimal matches a number with an optional fraction and exponent. The exponent is
+// bounded to keep parsing fast.
 var decimal = regexp.MustCompile(`^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d{1,2})?$`)
 
-// Whole reads a whole number: 1000, 1_000, 1e3, 1000.0 or 0x3e8.
+// Whole parses an integer: 1000, 1_000, 1e3, 1000.0 or 0x3e8.
 func Whole(text string) (int64, error) {
 	text = strings.TrimSpace(text)
 	n, err := strconv.ParseInt(text, 10, 64)
@@ -51,8 +51,8 @@ func rational(text string) (*big.Rat, bool) {
 	return new(big.Rat).SetString(text)
 }
 
-// units of sizes, in lower case. A prefix without an i is decimal, as of the
-// International System and in Kubernetes; with it, binary.
+// units maps lower-case size units to bytes. As in SI and Kubernetes, a prefix is binary
+// with an i and decimal without.
 var units = map[string]int64{
 	"": 1, "b": 1, "byte": 1, "bytes": 1,
 	"k": 1e3, "kb": 1e3, "ki": 1 << 10, "kib": 1 << 10,
@@ -63,8 +63,8 @@ var units = map[string]int64{
 
 var errSize = errors.New("it must be a number of bytes, such as 8589934592 or 8GiB")
 
-// Bytes reads a size: 8589934592, 8GiB or 8Gi, which are the same, 8GB, 8G or
-// 8 GB, which are 8000000000 bytes, or 1.5MiB.
+// Bytes parses a size, such as 8589934592, 8GiB or 8Gi (all equal); 8GB, 8G or 8 GB
+// (8000000000 bytes); or 1.5MiB.
 func Bytes(text string) (int64, error) {
 	text = strings.TrimSpace(text)
 	if n, err := Whole(text); err == nil || errors.Is(err, errRange) {
@@ -78,7 +78,7 @@ func Bytes(text string) (int64, error) {
 		return 0, errSize
 	}
 	exact.Mul(exact, new(big.Rat).SetInt64(unit))
-	// What is left of a byte is dropped: nobody counts on it.
+	// Truncate to whole bytes.
 	whole := new(big.Int).Quo(exact.Num(), exact.Denom())
 	if !whole.IsInt64() {
 		return 0, errRange

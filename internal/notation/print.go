@@ -2,7 +2,7 @@ package notation
 
 import "fmt"
 
-// Grouped is a number with commas: 1,204.
+// Grouped formats n with thousands separators: 1,204.
 func Grouped[N int64 | uint64](n N) string {
 	text := fmt.Sprint(n)
 	for i := len(text) - 3; i > 0; i -= 3 {
@@ -11,7 +11,7 @@ func Grouped[N int64 | uint64](n N) string {
 	return text
 }
 
-// Size is a number of bytes as people read it: 1.5 GiB.
+// Size formats a byte count with a binary unit: 1.5 GiB.
 func Size(n int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	size, at := float64(n), 0

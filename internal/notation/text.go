@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// The marks that some editors begin a text with.
+// Byte order marks.
 var (
 	markUTF8  = []byte{0xef, 0xbb, 0xbf}
 	markUTF16 = map[string]binary.ByteOrder{
@@ -18,9 +18,8 @@ var (
 	}
 )
 
-// Text is what an editor saved, as UTF-8 without a byte order mark. It may share
-// memory with data. UTF-8 and UTF-16 are understood; the error names the line of
-// a byte that is neither.
+// Text converts UTF-8 or UTF-16 to UTF-8 without a byte order mark. The result may alias
+// data. An error names the line of the invalid byte.
 func Text(data []byte) ([]byte, error) {
 	if order := orderUTF16(data); order != nil {
 		return fromUTF16(data, order)
@@ -39,8 +38,8 @@ func Text(data []byte) ([]byte, error) {
 	}
 }
 
-// orderUTF16 is nil if data is not UTF-16. Without a mark, its first character
-// tells: all of the syntax that is read here is ASCII.
+// orderUTF16 returns data's byte order, or nil if it is not UTF-16. Without a byte order
+// mark it relies on the first character being ASCII, as it is in all our formats.
 func orderUTF16(data []byte) binary.ByteOrder {
 	if len(data) < 2 {
 		return nil
@@ -73,13 +72,13 @@ func fromUTF16(data []byte, order binary.ByteOrder) ([]byte, error) {
 	return text, nil
 }
 
-// Line is the number of the line, from 1, that holds the byte of text at offset.
+// Line returns the 1-based line number of an offset in text.
 func Line(text []byte, offset int) int {
 	return 1 + bytes.Count(text[:min(max(offset, 0), len(text))], []byte{'\n'})
 }
 
-// lookalikes are characters that word processors and web pages put in the place of
-// those that files and command lines are made of.
+// lookalikes are characters that word processors and web pages substitute for ASCII
+// punctuation and spaces.
 var lookalikes = []struct{ runes, what, instead string }{
 	{"\u00a0\u2007\u202f", "a non-breaking space", "write an ordinary one"},
 	{
@@ -93,8 +92,8 @@ var lookalikes = []struct{ runes, what, instead string }{
 	{"\uff1a", "a wide colon", "write :"},
 }
 
-// Lookalike explains r if it is easily taken for a character of the syntax of files
-// and command lines, and says what to write instead. Else it is "".
+// Lookalike returns an explanation and a fix if r is easily mistaken for ASCII syntax,
+// and otherwise "".
 func Lookalike(r rune) string {
 	for _, group := range lookalikes {
 		if r >= utf8.RuneSelf && strings.ContainsRune(group.runes, r) {

@@ -15,7 +15,7 @@ const Default = RocksDB
 func openRocksDB(dir string, opts engine.Options) (engine.Engine, error) {
 	e, err := rocksdb.Open(dir, opts)
 	if err != nil {
-		return nil, err // not e, which would be an interface that is not nil
+		return nil, err // not e, which would be a non-nil interface
 	}
 	return e, nil
 }

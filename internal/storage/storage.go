@@ -29,11 +29,10 @@ const (
 	Memory Name = "memory"
 )
 
-// Names are all names, those too of engines that this program was built without.
+// Names returns all engine names, including those not compiled in.
 func Names() []string { return []string{string(Pebble), string(RocksDB), string(Memory)} }
 
-// Check refuses with kv.ErrInvalid what is no name, and an engine that this program was
-// built without.
+// Check returns kv.ErrInvalid if the engine is unknown or not compiled in.
 func (n Name) Check() error {
 	if !slices.Contains(Names(), string(n)) {
 		return kv.Invalid("storage-engine: %q is not one of pebble, rocksdb, memory", string(n))
@@ -45,7 +44,7 @@ func (n Name) Check() error {
 	return nil
 }
 
-// Open opens the engine that is called name in dir, as engine.Options say.
+// Open opens the named engine in dir.
 func Open(name Name, dir string, opts engine.Options) (engine.Engine, error) {
 	if err := name.Check(); err != nil {
 		return nil, err
@@ -58,12 +57,13 @@ func Open(name Name, dir string, opts engine.Options) (engine.Engine, error) {
 	}
 	e, err := pebble.Open(dir, opts)
 	if err != nil {
-		return nil, err // not e, which would be an interface that is not nil
+		return nil, err // not e, which would be a non-nil interface
 	}
 	return e, nil
 }
 
-// Of tells by its files which engine a directory belongs to; "" if it has none of any.
+// Of detects a directory's engine from its files. It returns "" for an empty or missing
+// directory.
 func Of(files vfs.FS, dir string) (Name, error) {
 	names, err := files.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {

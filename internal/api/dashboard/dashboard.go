@@ -1,14 +1,16 @@
-// Package dashboard is a page for browsers that shows the cluster and its keys.
+// Package dashboard serves a web UI for the cluster and its keys.
 //
 // It owns the page's files (static/), which are served as they are, and no data: the
 // page does everything by the HTTP API, with the rights of the user who has signed in.
 //
 //		browser ──> gateway (refuses pages of other sites) ──> dashboard ──> httpapi
 //
-//	 1. The page has "/" only for who asks for HTML. Programs get there what the API has.
-//	 2. The page loads nothing from elsewhere, and runs no script but its own: its
-//	    Content-Security-Policy forbids the rest.
-//	 3. What users have stored is shown as text. No file makes HTML of it.
+// Invariants:
+//
+//  1. "/" serves the page only to clients that ask for HTML. Others get the API's response.
+//  2. The page loads nothing from elsewhere and runs only its own scripts, enforced by
+//     its Content-Security-Policy.
+//  3. Stored data is always shown as text, never rendered as HTML.
 package dashboard
 
 import (
@@ -35,7 +37,7 @@ const securityPolicy = "default-src 'none'; script-src 'self'; style-src 'self';
 	"img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; " +
 	"frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// handler serves the page, and has next answer all else.
+// handler serves the dashboard and passes other requests to next.
 type handler struct {
 	files map[string]*file
 	next  http.Handler
@@ -67,7 +69,7 @@ func New(next http.Handler) http.Handler {
 	return h
 }
 
-// mediaTypes does not depend on the machine's tables, as package mime does.
+// mediaTypes replaces package mime, whose results depend on the machine.
 var mediaTypes = map[string]string{
 	".html": "text/html; charset=utf-8",
 	".css":  "text/css; charset=utf-8",
@@ -98,9 +100,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(f.content))
 }
 
-// wantsHTML reports whether a client names HTML among what it accepts, as browsers do when
-// somebody opens an address. Java's HttpURLConnection does so in each request of a program,
-// but names GIF as well, which browsers don't.
+// wantsHTML reports whether the Accept header looks like a browser's navigation. Java's
+// HttpURLConnection also lists HTML in every request, but lists GIF too, which browsers
+// don't.
 func wantsHTML(header http.Header) bool {
 	wanted := false
 	for item := range strings.SplitSeq(strings.Join(header["Accept"], ","), ",") {

@@ -13,8 +13,8 @@ import (
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 )
 
-// leaderlessMax is the number of election timeouts without a leader after which the
-// streams end that require one.
+// leaderlessMax is how many election timeouts may pass without a leader before streams
+// that require one are ended.
 const leaderlessMax = 3
 
 // admitter admits or refuses each call when its header has arrived. It also ends
@@ -29,7 +29,7 @@ type admitter struct {
 
 	mu sync.Mutex
 	// open are the open streams. While any of them requires a leader, timer calls
-	// checkLeader. leaderless counts its calls in a row without a leader.
+	// checkLeader. leaderless counts consecutive checks without a leader.
 	open       map[*openStream]bool
 	timer      *time.Timer
 	leaderless int
@@ -38,9 +38,9 @@ type admitter struct {
 // openStream is a stream that the admitter can end.
 type openStream struct {
 	end context.CancelCauseFunc
-	// requiresLeader says that its client has set the metadata hasleader.
+	// requiresLeader is true if the client set the hasleader metadata.
 	requiresLeader bool
-	// endless says that it would not end by itself while the server drains.
+	// endless is true if the stream would outlast a drain unless it is ended.
 	endless bool
 }
 
@@ -82,8 +82,9 @@ func (g *admitter) check(md metadata.MD) error {
 	return nil
 }
 
-// lacksLeader reports whether there is no leader, and that is no planned transfer any more. Those
-// are frequent while copies move, and Kubernetes lists all keys anew if a watch is refused.
+// lacksLeader reports whether the leader has been missing for longer than a leadership
+// transfer takes. Transfers are frequent while replicas move, and Kubernetes relists all
+// keys if a watch is refused.
 func (g *admitter) lacksLeader() bool {
 	st := g.maint.Standing()
 	return st.Leader == 0 && time.Since(st.LeaderLostAt) >= g.electionTimeout
@@ -94,9 +95,9 @@ func requiresLeader(values []string) bool {
 	return len(values) > 0 && values[0] == rpctypes.MetadataHasLeader
 }
 
-// trackStream returns a context for a stream. It ends when the server drains, if the stream is
-// endless, or, if the client requires a leader, when there was none for too long. The caller has to
-// call release.
+// trackStream returns the context for a stream. It is cancelled on drain if the stream is
+// endless, and after too long without a leader if the client requires one. The caller
+// must call release.
 func (g *admitter) trackStream(
 	ctx context.Context, endless bool,
 ) (_ context.Context, release func()) {

@@ -17,7 +17,7 @@ type authServer struct {
 	api *API
 }
 
-// header returns the header of a response, with the revision of the keys.
+// header returns a response header with the store's revision.
 func (s *authServer) header(ctx context.Context) (*pb.ResponseHeader, error) {
 	status, err := s.api.store.Status(auth.AsNode(ctx))
 	if err != nil {
@@ -26,7 +26,7 @@ func (s *authServer) header(ctx context.Context) (*pb.ResponseHeader, error) {
 	return s.api.header(status.Revision), nil
 }
 
-// AuthStatus returns whether requests need a user. Everybody may ask.
+// AuthStatus reports whether authentication is enabled. It needs no permission.
 func (s *authServer) AuthStatus(
 	ctx context.Context, _ *pb.AuthStatusRequest,
 ) (*pb.AuthStatusResponse, error) {

@@ -8,7 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 )
 
-// AuthEnable makes every request need a user.
+// AuthEnable enables authentication.
 func (s *authServer) AuthEnable(
 	ctx context.Context, _ *pb.AuthEnableRequest,
 ) (*pb.AuthEnableResponse, error) {
@@ -16,7 +16,7 @@ func (s *authServer) AuthEnable(
 	return &pb.AuthEnableResponse{Header: header}, err
 }
 
-// AuthDisable lets everybody do everything.
+// AuthDisable disables authentication.
 func (s *authServer) AuthDisable(
 	ctx context.Context, _ *pb.AuthDisableRequest,
 ) (*pb.AuthDisableResponse, error) {

@@ -19,7 +19,7 @@ func checkRange(r *pb.RangeRequest) error {
 	return nil
 }
 
-// isKnown reports whether an enumeration has a value.
+// isKnown reports whether value is defined in a protobuf enum.
 func isKnown(value int32, names map[int32]string) bool {
 	if value == 0 {
 		return true

@@ -21,12 +21,12 @@ type clusterServer struct {
 	removals, promotions unconfirmed
 }
 
-// MemberList lists the nodes. With Linearizable it first gets the current map, and fails while
-// the node can't reach a majority.
+// MemberList lists the nodes. With Linearizable it first gets the current map, and fails
+// while the node can't reach a quorum.
 func (s *clusterServer) MemberList(
 	ctx context.Context, r *pb.MemberListRequest,
 ) (*pb.MemberListResponse, error) {
-	// A refresh does not prove a majority: a node of an earlier version answers it without one.
+	// A refresh does not prove a quorum: nodes of earlier versions answer it without one.
 	if r.Linearizable {
 		if _, err := s.api.currentRevision(ctx); err != nil {
 			return nil, toEtcdError(err)
@@ -66,7 +66,7 @@ func (s *clusterServer) membersOf(nodes []kv.NodeStatus) []*pb.Member {
 func (s *clusterServer) member(n *kv.NodeStatus) *pb.Member {
 	m := &pb.Member{
 		ID: uint64(n.ID), Name: n.Name, PeerURLs: []string{s.peerURL(n.Peer)},
-		// One without a name was added, and has never started.
+		// A node without a name has been added but never started.
 		IsLearner: n.IsLearner() || n.Name == "",
 	}
 	if n.Client != "" {
@@ -75,7 +75,7 @@ func (s *clusterServer) member(n *kv.NodeStatus) *pb.Member {
 	return m
 }
 
-// peerURL returns the URL of an address for other nodes.
+// peerURL returns the URL for a peer address.
 func (s *clusterServer) peerURL(address string) string {
 	if s.peersSpeakTLS {
 		return "https://" + address
@@ -83,8 +83,8 @@ func (s *clusterServer) peerURL(address string) string {
 	return "http://" + address
 }
 
-// clientURL returns the URL of an address for clients, which has https:// before it if
-// the node speaks TLS there.
+// clientURL returns the URL for a client address. The address of a TLS port already
+// starts with https://.
 func clientURL(address string) string {
 	if strings.HasPrefix(address, "https://") {
 		return address

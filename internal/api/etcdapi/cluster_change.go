@@ -15,8 +15,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// MemberAdd adds a node that is not started yet. Unless it is a learner, it gets its vote once it
-// has caught up.
+// MemberAdd adds a node that is not started yet. Unless it is a learner, it becomes a
+// voter once it has caught up.
 func (s *clusterServer) MemberAdd(
 	ctx context.Context, r *pb.MemberAddRequest,
 ) (*pb.MemberAddResponse, error) {
@@ -43,7 +43,7 @@ func (s *clusterServer) MemberAdd(
 	}
 	isLearner := func(n kv.NodeStatus) bool { return n.ID == id && n.Learner }
 	if r.IsLearner && !slices.ContainsFunc(st.Nodes, isLearner) {
-		s.promotions.members.Store(id, nil) // during an upgrade it gets its vote by itself
+		s.promotions.members.Store(id, nil) // during an upgrade it is promoted automatically
 	}
 	members := s.membersOf(st.Nodes)
 	added := s.member(&kv.NodeStatus{ID: id, Peer: peer})
@@ -54,8 +54,8 @@ func (s *clusterServer) MemberAdd(
 	return &pb.MemberAddResponse{Header: s.api.header(0), Member: added, Members: members}, nil
 }
 
-// toMemberError converts an error of a change. The members can't change while the
-// cluster does not know all of them.
+// toMemberError converts the error of a membership change. Membership can't change until
+// the cluster knows all its members.
 func toMemberError(err error) error {
 	if errors.Is(err, kv.ErrNotReady) {
 		return rpctypes.ErrGRPCUnhealthy
@@ -101,7 +101,7 @@ func find(members []*pb.Member, id uint64) *pb.Member {
 }
 
 // MemberRemove removes a node, and answers once it may be switched off. If the call times out, the
-// removal goes on.
+// removal continues.
 func (s *clusterServer) MemberRemove(
 	ctx context.Context, r *pb.MemberRemoveRequest,
 ) (*pb.MemberRemoveResponse, error) {
@@ -128,7 +128,7 @@ func (s *clusterServer) MemberRemove(
 	return &pb.MemberRemoveResponse{Header: s.api.header(0), Members: s.membersOf(st.Nodes)}, nil
 }
 
-// withDeadline lets a call wait as long as its client does, or else for the request timeout.
+// withDeadline applies the request timeout, unless the client has set a deadline.
 func (s *clusterServer) withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)
@@ -136,11 +136,13 @@ func (s *clusterServer) withDeadline(ctx context.Context) (context.Context, cont
 	return context.WithTimeout(ctx, s.api.requestTimeout)
 }
 
-// unconfirmed has the members whose change went on after the call had failed. If it ends between
-// two attempts, the next one finds nothing to do, and a client that retries would never succeed.
+// unconfirmed tracks membership changes that continued after their call failed. If one
+// completes between two attempts, the retry finds nothing to do and would otherwise never
+// succeed.
 type unconfirmed struct{ members sync.Map }
 
-// settle returns the result of an attempt. done is the error which says that nothing is left to do.
+// settle returns the result to report for an attempt. done is the error that means the
+// change is already made.
 func (u *unconfirmed) settle(id kv.NodeID, err, done error) error {
 	switch {
 	case errors.Is(err, kv.ErrUnfinished), errors.Is(err, kv.ErrUncertain):
@@ -153,7 +155,7 @@ func (u *unconfirmed) settle(id kv.NodeID, err, done error) error {
 	return err
 }
 
-// MemberUpdate changes a node's address for other nodes.
+// MemberUpdate changes a node's peer address.
 func (s *clusterServer) MemberUpdate(
 	ctx context.Context, r *pb.MemberUpdateRequest,
 ) (*pb.MemberUpdateResponse, error) {
@@ -179,7 +181,7 @@ func (s *clusterServer) MemberUpdate(
 	return &pb.MemberUpdateResponse{Header: s.api.header(0), Members: members}, nil
 }
 
-// MemberPromote gives a learner its vote, and answers once that counts in all its shards.
+// MemberPromote promotes a learner, and responds once it is a voter in all its shards.
 func (s *clusterServer) MemberPromote(
 	ctx context.Context, r *pb.MemberPromoteRequest,
 ) (*pb.MemberPromoteResponse, error) {

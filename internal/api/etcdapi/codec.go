@@ -8,7 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 )
 
-// codec is protobuf's codec, with faster code for the most frequent messages.
+// codec is the protobuf codec with fast paths for the most frequent messages.
 type codec struct {
 	grpcserver.ProtoCodec
 	// traffic counts the bytes, unless it is nil.
@@ -54,7 +54,7 @@ func (c codec) AppendWithout(b []byte, message any) ([]byte, []grpcserver.Insert
 	return all, inserts
 }
 
-// Unmarshal implements grpcserver.Codec. If the fast code meets an unknown field,
+// Unmarshal implements grpcserver.Codec. If the fast path meets an unknown field,
 // protobuf decodes the whole message.
 func (c codec) Unmarshal(data []byte, message any) error {
 	if c.traffic != nil {
@@ -75,8 +75,8 @@ func (c codec) Unmarshal(data []byte, message any) error {
 	return c.ProtoCodec.Unmarshal(data, message)
 }
 
-// copyMessage copies a message, with capacity for one byte more. So keyRange can append
-// to the last key in place.
+// copyMessage copies data with one spare byte of capacity, so that keyRange can append to
+// the last key in place.
 func copyMessage(data []byte) []byte {
 	return append(make([]byte, 0, len(data)+1), data...)
 }

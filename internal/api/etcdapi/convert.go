@@ -6,9 +6,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// keyRange converts etcd's key and range end. Without an end the range has only the
-// key, and with an end of one zero byte all keys from the key on. It may append to key
-// in place.
+// keyRange converts etcd's key and range end. An empty end means the key alone, and
+// "\x00" means all keys >= key. It may append to key in place.
 func keyRange(key, end []byte) kv.Range {
 	switch {
 	case len(end) == 0:

@@ -11,13 +11,13 @@ import (
 	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
-// LinkAddress is the address of connections inside the process, which the JSON API uses
-// for its calls. Their metadata has the address of the client.
+// LinkAddress is the remote address of the JSON gateway's in-process connections. The
+// real client's address is in the call's metadata.
 const LinkAddress = "bufconn"
 
-// withCredentials returns a context with the credentials of a call. A single request
-// keeps its context if neither authentication nor an audit log needs them. A stream may
-// outlast that.
+// withCredentials adds a call's credentials to ctx. Unary calls skip this while
+// authentication and auditing are off. Streams don't, because authentication may be
+// enabled while they run.
 func withCredentials(ctx context.Context, users *auth.Keeper, stream bool) context.Context {
 	if users == nil || users.Open() && !stream && !users.HasAuditLog() {
 		return ctx
@@ -38,8 +38,8 @@ func withCredentials(ctx context.Context, users *auth.Keeper, stream bool) conte
 	return auth.NewContext(ctx, auth.Credentials{Token: strings.TrimPrefix(token[0], "Bearer ")})
 }
 
-// requireRoot returns etcd's error unless the caller may do everything. what completes
-// "may not".
+// requireRoot returns etcd's error unless the caller has root permissions. what names the
+// action, as in "may not <what>".
 func (a *API) requireRoot(ctx context.Context, what string) error {
 	if a.users == nil {
 		return nil

@@ -11,7 +11,7 @@ import (
 // fieldReader reads the fields of a message.
 type fieldReader struct {
 	data []byte
-	// bad says that a field was malformed.
+	// bad is set by a malformed field.
 	bad bool
 }
 

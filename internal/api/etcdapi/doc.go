@@ -1,10 +1,10 @@
 // Package etcdapi serves etcd's v3 gRPC API, with etcd's own message types, from a
 // kv.Store.
 //
-// It owns no data and decides no conflict: a handler translates a request into calls of
-// the store, and the store's response into etcd's. What etcd does and the store does
-// not is done here: sorting and filtering ranges, reading long ones in pages, etcd's
-// error texts. docs/reference/etcd.md lists what still differs from etcd.
+// It owns no data and resolves no conflicts: a handler translates a request into calls of
+// the store, and the store's response into etcd's. It adds the etcd features that the
+// store lacks: sorting and filtering ranges, reading long ones in pages, etcd's error
+// texts. docs/reference/etcd.md lists what still differs from etcd.
 //
 //	connection → grpcserver → admitter → middleware → handler → kv.Store, kv.Maintainer
 //

@@ -6,7 +6,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Drain ends all endless streams, and all calls that wait for other clients, so that their
+// Drain ends long-lived streams and blocked Lock and Campaign calls, so that their
 // clients go to another node. Later ones end at once. Other calls are not affected.
 func (a *API) Drain() { a.drain() }
 

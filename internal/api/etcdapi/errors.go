@@ -12,7 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// errorTable maps the store's errors to etcd's. The first match counts, so ErrUncertain
+// errorTable maps the store's errors to etcd's. The first match wins, so ErrUncertain
 // comes before all others that an error may wrap.
 var errorTable = []struct{ sentinel, answer error }{
 	{kv.ErrUncertain, rpctypes.ErrGRPCTimeout},

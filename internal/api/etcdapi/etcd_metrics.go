@@ -11,14 +11,13 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-// etcdMetrics has the metrics of the services with etcd's names, for its dashboards and
-// alerts. Most are computed from the other metrics when they are collected.
+// etcdMetrics exports metrics under etcd's names, so that its dashboards and alerts work.
+// Most are derived from our own metrics at scrape time.
 type etcdMetrics struct {
 	own     *metrics
 	starts  *prometheus.CounterVec
 	traffic traffic
-	// types has the types of the methods, by their names. It does not change once the
-	// server serves.
+	// types maps method names to their grpc_type label. It is read-only once serving starts.
 	types map[string]string
 }
 
@@ -108,7 +107,7 @@ func (e *etcdMetrics) Collect(ch chan<- prometheus.Metric) {
 	put(grpcReceived, prometheus.CounterValue, float64(e.traffic.received.Load()))
 	put(grpcSent, prometheus.CounterValue, float64(e.traffic.sent.Load()))
 
-	// Ended calls are read before started ones, so that these are never fewer.
+	// Read handled before started, so that handled never exceeds started.
 	handled := map[[2]string]float64{}
 	for name := range e.types {
 		handled[[2]string{name, codes.OK.String()}] = 0 // a rate needs a beginning

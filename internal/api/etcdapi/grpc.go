@@ -15,16 +15,15 @@ type ServerOptions struct {
 	// KeepaliveMinTime is the shortest time between two pings of a client. A client
 	// that pings more often is disconnected.
 	KeepaliveMinTime time.Duration
-	// KeepaliveInterval is the time without a frame before a client is pinged,
-	// KeepaliveTimeout the time that it has to answer.
+	// KeepaliveInterval is how long a client may be silent before it is pinged, and
+	// KeepaliveTimeout how long it then has to answer.
 	KeepaliveInterval, KeepaliveTimeout time.Duration
 	// ConnContext is passed on in grpcserver.Options.
 	ConnContext func(context.Context, net.Conn) context.Context
 }
 
 const (
-	// messageOverheadBytes is the most that a message may have beyond its keys and
-	// values.
+	// messageOverheadBytes is a message's allowance on top of its keys and values.
 	messageOverheadBytes = 512 << 10
 )
 

@@ -116,8 +116,8 @@ func addVersion(sum hash.Hash32, v *kv.KeyValue) {
 }
 
 // compactedRevision returns the revision of the last compaction, -1 if there was none.
-// It is at most readable. The store does not report it, so this is a binary search for
-// the oldest revision that can be read.
+// readable is an upper bound. The store does not report it, so this is a binary search
+// for the oldest revision that can be read.
 func (a *API) compactedRevision(
 	ctx context.Context, readable kv.Revision,
 ) (kv.Revision, error) {

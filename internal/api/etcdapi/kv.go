@@ -11,8 +11,8 @@ import (
 	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
-// kvServer is etcd's KV service. Its handlers return replies, not etcd's messages. So
-// kvDescription registers them, and they don't implement pb.KVServer.
+// kvServer is etcd's KV service. Its handlers return self-encoding replies instead of
+// etcd's messages, so kvDescription registers them in place of pb.KVServer's methods.
 type kvServer struct {
 	pb.UnimplementedKVServer
 	api *API
@@ -32,7 +32,7 @@ func kvDescription() *grpc.ServiceDesc {
 	return &desc
 }
 
-// handler makes a gRPC handler of a method.
+// handler adapts a kvServer method to a gRPC handler.
 func handler[Request any](
 	call func(*kvServer, context.Context, *Request) (reply, error),
 ) grpc.MethodHandler {

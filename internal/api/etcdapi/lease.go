@@ -64,11 +64,12 @@ func (s *leaseServer) LeaseTimeToLive(
 	}, nil
 }
 
-// headerPatience is how long an answer waits for a revision that only its header needs.
+// headerPatience limits the wait for a revision that only the response header needs.
 const headerPatience = 500 * time.Millisecond
 
-// revisionWithoutLease returns the revision for the answer that a lease is gone. If the oracle
-// does not tell the current one soon, this node's copy will do: the client must hear of the end.
+// revisionWithoutLease returns the header revision for a response about a missing lease.
+// If the oracle is slow it falls back to the local replica, because the client must learn
+// that its lease is gone.
 func (a *API) revisionWithoutLease(ctx context.Context) (kv.Revision, error) {
 	soon, cancel := context.WithTimeout(ctx, headerPatience)
 	defer cancel()

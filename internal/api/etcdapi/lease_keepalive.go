@@ -14,12 +14,13 @@ import (
 )
 
 // LeaseKeepAlive renews leases until the client closes the stream. It responds in the
-// order of the requests, with a time to live of 0 if there is no such lease. The order is
-// given up behind a slow renewal: one of a lease that is ending waits until that is gone.
+// order of the requests, with a time to live of 0 if there is no such lease. Responses
+// may overtake a slow renewal, such as one that waits for its lease's revocation to
+// finish.
 //
-// A client keeps all of its leases alive on one stream, and each renewal takes a round
-// of the log. So they run in parallel: one after the other, the last ones could be too
-// late under load.
+// A client keeps all of its leases alive on one stream, and each renewal takes a Raft
+// round trip. Renewals therefore run concurrently: run serially under load, the last ones
+// could be too late.
 func (s *leaseServer) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
@@ -27,15 +28,15 @@ func (s *leaseServer) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error
 		api: s.api, stream: stream, results: make(chan renewal),
 		young: make(chan struct{}, youngRenewalsMax), sending: make(chan struct{}, 1),
 	}
-	// It ends after this function has returned, since Recv fails then.
+	// This goroutine exits after the handler returns, which makes Recv fail.
 	go r.receive(ctx)
 	return r.answer()
 }
 
 const (
-	// youngRenewalsMax bounds the renewals of a stream that have run for less than youngFor, and
-	// oldRenewalsMax the others of all streams. So those that wait for the end of their leases
-	// don't hold up the rest.
+	// youngRenewalsMax limits a stream's concurrent renewals. One that runs longer than
+	// youngFor moves to a server-wide pool of oldRenewalsMax slots, so that renewals
+	// blocked on a revocation don't hold up the rest.
 	youngRenewalsMax = 256
 	oldRenewalsMax   = 16 << 10
 	youngFor         = 50 * time.Millisecond
@@ -51,11 +52,11 @@ type renewals struct {
 	// results is closed after the last one, and err says why there are no more.
 	results chan renewal
 	err     error
-	// young has a token for each young renewal. count counts all.
+	// young is a semaphore for the young renewals. count includes the old ones.
 	young chan struct{}
 	count atomic.Int64
 	slow  slowRenewals
-	// sending has a token while a response is sent. No renewal begins if the client does not read.
+	// sending is held during Send. For backpressure, no renewal starts meanwhile.
 	sending chan struct{}
 }
 
@@ -110,7 +111,7 @@ func (r *renewals) takeSlot(ctx context.Context) (release func()) {
 	r.sending <- struct{}{}
 	<-r.sending
 	r.count.Add(1)
-	slots := make(chan chan struct{}, 1) // where its token is once it is old
+	slots := make(chan chan struct{}, 1) // the semaphore that holds its slot after aging
 	aging := time.AfterFunc(youngFor, func() {
 		select {
 		case r.api.limiters.oldRenewals <- struct{}{}:
@@ -137,7 +138,7 @@ func (r *renewals) renewAfter(ctx context.Context, id kv.LeaseID, before <-chan 
 	answer, err := r.api.renew(ctx, id)
 	joined := end()
 	select {
-	case <-before: // as usual, and without a timer
+	case <-before: // the common case needs no timer
 	default:
 		select {
 		case <-before:
@@ -192,8 +193,8 @@ func (a *API) renew(ctx context.Context, id kv.LeaseID) (*pb.LeaseKeepAliveRespo
 	}, nil
 }
 
-// slowRenewals lets requests join a renewal of the same lease that has run for overtakeAfter.
-// etcd's client repeats each unanswered one twice a second.
+// slowRenewals coalesces requests with a renewal of the same lease that has been running
+// for overtakeAfter. etcd's client resends unanswered renewals twice a second.
 type slowRenewals struct {
 	mu    sync.Mutex
 	first map[kv.LeaseID]firstRenewal

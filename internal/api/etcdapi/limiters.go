@@ -12,24 +12,23 @@ import (
 	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
-// limiters limit the calls in progress. Reads and writes are limited separately, so
-// that a flood of one kind does not block the other. All other calls (renewals of
-// leases, watches, maintenance) are cheap or have to work under any load. They are only
-// counted.
+// limiters holds the limits on calls in flight. Reads and writes are limited separately,
+// so that a flood of one kind does not block the other. All other calls (lease renewals,
+// watches, maintenance) are cheap or have to work under any load. They are only counted.
 type limiters struct {
 	reads, writes *admission.Port
 	others        callCounter
 	long          longRanges
 	waiters       *admission.Waiters
-	// oldRenewals has a token for each renewal that no longer takes a slot of its stream.
+	// oldRenewals is a semaphore for slow renewals that have given up their stream's slot.
 	oldRenewals chan struct{}
 }
 
-// othersMax is more than all watch streams of a node (package watch) with as many other
-// streams.
+// othersMax leaves room for a node's maximum of watch streams (see package watch) and as
+// many other streams.
 const othersMax = 32 << 10
 
-// targetPart: under overload a request takes at most this part of its timeout here.
+// targetPart sets the limiters' latency target: the request timeout divided by it.
 const targetPart = 10
 
 func newLimiters(
@@ -47,7 +46,7 @@ func newLimiters(
 	return l
 }
 
-// forMethod returns the limiter for a method, nil if it is among the others.
+// forMethod returns a method's limiter, or nil if its calls are only counted.
 func (r *limiters) forMethod(method string) *admission.Port {
 	switch method {
 	case "/etcdserverpb.KV/Range":
@@ -106,8 +105,7 @@ func (c *callCounter) Charge(int) {}
 // Release implements grpcserver.Slot.
 func (c *callCounter) Release(int, codes.Code) { c.live.Add(-1) }
 
-// isDone reports whether a call with this code was finished in time, and so shows the
-// server's capacity.
+// isDone reports whether a call with this code finished in time, and so counts as throughput.
 func isDone(code codes.Code) bool {
 	switch code {
 	case codes.ResourceExhausted, codes.Unavailable, codes.DeadlineExceeded, codes.Canceled,

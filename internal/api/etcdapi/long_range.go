@@ -9,11 +9,10 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// longRanges limits the memory for responses of several pages. etcd's API sends a range
-// as one message, however long it is, and a hundred clients that list all keys at once
-// would need more memory than there is. So each request reserves its memory before it
-// reads the second page, and holds none while it waits. The memory is released once the
-// response is sent.
+// longRanges limits the memory for multi-page responses. etcd's API sends a range as one
+// message, however long it is, and a hundred clients that list all keys at once would
+// exhaust memory. So each request reserves its memory before it reads the second page,
+// and holds none while it waits. The memory is released once the response is sent.
 type longRanges struct {
 	// bytesMax bounds all of them together; 0 is no bound.
 	bytesMax int64
@@ -37,13 +36,12 @@ type answerSize struct{ keys, bytes int64 }
 const (
 	// keyValueBytes is the size of a kv.KeyValue, without the bytes that it refers to.
 	keyValueBytes = 96
-	// longRangePatience is how long a response waits for memory. Others release theirs
-	// only as fast as their clients read.
+	// longRangePatience limits the wait for memory. Other responses free theirs only as
+	// fast as their clients read.
 	longRangePatience = 30 * time.Second
 )
 
-// memory returns the memory that a response takes during encoding, with keys and values
-// twice.
+// memory estimates the peak memory of a response: during encoding, keys and values exist twice.
 func (s answerSize) memory() int64 {
 	return 2*s.bytes + s.keys*(keyValueBytes+pairBytesMax)
 }

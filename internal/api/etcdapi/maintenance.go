@@ -50,11 +50,13 @@ func (s *maintenanceServer) Status(
 	}, nil
 }
 
-// askRevisionMax is how long a status waits for other nodes. It is asked for when they fail, too.
+// askRevisionMax limits how long Status waits for other nodes, since it must also work
+// during an outage.
 const askRevisionMax = 250 * time.Millisecond
 
-// askRevision returns the cluster's revision, or 0. A node does not see the writes to shards of
-// which it has no copy, and scripts compact at the revision of any member's status.
+// askRevision returns the cluster's revision, or 0. A node does not see the writes to
+// shards of which it has no replica, and scripts compact at the revision of any member's
+// status.
 func (s *maintenanceServer) askRevision(ctx context.Context) kv.Revision {
 	ctx, cancel := context.WithTimeout(ctx, askRevisionMax)
 	defer cancel()
@@ -63,7 +65,7 @@ func (s *maintenanceServer) askRevision(ctx context.Context) kv.Revision {
 }
 
 // indexes returns the sums of the commit and applied indexes of the node's shards. etcd
-// has a single log. The difference of the two still says how far the node is behind.
+// has a single log. The difference of the two still shows the apply lag.
 func indexes(shards []kv.ShardStatus) (committed, applied uint64) {
 	for i := range shards {
 		committed += shards[i].Commit
@@ -85,7 +87,7 @@ func statusErrors(standing kv.Standing, alarms []kv.Alarm) []string {
 	return texts
 }
 
-// Defragment frees garbage. As in etcd, the response has no header.
+// Defragment reclaims disk space. As in etcd, the response has no header.
 func (s *maintenanceServer) Defragment(
 	ctx context.Context, _ *pb.DefragmentRequest,
 ) (*pb.DefragmentResponse, error) {

@@ -16,8 +16,8 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
-// Snapshot sends a snapshot of the whole cluster at one revision, which is a database
-// of etcd with its SHA-256. It is written to a temporary file first: its first page
+// Snapshot sends a snapshot of the whole cluster at one revision, as an etcd database
+// followed by its SHA-256. It is written to a temporary file first: its first page
 // depends on all others.
 func (s *maintenanceServer) Snapshot(
 	_ *pb.SnapshotRequest, stream grpc.ServerStreamingServer[pb.SnapshotResponse],
@@ -45,8 +45,8 @@ func (s *maintenanceServer) Snapshot(
 	return toEtcdError(sendSnapshot(stream, file, size))
 }
 
-// writeSnapshot writes one snapshot at a time. They are sent at the same time: a client
-// that reads nothing holds up no other.
+// writeSnapshot writes one snapshot at a time. Sending is concurrent, so a stalled client
+// blocks no other.
 func (s *maintenanceServer) writeSnapshot(
 	ctx context.Context, tables *auth.Tables, file *os.File,
 ) (size int64, err error) {
@@ -62,8 +62,8 @@ func (s *maintenanceServer) writeSnapshot(
 	return summary.Bytes, err
 }
 
-// snapshotReserveBytes are left on the disk in addition to what the node keeps free: it
-// would refuse writes.
+// snapshotReserveBytes is headroom above the node's own disk reserve, at which it would
+// refuse writes.
 const snapshotReserveBytes = 256 << 20
 
 // hasRoom returns an error if a snapshot must not take more of the disk.

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// metrics of the services.
+// metrics holds the gRPC metrics.
 type metrics struct {
-	// seconds is the duration of unary calls, streams the number of open streams, and
+	// seconds is the latency of unary calls, streams the number of open streams, and
 	// ended counts the streams that have ended.
 	seconds *prometheus.HistogramVec
 	streams *prometheus.GaugeVec
@@ -44,10 +44,10 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 // codesMax is the number of gRPC codes.
 const codesMax = int(codes.Unauthenticated) + 1
 
-// tally counts the responses of one method.
+// tally records the latency of one method.
 type tally struct {
 	seconds prometheus.ObserverVec
-	// byCode caches the counters by code.
+	// byCode caches the histograms by code.
 	byCode [codesMax]atomic.Pointer[prometheus.Observer]
 }
 
@@ -55,7 +55,7 @@ func (m *metrics) method(name string) *tally {
 	return &tally{seconds: m.seconds.MustCurryWith(prometheus.Labels{"method": name})}
 }
 
-// observe counts a response.
+// observe records a finished call.
 func (t *tally) observe(err error, took time.Duration) {
 	code := codes.OK
 	if err != nil {

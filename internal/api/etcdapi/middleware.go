@@ -60,8 +60,8 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 	}
 }
 
-// endsByItself has the streams that are one long answer. They go on while the server drains, as
-// other calls do: clients don't resume them.
+// endsByItself lists the streams that carry one long response. Like unary calls they may
+// finish during a drain, because clients don't resume them.
 var endsByItself = map[string]bool{
 	"etcdserverpb.KV/RangeStream":       true,
 	"etcdserverpb.Maintenance/Snapshot": true,
@@ -79,8 +79,8 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 		ctx, release := g.admitter.trackStream(
 			withCredentials(stream.Context(), g.users, true), !endsByItself[name])
 		defer release()
-		// A handler that waits for its client only wakes when the stream has ended. So
-		// it may run on after this function has returned.
+		// A handler blocked in Send or Recv wakes only when the stream ends, so it may
+		// outlive this function.
 		ended := make(chan error, 1)
 		go func() {
 			defer func() {
@@ -99,7 +99,7 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 	}
 }
 
-// endedStream is a stream whose context may end earlier.
+// endedStream overrides a stream's context.
 type endedStream struct {
 	grpc.ServerStream
 	ctx context.Context

@@ -17,8 +17,9 @@ import (
 const (
 	// pageBytesMax is the size of one page of a range.
 	pageBytesMax = 4 << 20
-	// snapshotTries is how often a read of the latest revision is tried. A try with a hold fails
-	// only if a shard changes its leader or its range meanwhile.
+	// snapshotTries limits the attempts at a paged read of the latest revision. An
+	// attempt with RangeRequest.Hold fails only if a shard's leader or range changes
+	// meanwhile.
 	snapshotTries = 5
 	// answerBytesMax is the largest message that gRPC and protobuf can send.
 	answerBytesMax = math.MaxInt32
@@ -33,8 +34,8 @@ func (a *API) readAll(ctx context.Context, req *kv.RangeRequest) (kv.RangeRespon
 	})
 }
 
-// atOneRevision calls read, which reads req in pages. If the revision of the first page is
-// compacted before the last page is read, it begins again with a hold, which costs more.
+// atOneRevision calls read, which reads req in pages. If the revision of the first page
+// is compacted before the last page is read, it restarts with Hold set, which costs more.
 func atOneRevision(
 	req *kv.RangeRequest, read func(kv.RangeRequest) (kv.RangeResponse, error),
 ) (kv.RangeResponse, error) {
@@ -73,8 +74,9 @@ func (a *API) readPages(ctx context.Context, req kv.RangeRequest) (kv.RangeRespo
 	resp.KVs = slices.Grow(resp.KVs, int(max(all.keys-int64(len(resp.KVs)), 0)))
 	resp, err = a.readRest(kv.WithContinuation(ctx), req, resp)
 	if err == nil && a.limiters.long.bytesMax > 0 {
-		// If the port counted the reserved memory too, one slow client would stop all reads. It
-		// does count the rest: later pages may have much larger values than the first.
+		// Don't charge the reserved memory to the port as well, or one slow client would
+		// block all reads. Do charge the excess: later pages may have much larger values
+		// than the first.
 		unreserved := max(keyValuesSize(resp.KVs)-int(all.bytes), 0)
 		grpcserver.LimitCharge(ctx, pageBytesMax+unreserved)
 	}
@@ -86,7 +88,7 @@ func isPart(req *kv.RangeRequest, page *kv.RangeResponse) bool {
 	return page.More && (req.Limit == 0 || len(page.KVs) < req.Limit)
 }
 
-// estimate returns the size of a range, by its first page and the number of its keys.
+// estimate extrapolates a range's size from its first page and its key count.
 func (a *API) estimate(
 	ctx context.Context, req *kv.RangeRequest, first *kv.RangeResponse,
 ) (answerSize, error) {
@@ -138,7 +140,7 @@ func (a *API) readRest(
 	return resp, nil
 }
 
-// tooLong refuses a range that a message, or the memory, can't hold.
+// tooLong returns the error for a range that exceeds the message or memory limit.
 func (a *API) tooLong(size answerSize) error {
 	return status.Errorf(codes.ResourceExhausted,
 		"grpc: trying to send message larger than max (%d bytes are more than a message, or "+

@@ -38,8 +38,8 @@ type queueEntry struct {
 // queueLeaseSeconds is the time to live of a new lease, for clients that send none.
 const queueLeaseSeconds = 60
 
-// leaseOrNew returns the lease that a client has sent, or grants a new one for 0.
-// Nobody renews that.
+// leaseOrNew returns the lease that a client has sent, or grants a new one for 0. The new
+// lease is never renewed.
 func (a *API) leaseOrNew(ctx context.Context, given int64) (kv.LeaseID, error) {
 	if given != 0 {
 		return kv.LeaseID(given), nil
@@ -94,8 +94,8 @@ func (a *API) dequeue(ctx context.Context, p queueEntry) (kv.TxnResponse, error)
 		kv.Op{Delete: &kv.DeleteRequest{Range: kv.PointRange(p.key)}})
 }
 
-// waitTurn waits until p is the first entry of its queue. It returns whether it had to
-// wait, or may have had to: p was gone at the first look.
+// waitTurn waits until p is the first entry of its queue. waited is also true if p was
+// already gone at the first read.
 func (a *API) waitTurn(ctx context.Context, prefix []byte, p queueEntry) (waited bool, err error) {
 	for {
 		before, queued, at, err := a.queueBefore(ctx, prefix, p)
@@ -103,8 +103,7 @@ func (a *API) waitTurn(ctx context.Context, prefix []byte, p queueEntry) (waited
 			return waited || err == nil && !queued, err
 		}
 		waited = true
-		// Watch only the entry right before p, so that not all clients wake when the
-		// first entry is removed.
+		// Watch only p's predecessor, to avoid a thundering herd.
 		last := before[0]
 		for _, other := range before[1:] {
 			if other.CreateRevision > last.CreateRevision {

@@ -12,7 +12,7 @@ import (
 // Replies encode the store's responses directly, without building etcd's message. The
 // bytes are the same, with the fields in the order of their numbers.
 
-// Numbers of fields.
+// Protobuf field numbers.
 const (
 	rangeKVs   protowire.Number = 2
 	rangeMore  protowire.Number = 3
@@ -26,7 +26,8 @@ const (
 	streamRange protowire.Number = 1
 )
 
-// replyHeader is the header of a response. Alone it is a response without other fields.
+// replyHeader is the header of a response. It also serves as the reply for responses that
+// have no other fields.
 type replyHeader struct {
 	standing kv.Standing
 	revision kv.Revision
@@ -62,7 +63,7 @@ func (r *rangeReply) append(b []byte) []byte {
 // EncodedBytesMax implements grpcserver.Sized.
 func (r *rangeReply) EncodedBytesMax() int { return readBytesMax(&r.read) }
 
-// longValueBytes is the length from which on it pays not to copy values into the encoding.
+// longValueBytes is the size at which referencing a value beats copying it.
 const longValueBytes = 2 << 10
 
 // hasLongValues reports whether the first value is long, and so is the average pair.
@@ -72,7 +73,7 @@ func (r *rangeReply) hasLongValues() bool {
 		r.read.Size() >= len(kvs)*longValueBytes
 }
 
-// appendWithoutValues is append, except for the values, which it returns with their places.
+// appendWithoutValues is like append, but omits the values and returns them as inserts.
 func (r *rangeReply) appendWithoutValues(b []byte) ([]byte, []grpcserver.Insert) {
 	b = r.replyHeader.append(b)
 	b = slices.Grow(b, len(r.read.KVs)*(pairBytesMax+len(r.read.KVs[0].Key)))
@@ -86,15 +87,15 @@ func (r *rangeReply) appendWithoutValues(b []byte) ([]byte, []grpcserver.Insert)
 	return appendMoreAndCount(b, &r.read), values
 }
 
-// readBytesMax returns a little more than the size of a response with these pairs.
+// readBytesMax returns an upper bound on the encoded size of a range response.
 func readBytesMax(read *kv.RangeResponse) int {
 	return keyValuesBytesMax(read.KVs) + replyHeaderBytes
 }
 
 const (
-	// pairBytesMax is more than the encoding of a pair has in addition to its key and value.
+	// pairBytesMax bounds the encoding overhead of a key-value pair.
 	pairBytesMax = 60
-	// replyHeaderBytes is more than a reply has in addition to its key-value pairs.
+	// replyHeaderBytes bounds the size of a reply without its pairs.
 	replyHeaderBytes = 128
 )
 
@@ -139,7 +140,7 @@ func (r *deleteReply) append(b []byte) []byte {
 
 // chunkReply is a RangeStreamResponse.
 type chunkReply struct {
-	// replyHeader is nil in all chunks but the last.
+	// header is nil in all chunks but the last.
 	header *replyHeader
 	read   kv.RangeResponse
 }
@@ -166,7 +167,7 @@ func appendKeyValues(b []byte, field protowire.Number, kvs []kv.KeyValue) []byte
 	return b
 }
 
-// keyValuesBytesMax is quicker than keyValuesSize, and a little more.
+// keyValuesBytesMax returns a cheap upper bound on keyValuesSize.
 func keyValuesBytesMax(kvs []kv.KeyValue) int {
 	size := pairBytesMax * len(kvs)
 	for i := range kvs {

@@ -19,14 +19,13 @@ import (
 
 // Options configure New. Store and Maintainer are required.
 type Options struct {
-	// Store and Maintainer check what callers may do, by the rules of Users.
+	// Store and Maintainer must enforce the permissions in Users.
 	Store      kv.Store
 	Maintainer kv.Maintainer
-	// Nodes adds and removes members, after the same check. Without it they can't
-	// change.
+	// Nodes changes membership, and must enforce permissions too. If nil, membership is fixed.
 	Nodes kv.NodeAdmin
-	// RefreshMap makes the store's Status list the nodes that the cluster has by now. Nil if it
-	// always does.
+	// RefreshMap updates the node list in Store.Status. It may be nil if that is always
+	// current.
 	RefreshMap func(context.Context) error
 	// Users has the users and roles. Without it there are none, and they can't be
 	// changed.
@@ -38,8 +37,8 @@ type Options struct {
 	// Limits are checked before the store gets a request. They should be the store's.
 	// Zero is kv.DefaultLimits.
 	Limits kv.Limits
-	// RequestTimeout bounds requests that the services make themselves; 0 is 5 s. For
-	// the calls of KV and Lease, the store has the timeout.
+	// RequestTimeout bounds requests that the services make themselves; 0 is 5 s. The
+	// store applies its own timeout to KV and Lease calls.
 	RequestTimeout time.Duration
 	// ElectionTimeout is about how long an election takes; 0 is 1 s. Streams that
 	// require a leader end after three times that without one.
@@ -47,7 +46,7 @@ type Options struct {
 	// ProgressInterval is how often a watch without events gets a progress
 	// notification, if it asked for them; 0 is etcd's 10 minutes.
 	ProgressInterval time.Duration
-	// PeersSpeakTLS says that the nodes speak TLS with each other; MemberList shows it.
+	// PeersSpeakTLS makes MemberList report https peer URLs.
 	PeersSpeakTLS bool
 	// SnapshotDir is the directory for snapshots until they are sent. Empty is the
 	// system's directory for temporary files.
@@ -62,7 +61,7 @@ const (
 	progressIntervalDefault = 10 * time.Minute
 )
 
-// API has the services of one store.
+// API serves etcd's gRPC services from one store.
 type API struct {
 	store            kv.Store
 	maint            kv.Maintainer
@@ -77,7 +76,7 @@ type API struct {
 	metrics          *metrics
 	events           sharedEvents
 	limiters         *limiters
-	// draining ends when Drain calls drain.
+	// draining is cancelled by Drain.
 	draining context.Context
 	drain    context.CancelFunc
 }

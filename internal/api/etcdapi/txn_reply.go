@@ -7,7 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Numbers of fields.
+// Protobuf field numbers.
 const (
 	txnSucceeded protowire.Number = 2
 	txnResponses protowire.Number = 3
@@ -52,8 +52,8 @@ func hasWritten(resp *kv.TxnResponse) bool {
 // transaction is empty.
 type txnEncoder struct {
 	// Operations before the first write have readRevision in their header, later ones
-	// writeRevision. The two are equal if the transaction wrote nothing. wrote says
-	// that the first write was encoded.
+	// writeRevision. The two are equal if the transaction wrote nothing. wrote is set
+	// once the first write is encoded.
 	readRevision, writeRevision kv.Revision
 	wrote                       bool
 }

@@ -21,7 +21,7 @@ type check struct {
 	run  func(ctx context.Context) error
 }
 
-// live are the checks of /livez: a node that fails one won't get well by itself.
+// live returns the liveness checks. A node that fails one needs a restart.
 func (c *checker) live() []check {
 	return []check{{"serializable_read", func(ctx context.Context) error {
 		// A node that waits for its cluster must not be restarted for it.
@@ -33,8 +33,8 @@ func (c *checker) live() []check {
 	}}}
 }
 
-// ready are the checks of /readyz: a node that fails one can't serve now. They are
-// etcd's, and leaders: some shards may work while others have no leader.
+// ready returns the readiness checks: etcd's, plus "leaders", because some shards may
+// work while others have no leader.
 func (c *checker) ready() []check {
 	return []check{
 		{"data_corruption", c.checkCorruption},
@@ -121,7 +121,7 @@ const patience = 100 * time.Millisecond
 
 var errGivenUp = errors.New("not waited for, because another check failed")
 
-// runChecks tells how each check went, and whether all did well.
+// runChecks runs checks concurrently. It returns a report, and whether all passed.
 func runChecks(ctx context.Context, checks []check) (report string, well bool) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

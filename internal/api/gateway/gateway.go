@@ -1,22 +1,22 @@
-// Package gateway is etcd's API over HTTP: its gRPC services as JSON below
-// /v3/, and the routes by which a cluster's version and health are asked for.
+// Package gateway serves etcd's HTTP endpoints: the gRPC services as JSON under /v3/, and
+// the version and health routes.
 //
-// It owns no meaning: a request becomes a call of the same grpc.Server that the
-// port serves, over a connection inside the process, and the answer becomes
-// JSON, both by the code that is generated from etcd's protos. What no route of
-// etcd's is goes on to another handler. Whatever the route, it first refuses what
-// pages of other sites have a browser send (pages).
+// It has no logic of its own: code generated from etcd's protos translates JSON to and
+// from calls of the port's gRPC server, over an in-process connection. Other paths go to
+// Options.Next. On every path, cross-site browser requests are rejected first (see
+// browserPolicy).
 //
 //		            ┌ /v3/… → grpc-gateway ──link──→ grpc.Server → etcdapi
 //		http.Server ┼ /version, /health, /livez, /readyz → kv.Store, kv.Maintainer
 //		            └ all else → Options.Next
 //
-//	 1. What Next gets is untouched: its paths hold keys.
-//	 2. JSON is etcd's: names as in the protos, 64-bit numbers as strings, bytes in
-//	    base64, defaults left out; names in camelCase are understood, unknown ones
-//	    ignored.
-//	 3. A message of a request is bounded, however many a stream has. Streams and
-//	    calls that wait for others outlive the server's time for a request.
+// Invariants:
+//
+//  1. Requests reach Next unmodified, because their paths contain keys.
+//  2. The JSON is etcd's: field names as in the protos, 64-bit numbers as strings, bytes
+//     in base64, defaults omitted. camelCase names are accepted and unknown ones ignored.
+//  3. The size limit applies to each message, not to a stream as a whole. Streaming and
+//     blocking calls are exempt from the server's request deadlines.
 //
 // Source: etcd's documentation of its gateway (etcd.io/docs/v3.6/dev-guide).
 package gateway
@@ -37,7 +37,7 @@ import (
 
 const (
 	requestTimeoutDefault = 5 * time.Second
-	// messageBytesSpare is the room in a message beside its keys and values.
+	// messageBytesSpare is a message's allowance on top of its keys and values.
 	messageBytesSpare = 512 << 10
 )
 
@@ -50,12 +50,12 @@ type Options struct {
 	Maintainer kv.Maintainer
 	// Next gets the requests that are not etcd's.
 	Next http.Handler
-	// Opened has calls of services wait until it is closed. Nil has none wait.
+	// Opened, if not nil, blocks calls under /v3/ until it is closed.
 	Opened <-chan struct{}
-	// RequestTimeout bounds a check of health; 0 is 5 s.
+	// RequestTimeout limits a health check; 0 means 5 s.
 	RequestTimeout time.Duration
-	// Hostnames are names of the machine, beside those in its hosts file, that browsers
-	// on it may use.
+	// Hostnames are names that local browsers may use for this machine, in addition to
+	// those in its hosts file.
 	Hostnames []string
 	// Limits bound the JSON of a message; zero is kv.DefaultLimits.
 	Limits kv.Limits
@@ -70,7 +70,7 @@ type Gateway struct {
 	probes   map[string]http.Handler
 	link     *link
 	opened   <-chan struct{}
-	// unsent counts the bytes of long answers that clients have yet to read.
+	// unsent counts the bytes of long responses that clients have not read yet.
 	unsent atomic.Int64
 }
 
@@ -96,7 +96,7 @@ func New(opts Options) (*Gateway, error) {
 	}, nil
 }
 
-// Close ends the connection to the server, and calls under way with it.
+// Close closes the in-process connection, cancelling calls in flight.
 func (g *Gateway) Close() error {
 	err := g.link.close()
 	g.services.close()
@@ -122,12 +122,12 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.next.ServeHTTP(w, r)
 }
 
-// noSniff has browsers take no answer for a script. Nobody writes to it.
+// noSniff stops browsers from treating a response as a script. It is read-only.
 var noSniff = []string{"nosniff"}
 
 const servicesPath = "/v3/"
 
-// currentPath is path with the name that its version has now.
+// currentPath maps the legacy prefixes /v3alpha/ and /v3beta/ to /v3/.
 func currentPath(path string) string {
 	for _, former := range []string{"/v3beta/", "/v3alpha/"} {
 		if rest, ok := strings.CutPrefix(path, former); ok {
@@ -137,7 +137,7 @@ func currentPath(path string) string {
 	return path
 }
 
-// serveService has the call of a service made.
+// serveService forwards a request under /v3/ to the gRPC server.
 func (g *Gateway) serveService(w http.ResponseWriter, r *http.Request, path string) {
 	if !g.isOpen(r.Context()) {
 		return
@@ -154,8 +154,7 @@ func (g *Gateway) serveService(w http.ResponseWriter, r *http.Request, path stri
 	g.services.ServeHTTP(w, r)
 }
 
-// isOpen waits until services can be called. It reports whether the client did,
-// too.
+// isOpen waits for Options.Opened. It returns false if ctx ends first.
 func (g *Gateway) isOpen(ctx context.Context) bool {
 	if g.opened == nil {
 		return true
@@ -168,8 +167,8 @@ func (g *Gateway) isOpen(ctx context.Context) bool {
 	}
 }
 
-// takeTime removes the time limit of a request, and allows a response before its end.
-// If the server supports neither, the request is served within its limits.
+// takeTime removes a request's deadlines and enables full duplex. If the server supports
+// neither, its usual limits apply.
 func takeTime(w http.ResponseWriter) {
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Time{})
@@ -177,7 +176,7 @@ func takeTime(w http.ResponseWriter) {
 	_ = control.EnableFullDuplex()
 }
 
-// takesItsTime has the calls that are streams, or wait for others.
+// takesItsTime lists the streaming and blocking calls.
 var takesItsTime = map[string]bool{
 	"watch":                true,
 	"lease/keepalive":      true,

@@ -26,7 +26,7 @@ type health struct {
 	Reason string `json:"reason"`
 }
 
-// serveHealth is GET /health. With serializable=true it checks only this node, and
+// serveHealth handles GET /health. With serializable=true it checks only this node, and
 // exclude=NOSPACE ignores that alarm.
 func (c *checker) serveHealth(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
@@ -96,7 +96,7 @@ func (c *checker) read(ctx context.Context, serializable bool) error {
 			key = status.Shards[at].Start
 		case at >= 0: // the first shard has key
 		case !status.Joining:
-			return nil // it is to hold no keys
+			return nil // no user shard is assigned to this node
 		default:
 			return fmt.Errorf("%w: waiting for %s", kv.ErrNotReady, status.Waiting)
 		}

@@ -16,8 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/kvjson"
 )
 
-// boundedJSON is etcd's form of JSON with a bound for each message that is
-// read.
+// boundedJSON is etcd's JSON marshaler with a size limit on each decoded message.
 type boundedJSON struct {
 	runtime.HTTPBodyMarshaler
 	messageBytesMax int
@@ -41,8 +40,8 @@ func (j *boundedJSON) NewDecoder(r io.Reader) runtime.Decoder {
 	})
 }
 
-// misfit matches protojson's error about a field. The space behind "proto:" may be another
-// one with each build.
+// misfit matches protojson's error about a field. protojson varies the space after
+// "proto:" between builds.
 var misfit = regexp.MustCompile(
 	`^proto:\s*\x{a0}?\(line (\d+):(\d+)\): invalid value for (\w+) field (\w+): (.*)$`)
 
@@ -72,14 +71,14 @@ func readable(err error) error {
 	return err
 }
 
-// boundedReader reads no more than left, and passes over a byte order mark in front.
+// boundedReader reads at most left bytes, and skips a leading byte order mark.
 type boundedReader struct {
 	r     io.Reader
 	left  int
 	begun bool
 }
 
-// mark is the byte order mark that some editors begin a file with.
+// mark is written by some editors at the start of a file.
 var mark = []byte("\ufeff")
 
 var errMessageTooLarge = errors.New(rpctypes.ErrorDesc(rpctypes.ErrGRPCRequestTooLarge))

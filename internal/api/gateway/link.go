@@ -17,11 +17,11 @@ import (
 // direction.
 const linkBytes = 256 << 10
 
-// link is a connection to a server inside the process.
+// link is an in-process connection to the gRPC server.
 type link struct {
 	conn     *grpc.ClientConn
 	listener *bufconn.Listener
-	// served has why the server ended the listener.
+	// served receives the result of ServeShared.
 	served chan error
 }
 
@@ -44,10 +44,10 @@ func newLink(server *grpcserver.Server) (*link, error) {
 	return l, nil
 }
 
-// close ends the connection and waits until the server has let go of it.
+// close closes the connection and waits for ServeShared to return.
 func (l *link) close() error {
 	err := errors.Join(l.conn.Close(), l.listener.Close())
-	// Why the server let go of it is of no interest: it was made to.
+	// Its error only reports the close above.
 	<-l.served
 	return err
 }

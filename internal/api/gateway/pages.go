@@ -19,19 +19,19 @@ import (
 	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
-// pages decides which requests of web pages are answered: only requests of pages that
-// were loaded from this port, or through a proxy in front of it. Otherwise any page in
-// a browser could send requests to a node on localhost, or in the browser's network.
+// pages protects against cross-site request forgery and DNS rebinding. It admits browser
+// requests only from pages loaded from this port, or through a proxy in front of it.
+// Otherwise any web page could reach a node on localhost or on the browser's network.
 //
-//  1. A page of another site is known by what browsers add and pages can't change:
-//     Sec-Fetch-Site, or Origin. It may not write, open a websocket or embed what is
-//     stored. A link that somebody follows is a read that the page does not see.
-//  2. A page may have its own name lead here once it is loaded (DNS rebinding), and is
-//     then of the same site. Over loopback, browsers have to use a name of this machine.
-//  3. Programs send none of these headers, and are not looked at.
+//  1. Cross-site requests are recognized by Sec-Fetch-Site or Origin, which pages can't
+//     forge. They may not write, open a websocket or embed stored data. Following a link
+//     is allowed, since the linking page can't see the response.
+//  2. With DNS rebinding, a loaded page points its own name here and becomes same-site.
+//     So over loopback, browsers must use one of this machine's names.
+//  3. Other clients send none of these headers and are not checked.
 type pages struct {
 	protection http.CrossOriginProtection
-	// names are the machine's, in lower case.
+	// names are the machine's host names, in lower case.
 	names []string
 }
 
@@ -43,7 +43,7 @@ func newPages(names []string) *pages {
 	return p
 }
 
-// refusal says why a request is not answered, "" if it is.
+// refusal returns the reason for rejecting r, or "".
 func (p *pages) refusal(r *http.Request) string {
 	origin := cmp.Or(r.Header.Get("Origin"), "another site")
 	if origin == "null" {
@@ -123,8 +123,8 @@ func hostOf(host string) string {
 	return strings.ToLower(strings.TrimSuffix(u.Hostname(), "."))
 }
 
-// privateNames are the ends of names that nobody can have a page under, since they are
-// not in the public DNS (RFC 6761, RFC 6762 appendix G, RFC 8375).
+// privateNames are domain suffixes that an attacker can't register, because they are not
+// in the public DNS (RFC 6761, RFC 6762 appendix G, RFC 8375).
 var privateNames = []string{
 	".localhost", ".local", ".internal", ".home.arpa", ".lan", ".home", ".corp", ".intranet",
 	".private",
@@ -140,8 +140,7 @@ func (p *pages) isOwn(ctx context.Context, name string) bool {
 		isInHostsFile(ctx, name)
 }
 
-// isInHostsFile asks Go's resolver, which reads the machine's hosts file and is not let
-// to any DNS server.
+// isInHostsFile looks name up in the hosts file, using Go's resolver with DNS disabled.
 func isInHostsFile(ctx context.Context, name string) bool {
 	resolver := net.Resolver{
 		PreferGo: true,

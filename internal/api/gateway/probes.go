@@ -7,7 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 )
 
-// newProbes are the routes beside the services.
+// newProbes returns the version and health routes.
 func newProbes(opts *Options) map[string]http.Handler {
 	c := &checker{store: opts.Store, maint: opts.Maintainer, timeout: opts.RequestTimeout}
 	probes := map[string]http.Handler{
@@ -53,7 +53,7 @@ type versions struct {
 	Storage string `json:"storage"`
 }
 
-// serveVersion tells which etcd's API this is.
+// serveVersion reports the etcd version that this API implements.
 func serveVersion(w http.ResponseWriter, _ *http.Request) {
 	body, err := json.Marshal(versions{
 		Server: etcdapi.Version, Cluster: etcdapi.ClusterVersion, Storage: etcdapi.StorageVersion,

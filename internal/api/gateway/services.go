@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// newServices are the routes below /v3/ over conn.
+// newServices returns the handler for /v3/, which forwards calls over conn.
 func newServices(conn *grpc.ClientConn, opts *Options) (*websockets, error) {
 	mux := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, newJSON(messageBytesMax(opts))))
@@ -26,8 +26,8 @@ func newServices(conn *grpc.ClientConn, opts *Options) (*websockets, error) {
 	return newWebsockets(mux, messageBytesMax(opts)), nil
 }
 
-// messageBytesMax is the most JSON that a message of a request may be: bytes
-// are a third longer in base64.
+// messageBytesMax returns the size limit of a JSON request message. Base64 makes bytes a
+// third longer.
 func messageBytesMax(opts *Options) int {
 	return 2*opts.Limits.RequestBytesMax + messageBytesSpare
 }

@@ -8,22 +8,23 @@ import (
 )
 
 const (
-	// unsentBytesMax is how much the answers to others may hold before a client that has stopped
-	// reading is disconnected.
+	// unsentBytesMax is the total of other clients' unsent responses above which a
+	// stalled client is disconnected.
 	unsentBytesMax = 64 << 20
-	// A client has stopped reading if it takes no partBytes within stalledAfter. That time shrinks
-	// to stalledAfterMin in the ratio by which the others exceed unsentBytesMax.
+	// A client is stalled if it does not read partBytes within stalledAfter. That timeout
+	// shrinks, down to stalledAfterMin, as the other responses outgrow unsentBytesMax.
 	partBytes       = 64 << 10
 	stalledAfter    = 10 * time.Second
 	stalledAfterMin = 2 * time.Second
 	checkEvery      = time.Second
 )
 
-// countedAnswer counts a long answer until its client has read it. The answer is in memory as a
-// whole, and the services count it only until it has reached the gateway.
+// countedAnswer accounts for a long response until the client has read it. The whole
+// response is in memory, and the gRPC limiters stop counting it once it reaches the
+// gateway.
 type countedAnswer struct {
 	http.ResponseWriter
-	// unsent has the bytes of all such answers.
+	// unsent is the total over all clients.
 	unsent *atomic.Int64
 }
 
@@ -55,8 +56,8 @@ func (a countedAnswer) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// guard takes an answer out of the count once it is done. It ends the answer before that if the
-// client has stopped reading and the others hold too much.
+// guard releases a response's bytes once it is sent. It aborts the response if the client
+// stalls under memory pressure.
 func (a countedAnswer) guard(size int64, sent *atomic.Int64, done <-chan struct{}) {
 	check := time.NewTicker(checkEvery)
 	defer check.Stop()
@@ -81,7 +82,7 @@ func (a countedAnswer) guard(size int64, sent *atomic.Int64, done <-chan struct{
 	}
 }
 
-// patienceBeside returns how long a client may read nothing while others hold so many bytes.
+// patienceBeside returns how long a client may stall, given the unsent bytes of the others.
 func patienceBeside(others int64) time.Duration {
 	return max(stalledAfter*unsentBytesMax/time.Duration(others), stalledAfterMin)
 }

@@ -10,14 +10,13 @@ import (
 	"github.com/gorilla/websocket"
 )
 
-// websockets lets calls be made over websockets: each message of the client is a
-// line of a request's body, and each line of the answer a message. All else goes
-// to next.
+// websockets tunnels calls over websockets: each incoming message becomes a line of the
+// request body, and each response line a message. Other requests go straight to next.
 type websockets struct {
 	next            http.Handler
 	messageBytesMax int64
-	// open ends with close, and all sockets with it. carrying are their handlers,
-	// which an http.Server does not wait for; mu is held to add one, and to close.
+	// close cancels open, which ends all sockets. handlers counts their handlers, which
+	// http.Server does not wait for. mu orders adding a handler with closing.
 	mu       sync.Mutex
 	open     context.Context
 	shut     context.CancelFunc
@@ -30,7 +29,7 @@ func newWebsockets(next http.Handler, messageBytesMax int) *websockets {
 	return s
 }
 
-// close ends all sockets and waits until they have ended. There are no more after it.
+// close ends all sockets, waits for their handlers, and refuses new ones.
 func (s *websockets) close() {
 	s.mu.Lock()
 	s.shut()
@@ -38,7 +37,7 @@ func (s *websockets) close() {
 	s.carrying.Wait()
 }
 
-// enter notes that a handler begins. It reports false after close.
+// enter registers a handler. It returns false after close.
 func (s *websockets) enter() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,7 +48,7 @@ func (s *websockets) enter() bool {
 	return true
 }
 
-// upgrader asks for no origin: the gateway has refused other sites' pages (pages).
+// upgrader skips the origin check, which browserPolicy has already done.
 var upgrader = websocket.Upgrader{CheckOrigin: func(*http.Request) bool { return true }}
 
 // ServeHTTP implements http.Handler.
@@ -79,7 +78,7 @@ func (s *websockets) carry(conn *websocket.Conn, r *http.Request) {
 	defer cancel()
 	body, messages := io.Pipe()
 	call := r.Clone(ctx)
-	// What opens a websocket is a GET, and all services are called by POST.
+	// A websocket opens with GET, but the services expect POST.
 	call.Method, call.Body, call.ContentLength = http.MethodPost, body, -1
 	var reading sync.WaitGroup
 	reading.Go(func() {

@@ -10,16 +10,17 @@ import (
 	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
-// limiters limit reads and writes, from the header of a request to the end of its
-// response, with its body. Other requests (renewals of leases, watches, maintenance)
-// are cheap or have to work under any load, and are not limited.
+// limiters holds the admission limits for reads and writes, which count from the request
+// header to the end of the response. Other requests (lease renewals, watches,
+// maintenance) are cheap or have to work under any load, and are not limited.
 type limiters struct {
 	reads, writes *admission.Port
-	// lists wait for room in shards. Unsent pages don't count: a few slow clients would stop all.
+	// lists queues range reads for shard capacity. Unsent pages don't count, or a few
+	// slow clients would block all.
 	lists *admission.Waiters
 }
 
-// targetPart: under overload a request takes at most this part of its timeout here.
+// targetPart sets the limiters' latency target: the request timeout divided by it.
 const targetPart = 10
 
 func newLimiters(draining context.Context, requestTimeout time.Duration) limiters {
@@ -32,10 +33,10 @@ func newLimiters(draining context.Context, requestTimeout time.Duration) limiter
 	return l
 }
 
-// reading returns handle with the limit for reads.
+// reading wraps handle in the read limiter.
 func (a *api) reading(handle handler) handler { return a.limited(a.limiters.reads, handle) }
 
-// writing returns handle with the limit for writes.
+// writing wraps handle in the write limiter.
 func (a *api) writing(handle handler) handler { return a.limited(a.limiters.writes, handle) }
 
 // limited runs handle if the port admits the request.
@@ -66,8 +67,8 @@ func (a *api) bodyOf(r *http.Request) int {
 	return int(min(r.ContentLength, most))
 }
 
-// isDone reports whether the server could serve the request: its error, if any, is the
-// client's.
+// isDone reports whether a request counts as throughput: it succeeded, or failed through
+// the client's fault.
 func isDone(r *http.Request, err error) bool {
 	if err == nil {
 		return true

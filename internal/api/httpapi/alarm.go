@@ -8,7 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// listAlarms is GET /v1/alarms.
+// listAlarms handles GET /v1/alarms.
 func (a *clusterAPI) listAlarms(w http.ResponseWriter, r *http.Request) error {
 	if q := parseQuery(r); q.err != nil {
 		return q.err
@@ -20,8 +20,8 @@ func (a *clusterAPI) listAlarms(w http.ResponseWriter, r *http.Request) error {
 	return a.answerAlarms(w, r, alarms)
 }
 
-// clearAlarms is DELETE /v1/alarms[?node=NODE][&kind=K]: it clears the matching raised
-// alarms and returns them.
+// clearAlarms handles DELETE /v1/alarms[?node=NODE][&kind=K]: it clears the matching
+// raised alarms and returns them.
 func (a *clusterAPI) clearAlarms(w http.ResponseWriter, r *http.Request) error {
 	fits, err := a.alarmsOf(r)
 	if err != nil {

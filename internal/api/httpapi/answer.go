@@ -52,8 +52,8 @@ func (a *api) lastSeen(r *http.Request) kv.Revision {
 	return status.Revision
 }
 
-// describeKey sets the headers with a key's metadata. One array has all values, as this
-// runs for every read.
+// describeKey sets the headers with a key's metadata. The values share one allocation, as
+// this runs for every read.
 func describeKey(header http.Header, pair *kv.KeyValue) {
 	values := [4]string{
 		etag(pair.ModRevision),

@@ -7,16 +7,16 @@
 //		                        ↓ error
 //		                     problem document
 //
-//	 1. A key is never rewritten or redirected: it is what follows the route's
-//	    prefix in the escaped path, percent-decoded once. That is why there is
-//	    a router of our own: http.ServeMux cleans paths.
-//	 2. A request has no effect unless it is understood whole: an unknown query
-//	    parameter or field is refused with a problem that names it.
-//	 3. Every answer carries Miruvor-Revision. An error carries the highest
-//	    revision that this API has answered with, if the store told none.
-//	 4. Memory is bounded: requests in progress by limiters, bodies by Limits, JSON
-//	    answers and NDJSON streams by a page, and a watch by a revision. So is the time
-//	    that a client may take for each.
+// Invariants:
+//
+//  1. A key is never rewritten or redirected: it is the escaped path after the route's
+//     prefix, percent-decoded once. Hence our own router: http.ServeMux cleans paths.
+//  2. A request has no effect unless it is fully understood. An unknown query parameter
+//     or field is refused with a problem that names it.
+//  3. Every response carries Miruvor-Revision. If the store returned none, it is the
+//     highest revision that this API has served.
+//  4. Memory is bounded: requests in flight by limiters, bodies by Limits, JSON responses
+//     and NDJSON streams by a page, and a watch by a revision. Each also has a timeout.
 //
 // docs/reference/http-api.md describes the API for users, openapi.json for programs.
 package httpapi
@@ -54,8 +54,8 @@ type Options struct {
 	Maintainer kv.Maintainer
 	// Nodes adds and removes nodes. If nil, there are no routes for that.
 	Nodes kv.NodeAdmin
-	// RefreshMap makes the store's Status list the nodes that the cluster has by now. Nil if it
-	// always does.
+	// RefreshMap updates the node list in the store's Status. It may be nil if that is
+	// always current.
 	RefreshMap func(context.Context) error
 	// Users are the users and roles by which the store checks calls, nil if there are
 	// none.
@@ -63,8 +63,7 @@ type Options struct {
 	// Limits bound keys and bodies before the store sees them; zero is
 	// kv.DefaultLimits. They should be the store's.
 	Limits kv.Limits
-	// WatchHeartbeat is the longest silence of a watch before it sends a sign of life;
-	// 0 is 15 s.
+	// WatchHeartbeat is the heartbeat interval of an idle watch; 0 means 15 s.
 	WatchHeartbeat time.Duration
 	// Profiles serves /debug/pprof/ to root, unless it is nil.
 	Profiles http.Handler
@@ -155,13 +154,13 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // recorder remembers the status code of a response.
 type recorder struct {
 	http.ResponseWriter
-	// code is 0 until the header is written, at that time.
+	// code is 0 until the header is written, at headerAt.
 	code   int
 	headed time.Time
 }
 
-// took returns the time from begin to the end of the response, or to its header if the
-// client decides how long the rest takes.
+// took returns the request's latency. For a watch, whose duration is up to the client,
+// that is the time to the response header.
 func (rec *recorder) took(route string, begin time.Time) time.Duration {
 	if route == watchRoute {
 		return rec.headed.Sub(begin)

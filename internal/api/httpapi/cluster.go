@@ -16,7 +16,7 @@ type clusterAPI struct {
 	refreshMap func(context.Context) error
 }
 
-// cluster is GET /v1/cluster: the cluster as all its nodes see it.
+// cluster handles GET /v1/cluster: the cluster as all its nodes see it.
 func (a *clusterAPI) cluster(w http.ResponseWriter, r *http.Request) error {
 	view, err := a.view(r)
 	if err != nil {
@@ -26,7 +26,7 @@ func (a *clusterAPI) cluster(w http.ResponseWriter, r *http.Request) error {
 	return answerJSON(w, r, view)
 }
 
-// listShards is GET /v1/shards: the shards of the whole cluster.
+// listShards handles GET /v1/shards: the shards of the whole cluster.
 func (a *clusterAPI) listShards(w http.ResponseWriter, r *http.Request) error {
 	view, err := a.view(r)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/kvjson"
 )
 
-// compact is POST /v1/compact.
+// compact handles POST /v1/compact.
 func (a *api) compact(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.Compact
 	if err := readJSON(w, r, &j); err != nil {

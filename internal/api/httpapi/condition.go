@@ -18,7 +18,7 @@ type conditions struct {
 }
 
 func parseConditions(header http.Header) (conditions, error) {
-	// An index with the canonical name is cheap if the header is missing.
+	// Index by canonical name, which is cheaper than Header.Get.
 	match, noneMatch := header["If-Match"], header["If-None-Match"]
 	if match == nil && noneMatch == nil {
 		return conditions{}, nil
@@ -56,8 +56,8 @@ func (c *conditions) newest() kv.Revision {
 	return slices.Max(c.match.revisions)
 }
 
-// compares returns c as conditions of a transaction. These have no "or": of the tags of
-// If-Match it uses only the expected one.
+// compares translates c to transaction compares. These can't express "or", so it uses
+// only the expected tag of If-Match.
 func (c *conditions) compares(key []byte, expected kv.Revision) []kv.Compare {
 	var list []kv.Compare
 	add := func(target kv.Target, relation kv.Relation, number kv.Revision) {

@@ -9,7 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/kvjson"
 )
 
-// How long an EventSource waits before it reconnects, unless a problem says it.
+// Reconnect delays for an EventSource, unless the problem specifies one.
 const (
 	reconnectPause = time.Second
 	// compactedPause is the pause before an EventSource asks for a compacted revision
@@ -24,11 +24,11 @@ func isEventSource(header http.Header) bool {
 	return named && quality > 0
 }
 
-// postpone answers an EventSource whose watch can't begin now because of err. It sends
-// a stream with the reason and the time to reconnect. After any status but 200 an
-// EventSource gives up for good (WHATWG HTML, 9.2.3), which is right only for permanent
-// errors. postpone returns err if it must still be answered or logged. Temporary errors
-// are not: the client retries again and again.
+// postpone answers an EventSource whose watch can't begin now because of err. It sends a
+// stream with the reason and the time to reconnect. After any status but 200 an
+// EventSource gives up permanently (WHATWG HTML, 9.2.3), which is right only for
+// permanent errors. postpone returns err if it must still be answered or logged. It
+// returns nil for temporary errors, which the client keeps retrying.
 func (a *api) postpone(w http.ResponseWriter, r *http.Request, err error) error {
 	p, retryAfterSeconds := problemOf(r, err)
 	pause := max(reconnectPause, time.Duration(retryAfterSeconds)*time.Second)

@@ -30,7 +30,7 @@ func (a *api) checkedKey(key string) ([]byte, error) {
 	return []byte(key), nil
 }
 
-// getKey is GET and HEAD /v1/kv/{key}: the value, raw.
+// getKey handles GET and HEAD /v1/kv/{key}: the value, raw.
 func (a *api) getKey(w http.ResponseWriter, r *http.Request) error {
 	key, err := a.keyOf(r)
 	if err != nil {
@@ -97,7 +97,7 @@ func sendKey(
 	return nil
 }
 
-// putKey is PUT /v1/kv/{key}: the body, raw, becomes the value.
+// putKey handles PUT /v1/kv/{key}: the body, raw, becomes the value.
 func (a *api) putKey(w http.ResponseWriter, r *http.Request) error {
 	key, err := a.keyOf(r)
 	if err != nil {
@@ -136,7 +136,7 @@ func (a *api) putKey(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// deleteKey is DELETE /v1/kv/{key}.
+// deleteKey handles DELETE /v1/kv/{key}.
 func (a *api) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	key, err := a.keyOf(r)
 	if err != nil {

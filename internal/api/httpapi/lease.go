@@ -21,7 +21,7 @@ const (
 // bodyBytesMax limits the JSON of requests with a few numbers.
 const bodyBytesMax = 4 << 10
 
-// grantLease is POST /v1/leases.
+// grantLease handles POST /v1/leases.
 func (a *api) grantLease(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.Grant
 	if err := readJSON(w, r, &j); err != nil {
@@ -40,7 +40,7 @@ func (a *api) grantLease(w http.ResponseWriter, r *http.Request) error {
 	return answerLine(w, r, http.StatusCreated, kvjson.NewLease(lease, false))
 }
 
-// listLeases is GET /v1/leases.
+// listLeases handles GET /v1/leases.
 func (a *api) listLeases(w http.ResponseWriter, r *http.Request) error {
 	if q := parseQuery(r); q.err != nil {
 		return q.err
@@ -53,7 +53,7 @@ func (a *api) listLeases(w http.ResponseWriter, r *http.Request) error {
 	return answerLine(w, r, http.StatusOK, kvjson.NewLeases(list))
 }
 
-// getLease is GET /v1/leases/{id}.
+// getLease handles GET /v1/leases/{id}.
 func (a *api) getLease(w http.ResponseWriter, r *http.Request) error {
 	id, err := leaseOf(r, "")
 	if err != nil {
@@ -73,7 +73,7 @@ func (a *api) getLease(w http.ResponseWriter, r *http.Request) error {
 	return answerLine(w, r, http.StatusOK, kvjson.NewLease(lease, withKeys))
 }
 
-// keepAlive is POST /v1/leases/{id}/keepalive.
+// keepAlive handles POST /v1/leases/{id}/keepalive.
 func (a *api) keepAlive(w http.ResponseWriter, r *http.Request) error {
 	id, err := leaseOf(r, keepAliveSuffix)
 	if err != nil {
@@ -90,7 +90,7 @@ func (a *api) keepAlive(w http.ResponseWriter, r *http.Request) error {
 	return answerLine(w, r, http.StatusOK, kvjson.NewLease(lease, false))
 }
 
-// revokeLease is DELETE /v1/leases/{id}.
+// revokeLease handles DELETE /v1/leases/{id}.
 func (a *api) revokeLease(w http.ResponseWriter, r *http.Request) error {
 	id, err := leaseOf(r, "")
 	if err != nil {

@@ -25,7 +25,7 @@ const (
 	deleteRoute = "/delete/"
 )
 
-// index is GET /.
+// index handles GET /.
 func (a *api) index(w http.ResponseWriter, r *http.Request) error {
 	status, err := a.store.Status(r.Context())
 	if err != nil {
@@ -46,7 +46,7 @@ func (a *api) index(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// originalRead is GET /read/{key}.
+// originalRead handles GET /read/{key}.
 func (a *api) originalRead(w http.ResponseWriter, r *http.Request) error {
 	args, err := a.segments(r, readRoute, 1)
 	if err != nil {
@@ -65,12 +65,12 @@ func (a *api) originalRead(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// originalWrite is POST /write/{key}/{value}.
+// originalWrite handles POST /write/{key}/{value}.
 func (a *api) originalWrite(w http.ResponseWriter, r *http.Request) error {
 	return a.originalPut(w, r, writeRoute)
 }
 
-// originalUpdate is PUT /update/{key}/{value}, the same as a write.
+// originalUpdate handles PUT /update/{key}/{value}, the same as a write.
 func (a *api) originalUpdate(w http.ResponseWriter, r *http.Request) error {
 	return a.originalPut(w, r, updateRoute)
 }
@@ -89,7 +89,7 @@ func (a *api) originalPut(w http.ResponseWriter, r *http.Request, prefix string)
 	return nil
 }
 
-// originalDelete is DELETE /delete/{key}. It also succeeds if the key does not exist.
+// originalDelete handles DELETE /delete/{key}. It also succeeds if the key does not exist.
 func (a *api) originalDelete(w http.ResponseWriter, r *http.Request) error {
 	args, err := a.segments(r, deleteRoute, 1)
 	if err != nil {

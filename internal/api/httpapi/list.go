@@ -15,7 +15,7 @@ const (
 	pageBytesMax    = 1 << 20
 )
 
-// listKeys is GET /v1/kv: a page of a range as JSON, or all of it as NDJSON.
+// listKeys handles GET /v1/kv: a page of a range as JSON, or all of it as NDJSON.
 func (a *api) listKeys(w http.ResponseWriter, r *http.Request) error {
 	streamed := wantsNDJSON(r.Header, kvjson.JSONType)
 	req, err := parseList(r, streamed)
@@ -127,7 +127,7 @@ func after(req kv.RangeRequest, last []byte) kv.Range {
 	return kv.Range{Start: kv.PointRange(last).End, End: req.End}
 }
 
-// deleteKeys is DELETE /v1/kv: it deletes a range at one revision.
+// deleteKeys handles DELETE /v1/kv: it deletes a range at one revision.
 func (a *api) deleteKeys(w http.ResponseWriter, r *http.Request) error {
 	q := parseQuery(r, "prefix", "start", "end", "prev")
 	keys, prev := q.keys(), q.flag("prev")

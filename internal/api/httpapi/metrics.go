@@ -9,7 +9,7 @@ import (
 
 // metrics are the metrics of the API.
 type metrics struct {
-	// seconds has the durations of requests.
+	// seconds is the request latency.
 	seconds *prometheus.HistogramVec
 	// watches counts the current watches, watchEvents the events of all watches.
 	watches     prometheus.Gauge

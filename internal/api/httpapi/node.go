@@ -12,7 +12,7 @@ import (
 
 // The routes about the node, not about keys.
 
-// status is GET /v1/status.
+// status handles GET /v1/status.
 func (a *api) status(w http.ResponseWriter, r *http.Request) error {
 	status, err := a.store.Status(r.Context())
 	if err != nil {
@@ -31,7 +31,7 @@ func answerJSON(w http.ResponseWriter, r *http.Request, v any) error {
 	return nil
 }
 
-// metricsHandler is GET /metrics.
+// metricsHandler handles GET /metrics.
 func (a *api) metricsHandler(registry *prometheus.Registry) handler {
 	expose := promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 	return func(w http.ResponseWriter, r *http.Request) error {

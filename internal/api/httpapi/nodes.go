@@ -33,8 +33,8 @@ func (a *clusterAPI) nodeRoutes() []route {
 	}
 }
 
-// inTime ends a request at the client's timeout, if it has told one. The client then learns
-// what the request has waited for.
+// inTime applies the client's Miruvor-Timeout header, so that the client gets an error
+// that says what the request was waiting for.
 func inTime(handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		text := r.Header.Get(kvjson.Timeout)
@@ -52,7 +52,7 @@ func inTime(handle handler) handler {
 	}
 }
 
-// listNodes is GET /v1/nodes.
+// listNodes handles GET /v1/nodes.
 func (a *clusterAPI) listNodes(w http.ResponseWriter, r *http.Request) error {
 	if q := parseQuery(r); q.err != nil {
 		return q.err
@@ -67,7 +67,7 @@ func (a *clusterAPI) listNodes(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// addNode is POST /v1/nodes.
+// addNode handles POST /v1/nodes.
 func (a *clusterAPI) addNode(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.NodeChange
 	if err := readJSON(w, r, &j); err != nil {
@@ -119,7 +119,7 @@ func (a *clusterAPI) answerNode(
 	return answerLine(w, r, code, n)
 }
 
-// getNode is GET /v1/nodes/{node}.
+// getNode handles GET /v1/nodes/{node}.
 func (a *clusterAPI) getNode(w http.ResponseWriter, r *http.Request) error {
 	if q := parseQuery(r); q.err != nil {
 		return q.err
@@ -131,8 +131,8 @@ func (a *clusterAPI) getNode(w http.ResponseWriter, r *http.Request) error {
 	return a.answerNode(w, r, http.StatusOK, n)
 }
 
-// changeNode is PATCH /v1/nodes/{node}: it changes the address of a node, promotes it, drains it,
-// or ends that.
+// changeNode handles PATCH /v1/nodes/{node}: it changes the address of a node, promotes
+// it, or drains or undrains it.
 func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.NodeChange
 	if err := readJSON(w, r, &j); err != nil {
@@ -183,8 +183,8 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// removeNode is DELETE /v1/nodes/{node}. It answers once the node has left, with the status and
-// the body that clients of earlier versions expect.
+// removeNode handles DELETE /v1/nodes/{node}. It answers once the node has left, with the
+// status and the body that clients of earlier versions expect.
 func (a *clusterAPI) removeNode(w http.ResponseWriter, r *http.Request) error {
 	if err := saysNothing(w, r); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 //go:embed openapi.json
 var openAPIDocument []byte
 
-// openAPI is GET /openapi.json.
+// openAPI handles GET /openapi.json.
 func (a *api) openAPI(w http.ResponseWriter, r *http.Request) error {
 	setRevision(w.Header(), a.lastSeen(r))
 	answer(w, r, http.StatusOK, kvjson.JSONType, openAPIDocument)

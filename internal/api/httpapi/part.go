@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// part is a range of bytes of a value: first is included, end is not.
+// part is the byte range [first, end) of a value.
 type part struct{ first, end int }
 
 // partOf returns the part of a value that a GET selects by Range (RFC 9110, 14.2). It

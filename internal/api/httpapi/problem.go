@@ -55,8 +55,8 @@ func (a *api) fail(rec *recorder, r *http.Request, err error) {
 	answer(rec, r, p.Status, kvjson.ProblemType, p.Indented())
 }
 
-// challenge returns how to sign in. For Basic a browser would open its own password
-// dialog: pages with one of their own send a header to prevent that.
+// challenge returns the WWW-Authenticate header. For Basic a browser would open its own
+// password dialog: pages with one of their own send a header to prevent that.
 func challenge(r *http.Request) string {
 	if r.Header.Get("X-Requested-With") != "" {
 		return `Bearer realm="Miruvor"`

@@ -6,7 +6,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/kvjson"
 )
 
-// bumpRevision is POST /v1/revision.
+// bumpRevision handles POST /v1/revision.
 func (a *api) bumpRevision(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.Bump
 	if err := readJSON(w, r, &j); err != nil {

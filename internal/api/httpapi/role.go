@@ -11,7 +11,7 @@ import (
 // accessNames are the names of the kinds of access in JSON.
 var accessNames = [...]string{auth.Read: "read", auth.Write: "write", auth.ReadWrite: "readwrite"}
 
-// listRoles is GET /v1/roles.
+// listRoles handles GET /v1/roles.
 func (a *userAPI) listRoles(w http.ResponseWriter, r *http.Request) error {
 	return a.showUsers(w, r, nil, func(t *auth.Tables) (any, error) {
 		list := kvjson.Roles{Roles: make([]kvjson.Role, len(t.Roles))}
@@ -38,7 +38,7 @@ func showRole(name string) func(*auth.Tables) (any, error) {
 	}
 }
 
-// getRole is GET /v1/roles/{name}. Each user may see its own.
+// getRole handles GET /v1/roles/{name}. Each user may see its own.
 func (a *userAPI) getRole(w http.ResponseWriter, r *http.Request) error {
 	name, err := nameOf(r, roleRoute)
 	if err != nil {
@@ -47,12 +47,12 @@ func (a *userAPI) getRole(w http.ResponseWriter, r *http.Request) error {
 	return a.showUsers(w, r, func(u *auth.User) bool { return u.Has(name) }, showRole(name))
 }
 
-// putRole is PUT /v1/roles/{name}: it adds a role, or changes its permissions.
+// putRole handles PUT /v1/roles/{name}: it adds a role, or changes its permissions.
 func (a *userAPI) putRole(w http.ResponseWriter, r *http.Request) error {
 	return a.changeRole(w, r, auth.PutRole)
 }
 
-// patchRole is PATCH /v1/roles/{name}: it changes a role that exists.
+// patchRole handles PATCH /v1/roles/{name}: it changes a role that exists.
 func (a *userAPI) patchRole(w http.ResponseWriter, r *http.Request) error {
 	return a.changeRole(w, r, auth.RequireRoleExists)
 }
@@ -123,7 +123,7 @@ func readAccess(name string) (auth.Access, error) {
 	return 0, kv.Invalid("access is %q, it must be read, write or readwrite", name)
 }
 
-// deleteRole is DELETE /v1/roles/{name}.
+// deleteRole handles DELETE /v1/roles/{name}.
 func (a *userAPI) deleteRole(w http.ResponseWriter, r *http.Request) error {
 	name, err := nameOf(r, roleRoute)
 	if err == nil {

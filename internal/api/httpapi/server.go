@@ -9,15 +9,15 @@ import (
 // Bounds of a connection.
 const (
 	readHeaderTimeout = 10 * time.Second
-	// readTimeout limits how long a slow body takes the place of other requests.
+	// readTimeout limits how long a slow request body can hold an admission slot.
 	readTimeout = 20 * time.Second
 	// writeTimeout also bounds a profile's duration. Streams extend it.
 	writeTimeout = 60 * time.Second
 	// idleTimeout is longer than the timeouts of all common load balancers, an hour for
 	// Envoy: if they close connections first, no request is sent into a closed one.
 	idleTimeout = time.Hour + time.Minute
-	// headerBytesMax leaves room for a path or a query with the longest
-	// keys, three bytes a byte when percent-encoded, twice for a range.
+	// headerBytesMax leaves room for a path or a query with the longest keys, which
+	// percent-encoding triples, and of which a range has two.
 	headerBytesMax = 512 << 10
 )
 

@@ -12,12 +12,12 @@ import (
 
 const shardRoute = "/v1/shards/"
 
-// splitShard is POST /v1/shards: it splits a shard at a key.
+// splitShard handles POST /v1/shards: it splits a shard at a key.
 func (a *clusterAPI) splitShard(w http.ResponseWriter, r *http.Request) error {
 	return a.changeShard(w, r, a.nodes.SplitShard)
 }
 
-// mergeShard is POST /v1/shards/merge: it merges the shard that begins at a key into
+// mergeShard handles POST /v1/shards/merge: it merges the shard that begins at a key into
 // the one before it.
 func (a *clusterAPI) mergeShard(w http.ResponseWriter, r *http.Request) error {
 	return a.changeShard(w, r, a.nodes.MergeShard)
@@ -51,7 +51,7 @@ func (a *clusterAPI) changeShard(
 	return answerLine(w, r, http.StatusOK, kvjson.NewChangedBorder(changed, start))
 }
 
-// moveShard is PATCH /v1/shards/{shard}: a replica moves to another node, after the
+// moveShard handles PATCH /v1/shards/{shard}: a replica moves to another node, after the
 // response.
 func (a *clusterAPI) moveShard(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.ShardMove

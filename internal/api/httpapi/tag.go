@@ -17,7 +17,7 @@ type tags struct {
 	any bool
 	// revisions are the listed ones that a key can have.
 	revisions []kv.Revision
-	// weak says that If-Match has a weak tag. If-Match uses strong comparison, which a
+	// weak is true if If-Match has a weak tag. If-Match uses strong comparison, which a
 	// weak tag never passes, so weak tags are not among revisions.
 	weak bool
 }
@@ -32,7 +32,7 @@ func parseTags(name string, lines []string) (tags, error) {
 			`with commas between them, like "41", "42"`, name, shown, list)
 	}
 	count := 0
-	// Empty elements are to be passed over (RFC 9110, 5.6.1.2).
+	// Skip empty elements (RFC 9110, 5.6.1.2).
 	for rest := trimList(list); rest != ""; count++ {
 		tag, after, ok := cutTag(rest)
 		if !ok {

@@ -11,7 +11,7 @@ import (
 // into 4, escapes 1 into 6, and there are field names.
 const txnBytesPerByte = 4
 
-// txn is POST /v1/txn.
+// txn handles POST /v1/txn.
 func (a *api) txn(w http.ResponseWriter, r *http.Request) error {
 	if q := parseQuery(r); q.err != nil {
 		return q.err

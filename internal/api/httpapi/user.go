@@ -102,7 +102,7 @@ func (a *userAPI) showUsers(
 	return answerJSON(w, r, shown)
 }
 
-// getAuth is GET /v1/auth. Everybody may ask.
+// getAuth handles GET /v1/auth. Everybody may ask.
 func (a *userAPI) getAuth(w http.ResponseWriter, r *http.Request) error {
 	enabled, _, err := a.users.State(r.Context())
 	if err != nil {
@@ -112,7 +112,7 @@ func (a *userAPI) getAuth(w http.ResponseWriter, r *http.Request) error {
 	return answerLine(w, r, http.StatusOK, kvjson.Auth{Enabled: &enabled})
 }
 
-// putAuth is PUT /v1/auth: it enables or disables authentication.
+// putAuth handles PUT /v1/auth: it enables or disables authentication.
 func (a *userAPI) putAuth(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.Auth
 	if err := readJSON(w, r, &j); err != nil {
@@ -132,7 +132,7 @@ func (a *userAPI) putAuth(w http.ResponseWriter, r *http.Request) error {
 	return answerLine(w, r, http.StatusOK, j)
 }
 
-// postToken is POST /v1/auth/token: a token for the user and password of the request.
+// postToken handles POST /v1/auth/token: a token for the user and password of the request.
 func (a *userAPI) postToken(w http.ResponseWriter, r *http.Request) error {
 	if err := saysNothing(w, r); err != nil {
 		return err
@@ -150,7 +150,7 @@ func (a *userAPI) postToken(w http.ResponseWriter, r *http.Request) error {
 	return answerLine(w, r, http.StatusOK, kvjson.Token{Token: token})
 }
 
-// exportUsers is GET /v1/auth/export: all users and roles as in a backup, with the
+// exportUsers handles GET /v1/auth/export: all users and roles as in a backup, with the
 // hashes of the passwords.
 func (a *userAPI) exportUsers(w http.ResponseWriter, r *http.Request) error {
 	return a.showUsers(w, r, nil, func(t *auth.Tables) (any, error) {
@@ -183,7 +183,7 @@ func readNamed(
 	return name, err
 }
 
-// listUsers is GET /v1/users.
+// listUsers handles GET /v1/users.
 func (a *userAPI) listUsers(w http.ResponseWriter, r *http.Request) error {
 	return a.showUsers(w, r, nil, func(t *auth.Tables) (any, error) {
 		list := kvjson.Users{Users: make([]kvjson.User, len(t.Users))}
@@ -206,7 +206,7 @@ func showUser(name string) func(*auth.Tables) (any, error) {
 	}
 }
 
-// getUser is GET /v1/users/{name}. Each user may see its own roles.
+// getUser handles GET /v1/users/{name}. Each user may see its own roles.
 func (a *userAPI) getUser(w http.ResponseWriter, r *http.Request) error {
 	name, err := nameOf(r, userRoute)
 	if err != nil {
@@ -215,12 +215,12 @@ func (a *userAPI) getUser(w http.ResponseWriter, r *http.Request) error {
 	return a.showUsers(w, r, func(u *auth.User) bool { return u.Name == name }, showUser(name))
 }
 
-// putUser is PUT /v1/users/{name}: it adds a user, or changes its password and roles.
+// putUser handles PUT /v1/users/{name}: it adds a user, or changes its password and roles.
 func (a *userAPI) putUser(w http.ResponseWriter, r *http.Request) error {
 	return a.changeUser(w, r, true)
 }
 
-// patchUser is PATCH /v1/users/{name}: it changes a user that exists.
+// patchUser handles PATCH /v1/users/{name}: it changes a user that exists.
 func (a *userAPI) patchUser(w http.ResponseWriter, r *http.Request) error {
 	return a.changeUser(w, r, false)
 }
@@ -257,7 +257,7 @@ func (a *userAPI) changeUser(w http.ResponseWriter, r *http.Request, add bool) e
 	return a.changeUsers(w, r, auth.All(changes...), showUser(name))
 }
 
-// deleteUser is DELETE /v1/users/{name}.
+// deleteUser handles DELETE /v1/users/{name}.
 func (a *userAPI) deleteUser(w http.ResponseWriter, r *http.Request) error {
 	name, err := nameOf(r, userRoute)
 	if err == nil {

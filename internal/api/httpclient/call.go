@@ -27,20 +27,20 @@ import (
 // replyBytesMax limits the size of a response.
 const replyBytesMax = 1 << 30
 
-// call is a request before it is known which endpoint gets it.
+// call is a request that is not bound to an endpoint yet.
 type call struct {
 	method string
 	// path is escaped.
 	path  string
 	query url.Values
 	body  []byte
-	// writes tells that the call may change something.
+	// writes is true if the call may change something.
 	writes bool
 	// tellsTimeout asks the server to answer before the context ends, with the cause of a delay.
 	tellsTimeout bool
 }
 
-// reply is an answer, read whole.
+// reply is a fully read response.
 type reply struct {
 	status   int
 	header   http.Header
@@ -73,8 +73,8 @@ func (c *Client) do(ctx context.Context, call *call) (*reply, error) {
 	return got, err
 }
 
-// eachEndpoint runs attempt on the endpoint that worked last, and on those
-// behind it while it fails with a tryNextError.
+// eachEndpoint runs attempt on the endpoint that worked last, and fails over to the next
+// ones while it returns a tryNextError.
 func (c *Client) eachEndpoint(
 	ctx context.Context, attempt func(to *url.URL) (answered bool, err error),
 ) error {
@@ -91,8 +91,8 @@ func (c *Client) eachEndpoint(
 			}
 			c.current.Store(int32(at % len(c.endpoints)))
 			if err != nil && !answered && failed != nil && !errors.Is(failed, ErrUnreachable) {
-				// The refusal took the time that this node lacked, and tells why. It is not
-				// wrapped, since it would say that a write has not happened.
+				// The earlier refusal used up this node's time, so mention it. Don't wrap
+				// it, which would imply that a write has not happened.
 				return fmt.Errorf("%w; before that, another node said: %v", err, failed)
 			}
 			return err
@@ -123,17 +123,17 @@ func JoinFailures(first, next error) error {
 // Endpoints returns how many endpoints there are.
 func (c *Client) Endpoints() int { return len(c.endpoints) }
 
-// AskAnother makes the next call ask another endpoint than the last one, if there is one. The last
-// call may still wait for it.
+// AskAnother makes the next call use a different endpoint, if there is one. The last call
+// may still be in flight.
 func (c *Client) AskAnother() { c.current.Store((c.asked.Load() + 1) % int32(len(c.endpoints))) }
 
-// leave makes the next call ask another endpoint than from, if there is one.
+// leave moves the next call away from an endpoint, if there is another.
 func (c *Client) leave(from *url.URL) {
 	at := slices.Index(c.endpoints, from)
 	c.current.CompareAndSwap(int32(at), int32((at+1)%len(c.endpoints)))
 }
 
-// tryNextError is a failure after which another endpoint may be asked.
+// tryNextError marks a failure that is safe to retry on another endpoint.
 type tryNextError struct{ error }
 
 func (e *tryNextError) Unwrap() error { return e.error }
@@ -183,7 +183,7 @@ func (c *Client) newRequest(
 	return req, nil
 }
 
-// marginMin is the least time that is kept for connecting, and for the answer to arrive.
+// marginMin is the minimum time reserved for connecting and for the response to arrive.
 const marginMin = 100 * time.Millisecond
 
 // serverTimeout returns the server's part of the time that is left for a call.
@@ -196,8 +196,9 @@ func serverTimeout(left time.Duration) time.Duration {
 // been sent.
 func lost(ctx context.Context, to *url.URL, call *call, sent bool, err error) error {
 	switch plain := certs.Explain(err); {
-	// The handshake has failed, so nothing was done. Once it seems complete, only the server's
-	// alert tells that: other errors may be of a damaged answer.
+	// The TLS handshake failed, so nothing was executed. Once the request is sent, only
+	// an alert from the server proves that: other errors may come from a damaged
+	// response.
 	case plain != err && (!sent || !call.writes || strings.Contains(err.Error(), "remote error")):
 		return unreachable(to, plain)
 	case sent && call.writes:
@@ -254,8 +255,7 @@ func (r *reply) failure(call *call) error {
 	return err
 }
 
-// strange returns the error for an answer that is not a node's, but a proxy's or another
-// program's.
+// strange returns the error for a response from a proxy or some other program.
 func (r *reply) strange(call *call) error {
 	err := fmt.Errorf("%s: the answer, with status %d, is not from a client port of Miruvor",
 		r.endpoint.Host, r.status)
@@ -264,7 +264,7 @@ func (r *reply) strange(call *call) error {
 		err = fmt.Errorf("%w: %s", err, line)
 	}
 	switch {
-	// A peer port answers which port to use, a port with TLS which address to write.
+	// A peer port names the right port in its response, and a TLS port the right scheme.
 	case r.status == http.StatusMisdirectedRequest,
 		r.status == http.StatusBadRequest && len(r.body) > 0:
 		return &tryNextError{fmt.Errorf("%s: %s", r.endpoint.Host, firstLine(r.body))}
@@ -278,7 +278,7 @@ func (r *reply) strange(call *call) error {
 	return err
 }
 
-// lineBytesMax limits the part that is shown of a response that is not a node's.
+// lineBytesMax limits how much of a foreign response is quoted.
 const lineBytesMax = 500
 
 func firstLine(body []byte) string {

@@ -1,20 +1,17 @@
-// Package httpclient is a kv.Store that lives on other machines: the HTTP API
-// of httpapi, spoken to one of several nodes.
+// Package httpclient implements kv.Store over the HTTP API, with failover between nodes.
 //
 // It owns connections, the choice of the node, and what a lost answer means:
 //
-//  1. A read goes on to the next endpoint after a failed connection and
-//     after any 503.
-//  2. A write goes on only if it is certain that nothing happened: no
-//     connection came about, or the node said so. Otherwise the caller gets
-//     kv.ErrUncertain.
+//  1. A read fails over to the next endpoint after a failed connection and after any 503.
+//  2. A write fails over only if it is certain that nothing happened: connecting failed,
+//     or the node said so. Otherwise the caller gets kv.ErrUncertain.
 //  3. Errors wrap kv's sentinels, found by the problem's code, never by text.
 //
 // Every endpoint answers for the whole cluster, so the client stays with one
 // that works.
 //
-// A watch is a request whose answer does not end (see watch.go). If it does end, another
-// request continues at the next revision:
+// A watch is a streaming response (see watch.go). If it does end, another request
+// continues at the next revision:
 //
 //	stream ── watch ── connection ── connection …
 //	  │         └ goroutine: reads a connection, opens the next
@@ -47,7 +44,7 @@ type Options struct {
 	// Endpoints are nodes of one cluster, host:port or http://host:port. At
 	// least one is needed.
 	Endpoints []string
-	// Transport sends requests; nil is one of the client's own.
+	// Transport sends requests. If nil, the client creates its own.
 	Transport http.RoundTripper
 	// TLS is for endpoints with https://, unless there is a Transport. Nil is Go's default.
 	TLS *tls.Config
@@ -59,7 +56,7 @@ type Options struct {
 type Client struct {
 	endpoints []*url.URL
 	transport http.RoundTripper
-	// own is set if transport is the client's to close.
+	// own is set if the client created the transport and must close it.
 	own *http.Transport
 	// current is the index of the endpoint that worked last, asked of the one that was tried last.
 	current, asked atomic.Int32
@@ -100,8 +97,9 @@ func (c *Client) Close() {
 	}
 }
 
-// newTransport suits many requests to few hosts. Idle connections go before
-// the server drops them, as a write on a dropped one is uncertain.
+// newTransport returns a transport tuned for many requests to few hosts. It closes idle
+// connections before the server does, because a write on a dropped connection has an
+// unknown outcome.
 func newTransport() *http.Transport {
 	dialer := net.Dialer{Timeout: 3 * time.Second, KeepAlive: 15 * time.Second}
 	return &http.Transport{

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// openMax is how long an endpoint may take to begin its answer.
+	// openMax limits the wait for a watch's response header.
 	openMax = 10 * time.Second
 	// silenceMax is how long a connection may be silent: three heartbeats.
 	silenceMax = 45 * time.Second
@@ -48,7 +48,7 @@ type compactedError struct {
 
 func (e *compactedError) Unwrap() error { return e.error }
 
-// errSilent ends a connection without any data.
+// errSilent ends a connection that has timed out.
 var errSilent = errors.New("nothing came for too long")
 
 // connect begins a watch at one endpoint.
@@ -94,7 +94,7 @@ func notBegun(ctx context.Context, to *url.URL, err error) error {
 	return unreachable(to, err)
 }
 
-// refusal returns the error of a response that is no watch.
+// refusal returns the error of a rejected watch.
 func (r *reply) refusal(ctx context.Context, call *call, body io.ReadCloser) error {
 	defer body.Close()
 	var err error

@@ -32,8 +32,7 @@ func (c *Client) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, e
 	return got.revision(), nil
 }
 
-// LeaseKeepAlive implements kv.Store. It may be sent twice, which has the same effect as
-// once.
+// LeaseKeepAlive implements kv.Store. It is idempotent, so it is retried like a read.
 func (c *Client) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
 	return c.lease(ctx, &call{method: http.MethodPost, path: leasePath(id) + "/keepalive"})
 }

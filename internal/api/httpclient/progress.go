@@ -117,8 +117,8 @@ func (s *stream) end(w *watch) {
 	s.leaveRound(w, kv.RevisionMax)
 }
 
-// leaveRound notes that w got to revision, or that it is gone, which is
-// RevisionMax. The stream is locked.
+// leaveRound records that w has reached revision; RevisionMax means that w has ended.
+// s.mu is held.
 func (s *stream) leaveRound(w *watch, revision kv.Revision) {
 	if r := s.round; r != nil && r.left[w.id] {
 		delete(r.left, w.id)

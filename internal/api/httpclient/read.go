@@ -40,7 +40,7 @@ func (c *Client) Range(
 	return pages.all, nil
 }
 
-// isPlainRead tells whether req reads the value of one key.
+// isPlainRead reports whether req reads the value of one key.
 func isPlainRead(req *kv.RangeRequest) bool {
 	return kvjson.IsPoint(req.Range) && len(req.Start) <= kv.DefaultLimits.KeyBytesMax &&
 		!req.KeysOnly && !req.CountOnly && !req.WantCount &&
@@ -75,7 +75,7 @@ func (c *Client) readKey(
 	}, nil
 }
 
-// readOptions is the query that every read has.
+// readOptions returns the query parameters common to all reads.
 func readOptions(req *kv.RangeRequest) url.Values {
 	query := url.Values{}
 	if req.Revision != 0 {
@@ -131,13 +131,13 @@ func (p *pages) limit() int {
 	return min(p.req.Limit-len(p.all.KVs), pageKeysMax)
 }
 
-// wanted tells whether another page belongs to the answer.
+// wanted reports whether another page is needed.
 func (p *pages) wanted() bool {
 	return p.all.More && p.cursor != "" &&
 		(p.req.Limit == 0 || len(p.all.KVs) < p.req.Limit) && !p.full()
 }
 
-// full tells whether the answer has reached its bound in bytes.
+// full reports whether the answer has reached its bound in bytes.
 func (p *pages) full() bool {
 	return p.req.BytesMax > 0 && p.bytes >= p.req.BytesMax
 }

@@ -11,12 +11,12 @@ import (
 // watchesMax limits the watches of a stream. Each has a connection.
 const watchesMax = 1024
 
-// stream is a kv.WatchStream whose watches are requests of their own. Each has
-// a goroutine, which Close and the end of the stream's context stop.
+// stream is a kv.WatchStream with one HTTP request per watch. Each watch has a goroutine,
+// which Close and the end of the stream's context stop.
 type stream struct {
 	client *Client
-	// ctx ends with Close, or when a node refuses a watch for good: then that is the
-	// cause.
+	// ctx is cancelled by Close, or with the error as its cause when a node permanently
+	// refuses a watch.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	// out passes responses to Next. It has no buffer, so a watch continues once its

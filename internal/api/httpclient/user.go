@@ -18,20 +18,20 @@ const (
 	rolesPath = "/v1/roles"
 )
 
-// AuthEnabled reports whether requests need a user.
+// AuthEnabled reports whether authentication is enabled.
 func (c *Client) AuthEnabled(ctx context.Context) (bool, error) {
 	var j kvjson.Auth
 	err := c.exchange(ctx, http.MethodGet, authPath, nil, &j)
 	return j.Enabled != nil && *j.Enabled, err
 }
 
-// ExportUsers returns the users and roles as a backup has them. It returns nil if the server
-// has none, as an earlier version does not.
+// ExportUsers returns the users and roles in backup form, or nil if the server's version
+// has no users.
 func (c *Client) ExportUsers(ctx context.Context) (*auth.Tables, error) {
 	var t auth.Tables
 	err := c.exchange(ctx, http.MethodGet, authPath+"/export", nil, &t)
 	if errors.Is(err, errNoRoute) {
-		return nil, nil //nolint:nilnil // there are neither users nor a mistake
+		return nil, nil //nolint:nilnil // having no users is not an error
 	}
 	return &t, err
 }
@@ -106,8 +106,7 @@ func (c *Client) DeleteRole(ctx context.Context, name string) error {
 // named returns the path of a user or a role.
 func named(path, name string) string { return path + "/" + url.PathEscape(name) }
 
-// exchange sends a request with a JSON body, if there is one, and reads a JSON answer into
-// into, unless that is nil.
+// exchange sends body as JSON and decodes the response into into. Either may be nil.
 func (c *Client) exchange(ctx context.Context, method, path string, body, into any) error {
 	call := &call{method: method, path: path, writes: method != http.MethodGet, tellsTimeout: true}
 	if body != nil {

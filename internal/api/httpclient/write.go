@@ -51,7 +51,7 @@ func (c *Client) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, er
 }
 
 // isAnswer reports whether resp has a result for each operation of the branch that ran.
-// Without a condition that must be the one of success.
+// Without compares, that must be the success branch.
 func isAnswer(req *kv.TxnRequest, resp *kv.TxnResponse) bool {
 	ops := req.Success
 	if !resp.Succeeded {
@@ -74,7 +74,7 @@ func isAnswer(req *kv.TxnRequest, resp *kv.TxnResponse) bool {
 }
 
 // lacksRequest reports whether an operation of req, at any depth, is empty. A store has
-// its own error for that, which HTTP does not tell from other invalid requests.
+// its own error for that, which HTTP does not distinguish from other invalid requests.
 func lacksRequest(req *kv.TxnRequest) bool {
 	lacks := func(op kv.Op) bool {
 		if op.Txn != nil {
@@ -93,14 +93,14 @@ func isPlainPut(op kv.Op) bool {
 		!put.PrevKV && put.Lease >= 0 && !put.IgnoreValue && !put.IgnoreLease
 }
 
-// isPlainDelete tells whether op deletes one key, and no more.
+// isPlainDelete reports whether op deletes one key, and no more.
 func isPlainDelete(op kv.Op) bool {
 	del := op.Delete
 	return op.Range == nil && op.Put == nil && op.Txn == nil && !del.PrevKV &&
 		kvjson.IsPoint(del.Range) && isRoutable(del.Start)
 }
 
-// isRoutable tells whether key fits into a path.
+// isRoutable reports whether key fits into a path.
 func isRoutable(key []byte) bool {
 	return len(key) > 0 && len(key) <= kv.DefaultLimits.KeyBytesMax
 }
@@ -132,7 +132,7 @@ func (c *Client) deleteKey(ctx context.Context, del *kv.DeleteRequest) (kv.TxnRe
 	return lone(got, kv.Result{Delete: &kv.DeleteResponse{Deleted: 1}}), nil
 }
 
-// lone is the answer to a transaction of one operation.
+// lone builds the response of a transaction with one operation.
 func lone(got *reply, result kv.Result) kv.TxnResponse {
 	return kv.TxnResponse{
 		Revision: got.revision(), Succeeded: true, Results: []kv.Result{result},

@@ -7,7 +7,7 @@ type Alarms struct {
 	Alarms []kv.Alarm `json:"alarms"`
 }
 
-// NewAlarms is list as JSON.
+// NewAlarms returns the JSON form of list.
 func NewAlarms(list []kv.Alarm) Alarms {
 	if list == nil {
 		list = []kv.Alarm{}

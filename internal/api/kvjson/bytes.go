@@ -36,8 +36,8 @@ func decode(name string, text, inBase64 *string) ([]byte, error) {
 
 const hex = "0123456789abcdef"
 
-// AppendField appends a member to the object at the end of dst: the name, or
-// the name with _base64, and b.
+// AppendField appends a JSON member with the value b. Unless b is valid UTF-8, it uses
+// base64 and adds _base64 to the name.
 func AppendField(dst []byte, name string, b []byte) []byte {
 	dst = append(dst, '"')
 	dst = append(dst, name...)

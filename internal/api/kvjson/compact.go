@@ -2,8 +2,7 @@ package kvjson
 
 import "github.com/miruvor/miruvor/internal/kv"
 
-// Compact asks to forget what only reads below a revision could see:
-// {"revision":7}.
+// Compact requests a compaction of the history below a revision: {"revision":7}.
 type Compact struct {
 	Revision *Floor `json:"revision"`
 }
@@ -13,12 +12,12 @@ type Floor kv.Revision
 
 func (Floor) wanted() string { return wholeNumber(1, int64(kv.RevisionMax)) }
 
-// NewCompact is what asks for a compaction at revision.
+// NewCompact returns a compaction request.
 func NewCompact(revision kv.Revision) Compact {
 	return Compact{Revision: new(Floor(revision))}
 }
 
-// Decode is the revision that j names.
+// Decode validates and returns the revision.
 func (j *Compact) Decode() (kv.Revision, error) {
 	if j.Revision == nil {
 		return 0, kv.Invalid("revision is missing, it is the oldest to keep")

@@ -16,7 +16,7 @@ type Compare struct {
 	Keys
 	// Target is version, create_revision, mod_revision, value or lease, in any case.
 	Target string `json:"target"`
-	// Op is =, !=, > or <; == is = too.
+	// Op is = (or ==), !=, > or <.
 	Op string `json:"op"`
 	// Value is a string for the target value, and for the others a number or a string of
 	// one.
@@ -130,7 +130,7 @@ func (j *Compare) decodeNumber(c *kv.Compare) error {
 	return nil
 }
 
-// shown is a short form of raw for an error text.
+// shown abbreviates raw for an error message.
 func shown(raw json.RawMessage) string {
 	switch {
 	case raw == nil:

@@ -14,9 +14,9 @@ import (
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
-// Decode reads one JSON value into the struct that into points at. Anything
-// that would be dropped or changed on the way is refused with kv.ErrInvalid. A
-// byte order mark before it is passed over, and UTF-16 understood.
+// Decode strictly decodes one JSON value into a struct pointer. It returns kv.ErrInvalid
+// for anything that decoding would silently drop or change. It accepts a byte order mark
+// and UTF-16.
 func Decode(body []byte, into any) error {
 	body, err := notation.Text(body)
 	if err != nil {
@@ -59,7 +59,7 @@ func decodeStrictly(body []byte, into any) (int64, error) {
 	return decoder.InputOffset(), err
 }
 
-// place names the byte of body at offset, by its line if there are several.
+// place formats an offset for an error message: as a line number if body has several lines.
 func place(body []byte, offset int) string {
 	if bytes.IndexByte(bytes.TrimSpace(body), '\n') >= 0 {
 		return "line " + strconv.Itoa(notation.Line(body, offset))
@@ -89,8 +89,7 @@ func readable(body []byte, into any, err error) error {
 	return kv.Invalid("%s", strings.TrimPrefix(err.Error(), "json: "))
 }
 
-// malformed says where body stops to be JSON, and why. Characters that only look like
-// JSON's are named.
+// malformed explains a syntax error and its position, pointing out lookalike characters.
 func malformed(body []byte, err *json.SyntaxError) error {
 	at := max(int(err.Offset)-1, 0)
 	r, _ := utf8.DecodeRune(body[at:])
@@ -110,7 +109,7 @@ func malformed(body []byte, err *json.SyntaxError) error {
 	return kv.Invalid("%s is not JSON: %s", place(body, at), SyntaxReason(err))
 }
 
-// jsonAdvice is about characters that stand where a name or a value should begin.
+// jsonAdvice has hints for common mistakes, by the unexpected character.
 var jsonAdvice = map[rune]string{
 	'/':  "JSON has no comments",
 	'#':  "JSON has no comments",
@@ -118,8 +117,8 @@ var jsonAdvice = map[rune]string{
 	'`':  "remove the line with ``` around it",
 }
 
-// loneSurrogate is the offset of an escape like \ud800 without its other
-// half, or -1. Decoders put U+FFFD in its place, which would change a key.
+// loneSurrogate returns the offset of an unpaired surrogate escape such as \ud800, or -1.
+// Decoders replace it with U+FFFD, which would change a key.
 func loneSurrogate(body []byte) int {
 	for i := 0; i+1 < len(body); i++ {
 		if body[i] != '\\' {

@@ -2,7 +2,7 @@ package kvjson
 
 // Names of headers, in the canonical form that net/http keeps them in.
 const (
-	// Revision is, on every answer, the revision that it came at.
+	// Revision, on every response, is the revision at which it was served.
 	Revision = "Miruvor-Revision"
 	// CreateRevision, Version and Lease describe the key of an answer; its
 	// mod revision is the ETag.
@@ -12,7 +12,7 @@ const (
 	// PrevRevision is the mod revision of the value that a write with
 	// ?prev returns in its body.
 	PrevRevision = "Miruvor-Prev-Revision"
-	// Watch is, on the answer to a watch, the name that it goes by.
+	// Watch, on a watch response, is the watch's name.
 	Watch = "Miruvor-Watch"
 	// Timeout is, on a request about nodes or shards, the time within which the client wants
 	// an answer, such as 900ms.

@@ -4,9 +4,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Keys names one key, or a range of keys by a prefix or by its bounds. A
-// range starts at start, or at the first key there is, and stops before end,
-// or at the last key there is if end is missing or empty.
+// Keys names one key, or a range of keys by a prefix or by its bounds. The range is
+// [start, end); a missing or empty bound means unbounded.
 type Keys struct {
 	Key          *string `json:"key,omitempty"`
 	KeyBase64    *string `json:"key_base64,omitempty"`
@@ -40,8 +39,7 @@ func (k *Keys) Range() (kv.Range, error) {
 	return NewRange(named.key, named.prefix, named.start, named.end)
 }
 
-// NewRange is the range that one of key, prefix, and start with end names;
-// nil ones are not given.
+// NewRange builds a range from a key, a prefix, or start and end. A nil argument is absent.
 func NewRange(key, prefix, start, end []byte) (kv.Range, error) {
 	bounds := start != nil || end != nil
 	switch {
@@ -61,7 +59,7 @@ func NewRange(key, prefix, start, end []byte) (kv.Range, error) {
 	return kv.Range{Start: start, End: end}, nil
 }
 
-// keysOf names r.
+// keysOf returns the JSON form of r.
 func keysOf(r kv.Range) Keys {
 	var k Keys
 	if IsPoint(r) {
@@ -76,8 +74,8 @@ func keysOf(r kv.Range) Keys {
 	return k
 }
 
-// Bounds is r, or where r has an end that is empty and so holds no keys, a
-// range without keys whose end is not: an empty one means none in JSON.
+// Bounds prepares r for JSON. An empty non-nil End means "no keys" in kv but "unbounded"
+// in JSON, so such a range is replaced by another empty one.
 func Bounds(r kv.Range) kv.Range {
 	if r.End != nil && len(r.End) == 0 {
 		return kv.Range{Start: []byte{1}, End: []byte{1}}
@@ -85,7 +83,7 @@ func Bounds(r kv.Range) kv.Range {
 	return r
 }
 
-// IsPoint tells whether r is the range of one key that is not empty.
+// IsPoint reports whether r holds exactly one non-empty key.
 func IsPoint(r kv.Range) bool {
 	return len(r.Start) > 0 && r.IsPoint()
 }

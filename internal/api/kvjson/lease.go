@@ -64,8 +64,8 @@ type Seconds int64
 
 func (Seconds) wanted() string { return wholeNumber(0, kv.LeaseTTLMax) }
 
-// NewGrant is req as JSON. A time to live below 0, which the store would raise
-// and JSON has no room for, is 0.
+// NewGrant returns the JSON form of req. A negative TTL, which the API rejects and the
+// store would raise anyway, becomes 0.
 func NewGrant(req kv.LeaseGrantRequest) Grant {
 	return Grant{TTL: new(Seconds(max(req.TTL, 0))), ID: LeaseID(req.ID)}
 }
@@ -101,14 +101,13 @@ type KeyName struct {
 	KeyBase64 *string `json:"key_base64,omitempty"`
 }
 
-// NewKeyName is key as JSON.
+// NewKeyName returns the JSON form of key.
 func NewKeyName(key []byte) (j KeyName) {
 	j.Key, j.KeyBase64 = encode(key)
 	return j
 }
 
-// NewLease is l as JSON, with its keys, even if there are none, if they were
-// asked for.
+// NewLease returns the JSON form of l. withKeys includes the list of keys, even if it is empty.
 func NewLease(l kv.Lease, withKeys bool) LeaseStatus {
 	j := LeaseStatus{Revision: l.Revision, ID: LeaseID(l.ID), TTL: l.TTL, Granted: l.Granted}
 	if withKeys {
@@ -143,12 +142,12 @@ type Leases struct {
 	Leases   []LeaseName `json:"leases"`
 }
 
-// LeaseName is a lease of a list.
+// LeaseName is an element of Leases.
 type LeaseName struct {
 	ID LeaseID `json:"id"`
 }
 
-// NewLeases is list as JSON.
+// NewLeases returns the JSON form of list.
 func NewLeases(list kv.LeaseList) Leases {
 	j := Leases{Revision: list.Revision, Leases: make([]LeaseName, len(list.IDs))}
 	for i, id := range list.IDs {

@@ -10,13 +10,13 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// fitter is a type that knows better than its kind what fits into it.
+// fitter is a type that describes its valid values for error messages.
 type fitter interface {
-	// wanted describes what fits.
+	// wanted describes the valid values.
 	wanted() string
 }
 
-// misfit names the value of body that has the wrong type, its type, and the right one.
+// misfit returns an error with the path of a mistyped value, its type, and the expected type.
 func misfit(body []byte, err *json.UnmarshalTypeError) error {
 	way := fieldNames(err.Field)
 	if err.Offset > 0 {
@@ -33,8 +33,7 @@ func misfit(body []byte, err *json.UnmarshalTypeError) error {
 	return fmt.Errorf("%s: %w", strings.Join(way[:last], ": "), refusal)
 }
 
-// found describes the value of a json.UnmarshalTypeError: a type, a number
-// behind one, or JSON.
+// found describes json.UnmarshalTypeError.Value, which is a type name, "number N", or raw JSON.
 func found(value string) string {
 	switch value {
 	case "array", "object":
@@ -47,7 +46,7 @@ func found(value string) string {
 	return shown([]byte(strings.TrimPrefix(value, "number ")))
 }
 
-// wanted describes what fits into t.
+// wanted describes the valid values of t.
 func wanted(t reflect.Type) string {
 	if own, ok := reflect.Zero(t).Interface().(fitter); ok {
 		return own.wanted()

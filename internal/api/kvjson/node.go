@@ -9,7 +9,7 @@ type Nodes struct {
 
 // NodeChange is a request about a node. To add one, it needs the address.
 type NodeChange struct {
-	// Name may be empty: then the node brings its own.
+	// Name may be empty; the node then supplies it when it joins.
 	Name string `json:"name,omitempty"`
 	// Peer is the address that other nodes reach it at.
 	Peer string `json:"peer,omitempty"`
@@ -22,6 +22,7 @@ type NodeChange struct {
 // ChangedNode is a node after a NodeChange.
 type ChangedNode struct {
 	kv.NodeStatus
-	// Unchanged says that the request had only Drained, and the node was in that state already.
+	// Unchanged is true if the request had only Drained, and the node was in that state
+	// already.
 	Unchanged bool `json:"unchanged,omitempty"`
 }

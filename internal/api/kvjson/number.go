@@ -8,23 +8,23 @@ import (
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
-// Programs that hold all numbers as floats write 60 as 60.0 or 6e1. That is a whole
-// number, unless it is so large that a float has lost digits of it.
+// Clients that store all numbers as floats may write 60 as 60.0 or 6e1. These are
+// accepted as integers, unless they are too large for a float to hold exactly.
 
-// wholeOf reads a whole number, also in the forms of floats.
+// wholeOf parses an integer, accepting float notation.
 func wholeOf(text string) (int64, bool) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return n, true
 	}
 	if !json.Valid([]byte(text)) || numberEnd([]byte(text), 0) < len(text) {
-		return 0, false // it is no number of JSON's
+		return 0, false // not a JSON number
 	}
 	n, err := notation.Whole(text)
 	return n, err == nil && n <= int64(kv.RevisionMax) && n >= -int64(kv.RevisionMax)
 }
 
-// plainNumbers is body, which is valid JSON, with its whole numbers in digits alone.
-// It is nil if they are so already.
+// plainNumbers rewrites integers in float notation as plain digits. body must be valid
+// JSON. It returns nil if nothing changes.
 func plainNumbers(body []byte) []byte {
 	var plain []byte
 	copied := 0
@@ -50,7 +50,7 @@ func plainNumbers(body []byte) []byte {
 	return append(plain, body[copied:]...)
 }
 
-// numberEnd is where the number that begins at i ends.
+// numberEnd returns the end offset of the number that starts at i.
 func numberEnd(body []byte, i int) int {
 	for i < len(body) {
 		switch c := body[i]; {

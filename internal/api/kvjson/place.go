@@ -8,14 +8,13 @@ import (
 	"unicode"
 )
 
-// level is an object or an array around a value of a body.
+// level is an enclosing object or array during a scan.
 type level struct {
-	// name is the member of an object that was read last, index the element
-	// of an array.
+	// name is an object's current field, index an array's current element.
 	name  string
 	index int
 	array bool
-	// named tells that the value of name comes next.
+	// named is true between a field name and its value.
 	named bool
 }
 
@@ -48,8 +47,7 @@ func placeOf(body []byte, offset int64) []string {
 	}
 }
 
-// isName takes the next token of l, and tells whether it is a member's name
-// and no value.
+// isName consumes a token and reports whether it is a field name.
 func (l *level) isName(token json.Token) bool {
 	switch {
 	case l.array:
@@ -75,8 +73,8 @@ func names(around []level) []string {
 	return list
 }
 
-// fieldNames is the way that encoding/json tells, without the Go structs in
-// it, and without positions.
+// fieldNames splits a field path from encoding/json, dropping the names of Go structs.
+// The path has no array indexes.
 func fieldNames(field string) []string {
 	var list []string
 	for name := range strings.SplitSeq(field, ".") {

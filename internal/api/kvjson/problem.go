@@ -13,10 +13,10 @@ import (
 // ProblemType is the media type of a problem document (RFC 9457).
 const ProblemType = "application/problem+json"
 
-// problemDocs is where codes are explained; a code's heading follows.
+// problemDocs is the URL prefix of a problem code's documentation.
 const problemDocs = "https://github.com/miruvor/miruvor/blob/main/docs/reference/http-api.md#"
 
-// Problem is an error as clients get it.
+// Problem is the JSON body of an error response.
 type Problem struct {
 	Type   string `json:"type"`
 	Title  string `json:"title"`
@@ -27,11 +27,11 @@ type Problem struct {
 	Instance string `json:"instance,omitempty"`
 	// Code names the kind of error for programs; it never changes.
 	Code string `json:"code"`
-	// Uncertain tells that a write may or may not take effect. Otherwise it
-	// has not and never will.
+	// Uncertain is true if a write may or may not take effect. Otherwise it has not and
+	// never will.
 	Uncertain bool `json:"uncertain,omitempty"`
-	// Compacted is, of a watch that cannot begin where it should, the oldest
-	// revision that it could begin at.
+	// Compacted, for a watch from a compacted revision, is the oldest revision that can
+	// be watched.
 	Compacted kv.Revision `json:"compacted,omitempty"`
 }
 
@@ -39,12 +39,12 @@ type Problem struct {
 type Kind struct {
 	Code   string
 	Status int
-	// Title says what kind it is; empty, Err does.
+	// Title describes the kind. It defaults to Err's text.
 	Title string
 	// Err is the sentinel error of the kind; nil if the problem comes from the API, not
 	// from the store.
 	Err error
-	// RetryAfterSeconds, if not zero, is when it makes sense to try again.
+	// RetryAfterSeconds, if not zero, is the value for the Retry-After header.
 	RetryAfterSeconds int
 }
 
@@ -123,7 +123,7 @@ var kinds = []Kind{
 	{Code: "corrupt", Status: 500, Err: kv.ErrCorrupt},
 }
 
-// Kinds lists every kind there is.
+// Kinds returns all kinds.
 func Kinds() []Kind {
 	own := []Kind{
 		PreconditionFailed, RouteNotFound, WatchNotFound, UserNotFound, RoleNotFound, AuthRefused,
@@ -160,7 +160,7 @@ func (k Kind) New(detail string) Problem {
 	}
 }
 
-// Indented is the JSON of p, for people: < and > are themselves.
+// Indented returns p as indented JSON, without HTML escaping.
 func (p *Problem) Indented() []byte {
 	var body bytes.Buffer
 	encoder := json.NewEncoder(&body)

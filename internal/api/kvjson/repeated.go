@@ -5,20 +5,20 @@ import (
 	"encoding/json"
 )
 
-// openNames has the names of the objects around a place of a JSON text, the outermost first.
+// openNames holds the field names seen so far in each open JSON object, outermost first.
 type openNames struct {
 	names [][]byte
-	// begins has for each object or array that is open where its names begin.
+	// begins has the index in names at which each open object or array starts.
 	begins []int
 }
 
-// namesMax is more than any form has. Of an object with more, which will be refused
-// for that, the others are not compared.
+// namesMax is how many of an object's fields are checked for duplicates. No request type
+// has that many, so a larger object is rejected anyway.
 const namesMax = 64
 
-// repeatedName is the offset of the first name in body, which is valid JSON, that
-// its object had before, or -1. Decoders drop one of the two values, and take no
-// notice of case.
+// repeatedName returns the offset of the first duplicate field name in body, or -1. body
+// must be valid JSON. encoding/json would silently drop one of the values. It matches
+// names case-insensitively, so this check does too.
 func repeatedName(body []byte) int {
 	var open openNames
 	for i := 0; i < len(body); i++ {
@@ -41,7 +41,7 @@ func repeatedName(body []byte) int {
 	return -1
 }
 
-// stringEnd is where the string that begins at i ends, behind its quote.
+// stringEnd returns the offset just past the closing quote of the string that starts at i.
 func stringEnd(body []byte, i int) int {
 	for i++; body[i] != '"'; i++ {
 		if body[i] == '\\' {
@@ -51,7 +51,7 @@ func stringEnd(body []byte, i int) int {
 	return i + 1
 }
 
-// add adds a name of the innermost object, and reports false if it is there.
+// add records a field of the innermost object. It returns false for a duplicate.
 func (o *openNames) add(quoted []byte) bool {
 	name := quoted[1 : len(quoted)-1]
 	if bytes.IndexByte(name, '\\') >= 0 {

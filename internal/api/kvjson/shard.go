@@ -25,7 +25,7 @@ func (j *ShardStart) Decode() ([]byte, error) {
 	return start, err
 }
 
-// ShardMove is a copy of a shard that moves. Nodes are named, or have their IDs in decimal.
+// ShardMove describes moving a replica. From and To are node names or decimal IDs.
 type ShardMove struct {
 	// ID and Warning are missing in a request.
 	ID      kv.ShardID `json:"id,omitempty"`
@@ -37,7 +37,7 @@ type ShardMove struct {
 // ChangedBorder is the answer to a split or a merge, with the shard that has the key afterwards.
 type ChangedBorder struct {
 	ShardStart
-	// Unchanged says that the change was made or planned before this request. It is nil from
+	// Unchanged is true if the change was made or planned before this request. It is nil from
 	// nodes of earlier versions.
 	Unchanged *bool `json:"unchanged"`
 }
@@ -50,7 +50,7 @@ func NewChangedBorder(c kv.ShardChange, key []byte) ChangedBorder {
 // MovedShard is the answer to a ShardMove.
 type MovedShard struct {
 	ShardMove
-	// Unchanged says that the move was made or planned before this request. It is nil from
+	// Unchanged is true if the move was made or planned before this request. It is nil from
 	// nodes of earlier versions.
 	Unchanged *bool `json:"unchanged"`
 }

@@ -20,7 +20,7 @@ type Shard struct {
 	MiddleBase64 *string `json:"middle_base64,omitempty"`
 }
 
-// NewStatus is s as JSON.
+// NewStatus returns the JSON form of s.
 func NewStatus(s kv.Status) Status {
 	j := Status{Status: s, Shards: make([]Shard, len(s.Shards))}
 	if s.Nodes == nil {

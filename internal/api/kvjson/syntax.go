@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// syntaxReasons maps the places that a json.SyntaxError names to what JSON has there.
+// syntaxReasons maps the context in a json.SyntaxError to what was expected there.
 var syntaxReasons = []struct{ place, expected string }{
 	{"looking for beginning of value", "a value is expected"},
 	{"looking for beginning of object key string", "a name in double quotes is expected"},

@@ -56,7 +56,7 @@ type Delete struct {
 	Prev bool `json:"prev,omitempty"`
 }
 
-// NewTxn is req as JSON.
+// NewTxn returns the JSON form of req.
 func NewTxn(req *kv.TxnRequest) *Txn {
 	j := &Txn{Then: newOps(req.Success), Else: newOps(req.Failure)}
 	for i := range req.Compares {
@@ -210,7 +210,7 @@ func (j *Put) decode() (*kv.PutRequest, error) {
 	}, nil
 }
 
-// Marshal is j as bytes, <, > and & left as they are.
+// Marshal returns the JSON encoding of j.
 func (j *Txn) Marshal() ([]byte, error) {
 	return json.Marshal(j)
 }

@@ -28,7 +28,7 @@ func unknownField(body []byte, t reflect.Type) error {
 	return fmt.Errorf("%s: %w", strings.Join(way[:len(way)-1], ": "), refusal)
 }
 
-// nameSearch reads JSON until it finds a name that is unknown.
+// nameSearch scans JSON for an unknown field.
 type nameSearch struct {
 	decoder *json.Decoder
 	// name is the unknown member, which ends at offset; known are the known ones of its
@@ -40,8 +40,8 @@ type nameSearch struct {
 
 var unmarshaler = reflect.TypeFor[json.Unmarshaler]()
 
-// value reads a value of type t, or of any if t is nil, and reports false once
-// a name is found.
+// value scans a value of type t, or of any type if t is nil. It returns false once it
+// finds an unknown field.
 func (s *nameSearch) value(t reflect.Type) bool {
 	for t != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -96,8 +96,8 @@ func (s *nameSearch) object(t reflect.Type) bool {
 	return err == nil
 }
 
-// memberOf is the type of the member of t that is called name, or nil, and the names
-// of all members.
+// memberOf returns the type of t's JSON field with the given name, or nil and the names
+// of all its fields.
 func memberOf(t reflect.Type, name string) (reflect.Type, []string) {
 	var known []string
 	for _, field := range reflect.VisibleFields(t) {

@@ -4,7 +4,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Auth says whether requests need a user: {"enabled":true}.
+// Auth says whether authentication is enabled: {"enabled":true}.
 type Auth struct {
 	Enabled *bool `json:"enabled"`
 }

@@ -28,8 +28,8 @@ func IsAddress(text string) bool {
 //	s3://BUCKET[/PREFIX][?endpoint=URL&region=NAME&path-style=true]
 //	file:///PATH, or just the path
 //
-// It contacts nobody. Errors are kv.ErrInvalid, and do not repeat the address, which may
-// have a password in it by mistake.
+// It does not use the network. Errors are kv.ErrInvalid, and do not repeat the address,
+// which may have a password in it by mistake.
 func New(address string) (Archive, error) {
 	switch {
 	case strings.HasPrefix(address, schemeS3):
@@ -46,8 +46,8 @@ func New(address string) (Archive, error) {
 	return newFolder(address)
 }
 
-// split returns the archive of the address of a single backup, and the backup's name. The
-// name may also stand at the very end, behind the options.
+// split splits a backup's address into its archive and name. The name may also come last,
+// after the options.
 func split(address string) (Archive, string, error) {
 	path, options, hasOptions := strings.Cut(address, "?")
 	if slash := strings.LastIndexByte(options, '/'); slash >= 0 {
@@ -102,7 +102,7 @@ func (b *bucketAddress) String() string {
 	return u.String() + "?" + strings.NewReplacer("%3A", ":", "%2F", "/").Replace(options.Encode())
 }
 
-// amazon is the endpoint of a region of Amazon's.
+// amazon returns the AWS endpoint of a region.
 func amazon(region string) string { return fmt.Sprintf("https://s3.%s.amazonaws.com", region) }
 
 func parseBucket(address string, getenv func(string) string) (bucketAddress, error) {
@@ -174,7 +174,7 @@ func (b *bucketAddress) complete(endpoint string) error {
 	return nil
 }
 
-// regionDefault is what stores take that have no regions.
+// regionDefault is accepted by stores that have no regions.
 const regionDefault = "us-east-1"
 
 // first returns the first text that is not empty.

@@ -1,8 +1,8 @@
 // Package archive keeps backups in a folder or in a bucket of an S3 store, and makes a new
 // one whenever it is due.
 //
-// It owns the names of the backups, how they get there as a whole, and which of them are
-// removed. What is in one is package backup's.
+// It owns the naming, atomic creation and retention of backups. Package backup owns their
+// contents.
 //
 //	             ┌── folder: a file that is renamed when it is complete
 //	Archive ─────┤
@@ -12,13 +12,12 @@
 //
 // Invariants:
 //
-//  1. List and Open show whole backups only.
+//  1. List and Open show complete backups only.
 //  2. A cluster removes only backups that have its Owner in their name, and never the newest.
-//  3. Nothing is removed that does not have the name of a backup, or of the history
-//     that follows one and goes with it.
+//  3. Only files named like a backup or its history are ever removed.
 //  4. Only the store of the address is contacted; Amazon's by its dual-stack host name. Keys
 //     come from the environment and AWS's files, and are neither logged nor shown.
-//  5. No request to a store waits for ever.
+//  5. Every request to a store has a timeout.
 package archive
 
 import (
@@ -40,8 +39,8 @@ type Archive interface {
 	String() string
 	// List returns the backups, the oldest first.
 	List(ctx context.Context) ([]File, error)
-	// Create writes a backup, which is there once Create returns nil, and never in part.
-	// size is about how large it will be, 0 if that is not known.
+	// Create writes a backup atomically: it appears complete or not at all. size is an
+	// estimate, or 0 if unknown.
 	Create(ctx context.Context, name string, size int64, fill func(io.Writer) error) error
 	// Open returns the content of a backup, and its size. The caller closes it.
 	Open(ctx context.Context, name string) (io.ReadCloser, int64, error)
@@ -52,8 +51,8 @@ type Archive interface {
 	RemoveUnfinished(ctx context.Context, of Owner, before time.Time) error
 }
 
-// Owner is the cluster that made a backup. Clusters with the same settings have the same ID, so
-// it takes the founding to tell them apart. That is 0 in backups of release 0.2.0, and of a
+// Owner is the cluster that made a backup. Clusters with the same settings have the same
+// ID, so Founding distinguishes them. It is 0 in backups of release 0.2.0, and of a
 // node that does not know it yet.
 type Owner struct {
 	Cluster  kv.ClusterID
@@ -65,7 +64,7 @@ func ownerOf(s *kv.Status) Owner { return Owner{s.Cluster, s.Founding} }
 // mayOwn reports whether a backup is o's, or may be from before o knew its founding.
 func (o Owner) mayOwn(f File) bool { return f.Owner == o || f.Owner == Owner{Cluster: o.Cluster} }
 
-// File is a whole backup in an archive.
+// File is a complete backup in an archive.
 type File struct {
 	Name string
 	Owner
@@ -100,7 +99,7 @@ func NameOf(owner Owner, begun time.Time, at kv.Revision) string {
 		nameSuffix)
 }
 
-// parseName undoes NameOf.
+// parseName is the inverse of NameOf.
 func parseName(name string) (File, bool) {
 	const fields = 4
 	parts := strings.Split(
@@ -111,7 +110,7 @@ func parseName(name string) (File, bool) {
 	if len(parts) != fields {
 		return File{}, false
 	}
-	// A field that can't be parsed leads to another name.
+	// A field that doesn't parse fails the round trip below.
 	begun, _ := time.Parse(nameTime, parts[0])
 	cluster, _ := strconv.ParseUint(parts[1], 16, 64)
 	founding, _ := strconv.ParseUint(parts[2], 16, 64)
@@ -161,8 +160,9 @@ func Latest(where string, files []File) (File, error) {
 	return last, nil
 }
 
-// expired returns which of a cluster's backups to remove: those that began before a time and are
-// followed by one with all their revisions. So the newest stays, and the last before a loss.
+// expired returns the backups to remove: those older than before whose successor has at
+// least their revision. That keeps the newest backup, and the last one before a data
+// loss.
 func expired(files []File, before time.Time) (old []File) {
 	for i, f := range files {
 		if f.Time.Before(before) && i+1 < len(files) && files[i+1].Revision >= f.Revision {

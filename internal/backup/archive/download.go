@@ -14,13 +14,14 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// download reads an object. If the connection breaks or stalls, it asks for the rest. It returns
-// io.EOF only at the end of the object, so that nobody takes a good backup for a truncated one.
+// download reads an object. If the connection breaks or stalls, it resumes. It returns
+// io.EOF only at the end of the object, so that a good backup is never mistaken for a
+// truncated one.
 type download struct {
 	*bucket
 	ctx  context.Context
 	name string
-	// object is what the first response said. Its Size is -1 if the store did not tell.
+	// object is the metadata from the first response. Its Size is -1 if unknown.
 	object *minio.ObjectInfo
 	offset int64
 	// body is the current response, nil between two. It has skip bytes before offset.

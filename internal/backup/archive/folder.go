@@ -17,7 +17,7 @@ import (
 // folder is an archive in a directory, maybe on a network file system.
 type folder struct {
 	path string
-	// sync is syncFolder but in tests.
+	// sync is syncFolder, except in tests.
 	sync func(dir string) error
 }
 
@@ -106,7 +106,7 @@ func (w *endingWriter) Write(p []byte) (int, error) {
 	}
 	n, err := w.to.Write(p)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
-		err = failed.Err // the name of the unfinished file tells nobody anything
+		err = failed.Err // the temporary file's name would only confuse
 	}
 	return n, err
 }

@@ -29,10 +29,10 @@ func (o Owner) owns(name string) bool {
 	return ok && f.Owner == o
 }
 
-// Past is what an archive has of one cluster: backups, and the histories that follow them.
+// Past is one cluster's backups in an archive, with the histories that follow them.
 type Past struct {
 	in Archive
-	// files ascend by time and revision. There is one at least.
+	// files is sorted by time and revision, and is not empty.
 	files []File
 }
 
@@ -132,9 +132,9 @@ func copyBackup(w io.Writer, from Backup, at kv.Revision) (backup.Summary, error
 	})
 }
 
-// Changes visits the changes from a revision on, in their order, and calls missing for each
-// gap between two backups: its changes are above after, up to until. An event is valid during
-// the call only. It is an error if there is no history at all.
+// Changes visits the changes from a revision on, in their order, and calls missing for
+// each gap between two backups, with the revisions (after, until]. An event is valid
+// during the call only. It is an error if there is no history at all.
 func (p Past) Changes(
 	ctx context.Context, from kv.Revision, visit func(*kv.Event) error,
 	missing func(after, until kv.Revision),

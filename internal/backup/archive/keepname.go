@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// KeepName makes the name of a new file permanent. If the disk refuses that, a power loss
-// could take the file away, so KeepName removes it and returns the error.
+// KeepName makes a new file's directory entry durable. If the sync fails, a power loss
+// could drop the file, so KeepName removes it and returns the error.
 func KeepName(path string) error { return keepName(path, syncFolder) }
 
 func keepName(path string, sync func(dir string) error) error {
@@ -18,8 +18,8 @@ func keepName(path string, sync func(dir string) error) error {
 	return nil
 }
 
-// syncFolder syncs the names in a folder. Some network file systems don't support that,
-// and keep names without it. A folder that can be written but not read can't be synced.
+// syncFolder fsyncs a directory. Some network file systems don't support that, and don't
+// need it. A folder that can be written but not read can't be synced.
 func syncFolder(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// retryingStore is a store that repeats failed reads for some minutes: a backup that
+// retryingStore is a store that retries failed reads for some minutes: a backup that
 // takes hours must not start again because a node restarts.
 type retryingStore struct{ kv.Store }
 
@@ -17,7 +17,7 @@ const (
 	requestTimeoutMax = 30 * time.Second
 )
 
-// persist makes a request until it succeeds, fails for good, or takes too long.
+// persist retries a request until it succeeds, fails permanently, or patienceMax has passed.
 func persist(ctx context.Context, request func(context.Context) error) error {
 	until := time.Now().Add(patienceMax)
 	for {

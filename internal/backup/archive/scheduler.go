@@ -24,7 +24,7 @@ type Plan struct {
 	Every time.Duration
 	// Keep is the age at which backups are removed, 0 for never.
 	Keep time.Duration
-	// History says that the changes between each two backups are kept as well.
+	// History is true if the changes between each two backups are kept as well.
 	History bool
 }
 
@@ -68,7 +68,7 @@ type Scheduler struct {
 	failed int
 
 	mu sync.Mutex // guards what follows
-	// began is when Run did, last the newest backup that this node knows of.
+	// began is when the scheduler started, last the time of the newest known backup.
 	began, last time.Time
 	bytes       int64
 	running     bool
@@ -85,8 +85,8 @@ func NewScheduler(plan Plan, cluster Cluster, log *slog.Logger) *Scheduler {
 }
 
 const (
-	// looksPerBackup is how often the scheduler looks whether a backup is due, in the time
-	// between two. The pause between the looks has bounds, too.
+	// looksPerBackup is how many times per backup interval the scheduler checks whether
+	// one is due, within the bounds below.
 	looksPerBackup = 20
 	lookPauseMin   = time.Second
 	lookPauseMax   = 30 * time.Second
@@ -94,8 +94,8 @@ const (
 	retryPauseMin = 30 * time.Second
 	// unfinishedAge is how old an upload must be to be removed.
 	unfinishedAge = 24 * time.Hour
-	// attempts is how often a backup begins again that compactions overtake, and a history
-	// that could not be stored.
+	// attempts limits the tries at a backup that is overtaken by compaction, and at a
+	// history that could not be stored.
 	attempts = 3
 )
 
@@ -129,9 +129,9 @@ func (s *Scheduler) Run(ctx context.Context) {
 	}
 }
 
-// choose returns the node that makes the backups: the current one, or else of those
-// that are ready and have a plan, one without a failure, the leader of the system
-// shard, the first. It returns 0 if there is none.
+// choose returns the node that should take backups, or 0. A node that is taking one keeps
+// the job. Otherwise, among the ready nodes with a plan, it prefers one without a
+// failure, then the system shard's leader, then the first.
 func choose(answers []kv.StatusAnswer) kv.NodeID {
 	var leader kv.NodeID
 	var term uint64
@@ -185,8 +185,8 @@ func (s *Scheduler) learn(answers []kv.StatusAnswer) {
 	s.futureTold = future
 }
 
-// saw notes a whole backup. After a new one, earlier failures do not matter. One that is dated in
-// the future must not hold up the next ones.
+// saw records a complete backup. A newer one clears the last failure. One dated in the
+// future is ignored, so that it can't delay the next.
 func (s *Scheduler) saw(begun time.Time, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -284,7 +284,7 @@ func (s *Scheduler) size(answers []kv.StatusAnswer) int64 {
 	return stored
 }
 
-// make makes a backup and then removes old ones, so that there is always a whole one.
+// make makes a backup and then removes old ones, so that there is always a complete one.
 func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err error) {
 	s.setRunning(true)
 	defer s.setRunning(false)
@@ -316,8 +316,8 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 	return err
 }
 
-// errOvertaken ends the backup of a node that was cut off or paused. Between two others, it would
-// break the chain of their histories.
+// errOvertaken ends the backup of a node that was partitioned or paused. Between two
+// others, it would break the chain of their histories.
 var errOvertaken = errors.New("another node has made a later backup meanwhile")
 
 // write writes a backup as of the current revision. It begins only once that is known, so that
@@ -336,7 +336,7 @@ func (s *Scheduler) write(
 		if sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, opts); err != nil {
 			return err
 		}
-		// If the list fails, a backup too many is better than none.
+		// If listing fails, an extra backup is better than none.
 		files, _ := s.list(ctx, owner)
 		later := func(f File) bool { return f.Name > name && f.Revision >= now.Revision }
 		if slices.ContainsFunc(files, later) {
@@ -351,8 +351,9 @@ func (s *Scheduler) users(ctx context.Context) (*auth.Tables, error) {
 	return auth.ReadTables(ctx, s.cluster)
 }
 
-// writeHistory writes the changes between a backup that has begun at a time and the one before it,
-// if the plan says so and there are any. Another node may have finished that one since.
+// writeHistory writes the changes between the backup next and its predecessor, if the
+// plan asks for it and there are any. It lists again, since another node may have
+// finished the predecessor meanwhile.
 func (s *Scheduler) writeHistory(
 	ctx context.Context, owner Owner, begun time.Time, next backup.Summary, size int64,
 ) error {

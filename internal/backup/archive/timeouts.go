@@ -8,7 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// How long a store may be silent before a request fails.
+// Idle timeouts of requests to a store.
 const (
 	answerTimeout   = 50 * time.Second
 	downloadTimeout = 25 * time.Second
@@ -20,17 +20,18 @@ const (
 	abortTimeout = 3 * time.Second
 )
 
-// How long a transfer is retried that makes no progress. Somebody waits for a download.
+// How long to retry a transfer that makes no progress. Downloads give up sooner, because
+// a user is waiting.
 const (
 	downloadRetryFor = 45 * time.Second
 	uploadRetryFor   = 5 * time.Minute
 	transferPause    = time.Second
 )
 
-// errUnavailable is a failure of the store or the network that may pass.
+// errUnavailable is a transient failure of the store or the network.
 var errUnavailable = errors.New("the store is unavailable")
 
-// retry repeats a request that fails with errUnavailable, for about so long.
+// retry repeats a request while it fails with errUnavailable, for about the given duration.
 func retry(ctx context.Context, long time.Duration, request func() error) error {
 	for until := time.Now().Add(long); ; {
 		err := request()

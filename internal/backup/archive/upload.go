@@ -14,7 +14,7 @@ import (
 const (
 	// partBytesMin is the size of the parts of an upload. One of them is in memory at a time.
 	partBytesMin = 16 << 20
-	// partBytesMax is S3's largest object in S3's highest number of parts.
+	// partBytesMax is S3's maximum object size divided by its maximum number of parts.
 	partBytesMax = 525 << 20
 	partsMax     = 10_000
 )
@@ -92,7 +92,7 @@ func (u *upload) sendPart() error {
 	return nil
 }
 
-// complete sends the last part, and has the store make the object.
+// complete sends the last part and completes the upload.
 func (u *upload) complete() error {
 	if err := retry(u.ctx, uploadRetryFor, u.sendPart); err != nil {
 		return err

@@ -20,7 +20,7 @@ const (
 	depthMax = 32
 )
 
-// File is a database that is only read. One goroutine uses it.
+// File is a read-only database. It is not safe for concurrent use.
 type File struct {
 	name string
 	src  io.ReaderAt
@@ -35,7 +35,8 @@ type File struct {
 func Open(name string, src io.ReaderAt, size int64) (*File, error) {
 	f := &File{name: name, src: src, size: size}
 	found := false
-	// The second meta page follows the first, whose size only it tells.
+	// The second meta page's offset depends on the page size in the first, which may be
+	// damaged, so try all sizes.
 	for at := int64(0); at <= pageBytesMax; at = max(2*at, pageBytesMin) {
 		var buf [metaBytes]byte
 		_, err := src.ReadAt(buf[:], at+pageHeaderBytes)
@@ -104,7 +105,7 @@ func (f *File) Each(
 type walk struct {
 	file  *File
 	visit func(flags uint32, key, value []byte) error
-	// last is the key before, nil at first.
+	// last is the previous key, nil at first.
 	last []byte
 	// pages are buffers, by their depth.
 	pages [depthMax][]byte

@@ -14,8 +14,8 @@ import (
 //	10 2  elements  8  8  page           8  4  key bytes
 //	12 4  overflow                       12 4  value bytes
 //
-// A position counts from the beginning of its element. A page that is larger than others
-// goes on in the pages behind it, and overflow is how many these are.
+// A position is relative to the start of its element. An oversized page continues in the
+// following pages; overflow is their number.
 const (
 	pageHeaderBytes = 16
 	elementBytes    = 16
@@ -26,12 +26,13 @@ const (
 	flagFreelist = 0x10
 
 	// elementBucket marks an element of the root whose value is a bucket: the page of its
-	// root and a counter, 8 bytes each. If the page is 0, a page with all of it follows.
+	// root and a counter, 8 bytes each. If the page is 0, the bucket's only page follows
+	// inline.
 	elementBucket = 0x01
 	bucketBytes   = 16
 )
 
-// The meta pages. Behind the header of the page are:
+// The layout of a meta page, after the page header:
 //
 //	0  4  magic       16 8  root page      40 8  number of pages
 //	4  4  version     24 8  a counter      48 8  transaction
@@ -77,7 +78,7 @@ func appendMeta(buf []byte, m *meta) []byte {
 	return le.AppendUint64(buf, sumOf(buf[start:]))
 }
 
-// parseMeta parses a meta page after its header. ok is false if it is none.
+// parseMeta parses a meta page after its header. ok is false if it is invalid.
 func parseMeta(b []byte) (m meta, ok bool) {
 	le := binary.LittleEndian
 	if len(b) < metaBytes || le.Uint32(b) != magic || le.Uint32(b[4:]) != version ||

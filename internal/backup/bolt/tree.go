@@ -2,13 +2,13 @@ package bolt
 
 import "encoding/binary"
 
-// tree is a bucket that is being written, from the left to the right: a page is written
-// once it is full, and the level above it remembers its first key.
+// tree bulk-loads a bucket's B+tree from left to right: each page is written once full,
+// and its first key is added to its parent.
 type tree struct {
 	out *Writer
 	// levels are the pages that are being filled, the leaf first.
 	levels []level
-	// last is the key before, nil at first.
+	// last is the previous key, nil at first.
 	last []byte
 }
 
@@ -57,8 +57,8 @@ func (l *level) add(key, value []byte) {
 	l.count++
 }
 
-// makeRoom makes sure that the page of a level has room for an element with so much data,
-// or has less than least elements.
+// makeRoom writes out a level's page if an element of the given size does not fit, unless
+// the page has fewer than least elements.
 func (t *tree) makeRoom(at, size, least int) error {
 	if at == len(t.levels) {
 		t.levels = append(t.levels, level{})

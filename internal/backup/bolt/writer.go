@@ -20,15 +20,15 @@ const (
 	bufferBytes = 1 << 20
 )
 
-// Writer writes a database. Its buckets are written one after the other. One goroutine
-// uses it; after an error it is done with.
+// Writer writes a database. Its buckets are written one after the other. It is not safe
+// for concurrent use, and is unusable after an error.
 type Writer struct {
 	to  io.WriterAt
 	out *bufio.Writer
-	// pages is how many there are, with the two that are written last.
+	// pages counts the pages so far, including the two meta pages.
 	pages   uint64
 	buckets []pair
-	// bucket is nil as long as none was begun.
+	// bucket is nil before the first Begin.
 	bucket *tree
 	name   string
 }

@@ -1,8 +1,7 @@
 // Package etcdfile reads and writes snapshots of etcd: the file that etcdctl snapshot
 // save, kubeadm and k3s write, and a copy of an etcd's member/snap/db.
 //
-// It owns what etcd stores in its database, and nothing of the database's own form, which
-// is package bolt's:
+// It owns etcd's schema. Package bolt owns the database's page format:
 //
 //	file ── Read ──> Sink: node.Restore, or nobody (a check)
 //	kv.Store ── Write ──> file
@@ -27,7 +26,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Summary is a whole snapshot in a few numbers.
+// Summary describes a complete snapshot.
 type Summary struct {
 	// Revision is the current revision. Compacted is the oldest readable one, or 0 if
 	// nothing was compacted.
@@ -40,9 +39,10 @@ type Summary struct {
 	// Bytes is the size of the file, and Checksum is the SHA-256 of the database in it.
 	Bytes    int64
 	Checksum [sha256.Size]byte
-	// Sealed says that the file has the checksum at its end.
+	// Sealed is true if the file has the checksum at its end.
 	Sealed bool
-	// CrashesEtcd says that etcd may panic on the file's tree. Release 0.2.0 wrote some such.
+	// CrashesEtcd is true if etcd may panic on the file's tree. Release 0.2.0 could
+	// write such files.
 	CrashesEtcd bool
 }
 

@@ -22,7 +22,7 @@ type Sink struct {
 	Lease func(*kv.Lease) error
 	// Version gets the versions, by revision.
 	Version func(*Version) error
-	// Progress is called now and then with the number of bytes done, up to the size of
+	// Progress is called periodically with the number of bytes done, up to the size of
 	// the file.
 	Progress func(bytes int64)
 }
@@ -30,12 +30,12 @@ type Sink struct {
 // HeadBytes is the number of bytes that Begins needs.
 const HeadBytes = bolt.MagicOffset + len(bolt.Magic)
 
-// Begins reports whether a snapshot of etcd begins with head.
+// Begins reports whether head is the start of an etcd snapshot.
 func Begins(head []byte) bool {
 	return len(head) >= HeadBytes && string(head[bolt.MagicOffset:HeadBytes]) == bolt.Magic
 }
 
-// Is reports whether a file begins as a snapshot of etcd does.
+// Is reports whether a file looks like an etcd snapshot.
 func Is(file io.ReadSeeker) (bool, error) {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return false, err
@@ -74,7 +74,7 @@ func Read(name string, file io.ReadSeeker, to Sink) (Summary, error) {
 	return r.summary, nil
 }
 
-// reader is the reading of a snapshot.
+// reader holds the state of one Read.
 type reader struct {
 	name string
 	file io.ReadSeeker
@@ -200,7 +200,7 @@ func (r *reader) leases() error {
 	return err
 }
 
-// versionsAtOnce is how many versions lie between two tellings of the progress.
+// versionsAtOnce is the number of versions between progress reports.
 const versionsAtOnce = 1 << 12
 
 func (r *reader) versions() error {
@@ -216,7 +216,7 @@ func (r *reader) versions() error {
 			return r.corrupt("the version at %v is damaged", rev)
 		}
 		if len(stored.Key) == 0 {
-			return nil // etcdutl snapshot restore --bump-revision leaves such, to skip revisions
+			return nil // etcdutl snapshot restore --bump-revision writes these to skip revisions
 		}
 		v := Version{Place: place, Deleted: deleted}
 		v.Key, v.ModRevision = stored.Key, rev

@@ -94,7 +94,7 @@ func writeUsers(w *bolt.Writer, t *auth.Tables) error {
 	return b.err
 }
 
-// bucketWriter writes until something fails, and remembers that.
+// bucketWriter is a bolt.Writer with a sticky error.
 type bucketWriter struct {
 	to  *bolt.Writer
 	err error

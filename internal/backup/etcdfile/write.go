@@ -26,7 +26,7 @@ type Options struct {
 	// Temp is the directory of a temporary file, which takes as much space as the keys at
 	// one revision.
 	Temp string
-	// HasRoom is called now and then, if it is not nil. Its error ends the writing.
+	// HasRoom, if not nil, is called periodically. An error aborts the snapshot.
 	HasRoom func() error
 	// PageBytes is about how much is read at once, 0 for 4 MiB.
 	PageBytes int
@@ -37,8 +37,7 @@ const defaultPageBytes = 4 << 20
 // storageVersion is written into the file. etcd 3.5 ignores it, and later ones upgrade.
 const storageVersion = "3.6.0"
 
-// attempts is how often Write begins again after a compaction overtook it. The last time
-// it leaves the history out.
+// attempts limits Write's tries when compactions overtake it. The last try omits the history.
 const attempts = 3
 
 // Write writes a snapshot of store to file, which must be empty: the keys at one
@@ -46,7 +45,7 @@ const attempts = 3
 // write. Memory is bounded by a page, the buffer for sorting, and the IDs of the
 // leases.
 //
-// If compactions overtake it again and again, the snapshot has no history, as if
+// If compactions keep overtaking it, the snapshot has no history, as if
 // everything had just been compacted. Leases have no revision; the snapshot has those
 // at the end, as in package backup.
 //
@@ -90,11 +89,11 @@ type writer struct {
 	// key and value are buffers.
 	key, value []byte
 	message    mvccpb.KeyValue
-	// unchecked counts the bytes since room was last asked for.
+	// unchecked counts the bytes written since the last call of HasRoom.
 	unchecked int
 }
 
-// checkBytes are written before room is asked for again.
+// checkBytes is the number of bytes between calls of HasRoom.
 const checkBytes = 4 << 20
 
 func (w *writer) run(ctx context.Context, history bool) error {
@@ -202,7 +201,7 @@ func (w *writer) keys(ctx context.Context, before kv.Revision) (at kv.Revision, 
 	})
 }
 
-// encode returns a version as etcd stores it, until the next call.
+// encode returns a version in etcd's encoding. The result is valid until the next call.
 func (w *writer) encode(k *kv.KeyValue) []byte {
 	proto.Reset(&w.message)
 	w.message.Key, w.message.Value = k.Key, k.Value

@@ -45,8 +45,7 @@ func (j *job) copyAll(ctx context.Context) error {
 // compactedMax is how often the copy starts again because its revision was compacted.
 const compactedMax = 5
 
-// beginCopy sets the mark to a new comparison of all keys, at the source's current
-// revision.
+// beginCopy resets the mark to start a full copy at the source's current revision.
 func (j *job) beginCopy(ctx context.Context) error {
 	at, err := j.present(ctx)
 	if err != nil {
@@ -91,10 +90,10 @@ func (j *job) copyOnce(ctx context.Context) error {
 	return err
 }
 
-// tellPause is the time between two reports of progress.
+// tellPause is the time between progress reports.
 const tellPause = 200 * time.Millisecond
 
-// look adds the operations for a key to the window.
+// look adds the operation that brings a key in sync, if any, to window.
 func (j *job) look(p pair, window *batch) {
 	if p.source != nil {
 		size := int64(len(p.source.Key) + len(p.source.Value))

@@ -1,6 +1,6 @@
 // Package etcdimport moves the keys of a running etcd, or of any server with its API,
-// into a kv.Store: first the keys at one revision, with their leases, and then all
-// later changes, until clients change over.
+// into a kv.Store: first the keys at one revision, with their leases, and then all later
+// changes, until clients cut over.
 //
 // It owns the order of these steps, and the state in the target with which an import is
 // resumed. It owns neither connection: the command line opens both.
@@ -10,10 +10,10 @@
 //	     ── leases ─────┴─> copier (another) ───┴── grants, keep-alives
 //	                                       mark ─┘
 //
-// The mark is a key in the target for the imported prefix. It has the ID of the source,
-// the progress, and the import whose turn it is. Every transaction that writes an
-// imported key compares the mark's revision, and the mark is written in the same
-// transaction or after it. So
+// The mark is the import's checkpoint and fencing token: a key in the target, one per
+// prefix, with the source's ID, the progress, and the import that owns it. Every
+// transaction that writes an imported key compares the mark's revision, and the mark is
+// written in the same transaction or later. Invariants:
 //
 //  1. The data and the progress are always consistent: an import that is killed resumes
 //     where it was, and a request whose answer was lost never takes effect late.
@@ -29,7 +29,7 @@
 //  5. A lease in the target lives as long as the source has it: the copier keeps it
 //     alive. If one expires nevertheless, its keys are deleted, and all keys are
 //     compared again.
-//  6. The mark exists while, and only while, an import is unfinished.
+//  6. The mark exists exactly as long as an import is unfinished.
 //  7. No change gets a lower revision in the target than it had in the source. So a watch that
 //     moves to the target never waits for a revision that is far ahead.
 package etcdimport

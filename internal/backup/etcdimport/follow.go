@@ -12,8 +12,7 @@ import (
 // errLost means that leases in the target have expired, and their keys were deleted.
 var errLost = errors.New("leases expired in the target")
 
-// followAll writes the changes of the source until there were none for long enough, or
-// ctx ends.
+// followAll replicates the source's changes until it has been idle for untilIdle, or ctx ends.
 func (j *job) followAll(ctx context.Context) error {
 	var failing time.Time
 	pause := pauseMin
@@ -121,7 +120,7 @@ func (j *job) follow(ctx context.Context) error {
 	}
 }
 
-// take writes the changes of news and of the waiting messages after it.
+// take writes the changes of message and of any messages queued behind it.
 func (f *follower) take(ctx context.Context, news told) error {
 	var pending group
 	for more := true; more; {
@@ -200,8 +199,7 @@ func (f *follower) locate() {
 // savePause is the time between two updates of the mark if there are no changes.
 const savePause = 10 * time.Second
 
-// tick updates the distance between source and target, and reports whether the import
-// may end.
+// tick updates the replication lag, and reports whether the import may end.
 func (f *follower) tick(ctx context.Context) (idle bool, err error) {
 	at, err := f.source.head(ctx)
 	if err != nil {

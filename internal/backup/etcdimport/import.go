@@ -11,11 +11,10 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Import imports keys, and returns its progress also with an error. Before the first
-// write it returns the errors of the first attempts; later it retries temporary ones.
-// It returns ErrNotEmpty, ErrOtherSource, ErrOvertaken, ErrDiffers, kv.ErrInvalid,
-// errors of either side, and the cause of ctx when that ends. After any error, another
-// call of Import resumes it.
+// Import imports keys. The summary is valid even after an error. Until the first write it
+// fails fast; later it retries temporary errors. It returns ErrNotEmpty, ErrOtherSource,
+// ErrOvertaken, ErrDiffers, kv.ErrInvalid, errors of either side, and the cause of ctx
+// when that ends. After any error, another call of Import resumes it.
 func Import(ctx context.Context, o Options) (Summary, error) {
 	if err := o.complete(); err != nil {
 		return Summary{}, err
@@ -58,8 +57,8 @@ func newJob(o *Options) *job {
 
 func (j *job) tell() { j.report(j.progress) }
 
-// beginAttempts is how often taking over a mark is tried: a late write of a killed
-// import may change it meanwhile, once.
+// beginAttempts limits the tries at taking over a mark. A late write of a killed import
+// may change it once.
 const beginAttempts = 3
 
 // begin checks the target, and writes the first mark or takes over an existing one.

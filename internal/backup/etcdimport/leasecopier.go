@@ -24,9 +24,9 @@ type leaseCopier struct {
 
 	mu     sync.Mutex
 	leases map[kv.LeaseID]*copiedLease
-	// polls counts the started lists of the source's leases.
+	// polls counts the listings of the source's leases that have started.
 	polls uint64
-	// lost says that a copy has ended too early: its keys are deleted.
+	// lost is set when a copied lease expires early, deleting its keys.
 	lost bool
 	// granted counts the copied leases.
 	granted int64

@@ -19,7 +19,7 @@ func MarkKey(prefix []byte) []byte { return append([]byte(markPrefix), prefix...
 
 func isMark(key []byte) bool { return bytes.HasPrefix(key, []byte(markPrefix)) }
 
-// mark is the progress of an import.
+// mark is the checkpoint of an import.
 type mark struct {
 	// Source is the cluster that is imported.
 	Source kv.ClusterID `json:"source,string"`

@@ -63,12 +63,12 @@ func compare(a, b *cursor) int {
 	return bytes.Compare(a.head.Key, b.head.Key)
 }
 
-// cursor is a scan whose next pair can be read in advance.
+// cursor is a scan with one pair of lookahead.
 type cursor struct {
 	next func() (kv.KeyValue, error, bool)
 	stop func()
 	head kv.KeyValue
-	// ok says that head is the next key.
+	// ok is true if head is the next key.
 	ok  bool
 	err error
 }

@@ -34,7 +34,7 @@ type Options struct {
 	// which temporary errors are retried. 0 is 10 s and 10 min.
 	RequestTimeout, RetryFor time.Duration
 	Logger                   *slog.Logger
-	// Progress, if set, is called now and then, from one goroutine.
+	// Progress, if set, is called periodically, from one goroutine.
 	Progress func(Progress)
 }
 
@@ -99,7 +99,7 @@ type Summary struct {
 	// Bytes is the size of the keys and values that were put.
 	Bytes  int64
 	Leases int64
-	// Resumed says that an earlier import was resumed. Rounds is the number of copies
+	// Resumed is true if an earlier import was resumed. Rounds is the number of copies
 	// and comparisons.
 	Resumed bool
 	Rounds  int

@@ -16,8 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// patience repeats requests until they succeed, fail permanently, or have failed for
-// too long. The zero patience makes one attempt without a timeout.
+// patience retries requests until they succeed, fail permanently, or have failed for too long.
 type patience struct {
 	// each is the timeout of an attempt, total the timeout of all attempts after the
 	// first failure.
@@ -25,7 +24,7 @@ type patience struct {
 	logger      *slog.Logger
 }
 
-// The bounds of a pause between two attempts.
+// Bounds of the backoff between attempts.
 const (
 	pauseMin = 50 * time.Millisecond
 	pauseMax = 5 * time.Second
@@ -38,7 +37,7 @@ func (p *patience) once(ctx context.Context, request func(context.Context) error
 	return request(ctx)
 }
 
-// persist makes attempts. what names the request in the log and in the error.
+// persist runs a request with exponential backoff. what names it in the log and in the error.
 func (p *patience) persist(
 	ctx context.Context, what string, request func(context.Context) error,
 ) error {

@@ -22,8 +22,9 @@ func (t *target) reach(ctx context.Context, rev kv.Revision) error {
 	})
 }
 
-// passSource ends the import above all revisions that clients may have of the source. If the
-// target has nothing but the import, it also compacts them, so that these clients list again.
+// passSource raises the target's revision above any that clients may have seen at the
+// source. If the target holds only the import, it also compacts those revisions, so that
+// such clients relist.
 func (j *job) passSource(ctx context.Context, overwrite bool) error {
 	at, err := j.present(ctx)
 	if err != nil {
@@ -58,8 +59,8 @@ func (j *job) passSource(ctx context.Context, overwrite bool) error {
 	})
 }
 
-// isNew reports whether the target has only imported keys, and was at most at a revision when the
-// import began. A cluster is never behind its own backup.
+// isNew reports whether the target has only imported keys, and was at or below revision
+// began when the import began. A cluster is never behind its own backup.
 func (t *target) isNew(ctx context.Context, began kv.Revision) (bool, error) {
 	own, err := t.firstKeys(ctx, kv.PointRange(t.markKey))
 	if err != nil || len(own) == 0 || own[0].CreateRevision > began {

@@ -140,8 +140,7 @@ func (s *source) pages(ctx context.Context, at kv.Revision, start []byte, out ch
 	}
 }
 
-// nextLimit returns the limit for a next page of the right size, if its keys are like
-// the last page's.
+// nextLimit estimates how many keys make a page of pageBytesGoal, from the last page.
 func nextLimit(kvs []*mvccpb.KeyValue) int64 {
 	bytes := 1
 	for _, k := range kvs {

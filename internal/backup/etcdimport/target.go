@@ -21,8 +21,8 @@ type target struct {
 	markKey []byte
 	*patience
 
-	// mark is the mark in the store, and turn its mod revision, which writes compare.
-	// by identifies this import.
+	// mark is the stored checkpoint, and markRevision its mod revision, which fences all
+	// writes. by identifies this import.
 	mark mark
 	turn kv.Revision
 	by   uint64
@@ -135,8 +135,9 @@ func (t *target) commit(ctx context.Context, ops []kv.Op, next mark) error {
 // lastRevokeTimeout is how long a failed or interrupted create tries to revoke its lease.
 const lastRevokeTimeout = 2 * time.Second
 
-// create writes a mark where there is none. That condition holds again after the import, when a
-// request that got no answer may still arrive. So the request also needs a lease, which ends here.
+// create writes the first mark, if none exists. That condition holds again after the
+// import, when a delayed request could still arrive. So the request is also fenced by a
+// lease, which create revokes.
 func (t *target) create(ctx context.Context, first mark) error {
 	var lease kv.Lease
 	req := kv.LeaseGrantRequest{TTL: int64((t.total + 2*t.each + time.Minute) / time.Second)}
@@ -210,7 +211,7 @@ func (t *target) finish(ctx context.Context) error {
 	return err
 }
 
-// txn runs a transaction that may run twice.
+// txn runs an idempotent transaction, with retries.
 func (t *target) txn(ctx context.Context, req kv.TxnRequest) (resp kv.TxnResponse, err error) {
 	err = t.persist(ctx, "write to the target", func(ctx context.Context) error {
 		resp, err = t.store.Txn(ctx, req)

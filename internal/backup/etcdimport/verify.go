@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// shownMax is the maximum number of different keys to list.
+// shownMax limits how many differing keys are logged.
 const shownMax = 10
 
-// verify compares all keys of both sides, the source's at the mark's revision. It
-// ignores keys whose lease has ended since.
+// verify compares the target with the source as of the last imported revision. It ignores
+// keys whose lease has ended since.
 func (j *job) verify(ctx context.Context) error {
 	at := max(j.target.mark.Revision, j.progress.Position)
 	total, err := j.source.count(ctx, at)

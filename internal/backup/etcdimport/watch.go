@@ -18,7 +18,7 @@ type change struct {
 	bytes    int
 }
 
-// told is a message of a watch.
+// watchMessage is a decoded watch response.
 type told struct {
 	changes []change
 	// watermark is a revision up to which all events were sent before, 0 if the message
@@ -26,19 +26,19 @@ type told struct {
 	watermark kv.Revision
 }
 
-// watch is one stream of the source. It reads no faster than next is called: etcd's own
-// watcher would buffer without limit if the target is slow.
+// watch is a raw watch stream on the source, which gives backpressure: etcd's own watcher
+// would buffer without limit if the target is slow.
 type watch struct {
 	stream pb.Watch_WatchClient
 	cancel context.CancelFunc
 	told   chan told
-	// err is the reason why told was closed.
+	// err is the reason why messages was closed.
 	err error
 	// open is the revision that is being received: its next fragment may follow.
 	open *assembly
 }
 
-// toldMax is the maximum number of waiting messages.
+// toldMax limits the buffered messages.
 const toldMax = 16
 
 // startWatch watches the source from a revision on. The caller stops the watch.
@@ -139,7 +139,7 @@ func (w *watch) read(resp *pb.WatchResponse) told {
 type assembly struct {
 	revision kv.Revision
 	ops      []kv.Op
-	// at is the index in ops by key: of two events of a key the later one counts.
+	// at indexes ops by key. A later event for a key replaces the earlier one.
 	at map[string]int
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Alarms are those raised in the cluster, as the system shard keeps them.
+// Alarms is the stored form of the cluster's raised alarms.
 type Alarms struct {
 	// Index is the log index of the last change of the alarms, 0 if there was none.
 	Index uint64
@@ -27,7 +27,7 @@ func AppendAlarms(buf []byte, a Alarms) []byte {
 	return buf
 }
 
-// ParseAlarms undoes AppendAlarms.
+// ParseAlarms is the inverse of AppendAlarms.
 func ParseAlarms(b []byte) (Alarms, error) {
 	in := reader{rest: b}
 	a := Alarms{Index: in.number(0, math.MaxUint64)}

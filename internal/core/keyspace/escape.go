@@ -51,7 +51,7 @@ func escapedLen(b []byte) (length int, plain bool, err error) {
 	}
 }
 
-// unescape undoes appendEscaped on what escapedLen measured. The result
+// unescape is the inverse of appendEscaped on what escapedLen measured. The result
 // aliases b when the key is plain.
 func unescape(b []byte, plain bool) []byte {
 	b = b[:len(b)-2]

@@ -101,7 +101,7 @@ func MetaKey(buf []byte, shard kv.ShardID, kind Kind, suffix ...byte) []byte {
 	return append(buf, suffix...)
 }
 
-// ParseMetaKey undoes MetaKey. The suffix aliases b.
+// ParseMetaKey is the inverse of MetaKey. The suffix aliases b.
 func ParseMetaKey(b []byte) (shard kv.ShardID, kind Kind, suffix []byte, err error) {
 	if len(b) < metaBytes || Space(b[0]) != SpaceMeta {
 		return 0, 0, nil, corrupt("not a metadata key", b)
@@ -110,8 +110,8 @@ func ParseMetaKey(b []byte) (shard kv.ShardID, kind Kind, suffix []byte, err err
 	return shard, Kind(b[metaBytes-1]), b[metaBytes:], nil
 }
 
-// TxnKey appends the key of a record (KindPrepare, KindOutcome) of a
-// transaction over several shards, which is named by a node and a number.
+// TxnKey appends the key of a record (KindPrepare, KindOutcome) of a cross-shard
+// transaction, which is named by a node and a number.
 func TxnKey(buf []byte, shard kv.ShardID, kind Kind, node kv.NodeID, seq uint64) []byte {
 	buf = MetaKey(buf, shard, kind)
 	buf = binary.BigEndian.AppendUint64(buf, uint64(node))
@@ -148,7 +148,7 @@ func VersionKey(buf, key []byte, rev kv.Revision) []byte {
 	return AppendRevision(VersionPrefix(buf, key), rev)
 }
 
-// AppendRevision makes a version's key of a version's prefix.
+// AppendRevision completes a version prefix to a version key.
 func AppendRevision(prefix []byte, rev kv.Revision) []byte {
 	return binary.BigEndian.AppendUint64(prefix, ^uint64(rev))
 }
@@ -190,7 +190,7 @@ func UserKey(prefix []byte) ([]byte, error) {
 	return unescape(prefix[1:], plain), nil
 }
 
-// ParseVersionKey undoes VersionKey. The key aliases b unless it has a zero
+// ParseVersionKey is the inverse of VersionKey. The key aliases b unless it has a zero
 // byte in it.
 func ParseVersionKey(b []byte) (key []byte, rev kv.Revision, err error) {
 	prefix, rev, err := SplitVersionKey(b)
@@ -211,14 +211,13 @@ func HistoryKey(buf []byte, shard kv.ShardID, rev kv.Revision, sub uint32) []byt
 	return binary.BigEndian.AppendUint32(buf, sub)
 }
 
-// OfShard changes a key of a shard's metadata, history or lease index, in place, to the
-// same key of another shard.
+// OfShard rewrites the shard ID in a metadata, history or lease index key, in place.
 func OfShard(b []byte, shard kv.ShardID) []byte {
 	binary.BigEndian.PutUint32(b[1:], uint32(shard))
 	return b
 }
 
-// ParseHistoryKey undoes HistoryKey.
+// ParseHistoryKey is the inverse of HistoryKey.
 func ParseHistoryKey(b []byte) (shard kv.ShardID, rev kv.Revision, sub uint32, err error) {
 	if len(b) != historyBytes || Space(b[0]) != SpaceHistory {
 		return 0, 0, 0, corrupt("not a history key", b)

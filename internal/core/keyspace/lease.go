@@ -57,7 +57,7 @@ func LeaseIndexSpan(shard kv.ShardID, lease kv.LeaseID) Span {
 // LeaseIndexSpans returns the span of a shard's keys that are attached to any lease.
 func LeaseIndexSpans(shard kv.ShardID) Span { return shardSpan(SpaceLease, shard) }
 
-// ParseLeaseIndexKey undoes LeaseIndexKey. The key aliases b unless it has a
+// ParseLeaseIndexKey is the inverse of LeaseIndexKey. The key aliases b unless it has a
 // zero byte in it.
 func ParseLeaseIndexKey(b []byte) (shard kv.ShardID, lease kv.LeaseID, key []byte, err error) {
 	const head = 1 + shardBytes + leaseBytes
@@ -76,10 +76,10 @@ func ParseLeaseIndexKey(b []byte) (shard kv.ShardID, lease kv.LeaseID, key []byt
 	return shard, lease, unescape(b[head:], plain), nil
 }
 
-// LeaseRecord is a lease as the system shard keeps it.
+// LeaseRecord is the stored form of a lease in the system shard.
 type LeaseRecord struct {
-	// GrantID tells the lease from earlier ones with the same ID, which have lower
-	// GrantIDs. It is not 0.
+	// GrantID distinguishes the lease from earlier ones with the same ID, which have
+	// lower GrantIDs. It is not 0.
 	GrantID uint64
 	// TTLSeconds is the time to live, LeftMillis the remaining time when the record was
 	// written.
@@ -89,14 +89,15 @@ type LeaseRecord struct {
 	Revoking bool
 	// Shards are the shards in which keys may be attached to it, ascending.
 	Shards []kv.ShardID
-	// FirstFuture, unless 0, is the lowest ID of a shard that can have got such keys by a split.
+	// FirstFuture, if not 0, is the lowest ID of a shard that may have inherited such
+	// keys in a split.
 	FirstFuture kv.ShardID
 }
 
 const (
 	flagRevoking = 1
-	// futureBase is added to FirstFuture. Earlier versions take the sum for a shard that no
-	// longer exists, and keep it.
+	// futureBase is added to FirstFuture. Earlier versions read the sum as the ID of a
+	// shard that no longer exists, and keep it.
 	futureBase = 1 << 31
 )
 
@@ -120,7 +121,7 @@ func AppendLeaseRecord(buf []byte, l LeaseRecord) []byte {
 	return buf
 }
 
-// ParseLeaseRecord undoes AppendLeaseRecord.
+// ParseLeaseRecord is the inverse of AppendLeaseRecord.
 func ParseLeaseRecord(b []byte) (LeaseRecord, error) {
 	if len(b) == 0 || b[0] > flagRevoking {
 		return LeaseRecord{}, corrupt("a lease with unknown flags", b)
@@ -151,18 +152,19 @@ func ParseLeaseRecord(b []byte) (LeaseRecord, error) {
 // LeaseState is a data shard's state of a lease: keys may be attached to it, or, with
 // Closing, no more keys may be.
 type LeaseState struct {
-	// GrantID tells the lease from earlier ones with the same ID.
+	// GrantID distinguishes the lease from earlier ones with the same ID.
 	GrantID uint64
 	Closing bool
 }
 
-// Follows reports whether m replaces old: it is of a later grant, or closes the same one.
+// Follows reports whether m supersedes old: it belongs to a later grant, or closes the
+// same one.
 func (m LeaseState) Follows(old LeaseState) bool {
 	return m.GrantID > old.GrantID || m.GrantID == old.GrantID && m.Closing && !old.Closing
 }
 
-// AppendLeaseState appends the encoding of m: 0 or, closing, 1, and the GrantID as a
-// uvarint.
+// AppendLeaseState appends the encoding of m: a byte that is 1 if Closing, then GrantID
+// as a uvarint.
 func AppendLeaseState(buf []byte, m LeaseState) []byte {
 	closing := byte(0)
 	if m.Closing {
@@ -171,7 +173,7 @@ func AppendLeaseState(buf []byte, m LeaseState) []byte {
 	return binary.AppendUvarint(append(buf, closing), m.GrantID)
 }
 
-// ParseLeaseState undoes AppendLeaseState.
+// ParseLeaseState is the inverse of AppendLeaseState.
 func ParseLeaseState(b []byte) (LeaseState, error) {
 	if len(b) == 0 || b[0] > 1 {
 		return LeaseState{}, corrupt("a state of a lease with unknown flags", b)

@@ -11,7 +11,7 @@ func AppendRecord(buf []byte, r kv.Record) []byte {
 	return append(binary.AppendUvarint(buf, r.Version), r.Data...)
 }
 
-// ParseRecord undoes AppendRecord. The data aliases b.
+// ParseRecord is the inverse of AppendRecord. The data aliases b.
 func ParseRecord(b []byte) (kv.Record, error) {
 	version, n := binary.Uvarint(b)
 	if n <= 0 || version == 0 {

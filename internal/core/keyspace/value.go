@@ -7,8 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Version is the value that a version's key has in the engine. The key has its
-// ModRevision.
+// Version is the engine value of one version of a key. Its ModRevision is in the engine key.
 type Version struct {
 	// Create is the revision of the put that created the key.
 	Create kv.Revision
@@ -49,7 +48,7 @@ func AppendVersion(buf []byte, v Version) []byte {
 	return append(buf, v.Value...)
 }
 
-// ParseVersion undoes AppendVersion. The value aliases b; it is empty, not
+// ParseVersion is the inverse of AppendVersion. The value aliases b; it is empty, not
 // nil, for a key with an empty value.
 func ParseVersion(b []byte) (Version, error) {
 	if len(b) == 0 || b[0] >= flagsEnd {
@@ -82,15 +81,14 @@ type Applied struct {
 	Term  uint64
 	// Revision is the highest revision of a write in the shard.
 	Revision kv.Revision
-	// Ordered is the highest revision of a transaction in this shard alone; these
-	// commit in the order of their revisions. A transaction over several shards may
-	// commit after others with higher revisions. Ordered <= Revision; 0 means that it
-	// equals Revision.
+	// Ordered is the highest revision of a transaction in this shard alone; these commit
+	// in the order of their revisions. A cross-shard transaction may commit after others
+	// with higher revisions. Ordered <= Revision; 0 means that it equals Revision.
 	Ordered kv.Revision
 }
 
-// AppendApplied appends the encoding of a: three uvarints, and a fourth that
-// is Revision less Ordered, unless it is 0.
+// AppendApplied appends the encoding of a: three uvarints, and a fourth that is Revision
+// minus Ordered, unless it is 0.
 func AppendApplied(buf []byte, a Applied) []byte {
 	buf = binary.AppendUvarint(buf, a.Index)
 	buf = binary.AppendUvarint(buf, a.Term)
@@ -101,7 +99,7 @@ func AppendApplied(buf []byte, a Applied) []byte {
 	return binary.AppendUvarint(buf, uint64(a.Revision-a.Ordered))
 }
 
-// ParseApplied undoes AppendApplied.
+// ParseApplied is the inverse of AppendApplied.
 func ParseApplied(b []byte) (Applied, error) {
 	in := reader{rest: b}
 	a := Applied{
@@ -119,8 +117,7 @@ func ParseApplied(b []byte) (Applied, error) {
 	return a, nil
 }
 
-// reader reads numbers from the front of some bytes. After a bad one, all others are
-// bad, too.
+// reader decodes numbers from a byte slice. bad is sticky.
 type reader struct {
 	rest []byte
 	bad  bool

@@ -13,9 +13,8 @@ import (
 // is not too large.
 const advanceMax = 5000
 
-// Advance handles the leases that are due: it starts to revoke expired ones, and
-// returns them in order; others get their checkpoints. It does a limited part of the
-// work, and the next call continues.
+// Advance starts revoking expired leases, which it returns in order, and checkpoints the
+// others that are due. It handles at most advanceMax; the next call continues.
 func (l *Lessor) Advance(now wire.Instant) (expired []kv.LeaseID) {
 	for n := 0; n < advanceMax && len(l.events) > 0 && l.events[0].at <= now; n++ {
 		h := l.events[0].lease
@@ -44,14 +43,13 @@ func (l *Lessor) Advance(now wire.Instant) (expired []kv.LeaseID) {
 // so needs no other event.
 func (h *leaseState) next() wire.Instant { return min(h.deadline, h.checkpoint) }
 
-// event is a time to look at a lease.
+// event schedules a check of a lease.
 type event struct {
 	at    wire.Instant
 	lease *leaseState
 }
 
-// events is a heap, with the first event on top; at equal times the lower ID comes
-// first.
+// events is a min-heap by time, then lease ID.
 type events []event
 
 func (e *events) add(h *leaseState) { heap.Push(e, event{at: h.next(), lease: h}) }
@@ -74,7 +72,7 @@ func (e *events) Pop() any {
 	return x
 }
 
-// Change is a record for the log: Record is nil for a lease that is no more.
+// Change is a lease update for the log. A nil Record deletes the lease.
 type Change struct {
 	ID     kv.LeaseID
 	Record *keyspace.LeaseRecord

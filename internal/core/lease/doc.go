@@ -1,4 +1,4 @@
-// Package lease counts down the time of leases, on the leader of the system shard.
+// Package lease tracks lease expiry, on the leader of the system shard.
 //
 // It owns the deadlines, and the records of leases for the log. It is a pure state
 // machine: package control, its only caller, tells it the time, proposes the records,
@@ -23,6 +23,6 @@
 //  2. An expired lease stays as it is until the log has its revocation. So a leader that
 //     was deposed revokes none.
 //  3. A revocation that has begun is completed.
-//  4. Of two leases with the same ID, the later one has the higher GrantID. A recovery may
-//     take terms back, and break that: Adopt then raises the GrantID of the later one.
+//  4. Of two leases with the same ID, the later one has the higher GrantID. A recovery
+//     may roll terms back and break this: Adopt then raises the GrantID of the later one.
 package lease

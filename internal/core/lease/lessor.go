@@ -12,15 +12,15 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Lessor knows all leases. Its zero value knows none.
+// Lessor tracks all leases. The zero value has none.
 type Lessor struct {
 	leases map[kv.LeaseID]*leaseState
 	// events has one event for each lease that is not being revoked, at or before the
 	// time of its next expiry or checkpoint.
 	events events
-	// dirty are the leases whose records differ from those in batches, each once.
+	// dirty lists the leases that changed since the last batch.
 	dirty []kv.LeaseID
-	// batch is the number of the next one.
+	// batch is the number of the next batch.
 	batch uint64
 	// lastGrantID is the highest GrantID in use.
 	lastGrantID uint64
@@ -32,8 +32,8 @@ type leaseState struct {
 	id      kv.LeaseID
 	grantID uint64
 	ttl     time.Duration
-	// deadline is the time of expiry; left is the remaining time in the log, or after
-	// the current batch. At checkpoint the log needs a lower one.
+	// deadline is the time of expiry; left is the remaining time in the log, or after the
+	// current batch. checkpoint is when to write a lower value.
 	deadline   wire.Instant
 	left       time.Duration
 	checkpoint wire.Instant
@@ -41,7 +41,7 @@ type leaseState struct {
 	// firstFuture is the lowest of any Attach, 0 if it is unknown.
 	firstFuture kv.ShardID
 	revoking    bool
-	// batch holds its last change.
+	// batch is the number of the batch with the lease's last change.
 	batch uint64
 	dirty bool
 }
@@ -57,18 +57,18 @@ const (
 	Ending
 )
 
-// Stats are numbers about leases.
+// Stats holds the lease metrics.
 type Stats struct {
 	// Held counts the leases, Revoking those that are being revoked.
 	Held, Revoking int
-	// Granted, Renewed, Expired and Checkpoints count what happened here.
+	// Granted, Renewed, Expired and Checkpoints count events on this node.
 	Granted, Renewed, Expired, Checkpoints uint64
 }
 
 // leasesMax bounds the leases of a cluster.
 const leasesMax = 1_000_000
 
-// Lead forgets everything and begins a term. Load follows, with every record.
+// Lead resets the lessor for a new term. The caller then calls Load for every record.
 func (l *Lessor) Lead(term uint64) {
 	*l = Lessor{
 		leases: map[kv.LeaseID]*leaseState{}, batch: 1, lastGrantID: term << 32, stats: l.stats,
@@ -76,7 +76,7 @@ func (l *Lessor) Lead(term uint64) {
 	l.stats.Revoking = 0
 }
 
-// Load takes up a lease as the log has it.
+// Load restores a lease from its record.
 func (l *Lessor) Load(now wire.Instant, id kv.LeaseID, r *keyspace.LeaseRecord) {
 	left := time.Duration(r.LeftMillis) * time.Millisecond
 	h := &leaseState{
@@ -93,7 +93,8 @@ func (l *Lessor) Load(now wire.Instant, id kv.LeaseID, r *keyspace.LeaseRecord) 
 	l.events.add(h)
 }
 
-// Delay gives all leases more time. It follows the last Load: nobody could renew them until then.
+// Delay extends all leases. Call it after the last Load, to make up for the time in which
+// nobody could renew them.
 func (l *Lessor) Delay(by time.Duration) {
 	for i := range l.events {
 		h := l.events[i].lease
@@ -169,9 +170,9 @@ func (l *Lessor) Attach(id kv.LeaseID, shard, firstFuture kv.ShardID) (batch uin
 	return h.batch
 }
 
-// Adopt takes up a lease that a shard knows with a GrantID, and of which a recovery may have lost
-// a part here. If it is Unknown, it is Ending afterwards, and the caller revokes it. Adopt is
-// followed by Attach.
+// Adopt reconciles a lease that a data shard knows under grantID, after a recovery that
+// may have lost some of its state here. An Unknown lease becomes Ending, and the caller
+// must revoke it. Call Attach next.
 func (l *Lessor) Adopt(now wire.Instant, id kv.LeaseID, grantID uint64) {
 	h := l.leases[id]
 	if h == nil {
@@ -186,12 +187,12 @@ func (l *Lessor) Adopt(now wire.Instant, id kv.LeaseID, grantID uint64) {
 		h.grantID = grantID
 		l.change(h)
 	}
-	if grantID>>32 == l.lastGrantID>>32 { // a higher term's would overtake those of the next leader
+	if grantID>>32 == l.lastGrantID>>32 { // a later term's ID would exceed the next leader's
 		l.lastGrantID = max(l.lastGrantID, grantID)
 	}
 }
 
-// Revoke begins the end of a lease that exists.
+// Revoke starts revoking an existing lease.
 func (l *Lessor) Revoke(now wire.Instant, id kv.LeaseID) (batch uint64) {
 	h := l.leases[id]
 	if !h.revoking {
@@ -234,18 +235,18 @@ func (l *Lessor) Lease(now wire.Instant, id kv.LeaseID) (lease kv.Lease, batch u
 // GrantID returns the GrantID of a lease that exists.
 func (l *Lessor) GrantID(id kv.LeaseID) uint64 { return l.leases[id].grantID }
 
-// Shards are those where keys may be attached to a lease that exists, ascending. They
-// are the Lessor's. Shards that were split off from them may have such keys too, unless
-// their ID is below firstFuture.
+// Shards returns the sorted shards that may have keys attached to an existing lease. The
+// caller must not modify the slice. Shards split off from them may have such keys too,
+// unless their ID is below firstFuture.
 func (l *Lessor) Shards(id kv.LeaseID) (shards []kv.ShardID, firstFuture kv.ShardID) {
 	h := l.leases[id]
 	return h.shards, h.firstFuture
 }
 
-// IDs are all leases, ascending.
+// IDs returns the IDs of all leases, sorted.
 func (l *Lessor) IDs() []kv.LeaseID { return slices.Sorted(maps.Keys(l.leases)) }
 
-// Stats are the numbers as of now.
+// Stats returns the current metrics.
 func (l *Lessor) Stats() Stats {
 	s := l.stats
 	s.Held = len(l.leases)
@@ -258,16 +259,16 @@ func (h *leaseState) renew(now wire.Instant) {
 	h.checkpoint = after(now, h.interval())
 }
 
-// interval lies between two checkpoints: how exactly a new leader knows the time
-// left.
+// interval returns the time between checkpoints, which bounds a new leader's error in the
+// remaining time.
 func (h *leaseState) interval() time.Duration { return max(time.Second, h.ttl/10) }
 
-// seconds is a duration of n seconds, at most the longest one there is.
+// seconds converts n to a Duration, saturating on overflow.
 func seconds(n int64) time.Duration {
 	return time.Duration(min(n, math.MaxInt64/int64(time.Second))) * time.Second
 }
 
-// after is d later than now, at most the last instant there is.
+// after returns now+d, saturating on overflow.
 func after(now wire.Instant, d time.Duration) wire.Instant {
 	if wire.Instant(d) > math.MaxInt64-now {
 		return math.MaxInt64

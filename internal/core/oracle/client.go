@@ -5,8 +5,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// pipelineMax bounds the unanswered batches. With a single one, a new request would wait
-// up to two round trips instead of one.
+// pipelineMax limits the batches in flight. With only one, a new request would wait up to
+// two round trips.
 const pipelineMax = 2
 
 // requestMax bounds the revisions of a batch, far below what the oracle refuses.

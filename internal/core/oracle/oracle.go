@@ -1,10 +1,10 @@
 // Package oracle assigns revisions.
 //
-// Oracle is the counter, on the leader of the system shard. It serves if there are
-// several shards of keys; a single one counts in its own log. It never assigns a
-// revision twice, even after crashes: it assigns none above the mark, which is in the
-// log of the system shard, and has a higher mark committed before it goes on. Client is
-// the other side: it combines the requests of a worker's shards and reads into one.
+// Oracle is the counter, on the leader of the system shard. It is used when there are
+// several user shards; a single shard assigns revisions in its own log. The oracle never
+// assigns a revision twice, even after a crash: it stays at or below a high-water mark in
+// the system shard's log, and commits a higher mark before going further. Client batches
+// the revision requests of a worker's shards and reads.
 //
 // Both are pure state machines without clock or I/O. Package control runs the Oracle,
 // and confirms that its replica still leads before it answers. Package worker has the
@@ -61,7 +61,7 @@ func (o *Oracle) Start(mark kv.Revision) kv.Revision {
 // Stop ends the term, if one was begun.
 func (o *Oracle) Stop() { *o = Oracle{Window: o.Window} }
 
-// Committed tells that a mark which this term proposed is applied.
+// Committed tells the oracle that a mark proposed in this term is applied.
 func (o *Oracle) Committed(mark kv.Revision) {
 	if !o.leading {
 		return
@@ -80,8 +80,8 @@ func (o *Oracle) Serving() bool { return o.serving }
 func (o *Oracle) Last() kv.Revision { return o.last }
 
 // Take assigns count revisions from base on; base-1 is the last one assigned before. It
-// fails while not Serving, or if the mark is too near: then Extend returns a higher one,
-// and the caller tries again later.
+// fails while not Serving, or if it would pass the mark: then Extend returns a higher
+// one, and the caller tries again later.
 func (o *Oracle) Take(count kv.Revision) (base kv.Revision, ok bool) {
 	if !o.serving || o.last+count > o.mark {
 		return 0, false
@@ -106,8 +106,8 @@ func (o *Oracle) Extend(need kv.Revision) (mark kv.Revision, ok bool) {
 	return o.proposed, true
 }
 
-// Dropped tells that the log did not take the mark that Start, Extend or
-// Release returned last, so that it is asked for again.
+// Dropped tells the oracle that the proposal of the last mark from Start, Extend or
+// Release was dropped, so that it can be proposed again.
 func (o *Oracle) Dropped() { o.proposed = 0 }
 
 // Retry returns the first mark of the term again if it was Dropped.

@@ -33,8 +33,8 @@ func (p *Plan) Check(e engine.Reader, r *Report) (done bool, err error) {
 	return false, nil
 }
 
-// Apply changes a survivor's engine and log durably, after Check. also adds to the last batch.
-// After a crash it can be called again.
+// Apply durably applies the plan to a survivor's engine and log. Call Check first. The
+// callback also can add writes to the final batch. Apply is safe to repeat after a crash.
 func (p *Plan) Apply(
 	e engine.Engine, log *raftlog.Log, id *member.Identity, also func(engine.Batch) error,
 ) error {
@@ -63,7 +63,7 @@ func (p *Plan) Apply(
 		b.Set(keyspace.NodeKey(keyspace.KindClusterMap), p.Map.Encode()))
 }
 
-// keepOnly leaves a directory with the data of some shards, and nothing else.
+// keepOnly deletes the data of all shards but own.
 func (p *Plan) keepOnly(own []Shard, e engine.Engine, log *raftlog.Log, dir replica.Stopped) error {
 	if err := dir.Replay(e, log); err != nil {
 		return err
@@ -101,13 +101,14 @@ func (p *Plan) regroup(b engine.Batch, e engine.Reader, s *Shard) error {
 			return err
 		}
 	}
-	// No log has this entry, so the next start begins each anew, as after a snapshot. The term
-	// stays: if other survivors run on without the plan, the next plan takes their newer data.
+	// No log has this entry, so the next start resets each log, as after a snapshot. The
+	// term stays: if other survivors keep running without the plan, the next plan takes
+	// their newer data.
 	first := raftlog.Position{Index: s.Last.Index + skipped, Term: s.Last.Term}
 	return replica.Regroup(b, e, s.Descriptor, first, p.Revision)
 }
 
-// flushUnless commits a batch durably, or drops it if writing to it has failed.
+// flushUnless commits and flushes b, or discards it if any of errs is not nil.
 func flushUnless(e engine.Engine, b engine.Batch, errs ...error) error {
 	if err := errors.Join(errs...); err != nil {
 		return errors.Join(err, b.Close())
@@ -132,8 +133,9 @@ func Unfinished(e engine.Reader) (shards []kv.ShardID, err error) {
 	return shards, errors.Join(it.Error(), it.Close())
 }
 
-// CheckApplied returns kv.ErrInvalid if an engine has replicas from before the plan with a member
-// epoch, of which a peer has told (member.MarkRecovered). A plan changes all, so one is enough.
+// CheckApplied returns kv.ErrInvalid if the engine's replicas predate the plan with the
+// given member epoch, which a peer has reported (member.MarkRecovered). A plan changes
+// every replica, so checking one is enough.
 func CheckApplied(e engine.Reader, epoch uint64) error {
 	shards, err := placement.DescribedShards(e)
 	for _, shard := range shards {

@@ -1,11 +1,12 @@
-// Package recovery makes a working cluster of the nodes that survive the loss of a majority.
+// Package recovery rebuilds a working cluster from the nodes that survive a loss of quorum.
 //
 //	each stopped survivor        anywhere        each stopped survivor
 //	      ReadReport ─────────> NewPlan ─────────> Plan.Apply
 //
-// A report describes a node's replicas as if each had applied its whole log, so no split or merge
-// is half done. The plan gives each key to the newest replica that has it. That replica and its
-// equals form a new Raft group; all others are deleted, and copied again once the cluster runs.
+// A report describes a node's replicas as if each had applied its whole log, so no split
+// or merge is half done. The plan gives each key to the newest replica that has it. That
+// replica and those with identical data form a new Raft group; all others are deleted,
+// and copied again once the cluster runs.
 //
 // Invariants:
 //

@@ -9,8 +9,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// file is a report or a plan on its way between machines. A version that does not know all fields
-// of the content computes another checksum, and so refuses the file.
+// file is the checksummed envelope of a report or plan. A version that does not know all
+// fields of the content computes another checksum, and so refuses the file.
 type file[T Report | Plan] struct {
 	Kind    string `json:"miruvor_recover"`
 	Sum     string `json:"sum"`

@@ -55,8 +55,8 @@ func (p *planner) place(d *placement.Descriptor, before []kv.NodeID) []kv.NodeID
 	return d.Nodes
 }
 
-// listMerged lists each shard that no longer exists as merged. Leases and locks may name it, and
-// would otherwise wait for its answer for ever.
+// listMerged lists each shard that no longer exists as merged. Leases and locks may name
+// it, and would otherwise wait for its answer forever.
 func (p *planner) listMerged() {
 	m, live := &p.Map, p.Map.ByID()
 	m.System.Merged = nil

@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// checkReports refuses reports, in the order of their nodes, that are not of one cluster.
+// checkReports checks that the reports, sorted by node, come from one cluster.
 func checkReports(reports []*Report, m *placement.Map) error {
 	first := &reports[0].Identity
 	for i, r := range reports {
@@ -30,8 +30,8 @@ func checkReports(reports []*Report, m *placement.Map) error {
 	return nil
 }
 
-// sameCluster also tells clusters with the same settings apart, unless an earlier release founded
-// one.
+// sameCluster reports whether two nodes belong to one cluster. It distinguishes clusters
+// with identical settings, unless an earlier release founded one of them.
 func sameCluster(a, b *member.Identity) bool {
 	return a.Cluster == b.Cluster &&
 		(a.Founding.IsInferred() || b.Founding.IsInferred() || a.Founding.Matches(b.Founding))
@@ -76,7 +76,7 @@ func findNode(m *placement.Map, name string) *placement.Node {
 	return nil
 }
 
-// nameOf returns what findNode takes for a node. One that has never started has no name.
+// nameOf returns a name that findNode accepts: the ID, for a node that never started.
 func nameOf(n *placement.Node) string {
 	if n.Name == "" {
 		return strconv.FormatUint(uint64(n.ID), 10)
@@ -92,7 +92,7 @@ func reportOf(reports []*Report, id kv.NodeID) *Report {
 	return reports[i]
 }
 
-// NewestMap returns the newest map of some reports, of which there must be one.
+// NewestMap returns the newest map in reports, which must not be empty.
 func NewestMap(reports []*Report) *placement.Map {
 	newest := &reports[0].Map
 	for _, r := range reports {

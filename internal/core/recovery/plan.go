@@ -12,7 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
-// Plan says what the cluster is after a recovery.
+// Plan describes the cluster after a recovery.
 type Plan struct {
 	// Reports has the checksum of each survivor's report.
 	Reports map[kv.NodeID]string `json:"reports"`
@@ -21,7 +21,8 @@ type Plan struct {
 	Map  placement.Map `json:"map"`
 	// Shards has the system shard, and then the others in the order of their keys.
 	Shards []Shard `json:"shards"`
-	// Splits cut a source of which only some keys are the newest, from right to left.
+	// Splits, ordered right to left, cut up a source that is the newest for only part of
+	// its range.
 	Splits map[kv.ShardID][]placement.Split `json:"splits,omitempty"`
 	// Revision is the one after which the cluster continues.
 	Revision kv.Revision `json:"revision"`
@@ -40,7 +41,7 @@ type Shard struct {
 type State uint8
 
 const (
-	// Complete shards have kept a majority, and all that they have committed.
+	// Complete shards kept a quorum, and so all committed writes.
 	Complete State = iota
 	// Behind shards lack the writes that only lost nodes had, if there were any.
 	Behind
@@ -54,7 +55,7 @@ const (
 	// RevisionsSkipped is more than the cluster may have assigned while the survivors were behind.
 	// Clients may have seen these revisions, so they are not used again.
 	RevisionsSkipped = 1 << 32
-	// skipped is the same for versions of the map, member epochs and replica IDs.
+	// skipped is the corresponding gap in map versions, member epochs and replica IDs.
 	skipped = 1 << 20
 )
 
@@ -133,12 +134,13 @@ func newPlanner(reports []*Report, old *placement.Map) *planner {
 			p.firstReplica = max(p.firstReplica, rep.NextReplica+skipped)
 		}
 	}
-	// Of two nodes that have applied different plans, one then stops (CheckApplied).
+	// Make the epoch depend on the plan: if two nodes apply different plans, one of them
+	// stops (CheckApplied).
 	p.epoch += uint64(crc32.ChecksumIEEE(marshal(p.Reports))) % skipped
 	return p
 }
 
-// addNewestKeys makes shards of the keys of a source that no better one has.
+// addNewestKeys adds shards for the parts of s's range that no better source covers.
 func (p *planner) addNewestKeys(s *source) {
 	var splits []placement.Split
 	split := func(at []byte) kv.ShardID {
@@ -161,7 +163,8 @@ func (p *planner) addNewestKeys(s *source) {
 	}
 }
 
-// addEmpty makes empty shards, in some directories, of the keys of an entry that no source has.
+// addEmpty adds empty shards on the given nodes for the parts of entry's range that no
+// source covers.
 func (p *planner) addEmpty(entry *placement.Shard, on []replica.Stopped) {
 	for _, keys := range p.take(entry.Range) {
 		id := entry.ID
@@ -174,7 +177,7 @@ func (p *planner) addEmpty(entry *placement.Shard, on []replica.Stopped) {
 	}
 }
 
-// take takes and returns the parts of a range that are not taken yet, in order.
+// take claims and returns the unclaimed parts of a range, in order.
 func (p *planner) take(keys kv.Range) (free []kv.Range) {
 	for _, t := range p.taken {
 		if !t.Overlaps(keys) {

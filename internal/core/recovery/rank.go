@@ -43,7 +43,7 @@ func falseFirst(a, b bool) int {
 // source is the newest replica of a shard.
 type source struct {
 	held
-	// equal are the directories with the same data, its own first.
+	// equal lists the directories with identical data, starting with this replica's.
 	equal []replica.Stopped
 	state State
 }
@@ -108,9 +108,10 @@ func (s *source) awaits(merged *source) bool {
 	return s != nil && s.state == Complete && s.IsFixed() && s.Merge.Number == merged.Merge.Number
 }
 
-// newerKeysFirst orders sources of different shards. Splits and merges hand on the revision, so of
-// two owners of a key the later has at least that of the earlier. Two complete ones overlap only
-// if one was split off by an entry that the other's log has replaced.
+// newerKeysFirst orders sources of different shards. Splits and merges carry the revision
+// over, so a key's later owner has a revision at least as high as the earlier one's. Two
+// complete ones overlap only if one was split off by an entry that the other's log has
+// replaced.
 func newerKeysFirst(a, b *source) int {
 	byRevision := cmp.Compare(b.Revision, a.Revision)
 	if a.state == Complete {

@@ -9,8 +9,8 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
 )
 
-// Report describes the data directory of a stopped node. It has no values, and no keys but the
-// borders of shards.
+// Report describes the data directory of a stopped node. It contains no user data except
+// shard boundaries.
 type Report struct {
 	Identity member.Identity `json:"identity"`
 	// Map is the newest map that the node has stored. It always lists the nodes, but has no shards

@@ -7,42 +7,42 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// The shortest and the longest pause between two tries.
+// Bounds of the backoff between tries.
 const (
 	RetryMin = wire.Instant(10 * time.Millisecond)
 	RetryMax = wire.Instant(100 * time.Millisecond)
 )
 
-// NextPause returns the pause that follows one, or 0. Pauses grow slowly, so that a request is not
-// much later than what it waits for.
+// NextPause returns the next backoff after last, which is 0 at first. It grows slowly, so
+// that a request succeeds soon after its shard recovers.
 func NextPause(last wire.Instant) wire.Instant { return min(max(last+last/4, RetryMin), RetryMax) }
 
-// Policy says how a request is repeated. With the zero value it goes to the leader, and
-// is only sent again if the node is lost.
+// Policy controls routing and retries. The zero value sends the request to the leader,
+// without a timeout, and resends it if that node becomes unreachable.
 type Policy struct {
-	// Once forbids to send the request again if a node may have carried it out.
+	// Once gives at-most-once semantics: no retry if a node may have executed the request.
 	Once bool
 	// AnyReplica sends the request to any replica of the shard, this node's first.
 	AnyReplica bool
 	// AskOthers, with AnyReplica, asks the other replicas at once if one lacks the keys: it may
 	// not have applied a merge yet. A newer map then does not end the call.
 	AskOthers bool
-	// Near sends the request to this node's replica first, even if it does not lead. It
-	// answers reads after asking its leader.
+	// Near tries the local replica first, even if it is a follower. A follower serves
+	// reads after asking its leader for a read index.
 	Near bool
-	// Queued says that the request may have to wait in a queue. So a leader that does
-	// not answer is asked a second time before another node is.
+	// Queued marks a request that may wait in the leader's queue. After a timeout, the
+	// same node gets a second try before the client moves on.
 	Queued bool
-	// Timeout is the time after which an unanswered request is sent again; 0 means
-	// never, and so does Once. It doubles with each try, up to TimeoutMax.
+	// Timeout is how long to wait for a response before resending. It doubles with each
+	// try, up to TimeoutMax. Zero or Once disables it.
 	Timeout, TimeoutMax wire.Instant
 	// Lifetime is the time from Do until the call ends with CodeTimeout; 0 means never.
 	Lifetime wire.Instant
 	// OneTry passes every failure to Done, without another try.
 	OneTry bool
-	// Probe, with OneTry, is a request without effect that the leader answers after all earlier
-	// ones. After the Timeout it is sent until it is answered, and only then the call ends with
-	// CodeTimeout. So the call gets an answer that is just slow.
+	// Probe, with OneTry, distinguishes a slow response from a lost one. It is a no-op
+	// that the leader answers after all earlier requests. After Timeout the client keeps
+	// sending it, and ends the call with CodeTimeout only if the probe is answered first.
 	Probe *wire.Request
 }
 
@@ -71,12 +71,12 @@ type Call struct {
 	Done func(now wire.Instant, resp *wire.Response)
 
 	state callState
-	// listed says that the call is in the client's list.
+	// listed is true while the call is in Client.calls.
 	listed bool
-	// leaderless says that the last node asked knew no leader.
+	// leaderless is true if the last node asked knew no leader.
 	leaderless bool
-	// version is the version of the shard map that chose the shard. knew is the leader
-	// that this node's replica knew at the last try.
+	// version is that of the shard map that chose the shard. lastLeader is the leader
+	// known to the local replica at the last try.
 	version uint64
 	knew    kv.NodeID
 	// id is the request ID of the last try, which went to the node to.
@@ -102,7 +102,7 @@ type callState uint8
 
 const (
 	idle callState = iota
-	// asked: the request was sent, and a node may carry it out.
+	// asked: the request was sent, and a node may execute it.
 	asked
 	// paused: no node has the request; it is sent again at dueAt.
 	paused
@@ -120,12 +120,12 @@ func (c *Call) endsOnFailure() bool { return c.Policy.OneTry && !c.probing() }
 // Pending reports whether Done will still be called.
 func (c *Call) Pending() bool { return c.state != idle }
 
-// Uncertain reports whether a node may carry out the request, which must not be sent
-// again.
+// Uncertain reports whether an at-most-once request is in flight, so that its outcome is
+// unknown.
 func (c *Call) Uncertain() bool { return c.state == asked && c.Policy.Once }
 
-// Leaderless reports whether the last node that answered knew no leader of the shard, unless the
-// call now waits for one that this node knows.
+// Leaderless reports whether the last node that answered knew no leader. It is false once
+// the request has gone to a leader known to the local replica.
 func (c *Call) Leaderless() bool {
 	return c.state != idle && c.leaderless && (c.state != asked || c.knew == 0)
 }

@@ -8,20 +8,19 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Config has the settings of a client, and functions of its owner.
+// Config holds a client's settings and its owner's callbacks.
 type Config struct {
 	Node kv.NodeID
-	// FirstID is the ID before the one of the first request. IDs only grow.
+	// FirstID seeds the request IDs, which count up from FirstID+1.
 	FirstID uint64
 	// Map is the first shard map. MapChanged, if not nil, is called with each newer
 	// one.
 	Map        *placement.Map
 	MapChanged func(now wire.Instant, m *placement.Map)
-	// Leader, if not nil, returns the leader of a shard that the replica on this node
-	// knows, 0 if it knows none.
+	// Leader, if not nil, returns the leader known to the shard's local replica, or 0.
 	Leader func(kv.ShardID) kv.NodeID
-	// Send sends a request, which it owns from now on, to a node, which may be this
-	// one. It must not call the client.
+	// Send sends req to a node, possibly this one, and takes ownership of req. It must
+	// not call back into the client.
 	Send func(now wire.Instant, to kv.NodeID, req *wire.Request)
 }
 
@@ -29,8 +28,8 @@ type Config struct {
 type Client struct {
 	cfg    Config
 	lastID uint64
-	// shards is the current map. mapCall asks for a newer one, for the mapTries'th
-	// time.
+	// shards is the current map, indexed by byID. mapCall fetches a newer one, and
+	// mapTries counts its tries.
 	shards   *placement.Map
 	byID     map[kv.ShardID]*placement.Shard
 	mapCall  Call
@@ -40,10 +39,10 @@ type Client struct {
 	routes    routes
 	// open has the calls that may still be answered, by the request IDs of their tries.
 	open map[uint64]*Call
-	// calls has the pending calls in the order in which they began, so that a simulated
-	// run can be repeated. Tick removes those that have ended.
+	// calls has the pending calls in the order in which they began, which keeps
+	// simulations deterministic. Tick removes those that have ended.
 	calls []*Call
-	// leaderless says that calls may be paused because their shard had no leader.
+	// leaderless is true if calls may be paused because their shard had no leader.
 	leaderless bool
 	// soonAt is when the first short pause ends, 0 if there is none.
 	soonAt wire.Instant
@@ -66,8 +65,8 @@ func (c *Client) NextID() uint64 {
 // Do sends the request of a call that is not pending.
 func (c *Client) Do(now wire.Instant, call *Call) { c.DoByMap(now, call, c.shards.Version()) }
 
-// DoByMap is Do for a call whose shard was chosen by a version of the map. If that is an earlier
-// one, and the shard lacks the keys, the call ends without waiting for the next.
+// DoByMap is like Do for a call routed by the given map version. If that version is stale
+// and the shard lacks the keys, the call ends without waiting for another map.
 func (c *Client) DoByMap(now wire.Instant, call *Call, version uint64) {
 	call.tries, call.pause, call.hint = 0, 0, 0
 	c.begin(now, call)
@@ -89,7 +88,7 @@ func (c *Client) begin(now wire.Instant, call *Call) {
 	}
 }
 
-// Cancel drops a call. A node may still carry out the request.
+// Cancel drops a call. A node may still execute the request.
 func (c *Client) Cancel(call *Call) {
 	delete(c.open, call.id)
 	for _, id := range call.unanswered {
@@ -131,7 +130,7 @@ func (c *Client) target(now wire.Instant, call *Call) kv.NodeID {
 	return c.LeaderOf(call.Shard)
 }
 
-// pause plans the next try after a pause.
+// pause schedules the next try after a backoff.
 func (c *Client) pause(now wire.Instant, call *Call) {
 	delete(c.open, call.id)
 	call.pause = NextPause(call.pause)
@@ -139,7 +138,7 @@ func (c *Client) pause(now wire.Instant, call *Call) {
 	c.noteDue(call)
 }
 
-// noteDue keeps soonAt up to date. Pauses end together, at steps of half the shortest.
+// noteDue updates soonAt. It rounds up to a multiple of RetryMin/2, to coalesce wakeups.
 func (c *Client) noteDue(call *Call) {
 	const step = RetryMin / 2
 	if call.state != paused || call.pause > RetryMax/2 {
@@ -150,19 +149,19 @@ func (c *Client) noteDue(call *Call) {
 	}
 }
 
-// SoonAt returns when EndPauses should be called because a short pause ends, 0 if none does. An
-// owner that waits for its next regular tick only makes that pause longer.
+// SoonAt returns when to call EndPauses for the next short backoff, or 0. Waiting for the
+// regular tick instead is safe, but adds latency.
 func (c *Client) SoonAt() wire.Instant { return c.soonAt }
 
-// EndPauses is Tick, if the time of SoonAt has come.
+// EndPauses calls Tick if SoonAt has passed.
 func (c *Client) EndPauses(now wire.Instant) {
 	if c.soonAt != 0 && now >= c.soonAt {
 		c.Tick(now)
 	}
 }
 
-// Resume sends the requests again that are paused because their shard had no leader, if
-// this node's replica now knows one. It costs nothing if there are none.
+// Resume resends requests that are paused for lack of a leader, if the local replica now
+// knows one. It is cheap when there are none.
 func (c *Client) Resume(now wire.Instant) {
 	if !c.leaderless {
 		return
@@ -186,8 +185,7 @@ func (c *Client) end(now wire.Instant, call *Call, resp *wire.Response) {
 	call.Done(now, resp)
 }
 
-// failed plans another try, if the policy allows it. Otherwise it ends the call with
-// resp.
+// failed schedules another try, if the policy allows it. Otherwise it ends the call with resp.
 func (c *Client) failed(now wire.Instant, call *Call, resp *wire.Response) {
 	if call.endsOnFailure() {
 		c.end(now, call, resp)
@@ -196,8 +194,8 @@ func (c *Client) failed(now wire.Instant, call *Call, resp *wire.Response) {
 	c.pause(now, call)
 }
 
-// askNext is failed for a request to any replica. It makes no pause during the first tries, one for
-// each node that may have the shard. While that moves, several of them have no replica.
+// askNext is retryOrEnd for AnyReplica requests. It tries each node that may hold the
+// shard once without backoff: while a shard moves, several of them have no replica.
 func (c *Client) askNext(now wire.Instant, call *Call, resp *wire.Response) {
 	if call.endsOnFailure() || call.tries >= len(c.holders(call.Shard)) {
 		c.failed(now, call, resp)
@@ -235,9 +233,8 @@ func (c *Client) Receive(now wire.Instant, from kv.NodeID, resp *wire.Response) 
 	return true
 }
 
-// receiveLate handles the response to an earlier try. A result is as good as one of the
-// last try, which may have gone to a dead node. An error says nothing about the later
-// tries.
+// receiveLate handles the response to an earlier try. A success is accepted, since the
+// latest try may have gone to a dead node. An error says nothing about the later tries.
 func (c *Client) receiveLate(now wire.Instant, from kv.NodeID, call *Call, resp *wire.Response) {
 	delete(c.open, resp.ID)
 	if resp.Code == wire.CodeOK {
@@ -259,9 +256,9 @@ func (c *Client) answered(now wire.Instant, from kv.NodeID, call *Call, resp *wi
 	c.end(now, call, resp)
 }
 
-// redirect handles CodeNotLeader. It asks the leader that the response names at once, or
-// if the shard has left the node, the next one. But every third time it does so after a
-// pause, in case the nodes name each other.
+// redirect handles CodeNotLeader. It retries immediately at the hinted leader, or at the
+// next node if the shard has left this one. Every third try backs off, in case the hints
+// form a loop.
 func (c *Client) redirect(now wire.Instant, from kv.NodeID, call *Call, resp *wire.Response) {
 	call.leaderless = resp.Leader == 0
 	c.leaderless = c.leaderless || call.leaderless
@@ -292,8 +289,8 @@ func (c *Client) redirect(now wire.Instant, from kv.NodeID, call *Call, resp *wi
 	c.send(now, call)
 }
 
-// Lost reports that a request never left this node. It returns whether the request
-// belongs to a pending call.
+// Lost tells the client that a request never left this node. It reports whether the
+// request belongs to a pending call.
 func (c *Client) Lost(now wire.Instant, id uint64) bool {
 	call, ok := c.open[id]
 	if ok && id == call.id {
@@ -303,7 +300,7 @@ func (c *Client) Lost(now wire.Instant, id uint64) bool {
 	return ok
 }
 
-// Unreachable reports that requests to a node, or its responses, are lost.
+// Unreachable tells the client that messages to or from a node may have been lost.
 func (c *Client) Unreachable(now wire.Instant, node kv.NodeID) {
 	c.avoidNode(now, node)
 	for _, call := range c.calls {
@@ -318,8 +315,7 @@ func (c *Client) Unreachable(now wire.Instant, node kv.NodeID) {
 	}
 }
 
-// Tick is called regularly. It ends the calls whose time is up, and does the tries that
-// are due.
+// Tick expires calls and sends the retries that are due. The owner must call it regularly.
 func (c *Client) Tick(now wire.Instant) {
 	c.soonAt = 0
 	for _, call := range c.calls {
@@ -346,7 +342,7 @@ func (c *Client) Tick(now wire.Instant) {
 	c.sweep()
 }
 
-// silent makes the next try go to another node, if the node asked does not answer.
+// silent steers the next try away from a node that did not answer.
 func (c *Client) silent(now wire.Instant, call *Call) {
 	if call.state == asked && !(call.Policy.Queued && call.tries%2 != 0) {
 		c.Avoid(now, call)

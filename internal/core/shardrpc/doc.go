@@ -1,8 +1,8 @@
-// Package shardrpc sends requests to shards: it finds their leaders, repeats requests
-// where that is safe, gives up in time, and matches responses to requests.
+// Package shardrpc sends requests to shards: it finds their leaders, retries where that
+// is safe, enforces timeouts, and matches responses to requests.
 //
-// It is a pure state machine without goroutine, clock or socket. Each worker has a Client,
-// and so has the hub of watches. They pass it the responses and the time.
+// It is a pure state machine without goroutine, clock or socket. Each worker has a
+// Client, and so has the watch hub. They pass it the responses and the time.
 //
 //	          ┌──────────── silence, lost, retry ───────────┐
 //	          v                                             │
@@ -11,16 +11,15 @@
 //	          ├──wrong shard──> asks for a newer map ──> Done
 //	          └──any other answer──> Done
 //
-// A new request for any replica goes on to the other nodes of its shard without a pause.
+// An AnyReplica request fails over to the shard's other nodes without backoff.
 //
-// A client has the shard map, and keeps it current: it asks for a newer one when a shard
-// refuses keys or a node announces one, and takes the maps that its owner gets otherwise
-// (UpdateMap).
+// A client caches the shard map. It fetches a newer one when a shard rejects keys or a
+// node announces one, and its owner can supply one with UpdateMap.
 //
 // Invariants:
 //
 //  1. Done is called once for each Do or Retry, unless Cancel comes first.
-//  2. A request with Policy.Once is sent again only if no node can have carried it out.
+//  2. A request with Policy.Once is sent again only if no node can have executed it.
 //  3. Each try has its own request ID. A late result of an earlier try counts, a late
 //     error does not.
 //  4. Done gets CodeWrongShard when the client has a newer map than the one that chose the

@@ -11,23 +11,21 @@ import (
 
 const (
 	// mapTimeout is how long to wait for a shard map before another node is asked,
-	// mapLifetime how long to ask at all.
+	// mapLifetime the deadline for all tries.
 	mapTimeout  = wire.Instant(300 * time.Millisecond)
 	mapLifetime = wire.Instant(time.Second)
-	// movedPause is the time between two requests for the map because shards have no
-	// leader.
+	// movedPause is the minimum interval between map requests caused by leaderless shards.
 	movedPause = wire.Instant(time.Second)
 )
 
 // Map returns the shard map that requests are routed by.
 func (c *Client) Map() *placement.Map { return c.shards }
 
-// Shard is Map().Shard, but does not search.
+// Shard is like Map().Shard, in constant time.
 func (c *Client) Shard(id kv.ShardID) *placement.Shard { return c.byID[id] }
 
-// UpdateMap replaces the shard map if m is newer, and reports whether it is. The calls
-// that were refused for the keys of another shard end then. Nodes that have left the
-// cluster are unreachable from then on.
+// UpdateMap installs m if it is newer, and reports whether it did. It then ends the
+// misrouted calls, and treats nodes that have left the cluster as unreachable.
 func (c *Client) UpdateMap(now wire.Instant, m *placement.Map) bool {
 	if !m.NewerThan(c.shards) {
 		return false
@@ -51,8 +49,8 @@ func (c *Client) UpdateMap(now wire.Instant, m *placement.Map) bool {
 	return true
 }
 
-// refused handles a call for keys that the shard does not have. Its owner hears of it
-// when it can do better: if there is a newer map, or after a pause.
+// refused handles CodeWrongShard. It delays Done until rerouting can help: until there is
+// a newer map, or a backoff has passed.
 func (c *Client) refused(now wire.Instant, from kv.NodeID, call *Call, resp *wire.Response) {
 	if call.Policy.AnyReplica {
 		c.avoidReplica(now, call.Shard, from) // it may be behind
@@ -73,7 +71,7 @@ func (c *Client) refused(now wire.Instant, from kv.NodeID, call *Call, resp *wir
 	call.state, call.dueAt = misrouted, now+RetryMax
 }
 
-// RefreshMap asks for a newer map, unless that is under way.
+// RefreshMap requests a newer map, unless a request is already in flight.
 func (c *Client) RefreshMap(now wire.Instant) { c.requestMap(now) }
 
 // announcement says that a node has a version of the map. node is 0 once it was asked for it.
@@ -82,9 +80,9 @@ type announcement struct {
 	version uint64
 }
 
-// MapAnnounced reports that a node has a version of the map. If that is newer, the client
-// asks this node for it, since others may not have it yet. It asks for one map at a time,
-// so it skips versions if they come faster than that.
+// MapAnnounced tells the client that from has the given map version. If it is newer, the
+// client fetches it from that node, since others may not have it yet. Only one fetch is
+// in flight at a time, so versions may be skipped.
 func (c *Client) MapAnnounced(now wire.Instant, from kv.NodeID, version uint64) {
 	if version >= c.announced.version {
 		c.announced = announcement{node: from, version: version}
@@ -118,8 +116,8 @@ func (c *Client) requestMap(now wire.Instant) {
 	c.Do(now, call)
 }
 
-// receiveMap takes the answer. Any replica may be behind: while calls wait for a newer
-// map, the next one is asked.
+// receiveMap handles the response to mapCall. A replica may be stale, so it tries the
+// next one while calls still wait for a newer map.
 func (c *Client) receiveMap(now wire.Instant, resp *wire.Response) {
 	defer c.requestAnnounced(now)
 	if resp.Map == nil {
@@ -140,9 +138,9 @@ func (c *Client) receiveMap(now wire.Instant, resp *wire.Response) {
 	}
 }
 
-// mapSource returns the node to ask for the map: once the one that has announced it, else a
-// replica of the system shard or, every third time, any other node in turn. After a node was
-// away for long, all replicas of the system shard that it knows of may have left.
+// mapSource picks the node to ask for the map. The node that announced it gets one try,
+// then replicas of the system shard. Every third try goes round-robin to any other node,
+// because after a long absence all known system replicas may have left.
 func (c *Client) mapSource(now wire.Instant) kv.NodeID {
 	if node := c.announced.node; c.lacksAnnounced() {
 		c.announced.node = 0
@@ -165,8 +163,8 @@ func (c *Client) mapSource(now wire.Instant) kv.NodeID {
 	return c.replicaOf(now, kv.SystemShard)
 }
 
-// knownNodes returns the nodes of the map. If it has no list of them yet, it returns those
-// that have only other shards than the system shard.
+// knownNodes returns the map's nodes. If the map has no node list yet, it returns the
+// nodes that hold user shards but not the system shard.
 func (c *Client) knownNodes() (ids []kv.NodeID) {
 	for _, n := range c.shards.Nodes {
 		ids = append(ids, n.ID)
@@ -183,8 +181,8 @@ func (c *Client) knownNodes() (ids []kv.NodeID) {
 	})
 }
 
-// nodesOf returns the nodes that have a shard. Those of the system shard know where the
-// others are.
+// nodesOf returns the nodes that hold a shard. For an unknown shard it returns those of
+// the system shard, which know where it is.
 func (c *Client) nodesOf(shard kv.ShardID) []kv.NodeID {
 	if s := c.Shard(shard); s != nil {
 		return s.Nodes

@@ -10,12 +10,11 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// routes has the nodes to ask about each shard, where this node's replica does not know
-// the leader.
+// routes caches where to send each shard's requests when no local replica knows the leader.
 type routes struct {
 	// leaders are the nodes that others named as leaders, or that are tried next.
 	leaders map[kv.ShardID]route
-	// replicas replace, for a while, a replica that could not answer.
+	// replicas temporarily overrides the default replica after it failed to answer.
 	replicas map[kv.ShardID]route
 	// former has the nodes that earlier maps assign to a shard, until one of its current
 	// nodes has answered. A shard stays where it was until it is copied.
@@ -44,7 +43,7 @@ func newRoutes(m *placement.Map) routes {
 
 type route struct {
 	node kv.NodeID
-	// known says that the node was named as the leader, or answered as such.
+	// known is true if the node was named as leader or answered as one, and false for a guess.
 	known bool
 	since wire.Instant
 }
@@ -52,8 +51,8 @@ type route struct {
 // avoidFor is how long a replica that could not answer is not asked.
 const avoidFor = wire.Instant(10 * time.Second)
 
-// LeaderOf returns the node to send a request for the leader of a shard to: the leader
-// if it is known, else the shard's nodes in turn, this one first.
+// LeaderOf returns a shard's leader if it is known. Otherwise it guesses: the shard's
+// nodes round-robin, this one first.
 func (c *Client) LeaderOf(shard kv.ShardID) kv.NodeID {
 	if leader := c.localLeader(shard); leader != 0 {
 		return leader
@@ -61,8 +60,7 @@ func (c *Client) LeaderOf(shard kv.ShardID) kv.NodeID {
 	return c.guessLeader(shard)
 }
 
-// localLeader returns the leader of a shard that this node's replica knows, 0 if it
-// knows none.
+// localLeader returns the leader known to the shard's local replica, or 0.
 func (c *Client) localLeader(shard kv.ShardID) kv.NodeID {
 	if c.cfg.Leader == nil {
 		return 0
@@ -90,8 +88,8 @@ func (c *Client) KnownLeader(shard kv.ShardID) kv.NodeID {
 	return 0
 }
 
-// replicaOf returns the node to send a request for any replica of a shard to: this one
-// if it has a replica. Other nodes choose different ones.
+// replicaOf picks the node for an AnyReplica request, preferring this one. Nodes without
+// a replica pick different ones, to spread the load.
 func (c *Client) replicaOf(now wire.Instant, shard kv.ShardID) kv.NodeID {
 	if r, ok := c.routes.replicas[shard]; ok && now < r.since+avoidFor {
 		return r.node
@@ -131,7 +129,7 @@ func (c *Client) avoidReplica(now wire.Instant, shard kv.ShardID, node kv.NodeID
 	}
 }
 
-// avoidNode makes requests go to other nodes than one that can't be reached.
+// avoidNode routes requests away from an unreachable node.
 func (c *Client) avoidNode(now wire.Instant, node kv.NodeID) {
 	for shard, r := range c.routes.leaders {
 		if r.node == node {
@@ -145,8 +143,8 @@ func (c *Client) avoidNode(now wire.Instant, node kv.NodeID) {
 	}
 }
 
-// after returns the node to try after another one: the shard's nodes in turn, then its
-// former ones.
+// after returns the node to try after node, cycling through the shard's current and
+// former nodes.
 func (c *Client) after(shard kv.ShardID, node kv.NodeID) kv.NodeID {
 	nodes := c.holders(shard)
 	return nodes[(slices.Index(nodes, node)+1)%len(nodes)]
@@ -158,9 +156,9 @@ func (c *Client) holders(shard kv.ShardID) []kv.NodeID {
 	return append(nodes[:len(nodes):len(nodes)], c.routes.former[shard]...)
 }
 
-// FormerNode returns a node to ask about a shard that only this node should have, but does
-// not have yet, 0 if none is known. If other nodes should have it as well, these know more:
-// the former node may be lost.
+// FormerNode returns the previous holder of a shard that is moving to this node alone, or
+// 0. If the shard is also assigned to other nodes it returns 0: they know more, and the
+// previous holder may be lost.
 func (c *Client) FormerNode(shard kv.ShardID) kv.NodeID {
 	former, nodes := c.routes.former[shard], c.nodesOf(shard)
 	if len(former) == 0 || len(nodes) != 1 || nodes[0] != c.cfg.Node {
@@ -190,7 +188,7 @@ func (c *Client) follow(before *placement.Map) {
 	}
 }
 
-// moved remembers the nodes that a shard has left, the last ones first.
+// moved remembers the nodes that a shard has left, most recent first.
 func (c *Client) moved(from, to *placement.Shard) {
 	if slices.Equal(from.Nodes, to.Nodes) {
 		return

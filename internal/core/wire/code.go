@@ -36,8 +36,7 @@ const (
 	CodeStopped
 	CodeNotReady
 	CodeCorrupt
-	// CodeAborted: the transaction over several shards is aborted. It has no effect,
-	// and never will.
+	// CodeAborted: the cross-shard transaction is aborted. It has no effect, and never will.
 	CodeAborted
 	// CodeConflict: another transaction holds locks that a prepare needs.
 	CodeConflict

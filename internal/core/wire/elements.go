@@ -2,7 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// appendElements appends a list of structs; element appends one of them.
+// appendElements appends a list of structs, using element to encode each.
 func appendElements[T any](
 	buf []byte, tag byte, list []T, element func([]byte, *T) []byte,
 ) []byte {

@@ -2,8 +2,8 @@ package wire
 
 import "github.com/miruvor/miruvor/internal/kv"
 
-// TxnID identifies one attempt at a transaction over several shards: the node that
-// coordinates it, and a number that the node uses once.
+// TxnID identifies one attempt at a cross-shard transaction: the node that coordinates
+// it, and a number that the node uses once.
 type TxnID struct {
 	Node kv.NodeID
 	Seq  uint64
@@ -22,8 +22,8 @@ type Lock struct {
 type MultiRead struct {
 	At    kv.Revision
 	Reads []kv.RangeRequest
-	// Compares belong to as many reads at the end. Of such a read only one key is needed: one
-	// for which the compare fails, or else any. Earlier releases answer with all keys.
+	// Compares pair up with the last len(Compares) reads. Such a read needs only one key:
+	// one that fails the compare, or else any. Earlier releases return all keys.
 	Compares []kv.Compare
 }
 
@@ -59,8 +59,8 @@ type Prepare struct {
 	// Leases are the leases to which the transaction attaches keys of this shard.
 	Leases []kv.LeaseID
 	// Wait queues the request if another transaction holds the locks; without it, the
-	// request is refused. A transaction that waits holds locks in shards with lower IDs
-	// only, so there are no deadlocks.
+	// request is refused. A transaction that waits holds locks only in shards with lower
+	// IDs, so there are no deadlocks.
 	Wait bool
 }
 
@@ -110,16 +110,15 @@ type Resolve struct {
 	Effect       []byte
 }
 
-// CheckTxn asks the primary shard whether a transaction is committed, for Shard, which
-// has held its locks for long. If the primary shard does not know the transaction, or
-// its coordinator has been silent for long, it aborts the transaction. It is answered
-// with Outcome.
+// CheckTxn asks the primary shard for a transaction's outcome, on behalf of Shard, which
+// has held its locks for too long. The primary aborts the transaction if it doesn't know
+// it or the coordinator has timed out. It is answered with Outcome.
 type CheckTxn struct {
 	Txn   TxnID
 	Shard kv.ShardID
 }
 
-// OutcomeState tells whether a transaction is committed.
+// OutcomeState is the commit state of a transaction.
 type OutcomeState uint8
 
 // The states. The last two are final.
@@ -129,20 +128,21 @@ const (
 	OutcomeCommitted
 )
 
-// Outcome tells whether a transaction is committed, and at which revision. In the
-// answer to a CheckTxn, Part has the writes in the asking shard.
+// Outcome is a transaction's commit state and revision. In the answer to a CheckTxn, Part
+// has the writes in the asking shard.
 type Outcome struct {
 	State    OutcomeState
 	Revision kv.Revision
 	Part     *Part
-	// Forgotten tells that the shard has no record of these locks. State is OutcomeAborted,
-	// since the transaction can't commit from now on, but it may have committed long ago.
+	// Forgotten is true if the shard has no record of these locks. State is
+	// OutcomeAborted, since the transaction can't commit from now on, but it may have
+	// committed long ago.
 	Forgotten bool
 }
 
-// PollEvents asks a replica for its shard's events with revisions above After, as far
-// as they are complete. The replica answers once there are some, or once there are
-// certainly none up to and including Want, or after a second.
+// PollEvents is a long poll for a shard's events above revision After, up to the closed
+// revision. The replica answers once there are events, once it knows that there are none
+// up to and including Want, or after a second.
 type PollEvents struct {
 	// Poller identifies the node's cursor that polls. A new request of the same Poller
 	// replaces the previous one, which then gets no answer.
@@ -155,8 +155,8 @@ type PollEvents struct {
 	Needed kv.RangeSet
 	// PrevKV also asks for the previous version of each event's key.
 	PrevKV bool
-	// BytesMax bounds the answer. Its last revision may exceed it, or with Parts its last
-	// event.
+	// BytesMax is a soft limit on the response. The last revision may exceed it or, with
+	// Parts, the last event.
 	BytesMax uint32
 	// Parts allows the replica to send a large revision in several answers. From is
 	// then the previous answer's Next; After stays below it.
@@ -205,8 +205,7 @@ type Closed struct {
 // LeaseOp is an operation on a lease.
 type LeaseOp uint8
 
-// The operations: up to LeaseAttach for the system shard, from LeaseActivate on for
-// data shards.
+// The operations. Those up to LeaseAttach go to the system shard, the rest to data shards.
 const (
 	LeaseGrant LeaseOp = iota
 	LeaseRevoke
@@ -241,12 +240,13 @@ type Lease struct {
 	Splits uint64
 	// From is the lowest key that LeaseKeys asks for. Earlier versions ignore it.
 	From []byte
-	// Next makes LeaseKeys ask, instead of keys, for the shard's first lease from ID on. The
-	// answer has no GrantID if there is none. Only that of an earlier version has a revision.
+	// Next makes LeaseKeys return the shard's first lease >= ID instead of keys. If there
+	// is none, the response has no GrantID. A revision in the response reveals an earlier
+	// version, which ignores Next.
 	Next bool
 }
 
-// Once reports whether the request must not be sent twice. A nil request may be.
+// Once reports whether the request must not be sent twice. It is false for nil.
 func (q *Lease) Once() bool {
 	return q != nil && (q.Op == LeaseGrant || q.Op == LeaseRevoke)
 }
@@ -259,7 +259,7 @@ type LeaseResponse struct {
 	Shards []kv.ShardID
 	// GrantID distinguishes the lease from earlier ones with the same ID.
 	GrantID uint64
-	// More tells that more keys are attached than the answer has.
+	// More is true if more keys are attached than the answer has.
 	More bool
 }
 

@@ -34,12 +34,12 @@ const (
 	bundleBytesMax = 40
 )
 
-// Answer returns the answer to a heartbeat.
+// Answer returns the response that accepts or refuses h.
 func (h *Heartbeat) Answer(taken bool) Heartbeat {
 	return Heartbeat{Shard: h.Shard, Replica: h.Replica, Term: h.Term, Refused: !taken}
 }
 
-// Take adds to an answer that some heartbeats of a bundle were taken.
+// Take marks heartbeats of a bundle as accepted, in a response. places is a bitmap.
 func (m *Heartbeats) Take(bundle, places uint64) {
 	if last := len(m.Bundles) - 1; last >= 0 && m.Bundles[last].ID == bundle {
 		m.Bundles[last].Taken |= places

@@ -6,8 +6,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Maintenance has the maintenance requests: those that are not about keys or leases. It is
-// embedded in Request, of which one field is set.
+// Maintenance groups the requests that concern neither keys nor leases. It is embedded in
+// Request.
 type Maintenance struct {
 	// Map asks for the shard map.
 	Map     *MapRequest
@@ -43,20 +43,21 @@ type Alarm struct {
 	Alarm kv.Alarm
 }
 
-// Once reports whether the request must not be sent twice: it could raise an alarm
-// again that was cleared meanwhile. A nil request may be.
+// Once reports whether the request must not be sent twice: it could raise an alarm again
+// that was cleared meanwhile. It is false for nil.
 func (q *Alarm) Once() bool { return q != nil && q.Op != AlarmList }
 
 // Alarms has the cluster's alarms as of Index, the last entry of the system shard's log
 // that changed them, and the term of the answering leader.
 type Alarms struct {
-	// Changed tells that the request changed the alarms.
+	// Changed is true if the request changed the alarms.
 	Changed bool
 	Index   uint64
 	Term    uint64
 	// Raised are the raised alarms, sorted.
 	Raised []kv.Alarm
-	// Allocated is as in Raft, for nodes that get no heartbeats of the system shard.
+	// Allocated is the last revision that the oracle assigned, or 0 if unknown. It serves
+	// nodes that don't get it from the system shard's heartbeats.
 	Allocated kv.Revision
 }
 

@@ -1,4 +1,4 @@
-// Package wire has the messages between nodes.
+// Package wire defines the messages between nodes.
 //
 // It owns the messages and their encoding, which is written by hand: most of a
 // cluster's traffic is MsgApp, for which generated code takes several times as long
@@ -25,7 +25,7 @@ type Message struct {
 	Request  *Request
 	Response *Response
 	Greeting *Greeting
-	// Heartbeats are sent only to nodes that take them: see Raft.Idle.
+	// Heartbeats are sent only to nodes that support them: see Raft.Idle.
 	Heartbeats *Heartbeats
 }
 
@@ -47,8 +47,8 @@ type Raft struct {
 	// Allocated, in a heartbeat of the system shard, is the last revision that the
 	// oracle assigned. 0 is unknown.
 	Allocated kv.Revision
-	// Idle, in the response to a heartbeat, tells that the follower could be idle, and
-	// takes Heartbeats.
+	// Idle, in a heartbeat response, means that the follower is ready to go idle and
+	// supports Heartbeats.
 	Idle bool
 	// Backlog is set in the response to a heartbeat.
 	Backlog
@@ -56,12 +56,13 @@ type Raft struct {
 
 // Backlog is the background work that a follower has left.
 type Backlog struct {
-	// Copying tells that it copies or flushes data for a split, Counting that it counts its keys.
+	// Copying is true while it copies or flushes data for a split, Counting while it
+	// counts its keys.
 	Copying, Counting bool
 }
 
-// Heartbeats are the heartbeats of a node's leaders to their followers on another node,
-// for all idle shards, or the answer to them.
+// Heartbeats coalesces the heartbeats of all idle shards from one node to another, or the
+// responses to them.
 type Heartbeats struct {
 	// Stamp is the time at which they were sent, by the leaders' clock. The answer
 	// returns the same number.
@@ -75,33 +76,33 @@ type Heartbeats struct {
 // Heartbeat is the heartbeat for one idle shard.
 type Heartbeat struct {
 	Shard kv.ShardID
-	// Replica is the follower. An answer names the same.
+	// Replica is the follower, in both directions.
 	Replica kv.ReplicaID
 	Term    uint64
-	// Index is the last index of the leader's log, which is applied. Closed is a
-	// revision up to which a replica that has applied it has every write.
+	// Index is the leader's last log index, which it has applied. A replica that has
+	// applied Index has every write up to revision Closed.
 	Index  uint64
 	Closed kv.Revision
-	// Refused, in an answer, tells that the follower can't be idle.
+	// Refused, in a response, means that the follower can't go idle.
 	Refused bool
 	// Bundle, if not 0, is the ID of a bundle that stands for this heartbeat from now on.
 	Bundle uint64
 	Place  BundlePlace
 }
 
-// BundlePlace tells a heartbeat from the others of its bundle. It is below BundleShardsMax.
+// BundlePlace is a heartbeat's index in its bundle, below BundleShardsMax.
 type BundlePlace uint8
 
 // BundleShardsMax is the number of bits of Bundle.Taken.
 const BundleShardsMax = 64
 
-// Bundle repeats the heartbeats that have named its ID, or answers them. It is sent only to
-// a node that has answered for the bundle before.
+// Bundle is shorthand for repeating, or answering, all heartbeats that named its ID. It
+// is sent only to a node that has acknowledged the bundle.
 type Bundle struct {
 	ID uint64
 	// Closed replaces Heartbeat.Closed.
 	Closed kv.Revision
-	// Taken, in an answer, has a bit for the place of each heartbeat that was taken.
+	// Taken, in a response, is the bitmap of accepted heartbeats.
 	Taken uint64
 }
 
@@ -133,8 +134,9 @@ type Request struct {
 type RangeAt struct {
 	kv.RangeRequest
 	At kv.Revision
-	// IfClosed lets a follower answer if it has closed the revision. The sender has checked
-	// that this was not compacted when it took At, which a follower may not know yet.
+	// IfClosed lets a follower answer if it has closed the revision. The sender has
+	// checked that the revision was not compacted when it took At, which a follower may
+	// not know yet.
 	IfClosed bool
 }
 
@@ -142,8 +144,9 @@ type RangeAt struct {
 // one.
 type OracleRequest struct {
 	Count uint32
-	// BumpTo asks to skip revisions until the last one is at least this. A shard that counts by
-	// itself does so with a transaction, and answers with its response.
+	// BumpTo asks to skip revisions until the last one is at least this. A shard that
+	// assigns its own revisions does so with a transaction, and answers with its
+	// response.
 	BumpTo kv.Revision
 }
 
@@ -187,12 +190,12 @@ type MapRequest struct {
 	// Linearizable asks for the map of a leader that has checked that it still leads.
 	// Otherwise any node answers with the map that it has.
 	Linearizable bool
-	// Announce only tells that the sender has the version Known. It needs no response.
+	// Announce makes this a one-way notice that the sender has version Known.
 	Announce bool
 }
 
-// Once reports whether the request must not be sent twice: the second time its map
-// would no longer be the next one. A nil request may be.
+// Once reports whether the request must not be sent twice: the second time its map would
+// no longer be the next one. It is false for nil.
 func (q *MapRequest) Once() bool { return q != nil && len(q.Next) > 0 }
 
 // MapResponse is the cluster's map, encoded by package placement. Data is nil if the

@@ -73,12 +73,12 @@ type Hello struct {
 	Origin string
 	// Onward is the target of a connection ForRelay.
 	Onward kv.NodeID
-	// Recovered has shards that a recovery on the sender has made go on without the receiver
+	// Recovered lists the shards that the sender recovered without the receiver
 	// (member.Recovered).
 	Recovered string
-	// Unnamed says, in a hello ForJoin, that nobody has chosen the sender's name.
+	// Unnamed, in a ForJoin hello, means that the user has not chosen the sender's name.
 	Unnamed bool
-	// HeartbeatsApart says, in an answer, that the sender takes connections ForHeartbeats.
+	// HeartbeatsApart, in a reply, means that the sender accepts ForHeartbeats connections.
 	HeartbeatsApart bool
 	// Founding is the sender's encoded member.Founding. It is empty if the sender has none yet, or
 	// runs an earlier release.

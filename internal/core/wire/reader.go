@@ -5,13 +5,13 @@ import "encoding/binary"
 // skipDepthMax bounds the nesting of an unknown field.
 const skipDepthMax = 32
 
-// reader reads fields from a buffer. After the first malformed byte it is bad: it
-// returns end marks and zeros, so that every loop over fields ends, and the caller
+// reader reads fields from a buffer. Errors are sticky: after the first malformed byte it
+// returns only end marks and zeros, so that every loop over fields ends, and the caller
 // checks bad only once. The returned byte slices alias buf.
 type reader struct {
 	buf []byte
 	bad bool
-	// depth counts the transactions around the current field.
+	// depth is the current nesting depth of transactions.
 	depth int
 }
 

@@ -15,8 +15,8 @@ type RecordRequest struct {
 	Data    []byte
 }
 
-// Once reports whether the request must not be sent twice: the second time, Version
-// would no longer be the current one. A nil request may be.
+// Once reports whether the request must not be sent twice: the second time, Version would
+// no longer be the current one. It is false for nil.
 func (q *RecordRequest) Once() bool { return q != nil && q.Replace }
 
 const (

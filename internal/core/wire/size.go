@@ -85,7 +85,7 @@ func opSize(op *kv.Op) int {
 	return overhead
 }
 
-// rangeSize returns what a range request has beside the overhead of all.
+// rangeSize returns the size of a range request without the fixed overhead.
 func rangeSize(q *kv.RangeRequest) int {
 	size := len(q.Start) + len(q.End)
 	if q.Select != nil {

@@ -162,8 +162,7 @@ func (s *Store) MergeShard(ctx context.Context, at []byte) (kv.ShardChange, erro
 	return kv.ShardChange{Shard: id, Unchanged: merged < 0}, nil
 }
 
-// MoveShard implements kv.NodeAdmin. The first node has all shards, and a copy that moves never
-// arrives.
+// MoveShard implements kv.NodeAdmin. The first node has all shards, and a move never completes.
 func (s *Store) MoveShard(ctx context.Context, move kv.ShardMove) (kv.ShardChange, error) {
 	if err := s.begin(ctx); err != nil {
 		return kv.ShardChange{}, err
@@ -223,7 +222,7 @@ func (s *Store) node(id kv.NodeID) (*kv.NodeStatus, error) {
 	return &s.nodes[i], nil
 }
 
-// checkPeer refuses an invalid address, and the address of another node than id.
+// checkPeer refuses an invalid address, and the address of any node but id.
 func (s *Store) checkPeer(id kv.NodeID, peer string) error {
 	if _, port, err := net.SplitHostPort(peer); err != nil || port == "" {
 		return kv.Invalid("peer is %q, it must be host:port", peer)

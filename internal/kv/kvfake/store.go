@@ -49,7 +49,7 @@ type shards struct {
 	moving []kv.ShardID
 }
 
-// Option changes what New makes.
+// Option configures New.
 type Option func(*Store)
 
 // WithLimits replaces kv.DefaultLimits.

@@ -207,8 +207,8 @@ func endedContext(c *testCase) {
 	}
 }
 
-// ownedAnswers checks that the caller owns the response but for the bytes of values, and may modify
-// the request after the call.
+// ownedAnswers checks that the caller owns the response except for the bytes of values,
+// and may modify the request after the call.
 func ownedAnswers(c *testCase) {
 	k, value := key("mine"), []byte("value")
 	c.mustWrite(putOf(k, value))

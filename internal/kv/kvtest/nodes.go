@@ -16,8 +16,8 @@ type Administered interface {
 	kv.NodeAdmin
 }
 
-// RunNodeAdmin tests an implementation of kv.NodeAdmin, which has a single node. No other is
-// started: those that the suite adds, it removes again.
+// RunNodeAdmin tests an implementation of kv.NodeAdmin, which has a single node. The
+// suite starts no other node, and removes those that it adds.
 func RunNodeAdmin(t *testing.T, store Administered) {
 	ctx, cancel := context.WithTimeout(t.Context(), caseTimeout)
 	defer cancel()
@@ -140,7 +140,7 @@ func addNode(ctx context.Context, store kv.NodeAdmin, name, peer string) error {
 	return err
 }
 
-// mustNodes waits until there are as many nodes, and returns them by ID.
+// mustNodes waits until there are want nodes, and returns them by ID.
 func mustNodes(t *testing.T, ctx context.Context, store kv.Store, want int) []kv.NodeStatus {
 	t.Helper()
 	ticker := time.NewTicker(10 * time.Millisecond)

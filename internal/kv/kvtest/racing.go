@@ -137,7 +137,7 @@ func (c *testCase) writeTwice(i int) error {
 	return err
 }
 
-// readAround compacts at times, below last, and reads below and above that revision.
+// readAround periodically compacts, below last, and reads below and above that revision.
 func (c *testCase) readAround(last kv.Revision) error {
 	const every = 7
 	floor := last - (last-c.start)%every

@@ -199,7 +199,7 @@ func setRange(op *kv.Op, word string, start kv.Revision) error {
 	return err
 }
 
-// setKeys reads one word of KEYS and tells whether it is one.
+// setKeys reads one word of KEYS and reports whether it is one.
 func setKeys(r *kv.Range, word string) (bool, error) {
 	switch name, arg, _ := strings.Cut(word, "="); name {
 	case "key":

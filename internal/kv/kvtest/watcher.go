@@ -25,7 +25,7 @@ type watched struct {
 	events []kv.Event
 	// compacted is set if the watch ended.
 	compacted kv.Revision
-	// of reads it.
+	// of is the watcher that reads this watch.
 	of *watcher
 }
 

@@ -6,8 +6,8 @@ import (
 
 // ClientOptions configure the TLS of a program that calls a server.
 type ClientOptions struct {
-	// Files has the client's own certificate, if it has one, and the authority of the
-	// server's certificate. Without an authority, the machine's authorities count.
+	// Files holds the client's optional certificate and the CA that verifies the server.
+	// Without a CA, the system roots are used.
 	Files
 	// InsecureSkipVerify accepts any server.
 	InsecureSkipVerify bool

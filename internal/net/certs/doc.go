@@ -1,7 +1,7 @@
-// Package certs has the certificates of a process and creates its TLS configurations.
+// Package certs manages a process's certificates and builds its TLS configurations.
 //
-// It owns the PEM files: it reads them, and again when they change. It also creates
-// authorities and certificates, and explains failed handshakes in plain words.
+// It loads the PEM files and reloads them when they change. It also issues CAs and
+// certificates, and explains failed handshakes.
 //
 //	files ─▶ Source ─┬▶ ServerConfig   the port for clients
 //	                 ├▶ Peers          the port for nodes, in both directions
@@ -14,6 +14,6 @@
 //     and change nothing. Open connections stay.
 //  2. The certificate of a client or node is always verified. An invalid one ends the
 //     handshake, even where none is required.
-//  3. At the port for nodes, both sides need the certificate of a server. So clients'
-//     certificates don't open that port, even with the same authority.
+//  3. On the peer port both sides need a server certificate, so a client certificate is
+//     rejected there even if it has the same CA.
 package certs

@@ -13,8 +13,7 @@ import (
 	"time"
 )
 
-// clockSkew is how long before its creation a certificate begins, for machines whose
-// clocks are behind.
+// clockSkew is how far a new certificate is backdated, for machines whose clocks are behind.
 const clockSkew = 5 * time.Minute
 
 // Request describes a new certificate.
@@ -28,7 +27,7 @@ type Request struct {
 	Lifetime time.Duration
 }
 
-// MakeAuthority writes a new authority and its key to two new files.
+// MakeAuthority writes a new CA certificate and its key to two new files.
 func MakeAuthority(files Files, r Request) error {
 	t := r.template()
 	t.IsCA, t.BasicConstraintsValid, t.MaxPathLenZero = true, true, true
@@ -40,7 +39,7 @@ func MakeAuthority(files Files, r Request) error {
 // is nil, it is self-signed.
 func Make(files Files, signer *Set, r Request) error { return issue(files, r.template(), signer) }
 
-// LoadSigner reads an authority and its key.
+// LoadSigner reads a CA certificate and its key.
 func LoadSigner(files Files) (*Set, error) {
 	set, err := Load(Files{Cert: files.Cert, Key: files.Key})
 	if err == nil && !set.Cert.Leaf.IsCA {

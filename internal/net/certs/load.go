@@ -16,11 +16,9 @@ import (
 
 // Files are paths of PEM files.
 type Files struct {
-	// Cert has the certificate, followed by those of any intermediate authorities. Key
-	// has its private key.
+	// Cert has the certificate, followed by any intermediate CAs. Key has its private key.
 	Cert, Key string
-	// Authority has the certificates of the authorities that sign the other side's
-	// certificates. It may be empty.
+	// Authority is the CA bundle that verifies the other side. It may be empty.
 	Authority string
 }
 

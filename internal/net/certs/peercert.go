@@ -37,9 +37,9 @@ func (c PeerCert) HasName(name string) bool {
 // LacksUsages reports whether the certificate has no extended key usages though this side's has.
 func (c PeerCert) LacksUsages() bool { return !hasUsages(c.leaf) && hasUsages(c.peers.own()) }
 
-// ProvesNode reports whether the certificate can't be a client's: its name is an allowed one, or
-// it has the same names as this side's, or both were made for nodes, or clients have another
-// authority.
+// ProvesNode reports whether the certificate can't be a client's: its name is an allowed
+// one, or it has the same names as this side's, or both were made for nodes, or clients
+// have a different CA.
 func (c PeerCert) ProvesNode() bool {
 	return len(c.peers.AllowedNames) > 0 || sameNames(c.leaf, c.peers.own()) ||
 		isMadeForNode(c.leaf) && isMadeForNode(c.peers.own()) || c.clientsHaveOtherAuthority()

@@ -16,7 +16,7 @@ type Peers struct {
 	// have one of these as its common name, or be valid for it. With the prefix "cn:" or "host:",
 	// a name counts only as the one or the other.
 	AllowedNames []string
-	// ClientAuthority is the file with the authorities of clients, if there is one.
+	// ClientAuthority is the client CA file, if any.
 	ClientAuthority string
 	// PlainAllowed also allows connections without TLS, in both directions, while a
 	// cluster switches to TLS.
@@ -85,9 +85,9 @@ func (p *Peers) verify(state tls.ConnectionState) error {
 	return nil
 }
 
-// allows reports whether a certificate has one of the AllowedNames. Earlier versions took etcd's
-// flags for common names and for hosts as the same. A cluster relies on that if this side's own
-// certificate needs it.
+// allows reports whether a certificate has one of the AllowedNames. Earlier versions
+// treated etcd's flags for common names and for hosts as interchangeable. That still
+// applies if this node's own certificate depends on it.
 func (p *Peers) allows(cert *x509.Certificate) bool {
 	exact, crossed := p.match(cert)
 	ownExact, ownCrossed := p.match(p.own())

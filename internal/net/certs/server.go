@@ -10,7 +10,7 @@ import (
 type ServerOptions struct {
 	Source *Source
 	// CertRequired refuses clients without a certificate. Otherwise it is optional, but
-	// always verified. It needs an authority.
+	// always verified. It needs a CA.
 	CertRequired bool
 	// MinVersion is tls.VersionTLS12 or higher; 0 is TLS 1.2. CipherSuites are the
 	// suites for TLS 1.2; nil is Go's choice.
@@ -18,13 +18,13 @@ type ServerOptions struct {
 	CipherSuites []uint16
 }
 
-// The protocols of HTTP that a client offers in its handshake (RFC 7301).
+// ALPN protocol names (RFC 7301).
 const (
 	protocolHTTP1 = "http/1.1"
 	protocolHTTP2 = "h2"
 )
 
-// ServerConfig returns the configuration of the port for clients. A client that offers
+// ServerConfig returns the configuration of the client port. A client that offers
 // HTTP/1.1 gets it: browsers and curl offer both. A client that offers only HTTP/2 uses
 // gRPC.
 func ServerConfig(opts ServerOptions) *tls.Config {

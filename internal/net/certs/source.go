@@ -44,7 +44,7 @@ func (s *Source) Latest() *Set { return s.latest.Load() }
 // CountFailure counts a failed handshake.
 func (s *Source) CountFailure() { s.failures.Add(1) }
 
-// Watch reads the files again every few seconds, until ctx ends. It logs changes, and
+// Watch reloads the files every few seconds, until ctx ends. It logs changes, and
 // warnings about the expiry.
 func (s *Source) Watch(ctx context.Context) {
 	tick := time.NewTicker(rereadPause)

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Admitter may refuse calls before anything was spent on them. Its method runs on the
-// goroutine that reads the connection, so it must not block.
+// Admitter sheds load by refusing calls before their messages are read. Its method runs
+// on the goroutine that reads the connection, so it must not block.
 type Admitter interface {
 	// Admit admits a call or returns an error. It must not change the metadata. The
 	// error has to be comparable, since the encoding of the last one is reused. The
@@ -19,8 +19,8 @@ type Admitter interface {
 	Admit(method string, md metadata.MD) (Slot, error)
 }
 
-// Slot counts an admitted call until it ends, with the bytes of its messages if it is
-// unary. Its methods must not block.
+// Slot accounts for an admitted call until it ends, including the message bytes of a
+// unary call. Its methods must not block.
 type Slot interface {
 	// Reserve is called with the length of the request before it is read. An error
 	// fails the call.
@@ -28,15 +28,15 @@ type Slot interface {
 	// Charge adds bytes that are in memory already: a response, or a decompressed
 	// request.
 	Charge(bytes int)
-	// Release ends the call. bytes are all that it has reserved and was charged.
+	// Release ends the call. bytes is the total passed to Reserve and Charge.
 	Release(bytes int, code codes.Code)
 }
 
 // admission is the Slot of a call, and the bytes counted there.
 type admission struct {
 	slot Slot
-	// bytes were reserved or charged. The lock of the input guards them until the
-	// handler starts. Then only the handler uses them.
+	// bytes is the total reserved or charged. input.mu guards it until the handler
+	// starts; from then on only the handler uses it.
 	bytes int
 	// responseMax is set by LimitCharge.
 	responseMax int
@@ -53,8 +53,9 @@ func (st *stream) Value(key any) any {
 	return st.callContext.Value(key)
 }
 
-// LimitCharge makes the response of a unary call count in its Slot with at most so many bytes. The
-// handler calls it if another limit covers the rest. It does nothing for other contexts.
+// LimitCharge caps the bytes that a unary call's response is charged to its Slot. A
+// handler calls it when another limit covers the rest. It does nothing unless ctx belongs
+// to a unary call.
 func LimitCharge(ctx context.Context, bytes int) {
 	if a, ok := ctx.Value(admissionKey{}).(*admission); ok {
 		a.responseMax = bytes
@@ -63,7 +64,7 @@ func LimitCharge(ctx context.Context, bytes int) {
 
 // lastRefusal remembers the last call that the Admitter refused.
 type lastRefusal struct {
-	// refusedSome says that a call was refused since the last yieldAfterRefusals.
+	// refusedSome is true if a call was refused since the last yieldAfterRefusals.
 	refusedSome bool
 	// refusal is the encoded response for the error refusedFor.
 	refusedFor error
@@ -98,8 +99,8 @@ func (c *conn) refuseAdmission(id uint32, ends bool, err error) {
 }
 
 // yieldAfterRefusals lets other goroutines run if calls were refused. Refusals are so
-// cheap that the reader of a flooded connection would never wait, and keep a processor
-// for itself.
+// cheap that the reader of a flooded connection would otherwise never block, and would
+// hog a CPU.
 func (c *conn) yieldAfterRefusals() {
 	if c.in.refusedSome {
 		c.in.refusedSome = false

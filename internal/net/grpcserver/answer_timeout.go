@@ -7,22 +7,24 @@ import (
 )
 
 const (
-	// stallChecksMax is after how many checks in a row without progress a response of a unary
-	// call is given up. It counts in the Slot until it is sent, at the expense of other calls.
-	// Checks are counted, not the time, so that a pause of this process ends no call.
+	// stallChecksMax is the number of consecutive checks without progress after which a
+	// unary response is abandoned. An unsent response holds its Slot at the expense of
+	// other calls. Counting checks instead of time keeps a pause of this process from
+	// failing calls.
 	stallChecksMax  = 10
 	stallCheckEvery = time.Second
 )
 
 var errNotRead = errors.New("grpcserver: the client does not read")
 
-// stallTimer checks a response that has to wait for its client. The connection's lock guards it.
+// stallTimer detects a client that has stopped reading a response. The connection's lock
+// guards it.
 type stallTimer struct {
 	timer *time.Timer
-	// sent and writes are those of the connection at the last check.
+	// sent and writes are the connection's counters at the last check.
 	sent   int64
 	writes uint64
-	// checks counts those since the stream has last made progress.
+	// checks counts the checks since the stream last made progress.
 	checks int
 }
 
@@ -50,8 +52,9 @@ func (st *stream) stopStallTimerLocked() {
 	}
 }
 
-// checkStall gives up a response that its client has stopped reading. If the socket takes nothing,
-// it ends the connection: the handler may be the goroutine that writes.
+// checkStall abandons a response that the client has stopped reading. If the socket
+// itself is blocked, it closes the connection, because the handler may be the goroutine
+// stuck in Write.
 func (st *stream) checkStall() {
 	stalled, blocked := st.isStalled()
 	switch {
@@ -63,8 +66,8 @@ func (st *stream) checkStall() {
 	}
 }
 
-// isStalled makes one check, and reports whether it was the last. blocked says that the whole
-// connection is stuck: in a write, or without a window.
+// isStalled runs one check and reports whether stallChecksMax is reached. blocked means
+// that the whole connection is stuck, in a write or on flow control.
 func (st *stream) isStalled() (stalled, blocked bool) {
 	c := st.conn
 	c.mu.Lock()

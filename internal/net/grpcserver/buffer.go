@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// buffer is a byte slice from a pool. Large ones have pools by their size, so that a short
-// message never holds much memory, and a long one finds memory that was used a moment ago.
+// buffer is a pooled byte slice. Large buffers are pooled by size class, so a short
+// message never pins much memory and a long one reuses warm memory.
 type buffer struct{ bytes []byte }
 
 const (
@@ -15,7 +15,7 @@ const (
 	smallBytes     = 1 << smallBits
 	pooledBitsMax  = 23
 	pooledBytesMax = 1 << pooledBitsMax
-	// classBits give four sizes from one power of two to the next.
+	// classBits gives four size classes per power of two.
 	classBits = 2
 )
 
@@ -25,8 +25,8 @@ var (
 	sizedBuffers [(pooledBitsMax - smallBits) << classBits]sync.Pool
 )
 
-// classOf returns the class with the least capacity for size bytes, which are more than
-// smallBytes and at most pooledBytesMax.
+// classOf returns the smallest size class that holds size bytes. It requires smallBytes <
+// size <= pooledBytesMax.
 func classOf(size int) (class, capacity int) {
 	power := bits.Len(uint(size-1)) - 1
 	step := 1 << (power - classBits)
@@ -40,7 +40,8 @@ func newBuffer() *buffer {
 	return b
 }
 
-// grow makes room for size bytes in all, if a pool has such buffers. Otherwise append does it.
+// grow raises the capacity to at least size if a size class covers it. Other sizes are
+// left to append.
 func (b *buffer) grow(size int) {
 	if size <= max(cap(b.bytes), smallBytes) || size > pooledBytesMax {
 		return

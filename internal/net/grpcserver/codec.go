@@ -14,18 +14,20 @@ type Codec interface {
 	Unmarshal(data []byte, message any) error
 }
 
-// Sized is a message that knows about how long its encoding is. If it is long, that saves
-// copies and garbage.
+// Sized is a message that can estimate its encoded size. For long messages that avoids
+// copying and garbage.
 type Sized interface {
 	// EncodedBytesMax returns the length of the encoding, or a little more.
 	EncodedBytesMax() int
 }
 
-// InsertCodec is a Codec that can leave the long fields of a unary call's response where they
-// are. They are then copied only once, into frames, and must not change meanwhile.
+// InsertCodec is a Codec that can reference the long fields of a unary response instead
+// of copying them. They are copied only once, into frames, and must not change until
+// then.
 type InsertCodec interface {
-	// AppendWithout is Append, without the inserts that it returns. Their places count from
-	// the start of b. If it returns none, it has appended nothing.
+	// AppendWithout is like Append, but omits long fields and returns them as inserts,
+	// with offsets from the start of b. If it returns no inserts, it has appended
+	// nothing.
 	AppendWithout(b []byte, message any) ([]byte, []Insert)
 }
 

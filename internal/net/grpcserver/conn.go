@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// Sizes of HTTP/2. The windows are the ones granted to clients.
+// HTTP/2 sizes and limits. The flow-control windows are those granted to clients.
 const (
 	frameBytesDefault   = 16 << 10
 	windowBytesDefault  = 64<<10 - 1
@@ -25,7 +25,7 @@ const (
 	handshakeTimeoutMax = 10 * time.Second
 )
 
-// conn is a connection of a client.
+// conn is a client connection.
 type conn struct {
 	server *Server
 	net    net.Conn
@@ -54,7 +54,7 @@ type conn struct {
 // readState is used only by the goroutine that reads.
 type readState struct {
 	buffer *bufio.Reader
-	// hasSettings says that the client's first SETTINGS frame was read.
+	// hasSettings is true if the client's first SETTINGS frame was read.
 	hasSettings bool
 	// lastID is the highest stream id that the client has used.
 	lastID uint32
@@ -69,8 +69,8 @@ type readState struct {
 	headerBlock headerBlock
 	hpack       *hpack.Decoder
 	header      requestHeader
-	// requestCache has decoded requests by their compressed header. It is valid while
-	// the table of header compression does not change.
+	// requestCache maps compressed header blocks to decoded requests. It is cleared
+	// whenever the HPACK table may change.
 	requestCache map[string]request
 	// fields are the metadata of the last call. ctx is base with that metadata.
 	fields []hpack.HeaderField
@@ -164,9 +164,9 @@ func (c *conn) read() error {
 	}
 }
 
-// flushAndThrottle is called before the reader waits for more data. It flushes the
-// output. It blocks while the client does not read its responses, or while too many
-// handlers run whose calls the client has cancelled.
+// flushAndThrottle is called before the reader waits for more data. It flushes the output
+// and applies backpressure: it blocks while the client is not reading responses, or while
+// too many handlers of cancelled calls are still running.
 func (c *conn) flushAndThrottle() {
 	c.startMessageTimers()
 	c.yieldAfterRefusals()

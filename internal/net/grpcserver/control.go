@@ -61,7 +61,7 @@ func (o *out) set(s http2.Setting) error {
 	case http2.SettingMaxHeaderListSize:
 		o.headerBytesMax = int64(s.Val)
 	case http2.SettingHeaderTableSize:
-		// The change of the table has to be acknowledged, though it is not used.
+		// A smaller HPACK table must be acknowledged, although responses don't use it.
 		o.shrinkTable = o.shrinkTable || s.Val < headerTableBytes
 	}
 	return nil

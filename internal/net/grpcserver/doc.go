@@ -10,11 +10,11 @@
 //	   ^                                         │ answer
 //	   └── the first to come flushes <──── out buffer of the connection
 //
-// Each connection has one goroutine that reads, each call one that runs the handler,
-// and none only writes. A handler appends its response to the connection's buffer, lets
-// other goroutines run, and then flushes the buffer, so that responses that are ready
-// together share a system call. Frames are parsed in the read buffer without a copy. A
-// call is its own context, and decoded headers are cached.
+// Each connection has a reader goroutine and each call a handler goroutine; there is no
+// dedicated writer. A handler appends its response to the connection's buffer, yields,
+// and then flushes the buffer, so that responses that are ready together share a system
+// call. Frames are parsed in the read buffer without a copy. A call is its own context,
+// and decoded headers are cached.
 //
 // It does not recover from a handler's panic and has no interceptors: callers can wrap
 // the handlers that they register.
@@ -22,10 +22,10 @@
 //  1. A handler's context ends with its stream, its deadline or its connection.
 //  2. Memory is bounded: by the message limit for each call, by the window of a stream
 //     for messages that wait for a handler, by outBytesMax for responses that a client
-//     does not read, and by abandonedMax for handlers whose calls it has cancelled.
-//     Beyond the last two, the connection is not read. A unary call fails if its
-//     message is not complete within messageTimeout, or if its client stops reading
-//     the response, and releases its Slot.
+//     does not read, and by abandonedMax for handlers whose calls it has cancelled. At
+//     either of the last two limits the server stops reading the connection. A unary call
+//     fails if its message is not complete within messageTimeout, or if its client stops
+//     reading the response, and releases its Slot.
 //  3. A client that breaks the protocol gets a GOAWAY with the reason before it is
 //     disconnected. GracefulStop announces itself before calls are refused.
 //  4. Stop returns when no goroutine of the server is left.

@@ -20,8 +20,7 @@ const (
 	lingerTimeout    = time.Second
 )
 
-// drainPing is the ping whose answer shows that the client has read the GOAWAY before
-// it.
+// drainPing follows the first GOAWAY. Its ack proves that the client has read it.
 var drainPing = [8]byte{'d', 'r', 'a', 'i', 'n'}
 
 // drain makes the connection end after its open calls.

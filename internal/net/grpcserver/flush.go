@@ -8,15 +8,15 @@ import (
 	"sync"
 )
 
-// flushRoundsMax is how often one goroutine writes while others keep appending. Then a
-// new goroutine takes over, so that the handler can continue.
+// flushRoundsMax limits consecutive writes by one goroutine while others keep appending.
+// A new goroutine then takes over, so that the handler can continue.
 const flushRoundsMax = 16
 
-// writeBytesMax is the longest write. Only the end of a write shows that a slow client reads, but
-// shorter writes make long answers dearer.
+// writeBytesMax limits a single write. Only a completed write shows that a slow client is
+// still reading, but shorter writes make long responses cost more.
 const writeBytesMax = 256 << 10
 
-// flush writes the buffered output, unless another goroutine does.
+// flush writes the buffered output, unless another goroutine is already writing.
 func (c *conn) flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

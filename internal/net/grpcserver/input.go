@@ -21,17 +21,17 @@ const encodingGzip = "gzip"
 // one gets this list (gRPC's doc/compression.md).
 const encodingsAccepted = "identity,gzip"
 
-// input has the messages that a client sends on a stream.
+// input buffers the messages that a client sends on a stream.
 type input struct {
 	gzipped bool
-	// ended says that the client sends no more.
+	// ended is set once the client has half-closed the stream.
 	ended atomic.Bool
 
 	mu sync.Mutex
 	// partial is an incomplete message, messages are complete and wait for the handler.
 	partial  *buffer
 	messages []*buffer
-	// failure is why nothing more is read.
+	// failure is the error that stopped reading.
 	failure error
 	// windowUsed are bytes that were received and not yet returned to the stream's
 	// window, windowToReturn the part that may be returned.
@@ -78,7 +78,7 @@ func (c *conn) handleData(f frame) error {
 	return nil
 }
 
-// data handles a part of the stream. size is the length that counts for flow control.
+// data handles the payload of a DATA frame. size is its flow-control length.
 func (st *stream) data(part []byte, size int, ends bool) {
 	in := &st.input
 	in.mu.Lock()
@@ -118,7 +118,8 @@ func (st *stream) fail(err error) {
 	st.cancelBeforeStart(statusOf(err).Code())
 }
 
-// growthMax bounds the buffer of a message by what has arrived, whatever size it states.
+// growthMax limits a message's buffer to this multiple of the bytes received, whatever
+// length the client declares.
 const growthMax = 16
 
 // assemble appends to the incomplete message, and returns the bytes that belong to the

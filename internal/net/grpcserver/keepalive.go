@@ -8,7 +8,7 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// liveness counts what the client sends and takes, and its pings.
+// liveness tracks a connection's traffic and pings.
 type liveness struct {
 	// received counts reads from the client, writes those to it.
 	received, writes atomic.Uint64
@@ -23,14 +23,14 @@ type liveness struct {
 const (
 	// strikesMax is how many early pings are allowed, as in gRPC's servers.
 	strikesMax = 2
-	// idleMinTime is how often a client without calls may ping.
+	// idleMinTime is the minimum ping interval for a client without calls.
 	idleMinTime = 2 * time.Hour
 )
 
-// keepalive runs until the connection ends. It pings a client that has sent nothing for
-// a while, and disconnects it if it does not answer. It also drains the connection when
-// the server stops gracefully. It starts goroutines to write, since a write may block
-// for ever.
+// keepalive runs until the connection ends. It pings a client that has sent nothing for a
+// while, and disconnects it if it does not answer. It also drains the connection when the
+// server stops gracefully. It starts goroutines to write, since a write may block
+// forever.
 func (c *conn) keepalive() {
 	k := c.server.opts.Keepalive
 	timer := time.NewTimer(k.Interval)

@@ -9,12 +9,12 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Long is a message for SendMsg that is encoded as the client reads it. So only a part of it is in
-// memory at a time.
+// Long is a message for SendMsg that is encoded incrementally, as the client reads it, so
+// it is never in memory as a whole.
 type Long struct {
 	// Size is the length of all parts together.
 	Size int
-	// Parts yields the encoding. It may use the memory of a part for the next one.
+	// Parts yields the encoding. Each part is valid only until the next.
 	Parts iter.Seq[[]byte]
 }
 

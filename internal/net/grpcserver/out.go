@@ -14,12 +14,10 @@ const (
 	// frameBytesMax is the longest frame that is sent, even if the client allows longer
 	// ones.
 	frameBytesMax = 64 << 10
-	// outBytesMax is how much may be buffered for the socket. Then senders have to
-	// wait.
+	// outBytesMax limits the output buffer. Senders block while it is full.
 	outBytesMax = 512 << 10
-	// outBytesKept is the largest buffer that a connection keeps. One that has to grow
-	// beyond that is replaced by a large one, of outBytesLarge, which all connections
-	// share.
+	// outBytesKept is the largest buffer that a connection keeps. When it needs more, it
+	// borrows a buffer of outBytesLarge from a shared pool.
 	outBytesKept  = 32 << 10
 	outBytesLarge = outBytesMax + frameBytesMax + 4<<10
 
@@ -30,16 +28,16 @@ const (
 // out is the sending half of a connection. The connection's lock guards it.
 type out struct {
 	buf, spare []byte
-	// flushing says that a goroutine writes to the socket, flushDue that one is about
-	// to.
+	// flushing is true while a goroutine writes to the socket, flushDue while one is about to.
 	flushing, flushDue bool
-	// closeAfterFlush says that nothing follows the content of buf, writeClosed that it
-	// was written and the connection is closed for writing.
+	// closeAfterFlush is set once buf holds the last output. writeClosed is set once that
+	// is written and the connection is half-closed.
 	closeAfterFlush, writeClosed bool
-	// sentSincePing says that something was sent after which the client may ping.
+	// sentSincePing is set by sending headers or data, which entitles the client to
+	// another ping.
 	sentSincePing bool
-	// shrinkTable says that the client made the table of header compression smaller,
-	// shrunk that this was acknowledged with an empty table.
+	// shrinkTable is set when the client reduces the HPACK table size, and shrunk once we
+	// have acknowledged that with a size of 0.
 	shrinkTable, shrunk bool
 	// window is how much may be sent on the connection, initialWindow on a new stream.
 	window, initialWindow int64
@@ -54,7 +52,8 @@ type out struct {
 
 var largeBuffers = sync.Pool{New: func() any { return new([outBytesLarge]byte) }}
 
-// reserve makes room for n more bytes, unless append does that well.
+// reserve switches to a large pooled buffer if n more bytes call for one. Other growth is
+// left to append.
 func (o *out) reserve(n int) {
 	need := len(o.buf) + n
 	if need <= cap(o.buf) || need <= outBytesKept || need > outBytesLarge {
@@ -65,7 +64,7 @@ func (o *out) reserve(n int) {
 	o.keep(small)
 }
 
-// keep keeps a buffer that is no longer used.
+// keep saves a buffer for reuse.
 func (o *out) keep(buf []byte) {
 	switch {
 	case cap(buf) == outBytesLarge:
@@ -85,8 +84,8 @@ func (o *out) init(mu *sync.Mutex) {
 // hasRoom reports whether the connection's window and buf have space for more data.
 func (o *out) hasRoom() bool { return o.window > 0 && len(o.buf) < outBytesMax }
 
-// fitsHeaderList reports whether a header is within the client's limit. Besides a few
-// fields it has the metadata mds.
+// fitsHeaderList reports whether a header block is within the client's limit. mds is the
+// metadata encoded in it.
 func (o *out) fitsHeaderList(block []byte, mds ...metadata.MD) bool {
 	const own = 5 // the most fields besides the metadata
 	bytes := int64(len(block)) + own*fieldOverhead

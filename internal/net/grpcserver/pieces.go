@@ -1,17 +1,16 @@
 package grpcserver
 
-// Insert is a part of an encoding that lies elsewhere. It belongs before the byte At.
+// Insert is a part of an encoding that is held by reference. It belongs at offset At.
 type Insert struct {
 	At    int
 	Bytes []byte
 }
 
-// pieces is an encoding with inserts, which are in the order of their places. It is read
-// from its start.
+// pieces reads an encoding sequentially, splicing in inserts sorted by offset.
 type pieces struct {
 	bytes   []byte
 	inserts []Insert
-	// at is how much of bytes was read, left how much of everything was not.
+	// at is the read offset in bytes. left counts unread bytes, including inserts.
 	at, left int
 }
 

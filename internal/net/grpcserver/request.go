@@ -18,7 +18,7 @@ type request struct {
 	method     *method
 	gzipped    bool
 	hasTimeout bool
-	// malformed says that the header breaks HTTP/2's rules: the stream is reset.
+	// malformed is true if the header breaks HTTP/2's rules: the stream is reset.
 	malformed bool
 	timeout   time.Duration
 	ctx       context.Context
@@ -137,7 +137,7 @@ func isAllIndexed(block []byte) bool {
 	return true
 }
 
-// requestOf makes a request of a decoded header.
+// requestOf builds a request from a decoded header.
 func (c *conn) requestOf(h *requestHeader) request {
 	if h.malformed != "" && !h.tooLong {
 		return request{malformed: true}
@@ -180,7 +180,7 @@ func trailersOnly(st *status.Status) []byte {
 	return appendTrailers(append([]byte(nil), okHeaders...), st)
 }
 
-// httpErrorHeader returns the response to a request that is no gRPC call. Index 8 of
+// httpErrorHeader returns the response to a request that is not a gRPC call. Index 8 of
 // the static table is :status.
 func httpErrorHeader(code string) []byte { return appendString([]byte{8}, code) }
 

@@ -31,8 +31,8 @@ type requestHeader struct {
 	// fields become the metadata of the call.
 	fields []hpack.HeaderField
 	bytes  int
-	// hasRegular says that a field was read that does not begin with a colon, tooLong
-	// that the header is over headerBytesMax.
+	// hasRegular is set by the first field that is not a pseudo-header. tooLong is set
+	// once the header exceeds headerBytesMax.
 	hasRegular, tooLong bool
 	// malformed is a violation of HTTP/2's rules, grpcProblem one of gRPC's; "" is no
 	// error.
@@ -137,8 +137,7 @@ var timeoutUnits = map[byte]time.Duration{
 	'm': time.Millisecond, 'u': time.Microsecond, 'n': time.Nanosecond,
 }
 
-// parseTimeout reads up to eight digits and a unit. A longer time than the largest
-// time.Duration becomes that.
+// parseTimeout reads up to eight digits and a unit. It saturates at the largest time.Duration.
 func parseTimeout(s string) (time.Duration, bool) {
 	if len(s) < 2 || len(s) > timeoutDigitsMax+1 {
 		return 0, false

@@ -17,15 +17,14 @@ import (
 type Options struct {
 	// Codec encodes messages; nil is ProtoCodec.
 	Codec Codec
-	// MessageBytesMax bounds a message of a client; 0 is 4 MiB.
+	// MessageBytesMax limits the size of a received message; 0 means 4 MiB.
 	MessageBytesMax int
 	// StreamsMax bounds the open calls of a connection; 0 is no bound.
 	StreamsMax uint32
 	Keepalive  Keepalive
 	// Admitter, if not nil, may refuse calls.
 	Admitter Admitter
-	// ConnContext, if not nil, returns the context of a connection's calls, made of the
-	// given one.
+	// ConnContext, if not nil, derives the base context for a connection's calls.
 	ConnContext func(context.Context, net.Conn) context.Context
 }
 
@@ -34,8 +33,8 @@ type Keepalive struct {
 	// MinTime is the shortest time between two pings of a client that has open calls. A
 	// client that pings more often is disconnected.
 	MinTime time.Duration
-	// Interval is the time without a frame before a client is pinged, Timeout the time
-	// that it then has to send one.
+	// Interval is how long a client may be silent before it is pinged, and Timeout how
+	// long it then has to send a frame.
 	Interval, Timeout time.Duration
 }
 
@@ -52,7 +51,7 @@ type Server struct {
 	methods map[string]*method
 	info    map[string]grpc.ServiceInfo
 
-	// running counts goroutines: of listeners, connections and handlers.
+	// running counts the listener, connection and handler goroutines.
 	running sync.WaitGroup
 	workers workers
 
@@ -136,12 +135,12 @@ func (s *Server) RegisterService(desc *grpc.ServiceDesc, impl any) {
 // GetServiceInfo returns the registered services by name, for reflection.
 func (s *Server) GetServiceInfo() map[string]grpc.ServiceInfo { return s.info }
 
-// Serve accepts connections from l, which it closes in the end. It returns nil after
-// the server was stopped, or the error of l.
+// Serve accepts connections from l and closes l when it returns. It returns nil after the
+// server was stopped, or the error of l.
 func (s *Server) Serve(l net.Listener) error { return s.serve(l, s.opts.StreamsMax) }
 
-// ServeShared is Serve for connections that carry the calls of many clients. StreamsMax does not
-// apply to them: the open streams of some would hold up all others.
+// ServeShared is Serve for connections that carry the calls of many clients. StreamsMax
+// does not apply to them: a few clients' long-lived streams would block all others.
 func (s *Server) ServeShared(l net.Listener) error { return s.serve(l, math.MaxUint32) }
 
 func (s *Server) serve(l net.Listener, streamsMax uint32) error {

@@ -34,7 +34,7 @@ func appendTrailers(b []byte, st *status.Status) []byte {
 	return b
 }
 
-// encodeText percent-encodes all but printable ASCII, and the percent sign.
+// encodeText percent-encodes '%' and every byte that is not printable ASCII.
 func encodeText(s string) string {
 	plain := func(c byte) bool { return c >= ' ' && c <= '~' && c != '%' }
 	clean := true
@@ -64,5 +64,5 @@ func statusOf(err error) *status.Status {
 	if st, ok := status.FromError(err); ok {
 		return st
 	}
-	return status.FromContextError(err) // codes.Unknown if it is no context error
+	return status.FromContextError(err) // codes.Unknown unless it is a context error
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // abandonedMax is how many handlers may still run after the client has cancelled their
-// calls. Beyond that the connection is not read.
+// calls. At this limit the server stops reading the connection.
 const abandonedMax = 256
 
 // stream is a call in progress. It is also the context of the call.
@@ -27,10 +27,9 @@ type stream struct {
 	handler   handlerState
 	admission admission
 
-	// The connection's lock guards the fields below. window is how much may be sent on
-	// the stream, less out.initialWindow. headerSent says that the header of the
-	// response was sent, abandoned that the client has cancelled the call while the
-	// handler runs.
+	// The connection's lock guards the fields below. window is the stream's send window
+	// minus out.initialWindow. headerSent is set once the response header is sent.
+	// abandoned is set if the client cancels while the handler runs.
 	window                int64
 	headerSent, abandoned bool
 	// canSend is signalled when the window may have grown, or the stream was removed.
@@ -140,7 +139,7 @@ func (st *stream) serveUnary(message *buffer) {
 	st.answer(response)
 }
 
-// encodeResponse encodes the response of a unary call with its prefix, in an empty buffer.
+// encodeResponse encodes a length-prefixed unary response into the empty buffer out.
 func (st *stream) encodeResponse(out *buffer, message any) (pieces, error) {
 	if codec, ok := st.conn.server.opts.Codec.(InsertCodec); ok {
 		b, inserts := codec.AppendWithout(append(out.bytes, 0, 0, 0, 0, 0), message)

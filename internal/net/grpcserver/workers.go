@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 )
 
-// idleMax is how many goroutines wait for unary calls. Reusing them saves the growth of
-// their stacks, which costs more than the rest of a call.
+// idleMax limits the idle goroutines in the pool. Reusing goroutines avoids growing new
+// stacks, which costs more than the rest of a call.
 const idleMax = 512
 
-// workers run unary calls, one after the other on each goroutine.
+// workers is a goroutine pool for unary calls.
 type workers struct {
 	calls   chan unaryCall
 	idle    atomic.Int32

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// backlog returns how many connections wait to be accepted, 0 if that is unknown. When
-// the listener is closed, their clients lose what they have sent.
+// backlog returns the length of the accept queue, or 0 if it is unknown. Closing the
+// listener drops these connections with what their clients have sent.
 func backlog(listener net.Listener) int {
 	if plain, ok := listener.(plainListener); ok {
 		listener = plain.Listener
@@ -25,7 +25,7 @@ func backlog(listener net.Listener) int {
 	_ = raw.Control(func(fd uintptr) {
 		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 		if err == nil {
-			waiting = int(info.Unacked) // its meaning for a socket that listens
+			waiting = int(info.Unacked) // on a listening socket, the accept queue's length
 		}
 	})
 	return waiting

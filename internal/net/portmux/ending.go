@@ -10,8 +10,8 @@ import (
 // their first bytes.
 const settleMax = 100 * time.Millisecond
 
-// EndListening closes the listeners. It returns when servers have all connections that were
-// accepted before, except those that send nothing. Close has to follow.
+// EndListening closes the listeners and waits until every accepted connection has been
+// handed to a server, except those that send nothing. The caller must still call Close.
 func (m *Mux) EndListening() error {
 	var err error
 	const pause = 2 * time.Millisecond
@@ -33,7 +33,7 @@ func (m *Mux) hasUndecided() bool {
 	return m.undecided.Len() > 0
 }
 
-// awaitClose returns after Close.
+// awaitClose blocks until Close is called.
 func (m *Mux) awaitClose() {
 	<-m.http2.closed
 	<-m.http1.closed

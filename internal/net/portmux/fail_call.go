@@ -16,9 +16,9 @@ const (
 	failedPrecondition           = "9" // of gRPC's codes: clients don't retry
 )
 
-// FailCall fails the first call of a gRPC client with a text. in reads what the client
-// sends, from the preface on; out goes to the client. Clients show the text and don't try
-// again, as they do after a GOAWAY.
+// FailCall fails a gRPC client's first call with text as the error message. in reads from
+// the client, starting at the preface; out writes to it. Clients show the message and
+// give up, whereas they would retry after a GOAWAY.
 func FailCall(in *bufio.Reader, out io.Writer, text string) error {
 	if _, err := in.Discard(len(preface)); err != nil {
 		return err

@@ -8,8 +8,8 @@ import (
 // preface is what an HTTP/2 client sends first (RFC 9113, 3.4).
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-// readHead reads from r until it is clear whether it begins with the preface, and never
-// further. It returns what it has read.
+// readHead reads just enough of r to decide whether it starts with the preface, and
+// returns the bytes read.
 func readHead(r io.Reader) (head []byte, isHTTP2 bool, err error) {
 	head = make([]byte, 0, len(preface))
 	for len(head) < len(preface) {

@@ -2,10 +2,10 @@ package portmux
 
 import "net"
 
-// Add gives the Mux a further listener, which it owns. It must be called before Serve.
+// Add adds a listener and takes ownership of it. It must be called before Serve.
 func (m *Mux) Add(listener net.Listener) { m.listeners = append(m.listeners, listener) }
 
-// Plain marks a listener of a Mux: clients speak no TLS there, whatever Mux.TLS says.
+// Plain marks a listener as plaintext: the Mux serves it without TLS even if Mux.TLS is set.
 func Plain(listener net.Listener) net.Listener { return plainListener{listener} }
 
 type plainListener struct{ net.Listener }

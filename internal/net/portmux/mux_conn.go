@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// eofDelay is how long a request may go on after its client has closed its side of the
-// connection, or all of it: the server can't tell the two apart.
+// eofDelay is how long a request may keep running after EOF from its client. The server
+// can't distinguish a half-closed connection from a closed one.
 const eofDelay = 2 * time.Second
 
 // muxConn is a connection whose first bytes, head, were read by the Mux. Read returns
@@ -26,7 +26,7 @@ type muxConn struct {
 	// answering is set while the server handles a request.
 	answering atomic.Bool
 	mu        sync.Mutex
-	// deadlinePassed says that the read deadline is in the past. Closing wake ends the
+	// deadlinePassed is true if the read deadline is in the past. Closing wake ends the
 	// wait of delayEOF.
 	deadlinePassed bool
 	wake           chan struct{}
@@ -109,7 +109,7 @@ func (c *muxConn) SetReadDeadline(t time.Time) error {
 	return err
 }
 
-// NetConn returns the connection below, which is a *tls.Conn if the client speaks TLS.
+// NetConn returns the underlying connection, a *tls.Conn if the client uses TLS.
 func (c *muxConn) NetConn() net.Conn { return c.Conn }
 
 // CloseWrite closes the connection for writing, if it supports that. Servers do so to

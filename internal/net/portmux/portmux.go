@@ -1,21 +1,21 @@
 // Package portmux lets gRPC and HTTP/1 share a port, with TLS or without.
 //
 // It owns its listeners, does the TLS handshake, and reads the first bytes of each
-// connection. HTTP/2 begins with a preface that is no HTTP/1 request (RFC 9113, 3.4), so at
-// most 24 bytes decide, and most often the first one:
+// connection. HTTP/2 begins with a preface that is not a valid HTTP/1 request (RFC 9113,
+// 3.4), so at most 24 bytes decide, and usually the first one does:
 //
 //	              ┌ the preface ──→ Mux.HTTP2 → grpc.Server
 //	listener → Mux┤
 //	              └ all else ─────→ Mux.HTTP1 → http.Server
 //
-// With TLS, the client and TLS.Config have agreed on one of the two before.
+// With TLS, client and server have already negotiated the protocol by ALPN.
 //
 // Invariants:
 //
-//  1. A server reads the first bytes of a connection as if nobody had read them before.
-//  2. A connection that does not send its first bytes in time is closed. If there are
-//     too many such connections, the oldest is closed for each new one. So a flood of
-//     them does not keep out clients that send.
+//  1. The bytes that the Mux reads are replayed: a server sees the whole stream.
+//  2. A connection that does not send its first bytes in time is closed. If too many are
+//     pending, each new one evicts the oldest, so a flood of silent connections can't
+//     lock out real clients.
 //  3. The number of connections is bounded. Further ones get an error in their own
 //     protocol and are closed. A connection counts from its first bytes until the
 //     server, or Close, closes it.
@@ -43,11 +43,11 @@ const (
 
 // Mux shares its listeners between HTTP/1 and HTTP/2. Use New.
 type Mux struct {
-	// OnAcceptError, if not nil, gets the errors of Accept after which Serve goes on.
-	// It must be set before Serve.
+	// OnAcceptError, if not nil, receives Accept errors that Serve retries. It must be
+	// set before Serve.
 	OnAcceptError func(error)
-	// TLS, if not nil, is what the port speaks, except where a listener is Plain. It must
-	// be set before Serve.
+	// TLS, if not nil, enables TLS on all listeners not marked Plain. It must be set
+	// before Serve.
 	TLS *TLS
 	// OnClientError, if not nil, gets the errors of clients: ErrPlain, ErrTLS, and
 	// HandshakeError. It must be set before Serve.
@@ -59,8 +59,9 @@ type Mux struct {
 	// running counts the goroutines that wait for first bytes.
 	running  sync.WaitGroup
 	connsMax int
-	// undecidedMax bounds the connections whose protocol is not known yet, refusingMax
-	// those that are being refused at a time. Others are closed without a refusal.
+	// undecidedMax limits the connections whose protocol is not known yet. refusingMax
+	// limits concurrent refusals; beyond it, connections are closed without an error
+	// message.
 	undecidedMax, refusingMax int
 
 	mu sync.Mutex
@@ -82,7 +83,7 @@ func New(listener net.Listener, connsMax int) *Mux {
 		http1:     newProtocolListener(listener.Addr()),
 		connsMax:  connsMax,
 
-		// A flood of connections must not use up the files that the storage needs.
+		// A flood of connections must leave file descriptors for storage.
 		undecidedMax: min(max(connsMax/4, undecidedLowerMax), undecidedUpperMax),
 		refusingMax:  min(max(connsMax/16, refusingLowerMax), refusingUpperMax),
 	}
@@ -91,14 +92,15 @@ func New(listener net.Listener, connsMax int) *Mux {
 const (
 	// connsLowerMax and connsUpperMax are the bounds of ConnsMax.
 	connsLowerMax, connsUpperMax = 8, 8192
-	// storageFiles is how many files the smallest node needs for other things than clients.
+	// storageFiles is how many file descriptors the smallest node needs apart from client
+	// connections.
 	storageFiles = 128
 	// refusingLowerMax and refusingUpperMax are the bounds of Mux.refusingMax.
 	refusingLowerMax, refusingUpperMax = 4, 256
 )
 
-// ConnsMax returns how many connections a port should have if files may be open, 0 for any
-// number: half of those that the storage does not need, and at most 8192.
+// ConnsMax returns a port's connection limit, given the limit on open files (0 means
+// unlimited): half of what storage does not need, and at most 8192.
 func ConnsMax(files int) int {
 	if files == 0 {
 		return connsUpperMax
@@ -115,7 +117,7 @@ func (m *Mux) HTTP2() net.Listener { return m.http2 }
 func (m *Mux) HTTP1() net.Listener { return m.http1 }
 
 // Serve accepts connections until Close, and then returns net.ErrClosed, or until a
-// listener fails for good. It may be called once. When it returns, all listeners are
+// listener fails permanently. It may be called once. When it returns, all listeners are
 // closed and no goroutine is left.
 func (m *Mux) Serve() error {
 	defer m.running.Wait()
@@ -128,7 +130,7 @@ func (m *Mux) Serve() error {
 	return err
 }
 
-// accept accepts the connections of a listener until it fails for good.
+// accept accepts connections until the listener fails permanently.
 func (m *Mux) accept(listener net.Listener) error {
 	spoken := m.TLS
 	if _, isPlain := listener.(plainListener); isPlain {
@@ -188,8 +190,8 @@ func (m *Mux) isClosed() bool {
 	return m.closed
 }
 
-// startDecision starts a goroutine that finds the protocol of conn and passes it to its
-// listener. spoken is nil without TLS.
+// startDecision starts a goroutine that detects conn's protocol and hands conn to the
+// matching listener. tlsOptions is nil for plaintext.
 func (m *Mux) startDecision(conn net.Conn, spoken *TLS) {
 	element := m.addUndecided(conn)
 	if element == nil {
@@ -265,7 +267,7 @@ func (m *Mux) finishDecision(element *list.Element, err error) outcome {
 	return closeConn
 }
 
-// connClosed counts the end of a connection.
+// connClosed frees a closed connection's slot.
 func (m *Mux) connClosed() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -278,9 +280,9 @@ func (m *Mux) refusalSent() {
 	m.refusing--
 }
 
-// decide reads the first bytes of conn, inside TLS if that is spoken. It returns the
-// listener for its protocol, and a connection from which these bytes can be read again.
-// Both are there as well if the error is ErrPlain or ErrTLS.
+// decide reads the first bytes of conn, after the TLS handshake if there is one. It
+// returns the listener for the protocol, and a connection that replays those bytes. Both
+// are also valid with ErrPlain and ErrTLS.
 func (m *Mux) decide(conn net.Conn, spoken *TLS) (*protocolListener, *muxConn, error) {
 	if err := conn.SetDeadline(time.Now().Add(firstBytesTimeout)); err != nil {
 		return nil, nil, err
@@ -310,9 +312,9 @@ func (m *Mux) decide(conn net.Conn, spoken *TLS) (*protocolListener, *muxConn, e
 	return m.http1, &muxConn{Conn: opened, head: head}, err
 }
 
-// isPermanent reports whether the listener has failed for good. Other errors pass, for
-// instance once files are closed or memory is free. On Linux, Accept also returns
-// errors of the new connection, such as a network that is down.
+// isPermanent reports whether an Accept error is permanent. The others, such as running
+// out of file descriptors or memory, are temporary. On Linux, Accept also returns errors
+// of the new connection, such as a network that is down.
 func isPermanent(err error) bool {
 	errno, isErrno := errors.AsType[syscall.Errno](err)
 	return !isErrno || errno == syscall.EBADF || errno == syscall.EINVAL ||

@@ -13,14 +13,14 @@ import (
 // refuseTimeout is how long a client may take to read the refusal.
 const refuseTimeout = time.Second
 
-// refusal is what a client gets before any request.
+// refusal is the error sent on a connection that won't be served.
 type refusal struct {
-	// status and header are of HTTP/1.
+	// status and header are used only for HTTP/1.
 	status, header string
 	text           string
 }
 
-// refusalFor returns the refusal for an error of decide, which is nil if there are too many
+// refusalFor returns the refusal for an error from decide. A nil error means too many
 // connections.
 func refusalFor(err error) refusal {
 	switch {
@@ -34,8 +34,8 @@ func refusalFor(err error) refusal {
 	}
 }
 
-// encode returns a response of HTTP/1, or a GOAWAY of HTTP/2 (RFC 9113, 6.8), whose text
-// gRPC clients show.
+// encode returns an HTTP/1 response, or an HTTP/2 GOAWAY (RFC 9113, 6.8) with debug data
+// that gRPC clients display.
 func (r refusal) encode(isHTTP2 bool) []byte {
 	if !isHTTP2 {
 		return []byte("HTTP/1.1 " + r.status + "\r\nConnection: close\r\n" + r.header +

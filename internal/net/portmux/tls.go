@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// TLS makes a Mux speak TLS. Inside it, the first bytes decide as they do without.
+// TLS configures TLS for a Mux, which then detects the protocol on the decrypted stream.
 type TLS struct {
 	// Config has at least a certificate.
 	Config *tls.Config
@@ -15,7 +15,7 @@ type TLS struct {
 	PlainAllowed bool
 }
 
-// A client speaks TLS on a port without it, or the other way round.
+// Errors for a client that disagrees with the port about using TLS.
 var (
 	ErrPlain = errors.New("the client speaks plain HTTP or gRPC, and this port speaks TLS")
 	ErrTLS   = errors.New("the client speaks TLS, and this port does not")

@@ -7,13 +7,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unsentBytesMax is how much the system keeps for a connection, beside what is on its way. By
-// default that is up to 4 MiB, which counts as memory of the container, not of the process: a
-// thousand clients that don't read would have it killed.
+// unsentBytesMax limits the unsent data in a socket's kernel buffer, not counting data in
+// flight. The default is up to 4 MiB, charged to the container but not to the process, so
+// a thousand stalled clients could get it OOM-killed.
 const unsentBytesMax = 64 << 10
 
-// LimitUnsent applies unsentBytesMax to a connection, if the system can do that. It has no
-// effect on a listener: by default Go's listeners speak MPTCP, and don't pass it on.
+// LimitUnsent applies unsentBytesMax to a connection where the OS supports it. It has no
+// effect on a listener: by default Go's listeners use MPTCP, and accepted sockets don't
+// inherit the option.
 func LimitUnsent(conn net.Conn) {
 	socket, ok := conn.(syscall.Conn)
 	if !ok {

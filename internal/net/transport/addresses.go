@@ -13,13 +13,13 @@ import (
 type addresses struct {
 	// node has the address that is dialled first.
 	node wire.Node
-	// listed is the address that SetPeers gave. told is from the hello of the last connection
-	// that the peer dialled, or from Suggest. Either is "" if it is not known.
+	// listed is the address from SetPeers. advertised comes from the hello of the peer's
+	// last inbound connection, or from Suggest. Either is "" if unknown.
 	listed, told string
 }
 
-// Suggest names another address at which a peer may run. It counts until the next one, or until
-// the peer tells its own. It is ignored while the peer is connected to this node.
+// Suggest offers another address for a peer. It holds until the next suggestion or until
+// the peer advertises its own, and is ignored while the peer is connected to this node.
 func (t *Transport) Suggest(id kv.NodeID, address string) {
 	p := t.peer(id)
 	if p == nil {
@@ -33,7 +33,7 @@ func (t *Transport) Suggest(id kv.NodeID, address string) {
 }
 
 // setNode replaces the description of the peer. If its listed address has changed, it
-// reconnects, unless the peer has told that it runs at the present one.
+// reconnects, unless the peer advertises the address in use.
 func (p *peer) setNode(node wire.Node) {
 	p.mu.Lock()
 	changed, present := p.listed != node.Peer, p.node.Peer
@@ -51,8 +51,8 @@ func (p *peer) setNode(node wire.Node) {
 	}
 }
 
-// setTold notes the address that the peer has told. A direct connection stays: while it works,
-// whatever runs at another address is a second process.
+// setTold records the peer's advertised address. A direct connection is kept: while it
+// works, whatever runs at another address is a duplicate process.
 func (p *peer) setTold(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -69,8 +69,8 @@ func (p *peer) address() string {
 	return p.node.Peer
 }
 
-// candidates returns the addresses to dial, in that order. The first is that of address. It is
-// the only one while there is a direct connection.
+// candidates returns the addresses to dial, starting with p.address(). While there is a
+// direct connection, that is the only one.
 func (p *peer) candidates() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -6,16 +6,16 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// turnBytes is how many bytes of appends are sent between two chances for other messages. One
-// append may be larger.
+// turnBytes is how many bytes of appends are sent before other messages get a chance. A
+// single append may exceed it.
 const turnBytes = 64 << 10
 
-// appends has Raft's appends that other messages overtake, because there are many. A follower that
-// catches up over a slow link gets megabytes for each shard. Those of one shard keep their order,
-// and the shards take turns.
+// appends is the low-priority queue for a backlog of Raft appends. It avoids head-of-line
+// blocking: a follower that catches up over a slow link gets megabytes per shard. Shards
+// are served round-robin, each in FIFO order.
 type appends struct {
 	byShard map[kv.ShardID][]wire.Message
-	// turns has the shards of byShard, the next one first.
+	// turns lists the shards of byShard in the order in which they are served.
 	turns        []kv.ShardID
 	count, bytes int
 }
@@ -24,11 +24,11 @@ func isAppend(m *wire.Message) bool {
 	return m.Raft != nil && m.Raft.Msg.GetType() == raftpb.MsgApp
 }
 
-// has reports whether appends of a shard wait.
+// has reports whether a shard has queued appends.
 func (a *appends) has(shard kv.ShardID) bool { return len(a.byShard[shard]) > 0 }
 
-// put adds an append. It replaces the last one if it repeats that: while a leader probes, it sends
-// the same entries again after each heartbeat.
+// put queues an append, replacing the shard's last one if m repeats it. A probing leader
+// resends the same entries after each heartbeat.
 func (a *appends) put(m wire.Message) {
 	shard := m.Raft.Shard
 	list := a.byShard[shard]
@@ -45,13 +45,13 @@ func (a *appends) put(m wire.Message) {
 	a.count, a.bytes = a.count+1, a.bytes+m.SizeHint()
 }
 
-// repeats reports whether an append has all that an earlier one has.
+// repeats reports whether m carries all the entries of earlier.
 func repeats(m, earlier *raftpb.Message) bool {
 	return m.GetTerm() == earlier.GetTerm() && m.GetTo() == earlier.GetTo() &&
 		m.GetIndex() == earlier.GetIndex() && len(m.GetEntries()) >= len(earlier.GetEntries())
 }
 
-// take moves the next appends to msgs, until it has moved so many bytes.
+// take moves appends to msgs until it has moved the given number of bytes.
 func (a *appends) take(msgs []wire.Message, bytes int) []wire.Message {
 	for left := a.bytes - bytes; a.count > 0 && a.bytes > left; {
 		shard := a.turns[0]

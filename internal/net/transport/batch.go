@@ -23,9 +23,8 @@ type batch struct {
 	buf    []byte
 }
 
-// fill builds a frame from the first messages, as many as fit, and returns it and their
-// number. That is 0 if the first message alone is too large. The frame is valid until
-// the next call.
+// fill builds a frame from as many leading messages as fit. taken is 0 if the first one
+// alone is too large. The frame is valid until the next call.
 func (b *batch) fill(msgs []wire.Message) (frame []byte, taken int) {
 	if cap(b.buf) > 4*b.limits.BatchBytes {
 		b.buf = nil // don't keep the memory of one huge message

@@ -26,8 +26,8 @@ var (
 	errAllReceived  = errors.New("the peer has received everything")
 )
 
-// conn is a connection that carries frames, and empty ones as signs of life. One goroutine
-// reads; any may write. The first failure closes it.
+// conn is a framed connection with keepalives. One goroutine reads; any may write. The
+// first failure closes it.
 type conn struct {
 	// socket is the network connection. raw is the same or, after startTLS, TLS on top
 	// of it; in reads from raw.
@@ -36,7 +36,7 @@ type conn struct {
 	in     *bufio.Reader
 	timing Timing
 	// noWriteDeadline is set if the peer may be too busy to read for longer than
-	// Timing.Dead. The frames that it sends still show that it is alive.
+	// Timing.Dead. The frames that it sends still prove it alive.
 	noWriteDeadline bool
 	frameMax        int
 	counters        *counters
@@ -44,7 +44,7 @@ type conn struct {
 	// helloAt is when the hello of the peer arrived, if the peer dialled.
 	helloAt time.Time
 	madeAt  time.Time
-	// writeLock holds a token while somebody writes.
+	// writeLock is a mutex that can be acquired in a select.
 	writeLock chan struct{}
 	activity
 
@@ -55,9 +55,9 @@ type conn struct {
 
 // activity tells what a connection has written.
 type activity struct {
-	// wroteLately says that something was written since the last tick of keepAlive.
+	// wroteLately is set by each write and cleared by each tick of keepAlive.
 	wroteLately atomic.Bool
-	// stepAt is when the running step of a write began, as the time since madeAt; or noStep.
+	// stepAt is when the current write step began, relative to madeAt, or noStep.
 	stepAt atomic.Int64
 }
 
@@ -69,7 +69,7 @@ type route struct {
 	address string
 	// detour is nil on a direct connection.
 	detour *detour
-	// heartbeatsApart says that the peer takes a connection for heartbeats.
+	// heartbeatsApart is true if the peer accepts a separate heartbeat connection.
 	heartbeatsApart bool
 }
 
@@ -173,15 +173,15 @@ func (c *conn) writeLocked(frame []byte) error {
 	return nil
 }
 
-// isAdvancing reports whether a write is under way, and has begun a step within Timing.Idle.
+// isAdvancing reports whether a write is in flight and has made progress within Timing.Idle.
 func (c *conn) isAdvancing() bool {
 	at := c.stepAt.Load()
 	return at != noStep && time.Since(c.madeAt)-time.Duration(at) < c.timing.Idle
 }
 
-// read returns the next frame that is not an empty one. The caller owns the payload.
-// After an error nothing more can be read. If the error is a refusal (the bytes are no
-// frame) or errClosedByPeer, the connection can still be written to.
+// read returns the next frame, skipping keepalives. The caller owns the payload. After an
+// error nothing more can be read. If the error is a refusal (a malformed frame) or
+// errClosedByPeer, the connection can still be written to.
 func (c *conn) read() (frameKind, []byte, error) {
 	for {
 		kind, payload, err := readFrame(c.in, c.frameMax)

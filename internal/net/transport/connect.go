@@ -39,8 +39,8 @@ func (t *Transport) connect(ctx context.Context, p *peer, purpose wire.Purpose) 
 	return nil, err
 }
 
-// beginDirectly dials a peer and calls beginHandshake, at one address after the other. If all
-// fail, it wraps only the error of the first: a stranger may have got the other address.
+// beginDirectly dials each of a peer's addresses until beginHandshake succeeds. If all
+// fail, it wraps only the first error: the other addresses may have been reassigned.
 func (t *Transport) beginDirectly(
 	ctx context.Context, p *peer, purpose wire.Purpose, timeout time.Duration,
 ) (*conn, error) {
@@ -61,9 +61,8 @@ func (t *Transport) beginDirectly(
 	return nil, failure
 }
 
-// dial opens a connection to a peer, with TLS if this node uses it, and without the
-// handshake of nodes. If the peer may still be without TLS, it is then dialled again
-// without it.
+// dial connects to a peer and starts TLS if it is configured, but does not exchange
+// hellos. If TLS fails and plaintext is allowed, it redials without TLS.
 func (t *Transport) dial(
 	ctx context.Context, p *peer, address string, timeout time.Duration,
 ) (*conn, error) {

@@ -12,15 +12,13 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
-// relayCandidatesMax is how many nodes one attempt asks to relay to a peer, one after
-// the other.
+// relayCandidatesMax is how many relays one connection attempt tries.
 const relayCandidatesMax = 3
 
-// Some links flap, or let a hello through but no large frame. Each connection that
-// breaks there loses messages. So after breaksForDetour short direct connections in a
-// row, connect tries a detour first. And with each one up to breaksMax, the pause
-// before the next attempt to connect directly doubles, from Timing.DirectRetry to 32
-// times that.
+// Some links flap, or let a hello through but no large frame. Each connection that breaks
+// there loses messages. So after breaksForDetour consecutive short-lived direct
+// connections, connect prefers a detour. Each further break, up to breaksMax, doubles the
+// backoff before the next direct attempt, from Timing.DirectRetry to 32 times that.
 const (
 	breaksForDetour = 2
 	breaksMax       = 6

@@ -9,10 +9,10 @@
 //	Send ─▶ queue of a peer ─▶ sender ─ one frame for all that waits ─▶ TCP ─▶ reader ─▶ Receive
 //	SendSnapshot ─────────────▶ a connection of its own, chunk by chunk ─────▶ Snapshot
 //
-// Each node dials every other node, and sends only on the connections that it dialled.
-// So two nodes keep two connections, one for each direction. All messages that wait for
-// one node share a frame, a system call and a checksum, whatever their shard. While that
-// takes long, Raft's heartbeats and their answers use a further connection.
+// Each node dials every other node, and sends only on the connections that it dialled. So
+// two nodes keep two connections, one for each direction. All messages that wait for one
+// node share a frame, a system call and a checksum, whatever their shard. During a long
+// write, Raft heartbeats and their responses use a separate connection.
 //
 // If two nodes can't reach each other, they use a detour: a third node, the relay,
 // forwards the bytes between them without reading them:
@@ -24,11 +24,11 @@
 //  1. The Handler gets nothing from a peer before both sides have checked the other's
 //     protocol version, cluster, node id and data formats, and Handler.Hello has
 //     accepted the peer.
-//  2. Messages from one node to another arrive in the order sent, each at most once.
-//     But heartbeats and their answers have no order, and long answers to ranges and Raft's
-//     appends may be overtaken, an append not by one of its shard. Any message may be lost: the
-//     queue is bounded, a broken connection loses what was written to it and not read, and
-//     messages to an unreachable peer are dropped.
+//  2. Messages from one node to another arrive in the order sent, each at most once. The
+//     exceptions: heartbeats and their responses are unordered, and long range responses
+//     and Raft appends may be overtaken, though one shard's appends stay in order. Any
+//     message may be lost: the queue is bounded, a broken connection loses what was
+//     written to it and not read, and messages to an unreachable peer are dropped.
 //  3. A message that Lost reports, or that Send counts as dropped, never arrives. Any
 //     other message may have arrived or not.
 //  4. Limits bound the memory that a peer can make a node allocate.

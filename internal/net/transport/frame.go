@@ -16,9 +16,9 @@ import (
 // (CRC-32C) covers kind and payload.
 const frameHeaderBytes = 9
 
-// payloadStepBytes is how much is allocated for a length before any payload has
-// arrived. Longer payloads get more memory as they arrive, and are copied for that. A full
-// batch that ends with the longest usual log entry fits.
+// payloadStepBytes is the most that is allocated on the strength of a frame's declared
+// length. Longer payloads grow, by copying, as they arrive. It holds a full batch that
+// ends with the largest typical log entry.
 const payloadStepBytes = 4 << 20
 
 type frameKind uint8
@@ -27,7 +27,7 @@ const (
 	frameHello          frameKind = 1 // see handshake.go
 	frameRefusal        frameKind = 2 // the reason as text; then the sender closes
 	frameAgreed         frameKind = 3 // empty; see sendAgreed
-	frameIdle           frameKind = 4 // empty: a heartbeat
+	frameIdle           frameKind = 4 // empty: a keepalive
 	frameMessages       frameKind = 5 // see batch.go
 	frameSnapshotHeader frameKind = 6 // wire.SnapshotHeader
 	frameSnapshotChunk  frameKind = 7 // see chunk.go

@@ -32,9 +32,9 @@ const (
 	refusalBytesMax = 1 << 10
 )
 
-// refusal is the error of one side that rejects the other.
+// refusal is the error with which one side rejects the other.
 type refusal struct {
-	// byPeer says that the peer rejected this node.
+	// byPeer is true if the peer rejected this node.
 	byPeer bool
 	text   string
 }
@@ -46,9 +46,9 @@ func (r *refusal) Error() string {
 	return r.text
 }
 
-// ErrRemoved is the error of Handler.Hello for a node that has left the cluster for good, or
-// whose directory a recovery has taken as lost.
-// Its text is part of the protocol: the other side recognizes the refusal by it.
+// ErrRemoved is the error of Handler.Hello for a node that has left the cluster
+// permanently, or whose directory a recovery has declared lost. Its text is part of the
+// protocol: the other side recognizes the refusal by it.
 var ErrRemoved = errors.New("the node was removed from the cluster")
 
 // notMiruvor is the reason for refusing bytes that are not a hello.
@@ -58,8 +58,8 @@ func refuse(format string, args ...any) error {
 	return &refusal{text: fmt.Sprintf(format, args...)}
 }
 
-// A node that was dialled in place of another one refuses with wrongAddress in the text, one of
-// an earlier version with wrongAddressBefore. The other side recognizes the refusal by them.
+// A node that is dialled by mistake puts wrongAddress in its refusal; earlier versions
+// put wrongAddressBefore. The dialer matches on these strings.
 const (
 	wrongAddress       = " at this address, but it is the one of "
 	wrongAddressBefore = " but found "
@@ -71,8 +71,9 @@ func WrongAddress(h *wire.Hello, found error) error {
 		found)
 }
 
-// refusedByPeer returns the error for a frameRefusal. That of a wrong address is no refusal: the
-// peer was not reached, and may well accept this node elsewhere or on a detour.
+// refusedByPeer returns the error for a frameRefusal. A wrong address does not count as a
+// refusal: the peer was not reached, and may well accept this node elsewhere or on a
+// detour.
 func refusedByPeer(payload []byte) error {
 	text := string(payload[:min(len(payload), refusalBytesMax)])
 	if strings.Contains(text, wrongAddress) || strings.Contains(text, wrongAddressBefore) {
@@ -264,8 +265,8 @@ func (t *Transport) checkHello(c *conn, h *wire.Hello) error {
 	return p.admit(c, h)
 }
 
-// awaitPeer returns a peer, nil if the node is none and does not become one in a moment. A node
-// that has just joined may dial before this one has heard of it.
+// awaitPeer waits briefly for a node to become a peer, and returns nil if it doesn't. A
+// node that has just joined may dial before this one has heard of it.
 func (t *Transport) awaitPeer(id kv.NodeID) *peer {
 	const steps = 20
 	for range steps {

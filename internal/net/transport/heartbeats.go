@@ -39,8 +39,9 @@ func (p *peer) put(msgs []wire.Message) (added int) {
 	return added
 }
 
-// putApart adds heartbeats to their own queue, if they would wait for a write that advances. They
-// must not pass one that is stuck: a leader that can't send entries has to lose its followers.
+// putApart uses the heartbeat queue only while the main connection is in a write that
+// makes progress. Heartbeats must not bypass a stuck write: a leader that can't send
+// entries has to lose leadership.
 func (p *peer) putApart(heartbeats []wire.Message) (added int) {
 	p.mu.Lock()
 	out := p.out
@@ -54,7 +55,7 @@ func (p *peer) putApart(heartbeats []wire.Message) (added int) {
 	return added
 }
 
-// leadingRun returns the first messages, as long as all of them or none are heartbeats.
+// leadingRun returns the longest prefix of msgs that is all heartbeats or has none.
 func leadingRun(msgs []wire.Message) []wire.Message {
 	first := isHeartbeat(&msgs[0])
 	end := slices.IndexFunc(msgs, func(m wire.Message) bool { return isHeartbeat(&m) != first })
@@ -73,7 +74,7 @@ func isHeartbeat(m *wire.Message) bool {
 	return kind == raftpb.MsgHeartbeat || kind == raftpb.MsgHeartbeatResp
 }
 
-// sendHeartbeats keeps a connection for heartbeats, from the first one on, until ctx ends.
+// sendHeartbeats dials the heartbeat connection on first use and maintains it until ctx ends.
 func (p *peer) sendHeartbeats(ctx context.Context, address string) {
 	for retry := (backoff{timing: p.t.opts.Timing}); ; retry.wait(ctx, nil) {
 		select {

@@ -26,15 +26,15 @@ type Joined struct {
 	Founding []byte `json:"founded,omitempty"`
 	// Awaited tells a node of an earlier release that it is a founder that has never had a vote.
 	Awaited bool `json:"founding,omitempty"`
-	// New says that the node got its ID by this request, so it has had no other directory.
+	// New is true if this request assigned the node's ID, so it can't have had an earlier
+	// data directory.
 	New bool `json:"new,omitempty"`
 }
 
 // joinTimeout is the timeout for a member's answer. The new node retries.
 const joinTimeout = 2 * time.Second
 
-// ErrJoinRefused means that a member has refused the node, and that retries are of no
-// use.
+// ErrJoinRefused means that a member has refused the node permanently.
 var ErrJoinRefused = errors.New("the cluster refuses this node")
 
 // atClientPort is an ErrJoinRefused from a client port.
@@ -60,8 +60,9 @@ func AskToJoin(
 	return joined, err
 }
 
-// AskForCluster returns the hello of the node at an address, which has its cluster, and changes
-// nothing there. It needs only Self and TLS of opts. Nodes of earlier versions refuse it.
+// AskForCluster returns the hello of the node at an address, which identifies its
+// cluster. It has no side effects. It needs only Self and TLS of opts. Nodes of earlier
+// versions refuse it.
 func AskForCluster(ctx context.Context, opts Options, address string) (wire.Hello, error) {
 	var answer wire.Hello
 	hello := wire.Hello{Purpose: wire.ForCluster}
@@ -72,8 +73,9 @@ func AskForCluster(ctx context.Context, opts Options, address string) (wire.Hell
 	return answer, err
 }
 
-// AskForReport is AskForCluster, and also returns that node's Answers.Report. A node sends it only
-// if the question names its cluster, so one of another than opts.Cluster is asked twice.
+// AskForReport is like AskForCluster, but also returns that node's Answers.Report. A node
+// sends it only if the request names its cluster, so a node outside opts.Cluster is asked
+// twice.
 func AskForReport(
 	ctx context.Context, opts Options, address string,
 ) (answer wire.Hello, report []byte, err error) {
@@ -97,7 +99,7 @@ func AskForReport(
 	return answer, nil, errors.New("nodes of several clusters answer there")
 }
 
-// askOnce sends a hello to a node that need not be a peer, and has read take the answer.
+// askOnce sends a hello to a node that need not be a peer, and calls read for the response.
 func askOnce(
 	ctx context.Context, opts Options, address string, hello wire.Hello,
 	read func(*Transport, *conn) error,
@@ -169,8 +171,8 @@ func (t *Transport) serveJoin(c *conn, hello *wire.Hello) error {
 // errJoinServed ends the connection after a new node has got its answer.
 var errJoinServed = errors.New("it was told how to join")
 
-// tellCluster answers a hello ForCluster, to a node of this cluster also with a report. It always
-// returns an error, which ends the connection.
+// tellCluster answers a ForCluster hello, adding a report if the sender belongs to this
+// cluster. It always returns an error, which ends the connection.
 func (t *Transport) tellCluster(c *conn, hello *wire.Hello) error {
 	if err := c.write(t.helloFrame(wire.Hello{Purpose: wire.ForCluster})); err != nil {
 		return err

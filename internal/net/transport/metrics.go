@@ -47,8 +47,7 @@ func (c *counters) snapshot() Counters {
 // PeerStatus describes the connections between this node and a peer.
 type PeerStatus struct {
 	Node wire.Node
-	// Connected says that this node has a connection to the peer, Heard that the peer
-	// has one to this node.
+	// Connected is true if there is an outbound connection, Heard if there is an inbound one.
 	Connected, Heard bool
 	// ConnectedAt is when the connection to the peer was made.
 	ConnectedAt time.Time
@@ -56,13 +55,12 @@ type PeerStatus struct {
 	// none.
 	Via kv.NodeID
 	// Problem is the last error: why the peer can't be reached, or only by a detour, or
-	// which side rejected the other. It is "" when all is well again.
+	// which side rejected the other. It is cleared on recovery.
 	Problem string
-	// RefusedAt is the time since which the peer rejects this node as no member of its
-	// cluster, zero if it does not.
+	// RefusedAt is when the peer started rejecting this node as a non-member, or zero.
 	RefusedAt time.Time
-	// RefusedAsCopy says that the last attempt to reach the peer failed because another process
-	// with the same data directory, or a copy of it, is connected to it.
+	// RefusedAsCopy is true if the peer refused the last attempt because it is connected
+	// to another process with this data directory or a copy of it.
 	RefusedAsCopy bool
 	// Queued is the number of messages in the queue.
 	Queued   int

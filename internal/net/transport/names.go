@@ -5,10 +5,10 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// nameOf returns what messages call a node: its name, or else its number.
+// nameOf returns a node's display name: its name, or else its ID.
 func nameOf(node wire.Node) string { return kv.NodeName(node.ID, node.Name) }
 
-// numbered returns what messages call a node whose name is not known.
+// numbered returns the display name of a node known only by ID.
 func numbered(id kv.NodeID) string { return kv.NodeName(id, "") }
 
 func (t *Transport) name() string { return nameOf(t.opts.Self) }

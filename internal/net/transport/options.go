@@ -18,7 +18,7 @@ type Options struct {
 	// Origin says how this cluster was created. Nodes of other clusters show it in
 	// their logs when they are rejected. It may be empty.
 	Origin string
-	// Founding, if not nil, returns that field of each hello.
+	// Founding, if not nil, supplies wire.Hello.Founding.
 	Founding func() string
 	// Self describes this node in the handshake. Its ID must not be 0.
 	Self wire.Node
@@ -48,7 +48,7 @@ type Options struct {
 	network network
 }
 
-// Answers are for nodes that need not be peers.
+// Answers holds the callbacks that serve any node, peer or not.
 type Answers struct {
 	// Join answers a node that wants to join the cluster; nil refuses all.
 	Join func(ctx context.Context, hello *wire.Hello) (*Joined, error)
@@ -56,8 +56,8 @@ type Answers struct {
 	Heard func(*wire.Hello)
 	// Report, if not nil, returns the answer to AskForReport.
 	Report func() ([]byte, error)
-	// Authorize, if not nil, gets each hello that comes over TLS before anybody else does. An
-	// error refuses the other side.
+	// Authorize, if not nil, vets each hello received over TLS, before any other
+	// callback. An error refuses the other side.
 	Authorize func(context.Context, *wire.Hello, certs.PeerCert) error
 }
 
@@ -70,8 +70,8 @@ type Limits struct {
 	// is added. Default 512 KiB.
 	BatchBytes int
 	// QueueBytesMax and QueueMessagesMax bound the queue of one peer. The sender may be
-	// writing as much again, and long answers to ranges may take twice as much besides. Bytes
-	// are counted by wire.Message.SizeHint. Default 64 MiB, 65536 messages.
+	// writing as much again, and long range responses may take twice as much besides.
+	// Bytes are counted by wire.Message.SizeHint. Default 64 MiB, 65536 messages.
 	QueueBytesMax    int
 	QueueMessagesMax int
 	// ChunkBytes is the size of a snapshot's frames. Default 256 KiB.
@@ -87,7 +87,7 @@ type Limits struct {
 	RelaysMax int
 }
 
-// Timing has timeouts and the pauses between retries.
+// Timing holds timeouts and retry intervals.
 type Timing struct {
 	// Idle is the time without a write after which each end of a connection sends an
 	// empty frame. Default 500 ms.
@@ -97,8 +97,8 @@ type Timing struct {
 	Dead time.Duration
 	// Handshake is the timeout of dialling, and again of the handshake. Default 3 s.
 	Handshake time.Duration
-	// RetryMin and RetryMax bound the pause between two attempts to reach a peer. It
-	// doubles with each attempt. Default 50 ms, 1 s.
+	// RetryMin and RetryMax bound the exponential backoff between attempts to reach a
+	// peer. Default 50 ms, 1 s.
 	RetryMin time.Duration
 	RetryMax time.Duration
 	// DirectDial is the timeout of dialling a peer while a detour could be used
@@ -110,9 +110,9 @@ type Timing struct {
 	// StableAfter is how long a direct connection has to last to be counted as stable;
 	// see breaksMax. Default 30 s.
 	StableAfter time.Duration
-	// SnapshotStall is how long the receiver of a snapshot may take to read a frame,
-	// although it is alive. After the last one it has that time, and a second for each
-	// installBytesMin, to answer. Default 2 min.
+	// SnapshotStall is how long a live receiver may take to read a snapshot frame. After
+	// the last frame it has this long, plus one second per installBytesMin, to respond.
+	// Default 2 min.
 	SnapshotStall time.Duration
 }
 
@@ -121,15 +121,15 @@ type Pair struct {
 	Key, Value []byte
 }
 
-// Handler receives the messages and snapshots of peers. Its methods may be called at
-// the same time. They must not call Close.
+// Handler receives the messages and snapshots of peers. Its methods may be called
+// concurrently. They must not call Close.
 type Handler interface {
 	// Hello is called in each handshake, whichever side dialled, before anything else
 	// is read from the peer. If it returns an error, the peer is rejected with its
 	// text. Hello may call SetPeers to add the peer.
 	Hello(hello *wire.Hello) error
 
-	// Recovered returns that field of the hello for a peer.
+	// Recovered supplies wire.Hello.Recovered for a peer.
 	Recovered(without kv.NodeID) string
 
 	// Receive gets messages in the order sent, in one call at a time for each connection.

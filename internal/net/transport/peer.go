@@ -20,11 +20,9 @@ type peer struct {
 	queues
 	counters  counters
 	connected atomic.Bool
-	// redial has a token after the peer has dialled this node or moved to another
-	// address: run then dials the peer without waiting for the next retry.
+	// redial cuts run's backoff short when the peer dials this node or changes its address.
 	redial chan struct{}
-	// reportedDown says that the Handler knows that the peer is unreachable. Only run
-	// uses it.
+	// reportedDown is set once Handler.Unreachable has been called. Only run uses it.
 	reportedDown bool
 	experience
 	ctx  context.Context // ends with stop
@@ -46,14 +44,12 @@ type connections struct {
 // experience has facts about earlier connections to a peer that decide how the next one
 // is made.
 type experience struct {
-	// breaks counts the direct connections in a row that broke before
-	// Timing.StableAfter.
+	// breaks counts consecutive direct connections that broke before Timing.StableAfter.
 	breaks atomic.Int32
-	// snapshotBreaks counts the direct connections for snapshots in a row that broke. They may
+	// snapshotBreaks counts consecutive direct snapshot connections that broke. They may
 	// be the only ones with large packets.
 	snapshotBreaks atomic.Int32
-	// speaksPlain makes the next connection one without TLS, after one with TLS has
-	// failed.
+	// speaksPlain makes the next dial use plaintext, after TLS has failed.
 	speaksPlain atomic.Bool
 }
 
@@ -123,7 +119,7 @@ func (p *peer) replaceInbound(c *conn) (release func()) {
 func (p *peer) logOutbound(err error) { p.logChange(&p.problems.out, "peer can't be reached", err) }
 
 // noteRefusal sets refusedAt if the peer has rejected this node, and tells the Handler if
-// that is for good.
+// that is permanent.
 func (p *peer) noteRefusal(err error) {
 	r, ok := errors.AsType[*refusal](err)
 	if ok && r.byPeer && r.text == ErrRemoved.Error() {
@@ -170,8 +166,7 @@ func (p *peer) viaLocked() kv.NodeID {
 	return p.out.detour.relay.id
 }
 
-// logInbound logs why a connection of the peer was rejected, or with nil that it was
-// accepted, if that changed.
+// logInbound logs a change in whether the peer's connections are rejected; nil means accepted.
 func (p *peer) logInbound(err error) {
 	p.logChange(&p.problems.in, "refused the connection of a peer", err)
 }

@@ -7,29 +7,28 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// queue holds the messages that wait to be sent to a peer. It is closed while the peer
-// can't be reached: then put drops messages at once, so that no caller waits for a node
-// that is down.
+// queue is a peer's bounded send queue. It is closed while the peer can't be reached:
+// then put drops messages at once, so that no caller waits for a node that is down.
 type queue struct {
 	bytesMax, messagesMax int
-	// ready has a token after messages were added.
+	// ready wakes the sender when messages are added.
 	ready chan struct{}
 
 	mu    sync.Mutex
 	open  bool
 	msgs  []wire.Message
 	bytes int
-	// long are the long answers to ranges. They have a bound of their own, and other messages
-	// overtake them: a burst of lists must not cost a leader its heartbeats.
+	// long holds long range responses. They have their own bound and low priority, so
+	// that a burst of lists can't delay a leader's heartbeats.
 	long      []wire.Message
 	longBytes int
-	// appends are those that came when a turn was full. They share the bounds of msgs.
+	// appends holds the Raft appends that overflowed turnBytes. They share the bounds of msgs.
 	appends appends
-	// owed is how many bytes of them go before the next long answer.
+	// owed is how many bytes of appends must be sent before the next long response.
 	owed int
 }
 
-// longAnswerBytes is the size from which an answer to a range is long.
+// longAnswerBytes is the size at which a range response counts as long.
 const longAnswerBytes = 256 << 10
 
 func newQueue(l Limits) *queue {
@@ -85,8 +84,8 @@ func (q *queue) putLocked(msgs []wire.Message) int {
 	return len(msgs)
 }
 
-// Refusal returns the short error that takes the place of an answer to a range, if the queue has
-// no room for that. Without any answer the caller would read again, and make it worse.
+// Refusal returns the short error that replaces a range response which does not fit in
+// the queue. With no response at all, the caller would retry and add to the overload.
 func Refusal(answer *wire.Response) wire.Message {
 	return wire.Message{Response: &wire.Response{
 		ID: answer.ID, Code: wire.CodeTooManyRequests,
@@ -94,8 +93,9 @@ func Refusal(answer *wire.Response) wire.Message {
 	}}
 }
 
-// take removes and returns all messages, but only a turn of appends and one long answer. Appends
-// get at least half of the link. The queue reuses the slice spare for the next messages.
+// take dequeues all ordinary messages, one quantum of appends and at most one long
+// response. Appends get at least half of the bandwidth. The queue reuses spare for the
+// next messages.
 func (q *queue) take(spare []wire.Message) []wire.Message {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -69,9 +69,8 @@ func (t *Transport) startInbound(raw net.Conn) {
 	})
 }
 
-// acquireInbound takes a token for a connection. If there is none, it closes the
-// connection that has been longest without a complete handshake and takes its token. So
-// peers can connect, however many others do.
+// acquireInbound takes a connection slot. If none is free it evicts the oldest pending
+// handshake, so that a flood of other connections can't lock out peers.
 func (t *Transport) acquireInbound() bool {
 	select {
 	case t.inboundTokens <- struct{}{}:
@@ -121,7 +120,7 @@ func (t *Transport) serveInbound(c *conn) {
 	}
 }
 
-// serveMessages serves a connection for messages, in place of the one before.
+// serveMessages serves a connection for messages, replacing the previous one.
 func (p *peer) serveMessages(c *conn, hello *wire.Hello) {
 	release := p.replaceInbound(c)
 	if release == nil {
@@ -143,8 +142,7 @@ func (p *peer) serveMessages(c *conn, hello *wire.Hello) {
 // logRejected logs why the handshake of a connection failed.
 func (t *Transport) logRejected(c *conn, p *peer, hello *wire.Hello, err error) {
 	if p == nil && hello.Node.ID == 0 {
-		// Health checks connect and hang up without a word. That is no refusal, so it
-		// is not logged.
+		// Health checks connect and close without sending anything. Don't log those.
 		t.warnOnce(connectionRefused, host(c.raw), onlyRefusals(err))
 	} else if p == nil {
 		t.warnOnce(connectionRefused, fmt.Sprintf("%s %s", host(c.raw), nameOf(hello.Node)), err)
@@ -155,8 +153,8 @@ func (t *Transport) logRejected(c *conn, p *peer, hello *wire.Hello, err error) 
 
 const connectionRefused = "refused a connection to the peer port"
 
-// warnOnce logs an error of the listener, or of a sender that is no peer, unless it
-// equals the last warning about it.
+// warnOnce logs an error from the listener or a non-peer, unless it repeats the last one
+// from that source.
 func (t *Transport) warnOnce(msg, from string, err error) {
 	if t.ctx.Err() != nil || err == nil {
 		return
@@ -182,7 +180,7 @@ func host(raw net.Conn) string {
 	return address
 }
 
-// redialNow makes run dial the peer at once, if it waits between attempts.
+// redialNow cuts run's backoff short.
 func (p *peer) redialNow() {
 	select {
 	case p.redial <- struct{}{}:

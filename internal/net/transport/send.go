@@ -185,8 +185,8 @@ type backoff struct {
 
 func (b *backoff) reset() { b.last = 0 }
 
-// wait waits twice as long as the time before, with jitter, but not longer than until
-// cut has a token or ctx ends.
+// wait sleeps with exponential backoff and jitter. It returns early if cut is signalled
+// or ctx ends.
 func (b *backoff) wait(ctx context.Context, cut <-chan struct{}) {
 	b.last = min(max(2*b.last, b.timing.RetryMin), b.timing.RetryMax)
 	timer := time.NewTimer(b.last/2 + rand.N(b.last/2+1))

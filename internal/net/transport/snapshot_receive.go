@@ -57,7 +57,7 @@ type snapshotReceiver struct {
 	conn  *conn
 	tally tally
 	used  bool
-	// complete says that the frameSnapshotEnd was read and matches.
+	// complete is set once a matching frameSnapshotEnd is read.
 	complete bool
 }
 

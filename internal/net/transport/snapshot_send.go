@@ -93,8 +93,7 @@ func (s *snapshotSender) send(header wire.SnapshotHeader, pairs iter.Seq2[Pair, 
 	return <-s.result
 }
 
-// installBytesMin is the bytes a second that the slowest receiver installs after the end
-// of a snapshot.
+// installBytesMin is the lowest install throughput expected of a receiver, in bytes per second.
 const installBytesMin = 1 << 20
 
 var errStalled = errors.New("the receiver makes no progress; its disk may hang")

@@ -16,8 +16,8 @@ type Transport struct {
 	opts     Options
 	log      *slog.Logger
 	listener net.Listener
-	// inboundTokens has a token for each open connection that another node dialled,
-	// snapshotTokens one for each snapshot that is being received.
+	// inboundTokens and snapshotTokens are semaphores for inbound connections and
+	// incoming snapshots.
 	inboundTokens, snapshotTokens chan struct{}
 	pending                       pendingHandshakes
 	relays                        relays
@@ -31,8 +31,7 @@ type Transport struct {
 	closing bool
 	peers   map[kv.NodeID]*peer
 	conns   map[*conn]struct{}
-	// lastWarnings has the last warning about each rejected sender that is no peer, by
-	// its address and node id, so that a warning is logged once.
+	// lastWarnings deduplicates warnings about rejected non-peers, by address and node ID.
 	lastWarnings map[string]string
 }
 
@@ -74,7 +73,7 @@ func (t *Transport) Addr() net.Addr { return t.listener.Addr() }
 
 // SetPeers replaces the set of peers. It dials new peers, disconnects removed ones and
 // rejects them from then on, and dials a peer whose address has changed at its new
-// address. A peer that has told another address is looked for at both.
+// address. If a peer advertises another address, both are tried.
 func (t *Transport) SetPeers(nodes []wire.Node) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -103,8 +102,8 @@ func (t *Transport) SetPeers(nodes []wire.Node) {
 
 // Send adds messages to the queue of a node and returns at once. If a message does not
 // fit in the queue, Send drops it and all that follow it: dropped is their number. All
-// are dropped if the node can't be reached or is not a peer. A long answer to a range
-// that does not fit becomes its Refusal. The caller may reuse the slice msgs, but must not
+// are dropped if the node can't be reached or is not a peer. A long range response that
+// does not fit becomes its Refusal. The caller may reuse the slice msgs, but must not
 // modify the messages.
 func (t *Transport) Send(to kv.NodeID, msgs ...wire.Message) (dropped int) {
 	p := t.peer(to)

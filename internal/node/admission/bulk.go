@@ -8,18 +8,17 @@ import (
 	"time"
 )
 
-// BulkBounds are for the keys of bulk transactions.
+// BulkBounds bounds the number of keys in flight in bulk transactions.
 var BulkBounds = Bounds{Min: 2048, Stalled: 2048, Default: 4096, Max: 128 << 10}
 
-// Bulk limits the keys of large transactions over several shards. These hold locks, and delay
-// the events of watches, for as long as they run. So they wait before they begin, where they
-// hinder nobody.
+// Bulk limits the keys in flight in large cross-shard transactions. These hold locks and
+// delay watch events while they run, so they queue here first, where they block nobody.
 type Bulk struct {
 	keys *Limiter
 
 	mu sync.Mutex
-	// waiting is sorted by the end of their patience. In the order of arrival, clients with less
-	// patience than the others would never be first.
+	// waiting is sorted by earliest deadline. FIFO order would starve clients with short
+	// deadlines.
 	waiting []*bulkWaiter
 	refused int64
 }
@@ -30,16 +29,17 @@ type bulkWaiter struct {
 	admitted chan struct{}
 }
 
-// NewBulk makes a limiter that admits as many keys as are finished within about target.
+// NewBulk returns a Bulk that adapts its limit to a latency target.
 func NewBulk(target time.Duration) *Bulk { return &Bulk{keys: New(BulkBounds, target, time.Now)} }
 
-// Wait admits a transaction with so many keys in its turn. It returns nil if that does not come
-// within patience, or half of the client's time. Otherwise the caller calls end once; served says
-// that the transaction was finished in time.
+// Wait queues a transaction with the given number of keys. It returns nil unless the
+// transaction is admitted within maxWait and within half the time left in ctx. Otherwise
+// the caller must call end once, with served set if the transaction finished in time.
 //
-// The keys count for at most twice the target. A transaction that takes longer waits for locks or
-// for a shard that is down, and must not stop those of other shards. It may also be slow because
-// the limit is too high. So the limit falls to its minimum, and only few begin in its place.
+// A transaction stops counting after twice the target: it is probably waiting for locks
+// or an unavailable shard, and must not block transactions on other shards. But the limit
+// may also be too high, so it drops to its minimum, and only a few transactions start in
+// its place.
 func (b *Bulk) Wait(
 	ctx context.Context, keys int64, patience time.Duration,
 ) (end func(served bool)) {
@@ -100,8 +100,8 @@ func (b *Bulk) refuse(w *bulkWaiter) bool {
 	return i >= 0
 }
 
-// Stats returns the statistics of the keys, but with the transactions that were refused, and the
-// number of those that wait.
+// Stats returns the key limiter's statistics and the queue length. Refused counts
+// transactions, not keys.
 func (b *Bulk) Stats() (s Stats, waiting int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -12,7 +12,7 @@ type Collector struct {
 
 var _ prometheus.Collector = (*Collector)(nil)
 
-// NewCollector makes a collector whose metrics have the label at.
+// NewCollector returns a collector whose metrics carry the label "at" with the given value.
 func NewCollector(at string, reads, writes *RequestLimiter) *Collector {
 	describe := func(name, help string) *prometheus.Desc {
 		labels := prometheus.Labels{"at": at}

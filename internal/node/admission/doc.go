@@ -1,29 +1,30 @@
-// Package admission limits the requests in progress, so that admitted requests finish
-// in time and the others fail at once.
+// Package admission sheds load with adaptive concurrency limits, so that admitted
+// requests finish in time and the others fail fast.
 //
-// Without a limit, an overloaded server fills its queues. Then every request is late,
-// and much of the work is for clients that no longer wait. So a Limiter measures how
-// much the server finishes in a second, and by Little's law
+// Without a limit, an overloaded server fills its queues: every request is late, and much
+// of the work is for clients that have given up. A Limiter measures throughput and
+// applies Little's law,
 //
-//	in progress = done a second × seconds that each takes
+//	concurrency = throughput × latency
 //
-// it admits as much as makes each request take its target time. It does not need to
-// know how fast the machine is or what a request costs:
+// to admit only as much as keeps latency at a target. It needs no model of the machine or
+// of a request's cost:
 //
-//	Acquire ──refused if live ≥ limit──> live ──> Release ──> done
-//	                   ^                                        │
-//	                   └──── limit = done a second × target ────┘
+//	Acquire ──refused at the limit──> in flight ──> Release ──> throughput
+//	                   ^                                            │
+//	                   └─── limit = throughput × latency target ────┘
 //
-// A Limiter may be used by any goroutine. Acquire and Release cost an atomic addition
-// or two. Reads take little memory before they begin, so they may Wait for room instead.
+// A Limiter is safe for concurrent use. Acquire and Release cost one or two atomic
+// additions. Reads hold little memory before they start, so they can queue in Wait
+// instead of being refused. Invariants:
 //
-//  1. live never exceeds the limit by more than one request, what is charged, and, up to
-//     Bounds.Max, what later requests have overtaken at a Port.
-//  2. The limit lies between Bounds.Min and Max, or falls to Stalled while nothing is
-//     finished. While less than half of it is used, it goes to Default.
+//  1. The amount in flight exceeds the limit by at most one request, plus what was added
+//     with Charge, plus a Port's overtaken requests (up to Bounds.Max).
+//  2. The limit stays between Bounds.Min and Max, but falls to Stalled while throughput
+//     is zero. While less than half of it is used, it returns to Default.
 //  3. A request that was admitted is never cancelled.
 //
-// A RequestLimiter has two Limiters: one for the number of requests, and one for their
-// bytes. So a thousand clients with small requests are always admitted, but not a
-// gigabyte of values. A Bulk has one for the keys of large transactions, which wait.
+// A RequestLimiter pairs a Limiter for requests with one for bytes, so it always admits a
+// thousand small requests, but not a gigabyte of values. A Bulk queues large transactions
+// behind a Limiter for their keys.
 package admission

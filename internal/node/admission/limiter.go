@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Bounds are the values that a limit may take, in any unit.
+// Bounds is the range of a limit, in the limiter's unit: requests, bytes or keys.
 type Bounds struct {
-	// Min is admitted however slow the server is, Stalled while it finishes nothing.
+	// Min is the lowest limit while requests complete. Stalled is the limit while none do.
 	Min, Stalled int64
 	// Default is the limit at the start and after a time of little load, Max the
 	// highest.
@@ -16,27 +16,28 @@ type Bounds struct {
 }
 
 const (
-	// window is the shortest time over which finished work is counted. smoothing is
-	// about how long the limit takes to follow a change.
+	// window is the minimum sampling period for throughput. smoothing is roughly how long
+	// the limit takes to follow a change.
 	window    = 50 * time.Millisecond
 	smoothing = 4 * window
-	// stallAfter is after how long without finished work a server counts as stalled.
-	// Slow writes to disk and elections take less.
+	// stallAfter is how long throughput must be zero for the server to count as stalled.
+	// Slow disk writes and elections take less.
 	stallAfter = 20 * window
 	// recoverOver is how long the limit takes to return to Bounds.Default.
 	recoverOver = 20 * window
-	// eventsPerCheck is how many events pass between two looks at the clock.
+	// eventsPerCheck is the number of releases and refusals per clock read.
 	eventsPerCheck = 32
 )
 
-// Limiter limits what is in progress. Use New.
+// Limiter is an adaptive concurrency limit. Create one with New.
 type Limiter struct {
 	bounds Bounds
 	target time.Duration
 	now    func() time.Time
 
 	live, limit atomic.Int64
-	// overtaken is a part of live. A Port sets it, and overloaded.
+	// overtaken is the part of inFlight that later requests have overtaken. See Port,
+	// which maintains both fields.
 	overtaken  atomic.Int64
 	overloaded atomic.Bool
 	// done and refused are counted in this window, refusedTotal since the start.
@@ -44,15 +45,14 @@ type Limiter struct {
 	events                      atomic.Uint32
 	queue                       queue
 
-	// windowLock guards windowStart and stalledFor, which is for how long nothing was
-	// finished before this window.
+	// windowLock guards the fields below. stalledFor is how long throughput had been zero
+	// before this window.
 	windowLock  sync.Mutex
 	windowStart time.Time
 	stalledFor  time.Duration
 }
 
-// New makes a limiter that admits as much as is finished within about target. Any
-// goroutine may call now, the clock.
+// New returns a limiter with a latency target. now must be safe for concurrent use.
 func New(b Bounds, target time.Duration, now func() time.Time) *Limiter {
 	l := &Limiter{bounds: b, target: target, now: now, windowStart: now()}
 	l.queue.head, l.queue.freed = make(chan struct{}, 1), make(chan struct{}, 1)
@@ -60,18 +60,18 @@ func New(b Bounds, target time.Duration, now func() time.Time) *Limiter {
 	return l
 }
 
-// Acquire admits n, or returns false.
+// Acquire tries to admit n units and reports whether it did. It never blocks.
 func (l *Limiter) Acquire(n int64) bool {
 	if live := l.live.Add(n) - n; live < min(l.limit.Load()+l.exempt(), l.bounds.Max) {
 		return true
 	}
 	l.live.Add(-n)
-	l.queue.wake() // one that waits may have seen n
+	l.queue.wake() // a waiter may have seen the transient n
 	l.countRefusal()
 	return false
 }
 
-// exempt returns the part of live that counts only against Bounds.Max.
+// exempt returns the part of inFlight that counts only against Bounds.Max.
 func (l *Limiter) exempt() int64 {
 	if l.overloaded.Load() {
 		return 0
@@ -85,15 +85,15 @@ func (l *Limiter) countRefusal() {
 	l.event()
 }
 
-// Charge adds n that is in progress already, and so never refuses. A negative n subtracts.
+// Charge adds n units regardless of the limit. n may be negative.
 func (l *Limiter) Charge(n int64) {
 	if l.live.Add(n); n < 0 {
 		l.queue.wake()
 	}
 }
 
-// Release ends n that was acquired or charged. served says that it was finished in
-// time: failures don't show how much can be done.
+// Release returns n acquired or charged units. Set served if the request finished in
+// time: failures don't count as throughput.
 func (l *Limiter) Release(n int64, served bool) {
 	l.live.Add(-n)
 	if served {
@@ -106,7 +106,7 @@ func (l *Limiter) Release(n int64, served bool) {
 	l.queue.wake()
 }
 
-// event ends the window if it is time to. It looks at the clock only now and then.
+// event counts a release or refusal, and occasionally checks whether the window is over.
 func (l *Limiter) event() {
 	if l.events.Add(1)%eventsPerCheck != 0 || !l.windowLock.TryLock() {
 		return
@@ -118,7 +118,7 @@ func (l *Limiter) event() {
 	}
 }
 
-// endWindow computes the next limit after a window that was so long.
+// endWindow updates the limit from the throughput of the window that just ended.
 func (l *Limiter) endWindow(elapsed time.Duration) {
 	done, refused := l.done.Swap(0), l.refused.Swap(0)
 	limit, live := l.limit.Load(), l.live.Load()-l.exempt()
@@ -134,14 +134,14 @@ func (l *Limiter) endWindow(elapsed time.Duration) {
 	case l.stalledFor >= stallAfter:
 		l.limit.Store(stepToward(limit, l.bounds.Stalled, elapsed, smoothing))
 	case done > 0:
-		// By Little's law this much takes target.
+		// Little's law: concurrency = throughput × latency.
 		goal := int64(float64(done) * float64(l.target) / float64(elapsed))
 		goal = min(max(goal, l.bounds.Min), l.bounds.Max)
 		l.limit.Store(stepToward(limit, goal, elapsed, smoothing))
 	}
 }
 
-// stepToward returns a value between from and to, or to once elapsed reaches whole.
+// stepToward interpolates linearly between from and to, reaching to once elapsed >= whole.
 func stepToward(from, to int64, elapsed, whole time.Duration) int64 {
 	if elapsed >= whole {
 		return to
@@ -156,8 +156,7 @@ func stepToward(from, to int64, elapsed, whole time.Duration) int64 {
 	return from + int64(step)
 }
 
-// Stats describe a limiter. Live is in progress, and Refused counts refusals since the
-// start.
+// Stats is a snapshot of a limiter. Live is the amount in flight; Refused is cumulative.
 type Stats struct {
 	Live, Limit, Refused int64
 }

@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// Port limits the requests of one kind at a port, where their shards are not known yet.
+// Port limits reads or writes at the client port, before they are routed to shards.
 //
-// A request is overtaken once one that arrived about two targets later has been served. It does
-// not wait for the node then, but for a shard that is down, a lock or its client. So it counts only
-// against Bounds.Max, and does not keep out the others.
+// A request is overtaken once a request that arrived about two latency targets later has
+// been served. It is then stuck on an unavailable shard, a lock or its client, not on
+// this node. So it counts only against Bounds.Max and does not keep other requests out.
 //
-// Under overload requests are overtaken too, since some queues are shorter than others. But these
-// are served in the end. While that is common, overtaken requests count like all.
+// Requests are also overtaken under overload, because queues differ in length, but those
+// are eventually served. While that is frequent, overtaken requests count against the
+// limit as usual.
 type Port struct {
 	limiter *RequestLimiter
 	latest  atomic.Pointer[Arrivals]
@@ -24,21 +25,21 @@ type Port struct {
 	mu sync.Mutex
 	// pending are the Arrivals that were not overtaken, the oldest first.
 	pending []*Arrivals
-	// overloadedUntil is the time until which overtaken requests count like all.
+	// Before overloadedUntil, overtaken requests count against the limit.
 	overloadedUntil time.Time
 }
 
 const (
-	// A port is overloaded if over one in latePart of the requests that it serves were overtaken,
-	// and for overloadTargets targets after that.
+	// A port is overloaded while more than 1 in lateRatio served requests had been
+	// overtaken, and for overloadTargets latency targets afterwards.
 	latePart        = 10
 	overloadTargets = 4
 )
 
-// NewPort makes a limiter that admits as much as is finished within about target. Any goroutine
-// may call now, the clock.
+// NewPort returns a Port with a latency target. now must be safe for concurrent use.
 func NewPort(bytes Bounds, target time.Duration, now func() time.Time) *Port {
-	// If nothing is finished, all requests may be for one shard. Its own limiter refuses those.
+	// Don't lower the limit on a stall: all requests may be for one shard, whose own
+	// limiter refuses them.
 	requests := RequestBounds
 	requests.Stalled, bytes.Stalled = requests.Default, bytes.Default
 	return &Port{limiter: &RequestLimiter{
@@ -49,10 +50,10 @@ func NewPort(bytes Bounds, target time.Duration, now func() time.Time) *Port {
 // Limiter returns the limiter that counts all requests of the port.
 func (p *Port) Limiter() *RequestLimiter { return p.limiter }
 
-// Admit admits a request with so many bytes, or returns nil.
+// Admit admits a request of the given size, or returns nil.
 func (p *Port) Admit(bytes int) *Arrivals {
 	if p.limiter.Requests.overloaded.Load() {
-		p.arrivals() // an overload has to end also while all requests are refused
+		p.arrivals() // lets the overload end even while all requests are refused
 	}
 	if !p.limiter.Admit(bytes) {
 		return nil
@@ -63,7 +64,7 @@ func (p *Port) Admit(bytes int) *Arrivals {
 	return a
 }
 
-// arrivals returns the Arrivals of the present.
+// arrivals returns the current cohort, starting a new one when it is due.
 func (p *Port) arrivals() *Arrivals {
 	latest, now := p.latest.Load(), p.limiter.Requests.now()
 	if latest != nil && now.Sub(latest.began) < p.limiter.Requests.target/2 {
@@ -83,7 +84,7 @@ func (p *Port) arrivals() *Arrivals {
 	return p.latest.Load()
 }
 
-// noteOverload decides how overtaken requests count from now on. p.mu is held.
+// noteOverload updates whether the port counts as overloaded. p.mu is held.
 func (p *Port) noteOverload(now time.Time) {
 	if p.servedLate.Swap(0)*latePart > p.served.Swap(0) {
 		p.overloadedUntil = now.Add(overloadTargets * p.limiter.Requests.target)
@@ -104,8 +105,8 @@ func (p *Port) overtake(served *Arrivals) {
 	}
 }
 
-// Arrivals are the requests that a Port has admitted within half of its target. Each of them calls
-// the methods, which are those of RequestLimiter.
+// Arrivals is a cohort: the requests that a Port admitted within half a latency target.
+// Each request calls its cohort's methods in place of RequestLimiter's.
 type Arrivals struct {
 	port            *Port
 	began           time.Time
@@ -154,8 +155,8 @@ func (a *Arrivals) addBytes(bytes int) {
 	}
 }
 
-// share is what Arrivals have in progress in a Limiter. The bit overtaken is part of the number,
-// so that each change counts either before it is set or after.
+// share is a cohort's amount in flight in one Limiter. The overtaken flag lives in the
+// same atomic word, so every update is ordered before or after setting it.
 type share struct{ atomic.Int64 }
 
 const overtaken = 1 << 62

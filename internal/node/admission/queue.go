@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// queue is where requests wait for room in a Limiter.
+// queue is the FIFO queue of requests that wait for capacity in a Limiter.
 type queue struct {
-	// head has a token while a request is the first. Go wakes the others in their order.
+	// head is a semaphore held by the first waiter. Go wakes blocked senders in FIFO order.
 	head chan struct{}
-	// freed has a token after a release while one waited.
+	// freed wakes the first waiter after a release.
 	freed chan struct{}
-	// stalls counts the periods of stallAfter that the first request has begun to wait in, since
-	// anything was finished. From the second on the server has stalled.
+	// stalls counts the stallAfter periods begun by the first waiter since a request last
+	// completed. More than one means that the server has stalled.
 	stalls atomic.Int32
 }
 
@@ -26,12 +26,12 @@ func (q *queue) wake() {
 	}
 }
 
-// Wait waits its turn until less than one part in parts of the limit is in progress. It is for
-// requests that take next to no memory before they begin, so that a burst of them need not be
-// refused. It then calls begin, which may acquire, before the next one has its turn.
+// Wait queues until less than limit/divisor is in flight. It then calls begin, which may
+// acquire, before the next waiter proceeds. It absorbs bursts of requests that hold
+// almost no memory until they start.
 //
-// It returns false without that call if ctx ends, or if the server has stalled: to wait would only
-// delay the request's own error.
+// It returns false without calling begin if ctx ends or the server has stalled, in which
+// case waiting would only delay the request's own error.
 func (l *Limiter) Wait(ctx context.Context, parts int64, begin func()) bool {
 	q := &l.queue
 	select {
@@ -58,7 +58,7 @@ func (l *Limiter) Wait(ctx context.Context, parts int64, begin func()) bool {
 	return true
 }
 
-// HasRoom reports whether less than one part in parts of the limit is in progress.
+// HasRoom reports whether less than limit/divisor is in flight.
 func (l *Limiter) HasRoom(parts int64) bool { return l.live.Load() < l.limit.Load()/parts }
 
 // IsWaitedFor reports whether a request is in Wait.

@@ -6,31 +6,32 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// RequestBounds are for the number of requests. Up to Min clients that each wait for
-// their response before the next request are never refused for their number.
+// RequestBounds bounds the number of requests in flight. Up to Min clients with one
+// request outstanding each never hit this limit.
 var RequestBounds = Bounds{Min: 1024, Stalled: 64, Default: 4096, Max: 8192}
 
-// WriteBytes limit the bytes of write requests, ReadBytes the bytes of responses to
-// reads. Most of the memory goes into these bytes, and on a slow disk most of the time.
+// WriteBytes bounds the bytes of write requests, and ReadBytes those of read responses.
+// They dominate memory use and, on a slow disk, latency.
 var (
 	WriteBytes = Bounds{Min: 4 << 20, Stalled: 1 << 20, Default: 32 << 20, Max: 64 << 20}
 	ReadBytes  = Bounds{Min: 16 << 20, Stalled: 4 << 20, Default: 64 << 20, Max: 128 << 20}
 )
 
-// RequestLimiter limits the requests in progress by their number and by their bytes.
+// RequestLimiter limits both the number and the total size of requests in flight.
 type RequestLimiter struct {
 	Requests, Bytes *Limiter
 }
 
-// NewRequestLimiter makes a limiter that admits as much as is finished within about
-// target. Any goroutine may call now, the clock.
+// NewRequestLimiter returns a limiter with a latency target. now must be safe for
+// concurrent use.
 func NewRequestLimiter(bytes Bounds, target time.Duration, now func() time.Time) *RequestLimiter {
 	return &RequestLimiter{
 		Requests: New(RequestBounds, target, now), Bytes: New(bytes, target, now),
 	}
 }
 
-// Admit admits a request with so many bytes, or returns false.
+// Admit tries to admit a request of the given size. If it returns true, the caller must
+// call Release.
 func (r *RequestLimiter) Admit(bytes int) bool {
 	if !r.Requests.Acquire(1) {
 		return false
@@ -48,8 +49,8 @@ func (r *RequestLimiter) Continue(bytes int) {
 	r.Charge(bytes)
 }
 
-// Reserve adds bytes to an admitted request, or returns false. A short request is not refused for
-// the bytes of others.
+// Reserve tries to add bytes to an admitted request. It always succeeds for up to
+// kv.ShortRequestBytes, so that large requests can't starve small ones.
 func (r *RequestLimiter) Reserve(bytes int) bool {
 	if bytes <= kv.ShortRequestBytes {
 		r.Charge(bytes)
@@ -58,16 +59,16 @@ func (r *RequestLimiter) Reserve(bytes int) bool {
 	return r.Bytes.Acquire(int64(bytes))
 }
 
-// Charge adds bytes that are in memory already, and so never refuses. A negative number
-// subtracts them.
+// Charge accounts for bytes that are already in memory, regardless of the limit. bytes
+// may be negative.
 func (r *RequestLimiter) Charge(bytes int) {
 	if bytes != 0 {
 		r.Bytes.Charge(int64(bytes))
 	}
 }
 
-// Release ends a request. bytes are all that it has reserved and was charged. served
-// says that it was finished in time: failed requests don't show how much can be done.
+// Release ends a request. bytes is the total admitted, reserved and charged. Set served
+// if it finished in time: failures don't count as throughput.
 func (r *RequestLimiter) Release(bytes int, served bool) {
 	r.Requests.Release(1, served)
 	if bytes != 0 {
@@ -75,7 +76,7 @@ func (r *RequestLimiter) Release(bytes int, served bool) {
 	}
 }
 
-// Live returns the number of requests in progress and their bytes.
+// Live returns the number of requests in flight and their bytes.
 func (r *RequestLimiter) Live() (requests, bytes int64) {
 	return r.Requests.Stats().Live, r.Bytes.Stats().Live
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Waiters are the reads of one port that wait for room for their answers. Hundreds of clients may
-// list at the same moment, and neither etcd's nor curl try again after a refusal.
+// Waiters queues a port's reads until there is memory for their responses. Hundreds of
+// clients may list at once, and neither etcd's client nor curl retries a refusal.
 type Waiters struct {
-	// unsent counts the answers that clients have yet to read.
+	// unsent counts the response bytes that clients have not read yet.
 	unsent   *Limiter
 	draining context.Context
 	timeout  time.Duration
@@ -24,11 +24,12 @@ func NewWaiters(draining context.Context, unsent *Limiter, requestTimeout time.D
 }
 
 const (
-	// waitersMax is below RequestBounds.Min, since they count as calls in progress.
+	// waitersMax is below RequestBounds.Min, since waiters count as requests in flight.
 	waitersMax = 768
-	// listPatience is for how many request timeouts a list waits in a shard.
+	// listPatience is how long a list may queue at a shard, in request timeouts.
 	listPatience = 3
-	// shortListKeys is the highest limit of a range that does not wait: locks read such ranges.
+	// shortListKeys is the largest range limit that skips the queue. Lock recipes read
+	// such ranges.
 	shortListKeys = 16
 )
 
@@ -38,11 +39,11 @@ type (
 	streamKey struct{}
 )
 
-// IsShort reports whether a range with a limit, 0 for none, has only a few keys.
+// IsShort reports whether a range's limit (0 means none) allows only a few keys.
 func IsShort(limit int64) bool { return limit > 0 && limit <= shortListKeys }
 
-// ForList returns the context for a range with a limit, 0 for none. Only its first part waits: it
-// holds memory from then on.
+// ForList returns the context for a range read with the given limit (0 means none). Only
+// the first page queues, because the read holds memory from then on.
 func (w *Waiters) ForList(ctx context.Context, limit int64) context.Context {
 	if IsShort(limit) {
 		return ctx
@@ -50,7 +51,7 @@ func (w *Waiters) ForList(ctx context.Context, limit int64) context.Context {
 	return context.WithValue(ctx, listKey{}, w)
 }
 
-// ForStream is ForList for a range whose parts are sent one by one. Each of them waits.
+// ForStream is like ForList for a streamed range, of which every page queues.
 func (w *Waiters) ForStream(ctx context.Context, limit int64) context.Context {
 	if IsShort(limit) {
 		return ctx
@@ -67,9 +68,9 @@ func WaitersOf(ctx context.Context) *Waiters {
 	return w
 }
 
-// Wait waits for room in a shard's limiter, and calls begin unless it returns an error. Lists use
-// half of that room, and leave the rest to other reads. The answers before must also have left the
-// port, or a burst would pile up there.
+// Wait queues for capacity in a shard's limiter, then calls begin or returns an error.
+// Lists may use half of the capacity, leaving the rest to other reads. They also wait for
+// earlier responses to drain from the port, or a burst would pile up there.
 func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error {
 	if !shard.IsWaitedFor() && shard.HasRoom(2) && w.unsent.HasRoom(1) {
 		begin()
@@ -91,12 +92,12 @@ func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error 
 			return err
 		}
 	}
-	begin() // as one that does not wait
+	begin() // proceed like a read that never queued
 	return nil
 }
 
-// AwaitPort waits while the answers that clients have yet to read take all room. A read of few keys
-// waits only from the highest limit on: one client that stops reading must not stop all gets.
+// AwaitPort applies backpressure while unread responses fill the port's limit. A short
+// read waits only at Bounds.Max, so that one stalled client can't block all gets.
 func (w *Waiters) AwaitPort(ctx context.Context, few bool) error {
 	if w.unsent.HasRoom(1) || few && w.unsent.live.Load() < w.unsent.bounds.Max {
 		return nil
@@ -106,8 +107,8 @@ func (w *Waiters) AwaitPort(ctx context.Context, few bool) error {
 	}))
 }
 
-// within calls wait, unless too many wait already. Its context ends after patience, or half of
-// the client's time, or when the server drains: then within returns kv.ErrStopped.
+// within calls wait, unless the queue is full. wait's context ends after waitBudget or
+// when the server drains; in the latter case the result is kv.ErrStopped.
 func (w *Waiters) within(
 	ctx context.Context, patience time.Duration, wait func(context.Context),
 ) error {
@@ -124,7 +125,7 @@ func (w *Waiters) within(
 	return nil
 }
 
-// patienceOf returns how long a request may wait: most, or half of its client's time.
+// patienceOf returns maxDelay or half the time left in ctx, whichever is less.
 func patienceOf(ctx context.Context, most time.Duration) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return min(most, time.Until(deadline)/2)
@@ -132,7 +133,8 @@ func patienceOf(ctx context.Context, most time.Duration) time.Duration {
 	return most
 }
 
-// refusal returns the error of a read that waits no longer, nil if the port has room for it.
+// refusal returns the error for a read that has stopped waiting, or nil if the port now
+// has capacity.
 func (w *Waiters) refusal(err error) error {
 	if err == nil && !w.unsent.HasRoom(1) {
 		w.unsent.countRefusal()

@@ -14,29 +14,28 @@ import (
 
 // Answer is a node's status, or the error of the request for it.
 type Answer struct {
-	// Endpoint is the address that was asked, empty if another node has asked it. Node
-	// is 0 if it is not known which node should have answered.
+	// Endpoint is the address that was asked, empty if another node relayed the request.
+	// Node is 0 if it is not known which node should have answered.
 	Endpoint string
 	Node     kv.NodeID
 	Status   kv.Status
 	Err      error
 }
 
-// View is a cluster as all its nodes together see it.
+// View is the merged status of all nodes.
 type View struct {
 	Cluster  kv.ClusterID `json:"cluster_id,string"`
 	Revision kv.Revision  `json:"revision"`
 	Nodes    []Node       `json:"nodes"`
 	Shards   []Shard      `json:"shards"`
-	// Replicas is how many copies a shard should have if there are enough nodes: the lowest
-	// setting of the nodes, 0 if none tells it.
+	// Replicas is the replication factor: the lowest setting among the nodes, or 0 if
+	// none reports it.
 	Replicas int `json:"replicas,omitempty"`
 	// Alarms are the alarms that any of the nodes knows.
 	Alarms []kv.Alarm `json:"alarms,omitempty"`
-	// Serves says that every shard can be read, and takes puts.
+	// Serves is true if every shard accepts reads and puts.
 	Serves bool `json:"serves"`
-	// Survives is how many more nodes may fail, whichever they are, while all shards keep a
-	// majority.
+	// Survives is how many more arbitrary node failures all shards can tolerate.
 	Survives int `json:"failures_survived"`
 	// Troubles are the problems, in words, the worst first.
 	Troubles []string `json:"troubles"`
@@ -54,16 +53,14 @@ type Shards struct {
 	Shards []Shard `json:"shards"`
 }
 
-// The states of a node. Programs get only the first three as its state; its condition
-// may also be one of the others.
+// The states of a node. Node.State is one of the first three; Node.Condition may be any.
 const (
 	StateReady       = "ready"
 	StateWaiting     = "waiting"
 	StateUnreachable = "unreachable"
-	// A node that is joining has no full copy of its shards yet.
+	// A joining node has no complete replicas of its shards yet.
 	StateJoining = "joining"
-	// A node that is leaving was removed from the cluster, and still has copies of
-	// shards.
+	// A leaving node was removed from the cluster, but still has replicas.
 	StateLeaving = "leaving"
 	// A node that is down does not answer, and no other node is connected to it.
 	StateDown = "down"
@@ -77,7 +74,7 @@ func IsNotStarted(n *kv.NodeStatus) bool {
 	return !n.Connected && n.Client == "" && (n.Name == "" || n.Unmet)
 }
 
-// Node is a node.
+// Node is one node in a View.
 type Node struct {
 	ID     kv.NodeID `json:"id"`
 	Name   string    `json:"name"`
@@ -93,7 +90,7 @@ type Node struct {
 	Leads int `json:"leads"`
 	// Behind is the number of log entries of all shards that the node is known to lack.
 	Behind uint64 `json:"behind"`
-	// votersBehind leaves out the copies that are being made: nothing depends on them.
+	// votersBehind is Behind without learners, on which nothing depends.
 	votersBehind uint64
 	// Storage is nil if the node does not answer.
 	Storage *kv.StorageStatus `json:"storage,omitempty"`
@@ -106,7 +103,7 @@ type Node struct {
 // Setup is what a node was started with. It is empty if the node does not answer.
 type Setup struct {
 	Version string `json:"version,omitempty"`
-	// Zone is the node's label zone, if it has one.
+	// Zone is the node's zone label, if any.
 	Zone string `json:"zone,omitempty"`
 	// AvoidsLeading is its setting avoid-leading.
 	AvoidsLeading bool `json:"avoids_leading,omitempty"`
@@ -114,11 +111,11 @@ type Setup struct {
 
 // Membership is the state of a node's membership, whether it runs or not.
 type Membership struct {
-	// Leaving says that the node was removed.
+	// Leaving is true if the node was removed.
 	Leaving bool `json:"leaving,omitempty"`
-	// Drained says that other nodes take over its replicas, or have done so.
+	// Drained is true if other nodes take over its replicas, or have done so.
 	Drained bool `json:"drained,omitempty"`
-	// Learner says that it does not vote until it is promoted.
+	// Learner is true if it does not vote until it is promoted.
 	Learner bool `json:"learner,omitempty"`
 }
 
@@ -128,9 +125,11 @@ type Shard struct {
 	kvjson.Shard
 	LeaderName string    `json:"leader_name"`
 	Replicas   []Replica `json:"replicas"`
-	// NoMajority says that too few of its replicas answer. What they tell may be old.
+	// NoMajority is true if no quorum of replicas answers. The shard's status may then be
+	// stale.
 	NoMajority bool `json:"no_majority,omitempty"`
-	// Unconfirmed says that no leader has told the replicas. Some may be learners, or not exist.
+	// Unconfirmed is true if the list of replicas is not from a leader. Some may be
+	// learners, or not exist.
 	Unconfirmed bool `json:"replicas_unconfirmed,omitempty"`
 }
 
@@ -141,7 +140,7 @@ type Replica struct {
 	Learner  bool      `json:"learner"`
 	// Lag is the number of log entries that the replica lacks, 0 if that is not known.
 	Lag uint64 `json:"lag"`
-	// Silent says that the replica has not answered the leader recently or, if there is
+	// Silent is true if the replica has not answered the leader recently or, if there is
 	// none, the request for its status.
 	Silent bool `json:"silent,omitempty"`
 }
@@ -276,8 +275,8 @@ func mergeNodes(answers []Answer) []Node {
 	})
 }
 
-// missed returns n, which did not answer, with the reason, and whether other nodes are
-// still connected to it, or it has never started.
+// missed fills in a node that did not answer: why not, and whether it is down, merely
+// unreachable, or never started.
 func (n Node) missed(answers []Answer) Node {
 	told := kv.NodeStatus{Name: n.Name, Client: n.Client} // by all nodes together
 	met := false
@@ -327,7 +326,7 @@ func (v *Answer) reason() string {
 	return fmt.Sprintf("%v at %s", err, v.Endpoint)
 }
 
-// answered returns n with its own answer.
+// answered fills in a node from its own status.
 func (n Node) answered(v *Answer) Node {
 	n.ID, n.Name = v.Status.Node, v.Status.Name
 	n.Client = cmp.Or(n.Client, v.Endpoint)
@@ -386,9 +385,9 @@ func (t *View) mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard
 	return shards
 }
 
-// tellsMore reports whether a is more reliable than b: it has the later term, else it
-// is the leader's own, else it names a leader, else it is a full copy's, else it has the
-// longer log.
+// tellsMore reports whether a is more reliable than b. It prefers, in order: a later
+// term, the leader's own status, one that names a leader, a complete replica's, and a
+// higher commit index.
 func tellsMore(a, b *kv.ShardStatus) bool {
 	switch {
 	case a.Term != b.Term:
@@ -477,21 +476,21 @@ func (v *Answer) shard(id kv.ShardID) *kv.ShardStatus {
 // together have every key.
 func (t *View) IsWhole() bool { return t.hasAllKeys() && t.systemShard() != nil }
 
-// HasPlaces reports whether the leader of each shard has told on which nodes it is.
+// HasPlaces reports whether every shard's leader has reported its replicas.
 func (t *View) HasPlaces() bool {
 	return t.IsWhole() && !slices.ContainsFunc(t.Shards, func(s Shard) bool {
 		return !t.HasLeadersList(&s)
 	})
 }
 
-// HasLeadersList reports whether the replicas of s are those that its leader has told.
+// HasLeadersList reports whether s.Replicas comes from the shard's leader.
 func (t *View) HasLeadersList(s *Shard) bool {
 	leader := t.Node(s.Leader) // views of earlier versions tell only whether it has answered
 	return !s.Unconfirmed && leader != nil && leader.Storage != nil
 }
 
-// IsCurrent reports whether the view has all nodes that there are: the leader of the system shard
-// has answered and has a majority or, if no replica of it has answered, a node is ready.
+// IsCurrent reports whether the view lists all nodes: the leader of the system shard has
+// answered and has a quorum or, if no replica of it has answered, a node is ready.
 func (t *View) IsCurrent() bool {
 	system := t.systemShard()
 	if system == nil {
@@ -500,7 +499,7 @@ func (t *View) IsCurrent() bool {
 	return t.HasLeadersList(system) && system.hasMajority()
 }
 
-// systemShard returns nil if no node has told of it.
+// systemShard returns the system shard, or nil if no node reported it.
 func (t *View) systemShard() *Shard {
 	at := slices.IndexFunc(t.Shards, func(s Shard) bool { return s.ID == kv.SystemShard })
 	if at < 0 {
@@ -521,7 +520,7 @@ func (t *View) Node(id kv.NodeID) *Node {
 	return &t.Nodes[at]
 }
 
-// NameOf returns what messages call a node, also one that the view does not have.
+// NameOf returns a node's display name, even if it is not in the view.
 func (t *View) NameOf(id kv.NodeID) string {
 	if n := t.Node(id); n != nil {
 		return n.Name

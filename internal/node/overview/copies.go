@@ -8,8 +8,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// members returns the number of nodes that may have copies, and the names of those that
-// may not because they are drained.
+// members returns the number of nodes that can hold replicas, and the names of the
+// drained ones.
 func (t *View) members() (usable int, drained []string) {
 	for _, n := range t.Nodes {
 		switch {
@@ -23,8 +23,8 @@ func (t *View) members() (usable int, drained []string) {
 	return usable, drained
 }
 
-// CopiesToCome names the shards that have fewer full copies than the nodes that are not
-// drained can give them, "" if there are none.
+// CopiesToCome names the under-replicated shards that the undrained nodes can still
+// repair, or returns "".
 func (t *View) CopiesToCome() string {
 	usable, _ := t.members()
 	var short []kv.ShardID
@@ -39,20 +39,20 @@ func (t *View) CopiesToCome() string {
 	return "copies of " + nameShards(short) + " are still to be made"
 }
 
-// CopiesWanted returns how many full copies a shard should have: no more than there are nodes. So a
-// cluster of one or two nodes lacks none.
+// CopiesWanted returns the replication factor, capped at the number of nodes, so that a
+// cluster of one or two nodes is not under-replicated.
 func (t *View) CopiesWanted() int {
 	usable, drained := t.members()
 	return min(t.Replicas, usable+len(drained))
 }
 
-// HasFewerCopies reports whether a shard is known to have fewer full copies than wanted.
+// HasFewerCopies reports whether a shard is known to have fewer voters than wanted.
 func (t *View) HasFewerCopies(s *Shard, wanted int) bool {
 	voters, _ := s.voters()
 	return t.HasLeadersList(s) && voters < wanted
 }
 
-// diagnoseMissingCopies reports the shards that have too few copies.
+// diagnoseMissingCopies reports under-replicated shards.
 func (t *View) diagnoseMissingCopies() {
 	usable, drained := t.members()
 	wanted := t.CopiesWanted()

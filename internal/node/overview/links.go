@@ -40,8 +40,8 @@ func (t *View) diagnoseLinks(answers []Answer) {
 	}
 }
 
-// detourSecondsMin is the age from which on a detour is a risk. A node that starts may be reached
-// by one at first.
+// detourSecondsMin is the age at which a detour is a risk. A node that starts may be
+// reached by one at first.
 const detourSecondsMin = 10
 
 // linksNamedMax is the maximum number of links that a sentence names.

@@ -6,8 +6,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// withoutFormerLeader returns s, without its leader if that is down, or says itself that it leads
-// no more. A learner never campaigns, so it names the last leader for ever.
+// withoutFormerLeader clears s.Leader if that node is down or reports that it no longer
+// leads. A learner never campaigns, so it would name its last leader forever.
 func (t *View) withoutFormerLeader(answers []Answer, s kv.ShardStatus) kv.ShardStatus {
 	if s.Leader == 0 || s.Replicas != nil {
 		return s
@@ -22,8 +22,8 @@ func (t *View) withoutFormerLeader(answers []Answer, s kv.ShardStatus) kv.ShardS
 	return s
 }
 
-// lacksMajority reports whether too many copies of s are silent for it to work. Without a leader
-// it is not known which copies vote, so only those count that are complete.
+// lacksMajority reports whether s has lost its quorum. Without a leader the voters are
+// unknown, so only complete replicas count.
 func (s *Shard) lacksMajority(answers []Answer) bool {
 	if s.Leader != 0 {
 		return !s.hasMajority()
@@ -40,16 +40,16 @@ func (s *Shard) lacksMajority(answers []Answer) bool {
 	return silent && complete <= len(s.Replicas)/2
 }
 
-// isElecting reports whether nothing but an election is missing: all shards are known, and
-// enough of their copies answer.
+// isElecting reports whether nothing but an election is missing: all shards are known,
+// and enough of their replicas answer.
 func (t *View) isElecting() bool {
 	return t.IsWhole() && !slices.ContainsFunc(t.Shards, func(s Shard) bool {
 		return s.NoMajority || s.Leader == 0 && s.Nodes == nil // earlier versions name no nodes
 	})
 }
 
-// hasMostCopies reports whether all shards are known, and each has a majority of its copies on
-// nodes that are not joining.
+// hasMostCopies reports whether all shards are known, and each has a majority of its
+// replicas on nodes that are not joining.
 func (t *View) hasMostCopies() bool {
 	return t.IsWhole() && !slices.ContainsFunc(t.Shards, func(s Shard) bool {
 		complete := 0
@@ -62,7 +62,7 @@ func (t *View) hasMostCopies() bool {
 	})
 }
 
-// shardsThatNeed returns the shards without a majority that have a copy on a node.
+// shardsThatNeed returns the shards without a quorum that have a replica on a node.
 func (t *View) shardsThatNeed(node kv.NodeID) []kv.ShardID {
 	var ids []kv.ShardID
 	for i := range t.Shards {
@@ -73,8 +73,8 @@ func (t *View) shardsThatNeed(node kv.NodeID) []kv.ShardID {
 	return ids
 }
 
-// needsRecovery reports whether starting nodes can't give s a majority: all of its nodes that are
-// down, or half of all its nodes, were taken as lost by a recovery.
+// needsRecovery reports whether starting nodes can't give s a quorum: all of its nodes
+// that are down, or half of all its nodes, were declared lost by a recovery.
 func (t *View) needsRecovery(s *Shard) bool {
 	down, lost := 0, 0
 	for _, r := range s.Replicas {
@@ -87,7 +87,7 @@ func (t *View) needsRecovery(s *Shard) bool {
 	return lost > 0 && (lost == down || 2*lost >= len(s.Replicas))
 }
 
-// haveNoMajority says so of some shards.
+// haveNoMajority formats the message that shards lack a quorum.
 func haveNoMajority(shards []kv.ShardID) string {
 	if len(shards) == 1 {
 		return nameShards(shards) + " has no majority"

@@ -13,7 +13,7 @@ func (s *Shard) Keys() kv.Range {
 	return kv.Range{Start: s.ShardStatus.Start, End: s.ShardStatus.End}
 }
 
-// Locate returns the shard that has a key, nil if no node tells of it.
+// Locate returns the shard that has a key, nil if no node reported it.
 func (t *View) Locate(key []byte) *Shard {
 	i := slices.IndexFunc(t.Shards, func(s Shard) bool {
 		return s.ID != kv.SystemShard && s.Keys().Contains(key)
@@ -24,7 +24,7 @@ func (t *View) Locate(key []byte) *Shard {
 	return &t.Shards[i]
 }
 
-// Around returns the shard that has a key and the one that ends there, if nodes tell of them.
+// Around returns the shard that has a key and the one that ends there, if nodes reported them.
 func (t *View) Around(key []byte) []Shard {
 	return slices.DeleteFunc(slices.Clone(t.Shards), func(s Shard) bool {
 		keys := s.Keys()
@@ -43,9 +43,9 @@ func Gaps(shards []Shard) []kv.Range {
 	return kv.Gaps(ranges)
 }
 
-// withoutOverlaps returns shards of which no two have the same key, in any order. Nodes learn
-// of a split or a merge at different times: some may still tell of a shard that was merged, or
-// of the keys that a shard had before a split.
+// withoutOverlaps returns disjoint shards, in any order. Nodes learn of a split or a
+// merge at different times: some may still report a shard that was merged, or the keys
+// that a shard had before a split.
 func withoutOverlaps(shards []kv.ShardStatus) []kv.ShardStatus {
 	// Of two shards that begin at a key, the later one has the higher ID.
 	slices.SortFunc(shards, func(a, b kv.ShardStatus) int {

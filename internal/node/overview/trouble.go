@@ -11,8 +11,8 @@ import (
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
-// BehindMin is the number of missing entries from which on a replica or a node has a
-// problem: a busy one always lacks some.
+// BehindMin is the lag, in log entries, at which a replica or node is reported. A busy
+// one always lags a little.
 const BehindMin = 1000
 
 // AdviceNoMajority has the remedies for a shard without a majority, the harmless one first.
@@ -72,8 +72,8 @@ func (t *View) diagnoseSystemShard() {
 	}
 }
 
-// SystemShardDown says why the system shard can't be used, "" if it can. If no node has told of it,
-// it may still work: while a node is ready, or runs and could not be asked.
+// SystemShardDown says why the system shard can't be used, "" if it can. If no node has
+// reported it, it may still work: while a node is ready, or runs and could not be asked.
 func (t *View) SystemShardDown() string {
 	const name = "shard 0, the system shard,"
 	switch system := t.systemShard(); {
@@ -115,7 +115,7 @@ func (t *View) diagnoseShards() (serves bool) {
 	anyReady := t.nodesThatAre(StateReady) > 0
 	switch {
 	case len(t.Shards) == 0 && !anyReady:
-		// Until it has read the users there, a node tells nobody of its shards.
+		// A node does not report its shards until it has read the users from the system shard.
 		t.tell("no node that answers has reached a leader of the system shard, " +
 			"so nothing is known of the shards")
 	case !t.hasAllKeys() || !t.IsWhole() && !anyReady:
@@ -272,7 +272,7 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 	case (n.Lost || n.Drained && t.HasPlaces()) && t.CopiesOn(n.ID) == "":
 		t.tell("%s is down, and has no copies any more: other nodes have them", n.Name)
 		t.advise("Remove it with miruvor node remove, or start it again.")
-	case t.startedNodes() == 2 && !t.Serves: // the other node alone can't give it a new copy
+	case t.startedNodes() == 2 && !t.Serves: // the other node alone can't give it a new replica
 		t.tell("%s is down%s", n.Name, reason)
 		t.advise("Start it with its data directory. If that is lost, go on with the other " +
 			"node: see miruvor recover --help.")
@@ -351,7 +351,7 @@ func (t *View) diagnoseCopies() {
 	}
 }
 
-// misfits returns the shards that wait for a copy on a node which has no room for it.
+// misfits returns the shards that wait for a replica on n, which has no space for it.
 func (t *View) misfits(n *Node) (shards []kv.ShardID) {
 	for _, s := range t.Shards {
 		if n.Storage != nil && slices.Contains(n.Storage.NoRoomFor, s.ID) &&
@@ -411,7 +411,7 @@ func (t *View) diagnoseBackups() {
 		time.Duration(b.EverySeconds)*time.Second))
 }
 
-// diagnoseFutureBackup reports a backup that seems the newest, whatever is made after it.
+// diagnoseFutureBackup reports a backup dated in the future, which would mask later ones.
 func (t *View) diagnoseFutureBackup() {
 	if b := t.backups; b != nil && b.FutureTime != nil {
 		t.tell("a backup in %s is dated in the future, %s, so it seems newer than later ones",

@@ -8,7 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// NoPlaces is the reason to wait if it is not known where all copies are.
+// NoPlaces is the reason to wait while the placement of some replicas is unknown.
 const NoPlaces = "not all shards have a leader that answers"
 
 const noShards = "it has no shards any more"
@@ -104,8 +104,8 @@ func (s *Shard) IsOn(node kv.NodeID) bool {
 	return slices.ContainsFunc(s.Replicas, func(r Replica) bool { return r.Node == node })
 }
 
-// Absent names the nodes that do not answer, and have or should have a replica of one of the
-// shards, in the words of NameAbsent. It leaves out the node but.
+// Absent names the nodes that do not answer, and have or should have a replica of one of
+// the shards, in the words of NameAbsent. It skips the node except.
 func (t *View) Absent(but kv.NodeID, shards ...Shard) string {
 	var names []string
 	for _, n := range t.Nodes {

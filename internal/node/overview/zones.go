@@ -9,8 +9,9 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// diagnoseZones reports the shards that have a majority of their copies in one zone. That is a
-// trouble if the nodes of other zones could prevent it, and otherwise a warning.
+// diagnoseZones reports the shards that have a majority of their replicas in one zone.
+// That is a trouble if the nodes of other zones could prevent it, and otherwise a
+// warning.
 func (t *View) diagnoseZones() {
 	usable, withDrained := map[string]int{}, map[string]int{}
 	for _, n := range t.Nodes {
@@ -56,7 +57,7 @@ func (t *View) diagnoseZones() {
 	}
 }
 
-// zoneWithMore returns a zone that has more than so many voters of a shard, "" if there is none.
+// zoneWithMore returns a zone with more than most of a shard's voters, or "".
 func (t *View) zoneWithMore(s *Shard, most int) string {
 	voters := map[string]int{}
 	for _, r := range s.Replicas {
@@ -69,8 +70,8 @@ func (t *View) zoneWithMore(s *Shard, most int) string {
 	return ""
 }
 
-// placesIn returns how many copies the nodes of the zones can take, with at most so many in a
-// zone. Nodes without a zone share none.
+// placesIn returns how many replicas the zones' nodes can hold, with a limit of most per
+// zone. Each node without a zone counts as its own.
 func placesIn(nodes map[string]int, most int) (places int) {
 	for zone, count := range nodes {
 		if zone == "" {

@@ -6,8 +6,8 @@
 //
 //		arguments, variables, file ──> Values ──Translate──> settings, and what is ignored
 //
-//	 1. What etcd's users rely on for safety is never dropped in silence: such a flag is
-//	    translated or refused.
-//	 2. A flag that has etcd's default value is as good as none: it is neither refused nor
-//	    reported.
+// Invariants:
+//
+//  1. A flag that matters for safety is translated or refused, never silently ignored.
+//  2. A flag set to etcd's default counts as absent: it is neither refused nor reported.
 package etcdflags

@@ -2,11 +2,11 @@ package etcdflags
 
 import "strings"
 
-// Effect is what becomes of a flag here.
+// Effect is how Miruvor treats an etcd flag.
 type Effect int
 
 const (
-	// Done flags do here what they do in etcd.
+	// Done flags work as in etcd.
 	Done Effect = iota
 	// Ignored flags change nothing here. The log says so at the start.
 	Ignored
@@ -14,7 +14,7 @@ const (
 	Refused
 )
 
-// Flag is a flag of etcd's.
+// Flag describes an etcd flag.
 type Flag struct {
 	Name string
 	// Default is etcd's.
@@ -27,7 +27,7 @@ type Flag struct {
 	Text string
 }
 
-// IsBool tells whether the flag may stand without a value.
+// IsBool reports whether the flag can be given without a value.
 func (f *Flag) IsBool() bool { return f.Default == "true" || f.Default == "false" }
 
 // Find returns the flag with a name, or nil. Names of etcd 3.5 and 3.6 that begin with

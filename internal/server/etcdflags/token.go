@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// jwtOptions are the settings for the options that may stand behind jwt in --auth-token.
+// jwtOptions maps the options of --auth-token=jwt to settings.
 var jwtOptions = map[string]string{
 	"priv-key": "jwt-private-key", "pub-key": "jwt-public-key", "sign-method": "jwt-algorithm",
 	"ttl": "token-ttl",
 }
 
-// jwtTTL is how long etcd's JSON Web Tokens are valid if nobody says otherwise.
+// jwtTTL is etcd's default lifetime of a JSON Web Token.
 const jwtTTL = "5m"
 
-// authToken takes --auth-token: simple, or jwt and options behind commas.
+// authToken translates --auth-token: simple, or jwt with comma-separated options.
 func (t *Translation) authToken(value string) {
 	items := strings.Split(value, ",")
 	options, ttl := map[string]string{}, jwtTTL
@@ -52,7 +52,7 @@ func (t *Translation) authToken(value string) {
 	t.add("token-ttl", ttl)
 }
 
-// authTokenTTL takes the lifetime of simple tokens, in seconds.
+// authTokenTTL translates the lifetime of simple tokens, in seconds.
 func (t *Translation) authTokenTTL(value string) {
 	if strings.HasPrefix(t.values["auth-token"], "jwt") {
 		return

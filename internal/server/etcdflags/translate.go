@@ -19,7 +19,7 @@ type Setting struct{ Name, Value string }
 // Note says why a flag changes nothing here.
 type Note struct{ Flag, Text string }
 
-// Translation is what Values mean here.
+// Translation is the result of Translate.
 type Translation struct {
 	Settings []Setting
 	// Ignored are the flags that were given and change nothing.
@@ -29,7 +29,7 @@ type Translation struct {
 	problems []error
 }
 
-// Translate returns the settings that v means, or all that speaks against them.
+// Translate converts v to settings. The error joins all problems.
 func Translate(v Values) (*Translation, error) {
 	t := &Translation{values: v}
 	for i := range Flags {
@@ -62,7 +62,7 @@ func (t *Translation) refuse(format string, args ...any) {
 	t.problems = append(t.problems, fmt.Errorf(format, args...))
 }
 
-// special are the flags whose value is not simply that of their setting.
+// special lists the flags whose values need conversion.
 var special = map[string]func(t *Translation, value string){
 	"config-file": func(*Translation, string) {},
 	"listen-client-urls": func(t *Translation, value string) {
@@ -174,7 +174,7 @@ func (t *Translation) addURLs(setting, flag, text string) {
 	}
 }
 
-// addPeer takes an address of the port for nodes, which speaks TLS or not as a whole.
+// addPeer translates a peer URL. TLS applies to the whole peer port, not to single URLs.
 func (t *Translation) addPeer(setting, flag, text string) {
 	list := t.readURLs(flag, text)
 	switch {
@@ -186,7 +186,7 @@ func (t *Translation) addPeer(setting, flag, text string) {
 	}
 }
 
-// isSecured tells whether nodes will speak TLS where a URL says so, and refuses it if not.
+// isSecured checks that an https peer URL has TLS configured, and records a problem if not.
 func (t *Translation) isSecured(flag string, u *url.URL) bool {
 	if u.Scheme == "https" && t.values["peer-trusted-ca-file"] == "" {
 		t.refuse("--%s has %s, which needs --peer-trusted-ca-file", flag, u)

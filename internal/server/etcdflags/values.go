@@ -11,10 +11,10 @@ import (
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
-// Values are what flags of etcd are set to, by their names in the table.
+// Values maps etcd flag names to their values.
 type Values map[string]string
 
-// set takes a value as etcd would, or says what is wrong with it.
+// set validates and stores a value as etcd would.
 func (v Values) set(f *Flag, source, text string) error {
 	if f.IsBool() {
 		b, err := strconv.ParseBool(text)
@@ -27,7 +27,7 @@ func (v Values) set(f *Flag, source, text string) error {
 	return nil
 }
 
-// Parse reads a command line as etcd does: with one dash or two, and the value behind = or
+// Parse reads a command line as etcd does: with one dash or two, and the value after = or
 // in the next argument. The error joins all problems.
 func Parse(args []string) (Values, error) {
 	v := Values{}
@@ -94,8 +94,8 @@ func Variable(flag string) string {
 // notSettings are variables of etcd that set no flag.
 var notSettings = []string{"ETCD_VERSION", "ETCD_UNSUPPORTED_ARCH"}
 
-// AddVariables takes flags that are not set from the environment. It returns the names of
-// variables that begin with ETCD_ and are no setting. Empty variables count as not set.
+// AddVariables fills unset flags from the environment. It returns the names of variables
+// that begin with ETCD_ and match no flag. Empty variables count as not set.
 func (v Values) AddVariables(environ []string) (others []string, err error) {
 	byVariable := map[string]string{}
 	for i := range Flags {
@@ -122,25 +122,25 @@ func (v Values) AddVariables(environ []string) (others []string, err error) {
 	return others, errors.Join(problems...)
 }
 
-// Sections of a configuration file, with what stands before their names in flags.
+// sections maps the sections of a configuration file to their flag prefixes.
 var sections = map[string]string{
 	"client-transport-security": "", "peer-transport-security": "peer-",
 }
 
-// sectionNames are the names in sections that are not those of flags.
+// sectionNames maps keys within sections to flag names.
 var sectionNames = map[string]string{
 	"allowed-cn": "cert-allowed-cn", "allowed-hostname": "cert-allowed-hostname",
 	"skip-client-san-verification": "skip-client-san-verification",
 }
 
-// IsSection tells whether a name of a configuration file stands before a mapping.
+// IsSection reports whether a key of the configuration file starts a section.
 func IsSection(name string) bool {
 	_, ok := sections[name]
 	return ok || name == "discovery-config"
 }
 
-// SetFromFile takes a line of a configuration file; section is "" outside of all. It returns
-// false if etcd ignores the line, because it has no such name.
+// SetFromFile stores an entry of the configuration file; section is "" at the top level.
+// It returns false for an unknown name, which etcd ignores.
 func (v Values) SetFromFile(section, name, text string) (known bool, err error) {
 	flag := name
 	switch {

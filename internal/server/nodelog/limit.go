@@ -9,20 +9,19 @@ import (
 )
 
 const (
-	// burstMax is how many lines of one message are written at once, after a long time
-	// without it.
+	// burstMax is the burst size of each message's rate limit.
 	burstMax = 100
-	// repeatPause is the time between two lines of a message that keeps coming.
+	// repeatPause is the sustained rate limit: one line per message and interval.
 	repeatPause = 10 * time.Second
 	// messagesMax bounds the messages that are counted separately.
 	messagesMax = 1000
 )
 
-// limiter bounds how often each message is written.
+// limiter rate-limits each message separately.
 type limiter struct {
 	mu       sync.Mutex
 	messages map[message]*repeats
-	// repeated counts the lines that were left out.
+	// repeated counts the lines dropped by the rate limit.
 	repeated atomic.Int64
 }
 
@@ -33,10 +32,10 @@ type message struct {
 
 // repeats is the rate limit of one message.
 type repeats struct {
-	// free is when a whole burst is allowed again.
+	// free is when the bucket will be full again.
 	free time.Time
-	// left counts the lines left out since the last written one. latest writes the last
-	// of them, when timer fires.
+	// left counts the lines suppressed since the last written one. latest writes the
+	// newest of them when timer fires.
 	left   int
 	latest func(left int)
 	timer  *time.Timer
@@ -53,7 +52,7 @@ func (l *limiter) of(m message) *repeats {
 		l.forget()
 	}
 	if len(l.messages) >= messagesMax {
-		m = message{} // all others are taken for one
+		m = message{} // the overflow shares one bucket
 		if r := l.messages[m]; r != nil {
 			return r
 		}
@@ -63,7 +62,7 @@ func (l *limiter) of(m message) *repeats {
 	return r
 }
 
-// forget drops the messages which were not written for long.
+// forget drops the buckets that are full again.
 func (l *limiter) forget() {
 	for m, r := range l.messages {
 		if r.left == 0 && time.Now().After(r.free) {
@@ -72,8 +71,8 @@ func (l *limiter) forget() {
 	}
 }
 
-// pass calls write with 0 at once, unless m comes too often. Then it calls only the
-// latest write, later, with the number of lines left out before it.
+// pass calls write(0) if m is within its rate limit. Otherwise it later calls only the
+// newest write, with the number of lines suppressed before it.
 func (l *limiter) pass(m message, write func(left int)) {
 	l.mu.Lock()
 	r := l.of(m)
@@ -95,7 +94,7 @@ func (l *limiter) pass(m message, write func(left int)) {
 	}
 }
 
-// catchUp writes the latest line of those left out.
+// catchUp writes the newest suppressed line.
 func (l *limiter) catchUp(r *repeats) {
 	l.mu.Lock()
 	left, write := r.left, r.latest
@@ -107,7 +106,7 @@ func (l *limiter) catchUp(r *repeats) {
 	}
 }
 
-// flush writes the latest of all that were left out.
+// flush writes each message's newest suppressed line.
 func (l *limiter) flush() {
 	l.mu.Lock()
 	var late []*repeats
@@ -135,11 +134,10 @@ func (r *repeats) take() {
 	r.free = r.free.Add(repeatPause)
 }
 
-// Limit returns a handler that passes records to next, but leaves out repeated ones. It
-// is for processes without a Log.
+// Limit wraps next in a rate limit per message. It is for processes without a Log.
 func Limit(next slog.Handler) slog.Handler { return &limited{next, newLimiter()} }
 
-// limited is a handler that leaves out what repeats.
+// limited is a rate-limited handler.
 type limited struct {
 	next  slog.Handler
 	limit *limiter

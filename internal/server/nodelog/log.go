@@ -15,13 +15,11 @@ import (
 const (
 	// queueBytesMax bounds the lines that wait for a reader.
 	queueBytesMax = 1 << 20
-	// againPause is the time until a note about missing lines is tried again, if no line
-	// comes.
+	// againPause is how often an idle log retries the note about dropped lines.
 	againPause = 5 * time.Second
-	// fullPause is the pause after a descriptor has refused a write for the moment.
+	// fullPause is the pause after EAGAIN.
 	fullPause = 20 * time.Millisecond
-	// stillMax is how long Close waits while nothing gets through, closingMax how long
-	// it waits at all.
+	// stillMax limits how long Close waits without progress, and closingMax how long in total.
 	stillMax   = time.Second
 	closingMax = 5 * time.Second
 )
@@ -72,8 +70,8 @@ func (l *Log) Handler(w io.Writer) slog.Handler {
 	return &limited{next: l.form(w), limit: l.limit}
 }
 
-// Write implements io.Writer: p, which are whole lines, is written soon, or counted as
-// missing. It never blocks and never fails.
+// Write implements io.Writer. It queues p, which must be whole lines, or drops it if the
+// queue is full. It never blocks or fails.
 func (l *Log) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -200,11 +198,12 @@ func (l *Log) note(missing int) []byte {
 // output is the writer that gets the lines.
 type output struct {
 	w io.Writer
-	// open says that the last line has no end yet, torn that it never gets its rest.
+	// open is true if the output ends in the middle of a line, and torn if that line's
+	// write failed.
 	open, torn bool
 }
 
-// write writes text, for as long as it takes, on a line of its own if it needs one.
+// write writes text, retrying on EAGAIN. It starts a new line first if necessary.
 func (o *output) write(text []byte, ownLine bool) error {
 	if o.torn || o.open && ownLine {
 		text = append([]byte("\n"), text...)

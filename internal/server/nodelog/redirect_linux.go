@@ -16,11 +16,11 @@ const (
 )
 
 // redirect sends standard error to os.DevNull while nobody reads it. The Go runtime
-// writes the text of a panic there with all goroutines stopped, and would wait for ever.
+// writes the text of a panic there with all goroutines stopped, and would wait forever.
 type redirect struct {
 	// stderr is a copy of the descriptor of standard error.
 	stderr *os.File
-	// pending returns how many bytes of it nobody has read yet.
+	// pending is the ioctl request for the number of unread bytes.
 	pending uint
 	// still counts the checks without progress. before is the number of pending bytes at
 	// the previous check.
@@ -69,7 +69,7 @@ func (d *redirect) watch() {
 	}
 }
 
-// toNowhere reports whether standard error is os.DevNull now.
+// toNowhere redirects standard error to os.DevNull, and reports whether that worked.
 func (d *redirect) toNowhere() bool {
 	nowhere, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {

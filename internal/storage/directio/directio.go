@@ -1,12 +1,10 @@
-// Package directio is the operating system's file system, with writes that go past the page
-// cache (O_DIRECT).
+// Package directio is a vfs.FS whose writes can bypass the page cache (O_DIRECT).
 //
-// The kernel copies an ordinary write into fresh pages, and keeps these. For bytes that
-// are synced at once and seldom read, that is wasted: it was half of the processor time of
-// a put of 16 KiB (docs/decisions/0035).
+// The kernel copies a buffered write into the page cache. For bytes that are synced at
+// once and seldom read, that is wasted: it was half of the CPU time of a 16 KiB put
+// (docs/decisions/0035).
 //
-// A write is direct if all of this holds. Otherwise it is an ordinary one, with the same
-// result:
+// A write is direct if both conditions hold. Otherwise it is buffered, with the same result:
 //
 //  1. The file was created or opened in Category, on Linux, in a file system that can
 //     do it.
@@ -35,7 +33,7 @@ const (
 // FS is vfs.Default with direct writes.
 var FS vfs.FS = fileSystem{vfs.Default}
 
-// Buffer returns n bytes whose address is a multiple of BlockBytes.
+// Buffer returns n bytes aligned to BlockBytes.
 func Buffer(n int) []byte {
 	b := make([]byte, n+BlockBytes)
 	skip := (BlockBytes - address(b)%BlockBytes) % BlockBytes
@@ -76,8 +74,8 @@ func withDirect(f vfs.File, name string, category vfs.DiskWriteCategory) vfs.Fil
 	return &file{File: f, direct: direct}
 }
 
-// file is a file that is open twice. One goroutine at a time writes to it, and reads it
-// only by ReadAt.
+// file has a buffered and a direct descriptor. One goroutine at a time writes to it, and
+// reads it only by ReadAt.
 type file struct {
 	vfs.File
 	direct interface {
@@ -86,7 +84,7 @@ type file struct {
 	}
 	// refused means that the file system has refused a direct write.
 	refused bool
-	// offset is where Write goes on.
+	// offset is the position of the next Write.
 	offset int64
 }
 

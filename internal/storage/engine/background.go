@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Background has the goroutines that end with an engine. All methods are safe for concurrent use.
+// Background tracks an engine's background goroutines. All methods are safe for concurrent use.
 type Background struct {
 	// Ctx ends with Close.
 	Ctx  context.Context
@@ -15,7 +15,7 @@ type Background struct {
 	running sync.WaitGroup
 }
 
-// NewBackground returns one without goroutines.
+// NewBackground returns an empty Background.
 func NewBackground() *Background {
 	b := &Background{}
 	b.Ctx, b.stop = context.WithCancel(context.Background())

@@ -6,11 +6,10 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Damage is something that is wrong with a file of an engine. As an error it
-// is kv.ErrCorrupt.
+// Damage describes corruption in an engine's file. It wraps kv.ErrCorrupt.
 type Damage struct {
-	// File is its path, Offset where in it the damage was met: 0 if it is gone, or
-	// if only the whole can be judged.
+	// File and Offset locate the corruption. Offset is 0 if the file is missing or only
+	// fails as a whole.
 	File   string
 	Offset int64
 	What   string
@@ -20,7 +19,7 @@ func (d Damage) Error() string {
 	return fmt.Sprintf("%v: %s at offset %d: %s", kv.ErrCorrupt, d.File, d.Offset, d.What)
 }
 
-// Unwrap makes it kv.ErrCorrupt.
+// Unwrap returns kv.ErrCorrupt.
 func (d Damage) Unwrap() error { return kv.ErrCorrupt }
 
 // Damages returns the damages that an error wraps.

@@ -8,14 +8,13 @@ import (
 
 // Compactions free the space of deleted data once they reach it. Log-structured engines
 // start them when a level is full, so a shard that is compacted and then left alone may
-// keep ten times its live data for ever. So spans with much deleted data are compacted
+// keep ten times its live data forever. So spans with much deleted data are compacted
 // explicitly.
 const (
-	// ReclaimBytesMin must be deleted before it is worth the trouble.
+	// ReclaimBytesMin is the least garbage for which a span is compacted.
 	ReclaimBytesMin = 1 << 20
-	// ReclaimPart is the part of a span's space on disk, a quarter, that must be
-	// deleted data before the span is compacted. So each freed byte costs a limited
-	// number of read and written bytes.
+	// ReclaimPart bounds write amplification: a span is compacted only once 1/ReclaimPart
+	// of its size on disk is garbage.
 	ReclaimPart = 4
 )
 
@@ -34,7 +33,7 @@ type Deletions struct {
 	spans []Deletion
 }
 
-// Add counts so many bytes more for a span. A negative number subtracts those that were freed.
+// Add adds deleted bytes to a span's count. A negative number subtracts bytes that were freed.
 func (d *Deletions) Add(span Span, deleted int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -6,14 +6,14 @@
 // for the simulator. It knows no shards, revisions or Raft; package keyspace defines
 // the keys.
 //
-// Keys are not empty and ordered by bytes.Compare. Two durabilities are told apart,
-// because the Raft log is the write-ahead log of everything that lives here:
+// Keys are non-empty and ordered by bytes.Compare. The Raft log is the engine's
+// write-ahead log, so visibility and durability are separate:
 //
 //  1. A committed batch is atomic and at once visible to every later read,
 //     but a crash may lose it. What survives a crash is always a prefix of
 //     the commits, whole batches only.
-//  2. Flush makes everything committed so far survive any crash. DurableGet
-//     tells what would survive one now.
+//  2. Flush makes everything committed so far survive any crash. DurableGet reads what
+//     would survive one now.
 package engine
 
 import (
@@ -27,8 +27,9 @@ import (
 // ErrNotFound is returned by Get for a key that does not exist.
 var ErrNotFound = errors.New("engine: key not found")
 
-// ApartBytes is the length from which on a value takes a read of its own: Pebble keeps it apart
-// from its key. Shorter values lie with their neighbors, and are read in sequence.
+// ApartBytes is the threshold of key-value separation: Pebble stores values this long in
+// blob files, where each takes its own read. Shorter values are stored inline and read
+// sequentially.
 const ApartBytes = 1 << 10
 
 // CheckSeekPrefix refuses arguments that break the rule of
@@ -46,12 +47,11 @@ type Reader interface {
 	// returned slice.
 	Get(key []byte) ([]byte, error)
 
-	// SeekPrefix returns the first pair whose key is at or after seek and
-	// begins with prefix, or ErrNotFound. It is the hot path of a read of
-	// one user key: seek is a version key and prefix is it without its
-	// revision, for which engines have a filter ready. A seek that does not
-	// begin with prefix is refused with kv.ErrInvalid. The caller owns the
-	// returned slices.
+	// SeekPrefix returns the first pair whose key is at or after seek and begins with
+	// prefix, or ErrNotFound. It is the hot path of a point read: seek is a version key
+	// and prefix is the same key without its revision, for which engines keep a Bloom
+	// filter. A seek that does not begin with prefix is refused with kv.ErrInvalid. The
+	// caller owns the returned slices.
 	SeekPrefix(prefix, seek []byte) (key, value []byte, err error)
 
 	// NewIter returns an iterator over the keys in [lower, upper), frozen at
@@ -60,13 +60,13 @@ type Reader interface {
 	NewIter(lower, upper []byte) (Iterator, error)
 }
 
-// Iterator walks keys in byte order. It is used by one goroutine at a time.
-// First, Last, SeekGE, SeekLT, Next, NextUserKey and Prev report whether they landed on a
-// key; after false, Error tells whether that was the end or a failure. A new
-// iterator stands nowhere and is first moved by one of the first four. Past the
-// last key Prev leads back to it, and before the first key Next does.
+// Iterator walks keys in byte order. It is used by one goroutine at a time. First, Last,
+// SeekGE, SeekLT, Next, NextUserKey and Prev report whether they landed on a key; after
+// false, Error tells whether that was the end or a failure. A new iterator must first be
+// positioned by one of the first four. Past the last key Prev leads back to it, and
+// before the first key Next does.
 //
-// A failure is final: all later moves return false, and Error keeps returning it.
+// Errors are sticky: all later moves return false, and Error keeps returning it.
 type Iterator interface {
 	io.Closer
 	First() bool
@@ -84,8 +84,8 @@ type Iterator interface {
 	// SetBounds makes it a new iterator over [lower, upper), often at a lower cost. Both bounds
 	// are needed, and lower must be below upper. Later writes may be visible from then on.
 	SetBounds(lower, upper []byte)
-	// Key and Value are valid until the iterator moves or closes. Value is nil if it can't
-	// be read. Error tells why then, and the next move fails.
+	// Key and Value are valid until the iterator moves or closes. Value is nil if it
+	// can't be read. Error then returns the cause, and the next move fails.
 	Key() []byte
 	Value() []byte
 	// ValueBytes returns the length of Value. It is cheap even if a long value would
@@ -150,14 +150,14 @@ type Engine interface {
 	// overlap. The caller must not write to the spans meanwhile.
 	NewIngest(spans []Span) (Ingest, error)
 
-	// Reclaim says that about so many bytes of keys and values were deleted from span.
+	// Reclaim hints that about deleted bytes of keys and values were deleted from span.
 	// The engine then frees their space in the background, at a cost in proportion to
 	// them; Reclaim itself does not block. Without it, a log-structured engine keeps
 	// deleted data until something is written to the same keys.
 	Reclaim(span Span, deleted int64)
 
-	// ReclaimAll frees the space of all deleted data, however little it is. That may write
-	// everything again, and need the space for it. It blocks, until Close at the latest.
+	// ReclaimAll frees the space of all deleted data, however little it is. That may
+	// rewrite all data, and need the space for it. It blocks, until Close at the latest.
 	ReclaimAll() error
 
 	// Flush makes all commits so far durable. It blocks.
@@ -167,20 +167,19 @@ type Engine interface {
 	// certainly leave.
 	DurableGet(key []byte) ([]byte, error)
 
-	// DiskUsage is how many bytes the engine takes on disk, and how many of
-	// them are in use: not waiting to be given back. It costs little, and does
-	// not block.
+	// DiskUsage returns the engine's size on disk, and the part that is not garbage. It
+	// is cheap and does not block.
 	DiskUsage() (bytes, inUse int64)
 
 	// SpanBytes estimates the size of a span on disk, without unflushed data. It may
 	// read from the disk.
 	SpanBytes(span Span) (uint64, error)
 
-	// Lag tells how far the engine lags behind the writes. It is cheap and does not block.
+	// Lag returns the engine's backpressure signal. It is cheap and does not block.
 	Lag() Lag
 
-	// Metrics describes the engine by numbers, name to value. Names are in
-	// Prometheus' style with their unit, without a prefix ("disk_bytes").
+	// Metrics returns the engine's metrics by name. Names are in Prometheus' style with
+	// their unit, without a prefix ("disk_bytes").
 	Metrics() map[string]float64
 
 	// Check reads everything and verifies checksums and structure.
@@ -191,11 +190,11 @@ type Engine interface {
 type Lag int32
 
 const (
-	// KeepsUp is no lag that matters.
+	// KeepsUp means no significant backlog.
 	KeepsUp Lag = iota
-	// Strained is on the way to Behind. Writes that nobody waits for should slow down.
+	// Strained means a growing backlog. Background writes should slow down.
 	Strained
-	// Behind means that commits will soon have to wait.
+	// Behind means that a write stall is near.
 	Behind
 )
 

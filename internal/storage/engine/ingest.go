@@ -6,8 +6,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// IngestOrder holds the pairs of an Ingest to its rules; every
-// implementation asks it before it takes a pair.
+// IngestOrder validates the keys of an Ingest. Every implementation uses it.
 type IngestOrder struct {
 	spans []Span
 	last  []byte

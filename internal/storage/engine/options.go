@@ -16,16 +16,15 @@ type Options struct {
 	CacheBytes int64
 	// MemtableBytes is the size at which a memtable is flushed, 0 for 16 MiB.
 	MemtableBytes uint64
-	// UnflushedBytes is how much may be in memtables before the engine is behind: two of
-	// them at least, 0 for twelve. At twice as much writes wait.
+	// UnflushedBytes is the total memtable size at which the engine is Behind: at least
+	// two memtables, 0 for twelve. Writes stall at twice as much.
 	UnflushedBytes uint64
-	// TablesMax is about how many files of data are open at a time at most, 0 for
-	// TablesDefault.
-	// Pebble keeps up to 64 open in any case.
+	// TablesMax roughly limits the open data files, 0 for TablesDefault. Pebble keeps up
+	// to 64 open in any case.
 	TablesMax int
 	// Compression is the compression of new tables, "" for Snappy.
 	Compression Compression
-	// Compactions is how many run at a time at most, 0 for CompactionsDefault.
+	// Compactions limits concurrent compactions, 0 for CompactionsDefault.
 	Compactions int
 	// Logger gets the engine's events; nil drops them.
 	Logger *slog.Logger
@@ -45,7 +44,7 @@ type Options struct {
 	OnFailure func(error)
 }
 
-// Compression is how tables are compressed. An engine reads tables of any.
+// Compression is how tables are compressed. An engine can read all kinds.
 type Compression string
 
 const (
@@ -69,7 +68,7 @@ const (
 	cacheBytesDefault    = 128 << 20
 	memtableBytesDefault = 16 << 20
 	memtablesDefault     = 12
-	memtablesMin         = 2 // the one that is written counts
+	memtablesMin         = 2 // including the active memtable
 )
 
 // WithDefaults replaces zeros by defaults. Engines call it first.

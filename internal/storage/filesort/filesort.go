@@ -1,6 +1,6 @@
-// Package filesort sorts more pairs of byte strings than fit into memory.
+// Package filesort is an external merge sort for key-value pairs.
 //
-// It owns a temporary file, which has no name, so that nothing of it is left after a crash:
+// It spills to an unlinked temporary file, so a crash leaves nothing behind:
 //
 //	Add ──> memory ── when that is full: sort ──> runs in the file ── Each ──> merged
 //
@@ -24,7 +24,7 @@ import (
 const (
 	// memoryDefault is how much is sorted in memory at a time.
 	memoryDefault = 32 << 20
-	// mergeBytes is shared by the buffers that runs are read through.
+	// mergeBytes is the total size of the runs' read buffers.
 	mergeBytes                     = 16 << 20
 	runBufferMin, runBufferMax int = 4 << 10, 256 << 10
 )
@@ -33,13 +33,12 @@ const (
 // uses it.
 type Sorter struct {
 	dir string
-	// memory bounds data, which has what is not in the file yet.
+	// memory limits data, which holds the pairs that are not spilled yet.
 	memory int
 	data   []byte
 	pairs  []place
 	file   *os.File
-	// runs are parts of the file that are sorted, one behind the other; end is where the
-	// last one ends.
+	// runs are the sorted runs in the file. end is the offset after the last.
 	runs []*checkedReader
 	end  int64
 }
@@ -107,8 +106,8 @@ func (s *Sorter) spill() error {
 	return nil
 }
 
-// Each visits all pairs by their keys. What visit is given dies with the call, and its
-// errors end the reading.
+// Each visits all pairs in key order, stopping at the first error. The slices are valid
+// only during the call.
 func (s *Sorter) Each(visit func(key, value []byte) error) error {
 	if len(s.runs) == 0 {
 		s.sort()
@@ -152,7 +151,7 @@ func (s *Sorter) Each(visit func(key, value []byte) error) error {
 	return nil
 }
 
-// Close gives the space back.
+// Close releases the temporary file.
 func (s *Sorter) Close() {
 	if s.file != nil {
 		Discard(s.file)
@@ -177,7 +176,7 @@ func (c *checkedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// run is a sorted part of the file that is being read, at a pair.
+// run is a cursor over one sorted run.
 type run struct {
 	from             *bufio.Reader
 	bytes            uint64
@@ -208,7 +207,7 @@ func (r *run) next() error {
 	return nil
 }
 
-// merge has the runs that are not at their end, the one with the lowest key first.
+// merge is a min-heap of the unfinished runs, by key.
 type merge []*run
 
 func (m merge) Len() int           { return len(m) }

@@ -4,8 +4,8 @@ import (
 	"os"
 )
 
-// Temporary makes a file in dir that has no name, where the system allows that: its space
-// comes back even if the process is killed. Discard ends it.
+// Temporary creates a file in dir and unlinks it where the OS allows, so that its space
+// is freed even if the process is killed. The caller must call Discard.
 func Temporary(dir string) (*os.File, error) {
 	file, err := os.CreateTemp(dir, "miruvor-*.unfinished")
 	if err == nil {

@@ -11,31 +11,30 @@ import (
 )
 
 const (
-	// recordBytesGoal is the size at which entries continue in another record. It
-	// limits the cost of reading a single entry.
+	// recordBytesGoal is the size at which a new record is started. It limits the cost of
+	// reading a single entry.
 	recordBytesGoal = 64 << 10
-	// batchBytesGoal is where records go on in another batch.
+	// batchBytesGoal is the size at which a new batch is started.
 	batchBytesGoal = 4 << 20
-	// deadSegmentsMax is how many dead segments wait before the head ends
-	// early for their sake.
+	// deadSegmentsMax is how many dead segments may pile up before the head is rotated
+	// early to reclaim them.
 	deadSegmentsMax = 4
 	// recordBytesMax limits the size of one Record on disk.
 	recordBytesMax = 1 << 30
 )
 
-// zeros is room for headers and padding.
+// zeros supplies header placeholders and padding.
 var zeros [batchHeaderBytes]byte
 
-// batch has the bytes of one write to the file, and the changes of the groups' indexes
-// after it.
+// batch holds the bytes of one file write, and the index updates to apply after it.
 type batch struct {
 	buf     []byte
 	records uint32
 	changes []change
 }
 
-// change is one step of a batch, for one group. Offsets are relative to the
-// batch until it has a place.
+// change is a pending update of one group. Offsets are relative to the batch until it is
+// written.
 type change struct {
 	group *Group
 	kind  recordKind
@@ -47,13 +46,12 @@ type change struct {
 	freed   []run
 }
 
-// Append writes records to the file, in order, and makes them visible to the
-// groups' readers at once; only Sync makes them durable. On disk each Record is
-// atomic. One goroutine calls it at a time; it does not keep recs.
+// Append writes records to the file, in order, and makes them visible to the groups'
+// readers at once; only Sync makes them durable. On disk each Record is atomic. Calls
+// must not be concurrent. Append does not retain recs.
 //
-// A Record that is not a continuation of its group's log is an error and
-// nothing is written; that is a bug of the caller. A failed write is final:
-// the process has to stop.
+// If a Record does not continue its group's log, which is a bug in the caller, Append
+// writes nothing and returns an error. After a failed write the log is unusable.
 func (l *Log) Append(recs []Record) error {
 	l.turn.Lock()
 	defer l.turn.Unlock()
@@ -93,7 +91,7 @@ func (l *Log) append(recs []Record) error {
 	if err := l.flush(); err != nil {
 		return err
 	}
-	// The groups' indexes now have everything to copy.
+	// Rewrite only now that the groups' indexes are up to date.
 	if err := l.rewrite(bytes); err != nil {
 		return err
 	}
@@ -121,8 +119,7 @@ func (l *Log) check(recs []Record) error {
 	return nil
 }
 
-// check applies the records of one round to the group's positions, and refuses invalid
-// ones.
+// check validates rec against the group's tentative bounds in this Append, and advances them.
 func (g *Group) check(round uint64, rec *Record) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -162,7 +159,7 @@ func (g *Group) check(round uint64, rec *Record) error {
 	return nil
 }
 
-// begin starts a record and returns where it lies in the batch.
+// begin starts a record and returns its offset in the batch.
 func (b *batch) begin(kind recordKind, g *Group) int {
 	if len(b.buf) == 0 {
 		b.buf = append(b.buf, zeros[:batchHeaderBytes]...)
@@ -200,8 +197,7 @@ func (b *batch) beginSimple(kind recordKind, c change) int {
 	return b.begin(kind, c.group)
 }
 
-// addEntries encodes a first part of entries, all of one term, as a record and
-// returns how many.
+// addEntries encodes a prefix of entries with one term as a record, and returns its length.
 func (b *batch) addEntries(g *Group, entries []*raftpb.Entry) int {
 	n, size, term := 0, 0, entries[0].GetTerm()
 	for n < len(entries) && entries[n].GetTerm() == term && (n == 0 || size < recordBytesGoal) {
@@ -226,7 +222,7 @@ func (b *batch) addEntries(g *Group, entries []*raftpb.Entry) int {
 	return n
 }
 
-// beginEntries puts the head of a payload of entries.
+// beginEntries appends the header of an entries payload.
 func (b *batch) beginEntries(first, count, term uint64) {
 	b.buf = binary.AppendUvarint(b.buf, first)
 	b.buf = binary.AppendUvarint(b.buf, count)
@@ -277,7 +273,7 @@ func (b *batch) reset() {
 	b.buf = b.buf[:0]
 }
 
-// apply makes a change visible: its batch lies at offset at of seg.
+// apply makes a change visible, once its batch is written to seg at the given offset.
 func (c *change) apply(seg *segment, at uint32) {
 	c.run.seg = seg
 	c.run.offset += at

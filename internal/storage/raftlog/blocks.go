@@ -8,26 +8,25 @@ import (
 
 const (
 	blockBytes = directio.BlockBytes
-	// blockWriteBytesMax is the length of one write of a blockWriter.
+	// blockWriteBytesMax is the largest single write of a blockWriter.
 	blockWriteBytesMax = 2 << 20
 )
 
-// blockWriter appends to segments in whole blocks. So its writes can be direct ones, and
-// the kernel never has to read a block in order to change a part of it.
+// blockWriter appends to segments in whole blocks. That allows direct I/O and spares the
+// kernel a read-modify-write.
 //
 //	│ block        │ block        │ block        │
 //	  same bytes ▲ new bytes                ▲ zeros
 //	             end
 type blockWriter struct {
-	// buf begins with the used part of the last block that was written. That lies in segment
-	// last, and ends at offset end.
+	// buf starts with the used part of the last block written, which ends at offset end
+	// of segment last.
 	buf  []byte
 	last *segment
 	end  int64
 }
 
-// write puts p at the end of s, and zeros behind it up to the end of a block or of the
-// segment.
+// write appends p to s, zero-padded to the end of the block or segment.
 func (w *blockWriter) write(s *segment, p []byte) error {
 	used, err := w.begin(s)
 	if err != nil {
@@ -51,8 +50,7 @@ func (w *blockWriter) write(s *segment, p []byte) error {
 	return nil
 }
 
-// begin has buf begin with the part of the last block of s that is in use, and returns
-// its length.
+// begin loads the used part of s's last block into buf, and returns its length.
 func (w *blockWriter) begin(s *segment) (int, error) {
 	used := s.end % blockBytes
 	if w.last == s && w.end == s.end {

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Busy is how long the write and the sync that are under way have taken so far, 0 if there
-// are none. It does not wait for them.
+// Busy returns how long the current write and sync have been running, or 0 if the writer
+// is idle. It does not block.
 func (w *Writer) Busy() time.Duration { return w.disk.elapsed() }
 
 // stopwatch is started and stopped by one goroutine, and read by others.
 type stopwatch struct {
 	made time.Time
-	// began is when it was started, in nanoseconds since made and one more, 0 if it stands.
+	// began is the start time in nanoseconds since made, plus one; 0 means stopped.
 	began atomic.Int64
 }
 

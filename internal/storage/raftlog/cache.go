@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// entryOverheadBytes is an entry's size in the cache beside its data.
+// entryOverheadBytes is the cache's overhead per entry.
 const entryOverheadBytes = 128
 
 func cachedBytes(entries []*raftpb.Entry) (n int64) {
@@ -16,13 +16,12 @@ func cachedBytes(entries []*raftpb.Entry) (n int64) {
 	return n
 }
 
-// recentFirst is the index of the first entry in memory, or last+1.
+// recentFirst returns the index of the first cached entry, or last+1.
 func (g *Group) recentFirst() uint64 {
 	return g.last + 1 - uint64(len(g.recent))
 }
 
-// addRecent keeps entries, which are the newest of the log and begin at first.
-// The group's last is already theirs.
+// addRecent caches the newest entries. g.last must already include them.
 func (g *Group) addRecent(first uint64, entries []*raftpb.Entry) {
 	if len(entries) == 0 {
 		g.cutRecent(0)
@@ -32,7 +31,7 @@ func (g *Group) addRecent(first uint64, entries []*raftpb.Entry) {
 	g.countRecent(cachedBytes(entries))
 }
 
-// dropRecent forgets the oldest n entries in memory.
+// dropRecent evicts the oldest n cached entries.
 func (g *Group) dropRecent(n int) {
 	g.countRecent(-cachedBytes(g.recent[:n]))
 	clear(g.recent[:n])
@@ -42,15 +41,14 @@ func (g *Group) dropRecent(n int) {
 	}
 }
 
-// Cached reports whether the group has entries in memory.
+// Cached reports whether the group has cached entries.
 func (g *Group) Cached() bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return len(g.recent) > 0
 }
 
-// Uncache forgets the entries in memory up to and including an index. They can still be read
-// from the disk.
+// Uncache evicts the entries up to and including upTo. They can still be read from disk.
 func (g *Group) Uncache(upTo uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -59,7 +57,7 @@ func (g *Group) Uncache(upTo uint64) {
 	}
 }
 
-// cutRecent keeps the oldest n entries in memory only.
+// cutRecent truncates the cache to its oldest n entries.
 func (g *Group) cutRecent(n int) {
 	g.countRecent(-cachedBytes(g.recent[n:]))
 	clear(g.recent[n:])
@@ -71,8 +69,8 @@ func (g *Group) countRecent(bytes int64) {
 	g.log.cached.Add(bytes)
 }
 
-// evict forgets entries in memory until they fit their bound again. It goes
-// around the groups and takes the older half from each.
+// evict shrinks the cache to CacheBytes. It visits the groups round-robin and evicts the
+// older half of each.
 func (l *Log) evict() {
 	groups := l.groupList()
 	for idle := 0; l.cached.Load() > l.opts.CacheBytes && idle < len(groups); {
@@ -83,7 +81,7 @@ func (l *Log) evict() {
 	}
 }
 
-// evictHalf forgets the older half of the entries in memory, if there are any.
+// evictHalf evicts the older half of the cached entries, and reports whether there were any.
 func (g *Group) evictHalf() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Problem is something that is wrong with a log.
+// Problem describes corruption in a log.
 type Problem struct {
 	File   string
 	Offset int64
@@ -29,7 +29,7 @@ func (e corruptError) Error() string {
 
 func (e corruptError) Unwrap() error { return kv.ErrCorrupt }
 
-// corrupt builds an error that wraps kv.ErrCorrupt and names the place.
+// corrupt builds an error that wraps kv.ErrCorrupt and names the file and offset.
 func corrupt(file string, offset int64, what string) error {
 	return corruptError{Problem{File: file, Offset: offset, What: what}}
 }
@@ -43,9 +43,9 @@ func Check(fs vfs.FS, dir string) ([]Problem, error) {
 	return problems, err
 }
 
-// Inspect is Check that also returns the groups in the log, with their positions, terms
-// and hard states. Their entries can't be read. If there are problems, the groups may
-// be incomplete.
+// Inspect is like Check, but also returns the groups in the log, with their positions,
+// terms and hard states. Their entries can't be read. If there are problems, the groups
+// may be incomplete.
 func Inspect(
 	fs vfs.FS, dir string,
 ) (groups map[kv.ShardID]*Group, problems []Problem, err error) {

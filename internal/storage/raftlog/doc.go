@@ -11,23 +11,22 @@
 //	                           recycled as 10.log    │ live tails are
 //	Group.Entries ◀─ cache ◀─ index ◀────────────────┘ rewritten to the head
 //
-// A segment is a file of batches, a batch is what was put there at a time, and a
-// batch holds records, each of one shard. Segments die strictly in order, the
-// oldest first. That makes deletion simple: a record that overrides older ones
-// (a reset, a tombstone, a newer entry at the same index) may go whenever its
-// turn comes, since everything that it overrides went before.
+// A segment is a file of batches. A batch is one write and holds records, each for one
+// shard. Segments are reclaimed strictly oldest first. That keeps deletion simple: a
+// record that overrides older ones (a reset, a tombstone, a newer entry at the same
+// index) needs no special care, since everything it overrides is reclaimed first.
 //
-// Append, Sync, Remove and Close take turns: they are for the one Writer, or
-// for the simulator's single thread. A Group may be read and truncated, and
-// RemoveLater called, from any goroutine at any time.
+// Append, Sync, Remove and Close are serialized: they are for the one Writer, or for the
+// simulator's single thread. A Group may be read and truncated, and RemoveLater called,
+// from any goroutine at any time.
 //
 // Invariants:
 //
-//  1. A Record is on disk whole or not at all.
+//  1. A Record is written atomically.
 //  2. Segments floor..head all exist, and each but the head is on stable
 //     storage up to the end that its successor's header states.
 //  3. A segment is reused only when no group's state needs it, and after a
 //     header that says so is on stable storage.
-//  4. Bytes below an offset that some batch, or the note beside the segments, calls
-//     synced are never given up: if they fail their checks, Open refuses.
+//  4. Recovery never discards bytes that a batch header or the watermark file records as
+//     synced. If they are corrupt, Open fails.
 package raftlog

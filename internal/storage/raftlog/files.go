@@ -12,8 +12,8 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/watermark"
 )
 
-// files is the log's directory: the segments, of which the last is the head, and dead
-// ones to reuse.
+// files manages the log's directory: the live segments, ending with the head, and spare
+// files for reuse.
 type files struct {
 	opts     Options
 	stats    *stats
@@ -23,25 +23,25 @@ type files struct {
 	// retired are dead segments that a reader may still be reading.
 	retired []*segment
 	nextSeq uint64
-	// synced is the offset in the head below which all is on stable storage.
+	// synced is the offset up to which the head is durable.
 	synced int64
-	// note records outside of the head how far it is synced.
+	// note is the watermark file, which records the synced offset outside the head.
 	note   *watermark.Note
 	blocks blockWriter
-	// writing is how long the writes since the last sync took. It counts as a part of the
-	// next one, since a direct write does the work that a sync does otherwise.
+	// writing is the time spent in writes since the last sync. It is added to that of the
+	// next sync, since direct I/O moves latency from the sync to the write.
 	writing time.Duration
 }
 
-// noteName is the file of the note.
+// noteName is the name of the watermark file.
 const noteName = "SYNCED"
 
 func (f *files) head() *segment { return f.segments[len(f.segments)-1] }
 
 func (f *files) path(name string) string { return f.opts.FS.PathJoin(f.opts.Dir, name) }
 
-// category is what a head is opened with. Direct writes wait for the disk, so they are only
-// for a log that does so anyway.
+// category returns the write category for the head. Direct I/O waits for the disk, so it
+// is used only with SyncFull, which waits anyway.
 func (f *files) category() vfs.DiskWriteCategory {
 	if f.opts.Sync == SyncFull {
 		return directio.Category
@@ -88,8 +88,8 @@ func (f *files) rotate(batchBytes int64) error {
 	return f.retire(h.floor)
 }
 
-// markContinues notes at the end of a segment that the next one exists, before
-// that holds anything: so its loss would be noticed.
+// markContinues records at the end of s that a successor exists, before the successor
+// holds data, so that recovery detects its loss.
 func (f *files) markContinues(s *segment) error {
 	h := batchHeader{seq: f.nextSeq, synced: uint32(s.end), bodySum: markContinues}
 	if err := s.writeMarker(h); err != nil {
@@ -166,8 +166,8 @@ func (f *files) initialize(s *segment) error {
 	if err := s.fill(segmentHeaderBytes); err != nil {
 		return err
 	}
-	// The file has the size that its header states: an earlier sync may have failed to
-	// make it so.
+	// Make sure that the file has the size stated in its header: an earlier sync may have
+	// failed to persist it.
 	if _, err := s.file.WriteAt(zeros[:1], s.filled-1); err != nil {
 		return err
 	}
@@ -180,11 +180,10 @@ func (f *files) initialize(s *segment) error {
 	return f.timedSync(s.file)
 }
 
-// write puts a batch of records behind the last one. buf has room for the
-// header in front and is padded.
+// write appends a batch. buf is padded and starts with space for the header.
 func (f *files) write(buf []byte, records uint32, bodyBytes int) error {
 	size := int64(len(buf))
-	// There is always room for a marker at the end.
+	// Always leave space for an end marker.
 	if head := f.head(); head.end+size+batchHeaderBytes > head.capacity {
 		if err := f.rotate(size); err != nil {
 			return err
@@ -224,14 +223,14 @@ func (f *files) sync() error {
 	return nil
 }
 
-// mark writes the synced offset to the note, for a recovery. It isn't needed after each
-// sync, since the next batch has the same information.
+// mark writes the synced offset to the watermark file. It isn't needed after each sync,
+// since the next batch has the same information.
 func (f *files) mark() error {
 	head := f.head()
 	return f.note.Set(watermark.Mark{File: head.head.id, End: f.synced, Sum: head.seed})
 }
 
-// seal syncs everything, and says at the head's end that this is the end.
+// seal syncs the head and writes an end marker.
 func (f *files) seal() error {
 	if err := f.sync(); err != nil {
 		return err

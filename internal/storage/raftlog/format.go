@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 )
 
-// The sizes and marks of the disk format; docs/internals/disk-format.md has the map.
+// Constants of the disk format; see docs/internals/disk-format.md.
 const (
 	fileMagic     = "MIRULOG\n"
 	formatVersion = 1
@@ -24,15 +24,15 @@ const (
 // does not know.
 var ErrNewerVersion = errors.New("raft log was written by a newer version of miruvor")
 
-// markContinues says that the next segment exists and is on stable storage.
+// markContinues flags a segment whose successor exists and is durable.
 const markContinues uint32 = 1
 
-// indexMax bounds the indexes that are believed.
+// indexMax is the highest valid entry index.
 const indexMax = 1<<63 - 1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// segmentHeader opens a segment file.
+// segmentHeader starts a segment file.
 type segmentHeader struct {
 	// bytes is the size of the file when it became this segment; it may
 	// have grown since.
@@ -96,8 +96,8 @@ func decodeSegmentHeader(b []byte, id uint64) (segmentHeader, error) {
 	return h, nil
 }
 
-// seed starts every checksum inside the segment, so that bytes of another life
-// of the same file never pass.
+// seed returns the initial value of the segment's checksums, so that stale bytes in a
+// recycled file never validate.
 func (h segmentHeader) seed() uint32 {
 	var b [16]byte
 	binary.LittleEndian.PutUint64(b[0:], h.id)
@@ -149,8 +149,7 @@ func decodeBatchHeader(b []byte, seed uint32, offset int64) (batchHeader, bool) 
 	}, true
 }
 
-// batchSum is the checksum of a header at offset: the same header anywhere else
-// has another one.
+// batchSum returns a header's checksum. It covers the offset, to detect misplaced writes.
 func batchSum(b []byte, seed uint32, offset int64) uint32 {
 	return crc32.Update(seed^uint32(offset), castagnoli, b[:28])
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Group is the log of one shard. It has the methods of raft.Storage about entries. All
+// Group is the log of one shard. It implements the entry methods of raft.Storage. All
 // methods are safe for concurrent use with the log's writer; they see all appended
 // entries, synced or not.
 type Group struct {
@@ -25,11 +25,11 @@ type Group struct {
 	hard hardState
 	// index covers (base.Index, last] without a gap; it may begin lower.
 	index index
-	// recent holds the newest entries, up to last, that are in memory.
+	// recent caches the newest entries, ending at last.
 	recent      []*raftpb.Entry
 	recentBytes int64
-	// freed were truncated, but the log does not say so yet; a recovery
-	// still needs them.
+	// freed holds truncated runs until the truncation is written. Recovery needs them
+	// until then.
 	freed     []run
 	unsaved   bool // base is newer than what the log says
 	baseSeg   *segment
@@ -43,8 +43,8 @@ type tentative struct {
 	base, end uint64 // end is the last index
 }
 
-// HardState returns the hard state that was saved last. It is never nil, and
-// the caller's own.
+// HardState returns the hard state that was saved last. It is never nil, and the caller
+// owns it.
 func (g *Group) HardState() *raftpb.HardState {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -92,7 +92,7 @@ func (g *Group) termLocked(i uint64) (uint64, error) {
 	return g.index.runs[g.index.find(i)].term, nil
 }
 
-// Bytes is the size in the files of the entries after the last Truncate.
+// Bytes returns the on-disk size of the entries that are not truncated.
 func (g *Group) Bytes() int64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -167,7 +167,7 @@ func (g *Group) cutFrom(index uint64) {
 	}
 }
 
-// moveRun makes r, a copy, the place of its entries.
+// moveRun points the index at r, a rewritten copy of existing entries.
 func (g *Group) moveRun(r run) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

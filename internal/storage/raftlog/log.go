@@ -23,7 +23,7 @@ type Log struct {
 	turn  sync.Mutex
 	files files
 	batch batch
-	// broken is the first failure of a write or a sync; it is final.
+	// broken is the first write or sync error. It is sticky.
 	broken error
 	// round numbers the Appends.
 	round uint64
@@ -36,17 +36,16 @@ type Log struct {
 	mu     sync.RWMutex
 	groups map[kv.ShardID]*Group
 	order  []*Group // by creation; only ever grows
-	// unsaved were truncated since the log last said so.
+	// unsaved lists the groups whose truncation is not written yet.
 	unsaved []*Group
 }
 
 // hands are the places in Log.order at which eviction and rewriting go on.
 type hands struct{ evictHand, rewriteHand int }
 
-// Open recovers the log in a directory, or creates a new one. It drops a torn tail,
-// which is the rest of unsynced writes after a crash. Any other failed check is refused
-// with kv.ErrCorrupt, file and offset, and a newer format with ErrNewerVersion; then
-// nothing has been changed.
+// Open recovers the log in a directory, or creates a new one. It drops a torn tail, left
+// by unsynced writes after a crash. Any other failed check returns kv.ErrCorrupt, file
+// and offset, and a newer format ErrNewerVersion; in both cases the files are untouched.
 //
 // Open reads the whole log before it returns. All recovered data is then on stable
 // storage.
@@ -142,9 +141,8 @@ func (l *Log) takeUnsaved() []*Group {
 	return list
 }
 
-// Sync returns once everything appended so far is on stable storage. With SyncOS it
-// does nothing. An error is final: the state of the disk is unknown, so the process has
-// to stop.
+// Sync returns once everything appended so far is on stable storage. With SyncOS it does
+// nothing. After an error the state of the disk is unknown, and the log is unusable.
 func (l *Log) Sync() error {
 	if err := l.syncData(); err != nil {
 		return err
@@ -152,7 +150,7 @@ func (l *Log) Sync() error {
 	return l.mark()
 }
 
-// syncData is Sync without the note for a later recovery.
+// syncData is Sync without updating the watermark file.
 func (l *Log) syncData() error {
 	l.turn.Lock()
 	defer l.turn.Unlock()
@@ -170,7 +168,7 @@ func (l *Log) mark() error {
 	return l.onFiles((*files).mark)
 }
 
-// onFiles does something to the files of a log that is synced. The caller has the turn.
+// onFiles runs one step of Sync, unless the log is broken or uses SyncOS. l.writeMu is held.
 func (l *Log) onFiles(do func(*files) error) error {
 	if l.broken != nil {
 		return l.broken
@@ -197,7 +195,7 @@ func (l *Log) Close() error {
 	return errors.Join(err, l.files.close())
 }
 
-// breakOn makes a failure final.
+// breakOn marks the log as broken if err is not nil, and returns err.
 func (l *Log) breakOn(err error) error {
 	if err != nil && l.broken == nil {
 		l.broken = fmt.Errorf("the raft log can't be used after a failed write: %w", err)

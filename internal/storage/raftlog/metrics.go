@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// syncBuckets are the upper bounds of the histogram of sync times.
+// syncBuckets are the upper bounds of the sync latency histogram.
 var syncBuckets = [...]time.Duration{
 	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond,
@@ -55,7 +55,7 @@ func (s *stats) countRewrite(bytes int64) {
 	s.rewritten += bytes
 }
 
-// updateStats notes the sizes; the writer calls it.
+// updateStats refreshes the size gauges. Only the writer calls it.
 func (l *Log) updateStats() {
 	s := &l.stats
 	s.mu.Lock()
@@ -68,9 +68,8 @@ func (l *Log) updateStats() {
 	}
 }
 
-// Metrics describes the log by numbers, name to value. Names are in
-// Prometheus' style with their unit and without a prefix; sync_seconds is a
-// histogram with cumulative buckets.
+// Metrics returns the log's metrics by name. Names are in Prometheus' style with their
+// unit and without a prefix; sync_seconds is a histogram with cumulative buckets.
 func (l *Log) Metrics() map[string]float64 {
 	s := &l.stats
 	s.mu.Lock()

@@ -29,16 +29,15 @@ const (
 	CacheBytesDefault   = 64 << 20
 )
 
-// Options says where a log lives and how it behaves. The zero value of every
-// field but Dir is a sound default.
+// Options configures a log. Only Dir is required.
 type Options struct {
 	FS  vfs.FS
 	Dir string
 	// SegmentBytes is the size of a segment file. A batch that is larger
 	// than that gets a segment of its own size.
 	SegmentBytes int64
-	// CacheBytes bounds the entries kept in memory, over all groups. An
-	// entry counts with its data and a fixed overhead.
+	// CacheBytes limits the entry cache, over all groups. Each entry counts as its data
+	// plus a fixed overhead.
 	CacheBytes int64
 	Sync       Durability
 	// Salt makes the checksums of this log differ from those of others; 0 draws it at

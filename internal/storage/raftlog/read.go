@@ -9,7 +9,7 @@ const (
 	// readBytesMax bounds one read of neighbouring records, unless a single
 	// record is larger.
 	readBytesMax = 256 << 10
-	// readGapBytes is how much between two records is read along with them.
+	// readGapBytes is the largest gap across which reads are coalesced.
 	readGapBytes = 4 << 10
 )
 
@@ -88,7 +88,7 @@ func limit(entries []*raftpb.Entry, maxSize uint64) []*raftpb.Entry {
 	return entries
 }
 
-// readOld reads the runs' entries in [lo, hi) and gives the segments back.
+// readOld reads the runs' entries in [lo, hi) and releases the segments.
 func (p readPlan) readOld(lo, hi uint64) ([]*raftpb.Entry, error) {
 	defer func() {
 		for _, r := range p.old {
@@ -118,8 +118,7 @@ func (p readPlan) readOld(lo, hi uint64) ([]*raftpb.Entry, error) {
 	return out.list, nil
 }
 
-// neighbours returns how many of the runs are worth one read, and where that
-// ends.
+// neighbours returns how many leading runs to coalesce into one read, and its end offset.
 func neighbours(runs []run) (n int, end int64) {
 	start := int64(runs[0].offset)
 	end = start + int64(runs[0].length)

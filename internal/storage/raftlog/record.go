@@ -15,9 +15,9 @@ import (
 // Entries, Hard. The log keeps the entries; nobody may modify them.
 type Record struct {
 	Shard kv.ShardID
-	// Remove forgets the group altogether; it stands alone in its Record.
+	// Remove deletes the group. No other field but Shard may be set.
 	Remove bool
-	// Reset forgets all entries: the log now starts after this position.
+	// Reset discards all entries: the log now starts after this position.
 	Reset *Position
 	// Entries have contiguous indexes and replace any at or above the first.
 	Entries []*raftpb.Entry
@@ -53,7 +53,7 @@ const (
 	kindRemove recordKind = 6
 )
 
-// beginRecord appends a record header whose length and checksum are open.
+// beginRecord appends a record header with placeholders for length and checksum.
 func beginRecord(buf []byte, kind recordKind, shard kv.ShardID) []byte {
 	buf = append(buf, 0, 0, 0, 0, 0, 0, 0, 0, byte(kind))
 	return binary.LittleEndian.AppendUint32(buf, uint32(shard))
@@ -92,7 +92,7 @@ func sealRecords(body []byte, seed uint32) {
 	}
 }
 
-// rawRecord is a record as it lies in a batch; payload aliases the batch.
+// rawRecord is a record with an undecoded payload; payload aliases the batch.
 type rawRecord struct {
 	kind    recordKind
 	shard   kv.ShardID
@@ -124,7 +124,7 @@ func decodeRecord(b []byte, seed uint32) (rawRecord, int, error) {
 // errPayload is the error of a payload that does not parse.
 var errPayload = errors.New("malformed record")
 
-// fields reads uvarints off a payload; err sticks.
+// fields reads uvarints from a payload. err is sticky.
 type fields struct {
 	b   []byte
 	err error
@@ -191,8 +191,7 @@ func readEntries(payload []byte) (entryReader, error) {
 	return r, nil
 }
 
-// next returns the next entry, or false after the last or at an error, which
-// end tells apart.
+// next returns the next entry, or false at the end or on an error. Call end to find out which.
 func (r *entryReader) next() (rawEntry, bool) {
 	if r.left == 0 || r.rest.err != nil {
 		return rawEntry{}, false

@@ -16,8 +16,7 @@ type replay struct {
 	fs  vfs.FS
 	dir string
 	log *Log
-	// goOn makes the replay note problems and go on where it can; otherwise
-	// the first one ends it.
+	// goOn collects problems and continues where possible, instead of stopping at the first.
 	goOn     bool
 	problems []Problem
 
@@ -25,23 +24,23 @@ type replay struct {
 	// leftovers are the paths of unused files.
 	leftovers []string
 	nextSeq   uint64
-	// clean tells that the head may go on where it ends.
+	// clean is true if the head has no torn tail and can be appended to.
 	clean bool
 	// synced is the offset up to which the head was certainly synced.
 	synced int64
 
-	// noted is the watermark in the note. noteErr is the error of an unusable note,
-	// without which nothing is lost.
+	// noted is the content of the watermark file. noteErr is set if that file is damaged,
+	// which loses no data.
 	noted   watermark.Mark
 	noteErr error
 
-	// tornFile and tornOffset tell where a torn tail was, if there was one.
+	// tornFile and tornOffset locate the torn tail, if there was one.
 	tornFile   string
 	tornOffset int64
 	window     []byte
 }
 
-// problem notes a problem, or makes it the error that ends the replay.
+// problem records a problem if goOn is set, and otherwise returns it as an error.
 func (r *replay) problem(file string, offset int64, what string) error {
 	if !r.goOn {
 		return corrupt(file, offset, what)
@@ -81,8 +80,8 @@ func (r *replay) run() error {
 	return nil
 }
 
-// readNote reads the note. If it is missing or damaged, only the segments tell what was
-// synced.
+// readNote reads the watermark file. If it is missing or damaged, only the segments show
+// what was synced.
 func (r *replay) readNote() error {
 	path := r.fs.PathJoin(r.dir, noteName)
 	var err error
@@ -303,7 +302,7 @@ func (r *replay) readHead(in *scanner, s *segment) error {
 	return r.missesNoted(s.head.id)
 }
 
-// missesNoted reports a problem if the note names a segment after the newest one.
+// missesNoted reports a problem if the watermark file names a segment after the newest one.
 func (r *replay) missesNoted(newest uint64) error {
 	if r.noted.File <= newest {
 		return nil

@@ -15,8 +15,8 @@ func (f *files) dead() int {
 	return 0
 }
 
-// retire takes the segments below floor out of use. It is called when a header
-// that says so is on stable storage.
+// retire takes the segments below floor out of use. A header with that floor must already
+// be durable.
 func (f *files) retire(floor uint64) error {
 	for f.segments[0].head.id < floor {
 		f.retired = append(f.retired, f.segments[0])
@@ -36,7 +36,7 @@ func (f *files) retire(floor uint64) error {
 	return nil
 }
 
-// tidySpares removes the spares that are too many or of an unusual size.
+// tidySpares removes surplus spares and those of an unusual size.
 func (f *files) tidySpares() error {
 	var keep []string
 	for _, path := range f.spares {

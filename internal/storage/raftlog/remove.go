@@ -7,8 +7,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Remove forgets a group. When it returns, that is on stable storage (with
-// SyncFull), and its records are garbage.
+// Remove deletes a group. With SyncFull the removal is durable on return. The group's
+// records become garbage.
 func (l *Log) Remove(shard kv.ShardID) error {
 	if err := l.Append([]Record{{Shard: shard, Remove: true}}); err != nil {
 		return err
@@ -16,12 +16,12 @@ func (l *Log) Remove(shard kv.ShardID) error {
 	return l.Sync()
 }
 
-// RemoveLater makes the next Append forget a group, before its own records. It does not wait for
-// the disk.
+// RemoveLater makes the next Append delete a group, before its own records. It does not
+// wait for the disk.
 func (l *Log) RemoveLater(shard kv.ShardID) { l.removals.add(shard) }
 
-// FinishRemoval returns once a group of RemoveLater is forgotten on stable storage. It waits for
-// the disk only if that is not so yet.
+// FinishRemoval makes a removal requested with RemoveLater durable. It does no I/O if it
+// already is.
 func (l *Log) FinishRemoval(shard kv.ShardID) error {
 	if !l.removals.has(shard) {
 		return nil
@@ -32,7 +32,7 @@ func (l *Log) FinishRemoval(shard kv.ShardID) error {
 	return l.Sync()
 }
 
-// removals has the groups of RemoveLater until their removal is synced.
+// removals tracks RemoveLater requests until they are synced.
 type removals struct {
 	mu     sync.Mutex
 	shards []kv.ShardID
@@ -52,7 +52,7 @@ func (r *removals) has(shard kv.ShardID) bool {
 	return slices.Contains(r.shards, shard)
 }
 
-// before returns recs after the records of the removals that are not written.
+// before prepends the unwritten removals to recs.
 func (r *removals) before(recs []Record) []Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,7 +67,7 @@ func (r *removals) before(recs []Record) []Record {
 	return append(all, recs...)
 }
 
-// synced drops those that are written.
+// synced drops the removals that have been written.
 func (r *removals) synced() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,12 +9,11 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/watermark"
 )
 
-// resume makes the log ready for appends after a recovery. The recovery has read the
-// page cache, which may have more than the disk: after a failed sync Linux marks the
-// pages as clean, and a later sync succeeds without writing them. So the part of the
-// head after synced, the offset up to which it was certainly synced, is first written
-// again, in place and with the same bytes. A crash meanwhile does no harm: each sector
-// has its old or its new content, as after any unsynced write.
+// resume makes the log ready for appends after a recovery. The recovery has read the page
+// cache, which may have more than the disk: after a failed sync Linux marks the pages as
+// clean, and a later sync succeeds without writing them. So resume first rewrites the
+// head in place from synced, the last offset known to be durable. A crash meanwhile does
+// no harm: each sector has its old or its new content, as after any unsynced write.
 //
 // A head with a clean tail is used again. Otherwise the next segment starts, and its
 // header records the end of this one, since leftovers of a torn write could become
@@ -62,11 +61,11 @@ func (f *files) reopen(s *segment, synced int64) error {
 	return err
 }
 
-// againBytes is about how much is written again at a time.
+// againBytes is the approximate size of each write in writeAgain.
 const againBytes = 1 << 20
 
-// writeAgain writes the batches from an offset on to their file again. It checks them
-// once more: clean pages may be dropped at any time, and are then read from the disk.
+// writeAgain rewrites the batches from an offset onwards, in place. It verifies them
+// again, because the kernel may have dropped the clean pages and reread them from disk.
 func (s *segment) writeAgain(to vfs.File, from int64) error {
 	if from >= s.end {
 		return nil
@@ -99,8 +98,8 @@ func (s *segment) writeAgain(to vfs.File, from int64) error {
 	return nil
 }
 
-// markAgain writes once more that the head follows the previous segment, if the head is
-// empty: an earlier process may not have done that, or its sync failed.
+// markAgain repeats markContinues for the previous segment if the head is empty. The last
+// process may have crashed before writing the marker, or failed to sync it.
 func (f *files) markAgain() error {
 	n := len(f.segments)
 	if n < 2 || f.head().end > segmentHeaderBytes {

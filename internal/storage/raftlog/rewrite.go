@@ -4,14 +4,13 @@ const (
 	// rewriteSegments is how many segments the log may span before any
 	// live record is rewritten.
 	rewriteSegments = 4
-	// rewriteBytes is the least that one Append rewrites when it is time.
+	// rewriteBytes is the minimum rewrite budget of an Append.
 	rewriteBytes = 128 << 10
 )
 
-// rewrite copies live records out of the oldest segment into the batch, at
-// most about twice as many bytes as the Append has itself, so that what idle
-// groups left behind does not pin the segment for ever. It begins once the log
-// is larger than rewriteSegments and mostly garbage.
+// rewrite copies live records from the oldest segment into the batch, so that idle groups
+// don't pin that segment forever. It copies about twice appendedBytes at most, and only
+// once the log exceeds rewriteSegments and is mostly garbage.
 func (l *Log) rewrite(appendedBytes int64) error {
 	victim := l.files.victim()
 	if victim == nil {
@@ -76,7 +75,7 @@ func (l *Log) rewriteGroup(g *Group, victim *segment, budget int64) (int64, bool
 }
 
 // inSegment lists the group's data in seg: whether its position or hard state is there,
-// and runs of about budget bytes; all means that these are all.
+// and runs of about budget bytes; all is false if more runs remain.
 func (g *Group) inSegment(seg *segment, budget int64) (state bool, runs []run, all bool) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()

@@ -42,13 +42,13 @@ func (x *index) find(i uint64) int {
 	return sort.Search(len(x.runs), func(n int) bool { return x.runs[n].last() >= i })
 }
 
-// append adds a run behind all others.
+// append adds a run at the end.
 func (x *index) append(r run) {
 	x.pin(r)
 	x.runs = append(x.runs, r)
 }
 
-// put makes r the place of its entries, wherever they were before.
+// put inserts r, replacing the previous location of its entries.
 func (x *index) put(r run) {
 	x.pin(r)
 	at := x.find(r.first)

@@ -18,7 +18,7 @@ type scanner struct {
 	// offset is where the next batch should be, nextSeq its number.
 	offset  int64
 	nextSeq uint64
-	// synced is the highest offset that a header so far calls synced.
+	// synced is the highest synced offset in the headers read so far.
 	synced int64
 }
 
@@ -99,13 +99,13 @@ type tail struct {
 	// least in part.
 	first    int64
 	firstSeq uint64
-	// synced is the highest offset that such a header calls synced.
+	// synced is the highest synced offset in these headers.
 	synced int64
-	// continues tells that there is the marker of a segment with a successor.
+	// continues is true if a markContinues marker was found.
 	continues bool
 }
 
-// tail looks for batch headers at offset from and behind it.
+// tail scans for batch headers from the given offset to the end of the file.
 func (s *scanner) tail(from int64) (tail, error) {
 	var t tail
 	const step = 256 << 10

@@ -18,11 +18,11 @@ const (
 	// diskCategory names the log's writes to the file system.
 	diskCategory vfs.DiskWriteCategory = "raft-log"
 
-	// fillBytes is how far ahead a new segment is filled with zeros at a
-	// time: a sync of bytes that exist already needs no metadata.
+	// fillBytes is the step in which a new segment is preallocated with zeros. Syncing an
+	// overwrite needs no metadata update.
 	fillBytes = 1 << 20
-	// extendBytes is the size from which on a batch may extend the file by itself: to write
-	// as many zeros before it would cost more than the metadata.
+	// extendBytes is the batch size at which preallocation is skipped, because writing
+	// the zeros would cost more than the metadata update.
 	extendBytes = fillBytes / 4
 )
 
@@ -36,7 +36,7 @@ type segment struct {
 	seed uint32
 	path string
 	file vfs.File
-	// capacity is how large the file may become, filled how large it is.
+	// capacity is the file's maximum size, filled its current size.
 	capacity, filled int64
 	// end is where the next batch goes.
 	end int64
@@ -46,7 +46,7 @@ type segment struct {
 	liveBytes int64
 	// marker is a buffer for a marker, so that a sync allocates nothing.
 	marker [batchHeaderBytes]byte
-	// refs counts readers that took a place here out of a group's index.
+	// refs counts the reads in progress.
 	refs atomic.Int32
 }
 
@@ -102,8 +102,7 @@ func (s *segment) fill(offset int64) error {
 	return nil
 }
 
-// writeBatch puts a batch at the segment's end. buf has room for the header in
-// front.
+// writeBatch appends a batch. buf starts with space for the header.
 func (s *segment) writeBatch(w *blockWriter, buf []byte, h batchHeader) error {
 	if len(buf) < extendBytes {
 		if err := s.fill(s.end + int64(len(buf))); err != nil {
@@ -114,8 +113,7 @@ func (s *segment) writeBatch(w *blockWriter, buf []byte, h batchHeader) error {
 	return w.write(s, buf)
 }
 
-// writeMarker puts a batch without records at the end, where the next batch
-// goes too.
+// writeMarker writes an empty batch at the end. The next batch overwrites it.
 func (s *segment) writeMarker(h batchHeader) error {
 	if err := s.fill(s.end + batchHeaderBytes); err != nil {
 		return err

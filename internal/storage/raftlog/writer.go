@@ -12,13 +12,13 @@ import (
 // waitingBytesMax limits the queue of a Writer.
 const waitingBytesMax = 128 << 20
 
-// unmarkedMax is how many syncs may go without a note while more waits.
+// unmarkedMax is how many syncs a busy writer may do between watermark updates.
 const unmarkedMax = 16
 
-// jobOverheadBytes is a job's size in the queue beside its entries.
+// jobOverheadBytes is the queue's overhead per job.
 const jobOverheadBytes = 256
 
-// Job is something to save. Jobs are done in the order of their Submits.
+// Job is a request to persist records. Jobs complete in the order of submission.
 type Job struct {
 	Records []Record
 	// Before, if set, runs after all earlier jobs are done and before the records are
@@ -38,25 +38,24 @@ func (j Job) bytes() int64 {
 	return n
 }
 
-// Writer is the only goroutine that appends to a log. It takes all queued jobs, appends
-// their records and syncs once for all.
+// Writer does group commit: its goroutine takes all queued jobs, appends their records,
+// and syncs once. It must be the log's only appender.
 type Writer struct {
 	log    *Log
 	logger *slog.Logger
 	fatal  func(error)
-	// records is the goroutine's own room to gather them, unmarked counts the
-	// syncs that are not noted.
+	// records is a scratch buffer. unmarked counts the syncs since the last watermark update.
 	records  []Record
 	unmarked int
 	disk     stopwatch
-	// waitingMax is waitingBytesMax, but in tests.
+	// waitingMax is waitingBytesMax, except in tests.
 	waitingMax int64
 
 	mu       sync.Mutex
 	notEmpty sync.Cond
 	notFull  sync.Cond
 	queue    []Job
-	waiting  int64 // bytes of the queue and of what is being done
+	waiting  int64 // bytes queued or being saved
 	closed   bool
 	failed   bool
 	stopped  sync.WaitGroup
@@ -73,9 +72,9 @@ func NewWriter(l *Log, logger *slog.Logger, fatal func(error)) *Writer {
 	return w
 }
 
-// Submit queues a job. It blocks while more than 128 MiB wait, which the caller should
-// not let happen: see Waiting. It returns kv.ErrStopped after Close or a failure; the
-// job is then not done.
+// Submit queues a job. It blocks while more than 128 MiB are queued, which callers should
+// avoid by watching Waiting. It returns kv.ErrStopped after Close or a failure; the job
+// is then dropped.
 func (w *Writer) Submit(job Job) error {
 	size := job.bytes()
 	w.mu.Lock()
@@ -92,8 +91,8 @@ func (w *Writer) Submit(job Job) error {
 	return nil
 }
 
-// Waiting returns the number of bytes that were submitted and are not done. Callers
-// limit their requests by it, before a Submit blocks.
+// Waiting returns the bytes submitted but not yet saved. Callers use it for backpressure,
+// before Submit would block.
 func (w *Writer) Waiting() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -125,8 +124,8 @@ func (w *Writer) run() {
 	}
 }
 
-// take waits for jobs and returns all of them, none after Close. It reuses the
-// memory of the last ones.
+// take waits for jobs and dequeues them all. It returns none once the writer is closed
+// and drained. last is reused for the queue.
 func (w *Writer) take(last []Job) []Job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -138,7 +137,7 @@ func (w *Writer) take(last []Job) []Job {
 	return jobs
 }
 
-// done makes room for as much as jobs took.
+// done releases the queue space of finished jobs.
 func (w *Writer) done(jobs []Job) {
 	size := int64(0)
 	for i := range jobs {
@@ -150,7 +149,7 @@ func (w *Writer) done(jobs []Job) {
 	w.notFull.Broadcast()
 }
 
-// work does jobs, those before one with a Before as a group of their own.
+// work saves jobs in groups, starting a new group at each Before.
 func (w *Writer) work(jobs []Job) error {
 	for len(jobs) > 0 {
 		n := 1
@@ -165,7 +164,8 @@ func (w *Writer) work(jobs []Job) error {
 	return nil
 }
 
-// save does jobs of which only the first may have a Before.
+// save appends the jobs' records, syncs once, and calls each Done. Only the first job may
+// have a Before.
 func (w *Writer) save(jobs []Job) error {
 	if before := jobs[0].Before; before != nil {
 		if err := before(); err != nil {
@@ -192,7 +192,7 @@ func (w *Writer) save(jobs []Job) error {
 		}
 	}
 	if w.unmarked++; w.unmarked < unmarkedMax && !w.idle() {
-		return nil // the next batch says what is synced
+		return nil // the next batch's header records the synced offset
 	}
 	w.unmarked = 0
 	return w.log.mark()

@@ -1,18 +1,18 @@
-// Package watermark notes, in a file beside others, how far one of them is on stable
-// storage. A file that is appended to can't tell a torn tail from an end that went
-// bad: its last bytes are the only ones that say how long it was. With a note
-// elsewhere both have to go bad at once.
+// Package watermark records in a separate file, the note, how far an append-only file is
+// synced. On its own, such a file can't distinguish a torn tail from corruption of synced
+// data, because only its last bytes say how long it was. With a note, both files would
+// have to be damaged at once.
 //
 //	append ─▶ sync ─▶ Set ─▶ "file 7 was synced up to 4096"
 //
-// The note itself is not synced: it survives a killed process, and after a power
-// loss may be an older one, or none. So it is a lower bound, always.
+// The note itself is not synced: it survives a killed process, and after a power loss may
+// be stale or missing. So it is always a lower bound.
 //
 // Invariants:
 //
-//  1. Set comes after the sync that it tells of has returned.
-//  2. The note lies in one sector, so it is an old or a new one, never a mixture. One
-//     that fails its checks is damage; nothing is lost with it.
+//  1. Set is called only after the corresponding sync has returned.
+//  2. The note fits in one sector, so updates are atomic. A bad checksum means damage,
+//     but loses no data.
 package watermark
 
 import (
@@ -26,13 +26,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Mark says that the first End bytes of a file, by its number, were on stable
-// storage. The zero Mark says nothing.
+// Mark records that the first End bytes of file number File were synced. The zero Mark
+// means unknown.
 type Mark struct {
 	File uint64
 	End  int64
-	// Sum tells the file from others that had its number: a checksum of something in
-	// its first End bytes, 0 for none.
+	// Sum distinguishes the file from others that had its number: a checksum of something
+	// in its first End bytes, 0 for none.
 	Sum uint32
 }
 
@@ -55,8 +55,8 @@ func (m Mark) encode(b *[noteBytes]byte) {
 	binary.LittleEndian.PutUint32(b[28:], crc32.Checksum(b[:28], castagnoli))
 }
 
-// Read returns what the note at path says, the zero Mark if there is none. It
-// returns ErrDamaged for one that fails its checks.
+// Read returns the Mark stored at path, the zero Mark if there is none. It returns
+// ErrDamaged for one that fails its checks.
 func Read(files vfs.FS, path string) (Mark, error) {
 	f, err := files.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -88,7 +88,7 @@ func decode(data []byte) (Mark, error) {
 	return m, nil
 }
 
-// Note is a note that is kept up to date. One goroutine uses it at a time.
+// Note is an open watermark file. It is not safe for concurrent use.
 type Note struct {
 	path string
 	file vfs.File
@@ -96,8 +96,8 @@ type Note struct {
 	buf  [noteBytes]byte
 }
 
-// Open opens the note at path for Set, and makes one that says m if there is none
-// that says anything. The caller syncs the directory.
+// Open opens the note at path. If it is missing, empty or damaged, Open creates it with
+// m. The caller syncs the directory.
 func Open(files vfs.FS, path string, m Mark) (*Note, error) {
 	n := &Note{path: path}
 	last, err := Read(files, path)
@@ -112,7 +112,7 @@ func Open(files vfs.FS, path string, m Mark) (*Note, error) {
 	return n, nil
 }
 
-// create writes the file so that a crash leaves all of it or nothing.
+// create writes the file atomically.
 func (n *Note) create(files vfs.FS, m Mark) error {
 	n.last = m
 	m.encode(&n.buf)
@@ -128,7 +128,7 @@ func (n *Note) create(files vfs.FS, m Mark) error {
 	return files.Rename(begun, n.path)
 }
 
-// Set makes the note say m. It allocates nothing, and does not wait for the disk.
+// Set stores m. It allocates nothing, and does not wait for the disk.
 func (n *Note) Set(m Mark) error {
 	if m == n.last {
 		return nil

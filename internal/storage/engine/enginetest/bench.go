@@ -21,7 +21,7 @@ func benchKey(i int, revision uint64) []byte {
 	return versionKey(fmt.Sprintf("user/%09d", i), revision)
 }
 
-// Benchmark measures reads and commits of an empty engine. cpu-µs/op is the processor time of
+// Benchmark measures reads and commits of an empty engine. cpu-µs/op is the CPU time of
 // the whole process, which other work on the machine hardly changes.
 func Benchmark(b *testing.B, e engine.Engine) {
 	fillBench(b, e)
@@ -118,7 +118,7 @@ func list(e engine.Engine, from []byte, n int) error {
 	return it.Close()
 }
 
-// ProcessorTime returns the processor time that the process has used.
+// ProcessorTime returns the CPU time that the process has used.
 func ProcessorTime(b *testing.B) time.Duration {
 	b.Helper()
 	var usage syscall.Rusage

@@ -32,10 +32,11 @@ const (
 	commitsEach = 20
 )
 
-// RunDamage damages every file of a closed engine: it flips bits, cuts the file, and
+// RunDamage damages every file of a closed engine: it flips bits, truncates the file, and
 // removes it. The engine must then have its whole state, or return an error that is
 // kv.ErrCorrupt and names a file: never an older state, nor a part of it. For a file of
-// data, Open itself must return it. Each file is damaged in about so many places.
+// data, Open itself must return it. places is roughly how many positions are tried in
+// each file.
 func RunDamage(t *testing.T, f Files, places int) {
 	whole := f.write(t)
 	for name, data := range whole {

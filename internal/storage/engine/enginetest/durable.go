@@ -194,8 +194,8 @@ func (h *history) durable(t *testing.T, e engine.Engine) int {
 	return number
 }
 
-// recover finds the state that e is in after a crash; none before floor will
-// do. It becomes the only state.
+// recover finds the state that e is in after a crash, which must not be older than floor.
+// It becomes the only state.
 func (h *history) recover(t *testing.T, e engine.Engine, floor int) {
 	t.Helper()
 	noError(t, e.Check())

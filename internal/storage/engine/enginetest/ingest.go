@@ -158,8 +158,7 @@ func testIngestIterators(t *testing.T, s Subject) {
 	}
 }
 
-// testIngestLarge replaces spans that are large on disk and in memory with
-// others that are.
+// testIngestLarge replaces large spans, both on disk and in memory, with a large ingest.
 func testIngestLarge(t *testing.T, s Subject) {
 	e := s.open(t)
 	value := bytes.Repeat([]byte("x"), 4<<10)

@@ -129,7 +129,7 @@ func (r *modelRun) closeView(t *testing.T) {
 	r.views = slices.Delete(r.views, i, i+1)
 }
 
-// key is plain or a version, out of few enough to meet often.
+// key returns a plain or version key, from a set small enough for frequent collisions.
 func (r *modelRun) key() string {
 	if r.rng.IntN(2) == 0 {
 		return fmt.Sprintf("\x02%02d", r.rng.IntN(40))

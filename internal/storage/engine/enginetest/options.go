@@ -36,7 +36,7 @@ func RunOptions(t *testing.T, f Files) {
 	t.Run("open files", f.testTablesMax)
 }
 
-// testTablesMax has more tables read than may be open.
+// testTablesMax reads more tables than may be open at once.
 func (f Files) testTablesMax(t *testing.T) {
 	const tables, most = 150, 70
 	dir := t.TempDir()
@@ -100,7 +100,7 @@ func writeMuch(t *testing.T, e engine.Engine) {
 	}
 }
 
-// sizeOf is what much of the same takes on disk.
+// sizeOf returns the size on disk of highly compressible data.
 func (f Files) sizeOf(t *testing.T, c engine.Compression) int64 {
 	t.Helper()
 	e, err := f.Open(filesDir, engine.Options{FS: vfs.NewMem(), Compression: c})

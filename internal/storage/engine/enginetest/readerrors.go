@@ -16,9 +16,10 @@ import (
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
 
-// RunReadErrors makes one byte of a table or blob file unreadable, by a flipped bit or an error
-// of the disk. Each read must then be right or fail. The engine is opened read-only, which does not
-// check the files: so it is with damage that comes later, or in old files of a large engine.
+// RunReadErrors makes one byte of a table or blob file unreadable, by a flipped bit or an
+// error of the disk. Each read must then be right or fail. The engine is opened
+// read-only, which does not check the files. That models damage that occurs after
+// opening, or in old files of a large engine.
 //
 // It tries the first and last byte of each file, some in between, and every step-th byte of the
 // tail, which has the last data block, the filter, the index, the metadata and the footer.
@@ -150,7 +151,7 @@ func (f Files) readLevels(t *testing.T, disk vfs.FS, want []storedPair) error {
 	return err
 }
 
-// wantScan wants all pairs, or the first of them and then a failure that lasts.
+// wantScan expects all pairs, or a prefix of them followed by a sticky error.
 func wantScan(
 	t *testing.T, r engine.Reader, want []storedPair, begin, move func(engine.Iterator) bool,
 ) error {

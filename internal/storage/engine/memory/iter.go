@@ -6,7 +6,7 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// place is where an iterator stands.
+// place is an iterator's position.
 type place uint8
 
 const (

@@ -1,10 +1,9 @@
 // Package memory is the storage engine of the simulator: everything lives in
 // one process's memory, and a crash is a function call.
 //
-// It owns the engine.Engine on a copy-on-write tree, and the rules by which
-// Crash forgets. It starts no goroutine and reads no clock, so the same calls
-// always give the same state. The simulator and tests create it, and a node
-// with --storage-engine memory.
+// It owns the engine.Engine on a copy-on-write tree, and the model of what a crash loses.
+// It starts no goroutine and reads no clock, so the same calls always give the same
+// state. The simulator and tests create it, and a node with --storage-engine memory.
 //
 // Two trees share most of their nodes:
 //
@@ -132,8 +131,7 @@ func (e *Engine) Close() error {
 	return nil
 }
 
-// freeze returns a tree that stays as live is now. Readers between two
-// writes share it.
+// freeze returns an immutable snapshot of live, shared by all readers until the next write.
 func (e *Engine) freeze() *tree {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -29,7 +29,7 @@ const (
 
 	// batchBytesMax bounds a batch.
 	batchBytesMax = 1 << 30
-	// keptBytesMax is the largest buffer that is used again.
+	// keptBytesMax is the largest buffer that is pooled.
 	keptBytesMax = 1 << 20
 )
 
@@ -103,7 +103,7 @@ func (b *batch) Commit() error {
 	err := b.write()
 	if err != nil && !errors.Is(err, kv.ErrStopped) {
 		// RocksDB refuses commits after a failed flush. The owner is about to stop:
-		// callers wait for that, as for room in the memtables.
+		// callers wait for that, as in a write stall.
 		b.engine.events.fail(err)
 		<-b.engine.events.ended
 	}

@@ -35,7 +35,7 @@ type table struct {
 	known bool
 }
 
-// liveTables are the tables that are the state.
+// liveTables lists the tables in the current manifest.
 func (e *Engine) liveTables() ([]table, error) {
 	if err := e.enter(); err != nil {
 		return nil, err
@@ -136,7 +136,7 @@ func (e *Engine) checkTable(t table) error {
 	}
 }
 
-// checkGone reports a missing table that is live still.
+// checkGone returns an error if a missing table is still live.
 func (e *Engine) checkGone(t table, path string) error {
 	list, err := e.liveTables()
 	for _, live := range list {

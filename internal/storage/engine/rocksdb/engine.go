@@ -52,7 +52,8 @@ type Engine struct {
 	dir string
 	engine.Options
 	events *events
-	// self and files are what callbacks find the events and the files by.
+	// self and files are the handles through which callbacks find the events and the file
+	// system.
 	self, files cgo.Handle
 	// open is locked for reading by all calls of the engine, so that none uses a closed
 	// one.
@@ -114,8 +115,8 @@ func (e *Engine) start() error {
 	return e.noteManifest()
 }
 
-// noteManifest notes how far the manifest is synced. The caller has entered, or nobody else
-// has the engine yet.
+// noteManifest notes how far the manifest is synced. The caller has called enter, or has
+// exclusive access.
 func (e *Engine) noteManifest() error {
 	r := C.rocks_manifest(e.db)
 	if err := e.wrap(r, "ask for the manifest"); err != nil {
@@ -179,7 +180,7 @@ func (e *Engine) makeDir() error {
 	return nil
 }
 
-// forget ends what callbacks need.
+// forget releases the callbacks' handles.
 func (e *Engine) forget() {
 	e.self.Delete()
 	if e.files != 0 {

@@ -40,7 +40,7 @@ func (e *Engine) wrap(r C.rocks_result, what string) error {
 	return fmt.Errorf("rocksdb: %s: %w", what, err)
 }
 
-// wrapKey is wrap for what failed at a key.
+// wrapKey is like wrap, and adds the key to the error.
 func (e *Engine) wrapKey(r C.rocks_result, what string, key []byte) error {
 	if r.code == C.ROCKS_OK {
 		return nil
@@ -48,13 +48,13 @@ func (e *Engine) wrapKey(r C.rocks_result, what string, key []byte) error {
 	return e.wrap(r, fmt.Sprintf("%s %x", what, key))
 }
 
-// RocksDB tells where a file is damaged in words only.
+// RocksDB reports the location of corruption only in its error text.
 var (
 	badBlock     = regexp.MustCompile(`in (\S+\.sst) offset (\d+)`)
 	resizedTable = regexp.MustCompile(
 		`Sst file size mismatch: (\S+)\. Size recorded in manifest (\d+), actual size (\d+)`)
 	missingTable = regexp.MustCompile(`Can't access (/\d+\.sst)`)
-	// It looks for a table under an older name last.
+	// RocksDB's last attempt uses the legacy .ldb extension.
 	missingOld = regexp.MustCompile(`No such file or directory: .*?(/\d+)\.ldb`)
 	anyFile    = regexp.MustCompile(`(\S*/(?:\d+\.sst|MANIFEST-\d+|CURRENT))`)
 )
@@ -82,7 +82,7 @@ var errnos = []syscall.Errno{
 	syscall.EACCES, syscall.EPERM, syscall.EROFS, syscall.EDQUOT, syscall.EIO, syscall.EMFILE,
 }
 
-// systemError is an error of the operating system that RocksDB tells in words.
+// systemError is an OS error recovered from RocksDB's error text.
 type systemError struct {
 	text  string
 	errno syscall.Errno
@@ -90,7 +90,7 @@ type systemError struct {
 
 func (e systemError) Error() string { return e.text }
 
-// Unwrap makes it the operating system's.
+// Unwrap returns the errno.
 func (e systemError) Unwrap() error { return e.errno }
 
 // damage returns the damage that an error text reports.
@@ -119,8 +119,8 @@ func damage(text, dir string) error {
 	return fmt.Errorf("%w: %s", kv.ErrCorrupt, text)
 }
 
-// openDamage is an error of opening a directory that was one before: a file that is
-// missing then is damage.
+// openDamage converts an error from opening an existing database: a missing file counts
+// as damage.
 func openDamage(err error) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -35,7 +35,7 @@ type events struct {
 	counts
 }
 
-// counts are how often something happened.
+// counts holds the event counters.
 type counts struct {
 	flushes, compactions, compactionsFailed atomic.Int64
 	stalls, failures, corruptions, reclaims atomic.Int64
@@ -68,7 +68,7 @@ func (e *events) fail(err error) {
 	})
 }
 
-// corrupt follows damage that a read or a compaction has met.
+// corrupt handles corruption found by a read or a compaction.
 func (e *events) corrupt(err error) {
 	e.corruptions.Add(1)
 	e.fail(err)

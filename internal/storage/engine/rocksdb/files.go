@@ -20,7 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// The functions here are what files.cc makes RocksDB's files of.
+// files.cc implements RocksDB's file system on these functions.
 
 // answer is the result of an operation on files.
 func answer(size int64, err error) C.rocks_result {
@@ -39,7 +39,7 @@ func answer(size int64, err error) C.rocks_result {
 	return r
 }
 
-// opened hands an open file over.
+// opened returns a handle for an open file.
 func opened(f io.Closer, err error) C.rocks_result {
 	if err != nil {
 		return answer(0, err)

@@ -20,8 +20,8 @@ const (
 	windowPairsMax = 256
 	windowGrowth   = 4
 	pairHeader     = 8
-	// NextUserKey steps over so many versions, or bytes of them, before it seeks.
-	// A seek costs as much.
+	// NextUserKey steps over up to this many versions or bytes, which cost as much as a
+	// seek, before it seeks.
 	passedMax      = 16
 	passedBytesMax = 32 << 10
 )
@@ -86,7 +86,7 @@ func (i *iterator) SetBounds(lower, upper []byte) {
 	i.it = i.rocksIter(lower, upper)
 }
 
-// move has RocksDB move and reads a window from there on.
+// move repositions RocksDB's iterator and refills the window.
 func (i *iterator) move(how C.int, key []byte, back bool) bool {
 	i.pairs, i.at, i.back = i.pairs[:0], 0, back
 	if i.err != nil {
@@ -137,7 +137,7 @@ func (i *iterator) sizes(at int) (key, value int) {
 	return int(binary.NativeEndian.Uint32(w)), int(binary.NativeEndian.Uint32(w[4:]))
 }
 
-// jump moves to elsewhere, from where few pairs may be wanted.
+// jump seeks and resets the read-ahead, since few pairs may be needed.
 func (i *iterator) jump(how C.int, key []byte, back bool) bool {
 	i.most = 2
 	return i.move(how, key, back)
@@ -182,7 +182,7 @@ func (i *iterator) step(back bool) bool {
 	return i.move(C.ROCKS_NEXT, nil, false)
 }
 
-// turn reads on in the other direction, from the pair that the window begins with.
+// turn reverses direction at the first pair of the window.
 func (i *iterator) turn(back bool) bool {
 	key := bytes.Clone(i.Key())
 	if back {

@@ -19,17 +19,17 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/watermark"
 )
 
-// RocksDB takes a manifest to end where its file ends, and a directory without CURRENT for a
-// new one: it would go back to an older state, or to none, and remove the tables that it does
-// not know. So a note says how far the manifest was synced, and is compared before RocksDB
-// sees the files.
+// RocksDB trusts a truncated manifest, and treats a directory without CURRENT as new. It
+// would roll back and delete the tables that it does not know. So a watermark file
+// records how far the manifest was synced, and is checked before RocksDB opens the
+// directory.
 const (
 	currentName    = "CURRENT"
 	manifestPrefix = "MANIFEST-"
 	noteName       = "SYNCED"
 )
 
-// manifest is RocksDB's list of the tables that are the state, as its note knows it.
+// manifest tracks how far RocksDB's manifest is synced.
 type manifest struct {
 	files vfs.FS
 	dir   string

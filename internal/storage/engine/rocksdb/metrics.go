@@ -17,7 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// number is a property of RocksDB, 0 after Close.
+// number returns an integer property of RocksDB, or 0 after Close.
 func (e *Engine) number(name string) int64 {
 	if e.enter() != nil {
 		return 0
@@ -35,7 +35,7 @@ func (e *Engine) DiskUsage() (bytes, inUse int64) {
 	return used, used - min(used, e.garbage())
 }
 
-// garbage is about how much waits to be given back.
+// garbage estimates the disk space that is yet to be reclaimed.
 func (e *Engine) garbage() int64 {
 	idle := max(0, e.number("total-sst-files-size")-e.number("live-sst-files-size"))
 	for _, s := range e.reclaimer.deletions.All() {
@@ -103,8 +103,8 @@ func (e *Engine) countReads(m map[string]float64) {
 // levels is how many levels RocksDB has.
 const levels = 7
 
-// countTables counts the tables, and the layers that a read looks into: each table of the
-// first level, and every other level that has some.
+// countTables counts the tables, and the read amplification: each L0 table, and every
+// other level that has some.
 func (e *Engine) countTables(m map[string]float64) {
 	tables, layers := int64(0), int64(0)
 	for level := range levels {

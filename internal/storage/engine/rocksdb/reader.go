@@ -13,14 +13,14 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// chars is where b begins, for a call that does not keep it.
+// chars returns a C pointer to b, for a call that does not retain it.
 func chars(b []byte) *C.char { return (*C.char)(unsafe.Pointer(unsafe.SliceData(b))) }
 
 // scratch has buffers for keys and values, most of which are small.
 var scratch = sync.Pool{New: func() any { return new([4 << 10]byte) }}
 
-// read has fill copy something to a buffer, and returns a copy of the right size. fill
-// reports how large it is; if that is more than there is room for, it is called again.
+// read returns the bytes that fill copies into a buffer. fill returns their full size,
+// and is called again with a larger buffer if they did not fit.
 func read(fill func(buf []byte) (int, error)) ([]byte, error) {
 	small := scratch.Get().(*[4 << 10]byte)
 	defer scratch.Put(small)
