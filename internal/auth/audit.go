@@ -18,9 +18,9 @@ import (
 // auditRangesMax bounds the keys and ranges in a line of the audit log. Others are counted.
 const auditRangesMax = 16
 
-// audited is the audit log entry of a call in progress. It is nil if there is no audit
+// auditEntry is the audit log entry of a call in progress. It is nil if there is no audit
 // log, or for the node's internal calls.
-type audited struct {
+type auditEntry struct {
 	log  io.Writer
 	call string
 	// caller is the context with the credentials, user the name that the guard has
@@ -30,10 +30,10 @@ type audited struct {
 	// changes means that the call may change something; with changesOnly, other calls
 	// are logged only if they are refused.
 	changes, changesOnly bool
-	// facts holds extra JSON fields, each preceded by a comma. ranges holds the first
+	// fields holds extra JSON fields, each preceded by a comma. ranges holds the first
 	// auditRangesMax key ranges.
-	facts, ranges []byte
-	rangeCount    int
+	fields, ranges []byte
+	rangeCount     int
 }
 
 type (
@@ -65,11 +65,11 @@ func (k *Keeper) HasAuditLog() bool { return k.policy.AuditLog != nil }
 
 // audit starts a call's entry and stores it in the context for the guard. The caller must
 // call end.
-func (k *Keeper) audit(ctx context.Context, call string) (context.Context, *audited) {
+func (k *Keeper) audit(ctx context.Context, call string) (context.Context, *auditEntry) {
 	if k.policy.AuditLog == nil || ctx.Value(nodeKey{}) != nil {
 		return ctx, nil
 	}
-	a := &audited{
+	a := &auditEntry{
 		log: k.policy.AuditLog, call: call, caller: ctx,
 		changes: !slices.Contains(readingCalls, call), changesOnly: k.policy.AuditChanges,
 	}
@@ -81,14 +81,14 @@ func (k *Keeper) identified(ctx context.Context, user string) {
 	if k.policy.AuditLog == nil {
 		return
 	}
-	if a, ok := ctx.Value(auditKey{}).(*audited); ok {
+	if a, ok := ctx.Value(auditKey{}).(*auditEntry); ok {
 		a.user.Store(&user)
 	}
 }
 
 // name returns the caller's name. Without a user it is the name in the client
 // certificate, and for a failed call also the user whose password was given.
-func (a *audited) name(failed bool) string {
+func (a *auditEntry) name(failed bool) string {
 	if user := a.user.Load(); user != nil {
 		return *user
 	}
@@ -103,22 +103,22 @@ func (a *audited) name(failed bool) string {
 }
 
 // text adds a string field to the entry.
-func (a *audited) text(name, value string) {
+func (a *auditEntry) text(name, value string) {
 	if a != nil {
-		a.facts = kvjson.AppendField(append(a.facts, ','), name, []byte(value))
+		a.fields = kvjson.AppendField(append(a.fields, ','), name, []byte(value))
 	}
 }
 
 // number adds a numeric field to the entry.
-func (a *audited) number(name string, value int64) {
+func (a *auditEntry) number(name string, value int64) {
 	if a != nil {
-		a.facts = append(append(append(a.facts, `,"`...), name...), `":`...)
-		a.facts = strconv.AppendInt(a.facts, value, 10)
+		a.fields = append(append(append(a.fields, `,"`...), name...), `":`...)
+		a.fields = strconv.AppendInt(a.fields, value, 10)
 	}
 }
 
 // keys adds the keys that are read, written or deleted.
-func (a *audited) keys(access string, keys kv.Range) {
+func (a *auditEntry) keys(access string, keys kv.Range) {
 	if a == nil {
 		return
 	}
@@ -142,7 +142,7 @@ func (a *audited) keys(access string, keys kv.Range) {
 }
 
 // txn adds the keys of a transaction: of the branch that ran, or of both if it failed.
-func (a *audited) txn(t *kv.TxnRequest, succeeded, failed bool) {
+func (a *auditEntry) txn(t *kv.TxnRequest, succeeded, failed bool) {
 	if a == nil {
 		return
 	}
@@ -161,7 +161,7 @@ func (a *audited) txn(t *kv.TxnRequest, succeeded, failed bool) {
 	}
 }
 
-func (a *audited) op(op *kv.Op) {
+func (a *auditEntry) op(op *kv.Op) {
 	switch {
 	case op.Range != nil:
 		a.keys("read", op.Range.Range)
@@ -177,7 +177,7 @@ func (a *audited) op(op *kv.Op) {
 }
 
 // changed adds the users and roles that a change has made, changed or deleted.
-func (a *audited) changed(before, after *Tables) {
+func (a *auditEntry) changed(before, after *Tables) {
 	if a == nil {
 		return
 	}
@@ -214,18 +214,18 @@ func (a *audited) changed(before, after *Tables) {
 }
 
 // end writes the line, with the call's error.
-func (a *audited) end(err error) {
+func (a *auditEntry) end(err error) {
 	refused := errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrUnauthenticated)
 	if a == nil || a.changesOnly && !a.changes && !refused {
 		return
 	}
-	line := make([]byte, 0, 256+len(a.facts)+len(a.ranges))
+	line := make([]byte, 0, 256+len(a.fields)+len(a.ranges))
 	line = append(line, `{"time":"`...)
 	line = time.Now().UTC().AppendFormat(line, "2006-01-02T15:04:05.000000Z")
 	line = append(append(append(line, `","call":"`...), a.call...), '"')
 	line = kvjson.AppendField(append(line, ','), "user", []byte(a.name(err != nil)))
 	line = kvjson.AppendField(append(line, ','), "address", []byte(Address(a.caller)))
-	line = append(line, a.facts...)
+	line = append(line, a.fields...)
 	if a.rangeCount > 0 {
 		line = append(append(append(line, `,"keys":[`...), a.ranges...), ']')
 	}

@@ -285,7 +285,7 @@ type auditedWatches struct {
 	kv.WatchStream
 	keeper *Keeper
 	// stream is the call that began the stream; the guard tells it the user.
-	stream *audited
+	stream *auditEntry
 	ended  sync.Once
 }
 

@@ -16,8 +16,8 @@ type Change func(t Tables) (Tables, error)
 // errUnchanged means that a change is a no-op.
 var errUnchanged = errors.New("nothing to change")
 
-// neededRoot is the error for a change after which nobody could disable authentication.
-func neededRoot(what string) error {
+// errRootNeeded is the error for a change after which nobody could disable authentication.
+func errRootNeeded(what string) error {
 	return kv.Because(ErrNotAllowed, "%s is needed as long as authentication is enabled", what)
 }
 
@@ -91,7 +91,7 @@ func DeleteUser(name string) Change {
 		i, found := t.findUser(name)
 		switch {
 		case t.Enabled && name == Root:
-			return t, neededRoot("the user root")
+			return t, errRootNeeded("the user root")
 		case !found:
 			return t, noUser(name)
 		}
@@ -141,7 +141,7 @@ func RevokeRole(user, role string) Change {
 		i, found := t.findUser(user)
 		switch {
 		case t.Enabled && user == Root && role == Root:
-			return t, neededRoot("the role root of the user root")
+			return t, errRootNeeded("the role root of the user root")
 		case !found:
 			return t, noUser(user)
 		case !t.Users[i].Has(role):
@@ -176,7 +176,7 @@ func DeleteRole(name string) Change {
 		i, found := t.findRole(name)
 		switch {
 		case t.Enabled && name == Root:
-			return t, neededRoot("the role root")
+			return t, errRootNeeded("the role root")
 		case !found:
 			return t, noRole(name)
 		}

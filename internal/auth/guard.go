@@ -42,7 +42,7 @@ func (g *Guard) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 		return kv.RangeResponse{}, err
 	}
 	resp, err := g.node.Range(ctx, req)
-	if err == nil && !g.stillCounts(before) {
+	if err == nil && !g.unchangedSince(before) {
 		if err := g.checkRange(ctx, &req); err != nil {
 			return kv.RangeResponse{}, err
 		}
@@ -67,7 +67,7 @@ func (g *Guard) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 		return kv.TxnResponse{}, err
 	}
 	resp, err := g.node.Txn(ctx, req)
-	if err == nil && !g.stillCounts(before) && mvcc.ReadOnly(&req) {
+	if err == nil && !g.unchangedSince(before) && mvcc.ReadOnly(&req) {
 		if err := g.checkTxn(ctx, &req); err != nil {
 			return kv.TxnResponse{}, err
 		}

@@ -33,13 +33,13 @@ type passedCheck struct {
 // holds reports whether the cached check is valid for a request with rights r that
 // started at the given time.
 func (p passedCheck) holds(r *rights, at time.Time) bool {
-	return p.rights == r && at.Sub(p.began) < validity
+	return p.rights == r && at.Sub(p.began) < viewTTL
 }
 
 const (
 	leaseChecksMax = 100_000
-	// renewalPatience is how long a keep-alive waits to refresh a check that passed before.
-	renewalPatience = 300 * time.Millisecond
+	// renewalCheckTimeout is how long a keep-alive waits to refresh a check that passed before.
+	renewalCheckTimeout = 300 * time.Millisecond
 )
 
 // last returns the last check that succeeded, unless a later one was denied.
@@ -130,7 +130,7 @@ func (g *Guard) mayRenewLease(ctx context.Context, u *User, r *rights, id kv.Lea
 	}
 	select {
 	case <-ended:
-	case <-time.After(renewalPatience):
+	case <-time.After(renewalCheckTimeout):
 	}
 	if _, passed := g.leases.last(key); passed {
 		return nil

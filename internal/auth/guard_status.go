@@ -67,7 +67,7 @@ func (g *Guard) knowsUsers(ctx context.Context) bool {
 	if g.known.Load() == nil && g.node.Standing().Leader != 0 {
 		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 		defer cancel()
-		_, err := g.look(ctx, 0)
+		_, err := g.fetch(ctx, 0)
 		return err == nil
 	}
 	return g.known.Load() != nil

@@ -133,7 +133,7 @@ func (w *guardedWatches) recheck(v *view) {
 // the watches began, but after a change of the password the user has to sign in again.
 func (w *guardedWatches) currentUser(v *view) (User, error) {
 	if w.user == nil {
-		ctx, cancel := context.WithTimeout(w.caller, lookPause) // for a bcrypt slot
+		ctx, cancel := context.WithTimeout(w.caller, retryInterval) // for a bcrypt slot
 		defer cancel()
 		c, err := w.keeper.caller(ctx, v)
 		return c.User, err

@@ -101,7 +101,7 @@ func (j *JWT) claims(token string) (jwt.MapClaims, error) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.verified) >= rememberedMax {
+	if len(j.verified) >= cacheEntriesMax {
 		clear(j.verified)
 	}
 	j.verified[token] = claims

@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// pollPause is the interval between polls of the users and roles.
-	pollPause = 500 * time.Millisecond
-	// validity is how long a node trusts the users and roles that it has fetched. After a
+	// pollInterval is the interval between polls of the users and roles.
+	pollInterval = 500 * time.Millisecond
+	// viewTTL is how long a node trusts the users and roles that it has fetched. After a
 	// revocation, Change waits this long, so that every node's view has expired.
-	validity = 2 * time.Second
+	viewTTL = 2 * time.Second
 	// pollTimeout limits one fetch.
 	pollTimeout = time.Second
-	// lookPause is the pause between failed fetches while a request waits.
-	lookPause = 50 * time.Millisecond
+	// retryInterval is the pause between failed fetches while a request waits.
+	retryInterval = 50 * time.Millisecond
 	// newestTimeout is how long a call waits for the newest users and roles, while the system
 	// shard elects a leader.
 	newestTimeout = 5 * time.Second
@@ -43,14 +43,14 @@ type Keeper struct {
 	known     atomic.Pointer[view]
 	// failure is the error of the last fetch, or nil.
 	failure atomic.Pointer[error]
-	// looks counts the fetches started.
-	looks atomic.Uint64
-	// looked is closed after the first fetch, successful or not.
-	looked chan struct{}
-	// looking serializes fetches.
-	looking chan struct{}
-	stop    context.CancelFunc
-	stopped sync.WaitGroup
+	// fetches counts the fetches started.
+	fetches atomic.Uint64
+	// firstFetchDone is closed after the first fetch, successful or not.
+	firstFetchDone chan struct{}
+	// fetching serializes fetches.
+	fetching chan struct{}
+	stop     context.CancelFunc
+	stopped  sync.WaitGroup
 
 	mu sync.Mutex
 	// watches are notified of changes.
@@ -61,7 +61,7 @@ type Keeper struct {
 func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper {
 	k := &Keeper{
 		records: records, log: log, policy: policy, passwords: newPasswords(policy.bcryptCost()),
-		looked: make(chan struct{}), looking: make(chan struct{}, 1),
+		firstFetchDone: make(chan struct{}), fetching: make(chan struct{}, 1),
 		watches: map[*guardedWatches]struct{}{},
 	}
 	if r, ok := records.LocalRecord(kv.RecordAuth); ok {
@@ -71,7 +71,7 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	k.stop = stop
-	k.stopped.Go(func() { k.follow(ctx) })
+	k.stopped.Go(func() { k.poll(ctx) })
 	return k
 }
 
@@ -81,16 +81,16 @@ func (k *Keeper) Close() {
 	k.stopped.Wait()
 }
 
-// follow refreshes the users and roles until ctx ends.
-func (k *Keeper) follow(ctx context.Context) {
-	ticker := time.NewTicker(pollPause)
+// poll refreshes the users and roles until ctx ends.
+func (k *Keeper) poll(ctx context.Context) {
+	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for first := true; ctx.Err() == nil; first = false {
-		if _, err := k.look(ctx, k.looks.Load()); err != nil && ctx.Err() == nil {
+		if _, err := k.fetch(ctx, k.fetches.Load()); err != nil && ctx.Err() == nil {
 			k.log.Debug("users and roles not read", "err", err)
 		}
 		if first {
-			close(k.looked)
+			close(k.firstFetchDone)
 		}
 		select {
 		case <-ticker.C:
@@ -99,20 +99,20 @@ func (k *Keeper) follow(ctx context.Context) {
 	}
 }
 
-// look returns a view whose fetch number is greater than after. Concurrent callers share
+// fetch returns a view whose fetch number is greater than after. Concurrent callers share
 // one fetch.
-func (k *Keeper) look(ctx context.Context, after uint64) (*view, error) {
+func (k *Keeper) fetch(ctx context.Context, after uint64) (*view, error) {
 	select {
-	case k.looking <- struct{}{}:
-		defer func() { <-k.looking }()
+	case k.fetching <- struct{}{}:
+		defer func() { <-k.fetching }()
 	case <-ctx.Done():
 		return nil, k.unknown()
 	}
 	v := k.known.Load()
-	if v != nil && v.look > after {
+	if v != nil && v.fetch > after {
 		return v, nil
 	}
-	begun, number, version := time.Now(), k.looks.Add(1), uint64(0)
+	begun, number, version := time.Now(), k.fetches.Add(1), uint64(0)
 	if v != nil {
 		version = v.version
 	}
@@ -129,7 +129,7 @@ func (k *Keeper) look(ctx context.Context, after uint64) (*view, error) {
 	}
 	if v != nil && r.Version == v.version {
 		same := *v
-		same.confirmed, same.look = begun, number
+		same.confirmed, same.fetch = begun, number
 		k.known.Store(&same)
 		return &same, nil
 	}
@@ -137,8 +137,8 @@ func (k *Keeper) look(ctx context.Context, after uint64) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	next.confirmed, next.since, next.look = begun, begun, number
-	k.learn(next)
+	next.confirmed, next.since, next.fetch = begun, begun, number
+	k.install(next)
 	return next, nil
 }
 
@@ -158,7 +158,7 @@ func (k *Keeper) newest(ctx context.Context) (*view, error) {
 	defer cancel()
 	var cause error
 	for {
-		v, err := k.look(ctx, k.looks.Load())
+		v, err := k.fetch(ctx, k.fetches.Load())
 		if err == nil {
 			return v, nil
 		}
@@ -166,15 +166,15 @@ func (k *Keeper) newest(ctx context.Context) (*view, error) {
 			cause = err
 		}
 		select {
-		case <-time.After(lookPause):
+		case <-time.After(retryInterval):
 		case <-ctx.Done():
 			return nil, cause
 		}
 	}
 }
 
-// learn publishes a new view and ends the watches that it forbids. The caller holds k.fetching.
-func (k *Keeper) learn(v *view) {
+// install publishes a new view and ends the watches that it forbids. The caller holds k.fetching.
+func (k *Keeper) install(v *view) {
 	k.recheckWatches(v) // first, since the new view lets them send what they hold
 	k.known.Store(v)
 	k.recheckWatches(v) // also those that were added meanwhile
@@ -191,38 +191,38 @@ func (k *Keeper) recheckWatches(v *view) {
 // Open reports whether authentication is known to be disabled.
 func (k *Keeper) Open() bool {
 	v := k.known.Load()
-	return v.counts() && !v.tables.Enabled
+	return v.isFresh() && !v.tables.Enabled
 }
 
-// stillCounts reports whether the current view is fresh and has the same version as
+// unchangedSince reports whether the current view is fresh and has the same version as
 // before, which may be nil.
-func (k *Keeper) stillCounts(before *view) bool {
+func (k *Keeper) unchangedSince(before *view) bool {
 	v := k.known.Load()
-	return before != nil && v.counts() && v.version == before.version
+	return before != nil && v.isFresh() && v.version == before.version
 }
 
 // view returns a fresh view, fetching one if necessary. With stale, which is for
 // serializable reads, an expired view is accepted.
 func (k *Keeper) view(ctx context.Context, stale bool) (*view, error) {
-	if v := k.known.Load(); v.counts() {
+	if v := k.known.Load(); v.isFresh() {
 		return v, nil
 	}
 	select {
-	case <-k.looked:
+	case <-k.firstFetchDone:
 	case <-ctx.Done():
 		return nil, k.unknown()
 	}
 	for {
 		v := k.known.Load()
-		if v.counts() || v != nil && stale {
+		if v.isFresh() || v != nil && stale {
 			return v, nil
 		}
-		v, err := k.look(ctx, k.looks.Load())
+		v, err := k.fetch(ctx, k.fetches.Load())
 		if err == nil {
 			return v, nil
 		}
 		select {
-		case <-time.After(lookPause):
+		case <-time.After(retryInterval):
 		case <-ctx.Done():
 			return nil, err
 		}
@@ -237,7 +237,7 @@ func (k *Keeper) check(
 	if ctx.Value(nodeKey{}) != nil {
 		return nil
 	}
-	looks := k.looks.Load()
+	fetches := k.fetches.Load()
 	v, err := k.view(ctx, stale)
 	if err != nil {
 		return err
@@ -246,7 +246,7 @@ func (k *Keeper) check(
 	if refused == nil || errors.Is(refused, kv.ErrTimeout) {
 		return refused
 	}
-	again, err := k.look(ctx, looks)
+	again, err := k.fetch(ctx, fetches)
 	if err != nil || again.version == v.version {
 		return refused
 	}
@@ -401,7 +401,7 @@ func (k *Keeper) Change(ctx context.Context, c Change) error {
 	return err
 }
 
-func (k *Keeper) change(ctx context.Context, c Change, a *audited) error {
+func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 	for try := range changeTries {
 		v, err := k.newest(ctx)
 		if err != nil {
@@ -414,7 +414,7 @@ func (k *Keeper) change(ctx context.Context, c Change, a *audited) error {
 		switch {
 		case errors.Is(err, errUnchanged):
 			// Another caller may have made the same change just now.
-			return waitValidity(ctx, v.since, v.tables.Enabled)
+			return awaitViewExpiry(ctx, v.since, v.tables.Enabled)
 		case err != nil:
 			return err
 		}
@@ -446,21 +446,21 @@ func (k *Keeper) replace(ctx context.Context, before *view, after Tables) error 
 	}
 	done := time.Now()
 	k.log.Info("users and roles changed", "revision", after.Revision, "enabled", after.Enabled)
-	_, _ = k.look(ctx, k.looks.Load()) // else the next one shows it
-	return waitValidity(ctx, done, narrows(&before.tables, &after))
+	_, _ = k.fetch(ctx, k.fetches.Load()) // else the next one shows it
+	return awaitViewExpiry(ctx, done, narrows(&before.tables, &after))
 }
 
-// waitValidity waits after a change that revokes something, until no node grants it any
+// awaitViewExpiry waits after a change that revokes something, until no node grants it any
 // more.
-func waitValidity(ctx context.Context, changed time.Time, narrows bool) error {
+func awaitViewExpiry(ctx context.Context, changed time.Time, narrows bool) error {
 	if !narrows {
 		return nil
 	}
 	select {
-	case <-time.After(validity - time.Since(changed)):
+	case <-time.After(viewTTL - time.Since(changed)):
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("%w: the change is made, other nodes follow within %v",
-			kv.ErrUncertain, validity)
+			kv.ErrUncertain, viewTTL)
 	}
 }

@@ -43,8 +43,8 @@ type passwords struct {
 }
 
 const (
-	checksMax     = 2
-	rememberedMax = 10_000
+	checksMax       = 2
+	cacheEntriesMax = 10_000
 )
 
 func newPasswords(cost int) *passwords {
@@ -98,7 +98,7 @@ func (p *passwords) check(ctx context.Context, u *User, password string) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.right) >= rememberedMax {
+	if len(p.right) >= cacheEntriesMax {
 		clear(p.right)
 	}
 	p.right[known] = struct{}{}

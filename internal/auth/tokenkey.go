@@ -26,7 +26,7 @@ func (k *Keeper) withTokenKey(ctx context.Context, v *view) (*view, error) {
 		if err != nil && !errors.Is(err, kv.ErrConflict) {
 			return nil, err
 		}
-		if v, err = k.look(ctx, k.looks.Load()); err != nil {
+		if v, err = k.fetch(ctx, k.fetches.Load()); err != nil {
 			return nil, err
 		}
 	}

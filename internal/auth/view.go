@@ -44,14 +44,14 @@ type view struct {
 	// is its number. since is the start of the first such fetch. All are zero for a view
 	// loaded from local storage.
 	confirmed, since time.Time
-	look             uint64
+	fetch            uint64
 }
 
-// counts reports whether v may be used to authorize requests. A view with authentication
+// isFresh reports whether v may be used to authorize requests. A view with authentication
 // disabled does not expire.
-func (v *view) counts() bool {
+func (v *view) isFresh() bool {
 	return v != nil && !v.confirmed.IsZero() &&
-		(!v.tables.Enabled || time.Since(v.confirmed) < validity)
+		(!v.tables.Enabled || time.Since(v.confirmed) < viewTTL)
 }
 
 func newView(r kv.Record) (*view, error) {

@@ -6,8 +6,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// foreigners are file formats that users mistake for backups, with their magic bytes.
-var foreigners = []struct {
+// otherFormats are file formats that users mistake for backups, with their magic bytes.
+var otherFormats = []struct {
 	at          int
 	bytes, what string
 }{
@@ -24,7 +24,7 @@ var foreigners = []struct {
 // foreign returns the error for a file that is not a backup, naming its format if head
 // reveals it.
 func (r *reader) foreign(head []byte) error {
-	for _, f := range foreigners {
+	for _, f := range otherFormats {
 		if len(head) > f.at && strings.HasPrefix(string(head[f.at:]), f.bytes) {
 			return kv.Invalid("%s %s", r.name, f.what)
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// silenceMax is how long a watch may deliver nothing before WriteHistory gives up.
-const silenceMax = 5 * time.Minute
+// watchIdleTimeout is how long a watch may deliver nothing before WriteHistory gives up.
+const watchIdleTimeout = 5 * time.Minute
 
 // WriteHistory writes a history to w: every change of store above the revision after, up
 // to the backup next, which was just made of store. It has the leases of these changes,
@@ -77,7 +77,7 @@ func (j *job) changes(ctx context.Context) error {
 }
 
 func nextResponse(ctx context.Context, stream kv.WatchStream) (kv.WatchResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, silenceMax)
+	ctx, cancel := context.WithTimeout(ctx, watchIdleTimeout)
 	defer cancel()
 	resp, err := stream.Next(ctx)
 	if err == nil && resp.Compacted != 0 {

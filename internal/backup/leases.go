@@ -33,7 +33,7 @@ func EachLease(
 		}
 	}
 	ids := slices.Sorted(maps.Keys(r.attached))
-	for some := range slices.Chunk(ids, leasesAtOnce) {
+	for some := range slices.Chunk(ids, leaseConcurrency) {
 		found, err := r.ask(ctx, some)
 		if err != nil {
 			return err
@@ -50,8 +50,8 @@ func EachLease(
 	return nil
 }
 
-// leasesAtOnce is the number of leases that are requested in parallel.
-const leasesAtOnce = 32
+// leaseConcurrency is the number of leases that are requested in parallel.
+const leaseConcurrency = 32
 
 type leaseReader struct {
 	store kv.Store

@@ -77,8 +77,8 @@ func (p *Replay) Continue(name string, src io.Reader) (err error) {
 	return err
 }
 
-// placeBytes is the size of a version's sequence number.
-const placeBytes = 8
+// sequenceBytes is the size of a version's sequence number.
+const sequenceBytes = 8
 
 func (p *Replay) add(e *kv.Event) error {
 	p.count++
@@ -176,5 +176,5 @@ func changeOf(version []byte) kv.Event {
 	if len(version) == 0 {
 		return kv.Event{Deleted: true}
 	}
-	return decodeChange(&decoder{buf: version[placeBytes:]})
+	return decodeChange(&decoder{buf: version[sequenceBytes:]})
 }

@@ -182,7 +182,7 @@ func (j *job) keys(ctx context.Context, page kv.RangeResponse) error {
 				return err
 			}
 		}
-		j.tell()
+		j.reportProgress()
 		switch {
 		case !page.More:
 			return nil
@@ -198,7 +198,7 @@ func (j *job) keys(ctx context.Context, page kv.RangeResponse) error {
 	}
 }
 
-func (j *job) tell() {
+func (j *job) reportProgress() {
 	if j.opts.Progress != nil {
 		j.opts.Progress(Progress{
 			Keys: j.out.keys, Total: j.total, Bytes: j.out.written + int64(len(j.out.body)),

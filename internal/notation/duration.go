@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// spans maps lower-case unit names to durations.
-var spans = map[string]time.Duration{
+// durationUnits maps lower-case unit names to durations.
+var durationUnits = map[string]time.Duration{
 	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond,
 	"μs": time.Microsecond, "ms": time.Millisecond,
 	"s": time.Second, "sec": time.Second, "secs": time.Second,
@@ -48,7 +48,7 @@ func Duration(text string) (time.Duration, error) {
 			return 0, errDuration
 		}
 		number, ok := rational(found[1])
-		unit, ok2 := spans[strings.ToLower(found[2])]
+		unit, ok2 := durationUnits[strings.ToLower(found[2])]
 		if !ok || !ok2 {
 			return 0, errDuration
 		}

@@ -12,8 +12,8 @@ import (
 
 // Byte order marks.
 var (
-	markUTF8  = []byte{0xef, 0xbb, 0xbf}
-	markUTF16 = map[string]binary.ByteOrder{
+	bomUTF8  = []byte{0xef, 0xbb, 0xbf}
+	bomUTF16 = map[string]binary.ByteOrder{
 		"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian,
 	}
 )
@@ -24,7 +24,7 @@ func Text(data []byte) ([]byte, error) {
 	if order := orderUTF16(data); order != nil {
 		return fromUTF16(data, order)
 	}
-	text := bytes.TrimPrefix(data, markUTF8)
+	text := bytes.TrimPrefix(data, bomUTF8)
 	if utf8.Valid(text) {
 		return text, nil
 	}
@@ -44,7 +44,7 @@ func orderUTF16(data []byte) binary.ByteOrder {
 	if len(data) < 2 {
 		return nil
 	}
-	switch order := markUTF16[string(data[:2])]; {
+	switch order := bomUTF16[string(data[:2])]; {
 	case order != nil:
 		return order
 	case data[0] != 0 && data[1] == 0:
@@ -64,7 +64,7 @@ func fromUTF16(data []byte, order binary.ByteOrder) ([]byte, error) {
 		units[i] = order.Uint16(data[2*i:])
 	}
 	text := []byte(string(utf16.Decode(units)))
-	text = bytes.TrimPrefix(text, markUTF8)
+	text = bytes.TrimPrefix(text, bomUTF8)
 	if at := bytes.IndexRune(text, utf8.RuneError); at >= 0 {
 		return nil, fmt.Errorf("line %d: a character is not UTF-16; save the text as UTF-8",
 			Line(text, at))

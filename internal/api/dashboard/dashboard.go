@@ -3,7 +3,7 @@
 // It owns the page's files (static/), which are served as they are, and no data: the
 // page does everything by the HTTP API, with the rights of the user who has signed in.
 //
-//		browser ──> gateway (refuses pages of other sites) ──> dashboard ──> httpapi
+//	browser ──> gateway (refuses pages of other sites) ──> dashboard ──> httpapi
 //
 // Invariants:
 //

@@ -146,9 +146,9 @@ func read(c prometheus.Collector) []*dto.Metric {
 	}()
 	var list []*dto.Metric
 	for m := range ch {
-		told := &dto.Metric{}
-		if m.Write(told) == nil {
-			list = append(list, told)
+		sample := &dto.Metric{}
+		if m.Write(sample) == nil {
+			list = append(list, sample)
 		}
 	}
 	return list

@@ -31,7 +31,7 @@ const (
 func (a *API) NewServer(opts ServerOptions) *grpcserver.Server {
 	admitter := newAdmitter(a.maint, a.limiters, a.draining, a.electionTimeout)
 	server := grpcserver.New(grpcserver.Options{
-		Codec:           codec{traffic: &a.metrics.etcds.traffic},
+		Codec:           codec{traffic: &a.metrics.compat.traffic},
 		MessageBytesMax: a.limits.RequestBytesMax + messageOverheadBytes,
 		StreamsMax:      opts.StreamsMax,
 		Keepalive: grpcserver.Keepalive{

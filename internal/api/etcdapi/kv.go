@@ -81,13 +81,13 @@ func (s *kvServer) put(ctx context.Context, r *pb.PutRequest) (reply, error) {
 	if err := checkPut(r); err != nil {
 		return nil, err
 	}
-	var lone struct {
+	var single struct {
 		put kv.PutRequest
 		ops [1]kv.Op
 	}
-	lone.put = putRequest(r)
-	lone.ops[0].Put = &lone.put
-	resp, err := s.api.store.Txn(ctx, kv.TxnRequest{Success: lone.ops[:]})
+	single.put = putRequest(r)
+	single.ops[0].Put = &single.put
+	resp, err := s.api.store.Txn(ctx, kv.TxnRequest{Success: single.ops[:]})
 	if err != nil {
 		return nil, toEtcdError(err)
 	}

@@ -64,14 +64,14 @@ func (s *leaseServer) LeaseTimeToLive(
 	}, nil
 }
 
-// headerPatience limits the wait for a revision that only the response header needs.
-const headerPatience = 500 * time.Millisecond
+// headerTimeout limits the wait for a revision that only the response header needs.
+const headerTimeout = 500 * time.Millisecond
 
 // revisionWithoutLease returns the header revision for a response about a missing lease.
 // If the oracle is slow it falls back to the local replica, because the client must learn
 // that its lease is gone.
 func (a *API) revisionWithoutLease(ctx context.Context) (kv.Revision, error) {
-	soon, cancel := context.WithTimeout(ctx, headerPatience)
+	soon, cancel := context.WithTimeout(ctx, headerTimeout)
 	defer cancel()
 	if rev, err := a.currentRevision(soon); err == nil {
 		return rev, nil

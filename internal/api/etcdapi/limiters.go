@@ -28,13 +28,13 @@ type limiters struct {
 // many other streams.
 const othersMax = 32 << 10
 
-// targetPart sets the limiters' latency target: the request timeout divided by it.
-const targetPart = 10
+// latencyDivisor sets the limiters' latency target: the request timeout divided by it.
+const latencyDivisor = 10
 
 func newLimiters(
 	draining context.Context, requestTimeout time.Duration, longRangeBytes int64,
 ) *limiters {
-	target := requestTimeout / targetPart
+	target := requestTimeout / latencyDivisor
 	l := &limiters{
 		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
 		writes: admission.NewPort(admission.WriteBytes, target, time.Now),
@@ -80,7 +80,7 @@ func (s portSlot) Reserve(bytes int) error {
 
 // Release implements grpcserver.Slot.
 func (s portSlot) Release(bytes int, code codes.Code) {
-	s.Arrivals.Release(bytes, isDone(code))
+	s.Arrivals.Release(bytes, wasServed(code))
 }
 
 // callCounter limits the number of calls and ignores their bytes.
@@ -105,8 +105,8 @@ func (c *callCounter) Charge(int) {}
 // Release implements grpcserver.Slot.
 func (c *callCounter) Release(int, codes.Code) { c.live.Add(-1) }
 
-// isDone reports whether a call with this code finished in time, and so counts as throughput.
-func isDone(code codes.Code) bool {
+// wasServed reports whether a call with this code finished in time, and so counts as throughput.
+func wasServed(code codes.Code) bool {
 	switch code {
 	case codes.ResourceExhausted, codes.Unavailable, codes.DeadlineExceeded, codes.Canceled,
 		codes.Internal:

@@ -29,31 +29,31 @@ type longRange struct {
 	admitted chan struct{}
 }
 
-// answerSize is the size of a response: its number of keys, and the bytes of its
+// responseSize is the size of a response: its number of keys, and the bytes of its
 // message.
-type answerSize struct{ keys, bytes int64 }
+type responseSize struct{ keys, bytes int64 }
 
 const (
 	// keyValueBytes is the size of a kv.KeyValue, without the bytes that it refers to.
 	keyValueBytes = 96
-	// longRangePatience limits the wait for memory. Other responses free theirs only as
+	// longRangeWaitMax limits the wait for memory. Other responses free theirs only as
 	// fast as their clients read.
-	longRangePatience = 30 * time.Second
+	longRangeWaitMax = 30 * time.Second
 )
 
 // memory estimates the peak memory of a response: during encoding, keys and values exist twice.
-func (s answerSize) memory() int64 {
+func (s responseSize) memory() int64 {
 	return 2*s.bytes + s.keys*(keyValueBytes+pairBytesMax)
 }
 
 // fits reports whether a response can be sent at all.
-func (l *longRanges) fits(s answerSize) bool {
-	return s.bytes <= answerBytesMax && (l.bytesMax == 0 || s.memory() <= l.bytesMax)
+func (l *longRanges) fits(s responseSize) bool {
+	return s.bytes <= responseBytesMax && (l.bytesMax == 0 || s.memory() <= l.bytesMax)
 }
 
 // tryReserve reserves memory for a response until ctx ends, if there is enough and no
 // other response waits.
-func (l *longRanges) tryReserve(ctx context.Context, size answerSize) bool {
+func (l *longRanges) tryReserve(ctx context.Context, size responseSize) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	bytes := size.memory()
@@ -67,20 +67,20 @@ func (l *longRanges) tryReserve(ctx context.Context, size answerSize) bool {
 
 // reserve waits until there is memory for a response that fits. It returns the error of
 // ctx, or kv.ErrTooManyRequests.
-func (l *longRanges) reserve(ctx context.Context, size answerSize) error {
+func (l *longRanges) reserve(ctx context.Context, size responseSize) error {
 	w := &longRange{bytes: size.memory(), admitted: make(chan struct{})}
 	l.mu.Lock()
 	l.waiting = append(l.waiting, w)
 	l.admit()
 	l.mu.Unlock()
-	patience := time.NewTimer(longRangePatience)
-	defer patience.Stop()
+	expiry := time.NewTimer(longRangeWaitMax)
+	defer expiry.Stop()
 	var err error
 	select {
 	case <-w.admitted:
 	case <-ctx.Done():
 		err = ctx.Err()
-	case <-patience.C:
+	case <-expiry.C:
 		err = kv.Because(kv.ErrTooManyRequests, "the answers to other long ranges take all the "+
 			"memory that there is for them; ask in parts, with a limit")
 	}

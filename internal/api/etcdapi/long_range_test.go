@@ -45,12 +45,12 @@ func TestLongRangesWaitForMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := read(second, 10); !errors.Is(err, kv.ErrTooManyRequests) ||
-			time.Since(begin) != longRangePatience {
+			time.Since(begin) != longRangeWaitMax {
 			t.Errorf("after %v: %v", time.Since(begin), err)
 		}
 		time.AfterFunc(time.Second, sent)
 		err := read(second, 10)
-		if waited := time.Since(begin); err != nil || waited != longRangePatience+time.Second {
+		if waited := time.Since(begin); err != nil || waited != longRangeWaitMax+time.Second {
 			t.Errorf("after %v: %v", waited, err)
 		}
 		cancel()

@@ -50,15 +50,15 @@ func (s *maintenanceServer) Status(
 	}, nil
 }
 
-// askRevisionMax limits how long Status waits for other nodes, since it must also work
+// askRevisionTimeout limits how long Status waits for other nodes, since it must also work
 // during an outage.
-const askRevisionMax = 250 * time.Millisecond
+const askRevisionTimeout = 250 * time.Millisecond
 
 // askRevision returns the cluster's revision, or 0. A node does not see the writes to
 // shards of which it has no replica, and scripts compact at the revision of any member's
 // status.
 func (s *maintenanceServer) askRevision(ctx context.Context) kv.Revision {
-	ctx, cancel := context.WithTimeout(ctx, askRevisionMax)
+	ctx, cancel := context.WithTimeout(ctx, askRevisionTimeout)
 	defer cancel()
 	rev, _ := s.api.currentRevision(ctx)
 	return rev

@@ -16,7 +16,7 @@ type metrics struct {
 	seconds *prometheus.HistogramVec
 	streams *prometheus.GaugeVec
 	ended   *prometheus.CounterVec
-	etcds   *etcdMetrics
+	compat  *etcdMetrics
 }
 
 func newMetrics(registry *prometheus.Registry) *metrics {
@@ -36,27 +36,27 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 			Help: "Streams over gRPC that ended, by method and status code.",
 		}, []string{"method", "code"}),
 	}
-	m.etcds = newEtcdMetrics(m)
-	registry.MustRegister(m.seconds, m.streams, m.ended, m.etcds)
+	m.compat = newEtcdMetrics(m)
+	registry.MustRegister(m.seconds, m.streams, m.ended, m.compat)
 	return m
 }
 
 // codesMax is the number of gRPC codes.
 const codesMax = int(codes.Unauthenticated) + 1
 
-// tally records the latency of one method.
-type tally struct {
+// methodMetrics records the latency of one method.
+type methodMetrics struct {
 	seconds prometheus.ObserverVec
 	// byCode caches the histograms by code.
 	byCode [codesMax]atomic.Pointer[prometheus.Observer]
 }
 
-func (m *metrics) method(name string) *tally {
-	return &tally{seconds: m.seconds.MustCurryWith(prometheus.Labels{"method": name})}
+func (m *metrics) method(name string) *methodMetrics {
+	return &methodMetrics{seconds: m.seconds.MustCurryWith(prometheus.Labels{"method": name})}
 }
 
 // observe records a finished call.
-func (t *tally) observe(err error, took time.Duration) {
+func (t *methodMetrics) observe(err error, took time.Duration) {
 	code := codes.OK
 	if err != nil {
 		code = codeOf(err)

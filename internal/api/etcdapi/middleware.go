@@ -37,14 +37,14 @@ func (g middleware) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	wrapped.Streams = slices.Clone(desc.Streams)
 	for i, s := range desc.Streams {
 		name := desc.ServiceName + "/" + s.StreamName
-		g.metrics.etcds.method(name, streamType(&s))
+		g.metrics.compat.method(name, streamType(&s))
 		wrapped.Streams[i].Handler = g.stream(name, s.Handler)
 	}
 	g.Server.RegisterService(&wrapped, impl)
 }
 
 func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHandler {
-	tally, started := g.metrics.method(name), g.metrics.etcds.method(name, unary)
+	methodMetrics, started := g.metrics.method(name), g.metrics.compat.method(name, unary)
 	return func(
 		srv any, ctx context.Context, decode func(any) error, by grpc.UnaryServerInterceptor,
 	) (answer any, err error) {
@@ -54,30 +54,30 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 			if reason := recover(); reason != nil {
 				answer, err = nil, g.panicked(name, reason)
 			}
-			tally.observe(err, time.Since(began))
+			methodMetrics.observe(err, time.Since(began))
 		}()
 		return handle(srv, withCredentials(ctx, g.users, false), decode, by)
 	}
 }
 
-// endsByItself lists the streams that carry one long response. Like unary calls they may
+// finiteStreams lists the streams that carry one long response. Like unary calls they may
 // finish during a drain, because clients don't resume them.
-var endsByItself = map[string]bool{
+var finiteStreams = map[string]bool{
 	"etcdserverpb.KV/RangeStream":       true,
 	"etcdserverpb.Maintenance/Snapshot": true,
 }
 
 func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHandler {
-	underWay, started := g.metrics.streams.WithLabelValues(name), g.metrics.etcds.started(name)
+	active, started := g.metrics.streams.WithLabelValues(name), g.metrics.compat.started(name)
 	return func(srv any, stream grpc.ServerStream) (err error) {
 		started.Inc()
-		underWay.Inc()
+		active.Inc()
 		defer func() {
-			underWay.Dec()
+			active.Dec()
 			g.metrics.ended.WithLabelValues(name, codeOf(err).String()).Inc()
 		}()
 		ctx, release := g.admitter.trackStream(
-			withCredentials(stream.Context(), g.users, true), !endsByItself[name])
+			withCredentials(stream.Context(), g.users, true), !finiteStreams[name])
 		defer release()
 		// A handler blocked in Send or Recv wakes only when the stream ends, so it may
 		// outlive this function.
@@ -88,7 +88,7 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 					ended <- g.panicked(name, reason)
 				}
 			}()
-			ended <- handle(srv, &endedStream{stream, ctx})
+			ended <- handle(srv, &contextStream{stream, ctx})
 		}()
 		select {
 		case err := <-ended:
@@ -99,14 +99,14 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 	}
 }
 
-// endedStream overrides a stream's context.
-type endedStream struct {
+// contextStream overrides a stream's context.
+type contextStream struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
 // Context implements grpc.ServerStream.
-func (s *endedStream) Context() context.Context { return s.ctx }
+func (s *contextStream) Context() context.Context { return s.ctx }
 
 func (g middleware) panicked(name string, reason any) error {
 	g.log.Error("a handler panicked", "method", name, "reason", reason,

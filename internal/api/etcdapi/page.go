@@ -21,8 +21,8 @@ const (
 	// attempt with RangeRequest.Hold fails only if a shard's leader or range changes
 	// meanwhile.
 	snapshotTries = 5
-	// answerBytesMax is the largest message that gRPC and protobuf can send.
-	answerBytesMax = math.MaxInt32
+	// responseBytesMax is the largest message that gRPC and protobuf can send.
+	responseBytesMax = math.MaxInt32
 )
 
 // readAll reads the whole range of req in pages, all at one revision. It fails if a
@@ -52,7 +52,7 @@ func atOneRevision(
 
 func (a *API) readPages(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
 	resp, err := a.store.Range(ctx, req)
-	if err != nil || !isPart(&req, &resp) {
+	if err != nil || !hasMorePages(&req, &resp) {
 		return resp, err
 	}
 	all, err := a.estimate(ctx, &req, &resp)
@@ -67,7 +67,7 @@ func (a *API) readPages(ctx context.Context, req kv.RangeRequest) (kv.RangeRespo
 		if err = a.limiters.long.reserve(ctx, all); err == nil {
 			resp, err = a.store.Range(kv.WithContinuation(ctx), req)
 		}
-		if err != nil || !isPart(&req, &resp) {
+		if err != nil || !hasMorePages(&req, &resp) {
 			return resp, err
 		}
 	}
@@ -83,17 +83,17 @@ func (a *API) readPages(ctx context.Context, req kv.RangeRequest) (kv.RangeRespo
 	return resp, err
 }
 
-// isPart reports whether the requested range continues after a page.
-func isPart(req *kv.RangeRequest, page *kv.RangeResponse) bool {
+// hasMorePages reports whether the requested range continues after a page.
+func hasMorePages(req *kv.RangeRequest, page *kv.RangeResponse) bool {
 	return page.More && (req.Limit == 0 || len(page.KVs) < req.Limit)
 }
 
 // estimate extrapolates a range's size from its first page and its key count.
 func (a *API) estimate(
 	ctx context.Context, req *kv.RangeRequest, first *kv.RangeResponse,
-) (answerSize, error) {
+) (responseSize, error) {
 	if a.limiters.long.bytesMax == 0 {
-		return answerSize{}, nil
+		return responseSize{}, nil
 	}
 	keys := first.Count
 	if !req.WantCount {
@@ -102,7 +102,7 @@ func (a *API) estimate(
 			Hold: req.Hold,
 		})
 		if err != nil {
-			return answerSize{}, err
+			return responseSize{}, err
 		}
 		keys = counted.Count
 	}
@@ -110,7 +110,7 @@ func (a *API) estimate(
 		keys = min(keys, int64(req.Limit))
 	}
 	bytes := int64(keyValuesSize(first.KVs)) * keys / int64(len(first.KVs))
-	return answerSize{keys: keys, bytes: bytes}, nil
+	return responseSize{keys: keys, bytes: bytes}, nil
 }
 
 // readRest reads the pages that follow the first one.
@@ -121,7 +121,7 @@ func (a *API) readRest(
 	if req.Revision == 0 {
 		req.Revision = resp.Revision
 	}
-	limit, size := req.Limit, answerSize{bytes: int64(keyValuesSize(resp.KVs))}
+	limit, size := req.Limit, responseSize{bytes: int64(keyValuesSize(resp.KVs))}
 	for resp.More && (limit == 0 || len(resp.KVs) < limit) {
 		if limit > 0 {
 			req.Limit = limit - len(resp.KVs)
@@ -141,7 +141,7 @@ func (a *API) readRest(
 }
 
 // tooLong returns the error for a range that exceeds the message or memory limit.
-func (a *API) tooLong(size answerSize) error {
+func (a *API) tooLong(size responseSize) error {
 	return status.Errorf(codes.ResourceExhausted,
 		"grpc: trying to send message larger than max (%d bytes are more than a message, or "+
 			"the memory of this node, can hold); ask in parts, with a limit, or by RangeStream",

@@ -175,12 +175,12 @@ func (a *API) watchUntil(
 // recipeError converts an error as etcd does for locks and elections: with the text of
 // the error, but the code Unknown.
 func recipeError(err error) error {
-	told := status.Convert(toEtcdError(err))
-	switch told.Code() {
+	st := status.Convert(toEtcdError(err))
+	switch st.Code() {
 	case codes.Canceled, codes.DeadlineExceeded:
-		return told.Err()
+		return st.Err()
 	}
-	return status.Error(codes.Unknown, told.Message())
+	return status.Error(codes.Unknown, st.Message())
 }
 
 // waitError returns why waiting ended: the error of ctx if that has ended, otherwise

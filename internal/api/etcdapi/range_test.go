@@ -129,7 +129,7 @@ func TestTooLong(t *testing.T) {
 	if status.Code(toEtcdError(err)) != codes.ResourceExhausted {
 		t.Error(err)
 	}
-	if n := len(got.KVs); n != answerBytesMax/len(value)+1 {
+	if n := len(got.KVs); n != responseBytesMax/len(value)+1 {
 		t.Errorf("after %d values", n)
 	}
 }

@@ -205,7 +205,7 @@ func (s *watchSender) sendLong(m eventsMessage, events []kv.Event) error {
 		return err
 	}
 	long := m.long(events)
-	s.api.metrics.etcds.traffic.sent.Add(int64(long.Size)) // the codec does not see it
+	s.api.metrics.compat.traffic.sent.Add(int64(long.Size)) // the codec does not see it
 	return s.client.SendMsg(long)
 }
 

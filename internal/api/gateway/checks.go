@@ -88,9 +88,9 @@ func (c *checker) checkCorruption(ctx context.Context) error {
 func serveChecks(checks []check) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		query := r.URL.Query()
-		report, well := runChecks(r.Context(), slices.DeleteFunc(slices.Clone(checks),
+		report, healthy := runChecks(r.Context(), slices.DeleteFunc(slices.Clone(checks),
 			func(c check) bool { return slices.Contains(query["exclude"], c.name) }))
-		if !well {
+		if !healthy {
 			http.Error(w, report, http.StatusServiceUnavailable)
 			return
 		}
@@ -115,14 +115,14 @@ func serveCheck(c check) http.HandlerFunc {
 	}
 }
 
-// patience is how long the other checks may continue after one has failed: the result
+// failureGrace is how long the other checks may continue after one has failed: the result
 // is known, and load balancers wait for only a second or two.
-const patience = 100 * time.Millisecond
+const failureGrace = 100 * time.Millisecond
 
 var errGivenUp = errors.New("not waited for, because another check failed")
 
 // runChecks runs checks concurrently. It returns a report, and whether all passed.
-func runChecks(ctx context.Context, checks []check) (report string, well bool) {
+func runChecks(ctx context.Context, checks []check) (report string, healthy bool) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	problems := make([]error, len(checks))
@@ -134,21 +134,21 @@ func runChecks(ctx context.Context, checks []check) (report string, well bool) {
 			case err != nil && context.Cause(ctx) == errGivenUp:
 				err = errGivenUp
 			case err != nil:
-				time.AfterFunc(patience, func() { cancel(errGivenUp) })
+				time.AfterFunc(failureGrace, func() { cancel(errGivenUp) })
 			}
 			problems[i] = err
 		})
 	}
 	running.Wait()
 	var lines strings.Builder
-	well = true
+	healthy = true
 	for i, c := range checks {
 		if problems[i] != nil {
-			well = false
+			healthy = false
 			fmt.Fprintf(&lines, "[-]%s failed: %v\n", c.name, problems[i])
 		} else {
 			fmt.Fprintf(&lines, "[+]%s ok\n", c.name)
 		}
 	}
-	return lines.String(), well
+	return lines.String(), healthy
 }

@@ -6,9 +6,9 @@
 // Options.Next. On every path, cross-site browser requests are rejected first (see
 // browserPolicy).
 //
-//		            ┌ /v3/… → grpc-gateway ──link──→ grpc.Server → etcdapi
-//		http.Server ┼ /version, /health, /livez, /readyz → kv.Store, kv.Maintainer
-//		            └ all else → Options.Next
+//	            ┌ /v3/… → grpc-gateway ──link──→ grpc.Server → etcdapi
+//	http.Server ┼ /version, /health, /livez, /readyz → kv.Store, kv.Maintainer
+//	            └ all else → Options.Next
 //
 // Invariants:
 //
@@ -37,8 +37,8 @@ import (
 
 const (
 	requestTimeoutDefault = 5 * time.Second
-	// messageBytesSpare is a message's allowance on top of its keys and values.
-	messageBytesSpare = 512 << 10
+	// messageOverheadBytes is a message's allowance on top of its keys and values.
+	messageOverheadBytes = 512 << 10
 )
 
 // Options configure New. Server, Store, Maintainer and Next are needed.
@@ -63,8 +63,8 @@ type Options struct {
 
 // Gateway is the handler that New returns. Close it after the last request.
 type Gateway struct {
-	next  http.Handler
-	pages *pages
+	next          http.Handler
+	browserPolicy *browserPolicy
 	// services are the routes below /v3/, probes the others.
 	services *websockets
 	probes   map[string]http.Handler
@@ -91,8 +91,8 @@ func New(opts Options) (*Gateway, error) {
 		return nil, errors.Join(err, link.close())
 	}
 	return &Gateway{
-		next: opts.Next, pages: newPages(opts.Hostnames), services: services, link: link,
-		probes: newProbes(&opts), opened: opts.Opened,
+		next: opts.Next, browserPolicy: newBrowserPolicy(opts.Hostnames), services: services,
+		link: link, probes: newProbes(&opts), opened: opts.Opened,
 	}, nil
 }
 
@@ -106,7 +106,7 @@ func (g *Gateway) Close() error {
 // ServeHTTP implements http.Handler.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header()["X-Content-Type-Options"] = noSniff
-	if why := g.pages.refusal(r); why != "" {
+	if why := g.browserPolicy.refusal(r); why != "" {
 		refusePage(w, r, why)
 		return
 	}
@@ -139,23 +139,23 @@ func currentPath(path string) string {
 
 // serveService forwards a request under /v3/ to the gRPC server.
 func (g *Gateway) serveService(w http.ResponseWriter, r *http.Request, path string) {
-	if !g.isOpen(r.Context()) {
+	if !g.awaitOpen(r.Context()) {
 		return
 	}
 	if path != r.URL.Path {
 		r = r.Clone(r.Context())
 		r.URL.Path, r.URL.RawPath = path, ""
 	}
-	if takesItsTime[strings.TrimPrefix(path, servicesPath)] {
-		takeTime(w)
+	if longRunning[strings.TrimPrefix(path, servicesPath)] {
+		clearDeadlines(w)
 	} else if !websocket.IsWebSocketUpgrade(r) {
-		w = countedAnswer{w, &g.unsent}
+		w = countingWriter{w, &g.unsent}
 	}
 	g.services.ServeHTTP(w, r)
 }
 
-// isOpen waits for Options.Opened. It returns false if ctx ends first.
-func (g *Gateway) isOpen(ctx context.Context) bool {
+// awaitOpen waits for Options.Opened. It returns false if ctx ends first.
+func (g *Gateway) awaitOpen(ctx context.Context) bool {
 	if g.opened == nil {
 		return true
 	}
@@ -167,17 +167,17 @@ func (g *Gateway) isOpen(ctx context.Context) bool {
 	}
 }
 
-// takeTime removes a request's deadlines and enables full duplex. If the server supports
+// clearDeadlines removes a request's deadlines and enables full duplex. If the server supports
 // neither, its usual limits apply.
-func takeTime(w http.ResponseWriter) {
+func clearDeadlines(w http.ResponseWriter) {
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Time{})
 	_ = control.SetWriteDeadline(time.Time{})
 	_ = control.EnableFullDuplex()
 }
 
-// takesItsTime lists the streaming and blocking calls.
-var takesItsTime = map[string]bool{
+// longRunning lists the streaming and blocking calls.
+var longRunning = map[string]bool{
 	"watch":                true,
 	"lease/keepalive":      true,
 	"maintenance/snapshot": true,

@@ -40,9 +40,9 @@ func (j *boundedJSON) NewDecoder(r io.Reader) runtime.Decoder {
 	})
 }
 
-// misfit matches protojson's error about a field. protojson varies the space after
+// typeMismatch matches protojson's error about a field. protojson varies the space after
 // "proto:" between builds.
-var misfit = regexp.MustCompile(
+var typeMismatch = regexp.MustCompile(
 	`^proto:\s*\x{a0}?\(line (\d+):(\d+)\): invalid value for (\w+) field (\w+): (.*)$`)
 
 // fieldTypes describes the JSON types of fields.
@@ -64,7 +64,7 @@ func readable(err error) error {
 		return fmt.Errorf("byte %d of the body is not JSON: %s", syntax.Offset,
 			kvjson.SyntaxReason(syntax))
 	}
-	if m := misfit.FindStringSubmatch(err.Error()); m != nil && fieldTypes[m[3]] != "" {
+	if m := typeMismatch.FindStringSubmatch(err.Error()); m != nil && fieldTypes[m[3]] != "" {
 		return fmt.Errorf("%s is %s, it must be %s (line %s, column %s)",
 			m[4], m[5], fieldTypes[m[3]], m[1], m[2])
 	}
@@ -78,8 +78,8 @@ type boundedReader struct {
 	begun bool
 }
 
-// mark is written by some editors at the start of a file.
-var mark = []byte("\ufeff")
+// bom is the byte order mark with which some editors start a file.
+var bom = []byte("\ufeff")
 
 var errMessageTooLarge = errors.New(rpctypes.ErrorDesc(rpctypes.ErrGRPCRequestTooLarge))
 
@@ -92,12 +92,12 @@ func (b *boundedReader) Read(p []byte) (int, error) {
 	n, err := b.r.Read(p)
 	if !b.begun && n > 0 {
 		b.begun = true
-		for n < len(mark) && err == nil && n < len(p) && bytes.HasPrefix(mark, p[:n]) {
+		for n < len(bom) && err == nil && n < len(p) && bytes.HasPrefix(bom, p[:n]) {
 			more := 0
 			more, err = b.r.Read(p[n:])
 			n += more
 		}
-		n = copy(p, bytes.TrimPrefix(p[:n], mark))
+		n = copy(p, bytes.TrimPrefix(p[:n], bom))
 	}
 	b.left -= n
 	return n, err

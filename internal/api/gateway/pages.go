@@ -19,7 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
-// pages protects against cross-site request forgery and DNS rebinding. It admits browser
+// browserPolicy protects against cross-site request forgery and DNS rebinding. It admits browser
 // requests only from pages loaded from this port, or through a proxy in front of it.
 // Otherwise any web page could reach a node on localhost or on the browser's network.
 //
@@ -29,14 +29,14 @@ import (
 //  2. With DNS rebinding, a loaded page points its own name here and becomes same-site.
 //     So over loopback, browsers must use one of this machine's names.
 //  3. Other clients send none of these headers and are not checked.
-type pages struct {
+type browserPolicy struct {
 	protection http.CrossOriginProtection
 	// names are the machine's host names, in lower case.
 	names []string
 }
 
-func newPages(names []string) *pages {
-	p := &pages{}
+func newBrowserPolicy(names []string) *browserPolicy {
+	p := &browserPolicy{}
 	for _, name := range names {
 		p.names = append(p.names, strings.ToLower(name))
 	}
@@ -44,7 +44,7 @@ func newPages(names []string) *pages {
 }
 
 // refusal returns the reason for rejecting r, or "".
-func (p *pages) refusal(r *http.Request) string {
+func (p *browserPolicy) refusal(r *http.Request) string {
 	origin := cmp.Or(r.Header.Get("Origin"), "another site")
 	if origin == "null" {
 		origin = "no site, as a file is" // or a frame in a sandbox
@@ -63,7 +63,7 @@ func (p *pages) refusal(r *http.Request) string {
 	return ""
 }
 
-func (p *pages) isCrossSite(r *http.Request) bool {
+func (p *browserPolicy) isCrossSite(r *http.Request) bool {
 	header := r.Header
 	if header["Sec-Fetch-Site"] == nil && header["Origin"] == nil {
 		return false
@@ -97,7 +97,7 @@ func isEmbedded(header http.Header) bool {
 // isRebound reports whether a browser came over loopback by a name that is not the
 // machine's. Browsers leave out Sec-Fetch-Site where neither TLS nor localhost is in the
 // address; with it, or an origin of https, a proxy with TLS passed the request on.
-func (p *pages) isRebound(r *http.Request) bool {
+func (p *browserPolicy) isRebound(r *http.Request) bool {
 	header := r.Header
 	origin := header.Get("Origin")
 	byTLS := strings.HasPrefix(origin, "https://") ||
@@ -123,20 +123,20 @@ func hostOf(host string) string {
 	return strings.ToLower(strings.TrimSuffix(u.Hostname(), "."))
 }
 
-// privateNames are domain suffixes that an attacker can't register, because they are not
+// privateSuffixes are domain suffixes that an attacker can't register, because they are not
 // in the public DNS (RFC 6761, RFC 6762 appendix G, RFC 8375).
-var privateNames = []string{
+var privateSuffixes = []string{
 	".localhost", ".local", ".internal", ".home.arpa", ".lan", ".home", ".corp", ".intranet",
 	".private",
 }
 
 // isOwn reports whether a name may belong to this machine.
-func (p *pages) isOwn(ctx context.Context, name string) bool {
+func (p *browserPolicy) isOwn(ctx context.Context, name string) bool {
 	if _, err := netip.ParseAddr(name); err == nil || !strings.Contains(name, ".") {
 		return true
 	}
 	isEnd := func(end string) bool { return strings.HasSuffix(name, end) }
-	return slices.ContainsFunc(privateNames, isEnd) || slices.Contains(p.names, name) ||
+	return slices.ContainsFunc(privateSuffixes, isEnd) || slices.Contains(p.names, name) ||
 		isInHostsFile(ctx, name)
 }
 

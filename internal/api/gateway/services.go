@@ -29,5 +29,5 @@ func newServices(conn *grpc.ClientConn, opts *Options) (*websockets, error) {
 // messageBytesMax returns the size limit of a JSON request message. Base64 makes bytes a
 // third longer.
 func messageBytesMax(opts *Options) int {
-	return 2*opts.Limits.RequestBytesMax + messageBytesSpare
+	return 2*opts.Limits.RequestBytesMax + messageOverheadBytes
 }

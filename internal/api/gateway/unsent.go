@@ -19,20 +19,20 @@ const (
 	checkEvery      = time.Second
 )
 
-// countedAnswer accounts for a long response until the client has read it. The whole
+// countingWriter accounts for a long response until the client has read it. The whole
 // response is in memory, and the gRPC limiters stop counting it once it reaches the
 // gateway.
-type countedAnswer struct {
+type countingWriter struct {
 	http.ResponseWriter
 	// unsent is the total over all clients.
 	unsent *atomic.Int64
 }
 
 // Unwrap is for http.ResponseController.
-func (a countedAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a countingWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // Write implements http.ResponseWriter.
-func (a countedAnswer) Write(b []byte) (int, error) {
+func (a countingWriter) Write(b []byte) (int, error) {
 	if len(b) <= partBytes {
 		return a.ResponseWriter.Write(b)
 	}
@@ -58,7 +58,7 @@ func (a countedAnswer) Write(b []byte) (int, error) {
 
 // guard releases a response's bytes once it is sent. It aborts the response if the client
 // stalls under memory pressure.
-func (a countedAnswer) guard(size int64, sent *atomic.Int64, done <-chan struct{}) {
+func (a countingWriter) guard(size int64, sent *atomic.Int64, done <-chan struct{}) {
 	check := time.NewTicker(checkEvery)
 	defer check.Stop()
 	var stalledFor time.Duration
@@ -73,7 +73,7 @@ func (a countedAnswer) guard(size int64, sent *atomic.Int64, done <-chan struct{
 			stalledFor = 0
 		}
 		all := a.unsent.Load()
-		if others := all - size; others > unsentBytesMax && stalledFor >= patienceBeside(others) &&
+		if others := all - size; others > unsentBytesMax && stalledFor >= stallTimeout(others) &&
 			a.unsent.CompareAndSwap(all, others) {
 			// Without a connection, as in tests, there is no deadline.
 			_ = http.NewResponseController(a.ResponseWriter).SetWriteDeadline(time.Now())
@@ -82,7 +82,7 @@ func (a countedAnswer) guard(size int64, sent *atomic.Int64, done <-chan struct{
 	}
 }
 
-// patienceBeside returns how long a client may stall, given the unsent bytes of the others.
-func patienceBeside(others int64) time.Duration {
+// stallTimeout returns how long a client may stall, given the unsent bytes of the others.
+func stallTimeout(others int64) time.Duration {
 	return max(stalledAfter*unsentBytesMax/time.Duration(others), stalledAfterMin)
 }

@@ -38,7 +38,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		answer := make([]byte, unsentBytesMax*3/4)
 		send := func(pause time.Duration) error {
 			client := &slowClient{pause: pause, cut: make(chan struct{})}
-			_, err := countedAnswer{client, &unsent}.Write(answer)
+			_, err := countingWriter{client, &unsent}.Write(answer)
 			return err
 		}
 		for range 10 {
@@ -68,7 +68,7 @@ func TestUnreadAnswersDoNotPileUp(t *testing.T) {
 		answer, most := make([]byte, 6<<20), int64(0)
 		for range 150 {
 			client := &slowClient{pause: time.Minute, cut: make(chan struct{})}
-			go func() { _, _ = countedAnswer{client, &unsent}.Write(answer) }()
+			go func() { _, _ = countingWriter{client, &unsent}.Write(answer) }()
 			time.Sleep(time.Second / 5)
 			most = max(most, unsent.Load())
 		}

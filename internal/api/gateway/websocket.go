@@ -20,7 +20,7 @@ type websockets struct {
 	mu       sync.Mutex
 	open     context.Context
 	shut     context.CancelFunc
-	carrying sync.WaitGroup
+	handlers sync.WaitGroup
 }
 
 func newWebsockets(next http.Handler, messageBytesMax int) *websockets {
@@ -34,7 +34,7 @@ func (s *websockets) close() {
 	s.mu.Lock()
 	s.shut()
 	s.mu.Unlock()
-	s.carrying.Wait()
+	s.handlers.Wait()
 }
 
 // enter registers a handler. It returns false after close.
@@ -44,7 +44,7 @@ func (s *websockets) enter() bool {
 	if s.open.Err() != nil {
 		return false
 	}
-	s.carrying.Add(1)
+	s.handlers.Add(1)
 	return true
 }
 
@@ -61,7 +61,7 @@ func (s *websockets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the server is stopping", http.StatusServiceUnavailable)
 		return
 	}
-	defer s.carrying.Done()
+	defer s.handlers.Done()
 	conn, err := upgrader.Upgrade(w, r, nil)
 	if err != nil {
 		return // it has answered
@@ -69,11 +69,11 @@ func (s *websockets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	conn.SetReadLimit(s.messageBytesMax)
 	hungUp := context.AfterFunc(s.open, func() { _ = conn.Close() })
 	defer hungUp()
-	s.carry(conn, r)
+	s.serveSocket(conn, r)
 }
 
-// carry makes the call and closes the connection.
-func (s *websockets) carry(conn *websocket.Conn, r *http.Request) {
+// serveSocket makes the call and closes the connection.
+func (s *websockets) serveSocket(conn *websocket.Conn, r *http.Request) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	body, messages := io.Pipe()
@@ -85,7 +85,7 @@ func (s *websockets) carry(conn *websocket.Conn, r *http.Request) {
 		defer cancel()
 		readMessages(conn, messages)
 	})
-	answer := &socketAnswer{conn: conn, header: http.Header{}}
+	answer := &socketWriter{conn: conn, header: http.Header{}}
 	s.next.ServeHTTP(answer, call)
 	answer.finish()
 	_ = body.Close()
@@ -108,25 +108,25 @@ func readMessages(conn *websocket.Conn, to *io.PipeWriter) {
 	}
 }
 
-// socketAnswer sends each line of a response as a message. It drops the status and the
+// socketWriter sends each line of a response as a message. It drops the status and the
 // header.
-type socketAnswer struct {
+type socketWriter struct {
 	conn   *websocket.Conn
 	header http.Header
 	line   []byte
 }
 
 // Header implements http.ResponseWriter.
-func (a *socketAnswer) Header() http.Header { return a.header }
+func (a *socketWriter) Header() http.Header { return a.header }
 
 // WriteHeader implements http.ResponseWriter.
-func (a *socketAnswer) WriteHeader(int) {}
+func (a *socketWriter) WriteHeader(int) {}
 
 // Flush implements http.Flusher: lines are sent once they are whole.
-func (a *socketAnswer) Flush() {}
+func (a *socketWriter) Flush() {}
 
 // Write implements http.ResponseWriter.
-func (a *socketAnswer) Write(b []byte) (int, error) {
+func (a *socketWriter) Write(b []byte) (int, error) {
 	written := len(b)
 	for len(b) > 0 {
 		line, rest, whole := bytes.Cut(b, []byte{'\n'})
@@ -142,9 +142,9 @@ func (a *socketAnswer) Write(b []byte) (int, error) {
 }
 
 // finish sends the last line if it is incomplete.
-func (a *socketAnswer) finish() { _ = a.send() }
+func (a *socketWriter) finish() { _ = a.send() }
 
-func (a *socketAnswer) send() error {
+func (a *socketWriter) send() error {
 	line := a.line
 	a.line = a.line[:0]
 	if len(line) == 0 {

@@ -20,11 +20,11 @@ type limiters struct {
 	lists *admission.Waiters
 }
 
-// targetPart sets the limiters' latency target: the request timeout divided by it.
-const targetPart = 10
+// latencyDivisor sets the limiters' latency target: the request timeout divided by it.
+const latencyDivisor = 10
 
 func newLimiters(draining context.Context, requestTimeout time.Duration) limiters {
-	target := requestTimeout / targetPart
+	target := requestTimeout / latencyDivisor
 	l := limiters{
 		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
 		writes: admission.NewPort(admission.WriteBytes, target, time.Now),
@@ -42,7 +42,7 @@ func (a *api) writing(handle handler) handler { return a.limited(a.limiters.writ
 // limited runs handle if the port admits the request.
 func (a *api) limited(port *admission.Port, handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		body := a.bodyOf(r)
+		body := a.bodySize(r)
 		arrivals := port.Admit(body)
 		if arrivals == nil {
 			calls, bytes := port.Limiter().Live()
@@ -52,14 +52,14 @@ func (a *api) limited(port *admission.Port, handle handler) handler {
 		done := false // also if it panics
 		defer func() { arrivals.Release(body, done) }()
 		err := handle(w, r)
-		done = isDone(r, err)
+		done = wasServed(r, err)
 		return err
 	}
 }
 
-// bodyOf returns the size of a request's body, or the largest allowed size if it is not
+// bodySize returns the size of a request's body, or the largest allowed size if it is not
 // known.
-func (a *api) bodyOf(r *http.Request) int {
+func (a *api) bodySize(r *http.Request) int {
 	most := int64(a.limits.RequestBytesMax)
 	if r.ContentLength < 0 {
 		return int(most)
@@ -67,9 +67,9 @@ func (a *api) bodyOf(r *http.Request) int {
 	return int(min(r.ContentLength, most))
 }
 
-// isDone reports whether a request counts as throughput: it succeeded, or failed through
+// wasServed reports whether a request counts as throughput: it succeeded, or failed through
 // the client's fault.
-func isDone(r *http.Request, err error) bool {
+func wasServed(r *http.Request, err error) bool {
 	if err == nil {
 		return true
 	}

@@ -33,8 +33,8 @@ func setRevision(header http.Header, revision kv.Revision) {
 	header[kvjson.Revision] = []string{strconv.FormatInt(int64(revision), 10)}
 }
 
-// reached sets the revision of a response, and remembers the highest one.
-func (a *api) reached(w http.ResponseWriter, revision kv.Revision) {
+// recordRevision sets the revision of a response, and remembers the highest one.
+func (a *api) recordRevision(w http.ResponseWriter, revision kv.Revision) {
 	setRevision(w.Header(), revision)
 	a.seen.Raise(revision)
 }

@@ -3,9 +3,9 @@
 // It owns no data and no JSON form (see kvjson); it turns a request into one call of
 // the store, and the result into one response:
 //
-//		request → router → route's handler → kv.Store
-//		                        ↓ error
-//		                     problem document
+//	request → router → route's handler → kv.Store
+//	                        ↓ error
+//	                     problem document
 //
 // Invariants:
 //
@@ -155,15 +155,15 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 type recorder struct {
 	http.ResponseWriter
 	// code is 0 until the header is written, at headerAt.
-	code   int
-	headed time.Time
+	code     int
+	headerAt time.Time
 }
 
 // took returns the request's latency. For a watch, whose duration is up to the client,
 // that is the time to the response header.
 func (rec *recorder) took(route string, begin time.Time) time.Duration {
 	if route == watchRoute {
-		return rec.headed.Sub(begin)
+		return rec.headerAt.Sub(begin)
 	}
 	return time.Since(begin)
 }
@@ -171,7 +171,7 @@ func (rec *recorder) took(route string, begin time.Time) time.Duration {
 // WriteHeader implements http.ResponseWriter.
 func (rec *recorder) WriteHeader(code int) {
 	if rec.code == 0 {
-		rec.code, rec.headed = code, time.Now()
+		rec.code, rec.headerAt = code, time.Now()
 	}
 	rec.ResponseWriter.WriteHeader(code)
 }

@@ -22,7 +22,7 @@ func (a *clusterAPI) cluster(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, view.Revision)
+	a.recordRevision(w, view.Revision)
 	return answerJSON(w, r, view)
 }
 
@@ -32,7 +32,7 @@ func (a *clusterAPI) listShards(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, view.Revision)
+	a.recordRevision(w, view.Revision)
 	return answerJSON(w, r, overview.Shards{Shards: view.Shards})
 }
 
@@ -41,12 +41,12 @@ func (a *clusterAPI) view(r *http.Request) (overview.View, error) {
 	if q := parseQuery(r); q.err != nil {
 		return overview.View{}, q.err
 	}
-	told, err := a.maintainer.Statuses(r.Context())
+	statuses, err := a.maintainer.Statuses(r.Context())
 	if err != nil {
 		return overview.View{}, err
 	}
-	answers := make([]overview.Answer, len(told))
-	for i, t := range told {
+	answers := make([]overview.Answer, len(statuses))
+	for i, t := range statuses {
 		answers[i] = overview.Answer{Node: t.Node, Status: t.Status, Err: t.Err}
 	}
 	return overview.Merge(answers), nil

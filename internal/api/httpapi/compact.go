@@ -20,7 +20,7 @@ func (a *api) compact(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, revision)
+	a.recordRevision(w, revision)
 	return answerLine(w, r, http.StatusOK,
 		kvjson.Compacted{Revision: revision, Compacted: oldest})
 }

@@ -48,7 +48,7 @@ func (a *api) getKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, resp.Revision)
+	a.recordRevision(w, resp.Revision)
 	if len(resp.KVs) == 0 {
 		return keyNotFound(key)
 	}

@@ -35,7 +35,7 @@ func (a *api) grantLease(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, lease.Revision)
+	a.recordRevision(w, lease.Revision)
 	w.Header().Set("Location", leaseRoute+leaseText(lease.ID))
 	return answerLine(w, r, http.StatusCreated, kvjson.NewLease(lease, false))
 }
@@ -49,7 +49,7 @@ func (a *api) listLeases(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, list.Revision)
+	a.recordRevision(w, list.Revision)
 	return answerLine(w, r, http.StatusOK, kvjson.NewLeases(list))
 }
 
@@ -68,7 +68,7 @@ func (a *api) getLease(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, lease.Revision)
+	a.recordRevision(w, lease.Revision)
 	w.Header()["Cache-Control"] = noCache
 	return answerLine(w, r, http.StatusOK, kvjson.NewLease(lease, withKeys))
 }
@@ -79,14 +79,14 @@ func (a *api) keepAlive(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := saysNothing(w, r); err != nil {
+	if err := requireEmpty(w, r); err != nil {
 		return err
 	}
 	lease, err := a.store.LeaseKeepAlive(r.Context(), id)
 	if err != nil {
 		return err
 	}
-	a.reached(w, lease.Revision)
+	a.recordRevision(w, lease.Revision)
 	return answerLine(w, r, http.StatusOK, kvjson.NewLease(lease, false))
 }
 
@@ -103,7 +103,7 @@ func (a *api) revokeLease(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, revision)
+	a.recordRevision(w, revision)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
@@ -157,9 +157,9 @@ func readLongJSON(w http.ResponseWriter, r *http.Request, into any, bytesMax int
 	return kvjson.Decode(body, into)
 }
 
-// saysNothing refuses a request with a query, or with a body that is not an empty
+// requireEmpty refuses a request with a query, or with a body that is not an empty
 // object.
-func saysNothing(w http.ResponseWriter, r *http.Request) error {
+func requireEmpty(w http.ResponseWriter, r *http.Request) error {
 	if q := parseQuery(r); q.err != nil {
 		return q.err
 	}

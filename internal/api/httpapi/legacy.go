@@ -31,7 +31,7 @@ func (a *api) index(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, status.Revision)
+	a.recordRevision(w, status.Revision)
 	host := r.Host
 	if address, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok && host == "" {
 		host = address.String() // HTTP/1.0 clients may omit the host
@@ -56,7 +56,7 @@ func (a *api) originalRead(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, resp.Revision)
+	a.recordRevision(w, resp.Revision)
 	if len(resp.KVs) == 0 {
 		answer(w, r, http.StatusNotFound, kvjson.TextType, []byte("{:error, :not_found}"))
 		return nil
@@ -84,7 +84,7 @@ func (a *api) originalPut(w http.ResponseWriter, r *http.Request, prefix string)
 	if err != nil {
 		return err
 	}
-	a.reached(w, resp.Revision)
+	a.recordRevision(w, resp.Revision)
 	sendTerm(w, r, args[1])
 	return nil
 }
@@ -100,7 +100,7 @@ func (a *api) originalDelete(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, resp.Revision)
+	a.recordRevision(w, resp.Revision)
 	sendTerm(w, r, args[0])
 	return nil
 }
@@ -108,7 +108,7 @@ func (a *api) originalDelete(w http.ResponseWriter, r *http.Request) error {
 // segments returns the n parts of the path after prefix, each percent-decoded once; the
 // first is a key.
 func (a *api) segments(r *http.Request, prefix string, n int) ([][]byte, error) {
-	parts := strings.Split(strings.TrimPrefix(writtenPath(r.URL), prefix), "/")
+	parts := strings.Split(strings.TrimPrefix(rawPath(r.URL), prefix), "/")
 	if len(parts) != n || parts[0] == "" || parts[n-1] == "" {
 		return nil, problemError{kvjson.RouteNotFound.New(fmt.Sprintf(
 			"behind %s there must be %d parts, none empty; write / as %%2F", prefix, n))}

@@ -18,7 +18,7 @@ func (a *api) status(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, status.Revision)
+	a.recordRevision(w, status.Revision)
 	return answerJSON(w, r, kvjson.NewStatus(status))
 }
 

@@ -21,21 +21,21 @@ const nodeRoute = "/v1/nodes/"
 // nodeRoutes returns the routes for the nodes of the cluster, and its shards.
 func (a *clusterAPI) nodeRoutes() []route {
 	return []route{
-		{"/v1/shards", []method{{"GET", a.listShards}, {"POST", inTime(a.splitShard)}}},
-		{shardRoute + "{shard}", []method{{"PATCH", inTime(a.moveShard)}}},
-		{"/v1/shards/merge", []method{{"POST", inTime(a.mergeShard)}}},
-		{"/v1/nodes", []method{{"GET", a.listNodes}, {"POST", inTime(a.addNode)}}},
+		{"/v1/shards", []method{{"GET", a.listShards}, {"POST", withClientTimeout(a.splitShard)}}},
+		{shardRoute + "{shard}", []method{{"PATCH", withClientTimeout(a.moveShard)}}},
+		{"/v1/shards/merge", []method{{"POST", withClientTimeout(a.mergeShard)}}},
+		{"/v1/nodes", []method{{"GET", a.listNodes}, {"POST", withClientTimeout(a.addNode)}}},
 		{nodeRoute + "{node}", []method{
-			{"GET", inTime(a.getNode)},
-			{"PATCH", inTime(a.changeNode)},
-			{"DELETE", inTime(a.removeNode)},
+			{"GET", withClientTimeout(a.getNode)},
+			{"PATCH", withClientTimeout(a.changeNode)},
+			{"DELETE", withClientTimeout(a.removeNode)},
 		}},
 	}
 }
 
-// inTime applies the client's Miruvor-Timeout header, so that the client gets an error
+// withClientTimeout applies the client's Miruvor-Timeout header, so that the client gets an error
 // that says what the request was waiting for.
-func inTime(handle handler) handler {
+func withClientTimeout(handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		text := r.Header.Get(kvjson.Timeout)
 		if text == "" {
@@ -61,7 +61,7 @@ func (a *clusterAPI) listNodes(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, status.Revision)
+	a.recordRevision(w, status.Revision)
 	return answerLine(w, r, http.StatusOK, kvjson.Nodes{
 		Nodes: append([]kv.NodeStatus{}, status.Nodes...),
 	})
@@ -186,7 +186,7 @@ func (a *clusterAPI) changeNode(w http.ResponseWriter, r *http.Request) error {
 // removeNode handles DELETE /v1/nodes/{node}. It answers once the node has left, with the
 // status and the body that clients of earlier versions expect.
 func (a *clusterAPI) removeNode(w http.ResponseWriter, r *http.Request) error {
-	if err := saysNothing(w, r); err != nil {
+	if err := requireEmpty(w, r); err != nil {
 		return err
 	}
 	n, err := a.nodeOf(r)
@@ -204,7 +204,7 @@ func (a *clusterAPI) removeNode(w http.ResponseWriter, r *http.Request) error {
 
 // nodeOf returns the node that the path names, by its name or its ID.
 func (a *clusterAPI) nodeOf(r *http.Request) (kv.NodeStatus, error) {
-	text, err := url.PathUnescape(strings.TrimPrefix(writtenPath(r.URL), nodeRoute))
+	text, err := url.PathUnescape(strings.TrimPrefix(rawPath(r.URL), nodeRoute))
 	if err != nil {
 		return kv.NodeStatus{}, kv.Invalid("the node in the path: %v", err)
 	}

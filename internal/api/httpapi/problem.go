@@ -27,7 +27,7 @@ func problemOf(r *http.Request, err error) (p kvjson.Problem, retryAfterSeconds 
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		p.Uncertain = false
 	}
-	p.Instance = writtenPath(r.URL)
+	p.Instance = rawPath(r.URL)
 	return p, retryAfterSeconds
 }
 
@@ -70,7 +70,7 @@ func (a *api) recovered(rec *recorder, r *http.Request, reason any) {
 	if reason == http.ErrAbortHandler {
 		panic(reason)
 	}
-	a.log.Error("handler panicked", "method", r.Method, "path", writtenPath(r.URL),
+	a.log.Error("handler panicked", "method", r.Method, "path", rawPath(r.URL),
 		"reason", reason, "stack", string(debug.Stack()))
 	a.fail(rec, r, errors.New("the handler panicked"))
 }

@@ -16,6 +16,6 @@ func (a *api) bumpRevision(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.reached(w, current)
+	a.recordRevision(w, current)
 	return answerLine(w, r, http.StatusOK, kvjson.Bump{Revision: current})
 }

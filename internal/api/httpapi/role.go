@@ -127,7 +127,7 @@ func readAccess(name string) (auth.Access, error) {
 func (a *userAPI) deleteRole(w http.ResponseWriter, r *http.Request) error {
 	name, err := nameOf(r, roleRoute)
 	if err == nil {
-		err = saysNothing(w, r)
+		err = requireEmpty(w, r)
 	}
 	if err != nil {
 		return err

@@ -127,7 +127,7 @@ func newRouter(routes []route) *router {
 // find returns the route's pattern and the handler for r. If there is no route, the
 // pattern is empty, and the handler answers with an error.
 func (rt *router) find(r *http.Request) (pattern string, handle handler) {
-	path := writtenPath(r.URL)
+	path := rawPath(r.URL)
 	found := rt.exact[path]
 	if found == nil && path != keyRoute {
 		found = rt.exact[strings.TrimSuffix(path, "/")]
@@ -146,14 +146,14 @@ func (rt *router) find(r *http.Request) (pattern string, handle handler) {
 		}
 	}
 	if r.Method == http.MethodOptions {
-		return found.pattern, found.tellMethods
+		return found.pattern, found.serveOptions
 	}
 	return found.pattern, found.noMethod
 }
 
-// writtenPath returns the path with the escapes that the client has written.
+// rawPath returns the path with the escapes that the client has written.
 // URL.EscapedPath would replace some of them.
-func writtenPath(u *url.URL) string {
+func rawPath(u *url.URL) string {
 	if u.RawPath != "" {
 		return u.RawPath
 	}
@@ -171,8 +171,8 @@ func (rt *route) noMethod(w http.ResponseWriter, _ *http.Request) error {
 		rt.pattern + " has " + strings.Join(allowed, ", "))}
 }
 
-// tellMethods answers OPTIONS with the methods of the route.
-func (rt *route) tellMethods(w http.ResponseWriter, _ *http.Request) error {
+// serveOptions answers OPTIONS with the methods of the route.
+func (rt *route) serveOptions(w http.ResponseWriter, _ *http.Request) error {
 	w.Header().Set("Allow", strings.Join(append(rt.allowed(), http.MethodOptions), ", "))
 	w.WriteHeader(http.StatusNoContent)
 	return nil

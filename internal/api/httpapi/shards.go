@@ -58,7 +58,7 @@ func (a *clusterAPI) moveShard(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(w, r, &j); err != nil {
 		return err
 	}
-	number := strings.TrimPrefix(writtenPath(r.URL), shardRoute)
+	number := strings.TrimPrefix(rawPath(r.URL), shardRoute)
 	id, err := strconv.ParseUint(number, 10, 32)
 	if err != nil {
 		return kv.Invalid("%q in the path is not the id of a shard", number)

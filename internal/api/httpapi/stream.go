@@ -28,7 +28,7 @@ func (a *api) stream(w http.ResponseWriter, r *http.Request, req kv.RangeRequest
 	if err != nil {
 		return err
 	}
-	a.reached(w, page.Revision)
+	a.recordRevision(w, page.Revision)
 	s.req.Revision = snapshotOf(&req, &page)
 	header := w.Header()
 	header["Content-Type"] = []string{kvjson.NDJSONType}

@@ -134,7 +134,7 @@ func (a *userAPI) putAuth(w http.ResponseWriter, r *http.Request) error {
 
 // postToken handles POST /v1/auth/token: a token for the user and password of the request.
 func (a *userAPI) postToken(w http.ResponseWriter, r *http.Request) error {
-	if err := saysNothing(w, r); err != nil {
+	if err := requireEmpty(w, r); err != nil {
 		return err
 	}
 	user, password, ok := r.BasicAuth()
@@ -161,7 +161,7 @@ func (a *userAPI) exportUsers(w http.ResponseWriter, r *http.Request) error {
 
 // nameOf returns the user or role in the path, after its route.
 func nameOf(r *http.Request, route string) (string, error) {
-	name, err := url.PathUnescape(strings.TrimPrefix(writtenPath(r.URL), route))
+	name, err := url.PathUnescape(strings.TrimPrefix(rawPath(r.URL), route))
 	if err != nil {
 		return "", kv.Invalid("the name in the path: %v", err)
 	}
@@ -261,7 +261,7 @@ func (a *userAPI) changeUser(w http.ResponseWriter, r *http.Request, add bool) e
 func (a *userAPI) deleteUser(w http.ResponseWriter, r *http.Request) error {
 	name, err := nameOf(r, userRoute)
 	if err == nil {
-		err = saysNothing(w, r)
+		err = requireEmpty(w, r)
 	}
 	if err != nil {
 		return err

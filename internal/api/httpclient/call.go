@@ -36,8 +36,8 @@ type call struct {
 	body  []byte
 	// writes is true if the call may change something.
 	writes bool
-	// tellsTimeout asks the server to answer before the context ends, with the cause of a delay.
-	tellsTimeout bool
+	// sendsTimeout asks the server to answer before the context ends, with the cause of a delay.
+	sendsTimeout bool
 }
 
 // reply is a fully read response.
@@ -177,7 +177,7 @@ func (c *Client) newRequest(
 		password, _ := c.user.Password()
 		req.SetBasicAuth(c.user.Username(), password)
 	}
-	if deadline, ok := ctx.Deadline(); ok && call.tellsTimeout {
+	if deadline, ok := ctx.Deadline(); ok && call.sendsTimeout {
 		req.Header.Set(kvjson.Timeout, serverTimeout(time.Until(deadline)).String())
 	}
 	return req, nil
@@ -238,7 +238,7 @@ func (r *reply) failure(call *call) error {
 	var p kvjson.Problem
 	kind, _, _ := mime.ParseMediaType(r.header.Get("Content-Type"))
 	if kind != kvjson.ProblemType || json.Unmarshal(r.body, &p) != nil {
-		return r.strange(call)
+		return r.foreignError(call)
 	}
 	err := p.Err()
 	switch {
@@ -255,8 +255,8 @@ func (r *reply) failure(call *call) error {
 	return err
 }
 
-// strange returns the error for a response from a proxy or some other program.
-func (r *reply) strange(call *call) error {
+// foreignError returns the error for a response from a proxy or some other program.
+func (r *reply) foreignError(call *call) error {
 	err := fmt.Errorf("%s: the answer, with status %d, is not from a client port of Miruvor",
 		r.endpoint.Host, r.status)
 	kind, _, _ := mime.ParseMediaType(r.header.Get("Content-Type"))

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// openMax limits the wait for a watch's response header.
-	openMax = 10 * time.Second
-	// silenceMax is how long a connection may be silent: three heartbeats.
-	silenceMax = 45 * time.Second
+	// openTimeout limits the wait for a watch's response header.
+	openTimeout = 10 * time.Second
+	// idleTimeout is how long a connection may be silent: three heartbeats.
+	idleTimeout = 45 * time.Second
 )
 
 // connection is the open response to a watch. Each line is a message.
@@ -54,7 +54,7 @@ var errSilent = errors.New("nothing came for too long")
 // connect begins a watch at one endpoint.
 func (c *Client) connect(ctx context.Context, to *url.URL, call *call) (*connection, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(openMax, func() { cancel(errSilent) })
+	timer := time.AfterFunc(openTimeout, func() { cancel(errSilent) })
 	defer timer.Stop()
 	req, err := c.newRequest(ctx, to, call)
 	if err != nil {
@@ -65,7 +65,7 @@ func (c *Client) connect(ctx context.Context, to *url.URL, call *call) (*connect
 	resp, err := c.transport.RoundTrip(req)
 	if err != nil {
 		defer cancel(nil)
-		return nil, notBegun(ctx, to, err)
+		return nil, openError(ctx, to, err)
 	}
 	got := &reply{status: resp.StatusCode, header: resp.Header, endpoint: to}
 	if got.status != http.StatusOK {
@@ -83,8 +83,8 @@ func (c *Client) connect(ctx context.Context, to *url.URL, call *call) (*connect
 	}, nil
 }
 
-// notBegun returns the error for a watch without a response.
-func notBegun(ctx context.Context, to *url.URL, err error) error {
+// openError returns the error for a watch without a response.
+func openError(ctx context.Context, to *url.URL, err error) error {
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, errSilent) {
 		return noAnswer(kv.ErrTimeout, to, cause)
 	}
@@ -99,7 +99,7 @@ func (r *reply) refusal(ctx context.Context, call *call, body io.ReadCloser) err
 	defer body.Close()
 	var err error
 	if r.body, err = io.ReadAll(io.LimitReader(body, replyBytesMax)); err != nil {
-		return notBegun(ctx, r.endpoint, err)
+		return openError(ctx, r.endpoint, err)
 	}
 	err = r.failure(call)
 	if !errors.Is(err, kv.ErrCompacted) {
@@ -116,7 +116,7 @@ func (r *reply) refusal(ctx context.Context, call *call, body io.ReadCloser) err
 // next reads the next message. The error is errReopen if that is why the
 // connection ended.
 func (c *connection) next() (kv.WatchResponse, error) {
-	watchdog := time.AfterFunc(silenceMax, func() { c.cancel(errSilent) })
+	watchdog := time.AfterFunc(idleTimeout, func() { c.cancel(errSilent) })
 	defer watchdog.Stop()
 	line, err := c.line()
 	if err != nil {

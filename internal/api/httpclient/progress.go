@@ -69,7 +69,7 @@ func (s *stream) askAll(r *round) {
 // askProgress asks the node for progress on conn. If it does not know the watch, as
 // when another node got the request, a new connection is opened.
 func (c *Client) askProgress(ctx context.Context, conn *connection) {
-	ctx, cancel := context.WithTimeout(ctx, openMax)
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	_, err := c.attempt(ctx, conn.endpoint, &call{
 		method: http.MethodPost, path: "/v1/watch/" + url.PathEscape(conn.name) + "/progress",
@@ -141,7 +141,7 @@ func (s *stream) endRound() {
 	}
 	s.running.Go(func() {
 		for range r.answers {
-			s.tell(s.ctx, kv.WatchResponse{Revision: r.reached})
+			s.deliver(s.ctx, kv.WatchResponse{Revision: r.reached})
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()

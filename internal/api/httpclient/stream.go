@@ -155,8 +155,8 @@ func (s *stream) Close() {
 	s.running.Wait()
 }
 
-// tell hands resp to Next, unless ctx ends before.
-func (s *stream) tell(ctx context.Context, resp kv.WatchResponse) {
+// deliver hands resp to Next, unless ctx ends before.
+func (s *stream) deliver(ctx context.Context, resp kv.WatchResponse) {
 	select {
 	case s.out <- resp:
 	case <-ctx.Done():

@@ -108,7 +108,7 @@ func named(path, name string) string { return path + "/" + url.PathEscape(name) 
 
 // exchange sends body as JSON and decodes the response into into. Either may be nil.
 func (c *Client) exchange(ctx context.Context, method, path string, body, into any) error {
-	call := &call{method: method, path: path, writes: method != http.MethodGet, tellsTimeout: true}
+	call := &call{method: method, path: path, writes: method != http.MethodGet, sendsTimeout: true}
 	if body != nil {
 		var err error
 		if call.body, err = json.Marshal(body); err != nil {

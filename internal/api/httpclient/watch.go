@@ -96,7 +96,7 @@ func (w *watch) run(conn *connection) {
 		}
 	}
 	if w.compacted != 0 {
-		w.stream.tell(w.ctx, kv.WatchResponse{ID: w.id, Compacted: w.compacted})
+		w.stream.deliver(w.ctx, kv.WatchResponse{ID: w.id, Compacted: w.compacted})
 	}
 	w.stream.end(w)
 }
@@ -172,7 +172,7 @@ func (w *watch) take(resp kv.WatchResponse) {
 	case resp.Revision >= w.next:
 		w.next = resp.Revision + 1
 		resp.ID = w.id
-		w.stream.tell(w.ctx, resp)
+		w.stream.deliver(w.ctx, resp)
 	}
 }
 

@@ -117,23 +117,23 @@ func (c *Client) putKey(ctx context.Context, put *kv.PutRequest) (kv.TxnResponse
 		return kv.TxnResponse{}, err
 	}
 	done := &kv.PutResponse{Version: got.number(kvjson.Version)}
-	return lone(got, kv.Result{Put: done}), nil
+	return singleOpResponse(got, kv.Result{Put: done}), nil
 }
 
 func (c *Client) deleteKey(ctx context.Context, del *kv.DeleteRequest) (kv.TxnResponse, error) {
 	call := &call{method: http.MethodDelete, path: keyPath(del.Start), writes: true}
 	got, err := c.do(ctx, call)
 	if got != nil && isKeyNotFound(got, err) {
-		return lone(got, kv.Result{Delete: &kv.DeleteResponse{}}), nil
+		return singleOpResponse(got, kv.Result{Delete: &kv.DeleteResponse{}}), nil
 	}
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
-	return lone(got, kv.Result{Delete: &kv.DeleteResponse{Deleted: 1}}), nil
+	return singleOpResponse(got, kv.Result{Delete: &kv.DeleteResponse{Deleted: 1}}), nil
 }
 
-// lone builds the response of a transaction with one operation.
-func lone(got *reply, result kv.Result) kv.TxnResponse {
+// singleOpResponse builds the response of a transaction with one operation.
+func singleOpResponse(got *reply, result kv.Result) kv.TxnResponse {
 	return kv.TxnResponse{
 		Revision: got.revision(), Succeeded: true, Results: []kv.Result{result},
 	}

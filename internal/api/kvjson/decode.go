@@ -29,14 +29,14 @@ func Decode(body []byte, into any) error {
 	end, err := decodeStrictly(body, into)
 	var kind *json.UnmarshalTypeError
 	if errors.As(err, &kind) {
-		if plain := plainNumbers(body[:end]); plain != nil {
+		if plain := normalizeIntegers(body[:end]); plain != nil {
 			body = append(plain, body[end:]...)
 			reflect.ValueOf(into).Elem().SetZero()
 			end, err = decodeStrictly(body, into)
 		}
 	}
 	if err != nil {
-		return readable(body, into, err)
+		return explainError(body, into, err)
 	}
 	if string(bytes.TrimSpace(body)) == "null" {
 		return kv.Invalid("the body is null, it must be %s", wanted(reflect.TypeOf(into).Elem()))
@@ -44,7 +44,7 @@ func Decode(body []byte, into any) error {
 	if len(bytes.TrimSpace(body[end:])) > 0 {
 		return kv.Invalid("the body goes on after byte %d, where its value ends", end)
 	}
-	if at := repeatedName(body); at >= 0 {
+	if at := findDuplicateField(body); at >= 0 {
 		return kv.Invalid("%s: %s is given twice in one object", place(body, at),
 			shown(body[at:stringEnd(body, at)]))
 	}
@@ -67,8 +67,8 @@ func place(body []byte, offset int) string {
 	return "byte " + strconv.Itoa(offset+1) + " of the body"
 }
 
-// readable describes the error in terms of JSON, not of Go.
-func readable(body []byte, into any, err error) error {
+// explainError describes the error in terms of JSON, not of Go.
+func explainError(body []byte, into any, err error) error {
 	var syntax *json.SyntaxError
 	var kind *json.UnmarshalTypeError
 	switch {
@@ -81,7 +81,7 @@ func readable(body []byte, into any, err error) error {
 	case errors.As(err, &syntax):
 		return malformed(body, syntax)
 	case errors.As(err, &kind):
-		return misfit(body, kind)
+		return typeMismatch(body, kind)
 	}
 	if unknown := unknownField(body, reflect.TypeOf(into)); unknown != nil {
 		return unknown

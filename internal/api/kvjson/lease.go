@@ -41,7 +41,7 @@ func parseInteger(text []byte) (int64, bool) {
 	if json.Unmarshal(text, &digits) != nil {
 		digits = string(text)
 	}
-	return wholeOf(digits)
+	return parseWhole(digits)
 }
 
 func appendLeaseID(dst []byte, id kv.LeaseID) []byte {

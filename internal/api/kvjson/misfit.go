@@ -10,27 +10,27 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// fitter is a type that describes its valid values for error messages.
-type fitter interface {
+// valueDescriber is a type that describes its valid values for error messages.
+type valueDescriber interface {
 	// wanted describes the valid values.
 	wanted() string
 }
 
-// misfit returns an error with the path of a mistyped value, its type, and the expected type.
-func misfit(body []byte, err *json.UnmarshalTypeError) error {
-	way := fieldNames(err.Field)
+// typeMismatch returns an error with the path of a mistyped value, its type, and the expected type.
+func typeMismatch(body []byte, err *json.UnmarshalTypeError) error {
+	path := fieldNames(err.Field)
 	if err.Offset > 0 {
-		way = placeOf(body, err.Offset)
+		path = pathAt(body, err.Offset)
 	}
-	if len(way) == 0 {
-		way = []string{"the body"}
+	if len(path) == 0 {
+		path = []string{"the body"}
 	}
-	last := len(way) - 1
-	refusal := kv.Invalid("%s is %s, it must be %s", way[last], found(err.Value), wanted(err.Type))
+	last := len(path) - 1
+	refusal := kv.Invalid("%s is %s, it must be %s", path[last], found(err.Value), wanted(err.Type))
 	if last == 0 {
 		return refusal
 	}
-	return fmt.Errorf("%s: %w", strings.Join(way[:last], ": "), refusal)
+	return fmt.Errorf("%s: %w", strings.Join(path[:last], ": "), refusal)
 }
 
 // found describes json.UnmarshalTypeError.Value, which is a type name, "number N", or raw JSON.
@@ -48,7 +48,7 @@ func found(value string) string {
 
 // wanted describes the valid values of t.
 func wanted(t reflect.Type) string {
-	if own, ok := reflect.Zero(t).Interface().(fitter); ok {
+	if own, ok := reflect.Zero(t).Interface().(valueDescriber); ok {
 		return own.wanted()
 	}
 	switch t.Kind() {

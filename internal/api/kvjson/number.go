@@ -11,8 +11,8 @@ import (
 // Clients that store all numbers as floats may write 60 as 60.0 or 6e1. These are
 // accepted as integers, unless they are too large for a float to hold exactly.
 
-// wholeOf parses an integer, accepting float notation.
-func wholeOf(text string) (int64, bool) {
+// parseWhole parses an integer, accepting float notation.
+func parseWhole(text string) (int64, bool) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return n, true
 	}
@@ -23,9 +23,9 @@ func wholeOf(text string) (int64, bool) {
 	return n, err == nil && n <= int64(kv.RevisionMax) && n >= -int64(kv.RevisionMax)
 }
 
-// plainNumbers rewrites integers in float notation as plain digits. body must be valid
+// normalizeIntegers rewrites integers in float notation as plain digits. body must be valid
 // JSON. It returns nil if nothing changes.
-func plainNumbers(body []byte) []byte {
+func normalizeIntegers(body []byte) []byte {
 	var plain []byte
 	copied := 0
 	for i := 0; i < len(body); {
@@ -35,7 +35,7 @@ func plainNumbers(body []byte) []byte {
 		case c == '-' || c >= '0' && c <= '9':
 			end := numberEnd(body, i)
 			text := string(body[i:end])
-			if n, ok := wholeOf(text); ok && strconv.FormatInt(n, 10) != text {
+			if n, ok := parseWhole(text); ok && strconv.FormatInt(n, 10) != text {
 				plain = strconv.AppendInt(append(plain, body[copied:i]...), n, 10)
 				copied = end
 			}

@@ -18,13 +18,13 @@ type level struct {
 	named bool
 }
 
-// placeOf returns the path to the value in body whose first token ends at offset: names
+// pathAt returns the path to the value in body whose first token ends at offset: names
 // of members, with the index after a name whose value is an array. It is nil for the
 // whole body.
-func placeOf(body []byte, offset int64) []string {
+func pathAt(body []byte, offset int64) []string {
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.UseNumber()
-	var around []level
+	var enclosing []level
 	for {
 		token, err := decoder.Token()
 		if err != nil {
@@ -32,17 +32,17 @@ func placeOf(body []byte, offset int64) []string {
 		}
 		delim, _ := token.(json.Delim)
 		if delim == '}' || delim == ']' {
-			around = around[:len(around)-1]
+			enclosing = enclosing[:len(enclosing)-1]
 			continue
 		}
-		if len(around) > 0 && around[len(around)-1].isName(token) {
+		if len(enclosing) > 0 && enclosing[len(enclosing)-1].isName(token) {
 			continue
 		}
 		if decoder.InputOffset() >= offset {
-			return names(around)
+			return names(enclosing)
 		}
 		if delim != 0 {
-			around = append(around, level{array: delim == '[', index: -1})
+			enclosing = append(enclosing, level{array: delim == '[', index: -1})
 		}
 	}
 }
@@ -61,9 +61,9 @@ func (l *level) isName(token json.Token) bool {
 	return l.named
 }
 
-func names(around []level) []string {
+func names(enclosing []level) []string {
 	var list []string
-	for _, l := range around {
+	for _, l := range enclosing {
 		if last := len(list) - 1; l.array && last >= 0 {
 			list[last] += " " + strconv.Itoa(l.index)
 		} else {

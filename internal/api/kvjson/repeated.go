@@ -5,30 +5,30 @@ import (
 	"encoding/json"
 )
 
-// openNames holds the field names seen so far in each open JSON object, outermost first.
-type openNames struct {
+// fieldStack holds the field names seen so far in each open JSON object, outermost first.
+type fieldStack struct {
 	names [][]byte
-	// begins has the index in names at which each open object or array starts.
-	begins []int
+	// starts has the index in names at which each open object or array starts.
+	starts []int
 }
 
-// namesMax is how many of an object's fields are checked for duplicates. No request type
+// checkedFieldsMax is how many of an object's fields are checked for duplicates. No request type
 // has that many, so a larger object is rejected anyway.
-const namesMax = 64
+const checkedFieldsMax = 64
 
-// repeatedName returns the offset of the first duplicate field name in body, or -1. body
+// findDuplicateField returns the offset of the first duplicate field name in body, or -1. body
 // must be valid JSON. encoding/json would silently drop one of the values. It matches
 // names case-insensitively, so this check does too.
-func repeatedName(body []byte) int {
-	var open openNames
+func findDuplicateField(body []byte) int {
+	var open fieldStack
 	for i := 0; i < len(body); i++ {
 		switch body[i] {
 		case '{', '[':
-			open.begins = append(open.begins, len(open.names))
+			open.starts = append(open.starts, len(open.names))
 		case '}', ']':
-			last := len(open.begins) - 1
-			open.names = open.names[:open.begins[last]]
-			open.begins = open.begins[:last]
+			last := len(open.starts) - 1
+			open.names = open.names[:open.starts[last]]
+			open.starts = open.starts[:last]
 		case '"':
 			end := stringEnd(body, i)
 			rest := bytes.TrimLeft(body[end:], " \t\r\n")
@@ -52,7 +52,7 @@ func stringEnd(body []byte, i int) int {
 }
 
 // add records a field of the innermost object. It returns false for a duplicate.
-func (o *openNames) add(quoted []byte) bool {
+func (o *fieldStack) add(quoted []byte) bool {
 	name := quoted[1 : len(quoted)-1]
 	if bytes.IndexByte(name, '\\') >= 0 {
 		var plain string
@@ -60,8 +60,8 @@ func (o *openNames) add(quoted []byte) bool {
 			name = []byte(plain)
 		}
 	}
-	siblings := o.names[o.begins[len(o.begins)-1]:]
-	if len(siblings) >= namesMax {
+	siblings := o.names[o.starts[len(o.starts)-1]:]
+	if len(siblings) >= checkedFieldsMax {
 		return true
 	}
 	for _, before := range siblings {

@@ -21,11 +21,11 @@ func unknownField(body []byte, t reflect.Type) error {
 		return nil
 	}
 	refusal := kv.Invalid("unknown field %q; there are %s", s.name, strings.Join(s.known, ", "))
-	way := placeOf(body, s.offset+1)
-	if len(way) < 2 {
+	path := pathAt(body, s.offset+1)
+	if len(path) < 2 {
 		return refusal
 	}
-	return fmt.Errorf("%s: %w", strings.Join(way[:len(way)-1], ": "), refusal)
+	return fmt.Errorf("%s: %w", strings.Join(path[:len(path)-1], ": "), refusal)
 }
 
 // nameSearch scans JSON for an unknown field.

@@ -87,7 +87,7 @@ type bucketAddress struct {
 // String returns the whole address, so that it means the same elsewhere.
 func (b *bucketAddress) String() string {
 	options := url.Values{}
-	if endpoint := b.endpoint.String(); endpoint == amazon(b.region) {
+	if endpoint := b.endpoint.String(); endpoint == awsEndpoint(b.region) {
 		options.Set("region", b.region)
 	} else {
 		options.Set("endpoint", endpoint)
@@ -102,8 +102,8 @@ func (b *bucketAddress) String() string {
 	return u.String() + "?" + strings.NewReplacer("%3A", ":", "%2F", "/").Replace(options.Encode())
 }
 
-// amazon returns the AWS endpoint of a region.
-func amazon(region string) string { return fmt.Sprintf("https://s3.%s.amazonaws.com", region) }
+// awsEndpoint returns the AWS endpoint of a region.
+func awsEndpoint(region string) string { return fmt.Sprintf("https://s3.%s.amazonaws.com", region) }
 
 func parseBucket(address string, getenv func(string) string) (bucketAddress, error) {
 	var b bucketAddress
@@ -157,7 +157,7 @@ func (b *bucketAddress) complete(endpoint string) error {
 			return kv.Invalid("the region of the bucket is missing: add ?region=eu-central-1, or " +
 				"set AWS_REGION. For a store that is not Amazon's, add ?endpoint=https://HOST")
 		}
-		endpoint = amazon(b.region)
+		endpoint = awsEndpoint(b.region)
 	}
 	if !strings.Contains(endpoint, "://") {
 		endpoint = "https://" + endpoint

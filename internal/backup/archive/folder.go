@@ -77,7 +77,7 @@ func (f *folder) Create(
 	if err != nil {
 		return f.explain(err)
 	}
-	if err = fill(&endingWriter{ctx, file}); err != nil {
+	if err = fill(&contextWriter{ctx, file}); err != nil {
 		err = fmt.Errorf("%s: %w", f.path, err)
 	} else {
 		err = file.Sync()
@@ -93,14 +93,14 @@ func (f *folder) Create(
 	return keepName(path, f.sync)
 }
 
-// endingWriter writes until ctx ends.
-type endingWriter struct {
+// contextWriter writes until ctx ends.
+type contextWriter struct {
 	ctx context.Context
 	to  io.Writer
 }
 
 // Write implements io.Writer.
-func (w *endingWriter) Write(p []byte) (int, error) {
+func (w *contextWriter) Write(p []byte) (int, error) {
 	if w.ctx.Err() != nil {
 		return 0, context.Cause(w.ctx)
 	}

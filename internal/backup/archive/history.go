@@ -107,7 +107,7 @@ func (p Past) Write(
 	if err := replay.Continue(history.Name, history); err != nil {
 		return backup.Summary{}, err
 	}
-	return replay.Write(&endingWriter{ctx, w}, at)
+	return replay.Write(&contextWriter{ctx, w}, at)
 }
 
 // before returns the index of the newest backup at or below a revision, or else 0.

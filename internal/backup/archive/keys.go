@@ -19,7 +19,7 @@ type keys struct {
 
 var _ credentials.Provider = (*keys)(nil)
 
-const keysAge = time.Minute
+const keysTTL = time.Minute
 
 // Retrieve implements credentials.Provider.
 func (k *keys) Retrieve() (credentials.Value, error) { return k.RetrieveWithCredContext(nil) }
@@ -56,4 +56,4 @@ func (k *keys) variable(name string) string {
 }
 
 // IsExpired implements credentials.Provider.
-func (k *keys) IsExpired() bool { return time.Since(k.read) > keysAge }
+func (k *keys) IsExpired() bool { return time.Since(k.read) > keysTTL }

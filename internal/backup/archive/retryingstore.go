@@ -13,13 +13,13 @@ import (
 type retryingStore struct{ kv.Store }
 
 const (
-	patienceMax       = 5 * time.Minute
+	readRetryFor      = 5 * time.Minute
 	requestTimeoutMax = 30 * time.Second
 )
 
-// persist retries a request until it succeeds, fails permanently, or patienceMax has passed.
-func persist(ctx context.Context, request func(context.Context) error) error {
-	until := time.Now().Add(patienceMax)
+// retryRead retries a request until it succeeds, fails permanently, or readRetryFor has passed.
+func retryRead(ctx context.Context, request func(context.Context) error) error {
+	until := time.Now().Add(readRetryFor)
 	for {
 		err := backup.Persist(ctx, func() error {
 			ctx, cancel := context.WithTimeout(ctx, requestTimeoutMax)
@@ -36,7 +36,7 @@ func persist(ctx context.Context, request func(context.Context) error) error {
 func (p retryingStore) Range(
 	ctx context.Context, req kv.RangeRequest,
 ) (resp kv.RangeResponse, err error) {
-	err = persist(ctx, func(ctx context.Context) (err error) {
+	err = retryRead(ctx, func(ctx context.Context) (err error) {
 		resp, err = p.Store.Range(ctx, req)
 		return err
 	})
@@ -45,7 +45,7 @@ func (p retryingStore) Range(
 
 // Leases implements kv.Store.
 func (p retryingStore) Leases(ctx context.Context) (list kv.LeaseList, err error) {
-	err = persist(ctx, func(ctx context.Context) (err error) {
+	err = retryRead(ctx, func(ctx context.Context) (err error) {
 		list, err = p.Store.Leases(ctx)
 		return err
 	})
@@ -56,7 +56,7 @@ func (p retryingStore) Leases(ctx context.Context) (list kv.LeaseList, err error
 func (p retryingStore) LeaseTimeToLive(
 	ctx context.Context, id kv.LeaseID, keys bool,
 ) (l kv.Lease, err error) {
-	err = persist(ctx, func(ctx context.Context) (err error) {
+	err = retryRead(ctx, func(ctx context.Context) (err error) {
 		l, err = p.Store.LeaseTimeToLive(ctx, id, keys)
 		return err
 	})

@@ -74,9 +74,9 @@ type Scheduler struct {
 	running     bool
 	problem     string
 	failures    int64
-	// futureListed and futureTold are the times of a backup that is dated in the future, in the
+	// futureListed and futureReported are the times of a backup that is dated in the future, in the
 	// last list and in the last statuses. They are zero if there was none.
-	futureListed, futureTold time.Time
+	futureListed, futureReported time.Time
 }
 
 // NewScheduler returns a scheduler, which starts with Run.
@@ -85,11 +85,11 @@ func NewScheduler(plan Plan, cluster Cluster, log *slog.Logger) *Scheduler {
 }
 
 const (
-	// looksPerBackup is how many times per backup interval the scheduler checks whether
+	// checksPerBackup is how many times per backup interval the scheduler checks whether
 	// one is due, within the bounds below.
-	looksPerBackup = 20
-	lookPauseMin   = time.Second
-	lookPauseMax   = 30 * time.Second
+	checksPerBackup  = 20
+	checkIntervalMin = time.Second
+	checkIntervalMax = 30 * time.Second
 	// retryPauseMin doubles with each failure, up to the time between two backups.
 	retryPauseMin = 30 * time.Second
 	// unfinishedAge is how old an upload must be to be removed.
@@ -104,7 +104,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 	if s.plan.To == nil {
 		return
 	}
-	pause := lookPauseMin
+	pause := checkIntervalMin
 	for {
 		select {
 		case <-ctx.Done():
@@ -121,10 +121,10 @@ func (s *Scheduler) Run(ctx context.Context) {
 		}
 		chosen := choose(answers)
 		if chosen != 0 { // else the cluster has just started
-			pause = min(max(s.plan.Every/looksPerBackup, lookPauseMin), lookPauseMax)
+			pause = min(max(s.plan.Every/checksPerBackup, checkIntervalMin), checkIntervalMax)
 		}
 		if chosen == answers[0].Node && time.Now().After(s.retry) {
-			s.look(ctx, answers)
+			s.backUpIfDue(ctx, answers)
 		}
 	}
 }
@@ -174,7 +174,7 @@ func (s *Scheduler) learn(answers []kv.StatusAnswer) {
 	var future time.Time
 	for _, a := range answers {
 		if b := a.Status.Backups; b != nil && b.Time != nil && b.To == s.plan.To.String() {
-			s.saw(*b.Time, b.Bytes)
+			s.recordBackup(*b.Time, b.Bytes)
 			if InFuture(*b.Time) {
 				future = *b.Time
 			}
@@ -182,12 +182,12 @@ func (s *Scheduler) learn(answers []kv.StatusAnswer) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.futureTold = future
+	s.futureReported = future
 }
 
-// saw records a complete backup. A newer one clears the last failure. One dated in the
+// recordBackup records a complete backup. A newer one clears the last failure. One dated in the
 // future is ignored, so that it can't delay the next.
-func (s *Scheduler) saw(begun time.Time, bytes int64) {
+func (s *Scheduler) recordBackup(begun time.Time, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.isAhead(begun) && (begun.After(s.last) || s.isAhead(s.last)) {
@@ -200,8 +200,8 @@ func (s *Scheduler) isAhead(begun time.Time) bool {
 	return InFuture(begun) || time.Until(begun) > s.plan.Every
 }
 
-// look makes a backup if one is due, and removes old ones.
-func (s *Scheduler) look(ctx context.Context, answers []kv.StatusAnswer) {
+// backUpIfDue makes a backup if one is due, and removes old ones.
+func (s *Scheduler) backUpIfDue(ctx context.Context, answers []kv.StatusAnswer) {
 	if s.listed && !s.isDue() {
 		return
 	}
@@ -240,7 +240,7 @@ func (s *Scheduler) list(ctx context.Context, owner Owner) ([]File, error) {
 			files, future = files[:i], f
 			break
 		}
-		s.saw(f.Time, f.Bytes)
+		s.recordBackup(f.Time, f.Bytes)
 	}
 	s.noteFuture(future)
 	return files, nil
@@ -302,7 +302,7 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 	if err != nil {
 		return err
 	}
-	s.saw(begun, sum.Bytes)
+	s.recordBackup(begun, sum.Bytes)
 	s.log.Info("backup made", "to", s.plan.To, "name", NameOf(owner, begun, sum.Revision),
 		"revision", int64(sum.Revision), "keys", sum.Keys, "bytes", sum.Bytes,
 		"took", time.Since(begun).Round(time.Millisecond))
@@ -443,7 +443,7 @@ func (s *Scheduler) Status() *kv.BackupStatus {
 		last := s.last
 		since, st.Time = last, &last
 	}
-	for _, begun := range []time.Time{s.last, s.futureTold, s.futureListed} {
+	for _, begun := range []time.Time{s.last, s.futureReported, s.futureListed} {
 		if InFuture(begun) {
 			st.FutureTime = &begun
 		}

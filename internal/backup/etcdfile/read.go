@@ -200,8 +200,8 @@ func (r *reader) leases() error {
 	return err
 }
 
-// versionsAtOnce is the number of versions between progress reports.
-const versionsAtOnce = 1 << 12
+// versionsPerReport is the number of versions between progress reports.
+const versionsPerReport = 1 << 12
 
 func (r *reader) versions() error {
 	var stored mvccpb.KeyValue
@@ -231,7 +231,7 @@ func (r *reader) versions() error {
 		if err := r.checkSize(&v); err != nil {
 			return err
 		}
-		if r.summary.Versions++; r.summary.Versions%versionsAtOnce == 0 {
+		if r.summary.Versions++; r.summary.Versions%versionsPerReport == 0 {
 			r.progress(r.summary.Bytes + r.read)
 		}
 		if r.sink.Version == nil {

@@ -29,7 +29,7 @@ func (j *job) copyAll(ctx context.Context) error {
 				"comparing all keys with a later one", "revision", int64(j.target.mark.Revision))
 		case err != nil:
 			return err
-		case !j.keeper.takeLost():
+		case !j.copier.takeLost():
 			next := j.target.mark
 			next.Copied, next.After = true, nil
 			return j.target.commit(ctx, nil, next)
@@ -47,7 +47,7 @@ const compactedMax = 5
 
 // beginCopy resets the mark to start a full copy at the source's current revision.
 func (j *job) beginCopy(ctx context.Context) error {
-	at, err := j.present(ctx)
+	at, err := j.currentHead(ctx)
 	if err != nil {
 		return err
 	}
@@ -68,33 +68,33 @@ func (j *job) copyOnce(ctx context.Context) error {
 	}
 	j.progress = Progress{Phase: Copying, Total: total, Head: mark.Revision}
 	var window batch
-	told := time.Now()
+	reportedAt := time.Now()
 	scans := merge(j.source.scan(ctx, mark.Revision, mark.After), j.target.scan(ctx, mark.After))
 	for p, err := range scans {
 		if err != nil {
 			return err
 		}
-		j.look(p, &window)
+		j.diffKey(p, &window)
 		if len(window.ops) >= windowTxns*j.opsMax() || window.bytes >= windowBytes {
 			if err := j.flush(ctx, &window, p.key()); err != nil {
 				return err
 			}
 		}
-		if time.Since(told) >= tellPause {
-			told = time.Now()
-			j.tell()
+		if time.Since(reportedAt) >= progressInterval {
+			reportedAt = time.Now()
+			j.reportProgress()
 		}
 	}
 	err = j.flush(ctx, &window, nil)
-	j.tell()
+	j.reportProgress()
 	return err
 }
 
-// tellPause is the time between progress reports.
-const tellPause = 200 * time.Millisecond
+// progressInterval is the time between progress reports.
+const progressInterval = 200 * time.Millisecond
 
-// look adds the operation that brings a key in sync, if any, to window.
-func (j *job) look(p pair, window *batch) {
+// diffKey adds the operation that brings a key in sync, if any, to window.
+func (j *job) diffKey(p pair, window *batch) {
 	if p.source != nil {
 		size := int64(len(p.source.Key) + len(p.source.Value))
 		j.summary.Keys++
@@ -111,9 +111,9 @@ func (j *job) look(p pair, window *batch) {
 
 // A window is a group of changes that are written in parallel transactions.
 const (
-	windowTxns  = 16
-	windowBytes = 8 << 20
-	txnsAtOnce  = 8
+	windowTxns     = 16
+	windowBytes    = 8 << 20
+	txnConcurrency = 8
 	// txnBytesGoal is the size at which a transaction of copied keys is large enough.
 	txnBytesGoal = 256 << 10
 )
@@ -126,10 +126,10 @@ func (j *job) opsMax() int { return j.target.limits.OpsMax }
 func (j *job) flush(ctx context.Context, window *batch, after []byte) error {
 	bytesMax := min(txnBytesGoal, j.target.limits.RequestBytesMax-len(j.target.markKey))
 	parts := split(window.ops, j.opsMax(), bytesMax)
-	if err := j.keeper.copy(ctx, leasesOf(window.ops)); err != nil {
+	if err := j.copier.copy(ctx, leasesOf(window.ops)); err != nil {
 		return err
 	}
-	for some := range slices.Chunk(parts, txnsAtOnce) {
+	for some := range slices.Chunk(parts, txnConcurrency) {
 		errs := make([]error, len(some))
 		var writing sync.WaitGroup
 		for i, ops := range some {
@@ -165,14 +165,14 @@ func (j *job) write(
 	}
 	var err error
 	for range leaseAttempts {
-		if err := j.keeper.copy(ctx, ids); err != nil {
+		if err := j.copier.copy(ctx, ids); err != nil {
 			return err
 		}
 		err = commit(ctx, j.withLeases(ops))
 		if !errors.Is(err, kv.ErrLeaseNotFound) {
 			return err
 		}
-		j.keeper.forget(ids)
+		j.copier.forget(ids)
 	}
 	return fmt.Errorf("leases %d expire before their keys are copied: %w", ids, err)
 }
@@ -183,7 +183,7 @@ func (j *job) withLeases(ops []kv.Op) []kv.Op {
 	for i, op := range out {
 		if op.Put != nil && op.Put.Lease != 0 {
 			put := *op.Put
-			put.Lease = j.keeper.usable(put.Lease)
+			put.Lease = j.copier.usable(put.Lease)
 			out[i].Put = &put
 		}
 	}

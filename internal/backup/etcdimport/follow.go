@@ -48,7 +48,7 @@ func (j *job) followAll(ctx context.Context) error {
 
 // again compares all keys, as in a copy.
 func (j *job) again(ctx context.Context) error {
-	j.keeper.takeLost()
+	j.copier.takeLost()
 	if err := j.beginCopy(ctx); err != nil {
 		return err
 	}
@@ -73,13 +73,13 @@ type follower struct {
 	// the watermark at the last tick: old releases of etcd send one before the events
 	// below it, which have arrived by the next tick.
 	watermark, settled kv.Revision
-	// quiet is the time of the last change.
-	quiet time.Time
-	saved time.Time
+	// lastChange is the time of the last change.
+	lastChange time.Time
+	saved      time.Time
 }
 
-// tickPause is the time between two requests for the source's revision.
-const tickPause = time.Second
+// tickInterval is the time between two requests for the source's revision.
+const tickInterval = time.Second
 
 // follow writes the changes of one watch.
 func (j *job) follow(ctx context.Context) error {
@@ -87,22 +87,22 @@ func (j *job) follow(ctx context.Context) error {
 	j.progress = Progress{
 		Phase: Following, Position: position, Head: max(position, j.progress.Head),
 	}
-	j.tell()
+	j.reportProgress()
 	w, err := j.source.startWatch(ctx, position+1)
 	if err != nil {
 		return &watchError{err}
 	}
 	defer w.stop()
-	f := &follower{job: j, watch: w, quiet: time.Now(), saved: time.Now()}
-	ticker := time.NewTicker(tickPause)
+	f := &follower{job: j, watch: w, lastChange: time.Now(), saved: time.Now()}
+	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	for {
 		select {
-		case news, ok := <-w.told:
+		case message, ok := <-w.messages:
 			if !ok {
 				return &watchError{w.err}
 			}
-			err = f.take(ctx, news)
+			err = f.take(ctx, message)
 		case <-ticker.C:
 			var idle bool
 			if idle, err = f.tick(ctx); idle {
@@ -114,24 +114,24 @@ func (j *job) follow(ctx context.Context) error {
 		switch {
 		case err != nil:
 			return err
-		case j.keeper.takeLost():
+		case j.copier.takeLost():
 			return errLost
 		}
 	}
 }
 
 // take writes the changes of message and of any messages queued behind it.
-func (f *follower) take(ctx context.Context, news told) error {
+func (f *follower) take(ctx context.Context, message watchMessage) error {
 	var pending group
 	for more := true; more; {
-		f.watermark = max(f.watermark, news.watermark)
-		for i := range news.changes {
-			if err := f.add(ctx, &pending, &news.changes[i]); err != nil {
+		f.watermark = max(f.watermark, message.watermark)
+		for i := range message.changes {
+			if err := f.add(ctx, &pending, &message.changes[i]); err != nil {
 				return err
 			}
 		}
 		select {
-		case news, more = <-f.watch.told:
+		case message, more = <-f.watch.messages:
 		default:
 			more = false
 		}
@@ -184,10 +184,10 @@ func (f *follower) write(ctx context.Context, pending *group) error {
 	f.countOps(pending.ops)
 	f.progress.Keys += int64(len(pending.ops))
 	f.progress.Bytes += int64(pending.bytes)
-	f.quiet, f.saved = time.Now(), time.Now()
+	f.lastChange, f.saved = time.Now(), time.Now()
 	f.locate()
 	*pending = group{}
-	return f.keeper.revokeEnded(ctx, f.target.mark.Revision)
+	return f.copier.revokeEnded(ctx, f.target.mark.Revision)
 }
 
 // locate updates the position of the target.
@@ -196,8 +196,8 @@ func (f *follower) locate() {
 	f.progress.Head = max(f.progress.Head, f.progress.Position)
 }
 
-// savePause is the time between two updates of the mark if there are no changes.
-const savePause = 10 * time.Second
+// saveInterval is the time between two updates of the mark if there are no changes.
+const saveInterval = 10 * time.Second
 
 // tick updates the replication lag, and reports whether the import may end.
 func (f *follower) tick(ctx context.Context) (idle bool, err error) {
@@ -210,12 +210,12 @@ func (f *follower) tick(ctx context.Context) (idle bool, err error) {
 		return false, err
 	}
 	if at.revision > f.progress.Head {
-		f.quiet = time.Now()
+		f.lastChange = time.Now()
 	}
 	f.progress.Head = at.revision
 	f.locate()
-	f.tell()
-	if f.settled > f.target.mark.Revision && time.Since(f.saved) >= savePause {
+	f.reportProgress()
+	if f.settled > f.target.mark.Revision && time.Since(f.saved) >= saveInterval {
 		f.saved = time.Now()
 		next := f.target.mark
 		next.Revision = f.settled
@@ -224,10 +224,10 @@ func (f *follower) tick(ctx context.Context) (idle bool, err error) {
 		}
 	}
 	f.settled = f.watermark
-	if err := f.keeper.revokeEnded(ctx, f.progress.Position); err != nil {
+	if err := f.copier.revokeEnded(ctx, f.progress.Position); err != nil {
 		return false, err
 	}
-	return f.untilIdle > 0 && f.progress.Lag() == 0 && time.Since(f.quiet) >= f.untilIdle, nil
+	return f.untilIdle > 0 && f.progress.Lag() == 0 && time.Since(f.lastChange) >= f.untilIdle, nil
 }
 
 // groupBytesGoal is the size at which a group is large enough.

@@ -28,7 +28,7 @@ func Import(ctx context.Context, o Options) (Summary, error) {
 		j.summary.Position = max(j.target.mark.Revision, j.progress.Position)
 		j.summary.Head = max(j.progress.Head, j.summary.Position)
 	}
-	j.summary.Leases = j.keeper.count()
+	j.summary.Leases = j.copier.count()
 	return j.summary, err
 }
 
@@ -36,7 +36,7 @@ func Import(ctx context.Context, o Options) (Summary, error) {
 type job struct {
 	source    *source
 	target    *target
-	keeper    *leaseCopier
+	copier    *leaseCopier
 	logger    *slog.Logger
 	untilIdle time.Duration
 	retryFor  time.Duration
@@ -47,15 +47,15 @@ type job struct {
 
 func newJob(o *Options) *job {
 	keys := kv.PrefixRange(o.Prefix)
-	p := &patience{each: o.RequestTimeout, total: o.RetryFor, logger: o.Logger}
-	s := &source{client: o.From, keys: keys, patience: p}
+	p := &retrier{each: o.RequestTimeout, total: o.RetryFor, logger: o.Logger}
+	s := &source{client: o.From, keys: keys, retrier: p}
 	return &job{
-		source: s, target: newTarget(o, keys, p), keeper: newKeeper(o, s, p), logger: o.Logger,
+		source: s, target: newTarget(o, keys, p), copier: newLeaseCopier(o, s, p), logger: o.Logger,
 		untilIdle: o.UntilIdle, retryFor: o.RetryFor, report: o.Progress,
 	}
 }
 
-func (j *job) tell() { j.report(j.progress) }
+func (j *job) reportProgress() { j.report(j.progress) }
 
 // beginAttempts limits the tries at taking over a mark. A late write of a killed import
 // may change it once.
@@ -81,7 +81,7 @@ func (j *job) beginOnce(ctx context.Context, overwrite bool) error {
 		return err
 	case resumes:
 		return j.resume(ctx, at)
-	case j.target.turn != 0:
+	case j.target.markRevision != 0:
 		return j.target.commit(ctx, nil, first)
 	}
 	return j.target.create(ctx, first)
@@ -151,7 +151,7 @@ func (j *job) resume(ctx context.Context, at sourceHead) error {
 			int64(at.revision), int64(next.Revision))
 	}
 	j.summary.Resumed = true
-	intact, err := j.keeper.adopt(ctx, next.Revision)
+	intact, err := j.copier.adopt(ctx, next.Revision)
 	if err != nil {
 		return fmt.Errorf("leases: %w", err)
 	}
@@ -161,10 +161,10 @@ func (j *job) resume(ctx context.Context, at sourceHead) error {
 	return j.target.commit(ctx, nil, next)
 }
 
-// present returns the source's current revision, after retries if necessary.
-func (j *job) present(ctx context.Context) (sourceHead, error) {
+// currentHead returns the source's current revision, after retries if necessary.
+func (j *job) currentHead(ctx context.Context) (sourceHead, error) {
 	var at sourceHead
-	err := j.source.persist(ctx, "ask the source where it is",
+	err := j.source.retry(ctx, "ask the source where it is",
 		func(ctx context.Context) (err error) {
 			at, err = j.source.head(ctx)
 			return err
@@ -187,19 +187,19 @@ func (j *job) run(ctx context.Context, o *Options) error {
 // runPhases runs the phases, while the copier keeps the leases alive.
 func (j *job) runPhases(ctx context.Context, o *Options) error {
 	keeping, stop := context.WithCancel(ctx)
-	var keeper sync.WaitGroup
-	keeper.Go(func() { j.keeper.run(keeping) })
+	var copier sync.WaitGroup
+	copier.Go(func() { j.copier.run(keeping) })
 	defer func() {
 		stop()
-		keeper.Wait()
+		copier.Wait()
 		// Also for an interrupted import, which may be resumed soon.
-		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveMax)
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalRenewTimeout)
 		defer cancel()
-		j.keeper.leave(last)
+		j.copier.renewAll(last)
 	}()
 	err := j.phases(ctx, o)
 	if err == nil {
-		err = j.source.persist(ctx, "the leases of the source", j.keeper.poll)
+		err = j.source.retry(ctx, "the leases of the source", j.copier.poll)
 	}
 	if err != nil {
 		if cause := context.Cause(ctx); cause != nil {
@@ -210,8 +210,8 @@ func (j *job) runPhases(ctx context.Context, o *Options) error {
 	return nil
 }
 
-// leaveMax bounds the last keep-alives.
-const leaveMax = 5 * time.Second
+// finalRenewTimeout bounds the last keep-alives.
+const finalRenewTimeout = 5 * time.Second
 
 func (j *job) phases(ctx context.Context, o *Options) error {
 	if j.target.mark.Copied && !o.Follow {

@@ -17,7 +17,7 @@ import (
 type leaseCopier struct {
 	source *source
 	store  kv.Store
-	*patience
+	*retrier
 	// all includes leases without keys; follow says that the watch will delete the keys
 	// of leases that end.
 	all, follow bool
@@ -44,28 +44,28 @@ type copiedLease struct {
 	gone kv.Revision
 }
 
-func newKeeper(o *Options, s *source, p *patience) *leaseCopier {
+func newLeaseCopier(o *Options, s *source, p *retrier) *leaseCopier {
 	return &leaseCopier{
-		source: s, store: o.To, patience: p, all: len(o.Prefix) == 0, follow: o.Follow,
+		source: s, store: o.To, retrier: p, all: len(o.Prefix) == 0, follow: o.Follow,
 		leases: map[kv.LeaseID]*copiedLease{},
 	}
 }
 
 const (
-	// keeperPause is the time between two checks for leases to renew.
-	keeperPause = 250 * time.Millisecond
-	// pollPause is the time between two lists of the source's leases.
-	pollPause = 2 * time.Second
-	// leasesAtOnce is the number of leases that are handled in parallel.
-	leasesAtOnce = 16
+	// renewInterval is the time between two checks for leases to renew.
+	renewInterval = 250 * time.Millisecond
+	// pollInterval is the time between two lists of the source's leases.
+	pollInterval = 2 * time.Second
+	// leaseConcurrency is the number of leases that are handled in parallel.
+	leaseConcurrency = 16
 )
 
 // run keeps leases alive until ctx ends.
 func (k *leaseCopier) run(ctx context.Context) {
 	var polled time.Time
-	for ok := true; ok; ok = sleep(ctx, keeperPause) {
+	for ok := true; ok; ok = sleep(ctx, renewInterval) {
 		k.renew(ctx, time.Now())
-		if time.Since(polled) >= pollPause {
+		if time.Since(polled) >= pollInterval {
 			polled = time.Now()
 			if err := k.poll(ctx); err != nil && ctx.Err() == nil {
 				k.logger.Warn("can't read the leases of the source; trying again", "error", err)
@@ -175,7 +175,7 @@ func (k *leaseCopier) end(ctx context.Context, id kv.LeaseID) error {
 		return err
 	}
 	if ttl == 0 {
-		err = k.persist(ctx, fmt.Sprintf("revoke lease %d", id),
+		err = k.retry(ctx, fmt.Sprintf("revoke lease %d", id),
 			func(ctx context.Context) error {
 				_, err := k.store.LeaseRevoke(ctx, id)
 				return err
@@ -224,7 +224,7 @@ func (k *leaseCopier) grant(ctx context.Context, id kv.LeaseID) error {
 	if ended {
 		h.ttl = kv.LeaseTTLMin
 	}
-	err = k.persist(ctx, fmt.Sprintf("grant lease %d", id), func(ctx context.Context) error {
+	err = k.retry(ctx, fmt.Sprintf("grant lease %d", id), func(ctx context.Context) error {
 		_, err := k.store.LeaseGrant(ctx, kv.LeaseGrantRequest{ID: id, TTL: h.ttl})
 		return err
 	})
@@ -277,7 +277,7 @@ func (k *leaseCopier) adopt(ctx context.Context, position kv.Revision) (intact b
 		return false, err
 	}
 	var list kv.LeaseList
-	err = k.persist(ctx, "leases of the target", func(ctx context.Context) (err error) {
+	err = k.retry(ctx, "leases of the target", func(ctx context.Context) (err error) {
 		list, err = k.store.Leases(ctx)
 		return err
 	})
@@ -305,8 +305,8 @@ func (k *leaseCopier) adopt(ctx context.Context, position kv.Revision) (intact b
 	return true, nil
 }
 
-// leave renews all copies, so that they have their full time at the end of the import.
-func (k *leaseCopier) leave(ctx context.Context) {
+// renewAll renews all copies, so that they have their full time at the end of the import.
+func (k *leaseCopier) renewAll(ctx context.Context) {
 	k.mu.Lock()
 	for _, h := range k.leases {
 		h.due = time.Time{}
@@ -335,7 +335,7 @@ func leasesOf(ops []kv.Op) []kv.LeaseID {
 
 // each calls do for every ID, some in parallel, and returns the errors.
 func each(ids []kv.LeaseID, do func(kv.LeaseID) error) error {
-	for some := range slices.Chunk(ids, leasesAtOnce) {
+	for some := range slices.Chunk(ids, leaseConcurrency) {
 		errs := make([]error, len(some))
 		var doing sync.WaitGroup
 		for i, id := range some {

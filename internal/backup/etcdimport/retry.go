@@ -16,8 +16,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// patience retries requests until they succeed, fail permanently, or have failed for too long.
-type patience struct {
+// retrier retries requests until they succeed, fail permanently, or have failed for too long.
+type retrier struct {
 	// each is the timeout of an attempt, total the timeout of all attempts after the
 	// first failure.
 	each, total time.Duration
@@ -31,14 +31,14 @@ const (
 )
 
 // once makes one attempt.
-func (p *patience) once(ctx context.Context, request func(context.Context) error) error {
+func (p *retrier) once(ctx context.Context, request func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, p.each)
 	defer cancel()
 	return request(ctx)
 }
 
-// persist runs a request with exponential backoff. what names it in the log and in the error.
-func (p *patience) persist(
+// retry runs a request with exponential backoff. what names it in the log and in the error.
+func (p *retrier) retry(
 	ctx context.Context, what string, request func(context.Context) error,
 ) error {
 	var failing time.Time

@@ -11,12 +11,12 @@ import (
 
 // reach makes sure that the target's next write gets a revision above rev.
 func (t *target) reach(ctx context.Context, rev kv.Revision) error {
-	if max(t.turn, t.reached) >= rev {
+	if max(t.markRevision, t.reached) >= rev {
 		return nil
 	}
 	const what = "raise the target's revision to the source's, which needs the role root, and " +
 		"this version of Miruvor on its nodes"
-	return t.persist(ctx, what, func(ctx context.Context) (err error) {
+	return t.retry(ctx, what, func(ctx context.Context) (err error) {
 		t.reached, err = t.store.BumpRevision(ctx, rev)
 		return err
 	})
@@ -26,7 +26,7 @@ func (t *target) reach(ctx context.Context, rev kv.Revision) error {
 // source. If the target holds only the import, it also compacts those revisions, so that
 // such clients relist.
 func (j *job) passSource(ctx context.Context, overwrite bool) error {
-	at, err := j.present(ctx)
+	at, err := j.currentHead(ctx)
 	if err != nil {
 		return err
 	}
@@ -46,11 +46,11 @@ func (j *job) passSource(ctx context.Context, overwrite bool) error {
 		return t.reach(ctx, at.revision)
 	}
 	// A watch resumes one above the revision that it has seen, and the floor itself can be watched.
-	floor := max(at.revision+2, t.turn)
+	floor := max(at.revision+2, t.markRevision)
 	if err := t.reach(ctx, floor); err != nil {
 		return err
 	}
-	return t.persist(ctx, "compact the target", func(ctx context.Context) error {
+	return t.retry(ctx, "compact the target", func(ctx context.Context) error {
 		_, err := t.store.Compact(ctx, floor)
 		if errors.Is(err, kv.ErrCompacted) {
 			return nil
@@ -85,7 +85,7 @@ func (t *target) isNew(ctx context.Context, began kv.Revision) (bool, error) {
 // firstKeys returns enough keys of a range to tell whether it has more than the mark.
 func (t *target) firstKeys(ctx context.Context, keys kv.Range) ([]kv.KeyValue, error) {
 	var resp kv.RangeResponse
-	err := t.persist(ctx, "read the target", func(ctx context.Context) (err error) {
+	err := t.retry(ctx, "read the target", func(ctx context.Context) (err error) {
 		resp, err = t.store.Range(ctx, kv.RangeRequest{Range: keys, Limit: 2, KeysOnly: true})
 		return err
 	})

@@ -18,7 +18,7 @@ import (
 type source struct {
 	client *clientv3.Client
 	keys   kv.Range
-	*patience
+	*retrier
 }
 
 // errSourceCompacted means that the source has compacted a needed revision.
@@ -47,7 +47,7 @@ func (s *source) head(ctx context.Context) (sourceHead, error) {
 
 // count returns the number of keys at a revision.
 func (s *source) count(ctx context.Context, at kv.Revision) (n int64, err error) {
-	err = s.persist(ctx, "count the keys of the source", func(ctx context.Context) error {
+	err = s.retry(ctx, "count the keys of the source", func(ctx context.Context) error {
 		key, end := bounds(s.keys)
 		resp, err := s.client.Get(ctx, key, clientv3.WithRange(end),
 			clientv3.WithRev(int64(at)), clientv3.WithCountOnly())
@@ -117,7 +117,7 @@ func (s *source) pages(ctx context.Context, at kv.Revision, start []byte, out ch
 	limit := int64(pageKeysFirst)
 	for more := true; more; {
 		var resp *clientv3.GetResponse
-		err := s.persist(ctx, "read the source", func(ctx context.Context) (err error) {
+		err := s.retry(ctx, "read the source", func(ctx context.Context) (err error) {
 			key, end := bounds(kv.Range{Start: start, End: s.keys.End})
 			resp, err = s.client.Get(ctx, key, clientv3.WithRange(end),
 				clientv3.WithRev(int64(at)), clientv3.WithLimit(limit))
@@ -167,7 +167,7 @@ func (s *source) leases(ctx context.Context) (ids []kv.LeaseID, at kv.Revision, 
 
 // granted returns the time to live of a lease in seconds, 0 if there is no such lease.
 func (s *source) granted(ctx context.Context, id kv.LeaseID) (ttl int64, err error) {
-	err = s.persist(ctx, fmt.Sprintf("lease %d of the source", id),
+	err = s.retry(ctx, fmt.Sprintf("lease %d of the source", id),
 		func(ctx context.Context) error {
 			resp, err := s.client.TimeToLive(ctx, clientv3.LeaseID(id))
 			if err == nil {
@@ -182,7 +182,7 @@ func (s *source) granted(ctx context.Context, id kv.LeaseID) (ttl int64, err err
 // before a revision.
 func (s *source) heldKeys(ctx context.Context, id kv.LeaseID, at kv.Revision) (bool, error) {
 	var keys [][]byte
-	err := s.persist(ctx, fmt.Sprintf("keys of lease %d of the source", id),
+	err := s.retry(ctx, fmt.Sprintf("keys of lease %d of the source", id),
 		func(ctx context.Context) error {
 			resp, err := s.client.TimeToLive(ctx, clientv3.LeaseID(id),
 				clientv3.WithAttachedKeys())
@@ -199,7 +199,7 @@ func (s *source) heldKeys(ctx context.Context, id kv.LeaseID, at kv.Revision) (b
 			continue
 		}
 		var found int64
-		err = s.persist(ctx, "read the source", func(ctx context.Context) error {
+		err = s.retry(ctx, "read the source", func(ctx context.Context) error {
 			resp, err := s.client.Get(ctx, string(key), clientv3.WithMaxModRev(int64(at)))
 			if err == nil {
 				found = int64(len(resp.Kvs))

@@ -19,22 +19,22 @@ type target struct {
 	keys    kv.Range
 	limits  kv.Limits
 	markKey []byte
-	*patience
+	*retrier
 
 	// mark is the stored checkpoint, and markRevision its mod revision, which fences all
 	// writes. by identifies this import.
-	mark mark
-	turn kv.Revision
-	by   uint64
+	mark         mark
+	markRevision kv.Revision
+	by           uint64
 	// reached is a revision that the target is known to have.
 	reached kv.Revision
 	// lease is the lease with which the mark is written; only create sets one.
 	lease kv.LeaseID
 }
 
-func newTarget(o *Options, keys kv.Range, p *patience) *target {
+func newTarget(o *Options, keys kv.Range, p *retrier) *target {
 	return &target{
-		store: o.To, keys: keys, limits: o.Limits, markKey: MarkKey(o.Prefix), patience: p,
+		store: o.To, keys: keys, limits: o.Limits, markKey: MarkKey(o.Prefix), retrier: p,
 		by: rand.Uint64(),
 	}
 }
@@ -47,10 +47,10 @@ func (t *target) load(ctx context.Context) (found bool, err error) {
 		return err
 	})
 	if err != nil || len(resp.KVs) == 0 {
-		t.turn, t.mark = 0, mark{}
+		t.markRevision, t.mark = 0, mark{}
 		return false, err
 	}
-	t.turn = resp.KVs[0].ModRevision
+	t.markRevision = resp.KVs[0].ModRevision
 	t.mark, err = decodeMark(resp.KVs[0].Value)
 	return true, err
 }
@@ -74,7 +74,7 @@ func (t *target) scan(ctx context.Context, after []byte) iter.Seq2[kv.KeyValue, 
 	return func(yield func(kv.KeyValue, error) bool) {
 		for more := true; more; {
 			var resp kv.RangeResponse
-			err := t.persist(ctx, "read the target", func(ctx context.Context) (err error) {
+			err := t.retry(ctx, "read the target", func(ctx context.Context) (err error) {
 				resp, err = t.store.Range(ctx, req)
 				return err
 			})
@@ -96,7 +96,7 @@ func (t *target) scan(ctx context.Context, after []byte) iter.Seq2[kv.KeyValue, 
 
 // markIsOurs returns the condition that the mark is the one written last.
 func (t *target) markIsOurs() []kv.Compare {
-	return []kv.Compare{{Key: t.markKey, Target: kv.CompareMod, Number: int64(t.turn)}}
+	return []kv.Compare{{Key: t.markKey, Target: kv.CompareMod, Number: int64(t.markRevision)}}
 }
 
 // write writes changes atomically, without a new mark: other writes with the same mark
@@ -126,7 +126,7 @@ func (t *target) commit(ctx context.Context, ops []kv.Op, next mark) error {
 	case err != nil:
 		return err
 	case resp.Succeeded:
-		t.mark, t.turn = next, resp.Revision
+		t.mark, t.markRevision = next, resp.Revision
 		return nil
 	}
 	return t.resolveCommit(next, resp.Results[0].Range.KVs)
@@ -142,7 +142,7 @@ func (t *target) create(ctx context.Context, first mark) error {
 	var lease kv.Lease
 	req := kv.LeaseGrantRequest{TTL: int64((t.total + 2*t.each + time.Minute) / time.Second)}
 	req.TTL = min(req.TTL, kv.LeaseTTLMax)
-	err := t.persist(ctx, "write to the target", func(ctx context.Context) (err error) {
+	err := t.retry(ctx, "write to the target", func(ctx context.Context) (err error) {
 		lease, err = t.store.LeaseGrant(ctx, req)
 		return err
 	})
@@ -161,7 +161,7 @@ func (t *target) create(ctx context.Context, first mark) error {
 		_, _ = t.store.LeaseRevoke(ctx, lease.ID) // or else it expires
 		return err
 	}
-	err = t.persist(ctx, "write to the target", func(ctx context.Context) error {
+	err = t.retry(ctx, "write to the target", func(ctx context.Context) error {
 		_, err := t.store.LeaseRevoke(ctx, lease.ID)
 		return err
 	})
@@ -173,11 +173,11 @@ func (t *target) create(ctx context.Context, first mark) error {
 
 func (t *target) marking(ops []kv.Op, next mark) kv.TxnRequest {
 	put := kv.Op{Put: &kv.PutRequest{Key: t.markKey, Value: next.encode(), Lease: t.lease}}
-	look := kv.Op{Range: &kv.RangeRequest{Range: kv.PointRange(t.markKey)}}
+	readMark := kv.Op{Range: &kv.RangeRequest{Range: kv.PointRange(t.markKey)}}
 	return kv.TxnRequest{
 		Compares: t.markIsOurs(),
 		Success:  append(slices.Clone(ops), put),
-		Failure:  []kv.Op{look},
+		Failure:  []kv.Op{readMark},
 	}
 }
 
@@ -194,7 +194,7 @@ func (t *target) resolveCommit(next mark, found []kv.KeyValue) error {
 	case there.By != next.By || there.Seq != next.Seq:
 		return ErrOvertaken
 	}
-	t.mark, t.turn = next, found[0].ModRevision
+	t.mark, t.markRevision = next, found[0].ModRevision
 	return nil
 }
 
@@ -213,7 +213,7 @@ func (t *target) finish(ctx context.Context) error {
 
 // txn runs an idempotent transaction, with retries.
 func (t *target) txn(ctx context.Context, req kv.TxnRequest) (resp kv.TxnResponse, err error) {
-	err = t.persist(ctx, "write to the target", func(ctx context.Context) error {
+	err = t.retry(ctx, "write to the target", func(ctx context.Context) error {
 		resp, err = t.store.Txn(ctx, req)
 		return err
 	})

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// shownMax limits how many differing keys are logged.
-const shownMax = 10
+// loggedDifferencesMax limits how many differing keys are logged.
+const loggedDifferencesMax = 10
 
 // verify compares the target with the source as of the last imported revision. It ignores
 // keys whose lease has ended since.
@@ -19,7 +19,7 @@ func (j *job) verify(ctx context.Context) error {
 		return err
 	}
 	j.progress = Progress{Phase: Verifying, Total: total, Position: at, Head: at}
-	differing, told := 0, time.Now()
+	differing, reportedAt := 0, time.Now()
 	for p, err := range merge(j.source.scan(ctx, at, nil), j.target.scan(ctx, nil)) {
 		if err != nil {
 			return err
@@ -28,23 +28,23 @@ func (j *job) verify(ctx context.Context) error {
 			j.progress.Keys++
 			j.progress.Bytes += int64(len(p.source.Key) + len(p.source.Value))
 		}
-		switch fine, err := j.isFine(ctx, p); {
+		switch ok, err := j.matchesSource(ctx, p); {
 		case err != nil:
 			return err
-		case fine:
+		case ok:
 			j.summary.Verified++
 		default:
-			if differing++; differing <= shownMax {
+			if differing++; differing <= loggedDifferencesMax {
 				j.logger.Error("a key differs from the source",
-					"key", string(p.key()), "how", how(p))
+					"key", string(p.key()), "how", describeDifference(p))
 			}
 		}
-		if time.Since(told) >= tellPause {
-			told = time.Now()
-			j.tell()
+		if time.Since(reportedAt) >= progressInterval {
+			reportedAt = time.Now()
+			j.reportProgress()
 		}
 	}
-	j.tell()
+	j.reportProgress()
 	if differing > 0 {
 		return fmt.Errorf("%w in %d keys; %d are equal", ErrDiffers, differing,
 			j.summary.Verified)
@@ -52,8 +52,8 @@ func (j *job) verify(ctx context.Context) error {
 	return nil
 }
 
-// isFine reports whether a key equals the source's, or has expired with its lease.
-func (j *job) isFine(ctx context.Context, p pair) (bool, error) {
+// matchesSource reports whether a key equals the source's, or has expired with its lease.
+func (j *job) matchesSource(ctx context.Context, p pair) (bool, error) {
 	if p.same() {
 		return true, nil
 	}
@@ -64,7 +64,7 @@ func (j *job) isFine(ctx context.Context, p pair) (bool, error) {
 	return err == nil && ttl == 0, err
 }
 
-func how(p pair) string {
+func describeDifference(p pair) string {
 	switch {
 	case p.source == nil:
 		return "missing in the source"

@@ -19,7 +19,7 @@ type change struct {
 }
 
 // watchMessage is a decoded watch response.
-type told struct {
+type watchMessage struct {
 	changes []change
 	// watermark is a revision up to which all events were sent before, 0 if the message
 	// has none.
@@ -29,22 +29,22 @@ type told struct {
 // watch is a raw watch stream on the source, which gives backpressure: etcd's own watcher
 // would buffer without limit if the target is slow.
 type watch struct {
-	stream pb.Watch_WatchClient
-	cancel context.CancelFunc
-	told   chan told
+	stream   pb.Watch_WatchClient
+	cancel   context.CancelFunc
+	messages chan watchMessage
 	// err is the reason why messages was closed.
 	err error
 	// open is the revision that is being received: its next fragment may follow.
 	open *assembly
 }
 
-// toldMax limits the buffered messages.
-const toldMax = 16
+// watchBufferMax limits the buffered messages.
+const watchBufferMax = 16
 
 // startWatch watches the source from a revision on. The caller stops the watch.
 func (s *source) startWatch(ctx context.Context, from kv.Revision) (*watch, error) {
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
-	w := &watch{cancel: cancel, told: make(chan told, toldMax)}
+	w := &watch{cancel: cancel, messages: make(chan watchMessage, watchBufferMax)}
 	var err error
 	w.stream, err = pb.NewWatchClient(s.client.ActiveConnection()).Watch(ctx)
 	if err == nil {
@@ -61,7 +61,7 @@ func (s *source) startWatch(ctx context.Context, from kv.Revision) (*watch, erro
 		return nil, fmt.Errorf("watch the source: %w", err)
 	}
 	go func() {
-		defer close(w.told)
+		defer close(w.messages)
 		w.err = w.receive(ctx)
 	}()
 	return w, nil
@@ -70,7 +70,7 @@ func (s *source) startWatch(ctx context.Context, from kv.Revision) (*watch, erro
 // stop ends the watch and waits for its goroutine.
 func (w *watch) stop() {
 	w.cancel()
-	for range w.told { //nolint:revive // the rest is sent again after the mark
+	for range w.messages { //nolint:revive // the rest is sent again after the mark
 	}
 }
 
@@ -90,12 +90,12 @@ func (w *watch) receive(ctx context.Context) error {
 		if resp.Canceled {
 			return canceled(resp)
 		}
-		news := w.read(resp)
-		if news.watermark == 0 && len(news.changes) == 0 {
+		message := w.read(resp)
+		if message.watermark == 0 && len(message.changes) == 0 {
 			continue
 		}
 		select {
-		case w.told <- news:
+		case w.messages <- message:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -112,12 +112,12 @@ func canceled(resp *pb.WatchResponse) error {
 
 // read converts a response. It keeps the last revision of a fragment back until that is
 // complete.
-func (w *watch) read(resp *pb.WatchResponse) told {
-	var news told
+func (w *watch) read(resp *pb.WatchResponse) watchMessage {
+	var message watchMessage
 	for _, e := range resp.Events {
 		at := kv.Revision(e.Kv.ModRevision)
 		if w.open != nil && w.open.revision != at {
-			news.changes = append(news.changes, w.open.change())
+			message.changes = append(message.changes, w.open.change())
 			w.open = nil
 		}
 		if w.open == nil {
@@ -126,13 +126,13 @@ func (w *watch) read(resp *pb.WatchResponse) told {
 		w.open.add(e)
 	}
 	if !resp.Fragment && w.open != nil {
-		news.changes = append(news.changes, w.open.change())
+		message.changes = append(message.changes, w.open.change())
 		w.open = nil
 	}
 	if len(resp.Events) == 0 && !resp.Created {
-		news.watermark = kv.Revision(resp.Header.Revision)
+		message.watermark = kv.Revision(resp.Header.Revision)
 	}
-	return news
+	return message
 }
 
 // assembly collects the events of a revision.

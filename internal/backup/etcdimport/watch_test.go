@@ -18,8 +18,8 @@ func TestRead(t *testing.T) {
 		w := &watch{}
 		var out strings.Builder
 		for line := range strings.Lines(d.Input) {
-			news := w.read(response(t, line))
-			for _, c := range news.changes {
+			message := w.read(response(t, line))
+			for _, c := range message.changes {
 				fmt.Fprintf(&out, "%d:", c.revision)
 				for _, op := range c.ops {
 					if op.Put != nil {
@@ -30,7 +30,7 @@ func TestRead(t *testing.T) {
 				}
 				fmt.Fprintf(&out, " (%d bytes); ", c.bytes)
 			}
-			fmt.Fprintf(&out, "watermark %d\n", news.watermark)
+			fmt.Fprintf(&out, "watermark %d\n", message.watermark)
 		}
 		return out.String()
 	})

@@ -104,7 +104,7 @@ func (p *Plan) regroup(b engine.Batch, e engine.Reader, s *Shard) error {
 	// No log has this entry, so the next start resets each log, as after a snapshot. The
 	// term stays: if other survivors keep running without the plan, the next plan takes
 	// their newer data.
-	first := raftlog.Position{Index: s.Last.Index + skipped, Term: s.Last.Term}
+	first := raftlog.Position{Index: s.Last.Index + idsSkipped, Term: s.Last.Term}
 	return replica.Regroup(b, e, s.Descriptor, first, p.Revision)
 }
 

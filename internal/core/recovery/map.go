@@ -11,7 +11,7 @@ import (
 func (p *planner) buildMap() {
 	m := &p.Map
 	m.System, m.Nodes = p.old.System, slices.Clone(p.old.Nodes)
-	m.System.Epoch += skipped
+	m.System.Epoch += idsSkipped
 	for i := range m.Nodes {
 		if n := &m.Nodes[i]; p.Reports[n.ID] == "" && n.State != placement.NodeGone {
 			n.State, p.Lost = placement.NodeGone, append(p.Lost, nameOf(n))

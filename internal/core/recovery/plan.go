@@ -55,8 +55,8 @@ const (
 	// RevisionsSkipped is more than the cluster may have assigned while the survivors were behind.
 	// Clients may have seen these revisions, so they are not used again.
 	RevisionsSkipped = 1 << 32
-	// skipped is the corresponding gap in map versions, member epochs and replica IDs.
-	skipped = 1 << 20
+	// idsSkipped is the corresponding gap in map versions, member epochs and replica IDs.
+	idsSkipped = 1 << 20
 )
 
 // ErrNoSystemShard refuses a recovery that would lose all users and leases.
@@ -130,13 +130,13 @@ func newPlanner(reports []*Report, old *placement.Map) *planner {
 		p.lastShard = max(p.lastShard, r.LastShard)
 		for _, rep := range r.Replicas {
 			p.reported[rep.Shard] = true
-			p.epoch = max(p.epoch, rep.MemberEpoch+skipped)
-			p.firstReplica = max(p.firstReplica, rep.NextReplica+skipped)
+			p.epoch = max(p.epoch, rep.MemberEpoch+idsSkipped)
+			p.firstReplica = max(p.firstReplica, rep.NextReplica+idsSkipped)
 		}
 	}
 	// Make the epoch depend on the plan: if two nodes apply different plans, one of them
 	// stops (CheckApplied).
-	p.epoch += uint64(crc32.ChecksumIEEE(marshal(p.Reports))) % skipped
+	p.epoch += uint64(crc32.ChecksumIEEE(marshal(p.Reports))) % idsSkipped
 	return p
 }
 
@@ -172,8 +172,8 @@ func (p *planner) addEmpty(entry *placement.Shard, on []replica.Stopped) {
 			p.lastShard++
 			id = p.lastShard
 		}
-		nothing := held{Replayed: new(replica.Replayed)}
-		p.add(&source{held: nothing, equal: on, state: Empty}, id, keys)
+		nothing := survivingReplica{Replayed: new(replica.Replayed)}
+		p.add(&source{survivingReplica: nothing, equal: on, state: Empty}, id, keys)
 	}
 }
 

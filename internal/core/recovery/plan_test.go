@@ -39,7 +39,7 @@ func at(shard kv.ShardID, keys string, index uint64, changes ...change) replica.
 func elected(r *replica.Replayed)   { r.Last.Term++; r.Last.Index++ }
 func partial(r *replica.Replayed)   { r.Partial = true }
 func unborn(r *replica.Replayed)    { r.Unborn = true }
-func recovered(r *replica.Replayed) { r.MemberEpoch += skipped; r.Last.Index += skipped }
+func recovered(r *replica.Replayed) { r.MemberEpoch += idsSkipped; r.Last.Index += idsSkipped }
 func taking(r *replica.Replayed)    { r.Merge = &placement.Merging{With: 2} }
 func taken(r *replica.Replayed)     { r.Merge = &placement.Merging{With: 2, Done: true} }
 

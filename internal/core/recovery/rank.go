@@ -11,20 +11,20 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// held is a replica on a survivor.
-type held struct {
+// survivingReplica is a replica on a survivor.
+type survivingReplica struct {
 	*replica.Replayed
 	on replica.Stopped
 }
 
 // equals reports whether two replicas of a shard are known to have the same data.
-func (h held) equals(o held) bool {
+func (h survivingReplica) equals(o survivingReplica) bool {
 	return h == o || !h.Partial && !o.Partial && h.Written == o.Written && h.Unborn == o.Unborn &&
 		bytes.Equal(h.Encode(), o.Encode())
 }
 
 // newestFirst orders the replicas of one shard, as an election would.
-func newestFirst(a, b held) int {
+func newestFirst(a, b survivingReplica) int {
 	return cmp.Or(falseFirst(a.Unborn, b.Unborn),
 		cmp.Compare(b.Last.Term, a.Last.Term), cmp.Compare(b.Last.Index, a.Last.Index),
 		falseFirst(a.Partial, b.Partial), cmp.Compare(a.on.Node, b.on.Node))
@@ -42,7 +42,7 @@ func falseFirst(a, b bool) int {
 
 // source is the newest replica of a shard.
 type source struct {
-	held
+	survivingReplica
 	// equal lists the directories with identical data, starting with this replica's.
 	equal []replica.Stopped
 	state State
@@ -50,9 +50,9 @@ type source struct {
 
 // newSource chooses among the replicas of a shard. If they are a majority of the voters, the
 // newest has all committed entries.
-func newSource(replicas []held) *source {
+func newSource(replicas []survivingReplica) *source {
 	slices.SortFunc(replicas, newestFirst)
-	s, votes := &source{held: replicas[0], state: Behind}, 0
+	s, votes := &source{survivingReplica: replicas[0], state: Behind}, 0
 	for _, h := range replicas {
 		if s.equals(h) {
 			s.equal = append(s.equal, h.on)
@@ -70,10 +70,10 @@ func newSource(replicas []held) *source {
 // rankSources returns the source of the system shard, nil if there is none, and those of the other
 // shards. Where the ranges of two overlap, the first has the newer keys. m is the newest map.
 func rankSources(reports []*Report, m *placement.Map) (system *source, ranked []*source) {
-	replicas, merged := map[kv.ShardID][]held{}, map[kv.ShardID]bool{}
+	replicas, merged := map[kv.ShardID][]survivingReplica{}, map[kv.ShardID]bool{}
 	for _, r := range reports {
 		for i := range r.Replicas {
-			h := held{&r.Replicas[i], stopped(&r.Identity)}
+			h := survivingReplica{&r.Replicas[i], stopped(&r.Identity)}
 			replicas[h.Shard] = append(replicas[h.Shard], h)
 		}
 	}

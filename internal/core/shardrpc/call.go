@@ -77,8 +77,8 @@ type Call struct {
 	leaderless bool
 	// version is that of the shard map that chose the shard. lastLeader is the leader
 	// known to the local replica at the last try.
-	version uint64
-	knew    kv.NodeID
+	version    uint64
+	lastLeader kv.NodeID
 	// id is the request ID of the last try, which went to the node to.
 	id uint64
 	to kv.NodeID
@@ -127,5 +127,5 @@ func (c *Call) Uncertain() bool { return c.state == asked && c.Policy.Once }
 // Leaderless reports whether the last node that answered knew no leader. It is false once
 // the request has gone to a leader known to the local replica.
 func (c *Call) Leaderless() bool {
-	return c.state != idle && c.leaderless && (c.state != asked || c.knew == 0)
+	return c.state != idle && c.leaderless && (c.state != asked || c.lastLeader == 0)
 }

@@ -100,7 +100,7 @@ func (c *Client) Cancel(call *Call) {
 
 // send sends the next try of a call.
 func (c *Client) send(now wire.Instant, call *Call) {
-	call.id, call.knew = c.NextID(), c.localLeader(call.Shard)
+	call.id, call.lastLeader = c.NextID(), c.localLeader(call.Shard)
 	c.open[call.id] = call
 	call.to, call.hint = c.target(now, call), 0
 	call.tries++
@@ -171,7 +171,7 @@ func (c *Client) Resume(now wire.Instant) {
 		if call.state != paused || !call.leaderless || call.Policy.AnyReplica {
 			continue
 		}
-		if leader := c.localLeader(call.Shard); leader != 0 && leader != call.knew {
+		if leader := c.localLeader(call.Shard); leader != 0 && leader != call.lastLeader {
 			c.send(now, call)
 		} else {
 			c.leaderless = true
@@ -185,8 +185,8 @@ func (c *Client) end(now wire.Instant, call *Call, resp *wire.Response) {
 	call.Done(now, resp)
 }
 
-// failed schedules another try, if the policy allows it. Otherwise it ends the call with resp.
-func (c *Client) failed(now wire.Instant, call *Call, resp *wire.Response) {
+// retryOrEnd schedules another try, if the policy allows it. Otherwise it ends the call with resp.
+func (c *Client) retryOrEnd(now wire.Instant, call *Call, resp *wire.Response) {
 	if call.endsOnFailure() {
 		c.end(now, call, resp)
 		return
@@ -198,7 +198,7 @@ func (c *Client) failed(now wire.Instant, call *Call, resp *wire.Response) {
 // shard once without backoff: while a shard moves, several of them have no replica.
 func (c *Client) askNext(now wire.Instant, call *Call, resp *wire.Response) {
 	if call.endsOnFailure() || call.tries >= len(c.holders(call.Shard)) {
-		c.failed(now, call, resp)
+		c.retryOrEnd(now, call, resp)
 		return
 	}
 	c.send(now, call)
@@ -220,15 +220,15 @@ func (c *Client) Receive(now wire.Instant, from kv.NodeID, resp *wire.Response) 
 		c.redirect(now, from, call, resp)
 	case wire.CodeRetry:
 		if call.Policy.AnyReplica { // this one is behind, others may not be
-			call.hint = c.after(call.Shard, from)
+			call.hint = c.nextNode(call.Shard, from)
 			c.askNext(now, call, resp)
 			break
 		}
-		c.failed(now, call, resp)
+		c.retryOrEnd(now, call, resp)
 	case wire.CodeWrongShard:
-		c.refused(now, from, call, resp)
+		c.onWrongShard(now, from, call, resp)
 	default:
-		c.answered(now, from, call, resp)
+		c.onResult(now, from, call, resp)
 	}
 	return true
 }
@@ -238,12 +238,12 @@ func (c *Client) Receive(now wire.Instant, from kv.NodeID, resp *wire.Response) 
 func (c *Client) receiveLate(now wire.Instant, from kv.NodeID, call *Call, resp *wire.Response) {
 	delete(c.open, resp.ID)
 	if resp.Code == wire.CodeOK {
-		c.answered(now, from, call, resp)
+		c.onResult(now, from, call, resp)
 	}
 }
 
-// answered ends a call, and remembers the node as the shard's leader.
-func (c *Client) answered(now wire.Instant, from kv.NodeID, call *Call, resp *wire.Response) {
+// onResult ends a call, and remembers the node as the shard's leader.
+func (c *Client) onResult(now wire.Instant, from kv.NodeID, call *Call, resp *wire.Response) {
 	if !call.Policy.AnyReplica && !(call.Policy.Near && from == c.cfg.Node) {
 		c.routes.leaders[call.Shard] = route{node: from, known: true}
 	}
@@ -277,12 +277,12 @@ func (c *Client) redirect(now wire.Instant, from kv.NodeID, call *Call, resp *wi
 			c.send(now, call)
 			return
 		}
-		c.failed(now, call, resp)
+		c.retryOrEnd(now, call, resp)
 		return
 	}
 	c.routes.leaders[call.Shard] = route{node: resp.Leader, known: true}
 	if call.endsOnFailure() || call.tries%3 == 0 {
-		c.failed(now, call, resp)
+		c.retryOrEnd(now, call, resp)
 		return
 	}
 	call.hint = resp.Leader
@@ -295,7 +295,7 @@ func (c *Client) Lost(now wire.Instant, id uint64) bool {
 	call, ok := c.open[id]
 	if ok && id == call.id {
 		c.Avoid(now, call)
-		c.failed(now, call, &wire.Response{Code: wire.CodeRetry})
+		c.retryOrEnd(now, call, &wire.Response{Code: wire.CodeRetry})
 	}
 	return ok
 }
@@ -310,7 +310,7 @@ func (c *Client) Unreachable(now wire.Instant, node kv.NodeID) {
 			c.end(now, call, &wire.Response{Code: wire.CodeUncertain})
 		default:
 			c.Avoid(now, call)
-			c.failed(now, call, &wire.Response{Code: wire.CodeRetry})
+			c.retryOrEnd(now, call, &wire.Response{Code: wire.CodeRetry})
 		}
 	}
 }
@@ -322,28 +322,28 @@ func (c *Client) Tick(now wire.Instant) {
 		switch life := call.Policy.Lifetime; {
 		case call.state == idle:
 		case life != 0 && now >= call.began+life:
-			c.silent(now, call)
+			c.onTimeout(now, call)
 			c.end(now, call, &wire.Response{Code: wire.CodeTimeout})
 		case call.dueAt == 0 || now < call.dueAt:
 			c.noteDue(call)
 		case call.state == misrouted, call.state == paused && c.Shard(call.Shard) == nil:
 			c.end(now, call, &wire.Response{Code: wire.CodeWrongShard})
 		case call.state == asked && call.Policy.OneTry && call.Policy.Probe == nil:
-			c.silent(now, call)
+			c.onTimeout(now, call)
 			c.end(now, call, &wire.Response{Code: wire.CodeTimeout})
 		default:
 			if call.state == asked {
 				call.unanswered = append(call.unanswered, call.id)
 			}
-			c.silent(now, call)
+			c.onTimeout(now, call)
 			c.send(now, call)
 		}
 	}
 	c.sweep()
 }
 
-// silent steers the next try away from a node that did not answer.
-func (c *Client) silent(now wire.Instant, call *Call) {
+// onTimeout steers the next try away from a node that did not answer.
+func (c *Client) onTimeout(now wire.Instant, call *Call) {
 	if call.state == asked && !(call.Policy.Queued && call.tries%2 != 0) {
 		c.Avoid(now, call)
 	}

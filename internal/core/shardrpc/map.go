@@ -32,7 +32,7 @@ func (c *Client) UpdateMap(now wire.Instant, m *placement.Map) bool {
 	}
 	before := c.shards
 	c.shards, c.byID = m, m.ByID()
-	c.follow(before)
+	c.updateRoutes(before)
 	if c.cfg.MapChanged != nil {
 		c.cfg.MapChanged(now, m)
 	}
@@ -49,9 +49,9 @@ func (c *Client) UpdateMap(now wire.Instant, m *placement.Map) bool {
 	return true
 }
 
-// refused handles CodeWrongShard. It delays Done until rerouting can help: until there is
+// onWrongShard handles CodeWrongShard. It delays Done until rerouting can help: until there is
 // a newer map, or a backoff has passed.
-func (c *Client) refused(now wire.Instant, from kv.NodeID, call *Call, resp *wire.Response) {
+func (c *Client) onWrongShard(now wire.Instant, from kv.NodeID, call *Call, resp *wire.Response) {
 	if call.Policy.AnyReplica {
 		c.avoidReplica(now, call.Shard, from) // it may be behind
 	}

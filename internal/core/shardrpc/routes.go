@@ -119,13 +119,13 @@ func (c *Client) Avoid(now wire.Instant, call *Call) {
 // calls report the same node, only the first changes something.
 func (c *Client) avoidLeader(shard kv.ShardID, node kv.NodeID) {
 	if c.guessLeader(shard) == node {
-		c.routes.leaders[shard] = route{node: c.after(shard, node)}
+		c.routes.leaders[shard] = route{node: c.nextNode(shard, node)}
 	}
 }
 
 func (c *Client) avoidReplica(now wire.Instant, shard kv.ShardID, node kv.NodeID) {
 	if c.replicaOf(now, shard) == node {
-		c.routes.replicas[shard] = route{node: c.after(shard, node), since: now}
+		c.routes.replicas[shard] = route{node: c.nextNode(shard, node), since: now}
 	}
 }
 
@@ -143,9 +143,9 @@ func (c *Client) avoidNode(now wire.Instant, node kv.NodeID) {
 	}
 }
 
-// after returns the node to try after node, cycling through the shard's current and
+// nextNode returns the node to try after node, cycling through the shard's current and
 // former nodes.
-func (c *Client) after(shard kv.ShardID, node kv.NodeID) kv.NodeID {
+func (c *Client) nextNode(shard kv.ShardID, node kv.NodeID) kv.NodeID {
 	nodes := c.holders(shard)
 	return nodes[(slices.Index(nodes, node)+1)%len(nodes)]
 }
@@ -167,8 +167,8 @@ func (c *Client) FormerNode(shard kv.ShardID) kv.NodeID {
 	return former[0]
 }
 
-// follow adapts the routes to a new map.
-func (c *Client) follow(before *placement.Map) {
+// updateRoutes adapts the routes to a new map.
+func (c *Client) updateRoutes(before *placement.Map) {
 	c.moved(&before.System, &c.shards.System)
 	for i := range before.Shards {
 		if s := c.Shard(before.Shards[i].ID); s != nil {

@@ -265,17 +265,17 @@ func TestRotation(t *testing.T) {
 		first := s.Latest()
 
 		replace(files.Cert, next.Cert) // but not its key
-		if got := told(rereadPause + 1); got != "" || s.Latest() != first {
+		if got := told(reloadInterval + 1); got != "" || s.Latest() != first {
 			t.Errorf("half a change is used or logged: %s", got)
 		}
-		if got := told(rereadPause); !strings.Contains(got, "is not the key of certificate") {
+		if got := told(reloadInterval); !strings.Contains(got, "is not the key of certificate") {
 			t.Errorf("the mistake is not logged: %s", got)
 		}
-		if got := told(10 * rereadPause); got != "" || s.Latest() != first {
+		if got := told(10 * reloadInterval); got != "" || s.Latest() != first {
 			t.Errorf("it is logged again: %s", got)
 		}
 		replace(files.Key, next.Key)
-		got := told(rereadPause)
+		got := told(reloadInterval)
 		if !strings.Contains(got, "changed certificate files") ||
 			s.Latest().Cert.Leaf.Subject.CommonName != "next" {
 			t.Errorf("the change is not taken: %s", got)

@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	// rereadPause is the time between two reads of the files.
-	rereadPause = 5 * time.Second
+	// reloadInterval is the time between two reads of the files.
+	reloadInterval = 5 * time.Second
 	// expiryNotice is how long before its expiry a certificate causes warnings,
-	// warnPause the time between two of them.
+	// warnInterval the time between two of them.
 	expiryNotice = 30 * 24 * time.Hour
-	warnPause    = 24 * time.Hour
+	warnInterval = 24 * time.Hour
 )
 
 // Source has the current certificates of a port. It also collects their metrics. All
@@ -47,12 +47,12 @@ func (s *Source) CountFailure() { s.failures.Add(1) }
 // Watch reloads the files every few seconds, until ctx ends. It logs changes, and
 // warnings about the expiry.
 func (s *Source) Watch(ctx context.Context) {
-	tick := time.NewTicker(rereadPause)
+	tick := time.NewTicker(reloadInterval)
 	defer tick.Stop()
 	var failure repeatedError
 	var warned time.Time
 	for {
-		if now := time.Now(); now.Sub(warned) >= warnPause {
+		if now := time.Now(); now.Sub(warned) >= warnInterval {
 			warned = now
 			s.warnOfExpiry(now)
 		}
@@ -61,7 +61,7 @@ func (s *Source) Watch(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		changed, err := s.reread()
+		changed, err := s.reload()
 		if failure.isSecond(err) {
 			s.log.Error("changed certificate files can't be used; the node goes on with what "+
 				"it has read before", "port", s.port, "cause", err)
@@ -72,8 +72,8 @@ func (s *Source) Watch(ctx context.Context) {
 	}
 }
 
-// reread reads the files, and reports whether they have changed.
-func (s *Source) reread() (changed bool, err error) {
+// reload reads the files, and reports whether they have changed.
+func (s *Source) reload() (changed bool, err error) {
 	set, err := Load(s.files)
 	if err != nil || set.sum == s.Latest().sum {
 		return false, err

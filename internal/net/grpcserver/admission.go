@@ -89,13 +89,13 @@ func (c *conn) admit(r *request) (Slot, error) {
 }
 
 // refuseAdmission responds with the error of the Admitter.
-func (c *conn) refuseAdmission(id uint32, ends bool, err error) {
+func (c *conn) refuseAdmission(id uint32, endStream bool, err error) {
 	in := &c.in
 	if in.refusal == nil || in.refusedFor != err {
 		in.refusedFor, in.refusal = err, trailersOnly(statusOf(err))
 	}
 	in.refusedSome = true
-	c.refuse(id, ends, in.refusal)
+	c.refuse(id, endStream, in.refusal)
 }
 
 // yieldAfterRefusals lets other goroutines run if calls were refused. Refusals are so

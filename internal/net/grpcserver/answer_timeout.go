@@ -77,12 +77,12 @@ func (st *stream) isStalled() (stalled, blocked bool) {
 		return false, false
 	}
 	othersSend := c.liveness.sent != s.sent
-	waitsItsTurn := othersSend && c.windowLocked(st) > 0
+	isQueued := othersSend && c.windowLocked(st) > 0
 	// On a slow link a stream may have no window because its data is still in the buffer, or
 	// because the connection is not read while that is full.
 	writes := c.liveness.writes.Load()
 	waitsForLink := c.out.flushing && writes != s.writes
-	if s.checks++; waitsItsTurn || waitsForLink {
+	if s.checks++; isQueued || waitsForLink {
 		s.checks = 0
 	}
 	s.sent, s.writes = c.liveness.sent, writes

@@ -84,11 +84,13 @@ type readState struct {
 
 // connectionError is a violation of the protocol by the client. It ends the connection.
 type connectionError struct {
-	code http2.ErrCode
-	why  string
+	code   http2.ErrCode
+	reason string
 }
 
-func (b *connectionError) Error() string { return "grpcserver: " + b.code.String() + ": " + b.why }
+func (e *connectionError) Error() string {
+	return "grpcserver: " + e.code.String() + ": " + e.reason
+}
 
 func newConn(s *Server, nc net.Conn, streamsMax uint32) *conn {
 	c := &conn{
@@ -190,7 +192,7 @@ func (c *conn) flushAndThrottle() {
 // sendGoAway tells the client which rule it broke, and ends all calls.
 func (c *conn) sendGoAway(connErr *connectionError) {
 	c.mu.Lock()
-	c.out.goAway(c.lastID, connErr.code, connErr.why)
+	c.out.goAway(c.lastID, connErr.code, connErr.reason)
 	c.noNewStreams = true
 	streams := c.removeStreamsLocked()
 	c.closeIfDoneLocked()

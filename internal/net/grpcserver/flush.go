@@ -87,7 +87,7 @@ func (c *conn) writeLocked() {
 		c.liveness.writes.Add(1)
 	}
 	c.mu.Lock()
-	o.keep(buf)
+	o.recycle(buf)
 	o.wakeNext()
 	o.resumeReader.Broadcast()
 }

@@ -79,7 +79,7 @@ func (c *conn) handleData(f frame) error {
 }
 
 // data handles the payload of a DATA frame. size is its flow-control length.
-func (st *stream) data(part []byte, size int, ends bool) {
+func (st *stream) data(part []byte, size int, endStream bool) {
 	in := &st.input
 	in.mu.Lock()
 	in.windowUsed += size
@@ -92,12 +92,12 @@ func (st *stream) data(part []byte, size int, ends bool) {
 	for len(part) > 0 && in.failure == nil {
 		part = st.assemble(part)
 	}
-	failure, grant := in.failure, st.takeWindowToReturn(ends)
+	failure, grant := in.failure, st.takeWindowToReturn(endStream)
 	in.mu.Unlock()
 	if grant > 0 {
 		st.sendWindowUpdate(grant)
 	}
-	if ends {
+	if endStream {
 		st.inputEnded()
 		return
 	}
@@ -139,9 +139,9 @@ func (st *stream) assemble(part []byte) (rest []byte) {
 		}
 	}
 	size := int(binary.BigEndian.Uint32(b.bytes[1:]))
-	if most := st.conn.server.opts.MessageBytesMax; size > most {
+	if limit := st.conn.server.opts.MessageBytesMax; size > limit {
 		in.failure = status.Errorf(codes.ResourceExhausted,
-			"grpc: received message larger than max (%d vs. %d)", size, most)
+			"grpc: received message larger than max (%d vs. %d)", size, limit)
 		return nil
 	}
 	if isNew {
@@ -190,18 +190,18 @@ func (st *stream) decompress(b *buffer) ([]byte, error) {
 		return nil, status.Error(codes.Internal,
 			"grpc: compressed flag set with identity or empty encoding")
 	}
-	most := st.conn.server.opts.MessageBytesMax
+	limit := st.conn.server.opts.MessageBytesMax
 	r, err := gzip.NewReader(bytes.NewReader(data))
 	if err != nil {
 		return nil, status.Errorf(codes.Internal, "grpc: failed to decompress: %v", err)
 	}
-	plain, err := io.ReadAll(io.LimitReader(r, int64(most)+1))
+	plain, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
 	switch {
 	case err != nil:
 		return nil, status.Errorf(codes.Internal, "grpc: failed to decompress: %v", err)
-	case len(plain) > most:
+	case len(plain) > limit:
 		return nil, status.Errorf(codes.ResourceExhausted,
-			"grpc: received message after decompression larger than max %d", most)
+			"grpc: received message after decompression larger than max %d", limit)
 	}
 	st.charge(len(plain))
 	return plain, nil
@@ -210,10 +210,10 @@ func (st *stream) decompress(b *buffer) ([]byte, error) {
 // takeWindowToReturn returns how many bytes to return to the client's window now: none
 // while a message waits for the handler, and otherwise all, once they are half of the
 // window.
-func (st *stream) takeWindowToReturn(ends bool) int {
+func (st *stream) takeWindowToReturn(endStream bool) int {
 	in := &st.input
 	waits := st.method.stream != nil && len(in.messages) > 0
-	if ends || waits || in.windowToReturn < streamWindowBytes/2 {
+	if endStream || waits || in.windowToReturn < streamWindowBytes/2 {
 		return 0
 	}
 	n := in.windowToReturn

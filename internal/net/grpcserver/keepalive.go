@@ -83,14 +83,14 @@ func (c *conn) handlePing(data [8]byte, ack bool) error {
 	defer c.mu.Unlock()
 	c.out.ping(data, http2.FlagPingAck)
 	l, now := &c.liveness, time.Now()
-	least := c.server.opts.Keepalive.MinTime
+	minInterval := c.server.opts.Keepalive.MinTime
 	if len(c.streams) == 0 {
-		least = idleMinTime
+		minInterval = idleMinTime
 	}
 	switch {
 	case c.out.sentSincePing:
 		c.out.sentSincePing, l.strikes = false, 0
-	case !l.pingedAt.IsZero() && now.Sub(l.pingedAt) < least:
+	case !l.pingedAt.IsZero() && now.Sub(l.pingedAt) < minInterval:
 		l.strikes++
 	}
 	l.pingedAt = now

@@ -61,11 +61,11 @@ func (o *out) reserve(n int) {
 	}
 	small := o.buf
 	o.buf = append(largeBuffers.Get().(*[outBytesLarge]byte)[:0], small...)
-	o.keep(small)
+	o.recycle(small)
 }
 
-// keep saves a buffer for reuse.
-func (o *out) keep(buf []byte) {
+// recycle saves a buffer for reuse.
+func (o *out) recycle(buf []byte) {
 	switch {
 	case cap(buf) == outBytesLarge:
 		largeBuffers.Put((*[outBytesLarge]byte)(buf[:outBytesLarge]))
@@ -135,25 +135,25 @@ func (o *out) reset(id uint32, code http2.ErrCode) {
 	o.buf = binary.BigEndian.AppendUint32(o.buf, uint32(code))
 }
 
-func (o *out) goAway(lastID uint32, code http2.ErrCode, why string) {
-	o.frame(8+len(why), http2.FrameGoAway, 0, 0)
+func (o *out) goAway(lastID uint32, code http2.ErrCode, reason string) {
+	o.frame(8+len(reason), http2.FrameGoAway, 0, 0)
 	o.buf = binary.BigEndian.AppendUint32(o.buf, lastID)
 	o.buf = binary.BigEndian.AppendUint32(o.buf, uint32(code))
-	o.buf = append(o.buf, why...)
+	o.buf = append(o.buf, reason...)
 }
 
 // emptyTable sets the size of the table to 0 (RFC 7541, 6.3).
 const emptyTable = 0x20
 
 // header appends a header block, in several frames if it is long.
-func (o *out) header(id uint32, block []byte, ends bool) {
+func (o *out) header(id uint32, block []byte, endStream bool) {
 	o.sentSincePing = true
 	if o.shrinkTable && !o.shrunk {
 		o.shrunk = true
 		block = append([]byte{emptyTable}, block...)
 	}
 	var flags http2.Flags
-	if ends {
+	if endStream {
 		flags = http2.FlagHeadersEndStream
 	}
 	kind := http2.FrameHeaders

@@ -26,7 +26,7 @@ func TestLargeBufferIsShared(t *testing.T) {
 		t.Errorf("the buffer has %d bytes, and %d are kept", cap(o.buf), cap(o.spare))
 	}
 	small := o.spare
-	o.keep(o.buf)
+	o.recycle(o.buf)
 	if cap(o.spare) != cap(small) {
 		t.Errorf("a connection keeps %d bytes", cap(o.spare))
 	}

@@ -32,11 +32,11 @@ const requestCacheMax = 64
 
 // headerBlock is a compressed header that comes in several frames.
 type headerBlock struct {
-	open   bool
-	id     uint32
-	ends   bool
-	bytes  []byte
-	frames int
+	open      bool
+	id        uint32
+	endStream bool
+	bytes     []byte
+	frames    int
 }
 
 // handleHeaders handles a HEADERS frame.
@@ -50,12 +50,12 @@ func (c *conn) handleHeaders(f frame) error {
 			http2.ErrCodeProtocol, fmt.Sprintf("a client's stream is numbered %d", f.id),
 		}
 	}
-	ends := f.flags.Has(http2.FlagHeadersEndStream)
+	endStream := f.flags.Has(http2.FlagHeadersEndStream)
 	if f.flags.Has(http2.FlagHeadersEndHeaders) {
-		return c.handleHeaderBlock(f.id, ends, part)
+		return c.handleHeaderBlock(f.id, endStream, part)
 	}
 	c.in.headerBlock = headerBlock{
-		open: true, id: f.id, ends: ends, bytes: append([]byte(nil), part...),
+		open: true, id: f.id, endStream: endStream, bytes: append([]byte(nil), part...),
 	}
 	return nil
 }
@@ -75,19 +75,19 @@ func (c *conn) handleContinuation(f frame) error {
 	}
 	whole := *b
 	*b = headerBlock{}
-	return c.handleHeaderBlock(whole.id, whole.ends, whole.bytes)
+	return c.handleHeaderBlock(whole.id, whole.endStream, whole.bytes)
 }
 
 // handleHeaderBlock handles a complete header: of a new stream, or the trailers of an
 // open one.
-func (c *conn) handleHeaderBlock(id uint32, ends bool, block []byte) error {
+func (c *conn) handleHeaderBlock(id uint32, endStream bool, block []byte) error {
 	if id <= c.in.lastID {
-		return c.handleTrailers(id, ends, block)
+		return c.handleTrailers(id, endStream, block)
 	}
 	c.in.lastID = id
 	r, err := c.request(block)
 	if err == nil {
-		c.openStream(id, ends, r)
+		c.openStream(id, endStream, r)
 	}
 	return err
 }
@@ -210,7 +210,7 @@ func (c *conn) requestContext() (context.Context, metadata.MD) {
 
 // handleTrailers handles a header that ends the client's side of a stream. Its fields
 // are ignored.
-func (c *conn) handleTrailers(id uint32, ends bool, block []byte) error {
+func (c *conn) handleTrailers(id uint32, endStream bool, block []byte) error {
 	if err := c.decode(block); err != nil {
 		return err
 	}
@@ -221,7 +221,7 @@ func (c *conn) handleTrailers(id uint32, ends bool, block []byte) error {
 	case st == nil: // it has ended meanwhile
 	case st.input.ended.Load():
 		c.resetStream(id, http2.ErrCodeStreamClosed)
-	case !ends || c.in.header.malformed != "" || c.in.header.method != "":
+	case !endStream || c.in.header.malformed != "" || c.in.header.method != "":
 		c.resetStream(id, http2.ErrCodeProtocol)
 	default:
 		st.inputEnded()

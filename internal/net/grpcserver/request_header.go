@@ -153,8 +153,8 @@ func parseTimeout(s string) (time.Duration, bool) {
 		}
 		n = n*10 + time.Duration(c-'0')
 	}
-	if most := time.Duration(1<<63 - 1); n > most/unit {
-		return most, true
+	if limit := time.Duration(1<<63 - 1); n > limit/unit {
+		return limit, true
 	}
 	return n * unit, true
 }

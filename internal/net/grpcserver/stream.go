@@ -43,18 +43,18 @@ type stream struct {
 }
 
 // openStream opens a stream for a request, or refuses it.
-func (c *conn) openStream(id uint32, ends bool, r request) {
+func (c *conn) openStream(id uint32, endStream bool, r request) {
 	switch {
 	case r.malformed:
 		c.resetStream(id, http2.ErrCodeProtocol)
 		return
 	case r.refusal != nil:
-		c.refuse(id, ends, r.refusal)
+		c.refuse(id, endStream, r.refusal)
 		return
 	}
 	slot, err := c.admit(&r)
 	if err != nil {
-		c.refuseAdmission(id, ends, err)
+		c.refuseAdmission(id, endStream, err)
 		return
 	}
 	st := &stream{conn: c, id: id, method: r.method, admission: admission{slot: slot}}
@@ -76,7 +76,7 @@ func (c *conn) openStream(id uint32, ends bool, r request) {
 		c.in.lastUnary = st
 		c.in.newUnary = append(c.in.newUnary, st)
 	}
-	if ends {
+	if endStream {
 		st.inputEnded()
 	}
 }
@@ -95,7 +95,7 @@ func (c *conn) addStream(st *stream) bool {
 }
 
 // refuse responds to a call for which no stream was opened.
-func (c *conn) refuse(id uint32, ends bool, block []byte) {
+func (c *conn) refuse(id uint32, endStream bool, block []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.noNewStreams {
@@ -104,7 +104,7 @@ func (c *conn) refuse(id uint32, ends bool, block []byte) {
 	}
 	c.lastID = id
 	c.out.header(id, block, true)
-	if !ends {
+	if !endStream {
 		c.out.reset(id, http2.ErrCodeNo)
 	}
 }
@@ -263,6 +263,6 @@ func (c *conn) trailersOf(st *stream, s *status.Status) []byte {
 	if c.out.fitsHeaderList(block, st.header, st.trailer) {
 		return block
 	}
-	const why = "the status is longer than the client takes"
-	return appendTrailers(append([]byte(nil), head...), status.New(s.Code(), why))
+	const reason = "the status is longer than the client takes"
+	return appendTrailers(append([]byte(nil), head...), status.New(s.Code(), reason))
 }

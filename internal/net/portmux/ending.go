@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// settleMax bounds how long EndListening waits for the last connections, and then for
+// drainTimeout bounds how long EndListening waits for the last connections, and then for
 // their first bytes.
-const settleMax = 100 * time.Millisecond
+const drainTimeout = 100 * time.Millisecond
 
 // EndListening closes the listeners and waits until every accepted connection has been
 // handed to a server, except those that send nothing. The caller must still call Close.
@@ -16,12 +16,12 @@ func (m *Mux) EndListening() error {
 	var err error
 	const pause = 2 * time.Millisecond
 	for _, listener := range m.listeners {
-		for begin := time.Now(); backlog(listener) > 0 && time.Since(begin) < settleMax; {
+		for begin := time.Now(); backlog(listener) > 0 && time.Since(begin) < drainTimeout; {
 			time.Sleep(pause)
 		}
 		err = errors.Join(err, listener.Close())
 	}
-	for begin := time.Now(); m.hasUndecided() && time.Since(begin) < settleMax; {
+	for begin := time.Now(); m.hasUndecided() && time.Since(begin) < drainTimeout; {
 		time.Sleep(pause)
 	}
 	return err

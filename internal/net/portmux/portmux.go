@@ -132,9 +132,9 @@ func (m *Mux) Serve() error {
 
 // accept accepts connections until the listener fails permanently.
 func (m *Mux) accept(listener net.Listener) error {
-	spoken := m.TLS
+	tlsOptions := m.TLS
 	if _, isPlain := listener.(plainListener); isPlain {
-		spoken = nil
+		tlsOptions = nil
 	}
 	var pause backoff
 	for {
@@ -142,7 +142,7 @@ func (m *Mux) accept(listener net.Listener) error {
 		switch {
 		case err == nil:
 			pause.reset()
-			m.startDecision(conn, spoken)
+			m.startDecision(conn, tlsOptions)
 		case m.isClosed():
 			return net.ErrClosed
 		case errors.Is(err, net.ErrClosed): // by EndListening
@@ -192,7 +192,7 @@ func (m *Mux) isClosed() bool {
 
 // startDecision starts a goroutine that detects conn's protocol and hands conn to the
 // matching listener. tlsOptions is nil for plaintext.
-func (m *Mux) startDecision(conn net.Conn, spoken *TLS) {
+func (m *Mux) startDecision(conn net.Conn, tlsOptions *TLS) {
 	element := m.addUndecided(conn)
 	if element == nil {
 		_ = conn.Close()
@@ -200,7 +200,7 @@ func (m *Mux) startDecision(conn net.Conn, spoken *TLS) {
 	}
 	m.running.Go(func() {
 		LimitUnsent(conn)
-		to, whole, err := m.decide(conn, spoken)
+		to, whole, err := m.decide(conn, tlsOptions)
 		m.reportClientError(conn, err)
 		switch m.finishDecision(element, err) {
 		case acceptConn:
@@ -283,13 +283,13 @@ func (m *Mux) refusalSent() {
 // decide reads the first bytes of conn, after the TLS handshake if there is one. It
 // returns the listener for the protocol, and a connection that replays those bytes. Both
 // are also valid with ErrPlain and ErrTLS.
-func (m *Mux) decide(conn net.Conn, spoken *TLS) (*protocolListener, *muxConn, error) {
+func (m *Mux) decide(conn net.Conn, tlsOptions *TLS) (*protocolListener, *muxConn, error) {
 	if err := conn.SetDeadline(time.Now().Add(firstBytesTimeout)); err != nil {
 		return nil, nil, err
 	}
 	opened, plain, err := conn, false, error(nil)
-	if spoken != nil {
-		if opened, plain, err = spoken.startTLS(conn); err != nil {
+	if tlsOptions != nil {
+		if opened, plain, err = tlsOptions.startTLS(conn); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -301,9 +301,9 @@ func (m *Mux) decide(conn net.Conn, spoken *TLS) (*protocolListener, *muxConn, e
 		return nil, nil, err
 	}
 	switch {
-	case plain && !spoken.PlainAllowed:
+	case plain && !tlsOptions.PlainAllowed:
 		err = ErrPlain
-	case spoken == nil && head[0] == handshakeRecord:
+	case tlsOptions == nil && head[0] == handshakeRecord:
 		err = ErrTLS
 	}
 	if isHTTP2 {

@@ -15,7 +15,7 @@ type addresses struct {
 	node wire.Node
 	// listed is the address from SetPeers. advertised comes from the hello of the peer's
 	// last inbound connection, or from Suggest. Either is "" if unknown.
-	listed, told string
+	listed, advertised string
 }
 
 // Suggest offers another address for a peer. It holds until the next suggestion or until
@@ -28,7 +28,7 @@ func (t *Transport) Suggest(id kv.NodeID, address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.in.open() && address != p.listed {
-		p.told = address
+		p.advertised = address
 	}
 }
 
@@ -38,7 +38,7 @@ func (p *peer) setNode(node wire.Node) {
 	p.mu.Lock()
 	changed, present := p.listed != node.Peer, p.node.Peer
 	p.listed, p.node = node.Peer, node
-	if !changed || present != "" && present == p.told {
+	if !changed || present != "" && present == p.advertised {
 		p.node.Peer = present
 	}
 	moved, out := p.node.Peer != present, p.out
@@ -51,15 +51,15 @@ func (p *peer) setNode(node wire.Node) {
 	}
 }
 
-// setTold records the peer's advertised address. A direct connection is kept: while it
+// setAdvertised records the peer's advertised address. A direct connection is kept: while it
 // works, whatever runs at another address is a duplicate process.
-func (p *peer) setTold(address string) {
+func (p *peer) setAdvertised(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if address != "" && address != p.told && (p.out == nil || p.out.detour != nil) {
+	if address != "" && address != p.advertised && (p.out == nil || p.out.detour != nil) {
 		p.node.Peer = address
 	}
-	p.told = address
+	p.advertised = address
 }
 
 // address returns where the peer was last reached, or is expected now.
@@ -78,7 +78,7 @@ func (p *peer) candidates() []string {
 	if p.out != nil && p.out.detour == nil {
 		return list
 	}
-	for _, other := range []string{p.told, p.listed} {
+	for _, other := range []string{p.advertised, p.listed} {
 		if other != "" && !slices.Contains(list, other) {
 			list = append(list, other)
 		}

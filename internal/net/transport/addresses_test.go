@@ -138,7 +138,7 @@ func TestAddressIsThatOfTheConnection(t *testing.T) {
 		network.setWrapDialer(func(c net.Conn) net.Conn { return heldAgreed{c, agreed} })
 		a := start(t, options(network, 1, &recorder{}))
 		synctest.Wait()
-		a.peer(2).setTold("nowhere")
+		a.peer(2).setAdvertised("nowhere")
 		close(agreed)
 		time.Sleep(5 * second)
 		mustReach(t, a, 2, "host2")

@@ -1,22 +1,23 @@
 package transport
 
 import (
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
-// turnBytes is how many bytes of appends are sent before other messages get a chance. A
+// quantumBytes is how many bytes of appends are sent before other messages get a chance. A
 // single append may exceed it.
-const turnBytes = 64 << 10
+const quantumBytes = 64 << 10
 
 // appends is the low-priority queue for a backlog of Raft appends. It avoids head-of-line
 // blocking: a follower that catches up over a slow link gets megabytes per shard. Shards
 // are served round-robin, each in FIFO order.
 type appends struct {
 	byShard map[kv.ShardID][]wire.Message
-	// turns lists the shards of byShard in the order in which they are served.
-	turns        []kv.ShardID
+	// roundRobin lists the shards of byShard in the order in which they are served.
+	roundRobin   []kv.ShardID
 	count, bytes int
 }
 
@@ -33,7 +34,7 @@ func (a *appends) put(m wire.Message) {
 	shard := m.Raft.Shard
 	list := a.byShard[shard]
 	if last := len(list) - 1; last < 0 {
-		a.turns = append(a.turns, shard)
+		a.roundRobin = append(a.roundRobin, shard)
 	} else if repeats(m.Raft.Msg, list[last].Raft.Msg) {
 		a.count, a.bytes = a.count-1, a.bytes-list[last].SizeHint()
 		list = list[:last]
@@ -54,15 +55,15 @@ func repeats(m, earlier *raftpb.Message) bool {
 // take moves appends to msgs until it has moved the given number of bytes.
 func (a *appends) take(msgs []wire.Message, bytes int) []wire.Message {
 	for left := a.bytes - bytes; a.count > 0 && a.bytes > left; {
-		shard := a.turns[0]
+		shard := a.roundRobin[0]
 		list := a.byShard[shard]
 		msgs = append(msgs, list[0])
 		a.count, a.bytes = a.count-1, a.bytes-list[0].SizeHint()
-		list[0], a.turns = wire.Message{}, a.turns[1:]
+		list[0], a.roundRobin = wire.Message{}, a.roundRobin[1:]
 		if len(list) == 1 {
 			delete(a.byShard, shard)
 		} else {
-			a.byShard[shard], a.turns = list[1:], append(a.turns, shard)
+			a.byShard[shard], a.roundRobin = list[1:], append(a.roundRobin, shard)
 		}
 	}
 	return msgs

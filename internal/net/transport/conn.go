@@ -55,8 +55,8 @@ type conn struct {
 
 // activity tells what a connection has written.
 type activity struct {
-	// wroteLately is set by each write and cleared by each tick of keepAlive.
-	wroteLately atomic.Bool
+	// wroteRecently is set by each write and cleared by each tick of keepAlive.
+	wroteRecently atomic.Bool
 	// stepAt is when the current write step began, relative to madeAt, or noStep.
 	stepAt atomic.Int64
 }
@@ -152,7 +152,7 @@ func (c *conn) write(frame []byte) error {
 }
 
 func (c *conn) writeLocked(frame []byte) error {
-	c.wroteLately.Store(true)
+	c.wroteRecently.Store(true)
 	defer c.stepAt.Store(noStep)
 	for rest := frame; len(rest) > 0; {
 		now := time.Now()
@@ -214,13 +214,13 @@ func (c *conn) keepAlive() {
 			return
 		case <-tick.C:
 		}
-		if c.wroteLately.Swap(false) {
+		if c.wroteRecently.Swap(false) {
 			continue
 		}
 		select {
 		case c.writeLock <- struct{}{}:
 			_ = c.writeLocked(idle) // a failure closes done
-			c.wroteLately.Store(false)
+			c.wroteRecently.Store(false)
 			<-c.writeLock
 		default: // someone is writing
 		}

@@ -59,15 +59,15 @@ func refuse(format string, args ...any) error {
 }
 
 // A node that is dialled by mistake puts wrongAddress in its refusal; earlier versions
-// put wrongAddressBefore. The dialer matches on these strings.
+// put wrongAddressLegacy. The dialer matches on these strings.
 const (
 	wrongAddress       = " at this address, but it is the one of "
-	wrongAddressBefore = " but found "
+	wrongAddressLegacy = " but found "
 )
 
 // WrongAddress returns an error for Handler.Hello that the other side does not count as a refusal.
 func WrongAddress(h *wire.Hello, found error) error {
-	return fmt.Errorf("%s expected %s"+wrongAddressBefore+"%w", nameOf(h.Node), numbered(h.To),
+	return fmt.Errorf("%s expected %s"+wrongAddressLegacy+"%w", nameOf(h.Node), nameOfID(h.To),
 		found)
 }
 
@@ -76,7 +76,7 @@ func WrongAddress(h *wire.Hello, found error) error {
 // detour.
 func refusedByPeer(payload []byte) error {
 	text := string(payload[:min(len(payload), refusalBytesMax)])
-	if strings.Contains(text, wrongAddress) || strings.Contains(text, wrongAddressBefore) {
+	if strings.Contains(text, wrongAddress) || strings.Contains(text, wrongAddressLegacy) {
 		return errors.New(text)
 	}
 	return &refusal{byPeer: true, text: text}
@@ -93,7 +93,7 @@ func (t *Transport) exchangeHellos(c *conn, hello wire.Hello) error {
 	answer, err := t.readHello(c)
 	if err == nil && answer.Node.ID != hello.To {
 		err = refuse("%s (%s) answers at the address of %s: compare initial-cluster on both",
-			answer.Node.Name, numbered(answer.Node.ID), numbered(hello.To))
+			answer.Node.Name, nameOfID(answer.Node.ID), nameOfID(hello.To))
 	}
 	if err == nil {
 		err = t.checkHello(c, &answer)
@@ -128,7 +128,7 @@ func (t *Transport) acceptHandshake(c *conn) (wire.Hello, error) {
 	case hello.Purpose == wire.ForJoin:
 		err = t.serveJoin(c, &hello)
 	case hello.Purpose == wire.ForCluster:
-		return hello, t.tellCluster(c, &hello)
+		return hello, t.serveClusterQuery(c, &hello)
 	default:
 		err = t.checkHello(c, &hello)
 	}
@@ -245,8 +245,8 @@ func (t *Transport) checkHello(c *conn, h *wire.Hello) error {
 	case h.To != self.ID:
 		t.Suggest(h.Node.ID, h.Node.Peer) // if both have moved, it may not find this node
 		return refuse("%s expected %s"+wrongAddress+"%s (%s): if this lasts, list the present "+
-			"addresses of all nodes in initial-cluster", nameOf(h.Node), numbered(h.To),
-			self.Name, numbered(self.ID))
+			"addresses of all nodes in initial-cluster", nameOf(h.Node), nameOfID(h.To),
+			self.Name, nameOfID(self.ID))
 	case !h.Formats.Overlaps(formats):
 		return refuse("%s supports data formats %d to %d, %s formats %d to %d: "+
 			"upgrade the older node", nameOf(h.Node), h.Formats.Min, h.Formats.Max, t.name(),
@@ -260,7 +260,7 @@ func (t *Transport) checkHello(c *conn, h *wire.Hello) error {
 	p := t.awaitPeer(h.Node.ID)
 	if p == nil {
 		return refuse("%s (%s) is not in the list of members of %s",
-			h.Node.Name, numbered(h.Node.ID), t.name())
+			h.Node.Name, nameOfID(h.Node.ID), t.name())
 	}
 	return p.admit(c, h)
 }

@@ -5,8 +5,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
 )
 
 // queues has the messages that wait for a peer. Heartbeats and their answers have a queue and a
@@ -27,7 +28,7 @@ func (p *peer) put(msgs []wire.Message) (added int) {
 	for added < len(msgs) {
 		run, apart := leadingRun(msgs[added:]), 0
 		if isHeartbeat(&run[0]) {
-			apart = p.putApart(run)
+			apart = p.putHeartbeats(run)
 		}
 		if apart < len(run) {
 			if n := apart + p.queue.put(run[apart:]); n < len(run) {
@@ -39,10 +40,10 @@ func (p *peer) put(msgs []wire.Message) (added int) {
 	return added
 }
 
-// putApart uses the heartbeat queue only while the main connection is in a write that
+// putHeartbeats uses the heartbeat queue only while the main connection is in a write that
 // makes progress. Heartbeats must not bypass a stuck write: a leader that can't send
 // entries has to lose leadership.
-func (p *peer) putApart(heartbeats []wire.Message) (added int) {
+func (p *peer) putHeartbeats(heartbeats []wire.Message) (added int) {
 	p.mu.Lock()
 	out := p.out
 	p.mu.Unlock()

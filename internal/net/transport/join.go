@@ -171,9 +171,9 @@ func (t *Transport) serveJoin(c *conn, hello *wire.Hello) error {
 // errJoinServed ends the connection after a new node has got its answer.
 var errJoinServed = errors.New("it was told how to join")
 
-// tellCluster answers a ForCluster hello, adding a report if the sender belongs to this
+// serveClusterQuery answers a ForCluster hello, adding a report if the sender belongs to this
 // cluster. It always returns an error, which ends the connection.
-func (t *Transport) tellCluster(c *conn, hello *wire.Hello) error {
+func (t *Transport) serveClusterQuery(c *conn, hello *wire.Hello) error {
 	if err := c.write(t.helloFrame(wire.Hello{Purpose: wire.ForCluster})); err != nil {
 		return err
 	}

@@ -8,8 +8,8 @@ import (
 // nameOf returns a node's display name: its name, or else its ID.
 func nameOf(node wire.Node) string { return kv.NodeName(node.ID, node.Name) }
 
-// numbered returns the display name of a node known only by ID.
-func numbered(id kv.NodeID) string { return kv.NodeName(id, "") }
+// nameOfID returns the display name of a node known only by ID.
+func nameOfID(id kv.NodeID) string { return kv.NodeName(id, "") }
 
 func (t *Transport) name() string { return nameOf(t.opts.Self) }
 

@@ -22,14 +22,14 @@ type queue struct {
 	// that a burst of lists can't delay a leader's heartbeats.
 	long      []wire.Message
 	longBytes int
-	// appends holds the Raft appends that overflowed turnBytes. They share the bounds of msgs.
+	// appends holds the Raft appends that overflowed quantumBytes. They share the bounds of msgs.
 	appends appends
-	// owed is how many bytes of appends must be sent before the next long response.
-	owed int
+	// appendDeficit is how many bytes of appends must be sent before the next long response.
+	appendDeficit int
 }
 
-// longAnswerBytes is the size at which a range response counts as long.
-const longAnswerBytes = 256 << 10
+// longResponseBytes is the size at which a range response counts as long.
+const longResponseBytes = 256 << 10
 
 func newQueue(l Limits) *queue {
 	return &queue{
@@ -63,7 +63,7 @@ func (q *queue) putLocked(msgs []wire.Message) int {
 	}
 	for i, m := range msgs {
 		size, answer := m.SizeHint(), m.Response
-		if size >= longAnswerBytes && answer != nil && answer.Range != nil {
+		if size >= longResponseBytes && answer != nil && answer.Range != nil {
 			if q.longBytes+size <= 2*q.bytesMax {
 				q.long, q.longBytes = append(q.long, m), q.longBytes+size
 				continue
@@ -75,7 +75,7 @@ func (q *queue) putLocked(msgs []wire.Message) int {
 		case q.bytes+q.appends.bytes+size > q.bytesMax,
 			len(q.msgs)+q.appends.count == q.messagesMax:
 			return i
-		case isAppend(&m) && (q.bytes+size > turnBytes || q.appends.has(m.Raft.Shard)):
+		case isAppend(&m) && (q.bytes+size > quantumBytes || q.appends.has(m.Raft.Shard)):
 			q.appends.put(m)
 		default:
 			q.msgs, q.bytes = append(q.msgs, m), q.bytes+size
@@ -100,11 +100,11 @@ func (q *queue) take(spare []wire.Message) []wire.Message {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	waiting := q.appends.bytes
-	msgs := q.appends.take(q.msgs, max(turnBytes, q.bytes))
-	q.msgs, q.bytes, q.owed = spare[:0], 0, q.owed-(waiting-q.appends.bytes)
-	if len(q.long) > 0 && (q.owed <= 0 || q.appends.count == 0) {
-		q.owed = q.long[0].SizeHint()
-		msgs, q.longBytes = append(msgs, q.long[0]), q.longBytes-q.owed
+	msgs := q.appends.take(q.msgs, max(quantumBytes, q.bytes))
+	q.msgs, q.bytes, q.appendDeficit = spare[:0], 0, q.appendDeficit-(waiting-q.appends.bytes)
+	if len(q.long) > 0 && (q.appendDeficit <= 0 || q.appends.count == 0) {
+		q.appendDeficit = q.long[0].SizeHint()
+		msgs, q.longBytes = append(msgs, q.long[0]), q.longBytes-q.appendDeficit
 		q.long[0] = wire.Message{}
 		q.long = q.long[1:]
 	}

@@ -6,9 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // Long answers neither take the room of other messages nor delay them.
@@ -17,9 +18,9 @@ func TestOthersOvertakeLongAnswers(t *testing.T) {
 		page := &kv.RangeResponse{KVs: []kv.KeyValue{{Value: make([]byte, bytes)}}}
 		return []wire.Message{{Response: &wire.Response{ID: id, Range: page}}}
 	}
-	q := newQueue(Limits{QueueBytesMax: 2 * longAnswerBytes, QueueMessagesMax: 10})
+	q := newQueue(Limits{QueueBytesMax: 2 * longResponseBytes, QueueMessagesMax: 10})
 	for id := range uint64(4) {
-		if q.put(answer(1+id, longAnswerBytes)) != 1 {
+		if q.put(answer(1+id, longResponseBytes)) != 1 {
 			t.Errorf("the long answer %d is dropped, and so would be all behind it", 1+id)
 		}
 	}
@@ -61,11 +62,11 @@ func TestOthersOvertakeAppends(t *testing.T) {
 	heartbeat := wire.Message{Raft: &wire.Raft{
 		Shard: 1, Msg: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum()},
 	}}
-	q := newQueue(Limits{QueueBytesMax: 10 * turnBytes, QueueMessagesMax: 20})
+	q := newQueue(Limits{QueueBytesMax: 10 * quantumBytes, QueueMessagesMax: 20})
 	q.put([]wire.Message{
-		appendOf(1, 1, 10), appendOf(1, 2, turnBytes), appendOf(1, 3, turnBytes),
-		appendOf(1, 4, 10), appendOf(2, 1, turnBytes), heartbeat, appendOf(3, 1, 10),
-		appendOf(2, 1, turnBytes), // a probe again
+		appendOf(1, 1, 10), appendOf(1, 2, quantumBytes), appendOf(1, 3, quantumBytes),
+		appendOf(1, 4, 10), appendOf(2, 1, quantumBytes), heartbeat, appendOf(3, 1, 10),
+		appendOf(2, 1, quantumBytes), // a probe again
 	})
 	var turns [][]string
 	for len(q.ready) > 0 {
@@ -81,11 +82,11 @@ func TestOthersOvertakeAppends(t *testing.T) {
 func TestOvertakenAppendsAreBoundedAndReturned(t *testing.T) {
 	var msgs []wire.Message
 	for index := range uint64(5) {
-		msgs = append(msgs, appendOf(1, index, turnBytes))
+		msgs = append(msgs, appendOf(1, index, quantumBytes))
 	}
 	for _, l := range []Limits{
-		{QueueBytesMax: 4 * turnBytes, QueueMessagesMax: 20},
-		{QueueBytesMax: 20 * turnBytes, QueueMessagesMax: 3},
+		{QueueBytesMax: 4 * quantumBytes, QueueMessagesMax: 20},
+		{QueueBytesMax: 20 * quantumBytes, QueueMessagesMax: 3},
 	} {
 		q := newQueue(l)
 		taken := q.put(msgs)
@@ -98,7 +99,7 @@ func TestOvertakenAppendsAreBoundedAndReturned(t *testing.T) {
 // However much else there is to send, appends get half of the link. Those that make up for a long
 // answer go in several turns, with heartbeats between them.
 func TestAnswersDoNotStarveAppends(t *testing.T) {
-	const long = longAnswerBytes / turnBytes
+	const long = longResponseBytes / quantumBytes
 	for _, c := range []struct {
 		answers []int
 		want    string
@@ -106,13 +107,13 @@ func TestAnswersDoNotStarveAppends(t *testing.T) {
 		{[]int{3, 3}, "[aapppppp p p p p]"},
 		{[]int{long, long}, "[pa p p p pa p p p p p]"},
 	} {
-		q := newQueue(Limits{QueueBytesMax: 100 * turnBytes, QueueMessagesMax: 100})
+		q := newQueue(Limits{QueueBytesMax: 100 * quantumBytes, QueueMessagesMax: 100})
 		for _, size := range c.answers {
-			page := &kv.RangeResponse{KVs: []kv.KeyValue{{Value: make([]byte, size*turnBytes)}}}
+			page := &kv.RangeResponse{KVs: []kv.KeyValue{{Value: make([]byte, size*quantumBytes)}}}
 			q.put([]wire.Message{{Response: &wire.Response{Range: page}}})
 		}
 		for index := range uint64(10) {
-			q.put([]wire.Message{appendOf(1, index, turnBytes)})
+			q.put([]wire.Message{appendOf(1, index, quantumBytes)})
 		}
 		var turns []string
 		for q.len() > 0 {

@@ -128,7 +128,7 @@ func (p *peer) serveMessages(c *conn, hello *wire.Hello) {
 	}
 	defer release()
 	p.logInbound(nil)
-	p.setTold(hello.Node.Peer)
+	p.setAdvertised(hello.Node.Peer)
 	p.queue.reopen() // the answers to its requests wait for the connection to it
 	p.redialNow()
 	err := p.receiveMessages(c)

@@ -63,7 +63,7 @@ func (t *Transport) relayTo(p *peer, target kv.NodeID) (*conn, error) {
 	switch {
 	case p == nil:
 		return nil, refuse("%s is not in the list of members of %s",
-			numbered(target), t.name())
+			nameOfID(target), t.name())
 	case !p.reachedDirectly():
 		return nil, refuse("%s can't reach %s either", t.name(), p.name())
 	}

@@ -23,7 +23,7 @@ func (t *Transport) SendSnapshot(
 ) error {
 	p := t.peer(to)
 	if p == nil {
-		return fmt.Errorf("snapshot of %s: %s is not a peer", header.Shard, numbered(to))
+		return fmt.Errorf("snapshot of %s: %s is not a peer", header.Shard, nameOfID(to))
 	}
 	err := t.sendSnapshot(ctx, p, header, pairs)
 	if err != nil {

@@ -25,7 +25,7 @@ type Bulk struct {
 
 type bulkWaiter struct {
 	keys     int64
-	until    time.Time
+	deadline time.Time
 	admitted chan struct{}
 }
 
@@ -41,12 +41,12 @@ func NewBulk(target time.Duration) *Bulk { return &Bulk{keys: New(BulkBounds, ta
 // may also be too high, so it drops to its minimum, and only a few transactions start in
 // its place.
 func (b *Bulk) Wait(
-	ctx context.Context, keys int64, patience time.Duration,
+	ctx context.Context, keys int64, maxWait time.Duration,
 ) (end func(served bool)) {
-	until := time.Now().Add(patienceOf(ctx, patience))
-	w := &bulkWaiter{keys: keys, until: until, admitted: make(chan struct{})}
+	deadline := time.Now().Add(waitBudget(ctx, maxWait))
+	w := &bulkWaiter{keys: keys, deadline: deadline, admitted: make(chan struct{})}
 	b.add(w)
-	ctx, cancel := context.WithDeadline(ctx, w.until)
+	ctx, cancel := context.WithDeadline(ctx, w.deadline)
 	defer cancel()
 	select {
 	case <-w.admitted:
@@ -71,7 +71,9 @@ func (b *Bulk) Wait(
 
 func (b *Bulk) add(w *bulkWaiter) {
 	b.mu.Lock()
-	at := sort.Search(len(b.waiting), func(i int) bool { return b.waiting[i].until.After(w.until) })
+	at := sort.Search(len(b.waiting), func(i int) bool {
+		return b.waiting[i].deadline.After(w.deadline)
+	})
 	b.waiting = slices.Insert(b.waiting, at, w)
 	b.mu.Unlock()
 	b.admit()

@@ -5,9 +5,9 @@ import "github.com/prometheus/client_golang/prometheus"
 // Collector exports the statistics of two limiters, for reads and for writes, to
 // Prometheus.
 type Collector struct {
-	limiters              map[string]*RequestLimiter
-	live, limit, refused  *prometheus.Desc
-	liveBytes, limitBytes *prometheus.Desc
+	limiters                 map[string]*RequestLimiter
+	requests, limit, refused *prometheus.Desc
+	bytes, limitBytes        *prometheus.Desc
 }
 
 var _ prometheus.Collector = (*Collector)(nil)
@@ -20,11 +20,11 @@ func NewCollector(at string, reads, writes *RequestLimiter) *Collector {
 	}
 	return &Collector{
 		limiters: map[string]*RequestLimiter{"reads": reads, "writes": writes},
-		live:     describe("requests", "Requests in progress."),
+		requests: describe("requests", "Requests in progress."),
 		limit: describe("limit_requests",
 			"Maximum number of requests in progress; it follows how many are completed a second."),
 		refused: describe("refused_requests_total", "Requests refused at a maximum."),
-		liveBytes: describe("bytes",
+		bytes: describe("bytes",
 			"Bytes of the requests in progress: values to write, and answers to reads."),
 		limitBytes: describe("limit_bytes",
 			"Maximum of these bytes; it follows how much is completed a second."),
@@ -33,7 +33,7 @@ func NewCollector(at string, reads, writes *RequestLimiter) *Collector {
 
 // Describe implements prometheus.Collector.
 func (c *Collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.live, c.limit, c.refused, c.liveBytes, c.limitBytes} {
+	for _, d := range []*prometheus.Desc{c.requests, c.limit, c.refused, c.bytes, c.limitBytes} {
 		ch <- d
 	}
 }
@@ -45,9 +45,9 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		gauge := func(d *prometheus.Desc, value int64) {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), kind)
 		}
-		gauge(c.live, requests.Live)
+		gauge(c.requests, requests.Live)
 		gauge(c.limit, requests.Limit)
-		gauge(c.liveBytes, bytes.Live)
+		gauge(c.bytes, bytes.Live)
 		gauge(c.limitBytes, bytes.Limit)
 		ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue,
 			float64(requests.Refused+bytes.Refused), kind)

@@ -35,7 +35,7 @@ type Limiter struct {
 	target time.Duration
 	now    func() time.Time
 
-	live, limit atomic.Int64
+	inFlight, limit atomic.Int64
 	// overtaken is the part of inFlight that later requests have overtaken. See Port,
 	// which maintains both fields.
 	overtaken  atomic.Int64
@@ -62,10 +62,10 @@ func New(b Bounds, target time.Duration, now func() time.Time) *Limiter {
 
 // Acquire tries to admit n units and reports whether it did. It never blocks.
 func (l *Limiter) Acquire(n int64) bool {
-	if live := l.live.Add(n) - n; live < min(l.limit.Load()+l.exempt(), l.bounds.Max) {
+	if inFlight := l.inFlight.Add(n) - n; inFlight < min(l.limit.Load()+l.exempt(), l.bounds.Max) {
 		return true
 	}
-	l.live.Add(-n)
+	l.inFlight.Add(-n)
 	l.queue.wake() // a waiter may have seen the transient n
 	l.countRefusal()
 	return false
@@ -87,7 +87,7 @@ func (l *Limiter) countRefusal() {
 
 // Charge adds n units regardless of the limit. n may be negative.
 func (l *Limiter) Charge(n int64) {
-	if l.live.Add(n); n < 0 {
+	if l.inFlight.Add(n); n < 0 {
 		l.queue.wake()
 	}
 }
@@ -95,7 +95,7 @@ func (l *Limiter) Charge(n int64) {
 // Release returns n acquired or charged units. Set served if the request finished in
 // time: failures don't count as throughput.
 func (l *Limiter) Release(n int64, served bool) {
-	l.live.Add(-n)
+	l.inFlight.Add(-n)
 	if served {
 		l.done.Add(n)
 		if l.queue.stalls.Load() != 0 {
@@ -121,8 +121,8 @@ func (l *Limiter) event() {
 // endWindow updates the limit from the throughput of the window that just ended.
 func (l *Limiter) endWindow(elapsed time.Duration) {
 	done, refused := l.done.Swap(0), l.refused.Swap(0)
-	limit, live := l.limit.Load(), l.live.Load()-l.exempt()
-	if refused == 0 && live <= limit/2 {
+	limit, inFlight := l.limit.Load(), l.inFlight.Load()-l.exempt()
+	if refused == 0 && inFlight <= limit/2 {
 		l.stalledFor = 0
 		l.limit.Store(stepToward(limit, l.bounds.Default, elapsed, recoverOver))
 		return
@@ -163,5 +163,5 @@ type Stats struct {
 
 // Stats returns the current statistics.
 func (l *Limiter) Stats() Stats {
-	return Stats{Live: l.live.Load(), Limit: l.limit.Load(), Refused: l.refusedTotal.Load()}
+	return Stats{Live: l.inFlight.Load(), Limit: l.limit.Load(), Refused: l.refusedTotal.Load()}
 }

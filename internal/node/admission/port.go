@@ -32,7 +32,7 @@ type Port struct {
 const (
 	// A port is overloaded while more than 1 in lateRatio served requests had been
 	// overtaken, and for overloadTargets latency targets afterwards.
-	latePart        = 10
+	lateRatio       = 10
 	overloadTargets = 4
 )
 
@@ -86,7 +86,7 @@ func (p *Port) arrivals() *Arrivals {
 
 // noteOverload updates whether the port counts as overloaded. p.mu is held.
 func (p *Port) noteOverload(now time.Time) {
-	if p.servedLate.Swap(0)*latePart > p.served.Swap(0) {
+	if p.servedLate.Swap(0)*lateRatio > p.served.Swap(0) {
 		p.overloadedUntil = now.Add(overloadTargets * p.limiter.Requests.target)
 	}
 	overloaded := now.Before(p.overloadedUntil)

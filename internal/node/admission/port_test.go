@@ -154,7 +154,7 @@ func TestPortCountsReturnToZero(t *testing.T) {
 	}
 	all.Wait()
 	for _, l := range []*Limiter{p.limiter.Requests, p.limiter.Bytes} {
-		if live, overtaken := l.live.Load(), l.overtaken.Load(); live != 0 || overtaken != 0 {
+		if live, overtaken := l.inFlight.Load(), l.overtaken.Load(); live != 0 || overtaken != 0 {
 			t.Errorf("%d are in progress, %d overtaken", live, overtaken)
 		}
 	}

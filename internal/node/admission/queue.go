@@ -32,7 +32,7 @@ func (q *queue) wake() {
 //
 // It returns false without calling begin if ctx ends or the server has stalled, in which
 // case waiting would only delay the request's own error.
-func (l *Limiter) Wait(ctx context.Context, parts int64, begin func()) bool {
+func (l *Limiter) Wait(ctx context.Context, divisor int64, begin func()) bool {
 	q := &l.queue
 	select {
 	case q.head <- struct{}{}:
@@ -42,7 +42,7 @@ func (l *Limiter) Wait(ctx context.Context, parts int64, begin func()) bool {
 	}
 	period := time.NewTicker(stallAfter)
 	defer period.Stop()
-	for q.stalls.CompareAndSwap(0, 1); !l.HasRoom(parts); {
+	for q.stalls.CompareAndSwap(0, 1); !l.HasRoom(divisor); {
 		if q.stalls.Load() > 1 {
 			return false
 		}
@@ -59,7 +59,7 @@ func (l *Limiter) Wait(ctx context.Context, parts int64, begin func()) bool {
 }
 
 // HasRoom reports whether less than limit/divisor is in flight.
-func (l *Limiter) HasRoom(parts int64) bool { return l.live.Load() < l.limit.Load()/parts }
+func (l *Limiter) HasRoom(divisor int64) bool { return l.inFlight.Load() < l.limit.Load()/divisor }
 
 // IsWaitedFor reports whether a request is in Wait.
 func (l *Limiter) IsWaitedFor() bool { return len(l.queue.head) > 0 }

@@ -26,8 +26,8 @@ func NewWaiters(draining context.Context, unsent *Limiter, requestTimeout time.D
 const (
 	// waitersMax is below RequestBounds.Min, since waiters count as requests in flight.
 	waitersMax = 768
-	// listPatience is how long a list may queue at a shard, in request timeouts.
-	listPatience = 3
+	// listWaitTimeouts is how long a list may queue at a shard, in request timeouts.
+	listWaitTimeouts = 3
 	// shortListKeys is the largest range limit that skips the queue. Lock recipes read
 	// such ranges.
 	shortListKeys = 16
@@ -77,7 +77,7 @@ func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error 
 		return nil
 	}
 	began := false
-	err := w.within(ctx, listPatience*w.timeout, func(ctx context.Context) {
+	err := w.boundedWait(ctx, listWaitTimeouts*w.timeout, func(ctx context.Context) {
 		shard.Wait(ctx, 2, func() {
 			if began = w.unsent.Wait(ctx, 1, func() {}); began {
 				begin()
@@ -98,25 +98,25 @@ func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error 
 
 // AwaitPort applies backpressure while unread responses fill the port's limit. A short
 // read waits only at Bounds.Max, so that one stalled client can't block all gets.
-func (w *Waiters) AwaitPort(ctx context.Context, few bool) error {
-	if w.unsent.HasRoom(1) || few && w.unsent.live.Load() < w.unsent.bounds.Max {
+func (w *Waiters) AwaitPort(ctx context.Context, isShort bool) error {
+	if w.unsent.HasRoom(1) || isShort && w.unsent.inFlight.Load() < w.unsent.bounds.Max {
 		return nil
 	}
-	return w.refusal(w.within(ctx, w.timeout, func(ctx context.Context) {
+	return w.refusal(w.boundedWait(ctx, w.timeout, func(ctx context.Context) {
 		w.unsent.Wait(ctx, 1, func() {})
 	}))
 }
 
-// within calls wait, unless the queue is full. wait's context ends after waitBudget or
+// boundedWait calls wait, unless the queue is full. wait's context ends after waitBudget or
 // when the server drains; in the latter case the result is kv.ErrStopped.
-func (w *Waiters) within(
-	ctx context.Context, patience time.Duration, wait func(context.Context),
+func (w *Waiters) boundedWait(
+	ctx context.Context, maxWait time.Duration, wait func(context.Context),
 ) error {
 	defer w.count.Add(-1)
 	if w.count.Add(1) > waitersMax {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patienceOf(ctx, patience))
+	ctx, cancel := context.WithTimeout(ctx, waitBudget(ctx, maxWait))
 	defer cancel()
 	defer context.AfterFunc(w.draining, cancel)()
 	if wait(ctx); w.draining.Err() != nil {
@@ -125,12 +125,12 @@ func (w *Waiters) within(
 	return nil
 }
 
-// patienceOf returns maxDelay or half the time left in ctx, whichever is less.
-func patienceOf(ctx context.Context, most time.Duration) time.Duration {
+// waitBudget returns maxDelay or half the time left in ctx, whichever is less.
+func waitBudget(ctx context.Context, maxDelay time.Duration) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
-		return min(most, time.Until(deadline)/2)
+		return min(maxDelay, time.Until(deadline)/2)
 	}
-	return most
+	return maxDelay
 }
 
 // refusal returns the error for a read that has stopped waiting, or nil if the port now

@@ -278,7 +278,7 @@ func mergeNodes(answers []Answer) []Node {
 // missed fills in a node that did not answer: why not, and whether it is down, merely
 // unreachable, or never started.
 func (n Node) missed(answers []Answer) Node {
-	told := kv.NodeStatus{Name: n.Name, Client: n.Client} // by all nodes together
+	reported := kv.NodeStatus{Name: n.Name, Client: n.Client} // by all nodes together
 	met := false
 	for _, v := range answers {
 		if v.Err != nil && (v.Node == n.ID || v.Node == 0 && n.Client == v.Endpoint) {
@@ -286,19 +286,19 @@ func (n Node) missed(answers []Answer) Node {
 		}
 		for _, other := range v.Status.Nodes {
 			if other.ID == n.ID {
-				told.Connected = told.Connected || other.Connected
-				told.Unmet = told.Unmet || other.Unmet
+				reported.Connected = reported.Connected || other.Connected
+				reported.Unmet = reported.Unmet || other.Unmet
 				met = met || !other.Unmet && v.Status.Node < n.ID // later nodes can't tell
 				met = met || other.DeclaredLost
 			}
 		}
 		met = met || hasVoter(v.Status.Shards, n.ID)
 	}
-	told.Unmet = told.Unmet && !met
+	reported.Unmet = reported.Unmet && !met
 	switch {
-	case told.Connected:
+	case reported.Connected:
 		n.Condition = StateUnreachable
-	case IsNotStarted(&told) && !n.Leaving:
+	case IsNotStarted(&reported) && !n.Leaving:
 		n.Condition = StateNotStarted
 	}
 	n.Name = kv.NodeName(n.ID, n.Name)
@@ -356,7 +356,7 @@ func (t *View) mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard
 	for _, v := range answers {
 		for _, s := range v.Status.Shards {
 			s = t.withoutFormerLeader(answers, s)
-			if known, ok := best[s.ID]; !ok || tellsMore(&s, &known) {
+			if known, ok := best[s.ID]; !ok || isMoreReliable(&s, &known) {
 				best[s.ID] = s
 			}
 			if known, ok := furthest[s.ID]; !ok || s.Applied > known.Applied {
@@ -366,15 +366,15 @@ func (t *View) mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard
 			reads[s.ID] += s.Traffic.Reads
 		}
 	}
-	var told []kv.ShardStatus
+	var reported []kv.ShardStatus
 	for id, s := range best {
 		if later := furthest[id]; later.Applied > s.Applied {
 			s.Start, s.End = later.Start, later.End
 		}
-		told = append(told, s)
+		reported = append(reported, s)
 	}
 	shards := []Shard{}
-	for _, s := range withoutOverlaps(told) {
+	for _, s := range withoutOverlaps(reported) {
 		shard := Shard{LeaderName: names[s.Leader], Unconfirmed: s.Replicas == nil}
 		shard.Replicas = replicasOf(answers, &s, commit[s.ID], names)
 		s.Replicas, s.Traffic.Reads = nil, reads[s.ID]
@@ -385,10 +385,10 @@ func (t *View) mergeShards(answers []Answer, names map[kv.NodeID]string) []Shard
 	return shards
 }
 
-// tellsMore reports whether a is more reliable than b. It prefers, in order: a later
+// isMoreReliable reports whether a is more reliable than b. It prefers, in order: a later
 // term, the leader's own status, one that names a leader, a complete replica's, and a
 // higher commit index.
-func tellsMore(a, b *kv.ShardStatus) bool {
+func isMoreReliable(a, b *kv.ShardStatus) bool {
 	switch {
 	case a.Term != b.Term:
 		return a.Term > b.Term
@@ -494,7 +494,7 @@ func (t *View) HasLeadersList(s *Shard) bool {
 func (t *View) IsCurrent() bool {
 	system := t.systemShard()
 	if system == nil {
-		return t.nodesThatAre(StateReady) > 0
+		return t.countNodes(StateReady) > 0
 	}
 	return t.HasLeadersList(system) && system.hasMajority()
 }

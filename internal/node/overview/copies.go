@@ -52,8 +52,8 @@ func (t *View) HasFewerCopies(s *Shard, wanted int) bool {
 	return t.HasLeadersList(s) && voters < wanted
 }
 
-// diagnoseMissingCopies reports under-replicated shards.
-func (t *View) diagnoseMissingCopies() {
+// diagnoseUnderReplication reports under-replicated shards.
+func (t *View) diagnoseUnderReplication() {
 	usable, drained := t.members()
 	wanted := t.CopiesWanted()
 	var short []kv.ShardID
@@ -71,14 +71,14 @@ func (t *View) diagnoseMissingCopies() {
 	if fewest <= 2 {
 		risk = ", and none of them may fail"
 	}
-	t.tell("too few copies of %s: %d instead of %d%s", nameShards(short), fewest, wanted, risk)
+	t.report("too few copies of %s: %d instead of %d%s", nameShards(short), fewest, wanted, risk)
 	if usable < wanted {
 		t.advise(fmt.Sprintf("No other node can take the copies of %s. Add one, or run "+
 			"miruvor node drain %s --undo.", strings.Join(drained, ", "), drained[0]))
 		return
 	}
 	advice := "They are added by themselves, one at a time on each node that runs and has room."
-	if t.nodesThatAre(StateDown) > 0 {
+	if t.countNodes(StateDown) > 0 {
 		advice += " If that does not begin, replace the nodes that are down."
 	}
 	t.advise(advice)

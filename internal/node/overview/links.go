@@ -17,7 +17,7 @@ func (t *View) diagnoseLinks(answers []Answer) {
 			continue
 		}
 		if cause, isCut := dialsNobody(answers, &v.Status); isCut {
-			t.tell("%s can connect to no other node, although they reach it: %s",
+			t.report("%s can connect to no other node, although they reach it: %s",
 				v.Status.Name, cause)
 			t.advise("Let it reach their peer ports: look at its firewall and its routes.")
 		}

@@ -48,9 +48,9 @@ func (t *View) isElecting() bool {
 	})
 }
 
-// hasMostCopies reports whether all shards are known, and each has a majority of its
+// hasReplicaQuorum reports whether all shards are known, and each has a majority of its
 // replicas on nodes that are not joining.
-func (t *View) hasMostCopies() bool {
+func (t *View) hasReplicaQuorum() bool {
 	return t.IsWhole() && !slices.ContainsFunc(t.Shards, func(s Shard) bool {
 		complete := 0
 		for _, r := range s.Replicas {

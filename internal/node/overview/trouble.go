@@ -34,14 +34,14 @@ func (t *View) diagnose(answers []Answer) {
 	t.diagnoseSystemShard()
 	t.Serves = t.diagnoseShards()
 	if text := MayBeOld(t.Shards); text != "" {
-		t.tell("%s", text)
+		t.report("%s", text)
 	}
 	t.diagnoseAlarms()
 	t.diagnoseLinks(answers)
 	t.diagnoseNodes()
 	t.diagnoseMerges()
-	t.diagnoseCopies()
-	t.diagnoseMissingCopies()
+	t.diagnoseFaultTolerance()
+	t.diagnoseUnderReplication()
 	t.diagnoseZones()
 	t.diagnoseDisks()
 	t.diagnoseBackups()
@@ -50,7 +50,7 @@ func (t *View) diagnose(answers []Answer) {
 	t.warnOfLearners()
 }
 
-func (t *View) tell(format string, args ...any) {
+func (t *View) report(format string, args ...any) {
 	t.Troubles = append(t.Troubles, fmt.Sprintf(format, args...))
 	t.Advice = append(t.Advice, "")
 }
@@ -67,7 +67,7 @@ func (t *View) diagnoseSystemShard() {
 		return
 	}
 	if reason := t.SystemShardDown(); reason != "" {
-		t.tell("no key can be read or written: %s", reason)
+		t.report("no key can be read or written: %s", reason)
 		t.adviseOnMajority()
 	}
 }
@@ -77,7 +77,7 @@ func (t *View) diagnoseSystemShard() {
 func (t *View) SystemShardDown() string {
 	const name = "shard 0, the system shard,"
 	switch system := t.systemShard(); {
-	case system == nil && t.nodesThatAre(StateUnreachable)+t.nodesThatAre(StateReady) > 0:
+	case system == nil && t.countNodes(StateUnreachable)+t.countNodes(StateReady) > 0:
 	case system == nil:
 		return name + " is on none of the nodes that answer"
 	case !t.isLed(system):
@@ -102,30 +102,30 @@ func (t *View) diagnoseShards() (serves bool) {
 		}
 	}
 	if len(outvoted) > 0 {
-		t.tell("%s can't be read or written: a majority of the copies does not answer",
+		t.report("%s can't be read or written: a majority of the copies does not answer",
 			nameShards(outvoted))
 		t.adviseOnMajority()
 	}
 	if len(leaderless) > 0 {
-		t.tell("%s can't be read or written: there is no leader", nameShards(leaderless))
+		t.report("%s can't be read or written: there is no leader", nameShards(leaderless))
 		t.adviseOnMajority()
 	}
 	serves = len(leaderless)+len(outvoted) == 0
 	// A node is ready only if the system shard works.
-	anyReady := t.nodesThatAre(StateReady) > 0
+	anyReady := t.countNodes(StateReady) > 0
 	switch {
 	case len(t.Shards) == 0 && !anyReady:
 		// A node does not report its shards until it has read the users from the system shard.
-		t.tell("no node that answers has reached a leader of the system shard, " +
+		t.report("no node that answers has reached a leader of the system shard, " +
 			"so nothing is known of the shards")
 	case !t.hasAllKeys() || !t.IsWhole() && !anyReady:
-		t.tell("some shards are on none of the nodes that answer, so nothing is known of them")
+		t.report("some shards are on none of the nodes that answer, so nothing is known of them")
 	default:
 		return serves
 	}
 	t.adviseOnMajority()
 	// Unknown shards may still work on a running node that could not be asked.
-	return serves && t.nodesThatAre(StateUnreachable) > 0
+	return serves && t.countNodes(StateUnreachable) > 0
 }
 
 // isLed reports whether s has a leader that is not down.
@@ -142,11 +142,11 @@ func (t *View) adviseOnMajority() {
 		t.advise("An election takes a second or two. If this lasts, start the nodes that are down.")
 	case slices.ContainsFunc(t.Nodes, mayReturn):
 		t.advise(AdviceNoMajority)
-	case t.nodesThatAre(StateDown) > 0:
+	case t.countNodes(StateDown) > 0:
 		t.advise("If this lasts, run miruvor recover --lost on the other nodes too. If no " +
 			"copy of a shard is left, restore a backup.")
-	case t.nodesThatAre(StateJoining) > 0 && t.nodesThatAre(StateUnreachable) == 0 &&
-		!t.hasMostCopies():
+	case t.countNodes(StateJoining) > 0 && t.countNodes(StateUnreachable) == 0 &&
+		!t.hasReplicaQuorum():
 		t.advise(adviceEmpty)
 	default:
 		t.advise("An election takes a second or two. If this lasts, look at the logs of the " +
@@ -154,8 +154,8 @@ func (t *View) adviseOnMajority() {
 	}
 }
 
-// nodesThatAre returns the number of nodes in a condition.
-func (t *View) nodesThatAre(condition string) int {
+// countNodes returns the number of nodes in a condition.
+func (t *View) countNodes(condition string) int {
 	count := 0
 	for _, n := range t.Nodes {
 		if n.Condition == condition {
@@ -166,26 +166,26 @@ func (t *View) nodesThatAre(condition string) int {
 }
 
 // startedNodes returns the number of nodes, without those that were only added.
-func (t *View) startedNodes() int { return len(t.Nodes) - t.nodesThatAre(StateNotStarted) }
+func (t *View) startedNodes() int { return len(t.Nodes) - t.countNodes(StateNotStarted) }
 
 // hasMajority reports whether enough voters answer the leader, as far as it is known.
 func (s *Shard) hasMajority() bool {
-	voters, well := s.voters()
-	return voters == 0 || well >= voters/2+1
+	voters, responsive := s.voters()
+	return voters == 0 || responsive >= voters/2+1
 }
 
 // voters returns the number of voters, and of those that answer their leader.
-func (s *Shard) voters() (all, well int) {
+func (s *Shard) voters() (all, responsive int) {
 	for _, r := range s.Replicas {
 		if r.Learner {
 			continue
 		}
 		all++
 		if !r.Silent {
-			well++
+			responsive++
 		}
 	}
-	return all, well
+	return all, responsive
 }
 
 func (t *View) diagnoseAlarms() {
@@ -200,12 +200,12 @@ func (t *View) diagnoseAlarms() {
 			} else if t.HasPlaces() && t.CopiesOn(a.Node) == "" {
 				remedy = "it has no copies any more, so run"
 			}
-			t.tell("%s had no space left, so the cluster refuses puts: %s miruvor alarm disarm "+
+			t.report("%s had no space left, so the cluster refuses puts: %s miruvor alarm disarm "+
 				"(alarm no_space)", name, remedy)
 		case kv.AlarmCorrupt:
-			t.tell("%s has damaged data: stop it and run miruvor check (alarm corrupt)", name)
+			t.report("%s has damaged data: stop it and run miruvor check (alarm corrupt)", name)
 		default:
-			t.tell("%s has the alarm %v", name, a.Kind)
+			t.report("%s has the alarm %v", name, a.Kind)
 		}
 	}
 }
@@ -218,32 +218,32 @@ func (t *View) diagnoseNodes() {
 		}
 		switch n.Condition {
 		case StateLeaving:
-			t.tell("%s is leaving the cluster, so do not stop it yet%s", n.Name, reason)
+			t.report("%s is leaving the cluster, so do not stop it yet%s", n.Name, reason)
 			t.advise("It stops by itself once other nodes have its shards.")
 		case StateReady:
 			if n.votersBehind >= BehindMin {
-				t.tell("%s is behind: it lacks %s entries of the log",
+				t.report("%s is behind: it lacks %s entries of the log",
 					n.Name, notation.Grouped(n.votersBehind))
 				t.advise("It catches up by itself; stop no other node until then.")
 			}
 			if n.Drained && n.Reason != "" {
-				t.tell("%s is being drained%s", n.Name, reason)
+				t.report("%s is being drained%s", n.Name, reason)
 			}
 		case StateUnreachable:
-			t.tell("%s can't be asked from here, but other nodes are connected to it%s",
+			t.report("%s can't be asked from here, but other nodes are connected to it%s",
 				n.Name, reason)
 			t.advise("If it hangs, look at its log and restart it. If its version is older, " +
 				"upgrade it.")
 		case StateDown:
 			t.diagnoseDown(&n, reason)
 		case StateNotStarted:
-			t.tell("%s was added and has not started yet, at %s%s", n.Name, n.Peer, reason)
+			t.report("%s was added and has not started yet, at %s%s", n.Name, n.Peer, reason)
 			t.advise(fmt.Sprintf("Start it with a new data directory and --join, or remove it "+
 				"again: miruvor node remove %d", uint64(n.ID)))
 		case StateJoining:
-			t.tell("%s is joining, so stop no other node: it waits for %s", n.Name, n.Reason)
+			t.report("%s is joining, so stop no other node: it waits for %s", n.Name, n.Reason)
 		default:
-			t.tell("%s waits for %s", n.Name, n.Reason)
+			t.report("%s waits for %s", n.Name, n.Reason)
 		}
 	}
 }
@@ -258,41 +258,41 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 	replaces := t.SystemShardDown() == "" // its leader decides on that
 	switch {
 	case n.DeclaredLost && !n.Leaving:
-		t.tell("%s is down, and miruvor recover has taken it as lost", n.Name)
+		t.report("%s is down, and miruvor recover has taken it as lost", n.Name)
 		t.advise("Never start it with its old data directory. Remove it with miruvor node " +
 			"remove, or start it with an empty one.")
 	case n.Leaving:
-		t.tell("%s is down, and is leaving the cluster%s", n.Name, reason)
+		t.report("%s is down, and is leaving the cluster%s", n.Name, reason)
 		if !t.Serves && t.CopiesOn(n.ID) != "" && !n.DeclaredLost {
 			t.advise("Start it with its data directory: its shards may need its vote.")
 		}
 	case n.Drained && slices.ContainsFunc(t.Shards, func(s Shard) bool { return s.Takes != 0 }):
-		t.tell("%s is down, and an open merge may need it", n.Name)
+		t.report("%s is down, and an open merge may need it", n.Name)
 		t.advise("Start it with its data directory.")
 	case (n.Lost || n.Drained && t.HasPlaces()) && t.CopiesOn(n.ID) == "":
-		t.tell("%s is down, and has no copies any more: other nodes have them", n.Name)
+		t.report("%s is down, and has no copies any more: other nodes have them", n.Name)
 		t.advise("Remove it with miruvor node remove, or start it again.")
 	case t.startedNodes() == 2 && !t.Serves: // the other node alone can't give it a new replica
-		t.tell("%s is down%s", n.Name, reason)
+		t.report("%s is down%s", n.Name, reason)
 		t.advise("Start it with its data directory. If that is lost, go on with the other " +
 			"node: see miruvor recover --help.")
 	case len(needy) > 0:
-		t.tell("%s is down%s; without it %s", n.Name, reason, haveNoMajority(needy))
+		t.report("%s is down%s; without it %s", n.Name, reason, haveNoMajority(needy))
 		t.advise("Start it with its data directory: without a majority, no copy can be replaced.")
 	case n.Lost && replaces:
-		t.tell("%s is down for so long that other nodes take over its copies: %s", n.Name,
+		t.report("%s is down for so long that other nodes take over its copies: %s", n.Name,
 			t.CopiesOn(n.ID))
 		t.advise("Stop no other node until they have them.")
 	case n.LostIn > 0 && replaces:
-		t.tell("%s is down%s; other nodes take over its copies in %v", n.Name, reason,
+		t.report("%s is down%s; other nodes take over its copies in %v", n.Name, reason,
 			roughly(n.LostIn))
 		t.advise("Start it. If it is gone for good, remove it with miruvor node remove.")
 	case strings.HasPrefix(n.Reason, ErrOtherCluster.Error()):
-		t.tell("%s is down%s", n.Name, reason)
+		t.report("%s is down%s", n.Name, reason)
 		t.advise("If it was recovered or restored there, stop the nodes of this cluster, and let " +
 			"them join it. Otherwise start it with its own settings and data directory.")
 	default:
-		t.tell("%s is down%s", n.Name, reason)
+		t.report("%s is down%s", n.Name, reason)
 		t.advise("Start it. If it runs, look at its log, and at the network between " +
 			"the nodes. If its disk is lost, start it with an empty data directory and --join.")
 	}
@@ -316,8 +316,8 @@ func (t *View) diagnoseMerges() {
 			}
 		}
 		if len(late) > 0 {
-			t.tell("the merge of shard %d into shard %d is open: it waits for %s", uint32(s.Takes),
-				uint32(s.ID), strings.Join(late, ", "))
+			t.report("the merge of shard %d into shard %d is open: it waits for %s",
+				uint32(s.Takes), uint32(s.ID), strings.Join(late, ", "))
 			t.advise("Start the nodes that are down, or remove those that it waits for. Until " +
 				"then no drain or removal of another node ends.")
 		}
@@ -334,25 +334,25 @@ func (t *View) warnOfLearners() {
 	}
 }
 
-// diagnoseCopies reports the shards that one more failure would stop.
-func (t *View) diagnoseCopies() {
+// diagnoseFaultTolerance reports the shards that one more failure would stop.
+func (t *View) diagnoseFaultTolerance() {
 	var atRisk []kv.ShardID
 	for i := range t.Shards {
 		s := &t.Shards[i]
-		voters, well := s.voters()
-		if t.isLed(s) && len(s.Replicas) > 2 && s.hasMajority() && well-1 < voters/2+1 &&
-			well < len(s.Replicas) {
+		voters, responsive := s.voters()
+		if t.isLed(s) && len(s.Replicas) > 2 && s.hasMajority() && responsive-1 < voters/2+1 &&
+			responsive < len(s.Replicas) {
 			atRisk = append(atRisk, s.ID)
 		}
 	}
 	if len(atRisk) > 0 {
-		t.tell("if one more node fails, %s can't be read or written", nameShards(atRisk))
+		t.report("if one more node fails, %s can't be read or written", nameShards(atRisk))
 		t.advise("Stop no node before all copies answer.")
 	}
 }
 
-// misfits returns the shards that wait for a replica on n, which has no space for it.
-func (t *View) misfits(n *Node) (shards []kv.ShardID) {
+// shardsWithoutSpace returns the shards that wait for a replica on n, which has no space for it.
+func (t *View) shardsWithoutSpace(n *Node) (shards []kv.ShardID) {
 	for _, s := range t.Shards {
 		if n.Storage != nil && slices.Contains(n.Storage.NoRoomFor, s.ID) &&
 			slices.ContainsFunc(s.Replicas, func(r Replica) bool { return r.Node == n.ID }) {
@@ -367,23 +367,23 @@ func (t *View) diagnoseDisks() {
 	for _, n := range t.Nodes {
 		s := n.Storage
 		if s != nil && s.Slow {
-			t.tell("the disk of %s is slow, and writes wait for it: look for other programs that "+
-				"use it, or for a failing disk", n.Name)
+			t.report("the disk of %s is slow, and writes wait for it: look for other programs "+
+				"that use it, or for a failing disk", n.Name)
 		}
-		switch misfits := t.misfits(&n); {
+		switch shardsWithoutSpace := t.shardsWithoutSpace(&n); {
 		case s == nil:
-		case len(misfits) > 0:
-			t.tell("the disk of %s has no room for a copy of %s: %s free, of which it keeps %s",
-				n.Name, nameShards(misfits), notation.Size(s.FreeBytes),
+		case len(shardsWithoutSpace) > 0:
+			t.report("the disk of %s has no room for a copy of %s: %s free, of which it keeps %s",
+				n.Name, nameShards(shardsWithoutSpace), notation.Size(s.FreeBytes),
 				notation.Size(s.ReserveBytes))
 			t.advise("Enlarge the disk, or run miruvor node drain. A new copy is stored beside " +
 				"an old one first: if only one fits, undo the drain once the old one is gone.")
 		case s.ReserveBytes > 0 && s.FreeBytes < 2*s.ReserveBytes:
-			t.tell("the disk of %s is nearly full: %s free, and it refuses puts below %s",
+			t.report("the disk of %s is nearly full: %s free, and it refuses puts below %s",
 				n.Name, notation.Size(s.FreeBytes), notation.Size(s.ReserveBytes))
 			t.advise(adviceSpace)
 		case s.QuotaBytes > 0 && s.InUseBytes > s.QuotaBytes/10*9:
-			t.tell("%s has stored %s, and refuses puts above its quota of %s",
+			t.report("%s has stored %s, and refuses puts above its quota of %s",
 				n.Name, notation.Size(s.InUseBytes), notation.Size(s.QuotaBytes))
 			t.advise(adviceSpace)
 		}
@@ -406,7 +406,7 @@ func (t *View) diagnoseBackups() {
 	if b.Problem != "" {
 		what += ": " + b.Problem
 	}
-	t.tell("%s", what)
+	t.report("%s", what)
 	t.advise(fmt.Sprintf("One is due every %v; the logs of the nodes say why there is none.",
 		time.Duration(b.EverySeconds)*time.Second))
 }
@@ -414,7 +414,7 @@ func (t *View) diagnoseBackups() {
 // diagnoseFutureBackup reports a backup dated in the future, which would mask later ones.
 func (t *View) diagnoseFutureBackup() {
 	if b := t.backups; b != nil && b.FutureTime != nil {
-		t.tell("a backup in %s is dated in the future, %s, so it seems newer than later ones",
+		t.report("a backup in %s is dated in the future, %s, so it seems newer than later ones",
 			b.To, b.FutureTime.UTC().Format(backupTime))
 		t.advise("Check the clocks of the nodes. If the date is wrong, remove the backup once " +
 			"there is a newer one; miruvor backup list names it.")

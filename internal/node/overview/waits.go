@@ -28,11 +28,11 @@ func (t *View) assess(answers []Answer) *placement.Safety {
 			m.System.Merged = append(m.System.Merged, merged)
 		}
 	}
-	told := make([]kv.StatusAnswer, len(answers))
+	reported := make([]kv.StatusAnswer, len(answers))
 	for i, a := range answers {
-		told[i] = kv.StatusAnswer{Node: a.Status.Node, Status: a.Status, Err: a.Err}
+		reported[i] = kv.StatusAnswer{Node: a.Status.Node, Status: a.Status, Err: a.Err}
 	}
-	return placement.Assess(&m, placement.NewReports(told))
+	return placement.Assess(&m, placement.NewReports(reported))
 }
 
 // remaining returns why a leaving or drained node must not be switched off yet, "" if it may.
@@ -62,7 +62,7 @@ func (t *View) withoutMajority(node kv.NodeID) (text string) {
 			waiting = append(waiting, s.ID)
 		}
 	}
-	if len(waiting) > 0 && t.nodesThatAre(StateDown) > 0 { // or else some are just slow
+	if len(waiting) > 0 && t.countNodes(StateDown) > 0 { // or else some are just slow
 		text += "; " + haveNoMajority(waiting) + " until nodes that are down are started"
 	}
 	if len(lost) > 0 {
@@ -76,15 +76,16 @@ func (t *View) withoutMajority(node kv.NodeID) (text string) {
 func (t *View) CopiesOn(leaving kv.NodeID) string {
 	var held []Shard
 	var ids []kv.ShardID
-	var heirs []string
+	var targets []string
 	for _, s := range t.Shards {
 		if !s.IsOn(leaving) {
 			continue
 		}
 		held, ids = append(held, s), append(ids, s.ID)
 		for _, r := range s.Replicas {
-			if r.Learner && !r.Silent && r.Node != leaving && !slices.Contains(heirs, r.NodeName) {
-				heirs = append(heirs, r.NodeName)
+			if r.Learner && !r.Silent && r.Node != leaving &&
+				!slices.Contains(targets, r.NodeName) {
+				targets = append(targets, r.NodeName)
 			}
 		}
 	}
@@ -92,9 +93,9 @@ func (t *View) CopiesOn(leaving kv.NodeID) string {
 		return ""
 	}
 	text := "it still has " + nameShards(ids)
-	if len(heirs) > 0 {
-		slices.Sort(heirs)
-		text += "; copies are being made on " + strings.Join(heirs, ", ")
+	if len(targets) > 0 {
+		slices.Sort(targets)
+		text += "; copies are being made on " + strings.Join(targets, ", ")
 	}
 	return t.WithAbsent(text, leaving, held...)
 }
@@ -106,11 +107,11 @@ func (s *Shard) IsOn(node kv.NodeID) bool {
 
 // Absent names the nodes that do not answer, and have or should have a replica of one of
 // the shards, in the words of NameAbsent. It skips the node except.
-func (t *View) Absent(but kv.NodeID, shards ...Shard) string {
+func (t *View) Absent(except kv.NodeID, shards ...Shard) string {
 	var names []string
 	for _, n := range t.Nodes {
 		needs := func(s Shard) bool { return s.IsOn(n.ID) || slices.Contains(s.Nodes, n.ID) }
-		if n.ID != but && n.State == StateUnreachable && slices.ContainsFunc(shards, needs) {
+		if n.ID != except && n.State == StateUnreachable && slices.ContainsFunc(shards, needs) {
 			names = append(names, n.Name)
 		}
 	}
@@ -129,8 +130,8 @@ func NameAbsent(names []string) string {
 }
 
 // WithAbsent returns text, followed by what Absent says.
-func (t *View) WithAbsent(text string, but kv.NodeID, shards ...Shard) string {
-	if absent := t.Absent(but, shards...); absent != "" {
+func (t *View) WithAbsent(text string, except kv.NodeID, shards ...Shard) string {
+	if absent := t.Absent(except, shards...); absent != "" {
 		return text + "; " + absent
 	}
 	return text

@@ -51,7 +51,7 @@ func (t *View) diagnoseZones() {
 			"end a drain with miruvor node drain NAME --undo.", strings.Join(drained, ", "))
 	}
 	for _, zone := range slices.Sorted(maps.Keys(atRisk)) {
-		t.tell("if the zone %s fails, %s can't be read or written: most copies are there",
+		t.report("if the zone %s fails, %s can't be read or written: most copies are there",
 			zone, nameShards(atRisk[zone]))
 		t.advise(advice)
 	}

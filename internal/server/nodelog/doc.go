@@ -4,9 +4,9 @@
 // It carries lines from a logger to the descriptor. Its only message of its own is the
 // one about dropped lines:
 //
-//		slog.Logger → limiter → queue → one goroutine → stderr
-//		                 ↓         ↓          ↓
-//		             repeated     full      failed     counted, and said in the log
+//	slog.Logger → limiter → queue → one goroutine → stderr
+//	                 ↓         ↓          ↓
+//	             repeated     full      failed     counted, and said in the log
 //
 // Invariants:
 //

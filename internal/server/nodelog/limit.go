@@ -11,8 +11,8 @@ import (
 const (
 	// burstMax is the burst size of each message's rate limit.
 	burstMax = 100
-	// repeatPause is the sustained rate limit: one line per message and interval.
-	repeatPause = 10 * time.Second
+	// refillInterval is the sustained rate limit: one line per message and interval.
+	refillInterval = 10 * time.Second
 	// messagesMax bounds the messages that are counted separately.
 	messagesMax = 1000
 )
@@ -20,7 +20,7 @@ const (
 // limiter rate-limits each message separately.
 type limiter struct {
 	mu       sync.Mutex
-	messages map[message]*repeats
+	messages map[message]*tokenBucket
 	// repeated counts the lines dropped by the rate limit.
 	repeated atomic.Int64
 }
@@ -30,21 +30,21 @@ type message struct {
 	text  string
 }
 
-// repeats is the rate limit of one message.
-type repeats struct {
-	// free is when the bucket will be full again.
-	free time.Time
-	// left counts the lines suppressed since the last written one. latest writes the
+// tokenBucket is the rate limit of one message.
+type tokenBucket struct {
+	// fullAt is when the bucket will be full again.
+	fullAt time.Time
+	// suppressed counts the lines suppressed since the last written one. latest writes the
 	// newest of them when timer fires.
-	left   int
-	latest func(left int)
-	timer  *time.Timer
+	suppressed int
+	latest     func(suppressed int)
+	timer      *time.Timer
 }
 
-func newLimiter() *limiter { return &limiter{messages: map[message]*repeats{}} }
+func newLimiter() *limiter { return &limiter{messages: map[message]*tokenBucket{}} }
 
-// of returns the state of a message. The caller holds the lock.
-func (l *limiter) of(m message) *repeats {
+// bucketOf returns the state of a message. The caller holds the lock.
+func (l *limiter) bucketOf(m message) *tokenBucket {
 	if r := l.messages[m]; r != nil {
 		return r
 	}
@@ -57,7 +57,7 @@ func (l *limiter) of(m message) *repeats {
 			return r
 		}
 	}
-	r := &repeats{}
+	r := &tokenBucket{}
 	l.messages[m] = r
 	return r
 }
@@ -65,7 +65,7 @@ func (l *limiter) of(m message) *repeats {
 // forget drops the buckets that are full again.
 func (l *limiter) forget() {
 	for m, r := range l.messages {
-		if r.left == 0 && time.Now().After(r.free) {
+		if r.suppressed == 0 && time.Now().After(r.fullAt) {
 			delete(l.messages, m)
 		}
 	}
@@ -73,21 +73,21 @@ func (l *limiter) forget() {
 
 // pass calls write(0) if m is within its rate limit. Otherwise it later calls only the
 // newest write, with the number of lines suppressed before it.
-func (l *limiter) pass(m message, write func(left int)) {
+func (l *limiter) pass(m message, write func(suppressed int)) {
 	l.mu.Lock()
-	r := l.of(m)
+	r := l.bucketOf(m)
 	wait := r.wait()
-	if wait <= 0 && r.left == 0 {
+	if wait <= 0 && r.suppressed == 0 {
 		r.take()
 		l.mu.Unlock()
 		write(0)
 		return
 	}
 	defer l.mu.Unlock()
-	if r.left > 0 {
+	if r.suppressed > 0 {
 		l.repeated.Add(1) // the one before this is not the latest any more
 	}
-	r.left++
+	r.suppressed++
 	r.latest = write
 	if r.timer == nil {
 		r.timer = time.AfterFunc(wait, func() { l.catchUp(r) })
@@ -95,21 +95,21 @@ func (l *limiter) pass(m message, write func(left int)) {
 }
 
 // catchUp writes the newest suppressed line.
-func (l *limiter) catchUp(r *repeats) {
+func (l *limiter) catchUp(r *tokenBucket) {
 	l.mu.Lock()
-	left, write := r.left, r.latest
-	r.left, r.latest, r.timer = 0, nil, nil
+	suppressed, write := r.suppressed, r.latest
+	r.suppressed, r.latest, r.timer = 0, nil, nil
 	r.take()
 	l.mu.Unlock()
-	if left > 0 {
-		write(left - 1)
+	if suppressed > 0 {
+		write(suppressed - 1)
 	}
 }
 
 // flush writes each message's newest suppressed line.
 func (l *limiter) flush() {
 	l.mu.Lock()
-	var late []*repeats
+	var late []*tokenBucket
 	for _, r := range l.messages {
 		if r.timer != nil && r.timer.Stop() {
 			late = append(late, r)
@@ -122,16 +122,16 @@ func (l *limiter) flush() {
 }
 
 // wait returns how long it takes until a line is allowed.
-func (r *repeats) wait() time.Duration {
-	return time.Until(r.free.Add(-(burstMax - 1) * repeatPause))
+func (r *tokenBucket) wait() time.Duration {
+	return time.Until(r.fullAt.Add(-(burstMax - 1) * refillInterval))
 }
 
 // take counts a line against the limit.
-func (r *repeats) take() {
-	if now := time.Now(); r.free.Before(now) {
-		r.free = now
+func (r *tokenBucket) take() {
+	if now := time.Now(); r.fullAt.Before(now) {
+		r.fullAt = now
 	}
-	r.free = r.free.Add(repeatPause)
+	r.fullAt = r.fullAt.Add(refillInterval)
 }
 
 // Limit wraps next in a rate limit per message. It is for processes without a Log.
@@ -156,10 +156,10 @@ func (h *limited) Handle(ctx context.Context, r slog.Record) error {
 		return h.next.Handle(ctx, r)
 	}
 	ctx = context.WithoutCancel(ctx)
-	h.limit.pass(message{r.Level, r.Message}, func(left int) {
-		if left > 0 {
+	h.limit.pass(message{r.Level, r.Message}, func(suppressed int) {
+		if suppressed > 0 {
 			r = r.Clone()
-			r.AddAttrs(slog.Int("left_out_before", left))
+			r.AddAttrs(slog.Int("left_out_before", suppressed))
 		}
 		_ = h.next.Handle(ctx, r) // the Log takes everything
 	})

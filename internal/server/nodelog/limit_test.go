@@ -22,7 +22,7 @@ func TestAMessageThatNeverEnds(t *testing.T) {
 			}
 			time.Sleep(pause)
 		}
-		time.Sleep(repeatPause)
+		time.Sleep(refillInterval)
 		synctest.Wait()
 		lines := strings.SplitAfter(r.read(), "\n")
 		others := 0
@@ -34,7 +34,7 @@ func TestAMessageThatNeverEnds(t *testing.T) {
 		if others != 6 {
 			t.Errorf("%d of 6 other lines are there", others)
 		}
-		if most := burstMax + int(flood/repeatPause) + others + 2; len(lines) > most {
+		if most := burstMax + int(flood/refillInterval) + others + 2; len(lines) > most {
 			t.Errorf("%d lines, more than %d", len(lines), most)
 		}
 		// The last that happened is always told.
@@ -43,11 +43,11 @@ func TestAMessageThatNeverEnds(t *testing.T) {
 		if !strings.HasPrefix(last, want) {
 			t.Errorf("the last line is %q", last)
 		}
-		if left := dropped(t, l)["repeated"]; int(left)+len(lines)-1-others != 36000 {
-			t.Errorf("%v were left out, and %d written", left, len(lines)-1-others)
+		if suppressed := dropped(t, l)["repeated"]; int(suppressed)+len(lines)-1-others != 36000 {
+			t.Errorf("%v were left out, and %d written", suppressed, len(lines)-1-others)
 		}
 		// Once it is over, there is room for a burst again.
-		time.Sleep(burstMax * repeatPause)
+		time.Sleep(burstMax * refillInterval)
 		for range burstMax {
 			log.Error("flush failed")
 		}

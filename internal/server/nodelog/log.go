@@ -15,13 +15,14 @@ import (
 const (
 	// queueBytesMax bounds the lines that wait for a reader.
 	queueBytesMax = 1 << 20
-	// againPause is how often an idle log retries the note about dropped lines.
-	againPause = 5 * time.Second
-	// fullPause is the pause after EAGAIN.
-	fullPause = 20 * time.Millisecond
-	// stillMax limits how long Close waits without progress, and closingMax how long in total.
-	stillMax   = time.Second
-	closingMax = 5 * time.Second
+	// retryInterval is how often an idle log retries the note about dropped lines.
+	retryInterval = 5 * time.Second
+	// wouldBlockPause is the pause after EAGAIN.
+	wouldBlockPause = 20 * time.Millisecond
+	// closeStallTimeout limits how long Close waits without progress, and closeTimeout
+	// how long in total.
+	closeStallTimeout = time.Second
+	closeTimeout      = 5 * time.Second
 )
 
 // Form makes a handler that writes lines to w, each with one call.
@@ -83,11 +84,11 @@ func (l *Log) Write(p []byte) (int, error) {
 	l.queue = append(l.queue, line{missing: l.missing, text: bytes.Clone(p)})
 	l.bytes += len(p)
 	l.missing = 0
-	l.stir()
+	l.notify()
 	return len(p), nil
 }
 
-func (l *Log) stir() {
+func (l *Log) notify() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
@@ -99,9 +100,9 @@ func (l *Log) Close() {
 	l.limit.flush()
 	l.mu.Lock()
 	l.closing = true
-	l.stir()
+	l.notify()
 	l.mu.Unlock()
-	last := time.After(closingMax)
+	last := time.After(closeTimeout)
 	for {
 		before := l.written.Load()
 		select {
@@ -109,7 +110,7 @@ func (l *Log) Close() {
 			return
 		case <-last:
 			return
-		case <-time.After(stillMax):
+		case <-time.After(closeStallTimeout):
 			if l.written.Load() == before {
 				return
 			}
@@ -139,7 +140,7 @@ func (l *Log) run() {
 		if closing {
 			return
 		}
-		l.rest(missing > 0)
+		l.waitForWork(missing > 0)
 	}
 }
 
@@ -158,13 +159,13 @@ func (l *Log) next() (next line, closing bool) {
 	return next, false
 }
 
-// rest waits for something to do.
-func (l *Log) rest(again bool) {
+// waitForWork waits for something to do.
+func (l *Log) waitForWork(again bool) {
 	if !again {
 		<-l.wake
 		return
 	}
-	timer := time.NewTimer(againPause)
+	timer := time.NewTimer(retryInterval)
 	defer timer.Stop()
 	select {
 	case <-l.wake:
@@ -218,6 +219,6 @@ func (o *output) write(text []byte, ownLine bool) error {
 			o.torn = o.open && err != nil
 			return err
 		}
-		time.Sleep(fullPause) // somebody made the descriptor non-blocking
+		time.Sleep(wouldBlockPause) // somebody made the descriptor non-blocking
 	}
 }

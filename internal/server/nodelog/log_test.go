@@ -137,7 +137,7 @@ func TestAReaderThatGoesAndComesBack(t *testing.T) {
 			synctest.Wait()
 			r.fail(nil, 0)
 			// Nothing else has to happen for it to be said.
-			time.Sleep(againPause)
+			time.Sleep(retryInterval)
 			synctest.Wait()
 			fmt.Fprintln(l, "third")
 			l.Close()
@@ -180,7 +180,7 @@ func TestTheEndDoesNotWaitForEver(t *testing.T) {
 		fmt.Fprintln(l, "the last")
 		begin := time.Now()
 		l.Close()
-		if took := time.Since(begin); took != stillMax {
+		if took := time.Since(begin); took != closeStallTimeout {
 			t.Errorf("it took %v", took)
 		}
 		r.goOn()
@@ -192,7 +192,7 @@ func TestTheEndDoesNotWaitForEver(t *testing.T) {
 type slow struct{ lines int }
 
 func (w *slow) Write(p []byte) (int, error) {
-	<-time.After(stillMax / 2)
+	<-time.After(closeStallTimeout / 2)
 	w.lines++
 	return len(p), nil
 }

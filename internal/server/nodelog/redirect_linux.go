@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// lookPause is the time between two checks whether somebody reads standard error.
-	lookPause = 500 * time.Millisecond
-	// looksMax is the number of checks without progress after which it counts as unread.
-	looksMax = 4
+	// pollInterval is the time between two checks whether somebody reads standard error.
+	pollInterval = 500 * time.Millisecond
+	// stalledPollsMax is the number of checks without progress after which it counts as unread.
+	stalledPollsMax = 4
 )
 
 // redirect sends standard error to os.DevNull while nobody reads it. The Go runtime
@@ -22,10 +22,10 @@ type redirect struct {
 	stderr *os.File
 	// pending is the ioctl request for the number of unread bytes.
 	pending uint
-	// still counts the checks without progress. before is the number of pending bytes at
+	// stalledPolls counts the checks without progress. before is the number of pending bytes at
 	// the previous check.
-	still, before int
-	away          bool
+	stalledPolls, before int
+	redirected           bool
 }
 
 // newRedirect returns what to write to instead of w.
@@ -52,25 +52,25 @@ func newRedirect(w io.Writer) io.Writer {
 // watch starts and ends the redirection, as long as the process runs.
 func (d *redirect) watch() {
 	fd := int(d.stderr.Fd())
-	for range time.Tick(lookPause) {
+	for range time.Tick(pollInterval) {
 		pending, err := unix.IoctlGetInt(fd, d.pending)
 		if err == nil && pending > 0 && pending >= d.before {
-			d.still++
+			d.stalledPolls++
 		} else {
-			d.still = 0
+			d.stalledPolls = 0
 		}
 		d.before = pending
-		switch stalled := d.still >= looksMax; {
-		case stalled && !d.away:
-			d.away = d.toNowhere()
-		case !stalled && d.away:
-			d.away = unix.Dup3(fd, unix.Stderr, 0) != nil
+		switch stalled := d.stalledPolls >= stalledPollsMax; {
+		case stalled && !d.redirected:
+			d.redirected = d.toDevNull()
+		case !stalled && d.redirected:
+			d.redirected = unix.Dup3(fd, unix.Stderr, 0) != nil
 		}
 	}
 }
 
-// toNowhere redirects standard error to os.DevNull, and reports whether that worked.
-func (d *redirect) toNowhere() bool {
+// toDevNull redirects standard error to os.DevNull, and reports whether that worked.
+func (d *redirect) toDevNull() bool {
 	nowhere, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {
 		return false

@@ -53,8 +53,8 @@ type change struct {
 // If a Record does not continue its group's log, which is a bug in the caller, Append
 // writes nothing and returns an error. After a failed write the log is unusable.
 func (l *Log) Append(recs []Record) error {
-	l.turn.Lock()
-	defer l.turn.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if l.broken != nil {
 		return l.broken
 	}
@@ -62,7 +62,7 @@ func (l *Log) Append(recs []Record) error {
 	if err := l.check(recs); err != nil {
 		return err
 	}
-	if err := l.breakOn(l.append(recs)); err != nil {
+	if err := l.failOn(l.append(recs)); err != nil {
 		return err
 	}
 	l.evict()

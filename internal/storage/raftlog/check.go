@@ -63,7 +63,7 @@ func Read(fs vfs.FS, dir string, read func(map[kv.ShardID]*Group, []Problem) err
 		return err
 	}
 	l := &Log{opts: opts, logger: opts.Logger, groups: map[kv.ShardID]*Group{}}
-	r := replay{fs: opts.FS, dir: dir, log: l, goOn: true}
+	r := replay{fs: opts.FS, dir: dir, log: l, keepGoing: true}
 	err = r.run()
 	if e, ok := errors.AsType[corruptError](err); ok {
 		r.problems, err = append(r.problems, e.problem), nil

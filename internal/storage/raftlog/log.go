@@ -19,10 +19,10 @@ type Log struct {
 	opts   Options
 	logger *slog.Logger
 
-	// turn serialises Append, Sync, Remove and Close.
-	turn  sync.Mutex
-	files files
-	batch batch
+	// writeMu serialises Append, Sync, Remove and Close.
+	writeMu sync.Mutex
+	files   files
+	batch   batch
 	// broken is the first write or sync error. It is sticky.
 	broken error
 	// round numbers the Appends.
@@ -152,8 +152,8 @@ func (l *Log) Sync() error {
 
 // syncData is Sync without updating the watermark file.
 func (l *Log) syncData() error {
-	l.turn.Lock()
-	defer l.turn.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	err := l.onFiles((*files).sync)
 	if err == nil {
 		l.removals.synced()
@@ -163,8 +163,8 @@ func (l *Log) syncData() error {
 
 // mark records the synced offset.
 func (l *Log) mark() error {
-	l.turn.Lock()
-	defer l.turn.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	return l.onFiles((*files).mark)
 }
 
@@ -176,14 +176,14 @@ func (l *Log) onFiles(do func(*files) error) error {
 	if l.opts.Sync == SyncOS {
 		return nil
 	}
-	return l.breakOn(do(&l.files))
+	return l.failOn(do(&l.files))
 }
 
 // Close syncs and closes the files. Groups must no longer be in use; every
 // later call fails.
 func (l *Log) Close() error {
-	l.turn.Lock()
-	defer l.turn.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if errors.Is(l.broken, errClosed) {
 		return nil
 	}
@@ -195,8 +195,8 @@ func (l *Log) Close() error {
 	return errors.Join(err, l.files.close())
 }
 
-// breakOn marks the log as broken if err is not nil, and returns err.
-func (l *Log) breakOn(err error) error {
+// failOn marks the log as broken if err is not nil, and returns err.
+func (l *Log) failOn(err error) error {
 	if err != nil && l.broken == nil {
 		l.broken = fmt.Errorf("the raft log can't be used after a failed write: %w", err)
 	}

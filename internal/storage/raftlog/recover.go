@@ -16,9 +16,9 @@ type replay struct {
 	fs  vfs.FS
 	dir string
 	log *Log
-	// goOn collects problems and continues where possible, instead of stopping at the first.
-	goOn     bool
-	problems []Problem
+	// keepGoing collects problems and continues where possible, instead of stopping at the first.
+	keepGoing bool
+	problems  []Problem
 
 	segments []*segment
 	// leftovers are the paths of unused files.
@@ -40,9 +40,9 @@ type replay struct {
 	window     []byte
 }
 
-// problem records a problem if goOn is set, and otherwise returns it as an error.
+// problem records a problem if keepGoing is set, and otherwise returns it as an error.
 func (r *replay) problem(file string, offset int64, what string) error {
-	if !r.goOn {
+	if !r.keepGoing {
 		return corrupt(file, offset, what)
 	}
 	r.problems = append(r.problems, Problem{File: file, Offset: offset, What: what})
@@ -90,7 +90,7 @@ func (r *replay) readNote() error {
 		return err
 	}
 	r.noteErr = corrupt(path, 0, err.Error())
-	if r.goOn {
+	if r.keepGoing {
 		return r.problem(path, 0, err.Error())
 	}
 	return nil

@@ -41,7 +41,7 @@ func (f *files) tidySpares() error {
 	var keep []string
 	for _, path := range f.spares {
 		info, err := f.opts.FS.Stat(path)
-		if err == nil && len(keep) < sparesMax && f.usual(info.Size()) {
+		if err == nil && len(keep) < sparesMax && f.isReusable(info.Size()) {
 			keep = append(keep, path)
 			continue
 		}
@@ -53,8 +53,8 @@ func (f *files) tidySpares() error {
 	return nil
 }
 
-// usual reports whether a file of this size is worth keeping for reuse.
-func (f *files) usual(bytes int64) bool {
+// isReusable reports whether a file of this size is worth keeping for reuse.
+func (f *files) isReusable(bytes int64) bool {
 	return bytes <= f.opts.SegmentBytes && bytes >= f.opts.SegmentBytes/2
 }
 
@@ -64,7 +64,7 @@ func (f *files) release(s *segment) error {
 	if err := s.close(); err != nil {
 		return err
 	}
-	if len(f.spares) >= sparesMax || !f.usual(s.filled) {
+	if len(f.spares) >= sparesMax || !f.isReusable(s.filled) {
 		return f.opts.FS.Remove(s.path)
 	}
 	spare := f.path(spareName(s.head.id))

@@ -61,8 +61,8 @@ func (f *files) reopen(s *segment, synced int64) error {
 	return err
 }
 
-// againBytes is the approximate size of each write in writeAgain.
-const againBytes = 1 << 20
+// writeAgainBytes is the approximate size of each write in writeAgain.
+const writeAgainBytes = 1 << 20
 
 // writeAgain rewrites the batches from an offset onwards, in place. It verifies them
 // again, because the kernel may have dropped the clean pages and reread them from disk.
@@ -87,7 +87,7 @@ func (s *segment) writeAgain(to vfs.File, from int64) error {
 		if err != nil {
 			return err
 		}
-		if again = append(again, batch...); len(again) < againBytes && in.offset < s.end {
+		if again = append(again, batch...); len(again) < writeAgainBytes && in.offset < s.end {
 			continue
 		}
 		if _, err := to.WriteAt(again, in.offset-int64(len(again))); err != nil {
