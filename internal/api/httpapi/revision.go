@@ -19,3 +19,22 @@ func (a *api) bumpRevision(w http.ResponseWriter, r *http.Request) error {
 	a.recordRevision(w, current)
 	return answerLine(w, r, http.StatusOK, kvjson.Bump{Revision: current})
 }
+
+// compact handles POST /v1/compact.
+func (a *api) compact(w http.ResponseWriter, r *http.Request) error {
+	var j kvjson.Compact
+	if err := readJSON(w, r, &j); err != nil {
+		return err
+	}
+	oldest, err := j.Decode()
+	if err != nil {
+		return err
+	}
+	revision, err := a.store.Compact(r.Context(), oldest)
+	if err != nil {
+		return err
+	}
+	a.recordRevision(w, revision)
+	return answerLine(w, r, http.StatusOK,
+		kvjson.Compacted{Revision: revision, Compacted: oldest})
+}

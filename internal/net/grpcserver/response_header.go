@@ -2,9 +2,13 @@ package grpcserver
 
 import (
 	"encoding/base64"
+	"strconv"
 	"strings"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
 // appendField appends a field as a literal without indexing (RFC 7541, 6.2.2).
@@ -42,4 +46,61 @@ func appendMetadata(b []byte, md metadata.MD) []byte {
 		}
 	}
 	return b
+}
+
+// Header blocks of most responses.
+var (
+	// okHeaders has :status 200, index 8 of the static table, and content-type, whose
+	// name has index 31.
+	okHeaders = appendString([]byte{0x80 | 8, 0x0f, 31 - 15}, "application/grpc")
+	// okTrailers has the status of a successful call.
+	okTrailers = appendField(nil, "grpc-status", "0")
+)
+
+// appendTrailers appends a status.
+func appendTrailers(b []byte, st *status.Status) []byte {
+	if st.Code() == codes.OK {
+		return append(b, okTrailers...)
+	}
+	b = appendField(b, "grpc-status", strconv.Itoa(int(st.Code())))
+	b = appendField(b, "grpc-message", encodeText(st.Message()))
+	if p := st.Proto(); len(p.GetDetails()) > 0 {
+		if raw, err := proto.Marshal(p); err == nil {
+			b = appendField(b, "grpc-status-details-bin", base64.RawStdEncoding.EncodeToString(raw))
+		}
+	}
+	return b
+}
+
+// encodeText percent-encodes '%' and every byte that is not printable ASCII.
+func encodeText(s string) string {
+	plain := func(c byte) bool { return c >= ' ' && c <= '~' && c != '%' }
+	clean := true
+	for i := range len(s) {
+		clean = clean && plain(s[i])
+	}
+	if clean {
+		return s
+	}
+	const digits = "0123456789ABCDEF"
+	var b strings.Builder
+	for _, c := range []byte(s) {
+		if plain(c) {
+			b.WriteByte(c)
+			continue
+		}
+		b.Write([]byte{'%', digits[c>>4], digits[c&15]})
+	}
+	return b.String()
+}
+
+// statusOf converts the error of a handler.
+func statusOf(err error) *status.Status {
+	if err == nil {
+		return nil
+	}
+	if st, ok := status.FromError(err); ok {
+		return st
+	}
+	return status.FromContextError(err) // codes.Unknown unless it is a context error
 }
