@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -38,10 +39,5 @@ func Persist(ctx context.Context, request func() error) error {
 
 // IsFinal reports whether another attempt of a request would fail in the same way.
 func IsFinal(err error) bool {
-	for _, one := range final {
-		if errors.Is(err, one) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(final[:], func(e error) bool { return errors.Is(err, e) })
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,9 +55,7 @@ const defaultPageBytes = 4 << 20
 // kv.ErrCompacted if the revision was compacted before all keys were read, and errors
 // of the store and of w. After an error, the data in w is not a valid backup.
 func Write(ctx context.Context, store kv.Store, w io.Writer, opts Options) (Summary, error) {
-	if opts.PageBytes == 0 {
-		opts.PageBytes = defaultPageBytes
-	}
+	opts.PageBytes = cmp.Or(opts.PageBytes, defaultPageBytes)
 	if opts.Time.IsZero() {
 		opts.Time = time.Now()
 	}

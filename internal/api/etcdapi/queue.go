@@ -2,9 +2,11 @@ package etcdapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -104,12 +106,9 @@ func (a *API) waitTurn(ctx context.Context, prefix []byte, p queueEntry) (waited
 		}
 		waited = true
 		// Watch only p's predecessor, to avoid a thundering herd.
-		last := before[0]
-		for _, other := range before[1:] {
-			if other.CreateRevision > last.CreateRevision {
-				last = other
-			}
-		}
+		last := slices.MaxFunc(before, func(a, b kv.KeyValue) int {
+			return cmp.Compare(a.CreateRevision, b.CreateRevision)
+		})
 		if err := a.waitDelete(ctx, last.Key, at); err != nil {
 			return waited, err
 		}

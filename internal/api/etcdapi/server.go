@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -83,24 +84,14 @@ type API struct {
 
 // New makes the services.
 func New(opts Options) *API {
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
-	if opts.Limits == (kv.Limits{}) {
-		opts.Limits = kv.DefaultLimits
-	}
-	if opts.RequestTimeout == 0 {
-		opts.RequestTimeout = requestTimeoutDefault
-	}
-	if opts.ElectionTimeout == 0 {
-		opts.ElectionTimeout = electionTimeoutDefault
-	}
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
+	opts.Limits = cmp.Or(opts.Limits, kv.DefaultLimits)
+	opts.RequestTimeout = cmp.Or(opts.RequestTimeout, requestTimeoutDefault)
+	opts.ElectionTimeout = cmp.Or(opts.ElectionTimeout, electionTimeoutDefault)
 	if opts.Registry == nil {
 		opts.Registry = prometheus.NewRegistry()
 	}
-	if opts.ProgressInterval == 0 {
-		opts.ProgressInterval = progressIntervalDefault
-	}
+	opts.ProgressInterval = cmp.Or(opts.ProgressInterval, progressIntervalDefault)
 	a := &API{
 		store: opts.Store, maint: opts.Maintainer, users: opts.Users, log: opts.Logger,
 		limits:         opts.Limits,

@@ -22,6 +22,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -76,12 +77,8 @@ type Gateway struct {
 
 // New makes the gateway.
 func New(opts Options) (*Gateway, error) {
-	if opts.RequestTimeout == 0 {
-		opts.RequestTimeout = requestTimeoutDefault
-	}
-	if opts.Limits == (kv.Limits{}) {
-		opts.Limits = kv.DefaultLimits
-	}
+	opts.RequestTimeout = cmp.Or(opts.RequestTimeout, requestTimeoutDefault)
+	opts.Limits = cmp.Or(opts.Limits, kv.DefaultLimits)
 	link, err := newLink(opts.Server)
 	if err != nil {
 		return nil, err

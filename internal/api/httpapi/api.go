@@ -22,6 +22,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
@@ -93,21 +94,13 @@ type api struct {
 // New returns the API of store. It is safe for concurrent use. No handler before it may
 // clean or decode paths: that changes keys.
 func New(store kv.Store, opts Options) http.Handler {
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	if opts.Registry == nil {
 		opts.Registry = prometheus.NewRegistry()
 	}
-	if opts.RequestTimeout == 0 {
-		opts.RequestTimeout = requestTimeoutDefault
-	}
-	if opts.WatchHeartbeat == 0 {
-		opts.WatchHeartbeat = watchHeartbeatDefault
-	}
-	if opts.Limits == (kv.Limits{}) {
-		opts.Limits = kv.DefaultLimits
-	}
+	opts.RequestTimeout = cmp.Or(opts.RequestTimeout, requestTimeoutDefault)
+	opts.WatchHeartbeat = cmp.Or(opts.WatchHeartbeat, watchHeartbeatDefault)
+	opts.Limits = cmp.Or(opts.Limits, kv.DefaultLimits)
 	a := &api{
 		store: &timedStore{store, opts.RequestTimeout},
 		log:   opts.Logger,

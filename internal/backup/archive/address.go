@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -128,9 +129,9 @@ func parseBucket(address string, getenv func(string) string) (bucketAddress, err
 		b.prefix += "/"
 	}
 	profile := readProfile(getenv)
-	endpoint := first(getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"),
+	endpoint := cmp.Or(getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"),
 		profile["endpoint_url"])
-	b.region = first(getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), profile["region"])
+	b.region = cmp.Or(getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), profile["region"])
 	for name, values := range u.Query() {
 		switch value := values[0]; name {
 		case "endpoint":
@@ -177,25 +178,15 @@ func (b *bucketAddress) complete(endpoint string) error {
 // regionDefault is accepted by stores that have no regions.
 const regionDefault = "us-east-1"
 
-// first returns the first text that is not empty.
-func first(texts ...string) string {
-	for _, text := range texts {
-		if text != "" {
-			return text
-		}
-	}
-	return ""
-}
-
 // readProfile returns the settings of the chosen profile in AWS's files, except those
 // that need another server or a program.
 func readProfile(getenv func(string) string) map[string]string {
-	profile := first(getenv("AWS_PROFILE"), "default")
+	profile := cmp.Or(getenv("AWS_PROFILE"), "default")
 	home, _ := os.UserHomeDir()
 	settings := map[string]string{}
 	for _, file := range []string{
-		first(getenv("AWS_CONFIG_FILE"), filepath.Join(home, ".aws", "config")),
-		first(getenv("AWS_SHARED_CREDENTIALS_FILE"), filepath.Join(home, ".aws", "credentials")),
+		cmp.Or(getenv("AWS_CONFIG_FILE"), filepath.Join(home, ".aws", "config")),
+		cmp.Or(getenv("AWS_SHARED_CREDENTIALS_FILE"), filepath.Join(home, ".aws", "credentials")),
 	} {
 		data, err := os.ReadFile(file)
 		if err != nil {

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,7 +87,8 @@ func (b *bucket) explain(ctx context.Context, err error) error {
 		problem.StatusCode == http.StatusTooManyRequests || problem.Code == "RequestTimeout" {
 		err = errUnavailable
 	}
-	return kv.Because(err, "%s: %s (%s)", b.at.endpoint.Host, meaning, first(problem.Code, "error"))
+	return kv.Because(err, "%s: %s (%s)", b.at.endpoint.Host, meaning,
+		cmp.Or(problem.Code, "error"))
 }
 
 // List implements Archive.

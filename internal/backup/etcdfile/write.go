@@ -1,6 +1,7 @@
 package etcdfile
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -54,9 +55,7 @@ const attempts = 3
 func Write(
 	ctx context.Context, store kv.Store, tables *auth.Tables, file *os.File, opts Options,
 ) (Summary, error) {
-	if opts.PageBytes == 0 {
-		opts.PageBytes = defaultPageBytes
-	}
+	opts.PageBytes = cmp.Or(opts.PageBytes, defaultPageBytes)
 	for attempt := 1; ; attempt++ {
 		w := &writer{
 			store: store, opts: opts, out: bolt.NewWriter(file), leased: map[kv.LeaseID]bool{},

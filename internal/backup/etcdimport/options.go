@@ -1,6 +1,7 @@
 package etcdimport
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"time"
@@ -44,15 +45,9 @@ const (
 )
 
 func (o *Options) complete() error {
-	if o.RequestTimeout == 0 {
-		o.RequestTimeout = requestTimeoutDefault
-	}
-	if o.RetryFor == 0 {
-		o.RetryFor = retryForDefault
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.RequestTimeout = cmp.Or(o.RequestTimeout, requestTimeoutDefault)
+	o.RetryFor = cmp.Or(o.RetryFor, retryForDefault)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Progress == nil {
 		o.Progress = func(Progress) {}
 	}

@@ -351,14 +351,10 @@ func (c *Client) onTimeout(now wire.Instant, call *Call) {
 
 // sweep removes ended calls from the list.
 func (c *Client) sweep() {
-	left := c.calls[:0]
-	for _, call := range c.calls {
-		if call.listed = call.state != idle; call.listed {
-			left = append(left, call)
-		}
-	}
-	clear(c.calls[len(left):])
-	c.calls = left
+	c.calls = slices.DeleteFunc(c.calls, func(call *Call) bool {
+		call.listed = call.state != idle
+		return !call.listed
+	})
 }
 
 // Pending returns the number of pending calls.

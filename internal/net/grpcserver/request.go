@@ -3,6 +3,7 @@ package grpcserver
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -200,7 +201,7 @@ func (s *Server) unimplemented(path string) string {
 // calls with the same metadata share it.
 func (c *conn) requestContext() (context.Context, metadata.MD) {
 	in := &c.in
-	if in.ctx == nil || !sameFields(in.fields, in.header.fields) {
+	if in.ctx == nil || !slices.Equal(in.fields, in.header.fields) {
 		in.fields = append(in.fields[:0], in.header.fields...)
 		in.md = metadataOf(in.fields)
 		in.ctx = metadata.NewIncomingContext(c.base, in.md)

@@ -2,7 +2,6 @@ package grpcserver
 
 import (
 	"encoding/base64"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -157,13 +156,6 @@ func parseTimeout(s string) (time.Duration, bool) {
 		return limit, true
 	}
 	return n * unit, true
-}
-
-// sameFields reports whether two headers carry the same metadata.
-func sameFields(a, b []hpack.HeaderField) bool {
-	return slices.EqualFunc(a, b, func(a, b hpack.HeaderField) bool {
-		return a.Name == b.Name && a.Value == b.Value
-	})
 }
 
 // metadataOf converts fields to metadata. It decodes values of names that end with

@@ -2,6 +2,8 @@ package grpcserver
 
 import (
 	"encoding/base64"
+	"encoding/binary"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -25,11 +27,7 @@ func appendString(b []byte, s string) []byte {
 	if n < prefix {
 		return append(append(b, byte(n)), s...)
 	}
-	b = append(b, prefix)
-	for n -= prefix; n >= 0x80; n >>= 7 {
-		b = append(b, byte(n)|0x80)
-	}
-	return append(append(b, byte(n)), s...)
+	return append(binary.AppendUvarint(append(b, prefix), uint64(n-prefix)), s...)
 }
 
 // appendMetadata appends metadata that a handler has set.
@@ -74,22 +72,14 @@ func appendTrailers(b []byte, st *status.Status) []byte {
 
 // encodeText percent-encodes '%' and every byte that is not printable ASCII.
 func encodeText(s string) string {
-	plain := func(c byte) bool { return c >= ' ' && c <= '~' && c != '%' }
-	clean := true
-	for i := range len(s) {
-		clean = clean && plain(s[i])
-	}
-	if clean {
-		return s
-	}
-	const digits = "0123456789ABCDEF"
 	var b strings.Builder
+	b.Grow(len(s))
 	for _, c := range []byte(s) {
-		if plain(c) {
+		if c >= ' ' && c <= '~' && c != '%' {
 			b.WriteByte(c)
-			continue
+		} else {
+			fmt.Fprintf(&b, "%%%02X", c)
 		}
-		b.Write([]byte{'%', digits[c>>4], digits[c&15]})
 	}
 	return b.String()
 }

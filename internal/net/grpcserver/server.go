@@ -1,12 +1,15 @@
 package grpcserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"net"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -76,25 +79,12 @@ func New(opts Options) *Server {
 	if opts.Codec == nil {
 		opts.Codec = ProtoCodec{}
 	}
-	if opts.MessageBytesMax == 0 {
-		opts.MessageBytesMax = messageBytesMaxDefault
-	}
-	if opts.StreamsMax == 0 {
-		opts.StreamsMax = math.MaxUint32
-	}
+	opts.MessageBytesMax = cmp.Or(opts.MessageBytesMax, messageBytesMaxDefault)
+	opts.StreamsMax = cmp.Or(opts.StreamsMax, math.MaxUint32)
 	k := &opts.Keepalive
-	for _, d := range []struct {
-		field    *time.Duration
-		fallback time.Duration
-	}{
-		{&k.MinTime, keepaliveMinTimeDefault},
-		{&k.Interval, keepaliveIntervalDefault},
-		{&k.Timeout, keepaliveTimeoutDefault},
-	} {
-		if *d.field == 0 {
-			*d.field = d.fallback
-		}
-	}
+	k.MinTime = cmp.Or(k.MinTime, keepaliveMinTimeDefault)
+	k.Interval = cmp.Or(k.Interval, keepaliveIntervalDefault)
+	k.Timeout = cmp.Or(k.Timeout, keepaliveTimeoutDefault)
 	s := &Server{
 		opts:    opts,
 		methods: map[string]*method{}, info: map[string]grpc.ServiceInfo{},
@@ -234,9 +224,5 @@ func (s *Server) close() []*conn {
 	for l := range s.listeners {
 		_ = l.Close()
 	}
-	conns := make([]*conn, 0, len(s.conns))
-	for c := range s.conns {
-		conns = append(conns, c)
-	}
-	return conns
+	return slices.Collect(maps.Keys(s.conns))
 }

@@ -2,12 +2,14 @@ package portmux
 
 import (
 	"bufio"
-	"encoding/binary"
+	"bytes"
 	"errors"
 	"io"
 	"net"
 	"strconv"
 	"time"
+
+	"golang.org/x/net/http2"
 )
 
 // refuseTimeout is how long a client may take to read the refusal.
@@ -42,12 +44,11 @@ func (r refusal) encode(isHTTP2 bool) []byte {
 			"Content-Type: text/plain\r\nContent-Length: " +
 			strconv.Itoa(len(r.text)+1) + "\r\n\r\n" + r.text + "\n")
 	}
-	const settings, goAway, enhanceYourCalm = 4, 7, 0xb
-	b := []byte{0, 0, 0, settings, 0, 0, 0, 0, 0}
-	b = append(b, 0, 0, byte(8+len(r.text)), goAway, 0, 0, 0, 0, 0)
-	b = append(b, 0, 0, 0, 0) // no stream was taken
-	b = binary.BigEndian.AppendUint32(b, enhanceYourCalm)
-	return append(b, r.text...)
+	var b bytes.Buffer
+	framer := http2.NewFramer(&b, nil)
+	_ = framer.WriteSettings() // writing to a buffer can't fail
+	_ = framer.WriteGoAway(0, http2.ErrCodeEnhanceYourCalm, []byte(r.text))
+	return b.Bytes()
 }
 
 // refuse sends the refusal for an error and closes the connection.

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"log/slog"
@@ -174,9 +175,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.Timing.DirectRetry, 2*time.Second)
 	setDefault(&o.Timing.StableAfter, 30*time.Second)
 	setDefault(&o.Timing.SnapshotStall, 2*time.Minute)
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.network == nil {
 		o.network = tcp{}
 	}

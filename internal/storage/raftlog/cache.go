@@ -1,9 +1,8 @@
 package raftlog
 
 import (
-	"math/bits"
-
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // entryOverheadBytes is the cache's overhead per entry.
@@ -96,18 +95,16 @@ func (g *Group) evictHalf() bool {
 func protoBytes(e *raftpb.Entry) uint64 {
 	n := 0
 	if e.Type != nil {
-		n += 1 + uvarintBytes(uint64(*e.Type))
+		n += 1 + protowire.SizeVarint(uint64(*e.Type))
 	}
 	if e.Term != nil {
-		n += 1 + uvarintBytes(*e.Term)
+		n += 1 + protowire.SizeVarint(*e.Term)
 	}
 	if e.Index != nil {
-		n += 1 + uvarintBytes(*e.Index)
+		n += 1 + protowire.SizeVarint(*e.Index)
 	}
 	if e.Data != nil {
-		n += 1 + uvarintBytes(uint64(len(e.Data))) + len(e.Data)
+		n += 1 + protowire.SizeVarint(uint64(len(e.Data))) + len(e.Data)
 	}
 	return uint64(n)
 }
-
-func uvarintBytes(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }

@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"log/slog"
 	"math/rand/v2"
 
@@ -53,24 +54,18 @@ func (o Options) withDefaults() (Options, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	if o.SegmentBytes == 0 {
-		o.SegmentBytes = SegmentBytesDefault
-	}
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, SegmentBytesDefault)
 	if o.SegmentBytes < segmentBytesMin || o.SegmentBytes > segmentBytesMax {
 		return o, kv.Invalid("raft log segment of %d bytes, must be %d to %d",
 			o.SegmentBytes, segmentBytesMin, segmentBytesMax)
 	}
-	if o.CacheBytes == 0 {
-		o.CacheBytes = CacheBytesDefault
-	}
+	o.CacheBytes = cmp.Or(o.CacheBytes, CacheBytesDefault)
 	if o.CacheBytes < 0 {
 		return o, kv.Invalid("raft log cache of %d bytes is negative", o.CacheBytes)
 	}
 	for o.Salt == 0 {
 		o.Salt = rand.Uint64()
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o, nil
 }
