@@ -87,11 +87,6 @@ type Call struct {
 	// hint is the node that the last answer named as the leader, 0 if none.
 	hint  kv.NodeID
 	tries int
-	callTimes
-}
-
-// callTimes are the times of a call.
-type callTimes struct {
 	began wire.Instant
 	pause wire.Instant
 	// dueAt is the time of the next try, 0 if none is planned.

@@ -62,23 +62,6 @@ func LimitCharge(ctx context.Context, bytes int) {
 	}
 }
 
-// lastRefusal remembers the last call that the Admitter refused.
-type lastRefusal struct {
-	// refusedSome is true if a call was refused since the last yieldAfterRefusals.
-	refusedSome bool
-	// refusal is the encoded response for the error refusedFor.
-	refusedFor error
-	refusal    []byte
-}
-
-// abandonedCalls are calls whose streams were removed before they ended.
-type abandonedCalls struct {
-	// abandoned counts running handlers whose calls the client has cancelled.
-	abandoned int
-	// openAtEnd are the streams that were open when the connection ended.
-	openAtEnd []*stream
-}
-
 // admit asks the Admitter, if there is one.
 func (c *conn) admit(r *request) (Slot, error) {
 	admitter := c.server.opts.Admitter

@@ -46,9 +46,12 @@ type conn struct {
 	// ones.
 	lastID       uint32
 	noNewStreams bool
-	abandonedCalls
-	failure  error
-	liveness liveness
+	// abandoned counts running handlers whose calls the client has cancelled.
+	abandoned int
+	// openAtEnd are the streams that were open when the connection ended.
+	openAtEnd []*stream
+	failure   error
+	liveness  liveness
 }
 
 // readState is used only by the goroutine that reads.
@@ -79,7 +82,11 @@ type readState struct {
 	// windowUsed are bytes that were received and not yet returned to the connection's
 	// window.
 	windowUsed int
-	lastRefusal
+	// refusedSome is true if a call was refused since the last yieldAfterRefusals.
+	refusedSome bool
+	// refusal is the encoded response for the error refusedFor.
+	refusedFor error
+	refusal    []byte
 }
 
 // connectionError is a violation of the protocol by the client. It ends the connection.

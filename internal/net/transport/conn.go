@@ -40,38 +40,28 @@ type conn struct {
 	noWriteDeadline bool
 	frameMax        int
 	counters        *counters
-	route
+	// address is the address that this node dialled: the relay's, on a detour.
+	address string
+	// detour is nil on a direct connection.
+	detour *detour
+	// heartbeatsApart is true if the peer accepts a separate heartbeat connection.
+	heartbeatsApart bool
 	// helloAt is when the hello of the peer arrived, if the peer dialled.
 	helloAt time.Time
 	madeAt  time.Time
 	// writeLock is a mutex that can be acquired in a select.
 	writeLock chan struct{}
-	activity
+	// wroteRecently is set by each write and cleared by each tick of keepAlive.
+	wroteRecently atomic.Bool
+	// stepAt is when the current write step began, relative to madeAt, or noStep.
+	stepAt atomic.Int64
 
 	once  sync.Once
 	done  chan struct{} // closed by fail
 	cause error         // set before done is closed
 }
 
-// activity tells what a connection has written.
-type activity struct {
-	// wroteRecently is set by each write and cleared by each tick of keepAlive.
-	wroteRecently atomic.Bool
-	// stepAt is when the current write step began, relative to madeAt, or noStep.
-	stepAt atomic.Int64
-}
-
 const noStep = -1
-
-// route says how a connection that this node dialled reaches the peer.
-type route struct {
-	// address is the one that was dialled: that of the relay, if there is a detour.
-	address string
-	// detour is nil on a direct connection.
-	detour *detour
-	// heartbeatsApart is true if the peer accepts a separate heartbeat connection.
-	heartbeatsApart bool
-}
 
 func newConn(raw net.Conn, o *Options) *conn {
 	c := &conn{

@@ -24,26 +24,6 @@ type peer struct {
 	redial chan struct{}
 	// reportedDown is set once Handler.Unreachable has been called. Only run uses it.
 	reportedDown bool
-	experience
-	ctx  context.Context // ends with stop
-	stop context.CancelFunc
-
-	mu sync.Mutex
-	addresses
-	process
-	connections
-	problems problems
-}
-
-// connections carry the messages of a peer.
-type connections struct {
-	in  *inbound // the last connection that the peer dialled, nil before the first
-	out *conn    // the connection that run sends on, nil if there is none
-}
-
-// experience has facts about earlier connections to a peer that decide how the next one
-// is made.
-type experience struct {
 	// breaks counts consecutive direct connections that broke before Timing.StableAfter.
 	breaks atomic.Int32
 	// snapshotBreaks counts consecutive direct snapshot connections that broke. They may
@@ -51,6 +31,15 @@ type experience struct {
 	snapshotBreaks atomic.Int32
 	// speaksPlain makes the next dial use plaintext, after TLS has failed.
 	speaksPlain atomic.Bool
+	ctx         context.Context // ends with stop
+	stop        context.CancelFunc
+
+	mu sync.Mutex
+	addresses
+	process
+	in       *inbound // the last connection that the peer dialled, nil before the first
+	out      *conn    // the connection that run sends on, nil if there is none
+	problems problems
 }
 
 // problems are the last logged errors of the two directions, "" if there is none.

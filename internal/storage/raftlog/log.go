@@ -27,7 +27,8 @@ type Log struct {
 	broken error
 	// round numbers the Appends.
 	round uint64
-	hands
+	// evictHand and rewriteHand are the round-robin positions in order.
+	evictHand, rewriteHand int
 
 	cached   atomic.Int64
 	stats    stats
@@ -39,9 +40,6 @@ type Log struct {
 	// unsaved lists the groups whose truncation is not written yet.
 	unsaved []*Group
 }
-
-// hands are the places in Log.order at which eviction and rewriting go on.
-type hands struct{ evictHand, rewriteHand int }
 
 // Open recovers the log in a directory, or creates a new one. It drops a torn tail, left
 // by unsynced writes after a crash. Any other failed check returns kv.ErrCorrupt, file
