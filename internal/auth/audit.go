@@ -213,11 +213,11 @@ func (a *auditEntry) changed(before, after *Tables) {
 	}
 }
 
-// end writes the line, with the call's error.
-func (a *auditEntry) end(err error) {
+// end writes the entry with the call's error, and returns that error.
+func (a *auditEntry) end(err error) error {
 	refused := errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrUnauthenticated)
 	if a == nil || a.changesOnly && !a.changes && !refused {
-		return
+		return err
 	}
 	line := make([]byte, 0, 256+len(a.fields)+len(a.ranges))
 	line = append(line, `{"time":"`...)
@@ -244,4 +244,5 @@ func (a *auditEntry) end(err error) {
 		line = kvjson.AppendField(append(line, ','), "error", []byte(err.Error()))
 	}
 	_, _ = a.log.Write(append(line, "}\n"...)) // it counts what it drops
+	return err
 }

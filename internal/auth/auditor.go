@@ -38,8 +38,7 @@ func (o *auditor) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespo
 	ctx, a := o.guard.audit(ctx, "Range")
 	a.keys("read", req.Range)
 	resp, err := o.guard.Range(ctx, req)
-	a.end(err)
-	return resp, err
+	return resp, a.end(err)
 }
 
 // Txn implements kv.Store.
@@ -47,8 +46,7 @@ func (o *auditor) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, e
 	ctx, a := o.guard.audit(ctx, "Txn")
 	resp, err := o.guard.Txn(ctx, req)
 	a.txn(&req, err != nil || resp.Succeeded, err != nil || !resp.Succeeded)
-	a.end(err)
-	return resp, err
+	return resp, a.end(err)
 }
 
 // Compact implements kv.Store.
@@ -56,8 +54,7 @@ func (o *auditor) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, er
 	ctx, a := o.guard.audit(ctx, "Compact")
 	a.number("revision", int64(rev))
 	current, err := o.guard.Compact(ctx, rev)
-	a.end(err)
-	return current, err
+	return current, a.end(err)
 }
 
 // BumpRevision implements kv.Store.
@@ -65,8 +62,7 @@ func (o *auditor) BumpRevision(ctx context.Context, rev kv.Revision) (kv.Revisio
 	ctx, a := o.guard.audit(ctx, "BumpRevision")
 	a.number("revision", int64(rev))
 	current, err := o.guard.BumpRevision(ctx, rev)
-	a.end(err)
-	return current, err
+	return current, a.end(err)
 }
 
 // LeaseGrant implements kv.Store.
@@ -74,8 +70,7 @@ func (o *auditor) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.
 	ctx, a := o.guard.audit(ctx, "LeaseGrant")
 	lease, err := o.guard.LeaseGrant(ctx, req)
 	a.number("lease", int64(max(req.ID, lease.ID)))
-	a.end(err)
-	return lease, err
+	return lease, a.end(err)
 }
 
 // LeaseRevoke implements kv.Store.
@@ -83,8 +78,7 @@ func (o *auditor) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, 
 	ctx, a := o.guard.audit(ctx, "LeaseRevoke")
 	a.number("lease", int64(id))
 	rev, err := o.guard.LeaseRevoke(ctx, id)
-	a.end(err)
-	return rev, err
+	return rev, a.end(err)
 }
 
 // LeaseKeepAlive implements kv.Store.
@@ -92,8 +86,7 @@ func (o *auditor) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, 
 	ctx, a := o.guard.audit(ctx, "LeaseKeepAlive")
 	a.number("lease", int64(id))
 	lease, err := o.guard.LeaseKeepAlive(ctx, id)
-	a.end(err)
-	return lease, err
+	return lease, a.end(err)
 }
 
 // LeaseTimeToLive implements kv.Store.
@@ -103,32 +96,28 @@ func (o *auditor) LeaseTimeToLive(
 	ctx, a := o.guard.audit(ctx, "LeaseTimeToLive")
 	a.number("lease", int64(id))
 	lease, err := o.guard.LeaseTimeToLive(ctx, id, keys)
-	a.end(err)
-	return lease, err
+	return lease, a.end(err)
 }
 
 // Leases implements kv.Store.
 func (o *auditor) Leases(ctx context.Context) (kv.LeaseList, error) {
 	ctx, a := o.guard.audit(ctx, "Leases")
 	list, err := o.guard.Leases(ctx)
-	a.end(err)
-	return list, err
+	return list, a.end(err)
 }
 
 // Status implements kv.Store.
 func (o *auditor) Status(ctx context.Context) (kv.Status, error) {
 	ctx, a := o.guard.audit(ctx, "Status")
 	st, err := o.guard.Status(ctx)
-	a.end(err)
-	return st, err
+	return st, a.end(err)
 }
 
 // Statuses implements kv.Maintainer.
 func (o *auditor) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
 	ctx, a := o.guard.audit(ctx, "Statuses")
 	list, err := o.guard.Statuses(ctx)
-	a.end(err)
-	return list, err
+	return list, a.end(err)
 }
 
 // Standing implements kv.Maintainer. It is not a client call, so it is not logged.
@@ -138,8 +127,7 @@ func (o *auditor) Standing() kv.Standing { return o.guard.Standing() }
 func (o *auditor) Alarms(ctx context.Context) ([]kv.Alarm, error) {
 	ctx, a := o.guard.audit(ctx, "Alarms")
 	list, err := o.guard.Alarms(ctx)
-	a.end(err)
-	return list, err
+	return list, a.end(err)
 }
 
 // RaiseAlarm implements kv.Maintainer.
@@ -147,8 +135,7 @@ func (o *auditor) RaiseAlarm(ctx context.Context, alarm kv.Alarm) (changed bool,
 	ctx, a := o.guard.audit(ctx, "RaiseAlarm")
 	a.number("node", int64(alarm.Node))
 	changed, err = o.guard.RaiseAlarm(ctx, alarm)
-	a.end(err)
-	return changed, err
+	return changed, a.end(err)
 }
 
 // ClearAlarm implements kv.Maintainer.
@@ -156,25 +143,20 @@ func (o *auditor) ClearAlarm(ctx context.Context, alarm kv.Alarm) (changed bool,
 	ctx, a := o.guard.audit(ctx, "ClearAlarm")
 	a.number("node", int64(alarm.Node))
 	changed, err = o.guard.ClearAlarm(ctx, alarm)
-	a.end(err)
-	return changed, err
+	return changed, a.end(err)
 }
 
 // MoveLeader implements kv.Maintainer.
 func (o *auditor) MoveLeader(ctx context.Context, to kv.NodeID) error {
 	ctx, a := o.guard.audit(ctx, "MoveLeader")
 	a.number("node", int64(to))
-	err := o.guard.MoveLeader(ctx, to)
-	a.end(err)
-	return err
+	return a.end(o.guard.MoveLeader(ctx, to))
 }
 
 // Defragment implements kv.Maintainer.
 func (o *auditor) Defragment(ctx context.Context) error {
 	ctx, a := o.guard.audit(ctx, "Defragment")
-	err := o.guard.Defragment(ctx)
-	a.end(err)
-	return err
+	return a.end(o.guard.Defragment(ctx))
 }
 
 // AddNode implements kv.NodeAdmin.
@@ -183,17 +165,14 @@ func (o *auditor) AddNode(ctx context.Context, name, peer string) (kv.NodeID, er
 	a.text("peer", peer)
 	id, err := o.guard.AddNode(ctx, name, peer)
 	a.number("node", int64(id))
-	a.end(err)
-	return id, err
+	return id, a.end(err)
 }
 
 // RemoveNode implements kv.NodeAdmin.
 func (o *auditor) RemoveNode(ctx context.Context, id kv.NodeID) error {
 	ctx, a := o.guard.audit(ctx, "RemoveNode")
 	a.number("node", int64(id))
-	err := o.guard.RemoveNode(ctx, id)
-	a.end(err)
-	return err
+	return a.end(o.guard.RemoveNode(ctx, id))
 }
 
 // AddLearner implements kv.NodeAdmin.
@@ -202,17 +181,14 @@ func (o *auditor) AddLearner(ctx context.Context, name, peer string) (kv.NodeID,
 	a.text("peer", peer)
 	id, err := o.guard.AddLearner(ctx, name, peer)
 	a.number("node", int64(id))
-	a.end(err)
-	return id, err
+	return id, a.end(err)
 }
 
 // PromoteNode implements kv.NodeAdmin.
 func (o *auditor) PromoteNode(ctx context.Context, id kv.NodeID) error {
 	ctx, a := o.guard.audit(ctx, "PromoteNode")
 	a.number("node", int64(id))
-	err := o.guard.PromoteNode(ctx, id)
-	a.end(err)
-	return err
+	return a.end(o.guard.PromoteNode(ctx, id))
 }
 
 // DrainNode implements kv.NodeAdmin.
@@ -223,8 +199,7 @@ func (o *auditor) DrainNode(
 	a.number("node", int64(id))
 	a.text("drained", strconv.FormatBool(drained))
 	unchanged, err = o.guard.DrainNode(ctx, id, drained)
-	a.end(err)
-	return unchanged, err
+	return unchanged, a.end(err)
 }
 
 // MoveNode implements kv.NodeAdmin.
@@ -232,9 +207,7 @@ func (o *auditor) MoveNode(ctx context.Context, id kv.NodeID, peer string) error
 	ctx, a := o.guard.audit(ctx, "MoveNode")
 	a.number("node", int64(id))
 	a.text("peer", peer)
-	err := o.guard.MoveNode(ctx, id, peer)
-	a.end(err)
-	return err
+	return a.end(o.guard.MoveNode(ctx, id, peer))
 }
 
 // SplitShard implements kv.NodeAdmin.
@@ -242,8 +215,7 @@ func (o *auditor) SplitShard(ctx context.Context, at []byte) (kv.ShardChange, er
 	ctx, a := o.guard.audit(ctx, "SplitShard")
 	a.text("at", string(at))
 	change, err := o.guard.SplitShard(ctx, at)
-	a.end(err)
-	return change, err
+	return change, a.end(err)
 }
 
 // MergeShard implements kv.NodeAdmin.
@@ -251,8 +223,7 @@ func (o *auditor) MergeShard(ctx context.Context, at []byte) (kv.ShardChange, er
 	ctx, a := o.guard.audit(ctx, "MergeShard")
 	a.text("at", string(at))
 	change, err := o.guard.MergeShard(ctx, at)
-	a.end(err)
-	return change, err
+	return change, a.end(err)
 }
 
 // MoveShard implements kv.NodeAdmin.
@@ -262,8 +233,7 @@ func (o *auditor) MoveShard(ctx context.Context, move kv.ShardMove) (kv.ShardCha
 	a.number("from", int64(move.From))
 	a.number("to", int64(move.To))
 	change, err := o.guard.MoveShard(ctx, move)
-	a.end(err)
-	return change, err
+	return change, a.end(err)
 }
 
 // Watch implements kv.Store. It logs each added watch, and the end of a stream that loses
@@ -272,8 +242,7 @@ func (o *auditor) Watch(ctx context.Context) (kv.WatchStream, error) {
 	ctx, a := o.guard.audit(ctx, "Watch")
 	stream, err := o.guard.Watch(ctx)
 	if err != nil {
-		a.end(err)
-		return nil, err
+		return nil, a.end(err)
 	}
 	if a == nil {
 		return stream, nil
@@ -296,7 +265,7 @@ func (w *auditedWatches) note(keys *kv.Range, err error) {
 	if keys != nil {
 		a.keys("read", *keys)
 	}
-	a.end(err)
+	_ = a.end(err)
 }
 
 // Add implements kv.WatchStream.

@@ -8,31 +8,20 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// node is the store behind a Guard.
-type node interface {
-	kv.Store
-	kv.Maintainer
-	kv.NodeAdmin
-}
-
 // Guard is a kv.Store, a kv.Maintainer and a kv.NodeAdmin that enforces the caller's
 // permissions. Both APIs use it, so there is no way around it. It embeds none of the
 // interfaces: a new method does not compile until its permissions are decided.
 type Guard struct {
 	*Keeper
-	node node
+	node Front
 	// leases caches recent permission checks of leases.
 	leases leaseChecks
 }
 
-var (
-	_ kv.Store      = (*Guard)(nil)
-	_ kv.Maintainer = (*Guard)(nil)
-	_ kv.NodeAdmin  = (*Guard)(nil)
-)
+var _ Front = (*Guard)(nil)
 
 // NewGuard wraps n in a guard that enforces k's rules.
-func NewGuard(n node, k *Keeper) *Guard { return &Guard{Keeper: k, node: n} }
+func NewGuard(n Front, k *Keeper) *Guard { return &Guard{Keeper: k, node: n} }
 
 // Range implements kv.Store. It needs permission to read the range, before and after the read: a
 // list may wait long, and must not return what was written after its permission was revoked.

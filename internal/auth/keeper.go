@@ -291,9 +291,7 @@ func (k *Keeper) RequireUser(ctx context.Context) error {
 // action, as in "may not <what>". It is for calls that a Guard does not see.
 func (k *Keeper) RequireRoot(ctx context.Context, what string) error {
 	ctx, a := k.audit(ctx, what)
-	err := k.requireRoot(ctx, what)
-	a.end(err)
-	return err
+	return a.end(k.requireRoot(ctx, what))
 }
 
 func (k *Keeper) requireRoot(ctx context.Context, what string) error {
@@ -313,8 +311,7 @@ func (k *Keeper) requireRoot(ctx context.Context, what string) error {
 func (k *Keeper) Tables(ctx context.Context, self func(u *User) bool) (*Tables, error) {
 	ctx, a := k.audit(ctx, "ReadUsers")
 	t, err := k.readTables(ctx, self)
-	a.end(err)
-	return t, err
+	return t, a.end(err)
 }
 
 func (k *Keeper) readTables(ctx context.Context, self func(u *User) bool) (*Tables, error) {
@@ -347,8 +344,7 @@ func (k *Keeper) SignIn(ctx context.Context, name, password string) (string, err
 		a.user.Store(&name)
 	}
 	token, err := k.signIn(ctx, name, password)
-	a.end(err)
-	return token, err
+	return token, a.end(err)
 }
 
 func (k *Keeper) signIn(ctx context.Context, name, password string) (string, error) {
@@ -381,8 +377,7 @@ func (k *Keeper) signIn(ctx context.Context, name, password string) (string, err
 func (k *Keeper) HashPassword(ctx context.Context, password string) ([]byte, error) {
 	ctx, a := k.audit(ctx, "ChangeUsers")
 	if err := k.requireRoot(ctx, "set passwords"); err != nil {
-		a.end(err) // else Change writes the line
-		return nil, err
+		return nil, a.end(err) // else Change writes the line
 	}
 	end, err := k.passwords.begin(ctx)
 	if err != nil {
@@ -396,9 +391,7 @@ func (k *Keeper) HashPassword(ctx context.Context, password string) ([]byte, err
 // revocation only once no node grants the permission.
 func (k *Keeper) Change(ctx context.Context, c Change) error {
 	ctx, a := k.audit(ctx, "ChangeUsers")
-	err := k.change(ctx, c, a)
-	a.end(err)
-	return err
+	return a.end(k.change(ctx, c, a))
 }
 
 func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {

@@ -33,12 +33,8 @@ func (c *Client) ClearAlarms(ctx context.Context, of kv.Alarm) ([]kv.Alarm, erro
 }
 
 func (c *Client) alarms(ctx context.Context, call *call) ([]kv.Alarm, error) {
-	got, err := c.do(ctx, call)
-	if err != nil {
-		return nil, err
-	}
 	var j kvjson.Alarms
-	if err := got.decode(call, &j); err != nil {
+	if err := c.doJSON(ctx, call, &j); err != nil {
 		return nil, err
 	}
 	return j.Alarms, nil

@@ -73,6 +73,15 @@ func (c *Client) do(ctx context.Context, call *call) (*reply, error) {
 	return got, err
 }
 
+// doJSON is like do, but decodes the response into result, unless that is nil.
+func (c *Client) doJSON(ctx context.Context, call *call, result any) error {
+	got, err := c.do(ctx, call)
+	if err != nil || result == nil {
+		return err
+	}
+	return got.decode(call, result)
+}
+
 // eachEndpoint runs attempt on the endpoint that worked last, and fails over to the next
 // ones while it returns a tryNextError.
 func (c *Client) eachEndpoint(

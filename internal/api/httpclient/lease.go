@@ -51,12 +51,8 @@ func (c *Client) LeaseTimeToLive(
 // Leases implements kv.Store.
 func (c *Client) Leases(ctx context.Context) (kv.LeaseList, error) {
 	call := &call{method: http.MethodGet, path: "/v1/leases"}
-	got, err := c.do(ctx, call)
-	if err != nil {
-		return kv.LeaseList{}, err
-	}
 	var j kvjson.Leases
-	if err := got.decode(call, &j); err != nil {
+	if err := c.doJSON(ctx, call, &j); err != nil {
 		return kv.LeaseList{}, err
 	}
 	return j.Decode(), nil
@@ -64,12 +60,8 @@ func (c *Client) Leases(ctx context.Context) (kv.LeaseList, error) {
 
 // lease runs a call whose answer is a lease.
 func (c *Client) lease(ctx context.Context, call *call) (kv.Lease, error) {
-	got, err := c.do(ctx, call)
-	if err != nil {
-		return kv.Lease{}, err
-	}
 	var j kvjson.LeaseStatus
-	if err := got.decode(call, &j); err != nil {
+	if err := c.doJSON(ctx, call, &j); err != nil {
 		return kv.Lease{}, err
 	}
 	return j.Decode()

@@ -220,12 +220,8 @@ func (c *Client) Scan(
 // Status implements kv.Store. It returns the status of the endpoint that worked last.
 func (c *Client) Status(ctx context.Context) (kv.Status, error) {
 	call := &call{method: http.MethodGet, path: "/v1/status"}
-	got, err := c.do(ctx, call)
-	if err != nil {
-		return kv.Status{}, err
-	}
 	var j kvjson.Status
-	if err := got.decode(call, &j); err != nil {
+	if err := c.doJSON(ctx, call, &j); err != nil {
 		return kv.Status{}, err
 	}
 	return j.Decode()

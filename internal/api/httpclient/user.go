@@ -115,9 +115,5 @@ func (c *Client) exchange(ctx context.Context, method, path string, body, into a
 			return fmt.Errorf("%s %s: %w", method, path, err)
 		}
 	}
-	got, err := c.do(ctx, call)
-	if err != nil || into == nil {
-		return err
-	}
-	return got.decode(call, into)
+	return c.doJSON(ctx, call, into)
 }

@@ -263,7 +263,7 @@ func (c *Client) redirect(now wire.Instant, from kv.NodeID, call *Call, resp *wi
 	call.leaderless = resp.Leader == 0
 	c.leaderless = c.leaderless || call.leaderless
 	if call.leaderless && call.tries%3 == 0 && now >= c.mapCall.began+movedPause {
-		c.requestMap(now) // the shard may have moved
+		c.RefreshMap(now) // the shard may have moved
 	}
 	if call.Policy.AnyReplica {
 		c.avoidReplica(now, call.Shard, from)

@@ -59,7 +59,7 @@ func (c *Client) onWrongShard(now wire.Instant, from kv.NodeID, call *Call, resp
 		c.end(now, call, resp)
 		return
 	}
-	c.requestMap(now)
+	c.RefreshMap(now)
 	if call.Policy.OneTry {
 		c.end(now, call, resp)
 		return
@@ -70,9 +70,6 @@ func (c *Client) onWrongShard(now wire.Instant, from kv.NodeID, call *Call, resp
 	}
 	call.state, call.dueAt = misrouted, now+RetryMax
 }
-
-// RefreshMap requests a newer map, unless a request is already in flight.
-func (c *Client) RefreshMap(now wire.Instant) { c.requestMap(now) }
 
 // announcement says that a node has a version of the map. node is 0 once it was asked for it.
 type announcement struct {
@@ -92,7 +89,7 @@ func (c *Client) MapAnnounced(now wire.Instant, from kv.NodeID, version uint64) 
 
 func (c *Client) requestAnnounced(now wire.Instant) {
 	if c.lacksAnnounced() {
-		c.requestMap(now)
+		c.RefreshMap(now)
 	}
 }
 
@@ -101,8 +98,9 @@ func (c *Client) lacksAnnounced() bool {
 	return c.announced.node != 0 && c.announced.version > c.shards.Version()
 }
 
-// requestMap asks for a newer map, first a replica of the system shard.
-func (c *Client) requestMap(now wire.Instant) {
+// RefreshMap requests a newer map, unless a request is already in flight. It asks a
+// replica of the system shard first.
+func (c *Client) RefreshMap(now wire.Instant) {
 	call := &c.mapCall
 	if call.Pending() {
 		return

@@ -7,8 +7,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/miruvor/miruvor/internal/kv"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 func mustRoundTrip(t *testing.T, m *Message) {
@@ -63,14 +64,7 @@ func TestHelloRoundTrips(t *testing.T) {
 	if err != nil || got != in {
 		t.Fatalf("sent %+v, got %+v, %v", in, got, err)
 	}
-	node, err := DecodeNode(AppendNode(nil, &in.Node))
-	if err != nil || node != in.Node {
-		t.Fatalf("sent %+v, got %+v, %v", in.Node, node, err)
-	}
 	for _, junk := range [][]byte{nil, {0, 0}, {nodeName, 9, 0}} {
-		if _, err := DecodeNode(junk); !errors.Is(err, ErrMalformed) {
-			t.Errorf("node of %x: %v", junk, err)
-		}
 		if _, err := DecodeHello(junk); !errors.Is(err, ErrMalformed) {
 			t.Errorf("hello of %x: %v", junk, err)
 		}

@@ -43,16 +43,10 @@ func FuzzDecodeSnapshotHeader(f *testing.F) {
 
 func FuzzDecodeHello(f *testing.F) {
 	f.Add(AppendHello(nil, &Hello{Cluster: 1, Node: Node{ID: 2, Name: "n2", Peer: "h:1"}, To: 3}))
-	f.Add(AppendNode(nil, &Node{ID: 2, Incarnation: 9, Name: "n2", Client: "h:2"}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if h, err := DecodeHello(data); err == nil {
 			if again, err := DecodeHello(AppendHello(nil, &h)); err != nil || again != h {
 				t.Fatalf("%+v decodes again to %+v, %v", h, again, err)
-			}
-		}
-		if n, err := DecodeNode(data); err == nil {
-			if again, err := DecodeNode(AppendNode(nil, &n)); err != nil || again != n {
-				t.Fatalf("%+v decodes again to %+v, %v", n, again, err)
 			}
 		}
 	})

@@ -17,7 +17,7 @@ const (
 )
 
 func appendGreeting(buf []byte, g *Greeting) []byte {
-	buf = AppendNode(append(buf, greetingNode), &g.Node)
+	buf = appendNode(append(buf, greetingNode), &g.Node)
 	buf = appendUint(buf, greetingRole, uint64(g.Role))
 	buf = appendBool(buf, greetingReply, g.Reply)
 	buf = appendUint(buf, greetingKnown, uint64(g.Known))

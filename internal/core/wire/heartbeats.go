@@ -51,18 +51,8 @@ func (m *Heartbeats) Take(bundle, places uint64) {
 func appendHeartbeats(buf []byte, m *Heartbeats) []byte {
 	buf = appendUint(buf, heartbeatsStamp, uint64(m.Stamp))
 	buf = appendBool(buf, heartbeatsAnswer, m.Answer)
-	if len(m.Shards) > 0 {
-		buf = appendCount(buf, heartbeatsShards, len(m.Shards))
-		for i := range m.Shards {
-			buf = appendHeartbeat(buf, &m.Shards[i])
-		}
-	}
-	if len(m.Bundles) > 0 {
-		buf = appendCount(buf, heartbeatsBundles, len(m.Bundles))
-		for i := range m.Bundles {
-			buf = appendBundle(buf, &m.Bundles[i])
-		}
-	}
+	buf = appendElements(buf, heartbeatsShards, m.Shards, appendHeartbeat)
+	buf = appendElements(buf, heartbeatsBundles, m.Bundles, appendBundle)
 	return appendEnd(buf)
 }
 

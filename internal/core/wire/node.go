@@ -85,8 +85,7 @@ type Hello struct {
 	Founding string
 }
 
-// AppendNode appends the encoding of n to buf.
-func AppendNode(buf []byte, n *Node) []byte {
+func appendNode(buf []byte, n *Node) []byte {
 	buf = appendUint(buf, nodeID, uint64(n.ID))
 	buf = appendUint(buf, nodeIncarnation, uint64(n.Incarnation))
 	buf = appendString(buf, nodeName, n.Name)
@@ -94,18 +93,6 @@ func AppendNode(buf []byte, n *Node) []byte {
 	buf = appendString(buf, nodeClient, n.Client)
 	buf = appendUint(buf, nodeProcess, n.Process)
 	return appendEnd(buf)
-}
-
-// DecodeNode decodes a node from all of data, or returns ErrMalformed. The node does
-// not alias data.
-func DecodeNode(data []byte) (Node, error) {
-	r := reader{buf: data}
-	out := r.node()
-	r.require(len(r.buf) == 0)
-	if _, err := r.finish(); err != nil {
-		return Node{}, err
-	}
-	return out, nil
 }
 
 func (r *reader) node() Node {
@@ -134,7 +121,7 @@ func (r *reader) node() Node {
 // AppendHello appends the encoding of h to buf.
 func AppendHello(buf []byte, h *Hello) []byte {
 	buf = appendUint(buf, helloCluster, uint64(h.Cluster))
-	buf = AppendNode(append(buf, helloNode), &h.Node)
+	buf = appendNode(append(buf, helloNode), &h.Node)
 	buf = appendUint(buf, helloTo, uint64(h.To))
 	buf = appendUint(buf, helloPurpose, uint64(h.Purpose))
 	buf = appendUint(buf, helloFormatMin, uint64(h.Formats.Min))

@@ -41,12 +41,7 @@ const (
 func appendTxnResponse(buf []byte, t *kv.TxnResponse) []byte {
 	buf = appendUint(buf, txnResponseRevision, uint64(t.Revision))
 	buf = appendBool(buf, txnResponseSucceeded, t.Succeeded)
-	if len(t.Results) > 0 {
-		buf = appendCount(buf, txnResponseResults, len(t.Results))
-		for i := range t.Results {
-			buf = appendResult(buf, &t.Results[i])
-		}
-	}
+	buf = appendElements(buf, txnResponseResults, t.Results, appendResult)
 	return appendEnd(buf)
 }
 

@@ -62,14 +62,9 @@ const (
 )
 
 func appendTxn(buf []byte, t *kv.TxnRequest) []byte {
-	if len(t.Compares) > 0 {
-		buf = appendCount(buf, txnCompares, len(t.Compares))
-		for i := range t.Compares {
-			buf = appendCompare(buf, &t.Compares[i])
-		}
-	}
-	buf = appendOps(buf, txnSuccess, t.Success)
-	buf = appendOps(buf, txnFailure, t.Failure)
+	buf = appendElements(buf, txnCompares, t.Compares, appendCompare)
+	buf = appendElements(buf, txnSuccess, t.Success, appendOp)
+	buf = appendElements(buf, txnFailure, t.Failure, appendOp)
 	return appendEnd(buf)
 }
 
@@ -125,17 +120,6 @@ func (r *reader) compare(out *kv.Compare) {
 			r.skip(tag)
 		}
 	}
-}
-
-func appendOps(buf []byte, tag byte, ops []kv.Op) []byte {
-	if len(ops) == 0 {
-		return buf
-	}
-	buf = appendCount(buf, tag, len(ops))
-	for i := range ops {
-		buf = appendOp(buf, &ops[i])
-	}
-	return buf
 }
 
 func (r *reader) ops() []kv.Op {

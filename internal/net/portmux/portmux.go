@@ -136,12 +136,12 @@ func (m *Mux) accept(listener net.Listener) error {
 	if _, isPlain := listener.(plainListener); isPlain {
 		tlsOptions = nil
 	}
-	var pause backoff
+	var pause time.Duration
 	for {
 		conn, err := listener.Accept()
 		switch {
 		case err == nil:
-			pause.reset()
+			pause = 0
 			m.startDecision(conn, tlsOptions)
 		case m.isClosed():
 			return net.ErrClosed
@@ -154,7 +154,8 @@ func (m *Mux) accept(listener net.Listener) error {
 			if m.OnAcceptError != nil {
 				m.OnAcceptError(err)
 			}
-			pause.wait()
+			pause = min(max(2*pause, backoffFirst), backoffMax)
+			time.Sleep(pause)
 		}
 	}
 }
@@ -321,20 +322,11 @@ func isPermanent(err error) bool {
 		errno == syscall.ENOTSOCK || errno == syscall.EFAULT
 }
 
-// backoff is the pause after an error of Accept.
-type backoff time.Duration
-
+// Bounds of the backoff after an Accept error.
 const (
 	backoffFirst = 5 * time.Millisecond
 	backoffMax   = time.Second
 )
-
-func (b *backoff) reset() { *b = 0 }
-
-func (b *backoff) wait() {
-	*b = min(max(backoff(backoffFirst), *b*2), backoff(backoffMax))
-	time.Sleep(time.Duration(*b))
-}
 
 // Add adds a listener and takes ownership of it. It must be called before Serve.
 func (m *Mux) Add(listener net.Listener) { m.listeners = append(m.listeners, listener) }

@@ -21,7 +21,7 @@ func (g *Group) recentFirst() uint64 {
 }
 
 // addRecent caches the newest entries. g.last must already include them.
-func (g *Group) addRecent(first uint64, entries []*raftpb.Entry) {
+func (g *Group) addRecent(entries []*raftpb.Entry) {
 	if len(entries) == 0 {
 		g.cutRecent(0)
 		return

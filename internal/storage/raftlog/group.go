@@ -154,7 +154,7 @@ func (g *Group) appendRun(r run, entries []*raftpb.Entry) {
 	}
 	g.index.append(r)
 	g.last = r.last()
-	g.addRecent(r.first, entries)
+	g.addRecent(entries)
 }
 
 // cutFrom drops the entries at and above index.
