@@ -44,18 +44,18 @@ func streamType(s *grpc.StreamDesc) string {
 var (
 	grpcLabels  = []string{"grpc_type", "grpc_service", "grpc_method"}
 	grpcHandled = prometheus.NewDesc("grpc_server_handled_total",
-		"Calls that were answered, and streams that have ended, by status code.",
+		"Completed calls and streams, by status code.",
 		append([]string{"grpc_code"}, grpcLabels...), nil)
 	grpcSeconds = prometheus.NewDesc("grpc_server_handling_seconds",
-		"Time from a call to its answer, in seconds. Streams are not among them.", grpcLabels, nil)
+		"Latency of unary calls, in seconds.", grpcLabels, nil)
 	grpcReceived = prometheus.NewDesc("etcd_network_client_grpc_received_bytes_total",
 		"Bytes of messages from gRPC clients.", nil, nil)
 	grpcSent = prometheus.NewDesc("etcd_network_client_grpc_sent_bytes_total",
 		"Bytes of messages to gRPC clients.", nil, nil)
 	serverVersion = prometheus.NewDesc("etcd_server_version",
-		"1 for the version of etcd that this node is like.", []string{"server_version"}, nil)
+		"1 for the etcd version that this node emulates.", []string{"server_version"}, nil)
 	clusterVersion = prometheus.NewDesc("etcd_cluster_version",
-		"1 for the version of etcd that the cluster is like.", []string{"cluster_version"}, nil)
+		"1 for the etcd version that the cluster emulates.", []string{"cluster_version"}, nil)
 	goVersion = prometheus.NewDesc("etcd_server_go_version",
 		"1 for the version of Go that the program was built with.",
 		[]string{"server_go_version"}, nil)
@@ -63,7 +63,7 @@ var (
 
 func newEtcdMetrics(own *metrics) *etcdMetrics {
 	return &etcdMetrics{own: own, types: map[string]string{}, starts: prometheus.NewCounterVec(
-		prometheus.CounterOpts{Name: "grpc_server_started_total", Help: "Calls and streams begun."},
+		prometheus.CounterOpts{Name: "grpc_server_started_total", Help: "RPCs started."},
 		grpcLabels,
 	)}
 }

@@ -22,18 +22,17 @@ type metrics struct {
 func newMetrics(registry *prometheus.Registry) *metrics {
 	m := &metrics{
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "miruvor_grpc_request_duration_seconds",
-			Help: "Time from a request to its answer, in seconds, by method and status code. " +
-				"Streams are not among them.",
+			Name:    "miruvor_grpc_request_duration_seconds",
+			Help:    "Latency of unary gRPC calls, in seconds, by method and status code.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 17),
 		}, []string{"method", "code"}),
 		streams: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "miruvor_grpc_streams",
-			Help: "Streams over gRPC under way, by method.",
+			Help: "Open gRPC streams, by method.",
 		}, []string{"method"}),
 		ended: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "miruvor_grpc_streams_ended_total",
-			Help: "Streams over gRPC that ended, by method and status code.",
+			Help: "Completed gRPC streams, by method and status code.",
 		}, []string{"method", "code"}),
 	}
 	m.compat = newEtcdMetrics(m)

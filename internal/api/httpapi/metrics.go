@@ -20,17 +20,17 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 	m := &metrics{
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "miruvor_http_request_duration_seconds",
-			Help: "Time from a request's header to the end of its answer, of a watch to the " +
-				"answer's header, in seconds, by route, method and status code.",
+			Help: "Latency of HTTP requests, in seconds, by route, method and status code. " +
+				"For a watch, the time to the response header.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 17),
 		}, []string{"route", "method", "code"}),
 		watches: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "miruvor_http_watches",
-			Help: "Watches over HTTP under way.",
+			Help: "Open HTTP watches.",
 		}),
 		watchEvents: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "miruvor_http_watch_events_total",
-			Help: "Changes of keys that watches over HTTP were told.",
+			Help: "Events sent to HTTP watches.",
 		}),
 	}
 	registry.MustRegister(m.seconds, m.watches, m.watchEvents)

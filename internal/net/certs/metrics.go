@@ -8,13 +8,13 @@ import (
 
 func (s *Source) expiryMetric() *prometheus.Desc {
 	return prometheus.NewDesc("miruvor_tls_certificate_expiry_timestamp_seconds",
-		"When a certificate expires, in Unix time: the node's own, or the first of its authority.",
+		"Expiry of the node's certificate, or the earliest in its CA bundle, in Unix time.",
 		[]string{"certificate"}, prometheus.Labels{"port": s.port})
 }
 
 func (s *Source) failuresMetric() *prometheus.Desc {
 	return prometheus.NewDesc("miruvor_tls_handshake_failures_total",
-		"Connections that ended in the TLS handshake.", nil, prometheus.Labels{"port": s.port})
+		"Failed TLS handshakes.", nil, prometheus.Labels{"port": s.port})
 }
 
 // Describe implements prometheus.Collector.

@@ -20,14 +20,12 @@ func NewCollector(at string, reads, writes *RequestLimiter) *Collector {
 	}
 	return &Collector{
 		limiters: map[string]*RequestLimiter{"reads": reads, "writes": writes},
-		requests: describe("requests", "Requests in progress."),
-		limit: describe("limit_requests",
-			"Maximum number of requests in progress; it follows how many are completed a second."),
-		refused: describe("refused_requests_total", "Requests refused at a maximum."),
+		requests: describe("requests", "Requests in flight."),
+		limit:    describe("limit_requests", "Limit on requests in flight; adapts to throughput."),
+		refused:  describe("refused_requests_total", "Requests refused by admission control."),
 		bytes: describe("bytes",
-			"Bytes of the requests in progress: values to write, and answers to reads."),
-		limitBytes: describe("limit_bytes",
-			"Maximum of these bytes; it follows how much is completed a second."),
+			"Bytes of requests in flight: values to write, and responses to reads."),
+		limitBytes: describe("limit_bytes", "Limit on bytes in flight; adapts to throughput."),
 	}
 }
 

@@ -3,7 +3,7 @@ package nodelog
 import "github.com/prometheus/client_golang/prometheus"
 
 var droppedDesc = prometheus.NewDesc("miruvor_logging_dropped_lines_total",
-	"Log lines that were dropped, because nobody read the log or they repeated others.",
+	"Log lines dropped because the log was not read, or by the rate limit.",
 	[]string{"cause"}, nil)
 
 // Unread returns how many lines were dropped because they could not be written.
