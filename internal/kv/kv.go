@@ -58,8 +58,8 @@ func (c ClusterID) String() string   { return fmt.Sprintf("%016x", uint64(c)) }
 func (f FoundingID) String() string  { return fmt.Sprintf("%016x", uint64(f)) }
 func (i Incarnation) String() string { return fmt.Sprintf("%016x", uint64(i)) }
 
-// NameShards formats a list of shards for a message. It names the first most and counts
-// the rest.
+// NameShards formats a list of shards for a message. Beyond the given limit it only
+// counts them.
 func NameShards(shards []ShardID, most int) string {
 	var names []string
 	for _, s := range shards[:min(len(shards), most)] {

@@ -106,7 +106,7 @@ func (c *Client) DeleteRole(ctx context.Context, name string) error {
 // named returns the path of a user or a role.
 func named(path, name string) string { return path + "/" + url.PathEscape(name) }
 
-// exchange sends body as JSON and decodes the response into into. Either may be nil.
+// exchange sends body as JSON and decodes the response into a pointer. Either may be nil.
 func (c *Client) exchange(ctx context.Context, method, path string, body, into any) error {
 	call := &call{method: method, path: path, writes: method != http.MethodGet, sendsTimeout: true}
 	if body != nil {

@@ -34,8 +34,8 @@ func (p *peer) run() {
 	p.reportLost(p.queue.close())
 }
 
-// sendWhileConnected sends on a connection until it fails. If it is a detour, it goes
-// on with the direct connection that replaces it.
+// sendWhileConnected sends on a connection until it fails. If it is a detour, it
+// continues with the direct connection that replaces it.
 func (p *peer) sendWhileConnected(c *conn) {
 	for c != nil {
 		var next *conn

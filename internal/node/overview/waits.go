@@ -106,7 +106,7 @@ func (s *Shard) IsOn(node kv.NodeID) bool {
 }
 
 // Absent names the nodes that do not answer, and have or should have a replica of one of
-// the shards, in the words of NameAbsent. It skips the node except.
+// the shards, in the words of NameAbsent. It skips the given node.
 func (t *View) Absent(except kv.NodeID, shards ...Shard) string {
 	var names []string
 	for _, n := range t.Nodes {

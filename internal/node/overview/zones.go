@@ -57,7 +57,7 @@ func (t *View) diagnoseZones() {
 	}
 }
 
-// zoneWithMore returns a zone with more than most of a shard's voters, or "".
+// zoneWithMore returns a zone whose share of a shard's voters exceeds the given limit, or "".
 func (t *View) zoneWithMore(s *Shard, most int) string {
 	voters := map[string]int{}
 	for _, r := range s.Replicas {
@@ -70,7 +70,7 @@ func (t *View) zoneWithMore(s *Shard, most int) string {
 	return ""
 }
 
-// placesIn returns how many replicas the zones' nodes can hold, with a limit of most per
+// placesIn returns how many replicas the zones' nodes can hold, with the given limit per
 // zone. Each node without a zone counts as its own.
 func placesIn(nodes map[string]int, most int) (places int) {
 	for zone, count := range nodes {

@@ -150,9 +150,9 @@ type Engine interface {
 	// overlap. The caller must not write to the spans meanwhile.
 	NewIngest(spans []Span) (Ingest, error)
 
-	// Reclaim hints that about deleted bytes of keys and values were deleted from span.
-	// The engine then frees their space in the background, at a cost in proportion to
-	// them; Reclaim itself does not block. Without it, a log-structured engine keeps
+	// Reclaim hints that roughly the given bytes of keys and values were deleted from
+	// span. The engine then frees their space in the background, at a cost in proportion
+	// to them; Reclaim itself does not block. Without it, a log-structured engine keeps
 	// deleted data until something is written to the same keys.
 	Reclaim(span Span, deleted int64)
 
