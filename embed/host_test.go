@@ -24,8 +24,7 @@ import (
 	"google.golang.org/grpc/encoding"
 )
 
-// resources returns the goroutines and, on Linux, the file descriptors of the process, by their
-// IDs.
+// resources returns the goroutines and, on Linux, the file descriptors, by their IDs.
 func resources() map[string]string {
 	all, stacks := map[string]string{}, make([]byte, 8<<20)
 	for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {

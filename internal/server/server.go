@@ -112,8 +112,7 @@ func (s *Server) WaitReady(ctx context.Context, progress func(waiting string)) e
 			return err
 		}
 	}
-	// The node may have served clients since the last poll. Its log must then say that it was
-	// ready.
+	// The node may have served clients since the last poll. Then it must count as ready.
 	once, cancel := context.WithTimeout(context.Background(), failedDrainMax)
 	defer cancel()
 	if status, err := s.node.Status(once); err == nil && status.Ready {

@@ -113,8 +113,8 @@ func (r *recoverCommand) printDivergence(out io.Writer, dir string) (starts bool
 	case stays:
 		fmt.Fprintln(out, term.Wrapped("The node does not start yet: a copy that was not "+
 			"recovered now may be the one with the other history. To keep the history "+
-			"of this node, delete "+
-			mark.Where+". To keep that of the others, rebuild the node.", term.LineMax, ""))
+			"of this node, delete "+mark.Where+". To keep that of the others, "+
+			"rebuild the node.", term.LineMax, ""))
 	case r.diverged:
 		fmt.Fprintln(out, "The history of this node goes on, so DIVERGED is deleted.")
 	}

@@ -21,7 +21,7 @@ type Input struct {
 	io.Reader
 	// Name is its name in messages.
 	Name string
-	// File is nil if the input can be read only once. size is then -1.
+	// File is nil if the input can be read only once. Size is then -1.
 	File *os.File
 	Size int64
 	// archived is nil if the input is not from an archive.
