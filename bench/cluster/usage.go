@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -29,6 +30,30 @@ func (c *Cluster) CPU() (time.Duration, error) {
 		sum += used
 	}
 	return sum, nil
+}
+
+// A node is idle if it uses at most idleCPU in idleWindow. AwaitIdle gives up after idleTimeout.
+const (
+	idleWindow  = 300 * time.Millisecond
+	idleCPU     = idleWindow / 20
+	idleTimeout = 10 * time.Minute
+)
+
+// AwaitIdle waits for a least time, and then until the nodes have ended their background work.
+func (c *Cluster) AwaitIdle(ctx context.Context, least time.Duration) error {
+	began := time.Now()
+	for time.Since(began) < least+idleTimeout {
+		before, err := c.CPU()
+		time.Sleep(idleWindow)
+		after, err2 := c.CPU()
+		if err := errors.Join(err, err2, ctx.Err()); err != nil {
+			return err
+		}
+		if time.Since(began) >= least && after-before <= time.Duration(len(c.processes))*idleCPU {
+			return nil
+		}
+	}
+	return fmt.Errorf("cluster: %s is still busy after %v", c.System.Name(), idleTimeout)
 }
 
 // parseStat adds utime and stime, fields 14 and 15 (proc(5)); the second field may hold anything in

@@ -51,16 +51,13 @@ func (b *bench) close() error {
 }
 
 func (b *bench) run(ctx context.Context) error {
-	if err := os.Mkdir(b.options.dir, 0o700); err != nil {
-		return fmt.Errorf("--dir must not exist: %w", err)
-	}
 	host, err := newHost(b.options.dir)
 	if err != nil {
 		return err
 	}
 	b.report = newReport(b.options, host, b.workloads)
 	for _, name := range b.options.systems {
-		s, err := startServer(b.options, name, b.shape)
+		s, err := startServer(ctx, b.options, name, b.shape)
 		if s != nil {
 			b.servers = append(b.servers, s)
 		}
@@ -71,9 +68,8 @@ func (b *bench) run(ctx context.Context) error {
 	if err := errors.Join(b.rounds(ctx), b.sizes()); err != nil {
 		return err
 	}
-	err = write(b.report, b.options.out, "compare")
-	if err != nil || b.options.profiles == "" {
-		return err
+	if b.options.profiles == "" {
+		return nil
 	}
 	return b.profile(ctx)
 }
@@ -85,7 +81,7 @@ func (b *bench) rounds(ctx context.Context) error {
 				if ctx.Err() != nil {
 					return ctx.Err()
 				}
-				sample, err := b.slice(s, &b.workloads[i])
+				sample, err := b.slice(ctx, s, &b.workloads[i])
 				if err != nil {
 					return fmt.Errorf("%s of %s: %w", b.workloads[i].Name, s.System.Name(), err)
 				}
@@ -116,75 +112,64 @@ func (b *bench) sizes() error {
 }
 
 func (b *bench) progress(round int, row, system string, s report.Sample) {
-	fmt.Fprintf(os.Stderr, "%d/%d  %-6s %-8s ", round+1, b.options.measured.rounds, row, system)
-	fmt.Fprintf(os.Stderr, "%9.0f/s  p50 %7.0f µs  p99 %7.0f µs  server %6.1f µs\n",
-		s.PerSecond, s.P50us, s.P99us, s.ServerCPUus)
+	fmt.Fprintf(os.Stderr, "%d/%d  %-12s %-8s ", round+1, b.options.measured.rounds, row, system)
+	fmt.Fprintf(os.Stderr, "%9.0f/s  p50 %7.0f µs  p99 %7.0f µs  server %6.1f µs  other CPUs %.2f\n",
+		s.PerSecond, s.P50us, s.P99us, s.ServerCPUus, s.OtherCPUs)
 }
 
-// slice is one workload on one system.
-func (b *bench) slice(s *server, w *load.Workload) (report.Sample, error) {
-	var used usage
-	window := load.Window{
-		Warmup: b.options.measured.warmup,
-		Length: b.options.measured.length,
-		Begin:  func() error { return used.begin(s.Cluster) },
-		End:    func() error { return used.end(s.Cluster) },
-	}
-	result, err := s.client.Run(w, b.shape, window)
+// slice runs one workload on one system. The servers' CPU time counts until they are idle again,
+// so that it includes the work that they postponed.
+func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.Sample, error) {
+	before, err := readUsage(s.Cluster)
 	if err != nil {
 		return report.Sample{}, err
 	}
-	if result.Count == 0 {
-		return report.Sample{}, errors.New("no answer in the window")
+	result, err := s.client.Run(ctx, w, b.options.measured.length)
+	if err != nil {
+		return report.Sample{}, err
 	}
-	count := float64(result.Count)
-	other := used.machine - used.server - result.ClientCPU
+	count := float64(result.Latency.Count())
+	if count == 0 {
+		return report.Sample{}, errors.New("no answer in the slice")
+	}
+	if err := s.AwaitIdle(ctx, b.options.measured.settle); err != nil {
+		return report.Sample{}, err
+	}
+	after, err := readUsage(s.Cluster)
+	server := after.server - before.server
+	other := after.machine - before.machine - server - result.ClientCPU
 	return report.Sample{
-		PerSecond:   count / result.Elapsed.Seconds(),
+		PerSecond:   result.PerSecond(),
 		P50us:       micros(result.Latency.Quantile(0.50)),
 		P99us:       micros(result.Latency.Quantile(0.99)),
-		ServerCPUus: micros(used.server) / count,
+		ServerCPUus: micros(server) / count,
 		ClientCPUus: micros(result.ClientCPU) / count,
-		OtherCPUs:   max(0, other.Seconds()/result.Elapsed.Seconds()),
-	}, nil
+		OtherCPUs:   max(0, other.Seconds()/after.at.Sub(before.at).Seconds()),
+	}, err
 }
 
 // fill puts all keys, once the cluster has leaders.
-func (s *server) fill(shape *load.Shape) error {
+func (s *server) fill(ctx context.Context) error {
 	deadline := time.Now().Add(fillMax)
 	for {
-		err := s.client.Fill(shape)
-		if err == nil || time.Now().After(deadline) {
+		err := s.client.Fill(ctx)
+		if err == nil || ctx.Err() != nil || time.Now().After(deadline) {
 			return err
 		}
 		time.Sleep(time.Second)
 	}
 }
 
-// usage is CPU time between two moments.
+// usage is the CPU time that was used up to a moment.
 type usage struct {
-	server  time.Duration
-	machine time.Duration
+	at              time.Time
+	server, machine time.Duration
 }
 
-func (u *usage) begin(c *cluster.Cluster) error {
-	server, machine, err := read(c)
-	u.server, u.machine = -server, -machine
-	return err
-}
-
-func (u *usage) end(c *cluster.Cluster) error {
-	server, machine, err := read(c)
-	u.server, u.machine = u.server+server, u.machine+machine
-	return err
-}
-
-func read(c *cluster.Cluster) (server, machine time.Duration, err error) {
-	if server, err = c.CPU(); err != nil {
-		return 0, 0, err
-	}
-	machine, err = cluster.MachineCPU()
-	return server, machine, err
+func readUsage(c *cluster.Cluster) (usage, error) {
+	server, err := c.CPU()
+	machine, err2 := cluster.MachineCPU()
+	return usage{time.Now(), server, machine}, errors.Join(err, err2)
 }
 
 func micros(d time.Duration) float64 {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"net"
 	"os"
@@ -41,13 +42,16 @@ type scripted struct {
 	err   error
 }
 
-func (c *scripted) Fill(*load.Shape) error { return c.err }
-func (c *scripted) Close() error           { return nil }
+func (c *scripted) Fill(context.Context) error { return c.err }
+func (c *scripted) Close() error               { return nil }
 
-func (c *scripted) Run(w *load.Workload, _ *load.Shape, window load.Window) (*load.Result, error) {
+func (c *scripted) Run(_ context.Context, w *load.Workload, _ time.Duration) (*load.Result, error) {
 	*c.calls = append(*c.calls, c.name+" "+w.Name)
-	result := &load.Result{Count: c.count, Elapsed: 2 * time.Second, ClientCPU: 3 * time.Second}
-	return result, errors.Join(window.Begin(), window.End(), c.err)
+	result := &load.Result{Elapsed: 2 * time.Second, ClientCPU: 3 * time.Second}
+	for range c.count {
+		result.Latency.Add(0)
+	}
+	return result, c.err
 }
 
 func newTestBench(t *testing.T, clients ...*scripted) *bench {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -57,26 +56,25 @@ func (c curve) points(args []string) ([]*options, error) {
 		if err != nil {
 			return nil, err
 		}
-		o.out = "" // the curve has all figures
 		list = append(list, o)
 	}
 	return list, nil
 }
 
-// measure runs a comparison for each point, with new clusters. After an error it still writes the
-// points before.
-func (c curve) measure(ctx context.Context, args []string, out string) error {
+// measure runs a comparison for each point, with new clusters. After an error it still returns
+// the points before.
+func (c curve) measure(ctx context.Context, args []string) (result, error) {
 	points, err := c.points(args)
-	result := &report.Curve{Over: c[0].name}
+	all := &report.Curve{Over: c[0].name}
 	for i, o := range points {
 		var r *report.Report
 		if r, err = measure(ctx, o); err != nil {
 			break
 		}
-		result.Points = append(result.Points, report.Point{At: c[0].values[i], Report: r})
+		all.Points = append(all.Points, report.Point{At: c[0].values[i], Report: r})
 	}
-	if len(result.Points) == 0 {
-		return err
+	if len(all.Points) == 0 {
+		return nil, err
 	}
-	return errors.Join(err, write(result, out, result.Over))
+	return all, err
 }

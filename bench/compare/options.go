@@ -23,9 +23,9 @@ type options struct {
 	flags    []string          // Miruvor's, further ones
 	withTLS  bool
 	layout
-	client   string
 	dir      string
 	out      string
+	page     string
 	profiles string
 }
 
@@ -44,7 +44,7 @@ type layout struct {
 type measured struct {
 	rounds int
 	length time.Duration
-	warmup time.Duration
+	settle time.Duration
 }
 
 // shape is what is asked, and by how many.
@@ -57,11 +57,6 @@ type shape struct {
 	watchers    int
 	perEndpoint int // connections
 }
-
-const (
-	clientLean = "lean"
-	clientV3   = "clientv3"
-)
 
 // variants are ways to run Miruvor that can be compared, by flags of miruvor start.
 var variants = map[string][]string{
@@ -79,33 +74,34 @@ func parse(args []string) (*options, error) {
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
 	systems := f.String("systems", "miruvor,etcd",
 		"what to measure: "+strings.Join(systemNames, ", "))
-	rows := f.String("rows", "", "workloads, else all:\n"+
-		"put, put1, hot, get, sget, mixed, range, page, txn, counter, watch")
-	seconds := f.Float64("seconds", 5, "`length` of a slice's window")
-	warmup := f.Float64("warmup", 1, "`seconds` of load before the window")
+	rows := f.String("rows", "put", "workloads; put@2000 is at a fixed rate:\n"+
+		"put, put1, hot, get, sget, mixed, range, page, txn, counter, compact, watch")
+	seconds := f.Float64("seconds", 60, "`length` of a slice")
+	f.DurationVar(&o.measured.settle, "settle", 0,
+		"least `time` after a slice in which the servers' CPU still counts")
 	miruvor := f.String("miruvor", "", "`path` of miruvor, else it is built")
 	etcd := f.String("etcd", "", "`path` of etcd, else it is built")
 	flags := f.String("miruvor-flags", "", "further `flags` of miruvor start, parted by spaces")
 	f.Func("build", "`name=path` of another miruvor, to measure as a further system", o.addBuild)
 	f.Func("curve", "`flag=values`, such as clients=1,64,512: a comparison for each value.\n"+
 		"Further ones change along with the first", o.curve.add)
-	f.IntVar(&o.measured.rounds, "rounds", 5, "slices of each workload and system")
+	f.IntVar(&o.measured.rounds, "rounds", 3, "slices of each workload and system")
 	f.IntVar(&o.nodes, "nodes", 3, "`nodes` of each system")
 	f.IntVar(&o.shards, "shards", 1, "Miruvor's `shards`")
 	f.IntVar(&o.idleShards, "idle-shards", 0, "further `shards`, which no request concerns")
 	f.BoolVar(&o.split, "split", false, "split off a shard for the key of the row counter")
 	f.IntVar(&o.roundTripMillis, "round-trip-ms", 0, "`milliseconds` from a node to another and back")
 	f.IntVar(&o.shape.clients, "clients", 64, "`clients` that ask at once")
-	f.IntVar(&o.shape.keys, "keys", 10_000, "`keys`, of 24 bytes")
+	f.IntVar(&o.shape.keys, "keys", 100_000, "`keys`, of 24 bytes")
 	f.IntVar(&o.shape.versions, "versions", 1, "`times` that each key is put at the start")
 	f.IntVar(&o.shape.valueBytes, "value-bytes", 256, "`bytes` of a value")
 	f.IntVar(&o.shape.rangeKeys, "range-keys", 100, "`keys` of a range")
 	f.IntVar(&o.shape.watchers, "watchers", 1000, "`watchers` of the row watch")
 	f.IntVar(&o.shape.perEndpoint, "connections", 2, "`connections` to each node")
 	f.BoolVar(&o.withTLS, "tls", false, "clients and nodes speak TLS")
-	f.StringVar(&o.client, "client", clientLean, "lean, or clientv3: etcd's library, as a check")
 	f.StringVar(&o.dir, "dir", "compare-data", "new `directory` on the disk to measure; removed")
-	f.StringVar(&o.out, "out", "", "`directory` for compare.txt, .json and .svg")
+	f.StringVar(&o.out, "out", "", "`directory` for compare.md, .json and .svg")
+	f.StringVar(&o.page, "page", "", "measure and rewrite all tables and plots of this `file`")
 	f.StringVar(&o.profiles, "profiles", "",
 		"`directory` for CPU profiles of all nodes, from one more slice of each workload")
 	if err := f.Parse(args); err != nil {
@@ -115,11 +111,8 @@ func parse(args []string) (*options, error) {
 		return nil, fmt.Errorf("no argument is expected: %q", f.Args())
 	}
 	o.systems = append(strings.Split(*systems, ","), o.systems...)
-	if *rows != "" {
-		o.rows = strings.Split(*rows, ",")
-	}
+	o.rows = strings.Split(*rows, ",")
 	o.measured.length = time.Duration(*seconds * float64(time.Second))
-	o.measured.warmup = time.Duration(*warmup * float64(time.Second))
 	o.binaries["miruvor"], o.binaries["etcd"] = *miruvor, *etcd
 	o.flags = strings.Fields(*flags)
 	return o, o.check()
@@ -144,7 +137,9 @@ func (o *options) check() error {
 			return fmt.Errorf("--systems: %q is none of %v", s, systemNames)
 		}
 	}
-	if len(o.rows) > 0 && !slices.Contains(o.rows, "range") && !slices.Contains(o.rows, "page") {
+	if !slices.ContainsFunc(o.rows, func(row string) bool {
+		return strings.HasPrefix(row, "range") || strings.HasPrefix(row, "page")
+	}) {
 		o.shape.rangeKeys = 1 // so that any number of keys will do
 	}
 	for _, c := range []struct {
@@ -169,25 +164,18 @@ func (o *options) check() error {
 			return fmt.Errorf("--%s: %d is not in %d to %d", c.flag, c.value, c.min, c.max)
 		}
 	}
-	if o.client != clientLean && o.client != clientV3 {
-		return fmt.Errorf("--client: %q is neither %s nor %s", o.client, clientLean, clientV3)
-	}
 	return nil
 }
 
 // workloads are those that --rows names, in its order.
 func (o *options) workloads(s *load.Shape) ([]load.Workload, error) {
-	all := load.Workloads(s)
-	if len(o.rows) == 0 {
-		return all, nil
-	}
 	var chosen []load.Workload
-	for _, name := range o.rows {
-		at := slices.IndexFunc(all, func(w load.Workload) bool { return w.Name == name })
-		if at < 0 {
-			return nil, fmt.Errorf("--rows: no workload %q", name)
+	for _, row := range o.rows {
+		w, err := load.Find(s, row)
+		if err != nil {
+			return nil, fmt.Errorf("--rows: %w", err)
 		}
-		chosen = append(chosen, all[at])
+		chosen = append(chosen, w)
 	}
 	return chosen, nil
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/miruvor/miruvor/bench/cluster"
 	"github.com/miruvor/miruvor/bench/load"
@@ -19,9 +20,8 @@ func TestOptionsThatAreRefused(t *testing.T) {
 		{"--nodes 0", "--nodes"},
 		{"--shards 0", "--shards"},
 		{"--clients 0", "--clients"},
-		{"--keys 100 --range-keys 100", "--range-keys"},
+		{"--rows page --keys 100 --range-keys 100", "--range-keys"},
 		{"--watchers 0", "--watchers"},
-		{"--client curl", "curl"},
 		{"surplus", "surplus"},
 	} {
 		_, err := parse(strings.Fields(c.args))
@@ -82,7 +82,7 @@ func TestDefaultsAreAccepted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(o.systems, []string{"miruvor", "etcd"}) || o.client != clientLean {
+	if !slices.Equal(o.systems, []string{"miruvor", "etcd"}) || o.measured.length != time.Minute {
 		t.Errorf("%+v", o)
 	}
 }

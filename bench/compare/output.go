@@ -24,19 +24,17 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 	now := time.Now().UTC().Truncate(time.Second)
 	r := &report.Report{Time: now, Host: host, Systems: o.systems}
 	r.Options = report.Options{
-		Rounds:        o.measured.rounds,
-		SliceSeconds:  o.measured.length.Seconds(),
-		WarmupSeconds: o.measured.warmup.Seconds(),
-		Nodes:         o.nodes,
-		Shards:        shards,
-		IdleShards:    o.idleShards,
-		RoundTripMs:   o.roundTripMillis,
-		Clients:       o.shape.clients,
-		Connections:   o.nodes * o.shape.perEndpoint,
-		Client:        o.client,
-		Keys:          o.shape.keys,
-		KeyBytes:      len(load.NewKeys(1)[0]),
-		ValueBytes:    o.shape.valueBytes,
+		Rounds:       o.measured.rounds,
+		SliceSeconds: o.measured.length.Seconds(),
+		Nodes:        o.nodes,
+		Shards:       shards,
+		IdleShards:   o.idleShards,
+		RoundTripMs:  o.roundTripMillis,
+		Clients:      o.shape.clients,
+		Connections:  o.nodes * o.shape.perEndpoint,
+		Keys:         o.shape.keys,
+		KeyBytes:     len(load.NewKeys(1)[0]),
+		ValueBytes:   o.shape.valueBytes,
 	}
 	for _, w := range workloads {
 		r.Rows = append(r.Rows, report.Row{
@@ -118,7 +116,7 @@ func write(r result, dir, name string) error {
 	}
 	return errors.Join(
 		os.MkdirAll(dir, 0o755),
-		os.WriteFile(filepath.Join(dir, name+".txt"), table.Bytes(), 0o644),
+		os.WriteFile(filepath.Join(dir, name+".md"), table.Bytes(), 0o644),
 		os.WriteFile(filepath.Join(dir, name+".json"), text.Bytes(), 0o644),
 		os.WriteFile(filepath.Join(dir, name+".svg"), plot.Bytes(), 0o644),
 	)

@@ -36,20 +36,13 @@ func (b *bench) profileSlice(ctx context.Context, s *server, w *load.Workload) e
 	// A profile takes whole seconds, and a moment to be written.
 	seconds := max(1, int(b.options.measured.length/time.Second))
 	taken := make(chan error, len(s.Endpoints))
-	window := load.Window{
-		Warmup: b.options.measured.warmup,
-		Length: time.Duration(seconds)*time.Second + time.Second/2,
-		Begin: func() error {
-			for i, endpoint := range s.Endpoints {
-				name := fmt.Sprintf("%s-%s-n%d.pprof", w.Name, s.System.Name(), i+1)
-				path := filepath.Join(b.options.profiles, name)
-				go func() { taken <- fetchProfile(ctx, endpoint, seconds, path) }()
-			}
-			return nil
-		},
-		End: func() error { return nil },
+	for i, endpoint := range s.Endpoints {
+		name := fmt.Sprintf("%s-%s-n%d.pprof", w.Name, s.System.Name(), i+1)
+		path := filepath.Join(b.options.profiles, name)
+		go func() { taken <- fetchProfile(ctx, endpoint, seconds, path) }()
 	}
-	if _, err := s.client.Run(w, b.shape, window); err != nil {
+	length := time.Duration(seconds)*time.Second + time.Second/2
+	if _, err := s.client.Run(ctx, w, length); err != nil {
 		return err
 	}
 	var errs []error

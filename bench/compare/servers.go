@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,11 +16,18 @@ import (
 // server is a running cluster and the client that loads it.
 type server struct {
 	*cluster.Cluster
-	client load.Client
+	client client
+}
+
+// client is a load.Client, or a script in tests.
+type client interface {
+	Fill(context.Context) error
+	Run(context.Context, *load.Workload, time.Duration) (*load.Result, error)
+	Close() error
 }
 
 // startServer builds what is to be built, starts a system's nodes, and fills it with the keys.
-func startServer(o *options, name string, s *load.Shape) (*server, error) {
+func startServer(ctx context.Context, o *options, name string, s *load.Shape) (*server, error) {
 	system, err := o.system(name)
 	if err != nil {
 		return nil, err
@@ -30,18 +38,22 @@ func startServer(o *options, name string, s *load.Shape) (*server, error) {
 		return nil, err
 	}
 	server := &server{Cluster: c}
-	if server.client, err = o.connect(c.Endpoints); err != nil {
+	connected, err := o.connect(c.Endpoints, s)
+	if err != nil {
 		return server, err
 	}
+	server.client = connected
 	for range o.shape.versions {
-		if err := server.fill(s); err != nil {
+		if err := server.fill(ctx); err != nil {
 			return server, fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	if v, ok := system.(cluster.Miruvor); ok && o.split {
-		return server, split(v.Binary, c.Endpoints[0])
+		if err := split(v.Binary, c.Endpoints[0]); err != nil {
+			return server, err
+		}
 	}
-	return server, nil
+	return server, c.AwaitIdle(ctx, 0)
 }
 
 func split(binary, endpoint string) error {
@@ -53,17 +65,14 @@ func split(binary, endpoint string) error {
 	return nil
 }
 
-func (o *options) connect(endpoints []string) (load.Client, error) {
+func (o *options) connect(endpoints []string, s *load.Shape) (*load.Client, error) {
 	if o.withTLS {
 		endpoints = slices.Clone(endpoints)
 		for i := range endpoints {
 			endpoints[i] = "https://" + endpoints[i]
 		}
 	}
-	if o.client == clientV3 {
-		return load.NewStandard(endpoints, o.shape.perEndpoint*len(endpoints))
-	}
-	return load.NewLean(endpoints, o.shape.perEndpoint)
+	return load.NewClient(endpoints, o.shape.perEndpoint, s)
 }
 
 // system finds the binary of a system, or builds it.

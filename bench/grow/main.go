@@ -53,7 +53,7 @@ func measure(ctx context.Context, o *options, c *cluster.Cluster) (rows report, 
 	}
 	defer op.close()
 	keys := load.NewKeys(o.keys)
-	if err := errors.Join(op.awaitRest(ctx), fill(c, keys, o.valueBytes)); err != nil {
+	if err := errors.Join(op.awaitRest(ctx), fill(ctx, c, keys, o.valueBytes)); err != nil {
 		return nil, err
 	}
 	cs, err := startClients(ctx, c.Endpoints[0], keys, o)
@@ -72,11 +72,11 @@ func measure(ctx context.Context, o *options, c *cluster.Cluster) (rows report, 
 	return rows, nil
 }
 
-func fill(c *cluster.Cluster, keys load.Keys, valueBytes int) error {
-	filler, err := load.NewLean(c.Endpoints, 1)
+func fill(ctx context.Context, c *cluster.Cluster, keys load.Keys, valueBytes int) error {
+	filler, err := load.NewClient(c.Endpoints, 1, &load.Shape{Keys: keys, ValueBytes: valueBytes})
 	if err != nil {
 		return err
 	}
-	err = filler.Fill(&load.Shape{Keys: keys, ValueBytes: valueBytes, Clients: 16})
+	err = filler.Fill(ctx)
 	return errors.Join(err, filler.Close())
 }

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/bench/load"
+	"github.com/miruvor/miruvor/internal/loadgen"
 )
 
 // kind is what is timed.
@@ -28,7 +28,7 @@ const (
 // figures are counted during a step.
 type figures struct {
 	mu     sync.Mutex
-	took   [kinds]load.Histogram
+	took   [kinds]loadgen.Histogram
 	counts [kinds]int
 	errs   int
 	first  error // of errs

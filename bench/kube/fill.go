@@ -2,34 +2,23 @@ package main
 
 import (
 	"context"
-	"errors"
-	"sync"
+
+	"github.com/miruvor/miruvor/internal/loadgen"
 )
 
 // fill creates the objects of further nodes, until there are as many as wanted.
 func (a *apiServer) fill(ctx context.Context, p *population, nodes int) error {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	added := make(chan *node)
-	errs := make([]error, fillers)
-	var running sync.WaitGroup
-	for i := range errs {
-		running.Go(func() {
-			for n := range added {
-				if errs[i] == nil {
-					errs[i] = a.create(ctx, p, n)
-				}
-			}
-		})
+	first := len(p.nodes)
+	if nodes <= first {
+		return nil
 	}
 	for len(p.nodes) < nodes {
-		n := p.newNode(len(p.nodes))
-		p.nodes = append(p.nodes, n)
-		added <- n
+		p.nodes = append(p.nodes, p.newNode(len(p.nodes)))
 	}
-	close(added)
-	running.Wait()
-	return errors.Join(errs...)
+	plan := loadgen.Plan{Clients: fillers, Total: int64(nodes - first)}
+	return plan.Run(ctx, func(ctx context.Context, call loadgen.Call) error {
+		return a.create(ctx, p, p.nodes[first+int(call.Number)])
+	})
 }
 
 func (a *apiServer) create(ctx context.Context, p *population, n *node) error {

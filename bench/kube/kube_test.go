@@ -64,7 +64,7 @@ func TestTasksKeepTheirPace(t *testing.T) {
 			done.Add(1)
 			return nil
 		}}
-		slow.repeat(t.Context(), newFigures(), began, 200*time.Millisecond)
+		slow.repeat(t.Context(), newFigures(), 200*time.Millisecond)
 		if took := time.Since(began); done.Load() != 20 || took > 1200*time.Millisecond {
 			t.Errorf("%d times in %v, want 20 in 1.2 s", done.Load(), took)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/bench/cluster"
+	"github.com/miruvor/miruvor/internal/loadgen"
 )
 
 // step has a cluster hold the present population for a while. In the middle of it, the
@@ -29,7 +30,7 @@ func step(
 	defer stop()
 	var running sync.WaitGroup
 	for _, t := range tasks(a, p) {
-		running.Go(func() { t.repeat(ctx, f, began, o.length) })
+		running.Go(func() { t.repeat(ctx, f, o.length) })
 	}
 	running.Go(func() {
 		select {
@@ -53,30 +54,19 @@ func step(
 	return r, ctx.Err()
 }
 
-// repeat does a task at its pace, whether or not the time before is done, and returns once
-// all is.
-func (t *task) repeat(ctx context.Context, f *figures, began time.Time, length time.Duration) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for i := 0; ; i++ {
-		due := time.Duration((float64(i) + 0.5) / t.perSecond * float64(time.Second))
-		if due > length {
-			return
-		}
-		timer.Reset(time.Until(began.Add(due)))
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
-		running.Go(func() {
-			if err := t.do(ctx, i); err != nil && ctx.Err() == nil {
-				f.failed(err)
-			}
-		})
+// callsMax bounds the calls of one task that are in flight.
+const callsMax = 10_000
+
+// repeat runs a task at its rate, and returns once all its calls have.
+func (t *task) repeat(ctx context.Context, f *figures, length time.Duration) {
+	plan := loadgen.Plan{
+		Clients: min(1+int(t.perSecond*length.Seconds()), callsMax),
+		Rate:    t.perSecond, Even: true, Duration: length,
 	}
+	f.failed(plan.Run(ctx, func(ctx context.Context, call loadgen.Call) error {
+		f.failed(t.do(ctx, int(call.Number)))
+		return nil
+	}))
 }
 
 // hearAll waits until all caches have heard of everything.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/miruvor/miruvor/bench/cluster"
 	"github.com/miruvor/miruvor/bench/objects"
+	"github.com/miruvor/miruvor/internal/loadgen"
 )
 
 // subject is the system that is measured.
@@ -95,24 +95,18 @@ func key(number int) string {
 func (s *subject) putAll(
 	ctx context.Context, next func(i int) (number int), enough func(puts int, bytes int64) bool,
 ) (puts int, bytes int64, err error) {
-	var begun, done, written atomic.Int64
-	errs := make([]error, s.options.clients)
-	var running sync.WaitGroup
-	for i := range errs {
-		running.Go(func() {
-			for !enough(int(done.Load()), written.Load()) {
-				n, err := s.put(ctx, next(int(begun.Add(1)-1)))
-				if err != nil {
-					errs[i] = err
-					return
-				}
-				done.Add(1)
-				written.Add(int64(n))
-			}
-		})
+	var done, written atomic.Int64
+	plan := loadgen.Plan{
+		Clients: s.options.clients,
+		Until:   func() bool { return enough(int(done.Load()), written.Load()) },
 	}
-	running.Wait()
-	return int(done.Load()), written.Load(), cmp.Or(errs...)
+	err = plan.Run(ctx, func(ctx context.Context, call loadgen.Call) error {
+		n, err := s.put(ctx, next(int(call.Number)))
+		done.Add(1)
+		written.Add(int64(n))
+		return err
+	})
+	return int(done.Load()), written.Load(), err
 }
 
 // rewrite puts new versions of objects for a while, and returns how many a second.

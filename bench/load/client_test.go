@@ -3,63 +3,47 @@ package load
 import (
 	"context"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
 	"github.com/miruvor/miruvor/bench/etcdstore"
 )
 
-// TestWorkloadsOnEtcd: both clients run all workloads, and etcd's answers pass their checks.
+// TestWorkloadsOnEtcd: etcd's answers to all workloads pass the checks.
 func TestWorkloadsOnEtcd(t *testing.T) {
 	server, err := etcdstore.StartServer(t.Context(), t.TempDir(), false, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	endpoints := server.Client().Endpoints()
-	lean, err := NewLean(endpoints, 3)
+	shape := testShape()
+	client, err := NewClient(server.Client().Endpoints(), 3, shape)
 	if err != nil {
 		t.Fatal(err)
 	}
-	standard, err := NewStandard(endpoints, 3)
-	if err != nil {
+	defer client.Close()
+	if err := client.Fill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for name, client := range map[string]Client{"lean": lean, "standard": standard} {
-		shape := testShape()
-		if err := client.Fill(shape); err != nil {
-			t.Fatal(err)
+	all, err := server.Client().Get(t.Context(), "", clientv3.WithPrefix())
+	if err != nil || len(all.Kvs) != len(shape.Keys) ||
+		slices.ContainsFunc(all.Kvs, func(kv *mvccpb.KeyValue) bool { return kv.Version != 1 }) {
+		t.Fatalf("Fill has not put each key once: %v", err)
+	}
+	for _, w := range Workloads(shape) {
+		w.Rate = 1000 // so that calls are due, however slow the machine is
+		result, err := client.Run(t.Context(), &w, 50*time.Millisecond)
+		if err != nil || result.Latency.Quantile(0.5) <= 0 {
+			t.Errorf("%s has measured nothing: %v", w.Name, err)
 		}
-		for _, w := range Workloads(shape) {
-			t.Run(name+"/"+w.Name, func(t *testing.T) { runShortly(t, client, &w, shape) })
-		}
-		if err := client.Close(); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
-func runShortly(t *testing.T, client Client, w *Workload, s *Shape) {
-	calls := 0
-	count := func() error { calls++; return nil }
-	window := Window{Length: 100 * time.Millisecond, Begin: count, End: count}
-	if w.Watchers > 0 {
-		window.Length *= 5 // etcd looks after watchers that were behind ten times a second
-	}
-	result, err := client.Run(w, s, window)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if result.Count == 0 || result.Elapsed < window.Length || calls != 2 {
-		t.Errorf("%d in %v, %d marks", result.Count, result.Elapsed, calls)
-	}
-	if p50 := result.Latency.Quantile(0.5); p50 <= 0 || p50 > time.Second {
-		t.Errorf("p50 %v", p50)
 	}
 }
 
@@ -82,30 +66,17 @@ func TestWrongAnswersEndRuns(t *testing.T) {
 	running.Go(func() { _ = server.Serve(listener) })
 	defer running.Wait()
 	defer server.Stop()
-	endpoints := []string{listener.Addr().String()}
-	lean, err := NewLean(endpoints, 1)
+	client, err := NewClient([]string{listener.Addr().String()}, 1, testShape())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer lean.Close()
-	standard, err := NewStandard(endpoints, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer standard.Close()
-	shape := testShape()
-	for name, client := range map[string]Client{"lean": lean, "standard": standard} {
-		nothing := func() error { return nil }
-		window := Window{Length: time.Minute, Begin: nothing, End: nothing}
-		get := &Workload{Clients: 4, next: nextGet}
-		if _, err := client.Run(get, shape, window); err == nil ||
-			!strings.Contains(err.Error(), "0 keys") {
-			t.Errorf("%s: wrong answers to gets: %v", name, err)
-		}
-		put := &Workload{Clients: 4, next: nextPut}
-		if _, err := client.Run(put, shape, window); err == nil ||
-			!strings.Contains(err.Error(), "not implemented") {
-			t.Errorf("%s: refused puts: %v", name, err)
+	defer client.Close()
+	for want, w := range map[string]*Workload{
+		"0 keys": {Clients: 4, next: nextGet}, "not implemented": {Clients: 4, next: nextPut},
+	} {
+		_, err := client.Run(t.Context(), w, time.Minute)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %s", err, want)
 		}
 	}
 }

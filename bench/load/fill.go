@@ -1,35 +1,32 @@
 package load
 
-import "sync/atomic"
+import (
+	"context"
 
-// A transaction that fills has at most fillKeysMax keys, and about fillBytesMax bytes.
+	"github.com/miruvor/miruvor/internal/loadgen"
+)
+
+// fillClients send transactions of at most fillKeysMax keys, and about fillBytesMax bytes.
 const (
+	fillClients  = 16
 	fillKeysMax  = 100
 	fillBytesMax = 64 << 10
 )
 
-// filling hands out transactions that put all keys once. Each has keys from everywhere, as puts
-// in no order have.
-type filling struct {
-	shape *Shape
-	txns  int
-	taken atomic.Int64
+// Fill puts all keys once. Each transaction has keys from all over the key space.
+func (c *Client) Fill(ctx context.Context) error {
+	keys, sources := c.shape.Keys, newSources(c.shape, fillClients)
+	each := min(max(fillBytesMax/(len(keys[0])+c.shape.ValueBytes), 1), fillKeysMax)
+	txns := (len(keys) + each - 1) / each
+	plan := loadgen.Plan{Clients: fillClients, Total: int64(txns)}
+	return plan.Run(ctx, func(ctx context.Context, call loadgen.Call) error {
+		request := Request{Kind: Fill}
+		for i := int(call.Number); i < len(keys); i += txns {
+			request.Pairs = append(request.Pairs, Pair{keys[i], sources[call.Client].value()})
+		}
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		_, err := c.call(ctx, call.Client, &request)
+		return err
+	})
 }
-
-func newFilling(s *Shape) *filling {
-	each := min(max(fillBytesMax/(len(s.Keys[0])+s.ValueBytes), 1), fillKeysMax)
-	return &filling{shape: s, txns: (len(s.Keys) + each - 1) / each}
-}
-
-// next is a nextFunc.
-func (f *filling) next(c *chance, r *Request) bool {
-	first := int(f.taken.Add(1)) - 1
-	*r = Request{Kind: Fill, Pairs: r.Pairs[:0]}
-	for i := first; i < len(f.shape.Keys); i += f.txns {
-		r.Pairs = append(r.Pairs, Pair{f.shape.Keys[i], c.value()})
-	}
-	return first < f.txns
-}
-
-// left is how many transactions nobody has taken.
-func (f *filling) left() int { return max(f.txns-int(f.taken.Load()), 0) }

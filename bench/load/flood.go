@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/bench/h2"
+	"github.com/miruvor/miruvor/internal/loadgen"
 )
 
-// A Flood asks at a given rate, whatever the answers (an open loop): calls begin at random moments,
-// as those of many independent clients do, and nothing that the server does holds them up. It is what shows how a server bears more than it can do; in a closed loop, slow answers
-// are fewer questions.
+// A Flood sends calls at a given rate, however many are in flight. It shows what a server does
+// under overload.
 type Flood struct {
 	conns   []*floodConn
 	serving sync.WaitGroup
@@ -34,7 +34,7 @@ type Outcome struct {
 	Elapsed                                time.Duration
 	// Latency is that of what was served, Refusal of what was refused. Lag is by how much calls
 	// began after they were due: how far the load itself lagged behind.
-	Latency, Refusal, Lag Histogram
+	Latency, Refusal, Lag *loadgen.Histogram
 	// Failures has the texts of errors but for refusals, a few, with how often they came.
 	Failures map[string]int64
 }
@@ -90,12 +90,18 @@ func (f *Flood) Run(w *Workload, s *Shape, pace Pace) (*Outcome, error) {
 	share := pace
 	share.PerSecond /= float64(len(f.conns))
 	errs := make([]error, len(f.conns))
+	sum := &Outcome{
+		Elapsed: pace.Length, Failures: map[string]int64{},
+		Latency: &loadgen.Histogram{}, Refusal: &loadgen.Histogram{}, Lag: &loadgen.Histogram{},
+	}
+	sources := newSources(s, len(f.conns))
 	for i, c := range f.conns {
-		c.begin(w, newChance(s), share)
+		own := *sum // shares the histograms
+		own.Failures = map[string]int64{}
+		c.workload, c.source, c.pace, c.outcome, c.open = w, sources[i], share, &own, nil
 		asking.Go(func() { errs[i] = c.ask(began) })
 	}
 	asking.Wait()
-	sum := &Outcome{Elapsed: pace.Length, Failures: map[string]int64{}}
 	for _, c := range f.conns {
 		sum.merge(c.outcome)
 	}
@@ -108,9 +114,6 @@ func (o *Outcome) merge(other *Outcome) {
 	o.Refused += other.Refused
 	o.Late += other.Late
 	o.Failed += other.Failed
-	o.Latency.Merge(&other.Latency)
-	o.Refusal.Merge(&other.Refusal)
-	o.Lag.Merge(&other.Lag)
 	for text, n := range other.Failures {
 		o.Failures[text] += n
 	}
@@ -140,7 +143,7 @@ type floodConn struct {
 	conn     *h2.Conn
 	socket   *patientSocket
 	workload *Workload
-	chance   *chance
+	source   *source
 	pace     Pace
 
 	mu sync.Mutex
@@ -162,45 +165,31 @@ type floodCall struct {
 	ended   bool // by conn.mu
 }
 
-func (c *floodConn) begin(w *Workload, ch *chance, pace Pace) {
-	c.workload, c.chance, c.pace = w, ch, pace
-	c.outcome, c.open = &Outcome{Failures: map[string]int64{}}, nil
-}
-
 // pause is how long the one who asks sleeps at least: calls of that time go together.
 const pause = time.Millisecond
 
 // ask begins calls as they are due, and then waits for the last.
 func (c *floodConn) ask(began time.Time) error {
-	end := began.Add(c.pace.Length)
-	due := began
-	for due = c.after(due); due.Before(end); {
-		for now := time.Now(); !due.After(now) && due.Before(end); due = c.after(due) {
-			if err := c.call(due); err != nil {
+	now := began
+	for _, at := range (loadgen.Plan{Rate: c.pace.PerSecond, Duration: c.pace.Length}).Arrivals() {
+		due := began.Add(at)
+		for ; due.After(now); now = time.Now() {
+			if _, err := c.flush(); err != nil {
 				return err
 			}
+			time.Sleep(max(pause, min(time.Until(due), 50*pause)))
 		}
-		if err := c.conn.Flush(); err != nil {
+		if err := c.call(due); err != nil {
 			return err
 		}
-		if _, err := c.giveUp(); err != nil {
-			return err
-		}
-		time.Sleep(max(pause, min(time.Until(due), 50*pause)))
 	}
 	for {
-		open, err := c.giveUp()
+		open, err := c.flush()
 		if err != nil || open == 0 {
 			return err
 		}
 		time.Sleep(10 * pause)
 	}
-}
-
-// after is when the next call is due: in a Poisson process the gaps are exponential.
-func (c *floodConn) after(due time.Time) time.Time {
-	gap := c.chance.rand.ExpFloat64() / c.pace.PerSecond
-	return due.Add(time.Duration(gap * float64(time.Second)))
 }
 
 func (c *floodConn) call(due time.Time) error {
@@ -212,7 +201,7 @@ func (c *floodConn) call(due time.Time) error {
 		c.outcome.Late++ // it would wait for longer than anybody has patience
 		return nil
 	}
-	c.workload.next(c.chance, &call.request)
+	c.workload.next(c.source, &call.request)
 	message := call.request.encode(nil)
 	// It is known before an answer can come.
 	c.mu.Lock()
@@ -225,8 +214,8 @@ func (c *floodConn) call(due time.Time) error {
 	return err
 }
 
-// giveUp gives up the calls that take too long, and returns how many are under way.
-func (c *floodConn) giveUp() (open int, err error) {
+// flush sends the new calls, cancels those that take too long, and returns how many are in flight.
+func (c *floodConn) flush() (open int, err error) {
 	now := time.Now()
 	var late []*floodCall
 	c.mu.Lock()
@@ -251,7 +240,7 @@ func (c *floodConn) giveUp() (open int, err error) {
 			return 0, err
 		}
 	}
-	return open, nil
+	return open, c.conn.Flush()
 }
 
 // Message checks an answer.

@@ -63,7 +63,7 @@ func TestFlood(t *testing.T) {
 		t.Fatal(err)
 	}
 	puts := &Workload{next: nextPut}
-	pace := Pace{PerSecond: 2000, Length: 300 * time.Millisecond, Patience: 200 * time.Millisecond}
+	pace := Pace{PerSecond: 2000, Length: 300 * time.Millisecond, Patience: 3 * time.Second}
 	for range 2 { // the second run counts for itself
 		before := m.asked()
 		out, err := flood.Run(puts, testShape(), pace)

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
-	"github.com/miruvor/miruvor/bench/h2"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 func TestKeysAreSpreadAndAscending(t *testing.T) {
@@ -43,7 +43,7 @@ func TestWatchedKeysAreAboveThePopulation(t *testing.T) {
 	}) {
 		t.Error("a range of the population may meet watched keys")
 	}
-	c, r := seededChance(testShape(), 1), Request{}
+	c, r := seededSource(testShape(), 1), Request{}
 	for range 1000 {
 		nextWatchedPut(c, &r)
 		if bytes.Compare(r.Key, watchedKey) < 0 || bytes.Compare(r.Key, watchedEnd) >= 0 {
@@ -55,9 +55,9 @@ func TestWatchedKeysAreAboveThePopulation(t *testing.T) {
 func TestRunsAskForOtherKeys(t *testing.T) {
 	shape := testShape()
 	asked := func() (keys [][]byte) {
-		c := (&Lean{conns: make([]*h2.Conn, 1)}).client(0, 1, shape, newRun(), nil)
+		c := newSources(shape, 1)[0]
 		for range 20 {
-			keys = append(keys, c.chance.key())
+			keys = append(keys, c.key())
 		}
 		return keys
 	}
@@ -68,51 +68,6 @@ func TestRunsAskForOtherKeys(t *testing.T) {
 
 func testShape() *Shape {
 	return &Shape{Keys: NewKeys(1000), ValueBytes: 100, Clients: 16, RangeKeys: 50, Watchers: 30}
-}
-
-func TestQuantiles(t *testing.T) {
-	var h Histogram
-	if h.Quantile(0.5) != 0 {
-		t.Error("an empty histogram has a median")
-	}
-	for i := range 1000 {
-		h.Add(time.Duration(i+1) * time.Millisecond)
-	}
-	for _, c := range []struct {
-		q    float64
-		want time.Duration
-	}{
-		{0, time.Millisecond},
-		{0.5, 500 * time.Millisecond},
-		{0.99, 990 * time.Millisecond},
-		{1, time.Second},
-	} {
-		if got := h.Quantile(c.q); got < c.want || got > c.want+c.want/32 {
-			t.Errorf("quantile %g: %v, want %v", c.q, got, c.want)
-		}
-	}
-}
-
-func TestBucketsHoldTheirNumbers(t *testing.T) {
-	for n := uint64(1); n < 1<<41; n += n/7 + 1 {
-		i := bucketOf(n)
-		if n > bucketEnd(i) || i > 0 && n <= bucketEnd(i-1) {
-			t.Errorf("%d in bucket %d, which ends at %d", n, i, bucketEnd(i))
-		}
-	}
-	if bucketOf(1<<63) != buckets-1 {
-		t.Error("the longest is not in the last bucket")
-	}
-}
-
-func TestHistogramsMerge(t *testing.T) {
-	var low, high Histogram
-	low.Add(time.Microsecond)
-	high.Add(time.Second)
-	low.Merge(&high)
-	if low.count != 2 || low.Quantile(1) < time.Second {
-		t.Errorf("merged: %d, longest %v", low.count, low.Quantile(1))
-	}
 }
 
 func TestWrongAnswersAreRefused(t *testing.T) {
@@ -142,49 +97,29 @@ func TestWrongAnswersAreRefused(t *testing.T) {
 	}
 }
 
-func TestWatchersHearOfEachPutInOrder(t *testing.T) {
-	f := newFanout(&Workload{Watchers: 2})
-	s := &watchStream{fanout: f, heard: make([]uint64, 2)}
+func TestWatchersGetEachEventOnce(t *testing.T) {
+	f := &fanout{seen: make([]int64, 2)}
 	for _, step := range []struct {
-		watchID int64
-		number  uint64
-		fails   bool
-	}{
-		{1, 1, false},
-		{2, 1, false},
-		{1, 2, false},
-		{1, 2, true},
-		{1, 4, true},
-		{2, 3, true},
-		{1, 3, false},
-	} {
-		f.busy = true // no put follows
-		if err := s.deliver(step.watchID, step.number, 0); (err != nil) != step.fails {
-			t.Errorf("watcher %d, put %d: %v", step.watchID, step.number, err)
+		watcher  int
+		revision int64
+		fails    bool
+	}{{0, 7, false}, {0, 7, true}, {1, 6, true}, {1, 8, true}, {1, 7, false}} {
+		d := delivery{watcher: step.watcher}
+		d.response.Events = []*clientv3.Event{{Kv: &mvccpb.KeyValue{ModRevision: step.revision}}}
+		if err := f.check(&d, 7); (err != nil) != step.fails {
+			t.Errorf("%+v: %v", step, err)
 		}
 	}
 }
 
-// TestWriterWaitsForWatchers: a put may follow while fewer than aheadMax are on their way.
-func TestWriterWaitsForWatchers(t *testing.T) {
-	f := newFanout(&Workload{Watchers: 10})
-	puts := 0
-	f.put = func() { puts++ }
-	f.proceed()
-	f.proceed()
-	if puts != 1 {
-		t.Fatalf("%d puts before the first is acknowledged", puts)
+func TestFixedRate(t *testing.T) {
+	if w, err := Find(testShape(), "put@200"); w.Rate != 200 || w.Title != "put, 200 a second" {
+		t.Errorf("%+v, %v", w, err)
 	}
-	for range 10 {
-		f.acknowledged()
-	}
-	if puts != aheadMax {
-		t.Errorf("%d puts ahead, want %d", puts, aheadMax)
-	}
-	f.delivered.Add(10)
-	f.proceed()
-	if puts != aheadMax+1 {
-		t.Errorf("%d puts once one was delivered, want %d", puts, aheadMax+1)
+	for _, row := range []string{"put@", "put@0", "put@2k", "scan@5"} {
+		if _, err := Find(testShape(), row); err == nil {
+			t.Errorf("%s is accepted", row)
+		}
 	}
 }
 
@@ -204,29 +139,8 @@ func TestWorkloadsHaveNames(t *testing.T) {
 	}
 }
 
-// TestFillingPutsAll: each key is put once, however large values are.
-func TestFillingPutsAll(t *testing.T) {
-	for _, valueBytes := range []int{0, 256, 1 << 19} {
-		s := &Shape{Keys: NewKeys(1234), ValueBytes: valueBytes}
-		f, c, r, puts := newFilling(s), seededChance(s, 1), Request{}, map[string]int{}
-		for f.next(c, &r) {
-			for _, p := range r.Pairs {
-				puts[string(p.Key)]++
-			}
-		}
-		if len(puts) != len(s.Keys) || f.left() != 0 {
-			t.Errorf("values of %d bytes: %d keys, %d left", valueBytes, len(puts), f.left())
-		}
-		for key, n := range puts {
-			if n != 1 {
-				t.Fatalf("%q was put %d times", key, n)
-			}
-		}
-	}
-}
-
 func TestMixedIsOneInTenPuts(t *testing.T) {
-	c, r, puts := seededChance(testShape(), 3), Request{}, 0
+	c, r, puts := seededSource(testShape(), 3), Request{}, 0
 	for range 10_000 {
 		if nextMixed(c, &r); r.Kind == Put {
 			puts++

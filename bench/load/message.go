@@ -13,7 +13,6 @@ const (
 	methodRange = "/etcdserverpb.KV/Range"
 	methodPut   = "/etcdserverpb.KV/Put"
 	methodTxn   = "/etcdserverpb.KV/Txn"
-	methodWatch = "/etcdserverpb.Watch/Watch"
 )
 
 // Wire types of a field.
@@ -89,14 +88,6 @@ func appendPutOp(to []byte, r *Request) []byte {
 	to = appendTag(to, 2, wireBytes) // success: RequestOp
 	to = binary.AppendUvarint(to, uint64(1+uvarintLen(len(put))+len(put)))
 	return appendBytes(to, 2, put) // request_put
-}
-
-// encodeWatch is a WatchCreateRequest for [key, end) in a WatchRequest.
-func encodeWatch(key, end []byte, watchID int64) []byte {
-	create := appendBytes(nil, 1, key)
-	create = appendBytes(create, 2, end)
-	create = appendVarint(create, 7, uint64(watchID))
-	return appendBytes(nil, 1, create)
 }
 
 func appendTag(to []byte, field, wire int) []byte {

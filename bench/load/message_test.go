@@ -19,7 +19,6 @@ func TestRequestsAreEtcds(t *testing.T) {
 		TargetUnion: &pb.Compare_CreateRevision{CreateRevision: 0},
 	}
 	put := &pb.PutRequest{Key: key, Value: value}
-	watch := &pb.WatchCreateRequest{Key: key, RangeEnd: end, WatchId: 300}
 	for name, c := range map[string]struct {
 		got  []byte
 		into proto.Message
@@ -55,10 +54,6 @@ func TestRequestsAreEtcds(t *testing.T) {
 					RequestPut: &pb.PutRequest{Key: end, Value: value},
 				}},
 			}},
-		},
-		"watch": {
-			encodeWatch(key, end, 300), &pb.WatchRequest{},
-			&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: watch}},
 		},
 	} {
 		if err := proto.Unmarshal(c.got, c.into); err != nil {
@@ -127,33 +122,6 @@ func equal(a, b Answer) bool {
 		bytes.Equal(a.FirstKey, b.FirstKey)
 }
 
-func TestWatchAnswersAreEtcds(t *testing.T) {
-	value := []byte{0, 0, 0, 0, 0, 0, 1, 2, 'v'}
-	event := &mvccpb.Event{Kv: &mvccpb.KeyValue{Key: []byte("k"), Value: value, ModRevision: 5}}
-	message, err := proto.Marshal(&pb.WatchResponse{
-		Header:  &pb.ResponseHeader{Revision: 5},
-		WatchId: 77,
-		Created: true,
-		Events:  []*mvccpb.Event{event, event},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var a watchAnswer
-	if err := a.decode(message); err != nil {
-		t.Fatal(err)
-	}
-	if a.watchID != 77 || !a.created || a.canceled || len(a.events) != 2 {
-		t.Errorf("%+v", a)
-	}
-	if number, err := sequenceOf(a.events[1]); err != nil || number != 258 {
-		t.Errorf("put %d, %v", number, err)
-	}
-	if _, err := sequenceOf([]byte{}); err == nil {
-		t.Error("an event without a value tells of a put")
-	}
-}
-
 // FuzzDecode: what etcd's types refuse may be accepted, as not all is looked at; what they accept
 // is read as they read it.
 func FuzzDecode(f *testing.F) {
@@ -170,12 +138,6 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		var got Answer
 		failed := got.decode(Range, in)
-		var watched watchAnswer
-		if watched.decode(in) == nil {
-			for _, event := range watched.events {
-				_, _ = sequenceOf(event)
-			}
-		}
 		var want pb.RangeResponse
 		if failed != nil || proto.Unmarshal(in, &want) != nil {
 			return

@@ -1,137 +1,68 @@
 package load
 
 import (
-	"fmt"
-	"sync"
-	"sync/atomic"
+	"context"
 	"syscall"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/loadgen"
 )
 
-// stopMax is the longest that calls under way may take once a run stops.
-const stopMax = 30 * time.Second
+// callTimeout is how long after the end of a run its calls must have returned.
+const callTimeout = time.Minute
 
-// A Client puts load on one cluster. It is for one caller, one run at a time.
-type Client interface {
-	// Fill puts all keys once.
-	Fill(s *Shape) error
-	// Run asks as w says until the window is over, and for as long as calls are under way then.
-	Run(w *Workload, s *Shape, window Window) (*Result, error)
-	Close() error
-}
-
-// A Window is the part of a run that counts: Length, after a Warmup. Begin and End are called as it
-// opens and closes.
-type Window struct {
-	Warmup time.Duration
-	Length time.Duration
-	Begin  func() error
-	End    func() error
-}
-
-// Result is what was counted in the window.
+// Result is what a run measured.
 type Result struct {
-	Count     int64
+	Latency   loadgen.Histogram
 	Elapsed   time.Duration
-	Latency   Histogram
 	ClientCPU time.Duration // user and system time of this process
 }
 
-// run is what the clients of a run share.
-type run struct {
-	recording atomic.Bool
-	stopping  atomic.Bool
-	failed    chan error // the first failure
-	clients   sync.WaitGroup
+// PerSecond returns the throughput.
+func (r *Result) PerSecond() float64 { return float64(r.Latency.Count()) / r.Elapsed.Seconds() }
+
+// Run sends a workload for some time, and waits for the calls in flight. The first call that
+// fails or is answered wrongly ends it.
+func (c *Client) Run(ctx context.Context, w *Workload, length time.Duration) (*Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, length+callTimeout)
+	defer cancel()
+	result := &Result{}
+	do := c.caller(w, &result.Latency)
+	if w.Watchers > 0 {
+		f, err := c.watch(ctx, w, &result.Latency)
+		if err != nil {
+			return nil, err
+		}
+		defer f.close()
+		do = f.put
+	}
+	cpu, began := ownCPU(), time.Now()
+	err := loadgen.Plan{Clients: w.Clients, Rate: w.Rate, Duration: length}.Run(ctx, do)
+	result.Elapsed, result.ClientCPU = max(time.Since(began), length), ownCPU()-cpu
+	return result, err
 }
 
-func newRun() *run {
-	return &run{failed: make(chan error, 1)}
-}
-
-func (r *run) fail(err error) {
-	select {
-	case r.failed <- err:
-	default:
-	}
-}
-
-// measure lets the window pass, while clients run, and stops them.
-func (r *run) measure(w Window, result *Result) error {
-	if err := r.wait(w.Warmup); err != nil {
-		return err
-	}
-	if err := w.Begin(); err != nil {
-		return err
-	}
-	cpu, start := ownCPU(), time.Now()
-	r.recording.Store(true)
-	err := r.wait(w.Length)
-	r.recording.Store(false)
-	result.Elapsed, result.ClientCPU = time.Since(start), ownCPU()-cpu
-	if err != nil {
-		return err
-	}
-	if err := w.End(); err != nil {
-		return err
-	}
-	return r.stop()
-}
-
-func (r *run) wait(d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case err := <-r.failed:
-		return err
-	case <-timer.C:
-		return nil
-	}
-}
-
-// finish waits until nothing is left to ask, however long that takes, as long as it becomes
-// less.
-func (r *run) finish(left func() int) error {
-	before, since := left(), time.Now()
-	for before > 0 {
-		if err := r.wait(20 * time.Millisecond); err != nil {
+// caller returns the function that makes one call of a workload.
+func (c *Client) caller(
+	w *Workload, latency *loadgen.Histogram,
+) func(context.Context, loadgen.Call) error {
+	sources := newSources(c.shape, w.Clients)
+	return func(ctx context.Context, call loadgen.Call) error {
+		var request Request
+		w.next(sources[call.Client], &request)
+		answer, err := c.call(ctx, call.Client, &request)
+		if err != nil {
 			return err
 		}
-		if now := left(); now != before {
-			before, since = now, time.Now()
-		} else if time.Since(since) > stopMax {
-			return fmt.Errorf("load: calls without an answer for %v, %d are left", stopMax, now)
+		latency.Add(time.Since(call.Start))
+		if w.compacts && call.Number == 0 {
+			_, err = c.clients[0].Compact(ctx, answer.Revision)
 		}
-	}
-	return r.stop()
-}
-
-// stop waits for the calls under way.
-func (r *run) stop() error {
-	r.stopping.Store(true)
-	stopped := make(chan struct{})
-	go func() {
-		r.clients.Wait()
-		close(stopped)
-	}()
-	timer := time.NewTimer(stopMax)
-	defer timer.Stop()
-	select {
-	case err := <-r.failed:
 		return err
-	case <-timer.C:
-		return fmt.Errorf("load: calls without an answer for %v", stopMax)
-	case <-stopped:
-	}
-	select {
-	case err := <-r.failed:
-		return err
-	default:
-		return nil
 	}
 }
 
-// ownCPU is the user and system time of this process.
+// ownCPU returns the user and system time of this process.
 func ownCPU() time.Duration {
 	var usage syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &usage) != nil {

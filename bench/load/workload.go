@@ -3,6 +3,10 @@ package load
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
 )
 
 // A Workload is one row of the comparison.
@@ -13,8 +17,12 @@ type Workload struct {
 	Clients int
 	// Watchers hear of each put, if there are any; deliveries are counted then.
 	Watchers int
+	// Rate is the number of calls a second, 0 for a closed loop.
+	Rate float64
 
-	next func(c *chance, r *Request)
+	// compacts makes a run begin with a compaction of all history.
+	compacts bool
+	next     func(c *source, r *Request)
 }
 
 // Shape is what all workloads share.
@@ -26,35 +34,40 @@ type Shape struct {
 	Watchers   int
 }
 
-// chance is a client's own source of chance, and of bytes for values.
-type chance struct {
+// source is one client's random keys and values.
+type source struct {
 	rand   *rand.Rand
 	values []byte
 	shape  *Shape
 }
 
-// valueSlack is how many different values a client cuts out of its random bytes.
-const valueSlack = 4096
-
-// newChance differs each time. A run that asked for the keys of the run before would find them in
-// the servers' caches.
-func newChance(shape *Shape) *chance { return seededChance(shape, rand.Uint64()) }
-
-func seededChance(shape *Shape, seed uint64) *chance {
-	c := &chance{rand: rand.New(rand.NewPCG(seed, 0)), shape: shape}
-	c.values = make([]byte, shape.ValueBytes+valueSlack)
-	for i := range c.values {
-		c.values[i] = byte(c.rand.Uint32())
+// newSources differ in each run. With the keys of the run before, all would be in the servers'
+// caches.
+func newSources(shape *Shape, clients int) []*source {
+	sources := make([]*source, clients)
+	for i := range sources {
+		sources[i] = seededSource(shape, rand.Uint64())
 	}
-	return c
+	return sources
 }
 
-func (c *chance) key() []byte {
+func seededSource(shape *Shape, seed uint64) *source {
+	return &source{rand: rand.New(rand.NewPCG(seed, 0)), values: noise(), shape: shape}
+}
+
+// noise is what values are cut from. It is so long that they don't compress.
+var noise = sync.OnceValue(func() []byte {
+	b := make([]byte, 8<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // never fails
+	return b
+})
+
+func (c *source) key() []byte {
 	return c.shape.Keys[c.rand.IntN(len(c.shape.Keys))]
 }
 
-func (c *chance) value() []byte {
-	at := c.rand.IntN(valueSlack)
+func (c *source) value() []byte {
+	at := c.rand.IntN(len(c.values) - c.shape.ValueBytes)
 	return c.values[at : at+c.shape.ValueBytes]
 }
 
@@ -79,10 +92,34 @@ func Workloads(s *Shape) []Workload {
 		{Name: "txn", Title: "txn: compare + put" + many, Clients: s.Clients, next: nextTxn},
 		{Name: "counter", Title: "txn: put + counter" + many, Clients: s.Clients, next: nextCount},
 		{
+			Name: "compact", Title: "put during a compaction" + many, Clients: s.Clients,
+			next: nextPut, compacts: true,
+		},
+		{
 			Name: "watch", Title: fmt.Sprintf("watch: 1 writer, %d watchers", s.Watchers),
 			Unit: "delivery", Clients: 1, Watchers: s.Watchers, next: nextWatchedPut,
 		},
 	}
+}
+
+// Find returns the workload with a name such as "put", or "put@2000" for a fixed rate.
+func Find(s *Shape, row string) (Workload, error) {
+	name, rate, hasRate := strings.Cut(row, "@")
+	all := Workloads(s)
+	at := slices.IndexFunc(all, func(w Workload) bool { return w.Name == name })
+	if at < 0 {
+		return Workload{}, fmt.Errorf("no workload %q", name)
+	}
+	w := all[at]
+	if hasRate {
+		perSecond, err := strconv.Atoi(rate)
+		if err != nil || perSecond < 1 {
+			return Workload{}, fmt.Errorf("%q: the rate must be a whole number above 0", row)
+		}
+		title := strings.TrimSuffix(w.Title, fmt.Sprintf(", %d clients", s.Clients))
+		w.Name, w.Title, w.Rate = row, title+", "+rate+" a second", float64(perSecond)
+	}
+	return w, nil
 }
 
 // Bulk puts bulkKeys new keys a transaction, spread over the population. It is no row of the
@@ -93,31 +130,31 @@ func Bulk(s *Shape) Workload {
 
 const bulkKeys = 100
 
-func nextBulk(c *chance, r *Request) {
+func nextBulk(c *source, r *Request) {
 	*r = Request{Kind: Fill, Pairs: make([]Pair, bulkKeys)}
 	for i := range r.Pairs {
 		r.Pairs[i] = Pair{fmt.Appendf(nil, "%016x", c.rand.Uint64()), c.value()}
 	}
 }
 
-func nextPut(c *chance, r *Request) {
+func nextPut(c *source, r *Request) {
 	*r = Request{Kind: Put, Key: c.key(), Value: c.value()}
 }
 
-func nextHotPut(c *chance, r *Request) {
+func nextHotPut(c *source, r *Request) {
 	*r = Request{Kind: Put, Key: c.shape.Keys[0], Value: c.value()}
 }
 
-func nextGet(c *chance, r *Request) {
+func nextGet(c *source, r *Request) {
 	*r = Request{Kind: Get, Key: c.key(), Want: 1}
 }
 
-func nextLocalGet(c *chance, r *Request) {
+func nextLocalGet(c *source, r *Request) {
 	nextGet(c, r)
 	r.Serializable = true
 }
 
-func nextMixed(c *chance, r *Request) {
+func nextMixed(c *source, r *Request) {
 	if c.rand.IntN(10) == 0 {
 		nextPut(c, r)
 		return
@@ -125,14 +162,14 @@ func nextMixed(c *chance, r *Request) {
 	nextGet(c, r)
 }
 
-func nextRange(c *chance, r *Request) {
+func nextRange(c *source, r *Request) {
 	first := c.rand.IntN(len(c.shape.Keys) - c.shape.RangeKeys)
 	end := c.shape.Keys[first+c.shape.RangeKeys]
 	*r = Request{Kind: Range, Key: c.shape.Keys[first], End: end, Want: c.shape.RangeKeys}
 }
 
 // nextPage is what every Kubernetes list asks for: some keys, and how many follow.
-func nextPage(c *chance, r *Request) {
+func nextPage(c *source, r *Request) {
 	first := c.rand.IntN(len(c.shape.Keys) - c.shape.RangeKeys)
 	*r = Request{
 		Kind: Range, Key: c.shape.Keys[first], End: watchedKey, Limit: c.shape.RangeKeys,
@@ -140,7 +177,7 @@ func nextPage(c *chance, r *Request) {
 	}
 }
 
-func nextTxn(c *chance, r *Request) {
+func nextTxn(c *source, r *Request) {
 	*r = Request{Kind: Txn, Key: c.key(), Value: c.value()}
 }
 
@@ -148,7 +185,7 @@ func nextTxn(c *chance, r *Request) {
 const CounterKey = "g"
 
 // nextCount puts a key, and one that all clients put.
-func nextCount(c *chance, r *Request) {
+func nextCount(c *source, r *Request) {
 	*r = Request{Kind: Fill, Pairs: []Pair{{c.key(), c.value()}, {[]byte(CounterKey), nil}}}
 }
 
@@ -161,7 +198,7 @@ var (
 
 const watchedKeys = 100
 
-func nextWatchedPut(c *chance, r *Request) {
+func nextWatchedPut(c *source, r *Request) {
 	key := fmt.Appendf(nil, "%s%02d", watchedKey, c.rand.IntN(watchedKeys))
 	*r = Request{Kind: Put, Key: key, Value: c.value()}
 }

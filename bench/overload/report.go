@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/bench/load"
+	"github.com/miruvor/miruvor/internal/loadgen"
 )
 
 // report is a whole measurement.
@@ -70,12 +71,12 @@ func (o *options) describe() description {
 
 func newRow(factor float64, o *load.Outcome) *row {
 	rate := func(n int64) float64 { return float64(n) / o.Elapsed.Seconds() }
-	ms := func(h *load.Histogram, q float64) float64 { return h.Quantile(q).Seconds() * 1000 }
+	ms := func(h *loadgen.Histogram, q float64) float64 { return h.Quantile(q).Seconds() * 1000 }
 	return &row{
 		Factor: factor, Offered: rate(o.Offered), Served: rate(o.Served),
 		Refused: rate(o.Refused), Late: rate(o.Late), Failed: rate(o.Failed),
-		P50ms: ms(&o.Latency, 0.5), P99ms: ms(&o.Latency, 0.99),
-		RefusalP99ms: ms(&o.Refusal, 0.99), LagP99ms: ms(&o.Lag, 0.99), Failures: o.Failures,
+		P50ms: ms(o.Latency, 0.5), P99ms: ms(o.Latency, 0.99),
+		RefusalP99ms: ms(o.Refusal, 0.99), LagP99ms: ms(o.Lag, 0.99), Failures: o.Failures,
 	}
 }
 

@@ -116,21 +116,17 @@ func (r *rig) keepLogs() error {
 	return errors.Join(errs...)
 }
 
-// warmup is how long the closed loop runs before it counts, and quiet how long nothing is asked
-// between two rates.
-const (
-	warmup = time.Second
-	quiet  = time.Second
-)
+// quiet is the pause between two rates.
+const quiet = time.Second
 
 func (r *rig) run(ctx context.Context) (*report, error) {
 	o := r.opts
-	closed, err := load.NewLean(r.cluster.Endpoints, 2)
+	closed, err := load.NewClient(r.cluster.Endpoints, 2, o.shape)
 	if err != nil {
 		return nil, err
 	}
 	defer closed.Close()
-	if err := closed.Fill(o.shape); err != nil {
+	if err := closed.Fill(ctx); err != nil {
 		return nil, err
 	}
 	rep := &report{Time: time.Now().UTC(), Options: o.describe(), Capacity: o.capacity}
@@ -140,13 +136,11 @@ func (r *rig) run(ctx context.Context) (*report, error) {
 	if rep.Capacity == 0 {
 		w := *r.workload
 		w.Clients = o.shape.Clients
-		nothing := func() error { return nil }
-		window := load.Window{Warmup: warmup, Length: o.length, Begin: nothing, End: nothing}
-		result, err := closed.Run(&w, o.shape, window)
+		result, err := closed.Run(ctx, &w, o.length)
 		if err != nil {
 			return nil, err
 		}
-		rep.Capacity = float64(result.Count) / result.Elapsed.Seconds()
+		rep.Capacity = result.PerSecond()
 	}
 	fmt.Fprintf(os.Stderr, "what fits: %.0f a second\n", rep.Capacity)
 	for _, factor := range o.factors {

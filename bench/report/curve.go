@@ -6,7 +6,6 @@ import (
 	"io"
 	"math"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/miruvor/miruvor/internal/testing/plot"
 )
@@ -31,23 +30,12 @@ func (c *Curve) WriteJSON(to io.Writer) error {
 	return encoder.Encode(c)
 }
 
-// WriteTable writes a line for each row, point and system.
+// WriteTable writes one table like a Report's, with each row at each point.
 func (c *Curve) WriteTable(to io.Writer) error {
-	table := tabwriter.NewWriter(to, 0, 0, 2, ' ', tabwriter.AlignRight)
-	header := []string{"", c.Over, ""}
-	for _, m := range metrics {
-		header = append(header, m.title)
-	}
-	writeCells(table, header)
+	table := newTable(to, "load, "+c.Over)
 	for i, row := range c.Points[0].Report.Rows {
 		for _, p := range c.Points {
-			for j, system := range p.Report.Systems {
-				cells := []string{row.Name, formatCount(float64(p.At)), system}
-				for _, m := range metrics {
-					cells = append(cells, m.format(m.value(p.Report.Rows[i].Results[j].Median)))
-				}
-				writeCells(table, cells)
-			}
+			p.Report.Rows[i].write(table, p.Report.Systems, row.Name+", "+formatCount(float64(p.At)))
 		}
 	}
 	return table.Flush()

@@ -37,19 +37,17 @@ type Host struct {
 
 // Options are how it ran.
 type Options struct {
-	Rounds        int     `json:"rounds"`
-	SliceSeconds  float64 `json:"slice_seconds"`
-	WarmupSeconds float64 `json:"warmup_seconds"`
-	Nodes         int     `json:"nodes"`
-	Shards        int     `json:"miruvor_shards"`
-	IdleShards    int     `json:"idle_shards,omitempty"`
-	RoundTripMs   int     `json:"round_trip_ms,omitempty"`
-	Clients       int     `json:"clients"`
-	Connections   int     `json:"connections"`
-	Client        string  `json:"client"`
-	Keys          int     `json:"keys"`
-	KeyBytes      int     `json:"key_bytes"`
-	ValueBytes    int     `json:"value_bytes"`
+	Rounds       int     `json:"rounds"`
+	SliceSeconds float64 `json:"slice_seconds"`
+	Nodes        int     `json:"nodes"`
+	Shards       int     `json:"miruvor_shards"`
+	IdleShards   int     `json:"idle_shards,omitempty"`
+	RoundTripMs  int     `json:"round_trip_ms,omitempty"`
+	Clients      int     `json:"clients"`
+	Connections  int     `json:"connections"`
+	Keys         int     `json:"keys"`
+	KeyBytes     int     `json:"key_bytes"`
+	ValueBytes   int     `json:"value_bytes"`
 }
 
 // Row is a workload.

@@ -28,7 +28,7 @@ func fixture() *Report {
 		Time: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC),
 		Host: Host{Processor: "Abacus <2>", CPUs: 4, System: "linux", Go: "go1", FsyncP50us: 150},
 		Options: Options{
-			Rounds: 3, SliceSeconds: 2.5, Nodes: 3, Shards: 8, Client: "lean", Connections: 6,
+			Rounds: 3, SliceSeconds: 2.5, Nodes: 3, Shards: 8, Connections: 6,
 			Keys: 10_000, KeyBytes: 24, ValueBytes: 256,
 		},
 		Systems: []string{"miruvor", "etcd"},
@@ -53,7 +53,7 @@ func fixture() *Report {
 func TestGolden(t *testing.T) {
 	r := fixture()
 	for name, write := range map[string]func(io.Writer) error{
-		"table.txt": r.WriteTable, "report.json": r.WriteJSON, "plot.svg": r.WriteSVG,
+		"table.md": r.WriteTable, "report.json": r.WriteJSON, "plot.svg": r.WriteSVG,
 	} {
 		var got bytes.Buffer
 		if err := write(&got); err != nil {

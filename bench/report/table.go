@@ -3,10 +3,11 @@ package report
 import (
 	"fmt"
 	"io"
+	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
-	"unicode/utf8"
 )
 
 // metric is a column of the table, and of the plot.
@@ -24,52 +25,45 @@ var metrics = []metric{
 	{"server CPU/op", "less", func(s Sample) float64 { return s.ServerCPUus }, formatTime},
 }
 
-// WriteTable writes a line for each row and system, the ratio of the first system's figures to the
-// last one's below.
+// WriteTable writes Markdown: a line for each row and system, with the median of each figure and
+// its spread. Two systems get a line with the ratios of their medians.
 func (r *Report) WriteTable(to io.Writer) error {
-	table := tabwriter.NewWriter(to, 0, 0, 2, ' ', tabwriter.AlignRight)
-	width := r.titleWidth()
-	header := []string{strings.Repeat(" ", width), ""}
-	for _, m := range metrics {
-		header = append(header, m.title)
-	}
-	writeCells(table, append(header, "client CPU/op", "other CPUs"))
+	table := newTable(to, "load")
 	for _, row := range r.Rows {
-		row.write(table, r.Systems, width)
+		row.write(table, r.Systems, row.Title)
 	}
 	if err := table.Flush(); err != nil {
 		return err
 	}
+	var notes strings.Builder
 	for i, size := range r.Sizes {
-		_, err := fmt.Fprintf(to, "\n%s: %d MB of memory and %d MB of disk, all nodes together",
+		fmt.Fprintf(&notes, "Afterwards %s used %d MB of memory and %d MB of disk in all.\n",
 			r.Systems[i], size.MemoryBytes/1e6, size.DiskBytes/1e6)
-		if err != nil {
-			return err
-		}
 	}
-	_, err := fmt.Fprintf(to, "\n%s\n", r.caption())
+	_, err := fmt.Fprintf(to, "\n%s\n%s", r.caption(), notes.String())
 	return err
 }
 
-// titleWidth is the most characters of a title. They stand left, unlike all other cells, so they
-// are filled up to it.
-func (r *Report) titleWidth() int {
-	width := 0
-	for _, row := range r.Rows {
-		width = max(width, utf8.RuneCountInString(row.Title))
+// newTable writes the header of a table whose first column has a title.
+func newTable(to io.Writer, title string) *tabwriter.Writer {
+	table := tabwriter.NewWriter(to, 0, 0, 1, ' ', 0)
+	header := []string{title, "system"}
+	for _, m := range metrics {
+		header = append(header, m.title)
 	}
-	return width
+	writeCells(table, header)
+	writeCells(table, slices.Repeat([]string{"---"}, len(header)))
+	return table
 }
 
-func (row *Row) write(table io.Writer, systems []string, width int) {
-	title := fmt.Sprintf("%-*s", width, row.Title)
+func (row *Row) write(table io.Writer, systems []string, title string) {
 	for i, result := range row.Results {
 		cells := []string{title, systems[i]}
 		for _, m := range metrics {
-			cells = append(cells, m.format(m.value(result.Median)))
+			median := m.format(m.value(result.Median))
+			cells = append(cells, fmt.Sprintf("%s ±%.0f%%", median, 100*result.spread(m)))
 		}
-		other := strconv.FormatFloat(result.Median.OtherCPUs, 'f', 2, 64)
-		writeCells(table, append(cells, formatTime(result.Median.ClientCPUus), other))
+		writeCells(table, cells)
 		title = ""
 	}
 	if len(row.Results) == 2 {
@@ -77,8 +71,18 @@ func (row *Row) write(table io.Writer, systems []string, width int) {
 		for _, m := range metrics {
 			cells = append(cells, formatRatio(row.ratio(m)))
 		}
-		writeCells(table, append(cells, "", ""))
+		writeCells(table, cells)
 	}
+}
+
+// spread returns the largest distance of a slice from the median, as a fraction of the median.
+func (r *Result) spread(m metric) (spread float64) {
+	if median := m.value(r.Median); median > 0 {
+		for _, s := range r.Rounds {
+			spread = max(spread, math.Abs(m.value(s)/median-1))
+		}
+	}
+	return spread
 }
 
 // ratio is the first system's figure in parts of the last one's.
@@ -91,7 +95,7 @@ func (row *Row) ratio(m metric) float64 {
 }
 
 func writeCells(to io.Writer, cells []string) {
-	fmt.Fprintln(to, strings.Join(cells, "\t")+"\t")
+	fmt.Fprintln(to, "| "+strings.Join(cells, "\t| ")+"\t|")
 }
 
 // caption says how it was measured.
@@ -101,12 +105,12 @@ func (r *Report) caption() string {
 	if o.RoundTripMs > 0 {
 		network += fmt.Sprintf(" with round trips of %d ms between them", o.RoundTripMs)
 	}
-	return fmt.Sprintf("%d nodes each %s, %d shards of Miruvor's; "+
+	return fmt.Sprintf("%d nodes each %s; Miruvor's shards: %d; "+
 		"%d keys of %d bytes, values of %d bytes.\n"+
-		"Medians of %d interleaved slices of %g s; %s client, %d connections.\n"+
+		"Medians of %d interleaved slices of %g s; clientv3, %d connections.\n"+
 		"%s, %d CPUs for servers and load together; fsync %s.",
 		o.Nodes, network, o.Shards, o.Keys, o.KeyBytes, o.ValueBytes,
-		o.Rounds, o.SliceSeconds, o.Client, o.Connections,
+		o.Rounds, o.SliceSeconds, o.Connections,
 		r.Host.Processor, r.Host.CPUs, formatTime(r.Host.FsyncP50us))
 }
 

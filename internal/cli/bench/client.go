@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,152 +10,111 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"os"
-	"strconv"
 	"syscall"
 	"time"
 )
 
-// Pauses after an answer that says that asking at once is of no use.
 const (
+	// A client backs off after a connection error, and after an overloaded server's answer.
 	pauseUnreachable = 50 * time.Millisecond
 	pauseOverloaded  = 10 * time.Millisecond
+	// errorBodyMax is how much of an error's body is read.
+	errorBodyMax = 4 << 10
 )
 
-// client sends one request after the other.
+// client sends one request at a time, on a connection of its own.
 type client struct {
-	config *Config
-	// next is the index of the target to connect to next.
-	next   int
-	conn   *conn
-	target string
-	// release undoes that the end of the load closes the connection.
-	release func() bool
-	random  *rand.Rand
+	config    *Config
+	transport *http.Transport
+	// target counts up after each connection error, and chooses among Config.Targets.
+	target int
+	random *rand.Rand
 	// noise is what values are cut from, so that they do not compress.
-	noise   []byte
-	request []byte
-	tally   tally
+	noise []byte
 }
 
-func newClient(config *Config, index int, noise []byte) *client {
-	return &client{
-		config: config,
-		next:   index % len(config.Targets),
-		random: rand.New(rand.NewPCG(config.Seed, uint64(index))),
-		noise:  noise,
-		tally:  newTally(),
+func newClients(config *Config) []*client {
+	noise := make([]byte, config.ValueBytes+1<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise) // never fails
+	clients := make([]*client, config.Clients)
+	for i := range clients {
+		clients[i] = &client{
+			config: config, target: i, noise: noise,
+			transport: &http.Transport{TLSClientConfig: config.TLS, DisableCompression: true},
+			random:    rand.New(rand.NewPCG(config.Seed, uint64(i))),
+		}
 	}
+	return clients
 }
 
-// operate does one operation on the key with number n, counts it, and tells
-// whether it succeeded.
-func (c *client) operate(ctx context.Context, read bool, n int) bool {
-	if c.conn == nil && !c.connect(ctx) {
-		return false
+// operate gets or puts the key with number n, counts the result, and reports whether it succeeded.
+func (c *client) operate(ctx context.Context, t *tally, start time.Time, read bool, n int) bool {
+	status, problem, err := c.send(ctx, read, n)
+	if op, ok := errors.AsType[*net.OpError](err); !read && (!ok || op.Op != "dial") {
+		t.wrote.Store(true)
+		if err != nil || status >= 500 {
+			t.unsure.Store(true)
+		}
 	}
-	if read {
-		c.buildGet(n)
-	} else {
-		c.buildPut(n)
-	}
-	begin := time.Now()
-	answer, err := c.conn.roundTrip(c.request)
-	took := time.Since(begin)
-	if !read {
-		c.tally.wrote = true
-		// Without an answer, the key may be there later.
-		c.tally.unsure = c.tally.unsure || err != nil || answer.status >= 500
-	}
+	missing := read && status == http.StatusNotFound
 	switch {
 	case ctx.Err() != nil:
-		c.hangUp()
 	case err != nil:
-		c.hangUp()
-		c.tally.failed(kindOfError(err))
-		pause(ctx, pauseUnreachable)
+		c.target++
+		t.failed(kindOfError(err))
+		time.Sleep(pauseUnreachable)
+	case status < 300 || missing:
+		t.done(read, missing, time.Since(start))
+		return true
 	default:
-		return c.count(ctx, read, answer, took)
+		t.failed(problem)
+		if status == http.StatusTooManyRequests || status >= 500 {
+			time.Sleep(pauseOverloaded)
+		}
 	}
 	return false
 }
 
-// connect makes a connection to the next target.
-func (c *client) connect(ctx context.Context) bool {
-	c.target = c.config.Targets[c.next]
-	c.next = (c.next + 1) % len(c.config.Targets)
-	conn, err := dial(ctx, c.target, c.config.TLS, c.config.Timeout)
+// send makes one request and reads the whole response. problem names a status of 300 or more.
+func (c *client) send(ctx context.Context, read bool, n int) (_ int, problem string, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
+	defer cancel()
+	url := "http://"
+	if c.config.TLS != nil {
+		url = "https://"
+	}
+	url += c.config.Targets[c.target%len(c.config.Targets)] + c.config.path(n)
+	method, value := http.MethodGet, []byte(nil)
+	if !read {
+		from := c.random.IntN(len(c.noise) - c.config.ValueBytes)
+		method, value = http.MethodPut, c.noise[from:from+c.config.ValueBytes]
+	} else if c.config.Serializable {
+		url += "?consistency=serializable"
+	}
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(value))
 	if err != nil {
-		if ctx.Err() == nil {
-			c.tally.failed(kindOfError(err))
-			pause(ctx, pauseUnreachable)
-		}
-		return false
+		return 0, "", err
 	}
-	c.conn = conn
-	c.release = context.AfterFunc(ctx, conn.close)
-	return true
-}
-
-func (c *client) hangUp() {
-	if c.conn != nil {
-		c.release()
-		c.conn.close()
-		c.conn = nil
+	resp, err := c.transport.RoundTrip(req)
+	if err != nil {
+		return 0, "", err
 	}
-}
-
-// count counts a whole answer and tells whether it is a success.
-func (c *client) count(ctx context.Context, read bool, a answer, took time.Duration) bool {
-	missing := read && a.status == http.StatusNotFound
-	ok := a.status < 300 || missing
-	if ok {
-		c.tally.done(read, missing, took)
-	} else {
-		c.tally.failed(kindOfAnswer(a))
-		if a.status == http.StatusTooManyRequests || a.status >= 500 {
-			pause(ctx, pauseOverloaded)
-		}
+	defer resp.Body.Close()
+	if resp.StatusCode >= 300 {
+		problem = kindOfAnswer(resp)
 	}
-	if a.closes {
-		c.hangUp()
-	}
-	return ok
-}
-
-func (c *client) buildGet(n int) {
-	b := append(c.request[:0], "GET "...)
-	b = c.config.appendPath(b, n)
-	if c.config.Serializable {
-		b = append(b, "?consistency=serializable"...)
-	}
-	b = append(b, " HTTP/1.1\r\nHost: "...)
-	b = append(b, c.target...)
-	c.request = append(b, "\r\n\r\n"...)
-}
-
-func (c *client) buildPut(n int) {
-	b := append(c.request[:0], "PUT "...)
-	b = c.config.appendPath(b, n)
-	b = append(b, " HTTP/1.1\r\nHost: "...)
-	b = append(b, c.target...)
-	b = append(b, "\r\nContent-Length: "...)
-	b = strconv.AppendInt(b, int64(c.config.ValueBytes), 10)
-	b = append(b, "\r\n\r\n"...)
-	from := c.random.IntN(len(c.noise) - c.config.ValueBytes + 1)
-	c.request = append(b, c.noise[from:from+c.config.ValueBytes]...)
+	_, err = io.Copy(io.Discard, resp.Body)
+	return resp.StatusCode, problem, err
 }
 
 // kindOfError names what went wrong with a connection.
 func kindOfError(err error) string {
 	var op *net.OpError
 	switch {
-	case errors.Is(err, os.ErrDeadlineExceeded):
+	case errors.Is(err, context.DeadlineExceeded):
 		return "timeout"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
-	case errors.Is(err, errMalformed):
-		return err.Error()
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		return "connection lost"
 	case errors.As(err, &op):
@@ -165,21 +125,13 @@ func kindOfError(err error) string {
 
 // kindOfAnswer names an answer that is an error: by the code of its problem
 // document, or else by its status.
-func kindOfAnswer(a answer) string {
+func kindOfAnswer(resp *http.Response) string {
 	var problem struct {
 		Code string `json:"code"`
 	}
-	if json.Unmarshal(a.body, &problem) == nil && problem.Code != "" {
+	err := json.NewDecoder(io.LimitReader(resp.Body, errorBodyMax)).Decode(&problem)
+	if err == nil && problem.Code != "" {
 		return problem.Code
 	}
-	return fmt.Sprintf("HTTP %d %s", a.status, http.StatusText(a.status))
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	return fmt.Sprintf("HTTP %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
 }

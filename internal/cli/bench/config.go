@@ -22,6 +22,7 @@ const (
 // Bounds of a load.
 const (
 	clientsMax    = 4096
+	rateMax       = 10_000_000
 	keysMax       = 100_000_000
 	keyBytesMax   = 64 << 10
 	valueBytesMax = 64 << 20
@@ -41,6 +42,8 @@ type Config struct {
 	Serializable bool
 	// Clients is how many requests are under way at once.
 	Clients int
+	// Rate is the number of requests a second, 0 for as many as the clients can send.
+	Rate int
 	// Total ends the load after so many operations, Duration after so much
 	// time; exactly one of them is set.
 	Total    int64
@@ -85,6 +88,7 @@ func (c *Config) Validate() error {
 	}
 	within("reads", int64(c.ReadPercent), 0, 100)
 	within("clients", int64(c.Clients), 1, clientsMax)
+	within("rate", int64(c.Rate), 0, rateMax)
 	within("keys", int64(c.Keys), 1, keysMax)
 	within("value-size", int64(c.ValueBytes), 0, valueBytesMax)
 	within("key-size", int64(c.KeyBytes), int64(c.keyBytesMin()), keyBytesMax)

@@ -1,11 +1,11 @@
 package bench
 
 import (
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -102,21 +102,8 @@ func scatter(n uint64) uint64 {
 	return n ^ n>>33
 }
 
-// appendPath appends the path of the key with number n, percent-encoded.
-func (c *Config) appendPath(dst []byte, n int) []byte {
-	dst = append(dst, "/v1/kv/"...)
-	headBytes := len("k3") + len(c.mark)
-	if c.Prefix != "" {
-		head := c.head(n)
-		headBytes = len(head)
-		dst = append(dst, url.PathEscape(head)...)
-	} else {
-		dst = append(appendSpread(dst, scatter(uint64(n))), c.mark...)
-	}
-	var digits [20]byte
-	number := strconv.AppendInt(digits[:0], int64(n), 10)
-	for range c.KeyBytes - headBytes - len(number) {
-		dst = append(dst, '0')
-	}
-	return append(dst, number...)
+// path returns the percent-encoded path of the key with number n.
+func (c *Config) path(n int) string {
+	head := c.head(n)
+	return fmt.Sprintf("/v1/kv/%s%0*d", url.PathEscape(head), c.KeyBytes-len(head), n)
 }

@@ -1,6 +1,17 @@
 package bench
 
-import "time"
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/loadgen"
+)
 
 // Report is what a load showed.
 type Report struct {
@@ -28,7 +39,7 @@ type Operation struct {
 	Latency Latency `json:"latency"`
 }
 
-// Latency is from the first byte sent to the last received, in microseconds.
+// Latency is from the start of a call to the end of its response, in microseconds.
 // Quantiles are exact to about 3%.
 type Latency struct {
 	MeanMicros int64 `json:"mean_us"`
@@ -57,21 +68,66 @@ func (r *Report) Failed() int64 {
 	return sum
 }
 
+// tally is what the clients of a phase count.
+type tally struct {
+	gets, puts loadgen.Histogram
+	// missing counts the reads that found no key.
+	missing atomic.Int64
+	// wrote is set once a put was sent, and unsure once the outcome of one is unknown.
+	wrote, unsure atomic.Bool
+
+	mu     sync.Mutex
+	errors map[string]int64
+}
+
+func (t *tally) done(read, missing bool, latency time.Duration) {
+	if !read {
+		t.puts.Add(latency)
+		return
+	}
+	t.gets.Add(latency)
+	if missing {
+		t.missing.Add(1)
+	}
+}
+
+func (t *tally) failed(kind string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.errors == nil {
+		t.errors = map[string]int64{}
+	}
+	t.errors[kind]++
+}
+
+// failures lists the kinds of errors, the most frequent first.
+func (t *tally) failures() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	kinds := slices.SortedFunc(maps.Keys(t.errors), func(a, b string) int {
+		return cmp.Or(cmp.Compare(t.errors[b], t.errors[a]), cmp.Compare(a, b))
+	})
+	for i, kind := range kinds {
+		kinds[i] = fmt.Sprintf("%s (%d times)", kind, t.errors[kind])
+	}
+	return strings.Join(kinds, ", ")
+}
+
 func newReport(config *Config, t *tally, took time.Duration) Report {
 	r := Report{
 		Work: config.Work, Targets: config.Targets, Clients: config.Clients,
-		Seconds: took.Seconds(), Operations: []Operation{}, Errors: t.errors,
-		Wrote: t.wrote, Unsure: t.unsure,
+		Seconds: took.Seconds(), Operations: []Operation{}, Errors: map[string]int64{},
 	}
+	maps.Copy(r.Errors, t.errors)
 	for _, kind := range []struct {
 		name    Work
-		taken   *histogram
+		taken   *loadgen.Histogram
 		missing int64
-	}{{Get, &t.gets, t.missing}, {Put, &t.puts, 0}} {
-		if kind.taken.count > 0 {
+	}{{Get, &t.gets, t.missing.Load()}, {Put, &t.puts, 0}} {
+		if kind.taken.Count() > 0 {
 			r.Operations = append(r.Operations, Operation{
-				Name: kind.name, Done: kind.taken.count, Missing: kind.missing,
-				PerSecond: float64(kind.taken.count) / took.Seconds(),
+				Name: kind.name, Done: kind.taken.Count(), Missing: kind.missing,
+				PerSecond: float64(kind.taken.Count()) / took.Seconds(),
 				Latency:   newLatency(kind.taken),
 			})
 		}
@@ -79,13 +135,13 @@ func newReport(config *Config, t *tally, took time.Duration) Report {
 	return r
 }
 
-func newLatency(h *histogram) Latency {
+func newLatency(h *loadgen.Histogram) Latency {
 	return Latency{
-		MeanMicros: h.mean().Microseconds(),
-		P50Micros:  h.quantile(0.5).Microseconds(),
-		P90Micros:  h.quantile(0.9).Microseconds(),
-		P99Micros:  h.quantile(0.99).Microseconds(),
-		P999Micros: h.quantile(0.999).Microseconds(),
-		MaxMicros:  h.max.Microseconds(),
+		MeanMicros: h.Mean().Microseconds(),
+		P50Micros:  h.Quantile(0.5).Microseconds(),
+		P90Micros:  h.Quantile(0.9).Microseconds(),
+		P99Micros:  h.Quantile(0.99).Microseconds(),
+		P999Micros: h.Quantile(0.999).Microseconds(),
+		MaxMicros:  h.Max().Microseconds(),
 	}
 }

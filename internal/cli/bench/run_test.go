@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -200,7 +199,7 @@ func TestKeysDifferAndSpread(t *testing.T) {
 	c.SetRun("0test")
 	seen, heads := map[string]bool{}, map[byte]int{}
 	for n := range c.Keys {
-		path := string(c.appendPath(nil, n))
+		path := c.path(n)
 		seen[path] = true
 		heads[path[len("/v1/kv/")]]++
 	}
@@ -213,7 +212,7 @@ func TestKeysDifferAndSpread(t *testing.T) {
 		}
 	}
 	c.Prefix = "a/ü%"
-	if got := string(c.appendPath(nil, 42)); got != "/v1/kv/a%2F%C3%BC%250test%2F42" {
+	if got := c.path(42); got != "/v1/kv/a%2F%C3%BC%250test%2F42" {
 		t.Errorf("the path is %s", got)
 	}
 }
@@ -254,90 +253,5 @@ func TestKeysTellTheirRun(t *testing.T) {
 		if IsRun(text) {
 			t.Errorf("%q is the name of a run", text)
 		}
-	}
-}
-
-// rawServer answers every request on every connection with the same bytes.
-func rawServer(t *testing.T, response string) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
-	go func() {
-		for {
-			c, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer c.Close()
-				in := bufio.NewReader(c)
-				for {
-					if _, err := http.ReadRequest(in); err != nil {
-						return
-					}
-					if _, err := c.Write([]byte(response)); err != nil {
-						return
-					}
-				}
-			}()
-		}
-	}()
-	return listener.Addr().String()
-}
-
-func TestAnswersOfEveryShape(t *testing.T) {
-	for name, test := range map[string]struct{ response, want string }{
-		"plain":     {"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok", "200"},
-		"no reason": {"HTTP/1.1 200\r\nContent-Length: 0\r\n\r\n", "200"},
-		"chunks": {
-			"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n", "200",
-		},
-		"no body": {"HTTP/1.1 204 No Content\r\n\r\n", "204"},
-		"close": {
-			"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n", "200 closes",
-		},
-		"no length": {"HTTP/1.1 200 OK\r\n\r\n", "malformed answer: a body without a length"},
-		"not HTTP":  {"SSH-2.0-OpenSSH_9.6 on some port\r\n", "malformed answer"},
-		"length":    {"HTTP/1.1 200 OK\r\nContent-Length: 1x\r\n\r\n", `content-length "1x"`},
-		"header":    {"HTTP/1.1 200 OK\r\nnonsense\r\n\r\n", "malformed answer"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			c, err := dial(t.Context(), rawServer(t, test.response), nil, 5*time.Second)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer c.close()
-			for range 2 {
-				a, err := c.roundTrip([]byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"))
-				got := fmt.Sprint(a.status)
-				if a.closes {
-					got += " closes"
-				}
-				if err != nil {
-					got = err.Error()
-				}
-				if !strings.Contains(got, test.want) {
-					t.Fatalf("got %q, want %q", got, test.want)
-				}
-				if err != nil {
-					return
-				}
-			}
-		})
-	}
-}
-
-func BenchmarkRoundTrip(b *testing.B) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusNoContent)
-	}))
-	defer server.Close()
-	c := config(server)
-	client := newClient(&c, 0, make([]byte, c.ValueBytes))
-	b.ReportAllocs()
-	for b.Loop() {
-		client.operate(b.Context(), false, 1)
 	}
 }

@@ -14,6 +14,7 @@ var floors = map[string]int{
 	"internal/kv":                0,  // vocabulary
 	"internal/core/wire":         0,  // what nodes say to each other
 	"internal/core/cost":         0,  // how long work takes
+	"internal/loadgen":           0,  // when the calls of a benchmark start
 	"internal/notation":          0,  // what people type: numbers, times, addresses, text
 	"internal/server/etcdflags":  1,  // etcd's flags as settings of ours
 	"internal/testing/mutant":    10, // deliberate bugs that prove the tests

@@ -1,7 +1,8 @@
-package bench
+package loadgen
 
 import (
 	"math/bits"
+	"sync"
 	"time"
 )
 
@@ -14,42 +15,48 @@ const (
 	powers = 42 - powerBits
 )
 
-// histogram counts durations in buckets of fixed relative width. The zero
-// histogram is empty and ready.
-type histogram struct {
+// Histogram counts durations in buckets of fixed relative width. The zero value is empty. It is
+// safe for concurrent use.
+type Histogram struct {
+	mu     sync.Mutex
 	counts [powers * bucketsPerPower]int64
 	count  int64
 	sum    time.Duration
 	max    time.Duration
 }
 
-func (h *histogram) add(d time.Duration) {
+// Add counts a duration.
+func (h *Histogram) Add(d time.Duration) {
 	d = max(d, 0)
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	h.counts[bucketOf(uint64(d))]++
 	h.count++
 	h.sum += d
 	h.max = max(h.max, d)
 }
 
-func (h *histogram) merge(o *histogram) {
-	for i, n := range o.counts {
-		h.counts[i] += n
-	}
-	h.count += o.count
-	h.sum += o.sum
-	h.max = max(h.max, o.max)
+// Count returns the number of durations.
+func (h *Histogram) Count() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.count
 }
 
-func (h *histogram) mean() time.Duration {
-	if h.count == 0 {
-		return 0
-	}
-	return h.sum / time.Duration(h.count)
+// Mean returns the exact mean, 0 if there are no durations.
+func (h *Histogram) Mean() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.sum / time.Duration(max(h.count, 1))
 }
 
-// quantile is the upper bound of the bucket in which the fraction q of all
-// durations is reached, never above the longest; 0 if there are none.
-func (h *histogram) quantile(q float64) time.Duration {
+// Max returns the longest duration.
+func (h *Histogram) Max() time.Duration { return h.Quantile(1) }
+
+// Quantile returns the q-quantile, at most 3 % too high and never above the longest duration.
+func (h *Histogram) Quantile(q float64) time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	rank := max(int64(q*float64(h.count)+0.5), 1)
 	seen := int64(0)
 	for i, n := range h.counts {

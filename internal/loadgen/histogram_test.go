@@ -1,4 +1,4 @@
-package bench
+package loadgen
 
 import (
 	"math/rand/v2"
@@ -21,54 +21,37 @@ func TestBucketsTileTheNumbers(t *testing.T) {
 
 func TestQuantilesAreCloseToThoseOfTheSortedList(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	var h histogram
+	var h Histogram
 	var all []time.Duration
 	for range 20_000 {
 		d := time.Duration(random.ExpFloat64() * float64(time.Millisecond))
-		h.add(d)
+		h.Add(d)
 		all = append(all, d)
 	}
 	slices.Sort(all)
 	for _, q := range []float64{0.001, 0.5, 0.9, 0.99, 0.999, 1} {
 		want := all[max(int(q*float64(len(all))+0.5), 1)-1]
-		got := h.quantile(q)
+		got := h.Quantile(q)
 		if got < want || float64(got) > float64(want)*(1+1.0/bucketsPerPower)+1 {
 			t.Errorf("quantile %v is %v, the list says %v", q, got, want)
 		}
 	}
-	if got, want := h.quantile(1), all[len(all)-1]; got != want || h.max != want {
+	if got, want := h.Quantile(1), all[len(all)-1]; got != want || h.max != want {
 		t.Errorf("the longest is %v and %v, want %v", got, h.max, want)
 	}
 }
 
-func TestMergedHistogramsAreOne(t *testing.T) {
-	var a, b, whole histogram
-	for i := range 1000 {
-		d := time.Duration(i) * time.Microsecond
-		whole.add(d)
-		if i%3 == 0 {
-			a.add(d)
-		} else {
-			b.add(d)
-		}
-	}
-	a.merge(&b)
-	if a != whole {
-		t.Error("the merged histogram differs from that of all durations")
-	}
-}
-
 func TestAnEmptyOrExtremeHistogramHasQuantiles(t *testing.T) {
-	var h histogram
-	if h.quantile(0.5) != 0 || h.mean() != 0 {
+	var h Histogram
+	if h.Quantile(0.5) != 0 || h.Mean() != 0 {
 		t.Error("an empty histogram shows a duration")
 	}
-	h.add(300 * time.Hour)
-	h.add(-time.Second)
-	if got := h.quantile(0.99); got != 300*time.Hour {
+	h.Add(300 * time.Hour)
+	h.Add(-time.Second)
+	if got := h.Quantile(0.99); got != 300*time.Hour {
 		t.Errorf("the quantile is %v, want the longest, 300h", got)
 	}
-	if got := h.quantile(0.5); got != 0 {
+	if got := h.Quantile(0.5); got != 0 {
 		t.Errorf("a negative duration counts as %v, want 0", got)
 	}
 }
