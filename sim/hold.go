@@ -29,7 +29,7 @@ func (n *node) hold(held, shedding bool) {
 	n.shedding = shedding
 	for _, t := range n.threads {
 		t.post(input{call: func(wire.Instant) {
-			t.worker.Replicas().SpareEngine(held)
+			t.worker.Replicas().SetStrained(held)
 			t.worker.Replicas().PauseWrites(held)
 		}})
 	}

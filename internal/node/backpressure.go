@@ -20,9 +20,9 @@ const (
 // heartbeats. Background work slows down before that, but if a disk is full, the sweep has to
 // free it soon.
 func (t *thread) updateBackpressure() {
-	t.worker.Replicas().HurrySweeps(t.node.space.full.Load() || len(t.node.space.alarms()) > 0)
+	t.worker.Replicas().SetDiskFull(t.node.space.full.Load() || len(t.node.space.alarms()) > 0)
 	lag, waiting := engine.Lag(t.node.space.engineLag.Load()), t.node.writer.Waiting()
-	t.worker.Replicas().SpareEngine(lag >= engine.Strained)
+	t.worker.Replicas().SetStrained(lag >= engine.Strained)
 	t.shedding = waiting >= logFullBytes
 	pause := waiting >= logBehindBytes || lag == engine.Behind
 	if pause != t.writesPaused {

@@ -134,11 +134,11 @@ func newNode(r *resources) *Node {
 	n.space.isMapCurrent = n.mapKeeper.confirmed.Load
 	n.snapshots = &snapshotSender{
 		resources: r,
-		slots:     make(chan struct{}, streamsMax), pacer: pacer{rate: r.cfg.SnapshotRate},
+		slots:     make(chan struct{}, streamsMax),
+		throttle:  newSnapshotThrottle(r.cfg.SnapshotRate),
 		room: snapshotRoom{
 			measure: func() (int64, int64) { return r.dir.Room(datadir.EngineDir) },
 		},
-		turns: newTurns(),
 	}
 	n.backups = archive.NewScheduler(r.cfg.Backups, n, r.log)
 	return n

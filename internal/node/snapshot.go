@@ -21,10 +21,9 @@ import (
 // snapshotSender sends snapshots to other nodes. It limits their number and their rate.
 type snapshotSender struct {
 	*resources
-	slots chan struct{}
-	pacer pacer
-	room  snapshotRoom
-	turns turns
+	slots    chan struct{}
+	throttle *snapshotThrottle
+	room     snapshotRoom
 }
 
 // streamsMax is the maximum number of snapshots that are sent at the same time.
@@ -41,7 +40,7 @@ func (d *snapshotSender) send(
 		return kv.ErrStopped
 	}
 	pairs := snapshotPairs(s, d.newPrefetcher())
-	return t.SendSnapshot(ctx, s.To, s.Header, d.pacer.pace(ctx, pairs))
+	return t.SendSnapshot(ctx, s.To, s.Header, d.throttle.limit(ctx, pairs))
 }
 
 // stream sends a snapshot on a goroutine of its own.
@@ -144,11 +143,11 @@ func (d *snapshotSender) receive(
 	}
 	t := threads[worker.Slot{Count: len(threads)}.Of(h.Shard)]
 	offer := kv.ErrStopped
-	endTurn := d.turns.take()
+	endInstall := d.throttle.beginInstall()
 	t.call(t.node.stopping, func(now wire.Instant, w *worker.Worker) {
 		offer = w.Snapshots().Offer(now, h)
 	})
-	endTurn()
+	endInstall()
 	if offer != nil {
 		return offer
 	}
@@ -171,7 +170,7 @@ func (d *snapshotSender) receive(
 	if err != nil {
 		return err
 	}
-	defer d.turns.take()()
+	defer d.throttle.beginInstall()()
 	// The installation flushes too, while the log of all shards waits. Now that will be short.
 	if err := d.engine.Flush(); err != nil {
 		return errors.Join(err, in.Abort())

@@ -95,7 +95,7 @@ func (w *Worker) commitReady(now wire.Instant) (bytes int, busy bool) {
 	var moved []*replica.Replica
 	for _, r := range w.replicas.schedule.active {
 		if before := r.Written(); r.Ready(now, &w.out) {
-			w.replicas.schedule.written += r.Written() - before
+			w.replicas.schedule.background.written += r.Written() - before
 			w.replicas.wake(r)
 			moved = append(moved, r)
 		}
@@ -176,7 +176,7 @@ func (w *Worker) collectEffects(now wire.Instant) {
 	w.effects.System = w.system.update(now)
 	w.effects.WakeAt = w.rpc.SoonAt()
 	for _, at := range [...]wire.Instant{
-		w.revisions.pauseUntil, w.revisions.heldUntil, w.replicas.schedule.copyAt(now),
+		w.revisions.pauseUntil, w.revisions.heldUntil, w.replicas.schedule.background.copiedUntil,
 	} {
 		if at > now && (w.effects.WakeAt == 0 || at < w.effects.WakeAt) {
 			w.effects.WakeAt = at

@@ -6,6 +6,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/pace"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -223,12 +224,14 @@ func (rs *Replicas) PauseWrites(held bool) {
 	rs.tellAll(func(r *replica.Replica) { r.PauseWrites(held, rs.out) })
 }
 
-// HurrySweeps lets sweeps run at full speed under any load, while a disk is full.
-func (rs *Replicas) HurrySweeps(hurry bool) { rs.schedule.hurry = hurry }
+// SetDiskFull lets background work run at full speed under any load, since it frees space.
+func (rs *Replicas) SetDiskFull(full bool) { rs.schedule.background.diskFull = full }
 
-// SpareEngine slows down the background work that writes, while the engine's compactions lag.
-// Otherwise it would fill the engine until the writes of clients are paused.
-func (rs *Replicas) SpareEngine(spare bool) { rs.schedule.strained = spare }
+// SetStrained says whether the engine's compactions lag: see pace.Strained.
+func (rs *Replicas) SetStrained(strained bool) { rs.schedule.background.strained = strained }
+
+// Pressure returns the worker's pressure, as of its last tick.
+func (rs *Replicas) Pressure() pace.Pressure { return rs.schedule.background.pressure }
 
 // Campaign starts elections in the shards that prefer this node as their leader. If there
 // are too many, they wait for their turns.

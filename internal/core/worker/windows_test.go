@@ -46,7 +46,7 @@ func TestSweepsShareTheirMemory(t *testing.T) {
 	if most < sweepWindowsBytes/2 || most > sweepWindowsBytes {
 		t.Errorf("the windows took up to %d bytes", most)
 	}
-	if sum := s.worker.replicas.schedule.windows.sum; held != 0 || sum != 0 {
+	if sum := s.worker.replicas.schedule.background.windows.sum; held != 0 || sum != 0 {
 		t.Errorf("in the end they take %d bytes, and %d are counted", held, sum)
 	}
 }

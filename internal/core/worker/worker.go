@@ -149,7 +149,7 @@ func (w *Worker) Tick(now wire.Instant) {
 	if w.lifecycle.removeLogs() {
 		w.effects.WriteLog = true
 	}
-	w.replicas.schedule.tick()
+	w.replicas.schedule.background.tick()
 	for _, r := range w.replicas.ticked {
 		r.Closing().ObserveAllocated(now, w.revisions.allocated)
 	}

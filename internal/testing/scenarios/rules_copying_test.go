@@ -42,7 +42,7 @@ func TestSplitDoesNotWaitForLearner(t *testing.T) {
 }
 
 // The lease index of a merged shard is moved at full speed while a lease waits for it. At the
-// usual pace these 3,000 entries take more than two seconds.
+// usual pace these 3,000 entries take more than a second.
 func TestLeaseHastensMerge(t *testing.T) {
 	prove(t, setting{splitAt: []string{"m"}, bounds: smallParts}, func(st *cluster) {
 		h := st.node(1)
@@ -66,8 +66,8 @@ func TestLeaseHastensMerge(t *testing.T) {
 	})
 }
 
-// The history of a merged shard is moved more slowly while clients keep the node busy: here one
-// entry in 4 ms instead of five.
+// The history of a merged shard is moved more slowly while clients keep the node busy: here 200
+// entries a second instead of 2,560.
 func TestMergeYieldsToClients(t *testing.T) {
 	prove(t, setting{splitAt: []string{"m"}, bounds: smallParts}, func(st *cluster) {
 		l := st.leader(1)
@@ -94,7 +94,7 @@ func TestMergeYieldsToClients(t *testing.T) {
 // After a restart the history of a merged shard is copied again. Watches get each event once,
 // although most are under both names then.
 func TestWatchAfterRestartAmidMerge(t *testing.T) {
-	const count = 4000 // which take 3.2 s to move
+	const count = 4000 // which take 1.6 s to move
 	prove(t, setting{nodes: 1, splitAt: []string{"m"}, bounds: smallParts}, func(st *cluster) {
 		h := st.node(1)
 		first := h.put("z", "0")
@@ -105,7 +105,7 @@ func TestWatchAfterRestartAmidMerge(t *testing.T) {
 		st.Wait(2 * time.Second)
 		st.merge("m")
 		st.Until("the move", 10*time.Second, h.Replica(1).MovesHistory)
-		st.Wait(3 * time.Second)
+		st.Wait(1300 * time.Millisecond)
 		h.Flush()
 		h.Crash()
 		h.Start()

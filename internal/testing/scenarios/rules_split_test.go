@@ -224,11 +224,11 @@ func TestSplitWaitsForFollowers(t *testing.T) {
 	})
 }
 
-// History is copied at a steady pace, also while no request comes: here five entries in 4 ms.
+// History is copied at a steady pace, also while no request comes: here 2,560 entries a second.
 func TestHistoryIsCopiedAtAPace(t *testing.T) {
 	prove(t, setting{bounds: smallParts}, func(st *cluster) {
 		l := st.leader(1)
-		for range 1000 {
+		for range 2500 {
 			l.put("z", "1")
 		}
 		st.Wait(2 * time.Second)

@@ -12,6 +12,7 @@ import (
 // room is entered here first.
 var floors = map[string]int{
 	"internal/kv":                0,  // vocabulary
+	"internal/core/pace":         0,  // how fast background work runs
 	"internal/core/wire":         0,  // what nodes say to each other
 	"internal/core/cost":         0,  // how long work takes
 	"internal/loadgen":           0,  // when the calls of a benchmark start

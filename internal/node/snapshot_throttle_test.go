@@ -25,15 +25,15 @@ func pairsOf(n int) iter.Seq2[transport.Pair, error] {
 
 // All snapshots together keep to the limit, and a node that stops does not wait for
 // them.
-func TestPacer(t *testing.T) {
+func TestSnapshotRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &pacer{rate: 1 << 20}
+		p := newSnapshotThrottle(1 << 20)
 		began := time.Now()
 		var running sync.WaitGroup
 		for range 2 {
 			running.Go(func() {
 				got := 0
-				for _, err := range p.pace(t.Context(), pairsOf(10<<10)) {
+				for _, err := range p.limit(t.Context(), pairsOf(10<<10)) {
 					if err != nil {
 						t.Error(err)
 					}
@@ -52,11 +52,26 @@ func TestPacer(t *testing.T) {
 		defer cancel()
 		began = time.Now()
 		err := error(nil)
-		for _, err = range p.pace(ctx, pairsOf(10<<10)) {
+		for _, err = range p.limit(ctx, pairsOf(10<<10)) {
 			continue
 		}
 		if took := time.Since(began); took > 4*time.Second || !errors.Is(err, ctx.Err()) {
 			t.Errorf("it ended after %v: %v", took, err)
+		}
+	})
+}
+
+func TestInstallsAreFollowedByAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for took, pause := range map[time.Duration]time.Duration{
+			64 * time.Millisecond: 36 * time.Millisecond, time.Minute: 62500 * time.Microsecond,
+		} {
+			throttle, began := newSnapshotThrottle(0), time.Now()
+			time.AfterFunc(took, throttle.beginInstall())
+			throttle.beginInstall()
+			if waited := time.Since(began); waited != took+pause {
+				t.Errorf("after an installation of %v, the next one waited for %v", took, waited)
+			}
 		}
 	})
 }
