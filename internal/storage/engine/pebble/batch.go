@@ -20,9 +20,8 @@ var errBatchUsed = errors.New("pebble: batch was already committed or closed")
 
 // batch implements engine.Batch.
 type batch struct {
-	engine  *Engine
-	batch   *pebble.Batch // nil once used
-	deletes bool
+	engine *Engine
+	batch  *pebble.Batch // nil once used
 }
 
 func (b *batch) Set(key, value []byte) error { return b.SetJoined(key, value, nil) }
@@ -41,7 +40,6 @@ func (b *batch) Delete(key []byte) error {
 	if err := errors.Join(checkKey(key), b.room(len(key))); err != nil {
 		return err
 	}
-	b.deletes = true
 	b.engine.scheduler.charge(deletionCost)
 	return b.batch.Delete(key, nil)
 }
@@ -54,7 +52,6 @@ func (b *batch) DeleteRange(start, end []byte) error {
 	if bytes.Compare(start, end) >= 0 {
 		return nil
 	}
-	b.deletes = true
 	return b.batch.DeleteRange(start, end, nil)
 }
 
@@ -84,7 +81,7 @@ func (b *batch) Commit() error {
 	if b.batch == nil {
 		return errBatchUsed
 	}
-	err := b.engine.commit(b.batch, b.deletes)
+	err := b.engine.commit(b.batch)
 	b.batch = nil
 	return err
 }

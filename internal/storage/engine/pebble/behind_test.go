@@ -73,9 +73,6 @@ func TestBehind(t *testing.T) {
 		}
 		fill(t, e, 1, 32, bytes.Repeat([]byte{'v'}, batch/32))
 	}
-	if !e.deferred.off.Load() {
-		t.Error("commits may still be deferred")
-	}
 	if written < 256<<10 {
 		t.Errorf("it is behind with %d bytes", written)
 	}

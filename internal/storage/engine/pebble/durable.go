@@ -35,27 +35,15 @@ func (d *durable) flushEnds()   { d.flushing.Store(0) }
 // bytes is roughly the size of the commits that are in no sstable.
 func (d *durable) bytes() uint64 { return uint64(d.unflushed.Load() + d.flushing.Load()) }
 
-// commit commits and closes b without waiting for the disk. deletes tells whether it has
-// deletions.
-func (e *Engine) commit(b *pebble.Batch, deletes bool) (err error) {
+// commit commits and closes b without waiting for the disk.
+func (e *Engine) commit(b *pebble.Batch) error {
 	e.durable.begun.Add(1)
 	e.durable.committed.Add(uint64(b.Len()))
 	e.durable.unflushed.Add(int64(b.Len()))
 	e.events.borders.records.Add(int64(b.Count()))
-	if !deletes && e.mayDefer() && e.deferred.accepts(b) {
-		err = e.deferred.add(b)
-	} else if err = e.deferred.apply(); err == nil {
-		err = b.Commit(pebble.NoSync)
-	}
+	err := b.Commit(pebble.NoSync)
 	e.durable.ended.Add(1)
 	return wrap(errors.Join(err, b.Close()), "commit")
-}
-
-// mayDefer reports whether Pebble is far from making commits wait. Readers would wait with those
-// that are deferred. The last Lag alone does not tell: the next one waits for a manifest that
-// hangs. Short records take up to three times their size in a memtable.
-func (e *Engine) mayDefer() bool {
-	return !e.options.ReadOnly && !e.deferred.off.Load() && e.durable.bytes() < e.behindBytes/2
 }
 
 // Flush implements engine.Engine: it writes the memtables to sstables. It
@@ -84,10 +72,6 @@ func (e *Engine) Flush() error {
 // flush is Pebble's, which would wait for ever once flushes fail.
 func (e *Engine) flush() error {
 	broken := e.events.broken
-	// Apart from the flush: an apply that was given up must begin none after Close.
-	if err := broken.unless(func() error { return wrap(e.deferred.apply(), "flush") }); err != nil {
-		return err
-	}
 	var flushed <-chan struct{}
 	if err := broken.unless(func() (err error) {
 		flushed, err = e.db.AsyncFlush()
@@ -133,7 +117,6 @@ func (e *Engine) Close() error {
 		e.scheduler.Unregister() // first: Pebble panics if it begins a cancelled compaction
 		e.reclaimer.Close()
 		e.closingSnapshots.Wait()
-		e.deferred.close()
 		closed <- errors.Join(e.db.Close(), e.noting.close())
 	}()
 	var late <-chan time.Time

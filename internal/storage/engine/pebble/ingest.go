@@ -107,7 +107,7 @@ func (i *ingest) Commit() error {
 	if i.tables != nil {
 		return wrap(i.tables.commit(), "ingest")
 	}
-	if err := i.engine.commit(i.batch, true); err != nil {
+	if err := i.engine.commit(i.batch); err != nil {
 		return err
 	}
 	return i.engine.Flush()

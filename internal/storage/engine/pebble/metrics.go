@@ -41,15 +41,10 @@ func unreferencedBytes(m *pebble.Metrics) uint64 {
 	return uint64(unreferenced * float64(b.LiveSize))
 }
 
-// Lag implements engine.Engine. No commits are deferred while it is Behind.
+// Lag implements engine.Engine. It counts memtables by their size: the first of them are small, and
+// not flushed one by one.
 func (e *Engine) Lag() engine.Lag {
-	lag := e.lagOf(e.db.Metrics())
-	e.deferred.off.Store(lag == engine.Behind)
-	return lag
-}
-
-// lagOf counts memtables by their size: the first of them are small, and not flushed one by one.
-func (e *Engine) lagOf(m *pebble.Metrics) engine.Lag {
+	m := e.db.Metrics()
 	switch layers := e.scheduler.lagging(m.Levels[0].Sublevels); {
 	case m.MemTable.Size >= e.behindBytes || layers >= l0Behind:
 		return engine.Behind

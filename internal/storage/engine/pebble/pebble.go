@@ -6,9 +6,9 @@
 // errors and metrics. Only package node and tests open it; everyone else sees
 // engine.Engine.
 //
-//	Commit ──▶ deferred ──▶ memtable ──flush──▶ L0 ──compaction──▶ L6
-//	                                             ▲                 ▲
-//	              large Ingest ── synced tables ─┴─────────────────┘
+//	Commit ──▶ memtable ──flush──▶ L0 ──compaction──▶ L6
+//	                                ▲                 ▲
+//	 large Ingest ── synced tables ─┴─────────────────┘
 //
 // Invariants:
 //
@@ -47,8 +47,6 @@ type Engine struct {
 	options *pebble.Options
 	events  *events
 	durable durable
-	// deferred has the newest commits, which db lacks.
-	deferred *deferred
 	// noting notes how far the manifest is synced, and which tables there are. badNotes
 	// is the damage of these notes that was found, if any.
 	noting   *recordingFS
@@ -142,7 +140,6 @@ func (e *Engine) open() error {
 		e.scheduler.Unregister() // Pebble leaves that out
 		return errors.Join(e.openDamage(err), e.noting.close())
 	}
-	e.deferred = newDeferred(e.db, e.options.MemTableSize)
 	if err = e.enterTables(); err != nil {
 		return errors.Join(err, e.db.Close(), e.noting.close())
 	}
@@ -155,37 +152,22 @@ func (e *Engine) open() error {
 
 // Get implements engine.Reader.
 func (e *Engine) Get(key []byte) ([]byte, error) {
-	if err := e.deferred.applyFor(key); err != nil {
-		return nil, wrapKey(err, "get", key)
-	}
 	return e.get(e.db, key)
 }
 
 // SeekPrefix implements engine.Reader.
 func (e *Engine) SeekPrefix(prefix, seek []byte) (key, value []byte, err error) {
-	if isVersionPrefix(prefix) && wellFormed(prefix) {
-		err = e.deferred.applyFor(prefix)
-	} else {
-		err = e.deferred.apply()
-	}
-	if err != nil {
-		return nil, nil, wrapKey(err, "seek", seek)
-	}
 	return e.seekPrefix(e.db, prefix, seek)
 }
 
 // NewIter implements engine.Reader.
 func (e *Engine) NewIter(lower, upper []byte) (engine.Iterator, error) {
-	if err := e.deferred.apply(); err != nil {
-		return nil, wrapKey(err, "iterate from", lower)
-	}
 	return e.newIter(e.db, lower, upper)
 }
 
 // NewSnapshot implements engine.Engine.
 func (e *Engine) NewSnapshot() engine.Snapshot {
-	err := wrap(e.deferred.apply(), "snapshot")
-	return snapshot{engine: e, snapshot: e.db.NewSnapshot(), failure: err}
+	return snapshot{engine: e, snapshot: e.db.NewSnapshot()}
 }
 
 // NewBatch implements engine.Engine.

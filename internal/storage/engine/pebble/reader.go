@@ -142,28 +142,17 @@ func (i iterator) Close() error {
 type snapshot struct {
 	engine   *Engine
 	snapshot *pebble.Snapshot
-	// failure is set if it lacks commits. All reads return it.
-	failure error
 }
 
 func (s snapshot) Get(key []byte) ([]byte, error) {
-	if s.failure != nil {
-		return nil, s.failure
-	}
 	return s.engine.get(s.snapshot, key)
 }
 
 func (s snapshot) SeekPrefix(prefix, seek []byte) (key, value []byte, err error) {
-	if s.failure != nil {
-		return nil, nil, s.failure
-	}
 	return s.engine.seekPrefix(s.snapshot, prefix, seek)
 }
 
 func (s snapshot) NewIter(lower, upper []byte) (engine.Iterator, error) {
-	if s.failure != nil {
-		return nil, s.failure
-	}
 	return s.engine.newIter(s.snapshot, lower, upper)
 }
 
