@@ -3,6 +3,7 @@ package node
 import (
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miruvor/miruvor/internal/core/pace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -23,12 +24,21 @@ func (t *thread) updateBackpressure() {
 	t.worker.Replicas().SetDiskFull(t.node.space.full.Load() || len(t.node.space.alarms()) > 0)
 	lag, waiting := engine.Lag(t.node.space.engineLag.Load()), t.node.writer.Waiting()
 	t.worker.Replicas().SetStrained(lag >= engine.Strained)
+	t.pressure.Store(uint32(t.worker.Replicas().Pressure()))
 	t.shedding = waiting >= logFullBytes
 	pause := waiting >= logBehindBytes || lag == engine.Behind
 	if pause != t.writesPaused {
 		t.writesPaused = pause
 		t.worker.Replicas().PauseWrites(pause)
 	}
+}
+
+// pressure returns the highest pressure of the node's workers.
+func (s *threads) pressure() (highest pace.Pressure) {
+	for _, t := range s.get() {
+		highest = max(highest, pace.Pressure(t.pressure.Load()))
+	}
+	return highest
 }
 
 // measureLag asks the engine how far it is behind.

@@ -237,7 +237,7 @@ var engineMetrics = declareSet("engine_", map[string]string{
 	"compactions_failed_total": "Compactions that failed.",
 	"compaction_debt_bytes":    "Estimated bytes that compactions still have to rewrite.",
 	"postponed_layers":         "Layers of the first level that wait for a larger compaction.",
-	"throttled_seconds_total":  "Time that compactions of the history have paused for requests.",
+	"throttled_seconds_total":  "Deprecated: always 0.",
 	"cache_bytes":              "Bytes of blocks in the cache.",
 	"cache_hits_total":         "Blocks found in the cache.",
 	"cache_misses_total":       "Blocks read from disk.",

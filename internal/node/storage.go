@@ -39,7 +39,8 @@ func (r *resources) openStorage() error {
 	opts := engine.Options{
 		FS:     r.slowDisk.watchEngine(r.dir.FS, r.log),
 		Logger: r.log, OnFlush: r.truncateLogs, OnFailure: r.engineFailed,
-		OnWork: r.cfg.OnEngineWork, MemtableBytes: r.cfg.hooks.memtableBytes,
+		Pressure: r.threads.pressure,
+		OnWork:   r.cfg.OnEngineWork, MemtableBytes: r.cfg.hooks.memtableBytes,
 		Compactions: compactionCount(), CacheBytes: r.cfg.CacheBytes,
 	}
 	engineMemory(r.cfg.MemoryBytes, part, &opts)

@@ -27,6 +27,8 @@ type thread struct {
 	// writesPaused and shedding are set by updateBackpressure. Only the thread's
 	// goroutine uses them.
 	writesPaused, shedding bool
+	// pressure is the worker's pace.Pressure, for other goroutines.
+	pressure atomic.Uint32
 
 	// spare has waiters whose caller got the reply, to use them again.
 	spare sync.Pool

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/core/pace"
 )
 
 // Options tune an engine that keeps files. The zero value is good for a real node.
@@ -36,6 +38,8 @@ type Options struct {
 	// OnWork is called when a goroutine begins a flush or a compaction, and when it ends one. It
 	// must neither block nor call the engine.
 	OnWork func(begins bool)
+	// Pressure returns the pressure of the node, which paces Reclaim. The default is pace.Idle.
+	Pressure func() pace.Pressure
 	// OnFailure is called once, with the first error after which the engine is
 	// unusable: a table that fails its checks (Damage), a failed flush or compaction
 	// (except a compaction without space, which is retried), or a failed sync. The
@@ -80,6 +84,9 @@ func (o Options) WithDefaults() Options {
 	o.TablesMax = cmp.Or(o.TablesMax, TablesDefault)
 	o.Compression = cmp.Or(o.Compression, Snappy)
 	o.Compactions = cmp.Or(o.Compactions, CompactionsDefault)
+	if o.Pressure == nil {
+		o.Pressure = func() pace.Pressure { return pace.Idle }
+	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -16,8 +16,6 @@ import (
 type durable struct {
 	// begun and ended count commits, before and after they are applied.
 	begun, ended atomic.Uint64
-	// committed is the size of all commits.
-	committed atomic.Uint64
 	// unflushed is roughly the size of the commits since the start of the last flush,
 	// flushing the size of those that it writes.
 	unflushed, flushing atomic.Int64
@@ -38,7 +36,6 @@ func (d *durable) bytes() uint64 { return uint64(d.unflushed.Load() + d.flushing
 // commit commits and closes b without waiting for the disk.
 func (e *Engine) commit(b *pebble.Batch) error {
 	e.durable.begun.Add(1)
-	e.durable.committed.Add(uint64(b.Len()))
 	e.durable.unflushed.Add(int64(b.Len()))
 	e.events.borders.records.Add(int64(b.Count()))
 	err := b.Commit(pebble.NoSync)

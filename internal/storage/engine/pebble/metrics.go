@@ -70,7 +70,7 @@ func (e *Engine) Metrics() map[string]float64 {
 		"compactions_failed_total": float64(m.Compact.FailedCount),
 		"compaction_debt_bytes":    float64(m.Compact.EstimatedDebt),
 		"postponed_layers":         float64(e.scheduler.layers.Load()),
-		"throttled_seconds_total":  e.throttle.paused().Seconds(),
+		"throttled_seconds_total":  0,
 		"cache_bytes":              float64(m.BlockCache.Size),
 		"cache_hits_total":         float64(m.BlockCache.Hits),
 		"cache_misses_total":       float64(m.BlockCache.Misses),

@@ -55,7 +55,6 @@ type Engine struct {
 	scheduler *scheduler
 	// reclaimer gives space back.
 	reclaimer *reclaimer
-	throttle  *throttle
 	// ingests counts ingests, to name their files.
 	ingests atomic.Uint64
 	// tableBytes is the size at which an ingest starts another table.
@@ -86,7 +85,6 @@ func Open(dir string, opts Options) (*Engine, error) {
 		return nil, errors.Join(err, e.db.Close(), e.noting.close())
 	}
 	e.scheduler.start()
-	e.throttle.measure.Store(new(e.load))
 	e.reclaimLeftovers()
 	return e, nil
 }
@@ -98,13 +96,11 @@ func newEngine(dir string, opts Options) *Engine {
 		dir:         dir,
 		tableBytes:  tableBytesDefault,
 		behindBytes: opts.UnflushedBytes,
-		reclaimer:   newReclaimer(),
-		throttle:    newThrottle(opts.MemtableBytes),
+		reclaimer:   newReclaimer(opts.Pressure),
 	}
 	e.events = newEvents(&opts, &e.durable)
 	e.scheduler = newScheduler(e.backlog)
 	e.options = pebbleOptions(opts, e.events, e.reclaimer, e.scheduler)
-	e.options.AddEventListener(e.throttle.listener())
 	return e
 }
 

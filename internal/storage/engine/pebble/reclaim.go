@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/miruvor/miruvor/internal/core/pace"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
@@ -18,10 +19,6 @@ import (
 // long, and frees space only near its end.
 const (
 	reclaimSliceBytes = 32 << 20
-	// From loadedCommits a second on, reclaiming takes only one part of the time in
-	// 1+restsLoaded.
-	loadedCommits = 20
-	restsLoaded   = 15
 	// leftoversPause is the time from the last deletions to a check for garbage in blob
 	// files. It doubles after each time that the check had to rewrite them all.
 	leftoversPause    = time.Minute
@@ -32,8 +29,9 @@ const (
 // deletions and ends with the engine.
 type reclaimer struct {
 	*engine.Background
-	wake    chan struct{}
-	running atomic.Bool
+	wake     chan struct{}
+	running  atomic.Bool
+	pressure func() pace.Pressure
 	// sliceBytes of disk space are compacted in one go.
 	sliceBytes uint64
 	// movesValues is set while compactions are to write long values again.
@@ -45,10 +43,10 @@ type reclaimer struct {
 	unflushed atomic.Int64
 }
 
-func newReclaimer() *reclaimer {
+func newReclaimer(pressure func() pace.Pressure) *reclaimer {
 	return &reclaimer{
 		Background: engine.NewBackground(), wake: make(chan struct{}, 1),
-		sliceBytes: reclaimSliceBytes,
+		sliceBytes: reclaimSliceBytes, pressure: pressure,
 	}
 }
 
@@ -86,7 +84,6 @@ func (e *Engine) ReclaimAll() error {
 		return nil
 	}
 	return e.reclaimer.Do(func() error {
-		defer e.throttle.lift()()
 		err := e.compact(engine.Everything, false)
 		if err != nil || unreferencedBytes(e.db.Metrics()) == 0 {
 			return err
@@ -176,7 +173,7 @@ func (r *reclaimer) next(e *Engine) (span engine.Span, ok bool) {
 	return s.Span, true
 }
 
-// compact compacts a span, and rests after each slice, so that others get the disk. With
+// compact compacts a span, and pauses after each slice, so that others get the disk. With
 // values, it also writes the long values again.
 func (e *Engine) compact(span engine.Span, values bool) error {
 	bounds, err := e.slices(span)
@@ -184,48 +181,36 @@ func (e *Engine) compact(span engine.Span, values bool) error {
 		return err
 	}
 	for i := range len(bounds) - 1 {
-		commits := e.durable.begun.Load()
-		took, err := e.compactSlice(bounds[i], bounds[i+1], values)
-		if err != nil {
+		began := time.Now()
+		if err := e.rewrite(bounds[i], bounds[i+1], values); err != nil {
 			return err
 		}
-		if !e.rest(took, commits) {
+		if !e.pause(time.Since(began)) {
 			return e.reclaimer.Ctx.Err()
 		}
 	}
 	return nil
 }
 
-// compactSlice returns how long a slice took, without the pauses of the throttle. There are none if
-// the next span is due already.
-func (e *Engine) compactSlice(start, end []byte, values bool) (time.Duration, error) {
-	if _, due := e.reclaimer.deletions.Due(e.SpanBytes); due {
-		defer e.throttle.lift()()
-	}
-	begun, paused := time.Now(), e.throttle.paused()
-	err := e.rewrite(start, end, values)
-	return max(time.Since(begun)-(e.throttle.paused()-paused), 0), err
-}
-
-// rest waits as long as a slice took. While there are many commits it waits up to
-// restsLoaded times as long, unless the next span is due already. commits is their number
-// before the slice. It returns false if the engine is being closed.
-func (e *Engine) rest(took time.Duration, commits uint64) bool {
+// pause waits until the work on a slice was only its share of the time. It returns false if the
+// engine is being closed.
+func (e *Engine) pause(work time.Duration) bool {
 	r := e.reclaimer
-	for range restsLoaded {
+	for ended := time.Now(); r.Ctx.Err() == nil; {
+		priority := pace.Low
+		if _, behind := r.deletions.Due(e.SpanBytes); behind {
+			priority = pace.High
+		}
+		left := priority.Cost(work, r.pressure()) - work - time.Since(ended)
+		if left <= 0 {
+			return true
+		}
 		select {
 		case <-r.Ctx.Done():
-			return false
-		case <-time.After(took):
-		}
-		before := commits
-		commits = e.durable.begun.Load()
-		_, due := r.deletions.Due(e.SpanBytes)
-		if due || float64(commits-before) < loadedCommits*took.Seconds() {
-			break
+		case <-time.After(min(left, work)): // the pressure may have fallen by then
 		}
 	}
-	return true
+	return false
 }
 
 // rewrite compacts all tables of a range, and perhaps their values. Pebble skips tables

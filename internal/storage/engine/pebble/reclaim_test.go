@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/pace"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
@@ -154,27 +155,17 @@ func testDiskUsage(t *testing.T, valueBytes int) {
 	}
 }
 
-// Reclaiming rests longer while there are many commits.
-func TestReclaimYieldsToCommits(t *testing.T) {
+func TestReclaimYieldsToRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := &Engine{reclaimer: newReclaimer()}
-		defer e.reclaimer.Close()
-		rest := func() time.Duration {
-			begun := time.Now()
-			e.rest(time.Second, e.durable.begun.Load())
-			return time.Since(begun)
-		}
-		if took := rest(); took != time.Second {
-			t.Errorf("without commits it rests for %v", took)
-		}
-		e.reclaimer.Go(func() {
-			for e.reclaimer.Ctx.Err() == nil {
-				e.durable.begun.Add(1)
-				<-time.After(time.Second / (2 * loadedCommits))
+		for pressure, want := range map[pace.Pressure]time.Duration{
+			pace.Idle: 562500 * time.Microsecond, pace.Busy: 19 * time.Second,
+		} {
+			e := &Engine{reclaimer: newReclaimer(func() pace.Pressure { return pressure })}
+			began := time.Now()
+			if e.pause(time.Second); time.Since(began) != want {
+				t.Errorf("pressure %d: a pause of %v, want %v", pressure, time.Since(began), want)
 			}
-		})
-		if took := rest(); took != restsLoaded*time.Second {
-			t.Errorf("with many it rests for %v", took)
+			e.reclaimer.Close()
 		}
 	})
 }

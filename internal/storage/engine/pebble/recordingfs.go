@@ -29,13 +29,12 @@ const compactions vfs.DiskWriteCategory = "pebble-compaction"
 // ledger which tables were written.
 type recordingFS struct {
 	vfs.FS
-	path     string
-	ledger   *ledger
-	blobs    *blobFiles
-	events   *events
-	throttle *throttle
-	traffic  blobTraffic
-	failed   blobErrors
+	path    string
+	ledger  *ledger
+	blobs   *blobFiles
+	events  *events
+	traffic blobTraffic
+	failed  blobErrors
 
 	mu   sync.Mutex
 	note *watermark.Note // nil until a manifest is synced
@@ -47,7 +46,7 @@ func newRecordingFS(e *Engine, l *ledger, blobs *blobFiles) *recordingFS {
 	files := e.options.FS
 	return &recordingFS{
 		FS: files, path: files.PathJoin(e.dir, noteName), ledger: l, blobs: blobs,
-		events: e.events, throttle: e.throttle, unnamed: map[string]tableSum{},
+		events: e.events, unnamed: map[string]tableSum{},
 	}
 }
 
@@ -82,9 +81,6 @@ func (n *recordingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 			}
 			return n.ledger.add(number, sum)
 		}}
-		if category == compactions {
-			f = throttledFile{f, n.throttle}
-		}
 		return n.failed.wrap(f, isBlob, category), nil
 	case strings.HasSuffix(base, tableSuffix):
 		return &tableFile{File: &chunkedFile{File: f}, done: func(sum tableSum) error {
