@@ -40,7 +40,6 @@ func (b *batch) Delete(key []byte) error {
 	if err := errors.Join(checkKey(key), b.room(len(key))); err != nil {
 		return err
 	}
-	b.engine.scheduler.charge(deletionCost)
 	return b.batch.Delete(key, nil)
 }
 

@@ -45,10 +45,10 @@ func unreferencedBytes(m *pebble.Metrics) uint64 {
 // not flushed one by one.
 func (e *Engine) Lag() engine.Lag {
 	m := e.db.Metrics()
-	switch layers := e.scheduler.lagging(m.Levels[0].Sublevels); {
-	case m.MemTable.Size >= e.behindBytes || layers >= l0Behind:
+	switch sublevels := m.Levels[0].Sublevels; {
+	case m.MemTable.Size >= e.behindBytes || sublevels >= l0Behind:
 		return engine.Behind
-	case layers >= l0Strained:
+	case sublevels >= l0Strained:
 		return engine.Strained
 	}
 	return engine.KeepsUp
@@ -69,7 +69,7 @@ func (e *Engine) Metrics() map[string]float64 {
 		"compactions_total":        float64(m.Compact.Count),
 		"compactions_failed_total": float64(m.Compact.FailedCount),
 		"compaction_debt_bytes":    float64(m.Compact.EstimatedDebt),
-		"postponed_layers":         float64(e.scheduler.layers.Load()),
+		"postponed_layers":         0,
 		"throttled_seconds_total":  0,
 		"cache_bytes":              float64(m.BlockCache.Size),
 		"cache_hits_total":         float64(m.BlockCache.Hits),

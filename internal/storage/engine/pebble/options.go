@@ -31,13 +31,13 @@ const (
 	// syncBytes smooths out writing: the kernel is asked to write back after
 	// so many bytes instead of all at once.
 	syncBytes = 1 << 20
-	// These count overlapping layers of L0, each of which every read searches. Pebble
+	// These count sublevels of L0, each of which every read searches. Pebble
 	// picks a compaction from l0Due on, and stalls writes at l0Stop. The others are for
-	// Engine.Lag, which leaves out the layers that were postponed.
+	// Engine.Lag.
 	l0Due      = 2
 	l0Strained = 7
 	l0Behind   = 12
-	l0Stop     = 24 + postponedMax
+	l0Stop     = 24
 	// blobDepthMax bounds the blob files that the values of neighboring keys are in. Over it
 	// a compaction writes the values again, in the order of their keys. That is rare: it takes
 	// much of the disk's time and space.
@@ -64,7 +64,7 @@ func pebbleOptions(opts Options, ev *events, r *reclaimer, s *scheduler) *pebble
 		MaxOpenFiles:                opts.TablesMax,
 		DisableWAL:                  true, // the Raft log is the write-ahead log
 		BytesPerSync:                syncBytes,
-		L0CompactionThreshold:       2 * l0Due, // Pebble counts each layer twice
+		L0CompactionThreshold:       2 * l0Due, // Pebble counts each sublevel twice
 		L0StopWritesThreshold:       l0Stop,
 		FlushDelayDeleteRange:       deleteRangeDelay,
 		ReadOnly:                    opts.ReadOnly,

@@ -99,7 +99,7 @@ func newEngine(dir string, opts Options) *Engine {
 		reclaimer:   newReclaimer(opts.Pressure),
 	}
 	e.events = newEvents(&opts, &e.durable)
-	e.scheduler = newScheduler(e.backlog)
+	e.scheduler = newScheduler()
 	e.options = pebbleOptions(opts, e.events, e.reclaimer, e.scheduler)
 	return e
 }

@@ -18,7 +18,6 @@ func (e *Engine) get(r pebble.Reader, key []byte) ([]byte, error) {
 	if !wellFormed(key) {
 		return nil, engine.ErrNotFound
 	}
-	e.scheduler.charge(lookupCost)
 	value, closer, err := r.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, engine.ErrNotFound
@@ -41,7 +40,6 @@ func (e *Engine) seekPrefix(
 	if !filtered {
 		options = &pebble.IterOptions{UpperBound: align(kv.PrefixRange(prefix).End)}
 	}
-	e.scheduler.charge(lookupCost)
 	it, err := r.NewIter(options)
 	if err != nil {
 		return nil, nil, wrapKey(err, "seek", seek)
@@ -87,7 +85,6 @@ func copyAndClose(it *pebble.Iterator, found bool) (key, value []byte, err error
 }
 
 func (e *Engine) newIter(r pebble.Reader, lower, upper []byte) (engine.Iterator, error) {
-	e.scheduler.charge(iteratorCost)
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: align(lower), UpperBound: align(upper)})
 	if err != nil {
 		return nil, wrapKey(err, "iterate from", lower)

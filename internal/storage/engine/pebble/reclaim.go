@@ -225,7 +225,6 @@ func (e *Engine) rewrite(start, end []byte, values bool) error {
 	defer e.reclaimer.rewriting.Unlock()
 	e.reclaimer.movesValues.Store(values)
 	defer e.reclaimer.movesValues.Store(false)
-	defer e.scheduler.hurry()()
 	return e.db.Compact(e.reclaimer.Ctx, start, end, false)
 }
 
