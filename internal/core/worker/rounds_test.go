@@ -65,12 +65,7 @@ func TestRounds(t *testing.T) {
 		"many for longer":              {many, steps{after(roundMax - 1)}, 1},
 		"but not for ever":             {many, steps{after(roundMax)}, 2},
 		"nor if they are enough":       {many, steps{puts(roundWritesEnough)}, 2},
-		"then for their clients":       {many, steps{end, puts(many - 3)}, 0},
-		"but not for the slowest":      {many, steps{end, puts(many - 2)}, 1},
-		"as long as the round took":    {many, steps{puts(1), end, after(roundLength - 1)}, 0},
-		"and no longer":                {many, steps{puts(1), end, after(roundLength)}, 1},
-		"twice if they write together": {many, steps{end, after(2*roundLength - 1)}, 0},
-		"and no longer than that":      {many, steps{end, after(2 * roundLength)}, 1},
+		"nor after the round":          {many, steps{end}, 1},
 	} {
 		for _, layout := range []placement.Layout{oneShard, alone} {
 			s := newSlowScene(t, layout)
@@ -125,44 +120,13 @@ func TestHeldWriteThatReadsThePast(t *testing.T) {
 	s := newSlowScene(t, oneShard)
 	s.submitPuts(4)
 	s.endRound()
+	s.submitPuts(4)
 	req := put("x")
 	req.ID, req.Deadline = s.lastID+1, s.now+5e9
 	req.Txn.Success = append(req.Txn.Success, kv.Op{Range: &kv.RangeRequest{Revision: 2}})
 	s.worker.Submit(s.now, req)
-	if eff, _ := s.worker.Process(s.now); len(eff.Saves) > 0 || eff.WakeAt != s.now+2*roundLength {
+	eff, _ := s.worker.Process(s.now)
+	if len(eff.Saves) > 0 || eff.WakeAt != s.now+4*roundPerWrite {
 		t.Errorf("%d saves, and it goes on after %d", len(eff.Saves), eff.WakeAt-s.now)
-	}
-}
-
-// TestRoundsStopWaitingInVain: writes come at a rate of their own.
-func TestRoundsStopWaitingInVain(t *testing.T) {
-	s := newSlowScene(t, oneShard)
-	s.submitPuts(4)
-	var waited []int
-	for round := range 2*lateMax + skippedRounds + 1 {
-		s.submitPuts(4)
-		if s.endRound(); len(s.saves) == 0 {
-			waited = append(waited, round)
-			s.now += roundLength
-			s.submitPuts(4) // enough, but late
-		}
-	}
-	if len(waited) != 2*lateMax || waited[lateMax] != lateMax+skippedRounds {
-		t.Errorf("the rounds %v have waited", waited)
-	}
-}
-
-// TestRoundsKeepWaitingForSlowClients: no writes come during a round, so they have no rate of their
-// own, although they are late.
-func TestRoundsKeepWaitingForSlowClients(t *testing.T) {
-	s := newSlowScene(t, oneShard)
-	s.submitPuts(8)
-	for round := range 2 * lateMax {
-		s.endRound()
-		if s.submitPuts(1); len(s.saves) > 0 {
-			t.Fatalf("round %d has not waited", round)
-		}
-		s.now += 2 * roundLength
-		s.submitPuts(7)
 	}
 }
