@@ -91,6 +91,14 @@ func TestMixedLoadFillsThenCountsExactlyTheTotal(t *testing.T) {
 	}
 }
 
+func TestRateLimitsTheLoad(t *testing.T) {
+	c := config(serve(t, &memory{values: map[string]int{}}))
+	c.Work, c.Total, c.Duration, c.Rate = Put, 0, 500*time.Millisecond, 200
+	if report, err := Run(t.Context(), c, nil); report.Done() < 40 || report.Done() > 170 {
+		t.Errorf("%d puts, want about 100: %v", report.Done(), err)
+	}
+}
+
 func TestErrorsAreCountedByKindAndNotAsDone(t *testing.T) {
 	var n atomic.Int64
 	c := config(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

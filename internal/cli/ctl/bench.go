@@ -58,6 +58,7 @@ are deleted at the end, also after an error or Ctrl-C. If the command is killed,
 	flags.IntVar(&b.config.Clients, "clients", 64, "number of clients")
 	flags.DurationVar(&b.config.Duration, "duration", benchDurationDefault, "how long to measure")
 	flags.Int64Var(&b.config.Total, "total", 0, "stop after this many operations, not after a time")
+	flags.IntVar(&b.config.Rate, "rate", 0, "requests a second; 0 is as many as possible")
 	flags.IntVar(&b.config.ReadPercent, "reads", 50, "percentage of reads in mixed")
 	flags.BoolVar(&b.config.Serializable, "serializable", false,
 		"read the endpoint's own replica: lower latency, but\npossibly stale")
