@@ -243,5 +243,5 @@ function replica(s, n) {
   if (r.silent) return element('span', { class: 'bad' }, 'silent')
   if (r.learner) return element('span', { class: 'warn' }, 'joining')
   if (s.leader === n.id) return element('b', {}, 'leads')
-  return r.lag >= 1000 ? element('span', { class: 'warn' }, `${number(r.lag)} behind`) : 'copy'
+  return r.lag >= 1000 ? element('span', { class: 'warn' }, `${number(r.lag)} behind`) : 'follower'
 }

@@ -83,7 +83,7 @@ export function charts(node) {
       series((a, b, s) => (b.count - a.count) / s),
     ),
     chart(
-      '99 % of these took less than',
+      'their latency, p99',
       seconds,
       series((a, b) => quantile(a, b, 0.99)),
     ),
