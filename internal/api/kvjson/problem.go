@@ -13,8 +13,8 @@ import (
 // ProblemType is the media type of a problem document (RFC 9457).
 const ProblemType = "application/problem+json"
 
-// problemDocs is the URL prefix of a problem code's documentation.
-const problemDocs = "https://github.com/miruvor/miruvor/blob/main/docs/reference/http-api.md#"
+// problemDocs is the URL prefix of a problem's type. Clients may compare it, so it never changes.
+const problemDocs = "https://github.com/miruvor/miruvor/blob/main/docs/http-api.md#"
 
 // Problem is the JSON body of an error response.
 type Problem struct {
