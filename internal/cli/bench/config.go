@@ -40,7 +40,7 @@ type Config struct {
 	ReadPercent int
 	// Serializable reads what the server itself has, however old.
 	Serializable bool
-	// Clients is how many requests are under way at once.
+	// Clients is how many requests are in flight at once.
 	Clients int
 	// Rate is the number of requests a second, 0 for as many as the clients can send.
 	Rate int
@@ -108,10 +108,10 @@ func (c *Config) keyBytesMin() int {
 // digits is how many the highest number of a key has.
 func (c *Config) digits() int { return len(strconv.Itoa(max(c.Keys-1, 0))) }
 
-// fills tells whether keys have to be there before the measurement.
+// fills reports whether keys have to be there before the measurement.
 func (c *Config) fills() bool { return c.Work != Put }
 
-// reads tells whether the operation with this random number is a read.
+// reads reports whether the operation with this random number is a read.
 func (c *Config) reads(random uint64) bool {
 	switch c.Work {
 	case Get:

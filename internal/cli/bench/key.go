@@ -28,7 +28,7 @@ func NewRun() string {
 	return string(name)
 }
 
-// IsRun tells whether a text can be the name of a run.
+// IsRun reports whether a text can be the name of a run.
 func IsRun(text string) bool {
 	return len(text) == runChars && text[0] <= '9' && strings.Trim(text, letters) == ""
 }

@@ -23,7 +23,7 @@ type Report struct {
 	Operations []Operation `json:"operations"`
 	// Errors counts failed operations by kind; they are in no other number.
 	Errors map[string]int64 `json:"errors"`
-	// Wrote tells that keys of the run may exist. Unsure tells that more may appear
+	// Wrote is set if keys of the run may exist. Unsure is set if more may appear
 	// later: their puts were not answered.
 	Wrote  bool `json:"-"`
 	Unsure bool `json:"-"`

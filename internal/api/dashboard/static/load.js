@@ -83,7 +83,7 @@ export function charts(node) {
       series((a, b, s) => (b.count - a.count) / s),
     ),
     chart(
-      'their latency, p99',
+      'Their latency, p99',
       seconds,
       series((a, b) => quantile(a, b, 0.99)),
     ),
