@@ -4,7 +4,7 @@ package sim
 var mergeMutations = []mutation{
 	{
 		"watch-without-sources-history", "internal/core/replica/feed.go",
-		"part.Giver, part.Unmoved = f.state.desc.Merge.With, f.mergeTarget.unmoved.history\n", "",
+		"it.Source, it.Unmoved = f.state.desc.Merge.With, f.mergeTarget.unmoved.history\n", "",
 	},
 	{
 		"merge-with-locks", "internal/core/replica/merge_source.go",

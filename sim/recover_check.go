@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -257,13 +256,9 @@ func (r *recoveryRun) checkRanges() error {
 // numberedVersions returns a shard's versions, with their numbers as far as its history has them.
 func (r *recoveryRun) numberedVersions(s placement.Shard) []version {
 	e := r.nodes[s.Nodes[0]].engine
-	events, _, _, err := mvcc.ReadHistory(e, s.ID, mvcc.HistoryRange{
-		After: r.leader(s.ID).Compacted(), UpTo: kv.RevisionMax - 1,
-		EntriesMax: math.MaxInt, BytesMax: math.MaxInt,
-	})
-	r.must(err)
 	versions := r.versionsIn(e, s.Range)
-	for _, event := range events {
+	for event, err := range mvcc.History(e, s.ID, r.leader(s.ID).Compacted()+1, 0) {
+		r.must(err)
 		for i, v := range versions {
 			if v.rev == event.Revision && v.Key == string(event.KV.Key) {
 				versions[i].Sub = event.Sub

@@ -4,180 +4,221 @@ import (
 	"bytes"
 	"cmp"
 	"iter"
+	"math/bits"
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// HistoryRange selects a part of a shard's history: the writes to Keys with revisions
-// above After, up to and including UpTo.
-type HistoryRange struct {
+// HistoryIter reads the writes to a set of keys from a shard's history, in order and in parts.
+// It holds nothing of the engine between parts, and its fields may be changed then.
+//
+// It scans the history index, which has the writes to all keys. Where few of them match, it looks
+// up in the versions of its keys when these were written, and seeks to those revisions.
+type HistoryIter struct {
+	Shard kv.ShardID
+	Keys  kv.RangeSet
+	// After and From are the position. All writes up to and including After are read and, if From
+	// is not zero, also those before From. UpTo is the last revision to read.
 	After, UpTo kv.Revision
-	Keys        kv.Range
-	// Needed, unless empty, leaves out the keys that are not in it.
-	Needed kv.RangeSet
-	// EntriesMax limits the history entries read, BytesMax the size of their keys and
-	// values. Reading continues to the end of the revision at which it reaches a limit,
-	// unless Inside is set.
+	From        Place
+	// EntriesMax limits the index entries that a part scans, BytesMax the size of its events. A
+	// part goes on to the end of the revision in which it reaches a limit, unless Inside is set.
 	EntriesMax, BytesMax int
-	// Inside lets reading stop inside a revision. From is then where the next read
-	// starts; the zero Place is the first one above After.
-	Inside bool
-	From   Place
-	// Giver, unless 0, is a merged shard under whose name a part of the history is still stored:
-	// from Unmoved on, the position of MoveHistory. A restart resets the position, so some entries
+	Inside               bool
+	// ScanTo, unless 0, is the last revision that the next part scans. It may seek beyond.
+	ScanTo kv.Revision
+	// Source, unless 0, is a merged shard under whose name a part of the history is still stored:
+	// from Unmoved on, the position of MoveHistory. A restart resets that position, so some entries
 	// may be under both names.
-	Giver   kv.ShardID
+	Source  kv.ShardID
 	Unmoved []byte
-	// only, unless nil, has all revisions at which Keys were written: see Narrow.
-	only []kv.Revision
+
+	// parts counts the calls of Next.
+	parts int
 }
 
-func (s *HistoryRange) selects(key []byte) bool {
-	return s.Keys.Contains(key) && (len(s.Needed) == 0 || s.Needed.Contains(key))
+// historyPart is the state of one call of Next.
+type historyPart struct {
+	*HistoryIter
+	reader                     engine.Reader
+	visit                      func(Event) (bytes int, err error)
+	entriesLeft, events, bytes int
 }
 
-// Narrow finds the revisions at which Keys were written, so that ReadHistory reads no others.
-// It keeps the first revisionsMax of them, and lowers UpTo to match. It looks at the versions
-// instead of the history, and gives up with false after stepsMax of them.
-func (s *HistoryRange) Narrow(r engine.Reader, stepsMax, revisionsMax int) (bool, error) {
-	span := keyspace.VersionSpan(s.Keys)
-	it, err := r.NewIter(span.Start, span.End)
-	if err != nil {
-		return false, err
+// Next reads a part, and advances the position. visit owns each event, and returns how much it
+// counts towards BytesMax. Next returns visit's errors, and kv.ErrCorrupt for undecodable data.
+func (it *HistoryIter) Next(r engine.Reader, visit func(Event) (bytes int, err error)) error {
+	it.parts++
+	p := historyPart{HistoryIter: it, reader: r, visit: visit, entriesLeft: max(it.EntriesMax, 1)}
+	err := p.scan(min(it.UpTo, cmp.Or(it.ScanTo, it.UpTo)))
+	if err != nil || it.After == it.UpTo || !p.shouldSeek() {
+		return err
 	}
-	defer func() { _ = it.Close() }()
-	only := []kv.Revision{}
-	for on := it.First(); on; stepsMax-- {
-		prefix, rev, err := keyspace.SplitVersionKey(it.Key())
-		switch {
-		case err != nil || stepsMax == 0:
-			return false, err
-		case rev <= s.After || rev < s.From.Revision: // and so are the key's other versions
-			on = it.NextUserKey(keyspace.AfterVersions(bytes.Clone(prefix)))
-			continue
-		case rev <= s.UpTo:
-			only = append(only, rev)
-		}
-		on = it.Next()
-	}
-	if err := it.Error(); err != nil {
-		return false, err
-	}
-	slices.Sort(only)
-	if s.only = slices.Compact(only); len(s.only) > revisionsMax {
-		s.only, s.UpTo = s.only[:revisionsMax], s.only[revisionsMax-1]
-	}
-	return true, nil
+	return p.seek()
 }
 
-// entries iterates over the history of the revisions, for all keys.
-func (s *HistoryRange) entries(r engine.Reader, shard kv.ShardID) iter.Seq2[historyEntry, error] {
-	if s.only == nil {
-		return s.allEntries(r, shard)
-	}
-	return func(yield func(historyEntry, error) bool) {
-		for _, rev := range s.only {
-			one := HistoryRange{After: rev - 1, UpTo: rev, Giver: s.Giver, Unmoved: s.Unmoved}
-			if rev == s.From.Revision {
-				one.From = s.From
-			}
-			for entry, err := range one.allEntries(r, shard) {
-				if !yield(entry, err) || err != nil {
-					return
-				}
-			}
-		}
-	}
-}
-
-func (s *HistoryRange) allEntries(
-	r engine.Reader, shard kv.ShardID,
-) iter.Seq2[historyEntry, error] {
-	start := cmp.Or(s.From, Place{Revision: s.After + 1})
-	own := historySpan(shard, start, s.UpTo+1)
-	if s.Giver == 0 {
+// entries iterates over the index from the position up to and including a revision, for all keys.
+func (it *HistoryIter) entries(r engine.Reader, upTo kv.Revision) iter.Seq2[historyEntry, error] {
+	start := cmp.Or(it.From, Place{Revision: it.After + 1})
+	own := historySpan(it.Shard, start, upTo+1)
+	if it.Source == 0 {
 		return historyIn(r, own)
 	}
-	given := historySpan(s.Giver, start, s.UpTo+1)
-	if bytes.Compare(s.Unmoved, given.Start) > 0 {
-		given.Start = slices.MinFunc([][]byte{s.Unmoved, given.End}, bytes.Compare)
+	merged := historySpan(it.Source, start, upTo+1)
+	if bytes.Compare(it.Unmoved, merged.Start) > 0 {
+		merged.Start = slices.MinFunc([][]byte{it.Unmoved, merged.End}, bytes.Compare)
 	}
-	return historyIn(r, own, given)
+	return historyIn(r, own, merged)
 }
 
-// ReadHistory reads a part of the history up to its limits. It returns all events up to
-// and including upTo, and if next is not zero, also those before next. It reads only
-// the versions of Keys. The caller owns the events. It returns kv.ErrCorrupt for
-// undecodable data.
-func ReadHistory(
-	r engine.Reader, shard kv.ShardID, s HistoryRange,
-) (events []Event, upTo kv.Revision, next Place, err error) {
-	entries, size := 0, 0
-	whole, last := s.After, s.After
-	for entry, err := range s.entries(r, shard) {
+// skipTo moves the position to the end of a revision, unless it is beyond that.
+func (it *HistoryIter) skipTo(rev kv.Revision) {
+	if rev > it.After && rev >= it.From.Revision {
+		it.After, it.From = rev, Place{}
+	}
+}
+
+// scan reads the index up to and including a revision, or until the part is full.
+func (p *historyPart) scan(upTo kv.Revision) error {
+	last := p.After
+	for entry, err := range p.entries(p.reader, upTo) {
 		if err != nil {
-			return nil, 0, next, err
+			return err
 		}
-		full := entries > 0 && (entries >= s.EntriesMax || size >= s.BytesMax)
-		switch {
-		case entry.rev > last && full:
-			return events, last, next, nil
-		case entry.rev > last:
-			whole, last = last, entry.rev
-		case full && s.Inside:
-			return events, whole, Place{entry.rev, entry.sub}, nil
+		full := p.entriesLeft <= 0 || p.events > 0 && p.bytes >= p.BytesMax
+		if entry.rev > last {
+			if p.skipTo(last); full {
+				return nil
+			}
+			last = entry.rev
+		} else if full && p.Inside {
+			p.From = Place{entry.rev, entry.sub}
+			return nil
 		}
-		entries++
-		if !s.selects(entry.key) {
+		if p.entriesLeft--; !p.Keys.Contains(entry.key) {
 			continue
 		}
-		event, err := entry.event(r)
+		event, err := entry.event(p.reader)
 		if err != nil {
-			return nil, 0, next, err
+			return err
 		}
-		size += len(event.KV.Key) + len(event.KV.Value)
-		events = append(events, event)
+		size, err := p.visit(event)
+		if err != nil {
+			return err
+		}
+		p.events, p.bytes = p.events+1, p.bytes+size
 	}
-	return events, s.UpTo, next, nil
+	p.skipTo(upTo)
+	return nil
 }
 
-// NextWrite returns the lowest revision above after at which a key of a range was written,
-// kv.RevisionMax if there is none. It looks at the keys instead of the history, and gives up
-// with 0 if there are more than keysMax.
-func NextWrite(
-	r engine.Reader, keys kv.Range, after kv.Revision, keysMax int,
-) (kv.Revision, error) {
-	span := keyspace.VersionSpan(keys)
-	it, err := r.NewIter(span.Start, span.End)
+// seekPartsMax is the last part that tries to seek. It bounds the keys that one try looks at.
+const seekPartsMax = 32
+
+// seeksMax returns how many revisions a part seeks to at most.
+func (p *historyPart) seeksMax() int { return max(p.EntriesMax/4, 8) }
+
+// shouldSeek reports whether seeking would find the next events at a lower cost than the scan has
+// found the last. It takes two seeks for each range, and two for each revision. The ranges may
+// turn out to have too many keys, so the tries back off exponentially.
+func (p *historyPart) shouldSeek() bool {
+	seeks := 2 * (len(p.Keys) + p.seeksMax())
+	return p.events*seeks*cost.Seek < p.seeksMax()*p.EntriesMax && p.bytes < p.BytesMax/2 &&
+		p.parts <= seekPartsMax && bits.OnesCount(uint(p.parts)) == 1
+}
+
+// seek reads on only at the revisions that wrote one of the keys. It gives up if listing the keys
+// costs more than a quarter of the scans so far.
+func (p *historyPart) seek() error {
+	all := keyspace.VersionSpan(kv.Range{})
+	versions, err := p.reader.NewIter(all.Start, all.End)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	defer func() { _ = it.Close() }()
-	next := kv.RevisionMax
-	var prefix, target []byte
-	for on := it.First(); on; on = it.NextUserKey(keyspace.AfterVersions(prefix)) {
-		if keysMax--; keysMax < 0 {
-			return 0, nil
-		}
-		current, rev, err := keyspace.SplitVersionKey(it.Key())
+	defer func() { _ = versions.Close() }()
+	after := max(p.After, p.From.Revision-1)
+	keys, ok, err := keysWritten(versions, p.Keys, after, len(p.Keys)+p.parts*p.seeksMax())
+	if !ok {
+		return err
+	}
+	versions.SetBounds(all.Start, all.End)
+	p.entriesLeft = max(p.EntriesMax, p.seeksMax())
+	for range p.seeksMax() {
+		rev, err := keys.nextWrite(versions, after)
 		if err != nil {
-			return 0, err
+			return err
 		}
-		if prefix = append(prefix[:0], current...); rev <= after {
+		if p.skipTo(min(rev-1, p.UpTo)); rev > p.UpTo {
+			return nil
+		}
+		if err := p.scan(rev); err != nil || p.After < rev {
+			return err
+		}
+		after = rev
+	}
+	return nil
+}
+
+// writtenKeys merges the versions of some keys by revision.
+type writtenKeys []writtenKey
+
+type writtenKey struct {
+	prefix []byte
+	// next is the revision of the version that was looked up last, and newest that of the latest.
+	next, newest kv.Revision
+}
+
+// keysWritten lists the keys of a set that were written after a revision. It returns false if the
+// set has more than keysMax keys, written or not.
+func keysWritten(
+	versions engine.Iterator, set kv.RangeSet, after kv.Revision, keysMax int,
+) (keys writtenKeys, ok bool, err error) {
+	var past []byte
+	for _, r := range set {
+		span := keyspace.VersionSpan(r)
+		versions.SetBounds(span.Start, span.End)
+		for on := versions.First(); on; on = versions.NextUserKey(past) {
+			prefix, rev, err := keyspace.SplitVersionKey(versions.Key())
+			if keysMax--; err != nil || keysMax < 0 {
+				return nil, false, err
+			}
+			if rev > after {
+				keys = append(keys, writtenKey{prefix: bytes.Clone(prefix), newest: rev})
+			}
+			past = keyspace.AfterVersions(append(past[:0], prefix...))
+		}
+		if err := versions.Error(); err != nil {
+			return nil, false, err
+		}
+	}
+	return keys, true, nil
+}
+
+// nextWrite returns the lowest revision above after that wrote one of the keys, kv.RevisionMax if
+// there is none. after must not decrease between calls.
+func (keys writtenKeys) nextWrite(
+	versions engine.Iterator, after kv.Revision,
+) (next kv.Revision, err error) {
+	next = kv.RevisionMax
+	for i := range keys {
+		k := &keys[i]
+		if k.newest <= after {
 			continue
 		}
-		// Versions are stored from the newest to the oldest.
-		target = keyspace.AppendRevision(append(target[:0], prefix...), after)
-		if !it.SeekLT(target) || !bytes.HasPrefix(it.Key(), prefix) {
-			return 0, it.Error()
+		if k.next <= after {
+			// A key's versions are stored from the newest to the oldest.
+			if !versions.SeekLT(keyspace.AppendRevision(k.prefix, after)) {
+				return 0, cmp.Or(versions.Error(), kv.ErrCorrupt)
+			}
+			if _, k.next, err = keyspace.SplitVersionKey(versions.Key()); err != nil {
+				return 0, err
+			}
 		}
-		if _, rev, err = keyspace.SplitVersionKey(it.Key()); err != nil {
-			return 0, err
-		}
-		next = min(next, rev)
+		next = min(next, k.next)
 	}
-	return next, it.Error()
+	return next, nil
 }

@@ -3,10 +3,12 @@ package mvcc
 import (
 	"errors"
 	"fmt"
-	"slices"
+	"math/rand/v2"
+	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -34,21 +36,21 @@ func TestReadHistory(t *testing.T) {
 	write(9, "f")
 	all := kv.Range{}
 	for _, test := range []struct {
-		HistoryRange
+		*HistoryIter
 		want string
 	}{
-		{historyRange(0, 20, all, 100, 1000), "3a 3b 5c 6d 6e 9f up to r20"},
-		{historyRange(3, 8, all, 100, 1000), "5c 6d 6e up to r8"},
-		{historyRange(3, 6, all, 100, 1000), "5c 6d 6e up to r6"},
-		{historyRange(9, 9, all, 100, 1000), "up to r9"},
-		{historyRange(0, 20, all, 1, 1000), "3a 3b up to r3"},
-		{historyRange(3, 20, all, 2, 1000), "5c 6d 6e up to r6"},
-		{historyRange(0, 20, all, 100, 30), "3a 3b 5c up to r5"},
-		{historyRange(0, 20, all, 0, 0), "3a 3b up to r3"},
-		{historyRange(0, 20, kv.PointRange([]byte("f")), 2, 1000), "up to r3"},
-		{historyRange(3, 20, kv.PointRange([]byte("f")), 100, 1), "9f up to r20"},
+		{historyIter(0, 20, all, 100, 1000), "3a 3b 5c 6d 6e 9f up to r20"},
+		{historyIter(3, 8, all, 100, 1000), "5c 6d 6e up to r8"},
+		{historyIter(3, 6, all, 100, 1000), "5c 6d 6e up to r6"},
+		{historyIter(9, 9, all, 100, 1000), "up to r9"},
+		{historyIter(0, 20, all, 1, 1000), "3a 3b up to r3"},
+		{historyIter(3, 20, all, 2, 1000), "5c 6d 6e up to r6"},
+		{historyIter(0, 20, all, 100, 30), "3a 3b 5c up to r5"},
+		{historyIter(0, 20, all, 0, 0), "3a 3b up to r3"},
+		{historyIter(0, 20, kv.PointRange([]byte("f")), 2, 1000), "9f up to r20"},
+		{historyIter(3, 20, kv.PointRange([]byte("f")), 100, 1), "9f up to r20"},
 	} {
-		list, upTo, _, err := ReadHistory(e, 1, test.HistoryRange)
+		list, err := nextEvents(e, test.HistoryIter)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,8 +58,8 @@ func TestReadHistory(t *testing.T) {
 		for _, event := range list {
 			fmt.Fprintf(&b, "%d%s ", event.Revision, event.KV.Key)
 		}
-		if got := fmt.Sprintf("%sup to %v", b.String(), upTo); got != test.want {
-			t.Errorf("%+v: %s, want %s", test.HistoryRange, got, test.want)
+		if got := fmt.Sprintf("%sup to %v", b.String(), test.After); got != test.want {
+			t.Errorf("%+v: %s, want %s", test.HistoryIter, got, test.want)
 		}
 	}
 	b := e.NewBatch()
@@ -65,16 +67,25 @@ func TestReadHistory(t *testing.T) {
 	if err := errors.Join(b.Delete(gone), b.Commit()); err != nil {
 		t.Fatal(err)
 	}
-	whole := HistoryRange{UpTo: 20, EntriesMax: 100, BytesMax: 1000}
-	if _, _, _, err := ReadHistory(e, 1, whole); !errors.Is(err, kv.ErrCorrupt) {
+	whole := historyIter(0, 20, all, 100, 1000)
+	if _, err := nextEvents(e, whole); !errors.Is(err, kv.ErrCorrupt) {
 		t.Errorf("an entry without a version: %v", err)
 	}
 }
 
-func historyRange(after, upTo kv.Revision, keys kv.Range, entriesMax, bytesMax int) HistoryRange {
-	return HistoryRange{
-		After: after, UpTo: upTo, Keys: keys, EntriesMax: entriesMax, BytesMax: bytesMax,
+func historyIter(after, upTo kv.Revision, keys kv.Range, entriesMax, bytesMax int) *HistoryIter {
+	return &HistoryIter{
+		Shard: 1, After: after, UpTo: upTo, Keys: kv.RangeSet{keys},
+		EntriesMax: entriesMax, BytesMax: bytesMax,
 	}
+}
+
+func nextEvents(r engine.Reader, it *HistoryIter) (list []Event, err error) {
+	err = it.Next(r, func(e Event) (int, error) {
+		list = append(list, e)
+		return len(e.KV.Key) + len(e.KV.Value), nil
+	})
+	return list, err
 }
 
 // A revision that is larger than the limits is read in parts, each event once.
@@ -96,11 +107,11 @@ func TestReadHistoryInside(t *testing.T) {
 		2: "a b|3 c d|3 e f|3 g h|5 i j|6 k|9 ", 3: "a b c|3 d e f|3 g h i|6 j k|9 ",
 		100: "a b c d e f g h i j k|9 ",
 	} {
-		s := historyRange(0, 9, kv.Range{}, most, 1000)
+		s := historyIter(0, 9, kv.Range{}, most, 1000)
 		s.Inside = true
 		var got strings.Builder
 		for s.After < s.UpTo {
-			events, upTo, next, err := ReadHistory(e, 1, s)
+			events, err := nextEvents(e, s)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -108,8 +119,7 @@ func TestReadHistoryInside(t *testing.T) {
 			for i := range events {
 				keys = append(keys, string(events[i].KV.Key))
 			}
-			fmt.Fprintf(&got, "%s|%d ", strings.Join(keys, " "), int64(upTo))
-			s.After, s.From = upTo, next
+			fmt.Fprintf(&got, "%s|%d ", strings.Join(keys, " "), int64(s.After))
 		}
 		if got.String() != want {
 			t.Errorf("%d entries: %s, want %s", most, got.String(), want)
@@ -141,11 +151,11 @@ func mergedHistory(t *testing.T) engine.Engine {
 // Moving begins anew after a restart, and finds entries under both names.
 func TestReadHistoryWhileItIsMoved(t *testing.T) {
 	e, h := mergedHistory(t), Inherit{From: 2, To: 1}
-	read := func(giver kv.ShardID, unmoved []byte) {
+	read := func(source kv.ShardID, unmoved []byte) {
 		t.Helper()
-		s := historyRange(0, 8, kv.Range{}, 100, 1000)
-		s.Giver, s.Unmoved = giver, unmoved
-		list, _, _, err := ReadHistory(e, 1, s)
+		s := historyIter(0, 8, kv.Range{}, 100, 1000)
+		s.Source, s.Unmoved = source, unmoved
+		list, err := nextEvents(e, s)
 		var got []string
 		for _, event := range list {
 			got = append(got, fmt.Sprintf("%d%s", event.Revision, event.KV.Key))
@@ -165,29 +175,7 @@ func TestReadHistoryWhileItIsMoved(t *testing.T) {
 	}
 	read(0, nil)
 	for event := range History(e, 2, 0, 0) {
-		t.Errorf("the giver has %v", event)
-	}
-}
-
-func TestNextWrite(t *testing.T) {
-	e, a := mergedHistory(t), kv.PointRange([]byte("a"))
-	for _, c := range []struct {
-		keys        kv.Range
-		keysMax     int
-		after, want kv.Revision
-	}{
-		{a, 1, 0, 3},
-		{a, 1, 3, 7},
-		{a, 1, 8, 9},
-		{a, 1, 9, kv.RevisionMax},
-		{kv.PointRange([]byte("c")), 1, 0, kv.RevisionMax},
-		{kv.Range{}, 4, 0, 2},
-		{kv.Range{}, 4, 3, 5},
-		{kv.Range{}, 3, 3, 0},
-	} {
-		if got, err := NextWrite(e, c.keys, c.after, c.keysMax); got != c.want || err != nil {
-			t.Errorf("%+v: %v, %v", c, got, err)
-		}
+		t.Errorf("the source has %v", event)
 	}
 }
 
@@ -199,41 +187,109 @@ func applyWithIndexes(b engine.Batch, shard kv.ShardID, rev kv.Revision, part Pa
 	return IndexPart(b, shard, rev, part, kv.Range{})
 }
 
-// Whatever the limits are, parts that are narrowed have the events of those that are not.
-func TestNarrowedHistoryHasAllEvents(t *testing.T) {
-	e := mergedHistory(t)
-	read := func(s HistoryRange, revisionsMax int) (got []string) {
-		for s.After < s.UpTo {
-			part := s
-			if revisionsMax > 0 {
-				if ok, err := part.Narrow(e, 100, revisionsMax); !ok || err != nil {
-					t.Fatalf("%+v: %v, %v", s, ok, err)
-				}
-			}
-			events, upTo, next, err := ReadHistory(e, 1, part)
-			if err != nil || len(got) > 10 {
-				t.Fatalf("%+v: %v after %v", s, err, got)
-			}
-			for _, event := range events {
-				got = append(got, fmt.Sprintf("%d.%d%s", event.Revision, event.Sub, event.KV.Key))
-			}
-			s.After, s.From = upTo, next
+// Whatever its keys and limits are, an iterator reads each of their writes once, in order.
+func TestHistoryIterAgainstHistory(t *testing.T) {
+	rng, e := rand.New(rand.NewPCG(1, 1)), memory.New()
+	key := func(i int) []byte { return fmt.Appendf(nil, "%02d", i) }
+	b := e.NewBatch()
+	for rev := kv.Revision(2); rev < 200; rev += kv.Revision(1 + rng.IntN(3)) {
+		var writes []Write
+		for _, i := range rng.Perm(40)[:1<<rng.IntN(5)] {
+			writes = append(writes, Write{Key: key(i), Tombstone: true})
 		}
-		return got
+		if err := Apply(b, nil, 1, rev, writes); err != nil {
+			t.Fatal(err)
+		}
 	}
-	for _, keys := range []kv.Range{
-		{}, {End: []byte("b")}, {Start: []byte("x")}, {End: []byte("0")},
+	if err := b.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	for range 500 {
+		after, upTo := kv.Revision(rng.IntN(100)), kv.Revision(100+rng.IntN(120))
+		it := historyIter(after, upTo, kv.Range{}, 1<<rng.IntN(7), rng.IntN(40))
+		var ranges []kv.Range
+		for _, i := range rng.Perm(45)[:1+rng.IntN(3)] {
+			ranges = append(ranges, kv.Range{Start: key(i), End: key(i + 1 + rng.IntN(5))})
+		}
+		it.Keys, it.Inside = kv.JoinRanges(ranges), rng.IntN(2) == 0
+		var got, want []Event
+		for event := range History(e, 1, after+1, upTo+1) {
+			if it.Keys.Contains(event.KV.Key) {
+				want = append(want, event)
+			}
+		}
+		for it.After < upTo {
+			it.parts *= rng.IntN(2) // a new request
+			list, err := nextEvents(e, it)
+			if err != nil || !it.Inside && it.From != (Place{}) {
+				t.Fatalf("%+v: %v", it, err)
+			}
+			got = append(got, list...)
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Fatalf("%+v from %v:\n%v, want\n%v", it, after, got, want)
+		}
+	}
+}
+
+// pricedReader adds up the cost of the moves of its iterators.
+type pricedReader struct {
+	engine.Reader
+	spent *int
+}
+
+type pricedIter struct {
+	engine.Iterator
+	spent *int
+}
+
+func (r pricedReader) NewIter(lower, upper []byte) (engine.Iterator, error) {
+	it, err := r.Reader.NewIter(lower, upper)
+	return pricedIter{it, r.spent}, err
+}
+
+func (it pricedIter) pay(price int) engine.Iterator {
+	*it.spent += price
+	return it.Iterator
+}
+
+func (it pricedIter) First() bool                  { return it.pay(cost.Seek).First() }
+func (it pricedIter) SeekLT(key []byte) bool       { return it.pay(cost.Seek).SeekLT(key) }
+func (it pricedIter) Next() bool                   { return it.pay(1).Next() }
+func (it pricedIter) NextUserKey(past []byte) bool { return it.pay(1).NextUserKey(past) }
+
+// Few keys cost far less than a scan of the history, and many keys little more.
+func TestHistoryIterSeeksWhereItPays(t *testing.T) {
+	const entries = 50_000
+	e := memory.New()
+	b := e.NewBatch()
+	for i := range entries {
+		key := fmt.Append(nil, "other", i%100)
+		switch {
+		case i%500 == 0:
+			key = []byte("one")
+		case i%100 == 1:
+			key = fmt.Append(nil, "many", i)
+		}
+		err := Apply(b, nil, 1, kv.Revision(2+i), []Write{{Key: key, Tombstone: true}})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := b.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	for prefix, costMax := range map[string]int{
+		"none": 1100, "one": 3300, "many": entries * 13 / 10, "other": entries * 102 / 100,
 	} {
-		for i := range 9 * 3 * 2 {
-			s := historyRange(kv.Revision(i%9), 8, keys, 1+i/9%3, 1000)
-			s.Giver, s.Inside = 2, true
-			if got, want := read(s, 1+i/27), read(s, 0); !slices.Equal(got, want) {
-				t.Errorf("%+v: %v, want %v", s, got, want)
+		it, spent := historyIter(1, 1+entries, kv.PrefixRange([]byte(prefix)), 1000, 1<<20), 0
+		for ; it.After < it.UpTo; it.parts = 0 { // a part with events ends a request
+			if _, err := nextEvents(pricedReader{e, &spent}, it); err != nil {
+				t.Fatal(err)
 			}
 		}
-	}
-	all := historyRange(0, 8, kv.Range{}, 100, 1000)
-	if ok, err := all.Narrow(e, 6, 100); ok || err != nil {
-		t.Errorf("seven versions in six steps: %v, %v", ok, err)
+		if spent > costMax {
+			t.Errorf("%s costs %d, want at most %d", prefix, spent, costMax)
+		}
 	}
 }

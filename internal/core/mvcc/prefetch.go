@@ -228,15 +228,15 @@ func (u *PrefetchSet) walk(
 	return nil
 }
 
-// AddHistory adds the versions that ReadHistory reads, and if withPrev those before them.
-func (u *PrefetchSet) AddHistory(r engine.Reader, shard kv.ShardID, s HistoryRange, withPrev bool) {
+// AddHistory adds the versions that s.Next reads, and if withPrev those before them.
+func (u *PrefetchSet) AddHistory(r engine.Reader, s *HistoryIter, withPrev bool) {
 	entries, size := 0, 0
-	for entry, err := range s.entries(r, shard) {
+	for entry, err := range s.entries(r, s.UpTo) {
 		u.steps++
 		if entries++; err != nil || entries > s.EntriesMax || size >= s.BytesMax || u.IsFull() {
 			return
 		}
-		if !s.selects(entry.key) {
+		if !s.Keys.Contains(entry.key) {
 			continue
 		}
 		size += u.ValueBytes

@@ -82,7 +82,7 @@ func TestPrefetchSet(t *testing.T) {
 		}, fmt.Sprintf("a%d", int64(kv.RevisionMax))},
 		{"history", func(u *PrefetchSet) {
 			u.ValueBytes = 50
-			u.AddHistory(e, 1, historyRange(2, 7, kv.Range{End: []byte("a")}, 100, 100), true)
+			u.AddHistory(e, historyIter(2, 7, kv.Range{End: []byte("a")}, 100, 100), true)
 		}, "B3 B2 C4 C3"},
 	} {
 		var u PrefetchSet

@@ -43,22 +43,22 @@ func sizeOf(e *wire.ShardEvent) int {
 }
 
 // start starts buffering. Everything up to and including applied is applied already.
-func (g *eventBuffer) start(applied kv.Revision, bytesMax int) {
-	*g = eventBuffer{on: true, floor: applied, bytesMax: bytesMax}
+func (b *eventBuffer) start(applied kv.Revision, bytesMax int) {
+	*b = eventBuffer{on: true, floor: applied, bytesMax: bytesMax}
 }
 
 // stop empties the buffer and stops buffering.
-func (g *eventBuffer) stop() { *g = eventBuffer{} }
+func (b *eventBuffer) stop() { *b = eventBuffer{} }
 
 // add adds the events of a transaction that is being applied. It copies keys and
 // values, because a log entry may be much larger. subs are the writes' places in the
 // transaction; nil is 0, 1, 2 and so on.
-func (g *eventBuffer) add(rev kv.Revision, writes []mvcc.Write, subs []uint32) {
-	if !g.on || rev <= g.floor || len(writes) == 0 {
+func (b *eventBuffer) add(rev kv.Revision, writes []mvcc.Write, subs []uint32) {
+	if !b.on || rev <= b.floor || len(writes) == 0 {
 		return
 	}
-	if len(writes)*eventBytes > g.bytesMax { // they would be dropped at once
-		g.dropUpTo(rev)
+	if len(writes)*eventBytes > b.bytesMax { // they would be dropped at once
+		b.dropUpTo(rev)
 		return
 	}
 	c := bufferedChange{rev: rev, events: make([]wire.ShardEvent, len(writes))}
@@ -77,14 +77,14 @@ func (g *eventBuffer) add(rev kv.Revision, writes []mvcc.Write, subs []uint32) {
 		}
 		c.bytes += sizeOf(e)
 	}
-	g.bytes += c.bytes
-	i := len(g.changes)
-	for i > 0 && g.changes[i-1].rev > rev {
+	b.bytes += c.bytes
+	i := len(b.changes)
+	for i > 0 && b.changes[i-1].rev > rev {
 		i--
 	}
-	g.changes = slices.Insert(g.changes, i, c)
-	for g.bytes > g.bytesMax {
-		g.drop()
+	b.changes = slices.Insert(b.changes, i, c)
+	for b.bytes > b.bytesMax {
+		b.drop()
 	}
 }
 
@@ -96,20 +96,20 @@ func cloneInto(buf, b []byte) (longer, clone []byte) {
 }
 
 // drop removes the oldest change.
-func (g *eventBuffer) drop() {
-	oldest := &g.changes[0]
-	g.floor = oldest.rev
-	g.bytes -= oldest.bytes
+func (b *eventBuffer) drop() {
+	oldest := &b.changes[0]
+	b.floor = oldest.rev
+	b.bytes -= oldest.bytes
 	*oldest = bufferedChange{}
-	g.changes = g.changes[1:]
+	b.changes = b.changes[1:]
 }
 
 // dropUpTo removes the changes up to and including a revision.
-func (g *eventBuffer) dropUpTo(rev kv.Revision) {
-	for len(g.changes) > 0 && g.changes[0].rev <= rev {
-		g.drop()
+func (b *eventBuffer) dropUpTo(rev kv.Revision) {
+	for len(b.changes) > 0 && b.changes[0].rev <= rev {
+		b.drop()
 	}
-	g.floor = rev
+	b.floor = rev
 }
 
 func writtenEvent(rev kv.Revision, w *mvcc.Write) kv.Event {
@@ -122,27 +122,27 @@ func writtenEvent(rev kv.Revision, w *mvcc.Write) kv.Event {
 }
 
 // covers reports whether the buffer has all events above after.
-func (g *eventBuffer) covers(after kv.Revision) bool { return g.on && after >= g.floor }
+func (b *eventBuffer) covers(after kv.Revision) bool { return b.on && after >= b.floor }
 
-// revisionAnswers is how many times the bound of an answer a revision may have with its previous
-// versions. Below that it comes whole, so that no compaction can overtake a part of it.
+// A revision with its previous versions is sent whole up to revisionAnswers times the limit of an
+// answer. Sent in parts, it could be compacted between two of them.
 const revisionAnswers = 16
 
-// prevReader returns a change's events with their previous versions, or nil if there are more after
+// prevReader returns a change's events with their previous versions, or nil if these exceed
 // bytesMax. The delete of a range has short events, whose previous versions may be gigabytes.
 type prevReader func(c *bufferedChange, bytesMax int) []wire.ShardEvent
 
 // collect returns the events of keys above after, up to and including upTo, or up to an
 // earlier revision if they exceed bytesMax. With prev they have previous versions, and they also
 // end before a revision that is tooLarge with these.
-func (g *eventBuffer) collect(
+func (b *eventBuffer) collect(
 	after, upTo kv.Revision, keys kv.RangeSet, bytesMax int, prev prevReader,
 ) (list []wire.ShardEvent, end kv.Revision, tooLarge bool) {
-	first, _ := slices.BinarySearchFunc(g.changes, after+1, compareRevision)
+	first, _ := slices.BinarySearchFunc(b.changes, after+1, compareRevision)
 	bytes, last := 0, after
 	eventsBefore, bytesBefore := 0, 0 // of earlier revisions: one may have several changes
-	for i := first; i < len(g.changes) && g.changes[i].rev <= upTo; i++ {
-		c := &g.changes[i]
+	for i := first; i < len(b.changes) && b.changes[i].rev <= upTo; i++ {
+		c := &b.changes[i]
 		if bytes >= bytesMax && bytes > 0 && c.rev > last {
 			return list, last, false
 		}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
-	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -31,10 +30,10 @@ func (c *cleanedHistory) reached(position []byte) {
 	}
 }
 
-// shorten ends a part of the history with the stretch in which it begins.
-func (c *cleanedHistory) shorten(part mvcc.HistoryRange) mvcc.HistoryRange {
-	if i, _ := slices.BinarySearch(c.ends, max(part.After+1, part.From.Revision)); i < len(c.ends) {
-		part.UpTo = min(part.UpTo, c.ends[i])
+// stretchEnd returns the last revision of the stretch that holds rev, 0 if there is none.
+func (c *cleanedHistory) stretchEnd(rev kv.Revision) kv.Revision {
+	if i, _ := slices.BinarySearch(c.ends, rev); i < len(c.ends) {
+		return c.ends[i]
 	}
-	return part
+	return 0
 }

@@ -97,7 +97,7 @@ func (c *Closing) answerWaiting(out *Output) {
 	})
 }
 
-// load closes revisions by the applied state.
+// load closes the revisions that the loaded state has applied.
 func (c *Closing) load() error {
 	c.closed.advance(min(c.state.applied.Ordered, c.locks.lowest()))
 	return nil
@@ -122,8 +122,8 @@ func (c *Closing) tick(now wire.Instant, out *Output) {
 
 // TakeClosed handles a leader's answer to a wire.Close. It stays valid, because the
 // entry at Index is committed.
-func (c *Closing) TakeClosed(told *wire.Closed) {
-	c.closed.promised(told.Revision, told.Index)
+func (c *Closing) TakeClosed(closed *wire.Closed) {
+	c.closed.promised(closed.Revision, closed.Index)
 	c.closed.indexApplied(c.state.applied.Index)
 }
 
@@ -207,8 +207,8 @@ func (c *Closing) Wanted() kv.Revision {
 		return 0
 	}
 	want := max(c.want, c.state.compacted, c.reads.toClose())
-	for _, fd := range c.feed.waiting {
-		want = max(want, fd.req.Want)
+	for _, poll := range c.feed.waiting {
+		want = max(want, poll.req.Want)
 	}
 	if c.role.leader || len(c.feed.waiting) > 0 {
 		// A transaction that took locks does not close its revision by itself.

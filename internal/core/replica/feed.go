@@ -1,10 +1,10 @@
 package replica
 
 import (
-	"math/bits"
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -27,46 +27,45 @@ type eventFeed struct {
 	// asked is the time of the last request.
 	asked wire.Instant
 	// seen is the closed revision when the waiting requests were last checked. fresh
-	// tells that there is a new request.
+	// is true if they must be checked even if it has not changed.
 	seen  kv.Revision
 	fresh bool
 	// nextHistory is the index in waiting of the request that reads the history next.
 	nextHistory int
-	// narrowFails counts the recent parts that were too costly to narrow, and narrowSkips is how
-	// many more are read without a try.
-	narrowFails, narrowSkips int
 }
 
 // eventPoll is an unanswered request for events.
 type eventPoll struct {
 	origin Origin
 	req    wire.PollEvents
-	// keys are those whose events it gets.
-	keys  kv.RangeSet
-	since wire.Instant
-	// after is the revision up to which there were no events. from is the position in
-	// the next revision to continue at, zero for its beginning.
-	after kv.Revision
-	from  wire.EventPosition
+	since  wire.Instant
+	// iter has the poll's keys, limit and position, also while it reads the buffer.
+	iter mvcc.HistoryIter
 	// tooLarge is a revision to read from the history, in parts, although the buffer has it.
 	tooLarge kv.Revision
-	// parts counts the parts of the history that had no events for it.
-	parts int
 }
 
 func newEventPoll(from Origin, req *wire.PollEvents, now wire.Instant) *eventPoll {
-	keys := kv.RangeSet{req.Keys}
-	if len(req.Needed) > 0 {
-		keys = req.Needed.Intersect(req.Keys)
+	keys := req.Needed
+	if len(keys) == 0 {
+		keys = kv.RangeSet{{}}
 	}
-	return &eventPoll{
-		origin: from, req: *req, keys: keys, since: now, after: req.After, from: req.From,
-	}
+	return &eventPoll{origin: from, req: *req, since: now, iter: mvcc.HistoryIter{
+		Keys: keys.Intersect(req.Keys), After: req.After, From: mvcc.Place(req.From),
+		BytesMax: int(min(req.BytesMax, pollBytesMax)), Inside: req.Parts,
+	}}
 }
 
 // inBuffer reports whether the buffer has all requested events.
-func (fd *eventPoll) inBuffer(g *eventBuffer) bool {
-	return fd.from == (wire.EventPosition{}) && fd.after >= fd.tooLarge && g.covers(fd.after)
+func (p *eventPoll) inBuffer(b *eventBuffer) bool {
+	return p.iter.From == (mvcc.Place{}) && p.iter.After >= p.tooLarge && b.covers(p.iter.After)
+}
+
+// response returns the answer with the events up to the poll's position.
+func (p *eventPoll) response(events []wire.ShardEvent) *wire.Response {
+	return &wire.Response{EventBatch: &wire.EventBatch{
+		UpTo: p.iter.After, Events: events, Next: wire.EventPosition(p.iter.From), From: p.req.From,
+	}}
 }
 
 const (
@@ -135,47 +134,37 @@ func (f *eventFeed) answerWaiting(now wire.Instant, out *Output) {
 		return
 	}
 	f.seen, f.fresh = f.closed.upTo, false
-	f.waiting = slices.DeleteFunc(f.waiting, func(fd *eventPoll) bool {
-		return f.answerFromBuffer(fd, out)
+	f.waiting = slices.DeleteFunc(f.waiting, func(p *eventPoll) bool {
+		return f.answerFromBuffer(p, out)
 	})
 }
 
 // answerFromBuffer answers a request from the buffer if there are events, and reports
 // whether it did.
-func (f *eventFeed) answerFromBuffer(fd *eventPoll, out *Output) bool {
-	g, closed := &f.buffer, f.closed.upTo
-	switch {
-	case closed <= fd.after:
+func (f *eventFeed) answerFromBuffer(p *eventPoll, out *Output) bool {
+	if f.closed.upTo <= p.iter.After || !p.inBuffer(&f.buffer) {
 		return false
-	case !fd.inBuffer(g):
-		return false // Work reads the history
 	}
 	var prev prevReader
-	if fd.req.PrevKV {
+	if p.req.PrevKV {
 		prev = f.withPrev
 	}
-	events, upTo, tooLarge := g.collect(fd.after, closed, fd.keys, fd.bytesMax(), prev)
-	if tooLarge {
-		fd.tooLarge = upTo + 1
+	it := &p.iter
+	events, upTo, tooLarge := f.buffer.collect(it.After, f.closed.upTo, it.Keys, it.BytesMax, prev)
+	if it.After = upTo; tooLarge {
+		p.tooLarge = upTo + 1
 	}
-	return f.answerPoll(fd, events, upTo, wire.EventPosition{}, out)
+	return f.answerPoll(p, events, out)
 }
 
-func (fd *eventPoll) bytesMax() int { return int(min(fd.req.BytesMax, pollBytesMax)) }
-
-// answerPoll records that the request has all events up to upTo, and before next if
-// that is not zero. It answers if there are any, or if the wanted revision is reached.
-func (f *eventFeed) answerPoll(
-	fd *eventPoll, events []wire.ShardEvent, upTo kv.Revision, next wire.EventPosition, out *Output,
-) bool {
-	fd.after, fd.from = upTo, next
-	wanted := fd.req.Want > fd.req.After && upTo >= fd.req.Want
+// answerPoll answers a request if there are events, or if it has reached the wanted revision. It
+// reports whether it did.
+func (f *eventFeed) answerPoll(p *eventPoll, events []wire.ShardEvent, out *Output) bool {
+	wanted := p.req.Want > p.req.After && p.iter.After >= p.req.Want
 	if len(events) == 0 && !wanted {
 		return false
 	}
-	f.answer(fd.origin, &wire.Response{EventBatch: &wire.EventBatch{
-		UpTo: upTo, Events: events, Next: next, From: fd.req.From,
-	}}, out)
+	f.answer(p.origin, p.response(events), out)
 	return true
 }
 
@@ -192,12 +181,12 @@ func (f *eventFeed) work(out *Output) bool {
 	}
 	for i := range f.waiting {
 		at := (f.nextHistory + i) % len(f.waiting)
-		fd := f.waiting[at]
-		if !f.needsHistory(fd) {
+		p := f.waiting[at]
+		if !f.needsHistory(p) {
 			continue
 		}
 		f.nextHistory = at + 1
-		if f.readHistory(fd, out) {
+		if f.readHistory(p, out) {
 			f.waiting = slices.Delete(f.waiting, at, at+1)
 			f.nextHistory--
 		}
@@ -208,163 +197,46 @@ func (f *eventFeed) work(out *Output) bool {
 }
 
 // needsHistory reports whether a request asks for closed revisions that the buffer lacks.
-// One that goes on inside a revision waits for that: reading up to an earlier one would lose
-// its position.
-func (f *eventFeed) needsHistory(fd *eventPoll) bool {
+// One that resumes inside a revision waits until this replica has closed that revision.
+func (f *eventFeed) needsHistory(p *eventPoll) bool {
 	closed := f.closed.upTo
-	return closed > fd.after && closed >= fd.from.Revision && !fd.inBuffer(&f.buffer)
+	return closed > p.iter.After && closed >= p.iter.From.Revision && !p.inBuffer(&f.buffer)
 }
 
-// historyOf returns the next part of the history for a request.
-func (f *eventFeed) historyOf(fd *eventPoll) mvcc.HistoryRange {
-	part := mvcc.HistoryRange{
-		After: fd.after, UpTo: f.closed.upTo, Keys: fd.req.Keys, Needed: fd.req.Needed,
-		EntriesMax: f.pollEntries(), BytesMax: fd.bytesMax(),
-		Inside: fd.req.Parts, From: mvcc.Place(fd.from),
-	}
+// historyOf returns the iterator of a request, set up for its next part.
+func (f *eventFeed) historyOf(p *eventPoll) *mvcc.HistoryIter {
+	it := &p.iter
+	it.Shard, it.UpTo, it.Source = f.cfg.Shard, f.closed.upTo, 0
+	it.EntriesMax = max(f.cfg.Bounds.PartKeysMax/cost.Seek, 2) // each may need its version
+	it.ScanTo = f.reshaping.cleaned.stretchEnd(max(it.After+1, it.From.Revision))
 	if f.reshaping.converting {
-		part.Giver, part.Unmoved = f.state.desc.Merge.With, f.mergeTarget.unmoved.history
+		it.Source, it.Unmoved = f.state.desc.Merge.With, f.mergeTarget.unmoved.history
 	}
-	return part
+	return it
 }
 
 // readHistory reads the next part of the history for a request, and reports whether it
 // was answered.
-func (f *eventFeed) readHistory(fd *eventPoll, out *Output) bool {
-	if floor := f.state.compacted; fd.after+1 < floor {
-		events := &wire.EventBatch{UpTo: fd.after, Compacted: floor}
-		f.answer(fd.origin, &wire.Response{EventBatch: events}, out)
+func (f *eventFeed) readHistory(p *eventPoll, out *Output) bool {
+	if floor := f.state.compacted; p.iter.After+1 < floor {
+		events := &wire.EventBatch{UpTo: p.iter.After, Compacted: floor}
+		f.answer(p.origin, &wire.Response{EventBatch: events}, out)
 		return true
 	}
-	list, upTo, next, err := f.readPart(f.historyOf(fd))
-	if err == nil && len(list) == 0 {
-		var skipped kv.Revision
-		if skipped, err = f.skipHistory(fd, upTo); skipped >= max(upTo, next.Revision) {
-			upTo, next = skipped, mvcc.Place{}
-		}
-	}
-	if err != nil {
-		f.fail(fd.origin, err, out)
-		return true
-	}
-	events, upTo, cut, err := f.limitBytes(fd, list, upTo)
-	if err != nil {
-		f.fail(fd.origin, err, out)
-		return true
-	}
-	if len(events) < len(list) {
-		next = cut
-	}
-	return f.answerPoll(fd, events, upTo, wire.EventPosition(next), out)
-}
-
-// A part of the history is sparse if at most one in sparsePart of its entries is an event for the
-// request. The versions of its keys are then worth a look of at least narrowStepsMin steps.
-const (
-	sparsePart     = 16
-	narrowStepsMin = 32
-	// narrowSkipsMax bounds the parts that are read without that look, after looks in vain.
-	narrowSkipsMax = 15
-)
-
-// readPart is mvcc.ReadHistory. If the part is sparse, it reads on only at the revisions that the
-// versions of the keys tell, unless that would take longer than another part.
-func (f *eventFeed) readPart(
-	part mvcc.HistoryRange,
-) (list []mvcc.Event, upTo kv.Revision, next mvcc.Place, err error) {
-	e, shard := f.cfg.Engine, f.cfg.Shard
-	list, upTo, next, err = mvcc.ReadHistory(e, shard, f.reshaping.cleaned.shorten(part))
-	if err != nil || upTo == part.UpTo || len(part.Needed) > 0 || !isSparse(list, &part) {
-		return list, upTo, next, err
-	}
-	if f.narrowSkips > 0 {
-		f.narrowSkips--
-		return list, upTo, next, nil
-	}
-	steps := max(part.EntriesMax, narrowStepsMin)
-	if ok, err := part.Narrow(e, steps, steps/4); !ok { // each revision costs a seek
-		f.narrowFails = min(f.narrowFails+1, narrowSkipsMax)
-		f.narrowSkips = f.narrowFails
-		return list, upTo, next, err
-	}
-	f.narrowFails = 0
-	return mvcc.ReadHistory(e, shard, part)
-}
-
-// isSparse reports whether a part had events, but few and short ones.
-func isSparse(list []mvcc.Event, part *mvcc.HistoryRange) bool {
-	if len(list) == 0 || len(list) > max(part.EntriesMax/sparsePart, 1) {
-		return false
-	}
-	bytes := 0
-	for i := range list {
-		bytes += len(list[i].KV.Key) + len(list[i].KV.Value)
-	}
-	return bytes < part.BytesMax/2
-}
-
-const (
-	// skipPartsMax is the last part after which a request tries to skip the history.
-	skipPartsMax = 8
-	// A look at rangesAPart ranges costs about as much as a part.
-	rangesAPart = 16
-)
-
-// skipHistory returns a revision up to which a request has no events, if it has none up to
-// upTo. Most watches have few keys, whose versions tell that sooner than the history of all.
-// It looks at no more keys than entries were read in vain, after 1, 2, 4 and 8 parts. With many
-// ranges, several parts count as one.
-func (f *eventFeed) skipHistory(fd *eventPoll, upTo kv.Revision) (kv.Revision, error) {
-	fd.parts++
-	unit := max(len(fd.keys)/rangesAPart, 1)
-	parts, end := fd.parts/unit, f.closed.upTo
-	isDue := fd.parts%unit == 0 && parts <= skipPartsMax && bits.OnesCount(uint(parts)) == 1
-	if upTo >= end || !isDue {
-		return upTo, nil
-	}
-	for _, keys := range fd.keys {
-		keysMax := max(parts*f.pollEntries()/len(fd.keys), 1)
-		next, err := mvcc.NextWrite(f.cfg.Engine, keys, upTo, keysMax)
-		if end = min(end, next-1); err != nil || end <= upTo {
-			return upTo, err
-		}
-	}
-	return end, nil
-}
-
-// pollEntries returns how many history entries are read at a time: by default 1,000.
-func (f *eventFeed) pollEntries() int { return max(f.cfg.Bounds.PartKeysMax/10, 2) }
-
-// limitBytes turns the events read up to upTo into an answer. With previous versions
-// they may be much larger, so the answer may end earlier: after a revision or, if the
-// request takes parts of revisions, before next.
-func (f *eventFeed) limitBytes(
-	fd *eventPoll, list []mvcc.Event, upTo kv.Revision,
-) (events []wire.ShardEvent, whole kv.Revision, next mvcc.Place, err error) {
-	events = make([]wire.ShardEvent, 0, len(list))
-	bytes, whole := 0, fd.after
-	for i := range list {
-		e := &list[i]
-		ends := i > 0 && e.Revision > list[i-1].Revision
-		if ends {
-			whole = list[i-1].Revision
-		}
-		switch full := i > 0 && bytes >= fd.bytesMax(); {
-		case full && ends:
-			return events, whole, next, nil
-		case full && fd.req.Parts:
-			return events, whole, mvcc.Place{Revision: e.Revision, Sub: e.Sub}, nil
-		}
+	var events []wire.ShardEvent
+	err := f.historyOf(p).Next(f.cfg.Engine, func(e mvcc.Event) (_ int, err error) {
 		event := wire.ShardEvent{Event: kv.Event{KV: e.KV, Deleted: e.Deleted}, Sub: e.Sub}
-		if fd.req.PrevKV {
-			if event.Prev, err = f.previousVersion(&event); err != nil {
-				return nil, 0, next, err
-			}
+		if p.req.PrevKV {
+			event.Prev, err = f.previousVersion(&event)
 		}
 		events = append(events, event)
-		bytes += sizeOf(&event)
+		return sizeOf(&event), err
+	})
+	if err != nil {
+		f.fail(p.origin, err, out)
+		return true
 	}
-	return events, upTo, next, nil
+	return f.answerPoll(p, events, out)
 }
 
 // withPrev is a prevReader. It leaves out the versions that are compacted.
@@ -410,11 +282,11 @@ func (f *eventFeed) previousVersion(e *wire.ShardEvent) (*kv.KeyValue, error) {
 // refuseOthers refuses the requests for events of keys that now belong to another
 // shard.
 func (f *eventFeed) refuseOthers(out *Output) {
-	f.waiting = slices.DeleteFunc(f.waiting, func(fd *eventPoll) bool {
-		if f.covers([]kv.Range{fd.req.Keys}) {
+	f.waiting = slices.DeleteFunc(f.waiting, func(p *eventPoll) bool {
+		if f.covers([]kv.Range{p.req.Keys}) {
 			return false
 		}
-		f.answer(fd.origin, &wire.Response{Code: wire.CodeWrongShard}, out)
+		f.answer(p.origin, &wire.Response{Code: wire.CodeWrongShard}, out)
 		return true
 	})
 }
@@ -427,18 +299,16 @@ func (f *eventFeed) pending() bool { return f.buffer.on && len(f.waiting) == 0 }
 // client polls. An outgoing replica refuses all, so that they go to one that gets the next events.
 func (f *eventFeed) tick(now wire.Instant, out *Output) {
 	if len(f.waiting) > 0 && f.members.IsOutgoing() {
-		for _, fd := range f.waiting {
-			f.refuse(fd.origin, out)
+		for _, p := range f.waiting {
+			f.refuse(p.origin, out)
 		}
 		f.waiting = nil
 	}
-	f.waiting = slices.DeleteFunc(f.waiting, func(fd *eventPoll) bool {
-		if now-fd.since < pollHold {
+	f.waiting = slices.DeleteFunc(f.waiting, func(p *eventPoll) bool {
+		if now-p.since < pollHold {
 			return false
 		}
-		f.answer(fd.origin, &wire.Response{EventBatch: &wire.EventBatch{
-			UpTo: fd.after, Next: fd.from, From: fd.req.From,
-		}}, out)
+		f.answer(p.origin, p.response(nil), out)
 		return true
 	})
 	if f.buffer.on && len(f.waiting) == 0 && now-f.asked > bufferKeep {

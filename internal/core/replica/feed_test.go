@@ -5,8 +5,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 )
 
 // A watch of few keys does not read the history of all the others. That is also so if the
@@ -134,5 +137,35 @@ func TestPreviousVersionsOfLargeRevisionComeInParts(t *testing.T) {
 	}
 	if len(deleted) != 100 || !slices.IsSorted(deleted) || len(slices.Compact(deleted)) != 100 {
 		t.Errorf("the previous versions are of %v", deleted)
+	}
+}
+
+// After a split, all entries of the history may be deleted. A part steps over few of them, however
+// far apart their revisions are.
+func TestPartsOfACleanedHistory(t *testing.T) {
+	const stretches, apart = 5, 1000
+	const last = stretches * stretchSteps * apart
+	g := &group{cfg: Config{Shard: 1, Engine: memory.New()}}
+	g.state.desc.End = []byte("m")
+	commit(t, g.cfg.Engine, func(b engine.Batch) (err error) {
+		for rev := kv.Revision(apart); rev <= last && err == nil; rev += apart {
+			w := mvcc.Write{Key: []byte("z"), Create: apart, Version: int64(rev / apart)}
+			err = mvcc.Apply(b, nil, 1, rev, []mvcc.Write{w})
+		}
+		return err
+	})
+	for s := (&Splits{group: g, cleaning: cleaning{on: true}}); s.cleaning.on; {
+		s.clean()
+	}
+	f, parts := &eventFeed{group: g}, 0
+	g.closed.upTo = last
+	// Without room for events, the iterator does not seek.
+	for p := newEventPoll(Origin{}, &wire.PollEvents{}, 0); p.iter.After < last; parts++ {
+		if f.readHistory(p, &Output{}) {
+			t.Fatal("it has found events")
+		}
+	}
+	if parts != stretches {
+		t.Errorf("%d parts, want %d", parts, stretches)
 	}
 }

@@ -228,7 +228,7 @@ func (i *Idling) ReceiveAnswer(now, stamp wire.Instant, h *wire.Heartbeat) {
 // was closed.
 func (i *Idling) HasAnswers() bool {
 	return slices.ContainsFunc(i.feed.waiting, func(fd *eventPoll) bool {
-		wanted := fd.req.Want > fd.after && fd.req.Want <= i.closed.upTo
-		return wanted || fd.after < min(i.closed.upTo, i.state.applied.Revision)
+		wanted := fd.req.Want > fd.iter.After && fd.req.Want <= i.closed.upTo
+		return wanted || fd.iter.After < min(i.closed.upTo, i.state.applied.Revision)
 	})
 }

@@ -21,7 +21,7 @@ func (r *Replica) AddPrefetch(req *wire.Request, u *mvcc.PrefetchSet) {
 	case req.PollEvents != nil:
 		poll := newEventPoll(Origin{}, req.PollEvents, 0)
 		if r.feed.needsHistory(poll) {
-			u.AddHistory(r.cfg.Engine, r.cfg.Shard, r.feed.historyOf(poll), poll.req.PrevKV)
+			u.AddHistory(r.cfg.Engine, r.feed.historyOf(poll), poll.req.PrevKV)
 		}
 	}
 }

@@ -3,11 +3,11 @@ package txn
 import (
 	"errors"
 	"fmt"
-	"math"
 	"reflect"
 	"slices"
 	"testing"
 
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -99,10 +99,22 @@ func (w *world) mayBeLeftOut(req *kv.TxnRequest, after kv.Revision) bool {
 	return errors.Is(err, kv.ErrKeyNotFound) || w.comparesWritten(req, after)
 }
 
+// isWritten reports whether a key of a range has a version above a revision.
+func (w *world) isWritten(keys kv.Range, after kv.Revision) bool {
+	span := keyspace.VersionSpan(keys)
+	it, _ := w.view().Reader.NewIter(span.Start, span.End)
+	defer func() { _ = it.Close() }()
+	for on := it.First(); on; on = it.Next() {
+		if _, rev, _ := keyspace.SplitVersionKey(it.Key()); rev > after && rev <= w.last {
+			return true
+		}
+	}
+	return false
+}
+
 func (w *world) comparesWritten(req *kv.TxnRequest, after kv.Revision) bool {
 	for _, c := range req.Compares {
-		written, _ := mvcc.NextWrite(w.view().Reader, c.Keys(), after, math.MaxInt)
-		if !c.Keys().IsPoint() && written <= w.last {
+		if !c.Keys().IsPoint() && w.isWritten(c.Keys(), after) {
 			return true
 		}
 		resp, err := w.view().Range(kv.RangeRequest{Range: c.Keys()})
