@@ -10,7 +10,7 @@ import (
 )
 
 // hub runs a watch.Hub, which serves all watches of the node, on a goroutine of its
-// own. It has only the queues.
+// own. Other goroutines reach it through a queue of inputs.
 type hub struct {
 	node *Node
 	// machine is used by the hub's goroutine alone.
@@ -87,7 +87,7 @@ func (h *hub) run() {
 	}
 }
 
-// put adds an input. It returns false after the end.
+// put adds an input. It returns false if the hub has stopped.
 func (h *hub) put(in hubInput) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -137,7 +137,7 @@ func (h *hub) unreachable(node kv.NodeID) {
 	h.put(func(now wire.Instant, m *watch.Hub) { m.Unreachable(now, node) })
 }
 
-// load asks the hub for its numbers. It reports false after the end.
+// load asks the hub for its counters. It returns false if the hub has stopped.
 func (h *hub) load() (watch.Load, bool) {
 	answer := make(chan watch.Load, 1)
 	if !h.put(func(_ wire.Instant, m *watch.Hub) { answer <- m.Load() }) {

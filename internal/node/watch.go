@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,8 +20,7 @@ func (n *Node) Watch(ctx context.Context) (kv.WatchStream, error) {
 	}
 	s := &watchStream{
 		hub: h, woken: make(chan struct{}, 1), ended: make(chan struct{}),
-		watches: map[kv.WatchID]bool{}, adding: map[kv.WatchID]chan error{},
-		leaveWaiting: func() bool { return false },
+		watches: map[kv.WatchID]chan error{},
 	}
 	if err := h.open(ctx, s); err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func (h *hub) open(ctx context.Context, s *watchStream) error {
 	}
 }
 
-// watchStream is a stream of watches, from the client's side of the hub.
+// watchStream implements kv.WatchStream. It holds the responses that the client has not read.
 type watchStream struct {
 	hub *hub
 	id  watch.StreamID
@@ -73,21 +73,18 @@ type watchStream struct {
 	ended        chan struct{}
 	leaveContext func() bool
 
-	mu     sync.Mutex
-	queue  watchQueue
+	mu    sync.Mutex
+	queue []watch.Delivery
+	// single backs the queue of a client that keeps up, which then allocates nothing.
+	single [1]watch.Delivery
 	lastID kv.WatchID
-	// watches has the watches that the client has not removed, adding the ones that
-	// have not started.
-	watches map[kv.WatchID]bool
-	adding  map[kv.WatchID]chan error
+	// watches has the watches that the client has not removed. The value is the channel on which
+	// Add waits, and nil once the watch has begun.
+	watches map[kv.WatchID]chan error
 	// taken counts the bytes that the client has taken since the last report to the
 	// hub.
 	taken  int
 	closed bool
-	// waiting is the context that Next waited with last. Its end wakes Next,
-	// until leaveWaiting is called.
-	waiting      context.Context
-	leaveWaiting func() bool
 }
 
 // Add implements kv.WatchStream.
@@ -99,7 +96,7 @@ func (s *watchStream) Add(req kv.WatchRequest) (kv.WatchID, error) {
 	s.mu.Lock()
 	s.lastID++
 	id := s.lastID
-	s.watches[id], s.adding[id] = true, begun
+	s.watches[id] = begun
 	s.mu.Unlock()
 	s.hub.put(func(now wire.Instant, m *watch.Hub) { m.Add(now, s.id, id, req) })
 	timeout := time.NewTimer(s.hub.node.cfg.RequestTimeout)
@@ -110,7 +107,7 @@ func (s *watchStream) Add(req kv.WatchRequest) (kv.WatchID, error) {
 	case <-s.ended:
 		err = kv.ErrStopped
 	case <-timeout.C:
-		err = fmt.Errorf("%w: nobody tells the current revision", kv.ErrTimeout)
+		err = fmt.Errorf("%w: no leader has answered with the current revision", kv.ErrTimeout)
 	}
 	if err != nil {
 		s.Remove(id)
@@ -123,8 +120,8 @@ func (s *watchStream) Add(req kv.WatchRequest) (kv.WatchID, error) {
 func (s *watchStream) begun(id kv.WatchID, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ch, ok := s.adding[id]; ok {
-		delete(s.adding, id)
+	if ch := s.watches[id]; ch != nil {
+		s.watches[id] = nil
 		ch <- err
 	}
 }
@@ -132,17 +129,16 @@ func (s *watchStream) begun(id kv.WatchID, err error) {
 // Remove implements kv.WatchStream.
 func (s *watchStream) Remove(id kv.WatchID) {
 	s.mu.Lock()
-	known := s.watches[id]
+	_, known := s.watches[id]
 	delete(s.watches, id)
-	delete(s.adding, id)
-	s.queue.drop(func(d watch.Delivery) bool {
+	s.queue = slices.DeleteFunc(s.queue, func(d watch.Delivery) bool {
 		if d.Response.ID != id {
 			return false
 		}
 		s.taken += d.Bytes
 		return true
 	})
-	s.tell()
+	s.report()
 	s.mu.Unlock()
 	if known {
 		s.hub.put(func(now wire.Instant, m *watch.Hub) { m.Remove(now, s.id, id) })
@@ -157,41 +153,40 @@ func (s *watchStream) Progress() {
 // Next implements kv.WatchStream.
 func (s *watchStream) Next(ctx context.Context) (kv.WatchResponse, error) {
 	for {
-		if resp, ok, err := s.next(ctx); ok || err != nil {
+		if resp, ok, err := s.take(); ok || err != nil {
 			return resp, err
 		}
-		<-s.woken
+		if err := ctx.Err(); err != nil {
+			return kv.WatchResponse{}, err
+		}
+		select {
+		case <-s.woken:
+		case <-ctx.Done():
+		}
 	}
 }
 
-// next returns the next response, if there is one. If there may be one later, the
-// stream is woken then, or when ctx ends.
-func (s *watchStream) next(ctx context.Context) (resp kv.WatchResponse, ok bool, err error) {
+// take removes the first response from the queue, if there is one.
+func (s *watchStream) take() (resp kv.WatchResponse, ok bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.closed:
+	if s.closed {
 		return resp, false, kv.ErrStopped
-	case !s.queue.empty():
-		return s.take(), true, nil
-	case ctx.Err() != nil:
-		return resp, false, ctx.Err()
-	case ctx != s.waiting:
-		s.leaveWaiting()
-		s.waiting, s.leaveWaiting = ctx, context.AfterFunc(ctx, s.wake)
 	}
-	return resp, false, nil
-}
-
-// take takes the first response of the queue. s.mu is held.
-func (s *watchStream) take() kv.WatchResponse {
-	d := s.queue.pop()
+	if len(s.queue) == 0 {
+		return resp, false, nil
+	}
+	d := s.queue[0]
+	s.queue[0] = watch.Delivery{}
+	if s.queue = s.queue[1:]; len(s.queue) == 0 {
+		s.queue = s.single[:0]
+	}
 	if d.Response.Compacted != 0 {
 		delete(s.watches, d.Response.ID)
 	}
 	s.taken += d.Bytes
-	s.tell()
-	return d.Response
+	s.report()
+	return d.Response, true, nil
 }
 
 // wake makes Next check again.
@@ -202,9 +197,8 @@ func (s *watchStream) wake() {
 	}
 }
 
-// tell reports the bytes that the client has taken to the hub, once there are enough of
-// them.
-func (s *watchStream) tell() {
+// report passes taken on to the hub, once it is large enough. s.mu is held.
+func (s *watchStream) report() {
 	if bytes := s.taken; bytes >= s.hub.node.cfg.hooks.watches.ReportBytes() {
 		s.taken = 0
 		s.hub.put(func(now wire.Instant, m *watch.Hub) { m.Consumed(now, s.id, bytes) })
@@ -216,13 +210,16 @@ func (s *watchStream) deliver(list []watch.Delivery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range list {
-		if d.Response.ID != 0 && !s.watches[d.Response.ID] {
+		if _, ok := s.watches[d.Response.ID]; !ok && d.Response.ID != 0 {
 			s.taken += d.Bytes // it was removed meanwhile
 			continue
 		}
-		s.queue.push(d)
+		s.queue = append(s.queue, d)
 	}
-	s.tell()
+	if len(s.queue) > len(s.single) {
+		clear(s.single[:]) // the queue has moved
+	}
+	s.report()
 	s.wake()
 }
 
@@ -242,8 +239,7 @@ func (s *watchStream) end() {
 	if s.closed {
 		return
 	}
-	s.closed, s.queue = true, watchQueue{}
-	s.leaveWaiting()
+	s.closed, s.queue = true, nil
 	close(s.ended)
 	s.wake()
 	if s.leaveContext != nil {
