@@ -18,7 +18,7 @@ import (
 // kv.WatchStream and two goroutines:
 //
 //	client ──> receiver ──Add, Remove──> kv.WatchStream
-//	              └──notices──> sender <──Next──┘
+//	              └─commands──> sender <──Next──┘
 //	client <───────────────────────┘
 //
 // The receiver handles requests, and only the sender sends. If a client reads slowly,
@@ -38,10 +38,9 @@ type watch struct {
 	storeID kv.WatchID
 	// from is the first revision that the client asked for, 0 for new events only.
 	from kv.Revision
-	// notify says that the client wants progress notifications, fragment that long
-	// responses may be split.
+	// notify and fragment are the request's ProgressNotify and Fragment.
 	notify, fragment bool
-	// idle says that no event was sent since the last tick, progressDue that the watch
+	// idle is true if no event was sent since the last tick, progressDue if the watch
 	// gets the next progress notification.
 	idle, progressDue bool
 	// sentRevision is the last revision that was sent. Progress notifications never go
@@ -59,7 +58,6 @@ func (s *watchServer) Watch(client pb.Watch_WatchServer) error {
 	}
 	defer stream.Close()
 	commands := newCommandQueue(ctx)
-	defer commands.close()
 	receiver := &watchReceiver{
 		api: s.api, client: client, stream: stream, commands: commands,
 		watches: map[int64]kv.WatchID{},
@@ -92,8 +90,8 @@ func watchError(ctx context.Context, err error) error {
 	return toEtcdError(err)
 }
 
-// currentRevision returns a revision that no write acknowledged before the call
-// exceeds. It reads no key, so it needs only the oracle, and no other shard.
+// currentRevision returns a revision at or above every write that was acknowledged before the
+// call. It reads no key, so it needs only the oracle, and no other shard.
 func (a *API) currentRevision(ctx context.Context) (kv.Revision, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
 	defer cancel()

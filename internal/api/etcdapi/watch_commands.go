@@ -12,7 +12,7 @@ import (
 // commandsMax is how many commands may wait for the sender.
 const commandsMax = 16
 
-// command tells the sender what to do next. The receiver makes it.
+// command tells the sender what to do next. The receiver or a timer makes it.
 type command struct {
 	// reply is sent to the client, if it is not nil.
 	reply *pb.WatchResponse
@@ -20,8 +20,8 @@ type command struct {
 	started *watch
 	// removed is a watch that gets nothing after the reply; 0 for none.
 	removed kv.WatchID
-	// progress says that the client asks for a progress notification.
-	progress bool
+	// progress is a progress request of the client, tick the end of a progress interval.
+	progress, tick bool
 }
 
 // commandQueue passes commands from the receiver of a stream to its sender. The sender
@@ -41,32 +41,30 @@ func newCommandQueue(ctx context.Context) *commandQueue {
 
 // waitContext returns a context that ends with the next wake. The sender has to check
 // for commands after it has called waitContext and before it waits.
-func (l *commandQueue) waitContext() context.Context {
-	ctx, cancel := context.WithCancel(l.ctx)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.cancelWait()
-	l.cancelWait = cancel
+func (q *commandQueue) waitContext() context.Context {
+	ctx, cancel := context.WithCancel(q.ctx)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.cancelWait()
+	q.cancelWait = cancel
 	return ctx
 }
 
 // wake wakes the sender.
-func (l *commandQueue) wake() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.cancelWait()
+func (q *commandQueue) wake() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.cancelWait()
 }
-
-func (l *commandQueue) close() { l.wake() }
 
 // put passes a command to the sender. It blocks while the queue is full. It returns an
 // error if the stream has ended.
-func (l *commandQueue) put(n command) error {
+func (q *commandQueue) put(c command) error {
 	select {
-	case l.queue <- n:
-		l.wake()
+	case q.queue <- c:
+		q.wake()
 		return nil
-	case <-l.ctx.Done():
-		return context.Cause(l.ctx)
+	case <-q.ctx.Done():
+		return context.Cause(q.ctx)
 	}
 }

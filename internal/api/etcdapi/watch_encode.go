@@ -41,7 +41,7 @@ type eventsMessage struct {
 	standing kv.Standing
 	revision kv.Revision
 	id       int64
-	// more says that another part of the response follows.
+	// more is true if another part of the response follows.
 	more   bool
 	events []byte
 }
@@ -114,7 +114,7 @@ func (m *eventsMessage) fragments(
 	}
 }
 
-// longPartBytes is the size from which on a part of a long message is sent.
+// longPartBytes is the size at which a part of a long message is sent.
 const longPartBytes = 64 << 10
 
 // long returns the message, which has no events yet, with events that are encoded as it is sent.

@@ -5,7 +5,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -19,7 +18,7 @@ const progressRequestsMax = 100
 // progressRequest asks the store for progress. The store responds when all watches of
 // the stream have reached the revision that was current at the request.
 type progressRequest struct {
-	// byClient says that the client asked, and not the ticker.
+	// byClient is false for the periodic notifications.
 	byClient bool
 	// lastWatch is the newest watch at the time of the request.
 	lastWatch kv.WatchID
@@ -103,61 +102,29 @@ func (s *watchSender) sendProgress(id int64, revision kv.Revision) error {
 // tick requests progress for the watches that want notifications and had no event since
 // the last tick.
 func (s *watchSender) tick() {
-	wanted, due := false, false
+	s.timer = nil
+	due := false
 	for _, w := range s.watches {
 		if !w.notify {
 			continue
 		}
-		wanted, due = true, due || w.idle
+		s.scheduleTick()
+		due = due || w.idle
 		w.progressDue, w.idle = w.idle, true
 	}
 	if due {
 		s.requestProgress(false)
 	}
-	if wanted {
-		s.ticker.start(s.api.progressInterval)
-	}
 }
 
-// watchTicker calls onTick when progress notifications are due. The zero value is
-// stopped. Its methods must be called by one goroutine.
-type watchTicker struct {
-	onTick  func()
-	timer   *time.Timer
-	running bool
-	passed  atomic.Bool
-}
-
-// start starts the timer for one tick. It adds up to a tenth to the interval, so that
-// clients that connected at the same time are not all notified at once.
-func (t *watchTicker) start(interval time.Duration) {
-	if t.running {
+// scheduleTick starts the timer, unless it runs. It adds jitter of up to a tenth, so that clients
+// that connected at the same time are not all notified at once.
+func (s *watchSender) scheduleTick() {
+	if s.timer != nil {
 		return
 	}
-	t.running = true
-	interval += rand.N(interval/10 + 1)
-	if t.timer != nil {
-		t.timer.Reset(interval)
-		return
-	}
-	t.timer = time.AfterFunc(interval, func() {
-		t.passed.Store(true)
-		t.onTick()
+	interval := s.api.progressInterval
+	s.timer = time.AfterFunc(interval+rand.N(interval/10+1), func() {
+		_ = s.commands.put(command{tick: true}) // fails only if the stream has ended
 	})
-}
-
-// ticked reports, once, that the time has passed.
-func (t *watchTicker) ticked() bool {
-	if !t.passed.Load() {
-		return false
-	}
-	t.passed.Store(false)
-	t.running = false
-	return true
-}
-
-func (t *watchTicker) stop() {
-	if t.timer != nil {
-		t.timer.Stop()
-	}
 }

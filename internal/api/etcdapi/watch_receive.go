@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -172,20 +173,13 @@ func (r *watchReceiver) currentRevision() (kv.Revision, error) {
 }
 
 // watchRange returns the range of a request. As in etcd, an empty key is the first
-// possible key, and the end "\x00" is no end.
+// possible key.
 func watchRange(req *pb.WatchCreateRequest) kv.Range {
 	key := req.Key
 	if len(key) == 0 {
 		key = []byte{0}
 	}
-	switch end := req.RangeEnd; {
-	case len(end) == 0:
-		return kv.PointRange(key)
-	case len(end) == 1 && end[0] == 0:
-		return kv.Range{Start: key}
-	default:
-		return kv.Range{Start: key, End: end}
-	}
+	return keyRange(slices.Clip(key), req.RangeEnd)
 }
 
 // watchRequest converts a request. It ignores unknown filters.

@@ -2,6 +2,7 @@ package etcdapi
 
 import (
 	"context"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -21,24 +22,25 @@ type watchSender struct {
 
 	// progressRequests are those to which the store has not responded.
 	progressRequests []progressRequest
-	ticker           watchTicker
-	// resp is the store's last response.
-	resp kv.WatchResponse
-	out  outbox
+	// timer runs while a watch wants progress notifications, and is nil otherwise.
+	timer *time.Timer
+	out   outbox
 }
 
 func newWatchSender(
 	api *API, client pb.Watch_WatchServer, stream kv.WatchStream, commands *commandQueue,
 ) *watchSender {
-	s := &watchSender{
+	return &watchSender{
 		api: api, client: client, stream: stream, commands: commands,
 		watches: map[kv.WatchID]*watch{}, out: outbox{client: client},
 	}
-	s.ticker.onTick = commands.wake
-	return s
 }
 
-func (s *watchSender) close() { s.ticker.stop() }
+func (s *watchSender) close() {
+	if s.timer != nil {
+		s.timer.Stop()
+	}
+}
 
 // run sends until the stream ends, and returns the cause.
 func (s *watchSender) run() error {
@@ -47,45 +49,28 @@ func (s *watchSender) run() error {
 		if wait.Err() != nil {
 			wait = s.commands.waitContext()
 		}
-		err := s.handleCommands()
-		if err == nil {
-			err = s.out.flush()
+		for range len(s.commands.queue) {
+			if err := s.handleCommand(<-s.commands.queue); err != nil {
+				return err
+			}
+		}
+		resp, err := s.stream.Next(cancelledContext)
+		if err != nil { // nothing is ready, or the next call fails too
+			if err := s.out.flush(); err != nil {
+				return err
+			}
+			resp, err = s.stream.Next(wait)
+			if err != nil && wait.Err() != nil && s.commands.ctx.Err() == nil {
+				continue // a command has arrived
+			}
 		}
 		if err != nil {
 			return err
 		}
-		s.resp, err = s.stream.Next(wait)
-		switch {
-		case err == nil:
-			err = s.sendResponses()
-		case wait.Err() != nil && s.commands.ctx.Err() == nil:
-			continue // wake was called
-		}
-		if err != nil {
+		if err := s.sendResponse(&resp); err != nil {
 			return err
 		}
 	}
-}
-
-// responsesPerRound is how many responses are sent before commands are handled. There
-// may always be another one if the client reads more slowly than events happen.
-const responsesPerRound = 4 * outboxMessagesMax
-
-// sendResponses sends the last response, and all others that are ready after it.
-func (s *watchSender) sendResponses() error {
-	for range responsesPerRound {
-		if err := s.sendResponse(&s.resp); err != nil {
-			return err
-		}
-		if len(s.watches) == 1 {
-			return nil // another one is rarely ready
-		}
-		var err error
-		if s.resp, err = s.stream.Next(cancelledContext); err != nil {
-			return nil // nothing is ready, or the next call fails again
-		}
-	}
-	return s.sendResponse(&s.resp)
 }
 
 // cancelledContext makes Next return only responses that are ready.
@@ -95,38 +80,24 @@ var cancelledContext = func() context.Context {
 	return ctx
 }()
 
-// handleCommands handles the waiting commands and the ticker.
-func (s *watchSender) handleCommands() error {
-	for {
-		select {
-		case n := <-s.commands.queue:
-			if err := s.handleCommand(n); err != nil {
-				return err
-			}
-		default:
-			if s.ticker.ticked() {
-				s.tick()
-			}
-			return nil
-		}
-	}
-}
-
-// handleCommand handles a command.
-func (s *watchSender) handleCommand(n command) error {
-	if n.progress {
+func (s *watchSender) handleCommand(c command) error {
+	switch {
+	case c.tick:
+		s.tick()
+		return nil
+	case c.progress:
 		s.requestProgress(true)
 		return nil
 	}
-	delete(s.watches, n.removed)
-	if err := s.out.put(n.reply); err != nil {
+	delete(s.watches, c.removed)
+	if err := s.out.put(c.reply); err != nil {
 		return err
 	}
-	if w := n.started; w != nil {
+	if w := c.started; w != nil {
 		s.watches[w.storeID] = w
 		s.lastWatch = max(s.lastWatch, w.storeID)
 		if w.notify {
-			s.ticker.start(s.api.progressInterval)
+			s.scheduleTick()
 		}
 	}
 	return nil
@@ -154,17 +125,16 @@ func (s *watchSender) sendResponse(resp *kv.WatchResponse) error {
 	return s.sendEvents(w, resp)
 }
 
-// awaitWatch returns the watch with an id, nil if it has ended. If the store has
-// responded before the receiver has passed on that the watch was created, it waits for
-// that.
+// awaitWatch returns the watch with an id, nil if it has ended. The first events of a watch may
+// arrive before the command that announces it; awaitWatch then waits for that command.
 func (s *watchSender) awaitWatch(id kv.WatchID) (*watch, error) {
 	for id > s.lastWatch {
 		if err := s.out.flush(); err != nil {
 			return nil, err
 		}
 		select {
-		case n := <-s.commands.queue:
-			if err := s.handleCommand(n); err != nil {
+		case c := <-s.commands.queue:
+			if err := s.handleCommand(c); err != nil {
 				return nil, err
 			}
 		case <-s.commands.ctx.Done():
@@ -209,5 +179,5 @@ func (s *watchSender) sendLong(m eventsMessage, events []kv.Event) error {
 	return s.client.SendMsg(long)
 }
 
-// fragmentBytes returns the size from which on responses are split.
+// fragmentBytes returns the size at which responses are split.
 func (a *API) fragmentBytes() int { return a.limits.RequestBytesMax + messageOverheadBytes }

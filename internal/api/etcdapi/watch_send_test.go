@@ -353,7 +353,7 @@ func TestRepliesAmongEvents(t *testing.T) {
 		s.begin(1, 0, false)
 		s.expect("0 created, 1 created")
 		s.client.gate = make(chan struct{})
-		for i := range 4 * responsesPerRound {
+		for i := range 4 * outboxMessagesMax {
 			s.tell(event(1, kv.Revision(i+5)))
 		}
 		synctest.Wait() // the first of them are being sent
@@ -361,9 +361,9 @@ func TestRepliesAmongEvents(t *testing.T) {
 		close(s.client.gate)
 		synctest.Wait()
 		before, _, found := strings.Cut(s.client.told(), "canceled")
-		if n := strings.Count(before, "event"); !found || n > 2*responsesPerRound {
+		if n := strings.Count(before, "event"); !found || n > 2*outboxMessagesMax {
 			t.Errorf("a reply after %d events, found %v, want it before %d",
-				n, found, 2*responsesPerRound)
+				n, found, 2*outboxMessagesMax)
 		}
 	})
 }

@@ -29,17 +29,17 @@ const lastEventID = "Last-Event-Id"
 
 // The limits of a watch's progress interval.
 const (
-	progressPauseMin = 100 * time.Millisecond
-	progressPauseMax = time.Hour
+	progressIntervalMin = 100 * time.Millisecond
+	progressIntervalMax = time.Hour
 )
 
 // watchRequest has the parameters of a watch.
 type watchRequest struct {
 	kv.WatchRequest
-	// progressPause is the time without events after which progress is sent; 0 is
+	// progressInterval is the time without events after which progress is sent; 0 is
 	// never.
-	progressPause time.Duration
-	ndjson        bool
+	progressInterval time.Duration
+	ndjson           bool
 	// resumed means that the client resumes after an event that it names.
 	resumed bool
 }
@@ -96,15 +96,21 @@ func (a *watchAPI) openWatch(
 	if req.From == 0 {
 		req.From = at + 1
 	}
+	stream, err := a.streamOf(ctx, req)
+	return stream, at, err
+}
+
+// streamOf opens a stream with one watch.
+func (a *watchAPI) streamOf(ctx context.Context, req *kv.WatchRequest) (kv.WatchStream, error) {
 	stream, err := a.store.Watch(ctx)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	if _, err := stream.Add(*req); err != nil {
 		stream.Close()
-		return nil, 0, err
+		return nil, err
 	}
-	return stream, at, nil
+	return stream, nil
 }
 
 // askProgress is POST /v1/watch/{name}/progress: the watch sends progress once it has
@@ -135,8 +141,8 @@ func (a *watchAPI) parseWatch(r *http.Request) (watchRequest, error) {
 			From:   q.revision("revision"),
 			PrevKV: q.flag("prev"),
 		},
-		progressPause: q.duration("progress", progressPauseMin, progressPauseMax),
-		ndjson:        wantsNDJSON(r.Header, eventStreamType),
+		progressInterval: q.duration("progress", progressIntervalMin, progressIntervalMax),
+		ndjson:           wantsNDJSON(r.Header, eventStreamType),
 	}
 	for filter := range strings.SplitSeq(q.values.Get("filter"), ",") {
 		switch filter {
@@ -194,14 +200,11 @@ func (a *watchAPI) beforeWatch(r *http.Request, req *kv.WatchRequest) (kv.Revisi
 func (a *watchAPI) oldest(ctx context.Context, req *kv.WatchRequest) kv.Revision {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	stream, err := a.store.Watch(ctx)
+	stream, err := a.streamOf(ctx, req)
 	if err != nil {
 		return 0
 	}
 	defer stream.Close()
-	if _, err := stream.Add(*req); err != nil {
-		return 0
-	}
 	for {
 		resp, err := stream.Next(ctx)
 		if err != nil || resp.Compacted != 0 {

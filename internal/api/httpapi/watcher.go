@@ -15,7 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// watchBufferMax is the size from which on the buffer is written, and the memory that
+// watchBufferMax is the size at which the buffer is written, and the memory that
 // is kept for the next messages.
 const watchBufferMax = 64 << 10
 
@@ -29,20 +29,18 @@ type watcher struct {
 	ndjson bool
 	// next is the first revision that was not sent yet.
 	next kv.Revision
-	// from is the ID from which an EventSource resumes, 0 once the stream has sent one.
-	// By WHATWG HTML, 9.2.6, it forgets its own at the first empty line of a stream
-	// before that, and would miss events the next time.
+	// from is the ID from which an EventSource has resumed, 0 once the stream has sent an ID. The
+	// first message repeats it: an empty line before any ID makes the EventSource forget its own
+	// (WHATWG HTML, 9.2.6), and it would miss events when it resumes again.
 	from kv.Revision
 
 	heartbeat time.Duration
-	// written is the time of the last write, told the time of the last message.
-	written, told time.Time
-	// progressPause is the time without messages after which progress is requested, 0
+	// lastWrite includes heartbeats, and lastMessage does not.
+	lastWrite, lastMessage time.Time
+	// progressInterval is the time without messages after which progress is requested, 0
 	// for never; asked means that the request is pending.
-	progressPause time.Duration
-	asked         bool
-	// wait ends no later than the next of these is due.
-	wait bounded
+	progressInterval time.Duration
+	asked            bool
 
 	buf    []byte
 	events prometheus.Counter
@@ -53,16 +51,16 @@ func newWatcher(
 ) *watcher {
 	now := time.Now()
 	s := &watcher{
-		w:             w,
-		rc:            http.NewResponseController(w),
-		stream:        stream,
-		ndjson:        req.ndjson,
-		next:          req.From,
-		heartbeat:     a.heartbeat,
-		written:       now,
-		told:          now,
-		progressPause: req.progressPause,
-		events:        a.metrics.watchEvents,
+		w:                w,
+		rc:               http.NewResponseController(w),
+		stream:           stream,
+		ndjson:           req.ndjson,
+		next:             req.From,
+		heartbeat:        a.heartbeat,
+		lastWrite:        now,
+		lastMessage:      now,
+		progressInterval: req.progressInterval,
+		events:           a.metrics.watchEvents,
 	}
 	if req.resumed {
 		s.from = req.From - 1
@@ -76,96 +74,73 @@ func newWatcher(
 func (s *watcher) run(ctx context.Context, r *http.Request, fromNow bool) error {
 	switch {
 	case fromNow:
-		if !s.sayProgress(s.next - 1) {
+		if !s.sendProgress(s.next - 1) {
 			return nil
 		}
 	case s.mayAsk():
 		s.ask()
 	}
-	defer s.wait.end()
 	for {
 		resp, err := s.await(ctx)
 		switch {
-		case errors.Is(err, errQuiet):
-			if !s.breakSilence() {
+		case errors.Is(err, errIdle):
+			if !s.keepAlive() {
 				return nil
 			}
 		case err != nil:
 			return s.end(ctx, r, err)
-		case !s.say(&resp):
+		case !s.send(&resp):
 			return nil
 		}
 	}
 }
 
-// errQuiet ends a wait without messages.
-var errQuiet = errors.New("nothing happened")
+// errIdle ends a wait without messages.
+var errIdle = errors.New("nothing happened")
 
 // await waits for the next response, or until something must be sent anyway.
 func (s *watcher) await(ctx context.Context) (kv.WatchResponse, error) {
-	until := s.written.Add(s.heartbeat)
-	if due := s.told.Add(s.progressPause); s.mayAsk() && due.Before(until) {
+	until := s.lastWrite.Add(s.heartbeat)
+	if due := s.lastMessage.Add(s.progressInterval); s.mayAsk() && due.Before(until) {
 		until = due
 	}
-	s.wait.set(ctx, until)
-	resp, err := s.stream.Next(s.wait.ctx)
-	if err != nil && ctx.Err() == nil && s.wait.ctx.Err() != nil {
-		return resp, errQuiet
+	wait, cancel := context.WithDeadline(ctx, until)
+	defer cancel()
+	resp, err := s.stream.Next(wait)
+	if err != nil && ctx.Err() == nil && wait.Err() != nil {
+		return resp, errIdle
 	}
 	return resp, err
 }
 
-// bounded is a context with a deadline, reused unless the deadline would be too late.
-// It may be too early: the caller then checks what is due, and waits again.
-type bounded struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-	until  time.Time
-}
-
-// set makes b end at until, or before.
-func (b *bounded) set(ctx context.Context, until time.Time) {
-	if b.ctx == nil || b.ctx.Err() != nil || until.Before(b.until) {
-		b.end()
-		b.ctx, b.cancel = context.WithDeadline(ctx, until)
-		b.until = until
-	}
-}
-
-func (b *bounded) end() {
-	if b.cancel != nil {
-		b.cancel()
-	}
-}
-
-// breakSilence sends the messages that are due without events, and reports whether the
+// keepAlive sends the messages that are due without events, and reports whether the
 // client still receives.
-func (s *watcher) breakSilence() bool {
+func (s *watcher) keepAlive() bool {
 	now := time.Now()
-	if s.mayAsk() && now.Sub(s.told) >= s.progressPause {
+	if s.mayAsk() && now.Sub(s.lastMessage) >= s.progressInterval {
 		s.ask()
 	}
-	if now.Sub(s.written) < s.heartbeat {
+	if now.Sub(s.lastWrite) < s.heartbeat {
 		return true
 	}
 	if s.ndjson {
 		s.buf = append(s.buf[:0], "{}\n"...)
 	} else {
-		s.buf = append(s.nameID(append(s.buf[:0], ":\n"...), 0), '\n')
+		s.buf = append(s.appendID(append(s.buf[:0], ":\n"...), 0), '\n')
 	}
 	return s.flush()
 }
 
-func (s *watcher) mayAsk() bool { return s.progressPause > 0 && !s.asked }
+func (s *watcher) mayAsk() bool { return s.progressInterval > 0 && !s.asked }
 
 func (s *watcher) ask() {
 	s.asked = true
 	s.stream.Progress()
 }
 
-// say sends the messages for resp, one for each revision, and reports whether the watch
+// send sends the messages for resp, one for each revision, and reports whether the watch
 // continues.
-func (s *watcher) say(resp *kv.WatchResponse) bool {
+func (s *watcher) send(resp *kv.WatchResponse) bool {
 	switch {
 	case resp.Compacted != 0:
 		s.buf = s.begin(s.buf[:0], "compacted", 0)
@@ -174,14 +149,14 @@ func (s *watcher) say(resp *kv.WatchResponse) bool {
 		return false
 	case resp.ID == 0:
 		s.asked = false
-		return s.sayProgress(resp.Revision)
+		return s.sendProgress(resp.Revision)
 	case len(resp.Events) == 0:
 		return true
 	}
-	return s.sayEvents(resp.Events)
+	return s.sendEvents(resp.Events)
 }
 
-func (s *watcher) sayEvents(events []kv.Event) bool {
+func (s *watcher) sendEvents(events []kv.Event) bool {
 	s.events.Add(float64(len(events)))
 	s.buf = s.buf[:0]
 	for len(events) > 0 {
@@ -196,7 +171,7 @@ func (s *watcher) sayEvents(events []kv.Event) bool {
 		s.next = revision + 1
 		events = events[n:]
 	}
-	s.told = time.Now()
+	s.lastMessage = time.Now()
 	return s.flush()
 }
 
@@ -212,13 +187,13 @@ func (s *watcher) drain(buf []byte) []byte {
 	return s.buf
 }
 
-// sayProgress sends that the client has all events up to revision. A watch from a
+// sendProgress sends that the client has all events up to revision. A watch from a
 // future revision gets an ID right before its start, where its client then resumes.
-func (s *watcher) sayProgress(revision kv.Revision) bool {
+func (s *watcher) sendProgress(revision kv.Revision) bool {
 	s.next = max(s.next, revision+1)
 	s.buf = s.begin(s.buf[:0], "progress", s.next-1)
 	s.buf = s.finish(kvjson.AppendProgress(s.buf, revision))
-	s.told = time.Now()
+	s.lastMessage = time.Now()
 	return s.flush()
 }
 
@@ -250,7 +225,7 @@ func (s *watcher) begin(buf []byte, name string, id kv.Revision) []byte {
 	if s.ndjson {
 		return buf
 	}
-	buf = s.nameID(buf, id)
+	buf = s.appendID(buf, id)
 	if name != "" {
 		buf = append(buf, "event: "...)
 		buf = append(buf, name...)
@@ -259,8 +234,8 @@ func (s *watcher) begin(buf []byte, name string, id kv.Revision) []byte {
 	return append(buf, "data: "...)
 }
 
-// nameID appends an ID: instead of 0, the one that the client must keep, if any.
-func (s *watcher) nameID(buf []byte, id kv.Revision) []byte {
+// appendID appends the line with an ID. For 0 it appends s.from, if that is set.
+func (s *watcher) appendID(buf []byte, id kv.Revision) []byte {
 	id = cmp.Or(id, s.from)
 	s.from = 0
 	if id == 0 {
@@ -287,10 +262,10 @@ func (s *watcher) write() bool {
 
 // flush writes the buffer and sends it at once.
 func (s *watcher) flush() bool {
-	taken := s.write() && s.rc.Flush() == nil
-	s.written = time.Now()
+	ok := s.write() && s.rc.Flush() == nil
+	s.lastWrite = time.Now()
 	if cap(s.buf) > watchBufferMax {
 		s.buf = nil
 	}
-	return taken
+	return ok
 }
