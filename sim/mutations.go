@@ -17,7 +17,7 @@ var mutations = []mutation{
 		"!r.checkHistory(msg) || r.members.isFromOtherDirectory(m) {", "!r.checkHistory(msg) {",
 	},
 	{
-		"scan-without-first-range", "internal/core/watch/scan.go",
+		"catch-up-without-first-range", "internal/core/watch/catchup.go",
 		"kv.JoinRanges(ranges); len(c.needed) == 1", "kv.JoinRanges(ranges[1:]); len(c.needed) < 1",
 	},
 	{
@@ -249,7 +249,7 @@ var mutations = []mutation{
 	{
 		"progress-too-early", "internal/core/watch/progress.go",
 		"if w.state != ended && w.position() < p.at {",
-		"if w.state == live && w.position() < p.at {",
+		"if w.state == synced && w.position() < p.at {",
 	},
 	{
 		"old-map-taken", "internal/core/shardrpc/map.go",
@@ -277,8 +277,8 @@ var mutations = []mutation{
 		"	if dependsOnState(err) {", "	if errors.Is(err, kv.ErrStopped) {",
 	},
 	{
-		"history-skipped-too-far", "internal/core/replica/feed.go",
-		"min(end, next-1)", "min(end, next)",
+		"history-skipped-too-far", "internal/core/mvcc/historyrange.go",
+		"p.skipTo(min(rev-1, p.UpTo))", "p.skipTo(min(rev, p.UpTo))",
 	},
 	{
 		"write-within-long-txn", "internal/core/replica/txn_queue.go",

@@ -44,8 +44,8 @@ func (c *cluster) watchBounds() watch.Bounds {
 	return watch.Bounds{
 		WatchesMax: 100, StreamWatchesMax: 20, StreamsMax: 20,
 		QueueBytesMax: 2 << 10, AllBytesMax: 6 << 10,
-		BatchBytesMax: 600, PendingBytesMax: 1 << 10, RecentBytesMax: 1 << 10,
-		CatchUpsMax: 2, SparseParts: 1, SparseBytes: 2400, PassWatchesMax: 1,
+		BatchBytesMax: 600, RecentBytesMax: 1 << 10,
+		CatchUpsMax: 2, PassWatchesMax: 3,
 	}
 }
 

@@ -1,294 +1,227 @@
 package watch
 
 import (
+	"math/bits"
 	"slices"
+	"time"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// catchUps read the events of the watches that are behind their group.
-type catchUps struct {
-	// far and near wait for their turn, by how far they are behind. open has those of them that
-	// take more watches.
-	far, near []*catchUp
-	open      map[catchUpKey]*catchUp
-	running   []*catchUp
-	// silent are the shards that running catch-ups wait for in vain. The others that need one of
-	// them are held back.
-	silent []kv.ShardID
-	held   []*catchUp
-	// following are the scans that wait for the end of another.
-	following []*catchUp
-}
-
 const (
-	// nearRevisions is how far a watch is behind at most if it is near.
-	nearRevisions = 10_000
-	// One in nearShare of the running catch-ups is left to those that are near: they end soon,
-	// and most new watches are among them.
-	nearShare = 4
-	// sharersMax is the maximum number of watches of one catch-up.
-	sharersMax = 512
-	// periodDivisor shortens the period of the watches that leave a catch-up because it is behind.
-	periodDivisor = 64
+	// nearRevisions is the lag below which a watch is in tier 0: one time slice of a replica.
+	nearRevisions = cost.SliceSeeks
+	// rangeBytesMax bounds the size of a catch-up's ranges. Each of its requests lists them all.
+	rangeBytesMax = 64 << 10
+	// gatherTime is how long a catch-up waits for more watches, for each running one of its class.
+	gatherTime = wire.Instant(10 * time.Millisecond)
+	// stallTime is the time without progress after which a catch-up gives up its slot.
+	stallTime = wire.Instant(time.Second)
+	// A watch is quiet if another in its catch-up has received more than quietRatio times as much.
+	quietRatio = 16
 )
 
-func (all *catchUps) list() []*catchUp { return slices.Clone(all.running) }
-
-// catchUp reads the events that some watches lack, until they can join their group.
+// catchUp reads the history once for a set of unsynced watches, from the lowest of their
+// revisions, until each has joined its group or is paused.
 type catchUp struct {
 	reader
-	key catchUpKey
-	// watches include those that have left. active counts the others, from the start on.
-	watches []*watch
-	active  int
-	// It began to read after began, and has caught up once it is at until.
-	began, until kv.Revision
-	// It has taken so many parts so far, with so many events and bytes.
-	parts, events, bytes int
-	// keyBytes is the size of the ranges of a scan's watches, and index finds the active ones.
-	keyBytes int
-	index    index
-	// stalled tells that it waits for a silent shard.
-	stalled bool
+	class class
+	// queued are its watches until it starts, and rangeBytes is the size of their ranges.
+	queued     []*watch
+	rangeBytes int
+	// since is when it was queued or, once it runs, when it last made progress.
+	since wire.Instant
+	// bytes counts what it has read since the last call of split. The next is due at splitBytes.
+	bytes, splitBytes int
+	// narrowed is how many watches it had at the last call of narrow.
+	narrowed int
 }
 
-// catchUpKey is what the watches of a catch-up have in common. Clients that have lost a node
-// come back at once, and many of them watch the same range from about the same revision.
-type catchUpKey struct {
-	start, end  string
-	prevKV, far bool
-	// The watches begin in the same period of so many revisions: nearRevisions, or fewer for
-	// those that have waited too long for events that only others lack.
-	period, revisions kv.Revision
-	// In place of a range and a period, the watches of a scan have their shards in common, and the
-	// magnitude of their lag.
-	shards string
-	lag    int
+// class is what the watches of a catch-up have in common. Their ranges may differ.
+type class struct {
+	shards shardSpan
+	prevKV bool
+	// tier grows by one with each fourfold lag. So a watch waits for at most four times as many
+	// revisions as it lacks.
+	tier int
 }
 
-// queueCatchUp queues a watch that has to catch up, with others of the same period.
-func (h *Hub) queueCatchUp(w *watch, revisions kv.Revision) {
-	w.state = queued
-	all, key := &h.catchUps, catchUpKey{
-		start: string(w.req.Start), end: string(w.req.End), prevKV: w.req.PrevKV,
-		far:    w.syncedAt-w.pos > nearRevisions,
-		period: w.from() / revisions, revisions: revisions,
-	}
-	if w.density.sparse {
-		key = h.scanKey(w, key.far)
-	}
-	c := all.open[key]
-	if c == nil {
-		c = &catchUp{key: key}
-		all.open[key] = c
-		all.queue(c)
-	}
-	if c.watches = append(c.watches, w); w.density.sparse {
-		c.keyBytes += len(w.req.Start) + len(w.req.End)
-	}
-	if len(c.watches) == sharersMax || c.keyBytes >= scanKeyBytesMax {
-		delete(all.open, key)
-	}
+// catchUps schedules the catch-ups of a hub.
+type catchUps struct {
+	// queue is in the order of arrival.
+	queue, running []*catchUp
+	// open has, for each class, the queued catch-up that takes more watches.
+	open map[class]*catchUp
 }
 
-func (all *catchUps) queue(c *catchUp) {
-	if c.key.far {
-		all.far = append(all.far, c)
-	} else {
-		all.near = append(all.near, c)
+// enqueue adds an unsynced watch to a queued catch-up.
+func (h *Hub) enqueue(w *watch) {
+	all, lag := &h.catchUps, uint64(w.syncedAt-w.from())
+	k := class{h.spanOf(w.req.Range), w.req.PrevKV, (bits.Len64(lag/nearRevisions) + 1) / 2}
+	c := all.open[k]
+	if c == nil || len(c.queued) >= h.cfg.Bounds.PassWatchesMax || c.rangeBytes >= rangeBytesMax {
+		c = &catchUp{class: k, since: h.now, splitBytes: h.cfg.Bounds.QueueBytesMax}
+		all.open[k], all.queue = c, append(all.queue, c)
 	}
+	c.queued = append(c.queued, w)
+	c.rangeBytes += len(w.req.Start) + len(w.req.End)
 }
 
-// startCatchUps starts the queued catch-ups, as many as may run at the same time.
-func (h *Hub) startCatchUps() {
-	all, most := &h.catchUps, h.cfg.Bounds.CatchUpsMax
-	all.queueFollowing()
-	for len(all.far)+len(all.near) > 0 && len(all.running) < most*stalledFactor {
-		working, far := all.working()
-		farMax := most - most/nearShare
-		if working-max(far-farMax, 0) >= most { // there are more once a silent shard is back
-			return
-		}
-		queue := &all.near
-		if len(all.far) > 0 && far < farMax {
-			queue = &all.far
-		}
-		if len(*queue) == 0 {
-			return
-		}
-		c := (*queue)[0]
-		(*queue)[0] = nil
-		*queue = (*queue)[1:]
-		// A few may wait: a copy of a shard without a majority still tells its history.
-		if stalled := len(all.running) - working; stalled >= most && h.needsSilentShard(c) {
-			all.held = append(all.held, c)
-			continue
-		}
-		if all.followsScan(c) {
-			all.following = append(all.following, c)
-			continue
-		}
-		all.seal(c)
-		h.startCatchUp(c)
+// takeDue removes and returns the queued catch-ups that may start, and those without watches.
+//
+// Each tier has its own slots, so a short catch-up never waits for long ones, nor starves them.
+// One that has stalled, as when its shard is down, holds no slot. A few more of its class may
+// start, because a replica without a quorum still serves its history.
+func (all *catchUps) takeDue(now wire.Instant, slots int) (due []*catchUp) {
+	inTier, inClass, hasStalled, stalled := map[int]int{}, map[class]int{}, map[class]bool{}, 0
+	takeSlot := func(c *catchUp) {
+		inTier[c.class.tier]++
+		inClass[c.class]++
 	}
-}
-
-// seal makes a catch-up take no more watches.
-func (all *catchUps) seal(c *catchUp) {
-	if all.open[c.key] == c {
-		delete(all.open, c.key)
-	}
-}
-
-// working counts the running catch-ups that are not stalled, and those of them that are far.
-func (all *catchUps) working() (n, far int) {
 	for _, c := range all.running {
-		if c.stalled {
-			continue
-		}
-		if n++; c.key.far {
-			far++
+		if now-c.since < stallTime {
+			takeSlot(c)
+		} else {
+			hasStalled[c.class] = true
+			stalled++
 		}
 	}
-	return n, far
+	all.queue = slices.DeleteFunc(all.queue, func(c *catchUp) bool {
+		for len(c.queued) > 0 && c.queued[0].state == ended {
+			c.queued = c.queued[1:]
+		}
+		if len(c.queued) > 0 {
+			gathers := now-c.since < gatherTime*wire.Instant(inClass[c.class])
+			if gathers || inTier[c.class.tier] >= slots || stalled >= slots && hasStalled[c.class] {
+				return false
+			}
+			takeSlot(c)
+		}
+		if all.open[c.class] == c {
+			delete(all.open, c.class)
+		}
+		due = append(due, c)
+		return true
+	})
+	return due
 }
 
-// startCatchUp starts a catch-up, unless all its watches have ended or have no room.
-func (h *Hub) startCatchUp(c *catchUp) {
-	from, target := kv.RevisionMax, kv.Revision(0)
-	for _, w := range c.watches {
-		switch {
-		case w.state != queued:
-		case !h.hasRoom(w.stream):
-			h.pause(w)
-		case c.isScan() && c.key != h.scanKey(w, c.key.far): // the map has changed
-			h.queueCatchUp(w, nearRevisions)
-		default:
-			w.state, w.catchUp = catchingUp, c
-			c.active++
-			from, target = min(from, w.from()), max(target, w.target())
+// startCatchUps starts the catch-ups that are due. It reports whether to call it again: one that
+// turns out to have no watches leaves its slot to the next.
+func (h *Hub) startCatchUps() (again bool) {
+	if len(h.catchUps.queue) == 0 {
+		return false
+	}
+	for _, c := range h.catchUps.takeDue(h.now, h.cfg.Bounds.CatchUpsMax) {
+		for _, w := range c.queued {
+			switch {
+			case w.state == ended:
+			case !h.hasRoom(w.stream):
+				h.pause(w)
+			case h.spanOf(w.req.Range) != c.class.shards: // the shard map has changed
+				h.enqueue(w)
+				again = true
+			default:
+				c.add(w)
+				w.received, c.target = 0, max(c.target, w.target())
+			}
+		}
+		if c.queued = nil; c.index.size > 0 {
+			c.run(h)
+		} else {
+			again = true
 		}
 	}
-	if c.active == 0 {
-		return
-	}
-	c.watches = slices.DeleteFunc(c.watches, func(w *watch) bool { return w.catchUp != c })
-	w := c.watches[0]
-	c.reader = h.newReader(h.shardsOf(w.req.Range), from, w.req.Range)
-	c.prevKV, c.target, c.began, c.until = w.req.PrevKV, target, from, target
-	if c.isScan() {
-		c.indexWatches()
-	}
+	return again
+}
+
+// run sends the first requests.
+func (c *catchUp) run(h *Hub) {
 	h.catchUps.running = append(h.catchUps.running, c)
-	h.load.CatchUps += uint64(c.active)
-	if g := h.groupOf(w); g != nil && !g.includes(w) {
-		g.include(w) // so that its recent events include the watch's
+	h.load.CatchUps += uint64(c.index.size)
+	c.pos, c.prevKV, c.since, c.sharesLimit = c.narrow(), c.class.prevKV, h.now, true
+	if g := h.groups.byShards[c.class.shards]; g != nil {
+		g.include(c.keys, c.prevKV) // so that the watches can join from its recent events
+		c.target = max(c.target, g.pos)
 	}
-	c.portions.divide(c.cursors)
-	c.start(c)
+	c.start(h, c)
 }
 
-// from returns the revision after which a catch-up reads for a watch. The watch itself may begin
-// at one that does not exist yet.
-func (w *watch) from() kv.Revision { return min(w.pos, w.syncedAt) }
-
-// target returns the revision that a watch has to catch up to.
-func (w *watch) target() kv.Revision {
-	target := w.syncedAt
-	for _, p := range w.stream.progress {
-		target = max(target, p.at)
+// narrow limits the next requests to the ranges of the watches. It returns the revision up to
+// which none of them lacks events.
+func (c *catchUp) narrow() kv.Revision {
+	from, ranges := kv.RevisionMax, make([]kv.Range, 0, c.index.size)
+	for _, w := range c.index.list() {
+		from, ranges = min(from, w.from()), append(ranges, w.req.Range)
 	}
-	return target
+	if c.keys, c.needed = c.index.hull(), kv.JoinRanges(ranges); len(c.needed) == 1 {
+		c.needed = nil
+	}
+	c.narrowed = c.index.size
+	return from
 }
 
-// each calls f with every watch that has not left.
-func (c *catchUp) each(f func(*watch)) {
-	for _, w := range c.watches {
-		if w.catchUp == c {
-			f(w)
-		}
-	}
-}
-
-// endCatchUp stops reading for a watch. A catch-up ends with its last watch.
-func (h *Hub) endCatchUp(w *watch) {
-	c := w.catchUp
-	w.catchUp = nil
-	if c.active--; c.active > 0 {
-		return
-	}
-	c.close()
-	running := &h.catchUps.running
-	*running = slices.DeleteFunc(*running, func(o *catchUp) bool { return o == c })
-}
-
-// take implements sink.
-func (c *catchUp) take(after, upTo kv.Revision, events []kv.Event) {
+// take implements owner.
+func (c *catchUp) take(after kv.Revision, events []kv.Event) {
+	h := c.hub
+	c.since = h.now
 	for i := range events {
-		if events[i].KV.ModRevision <= c.hub.revisions.floor {
-			events[i].Prev = nil // a replica that lags may still have it
+		if events[i].KV.ModRevision <= h.revisions.floor {
+			events[i].Prev = nil // it is compacted, but a replica that lags may still have it
 		}
 		c.bytes += eventSize(&events[i])
 	}
-	if c.parts, c.events = c.parts+1, c.events+len(events); c.isScan() {
-		c.distribute(after, upTo, events)
-	} else {
-		c.each(func(w *watch) { c.offer(w, after, upTo, events) })
-		c.shareIfSparse()
-	}
-	c.hub.answerProgress()
-}
-
-// offer sends a watch its part of the events, unless it is far ahead of them.
-func (c *catchUp) offer(w *watch, after, upTo kv.Revision, events []kv.Event) {
-	h := c.hub
-	if w.from() > upTo && c.bytes > h.cfg.Bounds.QueueBytesMax {
-		h.detach(w)
-		h.queueCatchUp(w, max(c.key.revisions/periodDivisor, 1))
-		return
-	}
-	var b batch
-	room := h.hasRoom(w.stream) // without it, one event is enough to pause the watch
-	for i := 0; i < len(events) && (room || len(b.events) == 0); i++ {
-		if w.wants(&events[i]) {
-			b.add(events, i)
+	c.dispatch(after, events)
+	for _, w := range c.index.list() {
+		// All watches of a full stream pause at the same revision, so they resume together.
+		if joined := c.pos >= w.syncedAt && h.join(w, c.pos); !joined && !h.hasRoom(w.stream) {
+			h.pause(w)
 		}
 	}
-	c.send(w, b, after, upTo)
-}
-
-// send gives a watch its events, and lets it join its group if it can.
-func (c *catchUp) send(w *watch, b batch, after, upTo kv.Revision) {
-	h := c.hub
-	if !h.send(w, b, upTo) {
-		h.pauseAt(w, after)
-		return
+	if c.bytes >= c.splitBytes {
+		c.split()
 	}
-	w.pos = max(w.pos, upTo)
-	switch {
-	case c.pos < w.syncedAt:
-	case h.join(w, c.pos):
-		h.endCatchUp(w)
-	case !h.hasRoom(w.stream):
-		h.pause(w)
+	if g := h.groups.byShards[c.class.shards]; g != nil && c.pos >= c.target {
+		c.target = g.pos
 	}
-}
-
-// compacted implements sink. A watch from a future revision is read from the present on, and
-// others begin after the first one. So a watch may need nothing that is compacted.
-func (c *catchUp) compacted(floor kv.Revision) {
-	c.each(func(w *watch) {
-		if w.position()+1 < floor {
-			c.hub.endCompacted(w, floor)
-		} else {
-			c.hub.restart(w)
+	if !c.closed && c.index.size < c.narrowed {
+		if from := c.narrow(); from > c.pos {
+			c.seek(from)
 		}
-	})
+	}
 }
 
-// restart takes a watch from its catch-up, and lets it begin again where it is.
-func (h *Hub) restart(w *watch) {
-	h.detach(w)
-	h.awaitRevision(w)
+// split moves the quiet watches to a catch-up of their own, so that they don't wait for the events
+// of the others. Each split costs another pass over the history, so they get rarer.
+func (c *catchUp) split() {
+	h, watches, most := c.hub, c.index.list(), 0
+	for _, w := range watches {
+		most = max(most, w.received)
+	}
+	c.bytes = 0
+	quiet := &catchUp{class: c.class, since: h.now, splitBytes: 4 * c.splitBytes}
+	for _, w := range watches {
+		if w.received*quietRatio < most {
+			h.detach(w)
+			quiet.queued = append(quiet.queued, w)
+		}
+		w.received = 0
+	}
+	if len(quiet.queued) > 0 {
+		h.catchUps.queue, c.splitBytes = append(h.catchUps.queue, quiet), quiet.splitBytes
+	}
+}
+
+// skipTo implements owner.
+func (c *catchUp) skipTo(rev kv.Revision) {
+	c.target = max(c.target, rev+1) // the watches join their group at the next response
+	c.seek(max(rev, c.narrow()))
+}
+
+// end implements owner.
+func (c *catchUp) end() {
+	all := &c.hub.catchUps
+	all.running = slices.DeleteFunc(all.running, func(o *catchUp) bool { return o == c })
 }

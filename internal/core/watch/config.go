@@ -18,7 +18,7 @@ func Owns(id uint64) bool { return id>>56 == Owner }
 // Config has the settings of a hub.
 type Config struct {
 	Node kv.NodeID
-	// Map is the node's shard map at the start; UpdateMap tells newer ones.
+	// Map is the node's shard map at the start; UpdateMap replaces it.
 	Map    *placement.Map
 	Limits kv.Limits
 	Bounds Bounds
@@ -35,21 +35,15 @@ type Bounds struct {
 	// QueueBytesMax bounds the bytes of a stream that are delivered and not consumed
 	// yet, AllBytesMax the sum over all streams. One response may exceed it.
 	QueueBytesMax, AllBytesMax int
-	// BatchBytesMax bounds the response of a replica, PendingBytesMax the pending
-	// events of a shard from which on a reader requests no more.
-	BatchBytesMax, PendingBytesMax int
+	// BatchBytesMax bounds the response of a replica, and how far a reader reads ahead in a shard.
+	BatchBytesMax int
 	// RecentBytesMax bounds the recent events that a group keeps for watches that join
 	// it a little behind.
 	RecentBytesMax int
-	// CatchUpsMax is the maximum number of catch-ups that run at the same time, apart from
-	// those that wait for a silent shard.
+	// CatchUpsMax bounds the running catch-ups of each tier of lag, apart from stalled ones.
 	CatchUpsMax int
-	// A catch-up may give its watches to a scan after SparseParts, if these had less than
-	// SparseBytes on average. A watch leaves the scan after more parts than that with many events.
-	SparseParts, SparseBytes int
-	// PassWatchesMax is the maximum number of watches that one call of Process removes because
-	// their stream has ended. Events wait meanwhile. So many paused watches of a stream resume
-	// together at least.
+	// PassWatchesMax bounds the watches that are handled in one step, while other events wait:
+	// those of a catch-up, those that resume together, and those that Process removes.
 	PassWatchesMax int
 }
 
@@ -58,8 +52,8 @@ func DefaultBounds() Bounds {
 	return Bounds{
 		WatchesMax: 1_000_000, StreamWatchesMax: 500_000, StreamsMax: 20_000,
 		QueueBytesMax: 1 << 20, AllBytesMax: 512 << 20,
-		BatchBytesMax: 256 << 10, PendingBytesMax: 256 << 10, RecentBytesMax: 256 << 10,
-		CatchUpsMax: 16, SparseParts: 3, SparseBytes: 64 << 10, PassWatchesMax: 256,
+		BatchBytesMax: 256 << 10, RecentBytesMax: 256 << 10,
+		CatchUpsMax: 16, PassWatchesMax: 512,
 	}
 }
 
@@ -74,8 +68,6 @@ const (
 	// oracleTimeout is the time after which another node is asked for the oracle's
 	// revision.
 	oracleTimeout = wire.Instant(300 * time.Millisecond)
-	// silentAfter is how long a catch-up waits for a shard before it makes room for others.
-	silentAfter = wire.Instant(time.Second)
 	// checkEvery is how often groups have to reach the current revision, although no
 	// client asks for progress: a replica may be partitioned from its leader without
 	// knowing it.

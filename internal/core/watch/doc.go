@@ -5,9 +5,9 @@
 // the requests to send and the responses to deliver. Package node runs one Hub on a
 // goroutine, the simulator runs it in virtual time. One goroutine uses a Hub.
 //
-//	replicas ──EventBatch──> reader ──merge──> group ──index──> watches ──> streams
-//	   ^                       │                                   │
-//	   └──────PollEvents───────┘     catchUp <──too slow, or from the past
+//	replicas ──EventBatch──> reader ──merge──> dispatch ──index──> watches ──> streams
+//	   ^                       │
+//	   └──────PollEvents───────┘
 //
 // A reader follows one or more shards. It requests from a replica of each the events
 // after the last known one, with one request at a time. It passes on events up to its
@@ -15,14 +15,18 @@
 // lags behind the events of another, the reader requests that the shard close a later
 // one. An idle watch costs one request a second for each shard.
 //
-// Watches of the same shards form a group and share a reader; an index finds the
-// watches that an event matches. A watch that starts in the past, or whose stream's
-// queue is full, has another reader, a catchUp, until it is synced with its group. Few
-// catch-ups run at a time. Watches of the same range that wait for their turn share one.
-// So do those of different ranges whose events turn out to be few among many: a scan.
+// A watch is in one of three states:
 //
-// If a shard has other keys in a new shard map, its groups end, and their watches form new
-// ones. They continue after the last revision that they have.
+//	Add ──> unsynced ──caught up──> synced
+//	          ^  │                    │
+//	     room │  └─> paused <─────────┘ its stream's queue is full
+//	          └────────┘
+//
+// Synced watches of the same shards form a group, which has one reader. Unsynced watches of the
+// same shards and a similar lag form a catchUp, whose reader asks for the set of their ranges.
+// Catch-ups wait in one queue, and gather watches until they start.
+//
+// When a shard is split or merged, its readers close, and their watches get new ones.
 //
 // Invariants:
 //

@@ -28,10 +28,11 @@ type Hub struct {
 	ended []*stream
 	// resuming are the streams that have room for their paused watches.
 	resuming []*stream
-	numbers  uint64
-	pollers  pollers
-	load     Load
-	effects  Effects
+	// added counts the watches since the start.
+	added   uint64
+	pollers pollers
+	load    Load
+	effects Effects
 	// spare is memory for the deliveries of a later call of Process.
 	spare []Delivery
 }
@@ -74,8 +75,7 @@ type Delivery struct {
 
 // Load has the counters and sizes of a hub.
 type Load struct {
-	// Streams and Watches are open; Slow watches are behind, or wait for room in their
-	// stream's queue.
+	// Streams and Watches are open; Slow watches are unsynced or paused.
 	Streams, Watches, Slow int
 	// QueueBytes is the number of bytes that are delivered and not consumed.
 	QueueBytes int
@@ -87,8 +87,9 @@ type Load struct {
 // New makes a hub without streams.
 func New(cfg Config) *Hub {
 	h := &Hub{
-		cfg: cfg, streams: map[StreamID]*stream{}, groups: groups{byShards: map[string]*group{}},
-		catchUps: catchUps{open: map[catchUpKey]*catchUp{}},
+		cfg: cfg, streams: map[StreamID]*stream{},
+		groups:   groups{byShards: map[shardSpan]*group{}},
+		catchUps: catchUps{open: map[class]*catchUp{}},
 	}
 	h.rpc = shardrpc.New(shardrpc.Config{
 		// Each process of the node has its own part of 2^55 IDs.
@@ -101,17 +102,14 @@ func New(cfg Config) *Hub {
 	return h
 }
 
-func (h *Hub) nextNumber() uint64 {
-	h.numbers++
-	return h.numbers
-}
-
 // Process returns the effects of the inputs since the last call.
 func (h *Hub) Process(now wire.Instant) Effects {
 	h.now = now
 	h.rpc.EndPauses(now)
 	h.effects.Unfinished = h.dropEnded()
-	h.startCatchUps()
+	if h.startCatchUps() {
+		h.effects.Unfinished = true
+	}
 	h.resume()
 	h.askOracle()
 	eff := h.effects
@@ -137,8 +135,7 @@ func (h *Hub) Open(id StreamID) bool {
 	if len(h.streams) >= h.cfg.Bounds.StreamsMax {
 		return false
 	}
-	h.streams[id] = newStream(id)
-	h.load.Streams++
+	h.streams[id] = &stream{id: id, watches: map[kv.WatchID]*watch{}}
 	return true
 }
 
@@ -151,7 +148,8 @@ func (h *Hub) Add(now wire.Instant, on StreamID, id kv.WatchID, req kv.WatchRequ
 		return
 	}
 	req.Start, req.End = bytes.Clone(req.Start), bytes.Clone(req.End)
-	w := &watch{id: id, stream: s, req: req, number: h.nextNumber()}
+	h.added++
+	w := &watch{id: id, stream: s, req: req, number: h.added}
 	s.add(w)
 	h.load.Watches++
 	if req.From != 0 {
@@ -205,7 +203,6 @@ func (h *Hub) Close(now wire.Instant, on StreamID) {
 	delete(h.streams, on)
 	s.ended, s.progress = true, nil
 	h.ended = append(h.ended, s)
-	h.load.Streams--
 	h.load.QueueBytes -= s.bytes
 }
 
@@ -235,7 +232,9 @@ func (h *Hub) Consumed(now wire.Instant, on StreamID, bytes int) {
 	if len(s.progress) > 0 {
 		h.answerProgress()
 	}
-	h.awaitTurns(s)
+	if !s.resuming && h.canResume(s) {
+		s.resuming, h.resuming = true, append(h.resuming, s)
+	}
 }
 
 // Progress requests a response with ID 0 once all current watches of the stream have
@@ -272,24 +271,31 @@ func (h *Hub) Tick(now wire.Instant) {
 	if len(h.groups.list) > 0 && now-h.revisions.checkedAt > checkEvery {
 		h.revisions.checkGroups = true
 	}
-	h.eachReader((*reader).ask)
-	h.findSilentShards()
+	for _, r := range h.readers() {
+		r.ask()
+	}
+	for _, s := range h.resuming {
+		s.resumed = nil // they may be far behind, or their shard down: the next batch need not wait
+	}
 }
 
-// eachReader calls f with all readers, in an order that is the same in every simulated
-// run.
-func (h *Hub) eachReader(f func(*reader)) {
-	for _, g := range h.groups.sorted() {
-		f(&g.reader)
+// readers returns all readers, in an order that is the same in every simulated run.
+func (h *Hub) readers() (list []*reader) {
+	for _, g := range h.groups.list {
+		list = append(list, &g.reader)
 	}
-	for _, c := range h.catchUps.list() {
-		f(&c.reader)
+	for _, c := range h.catchUps.running {
+		list = append(list, &c.reader)
 	}
+	return list
 }
 
 // Load returns counters and sizes. It is cheap.
 func (h *Hub) Load() Load {
 	l := h.load
-	l.Slow = l.Watches - h.groups.watches
+	l.Streams, l.Slow = len(h.streams), l.Watches
+	for _, g := range h.groups.list {
+		l.Slow -= g.index.size
+	}
 	return l
 }

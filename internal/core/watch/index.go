@@ -2,15 +2,13 @@ package watch
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// index finds the watches whose range has a key, with a few comparisons in addition to
-// those for the results. It is a treap (Seidel and Aragon, 1996) of ranges by their
-// start, in which each node has the highest end below it. Priorities are hashes of the
-// watches' numbers, so that equal inputs make equal trees.
+// index is an interval tree: it finds the watches whose range contains a key. It is a treap
+// (Seidel and Aragon, 1996) ordered by the ranges' starts. Priorities are hashes of the watches'
+// numbers, so that equal inputs make equal trees.
 type index struct {
 	root *indexNode
 	size int
@@ -24,48 +22,24 @@ type indexNode struct {
 	end []byte
 }
 
-// indexBuilder makes a tree of nodes that come in their order, and visits each only once.
-type indexBuilder struct {
-	// spine is the path from the root to the last node.
-	spine []*indexNode
-	size  int
-}
-
-// add adds a node, which is taken from another tree.
-func (b *indexBuilder) add(n *indexNode) {
-	n.left, n.right = nil, nil
-	for len(b.spine) > 0 && b.spine[len(b.spine)-1].priority < n.priority {
-		n.left, b.spine = b.spine[len(b.spine)-1], b.spine[:len(b.spine)-1]
-		n.left.update()
-	}
-	if len(b.spine) > 0 {
-		b.spine[len(b.spine)-1].right = n
-	}
-	b.spine = append(b.spine, n)
-	b.size++
-}
-
-// addTo moves the nodes, of which there is at least one, to an index.
-func (b *indexBuilder) addTo(x *index) {
-	for _, n := range slices.Backward(b.spine) {
-		n.update()
-	}
-	x.root, x.size = union(x.root, b.spine[0]), x.size+b.size
-	*b = indexBuilder{}
-}
-
 // add adds a watch, once.
 func (x *index) add(w *watch) {
-	n := &indexNode{watch: w, priority: mix(w.number), end: w.req.End}
-	low, high := split(x.root, w)
-	x.root = join(join(low, n), high)
+	n, link := &indexNode{watch: w, priority: mix(w.number)}, &x.root
+	for above := *link; above != nil && above.priority > n.priority; above = *link {
+		above.end = later(above.end, w.req.End)
+		if link = &above.right; before(w, above.watch) {
+			link = &above.left
+		}
+	}
+	n.left, n.right = split(*link, w)
+	n.update()
+	*link = n
 	x.size++
 }
 
 // remove removes a watch, which must be in the index.
 func (x *index) remove(w *watch) {
-	low, rest := split(x.root, w)
-	x.root = join(low, withoutFirst(rest))
+	x.root = x.root.without(w)
 	x.size--
 }
 
@@ -85,17 +59,14 @@ func (n *indexNode) stab(key []byte, f func(*watch)) {
 	}
 }
 
-// each calls f with every watch.
-func (x *index) each(f func(*watch)) { x.root.each(func(n *indexNode) { f(n.watch) }) }
+// list returns the watches in a new slice, ordered by start.
+func (x *index) list() []*watch { return x.root.appendTo(make([]*watch, 0, x.size)) }
 
-// each calls f with the nodes of a tree in their order. f may take them.
-func (n *indexNode) each(f func(*indexNode)) {
-	if n != nil {
-		right := n.right
-		n.left.each(f)
-		f(n)
-		right.each(f)
+func (n *indexNode) appendTo(list []*watch) []*watch {
+	if n == nil {
+		return list
 	}
+	return n.right.appendTo(append(n.left.appendTo(list), n.watch))
 }
 
 // hull returns the smallest range that has the ranges of all watches. The index must not
@@ -148,27 +119,16 @@ func join(low, high *indexNode) *indexNode {
 	return high
 }
 
-// union joins any two trees. The less their watches interleave, the sooner.
-func union(a, b *indexNode) *indexNode {
+// without removes a watch from a tree, and returns the new root.
+func (n *indexNode) without(w *watch) *indexNode {
 	switch {
-	case a == nil:
-		return b
-	case b == nil:
-		return a
-	case a.priority < b.priority:
-		a, b = b, a
+	case n.watch == w:
+		return join(n.left, n.right)
+	case before(w, n.watch):
+		n.left = n.left.without(w)
+	default:
+		n.right = n.right.without(w)
 	}
-	low, high := split(b, a.watch)
-	a.left, a.right = union(a.left, low), union(a.right, high)
-	a.update()
-	return a
-}
-
-func withoutFirst(n *indexNode) *indexNode {
-	if n.left == nil {
-		return n.right
-	}
-	n.left = withoutFirst(n.left)
 	n.update()
 	return n
 }

@@ -60,7 +60,7 @@ func (c *backlog) drain(answers func(*wire.Request) bool) {
 				c.answer(s.Request)
 			}
 		}
-		if len(eff.Sends)+len(eff.Deliveries) > 0 {
+		if len(eff.Sends)+len(eff.Deliveries) > 0 || eff.Unfinished {
 			continue
 		}
 		if c.queued == 0 {
@@ -73,7 +73,7 @@ func (c *backlog) drain(answers func(*wire.Request) bool) {
 
 // The queue takes the events of a few watches at a time. That must not cost each of them a pass
 // over all the others.
-func TestPausedWatchesResumeInTurns(t *testing.T) {
+func TestPausedWatchesResumeInBatches(t *testing.T) {
 	const watches, events = 20_000, 40
 	c := newBacklog(t, watches, events)
 	c.drain(func(*wire.Request) bool { return true })
@@ -82,14 +82,14 @@ func TestPausedWatchesResumeInTurns(t *testing.T) {
 	}
 }
 
-// The watches of a turn get no events. The others resume all the same.
-func TestStuckTurnEnds(t *testing.T) {
+// The watches of a batch get no events. The others resume all the same.
+func TestStuckBatchDelaysNoOther(t *testing.T) {
 	c := newBacklog(t, 2000, 40)
 	for range 4 {
 		c.drain(func(req *wire.Request) bool { return req.PollEvents == nil })
-		c.now += turnMax
+		c.hub.Tick(c.now)
 	}
-	if left := len(c.hub.streams[1].paused.waiting); left > 0 {
+	if left := len(c.hub.streams[1].paused); left > 0 {
 		t.Errorf("%d watches are still paused", left)
 	}
 }

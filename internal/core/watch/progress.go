@@ -9,7 +9,6 @@ import (
 // progress is a progress request of a stream: it is answered when all the stream's
 // watches have reached the revision that was current at the request.
 type progress struct {
-	stream *stream
 	// at is that revision, 0 before the oracle has answered.
 	at kv.Revision
 	// waiting are the watches that may not have reached it.
@@ -18,7 +17,7 @@ type progress struct {
 
 // awaitProgress adds a progress request.
 func (h *Hub) awaitProgress(s *stream) {
-	p := &progress{stream: s, waiting: slices.Clone(s.list)}
+	p := &progress{waiting: slices.Clone(s.list)}
 	if len(s.progress) == 0 {
 		h.awaitingProgress = append(h.awaitingProgress, s)
 	}
@@ -30,11 +29,8 @@ func (h *Hub) awaitProgress(s *stream) {
 func (h *Hub) startProgress(p *progress, current kv.Revision) {
 	p.at = current
 	for _, w := range p.waiting {
-		switch w.state {
-		case synced:
-			w.group.advanceTo(current)
-		case catchingUp:
-			w.catchUp.advanceTo(current)
+		if w.reader != nil {
+			w.reader.advanceTo(current)
 		}
 	}
 	h.answerProgress()
@@ -42,9 +38,6 @@ func (h *Hub) startProgress(p *progress, current kv.Revision) {
 
 // answerProgress answers the requests whose watches have all reached their revision.
 func (h *Hub) answerProgress() {
-	if len(h.awaitingProgress) == 0 {
-		return
-	}
 	h.awaitingProgress = slices.DeleteFunc(h.awaitingProgress, func(s *stream) bool {
 		for len(s.progress) > 0 && s.progress[0].done() && h.hasRoom(s) {
 			h.deliver(s, kv.WatchResponse{Revision: s.progress[0].at}, 0)

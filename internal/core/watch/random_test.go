@@ -64,10 +64,9 @@ func newWorld(t *testing.T, seed uint64) *world {
 	rng := rand.New(rand.NewPCG(seed, 3))
 	b := DefaultBounds()
 	b.QueueBytesMax, b.AllBytesMax = 500+rng.IntN(5000), 2000+rng.IntN(20_000)
-	b.BatchBytesMax, b.PendingBytesMax = 300+rng.IntN(2000), 300+rng.IntN(2000)
+	b.BatchBytesMax = 300 + rng.IntN(2000)
 	b.RecentBytesMax, b.CatchUpsMax = rng.IntN(4000), 1+rng.IntN(3)
-	b.PassWatchesMax = 1 + rng.IntN(3)
-	b.SparseParts, b.SparseBytes = 1, rng.IntN(5000)
+	b.PassWatchesMax = 1 + rng.IntN(8)
 	w := &world{
 		t: t, rng: rng, now: wire.Instant(time.Hour), current: 1,
 		stored: stored{closed: map[[2]uint64]kv.Revision{}}, queues: map[StreamID][]Delivery{},
@@ -371,11 +370,11 @@ func (w *world) step() {
 // checkGroups checks that each synced watch is in the group of exactly its shards.
 func (w *world) checkGroups() {
 	for _, g := range w.hub.groups.list {
-		g.index.each(func(in *watch) {
-			if in.group != g || w.hub.groupOf(in) != g {
-				w.t.Fatalf("a watch of %v is in the group %q", in.req.Range, g.name)
+		for _, in := range g.index.list() {
+			if in.reader != &g.reader || w.hub.spanOf(in.req.Range) != g.shards {
+				w.t.Fatalf("a watch of %v is in the group %v", in.req.Range, g.shards)
 			}
-		})
+		}
 	}
 }
 
@@ -430,7 +429,7 @@ func TestRandomWorlds(t *testing.T) {
 			if l.Streams+l.Watches+l.Slow+l.QueueBytes != 0 || h.rpc.Pending() > 0 ||
 				len(h.groups.list)+len(h.groups.byShards) > 0 ||
 				int(h.pollers.last) != len(h.pollers.free) ||
-				len(h.catchUps.running)+len(h.catchUps.open)+len(h.catchUps.following) > 0 {
+				len(h.catchUps.running)+len(h.catchUps.open)+len(h.catchUps.queue) > 0 {
 				t.Errorf("something is left: %+v", l)
 			}
 		})

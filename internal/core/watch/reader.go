@@ -8,35 +8,49 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// reader follows one or more shards and passes their events, merged, to a sink.
+// reader polls one or more shards for a set of watches, and merges their events by revision.
 type reader struct {
 	hub     *Hub
+	owner   owner
 	cursors []*shardCursor
-	// pos is the revision up to which the sink has all events.
+	closed  bool
+
+	// index has the watches. prevKVs counts those that want previous values.
+	index   index
+	prevKVs int
+	// batched are the watches for which dispatch has collected events.
+	batched []*watch
+
+	// keys, needed and prevKV select the events, as in wire.PollEvents.
+	keys   kv.Range
+	needed kv.RangeSet
+	prevKV bool
+
+	// pos is the revision up to which all events are dispatched.
 	pos kv.Revision
-	// target is a revision that the reader must reach even if no event follows. The
-	// oracle has allocated it.
+	// target is an allocated revision that the reader must reach even if no event follows.
 	target kv.Revision
 	// need is what all shards were last asked to reach. mark is the last watermark, and atMark
 	// counts the cursors that are still there; 0 if that is unknown.
 	need, mark kv.Revision
 	atMark     int
-	keys       kv.Range
-	// needed, unless empty, are those of keys whose events the sink needs. It may get others.
-	needed   kv.RangeSet
-	prevKV   bool
-	closed   bool
-	sink     sink
-	portions portions
+
+	// sharesLimit divides BatchBytesMax among the shards. A catch-up drops what it has read ahead
+	// when its watches pause, and would otherwise read most events many times.
+	sharesLimit bool
+	// lastDrained is the cursor that last ran out of pending events.
+	lastDrained *shardCursor
 }
 
-// sink takes the events of a reader.
-type sink interface {
-	// take gets all events above after up to and including upTo, and owns the slice. It
-	// may be empty.
-	take(after, upTo kv.Revision, events []kv.Event)
-	// compacted reports that events above pos and below floor are compacted.
-	compacted(floor kv.Revision)
+// owner is the group or catch-up that a reader belongs to.
+type owner interface {
+	// take dispatches the events above after, up to and including the reader's pos. There may be
+	// none. It owns the slice.
+	take(after kv.Revision, events []kv.Event)
+	// skipTo makes the reader go on after rev, the last compacted revision.
+	skipTo(rev kv.Revision)
+	// end is called when the reader closes.
+	end()
 }
 
 // shardCursor is a reader's position in one shard.
@@ -51,8 +65,8 @@ type shardCursor struct {
 	upTo    kv.Revision
 	pending []wire.ShardEvent
 	bytes   int
-	// halvings makes requests and pending events smaller than their bounds: see portions.
-	halvings int
+	// bytesMax bounds each response, and the pending events at which the cursor stops asking.
+	bytesMax int
 	// next is the position of the rest of a revision, if only its first events have
 	// arrived; otherwise it is zero.
 	next wire.EventPosition
@@ -60,8 +74,6 @@ type shardCursor struct {
 	// revision.
 	call   shardrpc.Call
 	target kv.Revision
-	// overdueAt is when the shard counts as silent if it gets no nearer to target; 0 without one.
-	overdueAt wire.Instant
 }
 
 // pollers numbers cursors. A replica keeps the request of a closed cursor for a second, unless
@@ -83,46 +95,59 @@ func (p *pollers) take() (number uint64) {
 
 func (p *pollers) giveBack(number uint64) { p.free = append(p.free, number) }
 
-func (h *Hub) newReader(shards []kv.ShardID, pos kv.Revision, keys kv.Range) reader {
-	r := reader{hub: h, pos: pos, keys: keys}
-	for _, shard := range shards {
+// start begins to read r.keys after r.pos.
+func (r *reader) start(h *Hub, o owner) {
+	r.hub, r.owner = h, o
+	for _, s := range h.rpc.Map().Overlapping(r.keys) {
 		r.cursors = append(r.cursors, &shardCursor{
-			shard: shard, keys: h.rpc.Shard(shard).Range, number: h.pollers.take(), upTo: pos,
+			shard: s.ID, keys: s.Range, number: h.pollers.take(), upTo: r.pos,
 		})
 	}
-	return r
-}
-
-// start sends the first requests. The reader must not be copied afterwards.
-func (r *reader) start(to sink) {
-	r.sink = to
 	for _, c := range r.cursors {
-		c.call.Shard = c.shard
+		c.bytesMax, c.call.Shard = r.shardBytes(), c.shard
 		c.call.Policy = shardrpc.Policy{AnyReplica: true, AskOthers: true, Timeout: pollTimeout}
 		c.call.Done = func(now wire.Instant, resp *wire.Response) { r.receive(now, c, resp) }
 	}
 	r.ask()
 }
 
-// close ends a reader.
-func (r *reader) close() {
-	if r.closed {
-		return
+// shardBytes returns the usual bytesMax of a cursor.
+func (r *reader) shardBytes() int {
+	const sharesMax = 256 // leaves 1 KiB by default
+	if r.sharesLimit {
+		return max(r.hub.cfg.Bounds.BatchBytesMax/min(len(r.cursors), sharesMax), 1)
 	}
+	return r.hub.cfg.Bounds.BatchBytesMax
+}
+
+// drained adapts the limit of a cursor that has run out of pending events. The limit grows while
+// all events come from this shard.
+func (r *reader) drained(c *shardCursor) {
+	if c == r.lastDrained {
+		c.bytesMax = min(2*c.bytesMax, r.hub.cfg.Bounds.BatchBytesMax)
+	} else {
+		c.bytesMax = max(c.bytesMax/2, r.shardBytes())
+	}
+	c.pending, r.lastDrained = nil, c
+}
+
+// close ends a reader and its owner.
+func (r *reader) close() {
 	r.closed = true
+	r.owner.end()
 	for _, c := range r.cursors {
 		r.hub.rpc.Cancel(&c.call)
 		r.hub.pollers.giveBack(c.number)
 	}
 }
 
-// rewind drops the pending events, and reads them again from pos.
-func (r *reader) rewind() {
+// seek drops the pending events, and reads on after pos.
+func (r *reader) seek(pos kv.Revision) {
+	r.pos, r.mark, r.atMark = pos, pos, 0
 	for _, c := range r.cursors {
 		r.hub.rpc.Cancel(&c.call)
 		c.upTo, c.pending, c.bytes, c.next = r.pos, nil, 0, wire.EventPosition{}
 	}
-	r.atMark = 0
 	r.ask()
 }
 
@@ -167,8 +192,7 @@ func (r *reader) askShard(c *shardCursor, need kv.Revision) {
 		want = 0
 	}
 	// A revision is passed on as a whole, however many events it has.
-	bounds := &h.cfg.Bounds
-	full := c.bytes >= bounds.PendingBytesMax>>c.halvings && c.hasWholeRevision()
+	full := c.bytes >= c.bytesMax && c.hasWholeRevision()
 	switch {
 	case r.closed || full:
 		return
@@ -176,15 +200,11 @@ func (r *reader) askShard(c *shardCursor, need kv.Revision) {
 		return
 	}
 	h.rpc.Cancel(&c.call)
-	if c.target = want; want == 0 {
-		c.overdueAt = 0
-	} else if c.overdueAt == 0 {
-		c.overdueAt = h.now + silentAfter
-	}
+	c.target = want
 	c.call.Request = wire.Request{PollEvents: &wire.PollEvents{
 		Poller: c.number, After: c.upTo, Want: want,
 		Keys: r.keys.Intersect(c.keys), Needed: r.needed,
-		PrevKV: r.prevKV, BytesMax: uint32(max(bounds.BatchBytesMax>>c.halvings, 1)),
+		PrevKV: r.prevKV, BytesMax: uint32(c.bytesMax),
 		Parts: true, From: c.next,
 	}}
 	h.rpc.Do(h.now, &c.call)
@@ -199,7 +219,7 @@ func (r *reader) receive(now wire.Instant, c *shardCursor, resp *wire.Response) 
 		return
 	}
 	if batch.Compacted != 0 {
-		r.sink.compacted(batch.Compacted)
+		r.compacted(batch.Compacted)
 		return
 	}
 	if batch.From != c.next {
@@ -207,9 +227,6 @@ func (r *reader) receive(now wire.Instant, c *shardCursor, resp *wire.Response) 
 	}
 	for i := range batch.Events {
 		c.bytes += eventSize(&batch.Events[i].Event)
-	}
-	if batch.UpTo > c.upTo || len(batch.Events) > 0 {
-		c.overdueAt = 0
 	}
 	if c.upTo == r.mark && batch.UpTo > r.mark {
 		r.atMark--
@@ -245,11 +262,12 @@ func (r *reader) advance() {
 			r.atMark++
 		}
 	}
-	for r.pos < mark && !r.closed {
+	for r.pos < r.mark && !r.closed { // take may seek or close
 		events, upTo := r.merge(mark)
 		after := r.pos
 		r.pos = upTo
-		r.sink.take(after, upTo, events)
+		r.owner.take(after, events)
+		r.hub.answerProgress()
 	}
 }
 
@@ -289,8 +307,7 @@ func (r *reader) merge(mark kv.Revision) (events []kv.Event, upTo kv.Revision) {
 		events = append(events, e.Event)
 		c.bytes -= size
 		if c.pending = c.pending[1:]; len(c.pending) == 0 {
-			c.pending = nil
-			r.portions.drained(c)
+			r.drained(c)
 		}
 	}
 }

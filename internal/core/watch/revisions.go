@@ -29,7 +29,7 @@ func (q *revisionWaiters) empty() bool { return len(q.watches)+len(q.progresses)
 
 // awaitRevision makes a watch wait for a revision that is current after this call.
 func (h *Hub) awaitRevision(w *watch) {
-	w.state = awaitingRevision
+	w.state = unsynced
 	h.revisions.waiting.watches = append(h.revisions.waiting.watches, w)
 }
 
@@ -59,12 +59,12 @@ func (h *Hub) receiveOracle(now wire.Instant, resp *wire.Response) {
 	current := resp.Oracle.Base - 1
 	if o.checkGroups {
 		o.checkGroups, o.checkedAt = false, h.now
-		for _, g := range h.groups.sorted() {
+		for _, g := range h.groups.list {
 			g.advanceTo(current)
 		}
 	}
 	for _, w := range asked.watches {
-		if w.state == awaitingRevision {
+		if w.state == unsynced {
 			h.start(w, current)
 		}
 	}
@@ -91,17 +91,17 @@ func (h *Hub) start(w *watch, current kv.Revision) {
 	switch {
 	case w.pos >= current && h.join(w, current):
 	case w.pos < current && isNew && h.hasRecent(w) && h.join(w, w.pos):
-		w.group.advanceTo(current)
+		w.reader.advanceTo(current)
 	default:
-		h.queueCatchUp(w, nearRevisions)
+		h.enqueue(w)
 	}
 }
 
-// hasRecent reports whether the group of a watch has, or has yet to read, the few events that the
-// watch lacks. While others write, that is so for most new watches.
+// hasRecent reports whether a watch lacks only a few of its group's recent events. Under a write
+// load, most new watches do.
 func (h *Hub) hasRecent(w *watch) bool {
-	g := h.groupOf(w)
+	g := h.groups.byShards[h.spanOf(w.req.Range)]
 	// Events at the compacted revision have no previous values, but the group's may.
-	return g != nil && g.includes(w) && w.pos >= max(g.floor, h.revisions.floor) &&
-		len(g.recent)-g.firstAfter(w.pos) <= replayMax
+	return g != nil && g.includes(w.req.Range, w.req.PrevKV) &&
+		w.pos >= max(g.floor, h.revisions.floor) && len(g.recentAfter(w.pos)) <= replayMax
 }

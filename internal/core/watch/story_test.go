@@ -134,7 +134,7 @@ func (s *story) build() {
 	b.QueueBytesMax = s.number("queue", b.QueueBytesMax)
 	b.CatchUpsMax = s.number("catchups", b.CatchUpsMax)
 	b.RecentBytesMax = s.number("recent", b.RecentBytesMax)
-	b.PendingBytesMax = s.number("pending", b.PendingBytesMax)
+	b.BatchBytesMax = s.number("pending", b.BatchBytesMax)
 	b.StreamWatchesMax = s.number("watches", b.StreamWatchesMax)
 	b.PassWatchesMax = s.number("pass", b.PassWatchesMax)
 	b.StreamsMax = s.number("streams", b.StreamsMax)
@@ -281,6 +281,13 @@ func showRequest(req *wire.Request) string {
 		return "what is current?"
 	}
 	text := fmt.Sprintf("%v poll %d: %s after %v", req.Shard, f.Poller, showRange(f.Keys), f.After)
+	if len(f.Needed) > 0 {
+		var ranges []string
+		for _, r := range f.Needed {
+			ranges = append(ranges, showRange(r))
+		}
+		text += " only " + strings.Join(ranges, " ")
+	}
 	if f.Want != 0 {
 		text += fmt.Sprintf(" want %v", f.Want)
 	}
@@ -296,6 +303,9 @@ func showRange(r kv.Range) string {
 		return fmt.Sprintf("[%s, ∞)", r.Start)
 	case string(r.End) == string(r.Start)+"\x00":
 		return string(r.Start)
+	}
+	if last, ok := strings.CutSuffix(string(r.End), "\x00"); ok {
+		return fmt.Sprintf("[%s, %s]", r.Start, last)
 	}
 	return fmt.Sprintf("[%s, %s)", r.Start, r.End)
 }

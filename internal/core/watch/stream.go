@@ -1,10 +1,6 @@
 package watch
 
-import (
-	"slices"
-
-	"github.com/miruvor/miruvor/internal/kv"
-)
+import "github.com/miruvor/miruvor/internal/kv"
 
 // stream is a client's watches, whose events share a queue.
 type stream struct {
@@ -15,15 +11,14 @@ type stream struct {
 	ended bool
 	// bytes is the number of bytes that are delivered and not consumed.
 	bytes int
-	// batched is the size of the events that a group has collected for the stream, and not sent.
+	// batched is the size of the events that dispatch has collected for the stream, and not sent.
 	batched int
-	paused  pausedWatches
+	// paused are the watches that wait for room, oldest first. Some may have ended. resumed are
+	// those that were resumed last, and resuming is true while the stream is in Hub.resuming.
+	paused, resumed []*watch
+	resuming        bool
 	// progress are the unanswered progress requests, in order.
 	progress []*progress
-}
-
-func newStream(id StreamID) *stream {
-	return &stream{id: id, watches: map[kv.WatchID]*watch{}}
 }
 
 func (s *stream) add(w *watch) {
@@ -44,14 +39,11 @@ func (s *stream) remove(w *watch) {
 type state uint8
 
 const (
-	// awaitingRevision: the oracle is asked for the current revision.
-	awaitingRevision state = iota
-	// queued and catchingUp: the watch is behind its group.
-	queued
-	catchingUp
+	// unsynced: the watch waits for the current revision, or is in a catch-up.
+	unsynced state = iota
 	// synced: the watch gets its events from its group.
 	synced
-	// paused until its stream has room.
+	// paused: the watch waits for room in its stream's queue. etcd calls it a victim.
 	paused
 	ended
 )
@@ -66,80 +58,47 @@ type watch struct {
 	number uint64
 	req    kv.WatchRequest
 	state  state
-	// begun says that pos is known. Events up to pos are not delivered any more. A
-	// synced watch has the events up to its group's pos, too.
+	// begun is true once pos is known. The watch needs no more events up to pos, nor up to that of
+	// its reader: see position.
 	begun bool
 	pos   kv.Revision
-	// syncedAt is the revision at which the watch may join its group.
+	// syncedAt is the revision from which the watch may join its group.
 	syncedAt kv.Revision
-	density  density
-	group    *group
-	catchUp  *catchUp
-	batch    batch
+	// reader is that of its group or its running catch-up, or nil.
+	reader *reader
+	batch  batch
+	// received counts the bytes of its events for catchUp.split.
+	received int
 }
 
-// wants reports whether an event matches the watch.
+// wants reports whether the watch gets an event of its range.
 func (w *watch) wants(e *kv.Event) bool {
 	filtered := w.req.NoPut
 	if e.Deleted {
 		filtered = w.req.NoDelete
 	}
-	return !filtered && e.KV.ModRevision > w.pos && w.req.Contains(e.KV.Key)
+	return !filtered && e.KV.ModRevision > w.pos
 }
 
 // position returns the revision up to which the watch has its events.
 func (w *watch) position() kv.Revision {
-	switch w.state {
-	case synced:
-		return max(w.pos, w.group.pos)
-	case catchingUp:
-		return max(w.pos, w.catchUp.pos)
+	if w.reader != nil {
+		return max(w.pos, w.reader.pos)
 	}
 	return w.pos
 }
 
-// batch collects the events of one watch from a slice that watches share.
-type batch struct {
-	events []kv.Event
-	// first is the index of the first event in the slice, -1 if events is a copy.
-	first int
-	bytes int
-	// of is the length of the shared slice.
-	of int
-}
+// from returns the revision after which a catch-up reads for the watch. Unlike pos, it is never in
+// the future.
+func (w *watch) from() kv.Revision { return min(w.pos, w.syncedAt) }
 
-// add appends all[i]. Adjacent events need no copy.
-func (b *batch) add(all []kv.Event, i int) {
-	n := len(b.events)
-	switch {
-	case n == 0:
-		b.events, b.first, b.of = all[i:i+1:i+1], i, len(all)
-	case b.first >= 0 && b.first+n == i:
-		b.events = all[b.first : i+1 : i+1]
-	default: // a shared slice has no capacity left, so append copies it
-		b.events, b.first = append(b.events, all[i]), -1
+// target returns the revision that the watch has to catch up to.
+func (w *watch) target() kv.Revision {
+	target := w.syncedAt
+	for _, p := range w.stream.progress {
+		target = max(target, p.at)
 	}
-	b.bytes += eventSize(&all[i])
-}
-
-// take empties the batch.
-func (b *batch) take() batch {
-	taken := *b
-	*b = batch{}
-	return taken
-}
-
-// sparse decides when a batch gets a copy: if it has less than one in sparse events of
-// the shared slice. A queue that kept large slices for one event each would use more
-// memory than it counts.
-const sparse = 4
-
-// own returns the events, copied if most of the shared slice belongs to others.
-func (b *batch) own() []kv.Event {
-	if b.first >= 0 && len(b.events)*sparse < b.of {
-		return slices.Clone(b.events)
-	}
-	return b.events
+	return target
 }
 
 // responseBytes and eventBytes are the memory of a response and an event without keys
@@ -188,6 +147,7 @@ func (h *Hub) send(w *watch, b batch, upTo kv.Revision) bool {
 	}
 	resp := kv.WatchResponse{ID: w.id, Revision: upTo, Events: b.own()}
 	h.deliver(w.stream, resp, b.bytes)
+	w.received += b.bytes
 	return true
 }
 
@@ -195,15 +155,4 @@ func (h *Hub) send(w *watch, b batch, upTo kv.Revision) bool {
 func (h *Hub) endCompacted(w *watch, floor kv.Revision) {
 	h.deliver(w.stream, kv.WatchResponse{ID: w.id, Compacted: floor}, 0)
 	h.drop(w)
-}
-
-// detach removes a watch from its group, or stops its catch-up.
-func (h *Hub) detach(w *watch) {
-	switch w.state {
-	case synced:
-		h.leave(w)
-	case catchingUp:
-		w.pos = w.position()
-		h.endCatchUp(w)
-	}
 }

@@ -129,7 +129,7 @@ func TestEtcd17247(t *testing.T) {
 func TestEtcd17529(t *testing.T) {
 	small := func(b *watch.Bounds) {
 		b.QueueBytesMax, b.AllBytesMax, b.BatchBytesMax = 400, 1200, 300
-		b.PendingBytesMax, b.RecentBytesMax, b.CatchUpsMax = 400, 300, 1
+		b.RecentBytesMax, b.CatchUpsMax = 300, 1
 	}
 	prove(t, setting{splitAt: []string{"m"}, watches: small}, func(st *cluster) {
 		h := st.node(3)
