@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"iter"
-	"math/bits"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
@@ -36,10 +35,22 @@ type HistoryIter struct {
 	// may be under both names.
 	Source  kv.ShardID
 	Unmoved []byte
-
-	// parts counts the calls of Next.
-	parts int
+	// Backoff must be set. It outlives the iterator.
+	Backoff *SeekBackoff
 }
+
+// SeekBackoff keeps the iterators of a shard from listing a large range for each part, only to find
+// that it has too many keys to seek. It counts the parts for which they list just a few.
+type SeekBackoff int
+
+const (
+	// An iterator lists as many keys as listedParts parts have entries. If that is not enough, the
+	// backoff lasts so long that such lists add a quarter to the steps of the scans.
+	listedParts  = 8
+	backoffParts = 4 * listedParts
+	// seeksMin is the least that a part may seek to or list, whatever its limits are.
+	seeksMin = 8
+)
 
 // historyPart is the state of one call of Next.
 type historyPart struct {
@@ -52,7 +63,7 @@ type historyPart struct {
 // Next reads a part, and advances the position. visit owns each event, and returns how much it
 // counts towards BytesMax. Next returns visit's errors, and kv.ErrCorrupt for undecodable data.
 func (it *HistoryIter) Next(r engine.Reader, visit func(Event) (bytes int, err error)) error {
-	it.parts++
+	*it.Backoff = max(*it.Backoff-1, 0)
 	p := historyPart{HistoryIter: it, reader: r, visit: visit, entriesLeft: max(it.EntriesMax, 1)}
 	err := p.scan(min(it.UpTo, cmp.Or(it.ScanTo, it.UpTo)))
 	if err != nil || it.After == it.UpTo || !p.shouldSeek() {
@@ -116,23 +127,28 @@ func (p *historyPart) scan(upTo kv.Revision) error {
 	return nil
 }
 
-// seekPartsMax is the last part that tries to seek. It bounds the keys that one try looks at.
-const seekPartsMax = 32
-
 // seeksMax returns how many revisions a part seeks to at most.
-func (p *historyPart) seeksMax() int { return max(p.EntriesMax/4, 8) }
+func (p *historyPart) seeksMax() int { return max(p.EntriesMax/4, seeksMin) }
 
 // shouldSeek reports whether seeking would find the next events at a lower cost than the scan has
-// found the last. It takes two seeks for each range, and two for each revision. The ranges may
-// turn out to have too many keys, so the tries back off exponentially.
+// found the last. It takes two seeks for each range, and two for each revision.
 func (p *historyPart) shouldSeek() bool {
 	seeks := 2 * (len(p.Keys) + p.seeksMax())
-	return p.events*seeks*cost.Seek < p.seeksMax()*p.EntriesMax && p.bytes < p.BytesMax/2 &&
-		p.parts <= seekPartsMax && bits.OnesCount(uint(p.parts)) == 1
+	return p.events*seeks*cost.Seek < p.seeksMax()*p.EntriesMax && p.bytes < p.BytesMax/2
 }
 
-// seek reads on only at the revisions that wrote one of the keys. It gives up if listing the keys
-// costs more than a quarter of the scans so far.
+// keysMax returns how many keys seek may list. Each may cost a seek, and all of them should cost
+// less than the scan that they save.
+func (p *historyPart) keysMax() int {
+	few := len(p.Keys) + seeksMin
+	if *p.Backoff > 0 {
+		return few
+	}
+	saved := p.seeksMax() * p.EntriesMax / (p.events + 1)
+	return few + min(saved/cost.Seek, listedParts*p.EntriesMax)
+}
+
+// seek reads on only at the revisions that wrote one of the keys, unless the keys are too many.
 func (p *historyPart) seek() error {
 	all := keyspace.VersionSpan(kv.Range{})
 	versions, err := p.reader.NewIter(all.Start, all.End)
@@ -141,8 +157,9 @@ func (p *historyPart) seek() error {
 	}
 	defer func() { _ = versions.Close() }()
 	after := max(p.After, p.From.Revision-1)
-	keys, ok, err := keysWritten(versions, p.Keys, after, len(p.Keys)+p.parts*p.seeksMax())
+	keys, ok, err := keysWritten(versions, p.Keys, after, p.keysMax())
 	if !ok {
+		*p.Backoff = cmp.Or(*p.Backoff, backoffParts)
 		return err
 	}
 	versions.SetBounds(all.Start, all.End)

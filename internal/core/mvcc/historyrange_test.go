@@ -76,7 +76,7 @@ func TestReadHistory(t *testing.T) {
 func historyIter(after, upTo kv.Revision, keys kv.Range, entriesMax, bytesMax int) *HistoryIter {
 	return &HistoryIter{
 		Shard: 1, After: after, UpTo: upTo, Keys: kv.RangeSet{keys},
-		EntriesMax: entriesMax, BytesMax: bytesMax,
+		EntriesMax: entriesMax, BytesMax: bytesMax, Backoff: new(SeekBackoff),
 	}
 }
 
@@ -219,7 +219,7 @@ func TestHistoryIterAgainstHistory(t *testing.T) {
 			}
 		}
 		for it.After < upTo {
-			it.parts *= rng.IntN(2) // a new request
+			*it.Backoff *= SeekBackoff(rng.IntN(2))
 			list, err := nextEvents(e, it)
 			if err != nil || !it.Inside && it.From != (Place{}) {
 				t.Fatalf("%+v: %v", it, err)
@@ -268,7 +268,9 @@ func TestHistoryIterSeeksWhereItPays(t *testing.T) {
 		switch {
 		case i%500 == 0:
 			key = []byte("one")
-		case i%100 == 1:
+		case i%100 == 2:
+			key = fmt.Append(nil, "some", i)
+		case i%100 == 1 || i < 10_000:
 			key = fmt.Append(nil, "many", i)
 		}
 		err := Apply(b, nil, 1, kv.Revision(2+i), []Write{{Key: key, Tombstone: true}})
@@ -280,10 +282,11 @@ func TestHistoryIterSeeksWhereItPays(t *testing.T) {
 		t.Fatal(err)
 	}
 	for prefix, costMax := range map[string]int{
-		"none": 1100, "one": 3300, "many": entries * 13 / 10, "other": entries * 102 / 100,
+		"none": 1100, "one": 3300, "some": entries / 3,
+		"many": entries * 12 / 10, "other": entries * 105 / 100,
 	} {
 		it, spent := historyIter(1, 1+entries, kv.PrefixRange([]byte(prefix)), 1000, 1<<20), 0
-		for ; it.After < it.UpTo; it.parts = 0 { // a part with events ends a request
+		for it.After < it.UpTo {
 			if _, err := nextEvents(pricedReader{e, &spent}, it); err != nil {
 				t.Fatal(err)
 			}

@@ -32,6 +32,7 @@ type eventFeed struct {
 	fresh bool
 	// nextHistory is the index in waiting of the request that reads the history next.
 	nextHistory int
+	backoff     mvcc.SeekBackoff
 }
 
 // eventPoll is an unanswered request for events.
@@ -206,7 +207,7 @@ func (f *eventFeed) needsHistory(p *eventPoll) bool {
 // historyOf returns the iterator of a request, set up for its next part.
 func (f *eventFeed) historyOf(p *eventPoll) *mvcc.HistoryIter {
 	it := &p.iter
-	it.Shard, it.UpTo, it.Source = f.cfg.Shard, f.closed.upTo, 0
+	it.Shard, it.UpTo, it.Source, it.Backoff = f.cfg.Shard, f.closed.upTo, 0, &f.backoff
 	it.EntriesMax = max(f.cfg.Bounds.PartKeysMax/cost.Seek, 2) // each may need its version
 	it.ScanTo = f.reshaping.cleaned.stretchEnd(max(it.After+1, it.From.Revision))
 	if f.reshaping.converting {
