@@ -299,12 +299,12 @@ var changes int
 `,
 	},
 	{
-		"internal/core/replica/reads.go",
-		"func (s *reads) len() int {",
+		"internal/core/replica/reads_leader.go",
+		"// startOnLeader starts",
 		`// lastRead is what a bug reads at.
 var lastRead = map[*reads]kv.Revision{}
 
-func (s *reads) len() int {`,
+// startOnLeader starts`,
 	},
 	{
 		"internal/core/replica/outbox.go",
