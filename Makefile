@@ -1,21 +1,21 @@
-# The verbs of this repository. CI (.ci/run) runs test, check and sim, and what bench/
-# and clients/etcd/ have; kubernetes takes too long to compile for it.
+# The verbs of this repository. CI (.ci/run) runs test, test-long, check and sim.
 .DEFAULT_GOAL := help
-.PHONY: help build demo test check sim fuzz bench kubernetes release fmt
+.PHONY: help build test test-long check sim fuzz bench release fmt
 
 export SEEDS FIRST TIME FUZZTIME
 
 help: ## say what there is
-	@sed -n 's/^\([a-z]*\):.*## /\1\t/p' $(MAKEFILE_LIST)
+	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST)
 
 build: ## build ./miruvor, static, without cgo
 	CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags='-s -w' -o miruvor .
 
-demo: ## three nodes in one process, data in ./miruvor-data
-	go run . demo
-
-test: ## all tests
+test: ## the quick tests
 	go test ./...
+
+# The slowest packages come first, so that the others run beside them.
+test-long: ## all tests, at full size
+	LONG_TESTS=1 go test -timeout 20m ./internal/testing/nodetest ./sim ./internal/node ./...
 
 check: ## formatting, vet, staticcheck, go fix, tidy, vulnerabilities, race tests
 	tools/check
@@ -28,9 +28,6 @@ fuzz: ## every fuzz target for a while: FUZZTIME=20s
 
 bench: ## all benchmarks
 	go test -run '^$$' -bench . -benchmem ./...
-
-kubernetes: ## Kubernetes' tests of its storage, on Miruvor; compiles for minutes
-	cd clients/kubernetes && go vet ./... && go test .
 
 release: ## archives, packages, images and the Helm chart, in dist/
 	cd tools && go run ./release -root .. -out ../dist

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // frozen is a seed's configuration in which machines are paused together with their
@@ -24,7 +25,7 @@ const frozenSeeds = 60
 // TestStoppedClocks pauses machines together with their clocks, while other clocks run
 // on. Reads that ask a quorum are never stale.
 func TestStoppedClocks(t *testing.T) {
-	for seed := range uint64(frozenSeeds / 3) {
+	for seed := range suite.Size[uint64](4, frozenSeeds/3) {
 		cfg := frozen(seed, replica.ReadQuorum)
 		if seed%2 == 1 { // then nodes read ranges from their own copies
 			cfg.Shape.Shards = 1
@@ -39,6 +40,7 @@ func TestStoppedClocks(t *testing.T) {
 // its lease while another already leads, as the documentation says. If no run showed a
 // stale read, TestStoppedClocks would prove nothing.
 func TestLeasesNeedClocksThatRun(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	for seed := range uint64(frozenSeeds) {
 		if r := run(t, frozen(seed, replica.ReadLease)); r.Err != nil {
 			t.Logf("seed %d: %.300v", seed, r.Err)

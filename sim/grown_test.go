@@ -1,14 +1,15 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
+)
 
 // TestGrowth: shards that grow are split while clients work and nodes fail, until no
 // change is left to make.
 func TestGrowth(t *testing.T) {
-	seeds := uint64(60)
-	if testing.Short() {
-		seeds = 8
-	}
+	seeds := suite.Size[uint64](8, 60)
 	splits := 0
 	for seed := range seeds {
 		cfg := Random(seed)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 	"github.com/miruvor/miruvor/internal/testing/mutant/mutanttest"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // inMemory is the configuration of a seed whose nodes keep nothing on disk, and end often.
@@ -25,10 +26,7 @@ func inMemory(seed uint64) Config {
 // TestMemory: nodes that keep nothing on disk lose no answered write, as long as a majority
 // of each shard's voters keeps running.
 func TestMemory(t *testing.T) {
-	seeds := uint64(40)
-	if testing.Short() {
-		seeds = 10
-	}
+	seeds := suite.Size[uint64](10, 40)
 	ends := 0
 	for seed := range seeds {
 		r := run(t, inMemory(seed))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 	"github.com/miruvor/miruvor/internal/testing/mutant/mutanttest"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // huntSeeds bounds the seeds until a mutant is found.
@@ -24,9 +25,6 @@ var huntFrom = map[mutant.Mutant]uint64{
 // TestMutants breaks one rule of the core after the other, and requires that some run
 // fails. A checker that never fails proves nothing.
 func TestMutants(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about a minute")
-	}
 	if !mutanttest.PlantedBeside(t) {
 		return
 	}
@@ -53,7 +51,7 @@ func TestHuntersFindNothingInSoundCode(t *testing.T) {
 		cfg := Hunt(m, 1000)
 		cfg.Mutant = mutant.None
 		isSame := func(other Config) bool { return reflect.DeepEqual(cfg, other) }
-		if testing.Short() && i%8 != 0 || slices.ContainsFunc(tried, isSame) {
+		if !suite.Long() && i%8 != 0 || slices.ContainsFunc(tried, isSame) {
 			continue
 		}
 		tried = append(tried, cfg)

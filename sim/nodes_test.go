@@ -3,14 +3,13 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestNodesChange: nodes join, leave, and are replaced while clients work and nodes fail.
 func TestNodesChange(t *testing.T) {
-	seeds := uint64(40)
-	if testing.Short() {
-		seeds = 8
-	}
+	seeds := suite.Size[uint64](8, 40)
 	joins, losses := 0, 0
 	for seed := range seeds {
 		cfg := Random(seed)

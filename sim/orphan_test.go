@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // orphanMax is how long keys stay locked after their coordinator died, in a cluster
@@ -23,10 +24,7 @@ func TestOrphanedLocksGo(t *testing.T) {
 		"outcome received":  {step: stepOutcome, receiver: true},
 		"resolve sent":      {step: stepResolve},
 	}
-	seeds := uint64(5)
-	if testing.Short() {
-		seeds = 1
-	}
+	seeds := suite.Size[uint64](1, 5)
 	for name, step := range steps {
 		t.Run(name, func(t *testing.T) {
 			longest := time.Duration(0)

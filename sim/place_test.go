@@ -3,14 +3,13 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestPlace: shards move between nodes while clients work and nodes fail.
 func TestPlace(t *testing.T) {
-	seeds := uint64(40)
-	if testing.Short() {
-		seeds = 8
-	}
+	seeds := suite.Size[uint64](8, 40)
 	moves := 0
 	for seed := range seeds {
 		cfg := Random(seed)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"flag"
 	"io"
@@ -28,7 +29,8 @@ func TestCampaign(t *testing.T) {
 	v := &campaign{seeds: 2, log: io.Discard, steering: true, failuresMax: 1}
 	if *campaignFlag {
 		v = &campaign{
-			first: *firstFlag, seeds: *seedsFlag, log: os.Stdout, steering: *steeringFlag,
+			first: *firstFlag, seeds: cmp.Or(*seedsFlag, 40), log: os.Stdout,
+			steering:    *steeringFlag,
 			failuresMax: *failuresFlag, shrinks: 1, shrinkRuns: *shrinkFlag,
 			shrinkTime: *shrinkTimeFlag,
 			like:       runSpec{Mutant: *mutantFlag, Edits: *setFlag},

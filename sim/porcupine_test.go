@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 	"github.com/miruvor/miruvor/internal/testing/mutant/mutanttest"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // register is the state of one key for porcupine. It has no revisions, so that
@@ -143,7 +144,7 @@ func plain(seed uint64, m mutant.Mutant) Config {
 
 // Porcupine accepts the histories that the checker accepts.
 func TestPorcupineAgreesWithTheChecker(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range suite.Size[uint64](3, 12) {
 		cfg := plain(seed, mutant.SkipLeaseCheck)
 		cfg.Mutant = mutant.None
 		r := run(t, cfg)
@@ -158,6 +159,7 @@ func TestPorcupineAgreesWithTheChecker(t *testing.T) {
 
 // The checker rejects the histories that porcupine rejects, of which there are some.
 func TestCheckerSeesWhatPorcupineSees(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	if !mutanttest.Planted(t) {
 		return
 	}

@@ -1,18 +1,18 @@
 package sim
 
 import (
+	"cmp"
 	"flag"
 	"testing"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
-var recoveriesFlag = flag.Uint64("recoveries", 60, "simulate this many seeds with a recovery")
+var recoveriesFlag = flag.Uint64("recoveries", 0, "seeds of TestRecovery, instead of the usual")
 
 // TestRecovery runs seeds that lose nodes for good, and recover.
 func TestRecovery(t *testing.T) {
-	n, ways := *recoveriesFlag, map[Way]int{}
-	if testing.Short() {
-		n = min(n, 10)
-	}
+	n, ways := cmp.Or(*recoveriesFlag, suite.Size[uint64](10, 60)), map[Way]int{}
 	for seed := *firstFlag; seed < *firstFlag+n; seed++ {
 		cfg := Random(seed)
 		cfg.Recover = true

@@ -1,11 +1,15 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
+)
 
 // A seed gives the same run each time, to the last event; other seeds give others.
 func TestSeedReplays(t *testing.T) {
 	seen := map[uint64]uint64{}
-	for seed := range uint64(8) {
+	for seed := range suite.Size[uint64](3, 8) {
 		first, second := run(t, Random(seed)), run(t, Random(seed))
 		if first.Trace.Hash != second.Trace.Hash || first.Trace.Events != second.Trace.Events {
 			t.Errorf("seed %d: %d events, hash %x; again: %d events, hash %x", seed,

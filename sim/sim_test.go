@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"testing"
@@ -9,11 +10,12 @@ import (
 
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 	"github.com/miruvor/miruvor/internal/testing/mutant/mutanttest"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 var (
 	seedFlag  = flag.Int64("seed", -1, "simulate this seed alone, and tell its story if it fails")
-	seedsFlag = flag.Uint64("seeds", 40, "simulate this many seeds")
+	seedsFlag = flag.Uint64("seeds", 0, "simulate this many seeds, instead of the usual number")
 	firstFlag = flag.Uint64("first", 0, "the first of them")
 	linesFlag = flag.Int("lines", 0, "print so many lines of the trace's end, of any seed; "+
 		"0 is the story of a failure")
@@ -58,12 +60,9 @@ func configOf(t *testing.T, seed uint64) Config {
 }
 
 func TestSeeds(t *testing.T) {
-	first, n := *firstFlag, *seedsFlag
-	switch {
-	case *seedFlag >= 0:
+	first, n := *firstFlag, cmp.Or(*seedsFlag, suite.Size[uint64](10, 40))
+	if *seedFlag >= 0 {
 		first, n = uint64(*seedFlag), 1
-	case testing.Short():
-		n = min(n, 10)
 	}
 	begin, events, used := time.Now(), 0, uses{}
 	for seed := first; seed < first+n; seed++ {

@@ -3,15 +3,14 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestSplit: shards are split while clients work and nodes fail. Half of the clusters
 // begin with one shard, whose log assigns the revisions until the first split.
 func TestSplit(t *testing.T) {
-	seeds := uint64(60)
-	if testing.Short() {
-		seeds = 8
-	}
+	seeds := suite.Size[uint64](8, 60)
 	splits := 0
 	for seed := range seeds {
 		cfg := Random(seed)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 var (
@@ -27,10 +28,7 @@ var (
 // the check must find the damage as well.
 func TestCorruptFiles(t *testing.T) {
 	t.Parallel()
-	count := cmp.Or(*corruptCount, 24)
-	if testing.Short() {
-		count = 6
-	}
+	count := cmp.Or(*corruptCount, suite.Size(6, 24))
 	dirs := saveDirs(t)
 	tally := map[string]int{}
 	for seed := *corruptFirst; seed < *corruptFirst+uint64(count); seed++ {

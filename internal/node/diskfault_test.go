@@ -19,6 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // startOn starts a node on a disk and waits for it.
@@ -94,7 +95,7 @@ func wantCount(t *testing.T, n *Node, count int) {
 func TestFailedSyncIsTheEnd(t *testing.T) {
 	t.Parallel()
 	kinds := []string{"/log/", "MANIFEST", ".sst"}
-	if testing.Short() {
+	if !suite.Long() {
 		kinds = kinds[:1]
 	}
 	for _, file := range kinds {

@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestFailedSyncs fails a sync of some file, perhaps another one in the next process,
@@ -22,10 +23,7 @@ import (
 // cache.
 func TestFailedSyncs(t *testing.T) {
 	t.Parallel()
-	seeds := uint64(powerSeeds)
-	if testing.Short() {
-		seeds = 1 // each takes a minute under the race detector
-	}
+	seeds := suite.Size[uint64](1, powerSeeds)
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

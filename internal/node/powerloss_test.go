@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestPowerLoss runs a node on the real engine and the real log under load, and cuts
@@ -38,13 +39,8 @@ func TestPowerLoss(t *testing.T) {
 	}
 }
 
-// tries returns how many of some crashes to try: a third in short runs, as under the race detector.
-func tries(all int) int {
-	if testing.Short() {
-		return all / 3
-	}
-	return all
-}
+// tries returns how many of some crashes to try: a third in the quick suite.
+func tries(all int) int { return suite.Size(all/3, all) }
 
 // TestPowerLossIsSeen runs with a durability that answers without a sync, to show that
 // the test above would notice the lost writes.

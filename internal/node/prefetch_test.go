@@ -19,6 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // farDisk takes about a millisecond for each read of a long value, as a volume in a cloud does.
@@ -42,12 +43,7 @@ func (d *farDisk) files() vfs.FS {
 	}))
 }
 
-func farValues() int {
-	if testing.Short() {
-		return 900
-	}
-	return 1800
-}
+func farValues() int { return suite.Size(900, 1800) }
 
 func farKey(i int) []byte   { return fmt.Appendf(nil, "%05d", i) }
 func farValue(i int) []byte { return bytes.Repeat(farKey(i), 2000) }

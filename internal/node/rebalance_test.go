@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // awaitShares waits until the nodes' numbers of copies and leaderships, as the leaders
@@ -49,9 +50,7 @@ func (c *testCluster) awaitShares(what string, fits func(copies, leads []int) bo
 // TestLostNodeIsReplaced: nobody reaches a node any more, and a spare one gets its
 // copies. When it comes back it is spare itself.
 func TestLostNodeIsReplaced(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about a minute under the race detector")
-	}
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newClusterOf(t, 3, Cluster{Shards: 1},
 		Config{Durability: DurabilityOS, ReplaceAfter: 8 * time.Second})
@@ -90,9 +89,7 @@ func TestLostNodeIsReplaced(t *testing.T) {
 // TestNewNodesGetShards: two nodes join a cluster of several shards, and get copies and
 // leaders.
 func TestNewNodesGetShards(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about a minute under the race detector")
-	}
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, 5, DurabilityOS)
 	c.awaitAll()

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // etcdOriginal returns an etcd snapshot of a cluster, taken while clients wrote, and
@@ -127,7 +128,7 @@ func TestRestoreFromEtcd(t *testing.T) {
 	t.Parallel()
 	file, want := etcdOriginal(t)
 	shapes := map[int]int{1: 1, 3: 5}
-	if testing.Short() {
+	if !suite.Long() {
 		shapes = map[int]int{1: 2}
 	}
 	for nodes, shards := range shapes {

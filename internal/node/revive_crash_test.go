@@ -16,14 +16,13 @@ import (
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestRecoverShardsIsKilled: wherever the command is killed, it has recovered all shards or
 // none. After another call the node serves all keys.
 func TestRecoverShardsIsKilled(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes 20 seconds under the race detector")
-	}
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, 2, DurabilityOS)
 	c.awaitAll()

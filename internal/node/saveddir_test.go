@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 const savedDirPath = "/data/n1"
@@ -50,7 +51,7 @@ func saveDirs(t *testing.T) []*savedDir {
 	t.Helper()
 	var list []*savedDir
 	counts := []int{3, 1}
-	if testing.Short() {
+	if !suite.Long() {
 		counts = counts[:1]
 	}
 	for _, shards := range counts {

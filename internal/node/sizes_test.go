@@ -9,14 +9,13 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestGrownShardsAreSplit: shards are split into halves until they are small enough,
 // and then no more. Once their keys are deleted they are merged.
 func TestGrownShardsAreSplit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes 20 seconds")
-	}
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	// The values stay in tables: the sizes of those in blob files are known only to a MiB.
 	const limit, keys, valueBytes = 2 << 20, 3200, 1000
@@ -71,9 +70,7 @@ func TestGrownShardsAreSplit(t *testing.T) {
 // TestShardIsSplitAmongFewLargeKeys: nearly all bytes are in the versions of four neighbouring
 // keys, among many small ones.
 func TestShardIsSplitAmongFewLargeKeys(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newClusterOf(t, 1, Cluster{Shards: 1}, Config{
 		Durability:     DurabilityOS,
@@ -105,9 +102,7 @@ func TestShardIsSplitAmongFewLargeKeys(t *testing.T) {
 // TestBusyShardIsSplit: a small shard with many writes is split in the middle of them, and
 // the parts get different leaders.
 func TestBusyShardIsSplit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes 15 seconds")
-	}
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newClusterOf(t, 2, Cluster{Shards: 1, Replicas: 1}, Config{
 		Durability:     DurabilityOS,

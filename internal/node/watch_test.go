@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // eightShards splits the keys that randomWrite makes.
@@ -174,10 +175,7 @@ func TestWatchesThroughKills(t *testing.T) {
 			}
 		})
 	}
-	rounds := 3
-	if testing.Short() {
-		rounds = 1
-	}
+	rounds := suite.Size(1, 3)
 	for round := range rounds {
 		awaitMore(ctx, &written, 100)
 		l.nodes[round].Store(nil)

@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // manyKeys short keys without values fit into a page by their bytes, but not into a response.
@@ -39,9 +40,7 @@ func startWithManyKeys(t *testing.T, cluster node.Cluster) *node.Node {
 }
 
 func TestManyShortKeys(t *testing.T) {
-	if testing.Short() {
-		t.Skip("has one client, and takes minutes under the race detector")
-	}
+	suite.SkipUnlessLong(t)
 	for _, cluster := range []node.Cluster{
 		{}, {Shards: 3, SplitAt: [][]byte{shortKey(1000), shortKey(manyKeys - 1000)}},
 	} {

@@ -19,6 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // slowStore runs a limited number of transactions a second, one after the other. A
@@ -126,7 +127,7 @@ func TestOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const capacity = 3000
 		seconds, times := 2, 10
-		if testing.Short() {
+		if !suite.Long() {
 			seconds, times = 1, 3
 		}
 		fake := &slowStore{

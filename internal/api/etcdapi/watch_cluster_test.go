@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // watchSplits splits the keys a to h into eight shards.
@@ -116,12 +117,7 @@ func TestWatermarks(t *testing.T) {
 }
 
 // writesEach is how many transactions each of the four writers makes.
-func writesEach() int {
-	if testing.Short() {
-		return 40
-	}
-	return 150
-}
+func writesEach() int { return suite.Size(40, 150) }
 
 // history has all changes that the writers have made.
 type history struct {

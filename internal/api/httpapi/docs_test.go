@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 const docs = "../../../docs/reference/http-api.md"
@@ -21,9 +22,7 @@ const docs = "../../../docs/reference/http-api.md"
 // TestDocsExamples runs the curl commands of the documentation and compares their
 // output.
 func TestDocsExamples(t *testing.T) {
-	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("there is no curl")
-	}
+	suite.Require(t, "curl")
 	server := httptest.NewUnstartedServer(nil)
 	// Leases do not age, and a watch soon notices that its client has left.
 	fake := kvfake.New(kvfake.WithClock(func() time.Time { return time.Unix(0, 0) }))

@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 	"github.com/miruvor/miruvor/internal/storage/engine/pebble"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 const testShard kv.ShardID = 7
@@ -24,10 +25,7 @@ const testShard kv.ShardID = 7
 // TestRandomTransactions runs random transactions against the model, while
 // proposals are numbered and applied at random moments after they were made.
 func TestRandomTransactions(t *testing.T) {
-	seeds := 300
-	if testing.Short() {
-		seeds = 50
-	}
+	seeds := suite.Size(50, 300)
 	for seed := range seeds {
 		newLeader(t, uint64(seed), memory.New()).run(60)
 	}
@@ -36,9 +34,7 @@ func TestRandomTransactions(t *testing.T) {
 // TestRandomTransactionsOnPebble does it on the engine of real use, whose
 // tables and filters know of the shape of keys.
 func TestRandomTransactionsOnPebble(t *testing.T) {
-	if testing.Short() {
-		t.Skip("opens a database for each seed")
-	}
+	suite.SkipUnlessLong(t)
 	for seed := range 10 {
 		e, err := pebble.Open("", pebble.Options{FS: vfs.NewMem(), CacheBytes: 1 << 20})
 		if err != nil {

@@ -16,15 +16,13 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
 	"github.com/miruvor/miruvor/internal/storage/engine/pebble"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestSweep holds sweeps against brute force: random writes, floors that are
 // raised again and again, parts of random size, sweeps given up half way.
 func TestSweep(t *testing.T) {
-	seeds := 400
-	if testing.Short() {
-		seeds = 100
-	}
+	seeds := suite.Size(100, 400)
 	for seed := range seeds {
 		newGarden(t, uint64(seed), memory.New()).run(12)
 	}

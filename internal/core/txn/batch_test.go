@@ -11,15 +11,13 @@ import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestBatchIsOneAfterTheOther evaluates random transactions as a batch, and one after the other
 // on the whole store: results, revisions and writes are the same.
 func TestBatchIsOneAfterTheOther(t *testing.T) {
-	seeds := uint64(5000)
-	if testing.Short() {
-		seeds = 300
-	}
+	seeds := suite.Size[uint64](300, 5000)
 	ran, several := 0, 0
 	for seed := range seeds {
 		w := newWorld(seed)

@@ -15,15 +15,13 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestSplitsChangeNothing evaluates random transactions on the answers of random
 // shards, and on the whole store at once: results, errors and writes are the same.
 func TestSplitsChangeNothing(t *testing.T) {
-	seeds := uint64(10_000)
-	if testing.Short() {
-		seeds = 300
-	}
+	seeds := suite.Size[uint64](300, 10_000)
 	crossed, wrote, failed := 0, 0, 0
 	for seed := range seeds {
 		w := newWorld(seed)

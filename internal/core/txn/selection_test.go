@@ -7,15 +7,13 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // A client that filters and sorts finds the same whether or not the store has left out keys,
 // in one shard and in several. The values are long, so that it does.
 func TestSelectionChangesNothing(t *testing.T) {
-	seeds := uint64(1000)
-	if testing.Short() {
-		seeds = 300
-	}
+	seeds := suite.Size[uint64](300, 1000)
 	for seed := range seeds {
 		w := newWorld(seed)
 		w.padding = 17 << 10

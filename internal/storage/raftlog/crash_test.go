@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // crashRun does random work on a log and crashes it sometimes. After each crash the log
@@ -145,7 +146,7 @@ func (r *crashRun) step() {
 
 func TestCrash(t *testing.T) {
 	seeds, steps := uint64(40), 300
-	if testing.Short() {
+	if !suite.Long() {
 		seeds = 6
 	}
 	for seed := range seeds {

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // disk is the files of a directory, by name.
@@ -127,12 +128,7 @@ func wantSameDisk(t testing.TB, got, want disk) {
 }
 
 // stride is the distance of the tried places where usually every one is tried.
-func stride() int {
-	if testing.Short() {
-		return 23
-	}
-	return 1
-}
+func stride() int { return suite.Size(23, 1) }
 
 // flipAll flips a bit in every byte of some segments and returns how many
 // flips were refused, and how many there were.
@@ -304,7 +300,7 @@ func TestRuinedBlocks(t *testing.T) {
 	killed := readDisk(t, fs)
 	must(t, l.Close())
 	sizes := []int{1024}
-	if !testing.Short() {
+	if suite.Long() {
 		sizes = append(sizes, 512)
 	}
 	for _, d := range []disk{killed, readDisk(t, fs)} {

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // faultRun opens a log and works on it until the injected error shows. It
@@ -45,10 +46,7 @@ func faultRun(t *testing.T, fs vfs.FS, seed uint64) ([]model, error) {
 // TestFaults fails each operation on the file system in turn, then crashes:
 // the log must open again and hold everything that was synced.
 func TestFaults(t *testing.T) {
-	step := int32(1)
-	if testing.Short() {
-		step = 5
-	}
+	step := suite.Size(5, int32(1))
 	for n := int32(0); ; n += step {
 		fs := vfs.NewCrashableMem()
 		ops := int32(0)

@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/testing/etcdtest"
 	"github.com/miruvor/miruvor/internal/testing/etcdtest/cluster"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 var (
@@ -29,7 +30,7 @@ func TestConformance(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if testing.Short() || slow {
+	if !suite.Long() {
 		walks = walks[:min(2, len(walks))]
 	}
 	for i, test := range []struct {
@@ -41,7 +42,7 @@ func TestConformance(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			for j, s := range slices.Concat(edges, walks) {
-				if !strings.Contains(s.Name, *only) || slow && j%2 != i {
+				if !strings.Contains(s.Name, *only) || testing.Short() && j%2 != i {
 					continue
 				}
 				name := strings.TrimPrefix(s.Name, "testdata/")

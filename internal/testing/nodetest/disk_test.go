@@ -19,6 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // errnoVariable is the number of the error that every change of a process's disk
@@ -124,7 +125,7 @@ func (c *cluster) putUntilRefused(most int) int {
 // again.
 func TestDiskFailsUnderProcess(t *testing.T) {
 	errnos := []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO}
-	if testing.Short() {
+	if !suite.Long() {
 		errnos = errnos[:1]
 	}
 	for _, errno := range errnos {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // resumeMax is how long writes may be interrupted when a leader dies.
@@ -16,9 +17,7 @@ const resumeMax = 2 * time.Second
 
 // TestKilledProcesses kills leaders and followers in turn, under load.
 func TestKilledProcesses(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about 30 s")
-	}
+	suite.SkipUnlessLong(t)
 	c := startCluster(t, "b", "c")
 	l := startLoad(c)
 	late := watchLateness(t)
@@ -56,9 +55,7 @@ func round(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
 // TestStoppedProcesses suspends each leader for longer than its lease and resumes it:
 // it must not believe that it still leads.
 func TestStoppedProcesses(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about 10 s")
-	}
+	suite.SkipUnlessLong(t)
 	c := startCluster(t, "b", "c")
 	l := startLoad(c)
 	for _, shard := range []kv.ShardID{1, kv.SystemShard, 2} {
@@ -79,7 +76,7 @@ func TestStoppedProcesses(t *testing.T) {
 // TestRestartOfAll kills all processes at the same time, and restarts them.
 func TestRestartOfAll(t *testing.T) {
 	if testing.Short() {
-		t.Skip("takes about 5 s")
+		t.Skip("too slow under the race detector")
 	}
 	c := startCluster(t, "b", "c")
 	l := startLoad(c)

@@ -13,6 +13,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // memoryLimit is the limit that package cli sets in a container of containerBytes.
@@ -24,9 +26,7 @@ const (
 // TestMemoryOfContainer puts the loads on a cluster that need the most memory. No node
 // may come near the limit of its container, where it would be killed.
 func TestMemoryOfContainer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes gigabytes")
-	}
+	suite.SkipUnlessLong(t)
 	t.Setenv("GOMEMLIMIT", strings.TrimPrefix(memoryLimit, "GOMEMLIMIT="))
 	c := startCluster(t)
 	for _, load := range []struct {

@@ -5,14 +5,14 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestKillsAmidMerges merges shards and splits them again under load, and kills a
 // process during each change.
 func TestKillsAmidMerges(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about 20 s")
-	}
+	suite.SkipUnlessLong(t)
 	c := startCluster(t, "b", "c")
 	l := startLoad(c)
 	rng := rand.New(rand.NewPCG(1, 2))

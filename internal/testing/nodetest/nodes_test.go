@@ -8,14 +8,13 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestKillsAmidNodeChanges: nodes join and are removed under load, and a process is killed
 // during each change: the node itself, the leader of the system shard, or another one.
 func TestKillsAmidNodeChanges(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about 30 s")
-	}
+	suite.SkipUnlessLong(t)
 	c := startCluster(t, "c")
 	l := startLoad(c)
 	rng := rand.New(rand.NewPCG(1, 2))

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // renew stops or kills one node after the other, deletes its directory, and restarts it
@@ -55,9 +56,7 @@ func (p *process) askReady(ctx context.Context) error {
 // TestRenewalAfterSplits: each node is emptied as soon as the one before is ready. The first map
 // of such a node lacks the shards that splits have made, and their copies take seconds.
 func TestRenewalAfterSplits(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about 20 s")
-	}
+	suite.SkipUnlessLong(t)
 	t.Setenv("MIRUVOR_SNAPSHOT_RATE", "1MiB")
 	c := startCluster(t)
 	values := map[string][]byte{}
@@ -86,9 +85,7 @@ func TestRenewalAfterSplits(t *testing.T) {
 // TestMemoryDurability kills, stops and restarts nodes that keep nothing on disk, one
 // after the other, under load: no answered write may be lost. Then it kills a majority.
 func TestMemoryDurability(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about 15 s")
-	}
+	suite.SkipUnlessLong(t)
 	t.Setenv("MIRUVOR_DURABILITY", "memory")
 	c := startCluster(t, "b", "c")
 	l := startLoad(c)

@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/testing/processes"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 const (
@@ -39,9 +40,7 @@ var reopenKeys = flag.Int("reopen-keys", 200_000, "keys that TestTimeToReopen lo
 // is ready: after a kill, and after a clean stop. It must depend on the unflushed data,
 // not on all of it.
 func TestTimeToReopen(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about 15 s")
-	}
+	suite.SkipUnlessLong(t)
 	late := watchLateness(t)
 	for _, keys := range []int{10_000, *reopenKeys} {
 		cfg := reopenConfig(t.TempDir())

@@ -15,6 +15,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/testing/history"
 	"github.com/miruvor/miruvor/internal/testing/history/drive"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 var (
@@ -37,9 +38,7 @@ var robustShards = map[string]int{"1-shard": 1, "8-shards": 8}
 // stopped, and checks all responses to clients and watches against one history. With
 // one shard no revision may be skipped, as in etcd.
 func TestRobustness(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about 20 s")
-	}
+	suite.SkipUnlessLong(t)
 	for name, shards := range robustShards {
 		t.Run(name, func(t *testing.T) {
 			r := runRobust(t, shards, (*robust).harm)
@@ -56,7 +55,7 @@ func TestRobustness(t *testing.T) {
 func TestRobustnessOfTheHealthy(t *testing.T) {
 	for name, shards := range robustShards {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && shards == 1 {
+			if !suite.Long() && shards == 1 {
 				t.Skip("eight shards are the harder case")
 			}
 			r := runRobust(t, shards, func(r *robust) { r.wait(*robustTime / 6) })

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // runbook is a test that runs the commands of a section of the manual, from its text.
@@ -35,6 +37,9 @@ var runbooks = []runbook{
 func TestRunbooks(t *testing.T) {
 	for _, r := range runbooks {
 		t.Run(r.name, func(t *testing.T) {
+			if r.section != restoreSection { // the sample of the quick suite
+				suite.SkipUnlessLong(t)
+			}
 			t.Parallel()
 			r.follow(t)
 		})

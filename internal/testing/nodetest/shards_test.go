@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // join starts another node, and waits until it is ready.
@@ -77,9 +78,7 @@ func (c *cluster) run(args ...string) (string, error) {
 // TestShardMove: an administrator moves a replica while clients work. The node that
 // gets it is killed meanwhile.
 func TestShardMove(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about 20 s")
-	}
+	suite.SkipUnlessLong(t)
 	c := startCluster(t, "c")
 	l := startLoad(c)
 	c.join()
@@ -183,9 +182,7 @@ const (
 //
 //	go test ./internal/testing/nodetest -run TestSplitPause -v
 func TestSplitPause(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about 10 s")
-	}
+	suite.SkipUnlessLong(t)
 	c := startCluster(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var longest atomic.Int64

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 const (
@@ -47,9 +48,7 @@ type slip struct {
 // TestTransfers moves money between shards while leaders are killed: the sum stays the
 // same at any revision, and no acknowledged transfer is lost.
 func TestTransfers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes about 10 s")
-	}
+	suite.SkipUnlessLong(t)
 	c := startCluster(t, "b", "c")
 	b := openBank(c)
 	for i := range deaths {

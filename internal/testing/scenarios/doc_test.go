@@ -23,6 +23,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/testing/mutant"
 	"github.com/miruvor/miruvor/internal/testing/mutant/mutanttest"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -31,9 +32,6 @@ import (
 // fail.
 func prove(t *testing.T, set setting, scenario func(*cluster), bugs ...mutant.Mutant) {
 	t.Helper()
-	if raced && !set.pebble {
-		t.Skip("everything is in one goroutine: there is nothing to race")
-	}
 	if !mutant.Planted {
 		t.Run("sound", func(t *testing.T) {
 			if err := play(t, set, scenario); err != nil {
@@ -67,11 +65,8 @@ func proveAlone(t *testing.T, set setting, scenario func(*cluster), bugs ...muta
 
 // TestScenesNoticeBugs runs the scenarios that name bugs in a binary with these bugs.
 func TestScenesNoticeBugs(t *testing.T) {
-	switch {
-	case mutant.Planted:
-	case raced:
-		t.Skip("a bug is a bug without the race detector")
-	default:
+	suite.SkipUnlessLong(t)
+	if !mutant.Planted {
 		mutanttest.Run(t, ".")
 	}
 }

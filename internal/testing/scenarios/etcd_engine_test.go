@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // fill writes enough for several files in the engines, and some in a snapshot, and
@@ -28,14 +29,8 @@ func (st *cluster) fill(h *node, n int) kv.Revision {
 	}}})
 }
 
-// engineRounds returns how often to repeat a scenario on Pebble: once where all is
-// slow.
-func engineRounds(n int) int {
-	if raced || testing.Short() {
-		return 1
-	}
-	return n
-}
+// engineRounds returns how often to repeat a scenario on Pebble: once in the quick suite.
+func engineRounds(n int) int { return suite.Size(1, n) }
 
 // A member that died while it defragmented came back with data that did not fit its
 // applied index. Miruvor has no such command, but frees space all the time. So power is

@@ -9,15 +9,13 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // eachMessage calls scene with 0, 1, 2, … until that reports that there were fewer
 // messages. Before each call, all nodes run, and the preferred ones lead.
 func (st *cluster) eachMessage(scene func(messages int) (enough bool)) {
-	stride := 1
-	if testing.Short() {
-		stride = 5
-	}
+	stride := suite.Size(5, 1)
 	n := 0
 	for ; scene(n); n += stride {
 		for _, h := range st.nodes {

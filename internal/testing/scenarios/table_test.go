@@ -24,9 +24,6 @@ var (
 // TestPageListsScenarios compares the tables of docs/internals/known-bugs.md with the code: they
 // have every scenario, with its bugs, and name only tests that exist.
 func TestPageListsScenarios(t *testing.T) {
-	if raced {
-		t.Skip("files are read, and nothing else")
-	}
 	scenarios := scenariosHere(t)
 	rows := tableRows(t)
 	everywhere := testsEverywhere(t)

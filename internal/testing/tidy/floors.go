@@ -19,6 +19,7 @@ var floors = map[string]int{
 	"internal/notation":          0,  // what people type: numbers, times, addresses, text
 	"internal/server/etcdflags":  1,  // etcd's flags as settings of ours
 	"internal/testing/mutant":    10, // deliberate bugs that prove the tests
+	"internal/testing/suite":     0,  // quick and long tests
 	"internal/testing/tidy":      0,  // these rules
 	"internal/kv/kvfake":         1,  // kv.Store in memory, for tests
 	"internal/node/admission":    1,  // how much may be under way

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // model has the expected contents of an engine.
@@ -49,10 +50,7 @@ func (m model) wantEqual(t *testing.T, r engine.Reader) {
 
 // testModel does random operations on an engine and on a model.
 func testModel(t *testing.T, s Subject) {
-	steps := 3000
-	if testing.Short() {
-		steps = 600
-	}
+	steps := suite.Size(600, 3000)
 	for seed := range *seeds {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			r := &modelRun{s: s, rng: newRand(seed), engine: s.Open(t), model: model{}}

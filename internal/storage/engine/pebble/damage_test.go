@@ -19,6 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // damageStep is how many bytes lie between two that a test damages in a file.
@@ -163,7 +164,7 @@ func wantNamed(t *testing.T, what string, err error) {
 // steps are the places of a file that are damaged.
 func steps(data []byte) []int {
 	step := *damageStep
-	if testing.Short() {
+	if !suite.Long() {
 		step *= 10
 	}
 	var at []int
@@ -174,12 +175,7 @@ func steps(data []byte) []int {
 }
 
 // stride is the distance of the tried places where usually every one is tried.
-func stride() int {
-	if testing.Short() {
-		return 9
-	}
-	return 1
-}
+func stride() int { return suite.Size(9, 1) }
 
 // isState reports whether a file is a table or a blob file.
 func isState(name string) bool {

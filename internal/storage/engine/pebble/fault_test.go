@@ -16,6 +16,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 func mustOpen(t *testing.T, opts Options) *Engine {
@@ -182,7 +183,7 @@ func checkImages(t *testing.T, images []*vfs.MemFS) {
 	t.Helper()
 	seen := map[string]int{}
 	for i, image := range slices.Backward(images) {
-		if testing.Short() && seen[stateBefore] >= 4 {
+		if !suite.Long() && seen[stateBefore] >= 4 {
 			break
 		}
 		left := mustOpen(t, Options{FS: image})

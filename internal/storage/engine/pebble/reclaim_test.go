@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/pace"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // The values of these tests are in tables or in blob files.
@@ -67,7 +68,7 @@ func testReclaim(t *testing.T, valueBytes int) {
 	e := mustOpen(t, Options{FS: vfs.NewMem(), MemtableBytes: 1 << 20})
 	defer e.Close()
 	keys := (48 << 20) / valueBytes
-	if testing.Short() {
+	if !suite.Long() {
 		keys /= 4
 	}
 	all := engine.Span{Start: []byte{versionSpace}, End: []byte{versionSpace + 1}}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/engine/enginetest"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 var files = enginetest.Files{
@@ -24,10 +25,7 @@ var files = enginetest.Files{
 
 // TestDamageSuite is the part of the tests of damage that all engines pass.
 func TestDamageSuite(t *testing.T) {
-	places := 40
-	if testing.Short() {
-		places = 8
-	}
+	places := suite.Size(8, 40)
 	enginetest.RunDamage(t, files, places)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/storage/engine/enginetest"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 const testDir = "db"
@@ -74,9 +75,7 @@ func TestConformance(t *testing.T) {
 
 // TestConformanceTiny flushes and compacts all the time.
 func TestConformanceTiny(t *testing.T) {
-	if testing.Short() {
-		t.Skip("long")
-	}
+	suite.SkipUnlessLong(t)
 	d := &disks{options: engine.Options{CacheBytes: 64 << 10, MemtableBytes: 64 << 10}}
 	enginetest.Run(t, d.subject())
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // Planted reports whether this binary has the bugs. If not, it runs the test that calls it
@@ -26,12 +27,12 @@ func Planted(t *testing.T) bool {
 	return mutant.Planted
 }
 
-// PlantedBeside is Planted for a long test: the other binary runs beside the package's later tests,
-// so that all of them end within the ten minutes of go test.
+// PlantedBeside is Planted for a long test: the other binary runs beside the package's later tests.
 func PlantedBeside(t *testing.T) bool {
 	t.Helper()
-	if mutant.Planted || testing.Short() {
-		return Planted(t)
+	suite.SkipUnlessLong(t)
+	if mutant.Planted {
+		return true
 	}
 	Binary(t)
 	var running sync.WaitGroup

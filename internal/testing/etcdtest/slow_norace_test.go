@@ -1,5 +1,0 @@
-//go:build !race
-
-package etcdtest_test
-
-const slow = false
