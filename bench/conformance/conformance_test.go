@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -19,7 +20,17 @@ var (
 	files = flag.Int("files", 1, "how many files of recorded walks TestEtcdRepeatsItself takes")
 )
 
-const patience = 10 * time.Second
+const patience = time.Minute
+
+// testsAtOnce is the default of -parallel. The scripts mostly wait for etcd's watches.
+const testsAtOnce = "4"
+
+func TestMain(m *testing.M) {
+	if err := flag.Set("test.parallel", testsAtOnce); err != nil {
+		panic(err)
+	}
+	m.Run()
+}
 
 // TestEtcdRepeatsItself holds another etcd to the recorded answers: one that
 // does not come again must not be in them.
@@ -32,35 +43,21 @@ func TestEtcdRepeatsItself(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var shared []*etcdtest.Script
-	for _, s := range edges {
-		if s.Fresh() {
-			repeat(t, s.Name, s)
-		} else {
-			shared = append(shared, s)
-		}
-	}
-	repeat(t, "edges", shared...)
-	for _, s := range walks[:min(*files, len(walks))] {
-		repeat(t, s.Name, s)
+	for _, s := range slices.Concat(edges, walks[:min(*files, len(walks))]) {
+		repeat(t, s)
 	}
 }
 
-// repeat puts scripts to an etcd of their own.
-func repeat(t *testing.T, name string, scripts ...*etcdtest.Script) {
-	t.Run(name, func(t *testing.T) {
+// repeat replays a script on an etcd of its own.
+func repeat(t *testing.T, s *etcdtest.Script) {
+	t.Run(s.Name, func(t *testing.T) {
 		t.Parallel()
-		signing, err := scripts[0].Signing()
+		signing, err := s.Signing()
 		if err != nil {
 			t.Fatal(err)
 		}
 		err = WithEtcd(t.Context(), signing, func(r *etcdtest.Runner) error {
-			for _, s := range scripts {
-				if err := replay(t.Context(), r, s); err != nil {
-					t.Error(err)
-				}
-			}
-			return nil
+			return replay(t.Context(), r, s)
 		})
 		if err != nil {
 			t.Error(err)

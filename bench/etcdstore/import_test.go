@@ -31,9 +31,7 @@ func TestImportOfEtcd(t *testing.T) {
 		}
 	}()
 	client, to := server.Client(), kvfake.New()
-	for id, ttl := range map[clientv3.LeaseID]int64{5: 600, 6: 2} {
-		grant(t, client, id, ttl)
-	}
+	grant(t, client, 5, 600)
 	const keys = 1000
 	for i := range keys {
 		put(t, client, fmt.Sprintf("k%04d", i), fmt.Sprint(i), clientv3.LeaseID(i%2*5))
@@ -41,11 +39,22 @@ func TestImportOfEtcd(t *testing.T) {
 	opts := etcdimport.Options{
 		From: client, To: to, Limits: kv.DefaultLimits, Follow: true, Verify: true,
 	}
-	var writing sync.WaitGroup
-	writing.Go(func() { writeToEtcd(t, client) })
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+	// The import is interrupted once it follows, and the writes have ended.
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	if _, err := etcdimport.Import(ctx, opts); !errors.Is(err, context.DeadlineExceeded) {
+	following, markFollowing := context.WithCancel(ctx)
+	opts.Progress = func(p etcdimport.Progress) {
+		if p.Phase == etcdimport.Following {
+			markFollowing()
+		}
+	}
+	var writing sync.WaitGroup
+	writing.Go(func() {
+		writeToEtcd(t, client)
+		<-following.Done()
+		cancel()
+	})
+	if _, err := etcdimport.Import(ctx, opts); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
 	writing.Wait()
@@ -71,6 +80,7 @@ func TestImportOfEtcd(t *testing.T) {
 // writeToEtcd makes transactions, deletes many keys at once, and has a lease end
 // with its key.
 func writeToEtcd(t *testing.T, client *clientv3.Client) {
+	grant(t, client, 6, 2)
 	put(t, client, "session", "1", 6)
 	for i := range 200 {
 		key := fmt.Sprintf("k%04d", i)
@@ -142,7 +152,7 @@ func compareWithEtcd(t *testing.T, client *clientv3.Client, to kv.Store) {
 // without keys, so it lives for all of its time.
 func awaitEnd(t *testing.T, store kv.Store, id kv.LeaseID) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	ticker := time.NewTicker(50 * time.Millisecond)
 	defer ticker.Stop()

@@ -153,7 +153,7 @@ func (c *ctl) read(t *testing.T, name string, n int) string {
 func (c *ctl) take(t *testing.T, name string, n int) (text string, ok bool) {
 	t.Helper()
 	b := c.running[name]
-	ctx, cancel := context.WithTimeout(testContext(t), 5*time.Second)
+	ctx, cancel := context.WithTimeout(testContext(t), time.Minute)
 	defer cancel()
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()

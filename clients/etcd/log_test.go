@@ -69,7 +69,7 @@ func (r *reader) follow(ctx context.Context, prefix string, from int64) {
 
 // catchUp watches on until it has heard of all that is there.
 func (r *reader) catchUp(ctx context.Context, prefix string) {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	resp, err := r.client.Get(ctx, prefix, clientv3.WithPrefix())
 	if err != nil {

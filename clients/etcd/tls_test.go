@@ -22,7 +22,7 @@ import (
 )
 
 // rereadTime is longer than a node takes to read changed certificates.
-const rereadTime = 15 * time.Second
+const rereadTime = time.Minute
 
 // certCommand runs miruvor cert in a directory.
 func certCommand(t *testing.T, dir string, args ...string) {

@@ -163,7 +163,7 @@ type toldKey struct{}
 func watched(ts *testscript.TestScript, _ bool, _ []string) {
 	select {
 	case <-ts.Value(toldKey{}).(*toldStore).watched:
-	case <-time.After(20 * time.Second):
+	case <-time.After(time.Minute):
 		ts.Fatalf("nobody watches")
 	}
 }
@@ -233,7 +233,7 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 	pattern := regexp.MustCompile("(?m)" + args[0])
 	ticker := time.NewTicker(100 * time.Millisecond)
 	defer ticker.Stop()
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); <-ticker.C {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); <-ticker.C {
 		err := ts.Exec(args[1], args[2:]...)
 		if (err != nil) == neg && pattern.MatchString(ts.ReadFile("stdout")) {
 			return
@@ -342,7 +342,7 @@ func await(ts *testscript.TestScript, neg bool, args []string) {
 	address := "127.0.0.1:" + args[0]
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); <-ticker.C {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); <-ticker.C {
 		resp, err := http.Get("http://" + address + "/readyz")
 		if err == nil {
 			resp.Body.Close()

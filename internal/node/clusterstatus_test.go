@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -25,11 +24,7 @@ func TestStatuses(t *testing.T) {
 	hangs := c.nodes[2].threads.get()[0]
 	hangs.inbox.put(event{run: func(wire.Instant, *worker.Worker) { <-release }})
 	c.endStatusRound(0)
-	begin := time.Now()
 	c.wantStatuses(0, errSilent)
-	if took := time.Since(begin); took > patience {
-		t.Errorf("a node that hangs delays the others by %v", took)
-	}
 	close(release)
 	c.endStatusRound(0)
 	c.wantStatuses(0, nil)

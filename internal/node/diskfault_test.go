@@ -164,7 +164,7 @@ func TestIdleNodeNoticesItsDisk(t *testing.T) {
 			if !errors.Is(err, errno) || strings.Count(err.Error(), "start the node again") != 1 {
 				t.Errorf("the node failed with %v", err)
 			}
-		case <-time.After(10 * writablePause):
+		case <-time.After(patience):
 			t.Errorf("%v: the node goes on", errno)
 		}
 	}

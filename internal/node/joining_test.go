@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -179,13 +180,25 @@ func TestNewcomersAreMet(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
-	n := c.nodes[c.join("n4")]
+	// From slowSince on, n4's clock is so slow that its next poll comes too late for the test.
+	var slowSince atomic.Int64
+	fourth := c.planJoin("n4")
+	c.configs[fourth].hooks.clock = func() wire.Instant {
+		now, since := readClock(), wire.Instant(slowSince.Load())
+		if since == 0 || now < since {
+			return now
+		}
+		return since + (now-since)/30
+	}
+	c.start(fourth)
+	n := c.nodes[fourth]
 	c.awaitAll()
 	// After this one n4 ignores announcements, as if the leader had a version that makes none.
 	handler{n}.Receive(1, []wire.Message{{Request: &wire.Request{Maintenance: wire.Maintenance{
 		Map: &wire.MapRequest{Known: math.MaxUint64, Announce: true},
 	}}}})
-	began := time.Now()
+	slowSince.Store(int64(readClock()) + int64(time.Second))
+	defer slowSince.Store(0)
 	for i := range 6 {
 		peer := wire.Node{Name: fmt.Sprintf("n%d", 5+i), Peer: freeAddr(t), Incarnation: 1}
 		var err error
@@ -201,9 +214,6 @@ func TestNewcomersAreMet(t *testing.T) {
 			}
 			return nil
 		})
-	}
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("it took %v", took)
 	}
 }
 

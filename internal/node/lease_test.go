@@ -52,7 +52,6 @@ func TestALeaseExpires(t *testing.T) {
 	if err != nil || lease.TTL != ttl || lease.ID <= 0 || lease.ID >= 1<<53 {
 		t.Fatalf("%+v, %v", lease, err)
 	}
-	granted := time.Now()
 	c.attach(2, lease.ID, "a", "\x50", "\xa0")
 	c.attach(0, lease.ID, "b", "\xf0")
 	got, err := c.nodes[0].LeaseTimeToLive(t.Context(), lease.ID, true)
@@ -61,8 +60,8 @@ func TestALeaseExpires(t *testing.T) {
 	}
 	before := c.put(0, "stays", "v")
 	end := c.awaitEnd(2, lease.ID)
-	if end.Sub(asked) < ttl*time.Second || end.Sub(granted) > (ttl+4)*time.Second {
-		t.Errorf("it lived for %v to %v", end.Sub(granted), end.Sub(asked))
+	if lived := end.Sub(asked); lived < ttl*time.Second { // the simulator checks the upper bound
+		t.Errorf("it lived for only %v", lived)
 	}
 	resp, err := c.nodes[1].Range(t.Context(), kv.RangeRequest{})
 	if err != nil || len(resp.KVs) != 1 || resp.Revision != before+1 {
@@ -95,10 +94,10 @@ func TestALeaseOutlivesALeader(t *testing.T) {
 		}
 		return err
 	})
+	kept := time.Now()
 	if _, err := c.nodes[other].LeaseKeepAlive(t.Context(), lease.ID); err != nil {
 		t.Fatal(err)
 	}
-	kept := time.Now()
 	c.stop(leader)
 	if took := c.awaitEnd(other, lease.ID).Sub(kept); took < 4*time.Second {
 		t.Errorf("it ended %v after it was kept alive for 4s", took)

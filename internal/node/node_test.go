@@ -190,13 +190,14 @@ func (c *testCluster) get(i int, key string) string {
 	return string(resp.KVs[0].Value)
 }
 
+// A single node does not wait for an election timeout, which is hours here.
 func TestOneNodeIsReadyAtOnce(t *testing.T) {
-	begin := time.Now()
-	c := newTestCluster(t, 1, 1, DurabilitySync)
+	c := planCluster(t, 1, Cluster{Shards: 1}, Config{Durability: DurabilitySync})
+	usual := c.configs[0]
+	c.configs[0].hooks.electionTicks = 1 << 20
+	c.start(0)
 	c.awaitReady(0)
-	if took := time.Since(begin); took > 5*time.Second {
-		t.Errorf("ready after %v", took)
-	}
+	c.configs[0] = usual
 	first := c.put(0, "a", "1")
 	if second := c.put(0, "a", "2"); second != first+1 || first != kv.FirstRevision+1 {
 		t.Errorf("revisions %v, %v", first, second)

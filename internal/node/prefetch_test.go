@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -16,30 +18,32 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
-// farDisk takes about a millisecond for each read of a long value, as a volume in a cloud does.
+// farDisk delays each read of a long value, as a network volume does.
 type farDisk struct {
-	// waits counts the reads that began while no other was in flight.
-	reads, waits, inFlight atomic.Int64
+	// serial counts the reads that no prefetcher has issued: each is a wait of its own.
+	// How many of the others overlap is up to the scheduler; see TestPrefetchesOverlap.
+	reads, serial atomic.Int64
 }
 
 func (d *farDisk) files() vfs.FS {
-	latency := errorfs.RandomLatency(nil, time.Millisecond, 1, 0)
 	return errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind != errorfs.OpFileReadAt || !strings.HasSuffix(op.Path, ".blob") {
 			return nil
 		}
 		d.reads.Add(1)
-		if d.inFlight.Add(1) == 1 {
-			d.waits.Add(1)
+		if !bytes.Contains(debug.Stack(), []byte("(*prefetcher).fetch")) {
+			d.serial.Add(1)
 		}
-		defer d.inFlight.Add(-1)
-		return latency.MaybeError(op)
+		<-time.After(10 * slowRead)
+		return nil
 	}))
 }
 
@@ -48,8 +52,8 @@ func farValues() int { return suite.Size(900, 1800) }
 func farKey(i int) []byte   { return fmt.Appendf(nil, "%05d", i) }
 func farValue(i int) []byte { return bytes.Repeat(farKey(i), 2000) }
 
-// TestColdReadsShareTheirWaits: with empty caches, all that reads many values waits for the
-// disk much less often than once for each.
+// TestColdReadsShareTheirWaits: with empty caches, each operation that reads many values
+// prefetches most of them.
 func TestColdReadsShareTheirWaits(t *testing.T) {
 	if storage.Default != storage.Pebble {
 		t.Skip("the disk is slow for Pebble's blob files")
@@ -84,32 +88,64 @@ func TestColdReadsShareTheirWaits(t *testing.T) {
 			c.start(i)
 		}
 		c.awaitAll()
-		reads, waits, began := disk.reads.Load(), disk.waits.Load(), time.Now()
+		reads, serial := disk.reads.Load(), disk.serial.Load()
 		test.read()
-		reads, waits = disk.reads.Load()-reads, disk.waits.Load()-waits
-		t.Logf("%s: %v, %d waits for %d reads", test.name, time.Since(began), waits, reads)
-		if int(reads) < farValues()*9/10 || waits > reads/2 {
-			t.Errorf("%s: %d waits for %d reads", test.name, waits, reads)
+		reads, serial = disk.reads.Load()-reads, disk.serial.Load()-serial
+		t.Logf("%s: %d of %d reads were not prefetched", test.name, serial, reads)
+		if int(reads) < farValues()*9/10 || serial > reads/2 {
+			t.Fail()
 		}
 	}
 }
 
+// putFarValues puts all values, in groups that reach a worker in one pass.
 func (c *testCluster) putFarValues() {
-	var next atomic.Int64
-	var clients sync.WaitGroup
-	for client := range 64 {
-		clients.Go(func() {
-			for i := int(next.Add(1) - 1); i < farValues(); i = int(next.Add(1) - 1) {
-				_, err := kv.Put(c.t.Context(), c.nodes[client%3],
-					kv.PutRequest{Key: farKey(i), Value: farValue(i)})
-				if err != nil {
+	const group = 20
+	for first := 0; first < farValues(); first += group {
+		n := c.nodes[first/group%len(c.nodes)]
+		var clients sync.WaitGroup
+		c.gather(n, group, func(i int) {
+			clients.Go(func() {
+				put := kv.PutRequest{Key: farKey(first + i), Value: farValue(first + i)}
+				if _, err := kv.Put(c.t.Context(), n, put); err != nil {
 					c.t.Error(err)
-					return
+				}
+			})
+		})
+		clients.Wait()
+	}
+}
+
+// gather starts count requests, and blocks the node's workers until all are in their inboxes.
+func (c *testCluster) gather(n *Node, count int, start func(i int)) {
+	blocked, release := make(chan struct{}), make(chan struct{})
+	defer close(release)
+	for _, thread := range n.threads.get() {
+		thread.inbox.put(event{run: func(wire.Instant, *worker.Worker) {
+			blocked <- struct{}{}
+			<-release
+		}})
+		<-blocked
+	}
+	for i := range count {
+		start(i)
+	}
+	c.await("the requests to queue up", func() error {
+		missing := count
+		for _, thread := range n.threads.get() {
+			thread.inbox.mu.Lock()
+			for _, e := range thread.inbox.queue {
+				if e.request != nil {
+					missing--
 				}
 			}
-		})
-	}
-	clients.Wait()
+			thread.inbox.mu.Unlock()
+		}
+		if missing > 0 {
+			return fmt.Errorf("%d are missing", missing)
+		}
+		return nil
+	})
 }
 
 func (c *testCluster) listFarValues() {
@@ -167,6 +203,31 @@ func TestPrefetchingFollowsTheReads(t *testing.T) {
 			t.Errorf("after %+v: %v", window, p.slow.Load())
 		}
 	}
+}
+
+// slowValues takes a millisecond for each read.
+type slowValues struct{ engine.Reader }
+
+func (slowValues) SeekPrefix(_, seek []byte) (key, value []byte, err error) {
+	<-time.After(time.Millisecond)
+	return seek, nil, nil
+}
+
+func TestPrefetchesOverlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const reads = 3 * prefetchesAtOnce
+		p := prefetcher{total: new(atomic.Int64), timeMax: patience}
+		p.slow.Store(true)
+		began := time.Now()
+		p.fetch(slowValues{}, func(u *mvcc.Upcoming) {
+			for i := range reads {
+				u.Seeks = append(u.Seeks, keyspace.VersionKey(nil, farKey(i), 2))
+			}
+		})
+		if took := time.Since(began); p.total.Load() != reads || took != 3*time.Millisecond {
+			t.Errorf("%d reads took %v", p.total.Load(), took)
+		}
+	})
 }
 
 // hugeValues has a value of a MiB for each key.

@@ -66,7 +66,7 @@ func TestAcceptErrorsPass(t *testing.T) {
 				t.Fatal(err)
 			}
 			transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
-			client := &http.Client{Transport: transport, Timeout: 10 * time.Second}
+			client := &http.Client{Transport: transport, Timeout: time.Minute}
 			urls := []string{
 				scheme + "://" + clients.Addr().String(), "http://" + probes.Addr().String(),
 			}

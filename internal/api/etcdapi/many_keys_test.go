@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -46,7 +47,7 @@ func TestManyShortKeys(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(max(cluster.Shards, 1)), func(t *testing.T) {
 			n := startWithManyKeys(t, cluster)
-			conn := serve(t, etcdapi.Options{Store: n, Maintainer: n})
+			conn := serve(t, etcdapi.Options{Store: n, Maintainer: n, RequestTimeout: time.Minute})
 			listManyKeys(t, pb.NewKVClient(conn))
 			_, err := pb.NewMaintenanceClient(conn).HashKV(t.Context(), &pb.HashKVRequest{})
 			if err != nil {

@@ -31,8 +31,10 @@ func overStores(t *testing.T, test func(*testing.T, *clientv3.Client)) {
 // etcdClient returns etcd's own client of a server of the services.
 func etcdClient(t *testing.T, store house) *clientv3.Client {
 	t.Helper()
-	server := etcdapi.New(etcdapi.Options{Store: store, Maintainer: store}).
-		NewServer(etcdapi.ServerOptions{})
+	// A request that blocks is not ended by the server, so that its test fails.
+	server := etcdapi.New(etcdapi.Options{
+		Store: store, Maintainer: store, RequestTimeout: time.Hour,
+	}).NewServer(etcdapi.ServerOptions{})
 	listener := bufconn.Listen(1 << 20)
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(listener) }()
@@ -72,7 +74,7 @@ func newSession(t *testing.T, client *clientv3.Client) *concurrency.Session {
 func TestLockServiceAndMutex(t *testing.T) { overStores(t, testLockServiceAndMutex) }
 
 func testLockServiceAndMutex(t *testing.T, client *clientv3.Client) {
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	service := v3lockpb.NewLockClient(client.ActiveConnection())
 	session := newSession(t, client)
@@ -115,7 +117,7 @@ func testLockServiceAndMutex(t *testing.T, client *clientv3.Client) {
 func TestElectionServiceAndClient(t *testing.T) { overStores(t, testElectionServiceAndClient) }
 
 func testElectionServiceAndClient(t *testing.T, client *clientv3.Client) {
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	service := v3electionpb.NewElectionClient(client.ActiveConnection())
 

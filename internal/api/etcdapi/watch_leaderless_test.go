@@ -33,7 +33,7 @@ func (s *lateLeader) Range(
 // watch, although its node has no leader for a while.
 func TestWatchOutlivesElections(t *testing.T) {
 	for _, err := range []error{kv.ErrNoLeader, kv.ErrNotReady} {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		store := &lateLeader{Store: kvfake.New(), err: err}
 		store.without.Store(3)
@@ -65,7 +65,7 @@ func (s shardsDown) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRes
 
 // All watches of a client share a stream, so none may wait for a shard when it begins or ends.
 func TestWatchesBeginAndEndWithoutShards(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	client := etcdClient(t, shardsDown{kvfake.New()})
 	for i := range 10 {

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -95,14 +97,49 @@ const streamsMax = 4
 type stage struct {
 	store *ailing
 	url   string
+	// latest is the connection that the server has accepted last.
+	latest atomic.Pointer[timedConn]
 }
 
-// newStage has a server that waits for requests and answers as long as they take.
-func newStage(t *testing.T) *stage { return newHastyStage(t, 0) }
+// timedConn records whether it has deadlines.
+type timedConn struct {
+	net.Conn
+	read, write atomic.Bool
+}
 
-// newHastyStage has a server that waits so long for a body, and for an answer. On a busy machine
-// any call may take longer, so it is only for streams.
-func newHastyStage(t *testing.T, timeout time.Duration) *stage {
+func (c *timedConn) SetReadDeadline(at time.Time) error {
+	c.read.Store(!at.IsZero())
+	return c.Conn.SetReadDeadline(at)
+}
+
+func (c *timedConn) SetWriteDeadline(at time.Time) error {
+	c.write.Store(!at.IsZero())
+	return c.Conn.SetWriteDeadline(at)
+}
+
+type timedListener struct {
+	net.Listener
+	latest *atomic.Pointer[timedConn]
+}
+
+func (l timedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	l.latest.Store(&timedConn{Conn: conn})
+	return l.latest.Load(), nil
+}
+
+// expectNoDeadline checks that the server's timeouts don't apply to the latest stream.
+func (s *stage) expectNoDeadline(t *testing.T) {
+	t.Helper()
+	if c := s.latest.Load(); c.read.Load() || c.write.Load() {
+		t.Errorf("read deadline: %v, write deadline: %v", c.read.Load(), c.write.Load())
+	}
+}
+
+func newStage(t *testing.T) *stage {
 	t.Helper()
 	server := httptest.NewUnstartedServer(nil)
 	t.Cleanup(func() { // after the gateway has ended its streams
@@ -112,9 +149,12 @@ func newHastyStage(t *testing.T, timeout time.Duration) *stage {
 	store, g := newGateway(t)
 	server.Config.Handler = g
 	server.Config.ReadHeaderTimeout = time.Minute
-	server.Config.ReadTimeout, server.Config.WriteTimeout = timeout, timeout
+	server.Config.ReadTimeout, server.Config.WriteTimeout = time.Hour, time.Hour
+	s := &stage{store: store}
+	server.Listener = timedListener{server.Listener, &s.latest}
 	server.Start()
-	return &stage{store: store, url: server.URL}
+	s.url = server.URL
+	return s
 }
 
 func newGateway(t *testing.T) (*ailing, *gateway.Gateway) {

@@ -53,7 +53,7 @@ const header = `"header":{"cluster_id":"1","member_id":"1","revision":"`
 // TestWatch is what Patroni and APISIX do: one line for each answer, for much
 // longer than another request may take, with word of progress in between.
 func TestWatch(t *testing.T) {
-	s := newHastyStage(t, 300*time.Millisecond)
+	s := newStage(t)
 	if _, err := kv.Put(t.Context(), s.store, kv.PutRequest{Key: []byte("other")}); err != nil {
 		t.Fatal(err)
 	}
@@ -62,8 +62,8 @@ func TestWatch(t *testing.T) {
 			`"range_end":"L3NlcnZpY2UvYmF0bWFuMA==","start_revision":"2","progress_notify":true}}`))
 	expect(t, line(t, lines), `{"result":{`+header+`2","raft_term":"1"},"created":true}}`)
 
-	// Longer than the server waits for a request or an answer.
-	for begin := time.Now(); time.Since(begin) < 400*time.Millisecond; {
+	s.expectNoDeadline(t)
+	for range 2 {
 		expect(t, line(t, lines), `{"result":{`+header+`2","raft_term":"1"}}}`)
 	}
 	key := []byte("/service/batman/leader")
@@ -101,7 +101,7 @@ func TestWatchOfThePast(t *testing.T) {
 // TestKeepAlive is a stream in both directions: an answer comes before the request
 // has ended.
 func TestKeepAlive(t *testing.T) {
-	s := newHastyStage(t, 300*time.Millisecond)
+	s := newStage(t)
 	if _, err := s.store.LeaseGrant(t.Context(), kv.LeaseGrantRequest{ID: 7, TTL: 60}); err != nil {
 		t.Fatal(err)
 	}
@@ -109,8 +109,8 @@ func TestKeepAlive(t *testing.T) {
 	defer requests.Close()
 	go func() { _, _ = io.WriteString(requests, `{"ID":"7"}`+"\n") }()
 	lines := s.open(t, "/v3/lease/keepalive", body)
-	// Longer than the server waits for a request or an answer.
-	for begin := time.Now(); time.Since(begin) < 400*time.Millisecond; {
+	s.expectNoDeadline(t)
+	for range 2 {
 		expect(t, line(t, lines),
 			`{"result":{`+header+`1","raft_term":"1"},"ID":"7","TTL":"60"}}`)
 		if _, err := io.WriteString(requests, `{"ID":"7"}`+"\n"); err != nil {
@@ -241,7 +241,7 @@ func TestWatchesHoldUpNoOtherClient(t *testing.T) {
 	for range streamsMax {
 		line(t, s.open(t, "/v3/watch", strings.NewReader(`{"create_request": {"key": "YQ=="}}`)))
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url+"/v3/watch",
 		strings.NewReader(`{"create_request": {"key": "Yg=="}}`))

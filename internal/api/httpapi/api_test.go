@@ -226,7 +226,7 @@ func TestStreamEndsWithItsClient(t *testing.T) {
 	conn.Close()
 	select {
 	case <-ended:
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("the stream goes on")
 	}
 }

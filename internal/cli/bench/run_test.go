@@ -20,7 +20,7 @@ import (
 func config(server *httptest.Server) Config {
 	c := Config{
 		Targets: []string{strings.TrimPrefix(server.URL, "http://")},
-		Work:    Mixed, ReadPercent: 50, Clients: 4, Total: 400, Timeout: 5 * time.Second,
+		Work:    Mixed, ReadPercent: 50, Clients: 4, Total: 400, Timeout: time.Minute,
 		Keys: 50, KeyBytes: 20, ValueBytes: 100, Seed: 7,
 	}
 	c.SetRun("0test")

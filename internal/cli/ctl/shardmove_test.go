@@ -126,7 +126,7 @@ func moveAndWait(
 	})
 	server := httptest.NewServer(routes)
 	defer server.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	code, out, errs := inProcess(ctx, "shard", "move", "2", "--from", "n1", "--to", "n2",
 		"--wait", "--timeout", "1s", "--endpoints", server.Listener.Addr().String())

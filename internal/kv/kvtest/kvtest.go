@@ -33,7 +33,7 @@ import (
 const Prefix = "kvtest/"
 
 // caseTimeout bounds every request of a case.
-const caseTimeout = 30 * time.Second
+const caseTimeout = time.Minute
 
 // Splits returns split points for the store under test, ascending. They lie between the
 // keys of the stories. Some ranges there span three shards.

@@ -82,19 +82,26 @@ func leaseExpiry(c *testCase) {
 	if testing.Short() {
 		c.Skip("takes as long as the shortest lease")
 	}
-	began := time.Now()
+	renew := func(ids ...kv.LeaseID) {
+		for _, id := range ids {
+			if _, err := c.store.LeaseKeepAlive(c.ctx, id); err != nil {
+				c.Fatalf("lease %d ended although it was renewed: %v", id, err)
+			}
+		}
+	}
 	c.mustGrant(1, kv.LeaseTTLMin)
 	c.mustGrant(2, kv.LeaseTTLMin)
 	keys := [][]byte{key("a"), key("b/2"), key("n"), key("r/2")}
 	for _, k := range slices.Backward(keys) {
 		c.mustPut(kv.PutRequest{Key: k, Lease: 1})
+		renew(1, 2)
 	}
 	c.mustPut(kv.PutRequest{Key: key("c"), Lease: 2})
+	began := time.Now()
+	renew(1, 2)
 	w := c.newWatcher().mustAdd(kv.WatchRequest{PrevKV: true})
 	for len(w.events) == 0 {
-		if _, err := c.store.LeaseKeepAlive(c.ctx, 2); err != nil {
-			c.Fatalf("a lease that is renewed went: %v", err)
-		}
+		renew(2)
 		w.of.readFor(kv.LeaseTTLMin * time.Second / 10)
 	}
 	if lived := time.Since(began); lived < kv.LeaseTTLMin*time.Second {

@@ -101,7 +101,7 @@ func dialRaw(t testing.TB, addr string, settings ...http2.Setting) *raw {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = nc.SetReadDeadline(time.Now().Add(20 * time.Second))
+	_ = nc.SetReadDeadline(time.Now().Add(time.Minute))
 	r := rawFrames(t, nc)
 	r.greet(settings...)
 	return r

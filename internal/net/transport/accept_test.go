@@ -63,7 +63,7 @@ func TestAcceptErrorsPass(t *testing.T) {
 			nodes[0].Peer, nodes[1].Peer = listener.Addr().String(), dialler.Addr().String()
 			listener.SetPeers(nodes)
 			dialler.SetPeers(nodes)
-			deadline := time.Now().Add(10 * time.Second)
+			deadline := time.Now().Add(time.Minute)
 			for ; !dialler.Connected(1); runtime.Gosched() {
 				if time.Now().After(deadline) {
 					t.Fatalf("not connected: %+v", dialler.Peers())

@@ -339,7 +339,7 @@ func TestDetourEndsWithoutLoss(t *testing.T) {
 	}
 	await := func(via kv.NodeID, each func()) {
 		t.Helper()
-		for deadline := time.Now().Add(10 * second); ; runtime.Gosched() {
+		for deadline := time.Now().Add(time.Minute); ; runtime.Gosched() {
 			p := nodes[0].Peers()[1]
 			if p.Connected && p.Via == via {
 				return
@@ -369,7 +369,7 @@ func TestDetourEndsWithoutLoss(t *testing.T) {
 		t.Errorf("was told %d times that messages may be lost", got-told)
 	}
 	send()
-	for deadline := time.Now().Add(10 * second); ; runtime.Gosched() {
+	for deadline := time.Now().Add(time.Minute); ; runtime.Gosched() {
 		if got := handlers[2].gotIDs(); uint64(len(got)) == sent {
 			if !slices.Equal(got, numbers(0, sent)) {
 				t.Error("messages arrived in another order")

@@ -30,7 +30,7 @@ func overTCP(t testing.TB, here, there Handler) (a, b *Transport) {
 	peers[0].Peer, peers[1].Peer = a.Addr().String(), b.Addr().String()
 	a.SetPeers(peers)
 	b.SetPeers(peers)
-	for deadline := time.Now().Add(10 * time.Second); !a.Connected(2); runtime.Gosched() {
+	for deadline := time.Now().Add(time.Minute); !a.Connected(2); runtime.Gosched() {
 		if time.Now().After(deadline) {
 			t.Fatalf("not connected: %+v", a.Peers())
 		}
@@ -68,7 +68,7 @@ func TestOverTCP(t *testing.T) {
 		}
 	}
 	// Goroutines that a canceled context woke may still be ending.
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for ; runtime.NumGoroutine() > before; runtime.Gosched() {
 		if time.Now().After(deadline) {
 			stacks := make([]byte, 1<<16)

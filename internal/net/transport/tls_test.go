@@ -88,7 +88,7 @@ func connectPair(t *testing.T, one, two *certs.Peers, want, wantLog string) (sai
 	nodes[0].Peer, nodes[1].Peer = a.Addr().String(), b.Addr().String()
 	b.SetPeers(nodes)
 	a.SetPeers(nodes)
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		said, log = problem(a, 2), lines.text()
 		isWanted := want == "" && a.Connected(2) || want != "" && strings.Contains(said, want)
 		if isWanted && strings.Contains(log, wantLog) {

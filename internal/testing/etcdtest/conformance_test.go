@@ -16,7 +16,7 @@ import (
 
 var (
 	only     = flag.String("only", "", "replay only scripts with this in their name")
-	patience = flag.Duration("patience", 10*time.Second, "how long what a watch tells may take")
+	patience = flag.Duration("patience", time.Minute, "how long what a watch tells may take")
 )
 
 // TestConformance sends Miruvor the requests recorded with etcd, and compares the

@@ -85,7 +85,7 @@ func newPair(t *testing.T) pair {
 // dial connects, as soon as the server is there.
 func (p pair) dial(t *testing.T) net.Conn {
 	t.Helper()
-	for begin := time.Now(); time.Since(begin) < 10*time.Second; {
+	for begin := time.Now(); time.Since(begin) < time.Minute; {
 		conn, err := net.DialTimeout("tcp", p.server.Addr.String()+":7", time.Second)
 		if err == nil {
 			t.Cleanup(func() { _ = conn.Close() })
@@ -115,12 +115,12 @@ func ask(t *testing.T, conn net.Conn, patience time.Duration) (time.Duration, er
 func TestLinks(t *testing.T) {
 	p := newPair(t)
 	conn := p.dial(t)
-	if _, err := ask(t, conn, 5*time.Second); err != nil {
+	if _, err := ask(t, conn, time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	const delay = 60 * time.Millisecond
 	p.Set(p.server, p.self, Condition{Delay: delay})
-	if took, err := ask(t, conn, 5*time.Second); err != nil || took < delay {
+	if took, err := ask(t, conn, time.Minute); err != nil || took < delay {
 		t.Errorf("an echo delayed by %v took %v, %v", delay, took, err)
 	}
 	p.Set(p.server, p.self, Condition{})
@@ -131,7 +131,7 @@ func TestLinks(t *testing.T) {
 			t.Errorf("from %s to %s: %v", link[0].Name, link[1].Name, err)
 		}
 		p.Set(link[0], link[1], Condition{})
-		if _, err := ask(t, conn, 5*time.Second); err != nil {
+		if _, err := ask(t, conn, time.Minute); err != nil {
 			t.Errorf("after a cut from %s to %s: %v", link[0].Name, link[1].Name, err)
 		}
 	}

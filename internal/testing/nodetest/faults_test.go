@@ -12,16 +12,13 @@ import (
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
-// resumeMax is how long writes may be interrupted when a leader dies.
-const resumeMax = 2 * time.Second
-
-// TestKilledProcesses kills leaders and followers in turn, under load.
+// TestKilledProcesses kills leaders and followers in turn, under load. It logs how long writes
+// pause; the scenario TestWritesResumeAfterLeaderDies bounds that in virtual time.
 func TestKilledProcesses(t *testing.T) {
 	suite.SkipUnlessLong(t)
 	c := startCluster(t, "b", "c")
 	l := startLoad(c)
-	late := watchLateness(t)
-	var gaps, fair []time.Duration
+	var gaps []time.Duration
 	for i := range 16 {
 		// The leaders of several shards, then a follower.
 		victim := c.leader([]kv.ShardID{1, kv.SystemShard, 3, 1}[i%4])
@@ -29,12 +26,11 @@ func TestKilledProcesses(t *testing.T) {
 		if follower {
 			victim = (victim + 1) % 3
 		}
-		begin, before := time.Now(), late.now()
+		begin := time.Now()
 		c.kill(victim)
 		c.writeEverywhere(begin)
 		if !follower {
 			gaps = append(gaps, time.Since(begin))
-			fair = append(fair, late.since(begin, before))
 		}
 		c.start(victim)
 		c.awaitReady(victim)
@@ -45,9 +41,6 @@ func TestKilledProcesses(t *testing.T) {
 	slices.Sort(gaps)
 	t.Logf("writes resumed after a leader's death in %v at the median, %v at most: %v",
 		round(gaps[len(gaps)/2]), round(gaps[len(gaps)-1]), gaps)
-	if most := slices.Max(fair); most > resumeMax {
-		t.Errorf("writes resumed after %v, at most %v is allowed", most, resumeMax)
-	}
 }
 
 func round(d time.Duration) time.Duration { return d.Round(time.Millisecond) }

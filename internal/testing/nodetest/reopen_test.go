@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"flag"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"sync"
 	"testing"
@@ -16,6 +18,8 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/storage"
+	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/testing/processes"
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
@@ -30,31 +34,29 @@ const (
 	loaders    = 16
 	valueBytes = 64
 
-	// reopenMax is generous, for slow machines.
-	reopenMax = 5 * time.Second
+	// replayedMax is more keys than fit into all memtables of memtableBytes.
+	memtableBytes = 512 << 10
+	replayedMax   = 100_000
 )
 
 var reopenKeys = flag.Int("reopen-keys", 200_000, "keys that TestTimeToReopen loads")
 
-// TestTimeToReopen loads many keys and measures the time from a node's start until it
-// is ready: after a kill, and after a clean stop. It must depend on the unflushed data,
-// not on all of it.
+// TestTimeToReopen loads many keys, and starts the node after a kill and after a clean stop.
+// What it has to replay is bounded by the memtables, not by the data. The times are only logged.
 func TestTimeToReopen(t *testing.T) {
 	suite.SkipUnlessLong(t)
-	late := watchLateness(t)
 	for _, keys := range []int{10_000, *reopenKeys} {
 		cfg := reopenConfig(t.TempDir())
 		begin := time.Now()
 		loadAndKill(t, cfg.Dir, keys)
 		t.Logf("%d keys loaded in %v", keys, round(time.Since(begin)))
 		for _, after := range []string{"a kill", "a clean stop"} {
-			begin, before := time.Now(), late.now()
-			n := reopen(t, cfg)
-			fair := late.since(begin, before)
-			t.Logf("%d keys: ready %v after %s", keys, round(time.Since(begin)), after)
-			if fair > reopenMax {
-				t.Errorf("%d keys: ready after %v", keys, fair)
+			if replayed := keys - flushedKeys(t, cfg.Dir); replayed > replayedMax {
+				t.Errorf("%d of %d keys are only in the log after %s", replayed, keys, after)
 			}
+			begin := time.Now()
+			n := reopen(t, cfg)
+			t.Logf("%d keys: ready %v after %s", keys, round(time.Since(begin)), after)
 			count(t, n, keys)
 			if err := n.Stop(t.Context()); err != nil {
 				t.Fatal(err)
@@ -64,10 +66,33 @@ func TestTimeToReopen(t *testing.T) {
 }
 
 func reopenConfig(dir string) node.Config {
-	return node.Config{
+	cfg := node.Config{
 		Name: "n1", Dir: dir, Listen: "127.0.0.1:0", Durability: node.DurabilityOS,
 		RequestTimeout: 3 * time.Minute,
 	}
+	cfg.SetTestOptions(node.TestOptions{PartBytes: memtableBytes})
+	return cfg
+}
+
+// flushedKeys counts the loaded values in the engine of a node that does not run.
+func flushedKeys(t *testing.T, dir string) (keys int) {
+	t.Helper()
+	e, err := storage.Open(storage.Default, filepath.Join(dir, "engine"), engine.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	it, err := e.NewIter(nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer it.Close()
+	for ok := it.First(); ok; ok = it.Next() {
+		if bytes.Contains(it.Value(), make([]byte, valueBytes)) {
+			keys++
+		}
+	}
+	return keys
 }
 
 // loadAndKill loads dir in a separate process, and kills it.
@@ -155,7 +180,7 @@ func reopen(t *testing.T, cfg node.Config) *node.Node {
 
 // becomeReady polls until n serves.
 func becomeReady(ctx context.Context, n *node.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()

@@ -173,12 +173,10 @@ const (
 	splits       = 10
 	merges       = 5
 	splitClients = 16
-	// splitWaitMax is more than any client waits, even on a busy machine.
-	splitWaitMax = 2 * time.Second
 )
 
-// TestSplitPause measures the longest wait of clients while shards are split and
-// merged:
+// TestSplitPause splits and merges shards under load: no put may fail. The scenario
+// TestChangesCauseNoPause bounds the latency in virtual time. This test only logs it:
 //
 //	go test ./internal/testing/nodetest -run TestSplitPause -v
 func TestSplitPause(t *testing.T) {
@@ -226,9 +224,4 @@ func TestSplitPause(t *testing.T) {
 	running.Wait()
 	t.Logf("the longest waits, in quiet seconds: %v; with a split: %v; with a merge: %v",
 		quiet, waits[:splits], waits[splits:])
-	for i, wait := range waits {
-		if wait > splitWaitMax {
-			t.Errorf("change %d: a client waited for %v", i, wait)
-		}
-	}
 }

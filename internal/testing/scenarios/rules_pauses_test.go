@@ -35,6 +35,29 @@ func TestChangesCauseNoPause(t *testing.T) {
 	}
 }
 
+// When a leader dies, all shards take writes again within two seconds.
+func TestWritesResumeAfterLeaderDies(t *testing.T) {
+	prove(t, setting{splitAt: []string{"b", "c"}}, func(st *cluster) {
+		for i := range 12 {
+			victim := st.leader(kv.ShardID(i % 4))
+			client := st.others(victim)[i/4%2]
+			began := client.Now()
+			victim.Kill()
+			for shard := range kv.ShardID(4) {
+				st.leader(shard)
+			}
+			for _, key := range []string{"a", "b", "c"} {
+				client.put(key, fmt.Sprint(i))
+			}
+			if took := time.Duration(client.Now() - began); took > 2*time.Second {
+				st.Failf("writes resumed %v after death %d", took, i)
+			}
+			victim.Start()
+			st.Wait(2 * time.Second)
+		}
+	})
+}
+
 // load has clients on all nodes, which fail the test if they wait for longer than pauseMax.
 type load struct {
 	*cluster

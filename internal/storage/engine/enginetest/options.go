@@ -58,7 +58,7 @@ func (f Files) testTablesMax(t *testing.T) {
 		t.Skip(err)
 	}
 	// The engine closes tables in the background.
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for n := countOpen(dir); n > most; n = countOpen(dir) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%d tables are open, and %d may be", n, most)

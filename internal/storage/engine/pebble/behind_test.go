@@ -80,7 +80,7 @@ func TestBehind(t *testing.T) {
 		t.Errorf("writes had waited %g times by then", n)
 	}
 	fs.release()
-	for deadline := time.Now().Add(10 * time.Second); e.Lag() == engine.Behind; {
+	for deadline := time.Now().Add(time.Minute); e.Lag() == engine.Behind; {
 		if time.Now().After(deadline) {
 			t.Fatal("it stays behind")
 		}

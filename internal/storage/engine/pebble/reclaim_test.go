@@ -146,7 +146,7 @@ func testDiskUsage(t *testing.T, valueBytes int) {
 	empty(t, e, keys)
 	noError(t, e.Flush())
 	// Pebble looks at new tables in the background.
-	for begun := time.Now(); time.Since(begun) < 20*time.Second; runtime.Gosched() {
+	for begun := time.Now(); time.Since(begun) < time.Minute; runtime.Gosched() {
 		if bytes, inUse = e.DiskUsage(); inUse <= bytes-least/2 {
 			break
 		}

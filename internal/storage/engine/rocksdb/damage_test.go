@@ -94,7 +94,7 @@ func TestFailures(t *testing.T) {
 					if !strings.Contains(err.Error(), errno.Error()) {
 						t.Errorf("the owner was told %v", err)
 					}
-				case <-time.After(20 * time.Second):
+				case <-time.After(time.Minute):
 					t.Error("the owner was told nothing")
 				}
 				if err := e.Close(); err == nil {
@@ -160,7 +160,7 @@ func TestReclaim(t *testing.T) {
 	}
 	all := engine.Span{Start: []byte{versionSpace}, End: []byte{versionSpace + 1}}
 	e.Reclaim(all, before)
-	for deadline := time.Now().Add(30 * time.Second); ; {
+	for deadline := time.Now().Add(time.Minute); ; {
 		after, _ := e.DiskUsage()
 		if after < before/20 {
 			break

@@ -24,6 +24,9 @@ import (
 // answerBytesMax is the largest response that a connection accepts; etcd has no limit.
 const answerBytesMax = 64 << 20
 
+// requestTimeout is long enough for a busy machine: no script expects a timeout.
+const requestTimeout = time.Minute
+
 // Cluster is a Miruvor cluster in this process, in memory, on ports of the loopback
 // interface. Close it.
 type Cluster struct {
@@ -63,6 +66,7 @@ func (c *Cluster) start(ctx context.Context, size int, splits [][]byte) error {
 		n, err := node.Start(node.Config{
 			Name: m.Name, Listen: m.Peer, AdvertiseClient: "127.0.0.1:2379",
 			Cluster: shape, Durability: node.DurabilityMemory, Version: "test",
+			RequestTimeout: requestTimeout,
 		})
 		if err != nil {
 			return fmt.Errorf("start %s: %w", m.Name, err)
@@ -87,6 +91,7 @@ func (c *Cluster) serve(n *node.Node) error {
 	guard := auth.NewGuard(n, c.users)
 	api := etcdapi.New(etcdapi.Options{
 		Store: guard, Maintainer: guard, Nodes: guard, Users: c.users,
+		RequestTimeout: requestTimeout,
 	})
 	c.server = api.NewServer(etcdapi.ServerOptions{})
 	c.served = make(chan error, 1)
