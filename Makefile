@@ -15,10 +15,11 @@ test: ## the quick tests
 
 # The slowest packages come first, so that the others run beside them.
 test-long: ## all tests, at full size
-	LONG_TESTS=1 go test -timeout 20m ./internal/testing/nodetest ./sim ./internal/node ./...
+	LONG_TESTS=1 go test ./internal/testing/nodetest ./sim ./internal/node ./...
 
 check: ## formatting, vet, staticcheck, go fix, tidy, vulnerabilities, race tests
-	tools/check
+	tools/lint
+	tools/race
 
 sim: ## simulate whole clusters: SEEDS=300 FIRST=1, or TIME=30s
 	tools/sim

@@ -11,13 +11,24 @@ import (
 
 const chartDir = "../../deploy/helm/miruvor"
 
+// require returns the path of a program. If it is not installed, the test is skipped, or with
+// CI=true it fails.
+func require(t *testing.T, program string) string {
+	t.Helper()
+	path, err := exec.LookPath(program)
+	if err != nil {
+		if os.Getenv("CI") == "true" {
+			t.Fatal(err)
+		}
+		t.Skip(err)
+	}
+	return path
+}
+
 // render returns what Helm makes of the chart.
 func render(t *testing.T, settings ...string) string {
 	t.Helper()
-	helm, err := exec.LookPath("helm")
-	if err != nil {
-		t.Skip("helm is not installed")
-	}
+	helm := require(t, "helm")
 	args := append([]string{"template", "miruvor", chartDir, "--namespace", "db"}, settings...)
 	out, err := exec.Command(helm, args...).CombinedOutput()
 	if err != nil {
@@ -92,10 +103,7 @@ service: {type: LoadBalancer, annotations: {internal: true}}
 
 // TestTheChartRefusesUnknownValues, which would change nothing.
 func TestTheChartRefusesUnknownValues(t *testing.T) {
-	helm, err := exec.LookPath("helm")
-	if err != nil {
-		t.Skip("helm is not installed")
-	}
+	helm := require(t, "helm")
 	for _, value := range []string{"replicaCount=5", "storage.class=ssd", "spread.zones=Always"} {
 		out, err := exec.Command(helm, "template", "miruvor", chartDir, "--set", value).CombinedOutput()
 		name, _, _ := strings.Cut(value, "=")
@@ -119,9 +127,7 @@ func TestTheChartTakesOldValues(t *testing.T) {
 
 // TestManifestsAreTheCharts: tools/manifests was run after the last change of the chart.
 func TestManifestsAreTheCharts(t *testing.T) {
-	if _, err := exec.LookPath("helm"); err != nil {
-		t.Skip("helm is not installed")
-	}
+	require(t, "helm")
 	dir := t.TempDir()
 	if out, err := exec.Command("../manifests", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

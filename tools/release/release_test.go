@@ -150,15 +150,13 @@ func TestPackagesAreReadable(t *testing.T) {
 			"/etc/miruvor.yaml",
 		},
 	} {
-		if _, err := exec.LookPath(test.command[0]); err != nil {
-			t.Logf("%s is not installed", test.command[0])
-			continue
-		}
-		cmd := exec.Command(test.command[0], test.command[1:]...)
-		cmd.Dir = filepath.Clean(dir)
-		out, err := cmd.CombinedOutput()
-		if err != nil || !strings.Contains(string(out), test.want) {
-			t.Errorf("%v: %v\n%s", test.command, err, out)
-		}
+		t.Run(test.command[0], func(t *testing.T) {
+			cmd := exec.Command(require(t, test.command[0]), test.command[1:]...)
+			cmd.Dir = filepath.Clean(dir)
+			out, err := cmd.CombinedOutput()
+			if err != nil || !strings.Contains(string(out), test.want) {
+				t.Errorf("%v: %v\n%s", test.command, err, out)
+			}
+		})
 	}
 }
