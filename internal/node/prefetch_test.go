@@ -219,7 +219,7 @@ func TestPrefetchesOverlap(t *testing.T) {
 		p := prefetcher{total: new(atomic.Int64), timeMax: patience}
 		p.slow.Store(true)
 		began := time.Now()
-		p.fetch(slowValues{}, func(u *mvcc.Upcoming) {
+		p.fetch(slowValues{}, func(u *mvcc.PrefetchSet) {
 			for i := range reads {
 				u.Seeks = append(u.Seeks, keyspace.VersionKey(nil, farKey(i), 2))
 			}
