@@ -235,7 +235,7 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 	defer ticker.Stop()
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); <-ticker.C {
 		err := ts.Exec(args[1], args[2:]...)
-		if (err != nil) == neg && pattern.MatchString(ts.ReadFile("stdout")) {
+		if (err != nil) == neg && pattern.MatchString(ts.ReadFile("stdout")+ts.ReadFile("stderr")) {
 			return
 		}
 	}
