@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -44,6 +45,7 @@ func TestSplitDoesNotWaitForLearner(t *testing.T) {
 // The lease index of a merged shard is moved at full speed while a lease waits for it. At the
 // usual pace these 3,000 entries take more than a second.
 func TestLeaseHastensMerge(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	prove(t, setting{splitAt: []string{"m"}, bounds: smallParts}, func(st *cluster) {
 		h := st.node(1)
 		st.grant(7, 100)

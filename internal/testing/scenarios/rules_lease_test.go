@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -365,6 +366,7 @@ func TestStuckRevocationsStopNoOthers(t *testing.T) {
 
 // Thousands of them delay the others by about one request timeout.
 func TestRevocationsWaitForSilentShard(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	prove(t, twoShards, func(st *cluster) {
 		st.expireMany(2000, 3, "z")
 		st.grant(7, 4)
@@ -400,6 +402,7 @@ func TestRevocationsGoOnInShardThatIsBack(t *testing.T) {
 
 // A client's revocation does not wait behind leases that have expired.
 func TestClientRevokesFirst(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	prove(t, twoShards, func(st *cluster) {
 		st.expireMany(1000, 3, "z")
 		st.grant(7, 60)
@@ -456,6 +459,7 @@ func TestFirstFutureIsKeptFromOldVersions(t *testing.T) {
 // Keys that can't all be deleted at one revision are deleted in small parts, with those of
 // other leases in between.
 func TestVeryManyKeysOfLease(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	prove(t, setting{}, func(st *cluster) {
 		st.grant(7, 60)
 		for i := range 12 {

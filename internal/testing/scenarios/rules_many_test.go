@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 	"github.com/miruvor/miruvor/sim"
 )
 
@@ -73,6 +74,7 @@ func TestSleepingShards(t *testing.T) {
 // When a node with a hundred leaders is lost, the others hold the elections in turns. All shards
 // get a leader, and sleep again once the node is back.
 func TestElectionsTakeTurns(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	const last, inOneTickMax = 300, 40
 	prove(t, many(last), func(st *cluster) {
 		st.asleep()
@@ -128,6 +130,7 @@ func TestStatusWhileWaitingForTurn(t *testing.T) {
 // More than a thousand shards learn of a compaction some at a time, and all of them do. Metrics
 // leave out those that sleep.
 func TestCompactionOfManyShards(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	const last = worker.ShardsListedMax + 50
 	prove(t, many(last), func(st *cluster) {
 		n := st.nodes[0]

@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -13,9 +14,10 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
-var reshapings = flag.Uint64("reshapings", 8, "seeds of TestChangesCauseNoPause")
+var reshapings = flag.Uint64("reshapings", 0, "seeds of TestChangesCauseNoPause, if not the usual")
 
 // pauseMax is how long a client may wait while shards are split, merged and moved.
 const pauseMax = 100 * time.Millisecond
@@ -23,7 +25,7 @@ const pauseMax = 100 * time.Millisecond
 // No request fails, and none waits for a timeout, while shards are split, merged and moved at
 // random. Messages take up to a millisecond, flushes up to twenty, and all else no time.
 func TestChangesCauseNoPause(t *testing.T) {
-	for seed := range *reshapings {
+	for seed := range cmp.Or(*reshapings, suite.Size[uint64](1, 8)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			prove(t, setting{nodes: 5}, func(st *cluster) {
 				l := newLoad(st, seed)
@@ -44,7 +46,7 @@ func TestWritesResumeAfterLeaderDies(t *testing.T) {
 			began := client.Now()
 			victim.Kill()
 			for shard := range kv.ShardID(4) {
-				st.leader(shard)
+				st.Until("a leader", time.Minute, func() bool { return st.leaderOf(shard) != nil })
 			}
 			for _, key := range []string{"a", "b", "c"} {
 				client.put(key, fmt.Sprint(i))
@@ -53,7 +55,7 @@ func TestWritesResumeAfterLeaderDies(t *testing.T) {
 				st.Failf("writes resumed %v after death %d", took, i)
 			}
 			victim.Start()
-			st.Wait(2 * time.Second)
+			st.awaitPreferred()
 		}
 	})
 }
