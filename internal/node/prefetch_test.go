@@ -2,8 +2,8 @@ package node
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
-	"os"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -62,7 +62,8 @@ func TestColdReadsShareTheirWaits(t *testing.T) {
 	var disk farDisk
 	hooks := testHooks{fs: disk.files(), bounds: replica.DefaultBounds(), prefetchMax: patience}
 	hooks.bounds.LogKeepEntries = 5
-	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityOS, hooks: hooks})
+	// With one replica the leader can't change. A new one would have to notice the slow disk again.
+	c := newClusterOf(t, 2, Cluster{Replicas: 1}, Config{Durability: DurabilityOS, hooks: hooks})
 	c.awaitAll()
 	c.putFarValues()
 	for _, test := range []struct {
@@ -72,14 +73,7 @@ func TestColdReadsShareTheirWaits(t *testing.T) {
 		{"list", c.listFarValues},
 		{"watch", c.watchFarValues},
 		{"puts", c.putFarValues},
-		{"snapshot", func() {
-			c.stop(2)
-			if err := os.RemoveAll(c.configs[2].Dir); err != nil {
-				t.Fatal(err)
-			}
-			c.start(2)
-			c.awaitReady(2)
-		}},
+		{"snapshot", c.moveFarValues},
 	} {
 		for i := range c.nodes {
 			c.stop(i)
@@ -149,9 +143,10 @@ func (c *testCluster) gather(n *Node, count int, start func(i int)) {
 }
 
 func (c *testCluster) listFarValues() {
+	const limit = 50
 	for i := 0; i < farValues(); {
-		page, err := c.nodes[0].Range(c.t.Context(),
-			kv.RangeRequest{Range: kv.Range{Start: farKey(i)}, Limit: 300})
+		page, err := c.nodes[i/limit%len(c.nodes)].Range(c.t.Context(),
+			kv.RangeRequest{Range: kv.Range{Start: farKey(i)}, Limit: limit})
 		if err != nil || len(page.KVs) == 0 {
 			c.t.Fatalf("no keys from %d on: %v", i, err)
 		}
@@ -162,6 +157,21 @@ func (c *testCluster) listFarValues() {
 			i++
 		}
 	}
+}
+
+func (c *testCluster) moveFarValues() {
+	shard := c.nodes[0].shards.Map().Locate(farKey(0))
+	from, to := shard.Nodes[0], 3-shard.Nodes[0]
+	c.await("the drain to begin", func() error {
+		_, err := c.nodes[0].DrainNode(c.t.Context(), from, true)
+		return err
+	})
+	c.await("the snapshot", func() error {
+		if c.replicaOn(int(to)-1, shard.ID, to).ID == 0 {
+			return errors.New("it is not installed")
+		}
+		return nil
+	})
 }
 
 func (c *testCluster) watchFarValues() {
