@@ -36,6 +36,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 var update = flag.Bool("update", false, "write the golden texts of scripts anew")
@@ -58,12 +59,17 @@ func TestMain(m *testing.M) {
 // $MIRUVOR_ENDPOINTS. $PORT1 to $PORT9 are free.
 func TestScripts(t *testing.T) {
 	pattern := "testdata/*.txtar"
-	if testing.Short() {
+	if !suite.Long() {
 		pattern = "testdata/client_*.txtar"
 	}
 	files, err := filepath.Glob(pattern)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if !suite.Long() && !testing.Short() { // the quick suite has a sample of real nodes
+		for _, name := range []string{"start", "etcd", "join", "tls", "restore"} {
+			files = append(files, "testdata/node_"+name+".txtar")
+		}
 	}
 	testscript.Run(t, testscript.Params{
 		Files:               files,

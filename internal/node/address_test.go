@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // restartAt restarts a node at another address, and waits until it serves.
@@ -242,6 +243,7 @@ func (c *testCluster) restartAllAt(addresses ...string) {
 
 // Each new address is still that of another node in the map.
 func TestNodesTakeEachOthersAddresses(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	for name, order := range map[string][3]int{"exchanged": {1, 0, 2}, "rotated": {1, 2, 0}} {
 		t.Run(name, func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvtest"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestConformance checks that clusters behave as kv.Store promises, through a node that
@@ -21,8 +22,8 @@ func TestConformance(t *testing.T) {
 		{"three_nodes_many_shards", 3, Cluster{Shards: len(splits) + 1, SplitAt: splits}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			if testing.Short() && test.size > 1 {
-				t.Skip("takes minutes under the race detector")
+			if test.size > 1 {
+				suite.SkipUnlessLong(t)
 			}
 			c := newClusterOf(t, test.size, test.cluster, Config{
 				Durability: DurabilityMemory, Version: "test", AdvertiseClient: "127.0.0.1:2379",

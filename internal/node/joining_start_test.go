@@ -22,6 +22,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 func TestFailedDirectoryLeavesNoMember(t *testing.T) {
@@ -287,6 +288,7 @@ func TestRemovedBeforeItHadJoined(t *testing.T) {
 // TestLateFoundersFound: all nodes have the same settings, and some of them run before the
 // others start. These must not join as nodes without data: nobody would found their shards.
 func TestLateFoundersFound(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := planCluster(t, 5, Cluster{Shards: 1, Replicas: 3}, Config{Durability: DurabilityOS})
 	c.start(4) // it has no shard
@@ -302,6 +304,7 @@ func TestLateFoundersFound(t *testing.T) {
 // TestEmptiedFoundersJoin: a founder that has lost its directory never founds again, although
 // the members that it reaches have lost theirs too, and know nothing of it.
 func TestEmptiedFoundersJoin(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newClusterOf(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityMemory})
 	c.awaitAll()
@@ -325,6 +328,7 @@ func TestEmptiedFoundersJoin(t *testing.T) {
 
 // TestLateFounderOfRestoredClusterJoins: it has the token, but not the backup.
 func TestLateFounderOfRestoredClusterJoins(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	o := takeOriginal(t)
 	c := planCluster(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})

@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // join plans and starts a node that joins the cluster, and returns its index.
@@ -110,6 +111,7 @@ func (c *testCluster) awaitCopies(want int) {
 // TestNodesLeave: two of five nodes leave, one of them the leader. Others take their
 // copies over, and they stop, before any of their clients gets an error.
 func TestNodesLeave(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, 2, DurabilityOS)
 	c.awaitAll()
@@ -394,6 +396,7 @@ func TestWrongTurnsOfJoining(t *testing.T) {
 // TestFoundedAgain: the first node of a cluster that has grown loses its directory, and
 // is started as it was at first. It must not continue as an empty cluster.
 func TestFoundedAgain(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newTestCluster(t, 1, 1, DurabilityOS)
 	c.awaitReady(0)
@@ -434,6 +437,7 @@ func TestFoundedAgain(t *testing.T) {
 // TestFounderJoinsAgain: a node that lost its directory joins the cluster that it
 // founded with others, whose members never changed.
 func TestFounderJoinsAgain(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, 1, DurabilityOS)
 	c.awaitAll()
@@ -455,6 +459,7 @@ func TestFounderJoinsAgain(t *testing.T) {
 // it. After the members have changed, a node that lost its directory comes back with
 // the same settings.
 func TestSameSettingsForAll(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := planCluster(t, 3, Cluster{Shards: 1}, Config{Durability: DurabilityOS})
 	for i := range c.configs {

@@ -3,11 +3,14 @@ package node
 import (
 	"fmt"
 	"testing"
+
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // A node was down while another one took the place of a member. These two are the majority that is
 // left, and the first has never heard of the second.
 func TestMajorityWithMemberThatJoinedMeanwhile(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	for name, moves := range map[string]bool{"it is dialled": false, "it has --join": true} {
 		t.Run(name, func(t *testing.T) {

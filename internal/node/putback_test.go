@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // setAside stops a node and sets its directory aside.
@@ -105,6 +106,7 @@ func TestLastButOneCopyComesBack(t *testing.T) {
 // replace their copy on n3, the others need it. Once put back, the old directory
 // provides these copies.
 func TestPartOfADirectoryComesBack(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newClusterOf(t, 4, Cluster{Shards: 4, Replicas: 3}, Config{Durability: DurabilityOS})
 	c.awaitAll()

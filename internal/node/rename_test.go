@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // restartAs restarts a node with a name, and waits until its directory has that.
@@ -228,6 +229,7 @@ func TestRenameToNameTakenMeanwhile(t *testing.T) {
 
 // TestRenameIsInterrupted: a node that was killed while it was renamed starts with either name.
 func TestRenameIsInterrupted(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	steps := map[string]func(c *testCluster){
 		"after the map has changed": func(c *testCluster) {

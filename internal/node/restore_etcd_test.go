@@ -173,6 +173,7 @@ func TestRestoreFromEtcd(t *testing.T) {
 
 // TestRestoreFromEtcdWithBump: revisions are skipped, and the older ones are compacted.
 func TestRestoreFromEtcdWithBump(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	file, want := etcdOriginal(t)
 	c := planCluster(t, 1, Cluster{Shards: 2}, Config{Durability: DurabilityOS})
@@ -211,6 +212,7 @@ func TestDamagedEtcdSnapshot(t *testing.T) {
 // TestStoppedRestoreFromEtcd: a restore can be stopped after it has read the file, and
 // repeated.
 func TestStoppedRestoreFromEtcd(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	file, _ := etcdOriginal(t)
 	c := planCluster(t, 1, Cluster{}, Config{Durability: DurabilityOS})

@@ -21,6 +21,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // original is a backup of a cluster, and its contents.
@@ -367,6 +368,7 @@ func (c *testCluster) versions(i int) int {
 // TestRestoredNodeLosesItsDirectory makes a restored node rejoin: with the token and an
 // empty directory, restored again, and with an empty directory and the address of another.
 func TestRestoredNodeLosesItsDirectory(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	o := takeOriginal(t)
 	c := restoredCluster(t, o, 3, Cluster{Shards: 2}, repair.Backup{})

@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/repair"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // recoverShards stops a node, recovers shards there, and starts it again.
@@ -246,6 +247,7 @@ func TestRecoverLeavesReplacedCopies(t *testing.T) {
 // TestRecoverRefusesUnmetDirectory: n1 got another directory while n5 was down. After a recovery
 // on n5 that directory stops, although n5 has never met it. A new one takes its place.
 func TestRecoverRefusesUnmetDirectory(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c := newClusterOf(t, 5, Cluster{Shards: 1, Replicas: 5}, Config{Durability: DurabilityOS})
 	replaceFirst := func() {

@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/repair"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // TestSplitCrash: power is lost at any moment while shards are split and merged. The
@@ -113,6 +114,7 @@ func crashesOfSplits(t *testing.T, keys int) ([]*vfs.MemFS, placement.Map) {
 // merged. It has every key, and its shards can be split again. In half of the cases the
 // node knew the final map.
 func TestRecoverAmidSplit(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	const keys = 400
 	left, after := crashesOfSplits(t, keys)

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/storage/engine"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // history is so many versions of each of so many keys. Their values hardly differ, and are
@@ -116,6 +117,7 @@ func wantCut(t *testing.T, e *Engine) {
 }
 
 func TestCompactionsCutTablesOfManyVersions(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	for _, h := range histories {
 		t.Run(h.String(), func(t *testing.T) {
 			e := openForCuts(t)
