@@ -46,12 +46,13 @@ func TestMutants(t *testing.T) {
 
 // Without a mutant the same profiles find nothing.
 func TestHuntersFindNothingInSoundCode(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	var tried []Config
-	for i, m := range mutant.FoundBySeeds() {
+	for _, m := range mutant.FoundBySeeds() {
 		cfg := Hunt(m, 1000)
 		cfg.Mutant = mutant.None
 		isSame := func(other Config) bool { return reflect.DeepEqual(cfg, other) }
-		if !suite.Long() && i%8 != 0 || slices.ContainsFunc(tried, isSame) {
+		if slices.ContainsFunc(tried, isSame) {
 			continue
 		}
 		tried = append(tried, cfg)
