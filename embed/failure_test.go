@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
@@ -66,6 +67,37 @@ func TestDiskFailuresComeByErr(t *testing.T) {
 				t.Errorf("some of %d keys are lost", acknowledged)
 			}
 		})
+	}
+}
+
+// Corruption would call for a rebuild, but a directory that can't be read may be intact.
+func TestUnreadableDirectoryIsNotCorrupt(t *testing.T) {
+	checkLeaks(t)
+	dir := t.TempDir()
+	s := startReady(t, Config{Dir: dir})
+	must(t, put(t, s, "key"))
+	must(t, s.Close())
+	for _, fault := range []faultfs.Fault{
+		{Ops: faultfs.Open, Files: "/engine", Errno: syscall.EIO},
+		{Ops: faultfs.Open, Files: "/engine", Errno: syscall.EACCES},
+		{Ops: faultfs.Open, Files: "/log", Errno: syscall.EIO},
+		{Ops: faultfs.Read, Files: "/log/", Errno: syscall.EIO},
+		{Ops: faultfs.Read, Files: "MANIFEST", Errno: syscall.EIO},
+		{Ops: faultfs.Read, Files: ".sst", Errno: syscall.EIO},
+		{Ops: faultfs.Read, Files: "node.json", Errno: syscall.EIO},
+	} {
+		disk := faultfs.New(vfs.Default, 1)
+		disk.Inject(fault)
+		s, err := startWith(t, dir, node.TestOptions{Files: disk})
+		if err == nil {
+			t.Fatalf("%+v: it has started, and closes with %v", fault, s.Close())
+		}
+		if errors.Is(err, kv.ErrCorrupt) || !strings.Contains(err.Error(), fault.Errno.Error()) {
+			t.Errorf("%+v: %v", fault, err)
+		}
+	}
+	if keys := count(t, startReady(t, Config{Dir: dir})); keys != 1 {
+		t.Errorf("%d keys are left, want 1", keys)
 	}
 }
 

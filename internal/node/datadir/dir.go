@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -142,10 +144,14 @@ func (d *Dir) Sync(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// Has reports whether a part of the directory has files in it.
-func (d *Dir) Has(part string) bool {
+// Has reports whether a part of the directory has files in it. A part that can't be listed is an
+// error: its data may be intact.
+func (d *Dir) Has(part string) (bool, error) {
 	names, err := List(d.FS, d.Join(part))
-	return err == nil && len(names) > 0
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
+		return false, fmt.Errorf("data: %w", err)
+	}
+	return len(names) > 0, nil
 }
 
 // CheckComplete refuses a directory that has lost its log or its engine. Without its log a
@@ -153,8 +159,11 @@ func (d *Dir) Has(part string) bool {
 // data. A new directory gets the log first, then the engine, and groups in the log
 // last.
 func (d *Dir) CheckComplete() error {
-	hasLog, hasEngine := d.Has(LogDir), d.Has(EngineDir)
-	switch {
+	hasLog, logErr := d.Has(LogDir)
+	hasEngine, engineErr := d.Has(EngineDir)
+	switch err := cmp.Or(logErr, engineErr); {
+	case err != nil:
+		return err
 	case hasEngine && !hasLog:
 		return d.IncompleteError("an engine", "log")
 	case hasLog && !hasEngine:

@@ -83,7 +83,10 @@ func refuseIfNeeded(d *datadir.Dir, copies map[kv.ShardID]Copy) error {
 	if _, err := d.FS.Stat(d.Path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := datadir.CheckUnlocked(d.FS, d.Path); err != nil || !d.Has(datadir.LogDir) {
+	if err := datadir.CheckUnlocked(d.FS, d.Path); err != nil {
+		return err
+	}
+	if hasLog, err := d.Has(datadir.LogDir); err != nil || !hasLog {
 		return err
 	}
 	groups, _, err := raftlog.Inspect(d.FS, d.Join(datadir.LogDir))
