@@ -32,6 +32,7 @@ func (d *demoCommand) configs() (configs []*config.Resolved, err error) {
 		if err != nil {
 			return nil, err
 		}
+		resolved.Node.Cluster.Shards = d.shards // Resolve takes 1 for "as many as SplitAt makes"
 		configs = append(configs, resolved)
 	}
 	return configs, nil
