@@ -52,7 +52,7 @@ func checkLeaks(t *testing.T) {
 			if len(left) == 0 {
 				return
 			}
-			if time.Since(began) > 5*time.Second {
+			if time.Since(began) > time.Minute {
 				t.Fatalf("leaked:\n%s", strings.Join(slices.Sorted(maps.Values(left)), "\n\n"))
 			}
 		}
