@@ -189,9 +189,18 @@ func (e *evaluator) run() error {
 	return nil
 }
 
-// revalidate handles the two things that can change between parts although the keys don't: a
-// lease may have begun to end, and other writes have taken the revisions below own.
+// revalidate handles what can change between parts although the keys don't: the compaction floor
+// may have risen, a lease may have begun to end, and other writes have taken the revisions below
+// own.
 func (e *evaluator) revalidate(own kv.Revision) error {
+	for _, s := range e.steps {
+		if s.op == nil || s.op.Range == nil {
+			continue
+		}
+		if err := CheckFloor(s.op.Range.Revision, e.view.Compacted); err != nil {
+			return err
+		}
+	}
 	// No write to the keys is in flight, so any provisional revision is this transaction's.
 	r := resolver{number: func(uint64) (kv.Revision, bool) { return own, true }}
 	r.results(e.response.Results)

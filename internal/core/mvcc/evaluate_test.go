@@ -101,3 +101,23 @@ func TestLeaseEndsBetweenParts(t *testing.T) {
 		t.Errorf("the last part: %v", err)
 	}
 }
+
+// A write is ordered at its last part, and so after a compaction between its parts.
+func TestWriteReadsCompactedRevision(t *testing.T) {
+	req := &kv.TxnRequest{Success: []kv.Op{
+		{Range: &kv.RangeRequest{Range: kv.PointRange([]byte("a")), Revision: 2}},
+		{Put: &kv.PutRequest{Key: []byte("b")}},
+	}}
+	for floor, want := range map[kv.Revision]error{2: nil, 3: kv.ErrCompacted} {
+		v := View{Reader: memory.New(), Current: 3, Progress: &Progress{}}
+		v.Progress.NextPart(cost.Seek)
+		if _, err := Evaluate(v, req, Provisional(1)); !errors.Is(err, ErrUnfinished) {
+			t.Fatal(err)
+		}
+		v.Compacted = floor
+		v.Progress.NextPart(cost.Seek)
+		if _, err := Evaluate(v, req, Provisional(2)); !errors.Is(err, want) {
+			t.Errorf("compacted at %d: %v, want %v", floor, err, want)
+		}
+	}
+}
