@@ -15,7 +15,12 @@ import (
 type background struct {
 	budgets [pace.Priorities]pace.Budget
 	// last is the index of the active replica that last used each budget.
-	last    [pace.Priorities]int
+	last [pace.Priorities]int
+	// lowPaused is set from when the budget of pace.Low runs out until the next tick. Only a tick
+	// activates the replicas without requests, and the others would leave them no budget.
+	lowPaused bool
+	// ticks rotates the replica that gets that budget first. It may keep it for the whole tick.
+	ticks   uint16
 	windows sweepWindows
 	// copiedUntil is when the last copy of history ends, by the estimate. The next one waits for
 	// that, so that other events come between them in virtual time too.
@@ -42,7 +47,7 @@ const (
 	copyPartsMax  = 40
 )
 
-// tick updates the pressure.
+// tick updates the pressure, and resumes the work of low priority.
 func (b *background) tick() {
 	switch {
 	case b.diskFull:
@@ -54,14 +59,16 @@ func (b *background) tick() {
 	default:
 		b.pressure = pace.Idle
 	}
-	b.inputs, b.written = 0, 0
+	b.inputs, b.written, b.lowPaused = 0, 0, false
+	b.ticks++
+	b.last[pace.Low] = int(b.ticks)
 }
 
 // work runs one time slice of each priority that has budget left. It reports whether any did work.
 func (b *background) work(now wire.Instant, s *schedule, out *replica.Output) (worked bool) {
 	for priority := range pace.Priorities {
 		budget, last := &b.budgets[priority], &b.last[priority]
-		if budget.Wait(time.Duration(now)) > 0 {
+		if budget.Wait(time.Duration(now)) > 0 || priority == pace.Low && b.lowPaused {
 			continue
 		}
 		var spent time.Duration
@@ -77,6 +84,7 @@ func (b *background) work(now wire.Instant, s *schedule, out *replica.Output) (w
 		}
 		budget.Spend(time.Duration(now), priority.Cost(spent, b.pressure))
 	}
+	b.lowPaused = b.lowPaused || b.budgets[pace.Low].Wait(time.Duration(now)) > 0
 	return worked
 }
 

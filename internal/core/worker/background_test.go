@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -50,6 +51,33 @@ func TestSweepYieldsToClients(t *testing.T) {
 			t.Errorf("%s: %d versions a tick, want %d to %d", name, got, c.least, c.most)
 		}
 		s.close()
+	}
+}
+
+// A shard with requests is in every pass, and one without only after a tick. Both get to sweep.
+func TestBusyShardDoesNotStarveSweeps(t *testing.T) {
+	s := newScene(t, 1, placement.Layout{
+		Nodes: []kv.NodeID{1}, Shards: 2, Replicas: 1, SplitAt: [][]byte{[]byte("m")},
+	})
+	defer s.close()
+	s.wait(time.Second)
+	for range 3000 {
+		s.submit(put("a"))
+		s.submit(put("z"))
+	}
+	s.wait(50 * time.Millisecond)
+	s.submit(compactAt(s.worker.Load().Oracle.Last))
+	for range 20 {
+		for range 50 {
+			s.now += wire.Instant(time.Millisecond)
+			s.submit(Request{Range: &kv.RangeRequest{Range: kv.PointRange([]byte("a"))}})
+		}
+		s.worker.Tick(s.now)
+		s.pass()
+	}
+	busy, idle := s.worker.Replica(1).Load().SweptVersions, s.worker.Replica(2).Load().SweptVersions
+	if min(busy, idle) <= max(busy, idle)/4 {
+		t.Errorf("the busy shard swept %d versions, the idle one %d", busy, idle)
 	}
 }
 
