@@ -12,7 +12,7 @@ import (
 //
 // A bundle is a number that stands for the heartbeats of up to 64 idle shards with the same
 // followers (wire.Bundle). They are sent once in full, and then only by that number. The
-// replicas sleep meanwhile: the bundle keeps what the heartbeats tell, and passes it on
+// replicas sleep meanwhile: the bundle keeps what the heartbeats report, and passes it on
 // before a replica gets any other input. A bundle never changes. It ends when one of its
 // replicas wakes, and the others get a new one at the next tick.
 type sentBundles struct {
@@ -28,7 +28,7 @@ type sentBundle struct {
 	// leaders is nil once the bundle has ended.
 	leaders   []*replica.Replica
 	followers []bundleFollower
-	// partial tells that the shards have more followers, which are silent.
+	// partial means that the shards have more followers, which are silent.
 	partial bool
 	// closed is closed in all of the shards.
 	closed kv.Revision

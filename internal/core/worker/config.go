@@ -50,19 +50,19 @@ type Config struct {
 	// OracleWindow is how many revisions the oracle reserves ahead.
 	OracleWindow oracle.Window
 	Thresholds
-	// Restarted tells that the node may have voted before.
+	// Restarted means that the node may have voted before.
 	Restarted bool
 	Logger    *slog.Logger
 }
 
-// Thresholds tell from which size on a worker saves work. The simulator lowers them; 0 is the
+// Thresholds are the sizes at which a worker saves work. The simulator lowers them; 0 is the
 // usual one.
 type Thresholds struct {
 	// RoundWrites is the size of a round of writes that makes the next one wait: see rounds.
 	RoundWrites int
 	// BundleShards is how many idle shards it takes for a bundle: see sentBundles.
 	BundleShards int
-	// TickedMax is how many replicas are ticked before they take turns: see turns.
+	// TickedMax is how many replicas are ticked before elections are rate-limited: see turns.
 	TickedMax int
 }
 
@@ -105,7 +105,7 @@ type Request struct {
 	// CountDeadline replaces Deadline, if it is later, while the keys of a large range
 	// to delete are counted. See Cancel.
 	CountDeadline wire.Instant
-	// LongValues tells that the answer to a range is probably long, even for a single key.
+	// LongValues means that the answer to a range is probably long, even for a single key.
 	LongValues bool
 }
 
@@ -134,7 +134,7 @@ type Effects struct {
 	Births []replica.Birth
 	// Given are counts for shards of other workers. The caller passes each to OfferCounts there.
 	Given []replica.GivenCounts
-	// FlushSoon asks for a background flush of the engine, for a split, a merge or a deleted copy.
+	// FlushSoon asks for a background engine flush, for a split, a merge or a deleted replica.
 	FlushSoon bool
 	// WriteLog asks for an append to the log even if there are no Saves: a removal waits for it.
 	WriteLog bool

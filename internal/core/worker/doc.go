@@ -21,8 +21,8 @@
 //	idleShards     ticks the replicas of idle shards, and joins their heartbeats
 //	sentBundles,
 //	heardBundles   let most of these replicas sleep
-//	turns          lets many replicas hold their elections one after the other
-//	moves          lets leaders make new copies a few at a time
+//	turns          rate-limits the elections of many replicas
+//	moves          lets leaders add replicas a few at a time
 //	lifecycle      opens, creates and deletes replicas
 //	Snapshots      which snapshots are needed here, and their installation
 //	removalChecks  asks whether replicas here were removed

@@ -170,7 +170,7 @@ func (s *idleShards) receive(now wire.Instant, from kv.NodeID, m *wire.Heartbeat
 }
 
 // follow passes a heartbeat to its follower, and reports whether that takes it. It adds to
-// the answer if it does so for a bundle, or refuses. A follower that waits for its turn
+// the answer if it does so for a bundle, or refuses. A follower that waits for an election slot
 // refuses nothing yet, because the leader would become active.
 func (s *idleShards) follow(
 	now wire.Instant, from kv.NodeID, h *wire.Heartbeat, answer *wire.Heartbeats,

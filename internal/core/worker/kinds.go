@@ -40,7 +40,7 @@ func (rs *Replicas) kindsChanged() {
 }
 
 // tellKinds tells a replica the highest kind of log entry that it may write, given entryKinds.
-// The map and the records of the system shard also concern nodes without a copy.
+// The map and the records of the system shard also concern nodes without a replica.
 func (rs *Replicas) tellKinds(r *replica.Replica, kinds wire.EntryKind) {
 	if r.Shard() == kv.SystemShard {
 		kinds = min(kinds, rs.memberKinds())
@@ -48,7 +48,7 @@ func (rs *Replicas) tellKinds(r *replica.Replica, kinds wire.EntryKind) {
 	r.SetEntryKinds(kinds)
 }
 
-// entryKinds returns the highest kind of log entry that all nodes with copies are known to apply.
+// entryKinds returns the highest kind of log entry that all nodes with replicas can apply.
 func (rs *Replicas) entryKinds() wire.EntryKind {
 	m, lowest, least := rs.rpc.Map(), replica.EntryKindMax, wire.EntryKind(0)
 	if len(m.Nodes) > 0 {

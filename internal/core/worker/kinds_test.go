@@ -13,7 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// A member without a copy holds back the first map and the first record until it has told
+// A member without a replica holds back the first map and the first record until it has told
 // that it knows them. Later, a member that never starts holds back nothing.
 func TestMembersWithoutCopiesAreCounted(t *testing.T) {
 	s := newScene(t, 1, placement.Layout{Nodes: []kv.NodeID{1, 2}, Shards: 1, Replicas: 1})
@@ -52,7 +52,7 @@ func TestMembersWithoutCopiesAreCounted(t *testing.T) {
 	expect(change, "map 3")
 }
 
-// What a node tells counts for more than what the map has recorded, and the next map has it. The
+// What a node reports overrides what the map has recorded, and the next map has it. The
 // record does not rise while a member has told nothing.
 func TestToldKindsGoBeforeRecordedOnes(t *testing.T) {
 	s := newScene(t, 1, placement.Layout{Nodes: []kv.NodeID{1, 2}, Shards: 1, Replicas: 1})

@@ -24,8 +24,8 @@ type Load struct {
 // ShardsListedMax keeps the metrics of a node below 30,000 lines while most shards are idle.
 const ShardsListedMax = 1024
 
-// ReplicaCounts has the numbers of a worker's replicas that are ticked, that wait for their
-// turn, and that are idle and awake or asleep.
+// ReplicaCounts has the numbers of a worker's replicas that are ticked, that wait for an
+// election slot, and that are idle and awake or asleep.
 type ReplicaCounts struct{ Active, Waiting, Idle, Asleep int }
 
 // ShardLoad has the status and the numbers of a replica.

@@ -21,7 +21,7 @@ type mapSteps struct {
 
 	// shards are the affected shards of this worker.
 	shards []kv.ShardID
-	// reporting tells that a report is pending. After an error it is repeated at
+	// reporting means that a report is pending. After an error it is repeated at
 	// retryAt, or with the next map.
 	reporting bool
 	retryAt   wire.Instant

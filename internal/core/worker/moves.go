@@ -9,21 +9,21 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// moves lets the leaders of a worker make new copies a few at a time. One map may want hundreds,
+// moves lets the leaders of a worker add replicas a few at a time. One map may want hundreds,
 // as after a drain. Each of these shards would be awake until its snapshot is sent, and would keep
 // its log and a view of the engine for it.
 //
-// Only the new replica waits. The shard logs its new nodes at once: a recovery takes a copy that
-// lacks them for one that has missed the move.
+// Only the new replica waits. The shard logs its new nodes at once: a recovery takes a replica
+// that lacks them for one that has missed the move.
 type moves struct {
 	replicas *Replicas
-	// queue has the leaders that wait, the next one first. waiting has the node of each copy.
+	// queue has the leaders that wait, the next one first. waiting has their target nodes.
 	queue   []*replica.Replica
 	waiting map[*replica.Replica]kv.NodeID
 	running []move
 }
 
-// move is the turn of a leader to add a replica on a node.
+// move is a slot in which a leader adds a replica on a node.
 type move struct {
 	r     *replica.Replica
 	to    kv.NodeID
@@ -31,18 +31,18 @@ type move struct {
 }
 
 const (
-	// movesMax bounds the turns at a time, movesToNodeMax those for one node. So a node that is
-	// down or slow does not keep the copies for others waiting.
+	// movesMax bounds the concurrent moves, movesToNodeMax those for one node. So a node that is
+	// down or slow does not delay moves to the others.
 	movesMax       = 6
 	movesToNodeMax = 4
-	// A turn ends after moveGrace unless a snapshot is being sent.
+	// A move ends after moveGrace unless a snapshot is being sent.
 	moveGrace = wire.Instant(time.Second)
 )
 
-// add makes a new replica wait for turns. The system shard needs none.
+// add makes a new replica wait for a slot before each move. The system shard needs none.
 func (ms *moves) add(r *replica.Replica) { r.Members().HoldCopies(r.Shard() != kv.SystemShard) }
 
-// tick ends turns, and begins the next ones.
+// tick ends moves, and begins the next ones.
 func (ms *moves) tick(now wire.Instant) {
 	ms.running = slices.DeleteFunc(ms.running, func(mv move) bool {
 		begins := now < mv.began+moveGrace && mv.r.Members().LacksCopy(mv.to)
@@ -66,7 +66,7 @@ func (ms *moves) tick(now wire.Instant) {
 	})
 }
 
-// enqueue has a leader wait for a turn, if it needs one. An idle one is not ticked, so call it also
+// enqueue has a leader wait for a slot, if it needs one. An idle one is not ticked, so call it also
 // when the map or a peer has changed.
 func (ms *moves) enqueue(r *replica.Replica) {
 	if to := r.Members().HeldCopy(); to != 0 {
@@ -77,7 +77,7 @@ func (ms *moves) enqueue(r *replica.Replica) {
 	}
 }
 
-// hasRoom reports whether a further turn for a node may begin.
+// hasRoom reports whether another move to a node may begin.
 func (ms *moves) hasRoom(to kv.NodeID) bool {
 	same := 0
 	for _, mv := range ms.running {

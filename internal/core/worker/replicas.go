@@ -31,7 +31,7 @@ type Replicas struct {
 	ticked []*replica.Replica
 	turns  turns
 	idle   idleShards
-	// crowded tells that there are too many to tick: see replica.Replica.SetCrowded.
+	// crowded means that there are too many to tick: see replica.Replica.SetCrowded.
 	crowded bool
 	moves   moves
 
@@ -47,7 +47,7 @@ type Replicas struct {
 	copies map[kv.NodeID]int
 	// cache is the memory for the versions that the replicas cache.
 	cache *mvcc.CachePool
-	// writesPaused tells that the writes of the leaders here wait: see PauseWrites.
+	// writesPaused means that the writes of the leaders here wait: see PauseWrites.
 	writesPaused bool
 }
 
@@ -234,7 +234,7 @@ func (rs *Replicas) SetStrained(strained bool) { rs.schedule.background.strained
 func (rs *Replicas) Pressure() pace.Pressure { return rs.schedule.background.pressure }
 
 // Campaign starts elections in the shards that prefer this node as their leader. If there
-// are too many, they wait for their turns.
+// are too many, they wait for election slots.
 func (rs *Replicas) Campaign() {
 	rs.touchAll(func(r *replica.Replica) {
 		waits := rs.crowded && r.Shard() != kv.SystemShard
@@ -269,7 +269,7 @@ func (rs *Replicas) Status() []kv.ShardStatus {
 	return list
 }
 
-// status describes a replica. One that waits for its turn has lost its leader or its majority,
+// status describes a replica. One that awaits an election slot has lost its leader or quorum,
 // even if Raft does not know yet.
 func (rs *Replicas) status(r *replica.Replica) kv.ShardStatus {
 	if rs.turns.waiting[r] {

@@ -12,7 +12,7 @@ import (
 // once, otherwise one after the other in key order until the limit is reached.
 //
 // A count and a hold need all shards, and so does a serializable range, to find its revision. With
-// a limit, these begin with a survey: the first shard returns keys, and the others only tell
+// a limit, these begin with a survey: the first shard returns keys, and the others only report
 // whether they have any, or how many.
 type multiShardScan struct {
 	shards []placement.Shard

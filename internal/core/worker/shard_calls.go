@@ -13,7 +13,7 @@ import (
 type shardCall struct {
 	shardrpc.Call
 	call *call
-	// done tells that the shard answered with success.
+	// done means that the shard answered with success.
 	done bool
 	// inactiveLeases counts its answers that a lease is not active.
 	inactiveLeases int

@@ -34,7 +34,7 @@ type systemMonitor struct {
 	// term is the term of the leader that last answered, at heardAt.
 	term    uint64
 	heardAt wire.Instant
-	// asking tells that a request is pending; the next one is due at askAt.
+	// asking means that a request is pending; the next one is due at askAt.
 	asking bool
 	askAt  wire.Instant
 	// mapAt is the time of the next request for a newer map.
@@ -93,7 +93,7 @@ func (o *systemMonitor) hear(now wire.Instant, told *wire.Alarms) {
 	o.term, o.heardAt = max(o.term, told.Term), now
 }
 
-// announceMap tells the version of a new map to the nodes that may not get it by the log of the
+// announceMap sends the version of a new map to the nodes that may not get it by the log of the
 // system shard, which sys leads. A new leader repeats it: the last one may have died too early.
 func (o *systemMonitor) announceMap(sys *replica.Replica, effects *Effects) {
 	version := sys.ClusterMap().Current().Version()

@@ -10,12 +10,12 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// turns limits the elections of a worker with many replicas. After a start, or the loss of a
+// turns rate-limits the elections of a worker with many replicas. After a start, or the loss of a
 // node, thousands may need one. If all were ticked, heartbeats would take longer than leases
 // last, and no shard would ever become idle.
 //
 // So while the worker is crowded, a replica that is out of touch with its group is ticked
-// only when it is its turn. Until then it still answers messages and requests.
+// only during its election slot. Until then it still answers messages and requests.
 type turns struct {
 	cfg      *Config
 	replicas *Replicas
@@ -25,7 +25,7 @@ type turns struct {
 	waiting map[*replica.Replica]bool
 	// touched has those that have had an input since the last tick.
 	touched []*replica.Replica
-	// until has the end of each turn.
+	// until has the end of each replica's slot.
 	until map[kv.ShardID]wire.Instant
 }
 
@@ -33,8 +33,8 @@ const (
 	// tickedMax is the usual number of replicas beyond which a worker is crowded.
 	// Ticking that many takes a fifth of a processor.
 	tickedMax = 256
-	// A tick begins turns for one part in turnsPart of that number at most, and for one in
-	// turnsPartLeast however many replicas are ticked.
+	// A tick grants slots to at most 1/turnsPart of that number, and to at least
+	// 1/turnsPartLeast however many replicas are ticked.
 	turnsPart      = 8
 	turnsPartLeast = 128
 	// turnLength is enough for two elections.
@@ -75,7 +75,7 @@ func (t *turns) tick(now wire.Instant) {
 	}
 }
 
-// enqueue makes the replicas wait that are out of touch and have no turn.
+// enqueue queues the replicas that are out of touch and have no slot.
 func (t *turns) enqueue(now wire.Instant) {
 	rs, first := t.replicas, len(t.queue)
 	rs.ticked = slices.DeleteFunc(rs.ticked, func(r *replica.Replica) bool {
@@ -90,7 +90,7 @@ func (t *turns) enqueue(now wire.Instant) {
 	})
 }
 
-// begin gives a replica its turn.
+// begin gives a replica an election slot.
 func (t *turns) begin(now wire.Instant, r *replica.Replica) {
 	t.release(r)
 	t.until[r.Shard()] = now + turnLength

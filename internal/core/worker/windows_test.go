@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// TestSweepsShareTheirMemory: each shard alone would take a third of it, and they get their turns
+// TestSweepsShareTheirMemory: each shard alone would take a third of it, and they sweep
 // in any order.
 func TestSweepsShareTheirMemory(t *testing.T) {
 	const shards, keyBytes = 5, 2000

@@ -225,7 +225,7 @@ func (w *Worker) receiveRaft(now wire.Instant, from kv.NodeID, m *wire.Raft) {
 func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request) {
 	r, ok := w.replicas.touch(req.Shard)
 	anyMap := req.Map != nil && !req.Map.Once() && !req.Map.Linearizable
-	// Any such request tells of a map. Without a leader of the system shard, nothing else does.
+	// Any such request reveals a map. Without a leader of the system shard, nothing else does.
 	if anyMap && from.Node != w.cfg.Node {
 		w.rpc.MapAnnounced(now, from.Node, req.Map.Known)
 	}

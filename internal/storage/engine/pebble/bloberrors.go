@@ -10,7 +10,7 @@ import (
 // write or the sync of one fails. A blob file is written together with a table, which Pebble
 // syncs after it. That sync returns the error instead, and Pebble removes both files.
 //
-// Nothing tells which table that is. So all fail that are being written for the same kind of
+// That table is unknown. So all fail that are being written for the same kind of
 // work: flushes, or compactions.
 type blobErrors struct {
 	flushes, compactions atomic.Pointer[error]

@@ -27,7 +27,7 @@ func (b *borders) flushBegins() { b.smallFlush.Store(b.records.Swap(0) < borderR
 func (b *borders) flushEnds() { b.smallFlush.Store(false) }
 
 // isSmallFlush reports whether a table that begins at start is that of a small flush. Pebble does
-// not tell which job asks, so this is the first after such a flush has begun, if it begins below
+// not say which job asks, so this is the first after such a flush has begun, if it begins below
 // the versions. A flush of nothing but deleted versions does not, and gets borders.
 func (b *borders) isSmallFlush(start []byte) bool {
 	return b.smallFlush.Swap(false) && len(start) > 0 && start[0] < versionSpace

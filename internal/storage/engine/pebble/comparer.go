@@ -7,7 +7,7 @@ import (
 )
 
 // comparer orders keys as bytes.Compare does. It differs from Pebble's own in
-// that it tells the prefix of a version key from its revision, so that one
+// that it separates the prefix of a version key from its revision, so that one
 // filter entry serves all versions of a user key.
 //
 // Pebble wants prefixes to order keys before suffixes do. That holds for keys

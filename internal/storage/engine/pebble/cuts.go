@@ -29,7 +29,7 @@ type cuts struct {
 	plans map[int]func() cutPlan
 }
 
-// cutPlan tells how a flush or a compaction keeps its tables within the bound.
+// cutPlan describes how a flush or a compaction keeps its tables within the bound.
 type cutPlan struct {
 	// keys are the cuts, in order.
 	keys [][]byte
@@ -67,7 +67,7 @@ func (c *cuts) jobEnds(job int) {
 }
 
 // next returns the first cut after start, nil for none, and whether the tables up to there may have
-// value blocks. Pebble does not tell which job asks, so each follows the plans of all.
+// value blocks. Pebble does not say which job asks, so each follows the plans of all.
 func (c *cuts) next(start []byte) (cut []byte, valueBlocks bool) {
 	c.mu.Lock()
 	plans := slices.Collect(maps.Values(c.plans))

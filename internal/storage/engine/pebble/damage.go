@@ -18,7 +18,7 @@ func damageAt(file string, offset int64, what string) Damage {
 	return Damage{File: file, Offset: offset, What: what}
 }
 
-// Pebble tells where a table is damaged in words only.
+// Pebble reports where a table is damaged only in the error text.
 var (
 	badBlock     = regexp.MustCompile(`block (\d+)/\d+: `)
 	missingTable = regexp.MustCompile(`(\d{6,}): file \d+ \(type sstable\) unknown`)
@@ -67,7 +67,7 @@ func (e *Engine) openDamage(err error) error {
 	return errors.Join(list...)
 }
 
-// valueDamage makes a Damage of what Pebble says of a damaged blob file, and tells the owner.
+// valueDamage makes a Damage of what Pebble says of a damaged blob file, and notifies the owner.
 // Pebble does that for tables only.
 func (e *events) valueDamage(err error) error {
 	if err == nil || !pebble.IsCorruptionError(err) ||

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// durable tells whether the memtables have data, so that an unnecessary flush costs
+// durable tracks whether the memtables have data, so that an unnecessary flush costs
 // nothing.
 type durable struct {
 	// begun and ended count commits, before and after they are applied.
@@ -26,7 +26,7 @@ type durable struct {
 	flushed uint64
 }
 
-// flushBegins and flushEnds are called by Pebble, in turn.
+// flushBegins and flushEnds are called alternately by Pebble.
 func (d *durable) flushBegins() { d.flushing.Store(d.unflushed.Swap(0)) }
 func (d *durable) flushEnds()   { d.flushing.Store(0) }
 

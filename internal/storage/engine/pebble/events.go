@@ -60,7 +60,7 @@ func newEvents(opts *Options, d *durable) *events {
 	return ev
 }
 
-// fail tells the owner, and everybody who waits for a flush, that the engine is
+// fail notifies the owner, and everybody who waits for a flush, that the engine is
 // unusable.
 func (e *events) fail(err error) {
 	if e.closing.Load() || !e.broken.set(err) {

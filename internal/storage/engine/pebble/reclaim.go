@@ -50,7 +50,7 @@ func newReclaimer(pressure func() pace.Pressure) *reclaimer {
 	}
 }
 
-// separation tells a new compaction which values to move to blob files. Pebble could
+// separation decides which values a new compaction moves to blob files. Pebble could
 // also rewrite single blob files, but would panic if one is damaged.
 func (r *reclaimer) separation() pebble.ValueSeparationPolicy {
 	policy := pebble.ValueSeparationPolicy{
