@@ -23,6 +23,9 @@ import (
 
 // Config has the settings of a server. Only Dir or InMemory is required. What it lacks has the
 // default of miruvor start.
+//
+// An address is host:port, a URL such as http://host:port, or a host alone, which gets port 2379
+// for clients and 2380 for peers.
 type Config struct {
 	// Dir is the data directory. It is created if it is missing.
 	Dir string
@@ -31,9 +34,9 @@ type Config struct {
 	// Name must be unique in the cluster. The default is "default".
 	Name string
 
-	// ClientAddr and PeerAddr are where the server listens for clients and for other nodes, as
-	// host:port. Port 0 picks a free port. The default is 127.0.0.1:0, or for PeerAddr the node's
-	// address in InitialCluster.
+	// ClientAddr and PeerAddr are where the server listens for clients and for other nodes. Port 0
+	// picks a free port. The default is 127.0.0.1:0, or for PeerAddr the node's address in
+	// InitialCluster.
 	ClientAddr, PeerAddr string
 	// PeerListener replaces PeerAddr, for callers that need the address before Start. The server
 	// closes it, also if Start fails.
@@ -73,22 +76,20 @@ const (
 // caller closes the listeners.
 func (c Config) open() (r *config.Resolved, l server.Listeners, err error) {
 	l.Peer = c.PeerListener
-	s := c.settings()
-	s.Peer = cmp.Or(c.PeerAddr, c.InitialCluster[s.Name], anyPort)
-	if err := c.check(); err != nil {
+	s, err := c.settings()
+	if err = errors.Join(c.check(), err); err != nil {
 		return nil, l, err
 	}
 	if l.Peer == nil {
-		l.Peer, err = server.Bind("peer", s.Peer)
+		l.Peer, err = bind("peer", &s.Peer, notation.PeerPort)
 	} else {
 		s.Peer = l.Peer.Addr().String()
 	}
-	client, clientErr := server.Bind("client", s.Client)
+	client, clientErr := bind("client", &s.Client, notation.ClientPort)
 	l.Clients = []net.Listener{client}
 	if err := errors.Join(clientErr, err); err != nil {
 		return nil, l, err
 	}
-	s.Client, s.Peer = withBoundPort(s.Client, client), withBoundPort(s.Peer, l.Peer)
 	if r, err = s.Resolve(); err != nil {
 		return nil, l, err
 	}
@@ -110,40 +111,59 @@ func (c Config) check() error {
 		return errors.New("PeerAddr and PeerListener exclude each other")
 	case c.MemoryBytes != 0 && c.MemoryBytes < memoryBytesMin:
 		return fmt.Errorf("MemoryBytes is %d, it must be 0 or at least 64 MiB", c.MemoryBytes)
-	}
-	for name, address := range c.InitialCluster {
-		if _, err := notation.ParseAddress(address, notation.PeerPort); err != nil {
-			return fmt.Errorf("InitialCluster has %q for %s: %w", address, name, err)
-		}
+	case slices.Contains(c.Join, ""):
+		return errors.New("an address in Join is empty")
+	case c.PeerCAFile != "" && c.CertFile == "":
+		return errors.New("PeerCAFile needs CertFile and KeyFile")
 	}
 	return nil
 }
 
-func (c Config) settings() config.Config {
+func (c Config) settings() (config.Config, error) {
 	s := config.Default()
 	s.Name, s.Unnamed, s.Dir = cmp.Or(c.Name, s.Name), c.Name == "", c.Dir
 	if c.InMemory {
 		s.Durability = string(node.DurabilityMemory)
 	}
 	s.Client = cmp.Or(c.ClientAddr, anyPort)
+	s.Peer = cmp.Or(c.PeerAddr, c.InitialCluster[s.Name], anyPort)
 	s.AdvertiseClient, s.AdvertisePeer = c.AdvertiseClientAddr, c.AdvertisePeerAddr
 	for _, name := range slices.Sorted(maps.Keys(c.InitialCluster)) {
-		member := node.Member{Name: name, Peer: c.InitialCluster[name]}
-		s.InitialCluster = append(s.InitialCluster, member)
+		text := c.InitialCluster[name]
+		address, err := notation.ParseAddress(text, notation.PeerPort)
+		if err == nil && address.Secure && c.PeerCAFile == "" {
+			err = errors.New("https:// needs PeerCAFile")
+		}
+		if err != nil {
+			return s, fmt.Errorf("InitialCluster has %q for %s: %w", text, name, err)
+		}
+		s.InitialCluster = append(s.InitialCluster, node.Member{Name: name, Peer: address.String()})
 	}
 	s.Join, s.InitialShards = c.Join, cmp.Or(c.InitialShards, s.InitialShards)
 	s.ClientCerts = certs.Files{Cert: c.CertFile, Key: c.KeyFile, Authority: c.ClientCAFile}
 	s.ClientCertRequired, s.PeerCerts.Authority = c.ClientCAFile != "", c.PeerCAFile
 	s.CompactionRetention = c.Retention.String()
-	return s
+	return s, nil
 }
 
-// withBoundPort returns address with the port that l has got. It keeps the name of a host, which a
-// certificate may need.
-func withBoundPort(address string, l net.Listener) string {
-	host, _, _ := net.SplitHostPort(address)
-	_, port, _ := net.SplitHostPort(l.Addr().String())
-	return net.JoinHostPort(host, port)
+// bind listens on the address of a flag, and writes the bound port into it. It keeps the scheme,
+// which must agree with the TLS settings, and the host's name, which a certificate may need.
+func bind(flag string, text *string, defaultPort int) (net.Listener, error) {
+	address, err := notation.ParseListenAddress(*text, defaultPort)
+	if err != nil {
+		return nil, fmt.Errorf("--%s is %q: %w", flag, *text, err)
+	}
+	l, err := server.Bind(flag, address.String())
+	if err != nil {
+		return nil, err
+	}
+	address.Port = l.Addr().(*net.TCPAddr).Port
+	if scheme, _, isURL := strings.Cut(*text, "://"); isURL {
+		*text = scheme + "://" + address.String()
+	} else {
+		*text = address.String()
+	}
+	return l, nil
 }
 
 // canonical returns the absolute path of dir, without links. Within one process, the lock of a
@@ -165,8 +185,10 @@ func canonical(dir string) (string, error) {
 type configError struct{ error }
 
 var (
-	flagInError = regexp.MustCompile(`--[a-z-]+|\b[a-z]+(-[a-z]+)+`)
+	// A message names a flag with dashes, or at the start of a line without them.
+	flagInError = regexp.MustCompile(`(?m)\B--[a-z-]+|^[a-z-]+`)
 	fieldOfFlag = map[string]string{
+		"name": "Name", "data": "Dir",
 		"client": "ClientAddr", "advertise-client": "AdvertiseClientAddr",
 		"peer": "PeerAddr", "advertise-peer": "AdvertisePeerAddr",
 		"initial-cluster": "InitialCluster", "join": "Join", "initial-shards": "InitialShards",

@@ -89,6 +89,27 @@ func TestServersAreIndependent(t *testing.T) {
 	}
 }
 
+func TestAddressesAsURLs(t *testing.T) {
+	checkLeaks(t)
+	peer, free := listen(t), "http://"+anyPort
+	url := "http://" + peer.Addr().String()
+	startReady(t, Config{
+		Name: "a", InMemory: true, PeerListener: peer, InitialCluster: map[string]string{"a": url},
+	})
+	joined := startReady(t, Config{
+		Name: "b", InMemory: true, ClientAddr: free, PeerAddr: free, Join: []string{url},
+	})
+	must(t, put(t, joined, "k"))
+}
+
+func TestInitialClusterHasDefaultPort(t *testing.T) {
+	s, err := Config{InitialCluster: map[string]string{"a": "localhost"}}.settings()
+	must(t, err)
+	if got := s.InitialCluster[0].Peer; got != "localhost:2380" {
+		t.Errorf("the address is %s", got)
+	}
+}
+
 func TestJoinOverTLS(t *testing.T) {
 	checkLeaks(t)
 	dir := t.TempDir()
@@ -159,6 +180,12 @@ func TestFailedStart(t *testing.T) {
 		"Retention: 1ms":             {InMemory: true, Retention: time.Millisecond},
 		"MemoryBytes is 512":         {InMemory: true, MemoryBytes: 512},
 		"InitialCluster has":         {Dir: used, InitialCluster: map[string]string{"a": anyPort}},
+		`Name: "a b"`:                {InMemory: true, Name: "a b"},
+		`ClientAddr is "4001"`:       {InMemory: true, ClientAddr: "4001"},
+		"TLS is not switched on":     {InMemory: true, ClientAddr: "https://" + anyPort},
+		"my/cert-file.pem":           {InMemory: true, CertFile: "my/cert-file.pem", KeyFile: "k"},
+		"PeerCAFile needs CertFile":  {InMemory: true, PeerCAFile: "ca"},
+		"Join is empty":              {InMemory: true, Join: []string{""}},
 		"is in use":                  {Dir: link},
 	} {
 		if _, err := Start(t.Context(), c); err == nil || !strings.Contains(err.Error(), want) {

@@ -36,7 +36,14 @@ var errScheme = errors.New("it must be host:port, http://host:port or https://ho
 // ParseAddress parses host:port, :port, or a bare host, which gets the given port. An
 // http:// or https:// prefix and a trailing slash are optional. An IPv6 address needs
 // brackets only if its last group could be mistaken for a port.
-func ParseAddress(text string, port int) (Address, error) {
+func ParseAddress(text string, port int) (Address, error) { return parseAddress(text, port, 1) }
+
+// ParseListenAddress is like ParseAddress, but also accepts port 0, for any free port.
+func ParseListenAddress(text string, port int) (Address, error) {
+	return parseAddress(text, port, 0)
+}
+
+func parseAddress(text string, port, portMin int) (Address, error) {
 	text = strings.TrimSpace(text)
 	scheme, rest, isURL := strings.Cut(text, "://")
 	if !isURL {
@@ -72,8 +79,8 @@ func ParseAddress(text string, port int) (Address, error) {
 		return a, nil
 	}
 	a.Port, err = strconv.Atoi(digits)
-	if err != nil || a.Port < 1 || a.Port > PortMax {
-		return a, fmt.Errorf("the port must be from 1 to %d", PortMax)
+	if err != nil || a.Port < portMin || a.Port > PortMax {
+		return a, fmt.Errorf("the port must be from %d to %d", portMin, PortMax)
 	}
 	return a, nil
 }
