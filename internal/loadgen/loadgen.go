@@ -25,7 +25,8 @@ type Plan struct {
 	// No call starts after Total calls, or is due after Duration. Zero is no bound.
 	Total    int64
 	Duration time.Duration
-	// Until, if set, ends a closed loop once it returns true. Clients call it concurrently.
+	// Until, if set, ends the load once it returns true, even if calls are overdue. Clients call
+	// it concurrently.
 	Until func() bool
 }
 
@@ -114,6 +115,9 @@ func (p Plan) dispatch(ctx context.Context, due chan<- Call) {
 			case <-ctx.Done():
 				return
 			}
+		}
+		if p.Until != nil && p.Until() {
+			return
 		}
 		select {
 		case due <- Call{Number: n, Start: began.Add(max(at, woke))}:

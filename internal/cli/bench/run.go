@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/loadgen"
 )
 
-// progressPause lies between two reports of progress.
+// progressPause is the interval between progress reports.
 const progressPause = 200 * time.Millisecond
 
 // Phase is a part of a load.
@@ -60,13 +60,18 @@ func Run(ctx context.Context, config Config, progress func(Progress)) (Report, e
 			Total: config.Total, Duration: config.Duration,
 		}
 		began := time.Now()
+		if config.Duration > 0 { // also ends a rate that the cluster can't sustain
+			plan.Until = func() bool { return time.Since(began) >= config.Duration }
+		}
 		err = runPhase(ctx, Measure, plan, progress, func(call loadgen.Call) error {
 			c := clients[call.Client]
 			read, key := config.reads(c.random.Uint64()), c.random.IntN(config.Keys)
 			c.operate(ctx, measured, call.Start, read, key)
 			return nil
 		})
-		took = time.Since(began)
+		if took = time.Since(began); err == nil {
+			took = max(took, config.Duration) // at a low rate, the last call comes early
+		}
 	}
 	report := newReport(&config, measured, took)
 	report.Wrote = filled.wrote.Load() || measured.wrote.Load()

@@ -93,9 +93,21 @@ func TestMixedLoadFillsThenCountsExactlyTheTotal(t *testing.T) {
 
 func TestRateLimitsTheLoad(t *testing.T) {
 	c := config(serve(t, &memory{values: map[string]int{}}))
-	c.Work, c.Total, c.Duration, c.Rate = Put, 0, 500*time.Millisecond, 200
-	if report, err := Run(t.Context(), c, nil); report.Done() < 40 || report.Done() > 170 {
-		t.Errorf("%d puts, want about 100: %v", report.Done(), err)
+	c.Work, c.Total, c.Rate = Put, 100, 200
+	if report, err := Run(t.Context(), c, nil); report.Done() != 100 || report.Seconds < 0.25 {
+		t.Errorf("%d puts in %.2f s, want 100 in about 0.5: %v", report.Done(), report.Seconds, err)
+	}
+}
+
+func TestDurationHoldsAtAnyRate(t *testing.T) {
+	c := config(serve(t, &memory{values: map[string]int{}}))
+	c.Work, c.Total, c.Duration = Put, 0, 100*time.Millisecond
+	for _, c.Rate = range []int{1, rateMax} {
+		// At rateMax a million puts are due, and most must be dropped.
+		report, err := Run(t.Context(), c, nil)
+		if err != nil || report.Done() > 500_000 || report.Seconds < 0.1 {
+			t.Errorf("rate %d: %d puts in %.2f s: %v", c.Rate, report.Done(), report.Seconds, err)
+		}
 	}
 }
 
