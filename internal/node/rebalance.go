@@ -35,7 +35,7 @@ type rebalancer struct {
 }
 
 // clusterControl has the methods of the node that mapKeeper and rebalancer call: they
-// tell the state of the cluster, and change the map.
+// report the state of the cluster, and change the map.
 type clusterControl interface {
 	Standing() kv.Standing
 	Statuses(ctx context.Context) ([]kv.StatusAnswer, error)
@@ -161,8 +161,8 @@ func (p *rebalancer) nameOf(id kv.NodeID) string {
 	return m.NameOf(id)
 }
 
-// askLosses asks the leader of the system shard which of the nodes that this one does
-// not reach are lost.
+// askLosses asks the leader of the system shard which nodes are lost, if this node can't reach
+// all its peers.
 func (p *rebalancer) askLosses(ctx context.Context, leader kv.NodeID) {
 	missing := false
 	for _, peer := range p.transport.Peers() {

@@ -110,7 +110,7 @@ func (e *etcdMetrics) Collect(ch chan<- prometheus.Metric) {
 	// Read handled before started, so that handled never exceeds started.
 	handled := map[[2]string]float64{}
 	for name := range e.types {
-		handled[[2]string{name, codes.OK.String()}] = 0 // a rate needs a beginning
+		handled[[2]string{name, codes.OK.String()}] = 0 // so that rate() sees the first call
 	}
 	times := map[string]*dto.Histogram{}
 	for _, m := range read(e.own.seconds) {

@@ -12,8 +12,8 @@ import (
 // some may have keys in a shard that is down. Neither must keep a client waiting, or stop the
 // other leases from ending.
 type revocationQueue struct {
-	// wanted are waited for by clients, expired are all that have not begun, and failed are
-	// to be tried again. One that has begun from wanted stays in expired until it is first.
+	// wanted has the revocations that clients wait for, expired all that have not started, and
+	// failed those to retry. One that starts from wanted stays in expired until it is at the head.
 	wanted, expired, failed []*revocation
 	running                 []*revocation
 	// silent has the shards that have not answered in time.
@@ -29,8 +29,8 @@ type silentShard struct {
 }
 
 const (
-	// revocationsMax bounds the running revocations, and apart from them those that run
-	// again. One whose shards have not answered for slowStep no longer counts.
+	// revocationsMax bounds the running first attempts and, separately, the running retries. A
+	// first attempt no longer counts once its shards have been silent for slowStep.
 	revocationsMax = 128
 	slowStep       = wire.Instant(time.Second)
 	// deletedKeysMax bounds deletedKeys, since a shard evaluates at once all that arrives. A
@@ -82,7 +82,7 @@ func (q *revocationQueue) retry(e *revocation, at wire.Instant) {
 	e.retryAt, q.failed = at, append(q.failed, e)
 }
 
-// noteAsked records that a request to a shard is under way.
+// noteAsked records that a request to a shard is in flight.
 func (q *revocationQueue) noteAsked(shard kv.ShardID) {
 	if s := q.silent[shard]; s != nil {
 		s.isAsked = true
@@ -119,7 +119,7 @@ func (q *revocationQueue) holdBack(e *revocation, shards []kv.ShardID) bool {
 	return awaited != nil
 }
 
-// release lets the revocations go on that have waited for a shard.
+// release requeues the revocations that wait for a shard.
 func (q *revocationQueue) release(shard kv.ShardID) {
 	s := q.silent[shard]
 	if s == nil {

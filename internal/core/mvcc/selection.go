@@ -24,7 +24,7 @@ func newSelector(s *kv.Selection) *selector {
 // which etcd's sort leaves equal keys depends on all others.
 const unprunedBytes = 32 << 10
 
-// excludes reports whether a key is of no use. It does not need the value of a bare version.
+// excludes reports whether the selection drops a key. It works on a bare version too.
 func (s *selector) excludes(v *version) bool {
 	return s != nil && s.Excludes(new(v.shared()), !v.bare)
 }
@@ -58,7 +58,7 @@ func (p *page) endSelection() error {
 	return p.budget.take(p.selector.size)
 }
 
-// prune drops all keys but the best.
+// prune keeps only the keys that can still be in the answer.
 func (p *page) prune() {
 	s := p.selector
 	p.response.KVs = s.Prune(p.response.KVs)
@@ -87,7 +87,7 @@ func (e *evaluator) selectAnswered(
 	return p.response, err
 }
 
-// addProvisionalTo changes the answer to a range as the writes with provisional revisions do. It
+// addProvisionalTo applies the writes with provisional revisions to a range's answer. It
 // leaves the keys in any order.
 func (o *Overlay) addProvisionalTo(answer *kv.RangeResponse, req *kv.RangeRequest) {
 	var live []kv.KeyValue
@@ -110,7 +110,7 @@ func (o *Overlay) addProvisionalTo(answer *kv.RangeResponse, req *kv.RangeReques
 	answer.KVs = append(slices.DeleteFunc(answer.KVs, isWritten), live...)
 }
 
-// addTo changes the answer to a range as the writes do, and sorts its keys.
+// addTo applies the writes to a range's answer, and sorts its keys.
 func (o *ownWrites) addTo(answer *kv.RangeResponse, req *kv.RangeRequest) {
 	answer.KVs = slices.DeleteFunc(answer.KVs, func(pair kv.KeyValue) bool {
 		_, written := o.find(pair.Key)
