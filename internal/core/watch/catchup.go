@@ -167,13 +167,15 @@ func (c *catchUp) narrow() kv.Revision {
 func (c *catchUp) take(after kv.Revision, events []kv.Event) {
 	h := c.hub
 	c.since = h.now
+	bytes := 0
 	for i := range events {
 		if events[i].KV.ModRevision <= h.revisions.floor {
 			events[i].Prev = nil // it is compacted, but a replica that lags may still have it
 		}
-		c.bytes += eventSize(&events[i])
+		bytes += eventSize(&events[i])
 	}
-	c.dispatch(after, events)
+	c.bytes += bytes
+	h.keepOverflow(c.dispatch(after, events), events, bytes, c.pos)
 	for _, w := range c.index.list() {
 		// All watches of a full stream pause at the same revision, so they resume together.
 		if joined := c.pos >= w.syncedAt && h.join(w, c.pos); !joined && !h.hasRoom(w.stream) {

@@ -159,6 +159,24 @@ func TestWatchesOfDifferentKeysShareACatchUp(t *testing.T) {
 	}
 }
 
+// The stream's queue takes a part of the history for only a few of its watches at a time.
+func TestFullStreamDoesNotRereadTheHistory(t *testing.T) {
+	const watches, events = 1000, 2 * partEntries
+	l := newLongHistory(t)
+	for id := range kv.WatchID(watches) {
+		l.hub.Add(l.now, 1, id+1, kv.WatchRequest{From: l.rev + 1 - events})
+	}
+	l.run(true)
+	for id := range kv.WatchID(watches) {
+		if got := l.got[id+1]; got != events {
+			t.Fatalf("watch %d has got %d events", id+1, got)
+		}
+	}
+	if passes := l.walked / events; passes > 10 {
+		t.Errorf("%d passes over the history", passes)
+	}
+}
+
 // A watch with many events would hold up the others.
 func TestDenseWatchCatchesUpAlone(t *testing.T) {
 	l := newLongHistory(t)

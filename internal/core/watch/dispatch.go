@@ -32,14 +32,14 @@ func (h *Hub) detach(w *watch) {
 }
 
 // dispatch sends each watch its share of the events, which are those above after up to r.pos.
-// It pauses the watches whose share does not fit into their stream's queue.
-func (r *reader) dispatch(after kv.Revision, events []kv.Event) {
+// It pauses the watches whose share does not fit into their stream's queue, and returns them.
+func (r *reader) dispatch(after kv.Revision, events []kv.Event) (full []*watch) {
 	h, bare := r.hub, events
 	if r.prevKVs < r.index.size {
 		bare = withoutPrev(events)
 	}
-	var full []*watch
 	for i := range events {
+		before := len(full)
 		r.index.stab(events[i].KV.Key, func(w *watch) {
 			from := bare
 			if w.req.PrevKV {
@@ -49,19 +49,20 @@ func (r *reader) dispatch(after kv.Revision, events []kv.Event) {
 				full = append(full, w)
 			}
 		})
-		for _, w := range full {
+		for _, w := range full[before:] {
 			h.pauseAt(w, after)
 		}
-		full = full[:0]
 	}
 	for _, w := range r.batched {
 		w.stream.batched = 0
 		if !h.send(w, w.batch.take(), r.pos) {
 			h.pauseAt(w, after)
+			full = append(full, w)
 		}
 	}
 	clear(r.batched)
 	r.batched = r.batched[:0]
+	return full
 }
 
 // collect adds events[i] to the batch of a watch. If the stream's queue will be full even without

@@ -6,8 +6,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// pause stops a watch until its stream has room. This is the hub's backpressure: it keeps no events
-// for the watch, which reads them from the history later.
+// pause stops a watch until its stream has room. This is the hub's backpressure: the watch reads
+// its events from the history later, except for those in the stream's overflow.
 func (h *Hub) pause(w *watch) {
 	h.detach(w)
 	w.state = paused
@@ -21,6 +21,51 @@ func (h *Hub) pauseAt(w *watch, after kv.Revision) {
 	w.pos = pos
 }
 
+// overflow is a batch of a catch-up that did not fit into a stream's queue for all its watches.
+// The others get it as the queue drains. Without it, thousands of watches of one range would read
+// the same history again for each few that fit.
+type overflow struct {
+	// watches are paused or have ended. events has all that they lack up to and including upTo.
+	watches []*watch
+	events  []kv.Event
+	upTo    kv.Revision
+}
+
+// keepOverflow keeps a batch for the watches that it has paused. To bound the memory, a stream
+// keeps one batch of limited size, and none while the node's queues are full.
+func (h *Hub) keepOverflow(watches []*watch, events []kv.Event, bytes int, upTo kv.Revision) {
+	if b := &h.cfg.Bounds; bytes > b.QueueBytesMax || h.load.QueueBytes >= b.AllBytesMax {
+		return
+	}
+	hasOther := func(w *watch) bool { return len(w.stream.overflow.watches) > 0 }
+	for _, w := range slices.DeleteFunc(watches, hasOther) {
+		o := &w.stream.overflow
+		*o = overflow{append(o.watches, w), events, upTo}
+	}
+}
+
+// sendOverflow sends a stream's overflow until none is left or the queue is full.
+func (h *Hub) sendOverflow(s *stream) {
+	for o := &s.overflow; len(o.watches) > 0; o.watches = o.watches[1:] {
+		w := o.watches[0]
+		if w.state == ended {
+			continue
+		}
+		var b batch
+		for i := range o.events {
+			if e := &o.events[i]; w.wants(e) && w.req.Contains(e.KV.Key) {
+				b.add(o.events, i)
+			}
+		}
+		if !h.send(w, b, o.upTo) {
+			return
+		}
+		w.pos = o.upTo
+	}
+	s.overflow = overflow{}
+	h.answerProgress()
+}
+
 // canResume reports whether a stream has paused watches, and half of its queue is free.
 func (h *Hub) canResume(s *stream) bool {
 	return len(s.paused) > 0 && !s.ended && s.bytes <= h.cfg.Bounds.QueueBytesMax/2 && h.hasRoom(s)
@@ -31,6 +76,9 @@ func (h *Hub) canResume(s *stream) bool {
 func (h *Hub) resume() {
 	isUnsynced := func(w *watch) bool { return w.state == unsynced }
 	h.resuming = slices.DeleteFunc(h.resuming, func(s *stream) bool {
+		if len(s.overflow.watches) > 0 {
+			h.sendOverflow(s) // if some is left, the queue is full and no watch resumes
+		}
 		for h.canResume(s) && !slices.ContainsFunc(s.resumed, isUnsynced) {
 			n := min(len(s.paused), h.cfg.Bounds.PassWatchesMax)
 			s.resumed = slices.Clone(s.paused[:n])

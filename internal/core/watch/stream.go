@@ -17,6 +17,7 @@ type stream struct {
 	// those that were resumed last, and resuming is true while the stream is in Hub.resuming.
 	paused, resumed []*watch
 	resuming        bool
+	overflow        overflow
 	// progress are the unanswered progress requests, in order.
 	progress []*progress
 }
