@@ -17,6 +17,8 @@ const (
 	rangeBytesMax = 64 << 10
 	// gatherTime is how long a catch-up waits for more watches, for each running one of its class.
 	gatherTime = wire.Instant(10 * time.Millisecond)
+	// burstTime is how long it waits at least during a burst of new watches: see awaitBurst.
+	burstTime = wire.Instant(100 * time.Millisecond)
 	// stallTime is the time without progress after which a catch-up gives up its slot.
 	stallTime = wire.Instant(time.Second)
 	// A watch is quiet if another in its catch-up has received more than quietRatio times as much.
@@ -33,6 +35,8 @@ type catchUp struct {
 	rangeBytes int
 	// since is when it was queued or, once it runs, when it last made progress.
 	since wire.Instant
+	// notBefore is its earliest start.
+	notBefore wire.Instant
 	// bytes counts what it has read since the last call of split. The next is due at splitBytes.
 	bytes, splitBytes int
 	// narrowed is how many watches it had at the last call of narrow.
@@ -56,8 +60,8 @@ type catchUps struct {
 	open map[class]*catchUp
 }
 
-// enqueue adds an unsynced watch to a queued catch-up.
-func (h *Hub) enqueue(w *watch) {
+// enqueue adds an unsynced watch to a queued catch-up, and returns that.
+func (h *Hub) enqueue(w *watch) *catchUp {
 	all, lag := &h.catchUps, uint64(w.syncedAt-w.from())
 	k := class{h.spanOf(w.req.Range), w.req.PrevKV, (bits.Len64(lag/nearRevisions) + 1) / 2}
 	c := all.open[k]
@@ -67,6 +71,28 @@ func (h *Hub) enqueue(w *watch) {
 	}
 	c.queued = append(c.queued, w)
 	c.rangeBytes += len(w.req.Start) + len(w.req.End)
+	return c
+}
+
+// awaitBurst delays the long catch-up of a new watch if another of its class is running. A stream
+// creates its watches one by one, and each reads the current revision between the time slices of
+// catch-ups. If these ran without a break, only a few watches would arrive to share the next.
+func (all *catchUps) awaitBurst(c *catchUp) {
+	isAlike := func(o *catchUp) bool { return o.class == c.class }
+	if c.class.tier > 0 && slices.ContainsFunc(all.running, isAlike) {
+		c.notBefore = c.since + burstTime
+	}
+}
+
+// wakeAt returns the end of the next delay, or other if that is earlier. 0 means never.
+func (all *catchUps) wakeAt(now, other wire.Instant) wire.Instant {
+	at := other
+	for _, c := range all.queue {
+		if c.notBefore > now && (at == 0 || c.notBefore < at) {
+			at = c.notBefore
+		}
+	}
+	return at
 }
 
 // takeDue removes and returns the queued catch-ups that may start, and those without watches.
@@ -93,7 +119,7 @@ func (all *catchUps) takeDue(now wire.Instant, slots int) (due []*catchUp) {
 			c.queued = c.queued[1:]
 		}
 		if len(c.queued) > 0 {
-			gathers := now-c.since < gatherTime*wire.Instant(inClass[c.class])
+			gathers := now < max(c.notBefore, c.since+gatherTime*wire.Instant(inClass[c.class]))
 			if gathers || inTier[c.class.tier] >= slots || stalled >= slots && hasStalled[c.class] {
 				return false
 			}

@@ -119,7 +119,7 @@ func (l *longHistory) run(slow bool) {
 	}
 }
 
-// step is a pass of the hub, of one millisecond. It reports whether anything happened.
+// step is a pass of the hub, of one millisecond. It reports whether the hub is busy.
 func (l *longHistory) step() bool {
 	l.now += wire.Instant(time.Millisecond)
 	eff := l.hub.Process(l.now)
@@ -129,7 +129,7 @@ func (l *longHistory) step() bool {
 	for _, s := range eff.Sends {
 		l.answer(s.Request)
 	}
-	return len(eff.Sends)+len(eff.Deliveries) > 0 || eff.Unfinished
+	return len(eff.Sends)+len(eff.Deliveries) > 0 || eff.Unfinished || eff.WakeAt != 0
 }
 
 func (l *longHistory) take(resp *kv.WatchResponse) {
@@ -174,6 +174,23 @@ func TestFullStreamDoesNotRereadTheHistory(t *testing.T) {
 	}
 	if passes := l.walked / events; passes > 10 {
 		t.Errorf("%d passes over the history", passes)
+	}
+}
+
+// A stream creates one watch for each time slice of the replica.
+func TestWatchesCreatedOneByOneShareCatchUps(t *testing.T) {
+	const watches, lag = 500, 3 * partEntries
+	l := newLongHistory(t)
+	req := kv.WatchRequest{Range: kv.PointRange(l.keys[0]), From: l.rev + 1 - lag}
+	for id := range kv.WatchID(watches) {
+		l.hub.Add(l.now, 1, id+1, req)
+		l.step()
+		l.hub.Consumed(l.now, 1, l.hub.streams[1].bytes)
+	}
+	l.run(false)
+	events, passes := l.hub.Load().Events, l.walked/lag
+	if events != watches*lag/historyKeys || passes > 10 {
+		t.Errorf("%d events in %d passes over the history", events, passes)
 	}
 }
 

@@ -113,7 +113,7 @@ func (h *Hub) Process(now wire.Instant) Effects {
 	h.resume()
 	h.askOracle()
 	eff := h.effects
-	eff.WakeAt = h.rpc.SoonAt()
+	eff.WakeAt = h.catchUps.wakeAt(now, h.rpc.SoonAt())
 	h.effects = Effects{Deliveries: h.spare}
 	h.spare = nil
 	return eff

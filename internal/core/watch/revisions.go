@@ -92,6 +92,8 @@ func (h *Hub) start(w *watch, current kv.Revision) {
 	case w.pos >= current && h.join(w, current):
 	case w.pos < current && isNew && h.hasRecent(w) && h.join(w, w.pos):
 		w.reader.advanceTo(current)
+	case isNew:
+		h.catchUps.awaitBurst(h.enqueue(w))
 	default:
 		h.enqueue(w)
 	}
