@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/miruvor/miruvor/internal/server"
 	"github.com/miruvor/miruvor/internal/server/config"
@@ -33,6 +34,8 @@ type Server struct {
 	stop     context.CancelCauseFunc
 	ready    chan struct{}
 	failed   chan error
+	// waiting is what the server last waited for before it was ready.
+	waiting atomic.Pointer[string]
 	// stopped is closed after err is set.
 	stopped chan struct{}
 	err     error
@@ -66,7 +69,10 @@ func start(ctx context.Context, c *config.Resolved, listeners server.Listeners) 
 
 // run stops the server when it fails or ctx ends.
 func (s *Server) run(ctx context.Context, inner *server.Server, log *slog.Logger) {
-	err := inner.WaitReady(ctx, func(reason string) { log.Info("waiting", "detail", reason) })
+	err := inner.WaitReady(ctx, func(reason string) {
+		s.waiting.Store(&reason)
+		log.Info("waiting", "detail", reason)
+	})
 	if err == nil {
 		close(s.ready)
 		err = inner.Wait(ctx)
@@ -85,13 +91,16 @@ func (s *Server) run(ctx context.Context, inner *server.Server, log *slog.Logger
 }
 
 // Ready waits until the server has begun to serve reads and writes, which takes a quorum of its
-// cluster. It returns ctx's error if that ends first. Once the server has stopped, it returns the
+// cluster. It wraps ctx's error if that ends first. Once the server has stopped, it returns the
 // failure or [ErrClosed].
 func (s *Server) Ready(ctx context.Context) error {
 	select {
 	case <-s.ready:
 	case <-s.stopped:
 	case <-ctx.Done():
+		if reason := s.waiting.Load(); reason != nil {
+			return fmt.Errorf("miruvor: %w: %s", ctx.Err(), *reason)
+		}
 		return ctx.Err()
 	}
 	select {

@@ -163,6 +163,11 @@ func TestWaitsEndWithTheirContext(t *testing.T) {
 	if err := s.Ready(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Ready returns %v", err)
 	}
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(s.Ready(ctx).Error(), ": "); {
+		if (<-time.After(50 * time.Millisecond)).After(deadline) {
+			t.Fatal("Ready does not say what the server waits for")
+		}
+	}
 	must(t, s.Close())
 }
 
