@@ -15,7 +15,7 @@ test: ## the quick tests
 
 # The slowest packages come first, so that the others run beside them.
 test-long: ## all tests, at full size
-	LONG_TESTS=1 go test ./internal/testing/nodetest ./sim ./internal/node ./...
+	LONG_TESTS=1 go test -timeout 30m ./internal/testing/nodetest ./sim ./internal/node ./...
 
 check: ## formatting, vet, staticcheck, go fix, tidy, vulnerabilities, race tests
 	tools/lint
