@@ -266,7 +266,7 @@ func (s Sizes) bounds() replica.Bounds {
 		QueueMax: 200, QueueBytesMax: 1 << 20, InFlightBytesMax: 400,
 		EntryBytesMax: 256, EffectBytesMax: 64 << 10, ClearedKeysMax: 2,
 		AnswerBytesMax: 1 << 20, PartKeysMax: s.Part,
-		Turn:           replica.TurnBounds{BytesMax: 100 * s.Part, KeysMax: 10 * s.Part},
+		Slice:          replica.SliceBounds{BytesMax: 100 * s.Part, KeysMax: 10 * s.Part},
 		LogKeepEntries: s.Tail, LogKeepBytes: 1 << 20, EventBytesMax: 2 << 10,
 		Leases: replica.LeaseBounds{StatesMax: 2, KeysMax: 10_000},
 		Cache: mvcc.CacheBounds{

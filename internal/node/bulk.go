@@ -10,12 +10,12 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// shortTxnOps is the most compares and operations of a transaction that never waits its turn.
+// shortTxnOps is the most compares and operations of a transaction that is never queued.
 const shortTxnOps = 16
 
-// awaitTurn lets a bulk transaction wait its turn, for up to the request timeout, or half of the
+// admitBulk queues a bulk transaction for up to the request timeout, or half of the
 // client's time. end is as that of admission.Bulk, and nil for other transactions.
-func (s *store) awaitTurn(ctx context.Context, req *kv.TxnRequest) (end func(bool), err error) {
+func (s *store) admitBulk(ctx context.Context, req *kv.TxnRequest) (end func(bool), err error) {
 	keys := keysOfBulk(req, s.shards.Map())
 	if keys == 0 {
 		return nil, nil

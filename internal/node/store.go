@@ -63,12 +63,12 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err := s.awaitWidening(ctx); err != nil {
 		return kv.TxnResponse{}, err
 	}
-	end, err := s.awaitTurn(ctx, &req)
+	end, err := s.admitBulk(ctx, &req)
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
 	shard := s.shards.Map().Locate(firstKey(&req)).ID
-	r, err := s.doInTurn(ctx, shard, worker.Request{Txn: &req}, end)
+	r, err := s.doAndRelease(ctx, shard, worker.Request{Txn: &req}, end)
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
@@ -123,18 +123,18 @@ const localReadBytes = 8 * cost.LongValueBytes
 func (s *store) doAt(
 	ctx context.Context, shard kv.ShardID, req worker.Request,
 ) (worker.Reply, error) {
-	return s.doInTurn(ctx, shard, req, nil)
+	return s.doAndRelease(ctx, shard, req, nil)
 }
 
-// doInTurn is doAt. Once the request has ended it calls endTurn, unless that is nil.
-func (s *store) doInTurn(
-	ctx context.Context, shard kv.ShardID, req worker.Request, endTurn func(served bool),
+// doAndRelease is doAt. Once the request has ended it calls releaseBulk, unless that is nil.
+func (s *store) doAndRelease(
+	ctx context.Context, shard kv.ShardID, req worker.Request, releaseBulk func(served bool),
 ) (worker.Reply, error) {
 	slot := s.limiters.slot(shard, &req)
-	slot.endTurn = endTurn
+	slot.releaseBulk = releaseBulk
 	if err := slot.admitOrWait(ctx, shard, &req); err != nil {
-		if endTurn != nil {
-			endTurn(false)
+		if releaseBulk != nil {
+			releaseBulk(false)
 		}
 		return worker.Reply{}, err
 	}

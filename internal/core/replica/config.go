@@ -68,7 +68,7 @@ type Bounds struct {
 	// PartKeysMax is the budget of one part of a long request, in the unit of package cost.
 	// Background work derives the size of its steps from it.
 	PartKeysMax int
-	Turn        TurnBounds
+	Slice       SliceBounds
 	// LogKeepEntries is how many applied entries the log keeps for slow followers, as
 	// long as it is smaller than LogKeepBytes.
 	LogKeepEntries uint64
@@ -101,8 +101,8 @@ const appendBytesMax = 64 << 10
 // waits for an acknowledgement.
 const logWindowBytes = 8 << 20
 
-// TurnBounds limit all requests of one time slice together. The last one may exceed them.
-type TurnBounds struct {
+// SliceBounds limit all requests of one time slice together. The last one may exceed them.
+type SliceBounds struct {
 	// BytesMax bounds the responses to reads.
 	BytesMax int
 	// KeysMax bounds their cost.
@@ -115,7 +115,7 @@ func DefaultBounds() Bounds {
 		QueueMax: 5000, QueueBytesMax: 64 << 20, InFlightBytesMax: logWindowBytes,
 		EntryBytesMax:  1 << 20,
 		EffectBytesMax: 8 << 20, ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
-		PartKeysMax: cost.Slice, Turn: TurnBounds{BytesMax: cost.SliceBytes, KeysMax: cost.Slice},
+		PartKeysMax: cost.Slice, Slice: SliceBounds{BytesMax: cost.SliceBytes, KeysMax: cost.Slice},
 		LogKeepEntries: 10_000, LogKeepBytes: 32 << 20,
 		EventBytesMax: 4 << 20, Counts: rangestat.DefaultBounds(),
 		Leases: LeaseBounds{StatesMax: 10_000, KeysMax: 70_000},

@@ -38,8 +38,8 @@ func (i *Idling) IsOutOfTouch(now wire.Instant) bool {
 	return !i.HearsLeader(now) && !i.closing.reads.pending()
 }
 
-// BeginTurn makes a follower campaign: it has waited long enough.
-func (i *Idling) BeginTurn() {
+// BeginSlot makes a follower campaign: it has waited long enough.
+func (i *Idling) BeginSlot() {
 	if i.raft.BasicStatus().RaftState == raft.StateCandidate {
 		return // it would forget the votes so far
 	}

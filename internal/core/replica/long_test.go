@@ -70,7 +70,7 @@ func TestLongReadsAreDoneInParts(t *testing.T) {
 // memory until the end.
 func TestLargeReadsDoNotTakeTurns(t *testing.T) {
 	bounds := DefaultBounds()
-	bounds.PartKeysMax, bounds.Turn.BytesMax = 10, 1000
+	bounds.PartKeysMax, bounds.Slice.BytesMax = 10, 1000
 	c := newCluster(t, 1, bounds, ReadLease)
 	defer c.close()
 	n := c.node(1)

@@ -98,17 +98,17 @@ type reads struct {
 	// fromFollowers are the ReadIndex requests that this replica has to answer.
 	fromFollowers []*raftpb.Message
 	backoff       followerBackoff
-	// spent is the size of the responses since the last call of work. turnKeys counts the keys
+	// spent is the size of the responses since the last call of work. sliceKeys counts the keys
 	// that reads which began since have read in their first parts.
-	spent, turnKeys int
+	spent, sliceKeys int
 }
 
-// hasTurn reports whether a read may run now. A single key waits for no keys of others: it would
+// hasBudget reports whether a read may run now. A single key waits for no keys of others: it would
 // then wait behind all long reads.
-func (s *reads) hasTurn(rd *read) bool {
-	turn := s.cfg.Bounds.Turn
+func (s *reads) hasBudget(rd *read) bool {
+	slice := s.cfg.Bounds.Slice
 	isKey := len(rd.spans) == 1 && rd.spans[0].IsPoint()
-	return s.spent < turn.BytesMax && (isKey || s.turnKeys < turn.KeysMax)
+	return s.spent < slice.BytesMax && (isKey || s.sliceKeys < slice.KeysMax)
 }
 
 func (s *reads) len() int {
@@ -240,11 +240,11 @@ func (s *reads) carryOut(now wire.Instant, rd *read, out *Output) {
 		s.sweep.holds.add(now, cmp.Or(rd.rng.Revision, rd.at))
 	}
 	before := s.spent
-	if rd.result == nil && s.hasTurn(rd) {
+	if rd.result == nil && s.hasBudget(rd) {
 		rd.result = s.result(rd)
 	}
 	switch {
-	case rd.result == nil && s.spent-before >= s.cfg.Bounds.Turn.BytesMax:
+	case rd.result == nil && s.spent-before >= s.cfg.Bounds.Slice.BytesMax:
 		// Finish it first: with round-robin, all large reads would hold their memory at once.
 		s.running = slices.Insert(s.running, 0, rd)
 	case rd.result == nil:
@@ -263,11 +263,11 @@ func (s *reads) carryOut(now wire.Instant, rd *read, out *Output) {
 // work runs a part of one long read, each in turn, or several short ones that exceeded
 // the last turn. It reports whether there was anything to do.
 func (s *reads) work(now wire.Instant, out *Output) bool {
-	s.spent, s.turnKeys = 0, 0
+	s.spent, s.sliceKeys = 0, 0
 	if len(s.running) == 0 {
 		return false
 	}
-	for len(s.running) > 0 && s.hasTurn(s.running[0]) {
+	for len(s.running) > 0 && s.hasBudget(s.running[0]) {
 		rd := s.running[0]
 		s.running[0] = nil // or the array would keep the result in memory
 		s.running = s.running[1:]
@@ -284,7 +284,7 @@ func (s *reads) result(rd *read) *wire.Response {
 	rd.progress.NextPart(s.cfg.Bounds.PartKeysMax)
 	resp, err := s.readPart(s.view(rd.at, rd.at, &rd.progress), rd)
 	if !begun {
-		s.turnKeys += rd.progress.Cost()
+		s.sliceKeys += rd.progress.Cost()
 	}
 	switch {
 	case errors.Is(err, mvcc.ErrUnfinished):

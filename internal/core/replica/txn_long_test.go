@@ -306,7 +306,7 @@ func TestManyReadsTakeTurns(t *testing.T) {
 // Ranges count with the keys that they read. A single key needs no turn.
 func TestCountsTakeTurns(t *testing.T) {
 	p := newBacklogTest(t)
-	p.replica.cfg.Bounds.PartKeysMax, p.replica.cfg.Bounds.Turn.KeysMax = 1000, 1000
+	p.replica.cfg.Bounds.PartKeysMax, p.replica.cfg.Bounds.Slice.KeysMax = 1000, 1000
 	p.out.Answers = nil
 	at := p.replica.Applied().Revision
 	read := func(id uint64, keys kv.Range) {
@@ -326,7 +326,7 @@ func TestCountsTakeTurns(t *testing.T) {
 // A transaction with a long compare waits for the revision of a write before it. That is no work.
 func TestPendingTxnEndsNoTurn(t *testing.T) {
 	p := newBacklogTest(t)
-	p.replica.cfg.Bounds.Turn.KeysMax = 2 * cost.Seek
+	p.replica.cfg.Bounds.Slice.KeysMax = 2 * cost.Seek
 	p.submit(1, wire.Request{Txn: putAll("a")})
 	txn := putAll("b", "c", "d", "e", "f")
 	txn.Compares = []kv.Compare{{
@@ -380,7 +380,7 @@ func TestBlockedTxnsTakeTurns(t *testing.T) {
 // Small puts, which need no turn, don't use up that of a transaction that waits for a lock.
 func TestEachPassBeginsATurn(t *testing.T) {
 	p := newBacklogTest(t)
-	p.replica.cfg.Bounds.Turn.KeysMax = 10 * cost.Seek
+	p.replica.cfg.Bounds.Slice.KeysMax = 10 * cost.Seek
 	p.lock(1, "a")
 	p.finish()
 	p.submit(2, wire.Request{Txn: putAll("a", "b", "c", "d", "e")})

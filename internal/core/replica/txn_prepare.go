@@ -158,7 +158,7 @@ func (p *prepares) answerPrepared(h *txnLocks, out *Output) {
 		p.queue.needsRevisionUpTo(w.numbered) {
 		return
 	}
-	if p.spent >= p.cfg.Bounds.Turn.KeysMax {
+	if p.spent >= p.cfg.Bounds.Slice.KeysMax {
 		p.deferred = true
 		return
 	}

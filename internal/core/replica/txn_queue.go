@@ -156,7 +156,7 @@ func (q *queue) evaluate(out *Output) {
 		it := q.arrived[0]
 		if q.locks.blocksTxn(it.req) || q.writesHeld(it.req) {
 			// If it then also waited for a time slice, others could take the locks again.
-			it.overdraft = max(it.overdraft, q.cfg.Bounds.Turn.KeysMax)
+			it.overdraft = max(it.overdraft, q.cfg.Bounds.Slice.KeysMax)
 			q.arrived, q.blocked = q.arrived[1:], append(q.blocked, it)
 			continue
 		}
@@ -180,7 +180,7 @@ func (q *queue) evaluate(out *Output) {
 }
 
 func (q *queue) isSliceOver(overdraft int) bool {
-	return q.spent-overdraft >= q.cfg.Bounds.Turn.KeysMax
+	return q.spent-overdraft >= q.cfg.Bounds.Slice.KeysMax
 }
 
 // isSmall reports whether a transaction has only a few compares and operations, on single keys.

@@ -62,7 +62,7 @@ type Thresholds struct {
 	RoundWrites int
 	// BundleShards is how many idle shards it takes for a bundle: see sentBundles.
 	BundleShards int
-	// TickedMax is how many replicas are ticked before elections are rate-limited: see turns.
+	// TickedMax is how many replicas are ticked before elections are rate-limited.
 	TickedMax int
 }
 

@@ -21,7 +21,7 @@
 //	idleShards     ticks the replicas of idle shards, and joins their heartbeats
 //	sentBundles,
 //	heardBundles   let most of these replicas sleep
-//	turns          rate-limits the elections of many replicas
+//	elections      rate-limits the elections of many replicas
 //	moves          lets leaders add replicas a few at a time
 //	lifecycle      opens, creates and deletes replicas
 //	Snapshots      which snapshots are needed here, and their installation

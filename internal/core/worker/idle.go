@@ -178,12 +178,12 @@ func (s *idleShards) follow(
 	s.wake(h.Shard)
 	r := s.replicas.byShard[h.Shard]
 	if r == nil || !r.Idling().Receive(now, from, h) {
-		if !s.replicas.turns.waiting[r] {
+		if !s.replicas.elections.waiting[r] {
 			answer.Shards = append(answer.Shards, h.Answer(false))
 		}
 		return false
 	}
-	s.replicas.turns.touch(r)
+	s.replicas.elections.touch(r)
 	s.closed(r)
 	if h.Bundle != 0 {
 		answer.Take(h.Bundle, 1<<h.Place)

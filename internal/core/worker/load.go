@@ -42,7 +42,7 @@ func (w *Worker) Load() Load {
 	}
 	rs, all := &w.replicas, len(w.rpc.Map().Shards) <= ShardsListedMax
 	l.Replicas = ReplicaCounts{
-		Active: len(rs.ticked), Waiting: len(rs.turns.waiting), Idle: len(rs.idle.list),
+		Active: len(rs.ticked), Waiting: len(rs.elections.waiting), Idle: len(rs.idle.list),
 		Asleep: len(rs.idle.sent.byShard) + len(rs.idle.heard.byShard),
 	}
 	for _, shard := range rs.order {

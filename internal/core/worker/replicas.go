@@ -26,11 +26,11 @@ type Replicas struct {
 	// simulated run can be repeated.
 	order    []kv.ShardID
 	schedule schedule
-	// ticked has the replicas that are ticked, turns those that wait for it, and idle those of
+	// ticked has the replicas that are ticked, elections those that wait for it, and idle those of
 	// idle shards.
-	ticked []*replica.Replica
-	turns  turns
-	idle   idleShards
+	ticked    []*replica.Replica
+	elections elections
+	idle      idleShards
 	// crowded means that there are too many to tick: see replica.Replica.SetCrowded.
 	crowded bool
 	moves   moves
@@ -78,7 +78,7 @@ func (rs *Replicas) remove(r *replica.Replica) {
 	})
 	rs.schedule.remove(r)
 	rs.ticked = without(rs.ticked, r)
-	rs.turns.remove(r)
+	rs.elections.remove(r)
 	rs.idle.remove(r)
 	r.Release()
 	rs.countReplicas()
@@ -90,7 +90,7 @@ func (rs *Replicas) touch(shard kv.ShardID) (*replica.Replica, bool) {
 	r, ok := rs.byShard[shard]
 	if ok {
 		rs.idle.wake(shard)
-		rs.turns.touch(r)
+		rs.elections.touch(r)
 		rs.schedule.activate(r)
 	}
 	return r, ok
@@ -119,7 +119,7 @@ func (rs *Replicas) tellAll(f func(r *replica.Replica)) {
 // tick ticks the replicas that are not idle.
 func (rs *Replicas) tick(now wire.Instant) {
 	rs.moves.tick(now)
-	rs.turns.tick(now)
+	rs.elections.tick(now)
 	for _, r := range rs.ticked {
 		if r.Tick(now, rs.out) {
 			rs.wake(r)
@@ -161,7 +161,7 @@ func (rs *Replicas) wake(r *replica.Replica) {
 
 // leaderOf returns the leader of a shard if its replica here knows it, else 0.
 func (rs *Replicas) leaderOf(shard kv.ShardID) kv.NodeID {
-	if r, ok := rs.byShard[shard]; ok && !rs.turns.waiting[r] {
+	if r, ok := rs.byShard[shard]; ok && !rs.elections.waiting[r] {
 		return r.Members().LeaderToAsk()
 	}
 	return 0
@@ -272,7 +272,7 @@ func (rs *Replicas) Status() []kv.ShardStatus {
 // status describes a replica. One that awaits an election slot has lost its leader or quorum,
 // even if Raft does not know yet.
 func (rs *Replicas) status(r *replica.Replica) kv.ShardStatus {
-	if rs.turns.waiting[r] {
+	if rs.elections.waiting[r] {
 		return r.LeaderlessStatus()
 	}
 	return r.Status()

@@ -76,7 +76,7 @@ func (w *Worker) connect(now wire.Instant) {
 	w.replicas = Replicas{
 		cfg: &w.cfg, rpc: w.rpc, out: &w.out, byShard: map[kv.ShardID]*replica.Replica{},
 		schedule: schedule{touched: map[kv.ShardID]bool{}},
-		turns: turns{
+		elections: elections{
 			cfg: &w.cfg, replicas: &w.replicas, waiting: map[*replica.Replica]bool{},
 			until: map[kv.ShardID]wire.Instant{},
 		},

@@ -10,13 +10,13 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// turns rate-limits the elections of a worker with many replicas. After a start, or the loss of a
+// elections rate-limits campaigns on a worker with many replicas. After a start, or the loss of a
 // node, thousands may need one. If all were ticked, heartbeats would take longer than leases
 // last, and no shard would ever become idle.
 //
 // So while the worker is crowded, a replica that is out of touch with its group is ticked
 // only during its election slot. Until then it still answers messages and requests.
-type turns struct {
+type elections struct {
 	cfg      *Config
 	replicas *Replicas
 	// queue has the replicas that are not ticked, the next one first, and some that have left
@@ -33,28 +33,28 @@ const (
 	// tickedMax is the usual number of replicas beyond which a worker is crowded.
 	// Ticking that many takes a fifth of a processor.
 	tickedMax = 256
-	// A tick grants slots to at most 1/turnsPart of that number, and to at least
-	// 1/turnsPartLeast however many replicas are ticked.
-	turnsPart      = 8
-	turnsPartLeast = 128
-	// turnLength is enough for two elections.
-	turnLength = wire.Instant(3 * time.Second)
+	// A tick grants slots to at most 1/slotsPart of that number, and to at least
+	// 1/slotsPartLeast however many replicas are ticked.
+	slotsPart      = 8
+	slotsPartLeast = 128
+	// slotLength is enough for two elections.
+	slotLength = wire.Instant(3 * time.Second)
 )
 
 // touch is called when a replica gets an input.
-func (t *turns) touch(r *replica.Replica) {
+func (t *elections) touch(r *replica.Replica) {
 	if t.waiting[r] {
 		t.touched = append(t.touched, r)
 	}
 }
 
 // tick chooses the replicas that are ticked.
-func (t *turns) tick(now wire.Instant) {
+func (t *elections) tick(now wire.Instant) {
 	most := t.cfg.TickedMax
 	count := len(t.waiting)
 	if t.replicas.crowded {
 		t.enqueue(now)
-		count = max(min(most-len(t.replicas.ticked), most/turnsPart), most/turnsPartLeast, 1)
+		count = max(min(most-len(t.replicas.ticked), most/slotsPart), most/slotsPartLeast, 1)
 	}
 	for _, r := range t.touched {
 		switch {
@@ -76,7 +76,7 @@ func (t *turns) tick(now wire.Instant) {
 }
 
 // enqueue queues the replicas that are out of touch and have no slot.
-func (t *turns) enqueue(now wire.Instant) {
+func (t *elections) enqueue(now wire.Instant) {
 	rs, first := t.replicas, len(t.queue)
 	rs.ticked = slices.DeleteFunc(rs.ticked, func(r *replica.Replica) bool {
 		waits := now >= t.until[r.Shard()] && r.Idling().IsOutOfTouch(now)
@@ -91,22 +91,22 @@ func (t *turns) enqueue(now wire.Instant) {
 }
 
 // begin gives a replica an election slot.
-func (t *turns) begin(now wire.Instant, r *replica.Replica) {
+func (t *elections) begin(now wire.Instant, r *replica.Replica) {
 	t.release(r)
-	t.until[r.Shard()] = now + turnLength
+	t.until[r.Shard()] = now + slotLength
 	t.replicas.wake(r)
-	r.Idling().BeginTurn()
+	r.Idling().BeginSlot()
 }
 
 // release makes a waiting replica ticked again.
-func (t *turns) release(r *replica.Replica) {
+func (t *elections) release(r *replica.Replica) {
 	delete(t.waiting, r)
 	t.replicas.ticked = append(t.replicas.ticked, r)
 }
 
 // rank puts the shards that prefer this node first. It orders the others differently on each
 // node, so that two replicas of a shard seldom campaign at the same time.
-func (t *turns) rank(r *replica.Replica) uint64 {
+func (t *elections) rank(r *replica.Replica) uint64 {
 	if r.Descriptor().Preferred == t.cfg.Node {
 		return uint64(r.Shard())
 	}
@@ -114,7 +114,7 @@ func (t *turns) rank(r *replica.Replica) uint64 {
 }
 
 // remove removes a deleted replica.
-func (t *turns) remove(r *replica.Replica) {
+func (t *elections) remove(r *replica.Replica) {
 	delete(t.waiting, r)
 	delete(t.until, r.Shard())
 }
