@@ -84,9 +84,9 @@ type limiterSlot struct {
 	// node counts the request and writeBytes.
 	node       *nodeLimiter
 	writeBytes int
-	// releaseBulk is set for a bulk transaction. It keeps its turn for as long as the worker has it,
+	// endBulk is set for a bulk transaction. It keeps its turn for as long as the worker has it,
 	// also if its caller gives up.
-	releaseBulk func(served bool)
+	endBulk func(served bool)
 }
 
 // slot returns the slot for a request to a shard.
@@ -193,8 +193,8 @@ func (v *limiterSlot) release(r *worker.Reply, err error) {
 	if v.node != nil {
 		v.node.release(v.writeBytes)
 	}
-	if v.releaseBulk != nil {
-		v.releaseBulk(err == nil || isDone(err))
+	if v.endBulk != nil {
+		v.endBulk(err == nil || isDone(err))
 	}
 	if v.limiter == nil {
 		return

@@ -126,15 +126,15 @@ func (s *store) doAt(
 	return s.doAndRelease(ctx, shard, req, nil)
 }
 
-// doAndRelease is doAt. Once the request has ended it calls releaseBulk, unless that is nil.
+// doAndRelease is doAt. Once the request has ended it calls endBulk, unless that is nil.
 func (s *store) doAndRelease(
-	ctx context.Context, shard kv.ShardID, req worker.Request, releaseBulk func(served bool),
+	ctx context.Context, shard kv.ShardID, req worker.Request, endBulk func(served bool),
 ) (worker.Reply, error) {
 	slot := s.limiters.slot(shard, &req)
-	slot.releaseBulk = releaseBulk
+	slot.endBulk = endBulk
 	if err := slot.admitOrWait(ctx, shard, &req); err != nil {
-		if releaseBulk != nil {
-			releaseBulk(false)
+		if endBulk != nil {
+			endBulk(false)
 		}
 		return worker.Reply{}, err
 	}
