@@ -144,7 +144,14 @@ func (s *startCommand) note(text string, facts ...any) {
 
 var flagName = regexp.MustCompile(`--[a-z][a-z-]+`)
 
-// inEtcdsWords replaces the flags in an error by etcd's names for them.
+// withEtcdsFlags replaces the flags in a text by etcd's names for them.
+func withEtcdsFlags(text string) string {
+	return flagName.ReplaceAllStringFunc(text, func(name string) string {
+		return "--" + cmp.Or(etcdflags.FlagOf(name[2:]), name[2:])
+	})
+}
+
+// inEtcdsWords is withEtcdsFlags for an error.
 func inEtcdsWords(err error) error {
 	if err == nil {
 		return nil
@@ -152,13 +159,7 @@ func inEtcdsWords(err error) error {
 	isUsage := errors.As(err, new(term.UsageError))
 	var list []error
 	for _, problem := range term.Problems(err) {
-		text := flagName.ReplaceAllStringFunc(problem.Error(), func(name string) string {
-			if flag := etcdflags.FlagOf(strings.TrimPrefix(name, "--")); flag != "" {
-				return "--" + flag
-			}
-			return name
-		})
-		list = append(list, term.Reword(problem, text))
+		list = append(list, term.Reword(problem, withEtcdsFlags(problem.Error())))
 	}
 	if err = errors.Join(list...); isUsage {
 		return term.Usage(err)

@@ -80,7 +80,7 @@ func (s *startCommand) command() *cobra.Command {
 func (s *startCommand) configure(environ []string) (*config.Resolved, error) {
 	n := s.settings
 	loadErr := n.Load(environ)
-	n.Config.Unnamed = !n.Given["name"]
+	n.Config.AsEtcd, n.Config.Unnamed = s.asEtcd, !n.Given["name"]
 	n.Config.ReplicateEverywhere = s.asEtcd && !n.Given["replicas"]
 	c, err := n.Config.Resolve()
 	if err := errors.Join(loadErr, n.Locate(err), n.Locate(c.CheckDir())); err != nil {
@@ -102,6 +102,9 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 	}
 	for _, warning := range s.settings.Warnings {
 		c.Node.Logger.Warn(warning)
+	}
+	for _, warning := range c.Warnings {
+		c.Node.Logger.Warn(withEtcdsFlags(warning))
 	}
 	for _, note := range s.notes {
 		c.Node.Logger.Info(note.text, note.facts...)
@@ -144,7 +147,7 @@ func (s *startCommand) serve(ctx context.Context, c *config.Resolved, o server.O
 	}
 	systemd.SetNode(srv)
 	if err = srv.WaitReady(ctx, sayWaiting); err == nil {
-		say("ready", describeAddresses(c))
+		say(s.readyText(), describeAddresses(c))
 		if err = srv.Wait(ctx); err == nil {
 			err = srv.WaitSafeToStop(s.settings.Config.StopWait, sayWaiting)
 		}
@@ -161,6 +164,14 @@ func (s *startCommand) serve(ctx context.Context, c *config.Resolved, o server.O
 		say("stopped", "")
 	}
 	return err
+}
+
+// readyText returns the state of a node that serves. Tools that start etcd wait for its words.
+func (s *startCommand) readyText() string {
+	if s.asEtcd {
+		return "ready to serve client requests"
+	}
+	return "ready"
 }
 
 // adviseRebuild adds advice to an error about damage.

@@ -126,8 +126,8 @@ func (a *clusterAdmin) AddLearner(ctx context.Context, name, peer string) (kv.No
 
 // announce adds a node that has not started yet.
 func (a *clusterAdmin) announce(ctx context.Context, node lifecycle.Newcomer) (kv.NodeID, error) {
-	if node.Name != "" && !validName(node.Name) {
-		return 0, kv.Invalid("name: %q %s", node.Name, nameRule)
+	if err := a.cfg.Cluster.checkName(node.Name); err != nil && node.Name != "" {
+		return 0, kv.Invalid("name: %v", err)
 	}
 	a.awaitLeft(ctx, node.Name, node.Peer)
 	id, _, err := a.addNode(ctx, node)

@@ -81,6 +81,8 @@ type Cluster struct {
 	Reachable bool
 	// Unnamed is true if the node has DefaultName because it was given none.
 	Unnamed bool
+	// AsEtcd applies etcd's rules: members may have any name.
+	AsEtcd bool
 	// TLS secures the connections between the nodes, unless it is nil.
 	TLS *certs.Peers
 }
@@ -202,8 +204,8 @@ func (c Config) Validate() error {
 	bad := func(format string, args ...any) {
 		problems = append(problems, kv.Invalid(format, args...))
 	}
-	if !validName(c.Name) {
-		bad("name: %q %s", c.Name, nameRule)
+	if err := c.Cluster.checkName(c.Name); err != nil {
+		bad("name: %v", err)
 	}
 	if c.Dir == "" && c.Durability != DurabilityMemory {
 		bad("data: durability %q needs a directory", c.Durability)
@@ -264,23 +266,6 @@ func (c Config) validateOwnEntry() (problems []error) {
 	return problems
 }
 
-const (
-	nameBytesMax = 64
-	nameRule     = "must be 1 to 64 letters, digits, dots, dashes and underscores, " +
-		"and not begin with a dot"
-)
-
-// validName keeps names fit for paths, lists and labels.
-func validName(name string) bool {
-	if name == "" || len(name) > nameBytesMax || name[0] == '.' {
-		return false
-	}
-	return !strings.ContainsFunc(name, func(c rune) bool {
-		return !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' ||
-			c == '.' || c == '-' || c == '_')
-	})
-}
-
 func (cl Cluster) validate(self string) []error {
 	var problems []error
 	bad := func(format string, args ...any) {
@@ -291,11 +276,11 @@ func (cl Cluster) validate(self string) []error {
 	}
 	names, peers := map[string]bool{}, map[string]string{}
 	for _, m := range cl.Members {
-		switch {
+		switch err := cl.checkName(m.Name); {
 		case names[m.Name]:
 			bad("initial-cluster: the name %q is given twice", m.Name)
-		case !validName(m.Name) && m.Name != self: // Validate reports the node's own name
-			bad("initial-cluster: %q %s", m.Name, nameRule)
+		case err != nil && m.Name != self: // Validate reports the node's own name
+			bad("initial-cluster: %v", err)
 		}
 		names[m.Name] = true
 		if other, ok := peers[m.Peer]; ok {

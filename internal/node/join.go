@@ -57,7 +57,7 @@ func (m *membership) takeJoined(answer *transport.Joined) error {
 func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, error) {
 	node := hello.Node
 	switch {
-	case !validName(node.Name):
+	case !isName(node.Name):
 		return nil, kv.Invalid("%q is no name of a node", node.Name)
 	case n.threads.get() == nil:
 		return nil, kv.Because(kv.ErrNotReady, "%s is starting", n.cfg.Name)

@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"strconv"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -192,9 +193,15 @@ func (d *Dir) FollowMap(self kv.NodeID) error {
 // Founders returns the names in Shape, in the order of their IDs. For a node that
 // has joined, that is usually only its own. Nothing else in node.json has the names, and a new
 // field would fail the checksum in earlier versions.
-func (d *Description) Founders() []string {
-	list, _, _ := strings.Cut(strings.TrimPrefix(d.Shape, "nodes"), ",")
-	return strings.Fields(strings.ReplaceAll(list, `"`, "")) // names contain no quotes
+func (d *Description) Founders() (names []string) {
+	for rest := strings.TrimPrefix(d.Shape, "nodes "); ; {
+		quoted, err := strconv.QuotedPrefix(rest)
+		if err != nil {
+			return names
+		}
+		name, _ := strconv.Unquote(quoted) // QuotedPrefix has checked it
+		names, rest = append(names, name), strings.TrimPrefix(rest[len(quoted):], " ")
+	}
 }
 
 // FormerNames returns the names by which initial-cluster may still list the node of a

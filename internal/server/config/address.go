@@ -69,7 +69,9 @@ func (r *resolver) resolveAddresses(out *Resolved, listed string) {
 
 // normalize rewrites the address of a flag as host:port. An advertised one must name a host.
 func (r *resolver) normalize(flag string, address *string, defaultPort int, hasTLS bool) {
-	full, err := readAddress(*address, defaultPort, strings.HasPrefix(flag, "advertise-"))
+	full, err := readAddress(*address, defaultPort, false)
+	r.unwiseIf(err == nil && strings.HasPrefix(flag, "advertise-") && !IsConcrete(full),
+		"--%s is %q: %w", flag, *address, ErrEveryInterface)
 	if err == nil && hasScheme(*address, "https") && !hasTLS {
 		err = errNoTLS
 	}

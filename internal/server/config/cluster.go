@@ -18,6 +18,7 @@ func (r *resolver) cluster(isListed bool) node.Cluster {
 		MayFound:  isListed && len(r.Join) > 0,
 		MustExist: r.InitialClusterState == "existing",
 		Reachable: !isLoopback(cmp.Or(r.AdvertisePeer, r.Peer)),
+		AsEtcd:    r.AsEtcd,
 		Unnamed:   r.Unnamed && r.peerOf(r.Name) == "",
 	}
 	for _, text := range r.Join {

@@ -25,6 +25,10 @@ const DataRoot = "miruvor-data"
 // Config has the settings of a server as users give them. Start from Default: the zero value
 // is not valid.
 type Config struct {
+	// AsEtcd is true for settings from etcd's flags. What etcd starts with then gets a warning
+	// instead of an error.
+	AsEtcd bool
+
 	Name string
 	// Unnamed is true if the user has not chosen Name.
 	Unnamed bool

@@ -34,12 +34,15 @@ type Resolved struct {
 	AuditLog         string
 	GRPC             etcdapi.ServerOptions
 	ProgressInterval time.Duration
+	// Warnings are for the log.
+	Warnings []string
 }
 
 // resolver collects the errors in a Config.
 type resolver struct {
 	Config
-	errs []error
+	errs     []error
+	warnings []string
 }
 
 // add records err unless it is nil.
@@ -52,6 +55,14 @@ func (r *resolver) add(err error) {
 func (r *resolver) refuseIf(wrong bool, format string, args ...any) {
 	if wrong {
 		r.add(fmt.Errorf(format, args...))
+	}
+}
+
+// unwiseIf is refuseIf for settings with which etcd starts. With AsEtcd it only warns.
+func (r *resolver) unwiseIf(unwise bool, format string, args ...any) {
+	r.refuseIf(unwise && !r.AsEtcd, format, args...)
+	if unwise && r.AsEtcd {
+		r.warnings = append(r.warnings, fmt.Errorf(format, args...).Error())
 	}
 }
 
@@ -76,6 +87,7 @@ func (c Config) Resolve() (*Resolved, error) {
 	if len(r.errs) == zeros { // the node would repeat any other error
 		r.add(out.Node.Validate())
 	}
+	out.Warnings = r.warnings
 	return out, errors.Join(r.errs...)
 }
 

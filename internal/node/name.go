@@ -1,0 +1,34 @@
+package node
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// nameBytesMax leaves room for a node's addresses in its hello.
+const nameBytesMax = 1024
+
+// plainName matches the names that are fit for paths, lists and labels without quotes.
+var plainName = regexp.MustCompile(`^[\w-][\w.-]{0,63}$`)
+
+// isName reports whether any node may have a name.
+func isName(name string) bool {
+	return name != "" && len(name) <= nameBytesMax && utf8.ValidString(name) &&
+		!strings.ContainsFunc(name, unicode.IsControl)
+}
+
+// checkName returns an error for a name that the settings of this node may not have.
+func (cl Cluster) checkName(name string) error {
+	switch {
+	case !cl.AsEtcd && !plainName.MatchString(name):
+		return fmt.Errorf("%q must be 1 to 64 letters, digits, dots, dashes and underscores, "+
+			"and not begin with a dot", name)
+	case !isName(name):
+		return fmt.Errorf("%q must be 1 to %d bytes of text, without control characters", name,
+			nameBytesMax)
+	}
+	return nil
+}
