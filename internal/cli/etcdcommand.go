@@ -123,6 +123,7 @@ func (e *etcdCommand) apply(t *etcdflags.Translation, name string) {
 	for _, s := range t.Settings {
 		_ = e.flags.Set(s.Name, s.Value) // errors are kept until the start
 	}
+	e.start.settings.Config.EtcdTLS = t.TLS
 	var ignored []any
 	for _, note := range t.Ignored {
 		ignored = append(ignored, "--"+note.Flag, note.Text)

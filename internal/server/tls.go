@@ -27,11 +27,9 @@ func (s *clientServer) enableTLS(c *config.Resolved, registry *prometheus.Regist
 	}
 	files := c.ClientTLS.Files
 	if c.ClientTLS.Auto {
-		made, err := certs.SelfSigned(c.Node.Dir, c.Node.Name, certificateHosts(c))
-		if err != nil {
+		if err := selfSign(c); err != nil {
 			return err
 		}
-		files.Cert, files.Key = made.Cert, made.Key
 	}
 	source, err := certs.NewSource(files, "client", c.Node.Logger)
 	if err != nil {
@@ -53,6 +51,17 @@ func (s *clientServer) enableTLS(c *config.Resolved, registry *prometheus.Regist
 	}
 	s.servers.Go(func() { source.Watch(s.ctx) })
 	return nil
+}
+
+// selfSign creates the certificate of --auto-tls, unless there is one that will do.
+func selfSign(c *config.Resolved) error {
+	hosts := certificateHosts(c)
+	r := certs.Request{Name: c.Node.Name, Hosts: hosts, Lifetime: c.ClientTLS.AutoLifetime}
+	if c.Node.Cluster.AsEtcd {
+		hosts = nil // clients may trust one that etcd has made, which has fewer hosts
+	}
+	files := certs.Files{Cert: c.ClientTLS.Files.Cert, Key: c.ClientTLS.Files.Key}
+	return certs.SelfSign(files, r, hosts)
 }
 
 // certificateHosts returns the hosts in a certificate of --auto-tls.
@@ -111,18 +120,28 @@ func (s *Server) enablePeerTLS(c *config.Resolved, registry *prometheus.Registry
 	if !c.PeerTLS.Enabled() {
 		return nil
 	}
-	source, err := certs.NewSource(c.PeerTLS.Files, "peer", c.Node.Logger)
+	source, err := s.peerSource(c)
 	if err != nil {
 		return err
 	}
 	registry.MustRegister(source)
+	peers := c.PeerTLS.Peers
+	peers.Source = source
+	c.Node.Cluster.TLS = &peers
+	return nil
+}
+
+func (s *Server) peerSource(c *config.Resolved) (*certs.Source, error) {
+	if c.PeerTLS.Verification == certs.VerifyNone {
+		return certs.NewEphemeralSource(c.Node.Name, "peer")
+	}
+	source, err := certs.NewSource(c.PeerTLS.Files, "peer", c.Node.Logger)
+	if err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var reloading sync.WaitGroup
 	reloading.Go(func() { source.Watch(ctx) })
 	s.cleanups = append(s.cleanups, cancel, reloading.Wait)
-	c.Node.Cluster.TLS = &certs.Peers{
-		Source: source, AllowedNames: c.PeerTLS.AllowedNames, PlainAllowed: c.PeerTLS.PlainAllowed,
-		ClientAuthority: c.ClientTLS.Files.Authority,
-	}
-	return nil
+	return source, nil
 }

@@ -101,9 +101,13 @@ func (f flags) tls() {
 	f.path(&f.c.ClientCerts.Authority, "client-ca-file", "CAs that sign client certificates")
 	f.add(&f.c.ClientCertRequired, "client-cert-required",
 		"refuse clients without a certificate of --client-ca-file")
+	f.add(&f.c.ClientAllowedNames, "client-allowed-names",
+		"a,b: accept only clients whose certificate has one of these\nnames")
+	f.path(&f.c.ClientCRL, "client-crl-file", "list of revoked client certificates")
 	f.add(&f.c.AutoTLS, "auto-tls",
 		"for trials: use TLS with a self-signed certificate, kept\nin the data directory")
 	f.choice(&f.c.TLSMinVersion, "tls-min-version", "1.2|1.3", "minimum TLS version of clients")
+	f.choice(&f.c.TLSMaxVersion, "tls-max-version", "1.2|1.3", "maximum TLS version of clients")
 	f.add(&f.c.CipherSuites, "cipher-suites",
 		"cipher suites for TLS 1.2, by their names in Go and etcd;\nelse all that are secure")
 	f.path(&f.c.PeerCerts.Authority, "peer-ca-file",
@@ -111,6 +115,10 @@ func (f flags) tls() {
 	f.path(&f.c.PeerCerts.Cert, "peer-cert-file",
 		"certificate for the other nodes, else --cert-file")
 	f.path(&f.c.PeerCerts.Key, "peer-key-file", "private key of --peer-cert-file")
+	f.path(&f.c.PeerCerts.DialCert, "peer-client-cert-file",
+		"certificate for dialing other nodes, else --peer-cert-file")
+	f.path(&f.c.PeerCerts.DialKey, "peer-client-key-file", "private key of --peer-client-cert-file")
+	f.path(&f.c.PeerCRL, "peer-crl-file", "list of revoked node certificates")
 	f.add(&f.c.PeerAllowedNames, "peer-allowed-names",
 		"n1,n2: accept only nodes whose certificate has one of these\n"+
 			"names; else all of --peer-ca-file")

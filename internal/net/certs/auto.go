@@ -2,6 +2,7 @@ package certs
 
 import (
 	"crypto/sha256"
+	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,26 +10,42 @@ import (
 	"time"
 )
 
-// selfSignedLifetime is the lifetime of the certificates of SelfSigned.
-const selfSignedLifetime = 365 * 24 * time.Hour
+// Year is the unit for the lifetime of self-signed certificates.
+const Year = 365 * 24 * time.Hour
 
-// SelfSigned returns a self-signed certificate in a directory, for a server with these
-// hosts. It creates a new one if there is none, if the current one expires soon, or if
-// it lacks a host.
-func SelfSigned(dir, name string, hosts []string) (Files, error) {
-	path := filepath.Join(dir, "auto-tls")
-	files := Files{Cert: path + ".crt", Key: path + ".key"}
-	if set, err := Load(files); err == nil && set.covers(hosts) &&
+// SelfSign writes a self-signed certificate to files, unless they have one that is valid for the
+// needed hosts and does not expire soon.
+func SelfSign(files Files, r Request, needed []string) error {
+	if set, err := Load(files); err == nil && set.covers(needed) &&
 		time.Until(set.Cert.Leaf.NotAfter) > expiryNotice {
-		return files, nil
+		return nil
 	}
 	for _, path := range []string{files.Cert, files.Key} {
 		if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
-			return files, err
+			return err
 		}
 	}
-	r := Request{Name: name, Hosts: hosts, Lifetime: selfSignedLifetime}
-	return files, Make(files, nil, r)
+	if err := os.MkdirAll(filepath.Dir(files.Cert), 0o700); err != nil {
+		return err
+	}
+	return Make(files, nil, r)
+}
+
+// NewEphemeralSource returns a Source with a self-signed certificate that exists only in memory,
+// for peers that do not verify it. It has no files to Watch.
+func NewEphemeralSource(name, port string) (*Source, error) {
+	r := Request{Name: name, Hosts: []string{"localhost"}, Lifetime: 100 * Year}
+	cert, key, err := generate(r.template(), nil)
+	if err != nil {
+		return nil, err
+	}
+	both, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return nil, err
+	}
+	s := &Source{port: port}
+	s.latest.Store(&Set{Cert: &both})
+	return s, nil
 }
 
 func (s *Set) covers(hosts []string) bool {

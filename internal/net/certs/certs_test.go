@@ -341,7 +341,8 @@ func TestRenew(t *testing.T) {
 func TestSelfSigned(t *testing.T) {
 	dir := t.TempDir()
 	load := func(hosts ...string) string {
-		files, err := SelfSigned(dir, "n1", hosts)
+		files := Files{Cert: filepath.Join(dir, "a", "crt"), Key: filepath.Join(dir, "a", "key")}
+		err := SelfSign(files, Request{Name: "n1", Hosts: hosts, Lifetime: Year}, hosts)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -362,18 +363,16 @@ func TestSelfSigned(t *testing.T) {
 
 // TestCipherSuites: the names of Go and of etcd are accepted.
 func TestCipherSuites(t *testing.T) {
-	ids, err := CipherSuites([]string{
-		"TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "TLS_AES_128_GCM_SHA256",
-	})
-	if err != nil || len(ids) != 1 || ids[0] != tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 {
-		t.Errorf("%v, %v", ids, err)
-	}
-	for name, want := range map[string]string{
-		"TLS_RSA_WITH_RC4_128_SHA": "is not secure", "AES": "is no cipher suite",
+	for name, want := range map[string]uint16{
+		"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305": tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+		"TLS_RSA_WITH_AES_256_GCM_SHA384":      tls.TLS_RSA_WITH_AES_256_GCM_SHA384,
+		"tls_aes_128_gcm_sha256":               tls.TLS_AES_128_GCM_SHA256,
 	} {
-		_, err := CipherSuites([]string{name})
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", name, err)
+		if suites, err := CipherSuites([]string{name}); err != nil || suites[0].ID != want {
+			t.Errorf("%s: %v, %v", name, suites, err)
 		}
+	}
+	if _, err := CipherSuites([]string{"AES"}); err == nil {
+		t.Error("AES is taken for a suite")
 	}
 }

@@ -7,24 +7,22 @@ import (
 	"strings"
 )
 
-// CipherSuites returns the suites of TLS 1.2 with these names, which may be Go's or
-// etcd's. Suites of TLS 1.3 are accepted and left out: they can't be chosen.
-func CipherSuites(names []string) ([]uint16, error) {
-	var ids []uint16
+// CipherSuites returns the suites with these names, which may be Go's or etcd's.
+func CipherSuites(names []string) ([]*tls.CipherSuite, error) {
+	known := append(tls.CipherSuites(), tls.InsecureCipherSuites()...)
+	var suites []*tls.CipherSuite
 	for _, name := range names {
-		isSuite := func(s *tls.CipherSuite) bool { return strings.EqualFold(s.Name, name) }
-		secure := tls.CipherSuites()
-		switch at := slices.IndexFunc(secure, isSuite); {
-		case at >= 0 && slices.Contains(secure[at].SupportedVersions, tls.VersionTLS12):
-			ids = append(ids, secure[at].ID)
-		case at >= 0:
-		case slices.ContainsFunc(tls.InsecureCipherSuites(), isSuite):
-			return nil, fmt.Errorf("%s is not secure; leave it out", name)
-		default:
+		full := strings.ToUpper(name)
+		if strings.HasSuffix(full, "_WITH_CHACHA20_POLY1305") {
+			full += "_SHA256"
+		}
+		at := slices.IndexFunc(known, func(s *tls.CipherSuite) bool { return s.Name == full })
+		if at < 0 {
 			return nil, fmt.Errorf("%s is no cipher suite; known are %s", name, suiteNames())
 		}
+		suites = append(suites, known[at])
 	}
-	return ids, nil
+	return suites, nil
 }
 
 func suiteNames() string {

@@ -12,8 +12,8 @@
 //
 //  1. New connections use the last valid content of the files. Invalid files are logged
 //     and change nothing. Open connections stay.
-//  2. The certificate of a client or node is always verified. An invalid one ends the
-//     handshake, even where none is required.
+//  2. A client's certificate is always verified. An invalid one ends the handshake, even
+//     where none is required. Nodes verify each other as Peers.Verification says.
 //  3. On the peer port both sides need a server certificate, so a client certificate is
-//     rejected there even if it has the same CA.
+//     rejected there even if it has the same CA, unless the node itself has a DialCert.
 package certs

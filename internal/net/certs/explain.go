@@ -84,7 +84,7 @@ var plainTexts = []struct{ text, meaning string }{
 		"remote error: tls: expired certificate",
 		"the other side says that this side's certificate has expired",
 	},
-	{"remote error: tls: bad certificate", refusedCertificate},
+	{badCertificate, refusedCertificate + " (" + badCertificate + ")"},
 	{"remote error: tls: unknown certificate", refusedCertificate},
 	{
 		"remote error: tls: protocol version not supported",
@@ -92,7 +92,10 @@ var plainTexts = []struct{ text, meaning string }{
 	},
 }
 
-const refusedCertificate = "the other side refuses this side's certificate; its log may say why"
+const (
+	badCertificate     = "remote error: tls: bad certificate"
+	refusedCertificate = "the other side refuses this side's certificate; its log may say why"
+)
 
 func explainAuthority(cert *x509.Certificate) string {
 	if cert == nil {

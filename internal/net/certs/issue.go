@@ -98,22 +98,28 @@ func issue(files Files, t *x509.Certificate, signer *Set) error {
 	if _, err := os.Lstat(files.Cert); err == nil {
 		return existsError(files.Cert)
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	cert, key, err := generate(t, signer)
 	if err != nil {
 		return err
 	}
-	cert, err := sign(t, key, signer)
-	if err != nil {
-		return err
-	}
-	der, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return err
-	}
-	if err := createFile(files.Key, pemOf("PRIVATE KEY", der), keyMode); err != nil {
+	if err := createFile(files.Key, key, keyMode); err != nil {
 		return err
 	}
 	return createFile(files.Cert, cert, certMode)
+}
+
+// generate signs a certificate for a new key, and returns both in PEM form.
+func generate(t *x509.Certificate, signer *Set) (cert, key []byte, err error) {
+	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, nil, err
+	}
+	der, err := x509.MarshalPKCS8PrivateKey(private)
+	if err != nil {
+		return nil, nil, err
+	}
+	cert, err = sign(t, private, signer)
+	return cert, pemOf("PRIVATE KEY", der), err
 }
 
 // sign returns a certificate in PEM form.

@@ -18,6 +18,8 @@ import (
 type Files struct {
 	// Cert has the certificate, followed by any intermediate CAs. Key has its private key.
 	Cert, Key string
+	// DialCert and DialKey, if set, replace Cert and Key on connections that a node dials.
+	DialCert, DialKey string
 	// Authority is the CA bundle that verifies the other side. It may be empty.
 	Authority string
 }
@@ -26,6 +28,8 @@ type Files struct {
 type Set struct {
 	// Cert is nil if Files.Cert is empty. Its Leaf is set.
 	Cert *tls.Certificate
+	// DialCert is the same for Files.DialCert.
+	DialCert *tls.Certificate
 	// Authority is nil if Files.Authority is empty.
 	Authority *x509.CertPool
 	// authorityEnd is the earliest expiry time in Authority.
@@ -36,9 +40,13 @@ type Set struct {
 
 // Load reads files. Errors name the file.
 func Load(files Files) (*Set, error) {
-	var contents [3][]byte
+	var contents [5][]byte
 	for i, file := range []struct{ what, path string }{
-		{"certificate", files.Cert}, {"key", files.Key}, {"authority", files.Authority},
+		{"certificate", files.Cert},
+		{"key", files.Key},
+		{"authority", files.Authority},
+		{"certificate", files.DialCert},
+		{"key", files.DialKey},
 	} {
 		if file.path == "" {
 			continue
@@ -52,6 +60,12 @@ func Load(files Files) (*Set, error) {
 	if files.Cert != "" {
 		var err error
 		if s.Cert, err = pair(files, contents[0], contents[1]); err != nil {
+			return nil, err
+		}
+	}
+	if dial := (Files{Cert: files.DialCert, Key: files.DialKey}); dial.Cert != "" {
+		var err error
+		if s.DialCert, err = pair(dial, contents[3], contents[4]); err != nil {
 			return nil, err
 		}
 	}

@@ -35,6 +35,9 @@ func (s *Source) Collect(out chan<- prometheus.Metric) {
 	if set.Cert != nil {
 		expiry("own", set.Cert.Leaf.NotAfter)
 	}
+	if set.DialCert != nil {
+		expiry("dial", set.DialCert.Leaf.NotAfter)
+	}
 	expiry("authority", set.authorityEnd)
 	out <- prometheus.MustNewConstMetric(s.failuresMetric(), prometheus.CounterValue,
 		float64(s.failures.Load()))

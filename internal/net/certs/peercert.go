@@ -24,9 +24,9 @@ func (p *Peers) CertOf(conn *tls.Conn) PeerCert {
 // String returns the certificate's common name and hosts.
 func (c PeerCert) String() string { return describe(c.leaf) }
 
-// ValidFor reports whether the certificate has the host of address, a host:port.
+// ValidFor reports whether the certificate counts for the host of address, a host:port.
 func (c PeerCert) ValidFor(address string) bool {
-	return c.leaf.VerifyHostname(hostOf(address)) == nil
+	return c.peers.AnyHost || c.leaf.VerifyHostname(hostOf(address)) == nil
 }
 
 // HasName reports whether name is the certificate's common name.

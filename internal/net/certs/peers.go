@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -9,13 +10,28 @@ import (
 	"strings"
 )
 
-// Peers secures the connections between nodes. Both sides need a certificate.
+// Verification says whose certificate is verified on a connection between nodes.
+type Verification int
+
+// Only VerifyBoth keeps strangers out. The others exist for etcd's flags.
+const (
+	VerifyBoth Verification = iota
+	VerifyServer
+	VerifyNone
+)
+
+// protocolDialCert is the ALPN name by which a node says that it accepts a Set.DialCert.
+const protocolDialCert = "miruvor-dial-cert"
+
+// Peers secures the connections between nodes.
 type Peers struct {
-	Source *Source
-	// AllowedNames, if not empty, restricts the peers: the certificate of each must
-	// have one of these as its common name, or be valid for it. With the prefix "cn:" or "host:",
-	// a name counts only as the one or the other.
-	AllowedNames []string
+	// Source has the certificates. Without a CA, the system roots are used.
+	Source       *Source
+	Verification Verification
+	AllowedNames Names
+	Revoked      *RevocationList
+	// AnyHost accepts the certificate of a node that dials, whatever hosts it names.
+	AnyHost bool
 	// ClientAuthority is the client CA file, if any.
 	ClientAuthority string
 	// PlainAllowed also allows connections without TLS, in both directions, while a
@@ -27,7 +43,10 @@ type Peers struct {
 func (p *Peers) Server(conn net.Conn) *tls.Conn {
 	set := p.Source.Latest()
 	config := p.config(set)
-	config.ClientAuth, config.ClientCAs = tls.RequireAndVerifyClientCert, set.Authority
+	if p.Verification == VerifyBoth {
+		config.ClientAuth, config.ClientCAs = tls.RequireAndVerifyClientCert, set.Authority
+		config.VerifyConnection = p.verify
+	}
 	return tls.Server(conn, config)
 }
 
@@ -37,13 +56,26 @@ func (p *Peers) Client(conn net.Conn, address string) *tls.Conn {
 	set := p.Source.Latest()
 	config := p.config(set)
 	config.ServerName, config.RootCAs = hostOf(address), set.Authority
+	config.InsecureSkipVerify = p.Verification == VerifyNone
+	shown := set.Cert
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		// A peer without a DialCert expects a server's certificate, as during a rolling change.
+		if set.DialCert != nil && (state.NegotiatedProtocol == protocolDialCert ||
+			!isFor(set.Cert.Leaf, x509.ExtKeyUsageClientAuth)) {
+			shown = set.DialCert
+		}
+		return p.verify(state)
+	}
+	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		return shown, nil
+	}
 	return tls.Client(conn, config)
 }
 
 // Lacks reports whether this side's certificate is not valid for address, a host:port. Peers
 // that dial it there refuse it.
 func (p *Peers) Lacks(address string) bool {
-	return !p.Source.Latest().covers([]string{hostOf(address)})
+	return p.Verification != VerifyNone && !p.Source.Latest().covers([]string{hostOf(address)})
 }
 
 func hostOf(address string) string {
@@ -54,60 +86,60 @@ func hostOf(address string) string {
 }
 
 func (p *Peers) config(set *Set) *tls.Config {
-	return &tls.Config{
+	config := &tls.Config{
 		Certificates: []tls.Certificate{*set.Cert},
 		MinVersion:   tls.VersionTLS13,
 		// A resumed session would keep a certificate that is no longer accepted.
 		SessionTicketsDisabled:      true,
 		DynamicRecordSizingDisabled: true,
-		VerifyConnection:            p.verify,
 	}
+	if set.DialCert != nil {
+		config.NextProtos = []string{protocolDialCert}
+	}
+	return config
 }
 
-// verify checks what Go does not: that the peer's certificate is a server's, on both
-// sides, and its name.
+// verify checks what Go does not: that the peer's certificate has the form of a node's and an
+// allowed name, and is not revoked.
 func (p *Peers) verify(state tls.ConnectionState) error {
-	cert := state.PeerCertificates[0]
-	isServer := func(usage x509.ExtKeyUsage) bool {
-		return usage == x509.ExtKeyUsageServerAuth || usage == x509.ExtKeyUsageAny
-	}
-	switch {
-	case hasUsages(cert) && !slices.ContainsFunc(cert.ExtKeyUsage, isServer):
+	switch cert := state.PeerCertificates[0]; {
+	case !isFor(cert, x509.ExtKeyUsageServerAuth) && p.Source.Latest().DialCert == nil:
 		return fmt.Errorf("the certificate of %s is a client's: a node's has the extended key "+
 			"usages serverAuth and clientAuth", describe(cert))
-	case len(cert.DNSNames)+len(cert.IPAddresses) == 0 && !p.PlainAllowed:
+	case !HasHosts(cert) && !p.PlainAllowed && !p.AnyHost:
 		return fmt.Errorf("the certificate of %s is a client's: a node's has its host as a "+
 			"subject alternative name", describe(cert))
-	case len(p.AllowedNames) > 0 && !p.allows(cert):
-		return fmt.Errorf("the certificate is of %s, and allowed are %s",
-			describe(cert), strings.Join(p.AllowedNames, ", "))
+	case !p.allows(cert):
+		return p.AllowedNames.refuse(cert)
 	}
-	return nil
+	return p.Revoked.Check(state.PeerCertificates)
 }
+
+// AdmitsAll reports whether anybody may connect as a node, without a certificate.
+func (p *Peers) AdmitsAll() bool { return p.PlainAllowed || p.Verification != VerifyBoth }
 
 // allows reports whether a certificate has one of the AllowedNames. Earlier versions
 // treated etcd's flags for common names and for hosts as interchangeable. That still
 // applies if this node's own certificate depends on it.
 func (p *Peers) allows(cert *x509.Certificate) bool {
-	exact, crossed := p.match(cert)
-	ownExact, ownCrossed := p.match(p.own())
+	exact, crossed := p.AllowedNames.match(cert)
+	ownExact, ownCrossed := p.AllowedNames.match(p.own())
 	return exact || crossed && ownCrossed && !ownExact
 }
 
-// match reports whether a certificate has an allowed name where its prefix says (exact), and
-// whether it has one in the other place (crossed).
-func (p *Peers) match(cert *x509.Certificate) (exact, crossed bool) {
-	for _, name := range p.AllowedNames {
-		name, onlyCN := strings.CutPrefix(name, "cn:")
-		name, onlyHost := strings.CutPrefix(name, "host:")
-		isCN, isHost := cert.Subject.CommonName == name, cert.VerifyHostname(name) == nil
-		exact = exact || isCN && !onlyHost || isHost && !onlyCN
-		crossed = crossed || isCN && onlyHost || isHost && onlyCN
-	}
-	return exact, crossed
+// own returns the certificate with which this node dials.
+func (p *Peers) own() *x509.Certificate {
+	set := p.Source.Latest()
+	return cmp.Or(set.DialCert, set.Cert).Leaf
 }
 
-func (p *Peers) own() *x509.Certificate { return p.Source.Latest().Cert.Leaf }
+// HasHosts reports whether a certificate names a host or an IP address.
+func HasHosts(cert *x509.Certificate) bool { return len(cert.DNSNames)+len(cert.IPAddresses) > 0 }
+
+func isFor(cert *x509.Certificate, usage x509.ExtKeyUsage) bool {
+	return !hasUsages(cert) || slices.Contains(cert.ExtKeyUsage, usage) ||
+		slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny)
+}
 
 func hasUsages(cert *x509.Certificate) bool {
 	return len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) > 0

@@ -10,11 +10,13 @@ import (
 type ServerOptions struct {
 	Source *Source
 	// CertRequired refuses clients without a certificate. Otherwise it is optional, but
-	// always verified. It needs a CA.
+	// always verified. Without a CA, the system roots are used.
 	CertRequired bool
-	// MinVersion is tls.VersionTLS12 or higher; 0 is TLS 1.2. CipherSuites are the
-	// suites for TLS 1.2; nil is Go's choice.
-	MinVersion   uint16
+	AllowedNames Names
+	Revoked      *RevocationList
+	// MinVersion is tls.VersionTLS12 or higher; 0 is TLS 1.2. A MaxVersion of 0 is the newest.
+	MinVersion, MaxVersion uint16
+	// CipherSuites are the suites for TLS 1.2; nil is Go's choice.
 	CipherSuites []uint16
 }
 
@@ -56,13 +58,15 @@ type serverConfigs struct {
 
 func (o *ServerOptions) configs(set *Set) *serverConfigs {
 	config := &tls.Config{
-		Certificates: []tls.Certificate{*set.Cert},
-		MinVersion:   max(o.MinVersion, tls.VersionTLS12),
-		CipherSuites: o.CipherSuites,
+		Certificates:     []tls.Certificate{*set.Cert},
+		MinVersion:       max(o.MinVersion, tls.VersionTLS12),
+		MaxVersion:       o.MaxVersion,
+		VerifyConnection: o.verify,
+		CipherSuites:     o.CipherSuites,
 		// Large records take fewer system calls.
 		DynamicRecordSizingDisabled: true,
 	}
-	if set.Authority != nil {
+	if set.Authority != nil || o.CertRequired {
 		config.ClientCAs, config.ClientAuth = set.Authority, tls.VerifyClientCertIfGiven
 		if o.CertRequired {
 			config.ClientAuth = tls.RequireAndVerifyClientCert
@@ -74,4 +78,16 @@ func (o *ServerOptions) configs(set *Set) *serverConfigs {
 	c.http1.NextProtos = []string{protocolHTTP1}
 	c.http2.NextProtos = []string{protocolHTTP2}
 	return c
+}
+
+// verify checks that a client's certificate, if it has one, is allowed and not revoked.
+func (o *ServerOptions) verify(state tls.ConnectionState) error {
+	chain := state.PeerCertificates
+	if len(chain) == 0 {
+		return nil
+	}
+	if allowed, _ := o.AllowedNames.match(chain[0]); !allowed {
+		return o.AllowedNames.refuse(chain[0])
+	}
+	return o.Revoked.Check(chain)
 }

@@ -127,5 +127,8 @@ func (s *Source) warnOfExpiry(now time.Time) {
 	if set.Cert != nil {
 		warn(s.files.Cert, set.Cert.Leaf.NotAfter)
 	}
+	if set.DialCert != nil {
+		warn(s.files.DialCert, set.DialCert.Leaf.NotAfter)
+	}
 	warn(s.files.Authority, set.authorityEnd)
 }

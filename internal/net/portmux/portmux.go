@@ -132,10 +132,7 @@ func (m *Mux) Serve() error {
 
 // accept accepts connections until the listener fails permanently.
 func (m *Mux) accept(listener net.Listener) error {
-	tlsOptions := m.TLS
-	if _, isPlain := listener.(plainListener); isPlain {
-		tlsOptions = nil
-	}
+	tlsOptions := m.tlsOf(listener)
 	var pause time.Duration
 	for {
 		conn, err := listener.Accept()
@@ -330,8 +327,3 @@ const (
 
 // Add adds a listener and takes ownership of it. It must be called before Serve.
 func (m *Mux) Add(listener net.Listener) { m.listeners = append(m.listeners, listener) }
-
-// Plain marks a listener as plaintext: the Mux serves it without TLS even if Mux.TLS is set.
-func Plain(listener net.Listener) net.Listener { return plainListener{listener} }
-
-type plainListener struct{ net.Listener }

@@ -15,6 +15,28 @@ type TLS struct {
 	PlainAllowed bool
 }
 
+// Plain marks a listener as plaintext: the Mux serves it without TLS even if Mux.TLS is set.
+func Plain(listener net.Listener) net.Listener { return plainListener{Listener: listener} }
+
+// Either marks a listener on which each client chooses between TLS and plaintext.
+func Either(listener net.Listener) net.Listener { return plainListener{listener, true} }
+
+type plainListener struct {
+	net.Listener
+	alsoTLS bool
+}
+
+// tlsOf returns the TLS of a listener, nil if it has none.
+func (m *Mux) tlsOf(listener net.Listener) *TLS {
+	switch plain, ok := listener.(plainListener); {
+	case !ok || m.TLS == nil:
+		return m.TLS
+	case plain.alsoTLS:
+		return &TLS{Config: m.TLS.Config, PlainAllowed: true}
+	}
+	return nil
+}
+
 // Errors for a client that disagrees with the port about using TLS.
 var (
 	ErrPlain = errors.New("the client speaks plain HTTP or gRPC, and this port speaks TLS")

@@ -91,11 +91,10 @@ func (t *Transport) acceptTLS(c *conn) error {
 	return refuse("%v", err)
 }
 
-// authorize returns a refusal unless the certificate on a connection allows a hello. While
-// connections without TLS are allowed, nobody needs a certificate.
+// authorize returns a refusal unless the certificate on a connection allows a hello.
 func (t *Transport) authorize(c *conn, hello *wire.Hello) error {
 	secured, ok := c.raw.(*tls.Conn)
-	if !ok || t.opts.Authorize == nil || t.opts.TLS.PlainAllowed {
+	if !ok || t.opts.Authorize == nil || t.opts.TLS.AdmitsAll() {
 		return nil
 	}
 	if err := t.opts.Authorize(t.ctx, hello, t.opts.TLS.CertOf(secured)); err != nil {

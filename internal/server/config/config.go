@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/server/etcdflags"
 )
 
 // DataRoot is the parent of the default data directories.
@@ -45,9 +46,13 @@ type Config struct {
 	ClientCertRequired     bool
 	AutoTLS                bool
 	TLSMinVersion          string // 1.2 or 1.3
+	TLSMaxVersion          string
+	ClientCRL, PeerCRL     string
+	ClientAllowedNames     string
 	CipherSuites           string
 	PeerAllowedNames       string
 	AllowPlaintext         bool
+	EtcdTLS                etcdflags.TLS
 
 	// Authentication.
 	TokenTTL                    time.Duration
@@ -107,6 +112,7 @@ func Default() Config {
 		Client:                "127.0.0.1:2379",
 		Peer:                  "127.0.0.1:2380",
 		TLSMinVersion:         "1.2",
+		TLSMaxVersion:         "1.3",
 		TokenTTL:              24 * time.Hour,
 		ClientCertSignIn:      true,
 		BcryptCost:            10,

@@ -71,8 +71,6 @@ const (
 	ofTracing    = "there is no tracing"
 	ofLog        = "the log goes to standard error"
 	useMembers   = "name all members in --initial-cluster"
-	noRevocation = "lists of revoked certificates are not read, so their holders would be let " +
-		"in: use certificates that are valid for a short time"
 )
 
 // Flags are all flags of etcd 3.7, by theme.
@@ -135,34 +133,29 @@ var Flags = []Flag{
 		Name: "client-cert-auth", Default: "false", Setting: "client-cert-required",
 		Text: "only with it does a common name sign in (`client-cert-sign-in`), as in etcd",
 	},
-	{Name: "auto-tls", Default: "false", Setting: "auto-tls"},
-	{Name: "cipher-suites", Setting: "cipher-suites"},
-	{Name: "tls-min-version", Default: "TLS1.2", Setting: "tls-min-version"},
 	{
-		Name: "tls-max-version", Effect: Ignored,
-		Text: "clients choose the newest version that both sides speak",
+		Name: "auto-tls", Default: "false", Setting: "auto-tls",
+		Text: "writes `fixtures/client/cert.pem`. Unlike in etcd, `trusted-ca-file` still counts",
 	},
+	{Name: "cipher-suites", Setting: "cipher-suites", Text: "insecure ones get a warning"},
+	{Name: "tls-min-version", Default: "TLS1.2", Setting: "tls-min-version"},
+	{Name: "tls-max-version", Setting: "tls-max-version", Text: "between nodes it is always 1.3"},
 	{Name: "peer-cert-file", Setting: "peer-cert-file"},
 	{Name: "peer-key-file", Setting: "peer-key-file"},
 	{Name: "peer-trusted-ca-file", Setting: "peer-ca-file"},
 	{
 		Name: "peer-client-cert-auth", Default: "false",
-		Text: "nodes always show each other a certificate. Needs `--peer-trusted-ca-file`",
+		Text: "implied by `peer-trusted-ca-file`. Without that, the system's CAs count",
 	},
 	{Name: "peer-cert-allowed-cn", Setting: "peer-allowed-names"},
 	{Name: "peer-cert-allowed-hostname", Setting: "peer-allowed-names"},
 	{
-		Name: "peer-auto-tls", Default: "false", Effect: Refused,
-		Text: "it does not keep strangers out: make certificates with miruvor cert and give " +
-			"--peer-trusted-ca-file",
+		Name: "peer-auto-tls", Default: "false",
+		Text: "encrypts and verifies nobody, as in etcd. The certificate stays in memory",
 	},
-	{
-		Name: "client-cert-allowed-hostname", Effect: Refused,
-		Text: "all clients with a certificate of --trusted-ca-file would be let in: use an " +
-			"authority of its own for them, or users and roles",
-	},
-	{Name: "client-crl-file", Effect: Refused, Text: noRevocation},
-	{Name: "peer-crl-file", Effect: Refused, Text: noRevocation},
+	{Name: "client-cert-allowed-hostname", Setting: "client-allowed-names"},
+	{Name: "client-crl-file", Setting: "client-crl-file"},
+	{Name: "peer-crl-file", Setting: "peer-crl-file"},
 	{
 		Name: "client-cert-file", Effect: Ignored,
 		Text: "the node is no client of its own port",
@@ -171,22 +164,13 @@ var Flags = []Flag{
 		Name: "client-key-file", Effect: Ignored,
 		Text: "the node is no client of its own port",
 	},
+	{Name: "peer-client-cert-file", Setting: "peer-client-cert-file"},
+	{Name: "peer-client-key-file", Setting: "peer-client-key-file"},
 	{
-		Name: "peer-client-cert-file", Effect: Ignored,
-		Text: "--peer-cert-file is shown in both directions and must allow both uses",
+		Name: "peer-skip-client-san-verification", Default: "false",
+		Text: "the certificate of a node that dials need not name its host",
 	},
-	{
-		Name: "peer-client-key-file", Effect: Ignored,
-		Text: "--peer-cert-file is shown in both directions and must allow both uses",
-	},
-	{
-		Name: "peer-skip-client-san-verification", Default: "false", Effect: Ignored,
-		Text: "a node's certificate must be valid for its address",
-	},
-	{
-		Name: "self-signed-cert-validity", Default: "1", Effect: Ignored,
-		Text: "certificates of --auto-tls are made again in time",
-	},
+	{Name: "self-signed-cert-validity", Default: "1", Text: "years, for `auto-tls`"},
 
 	{
 		Name: "auth-token", Default: "simple", Setting: "jwt-private-key",

@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // Setting is a setting of miruvor start.
@@ -24,6 +23,7 @@ type Translation struct {
 	Settings []Setting
 	// Ignored are the flags that were given and change nothing.
 	Ignored []Note
+	TLS     TLS
 
 	values   Values
 	problems []error
@@ -31,7 +31,9 @@ type Translation struct {
 
 // Translate converts v to settings. The error joins all problems.
 func Translate(v Values) (*Translation, error) {
+	v = maps.Clone(v)
 	t := &Translation{values: v}
+	t.translateTLS()
 	for i := range Flags {
 		f := &Flags[i]
 		value, ok := v[f.Name]
@@ -105,22 +107,9 @@ var special = map[string]func(t *Translation, value string){
 			t.add("client-cert-required", value)
 		}
 	},
-	"auto-tls": func(t *Translation, value string) {
-		if t.values["cert-file"] == "" {
-			t.add("auto-tls", value)
-		}
-	},
-	"peer-client-cert-auth": func(t *Translation, _ string) {
-		if t.values["peer-trusted-ca-file"] == "" {
-			t.refuse("--peer-client-cert-auth needs --peer-trusted-ca-file")
-		}
-	},
-	"peer-cert-allowed-cn": func(t *Translation, _ string) { t.addAllowedNames() },
-	"peer-cert-allowed-hostname": func(t *Translation, _ string) {
-		if t.values["peer-cert-allowed-cn"] == "" {
-			t.addAllowedNames()
-		}
-	},
+	"peer-cert-allowed-cn":         func(*Translation, string) {}, // see translateTLS
+	"peer-cert-allowed-hostname":   func(*Translation, string) {},
+	"client-cert-allowed-hostname": func(*Translation, string) {},
 	"quota-backend-bytes": func(t *Translation, value string) {
 		if bytes, err := strconv.ParseInt(value, 10, 64); err == nil && bytes < 0 {
 			value = "0" // as in etcd, which has no limit then
@@ -188,8 +177,9 @@ func (t *Translation) addPeer(setting, flag, text string) {
 
 // isSecured checks that an https peer URL has TLS configured, and records a problem if not.
 func (t *Translation) isSecured(flag string, u *url.URL) bool {
-	if u.Scheme == "https" && t.values["peer-trusted-ca-file"] == "" {
-		t.refuse("--%s has %s, which needs --peer-trusted-ca-file", flag, u)
+	files := t.values["peer-trusted-ca-file"] + t.values["peer-cert-file"]
+	if u.Scheme == "https" && files == "" && !t.TLS.PeerAuto {
+		t.refuse("--%s has %s, which needs --peer-cert-file or --peer-auto-tls", flag, u)
 		return false
 	}
 	return true
@@ -243,16 +233,4 @@ func FlagOf(setting string) string {
 		}
 	}
 	return ""
-}
-
-// addAllowedNames translates both flags that restrict the certificates of peers.
-func (t *Translation) addAllowedNames() {
-	var names []string
-	for _, name := range notation.List(t.values["peer-cert-allowed-cn"]) {
-		names = append(names, "cn:"+name)
-	}
-	for _, name := range notation.List(t.values["peer-cert-allowed-hostname"]) {
-		names = append(names, "host:"+name)
-	}
-	t.add("peer-allowed-names", strings.Join(names, ","))
 }

@@ -44,8 +44,7 @@ func TestTranslate(t *testing.T) {
 // TestUnsafeFlagsAreRefused: whoever gives them relies on them.
 func TestUnsafeFlagsAreRefused(t *testing.T) {
 	for _, flag := range []string{
-		"force-new-cluster", "peer-auto-tls", "client-crl-file=x", "peer-crl-file=x",
-		"client-cert-allowed-hostname=x", "discovery-endpoints=x",
+		"force-new-cluster", "discovery-endpoints=x",
 	} {
 		if got := translated("--" + flag); !strings.HasPrefix(got, "error: --") ||
 			!strings.Contains(got, "is not supported: ") {
@@ -75,6 +74,7 @@ func TestConfigurationFile(t *testing.T) {
 		{"", "auto-compaction-retention", "10"},
 		{"client-transport-security", "trusted-ca-file", "c"},
 		{"client-transport-security", "allowed-hostname", "h"},
+		{"client-transport-security", "allowed-cn", "x"},
 		{"peer-transport-security", "client-cert-auth", "true"},
 		{"peer-transport-security", "allowed-cn", "p"},
 		{"discovery-config", "endpoints", "e"},
@@ -83,7 +83,8 @@ func TestConfigurationFile(t *testing.T) {
 			t.Errorf("%s: %v, %v", line, known, err)
 		}
 	}
-	want := "map[auto-compaction-retention:10 client-cert-allowed-hostname:h " +
+	want := "map[auto-compaction-retention:10 client-cert-allowed-cn:x " +
+		"client-cert-allowed-hostname:h " +
 		"discovery-endpoints:e name:n1 peer-cert-allowed-cn:p peer-client-cert-auth:true " +
 		"trusted-ca-file:c watch-progress-notify-interval:10m0s]"
 	if got := fmt.Sprint(values); got != want {
@@ -91,8 +92,5 @@ func TestConfigurationFile(t *testing.T) {
 	}
 	if known, err := values.SetFromFile("", "enable-v2", "true"); known || err != nil {
 		t.Errorf("a name that etcd does not know: %v, %v", known, err)
-	}
-	if _, err := values.SetFromFile("client-transport-security", "allowed-cn", "x"); err == nil {
-		t.Error("allowed names of clients are ignored")
 	}
 }

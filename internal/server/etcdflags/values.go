@@ -156,8 +156,8 @@ func (v Values) SetFromFile(section, name, text string) (known bool, err error) 
 		}
 	}
 	if flag == "cert-allowed-cn" && text != "" {
-		return true, errors.New("allowed-cn is not checked for clients: use an authority of its " +
-			"own for them, or users and roles")
+		v[clientAllowedCN] = text
+		return true, nil
 	}
 	f := Find(flag)
 	if f == nil || f.Name == "config-file" {
