@@ -178,6 +178,8 @@ type NodeStatus struct {
 	RunsAt    string `json:"runs_at,omitempty"`
 	Client    string `json:"client"`
 	Connected bool   `json:"connected"`
+	// MoreClients has its other addresses for clients, separated by commas, for etcd's API.
+	MoreClients string `json:"-"`
 	// Via is the relay of a detour to the node, 0 if there is no detour.
 	Via NodeID `json:"via,omitempty"`
 	// Joining is true if one of the reporting node's shards should have a voter on this

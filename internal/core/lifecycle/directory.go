@@ -128,7 +128,7 @@ func (m *Machine) Open(now wire.Instant, e engine.Engine) error {
 		return err
 	}
 	cfg := member.Config{
-		Cluster: s.Cluster, Self: s.Self, Engine: e, Groups: m.groups(),
+		Cluster: s.Cluster, Self: s.Self, Engine: e, Groups: m.groups(), ByQuorum: m.cfg.ByQuorum,
 		Bootstrap: func(b engine.Batch) error { return Bootstrap(b, m.cfg.First, s.Self.ID) },
 		Kinds:     replica.EntryKindMax, Logger: m.cfg.Logger, HasNoReplica: m.hasNoReplica,
 	}

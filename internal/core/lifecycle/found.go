@@ -17,6 +17,8 @@ const (
 	// FoundingPause is how long founders listen for the members of an earlier cluster, if there may
 	// be any. Members dial a lost peer about once a second.
 	FoundingPause = 2 * time.Second
+	// quorumPause is how long a bare quorum waits for the other founders, which may have data.
+	quorumPause = 5 * time.Second
 	// reportLifetime is how long a founder's report shows that it is empty.
 	reportLifetime = 2 * askInterval
 )
@@ -83,7 +85,7 @@ func (m *Machine) found(wallTime int64) error {
 	case m.lacksBackup() && len(f.missing) == 0 && !f.hasBackup &&
 		m.since(m.opened) >= FoundingPause:
 		return ErrNotRestored
-	case 2*len(f.empty) <= size || !member.HasWitnesses(s.Self.ID, m.groups(), isEmpty):
+	case 2*len(f.empty) <= size || !m.areEnough(isEmpty):
 		s.Waiting = WaitingFor(f.missing, f.problem)
 	case m.lacksBackup() || len(m.groups()) == 0:
 		s.Waiting = "the other nodes to found the cluster"
@@ -95,6 +97,13 @@ func (m *Machine) found(wallTime int64) error {
 		}.With(f.empty), false)
 	}
 	return nil
+}
+
+// areEnough reports whether the empty founders can found this node's shards.
+func (m *Machine) areEnough(isEmpty func(kv.NodeID) bool) bool {
+	self, groups := m.state.Self.ID, m.groups()
+	return member.HasWitnesses(self, groups, isEmpty) || m.cfg.ByQuorum &&
+		m.since(m.opened) >= quorumPause && member.HasQuorums(self, groups, isEmpty)
 }
 
 // findCaller returns the hello of a node that may be of this one's cluster, and has not reported

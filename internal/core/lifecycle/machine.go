@@ -25,6 +25,8 @@ type Settings struct {
 	Join []string
 	// MayFound is false if the cluster must exist already.
 	MayFound bool
+	// ByQuorum lets any quorum of the founders found the cluster, as in etcd.
+	ByQuorum bool
 	// OnlyJoins is true if the settings do not even name the founders.
 	OnlyJoins bool
 	// NeedsBackup is true if only restored directories may found the cluster.

@@ -300,3 +300,19 @@ func FuzzReport(f *testing.F) {
 		}
 	})
 }
+
+func TestBareQuorumFoundsOnlyIfAllowed(t *testing.T) {
+	for _, byQuorum := range []bool{false, true} {
+		founders := nodes("a", "b", "c")
+		p := newProcess(t, founders)
+		p.cfg.ByQuorum = byQuorum
+		p.answers["b"] = &Report{Cluster: clusterID, Node: founders[1]}
+		p.answers["b"].Node.Incarnation = 2
+		if p.must(p.run(quorumPause)); p.state.Founding.Exists() {
+			t.Error("it has not waited for the third founder")
+		}
+		if p.must(p.run(time.Minute)); p.state.Founding.Exists() != byQuorum {
+			t.Errorf("ByQuorum is %v, the founding %+v", byQuorum, p.state.Founding)
+		}
+	}
+}

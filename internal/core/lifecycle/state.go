@@ -59,11 +59,12 @@ func (s *State) Others() []placement.Node {
 }
 
 // lists reports whether nodes has a current member with the name and address of another node. A
-// member that was added and has not started has no name yet.
+// member that was added and has not started has no name yet. One found in the DNS is named after
+// its address.
 func lists(nodes []placement.Node, other wire.Node) bool {
 	return slices.ContainsFunc(nodes, func(n placement.Node) bool {
 		return n.State != placement.NodeGone && n.Peer == other.Peer &&
-			(n.Name == other.Name || n.Name == "")
+			(n.Name == other.Name || n.Name == "" || n.Name == n.Peer)
 	})
 }
 

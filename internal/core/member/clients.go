@@ -3,6 +3,7 @@ package member
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -10,19 +11,20 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// Clients returns the last address for clients that each peer has told, also before the start.
-// Tools that check all members find those that are down by it.
+// Clients returns the last addresses for clients that each peer has told, also before the start,
+// separated by commas. Tools that check all members find those that are down by them.
 func (m *Member) Clients() map[kv.NodeID]string { return m.clients }
 
 // recordClient stores a peer's address for clients durably, if it has changed.
 func (m *Member) recordClient(peer wire.Node) error {
-	if m.clients[peer.ID] == peer.Client {
+	all := strings.TrimSuffix(peer.Client+","+peer.MoreClients, ",")
+	if m.clients[peer.ID] == all {
 		return nil
 	}
-	if err := m.store(peer.ID, keyspace.ClientKey(peer.ID), []byte(peer.Client)); err != nil {
+	if err := m.store(peer.ID, keyspace.ClientKey(peer.ID), []byte(all)); err != nil {
 		return err
 	}
-	m.clients[peer.ID] = peer.Client
+	m.clients[peer.ID] = all
 	return nil
 }
 

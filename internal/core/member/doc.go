@@ -16,7 +16,9 @@
 // Enough means: in every Raft group in which the node will vote, every quorum that
 // could have contained the node before also contains a peer that answered. With n
 // members and quorum q that takes n-q+1 others. In a group of three these are both, so
-// the first start of a cluster waits once for all three of its nodes.
+// the first start of a cluster waits once for all three of its nodes. With Config.ByQuorum,
+// q-1 others are enough for a directory of the founding, which has had no earlier one in this
+// cluster. The n-q+1 peers that a later directory needs include one of these.
 //
 // A node that has declared a peer lost (MarkLost), and never met it, answers as if it had
 // known another directory.

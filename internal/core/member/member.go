@@ -27,7 +27,9 @@ type Config struct {
 	Kinds wire.EntryKind
 	// Groups has the nodes of each Raft group to which Self will belong.
 	Groups [][]kv.NodeID
-	Engine engine.Engine
+	// ByQuorum lets a directory of the founding become a founder with a bare quorum.
+	ByQuorum bool
+	Engine   engine.Engine
 	// Bootstrap writes a founder's first state into the batch that makes the node a
 	// founder. Discard, unless nil, deletes the data of a restored directory in the
 	// batch that makes the node a replacement.
@@ -312,8 +314,20 @@ func (m *Member) decide() error {
 	case HasWitnesses(m.cfg.Self.ID, m.cfg.Groups, m.isConfirmed) &&
 		m.wouldBeRemembered(m.isConfirmed):
 		return m.become(wire.RoleFounder)
+	case m.cfg.ByQuorum && m.id.Founding.Has(Directory{m.id.Node, m.id.Incarnation}) &&
+		HasQuorums(m.cfg.Self.ID, m.cfg.Groups, m.isConfirmed):
+		return m.become(wire.RoleFounder)
 	}
 	return nil
+}
+
+// HasQuorums reports whether self and the witnesses are a quorum of each group.
+func HasQuorums(self kv.NodeID, groups [][]kv.NodeID, isWitness func(kv.NodeID) bool) bool {
+	counts := func(node kv.NodeID) bool { return node == self || isWitness(node) }
+	return !slices.ContainsFunc(groups, func(group []kv.NodeID) bool {
+		missing := slices.DeleteFunc(slices.Clone(group), counts)
+		return 2*len(missing) >= len(group)
+	})
 }
 
 // wouldBeRemembered reports whether one of some peers would know of an earlier directory that

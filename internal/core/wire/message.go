@@ -246,8 +246,10 @@ type Node struct {
 	ID          kv.NodeID
 	Incarnation kv.Incarnation
 	Name        string
-	// Peer and Client are its addresses (host:port) for other nodes and for clients.
+	// Peer and Client are its addresses (package netaddr) for other nodes and for clients.
 	Peer, Client string
+	// MoreClients has its other addresses for clients, separated by commas.
+	MoreClients string
 	// Process is a random number for each start of the node. Only a hello has it.
 	Process uint64
 }

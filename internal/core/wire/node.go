@@ -13,6 +13,7 @@ const (
 	nodePeer        = 4<<2 | kindBytes
 	nodeClient      = 5<<2 | kindBytes
 	nodeProcess     = 6<<2 | kindUint
+	nodeMoreClients = 7<<2 | kindBytes
 )
 
 const (
@@ -92,6 +93,7 @@ func appendNode(buf []byte, n *Node) []byte {
 	buf = appendString(buf, nodePeer, n.Peer)
 	buf = appendString(buf, nodeClient, n.Client)
 	buf = appendUint(buf, nodeProcess, n.Process)
+	buf = appendString(buf, nodeMoreClients, n.MoreClients)
 	return appendEnd(buf)
 }
 
@@ -109,6 +111,8 @@ func (r *reader) node() Node {
 			out.Peer = r.string()
 		case nodeClient:
 			out.Client = r.string()
+		case nodeMoreClients:
+			out.MoreClients = r.string()
 		case nodeProcess:
 			out.Process = r.uint()
 		default:

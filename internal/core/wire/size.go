@@ -28,7 +28,8 @@ func (m *Message) SizeHint() int {
 		size += responseSize(m.Response)
 	case m.Greeting != nil:
 		n := &m.Greeting.Node
-		size += len(n.Name) + len(n.Peer) + len(n.Client) + len(m.Greeting.Fork)
+		size += len(n.Name) + len(n.Peer) + len(n.Client) + len(n.MoreClients) +
+			len(m.Greeting.Fork)
 	case m.Heartbeats != nil:
 		size += len(m.Heartbeats.Shards)*heartbeatBytesMax +
 			len(m.Heartbeats.Bundles)*bundleBytesMax

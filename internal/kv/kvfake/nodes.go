@@ -2,10 +2,11 @@ package kvfake
 
 import (
 	"context"
-	"net"
 	"slices"
+	"strings"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 )
 
 var _ kv.NodeAdmin = (*Store)(nil)
@@ -224,7 +225,7 @@ func (s *Store) node(id kv.NodeID) (*kv.NodeStatus, error) {
 
 // checkPeer refuses an invalid address, and the address of any node but id.
 func (s *Store) checkPeer(id kv.NodeID, peer string) error {
-	if _, port, err := net.SplitHostPort(peer); err != nil || port == "" {
+	if netaddr.Check(peer) != nil || strings.HasSuffix(peer, ":") {
 		return kv.Invalid("peer is %q, it must be host:port", peer)
 	}
 	for _, n := range s.nodes {
