@@ -2,8 +2,10 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -19,7 +21,10 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server"
+	"github.com/miruvor/miruvor/internal/server/config"
+	"github.com/miruvor/miruvor/internal/server/discovery"
 	"github.com/miruvor/miruvor/internal/server/etcdflags"
+	"github.com/miruvor/miruvor/internal/server/etcdlog"
 )
 
 // etcdCommand is miruvor etcd: miruvor start with etcd's flags.
@@ -74,16 +79,44 @@ func (e *etcdCommand) run(cmd *cobra.Command, args []string) error {
 			runtime.Version(), platform)
 		return err
 	}
+	e.start.settings.Log.AsEtcd = true
+	e.setDefault("log-format", "json")
+	if err = e.configure(cmd, values); err != nil {
+		return e.start.settings.Log.Fatal(cmd, term.Usage(err))
+	}
+	isEtcds := func(entry string) bool { return strings.HasPrefix(entry, settings.EtcdPrefix) }
+	err = e.start.runWith(cmd, slices.DeleteFunc(e.environ, isEtcds))
+	if errors.Is(err, term.ErrInterrupted) {
+		return nil
+	}
+	return e.start.settings.Log.Fatal(cmd, inEtcdsWords(err))
+}
+
+// configure turns etcd's settings into those of the start, and opens the outputs of the log.
+func (e *etcdCommand) configure(cmd *cobra.Command, values etcdflags.Values) (err error) {
 	if values, err = e.read(values); err != nil {
-		return term.Usage(err)
+		return err
 	}
 	t, err := etcdflags.Translate(values)
 	if err != nil {
-		return term.Usage(err)
+		return err
 	}
-	e.apply(t, cmp.Or(values["name"], "default"))
-	isEtcds := func(entry string) bool { return strings.HasPrefix(entry, settings.EtcdPrefix) }
-	return inEtcdsWords(e.start.runWith(cmd, slices.DeleteFunc(e.environ, isEtcds)))
+	e.apply(t, values)
+	rotation := ""
+	if values.Get("enable-log-rotation") == "true" {
+		rotation = values.Get("log-rotation-config-json")
+	}
+	w, err := etcdlog.Open(values.Get("log-outputs"), rotation,
+		cmd.OutOrStdout(), cmd.ErrOrStderr())
+	if err == nil {
+		cmd.Root().SetErr(w)
+	}
+	return err
+}
+
+// setDefault changes a setting, which still counts as not given.
+func (e *etcdCommand) setDefault(setting, value string) {
+	_ = e.flags.Lookup(setting).Value.Set(value) // errors are kept until the start
 }
 
 // read adds the environment to the values of flags, or replaces both by the
@@ -97,7 +130,7 @@ func (e *etcdCommand) read(values etcdflags.Values) (etcdflags.Values, error) {
 			e.start.note("the configuration file replaces etcd's other flags and variables",
 				"file", path)
 		}
-		values, unknown, err := settings.ReadEtcdFile(path)
+		values, unknown, err := etcdflags.ReadFile(path)
 		if len(unknown) > 0 {
 			e.start.note("etcd has no settings for these lines of the configuration file",
 				"lines", unknown)
@@ -115,11 +148,12 @@ func (e *etcdCommand) read(values etcdflags.Values) (etcdflags.Values, error) {
 
 // apply sets the translated settings. Variables that begin with MIRUVOR_ may set other
 // settings.
-func (e *etcdCommand) apply(t *etcdflags.Translation, name string) {
-	for setting, value := range map[string]string{"data": name + ".etcd", "log-format": "json"} {
-		// The flag still counts as not given.
-		_ = e.flags.Lookup(setting).Value.Set(value)
-	}
+func (e *etcdCommand) apply(t *etcdflags.Translation, values etcdflags.Values) {
+	e.setDefault("data", values.Get("name")+".etcd")
+	e.setDefault("client", etcdflags.Find("listen-client-urls").Default)
+	e.setDefault("peer", etcdflags.Find("listen-peer-urls").Default)
+	c := &e.start.settings.Config
+	c.MemberURLs, c.Discovers, e.start.discovery = t.Members, t.Discovery != nil, t.Discovery
 	for _, s := range t.Settings {
 		_ = e.flags.Set(s.Name, s.Value) // errors are kept until the start
 	}
@@ -130,6 +164,29 @@ func (e *etcdCommand) apply(t *etcdflags.Translation, name string) {
 	}
 	if len(ignored) > 0 {
 		e.start.note("these flags of etcd change nothing here", ignored...)
+	}
+}
+
+// discover finds the members of a new cluster, and returns the configuration with them.
+func (s *startCommand) discover(
+	ctx context.Context, c *config.Resolved, log *slog.Logger,
+) (_ *config.Resolved, err error) {
+	self := discovery.Self{Name: c.Node.Name, URLs: c.PeerURLs}
+	if s.settings.Config.MemberURLs, err = s.discovery.Members(ctx, self, log); err != nil {
+		return nil, term.Ended(ctx, err)
+	}
+	return s.settings.Config.Resolve()
+}
+
+// logReadyAsEtcd logs the lines for which tools wait after they have started etcd.
+func logReadyAsEtcd(c *config.Resolved, bound server.Listeners) {
+	c.Node.Logger.Info("ready to serve client requests", "detail", describeAddresses(c))
+	for i, l := range bound.Clients {
+		text := "serving client traffic insecurely"
+		if c.Clients[i].TLS {
+			text = "serving client traffic securely"
+		}
+		c.Node.Logger.Info(text, "address", l.Addr().String())
 	}
 }
 

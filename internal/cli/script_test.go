@@ -67,7 +67,7 @@ func TestScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !suite.Long() && !testing.Short() { // the quick suite has a sample of real nodes
-		for _, name := range []string{"start", "etcd", "join", "tls", "restore"} {
+		for _, name := range []string{"start", "etcd", "etcd_urls", "join", "tls", "restore"} {
 			files = append(files, "testdata/node_"+name+".txtar")
 		}
 	}

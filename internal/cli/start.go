@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server"
 	"github.com/miruvor/miruvor/internal/server/config"
+	"github.com/miruvor/miruvor/internal/server/discovery"
 	"github.com/miruvor/miruvor/internal/server/process"
 )
 
@@ -42,6 +43,8 @@ type startCommand struct {
 	// prepare is nil except in processes of tests.
 	prepare func(*node.Config)
 	notes   []startNote
+	// discovery is nil unless etcd's flags ask for it.
+	discovery *discovery.Settings
 }
 
 func newStart(prepare func(*node.Config)) *cobra.Command {
@@ -96,7 +99,13 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 		return err
 	}
 	log := s.settings.Log.Open(cmd)
-	c.Node.Logger = slog.New(log.Handler(log)).With("node", c.Node.Name)
+	logger := slog.New(log.Handler(log)).With("node", c.Node.Name)
+	if c.MustDiscover {
+		if c, err = s.discover(cmd.Context(), c, logger); err != nil {
+			return err
+		}
+	}
+	c.Node.Logger = logger
 	if err := process.Tune(c.Node.Logger, &c.Node); err != nil {
 		return term.Usage(s.settings.Locate(err))
 	}
@@ -147,7 +156,11 @@ func (s *startCommand) serve(ctx context.Context, c *config.Resolved, o server.O
 	}
 	systemd.SetNode(srv)
 	if err = srv.WaitReady(ctx, sayWaiting); err == nil {
-		say(s.readyText(), describeAddresses(c))
+		if s.asEtcd {
+			logReadyAsEtcd(c, o.Listeners)
+		} else {
+			say("ready", describeAddresses(c))
+		}
 		if err = srv.Wait(ctx); err == nil {
 			err = srv.WaitSafeToStop(s.settings.Config.StopWait, sayWaiting)
 		}
@@ -164,14 +177,6 @@ func (s *startCommand) serve(ctx context.Context, c *config.Resolved, o server.O
 		say("stopped", "")
 	}
 	return err
-}
-
-// readyText returns the state of a node that serves. Tools that start etcd wait for its words.
-func (s *startCommand) readyText() string {
-	if s.asEtcd {
-		return "ready to serve client requests"
-	}
-	return "ready"
 }
 
 // adviseRebuild adds advice to an error about damage.
@@ -197,7 +202,7 @@ func describeAddresses(c *config.Resolved) string {
 
 // announcer returns a function that logs the node's state in plain words.
 func (s *startCommand) announcer(w io.Writer, logger *slog.Logger) func(what, detail string) {
-	if s.settings.Log.IsJSON() {
+	if s.asEtcd || s.settings.Log.IsJSON() {
 		return func(what, detail string) { logger.Info(what, "detail", detail) }
 	}
 	return func(what, detail string) {

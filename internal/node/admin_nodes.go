@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 )
 
 // RemoveNode implements kv.NodeAdmin.
@@ -183,7 +183,7 @@ func (r *resources) withAddress(
 }
 
 func checkAddress(peer string) error {
-	if _, _, err := net.SplitHostPort(peer); err != nil {
+	if err := netaddr.Check(peer); err != nil {
 		return kv.Invalid("%q is not host:port: %v", peer, err)
 	}
 	return nil

@@ -14,15 +14,16 @@ import (
 // The limits of the history that an automatic compaction may keep.
 const (
 	retentionMin = time.Second
-	retentionMax = 366 * 24 * time.Hour
+	// RetentionMax is the greatest age for automatic compaction.
+	RetentionMax = 366 * 24 * time.Hour
 )
 
 func checkAutoCompaction(a control.AutoCompaction) []error {
 	var problems []error
-	if a.Retention != 0 && (a.Retention < retentionMin || a.Retention > retentionMax) {
+	if a.Retention != 0 && (a.Retention < retentionMin || a.Retention > RetentionMax) {
 		problems = append(problems, kv.Invalid(
 			"auto-compaction-retention: %v, it must be from %v to %d days, or 0, which keeps all",
-			a.Retention, retentionMin, retentionMax/(24*time.Hour)))
+			a.Retention, retentionMin, RetentionMax/(24*time.Hour)))
 	}
 	if a.Revisions < 0 || a.Revisions > int64(kv.RevisionMax) {
 		problems = append(problems, kv.Invalid(

@@ -24,6 +24,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 	"github.com/miruvor/miruvor/internal/storage"
 	"github.com/miruvor/miruvor/internal/storage/directio"
 )
@@ -45,7 +46,7 @@ const (
 // Member is a node of a new cluster.
 type Member struct {
 	Name string
-	// Peer is the node's address (host:port) for the other nodes.
+	// Peer is the node's address (package netaddr) for the other nodes.
 	Peer string
 }
 
@@ -81,8 +82,15 @@ type Cluster struct {
 	Reachable bool
 	// Unnamed is true if the node has DefaultName because it was given none.
 	Unnamed bool
-	// AsEtcd applies etcd's rules: members may have any name.
+	// AsEtcd applies etcd's rules: members may have any name, any quorum founds the cluster, and
+	// the data directory records Members and may hold other files.
 	AsEtcd bool
+	// Recorded is true if Members come from the data directory. Hints then has the members of the
+	// settings. Their addresses and AdvertisePeer are tried too, but don't change the list.
+	Recorded bool
+	Hints    []Member
+	// Plain is transport.Options.Plain.
+	Plain string
 	// TLS secures the connections between the nodes, unless it is nil.
 	TLS *certs.Peers
 }
@@ -100,6 +108,8 @@ type Config struct {
 	Listen          string
 	AdvertisePeer   string
 	AdvertiseClient string
+	// MoreClients is wire.Node.MoreClients.
+	MoreClients string
 	// Listener, unless nil, is bound to Listen already. A node that has started closes it.
 	Listener   net.Listener
 	Cluster    Cluster
@@ -231,7 +241,7 @@ func (c Config) Validate() error {
 	if c.RequestTimeout < time.Millisecond || c.RequestTimeout > requestTimeoutMax {
 		bad("request-timeout: %v is outside 1ms to %v", c.RequestTimeout, requestTimeoutMax)
 	}
-	if _, _, err := net.SplitHostPort(c.Listen); err != nil {
+	if err := netaddr.Check(c.Listen); err != nil {
 		bad("peer: %q is not host:port: %v", c.Listen, err)
 	}
 	problems = append(problems, c.Cluster.validate(c.Name)...)
@@ -257,7 +267,8 @@ func (c Config) validateOwnEntry() (problems []error) {
 			c.Cluster.listMembers()))
 	}
 	for _, m := range c.Cluster.Members {
-		if m.Name != c.Name && (m.Peer == c.Listen || m.Peer == c.AdvertisePeer) {
+		isOwn := m.Peer == c.AdvertisePeer || m.Peer == c.Listen && !c.Cluster.AsEtcd
+		if m.Name != c.Name && isOwn && !c.Cluster.Recorded {
 			problems = append(problems, kv.Invalid("peer: this node is %q, but initial-cluster "+
 				"has the address %s for %q: one of name, peer and initial-cluster is another "+
 				"node's", c.Name, m.Peer, m.Name))
@@ -287,7 +298,7 @@ func (cl Cluster) validate(self string) []error {
 			bad("initial-cluster: %q and %q have the same address %s", other, m.Name, m.Peer)
 		}
 		peers[m.Peer] = m.Name
-		if _, _, err := net.SplitHostPort(m.Peer); err != nil {
+		if err := netaddr.Check(m.Peer); err != nil {
 			bad("initial-cluster: %q of %q is not host:port", m.Peer, m.Name)
 		}
 	}
@@ -297,10 +308,10 @@ func (cl Cluster) validate(self string) []error {
 	return problems
 }
 
-// nodes returns the members with their IDs: from 1, in the order of their names.
+// nodes returns the members with their IDs: from 1, in the order of their labels.
 func (cl Cluster) nodes() []wire.Node {
 	members := slices.SortedFunc(slices.Values(cl.Members), func(a, b Member) int {
-		return cmp.Compare(a.Name, b.Name)
+		return cmp.Compare(cl.label(a), cl.label(b))
 	})
 	nodes := make([]wire.Node, len(members))
 	for i, m := range members {
@@ -370,7 +381,7 @@ func (cl Cluster) shape() string {
 	var b strings.Builder
 	b.WriteString("nodes")
 	for _, n := range cl.nodes() {
-		fmt.Fprintf(&b, " %q", n.Name)
+		fmt.Fprintf(&b, " %q", cl.label(Member{n.Name, n.Peer}))
 	}
 	fmt.Fprintf(&b, ", %d shards, %d replicas", cl.Shards, cl.Replicas)
 	if cl.SplitAt != nil {

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/member"
@@ -73,7 +74,11 @@ func readOwnDescription(c Config) (*datadir.Description, error) {
 	case err != nil:
 		return nil, err
 	case found == nil:
-		return nil, datadir.RefuseForeign(c.hooks.fs, c.Dir)
+		err := datadir.RefuseForeign(c.hooks.fs, c.Dir)
+		if c.Cluster.AsEtcd && errors.Is(err, datadir.ErrForeign) {
+			err = nil
+		}
+		return nil, err
 	}
 	return found, cmp.Or(datadir.RefuseEtcdData(c.hooks.fs, c.Dir), checkSettings(found, c),
 		datadir.RefuseDiverged(c.hooks.fs, c.Dir))
@@ -124,4 +129,13 @@ func assignIDs(d *datadir.Dir, c Config, to *lifecycle.Description, isNew bool) 
 		d.Desc.Format, d.Desc.Shape = datadir.FormatNodes, c.Cluster.shape()
 	}
 	return d.WriteDescription()
+}
+
+// recordFounders writes the members of c into the directory, for later starts as etcd.
+func recordFounders(d *datadir.Dir, c Config) error {
+	f := datadir.Founders{Peer: c.AdvertisePeer, Members: map[string]string{}}
+	for _, m := range c.Cluster.Members {
+		f.Members[m.Name] = m.Peer
+	}
+	return d.WriteFounders(f)
 }

@@ -60,11 +60,12 @@ func (m *membership) settings() (lifecycle.Settings, error) {
 	return lifecycle.Settings{
 		Self: wire.Node{
 			Name: m.cfg.Name, Peer: m.cfg.AdvertisePeer, Client: m.cfg.AdvertiseClient,
+			MoreClients: m.cfg.MoreClients,
 			Incarnation: kv.Incarnation(rand.Uint64() | 1), Process: rand.Uint64(),
 		},
 		Cluster: cl.id(), Founders: cl.nodes(), First: &first, Token: cl.tokenHash(),
 		Join: cl.Join, MayFound: cl.listsFounders() && !cl.MustExist, OnlyJoins: cl.OnlyJoins(),
-		NeedsBackup: cl.isRestored(), Reachable: cl.Reachable,
+		NeedsBackup: cl.isRestored(), Reachable: cl.Reachable, ByQuorum: cl.AsEtcd,
 		Volatile: m.cfg.Durability == DurabilityMemory, Dir: m.dir.Path, Logger: m.log,
 	}, err
 }
@@ -123,6 +124,11 @@ func (m *membership) step() error {
 	}
 	m.publish()
 	if !m.connected && m.machine.State().Founding.Exists() {
+		if m.cfg.Cluster.AsEtcd && !m.cfg.Cluster.Recorded {
+			if err := recordFounders(m.dir, m.cfg); err != nil {
+				return err
+			}
+		}
 		m.connected = true
 		m.transport.SetPeers(m.nodes())
 		m.suggestAddresses()
@@ -174,7 +180,7 @@ func (m *membership) ask(addresses []string) {
 func (c *Config) askOptions() transport.Options {
 	return transport.Options{
 		Self: wire.Node{Name: c.Name, Peer: c.AdvertisePeer, Client: c.AdvertiseClient},
-		TLS:  c.Cluster.TLS, Logger: c.Logger,
+		TLS:  c.Cluster.TLS, Plain: c.Cluster.Plain, Logger: c.Logger,
 	}
 }
 

@@ -7,11 +7,15 @@ import (
 	"syscall"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 )
 
 // ExplainListen returns in plain words why an address can't be bound.
 func ExplainListen(address string, err error) error {
+	op, _ := errors.AsType[*net.OpError](err)
 	switch {
+	case op != nil && op.Net == "unix":
+		return err // it names the path and the cause
 	case errors.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("%s is in use by another process", address)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
@@ -31,9 +35,14 @@ func (c *Config) checkListen() error {
 	if c.Listener != nil {
 		return nil
 	}
-	l, err := net.Listen("tcp", c.Listen)
-	if err != nil {
-		return kv.Invalid("peer: %v", ExplainListen(c.Listen, err))
+	for _, u := range netaddr.Split(c.Listen) {
+		l, err := u.Listen()
+		if err != nil {
+			return kv.Invalid("peer: %v", ExplainListen(u.Addr, err))
+		}
+		if err := l.Close(); err != nil {
+			return err
+		}
 	}
-	return l.Close()
+	return nil
 }

@@ -176,6 +176,9 @@ func (k *mapKeeper) maintain() {
 // announceAddress writes this node's address into the map, once after the start. If the
 // map has another address later, an administrator is about to restart the node there.
 func (k *mapKeeper) announceAddress(ctx context.Context) error {
+	if k.cfg.Cluster.Recorded { // as in etcd, only an administrator changes the address
+		k.announced.Store(true)
+	}
 	if k.announced.Load() {
 		return nil
 	}

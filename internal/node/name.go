@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -31,4 +32,18 @@ func (cl Cluster) checkName(name string) error {
 			nameBytesMax)
 	}
 	return nil
+}
+
+// lacksNames reports whether the members were found in the DNS. A node then knows only its own
+// name, and calls the others after their addresses until the map has their names.
+func (cl Cluster) lacksNames() bool {
+	return slices.ContainsFunc(cl.Members, func(m Member) bool { return m.Name == m.Peer })
+}
+
+// label returns what all founders know a member by.
+func (cl Cluster) label(m Member) string {
+	if cl.lacksNames() {
+		return m.Peer
+	}
+	return m.Name
 }

@@ -159,6 +159,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		Self:     n.self,
 		Listen:   n.cfg.Listen,
 		Listener: n.cfg.Listener,
+		Plain:    n.cfg.Cluster.Plain,
 		Limits:   transport.Limits{InboundMax: inboundMax(n.cfg.FilesMax, len(n.nodes()))},
 		Formats:  wire.Formats{Min: member.Format, Max: member.Format},
 		Handler:  handler{n},

@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 )
 
 // authorizePeer decides whether a certificate allows what a hello asks for. One authority may
@@ -18,7 +19,7 @@ import (
 func (n *Node) authorizePeer(ctx context.Context, hello *wire.Hello, cert certs.PeerCert) error {
 	joins, peer := hello.Purpose == wire.ForJoin, hello.Node
 	switch {
-	case joins && !cert.ValidFor(peer.Peer):
+	case joins && !isValidFor(cert, peer.Peer):
 		return fmt.Errorf("the certificate of %s is not valid for its peer address %s",
 			cert, peer.Peer)
 	case n.isMemberCert(hello, cert), cert.ProvesNode():
@@ -53,9 +54,10 @@ func (n *Node) isMemberCert(hello *wire.Hello, cert certs.PeerCert) bool {
 // are often named after machines, so a name counts alone only with the member's known directory.
 func (n *Node) isCertOf(known wire.Node, directory kv.Incarnation, cert certs.PeerCert) bool {
 	// The settings count too: the map is out of date if all nodes have moved.
-	inSettings := func(m Member) bool { return m.Name == known.Name && cert.ValidFor(m.Peer) }
-	hasHost := cert.ValidFor(known.Peer) ||
+	inSettings := func(m Member) bool { return m.Name == known.Name && isValidFor(cert, m.Peer) }
+	hasHost := isValidFor(cert, known.Peer) ||
 		slices.ContainsFunc(n.cfg.Cluster.Members, inSettings) ||
+		slices.ContainsFunc(n.cfg.Cluster.Hints, inSettings) ||
 		slices.ContainsFunc(n.cfg.Cluster.Join, cert.ValidFor)
 	switch n.membership.state().Met[known.ID] {
 	case 0:
@@ -64,6 +66,13 @@ func (n *Node) isCertOf(known wire.Node, directory kv.Incarnation, cert certs.Pe
 		return hasHost || cert.HasName(known.Name)
 	}
 	return hasHost && (!cert.LacksUsages() || cert.HasName(known.Name))
+}
+
+// isValidFor reports whether a certificate is valid for a host of a peer address.
+func isValidFor(cert certs.PeerCert, peer string) bool {
+	return slices.ContainsFunc(netaddr.Split(peer), func(u netaddr.URL) bool {
+		return cert.ValidFor(u.Addr)
+	})
 }
 
 func notAMember(hello *wire.Hello, cert certs.PeerCert, reason string) error {

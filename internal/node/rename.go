@@ -128,15 +128,19 @@ func askForCluster(ctx context.Context, c Config, address string) (wire.Hello, e
 // node if the name is taken, which its directory did not know.
 func (k *mapKeeper) announceName(ctx context.Context) error {
 	m := k.cluster.namedMap()
-	if self := m.Node(k.self.ID); self == nil || self.Name == k.cfg.Name {
+	isDone := func(m *placement.Map) bool {
+		self := m.Node(k.self.ID)
+		return self == nil ||
+			self.Name == k.cfg.Name && !(m.IsFirst() && k.cfg.Cluster.lacksNames())
+	}
+	if isDone(&m) {
 		return nil
 	}
 	err := k.cluster.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
-		self := m.Node(k.self.ID)
-		if self == nil || self.Name == k.cfg.Name {
+		if isDone(m) {
 			return *m, nil
 		}
-		return m.Rename(self.ID, k.cfg.Name, self.Peer)
+		return m.Rename(k.self.ID, k.cfg.Name, m.Node(k.self.ID).Peer)
 	})
 	switch {
 	case errors.Is(err, kv.ErrNodeExists):

@@ -100,10 +100,11 @@ func nodesOf(m *placement.Map, founding Cluster) []wire.Node {
 // suggestAddresses has the transport also try the addresses of the configuration. Those of the
 // map are of no use if all nodes have moved at once.
 func (r *resources) suggestAddresses() {
-	m := r.shards.Map()
-	for _, member := range r.cfg.Cluster.Members {
-		if node := m.Named(member.Name); node != nil {
-			r.transport.Suggest(node.ID, member.Peer)
+	for _, node := range r.nodes() {
+		for _, member := range slices.Concat(r.cfg.Cluster.Members, r.cfg.Cluster.Hints) {
+			if member.Name == node.Name {
+				r.transport.Suggest(node.ID, member.Peer)
+			}
 		}
 	}
 }

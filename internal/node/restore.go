@@ -40,7 +40,11 @@ func Restore(c Config, from repair.Backup) (repair.Restoration, error) {
 			to.Node = n.ID
 		}
 	}
-	return repair.Restore(to, from)
+	done, err := repair.Restore(to, from)
+	if err == nil && len(c.Cluster.Members) > 1 { // a single node may not know its address
+		err = recordFounders(to.Dir, c)
+	}
+	return done, err
 }
 
 // tokenPrefix is the prefix of the tokens of clusters that started from a backup, and

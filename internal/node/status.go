@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 	"github.com/miruvor/miruvor/internal/net/transport"
 )
 
@@ -80,7 +82,7 @@ func (n *Node) placementSettings() kv.PlacementSettings {
 
 // adviseOnUnreachable says what to do if no peer reaches this node.
 func (c *Config) adviseOnUnreachable() string {
-	if c.Cluster.TLS != nil && c.Cluster.TLS.Lacks(c.AdvertisePeer) {
+	if c.Cluster.TLS != nil && c.Cluster.TLS.Lacks(netaddr.Split(c.AdvertisePeer)[0].Addr) {
 		return "its certificate is not valid for that address. Give it one that is, or correct " +
 			"its advertise-peer"
 	}
@@ -119,13 +121,17 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 			st.Drained = known.State == placement.NodeDrained
 		}
 		if node.ID == n.self.ID {
-			st.Client, st.Connected = n.cfg.AdvertiseClient, true
+			st.Client, st.MoreClients, st.Connected = n.cfg.AdvertiseClient, n.cfg.MoreClients, true
 			if !n.mapKeeper.runsAt(node.Peer) {
 				st.RunsAt = n.cfg.AdvertisePeer
 			}
 		} else {
 			link, told := links[node.ID], met.peers[node.ID].Node
-			st.Client, st.Connected = met.clients[node.ID], link.Connected
+			st.Client, st.MoreClients, _ = strings.Cut(met.clients[node.ID], ",")
+			st.Connected = link.Connected
+			if st.Name == st.Peer { // see lacksNames
+				st.Name = cmp.Or(told.Name, st.Name)
+			}
 			for _, founder := range met.Empty {
 				if founder.ID == node.ID {
 					st.Client, st.Connected = founder.Client, true

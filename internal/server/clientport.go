@@ -73,7 +73,7 @@ func newClientServer(
 		Store: guard, Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
 		Users: users, Logger: logger, Registry: registry,
 		Limits: limits, RequestTimeout: timeout, ProgressInterval: c.ProgressInterval,
-		PeersSpeakTLS: c.PeerTLS.Enabled(), SnapshotDir: snapshotDir(&c.Node),
+		PeersSpeakTLS: c.AdvertisesPeerTLS(), SnapshotDir: snapshotDir(&c.Node),
 		LongRangeBytes: node.LongRangeBytes(c.Node.MemoryBytes),
 	})
 	own := httpapi.New(guard, httpapi.Options{

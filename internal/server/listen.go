@@ -6,8 +6,8 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strings"
 
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 	"github.com/miruvor/miruvor/internal/net/portmux"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server/config"
@@ -46,9 +46,13 @@ func closeAll(listeners []net.Listener) {
 
 // Bind binds the address of a flag. An error names the flag.
 func Bind(flag, address string) (net.Listener, error) {
-	listener, err := net.Listen("tcp", address)
+	return bind(flag, netaddr.URL{Addr: address})
+}
+
+func bind(flag string, u netaddr.URL) (net.Listener, error) {
+	listener, err := u.Listen()
 	if err != nil {
-		return nil, fmt.Errorf("--%s: %w", flag, node.ExplainListen(address, err))
+		return nil, fmt.Errorf("--%s: %w", flag, node.ExplainListen(u.Addr, err))
 	}
 	return listener, nil
 }
@@ -56,12 +60,14 @@ func Bind(flag, address string) (net.Listener, error) {
 // bindAll binds all addresses of a flag, or none.
 func bindAll(flag string, addresses []config.Address) (listeners []net.Listener, err error) {
 	for _, a := range addresses {
-		listener, err := Bind(flag, a.HostPort)
+		listener, err := bind(flag, netaddr.URL{Addr: a.HostPort, Unix: a.Unix})
 		if err != nil {
 			closeAll(listeners)
 			return nil, err
 		}
-		if !a.TLS {
+		if a.AlsoPlain {
+			listener = portmux.Either(listener)
+		} else if !a.TLS {
 			listener = portmux.Plain(listener)
 		}
 		listeners = append(listeners, listener)
@@ -85,7 +91,10 @@ func newMux(listeners []net.Listener, connsMax int, log *slog.Logger) *portmux.M
 // hostnames returns the known names of the node's machine.
 func hostnames(c *config.Resolved) []string {
 	var names []string
-	addresses := []string{strings.TrimPrefix(c.Node.AdvertiseClient, "https://")}
+	var addresses []string
+	for _, u := range netaddr.Split(c.Node.AdvertiseClient + "," + c.Node.MoreClients) {
+		addresses = append(addresses, u.Addr)
+	}
 	for _, a := range c.Clients {
 		addresses = append(addresses, a.HostPort)
 	}

@@ -2,11 +2,12 @@ package etcdapi
 
 import (
 	"context"
-	"strings"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 )
 
 // clusterServer is etcd's Cluster service. Members are nodes. Without a kv.NodeAdmin
@@ -65,29 +66,21 @@ func (s *clusterServer) membersOf(nodes []kv.NodeStatus) []*pb.Member {
 // unknown.
 func (s *clusterServer) member(n *kv.NodeStatus) *pb.Member {
 	m := &pb.Member{
-		ID: uint64(n.ID), Name: n.Name, PeerURLs: []string{s.peerURL(n.Peer)},
+		ID: uint64(n.ID), Name: n.Name, PeerURLs: urlsOf(n.Peer, s.peersSpeakTLS),
 		// A node without a name has been added but never started.
 		IsLearner: n.IsLearner() || n.Name == "",
 	}
-	if n.Client != "" {
-		m.ClientURLs = []string{clientURL(n.Client)}
-	}
+	m.ClientURLs = urlsOf(n.Client+","+n.MoreClients, false)
 	return m
 }
 
-// peerURL returns the URL for a peer address.
-func (s *clusterServer) peerURL(address string) string {
-	if s.peersSpeakTLS {
-		return "https://" + address
+// urlsOf returns a list of addresses as sorted URLs. With allTLS, all of them have TLS.
+func urlsOf(addresses string, allTLS bool) (urls []string) {
+	for _, u := range netaddr.Split(addresses) {
+		if u.TLS = u.TLS || allTLS; u.Addr != "" {
+			urls = append(urls, u.String())
+		}
 	}
-	return "http://" + address
-}
-
-// clientURL returns the URL for a client address. The address of a TLS port already
-// starts with https://.
-func clientURL(address string) string {
-	if strings.HasPrefix(address, "https://") {
-		return address
-	}
-	return "http://" + address
+	slices.Sort(urls)
+	return urls
 }

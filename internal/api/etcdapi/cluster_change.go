@@ -1,18 +1,19 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/types"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 )
 
 // MemberAdd adds a node that is not started yet. Unless it is a learner, it becomes a
@@ -23,7 +24,7 @@ func (s *clusterServer) MemberAdd(
 	if s.nodes == nil {
 		return s.UnimplementedClusterServer.MemberAdd(ctx, r)
 	}
-	peer, err := s.peerOf(ctx, r.PeerURLs)
+	peer, err := s.peerOf(ctx, 0, r.PeerURLs)
 	if err != nil {
 		return nil, err
 	}
@@ -63,33 +64,27 @@ func toMemberError(err error) error {
 	return toEtcdError(err)
 }
 
-// peerOf is peerAddress, but refuses an address at which a running node serves clients.
-func (s *clusterServer) peerOf(ctx context.Context, urls []string) (string, error) {
-	peer, err := peerAddress(urls)
-	if err != nil {
-		return "", err
+// peerOf returns the peer address for the URLs of a member, which is 0 for a new one. It refuses
+// URLs at which another node listens.
+func (s *clusterServer) peerOf(ctx context.Context, id kv.NodeID, urls []string) (string, error) {
+	parsed, err := netaddr.ParseList(strings.Join(urls, ","))
+	if _, strict := types.NewURLs(urls); err != nil || strict != nil {
+		return "", rpctypes.ErrGRPCMemberBadURLs
 	}
+	peer := netaddr.Peer(parsed)
 	st, err := s.api.store.Status(ctx)
-	if err == nil {
-		err = st.CheckPeer(peer)
+	for _, u := range parsed {
+		err = cmp.Or(err, st.CheckPeer(u.Addr))
 	}
 	if err != nil {
 		return "", toEtcdError(err)
 	}
-	return peer, nil
-}
-
-// peerAddress returns the host and port of a node's URLs. There must be exactly one.
-func peerAddress(urls []string) (string, error) {
-	parsed, err := types.NewURLs(urls)
-	switch {
-	case err != nil || parsed[0].Host == "": // unix://
-		return "", rpctypes.ErrGRPCMemberBadURLs
-	case len(parsed) > 1:
-		return "", status.Errorf(codes.InvalidArgument, "there are %d peer URLs, a node has one",
-			len(parsed))
+	for _, n := range st.Nodes { // the map itself refuses equal addresses
+		if n.ID != id && n.Peer != peer && netaddr.Overlap(n.Peer, peer) {
+			return "", rpctypes.ErrGRPCPeerURLExist
+		}
 	}
-	return parsed[0].Host, nil
+	return peer, nil
 }
 
 func find(members []*pb.Member, id uint64) *pb.Member {
@@ -162,7 +157,7 @@ func (s *clusterServer) MemberUpdate(
 	if s.nodes == nil {
 		return s.UnimplementedClusterServer.MemberUpdate(ctx, r)
 	}
-	peer, err := s.peerOf(ctx, r.PeerURLs)
+	peer, err := s.peerOf(ctx, kv.NodeID(r.ID), r.PeerURLs)
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +171,7 @@ func (s *clusterServer) MemberUpdate(
 		return nil, err
 	}
 	if m := find(members, r.ID); m != nil { // this node may not have heard of it yet
-		m.PeerURLs = []string{s.peerURL(peer)}
+		m.PeerURLs = urlsOf(peer, s.peersSpeakTLS)
 	}
 	return &pb.MemberUpdateResponse{Header: s.api.header(0), Members: members}, nil
 }

@@ -1,17 +1,22 @@
 package settings
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 
 	"github.com/spf13/cobra"
 
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/server/etcdlog"
 	"github.com/miruvor/miruvor/internal/server/nodelog"
 )
 
 // Log has the level and the format of a server's log.
 type Log struct {
+	// AsEtcd selects etcd's fields and formats.
+	AsEtcd        bool
 	level, format string
 	current       slog.LevelVar
 }
@@ -34,6 +39,19 @@ func (l *Log) Open(cmd *cobra.Command) *nodelog.Log {
 	return log
 }
 
+// Fatal logs the error that ends a command, and returns it marked as reported.
+func (l *Log) Fatal(cmd *cobra.Command, err error) error {
+	if err == nil {
+		return nil
+	}
+	logger := slog.New(l.handler(cmd.ErrOrStderr()))
+	for _, problem := range term.Problems(err) {
+		logger.Log(cmd.Context(), etcdlog.LevelFatal, "the node can't run",
+			"error", term.OneLine(problem))
+	}
+	return errors.Join(err, term.ErrReported)
+}
+
 // Mute leaves only errors in the log.
 func (l *Log) Mute() { l.current.Set(slog.LevelError) }
 
@@ -44,6 +62,9 @@ func (l *Log) Unmute() { _ = l.current.UnmarshalText([]byte(l.level)) }
 func (l *Log) IsJSON() bool { return l.format == "json" }
 
 func (l *Log) handler(w io.Writer) slog.Handler {
+	if l.AsEtcd {
+		return etcdlog.NewHandler(w, &l.current, l.IsJSON())
+	}
 	options := &slog.HandlerOptions{Level: &l.current}
 	if l.IsJSON() {
 		return slog.NewJSONHandler(w, options)

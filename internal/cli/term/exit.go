@@ -46,6 +46,9 @@ var ErrInterrupted = errors.New("interrupted")
 // is the normal end of "miruvor watch | head".
 var ErrUnread = errors.New("nobody reads the answers")
 
+// ErrReported marks an error that is in the log already.
+var ErrReported = errors.New("see the log")
+
 // ExitCode returns the exit code for err.
 func ExitCode(err error) int {
 	var usage UsageError
@@ -67,7 +70,7 @@ func ExitCode(err error) int {
 
 // Report prints err, with a line for each joined error.
 func Report(w io.Writer, err error) {
-	if errors.Is(err, ErrUnread) {
+	if errors.Is(err, ErrUnread) || errors.Is(err, ErrReported) {
 		return
 	}
 	last := ""

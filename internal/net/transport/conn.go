@@ -40,7 +40,7 @@ type conn struct {
 	noWriteDeadline bool
 	frameMax        int
 	counters        *counters
-	// address is the address that this node dialled: the relay's, on a detour.
+	// address is the address that this node listens on, or dialled: the relay's, on a detour.
 	address string
 	// detour is nil on a direct connection.
 	detour *detour

@@ -116,8 +116,11 @@ func askOnce(
 	defer context.AfterFunc(ctx, c.close)()
 	t := &Transport{opts: opts, log: opts.Logger}
 	if opts.TLS != nil {
-		secure := func(raw net.Conn) *tls.Conn { return opts.TLS.Client(raw, address) }
-		if err := c.startTLS(secure); err != nil {
+		secure := func(raw net.Conn) *tls.Conn { return opts.TLS.Client(raw, serverName(address)) }
+		if err := c.startTLS(secure); err != nil && opts.mayBePlain(address) {
+			opts.TLS = nil
+			return askOnce(ctx, opts, address, hello, read)
+		} else if err != nil {
 			return c.failBecause(err)
 		}
 	}

@@ -26,11 +26,13 @@ type Options struct {
 	// Peers are the nodes to connect to, with their ID and Peer address. Self may be
 	// among them and is ignored.
 	Peers []wire.Node
-	// Listen is the address to bind (host:port). It may differ from Self.Peer, the
+	// Listen is the address to bind (package netaddr). It may differ from Self.Peer, the
 	// address that other nodes dial.
 	Listen string
 	// Listener, unless nil, is bound to Listen already. Close closes it.
 	Listener net.Listener
+	// Plain lists addresses, to listen on or to dial, at which TLS is optional.
+	Plain string
 	// Formats are the data formats that this version of the software can read.
 	Formats wire.Formats
 	Handler Handler

@@ -18,9 +18,9 @@ const acceptPause = 100 * time.Millisecond
 const lastWarningsMax = 64
 
 // accept accepts connections until the listener is closed.
-func (t *Transport) accept() {
+func (t *Transport) accept(l listener) {
 	for {
-		raw, err := t.listener.Accept()
+		raw, err := l.Accept()
 		if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			if err == nil {
 				_ = raw.Close() // the transport is closing
@@ -33,7 +33,7 @@ func (t *Transport) accept() {
 			t.pause(acceptPause)
 			continue
 		}
-		t.startInbound(raw)
+		t.startInbound(raw, l.address)
 	}
 }
 
@@ -48,8 +48,9 @@ func (t *Transport) pause(d time.Duration) {
 
 // startInbound starts a goroutine for a connection that another node dialled, unless
 // there are too many.
-func (t *Transport) startInbound(raw net.Conn) {
+func (t *Transport) startInbound(raw net.Conn, address string) {
 	c := newConn(raw, &t.opts)
+	c.address = address
 	if !t.acquireInbound() {
 		t.warnOnce(connectionRefused, host(raw),
 			refuse("%d connections are open, the maximum", cap(t.inboundTokens)))

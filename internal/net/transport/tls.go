@@ -51,15 +51,17 @@ func (t *Transport) encrypt(ctx context.Context, c *conn, p *peer, address strin
 	}
 	defer context.AfterFunc(ctx, c.close)()
 	defer c.failAfter(t.opts.Timing.Handshake)()
-	err := c.startTLS(func(raw net.Conn) *tls.Conn { return t.opts.TLS.Client(raw, address) })
+	err := c.startTLS(func(raw net.Conn) *tls.Conn {
+		return t.opts.TLS.Client(raw, serverName(address))
+	})
 	if err == nil {
 		return nil
 	}
 	err = c.failBecause(err)
 	t.opts.TLS.Source.CountFailure()
-	if t.opts.TLS.PlainAllowed {
+	if t.opts.mayBePlain(address) {
 		p.speaksPlain.Store(true)
-		t.warnOnce("a peer is reached without TLS, because of --allow-plaintext",
+		t.warnOnce("a peer is reached without TLS, because of --allow-plaintext or an http:// URL",
 			p.name(), err)
 	}
 	if errors.Is(err, errSilence) || errors.Is(err, errClosedByPeer) {
@@ -76,7 +78,7 @@ func (t *Transport) acceptTLS(c *conn) error {
 		return nil // the next read has the error
 	case t.opts.TLS == nil && isTLS:
 		return refuse("it speaks TLS, and %s does not: give both --peer-ca-file", t.name())
-	case t.opts.TLS == nil || !isTLS && t.opts.TLS.PlainAllowed:
+	case t.opts.TLS == nil || !isTLS && t.opts.mayBePlain(c.address):
 		return nil
 	case !isTLS:
 		return refuse("%s speaks TLS, and the other node does not: give both --peer-ca-file",

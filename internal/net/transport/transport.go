@@ -13,9 +13,9 @@ import (
 // Transport connects a node with its peers. All methods are safe for
 // concurrent use.
 type Transport struct {
-	opts     Options
-	log      *slog.Logger
-	listener net.Listener
+	opts      Options
+	log       *slog.Logger
+	listeners []listener
 	// inboundTokens and snapshotTokens are semaphores for inbound connections and
 	// incoming snapshots.
 	inboundTokens, snapshotTokens chan struct{}
@@ -43,15 +43,12 @@ func Listen(opts Options) (*Transport, error) {
 	if err := opts.validate(); err != nil {
 		return nil, err
 	}
-	listener := opts.Listener
-	if listener == nil {
-		var err error
-		if listener, err = opts.network.listen(opts.Listen); err != nil {
-			return nil, err
-		}
+	listeners, err := opts.listenAll()
+	if err != nil {
+		return nil, err
 	}
 	t := &Transport{
-		opts: opts, log: opts.Logger, listener: listener,
+		opts: opts, log: opts.Logger, listeners: listeners,
 		inboundTokens:  make(chan struct{}, opts.Limits.InboundMax),
 		snapshotTokens: make(chan struct{}, opts.Limits.SnapshotsMax),
 		relays:         relays{tokens: make(chan struct{}, opts.Limits.RelaysMax)},
@@ -64,12 +61,14 @@ func Listen(opts Options) (*Transport, error) {
 		opts.Started(t)
 	}
 	t.SetPeers(opts.Peers)
-	t.running.Go(t.accept)
+	for _, l := range listeners {
+		t.running.Go(func() { t.accept(l) })
+	}
 	return t, nil
 }
 
-// Addr returns the bound address.
-func (t *Transport) Addr() net.Addr { return t.listener.Addr() }
+// Addr returns the first bound address.
+func (t *Transport) Addr() net.Addr { return t.listeners[0].Addr() }
 
 // SetPeers replaces the set of peers. It dials new peers, disconnects removed ones and
 // rejects them from then on, and dials a peer whose address has changed at its new
@@ -124,7 +123,7 @@ func (t *Transport) Close() error {
 		return nil
 	}
 	t.cancel()
-	return t.listener.Close()
+	return closeAll(t.listeners)
 }
 
 // beginClose closes all connections and prevents new ones. It reports whether this is

@@ -158,14 +158,19 @@ func (d Description) Encode(sum bool) ([]byte, error) {
 
 // WriteDescription writes node.json atomically, also if the node crashes.
 func (d *Dir) WriteDescription() error {
-	if d.volatile {
-		return nil
-	}
 	data, err := d.Desc.Encode(true)
 	if err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
-	begun := d.Join(DescriptionFile + unfinished)
+	return d.replaceFile(DescriptionFile, data)
+}
+
+// replaceFile writes a file atomically and durably.
+func (d *Dir) replaceFile(name string, data []byte) error {
+	if d.volatile {
+		return nil
+	}
+	begun := d.Join(name + unfinished)
 	f, err := d.FS.Create(begun, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return fmt.Errorf("data: %w", err)
@@ -173,7 +178,7 @@ func (d *Dir) WriteDescription() error {
 	_, err = f.Write(data)
 	err = errors.Join(err, f.Sync(), f.Close())
 	if err == nil {
-		err = d.FS.Rename(begun, d.Join(DescriptionFile))
+		err = d.FS.Rename(begun, d.Join(name))
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("data: %w", err), d.FS.Remove(begun))

@@ -68,6 +68,9 @@ func Lock(files vfs.FS, dir string) (io.Closer, error) {
 // Join returns the path of a part of the directory.
 func (d *Dir) Join(part string) string { return d.FS.PathJoin(d.Path, part) }
 
+// ErrForeign is the error of RefuseForeign for files that a node would not touch.
+var ErrForeign = kv.Invalid("the directory holds other files")
+
 // RefuseForeign keeps a node out of a directory that holds something else.
 func RefuseForeign(files vfs.FS, dir string) error {
 	names, err := List(files, dir)
@@ -87,10 +90,15 @@ func RefuseForeign(files vfs.FS, dir string) error {
 	if err := RefuseEtcdData(files, dir); err != nil {
 		return err
 	}
+	cause := ErrForeign
+	if i := slices.IndexFunc(others, isPart); i >= 0 {
+		cause, others = kv.ErrInvalid, others[i:]
+	}
 	for _, name := range others {
 		if name != LockFile && name != DescriptionFile+unfinished {
-			return kv.Invalid("data: %s holds %q but no %s, so it is not a node's data directory: "+
-				"give an empty directory, or one that does not exist", dir, name, DescriptionFile)
+			return kv.Because(cause, "data: %s holds %q but no %s, so it is not a node's "+
+				"data directory: give an empty directory, or one that does not exist",
+				dir, name, DescriptionFile)
 		}
 	}
 	return nil

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -32,12 +34,27 @@ func (d *Dir) KeepPrivate(log *slog.Logger) {
 			"the permissions of some files can't be changed",
 			"file", open.first, "mode", open.mode, "files", open.count, "err", open.err)
 	}
+	if d.isShared() {
+		return
+	}
 	// Last, so that a private directory means that everything in it was checked.
 	open = openPaths{}
 	if open.restrict(d.Path); open.count > 0 {
 		log.Info("other users of this machine can list the data directory, not read its files: "+
 			"its permissions can't be changed", "data", d.Path, "mode", open.mode, "err", open.err)
 	}
+}
+
+// isShared reports whether the directory holds files of other programs, which must stay in reach.
+func (d *Dir) isShared() bool {
+	own := []string{
+		DescriptionFile, foundersFile, LockFile, DivergedFile, LogDir, EngineDir,
+		"auto-tls.crt", "auto-tls.key", "fixtures",
+	}
+	names, _ := List(d.FS, d.Path) // opening it reports the error
+	return slices.ContainsFunc(names, func(name string) bool {
+		return !slices.Contains(own, strings.TrimSuffix(name, unfinished))
+	})
 }
 
 // openPaths are files and directories that others can still use.

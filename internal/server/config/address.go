@@ -8,13 +8,17 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // Address is an address to listen on for clients, or for metrics and health checks.
 type Address struct {
+	// HostPort is the path of a socket with Unix.
 	HostPort string
-	TLS      bool
+	Unix     bool
+	// AlsoPlain, with TLS, accepts connections without it too.
+	TLS, AlsoPlain bool
 }
 
 // ErrEveryInterface is the error for a wildcard address that others should connect to.
@@ -24,10 +28,7 @@ var errNoTLS = errors.New("TLS is not switched on there: see miruvor cert --help
 
 // ClientURL returns the URL that the node advertises to clients.
 func (c *Resolved) ClientURL() string {
-	if strings.HasPrefix(c.Node.AdvertiseClient, "https://") {
-		return c.Node.AdvertiseClient
-	}
-	return "http://" + c.Node.AdvertiseClient
+	return netaddr.Split(c.Node.AdvertiseClient)[0].String()
 }
 
 // resolveAddresses parses the addresses to listen on, and derives missing advertised ones. listed
@@ -69,9 +70,7 @@ func (r *resolver) resolveAddresses(out *Resolved, listed string) {
 
 // normalize rewrites the address of a flag as host:port. An advertised one must name a host.
 func (r *resolver) normalize(flag string, address *string, defaultPort int, hasTLS bool) {
-	full, err := readAddress(*address, defaultPort, false)
-	r.unwiseIf(err == nil && strings.HasPrefix(flag, "advertise-") && !IsConcrete(full),
-		"--%s is %q: %w", flag, *address, ErrEveryInterface)
+	full, err := readAddress(*address, defaultPort, strings.HasPrefix(flag, "advertise-"))
 	if err == nil && hasScheme(*address, "https") && !hasTLS {
 		err = errNoTLS
 	}
@@ -86,7 +85,7 @@ func (r *resolver) normalize(flag string, address *string, defaultPort int, hasT
 func (r *resolver) advertisedClient(bound []Address, hasTLS bool) (best Address) {
 	if given := r.AdvertiseClient; given != "" {
 		hasPlain := slices.ContainsFunc(bound, func(a Address) bool { return !a.TLS })
-		return Address{given, hasTLS && !(hasPlain && hasScheme(given, "http"))}
+		return Address{HostPort: given, TLS: hasTLS && !(hasPlain && hasScheme(given, "http"))}
 	}
 	for _, a := range bound {
 		if IsConcrete(a.HostPort) && (best.HostPort == "" || isLoopback(best.HostPort)) {
@@ -94,7 +93,7 @@ func (r *resolver) advertisedClient(bound []Address, hasTLS bool) (best Address)
 		}
 	}
 	if best.HostPort == "" {
-		return Address{withPort(r.AdvertisePeer, bound[0].HostPort), bound[0].TLS}
+		return Address{HostPort: withPort(r.AdvertisePeer, bound[0].HostPort), TLS: bound[0].TLS}
 	}
 	return best
 }
@@ -122,7 +121,8 @@ func readList(
 			return nil, fmt.Errorf("--%s is %q: %w", flag, text, err)
 		}
 		address := typed.String()
-		a := Address{address, typed.Secure || secureByDefault && !hasScheme(item, "http")}
+		secure := typed.Secure || secureByDefault && !hasScheme(item, "http")
+		a := Address{HostPort: address, TLS: secure}
 		i := slices.IndexFunc(list,
 			func(l Address) bool { return l.HostPort == address })
 		switch {

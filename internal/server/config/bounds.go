@@ -6,6 +6,12 @@ import (
 	"github.com/miruvor/miruvor/internal/node"
 )
 
+const (
+	txnOpsCeil = 100_000
+	// progressIntervalMin is etcd's.
+	progressIntervalMin = 100 * time.Millisecond
+)
+
 // checkZeros refuses zeros that package node would replace by its defaults.
 func (r *resolver) checkZeros() {
 	r.refuseIf(r.InitialShards == 0, "--initial-shards is 0, it must be more")
@@ -15,9 +21,8 @@ func (r *resolver) checkZeros() {
 
 func (r *resolver) checkRequests() {
 	r.within("max-request-bytes", r.RequestBytesMax, 1<<10, node.RequestBytesCeil)
-	r.within("max-txn-ops", r.TxnOpsMax, 1, 100_000)
-	// The minimum is etcd's.
-	r.atLeast("watch-progress-notify-interval", r.WatchProgressInterval, 100*time.Millisecond)
+	r.within("max-txn-ops", r.TxnOpsMax, 1, txnOpsCeil)
+	r.atLeast("watch-progress-notify-interval", r.WatchProgressInterval, progressIntervalMin)
 	r.atLeast("grpc-keepalive-min-time", r.KeepaliveMinTime, 0)
 	r.atLeast("grpc-keepalive-interval", r.KeepaliveInterval, 0)
 	r.atLeast("grpc-keepalive-timeout", r.KeepaliveTimeout, 0)

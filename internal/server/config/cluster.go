@@ -2,7 +2,9 @@ package config
 
 import (
 	"cmp"
+	"slices"
 
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/notation"
@@ -17,7 +19,7 @@ func (r *resolver) cluster(isListed bool) node.Cluster {
 		Replicas: r.Replicas, Everywhere: r.ReplicateEverywhere,
 		MayFound:  isListed && len(r.Join) > 0,
 		MustExist: r.InitialClusterState == "existing",
-		Reachable: !isLoopback(cmp.Or(r.AdvertisePeer, r.Peer)),
+		Reachable: slices.ContainsFunc(netaddr.Split(cmp.Or(r.AdvertisePeer, r.Peer)), isRemote),
 		AsEtcd:    r.AsEtcd,
 		Unnamed:   r.Unnamed && r.peerOf(r.Name) == "",
 	}

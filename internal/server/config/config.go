@@ -64,6 +64,10 @@ type Config struct {
 	AuditCalls                  string // all or changes
 
 	// The cluster to found or to join: see node.Cluster.
+	// With AsEtcd, MemberURLs replaces InitialCluster: name=URL,name=URL. Discovers means that a
+	// first start gets it from package discovery.
+	MemberURLs          string
+	Discovers           bool
 	InitialCluster      []node.Member
 	InitialClusterState string // new or existing
 	InitialClusterToken string

@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/control"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/netaddr"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/notation"
@@ -34,6 +35,10 @@ type Resolved struct {
 	AuditLog         string
 	GRPC             etcdapi.ServerOptions
 	ProgressInterval time.Duration
+	// PeerURLs are those that the node advertises, with AsEtcd.
+	PeerURLs []netaddr.URL
+	// MustDiscover is true if the caller has to discover Config.MemberURLs, and resolve again.
+	MustDiscover bool
 	// Warnings are for the log.
 	Warnings []string
 }
@@ -71,6 +76,9 @@ func (r *resolver) unwiseIf(unwise bool, format string, args ...any) {
 func (c Config) Resolve() (*Resolved, error) {
 	c.Dir = cmp.Or(c.Dir, filepath.Join(DataRoot, c.Name))
 	r := &resolver{Config: c}
+	if c.AsEtcd {
+		r.fitBounds()
+	}
 	r.checkZeros()
 	zeros := len(r.errs)
 	r.checkRequests()
@@ -78,12 +86,16 @@ func (c Config) Resolve() (*Resolved, error) {
 		ClientTLS: r.clientTLS(), PeerTLS: r.peerTLS(), Auth: r.authPolicy(),
 		AuditLog: c.AuditLog, GRPC: c.grpc(), ProgressInterval: c.WatchProgressInterval,
 	}
-	listed := c.listedPeer()
-	r.resolveAddresses(out, listed)
-	out.Node = r.node()
+	if c.AsEtcd {
+		r.resolveAsEtcd(out)
+	} else {
+		listed := c.listedPeer()
+		r.resolveAddresses(out, listed)
+		out.Node = r.node()
+		out.Node.Cluster = r.cluster(listed != "")
+		out.Node.Cluster.PeerFromMembers = c.AdvertisePeer == "" && listed != ""
+	}
 	r.checkPlacement()
-	out.Node.Cluster = r.cluster(listed != "")
-	out.Node.Cluster.PeerFromMembers = c.AdvertisePeer == "" && listed != ""
 	if len(r.errs) == zeros { // the node would repeat any other error
 		r.add(out.Node.Validate())
 	}
@@ -169,6 +181,7 @@ func (c *Resolved) CheckDir() error {
 	case err == nil && c.Node.Durability == node.DurabilityMemory:
 		return fmt.Errorf("--durability is memory, but %s holds the data of a node, "+
 			"which would not be read: give another --data or another --durability", dir)
+	case c.MustDiscover:
 	case err != nil && cluster.MustExist && len(cluster.Members) <= 1 && len(cluster.Join) == 0:
 		return fmt.Errorf("--initial-cluster-state is existing, but %s has no data and "+
 			"--initial-cluster names no other node: a new cluster would begin", dir)

@@ -2,7 +2,7 @@
 // into settings of miruvor start.
 //
 // It owns a table of all flags of etcd 3.7 with what each does here, and the rules by which
-// several of them become one setting. It reads no file and starts nothing.
+// several of them become one setting. It starts nothing.
 //
 //	arguments, variables, file ──> Values ──Translate──> settings, and what is ignored
 //

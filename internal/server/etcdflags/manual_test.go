@@ -15,7 +15,7 @@ func TestTheManualHasEveryFlag(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, rows := range []string{doneRows(), otherRows(Refused), otherRows(Ignored)} {
-		table := "|---|\n" + strings.ReplaceAll(rows, "|  |", "| |") + "\n"
+		table := "|---|\n" + strings.ReplaceAll(rows, "|  ", "| ") + "\n"
 		if !strings.Contains(string(manual)+"\n", table) {
 			t.Errorf("a table of etcd-flags.md needs these rows, and no others:\n%s", rows)
 		}

@@ -67,10 +67,9 @@ const (
 	ofPeers      = "connections between nodes have fixed timeouts"
 	ofStorage    = "the data is not stored by bbolt"
 	ofCompaction = "compaction adapts to the load"
-	ofDiscovery  = "there is no discovery service"
+	ofDiscovery  = "they belong to v2 discovery"
 	ofTracing    = "there is no tracing"
-	ofLog        = "the log goes to standard error"
-	useMembers   = "name all members in --initial-cluster"
+	useV3        = "etcd 3.7 has no v2 discovery either: use --discovery-endpoints"
 )
 
 // Flags are all flags of etcd 3.7, by theme.
@@ -85,10 +84,7 @@ var Flags = []Flag{
 		Name: "config-file",
 		Text: "a file with etcd's names. Flags and variables beside it are ignored, as in etcd",
 	},
-	{
-		Name: "listen-client-urls", Default: "http://localhost:2379", Setting: "client",
-		Text: "one or several. Unix sockets are refused",
-	},
+	{Name: "listen-client-urls", Default: "http://localhost:2379", Setting: "client"},
 	{
 		Name: "listen-client-http-urls", Setting: "client",
 		Text: "clients are served there too. All client ports speak gRPC and HTTP",
@@ -97,23 +93,13 @@ var Flags = []Flag{
 		Name: "listen-metrics-urls", Setting: "metrics",
 		Text: "has `/metrics`, `/health`, `/livez` and `/readyz`",
 	},
-	{
-		Name: "listen-peer-urls", Default: "http://localhost:2380", Setting: "peer",
-		Text: "one URL",
-	},
-	{
-		Name: "advertise-client-urls", Default: "http://localhost:2379",
-		Setting: "advertise-client",
-		Text:    "the first URL that is not on loopback; others are ignored",
-	},
+	{Name: "listen-peer-urls", Default: "http://localhost:2380", Setting: "peer"},
+	{Name: "advertise-client-urls", Default: "http://localhost:2379", Setting: "advertise-client"},
 	{
 		Name: "initial-advertise-peer-urls", Default: "http://localhost:2380",
-		Setting: "advertise-peer", Text: "one URL",
+		Setting: "advertise-peer",
 	},
-	{
-		Name: "initial-cluster", Default: "default=http://localhost:2380",
-		Setting: "initial-cluster", Text: "one URL for each member",
-	},
+	{Name: "initial-cluster", Default: "default=http://localhost:2380", Setting: "initial-cluster"},
 	{
 		Name: "initial-cluster-state", Default: "new",
 		Text: "a node asks the others whether the cluster exists. With `existing`, one without " +
@@ -227,18 +213,14 @@ var Flags = []Flag{
 		Name: "log-level", Default: "info", Setting: "log-level",
 		Text: "`panic` and `fatal` are `error`",
 	},
-	{
-		Name: "log-format", Default: "json", Setting: "log-format",
-		Text: "`console` is plain text",
-	},
-	{Name: "log-outputs", Default: "default", Effect: Ignored, Text: ofLog},
+	{Name: "log-format", Default: "json", Setting: "log-format"},
+	{Name: "log-outputs", Default: "default", Text: "`systemd/journal` is standard error"},
 	{Name: "logger", Default: "zap", Effect: Ignored, Text: notNeeded},
-	{Name: "enable-log-rotation", Default: "false", Effect: Ignored, Text: ofLog},
+	{Name: "enable-log-rotation", Default: "false"},
 	{
 		Name: "log-rotation-config-json",
 		Default: `{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, ` +
 			`"compress": false}`,
-		Effect: Ignored, Text: ofLog,
 	},
 
 	{
@@ -249,30 +231,24 @@ var Flags = []Flag{
 		Name: "unsafe-no-fsync", Default: "false", Setting: "durability",
 		Text: "is `durability: os`: recent writes are lost when machines lose power",
 	},
-	{Name: "discovery", Effect: Refused, Text: useMembers},
-	{Name: "discovery-endpoints", Effect: Refused, Text: useMembers},
-	{Name: "discovery-token", Effect: Refused, Text: useMembers},
-	{Name: "discovery-srv", Effect: Refused, Text: useMembers},
-	{Name: "discovery-srv-name", Effect: Refused, Text: useMembers},
+	{Name: "discovery", Effect: Refused, Text: useV3},
+	{Name: "discovery-endpoints"},
+	{Name: "discovery-token"},
+	{Name: "discovery-srv"},
+	{Name: "discovery-srv-name"},
 	{Name: "discovery-proxy", Effect: Ignored, Text: ofDiscovery},
 	{Name: "discovery-fallback", Default: "exit", Effect: Ignored, Text: ofDiscovery},
-	{Name: "discovery-cacert", Effect: Ignored, Text: ofDiscovery},
-	{Name: "discovery-cert", Effect: Ignored, Text: ofDiscovery},
-	{Name: "discovery-key", Effect: Ignored, Text: ofDiscovery},
-	{Name: "discovery-user", Effect: Ignored, Text: ofDiscovery},
-	{Name: "discovery-password", Effect: Ignored, Text: ofDiscovery},
-	{Name: "discovery-dial-timeout", Default: "2s", Effect: Ignored, Text: ofDiscovery},
-	{Name: "discovery-request-timeout", Default: "5s", Effect: Ignored, Text: ofDiscovery},
-	{Name: "discovery-keepalive-time", Default: "2s", Effect: Ignored, Text: ofDiscovery},
-	{Name: "discovery-keepalive-timeout", Default: "6s", Effect: Ignored, Text: ofDiscovery},
-	{
-		Name: "discovery-insecure-transport", Default: "true", Effect: Ignored,
-		Text: ofDiscovery,
-	},
-	{
-		Name: "discovery-insecure-skip-tls-verify", Default: "false", Effect: Ignored,
-		Text: ofDiscovery,
-	},
+	{Name: "discovery-cacert"},
+	{Name: "discovery-cert"},
+	{Name: "discovery-key"},
+	{Name: "discovery-user"},
+	{Name: "discovery-password"},
+	{Name: "discovery-dial-timeout", Default: "2s"},
+	{Name: "discovery-request-timeout", Default: "5s"},
+	{Name: "discovery-keepalive-time", Default: "2s"},
+	{Name: "discovery-keepalive-timeout", Default: "6s"},
+	{Name: "discovery-insecure-transport", Default: "true"},
+	{Name: "discovery-insecure-skip-tls-verify", Default: "false"},
 
 	{Name: "feature-gates", Effect: Ignored, Text: featureGates},
 	{

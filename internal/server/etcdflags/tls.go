@@ -36,9 +36,6 @@ func (t *Translation) translateTLS() {
 		}
 		t.TLS.SelfSignedYears = min(years, yearsMax)
 	}
-	if v["tls-min-version"] == "" {
-		delete(v, "tls-min-version")
-	}
 	t.addAllowedNames("client")
 	t.addAllowedNames("peer")
 }

@@ -5,11 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
-	"net/url"
-	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/miruvor/miruvor/internal/server/discovery"
 )
 
 // Setting is a setting of miruvor start.
@@ -24,6 +23,9 @@ type Translation struct {
 	// Ignored are the flags that were given and change nothing.
 	Ignored []Note
 	TLS     TLS
+	// Members is --initial-cluster. Discovery, unless nil, says where to find them instead.
+	Members   string
+	Discovery *discovery.Settings
 
 	values   Values
 	problems []error
@@ -36,9 +38,9 @@ func Translate(v Values) (*Translation, error) {
 	t.translateTLS()
 	for i := range Flags {
 		f := &Flags[i]
-		value, ok := v[f.Name]
-		if !ok || value == f.Default && f.Name != "listen-client-urls" {
-			continue // that one may say that there is no TLS at the default address
+		value := v[f.Name]
+		if value == "" || value == f.Default && !strings.HasSuffix(f.Name, "-urls") {
+			continue // a missing URL follows from the others
 		}
 		switch f.Effect {
 		case Refused:
@@ -53,6 +55,12 @@ func Translate(v Values) (*Translation, error) {
 			}
 		}
 	}
+	for _, name := range obsolete {
+		if _, ok := v[name]; ok {
+			t.Ignored = append(t.Ignored, Note{name, "it has no effect in etcd either"})
+		}
+	}
+	t.discovery()
 	return t, errors.Join(t.problems...)
 }
 
@@ -68,29 +76,14 @@ func (t *Translation) refuse(format string, args ...any) {
 var special = map[string]func(t *Translation, value string){
 	"config-file": func(*Translation, string) {},
 	"listen-client-urls": func(t *Translation, value string) {
-		if more := t.values["listen-client-http-urls"]; more != "" {
-			value += "," + more
+		if t.values["listen-client-http-urls"] == "" {
+			t.add("client", value)
 		}
-		t.addURLs("client", "listen-client-urls", value)
 	},
 	"listen-client-http-urls": func(t *Translation, value string) {
-		if own := t.values["listen-client-urls"]; own == "" ||
-			own == Find("listen-client-urls").Default {
-			t.addURLs("client", "listen-client-http-urls",
-				Find("listen-client-urls").Default+","+value)
-		}
+		t.add("client", t.values.Get("listen-client-urls")+","+value)
 	},
-	"listen-metrics-urls": func(t *Translation, value string) {
-		t.addURLs("metrics", "listen-metrics-urls", value)
-	},
-	"listen-peer-urls": func(t *Translation, value string) {
-		t.addPeer("peer", "listen-peer-urls", value)
-	},
-	"initial-advertise-peer-urls": func(t *Translation, value string) {
-		t.addPeer("advertise-peer", "initial-advertise-peer-urls", value)
-	},
-	"advertise-client-urls": (*Translation).advertiseClient,
-	"initial-cluster":       (*Translation).initialCluster,
+	"initial-cluster": func(t *Translation, value string) { t.Members = value },
 	"initial-cluster-state": func(t *Translation, value string) {
 		if value != "existing" {
 			t.refuse("--initial-cluster-state is %q, it must be new or existing", value)
@@ -117,8 +110,11 @@ var special = map[string]func(t *Translation, value string){
 		t.add("quota-backend-bytes", value)
 	},
 	"log-level": func(t *Translation, value string) {
-		if value == "panic" || value == "dpanic" || value == "fatal" {
+		switch value = strings.ToLower(value); value {
+		case "panic", "dpanic", "fatal":
 			value = "error"
+		case "warning":
+			value = "warn"
 		}
 		t.add("log-level", value)
 	},
@@ -131,95 +127,6 @@ var special = map[string]func(t *Translation, value string){
 	"auth-token":      (*Translation).authToken,
 	"auth-token-ttl":  (*Translation).authTokenTTL,
 	"unsafe-no-fsync": func(t *Translation, _ string) { t.add("durability", "os") },
-}
-
-// readURLs reads a list of URLs, which may have a host and a port each.
-func (t *Translation) readURLs(flag, text string) []*url.URL {
-	var list []*url.URL
-	for item := range strings.SplitSeq(text, ",") {
-		u, err := url.Parse(strings.TrimSpace(item))
-		switch {
-		case err == nil && (u.Scheme == "unix" || u.Scheme == "unixs"):
-			t.refuse("--%s has %s, and there are no Unix sockets here: write http://127.0.0.1:PORT",
-				flag, item)
-			return nil
-		case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Port() == "" ||
-			u.Path != "" && u.Path != "/":
-			t.refuse("--%s has %q, it must be http://host:port or https://host:port", flag, item)
-			return nil
-		}
-		list = append(list, u)
-	}
-	return list
-}
-
-func (t *Translation) addURLs(setting, flag, text string) {
-	var items []string
-	for _, u := range t.readURLs(flag, text) {
-		items = append(items, u.Scheme+"://"+u.Host)
-	}
-	if len(items) > 0 {
-		t.add(setting, strings.Join(items, ","))
-	}
-}
-
-// addPeer translates a peer URL. TLS applies to the whole peer port, not to single URLs.
-func (t *Translation) addPeer(setting, flag, text string) {
-	list := t.readURLs(flag, text)
-	switch {
-	case len(list) > 1:
-		t.refuse("--%s has %d URLs, and nodes speak at one address here: write one, such as "+
-			"http://0.0.0.0:2380 for every interface", flag, len(list))
-	case len(list) == 1 && t.isSecured(flag, list[0]):
-		t.add(setting, list[0].Host)
-	}
-}
-
-// isSecured checks that an https peer URL has TLS configured, and records a problem if not.
-func (t *Translation) isSecured(flag string, u *url.URL) bool {
-	files := t.values["peer-trusted-ca-file"] + t.values["peer-cert-file"]
-	if u.Scheme == "https" && files == "" && !t.TLS.PeerAuto {
-		t.refuse("--%s has %s, which needs --peer-cert-file or --peer-auto-tls", flag, u)
-		return false
-	}
-	return true
-}
-
-func (t *Translation) advertiseClient(value string) {
-	list := t.readURLs("advertise-client-urls", value)
-	if len(list) == 0 {
-		return
-	}
-	isRemote := func(u *url.URL) bool {
-		return u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback()
-	}
-	chosen := list[max(0, slices.IndexFunc(list, isRemote))]
-	t.add("advertise-client", chosen.Scheme+"://"+chosen.Host)
-}
-
-func (t *Translation) initialCluster(value string) {
-	var members, names []string
-	for item := range strings.SplitSeq(value, ",") {
-		name, address, ok := strings.Cut(strings.TrimSpace(item), "=")
-		if !ok {
-			t.refuse("--initial-cluster has %q, it must be name=http://host:port", item)
-			return
-		}
-		if name == "" && t.values["initial-cluster-state"] == "existing" {
-			continue // it was added before, and has never started
-		}
-		if slices.Contains(names, name) {
-			t.refuse("--initial-cluster has %s twice, and nodes speak at one address here", name)
-			return
-		}
-		list := t.readURLs("initial-cluster", address)
-		if len(list) == 0 || !t.isSecured("initial-cluster", list[0]) {
-			return
-		}
-		names = append(names, name)
-		members = append(members, name+"="+list[0].Host)
-	}
-	t.add("initial-cluster", strings.Join(members, ","))
 }
 
 // FlagOf returns the flag for a setting of miruvor start, or "".

@@ -24,6 +24,9 @@ func translated(args ...string) string {
 	for _, s := range t.Settings {
 		words = append(words, s.Name+"="+s.Value)
 	}
+	if t.Members != "" {
+		words = append(words, "members="+t.Members)
+	}
 	for _, note := range t.Ignored {
 		words = append(words, "#"+note.Flag)
 	}
@@ -44,7 +47,7 @@ func TestTranslate(t *testing.T) {
 // TestUnsafeFlagsAreRefused: whoever gives them relies on them.
 func TestUnsafeFlagsAreRefused(t *testing.T) {
 	for _, flag := range []string{
-		"force-new-cluster", "discovery-endpoints=x",
+		"force-new-cluster", "discovery=x",
 	} {
 		if got := translated("--" + flag); !strings.HasPrefix(got, "error: --") ||
 			!strings.Contains(got, "is not supported: ") {
@@ -58,6 +61,7 @@ func TestVariables(t *testing.T) {
 	others, err := values.AddVariables([]string{
 		"ETCD_NAME=variable", "ETCD_DATA_DIR=/d", "ETCD_WAL_DIR=", "ETCD_NONE=1", "NAME=x",
 		"ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL=5s", "ETCD_AUTO_TLS=maybe",
+		"ETCD_VERSION=3.7.3",
 	})
 	want := `map[data-dir:/d name:flag watch-progress-notify-interval:5s] [ETCD_NONE] ` +
 		`ETCD_AUTO_TLS is "maybe", it must be true or false`

@@ -1,6 +1,7 @@
 package etcdflags
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +15,20 @@ import (
 // Values maps etcd flag names to their values.
 type Values map[string]string
 
+// Get returns the value of a flag, or else its default.
+func (v Values) Get(name string) string { return cmp.Or(v[name], Find(name).Default) }
+
+// obsolete are switches of earlier versions of etcd that have no effect.
+var obsolete = []string{
+	"cluster-active-size", "cluster-remove-delay", "cluster-sync-interval", "config", "enable-v2",
+	"force", "max-result-buffer", "max-retry-attempts", "peer-election-timeout",
+	"peer-heartbeat-interval", "retry-interval", "snapshot", "test.coverprofile", "test.outputdir",
+	"v", "vv",
+}
+
+// onlyFlags mean nothing as variables, or in a file.
+var onlyFlags = []string{"version", "help", "discovery"}
+
 // set validates and stores a value as etcd would.
 func (v Values) set(f *Flag, source, text string) error {
 	if f.IsBool() {
@@ -23,6 +38,9 @@ func (v Values) set(f *Flag, source, text string) error {
 		}
 		text = strconv.FormatBool(b)
 	}
+	if number, err := strconv.ParseInt(text, 0, 64); err == nil && f.isNumber() {
+		text = strconv.FormatInt(number, 10)
+	}
 	v[f.Name] = text
 	return nil
 }
@@ -30,6 +48,10 @@ func (v Values) set(f *Flag, source, text string) error {
 // Parse reads a command line as etcd does: with one dash or two, and the value after = or
 // in the next argument. The error joins all problems.
 func Parse(args []string) (Values, error) {
+	if len(args) > 0 && (args[0] == "gateway" || args[0] == "grpc-proxy") {
+		return nil, fmt.Errorf("this is Miruvor, which has no etcd %s: run that of etcd's own "+
+			"binary, or give clients the addresses of the nodes", args[0])
+	}
 	v := Values{}
 	var problems []error
 	for len(args) > 0 {
@@ -41,8 +63,14 @@ func Parse(args []string) (Values, error) {
 		}
 		f := Find(name)
 		switch {
+		case arg == "--" && len(args) == 0:
+			continue
 		case !strings.HasPrefix(arg, "-") || name == "":
-			problems = append(problems, notFlag(arg))
+			problems = append(problems,
+				fmt.Errorf("%q is no flag; put a value with spaces in quotes", arg))
+			continue
+		case slices.Contains(obsolete, name):
+			v[name] = value
 			continue
 		case f == nil:
 			problems = append(problems, unknown("--"+name))
@@ -65,13 +93,6 @@ func Parse(args []string) (Values, error) {
 	return v, errors.Join(problems...)
 }
 
-func notFlag(arg string) error {
-	if arg == "gateway" || arg == "grpc-proxy" {
-		return fmt.Errorf("there is no etcd %s here: clients can reach every node by itself", arg)
-	}
-	return fmt.Errorf("%q is no flag; put a value with spaces in quotes", arg)
-}
-
 func unknown(name string) error {
 	var names []string
 	for i := range Flags {
@@ -86,34 +107,20 @@ func unknown(name string) error {
 // variablePrefix begins the names of etcd's variables.
 const variablePrefix = "ETCD_"
 
-// Variable returns the name of a flag's environment variable.
-func Variable(flag string) string {
-	return variablePrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
-
 // notSettings are variables of etcd that set no flag.
 var notSettings = []string{"ETCD_VERSION", "ETCD_UNSUPPORTED_ARCH"}
 
 // AddVariables fills unset flags from the environment. It returns the names of variables
 // that begin with ETCD_ and match no flag. Empty variables count as not set.
 func (v Values) AddVariables(environ []string) (others []string, err error) {
-	byVariable := map[string]string{}
-	for i := range Flags {
-		byVariable[Variable(Flags[i].Name)] = Flags[i].Name
-	}
 	var problems []error
 	for _, entry := range environ {
 		variable, text, _ := strings.Cut(entry, "=")
-		name := byVariable[variable]
-		if name == "" {
-			rest := strings.TrimPrefix(variable, variablePrefix)
-			name = strings.ToLower(strings.ReplaceAll(rest, "_", "-"))
-		}
-		f := Find(name)
-		_, isSet := v[name]
+		rest, isEtcds := strings.CutPrefix(variable, variablePrefix)
+		f := Find(strings.ToLower(strings.ReplaceAll(rest, "_", "-")))
 		switch {
-		case text == "" || isSet || !strings.HasPrefix(variable, variablePrefix):
-		case f != nil:
+		case text == "" || !isEtcds || f != nil && v[f.Name] != "":
+		case f != nil && !slices.Contains(onlyFlags, f.Name):
 			problems = append(problems, v.set(f, variable, text))
 		case !slices.Contains(notSettings, variable):
 			others = append(others, variable)
@@ -125,28 +132,20 @@ func (v Values) AddVariables(environ []string) (others []string, err error) {
 // sections maps the sections of a configuration file to their flag prefixes.
 var sections = map[string]string{
 	"client-transport-security": "", "peer-transport-security": "peer-",
+	"discovery-config": "discovery-", "socket-options": "socket-",
 }
 
 // sectionNames maps keys within sections to flag names.
 var sectionNames = map[string]string{
 	"allowed-cn": "cert-allowed-cn", "allowed-hostname": "cert-allowed-hostname",
-	"skip-client-san-verification": "skip-client-san-verification",
-}
-
-// IsSection reports whether a key of the configuration file starts a section.
-func IsSection(name string) bool {
-	_, ok := sections[name]
-	return ok || name == "discovery-config"
+	"username": "user",
 }
 
 // SetFromFile stores an entry of the configuration file; section is "" at the top level.
 // It returns false for an unknown name, which etcd ignores.
 func (v Values) SetFromFile(section, name, text string) (known bool, err error) {
 	flag := name
-	switch {
-	case section == "discovery-config":
-		flag = "discovery-" + name
-	case section != "":
+	if section != "" {
 		if other, ok := sectionNames[name]; ok {
 			flag = other
 		}
@@ -160,7 +159,7 @@ func (v Values) SetFromFile(section, name, text string) (known bool, err error) 
 		return true, nil
 	}
 	f := Find(flag)
-	if f == nil || f.Name == "config-file" {
+	if f == nil || f.Name == "config-file" || slices.Contains(onlyFlags, f.Name) {
 		return false, nil
 	}
 	if number, err := strconv.ParseInt(text, 10, 64); err == nil && f.isDuration() {
@@ -172,4 +171,9 @@ func (v Values) SetFromFile(section, name, text string) (known bool, err error) 
 func (f *Flag) isDuration() bool {
 	_, err := time.ParseDuration(f.Default)
 	return err == nil && strings.HasSuffix(f.Default, "s")
+}
+
+func (f *Flag) isNumber() bool {
+	_, err := strconv.ParseInt(f.Default, 10, 64)
+	return err == nil && f.Name != "auto-compaction-retention"
 }

@@ -17,7 +17,10 @@ var floors = map[string]int{
 	"internal/core/cost":         0,  // how long work takes
 	"internal/loadgen":           0,  // when the calls of a benchmark start
 	"internal/notation":          0,  // what people type: numbers, times, addresses, text
-	"internal/server/etcdflags":  1,  // etcd's flags as settings of ours
+	"internal/net/netaddr":       0,  // URLs and peer addresses
+	"internal/server/etcdlog":    0,  // etcd's log formats and outputs
+	"internal/server/discovery":  1,  // finds the members of a new cluster
+	"internal/server/etcdflags":  2,  // etcd's flags as settings of ours
 	"internal/testing/mutant":    10, // deliberate bugs that prove the tests
 	"internal/testing/suite":     0,  // quick and long tests
 	"internal/testing/tidy":      0,  // these rules

@@ -1,0 +1,89 @@
+package config
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/net/netaddr"
+	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+)
+
+// resolveAsEtcd sets the addresses and the node of out by etcd's rules. Above all, the flags that
+// begin with initial- count only at the first start.
+func (r *resolver) resolveAsEtcd(out *Resolved) {
+	desc, founders, err := datadir.ReadFounders(r.Dir)
+	r.add(err)
+	memberURLs := r.readMembers()
+	given := r.InitialCluster
+	if desc != nil {
+		r.recall(desc, founders)
+	} else if r.ReplicateEverywhere {
+		r.Replicas = max(r.Replicas, len(given)) // so that any quorum can found the shards
+	}
+	knowsMembers := founders != nil || desc != nil && (desc.Node != 0 || len(desc.Founders()) == 1)
+	out.MustDiscover = r.Discovers && len(given) == 0 && !knowsMembers
+	listed := r.listedPeer()
+	if founders != nil {
+		listed = founders.Peer
+	}
+	plain := r.resolvePeerURLs(out, listed, memberURLs)
+	moreClients := r.resolveClientURLs(out)
+	out.Node = r.node()
+	out.Node.MoreClients = moreClients
+	out.Node.Cluster = r.cluster(listed != "")
+	cluster := &out.Node.Cluster
+	cluster.Plain, cluster.Recorded, cluster.Hints = plain, founders != nil, given
+}
+
+// readMembers sets InitialCluster from MemberURLs, and returns all URLs in it.
+func (r *resolver) readMembers() (all []netaddr.URL) {
+	if r.MemberURLs == "" {
+		return nil
+	}
+	urls, peers := map[string][]netaddr.URL{}, map[string]string{}
+	for item := range strings.SplitSeq(r.MemberURLs, ",") {
+		name, text, _ := strings.Cut(strings.TrimSpace(item), "=")
+		if name == "" && (text == "" || r.InitialClusterState == "existing") {
+			continue // a member has no name before its first start
+		}
+		u, err := netaddr.Parse(text)
+		r.refuseIf(err != nil, "--initial-cluster has %q, it must be name=http://host:port", item)
+		all, urls[name] = append(all, u), append(urls[name], u)
+		peers[name] = netaddr.Peer(urls[name])
+	}
+	r.InitialCluster = membersOf(peers)
+	return all
+}
+
+func membersOf(peers map[string]string) (members []node.Member) {
+	for _, name := range slices.Sorted(maps.Keys(peers)) {
+		members = append(members, node.Member{Name: name, Peer: peers[name]})
+	}
+	return members
+}
+
+// recall replaces settings by those of the first start. founders is nil if the node has not
+// entered its cluster yet, or has never run as etcd with this release.
+func (r *resolver) recall(desc *datadir.Description, founders *datadir.Founders) {
+	if r.Name == node.DefaultName {
+		r.Name = desc.Name
+	}
+	if r.ReplicateEverywhere {
+		r.Replicas = cmp.Or(desc.Replicas(), r.Replicas)
+	}
+	given := r.InitialCluster
+	switch isAlone := desc.Node == 0 && len(desc.Founders()) == 1; {
+	case founders != nil:
+		r.InitialCluster = membersOf(founders.Members)
+	case isAlone && (len(given) != 1 || r.listedPeer() == ""):
+		r.InitialCluster = nil
+	case !isAlone:
+		return
+	}
+	r.InitialClusterState = "new"
+	r.unwiseIf(desc.Node == 0 && len(given) > 0 && !slices.Equal(given, r.InitialCluster),
+		"--initial-cluster counts only at the first start: the members are those of %s", r.Dir)
+}
