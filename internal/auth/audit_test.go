@@ -97,6 +97,7 @@ func TestEveryCallIsLogged(t *testing.T) {
 // TestUsersAreLogged: changes of users and roles are logged, but no passwords.
 func TestUsersAreLogged(t *testing.T) {
 	unlogged := []string{
+		"KnownRevision", // a metric
 		"Close", "Open", "HasAuditLog",
 		"State",       // everybody may know whether authentication is enabled
 		"RequireUser", // a part of calls that are logged

@@ -200,3 +200,31 @@ func TestWatchesEndBeforeTheNodeServesAgain(t *testing.T) {
 		}
 	})
 }
+
+// memberRecords are those of a node that knows its cluster.
+type memberRecords struct {
+	*kvfake.Store
+	alone bool
+}
+
+func (r memberRecords) IsAlone(context.Context) bool { return r.alone }
+
+func TestRevocationWaitsOnlyForOtherNodes(t *testing.T) {
+	for _, alone := range []bool{true, false} {
+		inCluster(t, func(c *cluster) {
+			t := c.t
+			c.enable()
+			records := memberRecords{c.store, alone}
+			keeper := auth.NewKeeper(records, slog.New(slog.DiscardHandler), auth.Policy{})
+			defer keeper.Close()
+			began := time.Now()
+			err := keeper.Change(auth.AsNode(t.Context()), auth.DeleteUser("alice"))
+			if took := time.Since(began); err != nil || (took == 0) != alone {
+				t.Errorf("alone is %v: %v after %v", alone, err, took)
+			}
+			if keeper.RequireUser(as(t.Context(), "alice")) == nil {
+				t.Errorf("alone is %v: the deleted user is accepted", alone)
+			}
+		})
+	}
+}

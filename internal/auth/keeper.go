@@ -194,6 +194,14 @@ func (k *Keeper) Open() bool {
 	return v.isFresh() && !v.tables.Enabled
 }
 
+// KnownRevision returns the revision of the users and roles that this node has last read.
+func (k *Keeper) KnownRevision() uint64 {
+	if v := k.known.Load(); v != nil {
+		return v.tables.Revision
+	}
+	return 0
+}
+
 // unchangedSince reports whether the current view is fresh and has the same version as
 // before, which may be nil.
 func (k *Keeper) unchangedSince(before *view) bool {
@@ -407,7 +415,7 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 		switch {
 		case errors.Is(err, errUnchanged):
 			// Another caller may have made the same change just now.
-			return awaitViewExpiry(ctx, v.since, v.tables.Enabled)
+			return awaitViewExpiry(ctx, v.since, v.tables.Enabled && !k.hasOnlyView(ctx))
 		case err != nil:
 			return err
 		}
@@ -439,8 +447,22 @@ func (k *Keeper) replace(ctx context.Context, before *view, after Tables) error 
 	}
 	done := time.Now()
 	k.log.Info("users and roles changed", "revision", after.Revision, "enabled", after.Enabled)
-	_, _ = k.fetch(ctx, k.fetches.Load()) // else the next one shows it
+	if _, err := k.fetch(ctx, k.fetches.Load()); err == nil && k.hasOnlyView(ctx) {
+		return nil
+	}
 	return awaitViewExpiry(ctx, done, narrows(&before.tables, &after))
+}
+
+// Member is a kv.RecordStore that knows its cluster.
+type Member interface {
+	// IsAlone reports whether the cluster has no other node now. In doubt it has one.
+	IsAlone(ctx context.Context) bool
+}
+
+// hasOnlyView reports whether no other node caches the users and roles.
+func (k *Keeper) hasOnlyView(ctx context.Context) bool {
+	m, ok := k.records.(Member)
+	return ok && m.IsAlone(ctx)
 }
 
 // awaitViewExpiry waits after a change that revokes something, until no node grants it any

@@ -63,3 +63,9 @@ func (s *store) record(ctx context.Context, req *wire.RecordRequest) (kv.Record,
 	}
 	return *r.Record, nil
 }
+
+// IsAlone implements auth.Member.
+func (s *store) IsAlone(ctx context.Context) bool {
+	alone := func() bool { return len(s.listedNodes(s.shards.Map())) == 1 }
+	return alone() && s.RefreshMap(ctx) == nil && alone()
+}
