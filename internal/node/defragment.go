@@ -20,6 +20,12 @@ type defragmentation struct {
 	run *reclaimRun
 }
 
+func (d *defragmentation) isRunning() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.run != nil
+}
+
 // reclaimRun is a run of ReclaimAll. err is set before done is closed.
 type reclaimRun struct {
 	done chan struct{}

@@ -66,12 +66,42 @@ var (
 		"Bytes of them that are not garbage.")
 )
 
-// Prometheus calls these debugging metrics, but dashboards show them.
+var (
+	etcdIsLearner = declareEtcds(gauge, "server_is_learner",
+		"1 if this node is a learner, else 0.")
+	etcdFailedReads = declareEtcds(counter, "server_read_indexes_failed_total",
+		"Linearizable reads of this node's clients that found no leader or timed out.")
+	etcdSlowApplies = declareEtcds(counter, "server_slow_apply_total",
+		"Batches of applied entries that took the storage engine over 100 ms.")
+	etcdLostHeartbeats = declareEtcds(counter, "server_heartbeat_send_failures_total",
+		"Heartbeats that could not be sent.")
+	etcdReceiving = declareEtcds(gauge, "server_snapshot_apply_in_progress_total",
+		"Snapshots of shards that this node is receiving or installing.")
+	etcdPuts    = declareEtcds(counter, "mvcc_put_total", "Keys put in this node's replicas.")
+	etcdDeletes = declareEtcds(counter, "mvcc_delete_total",
+		"Keys deleted from this node's replicas.")
+	etcdRanges = declareEtcds(counter, "mvcc_range_total", "Reads that this node has answered.")
+	etcdTxns   = declareEtcds(counter, "mvcc_txn_total",
+		"Transactions of several compares or operations that this node has answered.")
+	etcdOpenReads = declareEtcds(gauge, "mvcc_db_open_read_transactions",
+		"Open snapshots of the storage engine.")
+	etcdLogBytes = declareEtcds(gauge, "disk_wal_write_bytes_total",
+		"Bytes appended to the Raft log.")
+	etcdDefragmenting = declareEtcds(gauge, "disk_defrag_inflight",
+		"1 while this node rewrites its data to get below its quota, else 0.")
+)
+
+// etcd calls these debugging metrics, but dashboards show them.
 var (
 	etcdRevision = declareEtcds(gauge, "debugging_mvcc_current_revision",
 		"Highest revision that this node has applied.")
 	etcdCompacted = declareEtcds(gauge, "debugging_mvcc_compact_revision",
 		"Highest revision up to which history was deleted.")
+	etcdKeys     = declareEtcds(gauge, "debugging_mvcc_keys_total", "Keys in this node's replicas.")
+	etcdPutBytes = declareEtcds(gauge, "debugging_mvcc_total_put_size_in_bytes",
+		"Bytes of the keys and values put in this node's replicas.")
+	etcdSwept = declareEtcds(counter, "debugging_mvcc_db_compaction_keys_total",
+		"Versions that this node's replicas have deleted after compactions.")
 	etcdStreams = declareEtcds(gauge, "debugging_mvcc_watch_stream_total",
 		"Open streams of watches.")
 	etcdWatches     = declareEtcds(gauge, "debugging_mvcc_watcher_total", "Open watches.")
@@ -83,11 +113,15 @@ var (
 		"Leases granted while this node led the system shard.")
 	etcdLeasesRenewed = declareEtcds(counter, "debugging_lease_renewed_total",
 		"Leases kept alive while this node led the system shard.")
+	etcdLeasesRevoked = declareEtcds(counter, "debugging_lease_revoked_total",
+		"Leases that were revoked or expired while this node led the system shard.")
 	etcdLeasesExpired = declareEtcds(counter, "debugging_server_lease_expired_total",
 		"Leases that expired while this node led the system shard.")
 )
 
 var (
+	etcdKnownPeers = declareEtcds(gauge, "network_known_peers",
+		"1 for each member of the cluster.", "Local", "Remote")
 	etcdActivePeers = declareEtcds(gauge, "network_active_peers",
 		"1 for each peer that messages can be sent to.", "Local", "Remote")
 	etcdPeerSent = declareEtcds(counter, "network_peer_sent_bytes_total",
@@ -115,6 +149,8 @@ func (c etcdCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- etcdLogSync
 	c.n.measured.commits.Describe(ch)
 	c.n.measured.roundTrips.Describe(ch)
+	c.n.measured.leaseTTLs.Describe(ch)
+	c.n.measured.snapshots.Describe(ch)
 }
 
 // Collect implements prometheus.Collector.
@@ -145,27 +181,51 @@ func (c etcdCollector) Collect(ch chan<- prometheus.Metric) {
 	own := memberLabel(standing.Node)
 	out.put(etcdServerID, 1, own)
 	out.put(etcdIsLeader, number(standing.Leader == standing.Node))
-	out.put(etcdLeaderChanges, float64(c.n.measured.leaderChanges.Load()))
-	out.put(etcdFailed, float64(c.n.measured.failedWrites.Load()))
+	if st, err := c.n.Status(ctx); err == nil {
+		out.put(etcdIsLearner, number(st.IsLearner()))
+		for i := range st.Nodes {
+			out.put(etcdKnownPeers, 1, own, memberLabel(st.Nodes[i].ID))
+		}
+	}
 	if m := c.n.space.last.Load(); m != nil {
 		out.etcdSpace(m)
 	}
 	for _, p := range c.n.transport.Peers() {
 		out.etcdPeer(own, &p)
 	}
-	out.syncs(etcdLogSync, c.n.raftlog.Metrics())
-	c.n.measured.commits.Collect(ch)
-	c.n.measured.roundTrips.Collect(ch)
+	ofLog := c.n.raftlog.Metrics()
+	out.syncs(etcdLogSync, ofLog)
+	out.put(etcdLogBytes, ofLog["appended_bytes_total"])
+	out.put(etcdOpenReads, c.n.engine.Metrics()["snapshots"])
+	out.put(etcdDefragmenting, number(c.n.space.defragmentation.isRunning()))
+	out.etcdMeasured(c.n.measured)
+}
+
+func (s sink) etcdMeasured(m *measured) {
+	s.put(etcdLeaderChanges, float64(m.leaderChanges.Load()))
+	s.put(etcdFailed, float64(m.failedWrites.Load()))
+	s.put(etcdFailedReads, float64(m.failedReads.Load()))
+	s.put(etcdRanges, float64(m.ranges.Load()))
+	s.put(etcdTxns, float64(m.txns.Load()))
+	s.put(etcdSlowApplies, float64(m.slowCommits.Load()))
+	s.put(etcdLostHeartbeats, float64(m.lostHeartbeats.Load()))
+	s.put(etcdReceiving, float64(m.receiving.Load()))
+	m.commits.Collect(s.ch)
+	m.roundTrips.Collect(s.ch)
+	m.leaseTTLs.Collect(s.ch)
+	m.snapshots.Collect(s.ch)
 }
 
 // etcdTotals are numbers over all shards of a node.
 type etcdTotals struct {
-	hasLeader           bool
-	committed, applied  uint64
-	pending             int
-	revision, compacted kv.Revision
+	hasLeader                      bool
+	committed, applied             uint64
+	pending                        int
+	revision, compacted            kv.Revision
+	keys                           int64
+	puts, putBytes, deletes, swept uint64
 	// These count leases.
-	granted, keptAlive, outlived uint64
+	granted, keptAlive, revoked, outlived uint64
 }
 
 func (t *etcdTotals) add(l worker.Load) {
@@ -175,9 +235,15 @@ func (t *etcdTotals) add(l worker.Load) {
 		t.committed += s.Commit
 		t.applied += s.Applied
 		t.pending += s.Txns
+		t.swept += uint64(s.SweptVersions)
 		t.revision = max(t.revision, s.Revision)
 		t.compacted = max(t.compacted, s.Compacted)
 	}
+	t.keys += l.Keys
+	t.puts += l.Written.Puts
+	t.putBytes += l.Written.PutBytes
+	t.deletes += l.Written.Deletes
+	t.revoked += l.Leases.Revoked
 	t.granted += l.Leases.Granted
 	t.keptAlive += l.Leases.Renewed
 	t.outlived += l.Leases.Expired
@@ -190,6 +256,12 @@ func (s sink) etcdTotals(t *etcdTotals) {
 	s.put(etcdPending, float64(t.pending))
 	s.put(etcdRevision, float64(t.revision))
 	s.put(etcdCompacted, float64(t.compacted))
+	s.put(etcdKeys, float64(t.keys))
+	s.put(etcdPuts, float64(t.puts))
+	s.put(etcdPutBytes, float64(t.putBytes))
+	s.put(etcdDeletes, float64(t.deletes))
+	s.put(etcdSwept, float64(t.swept))
+	s.put(etcdLeasesRevoked, float64(t.revoked))
 	s.put(etcdLeasesGranted, float64(t.granted))
 	s.put(etcdLeasesRenewed, float64(t.keptAlive))
 	s.put(etcdLeasesExpired, float64(t.outlived))

@@ -6,6 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // gatherEtcds collects a node's metrics with etcd's names.
@@ -39,7 +41,7 @@ func TestEtcdMetrics(t *testing.T) {
 		leaders += sum(found["etcd_server_is_leader"])
 		for name, want := range map[string]float64{
 			"etcd_server_has_leader": 1, "etcd_server_proposals_failed_total": 0,
-			"etcd_network_active_peers": 2,
+			"etcd_network_active_peers": 2, "etcd_network_known_peers": 3,
 		} {
 			if got := sum(found[name]); got != want {
 				t.Errorf("node %d: %s is %v, want %v", i, name, got, want)
@@ -89,6 +91,34 @@ func TestEtcdMetrics(t *testing.T) {
 	if got := sum(gatherEtcds(t, c.nodes[0])["etcd_server_proposals_failed_total"]); got != 1 {
 		t.Errorf("%v writes have failed, want 1", got)
 	}
+}
+
+// As in etcd, every replica counts a write, whichever node took the request.
+func TestEtcdMetricsCountKeys(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, 2, DurabilitySync)
+	for i := range 3 {
+		c.awaitReady(i)
+	}
+	for _, key := range []string{"a", "a", "b", "c", "\xf0"} {
+		c.put(0, key, "12")
+	}
+	two := kv.DeleteRequest{Range: kv.Range{Start: []byte("b"), End: []byte("d")}}
+	if _, err := kv.Delete(t.Context(), c.nodes[1], two); err != nil {
+		t.Fatal(err)
+	}
+	c.await("has counted the writes", func() error {
+		found := gatherEtcds(t, c.nodes[2])
+		for name, want := range map[string]float64{
+			"etcd_mvcc_put_total": 5, "etcd_debugging_mvcc_total_put_size_in_bytes": 15,
+			"etcd_mvcc_delete_total": 2, "etcd_debugging_mvcc_keys_total": 2,
+		} {
+			if got := sum(found[name]); got != want {
+				return fmt.Errorf("%s is %v, want %v", name, got, want)
+			}
+		}
+		return nil
+	})
 }
 
 // TestRoom: the quota counts, or the disk if that has less room.

@@ -159,6 +159,7 @@ func (n *Node) send(to kv.NodeID, msgs []wire.Message) {
 		return
 	}
 	if dropped := n.transport.Send(to, msgs...); dropped > 0 {
+		n.measured.observeDropped(msgs[len(msgs)-dropped:])
 		n.lost(msgs[len(msgs)-dropped:])
 		n.refuseLost(to, msgs[len(msgs)-dropped:])
 	}

@@ -151,6 +151,7 @@ func (d *snapshotSender) receive(
 	if offer != nil {
 		return offer
 	}
+	defer d.measured.beginSnapshot()()
 	spans, err := worker.SnapshotSpans(d.engine, h)
 	if err != nil {
 		return err

@@ -143,7 +143,7 @@ func (s *store) doAndRelease(
 	if errors.Is(err, kv.ErrTooManyRequests) && slot.readmit(ctx, shard, &req) {
 		r, err = s.doAdmitted(ctx, shard, req, slot)
 	}
-	s.measured.observeReply(&req, err)
+	s.measured.observeReply(&req, &r, err)
 	s.noteAnswer(&r)
 	if errors.Is(err, kv.ErrTimeout) && s.Standing().Leader == 0 &&
 		s.shards.Map().Oracle() == kv.SystemShard {

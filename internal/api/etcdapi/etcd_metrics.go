@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"runtime"
 	"strings"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
@@ -17,9 +18,13 @@ type etcdMetrics struct {
 	own     *metrics
 	starts  *prometheus.CounterVec
 	traffic traffic
+	// streamed counts messages by streaming method. The map is read-only once serving starts.
+	streamed map[string]*messageCounts
 	// types maps method names to their grpc_type label. It is read-only once serving starts.
 	types map[string]string
 }
+
+type messageCounts struct{ received, sent atomic.Int64 }
 
 var _ prometheus.Collector = (*etcdMetrics)(nil)
 
@@ -48,6 +53,12 @@ var (
 		append([]string{"grpc_code"}, grpcLabels...), nil)
 	grpcSeconds = prometheus.NewDesc("grpc_server_handling_seconds",
 		"Latency of unary calls, in seconds.", grpcLabels, nil)
+	messagesReceived = prometheus.NewDesc("grpc_server_msg_received_total",
+		"Messages from clients.", grpcLabels, nil)
+	messagesSent = prometheus.NewDesc("grpc_server_msg_sent_total",
+		"Messages to clients.", grpcLabels, nil)
+	clientRequests = prometheus.NewDesc("etcd_server_client_requests_total",
+		"Completed calls, by type: unary or stream.", []string{"type"}, nil)
 	grpcReceived = prometheus.NewDesc("etcd_network_client_grpc_received_bytes_total",
 		"Bytes of messages from gRPC clients.", nil, nil)
 	grpcSent = prometheus.NewDesc("etcd_network_client_grpc_sent_bytes_total",
@@ -62,10 +73,13 @@ var (
 )
 
 func newEtcdMetrics(own *metrics) *etcdMetrics {
-	return &etcdMetrics{own: own, types: map[string]string{}, starts: prometheus.NewCounterVec(
-		prometheus.CounterOpts{Name: "grpc_server_started_total", Help: "RPCs started."},
-		grpcLabels,
-	)}
+	return &etcdMetrics{
+		own: own, types: map[string]string{}, streamed: map[string]*messageCounts{},
+		starts: prometheus.NewCounterVec(
+			prometheus.CounterOpts{Name: "grpc_server_started_total", Help: "RPCs started."},
+			grpcLabels,
+		),
+	}
 }
 
 // method adds a method, and returns the counter of its calls.
@@ -90,6 +104,7 @@ func (e *etcdMetrics) Describe(ch chan<- *prometheus.Desc) {
 	e.starts.Describe(ch)
 	for _, desc := range []*prometheus.Desc{
 		grpcHandled, grpcSeconds, grpcReceived, grpcSent, serverVersion, clusterVersion, goVersion,
+		messagesReceived, messagesSent, clientRequests,
 	} {
 		ch <- desc
 	}
@@ -122,17 +137,30 @@ func (e *etcdMetrics) Collect(ch chan<- prometheus.Metric) {
 		name, code := labelsOf(m)
 		handled[[2]string{name, code}] += m.Counter.GetValue()
 	}
+	byType := map[string]float64{}
 	for of, count := range handled {
 		labels := append([]string{of[1]}, e.labels(of[0])...)
 		put(grpcHandled, prometheus.CounterValue, count, labels...)
+		if e.streamed[of[0]] != nil {
+			byType["stream"] += count
+		} else {
+			byType[unary] += count
+		}
+	}
+	for kind, count := range byType {
+		put(clientRequests, prometheus.CounterValue, count, kind)
+	}
+	for name := range e.types {
+		received := float64(times[name].GetSampleCount())
+		sent := handled[[2]string{name, codes.OK.String()}]
+		if c := e.streamed[name]; c != nil {
+			received, sent = float64(c.received.Load()), float64(c.sent.Load())
+		}
+		put(messagesReceived, prometheus.CounterValue, received, e.labels(name)...)
+		put(messagesSent, prometheus.CounterValue, sent, e.labels(name)...)
 	}
 	for name, h := range times {
-		buckets := map[float64]uint64{}
-		for _, b := range h.Bucket {
-			buckets[b.GetUpperBound()] = b.GetCumulativeCount()
-		}
-		ch <- prometheus.MustNewConstHistogram(grpcSeconds, h.GetSampleCount(), h.GetSampleSum(),
-			buckets, e.labels(name)...)
+		ch <- constHistogram(grpcSeconds, h, e.labels(name)...)
 	}
 	e.starts.Collect(ch)
 }

@@ -55,6 +55,13 @@ func TestEtcdMetrics(t *testing.T) {
 		"grpc_server_started_total Watch etcdserverpb.Watch bidi_stream":            1,
 		"grpc_server_handled_total OK Watch etcdserverpb.Watch bidi_stream":         0,
 		"grpc_server_started_total Snapshot etcdserverpb.Maintenance server_stream": 0,
+		"etcd_server_request_duration_seconds true Put":                             2,
+		"etcd_server_request_duration_seconds false Put":                            1,
+		"etcd_mvcc_hash_duration_seconds":                                           0,
+		"etcd_server_client_requests_total unary":                                   3,
+		"grpc_server_msg_sent_total Put etcdserverpb.KV unary":                      2,
+		"grpc_server_msg_sent_total Watch etcdserverpb.Watch bidi_stream":           1,
+		"grpc_server_msg_received_total Watch etcdserverpb.Watch bidi_stream":       1,
 		// Two puts with a key of a byte, an empty one, and a request for a watch.
 		"etcd_network_client_grpc_received_bytes_total": 3 + 3 + 0 + 5,
 	} {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -26,6 +27,7 @@ func (s *maintenanceServer) Snapshot(
 	if err := s.api.requireRoot(ctx, "take a snapshot"); err != nil {
 		return err
 	}
+	defer prometheus.NewTimer(s.api.metrics.snapshots).ObserveDuration()
 	tables := &auth.Tables{}
 	if s.api.users != nil {
 		var err error

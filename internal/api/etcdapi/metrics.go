@@ -16,7 +16,9 @@ type metrics struct {
 	seconds *prometheus.HistogramVec
 	streams *prometheus.GaugeVec
 	ended   *prometheus.CounterVec
-	compat  *etcdMetrics
+	// snapshots is the time to write and send a snapshot.
+	snapshots prometheus.Histogram
+	compat    *etcdMetrics
 }
 
 func newMetrics(registry *prometheus.Registry) *metrics {
@@ -34,9 +36,14 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 			Name: "miruvor_grpc_streams_ended_total",
 			Help: "Completed gRPC streams, by method and status code.",
 		}, []string{"method", "code"}),
+		snapshots: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name:    "etcd_disk_backend_snapshot_duration_seconds",
+			Help:    "Time to write a snapshot and send it to a client, in seconds.",
+			Buckets: prometheus.ExponentialBuckets(0.01, 2, 17),
+		}),
 	}
 	m.compat = newEtcdMetrics(m)
-	registry.MustRegister(m.seconds, m.streams, m.ended, m.compat)
+	registry.MustRegister(m.seconds, m.streams, m.ended, m.snapshots, m.compat, etcdDurations{m})
 	return m
 }
 

@@ -69,6 +69,8 @@ var finiteStreams = map[string]bool{
 
 func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHandler {
 	active, started := g.metrics.streams.WithLabelValues(name), g.metrics.compat.started(name)
+	messages := &messageCounts{}
+	g.metrics.compat.streamed[name] = messages
 	return func(srv any, stream grpc.ServerStream) (err error) {
 		started.Inc()
 		active.Inc()
@@ -88,7 +90,7 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 					ended <- g.panicked(name, reason)
 				}
 			}()
-			ended <- handle(srv, &contextStream{stream, ctx})
+			ended <- handle(srv, &contextStream{stream, ctx, messages})
 		}()
 		select {
 		case err := <-ended:
@@ -99,14 +101,30 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 	}
 }
 
-// contextStream overrides a stream's context.
+// contextStream overrides a stream's context, and counts its messages.
 type contextStream struct {
 	grpc.ServerStream
-	ctx context.Context
+	ctx      context.Context
+	messages *messageCounts
 }
 
 // Context implements grpc.ServerStream.
 func (s *contextStream) Context() context.Context { return s.ctx }
+
+// RecvMsg implements grpc.ServerStream.
+func (s *contextStream) RecvMsg(m any) error {
+	err := s.ServerStream.RecvMsg(m)
+	if err == nil {
+		s.messages.received.Add(1)
+	}
+	return err
+}
+
+// SendMsg implements grpc.ServerStream.
+func (s *contextStream) SendMsg(m any) error {
+	s.messages.sent.Add(1)
+	return s.ServerStream.SendMsg(m)
+}
 
 func (g middleware) panicked(name string, reason any) error {
 	g.log.Error("a handler panicked", "method", name, "reason", reason,

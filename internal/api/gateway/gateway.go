@@ -31,6 +31,7 @@ import (
 	"time"
 
 	"github.com/gorilla/websocket"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
@@ -60,6 +61,8 @@ type Options struct {
 	Hostnames []string
 	// Limits bound the JSON of a message; zero is kv.DefaultLimits.
 	Limits kv.Limits
+	// Registry, if not nil, gets the metrics of health checks.
+	Registry prometheus.Registerer
 }
 
 // Gateway is the handler that New returns. Close it after the last request.

@@ -18,6 +18,7 @@ type checker struct {
 	store   kv.Store
 	maint   kv.Maintainer
 	timeout time.Duration
+	metrics healthMetrics
 }
 
 // health is the answer of /health.
@@ -42,8 +43,10 @@ func (c *checker) serveHealth(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	case answer.Reason != "":
+		c.metrics.failures.Inc()
 		http.Error(w, string(body), http.StatusServiceUnavailable)
 	default:
+		c.metrics.successes.Inc()
 		_, _ = w.Write(body)
 	}
 }

@@ -9,7 +9,10 @@ import (
 
 // newProbes returns the version and health routes.
 func newProbes(opts *Options) map[string]http.Handler {
-	c := &checker{store: opts.Store, maint: opts.Maintainer, timeout: opts.RequestTimeout}
+	c := &checker{
+		store: opts.Store, maint: opts.Maintainer, timeout: opts.RequestTimeout,
+		metrics: newHealthMetrics(opts.Registry),
+	}
 	probes := map[string]http.Handler{
 		"/version": onlyGet(serveVersion),
 		"/health":  onlyGet(c.serveHealth),
@@ -18,10 +21,11 @@ func newProbes(opts *Options) map[string]http.Handler {
 		"/livez":  c.live(),
 		"/readyz": c.ready(),
 	} {
-		probes[path] = onlyGet(serveChecks(checks))
-		for _, one := range checks {
-			probes[path+"/"+one.name] = onlyGet(serveCheck(one))
+		for i, one := range checks {
+			checks[i] = c.metrics.counted(path[1:], one)
+			probes[path+"/"+one.name] = onlyGet(serveCheck(checks[i]))
 		}
+		probes[path] = onlyGet(serveChecks(checks))
 	}
 	return probes
 }

@@ -33,7 +33,8 @@ func answerJSON(w http.ResponseWriter, r *http.Request, v any) error {
 
 // metricsHandler handles GET /metrics.
 func (a *api) metricsHandler(registry *prometheus.Registry) handler {
-	expose := promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+	expose := promhttp.InstrumentMetricHandler(registry,
+		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	return func(w http.ResponseWriter, r *http.Request) error {
 		setRevision(w.Header(), a.lastSeen(r))
 		expose.ServeHTTP(w, r)

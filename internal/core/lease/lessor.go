@@ -63,6 +63,8 @@ type Stats struct {
 	Held, Revoking int
 	// Granted, Renewed, Expired and Checkpoints count events on this node.
 	Granted, Renewed, Expired, Checkpoints uint64
+	// Revoked includes Expired.
+	Revoked uint64
 }
 
 // leasesMax bounds the leases of a cluster.
@@ -199,6 +201,7 @@ func (l *Lessor) Revoke(now wire.Instant, id kv.LeaseID) (batch uint64) {
 		if h.deadline <= now {
 			l.stats.Expired++
 		}
+		l.stats.Revoked++
 		h.revoking = true
 		l.stats.Revoking++
 		l.change(h)

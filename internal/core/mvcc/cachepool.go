@@ -21,7 +21,27 @@ type CachePool struct {
 	// random picks the reads that may evict. A counter could always pick the same one of two
 	// that alternate.
 	random rand.PCG
+	// written is here because it outlives the replicas.
+	written Written
 }
+
+// Written counts applied writes.
+type Written struct {
+	// PutBytes is the size of the puts' keys and values.
+	Puts, PutBytes, Deletes uint64
+}
+
+func (c *Written) add(w *Write) {
+	if w.Tombstone {
+		c.Deletes++
+		return
+	}
+	c.Puts++
+	c.PutBytes += uint64(len(w.Key) + len(w.Value))
+}
+
+// Written returns what the pool's replicas have applied.
+func (p *CachePool) Written() Written { return p.written }
 
 // CacheBounds limits a CachePool.
 type CacheBounds struct {

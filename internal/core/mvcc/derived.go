@@ -44,6 +44,7 @@ func (d *Derived) Applied(rev kv.Revision, writes []Write) {
 	d.uncommitted = true
 	for i := range writes {
 		w := &writes[i]
+		d.points.pool.written.add(w)
 		v := d.points.write(inFlight(w, rev))
 		if in := d.ranges.find(w.Key); in != nil {
 			d.ranges.write(in, v)
@@ -145,6 +146,14 @@ func (d *Derived) Count(r engine.Reader, keysMax int) (seen int, err error) {
 		return 0, nil
 	}
 	return countBlocks(r, d.counts, newest, keysMax)
+}
+
+// LiveKeys returns the number of keys. It is too low while IsCounting.
+func (d *Derived) LiveKeys() (keys int64) {
+	if d.counts != nil {
+		_, keys, _ = d.counts.Count(d.counts.Range(), newest)
+	}
+	return keys
 }
 
 // CachedKeys returns the number of keys in the point cache.

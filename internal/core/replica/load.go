@@ -59,3 +59,6 @@ func (r *Replica) Load() Load {
 		SweptVersions: r.compaction.sweep.versions, SweptBytes: r.compaction.sweep.bytes,
 	}
 }
+
+// LiveKeys returns the number of the shard's keys that this replica has counted.
+func (r *Replica) LiveKeys() int64 { return r.derived.LiveKeys() }

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"github.com/miruvor/miruvor/internal/core/control"
+	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -16,6 +17,9 @@ type Load struct {
 	Oracle                                 control.OracleLoad
 	Leases                                 control.LeaseLoad
 	Replicas                               ReplicaCounts
+	// Keys and Written are over all replicas here.
+	Keys    int64
+	Written mvcc.Written
 	// Shards are the replicas here, in the order of their shards. In a cluster of more than
 	// ShardsListedMax, those that sleep are left out.
 	Shards []ShardLoad
@@ -39,6 +43,7 @@ func (w *Worker) Load() Load {
 	l := Load{
 		Calls: w.calls.live, Coordinated: w.calls.coordinated,
 		CoordinatedAgain: w.calls.coordinatedAgain, Batched: w.calls.batches.shared,
+		Written: w.replicas.cache.Written(),
 	}
 	rs, all := &w.replicas, len(w.rpc.Map().Shards) <= ShardsListedMax
 	l.Replicas = ReplicaCounts{
@@ -46,7 +51,9 @@ func (w *Worker) Load() Load {
 		Asleep: len(rs.idle.sent.byShard) + len(rs.idle.heard.byShard),
 	}
 	for _, shard := range rs.order {
-		if r := rs.byShard[shard]; all || !rs.idle.sleeps(r) {
+		r := rs.byShard[shard]
+		l.Keys += r.LiveKeys()
+		if all || !rs.idle.sleeps(r) {
 			l.Shards = append(l.Shards, ShardLoad{ShardStatus: rs.status(r), Load: r.Load()})
 		}
 	}
