@@ -3,6 +3,7 @@ package etcdapi
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -11,8 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// maintenanceServer is etcd's Maintenance service. Downgrade is unimplemented:
-// there is no etcd to go back to.
+// maintenanceServer is etcd's Maintenance service.
 type maintenanceServer struct {
 	pb.UnimplementedMaintenanceServer
 	api *API
@@ -107,4 +107,27 @@ func (s *maintenanceServer) MoveLeader(
 		return nil, toEtcdError(err)
 	}
 	return &pb.MoveLeaderResponse{}, nil
+}
+
+// minorVersion matches a version, and captures its major and minor part.
+var minorVersion = regexp.MustCompile(`^(\d+\.\d+)(\.\d+([-+].*)?)?$`)
+
+// Downgrade checks a request as etcd does. The one downgrade that etcd allows is unimplemented,
+// since no etcd can read the data files. So there is never one to cancel.
+func (s *maintenanceServer) Downgrade(
+	ctx context.Context, r *pb.DowngradeRequest,
+) (*pb.DowngradeResponse, error) {
+	if err := s.api.requireRoot(ctx, "downgrade the cluster"); err != nil {
+		return nil, err
+	}
+	switch target := minorVersion.FindStringSubmatch(r.Version); {
+	case r.Action == pb.DowngradeRequest_CANCEL:
+		current := minorVersion.FindStringSubmatch(ClusterVersion)[1]
+		return &pb.DowngradeResponse{Header: s.api.header(0), Version: current}, nil
+	case target == nil:
+		return nil, rpctypes.ErrGRPCWrongDowngradeVersionFormat
+	case target[1] != previousVersion:
+		return nil, rpctypes.ErrGRPCInvalidDowngradeTargetVersion
+	}
+	return s.UnimplementedMaintenanceServer.Downgrade(ctx, r)
 }

@@ -96,12 +96,13 @@ func (c *chunks) next(ctx context.Context) (*chunkReply, error) {
 		c.req.Revision = read.Revision
 	}
 	c.sent += int64(len(read.KVs))
-	if c.request.KeysOnly {
-		dropValues(read.KVs, c.request.SortTarget)
-	}
 	more := read.More
 	if more {
 		advance(&c.req, read.KVs[len(read.KVs)-1].Key)
+	}
+	sortBy(c.request, read.KVs) // as in etcd, a sort target counts within each chunk
+	if c.request.KeysOnly {
+		dropValues(read.KVs, c.request.SortTarget)
 	}
 	chunk := &chunkReply{read: kv.RangeResponse{KVs: read.KVs}}
 	if !more || len(read.KVs) == c.left {

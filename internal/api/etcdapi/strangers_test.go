@@ -52,7 +52,7 @@ var strangerRequests = map[string]proto.Message{
 	"Maintenance.HashKV":     &pb.HashKVRequest{},
 	"Maintenance.Snapshot":   &pb.SnapshotRequest{},
 	"Maintenance.MoveLeader": &pb.MoveLeaderRequest{TargetID: 1},
-	"Maintenance.Downgrade":  nil, // it is not implemented
+	"Maintenance.Downgrade":  &pb.DowngradeRequest{},
 
 	"Auth.AuthStatus":         nil,
 	"Auth.Authenticate":       nil,

@@ -9,3 +9,6 @@ const (
 	ClusterVersion = "3.7.0"
 	StorageVersion = "3.7.0"
 )
+
+// previousVersion is the minor version before ClusterVersion.
+const previousVersion = "3.6"
