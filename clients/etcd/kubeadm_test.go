@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"math/big"
@@ -20,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 )
@@ -226,6 +228,10 @@ func (a *authority) join(ctx context.Context, client *clientv3.Client, number in
 	m := a.newControlPlane(number, func(own string) string {
 		_, peer, _ := strings.Cut(own, "=")
 		added, err := client.MemberAddAsLearner(ctx, []string{peer})
+		for errors.Is(err, rpctypes.ErrUnhealthy) { // the member before has just joined
+			time.Sleep(500 * time.Millisecond)
+			added, err = client.MemberAddAsLearner(ctx, []string{peer})
+		}
 		if err != nil {
 			t.Fatal(err)
 		}

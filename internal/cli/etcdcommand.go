@@ -152,7 +152,9 @@ func (e *etcdCommand) apply(t *etcdflags.Translation, values etcdflags.Values) {
 	e.setDefault("data", values.Get("name")+".etcd")
 	e.setDefault("client", etcdflags.Find("listen-client-urls").Default)
 	e.setDefault("peer", etcdflags.Find("listen-peer-urls").Default)
+	e.setDefault("read-mode", "quorum")
 	c := &e.start.settings.Config
+	c.StrictReconfig = values.Get("strict-reconfig-check") == "true"
 	c.MemberURLs, c.Discovers, e.start.discovery = t.Members, t.Discovery != nil, t.Discovery
 	for _, s := range t.Settings {
 		_ = e.flags.Set(s.Name, s.Value) // errors are kept until the start
@@ -229,7 +231,8 @@ const etcdText = `Start a node with the flags, environment variables (ETCD_NAME 
 configuration file of etcd 3.7. A binary or link that is called etcd does the same.
 
 Miruvor's own settings can be given as variables, such as MIRUVOR_INITIAL_SHARDS=4:
-see miruvor start --help. Here --data-dir is NAME.etcd by default, and the log is JSON.
+see miruvor start --help. Here --data-dir is NAME.etcd by default, the log is JSON,
+and a majority confirms reads (MIRUVOR_READ_MODE=lease is faster, and trusts clocks).
 `
 
 // etcdHelp lists the flags by topic.

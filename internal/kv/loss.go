@@ -20,6 +20,8 @@ type Contact struct {
 	Directory Incarnation `json:"directory,omitempty,string"`
 	// DetourSeconds is how long the detour to the node has lasted, if there is one.
 	DetourSeconds int64 `json:"detour_seconds,omitempty"`
+	// JustConnected is true for the first five seconds of a connection. It is not serialized.
+	JustConnected bool `json:"-"`
 }
 
 // DeclaredLost merges several nodes' reports into the set of nodes that a recovery

@@ -80,6 +80,9 @@ func (n *Node) placementSettings() kv.PlacementSettings {
 	return s
 }
 
+// healthInterval is how long a member must be connected before etcd counts it as healthy.
+const healthInterval = 5 * time.Second
+
 // adviseOnUnreachable says what to do if no peer reaches this node.
 func (c *Config) adviseOnUnreachable() string {
 	if c.Cluster.TLS != nil && c.Cluster.TLS.Lacks(netaddr.Split(c.AdvertisePeer)[0].Addr) {
@@ -141,6 +144,7 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 			if link.Connected && link.Node.Peer != node.Peer && told.Peer != node.Peer {
 				st.RunsAt = told.Peer
 			}
+			st.JustConnected = link.Connected && time.Since(link.ConnectedAt) < healthInterval
 			st.Unmet = int(node.ID) > founders && node.ID > n.self.ID && met.Met[node.ID] == 0
 			if st.Via, st.Problem = link.Via, link.Problem; link.Via != 0 {
 				st.DetourSeconds = int64(time.Since(link.ConnectedAt) / time.Second)

@@ -53,6 +53,8 @@ type clientServer struct {
 	cancel context.CancelFunc
 	// acceptsGRPC is closed once clients of etcd's API are served.
 	acceptsGRPC chan struct{}
+	// endWait ends awaitReady.
+	endWait context.CancelFunc
 }
 
 // readyWaitMax is how long clients of etcd's API wait for a starting node. Then they
@@ -75,6 +77,7 @@ func newClientServer(
 		Limits: limits, RequestTimeout: timeout, ProgressInterval: c.ProgressInterval,
 		PeersSpeakTLS: c.AdvertisesPeerTLS(), SnapshotDir: snapshotDir(&c.Node),
 		LongRangeBytes: node.LongRangeBytes(c.Node.MemoryBytes),
+		StrictReconfig: c.StrictReconfig,
 	})
 	own := httpapi.New(guard, httpapi.Options{
 		Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
@@ -96,7 +99,7 @@ func newClientServer(
 	s.gateway, err = gateway.New(gateway.Options{
 		Server: s.grpc, Store: behind, Maintainer: behind,
 		Limits: limits, RequestTimeout: timeout, Next: dashboard.New(own), Opened: s.acceptsGRPC,
-		Hostnames: hostnames(c),
+		Hostnames: hostnames(c), Registry: registry,
 	})
 	if err == nil {
 		if err = s.enableTLS(c, registry); err != nil {
@@ -151,20 +154,20 @@ func (s *clientServer) run(port string, failed chan<- error, serve func() error)
 func (s *clientServer) serve(failed chan<- error) {
 	const port = "client port"
 	s.run(port, failed, s.mux.Serve)
+	var waiting context.Context
+	waiting, s.endWait = context.WithTimeout(s.ctx, readyWaitMax)
 	s.run(port, failed, func() error {
-		s.awaitReady()
+		s.awaitReady(waiting)
 		close(s.acceptsGRPC)
 		return s.grpc.Serve(s.mux.HTTP2())
 	})
 	s.run(port, failed, func() error { return s.http.Serve(s.mux.HTTP1()) })
 }
 
-// awaitReady returns when the backend is ready, after readyWaitMax, or when stop is
-// called. Until then clients of etcd's API get no answer at all, as from etcd: they
+// awaitReady returns when the backend is ready, or when ctx ends.
+// Until then clients of etcd's API get no answer at all, as from etcd: they
 // wait for a connection, but don't retry after an error.
-func (s *clientServer) awaitReady() {
-	ctx, cancel := context.WithTimeout(s.ctx, readyWaitMax)
-	defer cancel()
+func (s *clientServer) awaitReady(ctx context.Context) {
 	for ctx.Err() == nil {
 		asked := time.Now()
 		if status, err := s.backend.Status(ctx); err == nil && status.Ready {
@@ -175,6 +178,13 @@ func (s *clientServer) awaitReady() {
 		case <-time.After(pollPause(asked)):
 		}
 	}
+}
+
+// open is called before the node says that it is ready. From then on it serves serializable reads,
+// even if it loses its quorum at once. For that it has to know the users.
+func (s *clientServer) open(ctx context.Context) {
+	s.endWait()
+	_, _, _ = s.users.State(ctx) // after a failure the keeper goes on polling
 }
 
 // stop accepts no more connections, and gives running requests some time to end. Then

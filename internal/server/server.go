@@ -83,6 +83,7 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	}
 	registry.MustRegister(s.node.Metrics(), s.node.EtcdMetrics(), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	registry.MustRegister(fileMetrics(c.Node.FilesMax)...)
 	if o.Stderr != nil {
 		registry.MustRegister(o.Stderr)
 	}
@@ -101,9 +102,12 @@ func (s *Server) WaitReady(ctx context.Context, progress func(waiting string)) e
 		asked := time.Now()
 		switch status, err := s.node.Status(ctx); {
 		case ctx.Err() != nil:
-		case err != nil || status.Ready:
-			s.hasFailed = err != nil
+		case err != nil:
+			s.hasFailed = true
 			return err
+		case status.Ready:
+			s.clients.open(ctx)
+			return nil
 		case status.Waiting != last && time.Since(lastAt) > interval:
 			interval, last, lastAt = min(2*interval, time.Minute), status.Waiting, time.Now()
 			progress(last)

@@ -19,6 +19,7 @@ type clusterServer struct {
 	nodes                kv.NodeAdmin
 	refreshMap           func(context.Context) error
 	peersSpeakTLS        bool
+	strict               bool
 	removals, promotions unconfirmed
 }
 

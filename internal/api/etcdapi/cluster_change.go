@@ -30,6 +30,9 @@ func (s *clusterServer) MemberAdd(
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.api.requestTimeout)
 	defer cancel()
+	if err := s.requireSteadyQuorum(ctx, 0); err != nil {
+		return nil, err
+	}
 	add := s.nodes.AddNode
 	if r.IsLearner {
 		add = s.nodes.AddLearner
@@ -53,6 +56,34 @@ func (s *clusterServer) MemberAdd(
 		members = append(members, added)
 	}
 	return &pb.MemberAddResponse{Header: s.api.header(0), Member: added, Members: members}, nil
+}
+
+// requireSteadyQuorum refuses a change while the quorum depends on members that have just
+// connected: they may be in a crash loop. removed is the member to remove, 0 for an addition.
+// Removing one that is not part of the quorum is always allowed.
+func (s *clusterServer) requireSteadyQuorum(ctx context.Context, removed kv.NodeID) error {
+	if !s.strict {
+		return nil
+	}
+	st, err := s.api.store.Status(ctx)
+	if err != nil {
+		return toEtcdError(err)
+	}
+	voters, steady, affectsQuorum := 0, 0, removed == 0
+	for _, n := range st.Nodes {
+		if n.IsLearner() || n.Name == "" || n.Leaving {
+			continue
+		}
+		voters++
+		if n.Connected && !n.JustConnected {
+			steady++
+		}
+		affectsQuorum = affectsQuorum || n.ID == removed && n.Connected
+	}
+	if !affectsQuorum || steady > voters/2 {
+		return nil
+	}
+	return cmp.Or(s.api.requireRoot(ctx, "change the members"), rpctypes.ErrGRPCUnhealthy)
 }
 
 // toMemberError converts the error of a membership change. Membership can't change until
@@ -106,6 +137,9 @@ func (s *clusterServer) MemberRemove(
 	waiting, cancel := s.withDeadline(ctx)
 	defer cancel()
 	id := kv.NodeID(r.ID)
+	if err := s.requireSteadyQuorum(waiting, id); err != nil {
+		return nil, err
+	}
 	refusal := s.removals.settle(id, s.nodes.RemoveNode(waiting, id), kv.ErrNodeNotFound)
 	if refusal != nil && !errors.Is(refusal, kv.ErrInvalid) {
 		return nil, toMemberError(refusal)

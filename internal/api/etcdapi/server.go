@@ -49,6 +49,8 @@ type Options struct {
 	ProgressInterval time.Duration
 	// PeersSpeakTLS makes MemberList report https peer URLs.
 	PeersSpeakTLS bool
+	// StrictReconfig is etcd's strict-reconfig-check: see requireSteadyQuorum.
+	StrictReconfig bool
 	// SnapshotDir is the directory for snapshots until they are sent. Empty is the
 	// system's directory for temporary files.
 	SnapshotDir string
@@ -104,6 +106,12 @@ func New(opts Options) *API {
 	a.limiters = newLimiters(a.draining, opts.RequestTimeout, opts.LongRangeBytes)
 	a.cluster = &clusterServer{
 		api: a, nodes: opts.Nodes, refreshMap: opts.RefreshMap, peersSpeakTLS: opts.PeersSpeakTLS,
+		strict: opts.StrictReconfig,
+	}
+	if a.users != nil {
+		opts.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "etcd_debugging_auth_revision", Help: "Revision of the users and roles.",
+		}, func() float64 { return float64(a.users.KnownRevision()) }))
 	}
 	opts.Registry.MustRegister(admission.NewCollector("grpc",
 		a.limiters.reads.Limiter(), a.limiters.writes.Limiter()))

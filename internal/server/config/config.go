@@ -26,6 +26,8 @@ const DataRoot = "miruvor-data"
 // Config has the settings of a server as users give them. Start from Default: the zero value
 // is not valid.
 type Config struct {
+	// StrictReconfig is etcd's strict-reconfig-check.
+	StrictReconfig bool
 	// AsEtcd is true for settings from etcd's flags. What etcd starts with then gets a warning
 	// instead of an error.
 	AsEtcd bool

@@ -35,6 +35,7 @@ type Resolved struct {
 	AuditLog         string
 	GRPC             etcdapi.ServerOptions
 	ProgressInterval time.Duration
+	StrictReconfig   bool
 	// PeerURLs are those that the node advertises, with AsEtcd.
 	PeerURLs []netaddr.URL
 	// MustDiscover is true if the caller has to discover Config.MemberURLs, and resolve again.
@@ -84,7 +85,8 @@ func (c Config) Resolve() (*Resolved, error) {
 	r.checkRequests()
 	out := &Resolved{
 		ClientTLS: r.clientTLS(), PeerTLS: r.peerTLS(), Auth: r.authPolicy(),
-		AuditLog: c.AuditLog, GRPC: c.grpc(), ProgressInterval: c.WatchProgressInterval,
+		AuditLog: c.AuditLog, GRPC: c.grpc(), StrictReconfig: c.StrictReconfig,
+		ProgressInterval: c.WatchProgressInterval,
 	}
 	if c.AsEtcd {
 		r.resolveAsEtcd(out)

@@ -265,8 +265,9 @@ var Flags = []Flag{
 	{Name: "raft-read-timeout", Default: "5s", Effect: Ignored, Text: ofPeers},
 	{Name: "raft-write-timeout", Default: "5s", Effect: Ignored, Text: ofPeers},
 	{
-		Name: "strict-reconfig-check", Default: "true", Effect: Ignored,
-		Text: "no change may leave the cluster without a majority",
+		Name: "strict-reconfig-check", Default: "true", Effect: Done,
+		Text: "members can change once a majority has been connected for 5 s. " +
+			"Even with `false`, no change may cost the majority",
 	},
 	{Name: "max-learners", Default: "1", Effect: Ignored, Text: "learners have no limit"},
 	{Name: "backend-batch-interval", Default: "0s", Effect: Ignored, Text: ofStorage},
