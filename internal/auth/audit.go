@@ -1,18 +1,20 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // auditRangesMax bounds the keys and ranges in a line of the audit log. Others are counted.
@@ -23,10 +25,8 @@ const auditRangesMax = 16
 type auditEntry struct {
 	log  io.Writer
 	call string
-	// caller is the context with the credentials, user the name that the guard has
-	// found for them.
-	caller context.Context
-	user   atomic.Pointer[string]
+	// claimed is the user who tries to sign in.
+	claimed string
 	// changes means that the call may change something; with changesOnly, other calls
 	// are logged only if they are refused.
 	changes, changesOnly bool
@@ -36,10 +36,7 @@ type auditEntry struct {
 	rangeCount     int
 }
 
-type (
-	auditKey   struct{}
-	addressKey struct{}
-)
+type addressKey struct{}
 
 // WithAddress returns a context for the calls of a client's connection.
 func WithAddress(ctx context.Context, address string) context.Context {
@@ -56,43 +53,27 @@ func Address(ctx context.Context) string {
 // transactions unless they write.
 var readingCalls = []string{
 	"Txn", "Range", "Watch", "LeaseKeepAlive", "LeaseTimeToLive", "Leases", "Status", "Statuses",
-	"Alarms", "ReadUsers",
+	"Alarms", "ReadUsers", "Slow", "Top",
 }
 
 // HasAuditLog reports whether calls are logged. Then each needs its credentials, even
 // if authentication is disabled.
 func (k *Keeper) HasAuditLog() bool { return k.policy.AuditLog != nil }
 
-// audit starts a call's entry and stores it in the context for the guard. The caller must
-// call end.
-func (k *Keeper) audit(ctx context.Context, call string) (context.Context, *auditEntry) {
-	if k.policy.AuditLog == nil || ctx.Value(nodeKey{}) != nil {
-		return ctx, nil
+func (k *Keeper) newAuditEntry(call string) *auditEntry {
+	if k.policy.AuditLog == nil {
+		return nil
 	}
-	a := &auditEntry{
-		log: k.policy.AuditLog, call: call, caller: ctx,
+	return &auditEntry{
+		log: k.policy.AuditLog, call: call,
 		changes: !slices.Contains(readingCalls, call), changesOnly: k.policy.AuditChanges,
 	}
-	return context.WithValue(ctx, auditKey{}, a), a
 }
 
-// identified records the user of a call.
-func (k *Keeper) identified(ctx context.Context, user string) {
-	if k.policy.AuditLog == nil {
-		return
-	}
-	if a, ok := ctx.Value(auditKey{}).(*auditEntry); ok {
-		a.user.Store(&user)
-	}
-}
-
-// name returns the caller's name. Without a user it is the name in the client
+// claimedName returns the name of a caller who is not authenticated: that in the client
 // certificate, and for a failed call also the user whose password was given.
-func (a *auditEntry) name(failed bool) string {
-	if user := a.user.Load(); user != nil {
-		return *user
-	}
-	c, ok := a.caller.Value(credentialsKey{}).(*Credentials)
+func claimedName(ctx context.Context, failed bool) string {
+	c, ok := ctx.Value(credentialsKey{}).(*Credentials)
 	switch {
 	case !ok || c.Token != "":
 		return ""
@@ -129,16 +110,19 @@ func (a *auditEntry) keys(access string, keys kv.Range) {
 	if a.rangeCount > 1 {
 		a.ranges = append(a.ranges, ',')
 	}
-	a.ranges = append(append(append(a.ranges, `{"access":"`...), access...), `",`...)
+	a.ranges = append(appendAccess(append(a.ranges, '{'), access, keys), '}')
+}
+
+func appendAccess(b []byte, access string, keys kv.Range) []byte {
+	b = append(append(append(b, `"access":"`...), access...), `",`...)
 	if keys.IsPoint() {
-		a.ranges = kvjson.AppendField(a.ranges, "key", keys.Start)
-	} else {
-		a.ranges = kvjson.AppendField(a.ranges, "from", keys.Start)
-		if keys.End != nil {
-			a.ranges = kvjson.AppendField(append(a.ranges, ','), "to", keys.End)
-		}
+		return kvjson.AppendField(b, "key", keys.Start)
 	}
-	a.ranges = append(a.ranges, '}')
+	b = kvjson.AppendField(b, "from", keys.Start)
+	if keys.End != nil {
+		b = kvjson.AppendField(append(b, ','), "to", keys.End)
+	}
+	return b
 }
 
 // txn adds the keys of a transaction: of the branch that ran, or of both if it failed.
@@ -211,20 +195,57 @@ func (a *auditEntry) changed(before, after *Tables) {
 	if len(roles) > 0 {
 		a.text("roles", strings.Join(roles, ","))
 	}
+	a.grants("granted", users, roles, before, after)
+	a.grants("revoked", users, roles, after, before)
 }
 
-// end writes the entry with the call's error, and returns that error.
-func (a *auditEntry) end(err error) error {
+// grants adds a list of the roles of users and the permissions of roles that only with has.
+func (a *auditEntry) grants(field string, users, roles []string, without, with *Tables) {
+	had := map[string]bool{}
+	for _, grant := range without.grants(users, roles) {
+		had[grant] = true
+	}
+	list := slices.DeleteFunc(with.grants(users, roles), func(g string) bool { return had[g] })
+	if len(list) > 0 {
+		a.fields = fmt.Appendf(a.fields, `,"%s":[%s]`, field, strings.Join(list, ","))
+	}
+}
+
+// grants returns a JSON object for each role of the users, and each permission of the roles.
+func (t *Tables) grants(users, roles []string) (list []string) {
+	for _, name := range users {
+		u, _ := t.User(name)
+		for _, role := range u.Roles {
+			b := append(kvjson.AppendField([]byte("{"), "user", []byte(name)), ',')
+			list = append(list, string(kvjson.AppendField(b, "role", []byte(role)))+"}")
+		}
+	}
+	access := map[Access]string{Read: "read", Write: "write", ReadWrite: "readwrite"}
+	for _, name := range roles {
+		if i, found := t.findRole(name); found {
+			for _, p := range t.Roles[i].Permissions {
+				b := append(kvjson.AppendField([]byte("{"), "role", []byte(name)), ',')
+				list = append(list, string(appendAccess(b, access[p.Access], p.Keys()))+"}")
+			}
+		}
+	}
+	return list
+}
+
+// writeLine writes the entry of a call that has ended, if the audit log wants it.
+func (c *call) writeLine(by meter.Caller, took time.Duration, err error) {
+	a := c.auditEntry
 	refused := errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrUnauthenticated)
 	if a == nil || a.changesOnly && !a.changes && !refused {
-		return err
+		return
 	}
+	user := cmp.Or(a.claimed, by.User, claimedName(c.ctx, err != nil))
 	line := make([]byte, 0, 256+len(a.fields)+len(a.ranges))
 	line = append(line, `{"time":"`...)
 	line = time.Now().UTC().AppendFormat(line, "2006-01-02T15:04:05.000000Z")
 	line = append(append(append(line, `","call":"`...), a.call...), '"')
-	line = kvjson.AppendField(append(line, ','), "user", []byte(a.name(err != nil)))
-	line = kvjson.AppendField(append(line, ','), "address", []byte(Address(a.caller)))
+	line = kvjson.AppendField(append(line, ','), "user", []byte(user))
+	line = kvjson.AppendField(append(line, ','), "address", []byte(by.Address))
 	line = append(line, a.fields...)
 	if a.rangeCount > 0 {
 		line = append(append(append(line, `,"keys":[`...), a.ranges...), ']')
@@ -243,6 +264,16 @@ func (a *auditEntry) end(err error) error {
 	if err != nil {
 		line = kvjson.AppendField(append(line, ','), "error", []byte(err.Error()))
 	}
+	line = c.appendMeasured(line, took, err)
 	_, _ = a.log.Write(append(line, "}\n"...)) // it counts what it drops
-	return err
+}
+
+func (c *call) appendMeasured(line []byte, took time.Duration, err error) []byte {
+	if c.usage.Revision != 0 {
+		line = strconv.AppendInt(append(line, `,"revision":`...), int64(c.usage.Revision), 10)
+	}
+	if c.usage.HasKeys() && err == nil {
+		line = strconv.AppendInt(append(line, `,"count":`...), c.usage.Count, 10)
+	}
+	return strconv.AppendFloat(append(line, `,"duration_ms":`...), meter.Millis(took), 'f', -1, 64)
 }

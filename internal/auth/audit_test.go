@@ -120,6 +120,10 @@ func TestUsersAreLogged(t *testing.T) {
 				_, err := c.here.Tables(ctx, nil)
 				return err
 			}, auditLine{Call: "ReadUsers", User: "root", Result: "ok"}},
+			"Viewer": {func(ctx context.Context) error {
+				_, err := c.here.Viewer(ctx, "Top")
+				return err
+			}, auditLine{Call: "Top", User: "root", Result: "ok"}},
 			"RequireRoot": {func(ctx context.Context) error {
 				return c.here.RequireRoot(ctx, "take a snapshot")
 			}, auditLine{Call: "take a snapshot", User: "root", Result: "ok"}},

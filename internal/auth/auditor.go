@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // Front is everything that the APIs need from a node.
@@ -16,28 +17,23 @@ type Front interface {
 	kv.NodeAdmin
 }
 
-// auditor wraps a Guard and logs each call, allowed or not. Like Guard, it spells out
-// every method. The Keeper logs calls about users and roles.
+// auditor wraps a Guard and measures each call, allowed or not. Like Guard, it spells out
+// every method. The Keeper measures calls about users and roles.
 type auditor struct {
 	guard *Guard
 }
 
 var _ Front = (*auditor)(nil)
 
-// Front returns what the APIs must use: the guard, wrapped by the auditor if there is an
-// audit log.
-func (g *Guard) Front() Front {
-	if !g.HasAuditLog() {
-		return g
-	}
-	return &auditor{g}
-}
+// Front returns what the APIs must use: the guard, wrapped by the auditor.
+func (g *Guard) Front() Front { return &auditor{g} }
 
 // Range implements kv.Store.
 func (o *auditor) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
 	ctx, a := o.guard.audit(ctx, "Range")
 	a.keys("read", req.Range)
 	resp, err := o.guard.Range(ctx, req)
+	a.usage = meter.OfRange(&req, &resp)
 	return resp, a.end(err)
 }
 
@@ -45,6 +41,7 @@ func (o *auditor) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespo
 func (o *auditor) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
 	ctx, a := o.guard.audit(ctx, "Txn")
 	resp, err := o.guard.Txn(ctx, req)
+	a.usage = meter.OfTxn(&req, &resp, err)
 	a.txn(&req, err != nil || resp.Succeeded, err != nil || !resp.Succeeded)
 	return resp, a.end(err)
 }
@@ -54,7 +51,7 @@ func (o *auditor) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, er
 	ctx, a := o.guard.audit(ctx, "Compact")
 	a.number("revision", int64(rev))
 	current, err := o.guard.Compact(ctx, rev)
-	return current, a.end(err)
+	return current, a.endControl(err)
 }
 
 // BumpRevision implements kv.Store.
@@ -62,7 +59,7 @@ func (o *auditor) BumpRevision(ctx context.Context, rev kv.Revision) (kv.Revisio
 	ctx, a := o.guard.audit(ctx, "BumpRevision")
 	a.number("revision", int64(rev))
 	current, err := o.guard.BumpRevision(ctx, rev)
-	return current, a.end(err)
+	return current, a.endControl(err)
 }
 
 // LeaseGrant implements kv.Store.
@@ -70,7 +67,7 @@ func (o *auditor) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.
 	ctx, a := o.guard.audit(ctx, "LeaseGrant")
 	lease, err := o.guard.LeaseGrant(ctx, req)
 	a.number("lease", int64(max(req.ID, lease.ID)))
-	return lease, a.end(err)
+	return lease, a.endControl(err)
 }
 
 // LeaseRevoke implements kv.Store.
@@ -78,7 +75,8 @@ func (o *auditor) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, 
 	ctx, a := o.guard.audit(ctx, "LeaseRevoke")
 	a.number("lease", int64(id))
 	rev, err := o.guard.LeaseRevoke(ctx, id)
-	return rev, a.end(err)
+	a.usage.Revision = rev
+	return rev, a.endControl(err)
 }
 
 // LeaseKeepAlive implements kv.Store.
@@ -86,7 +84,7 @@ func (o *auditor) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, 
 	ctx, a := o.guard.audit(ctx, "LeaseKeepAlive")
 	a.number("lease", int64(id))
 	lease, err := o.guard.LeaseKeepAlive(ctx, id)
-	return lease, a.end(err)
+	return lease, a.endControl(err)
 }
 
 // LeaseTimeToLive implements kv.Store.
@@ -96,14 +94,14 @@ func (o *auditor) LeaseTimeToLive(
 	ctx, a := o.guard.audit(ctx, "LeaseTimeToLive")
 	a.number("lease", int64(id))
 	lease, err := o.guard.LeaseTimeToLive(ctx, id, keys)
-	return lease, a.end(err)
+	return lease, a.endControl(err)
 }
 
 // Leases implements kv.Store.
 func (o *auditor) Leases(ctx context.Context) (kv.LeaseList, error) {
 	ctx, a := o.guard.audit(ctx, "Leases")
 	list, err := o.guard.Leases(ctx)
-	return list, a.end(err)
+	return list, a.endControl(err)
 }
 
 // Status implements kv.Store.
@@ -244,34 +242,38 @@ func (o *auditor) Watch(ctx context.Context) (kv.WatchStream, error) {
 	if err != nil {
 		return nil, a.end(err)
 	}
-	if a == nil {
+	if a.keeper == nil {
 		return stream, nil
 	}
-	return &auditedWatches{WatchStream: stream, keeper: o.guard.Keeper, stream: a}, nil
+	w := &auditedWatches{stream: a}
+	w.WatchStream = o.guard.policy.Meter.Watches(a.ctx, stream, w.stream.caller)
+	return w, nil
 }
 
 type auditedWatches struct {
 	kv.WatchStream
-	keeper *Keeper
-	// stream is the call that began the stream; the guard tells it the user.
-	stream *auditEntry
+	// stream is the call that began the stream; the guard tells it the user. It never ends.
+	stream call
 	ended  sync.Once
 }
 
-// note writes a line for the caller of the stream.
-func (w *auditedWatches) note(keys *kv.Range, err error) {
-	_, a := w.keeper.audit(w.stream.caller, "Watch")
-	a.user.Store(w.stream.user.Load())
-	if keys != nil {
-		a.keys("read", *keys)
-	}
-	_ = a.end(err)
+// measure runs f as a call of the stream's caller.
+func (w *auditedWatches) measure(f func(*call) error) error {
+	ctx, a := w.stream.keeper.audit(w.stream.ctx, "Watch")
+	a.usage.Operation = meter.WatchOperation
+	err := f(&a)
+	meter.From(ctx).SetUser(w.stream.measured.User())
+	return a.end(err)
 }
 
 // Add implements kv.WatchStream.
-func (w *auditedWatches) Add(req kv.WatchRequest) (kv.WatchID, error) {
-	id, err := w.WatchStream.Add(req)
-	w.note(&req.Range, err)
+func (w *auditedWatches) Add(req kv.WatchRequest) (id kv.WatchID, err error) {
+	err = w.measure(func(a *call) error {
+		a.keys("read", req.Range)
+		a.usage.Keys = meter.KeysOf(req.Range)
+		id, err = w.WatchStream.Add(req)
+		return err
+	})
 	return id, err
 }
 
@@ -279,7 +281,7 @@ func (w *auditedWatches) Add(req kv.WatchRequest) (kv.WatchID, error) {
 func (w *auditedWatches) Next(ctx context.Context) (kv.WatchResponse, error) {
 	resp, err := w.WatchStream.Next(ctx)
 	if errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrUnauthenticated) {
-		w.ended.Do(func() { w.note(nil, err) })
+		w.ended.Do(func() { _ = w.measure(func(*call) error { return err }) })
 	}
 	return resp, err
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 const (
@@ -271,7 +272,7 @@ func (k *Keeper) checkIn(
 	if err != nil {
 		return err
 	}
-	k.identified(ctx, u.Name)
+	meter.From(ctx).SetUser(u.Name)
 	r := v.rights[u.Name]
 	if u.outdated {
 		old := *r
@@ -347,11 +348,14 @@ func (k *Keeper) State(ctx context.Context) (enabled bool, revision uint64, err 
 
 // SignIn returns a token for a user. It returns ErrNotEnabled and ErrSignIn.
 func (k *Keeper) SignIn(ctx context.Context, name, password string) (string, error) {
-	_, a := k.audit(ctx, "SignIn")
-	if a != nil {
-		a.user.Store(&name)
+	ctx, a := k.audit(ctx, "SignIn")
+	if a.auditEntry != nil {
+		a.claimed = name
 	}
 	token, err := k.signIn(ctx, name, password)
+	if err == nil {
+		meter.From(ctx).SetUser(name)
+	}
 	return token, a.end(err)
 }
 
@@ -399,7 +403,7 @@ func (k *Keeper) HashPassword(ctx context.Context, password string) ([]byte, err
 // revocation only once no node grants the permission.
 func (k *Keeper) Change(ctx context.Context, c Change) error {
 	ctx, a := k.audit(ctx, "ChangeUsers")
-	return a.end(k.change(ctx, c, a))
+	return a.end(k.change(ctx, c, a.auditEntry))
 }
 
 func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // Policy says how users sign in. The zero value is the default. All nodes of a cluster
@@ -20,6 +22,8 @@ type Policy struct {
 	BcryptCost int
 	// IgnoreCommonNames keeps client certificates from signing users in.
 	IgnoreCommonNames bool
+	// Meter gets each call of a client, unless it is nil.
+	Meter *meter.Meter
 	// AuditLog gets a line for each call of a client, unless it is nil. It must not block.
 	AuditLog io.Writer
 	// AuditChanges logs calls that change nothing only if they are refused.

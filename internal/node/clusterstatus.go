@@ -31,6 +31,8 @@ type statusRounds struct {
 	// own returns the status of this node.
 	own        func(context.Context) (kv.Status, error)
 	membership *membership
+	// topics has the functions that were passed to Answer.
+	topics sync.Map
 
 	mu sync.Mutex
 	// current is the current round, nil if there is none.
@@ -141,8 +143,8 @@ var (
 
 // statuses are requests for the status of whole nodes, which no shard answers.
 type statuses struct {
-	// asked has the requests of other nodes.
-	asked chan statusQuestion
+	// asked has the requests of other nodes for the status, askedTopics those for other topics.
+	asked, askedTopics chan statusQuestion
 
 	mu sync.Mutex
 	// last is the ID of this node's last request; waiting has the callers by request.
@@ -153,13 +155,15 @@ type statuses struct {
 type statusQuestion struct {
 	from kv.NodeID
 	id   uint64
+	req  *wire.StatusRequest
 }
 
 func newStatuses(began wire.Instant) *statuses {
 	return &statuses{
-		asked:   make(chan statusQuestion, statusQueueMax),
-		waiting: map[uint64]chan<- *wire.Response{},
-		last:    uint64(began) & (1<<56 - 1), // an answer to an earlier process fits nothing
+		asked:       make(chan statusQuestion, statusQueueMax),
+		askedTopics: make(chan statusQuestion, statusQueueMax),
+		waiting:     map[uint64]chan<- *wire.Response{},
+		last:        uint64(began) & (1<<56 - 1), // an answer to an earlier process fits nothing
 	}
 }
 
@@ -191,28 +195,36 @@ func (s *statuses) end(id uint64, answer *wire.Response) {
 func (s *statuses) ask(
 	ctx context.Context, t *transport.Transport, node kv.NodeID,
 ) (kv.Status, error) {
-	if !t.Connected(node) {
-		return kv.Status{}, errNotConnected
+	resp, err := s.exchange(ctx, t, node, &wire.StatusRequest{})
+	if err != nil {
+		return kv.Status{}, err
 	}
+	return readStatus(resp)
+}
+
+// exchange sends a request to another node, and waits for the response.
+func (s *statuses) exchange(
+	ctx context.Context, t *transport.Transport, node kv.NodeID, req *wire.StatusRequest,
+) (*wire.Response, error) {
 	id, answer := s.begin()
 	defer s.end(id, nil)
-	request := &wire.Request{ID: id, Maintenance: wire.Maintenance{Status: &wire.StatusRequest{}}}
-	if t.Send(node, wire.Message{Request: request}) > 0 {
-		return kv.Status{}, errNotConnected
+	request := &wire.Request{ID: id, Maintenance: wire.Maintenance{Status: req}}
+	if !t.Connected(node) || t.Send(node, wire.Message{Request: request}) > 0 {
+		return nil, errNotConnected
 	}
 	select {
-	case a := <-answer:
-		return readStatus(a)
+	case resp := <-answer:
+		if resp == nil {
+			return nil, errNotConnected
+		}
+		return resp, nil
 	case <-ctx.Done():
-		return kv.Status{}, context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
 }
 
 func readStatus(r *wire.Response) (kv.Status, error) {
-	switch {
-	case r == nil:
-		return kv.Status{}, errNotConnected
-	case r.Status == nil:
+	if r.Status == nil {
 		return kv.Status{}, errNoStatus
 	}
 	var s kvjson.Status
@@ -226,8 +238,12 @@ func readStatus(r *wire.Response) (kv.Status, error) {
 func (s *statuses) take(from kv.NodeID, m *wire.Message) bool {
 	switch {
 	case m.Request != nil && m.Request.Status != nil:
+		queue := s.asked
+		if m.Request.Status.Topic != "" {
+			queue = s.askedTopics
+		}
 		select {
-		case s.asked <- statusQuestion{from, m.Request.ID}:
+		case queue <- statusQuestion{from, m.Request.ID, m.Request.Status}:
 		default: // it counts as no answer
 		}
 		return true

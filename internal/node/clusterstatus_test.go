@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -66,6 +67,27 @@ func (c *testCluster) wantStatuses(i int, third error) {
 			c.t.Errorf("node %d tells of node %d: %+v, %v", i+1, a.Node, a.Status, a.Err)
 		}
 	}
+}
+
+// TestAskAll: a node answers a topic even while its worker hangs, if it knows the topic.
+func TestAskAll(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 3, Cluster{}, Config{Durability: DurabilityMemory, hooks: steady})
+	c.awaitAll()
+	for _, n := range c.nodes[:2] {
+		n.Answer("echo", func(query []byte) []byte { return query })
+	}
+	release := make(chan struct{})
+	defer close(release)
+	hangs := c.nodes[1].threads.get()[0]
+	hangs.inbox.put(event{run: func(wire.Instant, *worker.Worker) { <-release }})
+	c.await("the answers", func() error {
+		a := c.nodes[0].AskAll(t.Context(), "echo", []byte("x"))
+		if string(a[0].Data)+string(a[1].Data) != "xx" || !errors.Is(a[2].Err, errNoTopic) {
+			return fmt.Errorf("they are %+v", a)
+		}
+		return nil
+	})
 }
 
 // TestNodeThatTellsNoStatus: earlier versions refuse the request.

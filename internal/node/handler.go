@@ -126,7 +126,8 @@ func (n *Node) dispatch(from kv.NodeID, msgs []wire.Message) {
 	}
 	for i, batch := range batches {
 		if len(batch) > 0 {
-			threads[i].inbox.putBatched(event{from: from, messages: batch})
+			t := threads[i]
+			t.inbox.putBatched(event{from: from, messages: batch, at: t.clock.now()})
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// event is an input of a worker. One of its fields is set, or none for just a pass.
+// event is an input of a worker. One kind of input is set, or none for just a pass.
 type event struct {
 	from     kv.NodeID
 	messages []wire.Message
@@ -19,6 +19,8 @@ type event struct {
 	// run is called on the worker's thread.
 	run  func(now wire.Instant, w *worker.Worker)
 	tick bool
+	// at is when a request or messages were queued.
+	at wire.Instant
 }
 
 // inbox has the events that wait for a thread. The requests in it are bounded by the

@@ -31,6 +31,8 @@ type measured struct {
 	receiving atomic.Int64
 	// prefetched counts the versions that were read ahead.
 	prefetched atomic.Int64
+	// allocated is the highest revision that a worker has heard of.
+	allocated kv.Highest
 	// commits has the durations of commits to the engine, roundTrips the round-trip
 	// times of heartbeats by node.
 	commits    prometheus.Histogram

@@ -189,6 +189,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		n.awaitFormerShards()
 	})
 	n.running.Go(n.statusRounds.answer)
+	n.running.Go(n.answerTopics)
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(func() { n.backups.Run(n.stopping) })
 	return nil

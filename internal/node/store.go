@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // store answers the requests of clients. It passes them to the threads, within limits,
@@ -176,7 +177,8 @@ func (s *store) doAdmitted(
 	if req.Txn != nil && req.Txn.DeletesRange() {
 		req.CountDeadline = deadline(ctx, now, kv.DeleteTimeout)
 	}
-	r, err := t.do(ctx, req, slot)
+	r, err := t.do(ctx, now, req, slot)
+	meter.From(ctx).AddTiming(&r.Timing)
 	switch {
 	case err == nil:
 		return r, r.Err

@@ -4,10 +4,12 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -24,6 +26,8 @@ type thread struct {
 	prefetcher *prefetcher
 	// clock is set in each pass.
 	clock roughClock
+	// stopwatch belongs to the worker.
+	stopwatch stopwatch.Clock
 	// writesPaused and shedding are set by updateBackpressure. Only the thread's
 	// goroutine uses them.
 	writesPaused, shedding bool
@@ -45,6 +49,8 @@ type waiter struct {
 	slot      limiterSlot
 	mayWrite  bool
 	abandoned bool
+	// timing is as of the last tick.
+	timing stopwatch.Timing
 }
 
 func newThread(n *Node, index int) *thread {
@@ -71,15 +77,21 @@ func (t *thread) run() {
 		if events, ok = t.inbox.take(events, !more); !ok {
 			break
 		}
+		woken := t.clock.now()
 		t.prefetcher.fetch(t.node.engine, func(u *mvcc.PrefetchSet) { t.addPrefetch(events, u) })
 		now := t.node.cfg.hooks.clock()
 		t.clock.set(now)
+		t.stopwatch.BeginPass(now, time.Duration(now-woken))
 		t.updateBackpressure()
 		for i := range events {
 			t.handle(now, &events[i])
 		}
+		t.stopwatch.Arrived(0)
 		var eff *worker.Effects
 		eff, more = t.worker.Process(now)
+		took := time.Duration(t.clock.now() - now)
+		t.stopwatch.EndPass(took)
+		eff.AddPass(took)
 		t.carryOut(eff)
 		timer.set(now, eff.WakeAt)
 	}
@@ -100,9 +112,11 @@ func (t *thread) addPrefetch(events []event, u *mvcc.PrefetchSet) {
 }
 
 func (t *thread) handle(now wire.Instant, e *event) {
+	t.stopwatch.Arrived(e.at)
 	switch {
 	case e.tick:
 		t.worker.Tick(now)
+		t.publishTimings()
 	case e.request != nil:
 		t.worker.Submit(now, *e.request)
 	case e.run != nil:
@@ -146,6 +160,7 @@ func (t *thread) carryOut(eff *worker.Effects) {
 	}
 	t.reply(eff.Replies)
 	if eff.Allocated > 0 {
+		t.node.measured.allocated.Raise(eff.Allocated)
 		t.node.threads.observeAllocated(t, eff.Allocated)
 	}
 }
@@ -239,16 +254,16 @@ func (t *thread) refuseAll() {
 // the worker still has the request and its bytes. So the request counts as running
 // until the worker replies.
 func (t *thread) do(
-	ctx context.Context, req worker.Request, slot limiterSlot,
+	ctx context.Context, now wire.Instant, req worker.Request, slot limiterSlot,
 ) (worker.Reply, error) {
 	w := t.spare.Get().(*waiter)
-	w.slot, w.mayWrite = slot, mayWrite(&req)
+	w.slot, w.mayWrite, w.timing = slot, mayWrite(&req), stopwatch.Timing{}
 	t.mu.Lock()
 	t.lastID++
 	req.ID = t.lastID
 	t.waiting[req.ID] = w
 	t.mu.Unlock()
-	if t.node.hasEngineFailed() || !t.inbox.putBatched(event{request: &req}) {
+	if t.node.hasEngineFailed() || !t.inbox.putBatched(event{request: &req, at: now}) {
 		t.refuse(req.ID, w)
 		return worker.Reply{}, t.node.errStopped()
 	}
@@ -258,26 +273,28 @@ func (t *thread) do(
 		t.spare.Put(w)
 		return r, nil
 	case <-ctx.Done():
-		t.abandon(req.ID, w)
+		timing := t.abandon(req.ID, w, time.Duration(t.clock.now()-now))
 		if req.CountDeadline != 0 {
 			t.inbox.put(event{run: func(now wire.Instant, w *worker.Worker) {
 				w.Cancel(now, req.ID)
 			}})
 		}
-		return worker.Reply{}, context.Cause(ctx)
+		return worker.Reply{Timing: timing}, context.Cause(ctx)
 	}
 }
 
-// abandon notes that the caller has given up, unless the reply has come by now.
-func (t *thread) abandon(id uint64, w *waiter) {
+// abandon notes that the caller has given up, unless the reply has come by now. It returns the
+// request's timing.
+func (t *thread) abandon(id uint64, w *waiter, waited time.Duration) stopwatch.Timing {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, ok := t.waiting[id]; ok {
 		w.abandoned = true
-		return
+		return w.timingAfter(waited)
 	}
 	r := <-w.ch
 	w.slot.release(&r, kv.ErrTimeout)
+	return r.Timing
 }
 
 // refuse ends a request that did not reach the worker.

@@ -117,6 +117,7 @@ func (n *Node) startThreads() error {
 	for i := range list {
 		t, cfg := newThread(n, i), n.workerConfig(i, count, identity)
 		cfg.Engine = timedEngine{cfg.Engine, t.prefetcher}
+		cfg.Clock = &t.stopwatch
 		w, err := worker.Open(cfg, n.cfg.hooks.clock())
 		if err != nil {
 			return err

@@ -73,7 +73,7 @@ func newClientServer(
 	guard := auth.NewGuard(behind, users).Front()
 	api := etcdapi.New(etcdapi.Options{
 		Store: guard, Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
-		Users: users, Logger: logger, Registry: registry,
+		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry,
 		Limits: limits, RequestTimeout: timeout, ProgressInterval: c.ProgressInterval,
 		PeersSpeakTLS: c.AdvertisesPeerTLS(), SnapshotDir: snapshotDir(&c.Node),
 		LongRangeBytes: node.LongRangeBytes(c.Node.MemoryBytes),
@@ -81,7 +81,7 @@ func newClientServer(
 	})
 	own := httpapi.New(guard, httpapi.Options{
 		Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
-		Users: users, Logger: logger, Registry: registry,
+		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry,
 		RequestTimeout: timeout, Limits: limits, Profiles: o.Profiles,
 	})
 	s := &clientServer{

@@ -81,6 +81,9 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	if s.node, err = node.StartContext(ctx, c.Node); err != nil {
 		return err
 	}
+	if err := s.startMeter(ctx, &c, registry); err != nil {
+		return err
+	}
 	registry.MustRegister(s.node.Metrics(), s.node.EtcdMetrics(), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	registry.MustRegister(fileMetrics(c.Node.FilesMax)...)

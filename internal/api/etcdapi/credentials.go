@@ -19,14 +19,14 @@ const LinkAddress = "bufconn"
 // authentication and auditing are off. Streams don't, because authentication may be
 // enabled while they run.
 func withCredentials(ctx context.Context, users *auth.Keeper, stream bool) context.Context {
-	if users == nil || users.Open() && !stream && !users.HasAuditLog() {
-		return ctx
-	}
-	if users.HasAuditLog() && auth.Address(ctx) == LinkAddress {
+	if auth.Address(ctx) == LinkAddress {
 		if from := metadata.ValueFromIncomingContext(ctx, "x-forwarded-for"); len(from) > 0 {
 			list := strings.Split(from[len(from)-1], ",")
 			ctx = auth.WithAddress(ctx, strings.TrimSpace(list[len(list)-1]))
 		}
+	}
+	if users == nil || users.Open() && !stream && !users.HasAuditLog() {
+		return ctx
 	}
 	token := metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC)
 	if len(token) == 0 { // etcd's JSON API and some clients use HTTP's header

@@ -43,6 +43,7 @@ func (a *API) NewServer(opts ServerOptions) *grpcserver.Server {
 	})
 	wrapped := middleware{
 		Server: server, log: a.log, metrics: a.metrics, admitter: admitter, users: a.users,
+		meter: a.meter,
 	}
 	a.Register(wrapped)
 	registerReflection(wrapped)

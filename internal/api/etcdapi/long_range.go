@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // longRanges limits the memory for multi-page responses. etcd's API sends a range as one
@@ -68,6 +69,7 @@ func (l *longRanges) tryReserve(ctx context.Context, size responseSize) bool {
 // reserve waits until there is memory for a response that fits. It returns the error of
 // ctx, or kv.ErrTooManyRequests.
 func (l *longRanges) reserve(ctx context.Context, size responseSize) error {
+	defer meter.From(ctx).AddWait(time.Now())
 	w := &longRange{bytes: size.memory(), admitted: make(chan struct{})}
 	l.mu.Lock()
 	l.waiting = append(l.waiting, w)

@@ -5,13 +5,13 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"slices"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
 )
 
@@ -24,6 +24,7 @@ type middleware struct {
 	metrics  *metrics
 	admitter *admitter
 	users    *auth.Keeper
+	meter    *meter.Meter
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
@@ -43,18 +44,33 @@ func (g middleware) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	g.Server.RegisterService(&wrapped, impl)
 }
 
+// waitingMethods wait for other clients, which does not make them slow. Each of their calls of
+// the store is measured by itself.
+var waitingMethods = map[string]bool{
+	"v3lockpb.Lock/Lock":             true,
+	"v3electionpb.Election/Campaign": true,
+}
+
 func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHandler {
 	methodMetrics, started := g.metrics.method(name), g.metrics.compat.method(name, unary)
+	waits := waitingMethods[name]
 	return func(
 		srv any, ctx context.Context, decode func(any) error, by grpc.UnaryServerInterceptor,
 	) (answer any, err error) {
 		started.Inc()
-		began := time.Now()
+		request := g.meter.Begin(ctx, name)
+		if !waits {
+			grpcserver.EndAfterResponse(ctx, request)
+			ctx = request
+		}
 		defer func() {
 			if reason := recover(); reason != nil {
 				answer, err = nil, g.panicked(name, reason)
 			}
-			methodMetrics.observe(err, time.Since(began))
+			if err != nil {
+				request.Fail(err)
+			}
+			methodMetrics.observe(err, request.Age())
 		}()
 		return handle(srv, withCredentials(ctx, g.users, false), decode, by)
 	}

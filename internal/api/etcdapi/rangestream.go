@@ -25,7 +25,9 @@ func (s *kvServer) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServe
 	c := chunks{api: s.api, request: r, req: rangeRequest(r), size: streamKeysFirst}
 	c.req.Reverse, c.req.WantCount, c.req.BytesMax = false, false, pageBytesMax
 	c.left = limitOf(r)
-	first := s.api.limiters.waiters.ForStream(stream.Context(), r.Limit)
+	request := s.api.meter.Begin(stream.Context(), "etcdserverpb.KV/RangeStream")
+	defer request.End()
+	first := s.api.limiters.waiters.ForStream(request, r.Limit)
 	for ctx, rest := first, kv.WithContinuation(first); !c.done; ctx = rest {
 		chunk, err := c.next(ctx)
 		if err != nil {

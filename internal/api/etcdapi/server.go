@@ -15,6 +15,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
@@ -31,6 +32,8 @@ type Options struct {
 	// Users has the users and roles. Without it there are none, and they can't be
 	// changed.
 	Users *auth.Keeper
+	// Meter is that of Users. It may be nil.
+	Meter *meter.Meter
 	// Logger gets errors of the server. Nil discards them.
 	Logger *slog.Logger
 	// Registry gets the metrics; nil makes a new one.
@@ -69,6 +72,7 @@ type API struct {
 	store            kv.Store
 	maint            kv.Maintainer
 	users            *auth.Keeper
+	meter            *meter.Meter
 	log              *slog.Logger
 	limits           kv.Limits
 	requestTimeout   time.Duration
@@ -96,7 +100,7 @@ func New(opts Options) *API {
 	opts.ProgressInterval = cmp.Or(opts.ProgressInterval, progressIntervalDefault)
 	a := &API{
 		store: opts.Store, maint: opts.Maintainer, users: opts.Users, log: opts.Logger,
-		limits:         opts.Limits,
+		limits: opts.Limits, meter: opts.Meter,
 		requestTimeout: opts.RequestTimeout, electionTimeout: opts.ElectionTimeout,
 		progressInterval: max(opts.ProgressInterval, progressIntervalMin),
 		snapshotDir:      opts.SnapshotDir,

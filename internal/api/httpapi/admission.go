@@ -39,7 +39,7 @@ func (a *api) reading(handle handler) handler { return a.limited(a.limiters.read
 // writing wraps handle in the write limiter.
 func (a *api) writing(handle handler) handler { return a.limited(a.limiters.writes, handle) }
 
-// limited runs handle if the port admits the request.
+// limited runs handle if the port admits the request, and measures it as one.
 func (a *api) limited(port *admission.Port, handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		body := a.bodySize(r)
@@ -51,7 +51,10 @@ func (a *api) limited(port *admission.Port, handle handler) handler {
 		}
 		done := false // also if it panics
 		defer func() { arrivals.Release(body, done) }()
-		err := handle(w, r)
+		request := a.meter.Begin(r.Context(), r.Method+" "+r.Pattern)
+		request.Header = r.Header
+		defer request.End()
+		err := handle(w, r.WithContext(request))
 		done = wasServed(r, err)
 		return err
 	}

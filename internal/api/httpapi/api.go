@@ -32,6 +32,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
@@ -61,6 +62,8 @@ type Options struct {
 	// Users are the users and roles by which the store checks calls, nil if there are
 	// none.
 	Users *auth.Keeper
+	// Meter is that of Users. If nil, there are no routes for its reports.
+	Meter *meter.Meter
 	// Limits bound keys and bodies before the store sees them; zero is
 	// kv.DefaultLimits. They should be the store's.
 	Limits kv.Limits
@@ -77,6 +80,7 @@ type api struct {
 	log   *slog.Logger
 	// users is nil without authentication.
 	users *auth.Keeper
+	meter *meter.Meter
 
 	limits   kv.Limits
 	limiters limiters
@@ -106,6 +110,7 @@ func New(store kv.Store, opts Options) http.Handler {
 		log:   opts.Logger,
 
 		users:   opts.Users,
+		meter:   opts.Meter,
 		limits:  opts.Limits,
 		metrics: newMetrics(opts.Registry),
 
@@ -126,6 +131,7 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	rec := &recorder{ResponseWriter: w}
 	r = withCredentials(r, a.users)
 	route, handle := a.router.find(r)
+	r.Pattern = route
 	defer func() {
 		if reason := recover(); reason != nil {
 			a.recovered(rec, r, reason)

@@ -76,6 +76,10 @@ func (a *api) routes(opts Options) []route {
 	if opts.Users != nil {
 		routes = append(routes, (&userAPI{a}).userRoutes()...)
 	}
+	if opts.Meter != nil {
+		routes = append(routes, route{"/v1/slow", []method{{"GET", a.slow}}},
+			route{"/v1/top", []method{{"GET", a.top}}})
+	}
 	if opts.Profiles != nil {
 		routes = append(routes, route{pprofRoute, []method{{"GET", a.profile(opts.Profiles)}}})
 	}

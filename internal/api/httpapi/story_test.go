@@ -93,6 +93,7 @@ func newStory(t *testing.T, doc *description) *story {
 	}{s.store, s.fake, s.fake}, users)
 	s.server = httptest.NewServer(httpapi.New(guard, httpapi.Options{
 		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
+		Meter: newMeter(t),
 	}))
 	t.Cleanup(s.server.Close)
 	return s

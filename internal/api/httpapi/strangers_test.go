@@ -40,6 +40,7 @@ func TestStrangers(t *testing.T) {
 	guard := auth.NewGuard(store, users)
 	api := httpapi.New(guard, httpapi.Options{
 		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
+		Meter: newMeter(t),
 	})
 	for pattern, path := range loadDescription(t).Paths.Map() {
 		for method, operation := range path.Operations() {

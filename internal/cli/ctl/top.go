@@ -3,115 +3,180 @@ package ctl
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	xterm "golang.org/x/term"
 
+	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/api/survey"
 	"github.com/miruvor/miruvor/internal/cli/term"
-	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
-// topCommand shows the status repeatedly.
+const topText = `Show who loads the cluster, and below that miruvor status, until q or Ctrl-C.
+
+Each table has the requests of all nodes, the heaviest rows first. IN and OUT are the
+bytes of keys and values. MEAN and MAX are latencies. LAG is by how many revisions the
+slowest watch is behind. A prefix includes the longer ones that begin with it.
+
+Users without the role root see only their own requests.`
+
+// topCommand shows the load and the status repeatedly.
 type topCommand struct {
 	*statusCommand
+	query meter.TopQuery
+	by    *term.Choice
 	every time.Duration
-	// last is the revision of the previous status.
-	last kv.Revision
-	at   time.Time
+	once  bool
 }
 
 func newTop() *cobra.Command {
-	t := &topCommand{statusCommand: &statusCommand{output: term.NewChoice(term.OutputTable)}}
+	t := &topCommand{
+		statusCommand: &statusCommand{output: term.NewChoice(term.OutputTable, term.OutputJSON)},
+
+		by:    term.NewChoice("all", "user", "address", "connection", "operation", "prefix"),
+		query: meter.TopQuery{Sort: meter.TopOrders[0]},
+	}
 	cmd := &cobra.Command{
 		Use:               "top",
-		Short:             "Show the cluster's status and write throughput, live",
-		Long:              "Show miruvor status live, with the write throughput, until Ctrl-C.",
+		Short:             "Show the load by user, address, operation and prefix, live",
+		Long:              topText,
+		Example:           "  miruvor top\n  miruvor top --once --by prefix --sort bytes",
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE:              t.run,
 	}
 	term.TakeArgument(cmd, "ENDPOINT", "endpoints")
 	t.Remote = AddRemote(cmd)
-	cmd.Flags().BoolVar(&t.all, "all", false, "list every shard, however many there are")
-	cmd.Flags().DurationVar(&t.every, "every", 2*time.Second, "time between two looks")
+	term.AddChoice(cmd, t.output, "output", "o", "output format; json implies --once")
+	term.AddChoice(cmd, t.by, "by", "", "the table to show")
+	term.ChoiceVar(cmd, &t.query.Sort, meter.TopOrders, "sort", "", "order of the rows")
+	flags := cmd.Flags()
+	flags.IntVar(&t.query.Limit, "limit", 0, "rows of each table; else 4, or 20 with --by or json")
+	flags.DurationVar(&t.query.Window, "window", meter.WindowDefault, "time to average over")
+	flags.BoolVar(&t.once, "once", false, "print the load once, and exit")
+	flags.BoolVar(&t.all, "all", false, "list every shard, however many there are")
+	flags.DurationVar(&t.every, "every", 2*time.Second, "time between two looks")
 	return cmd
 }
 
-func (t *topCommand) run(cmd *cobra.Command, _ []string) error {
-	if t.every < 100*time.Millisecond {
+// complete checks the flags, and chooses a limit at which the tables fit into a screen.
+func (t *topCommand) complete() error {
+	switch q := &t.query; {
+	case t.every < 100*time.Millisecond:
 		return term.Usagef("--every is %v, it must be 100ms at least", t.every)
+	case q.Window < time.Second || q.Window > meter.WindowMax:
+		return term.Usagef("--window is %v, it must be from 1s to %v", q.Window, meter.WindowMax)
+	case q.Limit < 0 || q.Limit > meter.TopLimitMax:
+		return term.Usagef("--limit is %d, it must be from 1 to %d", q.Limit, meter.TopLimitMax)
+	case q.Limit == 0 && t.by.Value == "all" && t.output.Value == term.OutputTable:
+		q.Limit = 4
+	case q.Limit == 0:
+		q.Limit = 20
 	}
-	return repeat(cmd.Context(), t.every, func(ctx context.Context) error {
+	return nil
+}
+
+func (t *topCommand) run(cmd *cobra.Command, _ []string) error {
+	if err := t.complete(); err != nil {
+		return err
+	}
+	out := cmd.OutOrStdout()
+	if t.once || t.output.Value == term.OutputJSON {
+		return t.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+			return t.printLoad(ctx, client, out)
+		})
+	}
+	client, err := t.open()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, restore := term.UntilQuit(cmd.Context(), cmd.InOrStdin(), out)
+	defer restore()
+	return repeat(ctx, t.every, func(ctx context.Context) error {
 		var text bytes.Buffer
-		if t.look(ctx, &text); ctx.Err() != nil {
+		if t.look(ctx, client, &text); ctx.Err() != nil {
 			return nil
 		}
-		return showScreen(cmd.OutOrStdout(), text.String())
+		return showScreen(out, text.String())
 	})
 }
 
-// repeat calls show at intervals, until it fails or ctx ends. Ctrl-C is the normal end.
-func repeat(ctx context.Context, every time.Duration, show func(context.Context) error) error {
-	ticker := time.NewTicker(every)
-	defer ticker.Stop()
-	for ctx.Err() == nil {
-		if err := show(ctx); err != nil {
-			return err
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-		}
-	}
-	if errors.Is(context.Cause(ctx), term.ErrInterrupted) {
-		return nil
-	}
-	return ctx.Err()
-}
-
-// look prints the current status.
-func (t *topCommand) look(ctx context.Context, out io.Writer) {
+// look prints the current load and status.
+func (t *topCommand) look(ctx context.Context, client *httpclient.Client, out *bytes.Buffer) {
 	ctx, cancel := context.WithTimeout(ctx, t.timeout)
 	defer cancel()
-	now := time.Now()
-	fmt.Fprint(out, now.Format(time.TimeOnly))
+	fmt.Fprint(out, time.Now().Format(time.TimeOnly), "  ")
 	views := t.askAll(ctx)
 	if err := survey.Usable(views); err != nil {
-		t.last = 0
-		fmt.Fprintf(out, "  %v\n", err)
+		fmt.Fprintln(out, err)
 		return
 	}
 	state := merge(views)
-	if t.last > 0 && state.Revision >= t.last {
-		rate := float64(state.Revision-t.last) / now.Sub(t.at).Seconds()
-		fmt.Fprintf(out, "  %s writes/s", notation.Grouped(int64(rate+0.5)))
+	if !state.Serves && len(state.Troubles) > 0 { // the status may not fit into the screen
+		fmt.Fprintln(out, state.Troubles[0])
 	}
-	t.last, t.at = state.Revision, now
-	fmt.Fprint(out, "\n\n")
+	if err := t.printLoad(ctx, client, out); err != nil {
+		fmt.Fprintln(out, "the load is unknown:", err)
+	}
+	fmt.Fprintln(out)
 	_ = state.print(out, t.all) // a buffer has no errors
 }
 
-// showScreen replaces a terminal's content by as much of text as fits. To other outputs
-// it appends text.
-func showScreen(out io.Writer, text string) error {
-	file, ok := out.(*os.File)
-	if !ok || !term.IsTerminal(out) {
-		_, err := fmt.Fprintln(out, text)
+func (t *topCommand) printLoad(ctx context.Context, c *httpclient.Client, out io.Writer) error {
+	report, err := c.Top(ctx, t.query)
+	if err != nil {
 		return err
 	}
-	if _, height, err := xterm.GetSize(int(file.Fd())); err == nil && height > 1 {
-		lines := strings.SplitAfter(text, "\n")
-		text = strings.Join(lines[:min(len(lines), height-1)], "")
+	if t.output.Value == term.OutputJSON {
+		return term.PrintJSON(out, report)
 	}
-	const home, clearBelow, clearRight = "\x1b[H", "\x1b[J", "\x1b[K"
-	text = strings.ReplaceAll(text, "\n", clearRight+"\n")
-	_, err := fmt.Fprint(out, home, text, clearBelow)
-	return err
+	total := report.Total
+	fmt.Fprintf(out, "%s writes/s, %s reads/s, %s errors/s, %s watches, %s events/s\n",
+		perSecond(total.Writes), perSecond(total.Reads), perSecond(total.Errors),
+		notation.Grouped(total.Watches), perSecond(total.Events))
+	printScope(out, report.Scope, report.Nodes)
+	var lines []string
+	for _, table := range []struct {
+		by   string
+		rows []meter.Row
+	}{
+		{"user", report.Users},
+		{"address", report.Addresses},
+		{"prefix", report.Prefixes},
+		{"operation", report.Operations},
+		{"connection", report.Connections},
+	} {
+		if t.by.Value == "all" || t.by.Value == table.by {
+			lines = append(lines, loadLines(table.by, table.rows)...)
+		}
+	}
+	return printColumns(out, lines)
+}
+
+// loadLines returns an empty line and a table. All have the same columns, so that tables align.
+func loadLines(by string, rows []meter.Row) []string {
+	head := strings.ToUpper(by) + "\tREQ/S\tERR/S\tIN/S\tOUT/S\tMEAN\tMAX\tWATCHES\tLAG"
+	lines := []string{strings.Repeat("\t", strings.Count(head, "\t")), head}
+	for _, r := range rows {
+		lines = append(lines, strings.Join([]string{
+			nameOrNone(r.Name), perSecond(r.Requests), perSecond(r.Errors),
+			notation.Size(int64(r.RequestBytes)), notation.Size(int64(r.ResponseBytes)),
+			millisText(r.LatencyMean), millisText(r.LatencyMax),
+			notation.Grouped(r.Watches), notation.Grouped(r.WatchLag),
+		}, "\t"))
+	}
+	return lines
+}
+
+// perSecond formats a rate. One that is above 0 never shows as 0.
+func perSecond(rate float64) string {
+	if rate > 0 && rate < 0.95 {
+		return fmt.Sprintf("%.1f", max(rate, 0.1))
+	}
+	return notation.Grouped(int64(rate + 0.5))
 }

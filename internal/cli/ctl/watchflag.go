@@ -3,12 +3,16 @@ package ctl
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	xterm "golang.org/x/term"
 
 	"github.com/miruvor/miruvor/internal/cli/term"
 )
@@ -58,4 +62,52 @@ func addWatchFlag(cmd *cobra.Command) {
 			return showScreen(out, fmt.Sprintf("%s\n\n%s", time.Now().Format(time.TimeOnly), &text))
 		})
 	}
+}
+
+// repeat calls show at intervals, until it fails or ctx ends. Ctrl-C is the normal end.
+func repeat(ctx context.Context, every time.Duration, show func(context.Context) error) error {
+	ticker := time.NewTicker(every)
+	defer ticker.Stop()
+	for ctx.Err() == nil {
+		if err := show(ctx); err != nil {
+			return err
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+		}
+	}
+	if errors.Is(context.Cause(ctx), term.ErrInterrupted) {
+		return nil
+	}
+	return ctx.Err()
+}
+
+// showScreen replaces a terminal's content by as much of text as fits. To other outputs
+// it appends text.
+func showScreen(out io.Writer, text string) error {
+	file, ok := out.(*os.File)
+	if !ok || !term.IsTerminal(out) {
+		_, err := fmt.Fprintln(out, text)
+		return err
+	}
+	if width, height, err := xterm.GetSize(int(file.Fd())); err == nil && height > 1 {
+		text = fitted(text, max(width, 1), height-1)
+	}
+	const home, clearBelow, clearRight = "\x1b[H", "\x1b[J", "\x1b[K"
+	text = strings.ReplaceAll(text, "\n", clearRight+"\r\n") // the terminal may be raw
+	_, err := fmt.Fprint(out, home, text, clearBelow)
+	return err
+}
+
+// fitted returns the first lines of text that fit into a screen, where long lines wrap.
+func fitted(text string, width, height int) string {
+	end := 0
+	for line := range strings.Lines(text) {
+		if height -= (utf8.RuneCountInString(line) + width - 1) / width; height < 0 {
+			break
+		}
+		end += len(line)
+	}
+	return text[:end]
 }

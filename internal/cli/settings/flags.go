@@ -29,6 +29,7 @@ func AddNode(cmd *cobra.Command) *Node {
 	f.auth()
 	f.cluster()
 	f.service()
+	f.meter()
 	f.etcd()
 	AddCompaction(cmd, &n.Config)
 	f.backups()
@@ -186,6 +187,20 @@ func (f flags) service() {
 	f.size(&f.c.CacheBytes, "cache-bytes",
 		"size of the block cache, such as 1GiB.\n0: a tenth of the node's memory, at most 128MiB")
 	f.add(&f.c.Pprof, "pprof", "serve profiles at /debug/pprof, to clients")
+}
+
+func (f flags) meter() {
+	f.add(&f.c.SlowRequest, "slow-request",
+		"log a request, and keep it for miruvor slow, if its\nresponse is not ready by then")
+	f.add(&f.c.SlowResponse, "slow-response",
+		"the same if its response is not sent by then; else three\ntimes --slow-request")
+	t := &f.c.Tracing
+	f.add(&t.Enabled, "tracing", "export requests as OpenTelemetry spans")
+	f.add(&t.Address, "tracing-address", "receiver of OTLP over gRPC; https:// for TLS")
+	f.add(&t.ServiceName, "tracing-service-name", "service.name of the spans")
+	f.add(&t.InstanceID, "tracing-instance-id", "their service.instance.id; else the node's name")
+	f.add(&t.SamplingRate, "tracing-sampling-rate",
+		"how many of a million requests begin a trace. Sampled\ntraces of clients always continue")
 }
 
 func (f flags) etcd() {

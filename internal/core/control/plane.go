@@ -127,7 +127,5 @@ func (p *Plane) Serve(
 func (p *Plane) system() *replica.Replica { return p.cfg.Replica(kv.SystemShard) }
 
 func (p *Plane) respond(to replica.Origin, resp wire.Response) {
-	resp.ID = to.ID
-	p.cfg.Output.Answers = append(p.cfg.Output.Answers,
-		replica.Answer{Node: to.Node, Response: resp})
+	p.cfg.Output.Answers = append(p.cfg.Output.Answers, to.Answer(resp))
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/rangestat"
+	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -148,6 +149,8 @@ type Config struct {
 	// Cache is the memory for cached versions that the replica shares with others of its
 	// goroutine. With nil it has its own.
 	Cache *mvcc.CachePool
+	// Clock measures requests, unless it is nil.
+	Clock *stopwatch.Clock
 	// Restarted tells that an earlier process may have acknowledged a leader's
 	// heartbeat, so that this one must not vote at once.
 	Restarted bool
@@ -165,6 +168,16 @@ type Config struct {
 type Origin struct {
 	Node kv.NodeID
 	ID   uint64
+	// Timer measures the request, unless it is nil.
+	Timer *stopwatch.Timer
+}
+
+// Answer returns resp as the answer to the request, and stops its timer.
+func (o Origin) Answer(resp wire.Response) Answer {
+	if resp.ID = o.ID; o.Timer != nil {
+		resp.Spent = o.Timer.Stop()
+	}
+	return Answer{Node: o.Node, Response: resp}
 }
 
 // Answer is a response to a node.

@@ -242,8 +242,7 @@ func (g *group) answer(to Origin, resp *wire.Response, out *Output) {
 	if to.ID == 0 {
 		return
 	}
-	resp.ID = to.ID
-	out.Answers = append(out.Answers, Answer{Node: to.Node, Response: *resp})
+	out.Answers = append(out.Answers, to.Answer(*resp))
 }
 
 func (g *group) fail(to Origin, err error, out *Output) {

@@ -2,12 +2,15 @@ package replica
 
 import (
 	"errors"
+	"slices"
 
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/raftlog"
-	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // outbox delivers Raft's output: records to the log, and messages to other nodes.
@@ -27,6 +30,7 @@ type outbox struct {
 	noticed map[uint64]uint64
 	// saves are the pending saves, in their order.
 	saves []pendingSave
+	syncs stopwatch.Syncs
 	// unapplied are the entries in the batch that is not committed yet.
 	unapplied []*raftpb.Message
 	acks      ackCheck
@@ -40,6 +44,13 @@ func (o *outbox) committed(wire.Instant, *Output) {
 		}
 	}
 	o.unapplied = nil
+	o.measureSyncs()
+}
+
+// measureSyncs notes whether the next entry to apply waits for the log.
+func (o *outbox) measureSyncs() {
+	i := slices.IndexFunc(o.saves, func(s pendingSave) bool { return s.first != 0 })
+	o.syncs.Set(o.cfg.Clock, i >= 0 && o.saves[i].first <= o.state.applied.Index+1)
 }
 
 func (o *outbox) tick(wire.Instant, *Output) { o.acked = ack{} }
@@ -60,6 +71,9 @@ func (o *outbox) save(now wire.Instant, m *raftpb.Message, out *Output) (Save, b
 	}
 	var save Save
 	done := pendingSave{responses: m.GetResponses()}
+	if len(rec.Entries) > 0 {
+		done.first = rec.Entries[0].GetIndex()
+	}
 	if snap := m.GetSnapshot(); !raft.IsEmptySnap(snap) {
 		meta := snap.GetMetadata()
 		rec.Reset = &raftlog.Position{Index: meta.GetIndex(), Term: meta.GetTerm()}
@@ -191,6 +205,8 @@ type ack struct{ to, term, index uint64 }
 type pendingSave struct {
 	responses []*raftpb.Message
 	installed bool
+	// first is the index of the first entry, 0 if there is none.
+	first uint64
 	// change is the index of the member change whose commit the record saves.
 	change uint64
 }

@@ -127,6 +127,11 @@ func (s *reads) countWaiting(reason waitReason) (n int) {
 
 // park makes a read wait for its data.
 func (s *reads) park(rd *read, reason waitReason) {
+	stage := wire.StageQuorum
+	if reason == forLocks {
+		stage = wire.StageLocks
+	}
+	rd.origin.Timer.Enter(stage)
 	rd.waitsFor, s.waiting = reason, append(s.waiting, rd)
 }
 
@@ -239,6 +244,7 @@ func (s *reads) carryOut(now wire.Instant, rd *read, out *Output) {
 	if rd.rng != nil && rd.rng.Hold {
 		s.sweep.holds.add(now, cmp.Or(rd.rng.Revision, rd.at))
 	}
+	rd.origin.Timer.Enter(wire.StageEngine)
 	before := s.spent
 	if rd.result == nil && s.hasBudget(rd) {
 		rd.result = s.result(rd)
@@ -256,6 +262,7 @@ func (s *reads) carryOut(now wire.Instant, rd *read, out *Output) {
 		s.answerConfirmed(func(*read) bool { return true }, out)
 		s.answer(rd.origin, rd.result, out)
 	default:
+		rd.origin.Timer.Enter(wire.StageQuorum)
 		s.unconfirmed = append(s.unconfirmed, rd)
 	}
 }

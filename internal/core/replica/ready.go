@@ -88,6 +88,7 @@ func (r *Replica) Committed(now wire.Instant, out *Output) {
 func (r *Replica) Saved(now wire.Instant, out *Output) {
 	done := r.outbox.saves[0]
 	r.outbox.saves = r.outbox.saves[1:]
+	r.outbox.measureSyncs()
 	if done.installed {
 		r.restored(out)
 	}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -52,6 +53,9 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 		r.fail(from, kv.Invalid("request: neither a range nor a transaction"), out)
 	}
 }
+
+// NewTimer returns the timer for the Origin of a request to this replica.
+func (r *Replica) NewTimer() *stopwatch.Timer { return r.cfg.Clock.NewTimer(&r.outbox.syncs) }
 
 // isFull reports whether too many requests wait here. This is the only limit at which a
 // leader refuses requests because of load: the log's window and a slow disk make them

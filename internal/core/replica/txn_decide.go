@@ -284,14 +284,10 @@ func decodePart(rev kv.Revision, effect []byte) ([]mvcc.BatchPart, error) {
 // unless the range is still being cleared.
 func (d *decisions) applyRelease(b engine.Batch, h *txnLocks, resp *wire.Response) error {
 	for _, asker := range h.waiting {
-		resp := *resp
-		resp.ID = asker.ID
-		d.answers = append(d.answers, Answer{Node: asker.Node, Response: resp})
+		d.answers = append(d.answers, asker.Answer(*resp))
 	}
 	if w := h.preparing; w != nil {
-		d.answers = append(d.answers, Answer{
-			Node: w.origin.Node, Response: wire.Response{ID: w.origin.ID, Code: wire.CodeAborted},
-		})
+		d.answers = append(d.answers, w.origin.Answer(wire.Response{Code: wire.CodeAborted}))
 	}
 	h.waiting, h.preparing = nil, nil
 	if h.clear != nil {

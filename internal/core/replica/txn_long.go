@@ -17,6 +17,7 @@ import (
 
 // suspend adds a long transaction. It keeps its first part if the keys are stable already.
 func (q *queue) suspend(it *pendingTxn) {
+	it.origin.Timer.Enter(wire.StageEngine)
 	q.long = append(q.long, it)
 	if len(q.long) == 1 {
 		q.hold()

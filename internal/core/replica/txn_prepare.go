@@ -99,6 +99,7 @@ func (p *prepares) prepare(now wire.Instant, from Origin, req *wire.Prepare, out
 }
 
 func (p *prepares) newPreparing(from Origin, req *wire.Prepare) *preparing {
+	from.Timer.Enter(wire.StageQuorum)
 	w := &preparing{origin: from, req: req}
 	for _, l := range req.Locks {
 		if seq, ok := p.queue.overlay.LastOverlap(l.Range, mvcc.AllProposals); ok {
@@ -131,6 +132,7 @@ func (p *prepares) prepareAgain(
 		return
 	}
 	if h.isReading() {
+		from.Timer.Enter(wire.StageEngine)
 		h.preparing.origin = from // reading continues
 		return
 	}
@@ -169,6 +171,7 @@ func (p *prepares) answerPrepared(h *txnLocks, out *Output) {
 // read reads a part of the locked keys, and answers the Prepare after the last one.
 func (p *prepares) read(h *txnLocks, out *Output) {
 	w := h.preparing
+	w.origin.Timer.Enter(wire.StageEngine)
 	w.progress.NextPart(p.cfg.Bounds.PartKeysMax)
 	results, err := p.reads.view(0, w.req.MultiRead.At, &w.progress).MultiRead(&w.req.MultiRead)
 	if err != nil {

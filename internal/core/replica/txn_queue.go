@@ -118,6 +118,7 @@ func (q *queue) enqueue(
 		seq: q.nextSeq(), origin: from, since: now, req: req, current: current,
 		bytes: req.Size(), small: isSmall(req),
 	}
+	from.Timer.Enter(wire.StageAdmission)
 	q.bytes += it.bytes
 	if it.small && q.isSliceOver(0) && q.mayEvaluate() { // it overtakes the backlog
 		q.arrived, it.overdraft = slices.Insert(q.arrived, 0, it), math.MaxInt
@@ -158,6 +159,7 @@ func (q *queue) evaluate(out *Output) {
 			// If it then also waited for a time slice, others could take the locks again.
 			it.overdraft = max(it.overdraft, q.cfg.Bounds.Slice.KeysMax)
 			q.arrived, q.blocked = q.arrived[1:], append(q.blocked, it)
+			it.origin.Timer.Enter(wire.StageLocks)
 			continue
 		}
 		if q.isSliceOver(it.overdraft) {
@@ -246,6 +248,7 @@ func (q *queue) accept(it *pendingTxn, eval mvcc.Evaluation, err error, out *Out
 		q.failTxn(it.origin, err, out)
 		return
 	}
+	it.origin.Timer.Enter(wire.StageQuorum)
 	it.eval = eval
 	it.effect = effect
 	it.bytes += effect

@@ -75,6 +75,7 @@ func (p *prepares) waitForLocks(now wire.Instant, from Origin, req *wire.Prepare
 		p.fail(from, fmt.Errorf("%w: in shard %v", kv.ErrConflict, p.cfg.Shard), out)
 		return
 	}
+	from.Timer.Enter(wire.StageLocks)
 	if w := p.find(req.Txn); w != nil { // a retry keeps its place
 		w.origin, w.since = from, now
 		return

@@ -3,6 +3,7 @@ package shardrpc
 import (
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -69,8 +70,12 @@ type Call struct {
 	// is over. After CodeWrongShard, the owner has to route the request again by the
 	// client's current map.
 	Done func(now wire.Instant, resp *wire.Response)
+	// Account is told what the call waits for, unless it is nil.
+	Account *stopwatch.Account
 
 	state callState
+	// stage is what the call waits for.
+	stage wire.Stage
 	// listed is true while the call is in Client.calls.
 	listed bool
 	// leaderless is true if the last node asked knew no leader.
@@ -114,6 +119,26 @@ func (c *Call) endsOnFailure() bool { return c.Policy.OneTry && !c.probing() }
 
 // Pending reports whether Done will still be called.
 func (c *Call) Pending() bool { return c.state != idle }
+
+// Wait returns what a pending call waits for, and where.
+func (c *Call) Wait() stopwatch.Wait {
+	return stopwatch.Wait{Node: c.to, Shard: c.Shard, Stage: c.stage}
+}
+
+// enter begins another wait.
+func (c *Call) enter(stage wire.Stage) {
+	c.stage = stage
+	c.Account.Enter(c.Wait())
+}
+
+// report takes the stages in a response. After a notice the call goes on as it has so far. After
+// an answer it waits for a leader or for the oracle, until it sends a request.
+func (c *Call) report(from kv.NodeID, resp *wire.Response) {
+	if c.stage = wire.StageQuorum; resp.NoticeOf != 0 {
+		c.stage = resp.Spent.Longest()
+	}
+	c.Account.Report(&resp.Spent, stopwatch.Wait{Node: from, Shard: c.Shard, Stage: c.stage})
+}
 
 // Uncertain reports whether an at-most-once request is in flight, so that its outcome is
 // unknown.

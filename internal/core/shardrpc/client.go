@@ -1,6 +1,7 @@
 package shardrpc
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -104,6 +105,11 @@ func (c *Client) send(now wire.Instant, call *Call) {
 	c.open[call.id] = call
 	call.to, call.hint = c.target(now, call), 0
 	call.tries++
+	if call.to == c.cfg.Node {
+		call.enter(wire.StageEngine) // only that can keep this node from sending notices
+	} else {
+		call.enter(wire.StageNetwork)
+	}
 	call.state, call.dueAt = asked, 0
 	if t := call.Policy.timeout(call.tries); t != 0 && !call.Policy.Once {
 		call.dueAt = now + t
@@ -135,6 +141,7 @@ func (c *Client) pause(now wire.Instant, call *Call) {
 	delete(c.open, call.id)
 	call.pause = NextPause(call.pause)
 	call.state, call.dueAt = paused, now+call.pause
+	call.enter(wire.StageQuorum)
 	c.noteDue(call)
 }
 
@@ -206,9 +213,12 @@ func (c *Client) askNext(now wire.Instant, call *Call, resp *wire.Response) {
 
 // Receive handles a response, and reports whether it belongs to a pending call.
 func (c *Client) Receive(now wire.Instant, from kv.NodeID, resp *wire.Response) bool {
-	call, ok := c.open[resp.ID]
+	call, ok := c.open[cmp.Or(resp.NoticeOf, resp.ID)]
 	if !ok {
 		return false
+	}
+	if call.report(from, resp); resp.NoticeOf != 0 {
+		return true
 	}
 	if resp.ID != call.id {
 		c.receiveLate(now, from, call, resp)

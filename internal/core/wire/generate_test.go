@@ -3,11 +3,13 @@ package wire
 import (
 	"math/rand/v2"
 	"reflect"
+	"time"
 
-	"github.com/miruvor/miruvor/internal/kv"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // generator creates random messages by reflection, so that a field that its struct's
@@ -49,7 +51,7 @@ func (g *generator) header() SnapshotHeader {
 // first such field.
 var unions = map[reflect.Type]int{
 	reflect.TypeFor[Message](): 0, reflect.TypeFor[kv.Op](): 0, reflect.TypeFor[kv.Result](): 0,
-	reflect.TypeFor[Request](): 2, reflect.TypeFor[Response](): 4,
+	reflect.TypeFor[Request](): 2, reflect.TypeFor[Response](): 6,
 }
 
 func (g *generator) union(v reflect.Value, depth int) {
@@ -99,6 +101,10 @@ func (g *generator) value(v reflect.Value, depth int) {
 	case reflect.Struct:
 		for _, field := range v.Fields() {
 			g.value(field, depth)
+		}
+	case reflect.Array: // Stages
+		for i := range v.Len() {
+			v.Index(i).SetInt(int64(g.Uint32()) * int64(time.Microsecond))
 		}
 	case reflect.Slice:
 		g.slice(v, depth)

@@ -79,7 +79,7 @@ func appendRequest(buf []byte, q *Request) []byte {
 	case q.Record != nil:
 		buf = appendRecordRequest(append(buf, requestRecord), q.Record)
 	case q.Status != nil:
-		buf = appendEnd(append(buf, requestStatus))
+		buf = appendStatus(append(buf, requestStatus), q.Status.Topic, q.Status.Query)
 	}
 	return appendEnd(buf)
 }
@@ -142,7 +142,8 @@ func (r *reader) requestBetweenNodes(tag byte, out *Request) {
 	case requestRecord:
 		out.Record = r.recordRequest()
 	case requestStatus:
-		out.Status = r.statusRequest()
+		out.Status = new(StatusRequest)
+		out.Status.Topic, out.Status.Query = r.status()
 	default:
 		r.skip(tag)
 	}

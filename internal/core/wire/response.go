@@ -25,6 +25,8 @@ const (
 	responseAlarms     = 16<<2 | kindStruct
 	responseRecord     = 17<<2 | kindStruct
 	responseStatus     = 18<<2 | kindStruct
+	responseSpent      = 19<<2 | kindStruct
+	responseNoticeOf   = 20<<2 | kindUint
 
 	oracleResponseBase  = 1<<2 | kindUint
 	oracleResponseCount = 2<<2 | kindUint
@@ -66,9 +68,10 @@ func appendResponse(buf []byte, p *Response) []byte {
 	case p.Record != nil:
 		buf = appendRecord(append(buf, responseRecord), p.Record)
 	case p.Status != nil:
-		buf = appendBytes(append(buf, responseStatus), statusResponseData, p.Status.Data)
-		buf = appendEnd(buf)
+		buf = appendStatus(append(buf, responseStatus), p.Status.Topic, p.Status.Data)
 	}
+	buf = appendStages(buf, responseSpent, &p.Spent)
+	buf = appendUint(buf, responseNoticeOf, p.NoticeOf)
 	return appendEnd(buf)
 }
 
@@ -83,6 +86,10 @@ func (r *reader) response(out *Response) {
 			out.Text = r.string()
 		case responseLeader:
 			out.Leader = kv.NodeID(r.uint())
+		case responseSpent:
+			r.stages(&out.Spent)
+		case responseNoticeOf:
+			out.NoticeOf = r.uint()
 		case responseTxn:
 			out.Txn = r.txnResponse()
 		case responseRange:
@@ -126,7 +133,8 @@ func (r *reader) responseBetweenNodes(tag byte, out *Response) {
 	case responseRecord:
 		out.Record = r.record()
 	case responseStatus:
-		out.Status = r.statusResponse()
+		out.Status = new(StatusResponse)
+		out.Status.Topic, out.Status.Data = r.status()
 	default:
 		r.skip(tag)
 	}

@@ -53,6 +53,8 @@ func requestSize(q *Request) int {
 		return len(q.Resolve.Effect)
 	case q.Lease != nil:
 		return len(q.Lease.From)
+	case q.Status != nil:
+		return len(q.Status.Topic) + len(q.Status.Query)
 	case q.Merge != nil:
 		return len(q.Merge.Descriptor)
 	case q.PollEvents != nil:
@@ -106,6 +108,8 @@ func responseSize(p *Response) int {
 		size += txnResponseSize(p.Txn)
 	case p.Range != nil:
 		size += keyValuesSize(p.Range.KVs)
+	case p.Status != nil:
+		size += len(p.Status.Topic) + len(p.Status.Data)
 	case p.Map != nil:
 		size += len(p.Map.Data)
 	case p.MultiRead != nil:

@@ -1,33 +1,40 @@
 package wire
 
-// StatusRequest asks a node, not a shard, for its status.
-type StatusRequest struct{}
+// StatusRequest asks a node, not a shard, about itself.
+type StatusRequest struct {
+	// Topic is what to tell, and Query its parameters. The empty topic is the node's status, with
+	// which earlier releases answer any topic.
+	Topic string
+	Query []byte
+}
 
-// StatusResponse is a node's status as JSON, in the format of GET /v1/status.
+// StatusResponse answers a StatusRequest. A status is the JSON of GET /v1/status.
 type StatusResponse struct {
-	Data []byte
+	// Topic is that of the request, if the node knows it.
+	Topic string
+	Data  []byte
 }
 
 const (
-	statusResponseData = 1<<2 | kindBytes
+	statusData  = 1<<2 | kindBytes
+	statusTopic = 2<<2 | kindBytes
 )
 
-func (r *reader) statusRequest() *StatusRequest {
-	for tag := r.tag(); tag != tagEnd; tag = r.tag() {
-		r.skip(tag)
-	}
-	return new(StatusRequest)
+// appendStatus appends the fields of a request or a response.
+func appendStatus(buf []byte, topic string, data []byte) []byte {
+	return appendEnd(appendString(appendBytes(buf, statusData, data), statusTopic, topic))
 }
 
-func (r *reader) statusResponse() *StatusResponse {
-	out := new(StatusResponse)
+func (r *reader) status() (topic string, data []byte) {
 	for tag := r.tag(); tag != tagEnd; tag = r.tag() {
 		switch tag {
-		case statusResponseData:
-			out.Data = r.bytes()
+		case statusData:
+			data = r.bytes()
+		case statusTopic:
+			topic = r.string()
 		default:
 			r.skip(tag)
 		}
 	}
-	return out
+	return topic, data
 }

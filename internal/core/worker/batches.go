@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -116,6 +117,7 @@ func (bs *batches) wait(t batchable) bool {
 	for _, r := range t.spans {
 		if b := bs.byKey[batchKey{t.shards, string(r.Start)}]; b != nil {
 			t.call.batch, b.waiting = b, append(b.waiting, t)
+			t.call.req.account.Enter(stopwatch.Wait{Stage: wire.StageLocks})
 			return true
 		}
 	}
@@ -170,6 +172,7 @@ func (bs *batches) finish(now wire.Instant, b *batch, r Reply) {
 	tooLarge := errors.Is(r.Err, kv.ErrTooLarge)
 	for i, t := range b.members {
 		c, try := t.call, b.call.coordinator.try
+		c.req.account.Adopt(&r.Timing)
 		switch c.batch = nil; {
 		case c.done:
 		case errors.Is(r.Err, kv.ErrUncertain):

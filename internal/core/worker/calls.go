@@ -6,6 +6,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -33,6 +34,8 @@ type call struct {
 	batch *batch
 	// scan reads a range over several shards.
 	scan *multiShardScan
+	// ownAccount backs req.account, unless the call shares another's.
+	ownAccount stopwatch.Account
 }
 
 // calls has the unanswered requests of clients and of the worker itself. They send
@@ -77,6 +80,9 @@ func scramble(z uint64) uint64 {
 }
 
 func (cs *calls) begin(now wire.Instant, c *call) {
+	if c.req.account == nil {
+		c.req.account = cs.cfg.Clock.Open(&c.ownAccount)
+	}
 	cs.live++
 	cs.list = append(cs.list, c)
 	cs.route(now, c)
@@ -164,6 +170,7 @@ func (cs *calls) finish(c *call, r Reply) {
 	}
 	c.done = true
 	cs.live--
+	r.Timing = c.timing()
 	cs.cancelShardCalls(c)
 	cs.reply(c, r)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
+	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -37,6 +38,8 @@ type Config struct {
 	// directory; 0 for the first directory.
 	Incarnation kv.Incarnation
 	Engine      engine.Engine
+	// Clock measures requests, unless it is nil. The caller tells it of passes and events.
+	Clock *stopwatch.Clock
 	// Commit commits a batch of applied entries to the engine; nil is Batch.Commit.
 	Commit func(engine.Batch) error
 	Log    *raftlog.Log
@@ -107,6 +110,8 @@ type Request struct {
 	CountDeadline wire.Instant
 	// LongValues means that the answer to a range is probably long, even for a single key.
 	LongValues bool
+	// account measures the request, or the one for which the worker makes it.
+	account *stopwatch.Account
 }
 
 // Reply answers a Request.
@@ -120,6 +125,7 @@ type Reply struct {
 	Record    *kv.Record
 	Map       *placement.Map
 	Err       error
+	Timing    stopwatch.Timing
 }
 
 // Effects are the actions for the caller after a pass, in any order, except that Saves

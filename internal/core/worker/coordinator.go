@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/oracle"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -214,7 +215,7 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 // shards tell the try which leases they miss.
 func (t *txnCoordinator) activateAhead(now wire.Instant) {
 	for shard, id := range t.try.Leases() {
-		t.calls.activate(now, shard, id, t.call.req.Deadline, func(wire.Instant, error) {})
+		t.calls.activate(now, shard, id, t.call, func(wire.Instant, error) {})
 	}
 }
 
@@ -258,7 +259,7 @@ func (t *txnCoordinator) activateAfter(
 		}
 		for _, shard := range try.ShardsWithout(id) {
 			open++
-			t.calls.activate(now, shard, id, t.call.req.Deadline, done)
+			t.calls.activate(now, shard, id, t.call, done)
 		}
 	}
 }
@@ -392,6 +393,7 @@ func (t *txnCoordinator) retry(now wire.Instant) {
 		t.calls.finish(t.call, Reply{Err: err})
 		return
 	}
+	t.call.req.account.Enter(stopwatch.Wait{Stage: wire.StageLocks})
 	t.call.retryAt = now + min(retryMin<<min(t.tries-1, 4), retryMax)
 }
 

@@ -79,7 +79,7 @@ func (cs *calls) leaseInactive(now wire.Instant, sc *shardCall, resp *wire.Respo
 	if sc.inactiveLeases++; sc.inactiveLeases == 2 { // mostly only one is new
 		cs.activateOthers(now, sc, id)
 	}
-	cs.activate(now, sc.Shard, id, sc.call.req.Deadline, func(now wire.Instant, err error) {
+	cs.activate(now, sc.Shard, id, sc.call, func(now wire.Instant, err error) {
 		switch {
 		case sc.call.done:
 		case err == nil:
@@ -97,10 +97,13 @@ func (cs *calls) leaseInactive(now wire.Instant, sc *shardCall, resp *wire.Respo
 // shard was merged into another one meanwhile: the caller's next request is refused,
 // and routed again.
 func (cs *calls) activate(
-	now wire.Instant, shard kv.ShardID, id kv.LeaseID, deadline wire.Instant,
+	now wire.Instant, shard kv.ShardID, id kv.LeaseID, c *call,
 	then func(now wire.Instant, err error),
 ) {
-	req := Request{Lease: &wire.Lease{Op: wire.LeaseActivate, ID: id}, Deadline: deadline}
+	req := Request{
+		Lease:    &wire.Lease{Op: wire.LeaseActivate, ID: id},
+		Deadline: c.req.Deadline, account: c.req.account,
+	}
 	cs.submitOwn(now, shard, req, func(now wire.Instant, r Reply) {
 		if cs.shards().MergedShard(shard) != nil {
 			r.Err = nil
@@ -117,7 +120,7 @@ func (cs *calls) activateOthers(now wire.Instant, sc *shardCall, but kv.LeaseID)
 	slices.Sort(leases)
 	for _, id := range slices.Compact(leases) {
 		if id != but {
-			cs.activate(now, sc.Shard, id, sc.call.req.Deadline, func(wire.Instant, error) {})
+			cs.activate(now, sc.Shard, id, sc.call, func(wire.Instant, error) {})
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/control"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine/memory"
@@ -42,11 +43,14 @@ type scene struct {
 	system bool
 	// network, if set, takes the messages to other nodes.
 	network func(*replica.Send)
+	// clock, if set, measures requests.
+	clock     *stopwatch.Clock
+	lastReply Reply
 }
 
 // newScene starts a worker of a node, which holds the replicas that the layout
 // places on it.
-func newScene(t testing.TB, node kv.NodeID, layout placement.Layout) *scene {
+func newScene(t testing.TB, node kv.NodeID, layout placement.Layout, setUp ...func(*scene)) *scene {
 	s := &scene{
 		t: t, node: node, layout: layout, now: wire.Instant(1000 * time.Second),
 		engine: memory.New(),
@@ -66,6 +70,9 @@ func newScene(t testing.TB, node kv.NodeID, layout placement.Layout) *scene {
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	s.must(err)
+	for _, f := range setUp {
+		f(s)
+	}
 	s.open(m)
 	return s
 }
@@ -76,7 +83,7 @@ func (s *scene) open(m placement.Map) {
 	s.worker, err = Open(Config{
 		Slot: Slot{Index: 0, Count: 1}, Node: s.node, Engine: s.engine, Log: s.log, Map: &m,
 		Timing: replica.DefaultTiming(), Bounds: replica.DefaultBounds(),
-		AutoCompaction: s.auto, Logger: slog.New(slog.DiscardHandler),
+		AutoCompaction: s.auto, Clock: s.clock, Logger: slog.New(slog.DiscardHandler),
 	}, s.now)
 	s.must(err)
 	s.worker.Replicas().SetFounders(s.layout.Nodes, 0)
@@ -110,6 +117,7 @@ func (s *scene) pass() {
 			s.sayf("%s", showSystemState(eff.System))
 		}
 		for i := range eff.Replies {
+			s.lastReply = eff.Replies[i]
 			s.sayf("%s", showReply(&eff.Replies[i]))
 		}
 		if eff.FlushSoon {

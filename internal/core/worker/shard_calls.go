@@ -26,6 +26,7 @@ func (cs *calls) askShard(
 	sc := &shardCall{
 		call: c, Call: shardrpc.Call{Shard: shard, Request: req, Policy: cs.policy(c, &req)},
 	}
+	sc.Account = c.req.account
 	sc.Done = func(now wire.Instant, resp *wire.Response) { cs.shardAnswered(now, sc, resp) }
 	c.shardCalls = append(c.shardCalls, sc)
 	cs.rpc.DoByMap(now, &sc.Call, c.mapVersion)

@@ -19,6 +19,8 @@ type Worker struct {
 	rpc *shardrpc.Client
 	// calls are the unanswered requests of clients.
 	calls calls
+	// timed are the requests to replicas here that may need notices.
+	timed []replica.Origin
 
 	replicas      Replicas
 	lifecycle     lifecycle
@@ -156,6 +158,7 @@ func (w *Worker) Tick(now wire.Instant) {
 	w.replicas.idle.tick(now)
 	w.calls.tick(now)
 	w.rpc.Tick(now)
+	w.sendNotices()
 }
 
 // publishAllocated passes a revision that the oracle has assigned on to the leaders
@@ -224,6 +227,9 @@ func (w *Worker) receiveRaft(now wire.Instant, from kv.NodeID, m *wire.Raft) {
 // serve handles a request to a shard of this worker.
 func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request) {
 	r, ok := w.replicas.touch(req.Shard)
+	if ok {
+		w.startTimer(&from, r, req)
+	}
 	anyMap := req.Map != nil && !req.Map.Once() && !req.Map.Linearizable
 	// Any such request reveals a map. Without a leader of the system shard, nothing else does.
 	if anyMap && from.Node != w.cfg.Node {
@@ -245,8 +251,7 @@ func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request)
 }
 
 func (w *Worker) respond(to replica.Origin, resp wire.Response) {
-	resp.ID = to.ID
-	w.out.Answers = append(w.out.Answers, replica.Answer{Node: to.Node, Response: resp})
+	w.out.Answers = append(w.out.Answers, to.Answer(resp))
 }
 
 // sendRequest sends a request to a shard, or serves it if the shard is here.

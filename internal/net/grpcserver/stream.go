@@ -40,7 +40,16 @@ type stream struct {
 
 	// header and trailer are metadata set by the handler. Only its goroutine uses them.
 	header, trailer metadata.MD
+	// measurement is set by EndAfterResponse.
+	measurement Measurement
 }
+
+// Measurement measures a call.
+type Measurement interface{ End() }
+
+// EndAfterResponse ends m once the response of a unary call has passed flow control, or the call
+// has failed. ctx must be the context that the handler got.
+func EndAfterResponse(ctx context.Context, m Measurement) { ctx.(*stream).measurement = m }
 
 // openStream opens a stream for a request, or refuses it.
 func (c *conn) openStream(id uint32, endStream bool, r request) {
@@ -124,6 +133,9 @@ func (st *stream) serveUnary(message *buffer) {
 		return nil
 	}
 	answer, err := m.unary.Handler(m.impl, st, decode, nil)
+	if st.measurement != nil {
+		defer st.measurement.End()
+	}
 	if err != nil {
 		st.finish(statusOf(err))
 		return

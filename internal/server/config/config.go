@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server/etcdflags"
+	"github.com/miruvor/miruvor/internal/server/tracing"
 )
 
 // DataRoot is the parent of the default data directories.
@@ -96,6 +97,10 @@ type Config struct {
 	StopWait                   time.Duration
 	Pprof                      bool
 
+	// Slow requests and traces.
+	SlowRequest, SlowResponse time.Duration
+	Tracing                   tracing.Config
+
 	// etcd's API. A KeepaliveInterval or KeepaliveTimeout of 0 means never.
 	WatchProgressInterval               time.Duration
 	StreamsMax                          uint32
@@ -131,6 +136,8 @@ func Default() Config {
 		CompactionRetention:   "0",
 		BackupEvery:           time.Hour,
 		BackupKeep:            7 * 24 * time.Hour,
+		SlowRequest:           slowRequestDefault,
+		Tracing:               tracing.Config{Address: "localhost:4317", ServiceName: "miruvor"},
 		ReadMode:              "lease",
 		RequestTimeout:        5 * time.Second,
 		RequestBytesMax:       kv.DefaultLimits.RequestBytesMax,

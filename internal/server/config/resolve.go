@@ -16,10 +16,12 @@ import (
 	"github.com/miruvor/miruvor/internal/core/control"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/net/netaddr"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/server/tracing"
 	"github.com/miruvor/miruvor/internal/storage"
 )
 
@@ -33,6 +35,8 @@ type Resolved struct {
 	PeerTLS          PeerTLS
 	Auth             auth.Policy
 	AuditLog         string
+	Meter            meter.Options
+	Tracing          tracing.Config
 	GRPC             etcdapi.ServerOptions
 	ProgressInterval time.Duration
 	StrictReconfig   bool
@@ -86,7 +90,7 @@ func (c Config) Resolve() (*Resolved, error) {
 	out := &Resolved{
 		ClientTLS: r.clientTLS(), PeerTLS: r.peerTLS(), Auth: r.authPolicy(),
 		AuditLog: c.AuditLog, GRPC: c.grpc(), StrictReconfig: c.StrictReconfig,
-		ProgressInterval: c.WatchProgressInterval,
+		ProgressInterval: c.WatchProgressInterval, Meter: r.meter(), Tracing: r.tracing(),
 	}
 	if c.AsEtcd {
 		r.resolveAsEtcd(out)

@@ -68,7 +68,6 @@ const (
 	ofStorage    = "the data is not stored by bbolt"
 	ofCompaction = "compaction adapts to the load"
 	ofDiscovery  = "they belong to v2 discovery"
-	ofTracing    = "there is no tracing"
 	useV3        = "etcd 3.7 has no v2 discovery either: use --discovery-endpoints"
 )
 
@@ -303,24 +302,15 @@ var Flags = []Flag{
 		Text: "the JSON API is always there",
 	},
 	{
-		Name: "warning-apply-duration", Default: "100ms", Effect: Ignored,
-		Text: "see the metrics of requests",
+		Name: "warning-apply-duration", Default: "100ms", Setting: "slow-request",
+		Text: "includes the wait for the log and the quorum",
 	},
-	{
-		Name: "warning-unary-request-duration", Default: "300ms", Effect: Ignored,
-		Text: "see the metrics of requests",
-	},
-	{Name: "enable-distributed-tracing", Default: "false", Effect: Ignored, Text: ofTracing},
-	{
-		Name: "distributed-tracing-address", Default: "localhost:4317", Effect: Ignored,
-		Text: ofTracing,
-	},
-	{
-		Name: "distributed-tracing-service-name", Default: "etcd", Effect: Ignored,
-		Text: ofTracing,
-	},
-	{Name: "distributed-tracing-instance-id", Effect: Ignored, Text: ofTracing},
-	{Name: "distributed-tracing-sampling-rate", Default: "0", Effect: Ignored, Text: ofTracing},
+	{Name: "warning-unary-request-duration", Default: "300ms", Setting: "slow-response"},
+	{Name: "enable-distributed-tracing", Default: "false", Setting: "tracing"},
+	{Name: "distributed-tracing-address", Default: "localhost:4317", Setting: "tracing-address"},
+	{Name: "distributed-tracing-service-name", Default: "etcd", Setting: "tracing-service-name"},
+	{Name: "distributed-tracing-instance-id", Setting: "tracing-instance-id"},
+	{Name: "distributed-tracing-sampling-rate", Default: "0", Setting: "tracing-sampling-rate"},
 
 	{Name: "version", Default: "false"},
 	{Name: "help", Default: "false"},

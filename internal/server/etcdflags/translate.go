@@ -68,6 +68,14 @@ func (t *Translation) add(name, value string) {
 	t.Settings = append(t.Settings, Setting{name, value})
 }
 
+// addDefault adds the setting of a flag that has etcd's default, where ours is another.
+func (t *Translation) addDefault(flag string) {
+	f := Find(flag)
+	if value, given := t.values[flag]; !given || value == f.Default {
+		t.add(f.Setting, f.Default)
+	}
+}
+
 func (t *Translation) refuse(format string, args ...any) {
 	t.problems = append(t.problems, fmt.Errorf(format, args...))
 }
@@ -103,6 +111,14 @@ var special = map[string]func(t *Translation, value string){
 	"peer-cert-allowed-cn":         func(*Translation, string) {}, // see translateTLS
 	"peer-cert-allowed-hostname":   func(*Translation, string) {},
 	"client-cert-allowed-hostname": func(*Translation, string) {},
+	"warning-apply-duration": func(t *Translation, value string) {
+		t.add("slow-request", value)
+		t.addDefault("warning-unary-request-duration")
+	},
+	"enable-distributed-tracing": func(t *Translation, value string) {
+		t.add("tracing", value)
+		t.addDefault("distributed-tracing-service-name")
+	},
 	"quota-backend-bytes": func(t *Translation, value string) {
 		if bytes, err := strconv.ParseInt(value, 10, 64); err == nil && bytes < 0 {
 			value = "0" // as in etcd, which has no limit then

@@ -9,6 +9,38 @@ import (
 // is idle. It does not block.
 func (w *Writer) Busy() time.Duration { return w.disk.elapsed() }
 
+// TakeSyncs returns the latency of the writes and syncs since its last call, 0 if there were none.
+// The current one counts once it has run for longer than the others.
+func (w *Writer) TakeSyncs() (mean, longest time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := w.syncs
+	w.syncs = syncTimes{}
+	if busy := w.Busy(); busy > s.longest {
+		s.add(busy)
+	}
+	return s.total / time.Duration(max(s.count, 1)), s.longest
+}
+
+type syncTimes struct {
+	count          int
+	total, longest time.Duration
+}
+
+func (s *syncTimes) add(took time.Duration) {
+	*s = syncTimes{s.count + 1, s.total + took, max(s.longest, took)}
+}
+
+// endSync stops the stopwatch, and counts its time if there were entries to sync.
+func (w *Writer) endSync(hadEntries bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if hadEntries {
+		w.syncs.add(w.disk.elapsed())
+	}
+	w.disk.stop()
+}
+
 // stopwatch is started and stopped by one goroutine, and read by others.
 type stopwatch struct {
 	made time.Time

@@ -3,6 +3,7 @@ package raftlog
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -56,6 +57,7 @@ type Writer struct {
 	notFull  sync.Cond
 	queue    []Job
 	waiting  int64 // bytes queued or being saved
+	syncs    syncTimes
 	closed   bool
 	failed   bool
 	stopped  sync.WaitGroup
@@ -175,6 +177,7 @@ func (w *Writer) save(jobs []Job) error {
 	for i := range jobs {
 		w.records = append(w.records, jobs[i].Records...)
 	}
+	hasEntries := slices.ContainsFunc(w.records, func(r Record) bool { return len(r.Entries) > 0 })
 	w.disk.start()
 	err := w.log.Append(w.records)
 	clear(w.records)
@@ -182,7 +185,7 @@ func (w *Writer) save(jobs []Job) error {
 	if err == nil {
 		err = w.log.syncData()
 	}
-	w.disk.stop()
+	w.endSync(hasEntries)
 	if err != nil {
 		return err
 	}

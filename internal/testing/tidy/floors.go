@@ -32,6 +32,9 @@ var floors = map[string]int{
 	"internal/core/keyspace":     1,  // every byte in the engine
 	"internal/core/rangestat":    1,  // how many keys a range has
 	"internal/core/readplan":     1,  // which replica serves a read
+	"internal/core/stopwatch":    1,  // the stages of a request
+	"internal/meter":             2,  // who asks for what, and how long it takes
+	"internal/server/tracing":    3,  // requests as OpenTelemetry spans
 	"internal/kv/kvtest":         2,  // the conformance suite of kv.Store
 	"internal/storage":           2,  // opens an engine by its name
 	"internal/storage/raftlog":   2,  // the shared durable log

@@ -1,0 +1,70 @@
+package auth
+
+import (
+	"context"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
+	"github.com/miruvor/miruvor/internal/net/certs"
+)
+
+// call is a client's call in progress. It is the one point at which calls are measured, for the
+// meter and the audit log alike. The node's own calls have the zero value.
+type call struct {
+	// auditEntry is nil without an audit log.
+	*auditEntry
+	keeper   *Keeper
+	ctx      context.Context
+	measured meter.Call
+	usage    meter.Usage
+}
+
+// audit begins a call, and returns the context for the guard. The caller must call end.
+func (k *Keeper) audit(ctx context.Context, name string) (context.Context, call) {
+	if ctx.Value(nodeKey{}) != nil {
+		return ctx, call{}
+	}
+	c := call{auditEntry: k.newAuditEntry(name), keeper: k, ctx: ctx}
+	c.usage.Operation = name
+	ctx, c.measured = k.policy.Meter.BeginCall(ctx, name)
+	return ctx, c
+}
+
+// caller returns who has called. Without authentication the user is the name in the client
+// certificate.
+func (c *call) caller() meter.Caller {
+	by := meter.Caller{User: c.measured.User(), Address: Address(c.ctx)}
+	if by.User == "" && c.keeper.Open() {
+		by.User = certs.ClientName(c.ctx)
+	}
+	return by
+}
+
+// end records the call with its error, and returns that error.
+func (c *call) end(err error) error {
+	if c.keeper != nil {
+		by := c.caller()
+		c.writeLine(by, c.measured.End(by, &c.usage, err), err)
+	}
+	return err
+}
+
+// endControl is end for a lease or a compaction.
+func (c *call) endControl(err error) error {
+	c.usage.Kind = meter.KindControl
+	return c.end(err)
+}
+
+// Viewer returns what the caller may see of a report of the meter: with the role root all
+// requests, else their own. It needs a user, but no quorum. report is the call's name.
+func (k *Keeper) Viewer(ctx context.Context, report string) (v meter.Viewer, err error) {
+	ctx, a := k.audit(ctx, report)
+	err = k.check(ctx, true, func(u *User, r *rights) error {
+		if !r.root {
+			v = meter.Viewer{User: u.Name, Keys: kv.JoinRanges(slices.Concat(r.read, r.write))}
+		}
+		return nil
+	})
+	return v, a.end(err)
+}

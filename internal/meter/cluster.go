@@ -1,0 +1,95 @@
+package meter
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Cluster passes questions between nodes, over their peer connections. It needs no quorum, and
+// checks no permissions.
+type Cluster interface {
+	// Answer makes f answer the questions on a topic. f must be quick, and safe for concurrent use.
+	Answer(topic string, f func(query []byte) []byte)
+	// AskAll returns the answer of each node, this one's first, within about a second.
+	AskAll(ctx context.Context, topic string, query []byte) []Answer
+}
+
+// Answer is the answer of a node, or why there is none.
+type Answer struct {
+	Node kv.NodeID
+	Name string
+	Data []byte
+	Err  error
+}
+
+// Viewer is the one who asks for a report. The zero Viewer sees everything.
+type Viewer struct {
+	// User sees only their own requests, and only those that overlap Keys: the name may have
+	// belonged to somebody else.
+	User string
+	Keys kv.RangeSet
+}
+
+func (v Viewer) sees(keys kv.Range) bool { return v.User == "" || v.Keys.Overlaps(keys) }
+
+// Scope says what a report leaves out.
+type Scope struct {
+	// Partial means that a node has not answered.
+	Partial bool `json:"partial"`
+	// OnlyUser is set if the report has only the requests of this user.
+	OnlyUser string `json:"only_user,omitempty"`
+}
+
+// Source is a node that was asked for a report.
+type Source struct {
+	ID   kv.NodeID `json:"id"`
+	Name string    `json:"name"`
+	// Error says why its requests are missing.
+	Error string `json:"error,omitempty"`
+}
+
+// question is a query on behalf of a user, or "" for all.
+type question[Q any] struct {
+	User  string `json:"user"`
+	Query Q      `json:"query"`
+}
+
+func answerJSON[Q, A any](c Cluster, topic string, f func(user string, query Q) A) {
+	c.Answer(topic, func(data []byte) []byte {
+		var q question[Q]
+		if json.Unmarshal(data, &q) != nil {
+			return nil // the asking node reports that it can't read this
+		}
+		return encode(f(q.User, q.Query))
+	})
+}
+
+// gather asks all nodes, and passes their answers to take in the order of their IDs. The answer
+// of a Source with an error is empty.
+func gather[Q, A any](
+	ctx context.Context, c Cluster, topic string, q question[Q], take func(Source, *A),
+) Scope {
+	scope := Scope{OnlyUser: q.User}
+	answers := c.AskAll(ctx, topic, encode(q))
+	slices.SortFunc(answers, func(a, b Answer) int { return cmp.Compare(a.Node, b.Node) })
+	for _, a := range answers {
+		from, answer := Source{ID: a.Node, Name: a.Name}, new(A)
+		if err := cmp.Or(a.Err, json.Unmarshal(a.Data, answer)); err != nil {
+			from.Error, scope.Partial, answer = err.Error(), true, new(A)
+		}
+		take(from, answer)
+	}
+	return scope
+}
+
+func encode(v any) []byte {
+	data, err := json.Marshal(v)
+	if err != nil {
+		panic(err) // finite numbers and strings always have a JSON form
+	}
+	return data
+}
