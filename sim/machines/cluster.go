@@ -24,6 +24,9 @@ type template struct {
 	joinsToo bool
 }
 
+// isEtcds reports whether etcd's flags give such settings. Then any quorum founds the cluster.
+func (t template) isEtcds() bool { return t.replicas == 5 && !t.joinsToo }
+
 // cluster is what the operator means to run.
 type cluster struct {
 	*world

@@ -111,7 +111,7 @@ func (m *machine) settings() lifecycle.Settings {
 			Incarnation: kv.Incarnation(m.rng.Uint64() | 1), Process: m.rng.Uint64(),
 		},
 		Token: t.token, Join: m.flags.join, Reachable: t.reachable, Dir: "data", Logger: discard,
-		MayFound: m.flags.mayFound(),
+		MayFound: m.flags.mayFound(), ByQuorum: t.isEtcds(),
 	}
 	if founders == nil {
 		founders = []*machine{m}

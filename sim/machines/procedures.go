@@ -25,12 +25,16 @@ var procedures = []struct {
 
 const membersMax = 6
 
-// found starts the founders. One may lose its disk meanwhile.
+// found starts the founders, perhaps a quorum first. One may lose its disk meanwhile.
 func (c *cluster) found() bool {
 	for range c.size {
 		c.members = append(c.members, c.newMachine())
 	}
 	c.listFounders()
+	if c.isEtcds() && c.size >= 3 {
+		c.startAll(shuffled(c.world, c.members)[:c.size/2+1])
+		c.wait(4*time.Second + c.upTo(4*time.Second))
+	}
 	c.startAll(c.members)
 	if m := pick(c.world, c.members); c.size >= 3 && c.chance(0.3) {
 		c.wait(c.upTo(300 * time.Millisecond))
