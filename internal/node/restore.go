@@ -47,8 +47,8 @@ func Restore(c Config, from repair.Backup) (repair.Restoration, error) {
 	return done, err
 }
 
-// tokenPrefix is the prefix of the tokens of clusters that started from a backup, and
-// of no others: only nodes that restored the backup may found them.
+// tokenPrefix is the prefix of the tokens of clusters that started from a backup, before
+// a hash: only nodes that restored the backup may found them.
 const tokenPrefix = "restored-"
 
 // restoredToken returns the token of a cluster that starts from a backup, with first
@@ -66,7 +66,11 @@ func (cl Cluster) restoredToken(
 }
 
 // isRestored reports whether the token belongs to a cluster that started from a backup.
-func (cl Cluster) isRestored() bool { return strings.HasPrefix(cl.Token, tokenPrefix) }
+func (cl Cluster) isRestored() bool {
+	digits, ok := strings.CutPrefix(cl.Token, tokenPrefix)
+	sum, err := hex.DecodeString(digits)
+	return ok && err == nil && len(sum) == sha256.Size/2 // people choose restored-1 too
+}
 
 func (c Config) validateRestore(bump kv.Revision) error {
 	err := c.Validate()

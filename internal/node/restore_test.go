@@ -448,7 +448,7 @@ func emptyBackup(t *testing.T) []byte {
 func TestUnrestoredNodeFoundsNothing(t *testing.T) {
 	t.Parallel()
 	for size := range 2 {
-		c := planCluster(t, size+1, Cluster{Token: tokenPrefix + "1"},
+		c := planCluster(t, size+1, Cluster{Token: tokenPrefix + strings.Repeat("1", 32)},
 			Config{Durability: DurabilityOS})
 		failed := make([]error, len(c.nodes))
 		for i := range c.nodes {
@@ -480,7 +480,7 @@ func TestRestoreRefuses(t *testing.T) {
 		}
 	}
 	memory, named := cfg, cfg
-	memory.Durability, named.Cluster.Token = DurabilityMemory, tokenPrefix+"x"
+	memory.Durability, named.Cluster.Token = DurabilityMemory, tokenPrefix+strings.Repeat("0", 32)
 	try(memory, o.file, 0, kv.ErrInvalid, "durability")
 	try(named, o.file, 0, kv.ErrInvalid, "initial-cluster-token")
 	joins, exists := cfg, cfg
