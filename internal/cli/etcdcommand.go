@@ -20,6 +20,7 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/settings"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/notation"
 	"github.com/miruvor/miruvor/internal/server"
 	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/server/discovery"
@@ -156,6 +157,8 @@ func (e *etcdCommand) apply(t *etcdflags.Translation, values etcdflags.Values) {
 	c := &e.start.settings.Config
 	c.StrictReconfig = values.Get("strict-reconfig-check") == "true"
 	c.MemberURLs, c.Discovers, e.start.discovery = t.Members, t.Discovery != nil, t.Discovery
+	c.Sites.Origins = notation.List(values["cors"])
+	c.Sites.Hosts = notation.List(values["host-whitelist"])
 	for _, s := range t.Settings {
 		_ = e.flags.Set(s.Name, s.Value) // errors are kept until the start
 	}

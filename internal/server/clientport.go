@@ -99,7 +99,8 @@ func newClientServer(
 	s.gateway, err = gateway.New(gateway.Options{
 		Server: s.grpc, Store: behind, Maintainer: behind,
 		Limits: limits, RequestTimeout: timeout, Next: dashboard.New(own), Opened: s.acceptsGRPC,
-		Hostnames: hostnames(c), Registry: registry,
+		Hostnames: append(hostnames(c), c.Sites.Hosts...), Origins: c.Sites.Origins,
+		Registry: registry,
 	})
 	if err == nil {
 		if err = s.enableTLS(c, registry); err != nil {
@@ -111,7 +112,7 @@ func newClientServer(
 		users.Close()
 		return nil, err
 	}
-	s.last.next = s.gateway
+	s.last.next = gateway.OnlyHosts(c.Sites.Hosts, s.gateway)
 	s.http.Handler = &s.last
 	s.serve(failed)
 	if len(o.Listeners.Metrics) > 0 {

@@ -59,6 +59,8 @@ type Options struct {
 	// Hostnames are names that local browsers may use for this machine, in addition to
 	// those in its hosts file.
 	Hostnames []string
+	// Origins are other sites whose pages may call etcd's API.
+	Origins []string
 	// Limits bound the JSON of a message; zero is kv.DefaultLimits.
 	Limits kv.Limits
 	// Registry, if not nil, gets the metrics of health checks.
@@ -69,6 +71,7 @@ type Options struct {
 type Gateway struct {
 	next          http.Handler
 	browserPolicy *browserPolicy
+	origins       []string
 	// services are the routes below /v3/, probes the others.
 	services *websockets
 	probes   map[string]http.Handler
@@ -92,7 +95,7 @@ func New(opts Options) (*Gateway, error) {
 	}
 	return &Gateway{
 		next: opts.Next, browserPolicy: newBrowserPolicy(opts.Hostnames), services: services,
-		link: link, probes: newProbes(&opts), opened: opts.Opened,
+		link: link, probes: newProbes(&opts), opened: opts.Opened, origins: opts.Origins,
 	}, nil
 }
 
@@ -106,7 +109,11 @@ func (g *Gateway) Close() error {
 // ServeHTTP implements http.Handler.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header()["X-Content-Type-Options"] = noSniff
-	if why := g.browserPolicy.refusal(r); why != "" {
+	if g.allowOrigin(w, r) {
+		if r.Method == http.MethodOptions {
+			return
+		}
+	} else if why := g.browserPolicy.refusal(r); why != "" {
 		refusePage(w, r, why)
 		return
 	}

@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	txnOpsCeil = 100_000
+	requestBytesMin = 1 << 10
+	txnOpsCeil      = 100_000
 	// progressIntervalMin is etcd's.
 	progressIntervalMin = 100 * time.Millisecond
 )
@@ -20,7 +21,7 @@ func (r *resolver) checkZeros() {
 }
 
 func (r *resolver) checkRequests() {
-	r.within("max-request-bytes", r.RequestBytesMax, 1<<10, node.RequestBytesCeil)
+	r.within("max-request-bytes", r.RequestBytesMax, requestBytesMin, node.RequestBytesCeil)
 	r.within("max-txn-ops", r.TxnOpsMax, 1, txnOpsCeil)
 	r.atLeast("watch-progress-notify-interval", r.WatchProgressInterval, progressIntervalMin)
 	r.atLeast("grpc-keepalive-min-time", r.KeepaliveMinTime, 0)

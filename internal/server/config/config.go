@@ -44,6 +44,8 @@ type Config struct {
 	Client, Peer, Metrics          string
 	AdvertiseClient, AdvertisePeer string
 
+	Sites Sites
+
 	// TLS.
 	ClientCerts, PeerCerts certs.Files
 	ClientCertRequired     bool
@@ -115,6 +117,9 @@ type Config struct {
 	AutoSplitBytes, AutoSplitLoad int64
 	SnapshotRate                  int64
 }
+
+// Sites has etcd's --cors and --host-whitelist.
+type Sites struct{ Origins, Hosts []string }
 
 // Default returns the settings of a single node on loopback. Those of etcd's API are etcd's.
 func Default() Config {

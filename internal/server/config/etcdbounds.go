@@ -20,6 +20,8 @@ func (r *resolver) fitBounds() {
 	}
 	fit(r, "bcrypt-cost", &r.BcryptCost, min(r.BcryptCost, auth.BcryptCostMax))
 	fit(r, "max-txn-ops", &r.TxnOpsMax, min(max(r.TxnOpsMax, 1), txnOpsCeil))
+	size := &r.RequestBytesMax
+	fit(r, "max-request-bytes", size, min(max(*size, requestBytesMin), node.RequestBytesCeil))
 	fit(r, "token-ttl", &r.TokenTTL, max(cmp.Or(r.TokenTTL, defaults.TokenTTL), time.Second))
 	progress := &r.WatchProgressInterval
 	*progress = cmp.Or(max(*progress, 0), defaults.WatchProgressInterval)

@@ -31,7 +31,7 @@ func (r *resolver) resolveAsEtcd(out *Resolved) {
 	}
 	plain := r.resolvePeerURLs(out, listed, memberURLs)
 	moreClients := r.resolveClientURLs(out)
-	out.Node = r.node()
+	out.Node, out.Sites = r.node(), r.Sites
 	out.Node.MoreClients = moreClients
 	out.Node.Cluster = r.cluster(listed != "")
 	cluster := &out.Node.Cluster

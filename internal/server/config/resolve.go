@@ -40,6 +40,7 @@ type Resolved struct {
 	GRPC             etcdapi.ServerOptions
 	ProgressInterval time.Duration
 	StrictReconfig   bool
+	Sites            Sites
 	// PeerURLs are those that the node advertises, with AsEtcd.
 	PeerURLs []netaddr.URL
 	// MustDiscover is true if the caller has to discover Config.MemberURLs, and resolve again.

@@ -171,14 +171,8 @@ var Flags = []Flag{
 		Name: "bcrypt-cost", Default: "10", Setting: "bcrypt-cost",
 		Text: "from 4 to 16",
 	},
-	{
-		Name: "cors", Default: "*", Effect: Ignored,
-		Text: "requests of other sites' pages are refused",
-	},
-	{
-		Name: "host-whitelist", Default: "*", Effect: Ignored,
-		Text: "browsers may use only names of the machine on loopback, programs any name",
-	},
+	{Name: "cors", Default: "*", Text: "only origins that it names may call; `*` allows none"},
+	{Name: "host-whitelist", Default: "*"},
 
 	{Name: "auto-compaction-mode", Default: "periodic", Setting: "auto-compaction-mode"},
 	{Name: "auto-compaction-retention", Default: "0", Setting: "auto-compaction-retention"},

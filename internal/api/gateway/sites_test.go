@@ -1,0 +1,30 @@
+package gateway
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+)
+
+func TestListedSites(t *testing.T) {
+	ok := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	handler := OnlyHosts([]string{"node"}, &Gateway{
+		next: ok, probes: map[string]http.Handler{"/version": ok},
+		browserPolicy: newBrowserPolicy(nil), origins: []string{"*", "http://app"},
+	})
+	for request, want := range map[[3]string]int{
+		{"OPTIONS", "http://node:1/v3/kv/put", "http://app"}: http.StatusOK,
+		{"POST", "http://node:1/version", "http://app"}:      http.StatusOK,
+		{"POST", "http://node:1/version", "http://other"}:    http.StatusForbidden,
+		{"POST", "http://node:1/v1/txn", "http://app"}:       http.StatusForbidden,
+		{"GET", "http://other:1/version", ""}:                http.StatusMisdirectedRequest,
+	} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(request[0], request[1], nil)
+		r.Header.Set("Origin", request[2])
+		handler.ServeHTTP(w, r)
+		mayRead := w.Header().Get("Access-Control-Allow-Origin") != ""
+		if w.Code != want || mayRead != (want == http.StatusOK) {
+			t.Errorf("%v: status %d, %v", request, w.Code, w.Header())
+		}
+	}
+}
