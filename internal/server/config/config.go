@@ -17,7 +17,6 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node"
-	"github.com/miruvor/miruvor/internal/server/etcdflags"
 	"github.com/miruvor/miruvor/internal/server/tracing"
 )
 
@@ -57,7 +56,7 @@ type Config struct {
 	CipherSuites           string
 	PeerAllowedNames       string
 	AllowPlaintext         bool
-	EtcdTLS                etcdflags.TLS
+	EtcdTLS                EtcdTLS
 
 	// Authentication.
 	TokenTTL                    time.Duration
@@ -116,6 +115,12 @@ type Config struct {
 	AutoSplit                     bool
 	AutoSplitBytes, AutoSplitLoad int64
 	SnapshotRate                  int64
+}
+
+// EtcdTLS is etcdflags.TLS. Programs that embed a server don't link that package.
+type EtcdTLS struct {
+	PeerAuto, PeerCertRequired, PeerAnyHost bool
+	SelfSignedYears                         uint64
 }
 
 // Sites has etcd's --cors and --host-whitelist.
