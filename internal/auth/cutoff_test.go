@@ -93,12 +93,39 @@ func TestNewLeader(t *testing.T) {
 		synctest.Wait()
 		records.cut.Store(true)
 		time.AfterFunc(3*time.Second, func() { records.cut.Store(false) })
-		if _, err := keeper.SignIn(t.Context(), "alice", "alice"); err != nil {
+		if _, err := keeper.SignIn(t.Context(), "alice", "guess"); !errors.Is(err, auth.ErrSignIn) {
+			t.Errorf("a wrong password: %v", err)
+		}
+	})
+}
+
+// A node that is cut off issues a token that shows its status, and outlasts no revocation.
+func TestSignInWithoutQuorum(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		t := c.t
+		c.enable()
+		records := &remoteRecords{Store: c.store}
+		keeper := auth.NewKeeper(records, slog.New(slog.DiscardHandler), auth.Policy{BcryptCost: 4})
+		defer keeper.Close()
+		guard := auth.NewGuard(c.store, keeper)
+		synctest.Wait()
+		records.cut.Store(true)
+		c.change(auth.DeleteUser("alice"))
+		if _, err := keeper.SignIn(t.Context(), "alice", "guess"); !errors.Is(err, kv.ErrNotReady) {
+			t.Errorf("a wrong password: %v", err)
+		}
+		begin := time.Now()
+		token, err := keeper.SignIn(t.Context(), "alice", "alice")
+		if err != nil || time.Since(begin) > time.Second {
+			t.Fatalf("after %v: %v", time.Since(begin), err)
+		}
+		alice := auth.NewContext(t.Context(), auth.Credentials{Token: token})
+		if _, err := guard.Statuses(alice); err != nil {
 			t.Error(err)
 		}
-		records.cut.Store(true)
-		if _, err := keeper.SignIn(t.Context(), "alice", "alice"); !errors.Is(err, kv.ErrNotReady) {
-			t.Errorf("without a leader: %v", err)
+		records.cut.Store(false)
+		if err := guard.RequireUser(alice); !errors.Is(err, auth.ErrToken) {
+			t.Errorf("the token of a deleted user: %v", err)
 		}
 	})
 }

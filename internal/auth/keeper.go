@@ -359,31 +359,6 @@ func (k *Keeper) SignIn(ctx context.Context, name, password string) (string, err
 	return token, a.end(err)
 }
 
-func (k *Keeper) signIn(ctx context.Context, name, password string) (string, error) {
-	v, err := k.newest(ctx)
-	if err != nil {
-		return "", err
-	}
-	if !v.tables.Enabled {
-		return "", ErrNotEnabled
-	}
-	if k.policy.JWT == nil {
-		if v, err = k.withTokenKey(ctx, v); err != nil {
-			return "", err
-		}
-	}
-	u, err := k.passwords.user(ctx, &v.tables, name, password)
-	if err != nil {
-		k.log.Warn("a wrong password was given", "user", name)
-		return "", err
-	}
-	expiry := time.Now().Add(k.policy.tokenTTL())
-	if k.policy.JWT != nil {
-		return k.policy.JWT.sign(u.Name, v.tables.Revision, expiry)
-	}
-	return newToken(v.tables.TokenKey, &u, expiry), nil
-}
-
 // HashPassword returns the hash to store for a password. The caller needs the role
 // root, since it takes much CPU time.
 func (k *Keeper) HashPassword(ctx context.Context, password string) ([]byte, error) {
