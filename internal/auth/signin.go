@@ -64,4 +64,3 @@ func (k *Keeper) issueToken(
 	}
 	return newToken(v.tables.TokenKey, &u, expiry), nil
 }
-

@@ -1,5 +1,7 @@
 package kv
 
+import "time"
+
 // Loss describes an unreachable node. In LostIn seconds its replicas will be rebuilt on
 // other nodes; Lost is set once that has started. The leader of the system shard decides.
 type Loss struct {
@@ -8,6 +10,14 @@ type Loss struct {
 	// DeclaredLost is true if a recovery declared the node's data directory lost, and no
 	// new one has replaced it.
 	DeclaredLost bool `json:"declared_lost,omitempty"`
+}
+
+// Downtime says since when a node can't be reached. It is zero for one that can.
+type Downtime struct {
+	DownSince time.Time `json:"down_since,omitzero"`
+	// DownEarlier is true if the node was already down when the reporting process first tried to
+	// reach it, at DownSince.
+	DownEarlier bool `json:"down_earlier,omitempty"`
 }
 
 // Contact is what the reporting node remembers of another.

@@ -100,6 +100,8 @@ type Status struct {
 	Storage StorageStatus `json:"storage"`
 	// Alarms are the alarms known to the node.
 	Alarms []Alarm `json:"alarms,omitempty"`
+	// Certificates say when the node's certificates expire.
+	Certificates []Certificate `json:"certificates,omitempty"`
 	// Backups describe the cluster's automatic backups, nil if this node makes none.
 	Backups *BackupStatus `json:"backups,omitempty"`
 	Shards  []ShardStatus `json:"shards"`
@@ -196,6 +198,7 @@ type NodeStatus struct {
 	// gets no new ones.
 	Drained bool `json:"drained,omitempty"`
 	Loss
+	Downtime
 	// Problem explains why the node is unreachable, relayed or refused.
 	Problem string `json:"problem,omitempty"`
 }

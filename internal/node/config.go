@@ -128,6 +128,8 @@ type Config struct {
 	AutoCompaction control.AutoCompaction
 	// Backups are the automatic backups of the cluster.
 	Backups archive.Plan
+	// Certificates are those of all ports, for the status. It may be nil.
+	Certificates *certs.Sources
 	// QuotaBytes is the engine's maximum size on disk without garbage, above which the node
 	// raises kv.AlarmNoSpace. With 0 the disk is the limit. A part of the disk is kept free
 	// in any case.

@@ -23,7 +23,7 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		Version: n.cfg.Version, Storage: n.space.storage(), Alarms: slices.Clone(n.alarms()),
 		Backups: n.backups.Status(), PlacementSettings: n.placementSettings(),
 		MapVersion: n.shards.Map().Version(), Founding: n.membership.state().Founding.ID(),
-		Stopping: n.wantsToStop.Load(),
+		Stopping: n.wantsToStop.Load(), Certificates: n.certificates(),
 	}
 	st.Storage.Slow, st.Revision = n.slowDisk.isSlow(), n.answered.Get()
 	st.Storage.NoRoomFor = n.snapshots.room.lacking()
@@ -66,6 +66,17 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 			n.cfg.AdvertisePeer, n.cfg.adviseOnUnreachable())
 	}
 	return st, ctx.Err()
+}
+
+func (n *Node) certificates() (list []kv.Certificate) {
+	now := time.Now()
+	for _, e := range n.cfg.Certificates.Expiries() {
+		list = append(list, kv.Certificate{
+			Port: e.Port, Kind: e.Kind, Name: e.Cert.Subject.CommonName, Expires: e.Cert.NotAfter,
+			Due: e.IsDue(now), Expired: now.After(e.Cert.NotAfter),
+		})
+	}
+	return list
 }
 
 func (n *Node) placementSettings() kv.PlacementSettings {
@@ -139,6 +150,9 @@ func (n *Node) nodeStatus(joining, voting map[kv.NodeID]bool) []kv.NodeStatus {
 				if founder.ID == node.ID {
 					st.Client, st.Connected = founder.Client, true
 				}
+			}
+			if !st.Connected {
+				st.Downtime = link.Downtime
 			}
 			// A founder that has moved may still tell its address among the founders.
 			if link.Connected && link.Node.Peer != node.Peer && told.Peer != node.Peer {

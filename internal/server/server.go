@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/server/nodelog"
@@ -74,6 +75,7 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	if err := s.openAuditLog(&c, o.Stderr, registry); err != nil {
 		return err
 	}
+	c.Node.Certificates = new(certs.Sources)
 	if err := s.enablePeerTLS(&c, registry); err != nil {
 		return err
 	}

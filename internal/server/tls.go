@@ -43,6 +43,7 @@ func (s *clientServer) enableTLS(c *config.Resolved, registry *prometheus.Regist
 		c.Node.Logger.Warn("accepts connections without TLS as well, because of --allow-plaintext")
 	}
 	registry.MustRegister(source)
+	c.Node.Certificates.Add(source)
 	refused.source = source
 	options := c.ClientTLS.Options
 	options.Source = source
@@ -139,6 +140,7 @@ func (s *Server) peerSource(c *config.Resolved) (*certs.Source, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.Node.Certificates.Add(source)
 	ctx, cancel := context.WithCancel(context.Background())
 	var reloading sync.WaitGroup
 	reloading.Go(func() { source.Watch(ctx) })

@@ -36,12 +36,33 @@ func (t *topology) print(out io.Writer, all bool) error {
 	for _, warning := range t.Warnings {
 		fmt.Fprintln(out, term.Wrapped("warning: "+warning, term.LineMax-2, "  "))
 	}
-	fmt.Fprintf(out, "\ncluster %v, revision %d, version %s\nsurvives %s\n\n",
+	fmt.Fprintf(out, "\ncluster %v, revision %d, version %s\nsurvives %s\n",
 		t.Cluster, int64(t.Revision), t.versions(), nodeFailures(t.Survives))
+	t.printDates(out)
+	fmt.Fprintln(out)
 	if err := t.printNodes(out); err != nil {
 		return err
 	}
 	return t.printShards(out, all)
+}
+
+// printDates prints the last backup, the end of the certificates, and since when nodes are down.
+func (t *topology) printDates(out io.Writer) {
+	if b := t.Backups; b != nil && b.Time != nil {
+		fmt.Fprintln(out, "last backup", overview.FormatTime(*b.Time))
+	}
+	if first := t.FirstExpiry(); !first.IsZero() {
+		fmt.Fprintln(out, "certificates valid until", overview.FormatTime(first))
+	}
+	for _, n := range t.Nodes {
+		since := overview.FormatTime(n.DownSince)
+		if n.DownEarlier {
+			since += " or earlier"
+		}
+		if !n.DownSince.IsZero() {
+			fmt.Fprintf(out, "no contact with %s since %s\n", n.Name, since)
+		}
+	}
 }
 
 // nodeFailures puts a number of failed nodes in words.

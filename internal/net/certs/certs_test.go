@@ -307,9 +307,10 @@ func TestMetrics(t *testing.T) {
 			got[name.String()] = m.GetGauge().GetValue() + m.GetCounter().GetValue()
 		}
 	}
+	authorityEnd := p.source(p.ca).Latest().Cert.Leaf.NotAfter
 	const expiry = "miruvor_tls_certificate_expiry_timestamp_seconds "
 	want := map[string]float64{
-		expiry + "authority client":                   float64(set.authorityEnd.Unix()),
+		expiry + "authority client":                   float64(authorityEnd.Unix()),
 		expiry + "own client":                         float64(set.Cert.Leaf.NotAfter.Unix()),
 		"miruvor_tls_handshake_failures_total client": 1,
 	}

@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"os"
 	"strings"
-	"time"
 )
 
 // Files are paths of PEM files.
@@ -32,8 +31,8 @@ type Set struct {
 	DialCert *tls.Certificate
 	// Authority is nil if Files.Authority is empty.
 	Authority *x509.CertPool
-	// authorityEnd is the earliest expiry time in Authority.
-	authorityEnd time.Time
+	// expiries has one entry for each kind of certificate in the files, without Port.
+	expiries []Expiry
 	// sum is a checksum of the files.
 	sum [sha256.Size]byte
 }
@@ -62,12 +61,14 @@ func Load(files Files) (*Set, error) {
 		if s.Cert, err = pair(files, contents[0], contents[1]); err != nil {
 			return nil, err
 		}
+		s.noteChain(kindOwn, files.Cert, contents[0])
 	}
 	if dial := (Files{Cert: files.DialCert, Key: files.DialKey}); dial.Cert != "" {
 		var err error
 		if s.DialCert, err = pair(dial, contents[3], contents[4]); err != nil {
 			return nil, err
 		}
+		s.noteChain(kindDial, dial.Cert, contents[3])
 	}
 	if files.Authority != "" {
 		found, err := authority(files.Authority, contents[2])
@@ -77,9 +78,7 @@ func Load(files Files) (*Set, error) {
 		s.Authority = x509.NewCertPool()
 		for _, cert := range found {
 			s.Authority.AddCert(cert)
-			if s.authorityEnd.IsZero() || cert.NotAfter.Before(s.authorityEnd) {
-				s.authorityEnd = cert.NotAfter
-			}
+			s.noteExpiry(kindAuthority, files.Authority, cert)
 		}
 	}
 	return s, nil

@@ -1,14 +1,12 @@
 package certs
 
 import (
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 )
 
 func (s *Source) expiryMetric() *prometheus.Desc {
 	return prometheus.NewDesc("miruvor_tls_certificate_expiry_timestamp_seconds",
-		"Expiry of the node's certificate, or the earliest in its CA bundle, in Unix time.",
+		"Earliest expiry of the node's own, intermediate or authority certificates, in Unix time.",
 		[]string{"certificate"}, prometheus.Labels{"port": s.port})
 }
 
@@ -25,20 +23,10 @@ func (s *Source) Describe(out chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (s *Source) Collect(out chan<- prometheus.Metric) {
-	expiry := func(certificate string, end time.Time) {
-		if !end.IsZero() {
-			out <- prometheus.MustNewConstMetric(s.expiryMetric(), prometheus.GaugeValue,
-				float64(end.Unix()), certificate)
-		}
+	for _, e := range s.expiries() {
+		out <- prometheus.MustNewConstMetric(s.expiryMetric(), prometheus.GaugeValue,
+			float64(e.Cert.NotAfter.Unix()), e.Kind)
 	}
-	set := s.Latest()
-	if set.Cert != nil {
-		expiry("own", set.Cert.Leaf.NotAfter)
-	}
-	if set.DialCert != nil {
-		expiry("dial", set.DialCert.Leaf.NotAfter)
-	}
-	expiry("authority", set.authorityEnd)
 	out <- prometheus.MustNewConstMetric(s.failuresMetric(), prometheus.CounterValue,
 		float64(s.failures.Load()))
 }

@@ -10,9 +10,7 @@ import (
 const (
 	// reloadInterval is the time between two reads of the files.
 	reloadInterval = 5 * time.Second
-	// expiryNotice is how long before its expiry a certificate causes warnings,
-	// warnInterval the time between two of them.
-	expiryNotice = 30 * 24 * time.Hour
+	// warnInterval is the time between two warnings about an expiry.
 	warnInterval = 24 * time.Hour
 )
 
@@ -79,7 +77,7 @@ func (s *Source) reload() (changed bool, err error) {
 		return false, err
 	}
 	s.latest.Store(set)
-	s.log.Info("has read changed certificate files", "port", s.port, "expires", set.expiry())
+	s.log.Info("has read changed certificate files", "port", s.port, "expires", s.expiry())
 	return true, nil
 }
 
@@ -100,35 +98,4 @@ func (r *repeatedError) isSecond(err error) bool {
 	}
 	r.times++
 	return r.times == 2
-}
-
-// expiry returns the earliest expiry time in the set, including the authority's.
-func (s *Set) expiry() time.Time {
-	end := s.authorityEnd
-	if s.Cert != nil && (end.IsZero() || s.Cert.Leaf.NotAfter.Before(end)) {
-		end = s.Cert.Leaf.NotAfter
-	}
-	return end
-}
-
-func (s *Source) warnOfExpiry(now time.Time) {
-	set := s.Latest()
-	warn := func(path string, end time.Time) {
-		switch left := end.Sub(now); {
-		case end.IsZero() || left > expiryNotice:
-		case left <= 0:
-			s.log.Error("certificate has expired: replace the file; no restart is needed",
-				"port", s.port, "file", path, "expired", end)
-		default:
-			s.log.Warn("certificate expires soon: replace the file; no restart is needed",
-				"port", s.port, "file", path, "expires", end, "days", int(left.Hours()/24))
-		}
-	}
-	if set.Cert != nil {
-		warn(s.files.Cert, set.Cert.Leaf.NotAfter)
-	}
-	if set.DialCert != nil {
-		warn(s.files.DialCert, set.DialCert.Leaf.NotAfter)
-	}
-	warn(s.files.Authority, set.authorityEnd)
 }

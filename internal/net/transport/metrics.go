@@ -51,6 +51,8 @@ type PeerStatus struct {
 	Connected, Heard bool
 	// ConnectedAt is when the connection to the peer was made.
 	ConnectedAt time.Time
+	// Downtime says when the last connection ended. It has no meaning while there is one.
+	Downtime kv.Downtime
 	// Via is the relay of the detour to the peer, 0 if there is a direct connection or
 	// none.
 	Via kv.NodeID

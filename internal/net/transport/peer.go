@@ -40,6 +40,7 @@ type peer struct {
 	in       *inbound // the last connection that the peer dialled, nil before the first
 	out      *conn    // the connection that run sends on, nil if there is none
 	problems problems
+	downtime kv.Downtime
 }
 
 // problems are the last logged errors of the two directions, "" if there is none.
@@ -78,6 +79,7 @@ func (t *Transport) startPeer(node wire.Node) *peer {
 		queues: newQueues(t.opts.Limits), redial: make(chan struct{}, 1),
 	}
 	p.problems.out = "not reached yet"
+	p.downtime = kv.Downtime{DownSince: time.Now().UTC(), DownEarlier: true}
 	p.ctx, p.stop = context.WithCancel(t.ctx)
 	t.running.Go(p.run)
 	return p
@@ -205,7 +207,7 @@ func (p *peer) status() PeerStatus {
 		Node: p.node, Via: p.viaLocked(), Connected: p.connected.Load(), Heard: p.in.open(),
 		Problem: cmp.Or(p.problems.out, p.problems.in), RefusedAt: p.problems.refusedAt,
 		ConnectedAt: connectedAt, Queued: p.queue.len(), Counters: p.counters.snapshot(),
-		RefusedAsCopy: p.problems.asCopy,
+		RefusedAsCopy: p.problems.asCopy, Downtime: p.downtime,
 	}
 }
 

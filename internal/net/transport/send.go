@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // run keeps a connection to the peer and sends the queued messages, until the peer is
@@ -155,6 +156,9 @@ func (p *peer) dropOversize(msgs []wire.Message) []wire.Message {
 func (p *peer) setOut(c *conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if c == nil {
+		p.downtime = kv.Downtime{DownSince: time.Now().UTC()}
+	}
 	p.out = c
 	if c != nil && c.detour == nil {
 		p.node.Peer = c.address

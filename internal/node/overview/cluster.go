@@ -43,9 +43,8 @@ type View struct {
 	Advice []string `json:"advice"`
 	// Warnings are risks of a cluster that works as it was set up, each with its remedy.
 	Warnings []string `json:"warnings,omitempty"`
-
-	// backups is the status of the cluster's automatic backups, nil if it makes none.
-	backups *kv.BackupStatus
+	// Backups is the status of the cluster's automatic backups, nil if it makes none.
+	Backups *kv.BackupStatus `json:"backups,omitempty"`
 }
 
 // Shards has the shards of a cluster: {"shards":[{"id":0,…}]}.
@@ -96,8 +95,11 @@ type Node struct {
 	Storage *kv.StorageStatus `json:"storage,omitempty"`
 	// Reason is the reason why the node waits, or does not answer.
 	Reason string `json:"reason,omitempty"`
+	// Certificates is empty without TLS, and if the node does not answer.
+	Certificates []kv.Certificate `json:"certificates,omitempty"`
 	Membership
 	kv.Loss
+	kv.Downtime
 }
 
 // Setup is what a node was started with. It is empty if the node does not answer.
@@ -157,7 +159,7 @@ func Merge(answers []Answer) View {
 			t.Cluster = v.Status.Cluster
 			t.Revision = max(t.Revision, v.Status.Revision)
 			t.Alarms = append(t.Alarms, v.Status.Alarms...)
-			t.backups = mergeBackups(t.backups, v.Status.Backups)
+			t.Backups = mergeBackups(t.Backups, v.Status.Backups)
 			t.Replicas = min(cmp.Or(t.Replicas, v.Status.Replicas),
 				cmp.Or(v.Status.Replicas, t.Replicas))
 		}
@@ -300,6 +302,8 @@ func (n Node) missed(answers []Answer) Node {
 		n.Condition = StateUnreachable
 	case IsNotStarted(&reported) && !n.Leaving:
 		n.Condition = StateNotStarted
+	default:
+		n.Downtime = downtime(answers, n.ID)
 	}
 	n.Name = kv.NodeName(n.ID, n.Name)
 	return n
@@ -331,7 +335,7 @@ func (n Node) answered(v *Answer) Node {
 	n.ID, n.Name = v.Status.Node, v.Status.Name
 	n.Client = cmp.Or(n.Client, v.Endpoint)
 	n.Version, n.Zone, n.Revision = v.Status.Version, v.Status.Zone, v.Status.Revision
-	n.AvoidsLeading = v.Status.AvoidsLeading
+	n.AvoidsLeading, n.Certificates = v.Status.AvoidsLeading, v.Status.Certificates
 	n.State, n.Reason, n.Storage = StateReady, "", &v.Status.Storage
 	n.Loss = kv.Loss{}
 	if !v.Status.Ready {

@@ -46,6 +46,7 @@ func (t *View) diagnose(answers []Answer) {
 	t.diagnoseDisks()
 	t.diagnoseBackups()
 	t.diagnoseFutureBackup()
+	t.diagnoseCertificates()
 	t.warnOfTwoNodes()
 	t.warnOfLearners()
 }
@@ -390,18 +391,18 @@ func (t *View) diagnoseDisks() {
 	}
 }
 
-// backupTime is the layout of a backup's time.
-const backupTime = "2006-01-02 15:04 UTC"
+// FormatTime formats a time as the texts of a View do.
+func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
 // diagnoseBackups reports a last backup that is too old, or missing.
 func (t *View) diagnoseBackups() {
-	b := t.backups
+	b := t.Backups
 	if b == nil || !b.Late && (b.Time != nil || b.Problem == "") {
 		return
 	}
 	what := "there is no backup in " + b.To
 	if b.Time != nil {
-		what = fmt.Sprintf("the last backup is of %s", b.Time.UTC().Format(backupTime))
+		what = fmt.Sprintf("the last backup is of %s", FormatTime(*b.Time))
 	}
 	if b.Problem != "" {
 		what += ": " + b.Problem
@@ -413,9 +414,9 @@ func (t *View) diagnoseBackups() {
 
 // diagnoseFutureBackup reports a backup dated in the future, which would mask later ones.
 func (t *View) diagnoseFutureBackup() {
-	if b := t.backups; b != nil && b.FutureTime != nil {
+	if b := t.Backups; b != nil && b.FutureTime != nil {
 		t.report("a backup in %s is dated in the future, %s, so it seems newer than later ones",
-			b.To, b.FutureTime.UTC().Format(backupTime))
+			b.To, FormatTime(*b.FutureTime))
 		t.advise("Check the clocks of the nodes. If the date is wrong, remove the backup once " +
 			"there is a newer one; miruvor backup list names it.")
 	}
