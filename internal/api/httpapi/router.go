@@ -44,6 +44,7 @@ func (a *api) routes(opts Options) []route {
 			{"PUT", a.writing(a.putKey)},
 			{"DELETE", a.writing(a.deleteKey)},
 		}},
+		{"/v1/folders", []method{{"GET", a.reading(a.listFolder)}}},
 		{"/v1/txn", []method{{"POST", a.writing(a.txn)}}},
 		{watchRoute, []method{{"GET", watches.watch}}},
 		{watchRoute + "/{name}" + progressSuffix, []method{{"POST", watches.askProgress}}},
