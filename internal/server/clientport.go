@@ -82,7 +82,7 @@ func newClientServer(
 	own := httpapi.New(guard, httpapi.Options{
 		Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
 		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry,
-		RequestTimeout: timeout, Limits: limits, Profiles: o.Profiles,
+		RequestTimeout: timeout, Limits: limits, Profiles: o.Profiles, Samples: o.history,
 	})
 	s := &clientServer{
 		mux: newMux(o.Listeners.Clients, portmux.ConnsMax(c.Node.FilesMax), logger),

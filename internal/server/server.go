@@ -23,6 +23,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/samples"
 	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/server/nodelog"
 )
@@ -42,6 +43,9 @@ type Options struct {
 	Stderr *nodelog.Log
 	// Profiles serves /debug/pprof, unless it is nil.
 	Profiles http.Handler
+
+	// history is set by Start, for the client port.
+	history *samples.History
 }
 
 // Server is a running node with its ports for clients and metrics.
@@ -92,6 +96,7 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	if o.Stderr != nil {
 		registry.MustRegister(o.Stderr)
 	}
+	o.history = s.startSampling(c.Auth.Meter)
 	s.clients, err = newClientServer(s.node, &c, o, registry, s.portFailed)
 	return err
 }

@@ -34,6 +34,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/node/admission"
+	"github.com/miruvor/miruvor/internal/node/samples"
 )
 
 const (
@@ -64,6 +65,8 @@ type Options struct {
 	Users *auth.Keeper
 	// Meter is that of Users. If nil, there are no routes for its reports.
 	Meter *meter.Meter
+	// Samples has the last hour of all nodes. If nil, there is no route for it.
+	Samples *samples.History
 	// Limits bound keys and bodies before the store sees them; zero is
 	// kv.DefaultLimits. They should be the store's.
 	Limits kv.Limits

@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/meter"
+	"github.com/miruvor/miruvor/internal/node/samples"
 )
 
 // Routes returns the API's routes: the methods of each pattern.
@@ -31,4 +32,5 @@ func PatternOf(r *http.Request) string {
 var allRoutes = Options{
 	Profiles: http.DefaultServeMux, Registry: prometheus.NewRegistry(), Maintainer: kvfake.New(),
 	Nodes: kvfake.New(), Users: new(auth.Keeper), Meter: new(meter.Meter),
+	Samples: new(samples.History),
 }

@@ -81,6 +81,10 @@ func (a *api) routes(opts Options) []route {
 		routes = append(routes, route{"/v1/slow", []method{{"GET", a.slow}}},
 			route{"/v1/top", []method{{"GET", a.top}}})
 	}
+	if opts.Samples != nil {
+		routes = append(routes,
+			route{"/v1/samples", []method{{"GET", a.listSamples(opts.Samples)}}})
+	}
 	if opts.Profiles != nil {
 		routes = append(routes, route{pprofRoute, []method{{"GET", a.profile(opts.Profiles)}}})
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/node/samples"
 )
 
 // TestStories sends the requests in testdata and compares whole responses. A request is
@@ -93,7 +94,7 @@ func newStory(t *testing.T, doc *description) *story {
 	}{s.store, s.fake, s.fake}, users)
 	s.server = httptest.NewServer(httpapi.New(guard, httpapi.Options{
 		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
-		Meter: newMeter(t),
+		Meter: newMeter(t), Samples: samples.New(1, silentCluster{}),
 	}))
 	t.Cleanup(s.server.Close)
 	return s

@@ -15,6 +15,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/node/samples"
 )
 
 // forStrangers are the routes that answer everybody. The last one requires the name of
@@ -40,7 +41,7 @@ func TestStrangers(t *testing.T) {
 	guard := auth.NewGuard(store, users)
 	api := httpapi.New(guard, httpapi.Options{
 		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
-		Meter: newMeter(t),
+		Meter: newMeter(t), Samples: samples.New(1, silentCluster{}),
 	})
 	for pattern, path := range loadDescription(t).Paths.Map() {
 		for method, operation := range path.Operations() {
