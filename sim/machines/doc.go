@@ -10,6 +10,7 @@
 //	network.go  stands for package transport: questions, handshakes, messages
 //	cluster     what the operator means to run, and the writes that it has acknowledged
 //	procedures  found, grow, remove, lose disks, cut the power, restore, upgrade, run a twin
+//	takeover.go a founding on the data of a stopped etcd
 //
 // A run fails unless:
 //
@@ -18,4 +19,5 @@
 //  3. No node with data stops, unless it was removed or a restore is under way.
 //  4. A cluster that was founded anew stops once a node of the earlier one runs.
 //  5. A removed node without --join does not become a member again.
+//  6. A cluster that takes over from etcd has every entry that etcd has committed.
 package machines

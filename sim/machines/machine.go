@@ -53,6 +53,9 @@ type disk struct {
 	forked bool
 	// needed is true if it has data of a cluster that the operator means to run.
 	needed bool
+	// etcd is the data of etcd that is yet to be taken over, takeover what has become of it.
+	etcd     *lifecycle.EtcdState
+	takeover *lifecycle.Takeover
 }
 
 func emptyDisk() *disk { return &disk{engine: memory.New(), files: vfs.NewMem()} }

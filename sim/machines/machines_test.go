@@ -45,6 +45,26 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
+func TestTakeoverSeeds(t *testing.T) {
+	reached := map[string]int{}
+	for seed := *firstFlag; seed < *firstFlag+*seedsFlag; seed++ {
+		cryptotest.SetGlobalRandom(t, seed)
+		r := RunTakeover(seed)
+		if r.Err != nil {
+			t.Fatalf("seed %d: %v\n%s", seed, r.Err, strings.Join(r.Story, "\n"))
+		}
+		for name, count := range r.Reached {
+			reached[name] += count
+		}
+	}
+	t.Log(reached)
+	for _, name := range []string{"a majority takes over", "etcd goes on"} {
+		if reached[name] == 0 && *seedsFlag >= 60 {
+			t.Errorf("no seed reaches %q", name)
+		}
+	}
+}
+
 func TestSeedReplays(t *testing.T) {
 	if first, second := run(t, 1), run(t, 1); !slices.Equal(first.Story, second.Story) {
 		t.Errorf("two stories:\n%q\n%q", first.Story, second.Story)

@@ -33,6 +33,9 @@ var mutations = map[string]struct{ file, old, new, want string }{
 	"removed-member-returns": {
 		"join.go", "case len(m.cfg.Join) > 0 && home != nil:", "case home != nil:", " lists ",
 	},
+	"longest-log-wins": {
+		"etcd.go", "cmp.Compare(p.Term, other.Term), ", "", "etcd has committed",
+	},
 	"empty-node-turns-disk-away": {
 		"directory.go", "len(shards) == 0", "len(shards) < 0", "has data, and stops",
 	},

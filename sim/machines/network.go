@@ -67,6 +67,8 @@ func (p *process) ask(address string) {
 			body, err := other.state().EncodeReport(other.state().Nodes())
 			p.must(err)
 			report, failure = lifecycle.DecodeReport(other.hello(), body)
+		} else if p.askAboutEtcd(address).State != nil {
+			failure = lifecycle.ErrEtcdData
 		}
 		p.later(p.delay(), func() {
 			p.life.Answered(p.clock(), address, report, failure)

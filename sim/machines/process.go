@@ -50,6 +50,10 @@ func (p *process) state() *lifecycle.State {
 func (p *process) id() kv.NodeID { return p.life.State().Self.ID }
 
 func (p *process) begin() {
+	if own := p.disk.etcd; own != nil {
+		p.elect(&lifecycle.Election{Own: *own}, lifecycle.ElectionStep{})
+		return
+	}
 	if desc := p.disk.desc; desc != nil {
 		p.must(p.life.Load(*desc, p.disk.engine))
 	}

@@ -41,7 +41,10 @@ type Result struct {
 const proceduresPerRun = 6
 
 // Run simulates one seed. Raft draws election timeouts from crypto/rand, which the caller seeds.
-func Run(seed uint64) (result Result) {
+func Run(seed uint64) Result { return runFrom(seed, (*cluster).found, proceduresPerRun) }
+
+// runFrom simulates a cluster that begins in some way, and a number of procedures.
+func runFrom(seed uint64, found func(*cluster) bool, count int) (result Result) {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 0xf1ee7))}
 	w.result.Reached = map[string]int{}
 	defer func() {
@@ -56,8 +59,8 @@ func Run(seed uint64) (result Result) {
 	}()
 	w.injectFaults()
 	c := w.newCluster()
-	c.do("found", (*cluster).found)
-	for range proceduresPerRun {
+	c.do("found", found)
+	for range count {
 		p := pick(w, procedures)
 		c.do(p.name, p.run)
 	}

@@ -14,6 +14,8 @@
 // Nodes of one founding are peers, and package member gives each its role. Another founding on the
 // same machines is a fork. Any other is a stranger.
 //
+// On the data directory of an etcd, an Election comes first, and ends in a restored directory.
+//
 // Invariants:
 //
 //  1. Only peers exchange messages (State.Admit). A node without a founding has no peers.

@@ -80,12 +80,12 @@ func (m *Machine) found(wallTime int64) error {
 	switch caller := m.findCaller(); {
 	case caller != nil:
 		s.Waiting = fmt.Sprintf("an answer of %v, whose cluster has this node", caller)
-	case 2*f.foreign >= size && !m.isRestored():
+	case 2*f.foreign >= size && !m.isRestored() && !m.cfg.ByQuorum:
 		return refusedAsNew(f.problem)
 	case m.lacksBackup() && len(f.missing) == 0 && !f.hasBackup &&
 		m.since(m.opened) >= FoundingPause:
 		return ErrNotRestored
-	case 2*len(f.empty) <= size || !m.areEnough(isEmpty):
+	case 2*len(f.empty) <= size || !m.areEnough(isEmpty) || m.hidesEtcdData():
 		s.Waiting = WaitingFor(f.missing, f.problem)
 	case m.lacksBackup() || len(m.groups()) == 0:
 		s.Waiting = "the other nodes to found the cluster"

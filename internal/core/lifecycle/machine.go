@@ -25,7 +25,8 @@ type Settings struct {
 	Join []string
 	// MayFound is false if the cluster must exist already.
 	MayFound bool
-	// ByQuorum lets any quorum of the founders found the cluster, as in etcd.
+	// ByQuorum lets any quorum of the founders found the cluster, as in etcd. A founder then also
+	// waits while another cluster runs at their addresses, which may be rebuilt node by node.
 	ByQuorum bool
 	// OnlyJoins is true if the settings do not even name the founders.
 	OnlyJoins bool

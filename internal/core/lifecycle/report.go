@@ -102,6 +102,15 @@ func (r *Report) entry(node wire.Node) (found *placement.Node) {
 	return found
 }
 
+// AwaitsAnew reports whether the cluster has added a member at an address after a directory ran
+// there, and that member has yet to start.
+func (r *Report) AwaitsAnew(peer string, ran Description) bool {
+	return slices.ContainsFunc(r.Nodes, func(n placement.Node) bool {
+		return n.Peer == peer && n.Name == "" && n.State != placement.NodeGone &&
+			(r.Cluster != ran.Cluster || n.ID > ran.Node)
+	})
+}
+
 // sameCluster reports whether two reports are from one founding.
 func (r *Report) sameCluster(other *Report) bool {
 	return r.Cluster == other.Cluster && r.Founding.Matches(other.Founding)

@@ -50,6 +50,8 @@ const (
 	ForCluster Purpose = 5
 	// ForHeartbeats: like ForMessages, for heartbeats and their answers alone.
 	ForHeartbeats Purpose = 6
+	// ForTakeover: the dialer takes over etcd's data, and asks one question about the receiver's.
+	ForTakeover Purpose = 7
 )
 
 // Formats is the range of data formats, both ends included, that a node accepts from

@@ -1,0 +1,186 @@
+package lifecycle
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Election chooses the data with which the members of a stopped etcd go on. A process runs it
+// before its Machine. It is a Raft election with one term, in which restoring is the vote:
+//
+//  1. The members tell each other how far their logs go. The newest says who the voters are.
+//  2. The newest voter is the source. It restores its own data, and then answers with a Takeover.
+//  3. Each other voter restores the source's data, unless its own is newer or has changed.
+//  4. They found the cluster as any restored nodes do, which takes a majority. So there is only one
+//     cluster, and it has every entry that etcd has committed (Raft, section 5.4.1).
+type Election struct {
+	Own EtcdState
+	// answering members have been answering since an instant.
+	answering int
+	since     wire.Instant
+}
+
+// absenceGrace is how long a majority waits for the other voters.
+const absenceGrace = 10 * time.Second
+
+// ElectionStep is the result of a round. It has one of Takeover, Waiting and Stop.
+type ElectionStep struct {
+	// Ask has the addresses for the next round.
+	Ask []string
+	// Takeover is to be prepared. Commit to it only if another round Confirms it.
+	Takeover *Takeover
+	// From is the address that has answered with Takeover, "" if this member is the source.
+	From    string
+	Waiting string
+	Stop    error
+}
+
+// Confirms reports whether a step has the same data and members as an earlier one. Preparing takes
+// time, in which a member with newer data may start.
+func (s ElectionStep) Confirms(prepared ElectionStep) bool {
+	return prepared.From != "" || s.Takeover != nil && s.From == "" &&
+		slices.Equal(s.Takeover.Members, prepared.Takeover.Members)
+}
+
+// Next returns the next step. answers are those of the last round, by address.
+func (e *Election) Next(now wire.Instant, answers map[string]EtcdAnswer) ElectionStep {
+	own := &e.Own
+	newest, answered := own, map[EtcdID]EtcdMember{own.Self.ID: own.Self}
+	var step ElectionStep
+	for _, address := range slices.Sorted(maps.Keys(answers)) {
+		switch a := answers[address]; {
+		case a.State != nil && a.State.Cluster == own.Cluster && a.State.Self.ID != own.Self.ID:
+			if answered[a.State.Self.ID] = a.State.Self; a.State.Self.isNewer(newest.Self) {
+				newest = a.State
+			}
+		case a.Takeover != nil && a.Takeover.Cluster == own.Cluster && step.Takeover == nil:
+			step = e.follow(address, a)
+			step.Ask = e.addresses(a.Takeover.Members)
+		}
+	}
+	if step.Ask != nil || len(answered) != e.answering {
+		e.answering, e.since = len(answered), now
+	}
+	if step.Ask != nil {
+		return step
+	}
+	t := &Takeover{Cluster: own.Cluster, Source: own.Self.ID, Members: slices.Clone(newest.Members)}
+	source, present, missing := t.findSource(answered)
+	suffices := present > len(missing) && time.Duration(now-e.since) >= absenceGrace &&
+		source.Position.compare(newest.Self.Position) == 0 && areDown(missing, answers)
+	switch step.Ask = e.addresses(t.Members); {
+	case len(missing) > 0 && !suffices:
+		step.Waiting = explainMissing(missing, answers, source)
+	case present == 0:
+		step.Waiting = "a list of members: etcd had only just joined. Empty the directory"
+	case source.ID != own.Self.ID:
+		step.Waiting = fmt.Sprintf("%v, which has the newest data", source)
+	default:
+		step.Takeover = t
+		t.demoteUnstarted()
+	}
+	return step
+}
+
+// follow is the step of a member that has heard of a source's decision.
+func (e *Election) follow(address string, a EtcdAnswer) ElectionStep {
+	at := e.Own.Self.Position
+	source, _ := a.Takeover.Member(a.Takeover.Source)
+	switch self, listed := a.Takeover.Member(e.Own.Self.ID); {
+	case !listed && a.Founded:
+		return ElectionStep{Stop: kv.Because(ErrRemoved, "the cluster at %s has taken over etcd's "+
+			"data, in which this is no member. Add it, and start it with an empty directory",
+			address)}
+	case self.Learner && !a.LearnersAdded:
+		return ElectionStep{Waiting: "the voters to serve: this member is a learner"}
+	case self.Position != EtcdPosition{} && self.Position != at:
+		return ElectionStep{Waiting: fmt.Sprintf("the node at %s, whose data is from before this "+
+			"directory changed. Stop it, and restore it too, or put etcd's files back", address)}
+	case !a.Founded && (!listed || at.compare(source.Position) > 0):
+		return ElectionStep{Waiting: fmt.Sprintf("a majority to accept the data of %v", source)}
+	}
+	return ElectionStep{Takeover: a.Takeover, From: address}
+}
+
+// addresses returns those of some members, and of the ones that this member knows.
+func (e *Election) addresses(members []EtcdMember) (list []string) {
+	for _, m := range slices.Concat(members, e.Own.Members) {
+		if m.ID != e.Own.Self.ID && !slices.Contains(list, m.Peer) {
+			list = append(list, m.Peer)
+		}
+	}
+	return list
+}
+
+// findSource completes and counts the voters that have answered, and returns the newest.
+func (t *Takeover) findSource(
+	answered map[EtcdID]EtcdMember,
+) (source EtcdMember, present int, missing []EtcdMember) {
+	for i := range t.Members {
+		m := &t.Members[i]
+		switch told, ok := answered[m.ID]; {
+		case m.Learner:
+		case !ok:
+			missing = append(missing, *m)
+		default:
+			present++
+			if m.Name, m.Position = told.Name, told.Position; m.isNewer(source) {
+				source = *m
+			}
+		}
+	}
+	return source, present, missing
+}
+
+// areDown reports whether the cluster can be founded without some voters. One that still runs etcd
+// would go on serving old data. One may be demoted: with more, majorities would no longer overlap.
+func areDown(voters []EtcdMember, answers map[string]EtcdAnswer) bool {
+	unstarted := 0
+	for _, m := range voters {
+		if a := answers[m.Peer]; a.Err == nil || a.RunsEtcd {
+			return false
+		}
+		if m.Name == "" {
+			unstarted++
+		}
+	}
+	return unstarted <= 1
+}
+
+// demoteUnstarted makes a learner of a voter that was added and never started. It has no name, and
+// so can't be a founder.
+func (t *Takeover) demoteUnstarted() {
+	for i, m := range t.Members {
+		t.Members[i].Learner = m.Learner || m.Name == ""
+	}
+}
+
+func explainMissing(missing []EtcdMember, answers map[string]EtcdAnswer, newest EtcdMember) string {
+	var reasons []string
+	for _, m := range missing {
+		reason := "it has not answered"
+		switch a := answers[m.Peer]; {
+		case a.RunsEtcd:
+			return fmt.Sprintf("%v: %v. etcd's files here are unchanged", m, a.Err)
+		case a.Err != nil:
+			reason = a.Err.Error()
+		case a.State != nil, a.Takeover != nil:
+			reason = "it has the data of another member or cluster: restore all members with " +
+				"the same --initial-cluster and --initial-cluster-token, each with its --name"
+		}
+		reasons = append(reasons, fmt.Sprintf("%v (%s)", m, reason))
+	}
+	text := strings.Join(reasons, ", ")
+	if newest.ID != 0 {
+		text += fmt.Sprintf(". If too many are lost for good, stop all members, start the newest "+
+			"with --force-new-cluster, and add the others again. Of those that answer, the "+
+			"newest is %v", newest)
+	}
+	return text
+}

@@ -1,0 +1,55 @@
+package lifecycle
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+)
+
+// TestElection has what member 1 of three does once the grace has passed.
+func TestElection(t *testing.T) {
+	at := func(id EtcdID, index uint64) EtcdMember {
+		name := fmt.Sprint("m", id)
+		return EtcdMember{ID: id, Name: name, Peer: name, Position: EtcdPosition{Index: index}}
+	}
+	state := func(id EtcdID, index uint64, more ...EtcdMember) EtcdAnswer {
+		members := append([]EtcdMember{at(1, 0), at(2, 0), at(3, 0)}, more...)
+		return EtcdAnswer{State: &EtcdState{Self: at(id, index), Members: members}}
+	}
+	decided := func(founded bool, members ...EtcdMember) EtcdAnswer {
+		return EtcdAnswer{Takeover: &Takeover{Source: 2, Members: members}, Founded: founded}
+	}
+	down := EtcdAnswer{Err: errors.New("down")}
+	for name, test := range map[string]struct {
+		m2, m3 EtcdAnswer
+		want   string
+	}{
+		"a majority":     {state(2, 4), down, "source 1"},
+		"a minority":     {down, down, "--force-new-cluster"},
+		"it lags":        {state(2, 6), down, "m2, which has the newest"},
+		"etcd runs":      {state(2, 4), EtcdAnswer{Err: down.Err, RunsEtcd: true}, "unchanged"},
+		"a new voter":    {state(2, 6, at(4, 0)), state(3, 4), "m4 (it has not answered)"},
+		"it follows":     {decided(false, at(1, 5), at(2, 6)), down, "source 2"},
+		"it changed":     {decided(true, at(1, 4), at(2, 6)), down, "directory changed"},
+		"it is newer":    {decided(false, at(1, 0), at(2, 4)), down, "a majority to accept"},
+		"it is outvoted": {decided(true, at(1, 0), at(2, 4)), down, "source 2"},
+		"it is removed":  {decided(true, at(2, 6)), down, "no member"},
+	} {
+		e := Election{Own: *state(1, 5).State}
+		answers := map[string]EtcdAnswer{"m2": test.m2, "m3": test.m3}
+		if step := e.Next(0, answers); step.Takeover != nil && step.From == "" {
+			t.Errorf("%s: it does not wait for the third member", name)
+		}
+		step := e.Next(wire.Instant(absenceGrace), answers)
+		got := fmt.Sprint(step.Waiting, step.Stop)
+		if step.Takeover != nil {
+			got = fmt.Sprint("source ", step.Takeover.Source)
+		}
+		if !strings.Contains(got, test.want) {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
