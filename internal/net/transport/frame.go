@@ -38,6 +38,7 @@ const (
 	frameSnapshotResult frameKind = 10
 	frameJoined         frameKind = 11 // see join.go
 	frameReport         frameKind = 12 // see AskForReport
+	frameTakeover       frameKind = 13 // see AskAboutTakeover
 )
 
 // errFrame is returned for invalid frames.

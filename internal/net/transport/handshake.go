@@ -51,6 +51,10 @@ func (r *refusal) Error() string {
 // protocol: the other side recognizes the refusal by it.
 var ErrRemoved = errors.New("the node was removed from the cluster")
 
+// errHTTPAnswer is the error for an HTTP response in the place of a hello.
+var errHTTPAnswer = refuse("a client port answers at the address of the peer, or an etcd: " +
+	"initial-cluster needs the peer ports (2380 by default) of Miruvor nodes")
+
 // notMiruvor is the reason for refusing bytes that are not a hello.
 const notMiruvor = "the other side does not speak the protocol of Miruvor nodes"
 
@@ -125,6 +129,10 @@ func (t *Transport) acceptHandshake(c *conn) (wire.Hello, error) {
 	c.helloAt = time.Now()
 	switch {
 	case err != nil:
+	case hello.Purpose == wire.ForTakeover:
+		err = t.serveTakeover(c)
+	case t.opts.Handler == nil:
+		err = refuse(takingOver)
 	case hello.Purpose == wire.ForJoin:
 		err = t.serveJoin(c, &hello)
 	case hello.Purpose == wire.ForCluster:
@@ -188,8 +196,7 @@ func (t *Transport) helloFrame(hello wire.Hello) []byte {
 
 func (t *Transport) readHello(c *conn) (wire.Hello, error) {
 	if c.firstBytes() == responsePrefix {
-		return wire.Hello{}, refuse("a client port answers at the address of the peer: " +
-			"initial-cluster needs the peer ports (2380 by default)")
+		return wire.Hello{}, errHTTPAnswer
 	}
 	kind, payload, err := readFrame(c.in, helloBytesMax)
 	switch {

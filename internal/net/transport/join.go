@@ -92,7 +92,7 @@ func AskForReport(
 	for range 2 {
 		err = askOnce(ctx, opts, address, wire.Hello{Purpose: wire.ForCluster}, read)
 		if err != nil || report != nil {
-			return answer, report, err
+			return answer, report, explainEtcd(ctx, opts, address, err)
 		}
 		opts.Cluster = answer.Cluster
 	}
@@ -103,6 +103,18 @@ func AskForReport(
 func askOnce(
 	ctx context.Context, opts Options, address string, hello wire.Hello,
 	read func(*Transport, *conn) error,
+) error {
+	return dialOnce(ctx, opts, address, func(t *Transport, c *conn) error {
+		if err := c.write(t.helloFrame(hello)); err != nil {
+			return err
+		}
+		return read(t, c)
+	})
+}
+
+// dialOnce connects to an address for one short exchange.
+func dialOnce(
+	ctx context.Context, opts Options, address string, exchange func(*Transport, *conn) error,
 ) error {
 	opts = opts.withDefaults()
 	ctx, cancel := context.WithTimeout(ctx, opts.Timing.Handshake+joinTimeout)
@@ -119,15 +131,12 @@ func askOnce(
 		secure := func(raw net.Conn) *tls.Conn { return opts.TLS.Client(raw, serverName(address)) }
 		if err := c.startTLS(secure); err != nil && opts.mayBePlain(address) {
 			opts.TLS = nil
-			return askOnce(ctx, opts, address, hello, read)
+			return dialOnce(ctx, opts, address, exchange)
 		} else if err != nil {
 			return c.failBecause(err)
 		}
 	}
-	if err := c.write(t.helloFrame(hello)); err != nil {
-		return err
-	}
-	return read(t, c)
+	return exchange(t, c)
 }
 
 func (t *Transport) readJoined(c *conn) (*Joined, error) {

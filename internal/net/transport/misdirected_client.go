@@ -38,6 +38,9 @@ func (c *conn) rejectClient(clientAddress string) error {
 	if !slices.Contains(requestPrefixes, prefix) {
 		return nil
 	}
+	if c.isEtcdPeer() {
+		return refuse("%v", ErrEtcdPeer)
+	}
 	text := "this port is for the nodes of a Miruvor cluster; the port for clients is " +
 		clientAddress
 	var err error

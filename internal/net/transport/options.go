@@ -59,6 +59,9 @@ type Answers struct {
 	Heard func(*wire.Hello)
 	// Report, if not nil, returns the answer to AskForReport.
 	Report func() ([]byte, error)
+	// Takeover, if not nil, answers AskAboutTakeover. With it, a transport needs neither an ID nor
+	// a Handler, and then refuses everything else.
+	Takeover func(question []byte) ([]byte, error)
 	// Authorize, if not nil, vets each hello received over TLS, before any other
 	// callback. An error refuses the other side.
 	Authorize func(context.Context, *wire.Hello, certs.PeerCert) error
@@ -195,9 +198,9 @@ func (o *Options) validate() error {
 	smallest := min(l.FrameBytesMax, l.BatchBytes, l.QueueBytesMax, l.QueueMessagesMax,
 		l.ChunkBytes, l.SnapshotsMax, l.InboundMax, l.RelaysMax)
 	switch {
-	case o.Self.ID == 0:
+	case o.Self.ID == 0 && o.Handler != nil:
 		return kv.Invalid("node id is 0, it must be at least 1")
-	case o.Handler == nil:
+	case o.Handler == nil && o.Takeover == nil:
 		return kv.Invalid("transport has no handler")
 	case smallest < 1:
 		return kv.Invalid("a transport limit is %d, each must be at least 1", smallest)
