@@ -24,6 +24,8 @@ type file struct {
 	// owner is the number of the user and the group, 0 for root.
 	owner int
 	isDir bool
+	// link is the target of a symbolic link. Only images have any.
+	link string
 	// isConfig says that a package leaves the file alone once it was changed.
 	isConfig bool
 }
@@ -76,6 +78,9 @@ func tarOf(files []file, prefix string, at time.Time) ([]byte, error) {
 		}
 		if f.isDir {
 			header.Typeflag, header.Name = tar.TypeDir, header.Name+"/"
+		}
+		if f.link != "" {
+			header.Typeflag, header.Linkname = tar.TypeSymlink, f.link
 		}
 		errs = append(errs, w.WriteHeader(header))
 		_, err := w.Write(f.data)

@@ -21,6 +21,8 @@ type binary struct {
 	os, arch string
 	data     []byte
 	info     *buildinfo.BuildInfo
+	// etcdTools are the files that the image for etcd has besides, on Linux.
+	etcdTools []file
 }
 
 // buildAll builds the product for systems such as linux/amd64.
@@ -35,23 +37,28 @@ func buildAll(root string, systems []string) ([]binary, error) {
 		fmt.Println("builds for", system)
 		b := binary{}
 		b.os, b.arch, _ = strings.Cut(system, "/")
-		if b.data, err = build(root, filepath.Join(dir, "miruvor"), b.os, b.arch); err != nil {
+		if b.data, err = build(root, ".", filepath.Join(dir, "miruvor"), b.os, b.arch); err != nil {
 			return nil, err
 		}
 		if b.info, err = buildinfo.Read(bytes.NewReader(b.data)); err != nil {
 			return nil, err
+		}
+		if b.os == "linux" {
+			if b.etcdTools, err = buildEtcdTools(root, dir, b.arch); err != nil {
+				return nil, err
+			}
 		}
 		built = append(built, b)
 	}
 	return built, nil
 }
 
-// build builds the product into a file. Nothing of the environment changes the bytes but
+// build builds a program into a file. Nothing of the environment changes the bytes but
 // the release of Go.
-func build(root, file, system, arch string) ([]byte, error) {
+func build(module, program, file, system, arch string) ([]byte, error) {
 	cmd := exec.Command("go", "build", "-o", file, "-trimpath", "-buildvcs=true",
-		"-tags=grpcnotrace", "-ldflags=-s -w", ".")
-	cmd.Dir = root
+		"-tags=grpcnotrace", "-ldflags=-s -w", program)
+	cmd.Dir = module
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+arch,
 		"GOFLAGS=", "GOEXPERIMENT=", "GOAMD64=v1", "GOARM64=v8.0", "GOFIPS140=off")
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
@@ -110,7 +117,7 @@ func (r *release) askProduct(root string) error {
 	}
 	defer os.RemoveAll(dir)
 	product := filepath.Join(dir, "miruvor")
-	if _, err := build(root, product, runtime.GOOS, runtime.GOARCH); err != nil {
+	if _, err := build(root, ".", product, runtime.GOOS, runtime.GOARCH); err != nil {
 		return err
 	}
 	answer, err := exec.Command(product, "version", "-o", "json").Output()

@@ -64,14 +64,41 @@ type (
 const (
 	ociType     = "application/vnd.oci.image."
 	indexType   = ociType + "index.v1+json"
-	imageName   = "miruvor"
 	imageData   = "var/lib/miruvor"
 	containerID = 65532 // a user that no other image has for its own
 )
 
+// flavor is what the images of a release differ in.
+type flavor struct {
+	name  string
+	files func(binary) []file
+	// config lacks what all images have.
+	config containerConfig
+}
+
+// plainImage runs miruvor start, without privileges.
+var plainImage = flavor{
+	name: "miruvor",
+	files: func(binary) []file {
+		user := fmt.Sprintf("miruvor:x:%d:%[1]d::/%s:/sbin/nologin\n", containerID, imageData)
+		return []file{
+			{path: "etc/passwd", data: []byte(user)},
+			{path: "etc/group", data: fmt.Appendf(nil, "miruvor:x:%d:\n", containerID)},
+			{path: imageData, isDir: true, mode: 0o700, owner: containerID},
+		}
+	},
+	config: containerConfig{
+		User:       fmt.Sprintf("%d:%[1]d", containerID),
+		Env:        []string{"PATH=/usr/bin", "MIRUVOR_DATA=/" + imageData, "MIRUVOR_CLIENT=:2379"},
+		Entrypoint: []string{"miruvor"}, Cmd: []string{"start"},
+		Volumes: map[string]struct{}{"/" + imageData: {}}, WorkingDir: "/" + imageData,
+	},
+}
+
 // image is a layout of the OCI in an archive, with an image for each kind of processors.
 type image struct {
 	release *release
+	flavor  flavor
 	files   []file
 	images  []descriptor
 	docker  []dockerImage
@@ -79,8 +106,8 @@ type image struct {
 
 // image makes a container image of each of the binaries, with nothing but what that needs. An
 // archive with a single one can be loaded by older versions of Docker, too.
-func (r *release) image(binaries ...binary) ([]byte, error) {
-	i := &image{release: r}
+func (r *release) image(f flavor, binaries ...binary) ([]byte, error) {
+	i := &image{release: r, flavor: f}
 	for _, b := range binaries {
 		if err := i.add(b); err != nil {
 			return nil, err
@@ -100,7 +127,7 @@ func (r *release) image(binaries ...binary) ([]byte, error) {
 	}
 	named.Annotations = map[string]string{
 		"org.opencontainers.image.ref.name": r.version,
-		"io.containerd.image.name":          "docker.io/library/" + imageName + ":" + r.version,
+		"io.containerd.image.name":          "docker.io/library/" + f.name + ":" + r.version,
 	}
 	parts["index.json"] = manifest{
 		SchemaVersion: 2, MediaType: indexType, Manifests: []descriptor{named},
@@ -117,17 +144,13 @@ func (r *release) image(binaries ...binary) ([]byte, error) {
 
 // add adds the image of a binary.
 func (i *image) add(b binary) error {
-	user := fmt.Sprintf("miruvor:x:%d:%d::/%s:/sbin/nologin\n", containerID, containerID, imageData)
-	content, err := tarOf([]file{
+	content, err := tarOf(append([]file{
 		{path: "usr/bin/miruvor", data: b.data, mode: 0o755},
 		{path: "usr/share/doc/miruvor/LICENSE", data: i.release.common[0].data},
 		{path: "usr/share/doc/miruvor/THIRD-PARTY-LICENSES", data: i.release.common[1].data},
-		{path: "etc/passwd", data: []byte(user)},
 		{path: "etc/ssl/certs/ca-certificates.crt", data: authorities()},
-		{path: "etc/group", data: fmt.Appendf(nil, "miruvor:x:%d:\n", containerID)},
-		{path: imageData, isDir: true, mode: 0o700, owner: containerID},
 		{path: "tmp", isDir: true, mode: 0o1777},
-	}, "", i.release.time)
+	}, i.flavor.files(b)...), "", i.release.time)
 	if err != nil {
 		return err
 	}
@@ -137,27 +160,21 @@ func (i *image) add(b binary) error {
 	}
 	layer := i.blobOf(ociType+"layer.v1.tar+gzip", compressed)
 	about := map[string]string{
-		"org.opencontainers.image.title":       imageName,
+		"org.opencontainers.image.title":       i.flavor.name,
 		"org.opencontainers.image.description": summary,
 		"org.opencontainers.image.version":     i.release.version,
 		"org.opencontainers.image.revision":    i.release.commit,
 		"org.opencontainers.image.source":      homepage,
 		"org.opencontainers.image.licenses":    "Apache-2.0",
 	}
+	runs := i.flavor.config
+	runs.ExposedPorts = map[string]struct{}{"2379/tcp": {}, "2380/tcp": {}}
+	runs.Labels, runs.StopSignal = about, "SIGTERM"
 	config, err := i.blob(ociType+"config.v1+json", imageConfig{
 		platform: platform{Architecture: b.arch, OS: b.os},
 		Created:  i.release.time.UTC(),
-		Config: containerConfig{
-			User:         fmt.Sprintf("%d:%d", containerID, containerID),
-			ExposedPorts: map[string]struct{}{"2379/tcp": {}, "2380/tcp": {}},
-			Env: []string{
-				"PATH=/usr/bin", "MIRUVOR_DATA=/" + imageData, "MIRUVOR_CLIENT=:2379",
-			},
-			Entrypoint: []string{"miruvor"}, Cmd: []string{"start"},
-			Volumes:    map[string]struct{}{"/" + imageData: {}},
-			WorkingDir: "/" + imageData, Labels: about, StopSignal: "SIGTERM",
-		},
-		RootFS: rootFS{"layers", []string{digest(content)}},
+		Config:   runs,
+		RootFS:   rootFS{"layers", []string{digest(content)}},
 	})
 	if err != nil {
 		return err
@@ -173,7 +190,7 @@ func (i *image) add(b binary) error {
 	i.images = append(i.images, m)
 	i.docker = append(i.docker, dockerImage{
 		Config:   blobPath(config.Digest),
-		RepoTags: []string{imageName + ":" + i.release.version},
+		RepoTags: []string{i.flavor.name + ":" + i.release.version},
 		Layers:   []string{blobPath(layer.Digest)},
 	})
 	return nil

@@ -1,5 +1,5 @@
 // Release builds what users install, into a directory: archives for Linux and macOS,
-// packages for Debian and Red Hat, a container image, a list of what is in the binaries,
+// packages for Debian and Red Hat, container images, a list of what is in the binaries,
 // and the checksums of all of them.
 //
 //	go build ──> binary ──┬──> archive   tar.gz, with the pages of man, completions
@@ -93,13 +93,17 @@ func (r *release) makeAll(binaries []binary) (map[string][]byte, error) {
 		add(fmt.Sprintf("miruvor_%s_%s.deb", r.packageVersion(), b.arch), data, err)
 		data, err = r.rpm(b)
 		add(fmt.Sprintf("miruvor-%s-1.%s.rpm", r.packageVersion(), rpmArch[b.arch]), data, err)
-		data, err = r.image(b)
-		add(fmt.Sprintf("miruvor_%s_%s_image.tar", r.version, b.arch), data, err)
 		forLinux = append(forLinux, b)
 	}
-	if len(forLinux) > 1 {
-		data, err := r.image(forLinux...)
-		add(fmt.Sprintf("miruvor_%s_image.tar", r.version), data, err)
+	for _, f := range []flavor{plainImage, etcdImage} {
+		for _, b := range forLinux {
+			data, err := r.image(f, b)
+			add(fmt.Sprintf("%s_%s_%s_image.tar", f.name, r.version, b.arch), data, err)
+		}
+		if len(forLinux) > 1 {
+			data, err := r.image(f, forLinux...)
+			add(fmt.Sprintf("%s_%s_image.tar", f.name, r.version), data, err)
+		}
 	}
 	for _, name := range []string{"compose.yaml", "kubernetes.yaml"} {
 		made[name] = r.assets[name]

@@ -3,14 +3,17 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"compress/gzip"
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"io"
+	"maps"
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +45,7 @@ func makeSmall(t *testing.T) map[string][]byte {
 	}
 	for i := range binaries {
 		binaries[i].data, binaries[i].info = []byte(binaries[i].os+binaries[i].arch), info
+		binaries[i].etcdTools = []file{{path: etcdBin + "etcdutl", data: []byte("tool")}}
 	}
 	made, err := r.makeAll(binaries)
 	if err != nil {
@@ -52,7 +56,7 @@ func makeSmall(t *testing.T) map[string][]byte {
 
 func TestTheSameBytesAreMadeTwice(t *testing.T) {
 	first, second := makeSmall(t), makeSmall(t)
-	if len(first) != 14 {
+	if len(first) != 17 {
 		t.Errorf("%d files are made", len(first))
 	}
 	for name, data := range first {
@@ -62,7 +66,7 @@ func TestTheSameBytesAreMadeTwice(t *testing.T) {
 	}
 }
 
-// untar returns the files of an archive.
+// untar returns the files of an archive, with the target for a link.
 func untar(t *testing.T, data []byte) map[string][]byte {
 	t.Helper()
 	files := map[string][]byte{}
@@ -72,7 +76,8 @@ func untar(t *testing.T, data []byte) map[string][]byte {
 			return files
 		}
 		if err == nil {
-			files[header.Name], err = io.ReadAll(r)
+			link := strings.NewReader(header.Linkname)
+			files[header.Name], err = io.ReadAll(io.MultiReader(r, link))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -113,6 +118,29 @@ func TestTheImageIsWhole(t *testing.T) {
 	follow(top.Manifests[0])
 	if layers != 2 {
 		t.Errorf("there are %d layers, want one for each kind of processors", layers)
+	}
+}
+
+// TestTheImageForEtcd: manifests give their own command, and mount files that only root can read.
+func TestTheImageForEtcd(t *testing.T) {
+	blobs := untar(t, makeSmall(t)["miruvor-etcd_1.2.3-dev_amd64_image.tar"])
+	var images []dockerImage
+	var about imageConfig
+	if err := json.Unmarshal(blobs["manifest.json"], &images); err != nil {
+		t.Fatal(err)
+	}
+	layer, err := gzip.NewReader(bytes.NewReader(blobs[images[0].Layers[0]]))
+	if err := errors.Join(err, json.Unmarshal(blobs[images[0].Config], &about)); err != nil {
+		t.Fatal(err)
+	}
+	content, _ := io.ReadAll(layer) // untar fails for a part
+	files := untar(t, content)
+	if link := files["usr/local/bin/etcd"]; string(link) != "../../bin/miruvor" ||
+		files["usr/bin/miruvor"] == nil || files["usr/local/bin/etcdutl"] == nil {
+		t.Errorf("etcd is %q, among %v", link, slices.Sorted(maps.Keys(files)))
+	}
+	if c := about.Config; c.User != "0" || c.Entrypoint != nil || len(c.Env) != 1 {
+		t.Errorf("it runs as %+v", c)
 	}
 }
 
