@@ -103,6 +103,8 @@ func (e *etcdCommand) configure(cmd *cobra.Command, values etcdflags.Values) (er
 		return err
 	}
 	e.apply(t, values)
+	e.start.takeover.WALDir = values.Get("wal-dir")
+	e.start.takeover.ForceNewCluster = values.Get("force-new-cluster") == "true"
 	rotation := ""
 	if values.Get("enable-log-rotation") == "true" {
 		rotation = values.Get("log-rotation-config-json")

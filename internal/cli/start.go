@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/takeover"
 	"github.com/miruvor/miruvor/internal/server"
 	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/server/discovery"
@@ -45,6 +46,7 @@ type startCommand struct {
 	notes   []startNote
 	// discovery is nil unless etcd's flags ask for it.
 	discovery *discovery.Settings
+	takeover  takeover.Options
 }
 
 func newStart(prepare func(*node.Config)) *cobra.Command {
@@ -122,6 +124,9 @@ func (s *startCommand) runWith(cmd *cobra.Command, environ []string) error {
 		s.prepare(&c.Node)
 	}
 	o := server.Options{Stderr: log}
+	if s.asEtcd {
+		o.Prepare = s.takeover.Prepare
+	}
 	if s.settings.Config.Pprof {
 		o.Profiles = process.Profiles()
 	}

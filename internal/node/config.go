@@ -161,6 +161,9 @@ type Config struct {
 	// OnEngineWork, if set, is the engine's Options.OnWork.
 	OnEngineWork func(begins bool)
 
+	// Takeover is nil unless the node runs in the place of an etcd.
+	Takeover Takeover
+
 	// RecoverPanics makes a panic of a worker a failure of the node, instead of the end of the
 	// process. Workers panic on a broken invariant, and on I/O errors while they apply entries.
 	RecoverPanics bool

@@ -170,6 +170,8 @@ func (m *membership) ask(addresses []string) {
 			hello, body, err := transport.AskForReport(m.stopping, opts, address)
 			if err == nil {
 				report, err = lifecycle.DecodeReport(&hello, body)
+			} else if transport.HasEtcdData(err) {
+				err = kv.Because(lifecycle.ErrEtcdData, "%v", err)
 			}
 			m.call(func() { m.machine.Answered(m.cfg.hooks.clock(), address, report, err) })
 		})

@@ -166,6 +166,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		Started:  func(t *transport.Transport) { n.transport = t },
 		Answers: transport.Answers{
 			Join: n.join, Report: n.report, Heard: n.membership.hear, Authorize: n.authorizePeer,
+			Takeover: n.answerTakeover,
 		},
 		TLS:    n.cfg.Cluster.TLS,
 		Logger: n.log,
@@ -191,6 +192,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.running.Go(n.statusRounds.answer)
 	n.running.Go(n.answerTopics)
 	n.running.Go(n.store.repairLeases)
+	n.running.Go(n.finishTakeover)
 	n.running.Go(func() { n.backups.Run(n.stopping) })
 	return nil
 }

@@ -42,7 +42,8 @@ func (n *Node) isMemberCert(hello *wire.Hello, cert certs.PeerCert) bool {
 		return known != nil &&
 			n.isCertOf(wire.Node{ID: known.ID, Name: known.Name, Peer: known.Peer}, 0, cert)
 	}
-	if hello.Purpose != wire.ForCluster && n.shards.Map().IsGone(claim.ID) {
+	onlyAsks := hello.Purpose == wire.ForCluster || hello.Purpose == wire.ForTakeover
+	if !onlyAsks && n.shards.Map().IsGone(claim.ID) {
 		return true // the handler refuses it, and tells it that it was removed
 	}
 	return slices.ContainsFunc(n.nodes(), func(known wire.Node) bool {
@@ -97,6 +98,6 @@ func (n *Node) mayHaveUsers(ctx context.Context) bool {
 	if record, ok := n.LocalRecord(kv.RecordAuth); ok {
 		return auth.IsEnabled(record)
 	}
-	// A founder that has not begun has no users, and must hear whoever knows an older cluster.
-	return started || len(n.shards.Map().Nodes) > 0
+	// An empty founder has no users, and must hear whoever knows an older cluster.
+	return started || len(n.shards.Map().Nodes) > 0 || n.dir.Desc.Restored != nil
 }

@@ -43,6 +43,8 @@ type Options struct {
 	Stderr *nodelog.Log
 	// Profiles serves /debug/pprof, unless it is nil.
 	Profiles http.Handler
+	// Prepare, unless nil, is called just before the node starts, and may change its settings.
+	Prepare func(context.Context, *node.Config) error
 
 	// history is set by Start, for the client port.
 	history *samples.History
@@ -84,6 +86,11 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 		return err
 	}
 	c.Node.Version, c.Node.Listener = Version(), o.Listeners.Peer
+	if o.Prepare != nil {
+		if err := o.Prepare(ctx, &c.Node); err != nil {
+			return err
+		}
+	}
 	if s.node, err = node.StartContext(ctx, c.Node); err != nil {
 		return err
 	}

@@ -23,8 +23,6 @@ const (
 	LockFile        = "LOCK"
 	EngineDir       = "engine"
 	LogDir          = "log"
-	// dirEtcd is where etcd keeps its data.
-	dirEtcd = "member"
 	// unfinished is the suffix of a file that is being written.
 	unfinished = ".new"
 )
@@ -80,7 +78,7 @@ func RefuseForeign(files vfs.FS, dir string) error {
 	// Empty parts may be separate volumes, mounted for a new node.
 	isPart := func(name string) bool { return name == LogDir || name == EngineDir }
 	others := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		return (isPart(name) || name == dirEtcd) && isEmptyDir(files, files.PathJoin(dir, name))
+		return isOfTakeover(name) || isPart(name) && isEmptyDir(files, files.PathJoin(dir, name))
 	})
 	if slices.ContainsFunc(others, isPart) &&
 		slices.Contains(names, LogDir) && slices.Contains(names, EngineDir) {
@@ -102,18 +100,6 @@ func RefuseForeign(files vfs.FS, dir string) error {
 		}
 	}
 	return nil
-}
-
-// RefuseEtcdData refuses a directory with data of etcd in it. Runbooks for etcd put a restored
-// snapshot there, and a node that ignored it would serve the data from before the restore.
-func RefuseEtcdData(files vfs.FS, dir string) error {
-	path := files.PathJoin(dir, dirEtcd)
-	if _, err := files.Stat(path); err != nil || isEmptyDir(files, path) {
-		return nil
-	}
-	return kv.Invalid("data: %s holds the data of an etcd, in %s, which the node would not read. "+
-		"To use that data, give its snapshot (etcdctl snapshot save) to miruvor restore, with a "+
-		"new data directory. To start without it, move %[2]s away", dir, path)
 }
 
 // make creates the directory durably. An existing one may be from a process that was

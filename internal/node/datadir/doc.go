@@ -7,6 +7,8 @@
 //	engine/     the storage engine that node.json names (package storage)
 //	log/        the Raft log of all shards
 //
+// etcd.go has what else a node keeps there if it runs in the place of etcd.
+//
 // Invariants:
 //
 //  1. node.json is read before anything is changed, so a refused directory stays as it was.

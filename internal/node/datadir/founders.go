@@ -15,7 +15,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-const foundersFile = "founders.json"
+// FoundersFile has the Founders.
+const FoundersFile = "founders.json"
 
 // Founders has the addresses with which a node entered its cluster. node.json has only names, and
 // the shard map lists no members before its first change.
@@ -34,14 +35,14 @@ func (d *Dir) WriteFounders(f Founders) error {
 	if err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
-	return d.replaceFile(foundersFile, append(data, '\n'))
+	return d.replaceFile(FoundersFile, append(data, '\n'))
 }
 
 // ReadFounders returns the description of a directory and its founders. Each is nil if it is not
 // there.
 func ReadFounders(dir string) (*Description, *Founders, error) {
 	desc, _ := ReadDescription(vfs.Default, dir) // a start reports the error
-	path := filepath.Join(dir, foundersFile)
+	path := filepath.Join(dir, FoundersFile)
 	data, err := os.ReadFile(path)
 	if desc == nil || errors.Is(err, fs.ErrNotExist) {
 		return desc, nil, nil

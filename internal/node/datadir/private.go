@@ -48,12 +48,12 @@ func (d *Dir) KeepPrivate(log *slog.Logger) {
 // isShared reports whether the directory holds files of other programs, which must stay in reach.
 func (d *Dir) isShared() bool {
 	own := []string{
-		DescriptionFile, foundersFile, LockFile, DivergedFile, LogDir, EngineDir,
+		DescriptionFile, FoundersFile, LockFile, DivergedFile, LogDir, EngineDir,
 		"auto-tls.crt", "auto-tls.key", "fixtures",
 	}
 	names, _ := List(d.FS, d.Path) // opening it reports the error
 	return slices.ContainsFunc(names, func(name string) bool {
-		return !slices.Contains(own, strings.TrimSuffix(name, unfinished))
+		return !isOfTakeover(name) && !slices.Contains(own, strings.TrimSuffix(name, unfinished))
 	})
 }
 

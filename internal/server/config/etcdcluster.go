@@ -17,14 +17,18 @@ func (r *resolver) resolveAsEtcd(out *Resolved) {
 	desc, founders, err := datadir.ReadFounders(r.Dir)
 	r.add(err)
 	memberURLs := r.readMembers()
-	given := r.InitialCluster
-	if desc != nil {
+	given, takesOver := r.InitialCluster, datadir.HoldsEtcd(r.Dir)
+	switch {
+	case takesOver: // etcd's data has the members
+		r.AdvertisePeer = cmp.Or(r.AdvertisePeer, r.listedPeer())
+		r.InitialCluster, founders = nil, nil
+	case desc != nil:
 		r.recall(desc, founders)
-	} else if r.ReplicateEverywhere {
+	case r.ReplicateEverywhere:
 		r.Replicas = max(r.Replicas, len(given)) // so that any quorum can found the shards
 	}
 	knowsMembers := founders != nil || desc != nil && (desc.Node != 0 || len(desc.Founders()) == 1)
-	out.MustDiscover = r.Discovers && len(given) == 0 && !knowsMembers
+	out.MustDiscover = r.Discovers && len(given) == 0 && !knowsMembers && !takesOver
 	listed := r.listedPeer()
 	if founders != nil {
 		listed = founders.Peer

@@ -188,7 +188,7 @@ func (c *Resolved) CheckDir() error {
 	case err == nil && c.Node.Durability == node.DurabilityMemory:
 		return fmt.Errorf("--durability is memory, but %s holds the data of a node, "+
 			"which would not be read: give another --data or another --durability", dir)
-	case c.MustDiscover:
+	case c.MustDiscover, datadir.HoldsEtcd(dir):
 	case err != nil && cluster.MustExist && len(cluster.Members) <= 1 && len(cluster.Join) == 0:
 		return fmt.Errorf("--initial-cluster-state is existing, but %s has no data and "+
 			"--initial-cluster names no other node: a new cluster would begin", dir)

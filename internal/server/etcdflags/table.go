@@ -76,9 +76,9 @@ var Flags = []Flag{
 	{Name: "name", Default: "default", Setting: "name"},
 	{
 		Name: "data-dir", Setting: "data",
-		Text: "is NAME.etcd by default, as in etcd. A directory of etcd's is refused",
+		Text: "is NAME.etcd by default, as in etcd. etcd's data in it is taken over",
 	},
-	{Name: "wal-dir", Effect: Ignored, Text: "the log is in the data directory"},
+	{Name: "wal-dir", Text: "a takeover reads etcd's log there. The node's own is in `data-dir`"},
 	{
 		Name: "config-file",
 		Text: "a file with etcd's names. Flags and variables beside it are ignored, as in etcd",
@@ -217,8 +217,8 @@ var Flags = []Flag{
 	},
 
 	{
-		Name: "force-new-cluster", Default: "false", Effect: Refused,
-		Text: "to go on with one node when a majority is lost for good, use miruvor recover",
+		Name: "force-new-cluster", Default: "false",
+		Text: "drops all other members. If it stays set, it counts only at the first start",
 	},
 	{
 		Name: "unsafe-no-fsync", Default: "false", Setting: "durability",

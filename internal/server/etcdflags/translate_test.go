@@ -47,7 +47,7 @@ func TestTranslate(t *testing.T) {
 // TestUnsafeFlagsAreRefused: whoever gives them relies on them.
 func TestUnsafeFlagsAreRefused(t *testing.T) {
 	for _, flag := range []string{
-		"force-new-cluster", "discovery=x",
+		"discovery=x",
 	} {
 		if got := translated("--" + flag); !strings.HasPrefix(got, "error: --") ||
 			!strings.Contains(got, "is not supported: ") {

@@ -55,6 +55,7 @@ var floors = map[string]int{
 	"internal/core/watch":        4,  // merger and hub of watches
 	"internal/core/worker":       5,  // the replicas of one thread
 	"internal/node/datadir":      5,  // the data directory
+	"internal/node/takeover":     8,  // a start on etcd's data
 	"internal/node/repair":       6,  // what is done to a stopped node
 	"internal/node":              7,  // one process
 	"internal/api/httpapi":       8,  // HTTP over kv.Store
@@ -63,6 +64,7 @@ var floors = map[string]int{
 	"internal/backup":            4,  // the file of a backup
 	"internal/backup/archive":    5,  // where backups are kept, and when they are made
 	"internal/api/dashboard":     0,  // a page for browsers
+	"internal/backup/etcddir":    6,  // the data directory of etcd
 	"internal/backup/etcdfile":   5,  // the file of a snapshot of etcd
 	"internal/backup/bolt":       1,  // the database that such a file is
 	"internal/storage/filesort":  0,  // sorts what does not fit into memory

@@ -1,0 +1,59 @@
+package datadir
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// The parts of a data directory in which a node runs in the place of etcd. Package takeover writes
+// them.
+const (
+	// EtcdDir is where etcd keeps its data, and where its runbooks put a restored snapshot.
+	EtcdDir = "member"
+	// FenceFile keeps etcd from starting, which takes it for the directory of a version 2 proxy.
+	FenceFile = "proxy"
+	// ForcedFile exists while each start has --force-new-cluster.
+	ForcedFile = "FORCED"
+	// TakeoverDir has what the last takeover has kept. StagingDir is that of an unfinished one.
+	TakeoverDir = "takeover"
+	StagingDir  = TakeoverDir + unfinished
+)
+
+func isOfTakeover(name string) bool {
+	return name == EtcdDir || name == FenceFile || name == ForcedFile ||
+		strings.HasPrefix(name, TakeoverDir)
+}
+
+// HoldsEtcd reports whether a directory has data of etcd that is not completely taken over.
+func HoldsEtcd(dir string) bool { return RefuseEtcdData(vfs.Default, dir) != nil }
+
+// RefuseEtcdData refuses a directory with data of etcd in it. A node that ignored a restored
+// snapshot would serve the data from before the restore.
+func RefuseEtcdData(files vfs.FS, dir string) error {
+	for _, parent := range []string{dir, files.PathJoin(dir, StagingDir)} {
+		if path := files.PathJoin(parent, EtcdDir); hasFiles(files, path) {
+			return kv.Invalid("data: %s holds the data of an etcd, in %s. To take it over, start "+
+				"with miruvor etcd and etcd's flags, or give its snapshot to miruvor restore. To "+
+				"start without it, move %[2]s away", dir, path)
+		}
+	}
+	return nil
+}
+
+// hasFiles reports whether a path may hold more than empty directories.
+func hasFiles(files vfs.FS, path string) bool {
+	if _, err := files.Stat(path); err != nil {
+		return false
+	}
+	names, err := List(files, path)
+	return err != nil && !errors.Is(err, fs.ErrNotExist) ||
+		slices.ContainsFunc(names, func(name string) bool {
+			return !isEmptyDir(files, files.PathJoin(path, name))
+		})
+}

@@ -1,0 +1,160 @@
+package takeover
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/backup/etcddir"
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
+)
+
+const (
+	// roundPause is the time between two rounds of questions.
+	roundPause = 200 * time.Millisecond
+	// A process says what it waits for after quietTime, and repeats that every reminderInterval.
+	quietTime        = time.Second
+	reminderInterval = 30 * time.Second
+)
+
+// rounds carries out the steps of a lifecycle.Election.
+type rounds struct {
+	*start
+	election lifecycle.Election
+	step     lifecycle.ElectionStep
+	answers  map[string]answer
+	began    time.Time
+	// said was logged last, at saidAt.
+	said   string
+	saidAt time.Time
+}
+
+// elect agrees with the other members on the data, stages it, and commits.
+func (s *start) elect(ctx context.Context, from *etcddir.Dir) error {
+	at := from.State.Self.Position
+	s.cfg.Logger.Info("found the data of etcd", "term", at.Term, "index", at.Index,
+		"entries_only_in_log", from.Unapplied(), "members", fmt.Sprint(from.State.Members))
+	listener, err := s.listen(&from.State)
+	if err != nil {
+		return err
+	}
+	r := &rounds{start: s, election: lifecycle.Election{Own: from.State}, began: time.Now()}
+	if err := errors.Join(r.run(ctx, from), listener.Close()); err != nil {
+		return err
+	}
+	if s.dir.has(datadir.DescriptionFile) {
+		s.cfg.Logger.Warn("etcd's data replaces that of the node",
+			"kept_in", s.dir.join(datadir.TakeoverDir, replacedDir))
+	}
+	if err := s.dir.commit(); err != nil {
+		return err
+	}
+	s.cfg.Logger.Info("has taken over the data of etcd",
+		"etcd_files", s.dir.join(datadir.TakeoverDir, datadir.EtcdDir))
+	return nil
+}
+
+// run returns nil once a takeover is staged and confirmed.
+func (r *rounds) run(ctx context.Context, from *etcddir.Dir) error {
+	for ; ctx.Err() == nil; pause(ctx, roundPause) {
+		step := r.next(ctx)
+		if step.Stop != nil {
+			return step.Stop
+		}
+		if step.Takeover == nil {
+			r.say(step.Waiting)
+			continue
+		}
+		switch err := r.stage(ctx, from, step); {
+		case errors.Is(err, errFetch):
+			r.say(err.Error())
+		case err != nil:
+			return err
+		case r.next(ctx).Confirms(step):
+			return context.Cause(ctx)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (r *rounds) next(ctx context.Context) lifecycle.ElectionStep {
+	r.answers = r.askAll(ctx, r.step.Ask)
+	answers := map[string]lifecycle.EtcdAnswer{}
+	for address, a := range r.answers {
+		answers[address] = a.EtcdAnswer
+	}
+	r.step = r.election.Next(wire.Instant(time.Since(r.began)), answers)
+	return r.step
+}
+
+func (r *rounds) say(waiting string) {
+	isDue := waiting != r.said || time.Since(r.saidAt) > reminderInterval
+	if isDue && time.Since(r.began) > quietTime {
+		r.said, r.saidAt = waiting, time.Now()
+		r.cfg.Logger.Warn("the takeover waits", "for", waiting)
+	}
+}
+
+// stage writes the snapshot, the restored node and the record. A learner needs only the record: it
+// joins with an empty directory.
+func (r *rounds) stage(ctx context.Context, from *etcddir.Dir, step lifecycle.ElectionStep) error {
+	if err := errors.Join(r.dir.settle(), os.Mkdir(r.dir.staged(), 0o700)); err != nil {
+		return err
+	}
+	own := from.State.Self
+	rec := &record{answer: r.answers[step.From], Self: own.ID, Own: own.Position}
+	write := func(to *os.File) error { return r.fetch(ctx, step.From, &rec.answer, to) }
+	if step.From == "" {
+		rec.Takeover, rec.Token, write = step.Takeover, rand.Text(), from.Export
+	}
+	if !rec.self().Learner {
+		err := writeFile(r.dir.staged(snapshotFile), func(snapshot *os.File) error {
+			if err := write(snapshot); err != nil {
+				return err
+			}
+			return r.restore(ctx, rec, snapshot)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return errors.Join(r.dir.writeRecord(datadir.StagingDir, rec), syncPath(r.dir.path))
+}
+
+// restore creates the staged node, and describes the snapshot in rec.
+func (r *rounds) restore(ctx context.Context, rec *record, snapshot *os.File) error {
+	c := *r.cfg
+	rec.applyTo(&c)
+	c.Dir, c.Cluster.Token = r.dir.staged(nodeDir), rec.Token
+	done, err := node.Restore(c, repair.Backup{
+		Name: snapshot.Name(), File: snapshot, Temp: r.dir.staged(), Alone: true, Stopped: ctx.Err,
+	})
+	if err != nil {
+		return err
+	}
+	checksum := hex.EncodeToString(done.Checksum[:])
+	if rec.Checksum != "" && rec.Checksum != checksum {
+		return errors.New("the snapshot that another member has sent fails its checksum")
+	}
+	rec.Checksum, rec.Bytes = checksum, done.Bytes
+	source, _ := rec.Takeover.Member(rec.Takeover.Source)
+	c.Logger.Info("has converted the newest data of etcd", "source", source.Name,
+		"revision", int64(done.First), "keys", done.Keys, "leases", done.Leases,
+		"users", done.Users)
+	return nil
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

@@ -1,0 +1,64 @@
+package takeover
+
+import (
+	"context"
+	"errors"
+
+	"github.com/miruvor/miruvor/internal/backup/etcddir"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
+)
+
+// forceNewCluster makes the node a cluster of its own, if Options.ForceNewCluster asks for that. A
+// flag that was left in a manifest must not split the cluster that has grown since.
+func (s *start) forceNewCluster(ctx context.Context) error {
+	if !s.ForceNewCluster {
+		return s.dir.remove(datadir.ForcedFile)
+	}
+	desc, err := s.dir.readDescription()
+	if err != nil || desc == nil {
+		return err
+	}
+	if s.dir.has(datadir.ForcedFile) {
+		s.cfg.Logger.Warn("--force-new-cluster is ignored, as the last start had it too. Remove "+
+			"the flag. To drop the other members again, delete this file and restart",
+			"file", s.dir.join(datadir.ForcedFile))
+		return nil
+	}
+	s.cfg.Cluster.Recorded = false // the new cluster has yet to learn the node's address
+	switch found, err := repair.ReadContents(s.dir.path); {
+	case errors.Is(err, repair.ErrNoData):
+		return s.forceUnfounded(ctx, desc)
+	case err != nil:
+		return err
+	case len(found.Missing) > 0:
+		return kv.Invalid("force-new-cluster: %s lacks %d of the cluster's shards, whose keys "+
+			"would be lost: see miruvor recover --help", s.dir.path, len(found.Missing))
+	}
+	if _, err := repair.Recover(s.dir.path); err != nil {
+		return err
+	}
+	s.cfg.Logger.Warn("--force-new-cluster has made this node a cluster of its own")
+	return nil
+}
+
+// forceUnfounded repeats a takeover whose other members have never come, alone.
+func (s *start) forceUnfounded(ctx context.Context, desc *datadir.Description) error {
+	if desc.Restored == nil || len(desc.Founders()) == 1 {
+		return nil // etcd too ignores the flag without data
+	}
+	if !s.dir.has(datadir.TakeoverDir, snapshotFile) {
+		return kv.Invalid("force-new-cluster: %s was restored for several members, and has never "+
+			"served. Restore the backup again, for this member alone", s.dir.path)
+	}
+	if err := s.dir.makeEtcdDir(); err != nil {
+		return err
+	}
+	err := s.dir.rename(s.dir.join(datadir.TakeoverDir, snapshotFile),
+		etcddir.DatabaseIn(s.dir.join(datadir.EtcdDir)))
+	if err != nil {
+		return err
+	}
+	return s.takeOver(ctx)
+}

@@ -1,0 +1,102 @@
+package takeover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/net/transport"
+)
+
+// question asks for a chunk of the snapshot of the takeover with a token. The zero question asks
+// for an answer.
+type question struct {
+	Token  string `json:"token,omitempty"`
+	Offset int64  `json:"offset,omitempty"`
+}
+
+const (
+	// chunkBytes take less than the timeout of a question at 0.5 MB/s.
+	chunkBytes = 1 << 20
+	// chunkAttempts is how often a chunk may fail before the transfer begins anew.
+	chunkAttempts = 5
+)
+
+var errFetch = errors.New("the snapshot")
+
+func (s *start) transportOptions() transport.Options {
+	c := s.cfg
+	return transport.Options{
+		Self: wire.Node{Name: c.Name, Peer: c.AdvertisePeer, Client: c.AdvertiseClient},
+		TLS:  c.Cluster.TLS, Plain: c.Cluster.Plain, Listen: c.Listen,
+	}
+}
+
+// listen answers questions on the peer port, until the result is closed. It sends no keys: only a
+// running node does, which knows whose certificates to trust.
+func (s *start) listen(own *lifecycle.EtcdState) (io.Closer, error) {
+	opts := s.transportOptions()
+	if s.cfg.Listener != nil {
+		opts.Listener, s.cfg.Listener = lend(s.cfg.Listener)
+	}
+	opts.Takeover = func(asked []byte) ([]byte, error) {
+		var q question
+		if err := json.Unmarshal(asked, &q); err != nil || q.Token != "" {
+			return nil, errNoSnapshot
+		}
+		return json.Marshal(lifecycle.EtcdAnswer{State: own})
+	}
+	return transport.Listen(opts)
+}
+
+func (s *start) ask(ctx context.Context, address string, q question) ([]byte, error) {
+	asked, _ := json.Marshal(q) // no error for this type
+	return transport.AskAboutTakeover(ctx, s.transportOptions(), address, asked)
+}
+
+// askAll asks addresses in parallel.
+func (s *start) askAll(ctx context.Context, addresses []string) map[string]answer {
+	answers := map[string]answer{}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, address := range addresses {
+		asking.Go(func() {
+			var a answer
+			data, err := s.ask(ctx, address, question{})
+			if err == nil {
+				err = json.Unmarshal(data, &a)
+			}
+			a.Err, a.RunsEtcd = err, errors.Is(err, transport.ErrEtcdPeer)
+			mu.Lock()
+			defer mu.Unlock()
+			answers[address] = a
+		})
+	}
+	asking.Wait()
+	return answers
+}
+
+// fetch copies the snapshot of which the node at an address has told. It returns errFetch if that
+// node does not send it.
+func (s *start) fetch(ctx context.Context, address string, told *answer, to io.Writer) error {
+	for offset, failures := int64(0), 0; offset < told.Bytes; {
+		chunk, err := s.ask(ctx, address, question{Token: told.Token, Offset: offset})
+		if err != nil {
+			if failures++; failures == chunkAttempts {
+				return fmt.Errorf("%w from %s: %v", errFetch, address, err)
+			}
+			pause(ctx, roundPause)
+			continue
+		}
+		if _, err := to.Write(chunk); err != nil {
+			return err
+		}
+		offset, failures = offset+int64(len(chunk)), 0
+	}
+	return nil
+}

@@ -1,0 +1,57 @@
+package takeover
+
+import (
+	"context"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
+	"github.com/miruvor/miruvor/internal/net/transport"
+	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+)
+
+// reportTimeout is how long a start waits for each member's report.
+const reportTimeout = time.Second
+
+// rejoinIfWiped sets the node's data aside if an operator has wiped it in etcd's way: has deleted
+// the folder member, and added the member again. The first alone may be a cleanup.
+func (s *start) rejoinIfWiped(ctx context.Context) error {
+	c, listed := s.cfg, s.cfg.Cluster.Hints
+	own := slices.IndexFunc(listed, func(m node.Member) bool { return m.Name == c.Name })
+	desc, err := s.dir.readDescription()
+	if err != nil || desc == nil || own < 0 || s.ForceNewCluster ||
+		s.dir.has(datadir.EtcdDir, "snap") {
+		return err
+	}
+	peer, ran := listed[own].Peer, lifecycle.Description{Cluster: desc.Cluster, Node: desc.Node}
+	if !slices.ContainsFunc(listed, func(m node.Member) bool {
+		return m.Peer != peer && s.report(ctx, m.Peer).AwaitsAnew(peer, ran)
+	}) {
+		return nil
+	}
+	c.Logger.Warn("the node was added as a new member, and starts without its former data",
+		"kept_in", s.dir.join(datadir.TakeoverDir, replacedDir))
+	c.AdvertisePeer, c.Cluster.Members = peer, listed
+	c.Cluster.MustExist, c.Cluster.Recorded = true, false
+	return s.dir.withLock(func() error {
+		// This commits the takeover of nothing.
+		if err := os.MkdirAll(s.dir.staged(datadir.EtcdDir), 0o700); err != nil {
+			return err
+		}
+		return s.dir.settle()
+	})
+}
+
+// report returns that of the node at an address, which is empty if none answers.
+func (s *start) report(ctx context.Context, address string) *lifecycle.Report {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	if hello, body, err := transport.AskForReport(ctx, s.transportOptions(), address); err == nil {
+		if r, err := lifecycle.DecodeReport(&hello, body); err == nil {
+			return r
+		}
+	}
+	return &lifecycle.Report{}
+}
