@@ -154,13 +154,12 @@ func (k *mapKeeper) confirmMap() {
 	}
 }
 
-// maintain removes nodes that have left from the map, measures shards, moves replicas,
+// maintain removes nodes that have left from the map, moves replicas,
 // splits and merges shards, and corrects this node's name and address.
 func (k *mapKeeper) maintain() {
 	ctx, cancel := context.WithTimeout(k.stopping, 5*maintainPause)
 	defer cancel()
 	k.finishLeaving(ctx)
-	k.sizes.measure(k.threads.get(), k.engine, &k.cfg, k.log)
 	k.rebalancer.step(ctx)
 	if k.Standing().Leader == 0 {
 		return

@@ -185,6 +185,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.running.Go(n.runThreads)
 	n.running.Go(n.space.run)
 	n.running.Go(n.mapKeeper.run)
+	n.running.Go(func() { n.mapKeeper.sizes.run(n.resources) })
 	n.running.Go(func() {
 		n.mapKeeper.confirmMap()
 		n.awaitFormerShards()

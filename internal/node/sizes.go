@@ -17,7 +17,7 @@ import (
 // shardSizes has the sizes of this node's shards on disk, and their requests a second.
 // They are measured in the background, since that may take a while.
 type shardSizes struct {
-	// at is when the next measurement is due. Only mapKeeper uses it.
+	// at is when the next measurement is due. Only run uses it.
 	at time.Time
 
 	mu    sync.Mutex
@@ -41,8 +41,17 @@ const (
 	sizesPart     = 200
 )
 
+// run measures until the node stops.
+func (z *shardSizes) run(r *resources) {
+	for sleep(r.stopping, maintainPause) {
+		if threads := r.threads.get(); len(threads) > 0 {
+			z.measure(threads, r.engine, &r.cfg, r.log)
+		}
+	}
+}
+
 // measure measures the shards of all threads, if that is due. For shards that should be
-// split it also finds the middle key. Only mapKeeper calls it.
+// split it also finds the middle key.
 func (z *shardSizes) measure(
 	threads []*thread, e engine.Engine, cfg *Config, log *slog.Logger,
 ) {
@@ -60,7 +69,7 @@ func (z *shardSizes) measure(
 		})
 		for i := range shards {
 			s := &shards[i]
-			if s.ID == kv.SystemShard || s.Applied == 0 {
+			if s.ID == kv.SystemShard || s.Applied == 0 || t.node.stopping.Err() != nil {
 				continue
 			}
 			size, err := measureShard(e, s, cfg.AutoSplitBytes)

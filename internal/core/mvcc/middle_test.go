@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -147,5 +148,39 @@ func putVersions(t *testing.T, e engine.Engine, key []byte, versions int, value 
 	}
 	if err := b.Commit(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// TestSizesOfUnlikeNeighbors: one table has short and long values, old versions, and zeros.
+func TestSizesOfUnlikeNeighbors(t *testing.T) {
+	e, err := pebble.Open("", pebble.Options{FS: vfs.NewMem(), CacheBytes: 1 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	shards := map[string]struct{ keys, versions, size int }{
+		"a": {1500, 1, 300}, "b": {100, 1, 30_000}, "c": {10, 1, 500}, "d": {10, 200, 500},
+		"e": {1000, 1, 2000},
+	}
+	random, b := rand.NewChaCha8([32]byte{}), e.NewBatch()
+	for name, s := range shards {
+		for i := range s.keys * s.versions {
+			key, value := fmt.Appendf(nil, "%s%d", name, i%s.keys), make([]byte, s.size)
+			_, _ = random.Read(value)
+			err = errors.Join(err, b.Set(keyspace.VersionKey(nil, key, kv.Revision(i+2)), value))
+		}
+	}
+	for i := range 20_000 { // a small flush would write no value blocks
+		err = errors.Join(err, b.Set(keyspace.VersionKey(nil, fmt.Append(nil, "g", i), 2), nil))
+	}
+	err = errors.Join(err, b.Set(keyspace.VersionKey(nil, []byte("f"), 2), make([]byte, 3<<20)))
+	if err := errors.Join(err, b.Commit(), e.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	for name, s := range shards {
+		got, err := Bytes(e, kv.PrefixRange([]byte(name)))
+		if want := int64(s.keys * s.versions * s.size); max(got-want, want-got) > want/10 {
+			t.Errorf("%s takes %d bytes, want %d: %v", name, got, want, err)
+		}
 	}
 }

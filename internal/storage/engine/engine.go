@@ -175,6 +175,10 @@ type Engine interface {
 	// read from the disk.
 	SpanBytes(span Span) (uint64, error)
 
+	// MeasureSpan is SpanBytes, but accurate whatever is stored next to the span. It may read all
+	// keys of the files at the span's borders, so workers must not call it.
+	MeasureSpan(span Span) (uint64, error)
+
 	// Lag returns the engine's backpressure signal. It is cheap and does not block.
 	Lag() Lag
 

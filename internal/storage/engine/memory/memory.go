@@ -97,6 +97,9 @@ func (e *Engine) DiskUsage() (bytes, inUse int64) {
 	return e.liveBytes, e.liveBytes
 }
 
+// MeasureSpan implements engine.Engine.
+func (e *Engine) MeasureSpan(span engine.Span) (uint64, error) { return e.SpanBytes(span) }
+
 // SpanBytes implements engine.Engine: it adds up the keys and values.
 func (e *Engine) SpanBytes(span engine.Span) (uint64, error) {
 	return uint64(spanBytes(e.freeze(), span.Start, span.End)), nil

@@ -143,13 +143,25 @@ func checkValues(file objstorage.Readable) error {
 	return errors.Join(checkValueBlocks(r), r.Close())
 }
 
-// checkValueBlocks reads the blocks that the index of a blob file lists: it has the offset
-// of each, and of the end of the last.
+// checkValueBlocks reads the blocks that the index of a blob file lists.
 func checkValueBlocks(r *blob.FileReader) error {
-	ctx := context.Background()
-	index, err := r.ReadIndexBlock(ctx, block.NoReadEnv, nil)
+	handles, _, err := readBlobIndex(r)
+	for _, handle := range handles {
+		values, err := r.ReadValueBlock(context.Background(), block.NoReadEnv, nil, handle)
+		if err != nil {
+			return err
+		}
+		values.Release()
+	}
+	return err
+}
+
+// readBlobIndex returns the blocks of a blob file. Its index has the offset of each, and of the end
+// of the last. renumbered means that the file was rewritten: tables know its former blocks.
+func readBlobIndex(r *blob.FileReader) (handles []block.Handle, renumbered bool, _ error) {
+	index, err := r.ReadIndexBlock(context.Background(), block.NoReadEnv, nil)
 	if err != nil {
-		return err
+		return nil, false, err
 	}
 	defer index.Release()
 	const headerBytes, offsetsColumn = 4, 1
@@ -158,14 +170,8 @@ func checkValueBlocks(r *blob.FileReader) error {
 	offsets := colblk.DecodeColumn(&columns, offsetsColumn, columns.Rows()+1,
 		colblk.DataTypeUint, colblk.DecodeUnsafeUints)
 	for i := range columns.Rows() {
-		at := offsets.At(i)
-		values, err := r.ReadValueBlock(ctx, block.NoReadEnv, nil, block.Handle{
-			Offset: at, Length: offsets.At(i+1) - at - block.TrailerLen,
-		})
-		if err != nil {
-			return err
-		}
-		values.Release()
+		at, end := offsets.At(i), offsets.At(i+1)-block.TrailerLen
+		handles = append(handles, block.Handle{Offset: at, Length: end - at})
 	}
-	return nil
+	return handles, binary.LittleEndian.Uint32(index.BlockData()) > 0, nil
 }

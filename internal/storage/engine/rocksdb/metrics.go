@@ -118,6 +118,9 @@ func (e *Engine) countTables(m map[string]float64) {
 	m["tables"], m["read_amplification"] = float64(tables), float64(layers)
 }
 
+// MeasureSpan implements engine.Engine. Values are with their keys, so the estimate is accurate.
+func (e *Engine) MeasureSpan(s engine.Span) (uint64, error) { return e.SpanBytes(s) }
+
 // SpanBytes implements engine.Engine.
 func (e *Engine) SpanBytes(s engine.Span) (uint64, error) {
 	if err := e.enter(); err != nil {
