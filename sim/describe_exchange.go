@@ -13,6 +13,8 @@ func describeDemand(r *wire.Request) string {
 	switch {
 	case r.MultiRead != nil:
 		return describeMultiRead(r.MultiRead)
+	case r.Versions != nil:
+		return fmt.Sprintf("versions %+v", *r.Versions)
 	case r.Prepare != nil:
 		return describePrepare(r.Prepare)
 	case r.Decide != nil:
@@ -88,6 +90,8 @@ func describeReply(r *wire.Response) string {
 	switch {
 	case r.MultiRead != nil:
 		return describeMultiReadResponse(r.MultiRead)
+	case r.Versions != nil:
+		return fmt.Sprintf("%d versions, next %v", len(r.Versions.Versions), r.Versions.Next)
 	case r.Prepared != nil:
 		text := fmt.Sprintf("prepared index %d", r.Prepared.PrepareIndex)
 		if len(r.Prepared.Missing) > 0 {

@@ -19,6 +19,12 @@ type RecordName uint8
 // RecordAuth has the users and roles.
 const RecordAuth RecordName = 1
 
+// The records of package timeline, which tell when revisions were written.
+const (
+	RecordRecentTimes RecordName = 3
+	RecordOlderTimes  RecordName = 4
+)
+
 // RecordStore has the records of a cluster. Its methods are safe for concurrent use.
 type RecordStore interface {
 	// Record is a linearizable read. It omits Data if the version equals known.

@@ -133,6 +133,9 @@ type Compare struct {
 	RangeEnd []byte
 	Target   Target
 	Relation Relation
+	// Tombstone makes a deleted key compare with the revision of its deletion, until that is
+	// compacted. It is for CompareMod on one key. No API offers it, and earlier releases ignore it.
+	Tombstone bool
 	// Number is the operand for version, revisions and lease.
 	Number int64
 	// Value is the operand for CompareValue.

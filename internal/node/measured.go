@@ -151,7 +151,8 @@ func (m *measured) observeFailure(req *worker.Request, err error) {
 	unavailable := errors.Is(err, kv.ErrUncertain) || errors.Is(err, kv.ErrTimeout) ||
 		errors.Is(err, kv.ErrNoLeader)
 	switch {
-	case !unavailable, req.Map != nil:
+	case !unavailable, req.Map != nil, req.Versions != nil:
+	case req.Record != nil && req.Record.Name != kv.RecordAuth: // no client wrote it
 	case req.Range == nil:
 		m.failedWrites.Add(1)
 	case !req.Range.Serializable:

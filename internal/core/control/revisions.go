@@ -83,6 +83,10 @@ func (p *Plane) proposeMark(sys *replica.Replica, mark kv.Revision) {
 // assigned later ones.
 func (p *Plane) LastAllocated(now wire.Instant) kv.Revision { return p.source().allocated(now) }
 
+// LastServed returns the last assigned revision, or 0 if this node assigns none. It needs no lease,
+// so a former leader may return an old one.
+func (p *Plane) LastServed() kv.Revision { return p.source().load().Last }
+
 // Release prepares for a transfer of the system shard's leadership. It returns true once
 // that may begin, or if this node does not lead the shard.
 func (p *Plane) Release(now wire.Instant) bool {

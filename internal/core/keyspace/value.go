@@ -27,6 +27,9 @@ const (
 	flagsEnd
 )
 
+// TombstoneBytes is the length of an encoded tombstone. Other versions are longer.
+const TombstoneBytes = 1
+
 // AppendVersion appends the encoding of v:
 //
 //	flags:byte                                          a tombstone

@@ -52,8 +52,17 @@ func (e *evaluator) chooseBranch(f *frame) (bool, error) {
 // compare evaluates a compare on a key or on every key of a range. If no key exists, it
 // uses a version of zeros.
 func (e *evaluator) compare(c *kv.Compare) (verdict, error) {
+	if e.view.Answers != nil && (len(c.RangeEnd) > 0 || c.Tombstone) {
+		if pairs, ok, err := e.view.Answers.Compared(c); ok {
+			return comparePairs(c, pairs), err
+		}
+	}
 	if len(c.RangeEnd) > 0 {
 		return e.compareRange(c)
+	}
+	if c.Tombstone {
+		rev, err := e.lastWrite(c.Key)
+		return compareRevision(c, rev, e.view.assigned()), err
 	}
 	v, live, err := e.live(c.Key, c.Target == kv.CompareValue)
 	if err != nil {
@@ -66,11 +75,6 @@ func (e *evaluator) compare(c *kv.Compare) (verdict, error) {
 }
 
 func (e *evaluator) compareRange(c *kv.Compare) (verdict, error) {
-	if e.view.Answers != nil {
-		if pairs, ok, err := e.view.Answers.Compared(c); ok {
-			return comparePairs(c, pairs), err
-		}
-	}
 	w := e.view.Progress.currentWalk()
 	if w.isNew() {
 		w.begin(c.Read(c.Keys()), &e.layers)

@@ -139,8 +139,7 @@ func (h historyEntry) event(r engine.Reader) (Event, error) {
 	s.key = keyspace.VersionKey(s.key[:0], h.key, h.rev)
 	value, err := r.Get(s.key)
 	if errors.Is(err, engine.ErrNotFound) {
-		return Event{}, fmt.Errorf("%w: the history has %q at %v, the versions do not",
-			kv.ErrCorrupt, h.key, h.rev)
+		return Event{}, h.lacksVersion()
 	}
 	if err != nil {
 		return Event{}, err
@@ -154,4 +153,9 @@ func (h historyEntry) event(r engine.Reader) (Event, error) {
 		CreateRevision: v.Create, ModRevision: h.rev, Version: v.Count, Lease: v.Lease,
 	}
 	return Event{Revision: h.rev, Sub: h.sub, KV: written, Deleted: v.Tombstone}, nil
+}
+
+func (h historyEntry) lacksVersion() error {
+	return fmt.Errorf("%w: the history has %q at %v, the versions do not",
+		kv.ErrCorrupt, h.key, h.rev)
 }

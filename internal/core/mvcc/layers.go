@@ -111,6 +111,14 @@ func (l *layers) lookup(key []byte, withValue bool) (v version, found bool, err 
 	return l.stored(key, withValue)
 }
 
+// lastWrite returns the revision of a key's last put or deletion, 0 if none is known.
+func (l *layers) lastWrite(key []byte) (kv.Revision, error) {
+	uncached := *l // the caches know that a key is missing, but not since when
+	uncached.derived, uncached.last = nil, nil
+	v, _, err := uncached.lookup(key, false)
+	return v.mod, err
+}
+
 // stored looks key up in the engine, or in the cached last lookup.
 func (l *layers) stored(key []byte, withValue bool) (v version, found bool, err error) {
 	if len(l.cleared) > 0 && l.isCleared(key) {

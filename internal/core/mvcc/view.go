@@ -127,9 +127,13 @@ func (v View) readRange(req *kv.RangeRequest, c *kv.Compare, l layers) (kv.Range
 		l.own, l.last, revision = nil, nil, v.Current
 	}
 	p := &page{req: req, budget: l.budget}
-	if req.IsPoint() {
+	switch {
+	case c != nil && c.Tombstone:
+		p.response.KVs = []kv.KeyValue{{Key: c.Key}}
+		p.response.KVs[0].ModRevision, err = l.lastWrite(c.Key)
+	case req.IsPoint():
 		err = p.readKey(&l)
-	} else {
+	default:
 		w := v.Progress.currentWalk()
 		p, err = &w.page, v.readMany(w, req, c, &l)
 	}

@@ -21,9 +21,10 @@ type read struct {
 	seq    uint64
 	origin Origin
 	since  wire.Instant
-	// The work to do is exactly one of rng, txn, multiRead and result.
+	// The work to do is exactly one of rng, txn, multiRead, versions and result.
 	rng       *kv.RangeRequest
 	multiRead *wire.MultiRead
+	versions  *wire.ListVersions
 	txn       *kv.TxnRequest
 	// evaluate is true if txn may write. It only needs a revision first, to check the
 	// revisions at which it asks to read.
@@ -322,6 +323,8 @@ func (s *reads) readPart(view mvcc.View, rd *read) (*wire.Response, error) {
 	case rd.multiRead != nil:
 		results, err := view.MultiRead(rd.multiRead)
 		return &wire.Response{MultiRead: &results}, err
+	case rd.versions != nil:
+		return s.listVersions(view, rd.versions)
 	case rd.txn != nil:
 		eval, err := mvcc.Evaluate(view, rd.txn, 0)
 		eval.SetRevision(rd.at)

@@ -47,6 +47,8 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 		r.queue.submitBump(now, from, req.Oracle.BumpTo, out)
 	case req.MultiRead != nil:
 		r.reads.submitMultiRead(now, from, req.MultiRead, out)
+	case req.Versions != nil:
+		r.reads.submitVersions(now, from, req.Versions, out)
 	case req.Prepare != nil:
 		r.prepares.submit(now, from, req.Prepare, out)
 	default:

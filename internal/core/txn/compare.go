@@ -18,9 +18,9 @@ type spreadCompare struct {
 	spreadRead
 }
 
-// compare plans a compare. For that of a range, addCompared does the rest.
+// compare plans a compare. For that of a range or a tombstone, addCompared does the rest.
 func (p *planner) compare(c *kv.Compare) {
-	if keys := c.Keys(); keys.IsPoint() {
+	if keys := c.Keys(); keys.IsPoint() && !c.Tombstone {
 		p.addKey(c.Read(keys), false)
 	} else {
 		read := spreadRead{req: &kv.RangeRequest{Range: keys}}

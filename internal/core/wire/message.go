@@ -126,6 +126,7 @@ type Request struct {
 	PollEvents *PollEvents
 	Close      *Close
 	Lease      *Lease
+	Versions   *ListVersions
 	Maintenance
 }
 
@@ -173,6 +174,7 @@ type Response struct {
 	EventBatch *EventBatch
 	Closed     *Closed
 	Lease      *LeaseResponse
+	Versions   *VersionPage
 	MaintenanceResponse
 }
 

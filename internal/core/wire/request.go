@@ -26,6 +26,7 @@ const (
 	requestRecord     = 17<<2 | kindStruct
 	requestStatus     = 18<<2 | kindStruct
 	requestMerge      = 19<<2 | kindStruct
+	requestVersions   = 24<<2 | kindStruct
 
 	rangeAtRequest  = 1<<2 | kindStruct
 	rangeAtAt       = 2<<2 | kindUint
@@ -72,6 +73,8 @@ func appendRequest(buf []byte, q *Request) []byte {
 		buf = appendClose(append(buf, requestClose), q.Close)
 	case q.Lease != nil:
 		buf = appendLease(append(buf, requestLease), q.Lease)
+	case q.Versions != nil:
+		buf = appendListVersions(append(buf, requestVersions), q.Versions)
 	case q.Compact != nil:
 		buf = appendCompact(append(buf, requestCompact), q.Compact)
 	case q.Alarm != nil:
@@ -109,7 +112,7 @@ func (r *reader) request(out *Request) {
 		out.MultiRead != nil, out.Prepare != nil, out.Decide != nil, out.Resolve != nil,
 		out.CheckTxn != nil, out.PollEvents != nil, out.Close != nil, out.Lease != nil,
 		out.Compact != nil, out.Alarm != nil, out.Record != nil, out.Status != nil,
-		out.Merge != nil))
+		out.Merge != nil, out.Versions != nil))
 }
 
 // requestBetweenNodes reads the field of a Request after tag, if its type is in
@@ -135,6 +138,8 @@ func (r *reader) requestBetweenNodes(tag byte, out *Request) {
 		out.Close = r.close()
 	case requestLease:
 		out.Lease = r.lease()
+	case requestVersions:
+		out.Versions = r.listVersions()
 	case requestCompact:
 		out.Compact = r.compact()
 	case requestAlarm:

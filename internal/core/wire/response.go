@@ -27,6 +27,7 @@ const (
 	responseStatus     = 18<<2 | kindStruct
 	responseSpent      = 19<<2 | kindStruct
 	responseNoticeOf   = 20<<2 | kindUint
+	responseVersions   = 24<<2 | kindStruct
 
 	oracleResponseBase  = 1<<2 | kindUint
 	oracleResponseCount = 2<<2 | kindUint
@@ -61,6 +62,8 @@ func appendResponse(buf []byte, p *Response) []byte {
 		buf = appendClosed(append(buf, responseClosed), p.Closed)
 	case p.Lease != nil:
 		buf = appendLeaseResponse(append(buf, responseLease), p.Lease)
+	case p.Versions != nil:
+		buf = appendVersionPage(append(buf, responseVersions), p.Versions)
 	case p.Compacted != nil:
 		buf = appendCompacted(append(buf, responseCompacted), p.Compacted)
 	case p.Alarms != nil:
@@ -105,7 +108,7 @@ func (r *reader) response(out *Response) {
 	}
 	r.require(atMostOne(out.Txn != nil, out.Range != nil, out.Oracle != nil, out.Map != nil,
 		out.MultiRead != nil, out.Prepared != nil, out.Outcome != nil, out.EventBatch != nil,
-		out.Closed != nil, out.Lease != nil, out.Compacted != nil,
+		out.Closed != nil, out.Lease != nil, out.Compacted != nil, out.Versions != nil,
 		out.Alarms != nil, out.Record != nil, out.Status != nil))
 }
 
@@ -126,6 +129,8 @@ func (r *reader) responseBetweenNodes(tag byte, out *Response) {
 		out.Closed = r.closed()
 	case responseLease:
 		out.Lease = r.leaseResponse()
+	case responseVersions:
+		out.Versions = r.versionPage()
 	case responseCompacted:
 		out.Compacted = r.compacted()
 	case responseAlarms:

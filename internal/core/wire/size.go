@@ -55,6 +55,8 @@ func requestSize(q *Request) int {
 		return len(q.Lease.From)
 	case q.Status != nil:
 		return len(q.Status.Topic) + len(q.Status.Query)
+	case q.Versions != nil:
+		return len(q.Versions.Keys.Start) + len(q.Versions.Keys.End)
 	case q.Merge != nil:
 		return len(q.Merge.Descriptor)
 	case q.PollEvents != nil:
@@ -120,6 +122,8 @@ func responseSize(p *Response) int {
 		size += partSize(p.Outcome.Part)
 	case p.EventBatch != nil:
 		size += eventBatchSize(p.EventBatch)
+	case p.Versions != nil:
+		size += versionPageSize(p.Versions)
 	case p.Lease != nil:
 		size += leaseResponseSize(p.Lease)
 	case p.Alarms != nil:

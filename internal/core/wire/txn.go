@@ -53,12 +53,13 @@ const (
 	deleteEnd    = 2<<2 | kindBytes
 	deletePrevKV = 3<<2 | kindUint
 
-	compareKey      = 1<<2 | kindBytes
-	compareRangeEnd = 2<<2 | kindBytes
-	compareTarget   = 3<<2 | kindUint
-	compareRelation = 4<<2 | kindUint
-	compareNumber   = 5<<2 | kindUint
-	compareValue    = 6<<2 | kindBytes
+	compareKey       = 1<<2 | kindBytes
+	compareRangeEnd  = 2<<2 | kindBytes
+	compareTarget    = 3<<2 | kindUint
+	compareRelation  = 4<<2 | kindUint
+	compareNumber    = 5<<2 | kindUint
+	compareValue     = 6<<2 | kindBytes
+	compareTombstone = 7<<2 | kindUint
 )
 
 func appendTxn(buf []byte, t *kv.TxnRequest) []byte {
@@ -98,6 +99,7 @@ func appendCompare(buf []byte, c *kv.Compare) []byte {
 	buf = appendUint(buf, compareRelation, uint64(c.Relation))
 	buf = appendUint(buf, compareNumber, uint64(c.Number))
 	buf = appendBytes(buf, compareValue, c.Value)
+	buf = appendBool(buf, compareTombstone, c.Tombstone)
 	return appendEnd(buf)
 }
 
@@ -114,6 +116,8 @@ func (r *reader) compare(out *kv.Compare) {
 			out.Relation = kv.Relation(r.uintMax(uint64(kv.NotEqual)))
 		case compareNumber:
 			out.Number = int64(r.uint())
+		case compareTombstone:
+			out.Tombstone = r.bool()
 		case compareValue:
 			out.Value = r.bytes()
 		default:

@@ -94,6 +94,8 @@ func (cs *calls) route(now wire.Instant, c *call) {
 	switch req := &c.req; {
 	case req.Txn != nil:
 		cs.routeTxn(now, c)
+	case req.Versions != nil:
+		cs.routeVersions(now, c)
 	case req.Compact != nil:
 		cs.startMaintenance(now, c, wire.Maintenance{Compact: req.Compact})
 	case req.BumpTo != 0:

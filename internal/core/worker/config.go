@@ -88,6 +88,8 @@ type Request struct {
 	ID    uint64
 	Txn   *kv.TxnRequest
 	Range *kv.RangeRequest
+	// Versions asks the shard of its first key for a page.
+	Versions *wire.ListVersions
 	// Compact raises the compaction floor of the cluster.
 	Compact *wire.Compact
 	// BumpTo skips revisions up to this one. The reply is that of an empty transaction.
@@ -119,6 +121,7 @@ type Reply struct {
 	ID        uint64
 	Txn       *kv.TxnResponse
 	Range     *kv.RangeResponse
+	Versions  *wire.VersionPage
 	Compacted *wire.Compacted
 	Lease     *wire.LeaseResponse
 	Alarms    *wire.Alarms

@@ -40,7 +40,7 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 		Once: writes(req), Timeout: readTimeout,
 		Queued: req.Prepare != nil && req.Prepare.Wait,
 	}
-	if req.Range != nil || req.MultiRead != nil || req.Txn != nil {
+	if req.Range != nil || req.MultiRead != nil || req.Txn != nil || req.Versions != nil {
 		p.TimeoutMax = readTimeoutMax
 	}
 	if req.Range != nil {
@@ -130,6 +130,8 @@ func (cs *calls) shardSucceeded(now wire.Instant, sc *shardCall, resp *wire.Resp
 		cs.finish(c, Reply{Txn: resp.Txn})
 	case sc.Request.Lease != nil:
 		cs.leaseDone(now, sc, resp.Lease)
+	case sc.Request.Versions != nil:
+		cs.finish(c, Reply{Versions: resp.Versions})
 	case sc.Request.Compact != nil:
 		cs.finish(c, Reply{Compacted: resp.Compacted})
 	case sc.Request.Oracle != nil:

@@ -43,6 +43,9 @@ func (s *Store) decide(req *kv.TxnRequest) *plan {
 
 // holds reports whether a condition is true now.
 func (s *Store) holds(c *kv.Compare) bool {
+	if c.Tombstone {
+		return holdsOf(c, &kv.KeyValue{ModRevision: s.history.lastWrite(c.Key)})
+	}
 	found := s.history.scan(c.Keys(), s.revision)
 	if len(found) == 0 {
 		return c.Target != kv.CompareValue && holdsOf(c, &kv.KeyValue{})

@@ -1,0 +1,42 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// ListVersions returns a page from the shard that has the first of the keys, wherever it is. It
+// returns the errors of Range, and kv.ErrInvalid if the shard's leader runs an earlier release.
+func (s *store) ListVersions(
+	ctx context.Context, req wire.ListVersions,
+) (*wire.VersionPage, error) {
+	r, err := s.do(ctx, req.Keys.Start, worker.Request{Versions: &req})
+	switch {
+	case errors.Is(err, kv.ErrInvalid), err == nil && r.Versions == nil:
+		return nil, kv.Invalid("a node has an earlier version of Miruvor, which has no du, " +
+			"history and undo; finish the upgrade")
+	case err != nil:
+		return nil, err
+	}
+	if known := s.systemState.Load(); known != nil { // an idle shard gets the floor later
+		r.Versions.Compacted = max(r.Versions.Compacted, known.Compacted)
+	}
+	return r.Versions, nil
+}
+
+// LastAssigned returns the cluster's revision if this node assigns revisions, else 0, and when
+// that was so. It sends no message.
+func (s *store) LastAssigned(ctx context.Context) (last kv.Revision, at time.Time) {
+	if threads := s.threads.get(); len(threads) > 0 {
+		t := threads[worker.Slot{Count: len(threads)}.Of(s.shards.Map().Oracle())]
+		t.call(ctx, func(_ wire.Instant, w *worker.Worker) {
+			last, at = w.LastAssigned(), time.Now()
+		})
+	}
+	return last, at
+}
