@@ -125,7 +125,7 @@ func decodeHeader(buf []byte) (h Header, format uint32, problem string) {
 	switch {
 	case string(buf[:8]) != magic && string(buf[:8]) != historyMagic:
 		return h, 0, "this is not a backup"
-	case format != versionPlain && format != versionUsers:
+	case format < versionPlain || format > versionTimes:
 		return h, format, "unknown format"
 	case crc32.Checksum(buf[:headerBytes-4], castagnoli) != le.Uint32(buf[headerBytes-4:]):
 		return h, format, "the header's checksum does not match"
@@ -153,7 +153,7 @@ func decodeBlockHeader(buf []byte) (h blockHeader, problem string) {
 		records: le.Uint32(buf[8:]), crc: le.Uint32(buf[12:]),
 	}
 	switch {
-	case h.kind < kindKeys || h.kind > kindUsers || buf[5]|buf[6]|buf[7] != 0:
+	case h.kind < kindKeys || h.kind > kindTimes || buf[5]|buf[6]|buf[7] != 0:
 		return h, "this is not a block"
 	case h.size == 0 || h.size > blockBytesMax:
 		return h, "the block's size is out of bounds"

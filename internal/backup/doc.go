@@ -24,7 +24,7 @@
 //  3. Every record has one encoding: only the shortest form of a number is accepted.
 //  4. A file with changed, missing or additional bytes is refused, with the offset
 //     where the reader noticed it.
-//  5. Without users and roles it has format 1, which every version reads.
+//  5. Without users and roles a backup has format 1, which every version reads.
 //  6. Its size modulo 512 is 32, and its last 32 bytes are the SHA-256 of the bytes
 //     before them: etcdctl expects this of a snapshot.
 package backup

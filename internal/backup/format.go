@@ -12,10 +12,12 @@ import (
 )
 
 // The versions of the format; a higher one is refused. versionPlain has no users and
-// roles, versionUsers begins with them.
+// roles, versionUsers begins with them. versionTimes is for histories: the times of their
+// revisions follow the users and roles, if there are any.
 const (
 	versionPlain = 1
 	versionUsers = 2
+	versionTimes = 3
 )
 
 // magic begins a backup, and historyMagic a history.
@@ -43,8 +45,7 @@ const (
 	recordOverhead = 64
 )
 
-// kind is the kind of a block's records. Kinds come in this order, but users come
-// first.
+// kind is the kind of a block's records.
 type kind byte
 
 const (
@@ -52,7 +53,22 @@ const (
 	kindLeases kind = 2
 	kindEnd    kind = 3
 	kindUsers  kind = 4
+	kindTimes  kind = 5
 )
+
+// mayFollow reports whether a block may come after one of another kind, 0 for the header.
+func (k kind) mayFollow(last kind, format uint32) bool {
+	needsTimes := format == versionTimes && (last == 0 || last == kindUsers)
+	switch {
+	case k == kindUsers:
+		return last == 0 && format != versionPlain
+	case k == kindTimes || needsTimes:
+		return k == kindTimes && needsTimes
+	case last == 0:
+		return format == versionPlain
+	}
+	return k >= last || last > kindEnd
+}
 
 // castagnoli is the polynomial of all checksums except the last.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // watchIdleTimeout is how long a watch may deliver nothing before WriteHistory gives up.
@@ -15,7 +17,7 @@ const watchIdleTimeout = 5 * time.Minute
 
 // WriteHistory writes a history to w: every change of store above the revision after, up
 // to the backup next, which was just made of store. It has the leases of these changes,
-// and the users and roles, like a backup. Only opts.Users is used.
+// and the users and roles, like a backup. Only opts.Users and opts.Times are used.
 //
 // It returns kv.ErrCompacted if some of the changes are gone, and errors of the store and of
 // w. After an error, the data in w is not a valid history.
@@ -33,7 +35,8 @@ func WriteHistory(
 	if err != nil {
 		return Summary{}, err
 	}
-	if j.out, err = newWriter(w, j.summary.Header, users); err != nil {
+	times := opts.Times.Between(after, next.Revision)
+	if j.out, err = newWriter(w, j.summary.Header, users, times...); err != nil {
 		return Summary{}, err
 	}
 	if err := j.changes(ctx); err != nil {
@@ -115,6 +118,26 @@ func ReadHistory(name string, src io.Reader, to Sink) (Summary, error) {
 		return Summary{}, err
 	}
 	return r.summary, nil
+}
+
+// ReadTimes reads a history only as far as the times of its revisions. Those of earlier releases
+// have none.
+func ReadTimes(name string, src io.Reader) (Header, timeline.Line, error) {
+	r := &reader{name: name, src: src, sum: sha256.New(), isHistory: true}
+	err := r.header()
+	for err == nil && r.format == versionTimes && r.kind != kindTimes {
+		err = r.next()
+	}
+	return r.summary.Header, r.times, err
+}
+
+// readTimes reads the only record of its block.
+func (r *reader) readTimes(d *decoder) {
+	r.times, _ = timeline.Decode(d.buf)
+	if len(r.times) == 0 || !bytes.Equal(r.times.Encode(), d.buf) {
+		d.fail("the times of the revisions are malformed")
+	}
+	d.buf = nil
 }
 
 // change reads a record of a history.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // Sink receives the contents of a backup, in the order of the file. Functions may be
@@ -58,6 +59,7 @@ type reader struct {
 	at      int64
 	format  uint32
 	summary Summary
+	times   timeline.Line
 	// block is the body of the current block, kind the kind of the last one.
 	block []byte
 	kind  kind
@@ -121,9 +123,13 @@ func (r *reader) header() error {
 		return err
 	}
 	h, format, problem := decodeHeader(buf[:])
-	if format > versionUsers {
+	newest := uint32(versionUsers)
+	if r.isHistory {
+		newest = versionTimes
+	}
+	if format > newest {
 		return kv.Invalid("%s has format %d, this version understands up to %d; "+
-			"it was written by a newer version", r.name, format, versionUsers)
+			"it was written by a newer version", r.name, format, newest)
 	}
 	if problem != "" {
 		return r.corrupt(0, "%s", problem)
@@ -146,8 +152,7 @@ func (r *reader) next() error {
 	switch {
 	case problem != "":
 		return r.corrupt(start, "%s", problem)
-	case (h.kind == kindUsers) != (r.format == versionUsers && start == headerBytes),
-		h.kind < r.kind && r.kind != kindUsers:
+	case !h.kind.mayFollow(r.kind, r.format):
 		return r.corrupt(start, "a block stands where it does not belong")
 	}
 	if err := r.body(int(h.size)); err != nil {
@@ -190,6 +195,8 @@ func (r *reader) records(start int64, count int) error {
 			err = r.change(d)
 		case r.kind == kindKeys:
 			err = r.key(d)
+		case r.kind == kindTimes:
+			r.readTimes(d)
 		case r.kind == kindUsers:
 			err = r.users(d)
 		default:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // Progress is the progress of a backup.
@@ -35,6 +36,8 @@ type Options struct {
 	// Revision is the revision of the keys, 0 for the current one. It must not be
 	// compacted.
 	Revision kv.Revision
+	// Times tells when the revisions of a history were written. It may be empty.
+	Times timeline.Line
 }
 
 const defaultPageBytes = 4 << 20

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // writer writes a backup to w, block by block. It can't be used after an error.
@@ -28,24 +29,31 @@ type writer struct {
 	head []byte
 }
 
-// newWriter starts a backup, with users and roles unless they are nil.
-func newWriter(w io.Writer, h Header, users *auth.Tables) (*writer, error) {
-	b := &writer{w: w, sum: sha256.New()}
-	if users == nil {
-		return b, b.write(appendHeader(nil, h, versionPlain))
-	}
-	var err error
-	if b.body, err = appendUsers(nil, users); err != nil {
-		return nil, fmt.Errorf("backup: users and roles: %w", err)
+// newWriter starts a backup, with users and roles unless they are nil. A history may have times.
+func newWriter(
+	w io.Writer, h Header, users *auth.Tables, times ...timeline.Sample,
+) (_ *writer, err error) {
+	b, version := &writer{w: w, sum: sha256.New()}, uint32(versionPlain)
+	if users != nil {
+		if b.body, err = appendUsers(nil, users); err != nil {
+			return nil, fmt.Errorf("backup: users and roles: %w", err)
+		}
+		b.records, b.kind, version = 1, kindUsers, versionUsers
 	}
 	if len(b.body) > usersBytesMax {
 		return nil, fmt.Errorf("backup: %w: users and roles of %d bytes; a backup takes %d",
 			kv.ErrTooLarge, len(b.body), usersBytesMax)
 	}
-	if err := b.write(appendHeader(nil, h, versionUsers)); err != nil {
+	if len(times) > 0 {
+		version = versionTimes
+	}
+	if err := b.write(appendHeader(nil, h, version)); err != nil {
 		return nil, err
 	}
-	b.records, b.kind = 1, kindUsers
+	if err := b.flush(); err != nil || len(times) == 0 {
+		return b, err
+	}
+	b.body, b.records, b.kind = timeline.Line(times).Encode(), 1, kindTimes
 	return b, b.flush()
 }
 

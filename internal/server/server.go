@@ -26,6 +26,7 @@ import (
 	"github.com/miruvor/miruvor/internal/node/samples"
 	"github.com/miruvor/miruvor/internal/server/config"
 	"github.com/miruvor/miruvor/internal/server/nodelog"
+	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // How long Stop waits for requests in flight. A server that has failed can answer only a few.
@@ -57,6 +58,8 @@ type Server struct {
 	// portFailed delivers the first fatal error of a port.
 	portFailed chan error
 	hasFailed  bool
+	// stopTimes ends the recording of the times of revisions.
+	stopTimes func()
 	// cleanups release what the node and the ports use, after these have stopped.
 	cleanups []func()
 }
@@ -105,6 +108,9 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	}
 	o.history = s.startSampling(c.Auth.Meter)
 	s.clients, err = newClientServer(s.node, &c, o, registry, s.portFailed)
+	if err == nil {
+		s.stopTimes = timeline.Record(s.node, s.node.LastAssigned, c.Node.Logger)
+	}
 	return err
 }
 
@@ -195,7 +201,9 @@ func (s *Server) Stop(handover context.Context) error {
 	if s.hasFailed {
 		drain = failedDrainMax
 	}
-	return errors.Join(s.clients.stop(drain), s.node.Stop(handover))
+	err := s.clients.stop(drain)
+	s.stopTimes()
+	return errors.Join(err, s.node.Stop(handover))
 }
 
 func (s *Server) cleanUp() {

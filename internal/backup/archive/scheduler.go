@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // Plan says where the backups of a cluster go, and how often.
@@ -368,9 +369,13 @@ func (s *Scheduler) writeHistory(
 			return err
 		}
 		last := files[len(files)-1]
+		times, err := timeline.Read(ctx, s.cluster, next.Revision)
+		if err != nil {
+			return err
+		}
 		return s.plan.To.Create(ctx, historyName(last.Name), size, func(w io.Writer) error {
 			_, err := backup.WriteHistory(ctx, retryingStore{s.cluster}, w, last.Revision, next,
-				backup.Options{Users: s.users})
+				backup.Options{Users: s.users, Times: times})
 			return err
 		})
 	}

@@ -88,6 +88,8 @@ var floors = map[string]int{
 	"internal/server/nodelog":    0,  // a log that nobody has to read
 	"internal/net/grpcserver":    0,  // gRPC over HTTP/2, for little CPU
 	"internal/api/httpclient":    6,  // kv.Store over HTTP
+	"internal/timeline":          1,  // when revisions were written
+	"internal/inspect":           7,  // du, history and undo
 	"internal/kv/bulk":           6,  // puts and deletes of many keys, in batches
 	"internal/backup/tempfile":   6,  // temporary files, and their removal after a crash
 	"internal/backup/etcdimport": 9,  // keys of an etcd into a kv.Store

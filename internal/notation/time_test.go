@@ -1,0 +1,32 @@
+package notation
+
+import (
+	"testing"
+	"time"
+)
+
+func TestTime(t *testing.T) {
+	now := time.Date(2026, 5, 17, 14, 40, 0, 0, time.FixedZone("CEST", 2*3600))
+	for age, texts := range map[time.Duration][]string{
+		0: {"now", "0s"},
+		10 * time.Minute: {
+			"10 minutes ago", "10m", "-10m", "now-10m", "14:30", "today 14:30:00", "12:30 UTC",
+			"2026-05-17 14:30", "2026-05-17T12:30:00.000Z", "2026-05-17 13:30:00 +0100",
+			"2026-05-17 14:30:00 CEST", "Sun May 17 12:30:00 UTC 2026", "@1779021000",
+		},
+		time.Hour:     {"an hour ago"},
+		5 * time.Hour: {"9:40"},
+		day:           {"yesterday", "Yesterday 14:40", "1 day ago"},
+	} {
+		for _, text := range texts {
+			if got, err := Time(text, now); err != nil || now.Sub(got) != age {
+				t.Errorf("%q is %v, %v", text, got, err)
+			}
+		}
+	}
+	for _, text := range []string{"", "0", "81234", "+5m", "1M ago", "05/06/2026", "14:30 PST"} {
+		if got, err := Time(text, now); err == nil {
+			t.Errorf("%q is %v", text, got)
+		}
+	}
+}

@@ -1,0 +1,164 @@
+package timeline
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+const (
+	// interval is the time between two samples.
+	interval = 250 * time.Millisecond
+	// saveTimeout bounds the saving of a sample, and a reader's wait for it.
+	saveTimeout = 4 * interval
+	// A record is replaced as a whole. So new samples go to a short one, and from there to the
+	// long one, at most once a minute. A sample takes about 5 bytes.
+	recentMax = 240
+	olderMax  = 16 << 10
+)
+
+// Cluster is a node's access to its cluster.
+type Cluster interface {
+	kv.RecordStore
+	Range(context.Context, kv.RangeRequest) (kv.RangeResponse, error)
+}
+
+// Current returns the cluster's revision, by a linearizable read of no keys.
+func Current(ctx context.Context, c Cluster) (kv.Revision, error) {
+	resp, err := c.Range(ctx, kv.RangeRequest{Range: kv.Range{Start: []byte{0}, End: []byte{0}}})
+	return resp.Revision, err
+}
+
+// Source returns the cluster's revision and the time at which it was current, or 0 if this node
+// does not assign revisions.
+type Source func(context.Context) (kv.Revision, time.Time)
+
+// Record samples the revision until stop is called. Each node calls it.
+func Record(c Cluster, lastAssigned Source, log *slog.Logger) (stop func()) {
+	r := &recorder{cluster: c, lastAssigned: lastAssigned, log: log}
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { r.run(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+type recorder struct {
+	cluster      Cluster
+	lastAssigned Source
+	log          *slog.Logger
+	// seen is the last sampled revision. It was still current at seenAt.
+	seen    kv.Revision
+	seenAt  int64
+	unsaved Line
+}
+
+// run records until ctx ends, and then once more.
+func (r *recorder) run(ctx context.Context) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			r.step(ctx, saveTimeout)
+		case <-ctx.Done():
+			r.step(context.WithoutCancel(ctx), interval)
+			return
+		}
+	}
+}
+
+func (r *recorder) step(ctx context.Context, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if rev, at := r.lastAssigned(ctx); rev != 0 {
+		if rev != r.seen {
+			r.unsaved = r.unsaved.Add(Sample{rev, r.seenAt, at.UnixMilli()}).thin(olderMax)
+		}
+		r.seen, r.seenAt = rev, at.UnixMilli()
+	}
+	if len(r.unsaved) == 0 {
+		return
+	}
+	if err := r.save(ctx); err != nil {
+		r.log.Debug("the times of revisions are not saved yet", "error", err)
+		return
+	}
+	r.unsaved = nil
+}
+
+// save adds the unsaved samples to the records. It is idempotent.
+func (r *recorder) save(ctx context.Context) error {
+	recent, version, err := readRecord(ctx, r.cluster, kv.RecordRecentTimes)
+	if err != nil {
+		return err
+	}
+	saved := recent.Last().Revision
+	fresh := r.unsaved[r.unsaved.index(saved+1):]
+	if r.seen < saved {
+		// Either a later leader has saved more, or a following cluster has started over.
+		if current, err := Current(ctx, r.cluster); err != nil || current >= saved {
+			return err
+		}
+		fresh = r.unsaved
+	}
+	if len(fresh) == 0 {
+		return nil
+	}
+	if recent = recent.Add(fresh...); len(recent) > recentMax {
+		if err := r.addToOlder(ctx, recent); err != nil {
+			return err
+		}
+		recent = Line{recent.Last()}
+	}
+	_, err = r.cluster.ReplaceRecord(ctx, kv.RecordRecentTimes, version, recent.Encode())
+	return err
+}
+
+func (r *recorder) addToOlder(ctx context.Context, recent Line) error {
+	older, version, err := readRecord(ctx, r.cluster, kv.RecordOlderTimes)
+	if err == nil {
+		data := older.Add(recent...).thin(olderMax).Encode()
+		_, err = r.cluster.ReplaceRecord(ctx, kv.RecordOlderTimes, version, data)
+	}
+	return err
+}
+
+func readRecord(
+	ctx context.Context, c Cluster, name kv.RecordName,
+) (l Line, version uint64, err error) {
+	record, err := c.Record(ctx, name, 0)
+	if err == nil {
+		l, err = Decode(record.Data)
+	}
+	return l, record.Version, err
+}
+
+// Read returns a line that includes a revision which exists. It waits up to a second for the sample
+// of that revision, and otherwise ends with one that lasts until now.
+func Read(ctx context.Context, c Cluster, upTo kv.Revision) (Line, error) {
+	began := time.Now().UnixMilli()
+	recent, _, err := readRecord(ctx, c, kv.RecordRecentTimes)
+	const pause = interval / 5
+	for range saveTimeout / pause {
+		if err != nil || recent.Last().Revision >= upTo {
+			break
+		}
+		time.Sleep(pause)
+		recent, _, err = readRecord(ctx, c, kv.RecordRecentTimes)
+	}
+	if err != nil {
+		return nil, err
+	}
+	older, _, err := readRecord(ctx, c, kv.RecordOlderTimes) // second, or samples may be in neither
+	l := older.Add(recent...)
+	if l.Last().Revision < upTo {
+		l = l.Add(Sample{Revision: upTo, To: began})
+	}
+	return l, err
+}
