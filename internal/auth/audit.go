@@ -53,7 +53,7 @@ func Address(ctx context.Context) string {
 // transactions unless they write.
 var readingCalls = []string{
 	"Txn", "Range", "Watch", "LeaseKeepAlive", "LeaseTimeToLive", "Leases", "Status", "Statuses",
-	"Alarms", "ReadUsers", "Slow", "Top", "Samples",
+	"Alarms", "ReadUsers", "Slow", "Top", "Samples", "DiskUsage", "History", "UndoPreview",
 }
 
 // HasAuditLog reports whether calls are logged. Then each needs its credentials, even

@@ -40,7 +40,7 @@ func TestManualCommands(t *testing.T) {
 			defer users.Close()
 			guard := auth.NewGuard(store, users)
 			server := httptest.NewServer(httpapi.New(guard, httpapi.Options{
-				Maintainer: guard, Nodes: guard, Users: users,
+				Maintainer: guard, Nodes: guard, Users: users, Versions: store,
 			}))
 			defer server.Close()
 			endpoint := strings.TrimPrefix(server.URL, "http://")

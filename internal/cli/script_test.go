@@ -105,7 +105,7 @@ func setup(env *testscript.Env) error {
 	users := auth.NewKeeper(store, slog.New(slog.DiscardHandler), policy)
 	guard := auth.NewGuard(store, users)
 	server := httptest.NewServer(httpapi.New(guard, httpapi.Options{
-		Maintainer: guard, Nodes: guard, Users: users,
+		Maintainer: guard, Nodes: guard, Users: users, Versions: store,
 	}))
 	env.Defer(func() {
 		users.Close()

@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/gateway"
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/inspect"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
@@ -30,6 +31,7 @@ type backend interface {
 	kv.Maintainer
 	kv.NodeAdmin
 	kv.RecordStore
+	inspect.Cluster
 	// RefreshMap makes Status list the nodes that the cluster has by now.
 	RefreshMap(ctx context.Context) error
 }
@@ -83,6 +85,7 @@ func newClientServer(
 		Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
 		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry,
 		RequestTimeout: timeout, Limits: limits, Profiles: o.Profiles, Samples: o.history,
+		Versions: behind,
 	})
 	s := &clientServer{
 		mux: newMux(o.Listeners.Clients, portmux.ConnsMax(c.Node.FilesMax), logger),

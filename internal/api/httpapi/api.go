@@ -26,11 +26,13 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/inspect"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/node/admission"
@@ -67,6 +69,8 @@ type Options struct {
 	Meter *meter.Meter
 	// Samples has the last hour of all nodes. If nil, there is no route for it.
 	Samples *samples.History
+	// Versions serves du, history, undo and revisions by time. If nil, their routes are not found.
+	Versions inspect.Cluster
 	// Limits bound keys and bodies before the store sees them; zero is
 	// kv.DefaultLimits. They should be the store's.
 	Limits kv.Limits
@@ -84,6 +88,9 @@ type api struct {
 	// users is nil without authentication.
 	users *auth.Keeper
 	meter *meter.Meter
+	// inspector is nil without Options.Versions. jobs counts its running calls.
+	inspector *inspect.Inspector
+	jobs      atomic.Int32
 
 	limits   kv.Limits
 	limiters limiters
@@ -119,6 +126,11 @@ func New(store kv.Store, opts Options) http.Handler {
 
 		timeout:   opts.RequestTimeout,
 		heartbeat: opts.WatchHeartbeat,
+	}
+	if opts.Versions != nil {
+		a.inspector = &inspect.Inspector{
+			Cluster: opts.Versions, Store: a.store, Users: opts.Users, Limits: opts.Limits,
+		}
 	}
 	a.draining, a.drain = context.WithCancel(context.Background())
 	a.limiters = newLimiters(a.draining, opts.RequestTimeout)

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // bumpRevision handles POST /v1/revision.
@@ -25,6 +26,16 @@ func (a *api) compact(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.Compact
 	if err := readJSON(w, r, &j); err != nil {
 		return err
+	}
+	if j.At != "" {
+		if j.Revision != nil {
+			return kv.Invalid("at and revision exclude each other")
+		}
+		m, err := a.moment(w, r, j.At)
+		if err != nil {
+			return err
+		}
+		j = kvjson.NewCompact(m.Revision)
 	}
 	oldest, err := j.Decode()
 	if err != nil {

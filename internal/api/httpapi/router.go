@@ -36,17 +36,17 @@ func (a *api) routes(opts Options) []route {
 	}
 	routes := []route{
 		{"/v1/kv", []method{
-			{"GET", a.reading(a.listKeys)}, {"DELETE", a.writing(a.deleteKeys)},
+			{"GET", a.orAt(0, a.reading(a.listKeys))}, {"DELETE", a.writing(a.deleteKeys)},
 		}},
 		{keyRoute + "{key}", []method{
-			{"GET", a.reading(a.getKey)},
-			{"HEAD", a.reading(a.getKey)},
+			{"GET", a.orAt(0, a.reading(a.getKey))},
+			{"HEAD", a.orAt(0, a.reading(a.getKey))},
 			{"PUT", a.writing(a.putKey)},
 			{"DELETE", a.writing(a.deleteKey)},
 		}},
 		{"/v1/folders", []method{{"GET", a.reading(a.listFolder)}}},
 		{"/v1/txn", []method{{"POST", a.writing(a.txn)}}},
-		{watchRoute, []method{{"GET", watches.watch}}},
+		{watchRoute, []method{{"GET", a.orAt(1, watches.watch)}}},
 		{watchRoute + "/{name}" + progressSuffix, []method{{"POST", watches.askProgress}}},
 		{"/v1/leases", []method{
 			{"GET", a.listLeases}, {"POST", a.writing(a.grantLease)},
@@ -54,7 +54,10 @@ func (a *api) routes(opts Options) []route {
 		{leaseRoute + "{id}" + keepAliveSuffix, []method{{"POST", a.keepAlive}}},
 		{leaseRoute + "{id}", []method{{"GET", a.getLease}, {"DELETE", a.revokeLease}}},
 		{"/v1/compact", []method{{"POST", a.compact}}},
-		{"/v1/revision", []method{{"POST", a.bumpRevision}}},
+		{"/v1/revision", []method{{"GET", a.revisionAt}, {"POST", a.bumpRevision}}},
+		{"/v1/du", []method{{"GET", a.diskUsage}}},
+		{"/v1/history", []method{{"GET", a.orAt(0, a.history)}}},
+		{"/v1/undo", []method{{"GET", a.undo}, {"POST", a.undo}}},
 		{"/v1/status", []method{{"GET", a.status}}},
 
 		{"/", []method{{"GET", a.index}}},

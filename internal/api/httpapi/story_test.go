@@ -28,6 +28,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/node/samples"
+	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // TestStories sends the requests in testdata and compares whole responses. A request is
@@ -95,6 +96,7 @@ func newStory(t *testing.T, doc *description) *story {
 	s.server = httptest.NewServer(httpapi.New(guard, httpapi.Options{
 		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
 		Meter: newMeter(t), Samples: samples.New(1, silentCluster{}),
+		Versions: s.fake,
 	}))
 	t.Cleanup(s.server.Close)
 	return s
@@ -121,6 +123,9 @@ func (s *story) command(t *testing.T, d *datadriven.TestData) string {
 				d.Fatalf(t, "%v", err)
 			}
 		}
+		return ""
+	case "times":
+		s.recordTimes(t)
 		return ""
 	case "expire":
 		s.now = s.now.Add(time.Minute)
@@ -393,5 +398,17 @@ func load(t testing.TB, store kv.Store, keys int) {
 		if _, err := kv.Put(t.Context(), store, put); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// recordTimes dates the first revisions, a second apart.
+func (s *story) recordTimes(t *testing.T) {
+	var line timeline.Line
+	for n := int64(1); n < 10; n++ {
+		line = line.Add(timeline.Sample{Revision: kv.Revision(n), From: 1000*n - 250, To: 1000 * n})
+	}
+	_, err := s.fake.ReplaceRecord(t.Context(), kv.RecordRecentTimes, 0, line.Encode())
+	if err != nil {
+		t.Fatal(err)
 	}
 }

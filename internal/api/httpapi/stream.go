@@ -30,11 +30,7 @@ func (a *api) stream(w http.ResponseWriter, r *http.Request, req kv.RangeRequest
 	}
 	a.recordRevision(w, page.Revision)
 	s.req.Revision = snapshotOf(&req, &page)
-	header := w.Header()
-	header["Content-Type"] = []string{kvjson.NDJSONType}
-	header["X-Content-Type-Options"] = noSniff
-	header["Cache-Control"] = noCache
-	w.WriteHeader(http.StatusOK)
+	beginNDJSON(w)
 	if r.Method == http.MethodHead {
 		return nil
 	}
@@ -46,6 +42,14 @@ func (a *api) stream(w http.ResponseWriter, r *http.Request, req kv.RangeRequest
 		}
 	}
 	return nil
+}
+
+func beginNDJSON(w http.ResponseWriter) {
+	header := w.Header()
+	header["Content-Type"] = []string{kvjson.NDJSONType}
+	header["X-Content-Type-Options"] = noSniff
+	header["Cache-Control"] = noCache
+	w.WriteHeader(http.StatusOK)
 }
 
 // stream is an NDJSON response in progress.

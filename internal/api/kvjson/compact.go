@@ -5,6 +5,8 @@ import "github.com/miruvor/miruvor/internal/kv"
 // Compact requests a compaction of the history below a revision: {"revision":7}.
 type Compact struct {
 	Revision *Floor `json:"revision"`
+	// At is a time, in place of Revision.
+	At string `json:"at,omitempty"`
 }
 
 // Floor is the oldest revision to keep.

@@ -23,6 +23,7 @@ import (
 type backupCommand struct {
 	*Remote
 	format, output *term.Choice
+	at             *term.At
 	revision       int64
 	from           string
 }
@@ -57,7 +58,7 @@ needed; miruvor backup changes shows what is there.
 since the last compaction. etcdutl snapshot restore makes an etcd of it.`,
 		Example: `  miruvor backup miruvor-monday.backup
   miruvor backup - | ssh elsewhere 'cat > miruvor.backup'
-  miruvor backup before.backup --revision 81233
+  miruvor backup before.backup --at '10 minutes ago'
   miruvor backup before.backup --revision 81233 --from s3://bucket/prefix
   miruvor backup etcd.snapshot --format etcd`,
 		Args: cobra.ExactArgs(1),
@@ -65,6 +66,7 @@ since the last compaction. etcdutl snapshot restore makes an etcd of it.`,
 	}
 	b.Remote = AddRemote(cmd)
 	cmd.Flags().Int64Var(&b.revision, "revision", 0, "keys as of this revision, 0 for now")
+	b.at = term.AddAt(cmd, "keys as of this time")
 	cmd.Flags().StringVar(&b.from, "from", "",
 		"s3://BUCKET/PREFIX or a folder that has the revision")
 	term.AddChoice(cmd, b.format, "format", "", "form of the file")
@@ -78,11 +80,17 @@ func (b *backupCommand) run(cmd *cobra.Command, args []string) error {
 	if b.revision < 0 {
 		return term.Usagef("--revision is %d, it must not be negative", b.revision)
 	}
+	if b.at.Given() && b.format.Value == formatEtcd {
+		return term.Usagef("--at is for backups of Miruvor: leave out --format etcd")
+	}
 	if b.revision != 0 && b.format.Value == formatEtcd {
 		return term.Usagef("--revision is for backups of Miruvor: leave out --format etcd")
 	}
 	if b.from != "" {
 		return term.Ended(cmd.Context(), b.fromArchive(cmd, args[0]))
+	}
+	if err := b.resolve(cmd, b.at, &b.revision); err != nil {
+		return err
 	}
 	client, err := b.open()
 	if err != nil {
@@ -107,14 +115,17 @@ func (b *backupCommand) run(cmd *cobra.Command, args []string) error {
 
 // fromArchive writes a file from a backup and the history that follows it.
 func (b *backupCommand) fromArchive(cmd *cobra.Command, path string) error {
-	if b.revision == 0 {
-		return term.Usagef("--from needs --revision; miruvor backup changes shows the revisions")
+	if b.revision == 0 && !b.at.Given() {
+		return term.Usagef("--from needs --revision or --at; see miruvor backup changes")
 	}
 	if path == term.StandardInput {
 		return term.Usagef("--from writes a file, not standard output")
 	}
 	past, err := archive.FindPast(cmd.Context(), b.from)
 	if err != nil {
+		return err
+	}
+	if err := b.at.ResolveIn(cmd, &b.revision, past); err != nil {
 		return err
 	}
 	var sum backup.Summary

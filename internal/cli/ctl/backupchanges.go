@@ -29,17 +29,21 @@ the oldest first. That needs no cluster. It finds the revision of a mistake; mir
 		},
 	}
 	w.keyRange = addKeyRange(cmd)
+	w.at = term.AddAt(cmd, "start with the changes after this time")
 	cmd.Flags().Int64Var(&w.revision, "revision", 0, "first revision, 0 for the oldest")
 	term.AddChoice(cmd, w.output, "output", "o", "output format")
 	return cmd
 }
 
 func printKeptChanges(cmd *cobra.Command, w *watchCommand, place string) error {
-	req, err := w.request(nil)
+	past, err := archive.FindPast(cmd.Context(), place)
 	if err != nil {
 		return err
 	}
-	past, err := archive.FindPast(cmd.Context(), place)
+	if err := w.at.ResolveIn(cmd, &w.revision, past); err != nil {
+		return err
+	}
+	req, err := w.request(nil)
 	if err != nil {
 		return err
 	}

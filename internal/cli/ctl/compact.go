@@ -15,6 +15,7 @@ import (
 type compactCommand struct {
 	*Remote
 	output *term.Choice
+	at     *term.At
 }
 
 func newCompact() *cobra.Command {
@@ -25,20 +26,42 @@ func newCompact() *cobra.Command {
 		Long: `Delete the history older than a revision, in the whole cluster. The newest version
 of each key stays. Reads and watches below that revision are refused from then on;
 the space is reclaimed in the background. It prints the cluster's current revision.`,
-		Example:           "  miruvor compact 1000",
-		Args:              cobra.ExactArgs(1),
+		Example:           "  miruvor compact 1000\n  miruvor compact --at '1 hour ago'",
+		Args:              c.checkArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE:              c.run,
 	}
 	c.Remote = AddRemote(cmd)
+	c.at = term.AddAt(cmd, "keep the history from this time on, in place of REVISION")
 	term.AddChoice(cmd, c.output, "output", "o", "output format")
 	return cmd
 }
 
-func (c *compactCommand) run(cmd *cobra.Command, args []string) error {
-	oldest, err := notation.Whole(args[0])
-	if err != nil || oldest <= 0 {
-		return term.Usagef("REVISION is %q, it must be a positive whole number", args[0])
+// parseRevision parses the argument REVISION.
+func parseRevision(text string) (int64, error) {
+	revision, err := notation.Whole(text)
+	if err != nil || revision <= 0 {
+		return 0, term.Usagef("REVISION is %q, it must be a positive whole number", text)
+	}
+	return revision, nil
+}
+
+func (c *compactCommand) checkArgs(cmd *cobra.Command, args []string) error {
+	if c.at.Given() && len(args) == 0 {
+		return nil
+	}
+	return cobra.ExactArgs(1)(cmd, args)
+}
+
+func (c *compactCommand) run(cmd *cobra.Command, args []string) (err error) {
+	var oldest int64
+	if len(args) == 1 {
+		if oldest, err = parseRevision(args[0]); err != nil {
+			return err
+		}
+	}
+	if err := c.resolve(cmd, c.at, &oldest); err != nil {
+		return err
 	}
 	return c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
 		current, err := client.Compact(ctx, kv.Revision(oldest))

@@ -17,5 +17,6 @@ func AddCommands(root *cobra.Command) {
 		newLoad(), newDump(), newUser(), newRole(), newAuth(), newCompact(), newStatus(), newTop(),
 		newSlow(),
 		newNode(), newShard(), newAlarm(), newBench(), newBackup(), newImport(), newRebuild())
+	root.AddCommand(newDu(), newHistory(), newUndo())
 	addWatchFlags(root)
 }

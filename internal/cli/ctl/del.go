@@ -18,8 +18,8 @@ type delCommand struct {
 	*Remote
 	*keyRange
 	condition
-	output *term.Choice
-	atomic bool
+	output      *term.Choice
+	atomic, yes bool
 }
 
 func newDel() *cobra.Command {
@@ -30,7 +30,9 @@ func newDel() *cobra.Command {
 		Long: `Delete a key, or a range of keys. A range is deleted atomically, at one revision. One
 that is too large for that is deleted in several parts, and the answer says in how many.
 Other clients can then see some keys deleted and others not yet, and keys that are put
-meanwhile may stay. With --atomic such a range is refused instead.`,
+meanwhile may stay. With --atomic such a range is refused instead.
+
+On a terminal, it asks before it deletes all keys. miruvor undo takes a deletion back.`,
 		Example: `  miruvor del greeting
   miruvor del greeting --if-revision 7
   miruvor del --prefix user/alice/`,
@@ -43,6 +45,7 @@ meanwhile may stay. With --atomic such a range is refused instead.`,
 	addRevisionCondition(cmd, &d.condition)
 	cmd.Flags().BoolVar(&d.atomic, "atomic", false,
 		"delete all keys of a range at one revision, or none")
+	cmd.Flags().BoolVarP(&d.yes, "yes", "y", false, "do not ask before deleting all keys")
 	term.AddChoice(cmd, d.output, "output", "o", "output format")
 	return cmd
 }
@@ -80,6 +83,10 @@ func (d *delCommand) runRange(cmd *cobra.Command, req kv.TxnRequest) error {
 	}
 	defer client.Close()
 	d.passSilentNodes(cmd.Context(), client)
+	keys := req.Success[0].Delete.Range
+	if err := d.confirm(cmd, client, keys); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), d.timeout)
 	defer cancel()
 	resp, err := client.Txn(ctx, req)
@@ -92,12 +99,30 @@ func (d *delCommand) runRange(cmd *cobra.Command, req kv.TxnRequest) error {
 		!errors.Is(err, kv.ErrTooLarge) && !bulk.IsTemporary(err) {
 		return term.Ended(cmd.Context(), err)
 	}
-	keys := req.Success[0].Delete.Range
 	parts, err := d.inParts(cmd.Context(), client, keys, cmd.ErrOrStderr(), err)
 	if err != nil {
 		return err
 	}
 	return d.answer(cmd, parts)
+}
+
+// confirm asks on a terminal if a range has all keys of the cluster, as --prefix / may.
+func (d *delCommand) confirm(cmd *cobra.Command, store kv.Store, keys kv.Range) error {
+	if d.yes || !term.CanAsk(cmd) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), d.timeout)
+	defer cancel()
+	all, err := store.Range(ctx, kv.RangeRequest{CountOnly: true})
+	part, err2 := store.Range(ctx,
+		kv.RangeRequest{Range: keys, CountOnly: true, Revision: all.Revision})
+	switch {
+	case err == nil && err2 == nil && all.Count > 1 && part.Count == all.Count:
+		return term.Confirm(cmd, "Delete all "+countOfKeys(all.Count)+" of the cluster?")
+	case keys.ContainsRange(kv.Range{Start: []byte{0}}): // the user may not be allowed to count
+		return term.Confirm(cmd, "Delete all keys of the cluster?")
+	}
+	return nil
 }
 
 // passSilentNodes moves the client on to an endpoint that answers, or to the last one. A paused

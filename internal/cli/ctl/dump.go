@@ -47,7 +47,8 @@ For a whole cluster with its leases and users, make a backup.`,
 			return s.run(cmd, nil)
 		},
 	}
-	s.Remote, s.keyRange, s.reading = AddRemote(cmd), addKeyRange(cmd), addReading(cmd)
+	s.Remote, s.keyRange = AddRemote(cmd), addKeyRange(cmd)
+	s.reading = addReading(cmd, s.Remote)
 	term.AddChoice(cmd, s.output, "format", "", "format of the file")
 	return cmd
 }

@@ -29,6 +29,18 @@ func (r *keyRange) given() bool {
 	return flags.Changed("prefix") || flags.Changed("start") || flags.Changed("end")
 }
 
+// keyOrKeys returns the range of the argument KEY if there is one, else that of the flags.
+func (r *keyRange) keyOrKeys(args []string) (kv.Range, error) {
+	switch {
+	case len(args) == 0:
+		return r.keys()
+	case r.given():
+		return kv.Range{}, term.Usagef("KEY goes not with --prefix, --start or --end")
+	}
+	key, err := r.One(args[0])
+	return kv.PointRange(key), err
+}
+
 // keys returns the range of the flags, by default all keys.
 func (r *keyRange) keys() (kv.Range, error) {
 	if !r.given() {

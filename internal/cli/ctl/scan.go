@@ -52,7 +52,8 @@ each line.`,
 }
 
 func (s *scanCommand) addFlags(cmd *cobra.Command) {
-	s.Remote, s.keyRange, s.reading = AddRemote(cmd), addKeyRange(cmd), addReading(cmd)
+	s.Remote, s.keyRange = AddRemote(cmd), addKeyRange(cmd)
+	s.reading = addReading(cmd, s.Remote)
 	flags := cmd.Flags()
 	flags.IntVar(&s.limit, "limit", 0, "maximum number of keys, 0 for all")
 	flags.BoolVar(&s.keysOnly, "keys-only", false, "print keys without values")

@@ -36,6 +36,9 @@ func newShardList() *cobra.Command {
 	cmd := c.addTo(&cobra.Command{
 		Use:   "list",
 		Short: "List the shards, their keys and where they are",
+		Long: `List the shards, their keys and where they are. SIZE is that of the leader's replica
+in its data files: compressed, with history, and without the latest writes, which
+are in memory and in the log. miruvor du counts those too.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(c, cmd, listShards, func(j overview.Shards) []string {
 				return shardLines(*bounds, j)
@@ -58,7 +61,7 @@ func shardLines(f term.BoundsFormat, j overview.Shards) []string {
 	for i := range j.Shards {
 		listed[i] = &j.Shards[i]
 	}
-	_ = printShardTable(&text, listed, f) // a strings.Builder takes everything
+	_ = printShardTable(&text, listed, f, true) // a strings.Builder takes everything
 	isSystem := func(s overview.Shard) bool { return s.ID == kv.SystemShard }
 	if !slices.ContainsFunc(j.Shards, isSystem) {
 		text.WriteString("! no node that answers has shard 0, the system shard\n")

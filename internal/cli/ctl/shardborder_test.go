@@ -231,7 +231,7 @@ func TestShardListShowsCallOff(t *testing.T) {
 		shards := viewOfBorder(2, into).Shards
 		shards[2].MergeCalledOff = true
 		lines := shardLines(term.ShortBounds, overview.Shards{Shards: shards})
-		if !strings.HasSuffix(lines[len(lines)-1], "; its merge is being called off") {
+		if !strings.HasSuffix(lines[len(lines)-1], "; its merge is being called off  -") {
 			t.Errorf("the list is %q", lines)
 		}
 	}

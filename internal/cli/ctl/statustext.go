@@ -148,20 +148,28 @@ func (t *topology) printShards(out io.Writer, all bool) error {
 	if len(listed) == 0 {
 		return nil
 	}
-	return printShardTable(out, listed, term.ShortBounds)
+	return printShardTable(out, listed, term.ShortBounds, false)
 }
 
 // printShardTable sorts shards by their keys, and prints them.
-func printShardTable(out io.Writer, listed []*overview.Shard, bounds term.BoundsFormat) error {
+func printShardTable(
+	out io.Writer, listed []*overview.Shard, bounds term.BoundsFormat, withSizes bool,
+) error {
 	// By ID, the system shard is before the first of keys already.
 	slices.SortStableFunc(listed, func(a, b *overview.Shard) int {
 		return bytes.Compare(a.Keys().Start, b.Keys().Start)
 	})
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "SHARD\tFROM\tTO\tLEADER\tCOPIES")
+	row := func(cells, size string) {
+		if withSizes {
+			cells += "\t" + size
+		}
+		fmt.Fprintln(table, cells)
+	}
+	row("SHARD\tFROM\tTO\tLEADER\tCOPIES", "SIZE")
 	hasLag := false
 	for _, s := range listed {
-		printShard(table, s, bounds)
+		row(shardCells(s, bounds), shardSize(s))
 		hasLag = hasLag || slices.ContainsFunc(s.Replicas, showsLag)
 	}
 	if hasLag {
@@ -181,9 +189,17 @@ func (t *topology) isWell(s *overview.Shard, wanted int) bool {
 	return s.Leader != 0 && !slices.ContainsFunc(s.Replicas, lacks) && !t.HasFewerCopies(s, wanted)
 }
 
-func printShard(out io.Writer, s *overview.Shard, bounds term.BoundsFormat) {
+func shardCells(s *overview.Shard, bounds term.BoundsFormat) string {
 	from, to := bounds.OfShard(s.ID, s.Keys())
-	fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", s.ID, from, to, orDash(s.LeaderName), copies(s))
+	return fmt.Sprintf("%d\t%s\t%s\t%s\t%s", s.ID, from, to, orDash(s.LeaderName), copies(s))
+}
+
+// shardSize returns a shard's size on disk, or a dash if it has nothing there or is not measured.
+func shardSize(s *overview.Shard) string {
+	if s.Bytes <= 1 {
+		return "-"
+	}
+	return notation.Size(s.Bytes)
 }
 
 // replicas lists the shard's replicas, with their problems.

@@ -20,6 +20,7 @@ type watchCommand struct {
 	*keyRange
 	output   *term.Choice
 	revision int64
+	at       *term.At
 	limit    int
 	prev     bool
 	noPut    bool
@@ -48,6 +49,7 @@ shortens long values; -o json prints them in full, one change on each line.`,
 	cmd.ValidArgsFunction = w.completeKeys
 	flags := cmd.Flags()
 	flags.Int64Var(&w.revision, "revision", 0, "start with the changes of this revision, else now")
+	w.at = w.addAt(cmd, &w.revision, "start with the changes after this time")
 	flags.BoolVar(&w.prev, "prev", false, "print the previous value too")
 	flags.BoolVar(&w.noPut, "no-put", false, "leave puts out")
 	flags.BoolVar(&w.noDelete, "no-delete", false, "leave deletions out")
@@ -79,15 +81,11 @@ func (w *watchCommand) request(args []string) (kv.WatchRequest, error) {
 		return req, term.Usagef("--limit is %d, it must not be negative", w.limit)
 	case w.noPut && w.noDelete:
 		return req, term.Usagef("--no-put and --no-delete leave nothing")
-	case len(args) == 1 && w.given():
-		return req, term.Usagef("KEY goes not with --prefix, --start or --end")
-	case len(args) == 1:
-		key, err := w.One(args[0])
-		req.Range = kv.PointRange(key)
-		return req, err
+	case w.at.Given():
+		req.From++ // that revision was written before the time
 	}
 	var err error
-	req.Range, err = w.keys()
+	req.Range, err = w.keyOrKeys(args)
 	return req, err
 }
 

@@ -25,7 +25,8 @@ number of nodes and shards. Settings with --join need an --initial-cluster that 
 node: otherwise each node would become a cluster of its own.
 
 FILE may also be s3://BUCKET/PREFIX or a folder, of which the newest backup is taken, or
-the address of one; see miruvor backup list --help.
+the address of one; see miruvor backup list --help. With --at, the keys are those of that
+time if the nodes had --backup-history, else those of the last backup before it.
 
 - reads the backup from standard input. It is stored beside the new data until all of
 it has arrived and is verified. If it is damaged or incomplete, nothing is created.
@@ -47,6 +48,8 @@ you can give the same ones; only those below have an effect.`
 type restoreCommand struct {
 	settings *settings.Node
 	bump     int64
+	revision int64
+	at       *term.At
 	// withoutUsers leaves out the users and roles.
 	withoutUsers bool
 	ifEmpty      bool
@@ -66,11 +69,14 @@ func newRestore() *cobra.Command {
   miruvor restore miruvor.backup --config /etc/miruvor.yaml --bump-revision 1000000
   miruvor restore etcd-snapshot.db --data /var/lib/miruvor
   miruvor restore s3://bucket/prefix --config /etc/miruvor.yaml
+  miruvor restore s3://bucket/prefix --at '2026-05-17 14:30'
   ssh elsewhere cat miruvor.backup | miruvor restore -`,
 		Args: cobra.ExactArgs(1),
 		RunE: r.run,
 	}
 	r.settings = settings.AddNode(cmd)
+	cmd.Flags().Int64Var(&r.revision, "revision", 0, "keys as of this revision")
+	r.at = term.AddAt(cmd, "keys as of this time")
 	cmd.Flags().Int64Var(&r.bump, "bump-revision", 0,
 		"how far the new cluster's first revision is above the\nbackup's "+
 			"(1 at least, unless that is of etcd)")
@@ -88,6 +94,7 @@ func newRestore() *cobra.Command {
 
 // restoreFlags are the flags of start that a restore also has.
 var restoreFlags = []string{
+	"at", "revision",
 	"name", "data", "initial-cluster", "initial-cluster-token", "initial-shards", "split-at",
 	"replicas", "storage-engine", "config", "bump-revision", "without-users",
 	"if-empty", "output", "help",
@@ -118,7 +125,7 @@ func (r *restoreCommand) run(cmd *cobra.Command, args []string) error {
 		}
 	}
 	alone := r.settings.Given["join"] && len(config.Node.Cluster.Join) == 0
-	in, err := OpenBackup(cmd, args[0])
+	in, err := r.open(cmd, &config.Node, args[0])
 	if err != nil {
 		return err
 	}

@@ -158,11 +158,11 @@ func undoMistake(t *testing.T, doc *section) {
 	n1 := s.machines[0]
 	n1.put("app/1", "old")
 	before := int64(n1.put("app/2", "needed"))
-	n1.run("miruvor del app/2")
+	n1.run("miruvor del --prefix app/")
 	n1.put("app/1", "newer")
 	n1.put("app/new", "order")
-	s.replaced = append(s.replaced, "81000", "1", "81233", fmt.Sprint(before))
-	for _, named := range []string{"app/2", "app/new", "app/2"} {
+	s.replaced = append(s.replaced, "81234", fmt.Sprint(before+1))
+	for _, named := range []string{"app/2", "changed 1 key"} {
 		if out := doc.next(n1); !strings.Contains(out, named) {
 			t.Errorf("step %d does not name %s: %s", doc.done, named, out)
 		}

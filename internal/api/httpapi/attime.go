@@ -1,0 +1,84 @@
+package httpapi
+
+import (
+	"net/http"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/notation"
+	"github.com/miruvor/miruvor/internal/timeline"
+)
+
+// revisionAt handles GET /v1/revision.
+func (a *api) revisionAt(w http.ResponseWriter, r *http.Request) error {
+	q := parseQuery(r, "at")
+	if q.err != nil {
+		return q.err
+	}
+	at := "now"
+	if q.values.Has("at") {
+		at = q.values.Get("at")
+	}
+	m, err := a.moment(w, r, at)
+	if err != nil {
+		return err
+	}
+	setRevision(w.Header(), max(a.lastSeen(r), m.RevisionMax))
+	w.Header()["Cache-Control"] = noCache
+	return answerLine(w, r, http.StatusOK, m)
+}
+
+// lostPlus matches the offset of a time whose + was not escaped in a query.
+var lostPlus = regexp.MustCompile(`(:\d\d(?:\.\d+)?) (\d\d:?\d\d)$`)
+
+// moment returns the revision at a time, and names it and its precision in the response's header.
+func (a *api) moment(w http.ResponseWriter, r *http.Request, text string) (timeline.Moment, error) {
+	if a.inspector == nil {
+		return timeline.Moment{}, noRoute(w, r)
+	}
+	now := time.Now().UTC()
+	t, err := notation.Time(lostPlus.ReplaceAllString(text, "$1+$2"), now)
+	if err != nil {
+		return timeline.Moment{}, kv.Invalid("at is %q, %v", text, err)
+	}
+	m, err := a.inspector.RevisionAt(r.Context(), t, now)
+	if err == nil {
+		w.Header().Set(kvjson.AtRevision, strconv.FormatInt(int64(m.Revision), 10))
+		w.Header().Set(kvjson.AtPrecision, strconv.FormatFloat(m.PrecisionSeconds, 'f', -1, 64))
+	}
+	return m, err
+}
+
+// orAt lets a route take the parameter at in place of revision. handle gets the revision of that
+// time plus offset.
+func (a *api) orAt(offset kv.Revision, handle handler) handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		if !strings.Contains(r.URL.RawQuery, "at=") {
+			return handle(w, r)
+		}
+		values, err := url.ParseQuery(r.URL.RawQuery)
+		switch {
+		case err != nil || !values.Has("at"):
+			return handle(w, r)
+		case len(values["at"]) > 1 || values.Has("revision") || values.Has("cursor"):
+			return kv.Invalid("at excludes revision, cursor and a second at")
+		case offset > 0 && r.Header[lastEventID] != nil:
+			// A watch resumes. A relative time has moved on, and would skip events.
+		default:
+			m, err := a.moment(w, r, values.Get("at"))
+			if err != nil {
+				return err
+			}
+			values.Set("revision", strconv.FormatInt(int64(m.Revision+offset), 10))
+		}
+		values.Del("at")
+		r = r.Clone(r.Context())
+		r.URL.RawQuery = values.Encode()
+		return handle(w, r)
+	}
+}

@@ -1,0 +1,103 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/inspect"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+const (
+	// jobsMax bounds the jobs of a node. They may take minutes, so the limiters don't count them.
+	jobsMax = 16
+	// jobProgressInterval is the time between two lines of progress.
+	jobProgressInterval = 250 * time.Millisecond
+)
+
+// jobReport is the result of a job.
+type jobReport interface{ CurrentRevision() kv.Revision }
+
+// runJob answers a request that has no timeout. It ends when the client leaves or the server
+// drains. A client that accepts NDJSON gets the progress first.
+func (a *api) runJob(
+	w http.ResponseWriter, r *http.Request,
+	job func(context.Context, *inspect.Progress) (jobReport, error),
+) error {
+	if a.inspector == nil {
+		return noRoute(w, r)
+	}
+	defer a.jobs.Add(-1)
+	if a.jobs.Add(1) > jobsMax {
+		return fmt.Errorf("%w: this node runs %d requests for du, history and undo, which is "+
+			"the most", kv.ErrTooManyRequests, jobsMax)
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer context.AfterFunc(a.draining, cancel)()
+	out := &jobStream{w: w, stream: stream{rc: http.NewResponseController(w)}}
+	_ = out.rc.SetWriteDeadline(time.Time{})
+	var progress inspect.Progress
+	var reporting sync.WaitGroup
+	stop := func() { cancel(); reporting.Wait() }
+	defer stop() // also if the job panics
+	streamed := wantsNDJSON(r.Header, kvjson.JSONType)
+	if streamed {
+		setRevision(w.Header(), a.lastSeen(r))
+		reporting.Go(func() { out.sendProgress(ctx, &progress) })
+	}
+	report, err := job(ctx, &progress)
+	stop()
+	_ = out.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
+	if err != nil {
+		if a.draining.Err() != nil {
+			err = kv.ErrStopped
+		}
+		if out.begun {
+			out.end(w, r, err)
+		}
+		return err
+	}
+	if a.recordRevision(w, report.CurrentRevision()); !streamed {
+		w.Header()["Cache-Control"] = noCache
+		return answerLine(w, r, http.StatusOK, report)
+	}
+	out.sendLine(kvjson.JobLine{Result: report})
+	return nil
+}
+
+// jobStream sends the header with its first line, so that an early error has its own status code.
+type jobStream struct {
+	stream
+	w     http.ResponseWriter
+	begun bool
+}
+
+func (s *jobStream) sendProgress(ctx context.Context, p *inspect.Progress) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(jobProgressInterval):
+			now := kvjson.JobProgress{Done: p.Done.Load(), Total: p.Total.Load()}
+			s.sendLine(kvjson.JobLine{Progress: &now})
+		}
+	}
+}
+
+func (s *jobStream) sendLine(line kvjson.JobLine) {
+	if !s.begun {
+		s.begun = true
+		beginNDJSON(s.w)
+	}
+	data, err := json.Marshal(line)
+	if err != nil {
+		panic(err) // a report always has a JSON form
+	}
+	s.buf = append(data, '\n')
+	s.write(s.w) // if the client is gone, the request's context ends
+}

@@ -1,0 +1,177 @@
+// Package inspect works on the stored versions of keys: it adds up their sizes, lists their
+// history, and undoes a revision. The HTTP API calls it, from any goroutine.
+//
+//	shard leaders ──pages of versions──> job.scan ──> Usage, History, Undo ──> kv.Store
+//
+// Invariants:
+//
+//  1. A job lists only keys that its caller may read. Values are read and written through the
+//     store, with the caller's permissions.
+//  2. A job asks for one page at a time, which takes its shard one time slice.
+//  3. Memory depends on the length of the report, not on the number of keys.
+//  4. Nothing is stored about a job. After any failure it can run again.
+package inspect
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/bulk"
+	"github.com/miruvor/miruvor/internal/timeline"
+)
+
+// Cluster is a node's access to its cluster. It checks no permissions.
+type Cluster interface {
+	timeline.Cluster
+	// ListVersions returns a page from the shard that has the first of the keys.
+	ListVersions(context.Context, wire.ListVersions) (*wire.VersionPage, error)
+}
+
+// Inspector runs jobs. Its methods block until they are done or their context ends.
+type Inspector struct {
+	Cluster Cluster
+	// Store enforces the permissions in Users, which is nil if there are none.
+	Store  kv.Store
+	Users  *auth.Keeper
+	Limits kv.Limits
+}
+
+// Progress counts the keys or versions of a running job. Total is 0 if it is unknown.
+type Progress struct{ Done, Total atomic.Int64 }
+
+// job is one call of an Inspector.
+type job struct {
+	*Inspector
+	scope kvjson.Scope
+	// parts are the keys that the caller asked for and may read.
+	parts kv.RangeSet
+	// floor is the highest compaction floor of all pages.
+	floor kv.Revision
+}
+
+// run calls work with a job for a range. It checks the permissions afterwards too, so that nobody
+// learns what was written after they were revoked.
+func (in *Inspector) run(
+	ctx context.Context, call string, keys kv.Range, work func(*job) error,
+) error {
+	if err := in.Limits.CheckWatch(&kv.WatchRequest{Range: keys}); err != nil {
+		return err
+	}
+	within := func(parts kv.RangeSet, whole bool) (err error) {
+		j := &job{Inspector: in, parts: parts, scope: kvjson.Scope{Restricted: !whole}}
+		if j.scope.Revision, err = timeline.Current(ctx, in.Cluster); err != nil {
+			return err
+		}
+		return work(j)
+	}
+	if in.Users == nil {
+		return within(kv.RangeSet{keys}, true)
+	}
+	return in.Users.WithReadable(ctx, call, keys, within)
+}
+
+// scan passes the pages of the job's keys to visit, shard by shard, until that returns an error.
+// visit may raise req.Oldest.
+func (j *job) scan(
+	ctx context.Context, req *wire.ListVersions, visit func([]wire.Version) error,
+) error {
+	var stack []wire.ListVersions
+	for _, keys := range slices.Backward(j.parts) {
+		stack = append(stack, wire.ListVersions{Keys: keys, Before: req.Before})
+	}
+	for len(stack) > 0 {
+		next := stack[len(stack)-1]
+		next.At, next.ByRevision, next.Oldest = j.scope.Revision, req.ByRevision, req.Oldest
+		page, err := retry(ctx, j.Cluster.ListVersions, next)
+		if err != nil {
+			return err
+		}
+		j.floor, stack = max(j.floor, page.Compacted), pushRest(stack[:len(stack)-1], next, page)
+		if err := visit(page.Versions); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pushRest pushes the requests for what a page lacks: the keys of other shards, and on top the next
+// page. Positions are valid in any shard, so shards may split and merge meanwhile.
+func pushRest(
+	stack []wire.ListVersions, req wire.ListVersions, page *wire.VersionPage,
+) []wire.ListVersions {
+	if !bytes.Equal(page.End, req.Keys.End) {
+		others := wire.ListVersions{Keys: kv.Range{Start: page.End, End: req.Keys.End}}
+		if req.ByRevision {
+			others.Before = req.Before
+		}
+		stack = append(stack, others)
+	}
+	if page.Next.Revision == 0 {
+		return stack
+	}
+	if req.Keys.End, req.Before = page.End, page.Next; !req.ByRevision {
+		req.Keys.Start = page.Versions[len(page.Versions)-1].Key
+	}
+	return append(stack, req)
+}
+
+// retryFor outlasts an election and a burst of load.
+const retryFor = 15 * time.Second
+
+// retry repeats an idempotent call after temporary errors.
+func retry[Q, R any](
+	ctx context.Context, call func(context.Context, Q) (R, error), req Q,
+) (R, error) {
+	for began := time.Now(); ; {
+		resp, err := call(ctx, req)
+		if !bulk.IsTemporary(err) || errors.Is(err, kv.ErrStopped) ||
+			time.Since(began) > retryFor || bulk.Backoff(ctx) != nil {
+			return resp, err
+		}
+	}
+}
+
+// keyCursor follows versions in key order.
+type keyCursor struct{ last wire.Version }
+
+// advance reports whether v is its key's newest version, and whether a compaction has dropped it.
+func (c *keyCursor) advance(v wire.Version, floor kv.Revision) (isNewest, isCompacted bool) {
+	isNewest = !bytes.Equal(v.Key, c.last.Key)
+	isCompacted = !isNewest && c.last.Revision <= floor || v.Deleted && v.Revision < floor
+	c.last = v
+	return isNewest, isCompacted
+}
+
+// clockSkewMax is how far a client's clock may be ahead.
+const clockSkewMax = 5 * time.Second
+
+// RevisionAt returns the cluster's revision at a time, which may be compacted. It needs a user. It
+// returns kv.ErrInvalid for the future, and for a time before the first that is known.
+func (in *Inspector) RevisionAt(ctx context.Context, t, now time.Time) (timeline.Moment, error) {
+	if in.Users != nil {
+		if err := in.Users.RequireUser(ctx); err != nil {
+			return timeline.Moment{}, err
+		}
+	}
+	if t.Sub(now) > clockSkewMax {
+		return timeline.Moment{}, kv.Invalid("%s is in the future: it is %s on this node",
+			t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	}
+	current, err := timeline.Current(ctx, in.Cluster)
+	if err != nil || !t.Before(now) {
+		return timeline.Moment{At: now.UTC(), Revision: current, RevisionMax: current}, err
+	}
+	line, err := timeline.Read(ctx, in.Cluster, current)
+	if err != nil {
+		return timeline.Moment{}, err
+	}
+	return line.At(t)
+}
