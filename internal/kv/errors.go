@@ -35,6 +35,8 @@ var (
 	ErrLeaseTTLTooLarge = errors.New("too large lease TTL")
 	// ErrNoSpace rejects a write that needs space while some node is out of it; see Alarm.
 	ErrNoSpace = errors.New("database space exceeded")
+	// ErrFenced refuses a request because another cluster has taken over from this one.
+	ErrFenced = errors.New("the cluster is fenced: another one has taken over")
 	// ErrNotLeader is a request that only the leader can carry out.
 	ErrNotLeader = errors.New("not leader")
 	// ErrBadTransferee is a node that leadership can't be given to.

@@ -105,6 +105,8 @@ type Status struct {
 	// Backups describe the cluster's automatic backups, nil if this node makes none.
 	Backups *BackupStatus `json:"backups,omitempty"`
 	Shards  []ShardStatus `json:"shards"`
+	// Follow is nil unless the cluster has followed another one, or is fenced.
+	Follow *FollowStatus `json:"follow,omitempty"`
 	// Borders are the split keys of the node's shard map, ascending. They are not serialized.
 	Borders [][]byte `json:"-"`
 	// MapVersion is the version of the node's shard map, 0 from nodes of earlier versions.

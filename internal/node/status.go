@@ -65,6 +65,9 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		st.Waiting += fmt.Sprintf("; it reaches other nodes, but none has reached it at %s: %s",
 			n.cfg.AdvertisePeer, n.cfg.adviseOnUnreachable())
 	}
+	if complete := n.followStatus.Load(); complete != nil {
+		(*complete)(&st)
+	}
 	return st, ctx.Err()
 }
 

@@ -143,7 +143,11 @@ func (t *thread) carryOut(eff *worker.Effects) {
 	}
 	// A client that learns that an alarm is cleared may put at once.
 	if eff.System != nil {
-		t.node.measured.observeLeader(t.node.systemState.update(eff.System), eff.System)
+		before := t.node.systemState.update(eff.System)
+		t.node.measured.observeLeader(before, eff.System)
+		if before != nil && before.ModeEpoch != eff.System.ModeEpoch {
+			t.node.forgetRevisions()
+		}
 	}
 	if eff.Map != nil {
 		t.node.shards.Offer(eff.Map)

@@ -24,9 +24,9 @@ import (
 // predecessor's compaction. Raising a floor twice does no harm.
 type compaction struct {
 	plane *Plane
-	// term is the term of the jobs and floors.
-	term uint64
-	jobs []*compactJob
+	// term is the term of the jobs and floors, emptied the last epoch that reset the floor.
+	term, emptied uint64
+	jobs          []*compactJob
 	// floors has the floors that data shards have confirmed; level is the lowest.
 	floors map[kv.ShardID]*shardFloor
 	level  kv.Revision
@@ -88,6 +88,8 @@ func (c *compaction) serve(now wire.Instant, from replica.Origin, rev kv.Revisio
 		c.plane.respond(from, wire.Response{Code: wire.CodeNotLeader})
 	case !sys.Leading():
 		c.plane.respond(from, wire.Response{Code: wire.CodeNotLeader, Leader: sys.Leader()})
+	case sys.Mode().Mode == wire.ModeDraining || sys.Mode().Mode == wire.ModeFenced:
+		c.plane.respond(from, wire.Response{Code: wire.CodeFenced})
 	case len(c.jobs) >= compactJobsMax:
 		c.plane.respond(from, wire.Response{Code: wire.CodeTooManyRequests})
 	default:
@@ -100,6 +102,9 @@ func (c *compaction) run(now wire.Instant) {
 	sys := c.plane.system()
 	if sys == nil {
 		return
+	}
+	if m := sys.Mode(); m.Mode == wire.ModeCopying && m.Epoch != c.emptied {
+		c.emptied, c.term, c.auto = m.Epoch, 0, autoCompactor{}
 	}
 	if !c.plane.leading || c.term != c.plane.term {
 		c.dropJobs(sys)
@@ -277,7 +282,7 @@ func (c *compaction) tellFloor(
 // tick queues an automatic compaction when it is due.
 func (c *compaction) tick(now wire.Instant) {
 	sys := c.plane.system()
-	if sys == nil {
+	if sys == nil || sys.Mode().Mode != wire.ModePrimary {
 		return
 	}
 	c.auto.cfg = c.plane.cfg.AutoCompaction

@@ -20,6 +20,8 @@ type lessor struct {
 	// term is the term that the fields below belong to, 0 while not leading.
 	term    uint64
 	loading loading
+	// mode is the cluster's mode that the leases are adapted to.
+	mode wire.Mode
 	// batches are not proposed yet; proposed is the number of the last proposed batch.
 	batches  []leaseBatch
 	proposed uint64
@@ -78,6 +80,7 @@ func (l *lessor) run(now wire.Instant) {
 	if l.isLoading() {
 		return
 	}
+	l.adaptToMode(now, sys)
 	l.propose(sys)
 	l.runRevocations(now, sys)
 	l.answerAll(now, sys)
@@ -155,6 +158,12 @@ func (l *lessor) serve(now wire.Instant, from replica.Origin, req *wire.Lease) {
 		l.plane.respond(from, notLeader(sys))
 	case l.term == 0 || l.term != sys.Term() || l.isLoading():
 		l.plane.respond(from, wire.Response{Code: wire.CodeRetry}) // not loaded yet
+	case !mayChangeLease(sys.Mode(), req):
+		l.plane.respond(from, wire.Response{Code: wire.CodeFenced})
+	case l.mode != sys.Mode().Mode,
+		// So the answer shows that all revocations have finished.
+		req.Op == wire.LeaseList && l.mode == wire.ModeDraining && len(l.ending) > 0:
+		l.plane.respond(from, wire.Response{Code: wire.CodeRetry})
 	case req.Op == wire.LeaseRevoke && l.handover.isWanted(now):
 		l.plane.respond(from, wire.Response{Code: wire.CodeRetry})
 	case len(l.waiting)+len(l.listers) >= leaseRequestsMax:
@@ -201,6 +210,7 @@ func (l *lessor) grant(now wire.Instant, sys *replica.Replica, e leaseRequest) {
 		sys.Confirm(now, e.from, resp, l.plane.cfg.Output)
 		return
 	}
+	l.attachMirrored(sys, e.req.ID)
 	l.waiting = append(l.waiting, e)
 }
 
@@ -356,6 +366,7 @@ func (l *lessor) tick(now wire.Instant) {
 	if sys == nil || l.term == 0 || l.isLoading() || !sys.Leading() {
 		return
 	}
+	l.adaptToMode(now, sys)
 	for _, id := range l.Advance(now) {
 		l.revoke(now, id)
 	}

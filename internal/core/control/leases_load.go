@@ -32,7 +32,7 @@ func (l *lessor) isLoading() bool { return l.loading.next != 0 }
 // lead begins a term.
 func (l *lessor) lead(now wire.Instant, sys *replica.Replica) {
 	l.term, l.ending, l.proposed = l.plane.term, map[kv.LeaseID]*revocation{}, 0
-	l.loading = loading{began: now, last: now}
+	l.loading, l.mode = loading{began: now, last: now}, wire.ModePrimary
 	l.Lead(l.term)
 	l.load(now, sys)
 }

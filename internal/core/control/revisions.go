@@ -113,6 +113,11 @@ func (p *Plane) answerRevisions(now wire.Instant, sys *replica.Replica) {
 			p.requests = p.requests[1:]
 			continue
 		}
+		if e.needs(p.oracle.Last()) > 0 && !sys.Mode().Mode.TakesWrites() {
+			p.requests = p.requests[1:]
+			p.respond(e.from, wire.Response{Code: wire.CodeFenced})
+			continue
+		}
 		if _, ok := p.oracle.Take(e.needs(p.oracle.Last())); !ok {
 			break
 		}

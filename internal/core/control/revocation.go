@@ -165,7 +165,8 @@ func (l *lessor) enterStep(now wire.Instant, e *revocation, step revokeStep) {
 	if shards := l.shardsOf(e.id); step < stepRemove && !slices.Equal(shards, e.shards) {
 		e.shards, step = shards, stepClose
 	}
-	if len(e.shards) == 0 && step < stepRemove {
+	// A follower's keys are deleted by the changes that it replays.
+	if (len(e.shards) == 0 || l.mode.Replays()) && step < stepRemove {
 		step = stepRemove
 	}
 	e.step, e.open, e.failed, e.outdated, e.since = step, 0, false, false, now

@@ -125,7 +125,9 @@ func (p shardLog) serve(
 }
 
 func (p shardLog) allocated(wire.Instant) kv.Revision {
-	if r := p.replica(); r != nil {
+	// A replica at an earlier epoch may be about to be emptied.
+	r, sys := p.replica(), p.system()
+	if r != nil && (sys == nil || r.Mode().Epoch >= sys.Mode().Epoch) {
 		return r.Revisions().Last()
 	}
 	return 0

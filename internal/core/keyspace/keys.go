@@ -35,6 +35,7 @@ const (
 	KindGivenUp    Kind = 's'
 	KindInherited  Kind = 'h'
 	KindTaken      Kind = 'k'
+	KindMode       Kind = 'f'
 	KindOracle     Kind = 'o'
 	KindRegistry   Kind = 'r'
 	KindMap        Kind = 'm'

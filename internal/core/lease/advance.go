@@ -22,6 +22,8 @@ func (l *Lessor) Advance(now wire.Instant) (expired []kv.LeaseID) {
 		case l.leases[h.id] != h || h.revoking:
 			heap.Pop(&l.events)
 			continue
+		case l.frozen:
+			h.renew(now)
 		case h.deadline <= now:
 			heap.Pop(&l.events)
 			l.Revoke(now, h.id)

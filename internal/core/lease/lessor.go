@@ -25,6 +25,7 @@ type Lessor struct {
 	// lastGrantID is the highest GrantID in use.
 	lastGrantID uint64
 	stats       Stats
+	frozen      bool
 }
 
 // leaseState is what the lessor knows of a lease.
@@ -105,6 +106,19 @@ func (l *Lessor) Delay(by time.Duration) {
 	}
 }
 
+// Freeze stops or resumes expiry. It gives all leases that are not being revoked their full time,
+// since they may have been renewed in another cluster, and returns them.
+func (l *Lessor) Freeze(now wire.Instant, frozen bool) (alive []kv.LeaseID) {
+	l.frozen = frozen
+	for _, e := range l.events {
+		if h := e.lease; l.leases[h.id] == h && !h.revoking {
+			l.Extend(now, h.id)
+			alive = append(alive, h.id)
+		}
+	}
+	return alive
+}
+
 // Grant makes a lease; id is not 0, ttl in seconds. It returns
 // kv.ErrLeaseExists, kv.ErrLeaseTTLTooLarge and kv.ErrTooManyRequests.
 func (l *Lessor) Grant(now wire.Instant, id kv.LeaseID, ttl int64) (batch uint64, err error) {
@@ -133,7 +147,7 @@ func (l *Lessor) State(now wire.Instant, id kv.LeaseID) State {
 	switch {
 	case !ok:
 		return Unknown
-	case h.revoking || h.deadline <= now:
+	case h.revoking || h.deadline <= now && !l.frozen:
 		return Ending
 	}
 	return Alive
@@ -198,7 +212,7 @@ func (l *Lessor) Adopt(now wire.Instant, id kv.LeaseID, grantID uint64) {
 func (l *Lessor) Revoke(now wire.Instant, id kv.LeaseID) (batch uint64) {
 	h := l.leases[id]
 	if !h.revoking {
-		if h.deadline <= now {
+		if h.deadline <= now && !l.frozen {
 			l.stats.Expired++
 		}
 		l.stats.Revoked++

@@ -19,6 +19,8 @@ type RevisionRequest struct {
 	Count   uint32
 	Granted func(now wire.Instant, base kv.Revision)
 	Lost    func(now wire.Instant)
+	// Fenced is called instead if Count is not 0, and the cluster takes no writes.
+	Fenced func(now wire.Instant)
 }
 
 // Batch is one request to the oracle, for the revisions of several callers.
@@ -76,5 +78,17 @@ func (c *Client) Fail(now wire.Instant, b *Batch) {
 	c.pending--
 	for _, d := range b.requests {
 		d.Lost(now)
+	}
+}
+
+// Refuse is Fail for a batch that a fenced oracle has refused.
+func (c *Client) Refuse(now wire.Instant, b *Batch) {
+	c.pending--
+	for _, d := range b.requests {
+		if d.Count > 0 {
+			d.Fenced(now)
+		} else {
+			d.Lost(now)
+		}
 	}
 }

@@ -141,6 +141,8 @@ type closedTracker struct {
 	// last is the leader's last promise. oldest is an earlier one that is not kept yet: a follower
 	// that lags by more than a heartbeat never reaches the last.
 	oldest, last closingPromise
+	// since is the index at which the shard was last emptied. Earlier promises are void.
+	since uint64
 }
 
 // closingPromise says that rev is closed once index is applied.
@@ -154,7 +156,7 @@ func (c *closedTracker) advance(rev kv.Revision) { c.upTo = max(c.upTo, rev) }
 
 // promised handles a leader's promise that rev is closed once index is applied.
 func (c *closedTracker) promised(rev kv.Revision, index uint64) {
-	if rev <= c.last.rev {
+	if rev <= c.last.rev || index < c.since {
 		return
 	}
 	if c.oldest.rev <= c.upTo {
@@ -176,7 +178,7 @@ func (c *closedTracker) indexApplied(index uint64) {
 // read. A leader whose lease holds closes it, as far as nothing in flight can commit
 // there.
 func (c *Closing) ObserveAllocated(now wire.Instant, last kv.Revision) {
-	c.allocatedMax = max(c.allocatedMax, last)
+	c.allocatedMax = max(c.allocatedMax, c.revisions.source.closable(last))
 	if c.canServe() && c.HoldsLease(now) {
 		c.close(last)
 	}

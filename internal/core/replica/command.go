@@ -32,6 +32,7 @@ import (
 //	17 merge     a step of a merge with another shard (merge.go)
 //	18 decide    as 4, with the effect of a batch of transactions (mvcc.AppendBatch)
 //	19 resolve   as 5, likewise
+//	20 follow    a change of the mode, or revisions of another cluster (follow.go)
 //
 // The proposer assigns seq: with the entry's term, it identifies the request that the
 // effect answers. A kind's number never changes its meaning. An unknown one stops the
@@ -58,11 +59,12 @@ const (
 
 	kindDecideBatch  = 18
 	kindResolveBatch = 19
+	kindFollow       = 20
 )
 
 // EntryKindMax is the highest kind of entry that this release can apply. A new kind is
 // written only once all nodes have reported that they can apply it: see SetEntryKinds.
-const EntryKindMax wire.EntryKind = kindResolveBatch
+const EntryKindMax wire.EntryKind = kindFollow
 
 // EntryKindMap is the kind that replaces the cluster's map.
 const EntryKindMap wire.EntryKind = kindMap

@@ -4,11 +4,12 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // Compaction raises the shard's compaction floor through the log. The system shard's
@@ -133,6 +134,10 @@ func (c *Compaction) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 	rev, err := decodeFloor(body)
 	if err != nil || rev <= c.state.compacted {
 		return err
+	}
+	if c.mode.Mode.Replays() && c.cfg.Shard != kv.SystemShard && rev > c.state.applied.Revision {
+		c.proposed = 0
+		return nil // it is from before the shard was emptied
 	}
 	c.state.compacted = rev
 	return putApplied(b, c.cfg.Shard, keyspace.KindCompacted, keyspace.Applied{

@@ -52,8 +52,8 @@ func newReplica(cfg Config, id kv.ReplicaID, st state) *Replica {
 		locks: new(locks), prepares: new(prepares), decisions: new(decisions),
 		recovery: new(recovery), clearings: new(clearings),
 		closing: new(Closing), feed: new(eventFeed),
-		leaseIndex: new(leaseIndex),
-		outbox:     new(outbox), compaction: new(Compaction), idling: new(Idling),
+		leaseIndex: new(leaseIndex), following: new(following),
+		outbox: new(outbox), compaction: new(Compaction), idling: new(Idling),
 		members: &Members{group: g}, snapshots: new(Snapshots), splits: new(Splits),
 		mergeSource: new(MergeSource), mergeTarget: new(MergeTarget),
 		oracleMark: &OracleMark{group: g}, leaseRecords: &LeaseRecords{group: g},
@@ -96,6 +96,11 @@ func (r *Replica) connect() {
 	*r.compaction = Compaction{group: g, locks: r.locks, reads: r.reads, splits: r.splits}
 	*r.alarms = Alarms{entryWaits: entryWaits{group: g}, reads: r.reads}
 	*r.records = records{entryWaits: entryWaits{group: g}, reads: r.reads}
+	*r.following = following{
+		entryWaits: entryWaits{group: g}, reads: r.reads, locks: r.locks, feed: r.feed,
+		closing: r.closing, compaction: r.compaction, leases: r.leaseIndex,
+		clusterMap: r.clusterMap,
+	}
 	r.members.reads = r.reads
 	*r.clusterMap = ClusterMap{
 		entryWaits: entryWaits{group: g}, reads: r.reads, oracleMark: r.oracleMark,
@@ -156,6 +161,7 @@ func (r *Replica) connectTwoPhase() {
 func (r *Replica) inOrder() []component {
 	return []component{
 		derivedState{group: r.group},
+		r.following,
 		r.splits, r.mergeSource, r.mergeTarget,
 		r.outbox, r.proposals, r.decisions, r.locks, r.clearings,
 		r.compaction, r.leaseIndex, r.oracleMark, r.leaseRecords, r.alarms, r.records, r.clusterMap,
@@ -187,6 +193,7 @@ func (r *Replica) byKind() []applier {
 
 		kindDecideBatch:  r.decisions.apply,
 		kindResolveBatch: r.decisions.applyResolve,
+		kindFollow:       r.following.apply,
 	}
 }
 

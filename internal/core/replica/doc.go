@@ -23,6 +23,7 @@
 //	Members, Snapshots               members and leader of the group, lagging replicas
 //	Splits                           gives a part of the keys to a new shard
 //	MergeSource, MergeTarget         give all keys to the shard before, and take them
+//	following                        the mode, and revisions of another cluster
 //	Idling                           makes a shard without work cheap
 //	OracleMark, LeaseRecords, Alarms the system shard's state
 //	outbox                           records to save and messages to send for Raft
@@ -58,6 +59,7 @@
 //     after it, in the same step.
 //  4. The applied index, the descriptor and the data change in one batch.
 //  5. The closed revision never decreases, and nothing commits at or below it.
+//     Only a follower that starts over empties its shard, and counts from 1 again.
 //  6. Each replica sweeps the versions at or below the compaction floor on its own,
 //     outside of the log, and never above the closed revision: no write follows at a
 //     swept revision.

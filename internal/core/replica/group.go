@@ -26,6 +26,7 @@ type group struct {
 	log     *slog.Logger
 	raft    *raft.RawNode
 	state   state
+	mode    modeRecord
 	derived *mvcc.Derived
 
 	// offered are the counts of the keys that a merge is about to add.

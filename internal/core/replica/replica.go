@@ -42,6 +42,7 @@ type Replica struct {
 	leaseIndex *leaseIndex
 	compaction *Compaction
 	idling     *Idling
+	following  *following
 
 	// Changes of the group's members and of its range.
 	members     *Members

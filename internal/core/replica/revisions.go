@@ -114,6 +114,17 @@ func (v *Revisions) Reserve(now wire.Instant) Reservation {
 // Cancel drops a reservation that won't be answered.
 func (v *Revisions) Cancel(t Reservation) { v.dropReservation(t) }
 
+// Refuse refuses the waiting transactions, because the oracle is fenced.
+func (v *Revisions) Refuse(t Reservation, out *Output) {
+	if v.dropReservation(t) {
+		v.queue.drop(wire.CodeFenced, out)
+		v.prepares.answerReady(out)
+	}
+}
+
+// isFenced reports whether the shard numbers itself, and its mode allows no writes.
+func (v *Revisions) isFenced() bool { return !v.mode.Mode.TakesWrites() && v.IsSelfSequenced() }
+
 // ObserveFloor is called before Assign with the compaction floor in the oracle's answer. Reads
 // below it are refused, although the shard's log may not have it yet.
 func (v *Revisions) ObserveFloor(floor kv.Revision) { v.floor = floor }

@@ -17,6 +17,8 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 		r.reads.submit(now, from, req.Range, r.isFull(req), out)
 	case req.PollEvents != nil:
 		r.feed.submit(now, from, req.PollEvents, out)
+	case req.Follow != nil:
+		r.following.submit(now, from, req.Follow, out)
 	case !r.role.leader:
 		r.refuse(from, out)
 	case req.Decide != nil:

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // Alarms has the cluster's alarms, in the system shard.
@@ -75,7 +76,7 @@ func (a *Alarms) submit(now wire.Instant, from Origin, req *wire.Alarm, out *Out
 func (a *Alarms) response(changed bool) *wire.Response {
 	return &wire.Response{MaintenanceResponse: wire.MaintenanceResponse{Alarms: &wire.Alarms{
 		Changed: changed, Index: a.applied.Index, Term: a.role.term,
-		Raised: a.applied.Raised,
+		Raised: a.applied.Raised, Mode: a.mode.Mode, ModeEpoch: a.mode.Epoch,
 	}}}
 }
 

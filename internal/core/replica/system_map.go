@@ -4,11 +4,12 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // ClusterMap has the map of the cluster, in the system shard: its nodes, and the nodes
@@ -98,6 +99,8 @@ func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Ou
 	case c.entryKinds < kindMap && len(c.stored.Nodes) == 0:
 		c.fail(from, kv.Invalid("a node has an earlier version of Miruvor, with which no "+
 			"nodes can join or leave, and no shards change"), out)
+	case next.PlansMore(c.stored) && c.mode.Mode != wire.ModePrimary:
+		c.fail(from, kv.Invalid("no shard is split while the cluster follows or is fenced"), out)
 	case next.PlansMore(c.stored) && c.entryKinds < kindDivide:
 		c.fail(from, kv.Because(kv.ErrNotReady, "shards can be split once all nodes are "+
 			"connected, and have a version of Miruvor that can do it"), out)

@@ -98,6 +98,8 @@ func (d *decisions) submit(now wire.Instant, from Origin, req *wire.Decide, out 
 		d.reads.confirm(now, from, &wire.Response{Outcome: unknown}, out)
 	case h.ended():
 		h.waiting = append(h.waiting, from)
+	case d.revisions.isFenced():
+		d.fail(from, kv.ErrFenced, out)
 	case rev == 0: // the coordinator does not know yet that it must ask the oracle
 		d.answer(from, &wire.Response{Code: wire.CodeWrongShard}, out)
 	case d.refuseParts(h, from, rev, req.Effect, req.Others, out):

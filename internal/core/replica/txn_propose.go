@@ -19,6 +19,10 @@ func (q *queue) propose(now wire.Instant, out *Output) {
 	for ready < len(q.evaluated) && q.evaluated[ready].rev != 0 {
 		ready++
 	}
+	if ready > 0 && q.revisions.isFenced() {
+		q.drop(wire.CodeFenced, out)
+		return
+	}
 	batch := q.evaluated[:ready]
 	entries := q.entries(batch)
 	if len(entries) > 0 && !q.proposeEntries(entries) {

@@ -114,6 +114,10 @@ func (q *queue) submit(now wire.Instant, from Origin, req *kv.TxnRequest, out *O
 func (q *queue) enqueue(
 	now wire.Instant, from Origin, req *kv.TxnRequest, current kv.Revision, out *Output,
 ) {
+	if q.revisions.isFenced() {
+		q.fail(from, kv.ErrFenced, out)
+		return
+	}
 	it := &pendingTxn{
 		seq: q.nextSeq(), origin: from, since: now, req: req, current: current,
 		bytes: req.Size(), small: isSmall(req),

@@ -16,7 +16,7 @@ type revisionSource struct {
 	// last did at checkedAt.
 	checkGroups bool
 	checkedAt   wire.Instant
-	// floor is the highest compacted revision in a response.
+	// floor is the compacted revision in the last response.
 	floor kv.Revision
 }
 
@@ -55,7 +55,7 @@ func (h *Hub) receiveOracle(now wire.Instant, resp *wire.Response) {
 	}
 	asked := o.asked
 	o.asked = revisionWaiters{}
-	o.floor = max(o.floor, resp.Oracle.Compacted)
+	o.floor = resp.Oracle.Compacted
 	current := resp.Oracle.Base - 1
 	if o.checkGroups {
 		o.checkGroups, o.checkedAt = false, h.now

@@ -51,6 +51,7 @@ const (
 	// CodeManyKeys: a range to delete has more keys than one log entry may list. It
 	// must be locked first, and then deleted in parts. Nothing happened.
 	CodeManyKeys
+	CodeFenced
 )
 
 var sentinels = map[Code]error{
@@ -74,6 +75,7 @@ var sentinels = map[Code]error{
 	CodeLeaseTTLTooLarge: kv.ErrLeaseTTLTooLarge,
 	CodeNoSpace:          kv.ErrNoSpace,
 	CodeBadTransferee:    kv.ErrBadTransferee,
+	CodeFenced:           kv.ErrFenced,
 }
 
 // CodeOf returns the code of the kv error that err wraps. Any other error is
@@ -82,7 +84,7 @@ func CodeOf(err error) Code {
 	if err == nil {
 		return CodeOK
 	}
-	for code := CodeInvalid; code <= CodeBadTransferee; code++ {
+	for code := CodeInvalid; code <= CodeFenced; code++ {
 		if sentinel, ok := sentinels[code]; ok && errors.Is(err, sentinel) {
 			return code
 		}

@@ -244,6 +244,8 @@ type Lease struct {
 	// is none, the response has no GrantID. A revision in the response reveals an earlier
 	// version, which ignores Next.
 	Next bool
+	// Epoch is 0 in a client's request. A follower grants and revokes with that of its mode.
+	Epoch uint64
 }
 
 // Once reports whether the request must not be sent twice. It is false for nil.

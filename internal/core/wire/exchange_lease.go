@@ -15,6 +15,7 @@ const (
 	leaseSplits  = 6<<2 | kindUint
 	leaseFrom    = 7<<2 | kindBytes
 	leaseNext    = 8<<2 | kindUint
+	leaseEpoch   = 9<<2 | kindUint
 
 	leaseResponseLease   = 1<<2 | kindStruct
 	leaseResponseIDs     = 2<<2 | kindBytes
@@ -50,6 +51,7 @@ func appendLease(buf []byte, q *Lease) []byte {
 	buf = appendUint(buf, leaseSplits, q.Splits)
 	buf = appendBytes(buf, leaseFrom, q.From)
 	buf = appendBool(buf, leaseNext, q.Next)
+	buf = appendUint(buf, leaseEpoch, q.Epoch)
 	return appendEnd(buf)
 }
 
@@ -67,6 +69,8 @@ func (r *reader) lease() *Lease {
 			out.Shard = kv.ShardID(r.uintMax(math.MaxUint32))
 		case leaseGrantID:
 			out.GrantID = r.uint()
+		case leaseEpoch:
+			out.Epoch = r.uint()
 		case leaseSplits:
 			out.Splits = r.uint()
 		case leaseFrom:

@@ -140,6 +140,12 @@ func (g *generator) scalar(v reflect.Value) {
 	case OutcomeState:
 		v.SetUint(1 + g.Uint64N(uint64(OutcomeCommitted)))
 		return
+	case FollowOp:
+		v.SetUint(1 + g.Uint64N(uint64(FollowAwaitEpoch)))
+		return
+	case Mode:
+		v.SetUint(1 + g.Uint64N(uint64(ModeFollowing)))
+		return
 	case AlarmOp:
 		v.SetUint(1 + g.Uint64N(uint64(AlarmClear)))
 		return

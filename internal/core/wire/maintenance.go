@@ -14,6 +14,7 @@ type Maintenance struct {
 	Compact *Compact
 	Alarm   *Alarm
 	Record  *RecordRequest
+	Follow  *Follow
 	// Status asks the node itself, not a shard.
 	Status *StatusRequest
 }
@@ -24,6 +25,7 @@ type MaintenanceResponse struct {
 	Compacted *Compacted
 	Alarms    *Alarms
 	Record    *kv.Record
+	Followed  *Followed
 	Status    *StatusResponse
 }
 
@@ -59,6 +61,9 @@ type Alarms struct {
 	// Allocated is the last revision that the oracle assigned, or 0 if unknown. It serves
 	// nodes that don't get it from the system shard's heartbeats.
 	Allocated kv.Revision
+	// Mode is the cluster's, as of ModeEpoch.
+	Mode      Mode
+	ModeEpoch uint64
 }
 
 const (
@@ -71,6 +76,8 @@ const (
 	alarmsTerm      = 3<<2 | kindUint
 	alarmsRaised    = 4<<2 | kindList
 	alarmsAllocated = 5<<2 | kindUint
+	alarmsMode      = 6<<2 | kindUint
+	alarmsModeEpoch = 7<<2 | kindUint
 
 	alarmNode = 1<<2 | kindUint
 	alarmKind = 2<<2 | kindUint
@@ -109,6 +116,8 @@ func appendAlarms(buf []byte, p *Alarms) []byte {
 	buf = appendUint(buf, alarmsTerm, p.Term)
 	buf = appendElements(buf, alarmsRaised, p.Raised, appendAlarm)
 	buf = appendUint(buf, alarmsAllocated, uint64(p.Allocated))
+	buf = appendUint(buf, alarmsMode, uint64(p.Mode))
+	buf = appendUint(buf, alarmsModeEpoch, p.ModeEpoch)
 	return appendEnd(buf)
 }
 
@@ -124,6 +133,10 @@ func (r *reader) alarms() *Alarms {
 			out.Term = r.uint()
 		case alarmsAllocated:
 			out.Allocated = kv.Revision(r.uint())
+		case alarmsMode:
+			out.Mode = Mode(r.uintMax(uint64(ModeFollowing)))
+		case alarmsModeEpoch:
+			out.ModeEpoch = r.uint()
 		case alarmsRaised:
 			out.Raised = elements(r, alarmSizeMin, (*reader).alarm)
 		default:

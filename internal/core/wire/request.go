@@ -27,6 +27,7 @@ const (
 	requestStatus     = 18<<2 | kindStruct
 	requestMerge      = 19<<2 | kindStruct
 	requestVersions   = 24<<2 | kindStruct
+	requestFollow     = 22<<2 | kindStruct
 
 	rangeAtRequest  = 1<<2 | kindStruct
 	rangeAtAt       = 2<<2 | kindUint
@@ -77,6 +78,8 @@ func appendRequest(buf []byte, q *Request) []byte {
 		buf = appendListVersions(append(buf, requestVersions), q.Versions)
 	case q.Compact != nil:
 		buf = appendCompact(append(buf, requestCompact), q.Compact)
+	case q.Follow != nil:
+		buf = appendFollow(append(buf, requestFollow), q.Follow)
 	case q.Alarm != nil:
 		buf = appendAlarmRequest(append(buf, requestAlarm), q.Alarm)
 	case q.Record != nil:
@@ -111,6 +114,7 @@ func (r *reader) request(out *Request) {
 	r.require(atMostOne(out.Txn != nil, out.Range != nil, out.Oracle != nil, out.Map != nil,
 		out.MultiRead != nil, out.Prepare != nil, out.Decide != nil, out.Resolve != nil,
 		out.CheckTxn != nil, out.PollEvents != nil, out.Close != nil, out.Lease != nil,
+		out.Follow != nil,
 		out.Compact != nil, out.Alarm != nil, out.Record != nil, out.Status != nil,
 		out.Merge != nil, out.Versions != nil))
 }
@@ -142,6 +146,8 @@ func (r *reader) requestBetweenNodes(tag byte, out *Request) {
 		out.Versions = r.listVersions()
 	case requestCompact:
 		out.Compact = r.compact()
+	case requestFollow:
+		out.Follow = r.follow()
 	case requestAlarm:
 		out.Alarm = r.alarmRequest()
 	case requestRecord:

@@ -28,6 +28,7 @@ const (
 	responseSpent      = 19<<2 | kindStruct
 	responseNoticeOf   = 20<<2 | kindUint
 	responseVersions   = 24<<2 | kindStruct
+	responseFollowed   = 22<<2 | kindStruct
 
 	oracleResponseBase  = 1<<2 | kindUint
 	oracleResponseCount = 2<<2 | kindUint
@@ -66,6 +67,8 @@ func appendResponse(buf []byte, p *Response) []byte {
 		buf = appendVersionPage(append(buf, responseVersions), p.Versions)
 	case p.Compacted != nil:
 		buf = appendCompacted(append(buf, responseCompacted), p.Compacted)
+	case p.Followed != nil:
+		buf = appendFollowed(append(buf, responseFollowed), p.Followed)
 	case p.Alarms != nil:
 		buf = appendAlarms(append(buf, responseAlarms), p.Alarms)
 	case p.Record != nil:
@@ -109,6 +112,7 @@ func (r *reader) response(out *Response) {
 	r.require(atMostOne(out.Txn != nil, out.Range != nil, out.Oracle != nil, out.Map != nil,
 		out.MultiRead != nil, out.Prepared != nil, out.Outcome != nil, out.EventBatch != nil,
 		out.Closed != nil, out.Lease != nil, out.Compacted != nil, out.Versions != nil,
+		out.Followed != nil,
 		out.Alarms != nil, out.Record != nil, out.Status != nil))
 }
 
@@ -133,6 +137,8 @@ func (r *reader) responseBetweenNodes(tag byte, out *Response) {
 		out.Versions = r.versionPage()
 	case responseCompacted:
 		out.Compacted = r.compacted()
+	case responseFollowed:
+		out.Followed = r.followed()
 	case responseAlarms:
 		out.Alarms = r.alarms()
 	case responseRecord:

@@ -57,6 +57,8 @@ func requestSize(q *Request) int {
 		return len(q.Status.Topic) + len(q.Status.Query)
 	case q.Versions != nil:
 		return len(q.Versions.Keys.Start) + len(q.Versions.Keys.End)
+	case q.Follow != nil:
+		return len(q.Follow.Data) + len(q.Follow.Changes)
 	case q.Merge != nil:
 		return len(q.Merge.Descriptor)
 	case q.PollEvents != nil:
@@ -112,6 +114,8 @@ func responseSize(p *Response) int {
 		size += keyValuesSize(p.Range.KVs)
 	case p.Status != nil:
 		size += len(p.Status.Topic) + len(p.Status.Data)
+	case p.Followed != nil:
+		size += len(p.Followed.Data)
 	case p.Map != nil:
 		size += len(p.Map.Data)
 	case p.MultiRead != nil:

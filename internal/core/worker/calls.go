@@ -101,6 +101,9 @@ func (cs *calls) route(now wire.Instant, c *call) {
 	case req.BumpTo != 0:
 		bump := &wire.OracleRequest{BumpTo: req.BumpTo}
 		cs.askShard(now, c, cs.shards().Oracle(), wire.Request{Oracle: bump})
+	case req.Follow != nil:
+		follow := wire.Request{Maintenance: wire.Maintenance{Follow: req.Follow}}
+		cs.askShard(now, c, FollowShard(cs.shards(), req.Follow), follow)
 	case req.Alarm != nil:
 		cs.startMaintenance(now, c, wire.Maintenance{Alarm: req.Alarm})
 	case req.Record != nil:

@@ -99,6 +99,8 @@ type Request struct {
 	Lease      *wire.Lease
 	LeaseKeys  bool
 	LeaseShard kv.ShardID
+	// Follow reads or sets the cluster's mode, or replays another cluster.
+	Follow *wire.Follow
 	// Alarm lists the alarms of the cluster, or changes one.
 	Alarm *wire.Alarm
 	// Record reads or replaces a record of the cluster.
@@ -125,6 +127,7 @@ type Reply struct {
 	Compacted *wire.Compacted
 	Lease     *wire.LeaseResponse
 	Alarms    *wire.Alarms
+	Followed  *wire.Followed
 	Record    *kv.Record
 	Map       *placement.Map
 	Err       error

@@ -123,6 +123,11 @@ func (t *txnCoordinator) askRevision(
 				t.askRevision(count, granted)
 			}
 		},
+		Fenced: func(now wire.Instant) {
+			if !t.call.done && t.try == try {
+				t.abort(now, kv.ErrFenced)
+			}
+		},
 	})
 }
 

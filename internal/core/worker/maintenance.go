@@ -14,6 +14,14 @@ func (cs *calls) startMaintenance(now wire.Instant, c *call, req wire.Maintenanc
 	cs.askShard(now, c, kv.SystemShard, wire.Request{Maintenance: req})
 }
 
+// FollowShard returns the shard that serves a request.
+func FollowShard(m *placement.Map, req *wire.Follow) kv.ShardID {
+	if req.Op == wire.FollowGet || req.Op == wire.FollowSet {
+		return kv.SystemShard
+	}
+	return m.Oracle()
+}
+
 // bumpDone answers a call with the current revision. A leader with an earlier version of Miruvor
 // ignores the bump.
 func (cs *calls) bumpDone(c *call, resp *wire.Response) {

@@ -46,6 +46,10 @@ func (v *Revisions) ObserveAllocated(now wire.Instant, last kv.Revision) {
 	}
 }
 
+// Forget drops the highest revisions that the worker has seen, since a follower that starts over
+// may come to lower ones. Call it on all workers when SystemState.ModeEpoch changes.
+func (v *Revisions) Forget() { v.allocated, v.compacted = 0, 0 }
+
 // oracleChanged ends the pause after an error: another node may answer.
 func (v *Revisions) oracleChanged() { v.pause, v.pauseUntil = 0, 0 }
 
@@ -106,6 +110,10 @@ func (v *Revisions) reserve(now wire.Instant, r *replica.Replica) {
 			v.replicas.wake(r)
 			r.Revisions().Cancel(reserved)
 		},
+		Fenced: func(wire.Instant) {
+			v.replicas.wake(r)
+			r.Revisions().Refuse(reserved, v.replicas.out)
+		},
 	})
 }
 
@@ -151,6 +159,10 @@ func (v *Revisions) receive(now wire.Instant, batch *oracle.Batch, resp *wire.Re
 		v.failures, v.pause, v.compacted = 0, 0, max(v.compacted, resp.Oracle.Compacted)
 		v.client.Answer(now, batch, resp.Oracle.Base)
 		v.ObserveAllocated(now, resp.Oracle.Base-1)
+		return
+	}
+	if resp.Code == wire.CodeFenced {
+		v.client.Refuse(now, batch)
 		return
 	}
 	v.client.Fail(now, batch)

@@ -47,6 +47,10 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 		plan := c.req.ReadPlan(cs.shards())
 		p.AnyReplica, p.Near = plan == readplan.Local, plan.OnFollower()
 	}
+	if req.Follow != nil {
+		// A replay is too large to repeat just because it is slow.
+		p.Once, p.AnyReplica = len(req.Follow.Changes) > 0, req.Follow.Op == wire.FollowAwaitEpoch
+	}
 	return p
 }
 
@@ -136,6 +140,8 @@ func (cs *calls) shardSucceeded(now wire.Instant, sc *shardCall, resp *wire.Resp
 		cs.finish(c, Reply{Compacted: resp.Compacted})
 	case sc.Request.Oracle != nil:
 		cs.bumpDone(c, resp)
+	case sc.Request.Follow != nil:
+		cs.finish(c, Reply{Followed: resp.Followed})
 	case sc.Request.Alarm != nil:
 		cs.alarmDone(now, c, resp.Alarms)
 	case sc.Request.Record != nil:

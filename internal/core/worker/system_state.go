@@ -19,6 +19,9 @@ type SystemState struct {
 	Alarms []kv.Alarm
 	// Compacted is the cluster's compaction floor, 0 on a node without a replica of the shard.
 	Compacted kv.Revision
+	// Mode is the cluster's, as of ModeEpoch.
+	Mode      wire.Mode
+	ModeEpoch uint64
 }
 
 // systemMonitor follows the state of the system shard, in the worker that serves it: by
@@ -29,8 +32,9 @@ type systemMonitor struct {
 	calls    *calls
 	// published is the state that the node was last told.
 	published SystemState
-	// alarms are the newest known alarms.
+	// alarms and mode are the newest that are known.
 	alarms keyspace.Alarms
+	mode   wire.ModeState
 	// term is the term of the leader that last answered, at heardAt.
 	term    uint64
 	heardAt wire.Instant
@@ -63,14 +67,15 @@ func (o *systemMonitor) update(now wire.Instant) *SystemState {
 	}
 	s := SystemState{Term: o.term}
 	if sys := o.replicas.byShard[kv.SystemShard]; sys != nil {
-		o.learn(sys.Alarms().Current())
+		o.learn(sys.Alarms().Current(), sys.Mode())
 		s.Leader, s.Term, s.Compacted = sys.Leader(), sys.Term(), sys.Compacted()
 	} else if now-o.heardAt < systemLeaderTimeout && o.heardAt != 0 {
 		s.Leader = o.calls.rpc.KnownLeader(kv.SystemShard)
 	}
-	s.Alarms = o.alarms.Raised
+	s.Alarms, s.Mode, s.ModeEpoch = o.alarms.Raised, o.mode.Mode, o.mode.Epoch
 	same := slices.Equal(s.Alarms, o.published.Alarms) && s.Compacted == o.published.Compacted
-	if same && s.Leader == o.published.Leader && s.Term == o.published.Term {
+	if same && s.Leader == o.published.Leader && s.Term == o.published.Term &&
+		s.ModeEpoch == o.published.ModeEpoch {
 		return nil
 	}
 	o.published = s
@@ -80,8 +85,11 @@ func (o *systemMonitor) update(now wire.Instant) *SystemState {
 // isServedHere reports whether this worker serves the system shard.
 func (o *systemMonitor) isServedHere() bool { return o.calls.cfg.Slot.has(kv.SystemShard) }
 
-// learn stores alarms, unless newer ones are known.
-func (o *systemMonitor) learn(a keyspace.Alarms) {
+// learn stores alarms and a mode, unless newer ones are known.
+func (o *systemMonitor) learn(a keyspace.Alarms, mode wire.ModeState) {
+	if mode.Epoch > o.mode.Epoch {
+		o.mode = mode
+	}
 	if a.Index > o.alarms.Index {
 		o.alarms = a
 	}
@@ -89,7 +97,8 @@ func (o *systemMonitor) learn(a keyspace.Alarms) {
 
 // hear records the alarms and the term from the system shard's leader.
 func (o *systemMonitor) hear(now wire.Instant, told *wire.Alarms) {
-	o.learn(keyspace.Alarms{Index: told.Index, Raised: told.Raised})
+	o.learn(keyspace.Alarms{Index: told.Index, Raised: told.Raised},
+		wire.ModeState{Mode: told.Mode, Epoch: told.ModeEpoch})
 	o.term, o.heardAt = max(o.term, told.Term), now
 }
 

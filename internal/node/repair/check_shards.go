@@ -11,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -32,6 +33,8 @@ type checkedShard struct {
 	taken, uncopied bool
 	// leaseStates are the leases that keys may be attached to.
 	leaseStates map[kv.LeaseID]bool
+	// copying means that it has only the beginning of another cluster's snapshot.
+	copying bool
 }
 
 // isEmpty reports whether the replica waits for its first snapshot. It can only vote.
@@ -87,6 +90,8 @@ func (s *checkedShard) take(kind keyspace.Kind, suffix, value []byte) (err error
 	case keyspace.KindRecord:
 		_, err = keyspace.ParseRecord(value)
 		return cmp.Or(err, systemOnly(s.id))
+	case keyspace.KindMode:
+		s.copying, err = replica.IsCopying(value)
 	case keyspace.KindGivenUp:
 		s.givenUp = true
 	case keyspace.KindTaken:
@@ -264,7 +269,7 @@ func sameRange(a, b kv.Range) bool {
 // checkShards checks the data of each shard.
 func (c *checker) checkShards() error {
 	for _, s := range c.dataShards() {
-		if !s.readable || c.isBeingMerged(s) {
+		if !s.readable || c.isBeingMerged(s) || s.copying {
 			continue
 		}
 		for p, err := range mvcc.Check(c.engine, s.id, s.desc.Range(), s.compacted) {

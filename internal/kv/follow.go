@@ -1,0 +1,37 @@
+package kv
+
+// FollowState is the part that a cluster has in a move between two clusters.
+type FollowState string
+
+// The states. A follower goes through the first four.
+const (
+	// Copying: it replays a snapshot of its source, and serves no client.
+	Copying FollowState = "copying"
+	// Following: it replays the source's changes, and passes writes to it.
+	Following FollowState = "following"
+	// Promoting: the source may be fenced. Writes that meet the fence are held.
+	Promoting FollowState = "promoting"
+	// Primary: it serves by itself.
+	Primary FollowState = "primary"
+	// Fenced: a follower of this cluster has taken over, or is about to.
+	Fenced FollowState = "fenced"
+)
+
+// FollowStatus describes a cluster that follows another one, did so, or was followed and left.
+type FollowStatus struct {
+	State FollowState `json:"state"`
+	// Source has the endpoints of the cluster that it follows, or did.
+	Source []string `json:"source,omitempty"`
+	// Revision is the last that is replayed, SourceRevision the source's last that is known.
+	Revision       Revision `json:"revision,omitempty"`
+	SourceRevision Revision `json:"source_revision,omitempty"`
+	// LagSeconds is the age of the oldest write of the source that may be missing here.
+	LagSeconds float64 `json:"lag_seconds,omitempty"`
+	// CopiedBytes of the snapshot's TotalBytes are done. Download and replay count half each.
+	CopiedBytes int64 `json:"copied_bytes,omitempty"`
+	TotalBytes  int64 `json:"total_bytes,omitempty"`
+	// StartedOver says why the source was last copied again.
+	StartedOver string `json:"started_over,omitempty"`
+	// Problem says why it does not advance.
+	Problem string `json:"problem,omitempty"`
+}

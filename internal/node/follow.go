@@ -1,0 +1,52 @@
+package node
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// followStatus has the function that SetFollowStatus has set.
+type followStatus = atomic.Pointer[func(*kv.Status)]
+
+// SetFollowStatus sets a function that completes each status of the node. It must not block.
+func (n *Node) SetFollowStatus(complete func(*kv.Status)) { n.followStatus.Store(&complete) }
+
+// Mode returns the last mode of the cluster that this node has heard of, and its epoch. It is
+// cheap.
+func (s *store) Mode() (wire.Mode, uint64) {
+	if known := s.systemState.Load(); known != nil {
+		return known.Mode, known.ModeEpoch
+	}
+	return wire.ModePrimary, 0
+}
+
+// Follow reads or sets the cluster's mode, or replays changes of another cluster.
+func (s *store) Follow(ctx context.Context, req wire.Follow) (wire.Followed, error) {
+	if err := s.space.checkRoom(); err != nil && len(req.Changes) > 0 {
+		return wire.Followed{}, err
+	}
+	r, err := s.doAt(ctx, worker.FollowShard(s.shards.Map(), &req), worker.Request{Follow: &req})
+	if err != nil {
+		return wire.Followed{}, err
+	}
+	return *r.Followed, nil
+}
+
+// MirrorLease grants or revokes a lease of the cluster that this one follows.
+func (s *store) MirrorLease(ctx context.Context, req wire.Lease) error {
+	_, err := s.lease(ctx, &req)
+	return err
+}
+
+// forgetRevisions is called when the mode changes: see worker.Revisions.Forget.
+func (n *Node) forgetRevisions() {
+	n.written.Forget(n.written.Get())
+	n.answered.Forget(n.answered.Get())
+	for _, t := range n.threads.get() {
+		t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) { w.Revisions().Forget() }})
+	}
+}
