@@ -205,6 +205,17 @@ type TxnResponse struct {
 	Results []Result
 }
 
+// Wrote reports whether the transaction has changed a key.
+func (t *TxnResponse) Wrote() bool {
+	for i := range t.Results {
+		switch r := &t.Results[i]; {
+		case r.Put != nil, r.Delete != nil && r.Delete.Deleted > 0, r.Txn != nil && r.Txn.Wrote():
+			return true
+		}
+	}
+	return false
+}
+
 // Result answers one Op: exactly the field of the operation is set.
 type Result struct {
 	Range  *RangeResponse

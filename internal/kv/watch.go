@@ -1,6 +1,9 @@
 package kv
 
-import "context"
+import (
+	"context"
+	"iter"
+)
 
 // WatchID names a watch inside its stream. Ids count from 1.
 type WatchID int64
@@ -25,6 +28,28 @@ type Event struct {
 	// Prev is the previous version, if it was asked for, existed and is not compacted.
 	Prev    *KeyValue
 	Deleted bool
+}
+
+// ByRevision yields the events of each revision. etcd can change a key twice in one, and then only
+// the last change can be read: the other is left out.
+func ByRevision(events []Event) iter.Seq[[]Event] {
+	return func(yield func([]Event) bool) {
+		for rest, n := events, 0; len(rest) > 0; rest = rest[n:] {
+			last := map[string]int{}
+			for n = 0; n < len(rest) && rest[n].KV.ModRevision == rest[0].KV.ModRevision; n++ {
+				last[string(rest[n].KV.Key)] = n
+			}
+			kept := make([]Event, 0, len(last))
+			for i := range n {
+				if last[string(rest[i].KV.Key)] == i {
+					kept = append(kept, rest[i])
+				}
+			}
+			if !yield(kept) {
+				return
+			}
+		}
+	}
 }
 
 // WatchResponse is a response of a watch.

@@ -27,19 +27,9 @@ func (s *store) noteWrite(rev kv.Revision) { s.written.Raise(rev) }
 
 // noteWriteOf calls noteWrite if the transaction has written.
 func (s *store) noteWriteOf(resp *kv.TxnResponse) {
-	if changes(resp) {
+	if resp.Wrote() {
 		s.noteWrite(resp.Revision)
 	}
-}
-
-func changes(resp *kv.TxnResponse) bool {
-	for i := range resp.Results {
-		switch r := &resp.Results[i]; {
-		case r.Put != nil, r.Delete != nil && r.Delete.Deleted > 0, r.Txn != nil && changes(r.Txn):
-			return true
-		}
-	}
-	return false
 }
 
 // readLocal reads without the leader, unless the result would lack a write that this

@@ -16,7 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/gateway"
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/auth"
-	"github.com/miruvor/miruvor/internal/inspect"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
@@ -31,7 +31,12 @@ type backend interface {
 	kv.Maintainer
 	kv.NodeAdmin
 	kv.RecordStore
-	inspect.Cluster
+	localCalls
+}
+
+// localCalls go to the node even while its cluster follows another one.
+type localCalls interface {
+	ListVersions(ctx context.Context, req wire.ListVersions) (*wire.VersionPage, error)
 	// RefreshMap makes Status list the nodes that the cluster has by now.
 	RefreshMap(ctx context.Context) error
 }
@@ -81,8 +86,9 @@ func newClientServer(
 		LongRangeBytes: node.LongRangeBytes(c.Node.MemoryBytes),
 		StrictReconfig: c.StrictReconfig,
 	})
+	promoter, _ := behind.(httpapi.Promoter)
 	own := httpapi.New(guard, httpapi.Options{
-		Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap,
+		Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap, Promoter: promoter,
 		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry,
 		RequestTimeout: timeout, Limits: limits, Profiles: o.Profiles, Samples: o.history,
 		Versions: behind,

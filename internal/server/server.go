@@ -1,7 +1,7 @@
 // Package server assembles a running node with its listeners. The commands start, etcd and demo
 // and package embed all use it.
 //
-//	client port ──> portmux ──┬─> grpcserver ──> etcdapi ──────────────┬─> auth ──> node
+//	client port ──> portmux ──┬─> grpcserver ──> etcdapi ──────────────┬─> auth ─> follow ─> node
 //	                          └─> http.Server ──> gateway ──> httpapi ─┘
 //	metrics port ──> /metrics and health checks of the gateway
 //
@@ -55,6 +55,8 @@ type Options struct {
 type Server struct {
 	node    *node.Node
 	clients *clientServer
+	// stopFollowing ends the tasks of package follow.
+	stopFollowing func()
 	// portFailed delivers the first fatal error of a port.
 	portFailed chan error
 	hasFailed  bool
@@ -67,9 +69,9 @@ type Server struct {
 // Start starts a node and serves its clients. It returns while the cluster still forms. ctx ends
 // the attempts to join a cluster, and has no effect later. c.Node.Logger must be set.
 func Start(ctx context.Context, c *config.Resolved, o Options) (*Server, error) {
-	s := &Server{portFailed: make(chan error, 1)}
+	s := &Server{portFailed: make(chan error, 1), stopFollowing: func() {}}
 	if err := s.start(ctx, *c, o); err != nil {
-		if s.node != nil {
+		if s.stopFollowing(); s.node != nil {
 			err = errors.Join(err, s.node.Stop(context.Background()))
 		}
 		o.Listeners.Close()
@@ -107,7 +109,7 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 		registry.MustRegister(o.Stderr)
 	}
 	o.history = s.startSampling(c.Auth.Meter)
-	s.clients, err = newClientServer(s.node, &c, o, registry, s.portFailed)
+	s.clients, err = newClientServer(s.startFollowing(&c, registry), &c, o, registry, s.portFailed)
 	if err == nil {
 		s.stopTimes = timeline.Record(s.node, s.node.LastAssigned, c.Node.Logger)
 	}
@@ -203,6 +205,7 @@ func (s *Server) Stop(handover context.Context) error {
 	}
 	err := s.clients.stop(drain)
 	s.stopTimes()
+	s.stopFollowing()
 	return errors.Join(err, s.node.Stop(handover))
 }
 

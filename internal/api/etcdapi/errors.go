@@ -37,6 +37,7 @@ var errorTable = []struct{ sentinel, answer error }{
 	{kv.ErrTooManyRequests, rpctypes.ErrGRPCRequestTooManyRequests},
 	{kv.ErrStopped, rpctypes.ErrGRPCStopped},
 	{kv.ErrNotReady, rpctypes.ErrGRPCNoLeader},
+	{kv.ErrFenced, rpctypes.ErrGRPCCorrupt}, // as from an etcd that is fenced
 	{kv.ErrCorrupt, rpctypes.ErrGRPCCorrupt},
 
 	{auth.ErrNotEnabled, rpctypes.ErrGRPCAuthNotEnabled},

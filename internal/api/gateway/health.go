@@ -95,6 +95,8 @@ func (c *checker) read(ctx context.Context, serializable bool) error {
 			return s.ID != kv.SystemShard && !s.Joining
 		})
 		switch {
+		case status.Follow != nil && status.Follow.State == kv.Copying:
+			return nil // a restart would only begin the copy again
 		case at >= 0 && len(status.Shards[at].Start) > 0:
 			key = status.Shards[at].Start
 		case at >= 0: // the first shard has key

@@ -59,6 +59,8 @@ type Options struct {
 	Maintainer kv.Maintainer
 	// Nodes adds and removes nodes. If nil, there are no routes for that.
 	Nodes kv.NodeAdmin
+	// Promoter is nil for a store that is no cluster.
+	Promoter Promoter
 	// RefreshMap updates the node list in the store's Status. It may be nil if that is
 	// always current.
 	RefreshMap func(context.Context) error

@@ -25,6 +25,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/node/samples"
@@ -95,11 +96,22 @@ func newStory(t *testing.T, doc *description) *story {
 	}{s.store, s.fake, s.fake}, users)
 	s.server = httptest.NewServer(httpapi.New(guard, httpapi.Options{
 		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
-		Meter: newMeter(t), Samples: samples.New(1, silentCluster{}),
+		Promoter: promoter{}, Meter: newMeter(t), Samples: samples.New(1, silentCluster{}),
 		Versions: s.fake,
 	}))
 	t.Cleanup(s.server.Close)
 	return s
+}
+
+// promoter is promoted by any request but a dry run.
+type promoter struct{}
+
+func (promoter) Promote(_ context.Context, req follow.Request) (follow.Result, error) {
+	result := follow.Result{State: kv.Primary, Source: []string{"http://e1:2379"}, Revision: 7}
+	if req.DryRun {
+		result.State, result.Writers = kv.Following, &follow.Writers{Seconds: 10}
+	}
+	return result, nil
 }
 
 func (s *story) command(t *testing.T, d *datadriven.TestData) string {

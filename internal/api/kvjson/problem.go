@@ -108,6 +108,7 @@ var kinds = []Kind{
 	{Code: "lease_exists", Status: 409, Err: kv.ErrLeaseExists},
 	{Code: "lease_ttl_too_large", Status: 400, Err: kv.ErrLeaseTTLTooLarge},
 	{Code: "no_space", Status: 507, Err: kv.ErrNoSpace},
+	{Code: "fenced", Status: 409, Err: kv.ErrFenced},
 	{Code: "not_leader", Status: 409, Err: kv.ErrNotLeader},
 	{Code: "bad_transferee", Status: 400, Err: kv.ErrBadTransferee},
 	{Code: "node_not_found", Status: 404, Err: kv.ErrNodeNotFound},

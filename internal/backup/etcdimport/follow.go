@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -68,7 +71,7 @@ func isWatchError(err error) bool {
 // follower is a watch with its progress.
 type follower struct {
 	*job
-	watch *watch
+	watch *etcdclient.Watch
 	// watermark is the revision up to which the watch has sent all events. settled is
 	// the watermark at the last tick: old releases of etcd send one before the events
 	// below it, which have arrived by the next tick.
@@ -88,19 +91,20 @@ func (j *job) follow(ctx context.Context) error {
 		Phase: Following, Position: position, Head: max(position, j.progress.Head),
 	}
 	j.reportProgress()
-	w, err := j.source.startWatch(ctx, position+1)
+	w, err := etcdclient.StartWatch(clientv3.WithRequireLeader(ctx),
+		j.source.client.ActiveConnection(), j.source.keys, position+1)
 	if err != nil {
 		return &watchError{err}
 	}
-	defer w.stop()
+	defer w.Close()
 	f := &follower{job: j, watch: w, lastChange: time.Now(), saved: time.Now()}
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	for {
 		select {
-		case message, ok := <-w.messages:
+		case message, ok := <-w.Responses:
 			if !ok {
-				return &watchError{w.err}
+				return &watchError{translate(w.Err)}
 			}
 			err = f.take(ctx, message)
 		case <-ticker.C:
@@ -121,17 +125,17 @@ func (j *job) follow(ctx context.Context) error {
 }
 
 // take writes the changes of message and of any messages queued behind it.
-func (f *follower) take(ctx context.Context, message watchMessage) error {
+func (f *follower) take(ctx context.Context, message kv.WatchResponse) error {
 	var pending group
 	for more := true; more; {
-		f.watermark = max(f.watermark, message.watermark)
-		for i := range message.changes {
-			if err := f.add(ctx, &pending, &message.changes[i]); err != nil {
+		f.watermark = max(f.watermark, message.Revision)
+		for _, c := range changesOf(message.Events) {
+			if err := f.add(ctx, &pending, &c); err != nil {
 				return err
 			}
 		}
 		select {
-		case message, more = <-f.watch.messages:
+		case message, more = <-f.watch.Responses:
 		default:
 			more = false
 		}
@@ -205,7 +209,7 @@ func (f *follower) tick(ctx context.Context) (idle bool, err error) {
 	if err != nil {
 		return false, &watchError{fmt.Errorf("get the revision of the source: %w", err)}
 	}
-	f.watch.askProgress()
+	f.watch.Progress()
 	if err := f.target.reach(ctx, f.watermark); err != nil {
 		return false, err
 	}

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -87,7 +88,7 @@ func (s *source) scan(
 				return
 			}
 			for _, k := range p.kvs {
-				if !isMark(k.Key) && !yield(keyValue(k), nil) {
+				if !isMark(k.Key) && !yield(etcdclient.KeyValue(k), nil) {
 					return
 				}
 			}
@@ -215,27 +216,14 @@ func (s *source) heldKeys(ctx context.Context, id kv.LeaseID, at kv.Revision) (b
 
 // translate replaces etcd's error for compacted revisions by this package's.
 func translate(err error) error {
-	if errors.Is(err, rpctypes.ErrCompacted) {
+	if errors.Is(err, rpctypes.ErrCompacted) || errors.Is(err, kv.ErrCompacted) {
 		return fmt.Errorf("%w: %w", errSourceCompacted, err)
 	}
 	return err
 }
 
-// bounds returns the key and the range end of r for etcd.
+// bounds returns the key and the range end of r for etcd's client.
 func bounds(r kv.Range) (key, end string) {
-	key, end = string(r.Start), string(r.End)
-	if key == "" {
-		key = "\x00"
-	}
-	if r.End == nil {
-		end = "\x00"
-	}
-	return key, end
-}
-
-func keyValue(k *mvccpb.KeyValue) kv.KeyValue {
-	return kv.KeyValue{
-		Key: k.Key, Value: k.Value, Lease: kv.LeaseID(k.Lease),
-		ModRevision: kv.Revision(k.ModRevision),
-	}
+	k, e := etcdclient.Bounds(r)
+	return string(k), string(e)
 }

@@ -16,7 +16,8 @@ func AddCommands(root *cobra.Command) {
 	root.AddCommand(newPut(), newGet(), newDel(), newScan(), newTxn(), newWatch(), newLease(),
 		newLoad(), newDump(), newUser(), newRole(), newAuth(), newCompact(), newStatus(), newTop(),
 		newSlow(),
-		newNode(), newShard(), newAlarm(), newBench(), newBackup(), newImport(), newRebuild())
+		newNode(), newShard(), newAlarm(), newBench(), newBackup(), newImport(), newRebuild(),
+		newPromote())
 	root.AddCommand(newDu(), newHistory(), newUndo())
 	addWatchFlags(root)
 }

@@ -36,8 +36,8 @@ func (t *topology) print(out io.Writer, all bool) error {
 	for _, warning := range t.Warnings {
 		fmt.Fprintln(out, term.Wrapped("warning: "+warning, term.LineMax-2, "  "))
 	}
-	fmt.Fprintf(out, "\ncluster %v, revision %d, version %s\nsurvives %s\n",
-		t.Cluster, int64(t.Revision), t.versions(), nodeFailures(t.Survives))
+	fmt.Fprintf(out, "\ncluster %v, revision %d, version %s\nsurvives %s\n%s",
+		t.Cluster, int64(t.Revision), t.versions(), nodeFailures(t.Survives), t.FollowText())
 	t.printDates(out)
 	fmt.Fprintln(out)
 	if err := t.printNodes(out); err != nil {

@@ -28,6 +28,7 @@ func AddNode(cmd *cobra.Command) *Node {
 	f.tls()
 	f.auth()
 	f.cluster()
+	f.follow()
 	f.service()
 	f.meter()
 	f.etcd()
@@ -163,6 +164,15 @@ func (f flags) cluster() {
 		"a,b: first keys of the second shard, the third and so on,\n"+
 			"percent-encoded; else all byte strings are split evenly")
 	f.add(&f.c.Replicas, "replicas", "replicas of each shard, on different nodes")
+}
+
+func (f flags) follow() {
+	f.add(&f.c.Follow, "follow", "client URLs of an etcd or a Miruvor. A new cluster copies it,\n"+
+		"stays current and passes writes to it, until miruvor promote")
+	f.add(&f.c.FollowUser, "follow-user", "name:password of a user there with the role root")
+	f.path(&f.c.FollowCerts.Authority, "follow-cacert", "CAs that sign the source's certificates")
+	f.path(&f.c.FollowCerts.Cert, "follow-cert", "client certificate for the source")
+	f.path(&f.c.FollowCerts.Key, "follow-key", "private key of --follow-cert")
 }
 
 func (f flags) service() {

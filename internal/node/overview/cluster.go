@@ -31,6 +31,8 @@ type View struct {
 	// Replicas is the replication factor: the lowest setting among the nodes, or 0 if
 	// none reports it.
 	Replicas int `json:"replicas,omitempty"`
+	// Follow is nil unless the cluster has followed another one, or is fenced.
+	Follow *kv.FollowStatus `json:"follow,omitempty"`
 	// Alarms are the alarms that any of the nodes knows.
 	Alarms []kv.Alarm `json:"alarms,omitempty"`
 	// Serves is true if every shard accepts reads and puts.
@@ -157,6 +159,7 @@ func Merge(answers []Answer) View {
 	for _, v := range answers {
 		if v.Err == nil {
 			t.Cluster = v.Status.Cluster
+			t.Follow = mergeFollow(t.Follow, v.Status.Follow)
 			t.Revision = max(t.Revision, v.Status.Revision)
 			t.Alarms = append(t.Alarms, v.Status.Alarms...)
 			t.Backups = mergeBackups(t.Backups, v.Status.Backups)

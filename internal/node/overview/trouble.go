@@ -44,6 +44,7 @@ func (t *View) diagnose(answers []Answer) {
 	t.diagnoseUnderReplication()
 	t.diagnoseZones()
 	t.diagnoseDisks()
+	t.diagnoseFollow()
 	t.diagnoseBackups()
 	t.diagnoseFutureBackup()
 	t.diagnoseCertificates()

@@ -81,6 +81,11 @@ type Config struct {
 	Replicas            int
 	ReplicateEverywhere bool
 
+	// The cluster to follow.
+	Follow      []string
+	FollowUser  string // name:password
+	FollowCerts certs.Files
+
 	// Storage.
 	Durability              string // sync, os or memory
 	StorageEngine           string

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
+	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup/archive"
 	"github.com/miruvor/miruvor/internal/core/control"
@@ -45,6 +46,8 @@ type Resolved struct {
 	PeerURLs []netaddr.URL
 	// MustDiscover is true if the caller has to discover Config.MemberURLs, and resolve again.
 	MustDiscover bool
+	// Source is the cluster to follow.
+	Source etcdclient.Options
 	// Warnings are for the log.
 	Warnings []string
 }
@@ -102,6 +105,7 @@ func (c Config) Resolve() (*Resolved, error) {
 		out.Node.Cluster = r.cluster(listed != "")
 		out.Node.Cluster.PeerFromMembers = c.AdvertisePeer == "" && listed != ""
 	}
+	out.Source = r.source()
 	r.checkPlacement()
 	if len(r.errs) == zeros { // the node would repeat any other error
 		r.add(out.Node.Validate())

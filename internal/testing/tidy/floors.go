@@ -87,7 +87,9 @@ var floors = map[string]int{
 	"internal/net/certs":         0,  // certificates, and TLS by them
 	"internal/server/nodelog":    0,  // a log that nobody has to read
 	"internal/net/grpcserver":    0,  // gRPC over HTTP/2, for little CPU
-	"internal/api/httpclient":    6,  // kv.Store over HTTP
+	"internal/follow":            6,  // following another cluster, and promotion
+	"internal/api/etcdclient":    7,  // the client of a cluster that is followed
+	"internal/api/httpclient":    7,  // kv.Store over HTTP
 	"internal/timeline":          1,  // when revisions were written
 	"internal/inspect":           7,  // du, history and undo
 	"internal/kv/bulk":           6,  // puts and deletes of many keys, in batches

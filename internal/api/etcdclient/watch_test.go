@@ -1,4 +1,4 @@
-package etcdimport
+package etcdclient
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // TestRead prints the messages for responses. A line is one response: events as
@@ -15,22 +17,22 @@ import (
 // "created", or "progress REVISION".
 func TestRead(t *testing.T) {
 	datadriven.RunTest(t, "testdata/read.txt", func(t *testing.T, d *datadriven.TestData) string {
-		w := &watch{}
+		w := &Watch{}
 		var out strings.Builder
 		for line := range strings.Lines(d.Input) {
 			message := w.read(response(t, line))
-			for _, c := range message.changes {
-				fmt.Fprintf(&out, "%d:", c.revision)
-				for _, op := range c.ops {
-					if op.Put != nil {
-						fmt.Fprintf(&out, " %s=%s", op.Put.Key, op.Put.Value)
+			for events := range kv.ByRevision(message.Events) {
+				fmt.Fprintf(&out, "%d:", events[0].KV.ModRevision)
+				for _, e := range events {
+					if e.Deleted {
+						fmt.Fprintf(&out, " -%s", e.KV.Key)
 					} else {
-						fmt.Fprintf(&out, " -%s", op.Delete.Start)
+						fmt.Fprintf(&out, " %s=%s", e.KV.Key, e.KV.Value)
 					}
 				}
-				fmt.Fprintf(&out, " (%d bytes); ", c.bytes)
+				out.WriteString("; ")
 			}
-			fmt.Fprintf(&out, "watermark %d\n", message.watermark)
+			fmt.Fprintf(&out, "watermark %d\n", message.Revision)
 		}
 		return out.String()
 	})

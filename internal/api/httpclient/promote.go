@@ -1,0 +1,26 @@
+package httpclient
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"github.com/miruvor/miruvor/internal/follow"
+)
+
+// Promote is follow.Store.Promote. It takes as long as the cluster needs to read all keys.
+func (c *Client) Promote(ctx context.Context, req follow.Request) (follow.Result, error) {
+	var result follow.Result
+	body, err := json.Marshal(req)
+	if err != nil {
+		return result, fmt.Errorf("encode the request: %w", err)
+	}
+	got, err := c.do(ctx, &call{
+		method: http.MethodPost, path: "/v1/promote", body: body, writes: true,
+	})
+	if err == nil {
+		err = json.Unmarshal(got.body, &result)
+	}
+	return result, err
+}

@@ -1,0 +1,58 @@
+package auth
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// ViewTTL is the time after which a change of the record is in force on all nodes.
+const ViewTTL = viewTTL
+
+// ParseTables returns the tables of a kv.RecordAuth record, which may not exist.
+func ParseTables(r kv.Record) (Tables, error) { return parseTables(r) }
+
+// Equal reports whether two tables allow the same, by the same passwords. It ignores revisions,
+// the key for tokens, and the permissions of the role root.
+func (t *Tables) Equal(o *Tables) bool {
+	sameUser := func(a, b User) bool {
+		return a.Name == b.Name && bytes.Equal(a.PasswordHash, b.PasswordHash) &&
+			slices.Equal(a.Roles, b.Roles)
+	}
+	sameRole := func(a, b Role) bool {
+		return a.Name == b.Name &&
+			(a.Name == Root || slices.EqualFunc(a.Permissions, b.Permissions, Permission.Equal))
+	}
+	return t.Enabled == o.Enabled && slices.EqualFunc(t.Users, o.Users, sameUser) &&
+		slices.EqualFunc(t.Roles, o.Roles, sameRole)
+}
+
+// Equal reports whether two permissions are the same.
+func (p Permission) Equal(o Permission) bool { return p.sameKeys(&o) && p.Access == o.Access }
+
+// Mirror returns the tables of another cluster as the successor of t. Tokens stay valid unless
+// their user has a new password.
+func (t *Tables) Mirror(source *Tables) Tables {
+	next := *source
+	if next.Users, next.TokenKey = slices.Clone(source.Users), nil; t.Enabled && next.Enabled {
+		next.TokenKey = t.TokenKey
+	}
+	for i := range next.Users {
+		old, _ := t.User(next.Users[i].Name)
+		next.Users[i].PasswordRevision = min(old.PasswordRevision, next.Revision)
+	}
+	next.notePasswords(t)
+	return next
+}
+
+// WithPasswordsOf returns t with the passwords that its users have in other tables.
+func (t *Tables) WithPasswordsOf(o *Tables) Tables {
+	next := *t
+	next.Users = slices.Clone(t.Users)
+	for i := range next.Users {
+		old, _ := o.User(next.Users[i].Name)
+		next.Users[i].PasswordHash = old.PasswordHash
+	}
+	return next
+}

@@ -1,0 +1,128 @@
+package follow
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Config has what a Store needs. All fields but Endpoints are required.
+type Config struct {
+	// Endpoints are those of the source, by this node's settings. With them a new cluster begins
+	// to follow. A node without them uses those that the cluster has recorded.
+	Endpoints []string
+	// Dial returns a client of the source. It does not block, and is called once at most.
+	Dial func(endpoints []string) (Source, error)
+	// Save writes the cluster's keys to a file before they are deleted, and returns its name.
+	Save func(ctx context.Context) (string, error)
+	// Forwarded returns the results of Store.Forwarded on all nodes that answer, joined.
+	Forwarded      func(ctx context.Context, after kv.Revision) []kv.Revision
+	Limits         kv.Limits
+	RequestTimeout time.Duration
+	Runtime        Runtime
+	Log            *slog.Logger
+}
+
+// Node is the local node. All of its methods time out by themselves.
+type Node interface {
+	auth.Front
+	kv.RecordStore
+	// Mode returns the last mode and epoch that the node has heard of. It does not block.
+	Mode() (wire.Mode, uint64)
+	Follow(ctx context.Context, req wire.Follow) (wire.Followed, error)
+	MirrorLease(ctx context.Context, req wire.Lease) error
+}
+
+// Source is the cluster that is followed. Its methods are safe for concurrent use, linearizable,
+// and time out by themselves. Those of kv.Store and kv.Maintainer have the same meaning here, and
+// return kv.ErrFenced for a write that a fence refuses.
+type Source interface {
+	// Head returns the current revision. It returns kv.ErrCompacted or kv.ErrFutureRevision if at
+	// is not 0, and can't be read.
+	Head(ctx context.Context, at kv.Revision) (Head, error)
+	Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error)
+	Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error)
+	Compact(ctx context.Context, rev kv.Revision) (kv.Revision, error)
+	// Watch watches all keys. The caller closes the stream.
+	Watch(ctx context.Context, from kv.Revision) (Stream, error)
+	// Snapshot downloads a snapshot in etcd's format. The caller closes it.
+	Snapshot(ctx context.Context, progress func(done, total int64)) (io.ReadSeekCloser, error)
+
+	LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Lease, error)
+	LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, error)
+	LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error)
+	LeaseTimeToLive(ctx context.Context, id kv.LeaseID, keys bool) (kv.Lease, error)
+	Leases(ctx context.Context) (kv.LeaseList, error)
+
+	Alarms(ctx context.Context) ([]kv.Alarm, error)
+	RaiseAlarm(ctx context.Context, a kv.Alarm) (changed bool, err error)
+	ClearAlarm(ctx context.Context, a kv.Alarm) (changed bool, err error)
+
+	// Users returns known if the source's users and roles have its revision. Otherwise it returns
+	// them without passwords. Their revision is 0 if the source does not tell it, as etcd 3.4.
+	Users(ctx context.Context, known *auth.Tables) (*auth.Tables, error)
+	// ChangeUsers makes the calls that turn before into after. It is not atomic.
+	ChangeUsers(ctx context.Context, before, after *auth.Tables) error
+	Close()
+}
+
+// Head is a source's identity and current revision.
+type Head struct {
+	Cluster  kv.ClusterID
+	Revision kv.Revision
+}
+
+// Stream is a watch of a Source, for one goroutine.
+type Stream interface {
+	// Next returns the next response, or one with revision 0 if none comes within wait. It returns
+	// kv.ErrCompacted if events are lost.
+	Next(wait time.Duration) (kv.WatchResponse, error)
+	// Progress asks for a response with the current revision, if the source may skip revisions.
+	Progress()
+	Close()
+}
+
+// Runtime is time, chance and concurrency: RealTime, or the simulator.
+type Runtime interface {
+	Now() time.Time
+	// Sleep returns false if ctx ends first.
+	Sleep(ctx context.Context, d time.Duration) bool
+	Random() uint64
+	// Parallel runs tasks concurrently, and waits for all.
+	Parallel(tasks ...func())
+}
+
+// RealTime is the Runtime of a server.
+type RealTime struct{}
+
+// Now implements Runtime.
+func (RealTime) Now() time.Time { return time.Now() }
+
+// Random implements Runtime.
+func (RealTime) Random() uint64 { return rand.Uint64() }
+
+// Sleep implements Runtime.
+func (RealTime) Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// Parallel implements Runtime.
+func (RealTime) Parallel(tasks ...func()) {
+	var running sync.WaitGroup
+	for _, task := range tasks {
+		running.Go(task)
+	}
+	running.Wait()
+}

@@ -1,0 +1,31 @@
+// Package follow makes a cluster follow another one under its revisions, and promotes it.
+//
+// It owns the order of the steps. The core enforces the mode (wire.Mode), and package etcdclient
+// talks to the source.
+//
+//	clients ──> Store ──writes, leases, "which revision?"──> source
+//	              │                                            │ snapshot, watch, polls
+//	              └──reads, watches──> node <──replays── session, on the leader of shard 0
+//
+//	new ──> copying <──> following <──> promoting ──> primary <──> fenced
+//	                         ^                                       │
+//	                         └───────────────────────────────────────┘
+//
+// The code blocks only in calls of Node, Source and Runtime, and never holds a mutex meanwhile.
+// So the simulator can run it as coroutines, from a seed.
+//
+// Invariants:
+//
+//  1. Each step is recorded in the system shard before it is acted on, by a compare-and-swap of
+//     the epoch. A session whose epoch is old changes neither keys nor leases.
+//  2. Outside of copying, the keys are those of the source at some revision, and the lease of
+//     each key exists here.
+//  3. The cluster becomes a primary only after the source has refused a write, and everything up
+//     to a revision read after that is here. Only a forced promotion skips this.
+//  4. Each promotion has a fence of its own. A fence is lifted only after its promotion is
+//     recorded as called off, so a late request can't lift a later one.
+//  5. A write that the fence refuses had no effect. It is held, and repeated on the side that
+//     takes writes next.
+//
+// Source: decision 50 (docs/decisions).
+package follow

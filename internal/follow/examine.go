@@ -1,0 +1,201 @@
+package follow
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Comparison is the result of comparing both sides. Each page of keys is read at one revision on
+// both, with values, versions, revisions and leases.
+type Comparison struct {
+	Keys   int64 `json:"keys"`
+	Bytes  int64 `json:"bytes"`
+	Leases int   `json:"leases"`
+	Users  int   `json:"users"`
+	Roles  int   `json:"roles"`
+	// Different counts the pages that differ.
+	Different int `json:"-"`
+}
+
+// Writers tells who wrote to the source during a dry run.
+type Writers struct {
+	Seconds float64 `json:"seconds"`
+	// Forwarded writes came through this cluster, Direct ones did not.
+	Forwarded int `json:"forwarded"`
+	Direct    int `json:"direct"`
+	// Keys are some that were written directly, quoted as in Go.
+	Keys []string `json:"keys,omitempty"`
+}
+
+const (
+	// ObserveDefault is the longest time for which a Kubernetes API server writes nothing.
+	ObserveDefault = 10 * time.Second
+	observeMax     = time.Hour
+	writersKeysMax = 10
+	// pageBytes bounds a page of a comparison.
+	pageBytes = 2 << 20
+)
+
+// examine compares both sides. It also brings passwords and times to live up to date, which takes
+// too long to do behind the fence.
+func (s *Store) examine(ctx context.Context, r *record, req Request, result *Result) error {
+	l, err := s.linkFor(ctx, r)
+	if err == nil {
+		_, err = liftFences(ctx, l, r)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; if the source is lost, see miruvor promote --force", err)
+	}
+	c := new(Comparison)
+	if err := c.addKeys(ctx, l); err != nil {
+		return err
+	}
+	for again := true; again; again = errors.Is(err, kv.ErrConflict) { // with the session
+		l.record = s.known.Load()
+		err = c.addLeasesAndUsers(ctx, l)
+	}
+	if result.Comparison = c; err == nil && req.DryRun {
+		observe := cmp.Or(time.Duration(req.ObserveSeconds*float64(time.Second)), ObserveDefault)
+		result.Writers, err = l.findWriters(ctx, observe)
+	}
+	return err
+}
+
+func (c *Comparison) addKeys(ctx context.Context, l link) error {
+	for start := []byte{}; start != nil; {
+		at, err := l.catchUp(ctx, 0)
+		if err != nil {
+			return err
+		}
+		switch next, err := c.addPage(ctx, l, start, at); {
+		case errors.Is(err, kv.ErrCompacted): // the next revision is not
+		case err != nil:
+			return err
+		case c.Different > 0:
+			return kv.Invalid("the keys in %v differ from the source's at revision %d; start the "+
+				"follower again with empty data directories", kv.Range{Start: start, End: next},
+				int64(at))
+		default:
+			start = next
+		}
+	}
+	return nil
+}
+
+// addPage compares the keys from start on, and returns the start of the next page, or nil. With
+// the first page it compares the number of all keys. The source is asked for a closed range,
+// since etcd walks all keys behind a limit.
+func (c *Comparison) addPage(
+	ctx context.Context, l link, start []byte, at kv.Revision,
+) (next []byte, _ error) {
+	req := kv.RangeRequest{Range: kv.Range{Start: start}, Revision: at, WantCount: true}
+	page := req
+	page.BytesMax, page.Limit = pageBytes, batchesInEntry*batchWrites
+	own, err := l.store.Node.Range(ctx, page)
+	if err != nil {
+		return nil, err
+	}
+	if req.Limit = max(len(own.KVs), 1); own.More {
+		next = kv.PointRange(own.KVs[len(own.KVs)-1].Key).End
+	}
+	if len(start) > 0 {
+		req.End, own.Count = next, int64(len(own.KVs))
+	}
+	theirs, err := l.Range(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if own.Count != theirs.Count || !slices.EqualFunc(own.KVs, theirs.KVs, same) {
+		c.Different++
+	}
+	c.Keys, c.Bytes = c.Keys+int64(len(own.KVs)), c.Bytes+int64(own.Size())
+	return next, nil
+}
+
+func same(a, b kv.KeyValue) bool {
+	return bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Value, b.Value) && a.Lease == b.Lease &&
+		a.CreateRevision == b.CreateRevision && a.ModRevision == b.ModRevision &&
+		a.Version == b.Version
+}
+
+func (c *Comparison) addLeasesAndUsers(ctx context.Context, l link) error {
+	leases, err := l.Leases(ctx)
+	if err == nil {
+		err = l.mendLeases(ctx, leases.IDs)
+	}
+	if err == nil {
+		err = l.syncUsers(ctx, true)
+	}
+	if err != nil {
+		return err
+	}
+	own, err := l.store.readUsers(ctx)
+	if err == nil {
+		c.Leases, c.Users, c.Roles = len(leases.IDs), len(own.Users), len(own.Roles)
+	}
+	return err
+}
+
+// findWriters looks for revisions that no node has forwarded. It judges each one a poll after it
+// was written, when the node that forwarded it has its answer.
+func (l link) findWriters(ctx context.Context, observe time.Duration) (*Writers, error) {
+	s, found := l.store, &Writers{Seconds: observe.Seconds()}
+	judged, err := l.catchUp(ctx, 0)
+	for end, last := s.cfg.Runtime.Now().Add(observe), false; err == nil && !last; {
+		var head kv.Revision
+		last = s.since(end) >= 0
+		if head, err = l.catchUp(ctx, 0); err == nil {
+			s.cfg.Runtime.Sleep(ctx, pollPause/2)
+			err = found.add(ctx, s, judged, head)
+			judged = head
+		}
+	}
+	return found, err
+}
+
+// add judges the revisions above after, up to and including through. One that only deletes keys
+// with a lease counts as the end of that lease.
+func (w *Writers) add(ctx context.Context, s *Store, after, through kv.Revision) error {
+	forwarded := s.cfg.Forwarded(ctx, after)
+	slices.Sort(forwarded)
+	watch, err := s.Node.Watch(ctx)
+	if err != nil {
+		return err
+	}
+	defer watch.Close()
+	_, err = watch.Add(kv.WatchRequest{From: after + 1, PrevKV: true})
+	watch.Progress()
+	var resp kv.WatchResponse
+	for err == nil && resp.Revision < through && resp.Compacted == 0 {
+		resp, err = watch.Next(ctx)
+		for _, e := range resp.Events {
+			rev := e.KV.ModRevision
+			if rev <= after || rev > through || e.Deleted && e.Prev != nil && e.Prev.Lease != 0 {
+				continue
+			}
+			_, isForwarded := slices.BinarySearch(forwarded, rev)
+			w.count(e.KV.Key, isForwarded)
+			after = rev
+		}
+	}
+	return err
+}
+
+func (w *Writers) count(key []byte, forwarded bool) {
+	if forwarded {
+		w.Forwarded++
+		return
+	}
+	w.Direct++
+	k := fmt.Sprintf("%.200q", key)
+	if len(w.Keys) < writersKeysMax && !slices.Contains(w.Keys, k) {
+		w.Keys = append(w.Keys, k)
+	}
+}

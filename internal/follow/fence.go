@@ -1,0 +1,139 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// fenceID names a fence: an alarm CORRUPT for a member that does not exist. etcd applies no write
+// while it has such an alarm, and Miruvor takes it as the request to do the same.
+//
+//	fenceMagic, 16 bits | the follower's cluster ID, lowest 24 bits | random, 24 bits
+type fenceID uint64
+
+const (
+	fenceMagic = 0xfe4c
+	fenceField = 1<<24 - 1
+)
+
+func newFence(of kv.ClusterID, random uint64) fenceID {
+	return fenceID(fenceMagic<<48 | uint64(of)&fenceField<<24 | random&fenceField)
+}
+
+func (f fenceID) isOf(c kv.ClusterID) bool { return f == newFence(c, uint64(f)) }
+
+func (f fenceID) alarm() kv.Alarm { return kv.Alarm{Node: kv.NodeID(f), Kind: kv.AlarmCorrupt} }
+
+// fenceOf returns the fence that an alarm is, or 0.
+func fenceOf(a kv.Alarm) fenceID {
+	if a.Kind != kv.AlarmCorrupt || a.Node>>48 != fenceMagic {
+		return 0
+	}
+	return fenceID(a.Node)
+}
+
+// probe changes nothing, but a fence refuses it.
+var probe = kv.TxnRequest{
+	Compares: []kv.Compare{{Key: []byte{0}, Target: kv.CompareVersion, Relation: kv.Less}},
+	Success:  []kv.Op{{Delete: &kv.DeleteRequest{Range: kv.PointRange([]byte{0})}}},
+}
+
+// raiseFence stops the writes of a source. It returns kv.ErrInvalid if that is impossible.
+func raiseFence(ctx context.Context, source Source, f fenceID) error {
+	if _, err := source.RaiseAlarm(ctx, f.alarm()); err != nil {
+		return fmt.Errorf("fence the source: %w", err)
+	}
+	switch _, err := source.Txn(ctx, probe); {
+	case err == nil:
+		return kv.Invalid("the source ignores the fence, as Miruvor before 0.3.0 does; upgrade it")
+	case !errors.Is(err, kv.ErrFenced):
+		return fmt.Errorf("test the fence: %w", err)
+	}
+	return nil
+}
+
+// errOtherFence means that two followers of one source were promoted.
+var errOtherFence = kv.Invalid("another cluster has fenced the source, and may have taken over")
+
+// liftFences lifts the fences of promotions that were called off, and reports whether that of r
+// stands. It returns errOtherFence.
+func liftFences(ctx context.Context, source Source, r *record) (stands bool, _ error) {
+	alarms, err := source.Alarms(ctx)
+	for _, a := range alarms {
+		switch f := fenceOf(a); {
+		case f == 0:
+		case f == r.Fence:
+			stands = true
+		case slices.Contains(r.Lifted, f):
+			if _, err := source.ClearAlarm(ctx, a); err != nil {
+				return false, fmt.Errorf("lift the fence: %w", err)
+			}
+		default:
+			err = errOtherFence
+		}
+	}
+	return stands, err
+}
+
+// Alarms implements kv.Maintainer. It lists the fence too.
+func (s *Store) Alarms(ctx context.Context) ([]kv.Alarm, error) {
+	alarms, err := s.Node.Alarms(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.read(ctx)
+	if err == nil && r.state() == kv.Fenced {
+		alarms = append(slices.Clip(alarms), r.Fence.alarm())
+	}
+	return alarms, err
+}
+
+// RaiseAlarm implements kv.Maintainer. For a fence it returns once no write can get a revision.
+func (s *Store) RaiseAlarm(ctx context.Context, a kv.Alarm) (changed bool, err error) {
+	f := fenceOf(a)
+	if f == 0 {
+		return s.Node.RaiseAlarm(ctx, a)
+	}
+	r, err := s.read(ctx)
+	switch {
+	case err != nil:
+	case r.Mode.Replays() || s.isNew(r.Epoch):
+		err = kv.Invalid("it follows a third cluster; promote it first")
+	case r.Mode == wire.ModePrimary:
+		changed = true
+		r, err = s.write(ctx, record{
+			Mode: wire.ModeDraining, Epoch: r.Epoch, Generation: r.Generation, Fence: f,
+		})
+	case r.Fence != f:
+		err = errOtherFence
+	}
+	if err == nil {
+		_, err = s.Node.Leases(ctx) // waits for the revocations that have begun
+	}
+	if err != nil {
+		return false, err
+	}
+	next := *r
+	next.Mode = wire.ModeFenced
+	_, _, err = s.setTwice(ctx, next)
+	return changed, err
+}
+
+// ClearAlarm implements kv.Maintainer. Without its fence the cluster takes writes again.
+func (s *Store) ClearAlarm(ctx context.Context, a kv.Alarm) (changed bool, err error) {
+	f := fenceOf(a)
+	if f == 0 {
+		return s.Node.ClearAlarm(ctx, a)
+	}
+	r, err := s.read(ctx)
+	if err != nil || r.state() != kv.Fenced || r.Fence != f {
+		return false, err
+	}
+	_, _, err = s.set(ctx, record{Epoch: r.Epoch, Generation: r.Generation})
+	return err == nil, err
+}

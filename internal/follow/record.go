@@ -1,0 +1,192 @@
+package follow
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// record is the replicated state: the core's mode, and the JSON in its Data. It is immutable.
+type record struct {
+	Mode  wire.Mode `json:"-"`
+	Epoch uint64    `json:"-"`
+	// Nonce tells the writer of a record from another who proposed the same.
+	Nonce uint64 `json:"nonce"`
+
+	Source  []string     `json:"source,omitempty"`
+	Cluster kv.ClusterID `json:"cluster,omitempty"`
+	// Session identifies the session that replays.
+	Session uint64 `json:"session,omitempty"`
+	// Generation is the epoch at which the history last broke off, by a copy or a forced promotion.
+	Generation  uint64 `json:"generation,omitempty"`
+	StartedOver string `json:"started_over,omitempty"`
+
+	// Fence is the one of the promotion that is under way or done, or the one that fences this
+	// cluster. Lifted are those of promotions that were called off; CalledOff says why.
+	Fence     fenceID   `json:"fence,omitempty"`
+	Lifted    []fenceID `json:"lifted,omitempty"`
+	CalledOff string    `json:"called_off,omitempty"`
+	// Forced is set from the start of a forced promotion until the source is fenced.
+	Forced bool `json:"forced,omitempty"`
+	// Last is the last revision of the source before the promotion, PauseMillis how long the fence
+	// held writes.
+	Last        kv.Revision `json:"last,omitempty"`
+	PauseMillis int64       `json:"pause_ms,omitempty"`
+}
+
+func (r *record) state() kv.FollowState {
+	switch {
+	case r.Mode == wire.ModePrimary:
+		return kv.Primary
+	case r.Mode == wire.ModeCopying:
+		return kv.Copying
+	case r.Mode != wire.ModeFollowing:
+		return kv.Fenced
+	case r.Fence != 0:
+		return kv.Promoting
+	}
+	return kv.Following
+}
+
+// forwards reports whether the source takes the writes of clients.
+func (r *record) forwards() bool { return r.Mode == wire.ModeFollowing && !r.Forced }
+
+// liftedMax is the number of promotions that may be called off while a request of the first is
+// still on its way.
+const liftedMax = 16
+
+// calledOff returns r without its promotion, if it has one.
+func (r *record) calledOff(why string) record {
+	next := *r
+	if r.state() == kv.Promoting {
+		next.Lifted = append(slices.Clone(r.Lifted[max(len(r.Lifted)-liftedMax, 0):]), r.Fence)
+		next.Fence, next.CalledOff = 0, why
+	}
+	return next
+}
+
+// errSuperseded means that somebody else has changed the record.
+var errSuperseded = kv.Because(kv.ErrConflict, "the state of following has changed meanwhile")
+
+// current returns the last record that the node has heard of. It blocks only if that is new.
+func (s *Store) current(ctx context.Context) (*record, error) {
+	_, epoch := s.Mode()
+	if r := s.known.Load(); r != nil && r.Epoch >= epoch {
+		return r, nil
+	}
+	return s.read(ctx)
+}
+
+// read reads the record linearizably.
+func (s *Store) read(ctx context.Context) (*record, error) {
+	resp, err := s.Follow(ctx, wire.Follow{Op: wire.FollowGet})
+	if err != nil && !errors.Is(err, kv.ErrInvalid) { // from a release that can't follow
+		return nil, err
+	}
+	return s.learn(resp.ModeState)
+}
+
+// learn decodes a record, and publishes it unless a later one is known.
+func (s *Store) learn(state wire.ModeState) (*record, error) {
+	if r := s.known.Load(); r != nil && r.Epoch == state.Epoch {
+		return r, nil
+	}
+	r := &record{Mode: state.Mode, Epoch: state.Epoch}
+	if err := json.Unmarshal(state.Data, r); err != nil && r.Epoch > 0 {
+		return nil, fmt.Errorf("%w: the state of following: %w", kv.ErrCorrupt, err)
+	}
+	for {
+		before := s.known.Load()
+		if before != nil && before.Epoch >= r.Epoch {
+			return r, nil
+		}
+		if s.known.CompareAndSwap(before, r) {
+			s.changed(before, r)
+			return r, nil
+		}
+	}
+}
+
+func (s *Store) changed(before, r *record) {
+	if r.Epoch > 0 && (before == nil || before.state() != r.state()) {
+		s.cfg.Log.Info("the state of following has changed", "state", r.state())
+	}
+	if before != nil && before.Generation != r.Generation {
+		s.streams.closeBefore(r.Generation)
+		s.forwarded.reset()
+	}
+}
+
+// write replaces the record of which next is a changed copy. It returns errSuperseded.
+func (s *Store) write(ctx context.Context, next record) (*record, error) {
+	next.Nonce = s.cfg.Runtime.Random()
+	data, err := json.Marshal(&next)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := s.persist(ctx, wire.Follow{
+		Op:        wire.FollowSet,
+		ModeState: wire.ModeState{Mode: next.Mode, Epoch: next.Epoch + 1, Data: data},
+	})
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.learn(resp.ModeState)
+	if err == nil && r.Nonce != next.Nonce {
+		return nil, errSuperseded
+	}
+	return r, err
+}
+
+// push passes a record's mode to the shard that assigns revisions, and returns its revision.
+func (s *Store) push(ctx context.Context, r *record) (kv.Revision, error) {
+	resp, err := s.persist(ctx, wire.Follow{
+		Op: wire.FollowPush, ModeState: wire.ModeState{Mode: r.Mode, Epoch: r.Epoch},
+	})
+	if err == nil && resp.Epoch != r.Epoch {
+		err = errSuperseded
+	}
+	return resp.Revision, err
+}
+
+// set is write and push.
+func (s *Store) set(ctx context.Context, next record) (r *record, at kv.Revision, err error) {
+	if r, err = s.write(ctx, next); err == nil {
+		at, err = s.push(ctx, r)
+	}
+	return r, at, err
+}
+
+// setTwice is set for a mode that must stop something. A leader accepts requests between proposing
+// a mode and applying it. The second entry follows all of these in the log.
+func (s *Store) setTwice(ctx context.Context, next record) (*record, kv.Revision, error) {
+	r, _, err := s.set(ctx, next)
+	if err != nil {
+		return nil, 0, err
+	}
+	return s.set(ctx, *r)
+}
+
+// persistTries outlasts a change of leader.
+const persistTries = 4
+
+// persist repeats a request whose outcome is unknown.
+func (s *Store) persist(ctx context.Context, req wire.Follow) (wire.Followed, error) {
+	for try := 1; ; try++ {
+		resp, err := s.Follow(ctx, req)
+		if !isTransient(err) && !errors.Is(err, kv.ErrUncertain) || try == persistTries ||
+			!s.cfg.Runtime.Sleep(ctx, retryPause) {
+			return resp, err
+		}
+	}
+}
+
+// isTransient reports whether a request had no effect, and may succeed soon.
+func isTransient(err error) bool {
+	return errors.Is(err, kv.ErrTimeout) || errors.Is(err, kv.ErrNoLeader)
+}

@@ -1,0 +1,138 @@
+package follow
+
+import (
+	"context"
+	"errors"
+
+	"github.com/miruvor/miruvor/internal/core/cost"
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// batch has the changes for one log entry.
+type batch struct {
+	changes []byte
+	writes  int
+	// through is the last complete revision, 0 for none.
+	through kv.Revision
+	// leases are those of its puts.
+	leases []kv.LeaseID
+}
+
+const (
+	// A batch is replayed once it has so many bytes, or writes for a time slice of the leader.
+	batchBytes  = 1 << 20
+	batchWrites = cost.SliceSeeks
+	// A revision takes several entries if it exceeds a batch by this factor.
+	batchesInEntry = 4
+)
+
+// addResponse adds the revisions of a response to the batch.
+func (s *session) addResponse(ctx context.Context, resp *kv.WatchResponse) (err error) {
+	for events := range kv.ByRevision(resp.Events) {
+		if events[0].KV.ModRevision <= s.position {
+			err = s.checkRepeated(ctx, &events[0])
+		} else {
+			err = s.addRevision(ctx, events)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	s.batch.through = max(s.batch.through, resp.Revision)
+	return nil
+}
+
+// checkRepeated compares an event with the version that an earlier session has replayed.
+func (s *session) checkRepeated(ctx context.Context, e *kv.Event) error {
+	own, err := s.Node.Range(ctx, kv.RangeRequest{Range: kv.PointRange(e.KV.Key)})
+	if err == nil && (e.Deleted != (len(own.KVs) == 0) || !e.Deleted && !same(own.KVs[0], e.KV)) {
+		if own.Revision != s.position {
+			return errSuperseded
+		}
+		return diverged("its revision %d is another one", int64(e.KV.ModRevision))
+	}
+	return err
+}
+
+// addRevision adds all events of one revision, and replays the batch when it is full.
+func (s *session) addRevision(ctx context.Context, events []kv.Event) error {
+	b, rev, writes := &s.batch, events[0].KV.ModRevision, writesOf(events)
+	for offset := 0; offset < len(writes); {
+		part := firstPart(writes[offset:])
+		if mvcc.EffectBytes(part) > batchBytes {
+			if err := s.flush(ctx); err != nil {
+				return err
+			}
+		}
+		b.changes, b.writes = replica.AppendChange(b.changes, rev, offset, part), b.writes+len(part)
+		for i := range part {
+			if part[i].Lease != 0 {
+				b.leases = append(b.leases, part[i].Lease)
+			}
+		}
+		if offset += len(part); offset == len(writes) {
+			b.through = rev
+		}
+		if offset < len(writes) || len(b.changes) >= batchBytes || b.writes >= batchWrites {
+			if err := s.flush(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func writesOf(events []kv.Event) []mvcc.Write {
+	writes := make([]mvcc.Write, len(events))
+	for i, e := range events {
+		writes[i] = mvcc.Write{
+			Key: e.KV.Key, Value: e.KV.Value, Create: e.KV.CreateRevision, Version: e.KV.Version,
+			Lease: e.KV.Lease, Tombstone: e.Deleted,
+		}
+	}
+	return writes
+}
+
+// firstPart returns the first writes that fit into an entry, at least one.
+func firstPart(writes []mvcc.Write) []mvcc.Write {
+	size := 0
+	for i := range writes {
+		size += mvcc.EffectBytes(writes[i : i+1])
+		if i > 0 && size > batchesInEntry*batchBytes || i == batchesInEntry*batchWrites {
+			return writes[:i]
+		}
+	}
+	return writes
+}
+
+// flush replays the batch.
+func (s *session) flush(ctx context.Context) error {
+	b := s.batch
+	s.batch = batch{}
+	if err := s.keepUp(ctx); err != nil || len(b.changes) == 0 && b.through <= s.position {
+		return err
+	}
+	r, through := s.link.record, max(b.through, s.position)
+	if r.Mode == wire.ModeFollowing { // a snapshot lists its leases
+		if err := s.grantUsed(ctx, b.leases); err != nil {
+			return err
+		}
+	}
+	resp, err := s.persist(ctx, wire.Follow{
+		Op: wire.FollowReplay, ModeState: wire.ModeState{Epoch: r.Epoch},
+		After: s.position, Through: through, Changes: b.changes,
+	})
+	switch {
+	case errors.Is(err, kv.ErrConflict):
+		return diverged("%v", err)
+	case err != nil:
+		return err
+	case resp.Epoch != r.Epoch || resp.Revision != through:
+		return errSuperseded
+	}
+	s.position = through
+	return nil
+}

@@ -1,0 +1,183 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+const (
+	// retryPause follows a failed request, unless the record changes earlier.
+	retryPause = 100 * time.Millisecond
+	// holdStep is how often a held request looks for a new record.
+	holdStep = 5 * time.Millisecond
+)
+
+// errCopying is not held: the caller's rights were checked before the source's users arrived.
+var errCopying = kv.Because(kv.ErrNotReady, "the cluster is copying its source; see miruvor status")
+
+// route runs a client's request on the side that is in charge: by local in a primary or a fenced
+// cluster, by remote in a follower. It holds the request while neither side is (invariant 5).
+func route[T any](
+	ctx context.Context, s *Store, local func(*record) (T, error), remote func(link) (T, error),
+) (result T, err error) {
+	var began time.Time
+	for {
+		var r *record
+		if r, err = s.current(ctx); err != nil {
+			return result, err
+		}
+		switch {
+		case r.Mode == wire.ModeCopying || s.isNew(r.Epoch):
+			return result, errCopying
+		case r.Mode != wire.ModeFollowing:
+			if result, err = local(r); !errors.Is(err, kv.ErrFenced) {
+				return result, err
+			}
+		default:
+			var l link
+			if began.IsZero() {
+				began = s.cfg.Runtime.Now()
+			}
+			if l, err = s.linkFor(ctx, r); err == nil {
+				result, err = remote(l)
+			}
+			if !errors.Is(err, kv.ErrFenced) && !isTransient(err) {
+				return result, err
+			}
+		}
+		if began.IsZero() {
+			began = s.cfg.Runtime.Now()
+		}
+		if err = s.hold(ctx, r, began, err); err != nil {
+			return result, err
+		}
+	}
+}
+
+// hold waits before a request that failed under a record is repeated, or returns its final error.
+func (s *Store) hold(ctx context.Context, under *record, began time.Time, cause error) error {
+	r, err := s.read(ctx)
+	if err != nil {
+		return err
+	}
+	limit := s.cfg.RequestTimeout
+	if under.state() == kv.Promoting || r.state() == kv.Promoting {
+		limit += promotionMax
+	}
+	switch {
+	case r.state() == kv.Fenced:
+		return cause
+	case r.state() != under.state():
+		return nil
+	case s.since(began) > limit:
+		return cause
+	case r.Mode == wire.ModePrimary && r.Epoch > 0: // whoever wrote that may have died
+		if _, err := s.push(ctx, r); err == nil {
+			return nil
+		}
+	}
+	for range retryPause / holdStep {
+		if !s.cfg.Runtime.Sleep(ctx, holdStep) {
+			return kv.Because(kv.ErrTimeout, "%v: %v", kv.ErrTimeout, cause)
+		}
+		if _, epoch := s.Mode(); max(epoch, s.known.Load().Epoch) > r.Epoch {
+			break
+		}
+	}
+	return nil
+}
+
+// isNew reports whether the cluster is to follow, and has not begun.
+func (s *Store) isNew(epoch uint64) bool { return epoch == 0 && len(s.cfg.Endpoints) > 0 }
+
+func (s *Store) since(t time.Time) time.Duration { return s.cfg.Runtime.Now().Sub(t) }
+
+// link is the source, as of a record.
+type link struct {
+	Source
+	store  *Store
+	record *record
+}
+
+// linkFor returns the source if a request may be passed to it.
+func (s *Store) linkFor(ctx context.Context, r *record) (link, error) {
+	source, err := s.sourceFor(r)
+	l := link{source, s, r}
+	switch {
+	case !r.forwards():
+		return l, kv.ErrFenced
+	case err != nil:
+		return l, err
+	case s.Standing().Leader == 0:
+		return l, kv.Because(kv.ErrNoLeader, "shard 0 has no leader, so this node can't know "+
+			"whether the cluster still follows; see miruvor status")
+	case kv.ClusterID(s.sourceID.Load()) != r.Cluster:
+		_, err = l.head(ctx, 0)
+	}
+	return l, err
+}
+
+// sourceFor returns the client of the source.
+func (s *Store) sourceFor(r *record) (Source, error) {
+	s.dialed.Do(func() { s.source, s.dialError = s.cfg.Dial(s.endpoints(r)) })
+	return s.source, s.dialError
+}
+
+func (s *Store) endpoints(r *record) []string {
+	if len(s.cfg.Endpoints) > 0 {
+		return s.cfg.Endpoints
+	}
+	return r.Source
+}
+
+// head is Head, if the endpoints lead to the cluster that is followed.
+func (l link) head(ctx context.Context, at kv.Revision) (kv.Revision, error) {
+	h, err := l.Head(ctx, at)
+	if errors.Is(err, kv.ErrFutureRevision) { // not here, if the cluster is promoted by now
+		h, err = l.Head(ctx, 0)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if l.store.sourceID.Store(uint64(h.Cluster)); h.Cluster != l.record.Cluster {
+		return 0, kv.Because(kv.ErrNoLeader, "--follow of this node leads to cluster %v, but the "+
+			"source is %v", h.Cluster, l.record.Cluster)
+	}
+	return h.Revision, nil
+}
+
+// catchUp returns once this cluster has all that the source had at the call, and that revision.
+// It returns kv.ErrCompacted if the source has compacted at, which may be 0.
+func (l link) catchUp(ctx context.Context, at kv.Revision) (kv.Revision, error) {
+	head, err := l.head(ctx, at)
+	if err == nil {
+		_, err = l.store.await(ctx, head)
+	}
+	return head, err
+}
+
+// await waits until a revision is replayed, and returns the last that is.
+func (s *Store) await(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
+	resp, err := s.Follow(ctx, wire.Follow{Op: wire.FollowAwait, Through: rev})
+	if err != nil {
+		err = fmt.Errorf("wait for revision %d of the source: %w", int64(rev), err)
+	}
+	return resp.Revision, err
+}
+
+// confirm returns the error of a request that a fence does not refuse. It has the request repeated
+// if the cluster was promoted or emptied meanwhile.
+func (l link) confirm(ctx context.Context, result error) error {
+	switch r, err := l.store.read(ctx); {
+	case err != nil:
+		return err
+	case !r.forwards() || r.Generation != l.record.Generation:
+		return kv.ErrFenced
+	}
+	return result
+}

@@ -1,0 +1,244 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// session replays the source for as long as one watch of it lasts, and this node leads.
+type session struct {
+	*driver
+	link link
+	// position is the last revision that is replayed, and floor the last compaction.
+	position, floor kv.Revision
+	batch           batch
+	leases          leaseMirror
+	watch           Stream
+}
+
+// errDiverged means that the source has another history than this cluster.
+var errDiverged = errors.New("the source was restored or replaced")
+
+func diverged(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", errDiverged, fmt.Sprintf(format, args...))
+}
+
+// runSession returns nil when the cluster is promoted, or has a new copy to go on from.
+func (d *driver) runSession(ctx context.Context, r *record) error {
+	source, err := d.sourceFor(r)
+	if err != nil {
+		return err
+	}
+	s := &session{driver: d, link: link{source, d.Store, r}, floor: kv.FirstRevision}
+	head, err := source.Head(ctx, 0)
+	if err == nil {
+		err = s.checkSource(ctx, head)
+	}
+	switch {
+	case err != nil:
+		return err
+	case r.Mode == wire.ModeCopying:
+		return s.copy(ctx, head, r.StartedOver)
+	}
+	if err = s.resume(ctx, head); err == nil {
+		err = s.follow(ctx)
+	}
+	if errors.Is(err, errDiverged) || errors.Is(err, kv.ErrCompacted) {
+		return s.startOver(ctx, err)
+	}
+	return err
+}
+
+// checkSource lifts old fences. A fenced cluster follows only the one that has fenced it, once that
+// takes writes by itself: until then it passes them here, where they are refused.
+func (s *session) checkSource(ctx context.Context, head Head) (err error) {
+	switch r := s.link.record; {
+	case r.Mode != wire.ModeFenced:
+		if _, err = liftFences(ctx, s.link, r); errors.Is(err, errOtherFence) {
+			return nil
+		}
+	case !r.Fence.isOf(head.Cluster):
+		err = errors.New("--follow does not name the cluster that has taken over")
+	default:
+		if _, err = s.link.Txn(ctx, probe); err != nil {
+			err = fmt.Errorf("the cluster of --follow is not promoted yet: %w", err)
+		}
+	}
+	return err
+}
+
+// claim returns the record by which the session takes over from any other.
+func (s *session) claim(mode wire.Mode, head Head) record {
+	next := *s.link.record
+	if next.Mode == wire.ModeFenced {
+		next.Fence = 0
+	}
+	next.Mode, next.Session = mode, s.cfg.Runtime.Random()
+	next.Source, next.Cluster = s.endpoints(&next), head.Cluster
+	return next
+}
+
+// resume takes over, if the source still has the history that is here. It compares all keys if
+// the source has another ID than before, and else their number and the first ones.
+func (s *session) resume(ctx context.Context, head Head) (err error) {
+	if s.position, err = s.push(ctx, s.link.record); err != nil {
+		return err
+	}
+	found := Comparison{}
+	for start, more := []byte(nil), true; more && err == nil && found.Different == 0; {
+		start, err = found.addPage(ctx, s.link, start, s.position)
+		more = start != nil && head.Cluster != s.link.record.Cluster
+	}
+	switch {
+	case errors.Is(err, kv.ErrFutureRevision):
+		return diverged("it is at revision %d, this cluster at %d", int64(head.Revision),
+			int64(s.position))
+	case err != nil:
+		return err
+	case found.Different > 0:
+		return diverged("its keys differ at revision %d", int64(s.position))
+	}
+	r, position, err := s.set(ctx, s.claim(wire.ModeFollowing, head))
+	if err != nil {
+		return err
+	}
+	s.link.record, s.position = r, position
+	return s.loadLeases(ctx)
+}
+
+// follow replays the source's changes until the cluster is promoted.
+func (s *session) follow(ctx context.Context) (err error) {
+	// The watch repeats the last revision, which shows whether the source's is the same.
+	if s.watch, err = s.link.Watch(ctx, s.position); err != nil {
+		return err
+	}
+	defer s.watch.Close()
+	for pollAt := s.cfg.Runtime.Now(); err == nil; {
+		switch began := s.cfg.Runtime.Now(); {
+		case s.link.record.state() == kv.Promoting:
+			return s.promote(ctx)
+		case began.Before(pollAt):
+			err = s.receive(ctx, stepPause)
+		default:
+			err = s.poll(ctx)
+			pollAt = began.Add(min(pollPause+pollShare*s.since(began), stallMax))
+		}
+	}
+	return err
+}
+
+// poll mirrors what makes no events.
+func (s *session) poll(ctx context.Context) error {
+	if err := s.reconcile(ctx); err != nil {
+		return err
+	}
+	_, err := liftFences(ctx, s.link, s.link.record)
+	s.report(taskReplay, err)
+	return nil
+}
+
+// reconcile gets all keys, leases and compactions that the source had at the call.
+func (s *session) reconcile(ctx context.Context) error {
+	ended, err := s.grantListed(ctx)
+	if err != nil {
+		return err
+	}
+	head, err := s.link.head(ctx, 0)
+	if err == nil {
+		err = s.reach(ctx, head)
+	}
+	if err == nil {
+		err = s.revokeEnded(ctx, ended)
+	}
+	if err == nil {
+		err = s.mirrorFloor(ctx)
+	}
+	return err
+}
+
+// stallMax is how long a watch may deliver nothing although the source is ahead.
+const stallMax = 10 * time.Second
+
+// reach replays up to a revision of the source.
+func (s *session) reach(ctx context.Context, rev kv.Revision) error {
+	for advancedAt := s.cfg.Runtime.Now(); s.position < rev; {
+		before := s.position
+		switch err := s.receive(ctx, 2*holdStep); {
+		case err != nil:
+			return err
+		case s.position > before:
+			advancedAt = s.cfg.Runtime.Now()
+		case s.since(advancedAt) > stallMax:
+			return fmt.Errorf("the source is at revision %d, but its watch stays at %d", int64(rev),
+				int64(s.position))
+		}
+	}
+	return nil
+}
+
+// receive replays the next response, and those that are queued behind it.
+func (s *session) receive(ctx context.Context, wait time.Duration) error {
+	for before := s.position; s.position == before; wait = 0 {
+		resp, err := s.watch.Next(wait)
+		if err != nil {
+			return errors.Join(err, s.flush(ctx))
+		}
+		if resp.Revision == 0 {
+			if wait > 0 {
+				s.watch.Progress()
+			}
+			break
+		}
+		if err := s.addResponse(ctx, &resp); err != nil {
+			return err
+		}
+	}
+	return s.flush(ctx)
+}
+
+// keepUp takes note of a promotion that was asked for or called off. It returns errSuperseded if
+// the session is over.
+func (s *session) keepUp(ctx context.Context) error {
+	r, err := s.current(ctx)
+	switch {
+	case err != nil:
+	case !s.leads() || r.Session != s.link.record.Session || s.isOverdue(r):
+		err = errSuperseded
+	case r.Epoch != s.link.record.Epoch:
+		s.link.record = r
+		_, err = s.push(ctx, r)
+	}
+	return errors.Join(err, ctx.Err())
+}
+
+// mirrorFloor compacts as far as the source has. No call of etcd tells that, so it bisects.
+func (s *session) mirrorFloor(ctx context.Context) error {
+	low, high := s.floor, s.position
+	for at := low; low < high; at = low + (high-low)/2 {
+		switch _, err := s.link.Head(ctx, at); {
+		case errors.Is(err, kv.ErrCompacted):
+			low = at + 1
+		case err != nil:
+			return err
+		default:
+			high = at
+		}
+	}
+	return s.compact(ctx, low)
+}
+
+func (s *session) compact(ctx context.Context, floor kv.Revision) error {
+	if floor <= s.floor {
+		return nil
+	}
+	if _, err := s.Node.Compact(ctx, floor); err != nil && !errors.Is(err, kv.ErrCompacted) {
+		return err
+	}
+	s.floor = floor
+	return nil
+}

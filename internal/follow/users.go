@@ -1,0 +1,175 @@
+package follow
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// ownUsers are this cluster's users and roles. They have the source's revision only if they have
+// its passwords too.
+type ownUsers struct {
+	auth.Tables
+	records kv.RecordStore
+	version uint64
+}
+
+func (s *Store) readUsers(ctx context.Context) (*ownUsers, error) {
+	r, err := s.Record(ctx, kv.RecordAuth, 0)
+	if err != nil {
+		return nil, err
+	}
+	tables, err := auth.ParseTables(r)
+	return &ownUsers{tables, s.Node, r.Version}, err
+}
+
+// replace stores the source's tables. It returns kv.ErrConflict if u is no longer current.
+func (u *ownUsers) replace(ctx context.Context, source *auth.Tables) error {
+	next := u.Mirror(source)
+	if next.Revision == u.Revision && next.Equal(&u.Tables) {
+		return nil
+	}
+	data, err := json.Marshal(&next)
+	if err == nil {
+		u.Tables = next
+		u.version, err = u.records.ReplaceRecord(ctx, kv.RecordAuth, u.version, data)
+	}
+	return err
+}
+
+// syncUsers mirrors the source's users and roles. Only a snapshot has their passwords, so the
+// permissions come first. If the source has no revision of its users, a new password shows in
+// nothing else; then it is found only with passwords set.
+func (l link) syncUsers(ctx context.Context, passwords bool) error {
+	own, err := l.store.readUsers(ctx)
+	if err != nil {
+		return err
+	}
+	listed, err := l.Users(ctx, &own.Tables)
+	if err != nil || listed == &own.Tables {
+		return err
+	}
+	next := listed.WithPasswordsOf(&own.Tables)
+	if listed.Revision == 0 && next.Equal(&own.Tables) && (!passwords || len(next.Users) == 0) {
+		return nil
+	}
+	if len(next.Users) > 0 || listed.Revision == 0 {
+		next.Revision = own.Revision
+	}
+	if err := l.checkUnbroken(ctx); err != nil {
+		return err
+	}
+	if err := own.replace(ctx, &next); err != nil || len(next.Users) == 0 {
+		return err
+	}
+	file, err := l.Snapshot(ctx, func(_, _ int64) {})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }()
+	sum, err := etcdfile.Read(snapshotName, file, etcdfile.Sink{})
+	if err = l.confirm(ctx, err); err != nil {
+		return err
+	}
+	return own.replace(ctx, &sum.Tables)
+}
+
+// checkUnbroken returns nil if the cluster still follows, and the source has not fallen behind it.
+// An empty etcd in the source's place must not turn off authentication for the keys here.
+func (l link) checkUnbroken(ctx context.Context) error {
+	position, err := l.store.await(ctx, 0)
+	if err != nil {
+		return err
+	}
+	head, err := l.head(ctx, 0)
+	if err == nil && head < position {
+		err = errDiverged
+	}
+	return l.confirm(ctx, err)
+}
+
+// passwordsShare is pollShare for the snapshots that look for new passwords.
+const passwordsShare = 200
+
+// mirrorUsers polls the users while this node leads. A session would not replay meanwhile.
+func (s *Store) mirrorUsers(ctx context.Context) {
+	var passwordsAt time.Time
+	for pause := pollPause; s.cfg.Runtime.Sleep(ctx, pause); {
+		r, began := s.known.Load(), s.cfg.Runtime.Now()
+		if pause = pollPause; !r.forwards() || !s.leads() {
+			s.report(taskUsers, nil)
+			continue
+		}
+		l, err := s.linkFor(ctx, r)
+		if err == nil {
+			err = l.syncUsers(ctx, began.After(passwordsAt))
+		}
+		if err == nil && began.After(passwordsAt) {
+			passwordsAt = began.Add(stallMax + passwordsShare*s.since(began))
+		}
+		if !errors.Is(err, kv.ErrConflict) && !errors.Is(err, kv.ErrFenced) && ctx.Err() == nil {
+			s.report(taskUsers, err)
+		}
+		if err == nil {
+			pause += min(s.since(began), stallMax)
+		}
+	}
+}
+
+// ReplaceRecord implements kv.RecordStore. A follower changes the source's users and roles first.
+func (s *Store) ReplaceRecord(
+	ctx context.Context, name kv.RecordName, version uint64, data []byte,
+) (uint64, error) {
+	r, err := s.read(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if name != kv.RecordAuth || r.Mode == wire.ModePrimary && !s.isNew(r.Epoch) {
+		return s.Node.ReplaceRecord(ctx, name, version, data)
+	}
+	own, err := s.readUsers(ctx)
+	if err != nil {
+		return 0, err
+	}
+	after, err := auth.ParseTables(kv.Record{Version: 1, Data: data})
+	switch {
+	case err != nil:
+		return 0, err
+	case own.version != version:
+		return 0, kv.ErrConflict
+	case after.Equal(&own.Tables): // a new key for tokens, which is this cluster's own
+		return s.Node.ReplaceRecord(ctx, name, version, data)
+	}
+	return route(ctx, s, func(r *record) (uint64, error) {
+		if r.Mode != wire.ModePrimary {
+			return 0, kv.ErrFenced
+		}
+		return s.Node.ReplaceRecord(ctx, name, version, data)
+	}, func(l link) (uint64, error) { return l.changeUsers(ctx, own, &after) })
+}
+
+func (l link) changeUsers(ctx context.Context, own *ownUsers, after *auth.Tables) (uint64, error) {
+	if l.record.state() == kv.Promoting { // etcd's fence does not refuse it
+		return 0, kv.ErrFenced
+	}
+	if err := l.ChangeUsers(ctx, &own.Tables, after); err != nil {
+		return 0, err
+	}
+	err := own.replace(ctx, after)
+	for errors.Is(err, kv.ErrConflict) { // with a poll; the next one restores what this undoes
+		if own, err = l.store.readUsers(ctx); err == nil {
+			err = own.replace(ctx, after)
+		}
+	}
+	if err != nil {
+		return 0, fmt.Errorf("%w: the source has the change: %s", kv.ErrUncertain, err.Error())
+	}
+	return own.version, nil
+}

@@ -1,0 +1,125 @@
+package follow
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Watch implements kv.Store. The node serves it, so it goes on across a promotion. It ends with
+// kv.ErrStopped where the history breaks off, and its client has to ask again.
+func (s *Store) Watch(ctx context.Context) (kv.WatchStream, error) {
+	inner, err := s.Node.Watch(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &stream{WatchStream: inner, store: s, ctx: ctx}, nil
+}
+
+// stream is a stream of watches of one generation.
+type stream struct {
+	kv.WatchStream
+	store *Store
+	ctx   context.Context
+	// opened is the record at the first Add.
+	opened atomic.Pointer[record]
+	// last is the highest revision of a response.
+	last kv.Revision
+}
+
+func (w *stream) Add(req kv.WatchRequest) (kv.WatchID, error) {
+	add := func(r *record) (kv.WatchID, error) {
+		if err := w.open(r); err != nil {
+			return 0, err
+		}
+		return w.WatchStream.Add(req)
+	}
+	return route(w.ctx, w.store, add, func(l link) (kv.WatchID, error) {
+		if req.From == 0 {
+			if _, err := l.catchUp(w.ctx, 0); err != nil {
+				return 0, err
+			}
+		}
+		return add(l.record)
+	})
+}
+
+// open ties the stream to a generation. The replica here may lag, and still have an earlier one.
+func (w *stream) open(r *record) error {
+	if w.opened.Load() == nil && r.Generation > 0 {
+		_, err := w.store.Follow(w.ctx, wire.Follow{
+			Op: wire.FollowAwaitEpoch, ModeState: wire.ModeState{Epoch: r.Generation},
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if w.opened.CompareAndSwap(nil, r) {
+		w.store.streams.add(w)
+	}
+	if w.opened.Load().Generation != w.store.known.Load().Generation {
+		w.Close()
+		return kv.ErrStopped
+	}
+	return nil
+}
+
+func (w *stream) Next(ctx context.Context) (kv.WatchResponse, error) {
+	resp, err := w.WatchStream.Next(ctx)
+	opened := w.opened.Load()
+	if err != nil || opened == nil {
+		return resp, err
+	}
+	r, err := w.store.current(w.ctx)
+	if err == nil && r.forwards() && resp.Revision-w.last >= ForcedBump {
+		r, err = w.store.read(w.ctx) // the node may not have heard of the forced promotion
+	}
+	if w.last = max(w.last, resp.Revision); err != nil || r.Generation != opened.Generation {
+		w.Close()
+		return kv.WatchResponse{}, kv.ErrStopped
+	}
+	return resp, nil
+}
+
+func (w *stream) Close() {
+	w.store.streams.remove(w)
+	w.WatchStream.Close()
+}
+
+// streams are the open streams that have had a watch.
+type streams struct {
+	mu sync.Mutex
+	// open has the function that ends the wait for each one's context.
+	open map[*stream]func() bool
+}
+
+func (all *streams) add(w *stream) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.open == nil {
+		all.open = map[*stream]func() bool{}
+	}
+	all.open[w] = context.AfterFunc(w.ctx, func() { all.remove(w) })
+}
+
+func (all *streams) remove(w *stream) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if stop := all.open[w]; stop != nil {
+		stop()
+		delete(all.open, w)
+	}
+}
+
+func (all *streams) closeBefore(generation uint64) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for w := range all.open {
+		if w.opened.Load().Generation < generation {
+			w.WatchStream.Close()
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/notation"
+)
+
+// mergeFollow merges what two nodes know of following. Only one of them copies, and any may have a
+// problem with the source.
+func mergeFollow(a, b *kv.FollowStatus) *kv.FollowStatus {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	m := *a
+	m.Revision = max(a.Revision, b.Revision)
+	m.SourceRevision = max(a.SourceRevision, b.SourceRevision)
+	m.CopiedBytes, m.TotalBytes = max(a.CopiedBytes, b.CopiedBytes), max(a.TotalBytes, b.TotalBytes)
+	m.LagSeconds, m.Problem = max(a.LagSeconds, b.LagSeconds), cmp.Or(a.Problem, b.Problem)
+	return &m
+}
+
+func (t *View) diagnoseFollow() {
+	f := t.Follow
+	if f == nil {
+		return
+	}
+	if f.State == kv.Fenced {
+		t.report("the cluster is fenced: a follower of it was promoted")
+		t.advise("Point clients to that cluster. To make this one its standby, start it with " +
+			"--follow.")
+	}
+	if f.Problem != "" {
+		t.report("following is interrupted: %s", f.Problem)
+		t.advise("Check the source, and --follow on every node. If the source is lost, see " +
+			"miruvor promote --help.")
+	}
+}
+
+// FollowText returns lines about the source, or "" if the cluster has none.
+func (t *View) FollowText() string {
+	f := t.Follow
+	if f == nil || len(f.Source) == 0 {
+		return ""
+	}
+	source := strings.Join(f.Source, ",")
+	text := fmt.Sprintf("%s %s", f.State, source)
+	switch {
+	case f.State == kv.Primary:
+		text = fmt.Sprintf("promoted after revision %d of %s", int64(f.Revision), source)
+	case f.TotalBytes > 0:
+		text += fmt.Sprintf(": copied %d %% of %s", 100*f.CopiedBytes/f.TotalBytes,
+			notation.Size(f.TotalBytes))
+	case f.State != kv.Copying:
+		lag := time.Duration(f.LagSeconds * float64(time.Second)).Round(time.Millisecond)
+		text += fmt.Sprintf(": lag %v, %d revisions", lag, int64(max(f.SourceRevision-f.Revision,
+			0)))
+	}
+	if f.StartedOver != "" {
+		text += "\nstarted over: " + f.StartedOver
+	}
+	return text + "\n"
+}

@@ -1,0 +1,56 @@
+package config
+
+import (
+	"cmp"
+	"crypto/tls"
+	"fmt"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/api/etcdclient"
+	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/notation"
+)
+
+// source returns how to reach the cluster that is followed. An endpoint without a scheme has TLS
+// if any file for it is set.
+func (r *resolver) source() (o etcdclient.Options) {
+	files, hasPassword := r.FollowCerts, false
+	hasTLS := files.Authority != "" || files.Cert != ""
+	for _, endpoint := range notation.List(strings.Join(r.Follow, ",")) {
+		address, err := notation.ParseAddress(endpoint, notation.ClientPort)
+		r.refuseIf(err != nil, "--follow: %q: %v", endpoint, err)
+		scheme := "http://"
+		if address.Secure || hasTLS && !strings.Contains(endpoint, "://") {
+			scheme = "https://"
+		}
+		address.Host = cmp.Or(address.Host, "127.0.0.1")
+		o.Endpoints = append(o.Endpoints, scheme+address.String())
+	}
+	o.User, o.Password, hasPassword = strings.Cut(r.FollowUser, ":")
+	r.refuseIf(r.FollowUser != "" && !hasPassword, "--follow-user must be name:password")
+	r.refuseIf(len(r.Follow) > 0 && (r.InitialShards > 1 || len(r.SplitAt) > 0),
+		"--follow needs a cluster with one shard; split it after the promotion")
+	if (files.Cert == "") != (files.Key == "") {
+		r.refuseIf(true, "--follow-cert and --follow-key go together")
+	} else if hasTLS {
+		var err error
+		o.TLS, err = sourceTLS(files)
+		r.refuseIf(err != nil, "--follow-cacert, --follow-cert: %v", err)
+	}
+	return o
+}
+
+// sourceTLS reads the certificate for each connection: a standby outlives it.
+func sourceTLS(files certs.Files) (*tls.Config, error) {
+	config, err := (&certs.ClientOptions{Files: files}).Config()
+	if err == nil && files.Cert != "" {
+		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			set, err := certs.Load(files)
+			if err != nil {
+				return nil, fmt.Errorf("--follow-cert: %w", err)
+			}
+			return set.Cert, nil
+		}
+	}
+	return config, err
+}
