@@ -107,6 +107,16 @@ groups:
           summary: "Keys of expired leases are still there"
           runbook_url: docs/reference/alerts.md#miruvorleasesnotrevoked
 
+      - alert: MiruvorFollowerLags
+        expr: |
+          max by (job) (miruvor_follow_lag_seconds) > 10
+            or max by (job) (miruvor_follow_state{state="copying"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster is behind the one that it follows"
+          runbook_url: docs/reference/alerts.md#miruvorfollowerlags
+
       - alert: MiruvorBackupMissing
         expr: |
           time() - max by (job) (miruvor_backup_time_seconds)

@@ -108,3 +108,17 @@ tests:
             exp_annotations:
               summary: "The cluster stops if one more node fails"
               runbook_url: docs/reference/alerts.md#miruvorsurvivesnofailure
+
+  - name: a follower loses its source
+    interval: 1m
+    input_series:
+      - {series: 'miruvor_follow_lag_seconds{job="kv",instance="n1"}', values: "0x20 60+60x20"}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: MiruvorFollowerLags}
+      - eval_time: 30m
+        alertname: MiruvorFollowerLags
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv}
+            exp_annotations:
+              summary: "The cluster is behind the one that it follows"
+              runbook_url: docs/reference/alerts.md#miruvorfollowerlags
