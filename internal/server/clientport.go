@@ -75,7 +75,9 @@ func newClientServer(
 	failed chan<- error,
 ) (*clientServer, error) {
 	logger, limits, timeout := c.Node.Logger, c.Node.Limits, c.Node.RequestTimeout
-	c.GRPC.ConnContext = connContext
+	mux := newMux(o.Listeners.Clients, connsMax(&c.Node), logger)
+	opened := make(chan struct{})
+	c.GRPC.ConnContext, c.GRPC.DialHTTP, c.GRPC.Opened = connContext, mux.DialHTTP1, opened
 	users := auth.NewKeeper(behind, logger, c.Auth)
 	guard := auth.NewGuard(behind, users).Front()
 	api := etcdapi.New(etcdapi.Options{
@@ -94,10 +96,8 @@ func newClientServer(
 		Versions: behind,
 	})
 	s := &clientServer{
-		mux: newMux(o.Listeners.Clients, portmux.ConnsMax(c.Node.FilesMax), logger),
-		api: api, grpc: api.NewServer(c.GRPC),
+		mux: mux, acceptsGRPC: opened, api: api, grpc: api.NewServer(c.GRPC),
 		http: httpapi.NewServer(own, logger), backend: behind, users: users,
-		acceptsGRPC: make(chan struct{}),
 	}
 	s.http.ConnState = s.last.connState
 	s.http.ConnContext = connContext
@@ -126,11 +126,12 @@ func newClientServer(
 	s.serve(failed)
 	if len(o.Listeners.Metrics) > 0 {
 		s.probes = s.newProbePort(&c.Node, o.Listeners.Metrics)
-		s.run("metrics port", failed, s.probes.mux.Serve)
-		s.run("metrics port", failed, s.probes.serve)
+		s.serveProbes(failed)
 	}
 	return s, nil
 }
+
+func connsMax(c *node.Config) int { return portmux.ConnsMax(c.FilesMax, c.MemoryBytes) }
 
 // snapshotDir returns where snapshots are written before they are sent. The data directory has
 // room for them; a node in memory has none.
@@ -166,11 +167,11 @@ func (s *clientServer) serve(failed chan<- error) {
 	s.run(port, failed, s.mux.Serve)
 	var waiting context.Context
 	waiting, s.endWait = context.WithTimeout(s.ctx, readyWaitMax)
-	s.run(port, failed, func() error {
+	s.servers.Go(func() {
 		s.awaitReady(waiting)
 		close(s.acceptsGRPC)
-		return s.grpc.Serve(s.mux.HTTP2())
 	})
+	s.run(port, failed, func() error { return s.grpc.Serve(s.mux.HTTP2()) })
 	s.run(port, failed, func() error { return s.http.Serve(s.mux.HTTP1()) })
 }
 
@@ -202,7 +203,7 @@ func (s *clientServer) open(ctx context.Context) {
 func (s *clientServer) stop(drain time.Duration) error {
 	s.cancel()
 	err := s.mux.EndListening()
-	s.last.wait()
+	s.last.wait(s.grpc.DrainHTTP())
 	err = errors.Join(err, s.mux.Close())
 	ctx, cancel := context.WithTimeout(context.Background(), drain)
 	defer cancel()

@@ -50,6 +50,7 @@ type clientPort struct {
 	url     string
 	client  *clientv3.Client
 	failed  chan error
+	http    *http.Client
 }
 
 func newClientPort(t *testing.T) *clientPort {
@@ -60,7 +61,7 @@ func newClientPort(t *testing.T) *clientPort {
 	}
 	p := &clientPort{
 		backend: &waitingBackend{Store: kvfake.New()}, url: "http://" + listener.Addr().String(),
-		failed: make(chan error, 1),
+		failed: make(chan error, 1), http: http.DefaultClient,
 	}
 	c := &config.Resolved{}
 	c.Node.Logger = slog.New(slog.DiscardHandler)
@@ -84,7 +85,7 @@ func (p *clientPort) ask(t *testing.T, method, path, body string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := p.http.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -50,12 +50,13 @@ func (l *lastRequests) connState(conn net.Conn, state http.ConnState) {
 }
 
 // wait returns when all connections have ended, or none has had a request for a while.
-func (l *lastRequests) wait() {
+// hasHTTP2 says that there are clients of HTTP/2, whose connections conns does not count.
+func (l *lastRequests) wait(hasHTTP2 bool) {
 	const pause = 5 * time.Millisecond
 	begin := time.Now()
 	l.last.Store(begin.UnixNano())
 	l.begun.Store(true)
-	for l.conns.Load() > 0 && time.Since(begin) < lastRequestsMax &&
+	for (hasHTTP2 || l.conns.Load() > 0) && time.Since(begin) < lastRequestsMax &&
 		time.Since(time.Unix(0, l.last.Load())) < lastRequestPause {
 		time.Sleep(pause)
 	}

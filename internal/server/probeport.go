@@ -32,11 +32,12 @@ const probeConnsMax = 256
 // newProbePort returns a port that serves only probePaths.
 func (s *clientServer) newProbePort(c *node.Config, listeners []net.Listener) *probePort {
 	p := &probePort{
-		mux:    newMux(listeners, min(probeConnsMax, portmux.ConnsMax(c.FilesMax)/8), c.Logger),
+		mux:    newMux(listeners, min(probeConnsMax, connsMax(c)/8), c.Logger),
 		server: httpapi.NewServer(http.HandlerFunc(s.serveProbe), c.Logger),
 	}
 	p.mux.TLS, p.mux.OnClientError = s.mux.TLS, s.mux.OnClientError
 	p.server.ConnState = markAnswering
+	p.server.Protocols.SetUnencryptedHTTP2(true) // the Mux does the TLS
 	return p
 }
 
@@ -65,12 +66,13 @@ func isProbe(asked string) bool {
 	return (of == "/livez/" || of == "/readyz/") && check != ".."
 }
 
-// serve answers requests until close.
-func (p *probePort) serve() error {
-	if err := p.mux.HTTP2().Close(); err != nil { // there is no gRPC here
-		return err
-	}
-	return p.server.Serve(p.mux.HTTP1())
+// serveProbes starts the servers of the port of --metrics.
+func (s *clientServer) serveProbes(failed chan<- error) {
+	const port = "metrics port"
+	p := s.probes
+	s.run(port, failed, p.mux.Serve)
+	s.run(port, failed, func() error { return p.server.Serve(p.mux.HTTP1()) })
+	s.run(port, failed, func() error { return p.server.Serve(p.mux.HTTP2()) })
 }
 
 func (p *probePort) close() error { return errors.Join(p.mux.Close(), p.server.Close()) }

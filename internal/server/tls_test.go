@@ -113,6 +113,9 @@ func TestOnePortForAllOverTLS(t *testing.T) {
 			TLSClientConfig:   &tls.Config{RootCAs: withCert.RootCAs},
 			ForceAttemptHTTP2: withHTTP2,
 		}
+		if withHTTP2 {
+			transport.TLSClientConfig.Certificates = withCert.Certificates
+		}
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, url+"/v1/kv/a", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -122,12 +125,12 @@ func TestOnePortForAllOverTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		resp.Body.Close()
-		if resp.StatusCode/100 != 2 || resp.ProtoMajor != 1 {
+		if resp.StatusCode/100 != 2 || (resp.ProtoMajor == 2) != withHTTP2 {
 			t.Errorf("HTTP/2 %v: %s over %s", withHTTP2, resp.Status, resp.Proto)
 		}
 		transport.CloseIdleConnections()
 	}
-	if want := []string{"alice", "nobody", "nobody"}; !slices.Equal(store.guests, want) {
+	if want := []string{"alice", "alice", "nobody"}; !slices.Equal(store.guests, want) {
 		t.Errorf("certificates of %q, want %q", store.guests, want)
 	}
 }

@@ -18,8 +18,10 @@ type ServerOptions struct {
 	// KeepaliveInterval is how long a client may be silent before it is pinged, and
 	// KeepaliveTimeout how long it then has to answer.
 	KeepaliveInterval, KeepaliveTimeout time.Duration
-	// ConnContext is passed on in grpcserver.Options.
+	// ConnContext, DialHTTP and Opened are passed on in grpcserver.Options.
 	ConnContext func(context.Context, net.Conn) context.Context
+	DialHTTP    func(client net.Conn) (net.Conn, error)
+	Opened      <-chan struct{}
 }
 
 const (
@@ -39,7 +41,7 @@ func (a *API) NewServer(opts ServerOptions) *grpcserver.Server {
 			Timeout: opts.KeepaliveTimeout,
 		},
 		Admitter:    admitter,
-		ConnContext: opts.ConnContext,
+		ConnContext: opts.ConnContext, DialHTTP: opts.DialHTTP, Opened: opts.Opened,
 	})
 	wrapped := middleware{
 		Server: server, log: a.log, metrics: a.metrics, admitter: admitter, users: a.users,

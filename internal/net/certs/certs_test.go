@@ -115,8 +115,7 @@ func dialer(t *testing.T, files Files, host string, protocols ...string) func(ne
 	return func(conn net.Conn) *tls.Conn { return tls.Client(conn, config) }
 }
 
-// TestProtocols: a client that offers HTTP/1.1 gets it, and one that offers only HTTP/2
-// gets that.
+// TestProtocols: a client that offers HTTP/2 gets it.
 func TestProtocols(t *testing.T) {
 	p := newPKI(t)
 	config := ServerConfig(ServerOptions{Source: p.source(p.make("n1", time.Hour, "n1.test"))})
@@ -125,7 +124,7 @@ func TestProtocols(t *testing.T) {
 		offers []string
 		want   string
 	}{
-		{[]string{"h2", "http/1.1"}, "http/1.1"}, // browsers, curl
+		{[]string{"h2", "http/1.1"}, "h2"}, // proxies, browsers, curl
 		{[]string{"http/1.1"}, "http/1.1"},
 		{[]string{"h2"}, "h2"},             // grpc-go
 		{[]string{"grpc-exp", "h2"}, "h2"}, // gRPC's core

@@ -26,9 +26,8 @@ const (
 	protocolHTTP2 = "h2"
 )
 
-// ServerConfig returns the configuration of the client port. A client that offers
-// HTTP/1.1 gets it: browsers and curl offer both. A client that offers only HTTP/2 uses
-// gRPC.
+// ServerConfig returns the configuration of the client port. A client that offers HTTP/2 gets it:
+// a proxy offers HTTP/1.1 too, but can't send gRPC with that.
 func ServerConfig(opts ServerOptions) *tls.Config {
 	var latest atomic.Pointer[serverConfigs]
 	return &tls.Config{
@@ -40,10 +39,10 @@ func ServerConfig(opts ServerOptions) *tls.Config {
 				latest.Store(configs)
 			}
 			switch {
-			case slices.Contains(hello.SupportedProtos, protocolHTTP1):
-				return configs.http1, nil
 			case slices.Contains(hello.SupportedProtos, protocolHTTP2):
 				return configs.http2, nil
+			case slices.Contains(hello.SupportedProtos, protocolHTTP1):
+				return configs.http1, nil
 			}
 			return configs.any, nil
 		},

@@ -2,6 +2,7 @@ package grpcserver
 
 import (
 	"math/bits"
+	"slices"
 	"sync"
 )
 
@@ -40,10 +41,13 @@ func newBuffer() *buffer {
 	return b
 }
 
-// grow raises the capacity to at least size if a size class covers it. Other sizes are
-// left to append.
+// grow raises the capacity to at least size. Small sizes are left to append.
 func (b *buffer) grow(size int) {
-	if size <= max(cap(b.bytes), smallBytes) || size > pooledBytesMax {
+	if size <= max(cap(b.bytes), smallBytes) {
+		return
+	}
+	if size > pooledBytesMax {
+		b.bytes = slices.Grow(b.bytes, size-len(b.bytes))
 		return
 	}
 	class, capacity := classOf(size)

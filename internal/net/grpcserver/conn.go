@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -21,6 +22,7 @@ const (
 	windowBytesDefault  = 64<<10 - 1
 	streamWindowBytes   = 1 << 20
 	connWindowBytes     = 16 << 20
+	readBufferBytesMin  = 2 << 10
 	readBufferBytes     = 64 << 10
 	handshakeTimeoutMax = 10 * time.Second
 )
@@ -37,6 +39,8 @@ type conn struct {
 	// closed when the server stops gracefully.
 	running  sync.WaitGroup
 	draining chan struct{}
+	// carriesHTTP is set by the first request that is not a gRPC call.
+	carriesHTTP atomic.Bool
 
 	// mu guards the fields below.
 	mu      sync.Mutex
@@ -46,6 +50,8 @@ type conn struct {
 	// ones.
 	lastID       uint32
 	noNewStreams bool
+	// held is set between startHold and endHold.
+	held bool
 	// abandoned counts running handlers whose calls the client has cancelled.
 	abandoned int
 	// openAtEnd are the streams that were open when the connection ended.
@@ -110,7 +116,7 @@ func newConn(s *Server, nc net.Conn, streamsMax uint32) *conn {
 		base = s.opts.ConnContext(base, nc)
 	}
 	c.base, c.cancel = context.WithCancelCause(base)
-	c.in.buffer = bufio.NewReaderSize(nc, readBufferBytes)
+	c.in.buffer = bufio.NewReaderSize(nc, readBufferBytesMin)
 	c.in.streamsMax = streamsMax
 	c.in.requestCache = map[string]request{}
 	c.in.hpack = hpack.NewDecoder(headerTableBytes, c.in.header.add)
@@ -123,6 +129,9 @@ func newConn(s *Server, nc net.Conn, streamsMax uint32) *conn {
 		http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: headerBytesMax},
 	)
 	c.out.windowUpdate(0, connWindowBytes-windowBytesDefault)
+	if !s.isOpen() {
+		c.startHold()
+	}
 	return c
 }
 

@@ -4,7 +4,8 @@
 //
 // It owns connections, streams, flow control and the goroutines of handlers. It serves
 // any service that protoc-gen-go-grpc generates: Server is a grpc.ServiceRegistrar.
-// Header compression comes from golang.org/x/net.
+// Header compression comes from golang.org/x/net. Requests that are not gRPC calls are
+// relayed to an HTTP/1.1 server (http.go).
 //
 //	socket ──reader goroutine──> stream ──> handler goroutine
 //	   ^                                         │ answer

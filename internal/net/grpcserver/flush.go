@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+
+	"golang.org/x/net/http2"
 )
 
 // flushRoundsMax limits consecutive writes by one goroutine while others keep appending.
@@ -96,8 +98,11 @@ func (c *conn) writeLocked() {
 // an error if the stream ends meanwhile. c.mu is held, but released while it waits.
 func (c *conn) sendLocked(st *stream, message pieces) error {
 	o := &c.out
-	for message.left > 0 {
+	for size := message.left; message.left > 0; {
 		if err := c.awaitWindowLocked(st); err != nil {
+			if message.left < size {
+				st.abortLocked(http2.ErrCodeCancel)
+			}
 			return err
 		}
 		n := min(int64(message.left), int64(o.frameBytesMax), o.window, c.windowLocked(st))

@@ -1,6 +1,7 @@
 package grpcserver
 
 import (
+	"bufio"
 	"encoding/binary"
 	"time"
 
@@ -44,10 +45,20 @@ func (c *conn) peek(n int) ([]byte, error) {
 		return c.in.buffer.Peek(n)
 	}
 	c.flushAndThrottle()
+	if n > c.in.buffer.Size() {
+		c.growReadBuffer()
+	}
 	b, err := c.in.buffer.Peek(n)
+	if c.in.buffer.Buffered() == c.in.buffer.Size() {
+		c.growReadBuffer()
+	}
 	c.liveness.received.Add(1)
 	return b, err
 }
+
+// growReadBuffer gives a connection the full buffer, which idle ones don't need. The small buffer
+// delivers what it holds, and then passes reads through.
+func (c *conn) growReadBuffer() { c.in.buffer = bufio.NewReaderSize(c.in.buffer, readBufferBytes) }
 
 // withoutPadding returns the payload without the padding.
 func (f *frame) withoutPadding() ([]byte, error) {

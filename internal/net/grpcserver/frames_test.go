@@ -91,7 +91,7 @@ func TestHeadersRefused(t *testing.T) {
 	field := func(name, value string) hpack.HeaderField {
 		return hpack.HeaderField{Name: name, Value: value}
 	}
-	long := strings.Repeat("x", 34<<10)
+	long := strings.Repeat("x", 260<<10)
 	id := uint32(1)
 	for name, c := range map[string]struct {
 		fields []hpack.HeaderField
@@ -203,7 +203,7 @@ func TestBreaches(t *testing.T) {
 }
 
 // headerFramesMax is more frames than a header may be in.
-const headerFramesMax = 64<<10/9 + 1
+const headerFramesMax = 512<<10/9 + 1
 
 func TestStreamErrors(t *testing.T) {
 	goOn := make(chan struct{})
@@ -381,8 +381,8 @@ func TestWaitsEnd(t *testing.T) {
 	if err := <-sent; status.Code(err) != codes.DeadlineExceeded {
 		t.Errorf("after its deadline: %v", err)
 	}
-	if _, got := r.answer(1); !slices.Contains(got, "grpc-status: 4") {
-		t.Errorf("answered with %q", got)
+	if _, got := r.answer(1); !slices.Contains(got, "reset: CANCEL") {
+		t.Errorf("half a message ends with %q", got)
 	}
 	r.headers(3, true, chatFields)
 	for r.read().Header().Type != http2.FrameData {

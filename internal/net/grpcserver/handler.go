@@ -17,6 +17,9 @@ var _ grpc.ServerStream = serverStream{}
 
 // serveStream runs the handler of a stream.
 func (st *stream) serveStream() {
+	if !st.awaitOpen() {
+		return
+	}
 	m := st.method
 	st.finish(statusOf(m.stream.Handler(m.impl, serverStream{st})))
 }

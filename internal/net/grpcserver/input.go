@@ -126,6 +126,10 @@ const growthMax = 16
 // next one.
 func (st *stream) assemble(part []byte) (rest []byte) {
 	in := &st.input
+	if st.method == relayed {
+		in.addBody(part)
+		return nil
+	}
 	if in.partial == nil {
 		in.partial = newBuffer()
 	}

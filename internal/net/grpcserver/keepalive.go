@@ -37,8 +37,15 @@ func (c *conn) keepalive() {
 	defer timer.Stop()
 	before, pinged := uint64(0), false
 	draining, drainTimer := c.draining, (<-chan time.Time)(nil)
+	opened := c.server.opts.Opened
 	for {
 		select {
+		case <-opened:
+			opened = nil
+			if c.endHold() {
+				c.running.Go(c.flush)
+			}
+			continue
 		case <-c.base.Done():
 			return
 		case <-draining:
@@ -88,6 +95,7 @@ func (c *conn) handlePing(data [8]byte, ack bool) error {
 		minInterval = idleMinTime
 	}
 	switch {
+	case c.carriesHTTP.Load(): // browsers and proxies don't know gRPC's rules
 	case c.out.sentSincePing:
 		c.out.sentSincePing, l.strikes = false, 0
 	case !l.pingedAt.IsZero() && now.Sub(l.pingedAt) < minInterval:

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 
+	"golang.org/x/net/http2"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -29,6 +30,7 @@ func (st *stream) sendLong(m *Long) error {
 	}
 	for part := range m.Parts {
 		if err := st.send(part); err != nil {
+			st.abort(http2.ErrCodeCancel)
 			return err
 		}
 	}

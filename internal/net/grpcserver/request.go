@@ -26,6 +26,8 @@ type request struct {
 	md        metadata.MD
 	// refusal is the response if the call can't be served, otherwise nil.
 	refusal []byte
+	// http is nil unless the request is relayed.
+	http *httpRequest
 }
 
 // requestCacheMax bounds the request cache of a connection.
@@ -143,6 +145,9 @@ func (c *conn) requestOf(h *requestHeader) request {
 	if h.malformed != "" && !h.tooLong {
 		return request{malformed: true}
 	}
+	if c.server.opts.DialHTTP != nil && !h.isGRPC() {
+		return relayedRequest(h)
+	}
 	if refusal := c.server.refusal(h); refusal != nil {
 		return request{refusal: refusal}
 	}
@@ -163,9 +168,9 @@ func (s *Server) refusal(h *requestHeader) []byte {
 	case h.grpcProblem != "":
 		return trailersOnly(status.New(codes.Internal, "malformed header: "+h.grpcProblem))
 	case h.method != "POST":
-		return appendField(httpErrorHeader("405"), "allow", "POST")
+		return appendField(statusHeader("405"), "allow", "POST")
 	case !h.isGRPC():
-		return httpErrorHeader("415")
+		return statusHeader("415")
 	case s.methods[h.path] == nil:
 		return trailersOnly(status.New(codes.Unimplemented, s.unimplemented(h.path)))
 	case h.encoding != "" && h.encoding != "identity" && h.encoding != encodingGzip:
@@ -181,9 +186,8 @@ func trailersOnly(st *status.Status) []byte {
 	return appendTrailers(append([]byte(nil), okHeaders...), st)
 }
 
-// httpErrorHeader returns the response to a request that is not a gRPC call. Index 8 of
-// the static table is :status.
-func httpErrorHeader(code string) []byte { return appendString([]byte{8}, code) }
+// statusHeader returns a header with an HTTP status. Index 8 of the static table is :status.
+func statusHeader(code string) []byte { return appendString([]byte{8}, code) }
 
 // unimplemented returns the error text for an unknown path, as in grpc-go.
 func (s *Server) unimplemented(path string) string {

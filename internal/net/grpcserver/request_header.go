@@ -13,8 +13,8 @@ import (
 
 // Bounds of a request's header.
 const (
-	// headerBytesMax bounds a header, counted as in HTTP/2.
-	headerBytesMax    = 64 << 10
+	// headerBytesMax bounds a header, counted as in HTTP/2. A URL may hold two long keys.
+	headerBytesMax    = 512 << 10
 	fieldOverhead     = 32
 	headerTableBytes  = 4096
 	timeoutDigitsMax  = 8

@@ -29,6 +29,11 @@ type Options struct {
 	Admitter Admitter
 	// ConnContext, if not nil, derives the base context for a connection's calls.
 	ConnContext func(context.Context, net.Conn) context.Context
+	// DialHTTP connects to the HTTP/1.1 server that answers one request of a client that is not a
+	// gRPC call. If it is nil, such requests are refused.
+	DialHTTP func(client net.Conn) (net.Conn, error)
+	// Opened, if not nil, delays gRPC calls until it is closed.
+	Opened <-chan struct{}
 }
 
 // Keepalive has the rules for pings. Zero fields get etcd's defaults.

@@ -57,6 +57,9 @@ func (c *conn) openStream(id uint32, endStream bool, r request) {
 	case r.malformed:
 		c.resetStream(id, http2.ErrCodeProtocol)
 		return
+	case r.http != nil:
+		c.openRelay(id, endStream, r.http)
+		return
 	case r.refusal != nil:
 		c.refuse(id, endStream, r.refusal)
 		return
@@ -120,6 +123,9 @@ func (c *conn) refuse(id uint32, endStream bool, block []byte) {
 
 // serveUnary runs the handler of a unary call and sends its response.
 func (st *stream) serveUnary(message *buffer) {
+	if !st.awaitOpen() {
+		return
+	}
 	m := st.method
 	decode := func(into any) error {
 		defer message.release()
@@ -226,6 +232,23 @@ func (st *stream) finishLocked(s *status.Status) {
 	c.flushSoonLocked()
 }
 
+// abort resets a stream whose response can't be completed. After trailers in the middle of a
+// message, a gRPC client would report an internal error; after CANCEL it reports its deadline.
+func (st *stream) abort(code http2.ErrCode) {
+	st.conn.mu.Lock()
+	st.abortLocked(code)
+	st.conn.flushSoonLocked()
+}
+
+// abortLocked is abort with c.mu held. It does not flush.
+func (st *stream) abortLocked(code http2.ErrCode) {
+	if c := st.conn; c.streams[st.id] == st {
+		delete(c.streams, st.id)
+		c.out.reset(st.id, code)
+		c.closeIfDoneLocked()
+	}
+}
+
 // sendHeaderLocked sends the header of the response, unless it was sent. c.mu is held.
 func (c *conn) sendHeaderLocked(st *stream) {
 	if st.headerSent || c.streams[st.id] != st {
@@ -249,12 +272,15 @@ func (c *conn) sendTrailersLocked(st *stream, s *status.Status) {
 		return // the client has gone
 	}
 	delete(c.streams, st.id)
-	block := okTrailers
-	if s.Code() != codes.OK || len(st.trailer) > 0 || !st.headerSent {
-		block = c.trailersOf(st, s)
+	switch {
+	case st.method == relayed:
+		st.endRelayLocked()
+	case s.Code() == codes.OK && len(st.trailer) == 0 && st.headerSent:
+		c.out.header(st.id, okTrailers, true)
+	default:
+		c.out.header(st.id, c.trailersOf(st, s), true)
 	}
-	c.out.header(st.id, block, true)
-	if !st.input.ended.Load() {
+	if !st.input.ended.Load() && st.method != relayed {
 		c.out.reset(st.id, http2.ErrCodeNo)
 	}
 	c.closeIfDoneLocked()

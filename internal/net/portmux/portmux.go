@@ -8,7 +8,7 @@
 //	listener → Mux┤
 //	              └ all else ─────→ Mux.HTTP1 → http.Server
 //
-// With TLS, client and server have already negotiated the protocol by ALPN.
+// The gRPC server passes requests that are not gRPC calls on to the other, by DialHTTP1.
 //
 // Invariants:
 //
@@ -25,8 +25,10 @@
 package portmux
 
 import (
+	"cmp"
 	"container/list"
 	"errors"
+	"math"
 	"net"
 	"sync"
 	"syscall"
@@ -90,22 +92,24 @@ func New(listener net.Listener, connsMax int) *Mux {
 }
 
 const (
-	// connsLowerMax and connsUpperMax are the bounds of ConnsMax.
-	connsLowerMax, connsUpperMax = 8, 8192
+	// connsLowerMax is the lowest result of ConnsMax.
+	connsLowerMax = 8
+	// connBytes is the memory allowed for a connection with TLS and a watch.
+	connBytes = 64 << 10
 	// storageFiles is how many file descriptors the smallest node needs apart from client
-	// connections.
-	storageFiles = 128
+	// connections, storageFilesMax how many the largest does.
+	storageFiles, storageFilesMax = 128, 24_000
 	// refusingLowerMax and refusingUpperMax are the bounds of Mux.refusingMax.
 	refusingLowerMax, refusingUpperMax = 4, 256
 )
 
-// ConnsMax returns a port's connection limit, given the limit on open files (0 means
-// unlimited): half of what storage does not need, and at most 8192.
-func ConnsMax(files int) int {
-	if files == 0 {
-		return connsUpperMax
-	}
-	return min(max((files-storageFiles)/2, connsLowerMax), connsUpperMax)
+// ConnsMax returns a port's connection limit, given the limits on open files and on memory (0 means
+// unlimited). Connections get half of each, and the files that storage can't use.
+func ConnsMax(files int, memoryBytes int64) int {
+	files = cmp.Or(files, math.MaxInt32)
+	byFiles := max((files-storageFiles)/2, files-storageFilesMax)
+	byMemory := cmp.Or(memoryBytes, math.MaxInt64) / 2 / connBytes
+	return max(int(min(int64(byFiles), byMemory)), connsLowerMax)
 }
 
 // HTTP2 returns the listener for connections that begin with HTTP/2's preface. After it

@@ -282,14 +282,16 @@ func TestRefusal(t *testing.T) {
 // TestConnsMax: clients leave files for the storage, however many connect and say nothing.
 func TestConnsMax(t *testing.T) {
 	for _, files := range []int{256, 1024, 65536} {
-		m := New(newPipes(), ConnsMax(files))
+		m := New(newPipes(), ConnsMax(files, 0))
 		all := m.connsMax + m.undecidedMax + m.refusingMax
-		if m.connsMax < files/4 && m.connsMax < connsUpperMax || files-all < storageFiles {
+		if m.connsMax < files/4 || files-all < storageFiles {
 			t.Errorf("clients may take %d of %d files, %d of them used", all, files, m.connsMax)
 		}
 	}
-	if n := ConnsMax(0); n != connsUpperMax {
-		t.Errorf("%d connections where files are not limited", n)
+	for memory, want := range map[int64]int{256 << 20: 2048, 8 << 30: 65536, 0: 976_000} {
+		if n := ConnsMax(1_000_000, memory); n != want {
+			t.Errorf("%d connections in %d bytes, want %d", n, memory, want)
+		}
 	}
 }
 

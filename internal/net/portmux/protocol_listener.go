@@ -18,12 +18,15 @@ func newProtocolListener(addr net.Addr) *protocolListener {
 	return &protocolListener{addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
-// deliver waits until conn is accepted. If the listener is closed, it closes conn.
-func (s *protocolListener) deliver(conn net.Conn) {
+// deliver waits until conn is accepted. If the listener is closed, it closes conn and returns
+// false.
+func (s *protocolListener) deliver(conn net.Conn) bool {
 	select {
 	case s.conns <- conn:
+		return true
 	case <-s.closed:
 		_ = conn.Close()
+		return false
 	}
 }
 

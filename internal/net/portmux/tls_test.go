@@ -45,7 +45,7 @@ func serveTCP(t *testing.T, config *TLS) (address string, problems chan error) {
 		t.Fatal(err)
 	}
 	problems = make(chan error, 10)
-	m := New(listener, ConnsMax(0))
+	m := New(listener, ConnsMax(0, 0))
 	m.TLS, m.OnClientError = config, func(_ net.Addr, err error) { problems <- err }
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "hello")
@@ -82,7 +82,7 @@ func TestPlainListener(t *testing.T) {
 		}
 		listeners = append(listeners, listener)
 	}
-	m := New(Plain(listeners[0]), ConnsMax(0))
+	m := New(Plain(listeners[0]), ConnsMax(0, 0))
 	m.Add(listeners[1])
 	m.TLS = &TLS{Config: &tls.Config{Certificates: []tls.Certificate{selfSigned(t)}}}
 	server := &http.Server{Handler: http.NotFoundHandler()}

@@ -18,7 +18,7 @@ func TestUnsentBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := New(listener, ConnsMax(0))
+	m := New(listener, ConnsMax(0, 0))
 	go func() { _ = m.Serve() }()
 	defer func() { _ = m.Close() }()
 	client, err := net.Dial("tcp", listener.Addr().String())
