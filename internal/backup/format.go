@@ -40,7 +40,7 @@ const (
 	usersBytesMax = kv.RecordBytesMax
 	// keyBytesMax and valueBytesMax are at least the limits of any node.
 	keyBytesMax   = 1 << 20
-	valueBytesMax = 16 << 20
+	valueBytesMax = kv.ValueBytesMax
 	// recordOverhead is more than the size of a record's numbers.
 	recordOverhead = 64
 )

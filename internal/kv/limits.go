@@ -26,10 +26,9 @@ var DefaultLimits = Limits{
 	OpsMax:          128,
 }
 
-// ValueBytesMax is the longest value that a cluster can serve: a response has up to 8 MiB, and a
-// message between nodes has to hold an event with its previous value. No request may be as large,
-// but a snapshot of etcd may have such values.
-const ValueBytesMax = 7680 << 10
+// ValueBytesMax is the longest value that a cluster can store, and the highest RequestBytesMax.
+// Every node serves and replicates such values, whatever its own limit.
+const ValueBytesMax = 32 << 20
 
 // BumpMax is the highest target of BumpRevision. It leaves enough revisions for later writes.
 const BumpMax = RevisionMax / 2

@@ -225,7 +225,7 @@ const (
 )
 
 func (l *nodeLimiter) admit(writeBytes int, isVital bool) error {
-	requests, bytes := l.requests.Add(1), l.writeBytes.Add(int64(writeBytes))
+	requests, bytes := l.requests.Add(1), l.writeBytes.Add(l.costOf(writeBytes))
 	part := int64(1)
 	if isVital {
 		part = 2
@@ -235,12 +235,17 @@ func (l *nodeLimiter) admit(writeBytes int, isVital bool) error {
 	}
 	l.release(writeBytes)
 	return fmt.Errorf("%w: %d are under way on this node, with %d bytes to write",
-		kv.ErrTooManyRequests, requests-1, bytes-int64(writeBytes))
+		kv.ErrTooManyRequests, requests-1, bytes-l.costOf(writeBytes))
 }
 
 func (l *nodeLimiter) release(writeBytes int) {
 	l.requests.Add(-1)
-	l.writeBytes.Add(-int64(writeBytes))
+	l.writeBytes.Add(-l.costOf(writeBytes))
+}
+
+// costOf returns what a write counts. The longest must fit on a small node too, beside short ones.
+func (l *nodeLimiter) costOf(writeBytes int) int64 {
+	return min(int64(writeBytes), l.writeBytesMax/4*3)
 }
 
 const (

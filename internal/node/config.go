@@ -177,9 +177,8 @@ type Config struct {
 
 const (
 	workersMax = 64
-	// RequestBytesCeil keeps a request's effect, which is a little larger, below the
-	// limits of the log and of messages.
-	RequestBytesCeil    = 4 << 20
+	// RequestBytesCeil is the highest limit of a request.
+	RequestBytesCeil    = kv.ValueBytesMax
 	requestTimeoutMax   = 10 * time.Minute
 	defaultReplicas     = 3
 	defaultRequestLimit = 5 * time.Second
@@ -201,7 +200,7 @@ func (c Config) withDefaults() Config {
 	if c.hooks.clock == nil {
 		c.hooks.clock = readClock
 	}
-	c.hooks.bounds = cmp.Or(c.hooks.bounds, replica.DefaultBounds())
+	c.hooks.bounds = cmp.Or(c.hooks.bounds, replica.BoundsFor(c.Limits.RequestBytesMax))
 	if c.hooks.watches == (watch.Bounds{}) {
 		c.hooks.watches = watchBounds(c.MemoryBytes)
 	}

@@ -61,6 +61,7 @@ func TestAProxyMixesRequests(t *testing.T) {
 	for _, r := range []struct{ method, path, body, want string }{
 		{"GET", "/health", "", `200 OK {"health":"true"`},
 		{"GET", "/v1/kv/a%2F%2Fb", "", "200 OK hello"},
+		{"GET", "/debug/vars", "", `"memstats":{"Alloc":`},
 		{"HEAD", "/v1/kv/a%2F%2Fb", "", "200 OK"},
 		{"POST", "/v3/kv/range", `{"key":"YS8vYg=="}`, `"value":"aGVsbG8="`},
 		{"GET", "/v1/kv/none", "", "404 Not Found"},

@@ -3,6 +3,8 @@ package gateway
 import (
 	"encoding/json"
 	"net/http"
+	"os"
+	"runtime"
 
 	"github.com/miruvor/miruvor/internal/api/etcdapi"
 )
@@ -14,8 +16,9 @@ func newProbes(opts *Options) map[string]http.Handler {
 		metrics: newHealthMetrics(opts.Registry),
 	}
 	probes := map[string]http.Handler{
-		"/version": onlyGet(serveVersion),
-		"/health":  onlyGet(c.serveHealth),
+		"/version":    onlyGet(serveVersion),
+		"/debug/vars": onlyGet(serveVars),
+		"/health":     onlyGet(c.serveHealth),
 	}
 	for path, checks := range map[string][]check{
 		"/livez":  c.live(),
@@ -68,4 +71,13 @@ func serveVersion(w http.ResponseWriter, _ *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(body)
+}
+
+// serveVars answers in the form of package expvar. It leaves out the program's arguments, which may
+// hold passwords.
+func serveVars(w http.ResponseWriter, _ *http.Request) {
+	var memory runtime.MemStats
+	runtime.ReadMemStats(&memory)
+	w.Header().Set("Content-Type", "application/json; charset=utf-8")
+	_ = json.NewEncoder(w).Encode(map[string]any{"cmdline": os.Args[:1], "memstats": &memory})
 }

@@ -84,7 +84,7 @@ func TestSettingsThatDoNotGoTogether(t *testing.T) {
 		"--initial-shards 3 --split-at b": "split-at: 1 keys part the key space into 2 shards, " +
 			"but initial-shards is 3",
 		"--initial-shards 50000":              "initial-shards: 50000 is outside 1 to 10000",
-		"--max-request-bytes 1":               "it must be from 1024 to 4194304",
+		"--max-request-bytes 1":               "it must be from 1024 to 33554432",
 		"--request-timeout 1h":                "request-timeout: 1h0m0s is outside 1ms to 10m0s",
 		"--name=":                             `name: "" must be 1 to 64 letters`,
 		"--name ../x":                         `name: "../x" must be 1 to 64 letters`,

@@ -18,12 +18,31 @@ type budget struct {
 	paged bool
 }
 
+// longPairBytes is the size above which a pair counts for less than its bytes.
+const longPairBytes = 4 << 20
+
+// costOf returns what a key takes whose own bytes and value have a size. A long pair takes less
+// than half of the budget, so that any node can return any two that are stored.
+func (b *budget) costOf(size int) int {
+	if size > longPairBytes && b.most > 0 {
+		size = min(size, b.most/9*4)
+	}
+	return size + pairBytes
+}
+
+func (b *budget) costOfAll(pairs []kv.KeyValue) (bytes int) {
+	for i := range pairs {
+		bytes += b.costOf(len(pairs[i].Key) + len(pairs[i].Value))
+	}
+	return bytes
+}
+
 // fits reports whether spend would take a key.
-func (b *budget) fits(size int) bool { return b.most == 0 || b.spent+size+pairBytes <= b.most }
+func (b *budget) fits(size int) bool { return b.most == 0 || b.spent+b.costOf(size) <= b.most }
 
 // spend takes a key with size bytes of its own and its value, or returns
 // kv.ErrTooLarge.
-func (b *budget) spend(size int) error { return b.take(size + pairBytes) }
+func (b *budget) spend(size int) error { return b.take(b.costOf(size)) }
 
 // take is spend for bytes that include the overhead of their keys.
 func (b *budget) take(bytes int) error {

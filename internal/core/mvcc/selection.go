@@ -40,7 +40,7 @@ func (p *page) offer(v version) {
 	}
 	p.arena = arena{} // a key must not keep the bytes of dropped ones in memory
 	p.keep(v)
-	if s.size += p.sizeOf(&v) + pairBytes; s.size > max(2*s.pruned, unprunedBytes) {
+	if s.size += p.budget.costOf(p.sizeOf(&v)); s.size > max(2*s.pruned, unprunedBytes) {
 		p.prune()
 		trial := *p.budget
 		p.err = trial.take(s.size)
@@ -63,7 +63,7 @@ func (p *page) prune() {
 	s := p.selector
 	p.response.KVs = s.Prune(p.response.KVs)
 	p.bytes = p.response.Size()
-	s.size = p.bytes + len(p.response.KVs)*pairBytes
+	s.size = p.budget.costOfAll(p.response.KVs)
 	s.pruned = s.size
 }
 

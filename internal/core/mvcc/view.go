@@ -96,7 +96,7 @@ func (v View) MultiRead(req *wire.MultiRead) (wire.MultiReadResponse, error) {
 			result.Code, result.Text = wire.CodeOf(err), err.Error()
 		}
 		m.results = append(m.results, result)
-		m.spent += resp.Size() + pairBytes*len(resp.KVs)
+		m.spent += b.costOfAll(resp.KVs)
 	}
 	return wire.MultiReadResponse{Results: m.results}, nil
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -115,7 +116,8 @@ func DefaultBounds() Bounds {
 	return Bounds{
 		QueueMax: 5000, QueueBytesMax: 64 << 20, InFlightBytesMax: logWindowBytes,
 		EntryBytesMax:  1 << 20,
-		EffectBytesMax: 8 << 20, ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
+		EffectBytesMax: kv.ValueBytesMax + shortEffectBytesMax,
+		ClearedKeysMax: 2000, AnswerBytesMax: 8 << 20,
 		PartKeysMax: cost.Slice, Slice: SliceBounds{BytesMax: cost.SliceBytes, KeysMax: cost.Slice},
 		LogKeepEntries: 10_000, LogKeepBytes: 32 << 20,
 		EventBytesMax: 4 << 20, Counts: rangestat.DefaultBounds(),
@@ -124,6 +126,37 @@ func DefaultBounds() Bounds {
 			BytesMax: 16 << 20, ValueBytesMax: 2 << 20, RangeBytesMax: 16 << 20,
 		},
 	}
+}
+
+const (
+	// kindLong is the first kind of the releases whose messages can carry an effect of more
+	// than shortEffectBytesMax.
+	kindLong            = kindFollow
+	shortEffectBytesMax = 8 << 20
+)
+
+// CheckEffect returns kv.ErrTooLarge unless an effect of so many bytes may go into the log. kinds
+// is the highest kind of entry that all nodes can apply.
+func (b *Bounds) CheckEffect(bytes int, kinds wire.EntryKind) error {
+	const text = "%w: its changes take %d bytes of log, the limit is %d"
+	switch {
+	case bytes > b.EffectBytesMax:
+		return fmt.Errorf(text+"; make them in parts", kv.ErrTooLarge, bytes, b.EffectBytesMax)
+	case bytes > shortEffectBytesMax && kinds < kindLong:
+		return fmt.Errorf(text+" until all nodes are known to be upgraded",
+			kv.ErrTooLarge, bytes, shortEffectBytesMax)
+	}
+	return nil
+}
+
+// BoundsFor returns the limits of a node that accepts requests of so many bytes. If these are long,
+// a transaction may return as much as it may write.
+func BoundsFor(bytes int) Bounds {
+	b := DefaultBounds()
+	if 2*bytes > b.AnswerBytesMax {
+		b.AnswerBytesMax = b.EffectBytesMax
+	}
+	return b
 }
 
 // DefaultTiming returns the intervals of a real node, whose ticks are 50 ms apart.

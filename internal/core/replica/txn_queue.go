@@ -3,7 +3,6 @@ package replica
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 
@@ -240,9 +239,8 @@ func (q *queue) evaluatePart(it *pendingTxn) (mvcc.Evaluation, error) {
 // accept takes the result of an evaluation: the transaction fails, or waits for a revision.
 func (q *queue) accept(it *pendingTxn, eval mvcc.Evaluation, err error, out *Output) {
 	effect := mvcc.EffectBytes(eval.Writes)
-	if most := q.cfg.Bounds.EffectBytesMax; err == nil && effect > most {
-		err = fmt.Errorf("%w: it changes %d keys, which takes %d bytes of log, "+
-			"the limit is %d; delete in parts", kv.ErrTooLarge, len(eval.Writes), effect, most)
+	if err == nil {
+		err = q.cfg.Bounds.CheckEffect(effect, q.entryKinds)
 	}
 	if dependsOnState(err) {
 		it.refused, eval, effect, err = err, mvcc.Evaluation{}, 0, nil

@@ -201,15 +201,16 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 		t.prepare(now, t.try.At())
 		return
 	}
+	err = t.try.Evaluate(t.calls.cfg.Bounds.AnswerBytesMax, t.calls.revisions.compacted)
+	if err == nil {
+		err = t.calls.cfg.Bounds.CheckEffect(t.try.Bytes(), t.calls.replicas.entryKinds())
+	}
 	var inactive *mvcc.InactiveLease
-	switch err := t.try.Evaluate(t.calls.cfg.Bounds.AnswerBytesMax, t.calls.revisions.compacted); {
+	switch {
 	case errors.As(err, &inactive):
 		t.activateLease(now, inactive.ID)
 	case err != nil:
 		t.abort(now, err)
-	case t.try.Bytes() > t.calls.cfg.Bounds.EffectBytesMax:
-		t.abort(now, fmt.Errorf("%w: it takes %d bytes of log, the limit is %d",
-			kv.ErrTooLarge, t.try.Bytes(), t.calls.cfg.Bounds.EffectBytesMax))
 	default:
 		t.commitEvaluated(now)
 	}

@@ -36,14 +36,14 @@ func (a *appends) put(m wire.Message) {
 	if last := len(list) - 1; last < 0 {
 		a.roundRobin = append(a.roundRobin, shard)
 	} else if repeats(m.Raft.Msg, list[last].Raft.Msg) {
-		a.count, a.bytes = a.count-1, a.bytes-list[last].SizeHint()
+		a.count, a.bytes = a.count-1, a.bytes-queuedBytes(&list[last])
 		list = list[:last]
 	}
 	if a.byShard == nil {
 		a.byShard = map[kv.ShardID][]wire.Message{}
 	}
 	a.byShard[shard] = append(list, m)
-	a.count, a.bytes = a.count+1, a.bytes+m.SizeHint()
+	a.count, a.bytes = a.count+1, a.bytes+queuedBytes(&m)
 }
 
 // repeats reports whether m carries all the entries of earlier.
@@ -58,7 +58,7 @@ func (a *appends) take(msgs []wire.Message, bytes int) []wire.Message {
 		shard := a.roundRobin[0]
 		list := a.byShard[shard]
 		msgs = append(msgs, list[0])
-		a.count, a.bytes = a.count-1, a.bytes-list[0].SizeHint()
+		a.count, a.bytes = a.count-1, a.bytes-queuedBytes(&list[0])
 		list[0], a.roundRobin = wire.Message{}, a.roundRobin[1:]
 		if len(list) == 1 {
 			delete(a.byShard, shard)

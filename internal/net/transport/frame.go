@@ -94,7 +94,7 @@ func readPayload(r io.Reader, size int) ([]byte, error) {
 	payload := make([]byte, min(size, payloadStepBytes))
 	for done := 0; done < size; {
 		if done == len(payload) {
-			payload = append(payload, make([]byte, min(size-done, done))...)
+			payload = append(payload, make([]byte, min(size-done, 8*done))...)
 		}
 		n, err := io.ReadFull(r, payload[done:])
 		if err != nil {

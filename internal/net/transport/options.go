@@ -70,7 +70,7 @@ type Answers struct {
 // Limits bound the memory and connections that a node uses for its peers.
 type Limits struct {
 	// FrameBytesMax is the largest frame that is sent or accepted, and so the largest
-	// message and the largest pair of a snapshot. Default 16 MiB.
+	// message and the largest pair of a snapshot. Default 80 MiB: an event has two values.
 	FrameBytesMax int
 	// BatchBytes is the size at which a frame of messages is full: no further message
 	// is added. Default 512 KiB.
@@ -163,7 +163,7 @@ type Handler interface {
 }
 
 func (o Options) withDefaults() Options {
-	setDefault(&o.Limits.FrameBytesMax, 16<<20)
+	setDefault(&o.Limits.FrameBytesMax, 2*kv.ValueBytesMax+16<<20)
 	setDefault(&o.Limits.BatchBytes, 512<<10)
 	setDefault(&o.Limits.QueueBytesMax, 64<<20)
 	setDefault(&o.Limits.QueueMessagesMax, 1<<16)

@@ -31,6 +31,12 @@ type queue struct {
 // longResponseBytes is the size at which a range response counts as long.
 const longResponseBytes = 256 << 10
 
+// queuedBytesMax is the most that one message counts in a queue. One with the longest values must
+// fit, and leave room for others.
+const queuedBytesMax = 16 << 20
+
+func queuedBytes(m *wire.Message) int { return min(m.SizeHint(), queuedBytesMax) }
+
 func newQueue(l Limits) *queue {
 	return &queue{
 		bytesMax: l.QueueBytesMax, messagesMax: l.QueueMessagesMax,
@@ -71,7 +77,7 @@ func (q *queue) putLocked(msgs []wire.Message) int {
 			m = Refusal(answer)
 			size = m.SizeHint()
 		}
-		switch {
+		switch size = min(size, queuedBytesMax); {
 		case q.bytes+q.appends.bytes+size > q.bytesMax,
 			len(q.msgs)+q.appends.count == q.messagesMax:
 			return i

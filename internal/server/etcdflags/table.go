@@ -182,7 +182,7 @@ var Flags = []Flag{
 	},
 	{
 		Name: "max-request-bytes", Default: "1572864", Setting: "max-request-bytes",
-		Text: "at most 4 MiB",
+		Text: "more than 32 MiB counts as 32 MiB, with a warning",
 	},
 	{Name: "max-txn-ops", Default: "128", Setting: "max-txn-ops", Text: "at most 100,000"},
 	{
