@@ -85,6 +85,7 @@ func TestScripts(t *testing.T) {
 			"watched":   watched,
 			"answers":   answers,
 			"alarm":     alarm,
+			"agekey":    agekey,
 			"flip":      flip,
 			"unseal":    unseal,
 			"unfinish":  unfinish,

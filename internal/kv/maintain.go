@@ -104,6 +104,8 @@ type BackupStatus struct {
 	To string `json:"to"`
 	// EverySeconds is the interval between backups.
 	EverySeconds int64 `json:"every_seconds"`
+	// Encrypted is true if the node encrypts its backups.
+	Encrypted bool `json:"encrypted,omitempty"`
 	// Time is when the last complete backup started, nil if none is known; Bytes is its size.
 	Time  *time.Time `json:"time,omitempty"`
 	Bytes int64      `json:"bytes,omitempty"`

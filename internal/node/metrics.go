@@ -157,6 +157,7 @@ func (s sink) backups(b *archive.Scheduler, interval time.Duration) {
 	if st.Time != nil {
 		last = float64(st.Time.Unix())
 	}
+	s.put(backupEncrypted, number(st.Encrypted))
 	s.put(backupTime, last)
 	s.put(backupInterval, interval.Seconds())
 	s.put(backupBytes, float64(st.Bytes))

@@ -203,8 +203,9 @@ var (
 			"0 if there is none.")
 	backupInterval = declare("backup_interval_seconds",
 		"Time from the beginning of a backup to that of the next, as backup-every sets it.")
-	backupBytes    = declare("backup_bytes", "Size of the last whole backup.")
-	backupFailures = declare("backup_failures_total", "Backups of this node that have failed.")
+	backupBytes     = declare("backup_bytes", "Size of the last whole backup.")
+	backupEncrypted = declare("backup_encrypted", "1 if this node encrypts its backups.")
+	backupFailures  = declare("backup_failures_total", "Backups of this node that have failed.")
 )
 
 // startTook is reported for the parts log and engine.

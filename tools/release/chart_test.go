@@ -72,6 +72,25 @@ func TestTheChartHasOptions(t *testing.T) {
 	}
 }
 
+func TestTheChartHasARoleAndEncrypts(t *testing.T) {
+	const values = "--set=backup.to=s3://b/p,backup.credentials=web-identity," +
+		"serviceAccount.create=true,serviceAccount.annotations.role=r,restoreKeySecret=private," +
+		"backup.encryptTo={age1a,age1b}"
+	rendered := render(t, values, "--set=restore=s3://b/p/monday")
+	for want, times := range map[string]int{
+		"kind: ServiceAccount": 1, `"role": "r"`: 1, `serviceAccountName: "miruvor"`: 1,
+		"value: web-identity": 2, "--backup-encrypt-to=age1a,age1b": 2, "secretName: private": 1,
+		"--decrypt-with=/etc/miruvor-restore/": 1, "mountPath: /etc/miruvor-restore": 1,
+	} {
+		if got := strings.Count(rendered, want); got != times {
+			t.Errorf("%q is there %d times, want %d", want, got, times)
+		}
+	}
+	if strings.Contains(render(t, values), "secretName: private") {
+		t.Error("pods have the private key after the restore")
+	}
+}
+
 // TestTheChartWritesValuesAsText: Helm reads the numbers of a file as floating-point ones, and
 // Kubernetes takes text alone for variables and labels.
 func TestTheChartWritesValuesAsText(t *testing.T) {
@@ -119,6 +138,7 @@ func TestTheChartRefusesUnknownValues(t *testing.T) {
 // TestTheChartTakesOldValues: helm upgrade --reuse-values has none of those that are new.
 func TestTheChartTakesOldValues(t *testing.T) {
 	if rendered := render(t, "--set", "backup=null,restore=null,affinity=null",
+		"--set", "serviceAccount=null,restoreKeySecret=null",
 		"--set", "stopWaitSeconds=null,initialClusterState=null,unsafeSkipPrepare=null",
 		"--set", "service.annotations=null,spread.skipZoneCheck=null"); rendered != render(t) {
 		t.Errorf("%s", rendered)

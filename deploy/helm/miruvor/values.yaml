@@ -45,10 +45,22 @@ backup:
   keep: 7d
   # A secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_REGION if that is needed.
   secret: ""
+  # A cloud's role in place of keys: web-identity, container or instance. See serviceAccount.
+  credentials: ""
+  # A public age key, or a list of them.
+  encryptTo: ""
 
-# The backup that a new cluster begins with: s3://BUCKET/PREFIX/NAME, with the keys of
-# backup.secret. Nodes that have data make no use of it. Set it to nothing once all are ready.
+# The service account of the nodes, for backup.credentials. By default the namespace's.
+serviceAccount:
+  create: false
+  name: ""           # with create, by default that of the StatefulSet
+  annotations: {}    # such as eks.amazonaws.com/role-arn
+
+# The backup that a new cluster begins with: s3://BUCKET/PREFIX/NAME, with the credentials of
+# backup. Nodes that have data make no use of it. Set it to nothing once all are ready.
 restore: ""
+# If that backup is encrypted: a secret with the private age key as backup.key.
+restoreKeySecret: ""
 # How far above the backup's revision the cluster begins. Double it for each further restore of the
 # same backup.
 restoreBump: 1000000000

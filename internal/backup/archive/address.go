@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,7 +27,7 @@ func IsAddress(text string) bool {
 
 // New returns the archive of an address:
 //
-//	s3://BUCKET[/PREFIX][?endpoint=URL&region=NAME&path-style=true]
+//	s3://BUCKET[/PREFIX][?endpoint=URL&region=NAME&path-style=true&credentials=SOURCE]
 //	file:///PATH, or just the path
 //
 // It does not use the network. Errors are kv.ErrInvalid, and do not repeat the address,
@@ -83,9 +84,12 @@ type bucketAddress struct {
 	region         string
 	// pathStyle is nil to have it chosen by the endpoint.
 	pathStyle *bool
+	// credentials is one of sources.
+	credentials string
 }
 
-// String returns the whole address, so that it means the same elsewhere.
+// String returns the whole address, so that it means the same elsewhere. It leaves out the source
+// of credentials, which each machine chooses for itself.
 func (b *bucketAddress) String() string {
 	options := url.Values{}
 	if endpoint := b.endpoint.String(); endpoint == awsEndpoint(b.region) {
@@ -132,12 +136,15 @@ func parseBucket(address string, getenv func(string) string) (bucketAddress, err
 	endpoint := cmp.Or(getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"),
 		profile["endpoint_url"])
 	b.region = cmp.Or(getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), profile["region"])
+	b.credentials = cmp.Or(getenv(CredentialsEnv), sourceKeys)
 	for name, values := range u.Query() {
 		switch value := values[0]; name {
 		case "endpoint":
 			endpoint = value
 		case "region":
 			b.region = value
+		case "credentials":
+			b.credentials = value
 		case "path-style":
 			is, err := strconv.ParseBool(value)
 			if err != nil {
@@ -145,8 +152,13 @@ func parseBucket(address string, getenv func(string) string) (bucketAddress, err
 			}
 			b.pathStyle = &is
 		default:
-			return b, kv.Invalid("%q is no option; there are endpoint, region and path-style", name)
+			return b, kv.Invalid("%q is no option; there are endpoint, region, path-style and "+
+				"credentials", name)
 		}
+	}
+	if !slices.Contains(sources, b.credentials) {
+		return b, kv.Invalid("credentials, or %s, must be one of %s", CredentialsEnv,
+			strings.Join(sources, ", "))
 	}
 	return b, b.complete(endpoint)
 }

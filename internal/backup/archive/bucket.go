@@ -19,7 +19,10 @@ import (
 type bucket struct {
 	at     bucketAddress
 	client minio.Core
-	// transport is the client's. Tests change how it dials.
+	// credentials caches what provider returns.
+	credentials *credentials.Credentials
+	// provider and transport are the client's. Tests change how they dial.
+	provider  credentials.Provider
 	transport *http.Transport
 }
 
@@ -40,14 +43,19 @@ func newBucket(address string, getenv func(string) string) (Archive, error) {
 		return nil, err
 	}
 	transport.ResponseHeaderTimeout = 0 // each request has a watchdog
+	var provider credentials.Provider = &keys{getenv: getenv}
+	if at.credentials != sourceKeys {
+		provider = newRole(at)
+	}
+	cached := credentials.New(provider)
 	client, err := minio.New(at.endpoint.Host, &minio.Options{
-		Creds: credentials.New(&keys{getenv: getenv}), Secure: isTLS, Transport: transport,
+		Creds: cached, Secure: isTLS, Transport: transport,
 		Region: at.region, BucketLookup: lookup, MaxRetries: retriesMax,
 	})
 	if err != nil {
 		return nil, kv.Invalid("%v", err)
 	}
-	return &bucket{at, minio.Core{Client: client}, transport}, nil
+	return &bucket{at, minio.Core{Client: client}, cached, provider, transport}, nil
 }
 
 // retriesMax is how often a request is tried, over some seconds.
@@ -77,11 +85,13 @@ func (b *bucket) explain(ctx context.Context, err error) error {
 	case minio.NoSuchBucket:
 		meaning = fmt.Sprintf("there is no bucket %s; it is not created", b.at.bucket)
 	case minio.InvalidAccessKeyID, minio.SignatureDoesNotMatch:
-		meaning = "the store does not accept the keys of AWS_ACCESS_KEY_ID and " +
-			"AWS_SECRET_ACCESS_KEY, or of AWS's files"
+		meaning = "the store does not accept " + b.describeCredentials()
 	case minio.AccessDenied:
-		meaning = "the keys may not do that, or there are none: they come from " +
-			"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from ~/.aws/credentials"
+		meaning = "the store does not allow that with " + b.describeCredentials()
+	}
+	if problem.Code == "ExpiredToken" { // earlier than this machine's clock says
+		b.credentials.Expire()
+		err = errUnavailable
 	}
 	if problem.StatusCode >= http.StatusInternalServerError ||
 		problem.StatusCode == http.StatusTooManyRequests || problem.Code == "RequestTimeout" {
@@ -89,6 +99,13 @@ func (b *bucket) explain(ctx context.Context, err error) error {
 	}
 	return kv.Because(err, "%s: %s (%s)", b.at.endpoint.Host, meaning,
 		cmp.Or(problem.Code, "error"))
+}
+
+func (b *bucket) describeCredentials() string {
+	if b.at.credentials == sourceKeys {
+		return "the keys of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or of AWS's files"
+	}
+	return "the role's " + b.at.credentials + " credentials"
 }
 
 // List implements Archive.

@@ -10,8 +10,7 @@ import (
 )
 
 // keys provides the access keys from AWS's variables, or else from its files. They are
-// read again after a minute, so that new ones work without a restart. No server is
-// asked for keys, such as an instance's metadata service.
+// read again after a minute, so that new ones work without a restart.
 type keys struct {
 	getenv func(string) string
 	read   time.Time
@@ -41,7 +40,8 @@ func (k *keys) RetrieveWithCredContext(*credentials.CredContext) (credentials.Va
 	}
 	if v.AccessKeyID == "" || v.SecretAccessKey == "" {
 		return credentials.Value{}, errors.New("there are no keys for the store: set " +
-			"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write them to ~/.aws/credentials")
+			"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write them to ~/.aws/credentials. " +
+			"For a cloud's role, set " + CredentialsEnv + " to web-identity, container or instance")
 	}
 	return v, nil
 }

@@ -15,9 +15,10 @@
 //  1. List and Open show complete backups only.
 //  2. A cluster removes only backups that have its Owner in their name, and never the newest.
 //  3. Only files named like a backup or its history are ever removed.
-//  4. Only the store of the address is contacted; Amazon's by its dual-stack host name. Keys
-//     come from the environment and AWS's files, and are neither logged nor shown.
+//  4. Only the store of the address is contacted, Amazon's by its dual-stack host name, and the
+//     source of credentials if the user names one. Credentials are neither logged nor shown.
 //  5. Every request to a store has a timeout.
+//  6. Listing and retention go by names alone, so encrypted backups need no key for them.
 package archive
 
 import (

@@ -10,7 +10,8 @@ import (
 
 // Backup is a backup that was found, open to be read. The caller closes it.
 type Backup struct {
-	io.ReadCloser
+	io.Reader
+	io.Closer
 	// Name is the backup's name in messages, Bytes its size.
 	Name  string
 	Bytes int64
@@ -68,5 +69,5 @@ func open(ctx context.Context, a Archive, name string) (Backup, error) {
 		return Backup{}, err
 	}
 	place, _, _ := strings.Cut(a.String(), "?")
-	return Backup{content, strings.TrimSuffix(place, "/") + "/" + name, size}, nil
+	return Backup{content, content, strings.TrimSuffix(place, "/") + "/" + name, size}, nil
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/backup/encryption"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -31,6 +32,9 @@ func (o Owner) owns(name string) bool {
 
 // Past is one cluster's backups in an archive, with the histories that follow them.
 type Past struct {
+	// Identities decrypt the files that are encrypted.
+	Identities encryption.Identities
+
 	in Archive
 	// files is sorted by time and revision, and is not empty.
 	files []File
@@ -41,7 +45,7 @@ type Past struct {
 func FindPast(ctx context.Context, address string) (Past, error) {
 	if in, name, err := split(address); err == nil {
 		if f, ok := parseName(name); ok {
-			return Past{in, []File{f}}, nil
+			return Past{in: in, files: []File{f}}, nil
 		}
 	}
 	in, err := New(address)
@@ -57,14 +61,26 @@ func FindPast(ctx context.Context, address string) (Past, error) {
 		return Past{}, err
 	}
 	files = slices.DeleteFunc(files, func(f File) bool { return !last.mayOwn(f) })
-	return Past{in, files}, nil
+	return Past{in: in, files: files}, nil
+}
+
+// open opens the plaintext of a backup or a history.
+func (p Past) open(ctx context.Context, name string) (Backup, error) {
+	b, err := open(ctx, p.in, name)
+	if err != nil {
+		return Backup{}, err
+	}
+	if b.Reader, _, err = p.Identities.Decrypt(b.Name, b.Reader); err != nil {
+		return Backup{}, errors.Join(err, b.Close())
+	}
+	return b, nil
 }
 
 // errNoHistory is the error of a backup that no history follows.
 var errNoHistory = errors.New("no history follows the backup")
 
 func (p Past) openHistory(ctx context.Context, f File) (Backup, error) {
-	history, err := open(ctx, p.in, historyName(f.Name))
+	history, err := p.open(ctx, historyName(f.Name))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w at revision %d, %s. Nodes with --backup-history write it with "+
 			"the next backup, unless it is compacted by then", errNoHistory, int64(f.Revision),
@@ -86,7 +102,7 @@ func (p Past) Write(
 			"an earlier one from miruvor backup list, if there is one", int64(at),
 			int64(f.Revision), f.Name)
 	}
-	start, err := open(ctx, p.in, f.Name)
+	start, err := p.open(ctx, f.Name)
 	if err != nil {
 		return backup.Summary{}, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/backup/encryption"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/timeline"
 )
@@ -27,6 +28,8 @@ type Plan struct {
 	Keep time.Duration
 	// History is true if the changes between each two backups are kept as well.
 	History bool
+	// EncryptTo is empty if backups and histories are not encrypted.
+	EncryptTo encryption.Recipients
 }
 
 // The bounds of the settings.
@@ -46,6 +49,15 @@ func (p *Plan) Check() error {
 		return kv.Invalid("backup-keep: %v must be an age, or 0 to keep all", p.Keep)
 	}
 	return nil
+}
+
+// create writes a file to the archive, encrypted if the plan asks for it.
+func (p *Plan) create(
+	ctx context.Context, name string, size int64, fill func(io.Writer) error,
+) error {
+	return p.To.Create(ctx, name, size, func(w io.Writer) error {
+		return p.EncryptTo.Encrypt(w, fill)
+	})
 }
 
 // Cluster is the cluster that a Scheduler backs up.
@@ -132,7 +144,8 @@ func (s *Scheduler) Run(ctx context.Context) {
 
 // choose returns the node that should take backups, or 0. A node that is taking one keeps
 // the job. Otherwise, among the ready nodes with a plan, it prefers one without a
-// failure, then the system shard's leader, then the first.
+// failure, then the system shard's leader, then the first. If any node encrypts, those that don't
+// are left out.
 func choose(answers []kv.StatusAnswer) kv.NodeID {
 	var leader kv.NodeID
 	var term uint64
@@ -148,6 +161,11 @@ func choose(answers []kv.StatusAnswer) kv.NodeID {
 		if b := a.Status.Backups; a.Err == nil && b != nil && (a.Status.Ready || b.Running) {
 			candidates = append(candidates, a)
 		}
+	}
+	if slices.ContainsFunc(answers, encrypts) {
+		candidates = slices.DeleteFunc(candidates, func(a *kv.StatusAnswer) bool {
+			return !encrypts(*a)
+		})
 	}
 	if len(candidates) == 0 {
 		return 0
@@ -168,6 +186,10 @@ func choose(answers []kv.StatusAnswer) kv.NodeID {
 	return slices.MinFunc(candidates, func(a, b *kv.StatusAnswer) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Node, b.Node))
 	}).Node
+}
+
+func encrypts(a kv.StatusAnswer) bool {
+	return a.Status.Backups != nil && a.Status.Backups.Encrypted
 }
 
 // learn updates the newest backup from other nodes' statuses.
@@ -333,7 +355,7 @@ func (s *Scheduler) write(
 	begun = time.Now().UTC().Truncate(time.Second)
 	opts := backup.Options{Time: begun, Revision: now.Revision, Users: s.users}
 	name := NameOf(owner, begun, now.Revision)
-	err = s.plan.To.Create(ctx, name, size, func(w io.Writer) (err error) {
+	err = s.plan.create(ctx, name, size, func(w io.Writer) (err error) {
 		if sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, opts); err != nil {
 			return err
 		}
@@ -373,7 +395,7 @@ func (s *Scheduler) writeHistory(
 		if err != nil {
 			return err
 		}
-		return s.plan.To.Create(ctx, historyName(last.Name), size, func(w io.Writer) error {
+		return s.plan.create(ctx, historyName(last.Name), size, func(w io.Writer) error {
 			_, err := backup.WriteHistory(ctx, retryingStore{s.cluster}, w, last.Revision, next,
 				backup.Options{Users: s.users, Times: times})
 			return err
@@ -441,7 +463,7 @@ func (s *Scheduler) Status() *kv.BackupStatus {
 	defer s.mu.Unlock()
 	st := &kv.BackupStatus{
 		To: s.plan.To.String(), EverySeconds: int64(s.plan.Every.Seconds()), Running: s.running,
-		Bytes: s.bytes, Problem: s.problem,
+		Bytes: s.bytes, Problem: s.problem, Encrypted: len(s.plan.EncryptTo) > 0,
 	}
 	since := s.began
 	if !s.last.IsZero() && !InFuture(s.last) { // the clock may have been set back since

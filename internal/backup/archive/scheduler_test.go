@@ -32,6 +32,7 @@ func answer(node kv.NodeID, leads bool, b *kv.BackupStatus) kv.StatusAnswer {
 func TestChoose(t *testing.T) {
 	well, running, failing := &kv.BackupStatus{}, &kv.BackupStatus{Running: true},
 		&kv.BackupStatus{Problem: "no answer"}
+	encrypted := &kv.BackupStatus{Encrypted: true}
 	silent := answer(2, true, well)
 	silent.Err = errors.New("silent")
 	starting := answer(2, true, well)
@@ -52,6 +53,7 @@ func TestChoose(t *testing.T) {
 		{"all fail", answers{answer(1, false, failing), answer(2, true, failing)}, 2},
 		{"the leader is down", answers{silent, answer(4, false, well), answer(3, false, well)}, 3},
 		{"the leader starts", answers{starting, answer(4, false, well)}, 4},
+		{"only one encrypts", answers{answer(1, true, well), answer(2, false, encrypted)}, 2},
 		{"nobody", answers{answer(1, true, nil)}, 0},
 	} {
 		if got := choose(test.answers); got != test.want {

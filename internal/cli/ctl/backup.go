@@ -13,7 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup"
-	"github.com/miruvor/miruvor/internal/backup/archive"
+	"github.com/miruvor/miruvor/internal/backup/encryption"
 	"github.com/miruvor/miruvor/internal/backup/tempfile"
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
@@ -26,6 +26,8 @@ type backupCommand struct {
 	at             *term.At
 	revision       int64
 	from           string
+	encryptTo      []string
+	recipients     encryption.Recipients
 }
 
 // The formats of a backup.
@@ -57,6 +59,7 @@ needed; miruvor backup changes shows what is there.
 --format etcd writes a snapshot of etcd, as etcdctl snapshot save does, with the history
 since the last compaction. etcdutl snapshot restore makes an etcd of it.`,
 		Example: `  miruvor backup miruvor-monday.backup
+  miruvor backup monday.backup --encrypt-to "$(age-keygen -y backup.key)"
   miruvor backup - | ssh elsewhere 'cat > miruvor.backup'
   miruvor backup before.backup --at '10 minutes ago'
   miruvor backup before.backup --revision 81233 --from s3://bucket/prefix
@@ -69,6 +72,9 @@ since the last compaction. etcdutl snapshot restore makes an etcd of it.`,
 	b.at = term.AddAt(cmd, "keys as of this time")
 	cmd.Flags().StringVar(&b.from, "from", "",
 		"s3://BUCKET/PREFIX or a folder that has the revision")
+	cmd.Flags().StringSliceVar(&b.encryptTo, "encrypt-to", nil,
+		"encrypt for these public age keys, or files of them")
+	offline.AddDecryption(cmd)
 	term.AddChoice(cmd, b.format, "format", "", "form of the file")
 	term.AddChoice(cmd, b.output, "output", "o", "output format")
 	cmd.AddGroup(&cobra.Group{ID: term.GroupClient, Title: "Commands:"})
@@ -85,6 +91,9 @@ func (b *backupCommand) run(cmd *cobra.Command, args []string) error {
 	}
 	if b.revision != 0 && b.format.Value == formatEtcd {
 		return term.Usagef("--revision is for backups of Miruvor: leave out --format etcd")
+	}
+	if err := b.parseRecipients(cmd); err != nil {
+		return err
 	}
 	if b.from != "" {
 		return term.Ended(cmd.Context(), b.fromArchive(cmd, args[0]))
@@ -113,6 +122,16 @@ func (b *backupCommand) run(cmd *cobra.Command, args []string) error {
 	return offline.PrintBackup(cmd.OutOrStdout(), b.output, args[0], sum)
 }
 
+func (b *backupCommand) parseRecipients(cmd *cobra.Command) (err error) {
+	if len(b.encryptTo) == 0 && cmd.Flags().Changed("encrypt-to") {
+		return term.Usagef("--encrypt-to is empty; leave it out for an unencrypted backup")
+	}
+	if b.recipients, err = encryption.ParseRecipients(b.encryptTo); err != nil {
+		return term.Usagef("--encrypt-to: %w", err)
+	}
+	return nil
+}
+
 // fromArchive writes a file from a backup and the history that follows it.
 func (b *backupCommand) fromArchive(cmd *cobra.Command, path string) error {
 	if b.revision == 0 && !b.at.Given() {
@@ -121,7 +140,7 @@ func (b *backupCommand) fromArchive(cmd *cobra.Command, path string) error {
 	if path == term.StandardInput {
 		return term.Usagef("--from writes a file, not standard output")
 	}
-	past, err := archive.FindPast(cmd.Context(), b.from)
+	past, err := offline.FindPast(cmd, b.from)
 	if err != nil {
 		return err
 	}
@@ -129,9 +148,11 @@ func (b *backupCommand) fromArchive(cmd *cobra.Command, path string) error {
 		return err
 	}
 	var sum backup.Summary
-	err = tempfile.CreateWhole(path, func(file *os.File) (err error) {
-		sum, err = past.Write(cmd.Context(), file, kv.Revision(b.revision), filepath.Dir(path))
-		return err
+	err = tempfile.CreateWhole(path, func(file *os.File) error {
+		return b.recipients.Encrypt(file, func(w io.Writer) (err error) {
+			sum, err = past.Write(cmd.Context(), w, kv.Revision(b.revision), filepath.Dir(path))
+			return err
+		})
 	})
 	if err != nil {
 		return err
@@ -198,7 +219,7 @@ func (b *backupCommand) fill(
 
 func (b *backupCommand) write(
 	cmd *cobra.Command, client *httpclient.Client, out io.Writer,
-) (backup.Summary, error) {
+) (sum backup.Summary, err error) {
 	bar := &term.Meter{}
 	defer func() { bar.End() }()
 	opts := backup.Options{Revision: kv.Revision(b.revision)}
@@ -215,7 +236,11 @@ func (b *backupCommand) write(
 			bar.Set(p.Keys)
 		}
 	}
-	return backup.Write(cmd.Context(), storeWithTimeout{client, b.timeout}, out, opts)
+	err = b.recipients.Encrypt(out, func(w io.Writer) (err error) {
+		sum, err = backup.Write(cmd.Context(), storeWithTimeout{client, b.timeout}, w, opts)
+		return err
+	})
+	return sum, err
 }
 
 // storeWithTimeout is a store with a timeout for each request.

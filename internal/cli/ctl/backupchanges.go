@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/miruvor/miruvor/internal/backup/archive"
+	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -31,12 +31,13 @@ the oldest first. That needs no cluster. It finds the revision of a mistake; mir
 	w.keyRange = addKeyRange(cmd)
 	w.at = term.AddAt(cmd, "start with the changes after this time")
 	cmd.Flags().Int64Var(&w.revision, "revision", 0, "first revision, 0 for the oldest")
+	offline.AddDecryption(cmd)
 	term.AddChoice(cmd, w.output, "output", "o", "output format")
 	return cmd
 }
 
 func printKeptChanges(cmd *cobra.Command, w *watchCommand, place string) error {
-	past, err := archive.FindPast(cmd.Context(), place)
+	past, err := offline.FindPast(cmd, place)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/offline"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
 // snapshot writes an etcd snapshot, which a node creates.
@@ -33,15 +34,26 @@ func (b *backupCommand) snapshot(
 		if term.IsTerminal(cmd.OutOrStdout()) {
 			return term.Usagef("standard output is a terminal, which can't hold a backup")
 		}
-		return b.fetch(cmd, node, cmd.OutOrStdout())
+		return b.recipients.Encrypt(cmd.OutOrStdout(), func(w io.Writer) error {
+			return b.fetch(cmd, node, w)
+		})
 	}
 	var sum etcdfile.Summary
 	err := tempfile.CreateWhole(path, func(file *os.File) error {
-		err := b.fetch(cmd, node, file)
-		if err == nil {
-			sum, err = etcdfile.Read(path, file, etcdfile.Sink{})
-		}
-		return err
+		return b.recipients.Encrypt(file, func(w io.Writer) (err error) {
+			plain := file
+			if len(b.recipients) > 0 { // a snapshot can only be verified as a whole
+				if plain, err = filesort.Temporary(""); err != nil {
+					return err
+				}
+				defer filesort.Discard(plain)
+				w = io.MultiWriter(w, plain)
+			}
+			if err = b.fetch(cmd, node, w); err == nil {
+				sum, err = etcdfile.Read(path, plain, etcdfile.Sink{})
+			}
+			return err
+		})
 	})
 	if err != nil {
 		return err

@@ -63,6 +63,7 @@ func newImport() *cobra.Command {
 	}
 	m.Remote, m.KeySyntax = AddRemote(cmd), term.AddKeySyntax(cmd)
 	m.from.add(cmd)
+	offline.AddDecryption(cmd)
 	m.options.Limits = kv.DefaultLimits
 	flags, o := cmd.Flags(), &m.options
 	flags.StringVar(&m.prefix, "prefix", "", "only the keys that begin with this")

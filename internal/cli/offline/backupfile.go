@@ -75,8 +75,24 @@ func isBackup(path string) bool {
 	return err == nil && !info.IsDir()
 }
 
-// OpenBackup opens a backup for reading.
+// OpenBackup opens a backup for reading, and decrypts it if it is encrypted.
 func OpenBackup(cmd *cobra.Command, path string) (*term.Input, error) {
+	ids, err := Identities(cmd)
+	if err != nil {
+		return nil, err
+	}
+	in, err := openStored(cmd, path)
+	if err != nil {
+		return nil, err
+	}
+	if err := decrypt(in, ids); err != nil {
+		in.Close()
+		return nil, term.Ended(cmd.Context(), err)
+	}
+	return in, nil
+}
+
+func openStored(cmd *cobra.Command, path string) (*term.Input, error) {
 	if stdin, ok := cmd.InOrStdin().(*os.File); ok && path == term.StandardInput &&
 		term.IsTerminal(stdin) {
 		return nil, term.Usagef("standard input is a terminal; a backup comes from a pipe or a "+

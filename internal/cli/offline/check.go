@@ -41,6 +41,7 @@ problem.`,
 		},
 		RunE: c.run,
 	}
+	AddDecryption(cmd)
 	term.AddChoice(cmd, c.output, "output", "o", "output format")
 	return cmd
 }

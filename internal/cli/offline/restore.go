@@ -85,6 +85,7 @@ func newRestore() *cobra.Command {
 	cmd.Flags().BoolVar(&r.ifEmpty, "if-empty", false,
 		"do nothing if the data directory holds a node already,\n"+
 			"or if the node only joins a cluster")
+	AddDecryption(cmd)
 	term.AddChoice(cmd, r.output, "output", "o", "output format")
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		f.Hidden = !slices.Contains(restoreFlags, f.Name)
@@ -97,7 +98,7 @@ var restoreFlags = []string{
 	"at", "revision",
 	"name", "data", "initial-cluster", "initial-cluster-token", "initial-shards", "split-at",
 	"replicas", "storage-engine", "config", "bump-revision", "without-users",
-	"if-empty", "output", "help",
+	"if-empty", decryptFlag, "output", "help",
 }
 
 func (r *restoreCommand) run(cmd *cobra.Command, args []string) error {

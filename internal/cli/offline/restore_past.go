@@ -14,7 +14,7 @@ import (
 )
 
 // open returns the backup to restore. With --at or --revision, it builds that in a temporary file
-// from the backups and changes in a place.
+// from the backups and changes in a place, with the command's keys to decrypt them.
 func (r *restoreCommand) open(
 	cmd *cobra.Command, c *node.Config, place string,
 ) (*term.Input, error) {
@@ -57,5 +57,8 @@ func (r *restoreCommand) open(
 
 // FindPast returns the backups and changes in a place.
 func FindPast(cmd *cobra.Command, place string) (past archive.Past, err error) {
-	return archive.FindPast(cmd.Context(), place)
+	if past, err = archive.FindPast(cmd.Context(), place); err == nil {
+		past.Identities, err = Identities(cmd)
+	}
+	return past, err
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/miruvor/miruvor/internal/cli/term"
 )
 
-// spool is a backup from a pipe. A restore reads it twice, so at the first read it is
-// verified and copied to an unnamed file. The file is in the node's future data
+// spool is a backup that can be read only once. A restore reads it twice, so at the first read
+// it is verified and copied to an unnamed file. The file is in the node's future data
 // directory, which needs room for both.
 type spool struct {
 	from *term.Input

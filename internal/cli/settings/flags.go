@@ -239,12 +239,16 @@ func AddCompaction(cmd *cobra.Command, c *config.Config) {
 
 func (f flags) backups() {
 	f.add(&f.c.BackupTo, "backup-to", "s3://BUCKET/PREFIX or a folder for automatic backups.\n"+
-		"Credentials come from AWS_ACCESS_KEY_ID and\nAWS_SECRET_ACCESS_KEY, or ~/.aws/credentials")
+		"Credentials come from AWS_ACCESS_KEY_ID and\n"+
+		"AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials;\n"+
+		"or add ?credentials=web-identity, container or instance")
 	f.add(&f.c.BackupEvery, "backup-every", "interval between backups")
 	f.add(&f.c.BackupKeep, "backup-keep",
 		"age at which backups are removed, but never the last one;\n0 keeps all")
 	f.add(&f.c.BackupHistory, "backup-history",
 		"also keep all changes between two backups, to restore\nany revision")
+	f.add(&f.c.BackupEncryptTo, "backup-encrypt-to",
+		"encrypt backups for these public age keys, or files of them")
 	f.cmd.Flag("backup-every").DefValue = "1h"
 	f.cmd.Flag("backup-keep").DefValue = "7d"
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/miruvor/miruvor/internal/backup/archive"
 	"github.com/miruvor/miruvor/internal/cli/term"
 	"github.com/miruvor/miruvor/internal/notation"
 )
@@ -52,6 +53,7 @@ func (s *Settings) checkVariables(variables map[string]string, given map[string]
 var ownVariables = []string{
 	term.EndpointsEnv, term.FromUserEnv, term.EnvName("user"), term.EnvName("password"),
 	term.EnvName("cacert"), term.EnvName("cert"), term.EnvName("key"),
+	term.DecryptWithEnv, archive.CredentialsEnv,
 }
 
 // Unread returns the variables that match flags of cmd, which reads no variables, each

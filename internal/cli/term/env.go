@@ -34,6 +34,7 @@ func Variable(value string) string {
 
 // Variables of client commands.
 const (
-	EndpointsEnv = EnvPrefix + "ENDPOINTS"
-	FromUserEnv  = EnvPrefix + "FROM_USER"
+	EndpointsEnv   = EnvPrefix + "ENDPOINTS"
+	FromUserEnv    = EnvPrefix + "FROM_USER"
+	DecryptWithEnv = EnvPrefix + "DECRYPT_WITH"
 )

@@ -21,11 +21,12 @@ type Input struct {
 	io.Reader
 	// Name is its name in messages.
 	Name string
-	// File is nil if the input can be read only once. Size is then -1.
+	// File is nil if the input can be read only once. Size is -1 if unknown.
 	File *os.File
 	Size int64
-	// archived is nil if the input is not from an archive.
-	archived io.Closer
+	// opened is what Close closes, if anything.
+	opened     io.Closer
+	isArchived bool
 }
 
 // OpenInput opens the file at path, or standard input for "-".
@@ -47,7 +48,7 @@ func OpenInput(cmd *cobra.Command, path string) (*Input, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := &Input{Reader: &interruptible{ctx, file}, Name: path, File: file, Size: -1}
+	in := &Input{Reader: &interruptible{ctx, file}, Name: path, File: file, Size: -1, opened: file}
 	if info, err := file.Stat(); err == nil {
 		in.Size = info.Size()
 	}
@@ -60,13 +61,15 @@ func OpenArchived(ctx context.Context, address string) (*Input, error) {
 	if err != nil {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
-	return &Input{Reader: found, Name: found.Name, Size: found.Bytes, archived: found}, nil
+	return &Input{
+		Reader: found, Name: found.Name, Size: found.Bytes, opened: found, isArchived: true,
+	}, nil
 }
 
 // Label returns the input's name for the output: the path as given, or the backup that
 // was found there.
 func (in *Input) Label(path string) string {
-	if in.archived != nil {
+	if in.isArchived {
 		return in.Name
 	}
 	return path
@@ -74,11 +77,8 @@ func (in *Input) Label(path string) string {
 
 // Close closes the file. It was only read, so errors don't matter.
 func (in *Input) Close() {
-	if in.File != nil {
-		_ = in.File.Close()
-	}
-	if in.archived != nil {
-		_ = in.archived.Close()
+	if in.opened != nil {
+		_ = in.opened.Close()
 	}
 }
 

@@ -216,6 +216,7 @@ func mergeBackups(a, b *kv.BackupStatus) *kv.BackupStatus {
 	}
 	merged := *a
 	merged.Problem = cmp.Or(a.Problem, b.Problem)
+	merged.Encrypted = a.Encrypted && b.Encrypted
 	merged.FutureTime = cmp.Or(a.FutureTime, b.FutureTime)
 	return &merged
 }

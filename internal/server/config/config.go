@@ -95,6 +95,7 @@ type Config struct {
 	BackupTo                string
 	BackupEvery, BackupKeep time.Duration
 	BackupHistory           bool
+	BackupEncryptTo         []string
 
 	// Requests.
 	ReadMode                   string // lease or quorum

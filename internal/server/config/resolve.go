@@ -14,6 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup/archive"
+	"github.com/miruvor/miruvor/internal/backup/encryption"
 	"github.com/miruvor/miruvor/internal/core/control"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -169,7 +170,12 @@ func (r *resolver) backups() archive.Plan {
 	}
 	to, err := archive.New(r.BackupTo)
 	r.refuseIf(err != nil, "--backup-to: %w", err)
-	return archive.Plan{To: to, Every: r.BackupEvery, Keep: r.BackupKeep, History: r.BackupHistory}
+	recipients, err := encryption.ParseRecipients(r.BackupEncryptTo)
+	r.refuseIf(err != nil, "--backup-encrypt-to: %w", err)
+	return archive.Plan{
+		To: to, Every: r.BackupEvery, Keep: r.BackupKeep, History: r.BackupHistory,
+		EncryptTo: recipients,
+	}
 }
 
 // zone returns the label zone. It may be empty, as from a template on a machine without one.

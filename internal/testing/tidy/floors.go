@@ -62,6 +62,7 @@ var floors = map[string]int{
 	"internal/api/etcdapi":       8,  // etcd's gRPC services over kv.Store
 	"internal/auth":              3,  // users and roles, and what they may do
 	"internal/backup":            4,  // the file of a backup
+	"internal/backup/encryption": 0,  // backups in age's format
 	"internal/backup/archive":    5,  // where backups are kept, and when they are made
 	"internal/api/dashboard":     0,  // a page for browsers
 	"internal/backup/etcddir":    6,  // the data directory of etcd

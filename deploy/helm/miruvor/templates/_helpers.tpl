@@ -98,6 +98,9 @@ volume finds the cluster at the pods that came later. */}}
 - {{ printf "--backup-to=%s" .to | quote }}
 - --backup-every={{ .every | default "1h" }}
 - --backup-keep={{ .keep | default "7d" }}
+{{- with .encryptTo }}
+- {{ printf "--backup-encrypt-to=%s" (include "miruvor.text" .) | quote }}
+{{- end }}
 {{- end }}{{ end }}
 {{- end }}
 
@@ -126,6 +129,10 @@ volume finds the cluster at the pods that came later. */}}
 - name: {{ . }}_FILE
   value: /etc/miruvor-store/{{ . }}
 {{- end }}
+{{- end }}{{ end }}
+{{- with .Values.backup }}{{ with .credentials }}
+- name: MIRUVOR_S3_CREDENTIALS
+  value: {{ . }}
 {{- end }}{{ end }}
 {{- range $setting, $value := .Values.settings }}
 - name: {{ include "miruvor.variable" $setting }}

@@ -32,6 +32,12 @@ x-node: &node
     MIRUVOR_BACKUP_TO: {{ .to | replace "$" "$$" | quote }}
     MIRUVOR_BACKUP_EVERY: {{ .every | default "1h" | quote }}
     MIRUVOR_BACKUP_KEEP: {{ .keep | default "7d" | quote }}
+    {{- with .encryptTo }}
+    MIRUVOR_BACKUP_ENCRYPT_TO: {{ include "miruvor.text" . | quote }}
+    {{- end }}
+    {{- with .credentials }}
+    MIRUVOR_S3_CREDENTIALS: {{ . }}
+    {{- end }}
     # These come from the environment of docker compose.
     AWS_ACCESS_KEY_ID:
     AWS_SECRET_ACCESS_KEY:

@@ -12,6 +12,7 @@
 {{- fail (printf "before Kubernetes 1.35 pods do not know their zone, so with %v pods one zone may get most of a shard's %d replicas. Set replicas and settings.replicas to the same odd number, or spread.skipZoneCheck=true if there is one zone or you label the pods yourself: see Zones in docs/guide/helm.md" .Values.replicas $copies) }}
 {{- end }}
 {{- $stopWait := .Values.stopWaitSeconds | default 86400 | int }}
+{{- $restoreKey := and .Values.restore .Values.restoreKeySecret }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -35,6 +36,9 @@ spec:
       annotations: {{- include "miruvor.texts" . | trim | nindent 8 }}
       {{- end }}
     spec:
+      {{- with .Values.serviceAccount }}{{ if or .create .name }}
+      serviceAccountName: {{ .name | default $name | quote }}
+      {{- end }}{{ end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ add $stopWait 60 }}
@@ -138,6 +142,9 @@ spec:
             - restore
             - {{ .Values.restore | quote }}
             - --if-empty
+            {{- if $restoreKey }}
+            - --decrypt-with=/etc/miruvor-restore/backup.key
+            {{- end }}
             - --bump-revision={{ include "miruvor.text" (.Values.restoreBump | default 1000000000) }}
             {{- include "miruvor.args" . | nindent 12 }}
           env: {{- include "miruvor.env" . | nindent 12 }}
@@ -147,11 +154,16 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext: {{- include "miruvor.confined" . | nindent 12 }}
           volumeMounts: {{- include "miruvor.mounts" . | nindent 12 }}
+            {{- if $restoreKey }}
+            - name: restore-key
+              mountPath: /etc/miruvor-restore
+              readOnly: true
+            {{- end }}
       {{- end }}
       {{- $store := dig "secret" "" (.Values.backup | default dict) }}
-      {{- if or .Values.tls.secret $store }}
+      {{- if or .Values.tls.secret $store $restoreKey }}
       volumes:
-        {{- range $volume, $secret := dict "tls" .Values.tls.secret "store" $store }}
+        {{- range $volume, $secret := dict "tls" .Values.tls.secret "store" $store "restore-key" $restoreKey }}
         {{- if $secret }}
         - name: {{ $volume }}
           secret:
