@@ -30,8 +30,8 @@ fuzz: ## every fuzz target for a while: FUZZTIME=20s
 bench: ## all benchmarks
 	go test -run '^$$' -bench . -benchmem ./...
 
-release: ## archives, packages, images and the Helm chart, in dist/
-	cd tools && go run ./release -root .. -out ../dist
+release: ## archives, packages, images and the Helm chart, in dist/: SYSTEMS=linux/amd64 for one
+	cd tools && go run ./release -root .. -out ../dist $(if $(SYSTEMS),-systems '$(SYSTEMS)')
 
 fmt: ## format the source with gofumpt
 	go tool -modfile=tools/go.mod gofumpt -w .

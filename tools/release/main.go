@@ -16,6 +16,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -24,13 +25,14 @@ import (
 	"time"
 )
 
+var allSystems = []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64"}
+
 func main() {
-	out := flag.String("out", "dist", "directory to write to; it must be new or empty")
+	out := flag.String("out", "dist", "directory to write to; an earlier release in it is replaced")
 	root := flag.String("root", ".", "the module's directory")
-	only := flag.String("systems", "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64",
-		"systems to build for")
+	only := flag.String("systems", strings.Join(allSystems, ","), "systems to build for")
 	flag.Parse()
-	if err := run(*root, *out, strings.Split(*only, ",")); err != nil {
+	if err := run(*root, *out, strings.Fields(strings.ReplaceAll(*only, ",", " "))); err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}
@@ -50,8 +52,12 @@ type release struct {
 }
 
 func run(root, out string, systems []string) error {
-	if entries, err := os.ReadDir(out); err == nil && len(entries) > 0 {
-		return fmt.Errorf("%s is not empty", out)
+	isUnknown := func(system string) bool { return !slices.Contains(allSystems, system) }
+	if len(systems) == 0 || slices.ContainsFunc(systems, isUnknown) {
+		return fmt.Errorf("the systems must be some of %s", strings.Join(allSystems, ", "))
+	}
+	if _, err := earlierRelease(out); err != nil {
+		return err
 	}
 	binaries, err := buildAll(root, systems)
 	if err != nil {
@@ -119,18 +125,49 @@ func (r *release) makeAll(binaries []binary) (map[string][]byte, error) {
 // and rpm.
 func (r *release) packageVersion() string { return strings.ReplaceAll(r.version, "-", "~") }
 
-// write writes the files, and their checksums as sha256sum has them.
+const sumsFile = "SHA256SUMS"
+
+// earlierRelease returns the files in out that its checksums list. Any other file is an error,
+// unless it is hidden.
+func earlierRelease(out string) (names []string, err error) {
+	entries, err := os.ReadDir(out)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	sums, _ := os.ReadFile(filepath.Join(out, sumsFile)) // without it, all files are others'
+	isOurs := strings.Contains(string(sums), "  miruvor")
+	for _, e := range entries {
+		switch name := e.Name(); {
+		case name[0] == '.', isOurs && name == sumsFile:
+		case isOurs && strings.Contains(string(sums), "  "+name+"\n"):
+			names = append(names, name)
+		default:
+			return nil, fmt.Errorf("%s has %s, which no release has made: move it away", out, name)
+		}
+	}
+	return names, nil
+}
+
+// write replaces an earlier release by the files, and their checksums as sha256sum has them.
 func write(out string, made map[string][]byte) error {
+	old, err := earlierRelease(out)
+	for _, name := range old {
+		err = errors.Join(err, os.Remove(filepath.Join(out, name)))
+	}
+	if err != nil {
+		return err
+	}
 	var sums strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(made)) {
 		fmt.Fprintf(&sums, "%x  %s\n", sha256.Sum256(made[name]), name)
 	}
-	made["SHA256SUMS"] = []byte(sums.String())
+	made[sumsFile] = []byte(sums.String())
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
-	for name, data := range made {
-		if err := os.WriteFile(filepath.Join(out, name), data, 0o644); err != nil {
+	// The checksums sort first, so the next run recognizes what an interrupted one leaves.
+	for _, name := range slices.Sorted(maps.Keys(made)) {
+		if err := os.WriteFile(filepath.Join(out, name), made[name], 0o644); err != nil {
 			return err
 		}
 	}
