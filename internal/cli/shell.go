@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"strings"
 	"text/tabwriter"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -22,12 +23,13 @@ import (
 const shellText = `Run client commands one after the other, without "miruvor" before them:
 
   miruvor> put greeting hello
+  miruvor> put user/ann {"age": 41}
   miruvor> scan gre
 
 The tab key completes commands, flags and keys, or else says what the command takes. The
-arrow keys find earlier lines. Ctrl-C ends a command that runs; exit or Ctrl-D ends the
-shell. The flags given here hold for all commands. If standard input is no terminal, its
-lines are run.`
+arrow keys find earlier lines, and Ctrl-R searches them. Ctrl-C ends a command that runs;
+exit or Ctrl-D ends the shell. Quotes work as in sh, but JSON needs none around it. The
+flags given here hold for all commands. If standard input is no terminal, its lines are run.`
 
 // shell runs commands that a user types.
 type shell struct {
@@ -56,13 +58,7 @@ func (s *shell) run(cmd *cobra.Command, _ []string) error {
 	}
 	// Ctrl-C is for the commands. Otherwise the first one would end the shell.
 	signal.Reset(os.Interrupt)
-	terminal := xterm.NewTerminal(screenAndKeys{file, cmd.OutOrStdout()}, "miruvor> ")
-	terminal.AutoCompleteCallback = func(line string, pos int, key rune) (string, int, bool) {
-		if key != '\t' {
-			return "", 0, false
-		}
-		return s.complete(terminal, line, pos)
-	}
+	terminal := newEditor(file, cmd.OutOrStdout(), s.complete).Terminal
 	fmt.Fprintln(cmd.OutOrStdout(), "help lists the commands, exit ends the shell")
 	for {
 		line, err := readLine(cmd.Context(), file, terminal)
@@ -71,6 +67,11 @@ func (s *shell) run(cmd *cobra.Command, _ []string) error {
 		}
 		if err != nil {
 			return err
+		}
+		if utf8.RuneCountInString(line) >= typedLineMax {
+			term.Report(cmd.ErrOrStderr(), fmt.Errorf("a typed line must be shorter than %d "+
+				"characters; put --file takes longer values", typedLineMax))
+			continue
 		}
 		ctx, stop := term.UntilSignal(context.WithoutCancel(cmd.Context()))
 		_, ends := s.runLine(ctx, line, file)
@@ -82,12 +83,6 @@ func (s *shell) run(cmd *cobra.Command, _ []string) error {
 			return nil
 		}
 	}
-}
-
-// screenAndKeys is a terminal with its input and output.
-type screenAndKeys struct {
-	io.Reader
-	io.Writer
 }
 
 // readLine switches the terminal to single keys until a line is complete.
@@ -133,6 +128,9 @@ func (s *shell) runLines(cmd *cobra.Command) error {
 
 // runLine runs one command, and reports whether it ends the shell.
 func (s *shell) runLine(ctx context.Context, line string, in io.Reader) (code int, ends bool) {
+	if strings.HasPrefix(strings.TrimSpace(line), "#") {
+		return term.ExitOK, false
+	}
 	out, errs := s.cmd.OutOrStdout(), s.cmd.ErrOrStderr()
 	words, err := splitWords(line)
 	if err != nil {
@@ -142,7 +140,7 @@ func (s *shell) runLine(ctx context.Context, line string, in io.Reader) (code in
 	if len(words) > 0 && words[0] == "miruvor" {
 		words = words[1:]
 	}
-	if len(words) == 0 || strings.HasPrefix(words[0], "#") {
+	if len(words) == 0 {
 		return term.ExitOK, false
 	}
 	if words[0] == "exit" || words[0] == "quit" {

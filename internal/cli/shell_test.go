@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"io"
 	"net/http/httptest"
 	"reflect"
 	"strings"
@@ -15,16 +16,18 @@ import (
 
 func TestSplitWords(t *testing.T) {
 	for line, want := range map[string][]string{
-		"":                        nil,
-		" put  a\tb ":             {"put", "a", "b"},
-		`a "b c" 'd "e"' f\ g`:    {"a", "b c", `d "e"`, "f g"},
-		`"a\"b" "\n" '\n' "" x""`: {`a"b`, `\n`, `\n`, "", "x"},
+		"":                         nil,
+		`{"a": "b c"} ["\""] [1]x`: {`{"a": "b c"}`, `["\""]`, "[1]x"},
+		`{\"a\":1} C:\temp`:        {`{"a":1}`, `C:\temp`},
+		" put  a\tb ":              {"put", "a", "b"},
+		`a "b c" 'd "e"' f\ g`:     {"a", "b c", `d "e"`, "f g"},
+		`"a\"b" "\n" '\n' "" x""`:  {`a"b`, `\n`, `\n`, "", "x"},
 	} {
 		if got, err := splitWords(line); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %q, %v; want %q", line, got, err, want)
 		}
 	}
-	for _, line := range []string{`"a`, `a\`, `'`} {
+	for _, line := range []string{`"a`, `a\`, `'`, `{"a":1,}`, `f('a')`} {
 		if words, err := splitWords(line); err == nil {
 			t.Errorf("%s: %q", line, words)
 		}
@@ -32,6 +35,22 @@ func TestSplitWords(t *testing.T) {
 	for _, word := range []string{"a", "", "b c", `it's "so"`, `\`} {
 		if got, err := splitWords(quotedWord(word)); err != nil || len(got) != 1 || got[0] != word {
 			t.Errorf("%q comes back as %q, %v", word, got, err)
+		}
+	}
+}
+
+func TestShellSearchesEarlierLines(t *testing.T) {
+	controls := strings.NewReplacer("^R", "\x12", "^C", "\x03", "^E", "\x05")
+	for keys, want := range map[string]string{
+		"^Rput": "put b 2", "^Rput^R": "put ä 1", "^Rä": "put ä 1", "^Räx\b\bb": "put b 2",
+		"^Rput^E0": "put b 20", "^Rput\x1b[D1": "put b 12", "sc^Rput^Can": "scan", "^Rputx": "",
+	} {
+		e := newEditor(strings.NewReader(controls.Replace(keys)+"\r"), io.Discard, nil)
+		for _, line := range []string{"put ä 1", "put b 2", "get c"} {
+			e.History.Add(line)
+		}
+		if got, err := e.ReadLine(); err != nil || got != want || e.search != nil {
+			t.Errorf("%q: %q, %v; want %q", keys, got, err, want)
 		}
 	}
 }
