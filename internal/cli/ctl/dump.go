@@ -12,26 +12,34 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// The formats of files that dump writes in addition to JSON.
-const (
-	outputCSV = "csv"
-	outputEnv = "env"
-)
+// outputSheet is CSV with --spreadsheet.
+const outputSheet = "spreadsheet"
+
+// fileWriters has the formats that dump writes in addition to JSON.
+var fileWriters = map[string]func(io.Writer) pairfile.Writer{
+	pairfile.CSV: pairfile.NewCSVWriter, outputSheet: pairfile.NewSheetWriter,
+	pairfile.Env: pairfile.NewEnvWriter, pairfile.Properties: pairfile.NewPropertiesWriter,
+}
 
 func newDump() *cobra.Command {
-	s := &scanCommand{output: term.NewChoice(term.OutputJSON, outputCSV, outputEnv)}
+	s := &scanCommand{
+		output: term.NewChoice(term.OutputJSON, pairfile.CSV, pairfile.Env, pairfile.Properties),
+	}
+	var forSheet bool
 	cmd := &cobra.Command{
 		Use:   "dump [FILE | -]",
 		Short: "Write keys and values to a CSV, JSON or key=value file",
 		Long: `Write a range of keys with their values to a new file, or to standard output,
 all as of one revision. Without --prefix, --start and --end it is every key. The format
-is that of the file's name: .csv, .jsonl or .env. miruvor load reads these files.
+is that of the file's name: .csv, .jsonl, .env or .properties. miruvor load reads them all.
 
 Only JSON can hold bytes that are no text. In CSV, text that a spreadsheet would run as a
-formula has an apostrophe in front, which load removes.
+formula has an apostrophe in front, which load removes. With --spreadsheet, text that it
+would turn into a number or a date is written as ="007", which load reads as 007.
 
 For a whole cluster with its leases and users, make a backup.`,
 		Example: `  miruvor dump settings.csv --prefix app/
+  miruvor dump for-excel.csv --spreadsheet
   miruvor dump --format env --prefix app/ > .env`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,12 +52,22 @@ For a whole cluster with its leases and users, make a backup.`,
 					return err
 				}
 			}
+			if forSheet {
+				isChosen := s.file != "" || cmd.Flags().Changed("format")
+				if isChosen && s.output.Value != pairfile.CSV {
+					return term.Usagef("--spreadsheet writes CSV: name the file .csv, or give " +
+						"--format csv")
+				}
+				s.output.Value = outputSheet
+			}
 			return s.run(cmd, nil)
 		},
 	}
 	s.Remote, s.keyRange = AddRemote(cmd), addKeyRange(cmd)
 	s.reading = addReading(cmd, s.Remote)
 	term.AddChoice(cmd, s.output, "format", "", "format of the file")
+	cmd.Flags().BoolVar(&forSheet, "spreadsheet", false,
+		"write CSV in which a spreadsheet keeps 007 and 1.10 as text")
 	return cmd
 }
 
@@ -57,25 +75,20 @@ For a whole cluster with its leases and users, make a backup.`,
 func dumpFormat(file string) (string, error) {
 	switch strings.ToLower(filepath.Ext(file)) {
 	case ".csv":
-		return outputCSV, nil
-	case ".env", ".properties":
-		return outputEnv, nil
+		return pairfile.CSV, nil
+	case ".env":
+		return pairfile.Env, nil
+	case ".properties":
+		return pairfile.Properties, nil
 	case ".xlsx", ".xls", ".ods":
 		return "", term.Usagef("%s would be no spreadsheet: name the file .csv, which these "+
-			"programs open", file)
+			"programs open, and add --spreadsheet", file)
 	}
 	return term.OutputJSON, nil
 }
 
 // filePrinter prints keys in a format that load reads.
 type filePrinter struct{ to pairfile.Writer }
-
-func newFilePrinter(format string, out io.Writer) *filePrinter {
-	if format == outputCSV {
-		return &filePrinter{pairfile.NewCSVWriter(out)}
-	}
-	return &filePrinter{pairfile.NewEnvWriter(out)}
-}
 
 func (p *filePrinter) print(pair *kv.KeyValue) error { return p.to.Write(pair.Key, pair.Value) }
 

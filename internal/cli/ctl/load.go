@@ -38,10 +38,13 @@ first: if a line is wrong, nothing is written.
 CSV needs a column for the key and one for the value; without --value-column, a row of
 more than two columns is stored as a JSON object. JSON is one object after the other, as
 scan -o json and dump write them, an array of these, or one object that maps keys to
-values. Values stay as they are typed: 007 is 007.`,
+values. What consul kv export and etcdctl get -w json write is decoded, and a .properties
+file is read as Java reads it. Values stay as they are typed: 007 is 007, and $HOME is not
+expanded.`,
 		Example: `  miruvor load settings.env --prefix app/
   miruvor load stock.csv --key-column id --value-column price --dry-run
   miruvor load users.jsonl --key-column email --prefix users/
+  consul kv export app/ | miruvor load -
   zcat pairs.csv.gz | miruvor load - --format csv`,
 		Args: cobra.ExactArgs(1),
 		RunE: l.run,
@@ -51,7 +54,7 @@ values. Values stay as they are typed: 007 is 007.`,
 	flags.StringVar(&l.prefix, "prefix", "", "put this before each key")
 	flags.BoolVar(&l.dryRun, "dry-run", false, "read the file, and print what would be written")
 	flags.StringVar(&o.Format, "format", "",
-		"csv, json or env (key=value), else by name or content")
+		"csv, json, env (key=value) or properties, else by\nname or content")
 	flags.StringVar(&o.Encoding, "encoding", "",
 		"such as windows-1252, if the file is neither UTF-8\nnor UTF-16")
 	flags.StringVar(&o.Key, "key-column", "", "column or field with the key, by name or number")
@@ -61,6 +64,8 @@ values. Values stay as they are typed: 007 is 007.`,
 		"whether the first row of CSV names the columns: yes or no")
 	flags.StringVar(&o.Dotenv, "dotenv", "",
 		"whether quotes and comments of key=value are those of\na .env file: yes or no")
+	flags.StringVar(&o.Base64, "base64", "",
+		"whether JSON is in base64, as from etcd or Consul: yes or no")
 	flags.BoolVar(&o.Trim, "trim", false, "remove spaces around keys, values and cells")
 	term.AddChoice(cmd, l.output, "output", "o", "output format")
 	return cmd
@@ -68,19 +73,20 @@ values. Values stay as they are typed: 007 is 007.`,
 
 // decisions has the flags for ambiguous files, by the option of pairfile.
 var decisions = map[string]string{
-	"format":    "--format csv, json or env",
+	"format":    "--format csv, json, env or properties",
 	"encoding":  "--encoding windows-1252, for example",
 	"separator": `--separator ";", for example`,
 	"key":       "--key-column NAME",
 	"value":     "--value-column NAME",
 	"header":    "--header yes or no",
 	"dotenv":    "--dotenv yes or no",
+	"base64":    "--base64 yes or no",
 }
 
 // otherWords are other words that people use for the values of flags.
 var otherWords = map[string]string{
 	"true": "yes", "false": "no", "jsonl": pairfile.JSON, "ndjson": pairfile.JSON,
-	"tsv": pairfile.CSV, "properties": pairfile.Env, "dotenv": pairfile.Env,
+	"tsv": pairfile.CSV, "dotenv": pairfile.Env,
 }
 
 func (l *loadCommand) check() error {
@@ -89,8 +95,11 @@ func (l *loadCommand) check() error {
 		value *string
 		words []string
 	}{
-		{"format", &l.options.Format, []string{pairfile.CSV, pairfile.JSON, pairfile.Env}},
+		{"format", &l.options.Format, []string{
+			pairfile.CSV, pairfile.JSON, pairfile.Env, pairfile.Properties,
+		}},
 		{"header", &l.options.Header, []string{"yes", "no"}},
+		{"base64", &l.options.Base64, []string{"yes", "no"}},
 		{"dotenv", &l.options.Dotenv, []string{"yes", "no"}},
 	} {
 		word := strings.ToLower(strings.TrimSpace(*c.value))
@@ -145,25 +154,25 @@ func (l *loadCommand) run(cmd *cobra.Command, args []string) error {
 	return l.write(cmd, name, from, found)
 }
 
-// each calls f with all pairs of a file.
+// each calls f with all pairs of a file, and returns the reader at its end.
 func (l *loadCommand) each(
 	name string, from io.Reader, f func(*pairfile.Pair) error,
-) (form string, err error) {
+) (*pairfile.Reader, error) {
 	r, err := pairfile.NewReader(name, from, &l.options)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	for {
 		pair, err := r.Next()
 		switch {
 		case errors.Is(err, io.EOF):
-			return r.Form, nil
+			return r, nil
 		case err != nil:
-			return "", err
+			return nil, err
 		}
 		pair.Key = append([]byte(l.prefix), pair.Key...)
 		if err := f(&pair); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
 }

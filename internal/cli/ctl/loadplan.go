@@ -15,6 +15,7 @@ import (
 // loadPlan is the summary of a file before any of it is written.
 type loadPlan struct {
 	form     string
+	warning  string
 	pairs    int64
 	bytes    int64
 	first    []pairfile.Pair
@@ -45,8 +46,7 @@ const (
 func (l *loadCommand) look(name string, from io.Reader) (*loadPlan, error) {
 	plan, seed, seen := &loadPlan{}, maphash.MakeSeed(), map[uint64]struct{}{}
 	limits := kv.DefaultLimits
-	var err error
-	plan.form, err = l.each(name, from, func(p *pairfile.Pair) error {
+	r, err := l.each(name, from, func(p *pairfile.Pair) error {
 		if len(p.Key) > limits.KeyBytesMax {
 			return fmt.Errorf("line %d: the key has %d bytes, %d are the most", p.Line, len(p.Key),
 				limits.KeyBytesMax)
@@ -67,11 +67,18 @@ func (l *loadCommand) look(name string, from io.Reader) (*loadPlan, error) {
 		}
 		return nil
 	})
-	return plan, err
+	if err != nil {
+		return nil, err
+	}
+	plan.form, plan.warning = r.Form, r.Warning
+	return plan, nil
 }
 
 // warn prints a warning for each possible mistake.
 func (p *loadPlan) warn(out io.Writer) {
+	if p.warning != "" {
+		fmt.Fprintln(out, "miruvor:", p.warning)
+	}
 	for _, w := range []struct {
 		odd  *oddKeys
 		what string

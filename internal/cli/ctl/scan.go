@@ -194,11 +194,11 @@ type pairPrinter interface {
 }
 
 func (s *scanCommand) printer(out io.Writer) pairPrinter {
-	switch s.output.Value {
-	case term.OutputJSON:
+	if s.output.Value == term.OutputJSON {
 		return &jsonPrinter{out: bufio.NewWriter(out), keysOnly: s.keysOnly}
-	case outputCSV, outputEnv:
-		return newFilePrinter(s.output.Value, out)
+	}
+	if writer := fileWriters[s.output.Value]; writer != nil {
+		return &filePrinter{writer(out)}
 	}
 	return &tablePrinter{
 		table:  tabwriter.NewWriter(out, 0, 0, 2, ' ', 0),

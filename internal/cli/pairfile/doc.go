@@ -1,10 +1,11 @@
 // Package pairfile reads and writes files with keys and values that people use: CSV,
-// JSON and lines of key=value.
+// JSON, the exports of Consul and etcd, Java's properties, and lines of key=value.
 //
 // It owns the formats: encodings, separators, title rows, quotes. Its callers process
 // the pairs. Three rules hold:
 //
-//  1. Values are text as it was typed: 007 stays 007, and 1e3 is not a number.
+//  1. Values are text as it was typed: 007 stays 007, 1e3 is not a number, and
+//     $HOME is not expanded.
 //  2. An ambiguous file is refused, with the option that decides.
 //  3. An error names the line.
 //
@@ -19,6 +20,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
 
@@ -31,11 +33,14 @@ type Pair struct {
 	Spaced bool
 }
 
+var errEmptyKey = errors.New("the key is empty")
+
 // The formats.
 const (
-	CSV  = "csv"
-	JSON = "json" // one object after the other, with lines between or not, or an array
-	Env  = "env"  // lines of key=value
+	CSV        = "csv"
+	JSON       = "json"       // one object after the other, with lines between or not, or an array
+	Env        = "env"        // lines of key=value
+	Properties = "properties" // as Java reads them
 )
 
 // Options describe the file. The zero value lets Reader find out everything.
@@ -54,16 +59,19 @@ type Options struct {
 	// Dotenv says whether quotes and comments after = have the meaning of a .env file,
 	// and don't belong to the value: yes or no.
 	Dotenv string
+	// Base64 says whether JSON's objects are encoded like those of etcd or Consul: yes or no.
+	Base64 string
 	// Trim removes spaces around keys, values and the cells of CSV.
 	Trim bool
 }
 
 // Reader returns the pairs of a file, in its order.
 type Reader struct {
-	// Form describes to users how the file is read.
-	Form string
-	next func() (Pair, error)
-	trim bool
+	// Form describes to users how the file is read, and Warning what is odd about it, if
+	// anything. Both are final at the end of the file.
+	Form, Warning string
+	next          func() (Pair, error)
+	trim          bool
 }
 
 // NewReader starts to read a file. Its name may determine the format.
@@ -78,7 +86,7 @@ func NewReader(name string, r io.Reader, o *Options) (*Reader, error) {
 	}
 	format := o.Format
 	if format == "" {
-		if format, err = formatOf(name, sample); err != nil {
+		if format, err = formatOf(name, sample, o); err != nil {
 			return nil, err
 		}
 	}
@@ -89,9 +97,12 @@ func NewReader(name string, r io.Reader, o *Options) (*Reader, error) {
 	case JSON:
 		reader = newObjects(in, o)
 	case Env:
-		reader = newLines(in, o)
+		reader = newDotenv(in, o)
+	case Properties:
+		reader = newProperties(in)
 	default:
-		err = fmt.Errorf("the format is %q, it must be %s, %s or %s", format, CSV, JSON, Env)
+		err = fmt.Errorf("the format is %q, it must be %s, %s, %s or %s", format, CSV, JSON, Env,
+			Properties)
 	}
 	if err != nil {
 		return nil, err
@@ -134,16 +145,21 @@ func sampleOf(in *bufio.Reader) (string, error) {
 var formats = map[string]string{
 	".csv": CSV, ".tsv": CSV, ".tab": CSV,
 	".json": JSON, ".jsonl": JSON, ".ndjson": JSON,
-	".env": Env, ".properties": Env,
+	".env": Env, ".properties": Properties,
 }
 
+var javaEscape = regexp.MustCompile(`\\([:=]|u[[:xdigit:]]{4})`)
+
 // formatOf finds out the format by the name, or else by the contents.
-func formatOf(name, sample string) (string, error) {
+func formatOf(name, sample string, o *Options) (string, error) {
 	if format := formats[strings.ToLower(filepath.Ext(name))]; format != "" {
 		return format, nil
 	}
 	if first := strings.TrimSpace(sample)[0]; first == '{' || first == '[' {
 		return JSON, nil
+	}
+	if o.Dotenv != "" || strings.HasPrefix(filepath.Base(name), ".env.") {
+		return Env, nil
 	}
 	assigned, other := 0, 0
 	for line := range strings.Lines(sample) {
@@ -158,11 +174,14 @@ func formatOf(name, sample string) (string, error) {
 		}
 	}
 	if assigned > 0 && other == 0 {
+		if javaEscape.MatchString(sample) {
+			return "", choice("format", "this has escapes of Java's properties: say which "+
+				"format it is")
+		}
 		return Env, nil
 	}
 	if _, err := separatorOf(sample); err == nil && assigned == 0 {
 		return CSV, nil
 	}
-	return "", choice("format", "can't tell whether this is %s, %s or %s (key=value): say which",
-		CSV, JSON, Env)
+	return "", choice("format", "can't tell the format: say which it is")
 }

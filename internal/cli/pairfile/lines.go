@@ -8,97 +8,52 @@ import (
 	"strings"
 )
 
-// lines reads key=value. It skips empty lines, and those that begin with #.
+// lines reads a file in which each pair begins on a line of its own.
 type lines struct {
-	in      *bufio.Reader
-	options *Options
-	line    int
+	in *bufio.Reader
+	// comments has the characters that begin a line of comment.
+	comments string
+	// number is that of the last line that was read.
+	number int
+	// err ends the file; it is io.EOF if all is well.
+	err error
 }
 
-func newLines(in *bufio.Reader, o *Options) *Reader {
-	l := &lines{in: in, options: o}
-	return &Reader{Form: "lines of key=value", next: l.next}
+// line returns the next line without its end, and reports whether there is one.
+func (l *lines) line() (text string, ok bool) {
+	if l.err == nil {
+		text, l.err = l.in.ReadString('\n')
+		l.number++
+	}
+	return strings.TrimRight(text, "\r\n"), text != ""
 }
 
-func (l *lines) next() (Pair, error) {
-	for {
-		text, err := l.in.ReadString('\n')
-		if text == "" || err != nil && !errors.Is(err, io.EOF) {
-			return Pair{}, err
-		}
-		l.line++
-		text = strings.TrimSuffix(strings.TrimSuffix(text, "\n"), "\r")
-		if trimmed := strings.TrimSpace(text); trimmed == "" || trimmed[0] == '#' {
-			continue
-		}
-		key, value, err := l.split(text)
-		if err == nil {
-			err = checkText(l.line, key, value)
-		} else {
-			err = fmt.Errorf("line %d: %w", l.line, err)
-		}
-		return Pair{Key: []byte(key), Value: []byte(value), Line: l.line}, err
-	}
-}
-
-// split splits a line at its first =. It removes spaces around the = if there are any
-// before it.
-func (l *lines) split(text string) (key, value string, err error) {
-	key, value, ok := strings.Cut(text, "=")
-	if !ok {
-		return "", "", fmt.Errorf("%q has no =", shortened(text))
-	}
-	if trimmed := strings.TrimRight(key, " \t"); trimmed != key {
-		key, value = trimmed, strings.TrimLeft(value, " \t")
-	}
-	key = strings.TrimLeft(key, " \t")
-	if name, ok := strings.CutPrefix(key, "export "); ok {
-		key = strings.TrimLeft(name, " \t")
-	}
-	if key == "" {
-		return "", "", errors.New("the key is empty")
-	}
-	value, err = l.value(value)
-	return key, value, err
-}
-
-// value returns the text after =, without the quotes or the comment of a .env file.
-func (l *lines) value(text string) (string, error) {
-	plain := unquoted(text)
-	if plain == strings.TrimSpace(text) || l.options.Dotenv == "no" {
-		return text, nil
-	}
-	if l.options.Dotenv == "yes" {
-		return plain, nil
-	}
-	return "", choice("dotenv", "%s has quotes or a comment: say whether they are those of a "+
-		".env file, and not a part of the value", shortened(text))
-}
-
-// unquoted returns a value as programs read it from a .env file.
-func unquoted(text string) string {
+func (l *lines) isSkipped(text string) bool {
 	text = strings.TrimSpace(text)
-	if text == "" {
-		return text
-	}
-	switch quote := text[0]; quote {
-	case '"', '\'':
-		end := strings.LastIndexByte(text, quote)
-		rest := strings.TrimSpace(text[end+1:])
-		if end == 0 || rest != "" && rest[0] != '#' {
-			return text
-		}
-		if text = text[1:end]; quote == '"' {
-			text = escapes.Replace(text)
-		}
-		return text
-	}
-	if at := strings.Index(strings.ReplaceAll(text, "\t#", " #"), " #"); at >= 0 {
-		text = strings.TrimRight(text[:at], " \t")
-	}
-	return text
+	return text == "" || strings.IndexByte(l.comments, text[0]) >= 0
 }
 
-// escapes replaces the escapes in double quotes.
-var escapes = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\$`, "$", `\n`, "\n", `\r`, "\r",
-	`\t`, "\t")
+// pair gives the first line of the next pair to parse, which reads any further ones.
+func (l *lines) pair(parse func(first string) (key, value string, err error)) (Pair, error) {
+	text, ok := l.line()
+	for ok && l.isSkipped(text) {
+		text, ok = l.line()
+	}
+	if !ok {
+		return Pair{}, l.err
+	}
+	first := l.number
+	key, value, err := parse(text)
+	switch {
+	case l.err != nil && !errors.Is(l.err, io.EOF):
+		return Pair{}, l.err
+	case err != nil:
+		return Pair{}, fmt.Errorf("line %d: %w", first, err)
+	}
+	return Pair{Key: []byte(key), Value: []byte(value), Line: first}, nil
+}
+
+// endsInEscape reports whether text ends with a backslash that is not escaped itself.
+func endsInEscape(text string) bool {
+	return (len(text)-len(strings.TrimRight(text, `\`)))%2 == 1
+}

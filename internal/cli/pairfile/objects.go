@@ -3,7 +3,7 @@ package pairfile
 import (
 	"bufio"
 	"bytes"
-	"encoding/base64"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +15,7 @@ import (
 // objects reads JSON: objects, one after the other or in an array, each with a pair. If
 // the file is a single object without a key field, each of its members is a pair.
 type objects struct {
+	reader  *Reader
 	options *Options
 	decoder *json.Decoder
 	lines   *lineCounter
@@ -35,41 +36,69 @@ func newObjects(in *bufio.Reader, o *Options) *Reader {
 	case o.Key != "":
 		form = fmt.Sprintf("JSON, key is %q, value is the whole object", o.Key)
 	}
-	return &Reader{Form: form, next: j.next}
+	j.reader = &Reader{Form: form, next: j.next}
+	return j.reader
 }
 
 func (j *objects) next() (Pair, error) {
-	if len(j.ready) > 0 {
-		pair := j.ready[0]
-		j.ready = j.ready[1:]
-		return pair, nil
+	for len(j.ready) == 0 {
+		if err := j.fill(); err != nil {
+			return Pair{}, err
+		}
 	}
+	pair := j.ready[0]
+	j.ready = j.ready[1:]
+	return pair, nil
+}
+
+// fill queues the pairs of the next object, or returns io.EOF.
+func (j *objects) fill() error {
 	if !j.begun && j.inArray {
 		if _, err := j.decoder.Token(); err != nil {
-			return Pair{}, j.explain(err)
+			return j.explain(err)
 		}
 	}
 	if j.inArray && !j.decoder.More() {
-		return Pair{}, j.endArray()
+		return j.endArray()
 	}
 	raw, line, err := j.object()
 	if err != nil {
-		return Pair{}, err
+		return err
 	}
 	isFirst := !j.begun
 	j.begun = true
 	members, err := membersOf(raw)
-	if err == nil {
-		var pair Pair
-		if pair, err = j.pair(raw, members); err == nil {
-			pair.Line = line
-			return pair, nil
+	switch {
+	case err != nil:
+	case isAnswer(members) && !has(members, cmp.Or(j.options.Key, "key")):
+		err = j.answer(members, line)
+	default:
+		err = j.queue(j.options, raw, members, line)
+		if isFirst && !j.inArray && isNoKey(err) && j.options.Key == "" {
+			return j.onlyObject(raw, members, line)
 		}
 	}
-	if isFirst && !j.inArray && isNoKey(err) && j.options.Key == "" {
-		return j.onlyObject(raw, members, line)
+	if err != nil {
+		return fmt.Errorf("line %d: %w", line, err)
 	}
-	return Pair{}, fmt.Errorf("line %d: %w", line, err)
+	return nil
+}
+
+// queue queues the pair of an object.
+func (j *objects) queue(o *Options, raw json.RawMessage, members []member, line int) error {
+	var pair Pair
+	e, err := o.exportOf(members)
+	if e != nil {
+		j.reader.Form = e.form
+		pair, err = e.pair(members)
+	} else if err == nil {
+		pair, err = o.pair(raw, members)
+	}
+	if err == nil {
+		pair.Line = line
+		j.ready = append(j.ready, pair)
+	}
+	return err
 }
 
 // object reads the next object.
@@ -92,23 +121,24 @@ func (j *objects) endArray() error {
 	return io.EOF
 }
 
-// onlyObject returns the members of a file's only object as pairs.
-func (j *objects) onlyObject(raw json.RawMessage, members []member, line int) (Pair, error) {
+// onlyObject queues the members of a file's only object as pairs.
+func (j *objects) onlyObject(raw json.RawMessage, members []member, line int) error {
 	if _, err := j.decoder.Token(); !errors.Is(err, io.EOF) {
-		return Pair{}, fmt.Errorf("line %d: %w", line, noKey(members))
+		return fmt.Errorf("line %d: %w", line, noKey(members))
 	}
+	var counted int64
 	for _, m := range members {
+		line, counted = line+bytes.Count(raw[counted:m.at], []byte{'\n'}), m.at
 		value, err := textOf(m.value)
-		at := line + bytes.Count(raw[:m.at], []byte{'\n'})
 		if err != nil {
-			return Pair{}, fmt.Errorf("line %d: %q: %w", at, m.name, err)
+			return fmt.Errorf("line %d: %q: %w", line, m.name, err)
 		}
 		if m.name == "" {
-			return Pair{}, fmt.Errorf("line %d: the key is empty", at)
+			return fmt.Errorf("line %d: %w", line, errEmptyKey)
 		}
-		j.ready = append(j.ready, Pair{Key: []byte(m.name), Value: value, Line: at})
+		j.ready = append(j.ready, Pair{Key: []byte(m.name), Value: value, Line: line})
 	}
-	return j.next()
+	return nil
 }
 
 // explain returns the place where the file is not valid JSON.
@@ -189,8 +219,8 @@ func find(members []member, name string) json.RawMessage {
 }
 
 // pair returns the key and the value of an object.
-func (j *objects) pair(raw json.RawMessage, members []member) (pair Pair, err error) {
-	key, value := j.options.Key, j.options.Value
+func (o *Options) pair(raw json.RawMessage, members []member) (pair Pair, err error) {
+	key, value := o.Key, o.Value
 	if key == "" {
 		key = "key"
 		if value == "" {
@@ -204,7 +234,7 @@ func (j *objects) pair(raw json.RawMessage, members []member) (pair Pair, err er
 		return pair, noKey(members)
 	}
 	if len(pair.Key) == 0 {
-		return pair, errors.New("the key is empty")
+		return pair, errEmptyKey
 	}
 	if value == "" {
 		pair.Value = bytes.Clone(raw)
@@ -224,15 +254,7 @@ func bytesOf(members []member, name string) ([]byte, error) {
 		return nil, nil
 	}
 	if raw == nil {
-		var text string
-		if err := json.Unmarshal(encoded, &text); err != nil {
-			return nil, fmt.Errorf("%s_base64 is no string", name)
-		}
-		data, err := base64.StdEncoding.DecodeString(text)
-		if err != nil {
-			return nil, fmt.Errorf("%s_base64: %w", name, err)
-		}
-		return append([]byte{}, data...), nil
+		return decoded(members, name+"_base64")
 	}
 	text, err := textOf(raw)
 	if err != nil {

@@ -390,8 +390,10 @@ func TestWhatCannotBeWritten(t *testing.T) {
 func FuzzReader(f *testing.F) {
 	f.Add("f.csv", "a,b\n1,\"2\n", "")
 	f.Add("f.json", `{"a":{"b":1}}`, "a")
+	f.Add("f.properties", "a\\\n:\\u00", "")
 	f.Add("f.env", "a='", "")
 	f.Fuzz(func(_ *testing.T, name, text, key string) {
 		_, _ = read(name, text, Options{Key: key})
+		_, _ = read(name, text, Options{Dotenv: "yes", Base64: "yes"})
 	})
 }

@@ -1,7 +1,9 @@
 package pairfile
 
 import (
+	"bytes"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -22,8 +24,32 @@ func safeCell(text string) string {
 	return text
 }
 
+// Spreadsheets also turn text into numbers, dates and truth values, even in quotes. They don't
+// convert the result of a formula that is only a string, such as ="007".
+var (
+	converted = regexp.MustCompile(`(?i)\pN|^\s*(true|false)\s*$`)
+	literal   = regexp.MustCompile(`^="([^"]*(?:"&"[^"]*)*)"$`)
+)
+
+// literalMax is the length of the longest string that Excel takes in a formula.
+const literalMax = 255
+
+// textCell returns text as a cell that no spreadsheet runs or converts.
+func textCell(text string) string {
+	if safe := safeCell(text); safe != text || !converted.MatchString(text) ||
+		strings.ContainsAny(text, "\"\\;\t\r\n") || // no number has these
+		len(text) > literalMax && !number.MatchString(text) {
+		return safe
+	}
+	parts := slices.Collect(slices.Chunk([]byte(text), literalMax))
+	return `="` + string(bytes.Join(parts, []byte(`"&"`))) + `"`
+}
+
 // plainCell returns the text of a cell.
 func plainCell(cell string) string {
+	if match := literal.FindStringSubmatch(cell); match != nil {
+		return strings.ReplaceAll(match[1], `"&"`, "")
+	}
 	if rest, ok := strings.CutPrefix(cell, "'"); ok && formula.MatchString(rest) &&
 		!number.MatchString(rest) {
 		return rest

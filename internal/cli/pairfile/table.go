@@ -50,7 +50,7 @@ func newTable(in *bufio.Reader, sample string, o *Options) (*Reader, error) {
 }
 
 func newCSV(in io.Reader, separator rune) *csv.Reader {
-	r := csv.NewReader(in)
+	r := csv.NewReader(&rowEnds{in: bufio.NewReader(in)})
 	r.Comma, r.FieldsPerRecord = separator, -1
 	return r
 }
@@ -160,8 +160,8 @@ func (t *table) next() (Pair, error) {
 		}
 		line, _ := t.csv.FieldPos(0)
 		line += t.before
-		if err := checkText(line, row...); err != nil {
-			return Pair{}, err
+		if err := checkText(row...); err != nil {
+			return Pair{}, fmt.Errorf("line %d: %w", line, err)
 		}
 		spaced := t.spaces(row)
 		pair, err := t.layout.pair(row)
@@ -215,7 +215,7 @@ func (l *layout) pair(row []string) (Pair, error) {
 	}
 	key := plainCell(row[l.key])
 	if key == "" {
-		return Pair{}, errors.New("the key is empty")
+		return Pair{}, errEmptyKey
 	}
 	if l.value >= 0 {
 		return Pair{Key: []byte(key), Value: []byte(plainCell(row[l.value]))}, nil

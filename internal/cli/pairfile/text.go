@@ -118,11 +118,11 @@ func (r *returns) Read(p []byte) (int, error) {
 }
 
 // checkText refuses text that was decoded wrongly.
-func checkText(line int, texts ...string) error {
+func checkText(texts ...string) error {
 	for _, text := range texts {
 		if !utf8.ValidString(text) {
-			return choice("encoding", "line %d: %q is not UTF-8: say which encoding the file has",
-				line, shortened(text))
+			return choice("encoding", "%q is not UTF-8: say which encoding the file has",
+				shortened(text))
 		}
 	}
 	return nil

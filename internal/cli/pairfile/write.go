@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -18,13 +19,28 @@ type Writer interface {
 }
 
 // NewCSVWriter writes a table with the columns key and value.
-func NewCSVWriter(w io.Writer) Writer { return &tableWriter{csv: csv.NewWriter(w)} }
+func NewCSVWriter(w io.Writer) Writer {
+	return &tableWriter{csv: csv.NewWriter(w), cell: safeCell}
+}
+
+// NewSheetWriter writes that table for a spreadsheet, which shows all its cells as text.
+func NewSheetWriter(w io.Writer) Writer {
+	return &tableWriter{csv: csv.NewWriter(w), cell: textCell, mark: markUTF8}
+}
 
 // NewEnvWriter writes lines of key=value.
-func NewEnvWriter(w io.Writer) Writer { return &lineWriter{out: bufio.NewWriter(w)} }
+func NewEnvWriter(w io.Writer) Writer { return &lineWriter{bufio.NewWriter(w), envLine} }
+
+// NewPropertiesWriter writes Java's properties, in UTF-8.
+func NewPropertiesWriter(w io.Writer) Writer {
+	return &lineWriter{bufio.NewWriter(w), propertyLine}
+}
 
 type tableWriter struct {
-	csv   *csv.Writer
+	csv  *csv.Writer
+	cell func(text string) string
+	// mark begins the file. Without one, Excel assumes a legacy encoding.
+	mark  string
 	begun bool
 }
 
@@ -32,10 +48,10 @@ func (t *tableWriter) Write(key, value []byte) error {
 	if err := t.begin(); err != nil {
 		return err
 	}
-	if !utf8.Valid(key) || !utf8.Valid(value) {
-		return fmt.Errorf("%q is not text, or its value is not: only %s can hold it", key, JSON)
+	if err := checkWritable(key, value); err != nil {
+		return err
 	}
-	return t.csv.Write([]string{safeCell(string(key)), safeCell(string(value))})
+	return t.csv.Write([]string{t.cell(string(key)), t.cell(string(value))})
 }
 
 func (t *tableWriter) begin() error {
@@ -43,7 +59,7 @@ func (t *tableWriter) begin() error {
 		return nil
 	}
 	t.begun = true
-	return t.csv.Write([]string{"key", "value"})
+	return t.csv.Write([]string{t.mark + "key", "value"})
 }
 
 // Flush also writes the names of the columns if there was no pair.
@@ -53,21 +69,61 @@ func (t *tableWriter) Flush() error {
 	return errors.Join(err, t.csv.Error())
 }
 
-type lineWriter struct{ out *bufio.Writer }
+func checkWritable(key, value []byte) error {
+	if !utf8.Valid(key) || !utf8.Valid(value) {
+		return fmt.Errorf("%q is not text, or its value is not: only %s can hold it", key, JSON)
+	}
+	return nil
+}
+
+type lineWriter struct {
+	out  *bufio.Writer
+	line func(key, value string) (string, error)
+}
 
 func (l *lineWriter) Write(key, value []byte) error {
-	k, v := string(key), string(value)
-	switch {
-	case !utf8.Valid(key) || !utf8.Valid(value):
-		return fmt.Errorf("%q is not text, or its value is not: only %s can hold it", key, JSON)
-	case strings.ContainsAny(k, "=\r\n") || k != strings.TrimSpace(k) || k[0] == '#' ||
-		strings.HasPrefix(k, "export "):
-		return fmt.Errorf("a line of key=value can't hold the key %q: use %s or %s", key, CSV, JSON)
-	case strings.ContainsAny(v, "\r\n"):
-		return fmt.Errorf("the value of %q has several lines: use %s or %s", key, CSV, JSON)
+	if err := checkWritable(key, value); err != nil {
+		return err
 	}
-	_, err := fmt.Fprintf(l.out, "%s=%s\n", k, v)
+	line, err := l.line(string(key), string(value))
+	if err == nil {
+		_, err = fmt.Fprintln(l.out, line)
+	}
 	return err
 }
 
 func (l *lineWriter) Flush() error { return l.out.Flush() }
+
+func envLine(key, value string) (string, error) {
+	switch {
+	case strings.ContainsAny(key, "=\r\n") || key != strings.TrimSpace(key) || key[0] == '#' ||
+		exported.MatchString(key):
+		return "", fmt.Errorf("a line of key=value can't hold the key %q: use %s or %s", key, CSV,
+			JSON)
+	case strings.ContainsAny(value, "\r\n"):
+		return "", fmt.Errorf("the value of %q has several lines: use %s or %s", key, CSV, JSON)
+	}
+	return key + "=" + value, nil
+}
+
+func propertyLine(key, value string) (string, error) {
+	return escapeProperty(key, `\ =:#!`) + "=" + escapeProperty(value, `\`), nil
+}
+
+// escapeProperty escapes the special characters, those that can't be seen, and a leading space.
+func escapeProperty(text, special string) string {
+	var b strings.Builder
+	for i, r := range text {
+		switch {
+		case strings.ContainsRune(special, r) || i == 0 && r == ' ':
+			b.WriteString(`\` + string(r))
+		case r == '\n':
+			b.WriteString(`\n`)
+		case r <= 0xffff && !unicode.IsPrint(r):
+			fmt.Fprintf(&b, `\u%04x`, r)
+		default:
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}

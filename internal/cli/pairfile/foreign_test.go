@@ -1,0 +1,127 @@
+package pairfile
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+	"unicode/utf8"
+)
+
+// expect reads each text, and compares its pairs as read returns them, or a part of the error.
+func expect(t *testing.T, name string, o Options, results map[string]string) {
+	t.Helper()
+	for text, want := range results {
+		e := example{title: text, name: name, text: text, options: o, refused: want}
+		if strings.HasPrefix(want, "|") {
+			e.want, e.refused = want+"\n", ""
+		}
+		e.run(t)
+	}
+}
+
+func TestProperties(t *testing.T) {
+	expect(t, "f.properties", Options{}, map[string]string{
+		"! x\\\na: b=c\nd e\nf":       "||a=b=c\n|||d=e\n||||f=",
+		`a\ b=h\://\u00e9\t\\`:        "|a b=h://é\t\\",
+		"a\\\r\n b=1,\\\r\n #2\nc=\\": "|ab=1,#2\n||||c=",
+		`a=\uD83D\uDE00\\ud83d`:       `|a=😀\ud83d`,
+		`a="${HOME} ${a" # b`:         `|a="${HOME} ${a" # b`,
+		`a=\ud83d`:                    "half of a character",
+		"\na=c:\\users":               `line 2: \u needs four`,
+		"a=\xe9":                      "say which encoding",
+		"=1":                          "the key is empty",
+	})
+	expect(t, "-", Options{}, map[string]string{`a=h\://b`: "escapes of Java"})
+}
+
+func TestDotenv(t *testing.T) {
+	expect(t, ".env.local", Options{Dotenv: "yes"}, map[string]string{
+		`A="1" # not "2"`:            "|A=1",
+		"A=\"1\r\n\r\n#B=2\"\r\nC=3": "|A=1\n\n#B=2\n||||C=3",
+		"A=`1\n'2'`":                 "|A=1\n'2'",
+		`A="\"$HOME\" ${B}\\"`:       `|A="$HOME" ${B}\`,
+		`A="{"c":"#fff"}"`:           `|A={"c":"#fff"}`,
+		`declare -x A='it'\''s'`:     "|A=it's",
+		"A= # none\nB=#fff":          "|A=\n||B=#fff",
+		"A=1 \\\n-b=2\nC=\"3\\\n4\"": "|A=1 -b=2\n|||C=34",
+		"A=c:\\\n\nB=2":              "|A=c:\\\n|||B=2",
+		"A=c:\\\nB=2":                "line 1: the backslash",
+		"A=\"1\nB=\"2\"":             "end in the middle of line 2",
+		"A='1\nB=2":                  "do not end",
+		"A: b=c":                     "has a colon",
+	})
+	expect(t, ".env", Options{}, map[string]string{
+		"A=\"1\nB=2\"": "has quotes", "A=1\\\n B=2": "ends with a backslash",
+	})
+}
+
+func TestExports(t *testing.T) {
+	const (
+		head = `{"header":{"member_id":1}`
+		item = `{"key":"YQ==","mod_revision":2,"value":"/w=="}`
+		text = `{"key":"a","flags":0,"value":"x y"}`
+		bare = head + `,"kvs":[{"key":"Yg=="}]}`
+	)
+	expect(t, "f.json", Options{}, map[string]string{
+		`[{"key":"a","flags":0,"value":"MQ=="}]`:                      "|a=1",
+		`[{"Key":"a/","Flags":0,"Value":null,"ModifyIndex":1}]`:       "|a/=",
+		head + "}\n" + head + `,"kvs":[` + item + `,{"key":"Yg=="}]}`: "||a=\xff\n||b=",
+		`{"key":"a","flags":0,"value":"true","by":"me"}`:              "|a=true",
+		`{"revision":2,"kvs":[{"key":"name","value":"Anna"}]}`:        "|name=Anna",
+		`{"key":"name","value":"Anna","mod_revision":2}`:              "|name=Anna",
+
+		head + `,"count":7}`: "no list of keys",
+		item:                 "looks like a key of etcd",
+		text:                 "looks like JSON of consul",
+		bare:                 "--keys-only",
+	})
+	expect(t, "-", Options{Base64: "yes"}, map[string]string{item: "|a=\xff", bare: "|b="})
+	expect(t, "-", Options{Base64: "no"}, map[string]string{text: "|a=x y"})
+}
+
+func TestRowEnds(t *testing.T) {
+	expect(t, "f.csv", Options{}, map[string]string{
+		"a1,\"x\r\ny\"\r\na2,z\r\n": "|a1=x\r\ny\n|||a2=z",
+		"a1,\"x\ny\"\ra2,z\r":       "|a1=x\ny\n|||a2=z",
+	})
+}
+
+func TestTextCells(t *testing.T) {
+	long := strings.Repeat("1", literalMax)
+	for text, want := range map[string]string{
+		"007": `="007"`, "1.10": `="1.10"`, "+49": `="+49"`, "true": `="true"`, "word": "word",
+		"MAR1": `="MAR1"`, "=1+1": "'=1+1", `1"&A1&"`: `1"&A1&"`, long + "2": `="` + long + `"&"2"`,
+	} {
+		if got := textCell(text); got != want {
+			t.Errorf("%s becomes %s, want %s", text, got, want)
+		}
+	}
+}
+
+func FuzzRoundTrip(f *testing.F) {
+	for _, text := range []string{
+		"a\r\nb\r\r\n\r", "007", `="007"`, ` #a: \u0041=\`, "!é😀\f", "'-5",
+		strings.Repeat("1", 600),
+	} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if !utf8.ValidString(text) || strings.TrimSpace(text) == "" {
+			return
+		}
+		for name, writer := range map[string]func(io.Writer) Writer{
+			"f.csv": NewCSVWriter, "sheet.csv": NewSheetWriter, "f.properties": NewPropertiesWriter,
+		} {
+			var file bytes.Buffer
+			w := writer(&file)
+			if w.Write([]byte(text), []byte(text)) != nil || w.Flush() != nil {
+				t.Fatalf("%s can't hold %q", name, text)
+			}
+			got, err := read(name, file.String(), Options{})
+			if err != nil || !strings.HasSuffix(got, "|"+text+"="+text+"\n") {
+				t.Errorf("%s: %q comes back as %q, %v", name, text, got, err)
+			}
+		}
+	})
+}
