@@ -14,7 +14,7 @@ import (
 )
 
 // open returns the backup to restore. With --at or --revision, it builds that in a temporary file
-// from the backups and changes in a place, with the command's keys to decrypt them.
+// from the backups and changes in a place.
 func (r *restoreCommand) open(
 	cmd *cobra.Command, c *node.Config, place string,
 ) (*term.Input, error) {
@@ -55,7 +55,7 @@ func (r *restoreCommand) open(
 	return &term.Input{Reader: file, Name: place, File: file, Size: sum.Bytes}, nil
 }
 
-// FindPast returns the backups and changes in a place.
+// FindPast returns the backups and changes in a place, with the command's keys to decrypt them.
 func FindPast(cmd *cobra.Command, place string) (past archive.Past, err error) {
 	if past, err = archive.FindPast(cmd.Context(), place); err == nil {
 		past.Identities, err = Identities(cmd)

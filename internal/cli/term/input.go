@@ -24,7 +24,7 @@ type Input struct {
 	// File is nil if the input can be read only once. Size is -1 if unknown.
 	File *os.File
 	Size int64
-	// opened is what Close closes, if anything.
+	// opened is closed in place of File, which decryption sets to nil.
 	opened     io.Closer
 	isArchived bool
 }
@@ -79,6 +79,8 @@ func (in *Input) Label(path string) string {
 func (in *Input) Close() {
 	if in.opened != nil {
 		_ = in.opened.Close()
+	} else if in.File != nil {
+		_ = in.File.Close()
 	}
 }
 
