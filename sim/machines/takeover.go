@@ -14,7 +14,7 @@ func RunTakeover(seed uint64) Result { return runFrom(seed, (*cluster).takeOver,
 // back to etcd for a while.
 func (c *cluster) takeOver() bool {
 	c.size, c.joinsToo = pick(c.world, []int{1, 2, 3, 3, 3, 4, 5}), false
-	c.replicas, c.shards = 5, 1
+	c.replicas = 5 // see isEtcds
 	committed := c.killEtcd()
 	order := shuffled(c.world, c.members)
 	if c.size > 1 && c.chance(0.1) {
@@ -32,7 +32,7 @@ func (c *cluster) takeOver() bool {
 		c.startAll(c.members)
 		c.wait(15 * time.Second)
 		c.checkSource(committed)
-		return false // a source that the others have left behind needs the operator
+		return false // a source that the others have left behind needs a restart
 	}
 	c.wait(c.upTo(10 * time.Second))
 	if early < c.size && c.hasSource() {

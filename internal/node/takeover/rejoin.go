@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"context"
+	"errors"
 	"os"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
 )
 
 // reportTimeout is how long a start waits for each member's report.
@@ -54,4 +56,44 @@ func (s *start) report(ctx context.Context, address string) *lifecycle.Report {
 		}
 	}
 	return &lifecycle.Report{}
+}
+
+// repeatIfOutvoted takes etcd's files over again if the node has never served, and the others have
+// founded the cluster with another source. They do so if the source ends just after its commit.
+func (s *start) repeatIfOutvoted(ctx context.Context) error {
+	rec, err := s.dir.readRecord()
+	if err != nil || rec.Takeover == nil || !s.dir.has(datadir.TakeoverDir, snapshotFile) ||
+		!s.dir.has(datadir.TakeoverDir, datadir.EtcdDir) || !s.isOutvoted(ctx, &rec) {
+		return err
+	}
+	if _, err := repair.ReadContents(s.dir.path); !errors.Is(err, repair.ErrNoData) {
+		return nil // the node reports any other error
+	}
+	member := s.dir.join(datadir.EtcdDir)
+	rec.Own = lifecycle.EtcdPosition{} // so that checkReplaces accepts the files
+	err = errors.Join(s.dir.writeRecord(datadir.TakeoverDir, &rec), os.RemoveAll(member))
+	if err == nil {
+		err = s.dir.rename(s.dir.join(datadir.TakeoverDir, datadir.EtcdDir), member)
+	}
+	if err != nil {
+		return err
+	}
+	return s.takeOver(ctx)
+}
+
+func (s *start) isOutvoted(ctx context.Context, rec *record) bool {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	var others []string
+	for _, m := range rec.Takeover.Members {
+		if m.ID != rec.Self {
+			others = append(others, m.Peer)
+		}
+	}
+	for _, a := range s.askAll(ctx, others) {
+		if a.Founded && a.Token != rec.Token {
+			return true
+		}
+	}
+	return false
 }

@@ -46,21 +46,21 @@ func (o Options) Prepare(ctx context.Context, c *node.Config) error {
 		return nil
 	}
 	s := &start{Options: o, cfg: c, dir: directory{path: c.Dir, beforeRename: o.beforeRename}}
-	if datadir.HoldsEtcd(c.Dir) || s.dir.has(datadir.StagingDir) {
-		if err := s.takeOver(ctx); err != nil {
+	for _, step := range []func(context.Context) error{
+		s.takeOver, s.repeatIfOutvoted, s.rejoinIfWiped, s.forceNewCluster,
+	} {
+		if err := step(ctx); err != nil {
 			return err
 		}
-	}
-	if err := s.rejoinIfWiped(ctx); err != nil {
-		return err
-	}
-	if err := s.forceNewCluster(ctx); err != nil {
-		return err
 	}
 	return s.configure()
 }
 
+// takeOver takes over the data of etcd, if there is any.
 func (s *start) takeOver(ctx context.Context) error {
+	if !datadir.HoldsEtcd(s.dir.path) && !s.dir.has(datadir.StagingDir) {
+		return nil
+	}
 	err := s.dir.withLock(func() error {
 		if err := s.dir.settle(); err != nil || !datadir.HoldsEtcd(s.dir.path) {
 			return err
@@ -69,6 +69,7 @@ func (s *start) takeOver(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		s.cfg.Cluster.Recorded = false // etcd's data has the members
 		return errors.Join(s.elect(ctx, from), from.Close(), s.dir.settle())
 	})
 	if err == nil || ctx.Err() != nil {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 // newConfig returns settings that list only the node itself, as kubeadm's first does.
@@ -155,6 +156,7 @@ func TestClusterTakesTheNewestLog(t *testing.T) {
 
 // TestCrashAtEachRename replaces a node's data by etcd's, again and again.
 func TestCrashAtEachRename(t *testing.T) {
+	suite.SkipUnlessLong(t)
 	t.Parallel()
 	c, errCrash := newConfig(t, "m1"), errors.New("crash")
 	dir, log := directory{path: c.Dir}, []proto.Message{add(1, c, false)}
@@ -227,4 +229,39 @@ func TestDeletingMemberWipesOnlyWhatIsAddedAgain(t *testing.T) {
 		stop()
 		must(t, os.RemoveAll(filepath.Join(second.Dir, "member")))
 	}
+}
+
+func TestSourceReturnsAfterTheOthersHaveGoneOn(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	t.Parallel()
+	var configs []*node.Config
+	var log []proto.Message
+	for id := uint64(1); id <= 3; id++ {
+		c := withPort(t, newConfig(t, fmt.Sprint("m", id)))
+		configs, log = append(configs, c), append(log, add(id, c, false))
+	}
+	log = append(log, put("k", "committed"), put("k", "proposed"))
+	for i, entries := range []int{5, 4, 4} {
+		writeEtcd(t, configs[i].Dir, uint64(i+1), log[:entries]...)
+	}
+	// After its commit the source keeps its port, and hangs up on everybody.
+	down := make(chan net.Listener, 1)
+	var sourceEnds sync.WaitGroup
+	sourceEnds.Go(func() {
+		if err := (Options{}).Prepare(t.Context(), configs[0]); err != nil {
+			t.Error(err)
+		}
+		var port net.Listener
+		port, configs[0].Listener = lend(configs[0].Listener)
+		down <- port
+		for conn, err := port.Accept(); err == nil; conn, err = port.Accept() {
+			_ = conn.Close()
+		}
+	})
+	others, _ := run(t, Options{}, configs[1:]...)
+	wantKeys(t, others[0], "k=committed@2")
+	must(t, (<-down).Close())
+	sourceEnds.Wait()
+	source, _ := run(t, Options{}, configs[0])
+	wantKeys(t, source[0], "k=committed@2")
 }
