@@ -69,6 +69,7 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 			}
 			if err != nil {
 				request.Fail(err)
+				err = awaitNearDeadline(ctx, err, request.Age())
 			}
 			methodMetrics.observe(err, request.Age())
 		}()
@@ -91,6 +92,9 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 		started.Inc()
 		active.Inc()
 		defer func() {
+			if gone := stream.Context().Err(); gone != nil && codeOf(err) == codes.Unknown {
+				err = gone // a closed connection must not count as the server's failure
+			}
 			active.Dec()
 			g.metrics.ended.WithLabelValues(name, codeOf(err).String()).Inc()
 		}()
