@@ -35,6 +35,10 @@ func (v View) ListVersions(req *wire.ListVersions, shards ...kv.ShardID) (wire.V
 	return l.page, cmp.Or(versions.Error(), err)
 }
 
+// listCost is charged for each version in key order. Pages follow each other without a pause, and a
+// write may wait for one in each of its passes. So they are shorter than other time slices.
+const listCost = 4
+
 // versionLister fills a page.
 type versionLister struct {
 	req      *wire.ListVersions
@@ -52,6 +56,9 @@ func (l *versionLister) add(v wire.Version) {
 }
 
 func (l *versionLister) byKey() error {
+	if !l.req.Keys.IsPoint() {
+		l.page.Versions = make([]wire.Version, 0, l.progress.keysLeft/listCost+1)
+	}
 	below := cmp.Or(l.req.Before.Revision, newest)
 	start := keyspace.VersionKey(nil, l.req.Keys.Start, below-1)
 	for on := l.versions.SeekGE(start); on; on = l.versions.Next() {
@@ -64,7 +71,7 @@ func (l *versionLister) byKey() error {
 			return fmt.Errorf("%q at %v: %w", key, rev, err)
 		}
 		l.add(wire.Version{Key: key, Revision: rev, ValueBytes: uint32(size)})
-		l.progress.keysLeft -= cost.Scan(len(key) + min(size, engine.ApartBytes))
+		l.progress.keysLeft -= listCost + (len(key)+min(size, engine.ApartBytes))/cost.KeyBytes
 		if l.progress.exhausted() {
 			l.page.Next.Revision = rev
 			break
