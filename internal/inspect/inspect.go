@@ -24,7 +24,6 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"github.com/miruvor/miruvor/internal/kv/bulk"
 	"github.com/miruvor/miruvor/internal/timeline"
 )
 
@@ -123,17 +122,25 @@ func pushRest(
 	return append(stack, req)
 }
 
-// retryFor outlasts an election and a burst of load.
-const retryFor = 15 * time.Second
+const (
+	// retryFor outlasts an election and a burst of load.
+	retryFor   = 15 * time.Second
+	retryPause = 100 * time.Millisecond
+)
+
+// temporary has the errors that may pass while this node runs.
+var temporary = []error{
+	kv.ErrTimeout, kv.ErrUncertain, kv.ErrTooManyRequests, kv.ErrNoLeader, kv.ErrConflict,
+}
 
 // retry repeats an idempotent call after temporary errors.
 func retry[Q, R any](
 	ctx context.Context, call func(context.Context, Q) (R, error), req Q,
 ) (R, error) {
-	for began := time.Now(); ; {
+	for began := time.Now(); ; time.Sleep(retryPause) {
 		resp, err := call(ctx, req)
-		if !bulk.IsTemporary(err) || errors.Is(err, kv.ErrStopped) ||
-			time.Since(began) > retryFor || bulk.Backoff(ctx) != nil {
+		mayPass := slices.ContainsFunc(temporary, func(e error) bool { return errors.Is(err, e) })
+		if !mayPass || ctx.Err() != nil || time.Since(began) > retryFor {
 			return resp, err
 		}
 	}
