@@ -75,8 +75,16 @@ func (a *clusterAdmin) DrainNode(
 
 // PromoteNode implements kv.NodeAdmin.
 func (a *clusterAdmin) PromoteNode(ctx context.Context, id kv.NodeID) error {
-	_, err := a.request(ctx, func(m *placement.Map, r *placement.Reports) (placement.Map, error) {
+	promote := func(m *placement.Map, r *placement.Reports) (placement.Map, error) {
 		return m.Promote(id, r)
+	}
+	// Scripts promote a learner as soon as it serves, which is before it has its replicas.
+	catchingUp, cancel := context.WithTimeout(ctx, a.cfg.RequestTimeout/2)
+	defer cancel()
+	var err error
+	poll(catchingUp, assessPause(a.shards.Map()), func() bool {
+		_, err = a.request(ctx, promote)
+		return !errors.Is(err, kv.ErrConflict) || !a.node.isRunning(id)
 	})
 	if err != nil {
 		return err
