@@ -36,19 +36,6 @@ type auditEntry struct {
 	rangeCount     int
 }
 
-type addressKey struct{}
-
-// WithAddress returns a context for the calls of a client's connection.
-func WithAddress(ctx context.Context, address string) context.Context {
-	return context.WithValue(ctx, addressKey{}, address)
-}
-
-// Address returns what WithAddress was given, or "".
-func Address(ctx context.Context) string {
-	address, _ := ctx.Value(addressKey{}).(string)
-	return address
-}
-
 // readingCalls are the calls that count as reads. They include lease renewals, and
 // transactions unless they write.
 var readingCalls = []string{

@@ -6,7 +6,6 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
-	"github.com/miruvor/miruvor/internal/net/certs"
 )
 
 // call is a client's call in progress. It is the one point at which calls are measured, for the
@@ -16,16 +15,18 @@ type call struct {
 	*auditEntry
 	keeper   *Keeper
 	ctx      context.Context
+	from     origin
 	measured meter.Call
 	usage    meter.Usage
 }
 
 // audit begins a call, and returns the context for the guard. The caller must call end.
 func (k *Keeper) audit(ctx context.Context, name string) (context.Context, call) {
-	if ctx.Value(nodeKey{}) != nil {
+	from := originOf(ctx)
+	if from.isNode {
 		return ctx, call{}
 	}
-	c := call{auditEntry: k.newAuditEntry(name), keeper: k, ctx: ctx}
+	c := call{auditEntry: k.newAuditEntry(name), keeper: k, ctx: ctx, from: from}
 	c.usage.Operation = name
 	ctx, c.measured = k.policy.Meter.BeginCall(ctx, name)
 	return ctx, c
@@ -34,9 +35,9 @@ func (k *Keeper) audit(ctx context.Context, name string) (context.Context, call)
 // caller returns who has called. Without authentication the user is the name in the client
 // certificate.
 func (c *call) caller() meter.Caller {
-	by := meter.Caller{User: c.measured.User(), Address: Address(c.ctx)}
+	by := meter.Caller{User: c.measured.User(), Address: c.from.address}
 	if by.User == "" && c.keeper.Open() {
-		by.User = certs.ClientName(c.ctx)
+		by.User = c.from.commonName
 	}
 	return by
 }

@@ -8,6 +8,8 @@
 //	                                        │ who is it, and may they?
 //	                                      Keeper ──> the record with users and roles
 //
+// Guard.Front also reports each call to package meter and to the audit log.
+//
 // Invariants:
 //
 //  1. Both APIs are served over a Guard, and nothing else reaches the node.

@@ -112,7 +112,7 @@ func (w *guardedWatches) Close() {
 
 // recheck ends the stream if a watch is not allowed any more.
 func (w *guardedWatches) recheck(v *view) {
-	if !v.tables.Enabled || w.caller.Value(nodeKey{}) != nil {
+	if !v.tables.Enabled || originOf(w.caller).isNode {
 		return
 	}
 	w.mu.Lock()

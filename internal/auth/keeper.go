@@ -243,7 +243,7 @@ func (k *Keeper) view(ctx context.Context, stale bool) (*view, error) {
 func (k *Keeper) check(
 	ctx context.Context, stale bool, allowed func(*User, *rights) error,
 ) error {
-	if ctx.Value(nodeKey{}) != nil {
+	if originOf(ctx).isNode {
 		return nil
 	}
 	fetches := k.fetches.Load()

@@ -18,21 +18,11 @@ type Credentials struct {
 	CommonName string
 }
 
-type (
-	credentialsKey struct{}
-	nodeKey        struct{}
-)
+type credentialsKey struct{}
 
 // NewContext returns a context for the requests of a caller.
 func NewContext(ctx context.Context, c Credentials) context.Context {
 	return context.WithValue(ctx, credentialsKey{}, &c)
-}
-
-// AsNode returns a context for the requests that a node makes on its own behalf. They
-// bypass authorization, so callers must not see their results unless they have the
-// permission.
-func AsNode(ctx context.Context) context.Context {
-	return context.WithValue(ctx, nodeKey{}, true)
 }
 
 // view is an immutable snapshot of the users and roles.

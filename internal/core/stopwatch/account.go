@@ -36,10 +36,19 @@ func (t *Timing) Add(w Wait, took time.Duration) {
 }
 
 // Append adds another timing, all at the place of its cause.
-func (t *Timing) Append(next *Timing) { t.addUpTo(next.Cause, &next.Stages, next.Stages.Total()) }
+func (t *Timing) Append(next *Timing) {
+	if t.causeTook == 0 { // it is empty
+		*t = *next
+		return
+	}
+	t.addUpTo(next.Cause, &next.Stages, next.Stages.Total())
+}
 
 // addUpTo adds stages at a place, scaled down if they exceed most. It returns the rest of most.
 func (t *Timing) addUpTo(at Wait, stages *wire.Stages, most time.Duration) time.Duration {
+	if most == 0 {
+		return 0
+	}
 	total, rest := stages.Total(), most
 	for stage, took := range stages {
 		if total > most {

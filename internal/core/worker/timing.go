@@ -50,8 +50,8 @@ func (w *Worker) Unanswered() iter.Seq2[uint64, stopwatch.Timing] {
 
 // timing returns the timing of a call until now.
 func (c *call) timing() stopwatch.Timing {
-	if c.req.account == nil {
-		return stopwatch.Timing{}
+	if c.req.account == nil || c.batch == nil && len(c.shardCalls) <= 1 {
+		return c.req.account.Timing()
 	}
 	account := *c.req.account
 	isThis := func(t batchable) bool { return t.call == c }
