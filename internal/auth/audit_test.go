@@ -124,6 +124,13 @@ func TestUsersAreLogged(t *testing.T) {
 				_, err := c.here.Viewer(ctx, "Top")
 				return err
 			}, auditLine{Call: "Top", User: "root", Result: "ok"}},
+			"WithReadable": {func(ctx context.Context) error {
+				read := func(kv.RangeSet, bool) error { return nil }
+				return c.here.WithReadable(ctx, "History", kv.PointRange([]byte("a")), read)
+			}, auditLine{
+				Call: "History", User: "root", Result: "ok",
+				Keys: []map[string]string{{"access": "read", "key": "a"}},
+			}},
 			"RequireRoot": {func(ctx context.Context) error {
 				return c.here.RequireRoot(ctx, "take a snapshot")
 			}, auditLine{Call: "take a snapshot", User: "root", Result: "ok"}},

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // WithReadable calls read with the parts of a range that the caller may read; whole tells that
@@ -14,6 +15,7 @@ func (k *Keeper) WithReadable(
 ) (err error) {
 	ctx, a := k.audit(ctx, call)
 	a.keys("read", keys)
+	a.usage.Keys = meter.KeysOf(keys)
 	defer func() { err = a.end(err) }()
 	parts, whole := kv.RangeSet{keys}, true
 	err = k.check(ctx, false, func(u *User, r *rights) error {

@@ -96,6 +96,7 @@ func (r *Request) AddWait(began time.Time) { r.update(func() { r.served += time.
 func (r *Request) End() {
 	r.update(func() {
 		r.ended, r.Took = true, r.Age()
+		r.served = min(r.served, r.Took) // calls may overlap
 		r.Timing.Add(stopwatch.Wait{Stage: wire.StageAdmission}, r.served-r.Timing.Stages.Total())
 		r.Timing.Add(stopwatch.Wait{Stage: wire.StageSending}, r.Took-r.served)
 	})

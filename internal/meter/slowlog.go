@@ -53,8 +53,8 @@ func (c Cause) String() string {
 	switch c.Stage {
 	case wire.StageLogSync.String():
 		return "log sync on " + c.Node
-	case wire.StageQuorum.String():
-		return c.Stage // the node has only waited for it
+	case wire.StageQuorum.String(), wire.StageLocks.String():
+		return c.Stage // the node has only waited for others
 	case wire.StageNetwork.String():
 		return "network to " + c.Node
 	case wire.StageSending.String():
