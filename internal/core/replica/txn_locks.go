@@ -50,6 +50,8 @@ type txnLocks struct {
 	clear *rangeClear
 	// asked is when the primary shard was last asked for the outcome.
 	asked wire.Instant
+	// transfer is added to abortAfter: see wire.Prepare.LongBytes.
+	transfer wire.Instant
 }
 
 // load reads the locks from the engine.

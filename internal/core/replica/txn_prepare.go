@@ -89,6 +89,7 @@ func (p *prepares) prepare(now wire.Instant, from Origin, req *wire.Prepare, out
 		txn: req.Txn, primary: req.Primary, locks: req.Locks, lower: max(p.revisions.lastAssigned,
 			p.state.applied.Revision, p.closed.upTo, p.closing.allocatedMax),
 	}}
+	h.transfer = wire.TransferTime(int(req.LongBytes))
 	data := appendPrepare([]byte{kindPrepare}, &h.prepareRecord)
 	if !p.proposeEntry(data) {
 		p.answer(from, &wire.Response{Code: wire.CodeRetry}, out)

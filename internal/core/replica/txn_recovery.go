@@ -57,7 +57,7 @@ func (r *recovery) tick(now wire.Instant, out *Output) {
 		if h.clear != nil {
 			h.clear.ahead.dropped = false
 		}
-		if h.ended() || h.prepareIndex == 0 || now < h.since+abortAfter {
+		if h.ended() || h.prepareIndex == 0 || now < h.since+abortAfter+h.transfer {
 			continue
 		}
 		if h.primary == r.cfg.Shard {
@@ -82,12 +82,21 @@ func (r *recovery) tickOutcomes(now wire.Instant, out *Output) {
 		if o.since == 0 {
 			o.since = now
 		}
-		if o.unresolved && sent < resendMax && (o.asked == 0 || now >= o.asked+askEvery) {
+		if o.unresolved && sent < resendMax && (o.asked == 0 || now >= o.arrival()+askEvery) {
 			sent++
 			r.resolveParticipants(now, o, out)
 		}
 	}
 	r.forgetOld(now)
+}
+
+// arrival returns when the parts that were sent last should have arrived.
+func (o *outcome) arrival() wire.Instant {
+	bytes := 0
+	for i := range o.parts {
+		bytes += len(o.parts[i].Effect)
+	}
+	return o.asked + wire.TransferTime(bytes)
 }
 
 // forgetOld proposes to delete the confirmed outcomes that were kept for long enough.
@@ -149,10 +158,11 @@ func (r *recovery) submit(now wire.Instant, from Origin, s *wire.CheckTxn, out *
 	h, o := r.locks.txns[s.Txn], r.decisions.outcomeOf(s.Txn)
 	resp := outcomeResponse(&outcome{})
 	switch {
+	case o != nil && o.unresolved && now < o.arrival(): // its long part is on the way
 	case o != nil:
 		resp = outcomeResponse(o)
 		resp.Outcome.Part = r.storedPart(o, s.Shard)
-	case h == nil || h.since != 0 && now >= h.since+abortAfter:
+	case h == nil || h.since != 0 && now >= h.since+abortAfter+h.transfer:
 		r.abort(s.Txn)
 	}
 	r.answer(from, resp, out)

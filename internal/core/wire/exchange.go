@@ -62,6 +62,9 @@ type Prepare struct {
 	// request is refused. A transaction that waits holds locks only in shards with lower
 	// IDs, so there are no deadlocks.
 	Wait bool
+	// LongBytes, if not 0, is the size of the transaction's longest message. The coordinator may be
+	// silent for its TransferTime.
+	LongBytes uint32
 }
 
 // Empty reports whether there is nothing to lock and nothing to read.

@@ -31,6 +31,7 @@ const (
 	prepareMultiRead = 4<<2 | kindStruct
 	prepareLeases    = 5<<2 | kindBytes
 	prepareWait      = 6<<2 | kindUint
+	prepareLongBytes = 7<<2 | kindUint
 
 	preparedPrepareIndex = 1<<2 | kindUint
 	preparedMultiRead    = 2<<2 | kindStruct
@@ -136,6 +137,7 @@ func appendPrepare(buf []byte, q *Prepare) []byte {
 	buf = appendMultiRead(append(buf, prepareMultiRead), &q.MultiRead)
 	buf = appendNumbers(buf, prepareLeases, q.Leases)
 	buf = appendBool(buf, prepareWait, q.Wait)
+	buf = appendUint(buf, prepareLongBytes, uint64(q.LongBytes))
 	return appendEnd(buf)
 }
 
@@ -153,6 +155,8 @@ func (r *reader) prepare() *Prepare {
 			r.multiRead(&out.MultiRead)
 		case prepareLeases:
 			out.Leases = numbers[kv.LeaseID](r, math.MaxUint64)
+		case prepareLongBytes:
+			out.LongBytes = uint32(r.uintMax(math.MaxUint32))
 		case prepareWait:
 			out.Wait = r.bool()
 		default:

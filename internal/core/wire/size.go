@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/binary"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -36,6 +37,13 @@ func (m *Message) SizeHint() int {
 	}
 	return size
 }
+
+// TransferTime returns by how much a timeout grows for a message of so many bytes, which would
+// otherwise be repeated before it has arrived. It is 0 below 4 MiB, and assumes 8 MiB a second.
+func TransferTime(bytes int) Instant { return Instant(bytes>>22) * Instant(time.Second/2) }
+
+// TransferTime returns the TransferTime of the request's size.
+func (q *Request) TransferTime() Instant { return TransferTime(requestSize(q)) }
 
 func requestSize(q *Request) int {
 	switch {

@@ -30,6 +30,8 @@ type txnCoordinator struct {
 	// heartbeatAt is the time of the last heartbeat for the locks. heardAt is when the shards
 	// were asked, or one that the try waited for has last answered.
 	heartbeatAt, heardAt wire.Instant
+	// longBytes is the size of the longest message of any try, if that has a wire.TransferTime.
+	longBytes int
 	// rev is the try's commit revision, 0 if the primary shard chooses it.
 	rev kv.Revision
 	// committing means that the primary shard was asked to commit the try.
@@ -62,6 +64,7 @@ func (t *txnCoordinator) startTry(now wire.Instant) {
 		t.call.req.Deadline = max(t.call.req.Deadline, t.call.req.CountDeadline)
 	}
 	t.tries++
+	t.noteSize(t.call.req.Txn.Size())
 	t.try, t.call.mapVersion = t.plan(), t.calls.shards().Version()
 	if t.next = 0; t.inLine {
 		t.try.WaitInLine()
@@ -76,6 +79,12 @@ func (t *txnCoordinator) startTry(now wire.Instant) {
 		})
 	default:
 		t.prepare(now, 0)
+	}
+}
+
+func (t *txnCoordinator) noteSize(bytes int) {
+	if wire.TransferTime(bytes) > 0 {
+		t.longBytes = max(t.longBytes, bytes)
 	}
 }
 
@@ -139,6 +148,9 @@ func (t *txnCoordinator) prepare(now wire.Instant, at kv.Revision) {
 		s := shards[t.next]
 		t.next++
 		t.heartbeatAt, t.heardAt = now, now
+		if p := requests[s.ID].Prepare; p != nil {
+			p.LongBytes = uint32(t.longBytes)
+		}
 		t.calls.askShard(now, t.call, s.ID, requests[s.ID])
 		if t.inLine && !t.try.ReadOnly() {
 			return
@@ -189,6 +201,7 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 		return
 	}
 	t.heardAt = now
+	t.noteSize((&wire.Message{Response: resp}).SizeHint())
 	all, err := t.try.Take(sc.Shard, resp)
 	switch {
 	case err != nil:

@@ -43,6 +43,9 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 	if req.Range != nil || req.MultiRead != nil || req.Txn != nil || req.Versions != nil {
 		p.TimeoutMax = readTimeoutMax
 	}
+	if req.Decide != nil {
+		p.Timeout += req.TransferTime()
+	}
 	if req.Range != nil {
 		plan := c.req.ReadPlan(cs.shards())
 		p.AnyReplica, p.Near = plan == readplan.Local, plan.OnFollower()
@@ -180,7 +183,7 @@ func (cs *calls) askBestEffort(
 	cs.bestEffort++
 	cs.rpc.Do(now, &shardrpc.Call{
 		Shard: cs.shards().Successor(ask.Shard), Request: ask.Request,
-		Policy: shardrpc.Policy{Lifetime: bestEffortLifetime},
+		Policy: shardrpc.Policy{Lifetime: bestEffortLifetime + ask.Request.TransferTime()},
 		Done: func(now wire.Instant, resp *wire.Response) {
 			cs.bestEffort--
 			answered(now, resp)

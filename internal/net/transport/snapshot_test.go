@@ -371,7 +371,7 @@ func TestSnapshotErrors(t *testing.T) {
 		err = sendPairs(t, a, func(yield func(Pair, error) bool) {
 			yield(Pair{Key: make([]byte, 17<<20)}, nil)
 		})
-		mustFail(t, err, "over the limit of 16777216")
+		mustFail(t, err, "over the limit of 83886080")
 		// Close interrupts a stream on either end.
 		err = sendPairs(t, a, func(yield func(Pair, error) bool) {
 			for pair, err := range numberedPairs(1 << 20) {

@@ -33,7 +33,7 @@ func TestStrayFramesAreRefused(t *testing.T) {
 	flipped[len(flipped)-3] ^= 1
 	for why, says := range map[string][]byte{
 		"wrong checksum":                 flipped,
-		"the maximum is 16777216":        []byte("\xff\xff\xff\xff....\x05"),
+		"the maximum is 83886080":        []byte("\xff\xff\xff\xff....\x05"),
 		"batch of messages is malformed": newFrame(frameMessages, "\x01\x00\x00\x00"),
 		"unexpected frame of kind 7":     newFrame(frameSnapshotChunk, ""),
 	} {
