@@ -369,7 +369,7 @@ func TestSnapshotErrors(t *testing.T) {
 		err := a.SendSnapshot(t.Context(), 9, snapshotHeader(), numberedPairs(1))
 		mustFail(t, err, "node 9 is not a peer")
 		err = sendPairs(t, a, func(yield func(Pair, error) bool) {
-			yield(Pair{Key: make([]byte, 17<<20)}, nil)
+			yield(Pair{Key: make([]byte, 81<<20)}, nil)
 		})
 		mustFail(t, err, "over the limit of 83886080")
 		// Close interrupts a stream on either end.
