@@ -1,120 +1,79 @@
-// A cluster of three processes on loopback, and a browser, for the tests.
-//
-// MIRUVOR names a program to take instead of one that is built here, CHROMIUM a browser
-// instead of the one on the path.
+// A cluster of three processes on loopback. MIRUVOR names a program to use instead of building one.
 
 import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
-import { accessSync, constants } from 'node:fs'
-import { chromium } from 'playwright-core'
+import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 
-const root = join(import.meta.dirname, '..', '..')
-
+/** @param {string} dir */
 function build(dir) {
-  if (process.env.MIRUVOR) return process.env.MIRUVOR
   const program = join(dir, 'miruvor')
+  const root = join(import.meta.dirname, '..', '..')
   execFileSync('go', ['build', '-o', program, '.'], { cwd: root, stdio: 'inherit' })
   return program
 }
 
-async function freePorts(count) {
-  const servers = await Promise.all(
-    Array.from(
-      { length: count },
-      () =>
-        new Promise((done) => {
-          const server = createServer()
-          server.listen(0, '127.0.0.1', () => done(server))
-        }),
-    ),
-  )
-  const ports = servers.map((s) => s.address().port)
-  await Promise.all(servers.map((s) => new Promise((done) => s.close(done))))
-  return ports
+/**
+ * Binds a server to a free port, and returns its address.
+ * @param {import('node:net').Server} server
+ */
+export async function listen(server) {
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  return `127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (server.address()).port}`
 }
 
-// startCluster starts three nodes and waits until they serve.
-export async function startCluster() {
+/** @param {number} count */
+async function freeAddresses(count) {
+  const servers = Array.from({ length: count }, () => createServer())
+  const addresses = await Promise.all(servers.map(listen))
+  await Promise.all(servers.map((s) => once(s.close(), 'close')))
+  return addresses
+}
+
+/** @param {() => Promise<unknown>} condition */
+export async function until(condition) {
+  const deadline = Date.now() + 60000
+  while (!(await condition())) {
+    if (Date.now() > deadline) throw new Error(`still false after a minute: ${condition}`)
+    await setTimeout(200)
+  }
+}
+
+/** @param {import('node:child_process').ChildProcess} node */
+async function kill(node) {
+  if (node.kill('SIGKILL')) await once(node, 'exit')
+}
+
+/**
+ * Starts three nodes, and waits until they serve.
+ * @param {string[]} flags paths in them are relative to a temporary directory
+ */
+export async function startCluster(flags = []) {
   const dir = mkdtempSync(join(tmpdir(), 'miruvor-dashboard-'))
-  const program = build(dir)
-  const ports = await freePorts(6)
-  const members = [0, 1, 2].map((i) => `n${i + 1}=127.0.0.1:${ports[i + 3]}`).join(',')
-  const nodes = [0, 1, 2].map((i) =>
-    spawn(
-      program,
-      [
-        'start',
-        '--name',
-        `n${i + 1}`,
-        '--data',
-        join(dir, `n${i + 1}`),
-        '--client',
-        `127.0.0.1:${ports[i]}`,
-        '--peer',
-        `127.0.0.1:${ports[i + 3]}`,
-        '--initial-cluster',
-        members,
-        '--log-level',
-        'error',
-      ],
-      { stdio: ['ignore', 'ignore', 'inherit'] },
-    ),
-  )
-  const urls = ports.slice(0, 3).map((port) => `http://127.0.0.1:${port}/`)
-  const stop = async (node) => {
-    if (node.exitCode !== null || node.signalCode !== null) return
-    const ended = new Promise((done) => node.once('exit', done))
-    node.kill()
-    await ended
-  }
-  for (const port of ports.slice(0, 3)) {
-    const begin = Date.now()
-    for (;;) {
-      const ready = await fetch(`http://127.0.0.1:${port}/readyz`).catch(() => undefined)
-      if (ready?.ok) break
-      if (Date.now() - begin > 60000) throw new Error('the cluster does not get ready')
-      await new Promise((done) => setTimeout(done, 100))
-    }
-  }
+  const program = process.env.MIRUVOR ?? build(dir)
+  const clients = await freeAddresses(6)
+  const peers = clients.splice(3)
+  const members = peers.map((peer, i) => `n${i + 1}=${peer}`).join(',')
+  const common = ['start', `--initial-cluster=${members}`, '--log-level=error', ...flags]
+  const nodes = peers.map((peer, i) => {
+    const own = [`--name=n${i + 1}`, `--data=n${i + 1}`, `--client=${clients[i]}`, `--peer=${peer}`]
+    return spawn(program, [...common, ...own], { cwd: dir, stdio: ['ignore', 'ignore', 'inherit'] })
+  })
+  process.on('exit', () => nodes.map(kill))
+  const urls = clients.map((client) => `http://${client}/`)
+  for (const url of urls)
+    await until(async () => (await fetch(`${url}readyz`).catch(() => undefined))?.ok)
   return {
     url: urls[0],
     urls,
-    stopNode: (i) => stop(nodes[i]),
+    /** @param {number} i */
+    stopNode: (i) => kill(nodes[i]),
     async close() {
-      await Promise.all(nodes.map(stop))
+      await Promise.all(nodes.map(kill))
       rmSync(dir, { recursive: true })
     },
   }
 }
-
-function findBrowser() {
-  if (process.env.CHROMIUM) return process.env.CHROMIUM
-  for (const dir of process.env.PATH.split(delimiter)) {
-    for (const name of ['chromium', 'chromium-browser', 'google-chrome']) {
-      try {
-        accessSync(join(dir, name), constants.X_OK)
-        return join(dir, name)
-      } catch {
-        // The next one.
-      }
-    }
-  }
-  throw new Error('there is no chromium on the path; name one in CHROMIUM')
-}
-
-export const startBrowser = (args = []) =>
-  chromium.launch({
-    executablePath: findBrowser(),
-    args: [
-      '--disable-gpu',
-      '--disable-quic',
-      '--no-first-run',
-      '--disable-background-networking',
-      '--disable-component-update',
-      '--disable-sync',
-      ...args,
-    ],
-  })

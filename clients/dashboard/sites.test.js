@@ -2,31 +2,30 @@
 
 import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
-import { after, before, test } from 'node:test'
-import { startBrowser, startCluster } from './cluster.js'
+import { after, test } from 'node:test'
+import { startBrowser } from './browser.js'
+import { listen, startCluster } from './cluster.js'
 
 // The browser resolves this name to loopback, as one does whose site changes its DNS entry.
 const rebound = 'rebound.example'
 
-let cluster
-let browser
-
-before(async () => {
-  cluster = await startCluster()
-  browser = await startBrowser([`--host-resolver-rules=MAP ${rebound} 127.0.0.1`])
-  await fetch(`${cluster.url}v1/kv/secret`, { method: 'PUT', body: 'kept' })
-})
-after(async () => {
-  await browser?.close()
-  await cluster?.close()
-})
+const cluster = await startCluster()
+const browser = await startBrowser([`--host-resolver-rules=MAP ${rebound} 127.0.0.1`])
+after(() => Promise.all([browser.close(), cluster.close()]))
+await fetch(`${cluster.url}v1/kv/secret`, { method: 'PUT', body: 'kept' })
 
 const secret = async () => (await fetch(`${cluster.url}v1/kv/secret`)).text()
 
-// request sends a request from a page, and returns its status and text, or the error.
+/**
+ * Sends a request from a page, and returns its status and text, or the error.
+ * @param {import('playwright-core').Page} page
+ * @param {string} url
+ * @param {object} options those of fetch
+ * @returns {Promise<[number, string]>}
+ */
 const request = (page, url, options) =>
   page.evaluate(
-    async ([url, options]) => {
+    async ({ url, options }) => {
       try {
         const response = await fetch(url, options)
         return [response.status, await response.text()]
@@ -34,13 +33,13 @@ const request = (page, url, options) =>
         return [0, String(e)]
       }
     },
-    [url, options],
+    { url, options },
   )
 
 test('a name that leads to this machine (DNS rebinding)', async () => {
   const page = await browser.newPage()
   const url = cluster.url.replace('127.0.0.1', rebound)
-  assert.equal((await page.goto(url)).status(), 403)
+  assert.equal((await page.goto(url))?.status(), 403)
   const disguise = { 'User-Agent': 'curl/8.0', 'Accept-Language': '' }
   for (const options of [{}, { headers: disguise }, { method: 'PUT', body: 'changed' }]) {
     const [status, text] = await request(page, `${url}v1/kv/secret`, options)
@@ -55,10 +54,10 @@ test('a page from another port', async (t) => {
     response.setHeader('Content-Type', 'text/html')
     response.end('<!doctype html><title>another site</title>')
   })
-  await new Promise((done) => site.listen(0, '127.0.0.1', done))
+  const address = await listen(site)
   t.after(() => site.close())
   const page = await browser.newPage()
-  await page.goto(`http://127.0.0.1:${site.address().port}/`)
+  await page.goto(`http://${address}/`)
   const post = { method: 'POST', mode: 'no-cors', body: '{"then":[{"delete":{"key":"secret"}}]}' }
   await request(page, `${cluster.url}v1/txn`, post)
   const [status] = await request(page, `${cluster.url}v1/kv/secret`, {})

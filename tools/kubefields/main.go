@@ -1,7 +1,7 @@
 // Kubefields writes the names of the fields of Kubernetes' common objects, for the dashboard.
 // It reads them in the .proto files of a release of Kubernetes:
 //
-//	cd tools && go run ./kubefields > ../internal/api/dashboard/static/kinds.js
+//	cd tools && go run ./kubefields > ../internal/api/dashboard/static/keys/kinds.js
 //
 // protobuf.js, beside that file, describes the form.
 package main

@@ -5,6 +5,9 @@
 //
 //	browser ──> gateway (refuses pages of other sites) ──> dashboard ──> httpapi
 //
+// static/main.js lists the pages. They are in cluster/, requests/ and keys/, and share lib/.
+// clients/dashboard has their tests, and checks their types, which are JSDoc comments.
+//
 // Invariants:
 //
 //  1. "/" serves the page only to clients that ask for HTML. Others get the API's response.
@@ -51,22 +54,24 @@ type file struct {
 // New returns a handler that serves the page. Other requests go to next untouched.
 func New(next http.Handler) http.Handler {
 	h := &handler{files: map[string]*file{}, next: next}
-	entries, err := fs.ReadDir(static, "static")
-	if err != nil {
+	if err := fs.WalkDir(static, "static", h.add); err != nil {
 		panic(err) // they are compiled in
 	}
-	for _, entry := range entries {
-		content, err := static.ReadFile("static/" + entry.Name())
-		if err != nil {
-			panic(err)
-		}
-		sum := sha256.Sum256(content)
-		h.files[filesPath+entry.Name()] = &file{
-			content: content, mediaType: mediaTypes[path.Ext(entry.Name())],
-			etag: strconv.Quote(hex.EncodeToString(sum[:8])),
-		}
-	}
 	return h
+}
+
+// add is the fs.WalkDirFunc that adds a file of static.
+func (h *handler) add(name string, entry fs.DirEntry, err error) error {
+	if err != nil || entry.IsDir() {
+		return err
+	}
+	content, err := static.ReadFile(name)
+	sum := sha256.Sum256(content)
+	h.files[filesPath+strings.TrimPrefix(name, "static/")] = &file{
+		content: content, mediaType: mediaTypes[path.Ext(name)],
+		etag: strconv.Quote(hex.EncodeToString(sum[:8])),
+	}
+	return err
 }
 
 // mediaTypes replaces package mime, whose results depend on the machine.

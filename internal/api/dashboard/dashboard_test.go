@@ -85,7 +85,7 @@ func TestPageIsClosedToOthers(t *testing.T) {
 }
 
 // bytesMax is what all files may have together.
-const bytesMax = 100 << 10
+const bytesMax = 200 << 10
 
 // foreign is what makes HTML or code of text, or leads to another site.
 var foreign = regexp.MustCompile(`innerHTML|outerHTML|insertAdjacentHTML|document\.write|` +
@@ -94,7 +94,7 @@ var foreign = regexp.MustCompile(`innerHTML|outerHTML|insertAdjacentHTML|documen
 // TestFiles: the files are small, refer only to each other, and make no HTML of text.
 func TestFiles(t *testing.T) {
 	size := 0
-	named := regexp.MustCompile(`(?:from '\./|="dashboard/)([a-z]+\.[a-z]+)`)
+	named := regexp.MustCompile(`(?:from '|="dashboard/)([a-z./]+)`)
 	err := fs.WalkDir(os.DirFS("static"), ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -108,7 +108,8 @@ func TestFiles(t *testing.T) {
 			t.Errorf("%s has %s", path, found)
 		}
 		for _, m := range named.FindAllStringSubmatch(string(text), -1) {
-			if request("GET", "/dashboard/"+m[1], "").Header.Get("Content-Type") == "" {
+			target := filepath.ToSlash(filepath.Join("/dashboard", filepath.Dir(path), m[1]))
+			if request("GET", target, "").Header.Get("Etag") == "" {
 				t.Errorf("%s refers to %s, which is not there", path, m[1])
 			}
 		}

@@ -114,9 +114,10 @@ func (l *folderLister) count(ctx context.Context, keys kv.Range) (kv.RangeRespon
 	return l.store.Range(ctx, req)
 }
 
-// folderOf returns key up to its first separator after the prefix, or nil if it has none.
+// folderOf returns key up to its first separator after the prefix, or nil if it has none. One at
+// the start of the key, as in /registry/, ends no folder.
 func (l *folderLister) folderOf(key []byte) []byte {
-	_, below, found := bytes.Cut(key[len(l.prefix):], l.separator)
+	_, below, found := bytes.Cut(key[max(len(l.prefix), 1):], l.separator)
 	if !found || len(l.separator) == 0 {
 		return nil
 	}

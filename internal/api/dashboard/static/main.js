@@ -1,69 +1,83 @@
-// The page: which view is shown, who is signed in.
+// The frame of the dashboard: which page is shown, and who is signed in.
 
-import { element, show } from './dom.js'
-import * as api from './api.js'
-import { cluster } from './cluster.js'
-import { keys } from './keys.js'
-import { leases } from './leases.js'
+import { clusterPage } from './cluster/page.js'
+import { usersPage } from './cluster/users.js'
+import { changesPage } from './keys/changes.js'
+import { leasesPage } from './keys/leases.js'
+import { keysPage } from './keys/page.js'
+import { spacePage } from './keys/space.js'
+import { undoPage } from './keys/undo.js'
+import * as api from './lib/api.js'
+import { button, element, fill, show } from './lib/dom.js'
+import { loadPage } from './requests/load.js'
+import { slowPage } from './requests/slow.js'
 import { signIn } from './signin.js'
 
-const views = { '': cluster, keys, leases }
-const main = document.getElementById('main')
-const nav = document.getElementById('nav')
+const pages = [
+  { name: '', title: 'Cluster', draw: clusterPage },
+  { name: 'load', title: 'Load', draw: loadPage },
+  { name: 'slow', title: 'Slow requests', draw: slowPage },
+  { name: 'space', title: 'Space', draw: spacePage },
+  { name: 'keys', title: 'Keys', draw: keysPage },
+  { name: 'changes', title: 'Changes', draw: changesPage },
+  { name: 'undo', title: 'Undo', draw: undoPage, parent: 'changes' },
+  { name: 'leases', title: 'Leases', draw: leasesPage },
+  { name: 'users', title: 'Users', draw: usersPage },
+]
 
-// leave ends what the view does in the background.
-let leave = () => {}
+const main = element('main', { tabindex: -1 })
+const nav = element('nav', { 'aria-label': 'Pages' })
+const who = element('span', { class: 'who' })
+let visit = new AbortController()
 
-// open shows the view that the address names: #/NAME?parameters.
+/** Shows the page that the address names: #/NAME?parameters. */
 function open() {
-  leave()
-  const [name, query] = location.hash.replace(/^#\/?/, '').split('?')
-  const view = views[name] ?? cluster
-  for (const link of nav.children) {
-    const here = link.hash.replace(/^#\/?/, '') === (views[name] ? name : '')
-    if (here) link.setAttribute('aria-current', 'page')
-    else link.removeAttribute('aria-current')
-  }
-  nav.hidden = false
-  document.title = 'Miruvor'
-  main.replaceChildren()
-  leave = view(main, new URLSearchParams(query)) ?? (() => {})
-  showUser()
-}
-
-function showUser() {
+  visit.abort()
+  visit = new AbortController()
+  const [name, ...query] = location.hash.replace(/^#\/?/, '').split('?')
+  const page = pages.find((p) => p.name === name) ?? pages[0]
+  const current = page.parent ?? page.name
   show(
-    document.getElementById('who'),
-    api.user() && [
-      element('span', {}, api.user()),
-      ' ',
-      element(
-        'button',
-        {
-          type: 'button',
-          onclick: () => {
-            api.forget()
-            open()
-          },
-        },
-        'Sign out',
+    nav,
+    pages
+      .filter((p) => !p.parent)
+      .map((p) =>
+        element(
+          'a',
+          { href: `#/${p.name}`, 'aria-current': p.name === current && 'page' },
+          p.title,
+        ),
       ),
-    ],
   )
+  fill(who, api.user() && [api.user(), ' ', button('Sign out', signOut)])
+  document.title = `${page.title} · Miruvor`
+  fill(main)
+  page.draw({ main, parameters: new URLSearchParams(query.join('?')), signal: visit.signal })
 }
 
-addEventListener('hashchange', () => {
+function openAndFocus() {
   open()
-  main.focus()
+  main.focus({ preventScroll: true })
+  scrollTo(0, 0)
+}
+
+function signOut() {
+  api.forget()
+  open()
+}
+
+api.onRefusal((why) => {
+  if (visit.signal.aborted) return // the form is there already
+  visit.abort()
+  fill(nav)
+  fill(who)
+  signIn(main, why, openAndFocus)
 })
-addEventListener('signin', (e) => {
-  leave()
-  leave = () => {}
-  nav.hidden = true
-  showUser()
-  signIn(main, e.detail, () => {
-    open()
-    main.focus()
-  })
-})
+addEventListener('hashchange', openAndFocus)
+const logo = element('img', { src: 'dashboard/icon.svg', alt: '', width: 22, height: 22 })
+document.body.append(
+  button('Skip to the content', () => main.focus(), { class: 'skip' }),
+  element('header', {}, element('strong', {}, logo, 'Miruvor'), nav, who),
+  main,
+)
 open()

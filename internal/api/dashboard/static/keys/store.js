@@ -1,0 +1,42 @@
+// Reads and writes single keys. Keys go in the body: browsers take "." and ".." out of addresses.
+
+import * as api from '../lib/api.js'
+import { field, toJSON } from '../lib/bytes.js'
+
+/**
+ * @typedef {Record<'mod_revision' | 'create_revision' | 'version', number> &
+ *   { lease?: string }} Version
+ */
+
+/**
+ * @param {object[]} compare
+ * @param {object} operation
+ * @returns {Promise<{ succeeded: boolean, results: { get: { kvs: Version[] } }[] }>}
+ */
+const txn = (compare, operation) =>
+  api.json('v1/txn', {}, { method: 'POST', body: JSON.stringify({ compare, then: [operation] }) })
+
+/**
+ * Returns a key's current version and value, or undefined if it does not exist.
+ * @param {Uint8Array} key
+ */
+export async function read(key) {
+  const { results } = await txn([], { get: toJSON(key, 'key') })
+  const version = results[0].get.kvs.at(0)
+  return version && { ...version, bytes: field(version, 'value') }
+}
+
+/**
+ * Writes a key unless somebody else has done so, and reports whether it did.
+ * @param {Uint8Array} key
+ * @param {Version | undefined} seen undefined if the key did not exist
+ * @param {Uint8Array | undefined} value undefined deletes the key
+ */
+export async function replace(key, seen, value) {
+  const name = toJSON(key, 'key')
+  const unchanged = { ...name, target: 'mod_revision', op: '=', value: seen?.mod_revision ?? 0 }
+  const operation = value
+    ? { put: { ...name, ...toJSON(value, 'value'), ignore_lease: Boolean(seen) } }
+    : { delete: name }
+  return (await txn([unchanged], operation)).succeeded
+}

@@ -1,0 +1,158 @@
+// Requests to the node that the page came from. Addresses are relative, so a proxy may serve the
+// page and the API below a path. A token is kept until the tab is closed, and travels in a header.
+
+import { base64, bytesOf, percent } from './bytes.js'
+
+/** @typedef {{ status?: number, code?: string, title?: string, detail?: string }} ProblemJSON */
+/** @typedef {Record<string, Uint8Array | string | number | boolean | null | undefined>} Query */
+/** @typedef {{ method?: string, body?: string, signal?: AbortSignal }} Options */
+
+const timeout = 15000
+const storageKey = 'miruvor-session'
+/** @type {{ user: string, authorization: string } | null} */
+let session = JSON.parse(sessionStorage.getItem(storageKey) ?? 'null')
+/** @type {((why: string) => void) | undefined} */
+let refused
+
+/** Returns the name of who is signed in. */
+export const user = () => session?.user
+
+/** @param {(why: string) => void} listener is called when the node wants a password */
+export function onRefusal(listener) {
+  refused = listener
+}
+
+/** An error of a request. It has no status if the node has not answered. */
+export class Problem extends Error {
+  /** @param {ProblemJSON} body */
+  constructor({ status, code, title, detail }) {
+    super(detail || title || `the node answers with status ${status}`)
+    this.status = status
+    this.code = code
+  }
+}
+
+/**
+ * Returns what was caught if it is a Problem. Anything else is a bug, and is thrown again.
+ * @param {unknown} error
+ */
+export function problemOf(error) {
+  if (error instanceof Problem) return error
+  throw error
+}
+
+/** @returns {never} */
+function noAnswer() {
+  throw new Problem({ detail: `${location.host} does not answer` })
+}
+
+/**
+ * @param {string} path
+ * @param {Query} query null, undefined and false are left out
+ * @param {Options & { headers?: Record<string, string> }} options
+ */
+async function send(path, query, options) {
+  const pairs = Object.entries(query)
+    .filter(([, v]) => v !== undefined && v !== null && v !== false)
+    .map(
+      ([name, v]) => `${name}=${v instanceof Uint8Array ? percent(v) : encodeURIComponent(`${v}`)}`,
+    )
+  const headers = {
+    'X-Requested-With': 'dashboard', // or the browser itself asks for a password
+    ...(session && { Authorization: session.authorization }),
+    ...options.headers,
+  }
+  const sentBy = session // a late refusal must not end a newer session
+  const url = pairs.length ? `${path}?${pairs.join('&')}` : path
+  const response = await fetch(url, { ...options, headers, cache: 'no-store' }).catch(noAnswer)
+  if (response.ok) return response
+  const body = await response.json().catch(() => ({}))
+  const problem = new Problem({ ...body, status: response.status })
+  if (problem.status === 401 && session === sentBy) {
+    refused?.(session ? problem.message : '')
+    forget()
+  }
+  throw problem
+}
+
+/**
+ * Returns the JSON of an answer, or throws a Problem.
+ * @template T
+ * @param {string} path
+ * @param {Query} query
+ * @param {Parameters<typeof send>[2]} options
+ * @returns {Promise<T>}
+ */
+export async function json(path, query = {}, options = {}) {
+  const response = await send(path, query, { ...options, signal: AbortSignal.timeout(timeout) })
+  return response.json().catch(noAnswer)
+}
+
+/**
+ * Yields each line of an answer in NDJSON. It has no timeout.
+ * @template T
+ * @param {string} path
+ * @param {Query} query
+ * @param {Options} options
+ * @returns {AsyncGenerator<T>}
+ */
+export async function* lines(path, query, options) {
+  const { body } = await send(path, query, {
+    ...options,
+    headers: { Accept: 'application/x-ndjson' },
+  })
+  const reader = (body ?? noAnswer()).pipeThrough(new TextDecoderStream()).getReader()
+  let rest = ''
+  for (;;) {
+    const { done, value } = await reader.read().catch(noAnswer)
+    if (done) return
+    const complete = (rest + value).split('\n')
+    rest = complete.pop() ?? ''
+    for (const line of complete.filter(Boolean)) yield JSON.parse(line)
+  }
+}
+
+/** @typedef {{ done: number, total: number }} Progress */
+
+/**
+ * Returns the result of a long request, which reports its progress meanwhile.
+ * @template T
+ * @param {string} path
+ * @param {Query} query
+ * @param {Options & { onProgress?: (progress: Progress) => void }} options
+ * @returns {Promise<T>}
+ */
+export async function job(path, query, { onProgress, ...options }) {
+  /** @type {AsyncGenerator<{ progress?: Progress, result?: T, error?: ProblemJSON }>} */
+  const messages = lines(path, query, options)
+  for await (const { progress, result, error } of messages) {
+    if (error) throw new Problem(error)
+    if (result) return result
+    if (progress) onProgress?.(progress)
+  }
+  return noAnswer()
+}
+
+/**
+ * @param {string} name
+ * @param {string} password
+ */
+export async function signIn(name, password) {
+  const headers = { Authorization: `Basic ${base64(bytesOf(`${name}:${password}`))}` }
+  try {
+    /** @type {{ token: string }} */
+    const { token } = await json('v1/auth/token', {}, { method: 'POST', headers })
+    session = { user: name, authorization: `Bearer ${token}` }
+    sessionStorage.setItem(storageKey, JSON.stringify(session))
+  } catch (e) {
+    if ((problemOf(e).status ?? 0) < 500) throw e
+    // A restored cluster needs a quorum for its first token. The password stays in memory only.
+    await json('v1/status', {}, { headers })
+    session = { user: name, authorization: headers.Authorization }
+  }
+}
+
+export function forget() {
+  session = null
+  sessionStorage.removeItem(storageKey)
+}
