@@ -6,7 +6,8 @@
 //
 //  1. Values are text as it was typed: 007 stays 007, 1e3 is not a number, and
 //     $HOME is not expanded.
-//  2. An ambiguous file is refused, with the option that decides.
+//  2. An ambiguous file is refused, with the option that decides. One that may be a
+//     dump gets a warning instead.
 //  3. An error names the line.
 //
 // The file is read as a stream; of CSV and JSON one row or object at a time is in
@@ -84,9 +85,9 @@ func NewReader(name string, r io.Reader, o *Options) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	format := o.Format
+	format, warning, isDump := o.Format, "", mayBeDump(sample)
 	if format == "" {
-		if format, err = formatOf(name, sample, o); err != nil {
+		if format, warning, err = chooseFormat(name, sample, o, isDump); err != nil {
 			return nil, err
 		}
 	}
@@ -97,9 +98,9 @@ func NewReader(name string, r io.Reader, o *Options) (*Reader, error) {
 	case JSON:
 		reader = newObjects(in, o)
 	case Env:
-		reader = newDotenv(in, o)
+		reader = newDotenv(in, o, isDump)
 	case Properties:
-		reader = newProperties(in)
+		reader = newProperties(in, isDump && o.Format == "")
 	default:
 		err = fmt.Errorf("the format is %q, it must be %s, %s, %s or %s", format, CSV, JSON, Env,
 			Properties)
@@ -107,7 +108,7 @@ func NewReader(name string, r io.Reader, o *Options) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	reader.trim = o.Trim
+	reader.trim, reader.Warning = o.Trim, warning
 	return reader, nil
 }
 
@@ -150,6 +151,23 @@ var formats = map[string]string{
 
 var javaEscape = regexp.MustCompile(`\\([:=]|u[[:xdigit:]]{4})`)
 
+// chooseFormat is formatOf, but also decides between key=value and Java's properties.
+func chooseFormat(name, sample string, o *Options, isDump bool) (format, warning string, _ error) {
+	format, err := formatOf(name, sample, o)
+	mayBeJava := format == Env && o.Dotenv == "" && javaEscape.MatchString(sample) &&
+		!strings.Contains(strings.ToLower(filepath.Base(name)), ".env")
+	switch {
+	case format == Properties && (o.Dotenv == "yes" || o.Dotenv == "no" && isDump):
+		return Env, "", nil
+	case isDump && (mayBeJava || format == Properties && isUnlikeJava(sample)):
+		return Env, "this is read as a dump, without escapes; --format properties reads it as " +
+			"Java does", nil
+	case mayBeJava:
+		err = choice("format", "this has escapes of Java's properties: say which format it is")
+	}
+	return format, "", err
+}
+
 // formatOf finds out the format by the name, or else by the contents.
 func formatOf(name, sample string, o *Options) (string, error) {
 	if format := formats[strings.ToLower(filepath.Ext(name))]; format != "" {
@@ -174,10 +192,6 @@ func formatOf(name, sample string, o *Options) (string, error) {
 		}
 	}
 	if assigned > 0 && other == 0 {
-		if javaEscape.MatchString(sample) {
-			return "", choice("format", "this has escapes of Java's properties: say which "+
-				"format it is")
-		}
 		return Env, nil
 	}
 	if _, err := separatorOf(sample); err == nil && assigned == 0 {

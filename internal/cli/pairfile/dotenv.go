@@ -2,6 +2,7 @@ package pairfile
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -14,19 +15,30 @@ type dotenv struct {
 	lines
 	// syntax is Options.Dotenv.
 	syntax string
+	// isDump is the result of mayBeDump.
+	isDump bool
+	reader Reader
 }
 
-func newDotenv(in *bufio.Reader, o *Options) *Reader {
-	d := &dotenv{lines{in: in, comments: "#"}, o.Dotenv}
-	next := func() (Pair, error) { return d.pair(d.parse) }
-	return &Reader{Form: "lines of key=value", next: next}
+func newDotenv(in *bufio.Reader, o *Options, isDump bool) *Reader {
+	d := &dotenv{lines: lines{in: in, comments: "#"}, syntax: o.Dotenv, isDump: isDump}
+	d.reader.Form = "lines of key=value"
+	d.reader.next = func() (Pair, error) { return d.pair(d.parse) }
+	return &d.reader
 }
 
 var (
 	exported   = regexp.MustCompile(`^(export|declare -x)[ \t]+`)
 	assignment = regexp.MustCompile(`^(export[ \t]+)?[\w/][\w./-]*[ \t]*=`)
-	comment    = regexp.MustCompile(`[ \t]#.*`)
 )
+
+func withoutComment(text string) string {
+	text, _, _ = strings.Cut(text, " #")
+	text, _, _ = strings.Cut(text, "\t#")
+	return text
+}
+
+func hasComment(text string) bool { return withoutComment(text) != text }
 
 // parse splits a line at its first =. Spaces after the = are removed if there are any before it.
 func (d *dotenv) parse(text string) (key, value string, err error) {
@@ -37,13 +49,16 @@ func (d *dotenv) parse(text string) (key, value string, err error) {
 		err = fmt.Errorf("%q has no =", shortened(text))
 	case key == "":
 		err = errEmptyKey
+	case d.syntax == "" && d.isDump && isOdd(key, value):
+		d.reader.Warning = cmp.Or(d.reader.Warning, fmt.Sprintf("line %d is taken as it is; "+
+			"--dotenv yes reads it as a .env file", d.number))
 	case d.syntax != "no" && strings.Contains(key, ": "):
 		err = fmt.Errorf("%q has a colon before its =: write key=value", shortened(text))
 	case d.syntax == "yes" && isQuoted(value):
 		value, err = d.quoted(strings.TrimLeft(value, " \t"))
 	case d.syntax == "yes":
 		value, err = d.unquoted(value)
-	case d.syntax == "" && (isQuoted(value) || comment.MatchString(value)):
+	case d.syntax == "" && (isQuoted(value) || hasComment(value)):
 		err = choice("dotenv", "%s has quotes or a comment: say whether they are those of a "+
 			".env file, and not a part of the value", shortened(strings.TrimSpace(value)))
 	case d.syntax == "" && endsInEscape(value):
@@ -57,10 +72,20 @@ func (d *dotenv) parse(text string) (key, value string, err error) {
 	return key, value, checkText(key, value)
 }
 
+// isOdd reports whether a line is more likely in a dump than in a .env file: it has a colon in its
+// key, a final backslash, a backtick first, or a quote that does not end.
+func isOdd(key, value string) bool {
+	if !isQuoted(value) {
+		return !hasComment(value) && (strings.Contains(key, ": ") || endsInEscape(value))
+	}
+	value = strings.TrimLeft(value, " \t")
+	return value[0] == '`' || strings.Count(value, value[:1]) == 1
+}
+
 // unquoted returns a value without its comment, and with the lines that continue it.
 func (d *dotenv) unquoted(text string) (string, error) {
 	var value strings.Builder
-	for endsInEscape(text) && !comment.MatchString(text) {
+	for endsInEscape(text) && !hasComment(text) {
 		next, _ := d.line()
 		if d.isSkipped(next) {
 			break // nothing continues it, so it is a path such as C:\temp\
@@ -72,7 +97,7 @@ func (d *dotenv) unquoted(text string) (string, error) {
 		value.WriteString(text[:len(text)-1])
 		text = next
 	}
-	return strings.Trim(value.String()+comment.ReplaceAllString(text, ""), " \t"), nil
+	return strings.Trim(value.String()+withoutComment(text), " \t"), nil
 }
 
 // quoting is the syntax of values in one kind of quotes.

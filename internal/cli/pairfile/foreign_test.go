@@ -125,3 +125,41 @@ func FuzzRoundTrip(f *testing.F) {
 		}
 	})
 }
+
+// TestEarlierDumps: what release 0.2.0 wrote and read back still has its values.
+func TestEarlierDumps(t *testing.T) {
+	for _, name := range []string{"f.properties", "f.env", "-"} {
+		for _, line := range []string{
+			"user:1=ann", "first name=Ann", `dir=C:\Users\`, `re=\d+`, `j={"a":"\"\u003c"}`,
+		} {
+			expect(t, name, Options{}, map[string]string{line + "\nz=1\n": "|" + line + "\n||z=1"})
+		}
+	}
+	expect(t, "f.env", Options{}, map[string]string{
+		"a: b='tis\nc=`x`\n": "|a: b='tis\n||c=`x`",
+		"A=\"1\nB=2\"\n":     "has quotes",
+		"A=1 \\\nB=2\n":      "ends with a backslash",
+	})
+	expect(t, "f.properties", Options{Dotenv: "no"}, map[string]string{"a=\\t\n": `|a=\t`})
+	expect(t, "f.properties", Options{Dotenv: "yes"}, map[string]string{`a="1"`: "|a=1"})
+}
+
+func TestWarningsAboutDumps(t *testing.T) {
+	for text, want := range map[string]struct{ value, warning string }{
+		"a=1\n":            {"1", ""},
+		"# b\na=C:\\tmp\n": {"C:\tmp", ""},
+		"a=C:\\tmp\n":      {"C:\tmp", "--format env"},
+		"a: b?c=d\n":       {"b?c=d", "--format env"},
+		"a=C:\\data\n":     {`C:\data`, "--format properties"},
+	} {
+		r, err := NewReader("f.properties", strings.NewReader(text), &Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		pair, err := r.Next()
+		if string(pair.Value) != want.value || !strings.Contains(r.Warning, want.warning) ||
+			want.warning == "" && r.Warning != "" {
+			t.Errorf("%q: got %q, %q, %v; want %q", text, pair.Value, r.Warning, err, want)
+		}
+	}
+}

@@ -3,17 +3,30 @@ package pairfile
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 
 	"github.com/magiconair/properties"
 )
 
-// newProperties reads what java.util.Properties does.
-func newProperties(in *bufio.Reader) *Reader {
-	l := &lines{in: in, comments: "#!"}
-	next := func() (Pair, error) { return l.pair(l.property) }
-	return &Reader{Form: "Java properties", next: next}
+// newProperties reads what java.util.Properties does. If the file may be a dump, it warns of the
+// first line that would then mean something else.
+func newProperties(in *bufio.Reader, isDump bool) *Reader {
+	l, r := &lines{in: in, comments: "#!"}, &Reader{Form: "Java properties"}
+	pairs := 0
+	parse := func(text string) (key, value string, err error) {
+		pairs++
+		isDump = isDump && l.number == pairs // a dump has no comments
+		key, value, err = l.property(text)
+		if isDump && r.Warning == "" && text != key+"="+value {
+			r.Warning = fmt.Sprintf("line %d is read as Java reads it; a dump of Miruvor 0.2.0 "+
+				"needs --format env", l.number)
+		}
+		return key, value, err
+	}
+	r.next = func() (Pair, error) { return l.pair(parse) }
+	return r
 }
 
 // property parses one property. The library gets it as one line with whole characters, because

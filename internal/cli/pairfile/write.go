@@ -31,9 +31,17 @@ func NewSheetWriter(w io.Writer) Writer {
 // NewEnvWriter writes lines of key=value.
 func NewEnvWriter(w io.Writer) Writer { return &lineWriter{bufio.NewWriter(w), envLine} }
 
-// NewPropertiesWriter writes Java's properties, in UTF-8.
+// NewPropertiesWriter writes Java's properties, in UTF-8. A comment precedes the first escape, so
+// that the file can't pass for one of NewEnvWriter.
 func NewPropertiesWriter(w io.Writer) Writer {
-	return &lineWriter{bufio.NewWriter(w), propertyLine}
+	comment := "# Backslashes are Java's escapes.\n"
+	return &lineWriter{bufio.NewWriter(w), func(key, value string) (string, error) {
+		line := escapeProperty(key, `\ =:#!`) + "=" + escapeProperty(value, `\`)
+		if strings.Contains(line, `\`) {
+			line, comment = comment+line, ""
+		}
+		return line, nil
+	}}
 }
 
 type tableWriter struct {
@@ -104,10 +112,6 @@ func envLine(key, value string) (string, error) {
 		return "", fmt.Errorf("the value of %q has several lines: use %s or %s", key, CSV, JSON)
 	}
 	return key + "=" + value, nil
-}
-
-func propertyLine(key, value string) (string, error) {
-	return escapeProperty(key, `\ =:#!`) + "=" + escapeProperty(value, `\`), nil
 }
 
 // escapeProperty escapes the special characters, those that can't be seen, and a leading space.
