@@ -173,6 +173,10 @@ func TestSizesOfUnlikeNeighbors(t *testing.T) {
 	for i := range 20_000 { // a small flush would write no value blocks
 		err = errors.Join(err, b.Set(keyspace.VersionKey(nil, fmt.Append(nil, "g", i), 2), nil))
 	}
+	for rev := range kv.Revision(2000) { // old versions that compress well
+		key := keyspace.VersionKey(nil, []byte("f0"), rev+2)
+		err = errors.Join(err, b.Set(key, make([]byte, 500)))
+	}
 	err = errors.Join(err, b.Set(keyspace.VersionKey(nil, []byte("f"), 2), make([]byte, 3<<20)))
 	if err := errors.Join(err, b.Commit(), e.Flush()); err != nil {
 		t.Fatal(err)

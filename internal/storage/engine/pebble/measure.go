@@ -8,6 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/blob"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
+	"github.com/cockroachdb/pebble/v2/sstable/valblk"
 
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
@@ -145,12 +147,12 @@ func (e *Engine) measure(t *borderTable, others uint64) (uint64, error) {
 	if err = errors.Join(err, err2); err != nil || doubt <= (others+estimate)/tolerance {
 		return estimate, err
 	}
-	part, err := t.walk(r, []byte(t.start), []byte(t.end))
+	part, err := t.walk(r)
 	if err != nil {
 		return 0, err
 	}
 	dataBlocks := scale(estimate, props.DataSize, props.DataSize+props.ValueBlocksSize)
-	total := min(part.inPlace, dataBlocks)
+	total := min(part.inPlace, dataBlocks) + scale(props.FilterSize, part.entries, props.NumEntries)
 	for id, blocks := range part.blobs {
 		n, err := e.measureBlobs(t.blobs[id], blocks)
 		if err != nil {
@@ -158,47 +160,57 @@ func (e *Engine) measure(t *borderTable, others uint64) (uint64, error) {
 		}
 		total += n
 	}
-	if part.older == 0 {
+	if len(part.older) == 0 {
 		return total, nil
 	}
-	allOlder, err := e.olderValues.get(tablePart{file: t.file}, func() (uint64, error) {
-		all, err := t.walk(r, nil, nil)
-		return all.older, err
-	})
-	return total + scale(props.ValueBlocksSize, part.older, allOlder), err
+	layout, err := r.Layout()
+	if err != nil {
+		return 0, err
+	}
+	return total + part.older.onDisk(layout.ValueBlock), nil
+}
+
+// blockSizes has the uncompressed length of some values, by the number of their block.
+type blockSizes map[int]uint64
+
+// onDisk returns what the values take in their blocks. Only the first and the last may have others.
+func (s blockSizes) onDisk(blocks []block.Handle) (stored uint64) {
+	for i, handle := range blocks {
+		stored += min(s[i], handle.Length)
+	}
+	return stored
 }
 
 // rawSizes are uncompressed bytes by their place: data blocks, value blocks, and the blocks of
 // each blob file.
 type rawSizes struct {
-	inPlace, older uint64
-	blobs          map[uint64]map[blob.BlockID]uint64
+	entries, inPlace uint64
+	older            blockSizes
+	blobs            map[uint64]blockSizes
 }
 
-// walk adds up the entries in [start, end). It reads only data blocks.
-func (t *borderTable) walk(r *sstable.Reader, start, end []byte) (rawSizes, error) {
-	sizes := rawSizes{blobs: map[uint64]map[blob.BlockID]uint64{}}
+// walk adds up the entries of the part. It reads only data blocks.
+func (t *borderTable) walk(r *sstable.Reader) (rawSizes, error) {
+	sizes := rawSizes{older: blockSizes{}, blobs: map[uint64]blockSizes{}}
 	blobs := sstable.TableBlobContext{References: t.references}
-	it, err := r.NewIter(sstable.NoTransforms, nil, end, blobs)
+	it, err := r.NewIter(sstable.NoTransforms, nil, []byte(t.end), blobs)
 	if err != nil {
 		return sizes, err
 	}
-	entry := it.First()
-	if start != nil {
-		entry = it.SeekGE(start, 0)
-	}
-	for ; entry != nil; entry = it.Next() {
+	for entry := it.SeekGE([]byte(t.start), 0); entry != nil; entry = it.Next() {
+		sizes.entries++
 		sizes.inPlace += uint64(entryBytes + len(entry.K.UserKey) + entry.V.InternalLen())
 		switch value := entry.V.LazyValue(); {
 		case entry.V.IsBlobValueHandle():
 			id := uint64(value.Fetcher.BlobFileID)
 			if sizes.blobs[id] == nil {
-				sizes.blobs[id] = map[blob.BlockID]uint64{}
+				sizes.blobs[id] = blockSizes{}
 			}
-			block := blob.DecodeHandleSuffix(value.ValueOrHandle).BlockID
-			sizes.blobs[id][block] += uint64(value.Len())
+			number := blob.DecodeHandleSuffix(value.ValueOrHandle).BlockID
+			sizes.blobs[id][int(number)] += uint64(value.Len())
 		case !entry.V.IsInPlaceValue():
-			sizes.older += uint64(value.Len())
+			number := valblk.DecodeRemainingHandle(value.ValueOrHandle).BlockNum
+			sizes.older[int(number)] += uint64(value.Len())
 		}
 	}
 	return sizes, errors.Join(it.Error(), it.Close())
@@ -206,8 +218,8 @@ func (t *borderTable) walk(r *sstable.Reader, start, end []byte) (rawSizes, erro
 
 // measureBlobs returns the size on disk of values in a blob file, given their lengths by block. It
 // reads the file's index if the table's other values may compress differently.
-func (e *Engine) measureBlobs(b blobShare, blocks map[blob.BlockID]uint64) (uint64, error) {
-	var raw, stored uint64
+func (e *Engine) measureBlobs(b blobShare, blocks blockSizes) (uint64, error) {
+	var raw uint64
 	for _, n := range blocks {
 		raw += n
 	}
@@ -227,10 +239,7 @@ func (e *Engine) measureBlobs(b blobShare, blocks map[blob.BlockID]uint64) (uint
 	if err = errors.Join(err, r.Close()); err != nil || renumbered {
 		return average, err
 	}
-	for id, handle := range handles {
-		stored += min(blocks[blob.BlockID(id)], handle.Length)
-	}
-	return stored, nil
+	return blocks.onDisk(handles), nil
 }
 
 // scale returns n * part / whole.

@@ -63,8 +63,7 @@ type Engine struct {
 	behindBytes uint64
 	// closingSnapshots counts the goroutines of snapshot.Close.
 	closingSnapshots sync.WaitGroup
-	// parts has sizes on disk, and olderValues the uncompressed size of each table's value blocks.
-	parts, olderValues partSizes
+	parts            partSizes
 }
 
 var _ engine.Engine = (*Engine)(nil)
