@@ -273,3 +273,15 @@ func TestWarnings(t *testing.T) {
 		t.Errorf("%q, %v", s.Warnings, s.problems)
 	}
 }
+
+func TestEmptyEncryptionKey(t *testing.T) {
+	_, flag := load(t, []string{"--backup-encrypt-to="}, nil, "")
+	_, variable := load(t, nil, map[string]string{"MIRUVOR_BACKUP_ENCRYPT_TO": ""}, "")
+	_, quoted := load(t, nil, nil, `backup-encrypt-to: ""`)
+	_, bare := load(t, nil, nil, "backup-encrypt-to:")
+	for i, problems := range []string{flag, variable, quoted, bare} {
+		if !strings.Contains(problems, "backup-encrypt-to is empty") {
+			t.Errorf("case %d: %q", i, problems)
+		}
+	}
+}

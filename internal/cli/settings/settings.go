@@ -106,12 +106,26 @@ func (s *Settings) Load(environ []string) error {
 		}
 	})
 	s.checkVariables(variables, s.Given)
+	s.checkEncryption(environ)
 	if len(s.problems) > 0 {
 		for _, warning := range s.Warnings {
 			s.problems = append(s.problems, errors.New(warning))
 		}
 	}
 	return errors.Join(s.problems...)
+}
+
+// checkEncryption refuses an empty backup-encrypt-to, as from a command that has failed. The node
+// would write plaintext.
+func (s *Settings) checkEncryption(environ []string) {
+	const name = "backup-encrypt-to"
+	isNamed := s.Given[name] || slices.ContainsFunc(environ, func(entry string) bool {
+		return strings.HasPrefix(entry, term.EnvName(name)+"=")
+	})
+	if f := s.flags.Lookup(name); isNamed && f != nil && f.Value.String() == "[]" {
+		s.problems = append(s.problems,
+			errors.New(name+" is empty; leave it out for unencrypted backups"))
+	}
 }
 
 // openFile reads the file at path, which may be empty.
