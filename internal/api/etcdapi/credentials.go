@@ -21,8 +21,9 @@ const LinkAddress = "bufconn"
 func withCredentials(ctx context.Context, users *auth.Keeper, stream bool) context.Context {
 	if auth.Address(ctx) == LinkAddress {
 		if from := metadata.ValueFromIncomingContext(ctx, "x-forwarded-for"); len(from) > 0 {
-			list := strings.Split(from[len(from)-1], ",")
-			ctx = auth.WithAddress(ctx, strings.TrimSpace(list[len(list)-1]))
+			list := from[len(from)-1]
+			last := strings.TrimSpace(list[strings.LastIndexByte(list, ',')+1:])
+			ctx = auth.WithAddress(ctx, strings.Clone(last)) // or the meter would keep all of it
 		}
 	}
 	if users == nil || users.Open() && !stream && !users.HasAuditLog() {
