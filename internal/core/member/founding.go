@@ -92,7 +92,25 @@ func (f Founding) Matches(other Founding) bool {
 			conflicts++
 		}
 	}
-	return shared > conflicts || shared > 0 && (f.IsInferred() || other.IsInferred())
+	if f.IsInferred() || other.IsInferred() {
+		return shared > 0
+	}
+	return shared > conflicts &&
+		(conflicts == 0 || !f.hasQuorumWithout(other) && !other.hasQuorumWithout(f))
+}
+
+// hasQuorumWithout reports whether f may have served while all directories of other stayed empty.
+func (f Founding) hasQuorumWithout(other Founding) bool {
+	nodes := map[kv.NodeID]bool{}
+	for _, d := range f.Directories {
+		nodes[d.Node] = true
+	}
+	for _, d := range other.Directories {
+		if f.Has(d) {
+			delete(nodes, d.Node)
+		}
+	}
+	return 2*len(nodes) > f.Founders
 }
 
 // Merge returns the union of two records of one founding.

@@ -10,7 +10,7 @@ import (
 
 // foundingOf returns a founding with the incarnations of the nodes from 1 on, 0 for none.
 func foundingOf(time int64, incarnations ...kv.Incarnation) Founding {
-	f := Founding{Time: time}
+	f := Founding{Time: time, Founders: len(incarnations)}
 	for i, incarnation := range incarnations {
 		if incarnation != 0 {
 			f.Directories = append(f.Directories, Directory{kv.NodeID(i + 1), incarnation})
@@ -24,7 +24,12 @@ func TestFoundingsMatch(t *testing.T) {
 		a, b Founding
 		want bool
 	}{
-		"two majorities":            {foundingOf(1, 1, 2, 3), foundingOf(2, 0, 0, 3, 4, 5), true},
+		"two majorities": {
+			foundingOf(1, 1, 2, 3, 0, 0), foundingOf(2, 0, 0, 3, 4, 5), true,
+		},
+		"two of five stay empty": {
+			foundingOf(1, 1, 2, 3, 4, 5), foundingOf(2, 0, 0, 13, 4, 5), false,
+		},
 		"a disk changed meanwhile":  {foundingOf(1, 1, 2, 3), foundingOf(2, 11, 2, 3), true},
 		"founded again":             {foundingOf(1, 1, 2, 3), foundingOf(2, 11, 12, 13), false},
 		"one directory stays empty": {foundingOf(1, 1, 2, 3), foundingOf(2, 11, 12, 3), false},
