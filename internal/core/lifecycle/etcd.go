@@ -67,6 +67,13 @@ type EtcdState struct {
 	Members []EtcdMember `json:"members"`
 }
 
+// isFellow reports whether two members have logs that can be compared. A restore keeps the IDs of
+// cluster and members, but begins a new log.
+func (s *EtcdState) isFellow(other *EtcdState) bool {
+	return s.Cluster == other.Cluster && s.Self.ID != other.Self.ID &&
+		(s.Self.Position.RestoredAt == 0) == (other.Self.Position.RestoredAt == 0)
+}
+
 // Takeover is the decision of a source.
 type Takeover struct {
 	Cluster EtcdID `json:"cluster"`
@@ -85,12 +92,12 @@ func (t *Takeover) Member(id EtcdID) (m EtcdMember, ok bool) {
 	return m, false
 }
 
-// EtcdAnswer is what an address has answered. It has one of State, Takeover and Err.
+// EtcdAnswer is what an address has answered. It has at most one of State, Takeover and Err.
 type EtcdAnswer struct {
 	// State is from a process that has not decided.
 	State *EtcdState `json:"state,omitempty"`
-	// Takeover is from a node that has restored the source's data. Founded is true once its cluster
-	// exists, and LearnersAdded once the learners can join it.
+	// Takeover is from a node that has restored the source's data. Founded is true once a node's
+	// cluster exists, and LearnersAdded once the learners can join it.
 	Takeover      *Takeover `json:"takeover,omitempty"`
 	Founded       bool      `json:"founded,omitempty"`
 	LearnersAdded bool      `json:"learners_added,omitempty"`

@@ -55,7 +55,7 @@ func (e *Election) Next(now wire.Instant, answers map[string]EtcdAnswer) Electio
 	var step ElectionStep
 	for _, address := range slices.Sorted(maps.Keys(answers)) {
 		switch a := answers[address]; {
-		case a.State != nil && a.State.Cluster == own.Cluster && a.State.Self.ID != own.Self.ID:
+		case a.State != nil && own.isFellow(a.State):
 			if answered[a.State.Self.ID] = a.State.Self; a.State.Self.isNewer(newest.Self) {
 				newest = a.State
 			}
@@ -171,8 +171,13 @@ func explainMissing(missing []EtcdMember, answers map[string]EtcdAnswer, newest 
 		case a.Err != nil:
 			reason = a.Err.Error()
 		case a.State != nil, a.Takeover != nil:
-			reason = "it has the data of another member or cluster: restore all members with " +
-				"the same --initial-cluster and --initial-cluster-token, each with its --name"
+			return fmt.Sprintf("%v, which has the data of another member or cluster, or only one "+
+				"of the two was restored. Restore all members with the same --initial-cluster and "+
+				"--initial-cluster-token, each with its --name, or stop the one with the wrong "+
+				"data", m)
+		case a.Founded:
+			return fmt.Sprintf("%v, which runs in a cluster of Miruvor. To join that, move this "+
+				"member's data directory away. To go on with etcd's data, stop that node", m)
 		}
 		reasons = append(reasons, fmt.Sprintf("%v (%s)", m, reason))
 	}

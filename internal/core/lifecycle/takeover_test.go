@@ -23,12 +23,16 @@ func TestElection(t *testing.T) {
 		return EtcdAnswer{Takeover: &Takeover{Source: 2, Members: members}, Founded: founded}
 	}
 	down := EtcdAnswer{Err: errors.New("down")}
+	restored := state(2, 3)
+	restored.State.Self.Position.RestoredAt = 1
 	for name, test := range map[string]struct {
 		m2, m3 EtcdAnswer
 		want   string
 	}{
 		"a majority":     {state(2, 4), down, "source 1"},
 		"a minority":     {down, down, "--force-new-cluster"},
+		"one restored":   {restored, down, "only one of the two was restored"},
+		"a node runs":    {state(2, 4), EtcdAnswer{Founded: true}, "runs in a cluster"},
 		"it lags":        {state(2, 6), down, "m2, which has the newest"},
 		"etcd runs":      {state(2, 4), EtcdAnswer{Err: down.Err, RunsEtcd: true}, "unchanged"},
 		"a new voter":    {state(2, 6, at(4, 0)), state(3, 4), "m4 (it has not answered)"},

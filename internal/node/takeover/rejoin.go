@@ -91,7 +91,7 @@ func (s *start) isOutvoted(ctx context.Context, rec *record) bool {
 		}
 	}
 	for _, a := range s.askAll(ctx, others) {
-		if a.Founded && a.Token != rec.Token {
+		if a.Founded && a.Takeover != nil && a.Token != rec.Token {
 			return true
 		}
 	}

@@ -37,7 +37,7 @@ func (r *running) Answer(asked []byte) ([]byte, error) {
 	switch rec, err := r.record.Load(), json.Unmarshal(asked, &q); {
 	case err != nil:
 		return nil, err
-	case rec.Takeover == nil:
+	case rec.Takeover == nil && !rec.Founded:
 		return nil, errors.New("it runs without data of etcd")
 	case q.Token == "":
 		return json.Marshal(rec.answer)
@@ -64,11 +64,11 @@ func (r *running) Finish(ctx context.Context, n *node.Node) error {
 		return err
 	}
 	rec := *r.record.Load()
+	rec.Founded = true
+	r.record.Store(new(rec))
 	if rec.Takeover == nil {
 		return nil
 	}
-	rec.Founded = true
-	r.record.Store(new(rec))
 	if rec.Self == rec.Takeover.Source && !rec.LearnersAdded {
 		if !repeat(ctx, func() bool { return addLearners(ctx, n, &rec) }) {
 			return nil
