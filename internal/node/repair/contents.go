@@ -27,7 +27,9 @@ type Contents struct {
 	// Shards are the node's replicas of shards. Missing are the cluster's other shards.
 	Shards  []ShardCopy
 	Missing []placement.Shard
-	id      member.Identity
+	// Nodes are the current and former members, none if they have never changed.
+	Nodes []placement.Node
+	id    member.Identity
 }
 
 // ShardCopy is a stopped node's replica of a shard. Of two replicas, the one with the higher
@@ -50,7 +52,11 @@ type ShardCopy struct {
 // a directory that Recover would refuse.
 func ReadContents(dir string) (found Contents, err error) {
 	err = datadir.ReadStopped(dir, func(d *datadir.Dir, e engine.Reader, logs datadir.Logs) error {
-		found, _, err = planAlone(&d.Desc, e, logs)
+		if found, _, err = planAlone(&d.Desc, e, logs); err != nil {
+			return err
+		}
+		m, err := NewestMap(e)
+		found.Nodes = m.Nodes
 		return err
 	})
 	return found, err

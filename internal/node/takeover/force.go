@@ -1,10 +1,14 @@
 package takeover
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/backup/etcddir"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/node/repair"
@@ -20,27 +24,48 @@ func (s *start) forceNewCluster(ctx context.Context) error {
 	if err != nil || desc == nil {
 		return err
 	}
-	if s.dir.has(datadir.ForcedFile) {
-		s.cfg.Logger.Warn("--force-new-cluster is ignored, as the last start had it too. Remove "+
-			"the flag. To drop the other members again, delete this file and restart",
-			"file", s.dir.join(datadir.ForcedFile))
-		return nil
-	}
-	s.cfg.Cluster.Recorded = false // the new cluster has yet to learn the node's address
 	switch found, err := repair.ReadContents(s.dir.path); {
 	case errors.Is(err, repair.ErrNoData):
 		return s.forceUnfounded(ctx, desc)
 	case err != nil:
 		return err
+	case s.dir.has(datadir.ForcedFile) && desc.Recovering == 0 && s.hasQuorum(ctx, desc, found):
+		s.cfg.Logger.Warn("--force-new-cluster is ignored: the last start had it too, and the " +
+			"cluster has a quorum. Remove the flag")
+		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
 	case len(found.Missing) > 0:
 		return kv.Invalid("force-new-cluster: %s lacks %d of the cluster's shards, whose keys "+
 			"would be lost: see miruvor recover --help", s.dir.path, len(found.Missing))
 	}
+	s.cfg.Cluster.Recorded = false // the new cluster has yet to learn the node's address
 	if _, err := repair.Recover(s.dir.path); err != nil {
 		return err
 	}
 	s.cfg.Logger.Warn("--force-new-cluster has made this node a cluster of its own")
 	return nil
+}
+
+// quorumWait is how long a repeated --force-new-cluster waits for the other voters.
+const quorumWait = 10 * time.Second
+
+// hasQuorum reports whether a quorum of the node's cluster answers in time.
+func (s *start) hasQuorum(ctx context.Context, own *datadir.Description, c repair.Contents) bool {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.quorumWait, quorumWait))
+	defer cancel()
+	missing := slices.DeleteFunc(c.Nodes, func(n placement.Node) bool {
+		return n.ID == own.Node || n.Name == "" || n.State != placement.NodeMember
+	})
+	answers := func(n placement.Node) bool {
+		r := s.report(ctx, n.Peer)
+		return r.Cluster == own.Cluster && r.Founding.Exists()
+	}
+	voters := len(missing) + 1
+	return repeat(ctx, func() bool {
+		missing = slices.DeleteFunc(missing, answers)
+		return 2*len(missing) < voters
+	})
 }
 
 // forceUnfounded repeats a takeover whose other members have never come, alone.

@@ -17,6 +17,7 @@ package takeover
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/backup/etcddir"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -30,6 +31,8 @@ type Options struct {
 	ForceNewCluster bool
 	// beforeRename is nil except in tests. An error stands for a crash.
 	beforeRename func() error
+	// quorumWait is 0 except in tests.
+	quorumWait time.Duration
 }
 
 // start is one call of Prepare.

@@ -265,3 +265,31 @@ func TestSourceReturnsAfterTheOthersHaveGoneOn(t *testing.T) {
 	source, _ := run(t, Options{}, configs[0])
 	wantKeys(t, source[0], "k=committed@2")
 }
+
+func TestForceCountsAgainOnlyWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	first, second := withPort(t, newConfig(t, "m1")), withPort(t, newConfig(t, "m2"))
+	writeEtcd(t, first.Dir, 1, add(1, first, false), put("k", "v"))
+	force := Options{ForceNewCluster: true}
+	nodes, stop := run(t, force, first)
+	wantKeys(t, nodes[0], "k=v@2")
+	second.Cluster.Join = []string{first.AdvertisePeer}
+	joined, stopSecond := run(t, Options{}, second)
+	wantKeys(t, joined[0], "k=v@2")
+	stop()
+
+	first.Listener, force.quorumWait = nil, time.Hour
+	nodes, stop = run(t, force, first)
+	if members := membersOf(t, nodes[0]); len(members) != 2 {
+		t.Fatalf("with a quorum, the members are %+v", members)
+	}
+	stop()
+	stopSecond()
+
+	force.quorumWait = time.Millisecond
+	nodes, _ = run(t, force, first)
+	wantKeys(t, nodes[0], "k=v@2")
+	if members := membersOf(t, nodes[0]); len(members) != 1 {
+		t.Errorf("without a quorum, the members are %+v", members)
+	}
+}

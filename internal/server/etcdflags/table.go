@@ -218,7 +218,7 @@ var Flags = []Flag{
 
 	{
 		Name: "force-new-cluster", Default: "false",
-		Text: "drops all other members. If it stays set, it counts only at the first start",
+		Text: "drops all other members. If it stays set, it counts again only without a quorum",
 	},
 	{
 		Name: "unsafe-no-fsync", Default: "false", Setting: "durability",
