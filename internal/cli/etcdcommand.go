@@ -83,7 +83,7 @@ func (e *etcdCommand) run(cmd *cobra.Command, args []string) error {
 	e.start.settings.Log.AsEtcd = true
 	e.setDefault("log-format", "json")
 	if err = e.configure(cmd, values); err != nil {
-		return e.start.settings.Log.Fatal(cmd, term.Usage(err))
+		return e.start.settings.Log.Fatal(cmd, err)
 	}
 	isEtcds := func(entry string) bool { return strings.HasPrefix(entry, settings.EtcdPrefix) }
 	err = e.start.runWith(cmd, slices.DeleteFunc(e.environ, isEtcds))
@@ -187,7 +187,7 @@ func (s *startCommand) discover(
 
 // logReadyAsEtcd logs the lines for which tools wait after they have started etcd.
 func logReadyAsEtcd(c *config.Resolved, bound server.Listeners) {
-	c.Node.Logger.Info("ready to serve client requests", "detail", describeAddresses(c))
+	c.Node.Logger.Info("ready to serve client requests")
 	for i, l := range bound.Clients {
 		text := "serving client traffic insecurely"
 		if c.Clients[i].TLS {
@@ -216,20 +216,13 @@ func withEtcdsFlags(text string) string {
 	})
 }
 
-// inEtcdsWords is withEtcdsFlags for an error.
+// inEtcdsWords is withEtcdsFlags for an error. As in etcd, a wrong setting has the exit code 1.
 func inEtcdsWords(err error) error {
-	if err == nil {
-		return nil
-	}
-	isUsage := errors.As(err, new(term.UsageError))
 	var list []error
 	for _, problem := range term.Problems(err) {
 		list = append(list, term.Reword(problem, withEtcdsFlags(problem.Error())))
 	}
-	if err = errors.Join(list...); isUsage {
-		return term.Usage(err)
-	}
-	return err
+	return errors.Join(list...)
 }
 
 const etcdText = `Start a node with the flags, environment variables (ETCD_NAME for --name) or the

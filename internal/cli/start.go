@@ -161,10 +161,9 @@ func (s *startCommand) serve(ctx context.Context, c *config.Resolved, o server.O
 	}
 	systemd.SetNode(srv)
 	if err = srv.WaitReady(ctx, sayWaiting); err == nil {
+		say("ready", describeAddresses(c))
 		if s.asEtcd {
 			logReadyAsEtcd(c, o.Listeners)
-		} else {
-			say("ready", describeAddresses(c))
 		}
 		if err = srv.Wait(ctx); err == nil {
 			err = srv.WaitSafeToStop(s.settings.Config.StopWait, sayWaiting)

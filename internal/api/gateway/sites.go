@@ -12,7 +12,8 @@ import (
 // read the response.
 func (g *Gateway) allowOrigin(w http.ResponseWriter, r *http.Request) bool {
 	origin, path := r.Header.Get("Origin"), currentPath(r.URL.Path)
-	if !slices.Contains(g.origins, origin) ||
+	isListed := slices.Contains(g.origins, origin) || slices.Contains(g.origins, "*")
+	if origin == "" || !isListed ||
 		!strings.HasPrefix(path, servicesPath) && g.probes[path] == nil {
 		return false
 	}

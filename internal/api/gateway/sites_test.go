@@ -10,7 +10,7 @@ func TestListedSites(t *testing.T) {
 	ok := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	handler := OnlyHosts([]string{"node"}, &Gateway{
 		next: ok, probes: map[string]http.Handler{"/version": ok},
-		browserPolicy: newBrowserPolicy(nil), origins: []string{"*", "http://app"},
+		browserPolicy: newBrowserPolicy(nil), origins: []string{"http://app"},
 	})
 	for request, want := range map[[3]string]int{
 		{"OPTIONS", "http://node:1/v3/kv/put", "http://app"}: http.StatusOK,
@@ -25,6 +25,15 @@ func TestListedSites(t *testing.T) {
 		mayRead := w.Header().Get("Access-Control-Allow-Origin") != ""
 		if w.Code != want || mayRead != (want == http.StatusOK) {
 			t.Errorf("%v: status %d, %v", request, w.Code, w.Header())
+		}
+	}
+}
+
+func TestAnyOrigin(t *testing.T) {
+	g, r := &Gateway{origins: []string{"*"}}, httptest.NewRequest("POST", "/v3/kv/put", nil)
+	for origin, want := range map[string]bool{"": false, "http://app": true} {
+		if r.Header.Set("Origin", origin); g.allowOrigin(httptest.NewRecorder(), r) != want {
+			t.Errorf("%q: want %v", origin, want)
 		}
 	}
 }

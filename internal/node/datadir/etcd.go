@@ -20,14 +20,29 @@ const (
 	FenceFile = "proxy"
 	// ForcedFile exists while each start has --force-new-cluster.
 	ForcedFile = "FORCED"
+	// StrictFile keeps IsStrict true.
+	StrictFile = "STRICT"
 	// TakeoverDir has what the last takeover has kept. StagingDir is that of an unfinished one.
 	TakeoverDir = "takeover"
 	StagingDir  = TakeoverDir + unfinished
 )
 
 func isOfTakeover(name string) bool {
-	return name == EtcdDir || name == FenceFile || name == ForcedFile ||
+	return name == EtcdDir || name == FenceFile || name == ForcedFile || name == StrictFile ||
 		strings.HasPrefix(name, TakeoverDir)
+}
+
+// IsStrict reports whether a node has run in a directory by the rules of miruvor start, as miruvor
+// etcd did up to 0.2.0. The same flags must not let more callers in after an upgrade.
+func IsStrict(dir string) bool {
+	d := &Dir{Path: dir, FS: vfs.Default}
+	return d.exists(StrictFile) ||
+		d.exists(DescriptionFile) && !d.exists(FenceFile) && !d.exists(EtcdDir)
+}
+
+func (d *Dir) exists(part string) bool {
+	_, err := d.FS.Stat(d.Join(part))
+	return err == nil
 }
 
 // HoldsEtcd reports whether a directory has data of etcd that is not completely taken over.

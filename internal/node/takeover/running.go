@@ -18,12 +18,12 @@ import (
 type running struct {
 	dir    directory
 	record atomic.Pointer[record]
-	// forced is Options.ForceNewCluster. isNew is true if the directory had no node at the start.
-	forced, isNew bool
+	// forced is Options.ForceNewCluster.
+	forced bool
 }
 
-func newRunning(dir directory, rec record, forced, isNew bool) *running {
-	r := &running{dir: dir, forced: forced, isNew: isNew}
+func newRunning(dir directory, rec record, forced bool) *running {
+	r := &running{dir: dir, forced: forced}
 	r.record.Store(&rec)
 	return r
 }
@@ -92,9 +92,6 @@ func (r *running) markDirectory() error {
 	err := r.dir.fence()
 	if r.forced {
 		err = errors.Join(err, r.dir.mark(datadir.ForcedFile, ""))
-	}
-	if r.isNew { // an earlier release, to which other nodes may return, would refuse it
-		err = errors.Join(err, r.dir.makeEtcdDir())
 	}
 	return err
 }

@@ -50,13 +50,29 @@ func (o Options) Prepare(ctx context.Context, c *node.Config) error {
 	}
 	s := &start{Options: o, cfg: c, dir: directory{path: c.Dir, beforeRename: o.beforeRename}}
 	for _, step := range []func(context.Context) error{
-		s.takeOver, s.repeatIfOutvoted, s.rejoinIfWiped, s.forceNewCluster,
+		s.markOrigin, s.takeOver, s.repeatIfOutvoted, s.rejoinIfWiped, s.forceNewCluster,
 	} {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
 	return s.configure()
+}
+
+// markOrigin makes sure that datadir.IsStrict has the same result at later starts.
+func (s *start) markOrigin(context.Context) error {
+	if datadir.IsStrict(s.dir.path) {
+		if err := s.dir.mark(datadir.StrictFile, ""); err != nil {
+			return datadir.Explain(s.dir.path, err)
+		}
+	}
+	if s.dir.has(datadir.FenceFile) && s.dir.has(datadir.DescriptionFile) {
+		return nil // rejoinIfWiped must see if the folder was deleted
+	}
+	if err := s.dir.makeEtcdDir(); err != nil {
+		return datadir.Explain(s.dir.path, err)
+	}
+	return nil
 }
 
 // takeOver takes over the data of etcd, if there is any.
@@ -104,6 +120,11 @@ func (s *start) configure() error {
 	case desc.Node == 0 && !s.cfg.Cluster.Recorded:
 		r.applyTo(s.cfg)
 	}
-	s.cfg.Takeover = newRunning(s.dir, r, s.ForceNewCluster, desc == nil)
+	if !s.dir.has(datadir.EtcdDir) {
+		s.cfg.Logger.Warn("the folder member is gone, but the node has its data beside it, and "+
+			"keeps that. To start empty or to restore, move the whole data directory away",
+			"data", s.dir.path)
+	}
+	s.cfg.Takeover = newRunning(s.dir, r, s.ForceNewCluster)
 	return nil
 }

@@ -2,6 +2,10 @@ package config
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -41,6 +45,33 @@ func TestOnlyStartRefusesWhatEtcdAccepts(t *testing.T) {
 			if err := c.Validate(); (err == nil) != c.AsEtcd {
 				t.Errorf("%s, as etcd %v: %v", name, c.AsEtcd, err)
 			}
+		}
+	}
+}
+
+func TestUpgradeOpensNothing(t *testing.T) {
+	for files, strict := range map[string]bool{
+		"": false, "node.json": true, "node.json proxy": false, "node.json proxy STRICT": true,
+	} {
+		c := Default()
+		c.AsEtcd, c.AutoTLS, c.EtcdTLS.PeerAuto, c.Dir = true, true, true, t.TempDir()
+		c.Client, c.Peer, c.Sites.Origins = "http://a:1", "http://a:2", []string{"*"}
+		c.Name, c.MemberURLs = "a", "a=http://a:2,b=http://b:2"
+		for name := range strings.FieldsSeq(files) {
+			if err := os.WriteFile(filepath.Join(c.Dir, name), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r, err := c.Resolve()
+		if err != nil {
+			t.Fatal(err)
+		}
+		closed := []bool{
+			r.Clients[0].TLS, !r.PeerTLS.PlainAllowed, r.Node.Cluster.Plain == "",
+			r.AdvertisesPeerTLS(), len(r.Sites.Origins) == 0,
+		}
+		if slices.Contains(closed, !strict) {
+			t.Errorf("with %q: %v", files, closed)
 		}
 	}
 }

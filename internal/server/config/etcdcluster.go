@@ -16,6 +16,7 @@ import (
 func (r *resolver) resolveAsEtcd(out *Resolved) {
 	desc, founders, err := datadir.ReadFounders(r.Dir)
 	r.add(err)
+	r.strict = datadir.IsStrict(r.Dir)
 	memberURLs := r.readMembers()
 	given, takesOver := r.InitialCluster, datadir.HoldsEtcd(r.Dir)
 	switch {
@@ -35,7 +36,7 @@ func (r *resolver) resolveAsEtcd(out *Resolved) {
 	}
 	plain := r.resolvePeerURLs(out, listed, memberURLs)
 	moreClients := r.resolveClientURLs(out)
-	out.Node, out.Sites = r.node(), r.Sites
+	out.Node, out.Sites = r.node(), r.sites()
 	out.Node.MoreClients = moreClients
 	out.Node.Cluster = r.cluster(listed != "")
 	cluster := &out.Node.Cluster

@@ -17,6 +17,8 @@ func (c *Resolved) AdvertisesPeerTLS() bool {
 
 func hasTLS(u netaddr.URL) bool { return u.TLS }
 
+func isPlain(u netaddr.URL) bool { return !u.TLS }
+
 func isRemote(u netaddr.URL) bool { return !u.Unix && !isLoopback(u.Addr) }
 
 func isWildcard(u netaddr.URL) bool { return !u.Unix && !IsConcrete(u.Addr) }
@@ -43,16 +45,21 @@ func (r *resolver) readURLs(flag, text string, port int, secure bool) []netaddr.
 func (r *resolver) resolvePeerURLs(out *Resolved, listed string, members []netaddr.URL) string {
 	hasCert := out.PeerTLS.Enabled()
 	bound := r.readURLs("peer", r.Peer, notation.PeerPort, hasCert)
+	if hasCert && r.impliesTLS("peer", bound) {
+		setTLS(bound)
+	}
 	secure := slices.ContainsFunc(bound, hasTLS)
 	r.refuseIf(secure && !hasCert, "--peer is %q, which needs --peer-cert-file and "+
 		"--peer-key-file, or --peer-auto-tls", r.Peer)
-	r.unwiseIf(hasCert && !secure, "--peer is %q: nodes need no TLS there, though there is a "+
-		"certificate for it", r.Peer)
 	out.PeerTLS.PlainAllowed = out.PeerTLS.PlainAllowed || !secure
 	out.PeerURLs = r.readURLs("advertise-peer", cmp.Or(r.AdvertisePeer, listed), notation.PeerPort,
 		secure)
 	if out.PeerURLs == nil {
 		out.PeerURLs = reachable(bound, "2380")
+	}
+	if r.strict && !slices.ContainsFunc(bound, isPlain) {
+		setTLS(out.PeerURLs)
+		setTLS(members)
 	}
 	r.unwiseIf(slices.ContainsFunc(out.PeerURLs, isWildcard),
 		"--advertise-peer names every interface: only nodes on this machine can reach it there")
@@ -68,19 +75,23 @@ func (r *resolver) resolvePeerURLs(out *Resolved, listed string, members []netad
 func (r *resolver) resolveClientURLs(out *Resolved) string {
 	hasCert := out.ClientTLS.Enabled()
 	bound := r.readURLs("client", r.Client, notation.ClientPort, hasCert)
+	if hasCert && r.impliesTLS("client", bound) {
+		setTLS(bound)
+	}
 	metrics := r.readURLs("metrics", r.Metrics, 0, false)
 	secure := slices.ContainsFunc(bound, hasTLS)
 	r.refuseIf(secure && !hasCert,
 		"--client is %q, which needs --cert-file and --key-file, or --auto-tls", r.Client)
 	r.refuseIf(slices.ContainsFunc(metrics, hasTLS) && !hasCert, // tools look for etcd's message
 		"client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url")
-	r.unwiseIf(hasCert && !secure, "--client is %q: clients need no TLS there, though there is a "+
-		"certificate for it", r.Client)
 	out.Clients, out.Metrics = listenAddresses(bound), listenAddresses(metrics)
 
 	advertised := r.readURLs("advertise-client", r.AdvertiseClient, notation.ClientPort, secure)
 	if advertised == nil {
 		advertised = reachable(bound, "2379")
+	}
+	if r.strict && !slices.ContainsFunc(bound, isPlain) {
+		setTLS(advertised)
 	}
 	r.unwiseIf(slices.ContainsFunc(advertised, isWildcard), "--advertise-client names every "+
 		"interface: clients on other machines can't use the list of members")

@@ -58,6 +58,8 @@ type resolver struct {
 	Config
 	errs     []error
 	warnings []string
+	// strict is datadir.IsStrict, with AsEtcd.
+	strict bool
 }
 
 // add records err unless it is nil.

@@ -171,7 +171,7 @@ var Flags = []Flag{
 		Name: "bcrypt-cost", Default: "10", Setting: "bcrypt-cost",
 		Text: "from 4 to 16",
 	},
-	{Name: "cors", Default: "*", Text: "only origins that it names may call; `*` allows none"},
+	{Name: "cors", Default: "*", Text: "without it no other origin may call; `*` allows all"},
 	{Name: "host-whitelist", Default: "*"},
 
 	{Name: "auto-compaction-mode", Default: "periodic", Setting: "auto-compaction-mode"},

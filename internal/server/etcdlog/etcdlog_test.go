@@ -17,7 +17,7 @@ func TestFields(t *testing.T) {
 	log.Info("hidden")
 	log.Warn("text", "err", io.EOF, "took", time.Second, "level", 3)
 	want := `^{"level":"warn","ts":"[-\dT:]+\.\d{6}[-+Z\d]+","caller":"etcdlog/\w+.go:\d+",` +
-		`"msg":"text","node":"n\\"1","error":"EOF","took":"1s","level_":3}\n$`
+		`"msg":"text","node":"n\\"1","error":"EOF","took":"1s","level_":3,"time":"[^"]+"}\n$`
 	if !regexp.MustCompile(want).Match(line.Bytes()) {
 		t.Error(line.String())
 	}

@@ -23,8 +23,9 @@ var levels = map[slog.Level]zapcore.Level{
 }
 
 type handler struct {
-	core  zapcore.Core
-	level slog.Leveler
+	core   zapcore.Core
+	level  slog.Leveler
+	isJSON bool
 }
 
 // NewHandler returns a handler that writes each line with one call, as JSON or else in the format
@@ -35,7 +36,7 @@ func NewHandler(w io.Writer, level slog.Leveler, isJSON bool) slog.Handler {
 		newEncoder = zapcore.NewJSONEncoder
 	}
 	encoder := newEncoder(logutil.DefaultZapLoggerConfig.EncoderConfig)
-	return handler{zapcore.NewCore(encoder, zapcore.AddSync(w), zap.DebugLevel), level}
+	return handler{zapcore.NewCore(encoder, zapcore.AddSync(w), zap.DebugLevel), level, isJSON}
 }
 
 // Enabled implements slog.Handler.
@@ -49,17 +50,21 @@ func (h handler) Handle(_ context.Context, r slog.Record) error {
 	if source := r.Source(); source != nil {
 		entry.Caller = zapcore.NewEntryCaller(r.PC, source.File, source.Line, true)
 	}
-	return h.core.Write(entry, fieldsOf(slices.Collect(r.Attrs)))
+	fields := fieldsOf(slices.Collect(r.Attrs))
+	if h.isJSON { // readers of miruvor start's log need it
+		fields = append(fields, zap.String("time", r.Time.Format(time.RFC3339Nano)))
+	}
+	return h.core.Write(entry, fields)
 }
 
 // WithAttrs implements slog.Handler.
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return handler{h.core.With(fieldsOf(attrs)), h.level}
+	return handler{h.core.With(fieldsOf(attrs)), h.level, h.isJSON}
 }
 
 // WithGroup implements slog.Handler.
 func (h handler) WithGroup(name string) slog.Handler {
-	return handler{h.core.With([]zap.Field{zap.Namespace(name)}), h.level}
+	return handler{h.core.With([]zap.Field{zap.Namespace(name)}), h.level, h.isJSON}
 }
 
 func fieldsOf(attrs []slog.Attr) []zap.Field {
@@ -68,7 +73,7 @@ func fieldsOf(attrs []slog.Attr) []zap.Field {
 		switch a.Key {
 		case "err":
 			a.Key = "error"
-		case "level", "ts", "caller", "msg": // the line has these already
+		case "level", "ts", "time", "caller", "msg": // the line has these already
 			a.Key += "_"
 		}
 		switch value := a.Value.Resolve().Any().(type) {
