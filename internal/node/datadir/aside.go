@@ -41,10 +41,24 @@ func (d *Dir) SetContentsAside() (string, error) {
 	return to, d.MoveAll(d.Path, to)
 }
 
-// MoveAll moves everything from one directory to another. The description is last, and before it
-// the file that keeps the node from starting.
+// MustStay reports whether miruvor etcd shares the directory with other programs.
+func (d *Dir) MustStay() bool { return d.exists(FenceFile) && d.isShared() }
+
+// ListMovable lists what is set aside with the node's data.
+func (d *Dir) ListMovable() ([]string, error) {
+	names, err := List(d.FS, d.Path)
+	if d.MustStay() {
+		names = slices.DeleteFunc(names, func(name string) bool {
+			return isForeign(name) || name == FenceFile || name == StrictFile
+		})
+	}
+	return names, err
+}
+
+// MoveAll moves a node's files from one directory to another. The description is last, and before
+// it the file that keeps the node from starting.
 func (d *Dir) MoveAll(from, to string) error {
-	names, err := List(d.FS, from)
+	names, err := (&Dir{Path: from, FS: d.FS}).ListMovable()
 	for _, last := range []string{DivergedFile, DescriptionFile} {
 		if at := slices.Index(names, last); at >= 0 {
 			names = append(slices.Delete(names, at, at+1), last)

@@ -47,14 +47,16 @@ func (d *Dir) KeepPrivate(log *slog.Logger) {
 
 // isShared reports whether the directory holds files of other programs, which must stay in reach.
 func (d *Dir) isShared() bool {
+	names, _ := List(d.FS, d.Path) // opening it reports the error
+	return slices.ContainsFunc(names, isForeign)
+}
+
+func isForeign(name string) bool {
 	own := []string{
 		DescriptionFile, FoundersFile, LockFile, DivergedFile, LogDir, EngineDir,
 		"auto-tls.crt", "auto-tls.key", "fixtures",
 	}
-	names, _ := List(d.FS, d.Path) // opening it reports the error
-	return slices.ContainsFunc(names, func(name string) bool {
-		return !isOfTakeover(name) && !slices.Contains(own, strings.TrimSuffix(name, unfinished))
-	})
+	return !isOfTakeover(name) && !slices.Contains(own, strings.TrimSuffix(name, unfinished))
 }
 
 // openPaths are files and directories that others can still use.

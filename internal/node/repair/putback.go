@@ -52,7 +52,7 @@ func PutBack(aside string, copies map[kv.ShardID]Copy) (dir, instead string, err
 	if err := reinstate(files, aside, copies, incarnationsOf(d.Path)); err != nil {
 		return d.Path, "", err
 	}
-	switch names, err := datadir.List(files, d.Path); {
+	switch names, err := d.ListMovable(); {
 	case errors.Is(err, fs.ErrNotExist), err == nil && within && len(names) == 0:
 	case err != nil:
 		return d.Path, "", datadir.Explain(d.Path, err)

@@ -34,8 +34,8 @@ func OwnerOf(dir string) (Owner, error) {
 }
 
 // SetAside renames a data directory that no process uses, and returns the new path,
-// beside the old one. If it can't be renamed, as a mount point, its contents move to a
-// hidden directory in it. The next node there starts with an empty directory.
+// beside the old one. If it can't be renamed, as a mount point or one with other programs' files,
+// the node's files move to a hidden directory in it. The next node there starts without data.
 func SetAside(dir string) (to string, err error) { return SetAsideFS(vfs.Default, dir) }
 
 // SetAsideFS is SetAside on any file system.
@@ -48,6 +48,9 @@ func SetAsideFS(files vfs.FS, dir string) (to string, err error) {
 		return "", err
 	}
 	d.KeepPrivate(slog.New(slog.DiscardHandler)) // for as long as it is kept
+	if d.MustStay() {
+		return d.SetContentsAside()
+	}
 	if err := files.Rename(d.Path, to); err != nil {
 		if to, err2 := d.SetContentsAside(); err2 == nil {
 			return to, nil

@@ -16,6 +16,12 @@ import (
 // openEtcd opens etcd's files, unless using them might lose writes.
 func (s *start) openEtcd() (*etcddir.Dir, error) {
 	member, hasNode := s.dir.join(datadir.EtcdDir), s.dir.has(datadir.DescriptionFile)
+	for _, part := range []string{datadir.LogDir, datadir.EngineDir} {
+		if s.dir.has(part) && !hasNode && !s.dir.has(datadir.FenceFile) {
+			return nil, fmt.Errorf("the node needs the name %s: rename what is there",
+				s.dir.join(part))
+		}
+	}
 	logDir, err := s.findLog(member, hasNode)
 	if err != nil {
 		return nil, err
@@ -85,6 +91,10 @@ func (s *start) describe(own *lifecycle.EtcdState) {
 	// A lone member is often restored under etcdutl's default address.
 	isOther := func(m lifecycle.EtcdMember) bool { return m.ID != own.Self.ID }
 	if s.ForceNewCluster || !slices.ContainsFunc(own.Members, isOther) {
+		if !s.ForceNewCluster && own.Self.Position.RestoredAt != 0 && len(s.cfg.Cluster.Hints) > 1 {
+			s.cfg.Logger.Warn("the snapshot was restored for a cluster of one, so the other " +
+				"members of --initial-cluster don't count. To keep them, give it to etcdutl too")
+		}
 		own.Members = []lifecycle.EtcdMember{own.Self}
 	}
 }

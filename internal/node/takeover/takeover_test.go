@@ -192,7 +192,8 @@ func TestRefusalsLeaveEtcdUsable(t *testing.T) {
 		"file ends here": func(d directory) error {
 			return os.Truncate(d.join("member/snap/db"), 8192)
 		},
-		"may be newer": func(d directory) error { return d.mark("node.json", "") },
+		"needs the name": func(d directory) error { return d.mark("log", "") },
+		"may be newer":   func(d directory) error { return d.mark("node.json", "") },
 		"crc mismatch": func(d directory) error {
 			data, _ := os.ReadFile(d.join(segment))
 			data[bytes.Index(data, []byte("value"))]++
