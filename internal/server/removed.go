@@ -3,8 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"io"
-	"net/http"
 	"sync"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
@@ -29,12 +27,12 @@ func (Removed) Status(context.Context) (kv.Status, error) {
 }
 
 // Serve answers health checks at the addresses for metrics, until ctx ends.
-func (r Removed) Serve(ctx context.Context, c *config.Resolved) error {
+func (Removed) Serve(ctx context.Context, c *config.Resolved) error {
 	listeners, err := bindAll("metrics", c.Metrics)
 	if err != nil {
 		c.Node.Logger.Warn("health checks get no answer", "error", err)
 	}
-	server := httpapi.NewServer(r, c.Node.Logger)
+	server := httpapi.NewServer(notReady("the node was removed from its cluster"), c.Node.Logger)
 	var serving sync.WaitGroup
 	for _, l := range listeners {
 		serving.Go(func() { _ = server.Serve(l) }) // it ends with Close
@@ -42,13 +40,4 @@ func (r Removed) Serve(ctx context.Context, c *config.Resolved) error {
 	<-ctx.Done()
 	defer serving.Wait()
 	return server.Close()
-}
-
-// ServeHTTP implements http.Handler: the process is alive, and not ready.
-func (Removed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == "/livez" {
-		_, _ = io.WriteString(w, "ok\n")
-		return
-	}
-	http.Error(w, "the node was removed from its cluster", http.StatusServiceUnavailable)
 }

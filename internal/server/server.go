@@ -92,7 +92,7 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	}
 	c.Node.Version, c.Node.Listener = Version(), o.Listeners.Peer
 	if o.Prepare != nil {
-		if err := o.Prepare(ctx, &c.Node); err != nil {
+		if err := o.prepare(ctx, &c); err != nil {
 			return err
 		}
 	}

@@ -45,13 +45,15 @@ func (s *clientServer) enableTLS(c *config.Resolved, registry *prometheus.Regist
 	registry.MustRegister(source)
 	c.Node.Certificates.Add(source)
 	refused.source = source
-	options := c.ClientTLS.Options
-	options.Source = source
-	s.mux.TLS = &portmux.TLS{
-		Config: certs.ServerConfig(options), PlainAllowed: c.ClientTLS.PlainAllowed,
-	}
+	s.mux.TLS = portTLS(&c.ClientTLS, source)
 	s.servers.Go(func() { source.Watch(s.ctx) })
 	return nil
+}
+
+func portTLS(c *config.ClientTLS, source *certs.Source) *portmux.TLS {
+	options := c.Options
+	options.Source = source
+	return &portmux.TLS{Config: certs.ServerConfig(options), PlainAllowed: c.PlainAllowed}
 }
 
 // selfSign creates the certificate of --auto-tls, unless there is one that will do.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/net/portmux"
 	"github.com/miruvor/miruvor/internal/net/transport"
 )
 
@@ -42,7 +43,7 @@ func (s *start) transportOptions() transport.Options {
 func (s *start) listen(own *lifecycle.EtcdState) (io.Closer, error) {
 	opts := s.transportOptions()
 	if s.cfg.Listener != nil {
-		opts.Listener, s.cfg.Listener = lend(s.cfg.Listener)
+		opts.Listener, s.cfg.Listener = portmux.Lend(s.cfg.Listener)
 	}
 	opts.Takeover = func(asked []byte) ([]byte, error) {
 		var q question

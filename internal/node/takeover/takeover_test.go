@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/net/portmux"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 	"github.com/miruvor/miruvor/internal/testing/suite"
@@ -254,7 +255,7 @@ func TestSourceReturnsAfterTheOthersHaveGoneOn(t *testing.T) {
 			t.Error(err)
 		}
 		var port net.Listener
-		port, configs[0].Listener = lend(configs[0].Listener)
+		port, configs[0].Listener = portmux.Lend(configs[0].Listener)
 		down <- port
 		for conn, err := port.Accept(); err == nil; conn, err = port.Accept() {
 			_ = conn.Close()
