@@ -73,7 +73,7 @@ func (e *Election) Next(now wire.Instant, answers map[string]EtcdAnswer) Electio
 	t := &Takeover{Cluster: own.Cluster, Source: own.Self.ID, Members: slices.Clone(newest.Members)}
 	source, present, missing := t.findSource(answered)
 	suffices := present > len(missing) && time.Duration(now-e.since) >= absenceGrace &&
-		source.Position.compare(newest.Self.Position) == 0 && areDown(missing, answers)
+		source.Position.compare(newest.Self.Position) == 0 && e.areDown(missing, answers)
 	switch step.Ask = e.addresses(t.Members); {
 	case len(missing) > 0 && !suffices:
 		step.Waiting = explainMissing(missing, answers, source)
@@ -140,10 +140,13 @@ func (t *Takeover) findSource(
 
 // areDown reports whether the cluster can be founded without some voters. One that still runs etcd
 // would go on serving old data. One may be demoted: with more, majorities would no longer overlap.
-func areDown(voters []EtcdMember, answers map[string]EtcdAnswer) bool {
+// A restore is meant to replace a cluster of Miruvor: see checkRestore.
+func (e *Election) areDown(voters []EtcdMember, answers map[string]EtcdAnswer) bool {
 	unstarted := 0
 	for _, m := range voters {
-		if a := answers[m.Peer]; a.Err == nil || a.RunsEtcd {
+		a := answers[m.Peer]
+		isReplaced := a.Founded && e.Own.Self.Position.RestoredAt != 0
+		if a.Err == nil && !isReplaced || a.RunsEtcd {
 			return false
 		}
 		if m.Name == "" {

@@ -56,4 +56,12 @@ func TestElection(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}
+
+	e := Election{Own: *state(1, 5).State}
+	e.Own.Self.Position.RestoredAt = 2
+	answers := map[string]EtcdAnswer{"m2": restored, "m3": {Founded: true}}
+	e.Next(0, answers)
+	if step := e.Next(wire.Instant(absenceGrace), answers); step.Takeover == nil {
+		t.Errorf("a restored majority waits for %s", step.Waiting)
+	}
 }
