@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -33,6 +34,7 @@ func (o *Options) prepare(ctx context.Context, c *config.Resolved) error {
 	source, err := certs.NewSource(c.ClientTLS.Files, "client", log)
 	if err == nil && c.ClientTLS.Enabled() {
 		mux.TLS = portTLS(&c.ClientTLS, source)
+		dropALPN(mux.TLS.Config)
 	}
 	server := httpapi.NewServer(notReady("the node prepares its data: see its log"), log)
 	var serving sync.WaitGroup
@@ -41,6 +43,15 @@ func (o *Options) prepare(ctx context.Context, c *config.Resolved) error {
 	serving.Go(func() { _ = mux.Serve() })
 	serving.Go(func() { _ = server.Serve(mux.HTTP1()) })
 	return errors.Join(<-done, mux.Close(), server.Close())
+}
+
+// dropALPN makes clients that have the choice speak HTTP/1.
+func dropALPN(c *tls.Config) {
+	choose := c.GetConfigForClient
+	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		hello.SupportedProtos = nil
+		return choose(hello)
+	}
 }
 
 // lend returns the listeners for clients and metrics. Once those are closed, l can be used again.

@@ -13,6 +13,9 @@ func backlog(listener net.Listener) int {
 	if plain, ok := listener.(plainListener); ok {
 		listener = plain.Listener
 	}
+	if shared, ok := listener.(*sharedListener); ok {
+		listener = shared.Listener
+	}
 	socket, ok := listener.(syscall.Conn)
 	if !ok {
 		return 0
