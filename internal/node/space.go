@@ -24,6 +24,10 @@ type space struct {
 	isMapCurrent func() bool
 	// opened is when update first saw the replicas open. Only space.run uses it.
 	opened time.Time
+	// alarmSeen is when update last saw the node's alarm. Only space.run uses it. refused is true
+	// if a request has since found neither room nor an alarm.
+	alarmSeen time.Time
+	refused   atomic.Bool
 
 	// full is true if this node has no space left. Every write reads it.
 	full atomic.Bool
@@ -136,15 +140,35 @@ func (s *space) update() *measurement {
 	alarm := kv.Alarm{Node: s.self.ID, Kind: kv.AlarmNoSpace}
 	raised := slices.Contains(s.alarms(), alarm)
 	s.logChange(s.log, m, full || raised)
-	if len(s.threads.get()) == 0 || s.mayBeReplaced() || !full || raised {
+	if raised {
+		s.noteAlarm()
+	}
+	if len(s.threads.get()) == 0 || s.mayBeReplaced() || !full || raised || s.staysDisarmed(m) {
 		return m
 	}
 	ctx, cancel := context.WithTimeout(s.stopping, alarmTimeout)
 	defer cancel()
 	if _, err := s.raiseAlarm(ctx, alarm); err != nil {
 		s.log.Debug("alarm not raised", "error", err) // it is tried again
+		return m
 	}
+	s.noteAlarm()
 	return m
+}
+
+func (s *space) noteAlarm() {
+	s.alarmSeen = time.Now()
+	s.refused.Store(false)
+}
+
+// disarmedMax is how long a disarmed alarm stays away at most, while other nodes may take writes.
+const disarmedMax = 5 * time.Second
+
+// staysDisarmed reports whether it is too early to raise the quota's alarm again. etcd does so only
+// at the next write, and scripts check that it is gone. A full disk can't wait.
+func (s *space) staysDisarmed(m *measurement) bool {
+	return s.cfg.Cluster.AsEtcd && m.freeBytes >= m.reserveBytes && !s.refused.Load() &&
+		time.Since(s.alarmSeen) < disarmedMax
 }
 
 // replacedWait is how long after its start a node may take to delete replicas that others have now.
@@ -193,6 +217,7 @@ func (s *space) storage() kv.StorageStatus {
 // checkRoom refuses writes that need space while any node of the cluster has none.
 func (s *space) checkRoom() error {
 	if s.full.Load() {
+		s.refused.Store(len(s.alarms()) == 0)
 		return noSpace(s.nodes(), s.self.ID)
 	}
 	for _, a := range s.alarms() {
