@@ -18,7 +18,7 @@ import (
 var (
 	all = flag.Bool("all", false, "also run the internals and the exceptions")
 	// Most tests wait more than they work.
-	jobs = flag.Int("jobs", 3*runtime.GOMAXPROCS(0), "how many tests run at a time")
+	jobs = flag.Int("jobs", 2*runtime.GOMAXPROCS(0), "how many tests run at a time")
 )
 
 const (
