@@ -16,6 +16,20 @@ import (
 // decoyHash is a well-formed bcrypt hash that matches no password. The verb is for the cost.
 const decoyHash = "$2a$%02d$....................................................."
 
+type newPasswordKey struct{}
+
+// WithNewPassword returns the context for a Change that sets a password. A follower of etcd 3.4
+// has to pass on the password itself.
+func WithNewPassword(ctx context.Context, password string) context.Context {
+	return context.WithValue(ctx, newPasswordKey{}, password)
+}
+
+// NewPassword returns the password of WithNewPassword, or "".
+func NewPassword(ctx context.Context) string {
+	password, _ := ctx.Value(newPasswordKey{}).(string)
+	return password
+}
+
 // hashPassword returns the hash to store for a password, which may be empty, as in
 // etcd.
 func hashPassword(password string, cost int) ([]byte, error) {

@@ -35,7 +35,7 @@ func (s *authServer) UserAdd(
 			return nil, toEtcdError(err)
 		}
 	}
-	header, err := s.change(ctx, auth.AddUser(r.Name, hash))
+	header, err := s.change(auth.WithNewPassword(ctx, r.Password), auth.AddUser(r.Name, hash))
 	return &pb.AuthUserAddResponse{Header: header}, err
 }
 
@@ -55,7 +55,7 @@ func (s *authServer) UserChangePassword(
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	header, err := s.change(ctx, auth.SetPassword(r.Name, hash))
+	header, err := s.change(auth.WithNewPassword(ctx, r.Password), auth.SetPassword(r.Name, hash))
 	return &pb.AuthUserChangePasswordResponse{Header: header}, err
 }
 

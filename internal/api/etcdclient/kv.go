@@ -2,6 +2,7 @@ package etcdclient
 
 import (
 	"context"
+	"errors"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -44,10 +45,35 @@ func (c *Client) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, er
 	p := write
 	p.once = !mvcc.ReadOnly(&req)
 	resp, err := invoke[pb.TxnResponse](ctx, c, p, "KV/Txn", txnRequest(&req))
+	if errors.Is(err, kv.ErrNoSpace) {
+		resp, err = c.txnWithoutSpace(ctx, &req, err)
+	}
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
 	return *txnResponse(&req, resp), nil
+}
+
+// txnWithoutSpace is for a full etcd, which may refuse any transaction before it looks at its
+// fence. It still takes DeleteRange: that of the transaction, or one of no keys to find the fence.
+func (c *Client) txnWithoutSpace(
+	ctx context.Context, req *kv.TxnRequest, refusal error,
+) (*pb.TxnResponse, error) {
+	if len(req.Compares) == 0 && len(req.Success) == 1 && req.Success[0].Delete != nil {
+		resp, err := invoke[pb.DeleteRangeResponse](ctx, c, write, "KV/DeleteRange",
+			requestOps(req.Success)[0].GetRequestDeleteRange())
+		return &pb.TxnResponse{
+			Header: resp.GetHeader(), Succeeded: true, Responses: []*pb.ResponseOp{
+				{Response: &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: resp}},
+			},
+		}, err
+	}
+	_, err := invoke[pb.DeleteRangeResponse](ctx, c, quickRead, "KV/DeleteRange",
+		&pb.DeleteRangeRequest{Key: []byte{1}, RangeEnd: []byte{1}})
+	if errors.Is(err, kv.ErrFenced) {
+		return nil, err
+	}
+	return nil, refusal
 }
 
 // Compact implements follow.Source.

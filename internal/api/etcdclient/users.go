@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -35,8 +36,7 @@ func (c *Client) Users(ctx context.Context, known *auth.Tables) (*auth.Tables, e
 		})
 }
 
-// authStatus returns tables without users and roles. etcd 3.4 has no such call, but ignores a
-// wrong token only while authentication is disabled.
+// authStatus returns tables without users and roles. etcd 3.4 has no such call, and no revision.
 func (c *Client) authStatus(ctx context.Context) (*auth.Tables, error) {
 	resp, err := invoke[pb.AuthStatusResponse](ctx, c, quickRead, "Auth/AuthStatus",
 		&pb.AuthStatusRequest{})
@@ -44,21 +44,25 @@ func (c *Client) authStatus(ctx context.Context) (*auth.Tables, error) {
 		revision := max(resp.GetAuthRevision(), 1)
 		return &auth.Tables{Enabled: resp.GetEnabled(), Revision: revision}, err
 	}
-	enabled, err := call(ctx, c, quickRead, refusesStrangers)
+	enabled, err := call(ctx, c, quickRead, hasAuthEnabled)
 	return &auth.Tables{Enabled: enabled}, err
 }
 
-// refusesStrangers asks without a token first, since etcd logs a wrong one.
-func refusesStrangers(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
-	for _, md := range []metadata.MD{nil, metadata.Pairs(rpctypes.TokenFieldNameGRPC, "-")} {
-		switch err := awaitApplied(metadata.NewOutgoingContext(ctx, md), conn); {
-		case needsSignIn(err, false):
-			return true, nil
-		case err != nil:
-			return false, err
-		}
+// hasAuthEnabled reads without a token first, since etcd logs a failed sign-in. But a client
+// certificate may permit that read.
+func hasAuthEnabled(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+	ctx = metadata.NewOutgoingContext(ctx, nil)
+	err := awaitApplied(ctx, conn)
+	if err == nil {
+		_, err = pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{})
 	}
-	return false, nil
+	switch {
+	case needsSignIn(err, false), is(err, rpctypes.ErrGRPCAuthFailed):
+		return true, nil
+	case is(err, rpctypes.ErrGRPCAuthNotEnabled):
+		return false, nil
+	}
+	return false, err
 }
 
 func listUsers(ctx context.Context, client pb.AuthClient) (users []auth.User, _ error) {
@@ -95,8 +99,12 @@ func listRoles(ctx context.Context, client pb.AuthClient) (roles []auth.Role, _ 
 
 // ChangeUsers implements follow.Source.
 func (c *Client) ChangeUsers(ctx context.Context, before, after *auth.Tables) error {
+	if !c.options.admits(after) && c.options.admits(before) {
+		return kv.Invalid("the follower could no longer sign in at its source; first give its " +
+			"nodes a --follow-user who keeps that password and the role root")
+	}
 	calls := difference(before, after)
-	if err := c.checkChange(ctx, calls); err != nil {
+	if err := c.adaptPasswords(ctx, calls); err != nil {
 		return err
 	}
 	for i, next := range calls {
@@ -110,23 +118,37 @@ func (c *Client) ChangeUsers(ctx context.Context, before, after *auth.Tables) er
 	return nil
 }
 
-// checkChange refuses what would lock the follower out, or set an empty password.
-func (c *Client) checkChange(ctx context.Context, calls authCalls) error {
-	o := &c.options
-	hasCert := o.TLS != nil && (len(o.TLS.Certificates) > 0 || o.TLS.GetClientCertificate != nil)
-	if calls.has("AuthEnable") && o.User == "" && !hasCert {
-		return kv.Invalid("the follower could no longer reach its source; give its nodes " +
-			"--follow-user first")
+// admits reports whether a source with these users would give the client the role root.
+func (o *Options) admits(t *auth.Tables) bool {
+	if !t.Enabled {
+		return true
 	}
-	if !calls.has("UserChangePassword") {
-		return nil
+	if o.TLS != nil && len(o.TLS.Certificates) > 0 {
+		u, err := t.User(o.TLS.Certificates[0].Leaf.Subject.CommonName)
+		if err == nil && u.Has(auth.Root) {
+			return true
+		}
 	}
-	t, err := c.authStatus(ctx)
-	if err == nil && t.Revision == 0 {
-		return kv.Invalid("the source is etcd 3.4, which takes no hash of a password; set the " +
-			"password there")
+	u, err := t.User(o.User)
+	return err == nil && u.Has(auth.Root) &&
+		bcrypt.CompareHashAndPassword(u.PasswordHash, []byte(o.Password)) == nil
+}
+
+// adaptPasswords gives etcd 3.4 the password itself. It would ignore a hash, and set an empty one.
+func (c *Client) adaptPasswords(ctx context.Context, calls authCalls) error {
+	for _, next := range calls {
+		req, ok := next.request.(*pb.AuthUserChangePasswordRequest)
+		if !ok {
+			continue
+		}
+		if t, err := c.authStatus(ctx); err != nil || t.Revision > 0 {
+			return err
+		}
+		if req.Password, req.HashedPassword = auth.NewPassword(ctx), ""; req.Password == "" {
+			return kv.Invalid("the source is etcd 3.4, which takes no hash of a password")
+		}
 	}
-	return err
+	return nil
 }
 
 type authCall struct {
@@ -138,10 +160,6 @@ type authCall struct {
 type authCalls []authCall
 
 func (l *authCalls) add(method string, request any) { *l = append(*l, authCall{method, request}) }
-
-func (l *authCalls) has(method string) bool {
-	return slices.ContainsFunc(*l, func(c authCall) bool { return c.method == method })
-}
 
 // difference returns the calls that turn before into after.
 func difference(before, after *auth.Tables) (calls authCalls) {

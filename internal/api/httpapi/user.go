@@ -236,6 +236,7 @@ func (a *userAPI) changeUser(w http.ResponseWriter, r *http.Request, add bool) e
 		if *j.Password == "" {
 			return kv.Invalid("password is empty; leave it out for a user without one")
 		}
+		r = r.WithContext(auth.WithNewPassword(r.Context(), *j.Password))
 		if hash, err = a.users.HashPassword(r.Context(), *j.Password); err != nil {
 			return err
 		}
