@@ -17,6 +17,10 @@ func (r *resolver) source() (o etcdclient.Options) {
 	files, hasPassword := r.FollowCerts, false
 	hasTLS := files.Authority != "" || files.Cert != ""
 	for _, endpoint := range notation.List(strings.Join(r.Follow, ",")) {
+		if strings.Contains(endpoint, "@") {
+			r.refuseIf(true, "--follow: a URL takes no user; set MIRUVOR_FOLLOW_USER=name:password")
+			continue
+		}
 		address, err := notation.ParseAddress(endpoint, notation.ClientPort)
 		r.refuseIf(err != nil, "--follow: %q: %v", endpoint, err)
 		scheme := "http://"
