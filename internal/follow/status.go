@@ -137,6 +137,7 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 // CompleteStatus adds the state of following to the node's status. It does not block.
 func (s *Store) CompleteStatus(st *kv.Status) {
 	st.Follow = s.status(s.known.Load())
+	st.Revision = max(st.Revision, s.forwarded.last.Get()) // a client has seen that here
 	if mode, epoch := s.Mode(); !st.Ready || mode != wire.ModeCopying && !s.isNew(epoch) {
 		return
 	}

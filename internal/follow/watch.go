@@ -84,6 +84,14 @@ func (w *stream) Next(ctx context.Context) (kv.WatchResponse, error) {
 	return resp, nil
 }
 
+// Progress covers the writes that this node has answered, as with one member of etcd.
+func (w *stream) Progress() {
+	if written := w.store.forwarded.last.Get(); written > 0 {
+		_, _ = w.store.await(w.ctx, written) // an earlier revision is true as well
+	}
+	w.WatchStream.Progress()
+}
+
 func (w *stream) Close() {
 	w.store.streams.remove(w)
 	w.WatchStream.Close()
