@@ -246,7 +246,7 @@ func (s *Scheduler) backUpIfDue(ctx context.Context, answers []kv.StatusAnswer) 
 	s.failed++
 	s.failures++
 	s.problem, s.retry = err.Error(), time.Now().Add(pause)
-	s.log.Error("the backup has failed", "to", s.plan.To, "err", err, "again_in", pause)
+	s.log.Error("the backup has failed", "to", s.plan.To.String(), "err", err, "again_in", pause)
 }
 
 // list returns the backups of the cluster, and notes the newest.
@@ -275,7 +275,7 @@ func (s *Scheduler) noteFuture(f File) {
 	defer s.mu.Unlock()
 	if f.Name != "" && !f.Time.Equal(s.futureListed) {
 		s.log.Warn("a backup is dated in the future; check the nodes' clocks, and remove it",
-			"in", s.plan.To, "name", f.Name)
+			"in", s.plan.To.String(), "name", f.Name)
 	}
 	s.futureListed = f.Time
 }
@@ -319,14 +319,15 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 		}
 	}
 	if errors.Is(err, errOvertaken) {
-		s.log.Info("backup dropped", "to", s.plan.To, "cause", errOvertaken)
+		s.log.Info("backup dropped", "to", s.plan.To.String(), "cause", errOvertaken)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	s.recordBackup(begun, sum.Bytes)
-	s.log.Info("backup made", "to", s.plan.To, "name", NameOf(owner, begun, sum.Revision),
+	s.log.Info("backup made", "to", s.plan.To.String(),
+		"name", NameOf(owner, begun, sum.Revision),
 		"revision", int64(sum.Revision), "keys", sum.Keys, "bytes", sum.Bytes,
 		"took", time.Since(begun).Round(time.Millisecond))
 	if err = s.writeHistory(ctx, owner, begun, sum, size); err != nil {
@@ -343,11 +344,25 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 // others, it would break the chain of their histories.
 var errOvertaken = errors.New("another node has made a later backup meanwhile")
 
+// errCopied ends a backup that may have keys of two copies of a source, or of an unfinished one.
+var errCopied = errors.New("the cluster has copied its source again meanwhile")
+
+// wasCopying reports whether a follower may have copied its source between two statuses.
+func wasCopying(before, after *kv.Status) bool {
+	a, b := before.Follow, after.Follow
+	return a != nil && b != nil && a.State != kv.Primary &&
+		(!before.Ready || !after.Ready || a.StartedOver != b.StartedOver)
+}
+
 // write writes a backup as of the current revision. It begins only once that is known, so that
 // the times of backups ascend with their revisions.
 func (s *Scheduler) write(
 	ctx context.Context, owner Owner, size int64,
 ) (sum backup.Summary, begun time.Time, err error) {
+	before, err := s.cluster.Status(ctx)
+	if err != nil {
+		return sum, begun, err
+	}
 	now, err := retryingStore{s.cluster}.Range(ctx, kv.RangeRequest{Limit: 1})
 	if err != nil {
 		return sum, begun, err
@@ -358,6 +373,9 @@ func (s *Scheduler) write(
 	err = s.plan.create(ctx, name, size, func(w io.Writer) (err error) {
 		if sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, opts); err != nil {
 			return err
+		}
+		if after, err := s.cluster.Status(ctx); err != nil || wasCopying(&before, &after) {
+			return cmp.Or(err, errCopied)
 		}
 		// If listing fails, an extra backup is better than none.
 		files, _ := s.list(ctx, owner)
@@ -421,7 +439,8 @@ func (s *Scheduler) removeOld(ctx context.Context, owner Owner) error {
 		return nil
 	}
 	if err := s.plan.To.RemoveUnfinished(ctx, owner, time.Now().Add(-unfinishedAge)); err != nil {
-		s.log.Warn("unfinished backups can't be listed or removed", "in", s.plan.To, "err", err)
+		s.log.Warn("unfinished backups can't be listed or removed",
+			"in", s.plan.To.String(), "err", err)
 	}
 	if s.plan.Keep == 0 {
 		return nil
@@ -444,7 +463,7 @@ func (s *Scheduler) remove(ctx context.Context, f File) error {
 			return err
 		}
 	}
-	s.log.Info("old backup removed", "from", s.plan.To, "name", f.Name)
+	s.log.Info("old backup removed", "from", s.plan.To.String(), "name", f.Name)
 	return nil
 }
 

@@ -336,3 +336,30 @@ func TestOnlyOwnBackupsAreRemoved(t *testing.T) {
 		}
 	})
 }
+
+// startingOver is a follower that starts over after its first status.
+type startingOver struct {
+	cluster
+	why string
+}
+
+func (c *startingOver) Status(context.Context) (kv.Status, error) {
+	follow := &kv.FollowStatus{State: kv.Following, StartedOver: c.why}
+	c.why = "the source was restored"
+	return kv.Status{Ready: true, Follow: follow}, nil
+}
+
+func TestNoBackupSpansTwoCopies(t *testing.T) {
+	to, err := New(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &startingOver{cluster: cluster{Store: kvfake.New()}}
+	s := NewScheduler(Plan{To: to}, c, slog.New(slog.DiscardHandler))
+	for made, want := range []error{errCopied, nil} {
+		err := s.make(t.Context(), us, 0)
+		if files, _ := to.List(t.Context()); !errors.Is(err, want) || len(files) != made {
+			t.Errorf("got %v and %v, want %v", files, err, want)
+		}
+	}
+}
