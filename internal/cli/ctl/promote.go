@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -63,6 +64,8 @@ func (c *promoteCommand) run(cmd *cobra.Command, _ []string) error {
 	return c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
 		result, err := client.Promote(ctx, c.request)
 		switch {
+		case errors.Is(err, kv.ErrUncertain) && !c.request.DryRun:
+			return fmt.Errorf("%w; run the command again to finish it, or to see the outcome", err)
 		case err != nil:
 			return err
 		case c.output.Value == term.OutputJSON:
@@ -78,9 +81,9 @@ func (c *promoteCommand) print(out io.Writer, r *follow.Result) {
 		fmt.Fprintln(out, term.Wrapped(fmt.Sprintf(format, args...), term.LineMax, ""))
 	}
 	if found := r.Comparison; found != nil {
-		say("both sides are equal: %s keys (%s), %d leases, %d users, %d roles",
-			notation.Grouped(found.Keys), notation.Size(found.Bytes), found.Leases, found.Users,
-			found.Roles)
+		say("both sides are equal: %s (%s), %s, %s, %s", counted(found.Keys, "key"),
+			notation.Size(found.Bytes), counted(int64(found.Leases), "lease"),
+			counted(int64(found.Users), "user"), counted(int64(found.Roles), "role"))
 	}
 	if w := r.Writers; w != nil && w.Direct == 0 {
 		say("nobody wrote to the source directly in %g s; %d writes came through this cluster",
