@@ -91,6 +91,22 @@ func TestTheChartHasARoleAndEncrypts(t *testing.T) {
 	}
 }
 
+func TestTheChartFollows(t *testing.T) {
+	const values = "--set=follow.endpoints={e1,e2},follow.tlsSecret=certs,follow.userSecret=user"
+	rendered := render(t, values)
+	for _, want := range []string{
+		"--follow=e1,e2", "--follow-key=/etc/miruvor-follow/", "mountPath: /etc/miruvor-follow",
+		"secretName: certs", `{name: "user", key: MIRUVOR_FOLLOW_USER}`,
+	} {
+		if !strings.Contains(rendered, want) {
+			t.Errorf("%q is missing in\n%s", want, rendered)
+		}
+	}
+	if strings.Contains(render(t, values+",follow.clientCert=false"), "--follow-cert") {
+		t.Error("pods need a client certificate")
+	}
+}
+
 // TestTheChartWritesValuesAsText: Helm reads the numbers of a file as floating-point ones, and
 // Kubernetes takes text alone for variables and labels.
 func TestTheChartWritesValuesAsText(t *testing.T) {
@@ -138,7 +154,7 @@ func TestTheChartRefusesUnknownValues(t *testing.T) {
 // TestTheChartTakesOldValues: helm upgrade --reuse-values has none of those that are new.
 func TestTheChartTakesOldValues(t *testing.T) {
 	if rendered := render(t, "--set", "backup=null,restore=null,affinity=null",
-		"--set", "serviceAccount=null,restoreKeySecret=null",
+		"--set", "serviceAccount=null,restoreKeySecret=null,follow=null",
 		"--set", "stopWaitSeconds=null,initialClusterState=null,unsafeSkipPrepare=null",
 		"--set", "service.annotations=null,spread.skipZoneCheck=null"); rendered != render(t) {
 		t.Errorf("%s", rendered)

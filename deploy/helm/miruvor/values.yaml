@@ -65,6 +65,13 @@ restoreKeySecret: ""
 # same backup.
 restoreBump: 1000000000
 
+# An etcd or a Miruvor that a new cluster follows until miruvor promote.
+follow:
+  endpoints: []      # its client URLs
+  tlsSecret: ""      # a secret with its ca.crt, and a client's tls.crt and tls.key
+  clientCert: true   # false if that has only ca.crt
+  userSecret: ""     # a secret with MIRUVOR_FOLLOW_USER, which is name:password
+
 storage:
   size: 10Gi
   className: ""      # by default that of the Kubernetes cluster

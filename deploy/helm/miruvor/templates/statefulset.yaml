@@ -13,6 +13,7 @@
 {{- end }}
 {{- $stopWait := .Values.stopWaitSeconds | default 86400 | int }}
 {{- $restoreKey := and .Values.restore .Values.restoreKeySecret }}
+{{- $follow := .Values.follow | default dict }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -90,7 +91,22 @@ spec:
             {{- if not $settings.label }}
             - --label=zone=$(ZONE)
             {{- end }}
+            {{- with $follow.endpoints }}
+            - {{ printf "--follow=%s" (include "miruvor.text" .) | quote }}
+            {{- end }}
+            {{- if $follow.tlsSecret }}
+            - --follow-cacert=/etc/miruvor-follow/ca.crt
+            {{- if dig "clientCert" true $follow }}
+            - --follow-cert=/etc/miruvor-follow/tls.crt
+            - --follow-key=/etc/miruvor-follow/tls.key
+            {{- end }}
+            {{- end }}
           env: {{- include "miruvor.env" . | nindent 12 }}
+            {{- with $follow.userSecret }}
+            - name: MIRUVOR_FOLLOW_USER
+              valueFrom:
+                secretKeyRef: {name: {{ . | quote }}, key: MIRUVOR_FOLLOW_USER}
+            {{- end }}
             - name: ZONE
               valueFrom:
                 fieldRef:
@@ -133,6 +149,11 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext: {{- include "miruvor.confined" . | nindent 12 }}
           volumeMounts: {{- include "miruvor.mounts" . | nindent 12 }}
+            {{- if $follow.tlsSecret }}
+            - name: follow
+              mountPath: /etc/miruvor-follow
+              readOnly: true
+            {{- end }}
       {{- if .Values.restore }}
       initContainers:
         - name: restore
@@ -161,9 +182,9 @@ spec:
             {{- end }}
       {{- end }}
       {{- $store := dig "secret" "" (.Values.backup | default dict) }}
-      {{- if or .Values.tls.secret $store $restoreKey }}
+      {{- if or .Values.tls.secret $store $restoreKey $follow.tlsSecret }}
       volumes:
-        {{- range $volume, $secret := dict "tls" .Values.tls.secret "store" $store "restore-key" $restoreKey }}
+        {{- range $volume, $secret := dict "tls" .Values.tls.secret "store" $store "restore-key" $restoreKey "follow" $follow.tlsSecret }}
         {{- if $secret }}
         - name: {{ $volume }}
           secret:
