@@ -1,5 +1,5 @@
 // Package envtest runs controller-runtime's envtest, with which Kubernetes operators are tested,
-// with Miruvor's binary in the place of etcd's.
+// with Miruvor's binary in the place of etcd's. TestMove moves two API servers from etcd to it.
 //
-// It needs kube-apiserver in PATH. MIRUVOR names a program to test instead of this checkout.
+// It needs kube-apiserver in PATH. MIRUVOR and ETCD name programs to run instead of building them.
 package envtest

@@ -46,19 +46,13 @@ func TestObjectLifecycle(t *testing.T) {
 
 // startControlPlane starts the servers. etcd's flags are envtest's defaults.
 func startControlPlane(t *testing.T) *kubernetes.Clientset {
-	apiServer, err := exec.LookPath("kube-apiserver")
-	if err != nil {
-		t.Skip(err)
-	}
-	t.Setenv("TEST_ASSET_KUBE_APISERVER", apiServer)
-	t.Setenv("TEST_ASSET_ETCD", buildAsEtcd(t))
+	server := newAPIServer(t)
+	t.Setenv("TEST_ASSET_ETCD", buildMiruvor(t, "etcd"))
 	env := &envtest.Environment{
 		UseExistingCluster: new(false), AttachControlPlaneOutput: testing.Verbose(),
 		ControlPlaneStartTimeout: 2 * time.Minute, ControlPlaneStopTimeout: 2 * time.Minute,
 	}
-	// Without this the API server needs a default route.
-	env.ControlPlane.GetAPIServer().Configure().
-		Set("advertise-address", "127.0.0.1").Set("endpoint-reconciler-type", "none")
+	env.ControlPlane.APIServer = server
 	config, err := env.Start()
 	check(t, err)
 	t.Cleanup(func() { check(t, env.Stop()) })
@@ -67,15 +61,30 @@ func startControlPlane(t *testing.T) *kubernetes.Clientset {
 	return clients
 }
 
-func buildAsEtcd(t *testing.T) string {
-	etcd := filepath.Join(t.TempDir(), "etcd")
-	cmd := exec.Command("go", "-C", "../..", "build", "-o", etcd, ".")
-	if program := os.Getenv("MIRUVOR"); program != "" {
-		cmd = exec.Command("cp", program, etcd)
+func newAPIServer(t *testing.T) *envtest.APIServer {
+	path, err := exec.LookPath("kube-apiserver")
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Setenv("TEST_ASSET_KUBE_APISERVER", path)
+	server := &envtest.APIServer{Path: path}
+	// Without this it needs a default route.
+	server.Configure().Set("advertise-address", "127.0.0.1").Set("endpoint-reconciler-type", "none")
+	return server
+}
+
+func buildMiruvor(t *testing.T, name string) string { return build(t, name, "MIRUVOR", "../..") }
+
+// build returns the path of a program: a copy of the one in a variable, or else built from dir.
+func build(t *testing.T, name, variable, dir string) string {
+	path := filepath.Join(t.TempDir(), name)
+	cmd := exec.Command("go", "-C", dir, "build", "-o", path, ".")
+	if program := os.Getenv(variable); program != "" {
+		cmd = exec.Command("cp", program, path)
 	}
 	cmd.Stderr = t.Output()
 	check(t, cmd.Run())
-	return etcd
+	return path
 }
 
 func check(t *testing.T, err error) {

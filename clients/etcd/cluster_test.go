@@ -39,6 +39,8 @@ type cluster struct {
 	startErr  error
 	// tls is nil if the cluster does not speak it.
 	tls *tls.Config
+	// anyVersion is set if its nodes need not be of storageVersion.
+	anyVersion bool
 }
 
 // process is a node. It can be started again once it has ended.
@@ -141,9 +143,9 @@ func (c *cluster) awaitReady() error {
 		if err != nil {
 			return err
 		}
-		for err = ready(ctx, client); err != nil && ctx.Err() == nil; {
+		for err = c.ready(ctx, client); err != nil && ctx.Err() == nil; {
 			pause(ctx, afterFailure)
-			err = ready(ctx, client)
+			err = c.ready(ctx, client)
 		}
 		if err := errors.Join(err, client.Close()); err != nil {
 			return fmt.Errorf("%s is not ready: %w\n%s", endpoint, err, &c.processes[i].output)
@@ -153,9 +155,9 @@ func (c *cluster) awaitReady() error {
 }
 
 // ready says why a node is not ready.
-func ready(ctx context.Context, client *clientv3.Client) error {
+func (c *cluster) ready(ctx context.Context, client *clientv3.Client) error {
 	_, err := client.Get(ctx, "\x00", clientv3.WithFromKey(), clientv3.WithCountOnly())
-	if err != nil {
+	if err != nil || c.anyVersion {
 		return err
 	}
 	status, err := client.Status(ctx, client.Endpoints()[0])

@@ -10,8 +10,9 @@
 //	gateway    HTTP in the shapes of Patroni and of APISIX
 //	survival   all of these at once while each node is killed, as kill -9
 //	           does, and started again
+//	move       and while Miruvor follows an etcd, and is promoted
 //
-// They run on a node with one shard and on three nodes with eight shards.
+// Most run on a node with one shard and on three nodes with eight shards.
 //
 // MIRUVOR_TEST_ENDPOINTS=http://127.0.0.1:2379 runs them on a cluster that is
 // there already, such as etcd, and so tests the tests; what needs a cluster of

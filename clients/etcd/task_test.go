@@ -57,11 +57,7 @@ func TestTasks(t *testing.T) {
 				running.begin(ctx, t, made.name, made.make(ctx, t, c))
 				running.progress(ctx, t, stepsHealthy, "all is well")
 				running.end(ctx, t)
-				for name, k := range running.tasks {
-					if n := k.failed.Load(); n > 0 {
-						t.Errorf("%s failed %d times, last: %v", name, n, k.lastFailure.Load())
-					}
-				}
+				running.requireNoFailure(t)
 			})
 		}
 	})
@@ -76,11 +72,7 @@ func TestSurvival(t *testing.T) {
 			t.Skip("whose processes are not ours must not be killed")
 		}
 		ctx := testContext(t)
-		running := &runningTasks{}
-		for _, made := range tasks {
-			running.begin(ctx, t, made.name, made.make(ctx, t, c))
-		}
-		running.progress(ctx, t, 1, "all is well")
+		running := beginAllTasks(ctx, t, c)
 		for i, p := range c.processes {
 			p.Kill()
 			if len(c.processes) > 2 {
@@ -103,6 +95,15 @@ type runningTasks struct {
 	tasks map[string]*task
 	group errgroup.Group
 	stop  []context.CancelFunc
+}
+
+func beginAllTasks(ctx context.Context, t *testing.T, c *cluster) *runningTasks {
+	running := &runningTasks{}
+	for _, made := range tasks {
+		running.begin(ctx, t, made.name, made.make(ctx, t, c))
+	}
+	running.progress(ctx, t, 1, "all is well")
+	return running
 }
 
 // begin starts a task.
@@ -174,6 +175,14 @@ func (c *runningTasks) end(ctx context.Context, t *testing.T) {
 		t.Logf("%s: %d done, %d failed", name, k.done.Load(), k.failed.Load())
 		if k.check != nil {
 			k.check(ctx)
+		}
+	}
+}
+
+func (c *runningTasks) requireNoFailure(t *testing.T) {
+	for name, k := range c.tasks {
+		if n := k.failed.Load(); n > 0 {
+			t.Errorf("%s failed %d times, last: %v", name, n, k.lastFailure.Load())
 		}
 	}
 }
