@@ -145,3 +145,20 @@ func (c *Cluster) Resident() ([]int64, error) {
 	}
 	return list, nil
 }
+
+// PeakResident is the most that any one process of the cluster has held in memory, in bytes.
+func (c *Cluster) PeakResident() (peak int64, _ error) {
+	for _, p := range c.processes {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
+		if err != nil {
+			return 0, err
+		}
+		_, rest, _ := bytes.Cut(status, []byte("VmHWM:"))
+		var kib int64
+		if _, err := fmt.Sscan(string(rest), &kib); err != nil {
+			return 0, fmt.Errorf("cluster: VmHWM: %w", err)
+		}
+		peak = max(peak, kib<<10)
+	}
+	return peak, nil
+}
