@@ -88,7 +88,9 @@ func (r runbook) follow(t *testing.T) {
 }
 
 func TestRunbooksAreAllTested(t *testing.T) {
-	for _, page := range []string{"restore.md", "recover.md", "replace.md", "upgrade.md"} {
+	for _, page := range []string{
+		"restore.md", "recover.md", "replace.md", "upgrade.md", "move-in.md",
+	} {
 		for name := range readBlocks(t, page) {
 			if !slices.ContainsFunc(runbooks, func(r runbook) bool { return r.section == name }) {
 				t.Errorf("%s: no test runs its commands; add one to runbooks", name)

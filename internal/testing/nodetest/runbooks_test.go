@@ -30,6 +30,7 @@ var runbooks = []runbook{
 	{"restore grown", "restore.md: Restore a cluster that has grown", restoreGrown},
 	{"replace disk", "replace.md: Replace a disk or a machine", replaceDisk},
 	{"replace node", "replace.md: Replace a node under a new name", replaceNode},
+	{"move in", "move-in.md: Move in without stopping", moveIn},
 	{"undo", "undo.md: Undo a mistake", undoMistake},
 	{"upgrade", "upgrade.md: Upgrade a cluster", upgrade},
 }
@@ -148,6 +149,28 @@ func restoreGrown(t *testing.T, doc *section) {
 	doc.next(s.machines[0])
 	doc.next(s.machines[1:]...)
 	doc.next(s.machines[1:]...)
+	s.expectOneCluster(s.machines...)
+}
+
+// moveIn has a Miruvor in etcd's place. clients/etcd moves from a real one.
+func moveIn(t *testing.T, doc *section) {
+	old, s := newSite(t, 3), newSite(t, 3)
+	old.found(3, "")
+	s.acknowledged = old.acknowledged
+	for i, m := range s.machines {
+		m.set("initial-cluster: {n1: 10.0.0.1:2380, n2: 10.0.0.2:2380, n3: 10.0.0.3:2380}")
+		source := fmt.Sprintf("10.1.0.%d:2379", i+1)
+		s.replaced = append(s.replaced, source, old.machines[i].endpoint)
+	}
+	doc.next(s.machines...)
+	doc.next(s.machines...)
+	s.expectOneCluster(old.machines[0], s.machines[1])
+	for _, want := range []string{"nobody wrote", "promoted after"} {
+		if out := doc.next(s.machines[0]); !strings.Contains(out, want) {
+			t.Errorf("%q is missing in: %s", want, out)
+		}
+	}
+	old.lose(old.machines...)
 	s.expectOneCluster(s.machines...)
 }
 
