@@ -96,7 +96,7 @@ func (l link) checkUnbroken(ctx context.Context) error {
 }
 
 // passwordsShare is pollShare for the snapshots that look for new passwords.
-const passwordsShare = 200
+const passwordsShare = 50
 
 // mirrorUsers polls the users while this node leads. A session would not replay meanwhile.
 func (s *Store) mirrorUsers(ctx context.Context) {
