@@ -26,7 +26,7 @@ func (c PeerCert) String() string { return describe(c.leaf) }
 
 // ValidFor reports whether the certificate counts for the host of address, a host:port.
 func (c PeerCert) ValidFor(address string) bool {
-	return c.peers.AnyHost || c.leaf.VerifyHostname(hostOf(address)) == nil
+	return c.peers.ignoresHosts(c.leaf) || c.leaf.VerifyHostname(hostOf(address)) == nil
 }
 
 // HasName reports whether name is the certificate's common name.

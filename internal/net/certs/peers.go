@@ -30,8 +30,9 @@ type Peers struct {
 	Verification Verification
 	AllowedNames Names
 	Revoked      *RevocationList
-	// AnyHost accepts the certificate of a node that dials, whatever hosts it names.
-	AnyHost bool
+	// AnyHost accepts the certificate of a node that dials, whatever hosts it names. NoHost
+	// accepts one that names none.
+	AnyHost, NoHost bool
 	// ClientAuthority is the client CA file, if any.
 	ClientAuthority string
 	// PlainAllowed also allows connections without TLS, in both directions, while a
@@ -106,13 +107,18 @@ func (p *Peers) verify(state tls.ConnectionState) error {
 	case !isFor(cert, x509.ExtKeyUsageServerAuth) && p.Source.Latest().DialCert == nil:
 		return fmt.Errorf("the certificate of %s is a client's: a node's has the extended key "+
 			"usages serverAuth and clientAuth", describe(cert))
-	case !HasHosts(cert) && !p.PlainAllowed && !p.AnyHost:
+	case !HasHosts(cert) && !p.PlainAllowed && !p.ignoresHosts(cert):
 		return fmt.Errorf("the certificate of %s is a client's: a node's has its host as a "+
 			"subject alternative name", describe(cert))
 	case !p.allows(cert):
 		return p.AllowedNames.refuse(cert)
 	}
 	return p.Revoked.Check(state.PeerCertificates)
+}
+
+// ignoresHosts reports whether a certificate counts for every host.
+func (p *Peers) ignoresHosts(cert *x509.Certificate) bool {
+	return p.AnyHost || p.NoHost && !HasHosts(cert)
 }
 
 // AdmitsAll reports whether anybody may connect as a node, without a certificate.

@@ -109,3 +109,15 @@ func TestPeersThatVerifyLess(t *testing.T) {
 	wantHandshake(t, signed.Server, auto.dial, "")
 	wantHandshake(t, auto.Server, signed.dial, "not of n.test")
 }
+
+func TestNamedHostsCountBesideCertificatesWithout(t *testing.T) {
+	p := newPKI(t)
+	isValid := func(files Files) bool {
+		leaf := p.source(files).Latest().Cert.Leaf
+		return PeerCert{peers: &Peers{NoHost: true}, leaf: leaf}.ValidFor("n.test:2380")
+	}
+	none, other := isValid(p.make("a", time.Hour)), isValid(p.make("b", time.Hour, "app.test"))
+	if !none || other {
+		t.Errorf("valid without a host: %t; with another host: %t", none, other)
+	}
+}

@@ -162,8 +162,8 @@ func (r *resolver) checkPeerFiles(p *PeerTLS) {
 	set, err := certs.Load(p.Files)
 	r.add(err)
 	if err == nil && set.DialCert != nil && !certs.HasHosts(set.DialCert.Leaf) {
-		p.AnyHost = true
+		p.NoHost = true
 		r.unwiseIf(len(p.AllowedNames) == 0, "--peer-client-cert-file names no host, so every "+
-			"certificate of --peer-ca-file counts as a node's: give --peer-allowed-names")
+			"such certificate of --peer-ca-file counts as a node's: give --peer-allowed-names")
 	}
 }
