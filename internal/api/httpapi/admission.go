@@ -3,6 +3,8 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"io"
+	"math"
 	"net/http"
 	"time"
 
@@ -45,27 +47,60 @@ func (a *api) limited(port *admission.Port, handle handler) handler {
 		body := a.bodySize(r)
 		arrivals := port.Admit(body)
 		if arrivals == nil {
-			calls, bytes := port.Limiter().Live()
-			return fmt.Errorf("%w: %d are under way here, with %d bytes, which is as much as "+
-				"is done in time", kv.ErrTooManyRequests, calls, bytes)
+			return overloadError(port)
 		}
 		done := false // also if it panics
 		defer func() { arrivals.Release(body, done) }()
 		request := a.meter.Begin(r.Context(), r.Method+" "+r.Pattern)
 		request.Header = r.Header
 		defer request.End()
-		err := handle(w, r.WithContext(request))
+		measured := r.WithContext(request)
+		if rest := a.limits.RequestBytesMax - body; r.ContentLength < 0 && rest > 0 {
+			measured.Body = &growingBody{ReadCloser: r.Body, left: body, grow: func() error {
+				if !arrivals.Reserve(rest) {
+					return overloadError(port)
+				}
+				body += rest
+				return nil
+			}}
+		}
+		err := handle(w, measured)
 		done = wasServed(r, err)
 		return err
 	}
 }
 
-// bodySize returns the size of a request's body, or the largest allowed size if it is not
-// known.
+func overloadError(port *admission.Port) error {
+	calls, bytes := port.Limiter().Live()
+	return fmt.Errorf("%w: %d are under way here, with %d bytes, which is as much as "+
+		"is done in time", kv.ErrTooManyRequests, calls, bytes)
+}
+
+// growingBody calls grow once, after more than left bytes were read.
+type growingBody struct {
+	io.ReadCloser
+	left int
+	grow func() error
+}
+
+func (b *growingBody) Read(p []byte) (int, error) {
+	if b.left < 0 {
+		if err := b.grow(); err != nil {
+			return 0, err
+		}
+		b.left = math.MaxInt
+	}
+	n, err := b.ReadCloser.Read(p)
+	b.left -= n
+	return n, err
+}
+
+// bodySize returns what a request's body counts at first. One of unknown size counts no more than
+// the default limit of a request: at the highest limit, it would keep all others out.
 func (a *api) bodySize(r *http.Request) int {
 	most := int64(a.limits.RequestBytesMax)
 	if r.ContentLength < 0 {
-		return int(most)
+		return min(int(most), kv.DefaultLimits.RequestBytesMax)
 	}
 	return int(min(r.ContentLength, most))
 }

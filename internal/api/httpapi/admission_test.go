@@ -132,6 +132,34 @@ func TestLargeBodies(t *testing.T) {
 	}
 }
 
+// TestChunkedBodiesAtTheHighestLimit: only a body that proves long counts with that limit.
+func TestChunkedBodiesAtTheHighestLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limits := kv.DefaultLimits
+		limits.RequestBytesMax = kv.ValueBytesMax
+		api := httpapi.New(stuck{}, httpapi.Options{Limits: limits})
+		var asking sync.WaitGroup
+		put := func(size, want int) {
+			asking.Go(func() {
+				r := httptest.NewRequestWithContext(t.Context(), "PUT", "/v1/kv/a",
+					strings.NewReader(strings.Repeat("v", size)))
+				r.ContentLength = -1
+				w := httptest.NewRecorder()
+				if api.ServeHTTP(w, r); w.Code != want {
+					t.Errorf("%d bytes: status %d, want %d", size, w.Code, want)
+				}
+			})
+			synctest.Wait()
+		}
+		for range 2 {
+			put(1, http.StatusGatewayTimeout)
+			put(2<<20, http.StatusGatewayTimeout)
+			put(1, http.StatusTooManyRequests)
+			asking.Wait()
+		}
+	})
+}
+
 // takingTurns is a store that lets ranges wait for room, as a node does.
 type takingTurns struct {
 	answering

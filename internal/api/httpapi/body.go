@@ -40,6 +40,8 @@ func readBody(w http.ResponseWriter, r *http.Request, bytesMax int) ([]byte, err
 	switch {
 	case errors.As(err, &tooLarge):
 		return nil, fmt.Errorf("%w: the body is more than %d bytes", kv.ErrTooLarge, bytesMax)
+	case errors.Is(err, kv.ErrTooManyRequests):
+		return nil, err
 	case err != nil:
 		return nil, kv.Invalid("the body cannot be read: %v", err)
 	}
