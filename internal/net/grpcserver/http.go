@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"net/http"
 	"net/http/httputil"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/net/http/httpguts"
 	"golang.org/x/net/http2"
@@ -28,12 +30,17 @@ var relayed = &method{stream: &grpc.StreamDesc{}}
 // relayBufferBytes is the size in which a response is copied.
 const relayBufferBytes = 16 << 10
 
+const unknownLength = -1
+
+var errBodyLength = errors.New("grpcserver: the body does not have the declared length")
+
 // httpRequest is the start of a request in HTTP/1.1.
 type httpRequest struct {
 	method string
 	// head lacks the empty line at its end.
-	head      string
-	hasLength bool
+	head string
+	// length is the body's, or unknownLength.
+	length int64
 }
 
 // relayedRequest converts a decoded header that is not gRPC's.
@@ -46,17 +53,23 @@ func relayedRequest(h *requestHeader) request {
 		strings.ContainsFunc(h.path+h.authority, isSeparator) {
 		return request{malformed: true} // it would add words or lines to the head
 	}
-	r := &httpRequest{method: h.method}
+	r := &httpRequest{method: h.method, length: unknownLength}
 	head := fmt.Appendf(nil, "%s %s HTTP/1.1\r\nhost: %s\r\nconnection: close\r\n",
 		h.method, h.path, cmp.Or(h.authority, h.host))
 	for _, f := range h.fields {
 		if !f.IsPseudo() {
 			head = fmt.Appendf(head, "%s: %s\r\n", f.Name, f.Value)
 		}
-		r.hasLength = r.hasLength || f.Name == "content-length"
+		if f.Name == "content-length" {
+			length, err := strconv.ParseUint(f.Value, 10, 63)
+			if err != nil {
+				return request{malformed: true}
+			}
+			r.length = int64(length)
+		}
 	}
-	if h.hasTimeout { // etcd's JSON API reads it
-		head = fmt.Appendf(head, "grpc-timeout: %dm\r\n", h.timeout.Milliseconds())
+	if h.timeoutText != "" { // etcd's JSON API reads it
+		head = fmt.Appendf(head, "grpc-timeout: %s\r\n", h.timeoutText)
 	}
 	r.head = string(head)
 	return request{http: r}
@@ -71,7 +84,7 @@ func (c *conn) openRelay(id uint32, endStream bool, r *httpRequest) {
 	st.input.arrived = make(chan struct{}, 1)
 	st.input.ended.Store(endStream)
 	if c.addStream(st) && st.handler.start() {
-		c.server.running.Go(func() { st.relay(r, !endStream && !r.hasLength) })
+		c.server.running.Go(func() { st.relay(r, !endStream && r.length == unknownLength) })
 	}
 }
 
@@ -92,34 +105,67 @@ func (st *stream) relay(r *httpRequest, chunked bool) {
 	defer st.finish(nil)
 	server, err := st.conn.server.opts.DialHTTP(st.conn.net)
 	if err != nil {
-		st.abort(http2.ErrCodeRefusedStream)
+		st.refuseRelay(err, r.method)
 		return
 	}
 	closeServer := func() { _ = server.Close() }
 	defer closeServer()
 	defer st.AfterFunc(closeServer)()
-	// The server may answer without reading everything, so only the response decides.
-	writing.Go(func() { _ = st.writeRequest(server, r.head, chunked) })
+	writing.Go(func() {
+		// Other errors don't count: the server may answer without reading everything.
+		if errors.Is(st.writeRequest(server, r, chunked), errBodyLength) {
+			st.abort(http2.ErrCodeProtocol)
+			st.wake()
+			closeServer()
+		}
+	})
 	if err := st.copyResponse(bufio.NewReader(server), r.method); err != nil {
 		st.abort(http2.ErrCodeInternal)
 	}
 }
 
-func (st *stream) writeRequest(server io.Writer, head string, chunked bool) error {
-	body := server
+// refuseRelay answers with an error of DialHTTP. No limit counts such a request, so it must not
+// wait for the client's window.
+func (st *stream) refuseRelay(cause error, method string) {
+	if errors.Is(cause, net.ErrClosed) {
+		st.abort(http2.ErrCodeRefusedStream)
+		return
+	}
+	st.deadline = time.Now()
+	st.sendHTTPHeader(&http.Response{
+		StatusCode: http.StatusServiceUnavailable,
+		Header:     http.Header{"Content-Type": {"text/plain"}, "Retry-After": {"1"}},
+	})
+	if method != http.MethodHead {
+		_, _ = fmt.Fprintln(bodyWriter{st}, cause)
+	}
+}
+
+// writeRequest returns errBodyLength if the body is longer or shorter than declared.
+func (st *stream) writeRequest(server io.Writer, r *httpRequest, chunked bool) error {
+	head, body := r.head, server
 	if chunked {
 		head, body = head+"transfer-encoding: chunked\r\n", httputil.NewChunkedWriter(server)
 	}
 	_, err := io.WriteString(server, head+"\r\n")
+	left := r.length
 	for err == nil {
 		var part *buffer
-		if part, err = st.nextMessage(); err == nil {
-			_, err = body.Write(part.bytes)
-			part.release()
+		if part, err = st.nextMessage(); err != nil {
+			break
 		}
+		if left -= int64(len(part.bytes)); left < 0 && !chunked {
+			return errBodyLength
+		}
+		_, err = body.Write(part.bytes)
+		part.release()
 	}
-	if chunked && errors.Is(err, io.EOF) {
+	switch {
+	case !errors.Is(err, io.EOF):
+	case chunked:
 		_, err = io.WriteString(server, "0\r\n\r\n")
+	case left > 0:
+		err = errBodyLength
 	}
 	return err
 }

@@ -2,10 +2,12 @@ package grpcserver_test
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -75,4 +77,43 @@ func TestSettingsWaitUntilTheServerOpens(t *testing.T) {
 		<-greeted
 		r.works(1)
 	})
+}
+
+func TestRelayChecksTheDeclaredLength(t *testing.T) {
+	for _, length := range []string{"3", "5"} {
+		r, conns := relaying(t)
+		r.headers(1, false,
+			append(httpFields("/a"), hpack.HeaderField{Name: "content-length", Value: length}))
+		r.must(r.WriteData(1, true, []byte("four")))
+		req, err := http.ReadRequest(bufio.NewReader(<-conns))
+		r.must(err)
+		if body, err := io.ReadAll(req.Body); err == nil {
+			t.Fatalf("the server got %q", body)
+		}
+		if _, got := r.answer(1); !slices.Contains(got, "reset: PROTOCOL_ERROR") {
+			t.Errorf("length %s is answered by %q", length, got)
+		}
+	}
+}
+
+func TestRelayRefusesAHeaderOfRepetitions(t *testing.T) {
+	dial := func(net.Conn) (net.Conn, error) { return nil, net.ErrClosed }
+	r := dialRaw(t, serve(t, &echo{}, grpcserver.Options{DialHTTP: dial}))
+	field := []hpack.HeaderField{{Name: "a", Value: strings.Repeat("b", 3000)}}
+	r.headers(1, true, append(httpFields("/a"), slices.Repeat(field, 100)...))
+	if _, got := r.answer(1); !slices.Contains(got, ":status: 431") {
+		t.Errorf("answered by %q", got)
+	}
+}
+
+func TestRelayRefusesWithoutWaiting(t *testing.T) {
+	dial := func(net.Conn) (net.Conn, error) { return nil, errors.New("full") }
+	addr := serve(t, &echo{}, grpcserver.Options{DialHTTP: dial})
+	for window, want := range map[uint32]string{0: "", 100: "full\n"} {
+		r := dialRaw(t, addr, http2.Setting{ID: http2.SettingInitialWindowSize, Val: window})
+		r.headers(1, true, httpFields("/a"))
+		if text, got := r.answer(1); string(text) != want || !slices.Contains(got, ":status: 503") {
+			t.Errorf("with a window of %d: %q, %q", window, got, text)
+		}
+	}
 }

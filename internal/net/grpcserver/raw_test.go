@@ -190,7 +190,9 @@ func (r *raw) answer(id uint32) (data []byte, trailers []string) {
 		}
 		switch f := f.(type) {
 		case *http2.DataFrame:
-			data = append(data, f.Data()...)
+			if data = append(data, f.Data()...); f.StreamEnded() {
+				return data, trailers
+			}
 		case *http2.RSTStreamFrame:
 			return data, []string{"reset: " + f.ErrCode.String()}
 		case *http2.HeadersFrame:

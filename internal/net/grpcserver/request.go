@@ -106,7 +106,7 @@ func (c *conn) request(block []byte) (request, error) {
 	}
 	in.header.finish()
 	r := c.requestOf(&in.header)
-	if isAllIndexed(block) && len(in.requestCache) < requestCacheMax {
+	if r.http == nil && isAllIndexed(block) && len(in.requestCache) < requestCacheMax {
 		in.requestCache[string(block)] = r
 	}
 	return r, nil
@@ -117,7 +117,7 @@ func (c *conn) decode(block []byte) error {
 	if !isAllIndexed(block) {
 		clear(c.in.requestCache) // the table may change
 	}
-	c.in.header.reset()
+	c.in.header.reset(len(block))
 	_, err := c.in.hpack.Write(block)
 	if err == nil {
 		err = c.in.hpack.Close()
@@ -153,7 +153,7 @@ func (c *conn) requestOf(h *requestHeader) request {
 	}
 	r := request{
 		method: c.server.methods[h.path], gzipped: h.encoding == encodingGzip,
-		hasTimeout: h.hasTimeout, timeout: h.timeout,
+		hasTimeout: h.timeoutText != "", timeout: h.timeout,
 	}
 	r.ctx, r.md = c.requestContext()
 	return r
@@ -164,7 +164,7 @@ func (s *Server) refusal(h *requestHeader) []byte {
 	switch {
 	case h.tooLong:
 		return trailersOnly(status.Newf(codes.ResourceExhausted, "header is over %d bytes",
-			headerBytesMax))
+			h.bytesMax))
 	case h.grpcProblem != "":
 		return trailersOnly(status.New(codes.Internal, "malformed header: "+h.grpcProblem))
 	case h.method != "POST":

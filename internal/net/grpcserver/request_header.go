@@ -24,25 +24,30 @@ const (
 // requestHeader collects the fields of a header. Each connection reuses one.
 type requestHeader struct {
 	method, scheme, path, contentType, encoding string
-	authority, host                             string
+	authority, host, timeoutText                string
 	timeout                                     time.Duration
-	hasTimeout                                  bool
 	// fields become the metadata of the call.
 	fields []hpack.HeaderField
-	bytes  int
+	// bytes is the size of the header, bytesMax its limit.
+	bytes, bytesMax int
 	// hasRegular is set by the first field that is not a pseudo-header. tooLong is set
-	// once the header exceeds headerBytesMax.
+	// once the header exceeds bytesMax.
 	hasRegular, tooLong bool
 	// malformed is a violation of HTTP/2's rules, grpcProblem one of gRPC's; "" is no
 	// error.
 	malformed, grpcProblem string
 }
 
-func (h *requestHeader) reset() { *h = requestHeader{fields: h.fields[:0]} }
+// reset prepares for a header of a compressed size. Only repeated fields can exceed the limit that
+// follows from it: with them, a few bytes could fill much memory.
+func (h *requestHeader) reset(blockBytes int) {
+	bytesMax := min(2*blockBytes+8*headerTableBytes, headerBytesMax)
+	*h = requestHeader{fields: h.fields[:0], bytesMax: bytesMax}
+}
 
 // add adds a field.
 func (h *requestHeader) add(f hpack.HeaderField) {
-	if h.bytes += len(f.Name) + len(f.Value) + fieldOverhead; h.bytes > headerBytesMax {
+	if h.bytes += len(f.Name) + len(f.Value) + fieldOverhead; h.bytes > h.bytesMax {
 		h.tooLong = true
 		return
 	}
@@ -102,7 +107,7 @@ func (h *requestHeader) addTimeout(value string) {
 	if h.timeout, ok = parseTimeout(value); !ok {
 		h.grpcProblem = "grpc-timeout is malformed: " + strconv.Quote(value)
 	}
-	h.hasTimeout = true
+	h.timeoutText = value
 }
 
 // finish is called after the last field.

@@ -30,7 +30,8 @@ type Options struct {
 	// ConnContext, if not nil, derives the base context for a connection's calls.
 	ConnContext func(context.Context, net.Conn) context.Context
 	// DialHTTP connects to the HTTP/1.1 server that answers one request of a client that is not a
-	// gRPC call. If it is nil, such requests are refused.
+	// gRPC call. If it is nil, such requests are refused. After net.ErrClosed the client is told to
+	// retry; any other error is the text of a 503.
 	DialHTTP func(client net.Conn) (net.Conn, error)
 	// Opened, if not nil, delays gRPC calls until it is closed.
 	Opened <-chan struct{}

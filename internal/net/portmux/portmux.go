@@ -71,9 +71,9 @@ type Mux struct {
 	// the oldest first.
 	undecided list.List
 	// conns counts the open connections whose protocol is known, refusing those that
-	// are being refused because there are too many.
-	conns, refusing int
-	closed          bool
+	// are being refused because there are too many. pipes is the part of conns from DialHTTP1.
+	conns, refusing, pipes int
+	closed                 bool
 }
 
 // New makes a Mux for at most connsMax connections; see ConnsMax. The Mux owns listener. It

@@ -32,7 +32,7 @@ func refusalFor(err error) refusal {
 		return refusal{"400 Bad Request", "", "this port does not speak TLS: use http://"}
 	}
 	return refusal{
-		"503 Service Unavailable", "Retry-After: 1\r\n", "too many connections",
+		"503 Service Unavailable", "Retry-After: 1\r\n", errTooMany.Error(),
 	}
 }
 
