@@ -49,13 +49,23 @@ func (p *Plane) runOracle(now wire.Instant) {
 		p.leading, p.term, p.mark, p.releasedAt = true, term, sys.OracleMark().Current(), 0
 		p.offered = false
 		if p.shared = shared; shared {
-			p.proposeMark(sys, p.oracle.Start(p.mark))
+			p.startOracle(sys)
 		}
 	case leading && sys.OracleMark().Current() != p.mark:
 		p.mark = sys.OracleMark().Current()
 		p.oracle.Committed(p.mark)
 	}
 	p.answerRevisions(now, sys)
+}
+
+// startOracle starts the oracle at the applied mark. A fenced cluster must skip no revisions: its
+// watches would report progress to those that the promoted cluster assigns next.
+func (p *Plane) startOracle(sys *replica.Replica) {
+	if !sys.Mode().Mode.TakesWrites() {
+		p.oracle.StartFenced(p.mark)
+		return
+	}
+	p.proposeMark(sys, p.oracle.Start(p.mark))
 }
 
 // isShared reports whether revisions come from the oracle. It uses the applied map, so
@@ -107,16 +117,20 @@ func notLeader(r *replica.Replica) wire.Response {
 // Each answer is sent only if the leader lease still holds after its revisions were
 // taken.
 func (p *Plane) answerRevisions(now wire.Instant, sys *replica.Replica) {
+	fenced := !sys.Mode().Mode.TakesWrites()
 	for len(p.requests) > 0 {
 		e := p.requests[0]
 		if now-e.since > requestTimeout { // the client notices by its next request
 			p.requests = p.requests[1:]
 			continue
 		}
-		if e.needs(p.oracle.Last()) > 0 && !sys.Mode().Mode.TakesWrites() {
+		if e.needs(p.oracle.Last()) > 0 && fenced {
 			p.requests = p.requests[1:]
 			p.respond(e.from, wire.Response{Code: wire.CodeFenced})
 			continue
+		}
+		if fenced && !p.oracle.IsShrunk(p.mark) { // the last revision is not final yet
+			break
 		}
 		if _, ok := p.oracle.Take(e.needs(p.oracle.Last())); !ok {
 			break
@@ -128,15 +142,24 @@ func (p *Plane) answerRevisions(now wire.Instant, sys *replica.Replica) {
 		}}
 		sys.Confirm(now, e.from, resp, p.cfg.Output)
 	}
+	if mark, ok := p.nextMark(fenced); ok {
+		p.proposeMark(sys, mark)
+	}
+}
+
+// nextMark returns the mark to propose, if one is needed.
+func (p *Plane) nextMark(fenced bool) (mark kv.Revision, ok bool) {
+	switch {
+	case !p.oracle.Serving():
+		return p.oracle.Retry()
+	case fenced:
+		return p.oracle.Shrink(p.mark)
+	}
 	need := kv.Revision(0)
 	if len(p.requests) > 0 {
 		need = p.requests[0].needs(p.oracle.Last())
 	}
-	if mark, ok := p.oracle.Extend(need); ok {
-		p.proposeMark(sys, mark)
-	} else if mark, ok := p.oracle.Retry(); ok {
-		p.proposeMark(sys, mark)
-	}
+	return p.oracle.Extend(need)
 }
 
 // refuseRevisions answers all waiting requests with the new leader.
@@ -191,5 +214,5 @@ func (p *Plane) resumeOracle(now wire.Instant, sys *replica.Replica) {
 		return
 	}
 	p.releasedAt, p.mark = 0, sys.OracleMark().Current()
-	p.proposeMark(sys, p.oracle.Start(sys.OracleMark().Current()))
+	p.startOracle(sys)
 }

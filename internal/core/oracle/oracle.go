@@ -58,6 +58,26 @@ func (o *Oracle) Start(mark kv.Revision) kv.Revision {
 	return o.proposed
 }
 
+// StartFenced begins a term that needs no revisions for now. It serves at once, and leaves the mark
+// as it is until Extend.
+func (o *Oracle) StartFenced(mark kv.Revision) {
+	o.Start(mark)
+	o.proposed, o.serving = 0, true
+}
+
+// Shrink gives up the rest of the window, so that a successor has the same last revision. logged is
+// the mark in the log. It returns the mark to commit, or false if none is needed now.
+func (o *Oracle) Shrink(logged kv.Revision) (mark kv.Revision, ok bool) {
+	if !o.serving || o.proposed != 0 || logged == o.last {
+		return 0, false
+	}
+	o.mark, o.proposed = o.last, o.last
+	return o.last, true
+}
+
+// IsShrunk reports whether a successor will have the same last revision.
+func (o *Oracle) IsShrunk(logged kv.Revision) bool { return o.proposed == 0 && logged == o.last }
+
 // Stop ends the term, if one was begun.
 func (o *Oracle) Stop() { *o = Oracle{Window: o.Window} }
 

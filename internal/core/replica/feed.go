@@ -82,7 +82,7 @@ const (
 // submit adds a request for events. It replaces an earlier one of the same cursor.
 func (f *eventFeed) submit(now wire.Instant, from Origin, req *wire.PollEvents, out *Output) {
 	switch {
-	case f.role.installing > 0 || f.state.applied.Index == 0:
+	case f.isIncomplete() || f.state.applied.Index == 0:
 		f.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 		return
 	case !f.covers([]kv.Range{req.Keys}):
@@ -123,7 +123,7 @@ func (f *eventFeed) load() error {
 
 // answerWaiting answers the requests that have events now.
 func (f *eventFeed) answerWaiting(now wire.Instant, out *Output) {
-	if f.role.installing > 0 {
+	if f.isIncomplete() {
 		return
 	}
 	f.closing.closeWanted(now)
@@ -171,13 +171,13 @@ func (f *eventFeed) answerPoll(p *eventPoll, events []wire.ShardEvent, out *Outp
 
 // hasWork reports whether work has something to do.
 func (f *eventFeed) hasWork() bool {
-	return f.role.installing == 0 && slices.ContainsFunc(f.waiting, f.needsHistory)
+	return !f.isIncomplete() && slices.ContainsFunc(f.waiting, f.needsHistory)
 }
 
 // work reads a part of the history for one of the requests that need it, and
 // reports whether there was one.
 func (f *eventFeed) work(out *Output) bool {
-	if f.role.installing != 0 {
+	if f.isIncomplete() {
 		return false
 	}
 	for i := range f.waiting {

@@ -52,6 +52,12 @@ const followWaitsMax = 256
 // Mode returns the shard's mode as of the last applied entry.
 func (g *group) Mode() wire.ModeState { return g.mode.ModeState }
 
+// isIncomplete reports whether the shard is being replaced by a snapshot, from its leader or from
+// another cluster. Its history has gaps meanwhile.
+func (g *group) isIncomplete() bool {
+	return g.role.installing > 0 || g.mode.Mode == wire.ModeCopying
+}
+
 // IsCopying reports, from a shard's stored mode, whether it has only the beginning of another
 // cluster's snapshot. Versions may lack their predecessors then.
 func IsCopying(stored []byte) (bool, error) {

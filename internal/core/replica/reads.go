@@ -183,6 +183,8 @@ func (s *reads) startLocal(now wire.Instant, rd *read, out *Output) {
 	switch {
 	case s.role.installing > 0 || s.state.applied.Index == 0:
 		s.answer(rd.origin, &wire.Response{Code: wire.CodeRetry}, out)
+	case s.mode.Mode == wire.ModeCopying: // the node may know another mode, if a replica lags
+		s.fail(rd.origin, kv.Because(kv.ErrNotReady, "this node is still copying the source"), out)
 	case !s.covers(rd.spans):
 		s.answer(rd.origin, &wire.Response{Code: wire.CodeWrongShard}, out)
 	case rd.at > s.closed.upTo, latest && rd.at < s.state.compacted:

@@ -40,13 +40,13 @@ var patches = []Patch{
 	},
 	{
 		"internal/core/control/revisions.go",
-		`			p.proposeMark(sys, p.oracle.Start(p.mark))
+		`	p.proposeMark(sys, p.oracle.Start(p.mark))
 `,
-		`			mark := p.mark
-			if mutant.Is(mutant.ReuseRevision) {
-				mark = max(kv.FirstRevision, mark-1000)
-			}
-			p.proposeMark(sys, p.oracle.Start(mark))
+		`	mark := p.mark
+	if mutant.Is(mutant.ReuseRevision) {
+		mark = max(kv.FirstRevision, mark-1000)
+	}
+	p.proposeMark(sys, p.oracle.Start(mark))
 `,
 	},
 	{
