@@ -58,11 +58,7 @@ func (s *session) copy(ctx context.Context, head Head, why string) error {
 		return err
 	}
 	defer func() { _ = file.Close() }()
-	var leases []kv.Lease
-	sum, err := etcdfile.Read(snapshotName, file, etcdfile.Sink{
-		Lease:   func(l *kv.Lease) error { leases = append(leases, *l); return nil },
-		Version: func(*etcdfile.Version) error { return ctx.Err() },
-	})
+	sum, leases, err := s.checkSnapshot(ctx, file)
 	if err != nil {
 		return err
 	}
@@ -83,6 +79,28 @@ func (s *session) copy(ctx context.Context, head Head, why string) error {
 			"took", s.since(began))
 	}
 	return err
+}
+
+// checkSnapshot verifies a whole snapshot, and returns its leases.
+func (s *session) checkSnapshot(
+	ctx context.Context, file io.ReadSeeker,
+) (sum etcdfile.Summary, leases []kv.Lease, err error) {
+	sum, err = etcdfile.Read(snapshotName, file, etcdfile.Sink{
+		Lease:   func(l *kv.Lease) error { leases = append(leases, *l); return nil },
+		Version: func(*etcdfile.Version) error { return ctx.Err() },
+	})
+	if err != nil || sum.Compacted <= kv.FirstRevision {
+		return sum, leases, err
+	}
+	// If compactions keep overtaking a Miruvor's snapshot, that claims to be compacted at the next
+	// revision, whose changes it lacks. The source has no such compaction.
+	switch _, err = s.link.Head(ctx, sum.Compacted-1); {
+	case err == nil:
+		err = errors.New("the source's compactions have overtaken its snapshot")
+	case errors.Is(err, kv.ErrCompacted):
+		_, err = s.link.Head(ctx, sum.Revision)
+	}
+	return sum, leases, err
 }
 
 // restore writes the contents of a snapshot. The users come first, and are in force on all nodes
@@ -116,7 +134,8 @@ func (s *session) restoreVersions(
 	done := 0.0
 	_, err := etcdfile.Read(snapshotName, file, etcdfile.Sink{
 		Version: func(v *etcdfile.Version) (err error) {
-			if done++; len(events) > 0 && events[0].KV.ModRevision != v.ModRevision {
+			done++
+			if len(events) > 0 && events[0].KV.ModRevision != v.ModRevision {
 				err = s.addResponse(ctx, &kv.WatchResponse{Events: events})
 				events = events[:0]
 				share := (1 + done/float64(sum.Versions)) / 2

@@ -58,10 +58,13 @@ func (s *Store) examine(ctx context.Context, r *record, req Request, result *Res
 		return err
 	}
 	for again := true; again; again = errors.Is(err, kv.ErrConflict) { // with the session
-		l.record = s.known.Load()
+		if l.record = s.known.Load(); !l.record.forwards() {
+			return errSuperseded
+		}
 		err = c.addLeasesAndUsers(ctx, l)
 	}
-	if result.Comparison = c; err == nil && req.DryRun {
+	result.Comparison = c
+	if err == nil && req.DryRun {
 		observe := cmp.Or(time.Duration(req.ObserveSeconds*float64(time.Second)), ObserveDefault)
 		result.Writers, err = l.findWriters(ctx, observe)
 	}
@@ -79,6 +82,9 @@ func (c *Comparison) addKeys(ctx context.Context, l link) error {
 		case err != nil:
 			return err
 		case c.Different > 0:
+			if l.confirm(ctx, nil) != nil { // it has started over by itself
+				return errSuperseded
+			}
 			return kv.Invalid("the keys in %v differ from the source's at revision %d; start the "+
 				"follower again with empty data directories", kv.Range{Start: start, End: next},
 				int64(at))
@@ -102,7 +108,8 @@ func (c *Comparison) addPage(
 	if err != nil {
 		return nil, err
 	}
-	if req.Limit = max(len(own.KVs), 1); own.More {
+	req.Limit = max(len(own.KVs), 1)
+	if own.More {
 		next = kv.PointRange(own.KVs[len(own.KVs)-1].Key).End
 	}
 	if len(start) > 0 {

@@ -58,7 +58,9 @@ func raiseFence(ctx context.Context, source Source, f fenceID) error {
 }
 
 // errOtherFence means that two followers of one source were promoted.
-var errOtherFence = kv.Invalid("another cluster has fenced the source, and may have taken over")
+var errOtherFence = kv.Invalid(otherFence)
+
+const otherFence = "another cluster has fenced the source, and may have taken over"
 
 // liftFences lifts the fences of promotions that were called off, and reports whether that of r
 // stands. It returns errOtherFence.

@@ -74,7 +74,8 @@ func (s *Store) Promote(ctx context.Context, req Request) (result Result, err er
 		return Result{}, err
 	}
 	result.State, result.Source = r.state(), r.Source
-	if result.Revision, result.PauseMillis = r.Last, r.PauseMillis; r.Last == 0 {
+	result.Revision, result.PauseMillis = r.Last, r.PauseMillis
+	if r.Last == 0 {
 		result.Revision, err = s.await(ctx, 0)
 	}
 	if r.Forced || req.Force && req.DryRun && r.forwards() {
@@ -174,7 +175,7 @@ func (s *Store) awaitPromotion(ctx context.Context, r *record, force bool) (*rec
 // promote fences the source, gets the rest from it, and makes the cluster a primary.
 func (s *session) promote(ctx context.Context) error {
 	r := s.link.record
-	fencedAt, err := s.drainSource(ctx)
+	fencedAt, err := s.drainSource(ctx, r)
 	switch {
 	case errors.Is(err, kv.ErrInvalid):
 		_, err = s.write(ctx, r.calledOff(err.Error()))
@@ -188,35 +189,41 @@ func (s *session) promote(ctx context.Context) error {
 	return err
 }
 
-// drainSource returns once the source is fenced, and this cluster has all of it.
-func (s *session) drainSource(ctx context.Context) (fencedAt time.Time, _ error) {
-	r := s.link.record
-	stands := false
-	checkFences := func(ctx context.Context) (err error) {
-		stands, err = liftFences(ctx, s.link, r)
+// drainSource returns once the source is fenced for r, and this cluster has all of it.
+func (s *session) drainSource(ctx context.Context, r *record) (fencedAt time.Time, err error) {
+	if _, err = liftFences(ctx, s.link, r); err == nil {
+		err = s.loadLeases(ctx)
+	}
+	if err == nil {
+		err = s.reconcile(ctx) // so that little is left for the pause
+	}
+	if err != nil {
+		return fencedAt, err
+	}
+	fencedAt = s.cfg.Runtime.Now()
+	if err := raiseFence(ctx, s.link, r.Fence); err != nil {
+		return fencedAt, err
+	}
+	if err := s.getRest(ctx); err != nil {
+		return fencedAt, err
+	}
+	stands, err := liftFences(ctx, s.link, r)
+	if err == nil && !stands {
+		err = kv.Invalid("somebody has disarmed the fence at the source")
+	}
+	return fencedAt, err
+}
+
+// getRest gets all that a fenced source has. The keys come first, since reconcile keeps a lease
+// that has ended if it replays a put with it.
+func (s *session) getRest(ctx context.Context) error {
+	if err := s.reachHead(ctx); err != nil {
 		return err
 	}
-	fence := func(ctx context.Context) error {
-		fencedAt = s.cfg.Runtime.Now()
-		return raiseFence(ctx, s.link, r.Fence)
+	if err := s.reconcile(ctx); err != nil {
+		return err
 	}
-	reachLast := func(ctx context.Context) error {
-		last, err := s.link.head(ctx, 0)
-		return cmp.Or(err, s.reach(ctx, last))
-	}
-	syncUsers := func(ctx context.Context) error { return s.link.syncUsers(ctx, false) }
-	for _, step := range []func(context.Context) error{
-		checkFences, s.loadLeases, s.reconcile, // so that little is left for the pause
-		fence, reachLast, s.reconcile, syncUsers, checkFences,
-	} {
-		if err := step(ctx); err != nil {
-			return fencedAt, err
-		}
-	}
-	if !stands {
-		return fencedAt, kv.Invalid("somebody has disarmed the fence at the source")
-	}
-	return fencedAt, nil
+	return s.link.syncUsers(ctx, false)
 }
 
 // force skips and compacts all revisions that clients may have seen at the source, and makes the
@@ -237,7 +244,8 @@ func (d *driver) force(ctx context.Context, r *record) error {
 	if err = s.flush(ctx); err == nil {
 		err = s.compact(ctx, s.position)
 	}
-	if next.Mode, next.StartedOver = wire.ModePrimary, ""; err == nil {
+	if err == nil {
+		next.Mode, next.StartedOver = wire.ModePrimary, ""
 		_, _, err = d.set(ctx, next)
 	}
 	return err
@@ -255,6 +263,8 @@ func (d *driver) fenceReturned(ctx context.Context, r *record) error {
 		return nil //nolint:nilerr // that is why the promotion was forced
 	}
 	if head.Cluster == r.Cluster && head.Revision < r.Last+ForcedBump {
+		// A Miruvor has room for one fence, and one that was called off may be half raised.
+		_, _ = liftFences(ctx, source, r)
 		if err := raiseFence(ctx, source, r.Fence); err != nil {
 			return fmt.Errorf("the old source runs again, and may take writes; stop it: %w", err)
 		}

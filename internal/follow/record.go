@@ -25,6 +25,8 @@ type record struct {
 	// Generation is the epoch at which the history last broke off, by a copy or a forced promotion.
 	Generation  uint64 `json:"generation,omitempty"`
 	StartedOver string `json:"started_over,omitempty"`
+	// Overtaken means that another follower has fenced the source, whose keys may then be stale.
+	Overtaken bool `json:"overtaken,omitempty"`
 
 	// Fence is the one of the promotion that is under way or done, or the one that fences this
 	// cluster. Lifted are those of promotions that were called off; CalledOff says why.

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,38 +26,45 @@ var errCopying = kv.Because(kv.ErrNotReady, "the cluster is copying its source; 
 func route[T any](
 	ctx context.Context, s *Store, local func(*record) (T, error), remote func(link) (T, error),
 ) (result T, err error) {
-	var began time.Time
+	var began time.Time // a primary reads no clock unless it holds the request
 	for {
 		var r *record
 		if r, err = s.current(ctx); err != nil {
 			return result, err
 		}
-		switch {
-		case r.Mode == wire.ModeCopying || s.isNew(r.Epoch):
+		if r.Mode == wire.ModeCopying || s.isNew(r.Epoch) {
 			return result, errCopying
-		case r.Mode != wire.ModeFollowing:
+		}
+		if r.Mode != wire.ModeFollowing {
 			if result, err = local(r); !errors.Is(err, kv.ErrFenced) {
 				return result, err
 			}
-		default:
-			var l link
-			if began.IsZero() {
-				began = s.cfg.Runtime.Now()
-			}
-			if l, err = s.linkFor(ctx, r); err == nil {
-				result, err = remote(l)
-			}
+		}
+		began = cmp.Or(began, s.cfg.Runtime.Now())
+		if r.Mode == wire.ModeFollowing {
+			result, err = forward(ctx, s, r, remote)
 			if !errors.Is(err, kv.ErrFenced) && !isTransient(err) {
 				return result, err
 			}
-		}
-		if began.IsZero() {
-			began = s.cfg.Runtime.Now()
 		}
 		if err = s.hold(ctx, r, began, err); err != nil {
 			return result, err
 		}
 	}
+}
+
+// forward tries a request once in a follower.
+func forward[T any](
+	ctx context.Context, s *Store, r *record, remote func(link) (T, error),
+) (none T, _ error) {
+	if r.Overtaken {
+		return none, kv.Because(kv.ErrFenced, "%s", otherFence)
+	}
+	l, err := s.linkFor(ctx, r)
+	if err != nil {
+		return none, err
+	}
+	return remote(l)
 }
 
 // hold waits before a request that failed under a record is repeated, or returns its final error.
@@ -144,7 +152,8 @@ func (l link) head(ctx context.Context, at kv.Revision) (kv.Revision, error) {
 	if err != nil {
 		return 0, err
 	}
-	if l.store.sourceID.Store(uint64(h.Cluster)); h.Cluster != l.record.Cluster {
+	l.store.sourceID.Store(uint64(h.Cluster))
+	if h.Cluster != l.record.Cluster {
 		return 0, kv.Because(kv.ErrNoLeader, "--follow of this node leads to cluster %v, but the "+
 			"source is %v", h.Cluster, l.record.Cluster)
 	}
@@ -155,15 +164,21 @@ func (l link) head(ctx context.Context, at kv.Revision) (kv.Revision, error) {
 // It returns kv.ErrCompacted if the source has compacted at, which may be 0.
 func (l link) catchUp(ctx context.Context, at kv.Revision) (kv.Revision, error) {
 	head, err := l.head(ctx, at)
-	if err == nil {
-		_, err = l.store.await(ctx, head)
+	if err != nil {
+		return 0, err
+	}
+	position, err := l.store.await(ctx, head)
+	if err == nil && position < head { // the shard does not replay yet, or no longer
+		err = kv.Because(kv.ErrNoLeader, "revision %d of the source has not arrived", int64(head))
 	}
 	return head, err
 }
 
 // await waits until a revision is replayed, and returns the last that is.
 func (s *Store) await(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
-	resp, err := s.Follow(ctx, wire.Follow{Op: wire.FollowAwait, Through: rev})
+	req := wire.Follow{Op: wire.FollowAwait, Through: rev}
+	req.Epoch = s.known.Load().Generation // a deposed leader may have an earlier history
+	resp, err := s.Follow(ctx, req)
 	if err != nil {
 		err = fmt.Errorf("wait for revision %d of the source: %w", int64(rev), err)
 	}

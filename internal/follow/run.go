@@ -27,7 +27,8 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 	s.cfg.Runtime.Parallel(
 		func() { s.drive(ctx) }, func() { s.mirrorUsers(ctx) }, func() { s.measureLag(ctx) })
-	if s.dialed.Do(func() { s.dialError = kv.ErrStopped }); s.dialError == nil {
+	s.dialed.Do(func() { s.dialError = kv.ErrStopped })
+	if s.dialError == nil {
 		s.source.Close()
 	}
 	return nil
@@ -91,7 +92,8 @@ func (s *Store) drive(ctx context.Context) {
 		if !errors.Is(err, errSuperseded) && ctx.Err() == nil {
 			s.report(taskReplay, err)
 		}
-		if pause = pollPause; r != nil && r.Mode.Replays() {
+		pause = pollPause
+		if r != nil && r.Mode.Replays() {
 			pause = stepPause
 		}
 	}

@@ -139,18 +139,30 @@ func (s *session) poll(ctx context.Context) error {
 	}
 	_, err := liftFences(ctx, s.link, s.link.record)
 	s.report(taskReplay, err)
+	if overtaken := errors.Is(err, errOtherFence); err == nil || overtaken {
+		return s.setOvertaken(ctx, overtaken)
+	}
 	return nil
+}
+
+// setOvertaken tells all nodes whether another follower has fenced the source.
+func (s *session) setOvertaken(ctx context.Context, overtaken bool) error {
+	next := *s.link.record
+	if next.Overtaken == overtaken {
+		return nil
+	}
+	next.Overtaken = overtaken
+	if _, err := s.write(ctx, next); err != nil {
+		return err
+	}
+	return s.keepUp(ctx)
 }
 
 // reconcile gets all keys, leases and compactions that the source had at the call.
 func (s *session) reconcile(ctx context.Context) error {
 	ended, err := s.grantListed(ctx)
-	if err != nil {
-		return err
-	}
-	head, err := s.link.head(ctx, 0)
 	if err == nil {
-		err = s.reach(ctx, head)
+		err = s.reachHead(ctx)
 	}
 	if err == nil {
 		err = s.revokeEnded(ctx, ended)
@@ -164,8 +176,12 @@ func (s *session) reconcile(ctx context.Context) error {
 // stallMax is how long a watch may deliver nothing although the source is ahead.
 const stallMax = 10 * time.Second
 
-// reach replays up to a revision of the source.
-func (s *session) reach(ctx context.Context, rev kv.Revision) error {
+// reachHead replays up to the source's current revision.
+func (s *session) reachHead(ctx context.Context) error {
+	rev, err := s.link.head(ctx, 0)
+	if err != nil {
+		return err
+	}
 	for advancedAt := s.cfg.Runtime.Now(); s.position < rev; {
 		before := s.position
 		switch err := s.receive(ctx, 2*holdStep); {

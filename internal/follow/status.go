@@ -55,7 +55,8 @@ func (p *progress) loss(last kv.Revision) *Loss {
 func (s *Store) report(t task, err error) {
 	p, now, due := &s.progress, s.cfg.Runtime.Now(), false
 	p.update(func() {
-		if p.problems[t] = ""; err != nil {
+		p.problems[t] = ""
+		if err != nil {
 			p.problems[t], due = err.Error(), now.Sub(p.loggedAt[t]) > promotionMax
 		}
 		if due {
@@ -72,7 +73,8 @@ func (s *Store) measureLag(ctx context.Context) {
 	p := &s.progress
 	for pause := stepPause; s.cfg.Runtime.Sleep(ctx, pause); {
 		r, began := s.known.Load(), s.cfg.Runtime.Now()
-		if pause = pollPause; !r.forwards() {
+		pause = pollPause
+		if !r.forwards() {
 			p.update(func() { p.behindAt, p.problems[taskLag] = time.Time{}, "" })
 			continue
 		}
@@ -106,7 +108,8 @@ func (s *Store) awaitHead(ctx context.Context, r *record) error {
 	if err != nil {
 		return err
 	}
-	if p.update(func() { p.status.SourceRevision = head }); head < position {
+	p.update(func() { p.status.SourceRevision = head })
+	if head < position {
 		return errDiverged
 	}
 	if _, err = s.await(ctx, head); err == nil {
@@ -124,7 +127,8 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r.forwards() {
-		if st = p.status; !p.behindAt.IsZero() {
+		st = p.status
+		if !p.behindAt.IsZero() {
 			st.LagSeconds = max(st.LagSeconds, s.since(p.behindAt).Seconds())
 		}
 	}

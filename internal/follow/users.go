@@ -103,7 +103,8 @@ func (s *Store) mirrorUsers(ctx context.Context) {
 	var passwordsAt time.Time
 	for pause := pollPause; s.cfg.Runtime.Sleep(ctx, pause); {
 		r, began := s.known.Load(), s.cfg.Runtime.Now()
-		if pause = pollPause; !r.forwards() || !s.leads() {
+		pause = pollPause
+		if !r.forwards() || !s.leads() {
 			s.report(taskUsers, nil)
 			continue
 		}
