@@ -30,8 +30,8 @@
 //	                  promises and lists look at answers alone; leases and
 //	                  compactions have checkers of their own
 //
-// A Cluster is the same cluster without chance: a test drives it step by step (package
-// scenarios).
+// A Cluster is the same cluster without chance: a test drives it step by step (packages
+// scenarios and move).
 //
 // To prove the checkers, TestMutants breaks one rule of the core after the other
 // (package mutant) and requires that a check fails. mutations has more bugs, which are

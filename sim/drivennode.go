@@ -151,6 +151,9 @@ func (n *Node) Replica(shard kv.ShardID) *replica.Replica {
 // Map returns the node's shard map. The node must serve.
 func (n *Node) Map() *placement.Map { return n.n.shards.Map() }
 
+// System returns the last state of the system shard that the process has heard of.
+func (n *Node) System() *worker.SystemState { return &n.n.system }
+
 // Engine returns the storage engine.
 func (n *Node) Engine() engine.Engine { return n.n.engine }
 
@@ -204,6 +207,12 @@ func (s Stream) Progress() {
 // Consumed tells the node how many bytes the receiver has consumed.
 func (s Stream) Consumed(bytes int) {
 	s.hub.post(func(now wire.Instant) { s.hub.machine.Consumed(now, s.id, bytes) })
+}
+
+// Close ends the stream.
+func (s Stream) Close() {
+	delete(s.hub.receivers, s.id)
+	s.hub.post(func(now wire.Instant) { s.hub.machine.Close(now, s.id) })
 }
 
 // engineDir is where Pebble has its files.

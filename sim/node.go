@@ -48,6 +48,7 @@ type node struct {
 	threads   []*thread
 	hub       *hub
 	shards    *placement.Source
+	system    worker.SystemState
 	greetings []func() // not read yet
 	disk      disk
 	clock     clock
@@ -477,7 +478,7 @@ func (n *node) image(percent int) (*vfs.MemFS, error) {
 
 // stop ends the process, and clears its memory.
 func (n *node) stop() {
-	n.state, n.boot = down, n.boot+1
+	n.state, n.boot, n.system = down, n.boot+1, worker.SystemState{}
 	n.threads, n.hub, n.member, n.log, n.greetings = nil, nil, nil, nil, nil
 	n.pausedUntil, n.crashAfter, n.leaving, n.shedding = 0, 0, false, false
 	n.planner, n.suspended, n.suspends, n.later, n.postponed = nil, false, false, nil, nil

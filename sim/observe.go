@@ -18,6 +18,7 @@ type seen struct {
 	members       uint64
 	clearing      int
 	ranges        uint64
+	modeEpoch     uint64
 	putInto       int // keys put into ranges that are being cleared
 }
 
@@ -47,7 +48,10 @@ func (c *observer) observeReplica(t *thread, r *replica.Replica, before seen) se
 		compacted: load.Compacted, leading: load.Leading, requests: load.Requests,
 		swept: load.SweptVersions, members: r.Descriptor().MemberEpoch,
 		ranges: r.Descriptor().RangeEpoch, ordered: applied.Ordered,
-		clearing: load.Clearing, putInto: r.PutWhileClearing(),
+		clearing: load.Clearing, putInto: r.PutWhileClearing(), modeEpoch: r.Mode().Epoch,
+	}
+	if after.modeEpoch != before.modeEpoch { // a follower may have started over
+		before.revision, before.closed = 0, 0
 	}
 	n := t.node
 	switch {

@@ -157,6 +157,9 @@ func (c *cluster) partTime() time.Duration {
 func (t *thread) carryOut(eff *worker.Effects) {
 	n := t.node
 	boot := n.boot
+	if eff.System != nil {
+		n.setSystem(eff.System)
+	}
 	kinds := [...]func(alive func() bool){
 		func(alive func() bool) { t.save(eff, alive) },
 		func(alive func() bool) { t.send(eff, alive) },
@@ -247,6 +250,16 @@ func (t *thread) stream(eff *worker.Effects, alive func() bool) {
 			return
 		}
 	}
+}
+
+// setSystem records the state of the system shard. With a new mode, revisions may go back.
+func (n *node) setSystem(next *worker.SystemState) {
+	if next.ModeEpoch != n.system.ModeEpoch {
+		for _, t := range n.threads {
+			t.post(input{call: func(wire.Instant) { t.worker.Revisions().Forget() }})
+		}
+	}
+	n.system = *next
 }
 
 // spread passes a revision on to the node's other workers.

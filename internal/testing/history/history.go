@@ -12,7 +12,7 @@ type History struct {
 	// because clocks are inexact.
 	LeaseSlack int
 
-	begin time.Time
+	clock func() time.Duration
 	// seen is the highest revision of any answer.
 	seen atomic.Int64
 	// kept counts the answered keep-alives.
@@ -26,10 +26,16 @@ type History struct {
 }
 
 // New returns a history that begins now.
-func New() *History { return &History{begin: time.Now()} }
+func New() *History {
+	begin := time.Now()
+	return NewWithClock(func() time.Duration { return time.Since(begin) })
+}
+
+// NewWithClock returns a history in a simulator's time.
+func NewWithClock(now func() time.Duration) *History { return &History{clock: now} }
 
 // Now returns the time since the start.
-func (h *History) Now() time.Duration { return time.Since(h.begin) }
+func (h *History) Now() time.Duration { return h.clock() }
 
 // Record adds a call that has ended.
 func (h *History) Record(c *Call) {

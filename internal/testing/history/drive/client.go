@@ -29,16 +29,24 @@ type Client struct {
 
 // Run makes calls until ctx ends, and waits for the last one.
 func (c *Client) Run(ctx context.Context) {
-	c.keys, c.known = Keys(), map[string]int64{}
 	tick := time.NewTicker(c.Pause/2 + time.Duration(c.Rng.Int64N(int64(c.Pause))))
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		c.n++
-		call := &history.Call{Client: c.ID, Request: c.draw()}
-		Issue(context.WithoutCancel(ctx), c.History, c.Target, call)
-		c.learn(call)
+		c.Step(func(call *history.Call) {
+			Issue(context.WithoutCancel(ctx), c.History, c.Target, call)
+		})
 		beat(ctx, c.History, tick)
 	}
+}
+
+// Step draws one call, which issue makes and records. It needs neither Target nor Pause.
+func (c *Client) Step(issue func(*history.Call)) {
+	if c.n++; c.n == 1 {
+		c.keys, c.known = Keys(), map[string]int64{}
+	}
+	call := &history.Call{Client: c.ID, Request: c.draw()}
+	issue(call)
+	c.learn(call)
 }
 
 func (c *Client) key() string { return anyKey(c.Rng) }

@@ -188,7 +188,7 @@ func (t Store) Follow(
 		if err != nil {
 			return
 		}
-		told := storeTold(&resp, h.Now())
+		told := StoreTold(&resp, h.Now())
 		if told.Progress && told.Error == "" && told.Revision < mark {
 			continue // progress of the whole stream, older than the last events
 		}
@@ -221,7 +221,8 @@ func askProgress(
 	}
 }
 
-func storeTold(resp *kv.WatchResponse, at time.Duration) history.Told {
+// StoreTold returns the record of a response that a watch got at some time.
+func StoreTold(resp *kv.WatchResponse, at time.Duration) history.Told {
 	told := history.Told{
 		At: at, Revision: int64(resp.Revision), Progress: len(resp.Events) == 0,
 	}

@@ -1,0 +1,123 @@
+package move
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/watch"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/follow"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/testing/history/drive"
+	"github.com/miruvor/miruvor/sim"
+)
+
+// cluster is one side of a move.
+type cluster struct {
+	*sim.Cluster
+	w    *world
+	name string
+	id   kv.ClusterID
+	// processes has the last process of each node.
+	processes []*process
+	// source is the cluster that --follow leads to, if any.
+	source *cluster
+	// etcd is set if the cluster acts as one.
+	etcd *etcd
+	// mode is the latest that any node has heard of.
+	mode wire.ModeState
+	// While cuts is above 0, it does not reach its source.
+	cuts int
+	// hidden keeps clients away.
+	hidden bool
+	// saves counts the calls of follow.Config.Save.
+	saves int
+}
+
+// found starts a new cluster.
+func (w *world) found(name string, shards int, source *cluster) *cluster {
+	c := &cluster{w: w, name: name, id: kv.ClusterID(w.Random()), source: source}
+	o := sim.Options{
+		Layout: placement.Layout{Nodes: []kv.NodeID{1, 2, 3}, Shards: shards, Replicas: 3},
+		Bounds: replica.DefaultBounds(), Watches: watch.DefaultBounds(),
+		Replied: func(n *sim.Node, r *worker.Reply) { *c.processes[n.ID-1].replies[r.ID-1] = *r },
+		Stopped: func(n *sim.Node) { c.processes[n.ID-1].dead = true },
+	}
+	for _, key := range drive.Splits(shards) {
+		o.Layout.SplitAt = append(o.Layout.SplitAt, []byte(key))
+	}
+	o.Bounds.LogKeepEntries = pick(w.rng, []uint64{3, 1000})
+	c.Cluster, c.processes = sim.NewCluster(o), make([]*process, len(o.Layout.Nodes))
+	latency := w.upTo(3 * tick).Truncate(tick)
+	c.Delay = func(_, _ kv.NodeID) time.Duration { return latency }
+	w.clusters = append(w.clusters, c)
+	w.sayf("%s is founded with %d shards", name, shards)
+	c.startAll()
+	return c
+}
+
+// startAll starts the nodes that are down.
+func (c *cluster) startAll() {
+	for _, n := range c.Nodes {
+		if !n.Runs() {
+			c.start(n)
+		}
+	}
+}
+
+func (c *cluster) start(n *sim.Node) {
+	w, p := c.w, &process{w: c.w, cluster: c, node: n}
+	cfg := follow.Config{
+		Limits: kv.DefaultLimits, RequestTimeout: requestTimeout, Runtime: w,
+		Log:  slog.New(slog.NewTextHandler(w, nil)).With("node", p.String()),
+		Dial: func([]string) (follow.Source, error) { return &source{w: w, from: c}, nil },
+		Save: func(context.Context) (string, error) {
+			c.saves++
+			return "a file", nil
+		},
+	}
+	if c.source != nil {
+		cfg.Endpoints = []string{c.source.name}
+	}
+	p.store, c.processes[n.ID-1] = follow.New(p, cfg), p
+	n.Start()
+	w.spawn(p, func() { w.failf("%v stops: %v", p, p.store.Run(w.ctx)) })
+	w.spawn(p, p.maintain)
+}
+
+// advance lets a tick pass, and takes note of a new mode.
+func (c *cluster) advance() {
+	c.Wait(tick)
+	for _, p := range c.processes {
+		mode, epoch := p.Mode()
+		if epoch <= c.mode.Epoch {
+			continue
+		}
+		if mode == wire.ModePrimary && c.mode.Mode.Replays() {
+			c.w.primary = c
+		}
+		c.mode = wire.ModeState{Mode: mode, Epoch: epoch}
+		c.w.sayf("%v has mode %d at epoch %d", p, mode, epoch)
+		if c.w.oneIn(6) {
+			c.w.strike(p)
+		}
+	}
+}
+
+func (c *cluster) anyProcess() *process { return pick(c.w.rng, c.processes) }
+
+// try runs a step in any process.
+func (c *cluster) try(step func(*process) error) error {
+	p, err := c.anyProcess(), kv.ErrUncertain
+	c.w.runOn(p, func() { err = step(p) })
+	return err
+}
+
+// eventually repeats a step in any process until it succeeds.
+func (c *cluster) eventually(what string, step func(*process) error) {
+	c.w.eventually(what+" in "+c.name, func() error { return c.try(step) })
+}

@@ -1,0 +1,21 @@
+// Package move simulates clusters that follow each other and are promoted, from one seed.
+//
+// Each cluster is a sim.Cluster with the real core, and each of its processes runs the real
+// follow.Store as coroutines. Package history judges the clients of all clusters as those of one.
+//
+//	operator ──> procedures: follow, compact, cancel, restore, promote, force, switch back, split
+//	clients ──> follow.Store ──> process ──> sim.Node
+//	                 └──> source ──lost, late, cut──> follow.Store or etcd of another cluster
+//
+// A run checks that:
+//
+//  1. All answers and events fit one history. A restore and a forced promotion lose writes, so a
+//     new history begins there, with a prefix of the old one.
+//  2. No lease ends early, and no key outlives its lease.
+//  3. Once the faults stop, each procedure ends, a fence that was called off is lifted, and a
+//     source that was left refuses writes.
+//  4. Without faults, the follower's clients see no error during a promotion.
+//  5. No watch goes on across a forced promotion.
+//
+// It has no users, no gRPC, and no clocks that drift.
+package move

@@ -1,0 +1,102 @@
+package move
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/testing/mutant"
+	"github.com/miruvor/miruvor/internal/testing/suite"
+)
+
+// mutationVariable names the bug that is switched on, in a program that has them all.
+const mutationVariable = "MOVE_MUTATION"
+
+const impossible = "the history is impossible"
+
+// mutations are deliberate bugs, with a pattern of the failure that each must cause. BUG stands for
+// the condition that it is switched on.
+var mutations = []struct{ name, file, old, new, want string }{
+	{
+		"fence-comes-after-catch-up", "follow/promote.go",
+		"if err := s.getRest(ctx); err != nil {",
+		"if BUG {} else if err := s.getRest(ctx); err != nil {", impossible,
+	},
+	{
+		"oracle-ignores-fence", "core/control/revisions.go",
+		"fenced := !sys.Mode().Mode.TakesWrites()",
+		"fenced := !sys.Mode().Mode.TakesWrites() && !BUG", impossible,
+	},
+	{
+		"no-fence", "follow/promote.go", "\tfencedAt = s.cfg.Runtime.Now()\n",
+		"\tfencedAt = s.cfg.Runtime.Now()\nif BUG { return fencedAt, s.getRest(ctx) }\n",
+		impossible + "|for the fence",
+	},
+	{
+		"fence-stays", "follow/fence.go", "case slices.Contains(r.Lifted, f):",
+		"case BUG && slices.Contains(r.Lifted, f):\ncase slices.Contains(r.Lifted, f):", "fenced",
+	},
+	{
+		"other-fence-is-lifted", "follow/fence.go", "default:\n\t\t\terr = errOtherFence",
+		"case BUG: _, _ = source.ClearAlarm(ctx, a)\ndefault: err = errOtherFence",
+		"both followers|for the fence",
+	},
+	{
+		"catch-up-ends-early", "follow/session.go", "s.position < rev; {",
+		"s.position < rev && !(BUG && s.position == rev-1); {", impossible,
+	},
+	{
+		"read-does-not-wait", "follow/route.go", "position, err := l.store.await(ctx, head)",
+		"if BUG { return head, nil }\nposition, err := l.store.await(ctx, head)", impossible,
+	},
+	{
+		"leases-are-not-mirrored", "follow/leases.go", "s.leases[id]; !known {",
+		"s.leases[id]; !known && !BUG {", "the end of all leases",
+	},
+}
+
+// patches returns all bugs.
+func patches() (list []mutant.Patch) {
+	imports := map[string]bool{}
+	for _, m := range mutations {
+		file := "internal/" + m.file
+		if !imports[file] {
+			imports[file] = true
+			list = append(list, mutant.Patch{File: file, Old: "import (", New: `import ("os"`})
+		}
+		isOn := fmt.Sprintf("(os.Getenv(%q) == %q)", mutationVariable, m.name)
+		list = append(list,
+			mutant.Patch{File: file, Old: m.old, New: strings.ReplaceAll(m.new, "BUG", isOn)})
+	}
+	return list
+}
+
+func TestMutationsApply(t *testing.T) {
+	if _, err := mutant.Overlay("../..", t.TempDir(), patches()); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestMutationsAreFound(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	binary := filepath.Join(t.TempDir(), "move.test")
+	if err := mutant.Build(patches(), "test", "-vet=off", "-c", "-o", binary, "."); err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range mutations {
+		t.Run(m.name, func(t *testing.T) {
+			hunt := exec.CommandContext(t.Context(), binary, "-test.run=Seeds", "-seeds=200",
+				"-until="+m.want)
+			hunt.Env = append(os.Environ(), mutationVariable+"="+m.name)
+			out, _ := hunt.Output()
+			found := regexp.MustCompile(`seed \d+.*(` + m.want + ")").Find(out)
+			if t.Logf("%s", found); found == nil {
+				t.Errorf("no seed fails with %q:\n%s", m.want, out)
+			}
+		})
+	}
+}
