@@ -100,6 +100,9 @@ func (r *randomReader) ReadAt(p []byte, offset int64) (int, error) {
 	}
 	n, err := io.ReadFull(r.file, p)
 	r.at = offset + int64(n)
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		err = io.EOF
+	}
 	return n, err
 }
 
