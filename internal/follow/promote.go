@@ -200,6 +200,9 @@ func (s *session) drainSource(ctx context.Context, r *record) (fencedAt time.Tim
 	if err != nil {
 		return fencedAt, err
 	}
+	if now, err := s.read(ctx); err != nil || now.Fence != r.Fence { // it was called off meanwhile
+		return fencedAt, cmp.Or(err, errSuperseded)
+	}
 	fencedAt = s.cfg.Runtime.Now()
 	if err := raiseFence(ctx, s.link, r.Fence); err != nil {
 		return fencedAt, err

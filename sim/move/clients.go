@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/history"
 	"github.com/miruvor/miruvor/internal/testing/history/drive"
@@ -33,7 +32,7 @@ func (l *load) issueAt(p *process, c *history.Call) {
 	w := l.w
 	c.Begin = w.now
 	sent, isUndisturbed := *c, l.undisturbed == p.cluster
-	heard, _ := p.Mode()
+	heard := p.state()
 	request := w.spawn(p, func() { drive.Store{Store: p.front()}.Send(w.ctx, &sent) })
 	w.writes = append(w.writes, request)
 	if w.await(patience, request.hasEnded) {
@@ -42,7 +41,7 @@ func (l *load) issueAt(p *process, c *history.Call) {
 	if isUndisturbed && c.Error != "" && !ownFault.MatchString(c.Error) {
 		w.failf("a client of %v notices the promotion: %v", p, c)
 	}
-	if c.Outcome == history.Answered && !wrote(c) && p.cluster.mayBeStale(heard) {
+	if c.Outcome == history.Answered && !wrote(c) && p.cluster.mayBeStale(heard, c) {
 		*c = history.Call{Request: c.Request, Client: c.Client, Outcome: history.Refused}
 	}
 	c.End, c.Error = w.now, fmt.Sprintf("(%v) %s", p, c.Error)
@@ -59,10 +58,17 @@ func wrote(c *history.Call) bool {
 	return slices.ContainsFunc(c.Branch(), isPut) || slices.ContainsFunc(c.Parts, hasDeleted)
 }
 
-// mayBeStale reports whether the manual allows stale answers from a node that has heard of a mode.
-// It does so in a cluster that was left, and in the other followers of that cluster.
-func (c *cluster) mayBeStale(heard wire.Mode) bool {
-	return c != c.w.primary && (c.source != c.w.primary || !heard.Replays())
+// mayBeStale reports whether the manual allows a stale answer from a node that was in a state.
+func (c *cluster) mayBeStale(heard kv.FollowState, call *history.Call) bool {
+	switch {
+	case c == c.w.primary:
+		return false
+	case c.etcd != nil, heard == kv.Primary:
+		return true
+	case heard == kv.Fenced: // it reads the past, and all keys until the fence is complete
+		return call.Kind == history.Txn
+	}
+	return c.source != c.w.primary
 }
 
 // holdLease attaches a key of its own to a lease, and renews that a few times, often late.

@@ -160,10 +160,14 @@ func (w *world) cancel(c *cluster) {
 
 func (w *world) compactPast(c *cluster) {
 	c.cuts++
-	w.load.mark(w.primary)
-	at := w.load.witnessed().Revision
-	w.load.issueAt(w.primary.anyProcess(), compaction(at))
+	compacting := w.spawn(nil, func() {
+		w.load.mark(w.primary)
+		at := w.load.witnessed().Revision
+		w.load.issueAt(w.primary.anyProcess(), compaction(at))
+	})
+	w.await(faultsFor, compacting.hasEnded) // only the follower lifts a fence that came late
 	c.cuts--
+	w.await(forever, compacting.hasEnded)
 }
 
 // restore replaces the source by a cluster that has only its first revisions.

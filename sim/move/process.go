@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -37,6 +38,13 @@ func (p *process) front() auth.Front {
 		return etcdMember{p}
 	}
 	return p.store
+}
+
+// state returns the state of following that the process acts on.
+func (p *process) state() kv.FollowState {
+	var st kv.Status
+	p.store.CompleteStatus(&st)
+	return cmp.Or(orZero(st.Follow).State, kv.Primary)
 }
 
 // maintain truncates the log, so that replicas which lag need snapshots.
