@@ -120,7 +120,7 @@ var mutations = []mutation{
 	},
 	{
 		"expired-alive", "internal/core/lease/lessor.go",
-		"case h.revoking || h.deadline <= now:", "case h.revoking:",
+		"case h.revoking || h.deadline <= now && !l.frozen:", "case h.revoking:",
 	},
 	{
 		"lease-detached", "internal/core/lease/lessor.go",
