@@ -67,7 +67,6 @@ func TestAProxyMixesRequests(t *testing.T) {
 		{"GET", "/v1/kv/none", "", "404 Not Found"},
 		{"PUT", longKey, long, "201 Created"},
 		{"GET", longKey, "", long},
-		{"PUT", longKey, long + long, "413 Request"},
 	} {
 		if _, err := p.client.Put(t.Context(), "a//b", "hello"); err != nil {
 			t.Fatal(err)
@@ -75,6 +74,21 @@ func TestAProxyMixesRequests(t *testing.T) {
 		if got := p.ask(t, r.method, r.path, r.body); !strings.Contains(got, r.want) {
 			t.Errorf("%s %.30s: %.200s", r.method, r.path, got)
 		}
+	}
+	// The end of this response may never come. After an error status Go's client stops sending
+	// without ending its request, and Go's proxy waits for that.
+	req, err := http.NewRequestWithContext(t.Context(), "PUT", p.url+longKey,
+		strings.NewReader(long+long))
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, err := p.http.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusRequestEntityTooLarge {
+		t.Errorf("a value above the limit: %s", resp.Status)
 	}
 }
 
