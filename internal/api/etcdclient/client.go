@@ -31,8 +31,11 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
+	"github.com/miruvor/miruvor/internal/core/stopwatch"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 )
 
 // Options configure a Client.
@@ -136,6 +139,11 @@ var (
 func call[T any](
 	ctx context.Context, c *Client, p policy, f func(context.Context, *grpc.ClientConn) (T, error),
 ) (result T, err error) {
+	defer func(began time.Time) {
+		var timing stopwatch.Timing
+		timing.Add(stopwatch.Wait{Stage: wire.StageNetwork}, time.Since(began))
+		meter.From(ctx).AddTiming(&timing)
+	}(time.Now())
 	for range c.members {
 		failures := c.failures.Load()
 		m := c.members[failures%uint64(len(c.members))]
