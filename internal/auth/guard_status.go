@@ -87,6 +87,8 @@ func (g *Guard) limitedRights(ctx context.Context) (limited *rights, err error) 
 	return limited, err
 }
 
+const hiddenProblem = "the cause may name a key, and is shown to users who may read all"
+
 // hideKeys redacts the keys that r may not read. mapped are the borders in the shard map.
 // It copies the slices that it changes.
 func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
@@ -104,8 +106,12 @@ func hideKeys(r *rights, mapped [][]byte, statuses ...*kv.Status) {
 		}
 		if st.Backups != nil && st.Backups.Problem != "" {
 			backups := *st.Backups
-			backups.Problem = "the cause may name a key, and is shown to users who may read all"
+			backups.Problem = hiddenProblem
 			st.Backups = &backups
+		}
+		if st.Follow != nil && st.Follow.Problem != "" {
+			st.Follow = new(*st.Follow)
+			st.Follow.Problem = hiddenProblem
 		}
 	}
 }

@@ -19,6 +19,7 @@ func TestHideKeys(t *testing.T) {
 	} {
 		backups := &kv.BackupStatus{Problem: `keys from "secret" on`}
 		st := kv.Status{Borders: mapped, Backups: backups}
+		st.Follow = &kv.FollowStatus{Problem: backups.Problem}
 		var start []byte
 		for _, end := range append(bytes.Fields([]byte(test.borders)), nil) {
 			s := kv.ShardStatus{ID: 1, Start: start, End: end, Middle: []byte("secret")}
@@ -39,8 +40,9 @@ func TestHideKeys(t *testing.T) {
 		if text := fmt.Sprintf("%s", got); text != test.want || !st.HasAllKeys() {
 			t.Errorf("%s are shown as %s, want %s without gaps", test.borders, text, test.want)
 		}
-		if st.Borders != nil || st.Backups.Problem == backups.Problem {
-			t.Errorf("shown are %q and %q", st.Borders, st.Backups.Problem)
+		if st.Borders != nil || st.Backups.Problem == backups.Problem ||
+			st.Follow.Problem == backups.Problem {
+			t.Errorf("shown are %q, %q and %q", st.Borders, st.Backups.Problem, st.Follow.Problem)
 		}
 	}
 }
