@@ -71,11 +71,12 @@ test('a hog', async (t) => {
   const page = await open(t, '#/load')
   await until(async () => {
     await hog()
-    return page.getByRole('link', { name: `hog${html}/`, exact: true }).isVisible()
+    return page.getByLabel('By prefix').getByText(`hog${html}/`, { exact: true }).isVisible()
   })
   await page.getByLabel('Sort by').selectOption('Bytes')
   await page.getByLabel('Over').selectOption('1 minute')
   await page.getByLabel('By address').getByText('127.0.0.1').waitFor()
+  await page.getByLabel('By caller').getByText(`127.0.0.1 on hog${html}/`).first().waitFor()
   assert.ok(page.url().endsWith('#/load?sort=bytes&window=1m'))
 })
 

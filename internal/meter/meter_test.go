@@ -17,6 +17,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
 const ms = time.Millisecond
@@ -133,10 +134,18 @@ func TestViewer(t *testing.T) {
 
 // TestHogAmongMany: a hog with a twentieth of the requests is counted exactly, in bounded tables,
 // although no two requests have the same folder.
-func TestHogAmongMany(t *testing.T) {
+func TestHogAmongMany(t *testing.T) { testHogAmong(t, 40_000) }
+
+func TestHogAmongAMillion(t *testing.T) {
+	suite.SkipUnlessLong(t)
+	testHogAmong(t, 1_000_000)
+}
+
+func testHogAmong(t *testing.T, callers int) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		n1, n2 := newNodes(t)
-		for i := range 40_000 {
+		for i := range callers {
 			name := fmt.Sprint(i)
 			n1.put(t.Context(), Caller{name, name + ":1"}, name+"/key", 0)
 			if i%20 == 0 {
@@ -153,16 +162,39 @@ func TestHogAmongMany(t *testing.T) {
 		n1.mu.Unlock()
 		time.Sleep(5 * time.Second)
 		top := n2.Top(t.Context(), Viewer{}, TopQuery{})
+		hog := float64(callers / 10 / 5)
+		if r := top.Callers[0]; r.User != "bob" || r.Name != "app/hog/" || r.Writes != hog {
+			t.Errorf("the first caller is %+v", r)
+		}
 		for name, rows := range map[string][]Row{
 			"bob": top.Users, "10.0.0.2": top.Addresses, "app/hog/": top.Prefixes,
 		} {
-			if rows[0].Name != name || rows[0].Writes != 800 || top.Total.Writes != 8800 {
-				t.Errorf("%+v of %v, want %s with 800 of 8800", rows[0], top.Total.Writes, name)
+			if rows[0].Name != name || rows[0].Writes != hog || top.Total.Writes != 11*hog {
+				t.Errorf("%+v of %v, want %s with %v", rows[0], top.Total.Writes, name, hog)
 			}
 		}
 		time.Sleep(WindowDefault)
 		if top := n2.Top(t.Context(), Viewer{}, TopQuery{}); top.Total.Requests != 0 {
 			t.Errorf("after the window: %+v", top.Total)
+		}
+	})
+}
+
+// TestCallers: a prefix has a row for each user and host, over all nodes and connections.
+func TestCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n1, n2 := newNodes(t)
+		n1.put(t.Context(), ann, "app/a/1", 0)
+		n2.put(t.Context(), Caller{"ann", "10.0.0.1:6"}, "app/a/2", 0)
+		n1.put(t.Context(), Caller{"ann", bob.Address}, "app/a/3", 0)
+		n1.put(t.Context(), bob, "app/4", 0)
+		var got []string
+		for _, r := range n1.Top(t.Context(), Viewer{}, TopQuery{}).Callers {
+			got = append(got, fmt.Sprintf("%s@%s %s %v", r.User, r.Address, r.Name, r.Writes))
+		}
+		want := []string{"ann@10.0.0.1 app/a/ 2", "ann@10.0.0.2 app/a/ 1", "bob@10.0.0.2 app/ 1"}
+		if !slices.Equal(got, want) {
+			t.Errorf("%q, want %q", got, want)
 		}
 	})
 }

@@ -60,8 +60,9 @@ const (
 	rowsMax  = 8 * rowsKept
 )
 
-// rowKey names a row. Each user has rows of their own, since they may see no others.
-type rowKey struct{ user, name string }
+// rowKey names a row. Each user has rows of their own, since they may see no others. Only the
+// rows byCaller have a host.
+type rowKey struct{ user, host, name string }
 
 // table has the heaviest rows. A row that was dropped counts from 0 again.
 type table map[rowKey]*tally
@@ -105,6 +106,7 @@ const (
 	byConnection
 	byOperation
 	byPrefix
+	byCaller
 	dimensions
 )
 
@@ -153,15 +155,15 @@ func (p *period) flush() {
 		if err != nil {
 			host = f.Address
 		}
-		for dimension, name := range [dimensions]string{
-			byUser: f.User, byAddress: host, byConnection: f.Address,
-			byOperation: f.operation, byPrefix: f.prefix,
+		for dimension, name := range [...]string{
+			byUser: f.User, byAddress: host, byConnection: f.Address, byOperation: f.operation,
 		} {
-			p.tables[dimension].add(rowKey{f.User, name}, t)
+			p.tables[dimension].add(rowKey{user: f.User, name: name}, t)
 		}
-		for i := range len(f.prefix) - 1 {
-			if endsFolder(f.prefix, i) {
-				p.tables[byPrefix].add(rowKey{f.User, f.prefix[:i+1]}, t)
+		for end := range len(f.prefix) + 1 {
+			if end == len(f.prefix) || endsFolder(f.prefix, end-1) {
+				p.tables[byPrefix].add(rowKey{user: f.User, name: f.prefix[:end]}, t)
+				p.tables[byCaller].add(rowKey{f.User, host, f.prefix[:end]}, t)
 			}
 		}
 		p.total.add(t)

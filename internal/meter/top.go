@@ -45,10 +45,14 @@ type Tables struct {
 	Operations  []Row `json:"operations"`
 	// Prefixes include the longer prefixes that begin with them.
 	Prefixes []Row `json:"prefixes"`
+	// Callers are the prefixes again, with a row for each user and address.
+	Callers []Row `json:"callers"`
 }
 
 func (t *Tables) byDimension() [dimensions]*[]Row {
-	return [dimensions]*[]Row{&t.Users, &t.Addresses, &t.Connections, &t.Operations, &t.Prefixes}
+	return [dimensions]*[]Row{
+		&t.Users, &t.Addresses, &t.Connections, &t.Operations, &t.Prefixes, &t.Callers,
+	}
 }
 
 // Row is the load of a user, an address, a connection, an operation or a prefix.
@@ -66,6 +70,9 @@ type Row struct {
 	Events        float64 `json:"events_per_second"`
 	// WatchLag is by how many revisions the slowest watch is behind.
 	WatchLag int64 `json:"watch_lag_revisions"`
+	// User and Address are set in Tables.Callers, where Name is the prefix.
+	User    string `json:"user,omitempty"`
+	Address string `json:"address,omitempty"`
 }
 
 func (t *tally) row(name string, over time.Duration) Row {
@@ -77,6 +84,12 @@ func (t *tally) row(name string, over time.Duration) Row {
 		LatencyMean: Millis(t.Took / time.Duration(max(t.Requests, 1))),
 		LatencyMax:  Millis(t.TookMax),
 	}
+}
+
+// compareNames orders rows by caller, and then by name.
+func compareNames(a, b Row) int {
+	return cmp.Or(strings.Compare(a.User, b.User), strings.Compare(a.Address, b.Address),
+		strings.Compare(a.Name, b.Name))
 }
 
 func (r *Row) add(o Row) {
@@ -126,9 +139,11 @@ func (m *Meter) Top(ctx context.Context, v Viewer, q TopQuery) TopReport {
 		}
 	}
 	report.Scope = gather(ctx, m.node, topTopic, question[TopQuery]{v.User, q}, take)
-	report.Prefixes = withoutRepeats(sumByName(slices.DeleteFunc(report.Prefixes, func(r Row) bool {
-		return !v.sees(kv.PrefixRange([]byte(r.Name)))
-	})))
+	for _, rows := range []*[]Row{&report.Prefixes, &report.Callers} {
+		*rows = withoutRepeats(sumByName(slices.DeleteFunc(*rows, func(r Row) bool {
+			return !v.sees(kv.PrefixRange([]byte(r.Name)))
+		})))
+	}
 	report.keepFirst(q.Sort, cmp.Or(q.Limit, TopLimitDefault))
 	return report
 }
@@ -159,14 +174,19 @@ func (m *Meter) ownTop(user string, q TopQuery) (t Tables) {
 func (t *Tables) addPeriod(p *period, user string, over time.Duration) {
 	for i, rows := range t.byDimension() {
 		for key, counted := range p.tables[i] {
-			if user == "" || key.user == user {
-				*rows = append(*rows, counted.row(key.name, over))
+			if user != "" && key.user != user {
+				continue
 			}
+			row := counted.row(key.name, over)
+			if i == byCaller {
+				row.User, row.Address = key.user, key.host
+			}
+			*rows = append(*rows, row)
 		}
 	}
 	if user == "" {
 		t.Total.add(p.total.row("", over))
-	} else if own := p.tables[byUser][rowKey{user, user}]; own != nil {
+	} else if own := p.tables[byUser][rowKey{user: user, name: user}]; own != nil {
 		t.Total.add(own.row("", over))
 	}
 }
@@ -177,18 +197,18 @@ func (t *Tables) keepFirst(order string, limit int) {
 		sums := sumByName(*rows)
 		slices.SortFunc(sums, func(a, b Row) int {
 			return cmp.Or(cmp.Compare(b.rank(order), a.rank(order)),
-				cmp.Compare(b.load(), a.load()), strings.Compare(a.Name, b.Name))
+				cmp.Compare(b.load(), a.load()), compareNames(a, b))
 		})
 		*rows = sums[:min(len(sums), limit)]
 	}
 }
 
-// sumByName returns one row for each name, sorted by name. The result is not nil.
+// sumByName returns one row for each caller and name, in their order. The result is not nil.
 func sumByName(rows []Row) []Row {
-	slices.SortFunc(rows, func(a, b Row) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(rows, compareNames)
 	sums := []Row{}
 	for i, r := range rows {
-		if i > 0 && r.Name == rows[i-1].Name {
+		if i > 0 && compareNames(r, rows[i-1]) == 0 {
 			sums[len(sums)-1].add(r)
 		} else {
 			sums = append(sums, r)
@@ -198,11 +218,12 @@ func sumByName(rows []Row) []Row {
 }
 
 // withoutRepeats drops each folder whose load is that of one folder in it. The rows are sorted by
-// name.
+// compareNames.
 func withoutRepeats(prefixes []Row) (kept []Row) {
 	const rounding = 1e-9
 	for i, r := range prefixes {
 		repeats := i+1 < len(prefixes) && endsFolder(r.Name, len(r.Name)-1) &&
+			prefixes[i+1].User == r.User && prefixes[i+1].Address == r.Address &&
 			strings.HasPrefix(prefixes[i+1].Name, r.Name) &&
 			prefixes[i+1].load() >= r.load()*(1-rounding)
 		if !repeats {

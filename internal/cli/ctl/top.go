@@ -22,8 +22,12 @@ const topText = `Show who loads the cluster, and below that miruvor status, unti
 Each table has the requests of all nodes, the heaviest rows first. IN and OUT are the
 bytes of keys and values. MEAN and MAX are latencies. LAG is by how many revisions the
 slowest watch is behind. A prefix includes the longer ones that begin with it.
+The table by caller tells which user and address loads which prefix.
 
 Users without the role root see only their own requests.`
+
+// lagNoted is the lag of a watch, in revisions, from which top points it out.
+const lagNoted = 100
 
 // topCommand shows the load and the status repeatedly.
 type topCommand struct {
@@ -38,7 +42,8 @@ func newTop() *cobra.Command {
 	t := &topCommand{
 		statusCommand: &statusCommand{output: term.NewChoice(term.OutputTable, term.OutputJSON)},
 
-		by:    term.NewChoice("all", "user", "address", "connection", "operation", "prefix"),
+		by: term.NewChoice("all", "user", "address", "connection", "operation", "prefix", "caller"),
+
 		query: meter.TopQuery{Sort: meter.TopOrders[0]},
 	}
 	cmd := &cobra.Command{
@@ -139,6 +144,10 @@ func (t *topCommand) printLoad(ctx context.Context, c *httpclient.Client, out io
 	fmt.Fprintf(out, "%s writes/s, %s reads/s, %s errors/s, %s watches, %s events/s\n",
 		perSecond(total.Writes), perSecond(total.Reads), perSecond(total.Errors),
 		notation.Grouped(total.Watches), perSecond(total.Events))
+	if total.WatchLag >= lagNoted && t.query.Sort != "lag" { // its row may be too light to show
+		fmt.Fprintf(out, "a watch is %s revisions behind; --sort lag shows whose\n",
+			notation.Grouped(total.WatchLag))
+	}
 	printScope(out, report.Scope, report.Nodes)
 	var lines []string
 	for _, table := range []struct {
@@ -148,6 +157,7 @@ func (t *topCommand) printLoad(ctx context.Context, c *httpclient.Client, out io
 		{"user", report.Users},
 		{"address", report.Addresses},
 		{"prefix", report.Prefixes},
+		{"caller", report.Callers},
 		{"operation", report.Operations},
 		{"connection", report.Connections},
 	} {
@@ -164,13 +174,25 @@ func loadLines(by string, rows []meter.Row) []string {
 	lines := []string{strings.Repeat("\t", strings.Count(head, "\t")), head}
 	for _, r := range rows {
 		lines = append(lines, strings.Join([]string{
-			nameOrNone(r.Name), perSecond(r.Requests), perSecond(r.Errors),
+			rowName(r), perSecond(r.Requests), perSecond(r.Errors),
 			notation.Size(int64(r.RequestBytes)), notation.Size(int64(r.ResponseBytes)),
 			millisText(r.LatencyMean), millisText(r.LatencyMax),
 			notation.Grouped(r.Watches), notation.Grouped(r.WatchLag),
 		}, "\t"))
 	}
 	return lines
+}
+
+// rowName returns the name of a row, after its caller if it has one.
+func rowName(r meter.Row) string {
+	name := nameOrNone(r.Name)
+	switch {
+	case r.User != "":
+		return nameOrNone(r.User) + "@" + nameOrNone(r.Address) + " on " + name
+	case r.Address != "":
+		return nameOrNone(r.Address) + " on " + name
+	}
+	return name
 }
 
 // perSecond formats a rate. One that is above 0 never shows as 0.

@@ -1,7 +1,7 @@
 // Who loads the cluster: requests and watches by prefix, user, address and operation.
 
 import * as api from '../lib/api.js'
-import { field, keyText } from '../lib/bytes.js'
+import { bytesOf, field, keyText } from '../lib/bytes.js'
 import { badge, element } from '../lib/dom.js'
 import { latency, number, plural, size } from '../lib/format.js'
 import { link } from '../lib/links.js'
@@ -13,7 +13,7 @@ import { coverage } from './coverage.js'
  * @typedef {'requests' | 'reads' | 'writes' | 'errors' | 'events' | 'request_bytes' |
  *   'response_bytes'} Rate
  * @typedef {Record<`${Rate}_per_second` | 'latency_mean_ms' | 'latency_max_ms' | 'watches' |
- *   'watch_lag_revisions', number>} Row
+ *   'watch_lag_revisions', number> & { user?: string, address?: string }} Row
  * @typedef {Record<(typeof groups)[number]['name'], Row[]> & { total: Row }} Top
  */
 
@@ -21,6 +21,7 @@ const groups = /** @type {const} */ ([
   { name: 'users', title: 'User', unnamed: 'no user' },
   { name: 'addresses', title: 'Address', unnamed: 'no address' },
   { name: 'prefixes', title: 'Prefix', unnamed: 'no common prefix' },
+  { name: 'callers', title: 'Caller and prefix', unnamed: 'no common prefix' },
   { name: 'operations', title: 'Operation', unnamed: 'other' },
   { name: 'connections', title: 'Connection', unnamed: 'no address' },
 ])
@@ -77,6 +78,12 @@ const totals = (all) =>
     tile('Watches', number(all.watches), `${plural(all.events_per_second, 'event')} a second`),
   )
 
+/** @param {Row} row */
+function caller({ user, address }) {
+  const text = keyText(bytesOf([user, address].filter(Boolean).join('@')))
+  return text && element('span', { class: 'key' }, `${text} on `)
+}
+
 /**
  * @param {(typeof groups)[number]} group
  * @param {Top} top
@@ -86,12 +93,15 @@ function ranking({ name, title, unnamed }, top) {
   const label = (row) => {
     const text = keyText(field(row, 'name'))
     if (!text) return element('small', {}, unnamed)
-    return name === 'prefixes'
+    return name === 'prefixes' || name === 'callers'
       ? link(text, 'keys', { prefix: text }, 'key')
       : element('span', { class: 'key' }, text)
   }
   return table(`By ${title.toLowerCase()}`, top[name], [
-    [title, (r) => [label(r), bar([r.requests_per_second], top.total.requests_per_second)]],
+    [
+      title,
+      (r) => [caller(r), label(r), bar([r.requests_per_second], top.total.requests_per_second)],
+    ],
     ['Requests/s', (r) => number(r.requests_per_second), 'number'],
     ['Writes/s', (r) => r.writes_per_second > 0 && number(r.writes_per_second), 'number'],
     [
