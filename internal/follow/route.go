@@ -148,6 +148,7 @@ func (l link) head(ctx context.Context, at kv.Revision) (kv.Revision, error) {
 	h, err := l.Head(ctx, at)
 	if errors.Is(err, kv.ErrFutureRevision) { // not here, if the cluster is promoted by now
 		h, err = l.Head(ctx, 0)
+		h.Revision = min(h.Revision, at)
 	}
 	if err != nil {
 		return 0, err

@@ -50,10 +50,13 @@ func (s *Store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 		if req.Hold { // it may outlast a compaction
 			at = 0
 		}
-		if _, err = l.catchUp(ctx, at); err != nil {
+		head, err := l.catchUp(ctx, at)
+		if err != nil {
 			return resp, err
 		}
-		resp, err = s.Node.Range(ctx, req)
+		if resp, err = s.Node.Range(ctx, req); err == nil && at > 0 {
+			resp.Revision = max(head, at) // by a later one, the source may have compacted at
+		}
 		return resp, l.confirm(ctx, err)
 	})
 }
