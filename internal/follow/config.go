@@ -50,7 +50,8 @@ type Source interface {
 	Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error)
 	Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error)
 	Compact(ctx context.Context, rev kv.Revision) (kv.Revision, error)
-	// Watch watches all keys. The caller closes the stream.
+	// Watch watches all keys; from 0 on, it has all that changes after it returns. The caller
+	// closes the stream.
 	Watch(ctx context.Context, from kv.Revision) (Stream, error)
 	// Snapshot downloads a snapshot in etcd's format. The caller closes it.
 	Snapshot(ctx context.Context, progress func(done, total int64)) (io.ReadSeekCloser, error)

@@ -2,6 +2,7 @@ package follow
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ func (s *session) startOver(ctx context.Context, cause error) error {
 	}
 	if r.state() == kv.Promoting {
 		_, err := s.write(ctx, r.calledOff(why))
-		return err
+		return cmp.Or(err, errSuperseded)
 	}
 	head, err := s.link.Head(ctx, 0)
 	switch {
@@ -45,7 +46,7 @@ func (s *session) startOver(ctx context.Context, cause error) error {
 }
 
 // copy replaces everything here by a snapshot of the source. It deletes nothing until it has the
-// whole file.
+// whole file. It opens the watch first, so that the source may compact meanwhile.
 func (s *session) copy(ctx context.Context, head Head, why string) error {
 	s.cfg.Runtime.Sleep(ctx, -s.since(s.copyAt))
 	began := s.cfg.Runtime.Now()
@@ -53,6 +54,13 @@ func (s *session) copy(ctx context.Context, head Head, why string) error {
 		s.copyAt = s.cfg.Runtime.Now().Add(min(pollPause+s.since(began), promotionMax))
 		s.progress.copied(0, 0)
 	}()
+	if err := s.openWatch(ctx, 0); err != nil {
+		return err
+	}
+	watched, err := s.link.Head(ctx, 0)
+	if err != nil {
+		return err
+	}
 	file, err := s.link.Snapshot(ctx, func(done, total int64) { s.progress.copied(done/2, total) })
 	if err != nil {
 		return err
@@ -61,6 +69,9 @@ func (s *session) copy(ctx context.Context, head Head, why string) error {
 	sum, leases, err := s.checkSnapshot(ctx, file)
 	if err != nil {
 		return err
+	}
+	if sum.Revision < watched.Revision || watched.Cluster != head.Cluster {
+		return diverged("its snapshot does not fit its watch")
 	}
 	next := s.claim(wire.ModeCopying, head)
 	next.Generation, next.StartedOver = next.Epoch+1, why
@@ -74,7 +85,7 @@ func (s *session) copy(ctx context.Context, head Head, why string) error {
 	}
 	next = *s.link.record
 	next.Mode = wire.ModeFollowing
-	if _, _, err = s.set(ctx, next); err == nil {
+	if s.link.record, _, err = s.set(ctx, next); err == nil {
 		s.cfg.Log.Info("copied the source", "revision", int64(sum.Revision), "bytes", sum.Bytes,
 			"took", s.since(began))
 	}
@@ -89,7 +100,7 @@ func (s *session) checkSnapshot(
 		Lease:   func(l *kv.Lease) error { leases = append(leases, *l); return nil },
 		Version: func(*etcdfile.Version) error { return ctx.Err() },
 	})
-	if err != nil || sum.Compacted <= kv.FirstRevision {
+	if err != nil || sum.Compacted <= kv.FirstRevision || sum.Compacted < sum.Revision {
 		return sum, leases, err
 	}
 	// If compactions keep overtaking a Miruvor's snapshot, that claims to be compacted at the next

@@ -153,7 +153,10 @@ func (s *Store) awaitPromotion(ctx context.Context, r *record, force bool) (*rec
 			next.Forced, next.Session, next.Generation = true, 0, r.Epoch+1
 		case slices.Contains(r.Lifted, fence):
 			return nil, kv.Invalid("the promotion was called off: %s", r.CalledOff)
-		case !r.forwards() || r.Generation != generation:
+		case r.Generation != generation:
+			return nil, kv.Invalid("the cluster is not promoted: it has started over, since %s; "+
+				"ask again when it follows", r.StartedOver)
+		case !r.forwards():
 			return nil, kv.Invalid("the cluster is not promoted: it is %s", r.state())
 		default:
 			fence = cmp.Or(r.Fence, fence)

@@ -29,12 +29,13 @@ const (
 	batchesInEntry = 4
 )
 
-// addResponse adds the revisions of a response to the batch.
+// addResponse adds the new revisions of a response to the batch.
 func (s *session) addResponse(ctx context.Context, resp *kv.WatchResponse) (err error) {
 	for events := range kv.ByRevision(resp.Events) {
-		if events[0].KV.ModRevision <= s.position {
+		switch rev := events[0].KV.ModRevision; {
+		case rev == s.position:
 			err = s.checkRepeated(ctx, &events[0])
-		} else {
+		case rev > s.position:
 			err = s.addRevision(ctx, events)
 		}
 		if err != nil {
@@ -45,7 +46,7 @@ func (s *session) addResponse(ctx context.Context, resp *kv.WatchResponse) (err 
 	return nil
 }
 
-// checkRepeated compares an event with the version that an earlier session has replayed.
+// checkRepeated compares an event with the version from a snapshot or an earlier session.
 func (s *session) checkRepeated(ctx context.Context, e *kv.Event) error {
 	own, err := s.Node.Range(ctx, kv.RangeRequest{Range: kv.PointRange(e.KV.Key)})
 	if err == nil && (e.Deleted != (len(own.KVs) == 0) || !e.Deleted && !same(own.KVs[0], e.KV)) {
@@ -115,12 +116,16 @@ func (s *session) flush(ctx context.Context) error {
 	if err := s.keepUp(ctx); err != nil || len(b.changes) == 0 && b.through <= s.position {
 		return err
 	}
-	r, through := s.link.record, max(b.through, s.position)
-	if r.Mode == wire.ModeFollowing { // a snapshot lists its leases
-		if err := s.grantUsed(ctx, b.leases); err != nil {
+	if s.link.record.Mode == wire.ModeFollowing { // a snapshot lists its leases
+		err := s.grantUsed(ctx, b.leases)
+		for errors.Is(err, errSuperseded) && s.rejoin(ctx, s.link.record) == nil {
+			err = s.grantUsed(ctx, b.leases)
+		}
+		if err != nil {
 			return err
 		}
 	}
+	r, through := s.link.record, max(b.through, s.position)
 	resp, err := s.persist(ctx, wire.Follow{
 		Op: wire.FollowReplay, ModeState: wire.ModeState{Epoch: r.Epoch},
 		After: s.position, Through: through, Changes: b.changes,

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +19,8 @@ type session struct {
 	position, floor kv.Revision
 	batch           batch
 	leases          leaseMirror
-	watch           Stream
+	// watch is nil once a response may have been dropped.
+	watch Stream
 }
 
 // errDiverged means that the source has another history than this cluster.
@@ -28,13 +30,14 @@ func diverged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errDiverged, fmt.Sprintf(format, args...))
 }
 
-// runSession returns nil when the cluster is promoted, or has a new copy to go on from.
+// runSession returns nil when the cluster is promoted, or has called a promotion off.
 func (d *driver) runSession(ctx context.Context, r *record) error {
 	source, err := d.sourceFor(r)
 	if err != nil {
 		return err
 	}
 	s := &session{driver: d, link: link{source, d.Store, r}, floor: kv.FirstRevision}
+	defer s.closeWatch()
 	head, err := source.Head(ctx, 0)
 	if err == nil {
 		err = s.checkSource(ctx, head)
@@ -43,15 +46,40 @@ func (d *driver) runSession(ctx context.Context, r *record) error {
 	case err != nil:
 		return err
 	case r.Mode == wire.ModeCopying:
-		return s.copy(ctx, head, r.StartedOver)
+		if err := s.copy(ctx, head, r.StartedOver); err != nil {
+			return err
+		}
+	default:
+		err = s.resume(ctx, head)
 	}
-	if err = s.resume(ctx, head); err == nil {
+	if err == nil {
 		err = s.follow(ctx)
 	}
-	if errors.Is(err, errDiverged) || errors.Is(err, kv.ErrCompacted) {
-		return s.startOver(ctx, err)
+	for errors.Is(err, errDiverged) || errors.Is(err, kv.ErrCompacted) {
+		if err := s.startOver(ctx, err); err != nil {
+			return err
+		}
+		err = s.follow(ctx)
 	}
 	return err
+}
+
+// openWatch replaces the watch. A compaction takes no events from one that is open and current, so
+// a session opens it early, and keeps it as long as it can.
+func (s *session) openWatch(ctx context.Context, from kv.Revision) error {
+	s.closeWatch()
+	watch, err := s.link.Watch(ctx, from)
+	if err == nil {
+		s.watch = watch
+	}
+	return err
+}
+
+func (s *session) closeWatch() {
+	if s.watch != nil {
+		s.watch.Close()
+		s.watch = nil
+	}
 }
 
 // checkSource lifts old fences. A fenced cluster follows only the one that has fenced it, once that
@@ -103,33 +131,51 @@ func (s *session) resume(ctx context.Context, head Head) (err error) {
 	case found.Different > 0:
 		return diverged("its keys differ at revision %d", int64(s.position))
 	}
+	// The watch repeats the last revision, which shows whether the source's is the same.
+	if err := s.openWatch(ctx, s.position); err != nil {
+		return err
+	}
 	r, position, err := s.set(ctx, s.claim(wire.ModeFollowing, head))
 	if err != nil {
 		return err
 	}
 	s.link.record, s.position = r, position
-	return s.loadLeases(ctx)
+	return nil
 }
 
 // follow replays the source's changes until the cluster is promoted.
-func (s *session) follow(ctx context.Context) (err error) {
-	// The watch repeats the last revision, which shows whether the source's is the same.
-	if s.watch, err = s.link.Watch(ctx, s.position); err != nil {
-		return err
-	}
-	defer s.watch.Close()
+func (s *session) follow(ctx context.Context) error {
+	err := s.loadLeases(ctx)
 	for pollAt := s.cfg.Runtime.Now(); err == nil; {
+		r := s.link.record
 		switch began := s.cfg.Runtime.Now(); {
-		case s.link.record.state() == kv.Promoting:
-			return s.promote(ctx)
+		case r.state() == kv.Promoting:
+			if err = s.promote(ctx); err == nil {
+				return nil
+			}
 		case began.Before(pollAt):
 			err = s.receive(ctx, stepPause)
 		default:
 			err = s.poll(ctx)
 			pollAt = began.Add(min(pollPause+pollShare*s.since(began), stallMax))
 		}
+		if errors.Is(err, errSuperseded) && s.watch != nil {
+			err = s.rejoin(ctx, r)
+		}
 	}
 	return err
+}
+
+// rejoin lets the session go on after a step under a record has failed, if the cause is a
+// promotion that was asked for or called off. Otherwise it returns errSuperseded.
+func (s *session) rejoin(ctx context.Context, under *record) error {
+	if r, err := s.read(ctx); err != nil || r.Epoch == under.Epoch || !r.forwards() {
+		return cmp.Or(err, errSuperseded)
+	}
+	if err := s.keepUp(ctx); err != nil {
+		return err
+	}
+	return s.loadLeases(ctx)
 }
 
 // poll mirrors what makes no events.
@@ -198,7 +244,12 @@ func (s *session) reachHead(ctx context.Context) error {
 }
 
 // receive replays the next response, and those that are queued behind it.
-func (s *session) receive(ctx context.Context, wait time.Duration) error {
+func (s *session) receive(ctx context.Context, wait time.Duration) (failure error) {
+	defer func() {
+		if failure != nil {
+			s.closeWatch()
+		}
+	}()
 	for before := s.position; s.position == before; wait = 0 {
 		resp, err := s.watch.Next(wait)
 		if err != nil {

@@ -78,7 +78,14 @@ func (s *source) Head(ctx context.Context, at kv.Revision) (follow.Head, error) 
 	})
 }
 
-func (s *source) Watch(_ context.Context, from kv.Revision) (follow.Stream, error) {
+func (s *source) Watch(ctx context.Context, from kv.Revision) (follow.Stream, error) {
+	if from == 0 {
+		head, err := s.Head(ctx, 0)
+		if err != nil {
+			return nil, err
+		}
+		from = head.Revision + 1
+	}
 	to := s.member()
 	return to.watchFrom(from, func() bool { return s.from.cuts > 0 || s.member() != to }), nil
 }

@@ -25,6 +25,8 @@ type Watch struct {
 	Err       error
 	stream    pb.Watch_WatchClient
 	cancel    context.CancelFunc
+	// answered is closed at the source's first response, or when the watch fails.
+	answered chan struct{}
 	// open has the events of the revision whose next fragment may follow.
 	open []kv.Event
 }
@@ -48,7 +50,7 @@ func StartWatch(
 		RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create},
 	})
 	responses := make(chan kv.WatchResponse, 1)
-	w := &Watch{Responses: responses, stream: stream, cancel: cancel}
+	w := &Watch{Responses: responses, stream: stream, cancel: cancel, answered: make(chan struct{})}
 	go func() {
 		defer close(responses)
 		w.Err = w.receive(responses)
@@ -71,8 +73,9 @@ func (w *Watch) Progress() {
 }
 
 func (w *Watch) receive(out chan kv.WatchResponse) error {
-	for queued := 0; ; {
-		resp, err := w.stream.Recv()
+	resp, err := w.stream.Recv()
+	close(w.answered)
+	for queued := 0; ; resp, err = w.stream.Recv() {
 		switch {
 		case err != nil:
 			return fmt.Errorf("watch the source: %w", err)
@@ -155,7 +158,16 @@ func (c *Client) Watch(ctx context.Context, from kv.Revision) (follow.Stream, er
 	if err == nil {
 		s.Watch, err = StartWatch(metadata.NewOutgoingContext(ctx, md), s.conn, kv.Range{}, from)
 	}
-	return s, err
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-s.answered:
+		return s, nil
+	case <-time.After(quickRead.timeout):
+		s.Close()
+		return nil, kv.Because(kv.ErrNoLeader, "the source does not confirm the watch")
+	}
 }
 
 func isEarly(version string) bool {
