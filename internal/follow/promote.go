@@ -103,13 +103,15 @@ func (s *Store) checkRequest(r *record, req Request) error {
 	return nil
 }
 
+// cancel writes a record even if it sees no promotion. That supersedes one that a command has
+// proposed before it was killed.
 func (s *Store) cancel(ctx context.Context, r *record) (_ *record, err error) {
-	for r.state() == kv.Promoting && !r.Forced {
+	for written := false; !written && r.forwards(); {
 		_, err = s.write(ctx, r.calledOff("miruvor promote --cancel"))
 		if err != nil && !errors.Is(err, errSuperseded) {
 			return nil, err
 		}
-		r = s.known.Load()
+		r, written = s.known.Load(), err == nil
 	}
 	if err := s.checkRequest(r, Request{Cancel: true}); err != nil {
 		return nil, err
