@@ -2,7 +2,7 @@ package repair
 
 import (
 	"errors"
-	"strings"
+	"strconv"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -25,7 +25,10 @@ type Disk struct {
 }
 
 func (d Disk) directory() *datadir.Dir {
-	shape := "nodes " + strings.Join(d.Founders, " ")
+	shape := "nodes"
+	for _, name := range d.Founders {
+		shape += " " + strconv.Quote(name)
+	}
 	return &datadir.Dir{FS: d.FS, Desc: datadir.Description{Name: d.Name, Shape: shape}}
 }
 
