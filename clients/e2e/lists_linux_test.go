@@ -36,6 +36,10 @@ var exceptions = list{
 	"the recovery works, but the members can't be counted in a bbolt file afterwards": {
 		"e2e.TestForceNewCluster_MemberCount",
 	},
+	"it deletes the directory of a node that is still stopping, which now and then fails " +
+		"because the node writes a last file; TestClusterVersion has Unix peers too": {
+		"e2e.TestEtcdUnixPeers",
+	},
 }
 
 // internals test how etcd is built.
