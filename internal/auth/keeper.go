@@ -432,7 +432,7 @@ func (k *Keeper) replace(ctx context.Context, before *view, after Tables) error 
 	return awaitViewExpiry(ctx, done, narrows(&before.tables, &after))
 }
 
-// Member is a kv.RecordStore that knows its cluster.
+// Member is implemented by a kv.RecordStore that knows its cluster.
 type Member interface {
 	// IsAlone reports whether the cluster has no other node now. In doubt it has one.
 	IsAlone(ctx context.Context) bool

@@ -36,6 +36,7 @@ type backend interface {
 
 // localCalls go to the node even while its cluster follows another one.
 type localCalls interface {
+	auth.Member
 	ListVersions(ctx context.Context, req wire.ListVersions) (*wire.VersionPage, error)
 	// RefreshMap makes Status list the nodes that the cluster has by now.
 	RefreshMap(ctx context.Context) error

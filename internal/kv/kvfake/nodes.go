@@ -238,3 +238,6 @@ func (s *Store) checkPeer(id kv.NodeID, peer string) error {
 
 // RefreshMap does nothing: Status always lists the current nodes.
 func (s *Store) RefreshMap(context.Context) error { return nil }
+
+// IsAlone reports false: tests share one Store among the keepers of several nodes.
+func (s *Store) IsAlone(context.Context) bool { return false }
