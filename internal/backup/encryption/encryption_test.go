@@ -15,6 +15,7 @@ import (
 
 func newKey(t *testing.T) *age.X25519Identity {
 	t.Helper()
+	//lint:ignore SA1019 these are the keys that most people have
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -44,6 +44,7 @@ func parseRecipients(item string) (keys Recipients, err error) {
 		return nil, errors.New("this is a private key; give its public key, which " +
 			"age-keygen -y prints")
 	}
+	//lint:ignore SA1019 most people have X25519 keys; it takes post-quantum ones too
 	if keys, err = age.ParseRecipients(strings.NewReader(text)); err != nil {
 		return nil, fmt.Errorf("%s: want public keys from age-keygen: %w", item, err)
 	}

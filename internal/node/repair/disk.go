@@ -3,6 +3,7 @@ package repair
 import (
 	"errors"
 	"strconv"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -25,11 +26,12 @@ type Disk struct {
 }
 
 func (d Disk) directory() *datadir.Dir {
-	shape := "nodes"
+	var shape strings.Builder
+	shape.WriteString("nodes")
 	for _, name := range d.Founders {
-		shape += " " + strconv.Quote(name)
+		shape.WriteString(" " + strconv.Quote(name))
 	}
-	return &datadir.Dir{FS: d.FS, Desc: datadir.Description{Name: d.Name, Shape: shape}}
+	return &datadir.Dir{FS: d.FS, Desc: datadir.Description{Name: d.Name, Shape: shape.String()}}
 }
 
 // ReadReport describes the data. The report is nil if the node has none.
