@@ -57,6 +57,15 @@ func (v *view) get(key string) (kv.KeyValue, bool) {
 }
 
 func (m *model) get(key string, at kv.Revision) (kv.KeyValue, bool) {
+	last := m.lastWrite(key, at)
+	if last.rev == 0 || last.Tombstone {
+		return kv.KeyValue{}, false
+	}
+	return pairOf(last.Write, last.rev), true
+}
+
+// lastWrite returns a key's last put or deletion up to a revision, or the zero version.
+func (m *model) lastWrite(key string, at kv.Revision) version {
 	list := m.versions[key]
 	i, found := slices.BinarySearchFunc(list, at, func(a version, at kv.Revision) int {
 		return cmp.Compare(a.rev, at)
@@ -64,10 +73,10 @@ func (m *model) get(key string, at kv.Revision) (kv.KeyValue, bool) {
 	if !found {
 		i--
 	}
-	if i < 0 || list[i].Tombstone {
-		return kv.KeyValue{}, false
+	if i < 0 {
+		return version{}
 	}
-	return pairOf(list[i].Write, list[i].rev), true
+	return list[i]
 }
 
 func pairOf(w Write, rev kv.Revision) kv.KeyValue {
@@ -215,6 +224,10 @@ func (v *view) delete(req *kv.DeleteRequest) *kv.DeleteResponse {
 // holds decides a compare. A range must hold for each of its keys; an empty range
 // compares like a missing key.
 func (v *view) holds(c kv.Compare) bool {
+	if c.Tombstone {
+		last := v.model.lastWrite(string(c.Key), v.at)
+		return compares(&c, kv.KeyValue{ModRevision: last.rev}, true)
+	}
 	if len(c.RangeEnd) == 0 {
 		pair, live := v.get(string(c.Key))
 		return compares(&c, pair, live)

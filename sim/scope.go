@@ -105,7 +105,7 @@ func (cl *client) condition(s scope) kv.Compare {
 		return cmp
 	}
 	span := cl.span(s)
-	cmp.Key, cmp.RangeEnd = span.Start, span.End
+	cmp.Key, cmp.RangeEnd, cmp.Tombstone = span.Start, span.End, false
 	switch c.rng.IntN(3) {
 	case 0:
 		cmp.Target, cmp.Relation, cmp.Number = kv.CompareVersion, kv.Less, 1+c.rng.Int64N(6)

@@ -122,6 +122,7 @@ func (cl *client) compare(key []byte) kv.Compare {
 	case 4:
 		cmp.Target, cmp.Number = kv.CompareMod, int64(cl.revision)
 		cmp.Relation = []kv.Relation{kv.Less, kv.Greater, kv.NotEqual}[cl.c.rng.IntN(3)]
+		cmp.Tombstone = cl.c.cfg.Load.Compactors == 0 // the model does not know what is swept
 	default:
 		cmp.Target, cmp.Number = kv.CompareMod, int64(known.ModRevision)
 	}

@@ -114,8 +114,13 @@ func (l *layers) lookup(key []byte, withValue bool) (v version, found bool, err 
 // lastWrite returns the revision of a key's last put or deletion, 0 if none is known.
 func (l *layers) lastWrite(key []byte) (kv.Revision, error) {
 	uncached := *l // the caches know that a key is missing, but not since when
-	uncached.derived, uncached.last = nil, nil
-	v, _, err := uncached.lookup(key, false)
+	uncached.derived, uncached.last, uncached.cleared = nil, nil, nil
+	v, live, err := uncached.live(key, false)
+	for _, c := range l.cleared {
+		if live && c.Contains(key) && v.mod < c.Revision && c.Revision <= l.at {
+			return c.Revision, err // its tombstone is not written yet
+		}
+	}
 	return v.mod, err
 }
 
