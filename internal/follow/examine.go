@@ -72,7 +72,7 @@ func (s *Store) examine(ctx context.Context, r *record, req Request, result *Res
 }
 
 func (c *Comparison) addKeys(ctx context.Context, l link) error {
-	for start := []byte{}; start != nil; {
+	for start := []byte{0}; start != nil; {
 		at, err := l.catchUp(ctx, 0)
 		if err != nil {
 			return err
@@ -96,8 +96,8 @@ func (c *Comparison) addKeys(ctx context.Context, l link) error {
 }
 
 // addPage compares the keys from start on, and returns the start of the next page, or nil. With
-// the first page it compares the number of all keys. The source is asked for a closed range,
-// since etcd walks all keys behind a limit.
+// an empty start it also compares the number of all keys. Otherwise it asks the source for a closed
+// range: etcd counts all keys behind a limit, and its writes wait meanwhile.
 func (c *Comparison) addPage(
 	ctx context.Context, l link, start []byte, at kv.Revision,
 ) (next []byte, _ error) {
