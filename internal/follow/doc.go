@@ -27,5 +27,5 @@
 //  5. A write that the fence refuses had no effect. It is held, and repeated on the side that
 //     takes writes next.
 //
-// Source: decision 50 (docs/decisions).
+// Source: decision 46 (docs/decisions).
 package follow

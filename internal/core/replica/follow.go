@@ -14,7 +14,7 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// following changes the shard's mode, and replays the revisions of another cluster (decision 50).
+// following changes the shard's mode, and replays the revisions of another cluster (decision 46).
 // The system shard has the cluster's mode. A shard that numbers itself gets it from there.
 type following struct {
 	entryWaits
