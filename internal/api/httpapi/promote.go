@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -33,7 +34,10 @@ func (a *api) promote(cluster Promoter) handler {
 		case cluster == nil:
 			return kv.Invalid("this store can't follow another one")
 		}
+		response := http.NewResponseController(w)
+		_ = response.SetWriteDeadline(time.Time{}) // fails only without a connection
 		result, err := cluster.Promote(ctx, req)
+		_ = response.SetWriteDeadline(time.Now().Add(writeTimeout))
 		if err != nil {
 			return err
 		}
