@@ -14,7 +14,7 @@
 //
 //  1. Both APIs are served over a Guard, and nothing else reaches the node.
 //  2. Once a revocation is acknowledged, no node grants the permission. A node that can't
-//     reach the system shard for longer than viewTTL allows only stale reads. The
+//     reach the system shard for longer than ViewTTL allows only stale reads. The
 //     exception is a node that is partitioned at the moment authentication is enabled: it
 //     finds out only when it reconnects.
 //  3. A node refreshes the rules before it denies a call, so grants take effect

@@ -33,7 +33,7 @@ type passedCheck struct {
 // holds reports whether the cached check is valid for a request with rights r that
 // started at the given time.
 func (p passedCheck) holds(r *rights, at time.Time) bool {
-	return p.rights == r && at.Sub(p.began) < viewTTL
+	return p.rights == r && at.Sub(p.began) < ViewTTL
 }
 
 const (
@@ -88,7 +88,7 @@ func (c *leaseChecks) end(key leaseCheck) {
 }
 
 // mayWriteLease returns an error unless a user may write all keys of a lease. Results are
-// cached for viewTTL, so concurrent puts list the keys only once.
+// cached for ViewTTL, so concurrent puts list the keys only once.
 func (g *Guard) mayWriteLease(ctx context.Context, u *User, r *rights, id kv.LeaseID) error {
 	if needsNoCheck(r, id) {
 		return nil

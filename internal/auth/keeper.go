@@ -18,9 +18,9 @@ import (
 const (
 	// pollInterval is the interval between polls of the users and roles.
 	pollInterval = 500 * time.Millisecond
-	// viewTTL is how long a node trusts the users and roles that it has fetched. After a
+	// ViewTTL is how long a node trusts the users and roles that it has fetched. After a
 	// revocation, Change waits this long, so that every node's view has expired.
-	viewTTL = 2 * time.Second
+	ViewTTL = 2 * time.Second
 	// pollTimeout limits one fetch.
 	pollTimeout = time.Second
 	// retryInterval is the pause between failed fetches while a request waits.
@@ -451,10 +451,10 @@ func awaitViewExpiry(ctx context.Context, changed time.Time, narrows bool) error
 		return nil
 	}
 	select {
-	case <-time.After(viewTTL - time.Since(changed)):
+	case <-time.After(ViewTTL - time.Since(changed)):
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("%w: the change is made, other nodes follow within %v",
-			kv.ErrUncertain, viewTTL)
+			kv.ErrUncertain, ViewTTL)
 	}
 }

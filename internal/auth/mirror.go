@@ -3,15 +3,7 @@ package auth
 import (
 	"bytes"
 	"slices"
-
-	"github.com/miruvor/miruvor/internal/kv"
 )
-
-// ViewTTL is the time after which a change of the record is in force on all nodes.
-const ViewTTL = viewTTL
-
-// ParseTables returns the tables of a kv.RecordAuth record, which may not exist.
-func ParseTables(r kv.Record) (Tables, error) { return parseTables(r) }
 
 // Equal reports whether two tables allow the same, by the same passwords. It ignores revisions,
 // the key for tokens, and the permissions of the role root.

@@ -113,12 +113,12 @@ func ReadTables(ctx context.Context, records kv.RecordStore) (*Tables, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := parseTables(r)
+	t, err := ParseTables(r)
 	return &t, err
 }
 
-// parseTables returns the tables of a record, which may not exist.
-func parseTables(r kv.Record) (Tables, error) {
+// ParseTables returns the tables of a record, which may not exist.
+func ParseTables(r kv.Record) (Tables, error) {
 	if r.Version == 0 {
 		return Tables{Revision: 1}, nil
 	}
@@ -178,6 +178,6 @@ func (t *Tables) findRole(name string) (int, bool) {
 // IsEnabled reports whether a kv.RecordAuth record enables authentication. It fails
 // closed: an unreadable record counts as enabled.
 func IsEnabled(r kv.Record) bool {
-	t, err := parseTables(r)
+	t, err := ParseTables(r)
 	return err != nil || t.Enabled
 }

@@ -41,11 +41,11 @@ type view struct {
 // disabled does not expire.
 func (v *view) isFresh() bool {
 	return v != nil && !v.confirmed.IsZero() &&
-		(!v.tables.Enabled || time.Since(v.confirmed) < viewTTL)
+		(!v.tables.Enabled || time.Since(v.confirmed) < ViewTTL)
 }
 
 func newView(r kv.Record) (*view, error) {
-	t, err := parseTables(r)
+	t, err := ParseTables(r)
 	if err != nil {
 		return nil, err
 	}
