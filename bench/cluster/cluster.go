@@ -155,7 +155,7 @@ func start(cmd *exec.Cmd, m Member) (*process, error) {
 	if err := os.MkdirAll(m.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	output, err := os.Create(m.Dir + ".log")
+	output, err := os.OpenFile(m.Dir+".log", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err
 	}

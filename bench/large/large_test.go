@@ -28,9 +28,14 @@ func TestSmall(t *testing.T) {
 	}
 	for _, s := range r.Systems[0].Stages {
 		for _, f := range s.Figures {
-			if f.Value <= 0 && f.Name != failedTries {
+			if f.Value <= 0 && f.Name != failedTries && f.Name != longestSync {
 				t.Errorf("%s: %s is %v", s.Stage, f.Name, f.Value)
 			}
+		}
+	}
+	for _, log := range []string{"n1.log", "probe.log"} {
+		if _, err := os.Stat(filepath.Join(out, "miruvor", log)); err != nil {
+			t.Error(err)
 		}
 	}
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {

@@ -6,6 +6,7 @@
 // The two systems run one after the other. Each is filled, and asked for a list of all and
 // for old events. Its history is compacted while clients write; one node is killed and starts
 // again; and then it loses its data directory, and gets a new copy from the others.
+// Meanwhile a probe measures a bare fsync on the same disk.
 package main
 
 import (
@@ -13,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/miruvor/miruvor/bench/cluster"
 	"github.com/miruvor/miruvor/bench/command"
@@ -51,7 +53,7 @@ func measure(ctx context.Context, o *options, name string, r *report) (err error
 		return err
 	}
 	defer func() {
-		err = errors.Join(err, c.Stop())
+		err = errors.Join(err, c.Stop(), keepLogs(o, name))
 		for i := range nodes {
 			err = errors.Join(err, c.Wipe(i))
 		}
@@ -61,13 +63,18 @@ func measure(ctx context.Context, o *options, name string, r *report) (err error
 		return err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
+	p, err := startProbe(ctx, filepath.Join(o.dir, name))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, p.stop()) }()
 	r.begin(name)
 	for _, stage := range stages {
 		figures, err := stage.do(ctx, s)
 		if err != nil {
 			return fmt.Errorf("%s: %w", stage.name, err)
 		}
-		r.add(stage.name, figures)
+		r.add(stage.name, append(figures, p.take()))
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.clients, "clients", 64, "`clients` that write at the same time")
 	f.DurationVar(&o.length, "length", 10*time.Second, "`time` for which throughput is measured")
 	f.StringVar(&o.dir, "dir", "large-data", "new `directory` on the disk to measure; removed")
-	f.StringVar(&o.out, "out", "", "`directory` for large.txt and large.json")
+	f.StringVar(&o.out, "out", "", "`directory` for large.txt, large.json and the logs")
 	if err := f.Parse(args); err != nil {
 		return nil, err
 	}
