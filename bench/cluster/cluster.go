@@ -1,6 +1,6 @@
 // Package cluster runs the servers that are measured: processes of one system on loopback.
 //
-// It owns the processes, their ports and directories, and reads their CPU time from /proc. A
+// It owns the processes, their ports and directories, and reads their CPU time and memory. A
 // Cluster is for one caller; Stop ends its processes and waits for them. What the processes print
 // goes to a file beside their data.
 package cluster

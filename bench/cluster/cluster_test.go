@@ -13,25 +13,6 @@ import (
 	"time"
 )
 
-func TestStat(t *testing.T) {
-	stat := "4711 (a (weird) name) S 1 2 3 0 -1 4194560 10 0 0 0 250 125 7 7 20 0 9 0 100 1 1"
-	got, err := parseStat([]byte(stat))
-	if want := 3750 * time.Millisecond; err != nil || got != want {
-		t.Errorf("%v, %v; want %v", got, err, want)
-	}
-	for _, bad := range []string{"", "1 (x) S 1 2", strings.Replace(stat, "250", "x", 1)} {
-		if _, err := parseStat([]byte(bad)); err == nil {
-			t.Errorf("%q: accepted", bad)
-		}
-	}
-}
-
-func FuzzStat(f *testing.F) {
-	f.Add([]byte("4711 (a (weird) name) S 1 2 3 0 -1 4194560 10 0 0 0 250 125 7"))
-	f.Add([]byte(")"))
-	f.Fuzz(func(_ *testing.T, stat []byte) { _, _ = parseStat(stat) })
-}
-
 func TestPortsAreFreeAndDifferent(t *testing.T) {
 	c := &Cluster{System: shell(""), dir: t.TempDir()}
 	var ports []string

@@ -10,6 +10,10 @@ import (
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/miruvor/miruvor/internal/testing/processes"
 )
 
 // ticks of /proc are hundredths of a second on all of Linux' architectures.
@@ -17,19 +21,31 @@ const tick = 10 * time.Millisecond
 
 // CPU is the user and system time that all processes of the cluster have used.
 func (c *Cluster) CPU() (time.Duration, error) {
+	each, err := c.NodeCPU()
 	sum := time.Duration(0)
-	for _, p := range c.processes {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID()))
-		if err != nil {
-			return 0, err
-		}
-		used, err := parseStat(stat)
-		if err != nil {
-			return 0, err
-		}
+	for _, used := range each {
 		sum += used
 	}
-	return sum, nil
+	return sum, err
+}
+
+// NodeCPU is the user and system time of each process. The ticks of /proc are too coarse for one
+// of many nodes.
+func (c *Cluster) NodeCPU() ([]time.Duration, error) {
+	each := make([]time.Duration, len(c.processes))
+	for i, p := range c.processes {
+		pid := p.PID()
+		if pid == 0 {
+			return nil, fmt.Errorf("cluster: node %d: %w", i+1, processes.ErrNotRunning)
+		}
+		var used unix.Timespec
+		clock := int32(^pid<<3 | 2) // what clock_getcpuclockid(3) returns on Linux
+		if err := unix.ClockGettime(clock, &used); err != nil {
+			return nil, fmt.Errorf("cluster: CPU time of node %d: %w", i+1, err)
+		}
+		each[i] = time.Duration(used.Nano())
+	}
+	return each, nil
 }
 
 // A node is idle if it uses at most idleCPU in idleWindow. AwaitIdle gives up after idleTimeout.
@@ -54,16 +70,6 @@ func (c *Cluster) AwaitIdle(ctx context.Context, least time.Duration) error {
 		}
 	}
 	return fmt.Errorf("cluster: %s is still busy after %v", c.System.Name(), idleTimeout)
-}
-
-// parseStat adds utime and stime, fields 14 and 15 (proc(5)); the second field may hold anything in
-// its parentheses.
-func parseStat(stat []byte) (time.Duration, error) {
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("cluster: stat of %d fields", len(fields)+2)
-	}
-	return sumTicks(fields[11], fields[12])
 }
 
 // MachineCPU is the time that all processors have been at work, for whatever process.

@@ -27,11 +27,12 @@ type bench struct {
 func newBench(o *options) (*bench, error) {
 	b := &bench{options: o}
 	b.shape = &load.Shape{
-		Keys:       load.NewKeys(o.shape.keys),
-		ValueBytes: o.shape.valueBytes,
-		Clients:    o.shape.clients,
-		RangeKeys:  o.shape.rangeKeys,
-		Watchers:   o.shape.watchers,
+		Keys:           load.NewKeys(o.shape.keys),
+		ValueBytes:     o.shape.valueBytes,
+		Clients:        o.shape.clients,
+		RangeKeys:      o.shape.rangeKeys,
+		Watchers:       o.shape.watchers,
+		CountsFailures: len(o.sizes) > 0,
 	}
 	var err error
 	b.workloads, err = o.workloads(b.shape)
@@ -56,8 +57,8 @@ func (b *bench) run(ctx context.Context) error {
 		return err
 	}
 	b.report = newReport(b.options, host, b.workloads)
-	for _, name := range b.options.systems {
-		s, err := startServer(ctx, b.options, name, b.shape)
+	for _, subject := range b.options.subjects() {
+		s, err := startServer(ctx, subject, b.shape)
 		if s != nil {
 			b.servers = append(b.servers, s)
 		}
@@ -83,10 +84,10 @@ func (b *bench) rounds(ctx context.Context) error {
 				}
 				sample, err := b.slice(ctx, s, &b.workloads[i])
 				if err != nil {
-					return fmt.Errorf("%s of %s: %w", b.workloads[i].Name, s.System.Name(), err)
+					return fmt.Errorf("%s of %s: %w", b.workloads[i].Name, s.title, err)
 				}
 				b.report.Rows[i].Results[j].Add(sample)
-				b.progress(round, b.workloads[i].Name, s.System.Name(), sample)
+				b.progress(round, b.workloads[i].Name, s.title, sample)
 			}
 		}
 	}
@@ -112,9 +113,18 @@ func (b *bench) sizes() error {
 }
 
 func (b *bench) progress(round int, row, system string, s report.Sample) {
-	fmt.Fprintf(os.Stderr, "%d/%d  %-12s %-8s ", round+1, b.options.measured.rounds, row, system)
+	fmt.Fprintf(os.Stderr, "%d/%d  %-12s %-12s ", round+1, b.options.measured.rounds, row, system)
 	fmt.Fprintf(os.Stderr, "%9.0f/s  p50 %7.0f µs  p99 %7.0f µs  server %6.1f µs  other CPUs %.2f\n",
 		s.PerSecond, s.P50us, s.P99us, s.ServerCPUus, s.OtherCPUs)
+}
+
+// scaled returns a workload with its clients for each node, if clusters differ in size.
+func (b *bench) scaled(w *load.Workload, s *server) *load.Workload {
+	scaled := *w
+	if len(b.options.sizes) > 0 && w.Watchers == 0 {
+		scaled.Clients *= len(s.Endpoints)
+	}
+	return &scaled
 }
 
 // slice runs one workload on one system. The servers' CPU time counts until they are idle again,
@@ -124,7 +134,7 @@ func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.
 	if err != nil {
 		return report.Sample{}, err
 	}
-	result, err := s.client.Run(ctx, w, b.options.measured.length)
+	result, err := s.client.Run(ctx, b.scaled(w, s), b.options.measured.length)
 	if err != nil {
 		return report.Sample{}, err
 	}
@@ -136,15 +146,22 @@ func (b *bench) slice(ctx context.Context, s *server, w *load.Workload) (report.
 		return report.Sample{}, err
 	}
 	after, err := readUsage(s.Cluster)
-	server := after.server - before.server
+	var server, busiest time.Duration
+	for i := range after.nodes {
+		used := after.nodes[i] - before.nodes[i]
+		server, busiest = server+used, max(busiest, used)
+	}
 	other := after.machine - before.machine - server - result.ClientCPU
 	return report.Sample{
-		PerSecond:   result.PerSecond(),
-		P50us:       micros(result.Latency.Quantile(0.50)),
-		P99us:       micros(result.Latency.Quantile(0.99)),
-		ServerCPUus: micros(server) / count,
-		ClientCPUus: micros(result.ClientCPU) / count,
-		OtherCPUs:   max(0, other.Seconds()/after.at.Sub(before.at).Seconds()),
+		PerSecond:    result.PerSecond(),
+		P50us:        micros(result.Latency.Quantile(0.50)),
+		P99us:        micros(result.Latency.Quantile(0.99)),
+		ServerCPUus:  micros(server) / count,
+		ClientCPUus:  micros(result.ClientCPU) / count,
+		OtherCPUs:    max(0, other.Seconds()/after.at.Sub(before.at).Seconds()),
+		BusiestCPUus: micros(busiest) / count,
+		Timeouts:     int(result.Timeouts.Load()),
+		Failures:     int(result.Failures.Load()),
 	}, err
 }
 
@@ -162,14 +179,15 @@ func (s *server) fill(ctx context.Context) error {
 
 // usage is the CPU time that was used up to a moment.
 type usage struct {
-	at              time.Time
-	server, machine time.Duration
+	at      time.Time
+	nodes   []time.Duration
+	machine time.Duration
 }
 
 func readUsage(c *cluster.Cluster) (usage, error) {
-	server, err := c.CPU()
+	nodes, err := c.NodeCPU()
 	machine, err2 := cluster.MachineCPU()
-	return usage{time.Now(), server, machine}, errors.Join(err, err2)
+	return usage{time.Now(), nodes, machine}, errors.Join(err, err2)
 }
 
 func micros(d time.Duration) float64 {

@@ -99,7 +99,7 @@ func TestSlicesAlternate(t *testing.T) {
 		} {
 			// Nodes that sleep may have cost a tick.
 			got := row.Results[i].Median
-			got.ServerCPUus, got.OtherCPUs = 0, 0
+			got.ServerCPUus, got.BusiestCPUus, got.OtherCPUs = 0, 0, 0
 			if got != want || len(row.Results[i].Rounds) != 2 {
 				t.Errorf("%s: %+v, want %+v", row.Name, got, want)
 			}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -19,6 +20,7 @@ type options struct {
 	measured measured
 	shape    shape
 	curve    curve
+	sizes    []size
 	binaries map[string]string // by system; "" is built
 	flags    []string          // Miruvor's, further ones
 	withTLS  bool
@@ -75,7 +77,8 @@ func parse(args []string) (*options, error) {
 	systems := f.String("systems", "miruvor,etcd",
 		"what to measure: "+strings.Join(systemNames, ", "))
 	rows := f.String("rows", "put", "workloads; put@2000 is at a fixed rate:\n"+
-		"put, put1, hot, get, sget, mixed, range, page, txn, counter, compact, watch")
+		"put, put1, hot, skewed, watched, get, sget, mixed, range, page,\n"+
+		"txn, txn5, counter, compact, watch")
 	seconds := f.Float64("seconds", 60, "`length` of a slice")
 	f.DurationVar(&o.measured.settle, "settle", 0,
 		"least `time` after a slice in which the servers' CPU still counts")
@@ -85,6 +88,8 @@ func parse(args []string) (*options, error) {
 	f.Func("build", "`name=path` of another miruvor, to measure as a further system", o.addBuild)
 	f.Func("curve", "`flag=values`, such as clients=1,64,512: a comparison for each value.\n"+
 		"Further ones change along with the first", o.curve.add)
+	f.Func("sizes", "`clusters` that take turns, as nodes x shards: 3x1,9x9. Reports the CPU of\n"+
+		"the busiest node, and counts failed calls. --clients are those of each node", o.addSizes)
 	f.IntVar(&o.measured.rounds, "rounds", 3, "slices of each workload and system")
 	f.IntVar(&o.nodes, "nodes", 3, "`nodes` of each system")
 	f.IntVar(&o.shards, "shards", 1, "Miruvor's `shards`")
@@ -96,7 +101,7 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.shape.versions, "versions", 1, "`times` that each key is put at the start")
 	f.IntVar(&o.shape.valueBytes, "value-bytes", 256, "`bytes` of a value")
 	f.IntVar(&o.shape.rangeKeys, "range-keys", 100, "`keys` of a range")
-	f.IntVar(&o.shape.watchers, "watchers", 1000, "`watchers` of the row watch")
+	f.IntVar(&o.shape.watchers, "watchers", 1000, "`watchers` of the rows watch and watched")
 	f.IntVar(&o.shape.perEndpoint, "connections", 2, "`connections` to each node")
 	f.BoolVar(&o.withTLS, "tls", false, "clients and nodes speak TLS")
 	f.StringVar(&o.dir, "dir", "compare-data", "new `directory` on the disk to measure; removed")
@@ -115,7 +120,7 @@ func parse(args []string) (*options, error) {
 	o.measured.length = time.Duration(*seconds * float64(time.Second))
 	o.binaries["miruvor"], o.binaries["etcd"] = *miruvor, *etcd
 	o.flags = strings.Fields(*flags)
-	return o, o.check()
+	return o, cmp.Or(o.check(), o.checkSubjects())
 }
 
 // addBuild adds a system with a binary of its own, such as that of an earlier commit.

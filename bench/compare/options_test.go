@@ -22,6 +22,11 @@ func TestOptionsThatAreRefused(t *testing.T) {
 		{"--clients 0", "--clients"},
 		{"--rows page --keys 100 --range-keys 100", "--range-keys"},
 		{"--watchers 0", "--watchers"},
+		{"--sizes 3", "NODESxSHARDS"},
+		{"--sizes 3x1,3x1", "twice"},
+		{"--sizes 3x0", "--shards"},
+		{"--sizes 3x9 --systems etcd", "one shard"},
+		{"--sizes 3x9 --curve keys=10", "--curve"},
 		{"surplus", "surplus"},
 	} {
 		_, err := parse(strings.Fields(c.args))
@@ -84,5 +89,19 @@ func TestDefaultsAreAccepted(t *testing.T) {
 	}
 	if !slices.Equal(o.systems, []string{"miruvor", "etcd"}) || o.measured.length != time.Minute {
 		t.Errorf("%+v", o)
+	}
+}
+
+func TestEachSystemRunsInEachSize(t *testing.T) {
+	o, err := parse([]string{"--sizes", "3x1,6x9"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, s := range o.subjects() {
+		got = append(got, s.name+" "+size{s.nodes, s.shards}.String())
+	}
+	if want := []string{"miruvor 3x1", "miruvor 6x9", "etcd 3x1"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

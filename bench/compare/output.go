@@ -22,7 +22,10 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 		shards++
 	}
 	now := time.Now().UTC().Truncate(time.Second)
-	r := &report.Report{Time: now, Host: host, Systems: o.systems}
+	r := &report.Report{Time: now, Host: host}
+	for _, s := range o.subjects() {
+		r.Systems = append(r.Systems, s.title)
+	}
 	r.Options = report.Options{
 		Rounds:       o.measured.rounds,
 		SliceSeconds: o.measured.length.Seconds(),
@@ -36,12 +39,16 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 		KeyBytes:     len(load.NewKeys(1)[0]),
 		ValueBytes:   o.shape.valueBytes,
 	}
+	if len(o.sizes) > 0 {
+		r.Options.BySize, r.Options.Connections = true, o.shape.perEndpoint
+		r.Options.Nodes, r.Options.Shards = 0, 0
+	}
 	for _, w := range workloads {
 		r.Rows = append(r.Rows, report.Row{
 			Name:    w.Name,
 			Title:   w.Title,
 			Unit:    cmp.Or(w.Unit, "operation"),
-			Results: make([]report.Result, len(o.systems)),
+			Results: make([]report.Result, len(r.Systems)),
 		})
 	}
 	return r

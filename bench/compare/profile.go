@@ -25,7 +25,7 @@ func (b *bench) profile(ctx context.Context) error {
 				return ctx.Err()
 			}
 			if err := b.profileSlice(ctx, s, &b.workloads[i]); err != nil {
-				return fmt.Errorf("profile of %s: %w", s.System.Name(), err)
+				return fmt.Errorf("profile of %s: %w", s.title, err)
 			}
 		}
 	}
@@ -37,12 +37,12 @@ func (b *bench) profileSlice(ctx context.Context, s *server, w *load.Workload) e
 	seconds := max(1, int(b.options.measured.length/time.Second))
 	taken := make(chan error, len(s.Endpoints))
 	for i, endpoint := range s.Endpoints {
-		name := fmt.Sprintf("%s-%s-n%d.pprof", w.Name, s.System.Name(), i+1)
+		name := fmt.Sprintf("%s-%s-n%d.pprof", w.Name, s.title, i+1)
 		path := filepath.Join(b.options.profiles, name)
 		go func() { taken <- fetchProfile(ctx, endpoint, seconds, path) }()
 	}
 	length := time.Duration(seconds)*time.Second + time.Second/2
-	if _, err := s.client.Run(ctx, w, length); err != nil {
+	if _, err := s.client.Run(ctx, b.scaled(w, s), length); err != nil {
 		return err
 	}
 	var errs []error

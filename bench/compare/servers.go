@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 // server is a running cluster and the client that loads it.
 type server struct {
 	*cluster.Cluster
+	title  string
 	client client
 }
 
@@ -27,17 +29,18 @@ type client interface {
 }
 
 // startServer builds what is to be built, starts a system's nodes, and fills it with the keys.
-func startServer(ctx context.Context, o *options, name string, s *load.Shape) (*server, error) {
-	system, err := o.system(name)
+func startServer(ctx context.Context, o subject, s *load.Shape) (*server, error) {
+	system, err := o.system(o.name)
 	if err != nil {
 		return nil, err
 	}
 	roundTrip := time.Duration(o.roundTripMillis) * time.Millisecond
-	c, err := cluster.StartApart(system, o.dir, o.nodes, roundTrip)
+	dir := filepath.Join(o.dir, "clusters", o.title)
+	c, err := cluster.StartApart(system, dir, o.nodes, roundTrip)
 	if err != nil {
 		return nil, err
 	}
-	server := &server{Cluster: c}
+	server := &server{Cluster: c, title: o.title}
 	connected, err := o.connect(c.Endpoints, s)
 	if err != nil {
 		return server, err
@@ -45,7 +48,7 @@ func startServer(ctx context.Context, o *options, name string, s *load.Shape) (*
 	server.client = connected
 	for range o.shape.versions {
 		if err := server.fill(ctx); err != nil {
-			return server, fmt.Errorf("%s: %w", name, err)
+			return server, fmt.Errorf("%s: %w", o.title, err)
 		}
 	}
 	if v, ok := system.(cluster.Miruvor); ok && o.split {

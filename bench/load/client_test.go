@@ -79,4 +79,14 @@ func TestWrongAnswersEndRuns(t *testing.T) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
+	client.shape.CountsFailures = true
+	w := &Workload{Clients: 4, Rate: 1000, next: nextPut}
+	r, err := client.Run(t.Context(), w, 50*time.Millisecond)
+	if err != nil || r.Failures.Load() == 0 || r.Latency.Count() != 0 {
+		t.Errorf("failed calls are not counted as such: %v", err)
+	}
+	w.next = nextGet
+	if _, err := client.Run(t.Context(), w, time.Minute); err == nil {
+		t.Error("a wrong answer counts as a failed call")
+	}
 }

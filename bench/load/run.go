@@ -2,8 +2,14 @@ package load
 
 import (
 	"context"
+	"errors"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/miruvor/miruvor/internal/loadgen"
 )
@@ -16,18 +22,35 @@ type Result struct {
 	Latency   loadgen.Histogram
 	Elapsed   time.Duration
 	ClientCPU time.Duration // user and system time of this process
+	// Timeouts and other Failures are counted with Shape.CountsFailures.
+	Timeouts, Failures atomic.Int64
+}
+
+// countFailure counts a failed call. It reports false for other errors, such as a wrong answer.
+func (r *Result) countFailure(err error) bool {
+	_, isEtcds := errors.AsType[rpctypes.EtcdError](err)
+	switch code := status.Code(err); {
+	case errors.Is(err, rpctypes.ErrTimeout), errors.Is(err, rpctypes.ErrTimeoutDueToLeaderFail),
+		errors.Is(err, rpctypes.ErrTimeoutDueToConnectionLost), code == codes.DeadlineExceeded:
+		r.Timeouts.Add(1)
+	case isEtcds, code != codes.Unknown:
+		r.Failures.Add(1)
+	default:
+		return false
+	}
+	return true
 }
 
 // PerSecond returns the throughput.
 func (r *Result) PerSecond() float64 { return float64(r.Latency.Count()) / r.Elapsed.Seconds() }
 
 // Run sends a workload for some time, and waits for the calls in flight. The first call that
-// fails or is answered wrongly ends it.
+// is answered wrongly ends it, and so does one that fails, unless failures are counted.
 func (c *Client) Run(ctx context.Context, w *Workload, length time.Duration) (*Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, length+callTimeout)
 	defer cancel()
 	result := &Result{}
-	do := c.caller(w, &result.Latency)
+	do := c.caller(w, result)
 	if w.Watchers > 0 {
 		f, err := c.watch(ctx, w, &result.Latency)
 		if err != nil {
@@ -36,25 +59,37 @@ func (c *Client) Run(ctx context.Context, w *Workload, length time.Duration) (*R
 		defer f.close()
 		do = f.put
 	}
+	var watching *audience
+	if w.watched {
+		var err error
+		if watching, err = c.watchAll(ctx); err != nil {
+			return nil, err
+		}
+		defer watching.close()
+	}
 	cpu, began := ownCPU(), time.Now()
 	err := loadgen.Plan{Clients: w.Clients, Rate: w.Rate, Duration: length}.Run(ctx, do)
+	if err == nil && watching != nil {
+		err = watching.await(ctx, result.Latency.Count())
+	}
 	result.Elapsed, result.ClientCPU = max(time.Since(began), length), ownCPU()-cpu
 	return result, err
 }
 
 // caller returns the function that makes one call of a workload.
-func (c *Client) caller(
-	w *Workload, latency *loadgen.Histogram,
-) func(context.Context, loadgen.Call) error {
+func (c *Client) caller(w *Workload, result *Result) func(context.Context, loadgen.Call) error {
 	sources := newSources(c.shape, w.Clients)
 	return func(ctx context.Context, call loadgen.Call) error {
 		var request Request
 		w.next(sources[call.Client], &request)
 		answer, err := c.call(ctx, call.Client, &request)
 		if err != nil {
+			if c.shape.CountsFailures && result.countFailure(err) {
+				return nil
+			}
 			return err
 		}
-		latency.Add(time.Since(call.Start))
+		result.Latency.Add(time.Since(call.Start))
 		if w.compacts && call.Number == 0 {
 			_, err = c.clients[0].Compact(ctx, answer.Revision)
 		}

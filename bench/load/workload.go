@@ -1,7 +1,9 @@
 package load
 
 import (
+	"bytes"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -22,7 +24,9 @@ type Workload struct {
 
 	// compacts makes a run begin with a compaction of all history.
 	compacts bool
-	next     func(c *source, r *Request)
+	// watched gives a run an audience.
+	watched bool
+	next    func(c *source, r *Request)
 }
 
 // Shape is what all workloads share.
@@ -32,6 +36,8 @@ type Shape struct {
 	Clients    int // of all rows but those that say 1
 	RangeKeys  int
 	Watchers   int
+	// CountsFailures lets a run go on after a call has failed.
+	CountsFailures bool
 }
 
 // source is one client's random keys and values.
@@ -90,6 +96,12 @@ func Workloads(s *Shape) []Workload {
 			Clients: s.Clients, next: nextPage,
 		},
 		{Name: "txn", Title: "txn: compare + put" + many, Clients: s.Clients, next: nextTxn},
+		{Name: "txn5", Title: "txn: 5 random puts" + many, Clients: s.Clients, next: nextFivePuts},
+		{Name: "skewed", Title: "put, skewed keys" + many, Clients: s.Clients, next: nextSkewedPut},
+		{
+			Name: "watched", Title: "put, watched" + many, Clients: s.Clients,
+			next: nextPut, watched: true,
+		},
 		{Name: "counter", Title: "txn: put + counter" + many, Clients: s.Clients, next: nextCount},
 		{
 			Name: "compact", Title: "put during a compaction" + many, Clients: s.Clients,
@@ -143,6 +155,24 @@ func nextPut(c *source, r *Request) {
 
 func nextHotPut(c *source, r *Request) {
 	*r = Request{Kind: Put, Key: c.shape.Keys[0], Value: c.value()}
+}
+
+// nextSkewedPut chooses the n-th key with a probability of about 1/n (Zipf's law). So the hot keys
+// are neighbours, as under a busy prefix.
+func nextSkewedPut(c *source, r *Request) {
+	n := int(math.Pow(float64(len(c.shape.Keys)), c.rand.Float64()))
+	*r = Request{Kind: Put, Key: c.shape.Keys[n-1], Value: c.value()}
+}
+
+// nextFivePuts has distinct keys, as etcd demands.
+func nextFivePuts(c *source, r *Request) {
+	*r = Request{Kind: Fill}
+	for len(r.Pairs) < min(5, len(c.shape.Keys)) {
+		key := c.key()
+		if !slices.ContainsFunc(r.Pairs, func(p Pair) bool { return bytes.Equal(p.Key, key) }) {
+			r.Pairs = append(r.Pairs, Pair{key, c.value()})
+		}
+	}
 }
 
 func nextGet(c *source, r *Request) {

@@ -41,7 +41,7 @@ func (p picture) bar(x, y int, width float64, class string) {
 // WriteSVG draws the medians.
 func (r *Report) WriteSVG(to io.Writer) error {
 	rowHeight := len(r.Systems)*plotBarStep + plotRowGap
-	width := 2*plotMargin + plotTitleWidth + len(metrics)*plotCellWidth
+	width := 2*plotMargin + plotTitleWidth + len(r.metrics())*plotCellWidth
 	height := plotTop + len(r.Rows)*rowHeight + plotFooter
 	s := picture{plot.NewCanvas(to, width, height, plotStyle)}
 	r.drawHead(s)
@@ -49,7 +49,7 @@ func (r *Report) WriteSVG(to io.Writer) error {
 		top := plotTop + i*rowHeight
 		y := float64(top - plotRowGap/2)
 		s.Line(plotMargin, y, float64(width-plotMargin), y, "rule")
-		r.Rows[i].draw(s, top)
+		r.Rows[i].draw(s, top, r.metrics())
 	}
 	r.drawFoot(s, plotTop+len(r.Rows)*rowHeight)
 	return s.Close()
@@ -67,21 +67,21 @@ func (r *Report) drawLegend(s picture) {
 // drawHead is the legend, and what the columns are.
 func (r *Report) drawHead(s picture) {
 	r.drawLegend(s)
-	for i, m := range metrics {
+	for i, m := range r.metrics() {
 		x := plotMargin + plotTitleWidth + i*plotCellWidth
 		s.text(x, 48, "head", "start", m.title)
 		s.text(x, 63, "faint", "start", m.better+" is better")
 	}
 }
 
-func (row *Row) draw(s picture, top int) {
+func (row *Row) draw(s picture, top int, columns []metric) {
 	title, rest := row.Title, ""
 	if comma := strings.LastIndex(title, ", "); comma >= 0 {
 		title, rest = title[:comma], title[comma+2:]
 	}
 	s.text(plotMargin, top+plotBarHeight-1, "head", "start", title)
 	s.text(plotMargin, top+plotBarHeight-1+plotBarStep, "faint", "start", rest)
-	for i, m := range metrics {
+	for i, m := range columns {
 		row.drawCell(s, plotMargin+plotTitleWidth+i*plotCellWidth, top, m)
 	}
 }
@@ -113,5 +113,5 @@ func (r *Report) drawFoot(s picture, y int) {
 }
 
 func systemClass(i int) string {
-	return fmt.Sprintf("s%d", i)
+	return fmt.Sprintf("s%d", i%4) // plotStyle has four
 }

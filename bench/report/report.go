@@ -48,6 +48,9 @@ type Options struct {
 	Keys         int     `json:"keys"`
 	KeyBytes     int     `json:"key_bytes"`
 	ValueBytes   int     `json:"value_bytes"`
+	// BySize means that the systems' names have their nodes and shards. Clients and Connections
+	// are then those of each node.
+	BySize bool `json:"by_size,omitempty"`
 }
 
 // Row is a workload.
@@ -74,18 +77,24 @@ type Sample struct {
 	ClientCPUus float64 `json:"client_cpu_us"` // of the load, per operation
 	// OtherCPUs is how many processors neither the loaded system nor the load kept busy.
 	OtherCPUs float64 `json:"other_cpus"`
+	// BusiestCPUus is the largest share that one node has of ServerCPUus.
+	BusiestCPUus float64 `json:"busiest_cpu_us,omitempty"`
+	// Timeouts and other Failures count calls of a slice. They have no median.
+	Timeouts int `json:"timeouts,omitempty"`
+	Failures int `json:"failures,omitempty"`
 }
 
 // Add puts a slice in a row's result.
 func (r *Result) Add(s Sample) {
 	r.Rounds = append(r.Rounds, s)
 	r.Median = Sample{
-		PerSecond:   r.median(func(s Sample) float64 { return s.PerSecond }),
-		P50us:       r.median(func(s Sample) float64 { return s.P50us }),
-		P99us:       r.median(func(s Sample) float64 { return s.P99us }),
-		ServerCPUus: r.median(func(s Sample) float64 { return s.ServerCPUus }),
-		ClientCPUus: r.median(func(s Sample) float64 { return s.ClientCPUus }),
-		OtherCPUs:   r.median(func(s Sample) float64 { return s.OtherCPUs }),
+		PerSecond:    r.median(func(s Sample) float64 { return s.PerSecond }),
+		P50us:        r.median(func(s Sample) float64 { return s.P50us }),
+		P99us:        r.median(func(s Sample) float64 { return s.P99us }),
+		ServerCPUus:  r.median(func(s Sample) float64 { return s.ServerCPUus }),
+		ClientCPUus:  r.median(func(s Sample) float64 { return s.ClientCPUus }),
+		OtherCPUs:    r.median(func(s Sample) float64 { return s.OtherCPUs }),
+		BusiestCPUus: r.median(busiestCPU.value),
 	}
 }
 
@@ -94,6 +103,10 @@ func (r *Result) median(figure func(Sample) float64) float64 {
 	for i, s := range r.Rounds {
 		all[i] = figure(s)
 	}
+	return median(all)
+}
+
+func median(all []float64) float64 {
 	slices.Sort(all)
 	middle := len(all) / 2
 	if len(all)%2 == 1 {

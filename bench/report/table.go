@@ -28,6 +28,9 @@ var metrics = []metric{
 // WriteTable writes Markdown: a line for each row and system, with the median of each figure and
 // its spread. Two systems get a line with the ratios of their medians.
 func (r *Report) WriteTable(to io.Writer) error {
+	if r.Options.BySize {
+		return r.writeGrowth(to)
+	}
 	table := newTable(to, "load")
 	for _, row := range r.Rows {
 		row.write(table, r.Systems, row.Title)
@@ -47,23 +50,33 @@ func (r *Report) WriteTable(to io.Writer) error {
 // newTable writes the header of a table whose first column has a title.
 func newTable(to io.Writer, title string) *tabwriter.Writer {
 	table := tabwriter.NewWriter(to, 0, 0, 1, ' ', 0)
-	header := []string{title, "system"}
-	for _, m := range metrics {
-		header = append(header, m.title)
-	}
+	writeHeader(table, append([]string{title, "system"}, titles(metrics)...))
+	return table
+}
+
+func writeHeader(table io.Writer, header []string) {
 	writeCells(table, header)
 	writeCells(table, slices.Repeat([]string{"---"}, len(header)))
-	return table
+}
+
+func titles(columns []metric) (all []string) {
+	for _, m := range columns {
+		all = append(all, m.title)
+	}
+	return all
+}
+
+// cells returns the median and the spread of each column.
+func (r *Result) cells(columns []metric) (all []string) {
+	for _, m := range columns {
+		all = append(all, fmt.Sprintf("%s ±%.0f%%", m.format(m.value(r.Median)), 100*r.spread(m)))
+	}
+	return all
 }
 
 func (row *Row) write(table io.Writer, systems []string, title string) {
 	for i, result := range row.Results {
-		cells := []string{title, systems[i]}
-		for _, m := range metrics {
-			median := m.format(m.value(result.Median))
-			cells = append(cells, fmt.Sprintf("%s ±%.0f%%", median, 100*result.spread(m)))
-		}
-		writeCells(table, cells)
+		writeCells(table, append([]string{title, systems[i]}, result.cells(metrics)...))
 		title = ""
 	}
 	if len(row.Results) == 2 {
@@ -105,12 +118,17 @@ func (r *Report) caption() string {
 	if o.RoundTripMs > 0 {
 		network += fmt.Sprintf(" with round trips of %d ms between them", o.RoundTripMs)
 	}
-	return fmt.Sprintf("%d nodes each %s; Miruvor's shards: %d; "+
-		"%d keys of %d bytes, values of %d bytes.\n"+
-		"Medians of %d interleaved slices of %g s; clientv3, %d connections.\n"+
+	layout := fmt.Sprintf("%d nodes each %s; Miruvor's shards: %d", o.Nodes, network, o.Shards)
+	clients := fmt.Sprintf("%d connections", o.Connections)
+	if o.BySize {
+		layout = "Nodes x shards " + network
+		clients += fmt.Sprintf(" and %d clients a node", o.Clients)
+	}
+	return fmt.Sprintf("%s; %d keys of %d bytes, values of %d bytes.\n"+
+		"Medians of %d interleaved slices of %g s; clientv3, %s.\n"+
 		"%s, %d CPUs for servers and load together; fsync %s.",
-		o.Nodes, network, o.Shards, o.Keys, o.KeyBytes, o.ValueBytes,
-		o.Rounds, o.SliceSeconds, o.Connections,
+		layout, o.Keys, o.KeyBytes, o.ValueBytes,
+		o.Rounds, o.SliceSeconds, clients,
 		r.Host.Processor, r.Host.CPUs, formatTime(r.Host.FsyncP50us))
 }
 

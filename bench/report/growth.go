@@ -1,0 +1,59 @@
+package report
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"text/tabwriter"
+)
+
+var busiestCPU = metric{
+	"busiest node's CPU/op", "less", func(s Sample) float64 { return s.BusiestCPUus }, formatTime,
+}
+
+// metrics returns the columns. Throughput on one machine says little about a cluster's size.
+func (r *Report) metrics() []metric {
+	if r.Options.BySize {
+		return []metric{busiestCPU, metrics[3], metrics[0], metrics[2]}
+	}
+	return metrics
+}
+
+// writeGrowth writes the table of clusters that differ in size.
+func (r *Report) writeGrowth(to io.Writer) error {
+	table := tabwriter.NewWriter(to, 0, 0, 1, ' ', 0)
+	header := slices.Concat([]string{"load", "cluster", "capacity"}, titles(r.metrics()),
+		[]string{"timeouts", "other failures"})
+	writeHeader(table, header)
+	for _, row := range r.Rows {
+		title := row.Name
+		for i, result := range row.Results {
+			timeouts, failures := 0, 0
+			for _, s := range result.Rounds {
+				timeouts, failures = timeouts+s.Timeouts, failures+s.Failures
+			}
+			writeCells(table, slices.Concat(
+				[]string{title, r.Systems[i], formatRatio(result.capacity(&row.Results[0]))},
+				result.cells(r.metrics()),
+				[]string{strconv.Itoa(timeouts), strconv.Itoa(failures)}))
+			title = ""
+		}
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(to, "\n%s\nCapacity is derived from the busiest node's CPU, "+
+		"not measured on separate machines.\n", r.caption())
+	return err
+}
+
+// capacity returns how many times the operations of base a cluster does for the same CPU time of
+// its busiest node. It compares round by round, because the machine's speed drifts.
+func (r *Result) capacity(base *Result) float64 {
+	ratios := make([]float64, len(r.Rounds))
+	for i, s := range r.Rounds {
+		ratios[i] = base.Rounds[i].BusiestCPUus / s.BusiestCPUus
+	}
+	return median(ratios)
+}
