@@ -130,7 +130,7 @@ func (h *hub) open(r Receiver) watch.StreamID {
 		h.tick()
 	}
 	h.post(func(wire.Instant) {
-		if !h.machine.Open(id) {
+		if !h.machine.Open(id, kv.DefaultTenant) {
 			h.node.c.failf("%v refuses a stream of watches", h.node.id)
 		}
 	})

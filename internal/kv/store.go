@@ -142,7 +142,7 @@ func (s *Status) CheckPeer(address string) error {
 func (s *Status) HasAllKeys() bool {
 	var ranges []Range
 	for i := range s.Shards {
-		if shard := &s.Shards[i]; shard.ID != SystemShard && !shard.Joining {
+		if shard := &s.Shards[i]; !shard.ID.IsSystem() && !shard.Joining {
 			ranges = append(ranges, Range{Start: shard.Start, End: shard.End})
 		}
 	}

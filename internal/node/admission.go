@@ -52,7 +52,7 @@ func newShardLimiters(requestTimeout time.Duration, memoryBytes int64) *shardLim
 // mapChanged adds limiters for a map's new shards, and removes those of deleted shards.
 func (l *shardLimiters) mapChanged(m *placement.Map) {
 	old, all := l.all(), map[kv.ShardID]*shardLimiter{}
-	for _, s := range append([]placement.Shard{m.System}, m.Shards...) {
+	for _, s := range m.ByID() {
 		if all[s.ID] = old[s.ID]; all[s.ID] == nil {
 			all[s.ID] = l.newLimiter(s.ID)
 		}

@@ -16,7 +16,7 @@ const shortTxnOps = 16
 // admitBulk queues a bulk transaction for up to the request timeout, or half of the
 // client's time. end is as that of admission.Bulk, and nil for other transactions.
 func (s *store) admitBulk(ctx context.Context, req *kv.TxnRequest) (end func(bool), err error) {
-	keys := keysOfBulk(req, s.shards.Map())
+	keys := keysOfBulk(req, s.routes())
 	if keys == 0 {
 		return nil, nil
 	}

@@ -36,7 +36,7 @@ func checkAutoCompaction(a control.AutoCompaction) []error {
 // checkFloor refuses a read at a revision that this node knows to be compacted. A serializable
 // read does not ask the oracle, and an idle shard may get the floor many seconds later.
 func (s *store) checkFloor(rev kv.Revision) error {
-	if known := s.systemState.Load(); known != nil {
+	if known := s.system(); known != nil {
 		return mvcc.CheckFloor(rev, known.Compacted)
 	}
 	return nil

@@ -18,7 +18,7 @@ func (n *Node) SetFollowStatus(complete func(*kv.Status)) { n.followStatus.Store
 // Mode returns the last mode of the cluster that this node has heard of, and its epoch. It is
 // cheap.
 func (s *store) Mode() (wire.Mode, uint64) {
-	if known := s.systemState.Load(); known != nil {
+	if known := s.system(); known != nil {
 		return known.Mode, known.ModeEpoch
 	}
 	return wire.ModePrimary, 0
@@ -29,7 +29,7 @@ func (s *store) Follow(ctx context.Context, req wire.Follow) (wire.Followed, err
 	if err := s.space.checkRoom(); err != nil && len(req.Changes) > 0 {
 		return wire.Followed{}, err
 	}
-	r, err := s.doAt(ctx, worker.FollowShard(s.shards.Map(), &req), worker.Request{Follow: &req})
+	r, err := s.doAt(ctx, worker.FollowShard(s.routes(), &req), worker.Request{Follow: &req})
 	if err != nil {
 		return wire.Followed{}, err
 	}

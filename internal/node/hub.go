@@ -1,6 +1,8 @@
 package node
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
@@ -44,8 +46,23 @@ func (n *Node) startHub() {
 	n.hub.Store(h)
 	h.running.Go(h.run)
 	n.shards.Subscribe(func(m *placement.Map) {
-		h.put(func(now wire.Instant, machine *watch.Hub) { machine.UpdateMap(now, m) })
+		h.put(func(now wire.Instant, machine *watch.Hub) {
+			machine.UpdateMap(now, m)
+			h.closeRemoved(m)
+		})
 	})
+}
+
+// closeRemoved closes the streams of removed tenants.
+func (h *hub) closeRemoved(m *placement.Map) {
+	h.mu.Lock()
+	streams := slices.Collect(maps.Values(h.streams))
+	h.mu.Unlock()
+	for _, s := range streams {
+		if m.HasRemoved(s.tenant) {
+			s.Close()
+		}
+	}
 }
 
 // endHub ends all streams, and the hub's goroutine.

@@ -49,7 +49,7 @@ func (k *mapKeeper) follow() error {
 	if err := lifecycle.KeepMap(k.engine, m); err != nil {
 		return err
 	}
-	if err := k.dir.FollowMap(k.self.ID); err != nil {
+	if err := k.dir.FollowMap(k.self.ID, m.System.LastTenant != 0); err != nil {
 		return err
 	}
 	return k.keepName(self)

@@ -31,6 +31,7 @@ type Node struct {
 	snapshots  *snapshotSender
 	backups    *archive.Scheduler
 	newShards  newShards
+	tenants    tenants
 	// hadReplicas is lifecycle.Readiness.HadAll.
 	hadReplicas atomic.Bool
 	former      formerShards
@@ -152,6 +153,8 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.shards = placement.NewSource(n.membership.state().Map)
 	n.shards.Subscribe(n.limiters.mapChanged)
 	n.shards.Subscribe(n.newShards.mapChanged)
+	n.shards.Subscribe(n.updateTenants)
+	n.Answer(tenantsTopic, n.answerTenants)
 	_, err := transport.Listen(transport.Options{
 		Cluster:  n.dir.Desc.Cluster,
 		Origin:   n.dir.Desc.Origin(),

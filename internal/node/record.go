@@ -28,10 +28,10 @@ func (s *store) Record(
 // LocalRecord implements kv.RecordStore.
 func (s *store) LocalRecord(name kv.RecordName) (r kv.Record, ok bool) {
 	if _, err := s.engine.Get(
-		keyspace.MetaKey(nil, kv.SystemShard, keyspace.KindApplied)); err != nil {
+		keyspace.MetaKey(nil, s.tenant, keyspace.KindApplied)); err != nil {
 		return kv.Record{}, false
 	}
-	value, err := s.engine.Get(keyspace.RecordKey(nil, name))
+	value, err := s.engine.Get(keyspace.MetaKey(nil, s.tenant, keyspace.KindRecord, byte(name)))
 	if err != nil {
 		return kv.Record{}, true
 	}

@@ -93,9 +93,10 @@ func (z *shardSizes) measure(
 func measureShard(e engine.Engine, s *kv.ShardStatus, splitBytes int64) (shardSize, error) {
 	size := shardSize{keys: kv.Range{Start: s.Start, End: s.End}}
 	var err error
-	size.bytes, err = mvcc.Bytes(e, size.keys)
+	size.bytes, err = mvcc.Bytes(mvcc.EngineOf(s.ID, e), size.keys)
 	size.bytes = max(size.bytes, 1) // 0 is for a shard that was not measured
-	if err != nil || splitBytes == 0 || size.bytes < splitBytes || s.Replicas == nil {
+	if err != nil || splitBytes == 0 || size.bytes < splitBytes || s.Replicas == nil ||
+		s.ID.IsTenant() {
 		return size, err
 	}
 	size.middle, err = mvcc.Middle(e, size.keys)

@@ -47,7 +47,9 @@ func (n *Node) Status(ctx context.Context) (kv.Status, error) {
 		}
 	}
 	for _, s := range st.Shards {
-		st.Revision = max(st.Revision, s.Revision)
+		if !s.ID.IsTenant() {
+			st.Revision = max(st.Revision, s.Revision)
+		}
 	}
 	if n.threads.get() != nil && n.readiness(st.Shards).LacksReplicas() {
 		joining[st.Node] = true

@@ -1,12 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/cost"
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/readplan"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
@@ -20,6 +22,9 @@ type store struct {
 	*resources
 	space      *space
 	membership *membership
+	// tenant is the one that it serves. view is its shard map, nil for the default tenant.
+	tenant kv.ShardID
+	view   *placement.Map
 	// limiters limit the requests to each shard.
 	limiters *shardLimiters
 	// written is the highest revision of a write that this node has answered.
@@ -30,6 +35,26 @@ type store struct {
 
 var _ kv.Store = (*Node)(nil)
 
+// of returns the store of another tenant.
+func (s *store) of(tenant kv.ShardID) *store {
+	return &store{
+		resources: s.resources, space: s.space, membership: s.membership, limiters: s.limiters,
+		tenant: tenant, view: s.shards.Map().Of(tenant),
+	}
+}
+
+// routes returns the map with the tenant's shards.
+func (s *store) routes() *placement.Map { return cmp.Or(s.view, s.shards.Map()) }
+
+// system returns what the node knows of the tenant's system shard. It follows only that of the
+// default tenant.
+func (s *store) system() *worker.SystemState {
+	if s.tenant != kv.DefaultTenant {
+		return nil
+	}
+	return s.systemState.Load()
+}
+
 // Range implements kv.Store.
 func (s *store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
 	if err := s.cfg.Limits.CheckRange(&req); err != nil {
@@ -38,7 +63,7 @@ func (s *store) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeRespons
 	if err := s.checkFloor(req.Revision); err != nil && !req.Hold {
 		return kv.RangeResponse{}, err
 	}
-	m, call := s.shards.Map(), worker.Request{Range: &req}
+	m, call := s.routes(), worker.Request{Range: &req}
 	shard := m.Locate(req.Start).ID
 	switch plan := call.ReadPlan(m); {
 	case plan == readplan.Local && req.Revision == 0:
@@ -68,7 +93,7 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
-	shard := s.shards.Map().Locate(firstKey(&req)).ID
+	shard := s.routes().Locate(firstKey(&req)).ID
 	r, err := s.doAndRelease(ctx, shard, worker.Request{Txn: &req}, end)
 	if err != nil {
 		return kv.TxnResponse{}, err
@@ -112,7 +137,7 @@ func firstKey(req *kv.TxnRequest) []byte {
 
 // do passes a request to the thread that has the key's shard on this node.
 func (s *store) do(ctx context.Context, key []byte, req worker.Request) (worker.Reply, error) {
-	return s.doAt(ctx, s.shards.Map().Locate(key).ID, req)
+	return s.doAt(ctx, s.routes().Locate(key).ID, req)
 }
 
 // localReadBytes is the usual size of values from which on a follower reads them itself.
@@ -131,6 +156,9 @@ func (s *store) doAt(
 func (s *store) doAndRelease(
 	ctx context.Context, shard kv.ShardID, req worker.Request, endBulk func(served bool),
 ) (worker.Reply, error) {
+	if req.Map == nil {
+		req.Tenant, shard = s.tenant, cmp.Or(s.tenant, shard)
+	}
 	slot := s.limiters.slot(shard, &req)
 	slot.endBulk = endBulk
 	if err := slot.admitOrWait(ctx, shard, &req); err != nil {
@@ -147,7 +175,7 @@ func (s *store) doAndRelease(
 	s.measured.observeReply(&req, &r, err)
 	s.noteAnswer(&r)
 	if errors.Is(err, kv.ErrTimeout) && s.Standing().Leader == 0 &&
-		s.shards.Map().Oracle() == kv.SystemShard {
+		s.routes().Oracle() == kv.SystemShard {
 		// The request may have waited for a revision, which its own shard does not tell.
 		err = fmt.Errorf("%w: this node knows no leader of shard 0, the system shard; "+
 			"see miruvor status", err)

@@ -23,7 +23,7 @@ func (s *store) ListVersions(
 	case err != nil:
 		return nil, err
 	}
-	if known := s.systemState.Load(); known != nil { // an idle shard gets the floor later
+	if known := s.system(); known != nil { // an idle shard gets the floor later
 		r.Versions.Compacted = max(r.Versions.Compacted, known.Compacted)
 	}
 	return r.Versions, nil
@@ -31,9 +31,9 @@ func (s *store) ListVersions(
 
 // LastAssigned returns the cluster's revision if this node assigns revisions, else 0, and when
 // that was so. It sends no message.
-func (s *store) LastAssigned(ctx context.Context) (last kv.Revision, at time.Time) {
-	if threads := s.threads.get(); len(threads) > 0 {
-		t := threads[worker.Slot{Count: len(threads)}.Of(s.shards.Map().Oracle())]
+func (n *Node) LastAssigned(ctx context.Context) (last kv.Revision, at time.Time) {
+	if threads := n.threads.get(); len(threads) > 0 {
+		t := threads[worker.Slot{Count: len(threads)}.Of(n.shards.Map().Oracle())]
 		t.call(ctx, func(_ wire.Instant, w *worker.Worker) {
 			last, at = w.LastAssigned(), time.Now()
 		})

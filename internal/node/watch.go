@@ -14,12 +14,17 @@ import (
 
 // Watch implements kv.Store.
 func (n *Node) Watch(ctx context.Context) (kv.WatchStream, error) {
+	return n.watch(ctx, kv.DefaultTenant)
+}
+
+// watch opens a stream of a tenant.
+func (n *Node) watch(ctx context.Context, tenant kv.ShardID) (kv.WatchStream, error) {
 	h := n.hub.Load()
 	if h == nil {
 		return nil, fmt.Errorf("%w: waiting for %s", kv.ErrNotReady, n.membership.waitingFor())
 	}
 	s := &watchStream{
-		hub: h, woken: make(chan struct{}, 1), ended: make(chan struct{}),
+		hub: h, tenant: tenant, woken: make(chan struct{}, 1), ended: make(chan struct{}),
 		watches: map[kv.WatchID]chan error{},
 	}
 	if err := h.open(ctx, s); err != nil {
@@ -45,8 +50,12 @@ func (h *hub) open(ctx context.Context, s *watchStream) error {
 	s.id = h.lastID
 	h.streams[s.id] = s
 	h.mu.Unlock()
+	if h.node.shards.Map().HasRemoved(s.tenant) { // from now on closeRemoved finds it
+		s.Close()
+		return kv.ErrTenantNotFound
+	}
 	opened := make(chan bool, 1)
-	h.put(func(_ wire.Instant, m *watch.Hub) { opened <- m.Open(s.id) })
+	h.put(func(_ wire.Instant, m *watch.Hub) { opened <- m.Open(s.id, s.tenant) })
 	select {
 	case ok := <-opened:
 		if ok {
@@ -65,8 +74,9 @@ func (h *hub) open(ctx context.Context, s *watchStream) error {
 
 // watchStream implements kv.WatchStream. It holds the responses that the client has not read.
 type watchStream struct {
-	hub *hub
-	id  watch.StreamID
+	hub    *hub
+	id     watch.StreamID
+	tenant kv.ShardID
 	// woken gets a value when Next has something to do. ended is closed at the end of
 	// the stream.
 	woken        chan struct{}

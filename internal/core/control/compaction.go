@@ -205,6 +205,10 @@ func (c *compaction) respondJob(j *compactJob, resp wire.Response) {
 
 // spreadFloor sends the floor to the data shards that do not have it, to some at a time.
 func (c *compaction) spreadFloor(now wire.Instant, floor kv.Revision) {
+	if c.plane.cfg.Tenant.IsTenant() { // its system shard has the keys
+		c.level = floor
+		return
+	}
 	m, s := c.plane.cfg.Map(), &c.scan
 	if c.mapVersion != m.Version() {
 		c.mapVersion, c.level, *s = m.Version(), 0, floorScan{} // a new shard may lack the floor

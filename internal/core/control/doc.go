@@ -9,6 +9,9 @@
 // has the system shard's replica drives it: Run after every input, Tick as time
 // passes. On all other workers and nodes it does nothing.
 //
+// Each tenant has a plane of its own, and is the cluster to it. Its one shard is both the system
+// shard and the data shard.
+//
 // Invariants:
 //
 //  1. Every answer is in the log, or the log proves that this replica led when the

@@ -87,6 +87,11 @@ func (l *lessor) run(now wire.Instant) {
 	l.propose(sys)
 }
 
+// isBusy reports whether run has something to do without another request.
+func (l *lessor) isBusy() bool {
+	return l.term != 0 && (l.HasChanges() || len(l.batches)+len(l.ending) > 0)
+}
+
 // drop ends a term. Waiting requests are sent to the new leader. A request that must
 // not run twice gets an uncertain outcome if its entry was proposed, because the entry
 // may still commit. During a leadership transfer nothing is proposed.
@@ -191,6 +196,7 @@ func (l *lessor) answerListers(now wire.Instant, sys *replica.Replica) {
 	if l.listers = nil; len(listers) == 0 {
 		return
 	}
+	l.plane.cfg.Wake()
 	ids := l.IDs()
 	l.listed += len(ids)
 	for _, e := range listers {
@@ -199,6 +205,10 @@ func (l *lessor) answerListers(now wire.Instant, sys *replica.Replica) {
 }
 
 func (l *lessor) grant(now wire.Instant, sys *replica.Replica, e leaseRequest) {
+	if refusal := sys.Alarms().Refusal(now, 0, l.plane.cfg.Output); refusal != nil {
+		l.plane.respond(e.from, *refusal)
+		return
+	}
 	err := error(nil)
 	if e.req.ID <= 0 {
 		err = kv.Invalid("lease id: %d, it has to be positive", e.req.ID)

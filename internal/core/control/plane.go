@@ -14,15 +14,20 @@ import (
 
 // Config has a plane's settings, and its access to the worker that drives it.
 type Config struct {
+	// Tenant is the one that the plane serves. That is also the ID of its system shard.
+	Tenant         kv.ShardID
 	RequestTimeout time.Duration
 	// Window is how many revisions the log reserves ahead of the last assigned one.
 	Window         oracle.Window
 	AutoCompaction AutoCompaction
 	Log            *slog.Logger
-	// Map returns the current shard map.
+	// Map returns the current shard map, as the tenant sees it.
 	Map func() *placement.Map
 	// Replica returns the worker's replica of a shard, nil if it has none.
 	Replica func(kv.ShardID) *replica.Replica
+	// Wake makes the system shard's replica active, so that Run follows. It returns false if the
+	// plane is no longer in use.
+	Wake func() bool
 	// Allocated returns the highest revision that this worker knows to be assigned.
 	Allocated func() kv.Revision
 	// ActiveShardsMax is how many shards may be made active at once, at least 1.
@@ -86,6 +91,7 @@ func (p *Plane) Run(now wire.Instant) {
 // Work continues work that takes long, a part of it in each pass of the worker.
 func (p *Plane) Work(now wire.Instant) {
 	if p.HasWork() {
+		p.cfg.Wake()
 		p.lessor.load(now, p.system())
 	}
 }
@@ -104,6 +110,9 @@ func (p *Plane) Tick(now wire.Instant) {
 	p.moveOracle(now)
 	p.compaction.tick(now)
 	p.lessor.tick(now)
+	if len(p.compaction.jobs) > 0 || p.lessor.isBusy() {
+		p.cfg.Wake()
+	}
 }
 
 // Serve answers a request to a replica here, if it is for the control plane. It reports
@@ -114,9 +123,10 @@ func (p *Plane) Serve(
 	switch {
 	case req.Oracle != nil:
 		p.source().serve(now, from, r, req.Oracle)
-	case req.Compact != nil && req.Shard == kv.SystemShard:
+	case req.Compact != nil && req.Shard == p.cfg.Tenant:
 		p.compaction.serve(now, from, req.Compact.Revision)
-	case req.Lease != nil && req.Shard == kv.SystemShard:
+	case req.Lease != nil && req.Shard == p.cfg.Tenant && req.Lease.Op <= wire.LeaseAttach,
+		req.Lease != nil && req.Shard == kv.SystemShard:
 		p.lessor.serve(now, from, req.Lease)
 	default:
 		return false
@@ -124,7 +134,7 @@ func (p *Plane) Serve(
 	return true
 }
 
-func (p *Plane) system() *replica.Replica { return p.cfg.Replica(kv.SystemShard) }
+func (p *Plane) system() *replica.Replica { return p.cfg.Replica(p.cfg.Tenant) }
 
 func (p *Plane) respond(to replica.Origin, resp wire.Response) {
 	p.cfg.Output.Answers = append(p.cfg.Output.Answers, to.Answer(resp))

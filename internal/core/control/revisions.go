@@ -199,7 +199,7 @@ func (p *Plane) offerReleased(now wire.Instant) {
 
 // offer releases the oracle if another node is to lead, and begins the transfer once it may.
 func (p *Plane) offer(now wire.Instant, sys *replica.Replica) {
-	if sys.Members().WantsTransfer() && p.Release(now) {
+	if sys.Members().WantsTransfer() && p.cfg.Wake() && p.Release(now) {
 		sys.Members().TransferToPreferred()
 		p.offered = sys.Members().TransferInProgress()
 	}

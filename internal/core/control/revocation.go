@@ -205,7 +205,7 @@ func (l *lessor) askShards(now wire.Instant, e *revocation, op wire.LeaseOp) {
 		l.queue.noteAsked(shard)
 		l.plane.cfg.Lease(now, shard, req, l.deadline(now),
 			func(now wire.Instant, resp *wire.LeaseResponse, err error) {
-				if l.term != term {
+				if l.term != term || !l.plane.cfg.Wake() {
 					return
 				}
 				silent := errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrTimeout)
@@ -271,7 +271,7 @@ func (l *lessor) deleteKeys(now wire.Instant, e *revocation) {
 	txn, size := e.deletion()
 	l.queue.deletedKeys += len(txn.Success)
 	done := func(now wire.Instant, resp *kv.TxnResponse, err error) {
-		if l.term != term {
+		if l.term != term || !l.plane.cfg.Wake() {
 			return
 		}
 		l.queue.deletedKeys -= len(txn.Success)

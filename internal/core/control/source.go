@@ -29,8 +29,11 @@ type revisionSource interface {
 
 // source returns the current source.
 func (p *Plane) source() revisionSource {
-	if p.cfg.Map().Oracle() == kv.SystemShard {
+	switch p.cfg.Map().Oracle() {
+	case kv.SystemShard:
 		return sharedOracle{p}
+	case p.cfg.Tenant:
+		return tenantLog{shardLog{p}}
 	}
 	return shardLog{p}
 }
@@ -177,4 +180,13 @@ func (p shardLog) load() OracleLoad {
 		l.Mark = l.Last
 	}
 	return l
+}
+
+// tenantLog is the log of a tenant's shard. The plane is active on its leader, so it asks nobody.
+type tenantLog struct{ shardLog }
+
+func (p tenantLog) lastFor(*compactJob) (kv.Revision, bool) { return p.cfg.Allocated(), true }
+
+func (p tenantLog) date(now wire.Instant, then func(wire.Instant, kv.Revision)) {
+	then(now, p.cfg.Allocated())
 }

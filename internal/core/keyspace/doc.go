@@ -21,6 +21,8 @@
 //	02 0:BE32 'w'                           Alarms: those raised in the cluster
 //	02 0:BE32 'l' lease:BE64                LeaseRecord: a lease
 //	02 shard:BE32 'l' lease:BE64            LeaseState: a data shard's state of a lease
+//	02 shard:BE32 'g' lease:BE64            LeaseRecord: a lease of a tenant
+//	04 00 00 shard:5 esc(key) ^revision     Version of a tenant's key (ToTenant)
 //	04 esc(key) ^revision:BE64              Version: one version of a user key
 //	05 shard:BE32 revision:BE64 sub:BE32    the user key that was written
 //	06 shard:BE32 lease:BE64 esc(key)       nothing: the key is attached to the lease

@@ -23,7 +23,7 @@ const (
 // Kind distinguishes the metadata entries of a shard, and those of a node.
 type Kind byte
 
-// The kinds of a shard's metadata. The last five are the system shard's alone.
+// The kinds of a shard's metadata. Those from KindOracle on are a system shard's alone.
 const (
 	KindApplied    Kind = 'a'
 	KindDescriptor Kind = 'd'
@@ -41,6 +41,7 @@ const (
 	KindMap        Kind = 'm'
 	KindAlarms     Kind = 'w'
 	KindRecord     Kind = 'u'
+	KindGranted    Kind = 'g'
 )
 
 // The kinds of a node's own entries.

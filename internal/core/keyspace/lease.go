@@ -16,6 +16,20 @@ func LeaseMetaKey(buf []byte, shard kv.ShardID, lease kv.LeaseID) []byte {
 	return binary.BigEndian.AppendUint64(buf, uint64(lease))
 }
 
+// LeaseRecordKind returns the kind of a system shard's LeaseRecords. A tenant's shard has
+// LeaseStates too.
+func LeaseRecordKind(shard kv.ShardID) Kind {
+	if shard.IsTenant() {
+		return KindGranted
+	}
+	return KindLease
+}
+
+// LeaseRecordKey appends the key of a LeaseRecord in a system shard.
+func LeaseRecordKey(buf []byte, shard kv.ShardID, lease kv.LeaseID) []byte {
+	return binary.BigEndian.AppendUint64(MetaKey(buf, shard, LeaseRecordKind(shard)), uint64(lease))
+}
+
 // ParseLeaseMetaSuffix returns the lease of a suffix from ParseMetaKey.
 func ParseLeaseMetaSuffix(suffix []byte) (kv.LeaseID, error) {
 	if len(suffix) != leaseBytes {

@@ -18,7 +18,7 @@ type Span struct {
 func Spans(shard kv.ShardID, r kv.Range) []Span {
 	spans := []Span{MetaSpan(shard)}
 	if shard != kv.SystemShard && !r.Empty() {
-		spans = append(spans, VersionSpan(r))
+		spans = append(spans, StoredVersionSpan(shard, r))
 	}
 	return append(spans, HistorySpan(shard, 0, 0), shardSpan(SpaceLease, shard))
 }
@@ -33,9 +33,13 @@ func MetaSpan(shard kv.ShardID) Span {
 	return shardSpan(SpaceMeta, shard)
 }
 
-// VersionSpan holds all versions of the keys of r.
+// VersionSpan holds all versions of the default tenant's keys in r.
 func VersionSpan(r kv.Range) Span {
-	return keySpan(SpaceVersion, r)
+	span := Span{Start: VersionPrefix(nil, r.Start), End: []byte{byte(SpaceVersion + 1)}}
+	if r.End != nil {
+		span.End = VersionPrefix(nil, r.End)
+	}
+	return span
 }
 
 // HistorySpan returns the span of a shard's history in the revisions [from, to); to 0
@@ -62,15 +66,4 @@ func shardSpan(space Space, shard kv.ShardID) Span {
 func shardPrefix(space Space, shard kv.ShardID) []byte {
 	s := uint32(shard)
 	return []byte{byte(space), byte(s >> 24), byte(s >> 16), byte(s >> 8), byte(s)}
-}
-
-func keySpan(space Space, r kv.Range) Span {
-	span := Span{Start: []byte{byte(space)}, End: []byte{byte(space + 1)}}
-	if len(r.Start) > 0 {
-		span.Start = appendEscaped(span.Start, r.Start)
-	}
-	if r.End != nil {
-		span.End = appendEscaped([]byte{byte(space)}, r.End)
-	}
-	return span
 }

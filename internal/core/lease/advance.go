@@ -89,6 +89,9 @@ func (l *Lessor) change(h *leaseState) {
 	}
 }
 
+// HasChanges reports whether Take would return a batch.
+func (l *Lessor) HasChanges() bool { return len(l.dirty) > 0 }
+
 // Take returns the next batch, which must be applied after all earlier ones. There is
 // none without changes.
 func (l *Lessor) Take() (batch uint64, changes []Change) {

@@ -46,6 +46,10 @@ type Shard struct {
 	// It is 0 in the first map, since any node may still go back to the first release, and in
 	// maps that earlier versions proposed.
 	Kinds wire.EntryKind `json:",omitempty"`
+	// LastTenant is set for the system shard: the highest ID that a tenant has had.
+	LastTenant kv.ShardID `json:",omitempty"`
+	// Tenant is set for the shard of a tenant.
+	Tenant *Tenant `json:",omitempty"`
 }
 
 // Map says where every key lives. Shards are sorted by range and leave no gap; the
@@ -54,6 +58,8 @@ type Shard struct {
 type Map struct {
 	System Shard
 	Shards []Shard
+	// Tenants have a key space each. They are in the order of their IDs.
+	Tenants []Shard `json:",omitempty"`
 	// Nodes are the current and former members of the cluster, in the order of their
 	// IDs. It is nil until the first node joins or leaves: the members are then those
 	// of the configuration.
@@ -102,10 +108,13 @@ func (m *Map) Overlapping(r kv.Range) []Shard {
 	return m.Shards[first:last]
 }
 
-// Shard returns the entry of id, nil if there is none. It searches all entries.
+// Shard returns the entry of id, nil if there is none. It searches all of Shards.
 func (m *Map) Shard(id kv.ShardID) *Shard {
 	if id == kv.SystemShard {
 		return &m.System
+	}
+	if i, found := m.findTenant(id); found {
+		return &m.Tenants[i]
 	}
 	for i := range m.Shards {
 		if m.Shards[i].ID == id {
@@ -115,9 +124,20 @@ func (m *Map) Shard(id kv.ShardID) *Shard {
 	return nil
 }
 
+// DataShards yields all shards with keys: Shards, then Tenants.
+func (m *Map) DataShards(yield func(*Shard) bool) {
+	for _, list := range [...][]Shard{m.Shards, m.Tenants} {
+		for i := range list {
+			if !yield(&list[i]) {
+				return
+			}
+		}
+	}
+}
+
 // ByID returns all entries by their IDs.
 func (m *Map) ByID() map[kv.ShardID]*Shard {
-	all := make(map[kv.ShardID]*Shard, len(m.Shards)+1)
+	all := make(map[kv.ShardID]*Shard, 1+len(m.Shards)+len(m.Tenants))
 	m.all(func(s *Shard) { all[s.ID] = s })
 	return all
 }
@@ -128,11 +148,8 @@ func (m *Map) Copies() map[kv.NodeID]int {
 	for _, node := range slices.Concat(m.System.Nodes, m.StandbysOf(&m.System)) {
 		copies[node] = 0
 	}
-	for i := range m.Shards {
-		for _, node := range m.Shards[i].Nodes {
-			copies[node]++
-		}
-		for _, node := range m.StandbysOf(&m.Shards[i]) {
+	for s := range m.DataShards {
+		for _, node := range slices.Concat(s.Nodes, m.StandbysOf(s)) {
 			copies[node]++
 		}
 	}
@@ -163,7 +180,7 @@ func (m *Map) Validate() error {
 		}
 		start, before = s.Range.End, &m.Shards[i]
 	}
-	return m.validateNodes()
+	return cmp.Or(m.validateTenants(), m.validateNodes())
 }
 
 // Layout describes a new cluster.

@@ -100,6 +100,7 @@ func (m *Map) ShardsOn(id kv.NodeID) (shards []*Shard) {
 // next returns a mutable copy of m with the next version.
 func (m *Map) next() Map {
 	next := Map{System: m.System, Shards: slices.Clone(m.Shards), Nodes: slices.Clone(m.Nodes)}
+	next.Tenants = slices.Clone(m.Tenants)
 	next.System.Epoch++
 	return next
 }
@@ -107,8 +108,8 @@ func (m *Map) next() Map {
 // all visits the shards, the system shard first.
 func (m *Map) all(visit func(*Shard)) {
 	visit(&m.System)
-	for i := range m.Shards {
-		visit(&m.Shards[i])
+	for s := range m.DataShards {
+		visit(s)
 	}
 }
 

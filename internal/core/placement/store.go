@@ -16,7 +16,7 @@ import (
 
 // StoreMap writes a map into a batch, as the system shard stores it.
 func StoreMap(b engine.Batch, m Map) error {
-	for _, s := range append([]Shard{m.System}, m.Shards...) {
+	for _, s := range slices.Concat([]Shard{m.System}, m.Shards, m.Tenants) {
 		if err := b.Set(keyspace.MapKey(nil, s.ID), EncodeShard(s)); err != nil {
 			return fmt.Errorf("shard map: %w", err)
 		}
@@ -49,9 +49,12 @@ func LoadMap(r engine.Reader) (Map, error) {
 	err := eachOfSystem(r, keyspace.KindMap, func(value []byte) error {
 		s, err := DecodeShard(value)
 		found = true
-		if s.ID == kv.SystemShard {
+		switch {
+		case s.ID == kv.SystemShard:
 			m.System = s
-		} else {
+		case s.ID.IsTenant():
+			m.Tenants = append(m.Tenants, s)
+		default:
 			byStart[string(s.Range.Start)] = s
 		}
 		return err

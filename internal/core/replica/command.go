@@ -33,6 +33,7 @@ import (
 //	18 decide    as 4, with the effect of a batch of transactions (mvcc.AppendBatch)
 //	19 resolve   as 5, likewise
 //	20 follow    a change of the mode, or revisions of another cluster (follow.go)
+//	21 map       as 13, once the cluster has had a tenant
 //
 // The proposer assigns seq: with the entry's term, it identifies the request that the
 // effect answers. A kind's number never changes its meaning. An unknown one stops the
@@ -60,11 +61,15 @@ const (
 	kindDecideBatch  = 18
 	kindResolveBatch = 19
 	kindFollow       = 20
+	kindTenantMap    = 21
 )
 
 // EntryKindMax is the highest kind of entry that this release can apply. A new kind is
 // written only once all nodes have reported that they can apply it: see SetEntryKinds.
-const EntryKindMax wire.EntryKind = kindFollow
+const EntryKindMax wire.EntryKind = kindTenantMap
+
+// EntryKindTenants is the first kind of the releases that have tenants.
+const EntryKindTenants wire.EntryKind = kindTenantMap
 
 // EntryKindMap is the kind that replaces the cluster's map.
 const EntryKindMap wire.EntryKind = kindMap

@@ -91,9 +91,11 @@ func (c *Compaction) committed(_ wire.Instant, out *Output) {
 	})
 }
 
-// pending is true until everything below the floor is swept.
-func (c *Compaction) pending() bool {
-	return len(c.waiting) > 0 || c.sweep.busy || c.sweep.floor < c.state.compacted
+func (c *Compaction) pending() bool { return len(c.waiting) > 0 || c.isFreeing() }
+
+// isFreeing is true until everything below the floor is swept, and a tenant's size shows that.
+func (c *Compaction) isFreeing() bool {
+	return c.sweep.busy || c.sweep.floor < c.state.compacted || c.size.IsMeasuring()
 }
 
 // tick ends old holds, and refuses the requests that have waited for too long.

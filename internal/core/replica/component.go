@@ -94,7 +94,7 @@ func (r *Replica) connect() {
 		group: g, queue: r.queue, locks: r.locks, reads: r.reads, states: leaseStates{group: g},
 	}
 	*r.compaction = Compaction{group: g, locks: r.locks, reads: r.reads, splits: r.splits}
-	*r.alarms = Alarms{entryWaits: entryWaits{group: g}, reads: r.reads}
+	*r.alarms = Alarms{entryWaits: entryWaits{group: g}, reads: r.reads, compaction: r.compaction}
 	*r.records = records{entryWaits: entryWaits{group: g}, reads: r.reads}
 	*r.following = following{
 		entryWaits: entryWaits{group: g}, reads: r.reads, locks: r.locks, feed: r.feed,
@@ -194,6 +194,7 @@ func (r *Replica) byKind() []applier {
 		kindDecideBatch:  r.decisions.apply,
 		kindResolveBatch: r.decisions.applyResolve,
 		kindFollow:       r.following.apply,
+		kindTenantMap:    r.clusterMap.apply,
 	}
 }
 

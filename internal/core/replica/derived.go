@@ -16,6 +16,7 @@ type derivedState struct {
 func (c derivedState) load() error {
 	c.derived.Reset(c.state.desc.Range(), c.state.applied.Revision)
 	c.offered, c.countFailed = GivenCounts{}, false
+	c.invalidateSize()
 	return nil
 }
 

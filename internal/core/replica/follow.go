@@ -106,14 +106,14 @@ func (f *following) submit(now wire.Instant, from Origin, req *wire.Follow, out 
 
 // accepts reports whether a request changes the shard. It is asked again when the entry is applied.
 func (f *following) accepts(req *wire.Follow) bool {
-	isSystem := f.cfg.Shard == kv.SystemShard
+	hasKeys := f.cfg.Shard != kv.SystemShard
 	switch req.Op {
 	case wire.FollowSet:
-		return isSystem && req.Epoch == f.mode.Epoch+1
+		return f.cfg.Shard.IsSystem() && req.Epoch == f.mode.Epoch+1
 	case wire.FollowPush:
-		return !isSystem && req.Epoch > f.mode.Epoch
+		return !f.cfg.Shard.IsSystem() && req.Epoch > f.mode.Epoch
 	case wire.FollowReplay:
-		return !isSystem && f.mode.Mode.Replays() && req.Epoch == f.mode.Epoch &&
+		return hasKeys && f.mode.Mode.Replays() && req.Epoch == f.mode.Epoch &&
 			req.After == f.state.applied.Revision
 	}
 	return false

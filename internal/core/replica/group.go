@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -28,6 +29,10 @@ type group struct {
 	state   state
 	mode    modeRecord
 	derived *mvcc.Derived
+	// size is that of a tenant.
+	size mvcc.Size
+	// shared is the node's engine. cfg.Engine is the shard's view of it.
+	shared engine.Engine
 
 	// offered are the counts of the keys that a merge is about to add.
 	offered GivenCounts
@@ -90,8 +95,10 @@ func newGroup(cfg Config, id kv.ReplicaID, st state) *group {
 	if cfg.Cache == nil {
 		cfg.Cache = mvcc.NewCachePool(cfg.Bounds.Cache)
 	}
+	shared := cfg.Engine
+	cfg.Engine = mvcc.EngineOf(cfg.Shard, shared)
 	return &group{
-		cfg: cfg, id: id, state: st,
+		cfg: cfg, id: id, state: st, shared: shared,
 		log:     cfg.Logger.With("shard", cfg.Shard, "replica", uint64(id)),
 		derived: mvcc.NewDerived(cfg.Cache, cfg.Bounds.Counts),
 	}
@@ -199,6 +206,7 @@ func (g *group) writeVersions(b engine.Batch, rev kv.Revision, part mvcc.Part) e
 		return err
 	}
 	g.written += int64(len(part.Writes))
+	g.size.Add(part.Writes)
 	return nil
 }
 
@@ -325,19 +333,13 @@ func (g *group) someRecords(
 	return nil, it.Error()
 }
 
-// eachLease visits the shard's metadata about leases.
-func (g *group) eachLease(visit func(id kv.LeaseID, value []byte) error) error {
-	_, err := g.someLeases(0, math.MaxInt, visit)
-	return err
-}
-
-// someLeases is eachLease for up to count leases, from an ID on. It returns the next lease, 0 after
-// the last.
+// someLeases visits one kind of metadata about up to count leases, from an ID on. It returns the
+// next lease, 0 after the last.
 func (g *group) someLeases(
-	from kv.LeaseID, count int, visit func(id kv.LeaseID, value []byte) error,
+	kind keyspace.Kind, from kv.LeaseID, count int, visit func(id kv.LeaseID, value []byte) error,
 ) (next kv.LeaseID, err error) {
-	it, err := g.cfg.Engine.NewIter(keyspace.LeaseMetaKey(nil, g.cfg.Shard, from),
-		keyspace.LeaseMetaSpan(g.cfg.Shard).End)
+	start := binary.BigEndian.AppendUint64(keyspace.MetaKey(nil, g.cfg.Shard, kind), uint64(from))
+	it, err := g.cfg.Engine.NewIter(start, keyspace.MetaKey(nil, g.cfg.Shard, kind+1))
 	if err != nil {
 		return 0, err
 	}

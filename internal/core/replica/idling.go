@@ -59,10 +59,19 @@ func (i *Idling) canBegin(now wire.Instant) bool {
 		after = min(after, wire.Instant(i.cfg.Timing.Lease/2))
 	}
 	return after != 0 && now >= i.usedAt+after && now < i.leaseEnd() && i.canServe() &&
-		i.cfg.Shard != kv.SystemShard && !i.revisions.IsSelfSequenced() &&
+		!i.hasOracle() &&
 		i.members.isSettled() && i.followersAgree(now-after) && !i.isPending() &&
 		!i.decisions.isOld(now)
 }
+
+// hasOracle reports whether the shard's heartbeats may have to carry the default tenant's revision.
+func (i *Idling) hasOracle() bool {
+	return i.cfg.Shard == kv.SystemShard || i.revisions.IsSelfSequenced() && !i.cfg.Shard.IsTenant()
+}
+
+// close closes the revision of a shared heartbeat. That of a bundle is the default tenant's, so
+// other tenants close no more than they have applied.
+func (i *Idling) close(rev kv.Revision) { i.closed.advance(i.revisions.source.closable(rev)) }
 
 // isPending reports whether a component has something to do, now or at a later tick.
 func (i *Idling) isPending() bool { return slices.ContainsFunc(i.components, component.pending) }
@@ -206,7 +215,7 @@ func (i *Idling) Receive(now wire.Instant, from kv.NodeID, h *wire.Heartbeat) bo
 	}
 	i.on = true
 	i.leaderLease.promise(now, i.cfg.Timing.Lease)
-	i.closed.advance(h.Closed)
+	i.close(h.Closed)
 	return true
 }
 

@@ -48,7 +48,7 @@ func (i *Idling) Acked(node kv.NodeID, stamp wire.Instant) {
 // heartbeat to a follower, and closed the revision that the heartbeats have closed.
 func (i *Idling) Resume(tickedAt, heardAt wire.Instant, closed kv.Revision) {
 	i.tickedAt = tickedAt
-	i.closed.advance(closed)
+	i.close(closed)
 	if i.role.leader {
 		i.members.now = tickedAt
 		return

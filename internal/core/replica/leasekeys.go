@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -145,7 +146,7 @@ func (l *leaseIndex) keysResponse(ask *keysRequest, keysMax int) *wire.Response 
 // be merged into this one between the last two steps.
 func (l *leaseIndex) nextResponse(from kv.LeaseID) *wire.Response {
 	var id kv.LeaseID
-	_, err := l.someLeases(from, 1, func(first kv.LeaseID, _ []byte) error {
+	_, err := l.someLeases(keyspace.KindLease, from, 1, func(first kv.LeaseID, _ []byte) error {
 		id = first
 		return nil
 	})

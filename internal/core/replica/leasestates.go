@@ -103,7 +103,7 @@ func (s *leaseStates) trim() {
 func (s *leaseStates) copyTo(
 	b engine.Batch, shard kv.ShardID, from kv.LeaseID, count int,
 ) (next kv.LeaseID, err error) {
-	return s.someLeases(from, count, func(id kv.LeaseID, value []byte) error {
+	return s.someLeases(keyspace.KindLease, from, count, func(id kv.LeaseID, value []byte) error {
 		return b.Set(keyspace.LeaseMetaKey(nil, shard, id), value)
 	})
 }
@@ -113,7 +113,8 @@ func (s *leaseStates) copyTo(
 func (s *leaseStates) move(
 	b engine.Batch, from kv.LeaseID, count int,
 ) (next kv.LeaseID, err error) {
-	return s.of(s.reshaping.recordsIn).someLeases(from, count, func(id kv.LeaseID, _ []byte) error {
+	merged := s.of(s.reshaping.recordsIn)
+	return merged.someLeases(keyspace.KindLease, from, count, func(id kv.LeaseID, _ []byte) error {
 		state, _ := s.get(id)
 		return s.set(b, id, state)
 	})

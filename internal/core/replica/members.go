@@ -255,12 +255,12 @@ func (m *Members) transferToPreferred(now wire.Instant) {
 func (m *Members) isNewLeader() bool { return m.ticks < 5*m.cfg.Timing.ElectionTicks }
 
 // transferIfReady transfers the leadership to a voter that has caught up, and counted its keys.
-// For the system shard it sets wantsTransfer instead, because the oracle must stop first.
+// For a system shard it sets wantsTransfer instead, because the control plane prepares first.
 func (m *Members) transferIfReady(now wire.Instant, to placement.Replica) {
 	switch {
 	case !m.caughtUp(now, to.ID) || m.backlogs[to.ID].Counting:
 		m.wantsTransfer = false
-	case m.cfg.Shard == kv.SystemShard:
+	case m.cfg.Shard.IsSystem():
 		m.wantsTransfer = true
 	default:
 		m.transfer(to)

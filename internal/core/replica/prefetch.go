@@ -12,6 +12,7 @@ func (r *Replica) AddPrefetch(req *wire.Request, u *mvcc.PrefetchSet) {
 	own := r.state.desc.Range()
 	switch {
 	case r.role.installing > 0 || r.IsEmpty() || r.state.desc.HasGiven() || u.IsFull():
+	case r.cfg.Shard.IsTenant(): // the set is read from the shared engine
 	case req.Txn != nil && r.role.leader:
 		u.AddTxn(r.derived, req.Txn, own)
 	case req.Range != nil && own.Contains(req.Range.Start):

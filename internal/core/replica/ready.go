@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
@@ -172,9 +173,9 @@ func (r *Replica) waitsFor(e *raftpb.Entry) bool {
 
 func (r *Replica) applyOne(e *raftpb.Entry, out *Output) {
 	if out.Batch == nil {
-		out.Batch = r.cfg.Engine.NewBatch()
+		out.Batch = r.shared.NewBatch()
 	}
-	if err := r.applyEntry(out.Batch, e); err != nil {
+	if err := r.applyEntry(mvcc.BatchOf(r.cfg.Shard, out.Batch), e); err != nil {
 		r.broken(e.GetIndex(), "entry of term %d: %v", e.GetTerm(), err)
 	}
 	r.state.applied.Index, r.state.applied.Term = e.GetIndex(), e.GetTerm()

@@ -18,8 +18,12 @@ import (
 // that it leads, and has not given its keys to another shard. After it returns true,
 // the replica must not be used.
 func (r *Replica) Retire(out *Output) bool {
-	if r.role.leader && !r.state.desc.HasGiven() ||
-		r.role.installing > 0 || len(r.outbox.saves) > 0 {
+	return (!r.role.leader || r.state.desc.HasGiven()) && r.RetireAny(out)
+}
+
+// RetireAny is Retire for a shard that no longer exists, so it ends a leader too.
+func (r *Replica) RetireAny(out *Output) bool {
+	if r.role.installing > 0 || len(r.outbox.saves) > 0 {
 		return false
 	}
 	r.snapshots.dropReceived()
@@ -217,7 +221,8 @@ func deleteState(e engine.Engine, desc *placement.Descriptor, keys kv.Range) err
 		return fmt.Errorf("shard %v: delete: %w", shard, err)
 	}
 	if shard != kv.SystemShard && !keys.Empty() {
-		reclaimAll(e, keyspace.VersionSpan(keys))
+		reclaimAll(e, keyspace.StoredVersionSpan(shard, keys))
+		reclaimAll(e, keyspace.HistorySpan(shard, 0, 0))
 	}
 	return nil
 }

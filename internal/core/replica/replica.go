@@ -51,7 +51,7 @@ type Replica struct {
 	mergeSource *MergeSource
 	mergeTarget *MergeTarget
 
-	// Only the system shard uses these.
+	// Only system shards use these.
 	oracleMark   *OracleMark
 	leaseRecords *LeaseRecords
 	alarms       *Alarms

@@ -117,11 +117,14 @@ func Keys(e engine.Reader, shard kv.ShardID) (kv.Range, bool, error) {
 // Overlapping returns another shard that has keys of a shard in an engine, 0 for none. Other
 // goroutines may delete shards meanwhile, so it reads them all at one moment.
 func Overlapping(live engine.Engine, desc *placement.Descriptor) (kv.ShardID, error) {
+	if desc.Shard.IsSystem() {
+		return 0, nil
+	}
 	e := live.NewSnapshot()
 	defer func() { _ = e.Close() }()
 	list, err := placement.DescribedOver(e, desc.Range())
 	for _, shard := range list {
-		if shard == desc.Shard || shard == kv.SystemShard || desc.Shard == kv.SystemShard {
+		if shard == desc.Shard || shard.IsSystem() {
 			continue
 		}
 		keys, ok, err := Keys(e, shard)

@@ -6,11 +6,12 @@ import (
 	"errors"
 	"fmt"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // A replica that lagged while its shard was split may continue from a snapshot, or be
@@ -62,7 +63,7 @@ func (r *Replica) NoteMissed(later *placement.Descriptor) error {
 			return nil
 		}
 	}
-	if r.IsEmpty() || r.cfg.Shard == kv.SystemShard {
+	if r.IsEmpty() || r.cfg.Shard.IsSystem() {
 		return nil
 	}
 	e, shard := r.cfg.Engine, r.cfg.Shard
@@ -100,13 +101,8 @@ func HasMissed(e engine.Reader, shard kv.ShardID, id kv.ReplicaID, key []byte) (
 // if this node had one before: a deleted replica's votes are lost, so it must not vote
 // again.
 func CreateMissed(cfg Config, id kv.ReplicaID, start []byte) (*Replica, error) {
-	for _, key := range [][]byte{
-		keyspace.NodeShardKey(keyspace.KindRemoved, cfg.Shard),
-		keyspace.MetaKey(nil, cfg.Shard, keyspace.KindDescriptor),
-	} {
-		if _, err := cfg.Engine.Get(key); !errors.Is(err, engine.ErrNotFound) {
-			return nil, err
-		}
+	if had, err := hasHad(cfg.Engine, cfg.Shard); had || err != nil {
+		return nil, err
 	}
 	desc := placement.Descriptor{Shard: cfg.Shard, Start: start, End: start, NextReplica: id + 1}
 	desc.Replicas = []placement.Replica{{ID: id, Node: cfg.Node, Incarnation: cfg.Incarnation}}
@@ -125,6 +121,18 @@ func CreateMissed(cfg Config, id kv.ReplicaID, start []byte) (*Replica, error) {
 		return nil, fmt.Errorf("shard %v: create a replica: %w", cfg.Shard, err)
 	}
 	return createEmpty(cfg, id, &raftpb.HardState{})
+}
+
+// hasHad reports whether an engine has a replica of a shard, or has deleted one.
+func hasHad(e engine.Reader, shard kv.ShardID) (bool, error) {
+	_, err := e.Get(keyspace.NodeShardKey(keyspace.KindRemoved, shard))
+	if errors.Is(err, engine.ErrNotFound) {
+		_, err = e.Get(keyspace.MetaKey(nil, shard, keyspace.KindDescriptor))
+	}
+	if errors.Is(err, engine.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // createEmpty creates a replica without state, except for its hard state (term and

@@ -44,7 +44,7 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 	case req.Map != nil:
 		r.clusterMap.submit(now, from, req.Map, out)
 	case req.Txn != nil:
-		r.queue.submit(now, from, req.Txn, out)
+		r.submitTxn(now, from, req.Txn, out)
 	case req.Oracle != nil:
 		r.queue.submitBump(now, from, req.Oracle.BumpTo, out)
 	case req.MultiRead != nil:

@@ -44,8 +44,8 @@ func (c *Compaction) sweepLimit() kv.Revision {
 	return limit
 }
 
-// Sweep deletes some of the compacted versions. It may hold about windowBytes of memory until
-// the next call. It reports whether there was anything to do.
+// Sweep deletes some of the compacted versions, and then measures a tenant. It may hold about
+// windowBytes of memory until the next call. It reports whether there was anything to do.
 func (c *Compaction) Sweep(windowBytes int) bool {
 	s := &c.sweep
 	if c.role.installing > 0 || c.state.desc.Split != nil || c.splits.cleaning.on ||
@@ -54,6 +54,8 @@ func (c *Compaction) Sweep(windowBytes int) bool {
 	}
 	limit := c.sweepLimit()
 	switch {
+	case !s.busy && c.measureSize():
+		return true
 	case s.busy && limit < s.floor, !s.busy && limit <= s.floor:
 		return false
 	case !s.busy:
@@ -82,6 +84,7 @@ func (c *Compaction) Sweep(windowBytes int) bool {
 			s.since = s.floor
 		}
 		c.reclaim()
+		c.invalidateSize()
 	}
 	return true
 }

@@ -17,7 +17,9 @@ import (
 // Alarms has the cluster's alarms, in the system shard.
 type Alarms struct {
 	entryWaits
-	reads *reads
+	reads      *reads
+	compaction *Compaction
+	quotaBytes int64
 	// applied has the alarms as of the last applied entry.
 	applied keyspace.Alarms
 }
@@ -53,7 +55,7 @@ func (a *Alarms) submit(now wire.Instant, from Origin, req *wire.Alarm, out *Out
 		err = req.Alarm.Check()
 	}
 	switch {
-	case a.cfg.Shard != kv.SystemShard:
+	case !a.cfg.Shard.IsSystem():
 		a.fail(from, kv.Invalid("alarms: shard %v does not keep them", a.cfg.Shard), out)
 	case err != nil:
 		a.fail(from, err, out)

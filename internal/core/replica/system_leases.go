@@ -3,11 +3,13 @@ package replica
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
+
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // LeaseChange is a lease's new record, nil if the lease has ended.
@@ -45,7 +47,8 @@ func (l *LeaseRecords) Batch() uint64 { return l.batch }
 
 // Visit visits the applied records, ordered by ID.
 func (l *LeaseRecords) Visit(visit func(kv.LeaseID, *keyspace.LeaseRecord)) error {
-	return l.eachLease(parsing(visit))
+	_, err := l.someLeases(keyspace.LeaseRecordKind(l.cfg.Shard), 0, math.MaxInt, parsing(visit))
+	return err
 }
 
 // VisitParts is Visit from a lease on, for some parts that take a few milliseconds each. It
@@ -53,7 +56,8 @@ func (l *LeaseRecords) Visit(visit func(kv.LeaseID, *keyspace.LeaseRecord)) erro
 func (l *LeaseRecords) VisitParts(
 	from kv.LeaseID, parts int, visit func(kv.LeaseID, *keyspace.LeaseRecord),
 ) (next kv.LeaseID, err error) {
-	return l.someLeases(from, parts*max(1, l.cfg.Bounds.PartKeysMax/4), parsing(visit))
+	count := parts * max(1, l.cfg.Bounds.PartKeysMax/4)
+	return l.someLeases(keyspace.LeaseRecordKind(l.cfg.Shard), from, count, parsing(visit))
 }
 
 func parsing(visit func(kv.LeaseID, *keyspace.LeaseRecord)) func(kv.LeaseID, []byte) error {
@@ -110,7 +114,7 @@ func decodeLeases(body []byte, visit func(id kv.LeaseID, record []byte) error) (
 
 func (l *LeaseRecords) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 	batch, err := decodeLeases(body, func(id kv.LeaseID, record []byte) error {
-		key := keyspace.LeaseMetaKey(nil, l.cfg.Shard, id)
+		key := keyspace.LeaseRecordKey(nil, l.cfg.Shard, id)
 		if len(record) == 0 {
 			return b.Delete(key)
 		}

@@ -108,6 +108,14 @@ func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Ou
 		min(c.entryKinds, c.commonKinds()) < kindMerge:
 		c.fail(from, kv.Because(kv.ErrNotReady, "shards can be merged once all nodes are "+
 			"connected, and have a version of Miruvor that can do it"), out)
+	case next.System.LastTenant < c.stored.System.LastTenant:
+		c.fail(from, kv.Invalid("a version of Miruvor without tenants can't change the map"), out)
+	case next.System.LastTenant > c.stored.System.LastTenant && c.mode.Mode != wire.ModePrimary:
+		c.fail(from, kv.Invalid("no tenant is added while the cluster follows or is fenced"), out)
+	case next.System.LastTenant != 0 && c.stored.System.LastTenant == 0 &&
+		min(c.entryKinds, c.commonKinds()) < kindTenantMap:
+		c.fail(from, kv.Because(kv.ErrNotReady, "the first tenant can be added once all nodes "+
+			"are connected, and have a version of Miruvor with tenants"), out)
 	case len(c.waiting) >= mapWaitsMax:
 		c.fail(from, kv.ErrTooManyRequests, out)
 	default:
@@ -115,8 +123,12 @@ func (c *ClusterMap) replace(now wire.Instant, from Origin, data []byte, out *Ou
 			next.System.Kinds = kinds
 			data = next.Encode()
 		}
+		kind := byte(kindMap)
+		if next.System.LastTenant != 0 {
+			kind = kindTenantMap
+		}
 		c.propose(now, from, func(seq uint64) []byte {
-			return append(binary.AppendUvarint([]byte{kindMap}, seq), data...)
+			return append(binary.AppendUvarint([]byte{kind}, seq), data...)
 		}, out)
 	}
 }

@@ -4,11 +4,12 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // records has the records of the cluster, in the system shard, and the requests to replace
@@ -40,7 +41,7 @@ func (s *records) load() error {
 func (s *records) submit(now wire.Instant, from Origin, req *wire.RecordRequest, out *Output) {
 	r := s.stored[req.Name]
 	switch {
-	case s.cfg.Shard != kv.SystemShard:
+	case !s.cfg.Shard.IsSystem():
 		s.fail(from, kv.Invalid("record: shard %v has none", s.cfg.Shard), out)
 	case len(req.Data) > kv.RecordBytesMax:
 		s.fail(from, kv.ErrTooLarge, out)
@@ -80,7 +81,8 @@ func (s *records) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 	if s.stored[req.Name].Version == req.Version {
 		r := kv.Record{Version: e.GetIndex(), Data: req.Data}
 		s.stored[req.Name] = r
-		err = b.Set(keyspace.RecordKey(nil, req.Name), keyspace.AppendRecord(nil, r))
+		key := keyspace.MetaKey(nil, s.cfg.Shard, keyspace.KindRecord, byte(req.Name))
+		err = b.Set(key, keyspace.AppendRecord(nil, r))
 		resp = recordResponse(kv.Record{Version: r.Version})
 	}
 	s.respond(e, seq, resp)

@@ -170,9 +170,9 @@ func (c *Client) FormerNode(shard kv.ShardID) kv.NodeID {
 // updateRoutes adapts the routes to a new map.
 func (c *Client) updateRoutes(before *placement.Map) {
 	c.moved(&before.System, &c.shards.System)
-	for i := range before.Shards {
-		if s := c.Shard(before.Shards[i].ID); s != nil {
-			c.moved(&before.Shards[i], s)
+	for old := range before.DataShards {
+		if s := c.Shard(old.ID); s != nil {
+			c.moved(old, s)
 		}
 	}
 	for shard, former := range c.routes.former {

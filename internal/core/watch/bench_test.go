@@ -30,7 +30,7 @@ func newBench(b testing.TB, watches int, keys func(i int) kv.Range) *bench {
 	e.hub = New(Config{Node: 1, Map: &m, Limits: kv.DefaultLimits, Bounds: DefaultBounds()})
 	for i := range watches {
 		id := StreamID(i + 1)
-		e.hub.Open(id)
+		e.hub.Open(id, kv.DefaultTenant)
 		e.hub.Add(e.now, id, 1, kv.WatchRequest{Range: keys(i)})
 	}
 	e.pass()

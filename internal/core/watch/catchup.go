@@ -63,7 +63,7 @@ type catchUps struct {
 // enqueue adds an unsynced watch to a queued catch-up, and returns that.
 func (h *Hub) enqueue(w *watch) *catchUp {
 	all, lag := &h.catchUps, uint64(w.syncedAt-w.from())
-	k := class{h.spanOf(w.req.Range), w.req.PrevKV, (bits.Len64(lag/nearRevisions) + 1) / 2}
+	k := class{w.span(), w.req.PrevKV, (bits.Len64(lag/nearRevisions) + 1) / 2}
 	c := all.open[k]
 	if c == nil || len(c.queued) >= h.cfg.Bounds.PassWatchesMax || c.rangeBytes >= rangeBytesMax {
 		c = &catchUp{class: k, since: h.now, splitBytes: h.cfg.Bounds.QueueBytesMax}
@@ -146,10 +146,11 @@ func (h *Hub) startCatchUps() (again bool) {
 			case w.state == ended:
 			case !h.hasRoom(w.stream):
 				h.pause(w)
-			case h.spanOf(w.req.Range) != c.class.shards: // the shard map has changed
+			case w.span() != c.class.shards: // the shard map has changed
 				h.enqueue(w)
 				again = true
 			default:
+				c.tenant = w.stream.tenant
 				c.add(w)
 				w.received, c.target = 0, max(c.target, w.target())
 			}
@@ -195,7 +196,7 @@ func (c *catchUp) take(after kv.Revision, events []kv.Event) {
 	c.since = h.now
 	bytes := 0
 	for i := range events {
-		if events[i].KV.ModRevision <= h.revisions.floor {
+		if events[i].KV.ModRevision <= c.tenant.floor {
 			events[i].Prev = nil // it is compacted, but a replica that lags may still have it
 		}
 		bytes += eventSize(&events[i])

@@ -65,7 +65,7 @@ func newLongHistory(t *testing.T) *longHistory {
 		l.keys = append(l.keys, fmt.Appendf(nil, "k%03d", i))
 	}
 	l.rev += historyEntries
-	l.hub.Open(1)
+	l.hub.Open(1, kv.DefaultTenant)
 	return l
 }
 
@@ -221,7 +221,7 @@ func TestMassResumption(t *testing.T) {
 	for _, keys := range []int{1, historyKeys} {
 		l := newLongHistory(t)
 		for i := range watches {
-			l.hub.Open(StreamID(2 + i))
+			l.hub.Open(StreamID(2+i), kv.DefaultTenant)
 			l.hub.Add(l.now, StreamID(2+i), kv.WatchID(1+i), kv.WatchRequest{
 				Range: kv.PointRange(l.keys[i%keys]), From: kv.Revision(2 + i%50*historyKeys),
 			})

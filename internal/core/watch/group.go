@@ -25,22 +25,24 @@ type group struct {
 }
 
 // newGroup registers a group that has not started to read.
-func (h *Hub) newGroup(shards shardSpan, pos kv.Revision) *group {
-	g := &group{reader: reader{pos: pos}, shards: shards, floor: pos}
+func (h *Hub) newGroup(t *tenant, shards shardSpan, pos kv.Revision) *group {
+	g := &group{reader: reader{tenant: t, pos: pos}, shards: shards, floor: pos}
 	h.groups.byShards[shards], h.groups.list = g, append(h.groups.list, g)
+	t.groups = append(t.groups, g)
 	return g
 }
 
 // join makes a watch synced. The watch has all events up to and including at, an allocated
 // revision. join returns false if its group is too far ahead, or its stream has no room.
 func (h *Hub) join(w *watch, at kv.Revision) bool {
-	shards := h.spanOf(w.req.Range)
+	shards := w.span()
 	g := h.groups.byShards[shards]
 	if g == nil {
-		if len(h.groups.list) == 0 {
-			h.revisions.checkedAt = h.now // the watch has just got the current revision
+		t := w.stream.tenant
+		if len(t.groups) == 0 {
+			t.checkedAt = h.now // the watch has just got the current revision
 		}
-		g = h.newGroup(shards, at)
+		g = h.newGroup(t, shards, at)
 		g.keys, g.prevKV = w.req.Range, w.req.PrevKV
 		g.start(h, g)
 	}
@@ -120,5 +122,7 @@ func (g *group) skipTo(rev kv.Revision) {
 func (g *group) end() {
 	all := &g.hub.groups
 	delete(all.byShards, g.shards)
-	all.list = slices.DeleteFunc(all.list, func(o *group) bool { return o == g })
+	isThis := func(o *group) bool { return o == g }
+	all.list = slices.DeleteFunc(all.list, isThis)
+	g.tenant.groups = slices.DeleteFunc(g.tenant.groups, isThis)
 }

@@ -15,13 +15,13 @@ type StreamID uint64
 
 // Hub runs the watches of a node. See the package documentation.
 type Hub struct {
-	cfg       Config
-	now       wire.Instant
-	streams   map[StreamID]*stream
-	groups    groups
-	catchUps  catchUps
-	revisions revisionSource
-	rpc       *shardrpc.Client
+	cfg      Config
+	now      wire.Instant
+	streams  map[StreamID]*stream
+	groups   groups
+	catchUps catchUps
+	tenants  tenants
+	rpc      *shardrpc.Client
 	// awaitingProgress are the streams with progress requests that are not answered.
 	awaitingProgress []*stream
 	// ended are the streams that are closed, and still have watches.
@@ -89,6 +89,7 @@ func New(cfg Config) *Hub {
 	h := &Hub{
 		cfg: cfg, streams: map[StreamID]*stream{},
 		groups:   groups{byShards: map[shardSpan]*group{}},
+		tenants:  tenants{byID: map[kv.ShardID]*tenant{}},
 		catchUps: catchUps{open: map[class]*catchUp{}},
 	}
 	h.rpc = shardrpc.New(shardrpc.Config{
@@ -111,7 +112,7 @@ func (h *Hub) Process(now wire.Instant) Effects {
 		h.effects.Unfinished = true
 	}
 	h.resume()
-	h.askOracle()
+	h.askOracles()
 	eff := h.effects
 	eff.WakeAt = h.catchUps.wakeAt(now, h.rpc.SoonAt())
 	h.effects = Effects{Deliveries: h.spare}
@@ -130,12 +131,12 @@ func (h *Hub) Reuse(eff Effects) {
 	}
 }
 
-// Open begins a stream. It reports false if there are too many.
-func (h *Hub) Open(id StreamID) bool {
+// Open begins a stream of a tenant. It reports false if there are too many.
+func (h *Hub) Open(id StreamID, of kv.ShardID) bool {
 	if len(h.streams) >= h.cfg.Bounds.StreamsMax {
 		return false
 	}
-	h.streams[id] = &stream{id: id, watches: map[kv.WatchID]*watch{}}
+	h.streams[id] = &stream{id: id, tenant: h.tenant(of), watches: map[kv.WatchID]*watch{}}
 	return true
 }
 
@@ -268,8 +269,11 @@ func (h *Hub) Unreachable(now wire.Instant, node kv.NodeID) {
 func (h *Hub) Tick(now wire.Instant) {
 	h.now = now
 	h.rpc.Tick(now)
-	if len(h.groups.list) > 0 && now-h.revisions.checkedAt > checkEvery {
-		h.revisions.checkGroups = true
+	for _, g := range h.groups.list {
+		if t := g.tenant; now-t.checkedAt > checkEvery {
+			t.checkGroups = true
+			h.tenants.needs(t)
+		}
 	}
 	for _, r := range h.readers() {
 		r.ask()

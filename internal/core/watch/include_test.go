@@ -23,7 +23,7 @@ func TestIncludedKeysHaveNoPast(t *testing.T) {
 	const last kv.Revision = 110
 	now := wire.Instant(time.Hour)
 	h := New(Config{Node: 1, Map: &m, Limits: kv.DefaultLimits, Bounds: DefaultBounds()})
-	h.Open(1)
+	h.Open(1, kv.DefaultTenant)
 	var told []kv.Revision
 	// serve answers all requests, polls with three revisions at a time. The odd
 	// revisions wrote b, the others a.

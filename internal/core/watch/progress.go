@@ -22,7 +22,8 @@ func (h *Hub) awaitProgress(s *stream) {
 		h.awaitingProgress = append(h.awaitingProgress, s)
 	}
 	s.progress = append(s.progress, p)
-	h.revisions.waiting.progresses = append(h.revisions.waiting.progresses, p)
+	s.tenant.waiting.progresses = append(s.tenant.waiting.progresses, p)
+	h.tenants.needs(s.tenant)
 }
 
 // startProgress makes the readers of the watches advance to current.

@@ -77,7 +77,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		Node: kv.NodeID(1 + rng.IntN(4)), Map: w.shards(), Limits: kv.DefaultLimits, Bounds: b,
 	})
 	for id := range StreamID(3) {
-		w.hub.Open(id + 1)
+		w.hub.Open(id+1, kv.DefaultTenant)
 	}
 	return w
 }
@@ -320,7 +320,7 @@ func (w *world) complete(id [2]uint64, e *expected, upTo kv.Revision) {
 func (w *world) replaceUnread() {
 	w.hub.Close(w.now, w.unread)
 	w.unread = max(w.unread, 3) + 1
-	w.hub.Open(w.unread)
+	w.hub.Open(w.unread, kv.DefaultTenant)
 	for id := range kv.WatchID(10) {
 		req := kv.WatchRequest{Range: kv.PointRange(w.key()), PrevKV: id%3 == 0}
 		w.hub.Add(w.now, w.unread, id+1, req)

@@ -11,6 +11,7 @@ import (
 // reader polls one or more shards for a set of watches, and merges their events by revision.
 type reader struct {
 	hub     *Hub
+	tenant  *tenant
 	owner   owner
 	cursors []*shardCursor
 	closed  bool
@@ -98,7 +99,7 @@ func (p *pollers) giveBack(number uint64) { p.free = append(p.free, number) }
 // start begins to read r.keys after r.pos.
 func (r *reader) start(h *Hub, o owner) {
 	r.hub, r.owner = h, o
-	for _, s := range h.rpc.Map().Overlapping(r.keys) {
+	for _, s := range r.tenant.shards.Overlapping(r.keys) {
 		r.cursors = append(r.cursors, &shardCursor{
 			shard: s.ID, keys: s.Range, number: h.pollers.take(), upTo: r.pos,
 		})

@@ -29,7 +29,7 @@ func newCatchingUp(t *testing.T, shards int) (h *Hub, polls []*wire.Request) {
 		t.Fatal(err)
 	}
 	h = New(Config{Node: 1, Map: &m, Limits: kv.DefaultLimits, Bounds: DefaultBounds()})
-	h.Open(1)
+	h.Open(1, kv.DefaultTenant)
 	h.Add(1, 1, 1, kv.WatchRequest{From: 2})
 	h.Receive(1, 1, &wire.Response{
 		ID: h.Process(1).Sends[0].Request.ID, Oracle: &wire.OracleResponse{Base: 1000},

@@ -22,7 +22,7 @@ func TestReplayOutlivesRecent(t *testing.T) {
 	b.RecentBytesMax = 10 * (eventBytes + 3)
 	now := wire.Instant(time.Hour)
 	h := New(Config{Node: 1, Map: &m, Limits: kv.DefaultLimits, Bounds: b})
-	h.Open(1)
+	h.Open(1, kv.DefaultTenant)
 	h.Add(now, 1, 1, kv.WatchRequest{})
 	sends := h.Process(now).Sends
 	answer := func(resp wire.Response) Effects {

@@ -1,14 +1,33 @@
 package watch
 
 import (
+	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// revisionSource requests the current revision from the oracle, with one request at a
+// tenants are those that have had a stream, the default one included.
+type tenants struct {
+	byID map[kv.ShardID]*tenant
+	// due may have to ask for their revision.
+	due []*tenant
+}
+
+func (all *tenants) needs(t *tenant) {
+	if !t.due {
+		t.due, all.due = true, append(all.due, t)
+	}
+}
+
+// tenant requests a tenant's current revision from its oracle, with one request at a
 // time for all that need it.
-type revisionSource struct {
+type tenant struct {
+	id kv.ShardID
+	// shards is its view of the shard map.
+	shards *placement.Map
+	groups []*group
+	due    bool
 	// waiting are served by the next request, asked by the one in progress.
 	waiting, asked revisionWaiters
 	call           shardrpc.Call
@@ -27,39 +46,55 @@ type revisionWaiters struct {
 
 func (q *revisionWaiters) empty() bool { return len(q.watches)+len(q.progresses) == 0 }
 
+// tenant returns the state of a tenant, which it creates if there is none.
+func (h *Hub) tenant(id kv.ShardID) *tenant {
+	t := h.tenants.byID[id]
+	if t == nil {
+		t = &tenant{id: id, shards: h.rpc.Map().Of(id)}
+		t.call.Done = func(now wire.Instant, resp *wire.Response) { h.receiveOracle(now, t, resp) }
+		h.tenants.byID[id] = t
+	}
+	return t
+}
+
 // awaitRevision makes a watch wait for a revision that is current after this call.
 func (h *Hub) awaitRevision(w *watch) {
 	w.state = unsynced
-	h.revisions.waiting.watches = append(h.revisions.waiting.watches, w)
+	t := w.stream.tenant
+	t.waiting.watches = append(t.waiting.watches, w)
+	h.tenants.needs(t)
 }
 
-// askOracle sends a request if the current revision is needed.
-func (h *Hub) askOracle() {
-	o := &h.revisions
-	if o.call.Pending() || o.waiting.empty() && !o.checkGroups {
-		return
+// askOracles sends a request for each tenant whose current revision is needed.
+func (h *Hub) askOracles() {
+	for _, o := range h.tenants.due {
+		if o.due = false; o.call.Pending() || o.waiting.empty() && !o.checkGroups {
+			continue
+		}
+		o.asked, o.waiting = o.waiting, revisionWaiters{}
+		o.call.Shard, o.call.Policy = o.shards.Oracle(), shardrpc.Policy{Timeout: oracleTimeout}
+		o.call.Request = wire.Request{Oracle: &wire.OracleRequest{}}
+		h.rpc.Do(h.now, &o.call)
 	}
-	o.asked, o.waiting = o.waiting, revisionWaiters{}
-	o.call.Shard, o.call.Policy = h.rpc.Map().Oracle(), shardrpc.Policy{Timeout: oracleTimeout}
-	o.call.Request, o.call.Done = wire.Request{Oracle: &wire.OracleRequest{}}, h.receiveOracle
-	h.rpc.Do(h.now, &o.call)
+	h.tenants.due = h.tenants.due[:0]
 }
 
 // receiveOracle handles the response.
-func (h *Hub) receiveOracle(now wire.Instant, resp *wire.Response) {
-	o := &h.revisions
+func (h *Hub) receiveOracle(now wire.Instant, o *tenant, resp *wire.Response) {
 	if resp.Oracle == nil {
-		o.call.Shard = h.rpc.Map().Oracle()
-		h.rpc.Retry(now, &o.call)
+		if o.call.Shard = o.shards.Oracle(); !h.rpc.Map().HasRemoved(o.id) {
+			h.rpc.Retry(now, &o.call)
+		}
 		return
 	}
+	h.tenants.needs(o)
 	asked := o.asked
 	o.asked = revisionWaiters{}
 	o.floor = resp.Oracle.Compacted
 	current := resp.Oracle.Base - 1
 	if o.checkGroups {
 		o.checkGroups, o.checkedAt = false, h.now
-		for _, g := range h.groups.list {
+		for _, g := range o.groups {
 			g.advanceTo(current)
 		}
 	}
@@ -82,8 +117,8 @@ func (h *Hub) start(w *watch, current kv.Revision) {
 	case !w.begun && w.req.From == 0:
 		w.pos = current
 		h.reportBegun(w.stream.id, w.id, nil)
-	case w.pos+1 < h.revisions.floor:
-		h.endCompacted(w, h.revisions.floor)
+	case w.pos+1 < w.stream.tenant.floor:
+		h.endCompacted(w, w.stream.tenant.floor)
 		return
 	}
 	isNew := !w.begun
@@ -102,8 +137,8 @@ func (h *Hub) start(w *watch, current kv.Revision) {
 // hasRecent reports whether a watch lacks only a few of its group's recent events. Under a write
 // load, most new watches do.
 func (h *Hub) hasRecent(w *watch) bool {
-	g := h.groups.byShards[h.spanOf(w.req.Range)]
+	g := h.groups.byShards[w.span()]
 	// Events at the compacted revision have no previous values, but the group's may.
 	return g != nil && g.includes(w.req.Range, w.req.PrevKV) &&
-		w.pos >= max(g.floor, h.revisions.floor) && len(g.recentAfter(w.pos)) <= replayMax
+		w.pos >= max(g.floor, w.stream.tenant.floor) && len(g.recentAfter(w.pos)) <= replayMax
 }

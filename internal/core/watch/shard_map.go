@@ -2,6 +2,7 @@ package watch
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"sort"
 
@@ -20,9 +21,9 @@ func (h *Hub) UpdateMap(now wire.Instant, m *placement.Map) {
 // shardSpan identifies adjacent shards.
 type shardSpan struct{ first, last kv.ShardID }
 
-// spanOf returns the shards that hold a range, which is not empty.
-func (h *Hub) spanOf(r kv.Range) shardSpan {
-	shards := h.rpc.Map().Shards
+// span returns the shards that hold the watch's range, which is not empty.
+func (w *watch) span() shardSpan {
+	shards, r := w.stream.tenant.shards.Shards, w.req.Range
 	first := sort.Search(len(shards)-1, func(i int) bool {
 		return bytes.Compare(shards[i].Range.End, r.Start) > 0
 	})
@@ -36,6 +37,8 @@ func (h *Hub) spanOf(r kv.Range) shardSpan {
 // positions, so they miss no event and get none twice.
 func (h *Hub) mapChanged(now wire.Instant, m *placement.Map) {
 	h.now, h.effects.Map = now, m
+	h.tenant(kv.DefaultTenant).shards = m // the others keep their one shard
+	maps.DeleteFunc(h.tenants.byID, func(id kv.ShardID, _ *tenant) bool { return m.HasRemoved(id) })
 	old := slices.DeleteFunc(h.readers(), func(r *reader) bool { return !r.outdated() })
 	for _, r := range old {
 		r.close()
@@ -59,10 +62,10 @@ func (h *Hub) mapChanged(now wire.Instant, m *placement.Map) {
 // regroup moves a synced watch from a closed reader to its new group. That group has not started:
 // one of its shards has changed, and all readers of that shard were closed.
 func (h *Hub) regroup(w *watch, old *reader) {
-	shards := h.spanOf(w.req.Range)
+	shards := w.span()
 	g := h.groups.byShards[shards]
 	if g == nil {
-		g = h.newGroup(shards, old.pos)
+		g = h.newGroup(old.tenant, shards, old.pos)
 	}
 	g.pos, g.target = min(g.pos, old.pos), max(g.target, old.target)
 	g.add(w)
@@ -71,7 +74,7 @@ func (h *Hub) regroup(w *watch, old *reader) {
 // outdated reports whether the range of a shard has changed since the reader began. The
 // shard refuses requests for keys that it no longer has.
 func (r *reader) outdated() bool {
-	return slices.ContainsFunc(r.cursors, func(c *shardCursor) bool {
+	return !r.tenant.id.IsTenant() && slices.ContainsFunc(r.cursors, func(c *shardCursor) bool {
 		s := r.hub.rpc.Shard(c.shard)
 		return s == nil || !s.Range.ContainsRange(c.keys) || !c.keys.ContainsRange(s.Range)
 	})

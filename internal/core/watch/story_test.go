@@ -43,7 +43,7 @@ var commands = map[string]func(*story){
 	// hub [node=1] nodes=3 [split=(g,p)] [queue=N] [catchups=N] [recent=N] [pending=N]
 	// [pass=N]
 	"hub":  (*story).build,
-	"open": func(s *story) { s.sayf("open: %v", s.hub.Open(s.stream())) },
+	"open": func(s *story) { s.sayf("open: %v", s.hub.Open(s.stream(), kv.DefaultTenant)) },
 	// add 1 a [c] [from=5] [prev] [no-put] [no-delete]   (a c is a range, lines below)
 	"add": (*story).add,
 	"remove": func(s *story) {

@@ -4,6 +4,7 @@ import "github.com/miruvor/miruvor/internal/kv"
 
 // stream is a client's watches, whose events share a queue.
 type stream struct {
+	tenant  *tenant
 	id      StreamID
 	watches map[kv.WatchID]*watch
 	// list has the same watches, in an order that is the same in every simulated run.

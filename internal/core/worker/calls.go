@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -13,7 +14,9 @@ import (
 
 // call is a client request that is not answered yet.
 type call struct {
-	req        Request
+	req Request
+	// router is that of its tenant.
+	router     *calls
 	shardCalls []*shardCall
 	// mapVersion is that of the shard map by which it was last routed.
 	mapVersion uint64
@@ -38,9 +41,17 @@ type call struct {
 	ownAccount stopwatch.Account
 }
 
-// calls has the unanswered requests of clients and of the worker itself. They send
-// requests to shards, and do not use the replicas here.
+// calls routes the calls of one tenant.
 type calls struct {
+	*allCalls
+	tenant kv.ShardID
+	// view is the shard map as the tenant sees it.
+	view *placement.Map
+}
+
+// allCalls has the unanswered requests of clients and of the worker itself. They send
+// requests to shards, and do not use the replicas here.
+type allCalls struct {
 	cfg *Config
 	rpc *shardrpc.Client
 	// revisions asks the oracle for revisions.
@@ -63,8 +74,21 @@ type calls struct {
 	own     []ownReply
 }
 
-// shards returns the current shard map.
-func (cs *calls) shards() *placement.Map { return cs.rpc.Map() }
+// shards returns the tenant's current shard map.
+func (cs *calls) shards() *placement.Map {
+	if m := cs.rpc.Map(); cs.view == nil || m.NewerThan(cs.view) {
+		cs.view = m.Of(cs.tenant)
+	}
+	return cs.view
+}
+
+// floor returns a compaction floor that the tenant's shards may not know yet.
+func (cs *calls) floor() kv.Revision {
+	if cs.tenant != kv.DefaultTenant {
+		return 0
+	}
+	return cs.revisions.compacted
+}
 
 // firstID returns the first request id of a worker that starts at now. Answers to
 // requests from before a restart may still arrive, and must not match a new request:
@@ -83,6 +107,7 @@ func (cs *calls) begin(now wire.Instant, c *call) {
 	if c.req.account == nil {
 		c.req.account = cs.cfg.Clock.Open(&c.ownAccount)
 	}
+	c.router = cs
 	cs.live++
 	cs.list = append(cs.list, c)
 	cs.route(now, c)
@@ -92,6 +117,9 @@ func (cs *calls) begin(now wire.Instant, c *call) {
 func (cs *calls) route(now wire.Instant, c *call) {
 	c.mapVersion = cs.shards().Version()
 	switch req := &c.req; {
+	case cs.tenant.IsTenant() && cs.rpc.Shard(cs.tenant) == nil: // tick ends it if it was removed
+		cs.rpc.RefreshMap(now)
+		cs.restart(c, now+retryMin)
 	case req.Txn != nil:
 		cs.routeTxn(now, c)
 	case req.Versions != nil:
@@ -199,6 +227,9 @@ func (cs *calls) tick(now wire.Instant) {
 		switch {
 		case c.done:
 			continue
+		case cs.rpc.Map().HasRemoved(c.router.tenant):
+			cs.finish(c, Reply{Err: c.removed()})
+			continue
 		case now >= c.req.Deadline:
 			if tc := c.coordinator; tc != nil && !tc.committing {
 				tc.releaseLocks(now)
@@ -208,7 +239,7 @@ func (cs *calls) tick(now wire.Instant) {
 		}
 		if c.retryAt != 0 && now >= c.retryAt {
 			c.retryAt = 0
-			cs.route(now, c)
+			c.router.route(now, c)
 		}
 		if c.coordinator != nil {
 			c.coordinator.heartbeat(now)
@@ -216,6 +247,14 @@ func (cs *calls) tick(now wire.Instant) {
 		left = append(left, c)
 	}
 	cs.list = append(left, cs.list...)
+}
+
+// removed returns the error of a call whose tenant was removed.
+func (c *call) removed() error {
+	if errors.Is(c.expired(), kv.ErrUncertain) {
+		return fmt.Errorf("%w: %w", kv.ErrUncertain, kv.ErrTenantNotFound)
+	}
+	return kv.ErrTenantNotFound
 }
 
 // expired returns the error of a call that is past its deadline.

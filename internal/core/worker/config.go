@@ -85,9 +85,11 @@ const (
 // and Map is set. The caller has validated it.
 type Request struct {
 	// ID is chosen by the caller, and is in the Reply. It is not 0.
-	ID    uint64
-	Txn   *kv.TxnRequest
-	Range *kv.RangeRequest
+	ID uint64
+	// Tenant is the one that the request is about, in place of the cluster. Map has none.
+	Tenant kv.ShardID
+	Txn    *kv.TxnRequest
+	Range  *kv.RangeRequest
 	// Versions asks the shard of its first key for a page.
 	Versions *wire.ListVersions
 	// Compact raises the compaction floor of the cluster.
@@ -141,7 +143,7 @@ type Effects struct {
 	Saves   []replica.Save
 	Streams []replica.Stream
 	Replies []Reply
-	// Births are the new shards after splits. The caller flushes the engine, and then
+	// Births are the new shards of splits and tenants. The caller flushes the engine, and then
 	// calls Adopt on the worker that serves each shard.
 	Births []replica.Birth
 	// Given are counts for shards of other workers. The caller passes each to OfferCounts there.

@@ -214,7 +214,7 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 		t.prepare(now, t.try.At())
 		return
 	}
-	err = t.try.Evaluate(t.calls.cfg.Bounds.AnswerBytesMax, t.calls.revisions.compacted)
+	err = t.try.Evaluate(t.calls.cfg.Bounds.AnswerBytesMax, t.calls.floor())
 	if err == nil {
 		err = t.calls.cfg.Bounds.CheckEffect(t.try.Bytes(), t.calls.replicas.entryKinds())
 	}

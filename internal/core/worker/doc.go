@@ -24,6 +24,7 @@
 //	elections      rate-limits the elections of many replicas
 //	moves          lets leaders add replicas a few at a time
 //	lifecycle      opens, creates and deletes replicas
+//	tenants        creates their replicas, and drives their control planes
 //	Snapshots      which snapshots are needed here, and their installation
 //	removalChecks  asks whether replicas here were removed
 //	mapSteps       reports the steps of splits and merges to the system shard

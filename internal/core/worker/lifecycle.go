@@ -211,9 +211,21 @@ func (l *lifecycle) removeReplaced(r *replica.Replica) {
 	if !r.Retire(l.replicas.out) {
 		return // the other nodes repeat their messages
 	}
-	shard := r.Shard()
-	l.log.Info("deletes a copy that its shard has removed", "shard", shard, "replica", r.ID())
-	err := r.NoteDeleted()
+	l.log.Info("deletes a copy that its shard has removed", "shard", r.Shard(), "replica", r.ID())
+	l.delete(r)
+}
+
+// removeTenant deletes the replica of a removed tenant, unless that has to wait for a save.
+func (l *lifecycle) removeTenant(r *replica.Replica) {
+	if r.RetireAny(l.replicas.out) {
+		l.log.Info("deletes the replica of a removed tenant", "shard", r.Shard())
+		l.delete(r)
+	}
+}
+
+// delete deletes a retired replica.
+func (l *lifecycle) delete(r *replica.Replica) {
+	shard, err := r.Shard(), r.NoteDeleted()
 	if err == nil {
 		err = replica.Delete(l.cfg.Engine, shard)
 	}

@@ -45,7 +45,7 @@ func (w *Worker) Load() Load {
 		CoordinatedAgain: w.calls.coordinatedAgain, Batched: w.calls.batches.shared,
 		Written: w.replicas.cache.Written(),
 	}
-	rs, all := &w.replicas, len(w.rpc.Map().Shards) <= ShardsListedMax
+	rs, all := &w.replicas, len(w.rpc.Map().Shards)+len(w.rpc.Map().Tenants) <= ShardsListedMax
 	l.Replicas = ReplicaCounts{
 		Active: len(rs.ticked), Waiting: len(rs.elections.waiting), Idle: len(rs.idle.list),
 		Asleep: len(rs.idle.sent.byShard) + len(rs.idle.heard.byShard),

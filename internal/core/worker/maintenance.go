@@ -43,7 +43,9 @@ func (cs *calls) alarmDone(now wire.Instant, c *call, resp *wire.Alarms) {
 		cs.finish(c, Reply{Err: fmt.Errorf("%w: an answer without alarms", kv.ErrUncertain)})
 		return
 	}
-	cs.system.hear(now, resp)
+	if cs.tenant == kv.DefaultTenant {
+		cs.system.hear(now, resp)
+	}
 	cs.finish(c, Reply{Alarms: resp})
 }
 

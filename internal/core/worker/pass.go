@@ -29,12 +29,16 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 		w.replicas.touch(shard) // the control plane may give their leaders work
 	}
 	working := schedule.work(now, &w.out)
-	w.control.Work(now)
+	for p := range w.planes {
+		p.Work(now)
+	}
 	busy, applied := true, 0
 	for round := 0; busy && round < roundsMax && applied < passBytesMax; round++ {
 		w.revisions.request(now)
 		w.attachLeases(now)
-		w.control.Run(now)
+		for p := range w.planes {
+			p.Run(now)
+		}
 		w.revisions.sendRequest(now)
 		w.closes.send(now)
 		var bytes int
@@ -52,7 +56,10 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 	w.collectEffects(now)
 	schedule.endPass()
 	eff = w.takeEffects()
-	working = working || schedule.hasLongWork() || w.control.HasWork()
+	working = working || schedule.hasLongWork()
+	for p := range w.planes {
+		working = working || p.HasWork()
+	}
 	return eff, busy || w.revisions.requestedLocally || working
 }
 
@@ -81,7 +88,8 @@ func (w *Worker) attachLeases(now wire.Instant) {
 	list := w.out.Attaches
 	w.out.Attaches = nil
 	for _, at := range list {
-		w.calls.attachLease(now, at, func(now wire.Instant, resp *wire.Response) {
+		calls := w.tenants.callsOf(at.Shard.Tenant())
+		calls.attachLease(now, at, func(now wire.Instant, resp *wire.Response) {
 			if r, ok := w.replicas.touch(at.Shard); ok {
 				r.Attached(now, at, resp, &w.out)
 			}

@@ -22,6 +22,8 @@ func (w *Worker) AddPrefetchCall(req *Request, u *mvcc.PrefetchSet) {
 	m, first := w.rpc.Map(), wire.Request{Txn: req.Txn}
 	var key []byte
 	switch {
+	case req.Tenant.IsTenant():
+		return
 	case req.Range != nil:
 		key, first.Range = req.Range.Start, &wire.RangeAt{RangeRequest: *req.Range}
 	case req.Txn != nil:

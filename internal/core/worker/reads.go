@@ -48,7 +48,7 @@ func (cs *calls) takeRevision(c *call) {
 
 // read sends a range to its shards, unless it is compacted: they may not know that yet.
 func (cs *calls) read(now wire.Instant, c *call) {
-	err := mvcc.CheckFloor(c.req.Range.Revision, cs.revisions.compacted)
+	err := mvcc.CheckFloor(c.req.Range.Revision, cs.floor())
 	if err != nil && !c.req.Range.Hold {
 		cs.finish(c, Reply{Err: err})
 		return

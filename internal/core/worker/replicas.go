@@ -151,9 +151,12 @@ func (rs *Replicas) countReplicas() {
 // isBusy reports whether work for idle shards should wait, because too many are active.
 func (rs *Replicas) isBusy() bool { return len(rs.ticked) > rs.cfg.TickedMax }
 
+// lacks reports whether a replica was removed.
+func (rs *Replicas) lacks(r *replica.Replica) bool { return rs.byShard[r.Shard()] != r }
+
 // wake makes a replica active, unless it was removed.
 func (rs *Replicas) wake(r *replica.Replica) {
-	if rs.byShard[r.Shard()] == r {
+	if !rs.lacks(r) {
 		rs.idle.wake(r.Shard())
 		rs.schedule.activate(r)
 	}
@@ -212,6 +215,9 @@ func (rs *Replicas) place(r *replica.Replica) {
 		return
 	}
 	r.Members().SetNodes(m.NodesOf(s), m.StandbysOf(s), m.Version())
+	if s.Tenant != nil {
+		r.Alarms().SetQuota(s.Tenant.QuotaBytes)
+	}
 	r.Splits().Plan(s.Split, s.Splits)
 	r.MergeSource().Plan(s.Merge)
 	r.MergeTarget().Plan(m.MergeInto(s), m.Version())
@@ -258,11 +264,12 @@ func (rs *Replicas) TransferLeadership(to kv.NodeID, until wire.Instant) error {
 	return err
 }
 
-// Status describes the replicas, in the order of their shards, without merged shards.
+// Status describes the replicas, in the order of their shards, without merged shards and removed
+// tenants.
 func (rs *Replicas) Status() []kv.ShardStatus {
 	list := make([]kv.ShardStatus, 0, len(rs.order))
 	for _, shard := range rs.order {
-		if rs.rpc.Map().MergedShard(shard) == nil {
+		if m := rs.rpc.Map(); m.MergedShard(shard) == nil && !m.HasRemoved(shard) {
 			list = append(list, rs.status(rs.byShard[shard]))
 		}
 	}

@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"cmp"
+
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/readplan"
 	"github.com/miruvor/miruvor/internal/core/replica"
@@ -19,10 +21,11 @@ type shardCall struct {
 	inactiveLeases int
 }
 
-// askShard sends a request of a call to a shard.
+// askShard sends a request of a call to a shard. kv.SystemShard stands for that of the tenant.
 func (cs *calls) askShard(
 	now wire.Instant, c *call, shard kv.ShardID, req wire.Request,
 ) *shardCall {
+	shard = cmp.Or(shard, cs.tenant)
 	sc := &shardCall{
 		call: c, Call: shardrpc.Call{Shard: shard, Request: req, Policy: cs.policy(c, &req)},
 	}

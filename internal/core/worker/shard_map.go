@@ -22,6 +22,7 @@ func (w *Worker) mapChanged(_ wire.Instant, m *placement.Map) {
 	w.effects.Map = m
 	w.revisions.oracleChanged()
 	w.replicas.mapChanged()
+	w.tenants.mapChanged()
 	w.findSteps()
 }
 

@@ -221,14 +221,14 @@ func (s *Snapshots) KeptBytes(shard kv.ShardID) int64 {
 func (s *Snapshots) awaitsSplit(now wire.Instant, shard kv.ShardID) (bool, error) {
 	m := s.replicas.rpc.Map()
 	child := s.replicas.rpc.Shard(shard)
-	if child == nil && m.MergedShard(shard) != nil {
+	if child == nil && (m.MergedShard(shard) != nil || m.HasRemoved(shard)) {
 		return true, nil // the shard no longer exists
 	}
 	if child == nil {
 		s.replicas.rpc.RefreshMap(now)
 		return true, nil
 	}
-	if child.Parent == kv.SystemShard {
+	if child.Parent == kv.SystemShard && child.Tenant == nil {
 		return false, nil
 	}
 	if _, ok := s.replicas.byShard[shard]; !ok {
@@ -236,6 +236,9 @@ func (s *Snapshots) awaitsSplit(now wire.Instant, shard kv.ShardID) (bool, error
 		if err != nil || held != 0 {
 			return true, err
 		}
+	}
+	if child.Tenant != nil {
+		return false, nil
 	}
 	for parent := m.Shard(child.Parent); parent != nil; parent = m.Shard(parent.Parent) {
 		keys, ok, err := replica.Keys(s.cfg.Engine, parent.ID)

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"cmp"
+	"log/slog"
 
 	"github.com/miruvor/miruvor/internal/core/control"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -24,6 +25,7 @@ type Worker struct {
 
 	replicas      Replicas
 	lifecycle     lifecycle
+	tenants       tenants
 	snapshots     Snapshots
 	removalChecks removalChecks
 	early         earlyMessages
@@ -60,6 +62,8 @@ func Open(cfg Config, now wire.Instant) (*Worker, error) {
 		return nil, err
 	}
 	w.findSteps()
+	w.tenants.opened = true
+	w.tenants.mapChanged()
 	return w, nil
 }
 
@@ -71,7 +75,7 @@ func (w *Worker) connect(now wire.Instant) {
 		Map: w.cfg.Map, MapChanged: w.mapChanged,
 		Leader: w.replicas.leaderOf, Send: w.sendRequest,
 	})
-	w.calls = calls{
+	w.calls.allCalls = &allCalls{
 		cfg: &w.cfg, rpc: w.rpc, revisions: &w.revisions, replicas: &w.replicas,
 		system: &w.system, batches: batches{calls: &w.calls, byKey: map[batchKey]*batch{}},
 	}
@@ -114,13 +118,40 @@ func (w *Worker) connect(now wire.Instant) {
 	}
 	w.calls.closes = &w.closes
 	w.system = systemMonitor{replicas: &w.replicas, calls: &w.calls}
-	w.control = control.New(control.Config{
-		RequestTimeout: w.cfg.Timing.RequestTimeout, Window: w.cfg.OracleWindow,
-		AutoCompaction: w.cfg.AutoCompaction, Log: log, Map: w.rpc.Map,
-		Replica: w.Replica, Allocated: w.revisions.Allocated, IsBusy: w.replicas.isBusy,
-		Output: &w.out, Shards: w.rpc, Revisions: &w.revisions.client,
-		Txn: w.calls.runTxn, Lease: w.calls.requestLease, ActiveShardsMax: w.cfg.TickedMax,
-	})
+	w.tenants = tenants{
+		cfg: &w.cfg, replicas: &w.replicas, lifecycle: &w.lifecycle,
+		calls:  map[kv.ShardID]*calls{kv.DefaultTenant: &w.calls},
+		planes: map[*replica.Replica]*control.Plane{},
+	}
+	plane := controlConfig(&w.calls, log)
+	plane.Replica, plane.Allocated = w.Replica, w.revisions.Allocated
+	plane.Revisions, plane.Wake = &w.revisions.client, func() bool { return true } // each pass does
+	w.control = control.New(plane)
+}
+
+// controlConfig returns what the control planes of all tenants have in common.
+func controlConfig(cs *calls, log *slog.Logger) control.Config {
+	return control.Config{
+		Tenant: cs.tenant, RequestTimeout: cs.cfg.Timing.RequestTimeout,
+		Window: cs.cfg.OracleWindow, AutoCompaction: cs.cfg.AutoCompaction, Log: log,
+		Map: cs.shards, IsBusy: cs.replicas.isBusy, Output: cs.replicas.out, Shards: cs.rpc,
+		Txn: cs.runTxn, Lease: cs.requestLease, ActiveShardsMax: cs.cfg.TickedMax,
+	}
+}
+
+// controlOf returns the control plane of a replica's tenant.
+func (w *Worker) controlOf(r *replica.Replica) *control.Plane {
+	if r.Shard().IsTenant() {
+		return w.tenants.planeOf(r)
+	}
+	return w.control
+}
+
+// planes yields the control planes that may have work in this pass.
+func (w *Worker) planes(yield func(*control.Plane) bool) {
+	if yield(w.control) {
+		w.tenants.active(yield)
+	}
 }
 
 // Replicas returns the replicas here.
@@ -145,6 +176,7 @@ func (w *Worker) Tick(now wire.Instant) {
 	w.replicas.tick(now)
 	w.publishAllocated(now, w.control.LastAllocated(now))
 	w.control.Tick(now)
+	w.tenants.tick(now)
 	w.system.poll(now)
 	w.removalChecks.tick(now)
 	w.lifecycle.removeMerged()
@@ -174,7 +206,7 @@ func (w *Worker) publishAllocated(now wire.Instant, last kv.Revision) {
 // unanswered requests.
 func (w *Worker) Submit(now wire.Instant, req Request) {
 	w.replicas.schedule.noteInput()
-	w.calls.begin(now, &call{req: req})
+	w.tenants.callsOf(req.Tenant).begin(now, &call{req: req})
 }
 
 // Cancel tells the worker that the client of a request is gone. If the keys of a range
@@ -244,7 +276,7 @@ func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request)
 		w.respond(from, wire.Response{
 			Code: wire.CodeNotLeader, Leader: w.rpc.FormerNode(req.Shard),
 		})
-	case w.control.Serve(now, from, r, req):
+	case w.controlOf(r).Serve(now, from, r, req):
 	default:
 		r.Submit(now, from, req, &w.out)
 	}
@@ -308,7 +340,7 @@ func (w *Worker) OfferCounts(given replica.GivenCounts) {
 func (w *Worker) Handover(now wire.Instant) bool {
 	left := false
 	w.replicas.touchAll(func(r *replica.Replica) {
-		if r.Shard() == kv.SystemShard && !w.control.Release(now) {
+		if r.Shard().IsSystem() && !w.controlOf(r).Release(now) {
 			left = true
 			return // the oracle's mark must be committed first
 		}

@@ -25,11 +25,12 @@ const descriptionBytesMax = 1 << 20
 // A directory has the format member.Format if its engine is Pebble, else FormatEngine:
 // programs that support only Pebble refuse it instead of creating a new engine there.
 // Once a node has joined or left the cluster, it is FormatNodes: earlier versions would
-// take the members from the configuration.
+// take the members from the configuration. Once it has had a tenant, it is FormatTenants.
 const (
-	FormatEngine = member.Format + 1
-	FormatNodes  = FormatEngine + 1
-	formatMax    = FormatNodes
+	FormatEngine  = member.Format + 1
+	FormatNodes   = FormatEngine + 1
+	FormatTenants = FormatNodes + 1
+	formatMax     = FormatTenants
 )
 
 // Description is the content of node.json: enough to refuse a directory before anything
@@ -187,11 +188,15 @@ func (d *Dir) replaceFile(name string, data []byte) error {
 }
 
 // FollowMap records durably that the shard map lists the cluster's members.
-func (d *Dir) FollowMap(self kv.NodeID) error {
-	if d.Desc.Node != 0 {
+func (d *Dir) FollowMap(self kv.NodeID, hasTenants bool) error {
+	format := FormatNodes
+	if hasTenants {
+		format = FormatTenants
+	}
+	if d.Desc.Node != 0 && d.Desc.Format >= format {
 		return nil
 	}
-	d.Desc.Format, d.Desc.Node = FormatNodes, self
+	d.Desc.Format, d.Desc.Node = max(format, d.Desc.Format), self
 	return d.WriteDescription()
 }
 

@@ -32,7 +32,7 @@ func ApplyPlan(dir string, plan *recovery.Plan) error {
 		if err != nil {
 			return err
 		}
-		return d.FollowMap(id)
+		return d.FollowMap(id, false)
 	})
 }
 

@@ -1,0 +1,86 @@
+package replica
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine"
+)
+
+// Found writes the first state of a tenant's replica, unless the engine has or had one. It reports
+// whether it did. The state must be durable before the replica is opened.
+func Found(e engine.Engine, desc placement.Descriptor) (bool, error) {
+	if had, err := hasHad(e, desc.Shard); had || err != nil {
+		return false, err
+	}
+	b := e.NewBatch()
+	if err := Bootstrap(b, desc); err != nil {
+		return false, errors.Join(err, b.Close())
+	}
+	return true, b.Commit()
+}
+
+// SetQuota sets the quota of a tenant. Nodes enforce that of the default tenant.
+func (a *Alarms) SetQuota(bytes int64) { a.quotaBytes = bytes }
+
+// Refusal returns the leader's answer to a write that needs so many bytes, nil if it may go on.
+// Beyond the quota it first raises the alarm, so that a client which is refused finds that.
+func (a *Alarms) Refusal(now wire.Instant, bytes int, out *Output) *wire.Response {
+	isNoSpace := func(a kv.Alarm) bool { return a.Kind == kv.AlarmNoSpace }
+	switch {
+	case !a.cfg.Shard.IsTenant():
+		return nil
+	case slices.ContainsFunc(a.applied.Raised, isNoSpace):
+		return &wire.Response{Code: wire.CodeNoSpace, Text: "the tenant has reached its quota. " +
+			"Delete keys and compact, or have the quota raised; then disarm the alarm"}
+	case a.quotaBytes == 0 || a.size.Bytes()+int64(bytes) <= a.quotaBytes:
+		return nil
+	case len(a.waiting) == 0 && !a.compaction.isFreeing():
+		alarm := kv.Alarm{Node: a.cfg.Node, Kind: kv.AlarmNoSpace}
+		a.submit(now, Origin{}, &wire.Alarm{Op: wire.AlarmRaise, Alarm: alarm}, out)
+	}
+	return &wire.Response{Code: wire.CodeRetry}
+}
+
+// submitTxn queues a transaction, unless a tenant has no room for it.
+func (r *Replica) submitTxn(now wire.Instant, from Origin, req *kv.TxnRequest, out *Output) {
+	if r.cfg.Shard.IsTenant() && req.Puts() {
+		if refusal := r.alarms.Refusal(now, req.Size(), out); refusal != nil {
+			r.answer(from, refusal, out)
+			return
+		}
+	}
+	r.queue.submit(now, from, req, out)
+}
+
+// invalidateSize has a tenant's size measured again.
+func (g *group) invalidateSize() {
+	if g.cfg.Shard.IsTenant() {
+		g.size.Invalidate()
+	}
+}
+
+// measureSize measures a part of the versions, and reports whether there was anything to do.
+func (g *group) measureSize() bool {
+	if !g.size.IsMeasuring() {
+		return false
+	}
+	most := max(1, g.cfg.Bounds.PartKeysMax/4)
+	read, err := g.size.Measure(g.cfg.Engine, g.state.applied.Revision, most)
+	if err != nil { // reads of the damaged data return the error too
+		g.log.Error("the size of the tenant can't be measured", "error", err)
+	}
+	g.noteEffort(read, most)
+	return true
+}
+
+// TenantState describes the replica of a tenant.
+func (r *Replica) TenantState() kv.TenantState {
+	return kv.TenantState{
+		Shard: r.Status(), Compacted: r.state.compacted, Keys: r.LiveKeys(), Bytes: r.size.Bytes(),
+		Measuring: r.compaction.isFreeing(), Alarms: r.alarms.applied.Raised,
+	}
+}

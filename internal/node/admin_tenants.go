@@ -1,0 +1,138 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"sync/atomic"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+var _ kv.TenantAdmin = (*Node)(nil)
+
+// tenants has the tenants of the node's shard map. It is never changed, only replaced.
+type tenants = atomic.Pointer[map[kv.ShardID]*Tenant]
+
+// updateTenants follows a new shard map.
+func (n *Node) updateTenants(m *placement.Map) {
+	old, all := map[kv.ShardID]*Tenant{}, make(map[kv.ShardID]*Tenant, len(m.Tenants))
+	if known := n.tenants.Load(); known != nil {
+		old = *known
+	}
+	for i := range m.Tenants {
+		id := m.Tenants[i].ID
+		if all[id] = old[id]; all[id] == nil {
+			all[id] = &Tenant{node: n, store: n.store.of(id)}
+		}
+	}
+	n.tenants.Store(&all)
+}
+
+// Tenant implements kv.TenantAdmin. The result is a *Tenant.
+func (n *Node) Tenant(ctx context.Context, id kv.ShardID) (kv.Tenant, error) {
+	for refreshed := false; ; refreshed = true {
+		if t := (*n.tenants.Load())[id]; t != nil {
+			return t, nil
+		}
+		if refreshed || n.shards.Map().HasRemoved(id) {
+			return nil, kv.ErrTenantNotFound
+		}
+		if err := n.RefreshMap(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// AddTenant implements kv.TenantAdmin.
+func (n *Node) AddTenant(ctx context.Context, name string, quotaBytes int64) (kv.ShardID, error) {
+	reports, err := n.reports(ctx)
+	if err != nil {
+		return 0, err
+	}
+	var id kv.ShardID
+	err = n.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		next, err := m.AddTenant(name, quotaBytes, reports, n.directories())
+		id = next.System.LastTenant
+		return next, err
+	})
+	if err != nil {
+		return 0, err
+	}
+	_, err = n.store.of(id).Alarms(ctx) // it needs a leader and a quorum
+	return id, err
+}
+
+// directories returns the incarnations of the replicas on this node, and on those that it has met.
+func (n *Node) directories() map[kv.NodeID]kv.Incarnation {
+	all := map[kv.NodeID]kv.Incarnation{n.self.ID: n.membership.identity().ReplicaIncarnation()}
+	for id, peer := range n.membership.state().peers {
+		all[id] = peer.ReplicaIncarnation()
+	}
+	return all
+}
+
+// SetTenantQuota implements kv.TenantAdmin.
+func (n *Node) SetTenantQuota(ctx context.Context, id kv.ShardID, quotaBytes int64) error {
+	return n.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		return m.SetQuota(id, quotaBytes)
+	})
+}
+
+// RemoveTenant implements kv.TenantAdmin.
+func (n *Node) RemoveTenant(ctx context.Context, id kv.ShardID) error {
+	return n.changeMap(ctx, func(m *placement.Map) (placement.Map, error) {
+		return m.RemoveTenant(id)
+	})
+}
+
+// TenantShards implements kv.TenantAdmin. A state is that of the replica that has applied most.
+func (n *Node) TenantShards(ctx context.Context, withStates bool) ([]kv.TenantShard, error) {
+	if err := n.RefreshMap(ctx); err != nil {
+		return nil, err
+	}
+	m, newest := n.shards.Map(), map[kv.ShardID]kv.TenantState{}
+	if withStates && len(m.Tenants) > 0 {
+		for _, a := range n.AskAll(ctx, tenantsTopic, nil) {
+			var states []kv.TenantState
+			_ = json.Unmarshal(a.Data, &states) // a node that is down has none
+			for _, s := range states {
+				if s.Shard.Applied > newest[s.Shard.ID].Shard.Applied {
+					newest[s.Shard.ID] = s
+				}
+			}
+		}
+	}
+	list := make([]kv.TenantShard, len(m.Tenants))
+	for i, s := range m.Tenants {
+		list[i] = kv.TenantShard{
+			ID: s.ID, Name: s.Tenant.Name, QuotaBytes: s.Tenant.QuotaBytes, Nodes: s.Nodes,
+			State: newest[s.ID],
+		}
+	}
+	return list, nil
+}
+
+const tenantsTopic = "tenants"
+
+// answerTenants answers tenantsTopic. The query is the argument of worker.Replicas.TenantStates.
+func (n *Node) answerTenants(query []byte) []byte {
+	id, _ := binary.Uvarint(query)
+	answer, _ := json.Marshal(n.TenantStates(kv.ShardID(id))) // it has no type that can fail
+	return answer
+}
+
+// TenantStates returns worker.Replicas.TenantStates of the workers that answer in time.
+func (n *Node) TenantStates(tenant kv.ShardID) (states []kv.TenantState) {
+	ctx, cancel := context.WithTimeout(n.stopping, statusTimeout/2)
+	defer cancel()
+	for _, t := range n.threads.get() {
+		t.call(ctx, func(_ wire.Instant, w *worker.Worker) {
+			states = append(states, w.Replicas().TenantStates(tenant)...)
+		})
+	}
+	return states
+}

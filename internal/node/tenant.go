@@ -1,0 +1,92 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Tenant implements kv.Tenant. It also has the node's methods for following and for listing
+// versions.
+type Tenant struct {
+	*store
+	node *Node
+}
+
+var _ kv.Tenant = (*Tenant)(nil)
+
+// Watch implements kv.Store.
+func (t *Tenant) Watch(ctx context.Context) (kv.WatchStream, error) {
+	return t.node.watch(ctx, t.tenant)
+}
+
+// Status implements kv.Store. A node without a replica asks one that has it.
+func (t *Tenant) Status(ctx context.Context) (kv.Status, error) {
+	n, s := t.node, t.shards.Map().Shard(t.tenant)
+	if s == nil {
+		return kv.Status{}, kv.ErrTenantNotFound
+	}
+	st := kv.Status{
+		Cluster: n.dir.Desc.Cluster, Node: n.self.ID, Name: n.cfg.Name, Version: n.cfg.Version,
+		Nodes: n.nodeStatus(nil, nil), Revision: t.answered.Get(),
+		Storage: kv.StorageStatus{QuotaBytes: s.Tenant.QuotaBytes},
+	}
+	for _, node := range append([]kv.NodeID{n.self.ID}, s.Nodes...) {
+		if state, ok := t.stateOn(ctx, node); ok {
+			st.Shards, st.Alarms = []kv.ShardStatus{state.Shard}, state.Alarms
+			st.Revision, st.Ready = max(st.Revision, state.Shard.Revision), state.Shard.Leader != 0
+			st.Storage.Bytes, st.Storage.InUseBytes = state.Bytes, state.Bytes
+			break
+		}
+	}
+	if !st.Ready {
+		st.Waiting = "a leader of the tenant's shard"
+	}
+	return st, ctx.Err()
+}
+
+// Statuses implements kv.Maintainer, with this node's status alone.
+func (t *Tenant) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
+	st, err := t.Status(ctx)
+	return []kv.StatusAnswer{{Node: st.Node, Status: st}}, err
+}
+
+// stateOn asks a node about its replica. It returns false if that has none, or does not answer.
+func (t *Tenant) stateOn(ctx context.Context, node kv.NodeID) (kv.TenantState, bool) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	data, err := t.node.askTopic(ctx, node, &wire.StatusRequest{
+		Topic: tenantsTopic, Query: binary.AppendUvarint(nil, uint64(t.tenant)),
+	})
+	var states []kv.TenantState
+	if err != nil || json.Unmarshal(data, &states) != nil || len(states) == 0 {
+		return kv.TenantState{}, false
+	}
+	return states[0], true
+}
+
+// Defragment implements kv.Maintainer.
+func (t *Tenant) Defragment(ctx context.Context) error {
+	s := t.shards.Map().Shard(t.tenant)
+	if s == nil {
+		return kv.ErrTenantNotFound
+	}
+	isMeasuring := func(node kv.NodeID) bool {
+		state, _ := t.stateOn(ctx, node)
+		return state.Measuring
+	}
+	if !poll(ctx, pollPause, func() bool { return !slices.ContainsFunc(s.Nodes, isMeasuring) }) {
+		return fmt.Errorf("%w: compacted versions are still being deleted", kv.ErrTimeout)
+	}
+	return nil
+}
+
+// MoveLeader implements kv.Maintainer. It refuses, since the cluster balances the leaders.
+func (t *Tenant) MoveLeader(context.Context, kv.NodeID) error {
+	return kv.Because(kv.ErrPermissionDenied, "a tenant can't move leadership")
+}
