@@ -62,6 +62,8 @@ func (p *Permission) sameKeys(o *Permission) bool {
 // User is a user. Roles are in ascending order.
 type User struct {
 	Name string `json:"name"`
+	// Tenant is empty for a user of the default tenant.
+	Tenant string `json:"tenant,omitempty"`
 	// PasswordHash is bcrypt's. It is empty if the user signs in by certificate only.
 	PasswordHash []byte   `json:"password_hash,omitempty"`
 	Roles        []string `json:"roles,omitempty"`
@@ -82,7 +84,7 @@ type Role struct {
 	Permissions []Permission `json:"permissions,omitempty"`
 }
 
-// Tables has all users and roles, ordered by name. Tables are immutable: a change returns
+// Tables has all users, roles and tenants, ordered by name. Tables are immutable: a change returns
 // a new value.
 type Tables struct {
 	// Revision grows with each change. It is 1 in a new cluster.
@@ -91,6 +93,10 @@ type Tables struct {
 	Enabled bool   `json:"enabled"`
 	Users   []User `json:"users,omitempty"`
 	Roles   []Role `json:"roles,omitempty"`
+	// Tenants exist only while authentication is enabled.
+	Tenants []Tenant `json:"tenants,omitempty"`
+	// Dropped has the shards that are yet to be deleted. Any node finishes that.
+	Dropped []kv.ShardID `json:"dropped,omitempty"`
 	// TokenKey signs tokens. Enabling authentication creates a new one. Without one, as
 	// after a restore, no token is valid, and the next sign-in creates a key.
 	TokenKey []byte `json:"token_key,omitempty"`
@@ -99,10 +105,10 @@ type Tables struct {
 // IsEmpty reports whether there is neither a user nor a role.
 func (t *Tables) IsEmpty() bool { return len(t.Users)+len(t.Roles) == 0 }
 
-// Portable returns the tables for a backup, without the token signing key.
+// Portable returns the tables for a backup, without the token signing key and dropped shards.
 func (t *Tables) Portable() *Tables {
 	portable := *t
-	portable.TokenKey = nil
+	portable.TokenKey, portable.Dropped = nil, nil
 	return &portable
 }
 

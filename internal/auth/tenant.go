@@ -1,0 +1,114 @@
+package auth
+
+import (
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+const (
+	// DefaultTenant names the keys outside all tenants.
+	DefaultTenant = "default"
+	// DeletedTenant is the tenant of a user whose own was deleted. No tenant can have this name.
+	DeletedTenant = "(deleted)"
+)
+
+// Tenant says who reaches a tenant's shard (decision 50). The zero Tenant is the default tenant.
+type Tenant struct {
+	Name  string     `json:"name"`
+	Shard kv.ShardID `json:"shard"`
+	// Prefix is empty if the tenant has a key space of its own. Otherwise it has these keys of the
+	// cluster. Prefixes don't overlap.
+	Prefix []byte   `json:"prefix,omitempty"`
+	Share  kv.Share `json:"share,omitzero"`
+	// OwnsUser is true if the user of the same name was created with the tenant.
+	OwnsUser bool `json:"owns_user,omitempty"`
+	// Handover is set while the prefix passes from or to the default tenant.
+	Handover Handover `json:"handover,omitzero"`
+}
+
+// Handover is a change of the tenant that has a prefix. Requests for its keys wait meanwhile.
+type Handover struct {
+	// Revision is that of the tables in which it began.
+	Revision uint64 `json:"revision"`
+	// Back is true if the prefix returns to the default tenant.
+	Back bool `json:"back,omitempty"`
+}
+
+var tenantName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
+
+// CheckTenantName returns kv.ErrInvalid unless a new tenant may have the name.
+func CheckTenantName(name string) error {
+	switch {
+	case name == DefaultTenant:
+		return kv.Invalid("the name %q stands for the keys outside all tenants", name)
+	case !tenantName.MatchString(name):
+		return kv.Invalid("the tenant's name is %.140q; it must have 1 to 128 letters, digits, "+
+			"dots, hyphens or underscores, and begin with a letter or digit", name)
+	}
+	return nil
+}
+
+// Tenant returns a tenant, or kv.ErrTenantNotFound.
+func (t *Tables) Tenant(name string) (Tenant, error) {
+	i, found := t.findTenant(name)
+	if !found {
+		return Tenant{}, noTenant(name)
+	}
+	return t.Tenants[i], nil
+}
+
+func (t *Tables) findTenant(name string) (int, bool) {
+	return slices.BinarySearchFunc(t.Tenants, name, func(e Tenant, name string) int {
+		return strings.Compare(e.Name, name)
+	})
+}
+
+func noTenant(name string) error {
+	return kv.Because(kv.ErrTenantNotFound, "there is no tenant %q", name)
+}
+
+// withTenants returns the tables with other tenants, at the next revision.
+func (t Tables) withTenants(tenants []Tenant) Tables {
+	t.Tenants = tenants
+	t.Revision++
+	return t
+}
+
+// ChangeTenant lets edit change a copy of a tenant, but not its name or prefix.
+func ChangeTenant(name string, edit func(*Tenant) error) Change {
+	return func(t Tables) (Tables, error) {
+		i, found := t.findTenant(name)
+		if !found {
+			return t, noTenant(name)
+		}
+		tenant := t.Tenants[i]
+		if err := edit(&tenant); err != nil {
+			return t, err
+		}
+		if reflect.DeepEqual(tenant, t.Tenants[i]) {
+			return t, errUnchanged
+		}
+		return t.withTenants(replaced(t.Tenants, i, tenant)), nil
+	}
+}
+
+// DropShards orders the deletion of shards, except those that a tenant has.
+func DropShards(shards ...kv.ShardID) Change {
+	return func(t Tables) (Tables, error) {
+		unused := slices.DeleteFunc(slices.Clone(shards), t.usesShard)
+		if len(unused) == 0 {
+			return t, errUnchanged
+		}
+		t.Dropped = slices.Concat(t.Dropped, unused)
+		t.Revision++
+		return t, nil
+	}
+}
+
+func (t *Tables) usesShard(id kv.ShardID) bool {
+	return slices.ContainsFunc(t.Tenants, func(e Tenant) bool { return e.Shard == id })
+}
