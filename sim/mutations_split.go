@@ -73,7 +73,7 @@ var splitMutations = []mutation{
 	},
 	{
 		"split-untold-after-restart", "internal/core/worker/worker.go",
-		"	w.findSteps()\n	return w, nil\n", "	return w, nil\n",
+		"	w.findSteps()\n	w.tenants.opened", "	w.tenants.opened",
 	},
 	{
 		"child-not-durable", "sim/split.go",
