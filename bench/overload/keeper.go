@@ -23,12 +23,12 @@ type keeper struct {
 	told    int64
 }
 
-func newKeeper(endpoints []string, leases int) (*keeper, error) {
+func newKeeper(endpoints []string, user string, leases int) (*keeper, error) {
 	k := &keeper{}
 	ctx, stop := context.WithCancel(context.Background())
 	k.stop = stop
 	for _, endpoint := range endpoints {
-		c, err := connect(endpoint)
+		c, err := connect(endpoint, user)
 		if err != nil {
 			return nil, errors.Join(err, k.close())
 		}
@@ -42,9 +42,11 @@ func newKeeper(endpoints []string, leases int) (*keeper, error) {
 	return k, nil
 }
 
-func connect(endpoint string) (*clientv3.Client, error) {
+// connect returns a client of a user whose name is its password, or of none.
+func connect(endpoint, user string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{
 		Endpoints: []string{endpoint}, DialTimeout: 10 * time.Second, Logger: zap.NewNop(),
+		Username: user, Password: user,
 	})
 }
 

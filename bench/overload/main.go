@@ -18,6 +18,8 @@
 // The load is made on the machine that is measured, with a lower priority than the nodes, and takes
 // a part of its processors: the more, the higher the rate. So what is served falls somewhat, whatever
 // the nodes do, and a lag of the load is in the latencies too, since it hears late of answers.
+//
+// With -neighbors it instead prints the latencies of a quiet caller while another one floods.
 package main
 
 import (
@@ -35,9 +37,15 @@ func overload(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	if o.floodAt != "" {
+		return runFlood(ctx, o)
+	}
 	r, err := newRig(o)
 	if err != nil {
 		return err
+	}
+	if o.neighbors != "" {
+		return errors.Join(r.runNeighbors(ctx), r.close())
 	}
 	report, err := r.run(ctx)
 	if err = errors.Join(err, r.close()); err != nil {

@@ -13,18 +13,20 @@ import (
 
 // options are the command's flags.
 type options struct {
-	binary    string
-	flags     []string // of the nodes, further ones
-	dir, out  string
-	row       string
-	factors   []float64
-	length    time.Duration
-	patience  time.Duration
-	shards    int
-	leases    int
-	perServer int // connections
-	shape     *load.Shape
-	capacity  float64 // 0 is measured
+	binary          string
+	flags           []string // of the nodes, further ones
+	dir, out        string
+	row             string
+	factors         []float64
+	length          time.Duration
+	patience        time.Duration
+	shards          int
+	leases          int
+	perServer       int // connections
+	shape           *load.Shape
+	capacity        float64 // 0 is measured
+	neighbors       string
+	floods, floodAt string
 }
 
 const nodes = 3
@@ -48,11 +50,17 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.leases, "leases", 60, "`leases` that are kept alive")
 	f.IntVar(&o.perServer, "connections", 8, "`connections` to each node")
 	f.Float64Var(&o.capacity, "capacity", 0, "what fits, in `requests` a second, else it is measured")
+	f.StringVar(&o.neighbors, "neighbors", "", "measure a quiet caller beside floods: users")
+	f.StringVar(&o.floods, "floods", allFloods, "`floods` of -neighbors")
+	f.StringVar(&o.floodAt, "flood-at", "", "only flood this `endpoint`; -neighbors runs that")
 	if err := f.Parse(args); err != nil {
 		return nil, err
 	}
 	if f.NArg() > 0 {
 		return nil, fmt.Errorf("no argument is expected: %q", f.Args())
+	}
+	if !slices.Contains([]string{"", "users"}, o.neighbors) {
+		return nil, fmt.Errorf("-neighbors: %q is not users", o.neighbors)
 	}
 	o.flags = strings.Fields(*flags)
 	o.shape = &load.Shape{

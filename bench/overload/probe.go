@@ -26,7 +26,7 @@ const (
 func newProbe(endpoints []string) (*probe, error) {
 	p := &probe{}
 	for _, endpoint := range endpoints {
-		c, err := connect(endpoint)
+		c, err := connect(endpoint, "")
 		if err != nil {
 			return nil, errors.Join(err, p.close())
 		}

@@ -40,17 +40,16 @@ func newRig(o *options) (*rig, error) {
 	return r, nil
 }
 
-func (r *rig) start() error {
-	binary, err := r.opts.binary, error(nil)
-	if binary == "" {
-		if binary, err = cluster.BuildMiruvor(r.opts.dir); err != nil {
+func (r *rig) start() (err error) {
+	if r.opts.binary == "" {
+		if r.opts.binary, err = cluster.BuildMiruvor(r.opts.dir); err != nil {
 			return err
 		}
 	}
 	r.cluster, err = cluster.Start(cluster.Miruvor{
-		Binary: binary, SplitAt: load.SplitPoints(r.opts.shards), Flags: r.opts.flags,
+		Binary: r.opts.binary, SplitAt: load.SplitPoints(r.opts.shards), Flags: r.opts.flags,
 	}, r.opts.dir, nodes)
-	if err != nil {
+	if err != nil || r.opts.neighbors != "" {
 		return err
 	}
 	if err := standBack(); err != nil { // the nodes run already, and keep theirs
@@ -66,7 +65,7 @@ func (r *rig) start() error {
 	if r.probe, err = newProbe(r.cluster.Endpoints); err != nil {
 		return err
 	}
-	if r.keeper, err = newKeeper(r.cluster.Endpoints, r.opts.leases); err != nil {
+	if r.keeper, err = newKeeper(r.cluster.Endpoints, "", r.opts.leases); err != nil {
 		return err
 	}
 	r.flood, err = load.NewFlood(r.cluster.Endpoints, r.opts.perServer)

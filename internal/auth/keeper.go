@@ -42,6 +42,7 @@ type Keeper struct {
 	policy    Policy
 	passwords *passwords
 	known     atomic.Pointer[view]
+	accounts  atomic.Pointer[accountCache]
 	// failure is the error of the last fetch, or nil.
 	failure atomic.Pointer[error]
 	// fetches counts the fetches started.
@@ -67,6 +68,7 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 	}
 	if r, ok := records.LocalRecord(kv.RecordAuth); ok {
 		if v, err := newView(r); err == nil {
+			k.updateAccounts(v)
 			k.known.Store(v)
 		}
 	}
@@ -177,6 +179,7 @@ func (k *Keeper) newest(ctx context.Context) (*view, error) {
 // install publishes a new view and ends the watches that it forbids. The caller holds k.fetching.
 func (k *Keeper) install(v *view) {
 	k.recheckWatches(v) // first, since the new view lets them send what they hold
+	k.updateAccounts(v)
 	k.known.Store(v)
 	k.recheckWatches(v) // also those that were added meanwhile
 }

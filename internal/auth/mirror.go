@@ -2,11 +2,12 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 )
 
 // Equal reports whether two tables allow the same, by the same passwords. It ignores revisions,
-// the key for tokens, and the permissions of the role root.
+// shares, the key for tokens, and the permissions of the role root.
 func (t *Tables) Equal(o *Tables) bool {
 	sameUser := func(a, b User) bool {
 		return a.Name == b.Name && bytes.Equal(a.PasswordHash, b.PasswordHash) &&
@@ -33,6 +34,7 @@ func (t *Tables) Mirror(source *Tables) Tables {
 	for i := range next.Users {
 		old, _ := t.User(next.Users[i].Name)
 		next.Users[i].PasswordRevision = min(old.PasswordRevision, next.Revision)
+		next.Users[i].Share = cmp.Or(next.Users[i].Share, old.Share) // etcd's API has none
 	}
 	next.notePasswords(t)
 	return next

@@ -24,6 +24,8 @@ type Policy struct {
 	IgnoreCommonNames bool
 	// Meter gets each call of a client, unless it is nil.
 	Meter *meter.Meter
+	// Sharer gets the shares of the users, unless it is nil.
+	Sharer Sharer
 	// AuditLog gets a line for each call of a client, unless it is nil. It must not block.
 	AuditLog io.Writer
 	// AuditChanges logs calls that change nothing only if they are refused.

@@ -70,6 +70,8 @@ type User struct {
 	// PasswordRevision is the revision of the tables in which the user got the
 	// password. JSON Web Tokens of earlier revisions are invalid. 0 is unknown.
 	PasswordRevision uint64 `json:"password_revision,omitempty"`
+	// Share is the user's weight and limits.
+	Share kv.Share `json:"share,omitzero"`
 }
 
 // Has reports whether the user has a role.

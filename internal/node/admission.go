@@ -26,9 +26,10 @@ type shardLimiters struct {
 	// target is how long a request takes at most under overload.
 	target time.Duration
 	// byShard is never changed, only replaced.
-	byShard atomic.Pointer[map[kv.ShardID]*shardLimiter]
-	node    nodeLimiter
-	bulk    *admission.Bulk
+	byShard  atomic.Pointer[map[kv.ShardID]*shardLimiter]
+	node     nodeLimiter
+	bulk     *admission.Bulk
+	accounts *admission.Accounts
 }
 
 // shardLimiter limits the requests to one shard. The size of a response is not known
@@ -44,6 +45,7 @@ type shardLimiter struct {
 func newShardLimiters(requestTimeout time.Duration, memoryBytes int64) *shardLimiters {
 	l := &shardLimiters{target: requestTimeout / targetPart}
 	l.bulk = admission.NewBulk(l.target)
+	l.accounts = admission.NewAccounts(requestTimeout)
 	l.node.writeBytesMax = shareOf(memoryBytes, writeDivisor, nodeWriteBytesMax)
 	l.byShard.Store(&map[kv.ShardID]*shardLimiter{})
 	return l
@@ -87,6 +89,8 @@ type limiterSlot struct {
 	// endBulk is set for a bulk transaction. It keeps its turn for as long as the worker has it,
 	// also if its caller gives up.
 	endBulk func(served bool)
+	// turn is that of its caller, if callers take turns.
+	turn *admission.Turn
 }
 
 // slot returns the slot for a request to a shard.
@@ -178,14 +182,14 @@ func (v *limiterSlot) admitOrWait(
 	return cmp.Or(err, refused)
 }
 
-// readmit admits a list again that its shard's leader has refused, if it can wait. The leader had
-// no room for the answer, so lists have become longer than the estimate.
-func (v *limiterSlot) readmit(ctx context.Context, shard kv.ShardID, req *worker.Request) bool {
+// mayRetry reports whether a list that its shard's leader has refused can wait again. The leader
+// had no room for the answer, so lists have become longer than the estimate.
+func (v *limiterSlot) mayRetry(ctx context.Context, req *worker.Request) bool {
 	if v.waiters(ctx, req) == nil {
 		return false
 	}
 	v.estimate.samples.Store(0)
-	return v.admitOrWait(ctx, shard, req) == nil
+	return true
 }
 
 // release ends a request. It corrects the estimate by the size of the response.
@@ -193,9 +197,7 @@ func (v *limiterSlot) release(r *worker.Reply, err error) {
 	if v.node != nil {
 		v.node.release(v.writeBytes)
 	}
-	if v.endBulk != nil {
-		v.endBulk(err == nil || isDone(err))
-	}
+	defer v.endTurns(r, err) // last, so that the next request finds room
 	if v.limiter == nil {
 		return
 	}
@@ -206,6 +208,16 @@ func (v *limiterSlot) release(r *worker.Reply, err error) {
 		v.bytes = carried
 	}
 	v.limiter.Release(v.bytes, err == nil || isDone(err))
+}
+
+// endTurns lets the next requests out of the queues.
+func (v *limiterSlot) endTurns(r *worker.Reply, err error) {
+	if v.endBulk != nil {
+		v.endBulk(err == nil || isDone(err))
+	}
+	if v.turn != nil {
+		v.turn.End(outcomeOf(r, err))
+	}
 }
 
 // nodeLimiter limits the requests in progress in all shards of a node. It matters when

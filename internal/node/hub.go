@@ -9,6 +9,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // hub runs a watch.Hub, which serves all watches of the node, on a goroutine of its
@@ -18,6 +19,8 @@ type hub struct {
 	// machine is used by the hub's goroutine alone.
 	machine *watch.Hub
 	running sync.WaitGroup
+	// The pools divide the machine's bounds among callers.
+	streamPool, watchPool *admission.Pool
 
 	mu     sync.Mutex
 	ready  sync.Cond
@@ -42,6 +45,8 @@ func (n *Node) startHub() {
 			Bounds: n.cfg.hooks.watches, Began: n.cfg.hooks.clock(),
 		}),
 	}
+	h.streamPool = admission.NewPool(admission.Streams, n.cfg.hooks.watches.StreamsMax)
+	h.watchPool = admission.NewPool(admission.Watches, n.cfg.hooks.watches.WatchesMax)
 	h.ready.L = &h.mu
 	n.hub.Store(h)
 	h.running.Go(h.run)

@@ -195,6 +195,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	})
 	n.running.Go(n.statusRounds.answer)
 	n.running.Go(n.answerTopics)
+	n.running.Go(n.announceActivity)
 	n.running.Go(n.store.repairLeases)
 	n.running.Go(n.finishTakeover)
 	n.running.Go(func() { n.backups.Run(n.stopping) })

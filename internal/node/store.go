@@ -89,12 +89,8 @@ func (s *store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 	if err := s.awaitWidening(ctx); err != nil {
 		return kv.TxnResponse{}, err
 	}
-	end, err := s.admitBulk(ctx, &req)
-	if err != nil {
-		return kv.TxnResponse{}, err
-	}
 	shard := s.routes().Locate(firstKey(&req)).ID
-	r, err := s.doAndRelease(ctx, shard, worker.Request{Txn: &req}, end)
+	r, err := s.doAt(ctx, shard, worker.Request{Txn: &req})
 	if err != nil {
 		return kv.TxnResponse{}, err
 	}
@@ -149,27 +145,17 @@ const localReadBytes = 8 * cost.LongValueBytes
 func (s *store) doAt(
 	ctx context.Context, shard kv.ShardID, req worker.Request,
 ) (worker.Reply, error) {
-	return s.doAndRelease(ctx, shard, req, nil)
-}
-
-// doAndRelease is doAt. Once the request has ended it calls endBulk, unless that is nil.
-func (s *store) doAndRelease(
-	ctx context.Context, shard kv.ShardID, req worker.Request, endBulk func(served bool),
-) (worker.Reply, error) {
 	if req.Map == nil {
 		req.Tenant, shard = s.tenant, cmp.Or(s.tenant, shard)
 	}
 	slot := s.limiters.slot(shard, &req)
-	slot.endBulk = endBulk
-	if err := slot.admitOrWait(ctx, shard, &req); err != nil {
-		if endBulk != nil {
-			endBulk(false)
-		}
+	if err := s.admit(ctx, shard, &req, &slot); err != nil {
 		return worker.Reply{}, err
 	}
 	req.LongValues = slot.estimate != nil && req.Range.IsPoint() && slot.bytes >= localReadBytes
 	r, err := s.doAdmitted(ctx, shard, req, slot)
-	if errors.Is(err, kv.ErrTooManyRequests) && slot.readmit(ctx, shard, &req) {
+	if errors.Is(err, kv.ErrTooManyRequests) && slot.mayRetry(ctx, &req) &&
+		s.admit(ctx, shard, &req, &slot) == nil {
 		r, err = s.doAdmitted(ctx, shard, req, slot)
 	}
 	s.measured.observeReply(&req, &r, err)
@@ -181,6 +167,22 @@ func (s *store) doAndRelease(
 			"see miruvor status", err)
 	}
 	return r, err
+}
+
+// admit takes a request through the node's gate. Unless it fails, the slot must be released.
+func (s *store) admit(
+	ctx context.Context, shard kv.ShardID, req *worker.Request, slot *limiterSlot,
+) (err error) {
+	if slot.turn, err = awaitTurn(ctx, shard, req); err == nil && req.Txn != nil {
+		slot.endBulk, err = s.admitBulk(ctx, req.Txn)
+	}
+	if err == nil {
+		err = slot.admitOrWait(ctx, shard, req)
+	}
+	if err != nil {
+		slot.endTurns(&worker.Reply{}, err)
+	}
+	return err
 }
 
 // doAdmitted passes a request to the thread, with a deadline. It releases the slot in

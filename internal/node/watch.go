@@ -10,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/watch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // Watch implements kv.Store.
@@ -26,6 +27,10 @@ func (n *Node) watch(ctx context.Context, tenant kv.ShardID) (kv.WatchStream, er
 	s := &watchStream{
 		hub: h, tenant: tenant, woken: make(chan struct{}, 1), ended: make(chan struct{}),
 		watches: map[kv.WatchID]chan error{},
+	}
+	s.account = admission.AccountOf(ctx)
+	if err := h.streamPool.Take(s.account); err != nil {
+		return nil, err
 	}
 	if err := h.open(ctx, s); err != nil {
 		return nil, err
@@ -77,6 +82,8 @@ type watchStream struct {
 	hub    *hub
 	id     watch.StreamID
 	tenant kv.ShardID
+	// account holds the stream and each entry of watches, until the stream ends.
+	account *admission.Account
 	// woken gets a value when Next has something to do. ended is closed at the end of
 	// the stream.
 	woken        chan struct{}
@@ -95,6 +102,8 @@ type watchStream struct {
 	// hub.
 	taken  int
 	closed bool
+	// paused is set by charge.
+	paused bool
 }
 
 // Add implements kv.WatchStream.
@@ -103,15 +112,13 @@ func (s *watchStream) Add(req kv.WatchRequest) (kv.WatchID, error) {
 		return 0, err
 	}
 	begun := make(chan error, 1)
-	s.mu.Lock()
-	s.lastID++
-	id := s.lastID
-	s.watches[id] = begun
-	s.mu.Unlock()
+	id, err := s.admit(begun)
+	if err != nil {
+		return 0, err
+	}
 	s.hub.put(func(now wire.Instant, m *watch.Hub) { m.Add(now, s.id, id, req) })
 	timeout := time.NewTimer(s.hub.node.cfg.RequestTimeout)
 	defer timeout.Stop()
-	var err error
 	select {
 	case err = <-begun:
 	case <-s.ended:
@@ -124,6 +131,33 @@ func (s *watchStream) Add(req kv.WatchRequest) (kv.WatchID, error) {
 		return 0, err
 	}
 	return id, nil
+}
+
+// admit registers a watch, if the caller's share allows another.
+func (s *watchStream) admit(begun chan error) (kv.WatchID, error) {
+	if err := s.account.AwaitRequest(s.hub.node.stopping); err != nil {
+		return 0, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return 0, kv.ErrStopped
+	}
+	if err := s.hub.watchPool.Take(s.account); err != nil {
+		return 0, err
+	}
+	s.lastID++
+	s.watches[s.lastID] = begun
+	return s.lastID, nil
+}
+
+// forget undoes admit, and reports whether the watch was registered. s.mu is held.
+func (s *watchStream) forget(id kv.WatchID) bool {
+	_, known := s.watches[id]
+	if delete(s.watches, id); known && !s.closed {
+		s.hub.watchPool.Return(s.account, 1)
+	}
+	return known
 }
 
 // begun ends the Add of a watch.
@@ -139,8 +173,7 @@ func (s *watchStream) begun(id kv.WatchID, err error) {
 // Remove implements kv.WatchStream.
 func (s *watchStream) Remove(id kv.WatchID) {
 	s.mu.Lock()
-	_, known := s.watches[id]
-	delete(s.watches, id)
+	known := s.forget(id)
 	s.queue = slices.DeleteFunc(s.queue, func(d watch.Delivery) bool {
 		if d.Response.ID != id {
 			return false
@@ -183,20 +216,35 @@ func (s *watchStream) take() (resp kv.WatchResponse, ok bool, err error) {
 	if s.closed {
 		return resp, false, kv.ErrStopped
 	}
-	if len(s.queue) == 0 {
+	if len(s.queue) == 0 || s.paused {
 		return resp, false, nil
 	}
 	d := s.queue[0]
+	s.charge(d.Bytes)
 	s.queue[0] = watch.Delivery{}
 	if s.queue = s.queue[1:]; len(s.queue) == 0 {
 		s.queue = s.single[:0]
 	}
 	if d.Response.Compacted != 0 {
-		delete(s.watches, d.Response.ID)
+		s.forget(d.Response.ID)
 	}
 	s.taken += d.Bytes
 	s.report()
 	return d.Response, true, nil
+}
+
+// charge counts a response against the caller's rate of bytes, and pauses the stream if that is
+// exceeded. To the hub the client is then a slow reader. s.mu is held.
+func (s *watchStream) charge(bytes int) {
+	if wait := s.account.ChargeBytes(int64(bytes)); wait > 0 {
+		s.paused = true
+		time.AfterFunc(wait, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.paused = false
+			s.wake()
+		})
+	}
 }
 
 // wake makes Next check again.
@@ -250,6 +298,8 @@ func (s *watchStream) end() {
 		return
 	}
 	s.closed, s.queue = true, nil
+	s.hub.watchPool.Return(s.account, len(s.watches))
+	s.hub.streamPool.Return(s.account, 1)
 	close(s.ended)
 	s.wake()
 	if s.leaveContext != nil {

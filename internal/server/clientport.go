@@ -78,7 +78,8 @@ func newClientServer(
 	logger, limits, timeout := c.Node.Logger, c.Node.Limits, c.Node.RequestTimeout
 	mux := newMux(o.Listeners.Clients, connsMax(&c.Node), logger)
 	opened := make(chan struct{})
-	c.GRPC.ConnContext, c.GRPC.DialHTTP, c.GRPC.Opened = connContext, mux.DialHTTP1, opened
+	c.GRPC.ConnContext = countedConnContext(connsMax(&c.Node))
+	c.GRPC.DialHTTP, c.GRPC.Opened = mux.DialHTTP1, opened
 	users := auth.NewKeeper(behind, logger, c.Auth)
 	guard := auth.NewGuard(behind, users).Front()
 	api := etcdapi.New(etcdapi.Options{
@@ -100,8 +101,7 @@ func newClientServer(
 		mux: mux, acceptsGRPC: opened, api: api, grpc: api.NewServer(c.GRPC),
 		http: httpapi.NewServer(own, logger), backend: behind, users: users,
 	}
-	s.http.ConnState = s.last.connState
-	s.http.ConnContext = connContext
+	s.http.ConnState, s.http.ConnContext = s.last.connState, c.GRPC.ConnContext
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	var err error
 	// The gateway itself uses the node only for health checks, which need no
@@ -110,7 +110,7 @@ func newClientServer(
 		Server: s.grpc, Store: behind, Maintainer: behind,
 		Limits: limits, RequestTimeout: timeout, Next: dashboard.New(own), Opened: s.acceptsGRPC,
 		Hostnames: append(hostnames(c), c.Sites.Hosts...), Origins: c.Sites.Origins,
-		Registry: registry,
+		Registry: registry, ClaimConn: s.claimGatewayConn,
 	})
 	if err == nil {
 		if err = s.enableTLS(c, registry); err != nil {

@@ -108,6 +108,8 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	if o.Stderr != nil {
 		registry.MustRegister(o.Stderr)
 	}
+	c.Auth.Sharer = s.node
+	registry.MustRegister(s.node.Accounts())
 	o.history = s.startSampling(c.Auth.Meter)
 	s.clients, err = newClientServer(s.startFollowing(&c, registry), &c, o, registry, s.portFailed)
 	if err == nil {

@@ -9,8 +9,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
+	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // leaderlessMax is how many election timeouts may pass without a leader before streams
@@ -23,6 +25,8 @@ const leaderlessMax = 3
 type admitter struct {
 	maint    kv.Maintainer
 	limiters *limiters
+	// users may be nil.
+	users    *auth.Keeper
 	draining context.Context
 	// electionTimeout is about how long an election takes.
 	electionTimeout time.Duration
@@ -58,15 +62,24 @@ func newAdmitter(
 var _ grpcserver.Admitter = (*admitter)(nil)
 
 // Admit implements grpcserver.Admitter.
-func (g *admitter) Admit(method string, md metadata.MD) (grpcserver.Slot, error) {
+func (g *admitter) Admit(
+	ctx context.Context, method string, md metadata.MD,
+) (grpcserver.Slot, error) {
 	if err := g.check(md); err != nil {
 		return nil, err
 	}
+	var account *admission.Account
+	if g.users != nil && !g.users.Open() {
+		account = g.users.KnownAccount(ctx, credentialsOf(ctx))
+	}
+	if err := account.ClaimConn(ctx); err != nil {
+		return nil, grpcserver.ConnRefusedError("etcdserver: " + err.Error())
+	}
 	limiter := g.limiters.forMethod(method)
 	if limiter == nil {
-		return &g.limiters.others, g.limiters.others.admit()
+		return g.limiters.others.admit(account)
 	}
-	return admitAt(limiter)
+	return admitAt(limiter, account)
 }
 
 // check checks the metadata of a call: the client's version, and whether it requires a

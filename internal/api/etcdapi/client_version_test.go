@@ -19,7 +19,8 @@ func TestClientVersion(t *testing.T) {
 		"3.7.3": nil, "": nil, "\xff": rpctypes.ErrGRPCInvalidClientAPIVersion,
 	} {
 		header := metadata.MD{rpctypes.MetadataClientAPIVersionKey: {version}}
-		if _, err := g.Admit("/etcdserverpb.KV/Range", header); !errors.Is(err, want) {
+		_, err := g.Admit(t.Context(), "/etcdserverpb.KV/Range", header)
+		if !errors.Is(err, want) {
 			t.Errorf("version %q: %v", version, err)
 		}
 	}

@@ -9,13 +9,14 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // LinkAddress is the remote address of the JSON gateway's in-process connections. The
 // real client's address is in the call's metadata.
 const LinkAddress = "bufconn"
 
-// withCredentials adds a call's credentials to ctx. Unary calls skip this while
+// withCredentials adds a call's credentials and account to ctx. Unary calls skip this while
 // authentication and auditing are off. Streams don't, because authentication may be
 // enabled while they run.
 func withCredentials(ctx context.Context, users *auth.Keeper, stream bool) context.Context {
@@ -29,14 +30,19 @@ func withCredentials(ctx context.Context, users *auth.Keeper, stream bool) conte
 	if users == nil || users.Open() && !stream && !users.HasAuditLog() {
 		return ctx
 	}
+	c := credentialsOf(ctx)
+	return admission.WithAccount(auth.NewContext(ctx, c), users.Account(ctx, c))
+}
+
+func credentialsOf(ctx context.Context) auth.Credentials {
 	token := metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC)
 	if len(token) == 0 { // etcd's JSON API and some clients use HTTP's header
 		token = metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameSwagger)
 	}
 	if len(token) == 0 {
-		return auth.NewContext(ctx, auth.Credentials{CommonName: certs.ClientName(ctx)})
+		return auth.Credentials{CommonName: certs.ClientName(ctx)}
 	}
-	return auth.NewContext(ctx, auth.Credentials{Token: strings.TrimPrefix(token[0], "Bearer ")})
+	return auth.Credentials{Token: strings.TrimPrefix(token[0], "Bearer ")}
 }
 
 // requireRoot returns etcd's error unless the caller has root permissions. what names the

@@ -2,6 +2,7 @@ package etcdapi
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -38,10 +39,11 @@ func newLimiters(
 	l := &limiters{
 		reads:  admission.NewPort(admission.ReadBytes, target, time.Now),
 		writes: admission.NewPort(admission.WriteBytes, target, time.Now),
-		long:   longRanges{bytesMax: longRangeBytes},
+		long:   longRanges{bytesMax: longRangeBytes, held: map[*admission.Account]int64{}},
 
 		oldRenewals: make(chan struct{}, oldRenewalsMax),
 	}
+	l.others.pool = admission.NewPool(admission.Streams, othersMax)
 	l.waiters = admission.NewWaiters(draining, l.reads.Limiter().Bytes, requestTimeout)
 	return l
 }
@@ -58,21 +60,35 @@ func (r *limiters) forMethod(method string) *admission.Port {
 	return nil
 }
 
+// isRated reports whether a method's calls count against their caller's requests a second. The node
+// counts watches itself.
+func isRated(name string) bool {
+	switch service, method, _ := strings.Cut(name, "/"); service {
+	case "etcdserverpb.KV":
+		return method != "Compact"
+	case "etcdserverpb.Lease":
+		return method == "LeaseGrant"
+	case "v3lockpb.Lock", "v3electionpb.Election":
+		return method != "Unlock" && method != "Resign"
+	}
+	return false
+}
+
 // admitAt admits a call, whose bytes are not known yet.
-func admitAt(port *admission.Port) (grpcserver.Slot, error) {
-	arrivals := port.Admit(0)
-	if arrivals == nil {
+func admitAt(port *admission.Port, account *admission.Account) (grpcserver.Slot, error) {
+	ticket := port.Admit(account, 0)
+	if ticket == nil {
 		return nil, rpctypes.ErrGRPCRequestTooManyRequests
 	}
-	return portSlot{arrivals}, nil
+	return portSlot{ticket}, nil
 }
 
 // portSlot is the grpcserver.Slot of a read or a write.
-type portSlot struct{ *admission.Arrivals }
+type portSlot struct{ *admission.Ticket }
 
 // Reserve implements grpcserver.Slot.
 func (s portSlot) Reserve(bytes int) error {
-	if !s.Arrivals.Reserve(bytes) {
+	if !s.Ticket.Reserve(bytes) {
 		return rpctypes.ErrGRPCRequestTooManyRequests
 	}
 	return nil
@@ -80,30 +96,40 @@ func (s portSlot) Reserve(bytes int) error {
 
 // Release implements grpcserver.Slot.
 func (s portSlot) Release(bytes int, code codes.Code) {
-	s.Arrivals.Release(bytes, wasServed(code))
+	s.Ticket.Release(bytes, wasServed(code))
 }
 
 // callCounter limits the number of calls and ignores their bytes.
-type callCounter struct{ live atomic.Int64 }
+type callCounter struct {
+	live atomic.Int64
+	pool *admission.Pool
+}
 
-var _ grpcserver.Slot = (*callCounter)(nil)
-
-func (c *callCounter) admit() error {
-	if c.live.Add(1) > othersMax {
+func (c *callCounter) admit(account *admission.Account) (grpcserver.Slot, error) {
+	if c.live.Add(1) > othersMax || c.pool.Take(account) != nil {
 		c.live.Add(-1)
-		return rpctypes.ErrGRPCRequestTooManyRequests
+		return nil, rpctypes.ErrGRPCRequestTooManyRequests
 	}
-	return nil
+	return countedCall{c, account}, nil
+}
+
+// countedCall is the grpcserver.Slot of a callCounter.
+type countedCall struct {
+	counter *callCounter
+	account *admission.Account
 }
 
 // Reserve implements grpcserver.Slot.
-func (c *callCounter) Reserve(int) error { return nil }
+func (countedCall) Reserve(int) error { return nil }
 
 // Charge implements grpcserver.Slot.
-func (c *callCounter) Charge(int) {}
+func (countedCall) Charge(int) {}
 
 // Release implements grpcserver.Slot.
-func (c *callCounter) Release(int, codes.Code) { c.live.Add(-1) }
+func (c countedCall) Release(int, codes.Code) {
+	c.counter.live.Add(-1)
+	c.counter.pool.Return(c.account, 1)
+}
 
 // wasServed reports whether a call with this code finished in time, and so counts as throughput.
 func wasServed(code codes.Code) bool {

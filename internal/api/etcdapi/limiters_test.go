@@ -19,7 +19,7 @@ func TestOtherCallsAreBounded(t *testing.T) {
 	const watch, put = "/etcdserverpb.Watch/Watch", "/etcdserverpb.KV/Put"
 	var last grpcserver.Slot
 	for i := range othersMax {
-		slot, err := g.Admit(watch, nil)
+		slot, err := g.Admit(t.Context(), watch, nil)
 		if err != nil {
 			t.Fatalf("stream %d: %v", i, err)
 		}
@@ -27,17 +27,17 @@ func TestOtherCallsAreBounded(t *testing.T) {
 	}
 	for range 2 {
 		for _, method := range []string{watch, "/v3lockpb.Lock/Lock"} {
-			if _, err := g.Admit(method, nil); !errors.Is(
+			if _, err := g.Admit(t.Context(), method, nil); !errors.Is(
 				err, rpctypes.ErrGRPCRequestTooManyRequests,
 			) {
 				t.Errorf("%s, one too many: %v", method, err)
 			}
 		}
-		if slot, err := g.Admit(put, nil); err != nil || slot == last {
+		if slot, err := g.Admit(t.Context(), put, nil); err != nil || slot == last {
 			t.Errorf("put: %v, with the slot of streams: %t", err, slot == last)
 		}
 		last.Release(0, codes.OK)
-		if _, err := g.Admit(watch, nil); err != nil {
+		if _, err := g.Admit(t.Context(), watch, nil); err != nil {
 			t.Errorf("after one has ended: %v", err)
 		}
 	}

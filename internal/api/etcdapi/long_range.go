@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
+	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // longRanges limits the memory for multi-page responses. etcd's API sends a range as one
@@ -21,11 +23,14 @@ type longRanges struct {
 	mu      sync.Mutex
 	bytes   int64
 	waiting []*longRange
+	// held divides bytes by account.
+	held map[*admission.Account]int64
 }
 
 // longRange is a response that waits for memory.
 type longRange struct {
-	bytes int64
+	bytes   int64
+	account *admission.Account
 	// admitted is closed once the memory is reserved.
 	admitted chan struct{}
 }
@@ -57,12 +62,12 @@ func (l *longRanges) fits(s responseSize) bool {
 func (l *longRanges) tryReserve(ctx context.Context, size responseSize) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	bytes := size.memory()
-	if l.bytesMax > 0 && (len(l.waiting) > 0 || l.bytes+bytes > l.bytesMax) {
+	w := &longRange{bytes: size.memory(), account: admission.AccountOf(ctx)}
+	if l.bytesMax > 0 && (len(l.waiting) > 0 || !l.hasRoom(w)) {
 		return false
 	}
-	l.bytes += bytes
-	context.AfterFunc(ctx, func() { l.release(bytes) })
+	l.add(w.account, w.bytes)
+	context.AfterFunc(ctx, func() { l.release(w) })
 	return true
 }
 
@@ -70,7 +75,8 @@ func (l *longRanges) tryReserve(ctx context.Context, size responseSize) bool {
 // ctx, or kv.ErrTooManyRequests.
 func (l *longRanges) reserve(ctx context.Context, size responseSize) error {
 	defer meter.From(ctx).AddWait(time.Now())
-	w := &longRange{bytes: size.memory(), admitted: make(chan struct{})}
+	w := &longRange{bytes: size.memory(), account: admission.AccountOf(ctx)}
+	w.admitted = make(chan struct{})
 	l.mu.Lock()
 	l.waiting = append(l.waiting, w)
 	l.admit()
@@ -93,22 +99,43 @@ func (l *longRanges) reserve(ctx context.Context, size responseSize) error {
 		l.admit() // those behind it may need less
 		return err
 	}
-	context.AfterFunc(ctx, func() { l.release(w.bytes) })
+	context.AfterFunc(ctx, func() { l.release(w) })
 	return nil
 }
 
-// admit reserves memory for those that have waited longest. The lock is held.
+// admit reserves memory for the callers that hold least, and among these for the response that has
+// waited longest. The lock is held.
 func (l *longRanges) admit() {
-	for len(l.waiting) > 0 && l.bytes+l.waiting[0].bytes <= l.bytesMax {
-		l.bytes += l.waiting[0].bytes
-		close(l.waiting[0].admitted)
-		l.waiting = l.waiting[1:]
+	for len(l.waiting) > 0 {
+		w := slices.MinFunc(l.waiting, func(a, b *longRange) int {
+			return cmp.Compare(l.held[a.account], l.held[b.account])
+		})
+		if !l.hasRoom(w) {
+			return
+		}
+		l.add(w.account, w.bytes)
+		close(w.admitted)
+		l.waiting = slices.DeleteFunc(l.waiting, func(o *longRange) bool { return o == w })
 	}
 }
 
-func (l *longRanges) release(bytes int64) {
+// hasRoom reports whether a response fits now. Beside other callers, one must leave as much free
+// as it holds already.
+func (l *longRanges) hasRoom(w *longRange) bool {
+	free := l.bytesMax - l.bytes - w.bytes
+	return free >= l.held[w.account] || free >= 0 && !w.account.Competes()
+}
+
+func (l *longRanges) add(a *admission.Account, bytes int64) {
+	l.bytes += bytes
+	if l.held[a] += bytes; l.held[a] == 0 {
+		delete(l.held, a)
+	}
+}
+
+func (l *longRanges) release(w *longRange) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.bytes -= bytes
+	l.add(w.account, -w.bytes)
 	l.admit()
 }

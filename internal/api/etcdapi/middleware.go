@@ -13,6 +13,7 @@ import (
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
+	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // middleware wraps the handlers of all services that are registered with it. It counts
@@ -53,7 +54,7 @@ var waitingMethods = map[string]bool{
 
 func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHandler {
 	methodMetrics, started := g.metrics.method(name), g.metrics.compat.method(name, unary)
-	waits := waitingMethods[name]
+	waits, rated := waitingMethods[name], isRated(name)
 	return func(
 		srv any, ctx context.Context, decode func(any) error, by grpc.UnaryServerInterceptor,
 	) (answer any, err error) {
@@ -73,8 +74,20 @@ func (g middleware) unary(name string, handle grpc.MethodHandler) grpc.MethodHan
 			}
 			methodMetrics.observe(err, request.Age())
 		}()
-		return handle(srv, withCredentials(ctx, g.users, false), decode, by)
+		ctx = withCredentials(ctx, g.users, false)
+		if err := awaitRate(ctx, rated); err != nil {
+			return nil, err
+		}
+		return handle(srv, ctx, decode, by)
 	}
+}
+
+// awaitRate waits until the caller's share allows a call, if its method is rated.
+func awaitRate(ctx context.Context, rated bool) error {
+	if !rated {
+		return nil
+	}
+	return toEtcdError(admission.AccountOf(ctx).AwaitRequest(ctx))
 }
 
 // finiteStreams lists the streams that carry one long response. Like unary calls they may
@@ -101,6 +114,9 @@ func (g middleware) stream(name string, handle grpc.StreamHandler) grpc.StreamHa
 		ctx, release := g.admitter.trackStream(
 			withCredentials(stream.Context(), g.users, true), !finiteStreams[name])
 		defer release()
+		if err := awaitRate(ctx, isRated(name)); err != nil {
+			return err
+		}
 		// A handler blocked in Send or Recv wakes only when the stream ends, so it may
 		// outlive this function.
 		ended := make(chan error, 1)

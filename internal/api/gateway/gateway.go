@@ -24,6 +24,7 @@ package gateway
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"strings"
@@ -32,6 +33,7 @@ import (
 
 	"github.com/gorilla/websocket"
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc/codes"
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/grpcserver"
@@ -65,6 +67,8 @@ type Options struct {
 	Limits kv.Limits
 	// Registry, if not nil, gets the metrics of health checks.
 	Registry prometheus.Registerer
+	// ClaimConn, if not nil, may refuse the connection of a request under /v3/.
+	ClaimConn func(*http.Request) error
 }
 
 // Gateway is the handler that New returns. Close it after the last request.
@@ -73,10 +77,11 @@ type Gateway struct {
 	browserPolicy *browserPolicy
 	origins       []string
 	// services are the routes below /v3/, probes the others.
-	services *websockets
-	probes   map[string]http.Handler
-	link     *link
-	opened   <-chan struct{}
+	services  *websockets
+	probes    map[string]http.Handler
+	link      *link
+	opened    <-chan struct{}
+	claimConn func(*http.Request) error
 	// unsent counts the bytes of long responses that clients have not read yet.
 	unsent atomic.Int64
 }
@@ -96,6 +101,7 @@ func New(opts Options) (*Gateway, error) {
 	return &Gateway{
 		next: opts.Next, browserPolicy: newBrowserPolicy(opts.Hostnames), services: services,
 		link: link, probes: newProbes(&opts), opened: opts.Opened, origins: opts.Origins,
+		claimConn: opts.ClaimConn,
 	}, nil
 }
 
@@ -146,7 +152,7 @@ func currentPath(path string) string {
 
 // serveService forwards a request under /v3/ to the gRPC server.
 func (g *Gateway) serveService(w http.ResponseWriter, r *http.Request, path string) {
-	if !g.awaitOpen(r.Context()) {
+	if !g.awaitOpen(r.Context()) || !g.admitConn(w, r) {
 		return
 	}
 	if path != r.URL.Path {
@@ -159,6 +165,22 @@ func (g *Gateway) serveService(w http.ResponseWriter, r *http.Request, path stri
 		w = countingWriter{w, &g.unsent}
 	}
 	g.services.ServeHTTP(w, r)
+}
+
+// admitConn reports whether the caller may use the connection. If not, it has answered.
+func (g *Gateway) admitConn(w http.ResponseWriter, r *http.Request) bool {
+	if g.claimConn == nil {
+		return true
+	}
+	err := g.claimConn(r)
+	if err != nil {
+		w.Header().Set("Connection", "close")
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusTooManyRequests)
+		refusal := map[string]any{"code": codes.ResourceExhausted, "message": err.Error()}
+		_ = json.NewEncoder(w).Encode(refusal)
+	}
+	return err == nil
 }
 
 // awaitOpen waits for Options.Opened. It returns false if ctx ends first.

@@ -44,20 +44,23 @@ func (a *api) writing(handle handler) handler { return a.limited(a.limiters.writ
 // limited runs handle if the port admits the request, and measures it as one.
 func (a *api) limited(port *admission.Port, handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		body := a.bodySize(r)
-		arrivals := port.Admit(body)
-		if arrivals == nil {
+		body, account := a.bodySize(r), admission.AccountOf(r.Context())
+		ticket := port.Admit(account, body)
+		if ticket == nil {
 			return overloadError(port)
 		}
 		done := false // also if it panics
-		defer func() { arrivals.Release(body, done) }()
+		defer func() { ticket.Release(body, done) }()
 		request := a.meter.Begin(r.Context(), r.Method+" "+r.Pattern)
 		request.Header = r.Header
 		defer request.End()
+		if err := account.AwaitRequest(request); err != nil {
+			return err
+		}
 		measured := r.WithContext(request)
 		if rest := a.limits.RequestBytesMax - body; r.ContentLength < 0 && rest > 0 {
 			measured.Body = &growingBody{ReadCloser: r.Body, left: body, grow: func() error {
-				if !arrivals.Reserve(rest) {
+				if !ticket.Reserve(rest) {
 					return overloadError(port)
 				}
 				body += rest
@@ -68,6 +71,15 @@ func (a *api) limited(port *admission.Port, handle handler) handler {
 		done = wasServed(r, err)
 		return err
 	}
+}
+
+// claimConn counts a request's connection for its caller, or has it closed.
+func claimConn(w http.ResponseWriter, r *http.Request) error {
+	err := admission.AccountOf(r.Context()).ClaimConn(r.Context())
+	if err != nil {
+		w.Header().Set("Connection", "close")
+	}
+	return err
 }
 
 func overloadError(port *admission.Port) error {

@@ -158,7 +158,7 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodOptions {
 		setRevision(w.Header(), a.lastSeen(r))
 	}
-	err := refuseConditions(route, r)
+	err := cmp.Or(claimConn(w, r), refuseConditions(route, r))
 	if err == nil {
 		err = handle(rec, r)
 	}

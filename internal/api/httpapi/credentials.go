@@ -6,6 +6,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/net/certs"
+	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // withCredentials returns a request whose context has its credentials: a user name and
@@ -24,5 +25,6 @@ func withCredentials(r *http.Request, users *auth.Keeper) *http.Request {
 	} else {
 		c.CommonName = certs.ClientName(r.Context())
 	}
-	return r.WithContext(auth.NewContext(r.Context(), c))
+	ctx := admission.WithAccount(r.Context(), users.Account(r.Context(), c))
+	return r.WithContext(auth.NewContext(ctx, c))
 }

@@ -196,7 +196,11 @@ func (a *userAPI) listUsers(w http.ResponseWriter, r *http.Request) error {
 
 func userJSON(u *auth.User) kvjson.User {
 	roles := append([]string{}, u.Roles...)
-	return kvjson.User{Name: u.Name, Roles: &roles}
+	j := kvjson.User{Name: u.Name, Roles: &roles}
+	if u.Share != (kv.Share{}) {
+		j.Share = &u.Share
+	}
+	return j
 }
 
 func showUser(name string) func(*auth.Tables) (any, error) {
@@ -255,7 +259,11 @@ func (a *userAPI) changeUser(w http.ResponseWriter, r *http.Request, add bool) e
 	for _, role := range j.Revoke {
 		changes = append(changes, auth.RevokeRole(name, role))
 	}
-	return a.changeUsers(w, r, auth.All(changes...), showUser(name))
+	change := auth.All(changes...)
+	if j.Share != nil {
+		change = a.users.WithShare(r.Context(), change, name, *j.Share)
+	}
+	return a.changeUsers(w, r, change, showUser(name))
 }
 
 // deleteUser handles DELETE /v1/users/{name}.

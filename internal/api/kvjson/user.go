@@ -26,6 +26,8 @@ type User struct {
 	// Grant and Revoke are roles to add and to take away.
 	Grant  []string `json:"grant,omitempty"`
 	Revoke []string `json:"revoke,omitempty"`
+	// Share replaces the user's weight and limits, unless it is missing.
+	Share *kv.Share `json:"share,omitempty"`
 }
 
 // Users is a list of users: {"users":[…]}.

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/httpclient"
 	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 func newUser() *cobra.Command {
@@ -21,7 +23,7 @@ run. A user has roles, and a role has permissions (see "miruvor role").`,
   miruvor user add ann --role app
   miruvor auth enable
   miruvor get app/a --user ann`,
-	}, newUserList(), newUserGet(), newUserAdd(), newUserPassword(), newUserDelete(),
+	}, newUserList(), newUserGet(), newUserAdd(), newUserSet(), newUserPassword(), newUserDelete(),
 		newUserRole("grant-role", "Give a user a role", func(u *kvjson.User, role string) {
 			u.Grant = []string{role}
 		}),
@@ -62,10 +64,14 @@ func show[T any](
 
 // userLines returns a user as text.
 func userLines(u kvjson.User) []string {
-	if u.Roles == nil || len(*u.Roles) == 0 {
-		return []string{term.Printable([]byte(u.Name)) + ": no roles"}
+	text := "no roles"
+	if u.Roles != nil && len(*u.Roles) > 0 {
+		text = strings.Join(*u.Roles, ", ")
 	}
-	return []string{term.Printable([]byte(u.Name)) + ": " + strings.Join(*u.Roles, ", ")}
+	if u.Share != nil {
+		text += " (" + shareText(*u.Share) + ")"
+	}
+	return []string{term.Printable([]byte(u.Name)) + ": " + text}
 }
 
 func newUserList() *cobra.Command {
@@ -142,6 +148,34 @@ works too, but then others may see the password in the list of processes.`,
 	cmd.Flags().StringSliceVar(&roles, "role", nil, "give it this role; may be repeated")
 	cmd.Flags().BoolVar(&noPassword, "no-password", false,
 		"the user signs in with a client certificate")
+	return cmd
+}
+
+func newUserSet() *cobra.Command {
+	c := &userCommand{}
+	cmd := c.addTo(&cobra.Command{
+		Use:   "set NAME",
+		Short: "Set a user's weight and limits",
+		Long: `Set a user's weight and limits. Those that are not given stay as they are. Users
+share an overloaded node by their weights. Limits hold under any load.`,
+		Example: "  miruvor user set ann --weight 3\n" +
+			"  miruvor user set batch --requests-per-second 500 --bytes-per-second 10MiB",
+	}, 1)
+	flags := addShareFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if !flags.given() {
+			return term.Usagef("nothing to set: give --weight or a limit")
+		}
+		set := func(ctx context.Context, client *httpclient.Client) (kvjson.User, error) {
+			u, err := client.User(ctx, args[0])
+			if err != nil {
+				return u, err
+			}
+			share := flags.apply(*cmp.Or(u.Share, &kv.Share{}))
+			return client.PatchUser(ctx, kvjson.User{Name: u.Name, Share: &share})
+		}
+		return show(c, cmd, set, userLines)
+	}
 	return cmd
 }
 

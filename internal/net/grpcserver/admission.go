@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 )
 
 // Admitter sheds load by refusing calls before their messages are read. Its method runs
@@ -16,8 +17,15 @@ type Admitter interface {
 	// Admit admits a call or returns an error. It must not change the metadata. The
 	// error has to be comparable, since the encoding of the last one is reused. The
 	// call uses the Slot, which may be nil, until its handler has ended.
-	Admit(method string, md metadata.MD) (Slot, error)
+	// ctx has the metadata and the values of the connection.
+	Admit(ctx context.Context, method string, md metadata.MD) (Slot, error)
 }
+
+// ConnRefusedError is an error of an Admitter that also ends the connection, after its open calls.
+type ConnRefusedError string
+
+// Error implements error.
+func (e ConnRefusedError) Error() string { return string(e) }
 
 // Slot accounts for an admitted call until it ends, including the message bytes of a
 // unary call. Its methods must not block.
@@ -68,7 +76,12 @@ func (c *conn) admit(r *request) (Slot, error) {
 	if admitter == nil {
 		return nil, nil
 	}
-	return admitter.Admit(r.method.path, r.md)
+	slot, err := admitter.Admit(r.ctx, r.method.path, r.md)
+	if refusal, ok := errors.AsType[ConnRefusedError](err); ok {
+		c.drain()
+		return nil, status.Error(codes.ResourceExhausted, refusal.Error())
+	}
+	return slot, err
 }
 
 // refuseAdmission responds with the error of the Admitter.

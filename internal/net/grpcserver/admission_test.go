@@ -24,7 +24,9 @@ import (
 // admitFunc is a grpcserver.Admitter of one function.
 type admitFunc func(method string, md metadata.MD) (grpcserver.Slot, error)
 
-func (g admitFunc) Admit(method string, md metadata.MD) (grpcserver.Slot, error) {
+func (g admitFunc) Admit(
+	_ context.Context, method string, md metadata.MD,
+) (grpcserver.Slot, error) {
 	return g(method, md)
 }
 
@@ -40,7 +42,7 @@ type fakeLimit struct {
 	ended      map[codes.Code]int
 }
 
-func (r *fakeLimit) Admit(string, metadata.MD) (grpcserver.Slot, error) {
+func (r *fakeLimit) Admit(context.Context, string, metadata.MD) (grpcserver.Slot, error) {
 	if err := r.Reserve(1); err != nil {
 		return nil, err
 	}

@@ -19,7 +19,8 @@
 // instead of being refused. Invariants:
 //
 //  1. The amount in flight exceeds the limit by at most one request, plus what was added
-//     with Charge, plus a Port's overtaken requests (up to Bounds.Max).
+//     with Charge, plus a Port's overtaken requests (up to Bounds.Max), plus those of
+//     accounts that hold less than their part (up to twice that).
 //  2. The limit stays between Bounds.Min and Max, but falls to Stalled while throughput
 //     is zero. While less than half of it is used, it returns to Default.
 //  3. A request that was admitted is never cancelled.
@@ -27,4 +28,8 @@
 // A RequestLimiter pairs a Limiter for requests with one for bytes, so it always admits a
 // thousand small requests, but not a gigabyte of values. A Bulk queues large transactions
 // behind a Limiter for their keys.
+//
+// With authentication each call has an Account (decision 52). At a Port it has a part of each
+// limit. Before the limiter of a shard it waits for its rates and its Turn. A Pool keeps it from
+// taking all watches, streams or connections.
 package admission

@@ -44,6 +44,8 @@ type Limiter struct {
 	done, refused, refusedTotal atomic.Int64
 	events                      atomic.Uint32
 	queue                       queue
+	// holders is maintained by a Port.
+	holders holdings
 
 	// windowLock guards the fields below. stalledFor is how long throughput had been zero
 	// before this window.

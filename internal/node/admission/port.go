@@ -50,20 +50,6 @@ func NewPort(bytes Bounds, target time.Duration, now func() time.Time) *Port {
 // Limiter returns the limiter that counts all requests of the port.
 func (p *Port) Limiter() *RequestLimiter { return p.limiter }
 
-// Admit admits a request of the given size, or returns nil.
-func (p *Port) Admit(bytes int) *Arrivals {
-	if p.limiter.Requests.overloaded.Load() {
-		p.arrivals() // lets the overload end even while all requests are refused
-	}
-	if !p.limiter.Admit(bytes) {
-		return nil
-	}
-	a := p.arrivals()
-	a.requests.add(1, p.limiter.Requests)
-	a.addBytes(bytes)
-	return a
-}
-
 // arrivals returns the current cohort, starting a new one when it is due.
 func (p *Port) arrivals() *Arrivals {
 	latest, now := p.latest.Load(), p.limiter.Requests.now()
@@ -78,6 +64,7 @@ func (p *Port) arrivals() *Arrivals {
 		})
 		p.noteOverload(now)
 		next := &Arrivals{port: p, began: now}
+		next.anonymous.cohort = next
 		p.pending = append(p.pending, next)
 		p.latest.Store(next)
 	}
@@ -106,37 +93,13 @@ func (p *Port) overtake(served *Arrivals) {
 }
 
 // Arrivals is a cohort: the requests that a Port admitted within half a latency target.
-// Each request calls its cohort's methods in place of RequestLimiter's.
 type Arrivals struct {
 	port            *Port
 	began           time.Time
-	requests, bytes share
+	requests, bytes amount
 	servedAny       atomic.Bool
-}
-
-// Reserve adds bytes to a request, or returns false.
-func (a *Arrivals) Reserve(bytes int) bool {
-	if !a.port.limiter.Reserve(bytes) {
-		return false
-	}
-	a.addBytes(bytes)
-	return true
-}
-
-// Charge adds bytes that are in memory already.
-func (a *Arrivals) Charge(bytes int) {
-	a.port.limiter.Charge(bytes)
-	a.addBytes(bytes)
-}
-
-// Release ends a request.
-func (a *Arrivals) Release(bytes int, served bool) {
-	a.requests.add(-1, a.port.limiter.Requests)
-	a.addBytes(-bytes)
-	if served {
-		a.noteServed()
-	}
-	a.port.limiter.Release(bytes, served)
+	// anonymous is the ticket of all its requests without an account.
+	anonymous Ticket
 }
 
 func (a *Arrivals) noteServed() {
@@ -149,22 +112,16 @@ func (a *Arrivals) noteServed() {
 	}
 }
 
-func (a *Arrivals) addBytes(bytes int) {
-	if bytes != 0 {
-		a.bytes.add(int64(bytes), a.port.limiter.Bytes)
-	}
-}
-
-// share is a cohort's amount in flight in one Limiter. The overtaken flag lives in the
+// amount is what a cohort has in flight in one Limiter. The overtaken flag lives in the
 // same atomic word, so every update is ordered before or after setting it.
-type share struct{ atomic.Int64 }
+type amount struct{ atomic.Int64 }
 
 const overtaken = 1 << 62
 
-func (s *share) add(n int64, l *Limiter) {
+func (s *amount) add(n int64, l *Limiter) {
 	if s.Add(n)&overtaken != 0 {
 		l.overtaken.Add(n)
 	}
 }
 
-func (s *share) overtake(l *Limiter) { l.overtaken.Add(s.Or(overtaken)) }
+func (s *amount) overtake(l *Limiter) { l.overtaken.Add(s.Or(overtaken)) }

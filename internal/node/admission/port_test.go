@@ -25,7 +25,7 @@ func newPortWorld(bytes int) *portWorld {
 
 // send reports whether a request is admitted. It then ends after some milliseconds.
 func (w *portWorld) send(takes time.Duration, served bool) bool {
-	a := w.port.Admit(w.bytes)
+	a := w.port.Admit(nil, w.bytes)
 	if a != nil {
 		end := w.at.Add(takes)
 		w.ends[end] = append(w.ends[end], func() { a.Release(w.bytes, served) })
@@ -136,14 +136,14 @@ func TestPortCountsReturnToZero(t *testing.T) {
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
-			var held [16]*Arrivals
+			var held [16]*Ticket
 			for range 2000 {
 				i := rand.IntN(len(held))
 				if held[i] != nil {
 					held[i].Charge(3)
 					held[i].Release(10, true)
 				}
-				if held[i] = p.Admit(2); !held[i].Reserve(5) {
+				if held[i] = p.Admit(nil, 2); !held[i].Reserve(5) {
 					t.Error("a short request is refused")
 				}
 			}

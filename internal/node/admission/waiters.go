@@ -72,7 +72,8 @@ func WaitersOf(ctx context.Context) *Waiters {
 // Lists may use half of the capacity, leaving the rest to other reads. They also wait for
 // earlier responses to drain from the port, or a burst would pile up there.
 func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error {
-	if !shard.IsWaitedFor() && shard.HasRoom(2) && w.unsent.HasRoom(1) {
+	isNext := !shard.IsWaitedFor() && w.unsent.HasRoom(1) || w.unsent.owes(AccountOf(ctx))
+	if isNext && shard.HasRoom(2) {
 		begin()
 		return nil
 	}
@@ -88,7 +89,7 @@ func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error 
 		return nil
 	}
 	if !kv.IsContinuation(ctx) {
-		if err = w.refusal(err); err != nil {
+		if err = w.refusal(ctx, err); err != nil {
 			return err
 		}
 	}
@@ -99,12 +100,17 @@ func (w *Waiters) Wait(ctx context.Context, shard *Limiter, begin func()) error 
 // AwaitPort applies backpressure while unread responses fill the port's limit. A short
 // read waits only at Bounds.Max, so that one stalled client can't block all gets.
 func (w *Waiters) AwaitPort(ctx context.Context, isShort bool) error {
-	if w.unsent.HasRoom(1) || isShort && w.unsent.inFlight.Load() < w.unsent.bounds.Max {
+	if w.hasRoom(ctx) || isShort && w.unsent.inFlight.Load() < w.unsent.bounds.Max {
 		return nil
 	}
-	return w.refusal(w.boundedWait(ctx, w.timeout, func(ctx context.Context) {
+	return w.refusal(ctx, w.boundedWait(ctx, w.timeout, func(ctx context.Context) {
 		w.unsent.Wait(ctx, 1, func() {})
 	}))
+}
+
+// hasRoom reports whether the port takes another response for a caller.
+func (w *Waiters) hasRoom(ctx context.Context) bool {
+	return w.unsent.HasRoom(1) || w.unsent.owes(AccountOf(ctx))
 }
 
 // boundedWait calls wait, unless the queue is full. wait's context ends after waitBudget or
@@ -135,8 +141,8 @@ func waitBudget(ctx context.Context, maxDelay time.Duration) time.Duration {
 
 // refusal returns the error for a read that has stopped waiting, or nil if the port now
 // has capacity.
-func (w *Waiters) refusal(err error) error {
-	if err == nil && !w.unsent.HasRoom(1) {
+func (w *Waiters) refusal(ctx context.Context, err error) error {
+	if err == nil && !w.hasRoom(ctx) {
 		w.unsent.countRefusal()
 		return kv.ErrTooManyRequests
 	}

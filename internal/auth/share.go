@@ -1,0 +1,114 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync"
+
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/admission"
+)
+
+// Sharer is a node that divides its capacity among callers.
+type Sharer interface {
+	Accounts() *admission.Accounts
+	// CheckShares returns an error if the cluster can't keep shares yet.
+	CheckShares(ctx context.Context) error
+}
+
+// shareOf returns the share for which a user's calls count, and its name in messages.
+func (t *Tables) shareOf(u *User) (name string, s kv.Share) {
+	if tenant, err := t.Tenant(u.Tenant); err == nil {
+		return "tenant " + strconv.Quote(tenant.Name), tenant.Share
+	}
+	return "user " + strconv.Quote(u.Name), u.Share
+}
+
+// updateAccounts gives the node the shares of a new view.
+func (k *Keeper) updateAccounts(v *view) {
+	if k.policy.Sharer == nil {
+		return
+	}
+	shares := map[string]kv.Share{}
+	for i := range v.tables.Users {
+		name, share := v.tables.shareOf(&v.tables.Users[i])
+		shares[name] = share
+	}
+	k.policy.Sharer.Accounts().Update(shares, len(v.tables.Tenants) > 0)
+}
+
+// accountCache maps valid Credentials to accounts, until the next poll replaces the view.
+type accountCache struct {
+	view     *view
+	accounts sync.Map
+}
+
+// KnownAccount returns the account of a caller, by the users that this node has. It returns nil if
+// the credentials are not valid, or authentication is disabled. It blocks only for a password.
+func (k *Keeper) KnownAccount(ctx context.Context, c Credentials) *admission.Account {
+	v := k.known.Load()
+	if v == nil || !v.tables.Enabled || k.policy.Sharer == nil {
+		return nil
+	}
+	cache := k.accounts.Load()
+	if cache == nil || cache.view != v {
+		cache = &accountCache{view: v}
+		k.accounts.Store(cache)
+	}
+	if a, ok := cache.accounts.Load(c); ok {
+		return a.(*admission.Account)
+	}
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout) // for a bcrypt slot
+	defer cancel()
+	u, err := k.caller(NewContext(ctx, c), v)
+	if err != nil {
+		return nil
+	}
+	name, _ := v.tables.shareOf(&u.User)
+	a := k.policy.Sharer.Accounts().Of(name)
+	cache.accounts.Store(c, a)
+	return a
+}
+
+// Account is KnownAccount, but reads the users again before it gives up: the caller may be new.
+func (k *Keeper) Account(ctx context.Context, c Credentials) *admission.Account {
+	fetches, before := k.fetches.Load(), k.known.Load()
+	a := k.KnownAccount(ctx, c)
+	if a != nil || k.policy.Sharer == nil || c == (Credentials{}) || !before.isFresh() || k.Open() {
+		return a
+	}
+	if v, err := k.fetch(ctx, fetches); err != nil || v.version == before.version {
+		return nil
+	}
+	return k.KnownAccount(ctx, c)
+}
+
+// WithShare returns a change that makes c, and then sets a user's share. A share grants nothing,
+// so the revision stays, and tokens stay valid.
+func (k *Keeper) WithShare(ctx context.Context, c Change, user string, s kv.Share) Change {
+	return func(t Tables) (Tables, error) {
+		t, err := c(t)
+		if err != nil && !errors.Is(err, errUnchanged) {
+			return t, err
+		}
+		i, found := t.findUser(user)
+		if !found {
+			return t, noUser(user)
+		}
+		u := t.Users[i]
+		if u.Share == s {
+			return t, err
+		}
+		if u.Tenant != "" && s != (kv.Share{}) {
+			return t, kv.Invalid("share: user %q has that of its tenant; see miruvor tenant set",
+				user)
+		}
+		if err = s.Check(); err == nil && k.policy.Sharer != nil {
+			err = k.policy.Sharer.CheckShares(ctx)
+		}
+		u.Share = s
+		t.Users = replaced(t.Users, i, u)
+		return t, err
+	}
+}

@@ -1,0 +1,27 @@
+package portmux
+
+import (
+	"net"
+	"sync"
+)
+
+// OnClose has f called when a connection of a Mux is closed, and reports whether conn is one. The
+// server that has accepted the connection calls it at most once, before it could close it.
+func OnClose(conn net.Conn, f func()) bool {
+	both := func(first func()) func() { return sync.OnceFunc(func() { first(); f() }) }
+	switch c := conn.(type) {
+	case *muxConn:
+		c.onClose = both(c.onClose)
+	case *pipeConn:
+		c.closing = both(c.closing)
+	default:
+		return false
+	}
+	return true
+}
+
+// IsDialed reports whether a connection comes from DialHTTP1.
+func IsDialed(conn net.Conn) bool {
+	_, ok := conn.(*pipeConn)
+	return ok
+}

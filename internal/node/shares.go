@@ -1,0 +1,104 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/mvcc"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
+	"github.com/miruvor/miruvor/internal/node/admission"
+)
+
+const (
+	// activeTopic tells a node the name of an active account. An empty name tells nothing.
+	activeTopic = "active"
+	// announceInterval is the time from one such message to the next, at least.
+	announceInterval = 100 * time.Millisecond
+)
+
+// Accounts returns the accounts of the node's callers.
+func (n *Node) Accounts() *admission.Accounts { return n.limiters.accounts }
+
+// announceActivity tells the other nodes who calls this one, until it stops. A node with a single
+// caller must know whether that one delays callers elsewhere.
+func (n *Node) announceActivity() {
+	n.Answer(activeTopic, func(name []byte) []byte {
+		if len(name) > 0 {
+			n.Accounts().NoteActive(string(name))
+		}
+		return nil
+	})
+	for {
+		select {
+		case name := <-n.Accounts().Activity():
+			ctx, cancel := context.WithTimeout(n.stopping, announceInterval)
+			n.AskAll(ctx, activeTopic, []byte(name))
+			<-ctx.Done()
+			cancel()
+		case <-n.stopping.Done():
+			return
+		}
+	}
+}
+
+// CheckShares returns kv.ErrInvalid if a running node does not know shares. It would drop them
+// with its next change of the users.
+func (n *Node) CheckShares(ctx context.Context) error {
+	for _, a := range n.AskAll(ctx, activeTopic, nil) {
+		if errors.Is(a.Err, errNoTopic) {
+			return kv.Invalid("share: upgrade all nodes first; %s: %v", a.Name, a.Err)
+		}
+	}
+	return nil
+}
+
+// awaitTurn waits until it is the turn of a request's caller. The turn may be nil.
+func awaitTurn(
+	ctx context.Context, shard kv.ShardID, req *worker.Request,
+) (*admission.Turn, error) {
+	account := admission.AccountOf(ctx)
+	if req.Range == nil && req.Txn == nil && req.Lease == nil || !account.TakesTurns() {
+		return nil, nil
+	}
+	w := workOf(req)
+	w.Shard, w.Vital = shard, w.Vital || kv.IsContinuation(ctx)
+	return account.AwaitTurn(ctx, w)
+}
+
+// workOf describes a range, a transaction or a request about leases.
+func workOf(req *worker.Request) admission.Work {
+	switch r := req.Range; {
+	case req.Lease != nil:
+		isVital := req.Lease.Op == wire.LeaseKeepAlive || req.Lease.Op == wire.LeaseRevoke
+		return admission.Work{Kind: admission.Control, Vital: isVital}
+	case req.Txn != nil:
+		w := admission.Work{Bytes: int64(req.Txn.Size()), Ops: int64(opsOf(req.Txn))}
+		if !mvcc.ReadOnly(req.Txn) {
+			w.Kind = admission.Write
+		}
+		return w
+	case r.Empty(): // asks for the revision
+		return admission.Work{Kind: admission.Control}
+	case r.IsPoint() || r.CountOnly || admission.IsShort(int64(r.Limit)):
+		return admission.Work{Kind: admission.Get}
+	}
+	return admission.Work{Kind: admission.List}
+}
+
+func outcomeOf(r *worker.Reply, err error) admission.Outcome {
+	o := admission.Outcome{Served: err == nil}
+	switch {
+	case r.Range != nil:
+		o.Bytes, o.Keys = int64(r.Range.Size()), int64(len(r.Range.KVs))
+	case r.Txn != nil:
+		used := meter.OfTxn(&kv.TxnRequest{}, r.Txn, nil)
+		o.Bytes, o.Keys = used.ResponseBytes, used.Count
+	case r.Lease != nil:
+		o.Keys = int64(len(r.Lease.IDs) + len(r.Lease.Lease.Keys))
+	}
+	return o
+}
