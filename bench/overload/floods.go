@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	allFloods = "none,puts,large-puts,lists,watches,events,grants,http,gateway"
+	allFloods = "none,puts,large-puts,lists,watches,replays,events,grants,http,gateway"
 	// listed has listedKeys keys of 1 KiB. watchedKey has watchers watches.
 	listed     = loudUser + "/listed/"
 	listedKeys = 1000
@@ -55,6 +55,7 @@ func (f *flooder) floods() map[string]flood {
 		"large-puts": {clients: 200, call: f.put(len(f.random))},
 		"lists":      {clients: 200, call: f.list, prepare: f.fill},
 		"watches":    {clients: 1000, call: f.watchOnce},
+		"replays":    {clients: 200, call: f.replay, prepare: f.fill},
 		"events": {clients: 200, prepare: f.watchAll, call: func(ctx context.Context, _ string) error {
 			return f.put(256)(ctx, watchedKey)
 		}},
@@ -146,16 +147,33 @@ func (f *flooder) list(ctx context.Context, _ string) error {
 func (f *flooder) watchOnce(ctx context.Context, key string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	_, err := f.watch(ctx, key)
+	_, err := f.watch(ctx, &pb.WatchCreateRequest{Key: []byte(key)})
 	return err
 }
 
-func (f *flooder) watch(ctx context.Context, key string) (pb.Watch_WatchClient, error) {
+// replay watches the history of listed.
+func (f *flooder) replay(ctx context.Context, _ string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := f.watch(ctx, &pb.WatchCreateRequest{
+		Key: []byte(listed), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(listed)), StartRevision: 1,
+	})
+	for events := 0; events < listedKeys && err == nil; {
+		var resp *pb.WatchResponse
+		resp, err = stream.Recv()
+		events += len(resp.GetEvents())
+	}
+	return err
+}
+
+func (f *flooder) watch(
+	ctx context.Context, req *pb.WatchCreateRequest,
+) (pb.Watch_WatchClient, error) {
 	ctx = metadata.AppendToOutgoingContext(ctx, "token", f.token)
 	stream, err := pb.NewWatchClient(f.streams.ActiveConnection()).Watch(ctx)
 	if err == nil {
 		err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
-			CreateRequest: &pb.WatchCreateRequest{Key: []byte(key)},
+			CreateRequest: req,
 		}})
 	}
 	if err == nil {
@@ -167,7 +185,7 @@ func (f *flooder) watch(ctx context.Context, key string) (pb.Watch_WatchClient, 
 // watchAll begins the watches of watchedKey, which are read until the client is closed.
 func (f *flooder) watchAll(ctx context.Context) error {
 	for range watchers {
-		stream, err := f.watch(ctx, watchedKey)
+		stream, err := f.watch(ctx, &pb.WatchCreateRequest{Key: []byte(watchedKey)})
 		if err != nil {
 			return err
 		}

@@ -33,6 +33,10 @@ func (r *rig) addNeighbors(ctx context.Context) error {
 			fmt.Sprintf("user add %s:%[1]s --role %[1]s", name))
 	}
 	commands = append(commands, "auth enable")
+	if r.opts.neighbors == "tenants" {
+		const create = "tenant create %s --for %[1]s --user root:root"
+		commands = append(commands, fmt.Sprintf(create, quietUser), fmt.Sprintf(create, loudUser))
+	}
 	for _, line := range commands {
 		args := append(strings.Fields(line), "--endpoints", r.cluster.Endpoints[0])
 		if out, err := exec.CommandContext(ctx, r.opts.binary, args...).CombinedOutput(); err != nil {

@@ -403,10 +403,11 @@ func TestEstimatesOfRanges(t *testing.T) {
 	port := admission.New(admission.ReadBytes, time.Second, time.Now)
 	waits := admission.NewWaiters(t.Context(), port, time.Minute).ForList(t.Context(), 0)
 	slot := l.slot(1, list)
-	if slot.readmit(t.Context(), 1, list) {
+	if slot.mayRetry(t.Context(), list) {
 		t.Error("a list that can't wait is tried again")
 	}
-	if !slot.readmit(waits, 1, list) || slot.bytes != waitingBytesAtFirst {
+	if !slot.mayRetry(waits, list) || slot.admitOrWait(waits, 1, list) != nil ||
+		slot.bytes != waitingBytesAtFirst {
 		t.Errorf("a refused list is not tried again, or with %d bytes", slot.bytes)
 	}
 }

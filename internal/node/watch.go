@@ -102,8 +102,9 @@ type watchStream struct {
 	// hub.
 	taken  int
 	closed bool
-	// paused is set by charge.
-	paused bool
+	pacer  admission.EventPacer
+	// endPause is set while charge has paused the stream.
+	endPause context.CancelFunc
 }
 
 // Add implements kv.WatchStream.
@@ -216,7 +217,7 @@ func (s *watchStream) take() (resp kv.WatchResponse, ok bool, err error) {
 	if s.closed {
 		return resp, false, kv.ErrStopped
 	}
-	if len(s.queue) == 0 || s.paused {
+	if len(s.queue) == 0 || s.endPause != nil {
 		return resp, false, nil
 	}
 	d := s.queue[0]
@@ -233,18 +234,22 @@ func (s *watchStream) take() (resp kv.WatchResponse, ok bool, err error) {
 	return d.Response, true, nil
 }
 
-// charge counts a response against the caller's rate of bytes, and pauses the stream if that is
-// exceeded. To the hub the client is then a slow reader. s.mu is held.
+// charge counts a response for the caller, and pauses the stream until the caller's share allows
+// the next. To the hub the client is then a slow reader. s.mu is held.
 func (s *watchStream) charge(bytes int) {
-	if wait := s.account.ChargeBytes(int64(bytes)); wait > 0 {
-		s.paused = true
-		time.AfterFunc(wait, func() {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.paused = false
-			s.wake()
-		})
+	wait := s.pacer.Charge(s.account, bytes)
+	if wait == nil {
+		return
 	}
+	ctx, cancel := context.WithCancel(context.Background())
+	s.endPause = cancel
+	go wait(ctx, func() {
+		cancel()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.endPause = nil
+		s.wake()
+	})
 }
 
 // wake makes Next check again.
@@ -300,6 +305,9 @@ func (s *watchStream) end() {
 	s.closed, s.queue = true, nil
 	s.hub.watchPool.Return(s.account, len(s.watches))
 	s.hub.streamPool.Return(s.account, 1)
+	if s.endPause != nil {
+		s.endPause()
+	}
 	close(s.ended)
 	s.wake()
 	if s.leaveContext != nil {

@@ -194,3 +194,31 @@ func TestShareLimitsWatches(t *testing.T) {
 	l.must(conn.Close())
 	l.await(func() bool { return refusal(first, create) == "" })
 }
+
+// A watch that pauses for its caller's rate goes on, and misses nothing.
+func TestShareSlowsEvents(t *testing.T) {
+	t.Parallel()
+	l := newLimitedUser(t, kv.Share{BytesPerSecond: 1 << 20})
+	ctx, conn := l.dial("ann")
+	stream, err := pb.NewWatchClient(conn).Watch(ctx)
+	l.must(err)
+	l.must(stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+		CreateRequest: &pb.WatchCreateRequest{Key: []byte("a")},
+	}}))
+	_, err = stream.Recv()
+	l.must(err)
+	ctx, conn = l.dial("root")
+	began := time.Now()
+	for _, bytes := range []int{5 << 18, 1, 2} {
+		put := &pb.PutRequest{Key: []byte("a"), Value: make([]byte, bytes)}
+		_, err := pb.NewKVClient(conn).Put(ctx, put)
+		l.must(err)
+		resp, err := stream.Recv()
+		if l.must(err); len(resp.Events[0].Kv.Value) != bytes {
+			t.Fatalf("the event of %d bytes is missing", bytes)
+		}
+	}
+	if took := time.Since(began); took < time.Second/4 {
+		t.Errorf("they take %v", took)
+	}
+}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
+	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // TestLongRangesWaitForMemory: two ranges of 10 pages don't fit at the same time. The
@@ -61,6 +62,25 @@ func TestLongRangesWaitForMemory(t *testing.T) {
 		api.limiters.long.bytesMax = 1000
 		if code := status.Code(read(t.Context(), 10)); code != codes.ResourceExhausted {
 			t.Errorf("a range that never fits: %v", code)
+		}
+	})
+}
+
+func TestLongRangesOfOneCallerLeaveMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		accounts := admission.NewAccounts(time.Second)
+		accounts.Update(map[string]kv.Share{"loud": {}, "quiet": {}}, true)
+		long := &newLimiters(t.Context(), time.Second, 1000).long
+		reserve := func(name string) error {
+			ctx := admission.WithAccount(t.Context(), accounts.Of(name))
+			return long.reserve(ctx, responseSize{bytes: 100})
+		}
+		for range 10 {
+			go func() { _ = reserve("loud") }()
+		}
+		synctest.Wait()
+		if began, err := time.Now(), reserve("quiet"); err != nil || time.Since(began) > 0 {
+			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})
 }

@@ -100,9 +100,13 @@ func (all *catchUps) wakeAt(now, other wire.Instant) wire.Instant {
 // Each tier has its own slots, so a short catch-up never waits for long ones, nor starves them.
 // One that has stalled, as when its shard is down, holds no slot. A few more of its class may
 // start, because a replica without a quorum still serves its history.
+//
+// A tenant without a slot in a tier gets one of as many spare ones, so no tenant holds up another.
 func (all *catchUps) takeDue(now wire.Instant, slots int) (due []*catchUp) {
 	inTier, inClass, hasStalled, stalled := map[int]int{}, map[class]int{}, map[class]bool{}, 0
+	holders := map[slotHolder]bool{}
 	takeSlot := func(c *catchUp) {
+		holders[c.holder()] = true
 		inTier[c.class.tier]++
 		inClass[c.class]++
 	}
@@ -120,7 +124,9 @@ func (all *catchUps) takeDue(now wire.Instant, slots int) (due []*catchUp) {
 		}
 		if len(c.queued) > 0 {
 			gathers := now < max(c.notBefore, c.since+gatherTime*wire.Instant(inClass[c.class]))
-			if gathers || inTier[c.class.tier] >= slots || stalled >= slots && hasStalled[c.class] {
+			taken := inTier[c.class.tier]
+			isFull := taken >= 2*slots || taken >= slots && holders[c.holder()]
+			if gathers || isFull || stalled >= slots && hasStalled[c.class] {
 				return false
 			}
 			takeSlot(c)
@@ -132,6 +138,20 @@ func (all *catchUps) takeDue(now wire.Instant, slots int) (due []*catchUp) {
 		return true
 	})
 	return due
+}
+
+// slotHolder is a tenant in a tier.
+type slotHolder struct {
+	tenant *tenant
+	tier   int
+}
+
+// holder is for a catch-up that runs, or has queued watches.
+func (c *catchUp) holder() slotHolder {
+	if len(c.queued) > 0 {
+		return slotHolder{c.queued[0].stream.tenant, c.class.tier}
+	}
+	return slotHolder{c.tenant, c.class.tier}
 }
 
 // startCatchUps starts the catch-ups that are due. It reports whether to call it again: one that

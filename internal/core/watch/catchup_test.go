@@ -295,3 +295,14 @@ func TestQueuedCatchUpFollowsASplit(t *testing.T) {
 		t.Errorf("it asks %q", &asked)
 	}
 }
+
+func TestCatchUpsOfOneTenantHoldUpNoOther(t *testing.T) {
+	var all catchUps
+	loud, quiet := new(tenant), new(tenant)
+	for _, of := range []*tenant{loud, loud, loud, quiet, quiet} {
+		all.queue = append(all.queue, &catchUp{queued: []*watch{{stream: &stream{tenant: of}}}})
+	}
+	if due := all.takeDue(stallTime, 2); len(due) != 3 || due[2].holder().tenant != quiet {
+		t.Errorf("%d begin, but not two and one", len(due))
+	}
+}

@@ -32,7 +32,13 @@ func TestRates(t *testing.T) {
 		for name, call := range map[string]func() error{
 			"requests": func() error { return a.AwaitRequest(t.Context()) },
 			"writes":   func() error { return transfer(Work{Kind: Write, Bytes: 100}, 0) },
-			"lists":    func() error { return transfer(Work{Kind: List}, 100) },
+			"events": func() error {
+				if wait := new(EventPacer).Charge(b, 100); wait != nil {
+					wait(t.Context(), func() {})
+				}
+				return nil
+			},
+			"lists": func() error { return transfer(Work{Kind: List}, 100) },
 		} {
 			time.Sleep(time.Hour) // saves up one second
 			began := time.Now()

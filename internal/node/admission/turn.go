@@ -17,6 +17,7 @@ const (
 	List
 	Write
 	Control
+	events
 	kinds
 )
 
@@ -105,7 +106,7 @@ func (a *Account) AwaitTurn(ctx context.Context, w Work) (*Turn, error) {
 func (t *Turn) awaitRate(ctx context.Context) error {
 	a := t.account
 	rate := a.share.Load().BytesPerSecond
-	if rate == 0 || t.work.Kind == Control {
+	if rate == 0 || t.work.Kind == Control || t.work.Kind == events {
 		return nil
 	}
 	t.prepaid = min(t.expected, rate/4) // a wrong estimate must not refuse the next request
@@ -118,7 +119,7 @@ func (t *Turn) awaitRate(ctx context.Context) error {
 
 func (t *Turn) waitMax() time.Duration {
 	switch {
-	case t.work.Kind == List:
+	case t.work.Kind == List || t.work.Kind == events:
 		return listWaitTimeouts * t.account.all.timeout
 	case t.work.Vital:
 		return vitalWaitMax
