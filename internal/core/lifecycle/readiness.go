@@ -22,7 +22,7 @@ type Readiness struct {
 	HasLeader bool
 	// HadAll is true if a Verdict since the start has had HasAll.
 	HadAll bool
-	// IsNew reports whether a shard was split off a moment ago.
+	// IsNew reports whether a shard was split off, or a tenant added, a moment ago.
 	IsNew func(kv.ShardID) bool
 }
 

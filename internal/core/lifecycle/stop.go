@@ -160,9 +160,10 @@ func (s *State) CheckRecovered(h *wire.Hello, e engine.Reader) error {
 	if s.Role == wire.RoleUndecided {
 		return nil // it discards what was restored into it
 	}
-	for shard, epoch := range member.Recovered(h.Recovered).All() {
+	recovered := member.Recovered(h.Recovered)
+	for shard, epoch := range recovered.All() {
 		if shard == member.AllShards {
-			if err := recovery.CheckApplied(e, epoch); err != nil {
+			if err := recovery.CheckApplied(e, epoch, recovered.LastTenant()); err != nil {
 				return err
 			}
 		}

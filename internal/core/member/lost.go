@@ -97,9 +97,27 @@ const AllShards = ^kv.ShardID(0)
 // anyPeer has the mark of MarkRecovered.
 const anyPeer kv.NodeID = 0
 
-// MarkRecovered writes into b that no peer may run with a replica from before a member epoch.
-func MarkRecovered(b engine.Batch, epoch uint64) error {
-	return b.Set(keyspace.LostKey(anyPeer, 0), []byte(Recovered("").With(AllShards, epoch)))
+// MarkRecovered writes into b that no peer may run with a replica from before a member epoch,
+// except of the tenants above lastTenant.
+func MarkRecovered(b engine.Batch, epoch uint64, lastTenant kv.ShardID) error {
+	mark := Recovered("").With(AllShards, epoch)
+	if lastTenant != 0 {
+		mark = mark.With(tenantsUpTo, uint64(lastTenant))
+	}
+	return b.Set(keyspace.LostKey(anyPeer, 0), []byte(mark))
+}
+
+// tenantsUpTo stands in a Recovered with the ID of a tenant in place of an epoch.
+const tenantsUpTo = AllShards - 1
+
+// LastTenant returns that of MarkRecovered.
+func (r Recovered) LastTenant() kv.ShardID {
+	for shard, id := range r.All() {
+		if shard == tenantsUpTo {
+			return kv.ShardID(id)
+		}
+	}
+	return 0
 }
 
 // NamesPeers reports whether there is a mark of MarkLost.

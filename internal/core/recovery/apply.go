@@ -45,7 +45,7 @@ func (p *Plan) Apply(
 		return err
 	}
 	var own []Shard
-	for _, s := range p.Shards {
+	for _, s := range p.All() {
 		if _, ok := s.On(id.Node); ok {
 			own = append(own, s)
 		}
@@ -59,7 +59,7 @@ func (p *Plan) Apply(
 	}
 	marks := kv.PrefixRange(keyspace.NodeKey(keyspace.KindRecovering))
 	return flushUnless(e, b, err, b.DeleteRange(marks.Start, marks.End),
-		member.MarkRecovered(b, p.Shards[0].MemberEpoch), also(b),
+		member.MarkRecovered(b, p.Shards[0].MemberEpoch, p.Map.System.LastTenant), also(b),
 		b.Set(keyspace.NodeKey(keyspace.KindClusterMap), p.Map.Encode()))
 }
 
@@ -93,8 +93,12 @@ func (p *Plan) keepOnly(own []Shard, e engine.Engine, log *raftlog.Log, dir repl
 
 // regroup writes into b the first state of a shard's new Raft group.
 func (p *Plan) regroup(b engine.Batch, e engine.Reader, s *Shard) error {
+	rev := p.Revision
+	if s.Shard.IsTenant() {
+		rev = s.Revision
+	}
 	if s.State == Empty {
-		return replica.BootstrapAt(b, s.Descriptor, p.Revision, p.Revision)
+		return replica.BootstrapAt(b, s.Descriptor, rev, rev)
 	}
 	if s.Shard == kv.SystemShard {
 		if err := placement.ReplaceMap(b, p.Map); err != nil {
@@ -105,7 +109,7 @@ func (p *Plan) regroup(b engine.Batch, e engine.Reader, s *Shard) error {
 	// term stays: if other survivors keep running without the plan, the next plan takes
 	// their newer data.
 	first := raftlog.Position{Index: s.Last.Index + idsSkipped, Term: s.Last.Term}
-	return replica.Regroup(b, e, s.Descriptor, first, p.Revision)
+	return replica.Regroup(b, e, s.Descriptor, first, rev)
 }
 
 // flushUnless commits and flushes b, or discards it if any of errs is not nil.
@@ -135,13 +139,13 @@ func Unfinished(e engine.Reader) (shards []kv.ShardID, err error) {
 
 // CheckApplied returns kv.ErrInvalid if the engine's replicas predate the plan with the
 // given member epoch, which a peer has reported (member.MarkRecovered). A plan changes
-// every replica, so checking one is enough.
-func CheckApplied(e engine.Reader, epoch uint64) error {
+// every replica, so checking one is enough. Tenants above lastTenant began later, at epoch 1.
+func CheckApplied(e engine.Reader, epoch uint64, lastTenant kv.ShardID) error {
 	shards, err := placement.DescribedShards(e)
 	for _, shard := range shards {
 		switch d, last, err := replica.Stored(e, shard); {
 		case errors.Is(err, replica.ErrNoState), err == nil && last == 0:
-		case err != nil, d.MemberEpoch >= epoch:
+		case err != nil, d.MemberEpoch >= epoch, shard.IsTenant() && shard > lastTenant:
 			return err
 		default:
 			return kv.Invalid("other nodes have applied a recovery plan, and this one has not. " +

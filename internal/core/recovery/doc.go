@@ -8,6 +8,8 @@
 // replica and those with identical data form a new Raft group; all others are deleted,
 // and copied again once the cluster runs.
 //
+// Each tenant is recovered by itself. One that has kept a quorum keeps its revision too.
+//
 // Invariants:
 //
 //  1. A plan depends only on the reports and the lost nodes, not on their order.

@@ -21,10 +21,12 @@ type Plan struct {
 	Map  placement.Map `json:"map"`
 	// Shards has the system shard, and then the others in the order of their keys.
 	Shards []Shard `json:"shards"`
+	// Tenants are in the order of their IDs.
+	Tenants []Shard `json:"tenants,omitempty"`
 	// Splits, ordered right to left, cut up a source that is the newest for only part of
 	// its range.
 	Splits map[kv.ShardID][]placement.Split `json:"splits,omitempty"`
-	// Revision is the one after which the cluster continues.
+	// Revision is the one after which the default tenant continues.
 	Revision kv.Revision `json:"revision"`
 }
 
@@ -35,6 +37,8 @@ type Shard struct {
 	// Source is the shard whose replicas have the data, and Last the end of their logs.
 	Source kv.ShardID       `json:"source"`
 	Last   raftlog.Position `json:"last"`
+	// Revision is the one after which a tenant continues, 0 if it has lost none.
+	Revision kv.Revision `json:"revision,omitempty"`
 }
 
 // State says how much of a shard's data is left.
@@ -55,7 +59,7 @@ const (
 	// RevisionsSkipped is more than the cluster may have assigned while the survivors were behind.
 	// Clients may have seen these revisions, so they are not used again.
 	RevisionsSkipped = 1 << 32
-	// idsSkipped is the corresponding gap in map versions, member epochs and replica IDs.
+	// idsSkipped is the corresponding gap in map versions, member epochs, replica and tenant IDs.
 	idsSkipped = 1 << 20
 )
 
@@ -85,6 +89,9 @@ func NewPlanAlone(r *Report) (*Plan, error) { return plan([]*Report{r}, &r.Map) 
 // ID identifies the plan.
 func (p *Plan) ID() string { return sum(p) }
 
+// All returns Shards and Tenants.
+func (p *Plan) All() []Shard { return slices.Concat(p.Shards, p.Tenants) }
+
 // planner builds a Plan.
 type planner struct {
 	Plan
@@ -93,21 +100,22 @@ type planner struct {
 	// taken has the ranges of Shards, in order.
 	taken []kv.Range
 	// reported has the shards of which there is a replica.
-	reported  map[kv.ShardID]bool
-	lastShard kv.ShardID
+	reported              map[kv.ShardID]bool
+	lastShard, lastTenant kv.ShardID
 	// epoch is the member epoch of all shards, firstReplica the ID of their first replicas.
 	epoch        uint64
 	firstReplica kv.ReplicaID
 }
 
 func plan(reports []*Report, old *placement.Map) (*Plan, error) {
-	system, ranked := rankSources(reports, old)
+	sources := findSources(reports)
+	system := sources[kv.SystemShard]
 	if system == nil {
 		return nil, ErrNoSystemShard
 	}
 	p := newPlanner(reports, old)
 	p.add(system, kv.SystemShard, kv.Range{})
-	for _, s := range ranked {
+	for _, s := range rankSources(sources, old) {
 		p.addNewestKeys(s)
 	}
 	for _, s := range old.Shards {
@@ -115,19 +123,20 @@ func plan(reports []*Report, old *placement.Map) (*Plan, error) {
 	}
 	slices.SortFunc(p.Shards[1:], func(a, b Shard) int { return bytes.Compare(a.Start, b.Start) })
 	p.buildMap()
+	p.addTenants(sources)
 	return &p.Plan, p.Map.Validate()
 }
 
 func newPlanner(reports []*Report, old *placement.Map) *planner {
 	p := &planner{
 		old: old, entries: old.ByID(), reported: map[kv.ShardID]bool{},
-		lastShard: old.NewShardID() - 1,
+		lastShard: old.NewShardID() - 1, lastTenant: old.System.LastTenant,
 	}
 	p.Reports, p.Splits = map[kv.NodeID]string{}, map[kv.ShardID][]placement.Split{}
 	for _, r := range reports {
 		p.Reports[r.Identity.Node] = sum(r)
 		p.Revision = max(p.Revision, r.Revision+RevisionsSkipped)
-		p.lastShard = max(p.lastShard, r.LastShard)
+		p.lastShard, p.lastTenant = max(p.lastShard, r.LastShard), max(p.lastTenant, r.LastTenant)
 		for _, rep := range r.Replicas {
 			p.reported[rep.Shard] = true
 			p.epoch = max(p.epoch, rep.MemberEpoch+idsSkipped)
@@ -172,8 +181,7 @@ func (p *planner) addEmpty(entry *placement.Shard, on []replica.Stopped) {
 			p.lastShard++
 			id = p.lastShard
 		}
-		nothing := survivingReplica{Replayed: new(replica.Replayed)}
-		p.add(&source{survivingReplica: nothing, equal: on, state: Empty}, id, keys)
+		p.add(emptySource(on), id, keys)
 	}
 }
 
@@ -204,18 +212,24 @@ func (p *planner) take(keys kv.Range) (free []kv.Range) {
 
 // add adds a shard with some keys of a source.
 func (p *planner) add(s *source, id kv.ShardID, keys kv.Range) {
+	shard := p.newGroup(s, id, keys)
+	if s.state >= Outdated { // its range is not the one that the cluster gave it last
+		shard.RangeEpoch = max(s.RangeEpoch, p.old.Locate(keys.Start).Epoch) + 1
+	}
+	shard.Shared = s.Shared || p.old.System.Shared
+	p.Shards = append(p.Shards, shard)
+}
+
+// newGroup returns a shard whose voters are the replicas of a source.
+func (p *planner) newGroup(s *source, id kv.ShardID, keys kv.Range) Shard {
 	d := placement.Descriptor{
 		Shard: id, Start: keys.Start, End: keys.End, RangeEpoch: s.RangeEpoch, Splits: s.Splits,
 		MemberEpoch: p.epoch, NextReplica: p.firstReplica,
-	}
-	if s.state >= Outdated { // its range is not the one that the cluster gave it last
-		d.RangeEpoch = max(d.RangeEpoch, p.old.Locate(keys.Start).Epoch) + 1
 	}
 	for _, on := range s.equal {
 		d.Replicas = append(d.Replicas,
 			placement.Replica{ID: d.NextReplica, Node: on.Node, Incarnation: on.Incarnation})
 		d.NextReplica++
 	}
-	d.Shared = s.Shared || p.old.System.Shared
-	p.Shards = append(p.Shards, Shard{Descriptor: d, State: s.state, Source: s.Shard, Last: s.Last})
+	return Shard{Descriptor: d, State: s.state, Source: s.Shard, Last: s.Last}
 }

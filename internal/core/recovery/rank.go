@@ -67,10 +67,9 @@ func newSource(replicas []survivingReplica) *source {
 	return s
 }
 
-// rankSources returns the source of the system shard, nil if there is none, and those of the other
-// shards. Where the ranges of two overlap, the first has the newer keys. m is the newest map.
-func rankSources(reports []*Report, m *placement.Map) (system *source, ranked []*source) {
-	replicas, merged := map[kv.ShardID][]survivingReplica{}, map[kv.ShardID]bool{}
+// findSources returns the source of each shard that has a replica.
+func findSources(reports []*Report) map[kv.ShardID]*source {
+	replicas := map[kv.ShardID][]survivingReplica{}
 	for _, r := range reports {
 		for i := range r.Replicas {
 			h := survivingReplica{&r.Replicas[i], stopped(&r.Identity)}
@@ -79,19 +78,35 @@ func rankSources(reports []*Report, m *placement.Map) (system *source, ranked []
 	}
 	sources := map[kv.ShardID]*source{}
 	for id, all := range replicas {
-		s := newSource(all)
-		if sources[id] = s; s.HasTaken() {
+		sources[id] = newSource(all)
+	}
+	return sources
+}
+
+// emptySource stands in for the source of a shard that has no replica, and begins on some nodes.
+func emptySource(on []replica.Stopped) *source {
+	nothing := survivingReplica{Replayed: new(replica.Replayed)}
+	return &source{survivingReplica: nothing, equal: on, state: Empty}
+}
+
+// rankSources returns the sources of the default tenant's keys. Where the ranges of two overlap,
+// the first has the newer keys. m is the newest map.
+func rankSources(sources map[kv.ShardID]*source, m *placement.Map) (ranked []*source) {
+	merged := map[kv.ShardID]bool{}
+	for _, s := range sources {
+		if s.HasTaken() {
 			merged[s.Merge.With] = true
 		}
 	}
 	for _, g := range m.System.Merged {
 		merged[g.ID] = true
 	}
-	system, mapped := sources[kv.SystemShard], m.ByID()
-	delete(sources, kv.SystemShard)
+	mapped := m.ByID()
 	for _, id := range slices.Sorted(maps.Keys(sources)) {
 		s := sources[id]
 		switch {
+		case id.IsSystem():
+			continue
 		case merged[id], mapped[id] != nil && mapped[id].Epoch > s.RangeEpoch:
 			s.state = Outdated
 		case s.HasGiven() && !sources[s.Merge.With].awaits(s):
@@ -100,7 +115,7 @@ func rankSources(reports []*Report, m *placement.Map) (system *source, ranked []
 		ranked = append(ranked, s)
 	}
 	slices.SortStableFunc(ranked, newerKeysFirst)
-	return system, ranked
+	return ranked
 }
 
 // awaits reports whether s, which may be nil, has certainly not taken the keys of a merged shard.

@@ -10,17 +10,19 @@ import (
 )
 
 // Report describes the data directory of a stopped node. It contains no user data except
-// shard boundaries.
+// shard boundaries and the names of tenants.
 type Report struct {
 	Identity member.Identity `json:"identity"`
 	// Map is the newest map that the node has stored. It always lists the nodes, but has no shards
 	// if the node has stored none.
 	Map      placement.Map      `json:"map"`
 	Replicas []replica.Replayed `json:"replicas"`
-	// Revision is the highest that the node knows to be assigned.
+	// Revision is the highest that the node knows to be assigned in the default tenant.
 	Revision kv.Revision `json:"revision"`
 	// LastShard is the highest ID of a shard that its replicas and their transactions name.
 	LastShard kv.ShardID `json:"last_shard"`
+	// LastTenant is the highest ID of a tenant in its engine, or in the system shard's log.
+	LastTenant kv.ShardID `json:"last_tenant,omitempty"`
 	// Diverged means that the node has stopped because its history contradicts that of others.
 	Diverged bool `json:"diverged,omitempty"`
 }
@@ -41,9 +43,15 @@ func ReadReport(
 	for i := range r.Replicas {
 		rep := &r.Replicas[i]
 		rep.Partial = rep.Partial || len(unfinished) > 0
+		if rep.Shard.IsTenant() {
+			continue
+		}
 		r.Revision, r.LastShard = max(r.Revision, rep.Revision), max(r.LastShard, rep.Shard)
 		if rep.Shard == kv.SystemShard {
 			mark, err := replica.LastOracleMark(e, logs[kv.SystemShard])
+			if err == nil {
+				r.LastTenant, err = replica.LastLoggedTenant(e, logs[kv.SystemShard])
+			}
 			if err != nil {
 				return r, err
 			}
@@ -52,6 +60,10 @@ func ReadReport(
 	}
 	stored, err := placement.DescribedShards(e)
 	for _, shard := range stored {
+		if shard.IsTenant() {
+			r.LastTenant = max(r.LastTenant, shard)
+			continue
+		}
 		partner, err := replica.LastPartner(e, logs[shard], shard)
 		if err != nil {
 			return r, err

@@ -198,6 +198,23 @@ func LastOracleMark(e engine.Reader, g *raftlog.Group) (kv.Revision, error) {
 	return last, err
 }
 
+// LastLoggedTenant returns the highest ID of a tenant in the maps that the system shard has not
+// applied, 0 for none.
+func LastLoggedTenant(e engine.Reader, g *raftlog.Group) (last kv.ShardID, err error) {
+	st, err := loadState(e, kv.SystemShard)
+	if err != nil {
+		return 0, err
+	}
+	err = eachUnapplied(g, &st, kindTenantMap, func(_ uint64, body []byte) error {
+		in := recordReader{rest: body}
+		in.number()
+		m, err := placement.DecodeMap(in.rest)
+		last = max(last, m.System.LastTenant)
+		return err
+	})
+	return last, err
+}
+
 // entriesBytesMax bounds the entries that eachEntry reads at once.
 const entriesBytesMax = 1 << 20
 

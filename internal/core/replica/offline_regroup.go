@@ -48,7 +48,7 @@ func (s Stopped) Split(
 
 // Regroup writes into b that a replayed replica is a member of the new Raft group d, whose log
 // begins after a position. All members must have the same data. If the shard assigns revisions, it
-// continues after rev.
+// continues after rev, or after its last one if that is higher.
 func Regroup(
 	b engine.Batch, e engine.Reader, d placement.Descriptor, at raftlog.Position, rev kv.Revision,
 ) error {
@@ -61,7 +61,7 @@ func Regroup(
 	if d.Shard == kv.SystemShard {
 		err = putApplied(b, d.Shard, keyspace.KindOracle, skipped)
 	} else if HasOwnRevisions(&d) {
-		st.applied = skipped
+		st.applied.Revision = max(st.applied.Revision, rev)
 	}
 	return errors.Join(err, putApplied(b, d.Shard, keyspace.KindApplied, st.applied),
 		putDescriptor(b, d))

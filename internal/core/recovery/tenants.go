@@ -1,0 +1,44 @@
+package recovery
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// revisionsUnknown is how far a tenant without a replica may have been ahead of the default tenant,
+// with all that restores and earlier recoveries have skipped.
+const revisionsUnknown = 1 << 40
+
+// addTenants adds the tenants of the newest map, and those that it has missed. The lost nodes may
+// have assigned more IDs, so it skips some.
+func (p *planner) addTenants(sources map[kv.ShardID]*source) {
+	none := emptySource(sources[kv.SystemShard].equal)
+	for _, entry := range p.old.Tenants {
+		p.addTenant(entry, cmp.Or(sources[entry.ID], none))
+	}
+	for _, id := range slices.Sorted(maps.Keys(sources)) {
+		if id.IsTenant() && id > p.old.System.LastTenant {
+			p.addTenant(placement.RecoveredTenant(id, p.old.System.Nodes), sources[id])
+		}
+	}
+	if p.lastTenant != 0 {
+		p.Map.System.LastTenant = p.lastTenant + idsSkipped
+	}
+}
+
+func (p *planner) addTenant(entry placement.Shard, s *source) {
+	shard := p.newGroup(s, entry.ID, kv.Range{})
+	shard.RangeEpoch = entry.Epoch
+	if s.state == Empty {
+		shard.Revision = p.Revision + revisionsUnknown
+	} else if s.state != Complete {
+		shard.Revision = s.Revision + RevisionsSkipped
+	}
+	entry.Nodes, entry.Tenant = p.place(&shard.Descriptor, entry.Nodes), new(*entry.Tenant)
+	entry.Tenant.Founders = nil // one that has no replica yet would create the old group
+	p.Tenants, p.Map.Tenants = append(p.Tenants, shard), append(p.Map.Tenants, entry)
+}

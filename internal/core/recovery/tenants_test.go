@@ -1,0 +1,65 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/engine/memory"
+)
+
+func TestEachTenantIsRecoveredByItself(t *testing.T) {
+	const (
+		whole = kv.FirstTenant + iota
+		behind
+		lost
+		removed
+		missed
+	)
+	reports := reportsOf(t,
+		replicas{at(1, "-m", 5), at(2, "m-", 5), at(whole, "-", 7), at(removed, "-", 9)},
+		replicas{at(whole, "-", 7), at(behind, "-", 8), at(missed, "-", 2)})
+	for _, r := range reports {
+		r.LastShard, r.LastTenant = 2, missed
+		r.Map.System.LastTenant, r.Map.System.Shared = removed, true
+		for i, name := range []string{"whole", "behind", "lost"} {
+			s := placement.RecoveredTenant(whole+kv.ShardID(i), []kv.NodeID{1, 2, 3})
+			s.Tenant.Name, s.Tenant.Founders = name, placement.NewDescriptor(s).Replicas
+			r.Map.Tenants = append(r.Map.Tenants, s)
+		}
+	}
+	p, err := NewPlan(reports, []string{"n3"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := []string{describe(p)}
+	for _, s := range p.Tenants {
+		tenant := p.Map.Shard(s.Shard).Tenant
+		got = append(got, fmt.Sprintf("%s %v %x", tenant.Name, s.VotingNodes(), int64(s.Revision)))
+		if !replica.HasOwnRevisions(&s.Descriptor) || tenant.Founders != nil {
+			t.Errorf("%+v, %+v", s, tenant)
+		}
+	}
+	want := []string{
+		"s1 -m [n1] behind, s2 m- [n1] behind", "whole [n1 n2] 0", "behind [n2] 100000008",
+		"lost [n1 n2] 10100000000", "recovered-1000005 [n2] 100000002",
+	}
+	if !slices.Equal(got, want) || p.Map.HasRemoved(lost) || !p.Map.HasRemoved(missed+1) {
+		t.Errorf("got  %q\nwant %q\nlast tenant %v", got, want, p.Map.System.LastTenant)
+	}
+}
+
+func TestLaterTenantsNeedNoPlan(t *testing.T) {
+	e := memory.New()
+	if _, err := replica.Found(e, at(kv.FirstTenant, "-", 1).Descriptor); err != nil {
+		t.Fatal(err)
+	}
+	later, earlier := CheckApplied(e, idsSkipped, 0), CheckApplied(e, idsSkipped, kv.FirstTenant)
+	if later != nil || !errors.Is(earlier, kv.ErrInvalid) {
+		t.Errorf("from after the plan: %v; from before: %v", later, earlier)
+	}
+}
