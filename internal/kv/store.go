@@ -105,6 +105,7 @@ type Status struct {
 	// Backups describe the cluster's automatic backups, nil if this node makes none.
 	Backups *BackupStatus `json:"backups,omitempty"`
 	Shards  []ShardStatus `json:"shards"`
+	Tenants TenantsStatus `json:"tenants,omitzero"`
 	// Follow is nil unless the cluster has followed another one, or is fenced.
 	Follow *FollowStatus `json:"follow,omitempty"`
 	// Borders are the split keys of the node's shard map, ascending. They are not serialized.
@@ -232,6 +233,8 @@ type ShardStatus struct {
 	Middle []byte `json:"-"`
 	// Traffic is this replica's recent request rate.
 	Traffic Traffic `json:"traffic,omitzero"`
+	// NoSpace is true if the shard is a tenant's, and has that alarm. Its leader tells that.
+	NoSpace bool `json:"no_space,omitempty"`
 	ShardPlan
 	// Replicas is filled by the shard's leader alone, as are the next fields.
 	Replicas []ReplicaStatus `json:"replicas,omitempty"`
@@ -244,6 +247,8 @@ type ShardStatus struct {
 
 // ShardPlan is what the shard map says of a shard.
 type ShardPlan struct {
+	// Tenant is the name of the tenant whose shard it is, "" for the default tenant.
+	Tenant string `json:"tenant,omitempty"`
 	// MergesInto is the shard that this one is to be merged into, 0 for none. It is filled by the
 	// shard's leader alone.
 	MergesInto ShardID `json:"merges_into,omitempty"`

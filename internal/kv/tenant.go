@@ -69,6 +69,13 @@ type TenantState struct {
 	Alarms    []Alarm `json:"alarms,omitempty"`
 }
 
+// TenantsStatus sums up the tenants in a node's shard map.
+type TenantsStatus struct {
+	Count int `json:"count"`
+	// Unreached names those of which the node reaches no replica.
+	Unreached []string `json:"unreached,omitempty"`
+}
+
 // TenantAdmin manages the shards of tenants. Package auth decides who reaches them. Methods with an
 // ID return ErrTenantNotFound.
 type TenantAdmin interface {

@@ -66,8 +66,8 @@ func (p *Planner) busiest(m *Map, r *Reports) (grown *Growth) {
 		return nil
 	}
 	led := map[kv.NodeID]int64{}
-	for i := range m.Shards {
-		led[m.Shards[i].Nodes[0]] += r.traffic[m.Shards[i].ID].Load()
+	for s := range m.DataShards {
+		led[s.Nodes[0]] += r.traffic[s.ID].Load()
 	}
 	for i := range m.Shards {
 		s := &m.Shards[i]

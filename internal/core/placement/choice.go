@@ -16,20 +16,30 @@ type choice struct {
 	// it has yet to get.
 	held        map[kv.NodeID]int
 	comingBytes map[kv.NodeID]int64
+	// shareBytes is each node's share, as the planner weighs sizes.
+	shareBytes map[kv.NodeID]int64
 }
 
 // newChoice returns a choice that changes the shards of m.
 func newChoice(m *Map, r *Reports) *choice {
 	c := &choice{m: m, reports: r, held: map[kv.NodeID]int{}, comingBytes: map[kv.NodeID]int64{}}
+	c.shareBytes = map[kv.NodeID]int64{}
 	m.all(func(s *Shard) {
 		for _, id := range s.Nodes {
-			c.held[id]++
+			c.hold(s, id)
 			if st := r.leaders[s.ID]; st != nil && !votesOn(st, id) {
 				c.comingBytes[id] += r.sizeOf(s)
 			}
 		}
 	})
 	return c
+}
+
+// hold counts a replica on a node.
+func (c *choice) hold(s *Shard, id kv.NodeID) {
+	if c.held[id]++; s.ID != kv.SystemShard {
+		c.shareBytes[id] += c.reports.bytes[s.ID] + copyBytes
+	}
 }
 
 // candidates returns the members without a replica of a shard.
@@ -69,7 +79,7 @@ func (c *choice) addCopy(s *Shard, size int64) bool {
 		return false
 	}
 	s.Nodes = append(slices.Clone(s.Nodes), best)
-	c.held[best]++
+	c.hold(s, best)
 	c.comingBytes[best] += size
 	return true
 }
@@ -97,6 +107,9 @@ func (c *choice) rank(s *Shard, id kv.NodeID, size int64) []int {
 			at.Zone == st.Zone {
 			sharing++
 		}
+	}
+	if s.Tenant != nil { // their sizes differ far more than those of shards that split
+		return []int{doubt, sharing, int(c.shareBytes[id] / copyBytes)}
 	}
 	return []int{doubt, sharing, c.held[id]}
 }

@@ -33,8 +33,8 @@ func (n clientNode) isSteady() bool { return n.last-n.first >= clientsPause }
 // look returns c with what the leaders report now.
 func (c clientNodes) look(now wire.Instant, m *Map, r *Reports) clientNodes {
 	next := clientNodes{}
-	for i := range m.Shards {
-		shard, from := m.Shards[i].ID, kv.NodeID(0)
+	for s := range m.DataShards {
+		shard, from := s.ID, kv.NodeID(0)
 		if st := r.leaders[shard]; st != nil {
 			from = st.Traffic.MostlyFrom
 		}
@@ -55,12 +55,11 @@ func (c clientNodes) look(now wire.Instant, m *Map, r *Reports) clientNodes {
 // come first.
 func (p *plan) followClients(led *shares) map[kv.ShardID]kv.NodeID {
 	nodes := max(1, len(p.shares.nodes))
-	countMax := float64((len(p.Shards) + nodes - 1) / nodes)
+	countMax := float64((p.DataShardCount() + nodes - 1) / nodes)
 	loadMax := max(busyLeaders, clientsLoadPart*led.total.load/float64(nodes))
 	chosen, taken := map[kv.ShardID]kv.NodeID{}, map[kv.NodeID]weight{}
 	choose := func(leading bool, loadMax float64) {
-		for i := range p.Shards {
-			s := &p.Shards[i]
+		for s := range p.DataShards {
 			to := p.planner.clients[s.ID]
 			leads := to.id == s.Nodes[0]
 			if !to.isSteady() || leads != leading || !leads && !p.mayLead(s, to.id) ||

@@ -95,8 +95,7 @@ func (p *plan) relieve() {
 		return
 	}
 	var shards []*Shard
-	for i := range p.Shards {
-		s := &p.Shards[i]
+	for s := range p.DataShards {
 		if slices.ContainsFunc(s.Nodes, p.isCritical) && p.reports.isSettled(s) &&
 			!p.awaitsMerge(s) {
 			shards = append(shards, s)

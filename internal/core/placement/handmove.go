@@ -224,6 +224,13 @@ func (h *handMoves) look(now wire.Instant, m *Map) (moved bool) {
 			until: map[kv.ShardID]wire.Instant{},
 		}
 	}
+	for id := range h.last {
+		if m.HasRemoved(id) {
+			delete(h.last, id)
+			delete(h.planned, id)
+			delete(h.until, id)
+		}
+	}
 	m.all(func(s *Shard) {
 		before := h.last[s.ID]
 		if !slices.Equal(before, s.Nodes) {

@@ -13,9 +13,10 @@ type leaderMoves struct {
 	led shares
 	// followed has the shards that are to be led by the node that their clients ask.
 	followed map[kv.ShardID]kv.NodeID
-	// given has the nodes that get no further leader by this plan: a node gets one at a time, and
-	// none if it may avoid leading.
+	// given has the nodes that get no further leader by this plan: they may avoid leading, or the
+	// cost of those that they got has reached incomingMax.
 	given map[kv.NodeID]bool
+	cost  map[kv.NodeID]int64
 }
 
 // spreadLeaders moves leaders to the nodes that their clients ask, and others to nodes that lead
@@ -23,14 +24,14 @@ type leaderMoves struct {
 func (p *plan) spreadLeaders() {
 	l := leaderMoves{
 		plan: p, led: leaderShares(&p.Map, &p.planner.loads), given: map[kv.NodeID]bool{},
+		cost: map[kv.NodeID]int64{},
 	}
 	for id := range p.reports.reached {
 		l.given[id] = !p.reports.takesLeaders(id)
 	}
 	p.all(l.relieve)
 	l.followed = p.followClients(&l.led)
-	for i := range p.Shards {
-		s := &p.Shards[i]
+	for s := range p.DataShards {
 		to := cmp.Or(l.followed[s.ID], l.led.best(s, l.given))
 		if to != s.Nodes[0] && !l.given[to] && l.mayChange(s) {
 			l.change(s, to)
@@ -67,7 +68,8 @@ func (l *leaderMoves) change(s *Shard, to kv.NodeID) {
 	s.Nodes = slices.Clone(s.Nodes)
 	s.Nodes[0], s.Nodes[at] = to, first
 	l.led.move(s.ID, first, to)
-	l.given[to] = true
+	l.cost[to] += incomingCost(s, 0, l.led.hasLoad(s.ID))
+	l.given[to] = l.cost[to] >= incomingMax
 	l.moves = append(l.moves, Move{Shard: s.ID, ClientNode: l.followed[s.ID]})
 }
 
@@ -104,8 +106,7 @@ func (l *leaderMoves) spreadByChains() {
 // whose leaders neither clients nor an operator have chosen.
 func (l *leaderMoves) quietShards() map[kv.NodeID][]*Shard {
 	quiet := map[kv.NodeID][]*Shard{}
-	for i := range l.Shards {
-		s := &l.Shards[i]
+	for s := range l.DataShards {
 		if !l.led.hasLoad(s.ID) && l.followed[s.ID] == 0 && l.mayLead(s, s.Nodes[0]) &&
 			l.mayChange(s) {
 			quiet[s.Nodes[0]] = append(quiet[s.Nodes[0]], s)

@@ -63,7 +63,7 @@ func (m *Map) Promote(id kv.NodeID, r *Reports) (Map, error) {
 	})
 	if len(behind) > 0 {
 		return Map{}, kv.Because(kv.ErrConflict, "%s has not caught up with %s", m.NameOf(id),
-			nameShards(behind))
+			m.nameShards(behind...))
 	}
 	return next, next.Validate()
 }

@@ -51,8 +51,7 @@ func (l *loads) look(now wire.Instant, m *Map, r *Reports, busy int64) {
 	}
 	l.busy, l.at = float64(cmp.Or(busy, BusyLoad)), now
 	shards := map[kv.ShardID]*shardLoad{}
-	for i := range m.Shards {
-		s := &m.Shards[i]
+	for s := range m.DataShards {
 		known, traffic := l.shards[s.ID], r.traffic[s.ID]
 		if known == nil && traffic.Load() == 0 {
 			continue

@@ -135,9 +135,12 @@ func (m *Map) DataShards(yield func(*Shard) bool) {
 	}
 }
 
+// DataShardCount returns the number of DataShards.
+func (m *Map) DataShardCount() int { return len(m.Shards) + len(m.Tenants) }
+
 // ByID returns all entries by their IDs.
 func (m *Map) ByID() map[kv.ShardID]*Shard {
-	all := make(map[kv.ShardID]*Shard, 1+len(m.Shards)+len(m.Tenants))
+	all := make(map[kv.ShardID]*Shard, 1+m.DataShardCount())
 	m.all(func(s *Shard) { all[s.ID] = s })
 	return all
 }

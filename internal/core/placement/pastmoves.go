@@ -39,15 +39,15 @@ const (
 // look forgets the moves if the writes have gone to other shards.
 func (p *pastMoves) look(now wire.Instant, m *Map, r *Reports) {
 	total := int64(0)
-	for i := range m.Shards {
-		total += r.traffic[m.Shards[i].ID].Writes
+	for s := range m.DataShards {
+		total += r.traffic[s.ID].Writes
 	}
 	if total == 0 {
 		return
 	}
 	parts, same := map[kv.ShardID]float64{}, 0.0
-	for i := range m.Shards {
-		id := m.Shards[i].ID
+	for s := range m.DataShards {
+		id := s.ID
 		parts[id] = float64(r.traffic[id].Writes) / float64(total)
 		same += min(parts[id], p.parts[id])
 	}

@@ -29,9 +29,9 @@ func (p *pastSizes) look(m *Map, r *Reports) {
 	if p.left == nil || !r.areMeasured() {
 		return
 	}
-	total, changed := 0.0, math.Abs(float64(len(m.Shards)-p.shards))*copyBytes
-	for i := range m.Shards {
-		id := m.Shards[i].ID
+	total, changed := 0.0, math.Abs(float64(m.DataShardCount()-p.shards))*copyBytes
+	for s := range m.DataShards {
+		id := s.ID
 		if size, told := r.bytes[id]; told {
 			total += float64(p.bytes[id] + copyBytes)
 			changed += math.Abs(float64(size - p.bytes[id]))
@@ -54,7 +54,7 @@ func (p *pastSizes) note(m *Map, r *Reports, moves []Move) {
 				p.left = map[departure]bool{}
 			}
 			p.left[departure{mv.Shard, mv.From}] = true
-			p.bytes, p.shards, p.members = r.bytes, len(m.Shards), memberIDs(m)
+			p.bytes, p.shards, p.members = r.bytes, m.DataShardCount(), memberIDs(m)
 		}
 	}
 }

@@ -142,9 +142,17 @@ func (r *Reports) canReplace(m *Map, node kv.NodeID) bool {
 	return none || can
 }
 
-// incomingMax is how many replicas a node gets at a time: more would only take the disk and the
-// network from the clients.
-const incomingMax = 1
+// incomingMax is how many small tenants a node gets at a time, as replicas or as leaders. Any other
+// shard comes alone: more would only take the disk and the network from the clients.
+const incomingMax = 32
+
+// incomingCost returns how much of incomingMax the move of a shard takes, with so many bytes.
+func incomingCost(s *Shard, bytes int64, hasLoad bool) int64 {
+	if s.Tenant == nil || hasLoad {
+		return incomingMax
+	}
+	return 1 + bytes/(copyBytes/incomingMax)
+}
 
 // Next returns the map with the next few moves, none if no change is needed. Call Look
 // first, with the same arguments. The moves of earlier maps may still be in progress.
@@ -187,32 +195,37 @@ type plan struct {
 	transit transit
 	// targets are the nodes that can take a replica, the emptiest first.
 	targets []kv.NodeID
-	moves   []Move
-	moved   map[kv.ShardID]bool
+	// incoming has the incomingCost of the replicas that each node is getting.
+	incoming map[kv.NodeID]int64
+	moves    []Move
+	moved    map[kv.ShardID]bool
 }
 
 // count computes the shares of the nodes, and the nodes that can take more.
 func (p *plan) count() {
 	p.shares = copyShares(&p.Map, p.reports, p.planner.loads.writes)
 	p.moved, p.transit = map[kv.ShardID]bool{}, newTransit(&p.Map, p.reports)
-	incoming := map[kv.NodeID]int{}
+	p.incoming = map[kv.NodeID]int64{}
 	p.all(func(s *Shard) {
 		st := p.reports.leaders[s.ID]
 		for _, id := range s.Nodes {
 			if st != nil && !votesOn(st, id) {
-				incoming[id]++
+				p.incoming[id] += incomingCost(s, p.reports.sizeOf(s), p.shares.hasLoad(s.ID))
 			}
 		}
 	})
 	for _, n := range p.Nodes {
 		st := p.reports.answered[n.ID]
-		if n.State == NodeMember && st != nil && !st.Storage.Slow && incoming[n.ID] < incomingMax {
+		if n.State == NodeMember && st != nil && !st.Storage.Slow &&
+			p.incoming[n.ID] < incomingMax {
 			p.targets = append(p.targets, n.ID)
 		}
 	}
-	slices.SortStableFunc(p.targets, func(a, b kv.NodeID) int {
-		return cmp.Compare(p.shares.nodes[a].size, p.shares.nodes[b].size)
-	})
+	slices.SortStableFunc(p.targets, p.emptierFirst)
+}
+
+func (p *plan) emptierFirst(a, b kv.NodeID) int {
+	return cmp.Compare(p.shares.nodes[a].size, p.shares.nodes[b].size)
 }
 
 // replaceLost gives the replicas of lost nodes to others. A shard without a leader must
@@ -373,6 +386,11 @@ func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 	}
 	if s.ID != kv.SystemShard {
 		p.shares.move(s.ID, from, to)
+	}
+	p.incoming[to] += incomingCost(s, size, p.shares.hasLoad(s.ID))
+	if p.incoming[to] < incomingMax {
+		at, _ := slices.BinarySearchFunc(p.targets, to, p.emptierFirst)
+		p.targets = slices.Insert(p.targets, at, to)
 	}
 	p.transit.coming += size
 	p.transit.going[from] += size

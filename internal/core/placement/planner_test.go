@@ -140,7 +140,7 @@ func (w *world) rest(stepsMax int) (steps int) {
 // shares counts the copies and the leaders of each node, without the system shard.
 func (w *world) shares() (copies, leaders []int) {
 	copies, leaders = make([]int, len(w.m.Nodes)), make([]int, len(w.m.Nodes))
-	for _, s := range w.m.Shards {
+	for s := range w.m.DataShards {
 		for _, id := range s.Nodes {
 			copies[id-1]++
 		}

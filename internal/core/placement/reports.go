@@ -215,8 +215,8 @@ func (r *Reports) hasSpace(node kv.NodeID, need int64) bool {
 	return !onDisk || to.FreeBytes-to.ReserveBytes > need
 }
 
-// Annotate adds to a node's report what the map says: the state of merges, and the nodes,
-// unless a leader's list of replicas has them all.
+// Annotate adds to a node's report what the map says: the tenant, the state of merges, and the
+// nodes, unless a leader's list of replicas has them all.
 func (m *Map) Annotate(shards []kv.ShardStatus) {
 	byID, open := m.ByID(), m.OpenMerges()
 	for i := range shards {
@@ -224,7 +224,7 @@ func (m *Map) Annotate(shards []kv.ShardStatus) {
 		if planned == nil {
 			continue
 		}
-		s.Takes = open[s.ID]
+		s.Takes, s.Tenant = open[s.ID], m.TenantName(s.ID)
 		s.MergeCalledOff = planned.Merge != nil && planned.Merge.CalledOff
 		if s.Replicas != nil && areAllOn(s.Replicas, planned.Nodes) {
 			continue
@@ -244,4 +244,15 @@ func areAllOn(replicas []kv.ReplicaStatus, nodes []kv.NodeID) bool {
 	return !slices.ContainsFunc(nodes, func(id kv.NodeID) bool {
 		return !slices.ContainsFunc(replicas, func(r kv.ReplicaStatus) bool { return r.Node == id })
 	})
+}
+
+// TenantsStatus sums up the tenants for a node's report. runs reports whether it reaches a node.
+func (m *Map) TenantsStatus(runs func(kv.NodeID) bool) kv.TenantsStatus {
+	st := kv.TenantsStatus{Count: len(m.Tenants)}
+	for i := range m.Tenants {
+		if s := &m.Tenants[i]; !slices.ContainsFunc(s.Nodes, runs) {
+			st.Unreached = append(st.Unreached, s.Tenant.Name)
+		}
+	}
+	return st
 }

@@ -130,11 +130,12 @@ func (f *Safety) HasDrained(node kv.NodeID) error {
 // require returns kv.ErrUnfinished if a shard fails a test, or is in doubt.
 func (f *Safety) require(failure string, fails func(*shardSafety) bool) error {
 	if failed := f.shardsThat(fails); len(failed) > 0 {
-		return kv.Because(kv.ErrUnfinished, "%s %s", failure, nameShards(failed))
+		return kv.Because(kv.ErrUnfinished, "%s %s", failure, f.m.nameShards(failed...))
 	}
 	for i := range f.shards {
 		if s := &f.shards[i]; s.doubt != "" {
-			return kv.Because(kv.ErrUnfinished, "shard %d %s%s", uint32(s.ID), s.doubt, f.absent(s))
+			return kv.Because(kv.ErrUnfinished, "%s %s%s", f.m.nameShards(s.ID), s.doubt,
+				f.absent(s))
 		}
 	}
 	return nil
@@ -192,8 +193,3 @@ func (f *Safety) Lacking(node kv.NodeID) (shards []kv.ShardID, ok bool) {
 			(slices.Contains(s.voters, node) || len(s.voters) < len(s.Nodes))
 	}), f.reports.leaders[kv.SystemShard] != nil
 }
-
-// shardsNamedMax is the maximum number of shards that an error names.
-const shardsNamedMax = 6
-
-func nameShards(shards []kv.ShardID) string { return kv.NameShards(shards, shardsNamedMax) }

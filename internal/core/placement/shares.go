@@ -54,8 +54,7 @@ func copyShares(m *Map, r *Reports, writes func(*Shard) float64) shares {
 		}
 	}
 	stored := int64(0)
-	for i := range m.Shards {
-		shard := &m.Shards[i]
+	for shard := range m.DataShards {
 		size := r.bytes[shard.ID]
 		s.add(shard.ID, shard.Nodes, weight{float64(size + copyBytes), busyBytes * writes(shard)})
 		stored += size * int64(len(shard.Nodes))
@@ -69,8 +68,7 @@ func copyShares(m *Map, r *Reports, writes func(*Shard) float64) shares {
 // leaderShares returns the shares of preferred leaders: their number, and all requests.
 func leaderShares(m *Map, l *loads) shares {
 	s := shares{nodes: map[kv.NodeID]weight{}, shards: map[kv.ShardID]weight{}}
-	for i := range m.Shards {
-		shard := &m.Shards[i]
+	for shard := range m.DataShards {
 		s.add(shard.ID, shard.Nodes[:1], weight{1, busyLeaders * l.all(shard)})
 	}
 	s.slack.load = s.total.load / float64(len(s.nodes)) / loadSlackPart

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // Step is one automatic change of the map. Exactly one field besides Map is set.
@@ -12,13 +13,18 @@ type Step struct {
 	// Replicas is the new number of replicas of each shard: see AdoptReplicas.
 	Replicas int
 	Widens   bool
-	Moves    []Move
-	Grown    *Growth
-	Shrunk   *Shrinkage
+	// Adopts has tenants that the map had lost: see AdoptTenants.
+	Adopts []kv.ShardID
+	Moves  []Move
+	Grown  *Growth
+	Shrunk *Shrinkage
 }
 
 // Step returns the most urgent change of the map, and false if none is due. Call Look before.
 func (p *Planner) Step(now wire.Instant, m *Map, r *Reports) (Step, bool) {
+	if next, adopted := m.AdoptTenants(r); len(adopted) > 0 {
+		return Step{Map: next, Adopts: adopted}, true
+	}
 	if next, ok := m.AdoptReplicas(r); ok {
 		return Step{Map: next, Replicas: next.System.Replicas}, true
 	}
@@ -55,7 +61,7 @@ func (p *Planner) Pause(m *Map, last *Step, moving bool) time.Duration {
 	if moving {
 		pause = stepPause
 	}
-	pause *= time.Duration(1 + len(m.Shards)/ShardsPerPause)
+	pause *= time.Duration(1 + m.DataShardCount()/ShardsPerPause)
 	if p.ReplaceAfter > 0 { // Look needs several calls in that time
 		return max(stepPause, min(pause, p.ReplaceAfter/10))
 	}

@@ -19,7 +19,7 @@ func (f *Safety) MayStop(node kv.NodeID) error {
 	if allStop || len(needing) == 0 {
 		return nil
 	}
-	return kv.Because(kv.ErrUnfinished, "%s would have no majority", nameShards(needing))
+	return kv.Because(kv.ErrUnfinished, "%s would have no majority", f.m.nameShards(needing...))
 }
 
 func (f *Safety) needsRunning(s *shardSafety, node kv.NodeID) bool {

@@ -49,8 +49,8 @@ func (m *Map) AddTenant(
 	if len(m.Tenants) >= TenantsMax {
 		return Map{}, kv.Invalid("the cluster has %d tenants, the maximum", TenantsMax)
 	}
-	next := m.next()
-	next.System.LastTenant = max(m.System.LastTenant+1, kv.FirstTenant)
+	next, _ := m.AdoptTenants(r)
+	next.System.LastTenant = max(next.System.LastTenant+1, kv.FirstTenant)
 	s := Shard{ID: next.System.LastTenant, Epoch: 1, Tenant: &Tenant{Name: name}}
 	if err := s.setQuota(quotaBytes); err != nil {
 		return Map{}, err
@@ -65,7 +65,9 @@ func (m *Map) AddTenant(
 			"and have free space; see miruvor status", wanted, len(s.Nodes))
 	}
 	leads := map[kv.NodeID]int{}
-	m.all(func(s *Shard) { leads[s.Nodes[0]]++ })
+	for other := range m.DataShards {
+		leads[other.Nodes[0]]++
+	}
 	for _, id := range s.Nodes {
 		if st := r.answered[id]; st == nil || st.AvoidsLeading {
 			leads[id] = math.MaxInt

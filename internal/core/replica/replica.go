@@ -327,7 +327,7 @@ func (r *Replica) Status() kv.ShardStatus {
 	if p := r.mergeSource.planned; p != nil {
 		st.MergesInto = p.Into
 	}
-	st.Changing = !r.members.ChangeSettled()
+	st.Changing, st.NoSpace = !r.members.ChangeSettled(), r.alarms.IsFull()
 	last := r.lastIndex()
 	for _, rep := range r.state.desc.Replicas {
 		match := r.members.match(rep.ID)

@@ -26,14 +26,19 @@ func Found(e engine.Engine, desc placement.Descriptor) (bool, error) {
 // SetQuota sets the quota of a tenant. Nodes enforce that of the default tenant.
 func (a *Alarms) SetQuota(bytes int64) { a.quotaBytes = bytes }
 
+// IsFull reports whether the shard is a tenant's, and has the alarm NOSPACE.
+func (a *Alarms) IsFull() bool {
+	isNoSpace := func(a kv.Alarm) bool { return a.Kind == kv.AlarmNoSpace }
+	return a.cfg.Shard.IsTenant() && slices.ContainsFunc(a.applied.Raised, isNoSpace)
+}
+
 // Refusal returns the leader's answer to a write that needs so many bytes, nil if it may go on.
 // Beyond the quota it first raises the alarm, so that a client which is refused finds that.
 func (a *Alarms) Refusal(now wire.Instant, bytes int, out *Output) *wire.Response {
-	isNoSpace := func(a kv.Alarm) bool { return a.Kind == kv.AlarmNoSpace }
 	switch {
 	case !a.cfg.Shard.IsTenant():
 		return nil
-	case slices.ContainsFunc(a.applied.Raised, isNoSpace):
+	case a.IsFull():
 		return &wire.Response{Code: wire.CodeNoSpace, Text: "the tenant has reached its quota. " +
 			"Delete keys and compact, or have the quota raised; then disarm the alarm"}
 	case a.quotaBytes == 0 || a.size.Bytes()+int64(bytes) <= a.quotaBytes:

@@ -105,6 +105,9 @@ const windowLeast = 100 * time.Millisecond
 func (r *Replica) MeasureTraffic(now wire.Instant, busy int64) kv.Traffic {
 	t := &r.traffic
 	window := max(time.Duration(now-t.since), windowLeast)
+	if r.cfg.Shard.IsTenant() {
+		busy = 0 // it is never split, and no status may show its keys
+	}
 	result := t.requests.Measure(window, busy)
 	result.MostlyFrom = t.mainSender(window)
 	t.since, t.senders = now, t.senders[:0]

@@ -43,6 +43,9 @@ type Config struct {
 	// Commit commits a batch of applied entries to the engine; nil is Batch.Commit.
 	Commit func(engine.Batch) error
 	Log    *raftlog.Log
+	// BeforeTenants, unless nil, is called with each map that has had tenants, before the worker
+	// stores any of them. It stores none if that returns false.
+	BeforeTenants func() bool
 	// Map is the node's shard map at the start; UpdateMap replaces it.
 	Map      *placement.Map
 	Timing   replica.Timing

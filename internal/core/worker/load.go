@@ -17,12 +17,19 @@ type Load struct {
 	Oracle                                 control.OracleLoad
 	Leases                                 control.LeaseLoad
 	Replicas                               ReplicaCounts
-	// Keys and Written are over all replicas here.
+	// Keys is over the default tenant's replicas here, Written over all.
 	Keys    int64
 	Written mvcc.Written
-	// Shards are the replicas here, in the order of their shards. In a cluster of more than
+	// Shards are the default tenant's replicas here, in the order of their shards. Of more than
 	// ShardsListedMax, those that sleep are left out.
-	Shards []ShardLoad
+	Shards  []ShardLoad
+	Tenants []TenantLoad
+}
+
+// TenantLoad has the numbers of a tenant's replica. Only its leader counts Leases.
+type TenantLoad struct {
+	kv.TenantState
+	Leases control.LeaseLoad
 }
 
 // ShardsListedMax keeps the metrics of a node below 30,000 lines while most shards are idle.
@@ -45,13 +52,22 @@ func (w *Worker) Load() Load {
 		CoordinatedAgain: w.calls.coordinatedAgain, Batched: w.calls.batches.shared,
 		Written: w.replicas.cache.Written(),
 	}
-	rs, all := &w.replicas, len(w.rpc.Map().Shards)+len(w.rpc.Map().Tenants) <= ShardsListedMax
+	rs, all := &w.replicas, len(w.rpc.Map().Shards) <= ShardsListedMax
 	l.Replicas = ReplicaCounts{
 		Active: len(rs.ticked), Waiting: len(rs.elections.waiting), Idle: len(rs.idle.list),
 		Asleep: len(rs.idle.sent.byShard) + len(rs.idle.heard.byShard),
 	}
 	for _, shard := range rs.order {
 		r := rs.byShard[shard]
+		if shard.IsTenant() {
+			t := TenantLoad{TenantState: r.TenantState()}
+			t.Shard = rs.status(r)
+			if plane := w.tenants.planes[r]; plane != nil {
+				_, t.Leases = plane.Load()
+			}
+			l.Tenants = append(l.Tenants, t)
+			continue
+		}
 		l.Keys += r.LiveKeys()
 		if all || !rs.idle.sleeps(r) {
 			l.Shards = append(l.Shards, ShardLoad{ShardStatus: rs.status(r), Load: r.Load()})
