@@ -13,17 +13,23 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Config has what a Store needs. All fields but Endpoints are required.
+// Config has what a Store needs. Endpoints are only for a cluster, Go and Copies for a tenant.
 type Config struct {
 	// Endpoints are those of the source, by this node's settings. With them a new cluster begins
 	// to follow. A node without them uses those that the cluster has recorded.
 	Endpoints []string
-	// Dial returns a client of the source. It does not block, and is called once at most.
-	Dial func(endpoints []string) (Source, error)
+	// Dial returns a client of the source. It does not block.
+	Dial func(Address) (Source, error)
 	// Save writes the cluster's keys to a file before they are deleted, and returns its name.
 	Save func(ctx context.Context) (string, error)
 	// Forwarded returns the results of Store.Forwarded on all nodes that answer, joined.
-	Forwarded      func(ctx context.Context, after kv.Revision) []kv.Revision
+	Forwarded func(ctx context.Context, after kv.Revision) []kv.Revision
+	// Go runs the loops of a tenant in the background, with a context that ends when it is removed.
+	// With nil it can't follow.
+	Go func(run func(context.Context))
+	// Copies has an element for each copy that runs on this node. Further ones wait while it is
+	// full. With nil none waits.
+	Copies         chan struct{}
 	Limits         kv.Limits
 	RequestTimeout time.Duration
 	Runtime        Runtime
@@ -32,8 +38,8 @@ type Config struct {
 
 // Node is the local node. All of its methods time out by themselves.
 type Node interface {
-	auth.Front
-	kv.RecordStore
+	kv.Tenant
+	ListVersions(ctx context.Context, req wire.ListVersions) (*wire.VersionPage, error)
 	// Mode returns the last mode and epoch that the node has heard of. It does not block.
 	Mode() (wire.Mode, uint64)
 	Follow(ctx context.Context, req wire.Follow) (wire.Followed, error)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
@@ -31,8 +32,11 @@ func (s *session) startOver(ctx context.Context, cause error) error {
 	case err != nil:
 		return err
 	case head.Revision == kv.FirstRevision:
-		return errors.New("the source is empty, as if it had lost its data, so this cluster " +
-			"keeps its own; restore the source, or run miruvor promote --force")
+		return fmt.Errorf("the source is empty, as if it had lost its data, so this %s keeps its "+
+			"own; restore the source, or run %s --force", s.noun(), s.promoteCommand())
+	}
+	if err := s.checkLastSize(ctx); err != nil {
+		return err
 	}
 	s.cfg.Log.Warn("starting over with a new copy of the source", "reason", why)
 	if errors.Is(cause, errDiverged) || head.Cluster != r.Cluster {
@@ -49,10 +53,16 @@ func (s *session) startOver(ctx context.Context, cause error) error {
 // whole file. It opens the watch first, so that the source may compact meanwhile.
 func (s *session) copy(ctx context.Context, head Head, why string) error {
 	s.cfg.Runtime.Sleep(ctx, -s.since(s.copyAt))
+	if err := s.awaitTurn(ctx); err != nil {
+		return err
+	}
 	began := s.cfg.Runtime.Now()
 	defer func() {
 		s.copyAt = s.cfg.Runtime.Now().Add(min(pollPause+s.since(began), promotionMax))
 		s.progress.copied(0, 0)
+		if s.cfg.Copies != nil {
+			<-s.cfg.Copies
+		}
 	}()
 	if err := s.openWatch(ctx, 0); err != nil {
 		return err
@@ -66,91 +76,151 @@ func (s *session) copy(ctx context.Context, head Head, why string) error {
 		return err
 	}
 	defer func() { _ = file.Close() }()
-	sum, leases, err := s.checkSnapshot(ctx, file)
+	snap, err := s.checkSnapshot(ctx, file)
 	if err != nil {
 		return err
 	}
-	if sum.Revision < watched.Revision || watched.Cluster != head.Cluster {
+	if snap.Revision < watched.Revision || watched.Cluster != head.Cluster {
 		return diverged("its snapshot does not fit its watch")
 	}
 	next := s.claim(wire.ModeCopying, head)
-	next.Generation, next.StartedOver = next.Epoch+1, why
-	if s.link.record, s.position, err = s.setTwice(ctx, next); err != nil {
-		return err
-	}
-	s.batch, s.floor = batch{}, kv.FirstRevision
-	s.report(taskReplay, nil)
-	if err := s.restore(ctx, file, &sum, leases); err != nil {
-		return err
-	}
-	next = *s.link.record
-	next.Mode = wire.ModeFollowing
-	if s.link.record, _, err = s.set(ctx, next); err == nil {
-		s.cfg.Log.Info("copied the source", "revision", int64(sum.Revision), "bytes", sum.Bytes,
+	next.StartedOver = why
+	if err = s.replace(ctx, next, snap, wire.ModeFollowing); err == nil {
+		s.cfg.Log.Info("copied the source", "revision", int64(snap.Revision), "bytes", snap.Bytes,
 			"took", s.since(began))
 	}
 	return err
 }
 
-// checkSnapshot verifies a whole snapshot, and returns its leases.
-func (s *session) checkSnapshot(
-	ctx context.Context, file io.ReadSeeker,
-) (sum etcdfile.Summary, leases []kv.Lease, err error) {
-	sum, err = etcdfile.Read(snapshotName, file, etcdfile.Sink{
-		Lease:   func(l *kv.Lease) error { leases = append(leases, *l); return nil },
-		Version: func(*etcdfile.Version) error { return ctx.Err() },
-	})
-	if err != nil || sum.Compacted <= kv.FirstRevision || sum.Compacted < sum.Revision {
-		return sum, leases, err
+// awaitTurn adds an element to Config.Copies.
+func (s *session) awaitTurn(ctx context.Context) error {
+	if err := s.checkLastSize(ctx); err != nil || s.cfg.Copies == nil {
+		return err
 	}
-	// If compactions keep overtaking a Miruvor's snapshot, that claims to be compacted at the next
-	// revision, whose changes it lacks. The source has no such compaction.
-	switch _, err = s.link.Head(ctx, sum.Compacted-1); {
-	case err == nil:
-		err = errors.New("the source's compactions have overtaken its snapshot")
-	case errors.Is(err, kv.ErrCompacted):
-		_, err = s.link.Head(ctx, sum.Revision)
+	for {
+		select {
+		case s.cfg.Copies <- struct{}{}:
+			return nil
+		default:
+		}
+		s.report(taskReplay, nil)
+		_, epoch := s.Mode()
+		if epoch > s.link.record.Epoch || !s.leads() || !s.cfg.Runtime.Sleep(ctx, stepPause) {
+			return errSuperseded
+		}
 	}
-	return sum, leases, err
 }
 
-// restore writes the contents of a snapshot. The users come first, and are in force on all nodes
-// before the first key is here.
-func (s *session) restore(
-	ctx context.Context, file io.ReadSeeker, sum *etcdfile.Summary, leases []kv.Lease,
-) error {
-	own, err := s.readUsers(ctx)
-	if err == nil {
-		err = own.replace(ctx, &sum.Tables)
+// tooLargePause is the time after which a source that did not fit the quota may have shrunk.
+const tooLargePause = time.Minute
+
+// checkLastSize spares the source another snapshot while the last one does not fit.
+func (s *session) checkLastSize(ctx context.Context) error {
+	if s.since(s.copyAt) > tooLargePause {
+		return nil
 	}
-	if err == nil && sum.Tables.Enabled {
-		s.cfg.Runtime.Sleep(ctx, auth.ViewTTL)
-	}
-	if err == nil {
-		err = s.each(len(leases), func(i int) error { return s.link.grant(ctx, leases[i]) })
-	}
-	if err == nil {
-		err = s.restoreVersions(ctx, file, sum)
-	}
-	if err == nil {
-		err = s.compact(ctx, sum.Compacted)
+	err := s.checkRoom(ctx, s.needs)
+	if err != nil {
+		s.cfg.Runtime.Sleep(ctx, pollPause)
 	}
 	return err
 }
 
-func (s *session) restoreVersions(
-	ctx context.Context, file io.ReadSeeker, sum *etcdfile.Summary,
-) error {
+// snapshot is a verified file in etcd's format.
+type snapshot struct {
+	etcdfile.Summary
+	name   string
+	file   io.ReadSeeker
+	leases []kv.Lease
+	// versionBytes counts the keys and values of all versions.
+	versionBytes int64
+}
+
+func readSnapshot(ctx context.Context, name string, file io.ReadSeeker) (_ *snapshot, err error) {
+	snap := &snapshot{name: name, file: file}
+	snap.Summary, err = etcdfile.Read(name, file, etcdfile.Sink{
+		Lease: func(l *kv.Lease) error { snap.leases = append(snap.leases, *l); return nil },
+		Version: func(v *etcdfile.Version) error {
+			snap.versionBytes += int64(len(v.Key) + len(v.Value))
+			return ctx.Err()
+		},
+	})
+	return snap, err
+}
+
+// checkSnapshot verifies a whole snapshot of the source.
+func (s *session) checkSnapshot(ctx context.Context, file io.ReadSeeker) (*snapshot, error) {
+	snap, err := readSnapshot(ctx, snapshotName, file)
+	if s.needs = snap.versionBytes; err == nil {
+		err = s.checkRoom(ctx, s.needs)
+	}
+	if err != nil || snap.Compacted <= kv.FirstRevision || snap.Compacted < snap.Revision {
+		return snap, err
+	}
+	// If compactions keep overtaking a Miruvor's snapshot, that claims to be compacted at the next
+	// revision, whose changes it lacks. The source has no such compaction.
+	switch _, err = s.link.Head(ctx, snap.Compacted-1); {
+	case err == nil:
+		err = errors.New("the source's compactions have overtaken its snapshot")
+	case errors.Is(err, kv.ErrCompacted):
+		_, err = s.link.Head(ctx, snap.Revision)
+	}
+	return snap, err
+}
+
+// replace deletes all keys by the record next, writes a snapshot, and then sets a mode.
+func (s *session) replace(ctx context.Context, next record, snap *snapshot, then wire.Mode) error {
+	next.Generation = next.Epoch + 1
+	var err error
+	if s.link.record, s.position, err = s.setTwice(ctx, next); err != nil {
+		return err
+	}
+	s.batch, s.floor = batch{}, kv.FirstRevision
+	s.report(taskReplay, nil)
+	if err = s.restoreUsers(ctx, &snap.Tables); err == nil {
+		grant := func(i int) error { return s.link.grant(ctx, snap.leases[i]) }
+		err = s.each(len(snap.leases), grant)
+	}
+	if err == nil {
+		err = s.restoreVersions(ctx, snap)
+	}
+	if err == nil {
+		err = s.compact(ctx, snap.Compacted)
+	}
+	if err == nil {
+		next = *s.link.record
+		next.Mode = then
+		s.link.record, _, err = s.set(ctx, next)
+	}
+	return err
+}
+
+// restoreUsers returns once a snapshot's users are in force on all nodes.
+func (s *session) restoreUsers(ctx context.Context, tables *auth.Tables) error {
+	if !s.sharesUsers(s.link.record) {
+		return nil
+	}
+	own, err := s.readUsers(ctx)
+	if err == nil {
+		err = own.replace(ctx, tables)
+	}
+	if err == nil && tables.Enabled {
+		s.cfg.Runtime.Sleep(ctx, auth.ViewTTL)
+	}
+	return err
+}
+
+func (s *session) restoreVersions(ctx context.Context, snap *snapshot) error {
 	var events []kv.Event // of one revision
 	done := 0.0
-	_, err := etcdfile.Read(snapshotName, file, etcdfile.Sink{
+	_, err := etcdfile.Read(snap.name, snap.file, etcdfile.Sink{
 		Version: func(v *etcdfile.Version) (err error) {
 			done++
 			if len(events) > 0 && events[0].KV.ModRevision != v.ModRevision {
 				err = s.addResponse(ctx, &kv.WatchResponse{Events: events})
 				events = events[:0]
-				share := (1 + done/float64(sum.Versions)) / 2
-				s.progress.copied(int64(share*float64(sum.Bytes)), sum.Bytes)
+				share := (1 + done/float64(snap.Versions)) / 2
+				s.progress.copied(int64(share*float64(snap.Bytes)), snap.Bytes)
 			}
 			e := kv.Event{KV: v.KeyValue, Deleted: v.Deleted}
 			e.KV.Key, e.KV.Value = bytes.Clone(v.Key), bytes.Clone(v.Value)
@@ -159,7 +229,7 @@ func (s *session) restoreVersions(
 		},
 	})
 	if err == nil {
-		err = s.addResponse(ctx, &kv.WatchResponse{Events: events, Revision: sum.Revision})
+		err = s.addResponse(ctx, &kv.WatchResponse{Events: events, Revision: snap.Revision})
 	}
 	if err == nil {
 		err = s.flush(ctx)

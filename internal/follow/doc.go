@@ -11,6 +11,10 @@
 //	                         ^                                       │
 //	                         └───────────────────────────────────────┘
 //
+// A tenant has a Store of its own, and is the cluster to it. Its shard is also its system shard.
+// Its source is in its record instead of the nodes' settings, and its loops run only while it has
+// one.
+//
 // The code blocks only in calls of Node, Source and Runtime, and never holds a mutex meanwhile.
 // So the simulator can run it as coroutines, from a seed.
 //

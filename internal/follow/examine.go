@@ -51,7 +51,7 @@ func (s *Store) examine(ctx context.Context, r *record, req Request, result *Res
 		_, err = liftFences(ctx, l, r)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; if the source is lost, see miruvor promote --force", err)
+		return fmt.Errorf("%w; if the source is lost, see %s --force", err, s.promoteCommand())
 	}
 	c := new(Comparison)
 	if err := c.addKeys(ctx, l); err != nil {
@@ -85,9 +85,9 @@ func (c *Comparison) addKeys(ctx context.Context, l link) error {
 			if l.confirm(ctx, nil) != nil { // it has started over by itself
 				return errSuperseded
 			}
-			return kv.Invalid("the keys in %v differ from the source's at revision %d; start the "+
-				"follower again with empty data directories", kv.Range{Start: start, End: next},
-				int64(at))
+			return kv.Invalid("the keys in %v differ from the source's at revision %d; %s",
+				kv.Range{Start: start, End: next}, int64(at), l.store.either("start the follower "+
+					"again with empty data directories", "delete the tenant, and create it again"))
 		default:
 			start = next
 		}
@@ -140,12 +140,12 @@ func (c *Comparison) addLeasesAndUsers(ctx context.Context, l link) error {
 	if err == nil {
 		err = l.syncUsers(ctx, true)
 	}
-	if err != nil {
+	if c.Leases = len(leases.IDs); err != nil || !l.store.sharesUsers(l.record) {
 		return err
 	}
 	own, err := l.store.readUsers(ctx)
 	if err == nil {
-		c.Leases, c.Users, c.Roles = len(leases.IDs), len(own.Users), len(own.Roles)
+		c.Users, c.Roles = len(own.Users), len(own.Roles)
 	}
 	return err
 }

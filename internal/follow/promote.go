@@ -91,14 +91,19 @@ func (s *Store) checkRequest(r *record, req Request) error {
 	case req.ObserveSeconds < 0 || req.ObserveSeconds > observeMax.Seconds():
 		return kv.Invalid("the time to observe must be from 0 to %v", observeMax)
 	case r.Mode == wire.ModeCopying || s.isNew(r.Epoch):
-		return kv.Invalid("the cluster has no whole copy of its source yet; see miruvor status")
+		return kv.Invalid("the %s has no whole copy of its source yet; see %s", s.noun(),
+			s.statusCommand())
 	case r.state() == kv.Fenced:
-		return kv.Invalid("another cluster has taken over from this one; to switch back, start " +
-			"this one with --follow and that cluster's endpoints, then promote it")
+		return kv.Invalid("another cluster has taken over from this one; to switch back, %s "+
+			"--follow and that cluster's endpoints, then promote it",
+			s.either("start this one with", "run miruvor tenant set with"))
 	case len(r.Source) == 0:
-		return kv.Invalid("the cluster follows no other one; it was not started with --follow")
+		return kv.Invalid("the %s follows no other one; it was not %s with --follow", s.noun(),
+			s.either("started", "created"))
 	case req.Cancel && !r.forwards():
-		return kv.Invalid("the cluster is promoted already, and may have taken writes")
+		return kv.Invalid("the %s is promoted already, and may have taken writes", s.noun())
+	case r.Full && r.state() == kv.Following && !req.Cancel && !req.Force:
+		return errOverQuota
 	}
 	return nil
 }
@@ -107,7 +112,7 @@ func (s *Store) checkRequest(r *record, req Request) error {
 // proposed before it was killed.
 func (s *Store) cancel(ctx context.Context, r *record) (_ *record, err error) {
 	for written := false; !written && r.forwards(); {
-		_, err = s.write(ctx, r.calledOff("miruvor promote --cancel"))
+		_, err = s.write(ctx, r.calledOff(s.promoteCommand()+" --cancel"))
 		if err != nil && !errors.Is(err, errSuperseded) {
 			return nil, err
 		}
@@ -156,10 +161,10 @@ func (s *Store) awaitPromotion(ctx context.Context, r *record, force bool) (*rec
 		case slices.Contains(r.Lifted, fence):
 			return nil, kv.Invalid("the promotion was called off: %s", r.CalledOff)
 		case r.Generation != generation:
-			return nil, kv.Invalid("the cluster is not promoted: it has started over, since %s; "+
-				"ask again when it follows", r.StartedOver)
+			return nil, kv.Invalid("the %s is not promoted: it has started over, since %s; "+
+				"ask again when it follows", s.noun(), r.StartedOver)
 		case !r.forwards():
-			return nil, kv.Invalid("the cluster is not promoted: it is %s", r.state())
+			return nil, kv.Invalid("the %s is not promoted: it is %s", s.noun(), r.state())
 		default:
 			fence = cmp.Or(r.Fence, fence)
 			next.Fence = fence
@@ -247,7 +252,7 @@ func (d *driver) force(ctx context.Context, r *record) error {
 		_, err = d.write(ctx, next)
 		return err
 	}
-	s := session{driver: d, link: link{record: r}, position: position}
+	s := session{driver: d, link: link{store: d.Store, record: r}, position: position}
 	s.batch.through = r.Last + ForcedBump
 	if err = s.flush(ctx); err == nil {
 		err = s.compact(ctx, s.position)

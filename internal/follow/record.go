@@ -20,6 +20,11 @@ type record struct {
 
 	Source  []string     `json:"source,omitempty"`
 	Cluster kv.ClusterID `json:"cluster,omitempty"`
+	// Access is set while a tenant has to call its source. Named is the epoch that has set it.
+	Access *Access `json:"access,omitempty"`
+	Named  uint64  `json:"named,omitempty"`
+	// Full means that a tenant which follows is over its quota.
+	Full bool `json:"full,omitempty"`
 	// Session identifies the session that replays.
 	Session uint64 `json:"session,omitempty"`
 	// Generation is the epoch at which the history last broke off, by a copy or a forced promotion.
@@ -86,9 +91,16 @@ func (s *Store) current(ctx context.Context) (*record, error) {
 
 // read reads the record linearizably.
 func (s *Store) read(ctx context.Context) (*record, error) {
-	resp, err := s.Follow(ctx, wire.Follow{Op: wire.FollowGet})
+	req, known := wire.Follow{Op: wire.FollowGet}, s.known.Load()
+	if known != nil {
+		req.Epoch = known.Epoch
+	}
+	resp, err := s.Follow(ctx, req)
 	if err != nil && !errors.Is(err, kv.ErrInvalid) { // from a release that can't follow
 		return nil, err
+	}
+	if known != nil && known.Epoch == resp.Epoch { // the response has no data then
+		return known, nil
 	}
 	return s.learn(resp.ModeState)
 }
@@ -122,10 +134,16 @@ func (s *Store) changed(before, r *record) {
 		s.streams.closeBefore(r.Generation)
 		s.forwarded.reset()
 	}
+	if !s.isIdle(r) {
+		s.wake()
+	}
 }
 
 // write replaces the record of which next is a changed copy. It returns errSuperseded.
 func (s *Store) write(ctx context.Context, next record) (*record, error) {
+	if next.Mode == wire.ModePrimary && !next.Forced {
+		next.Access, next.Named = nil, 0
+	}
 	next.Nonce = s.cfg.Runtime.Random()
 	data, err := json.Marshal(&next)
 	if err != nil {

@@ -125,6 +125,10 @@ func (s *session) flush(ctx context.Context) error {
 			return err
 		}
 	}
+	return s.send(ctx, &b)
+}
+
+func (s *session) send(ctx context.Context, b *batch) error {
 	r, through := s.link.record, max(b.through, s.position)
 	resp, err := s.persist(ctx, wire.Follow{
 		Op: wire.FollowReplay, ModeState: wire.ModeState{Epoch: r.Epoch},
@@ -135,6 +139,8 @@ func (s *session) flush(ctx context.Context) error {
 		return diverged("%v", err)
 	case err != nil:
 		return err
+	case resp.Epoch > r.Epoch && s.rejoin(ctx, r) == nil: // a tenant gets a mode without a push
+		return s.send(ctx, b)
 	case resp.Epoch != r.Epoch || resp.Revision != through:
 		return errSuperseded
 	}

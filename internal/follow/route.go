@@ -19,7 +19,10 @@ const (
 )
 
 // errCopying is not held: the caller's rights were checked before the source's users arrived.
-var errCopying = kv.Because(kv.ErrNotReady, "the cluster is copying its source; see miruvor status")
+func (s *Store) errCopying() error {
+	return kv.Because(kv.ErrNotReady, "the %s is copying its source; see %s", s.noun(),
+		s.statusCommand())
+}
 
 // route runs a client's request on the side that is in charge: by local in a primary or a fenced
 // cluster, by remote in a follower. It holds the request while neither side is (invariant 5).
@@ -29,11 +32,11 @@ func route[T any](
 	var began time.Time // a primary reads no clock unless it holds the request
 	for {
 		var r *record
-		if r, err = s.current(ctx); err != nil {
+		if r, err = s.refresh(ctx); err != nil {
 			return result, err
 		}
 		if r.Mode == wire.ModeCopying || s.isNew(r.Epoch) {
-			return result, errCopying
+			return result, s.errCopying()
 		}
 		if r.Mode != wire.ModeFollowing {
 			if result, err = local(r); !errors.Is(err, kv.ErrFenced) {
@@ -128,19 +131,6 @@ func (s *Store) linkFor(ctx context.Context, r *record) (link, error) {
 		_, err = l.head(ctx, 0)
 	}
 	return l, err
-}
-
-// sourceFor returns the client of the source.
-func (s *Store) sourceFor(r *record) (Source, error) {
-	s.dialed.Do(func() { s.source, s.dialError = s.cfg.Dial(s.endpoints(r)) })
-	return s.source, s.dialError
-}
-
-func (s *Store) endpoints(r *record) []string {
-	if len(s.cfg.Endpoints) > 0 {
-		return s.cfg.Endpoints
-	}
-	return r.Source
 }
 
 // head is Head, if the endpoints lead to the cluster that is followed.

@@ -19,17 +19,20 @@ const (
 	stepPause = 100 * time.Millisecond
 )
 
-// Run does the node's part in following until ctx ends. It returns early, with kv.ErrInvalid, if
-// the node is to follow but its cluster is not new.
+// Run does the node's part in following until ctx ends, or a tenant is idle. It returns early, with
+// kv.ErrInvalid, if the node is to follow but its cluster is not new.
 func (s *Store) Run(ctx context.Context) error {
 	if err := s.begin(ctx); err != nil {
 		return err
 	}
-	s.cfg.Runtime.Parallel(
-		func() { s.drive(ctx) }, func() { s.mirrorUsers(ctx) }, func() { s.measureLag(ctx) })
-	s.dialed.Do(func() { s.dialError = kv.ErrStopped })
-	if s.dialError == nil {
-		s.source.Close()
+	driving, stop := context.WithCancel(ctx)
+	defer stop()
+	loops := []func(){func() { s.drive(ctx); stop() }, func() { s.measureLag(driving) }}
+	if s.tenant == nil {
+		loops = append(loops, func() { s.mirrorUsers(ctx) })
+	}
+	if s.cfg.Runtime.Parallel(loops...); ctx.Err() != nil {
+		s.clients.stop()
 	}
 	return nil
 }
@@ -58,8 +61,9 @@ func (s *Store) begin(ctx context.Context) error {
 func (s *Store) checkNew(ctx context.Context) error {
 	resp, err := s.Node.Range(ctx, kv.RangeRequest{CountOnly: true})
 	if err == nil && resp.Revision > kv.FirstRevision {
-		return kv.Invalid("this cluster is at revision %d, and only a new one can follow; start "+
-			"it with empty data directories, or without --follow", int64(resp.Revision))
+		return kv.Invalid("this %s is at revision %d, and only a new one can follow; %s", s.noun(),
+			int64(resp.Revision), s.either("start it with empty data directories, or without "+
+				"--follow", "delete it first"))
 	}
 	return err
 }
@@ -67,6 +71,9 @@ func (s *Store) checkNew(ctx context.Context) error {
 // leads reports whether this node leads the system shard, and so takes the steps.
 func (s *Store) leads() bool {
 	standing := s.Standing()
+	if s.tenant != nil {
+		standing.Leader = s.tenant.Leader()
+	}
 	return standing.Leader == standing.Node
 }
 
@@ -80,12 +87,18 @@ type driver struct {
 	promotionAt time.Time
 	// copyAt is the earliest time for another copy. Snapshots are a load for the source.
 	copyAt time.Time
+	// needs is how many bytes of the quota the last snapshot needed.
+	needs int64
 }
 
 func (s *Store) drive(ctx context.Context) {
 	d := driver{Store: s}
 	for pause := time.Duration(0); s.cfg.Runtime.Sleep(ctx, pause); {
-		r, err := s.current(ctx)
+		r, err := s.refresh(ctx)
+		if err == nil && s.isIdle(r) {
+			s.progress.update(func() { s.progress.problems = [tasks]string{} })
+			return
+		}
 		if err == nil && s.leads() {
 			err = d.step(ctx, r)
 		}
@@ -112,7 +125,7 @@ func (d *driver) step(ctx context.Context, r *record) (err error) {
 	case d.isOverdue(r):
 		why := fmt.Sprintf("it did not finish within %v: %s", promotionMax, d.status(r).Problem)
 		_, err = d.write(ctx, r.calledOff(why))
-	case r.Mode.Replays(), r.Mode == wire.ModeFenced && len(d.cfg.Endpoints) > 0:
+	case !r.Mode.TakesWrites() && len(d.endpoints(r)) > 0:
 		err = d.runSession(ctx, r)
 	}
 	return err

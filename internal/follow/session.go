@@ -21,6 +21,8 @@ type session struct {
 	leases          leaseMirror
 	// watch is nil once a response may have been dropped.
 	watch Stream
+	// anywhere means that it replays a file, for which the node need not lead.
+	anywhere bool
 }
 
 // errDiverged means that the source has another history than this cluster.
@@ -82,6 +84,8 @@ func (s *session) closeWatch() {
 	}
 }
 
+var errNotSuccessor = kv.Invalid("--follow does not name the cluster that has taken over")
+
 // checkSource lifts old fences. A fenced cluster follows only the one that has fenced it, once that
 // takes writes by itself: until then it passes them here, where they are refused.
 func (s *session) checkSource(ctx context.Context, head Head) (err error) {
@@ -91,7 +95,7 @@ func (s *session) checkSource(ctx context.Context, head Head) (err error) {
 			return nil
 		}
 	case !r.Fence.isOf(head.Cluster):
-		err = errors.New("--follow does not name the cluster that has taken over")
+		err = errNotSuccessor
 	default:
 		if _, err = s.link.Txn(ctx, probe); err != nil {
 			err = fmt.Errorf("the cluster of --follow is not promoted yet: %w", err)
@@ -186,18 +190,20 @@ func (s *session) poll(ctx context.Context) error {
 	_, err := liftFences(ctx, s.link, s.link.record)
 	s.report(taskReplay, err)
 	if overtaken := errors.Is(err, errOtherFence); err == nil || overtaken {
-		return s.setOvertaken(ctx, overtaken)
+		return s.publish(ctx, overtaken)
 	}
 	return nil
 }
 
-// setOvertaken tells all nodes whether another follower has fenced the source.
-func (s *session) setOvertaken(ctx context.Context, overtaken bool) error {
-	next := *s.link.record
-	if next.Overtaken == overtaken {
-		return nil
+// publish tells all nodes whether another follower has fenced the source, and whether a tenant is
+// over its quota.
+func (s *session) publish(ctx context.Context, overtaken bool) error {
+	st, err := s.storage(ctx)
+	next, full := *s.link.record, st.Bytes > st.QuotaBytes
+	if err != nil || next.Overtaken == overtaken && next.Full == full {
+		return err
 	}
-	next.Overtaken = overtaken
+	next.Overtaken, next.Full = overtaken, full
 	if _, err := s.write(ctx, next); err != nil {
 		return err
 	}
@@ -274,7 +280,7 @@ func (s *session) keepUp(ctx context.Context) error {
 	r, err := s.current(ctx)
 	switch {
 	case err != nil:
-	case !s.leads() || r.Session != s.link.record.Session || s.isOverdue(r):
+	case !s.leads() && !s.anywhere || r.Session != s.link.record.Session || s.isOverdue(r):
 		err = errSuperseded
 	case r.Epoch != s.link.record.Epoch:
 		s.link.record = r

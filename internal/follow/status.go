@@ -74,6 +74,7 @@ func (s *Store) measureLag(ctx context.Context) {
 	for pause := stepPause; s.cfg.Runtime.Sleep(ctx, pause); {
 		r, began := s.known.Load(), s.cfg.Runtime.Now()
 		pause = pollPause
+		s.closeUnused()
 		if !r.forwards() {
 			p.update(func() { p.behindAt, p.problems[taskLag] = time.Time{}, "" })
 			continue
@@ -134,8 +135,22 @@ func (s *Store) status(r *record) *kv.FollowStatus {
 	}
 	st.CopiedBytes, st.TotalBytes = p.status.CopiedBytes, p.status.TotalBytes
 	st.State, st.Source, st.StartedOver = r.state(), r.Source, r.StartedOver
-	st.Problem = cmp.Or(p.problems[:]...)
+	if st.Problem = cmp.Or(p.problems[:]...); r.Full && r.forwards() {
+		st.Problem = cmp.Or(st.Problem, errOverQuota.Error())
+	}
 	return &st
+}
+
+// Report is the state of following on one node. That with the highest epoch is the latest.
+type Report struct {
+	Epoch  uint64           `json:"epoch"`
+	Status *kv.FollowStatus `json:"status,omitempty"`
+}
+
+// Report returns what this node knows. It does not block.
+func (s *Store) Report() Report {
+	r := cmp.Or(s.known.Load(), &record{})
+	return Report{r.Epoch, s.status(r)}
 }
 
 // CompleteStatus adds the state of following to the node's status. It does not block.

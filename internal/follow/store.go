@@ -11,18 +11,19 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Store is a node as its clients see it. In a follower it passes writes and calls about leases to
-// the source, and lets reads wait for the source's revision. In a primary it costs a request two
-// atomic loads. Its methods are safe for concurrent use.
+// Store is a node or a tenant as its clients see it. In a follower it passes writes and calls about
+// leases to the source, and lets reads wait for the source's revision. In a primary it costs a
+// request a few atomic loads. Its methods are safe for concurrent use.
 type Store struct {
 	Node
 	cfg Config
 	// known is the latest record that the node has read, nil before the first.
 	known atomic.Pointer[record]
 
-	dialed    sync.Once
-	source    Source
-	dialError error
+	// tenant is nil for a cluster.
+	tenant *tenant
+
+	clients clients
 	// sourceID is the cluster ID in the source's last answer.
 	sourceID atomic.Uint64
 
@@ -76,7 +77,7 @@ func (s *Store) rangeLocal(ctx context.Context, req kv.RangeRequest) (kv.RangeRe
 		}
 	}
 	if mode, epoch := s.Mode(); mode == wire.ModeCopying || s.isNew(epoch) {
-		return kv.RangeResponse{}, errCopying
+		return kv.RangeResponse{}, s.errCopying()
 	}
 	return resp, err
 }
@@ -94,6 +95,9 @@ func (s *Store) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, err
 func (l link) txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
 	if err := l.store.cfg.Limits.CheckTxn(&req); err != nil {
 		return kv.TxnResponse{}, err
+	}
+	if l.record.Full && req.Puts() {
+		return kv.TxnResponse{}, errOverQuota
 	}
 	if comparesTombstone(kv.Op{Txn: &req}) {
 		return kv.TxnResponse{}, kv.Invalid("a follower can't undo a deletion, since its source " +
@@ -135,7 +139,7 @@ func (s *Store) BumpRevision(ctx context.Context, rev kv.Revision) (kv.Revision,
 	return route(ctx, s, func(*record) (kv.Revision, error) {
 		return s.Node.BumpRevision(ctx, rev)
 	}, func(link) (kv.Revision, error) {
-		return 0, kv.Invalid("the cluster follows another one, which assigns its revisions")
+		return 0, kv.Invalid("the %s follows a source, which assigns its revisions", s.noun())
 	})
 }
 
@@ -145,6 +149,9 @@ func (s *Store) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Le
 	return route(ctx, s, local, func(l link) (kv.Lease, error) {
 		if req.ID < 0 { // the node refuses it, and could not mirror it
 			return local(l.record)
+		}
+		if l.record.Full {
+			return kv.Lease{}, errOverQuota
 		}
 		return l.LeaseGrant(ctx, req)
 	})

@@ -48,6 +48,9 @@ func (u *ownUsers) replace(ctx context.Context, source *auth.Tables) error {
 // permissions come first. If the source has no revision of its users, a new password shows in
 // nothing else; then it is found only with passwords set.
 func (l link) syncUsers(ctx context.Context, passwords bool) error {
+	if !l.store.sharesUsers(l.record) {
+		return nil
+	}
 	own, err := l.store.readUsers(ctx)
 	if err != nil {
 		return err
@@ -104,7 +107,7 @@ func (s *Store) mirrorUsers(ctx context.Context) {
 	for pause := pollPause; s.cfg.Runtime.Sleep(ctx, pause); {
 		r, began := s.known.Load(), s.cfg.Runtime.Now()
 		pause = pollPause
-		if !r.forwards() || !s.leads() {
+		if !r.forwards() || !s.leads() || !s.sharesUsers(r) {
 			s.report(taskUsers, nil)
 			continue
 		}
@@ -132,7 +135,8 @@ func (s *Store) ReplaceRecord(
 	if err != nil {
 		return 0, err
 	}
-	if name != kv.RecordAuth || r.Mode == wire.ModePrimary && !s.isNew(r.Epoch) {
+	if name != kv.RecordAuth || !s.sharesUsers(r) ||
+		r.Mode == wire.ModePrimary && !s.isNew(r.Epoch) {
 		return s.Node.ReplaceRecord(ctx, name, version, data)
 	}
 	own, err := s.readUsers(ctx)

@@ -73,6 +73,7 @@ func (w *stream) Next(ctx context.Context) (kv.WatchResponse, error) {
 	if err != nil || opened == nil {
 		return resp, err
 	}
+	_, _ = w.store.refresh(w.ctx) // a watch outlasts the loss of a quorum
 	r, err := w.store.current(w.ctx)
 	if err == nil && r.forwards() && resp.Revision-w.last >= ForcedBump {
 		r, err = w.store.read(w.ctx) // the node may not have heard of the forced promotion

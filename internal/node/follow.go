@@ -17,8 +17,8 @@ func (n *Node) SetFollowStatus(complete func(*kv.Status)) { n.followStatus.Store
 
 // Mode returns the last mode of the cluster that this node has heard of, and its epoch. It is
 // cheap.
-func (s *store) Mode() (wire.Mode, uint64) {
-	if known := s.system(); known != nil {
+func (n *Node) Mode() (wire.Mode, uint64) {
+	if known := n.system(); known != nil {
 		return known.Mode, known.ModeEpoch
 	}
 	return wire.ModePrimary, 0
@@ -44,9 +44,13 @@ func (s *store) MirrorLease(ctx context.Context, req wire.Lease) error {
 
 // forgetRevisions is called when the mode changes: see worker.Revisions.Forget.
 func (n *Node) forgetRevisions() {
-	n.written.Forget(n.written.Get())
-	n.answered.Forget(n.answered.Get())
+	n.forgetAnswers()
 	for _, t := range n.threads.get() {
 		t.inbox.put(event{run: func(_ wire.Instant, w *worker.Worker) { w.Revisions().Forget() }})
 	}
+}
+
+func (s *store) forgetAnswers() {
+	s.written.Forget(s.written.Get())
+	s.answered.Forget(s.answered.Get())
 }

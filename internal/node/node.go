@@ -25,13 +25,14 @@ type Node struct {
 	*store
 	*statusRounds
 	*clusterAdmin
-	space      *space
-	membership *membership
-	mapKeeper  *mapKeeper
-	snapshots  *snapshotSender
-	backups    *archive.Scheduler
-	newShards  newShards
-	tenants    tenants
+	space       *space
+	membership  *membership
+	mapKeeper   *mapKeeper
+	snapshots   *snapshotSender
+	backups     *archive.Scheduler
+	newShards   newShards
+	tenants     tenants
+	tenantModes *tenantModes
 	// hadReplicas is lifecycle.Readiness.HadAll.
 	hadReplicas atomic.Bool
 	former      formerShards
@@ -153,7 +154,9 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 	n.shards = placement.NewSource(n.membership.state().Map)
 	n.shards.Subscribe(n.limiters.mapChanged)
 	n.shards.Subscribe(n.newShards.mapChanged)
+	n.tenantModes = newTenantModes()
 	n.shards.Subscribe(n.updateTenants)
+	n.shards.Subscribe(n.tenantModes.mapChanged)
 	n.Answer(tenantsTopic, n.answerTenants)
 	_, err := transport.Listen(transport.Options{
 		Cluster:  n.dir.Desc.Cluster,

@@ -16,6 +16,7 @@ import (
 type Tenant struct {
 	*store
 	node *Node
+	mode *tenantMode
 }
 
 var _ kv.Tenant = (*Tenant)(nil)

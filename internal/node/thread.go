@@ -149,6 +149,7 @@ func (t *thread) carryOut(eff *worker.Effects) {
 			t.node.forgetRevisions()
 		}
 	}
+	t.node.hearReplicas(eff.TenantModes)
 	if eff.Map != nil {
 		t.node.shards.Offer(eff.Map)
 	}

@@ -32,12 +32,12 @@ type backend interface {
 	kv.NodeAdmin
 	kv.RecordStore
 	localCalls
+	ListVersions(ctx context.Context, req wire.ListVersions) (*wire.VersionPage, error)
 }
 
 // localCalls go to the node even while its cluster follows another one.
 type localCalls interface {
 	auth.Member
-	ListVersions(ctx context.Context, req wire.ListVersions) (*wire.VersionPage, error)
 	// RefreshMap makes Status list the nodes that the cluster has by now.
 	RefreshMap(ctx context.Context) error
 }

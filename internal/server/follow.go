@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server/config"
 )
 
@@ -25,33 +26,28 @@ import (
 type followingNode struct {
 	*follow.Store
 	localCalls
+	kv.NodeAdmin
+	*tenantStores
 }
 
-// startFollowing puts a follow.Store before the node, and runs it until s.stopFollowing is called.
+// startFollowing puts a follow.Store before the node and each tenant, and runs them until
+// s.stopFollowing is called.
 func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registry) backend {
-	source := c.Source
-	source.Temp = snapshotDir(&c.Node)
-	store := follow.New(s.node, follow.Config{
-		Endpoints: source.Endpoints, Limits: c.Node.Limits, RequestTimeout: c.Node.RequestTimeout,
-		Runtime: follow.RealTime{}, Log: c.Node.Logger, Forwarded: s.askForwarded,
-		Dial: func(endpoints []string) (follow.Source, error) {
-			source.Endpoints = endpoints
-			return etcdclient.New(source)
-		},
-		Save: func(ctx context.Context) (string, error) {
-			path, err := s.saveSnapshot(ctx, cmp.Or(source.Temp, os.TempDir()))
-			return path + " on " + c.Node.Name, err
-		},
-	})
-	registry.MustRegister(store)
-	s.node.Answer(forwardedTopic, func(query []byte) []byte {
-		after, _ := binary.Varint(query)
-		answer, _ := json.Marshal(store.Forwarded(kv.Revision(after))) // numbers can't fail
-		return answer
-	})
-	s.node.SetFollowStatus(store.CompleteStatus)
 	ctx, cancel := context.WithCancel(context.Background())
+	store := follow.New(s.node, s.clusterConfig(c))
+	copies := make(chan struct{}, copiesMax)
+	tenants := &tenantStores{
+		TenantAdmin: s.node, node: s.node, ctx: ctx,
+		configure: func(t *node.Tenant) follow.Config { return s.tenantConfig(c, t, copies) },
+	}
+	registry.MustRegister(store, tenants)
+	s.node.Answer(forwardedTopic, func(query []byte) []byte {
+		return answerForwarded(query, store, tenants)
+	})
+	s.node.Answer(followingTopic, tenants.answerReports)
+	s.node.SetFollowStatus(store.CompleteStatus)
 	var running sync.WaitGroup
+	running.Go(tenants.run)
 	running.Go(func() {
 		if err := store.Run(ctx); err != nil {
 			select {
@@ -64,14 +60,80 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 		cancel()
 		running.Wait()
 	}
-	return followingNode{store, s.node}
+	return followingNode{store, s.node, s.node, tenants}
 }
 
+// copiesMax is how many tenants copy their sources on one node at a time.
+const copiesMax = 2
+
+func (s *Server) clusterConfig(c *config.Resolved) follow.Config {
+	cfg := s.followConfig(c, s.node, kv.DefaultTenant)
+	cfg.Endpoints = c.Source.Endpoints
+	cfg.Dial = func(to follow.Address) (follow.Source, error) {
+		source := c.Source
+		source.Endpoints, source.Temp = to.Endpoints, snapshotDir(&c.Node)
+		return etcdclient.New(source)
+	}
+	return cfg
+}
+
+func (s *Server) tenantConfig(
+	c *config.Resolved, t *node.Tenant, copies chan struct{},
+) follow.Config {
+	cfg := s.followConfig(c, t, t.Shard())
+	cfg.Log, cfg.Copies = cfg.Log.With("tenant", t.Name()), copies
+	cfg.Dial = func(to follow.Address) (follow.Source, error) {
+		source, err := etcdclient.OptionsOf(to)
+		if err != nil {
+			return nil, err
+		}
+		source.Temp = snapshotDir(&c.Node)
+		return etcdclient.New(source)
+	}
+	return cfg
+}
+
+// followConfig returns what is alike for the cluster and its tenants.
+func (s *Server) followConfig(c *config.Resolved, t kv.Tenant, id kv.ShardID) follow.Config {
+	return follow.Config{
+		Limits: c.Node.Limits, RequestTimeout: c.Node.RequestTimeout,
+		Runtime: follow.RealTime{}, Log: c.Node.Logger,
+		Forwarded: func(ctx context.Context, after kv.Revision) []kv.Revision {
+			return s.askForwarded(ctx, id, after)
+		},
+		Save: func(ctx context.Context) (string, error) {
+			name := "before-start-over"
+			if id.IsTenant() {
+				name = fmt.Sprintf("%s-shard-%d", name, uint64(id))
+			}
+			path, err := saveSnapshot(ctx, t, cmp.Or(snapshotDir(&c.Node), os.TempDir()), name)
+			return path + " on " + c.Node.Name, err
+		},
+	}
+}
+
+// The query of forwardedTopic is a revision and a tenant. Earlier releases send no tenant.
 const forwardedTopic = "forwarded"
 
+func answerForwarded(query []byte, store *follow.Store, tenants *tenantStores) []byte {
+	after, n := binary.Varint(query)
+	if id, _ := binary.Uvarint(query[max(n, 0):]); id != 0 {
+		t, ok := tenants.byShard.Load(kv.ShardID(id))
+		if !ok {
+			return nil
+		}
+		store = t.(*tenantStore).Store
+	}
+	answer, _ := json.Marshal(store.Forwarded(kv.Revision(after))) // numbers can't fail
+	return answer
+}
+
 // askForwarded implements follow.Config.Forwarded.
-func (s *Server) askForwarded(ctx context.Context, after kv.Revision) (all []kv.Revision) {
-	for _, a := range s.node.AskAll(ctx, forwardedTopic, binary.AppendVarint(nil, int64(after))) {
+func (s *Server) askForwarded(
+	ctx context.Context, tenant kv.ShardID, after kv.Revision,
+) (all []kv.Revision) {
+	query := binary.AppendUvarint(binary.AppendVarint(nil, int64(after)), uint64(tenant))
+	for _, a := range s.node.AskAll(ctx, forwardedTopic, query) {
 		var some []kv.Revision
 		if a.Err == nil && json.Unmarshal(a.Data, &some) == nil {
 			all = append(all, some...)
@@ -80,21 +142,21 @@ func (s *Server) askForwarded(ctx context.Context, after kv.Revision) (all []kv.
 	return all
 }
 
-// saveSnapshot writes the cluster's keys to a file in dir, for miruvor restore or etcd.
-func (s *Server) saveSnapshot(ctx context.Context, dir string) (path string, _ error) {
-	tables, err := auth.ReadTables(ctx, s.node)
+// saveSnapshot writes a tenant's keys to a file in dir, for miruvor restore or etcd.
+func saveSnapshot(ctx context.Context, t kv.Tenant, dir, name string) (path string, _ error) {
+	tables, err := auth.ReadTables(ctx, t)
 	if err != nil {
 		return "", err
 	}
-	part := filepath.Join(dir, "before-start-over.part")
+	part := filepath.Join(dir, name+".part")
 	file, err := os.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return "", err
 	}
-	sum, err := etcdfile.Write(ctx, s.node, tables, file, etcdfile.Options{Temp: dir})
+	sum, err := etcdfile.Write(ctx, t, tables, file, etcdfile.Options{Temp: dir})
 	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return "", errors.Join(err, os.Remove(part))
 	}
-	path = filepath.Join(dir, fmt.Sprintf("before-start-over-%d.db", int64(sum.Revision)))
+	path = filepath.Join(dir, fmt.Sprintf("%s-%d.db", name, int64(sum.Revision)))
 	return path, os.Rename(part, path)
 }

@@ -74,7 +74,7 @@ func (c *cluster) start(n *sim.Node) {
 	cfg := follow.Config{
 		Limits: kv.DefaultLimits, RequestTimeout: requestTimeout, Runtime: w,
 		Log:  slog.New(slog.NewTextHandler(w, nil)).With("node", p.String()),
-		Dial: func([]string) (follow.Source, error) { return &source{w: w, from: c}, nil },
+		Dial: func(follow.Address) (follow.Source, error) { return &source{w: w, from: c}, nil },
 		Save: func(context.Context) (string, error) {
 			c.saves++
 			return "a file", nil

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/core/worker"
 	"github.com/miruvor/miruvor/internal/follow"
@@ -33,7 +32,7 @@ const requestTimeout = 2 * time.Second
 func (p *process) String() string { return fmt.Sprintf("%s%d", p.cluster.name, uint64(p.node.ID)) }
 
 // front returns what the process's clients see.
-func (p *process) front() auth.Front {
+func (p *process) front() kv.Tenant {
 	if p.cluster.etcd != nil {
 		return etcdMember{p}
 	}

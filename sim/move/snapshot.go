@@ -14,7 +14,7 @@ import (
 )
 
 func (s *source) Snapshot(ctx context.Context, _ func(_, _ int64)) (io.ReadSeekCloser, error) {
-	data, err := repeatable(s, func(f auth.Front) ([]byte, error) {
+	data, err := repeatable(s, func(f kv.Tenant) ([]byte, error) {
 		file, err := filesort.Temporary(os.TempDir())
 		if err != nil {
 			return nil, err

@@ -25,7 +25,7 @@ func (s *source) member() *process {
 
 // call makes a request. It returns unanswered if no answer comes. The request may then still be on
 // its way.
-func call[T any](s *source, unanswered error, serve func(auth.Front) (T, error)) (T, error) {
+func call[T any](s *source, unanswered error, serve func(kv.Tenant) (T, error)) (T, error) {
 	w, to := s.w, s.member()
 	var result, none T
 	if to.dead || s.from.cuts > 0 {
@@ -62,16 +62,16 @@ func isUnavailable(err error) bool {
 }
 
 // repeatable makes a request that does no harm if it is repeated, once makes any other.
-func repeatable[T any](s *source, serve func(auth.Front) (T, error)) (T, error) {
+func repeatable[T any](s *source, serve func(kv.Tenant) (T, error)) (T, error) {
 	return call(s, kv.ErrNoLeader, serve)
 }
 
-func once[T any](s *source, serve func(auth.Front) (T, error)) (T, error) {
+func once[T any](s *source, serve func(kv.Tenant) (T, error)) (T, error) {
 	return call(s, kv.ErrUncertain, serve)
 }
 
 func (s *source) Head(ctx context.Context, at kv.Revision) (follow.Head, error) {
-	return repeatable(s, func(f auth.Front) (follow.Head, error) {
+	return repeatable(s, func(f kv.Tenant) (follow.Head, error) {
 		resp, err := f.Range(ctx,
 			kv.RangeRequest{Range: kv.PointRange([]byte{0}), Revision: at, CountOnly: true})
 		return follow.Head{Cluster: f.Standing().Cluster, Revision: resp.Revision}, err
@@ -101,47 +101,47 @@ func (s *source) ChangeUsers(_ context.Context, _, _ *auth.Tables) error {
 func (s *source) Close() {}
 
 func (s *source) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
-	return repeatable(s, func(f auth.Front) (kv.RangeResponse, error) { return f.Range(ctx, req) })
+	return repeatable(s, func(f kv.Tenant) (kv.RangeResponse, error) { return f.Range(ctx, req) })
 }
 
 func (s *source) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
-	return once(s, func(f auth.Front) (kv.TxnResponse, error) { return f.Txn(ctx, req) })
+	return once(s, func(f kv.Tenant) (kv.TxnResponse, error) { return f.Txn(ctx, req) })
 }
 
 func (s *source) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
-	return once(s, func(f auth.Front) (kv.Revision, error) { return f.Compact(ctx, rev) })
+	return once(s, func(f kv.Tenant) (kv.Revision, error) { return f.Compact(ctx, rev) })
 }
 
 func (s *source) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Lease, error) {
-	return once(s, func(f auth.Front) (kv.Lease, error) { return f.LeaseGrant(ctx, req) })
+	return once(s, func(f kv.Tenant) (kv.Lease, error) { return f.LeaseGrant(ctx, req) })
 }
 
 func (s *source) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, error) {
-	return once(s, func(f auth.Front) (kv.Revision, error) { return f.LeaseRevoke(ctx, id) })
+	return once(s, func(f kv.Tenant) (kv.Revision, error) { return f.LeaseRevoke(ctx, id) })
 }
 
 func (s *source) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
-	return repeatable(s, func(f auth.Front) (kv.Lease, error) { return f.LeaseKeepAlive(ctx, id) })
+	return repeatable(s, func(f kv.Tenant) (kv.Lease, error) { return f.LeaseKeepAlive(ctx, id) })
 }
 
 func (s *source) LeaseTimeToLive(ctx context.Context, id kv.LeaseID, keys bool) (kv.Lease, error) {
-	return repeatable(s, func(f auth.Front) (kv.Lease, error) {
+	return repeatable(s, func(f kv.Tenant) (kv.Lease, error) {
 		return f.LeaseTimeToLive(ctx, id, keys)
 	})
 }
 
 func (s *source) Leases(ctx context.Context) (kv.LeaseList, error) {
-	return repeatable(s, func(f auth.Front) (kv.LeaseList, error) { return f.Leases(ctx) })
+	return repeatable(s, func(f kv.Tenant) (kv.LeaseList, error) { return f.Leases(ctx) })
 }
 
 func (s *source) Alarms(ctx context.Context) ([]kv.Alarm, error) {
-	return repeatable(s, func(f auth.Front) ([]kv.Alarm, error) { return f.Alarms(ctx) })
+	return repeatable(s, func(f kv.Tenant) ([]kv.Alarm, error) { return f.Alarms(ctx) })
 }
 
 func (s *source) RaiseAlarm(ctx context.Context, a kv.Alarm) (bool, error) {
-	return repeatable(s, func(f auth.Front) (bool, error) { return f.RaiseAlarm(ctx, a) })
+	return repeatable(s, func(f kv.Tenant) (bool, error) { return f.RaiseAlarm(ctx, a) })
 }
 
 func (s *source) ClearAlarm(ctx context.Context, a kv.Alarm) (bool, error) {
-	return repeatable(s, func(f auth.Front) (bool, error) { return f.ClearAlarm(ctx, a) })
+	return repeatable(s, func(f kv.Tenant) (bool, error) { return f.ClearAlarm(ctx, a) })
 }

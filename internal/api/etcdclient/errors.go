@@ -64,7 +64,8 @@ func translate(endpoint string, err error, isWrite bool) error {
 	switch {
 	case needsSignIn(err, false) || is(err, rpctypes.ErrGRPCAuthFailed):
 		sentinel = kv.ErrNotReady // it is not the fault of this cluster's client
-		text += "; --follow-user or --follow-cert must name a user with the role root"
+		text += "; --follow-user or --follow-cert must name a user with the role root, or a " +
+			"tenant's own user"
 	case status.Code(err) == codes.InvalidArgument:
 		sentinel = kv.ErrInvalid
 	case status.Code(err) == codes.Unimplemented:

@@ -205,9 +205,11 @@ func (l *lessor) answerListers(now wire.Instant, sys *replica.Replica) {
 }
 
 func (l *lessor) grant(now wire.Instant, sys *replica.Replica, e leaseRequest) {
-	if refusal := sys.Alarms().Refusal(now, 0, l.plane.cfg.Output); refusal != nil {
-		l.plane.respond(e.from, *refusal)
-		return
+	if !l.mode.Replays() { // a follower needs all leases of its source
+		if refusal := sys.Alarms().Refusal(now, 0, l.plane.cfg.Output); refusal != nil {
+			l.plane.respond(e.from, *refusal)
+			return
+		}
 	}
 	err := error(nil)
 	if e.req.ID <= 0 {

@@ -16,6 +16,7 @@ import (
 
 // following changes the shard's mode, and replays the revisions of another cluster (decision 46).
 // The system shard has the cluster's mode. A shard that numbers itself gets it from there.
+// A tenant's shard is both, so a mode takes effect when it is set.
 type following struct {
 	entryWaits
 	reads      *reads
@@ -89,7 +90,7 @@ func (f *following) submit(now wire.Instant, from Origin, req *wire.Follow, out 
 	case !f.canServe():
 		f.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 	case !f.accepts(req):
-		f.reads.confirm(now, from, f.response(), out)
+		f.reads.confirm(now, from, f.response(req), out)
 	case len(f.waiting) >= followWaitsMax:
 		f.fail(from, kv.ErrTooManyRequests, out)
 	case req.Mode.Replays() && len(f.locks.order) > 0: // of a transaction that met the fence
@@ -127,11 +128,19 @@ func (f *following) evaluate(req wire.Follow) (_ wire.Follow, err error) {
 	case req.Op == wire.FollowSet && f.mode.Epoch == 0 && f.entryKinds < kindFollow:
 		err = kv.Because(kv.ErrNotReady, "a cluster can follow or be fenced once all its nodes "+
 			"are connected, and have a version of Miruvor that can do it")
+	case req.Mode != wire.ModePrimary && f.hasTenants():
+		err = kv.Invalid("a cluster with tenants neither follows nor is fenced as a whole; move " +
+			"each tenant by itself, with miruvor tenant create --follow")
 	case req.Mode.Replays() && !f.hasOneShard():
 		err = kv.Invalid("only a cluster that never had several shards can follow; start it " +
 			"with empty data directories and one shard")
 	}
 	return req, err
+}
+
+func (f *following) hasTenants() bool {
+	m := f.clusterMap.Current()
+	return m != nil && len(m.Tenants) > 0
 }
 
 func (f *following) hasOneShard() bool {
@@ -141,9 +150,14 @@ func (f *following) hasOneShard() bool {
 	return HasOwnRevisions(&f.state.desc) && f.state.desc.Split == nil
 }
 
-func (f *following) response() *wire.Response {
+// response has the mode's data, which may be long, only for a sender that asks for it and lacks it.
+func (f *following) response(to *wire.Follow) *wire.Response {
+	mode := f.mode.ModeState
+	if to.Op != wire.FollowSet && (to.Op != wire.FollowGet || to.Epoch == mode.Epoch) {
+		mode.Data = nil
+	}
 	return &wire.Response{MaintenanceResponse: wire.MaintenanceResponse{
-		Followed: &wire.Followed{ModeState: f.mode.ModeState, Revision: f.state.applied.Revision},
+		Followed: &wire.Followed{ModeState: mode, Revision: f.state.applied.Revision},
 	}}
 }
 
@@ -152,7 +166,7 @@ func (f *following) await(w revisionWait, out *Output) {
 	switch {
 	case f.mode.Epoch >= w.req.Epoch &&
 		(f.state.applied.Revision >= w.req.Through || !f.mode.Mode.Replays()):
-		f.answer(w.from, f.response(), out)
+		f.answer(w.from, f.response(w.req), out)
 	case len(f.awaiting) >= f.cfg.Bounds.QueueMax:
 		f.fail(w.from, kv.ErrTooManyRequests, out)
 	default:
@@ -169,7 +183,7 @@ func (f *following) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 	default:
 		err = f.setMode(b, e, req.ModeState)
 	}
-	f.respond(e, seq, f.response())
+	f.respond(e, seq, f.response(&req))
 	return err
 }
 
@@ -226,9 +240,10 @@ func (f *following) tick(now wire.Instant, out *Output) {
 }
 
 // pending keeps a shard that replays from idling: idle shards close revisions by the highest that
-// their worker has seen.
+// their worker has seen. A tenant closes no more than it has applied.
 func (f *following) pending() bool {
-	return f.entryWaits.pending() || len(f.awaiting) > 0 || f.mode.Mode.Replays()
+	return f.entryWaits.pending() || len(f.awaiting) > 0 ||
+		f.mode.Mode.Replays() && !f.cfg.Shard.IsTenant()
 }
 
 func (f *following) putMode(b engine.Batch) error {

@@ -67,6 +67,7 @@ func (f *following) replay(b engine.Batch, req *wire.Follow) error {
 		f.mode.partial = f.mode.partial || c.rev > req.Through
 		if f.stale || f.mode.partial || f.mode.Mode == wire.ModeCopying {
 			err = mvcc.ApplyVersions(b, nil, f.cfg.Shard, c.rev, part)
+			f.size.Add(part.Writes)
 		} else {
 			err = f.writeVersions(b, c.rev, part)
 			f.feed.applied(c.rev, c.writes, nil)

@@ -166,6 +166,8 @@ type Effects struct {
 	// System is the state of the system shard if it has changed, else nil. Only the
 	// worker that serves the system shard sets it.
 	System *SystemState
+	// TenantModes are those that have changed, in order.
+	TenantModes []TenantMode
 }
 
 func (e *Effects) send(to kv.NodeID, m wire.Message) {

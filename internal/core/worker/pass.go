@@ -182,6 +182,7 @@ func (w *Worker) collectEffects(now wire.Instant) {
 	w.effects.FlushSoon = w.out.FlushSoon
 	w.effects.Replies = w.calls.replies
 	w.effects.System = w.system.update(now)
+	w.effects.TenantModes = w.replicas.modes.update(w.replicas.schedule.active)
 	w.effects.WakeAt = w.rpc.SoonAt()
 	for _, at := range [...]wire.Instant{
 		w.revisions.pauseUntil, w.revisions.heldUntil, w.replicas.schedule.background.copiedUntil,

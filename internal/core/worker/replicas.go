@@ -49,6 +49,7 @@ type Replicas struct {
 	cache *mvcc.CachePool
 	// writesPaused means that the writes of the leaders here wait: see PauseWrites.
 	writesPaused bool
+	modes        tenantModes
 }
 
 // add starts to run a replica.
@@ -80,6 +81,7 @@ func (rs *Replicas) remove(r *replica.Replica) {
 	rs.ticked = without(rs.ticked, r)
 	rs.elections.remove(r)
 	rs.idle.remove(r)
+	rs.modes.remove(r.Shard())
 	r.Release()
 	rs.countReplicas()
 }

@@ -159,7 +159,7 @@ func Merge(answers []Answer) View {
 	for _, v := range answers {
 		if v.Err == nil {
 			t.Cluster = v.Status.Cluster
-			t.Follow = mergeFollow(t.Follow, v.Status.Follow)
+			t.Follow = MergeFollow(t.Follow, v.Status.Follow)
 			t.Revision = max(t.Revision, v.Status.Revision)
 			t.Alarms = append(t.Alarms, v.Status.Alarms...)
 			t.Backups = mergeBackups(t.Backups, v.Status.Backups)

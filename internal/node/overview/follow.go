@@ -10,9 +10,9 @@ import (
 	"github.com/miruvor/miruvor/internal/notation"
 )
 
-// mergeFollow merges what two nodes know of following. Only one of them copies, and any may have a
+// MergeFollow merges what two nodes know of following. Only one of them copies, and any may have a
 // problem with the source.
-func mergeFollow(a, b *kv.FollowStatus) *kv.FollowStatus {
+func MergeFollow(a, b *kv.FollowStatus) *kv.FollowStatus {
 	if a == nil || b == nil {
 		return cmp.Or(a, b)
 	}

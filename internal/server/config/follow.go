@@ -1,14 +1,12 @@
 package config
 
 import (
-	"cmp"
 	"crypto/tls"
 	"fmt"
 	"strings"
 
 	"github.com/miruvor/miruvor/internal/api/etcdclient"
 	"github.com/miruvor/miruvor/internal/net/certs"
-	"github.com/miruvor/miruvor/internal/notation"
 )
 
 // source returns how to reach the cluster that is followed. An endpoint without a scheme has TLS
@@ -16,20 +14,9 @@ import (
 func (r *resolver) source() (o etcdclient.Options) {
 	files, hasPassword := r.FollowCerts, false
 	hasTLS := files.Authority != "" || files.Cert != ""
-	for _, endpoint := range notation.List(strings.Join(r.Follow, ",")) {
-		if strings.Contains(endpoint, "@") {
-			r.refuseIf(true, "--follow: a URL takes no user; set MIRUVOR_FOLLOW_USER=name:password")
-			continue
-		}
-		address, err := notation.ParseAddress(endpoint, notation.ClientPort)
-		r.refuseIf(err != nil, "--follow: %q: %v", endpoint, err)
-		scheme := "http://"
-		if address.Secure || hasTLS && !strings.Contains(endpoint, "://") {
-			scheme = "https://"
-		}
-		address.Host = cmp.Or(address.Host, "127.0.0.1")
-		o.Endpoints = append(o.Endpoints, scheme+address.String())
-	}
+	var err error
+	o.Endpoints, err = etcdclient.ParseEndpoints(r.Follow, hasTLS)
+	r.refuseIf(err != nil, "--follow: %v", err)
 	o.User, o.Password, hasPassword = strings.Cut(r.FollowUser, ":")
 	r.refuseIf(r.FollowUser != "" && !hasPassword, "--follow-user must be name:password")
 	r.refuseIf(len(r.Follow) > 0 && (r.InitialShards > 1 || len(r.SplitAt) > 0),
@@ -37,7 +24,6 @@ func (r *resolver) source() (o etcdclient.Options) {
 	if (files.Cert == "") != (files.Key == "") {
 		r.refuseIf(true, "--follow-cert and --follow-key go together")
 	} else if hasTLS {
-		var err error
 		o.TLS, err = sourceTLS(files)
 		r.refuseIf(err != nil, "--follow-cacert, --follow-cert: %v", err)
 	}

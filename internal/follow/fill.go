@@ -1,0 +1,36 @@
+package follow
+
+import (
+	"context"
+	"io"
+
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/core/wire"
+)
+
+// Fill replays a snapshot in etcd's format, without its users, into a new tenant that no client has
+// reached yet. The tenant then serves at the snapshot's revision, and its leases begin to expire.
+// name is for errors. Fill runs on any node, and may be repeated if it breaks off. It returns
+// kv.ErrNoSpace if the snapshot exceeds the quota.
+func (s *Store) Fill(
+	ctx context.Context, name string, file io.ReadSeeker,
+) (etcdfile.Summary, error) {
+	snap, err := readSnapshot(ctx, name, file)
+	if err == nil {
+		err = s.checkRoom(ctx, snap.versionBytes)
+	}
+	if err != nil {
+		return snap.Summary, err
+	}
+	r, err := s.read(ctx)
+	if err == nil && r.Mode != wire.ModeCopying {
+		err = s.checkNew(ctx)
+	}
+	if err != nil {
+		return snap.Summary, err
+	}
+	defer s.progress.copied(0, 0)
+	filling := session{driver: &driver{Store: s}, link: link{store: s}, anywhere: true}
+	next := record{Mode: wire.ModeCopying, Epoch: r.Epoch, Session: s.cfg.Runtime.Random()}
+	return snap.Summary, filling.replace(ctx, next, snap, wire.ModePrimary)
+}
