@@ -60,9 +60,9 @@ func (k *Keeper) newAuditEntry(call string) *auditEntry {
 // claimedName returns the name of a caller who is not authenticated: that in the client
 // certificate, and for a failed call also the user whose password was given.
 func claimedName(ctx context.Context, failed bool) string {
-	c, ok := ctx.Value(credentialsKey{}).(*Credentials)
+	c := sessionOf(ctx).credentials()
 	switch {
-	case !ok || c.Token != "":
+	case c.Token != "":
 		return ""
 	case c.User != "" && failed:
 		return c.User
@@ -233,6 +233,9 @@ func (c *call) writeLine(by meter.Caller, took time.Duration, err error) {
 	line = append(append(append(line, `","call":"`...), a.call...), '"')
 	line = kvjson.AppendField(append(line, ','), "user", []byte(user))
 	line = kvjson.AppendField(append(line, ','), "address", []byte(by.Address))
+	if by.Tenant.Name != "" {
+		line = kvjson.AppendField(append(line, ','), "tenant", []byte(by.Tenant.Name))
+	}
 	line = append(line, a.fields...)
 	if a.rangeCount > 0 {
 		line = append(append(append(line, `,"keys":[`...), a.ranges...), ']')

@@ -101,6 +101,10 @@ func TestUsersAreLogged(t *testing.T) {
 		"Close", "Open", "HasAuditLog",
 		"State",       // everybody may know whether authentication is enabled
 		"RequireUser", // a part of calls that are logged
+		"AsNodeInTenant", "ForWatch", "HasTenants", "Shards", "TenantOf", "TenantOfKeys",
+		"ForAllKeys", "ForSnapshot", "Tenants", // by RequireOwner or Tables
+		"RequireOutsider", // scrapes of metrics
+		"Account", "KnownAccount", "WithShare",
 	}
 	inAudited(t, func(c *cluster, take func() []auditLine) {
 		t := c.t
@@ -134,6 +138,20 @@ func TestUsersAreLogged(t *testing.T) {
 			"RequireRoot": {func(ctx context.Context) error {
 				return c.here.RequireRoot(ctx, "take a snapshot")
 			}, auditLine{Call: "take a snapshot", User: "root", Result: "ok"}},
+			"RequireOwner": {func(ctx context.Context) error {
+				_, err := c.here.RequireOwner(as(ctx, "alice"), "hash")
+				return err
+			}, auditLine{Call: "hash", User: "alice", Result: "refused"}},
+			"CreateTenant": {func(ctx context.Context) error {
+				_, err := c.here.CreateTenant(as(ctx, "alice"), auth.NewTenant{})
+				return err
+			}, auditLine{Call: "CreateTenant", User: "alice", Result: "refused"}},
+			"UpdateTenant": {func(ctx context.Context) error {
+				return c.here.UpdateTenant(as(ctx, "alice"), "a", auth.TenantUpdate{})
+			}, auditLine{Call: "UpdateTenant", User: "alice", Result: "refused"}},
+			"DeleteTenant": {func(ctx context.Context) error {
+				return c.here.DeleteTenant(as(ctx, "alice"), "a")
+			}, auditLine{Call: "DeleteTenant", User: "alice", Result: "refused"}},
 			"HashPassword": {func(ctx context.Context) error {
 				_, err := c.here.HashPassword(as(ctx, "alice"), "wrong password")
 				return err

@@ -35,7 +35,8 @@ func (k *Keeper) audit(ctx context.Context, name string) (context.Context, call)
 // caller returns who has called. Without authentication the user is the name in the client
 // certificate.
 func (c *call) caller() meter.Caller {
-	by := meter.Caller{User: c.measured.User(), Address: c.from.address}
+	by := meter.Caller{Address: c.from.address}
+	by.User, by.Tenant = c.measured.User()
 	if by.User == "" && c.keeper.Open() {
 		by.User = c.from.commonName
 	}
@@ -64,6 +65,7 @@ func (k *Keeper) Viewer(ctx context.Context, report string) (v meter.Viewer, err
 	err = k.check(ctx, true, func(u *User, r *rights) error {
 		if !r.root {
 			v = meter.Viewer{User: u.Name, Keys: kv.JoinRanges(slices.Concat(r.read, r.write))}
+			v.Tenant = r.home.Shard
 		}
 		return nil
 	})

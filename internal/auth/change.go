@@ -65,6 +65,10 @@ func Disable(t Tables) (Tables, error) {
 	if !t.Enabled {
 		return t, errUnchanged
 	}
+	if len(t.Tenants) > 0 {
+		return t, kv.Invalid("authentication can't be disabled while there are tenants, such as %q",
+			t.Tenants[0].Name)
+	}
 	t.Enabled = false
 	t.Revision++
 	return t, nil
@@ -125,6 +129,9 @@ func GrantRole(user, role string) Change {
 			return t, noRole(role)
 		}
 		u := t.Users[i]
+		if role == Root && u.Tenant != "" {
+			return t, errRootInTenant(user)
+		}
 		at, has := slices.BinarySearch(u.Roles, role)
 		if has {
 			return t, errUnchanged

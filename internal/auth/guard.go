@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"errors"
 	"strconv"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -23,52 +24,91 @@ var _ Front = (*Guard)(nil)
 // NewGuard wraps n in a guard that enforces k's rules.
 func NewGuard(n Front, k *Keeper) *Guard { return &Guard{Keeper: k, node: n} }
 
+// tenantStore serves one tenant.
+type tenantStore interface {
+	kv.Store
+	kv.Maintainer
+}
+
+func (g *Guard) storeOf(ctx context.Context, t *Tenant) (tenantStore, error) {
+	switch {
+	case t.Shard == kv.DefaultTenant:
+		return g.node, nil
+	case g.host == nil:
+		return nil, errNoHost
+	}
+	store, err := g.host.Tenant(ctx, t.Shard)
+	if s := sessionOf(ctx); err == nil && s.tenant() == t {
+		s.cluster.Store(uint64(store.Standing().Cluster))
+	}
+	return store, err
+}
+
+// enter admits a call, and returns the store of its tenant.
+func (g *Guard) enter(
+	ctx context.Context, q target, allowed func(*User, *rights) error,
+) (tenantStore, error) {
+	t, err := g.admit(ctx, q, allowed)
+	if err != nil {
+		return nil, err
+	}
+	return g.storeOf(ctx, t)
+}
+
 // Range implements kv.Store. It needs permission to read the range, before and after the read: a
 // list may wait long, and must not return what was written after its permission was revoked.
 func (g *Guard) Range(ctx context.Context, req kv.RangeRequest) (kv.RangeResponse, error) {
 	before := g.known.Load()
-	if err := g.checkRange(ctx, &req); err != nil {
+	q := target{keys: &req.Range, stale: req.Serializable}
+	allowed := func(u *User, r *rights) error { return mayRead(u, r, req.Range) }
+	store, err := g.enter(ctx, q, allowed)
+	if err != nil {
 		return kv.RangeResponse{}, err
 	}
-	resp, err := g.node.Range(ctx, req)
+	resp, err := store.Range(ctx, req)
 	if err == nil && !g.unchangedSince(before) {
-		if err := g.checkRange(ctx, &req); err != nil {
+		if _, err := g.admit(ctx, q, allowed); err != nil {
 			return kv.RangeResponse{}, err
 		}
 	}
 	return resp, err
 }
 
-func (g *Guard) checkRange(ctx context.Context, req *kv.RangeRequest) error {
-	if g.Open() {
-		return nil
-	}
-	return g.check(ctx, req.Serializable, func(u *User, r *rights) error {
-		return mayRead(u, r, req.Range)
-	})
-}
-
 // Txn implements kv.Store. It needs permission for all operations of both branches. One that
 // only reads needs it afterwards too, as in Range.
 func (g *Guard) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
 	before := g.known.Load()
-	if err := g.checkTxn(ctx, &req); err != nil {
+	t, err := g.admitTxn(ctx, &req)
+	if err != nil {
 		return kv.TxnResponse{}, err
 	}
-	resp, err := g.node.Txn(ctx, req)
-	if err == nil && !g.unchangedSince(before) && mvcc.ReadOnly(&req) {
-		if err := g.checkTxn(ctx, &req); err != nil {
-			return kv.TxnResponse{}, err
-		}
+	store, err := g.storeOf(ctx, t)
+	if err != nil {
+		return kv.TxnResponse{}, err
 	}
-	return resp, err
+	resp, err := store.Txn(ctx, req)
+	switch {
+	case len(t.Prefix) > 0 && errors.Is(err, kv.ErrLeaseNotFound):
+		if home, e := g.TenantOf(fork(ctx)); e == nil && home.Name != t.Name {
+			err = errForeignLease(t)
+		}
+	case err != nil || g.unchangedSince(before):
+	case mvcc.ReadOnly(&req):
+		_, err = g.admitTxn(ctx, &req)
+	case req.Puts() && (len(t.Prefix) > 0 || t == defaultTenant && g.usesPrefixes(g.known.Load())):
+		err = g.confirmPuts(ctx, t, &req)
+	}
+	if err != nil {
+		return kv.TxnResponse{}, err
+	}
+	if len(t.Prefix) > 0 && !req.Puts() && !mvcc.ReadOnly(&req) {
+		g.afterDelete(ctx, t)
+	}
+	return resp, nil
 }
 
-func (g *Guard) checkTxn(ctx context.Context, req *kv.TxnRequest) error {
-	if g.Open() {
-		return nil
-	}
-	return g.check(ctx, false, func(u *User, r *rights) error {
+func (g *Guard) admitTxn(ctx context.Context, req *kv.TxnRequest) (*Tenant, error) {
+	return g.admit(ctx, target{txn: req}, func(u *User, r *rights) error {
 		if r.root && !r.outdated {
 			return nil
 		}
@@ -153,20 +193,22 @@ func describe(keys kv.Range) string {
 	return "all keys in " + keys.String()
 }
 
-// Compact implements kv.Store. It needs the role root.
+// Compact implements kv.Store. It needs the role root, or the whole tenant.
 func (g *Guard) Compact(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
-	if err := g.requireRoot(ctx, "compact"); err != nil {
+	store, err := g.enter(ctx, target{}, owner("compact"))
+	if err != nil {
 		return 0, err
 	}
-	return g.node.Compact(ctx, rev)
+	return store.Compact(ctx, rev)
 }
 
 // BumpRevision implements kv.Store.
 func (g *Guard) BumpRevision(ctx context.Context, rev kv.Revision) (kv.Revision, error) {
-	if err := g.requireRoot(ctx, "bump the revision"); err != nil {
+	store, err := g.enter(ctx, target{}, owner("bump the revision"))
+	if err != nil {
 		return 0, err
 	}
-	return g.node.BumpRevision(ctx, rev)
+	return store.BumpRevision(ctx, rev)
 }
 
 // Standing implements kv.Maintainer. It needs no permission: the header of each
@@ -175,34 +217,38 @@ func (g *Guard) Standing() kv.Standing { return g.node.Standing() }
 
 // Alarms implements kv.Maintainer. It needs a user.
 func (g *Guard) Alarms(ctx context.Context) ([]kv.Alarm, error) {
-	if err := g.RequireUser(ctx); err != nil {
+	store, err := g.enter(ctx, target{}, anyUser)
+	if err != nil {
 		return nil, err
 	}
-	return g.node.Alarms(ctx)
+	return store.Alarms(ctx)
 }
 
-// RaiseAlarm implements kv.Maintainer. It needs the role root.
+// RaiseAlarm implements kv.Maintainer. It needs the role root, or the whole tenant.
 func (g *Guard) RaiseAlarm(ctx context.Context, a kv.Alarm) (changed bool, err error) {
-	if err := g.requireRoot(ctx, "raise an alarm"); err != nil {
+	store, err := g.enter(ctx, target{}, owner("raise an alarm"))
+	if err != nil {
 		return false, err
 	}
-	return g.node.RaiseAlarm(ctx, a)
+	return store.RaiseAlarm(ctx, a)
 }
 
-// ClearAlarm implements kv.Maintainer. It needs the role root.
+// ClearAlarm implements kv.Maintainer. It needs the role root, or the whole tenant.
 func (g *Guard) ClearAlarm(ctx context.Context, a kv.Alarm) (changed bool, err error) {
-	if err := g.requireRoot(ctx, "clear an alarm"); err != nil {
+	store, err := g.enter(ctx, target{}, owner("clear an alarm"))
+	if err != nil {
 		return false, err
 	}
-	return g.node.ClearAlarm(ctx, a)
+	return store.ClearAlarm(ctx, a)
 }
 
-// Defragment implements kv.Maintainer. It needs the role root.
+// Defragment implements kv.Maintainer. It needs the role root, or the whole tenant.
 func (g *Guard) Defragment(ctx context.Context) error {
-	if err := g.requireRoot(ctx, "defragment"); err != nil {
+	store, err := g.enter(ctx, target{}, owner("defragment"))
+	if err != nil {
 		return err
 	}
-	return g.node.Defragment(ctx)
+	return store.Defragment(ctx)
 }
 
 // MoveLeader implements kv.Maintainer. It needs the role root.

@@ -20,8 +20,9 @@ type leaseChecks struct {
 
 // leaseCheck is a user and a lease.
 type leaseCheck struct {
-	lease kv.LeaseID
-	user  string
+	lease  kv.LeaseID
+	user   string
+	tenant kv.ShardID
 }
 
 // passedCheck is a check that succeeded. rights change with each change of the tables.
@@ -93,7 +94,7 @@ func (g *Guard) mayWriteLease(ctx context.Context, u *User, r *rights, id kv.Lea
 	if needsNoCheck(r, id) {
 		return nil
 	}
-	key, began := leaseCheck{id, u.Name}, time.Now()
+	key, began := leaseCheck{id, u.Name, r.home.Shard}, time.Now()
 	if p, _ := g.leases.last(key); p.holds(r, began) {
 		return nil
 	}
@@ -116,7 +117,7 @@ func (g *Guard) mayWriteLease(ctx context.Context, u *User, r *rights, id kv.Lea
 // falls back to the user's last check, unless the user has lost rights since: a shard
 // without a leader must not end the lease.
 func (g *Guard) mayRenewLease(ctx context.Context, u *User, r *rights, id kv.LeaseID) error {
-	key := leaseCheck{id, u.Name}
+	key := leaseCheck{id, u.Name, r.home.Shard}
 	p, passed := g.leases.last(key)
 	if !passed || r.outdated || !r.include(p.rights) || p.holds(r, time.Now()) {
 		return g.mayWriteLease(ctx, u, r, id)
@@ -140,7 +141,7 @@ func (g *Guard) mayRenewLease(ctx context.Context, u *User, r *rights, id kv.Lea
 
 // needsNoCheck reports whether there is no lease, or the rights are for any key that it may have.
 func needsNoCheck(r *rights, id kv.LeaseID) bool {
-	return id == 0 || r.root || !r.outdated && r.mayWrite(kv.Range{})
+	return id == 0 || r.root || !r.outdated && (r.owner || r.mayWrite(kv.Range{}))
 }
 
 // checkLease is mayWriteLease without reading the cache.
@@ -149,7 +150,7 @@ func (g *Guard) checkLease(ctx context.Context, u *User, r *rights, id kv.LeaseI
 		return nil
 	}
 	began := time.Now()
-	err := g.eachLeaseKey(ctx, id, func(key kv.Range) error {
+	err := g.eachLeaseKey(ctx, r.home, id, func(key kv.Range) error {
 		if r.outdated {
 			return ErrTokenRevision
 		}
@@ -158,7 +159,7 @@ func (g *Guard) checkLease(ctx context.Context, u *User, r *rights, id kv.LeaseI
 		}
 		return nil
 	})
-	if key := (leaseCheck{id, u.Name}); err == nil {
+	if key := (leaseCheck{id, u.Name, r.home.Shard}); err == nil {
 		g.leases.remember(key, passedCheck{r, began})
 	} else if errors.Is(err, kv.ErrPermissionDenied) || errors.Is(err, kv.ErrTooLarge) {
 		g.leases.forget(key)
@@ -169,9 +170,13 @@ func (g *Guard) checkLease(ctx context.Context, u *User, r *rights, id kv.LeaseI
 // eachLeaseKey calls f with the keys of a lease, until it returns an error. A lease that
 // does not exist has none.
 func (g *Guard) eachLeaseKey(
-	ctx context.Context, id kv.LeaseID, f func(key kv.Range) error,
+	ctx context.Context, in *Tenant, id kv.LeaseID, f func(key kv.Range) error,
 ) error {
-	lease, err := g.node.LeaseTimeToLive(ctx, id, true)
+	store, err := g.storeOf(ctx, in)
+	if err != nil {
+		return err
+	}
+	lease, err := store.LeaseTimeToLive(ctx, id, true)
 	if err != nil && !errors.Is(err, kv.ErrLeaseNotFound) {
 		return err
 	}
@@ -185,39 +190,33 @@ func (g *Guard) eachLeaseKey(
 
 // LeaseGrant implements kv.Store. It needs a user.
 func (g *Guard) LeaseGrant(ctx context.Context, req kv.LeaseGrantRequest) (kv.Lease, error) {
-	if err := g.RequireUser(ctx); err != nil {
+	store, err := g.enter(ctx, target{}, anyUser)
+	if err != nil {
 		return kv.Lease{}, err
 	}
-	return g.node.LeaseGrant(ctx, req)
+	return store.LeaseGrant(ctx, req)
 }
 
 // LeaseRevoke implements kv.Store. It needs permission to write all keys of the lease.
 func (g *Guard) LeaseRevoke(ctx context.Context, id kv.LeaseID) (kv.Revision, error) {
-	err := g.requireLease(ctx, func(u *User, r *rights) error {
+	store, err := g.enter(ctx, target{}, func(u *User, r *rights) error {
 		return g.checkLease(ctx, u, r, id)
 	})
 	if err != nil {
 		return 0, err
 	}
-	return g.node.LeaseRevoke(ctx, id)
+	return store.LeaseRevoke(ctx, id)
 }
 
 // LeaseKeepAlive implements kv.Store. It needs permission to write all keys of the lease.
 func (g *Guard) LeaseKeepAlive(ctx context.Context, id kv.LeaseID) (kv.Lease, error) {
-	err := g.requireLease(ctx, func(u *User, r *rights) error {
+	store, err := g.enter(ctx, target{}, func(u *User, r *rights) error {
 		return g.mayRenewLease(ctx, u, r, id)
 	})
 	if err != nil {
 		return kv.Lease{}, err
 	}
-	return g.node.LeaseKeepAlive(ctx, id)
-}
-
-func (g *Guard) requireLease(ctx context.Context, allowed func(*User, *rights) error) error {
-	if g.Open() {
-		return nil
-	}
-	return g.check(ctx, false, allowed)
+	return store.LeaseKeepAlive(ctx, id)
 }
 
 // LeaseTimeToLive implements kv.Store. It needs a user, and permission to read the keys if
@@ -225,15 +224,16 @@ func (g *Guard) requireLease(ctx context.Context, allowed func(*User, *rights) e
 func (g *Guard) LeaseTimeToLive(
 	ctx context.Context, id kv.LeaseID, keys bool,
 ) (kv.Lease, error) {
-	if err := g.RequireUser(ctx); err != nil {
+	store, err := g.enter(ctx, target{}, anyUser)
+	if err != nil {
 		return kv.Lease{}, err
 	}
-	lease, err := g.node.LeaseTimeToLive(ctx, id, keys)
+	lease, err := store.LeaseTimeToLive(ctx, id, keys)
 	if err != nil || !keys {
 		return lease, err
 	}
 	// Check the response itself: a separate listing could miss a key that was just attached.
-	err = g.requireLease(ctx, func(u *User, r *rights) error {
+	_, err = g.admit(ctx, target{}, func(u *User, r *rights) error {
 		for _, key := range lease.Keys {
 			if err := maySeeLeased(u, r, id, kv.PointRange(key)); err != nil {
 				return err
@@ -265,10 +265,10 @@ func (g *Guard) requireLeaseKeys(ctx context.Context, ids ...kv.LeaseID) error {
 	}
 	return g.check(ctx, false, func(u *User, r *rights) error {
 		for _, id := range ids {
-			if r.root {
+			if r.root || r.owner {
 				return nil
 			}
-			err := g.eachLeaseKey(ctx, id, func(key kv.Range) error {
+			err := g.eachLeaseKey(ctx, r.home, id, func(key kv.Range) error {
 				return maySeeLeased(u, r, id, key)
 			})
 			if err != nil {
@@ -282,10 +282,11 @@ func (g *Guard) requireLeaseKeys(ctx context.Context, ids ...kv.LeaseID) error {
 // Leases implements kv.Store. As in etcd, it needs permission to read all keys that are
 // attached to leases.
 func (g *Guard) Leases(ctx context.Context) (kv.LeaseList, error) {
-	if err := g.RequireUser(ctx); err != nil {
+	store, err := g.enter(ctx, target{}, anyUser)
+	if err != nil {
 		return kv.LeaseList{}, err
 	}
-	list, err := g.node.Leases(ctx)
+	list, err := store.Leases(ctx)
 	if err != nil {
 		return list, err
 	}

@@ -15,11 +15,11 @@ func (g *Guard) Status(ctx context.Context) (kv.Status, error) {
 	if !g.knowsUsers(ctx) {
 		return g.statusWithoutShards(ctx)
 	}
-	limited, err := g.limitedRights(ctx)
+	store, limited, err := g.enterStatus(ctx)
 	if err != nil {
 		return kv.Status{}, err
 	}
-	st, err := g.node.Status(ctx)
+	st, err := store.Status(ctx)
 	if limited != nil {
 		hideKeys(limited, st.Borders, &st)
 	}
@@ -32,18 +32,18 @@ func (g *Guard) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
 		st, err := g.statusWithoutShards(ctx)
 		return []kv.StatusAnswer{{Node: st.Node, Status: st}}, err
 	}
-	limited, err := g.limitedRights(ctx)
+	store, limited, err := g.enterStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if limited == nil {
-		return g.node.Statuses(ctx)
+		return store.Statuses(ctx)
 	}
-	own, err := g.node.Status(ctx)
+	own, err := store.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	answers, err := g.node.Statuses(ctx)
+	answers, err := store.Statuses(ctx)
 	answers = slices.Clone(answers)
 	statuses := make([]*kv.Status, len(answers))
 	for i := range answers {
@@ -73,18 +73,15 @@ func (g *Guard) knowsUsers(ctx context.Context) bool {
 	return g.known.Load() != nil
 }
 
-// limitedRights returns the rights of the caller, or nil if these include reading all keys.
-func (g *Guard) limitedRights(ctx context.Context) (limited *rights, err error) {
-	if g.Open() {
-		return nil, nil
-	}
-	err = g.check(ctx, true, func(_ *User, r *rights) error {
-		if !r.mayRead(kv.Range{}) {
+// enterStatus is enter. It also returns the caller's rights, unless these include reading all keys.
+func (g *Guard) enterStatus(ctx context.Context) (store tenantStore, limited *rights, err error) {
+	store, err = g.enter(ctx, target{stale: true}, func(_ *User, r *rights) error {
+		if !r.owner && !r.mayRead(kv.Range{}) {
 			limited = r
 		}
 		return nil
 	})
-	return limited, err
+	return store, limited, err
 }
 
 const hiddenProblem = "the cause may name a key, and is shown to users who may read all"

@@ -2,7 +2,9 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -15,6 +17,7 @@ type guardedWatches struct {
 	keeper *Keeper
 	// caller has the credentials.
 	caller context.Context
+	tenant *Tenant
 
 	mu    sync.Mutex
 	spans map[kv.WatchID]kv.Range
@@ -26,14 +29,28 @@ type guardedWatches struct {
 	held *kv.WatchResponse
 }
 
-// Watch implements kv.Store. Each watch needs permission to read its range.
+// Watch implements kv.Store. Each watch needs permission to read its range. The stream is in the
+// tenant that the request is bound to, or else in the caller's.
 func (g *Guard) Watch(ctx context.Context) (kv.WatchStream, error) {
-	stream, err := g.node.Watch(ctx)
+	t := sessionOf(ctx).tenant()
+	if t == nil && g.HasTenants() {
+		var err error
+		if t, err = g.admit(ctx, target{}, anyUser); err != nil {
+			return nil, err
+		}
+	}
+	t = cmp.Or(t, defaultTenant)
+	store, err := g.storeOf(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := store.Watch(ctx)
 	if err != nil {
 		return nil, err
 	}
 	w := &guardedWatches{
-		WatchStream: stream, keeper: g.Keeper, caller: ctx, spans: map[kv.WatchID]kv.Range{},
+		WatchStream: stream, keeper: g.Keeper, caller: ctx, tenant: t,
+		spans: map[kv.WatchID]kv.Range{},
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -44,16 +61,17 @@ func (g *Guard) Watch(ctx context.Context) (kv.WatchStream, error) {
 // Add implements kv.WatchStream.
 func (w *guardedWatches) Add(req kv.WatchRequest) (kv.WatchID, error) {
 	before := w.keeper.known.Load()
-	if !w.keeper.Open() {
-		err := w.keeper.check(w.caller, false, func(u *User, r *rights) error {
-			w.mu.Lock()
-			w.user = u
-			w.mu.Unlock()
-			return mayRead(u, r, req.Range)
-		})
-		if err != nil {
-			return 0, err
-		}
+	t, err := w.keeper.admit(w.caller, target{keys: &req.Range}, func(u *User, r *rights) error {
+		w.mu.Lock()
+		w.user = u
+		w.mu.Unlock()
+		return mayRead(u, r, req.Range)
+	})
+	switch {
+	case err != nil:
+		return 0, err
+	case t.Shard != w.tenant.Shard:
+		return 0, errTenantChanged
 	}
 	id, err := w.WatchStream.Add(req)
 	if err != nil {
@@ -120,13 +138,32 @@ func (w *guardedWatches) recheck(v *view) {
 	u, err := w.currentUser(v)
 	for _, span := range w.spans {
 		if err == nil {
-			err = mayRead(&u, v.rights[u.Name], span)
+			err = w.mayContinue(&u, v.rights[u.Name], span)
 		}
 	}
 	if err != nil && len(w.spans) > 0 && w.refused == nil {
 		w.refused = err
 		w.WatchStream.Close()
 	}
+}
+
+// mayContinue returns an error unless a watch is allowed, and still belongs to the stream's shard.
+func (w *guardedWatches) mayContinue(u *User, r *rights, keys kv.Range) error {
+	if err := mayRead(u, r, keys); err != nil {
+		return err
+	}
+	switch t, err := r.route(u, sessionOf(w.caller).credentials().Tenant, target{keys: &keys}); {
+	case errors.Is(err, errHandover):
+		return nil // its end is checked too
+	case err != nil:
+		return err
+	case t.Name != w.tenant.Name: // the client must not resume: revisions differ
+		return kv.Invalid("the watched keys are now those of the tenant %q; list them again",
+			t.label())
+	case t.Shard != w.tenant.Shard:
+		return errTenantChanged
+	}
+	return nil
 }
 
 // currentUser returns the current state of the user. The token may have expired since

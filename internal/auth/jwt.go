@@ -80,7 +80,8 @@ func (j *JWT) caller(t *Tables, token string) (caller, error) {
 		return caller{}, kv.Because(kv.ErrPermissionDenied,
 			"the token is for %q, and there is no such user", name)
 	}
-	return caller{u, outdated}, nil
+	// Otherwise each new tenant would make the clients of all others sign in again.
+	return caller{u, outdated && (u.Tenant == "" || revision > t.Revision)}, nil
 }
 
 // claims returns the claims of a token with a valid signature. The token may have

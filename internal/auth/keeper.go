@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,12 +33,16 @@ const (
 	changeTries = 100
 	// After a conflict, a change pauses for about as long as its tries took, up to changePauseMax.
 	changePauseMax = 100 * time.Millisecond
+	// tenantsBytesMax leaves room in the record to change and delete tenants.
+	tenantsBytesMax = kv.RecordBytesMax - 32<<10
 )
 
 // Keeper caches and updates the cluster's users and roles. Its methods are safe for
 // concurrent use.
 type Keeper struct {
-	records   kv.RecordStore
+	records kv.RecordStore
+	// host is nil if records is no Host.
+	host      Host
 	log       *slog.Logger
 	policy    Policy
 	passwords *passwords
@@ -51,6 +56,7 @@ type Keeper struct {
 	firstFetchDone chan struct{}
 	// fetching serializes fetches.
 	fetching chan struct{}
+	pollNow  chan struct{}
 	stop     context.CancelFunc
 	stopped  sync.WaitGroup
 
@@ -64,7 +70,7 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 	k := &Keeper{
 		records: records, log: log, policy: policy, passwords: newPasswords(policy.bcryptCost()),
 		firstFetchDone: make(chan struct{}), fetching: make(chan struct{}, 1),
-		watches: map[*guardedWatches]struct{}{},
+		watches: map[*guardedWatches]struct{}{}, pollNow: make(chan struct{}, 1),
 	}
 	if r, ok := records.LocalRecord(kv.RecordAuth); ok {
 		if v, err := newView(r); err == nil {
@@ -74,6 +80,10 @@ func NewKeeper(records kv.RecordStore, log *slog.Logger, policy Policy) *Keeper 
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	k.stop = stop
+	if k.host, _ = records.(Host); k.host != nil {
+		k.host.Answer(viewTopic, k.answerView)
+		k.stopped.Go(func() { k.settleAbandoned(ctx) })
+	}
 	k.stopped.Go(func() { k.poll(ctx) })
 	return k
 }
@@ -97,6 +107,7 @@ func (k *Keeper) poll(ctx context.Context) {
 		}
 		select {
 		case <-ticker.C:
+		case <-k.pollNow:
 		case <-ctx.Done():
 		}
 	}
@@ -275,8 +286,11 @@ func (k *Keeper) checkIn(
 	if err != nil {
 		return err
 	}
-	meter.From(ctx).SetUser(u.Name)
 	r := v.rights[u.Name]
+	meter.From(ctx).SetUser(u.Name, cmp.Or(r.home, defaultTenant).metered())
+	if r.home == nil {
+		return denied(&u.User, "do anything: its tenant is deleted")
+	}
 	if u.outdated {
 		old := *r
 		old.outdated, r = true, &old
@@ -296,7 +310,7 @@ func (k *Keeper) RequireUser(ctx context.Context) error {
 	if k.Open() {
 		return nil
 	}
-	return k.check(ctx, false, func(*User, *rights) error { return nil })
+	return k.check(ctx, false, anyUser)
 }
 
 // RequireRoot returns an error unless the caller has the role root. what names the
@@ -357,7 +371,7 @@ func (k *Keeper) SignIn(ctx context.Context, name, password string) (string, err
 	}
 	token, err := k.signIn(ctx, name, password)
 	if err == nil {
-		meter.From(ctx).SetUser(name)
+		meter.From(ctx).SetUser(name, meter.Tenant{})
 	}
 	return token, a.end(err)
 }
@@ -385,6 +399,8 @@ func (k *Keeper) Change(ctx context.Context, c Change) error {
 }
 
 func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
+	prefixes := prefixChange{k, map[string]kv.ShardID{}}
+	defer prefixes.end(ctx)
 	for try := range changeTries {
 		v, err := k.newest(ctx)
 		if err != nil {
@@ -394,10 +410,18 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 			return err
 		}
 		after, err := c(v.tables)
+		if err == nil {
+			after, err = prefixes.complete(ctx, v, after)
+		}
+		if err == nil {
+			err = k.checkNewShards(ctx, &v.tables, &after)
+		}
 		switch {
+		case errors.Is(err, errUnchanged) && (!v.tables.Enabled || k.hasOnlyView(ctx)):
+			return nil
 		case errors.Is(err, errUnchanged):
 			// Another caller may have made the same change just now.
-			return awaitViewExpiry(ctx, v.since, v.tables.Enabled && !k.hasOnlyView(ctx))
+			return k.awaitViews(ctx, v.version, v.since, len(v.tables.Tenants) > 0)
 		case err != nil:
 			return err
 		}
@@ -405,6 +429,9 @@ func (k *Keeper) change(ctx context.Context, c Change, a *auditEntry) error {
 		err = k.replace(ctx, v, after)
 		if !errors.Is(err, kv.ErrConflict) {
 			a.changed(&v.tables, &after)
+			if _, begun := after.unsettled(&v.tables); err == nil {
+				err = k.settle(ctx, begun)
+			}
 			return err
 		}
 		// Back off with jitter, or the same callers would conflict again.
@@ -423,16 +450,22 @@ func (k *Keeper) replace(ctx context.Context, before *view, after Tables) error 
 	if err != nil {
 		return fmt.Errorf("users and roles: %w", err)
 	}
-	_, err = k.records.ReplaceRecord(ctx, kv.RecordAuth, before.version, data)
+	hasTenants := len(before.tables.Tenants)+len(after.Tenants) > 0
+	if len(after.Tenants) > len(before.tables.Tenants) && len(data) > tenantsBytesMax {
+		return kv.Invalid("there is no room for more than these %d tenants: with their users and "+
+			"roles they take %d KiB, the limit", len(before.tables.Tenants), tenantsBytesMax>>10)
+	}
+	version, err := k.records.ReplaceRecord(ctx, kv.RecordAuth, before.version, data)
 	if err != nil {
 		return err
 	}
 	done := time.Now()
 	k.log.Info("users and roles changed", "revision", after.Revision, "enabled", after.Enabled)
-	if _, err := k.fetch(ctx, k.fetches.Load()); err == nil && k.hasOnlyView(ctx) {
+	_, err = k.fetch(ctx, k.fetches.Load())
+	if !narrows(&before.tables, &after) || err == nil && k.hasOnlyView(ctx) {
 		return nil
 	}
-	return awaitViewExpiry(ctx, done, narrows(&before.tables, &after))
+	return k.awaitViews(ctx, version, done, hasTenants)
 }
 
 // Member is implemented by a kv.RecordStore that knows its cluster.
@@ -447,10 +480,12 @@ func (k *Keeper) hasOnlyView(ctx context.Context) bool {
 	return ok && m.IsAlone(ctx)
 }
 
-// awaitViewExpiry waits after a change that revokes something, until no node grants it any
-// more.
-func awaitViewExpiry(ctx context.Context, changed time.Time, narrows bool) error {
-	if !narrows {
+// awaitViews waits after a change that revokes something, until no node grants it any more: until
+// older views have expired or, with ask, until all nodes confirm the version.
+func (k *Keeper) awaitViews(
+	ctx context.Context, version uint64, changed time.Time, ask bool,
+) error {
+	if ask && k.host != nil && k.allKnow(ctx, version, changed.Add(ViewTTL)) {
 		return nil
 	}
 	select {

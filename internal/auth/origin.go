@@ -31,7 +31,7 @@ func Address(ctx context.Context) string { return originOf(ctx).address }
 
 // AsNode returns a context for the requests that a node makes on its own behalf. They
 // bypass authorization, so callers must not see their results unless they have the
-// permission.
+// permission. They go to the tenant that the request in ctx is bound to.
 func AsNode(ctx context.Context) context.Context {
 	return context.WithValue(ctx, originKey{}, origin{isNode: true})
 }

@@ -22,6 +22,8 @@ type Policy struct {
 	BcryptCost int
 	// IgnoreCommonNames keeps client certificates from signing users in.
 	IgnoreCommonNames bool
+	// PrefixTenants makes a tenant of each empty prefix that is all that a user may use.
+	PrefixTenants bool
 	// Meter gets each call of a client, unless it is nil.
 	Meter *meter.Meter
 	// Sharer gets the shares of the users, unless it is nil.

@@ -17,26 +17,34 @@ func (k *Keeper) WithReadable(
 	a.keys("read", keys)
 	a.usage.Keys = meter.KeysOf(keys)
 	defer func() { err = a.end(err) }()
-	parts, whole := kv.RangeSet{keys}, true
-	err = k.check(ctx, false, func(u *User, r *rights) error {
+	_, parts, whole, err := k.admitParts(ctx, keys)
+	if err == nil {
+		err = read(parts, whole)
+	}
+	for _, part := range parts {
+		if err == nil {
+			_, err = k.admitRead(ctx, part, false)
+		}
+	}
+	return err
+}
+
+// admitParts is admit for the parts of a range that the caller may read.
+func (k *Keeper) admitParts(
+	ctx context.Context, keys kv.Range,
+) (t *Tenant, parts kv.RangeSet, whole bool, err error) {
+	parts, whole = kv.RangeSet{keys}, true
+	var reads kv.TxnRequest
+	t, err = k.admit(ctx, target{txn: &reads}, func(u *User, r *rights) error {
 		refused, own := mayRead(u, r, keys), kv.RangeSet(r.read).Intersect(keys)
 		if refused != nil && !r.outdated && len(own) > 0 {
 			parts, whole, refused = own, false, nil
 		}
+		reads.Success = nil
+		for _, part := range parts {
+			reads.Success = append(reads.Success, kv.Op{Range: &kv.RangeRequest{Range: part}})
+		}
 		return refused
 	})
-	if err == nil {
-		err = read(parts, whole)
-	}
-	if err != nil {
-		return err
-	}
-	return k.check(ctx, false, func(u *User, r *rights) error {
-		for _, part := range parts {
-			if err := mayRead(u, r, part); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	return t, parts, whole, err
 }

@@ -36,10 +36,23 @@ type rights struct {
 	// etcd, it is then valid for everything except access to keys.
 	outdated    bool
 	read, write spans
+	// home is the user's tenant, nil if that is deleted. owner is true if it is not the default
+	// tenant, and the user may read and write all its keys.
+	home  *Tenant
+	owner bool
+	// routes is set in a view.
+	routes *routes
 }
 
 // rightsOf collects the permissions of a user's roles. Roles that don't exist have none.
 func rightsOf(t *Tables, u *User) *rights {
+	home := t.named(u.Tenant)
+	switch {
+	case home == nil:
+		return &rights{}
+	case home.hasOwnKeys():
+		return &rights{home: home, owner: true, read: spans{{}}, write: spans{{}}}
+	}
 	var read, write []kv.Range
 	for _, name := range u.Roles {
 		i, found := t.findRole(name)
@@ -55,9 +68,14 @@ func rightsOf(t *Tables, u *User) *rights {
 			}
 		}
 	}
-	return &rights{
-		root: u.Has(Root), read: spans(kv.JoinRanges(read)), write: spans(kv.JoinRanges(write)),
+	r := &rights{home: home, read: spans(kv.JoinRanges(read)), write: spans(kv.JoinRanges(write))}
+	if home == defaultTenant {
+		r.root = u.Has(Root)
+	} else {
+		keys := kv.PrefixRange(home.Prefix)
+		r.owner = r.mayRead(keys) && r.mayWrite(keys)
 	}
+	return r
 }
 
 func (r *rights) mayRead(keys kv.Range) bool  { return r.root || r.read.allow(keys) }

@@ -92,10 +92,9 @@ type Tables struct {
 	// Revision grows with each change. It is 1 in a new cluster.
 	Revision uint64 `json:"revision"`
 	// Enabled is true if authentication is enabled.
-	Enabled bool   `json:"enabled"`
-	Users   []User `json:"users,omitempty"`
-	Roles   []Role `json:"roles,omitempty"`
-	// Tenants exist only while authentication is enabled.
+	Enabled bool     `json:"enabled"`
+	Users   []User   `json:"users,omitempty"`
+	Roles   []Role   `json:"roles,omitempty"`
 	Tenants []Tenant `json:"tenants,omitempty"`
 	// Dropped has the shards that are yet to be deleted. Any node finishes that.
 	Dropped []kv.ShardID `json:"dropped,omitempty"`

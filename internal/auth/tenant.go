@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"reflect"
 	"regexp"
 	"slices"
@@ -32,8 +33,8 @@ type Tenant struct {
 
 // Handover is a change of the tenant that has a prefix. Requests for its keys wait meanwhile.
 type Handover struct {
-	// Revision is that of the tables in which it began.
-	Revision uint64 `json:"revision"`
+	// ID tells it from other handovers of the same shard.
+	ID string `json:"id"`
 	// Back is true if the prefix returns to the default tenant.
 	Back bool `json:"back,omitempty"`
 }
@@ -111,4 +112,79 @@ func DropShards(shards ...kv.ShardID) Change {
 
 func (t *Tables) usesShard(id kv.ShardID) bool {
 	return slices.ContainsFunc(t.Tenants, func(e Tenant) bool { return e.Shard == id })
+}
+
+func (t *Tables) hasUsers(tenant string) bool {
+	return slices.ContainsFunc(t.Users, func(u User) bool { return u.Tenant == tenant })
+}
+
+func addTenant(tenant Tenant) Change {
+	return func(t Tables) (Tables, error) {
+		i, found := t.findTenant(tenant.Name)
+		switch err := cmp.Or(CheckTenantName(tenant.Name), tenant.Share.Check()); {
+		case err != nil:
+			return t, err
+		case !t.Enabled:
+			return t, errTenantsNeedAuth
+		case found:
+			return t, kv.Because(ErrTenantExists, "there is a tenant %q already", tenant.Name)
+		}
+		return t.withTenants(slices.Insert(slices.Clone(t.Tenants), i, tenant)), nil
+	}
+}
+
+// JoinTenant gives a tenant to users who have none.
+func JoinTenant(tenant string, users []string) Change {
+	return func(t Tables) (Tables, error) {
+		for _, name := range users {
+			switch u, err := t.User(name); {
+			case err != nil:
+				return t, err
+			case u.Tenant == tenant:
+			case t.named(tenant) == nil || tenant == DefaultTenant:
+				return t, noTenant(tenant)
+			case u.Has(Root):
+				return t, errRootInTenant(name)
+			case u.Tenant == "" || t.named(u.Tenant) == nil:
+				t = t.withUserIn(name, tenant)
+			default:
+				return t, kv.Because(ErrNotAllowed, "user %q belongs to the tenant %q", name,
+					u.Tenant)
+			}
+		}
+		return t, nil
+	}
+}
+
+// withUserIn returns the tables in which an existing user belongs to a tenant.
+func (t Tables) withUserIn(user, tenant string) Tables {
+	i, _ := t.findUser(user)
+	u := t.Users[i]
+	u.Tenant = tenant
+	return t.withUsers(replaced(t.Users, i, u))
+}
+
+func errRootInTenant(user string) error {
+	return kv.Invalid("user %q can't both have the role root and belong to a tenant", user)
+}
+
+// removeTenant drops a tenant, its shard and the user that it owns. Other users pass to heir.
+func removeTenant(name, heir string) Change {
+	return func(t Tables) (Tables, error) {
+		i, found := t.findTenant(name)
+		if !found {
+			return t, errUnchanged
+		}
+		gone := t.Tenants[i]
+		t.Tenants = slices.Delete(slices.Clone(t.Tenants), i, i+1)
+		t.Users = slices.DeleteFunc(slices.Clone(t.Users), func(u User) bool {
+			return gone.OwnsUser && u.Name == name && u.Tenant == name
+		})
+		for i := range t.Users {
+			if t.Users[i].Tenant == name {
+				t.Users[i].Tenant = heir
+			}
+		}
+		return DropShards(gone.Shard)(t)
+	}
 }

@@ -3,33 +3,18 @@ package auth
 import (
 	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
-
-// Credentials identify a caller. If there are several, the first field that is set wins.
-type Credentials struct {
-	// Token is what SignIn returned.
-	Token string
-	// User and Password come from HTTP's basic authentication.
-	User, Password string
-	// CommonName is the name in a verified client certificate.
-	CommonName string
-}
-
-type credentialsKey struct{}
-
-// NewContext returns a context for the requests of a caller.
-func NewContext(ctx context.Context, c Credentials) context.Context {
-	return context.WithValue(ctx, credentialsKey{}, &c)
-}
 
 // view is an immutable snapshot of the users and roles.
 type view struct {
 	tables  Tables
 	version uint64
 	rights  map[string]*rights
+	routes  *routes
 	// confirmed is the start of the last fetch that found this version current, and fetch
 	// is its number. since is the start of the first such fetch. All are zero for a view
 	// loaded from local storage.
@@ -52,8 +37,10 @@ func newView(r kv.Record) (*view, error) {
 	v := &view{
 		tables: t, version: r.Version, rights: make(map[string]*rights, len(t.Users)),
 	}
+	v.routes = newRoutes(&t)
 	for i := range t.Users {
-		v.rights[t.Users[i].Name] = rightsOf(&t, &t.Users[i])
+		r := rightsOf(&t, &t.Users[i])
+		r.routes, v.rights[t.Users[i].Name] = v.routes, r
 	}
 	return v, nil
 }
@@ -67,11 +54,11 @@ type caller struct {
 
 // caller authenticates the credentials in ctx.
 func (k *Keeper) caller(ctx context.Context, v *view) (caller, error) {
-	c, _ := ctx.Value(credentialsKey{}).(*Credentials)
+	c := sessionOf(ctx).credentials()
 	var u User
 	var err error
 	switch {
-	case c == nil || *c == (Credentials{}):
+	case c == Credentials{Tenant: c.Tenant}:
 		err = ErrNoCredentials
 	case c.Token != "" && k.policy.JWT != nil:
 		return k.policy.JWT.caller(&v.tables, c.Token)
@@ -90,7 +77,7 @@ func (k *Keeper) caller(ctx context.Context, v *view) (caller, error) {
 	return caller{User: u}, err
 }
 
-// narrows reports whether a change revokes anyone's access.
+// narrows reports whether a change revokes anyone's access, or sends calls to another shard.
 func narrows(before, after *Tables) bool {
 	if !after.Enabled || !before.Enabled {
 		return after.Enabled
@@ -98,10 +85,20 @@ func narrows(before, after *Tables) bool {
 	for i := range before.Users {
 		u := &before.Users[i]
 		now, err := after.User(u.Name)
-		if err != nil || !bytes.Equal(now.PasswordHash, u.PasswordHash) ||
+		if err != nil || !bytes.Equal(now.PasswordHash, u.PasswordHash) || now.Tenant != u.Tenant ||
 			!rightsOf(after, &now).include(rightsOf(before, u)) {
 			return true
 		}
 	}
-	return false
+	return reroutes(before, after)
+}
+
+// reroutes reports whether a tenant has lost its shard, or a handover has begun. The end of one
+// does not count: a node reads the tables again for each call that waits for it.
+func reroutes(before, after *Tables) bool {
+	_, begun := after.unsettled(before)
+	return len(begun.handovers) > 0 || slices.ContainsFunc(before.Tenants, func(old Tenant) bool {
+		now := after.named(old.Name)
+		return !old.inHandover() && (now == nil || now.Shard != old.Shard)
+	})
 }

@@ -64,7 +64,11 @@ func (in *Inspector) run(
 	if err := in.Limits.CheckWatch(&kv.WatchRequest{Range: keys}); err != nil {
 		return err
 	}
-	within := func(parts kv.RangeSet, whole bool) (err error) {
+	within := func(parts kv.RangeSet, whole bool) error {
+		in, err := in.in(ctx, auth.BoundShard(ctx))
+		if err != nil {
+			return err
+		}
 		j := &job{Inspector: in, parts: parts, scope: kvjson.Scope{Restricted: !whole}}
 		if j.scope.Revision, err = timeline.Current(ctx, in.Cluster); err != nil {
 			return err
@@ -75,6 +79,20 @@ func (in *Inspector) run(
 		return within(kv.RangeSet{keys}, true)
 	}
 	return in.Users.WithReadable(ctx, call, keys, within)
+}
+
+// in returns the inspector of a tenant.
+func (in *Inspector) in(ctx context.Context, tenant kv.ShardID) (*Inspector, error) {
+	if tenant == kv.DefaultTenant {
+		return in, nil
+	}
+	t, err := in.Users.Shards().Tenant(ctx, tenant)
+	if err != nil {
+		return nil, err
+	}
+	own := *in
+	own.Cluster = t.(Cluster)
+	return &own, nil
 }
 
 // scan passes the pages of the job's keys to visit, shard by shard, until that returns an error.
@@ -164,7 +182,11 @@ const clockSkewMax = 5 * time.Second
 // returns kv.ErrInvalid for the future, and for a time before the first that is known.
 func (in *Inspector) RevisionAt(ctx context.Context, t, now time.Time) (timeline.Moment, error) {
 	if in.Users != nil {
-		if err := in.Users.RequireUser(ctx); err != nil {
+		tenant, err := in.Users.TenantOf(ctx)
+		if err == nil {
+			in, err = in.in(ctx, tenant.Shard)
+		}
+		if err != nil {
 			return timeline.Moment{}, err
 		}
 	}

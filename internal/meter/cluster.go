@@ -30,8 +30,9 @@ type Answer struct {
 type Viewer struct {
 	// User sees only their own requests, and only those that overlap Keys: the name may have
 	// belonged to somebody else.
-	User string
-	Keys kv.RangeSet
+	User   string
+	Keys   kv.RangeSet
+	Tenant kv.ShardID
 }
 
 func (v Viewer) sees(keys kv.Range) bool { return v.User == "" || v.Keys.Overlaps(keys) }
@@ -54,17 +55,23 @@ type Source struct {
 
 // question is a query on behalf of a user, or "" for all.
 type question[Q any] struct {
-	User  string `json:"user"`
-	Query Q      `json:"query"`
+	User   string     `json:"user"`
+	Tenant kv.ShardID `json:"tenant,omitempty"`
+	Query  Q          `json:"query"`
 }
 
-func answerJSON[Q, A any](c Cluster, topic string, f func(user string, query Q) A) {
+// made reports whether the requests of a user in a tenant are the viewer's to see.
+func (v Viewer) made(user string, tenant kv.ShardID) bool {
+	return v.User == "" || v.User == user && v.Tenant == tenant
+}
+
+func answerJSON[Q, A any](c Cluster, topic string, f func(Viewer, Q) A) {
 	c.Answer(topic, func(data []byte) []byte {
 		var q question[Q]
 		if json.Unmarshal(data, &q) != nil {
 			return nil // the asking node reports that it can't read this
 		}
-		return encode(f(q.User, q.Query))
+		return encode(f(Viewer{User: q.User, Tenant: q.Tenant}, q.Query))
 	})
 }
 

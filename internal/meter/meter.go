@@ -45,6 +45,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Trace, unless it is nil, gets each request that has ended. It must not block.
 	Trace func(*Request)
+	// TenantRevision is Node.KnownRevision for a tenant. It may be nil.
+	TenantRevision func(kv.ShardID) kv.Revision
 }
 
 const (
@@ -97,8 +99,17 @@ func (m *Meter) Close() {
 	m.running.Wait()
 }
 
-// Revision returns the highest revision that the node has heard of, without waiting for a worker.
-func (m *Meter) Revision() kv.Revision { return m.node.KnownRevision() }
+// Revision returns the highest revision of a tenant that the node has heard of, without waiting
+// for a worker.
+func (m *Meter) Revision(tenant kv.ShardID) kv.Revision {
+	switch {
+	case m == nil, tenant != kv.DefaultTenant && m.opts.TenantRevision == nil:
+		return 0
+	case tenant != kv.DefaultTenant:
+		return m.opts.TenantRevision(tenant)
+	}
+	return m.node.KnownRevision()
+}
 
 // now returns a time to subtract from another. Reading only the monotonic clock halves the cost.
 func (m *Meter) now() time.Duration {

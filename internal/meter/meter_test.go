@@ -76,7 +76,7 @@ func (n *testNode) put(ctx context.Context, by Caller, key string, sync time.Dur
 	call.End(by, new(OfTxn(req, &kv.TxnResponse{Succeeded: true}, nil)), nil)
 }
 
-var ann, bob = Caller{"ann", "10.0.0.1:5"}, Caller{"bob", "10.0.0.2:5"}
+var ann, bob = Caller{"ann", "10.0.0.1:5", Tenant{}}, Caller{"bob", "10.0.0.2:5", Tenant{}}
 
 func TestSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -147,7 +147,7 @@ func testHogAmong(t *testing.T, callers int) {
 		n1, n2 := newNodes(t)
 		for i := range callers {
 			name := fmt.Sprint(i)
-			n1.put(t.Context(), Caller{name, name + ":1"}, name+"/key", 0)
+			n1.put(t.Context(), Caller{name, name + ":1", Tenant{}}, name+"/key", 0)
 			if i%20 == 0 {
 				n1.put(t.Context(), bob, "app/hog/"+name+"/key", 0)
 				n2.put(t.Context(), bob, "app/hog/"+name+"/key", 0)
@@ -185,8 +185,8 @@ func TestCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n1, n2 := newNodes(t)
 		n1.put(t.Context(), ann, "app/a/1", 0)
-		n2.put(t.Context(), Caller{"ann", "10.0.0.1:6"}, "app/a/2", 0)
-		n1.put(t.Context(), Caller{"ann", bob.Address}, "app/a/3", 0)
+		n2.put(t.Context(), Caller{"ann", "10.0.0.1:6", Tenant{}}, "app/a/2", 0)
+		n1.put(t.Context(), Caller{"ann", bob.Address, Tenant{}}, "app/a/3", 0)
 		n1.put(t.Context(), bob, "app/4", 0)
 		var got []string
 		for _, r := range n1.Top(t.Context(), Viewer{}, TopQuery{}).Callers {

@@ -8,10 +8,21 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // Caller is the client of a request. User is empty if nobody is authenticated.
-type Caller struct{ User, Address string }
+type Caller struct {
+	User, Address string
+	Tenant        Tenant
+}
+
+// Tenant is where a request went. The zero Tenant is the default tenant.
+type Tenant struct {
+	Name string
+	// Shard tells it from earlier tenants of that name.
+	Shard kv.ShardID
+}
 
 // Request is the measurement of a request, and the context that carries it. Its methods are safe
 // for concurrent use. Its fields may be read once it has ended.
@@ -74,8 +85,10 @@ func (r *Request) update(f func()) {
 	}
 }
 
-// SetUser names the authenticated user.
-func (r *Request) SetUser(name string) { r.update(func() { r.User = name }) }
+// SetUser names the authenticated user, and the tenant.
+func (r *Request) SetUser(name string, in Tenant) {
+	r.update(func() { r.User, r.Tenant = name, in })
+}
 
 // Fail sets the error, unless a call has failed.
 func (r *Request) Fail(err error) {
@@ -131,10 +144,10 @@ func (m *Meter) BeginCall(ctx context.Context, name string) (context.Context, Ca
 }
 
 // User returns what SetUser was given.
-func (c Call) User() string {
+func (c Call) User() (string, Tenant) {
 	c.request.mu.Lock()
 	defer c.request.mu.Unlock()
-	return c.request.User
+	return c.request.User, c.request.Tenant
 }
 
 // End ends the call, and returns its latency.

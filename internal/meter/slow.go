@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 const slowTopic = "slow"
@@ -60,7 +62,7 @@ func (m *Meter) Slow(ctx context.Context, v Viewer, q SlowQuery) SlowReport {
 			}
 		}
 	}
-	report.Scope = gather(ctx, m.node, slowTopic, question[SlowQuery]{v.User, q}, take)
+	report.Scope = gather(ctx, m.node, slowTopic, question[SlowQuery]{v.User, v.Tenant, q}, take)
 	newestFirst := func(a, b *SlowRequest) int { return b.Time.Compare(a.Time) }
 	slices.SortStableFunc(report.Requests, newestFirst)
 	report.Requests = report.Requests[:min(len(report.Requests), q.Limit)]
@@ -69,7 +71,7 @@ func (m *Meter) Slow(ctx context.Context, v Viewer, q SlowQuery) SlowReport {
 	return report
 }
 
-func (m *Meter) ownSlow(user string, q SlowQuery) slowAnswer {
+func (m *Meter) ownSlow(v Viewer, q SlowQuery) slowAnswer {
 	l := &m.slow
 	l.addSyncs(m.node.TakeSyncs())
 	l.mu.Lock()
@@ -83,9 +85,12 @@ func (m *Meter) ownSlow(user string, q SlowQuery) slowAnswer {
 		if len(a.Requests) >= q.Limit || q.Since > 0 && time.Since(r.Time) > q.Since {
 			break
 		}
-		if user == "" || r.User == user {
+		if v.made(r.User, r.shard) {
 			a.Requests = append(a.Requests, r)
 		}
+	}
+	if v.Tenant != kv.DefaultTenant { // the node's figures tell of other tenants
+		a.Node = SlowNode{Threshold: a.Node.Threshold, Count: int64(len(a.Requests))}
 	}
 	return a
 }

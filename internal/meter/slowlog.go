@@ -28,6 +28,7 @@ type SlowRequest struct {
 	Time      time.Time `json:"time"`
 	Node      string    `json:"node"`
 	User      string    `json:"user"`
+	Tenant    string    `json:"tenant,omitempty"`
 	Address   string    `json:"address"`
 	Operation string    `json:"operation"`
 	NamedKeys
@@ -39,6 +40,8 @@ type SlowRequest struct {
 	Duration      float64            `json:"duration_ms"`
 	Stages        map[string]float64 `json:"stages_ms"`
 	Cause         Cause              `json:"cause"`
+	// shard is that of Tenant.
+	shard kv.ShardID
 }
 
 // Cause is the longest stage of a request, and where it was.
@@ -126,6 +129,7 @@ func (r *Request) Describe() *SlowRequest {
 	node, cause := r.meter.node, r.Timing.Cause
 	s := &SlowRequest{
 		Time: time.Now().UTC(), Node: node.NodeName(0), User: r.User, Address: r.Address,
+		Tenant: r.Tenant.Name, shard: r.Tenant.Shard,
 		Operation: r.Operation, NamedKeys: r.namedKeys(), Count: r.Count, Revision: r.Revision,
 		RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes,
 		Duration: Millis(r.Took), Stages: map[string]float64{},
@@ -194,6 +198,9 @@ func (m *Meter) recordSlow(r *Request) {
 	}
 	for stage, took := range r.Timing.Stages {
 		facts = append(facts, wire.Stage(stage).String(), took.Round(time.Microsecond))
+	}
+	if s.Tenant != "" {
+		facts = append(facts, "tenant", s.Tenant)
 	}
 	if s.Error != "" {
 		facts = append(facts, "error", s.Error)

@@ -6,6 +6,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
 )
 
 // tally adds up requests and watches.
@@ -62,7 +64,10 @@ const (
 
 // rowKey names a row. Each user has rows of their own, since they may see no others. Only the
 // rows byCaller have a host.
-type rowKey struct{ user, host, name string }
+type rowKey struct {
+	user, host, name string
+	tenant           kv.ShardID
+}
 
 // table has the heaviest rows. A row that was dropped counts from 0 again.
 type table map[rowKey]*tally
@@ -107,6 +112,7 @@ const (
 	byOperation
 	byPrefix
 	byCaller
+	byTenant
 	dimensions
 )
 
@@ -155,15 +161,19 @@ func (p *period) flush() {
 		if err != nil {
 			host = f.Address
 		}
+		key := func(host, name string) rowKey { return rowKey{f.User, host, name, f.Tenant.Shard} }
+		if f.Tenant.Name != "" {
+			p.tables[byTenant].add(key("", f.Tenant.Name), t)
+		}
 		for dimension, name := range [...]string{
 			byUser: f.User, byAddress: host, byConnection: f.Address, byOperation: f.operation,
 		} {
-			p.tables[dimension].add(rowKey{user: f.User, name: name}, t)
+			p.tables[dimension].add(key("", name), t)
 		}
 		for end := range len(f.prefix) + 1 {
 			if end == len(f.prefix) || endsFolder(f.prefix, end-1) {
-				p.tables[byPrefix].add(rowKey{user: f.User, name: f.prefix[:end]}, t)
-				p.tables[byCaller].add(rowKey{f.User, host, f.prefix[:end]}, t)
+				p.tables[byPrefix].add(key("", f.prefix[:end]), t)
+				p.tables[byCaller].add(key(host, f.prefix[:end]), t)
 			}
 		}
 		p.total.add(t)

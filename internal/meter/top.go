@@ -47,11 +47,13 @@ type Tables struct {
 	Prefixes []Row `json:"prefixes"`
 	// Callers are the prefixes again, with a row for each user and address.
 	Callers []Row `json:"callers"`
+	// Tenants leaves out the default tenant.
+	Tenants []Row `json:"tenants,omitempty"`
 }
 
 func (t *Tables) byDimension() [dimensions]*[]Row {
 	return [dimensions]*[]Row{
-		&t.Users, &t.Addresses, &t.Connections, &t.Operations, &t.Prefixes, &t.Callers,
+		&t.Users, &t.Addresses, &t.Connections, &t.Operations, &t.Prefixes, &t.Callers, &t.Tenants,
 	}
 }
 
@@ -138,7 +140,7 @@ func (m *Meter) Top(ctx context.Context, v Viewer, q TopQuery) TopReport {
 			*all[i] = append(*all[i], *rows...)
 		}
 	}
-	report.Scope = gather(ctx, m.node, topTopic, question[TopQuery]{v.User, q}, take)
+	report.Scope = gather(ctx, m.node, topTopic, question[TopQuery]{v.User, v.Tenant, q}, take)
 	for _, rows := range []*[]Row{&report.Prefixes, &report.Callers} {
 		*rows = withoutRepeats(sumByName(slices.DeleteFunc(*rows, func(r Row) bool {
 			return !v.sees(kv.PrefixRange([]byte(r.Name)))
@@ -150,7 +152,7 @@ func (m *Meter) Top(ctx context.Context, v Viewer, q TopQuery) TopReport {
 
 // ownTop returns the tables of this node. They have more rows than any report, since a row may be
 // among the first only in the sum of all nodes.
-func (m *Meter) ownTop(user string, q TopQuery) (t Tables) {
+func (m *Meter) ownTop(v Viewer, q TopQuery) (t Tables) {
 	m.countEvents()
 	m.mu.Lock()
 	now, began, past := m.now(), m.current.began, m.past
@@ -161,20 +163,20 @@ func (m *Meter) ownTop(user string, q TopQuery) (t Tables) {
 	}
 	over := max(now-began, time.Second)
 	m.current.flush()
-	t.addPeriod(m.current, user, over)
+	t.addPeriod(m.current, v, over)
 	m.mu.Unlock()
 	for _, p := range past[first:] {
-		t.addPeriod(p, user, over)
+		t.addPeriod(p, v, over)
 	}
-	t.addPeriod(m.countWatches(), user, over)
+	t.addPeriod(m.countWatches(), v, over)
 	t.keepFirst(q.Sort, 3*TopLimitMax)
 	return t
 }
 
-func (t *Tables) addPeriod(p *period, user string, over time.Duration) {
+func (t *Tables) addPeriod(p *period, v Viewer, over time.Duration) {
 	for i, rows := range t.byDimension() {
 		for key, counted := range p.tables[i] {
-			if user != "" && key.user != user {
+			if !v.made(key.user, key.tenant) {
 				continue
 			}
 			row := counted.row(key.name, over)
@@ -184,9 +186,9 @@ func (t *Tables) addPeriod(p *period, user string, over time.Duration) {
 			*rows = append(*rows, row)
 		}
 	}
-	if user == "" {
+	if v.User == "" {
 		t.Total.add(p.total.row("", over))
-	} else if own := p.tables[byUser][rowKey{user: user, name: user}]; own != nil {
+	} else if own := p.tables[byUser][rowKey{v.User, "", v.User, v.Tenant}]; own != nil {
 		t.Total.add(own.row("", over))
 	}
 }

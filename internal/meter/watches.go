@@ -161,7 +161,9 @@ func (s *stream) delivered(resp *kv.WatchResponse) {
 	for i := range resp.Events {
 		w.bytes += pairBytes(&resp.Events[i].KV) + pairBytes(resp.Events[i].Prev)
 	}
-	w.lag = s.meter.node.KnownRevision() - resp.Revision
+	if s.watches[resp.ID] != nil { // else the tenant may be unknown yet
+		w.lag = s.meter.Revision(s.caller.Tenant.Shard) - resp.Revision
+	}
 }
 
 // Close implements kv.WatchStream.
@@ -198,9 +200,10 @@ func (s *stream) countEvents() {
 // countWatches returns the open watches and their lag. While a client does not take its events,
 // all watches of its stream fall behind.
 func (m *Meter) countWatches() *period {
-	now, current := m.now(), int64(m.node.KnownRevision())
+	now := m.now()
 	p := newPeriod(now)
 	m.streams.each(func(s *stream) {
+		current := int64(m.Revision(s.caller.Tenant.Shard))
 		blocked := current - cmp.Or(s.sending.Load(), current)
 		for _, w := range s.watches {
 			t := tally{Watches: 1, LagMax: max(blocked, 0)}

@@ -47,6 +47,14 @@ func (n *Node) Tenant(ctx context.Context, id kv.ShardID) (kv.Tenant, error) {
 	}
 }
 
+// TenantRevision returns the highest revision of a tenant that this node has answered with.
+func (n *Node) TenantRevision(id kv.ShardID) kv.Revision {
+	if t := (*n.tenants.Load())[id]; t != nil {
+		return t.answered.Get()
+	}
+	return 0
+}
+
 // AddTenant implements kv.TenantAdmin.
 func (n *Node) AddTenant(ctx context.Context, name string, quotaBytes int64) (kv.ShardID, error) {
 	reports, err := n.reports(ctx)

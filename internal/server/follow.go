@@ -18,6 +18,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/node"
 	"github.com/miruvor/miruvor/internal/server/config"
 )
@@ -28,7 +29,10 @@ type followingNode struct {
 	localCalls
 	kv.NodeAdmin
 	*tenantStores
+	meter.Cluster
 }
+
+var _ auth.Host = followingNode{}
 
 // startFollowing puts a follow.Store before the node and each tenant, and runs them until
 // s.stopFollowing is called.
@@ -60,7 +64,7 @@ func (s *Server) startFollowing(c *config.Resolved, registry *prometheus.Registr
 		cancel()
 		running.Wait()
 	}
-	return followingNode{store, s.node, s.node, tenants}
+	return followingNode{store, s.node, s.node, tenants, s.node}
 }
 
 // copiesMax is how many tenants copy their sources on one node at a time.

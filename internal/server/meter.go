@@ -15,7 +15,7 @@ import (
 func (s *Server) startMeter(
 	ctx context.Context, c *config.Resolved, registry *prometheus.Registry,
 ) error {
-	c.Meter.Logger = c.Node.Logger
+	c.Meter.Logger, c.Meter.TenantRevision = c.Node.Logger, s.node.TenantRevision
 	if c.Tracing.Enabled {
 		exporter, err := tracing.New(ctx, c.Tracing, c.Node.Logger)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/net/portmux"
 	"github.com/miruvor/miruvor/internal/node"
 )
@@ -45,7 +46,7 @@ func (s *clientServer) newProbePort(c *node.Config, listeners []net.Listener) *p
 // path of load balancers.
 func (s *clientServer) serveProbe(w http.ResponseWriter, r *http.Request) {
 	if isProbe(r.URL.Path) {
-		s.gateway.ServeHTTP(w, r)
+		s.gateway.ServeHTTP(w, r.WithContext(auth.AsNode(r.Context()))) // not for tenants
 		return
 	}
 	const text = "this port has only /metrics, /livez, /readyz and /health"

@@ -17,13 +17,17 @@ type authServer struct {
 	api *API
 }
 
-// header returns a response header with the store's revision.
+// header returns a response header with the revision of the caller's tenant.
 func (s *authServer) header(ctx context.Context) (*pb.ResponseHeader, error) {
-	status, err := s.api.store.Status(auth.AsNode(ctx))
+	ctx, known := s.api.users.AsNodeInTenant(ctx)
+	if !known {
+		return s.api.header(ctx, 0), nil
+	}
+	status, err := s.api.store.Status(ctx)
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	return s.api.header(status.Revision), nil
+	return s.api.header(ctx, status.Revision), nil
 }
 
 // AuthStatus reports whether authentication is enabled. It needs no permission.
@@ -46,7 +50,7 @@ func (s *authServer) Authenticate(
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	header, err := s.header(ctx)
+	header, err := s.header(auth.NewContext(ctx, auth.Credentials{Token: token}))
 	return &pb.AuthenticateResponse{Header: header, Token: token}, err
 }
 

@@ -44,7 +44,7 @@ func (s *clusterServer) MemberList(
 		return nil, err
 	}
 	// In etcd this header has no revision either.
-	return &pb.MemberListResponse{Header: s.api.header(0), Members: members}, nil
+	return &pb.MemberListResponse{Header: s.api.header(ctx, 0), Members: members}, nil
 }
 
 func (s *clusterServer) members(ctx context.Context) ([]*pb.Member, error) {

@@ -55,7 +55,7 @@ func (s *clusterServer) MemberAdd(
 	if find(members, uint64(id)) == nil { // this node has not heard of it yet
 		members = append(members, added)
 	}
-	return &pb.MemberAddResponse{Header: s.api.header(0), Member: added, Members: members}, nil
+	return &pb.MemberAddResponse{Header: s.api.header(ctx, 0), Member: added, Members: members}, nil
 }
 
 // requireSteadyQuorum refuses a change while the quorum depends on members that have just
@@ -154,7 +154,8 @@ func (s *clusterServer) MemberRemove(
 	case refusal != nil:
 		return nil, rpctypes.ErrGRPCMemberNotEnoughStarted
 	}
-	return &pb.MemberRemoveResponse{Header: s.api.header(0), Members: s.membersOf(st.Nodes)}, nil
+	members := s.membersOf(st.Nodes)
+	return &pb.MemberRemoveResponse{Header: s.api.header(ctx, 0), Members: members}, nil
 }
 
 // withDeadline applies the request timeout, unless the client has set a deadline.
@@ -207,7 +208,7 @@ func (s *clusterServer) MemberUpdate(
 	if m := find(members, r.ID); m != nil { // this node may not have heard of it yet
 		m.PeerURLs = urlsOf(peer, s.peersSpeakTLS)
 	}
-	return &pb.MemberUpdateResponse{Header: s.api.header(0), Members: members}, nil
+	return &pb.MemberUpdateResponse{Header: s.api.header(ctx, 0), Members: members}, nil
 }
 
 // MemberPromote promotes a learner, and responds once it is a voter in all its shards.
@@ -232,5 +233,5 @@ func (s *clusterServer) MemberPromote(
 	if err != nil {
 		return nil, err
 	}
-	return &pb.MemberPromoteResponse{Header: s.api.header(0), Members: members}, nil
+	return &pb.MemberPromoteResponse{Header: s.api.header(ctx, 0), Members: members}, nil
 }

@@ -16,6 +16,9 @@ import (
 // real client's address is in the call's metadata.
 const LinkAddress = "bufconn"
 
+// tenantKey is the metadata that names the tenant in which root acts.
+const tenantKey = "miruvor-tenant"
+
 // withCredentials adds a call's credentials and account to ctx. Unary calls skip this while
 // authentication and auditing are off. Streams don't, because authentication may be
 // enabled while they run.
@@ -27,10 +30,12 @@ func withCredentials(ctx context.Context, users *auth.Keeper, stream bool) conte
 			ctx = auth.WithAddress(ctx, strings.Clone(last)) // or the meter would keep all of it
 		}
 	}
-	if users == nil || users.Open() && !stream && !users.HasAuditLog() {
+	tenant := strings.Join(metadata.ValueFromIncomingContext(ctx, tenantKey), ",")
+	if users == nil || users.Open() && tenant == "" && !stream && !users.HasAuditLog() {
 		return ctx
 	}
 	c := credentialsOf(ctx)
+	c.Tenant = tenant
 	return admission.WithAccount(auth.NewContext(ctx, c), users.Account(ctx, c))
 }
 

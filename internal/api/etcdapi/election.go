@@ -35,7 +35,7 @@ func (s *electionServer) Campaign(
 		return nil, recipeError(err)
 	}
 	return &v3electionpb.CampaignResponse{
-		Header: s.api.header(at),
+		Header: s.api.header(ctx, at),
 		Leader: &v3electionpb.LeaderKey{
 			Name: r.Name, Key: p.key, Rev: int64(p.created), Lease: int64(p.lease),
 		},
@@ -96,7 +96,7 @@ func (s *electionServer) Proclaim(
 	if err != nil {
 		return nil, recipeError(err)
 	}
-	return &v3electionpb.ProclaimResponse{Header: s.api.header(at)}, nil
+	return &v3electionpb.ProclaimResponse{Header: s.api.header(ctx, at)}, nil
 }
 
 func entryOf(leader *v3electionpb.LeaderKey) queueEntry {
@@ -116,7 +116,7 @@ func (s *electionServer) Resign(
 	if err != nil {
 		return nil, recipeError(err)
 	}
-	return &v3electionpb.ResignResponse{Header: s.api.header(resp.Revision)}, nil
+	return &v3electionpb.ResignResponse{Header: s.api.header(ctx, resp.Revision)}, nil
 }
 
 // Leader returns the leader.
@@ -130,7 +130,7 @@ func (s *electionServer) Leader(
 	if err != nil {
 		return nil, recipeError(err)
 	}
-	return &v3electionpb.LeaderResponse{Header: s.api.header(at), Kv: keyValue(leader)}, nil
+	return &v3electionpb.LeaderResponse{Header: s.api.header(ctx, at), Kv: keyValue(leader)}, nil
 }
 
 // leader returns the first entry of a queue, nil if it is empty, and the revision of

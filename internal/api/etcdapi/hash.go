@@ -17,14 +17,15 @@ import (
 func (s *maintenanceServer) Hash(
 	ctx context.Context, _ *pb.HashRequest,
 ) (*pb.HashResponse, error) {
-	if err := s.api.requireRoot(ctx, "hash all keys"); err != nil {
+	ctx, err := s.api.forHash(ctx)
+	if err != nil {
 		return nil, err
 	}
 	h, err := s.api.hashAt(ctx, 0)
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	return &pb.HashResponse{Header: s.api.header(h.current), Hash: h.sum}, nil
+	return &pb.HashResponse{Header: s.api.header(ctx, h.current), Hash: h.sum}, nil
 }
 
 // HashKV hashes all keys at a revision, 0 for the latest. The hash covers only what a
@@ -34,7 +35,8 @@ func (s *maintenanceServer) Hash(
 func (s *maintenanceServer) HashKV(
 	ctx context.Context, r *pb.HashKVRequest,
 ) (*pb.HashKVResponse, error) {
-	if err := s.api.requireRoot(ctx, "hash all keys"); err != nil {
+	ctx, err := s.api.forHash(ctx)
+	if err != nil {
 		return nil, err
 	}
 	h, err := s.api.hashAt(ctx, kv.Revision(r.Revision))
@@ -46,9 +48,17 @@ func (s *maintenanceServer) HashKV(
 		return nil, toEtcdError(err)
 	}
 	return &pb.HashKVResponse{
-		Header: s.api.header(h.current), Hash: h.sum,
+		Header: s.api.header(ctx, h.current), Hash: h.sum,
 		HashRevision: int64(h.at), CompactRevision: int64(compacted),
 	}, nil
+}
+
+// forHash returns the context in which the caller may hash all keys of its tenant.
+func (a *API) forHash(ctx context.Context) (_ context.Context, err error) {
+	if a.users != nil {
+		ctx, err = a.users.ForAllKeys(ctx, "hash all keys")
+	}
+	return ctx, toEtcdError(err)
 }
 
 // keysHash is the hash of all keys at the revision at. current was the latest revision

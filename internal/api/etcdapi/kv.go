@@ -73,7 +73,7 @@ func (s *kvServer) get(ctx context.Context, r *pb.RangeRequest) (reply, error) {
 		return nil, toEtcdError(err)
 	}
 	applyRangeOptions(r, &read)
-	return &rangeReply{replyHeader: s.api.replyHeader(read.Revision), read: read}, nil
+	return &rangeReply{replyHeader: s.api.replyHeader(ctx, read.Revision), read: read}, nil
 }
 
 // put sets a key.
@@ -92,7 +92,7 @@ func (s *kvServer) put(ctx context.Context, r *pb.PutRequest) (reply, error) {
 		return nil, toEtcdError(err)
 	}
 	return &putReply{
-		replyHeader: s.api.replyHeader(resp.Revision), prev: resp.Results[0].Put.Prev,
+		replyHeader: s.api.replyHeader(ctx, resp.Revision), prev: resp.Results[0].Put.Prev,
 	}, nil
 }
 
@@ -106,7 +106,7 @@ func (s *kvServer) delete(ctx context.Context, r *pb.DeleteRangeRequest) (reply,
 		return nil, toEtcdError(err)
 	}
 	return &deleteReply{
-		replyHeader: s.api.replyHeader(resp.Revision), deleted: *resp.Results[0].Delete,
+		replyHeader: s.api.replyHeader(ctx, resp.Revision), deleted: *resp.Results[0].Delete,
 	}, nil
 }
 
@@ -124,7 +124,8 @@ func (s *kvServer) txn(ctx context.Context, r *pb.TxnRequest) (reply, error) {
 		// As in etcd, duplicate keys are reported before missing permissions.
 		return nil, toEtcdError(cmp.Or(req.CheckDuplicates(), err))
 	}
-	return &txnReply{replyHeader: s.api.replyHeader(resp.Revision), request: r, resp: resp}, nil
+	header := s.api.replyHeader(ctx, resp.Revision)
+	return &txnReply{replyHeader: header, request: r, resp: resp}, nil
 }
 
 // compact removes the history below a revision. Once it has returned, reads and watches
@@ -135,5 +136,5 @@ func (s *kvServer) compact(ctx context.Context, r *pb.CompactionRequest) (reply,
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	return s.api.replyHeader(rev), nil
+	return s.api.replyHeader(ctx, rev), nil
 }

@@ -31,7 +31,7 @@ func (s *leaseServer) LeaseGrant(
 		return nil, toEtcdError(err)
 	}
 	return &pb.LeaseGrantResponse{
-		Header: s.api.header(lease.Revision), ID: int64(lease.ID), TTL: lease.Granted,
+		Header: s.api.header(ctx, lease.Revision), ID: int64(lease.ID), TTL: lease.Granted,
 	}, nil
 }
 
@@ -43,7 +43,7 @@ func (s *leaseServer) LeaseRevoke(
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	return &pb.LeaseRevokeResponse{Header: s.api.header(rev)}, nil
+	return &pb.LeaseRevokeResponse{Header: s.api.header(ctx, rev)}, nil
 }
 
 // LeaseTimeToLive returns the remaining time of a lease, -1 if there is no such lease.
@@ -59,7 +59,7 @@ func (s *leaseServer) LeaseTimeToLive(
 		return nil, toEtcdError(err)
 	}
 	return &pb.LeaseTimeToLiveResponse{
-		Header: s.api.header(lease.Revision), ID: r.ID, TTL: lease.TTL,
+		Header: s.api.header(ctx, lease.Revision), ID: r.ID, TTL: lease.TTL,
 		GrantedTTL: lease.Granted, Keys: lease.Keys,
 	}, nil
 }
@@ -90,7 +90,7 @@ func (s *leaseServer) LeaseLeases(
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	answer := &pb.LeaseLeasesResponse{Header: s.api.header(list.Revision)}
+	answer := &pb.LeaseLeasesResponse{Header: s.api.header(ctx, list.Revision)}
 	all := make([]pb.LeaseStatus, len(list.IDs))
 	for i, id := range list.IDs {
 		all[i].ID = int64(id)

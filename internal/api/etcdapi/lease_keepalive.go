@@ -189,7 +189,7 @@ func (a *API) renew(ctx context.Context, id kv.LeaseID) (*pb.LeaseKeepAliveRespo
 		return nil, err
 	}
 	return &pb.LeaseKeepAliveResponse{
-		Header: a.header(lease.Revision), ID: int64(id), TTL: lease.TTL,
+		Header: a.header(ctx, lease.Revision), ID: int64(id), TTL: lease.TTL,
 	}, nil
 }
 

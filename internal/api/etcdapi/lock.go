@@ -30,7 +30,7 @@ func (s *lockServer) Lock(
 	if err != nil {
 		return nil, recipeError(err)
 	}
-	return &v3lockpb.LockResponse{Header: s.api.header(at), Key: p.key}, nil
+	return &v3lockpb.LockResponse{Header: s.api.header(ctx, at), Key: p.key}, nil
 }
 
 // lock adds an entry to the queue and waits until it is the first. If that fails, it
@@ -85,5 +85,5 @@ func (s *lockServer) Unlock(
 	if err != nil {
 		return nil, recipeError(err)
 	}
-	return &v3lockpb.UnlockResponse{Header: s.api.header(resp.Revision)}, nil
+	return &v3lockpb.UnlockResponse{Header: s.api.header(ctx, resp.Revision)}, nil
 }

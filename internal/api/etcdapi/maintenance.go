@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -17,7 +18,7 @@ type maintenanceServer struct {
 	pb.UnimplementedMaintenanceServer
 	api *API
 	// snapshots limits how many snapshots are written at the same time.
-	snapshots chan struct{}
+	snapshots auth.Slots
 }
 
 // Status returns the status of the node.
@@ -34,7 +35,7 @@ func (s *maintenanceServer) Status(
 	}
 	committed, applied := indexes(status.Shards)
 	return &pb.StatusResponse{
-		Header:           s.api.header(status.Revision),
+		Header:           s.api.header(ctx, status.Revision),
 		Version:          Version,
 		StorageVersion:   StorageVersion,
 		DbSize:           status.Storage.Bytes,
@@ -123,7 +124,7 @@ func (s *maintenanceServer) Downgrade(
 	switch target := minorVersion.FindStringSubmatch(r.Version); {
 	case r.Action == pb.DowngradeRequest_CANCEL:
 		current := minorVersion.FindStringSubmatch(ClusterVersion)[1]
-		return &pb.DowngradeResponse{Header: s.api.header(0), Version: current}, nil
+		return &pb.DowngradeResponse{Header: s.api.header(ctx, 0), Version: current}, nil
 	case target == nil:
 		return nil, rpctypes.ErrGRPCWrongDowngradeVersionFormat
 	case target[1] != previousVersion:

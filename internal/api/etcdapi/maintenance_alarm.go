@@ -32,7 +32,7 @@ func (s *maintenanceServer) Alarm(
 	if err != nil {
 		return nil, toEtcdError(err)
 	}
-	answer := &pb.AlarmResponse{Header: s.api.header(status.Revision)}
+	answer := &pb.AlarmResponse{Header: s.api.header(ctx, status.Revision)}
 	for _, a := range alarms {
 		answer.Alarms = append(answer.Alarms,
 			&pb.AlarmMember{MemberID: uint64(a.Node), Alarm: pb.AlarmType(a.Kind)})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -17,24 +18,20 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/filesort"
 )
 
-// Snapshot sends a snapshot of the whole cluster at one revision, as an etcd database
+// Snapshot sends a snapshot of the caller's tenant at one revision, as an etcd database
 // followed by its SHA-256. It is written to a temporary file first: its first page
 // depends on all others.
 func (s *maintenanceServer) Snapshot(
 	_ *pb.SnapshotRequest, stream grpc.ServerStreamingServer[pb.SnapshotResponse],
 ) error {
-	ctx := stream.Context()
-	if err := s.api.requireRoot(ctx, "take a snapshot"); err != nil {
-		return err
-	}
-	defer prometheus.NewTimer(s.api.metrics.snapshots).ObserveDuration()
-	tables := &auth.Tables{}
+	ctx, tables := stream.Context(), &auth.Tables{}
 	if s.api.users != nil {
 		var err error
-		if tables, err = s.api.users.Tables(ctx, nil); err != nil {
+		if ctx, tables, err = s.api.users.ForSnapshot(ctx); err != nil {
 			return toEtcdError(err)
 		}
 	}
+	defer prometheus.NewTimer(s.api.metrics.snapshots).ObserveDuration()
 	file, err := filesort.Temporary(s.api.snapshotDir)
 	if err != nil {
 		return toEtcdError(err)
@@ -47,17 +44,26 @@ func (s *maintenanceServer) Snapshot(
 	return toEtcdError(sendSnapshot(stream, file, size))
 }
 
-// writeSnapshot writes one snapshot at a time. Sending is concurrent, so a stalled client
-// blocks no other.
+// snapshotsMax tenants write a snapshot at once. Others try again after snapshotPause.
+const (
+	snapshotsMax  = 3
+	snapshotPause = 50 * time.Millisecond
+)
+
+// writeSnapshot writes one snapshot of a tenant at a time. Sending is concurrent, so a stalled
+// client blocks no other.
 func (s *maintenanceServer) writeSnapshot(
 	ctx context.Context, tables *auth.Tables, file *os.File,
 ) (size int64, err error) {
-	select {
-	case s.snapshots <- struct{}{}:
-		defer func() { <-s.snapshots }()
-	case <-ctx.Done():
-		return 0, ctx.Err()
+	tenant := auth.BoundShard(ctx)
+	for !s.snapshots.Take(tenant, 1, snapshotsMax) {
+		select {
+		case <-time.After(snapshotPause):
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
 	}
+	defer s.snapshots.Release(tenant)
 	summary, err := etcdfile.Write(ctx, s.api.store, tables, file, etcdfile.Options{
 		Temp: s.api.snapshotDir, HasRoom: func() error { return s.hasRoom(ctx) },
 	})
@@ -70,7 +76,7 @@ const snapshotReserveBytes = 256 << 20
 
 // hasRoom returns an error if a snapshot must not take more of the disk.
 func (s *maintenanceServer) hasRoom(ctx context.Context) error {
-	st, err := s.api.store.Status(ctx)
+	st, err := s.api.store.Status(auth.AsNode(auth.NewContext(ctx, auth.Credentials{})))
 	if err != nil || st.Storage.FreeBytes == 0 ||
 		st.Storage.FreeBytes-st.Storage.ReserveBytes > snapshotReserveBytes {
 		return err

@@ -67,6 +67,6 @@ func (o *observer) awaitCandidate(ctx context.Context, at kv.Revision) error {
 
 func (o *observer) send(leader *kv.KeyValue, at kv.Revision) error {
 	return o.stream.Send(&v3electionpb.LeaderResponse{
-		Header: o.api.header(at), Kv: keyValue(leader),
+		Header: o.api.header(o.stream.Context(), at), Kv: keyValue(leader),
 	})
 }

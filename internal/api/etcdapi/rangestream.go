@@ -45,7 +45,7 @@ func (s *kvServer) streamCount(stream pb.KV_RangeStreamServer, r *pb.RangeReques
 	if err != nil {
 		return toEtcdError(err)
 	}
-	h := s.api.replyHeader(read.Revision)
+	h := s.api.replyHeader(stream.Context(), read.Revision)
 	return stream.SendMsg(&chunkReply{header: &h, read: read})
 }
 
@@ -120,7 +120,7 @@ func (c *chunks) next(ctx context.Context) (*chunkReply, error) {
 // last completes the last chunk, and counts the keys beyond the limit.
 func (c *chunks) last(ctx context.Context, chunk *chunkReply, more bool) error {
 	c.done = true
-	h := c.api.replyHeader(c.current)
+	h := c.api.replyHeader(ctx, c.current)
 	chunk.header, chunk.read.More, chunk.read.Count = &h, more, c.sent
 	if !more {
 		return nil

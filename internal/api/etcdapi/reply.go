@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"context"
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -34,8 +35,8 @@ type replyHeader struct {
 }
 
 // replyHeader returns the header of a response at a revision.
-func (a *API) replyHeader(rev kv.Revision) replyHeader {
-	return replyHeader{standing: a.maint.Standing(), revision: rev}
+func (a *API) replyHeader(ctx context.Context, rev kv.Revision) replyHeader {
+	return replyHeader{standing: a.standing(ctx), revision: rev}
 }
 
 // append implements reply.

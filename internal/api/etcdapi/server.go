@@ -128,9 +128,7 @@ func (a *API) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterLeaseServer(r, &leaseServer{api: a})
 	pb.RegisterWatchServer(r, &watchServer{api: a})
 	pb.RegisterClusterServer(r, a.cluster)
-	pb.RegisterMaintenanceServer(r, &maintenanceServer{
-		api: a, snapshots: make(chan struct{}, 1),
-	})
+	pb.RegisterMaintenanceServer(r, &maintenanceServer{api: a})
 	if a.users != nil {
 		pb.RegisterAuthServer(r, &authServer{api: a})
 	} else {
@@ -142,10 +140,14 @@ func (a *API) Register(r grpc.ServiceRegistrar) {
 }
 
 // header returns the header of a response at a revision.
-func (a *API) header(rev kv.Revision) *pb.ResponseHeader {
-	s := a.maint.Standing()
+func (a *API) header(ctx context.Context, rev kv.Revision) *pb.ResponseHeader {
+	s := a.standing(ctx)
 	return &pb.ResponseHeader{
 		ClusterId: uint64(s.Cluster), MemberId: uint64(s.Node),
 		Revision: int64(rev), RaftTerm: s.Term,
 	}
+}
+
+func (a *API) standing(ctx context.Context) kv.Standing {
+	return auth.StandingIn(ctx, a.maint.Standing())
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// watchServer is etcd's Watch service. A gRPC stream has any number of watches, one
-// kv.WatchStream and two goroutines:
+// watchServer is etcd's Watch service. A gRPC stream has any number of watches and one
+// receiver. For each tenant it has a lane: a kv.WatchStream and a sender.
 //
 //	client ──> receiver ──Add, Remove──> kv.WatchStream
 //	              └─commands──> sender <──Next──┘
@@ -52,15 +52,10 @@ type watch struct {
 func (s *watchServer) Watch(client pb.Watch_WatchServer) error {
 	ctx, cancel := context.WithCancelCause(client.Context())
 	defer cancel(nil)
-	stream, err := s.api.store.Watch(ctx)
-	if err != nil {
-		return watchError(ctx, err)
-	}
-	defer stream.Close()
-	commands := newCommandQueue(ctx)
 	receiver := &watchReceiver{
-		api: s.api, client: client, stream: stream, commands: commands,
-		watches: map[int64]kv.WatchID{},
+		api: s.api, ctx: ctx, end: cancel, client: &watchClient{Watch_WatchServer: client},
+		lanes: map[kv.ShardID]*watchLane{}, firstLane: make(chan *watchLane, 1),
+		watches: map[int64]laneWatch{},
 	}
 	// It ends after this function has returned, since Recv fails then.
 	go func() {
@@ -68,23 +63,24 @@ func (s *watchServer) Watch(client pb.Watch_WatchServer) error {
 			cancel(err)
 		}
 	}()
-	sender := newWatchSender(s.api, client, stream, commands)
-	defer sender.close()
-	return watchError(ctx, sender.run())
+	select {
+	case lane := <-receiver.firstLane:
+		receiver.send(lane)
+	case <-ctx.Done():
+	}
+	return watchError(context.Cause(ctx))
 }
 
 // watchError converts the error that ended a stream. It never returns ErrNoLeader,
 // since etcd's client then gives up its watches, while after other errors it goes to
 // another node. Only the admitter ends streams with ErrNoLeader, if their clients
 // require a leader.
-func watchError(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		err = context.Cause(ctx)
-	}
+func watchError(err error) error {
 	if errors.Is(err, context.Canceled) || status.Code(err) == codes.Canceled {
 		return rpctypes.ErrGRPCWatchCanceled
 	}
-	if errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrNotReady) {
+	if errors.Is(err, kv.ErrNoLeader) || errors.Is(err, kv.ErrNotReady) ||
+		errors.Is(err, kv.ErrTenantNotFound) {
 		return rpctypes.ErrGRPCTimeout
 	}
 	return toEtcdError(err)

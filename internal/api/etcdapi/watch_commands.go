@@ -22,6 +22,8 @@ type command struct {
 	removed kv.WatchID
 	// progress is a progress request of the client, tick the end of a progress interval.
 	progress, tick bool
+	// flushed is closed once all earlier replies are sent.
+	flushed chan struct{}
 }
 
 // commandQueue passes commands from the receiver of a stream to its sender. The sender

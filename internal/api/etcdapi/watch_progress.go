@@ -83,7 +83,7 @@ func (s *watchSender) reportToClient(q progressRequest, revision kv.Revision) er
 	switch {
 	case len(s.watches) == 0:
 		return nil
-	case least == most:
+	case least == most && !s.client.mixed.Load():
 		return s.sendProgress(invalidWatchID, most)
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.watches)) {
@@ -96,7 +96,7 @@ func (s *watchSender) reportToClient(q progressRequest, revision kv.Revision) er
 }
 
 func (s *watchSender) sendProgress(id int64, revision kv.Revision) error {
-	return s.out.put(&pb.WatchResponse{Header: s.api.header(revision), WatchId: id})
+	return s.out.put(&pb.WatchResponse{Header: s.api.header(s.commands.ctx, revision), WatchId: id})
 }
 
 // tick requests progress for the watches that want notifications and had no event since

@@ -24,16 +24,25 @@ var (
 
 // watchReceiver handles the requests of a stream in their order.
 type watchReceiver struct {
-	api      *API
-	client   pb.Watch_WatchServer
-	stream   kv.WatchStream
-	commands *commandQueue
+	api    *API
+	client *watchClient
+	// ctx is that of the gRPC stream, which end ends.
+	ctx context.Context
+	end context.CancelCauseFunc
+	// watchLane is the lane of the last request, nil at first. The handler's goroutine runs the
+	// sender of firstLane.
+	*watchLane
+	lanes     map[kv.ShardID]*watchLane
+	firstLane chan *watchLane
 	// watches has the ids in use. An id is in use until the client cancels it, even if
 	// the watch has ended by itself. nextID is where the search for a free id starts.
-	watches map[int64]kv.WatchID
+	watches map[int64]laneWatch
 	nextID  int64
-	// lastRevision is the last revision that was sent.
-	lastRevision kv.Revision
+}
+
+type laneWatch struct {
+	lane *watchLane
+	id   kv.WatchID
 }
 
 // run handles requests until the stream ends. It returns nil if the client has only
@@ -61,7 +70,11 @@ func (r *watchReceiver) handle(req *pb.WatchRequest) error {
 	case req.GetCancelRequest() != nil:
 		return r.cancel(req.GetCancelRequest().WatchId)
 	case req.GetProgressRequest() != nil:
-		return r.commands.put(command{progress: true})
+		for _, lane := range r.lanes {
+			if err := lane.commands.put(command{progress: true}); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
@@ -73,6 +86,9 @@ func (r *watchReceiver) handle(req *pb.WatchRequest) error {
 // client that continues from there on another node misses nothing.
 func (r *watchReceiver) create(req *pb.WatchCreateRequest) error {
 	keys := watchRange(req)
+	if err := r.enterLane(keys); err != nil {
+		return r.refuse(err)
+	}
 	current, err := r.currentRevision()
 	if err != nil {
 		return err
@@ -89,17 +105,14 @@ func (r *watchReceiver) create(req *pb.WatchCreateRequest) error {
 		id: id, from: kv.Revision(req.StartRevision),
 		notify: req.ProgressNotify, fragment: req.Fragment, idle: true,
 	}
-	switch w.storeID, err = r.stream.Add(inner); {
-	case errors.Is(err, kv.ErrInvalid), errors.Is(err, kv.ErrTooManyRequests):
-		return r.reject(err)
-	case errors.Is(err, kv.ErrPermissionDenied), errors.Is(err, kv.ErrUnauthenticated):
-		return r.reject(toEtcdError(err))
-	case err != nil:
-		return err
+	if w.storeID, err = r.stream.Add(inner); err != nil {
+		return r.refuse(err)
 	}
-	r.watches[id] = w.storeID
+	r.watches[id] = laneWatch{r.watchLane, w.storeID}
 	return r.commands.put(command{
-		reply:   &pb.WatchResponse{Header: r.api.header(current), WatchId: id, Created: true},
+		reply: &pb.WatchResponse{
+			Header: r.api.header(r.commands.ctx, current), WatchId: id, Created: true,
+		},
 		started: w,
 	})
 }
@@ -133,12 +146,29 @@ func (r *watchReceiver) freeID() int64 {
 	}
 }
 
+// refuse rejects a watch after an error of the store, or returns that if the stream has to end.
+func (r *watchReceiver) refuse(err error) error {
+	switch {
+	case errors.Is(err, kv.ErrInvalid), errors.Is(err, kv.ErrTooManyRequests),
+		errors.Is(err, kv.ErrTenantNotFound):
+		return r.reject(err)
+	case errors.Is(err, kv.ErrPermissionDenied), errors.Is(err, kv.ErrUnauthenticated):
+		return r.reject(toEtcdError(err))
+	}
+	return err
+}
+
 // reject tells the client why a watch was not created.
 func (r *watchReceiver) reject(why error) error {
-	return r.commands.put(command{reply: &pb.WatchResponse{
-		Header: r.api.header(r.lastRevision), WatchId: invalidWatchID,
-		Created: true, Canceled: true, CancelReason: why.Error(),
-	}})
+	reply := &pb.WatchResponse{
+		WatchId: invalidWatchID, Created: true, Canceled: true, CancelReason: why.Error(),
+	}
+	if r.watchLane == nil {
+		reply.Header = r.api.header(r.ctx, 0)
+		return r.client.SendMsg(reply)
+	}
+	reply.Header = r.api.header(r.commands.ctx, r.lastRevision)
+	return r.commands.put(command{reply: reply})
 }
 
 // cancel removes a watch. An unknown id gets no reply.
@@ -148,14 +178,17 @@ func (r *watchReceiver) cancel(id int64) error {
 		return nil
 	}
 	delete(r.watches, id)
-	r.stream.Remove(inner)
+	if err := r.switchTo(inner.lane); err != nil {
+		return err
+	}
+	r.stream.Remove(inner.id)
 	// Without a leader the reply has an earlier revision. The watch ends all the same.
 	_, _ = r.currentRevision()
 	return r.commands.put(command{
 		reply: &pb.WatchResponse{
-			Header: r.api.header(r.lastRevision), WatchId: id, Canceled: true,
+			Header: r.api.header(r.commands.ctx, r.lastRevision), WatchId: id, Canceled: true,
 		},
-		removed: inner,
+		removed: inner.id,
 	})
 }
 

@@ -36,9 +36,11 @@ func (s *recordedStream) Remove(id kv.WatchID) { s.removed = append(s.removed, i
 func newReceiver(t *testing.T) (*watchReceiver, *recordedStream) {
 	fake := kvfake.New()
 	stream := &recordedStream{}
+	lane := &watchLane{stream: stream, commands: newCommandQueue(t.Context())}
 	return &watchReceiver{
-		api:    New(Options{Store: fake, Maintainer: fake}),
-		stream: stream, commands: newCommandQueue(t.Context()), watches: map[int64]kv.WatchID{},
+		api: New(Options{Store: fake, Maintainer: fake}),
+		ctx: t.Context(), watches: map[int64]laneWatch{},
+		watchLane: lane, lanes: map[kv.ShardID]*watchLane{kv.DefaultTenant: lane},
 	}, stream
 }
 
@@ -123,7 +125,7 @@ func TestWatchesRefused(t *testing.T) {
 	}
 	stream.failure = nil
 	for id := range int64(streamWatchesMax) {
-		r.watches[id] = kv.WatchID(id)
+		r.watches[id] = laneWatch{r.watchLane, kv.WatchID(id)}
 	}
 	reply := r.reply(t, any)
 	if !reply.Canceled || !strings.Contains(reply.CancelReason, "500000 watches") {
@@ -149,7 +151,7 @@ func TestWatchesWithoutLeader(t *testing.T) {
 	if err := r.handle(any); !errors.Is(err, kv.ErrNoLeader) {
 		t.Errorf("create: %v", err)
 	}
-	r.watches[4] = 1
+	r.watches[4] = laneWatch{r.watchLane, 1}
 	if reply := r.reply(t, cancelRequest(4)); !reply.Canceled || reply.WatchId != 4 {
 		t.Errorf("told %v", reply)
 	}

@@ -12,7 +12,7 @@ import (
 // watchSender sends all responses of a stream.
 type watchSender struct {
 	api      *API
-	client   pb.Watch_WatchServer
+	client   *watchClient
 	stream   kv.WatchStream
 	commands *commandQueue
 	// watches are the watches that the client knows as created, and that have not
@@ -28,7 +28,7 @@ type watchSender struct {
 }
 
 func newWatchSender(
-	api *API, client pb.Watch_WatchServer, stream kv.WatchStream, commands *commandQueue,
+	api *API, client *watchClient, stream kv.WatchStream, commands *commandQueue,
 ) *watchSender {
 	return &watchSender{
 		api: api, client: client, stream: stream, commands: commands,
@@ -82,6 +82,9 @@ var cancelledContext = func() context.Context {
 
 func (s *watchSender) handleCommand(c command) error {
 	switch {
+	case c.flushed != nil:
+		defer close(c.flushed)
+		return s.out.flush()
 	case c.tick:
 		s.tick()
 		return nil
@@ -115,7 +118,7 @@ func (s *watchSender) sendResponse(resp *kv.WatchResponse) error {
 	case resp.Compacted != 0:
 		delete(s.watches, resp.ID)
 		return s.out.put(&pb.WatchResponse{
-			Header: s.api.header(0), WatchId: w.id, Canceled: true,
+			Header: s.api.header(s.commands.ctx, 0), WatchId: w.id, Canceled: true,
 			CompactRevision: int64(resp.Compacted),
 		})
 	case len(resp.Events) == 0:
@@ -146,7 +149,7 @@ func (s *watchSender) awaitWatch(id kv.WatchID) (*watch, error) {
 
 // sendEvents sends events, split into parts if they are long and the client allows it.
 func (s *watchSender) sendEvents(w *watch, resp *kv.WatchResponse) error {
-	m := eventsMessage{standing: s.api.maint.Standing(), revision: resp.Revision, id: w.id}
+	m := eventsMessage{standing: s.api.standing(s.commands.ctx), revision: resp.Revision, id: w.id}
 	if !w.fragment {
 		return s.sendMessage(m, resp.Events)
 	}

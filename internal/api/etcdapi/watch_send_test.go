@@ -126,7 +126,7 @@ func startSender(t *testing.T) *sending {
 		t: t, client: &heardClient{ctx: ctx}, link: newCommandQueue(ctx),
 		store: &scriptedStream{responses: make(chan kv.WatchResponse, 5000)},
 	}
-	sender := newWatchSender(api, s.client, s.store, s.link)
+	sender := newWatchSender(api, &watchClient{Watch_WatchServer: s.client}, s.store, s.link)
 	ended := make(chan error, 1)
 	go func() {
 		defer sender.close()

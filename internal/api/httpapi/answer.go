@@ -33,19 +33,30 @@ func setRevision(header http.Header, revision kv.Revision) {
 	header[kvjson.Revision] = []string{strconv.FormatInt(int64(revision), 10)}
 }
 
-// recordRevision sets the revision of a response, and remembers the highest one.
-func (a *api) recordRevision(w http.ResponseWriter, revision kv.Revision) {
+// recordRevision sets the revision of a response, and remembers the highest one of the default
+// tenant.
+func (a *api) recordRevision(w http.ResponseWriter, r *http.Request, revision kv.Revision) {
 	setRevision(w.Header(), revision)
-	a.seen.Raise(revision)
+	if auth.BoundShard(r.Context()) == kv.DefaultTenant {
+		a.seen.Raise(revision)
+	}
 }
 
 // lastSeen returns the highest revision of all responses, or else the node's own latest
-// one.
+// one. It is that of the caller's tenant, and 0 if that is unknown.
 func (a *api) lastSeen(r *http.Request) kv.Revision {
-	if seen := a.seen.Get(); seen != 0 {
+	ctx, known := a.users.AsNodeInTenant(r.Context())
+	if !known {
+		return 0
+	}
+	seen := a.seen.Get()
+	if tenant := auth.BoundShard(ctx); tenant != kv.DefaultTenant {
+		seen = a.meter.Revision(tenant)
+	}
+	if seen != 0 {
 		return seen
 	}
-	status, err := a.store.Status(auth.AsNode(r.Context()))
+	status, err := a.store.Status(ctx)
 	if err != nil {
 		return 0
 	}

@@ -26,7 +26,6 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -83,7 +82,7 @@ type Options struct {
 }
 
 // api is the handler that New returns. It serves keys and leases itself; the other
-// resources have types of their own: watchAPI, clusterAPI and userAPI.
+// resources have types of their own: watchAPI, clusterAPI, userAPI and tenantAPI.
 type api struct {
 	store kv.Store
 	log   *slog.Logger
@@ -92,7 +91,7 @@ type api struct {
 	meter *meter.Meter
 	// inspector is nil without Options.Versions. jobs counts its running calls.
 	inspector *inspect.Inspector
-	jobs      atomic.Int32
+	jobs      auth.Slots
 
 	limits   kv.Limits
 	limiters limiters

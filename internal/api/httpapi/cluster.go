@@ -22,7 +22,7 @@ func (a *clusterAPI) cluster(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, view.Revision)
+	a.recordRevision(w, r, view.Revision)
 	return answerJSON(w, r, view)
 }
 
@@ -32,7 +32,7 @@ func (a *clusterAPI) listShards(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, view.Revision)
+	a.recordRevision(w, r, view.Revision)
 	return answerJSON(w, r, overview.Shards{Shards: view.Shards})
 }
 

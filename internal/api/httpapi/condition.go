@@ -100,7 +100,7 @@ func (a *api) write(
 		if err != nil {
 			return resp, err
 		}
-		a.recordRevision(w, resp.Revision)
+		a.recordRevision(w, r, resp.Revision)
 		if resp.Succeeded {
 			return resp, nil
 		}

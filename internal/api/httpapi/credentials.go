@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node/admission"
@@ -13,10 +14,10 @@ import (
 // a password, or a token. If they are needed neither for authentication nor for a log,
 // it returns r.
 func withCredentials(r *http.Request, users *auth.Keeper) *http.Request {
-	if users == nil || users.Open() && !users.HasAuditLog() {
+	c := auth.Credentials{Tenant: r.Header.Get(kvjson.TenantHeader)}
+	if users == nil || users.Open() && c.Tenant == "" && !users.HasAuditLog() {
 		return r
 	}
-	var c auth.Credentials
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if strings.EqualFold(scheme, "Bearer") {
 		c.Token = strings.TrimSpace(token)

@@ -38,7 +38,7 @@ func (a *api) listFolder(w http.ResponseWriter, r *http.Request) error {
 	if err := l.list(r.Context(), start); err != nil {
 		return err
 	}
-	a.recordRevision(w, l.page.Revision)
+	a.recordRevision(w, r, l.page.Revision)
 	return answerLine(w, r, http.StatusOK, l.page)
 }
 

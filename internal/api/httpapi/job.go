@@ -9,13 +9,15 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/inspect"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
 const (
 	// jobsMax bounds the jobs of a node. They may take minutes, so the limiters don't count them.
-	jobsMax = 16
+	jobsMax       = 16
+	tenantJobsMax = 4
 	// jobProgressInterval is the time between two lines of progress.
 	jobProgressInterval = 250 * time.Millisecond
 )
@@ -32,11 +34,16 @@ func (a *api) runJob(
 	if a.inspector == nil {
 		return noRoute(w, r)
 	}
-	defer a.jobs.Add(-1)
-	if a.jobs.Add(1) > jobsMax {
-		return fmt.Errorf("%w: this node runs %d requests for du, history and undo, which is "+
-			"the most", kv.ErrTooManyRequests, jobsMax)
+	inTenant, _ := a.users.AsNodeInTenant(r.Context())
+	tenant, own := auth.BoundShard(inTenant), jobsMax
+	if tenant != kv.DefaultTenant {
+		own = tenantJobsMax
 	}
+	if !a.jobs.Take(tenant, own, jobsMax) {
+		return fmt.Errorf("%w: this node runs %d requests for du, history and undo, which is "+
+			"the most", kv.ErrTooManyRequests, own)
+	}
+	defer a.jobs.Release(tenant)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer context.AfterFunc(a.draining, cancel)()
 	out := &jobStream{w: w, stream: stream{rc: http.NewResponseController(w)}}
@@ -62,7 +69,7 @@ func (a *api) runJob(
 		}
 		return err
 	}
-	if a.recordRevision(w, report.CurrentRevision()); !streamed {
+	if a.recordRevision(w, r, report.CurrentRevision()); !streamed {
 		w.Header()["Cache-Control"] = noCache
 		return answerLine(w, r, http.StatusOK, report)
 	}

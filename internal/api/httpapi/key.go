@@ -48,7 +48,7 @@ func (a *api) getKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, resp.Revision)
+	a.recordRevision(w, r, resp.Revision)
 	if len(resp.KVs) == 0 {
 		return keyNotFound(key)
 	}

@@ -35,7 +35,7 @@ func (a *api) grantLease(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, lease.Revision)
+	a.recordRevision(w, r, lease.Revision)
 	w.Header().Set("Location", leaseRoute+leaseText(lease.ID))
 	return answerLine(w, r, http.StatusCreated, kvjson.NewLease(lease, false))
 }
@@ -49,7 +49,7 @@ func (a *api) listLeases(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, list.Revision)
+	a.recordRevision(w, r, list.Revision)
 	return answerLine(w, r, http.StatusOK, kvjson.NewLeases(list))
 }
 
@@ -68,7 +68,7 @@ func (a *api) getLease(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, lease.Revision)
+	a.recordRevision(w, r, lease.Revision)
 	w.Header()["Cache-Control"] = noCache
 	return answerLine(w, r, http.StatusOK, kvjson.NewLease(lease, withKeys))
 }
@@ -86,7 +86,7 @@ func (a *api) keepAlive(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, lease.Revision)
+	a.recordRevision(w, r, lease.Revision)
 	return answerLine(w, r, http.StatusOK, kvjson.NewLease(lease, false))
 }
 
@@ -103,7 +103,7 @@ func (a *api) revokeLease(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, revision)
+	a.recordRevision(w, r, revision)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -31,7 +31,7 @@ func (a *api) index(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, status.Revision)
+	a.recordRevision(w, r, status.Revision)
 	host := r.Host
 	if address, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok && host == "" {
 		host = address.String() // HTTP/1.0 clients may omit the host
@@ -56,7 +56,7 @@ func (a *api) originalRead(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, resp.Revision)
+	a.recordRevision(w, r, resp.Revision)
 	if len(resp.KVs) == 0 {
 		answer(w, r, http.StatusNotFound, kvjson.TextType, []byte("{:error, :not_found}"))
 		return nil
@@ -84,7 +84,7 @@ func (a *api) originalPut(w http.ResponseWriter, r *http.Request, prefix string)
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, resp.Revision)
+	a.recordRevision(w, r, resp.Revision)
 	sendTerm(w, r, args[1])
 	return nil
 }
@@ -100,7 +100,7 @@ func (a *api) originalDelete(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, resp.Revision)
+	a.recordRevision(w, r, resp.Revision)
 	sendTerm(w, r, args[0])
 	return nil
 }

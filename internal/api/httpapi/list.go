@@ -97,7 +97,7 @@ func (a *api) page(w http.ResponseWriter, r *http.Request, req kv.RangeRequest) 
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, resp.Revision)
+	a.recordRevision(w, r, resp.Revision)
 	next := req
 	next.Revision = snapshotOf(&req, &resp)
 	cursor := ""
@@ -142,7 +142,7 @@ func (a *api) deleteKeys(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, resp.Revision)
+	a.recordRevision(w, r, resp.Revision)
 	body := kvjson.AppendDeleteResult(nil, resp.Revision, prev, resp.Results[0].Delete)
 	answer(w, r, http.StatusOK, kvjson.JSONType, append(body, '\n'))
 	return nil

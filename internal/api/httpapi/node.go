@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,7 +19,7 @@ func (a *api) status(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, status.Revision)
+	a.recordRevision(w, r, status.Revision)
 	return answerJSON(w, r, kvjson.NewStatus(status))
 }
 
@@ -36,6 +37,9 @@ func (a *api) metricsHandler(registry *prometheus.Registry) handler {
 	expose := promhttp.InstrumentMetricHandler(registry,
 		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	return func(w http.ResponseWriter, r *http.Request) error {
+		if err := a.users.RequireOutsider(r.Context(), "read metrics"); err != nil {
+			return fmt.Errorf("%w; with tenants, only the port of --metrics is open to all", err)
+		}
 		setRevision(w.Header(), a.lastSeen(r))
 		expose.ServeHTTP(w, r)
 		return nil

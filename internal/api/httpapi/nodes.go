@@ -61,7 +61,7 @@ func (a *clusterAPI) listNodes(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, status.Revision)
+	a.recordRevision(w, r, status.Revision)
 	return answerLine(w, r, http.StatusOK, kvjson.Nodes{
 		Nodes: append([]kv.NodeStatus{}, status.Nodes...),
 	})

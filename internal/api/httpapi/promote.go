@@ -41,7 +41,7 @@ func (a *api) promote(cluster Promoter) handler {
 		if err != nil {
 			return err
 		}
-		a.recordRevision(w, result.Revision)
+		a.recordRevision(w, r, result.Revision)
 		return answerLine(w, r, http.StatusOK, result)
 	}
 }

@@ -25,7 +25,7 @@ func (a *api) slow(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, a.meter.Revision())
+	setRevision(w.Header(), a.meter.Revision(viewer.Tenant))
 	return answerJSON(w, r, a.meter.Slow(r.Context(), viewer, asked))
 }
 
@@ -47,6 +47,6 @@ func (a *api) top(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, a.meter.Revision())
+	setRevision(w.Header(), a.meter.Revision(viewer.Tenant))
 	return answerJSON(w, r, a.meter.Top(r.Context(), viewer, asked))
 }

@@ -17,7 +17,7 @@ func (a *api) bumpRevision(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, current)
+	a.recordRevision(w, r, current)
 	return answerLine(w, r, http.StatusOK, kvjson.Bump{Revision: current})
 }
 
@@ -45,7 +45,7 @@ func (a *api) compact(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, revision)
+	a.recordRevision(w, r, revision)
 	return answerLine(w, r, http.StatusOK,
 		kvjson.Compacted{Revision: revision, Compacted: oldest})
 }

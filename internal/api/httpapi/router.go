@@ -80,6 +80,7 @@ func (a *api) routes(opts Options) []route {
 	}
 	if opts.Users != nil {
 		routes = append(routes, (&userAPI{a}).userRoutes()...)
+		routes = append(routes, (&tenantAPI{a}).tenantRoutes()...)
 	}
 	if opts.Meter != nil {
 		routes = append(routes, route{"/v1/slow", []method{{"GET", a.slow}}},

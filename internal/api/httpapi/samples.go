@@ -10,7 +10,8 @@ import (
 // unixTimeMax is the end of the year 9999.
 const unixTimeMax = 253402300799
 
-// listSamples returns the handler of GET /v1/samples. All users see the same: samples have no keys.
+// listSamples returns the handler of GET /v1/samples. Samples have no keys, but the traffic of all
+// tenants.
 func (a *api) listSamples(history *samples.History) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		q := parseQuery(r, "after")
@@ -22,6 +23,9 @@ func (a *api) listSamples(history *samples.History) handler {
 			ctx, cancel := context.WithTimeout(r.Context(), a.timeout)
 			defer cancel()
 			if _, err := a.users.Viewer(ctx, "Samples"); err != nil {
+				return err
+			}
+			if err := a.users.RequireOutsider(ctx, "see the load of nodes"); err != nil {
 				return err
 			}
 		}

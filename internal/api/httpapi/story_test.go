@@ -29,6 +29,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/node/samples"
+	"github.com/miruvor/miruvor/internal/testing/fakehost"
 	"github.com/miruvor/miruvor/internal/timeline"
 )
 
@@ -87,7 +88,8 @@ func newStory(t *testing.T, doc *description) *story {
 	s := &story{doc: doc, now: time.Unix(0, 0)}
 	s.fake = kvfake.New(kvfake.WithClock(func() time.Time { return s.now }))
 	s.store = &faultyStore{Store: s.fake}
-	users := auth.NewKeeper(s.fake, slog.New(slog.DiscardHandler), quickHashes)
+	host := &fakehost.Host{Store: s.fake}
+	users := auth.NewKeeper(host, slog.New(slog.DiscardHandler), quickHashes)
 	t.Cleanup(users.Close)
 	guard := auth.NewGuard(struct {
 		*faultyStore

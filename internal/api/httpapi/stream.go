@@ -28,7 +28,7 @@ func (a *api) stream(w http.ResponseWriter, r *http.Request, req kv.RangeRequest
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, page.Revision)
+	a.recordRevision(w, r, page.Revision)
 	s.req.Revision = snapshotOf(&req, &page)
 	beginNDJSON(w)
 	if r.Method == http.MethodHead {

@@ -33,7 +33,7 @@ func (a *api) txn(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.recordRevision(w, resp.Revision)
+	a.recordRevision(w, r, resp.Revision)
 	result := kvjson.AppendTxnResult(nil, &req, &resp)
 	answer(w, r, http.StatusOK, kvjson.JSONType, append(result, '\n'))
 	return nil

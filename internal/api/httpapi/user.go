@@ -52,6 +52,7 @@ func userProblem(err error) error {
 		{auth.ErrRoleNotFound, kvjson.RoleNotFound},
 		{auth.ErrRoleNotGranted, kvjson.RoleNotFound},
 		{auth.ErrPermissionNotGranted, kvjson.RoleNotFound},
+		{auth.ErrTenantExists, kvjson.TenantExists},
 		{auth.ErrNotEnabled, kvjson.AuthRefused},
 		{auth.ErrVerifyOnly, kvjson.AuthRefused},
 		{auth.ErrRootUserMissing, kvjson.AuthRefused},
@@ -196,7 +197,7 @@ func (a *userAPI) listUsers(w http.ResponseWriter, r *http.Request) error {
 
 func userJSON(u *auth.User) kvjson.User {
 	roles := append([]string{}, u.Roles...)
-	j := kvjson.User{Name: u.Name, Roles: &roles}
+	j := kvjson.User{Name: u.Name, Tenant: u.Tenant, Roles: &roles}
 	if u.Share != (kv.Share{}) {
 		j.Share = &u.Share
 	}
@@ -250,6 +251,9 @@ func (a *userAPI) changeUser(w http.ResponseWriter, r *http.Request, add bool) e
 		changes = nil
 	}
 	changes = append(changes, auth.PutUser(name, hash))
+	if j.Tenant != "" {
+		changes = append(changes, auth.JoinTenant(j.Tenant, []string{name}))
+	}
 	if j.Roles != nil {
 		changes = append(changes, auth.SetRoles(name, *j.Roles))
 	}

@@ -70,7 +70,7 @@ func (a *watchAPI) watch(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer stream.Close()
-	a.recordRevision(w, at)
+	a.recordRevision(w, r, at)
 	name := rand.Text()
 	a.streams.Store(name, stream)
 	defer a.streams.Delete(name)

@@ -186,6 +186,7 @@ func (c *Client) newRequest(
 		password, _ := c.user.Password()
 		req.SetBasicAuth(c.user.Username(), password)
 	}
+	c.setTenant(req)
 	if deadline, ok := ctx.Deadline(); ok && call.sendsTimeout {
 		req.Header.Set(kvjson.Timeout, serverTimeout(time.Until(deadline)).String())
 	}

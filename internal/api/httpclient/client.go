@@ -50,6 +50,8 @@ type Options struct {
 	TLS *tls.Config
 	// User and Password sign in, if User is not empty.
 	User, Password string
+	// Tenant is the tenant in which root acts, if it is not empty.
+	Tenant string
 }
 
 // Client is a kv.Store over HTTP. It is safe for concurrent use.
@@ -61,7 +63,8 @@ type Client struct {
 	// current is the index of the endpoint that worked last, asked of the one that was tried last.
 	current, asked atomic.Int32
 	// user is nil if the client does not sign in.
-	user *url.Userinfo
+	user   *url.Userinfo
+	tenant string
 }
 
 var _ kv.Store = (*Client)(nil)
@@ -71,7 +74,7 @@ func New(opts Options) (*Client, error) {
 	if len(opts.Endpoints) == 0 {
 		return nil, kv.Invalid("endpoints: there are none, one is needed")
 	}
-	c := &Client{transport: opts.Transport}
+	c := &Client{transport: opts.Transport, tenant: opts.Tenant}
 	if opts.User != "" {
 		c.user = url.UserPassword(opts.User, opts.Password)
 	}

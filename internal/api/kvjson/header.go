@@ -17,6 +17,8 @@ const (
 	// Timeout is, on a request about nodes or shards, the time within which the client wants
 	// an answer, such as 900ms.
 	Timeout = "Miruvor-Timeout"
+	// TenantHeader names the tenant in which root acts.
+	TenantHeader = "Miruvor-Tenant"
 	// AtRevision is the revision for the time in a request. It may lack the writes of the last
 	// AtPrecision seconds before that time.
 	AtRevision  = "Miruvor-At-Revision"

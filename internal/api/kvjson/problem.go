@@ -67,6 +67,9 @@ var (
 	RoleNotFound = Kind{
 		Code: "role_not_found", Status: http.StatusNotFound, Title: "there is no such role",
 	}
+	TenantExists = Kind{
+		Code: "tenant_exists", Status: http.StatusConflict, Title: "the tenant exists already",
+	}
 	AuthRefused = Kind{
 		Code: "auth_refused", Status: http.StatusConflict,
 		Title: "the users and roles do not allow this change",
@@ -113,6 +116,7 @@ var kinds = []Kind{
 	{Code: "bad_transferee", Status: 400, Err: kv.ErrBadTransferee},
 	{Code: "node_not_found", Status: 404, Err: kv.ErrNodeNotFound},
 	{Code: "node_exists", Status: 409, Err: kv.ErrNodeExists},
+	{Code: "tenant_not_found", Status: 404, Err: kv.ErrTenantNotFound},
 	{Code: "unfinished", Status: 503, Err: kv.ErrUnfinished, RetryAfterSeconds: 1},
 	{Code: "no_leader", Status: 503, Err: kv.ErrNoLeader, RetryAfterSeconds: 1},
 	{Code: "timeout", Status: 504, Err: kv.ErrTimeout},
@@ -128,7 +132,7 @@ var kinds = []Kind{
 func Kinds() []Kind {
 	own := []Kind{
 		PreconditionFailed, RouteNotFound, WatchNotFound, UserNotFound, RoleNotFound, AuthRefused,
-		MethodNotAllowed,
+		TenantExists, MethodNotAllowed,
 		RangeNotSatisfiable, UnsupportedEncoding, CrossSite, Internal,
 	}
 	return append(own, kinds...)

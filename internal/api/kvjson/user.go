@@ -18,6 +18,8 @@ type Token struct {
 // server.
 type User struct {
 	Name string `json:"name"`
+	// Tenant is missing for the default tenant. A request can give one to a user who has none.
+	Tenant string `json:"tenant,omitempty"`
 	// Password may be missing: a new user then signs in with a client certificate, and
 	// an existing one keeps the password.
 	Password *string `json:"password,omitempty"`

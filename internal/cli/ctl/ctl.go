@@ -18,6 +18,6 @@ func AddCommands(root *cobra.Command) {
 		newSlow(),
 		newNode(), newShard(), newAlarm(), newBench(), newBackup(), newImport(), newRebuild(),
 		newPromote())
-	root.AddCommand(newDu(), newHistory(), newUndo())
+	root.AddCommand(newDu(), newHistory(), newUndo(), newTenant())
 	addWatchFlags(root)
 }

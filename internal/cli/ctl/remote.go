@@ -103,6 +103,7 @@ func (r *Remote) open() (*httpclient.Client, error) {
 func (r *Remote) options(endpoints ...string) httpclient.Options {
 	return httpclient.Options{
 		Endpoints: endpoints, TLS: r.tls.config, User: r.signIn.user, Password: r.signIn.password,
+		Tenant: r.signIn.tenant,
 	}
 }
 

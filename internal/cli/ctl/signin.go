@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -10,7 +11,7 @@ import (
 
 // signIn is the user of a client command.
 type signIn struct {
-	user, password string
+	user, password, tenant string
 }
 
 func (s *signIn) add(cmd *cobra.Command) {
@@ -20,12 +21,19 @@ func (s *signIn) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&s.password, "password", "",
 		"password of --user. Better use the variable: others may\nsee the command line\n["+
 			term.EnvName("password")+"]")
+	cmd.Flags().StringVar(&s.tenant, "tenant", "",
+		"tenant in which root acts, or \"default\"\n["+term.EnvName("tenant")+"]")
 }
 
 // complete reads the environment variables, and asks for a missing password.
 func (s *signIn) complete(cmd *cobra.Command) error {
 	if s.user == "" {
 		s.user = term.Variable(os.Getenv(term.EnvName("user")))
+	}
+	if !cmd.Flags().Changed("tenant") {
+		s.tenant = term.Variable(os.Getenv(term.EnvName("tenant")))
+	} else if strings.TrimSpace(s.tenant) == "" {
+		return term.Usagef(`--tenant is empty; "default" names the keys outside all tenants`)
 	}
 	if s.password == "" {
 		s.password = os.Getenv(term.EnvName("password"))

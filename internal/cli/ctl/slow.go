@@ -97,6 +97,9 @@ func slowLine(r *meter.SlowRequest) string {
 	if r.User != "" {
 		caller = nameOrNone(r.User) + "@" + caller
 	}
+	if r.Tenant != "" {
+		caller += " in " + r.Tenant
+	}
 	size, stages := notation.Size(r.RequestBytes+r.ResponseBytes), stagesText(r)
 	if r.Count > 1 {
 		size += ", " + notation.Grouped(r.Count) + " keys"

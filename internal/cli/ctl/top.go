@@ -42,7 +42,8 @@ func newTop() *cobra.Command {
 	t := &topCommand{
 		statusCommand: &statusCommand{output: term.NewChoice(term.OutputTable, term.OutputJSON)},
 
-		by: term.NewChoice("all", "user", "address", "connection", "operation", "prefix", "caller"),
+		by: term.NewChoice("all", "user", "address", "connection", "operation", "prefix", "caller",
+			"tenant"),
 
 		query: meter.TopQuery{Sort: meter.TopOrders[0]},
 	}
@@ -154,6 +155,7 @@ func (t *topCommand) printLoad(ctx context.Context, c *httpclient.Client, out io
 		by   string
 		rows []meter.Row
 	}{
+		{"tenant", report.Tenants},
 		{"user", report.Users},
 		{"address", report.Addresses},
 		{"prefix", report.Prefixes},
@@ -161,7 +163,8 @@ func (t *topCommand) printLoad(ctx context.Context, c *httpclient.Client, out io
 		{"operation", report.Operations},
 		{"connection", report.Connections},
 	} {
-		if t.by.Value == "all" || t.by.Value == table.by {
+		usual := table.by != "tenant" || len(table.rows) > 0
+		if t.by.Value == "all" && usual || t.by.Value == table.by {
 			lines = append(lines, loadLines(table.by, table.rows)...)
 		}
 	}

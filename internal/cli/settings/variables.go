@@ -52,7 +52,7 @@ func (s *Settings) checkVariables(variables map[string]string, given map[string]
 // ownVariables are the variables of other commands.
 var ownVariables = []string{
 	term.EndpointsEnv, term.FromUserEnv, term.EnvName("user"), term.EnvName("password"),
-	term.EnvName("cacert"), term.EnvName("cert"), term.EnvName("key"),
+	term.EnvName("cacert"), term.EnvName("cert"), term.EnvName("key"), term.EnvName("tenant"),
 	term.DecryptWithEnv, archive.CredentialsEnv,
 }
 

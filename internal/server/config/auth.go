@@ -17,7 +17,7 @@ func (r *resolver) authPolicy() auth.Policy {
 	jwt, err := r.jwt()
 	r.add(err)
 	return auth.Policy{
-		TokenTTL: r.TokenTTL, BcryptCost: r.BcryptCost, JWT: jwt,
+		TokenTTL: r.TokenTTL, BcryptCost: r.BcryptCost, JWT: jwt, PrefixTenants: r.PrefixTenants,
 		IgnoreCommonNames: !r.ClientCertSignIn, AuditChanges: r.AuditCalls == "changes",
 	}
 }

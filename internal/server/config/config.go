@@ -64,6 +64,7 @@ type Config struct {
 	JWTAlgorithm                string
 	ClientCertSignIn            bool
 	BcryptCost                  int
+	PrefixTenants               bool
 	AuditLog                    string // a path, "stderr", or "" for none
 	AuditCalls                  string // all or changes
 

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/testing/etcdtest"
 	"github.com/miruvor/miruvor/internal/testing/etcdtest/cluster"
@@ -67,8 +69,12 @@ func replay(t *testing.T, splits [][]byte, s *etcdtest.Script) {
 			t.Error(err)
 		}
 	}()
+	replayOn(t, c.Conn, s)
+}
+
+func replayOn(t *testing.T, conn *grpc.ClientConn, s *etcdtest.Script) {
 	r := &etcdtest.Runner{
-		Conn: c.Conn, Patience: *patience, Thorough: strings.Contains(s.Name, "/edges/"),
+		Conn: conn, Patience: *patience, Thorough: strings.Contains(s.Name, "/edges/"),
 	}
 	found, err := r.Replay(t.Context(), s)
 	if err != nil {

@@ -33,6 +33,7 @@ type Cluster struct {
 	// Conn connects to the last node, which leads few shards or none.
 	Conn *grpc.ClientConn
 
+	addr   string
 	nodes  []*node.Node
 	policy auth.Policy
 	users  *auth.Keeper
@@ -96,15 +97,16 @@ func (c *Cluster) serve(n *node.Node) error {
 	c.server = api.NewServer(etcdapi.ServerOptions{})
 	c.served = make(chan error, 1)
 	go func() { c.served <- c.server.Serve(listener) }()
-	c.Conn, err = Connect(listener.Addr().String())
+	c.addr = listener.Addr().String()
+	c.Conn, err = Connect(c.addr)
 	return err
 }
 
 // Connect returns a connection without TLS that accepts long responses.
-func Connect(addr string) (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///"+addr,
+func Connect(addr string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+	return grpc.NewClient("passthrough:///"+addr, append(options,
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(answerBytesMax)))
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(answerBytesMax)))...)
 }
 
 // Close stops the cluster.

@@ -1,0 +1,125 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Credentials identify a caller. If there are several, the first field that is set wins.
+type Credentials struct {
+	// Token is what SignIn returned.
+	Token string
+	// User and Password come from HTTP's basic authentication.
+	User, Password string
+	// CommonName is the name in a verified client certificate.
+	CommonName string
+
+	// Tenant is the tenant that the caller asks for, if any. Only root has a choice.
+	Tenant string
+}
+
+// session is one request or stream of a client.
+type session struct {
+	Credentials
+	// bound is the tenant of its first call. No later call reaches another shard, so a list never
+	// has pages of two.
+	bound atomic.Pointer[Tenant]
+	// cluster is the cluster ID of that tenant, 0 for the default tenant.
+	cluster atomic.Uint64
+}
+
+type sessionKey struct{}
+
+// NewContext returns the context for one request or stream of a caller.
+func NewContext(ctx context.Context, c Credentials) context.Context {
+	return context.WithValue(ctx, sessionKey{}, &session{Credentials: c})
+}
+
+// sessionOf returns nil if ctx has no credentials. The methods accept that.
+func sessionOf(ctx context.Context) *session {
+	s, _ := ctx.Value(sessionKey{}).(*session)
+	return s
+}
+
+func (s *session) credentials() Credentials {
+	if s == nil {
+		return Credentials{}
+	}
+	return s.Credentials
+}
+
+// tenant returns nil before the first call.
+func (s *session) tenant() *Tenant {
+	if s == nil {
+		return nil
+	}
+	return s.bound.Load()
+}
+
+// bind returns an error if an earlier call has gone to another shard. home is the caller's tenant.
+func (s *session) bind(t, home *Tenant) error {
+	if s == nil || s.bound.CompareAndSwap(nil, t) {
+		return nil
+	}
+	switch first := s.bound.Load(); first.Shard {
+	case t.Shard:
+		return nil
+	case home.Shard:
+		return errAcross(first, t)
+	}
+	return errTenantChanged
+}
+
+// BoundShard returns the tenant that the calls of a request have reached so far.
+func BoundShard(ctx context.Context) kv.ShardID {
+	if t := sessionOf(ctx).tenant(); t != nil {
+		return t.Shard
+	}
+	return kv.DefaultTenant
+}
+
+// StandingIn returns a node's standing with the cluster ID of the tenant that served a request.
+func StandingIn(ctx context.Context, node kv.Standing) kv.Standing {
+	if s := sessionOf(ctx); s != nil {
+		node.Cluster = cmp.Or(kv.ClusterID(s.cluster.Load()), node.Cluster)
+	}
+	return node
+}
+
+// fork returns the context for another request of the same caller.
+func fork(ctx context.Context) context.Context {
+	return NewContext(ctx, sessionOf(ctx).credentials())
+}
+
+// AsNodeInTenant is AsNode for the revision in a header: also before the request's first call, it
+// is in the caller's tenant. It returns false for a stranger, if there are tenants. k may be nil.
+func (k *Keeper) AsNodeInTenant(ctx context.Context) (context.Context, bool) {
+	if !k.HasTenants() || sessionOf(ctx).tenant() != nil {
+		return AsNode(ctx), true
+	}
+	ctx = fork(ctx)
+	err := k.checkIn(ctx, k.known.Load(), func(u *User, r *rights) error {
+		_, err := r.enter(ctx, u, target{})
+		return err
+	})
+	return AsNode(ctx), err == nil
+}
+
+// ForWatch returns a context for Watch that is bound to the tenant of some keys. k may be nil.
+func (k *Keeper) ForWatch(ctx context.Context, keys kv.Range) (context.Context, error) {
+	if ctx = fork(ctx); !k.HasTenants() {
+		sessionOf(ctx).bound.Store(defaultTenant)
+		return ctx, nil
+	}
+	soon, cancel := context.WithTimeout(ctx, newestTimeout)
+	defer cancel()
+	soon, a := k.audit(soon, "Watch")
+	a.keys("read", keys)
+	if _, err := k.admitRead(soon, keys, false); err != nil {
+		return ctx, a.end(err) // else Add writes the line
+	}
+	return ctx, nil
+}

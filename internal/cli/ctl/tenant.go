@@ -1,0 +1,208 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+func newTenant() *cobra.Command {
+	return term.WithSubcommands(&cobra.Command{
+		Use:   "tenant",
+		Short: "Run many etcds in one cluster",
+		Long: `A tenant has its own keys, revisions, compaction, leases and quota. The user or the
+certificate of a client decides its tenant, so authentication must be enabled.`,
+		Example: `  miruvor tenant create shop --user root
+  miruvor scan --tenant shop --user root`,
+	},
+		newTenantCreate(), newTenantList(), newTenantShow(), newTenantSet(), newTenantDelete(),
+	)
+}
+
+// tenantCommand has the common parts of the commands for tenants.
+type tenantCommand struct {
+	userCommand
+	json bool
+}
+
+func (c *tenantCommand) addTo(cmd *cobra.Command, args int) *cobra.Command {
+	cmd.Flags().BoolVar(&c.json, "json", false, "the same as --output json")
+	c.userCommand.addTo(cmd, args).Args = cobra.MatchAll(cobra.ExactArgs(args), hasName)
+	return cmd
+}
+
+func hasName(_ *cobra.Command, args []string) error {
+	if len(args) > 0 && args[0] == "" {
+		return term.Usagef("NAME is empty")
+	}
+	return nil
+}
+
+// showTenant sends a request, and prints the result as JSON or as text.
+func showTenant[T any](
+	c *tenantCommand, cmd *cobra.Command,
+	request func(context.Context, *httpclient.Client) (T, error), text func(io.Writer, T) error,
+) error {
+	return c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+		answer, err := request(ctx, client)
+		switch {
+		case err != nil:
+			return err
+		case c.json || c.output.Value == term.OutputJSON:
+			return term.PrintJSON(cmd.OutOrStdout(), answer)
+		}
+		return text(cmd.OutOrStdout(), answer)
+	})
+}
+
+// tenantFlags are the flags of both create and set.
+type tenantFlags struct {
+	users      []string
+	quotaBytes int64
+	share      *shareFlags
+}
+
+func addTenantFlags(cmd *cobra.Command) *tenantFlags {
+	f := &tenantFlags{share: addShareFlags(cmd)}
+	cmd.Flags().StringArrayVar(&f.users, "for", nil,
+		"give the tenant to this existing `user`; may be repeated")
+	term.AddSize(cmd.Flags(), &f.quotaBytes, "quota", 0,
+		"limit for keys and values, old versions included; 2GiB at first")
+	return f
+}
+
+// change returns what the flags change in a tenant that has a share.
+func (f *tenantFlags) change(cmd *cobra.Command, share kv.Share) kvjson.TenantChange {
+	change := kvjson.TenantChange{Users: f.users}
+	if cmd.Flags().Changed("quota") {
+		change.QuotaBytes = &f.quotaBytes
+	}
+	if f.share.given() {
+		change.Share = new(f.share.apply(share))
+	}
+	return change
+}
+
+func newTenantCreate() *cobra.Command {
+	c, req := &tenantCommand{}, kvjson.TenantRequest{}
+	cmd := c.addTo(&cobra.Command{
+		Use:   "create NAME",
+		Short: "Create a tenant, and print its credentials",
+		Long: `Create a tenant, and a user of the same name with a random password. With --for, an
+existing user gets the tenant instead, and no longer reaches its earlier keys.`,
+		Example: `  miruvor tenant create shop --quota 4GiB
+  miruvor tenant create kube1 --no-password    # for a certificate with CN=kube1
+  miruvor tenant create blog --for ann`,
+	}, 1)
+	flags := addTenantFlags(cmd)
+	cmd.Flags().BoolVar(&req.NoPassword, "no-password", false,
+		"the new user signs in with a client certificate")
+	cmd.Flags().BoolVar(&req.Adopt, "adopt", false, "take the detached shard of this name")
+	cmd.MarkFlagsMutuallyExclusive("for", "no-password")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		req.Name, req.TenantChange = args[0], flags.change(cmd, kv.Share{})
+		create := func(ctx context.Context, to *httpclient.Client) (kvjson.CreatedTenant, error) {
+			return to.CreateTenant(ctx, req)
+		}
+		return showTenant(c, cmd, create, printCredentials)
+	}
+	return cmd
+}
+
+func newTenantList() *cobra.Command {
+	c := &tenantCommand{}
+	return c.addTo(&cobra.Command{
+		Use:   "list",
+		Short: "List the tenants",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			list := func(ctx context.Context, client *httpclient.Client) (kvjson.Tenants, error) {
+				tenants, err := client.Tenants(ctx)
+				return kvjson.Tenants{Tenants: tenants}, err
+			}
+			return showTenant(c, cmd, list, printTenants)
+		},
+	}, 0)
+}
+
+func newTenantShow() *cobra.Command {
+	c := &tenantCommand{}
+	return c.addTo(&cobra.Command{
+		Use:   "show NAME",
+		Short: "Print a tenant's users, size and limits",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			get := func(ctx context.Context, client *httpclient.Client) (kvjson.Tenant, error) {
+				return client.Tenant(ctx, args[0])
+			}
+			return showTenant(c, cmd, get, printTenant)
+		},
+	}, 1)
+}
+
+func newTenantSet() *cobra.Command {
+	c := &tenantCommand{}
+	cmd := c.addTo(&cobra.Command{
+		Use:     "set NAME",
+		Short:   "Change a tenant's quota and limits, or add users",
+		Example: "  miruvor tenant set shop --quota 8GiB --weight 2",
+	}, 1)
+	flags := addTenantFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(flags.users) == 0 && !cmd.Flags().Changed("quota") && !flags.share.given() {
+			return term.Usagef("nothing to set: give --quota, --for, --weight or a limit")
+		}
+		set := func(ctx context.Context, client *httpclient.Client) (kvjson.Tenant, error) {
+			t, err := client.Tenant(ctx, args[0])
+			if err != nil {
+				return t, err
+			}
+			return client.SetTenant(ctx, args[0], flags.change(cmd, t.Share))
+		}
+		return showTenant(c, cmd, set, printTenant)
+	}
+	return cmd
+}
+
+func newTenantDelete() *cobra.Command {
+	c, yes := &tenantCommand{}, false
+	cmd := c.addTo(&cobra.Command{
+		Use:   "delete NAME",
+		Short: "Delete a tenant with all its keys",
+		Long: `Delete a tenant with its keys, history and leases, and the user that was created
+with it. Its other users may do nothing until they get another tenant.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !yes && term.CanAsk(cmd) {
+				if err := c.confirmDelete(cmd, args[0]); err != nil {
+					return err
+				}
+			}
+			return c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+				return client.DeleteTenant(ctx, args[0])
+			})
+		},
+	}, 1)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func (c *tenantCommand) confirmDelete(cmd *cobra.Command, name string) error {
+	var t kvjson.Tenant
+	err := c.do(cmd, func(ctx context.Context, client *httpclient.Client) (err error) {
+		t, err = client.Tenant(ctx, name)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	keys := countOfKeys(t.Keys)
+	if t.Revision == 0 { // no replica has answered
+		keys = "all its keys"
+	}
+	return term.Confirm(cmd, fmt.Sprintf("Delete the tenant %s with %s?", t.Name, keys))
+}
