@@ -23,6 +23,9 @@ const (
 	// files. It doubles after each time that the check had to rewrite them all.
 	leftoversPause    = time.Minute
 	leftoversPauseMax = time.Hour
+	// leftoversDelayMax bounds how long further deletions postpone the check. With many tenants,
+	// there is always one that compacts.
+	leftoversDelayMax = 10 * time.Minute
 )
 
 // reclaimer compacts in the background. Its goroutine begins with the first
@@ -119,22 +122,26 @@ func (e *Engine) hasLeftovers() bool {
 
 func (e *Engine) runReclaimer() {
 	r := e.reclaimer
+	var latest <-chan time.Time // nil without deletions since the last check
 	for pause := leftoversPause; ; {
 		select {
 		case <-r.Ctx.Done():
 			return
 		case <-r.wake:
-			pause = leftoversPause
+			if pause = leftoversPause; latest == nil {
+				latest = time.After(leftoversDelayMax)
+			}
 			e.flushDeletions()
-		case <-time.After(pause):
-			if e.hasLeftovers() {
-				pause = min(2*pause, leftoversPauseMax)
-				e.reclaim(engine.Everything)
+			for span, ok := r.next(e); ok; span, ok = r.next(e) {
+				e.reclaim(span)
 			}
 			continue
+		case <-time.After(pause):
+		case <-latest:
 		}
-		for span, ok := r.next(e); ok; span, ok = r.next(e) {
-			e.reclaim(span)
+		if latest = nil; e.hasLeftovers() {
+			pause = min(2*pause, leftoversPauseMax)
+			e.reclaim(engine.Everything)
 		}
 	}
 }

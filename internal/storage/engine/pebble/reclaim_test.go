@@ -108,6 +108,26 @@ func testReclaim(t *testing.T, valueBytes int) {
 	}
 }
 
+// Deleted values that share their files go, even if other deletions never pause.
+func TestLeftoversAreNotPostponedForever(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := mustOpen(t, Options{FS: vfs.NewMem()})
+		defer e.Close()
+		fillRandom(t, e, 3000, longValue)
+		noError(t, e.Flush())
+		empty(t, e, 3000)
+		noError(t, e.compact(engine.Everything, false))
+		before := e.hasLeftovers()
+		for range 2*leftoversDelayMax/leftoversPause + 1 {
+			e.Reclaim(engine.Everything, 1)
+			time.Sleep(leftoversPause / 2)
+		}
+		if !before || e.hasLeftovers() {
+			t.Errorf("garbage before: %v, after: %v", before, e.hasLeftovers())
+		}
+	})
+}
+
 // An engine that is closed in the middle of it does not wait for the rest.
 func TestReclaimEndsWithTheEngine(t *testing.T) {
 	e := mustOpen(t, Options{FS: vfs.NewMem(), MemtableBytes: 1 << 20})
