@@ -131,7 +131,7 @@ test('following and certificates, from an edited answer', async (t) => {
     { port: 'peer', kind: 'intermediate', name: html, expires, due: true },
   ]
   const page = await open(t)
-  await page.route('**/v1/cluster', (route) => route.fulfill({ json }))
+  await page.route('**/v1/cluster*', (route) => route.fulfill({ json }))
   await page.getByLabel('Following').getByText('1 KiB of 4 KiB').waitFor()
   await page.getByLabel('First certificate expires').getByText('in 3 days').waitFor()
   await page.getByRole('row', { name: `${html} intermediate n2` }).waitFor()

@@ -51,6 +51,30 @@ groups:
           summary: "{{ $labels.instance }} will soon be full"
           runbook_url: docs/reference/alerts.md#miruvordiskfillsup
 
+      - alert: MiruvorTenantWithoutLeader
+        expr: max by (job, tenant) (miruvor_tenant_leading) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} has no leader"
+          runbook_url: docs/reference/alerts.md#miruvortenantwithoutleader
+
+      - alert: MiruvorTenantNearQuota
+        expr: max by (job, tenant) (miruvor_tenant_bytes / miruvor_tenant_quota_bytes) > 0.85
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} is near its quota"
+          runbook_url: docs/reference/alerts.md#miruvortenantnearquota
+
+      - alert: MiruvorTenantNoSpace
+        expr: max by (job, tenant) (miruvor_tenant_no_space) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} has reached its quota, and refuses puts"
+          runbook_url: docs/reference/alerts.md#miruvortenantnospace
+
       - alert: MiruvorDamagedData
         expr: miruvor_engine_corruptions_total > 0
         labels: {severity: critical}

@@ -122,3 +122,36 @@ tests:
             exp_annotations:
               summary: "The cluster is behind the one that it follows"
               runbook_url: docs/reference/alerts.md#miruvorfollowerlags
+
+  - name: a tenant fills up, and loses its leader
+    interval: 1m
+    input_series:
+      - {series: 'miruvor_tenant_bytes{job="kv",tenant="a"}', values: "50x20 90x20"}
+      - {series: 'miruvor_tenant_quota_bytes{job="kv",tenant="a"}', values: "100x41"}
+      - {series: 'miruvor_tenant_no_space{job="kv",tenant="a"}', values: "0x20 1x20"}
+      - {series: 'miruvor_tenant_leading{job="kv",tenant="a"}', values: "1x20 0x20"}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: MiruvorTenantWithoutLeader}
+      - eval_time: 40m
+        alertname: MiruvorTenantWithoutLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv, tenant: a}
+            exp_annotations:
+              summary: "Tenant a has no leader"
+              runbook_url: docs/reference/alerts.md#miruvortenantwithoutleader
+      - {eval_time: 20m, alertname: MiruvorTenantNearQuota}
+      - eval_time: 40m
+        alertname: MiruvorTenantNearQuota
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv, tenant: a}
+            exp_annotations:
+              summary: "Tenant a is near its quota"
+              runbook_url: docs/reference/alerts.md#miruvortenantnearquota
+      - {eval_time: 20m, alertname: MiruvorTenantNoSpace}
+      - eval_time: 40m
+        alertname: MiruvorTenantNoSpace
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv, tenant: a}
+            exp_annotations:
+              summary: "Tenant a has reached its quota, and refuses puts"
+              runbook_url: docs/reference/alerts.md#miruvortenantnospace

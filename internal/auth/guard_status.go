@@ -55,7 +55,7 @@ func (g *Guard) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
 
 func (g *Guard) statusWithoutShards(ctx context.Context) (kv.Status, error) {
 	st, err := g.node.Status(ctx)
-	st.Shards = nil
+	st.Shards, st.Tenants = nil, kv.TenantsStatus{}
 	hideKeys(&rights{}, nil, &st)
 	return st, err
 }

@@ -119,7 +119,7 @@ func (a *clusterAdmin) awaitSafety(
 
 // assessPause returns the least time between two assessments. Their cost grows with the shards.
 func assessPause(m *placement.Map) time.Duration {
-	return pollPause + time.Duration(len(m.Shards))*time.Second/placement.ShardsPerPause
+	return pollPause + time.Duration(m.DataShardCount())*time.Second/placement.ShardsPerPause
 }
 
 // AddNode implements kv.NodeAdmin.

@@ -126,7 +126,7 @@ func assignIDs(d *datadir.Dir, c Config, to *lifecycle.Description, isNew bool) 
 		if !c.Cluster.MayFound { // its settings may list other nodes than the founders
 			c.Cluster.Members = []Member{{Name: c.Name}}
 		}
-		d.Desc.Format, d.Desc.Shape = datadir.FormatNodes, c.Cluster.shape()
+		d.Desc.Format, d.Desc.Shape = max(d.Desc.Format, datadir.FormatNodes), c.Cluster.shape()
 	}
 	return d.WriteDescription()
 }

@@ -40,6 +40,9 @@ func (h handler) Hello(hello *wire.Hello) error {
 	case err != nil:
 		return err
 	}
+	if err := checkRelease(state.Map, hello); err != nil {
+		return err
+	}
 	if err := state.CheckRecovered(hello, h.n.engine); err != nil {
 		h.n.fail(err)
 		return fmt.Errorf("%s runs with data from before a recovery, and stops", h.n.cfg.Name)

@@ -62,6 +62,9 @@ func (n *Node) join(ctx context.Context, hello *wire.Hello) (*transport.Joined, 
 	case n.threads.get() == nil:
 		return nil, kv.Because(kv.ErrNotReady, "%s is starting", n.cfg.Name)
 	}
+	if err := checkRelease(n.shards.Map(), hello); err != nil {
+		return nil, err
+	}
 	id, isNew, err := n.addNode(ctx, lifecycle.Newcomer{
 		Name: node.Name, Peer: node.Peer, Joins: true, Unnamed: hello.Unnamed, As: node.ID,
 	})

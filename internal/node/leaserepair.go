@@ -20,6 +20,8 @@ import (
 // It tells the system shard of each lease that a shard knows, and that revokes those which it does
 // not have. Each step can be repeated. A lease that has ended just before its step is revoked once
 // more, and meanwhile its ID is taken.
+//
+// Tenants need no repair: one log has both their leases and their keys.
 type LeaseRepair struct {
 	// Ask sends a request to the cluster, and waits for the reply.
 	Ask func(worker.Request) (worker.Reply, error)

@@ -182,7 +182,7 @@ func (m *membership) ask(addresses []string) {
 func (c *Config) askOptions() transport.Options {
 	return transport.Options{
 		Self: wire.Node{Name: c.Name, Peer: c.AdvertisePeer, Client: c.AdvertiseClient},
-		TLS:  c.Cluster.TLS, Plain: c.Cluster.Plain, Logger: c.Logger,
+		TLS:  c.Cluster.TLS, Plain: c.Cluster.Plain, Logger: c.Logger, Formats: peerFormats,
 	}
 }
 

@@ -45,11 +45,14 @@ func (k *mapKeeper) follow() error {
 		return nil // the node stops (package lifecycle)
 	}
 	k.setPeers(m)
+	if m.System.LastTenant != 0 && !k.allowTenants() {
+		return nil
+	}
 	// node.json comes last: a node that has it needs the map to start.
 	if err := lifecycle.KeepMap(k.engine, m); err != nil {
 		return err
 	}
-	if err := k.dir.FollowMap(k.self.ID, m.System.LastTenant != 0); err != nil {
+	if err := k.dir.FollowMap(k.self.ID); err != nil {
 		return err
 	}
 	return k.keepName(self)

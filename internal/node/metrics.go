@@ -68,12 +68,13 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			continue // its disk hangs
 		}
 		out.worker(i, &load, t.inbox.len())
+		out.tenants(c.n.shards.Map(), load.Tenants)
 		for i := range load.Shards {
 			listed[load.Shards[i].ID] = true
 		}
 	}
 	all := len(c.n.shards.Map().Shards) <= worker.ShardsListedMax
-	isListed := func(shard kv.ShardID) bool { return all || listed[shard] }
+	isListed := func(shard kv.ShardID) bool { return all && !shard.IsTenant() || listed[shard] }
 	if h := c.n.hub.Load(); h != nil {
 		load, ok := h.load()
 		if !ok {
@@ -82,6 +83,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		out.watches(&load)
 	}
 	out.sizes(&c.n.mapKeeper.sizes, isListed)
+	out.put(tenantCount, float64(len(c.n.shards.Map().Tenants)))
 	out.safety(ctx, c.n)
 	out.space(c.n.space)
 	out.alarms(c.n.alarms())

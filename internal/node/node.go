@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/backup/archive"
-	"github.com/miruvor/miruvor/internal/core/member"
 	"github.com/miruvor/miruvor/internal/core/placement"
-	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/net/transport"
 	"github.com/miruvor/miruvor/internal/node/datadir"
 )
@@ -167,7 +165,7 @@ func (n *Node) open(ctx context.Context, isNew bool) error {
 		Listener: n.cfg.Listener,
 		Plain:    n.cfg.Cluster.Plain,
 		Limits:   transport.Limits{InboundMax: inboundMax(n.cfg.FilesMax, len(n.nodes()))},
-		Formats:  wire.Formats{Min: member.Format, Max: member.Format},
+		Formats:  peerFormats,
 		Handler:  handler{n},
 		Started:  func(t *transport.Transport) { n.transport = t },
 		Answers: transport.Answers{

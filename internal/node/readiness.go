@@ -57,7 +57,7 @@ func (m *membership) waitingFor() string {
 	return lifecycle.WaitingFor(names, "")
 }
 
-// newShardGrace is how long a shard that was just split off may lack a leader, or a
+// newShardGrace is how long the new shard of a split or a tenant may lack a leader, or a
 // replica here, before a node that was ready counts as not ready.
 const newShardGrace = 5 * time.Second
 
@@ -73,9 +73,9 @@ func (y *newShards) mapChanged(m *placement.Map) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	first, since := y.since == nil, map[kv.ShardID]time.Time{}
-	for _, s := range m.Shards {
+	for s := range m.DataShards {
 		at, known := y.since[s.ID]
-		if !known && !first && s.Parent != kv.SystemShard {
+		if !known && !first && (s.Parent != kv.SystemShard || s.Tenant != nil) {
 			at = time.Now()
 		}
 		since[s.ID] = at
@@ -129,7 +129,7 @@ func (n *Node) waitingForFormerShards() string {
 	case lacking != nil:
 		return "other nodes to complete the copies of " + lifecycle.ListShards(*lacking) +
 			", which its former data directory may have had"
-	case len(n.shardsOf(n.self.ID)) <= len(n.shards.Map().Shards): // some are elsewhere
+	case len(n.shardsOf(n.self.ID)) <= n.shards.Map().DataShardCount(): // some are elsewhere
 		return "the leaders of the shards on other nodes to answer"
 	}
 	return ""
@@ -152,7 +152,7 @@ func (n *Node) awaitFormerShards() {
 			n.former.unchecked.Store(false)
 			return
 		}
-		cost := time.Duration(1 + len(n.shards.Map().Shards)/placement.ShardsPerPause)
+		cost := time.Duration(1 + n.shards.Map().DataShardCount()/placement.ShardsPerPause)
 		if !sleep(n.stopping, formerShardsPause*cost) {
 			return
 		}

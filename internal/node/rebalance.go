@@ -114,6 +114,9 @@ func (p *rebalancer) logStep(step *placement.Step, err error) {
 		return
 	}
 	p.problem = ""
+	if len(step.Adopts) > 0 {
+		p.log.Warn("takes over tenants that a recovery has missed", "shards", step.Adopts)
+	}
 	if step.Widens {
 		p.log.Info("places every shard on the voting members that run")
 	}

@@ -163,6 +163,5 @@ func (k *mapKeeper) keepName(stored *placement.Node) error {
 		return err
 	}
 	k.log.Info("the node is renamed", "from", k.dir.Desc.Name, "to", stored.Name)
-	k.dir.Desc.Name = stored.Name
-	return k.dir.WriteDescription()
+	return k.dir.Rename(stored.Name)
 }

@@ -18,12 +18,14 @@ import (
 
 // Status implements kv.Store.
 func (n *Node) Status(ctx context.Context) (kv.Status, error) {
+	m := n.shards.Map()
 	st := kv.Status{
 		Cluster: n.dir.Desc.Cluster, Node: n.self.ID, Name: n.cfg.Name,
 		Version: n.cfg.Version, Storage: n.space.storage(), Alarms: slices.Clone(n.alarms()),
 		Backups: n.backups.Status(), PlacementSettings: n.placementSettings(),
-		MapVersion: n.shards.Map().Version(), Founding: n.membership.state().Founding.ID(),
+		MapVersion: m.Version(), Founding: n.membership.state().Founding.ID(),
 		Stopping: n.wantsToStop.Load(), Certificates: n.certificates(),
+		Tenants: m.TenantsStatus(n.isRunning),
 	}
 	st.Storage.Slow, st.Revision = n.slowDisk.isSlow(), n.answered.Get()
 	st.Storage.NoRoomFor = n.snapshots.room.lacking()

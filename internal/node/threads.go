@@ -151,7 +151,7 @@ func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config 
 	return worker.Config{
 		Slot: worker.Slot{Index: index, Count: count}, Node: n.self.ID,
 		Incarnation: id.ReplicaIncarnation(), Engine: n.engine, Commit: n.measured.commit,
-		Log: n.raftlog, Map: n.shards.Map(),
+		Log: n.raftlog, Map: n.shards.Map(), BeforeTenants: n.allowTenants,
 		Timing: timing, Bounds: bounds, ReadMode: n.cfg.ReadMode,
 		AutoCompaction: n.cfg.AutoCompaction,
 		Restarted:      n.membership.restarted, Logger: n.log,

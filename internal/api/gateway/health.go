@@ -92,7 +92,7 @@ func (c *checker) read(ctx context.Context, serializable bool) error {
 			return err
 		}
 		at := slices.IndexFunc(status.Shards, func(s kv.ShardStatus) bool {
-			return s.ID != kv.SystemShard && !s.Joining
+			return !s.ID.IsSystem() && !s.Joining
 		})
 		switch {
 		case status.Follow != nil && status.Follow.State == kv.Copying:

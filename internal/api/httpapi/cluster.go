@@ -16,11 +16,19 @@ type clusterAPI struct {
 	refreshMap func(context.Context) error
 }
 
+// briefTenantsMax bounds the tenants in a brief view.
+const briefTenantsMax = 20
+
 // cluster handles GET /v1/cluster: the cluster as all its nodes see it.
 func (a *clusterAPI) cluster(w http.ResponseWriter, r *http.Request) error {
-	view, err := a.view(r)
+	q := parseQuery(r, "brief")
+	brief := q.flag("brief")
+	view, err := a.view(r, q)
 	if err != nil {
 		return err
+	}
+	if brief {
+		view.KeepTenantsInTrouble(briefTenantsMax)
 	}
 	a.recordRevision(w, r, view.Revision)
 	return answerJSON(w, r, view)
@@ -28,7 +36,7 @@ func (a *clusterAPI) cluster(w http.ResponseWriter, r *http.Request) error {
 
 // listShards handles GET /v1/shards: the shards of the whole cluster.
 func (a *clusterAPI) listShards(w http.ResponseWriter, r *http.Request) error {
-	view, err := a.view(r)
+	view, err := a.view(r, parseQuery(r))
 	if err != nil {
 		return err
 	}
@@ -37,8 +45,8 @@ func (a *clusterAPI) listShards(w http.ResponseWriter, r *http.Request) error {
 }
 
 // view returns the combined status of all nodes.
-func (a *clusterAPI) view(r *http.Request) (overview.View, error) {
-	if q := parseQuery(r); q.err != nil {
+func (a *clusterAPI) view(r *http.Request, q *query) (overview.View, error) {
+	if q.err != nil {
 		return overview.View{}, q.err
 	}
 	statuses, err := a.maintainer.Statuses(r.Context())

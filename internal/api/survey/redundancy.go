@@ -96,11 +96,20 @@ func (c *Redundancy) WhyNeeded(owner repair.Owner) []error {
 	if !c.IsWhole() {
 		bad("not all shards are known to the nodes that answer: start more nodes")
 	}
+	const tenantsNamedMax = 3
+	tenants := 0
 	for i := range c.Shards {
 		s := &c.Shards[i]
 		if why := c.lacks(s, c.Nodes[at].ID, c.floors[s.ID]); why != "" {
-			bad("shard %d %s", uint32(s.ID), why)
+			if !s.ID.IsTenant() {
+				bad("shard %d %s", uint32(s.ID), why)
+			} else if tenants++; tenants <= tenantsNamedMax {
+				bad("tenant %s %s", s.Tenant, why)
+			}
 		}
+	}
+	if tenants > tenantsNamedMax {
+		bad("%d tenants in all need it", tenants)
 	}
 	return problems
 }
@@ -162,11 +171,7 @@ func (c *Redundancy) ownStatus(shard kv.ShardID, node kv.NodeID) *kv.ShardStatus
 		if v.Err != nil || v.Status.Node != node {
 			continue
 		}
-		for j := range v.Status.Shards {
-			if v.Status.Shards[j].ID == shard {
-				return &v.Status.Shards[j]
-			}
-		}
+		return v.Shard(shard)
 	}
 	return nil
 }

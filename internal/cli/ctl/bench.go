@@ -112,7 +112,7 @@ func readsAllShards(ctx context.Context, client *httpclient.Client) error {
 		return err
 	}
 	for _, shard := range status.Shards {
-		if shard.ID == kv.SystemShard {
+		if shard.ID.IsSystem() {
 			continue
 		}
 		key := shard.Start

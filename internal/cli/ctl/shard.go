@@ -32,6 +32,7 @@ More of them can use more processors and machines.`,
 const borderRunesMax = 256
 
 func newShardList() *cobra.Command {
+	var all bool
 	c, bounds := &userCommand{}, &term.BoundsFormat{RunesMax: borderRunesMax}
 	cmd := c.addTo(&cobra.Command{
 		Use:   "list",
@@ -41,11 +42,18 @@ in its data files: compressed, with history, and without the latest writes, whic
 are in memory and in the log. miruvor du counts those too.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(c, cmd, listShards, func(j overview.Shards) []string {
-				return shardLines(*bounds, j)
+				tenants := len((&overview.View{Shards: j.Shards}).TenantShards())
+				if all || tenants <= shardsListedMax {
+					return shardLines(*bounds, j)
+				}
+				j.Shards = j.Shards[:len(j.Shards)-tenants]
+				return append(shardLines(*bounds, j),
+					fmt.Sprintf("and the shards of %d tenants; --all lists them", tenants))
 			})
 		},
 	}, 0)
 	bounds.AddTo(cmd)
+	cmd.Flags().BoolVar(&all, "all", false, "list the shards of tenants even if they are many")
 	return cmd
 }
 

@@ -104,7 +104,7 @@ func (s *statusCommand) askBetweenElections(ctx context.Context) []overview.Answ
 }
 
 // isElecting reports whether a node knows no leader of one of its shards, or none knows the new
-// shard of a split yet, although all nodes answer, have their data, and reach each other.
+// shard of a split or a tenant yet, although all nodes answer, have their data, and are connected.
 func isElecting(views []overview.Answer) (electing bool) {
 	for _, v := range views {
 		isCut := func(n kv.NodeStatus) bool { return !n.Connected }
@@ -115,8 +115,9 @@ func isElecting(views []overview.Answer) (electing bool) {
 			return s.Leader == 0
 		})
 	}
-	shards := merge(views).Shards
-	return electing || len(shards) > 0 && len(overview.Gaps(shards)) > 0
+	t := merge(views)
+	return electing || t.TenantsMissing() > 0 ||
+		len(t.Shards) > 0 && len(overview.Gaps(t.Shards)) > 0
 }
 
 func orDash(text string) string {

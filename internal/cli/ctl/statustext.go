@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -38,6 +39,9 @@ func (t *topology) print(out io.Writer, all bool) error {
 	}
 	fmt.Fprintf(out, "\ncluster %v, revision %d, version %s\nsurvives %s\n%s",
 		t.Cluster, int64(t.Revision), t.versions(), nodeFailures(t.Survives), t.FollowText())
+	if t.Tenants > 0 {
+		fmt.Fprintln(out, "tenants", notation.Grouped(uint64(t.Tenants)))
+	}
 	t.printDates(out)
 	fmt.Fprintln(out)
 	if err := t.printNodes(out); err != nil {
@@ -130,7 +134,7 @@ func (t *topology) printShards(out io.Writer, all bool) error {
 	wanted := t.CopiesWanted()
 	all = all || len(t.Shards) <= shardsListedMax
 	for i := range t.Shards {
-		if s := &t.Shards[i]; all || !t.isWell(s, wanted) && len(listed) < shardsListedMax {
+		if s := &t.Shards[i]; all || !t.IsWell(s, wanted) && len(listed) < shardsListedMax {
 			listed = append(listed, s)
 		}
 	}
@@ -138,7 +142,7 @@ func (t *topology) printShards(out io.Writer, all bool) error {
 	if !all {
 		well := 0
 		for i := range t.Shards {
-			if t.isWell(&t.Shards[i], wanted) {
+			if t.IsWell(&t.Shards[i], wanted) {
 				well++
 			}
 		}
@@ -151,13 +155,14 @@ func (t *topology) printShards(out io.Writer, all bool) error {
 	return printShardTable(out, listed, term.ShortBounds, false)
 }
 
-// printShardTable sorts shards by their keys, and prints them.
+// printShardTable sorts shards by their tenants and keys, and prints them.
 func printShardTable(
 	out io.Writer, listed []*overview.Shard, bounds term.BoundsFormat, withSizes bool,
 ) error {
 	// By ID, the system shard is before the first of keys already.
 	slices.SortStableFunc(listed, func(a, b *overview.Shard) int {
-		return bytes.Compare(a.Keys().Start, b.Keys().Start)
+		return cmp.Or(cmp.Compare(a.ID.Tenant(), b.ID.Tenant()),
+			bytes.Compare(a.Keys().Start, b.Keys().Start))
 	})
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	row := func(cells, size string) {
@@ -181,16 +186,8 @@ func printShardTable(
 // showsLag reports whether the table has the lag of a replica beside its node.
 func showsLag(r overview.Replica) bool { return r.Lag > 0 && !r.Silent && !r.Learner }
 
-// isWell reports whether the shard has a leader, and all its replicas.
-func (t *topology) isWell(s *overview.Shard, wanted int) bool {
-	lacks := func(r overview.Replica) bool {
-		return r.Learner || r.Silent || r.Lag >= overview.BehindMin
-	}
-	return s.Leader != 0 && !slices.ContainsFunc(s.Replicas, lacks) && !t.HasFewerCopies(s, wanted)
-}
-
 func shardCells(s *overview.Shard, bounds term.BoundsFormat) string {
-	from, to := bounds.OfShard(s.ID, s.Keys())
+	from, to := bounds.OfShard(s.ID, s.Tenant, s.Keys())
 	return fmt.Sprintf("%d\t%s\t%s\t%s\t%s", s.ID, from, to, orDash(s.LeaderName), copies(s))
 }
 
@@ -219,6 +216,8 @@ func copies(s *overview.Shard) string {
 	}
 	text := strings.Join(words, ", ")
 	switch {
+	case s.NoSpace:
+		return text + "; its quota is reached"
 	case s.MergeCalledOff:
 		return text + "; its merge is being called off"
 	case s.Takes != 0:

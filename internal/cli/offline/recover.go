@@ -135,7 +135,7 @@ func (r *recoverCommand) printContents(out io.Writer, found *repair.Contents) er
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tFROM\tTO\tTERM\tINDEX\tREVISION")
 	for _, s := range found.Shards {
-		from, to := term.ShortBounds.OfShard(s.ID, s.Range)
+		from, to := term.ShortBounds.OfShard(s.ID, s.Tenant, s.Range)
 		fmt.Fprintf(table, "%d\t%s\t%s\t%d\t%d\t%d\n", uint32(s.ID), from, to, s.Term, s.Index,
 			int64(s.Revision))
 	}
@@ -153,7 +153,12 @@ func (r *recoverCommand) printContents(out io.Writer, found *repair.Contents) er
 		}
 	}
 	for _, s := range found.Missing {
-		from, to := term.ShortBounds.OfShard(s.ID, s.Range)
+		if s.Tenant != nil {
+			lines = append(lines, fmt.Sprintf("tenant %s, as there is no copy of it here: it "+
+				"begins anew, empty", s.Tenant.Name))
+			continue
+		}
+		from, to := term.ShortBounds.Of(s.Range)
 		lines = append(lines, fmt.Sprintf("shard %d, from %s to %s, as there is no copy of it "+
 			"here: it begins anew, empty", uint32(s.ID), from, to))
 	}

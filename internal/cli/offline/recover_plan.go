@@ -144,8 +144,8 @@ func printPlan(out io.Writer, plan *recovery.Plan) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tFROM\tTO\tKEPT ON\tDATA")
 	worst := recovery.Complete
-	for _, s := range plan.Shards {
-		from, to := term.ShortBounds.OfShard(s.Shard, s.Range())
+	for _, s := range plan.All() {
+		from, to := term.ShortBounds.OfShard(s.Shard, plan.Map.TenantName(s.Shard), s.Range())
 		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", uint32(s.Shard), from, to,
 			namesInPlan(plan, s.VotingNodes()), stateTexts[s.State])
 		worst = max(worst, s.State)

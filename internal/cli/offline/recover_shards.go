@@ -128,7 +128,7 @@ func (r *recoverCommand) printOrphans(out io.Writer, orphans []repair.Orphan) er
 	fmt.Fprintln(table, "SHARD\tFROM\tTO\tTERM\tINDEX\tTHIS COPY")
 	for i := range orphans {
 		s := &orphans[i]
-		from, to := term.ShortBounds.OfShard(s.ID, s.Range)
+		from, to := term.ShortBounds.OfShard(s.ID, s.Tenant, s.Range)
 		fmt.Fprintf(table, "%d\t%s\t%s\t%d\t%d\t%s\n", uint32(s.ID), from, to, s.Term, s.Index,
 			r.fateOf(s))
 	}

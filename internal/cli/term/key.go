@@ -1,6 +1,7 @@
 package term
 
 import (
+	"cmp"
 	"encoding/hex"
 
 	"github.com/spf13/cobra"
@@ -79,8 +80,11 @@ type BoundsFormat struct {
 // ShortBounds is for tables with many columns.
 var ShortBounds = BoundsFormat{RunesMax: 16}
 
-// OfShard returns the first key and the end of a shard.
-func (f BoundsFormat) OfShard(id kv.ShardID, r kv.Range) (from, to string) {
+// OfShard returns the first key and the end of a shard, or else what it is for.
+func (f BoundsFormat) OfShard(id kv.ShardID, tenant string, r kv.Range) (from, to string) {
+	if id.IsTenant() {
+		return "(tenant)", cmp.Or(tenant, "-")
+	}
 	if id == kv.SystemShard {
 		return "(system)", "-"
 	}

@@ -188,15 +188,38 @@ func (d *Dir) replaceFile(name string, data []byte) error {
 }
 
 // FollowMap records durably that the shard map lists the cluster's members.
-func (d *Dir) FollowMap(self kv.NodeID, hasTenants bool) error {
-	format := FormatNodes
-	if hasTenants {
-		format = FormatTenants
-	}
-	if d.Desc.Node != 0 && d.Desc.Format >= format {
+func (d *Dir) FollowMap(self kv.NodeID) error {
+	d.describing.Lock()
+	defer d.describing.Unlock()
+	if d.Desc.Node != 0 {
 		return nil
 	}
-	d.Desc.Format, d.Desc.Node = max(format, d.Desc.Format), self
+	d.Desc.Format, d.Desc.Node = max(FormatNodes, d.Desc.Format), self
+	return d.WriteDescription()
+}
+
+// AllowTenants durably raises the format, so that earlier versions refuse the directory. Call it
+// before anything of a tenant is stored.
+func (d *Dir) AllowTenants() error {
+	d.describing.Lock()
+	defer d.describing.Unlock()
+	before := d.Desc.Format
+	if before >= FormatTenants {
+		return nil
+	}
+	d.Desc.Format = FormatTenants
+	err := d.WriteDescription()
+	if err != nil {
+		d.Desc.Format = before
+	}
+	return err
+}
+
+// Rename records the node's new name durably.
+func (d *Dir) Rename(name string) error {
+	d.describing.Lock()
+	defer d.describing.Unlock()
+	d.Desc.Name = name
 	return d.WriteDescription()
 }
 

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -33,6 +34,8 @@ type Dir struct {
 	FS   vfs.FS
 	lock io.Closer
 	Desc Description
+	// describing serializes the changes of Desc while the node runs.
+	describing sync.Mutex
 	// volatile is true if FS is in memory.
 	volatile bool
 }

@@ -28,6 +28,8 @@ type View struct {
 	Revision kv.Revision  `json:"revision"`
 	Nodes    []Node       `json:"nodes"`
 	Shards   []Shard      `json:"shards"`
+	// Tenants is their number. Shards lacks those that are on none of the nodes that answer.
+	Tenants int `json:"tenants,omitempty"`
 	// Replicas is the replication factor: the lowest setting among the nodes, or 0 if
 	// none reports it.
 	Replicas int `json:"replicas,omitempty"`
@@ -169,7 +171,7 @@ func Merge(answers []Answer) View {
 	}
 	slices.SortFunc(t.Alarms, kv.Alarm.Compare)
 	t.Alarms = slices.Compact(t.Alarms)
-	t.Shards = t.mergeShards(answers, names)
+	t.Shards, t.Tenants = t.mergeShards(answers, names), newestTenants(answers).Count
 	for at := range t.Shards {
 		shard := &t.Shards[at]
 		for i := range t.Nodes {
@@ -430,7 +432,7 @@ func replicasOf(
 		return list
 	}
 	for _, v := range answers {
-		if node, own := v.Status.Node, v.shard(s.ID); own != nil {
+		if node, own := v.Status.Node, v.Shard(s.ID); own != nil {
 			list = append(list, Replica{node, names[node], false, lagOf(own, commit), false})
 		}
 	}
@@ -450,7 +452,7 @@ func ownLag(answers []Answer, node kv.NodeID, shard kv.ShardID, commit uint64) u
 	if v == nil {
 		return 0
 	}
-	if own := v.shard(shard); own != nil {
+	if own := v.Shard(shard); own != nil {
 		return lagOf(own, commit)
 	}
 	return commit
@@ -468,8 +470,8 @@ func answerOf(answers []Answer, node kv.NodeID) *Answer {
 	return nil
 }
 
-// shard returns the status of the node's replica of a shard, nil if it has none.
-func (v *Answer) shard(id kv.ShardID) *kv.ShardStatus {
+// Shard returns the status of the node's replica of a shard, nil if it has none.
+func (v *Answer) Shard(id kv.ShardID) *kv.ShardStatus {
 	own := v.Status.Shards
 	i, ok := slices.BinarySearchFunc(own, id, func(s kv.ShardStatus, id kv.ShardID) int {
 		return cmp.Compare(s.ID, id) // a node lists them in order
@@ -480,9 +482,11 @@ func (v *Answer) shard(id kv.ShardID) *kv.ShardStatus {
 	return &own[i]
 }
 
-// IsWhole reports whether the shards are complete: the system shard, and shards that
-// together have every key.
-func (t *View) IsWhole() bool { return t.hasAllKeys() && t.systemShard() != nil }
+// IsWhole reports whether the shards are complete: the system shard, shards that together have
+// every key, and all tenants.
+func (t *View) IsWhole() bool {
+	return t.hasAllKeys() && t.systemShard() != nil && t.TenantsMissing() == 0
+}
 
 // HasPlaces reports whether every shard's leader has reported its replicas.
 func (t *View) HasPlaces() bool {

@@ -13,7 +13,7 @@ func (t *View) withoutFormerLeader(answers []Answer, s kv.ShardStatus) kv.ShardS
 		return s
 	}
 	if v := answerOf(answers, s.Leader); v != nil {
-		if own := v.shard(s.ID); own != nil && own.Term >= s.Term && own.Leader != s.Leader {
+		if own := v.Shard(s.ID); own != nil && own.Term >= s.Term && own.Leader != s.Leader {
 			s.Leader = 0
 		}
 	} else if n := t.Node(s.Leader); n != nil && n.Condition == StateDown {
@@ -32,7 +32,7 @@ func (s *Shard) lacksMajority(answers []Answer) bool {
 	for _, r := range s.Replicas {
 		silent = silent || r.Silent
 		if v := answerOf(answers, r.Node); v != nil {
-			if own := v.shard(s.ID); own != nil && !own.Joining {
+			if own := v.Shard(s.ID); own != nil && !own.Joining {
 				complete++
 			}
 		}
@@ -88,11 +88,11 @@ func (t *View) needsRecovery(s *Shard) bool {
 }
 
 // haveNoMajority formats the message that shards lack a quorum.
-func haveNoMajority(shards []kv.ShardID) string {
+func (t *View) haveNoMajority(shards []kv.ShardID) string {
 	if len(shards) == 1 {
-		return nameShards(shards) + " has no majority"
+		return t.nameShards(shards) + " has no majority"
 	}
-	return nameShards(shards) + " have no majority"
+	return t.nameShards(shards) + " have no majority"
 }
 
 // MajorityAbsent names those of the shards that have too many voters on nodes that do not answer,
@@ -118,20 +118,20 @@ func (t *View) MajorityAbsent(shards ...Shard) string {
 	if len(ids) == 0 {
 		return ""
 	}
-	return t.Absent(0, lacking...) + ", so " + haveNoMajority(ids)
+	return t.Absent(0, lacking...) + ", so " + t.haveNoMajority(ids)
 }
 
 // MayBeOld says why the list of shards may be out of date, "" if there is no reason.
 func MayBeOld(shards []Shard) string {
 	var ids []kv.ShardID
 	for i := range shards {
-		if s := &shards[i]; s.NoMajority && s.ID != kv.SystemShard {
+		if s := &shards[i]; s.NoMajority && !s.ID.IsSystem() {
 			ids = append(ids, s.ID)
 		}
 	}
 	if len(ids) == 0 {
 		return ""
 	}
-	return "this shard map may be old, and lack shards: the copies of " + nameShards(ids) +
-		" that answer may have missed splits, merges and moves"
+	return "this shard map may be old, and lack shards: the copies of " +
+		kv.NameShards(ids, shardsNamedMax) + " that answer may have missed splits, merges and moves"
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// Keys returns the range of the shard. It means nothing for the system shard.
+// Keys returns the range of the shard. It means nothing for the system shard and tenants.
 func (s *Shard) Keys() kv.Range {
 	return kv.Range{Start: s.ShardStatus.Start, End: s.ShardStatus.End}
 }
@@ -16,7 +16,7 @@ func (s *Shard) Keys() kv.Range {
 // Locate returns the shard that has a key, nil if no node reported it.
 func (t *View) Locate(key []byte) *Shard {
 	i := slices.IndexFunc(t.Shards, func(s Shard) bool {
-		return s.ID != kv.SystemShard && s.Keys().Contains(key)
+		return !s.ID.IsSystem() && s.Keys().Contains(key)
 	})
 	if i < 0 {
 		return nil
@@ -28,7 +28,7 @@ func (t *View) Locate(key []byte) *Shard {
 func (t *View) Around(key []byte) []Shard {
 	return slices.DeleteFunc(slices.Clone(t.Shards), func(s Shard) bool {
 		keys := s.Keys()
-		return s.ID == kv.SystemShard || !keys.Contains(key) && !bytes.Equal(keys.End, key)
+		return s.ID.IsSystem() || !keys.Contains(key) && !bytes.Equal(keys.End, key)
 	})
 }
 
@@ -36,7 +36,7 @@ func (t *View) Around(key []byte) []Shard {
 func Gaps(shards []Shard) []kv.Range {
 	var ranges []kv.Range
 	for i := range shards {
-		if shards[i].ID != kv.SystemShard {
+		if !shards[i].ID.IsSystem() {
 			ranges = append(ranges, shards[i].Keys())
 		}
 	}
@@ -53,7 +53,7 @@ func withoutOverlaps(shards []kv.ShardStatus) []kv.ShardStatus {
 	})
 	var system, kept []kv.ShardStatus
 	for _, s := range shards {
-		if s.ID == kv.SystemShard {
+		if s.ID.IsSystem() {
 			system = append(system, s)
 			continue
 		}

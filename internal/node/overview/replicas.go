@@ -36,7 +36,7 @@ func (t *View) CopiesToCome() string {
 	if len(short) == 0 {
 		return ""
 	}
-	return "copies of " + nameShards(short) + " are still to be made"
+	return "copies of " + t.nameShards(short) + " are still to be made"
 }
 
 // CopiesWanted returns the replication factor, capped at the number of nodes, so that a
@@ -50,6 +50,13 @@ func (t *View) CopiesWanted() int {
 func (t *View) HasFewerCopies(s *Shard, wanted int) bool {
 	voters, _ := s.voters()
 	return t.HasLeadersList(s) && voters < wanted
+}
+
+// IsWell reports whether a shard has a leader and all its replicas, and takes puts.
+func (t *View) IsWell(s *Shard, wanted int) bool {
+	lacks := func(r Replica) bool { return r.Learner || r.Silent || r.Lag >= BehindMin }
+	return s.Leader != 0 && !s.NoSpace && !slices.ContainsFunc(s.Replicas, lacks) &&
+		!t.HasFewerCopies(s, wanted)
 }
 
 // diagnoseUnderReplication reports under-replicated shards.
@@ -71,7 +78,7 @@ func (t *View) diagnoseUnderReplication() {
 	if fewest <= 2 {
 		risk = ", and none of them may fail"
 	}
-	t.report("too few copies of %s: %d instead of %d%s", nameShards(short), fewest, wanted, risk)
+	t.report("too few copies of %s: %d instead of %d%s", t.nameShards(short), fewest, wanted, risk)
 	if usable < wanted {
 		t.advise(fmt.Sprintf("No other node can take the copies of %s. Add one, or run "+
 			"miruvor node drain %s --undo.", strings.Join(drained, ", "), drained[0]))

@@ -33,6 +33,7 @@ func (t *View) diagnose(answers []Answer) {
 	t.Troubles, t.Advice = []string{}, []string{}
 	t.diagnoseSystemShard()
 	t.Serves = t.diagnoseShards()
+	t.diagnoseTenants(answers)
 	if text := MayBeOld(t.Shards); text != "" {
 		t.report("%s", text)
 	}
@@ -105,11 +106,11 @@ func (t *View) diagnoseShards() (serves bool) {
 	}
 	if len(outvoted) > 0 {
 		t.report("%s can't be read or written: a majority of the copies does not answer",
-			nameShards(outvoted))
+			t.nameShards(outvoted))
 		t.adviseOnMajority()
 	}
 	if len(leaderless) > 0 {
-		t.report("%s can't be read or written: there is no leader", nameShards(leaderless))
+		t.report("%s can't be read or written: there is no leader", t.nameShards(leaderless))
 		t.adviseOnMajority()
 	}
 	serves = len(leaderless)+len(outvoted) == 0
@@ -120,7 +121,7 @@ func (t *View) diagnoseShards() (serves bool) {
 		// A node does not report its shards until it has read the users from the system shard.
 		t.report("no node that answers has reached a leader of the system shard, " +
 			"so nothing is known of the shards")
-	case !t.hasAllKeys() || !t.IsWhole() && !anyReady:
+	case !t.hasAllKeys() || t.systemShard() == nil && !anyReady:
 		t.report("some shards are on none of the nodes that answer, so nothing is known of them")
 	default:
 		return serves
@@ -279,7 +280,7 @@ func (t *View) diagnoseDown(n *Node, reason string) {
 		t.advise("Start it with its data directory. If that is lost, go on with the other " +
 			"node: see miruvor recover --help.")
 	case len(needy) > 0:
-		t.report("%s is down%s; without it %s", n.Name, reason, haveNoMajority(needy))
+		t.report("%s is down%s; without it %s", n.Name, reason, t.haveNoMajority(needy))
 		t.advise("Start it with its data directory: without a majority, no copy can be replaced.")
 	case n.Lost && replaces:
 		t.report("%s is down for so long that other nodes take over its copies: %s", n.Name,
@@ -348,7 +349,7 @@ func (t *View) diagnoseFaultTolerance() {
 		}
 	}
 	if len(atRisk) > 0 {
-		t.report("if one more node fails, %s can't be read or written", nameShards(atRisk))
+		t.report("if one more node fails, %s can't be read or written", t.nameShards(atRisk))
 		t.advise("Stop no node before all copies answer.")
 	}
 }
@@ -376,7 +377,7 @@ func (t *View) diagnoseDisks() {
 		case s == nil:
 		case len(shardsWithoutSpace) > 0:
 			t.report("the disk of %s has no room for a copy of %s: %s free, of which it keeps %s",
-				n.Name, nameShards(shardsWithoutSpace), notation.Size(s.FreeBytes),
+				n.Name, t.nameShards(shardsWithoutSpace), notation.Size(s.FreeBytes),
 				notation.Size(s.ReserveBytes))
 			t.advise("Enlarge the disk, or run miruvor node drain. A new copy is stored beside " +
 				"an old one first: if only one fits, undo the drain once the old one is gone.")
@@ -425,5 +426,3 @@ func (t *View) diagnoseFutureBackup() {
 
 // shardsNamedMax is the maximum number of shards that a sentence names.
 const shardsNamedMax = 6
-
-func nameShards(shards []kv.ShardID) string { return kv.NameShards(shards, shardsNamedMax) }

@@ -20,7 +20,10 @@ func (t *View) assess(answers []Answer) *placement.Safety {
 		m.Nodes = append(m.Nodes, placement.Node{ID: n.ID, Name: n.Name})
 	}
 	for _, s := range t.Shards {
-		if s.ID != kv.SystemShard {
+		if s.ID.IsTenant() {
+			tenant := &placement.Tenant{Name: s.Tenant}
+			m.Tenants = append(m.Tenants, placement.Shard{ID: s.ID, Nodes: s.Nodes, Tenant: tenant})
+		} else if s.ID != kv.SystemShard {
 			m.Shards = append(m.Shards, placement.Shard{ID: s.ID, Range: s.Keys(), Nodes: s.Nodes})
 		}
 		if s.Takes != 0 {
@@ -63,10 +66,11 @@ func (t *View) withoutMajority(node kv.NodeID) (text string) {
 		}
 	}
 	if len(waiting) > 0 && t.countNodes(StateDown) > 0 { // or else some are just slow
-		text += "; " + haveNoMajority(waiting) + " until nodes that are down are started"
+		text += "; " + t.haveNoMajority(waiting) + " until nodes that are down are started"
 	}
 	if len(lost) > 0 {
-		text += "; " + haveNoMajority(lost) + " without the lost nodes: see miruvor recover --help"
+		text += "; " + t.haveNoMajority(lost) +
+			" without the lost nodes: see miruvor recover --help"
 	}
 	return text
 }
@@ -92,7 +96,7 @@ func (t *View) CopiesOn(leaving kv.NodeID) string {
 	if len(held) == 0 {
 		return ""
 	}
-	text := "it still has " + nameShards(ids)
+	text := "it still has " + t.nameShards(ids)
 	if len(targets) > 0 {
 		slices.Sort(targets)
 		text += "; copies are being made on " + strings.Join(targets, ", ")

@@ -52,7 +52,7 @@ func (t *View) diagnoseZones() {
 	}
 	for _, zone := range slices.Sorted(maps.Keys(atRisk)) {
 		t.report("if the zone %s fails, %s can't be read or written: most copies are there",
-			zone, nameShards(atRisk[zone]))
+			zone, t.nameShards(atRisk[zone]))
 		t.advise(advice)
 	}
 }

@@ -21,6 +21,8 @@ import (
 type checkedShard struct {
 	id   kv.ShardID
 	desc placement.Descriptor
+	// tenant is its name in the map, if any.
+	tenant string
 	// described is true if desc could be read, readable if applied could.
 	described, readable bool
 	applied             keyspace.Applied
@@ -33,6 +35,10 @@ type checkedShard struct {
 	taken, uncopied bool
 	// leaseStates are the leases that keys may be attached to.
 	leaseStates map[kv.LeaseID]bool
+	// granted has the leases of which it has the record.
+	granted map[kv.LeaseID]bool
+	// hasMode means that it has followed another cluster, or was fenced.
+	hasMode bool
 	// copying means that it has only the beginning of another cluster's snapshot.
 	copying bool
 }
@@ -42,11 +48,17 @@ func (s *checkedShard) isEmpty() bool {
 	return s.described && s.readable && s.desc.Range().Empty() && s.applied.Index == 0
 }
 
-func (s *checkedShard) where() string { return fmt.Sprintf("shard %v", s.id) }
+func (s *checkedShard) where() string {
+	if s.tenant != "" {
+		return fmt.Sprintf("shard %v of tenant %s", s.id, s.tenant)
+	}
+	return fmt.Sprintf("shard %v", s.id)
+}
 
 // findShards reads all metadata.
 func (c *checker) findShards() error {
 	unborn := map[kv.ShardID]bool{} // children of splits, whose IDs are above their parents'
+	m, _ := NewestMap(c.engine)     // only for names; checkMap reports damage
 	return c.eachKey(keyspace.SpaceMeta, func(key, value []byte) error {
 		id, kind, suffix, err := keyspace.ParseMetaKey(key)
 		if err != nil {
@@ -56,7 +68,10 @@ func (c *checker) findShards() error {
 			return nil // the shard has not begun yet
 		}
 		if n := len(c.shards); n == 0 || c.shards[n-1].id != id {
-			c.shards = append(c.shards, &checkedShard{id: id})
+			c.shards = append(c.shards, &checkedShard{
+				id: id, tenant: m.TenantName(id),
+				leaseStates: map[kv.LeaseID]bool{}, granted: map[kv.LeaseID]bool{},
+			})
 		}
 		s := c.shards[len(c.shards)-1]
 		if err := s.take(kind, suffix, value); err != nil {
@@ -86,20 +101,23 @@ func (s *checkedShard) take(kind keyspace.Kind, suffix, value []byte) (err error
 		_, err = keyspace.ParseApplied(value)
 	case keyspace.KindAlarms:
 		_, err = keyspace.ParseAlarms(value)
-		err = cmp.Or(err, systemOnly(s.id))
+		err = cmp.Or(err, systemOnly(s.id.IsSystem()))
 	case keyspace.KindRecord:
 		_, err = keyspace.ParseRecord(value)
-		return cmp.Or(err, systemOnly(s.id))
+		return cmp.Or(err, systemOnly(s.id.IsSystem()))
 	case keyspace.KindMode:
+		s.hasMode = true
 		s.copying, err = replica.IsCopying(value)
 	case keyspace.KindGivenUp:
 		s.givenUp = true
 	case keyspace.KindTaken:
 		s.taken, s.uncopied = true, len(value) == 1 && value[0] == 0
 	case keyspace.KindMap, keyspace.KindRegistry:
-		return systemOnly(s.id)
+		return systemOnly(s.id == kv.SystemShard)
 	case keyspace.KindLease:
-		return s.takeLease(suffix, value)
+		return s.takeLease(kind, suffix, value)
+	case keyspace.KindGranted:
+		return cmp.Or(systemOnly(s.id.IsTenant()), s.takeLease(kind, suffix, value))
 	case keyspace.KindPrepare, keyspace.KindOutcome, keyspace.KindClearing:
 		return checkTxnSuffix(suffix)
 	default:
@@ -120,8 +138,8 @@ func checkTxnSuffix(suffix []byte) error {
 	return nil
 }
 
-func systemOnly(id kv.ShardID) error {
-	if id != kv.SystemShard {
+func systemOnly(isSystem bool) error {
+	if !isSystem {
 		return fmt.Errorf("%w: it belongs to the system shard alone", kv.ErrCorrupt)
 	}
 	return nil
@@ -135,7 +153,7 @@ func (c *checker) checkPlaces() error {
 			return err
 		}
 	}
-	data := c.dataShards()
+	data := slices.DeleteFunc(c.dataShards(), func(s *checkedShard) bool { return s.id.IsTenant() })
 	for i := 1; i < len(data); i++ {
 		a, b := data[i-1], data[i]
 		if a.desc.End == nil || bytes.Compare(a.desc.End, b.desc.Start) > 0 {
@@ -249,6 +267,8 @@ func (c *checker) checkEntry(s *checkedShard, entry *placement.Shard, moves bool
 		return nil
 	case entry == nil && s.desc.RangeEpoch > 1:
 		return nil // it was split off, and the map does not know it yet
+	case entry == nil && s.id.IsTenant():
+		return nil // it is newer than this map, or the node has yet to delete it
 	case entry == nil:
 		return c.report(s.where(), "orphaned: the shard map does not have it")
 	case !moves && c.identity != nil && !slices.Contains(entry.Nodes, c.identity.Node):
@@ -272,7 +292,8 @@ func (c *checker) checkShards() error {
 		if !s.readable || c.isBeingMerged(s) || s.copying {
 			continue
 		}
-		for p, err := range mvcc.Check(c.engine, s.id, s.desc.Range(), s.compacted) {
+		own := mvcc.ReaderOf(s.id, c.engine)
+		for p, err := range mvcc.Check(own, s.id, s.desc.Range(), s.compacted) {
 			if err != nil {
 				return err
 			}
@@ -335,17 +356,15 @@ func (c *checker) eachIn(span keyspace.Span, visit func(key, value []byte) error
 func keyName(key []byte) string { return "engine key " + hex.EncodeToString(key) }
 
 // takeLease reads the shard's metadata of a lease.
-func (s *checkedShard) takeLease(suffix, value []byte) error {
+func (s *checkedShard) takeLease(kind keyspace.Kind, suffix, value []byte) error {
 	id, err := keyspace.ParseLeaseMetaSuffix(suffix)
 	if err != nil {
 		return err
 	}
-	if s.id == kv.SystemShard {
+	if s.id.IsSystem() && kind == keyspace.LeaseRecordKind(s.id) {
+		s.granted[id] = true
 		_, err = keyspace.ParseLeaseRecord(value)
 		return err
-	}
-	if s.leaseStates == nil {
-		s.leaseStates = map[kv.LeaseID]bool{}
 	}
 	s.leaseStates[id] = true
 	_, err = keyspace.ParseLeaseState(value)
@@ -358,13 +377,17 @@ func (c *checker) checkLeases(s *checkedShard) error {
 	last := kv.LeaseID(0)
 	return c.eachIn(keyspace.LeaseIndexSpans(s.id), func(key, _ []byte) error {
 		_, id, user, err := keyspace.ParseLeaseIndexKey(key)
-		if err != nil || id == last || s.leaseStates[id] {
+		// The keys of a follower may come before their lease.
+		granted := s.granted[id] || !s.id.IsTenant() || s.hasMode
+		if err != nil || id == last || s.leaseStates[id] && granted {
 			return nil // mvcc.Check has reported problems of the index itself
 		}
 		if s.givenUp && !s.desc.Range().Contains(user) {
 			return nil // the key is another shard's since a split, and is still to be deleted here
 		}
-		last = id
+		if last = id; !granted {
+			return c.report(s.where(), "%q is attached to lease %d, which does not exist", user, id)
+		}
 		return c.report(s.where(), "%q is attached to lease %d, which the shard was not told of",
 			user, id)
 	})

@@ -37,6 +37,8 @@ type Contents struct {
 type ShardCopy struct {
 	ID    kv.ShardID
 	Range kv.Range
+	// Tenant is the name of the shard's tenant, if it has one and the node knows it.
+	Tenant string
 	// Term and Index are from the last entry in the log. Revision is that of the last write,
 	// applied or not.
 	Term, Index uint64
@@ -76,13 +78,17 @@ func planAlone(
 	}
 	found := Contents{Name: d.Name, Cluster: d.Cluster, id: r.Identity}
 	for _, rep := range r.Replicas {
+		if plan.Map.HasRemoved(rep.Shard) {
+			continue
+		}
 		own, listed := rep.Replica(rep.ID)
 		found.Shards = append(found.Shards, ShardCopy{
 			ID: rep.Shard, Range: rep.Range(), Term: rep.Last.Term, Index: rep.Last.Index,
 			Revision: rep.Revision, Incomplete: own.Learner, Removed: !listed,
+			Tenant: plan.Map.TenantName(rep.Shard),
 		})
 	}
-	for _, s := range plan.Shards {
+	for _, s := range plan.All() {
 		if s.State == recovery.Empty {
 			found.Missing = append(found.Missing, *plan.Map.Shard(s.Shard))
 		}

@@ -40,7 +40,8 @@ func RecoverFS(files vfs.FS, dir string, step func(name string) error) (found Co
 		if err != nil {
 			return err
 		}
-		d.Desc.Format, d.Desc.Node, d.Desc.Restored = datadir.FormatNodes, found.id.Node, nil
+		d.Desc.Format = max(d.Desc.Format, datadir.FormatNodes)
+		d.Desc.Node, d.Desc.Restored = found.id.Node, nil
 		d.Desc.Cluster, d.Desc.Recovering = d.Desc.Recovering, 0
 		found.Cluster = d.Desc.Cluster
 		return inOrder(func() error { return step("finish") }, d.UnmarkDiverged, d.WriteDescription)
@@ -62,7 +63,7 @@ func recoverAlone(
 			return found, err
 		}
 	}
-	if err := step("log"); err != nil {
+	if err := errors.Join(step("log"), raiseFormat(d, plan)); err != nil {
 		return found, err
 	}
 	return found, plan.Apply(e, log, &found.id, func(b engine.Batch) error {

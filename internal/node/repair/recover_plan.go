@@ -32,7 +32,7 @@ func ApplyPlan(dir string, plan *recovery.Plan) error {
 		if err != nil {
 			return err
 		}
-		return d.FollowMap(id, false)
+		return d.FollowMap(id)
 	})
 }
 
@@ -48,12 +48,23 @@ func applyPlan(
 	if done, err := plan.Check(e, r); done || err != nil {
 		return self, err
 	}
+	if err := raiseFormat(d, plan); err != nil {
+		return self, err
+	}
 	return self, plan.Apply(e, log, &r.Identity, func(b engine.Batch) (err error) {
 		if _, ok := plan.Shards[0].On(self); ok {
 			err = markLeaseRepair(b)
 		}
 		return errors.Join(err, d.UnmarkDiverged())
 	})
+}
+
+// raiseFormat prepares a directory for a plan. The node may have missed all tenants.
+func raiseFormat(d *datadir.Dir, plan *recovery.Plan) error {
+	if plan.Map.System.LastTenant == 0 {
+		return nil
+	}
+	return d.AllowTenants()
 }
 
 // survivorReport returns the report of a node that is to stay in its cluster.

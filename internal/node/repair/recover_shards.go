@@ -121,6 +121,9 @@ func findOrphans(
 	if o.known, err = NewestMap(e); err != nil {
 		return o, err
 	}
+	o.Shards = slices.DeleteFunc(o.Shards, func(s ShardCopy) bool {
+		return o.known.HasRemoved(s.ID)
+	})
 	o.names = nodeNames(desc, &o.known)
 	if o.lost, err = o.lostNodes(loss.Nodes); err != nil {
 		return o, err
@@ -130,6 +133,7 @@ func findOrphans(
 		return o, err
 	}
 	for _, s := range o.Shards {
+		s.Tenant = o.known.TenantName(s.ID)
 		d := o.described[s.ID]
 		orphan, ok := o.orphanOf(s, d)
 		ok = ok || orphan.Others != nil && !recovered[s.ID] && o.hasMissedMoveToLost(d)
@@ -311,11 +315,13 @@ func (r *fullContents) repairLogs(e engine.Reader, log *raftlog.Log) error {
 	return nil
 }
 
-// lastRevision returns the highest revision that the node knows to be assigned.
+// lastRevision returns the highest revision of the default tenant that the node knows.
 func (r *fullContents) lastRevision(e engine.Reader, log *raftlog.Log) (kv.Revision, error) {
 	last, err := replica.LastOracleMark(e, log.Group(kv.SystemShard))
 	for _, s := range r.Shards {
-		last = max(last, s.Revision)
+		if !s.ID.IsTenant() {
+			last = max(last, s.Revision)
+		}
 	}
 	return last, err
 }

@@ -85,7 +85,7 @@ func busiest(st *kv.Status) map[kv.ShardID]int64 {
 		if s.Leader == st.Node {
 			rate += s.Traffic.Writes
 		}
-		if rate > 0 && s.ID != kv.SystemShard {
+		if rate > 0 && !s.ID.IsSystem() {
 			rates[s.ID] = rate
 		}
 	}

@@ -54,12 +54,13 @@ export const unanswered = (problem, last) => [
 export function summary(cluster) {
   const { nodes, failures_survived: survived } = cluster
   const ready = nodes.filter((n) => n.condition === 'ready').length
-  const shards = cluster.shards.filter((s) => s.id !== 0).length
+  const shards = cluster.shards.filter((s) => s.id !== 0 && !s.tenant).length
+  const tenants = cluster.tenants ? `, ${plural(cluster.tenants, 'tenant')}` : ''
   return tiles(
     tile(
       'Nodes',
       `${ready} of ${nodes.length} ready`,
-      `${plural(shards, 'shard')} of keys`,
+      `${plural(shards, 'shard')} of keys${tenants}`,
       ready < nodes.length ? 'warn' : undefined,
     ),
     tile(

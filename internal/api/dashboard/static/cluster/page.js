@@ -37,7 +37,7 @@ export function clusterPage({ main, parameters, signal }) {
   poll(signal, 2000, async () => {
     let mark = '! '
     try {
-      last = { cluster: await api.json('v1/cluster'), at: Date.now() }
+      last = { cluster: await api.json('v1/cluster', { brief: '1' }), at: Date.now() }
       const { serves, troubles } = last.cluster
       if (serves) mark = troubles.length ? `(${troubles.length}) ` : ''
       show(health, verdict(last.cluster))

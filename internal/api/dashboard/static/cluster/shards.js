@@ -20,7 +20,7 @@ const requests = ({ traffic: t }) => (t ? t.reads_per_second + t.writes_per_seco
 
 /** @param {Shard} s */
 const isWell = (s) =>
-  s.leader && !s.replicas.some((r) => r.learner || r.silent || r.lag >= behindMin)
+  s.leader && !s.no_space && !s.replicas.some((r) => r.learner || r.silent || r.lag >= behindMin)
 
 /**
  * @param {Cluster} cluster
@@ -32,6 +32,7 @@ export function shards({ shards: all }, period, listAll) {
   const listed = all
     .filter((s) => all.length <= listedMax || listAll || !isWell(s) || busiest.includes(s))
     .sort((a, b) => compare(field(a, 'start'), field(b, 'start')) || a.id - b.id)
+    .sort((a, b) => Number('tenant' in a) - Number('tenant' in b))
   return [
     table('Shards', listed, [
       ['Shard', (s) => `Shard ${s.id}`],
@@ -55,10 +56,11 @@ export function shards({ shards: all }, period, listAll) {
 }
 
 /** @param {Shard} s */
-const keys = (s) =>
-  s.id === 0
-    ? 'the cluster’s own data'
-    : element('span', { class: 'key' }, rangeText(field(s, 'start'), fromJSON(s, 'end')))
+function keys(s) {
+  if (s.id === 0) return 'the cluster’s own data'
+  if (s.tenant) return `tenant ${s.tenant}${s.no_space ? ', at its quota' : ''}`
+  return element('span', { class: 'key' }, rangeText(field(s, 'start'), fromJSON(s, 'end')))
+}
 
 /**
  * @param {Shard} shard

@@ -11,6 +11,7 @@
  * @property {string[]} [warnings]
  * @property {Member[]} nodes
  * @property {Shard[]} shards
+ * @property {number} [tenants]
  * @property {Backups} [backups]
  * @property {Follow} [follow]
  */
@@ -56,6 +57,8 @@
  * @property {number} id
  * @property {number} leader
  * @property {number} [bytes]
+ * @property {string} [tenant]
+ * @property {boolean} [no_space]
  * @property {Replica[]} replicas
  * @property {{ reads_per_second: number, writes_per_second: number }} [traffic]
  */

@@ -1,0 +1,31 @@
+package node
+
+import (
+	"github.com/miruvor/miruvor/internal/core/member"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+)
+
+// peerFormats are the data formats that the node tells its peers.
+var peerFormats = wire.Formats{Min: member.Format, Max: datadir.FormatTenants}
+
+// checkRelease refuses a node that could not apply the log of a cluster with this map.
+func checkRelease(m *placement.Map, hello *wire.Hello) error {
+	if m.System.LastTenant != 0 && hello.Formats.Max < datadir.FormatTenants {
+		return kv.Invalid("the cluster has had tenants, which the version of Miruvor on %s does "+
+			"not support: upgrade it", hello.Node.Name)
+	}
+	return nil
+}
+
+// allowTenants prepares the directory for tenants, and reports whether it could. If not, the node
+// fails.
+func (r *resources) allowTenants() bool {
+	err := r.dir.AllowTenants()
+	if err != nil {
+		r.fail(err)
+	}
+	return err == nil
+}

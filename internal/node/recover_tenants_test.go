@@ -1,0 +1,146 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/recovery"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/datadir"
+	"github.com/miruvor/miruvor/internal/node/repair"
+)
+
+const tenantLease kv.LeaseID = 7
+
+// grantAndPut puts l=v with tenantLease.
+func grantAndPut(t *testing.T, s kv.Store) {
+	t.Helper()
+	_, grantErr := s.LeaseGrant(t.Context(), kv.LeaseGrantRequest{ID: tenantLease, TTL: 3600})
+	put := kv.PutRequest{Key: []byte("l"), Value: []byte("v"), Lease: tenantLease}
+	if _, err := kv.Put(t.Context(), s, put); err != nil || grantErr != nil {
+		t.Fatal(grantErr, err)
+	}
+}
+
+func (c *testCluster) wantTenantsFormat(i int) {
+	c.t.Helper()
+	desc, err := datadir.ReadDescription(vfs.Default, c.configs[i].Dir)
+	if err != nil || desc.Format != datadir.FormatTenants {
+		c.t.Errorf("%+v, %v", desc, err)
+	}
+}
+
+func recoverByPlan(dir string) error {
+	report, err := repair.ReadReport(dir)
+	if err != nil {
+		return err
+	}
+	plan, err := recovery.NewPlan([]*recovery.Report{report}, []string{"n2"})
+	if err != nil {
+		return err
+	}
+	return repair.ApplyPlan(dir, plan)
+}
+
+func TestRecoverTenants(t *testing.T) {
+	t.Parallel()
+	for name, recoverDir := range map[string]func(string) error{
+		"plan": recoverByPlan,
+		"alone": func(dir string) error {
+			_, err := repair.Recover(dir)
+			return err
+		},
+		"in place": func(dir string) error {
+			_, err := repair.RecoverShards(dir, repair.Loss{Nodes: []string{"n2"}})
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newTenantCluster(t, 2, DurabilityOS)
+			n := c.nodes[0]
+			a, b := addTenant(t, n, 0), addTenant(t, n, 0)
+			c.put(0, "k", "default")
+			putInto(t, tenantOn(t, n, a), "k", "a")
+			grantAndPut(t, tenantOn(t, n, a))
+			grantAndPut(t, tenantOn(t, n, b))
+			c.checkStopped()
+			if err := recoverDir(c.configs[0].Dir); err != nil {
+				t.Fatal(err)
+			}
+			c.wantTenantsFormat(0)
+			c.start(0)
+			c.awaitReady(0)
+			n = c.nodes[0]
+			if _, err := tenantOn(t, n, a).LeaseRevoke(t.Context(), tenantLease); err != nil {
+				t.Fatal(err)
+			}
+			const skipped kv.Revision = recovery.RevisionsSkipped
+			wantContents(t, n, fmt.Sprint(skipped+2, " k=default"))
+			wantContents(t, tenantOn(t, n, a), fmt.Sprint(skipped+4, " k=a"))
+			wantContents(t, tenantOn(t, n, b), fmt.Sprint(skipped+2, " l=v"))
+			c.checkStopped()
+		})
+	}
+}
+
+func TestRecoverWithoutAllTenants(t *testing.T) {
+	t.Parallel()
+	c := newClusterOf(t, 2, Cluster{Replicas: 1}, Config{Durability: DurabilityOS, hooks: steady})
+	c.awaitAll()
+	n := c.nodes[0]
+	lost, whole := addTenant(t, n, 0), addTenant(t, n, 0)
+	putInto(t, tenantOn(t, n, lost), "k", "v")
+	putInto(t, tenantOn(t, n, whole), "k", "v")
+	c.checkStopped()
+	if err := recoverByPlan(c.configs[0].Dir); err != nil {
+		t.Fatal(err)
+	}
+	c.start(0)
+	c.awaitReady(0)
+	n = c.nodes[0]
+	wantContents(t, tenantOn(t, n, whole), "r2 k=v")
+	_, err := tenantOn(t, n, lost).Range(t.Context(), kv.RangeRequest{Revision: 2})
+	if !errors.Is(err, kv.ErrCompacted) {
+		t.Errorf("a lost revision: %v", err)
+	}
+	grantAndPut(t, tenantOn(t, n, lost))
+	wantContents(t, tenantOn(t, n, addTenant(t, n, 0)), "r1")
+	c.checkStopped()
+}
+
+func TestCheckFindsDamagedTenants(t *testing.T) {
+	t.Parallel()
+	c := newTenantCluster(t, 1, DurabilityOS)
+	const first = kv.FirstTenant
+	missing := [][]byte{
+		keyspace.ToTenant(nil, first, keyspace.VersionKey(nil, []byte("l"), 2)),
+		keyspace.HistoryKey(nil, first+1, 2, 0),
+		keyspace.LeaseRecordKey(nil, first+2, tenantLease),
+		keyspace.LeaseMetaKey(nil, first+3, tenantLease),
+	}
+	for range len(missing) + 1 {
+		grantAndPut(t, tenantOn(t, c.nodes[0], addTenant(t, c.nodes[0], 0)))
+	}
+	b := c.nodes[0].engine.NewBatch()
+	var err error
+	for _, key := range missing {
+		err = errors.Join(err, b.Delete(key))
+	}
+	if err := errors.Join(err, b.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	c.stop(0)
+	problems, err := repair.Check(c.configs[0].Dir, nil)
+	for i := range len(missing) + 1 {
+		where := fmt.Sprint(first+kv.ShardID(i), " of tenant test")
+		if err != nil || strings.Contains(fmt.Sprint(problems), where) != (i < len(missing)) {
+			t.Errorf("%s: %v, %v", where, problems, err)
+		}
+	}
+}
