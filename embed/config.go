@@ -61,7 +61,7 @@ type Config struct {
 	// Retention is how long old revisions are kept. With 0 they stay until a client compacts.
 	Retention time.Duration
 	// MemoryBytes is the budget by which caches and buffers are sized, and no hard limit. It is at
-	// least 64 MiB. With 0 they may grow to their largest useful sizes.
+	// least 64 MiB. With 0 the caches take up to 320 MiB, however much memory the host has.
 	MemoryBytes int64
 	// Logger gets the server's log; nil discards it. It should not block.
 	Logger *slog.Logger

@@ -149,9 +149,11 @@ type Config struct {
 	Zone string
 	// AvoidLeading has other nodes lead the shards of this one, if they can.
 	AvoidLeading bool
-	// MemoryBytes is the memory that the node should use, 0 for as much as is useful.
+	// MemoryBytes is the memory that the node should use, 0 if that is unknown.
 	// It sets the sizes of caches, and is no hard limit.
 	MemoryBytes int64
+	// Neighbors is the number of other nodes that count on the same MemoryBytes.
+	Neighbors int
 	// CacheBytes is the size of the engine's cache, which then comes in addition to
 	// MemoryBytes. With 0 it is a share of that.
 	CacheBytes int64

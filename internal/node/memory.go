@@ -15,15 +15,16 @@ import (
 // entries, a twelfth for the newest versions of single keys, and as much for the newest
 // versions in ranges. Half of it may hold responses to long ranges, an eighth pending
 // writes, and as much events that clients have not read. The rest is for other requests
-// and the garbage collector. Larger sizes than these limits are of little use, except for the
-// engine's cache (Config.CacheBytes).
+// and the garbage collector. Larger sizes than these limits are of little use, except for
+// caches: see blockCacheBytes.
 const (
-	cacheBytesMax     = 128 << 20
+	cacheBytesUsual   = 128 << 20
 	cacheBytesMin     = 8 << 20 // of one that is set
 	memtableBytesMax  = 16 << 20
 	memtableBytesMin  = 1 << 20
 	unflushedBytesMax = 192 << 20
-	recentBytesMax    = 64 << 20
+	recentBytesUsual  = 64 << 20
+	recentBytesMax    = 256 << 20 // the collector scans these caches
 
 	cacheDivisor    = 10
 	memtableDivisor = 60 // four of them and the cache are below a fifth, too
@@ -34,6 +35,22 @@ const (
 	writeDivisor     = 8
 	watchDivisor     = 8
 )
+
+// Of the memory above plentyBytes, the engine's cache gets a sixth. That leaves room for the page
+// cache, and for programs on the machine that the node does not know of.
+const (
+	plentyBytes   = 2 << 30
+	plentyDivisor = 6
+	// blocksPerRecent is the size of a large cache of the engine, in caches of newest versions.
+	blocksPerRecent = 8
+)
+
+// blockCacheBytes returns the size of the engine's cache.
+func (c *Config) blockCacheBytes() int64 {
+	plenty := max(c.MemoryBytes/int64(1+c.Neighbors)-plentyBytes, 0)
+	return cmp.Or(c.CacheBytes,
+		shareOf(c.MemoryBytes, cacheDivisor, cacheBytesUsual)+plenty/plentyDivisor)
+}
 
 // shareOf returns a share of the memory, or of something else, but at most most. 0 is an
 // unlimited amount.
@@ -47,7 +64,6 @@ func shareOf(amount, divisor, most int64) int64 {
 // engineMemory sets the sizes of an engine's buffers that are not set yet. part is the size
 // of a memtable, which is lower on a small disk.
 func engineMemory(memoryBytes, part int64, o *engine.Options) {
-	o.CacheBytes = cmp.Or(o.CacheBytes, shareOf(memoryBytes, cacheDivisor, cacheBytesMax))
 	if o.MemtableBytes != 0 {
 		return // a test's
 	}
@@ -80,8 +96,9 @@ func logCacheBytes(memoryBytes int64) int64 {
 
 // recentBytes returns the size of the caches of newest versions for single keys, of all
 // replicas together. Those for ranges get as much again.
-func recentBytes(memoryBytes int64) int {
-	return int(shareOf(memoryBytes, recentDivisor, recentBytesMax))
+func (c *Config) recentBytes() int {
+	most := min(max(c.blockCacheBytes()/blocksPerRecent, recentBytesUsual), recentBytesMax)
+	return int(shareOf(c.MemoryBytes, recentDivisor, most))
 }
 
 // LongRangeBytes returns the limit for responses to ranges of several pages, which stay
@@ -110,5 +127,6 @@ func watchBounds(memoryBytes int64) watch.Bounds {
 // Config's MemoryBytes and CacheBytes.
 func EngineBytesMax(memoryBytes, cacheBytes int64) int64 {
 	share := shareOf(memoryBytes, cacheDivisor, unflushedBytesMax)
-	return share + max(share, cacheBytes)
+	c := Config{MemoryBytes: memoryBytes, CacheBytes: cacheBytes}
+	return share + max(share, c.blockCacheBytes())
 }

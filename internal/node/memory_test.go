@@ -11,9 +11,12 @@ import (
 // together, and a small disk gets small memtables.
 func TestEngineKeepsToItsShare(t *testing.T) {
 	for _, memory := range []int64{0, 64 << 20, 1 << 30, 64 << 30} {
-		var o engine.Options
+		o := engine.Options{CacheBytes: (&Config{MemoryBytes: memory}).blockCacheBytes()}
 		engineMemory(memory, datadir.PartBytesMax, &o)
-		most := 2 * shareOf(memory, cacheDivisor, unflushedBytesMax)
+		most := EngineBytesMax(memory, 0)
+		if memory > 0 && most > memory/5 {
+			t.Errorf("of %d bytes the engine may take %d", memory, most)
+		}
 		if usual := o.CacheBytes + 4*int64(o.MemtableBytes); usual > most {
 			t.Errorf("of %d bytes the engine takes %d, not at most %d", memory, usual, most)
 		}
@@ -27,10 +30,26 @@ func TestEngineKeepsToItsShare(t *testing.T) {
 		o.UnflushedBytes != unflushedParts*datadir.PartBytesMin {
 		t.Errorf("on a small disk the engine has %+v", o)
 	}
-	o = engine.Options{CacheBytes: 4 << 30}
-	if engineMemory(1<<30, datadir.PartBytesMax, &o); o.CacheBytes != 4<<30 ||
-		o.MemtableBytes == 0 {
-		t.Errorf("with a cache that is set the engine has %+v", o)
+}
+
+func TestCachesGrowWithMemory(t *testing.T) {
+	for name, c := range map[string]struct {
+		config               Config
+		blocksMiB, recentMiB int
+	}{
+		"unknown":         {Config{}, 128, 64},
+		"1 GiB":           {Config{MemoryBytes: 768 << 20}, 76, 64},
+		"24 GiB":          {Config{MemoryBytes: 18 << 30}, 2858, 256},
+		"three in 24 GiB": {Config{MemoryBytes: 18 << 30, Neighbors: 2}, 810, 101},
+		"nine in 24 GiB":  {Config{MemoryBytes: 18 << 30, Neighbors: 8}, 128, 64},
+		"set low":         {Config{MemoryBytes: 18 << 30, CacheBytes: 16 << 20}, 16, 64},
+		"set high":        {Config{MemoryBytes: 768 << 20, CacheBytes: 4 << 30}, 4096, 64},
+	} {
+		blocks, recent := int(c.config.blockCacheBytes()>>20), c.config.recentBytes()>>20
+		if blocks != c.blocksMiB || recent != c.recentMiB {
+			t.Errorf("%s: %d and %d MiB, want %d and %d",
+				name, blocks, recent, c.blocksMiB, c.recentMiB)
+		}
 	}
 }
 

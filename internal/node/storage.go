@@ -41,7 +41,7 @@ func (r *resources) openStorage() error {
 		Logger: r.log, OnFlush: r.truncateLogs, OnFailure: r.engineFailed,
 		Pressure: r.threads.pressure,
 		OnWork:   r.cfg.OnEngineWork, MemtableBytes: r.cfg.hooks.memtableBytes,
-		Compactions: compactionCount(), CacheBytes: r.cfg.CacheBytes,
+		Compactions: compactionCount(), CacheBytes: r.cfg.blockCacheBytes(),
 	}
 	engineMemory(r.cfg.MemoryBytes, part, &opts)
 	opts.TablesMax = tablesMax(r.cfg.FilesMax)

@@ -128,7 +128,7 @@ func (n *Node) startThreads() error {
 		t.clock.set(n.cfg.hooks.clock())
 	}
 	n.log.Info("started", "role", roleName(identity.Role), "workers", count,
-		"engine", string(n.dir.Desc.EngineName()),
+		"engine", string(n.dir.Desc.EngineName()), "cache_bytes", n.cfg.blockCacheBytes(),
 		"cluster", identity.Cluster.String(), "incarnation", identity.Incarnation.String())
 	n.threads.start(list)
 	for _, t := range list {
@@ -146,7 +146,7 @@ func (n *Node) workerConfig(index, count int, id member.Identity) worker.Config 
 	timing.ElectionTicks = cmp.Or(n.cfg.hooks.electionTicks, timing.ElectionTicks)
 	bounds := n.cfg.hooks.bounds
 	bounds.LogKeepBytes = min(bounds.LogKeepBytes, n.dir.PartBytes())
-	cached := recentBytes(n.cfg.MemoryBytes)
+	cached := n.cfg.recentBytes()
 	bounds.Cache.BytesMax, bounds.Cache.RangeBytesMax = cached, cached
 	return worker.Config{
 		Slot: worker.Slot{Index: index, Count: count}, Node: n.self.ID,

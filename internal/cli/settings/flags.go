@@ -196,7 +196,7 @@ func (f flags) service() {
 		"maximum size of the stored data, such as 8GiB; above it\n"+
 			"writes are refused. 0: only the disk limits it")
 	f.size(&f.c.CacheBytes, "cache-bytes",
-		"size of the block cache, such as 1GiB.\n0: a tenth of the node's memory, at most 128MiB")
+		"size of the block cache, such as 1GiB.\n0: up to a sixth of the node's memory")
 	f.add(&f.c.Pprof, "pprof", "serve profiles at /debug/pprof, to clients")
 }
 

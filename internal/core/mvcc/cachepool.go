@@ -61,8 +61,8 @@ const (
 	rangePart = 128
 	// One in missesPerEviction reads from the engine may evict: see rangeCache.admit.
 	missesPerEviction = 16
-	// evictedPart is the part of RangeBytesMax that is evicted at most for one read.
-	evictedPart = 16
+	// One read evicts at most one part in evictedPart of RangeBytesMax, and evictedBytesMax.
+	evictedPart, evictedBytesMax = 16, 4 << 20
 )
 
 // NewCachePool returns a pool without caches.

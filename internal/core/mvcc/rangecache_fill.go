@@ -33,7 +33,7 @@ func (l *rangeCache) admit(keys kv.Range, reverse bool) *filling {
 	room := p.roomForLists()
 	switch {
 	case p.random.Uint64()%missesPerEviction == 0:
-		room = max(room, p.bounds.RangeBytesMax/evictedPart, p.rangeBytes())
+		room = max(room, min(p.bounds.RangeBytesMax/evictedPart, evictedBytesMax), p.rangeBytes())
 	case l.ranges.Len() >= rangesMax-rangesEvicted && !l.continues(keys, reverse):
 		return nil
 	}

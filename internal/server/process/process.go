@@ -38,6 +38,9 @@ func Tune(log *slog.Logger, nodes ...*node.Config) error {
 	relaxTimers()
 	for _, n := range nodes {
 		n.MemoryBytes, n.FilesMax, n.OnEngineWork = memory, files, processThreads().noteWork
+		if len(nodes) == 1 && os.Getenv("GOMEMLIMIT") == "" {
+			n.Neighbors = neighbors(n)
+		}
 	}
 	return nil
 }
