@@ -267,6 +267,10 @@ type ShardPlan struct {
 type Traffic struct {
 	Reads  int64 `json:"reads_per_second"`
 	Writes int64 `json:"writes_per_second"`
+	// Work is the Load, with each operation of a transaction counted. CutWork is the part of it
+	// in transactions over several shards.
+	Work    int64 `json:"work,omitempty"`
+	CutWork int64 `json:"cut_work,omitempty"`
 	// Middle is the key that halves the load. It is set if the node finds the shard busy
 	// enough for a split.
 	Middle []byte `json:"middle_base64,omitempty"`

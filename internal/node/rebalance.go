@@ -130,7 +130,10 @@ func (p *rebalancer) logStep(step *placement.Step, err error) {
 		p.log.Info("splits a shard, because it has grown", "shard", grown.Shard,
 			"bytes", grown.Bytes, "limit", p.planner.SplitBytes, "at", string(grown.At))
 	}
-	if shrunk := step.Shrunk; shrunk != nil {
+	if shrunk := step.Shrunk; shrunk != nil && shrunk.Cut {
+		p.log.Info("merges two shards, because many transactions span shards",
+			"shard", shrunk.Shard, "into", shrunk.Into, "bytes", shrunk.Bytes)
+	} else if shrunk != nil {
 		p.log.Info("merges two shards, because they are small and quiet", "shard", shrunk.Shard,
 			"into", shrunk.Into, "bytes", shrunk.Bytes)
 	}

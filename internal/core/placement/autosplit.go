@@ -78,6 +78,7 @@ func (p *Planner) busiest(m *Map, r *Reports) (grown *Growth) {
 				(m.Oracle() == kv.SystemShard || !slices.Contains(s.Nodes, n.ID))
 		}
 		if load >= p.SplitLoad && (grown == nil || load > grown.Load) &&
+			p.loads.at >= p.loads.of(s).splitAfter &&
 			r.canSplit(s, traffic.Middle) && slices.ContainsFunc(m.Nodes, helps) {
 			grown = &Growth{Shard: s.ID, Load: load, At: traffic.Middle}
 		}

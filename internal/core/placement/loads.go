@@ -31,6 +31,9 @@ type shardLoad struct {
 	latestWrites float64
 	// usedAt is when it last had too much load for a merge.
 	usedAt wire.Instant
+	// wholeAt is when transactions over several shards last cost it less than a split gains.
+	// Before splitAfter it is not split by load.
+	wholeAt, splitAfter wire.Instant
 }
 
 const (
@@ -57,7 +60,7 @@ func (l *loads) look(now wire.Instant, m *Map, r *Reports, busy int64) {
 			continue
 		}
 		if known == nil {
-			known = &shardLoad{epoch: s.Epoch, usedAt: now - mergePause}
+			known = &shardLoad{epoch: s.Epoch, usedAt: now - mergePause, wholeAt: now}
 		}
 		if known.epoch != s.Epoch {
 			known.epoch, known.writes, known.all = s.Epoch, 0, 0
@@ -67,6 +70,9 @@ func (l *loads) look(now wire.Instant, m *Map, r *Reports, busy int64) {
 		known.all += part * (float64(traffic.Load()) - known.all)
 		if float64(traffic.Load()) >= l.busy/(2*mergePart) {
 			known.usedAt = now
+		}
+		if float64(traffic.CutWork) < negligible*l.busy || !splitLoses(traffic) {
+			known.wholeAt = now
 		}
 		shards[s.ID] = known
 	}
@@ -105,6 +111,11 @@ func (l *loads) areQuiet(before, s *Shard) bool {
 	return !slices.ContainsFunc([]kv.ShardID{before.ID, s.ID}, func(id kv.ShardID) bool {
 		return l.shards[id] != nil && l.at-l.shards[id].usedAt < pause
 	})
+}
+
+// isCut reports whether transactions over several shards have long been too much of a shard's work.
+func (l *loads) isCut(s *Shard) bool {
+	return l.shards[s.ID] != nil && l.at-l.shards[s.ID].wholeAt >= wire.Instant(loadMemory)
 }
 
 // noteSplit records that a shard is to be split off because of its load.

@@ -161,3 +161,62 @@ func TestShrunkShardsWaitOnlyForQuiet(t *testing.T) {
 		t.Error("they are not merged")
 	}
 }
+
+func TestSplitThatCutsTransactionsIsUndone(t *testing.T) {
+	cut := kv.Traffic{Writes: 2000, Work: 5000, CutWork: 4000}
+	few := kv.Traffic{Writes: 5000, Work: 6000, CutWork: 600}
+	light := kv.Traffic{Writes: 100, Work: 100, CutWork: 100}
+	busy := kv.Traffic{Writes: 50_000, Work: 50_000}
+	for name, c := range map[string]struct {
+		traffic []kv.Traffic
+		change  func(w *world)
+		merged  bool
+	}{
+		"both are cut":          {traffic: []kv.Traffic{cut, cut}, merged: true},
+		"an idle shard between": {traffic: []kv.Traffic{cut, {}, cut}, merged: true},
+		"a busy shard between":  {traffic: []kv.Traffic{cut, busy, cut}},
+		"few are cut":           {traffic: []kv.Traffic{few, few}},
+		"little load":           {traffic: []kv.Traffic{light, light}},
+		"an operator's border": {
+			traffic: []kv.Traffic{cut, {}, cut},
+			change:  func(w *world) { w.m.Shards[2].Grown = false },
+		},
+		"too large": {
+			traffic: []kv.Traffic{cut, cut}, change: func(w *world) { w.planner.SplitBytes /= 2 },
+		},
+	} {
+		w := busyWorld(t, 4, len(c.traffic))
+		w.planner.SplitBytes = 5 * mebibyte
+		for i, traffic := range c.traffic {
+			w.m.Shards[i].Grown, w.traffic[w.m.Shards[i].ID] = i > 0, traffic
+		}
+		if c.change != nil {
+			c.change(w)
+		}
+		for seconds := 0; seconds <= 60; seconds += 10 {
+			_, shrunk := w.planner.Merge(&w.m, w.look(10*time.Second))
+			if (shrunk != nil) != (c.merged && seconds == 60) {
+				t.Errorf("%s: merge %+v after %d s", name, shrunk, seconds)
+			}
+		}
+	}
+}
+
+func TestUndoneSplitIsNotRepeatedSoon(t *testing.T) {
+	w := busyWorld(t, 4, 2)
+	puts, cut := w.traffic, kv.Traffic{Writes: 2000, Work: 5000, CutWork: 5000}
+	w.m.Shards[1].Grown, w.traffic = true, map[kv.ShardID]kv.Traffic{1: cut, 2: cut}
+	w.look(time.Second)
+	next, shrunk := w.planner.Merge(&w.m, w.look(time.Minute))
+	if shrunk == nil || !shrunk.Cut {
+		t.Fatalf("merge %+v", shrunk)
+	}
+	next = next.FinishMerge(2)
+	w.m, w.traffic = next.CloseMerge(2), puts
+	for minute := 1; minute <= 10; minute++ {
+		_, grown := w.planner.Split(&w.m, w.look(time.Minute))
+		if (grown != nil) != (minute == 10) {
+			t.Errorf("minute %d: split %+v", minute, grown)
+		}
+	}
+}

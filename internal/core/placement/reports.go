@@ -58,6 +58,7 @@ func NewReports(answers []kv.StatusAnswer) *Reports {
 			r.bytes[s.ID] = max(r.bytes[s.ID], s.Bytes)
 			if sum := r.traffic[s.ID]; s.Traffic.Load() > 0 {
 				sum.Reads, sum.Writes = sum.Reads+s.Traffic.Reads, sum.Writes+s.Traffic.Writes
+				sum.Work, sum.CutWork = sum.Work+s.Traffic.Work, sum.CutWork+s.Traffic.CutWork
 				r.traffic[s.ID] = sum
 			}
 			if s.Leader == 0 && len(s.Nodes) > len(r.holders[s.ID]) {

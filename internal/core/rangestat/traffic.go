@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -13,6 +14,8 @@ import (
 // that halves the load. The zero value is ready for use.
 type Traffic struct {
 	reads, writes int64
+	// work and cutWork are those of kv.Traffic, counted in reads.
+	work, cutWork int64
 	// sampling tells that the last window was busy. seen counts the requests of which
 	// sample has a random choice.
 	sampling bool
@@ -38,19 +41,23 @@ const (
 	// heldLeast is for how many windows a key must halve the load. That rules out short
 	// bursts, and load that moves through the keys, as that of a log or an import does.
 	heldLeast = 5
-	// Each part must have 1/partLeast of the load, and at most 1/spanningMost may need both.
-	partLeast    = 4
-	spanningMost = 10
+	// After a split the busier leader must have at most this part of the work.
+	remainingMost = 0.8
 )
 
-// Note counts a request. It calls keys only if the request is sampled, and copies them.
-func (t *Traffic) Note(write bool, keys func() kv.Range) {
-	weight := 1
+// Note counts a request of some operations. It calls keys only if the request is sampled, and
+// copies them. keys is nil for a part of a transaction over several shards, which any border cuts.
+func (t *Traffic) Note(write bool, operations int, keys func() kv.Range) {
+	weight := operations
 	if write {
 		t.writes++
-		weight = kv.ReadsPerWrite
+		weight *= kv.ReadsPerWrite
 	} else {
 		t.reads++
+	}
+	if t.work += int64(weight); keys == nil {
+		t.cutWork += int64(weight)
+		keys = func() kv.Range { return kv.Range{} }
 	}
 	if !t.sampling {
 		return
@@ -77,17 +84,21 @@ func scramble(z uint64) uint64 {
 
 // Measure ends a window of some length, and returns its requests a second. The result
 // has a middle key once the load has been busy or more for several windows, and that key
-// has halved it in all of them. A busy of 0 is never.
-func (t *Traffic) Measure(window time.Duration, busy int64) kv.Traffic {
+// has halved it in all of them. A busy of 0 is never. first means that a split brings the oracle.
+func (t *Traffic) Measure(window time.Duration, busy int64, first bool) kv.Traffic {
 	perSecond := func(n int64) int64 { return int64(float64(n) / window.Seconds()) }
-	result := kv.Traffic{Reads: perSecond(t.reads), Writes: perSecond(t.writes)}
+	result := kv.Traffic{
+		Reads: perSecond(t.reads), Writes: perSecond(t.writes),
+		Work:    perSecond(t.work / kv.ReadsPerWrite),
+		CutWork: perSecond(t.cutWork / kv.ReadsPerWrite),
+	}
 	if busy == 0 || result.Load() < busy {
 		*t = Traffic{}
 		return result
 	}
-	t.reads, t.writes, t.sampling = 0, 0, true
+	t.reads, t.writes, t.work, t.cutWork, t.sampling = 0, 0, 0, 0, true
 	if len(t.sample) >= sampleLeast {
-		t.findMiddle()
+		t.findMiddle(first)
 		t.seen, t.sample = 0, t.sample[:0]
 	}
 	if t.held >= heldLeast {
@@ -97,8 +108,12 @@ func (t *Traffic) Measure(window time.Duration, busy int64) kv.Traffic {
 }
 
 // findMiddle keeps the middle key if it still halves the load, or chooses another.
-func (t *Traffic) findMiddle() {
-	if t.middle != nil && t.smallerPart(t.middle) > 0 {
+func (t *Traffic) findMiddle(first bool) {
+	best := remainingMost
+	if first {
+		best /= cost.Oracle
+	}
+	if t.middle != nil && t.remaining(t.middle) < best {
 		t.held++
 		return
 	}
@@ -106,17 +121,15 @@ func (t *Traffic) findMiddle() {
 	slices.SortFunc(t.sample, func(a, b request) int {
 		return bytes.Compare(a.keys.Start, b.keys.Start)
 	})
-	best := 0
 	for _, r := range t.sample {
-		if part := t.smallerPart(r.keys.Start); part > best {
+		if part := t.remaining(r.keys.Start); part < best {
 			best, t.middle, t.held = part, r.keys.Start, 1
 		}
 	}
 }
 
-// smallerPart returns the load of the less busy side of a border, 0 if a split there
-// would not pay.
-func (t *Traffic) smallerPart(border []byte) int {
+// remaining returns the part of the work that the busier leader would have after a split.
+func (t *Traffic) remaining(border []byte) float64 {
 	var below, above, spanning int
 	for _, r := range t.sample {
 		switch {
@@ -128,9 +141,5 @@ func (t *Traffic) smallerPart(border []byte) int {
 			spanning += r.weight
 		}
 	}
-	total := below + above + spanning
-	if min(below, above)*partLeast < total || spanning*spanningMost > total {
-		return 0
-	}
-	return min(below, above)
+	return float64(max(below, above)+cost.Cut*spanning) / float64(below+above+spanning)
 }

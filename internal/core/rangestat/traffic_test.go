@@ -20,9 +20,9 @@ func measure(t *Traffic, ask load, windows int, busy int64) (last kv.Traffic) {
 	for w := range windows {
 		for i := range 4000 {
 			keys, write := ask(rng, w*4000+i)
-			t.Note(write, func() kv.Range { return keys })
+			t.Note(write, 1, func() kv.Range { return keys })
 		}
-		last = t.Measure(time.Second, busy)
+		last = t.Measure(time.Second, busy, false)
 	}
 	return last
 }
@@ -79,7 +79,7 @@ func TestLoadHasToLast(t *testing.T) {
 	if got := measure(&traffic, evenPuts, 1, 4000); got.Middle == nil {
 		t.Errorf("in time: %+v", got)
 	}
-	if got := traffic.Measure(time.Second, 4000); got.Load() != 0 || got.Middle != nil {
+	if got := traffic.Measure(time.Second, 4000, false); got.Load() != 0 || got.Middle != nil {
 		t.Errorf("without requests: %+v", got)
 	}
 	if got := measure(&traffic, evenPuts, heldLeast, 4000); got.Middle != nil {
@@ -88,6 +88,39 @@ func TestLoadHasToLast(t *testing.T) {
 	for _, busy := range []int64{0, 4001} {
 		if got := measure(new(Traffic), evenPuts, 10, busy); got.Middle != nil {
 			t.Errorf("busy from %d on: %+v", busy, got)
+		}
+	}
+}
+
+func TestSplitHasToPay(t *testing.T) {
+	for name, c := range map[string]struct {
+		// Of 200 requests, cut have so many operations on both keys, and low put the lower one.
+		cut, operations, low int
+		first, pays          bool
+	}{
+		"only puts":                       {0, 0, 100, true, true},
+		"few transactions":                {10, 2, 95, false, true},
+		"few transactions and the oracle": {10, 2, 95, true, false},
+		"few but long transactions":       {2, 50, 99, false, false},
+		"uneven":                          {0, 0, 55, false, true},
+		"uneven and the oracle":           {0, 0, 55, true, false},
+	} {
+		var traffic Traffic
+		var got kv.Traffic
+		for range 2 * heldLeast {
+			for i := range 200 {
+				keys, operations := kv.PointRange(numbered(2)), 1
+				if i < c.cut {
+					keys.Start, operations = numbered(1), c.operations
+				} else if i < c.cut+c.low {
+					keys = kv.PointRange(numbered(1))
+				}
+				traffic.Note(true, operations, func() kv.Range { return keys })
+			}
+			got = traffic.Measure(time.Second, 100, c.first)
+		}
+		if (got.Middle != nil) != c.pays {
+			t.Errorf("%s: %+v", name, got)
 		}
 	}
 }

@@ -31,16 +31,18 @@ func (t *traffic) note(now wire.Instant, from kv.NodeID, leader bool, req *wire.
 	write := false
 	switch {
 	case req.Range != nil:
-		t.requests.Note(false, func() kv.Range { return req.Range.Range })
+		t.requests.Note(false, 1, func() kv.Range { return req.Range.Range })
 	case !leader:
 		return
 	case req.Txn != nil:
 		write = !mvcc.ReadOnly(req.Txn)
-		t.requests.Note(write, func() kv.Range { return hull(mvcc.Spans(req.Txn)) })
-	case req.Prepare != nil, req.MultiRead != nil:
-		// Transactions over several shards would not gain by a split anywhere.
-		write = req.Prepare != nil
-		t.requests.Note(write, func() kv.Range { return kv.Range{} })
+		operations := max(len(req.Txn.Success), len(req.Txn.Failure), len(req.Txn.Compares), 1)
+		t.requests.Note(write, operations, func() kv.Range { return hull(mvcc.Spans(req.Txn)) })
+	case req.Prepare != nil:
+		write = true
+		t.requests.Note(true, len(req.Prepare.Locks), nil)
+	case req.MultiRead != nil:
+		t.requests.Note(false, len(req.MultiRead.Reads), nil)
 	default:
 		return
 	}
@@ -108,7 +110,7 @@ func (r *Replica) MeasureTraffic(now wire.Instant, busy int64) kv.Traffic {
 	if r.cfg.Shard.IsTenant() {
 		busy = 0 // it is never split, and no status may show its keys
 	}
-	result := t.requests.Measure(window, busy)
+	result := t.requests.Measure(window, busy, HasOwnRevisions(&r.state.desc))
 	result.MostlyFrom = t.mainSender(window)
 	t.since, t.senders = now, t.senders[:0]
 	return result
