@@ -36,6 +36,8 @@ type layout struct {
 	nodes      int
 	shards     int
 	idleShards int // further ones, without keys
+	// tenants makes each of the shards a tenant, with all keys.
+	tenants bool
 	// split gives the key of the row counter a shard of its own, once the nodes run.
 	split bool
 	// roundTripMillis is added between the nodes.
@@ -94,6 +96,7 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.nodes, "nodes", 3, "`nodes` of each system")
 	f.IntVar(&o.shards, "shards", 1, "Miruvor's `shards`")
 	f.IntVar(&o.idleShards, "idle-shards", 0, "further `shards`, which no request concerns")
+	f.BoolVar(&o.tenants, "tenants", false, "each shard is a tenant, with its own keys and clients")
 	f.BoolVar(&o.split, "split", false, "split off a shard for the key of the row counter")
 	f.IntVar(&o.roundTripMillis, "round-trip-ms", 0, "`milliseconds` from a node to another and back")
 	f.IntVar(&o.shape.clients, "clients", 64, "`clients` that ask at once")
@@ -120,7 +123,7 @@ func parse(args []string) (*options, error) {
 	o.measured.length = time.Duration(*seconds * float64(time.Second))
 	o.binaries["miruvor"], o.binaries["etcd"] = *miruvor, *etcd
 	o.flags = strings.Fields(*flags)
-	return o, cmp.Or(o.check(), o.checkSubjects())
+	return o, cmp.Or(o.check(), o.checkSubjects(), o.checkTenants())
 }
 
 // addBuild adds a system with a binary of its own, such as that of an earlier commit.

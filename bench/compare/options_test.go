@@ -27,6 +27,8 @@ func TestOptionsThatAreRefused(t *testing.T) {
 		{"--sizes 3x0", "--shards"},
 		{"--sizes 3x9 --systems etcd", "one shard"},
 		{"--sizes 3x9 --curve keys=10", "--curve"},
+		{"--tenants", "etcd"},
+		{"--tenants --systems miruvor --rows watched", "watched"},
 		{"surplus", "surplus"},
 	} {
 		_, err := parse(strings.Fields(c.args))

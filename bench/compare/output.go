@@ -31,6 +31,7 @@ func newReport(o *options, host report.Host, workloads []load.Workload) *report.
 		SliceSeconds: o.measured.length.Seconds(),
 		Nodes:        o.nodes,
 		Shards:       shards,
+		Tenants:      o.tenants,
 		IdleShards:   o.idleShards,
 		RoundTripMs:  o.roundTripMillis,
 		Clients:      o.shape.clients,

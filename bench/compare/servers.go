@@ -41,7 +41,13 @@ func startServer(ctx context.Context, o subject, s *load.Shape) (*server, error)
 		return nil, err
 	}
 	server := &server{Cluster: c, title: o.title}
-	connected, err := o.connect(c.Endpoints, s)
+	var users []load.User
+	if v, ok := system.(cluster.Miruvor); ok && o.tenants {
+		if users, err = createTenants(ctx, v.Binary, c.Endpoints[0], o.shards); err != nil {
+			return server, err
+		}
+	}
+	connected, err := o.connect(c.Endpoints, s, users)
 	if err != nil {
 		return server, err
 	}
@@ -52,30 +58,34 @@ func startServer(ctx context.Context, o subject, s *load.Shape) (*server, error)
 		}
 	}
 	if v, ok := system.(cluster.Miruvor); ok && o.split {
-		if err := split(v.Binary, c.Endpoints[0]); err != nil {
+		err := administer(ctx, v.Binary, c.Endpoints[0],
+			"shard", "split", load.CounterKey, "--wait")
+		if err != nil {
 			return server, err
 		}
 	}
 	return server, c.AwaitIdle(ctx, 0)
 }
 
-func split(binary, endpoint string) error {
-	said, err := exec.Command(binary, "shard", "split", load.CounterKey, "--wait",
-		"--endpoints", endpoint).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("shard split: %w: %s", err, said)
+// administer runs a command of miruvor, whose name has two words.
+func administer(ctx context.Context, binary, endpoint string, args ...string) error {
+	args = append(args, "--endpoints", endpoint)
+	if said, err := exec.CommandContext(ctx, binary, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s %s: %w: %s", args[0], args[1], err, said)
 	}
 	return nil
 }
 
-func (o *options) connect(endpoints []string, s *load.Shape) (*load.Client, error) {
+func (o *options) connect(
+	endpoints []string, s *load.Shape, users []load.User,
+) (*load.Client, error) {
 	if o.withTLS {
 		endpoints = slices.Clone(endpoints)
 		for i := range endpoints {
 			endpoints[i] = "https://" + endpoints[i]
 		}
 	}
-	return load.NewClient(endpoints, o.shape.perEndpoint, s)
+	return load.NewClient(endpoints, o.shape.perEndpoint, s, users...)
 }
 
 // system finds the binary of a system, or builds it.
@@ -100,10 +110,14 @@ func (o *options) system(name string) (cluster.System, error) {
 	if name == "etcd" {
 		return cluster.Etcd{Binary: binary, Flags: o.flagsOf(name), TLS: files}, nil
 	}
+	var points []string
+	if !o.tenants {
+		points = load.SplitPoints(o.shards)
+	}
 	return cluster.Miruvor{
 		Title:   name,
 		Binary:  binary,
-		SplitAt: append(load.SplitPoints(o.shards), load.PointsBeyond(o.idleShards)...),
+		SplitAt: append(points, load.PointsBeyond(o.idleShards)...),
 		Flags:   o.flagsOf(name),
 		TLS:     files,
 	}, nil

@@ -15,18 +15,29 @@ import (
 type Client struct {
 	shape   *Shape
 	clients []*clientv3.Client
+	// users is their number. Client i signs in as user i modulo that.
+	users int
 }
 
-// NewClient opens perEndpoint connections to each endpoint, and balances calls over them.
-func NewClient(endpoints []string, perEndpoint int, shape *Shape) (*Client, error) {
-	c := &Client{shape: shape}
+// User is the user of a tenant.
+type User struct{ Name, Password string }
+
+// NewClient opens perEndpoint connections to each endpoint, and balances calls over them. With
+// users, each has as many connections, and an equal part of the clients.
+func NewClient(endpoints []string, perEndpoint int, shape *Shape, users ...User) (*Client, error) {
+	if len(users) == 0 {
+		users = []User{{}}
+	}
+	c := &Client{shape: shape, users: len(users)}
 	var config *tls.Config
 	if strings.HasPrefix(endpoints[0], "https://") {
 		config = &tls.Config{InsecureSkipVerify: true}
 	}
-	for range perEndpoint {
+	for i := range perEndpoint * c.users {
 		client, err := clientv3.New(clientv3.Config{
 			Endpoints:   endpoints,
+			Username:    users[i%c.users].Name,
+			Password:    users[i%c.users].Password,
 			TLS:         config,
 			DialTimeout: 5 * time.Second,
 			Logger:      zap.NewNop(),

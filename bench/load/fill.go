@@ -13,20 +13,20 @@ const (
 	fillBytesMax = 64 << 10
 )
 
-// Fill puts all keys once. Each transaction has keys from all over the key space.
+// Fill puts all keys once for each user. A transaction has keys from all over the key space.
 func (c *Client) Fill(ctx context.Context) error {
 	keys, sources := c.shape.Keys, newSources(c.shape, fillClients)
 	each := min(max(fillBytesMax/(len(keys[0])+c.shape.ValueBytes), 1), fillKeysMax)
 	txns := (len(keys) + each - 1) / each
-	plan := loadgen.Plan{Clients: fillClients, Total: int64(txns)}
+	plan := loadgen.Plan{Clients: fillClients, Total: int64(txns * c.users)}
 	return plan.Run(ctx, func(ctx context.Context, call loadgen.Call) error {
 		request := Request{Kind: Fill}
-		for i := int(call.Number); i < len(keys); i += txns {
+		for i := int(call.Number) / c.users; i < len(keys); i += txns {
 			request.Pairs = append(request.Pairs, Pair{keys[i], sources[call.Client].value()})
 		}
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		_, err := c.call(ctx, call.Client, &request)
+		_, err := c.call(ctx, int(call.Number), &request)
 		return err
 	})
 }

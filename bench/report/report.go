@@ -41,6 +41,7 @@ type Options struct {
 	SliceSeconds float64 `json:"slice_seconds"`
 	Nodes        int     `json:"nodes"`
 	Shards       int     `json:"miruvor_shards"`
+	Tenants      bool    `json:"tenants,omitempty"` // each shard is one
 	IdleShards   int     `json:"idle_shards,omitempty"`
 	RoundTripMs  int     `json:"round_trip_ms,omitempty"`
 	Clients      int     `json:"clients"`

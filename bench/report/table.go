@@ -124,6 +124,9 @@ func (r *Report) caption() string {
 		layout = "Nodes x shards " + network
 		clients += fmt.Sprintf(" and %d clients a node", o.Clients)
 	}
+	if o.Tenants {
+		layout += "; each shard is a tenant"
+	}
 	return fmt.Sprintf("%s; %d keys of %d bytes, values of %d bytes.\n"+
 		"Medians of %d interleaved slices of %g s; clientv3, %s.\n"+
 		"%s, %d CPUs for servers and load together; fsync %s.",
