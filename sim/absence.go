@@ -80,8 +80,7 @@ func (a *absence) look() {
 // replace asks for a map in which another node has the place of one of the old members.
 func (a *absence) replace(via *node, d *placement.Descriptor) {
 	old, other, m := a.members[a.rng.IntN(len(a.members))], a.anybody(), via.shards.Map()
-	next := placement.Map{System: m.System, Shards: slices.Clone(m.Shards), Nodes: m.Nodes}
-	next.System.Epoch++
+	next := nextMap(m)
 	s := next.Shard(a.shard)
 	if now, ok := d.On(old.Node); s == nil || !ok || now.ID != old.ID || other == a.node ||
 		slices.Contains(s.Nodes, other.id) || isLeaving(m, other.id) {

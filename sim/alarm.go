@@ -30,18 +30,20 @@ func (o *AlarmOp) String() string {
 // alarmClient is a client that raises, clears and lists alarms. It also reads and
 // replaces a record of the cluster.
 type alarmClient struct {
-	c  *cluster
+	c  *tenant
 	id int
 	// record is the newest version that the client saw.
 	record kv.Record
+	// raised are the alarms in its last answer.
+	raised []kv.Alarm
 }
 
 // alarmThink is the mean pause between two operations of a client.
 const alarmThink = 100 * time.Millisecond
 
 // startAlarmClients starts the alarm clients.
-func (c *cluster) startAlarmClients() {
-	for i := range c.cfg.Load.Alarmers {
+func (c *tenant) startAlarmClients() {
+	for i := range c.load.Alarmers {
 		w := &alarmClient{c: c, id: len(c.clients) + 300 + i}
 		w.begin()
 	}
@@ -50,8 +52,8 @@ func (c *cluster) startAlarmClients() {
 // begin starts the next operation after a pause, until the cluster is healed.
 func (w *alarmClient) begin() {
 	c := w.c
-	c.after(c.around(alarmThink), func() {
-		if !c.healed {
+	c.after(c.think(alarmThink), func() {
+		if c.isLoaded() {
 			w.next()
 		}
 	})
@@ -76,6 +78,9 @@ func (w *alarmClient) next() {
 	op.ID, op.Client, op.Node = c.nextOp(), w.id, n.id
 	op.then = func() {
 		w.seeRecord(op)
+		if op.Alarm != nil && op.Err == nil {
+			w.raised = op.Alarm.Response.Raised
+		}
 		w.begin()
 	}
 	c.ask(n, op)
@@ -84,6 +89,9 @@ func (w *alarmClient) next() {
 // draw returns an operation that raises, clears or lists alarms.
 func (w *alarmClient) draw() *Op {
 	c := w.c
+	if c.id.IsTenant() && len(w.raised) > 0 && c.chance(0.7) { // or few puts would succeed
+		return alarmRequest(wire.AlarmClear, w.raised[0])
+	}
 	req := wire.Alarm{Alarm: kv.Alarm{
 		Node: c.order[c.rng.IntN(min(2, len(c.order)))], Kind: kv.AlarmNoSpace,
 	}}
@@ -99,6 +107,10 @@ func (w *alarmClient) draw() *Op {
 		req.Alarm = kv.Alarm{}
 	}
 	return &Op{Alarm: &AlarmOp{Request: req}}
+}
+
+func alarmRequest(verb wire.AlarmOp, a kv.Alarm) *Op {
+	return &Op{Alarm: &AlarmOp{Request: wire.Alarm{Op: verb, Alarm: a}}}
 }
 
 // alarmsKnown reports whether all nodes know the same alarms and the system shard's

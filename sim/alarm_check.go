@@ -26,11 +26,15 @@ func (c *checker) checkAlarms() error {
 		a := op.Alarm.Request.Alarm
 		changes[a] = append(changes[a], alarmChange{op, op.Alarm.Request.Op == wire.AlarmRaise})
 	}
+	c.addQuotaAlarms(changes)
 	for _, op := range c.history.Ops {
-		if op.Alarm == nil || op.Outcome() != Done {
-			continue
+		var err error
+		if op.Alarm != nil && op.Outcome() == Done {
+			err = checkAlarmOp(op, changes)
+		} else if c.history.Tenant.IsTenant() {
+			err = checkSpace(op, changes)
 		}
-		if err := checkAlarmOp(op, changes); err != nil {
+		if err != nil {
 			return fmt.Errorf("%w\n%v", err, op)
 		}
 	}

@@ -17,8 +17,8 @@ const (
 )
 
 // checkPrompt checks that an operation succeeded in time, in a run without faults.
-func (c *cluster) checkPrompt(op *Op) {
-	if !c.calm {
+func (c *tenant) checkPrompt(op *Op) {
+	if !c.calm || c.leaving {
 		return
 	}
 	moving := c.probe.moved(op.Asked - Time(time.Second))
@@ -44,6 +44,7 @@ func mayRefuse(op *Op, moving bool) bool {
 	}
 	return errors.Is(op.Err, kv.ErrFutureRevision) || errors.Is(op.Err, kv.ErrCompacted) ||
 		errors.Is(op.Err, kv.ErrLeaseNotFound) || errors.Is(op.Err, kv.ErrKeyNotFound) ||
+		errors.Is(op.Err, kv.ErrNoSpace) ||
 		moving && op.Txn == nil && op.Range == nil && errors.Is(op.Err, kv.ErrUncertain)
 }
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -30,7 +31,7 @@ func (c *finalChecks) leftover() error {
 	for _, id := range c.order {
 		n := c.nodes[id]
 		for _, t := range n.threads {
-			if err := leftOfWork(t.worker.Load()); err != nil {
+			if err := cmp.Or(leftOfWork(t.worker.Load()), t.leftOfTenants()); err != nil {
 				return fmt.Errorf("%v: %w", id, err)
 			}
 		}
@@ -56,13 +57,21 @@ func leftOfWork(l worker.Load) error {
 	return nil
 }
 
+// leftOfTenants is leftOfWork for the control planes of tenants.
+func (t *thread) leftOfTenants() (err error) {
+	for _, s := range t.node.c.shards.Tenants {
+		if r := t.worker.Replica(s.ID); r != nil && err == nil {
+			err = leftOfWork(worker.Load{Leases: t.worker.LeaseLoad(r)})
+		}
+	}
+	return err
+}
+
 // leftOfWatches checks that the machine has only the open streams and watches.
 func (h *hub) leftOfWatches() error {
 	want := watch.Load{Streams: len(h.receivers)}
-	for _, w := range h.node.c.watchers {
-		if w.audience != nil && w.audience.hub == h {
-			want.Watches += len(w.audience.watches)
-		}
+	for _, r := range h.receivers {
+		want.Watches += len(r.(*audience).watches)
 	}
 	if got := h.machine.Load(); got.Streams != want.Streams || got.Watches != want.Watches ||
 		got.QueueBytes < 0 || got.Slow < 0 || got.Slow > got.Watches {

@@ -13,7 +13,7 @@ import (
 // client does one operation after the other, mostly on its own node. It does not retry
 // failed operations, except as secondTry says.
 type client struct {
-	c    *cluster
+	c    *tenant
 	id   int
 	node kv.NodeID
 	// restless clients change their node all the time.
@@ -30,10 +30,10 @@ type client struct {
 	again *Op
 }
 
-func newClient(c *cluster, id int) *client {
+func newClient(c *tenant, id int) *client {
 	cl := &client{
 		c: c, id: id, node: c.order[id%len(c.order)], restless: id%3 == 2,
-		task: c.cfg.Load.taskOf(id), known: map[string]kv.KeyValue{},
+		task: c.load.taskOf(id), known: map[string]kv.KeyValue{},
 	}
 	cl.contends = cl.task == contending{}
 	return cl
@@ -42,24 +42,33 @@ func newClient(c *cluster, id int) *client {
 // begin starts the next operation after a pause, until the cluster is healed.
 func (cl *client) begin() {
 	c := cl.c
-	think := c.around(c.cfg.Load.Think)
+	think := c.around(c.load.Think)
 	if c.chance(0.3) {
 		think = 0
 	}
 	c.after(think+c.rest(), func() {
-		if !c.healed {
+		if c.isLoaded() {
 			cl.next()
 		}
 	})
 }
 
 // rest returns how long the clients still rest.
-func (c *cluster) rest() time.Duration {
-	rest := c.cfg.Load.Rest
+func (c *tenant) rest() time.Duration {
+	rest := c.load.Rest
 	if rest == 0 {
 		return 0
 	}
 	return max(0, rest-time.Duration(c.now)%(2*rest))
+}
+
+// think draws the pause of a client with a special job. In the default tenant these do not rest.
+// In another they do, so that its leases expire while its shard sleeps.
+func (c *tenant) think(mean time.Duration) time.Duration {
+	if c.id.IsTenant() {
+		return c.around(mean) + c.rest()
+	}
+	return c.around(mean)
 }
 
 func (cl *client) next() {
@@ -97,12 +106,12 @@ func (cl *client) secondTry() *Op {
 	return &Op{Again: old.ID, Txn: old.Txn, Range: old.Range}
 }
 
-// nextOp is the number of the operation that begins next.
-func (c *cluster) nextOp() uint64 { return uint64(len(c.history.Ops) + 1) }
+// nextOp is the number of the operation that begins next. No other tenant uses it.
+func (c *tenant) nextOp() uint64 { return c.history.opsAfter + uint64(len(c.history.Ops)+1) }
 
 // ask sends an operation to a node.
-func (c *cluster) ask(n *node, op *Op) {
-	op.Asked = c.now
+func (c *tenant) ask(n *node, op *Op) {
+	op.tenant, op.Asked = c, c.now
 	c.history.begin(op)
 	c.waiting[op.ID] = op
 	n.note("ask", op.ID, uint64(op.Client))
@@ -129,7 +138,7 @@ func (c *cluster) ask(n *node, op *Op) {
 
 // giveUpAfter ends an operation that has no answer after a time. Where outcomes are forgotten
 // soon, the time begins anew after the node was frozen: its late answer must be right too.
-func (c *cluster) giveUpAfter(n *node, op *Op, d time.Duration) {
+func (c *tenant) giveUpAfter(n *node, op *Op, d time.Duration) {
 	began := c.now
 	c.after(d, func() {
 		if c.cfg.Sizes.Keep > 0 && n.clock.resumesAt > began && c.waiting[op.ID] != nil {
@@ -157,11 +166,11 @@ func (c *cluster) replied(n *node, r *worker.Reply) {
 		return
 	}
 	reply := *r
-	c.after(c.between(0, 200*time.Microsecond), func() { c.finish(op, reply) })
+	c.after(c.between(0, 200*time.Microsecond), func() { op.tenant.finish(op, reply) })
 }
 
 // lostNode fails the pending operations of a node that died.
-func (c *cluster) lostNode(n *node) {
+func (c *tenant) lostNode(n *node) {
 	for _, op := range c.history.Ops {
 		if op.Node == n.id && c.waiting[op.ID] != nil {
 			c.after(c.around(time.Millisecond), func() {
@@ -174,7 +183,7 @@ func (c *cluster) lostNode(n *node) {
 var errConnection = fmt.Errorf("%w: the connection broke", kv.ErrUncertain)
 
 // finish ends an operation, once.
-func (c *cluster) finish(op *Op, r worker.Reply) {
+func (c *tenant) finish(op *Op, r worker.Reply) {
 	if c.waiting[op.ID] == nil {
 		return
 	}
@@ -208,6 +217,7 @@ func (c *cluster) finish(op *Op, r worker.Reply) {
 // request returns the operation as a request to a worker.
 func (o *Op) request(deadline wire.Instant) worker.Request {
 	req := worker.Request{ID: o.ID, Txn: o.Txn, Range: o.Range, Deadline: deadline}
+	req.Tenant = o.tenant.id
 	req.LongValues = o.ID%4 == 0 // so that followers read single keys too
 	if o.BumpTo != 0 {
 		req.Txn, req.BumpTo = nil, o.BumpTo

@@ -22,11 +22,7 @@ type cluster struct {
 	order []kv.NodeID
 	layout
 	network network
-	keys    *keys
 	clientState
-	history History
-	// saved keeps the history that replicas sweep.
-	saved savedHistories
 	// calm tells that this run has no faults, healed that they have ended.
 	calm, healed bool
 	termState
@@ -40,6 +36,8 @@ type cluster struct {
 type layout struct {
 	shards, founding placement.Map
 	every, atFirst   []placement.Shard
+	// proposed are the maps that were requested to add or remove a tenant.
+	proposed []*placement.Map
 	growth
 }
 
@@ -55,12 +53,13 @@ type termState struct {
 	groups map[kv.ShardID]placement.Descriptor
 }
 
-// clientState has the users of the cluster: watchers watch, clients do all else, and
-// waiting has their pending operations.
+// clientState has the users of the cluster.
 type clientState struct {
-	clients  []*client
-	watchers []*watcher
-	waiting  map[uint64]*Op
+	// tenants are all that the map has had. The first is root, the default tenant.
+	tenants []*tenant
+	root    *tenant
+	// waiting has the pending operations.
+	waiting map[uint64]*Op
 	// lastDeadline is the last deadline of any request. A paused node counts it from
 	// its late start.
 	lastDeadline Time
@@ -74,9 +73,11 @@ type clientState struct {
 
 // Report is the result of a run.
 type Report struct {
-	Config  Config
-	Trace   *Trace
+	Config Config
+	Trace  *Trace
+	// History is that of the default tenant, and Tenants has the others.
 	History History
+	Tenants []*History
 	Coverage
 	// Ended is the end of the run, in virtual time.
 	Ended Time
@@ -114,9 +115,12 @@ func Run(cfg Config) *Report {
 	}
 	r.Err = c.guard(run)
 	c.probe.lookBack()
-	r.Ended, r.Statuses = c.now, c.saved.statuses
+	r.Ended, r.Statuses = c.now, c.root.saved.statuses
 	r.Splits = len(c.shards.Shards) + len(c.shards.System.Merged) - cfg.Shape.Shards
-	r.History, r.Coverage, r.Instances = c.history, c.probe.Coverage, c.faults.instances
+	r.History, r.Coverage, r.Instances = c.root.history, c.probe.Coverage, c.faults.instances
+	for _, t := range c.tenants[1:] {
+		r.Tenants = append(r.Tenants, &t.history)
+	}
 	return r
 }
 
@@ -130,15 +134,14 @@ func newCluster(cfg Config) *cluster {
 			terms: map[termOf]kv.NodeID{}, learners: map[learnerOf]uint64{},
 			groups: map[kv.ShardID]placement.Descriptor{},
 		},
-		saved: savedHistories{byShard: map[kv.ShardID]*savedHistory{}},
 	}
 	c.growth.id, c.probe = firstCluster, newProbe(c)
 	c.calm = cfg.Calm() && !cfg.Recover
-	c.history.Leases, c.history.Drift = map[kv.LeaseID]*Tenure{}, cfg.Drift
+	h := History{Drift: cfg.Drift, Replays: cfg.Net.Replay > 0}
 	harsh := cfg.Faults
 	harsh.Handover = 0
-	c.history.Gentle, c.history.Repeats = harsh.none(), cfg.Net.Duplicate+cfg.Net.Replay > 0
-	c.history.Replays = cfg.Net.Replay > 0
+	h.Gentle, h.Repeats = harsh.none(), cfg.Net.Duplicate+cfg.Net.Replay > 0
+	c.root = c.newTenant(&c.cfg.Load, h)
 	trace.now = func() Time { return c.now }
 	c.parts = newParts(c)
 	c.network = network{
@@ -169,10 +172,13 @@ func (c *cluster) run() error {
 	c.runFor(c.cfg.Load.Length)
 	c.faults.heal()
 	c.finalChecks.checkLocks()
+	c.mapChanges.endTenantChanges()
 	c.runUntil("the last answers", 20*time.Second, c.idle)
 	c.runUntil("a healthy cluster", 60*time.Second, c.settled)
-	c.runUntil("the end of all leases", time.Minute, c.leaseless)
-	if stalled := c.history.Healed - c.now; stalled > 0 { // a disk's step has yet to end
+	for _, t := range c.liveTenants() {
+		c.runUntil("the end of all leases", time.Minute, t.leaseless)
+	}
+	if stalled := c.root.history.Healed - c.now; stalled > 0 { // a disk's step has yet to end
 		c.runFor(time.Duration(stalled))
 	}
 	return c.finalChecks.check()
@@ -186,21 +192,9 @@ func (c *cluster) begin() {
 		c.after(c.between(0, 50*time.Millisecond), n.start)
 	}
 	c.runUntil("the first leaders", 20*time.Second, c.ready)
-	c.beginLoad()
-}
-
-// beginLoad starts the clients.
-func (c *cluster) beginLoad() {
-	for _, cl := range c.clients {
-		cl.begin()
-	}
-	c.startCompactionClients()
-	c.startLeaseClients()
-	c.startAlarmClients()
-	for _, w := range c.watchers {
-		w.begin()
-	}
+	c.root.beginLoad()
 	c.leaders = len(c.terms)
+	c.mapChanges.changeTenants()
 }
 
 func (c *cluster) build() {
@@ -208,9 +202,9 @@ func (c *cluster) build() {
 	for i := range shape.Nodes {
 		c.order = append(c.order, kv.NodeID(i+1))
 	}
-	c.keys = newKeys(c.cfg.Load.Keys, shape.Shards, c.cfg.Load.tasks() == 0)
+	c.root.keys = newKeys(c.cfg.Load.Keys, shape.Shards, c.cfg.Load.tasks() == 0)
 	layout := placement.Layout{
-		Nodes: c.order, Shards: shape.Shards, SplitAt: c.keys.splits, Replicas: shape.Replicas,
+		Nodes: c.order, Shards: shape.Shards, SplitAt: c.root.keys.splits, Replicas: shape.Replicas,
 	}
 	var err error
 	if c.shards, err = layout.Build(); err != nil {
@@ -226,16 +220,7 @@ func (c *cluster) build() {
 		n.format()
 		c.nodes[id] = n
 	}
-	c.addClients()
-}
-
-func (c *cluster) addClients() {
-	for i := range c.cfg.Load.Clients {
-		c.clients = append(c.clients, newClient(c, i))
-	}
-	for i := range c.cfg.Load.Watchers {
-		c.watchers = append(c.watchers, newWatcher(c, i))
-	}
+	c.root.addClients()
 }
 
 // requestTimeout is how long a request may wait at a replica.
@@ -260,7 +245,8 @@ func (c *cluster) timing() replica.Timing {
 // allShards are the system shard and the others.
 func (c *cluster) allShards() []placement.Shard {
 	if c.every == nil {
-		c.every = append([]placement.Shard{c.shards.System}, c.shards.Shards...)
+		c.every = slices.Concat([]placement.Shard{c.shards.System}, c.shards.Shards,
+			c.shards.Tenants)
 	}
 	return c.every
 }

@@ -25,7 +25,7 @@ func (o *CompactOp) String() string {
 // compactionClient is a client that compacts at any revision, and reads around that
 // revision.
 type compactionClient struct {
-	c  *cluster
+	c  *tenant
 	id int
 	// floor is the last revision that it asked to compact.
 	floor kv.Revision
@@ -33,8 +33,8 @@ type compactionClient struct {
 
 // startCompactionClients starts the compaction clients. Their ids follow those of all
 // other clients.
-func (c *cluster) startCompactionClients() {
-	for i := range c.cfg.Load.Compactors {
+func (c *tenant) startCompactionClients() {
+	for i := range c.load.Compactors {
 		j := &compactionClient{c: c, id: len(c.clients) + 100 + i}
 		j.begin()
 	}
@@ -49,8 +49,8 @@ const futureBy = 100_000_000
 // begin starts the next operation after a pause, until the cluster is healed.
 func (j *compactionClient) begin() {
 	c := j.c
-	c.after(c.around(compactionThink), func() {
-		if !c.healed {
+	c.after(c.think(compactionThink), func() {
+		if c.isLoaded() {
 			j.next()
 		}
 	})
@@ -64,7 +64,7 @@ func (j *compactionClient) next() {
 		return
 	}
 	op := j.draw()
-	op.ID, op.Client, op.Node = uint64(len(c.history.Ops)+1), j.id, n.id
+	op.ID, op.Client, op.Node = c.nextOp(), j.id, n.id
 	op.then = j.begin
 	c.ask(n, op)
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/miruvor/miruvor/internal/storage/engine"
 )
 
-// floor is the system shard's compaction floor, which holds for the cluster.
-func (c *finalChecks) floor() kv.Revision {
-	if sys := c.leader(kv.SystemShard); sys != nil {
+// floor is the system shard's compaction floor, which holds for the tenant.
+func (c *tenant) floor() kv.Revision {
+	if sys := c.leader(c.id); sys != nil {
 		return sys.Compacted()
 	}
 	return 0
 }
 
-// swept reports whether all replicas know the cluster's floor, report a sweep up to it,
+// swept reports whether all replicas know the tenant's floor, report a sweep up to it,
 // and keep no history below it. A replica whose closed revision is still below the
 // floor sweeps only up to that: it then has no history left, but perhaps old versions.
-func (c *finalChecks) swept() bool {
+func (c *tenant) swept() bool {
 	floor := c.floor()
-	for _, s := range c.allShards() {
+	for _, s := range c.ownShards() {
 		for _, r := range c.replicas(s.ID) {
 			if r.Compacted() != floor || r.Load().Swept != floor {
 				return false
@@ -44,7 +44,7 @@ func (c *finalChecks) swept() bool {
 
 // checkSwept checks that a replica holds only the versions visible at the floor or
 // above, and only their history.
-func (c *finalChecks) checkSwept(e engine.Reader, s placement.Shard) error {
+func (c *tenant) checkSwept(e engine.Reader, s placement.Shard) error {
 	floor := c.floor()
 	want := map[string]bool{}
 	seen := map[string]string{} // the version visible at the floor, by key

@@ -12,12 +12,13 @@ import (
 
 // Config configures one run. Equal configurations make equal runs.
 type Config struct {
-	Seed   uint64
-	Shape  Shape
-	Sizes  Sizes
-	Load   Load
-	Net    Net
-	Faults Faults
+	Seed    uint64
+	Shape   Shape
+	Sizes   Sizes
+	Load    Load
+	Net     Net
+	Faults  Faults
+	Tenants Tenants
 	// Drift is how far a clock's rate may be from 1. Clocks with the rates 1-Drift and
 	// 1+Drift must keep the lease's bound, unless ReadMode trusts no clock.
 	Drift    float64

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"runtime/debug"
 	"time"
@@ -201,7 +202,7 @@ func (d *Cluster) CompareReplicas() {
 		return d.Healthy() && d.c.finalChecks.swept()
 	})
 	for _, s := range d.c.allShards() {
-		if err := d.c.finalChecks.compareReplicas(s); err != nil {
+		if err := cmp.Or(d.c.finalChecks.sameReplicas(s), d.c.root.collect(s)); err != nil {
 			d.c.failf("%w", err)
 		}
 	}

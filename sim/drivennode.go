@@ -194,7 +194,7 @@ type Stream struct {
 // Watch opens a stream with one watch.
 func (n *Node) Watch(r Receiver, req kv.WatchRequest) Stream {
 	h := n.n.hub
-	s := Stream{h, h.open(r)}
+	s := Stream{h, h.open(kv.DefaultTenant, r)}
 	h.post(func(now wire.Instant) { h.machine.Add(now, s.id, 1, req) })
 	return s
 }

@@ -30,7 +30,7 @@ func (cfg *Config) fields() map[string]any {
 		"ordered": &cfg.Net.Ordered, "down": &cfg.Faults.Down,
 
 		"drift": &cfg.Drift, "memory": &cfg.Memory, "salt": &cfg.Salt, "without": &cfg.Without,
-		"recover": &cfg.Recover,
+		"recover": &cfg.Recover, "tenants": &cfg.Tenants.Most, "tenantchange": &cfg.Tenants.Change,
 	}
 	maps.Copy(fields, cfg.faultFields())
 	return fields

@@ -42,6 +42,7 @@ func (c *faults) scheduleFaults() {
 		{f.Lose, c.loseSomebody},
 		{f.Merge, c.mapChanges.merge},
 		{f.Absence, c.beginAbsence},
+		{c.cfg.Tenants.Change, c.mapChanges.changeTenants},
 	}
 	c.instances = make([]int, len(kinds))
 	for i, kind := range kinds {
@@ -207,7 +208,7 @@ func (c *faults) wholeBut(removed *replica.Replica) bool {
 		if leader == nil || leader.Descriptor().Voters() != len(s.Nodes) {
 			return false
 		}
-		if c.cfg.Faults.Join > 0 && len(s.Nodes) < c.mapChanges.leastNodes() {
+		if (c.cfg.Faults.Join > 0 || s.ID.IsTenant()) && len(s.Nodes) < c.mapChanges.leastNodes() {
 			return false
 		}
 		for _, rep := range leader.Descriptor().Replicas {
@@ -230,7 +231,9 @@ func (c *faults) wholeBut(removed *replica.Replica) bool {
 			}
 		}
 	}
-	return true
+	return !slices.ContainsFunc(c.order, func(id kv.NodeID) bool {
+		return c.nodes[id].isNeededForBirth()
+	})
 }
 
 // handSomebodyOver stops a node gracefully, and starts it again.
@@ -301,9 +304,11 @@ func (n *node) shutDown() {
 	}
 	n.note("stop", 0, 0)
 	n.c.trace.sayf("%v stops", n.id)
-	sys := n.c.leader(kv.SystemShard)
-	if sys == nil || sys.Leader() == n.id || len(n.c.mapChanges.downNodes()) > 0 {
-		n.c.history.Outages = append(n.c.history.Outages, n.c.now)
+	for _, t := range n.c.tenants {
+		sys := n.c.leader(t.id)
+		if sys == nil || sys.Leader() == n.id || len(n.c.mapChanges.downNodes()) > 0 {
+			t.history.Outages = append(t.history.Outages, n.c.now)
+		}
 	}
 	if err := n.log.Close(); err != nil {
 		n.c.failf("%v: close the log: %v", n.id, err)
@@ -360,7 +365,7 @@ func (c *faults) freeze(n *node, d time.Duration) {
 	c.probe.struck(FaultFreeze)
 	c.pause(n, d)
 	n.clock.stop(c.now, c.now+Time(d))
-	c.history.Freezes = append(c.history.Freezes, [2]Time{c.now, c.now + Time(d)})
+	c.root.history.Freezes = append(c.root.history.Freezes, [2]Time{c.now, c.now + Time(d)})
 }
 
 // resume ends a pause early, and wakes the process's threads, hub and timers at once.
@@ -474,7 +479,7 @@ func (c *faults) linksTo(a kv.NodeID) []link {
 
 // heal ends all faults, and starts all nodes that are down.
 func (c *faults) heal() {
-	c.healed, c.history.Healed = true, c.now
+	c.healed, c.root.history.Healed = true, c.now
 	c.trace.sayf("all is well again")
 	c.resting = false
 	clear(c.network.cut)
@@ -484,7 +489,7 @@ func (c *faults) heal() {
 	for _, id := range c.order {
 		n := c.nodes[id]
 		n.resume()
-		c.history.Healed = max(c.history.Healed, n.disk.stalledUntil) // a step that has begun
+		c.root.history.Healed = max(c.root.history.Healed, n.disk.stalledUntil) // a step that has begun
 		n.crashAfter, n.disk.stalledUntil = 0, 0
 		n.hold(false, false)
 		if n.state == down {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -20,13 +21,12 @@ import (
 func (c *finalChecks) check() error {
 	// The last requests compact again, which would hide that a replica missed a floor.
 	c.runUntil("the floor to get around", 20*time.Second, c.swept)
-	if err := c.lastQuestions(); err != nil {
+	if err := checkEach(c.liveTenants(), (*tenant).lastRequests); err != nil {
 		return err
 	}
-	if err := c.lastRefusals(); err != nil {
+	if err := checkEach(c.tenants, (*tenant).checkEnded); err != nil {
 		return err
 	}
-	c.lastResponses()
 	c.runUntil("sweeps", 20*time.Second, c.swept)
 	c.runUntil("all nodes to know of the alarms", 3*time.Second, c.alarmsKnown)
 	c.runWhileGrowing("splits and sweeps", func() bool {
@@ -43,7 +43,7 @@ func (c *finalChecks) check() error {
 		c.mapChanges.storeMaps() // which is not in the raft log
 	}
 	for _, s := range c.allShards() {
-		if err := c.compareReplicas(s); err != nil {
+		if err := c.sameReplicas(s); err != nil {
 			return err
 		}
 	}
@@ -56,54 +56,85 @@ func (c *finalChecks) check() error {
 	if err := c.checkLogs(); err != nil {
 		return err
 	}
-	c.history.Commits = c.saved.all()
-	for _, s := range c.shards.Shards {
-		if err := c.checkSwept(c.nodes[s.Nodes[0]].engine, s); err != nil {
+	return checkEach(c.tenants, (*tenant).checkHistory)
+}
+
+// swept reports whether all tenants are swept, and measured.
+func (c *finalChecks) swept() bool {
+	return !slices.ContainsFunc(c.liveTenants(), func(t *tenant) bool {
+		return !t.swept() || t.isMeasuring()
+	})
+}
+
+// lastRequests tries all kinds of requests in a tenant.
+func (c *tenant) lastRequests() error {
+	for _, try := range []func() error{c.exceedQuota, c.lastQuestions, c.lastRefusals} {
+		if err := try(); err != nil {
 			return err
 		}
 	}
-	if err := c.history.checkTasks(c.keys); err != nil {
+	c.lastResponses()
+	return nil
+}
+
+// checkHistory checks the answers to a tenant's clients, and what its replicas hold.
+func (c *tenant) checkHistory() error {
+	h := &c.history
+	h.Healed, h.Freezes = c.root.history.Healed, c.root.history.Freezes
+	for _, s := range c.dataShards() {
+		if err := c.collect(s); err != nil {
+			return err
+		}
+	}
+	h.Commits = c.saved.all()
+	for _, s := range c.dataShards() {
+		if err := c.checkSwept(c.engineOn(c.nodes[s.Nodes[0]]), s); err != nil {
+			return err
+		}
+	}
+	if err := cmp.Or(h.checkTasks(c.keys), c.checkSize()); err != nil {
 		return err
 	}
-	// A new leader of the oracle leaves a gap in the revisions, if there are several
-	// shards.
-	dense := c.calm && len(c.terms) == c.leaders ||
+	if c.saved.applied > c.savedHistoryOf(c.id).upTo {
+		return nil // it was removed amid a delete in parts, so no replica had that whole commit
+	}
+	return h.Check(c.isDense())
+}
+
+// isDense reports whether the revisions must have no gap. A new leader of the oracle leaves one, if
+// there are several shards.
+func (c *tenant) isDense() bool {
+	terms := 0
+	for t := range c.terms {
+		if !t.shard.IsTenant() {
+			terms++
+		}
+	}
+	return c.id.IsTenant() || c.calm && terms == c.leaders ||
 		c.cfg.Shape.Shards == 1 && !c.mapChanges.wasSplit()
-	return c.history.Check(dense)
 }
 
 // checkRemoved checks that nodes hold no data of shards without a replica there.
 func (c *finalChecks) checkRemoved() error {
-	for _, s := range c.allShards() {
+	shards := slices.Clone(c.allShards())
+	for _, t := range c.tenants {
+		if t.isRemoved() {
+			shards = append(shards, placement.Shard{ID: t.id})
+		}
+	}
+	for _, s := range shards {
 		for _, id := range c.order {
 			if slices.Contains(s.Nodes, id) {
 				continue
 			}
-			for _, span := range keyspace.Spans(s.ID, s.Range) {
-				it, err := c.nodes[id].engine.NewIter(span.Start, span.End)
-				if err != nil {
-					return err
-				}
-				left := it.First()
-				if err := errors.Join(it.Error(), it.Close()); err != nil {
-					return err
-				}
-				if left {
-					return fmt.Errorf("%v still has data of %v, which is on %v", id, s.ID, s.Nodes)
-				}
+			left := false
+			c.must(eachPair(c.nodes[id].engine, s, func(_, _ []byte) { left = true }))
+			if left {
+				return fmt.Errorf("%v still has data of %v, which is on %v", id, s.ID, s.Nodes)
 			}
 		}
 	}
 	return nil
-}
-
-// compareReplicas checks that a shard is byte for byte the same on all its nodes, and
-// consistent, and saves its commits.
-func (c *finalChecks) compareReplicas(s placement.Shard) error {
-	if err := c.sameReplicas(s); err != nil {
-		return err
-	}
-	return c.collect(c.nodes[s.Nodes[0]].engine, s)
 }
 
 // sameReplicas checks that a shard is byte for byte the same on all its nodes.
@@ -126,10 +157,11 @@ func (c *finalChecks) sameReplicas(s placement.Shard) error {
 }
 
 // collect checks the versions and the history of a shard, and saves its commits.
-func (c *finalChecks) collect(e engine.Reader, s placement.Shard) error {
+func (c *tenant) collect(s placement.Shard) error {
 	if s.ID == kv.SystemShard {
 		return nil
 	}
+	e := mvcc.ReaderOf(s.ID, c.nodes[s.Nodes[0]].engine)
 	for problem, err := range mvcc.Check(e, s.ID, s.Range, c.floor()) {
 		if err != nil {
 			return err

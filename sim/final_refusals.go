@@ -16,8 +16,8 @@ type refusal struct {
 
 // lastRefusals checks that a healed cluster refuses bad requests with the right error:
 // after any other one a client would retry in vain.
-func (c *finalChecks) lastRefusals() error {
-	q := &questions{c: c.cluster}
+func (c *tenant) lastRefusals() error {
+	q := &questions{c: c}
 	q.ask(&Op{Range: &kv.RangeRequest{}})
 	list := append(c.refusedReads(q.revision), c.refusedPuts()...)
 	gone := c.saved.leases + 1 // never granted
@@ -35,7 +35,7 @@ func (c *finalChecks) lastRefusals() error {
 }
 
 // refusedReads read at future and at compacted revisions.
-func (c *finalChecks) refusedReads(last kv.Revision) []refusal {
+func (c *tenant) refusedReads(last kv.Revision) []refusal {
 	var list []refusal
 	future := last + 1_000_000
 	for _, r := range []kv.Range{{}, kv.PointRange(c.keys.all[0])} {
@@ -56,7 +56,7 @@ func (c *finalChecks) refusedReads(last kv.Revision) []refusal {
 
 // refusedPuts keep the value of a missing key, or name a missing lease: in one shard,
 // and over all.
-func (c *finalChecks) refusedPuts() []refusal {
+func (c *tenant) refusedPuts() []refusal {
 	first, last := c.keys.perShard[0][0], c.keys.all[len(c.keys.all)-1]
 	keeps := kv.Op{Put: &kv.PutRequest{Key: c.keys.none(), IgnoreValue: true}}
 	attaches := kv.Op{Put: &kv.PutRequest{

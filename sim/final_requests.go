@@ -11,8 +11,8 @@ import (
 // lastQuestions checks that a healed cluster serves all kinds of requests again: writes
 // in every shard and over all of them, reads on every node, alarms, leases and
 // compactions.
-func (c *finalChecks) lastQuestions() error {
-	q := &questions{c: c.cluster}
+func (c *tenant) lastQuestions() error {
+	q := &questions{c: c}
 	everywhere := &kv.TxnRequest{}
 	for i, keys := range c.keys.perShard {
 		value := fmt.Appendf(nil, "last.%d", i)
@@ -27,10 +27,10 @@ func (c *finalChecks) lastQuestions() error {
 	}
 	q.awaitSerializable()
 	q.askAlarms()
-	if c.cfg.Load.LeaseHolders > 0 {
+	if c.load.LeaseHolders > 0 {
 		q.askLeases()
 	}
-	if c.cfg.Load.Compactors > 0 {
+	if c.load.Compactors > 0 {
 		q.ask(&Op{Compact: &CompactOp{Revision: q.revision}})
 	}
 	for _, op := range q.asked {
@@ -46,7 +46,7 @@ const lastAnswerMax = 5 * time.Second
 
 // questions sends the last requests, one after the other, each to the next node.
 type questions struct {
-	c     *cluster
+	c     *tenant
 	at    int
 	asked []*Op
 	// revision is the highest revision in an answer.

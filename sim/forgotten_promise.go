@@ -20,7 +20,8 @@ type forgottenPromise struct {
 // startForgottenPromise cuts the link between a shard's leader and one of its voters, the
 // candidate, which will start an election.
 func (c *faults) startForgottenPromise() {
-	s := c.shards.Shards[c.rng.IntN(len(c.shards.Shards))]
+	shards := c.allShards()[1:]
+	s := shards[c.rng.IntN(len(shards))]
 	leader := c.leader(s.ID)
 	if leader == nil || len(s.Nodes) != 3 {
 		return

@@ -35,8 +35,9 @@ func (n *node) measure(s *kv.ShardStatus) {
 		return
 	}
 	var err error
-	if s.Bytes, err = mvcc.Bytes(n.engine, keys); err == nil {
-		s.Middle, err = mvcc.Middle(n.engine, keys)
+	e := mvcc.EngineOf(s.ID, n.engine)
+	if s.Bytes, err = mvcc.Bytes(e, keys); err == nil {
+		s.Middle, err = mvcc.Middle(e, keys)
 	}
 	if err != nil {
 		n.c.failf("%v: measure %v: %v", n.id, s.ID, err)
@@ -52,7 +53,7 @@ func (n *node) splitGrown(m, next *placement.Map, grown *placement.Growth) {
 	c.probe.struck(FaultGrowth)
 	c.trace.sayf("%v has %v split at %q, which has %d bytes or the load %d", n.id, grown.Shard,
 		grown.At, grown.Bytes, grown.Load)
-	c.saved.noteShard(next.Shard(grown.Shard).Split.Child)
+	c.root.saved.noteShard(next.Shard(grown.Shard).Split.Child)
 	n.ask(next)
 }
 

@@ -32,7 +32,8 @@ type Op struct {
 	RangeResponse *kv.RangeResponse
 	Err           error
 	// then is called at the operation's end, if not nil.
-	then func()
+	then   func()
+	tenant *tenant
 }
 
 // Span is the time of an operation. Begin and End are places in the order; End is 0
@@ -132,7 +133,7 @@ type Commit struct {
 	Writes []Write
 }
 
-// History is a whole run: what clients saw, and the commits that the replicas hold in
+// History is one tenant's run: what clients saw, and the commits that the replicas hold in
 // the end, in the order of the revisions.
 type History struct {
 	Ops     []*Op
@@ -158,6 +159,11 @@ type History struct {
 	// Repeats tells that messages may have arrived twice, and Replays that the second time may have
 	// been seconds later.
 	Repeats, Replays bool
+	// Tenant is whose history it is. QuotaBytes is its first quota, 0 if no run reaches that.
+	Tenant     kv.ShardID
+	QuotaBytes int64
+	// opsAfter precedes the ID of the first operation.
+	opsAfter uint64
 	// order counts beginnings and ends.
 	order int
 }

@@ -63,8 +63,8 @@ func (cl *client) fill(shard int) *Op {
 
 // mayLengthen repeats some of the first values of a transaction, up to Load.LongValue bytes. n
 // counts its puts. Each order of magnitude is equally likely.
-func (c *cluster) mayLengthen(value []byte, n int) []byte {
-	most := c.cfg.Load.LongValue
+func (c *tenant) mayLengthen(value []byte, n int) []byte {
+	most := c.load.LongValue
 	if most == 0 || n > 2 || !c.chance(0.3) {
 		return value
 	}

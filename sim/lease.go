@@ -33,7 +33,7 @@ func (o *LeaseOp) String() string {
 // leaseClient is a client that holds leases: it attaches keys of all shards to them,
 // keeps some alive, lets others expire, revokes some, and uses leases that have ended.
 type leaseClient struct {
-	c    *cluster
+	c    *tenant
 	id   int
 	held []heldLease
 }
@@ -49,8 +49,8 @@ type heldLease struct {
 const leasesHeldMax = 4
 
 // startLeaseClients starts the lease clients.
-func (c *cluster) startLeaseClients() {
-	for i := range c.cfg.Load.LeaseHolders {
+func (c *tenant) startLeaseClients() {
+	for i := range c.load.LeaseHolders {
 		k := &leaseClient{c: c, id: len(c.clients) + 200 + i}
 		k.begin()
 	}
@@ -59,8 +59,8 @@ func (c *cluster) startLeaseClients() {
 // begin starts the next operation after a pause, until the cluster is healed.
 func (k *leaseClient) begin() {
 	c := k.c
-	c.after(c.around(c.cfg.Load.Think), func() {
-		if !c.healed {
+	c.after(c.think(c.load.Think), func() {
+		if c.isLoaded() {
 			k.next()
 		}
 	})
@@ -105,7 +105,7 @@ func (k *leaseClient) granted(op *Op) {
 	}
 	c.at(end+Time(c.between(early, late)), func() {
 		n := c.anybody()
-		if c.healed || !n.serves() {
+		if !c.isLoaded() || !n.serves() {
 			return
 		}
 		verb := wire.LeaseKeepAlive
@@ -146,7 +146,7 @@ func leaseOp(req wire.Lease) *Op { return &Op{Lease: &LeaseOp{Request: req}} }
 func (k *leaseClient) grant() *Op {
 	c := k.c
 	c.saved.leases++
-	id, longest := c.saved.leases, max(1, int(c.cfg.Load.Length/(2*time.Second)))
+	id, longest := c.saved.leases, max(1, int(c.load.Length/(2*time.Second)))
 	if c.cfg.Recover && c.chance(0.3) { // a recovery may have lost this one, or its end
 		id = 1 + kv.LeaseID(c.rng.Int64N(int64(id)))
 	}

@@ -188,7 +188,7 @@ func (l *leaseChecker) checkTenure(id kv.LeaseID) error {
 		}
 		last = max(last, leaseOp.Answered)
 		soonest := leaseOp.Asked + Time(float64(ttl)/(1+h.Drift))
-		if leaseOp.Outcome() == Done && !revoked && t.Dying < soonest {
+		if leaseOp.Outcome() == Done && !revoked && t.Dying != 0 && t.Dying < soonest {
 			return fmt.Errorf("it expired at %v, but had %v from %v on at least: %v",
 				time.Duration(t.Dying), ttl, time.Duration(leaseOp.Asked), leaseOp)
 		}

@@ -13,9 +13,9 @@ type Tenure struct {
 
 // regard records the changes of leases after a thread's pass, if its replica of the
 // system shard is the first to have applied them.
-func (c *observer) regard(t *thread) {
-	r := t.worker.Replica(kv.SystemShard)
-	if c.cfg.Load.LeaseHolders == 0 || c.cfg.Recover || r == nil {
+func (c *tenant) regard(t *thread) {
+	r := t.worker.Replica(c.id)
+	if c.load.LeaseHolders == 0 || c.cfg.Recover || r == nil {
 		return
 	}
 	if r.Leading() && r.Term() > c.saved.reign {
@@ -24,7 +24,7 @@ func (c *observer) regard(t *thread) {
 	}
 	if c.saved.loading && r.Leading() && r.Term() == c.saved.reign {
 		c.history.Reigns[len(c.history.Reigns)-1] = c.now
-		c.saved.loading = t.worker.Load().Leases.Loading
+		c.saved.loading = t.worker.LeaseLoad(r).Loading
 	}
 	if r.Applied().Index <= c.saved.regarded {
 		return
@@ -56,7 +56,7 @@ func (c *observer) regard(t *thread) {
 }
 
 // leaseless reports whether all leases have ended.
-func (c *cluster) leaseless() bool {
+func (c *tenant) leaseless() bool {
 	for _, l := range c.history.Leases {
 		if l.Gone == 0 {
 			return false

@@ -14,7 +14,7 @@ func (n *node) mayEnd() bool {
 	if !n.c.cfg.Memory {
 		return true
 	}
-	if n.c.shards.PlansMerge() {
+	if n.c.shards.PlansMerge() || n.isNeededForBirth() {
 		return false
 	}
 	for _, s := range n.c.allShards() {

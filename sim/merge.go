@@ -61,7 +61,7 @@ func (c *observer) saveGiven(t *thread) {
 			continue
 		}
 		source := r.Descriptor().Merge.With
-		h := c.savedHistoryOf(source)
+		h := c.root.savedHistoryOf(source)
 		if h.upTo == kv.RevisionMax-1 {
 			continue
 		}

@@ -5,10 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // network carries messages between nodes, encoded as on a real one. It delays, drops,
@@ -226,5 +227,5 @@ func isWrite(m *wire.Message) bool {
 	q := m.Request
 	return q != nil && (q.Txn != nil && !mvcc.ReadOnly(q.Txn) || q.Lease.Once() ||
 		q.Alarm.Once() ||
-		q.Compact != nil && q.Shard == kv.SystemShard)
+		q.Compact != nil && q.Shard.IsSystem())
 }

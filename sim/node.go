@@ -490,8 +490,10 @@ func (n *node) stop() {
 		n.wiped = true
 	}
 	n.c.endRepair(n.id)
-	n.c.lostNode(n)
-	n.c.lostWatchers(n)
+	for _, t := range n.c.tenants {
+		t.lostNode(n)
+		t.lostWatchers(n)
+	}
 }
 
 func (n *node) String() string { return fmt.Sprintf("%v", n.id) }

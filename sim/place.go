@@ -41,14 +41,19 @@ func (n *node) ask(next *placement.Map) {
 	}})
 }
 
+// nextMap returns a copy of m with the next version.
+func nextMap(m *placement.Map) placement.Map {
+	next := *m
+	next.System.Epoch++
+	next.Shards, next.Tenants = slices.Clone(m.Shards), slices.Clone(m.Tenants)
+	return next
+}
+
 // placed returns the map after m, with other nodes for one shard.
 func (c *mapChanges) placed(m *placement.Map) placement.Map {
-	next := placement.Map{System: m.System, Shards: slices.Clone(m.Shards), Nodes: m.Nodes}
-	next.System.Epoch++
-	s := &next.System
-	if i := c.rng.IntN(len(next.Shards) + 1); i > 0 {
-		s = &next.Shards[i-1]
-	}
+	next := nextMap(m)
+	all := slices.AppendSeq([]*placement.Shard{&next.System}, next.DataShards)
+	s := all[c.rng.IntN(len(all))]
 	s.Nodes = slices.Clone(s.Nodes)
 	if other := c.anybody().id; !slices.Contains(s.Nodes, other) && !isLeaving(m, other) {
 		s.Nodes = append(s.Nodes, other)
@@ -80,10 +85,11 @@ func (c *mapChanges) leastNodes() int {
 // moved handles a map that the system shard has applied.
 func (c *mapChanges) moved(m *placement.Map) {
 	follows := c.driven != nil || c.cfg.Faults.Place > 0 || c.cfg.Faults.Split > 0 ||
-		c.cfg.Faults.Merge > 0 || c.cfg.Faults.Absence > 0 || c.cfg.plans()
+		c.cfg.Faults.Merge > 0 || c.cfg.Faults.Absence > 0 || c.cfg.plans() || c.cfg.hasTenants()
 	if follows && m.NewerThan(&c.shards) {
 		c.shards, c.every = *m, nil
 		c.changeNodes(m)
+		c.followTenants()
 	}
 }
 
@@ -93,4 +99,28 @@ func (c *mapChanges) isPlaced(d *placement.Descriptor, s placement.Shard) bool {
 		rep, ok := d.On(id)
 		return !ok || rep.Learner
 	})
+}
+
+// changeMap asks for a change of the map until it is done.
+func (c *mapChanges) changeMap(
+	what string, done func(*placement.Map) bool,
+	change func(*placement.Map, *placement.Reports) (placement.Map, error),
+) {
+	var refusal error
+	for end := c.now + Time(20*time.Second); ; c.runFor(200 * time.Millisecond) {
+		m, via := c.named(&c.shards), c.anybody()
+		if done(&m) {
+			return
+		}
+		if c.now > end {
+			c.failf("waited in vain for %s: %v: %s", what, refusal, c.status())
+		}
+		if !via.serves() {
+			continue
+		}
+		var next placement.Map
+		if next, refusal = change(&m, placement.NewReports(via.answers())); refusal == nil {
+			via.ask(&next)
+		}
+	}
 }

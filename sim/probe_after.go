@@ -9,7 +9,7 @@ import (
 
 // lookBack finds the rare states that only the whole history shows.
 func (p *probe) lookBack() {
-	h := &p.c.history
+	h := &p.c.root.history
 	for _, op := range h.Ops {
 		p.lookBackAt(h, op)
 	}

@@ -329,6 +329,9 @@ const (
 	FaultJoin
 	FaultLose
 	FaultAbsence
+	FaultNewTenant
+	FaultRemovedTenant
+	FaultAtBirth
 	FaultStream
 	FaultDrop
 	FaultLoss
@@ -344,6 +347,7 @@ var faultNames = [faultKinds]string{
 	"crash amid a write", "cut at first", "stopped clock", "old shard map", "moved replica",
 	"split shard", "grown shard", "merged shard", "merge called off",
 	"joining or leaving", "lost node", "long absence",
+	"new tenant", "removed tenant", "fault at a birth",
 	"broken snapshot",
 	"dropped message",
 	"lost message", "repeated message", "late message",

@@ -17,7 +17,7 @@ var reasons = []error{
 // checkReason checks that an operation failed for a possible reason. No request is
 // malformed or too large, too many are pending only after a fault, and the outcome of a
 // read is never uncertain, unless the answer was lost on its way to the client.
-func (c *cluster) checkReason(op *Op) {
+func (c *tenant) checkReason(op *Op) {
 	switch {
 	case op.Err == nil, op.Err == errGaveUp, op.Err == errConnection:
 		return
@@ -27,6 +27,9 @@ func (c *cluster) checkReason(op *Op) {
 		return
 	case errors.Is(op.Err, kv.ErrNotReady) && op.Record != nil:
 		return // not all nodes are connected yet
+	case errors.Is(op.Err, kv.ErrTenantNotFound) && c.leaving,
+		errors.Is(op.Err, kv.ErrNoSpace) && c.id.IsTenant():
+		return
 	case errors.Is(op.Err, kv.ErrUncertain) && !op.changes():
 		c.failf("uncertain of what changes nothing: %v", op)
 	}

@@ -20,7 +20,6 @@ import (
 type recoveryRun struct {
 	*cluster
 	report *Report
-	past   past
 }
 
 // forRecovery returns a seed's configuration for a recovery: shorter, with more nodes and more
@@ -100,6 +99,7 @@ func (r *recoveryRun) run() error {
 	r.faults.heal()
 	r.runUntil("the last answers", 20*time.Second, r.idle)
 	r.runUntil("a leader for each shard", 20*time.Second, r.ready)
+	r.mapChanges.endTenantChanges()
 	r.replaceLost()
 	r.awaitRepair()
 	return r.check()
@@ -174,10 +174,8 @@ func (r *recoveryRun) stopAll() {
 // recovery may take them back.
 func (r *recoveryRun) startAgain() {
 	r.forgetTerms()
-	r.history = History{Leases: map[kv.LeaseID]*Tenure{}}
 	r.shards, r.every = *r.newestMap(), nil
 	l, old := &r.cfg.Load, r.cfg.Faults
-	l.Compactors = 0
 	r.cfg.Faults = Faults{
 		Crash: old.Crash, PowerLoss: old.PowerLoss, Partition: old.Partition, Move: old.Move,
 	}
@@ -187,7 +185,7 @@ func (r *recoveryRun) startAgain() {
 			*mean = 20 * time.Millisecond << r.rng.IntN(6)
 		}
 	}
-	r.healed, r.clients, r.watchers = false, nil, nil
+	r.healed = false
 	for _, id := range r.order {
 		n := r.nodes[id]
 		r.repaired = r.repaired && !n.owesRepair()
@@ -197,11 +195,27 @@ func (r *recoveryRun) startAgain() {
 			}
 		})
 	}
-	if r.chance(0.8) { // writes would hide what is wrong with a shard that gets none
-		r.addClients()
-		r.beginLoad()
+	r.proposed = nil
+	r.tenants = slices.DeleteFunc(r.tenants, func(t *tenant) bool {
+		return t.id > r.shards.System.LastTenant // no survivor knows it, so its ID is free
+	})
+	for _, t := range r.tenants {
+		t.startAgain()
 	}
+	r.mapChanges.followTenants()
 	r.faults.scheduleFaults()
+}
+
+// startAgain begins a new history. A recovery may undo a removal that no survivor had applied.
+func (c *tenant) startAgain() {
+	c.history = History{
+		Tenant: c.id, Leases: map[kv.LeaseID]*Tenure{}, opsAfter: c.history.opsAfter,
+	}
+	c.load.Compactors, c.clients, c.watchers, c.ended = 0, nil, nil, c.isRemoved()
+	if c.chance(0.8) { // writes would hide what is wrong with a shard that gets none
+		c.addClients()
+		c.beginLoad()
+	}
 }
 
 func (s *termState) forgetTerms() {
@@ -239,33 +253,9 @@ func (r *recoveryRun) replaceLost() {
 func (r *recoveryRun) join() {
 	id := kv.NodeID(len(r.mapChanges.named(&r.shards).Nodes) + 1)
 	delete(r.nodes, id) // it had joined by a map that is lost
-	r.changeMap("the join of "+id.String(),
+	r.mapChanges.changeMap("the join of "+id.String(),
 		func(m *placement.Map) bool { return m.Node(id) != nil },
 		func(m *placement.Map, all *placement.Reports) (placement.Map, error) {
 			return m.Join(id.String(), id.String(), all)
 		})
-}
-
-// changeMap asks for a change of the map until it is done.
-func (r *recoveryRun) changeMap(
-	what string, done func(*placement.Map) bool,
-	change func(*placement.Map, *placement.Reports) (placement.Map, error),
-) {
-	var refusal error
-	for end := r.now + Time(20*time.Second); ; r.runFor(200 * time.Millisecond) {
-		m, via := r.mapChanges.named(&r.shards), r.anybody()
-		if done(&m) {
-			return
-		}
-		if r.now > end {
-			r.failf("waited in vain for %s: %v: %s", what, refusal, r.status())
-		}
-		if !via.serves() {
-			continue
-		}
-		var next placement.Map
-		if next, refusal = change(&m, placement.NewReports(via.answers())); refusal == nil {
-			via.ask(&next)
-		}
-	}
 }

@@ -20,6 +20,9 @@ import (
 type past struct {
 	// put has the keys and values of all puts that may have happened.
 	put map[[2]string]bool
+	// served are the keys that were served to the end, applied the versions on each survivor.
+	served  []kv.Range
+	applied map[kv.NodeID][]version
 	// kept are the versions that the recovery must not lose.
 	kept []version
 	// told is the revision that new ones must be above.
@@ -62,18 +65,16 @@ func eachOp(txn *kv.TxnRequest, visit func(kv.Op)) {
 
 // expect notes what a plan has to keep: all that a survivor has applied, and each acknowledged put
 // of keys that were served to the end, or that the plan calls complete.
-func (p *past) expect(
-	plan *recovery.Plan, served []kv.Range, applied map[kv.NodeID][]version, ops []*Op,
-) {
+func (p *past) expect(plan *recovery.Plan, h *History) {
 	for id := range plan.Reports {
-		p.kept = append(p.kept, applied[id]...)
+		p.kept = append(p.kept, p.applied[id]...)
 	}
 	for _, s := range plan.Shards[1:] {
-		if s.State == recovery.Complete {
-			served = append(served, s.Range())
+		if s.State == recovery.Complete && s.Shard.Tenant() == h.Tenant {
+			p.served = append(p.served, s.Range())
 		}
 	}
-	for _, op := range ops {
+	for _, op := range h.Ops {
 		if op.Txn == nil || op.Outcome() != Done {
 			continue
 		}
@@ -82,7 +83,7 @@ func (p *past) expect(
 		if len(op.Txn.Compares) > 0 || len(only) != 1 || only[0].Put == nil {
 			continue
 		}
-		if put := only[0].Put; !put.IgnoreValue && anyContains(served, put.Key) {
+		if put := only[0].Put; !put.IgnoreValue && anyContains(p.served, put.Key) {
 			p.kept = append(p.kept, version{
 				op.Revision(), Write{Key: string(put.Key), Value: string(put.Value)},
 			})
@@ -100,17 +101,17 @@ func compareVersions(a, b version) int {
 }
 
 // appliedVersions returns the versions of all running replicas that have synced their logs.
-func (r *recoveryRun) appliedVersions() map[kv.NodeID][]version {
+func (c *tenant) appliedVersions() map[kv.NodeID][]version {
 	applied := map[kv.NodeID][]version{}
-	for _, id := range r.order {
-		n := r.nodes[id]
+	for _, id := range c.order {
+		n := c.nodes[id]
 		if !n.serves() || n.disk.busy {
 			continue
 		}
-		for _, s := range r.shards.Shards {
+		for _, s := range c.dataShards() {
 			if rep := n.threadOf(s.ID).worker.Replica(s.ID); rep != nil {
 				keys := rep.Descriptor().Range()
-				applied[id] = append(applied[id], r.versionsIn(n.engine, keys)...)
+				applied[id] = append(applied[id], c.versionsIn(c.engineOn(n), keys)...)
 			}
 		}
 	}
@@ -118,24 +119,24 @@ func (r *recoveryRun) appliedVersions() map[kv.NodeID][]version {
 }
 
 // versionsIn returns the versions of some keys, without their numbers in the transactions.
-func (r *recoveryRun) versionsIn(e engine.Reader, keys kv.Range) (list []version) {
+func (c *tenant) versionsIn(e engine.Reader, keys kv.Range) (list []version) {
 	if keys.Empty() {
 		return nil
 	}
 	span := keyspace.VersionSpan(keys)
 	it, err := e.NewIter(span.Start, span.End)
-	r.must(err)
+	c.must(err)
 	for ok := it.First(); ok; ok = it.Next() {
 		key, rev, err := keyspace.ParseVersionKey(it.Key())
-		r.must(err)
+		c.must(err)
 		v, err := keyspace.ParseVersion(it.Value())
-		r.must(err)
+		c.must(err)
 		list = append(list, version{rev, Write{
 			Key: string(key), Value: string(v.Value), Tombstone: v.Tombstone,
 			Create: v.Create, Version: v.Count, Lease: v.Lease,
 		}})
 	}
-	r.must(errors.Join(it.Error(), it.Close()))
+	c.must(errors.Join(it.Error(), it.Close()))
 	return list
 }
 
@@ -161,19 +162,12 @@ const leasesEndMax = 20 * time.Second
 func (r *recoveryRun) check() error {
 	final := r.finalChecks
 	r.runUntil("the end of all locks", 20*time.Second, r.finalChecks.unlocked)
-	if err := r.readEverywhere(); err != nil {
+	if err := checkEach(r.liveTenants(), (*tenant).useRecovered); err != nil {
 		return err
 	}
-	if err := final.lastQuestions(); err != nil {
+	if err := checkEach(r.tenants, (*tenant).checkEnded); err != nil {
 		return err
 	}
-	if err := r.endLongLeases(); err != nil {
-		return err
-	}
-	r.runUntil("the end of all leases", leasesEndMax, func() bool { return !r.hasLeases() })
-	r.runUntil("the keys of leases to be deleted", time.Second, func() bool {
-		return !slices.ContainsFunc(r.shards.Shards, r.hasLeasedKeys)
-	})
 	r.runUntil("the end of requests to unknown shards", 10*time.Second, func() bool {
 		return r.now > r.network.strayed+Time(2*time.Second)
 	})
@@ -183,28 +177,50 @@ func (r *recoveryRun) check() error {
 	if err := errors.Join(r.checkRanges(), final.checkRemoved(), final.checkMerged()); err != nil {
 		return err
 	}
-	var versions []version
 	for _, s := range r.allShards() {
 		if err := final.sameReplicas(s); err != nil {
 			return err
 		}
-		if s.ID != kv.SystemShard {
-			versions = append(versions, r.numberedVersions(s)...)
-		}
-		if len(r.shards.System.Merged) > 0 { // merges hand on the floor of a shard begun anew
-			r.past.floor = max(r.past.floor, r.leader(s.ID).Compacted())
-		}
 	}
+	err := checkEach(r.liveTenants(), (*tenant).checkRecovered)
 	r.stopAll()
 	r.checkDisks()
+	return err
+}
+
+// useRecovered tries all kinds of requests, and ends all leases.
+func (c *tenant) useRecovered() error {
+	for _, try := range []func() error{c.readEverywhere, c.lastQuestions, c.endLongLeases} {
+		if err := try(); err != nil {
+			return err
+		}
+	}
+	c.runUntil("the end of all leases", leasesEndMax, func() bool { return !c.hasLeases() })
+	c.runUntil("the keys of leases to be deleted", time.Second, func() bool {
+		return !slices.ContainsFunc(c.dataShards(), c.hasLeasedKeys)
+	})
+	return nil
+}
+
+// checkRecovered checks the history against the versions that are left.
+func (c *tenant) checkRecovered() error {
+	var versions []version
+	for _, s := range c.ownShards() {
+		if s.ID != kv.SystemShard {
+			versions = append(versions, c.numberedVersions(s)...)
+		}
+		if len(c.shards.System.Merged) > 0 { // merges hand on the floor of a shard begun anew
+			c.past.floor = max(c.past.floor, c.leader(s.ID).Compacted())
+		}
+	}
 	slices.SortFunc(versions, compareVersions)
-	return r.past.check(&r.history, versions)
+	return c.past.check(&c.history, versions)
 }
 
 // readEverywhere reads all keys from the replicas of each node.
-func (r *recoveryRun) readEverywhere() error {
-	q := &questions{c: r.cluster}
-	for range r.order {
+func (c *tenant) readEverywhere() error {
+	q := &questions{c: c}
+	for range c.order {
 		op := &Op{Range: &kv.RangeRequest{Serializable: true}}
 		if q.ask(op); op.Err != nil {
 			return fmt.Errorf("all is well, but %v", op)
@@ -213,20 +229,20 @@ func (r *recoveryRun) readEverywhere() error {
 	return nil
 }
 
-func (r *recoveryRun) hasLeases() bool {
-	sys, found := r.leader(kv.SystemShard), false
+func (c *tenant) hasLeases() bool {
+	sys, found := c.leader(c.id), false
 	if sys != nil {
-		r.must(sys.LeaseRecords().Visit(func(kv.LeaseID, *keyspace.LeaseRecord) { found = true }))
+		c.must(sys.LeaseRecords().Visit(func(kv.LeaseID, *keyspace.LeaseRecord) { found = true }))
 	}
 	return found || sys == nil
 }
 
-func (r *recoveryRun) hasLeasedKeys(s placement.Shard) bool {
+func (c *tenant) hasLeasedKeys(s placement.Shard) bool {
 	span := keyspace.LeaseIndexSpans(s.ID)
-	it, err := r.nodes[s.Nodes[0]].engine.NewIter(span.Start, span.End)
-	r.must(err)
+	it, err := c.nodes[s.Nodes[0]].engine.NewIter(span.Start, span.End)
+	c.must(err)
 	found := it.First()
-	r.must(errors.Join(it.Error(), it.Close()))
+	c.must(errors.Join(it.Error(), it.Close()))
 	return found
 }
 
@@ -254,11 +270,11 @@ func (r *recoveryRun) checkRanges() error {
 }
 
 // numberedVersions returns a shard's versions, with their numbers as far as its history has them.
-func (r *recoveryRun) numberedVersions(s placement.Shard) []version {
-	e := r.nodes[s.Nodes[0]].engine
-	versions := r.versionsIn(e, s.Range)
-	for event, err := range mvcc.History(e, s.ID, r.leader(s.ID).Compacted()+1, 0) {
-		r.must(err)
+func (c *tenant) numberedVersions(s placement.Shard) []version {
+	e := c.engineOn(c.nodes[s.Nodes[0]])
+	versions := c.versionsIn(e, s.Range)
+	for event, err := range mvcc.History(e, s.ID, c.leader(s.ID).Compacted()+1, 0) {
+		c.must(err)
 		for i, v := range versions {
 			if v.rev == event.Revision && v.Key == string(event.KV.Key) {
 				versions[i].Sub = event.Sub

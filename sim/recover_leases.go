@@ -183,26 +183,26 @@ func longLeases(ops []*Op) map[kv.LeaseID]Time {
 
 // endLongLeases checks that the leases are alive that have to be, and that all shards take keys of
 // those that are. Then it revokes them.
-func (r *recoveryRun) endLongLeases() error {
-	q, list := &questions{c: r.cluster}, leaseOp(wire.Lease{Op: wire.LeaseList})
+func (c *tenant) endLongLeases() error {
+	q, list := &questions{c: c}, leaseOp(wire.Lease{Op: wire.LeaseList})
 	if q.ask(list); list.Err != nil {
 		return fmt.Errorf("all is well, but %v", list)
 	}
-	alive := longLeases(r.history.Ops)
-	for id := range r.saved.leases + 1 {
+	alive := longLeases(c.history.Ops)
+	for id := range c.saved.leases + 1 {
 		if alive[id] != 0 && !slices.Contains(list.Lease.Response.IDs, id) {
 			return fmt.Errorf("lease %d has ended before its time", id)
 		}
 	}
-	r.past.noteLeased(r.history.Ops, alive, q.revision)
+	c.past.noteLeased(c.history.Ops, alive, q.revision)
 	for _, id := range list.Lease.Response.IDs {
 		left := leaseOp(wire.Lease{Op: wire.LeaseTimeToLive, ID: id})
 		if q.ask(left); left.Err != nil || left.Lease.Response.Lease.Granted != longTTL {
 			continue // it ends by itself
 		}
 		txn := &kv.TxnRequest{}
-		for i, s := range r.shards.Shards {
-			key := r.keys.all[0]
+		for i, s := range c.dataShards() {
+			key := c.keys.all[0]
 			if i > 0 {
 				key = s.Range.Start
 			}
@@ -213,7 +213,7 @@ func (r *recoveryRun) endLongLeases() error {
 			}
 		}
 		for _, op := range []*Op{{Txn: txn}, leaseOp(wire.Lease{Op: wire.LeaseRevoke, ID: id})} {
-			if q.ask(op); op.Err != nil && !r.finalChecks.excused(op) {
+			if q.ask(op); op.Err != nil && !c.excused(op) {
 				return fmt.Errorf("all is well, but %v", op)
 			}
 		}

@@ -31,24 +31,30 @@ const togetherTime = 3 * time.Second
 
 // recover does what docs/guide/recover.md says. It reports whether the cluster goes on.
 func (r *recoveryRun) recover() bool {
-	var served []kv.Range
-	if r.chance(0.5) {
+	together := r.chance(0.5)
+	if together {
 		r.faults.heal()
 		r.runFor(togetherTime)
-		served = r.servedKeys()
 	}
-	applied := r.appliedVersions()
+	for _, t := range r.tenants {
+		t.past.add(t.history.Ops)
+		t.past.served, t.past.applied = t.servedKeys(), t.appliedVersions()
+	}
 	r.stopAll()
-	r.past.add(r.history.Ops)
 	way, carryOut := WayPlan, r.recoverByPlan
 	if r.chance(0.2) {
-		way, carryOut, served = WayAlone, r.recoverAlone, nil
+		way, carryOut, together = WayAlone, r.recoverAlone, false
 	}
 	plan := carryOut()
 	if plan == nil {
 		way = WayRefused
 	} else {
-		r.past.expect(plan, served, applied, r.history.Ops)
+		for _, t := range r.tenants {
+			if !together {
+				t.past.served = nil
+			}
+			t.past.expect(plan, &t.history)
+		}
 	}
 	r.trace.sayf("the recovery: %s", way)
 	r.report.Recoveries = append(r.report.Recoveries, way)
@@ -57,9 +63,9 @@ func (r *recoveryRun) recover() bool {
 }
 
 // servedKeys returns the ranges of the shards that have a leader.
-func (r *recoveryRun) servedKeys() (served []kv.Range) {
-	for _, s := range r.shards.Shards {
-		if l := r.leader(s.ID); l != nil && !l.Descriptor().HasGiven() {
+func (c *tenant) servedKeys() (served []kv.Range) {
+	for _, s := range c.dataShards() {
+		if l := c.leader(s.ID); l != nil && !l.Descriptor().HasGiven() {
 			served = append(served, l.Descriptor().Range())
 		}
 	}

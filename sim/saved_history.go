@@ -23,6 +23,8 @@ type savedHistories struct {
 	regarded, reign uint64
 	// loading tells that this leader was still loading the leases after its last pass.
 	loading bool
+	// applied is the highest revision of a tenant's replicas.
+	applied kv.Revision
 	// statuses counts how often a node was asked for its own.
 	statuses int
 }
@@ -49,14 +51,14 @@ func (c *observer) saveBeforeGC(t *thread) {
 		c.saveGiven(t)
 	}
 	for i := range c.cfg.Shape.Shards {
-		c.saveHistory(t, kv.ShardID(i+1))
+		c.root.saveHistory(t, kv.ShardID(i+1))
 	}
-	for _, shard := range c.saved.children {
-		c.saveHistory(t, shard)
+	for _, shard := range c.root.saved.children {
+		c.root.saveHistory(t, shard)
 	}
 }
 
-func (c *observer) saveHistory(t *thread, shard kv.ShardID) {
+func (c *tenant) saveHistory(t *thread, shard kv.ShardID) {
 	r := t.worker.Replica(shard)
 	if r == nil || r.Compacted() == 0 {
 		return
@@ -73,6 +75,23 @@ func (c *observer) saveHistory(t *thread, shard kv.ShardID) {
 	if err != nil {
 		c.failf("%v %v: history after %v: %v", t.node.id, shard, h.upTo, err)
 	}
+}
+
+// saveApplied saves a tenant's commits after each pass, since it may be removed at any time.
+func (c *tenant) saveApplied(t *thread) {
+	r := t.worker.Replica(c.id)
+	if !c.id.IsTenant() || c.cfg.Recover || r == nil {
+		return
+	}
+	h, applied := c.savedHistoryOf(c.id), r.Applied().Revision
+	if applied <= h.upTo {
+		return
+	}
+	c.saved.applied = max(c.saved.applied, applied)
+	if r.Load().Clearing > 0 { // the revision of that delete is not complete
+		applied = max(h.upTo, r.Closed())
+	}
+	c.must(h.take(c.engineOn(t.node), c.id, kv.Range{}, applied))
 }
 
 // noteShard notes a shard that may be split off.
@@ -113,7 +132,7 @@ func (s *savedHistories) all() []Commit {
 	return list
 }
 
-func (c *cluster) savedHistoryOf(shard kv.ShardID) *savedHistory {
+func (c *tenant) savedHistoryOf(shard kv.ShardID) *savedHistory {
 	h := c.saved.byShard[shard]
 	if h == nil {
 		h = &savedHistory{}

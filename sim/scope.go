@@ -43,7 +43,7 @@ func (cl *client) put(s scope) *kv.PutRequest {
 	if cl.id%4 == 1 {
 		keeps = 0.3
 	}
-	if !cl.c.cfg.Load.Plain && cl.c.chance(keeps) {
+	if !cl.c.load.Plain && cl.c.chance(keeps) {
 		put.IgnoreValue, put.IgnoreLease = cl.c.chance(0.7), cl.c.chance(0.5)
 	}
 	return put
@@ -56,11 +56,11 @@ func (cl *client) deletePoint(s scope) *kv.DeleteRequest {
 // deleteSpan deletes a range of keys, without the keys of tasks, which lie between the
 // keys of the shards.
 func (cl *client) deleteSpan(s scope) *kv.DeleteRequest {
-	if cl.c.cfg.Load.tasks() > 0 {
+	if cl.c.load.tasks() > 0 {
 		s = s[:1]
 	}
 	r := cl.span(s)
-	if cl.c.cfg.Load.tasks() == 0 && cl.c.chance(0.1) {
+	if cl.c.load.tasks() == 0 && cl.c.chance(0.1) {
 		r = cl.c.keys.oddRange(cl.c.rng)
 	}
 	return &kv.DeleteRequest{Range: r, PrevKV: cl.c.chance(0.5)}

@@ -40,7 +40,7 @@ func (c *mapChanges) shiftedMap(version uint64) placement.Map {
 	i := c.rng.IntN(len(m.Shards) - 1)
 	low, high := &m.Shards[i], &m.Shards[i+1]
 	var borders [][]byte
-	for _, key := range c.keys.all {
+	for _, key := range c.root.keys.all {
 		after := bytes.Compare(key, low.Range.Start) > 0
 		before := high.Range.End == nil || bytes.Compare(key, high.Range.End) < 0
 		if after && before && !bytes.Equal(key, high.Range.Start) {
@@ -109,6 +109,11 @@ func (n *node) subscribe() {
 	h := n.hub
 	n.shards.Subscribe(func(m *placement.Map) {
 		h.post(func(now wire.Instant) { h.machine.UpdateMap(now, m) })
+		for _, t := range n.c.tenants {
+			if m.HasRemoved(t.id) {
+				t.closeStreams(n)
+			}
+		}
 	})
 }
 

@@ -114,6 +114,7 @@ func fewerWorkers() []func(*Config) {
 	var steps []func(*Config)
 	for _, name := range []string{
 		"watchers", "compactors", "leaseholders", "alarmers", "bankers", "listers", "counters",
+		"tenants",
 	} {
 		steps = append(steps,
 			func(c *Config) { *c.fields()[name].(*int) = 0 },

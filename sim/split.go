@@ -14,7 +14,7 @@ func (c *mapChanges) split() {
 	if !n.serves() || c.cfg.Recover && len(c.shards.Shards) >= recoveredShardsMax {
 		return
 	}
-	at := c.keys.all[c.rng.IntN(len(c.keys.all))]
+	at := c.root.keys.all[c.rng.IntN(len(c.root.keys.all))]
 	next, err := n.shards.Map().PlanSplit(at)
 	if err != nil {
 		return // a shard begins there, or is being split
@@ -22,7 +22,7 @@ func (c *mapChanges) split() {
 	c.probe.struck(FaultSplit)
 	n.note("split", next.Version(), uint64(next.Locate(at).ID))
 	c.trace.sayf("%v asks for a split at %q", n.id, at)
-	c.saved.noteShard(next.Locate(at).Split.Child)
+	c.root.saved.noteShard(next.Locate(at).Split.Child)
 	fault, s := splitFault(c.rng.IntN(int(splitFaultKinds))), next.Locate(at)
 	if last := len(s.Nodes) - 1; fault == membersToo && last > 1 {
 		s.Nodes = slices.Clone(s.Nodes)
@@ -32,21 +32,25 @@ func (c *mapChanges) split() {
 	c.splitFaults.disturb(fault, s)
 }
 
-// births opens the new shards after a split on this node, once the engine is durable.
+// births opens the new shards of splits and tenants, once the engine is durable.
 func (t *thread) births(list []replica.Birth) {
 	n := t.node
 	stall := max(n.disk.flushTakes, time.Duration(n.disk.stalledUntil-n.c.now))
 	n.whenRunning(stall+n.c.around(3*time.Millisecond), func() {
 		n.flush()
 		for _, b := range list {
+			n.c.observer.checkBirth(n, b.Shard)
 			to := n.threadOf(b.Shard)
 			to.post(input{call: func(now wire.Instant) {
 				if err := to.worker.Adopt(now, b); err != nil {
-					n.c.failf("%v: open %v, which was split off: %v", n.id, b.Shard, err)
+					n.c.failf("%v: open the new %v: %v", n.id, b.Shard, err)
 				}
 			}})
 		}
 	})
+	if list[0].Shard.IsTenant() {
+		n.c.faults.strikeFounder(n)
+	}
 }
 
 // wasSplit reports whether a shard was split.

@@ -123,10 +123,15 @@ func (c *splitFaults) outdate(s *placement.Shard, lasts time.Duration) {
 	if n == nil || c.healed {
 		return
 	}
-	mend := c.network.keepApart(kv.SystemShard, n.id)
-	c.network.outdated = n.id
 	c.after(min(lasts/2, 100*time.Millisecond), func() { c.putBeside(s, n, 6) })
-	c.after(lasts, func() { c.network.outdated = 0; mend() })
+	c.network.withholdMaps(n.id, lasts)
+}
+
+// withholdMaps keeps a node from learning newer maps for a while.
+func (n *network) withholdMaps(id kv.NodeID, d time.Duration) {
+	mend := n.keepApart(kv.SystemShard, id)
+	n.outdated = id
+	n.c.after(d, func() { n.outdated = 0; mend() })
 }
 
 // bystander returns a node that does not lead the system shard, nil if there is none.
@@ -136,7 +141,7 @@ func (c *splitFaults) bystander() *node {
 	list := slices.DeleteFunc(slices.Clone(c.order), func(id kv.NodeID) bool {
 		return sys != nil && id == sys.Leader()
 	})
-	for _, w := range c.watchers {
+	for _, w := range c.root.watchers {
 		if w.audience != nil && slices.Contains(list, w.audience.hub.node.id) {
 			return w.audience.hub.node
 		}
@@ -152,9 +157,9 @@ func (c *splitFaults) askBeside(n *node, op *Op, then func()) {
 	if c.healed || !n.serves() {
 		return
 	}
-	op.ID, op.Client, op.Node, op.then = c.nextOp(), len(c.clients)+400, n.id, then
-	c.name(op)
-	c.ask(n, op)
+	op.ID, op.Client, op.Node, op.then = c.root.nextOp(), len(c.root.clients)+400, n.id, then
+	c.root.name(op)
+	c.root.ask(n, op)
 }
 
 // readAhead makes a node read all keys of a new shard again and again until that has a
@@ -177,7 +182,7 @@ func (c *splitFaults) putBeside(s *placement.Shard, not *node, times int) {
 		return // they are lost
 	}
 	n := c.nodes[others[c.rng.IntN(len(others))]]
-	list := slices.DeleteFunc(slices.Clone(c.keys.all), func(key []byte) bool {
+	list := slices.DeleteFunc(slices.Clone(c.root.keys.all), func(key []byte) bool {
 		isNew := s.Split.Keys(s.Range).Contains(key)
 		return !s.Range.Contains(key) || isNew != (times%2 == 0)
 	})
@@ -190,8 +195,8 @@ func (c *splitFaults) putBeside(s *placement.Shard, not *node, times int) {
 
 // revokeSome revokes leases that are alive, up to max of them.
 func (c *splitFaults) revokeSome(max int) {
-	for _, id := range slices.Sorted(maps.Keys(c.history.Leases)) {
-		if c.history.Leases[id].Dying == 0 && max > 0 {
+	for _, id := range slices.Sorted(maps.Keys(c.root.history.Leases)) {
+		if c.root.history.Leases[id].Dying == 0 && max > 0 {
 			max--
 			c.askBeside(c.anybody(), leaseOp(wire.Lease{Op: wire.LeaseRevoke, ID: id}), func() {})
 		}

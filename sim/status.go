@@ -15,7 +15,7 @@ func (c *observer) lookAtStatus(n *node) {
 			c.checkStatus(n, &st)
 		}
 	}
-	c.saved.statuses++
+	c.root.saved.statuses++
 }
 
 func (c *observer) checkStatus(n *node, st *kv.ShardStatus) {

@@ -120,6 +120,11 @@ func (r *Report) subject() *subject {
 		revisions: map[kv.Revision]bool{}, leases: map[kv.LeaseID]bool{},
 	}
 	text := r.Err.Error()
+	for _, h := range r.Tenants {
+		if strings.HasPrefix(text, failurePrefix(h.Tenant)) {
+			s.history = h
+		}
+	}
 	for _, id := range numbersOf(opName, text) {
 		if op := s.op(id); op != nil {
 			s.named[op], s.end = true, max(s.end, op.End)
@@ -151,7 +156,7 @@ func numbersOf(name *regexp.Regexp, text string) []uint64 {
 }
 
 func (s *subject) op(id uint64) *Op {
-	if id == 0 || id > uint64(len(s.history.Ops)) {
+	if id -= s.history.opsAfter; id == 0 || id > uint64(len(s.history.Ops)) {
 		return nil
 	}
 	return s.history.Ops[id-1]

@@ -67,7 +67,7 @@ func (clearing) draw(cl *client) *Op {
 		Start: slices.MinFunc(keys, bytes.Compare),
 		End:   kv.PointRange(slices.MaxFunc(keys, bytes.Compare)).End,
 	}
-	if c.cfg.Load.tasks() == 0 && c.chance(0.3) {
+	if c.load.tasks() == 0 && c.chance(0.3) {
 		span = kv.Range{}
 	}
 	return single(kv.Op{Delete: &kv.DeleteRequest{Range: span}})

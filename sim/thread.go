@@ -130,7 +130,10 @@ func (t *thread) pass(now wire.Instant) {
 	t.node.c.observer.saveBeforeGC(t)
 	eff, more := t.worker.Process(now)
 	t.node.c.observer.observe(t)
-	t.node.c.observer.regard(t)
+	for _, tenant := range t.node.c.tenants {
+		tenant.regard(t)
+		tenant.saveApplied(t)
+	}
 	t.timer.set(t.node, now, eff.WakeAt, t.wake)
 	if t.node.c.faults.hiccup(t.node) || t.node.suspendsAfter(eff) {
 		t.held = eff

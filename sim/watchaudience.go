@@ -42,7 +42,7 @@ func (a *audience) add(w *Watching, req kv.WatchRequest) {
 	a.hub.post(func(now wire.Instant) { a.hub.machine.Add(now, a.id, id, req) })
 }
 
-func (a *audience) c() *cluster { return a.watcher.c }
+func (a *audience) c() *tenant { return a.watcher.c }
 
 // remove ends a watch; later responses to it are ignored.
 func (a *audience) remove(id kv.WatchID) {

@@ -9,7 +9,7 @@ import (
 // watcher is a client that watches, on one stream at a time, at any node. When the
 // stream ends, it continues its watches on a new one.
 type watcher struct {
-	c  *cluster
+	c  *tenant
 	id int
 	// slow watchers take their time over each response.
 	slow     bool
@@ -18,7 +18,7 @@ type watcher struct {
 	open []*Watching
 }
 
-func newWatcher(c *cluster, id int) *watcher { return &watcher{c: c, id: id} }
+func newWatcher(c *tenant, id int) *watcher { return &watcher{c: c, id: id} }
 
 // A watcher adds single watches up to watchesMax, or replayed ones at once.
 const (
@@ -36,16 +36,16 @@ func (w *watcher) begin() {
 // settle opens a stream on a random node, and retries until the node serves.
 func (w *watcher) settle() {
 	c := w.c
-	if w.audience != nil {
+	if w.audience != nil || c.ended {
 		return
 	}
 	n := c.nodes[c.order[c.rng.IntN(len(c.order))]]
-	if !n.serves() {
+	if !n.serves() || n.shards.Map().Shard(c.id) == nil {
 		c.after(c.between(time.Millisecond, 20*time.Millisecond), w.settle)
 		return
 	}
 	w.audience = &audience{watcher: w, hub: n.hub, watches: map[kv.WatchID]*Watching{}}
-	w.audience.id = n.hub.open(w.audience)
+	w.audience.id = n.hub.open(c.id, w.audience)
 	if len(w.open) == 0 {
 		w.watch()
 	}
@@ -142,11 +142,20 @@ func (w *watcher) compacted(old *Watching) {
 }
 
 // lostWatchers moves the watchers of a crashed node to new streams.
-func (c *cluster) lostWatchers(n *node) {
+func (c *tenant) lostWatchers(n *node) {
 	for _, w := range c.watchers {
 		if w.audience != nil && w.audience.hub.node == n {
 			w.audience = nil
 			w.settleSoon()
+		}
+	}
+}
+
+// closeStreams closes the streams of a removed tenant on a node that has learned of that.
+func (c *tenant) closeStreams(n *node) {
+	for _, w := range c.watchers {
+		if w.audience != nil && w.audience.hub.node == n {
+			w.move()
 		}
 	}
 }
@@ -198,7 +207,7 @@ func (w *watcher) drawRange() kv.Range {
 }
 
 // lastTold returns the highest revision that a client has seen.
-func (c *cluster) lastTold() kv.Revision {
+func (c *tenant) lastTold() kv.Revision {
 	last := kv.FirstRevision
 	for _, cl := range c.clients {
 		last = max(last, cl.revision)

@@ -10,7 +10,7 @@ import (
 
 // lastResponses waits until all watches have delivered all events, and then until they
 // have answered a request for progress.
-func (c *finalChecks) lastResponses() {
+func (c *tenant) lastResponses() {
 	c.runWatchers("the last events", func(w *watcher) bool {
 		for _, open := range w.open {
 			if c.due(open) != 0 {
@@ -43,7 +43,7 @@ func (c *finalChecks) lastResponses() {
 }
 
 // runWatchers runs the cluster until done holds for all watchers.
-func (c *finalChecks) runWatchers(what string, done func(*watcher) bool) {
+func (c *tenant) runWatchers(what string, done func(*watcher) bool) {
 	const limit = 15 * time.Second
 	for end := c.now + Time(limit); ; c.runFor(20 * time.Millisecond) {
 		var late strings.Builder
@@ -71,14 +71,14 @@ func (w *watcher) status() string {
 	for _, open := range w.open {
 		watermark, last := open.reached()
 		text += fmt.Sprintf("; watch %d of %v from %v has %v, last %v, misses %v", open.ID,
-			open.Request.Range, open.Request.From, watermark, last, w.c.finalChecks.due(open))
+			open.Request.Range, open.Request.From, watermark, last, w.c.due(open))
 	}
 	return text
 }
 
 // due returns the revision of a put that a watch should have delivered and has not, 0
 // if there is none. Only simple puts count.
-func (c *finalChecks) due(w *Watching) kv.Revision {
+func (c *tenant) due(w *Watching) kv.Revision {
 	_, last := w.reached()
 	for _, op := range c.history.Ops {
 		past := w.Begun == 0 || w.Request.From == 0 && op.Begin < w.Begun

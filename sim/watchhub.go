@@ -122,7 +122,7 @@ func (h *hub) receive(from kv.NodeID, resp *wire.Response) {
 }
 
 // open opens a stream. The first one starts the hub's ticks.
-func (h *hub) open(r Receiver) watch.StreamID {
+func (h *hub) open(tenant kv.ShardID, r Receiver) watch.StreamID {
 	h.lastID++
 	id := h.lastID
 	h.receivers[id] = r
@@ -130,7 +130,7 @@ func (h *hub) open(r Receiver) watch.StreamID {
 		h.tick()
 	}
 	h.post(func(wire.Instant) {
-		if !h.machine.Open(id, kv.DefaultTenant) {
+		if !h.machine.Open(id, tenant) {
 			h.node.c.failf("%v refuses a stream of watches", h.node.id)
 		}
 	})

@@ -40,14 +40,14 @@ type Progress struct {
 	Revision        kv.Revision
 }
 
-func newWatching(c *cluster, req kv.WatchRequest) *Watching {
+func newWatching(c *tenant, req kv.WatchRequest) *Watching {
 	w := &Watching{ID: len(c.history.Watchings) + 1, Request: req}
 	c.history.Watchings = append(c.history.Watchings, w)
 	return w
 }
 
 // asks notes that the client asks for the watch on the next stream.
-func (w *Watching) asks(c *cluster, from kv.Revision) {
+func (w *Watching) asks(c *tenant, from kv.Revision) {
 	if w.Froms = append(w.Froms, from); len(w.Froms) == 1 {
 		w.Added = c.history.next()
 	}
@@ -76,7 +76,7 @@ func (w *Watching) reached() (watermark, lastEvent kv.Revision) {
 
 // successor returns the watch that continues on another stream: the same, or a new one
 // if this began "now" and the client never learned when that was.
-func (w *Watching) successor(c *cluster) *Watching {
+func (w *Watching) successor(c *tenant) *Watching {
 	if watermark, _ := w.reached(); len(w.Froms) == 0 || w.Request.From != 0 || watermark != 0 {
 		return w
 	}
@@ -85,7 +85,7 @@ func (w *Watching) successor(c *cluster) *Watching {
 
 // resume returns the request that continues the watch, after the revision that it has
 // reached.
-func (w *Watching) resume(c *cluster) kv.WatchRequest {
+func (w *Watching) resume(c *tenant) kv.WatchRequest {
 	req := w.Request
 	watermark, lastEvent := w.reached()
 	next := watermark + 1

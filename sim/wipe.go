@@ -42,7 +42,7 @@ func (c *faults) wipe(n *node) (wiped bool) {
 // putBack gives a node its lost directory back, unless the cluster needs the new one:
 // while the node's replicas are being replaced there, or once they have been.
 func (c *faults) putBack(n *node, old store) {
-	if c.healed || !n.serves() || n.holdsAny() && !c.whole() {
+	if c.healed || !n.serves() || n.holdsAny() && !c.whole() || n.isNeededForBirth() {
 		return
 	}
 	if id, _, err := member.LoadIdentity(old.engine); err == nil && id.Role == wire.RoleUndecided {

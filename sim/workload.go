@@ -10,10 +10,10 @@ import (
 func (cl *client) draw() *Op {
 	c := cl.c
 	shard := c.keys.shard(c.rng)
-	if c.cfg.Load.Plain {
+	if c.load.Plain {
 		return cl.drawPlain(shard)
 	}
-	if c.cfg.Load.LongValue > 0 && c.chance(0.06) {
+	if c.load.LongValue > 0 && c.chance(0.06) {
 		return cl.fill(shard)
 	}
 	switch n := c.rng.IntN(100); {
@@ -106,7 +106,7 @@ func (cl *client) compare(key []byte) kv.Compare {
 	known := cl.known[string(key)]
 	cmp := kv.Compare{Key: key}
 	kinds := 7
-	if cl.c.cfg.Load.Plain {
+	if cl.c.load.Plain {
 		kinds = 2
 	}
 	switch cl.c.rng.IntN(kinds) {
@@ -122,11 +122,11 @@ func (cl *client) compare(key []byte) kv.Compare {
 	case 4:
 		cmp.Target, cmp.Number = kv.CompareMod, int64(cl.revision)
 		cmp.Relation = []kv.Relation{kv.Less, kv.Greater, kv.NotEqual}[cl.c.rng.IntN(3)]
-		cmp.Tombstone = cl.c.cfg.Load.Compactors == 0 // the model does not know what is swept
+		cmp.Tombstone = cl.c.load.Compactors == 0 // the model does not know what is swept
 	default:
 		cmp.Target, cmp.Number = kv.CompareMod, int64(known.ModRevision)
 	}
-	if !cl.c.cfg.Load.Plain && cl.c.chance(0.15) {
+	if !cl.c.load.Plain && cl.c.chance(0.15) {
 		cmp.Relation = kv.Relation(cl.c.rng.IntN(4))
 	}
 	return cmp
@@ -137,14 +137,14 @@ func (cl *client) compare(key []byte) kv.Compare {
 const valuesBytes = 24
 
 // name gives every put of an operation a unique value, unless it has a value.
-func (c *cluster) name(op *Op) {
+func (c *tenant) name(op *Op) {
 	if op.Txn != nil {
 		n := 0
 		c.nameTxn(op.ID, op.Txn, &n)
 	}
 }
 
-func (c *cluster) nameTxn(id uint64, txn *kv.TxnRequest, n *int) {
+func (c *tenant) nameTxn(id uint64, txn *kv.TxnRequest, n *int) {
 	for _, branch := range [...][]kv.Op{txn.Success, txn.Failure} {
 		for _, o := range branch {
 			switch {

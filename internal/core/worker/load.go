@@ -76,3 +76,9 @@ func (w *Worker) Load() Load {
 	l.Oracle, l.Leases = w.control.Load()
 	return l
 }
+
+// LeaseLoad returns the numbers about the leases of a replica's tenant.
+func (w *Worker) LeaseLoad(r *replica.Replica) control.LeaseLoad {
+	_, leases := w.controlOf(r).Load()
+	return leases
+}
