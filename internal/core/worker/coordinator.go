@@ -307,6 +307,11 @@ func (t *txnCoordinator) commitEvaluated(now wire.Instant) {
 	switch {
 	case t.try.ReadOnly():
 		t.calls.finish(t.call, Reply{Txn: t.try.Response(t.try.At())})
+	case !t.try.Writes() && t.calls.tenant.IsTenant():
+		// The range to clear has become empty. Only the tenant's shard has a revision for that.
+		t.dropTry(now)
+		t.call.coordinator = nil
+		t.calls.route(now, t.call)
 	case !t.try.Writes():
 		// The reads show the state at that revision only if the locks were still held
 		// when it was taken. The primary shard confirms that.
