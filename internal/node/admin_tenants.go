@@ -78,7 +78,9 @@ func (n *Node) AddTenant(ctx context.Context, name string, quotaBytes int64) (kv
 func (n *Node) directories() map[kv.NodeID]kv.Incarnation {
 	all := map[kv.NodeID]kv.Incarnation{n.self.ID: n.membership.identity().ReplicaIncarnation()}
 	for id, peer := range n.membership.state().peers {
-		all[id] = peer.ReplicaIncarnation()
+		if peer.Role != wire.RoleUndecided {
+			all[id] = peer.ReplicaIncarnation()
+		}
 	}
 	return all
 }

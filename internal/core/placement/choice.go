@@ -18,6 +18,8 @@ type choice struct {
 	comingBytes map[kv.NodeID]int64
 	// shareBytes is each node's share, as the planner weighs sizes.
 	shareBytes map[kv.NodeID]int64
+	// directories, unless it is nil, has the only nodes that can take a replica.
+	directories map[kv.NodeID]kv.Incarnation
 }
 
 // newChoice returns a choice that changes the shards of m.
@@ -86,6 +88,9 @@ func (c *choice) addCopy(s *Shard, size int64) bool {
 
 // canTake reports whether a node runs, and is not known to lack the room for a replica.
 func (c *choice) canTake(id kv.NodeID, size int64) bool {
+	if _, known := c.directories[id]; !known && c.directories != nil {
+		return false
+	}
 	if c.reports.answered[id] == nil {
 		return c.reports.reached[id] || id == c.joining
 	}

@@ -42,7 +42,7 @@ func (m *Map) findTenant(id kv.ShardID) (index int, found bool) {
 }
 
 // AddTenant returns the map with a new tenant, whose ID is System.LastTenant. Its replicas are on
-// nodes that run and have room. directories has the incarnations of these nodes' replicas.
+// nodes that run, have room, and are in directories, which has the incarnations of their replicas.
 func (m *Map) AddTenant(
 	name string, quotaBytes int64, r *Reports, directories map[kv.NodeID]kv.Incarnation,
 ) (Map, error) {
@@ -56,6 +56,7 @@ func (m *Map) AddTenant(
 		return Map{}, err
 	}
 	c, wanted := newChoice(&next, r), m.replicas(r)
+	c.directories = directories
 	wanted = min(wanted, len(c.candidates(&s)))
 	for range wanted {
 		c.addCopy(&s, 0)
