@@ -205,11 +205,9 @@ func (l *lessor) answerListers(now wire.Instant, sys *replica.Replica) {
 }
 
 func (l *lessor) grant(now wire.Instant, sys *replica.Replica, e leaseRequest) {
-	if !l.mode.Replays() { // a follower needs all leases of its source
-		if refusal := sys.Alarms().Refusal(now, 0, l.plane.cfg.Output); refusal != nil {
-			l.plane.respond(e.from, *refusal)
-			return
-		}
+	// A follower needs all leases of its source.
+	if !l.mode.Replays() && sys.Alarms().Refuse(now, e.from, 0, l.plane.cfg.Output) {
+		return
 	}
 	err := error(nil)
 	if e.req.ID <= 0 {

@@ -32,33 +32,34 @@ func (a *Alarms) IsFull() bool {
 	return a.cfg.Shard.IsTenant() && slices.ContainsFunc(a.applied.Raised, isNoSpace)
 }
 
-// Refusal returns the leader's answer to a write that needs so many bytes, nil if it may go on.
-// Beyond the quota it first raises the alarm, so that a client which is refused finds that.
-func (a *Alarms) Refusal(now wire.Instant, bytes int, out *Output) *wire.Response {
+// Refuse answers a write that needs so many bytes if a tenant has no room for it, and reports
+// whether it did. Beyond the quota the leader first raises the alarm, so that a client which is
+// refused finds that.
+func (a *Alarms) Refuse(now wire.Instant, from Origin, bytes int, out *Output) bool {
 	switch {
 	case !a.cfg.Shard.IsTenant():
-		return nil
+		return false
+	case !a.canServe(): // its log may have a change of the alarm that is not applied yet
 	case a.IsFull():
-		return &wire.Response{Code: wire.CodeNoSpace, Text: "the tenant has reached its quota. " +
-			"Delete keys and compact, or have the quota raised; then disarm the alarm"}
+		refusal := &wire.Response{Code: wire.CodeNoSpace, Text: "the tenant has reached its " +
+			"quota. Delete keys and compact, or have the quota raised; then disarm the alarm"}
+		a.reads.confirm(now, from, refusal, out)
+		return true
 	case a.quotaBytes == 0 || a.size.Bytes()+int64(bytes) <= a.quotaBytes:
-		return nil
+		return false
 	case len(a.waiting) == 0 && !a.compaction.isFreeing():
 		alarm := kv.Alarm{Node: a.cfg.Node, Kind: kv.AlarmNoSpace}
 		a.submit(now, Origin{}, &wire.Alarm{Op: wire.AlarmRaise, Alarm: alarm}, out)
 	}
-	return &wire.Response{Code: wire.CodeRetry}
+	a.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
+	return true
 }
 
 // submitTxn queues a transaction, unless a tenant has no room for it.
 func (r *Replica) submitTxn(now wire.Instant, from Origin, req *kv.TxnRequest, out *Output) {
-	if r.cfg.Shard.IsTenant() && req.Puts() {
-		if refusal := r.alarms.Refusal(now, req.Size(), out); refusal != nil {
-			r.answer(from, refusal, out)
-			return
-		}
+	if !r.cfg.Shard.IsTenant() || !req.Puts() || !r.alarms.Refuse(now, from, req.Size(), out) {
+		r.queue.submit(now, from, req, out)
 	}
-	r.queue.submit(now, from, req, out)
 }
 
 // invalidateSize has a tenant's size measured again.
