@@ -69,7 +69,7 @@ func TestMutations(t *testing.T) {
 // allMutations returns the mutations of all files.
 func allMutations() []mutation {
 	return slices.Concat(mutations, splitMutations, mergeMutations, idleMutations, recoverMutations,
-		operatorMutations)
+		operatorMutations, tenantMutations)
 }
 
 // patch returns the bug as package mutant takes it.

@@ -196,6 +196,11 @@ func (r *recoveryRun) startAgain() {
 		})
 	}
 	r.proposed = nil
+	for _, t := range r.tenants {
+		if r.shards.Shard(t.id) == nil && !t.leaving && len(t.past.kept) > 0 {
+			t.failf("a survivor had keys, and the recovery has dropped it")
+		}
+	}
 	r.tenants = slices.DeleteFunc(r.tenants, func(t *tenant) bool {
 		return t.id > r.shards.System.LastTenant // no survivor knows it, so its ID is free
 	})
@@ -208,6 +213,7 @@ func (r *recoveryRun) startAgain() {
 
 // startAgain begins a new history. A recovery may undo a removal that no survivor had applied.
 func (c *tenant) startAgain() {
+	c.leaving = c.leaving || c.isRemoved()
 	c.history = History{
 		Tenant: c.id, Leases: map[kv.LeaseID]*Tenure{}, opsAfter: c.history.opsAfter,
 	}

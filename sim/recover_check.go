@@ -69,7 +69,7 @@ func (p *past) expect(plan *recovery.Plan, h *History) {
 	for id := range plan.Reports {
 		p.kept = append(p.kept, p.applied[id]...)
 	}
-	for _, s := range plan.Shards[1:] {
+	for _, s := range plan.All()[1:] {
 		if s.State == recovery.Complete && s.Shard.Tenant() == h.Tenant {
 			p.served = append(p.served, s.Range())
 		}

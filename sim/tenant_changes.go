@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -48,7 +49,11 @@ func (c *mapChanges) changeTenants() {
 func (c *mapChanges) addTenant(via *node, m *placement.Map) {
 	directories := map[kv.NodeID]kv.Incarnation{via.id: via.member.Identity().ReplicaIncarnation()}
 	for id, peer := range via.member.Peers() {
-		directories[id] = peer.ReplicaIncarnation()
+		// A directory that was lost since its last greeting may be one loss too many.
+		n := c.nodes[id]
+		if peer.Role != wire.RoleUndecided && (!n.wiped || n.serves() && via.knows(n)) {
+			directories[id] = peer.ReplicaIncarnation()
+		}
 	}
 	var quotaBytes int64
 	if !c.cfg.Recover && c.chance(0.3) {
