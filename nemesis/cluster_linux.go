@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -32,6 +33,8 @@ type clusterConfig struct {
 	// default one.
 	engines []string
 	seed    uint64
+	// tenants is how many there are beside the default tenant.
+	tenants int
 	// small is the number of nodes, from the last one, that have a small disk.
 	small int
 	// only has the kinds of faults to use, all if it is empty.
@@ -53,12 +56,26 @@ type cluster struct {
 	// clients use HTTP, each for one node, and everybody for all.
 	clients   []*httpclient.Client
 	everybody *httpclient.Client
+	// root is their user.
+	root user
+}
+
+// user is who signs in. Without tenants nobody does, and it is zero.
+type user struct{ name, password string }
+
+func (u user) dialHTTP(endpoints ...string) (*httpclient.Client, error) {
+	return httpclient.New(httpclient.Options{
+		Endpoints: endpoints, User: u.name, Password: u.password,
+	})
 }
 
 // startCluster creates the network and starts the nodes. It calls ended when a node
 // ends by itself.
 func startCluster(c clusterConfig, ended func(*process, error)) (*cluster, error) {
 	cl := &cluster{network: netlab.New(netip.MustParsePrefix("10.77.0.0/24"), c.seed)}
+	if c.tenants > 0 {
+		cl.root = user{"root", rand.Text()}
+	}
 	var err error
 	if cl.self, err = cl.network.AddSelf("clients", selfNumber); err != nil {
 		return nil, err
@@ -80,13 +97,13 @@ func startCluster(c clusterConfig, ended func(*process, error)) (*cluster, error
 			return nil, err
 		}
 		cl.nodes = append(cl.nodes, p)
-		client, err := httpclient.New(httpclient.Options{Endpoints: []string{p.endpoint()}})
+		client, err := cl.root.dialHTTP(p.endpoint())
 		if err != nil {
 			return nil, err
 		}
 		cl.clients = append(cl.clients, client)
 	}
-	cl.everybody, err = httpclient.New(httpclient.Options{Endpoints: cl.endpoints()})
+	cl.everybody, err = cl.root.dialHTTP(cl.endpoints()...)
 	if err != nil {
 		return nil, err
 	}
@@ -112,6 +129,7 @@ func (cl *cluster) args(p *process, c clusterConfig) []string {
 		"--peer", p.address(peerPort), "--initial-cluster", strings.Join(members, ","),
 		"--initial-shards", fmt.Sprint(len(c.splitAt) + 1), "--replicas", fmt.Sprint(c.replicas),
 		"--read-mode", c.readMode, "--watch-progress-notify-interval", "200ms",
+		"--bcrypt-cost", "4",
 	}
 	if c.nodes > c.replicas { // nodes leave and join
 		args = append(args, "--join", strings.Join(peers, ","))

@@ -27,6 +27,7 @@ type fault interface {
 type faultyCluster struct {
 	*cluster
 	history *history.History
+	tenants *tenants
 	// observe logs facts that are only known during the run, such as which node leads.
 	observe func(format string, args ...any)
 

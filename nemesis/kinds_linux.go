@@ -41,6 +41,8 @@ var kinds = []kind{
 	{"move", 6, false, 0, 3 * time.Second, drawMove},
 	{"drain", 5, false, 2 * time.Second, 10 * time.Second, drawDrain},
 	{"rejoin", 4, true, 0, 0, drawRejoin},
+	{"move-tenant", 15, false, 0, 500 * ms, drawMoveTenant},
+	{"replace-tenant", 20, false, 0, 2 * time.Second, drawReplaceTenant},
 }
 
 func drawKill(d *draw) fault {
@@ -184,7 +186,14 @@ func drawSplit(d *draw) fault {
 	return split{keys[d.IntN(len(keys))]}
 }
 
-func drawMove(d *draw) fault { return move{d.IntN(1000), d.IntN(1000), d.IntN(1000)} }
+func drawMove(d *draw) fault { return move{d.IntN(1000), d.IntN(1000), d.IntN(1000), false} }
+
+func drawMoveTenant(d *draw) fault { return move{d.IntN(1000), d.IntN(1000), d.IntN(1000), true} }
+
+// drawReplaceTenant mostly draws one of the last tenants, so that the first ones grow old.
+func drawReplaceTenant(d *draw) fault {
+	return replaceTenant{tenantName(max(d.IntN(d.tenants), d.IntN(d.tenants)))}
+}
 
 func drawDrain(d *draw) fault { return drain{d.IntN(d.nodes)} }
 

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 )
 
@@ -44,13 +45,18 @@ func (h *leaderFaults) end(context.Context, *faultyCluster) error {
 }
 
 // strikeLeader chooses a shard, and injects a fault into its leader. Half of the time
-// it is the system shard, which all others need.
+// it is the system shard, which all others need. Tenants get half of all strikes.
 func (h *leaderFaults) strikeLeader(ctx context.Context, a *faultyCluster) {
 	shard := h.rng.IntN(2) * (1 + h.rng.IntN(h.shards))
+	answers := a.history
+	if live := a.tenants.current(); len(live) > 0 && h.rng.IntN(2) == 0 {
+		l := live[h.rng.IntN(len(live))]
+		shard, answers = int(l.tenant), l.history
+	}
 	node := victim{leads: true, shard: shard}.find(ctx, a)
-	how, news := leaderFaultKinds[h.rng.IntN(len(leaderFaultKinds))], a.history.Seen
-	if shard == 0 && h.rng.IntN(2) == 0 {
-		news = a.history.Kept // the system shard has the leases
+	how, news := leaderFaultKinds[h.rng.IntN(len(leaderFaultKinds))], answers.Seen
+	if kv.ShardID(shard).IsSystem() && h.rng.IntN(2) == 0 {
+		news = answers.Kept // the system shard has the leases
 	}
 	a.awaitNews(ctx, news)
 	if ctx.Err() == nil {

@@ -2,21 +2,29 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/testing/history"
 	"github.com/miruvor/miruvor/internal/testing/history/drive"
 )
 
-// load has the clients and watches of a run.
+// load has the clients and watches of one tenant.
 type load struct {
 	cluster *cluster
 	history *history.History
 	seed    uint64
 	pause   time.Duration
+	tenant  kv.ShardID
+	user    user
+	// everybody reaches all nodes.
+	everybody drive.Target
+	// complete says that the witnesses have got all writes.
+	complete bool
 
 	clients, witnesses         sync.WaitGroup
 	stopClients, stopWitnesses context.CancelFunc
@@ -38,7 +46,7 @@ func (l *load) rand(stream int) *rand.Rand {
 
 // start starts all clients and watches.
 func (l *load) start(ctx context.Context) error {
-	etcds, https, err := l.targets()
+	etcds, https, err := l.targets(ctx)
 	if err != nil {
 		return err
 	}
@@ -46,6 +54,7 @@ func (l *load) start(ctx context.Context) error {
 	watched, stopWitnesses := context.WithCancel(ctx)
 	l.stopClients, l.stopWitnesses = stopClients, stopWitnesses
 	nodes := len(l.cluster.nodes)
+	l.everybody = https[nodes]
 	for i := range nodes {
 		to := etcds[i]
 		if i == nodes-1 {
@@ -76,6 +85,9 @@ const (
 // ask starts a client and keepers for each target, hasty clients for targets of a
 // single node, and a bulk client for the last. Their numbers begin with id.
 func (l *load) ask(ctx context.Context, id int, targets []drive.Target, hasty int) {
+	if l.tenant.IsTenant() { // there are several of these
+		hasty /= 2
+	}
 	for i, to := range targets {
 		client := &drive.Client{
 			History: l.history, Target: to, ID: id, Rng: l.rand(id), Pause: l.pause,
@@ -119,18 +131,22 @@ func (l *load) watch(ctx context.Context, etcds, https []drive.Target) {
 }
 
 // targets returns, for each API, a target for each node and a last one for all.
-func (l *load) targets() (etcds, https []drive.Target, err error) {
+func (l *load) targets(ctx context.Context) (etcds, https []drive.Target, err error) {
 	all := l.cluster.endpoints()
 	for i := range len(all) + 1 {
 		endpoints := all
 		if i < len(all) {
 			endpoints = all[i : i+1]
 		}
-		etcd, err := drive.DialEtcd(endpoints)
+		var etcd drive.Etcd
+		err := insist(ctx, func() (err error) { // to sign in, it needs the node
+			etcd, err = drive.DialEtcd(endpoints, l.user.name, l.user.password)
+			return err
+		})
 		if err != nil {
 			return nil, nil, err
 		}
-		http, err := httpclient.New(httpclient.Options{Endpoints: endpoints})
+		http, err := l.user.dialHTTP(endpoints...)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -140,16 +156,36 @@ func (l *load) targets() (etcds, https []drive.Target, err error) {
 	return etcds, https, nil
 }
 
+// issue makes a call of the test itself, and returns an error unless it is answered.
+func (l *load) issue(ctx context.Context, c *history.Call) error {
+	if drive.Issue(ctx, l.history, l.everybody, c); c.Outcome != history.Answered {
+		return errors.New(c.Error)
+	}
+	return nil
+}
+
+// prefix begins a text about the load's tenant.
+func (l *load) prefix() string {
+	if l.tenant.IsTenant() {
+		return fmt.Sprintf("tenant %s, shard %d: ", l.user.name, l.tenant)
+	}
+	return ""
+}
+
 // stop ends clients and watches after their last call.
 func (l *load) stop() {
 	l.stopClients()
 	l.clients.Wait()
 }
 
-// close ends the witnesses as well.
-func (l *load) close() {
+func (l *load) endWitnesses() {
 	l.stopWitnesses()
 	l.witnesses.Wait()
+}
+
+// close ends the witnesses as well.
+func (l *load) close() {
+	l.endWitnesses()
 	for _, f := range l.closing {
 		f()
 	}

@@ -52,6 +52,7 @@ func parse() (*options, error) {
 	flag.IntVar(&c.nodes, "nodes", 3, "how many nodes, 3 to 9")
 	flag.IntVar(&c.replicas, "replicas", 3, "how many of them hold a shard, at most")
 	flag.IntVar(&o.shards, "shards", 4, "how many shards, 1 to 8")
+	flag.IntVar(&c.tenants, "tenants", 0, "how many tenants beside the default one, up to 8")
 	flag.StringVar(&c.readMode, "read-mode", "lease",
 		"lease, or quorum: then clocks jump as well")
 	flag.Func("engines", "pebble,rocksdb: the storage engines of the nodes, in turn;\n"+
@@ -81,6 +82,8 @@ func parse() (*options, error) {
 		return nil, fmt.Errorf("-replicas is %d, it must be from 3 to %d", c.replicas, c.nodes)
 	case o.shards < 1 || o.shards > 8:
 		return nil, fmt.Errorf("-shards is %d, it must be from 1 to 8", o.shards)
+	case c.tenants < 0 || c.tenants > 8:
+		return nil, fmt.Errorf("-tenants is %d, it must be from 0 to 8", c.tenants)
 	case c.readMode != "lease" && c.readMode != "quorum":
 		return nil, fmt.Errorf("-read-mode is %q, it must be lease or quorum", c.readMode)
 	case o.pause <= 0:
@@ -196,12 +199,9 @@ func (o *options) runAndReport() error {
 	if err := o.do(ctx); err != nil {
 		return err
 	}
-	if err := o.writeHistory(); err != nil {
+	v, err := o.judgeLoad(o.load)
+	if err := errors.Join(err, o.judgeTenants()); err != nil {
 		return err
-	}
-	var v *history.Verdict
-	if o.complete {
-		v = o.history.Judge()
 	}
 	r := newReport(&o.run, v)
 	if err := r.write(); err != nil {

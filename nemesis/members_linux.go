@@ -8,13 +8,22 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/node/overview"
 )
 
 // move moves a copy of a shard. Its numbers choose among the shards, the shard's nodes,
 // and the other nodes.
-type move struct{ shard, from, to int }
+type move struct {
+	shard, from, to int
+	ofTenant        bool
+}
 
-func (move) String() string { return "move a copy of a shard" }
+func (m move) String() string {
+	if m.ofTenant {
+		return "move a copy of a tenant"
+	}
+	return "move a copy of a shard"
+}
 
 func (m move) begin(ctx context.Context, a *faultyCluster) error {
 	ctx, cancel := context.WithTimeout(ctx, splitMax)
@@ -33,6 +42,9 @@ func (m move) begin(ctx context.Context, a *faultyCluster) error {
 
 func (m move) choose(ctx context.Context, a *faultyCluster) (kv.ShardMove, error) {
 	view, err := a.everybody.Cluster(ctx)
+	view.Shards = slices.DeleteFunc(view.Shards, func(s overview.Shard) bool {
+		return s.ID.IsTenant() != m.ofTenant
+	})
 	if err != nil || len(view.Shards) == 0 {
 		return kv.ShardMove{}, fmt.Errorf("the shards are unknown: %w", err)
 	}

@@ -114,6 +114,9 @@ func (r *report) commandLine() string {
 	text := fmt.Sprintf(run+" -time %v -seed %d -nodes %d -replicas %d -shards %d "+
 		"-read-mode %s -pause %v", r.time, c.seed, c.nodes, c.replicas, len(c.splitAt)+1,
 		c.readMode, r.pause)
+	if c.tenants > 0 {
+		text += fmt.Sprintf(" -tenants %d", c.tenants)
+	}
 	if len(c.only) > 0 {
 		text += " -only " + strings.Join(c.only, ",")
 	}

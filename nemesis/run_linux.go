@@ -28,13 +28,12 @@ type run struct {
 	cluster *faultyCluster
 	history *history.History
 	load    *load
+	tenants tenants
 	sampler sampler
 	machine machine
 
 	// ended is the time when the load ended.
 	ended time.Duration
-	// complete says that the witnesses have got all writes.
-	complete bool
 
 	mu       sync.Mutex
 	done     []doneStep
@@ -96,7 +95,13 @@ func (r *run) do(ctx context.Context) error {
 	if err := cl.awaitReady(ctx, readyMax); err != nil {
 		return err
 	}
-	r.load = &load{cluster: cl, history: r.history, seed: r.config.seed, pause: r.pause}
+	r.tenants.run, r.cluster.tenants = r, &r.tenants
+	if err := r.tenants.start(ctx); err != nil {
+		return err
+	}
+	r.load = &load{
+		cluster: cl, history: r.history, seed: r.config.seed, pause: r.pause, user: cl.root,
+	}
 	if err := r.load.start(ctx); err != nil {
 		return err
 	}
@@ -112,14 +117,23 @@ func (r *run) do(ctx context.Context) error {
 	})
 	r.runSchedule(ctx)
 	wait(ctx, time.Second) // some load without faults
-	r.load.stop()
+	r.eachLoad((*load).stop)
 	r.ended = r.history.Now()
 	r.finish(ctx)
-	r.load.close()
+	r.eachLoad((*load).close)
 	stopSampling()
 	sampling.Wait()
 	r.checkDirectories()
 	return ctx.Err()
+}
+
+// eachLoad calls do for the loads of all tenants that exist, at the same time.
+func (r *run) eachLoad(do func(*load)) {
+	var all sync.WaitGroup
+	for _, l := range append(r.tenants.current(), r.load) {
+		all.Go(func() { do(l) })
+	}
+	all.Wait()
 }
 
 // leaseSlack returns how much earlier a lease may end with the clocks of the schedule,
@@ -227,21 +241,28 @@ func (r *run) awaitRecovery(ctx context.Context) error {
 			wait(ctx, 20*time.Millisecond)
 		}
 	}
-	to := drive.Store{Store: r.cluster.everybody}
 	for i, key := range append([]string{""}, r.config.splitAt...) {
-		for n := 0; ; n++ {
-			c := drive.Mark(key+"~probe", fmt.Sprintf("probe %v %d.%d", r.history.Now(), i, n))
-			drive.Issue(ctx, r.history, to, c)
-			if c.Outcome == history.Answered {
-				break
-			}
-			if ctx.Err() != nil {
-				return fmt.Errorf("shard %d can't be written: %s", i+1, c.Error)
-			}
-			wait(ctx, 20*time.Millisecond)
+		if err := r.load.probe(ctx, key); err != nil {
+			return fmt.Errorf("shard %d can't be written: %w", i+1, err)
 		}
 	}
-	return nil
+	for _, l := range r.tenants.current() {
+		if err := l.probe(ctx, ""); err != nil {
+			return fmt.Errorf("%sit can't be written: %w", l.prefix(), err)
+		}
+	}
+	return insist(ctx, func() error { return r.tenants.unsettled(context.WithoutCancel(ctx)) })
+}
+
+// probe puts a key that begins with start, until that succeeds.
+func (l *load) probe(ctx context.Context, start string) error {
+	for {
+		err := l.issue(ctx, drive.Mark(start+"~probe", fmt.Sprint("probe ", l.history.Now())))
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		wait(ctx, 20*time.Millisecond)
+	}
 }
 
 // dump makes all nodes log the stacks of their goroutines.
@@ -261,21 +282,19 @@ const witnessMax = 30 * time.Second
 const lateMax = 10 * time.Second
 
 // awaitLeases waits until all leases have ended that no client keeps alive.
-func (r *run) awaitLeases(ctx context.Context) {
+func (r *run) awaitLeases(ctx context.Context, l *load) {
 	ctx, cancel := r.withTimeout(ctx, drive.LeaseMax+lateMax)
 	defer cancel()
-	to, left := drive.Store{Store: r.cluster.everybody}, []string{"they can't be read"}
+	left := []string{"they can't be read"}
 	for {
-		c := drive.Look()
-		drive.Issue(ctx, r.history, to, c)
-		if c.Outcome == history.Answered {
+		if c := drive.Look(); l.issue(ctx, c) == nil {
 			left = c.Leased()
 		}
 		switch {
 		case len(left) == 0:
 			return
 		case ctx.Err() != nil:
-			r.fail(fmt.Errorf("leases of keys don't end after their time: %q", left))
+			r.fail(fmt.Errorf("%sleases of keys don't end after their time: %q", l.prefix(), left))
 			return
 		}
 		wait(ctx, 200*time.Millisecond)
@@ -288,18 +307,26 @@ func (r *run) finish(ctx context.Context) {
 		r.fail(err)
 		return
 	}
-	r.complete = true
-	r.awaitLeases(ctx)
-	last := r.history.Seen()
+	r.eachLoad(func(l *load) {
+		r.awaitLeases(ctx, l)
+		r.awaitWitnesses(ctx, l)
+	})
+}
+
+// awaitWitnesses waits until the witnesses of a load have got all that its clients have seen.
+func (r *run) awaitWitnesses(ctx context.Context, l *load) {
+	l.complete = true
+	last := l.history.Seen()
 	ctx, cancel := r.withTimeout(ctx, witnessMax)
 	defer cancel()
-	for _, w := range r.history.Witnesses() {
+	for _, w := range l.history.Witnesses() {
 		for w.At() < last && ctx.Err() == nil {
 			wait(ctx, 20*time.Millisecond)
 		}
 		if at := w.At(); at < last {
-			r.complete = false
-			r.fail(fmt.Errorf("a watch was told up to %d of %d: %v %s", at, last, w, w.Failure()))
+			l.complete = false
+			r.fail(fmt.Errorf("%sa watch was told up to %d of %d: %v %s", l.prefix(), at, last, w,
+				w.Failure()))
 		}
 	}
 }
@@ -322,12 +349,39 @@ func (r *run) checkDirectories() {
 	}
 }
 
-// writeHistory stores the history.
-func (r *run) writeHistory() error {
-	file, err := os.Create(filepath.Join(r.config.dir, "history.jsonl.gz"))
+// judgeLoad stores the history of a load, and judges it if it is complete.
+func (r *run) judgeLoad(l *load) (*history.Verdict, error) {
+	name := "history.jsonl.gz"
+	if l.tenant.IsTenant() {
+		name = fmt.Sprintf("history-%d.jsonl.gz", l.tenant)
+	}
+	file, err := os.Create(filepath.Join(r.config.dir, name))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	packed := gzip.NewWriter(file)
-	return errors.Join(r.history.Write(packed), packed.Close(), file.Close())
+	err = errors.Join(l.history.Write(packed), packed.Close(), file.Close())
+	if err != nil || !l.complete {
+		return nil, err
+	}
+	return l.history.Judge(), nil
+}
+
+// judgeTenants adds the problems in the histories of all tenants but the default one.
+func (r *run) judgeTenants() error {
+	for _, l := range r.tenants.all {
+		v, err := r.judgeLoad(l)
+		if err != nil {
+			return err
+		}
+		if v == nil {
+			continue // the reason is a problem already
+		}
+		r.observe("%s%d of %d calls answered, %d revisions, %d watches", l.prefix(), v.Answered,
+			v.Calls, v.Revisions, v.Watches)
+		for _, p := range v.Problems {
+			r.problems = append(r.problems, &history.Problem{At: p.At, Text: l.prefix() + p.Text})
+		}
+	}
+	return nil
 }

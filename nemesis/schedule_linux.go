@@ -5,6 +5,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -56,7 +57,7 @@ type schedule struct {
 // draw is the source of random faults.
 type draw struct {
 	*rand.Rand
-	nodes, shards, replicas int
+	nodes, shards, replicas, tenants int
 	// small is the number of nodes, from the last one, that have a small disk.
 	small int
 	// untrusted says that the nodes do not rely on clocks.
@@ -79,7 +80,7 @@ func newSchedule(c clusterConfig) *schedule {
 	s := &schedule{draw: draw{
 		Rand:  rand.New(rand.NewPCG(c.seed, 1)),
 		nodes: c.nodes, shards: len(c.splitAt) + 1, replicas: c.replicas,
-		small: c.small, untrusted: c.untrusted(),
+		tenants: c.tenants, small: c.small, untrusted: c.untrusted(),
 	}}
 	for _, k := range kinds {
 		if s.possible(k.name) && (len(c.only) == 0 || slices.Contains(c.only, k.name)) {
@@ -100,6 +101,10 @@ func (s *schedule) possible(name string) bool {
 		return s.nodes >= 5
 	case "move", "drain", "rejoin":
 		return s.nodes > s.replicas
+	case "move-tenant":
+		return s.tenants > 0 && s.nodes > s.replicas
+	case "replace-tenant":
+		return s.tenants > 0
 	}
 	return true
 }
@@ -110,7 +115,8 @@ func (s *schedule) next() step {
 	k := s.kind(func(kind) bool { return true })
 	st.first = s.plan(k)
 	fits := func(o kind) bool { return !o.alone && o.name != k.name }
-	if k.alone || !slices.ContainsFunc(s.kinds, fits) || s.IntN(3) > 0 {
+	harmless := strings.HasSuffix(k.name, "-tenant") // without a second fault
+	if k.alone || !slices.ContainsFunc(s.kinds, fits) || !harmless && s.IntN(3) > 0 {
 		return st
 	}
 	other := s.kind(fits)

@@ -46,10 +46,11 @@ func TestKinds(t *testing.T) {
 	}{
 		{testConfig(1, 3, "lease"), map[string]bool{
 			"ring": true, "clock-jump": true, "move": true, "drain": true, "rejoin": true,
+			"move-tenant": true, "replace-tenant": true,
 		}},
-		{testConfig(2, 5, "quorum"), nil},
+		{clusterConfig{nodes: 5, small: 2, tenants: 2, readMode: "quorum"}, nil},
 		{clusterConfig{nodes: 5, readMode: "lease"}, map[string]bool{
-			"full-disk": true, "clock-jump": true,
+			"full-disk": true, "clock-jump": true, "move-tenant": true, "replace-tenant": true,
 		}},
 	} {
 		s, drawn := newSchedule(c.config), map[string]bool{}

@@ -10,8 +10,9 @@ import (
 
 // line is a line of a file: one of its fields is set.
 type line struct {
-	// LeaseSlack is on the first line.
+	// LeaseSlack and Contiguous are on the first line.
 	LeaseSlack *int   `json:"lease_slack_percent,omitempty"`
+	Contiguous bool   `json:"contiguous,omitempty"`
 	Call       *Call  `json:"call,omitempty"`
 	Watch      *Watch `json:"watch,omitempty"`
 	// Witness and Told go with Watch.
@@ -24,7 +25,8 @@ type line struct {
 func (h *History) Write(to io.Writer) error {
 	w := bufio.NewWriter(to)
 	encoder := json.NewEncoder(w)
-	if err := encoder.Encode(line{LeaseSlack: &h.LeaseSlack}); err != nil {
+	first := line{LeaseSlack: &h.LeaseSlack, Contiguous: h.Contiguous}
+	if err := encoder.Encode(first); err != nil {
 		return err
 	}
 	for _, calls := range [][]*Call{h.calls, h.compacts} {
@@ -64,7 +66,7 @@ func Read(from io.Reader) (*History, error) {
 		case l.Call != nil:
 			h.Record(l.Call)
 		case l.LeaseSlack != nil:
-			h.LeaseSlack = *l.LeaseSlack
+			h.LeaseSlack, h.Contiguous = *l.LeaseSlack, l.Contiguous
 		case l.Watch != nil:
 			for _, t := range l.Told {
 				l.Watch.Tell(t)

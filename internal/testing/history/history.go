@@ -1,6 +1,7 @@
 package history
 
 import (
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,8 @@ type History struct {
 	// LeaseSlack is how much too early a lease may end, in percent of its time to live,
 	// because clocks are inexact.
 	LeaseSlack int
+	// Contiguous says that no revision may be skipped.
+	Contiguous bool
 
 	clock func() time.Duration
 	// seen is the highest revision of any answer.
@@ -97,13 +100,15 @@ func (h *History) Calls() []*Call {
 	return h.calls
 }
 
-// Revisions returns the revisions with changes, ascending, by the first witness.
-func (h *History) Revisions() []int64 {
-	var all []int64
-	for e := range h.Witnesses()[0].events() {
-		if n := len(all); n == 0 || all[n-1] != e.Mod {
-			all = append(all, e.Mod)
+// Gaps returns a problem for each place at which revisions were skipped, by the first witness.
+func (h *History) Gaps() (gaps []*Problem) {
+	last := int64(1)
+	for e, at := range h.Witnesses()[0].events() {
+		if e.Mod > last+1 {
+			text := fmt.Sprintf("revision %d follows %d", e.Mod, last)
+			gaps = append(gaps, &Problem{At: at, Text: text})
 		}
+		last = e.Mod
 	}
-	return all
+	return gaps
 }

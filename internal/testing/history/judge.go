@@ -45,6 +45,9 @@ func (h *History) Judge() *Verdict {
 	v := &Verdict{Calls: len(h.calls), Watches: len(h.watches), compacts: h.compacts}
 	v.past = newPast(h.witnesses[0], v.fail)
 	v.Revisions = len(v.past.entries)
+	if h.Contiguous {
+		v.Problems = append(v.Problems, h.Gaps()...)
+	}
 	for _, c := range h.calls {
 		if c.Outcome == Answered {
 			v.Answered++

@@ -249,3 +249,15 @@ func TestBeganAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestGapInContiguousRevisions(t *testing.T) {
+	h := recorded()
+	h.Contiguous = true
+	if v := h.Judge(); len(v.Problems) > 0 {
+		t.Fatal(v.Problems)
+	}
+	h.witnesses[0].told[1].Events[0].Mod++
+	if got := fmt.Sprint(h.Judge().Problems); !strings.Contains(got, "revision 4 follows 2") {
+		t.Errorf("the gap is not among %s", got)
+	}
+}

@@ -70,12 +70,8 @@ func TestRobustnessOfTheHealthy(t *testing.T) {
 
 // dense checks that no revision was skipped.
 func (r *robust) dense() {
-	last := int64(1)
-	for _, rev := range r.history.Revisions() {
-		if rev > last+1 {
-			r.c.t.Errorf("%d follows %d", rev, last)
-		}
-		last = rev
+	for _, gap := range r.history.Gaps() {
+		r.c.t.Error(gap)
 	}
 }
 
@@ -175,7 +171,7 @@ func (r *robust) target(nodes ...int) drive.Target {
 	for _, i := range nodes {
 		endpoints = append(endpoints, r.c.processes[i].endpoint)
 	}
-	to, err := drive.DialEtcd(endpoints)
+	to, err := drive.DialEtcd(endpoints, "", "")
 	if err != nil {
 		r.c.t.Fatal(err)
 	}

@@ -89,6 +89,13 @@ func Look() *history.Call {
 	}
 }
 
+// Clear returns a delete of the keys that Look reads.
+func Clear() *history.Call {
+	c := Look()
+	c.Then[0].Kind = history.Delete
+	return c
+}
+
 // Every rushEvery, all clients except keepers hurry for rushTime, with rushPause
 // between calls, to provoke bugs that need many concurrent requests.
 const (

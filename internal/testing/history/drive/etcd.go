@@ -20,13 +20,17 @@ import (
 type Etcd struct{ Client *clientv3.Client }
 
 // DialEtcd returns an Etcd whose client gives up silent connections soon. The caller
-// closes its Client.
-func DialEtcd(endpoints []string) (Etcd, error) {
-	client, err := clientv3.New(clientv3.Config{
+// closes its Client. With a user it signs in first.
+func DialEtcd(endpoints []string, user, password string) (Etcd, error) {
+	cfg := clientv3.Config{
 		Endpoints: endpoints, Logger: zap.NewNop(),
 		DialKeepAliveTime: time.Second, DialKeepAliveTimeout: time.Second,
 		BackoffWaitBetween: 10 * time.Millisecond,
-	})
+	}
+	if user != "" {
+		cfg.Username, cfg.Password, cfg.DialTimeout = user, password, Patience
+	}
+	client, err := clientv3.New(cfg)
 	return Etcd{client}, err
 }
 
