@@ -489,7 +489,8 @@ func (c *faults) heal() {
 	for _, id := range c.order {
 		n := c.nodes[id]
 		n.resume()
-		c.root.history.Healed = max(c.root.history.Healed, n.disk.stalledUntil) // a step that has begun
+		// A step that has begun still takes its time.
+		c.root.history.Healed = max(c.root.history.Healed, n.disk.stalledUntil)
 		n.crashAfter, n.disk.stalledUntil = 0, 0
 		n.hold(false, false)
 		if n.state == down {
