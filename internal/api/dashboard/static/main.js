@@ -12,6 +12,7 @@ import { button, element, fill, show } from './lib/dom.js'
 import { loadPage } from './requests/load.js'
 import { slowPage } from './requests/slow.js'
 import { signIn } from './signin.js'
+import { tenantsPage } from './tenants/page.js'
 
 const pages = [
   { name: '', title: 'Cluster', draw: clusterPage },
@@ -23,6 +24,7 @@ const pages = [
   { name: 'undo', title: 'Undo', draw: undoPage, parent: 'changes' },
   { name: 'leases', title: 'Leases', draw: leasesPage },
   { name: 'users', title: 'Users', draw: usersPage },
+  { name: 'tenants', title: 'Tenants', draw: tenantsPage },
 ]
 
 const main = element('main', { tabindex: -1 })
@@ -49,7 +51,11 @@ function open() {
         ),
       ),
   )
-  fill(who, api.user() && [api.user(), ' ', button('Sign out', signOut)])
+  fill(
+    who,
+    api.tenant() && [button(`Leave tenant ${api.tenant()}`, leaveTenant), ' '],
+    api.user() && [api.user(), ' ', button('Sign out', signOut)],
+  )
   document.title = `${page.title} · Miruvor`
   fill(main)
   page.draw({ main, parameters: new URLSearchParams(query.join('?')), signal: visit.signal })
@@ -59,6 +65,11 @@ function openAndFocus() {
   open()
   main.focus({ preventScroll: true })
   scrollTo(0, 0)
+}
+
+function leaveTenant() {
+  api.chooseTenant('')
+  open()
 }
 
 function signOut() {

@@ -49,6 +49,11 @@ export function clusterPage({ main, parameters, signal }) {
     }
     if (!signal.aborted) document.title = `${mark}Miruvor`
   })
-  // If the node does not answer, the graphs stay as they are.
-  poll(signal, 5000, () => graphs.refresh().catch(api.problemOf).then(draw))
+  // If the node does not answer, the graphs stay as they are. A tenant may not see them.
+  poll(signal, 5000, () =>
+    graphs
+      .refresh()
+      .catch((e) => api.problemOf(e).status === 403 && graphs.section.remove())
+      .then(draw),
+  )
 }

@@ -39,7 +39,7 @@ async function everybody() {
     !enabled && notice('warn', 'Authentication is off: whoever reaches a node may do everything.'),
     users.length > 0 &&
       table('Users', users, [
-        ['User', (u) => nameText(u.name)],
+        ['User', (u) => [nameText(u.name), u.tenant && element('small', {}, ` in ${u.tenant}`)]],
         ['Roles', (u) => u.roles?.map((role) => [badge('plain', nameText(role)), ' ']), 'wide'],
       ]),
     roles.length > 0 &&

@@ -1,6 +1,7 @@
 // The pane of one key: its value, to edit and delete, and its history.
 
 import { keyText, readKey } from '../lib/bytes.js'
+import { confirmDelete } from '../lib/dialog.js'
 import { button, element, fill, note, notice, textInput, toolbar } from '../lib/dom.js'
 import { size } from '../lib/format.js'
 import { failure } from '../lib/report.js'
@@ -72,7 +73,10 @@ async function content(key, actions) {
       valueView(bytes),
       toolbar(
         writable && !isObject && button('Edit', () => fill(value, editor(bytes, write, reopen))),
-        writable && button('Delete', () => confirmDelete(key, write)),
+        writable &&
+          button('Delete', () =>
+            confirmDelete(element('b', { class: 'key' }, keyText(key)), write),
+          ),
         button('Save as a file', () => download(key, bytes)),
       ),
       writable &&
@@ -120,28 +124,6 @@ export function newKeyPane(prefix, actions) {
   name.setSelectionRange(prefix.length, prefix.length)
   queueMicrotask(() => name.focus())
   return [form, problem]
-}
-
-/**
- * @param {Uint8Array} key
- * @param {() => void} confirmed
- */
-function confirmDelete(key, confirmed) {
-  const dialog = element('dialog', { class: 'card', 'aria-label': 'Delete' })
-  fill(
-    dialog,
-    element('p', {}, 'Delete ', element('b', { class: 'key' }, keyText(key)), '?'),
-    toolbar(
-      button('Delete', () => dialog.close('yes'), { class: 'bad' }),
-      button('Cancel', () => dialog.close(), { autofocus: true }),
-    ),
-  )
-  dialog.onclose = () => {
-    dialog.remove()
-    if (dialog.returnValue) confirmed()
-  }
-  document.querySelector('main')?.append(dialog)
-  dialog.showModal()
 }
 
 /**

@@ -13,6 +13,15 @@ const storageKey = 'miruvor-session'
 let session = JSON.parse(sessionStorage.getItem(storageKey) ?? 'null')
 /** @type {((why: string) => void) | undefined} */
 let refused
+const tenantKey = 'miruvor-tenant'
+/** The routes that are about keys and leases. Others stay those of the whole cluster. */
+const tenantRoutes = /^v1\/(kv|folders|txn|watch|leases|revision|du|history|undo)/
+
+/** Returns the tenant that root has chosen. */
+export const tenant = () => sessionStorage.getItem(tenantKey) ?? ''
+
+/** @param {string} name is empty for none */
+export const chooseTenant = (name) => sessionStorage.setItem(tenantKey, name)
 
 /** Returns the name of who is signed in. */
 export const user = () => session?.user
@@ -60,6 +69,7 @@ async function send(path, query, options) {
   const headers = {
     'X-Requested-With': 'dashboard', // or the browser itself asks for a password
     ...(session && { Authorization: session.authorization }),
+    ...(tenant() && tenantRoutes.test(path) && { 'Miruvor-Tenant': tenant() }),
     ...options.headers,
   }
   const sentBy = session // a late refusal must not end a newer session
@@ -85,7 +95,7 @@ async function send(path, query, options) {
  */
 export async function json(path, query = {}, options = {}) {
   const response = await send(path, query, { ...options, signal: AbortSignal.timeout(timeout) })
-  return response.json().catch(noAnswer)
+  return response.status === 204 ? /** @type {T} */ (null) : response.json().catch(noAnswer)
 }
 
 /**
@@ -154,5 +164,6 @@ export async function signIn(name, password) {
 
 export function forget() {
   session = null
+  sessionStorage.removeItem(tenantKey)
   sessionStorage.removeItem(storageKey)
 }

@@ -3,7 +3,7 @@
 import * as api from './api.js'
 import { compare, field, fromJSON } from './bytes.js'
 
-/** @typedef {{ name: string, roles?: string[] }} User */
+/** @typedef {{ name: string, roles?: string[], tenant?: string }} User */
 /** @typedef {{ name: string, permissions?: { access: string }[] }} Role */
 /** @typedef {ReturnType<typeof permission>} Permission */
 
@@ -23,11 +23,21 @@ export async function permissions() {
 /** @param {string} user */
 async function permissionsOf(user) {
   /** @type {User} */
-  const { roles = [] } = await api.json(`v1/users/${encodeURIComponent(user)}`)
+  const { roles = [], tenant } = await api.json(`v1/users/${encodeURIComponent(user)}`)
   if (roles.includes('root')) return everything
+  if (tenant && !fromJSON((await ownTenant()) ?? {}, 'prefix')) return everything
   /** @type {(name: string) => Promise<Role>} */
   const role = (name) => api.json(`v1/roles/${encodeURIComponent(name)}`)
   return (await Promise.all(roles.map(role))).flatMap((r) => r.permissions ?? []).map(permission)
+}
+
+/** @returns {Promise<import('../tenants/page.js').Tenant | undefined>} */
+export async function ownTenant() {
+  const user = api.user()
+  if (user === undefined) return undefined
+  /** @type {User} */
+  const { tenant } = await api.json(`v1/users/${encodeURIComponent(user)}`)
+  return tenant ? api.json(`v1/tenants/${tenant}`) : undefined
 }
 
 /** @param {{ access: string }} json */

@@ -18,6 +18,7 @@ import { coverage } from './coverage.js'
  */
 
 const groups = /** @type {const} */ ([
+  { name: 'tenants', title: 'Tenant', unnamed: 'default' },
   { name: 'users', title: 'User', unnamed: 'no user' },
   { name: 'addresses', title: 'Address', unnamed: 'no address' },
   { name: 'prefixes', title: 'Prefix', unnamed: 'no common prefix' },
@@ -50,7 +51,7 @@ export const loadPage = reportPage({
       sort: parameters.get('sort'),
       window: parameters.get('window') ?? '10s',
     })
-    const tables = groups.filter((g) => top[g.name].length).map((g) => ranking(g, top))
+    const tables = groups.filter((g) => top[g.name]?.length).map((g) => ranking(g, top))
     return [
       coverage(top),
       totals(top.total),

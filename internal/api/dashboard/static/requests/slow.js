@@ -15,6 +15,7 @@ import { coverage } from './coverage.js'
  * @property {string} node
  * @property {string} operation
  * @property {string} [user]
+ * @property {string} [tenant]
  * @property {string} [address]
  * @property {string} [error]
  * @property {number} [count]
@@ -69,7 +70,13 @@ const requests = (rows) =>
   table('Requests', rows, [
     ['Time', (r) => [moment(r.time), detail(`at ${r.node}`)]],
     ['Request', describe, 'wide'],
-    ['Caller', (r) => (r.user ? [nameText(r.user), r.address && detail(r.address)] : r.address)],
+    [
+      'Caller',
+      (r) =>
+        r.user
+          ? [nameText(r.user), r.tenant && ` in ${r.tenant}`, r.address && detail(r.address)]
+          : r.address,
+    ],
     ['Took', (r) => element('b', {}, latency(r.duration_ms)), 'number'],
     ['Where', breakdown, 'wide'],
   ])
