@@ -8,11 +8,14 @@ import (
 	electiongw "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb/gw"
 	lockgw "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb/gw"
 	"google.golang.org/grpc"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
 )
 
 // newServices returns the handler for /v3/, which forwards calls over conn.
 func newServices(conn *grpc.ClientConn, opts *Options) (*websockets, error) {
 	mux := runtime.NewServeMux(
+		runtime.WithIncomingHeaderMatcher(metadataKey),
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, newJSON(messageBytesMax(opts))))
 	for _, register := range []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error{
 		gw.RegisterKVHandler, gw.RegisterWatchHandler, gw.RegisterLeaseHandler,
@@ -30,4 +33,12 @@ func newServices(conn *grpc.ClientConn, opts *Options) (*websockets, error) {
 // third longer.
 func messageBytesMax(opts *Options) int {
 	return 2*opts.Limits.RequestBytesMax + messageOverheadBytes
+}
+
+// metadataKey returns the gRPC metadata for a header, if it is passed on.
+func metadataKey(header string) (string, bool) {
+	if header == kvjson.TenantHeader {
+		return header, true
+	}
+	return runtime.DefaultHeaderMatcher(header)
 }
