@@ -51,10 +51,23 @@ func (t *Tenant) Status(ctx context.Context) (kv.Status, error) {
 	return st, ctx.Err()
 }
 
-// Statuses implements kv.Maintainer, with this node's status alone.
-func (t *Tenant) Statuses(ctx context.Context) ([]kv.StatusAnswer, error) {
-	st, err := t.Status(ctx)
-	return []kv.StatusAnswer{{Node: st.Node, Status: st}}, err
+// Statuses implements kv.Maintainer. Of other nodes it has only their replicas of the tenant.
+func (t *Tenant) Statuses(ctx context.Context) (all []kv.StatusAnswer, _ error) {
+	own, err := t.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	query := binary.AppendUvarint(nil, uint64(t.tenant))
+	for _, a := range t.node.AskAll(ctx, tenantsTopic, query) {
+		st := own
+		st.Node, st.Name, st.Shards = a.Node, a.Name, nil
+		var states []kv.TenantState
+		if json.Unmarshal(a.Data, &states) == nil && len(states) > 0 {
+			st.Shards = []kv.ShardStatus{states[0].Shard}
+		}
+		all = append(all, kv.StatusAnswer{Node: a.Node, Status: st, Err: a.Err})
+	}
+	return all, nil
 }
 
 // stateOn asks a node about its replica. It returns false if that has none, or does not answer.
