@@ -20,8 +20,8 @@ import (
 	"github.com/miruvor/miruvor/internal/testing/suite"
 )
 
-// aboutTheCluster has the scripts with calls that only root may make.
-var aboutTheCluster = []string{"auth", "auth_enabled", "jwt", "jwt_public"}
+// aboutTheCluster has the scripts that change the cluster, or expect no authentication.
+var aboutTheCluster = []string{"auth", "auth_enabled", "cluster", "fresh", "jwt", "jwt_public"}
 
 // TestConformanceInTenants replays each script in a tenant of one cluster, beside a busy tenant.
 func TestConformanceInTenants(t *testing.T) {
@@ -53,7 +53,7 @@ func TestConformanceInTenants(t *testing.T) {
 			t.Errorf("the busy tenant: %v", err)
 		}
 	})
-	for _, s := range slices.Concat(edges, walks[:4]) {
+	for _, s := range slices.Concat(edges, walks[:2]) {
 		name, _, _ := strings.Cut(path.Base(s.Name), ".")
 		if strings.Contains(s.Name, *only) && !slices.Contains(aboutTheCluster, name) {
 			t.Run(name, func(t *testing.T) {

@@ -1,0 +1,99 @@
+package server_test
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// landlord is a cluster with prefix-tenants, whose client is root. Passwords equal the names.
+type landlord struct {
+	*cluster
+	conn *grpc.ClientConn
+}
+
+func newLandlord(t *testing.T) *landlord {
+	c := newCluster(t, "host")
+	c.config.PrefixTenants, c.config.SlowRequest = true, 1
+	c.start()
+	l := &landlord{c, must(grpc.NewClient(c.config.Client,
+		grpc.WithTransportCredentials(insecure.NewCredentials())))}
+	t.Cleanup(func() { _ = l.conn.Close() })
+	l.addUser("root")
+	must(0, c.SetAuth(t.Context(), true))
+	c.Close()
+	c.Client = must(httpclient.New(httpclient.Options{
+		Endpoints: []string{c.config.Client}, User: "root", Password: "root",
+	}))
+	return l
+}
+
+// addUser adds a user with the role of the same name.
+func (l *landlord) addUser(name string) {
+	must(l.PutUser(l.t.Context(), kvjson.User{Name: name, Password: &name, Grant: []string{name}}))
+}
+
+// addPrefix makes a tenant of /name/.
+func (l *landlord) addPrefix(name string) {
+	role := kvjson.Role{Name: name}
+	text := `{"permissions":[{"prefix":"/` + name + `/","access":"readwrite"}]}`
+	must(0, json.Unmarshal([]byte(text), &role))
+	must(l.PutRole(l.t.Context(), role))
+	l.addUser(name)
+}
+
+func (l *landlord) signIn(user string) (ctx context.Context, token string) {
+	req := &pb.AuthenticateRequest{Name: user, Password: user}
+	token = must(pb.NewAuthClient(l.conn).Authenticate(l.t.Context(), req)).Token
+	return metadata.AppendToOutgoingContext(l.t.Context(), "token", token), token
+}
+
+// TestWatchesOfSeveralTenants: on root's one stream, each watch has its tenant's revisions.
+func TestWatchesOfSeveralTenants(t *testing.T) {
+	l := newLandlord(t)
+	l.addPrefix("a")
+	l.addPrefix("b")
+	l.put("/a/1", "/a/2", "/a/3", "/b/1")
+	ctx, _ := l.signIn("root")
+	stream := must(pb.NewWatchClient(l.conn).Watch(ctx))
+	for _, prefix := range []string{"/a/", "/b/", "other", "/"} {
+		keys := kv.PrefixRange([]byte(prefix))
+		must(0, stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+			CreateRequest: &pb.WatchCreateRequest{Key: keys.Start, RangeEnd: keys.End},
+		}}))
+	}
+	for id, want := range []int64{4, 2, 1} {
+		if r := must(stream.Recv()); r.WatchId != int64(id) || r.Header.Revision != want {
+			t.Fatalf("watch %d begins with %v", id, r)
+		}
+	}
+	if r := must(stream.Recv()); !strings.Contains(r.CancelReason, `tenants "a" and "b"`) {
+		t.Fatalf("a watch across tenants: %v", r)
+	}
+	l.put("/b/2")
+	if r := must(stream.Recv()); r.WatchId != 1 || len(r.Events) != 1 {
+		t.Fatalf("the event: %v", r)
+	}
+	must(0, stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{
+		ProgressRequest: &pb.WatchProgressRequest{},
+	}}))
+	progress := map[int64]int64{}
+	for range 3 {
+		r := must(stream.Recv())
+		progress[r.WatchId] = r.Header.Revision
+	}
+	if !maps.Equal(progress, map[int64]int64{0: 4, 1: 3, 2: 1}) {
+		t.Errorf("progress by watch: %v", progress)
+	}
+}
