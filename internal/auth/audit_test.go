@@ -101,7 +101,7 @@ func TestUsersAreLogged(t *testing.T) {
 		"Close", "Open", "HasAuditLog",
 		"State",       // everybody may know whether authentication is enabled
 		"RequireUser", // a part of calls that are logged
-		"AsNodeInTenant", "ForWatch", "HasTenants", "Shards", "TenantOf", "TenantOfKeys",
+		"AsNodeInTenant", "ForWatch", "HasTenants", "Shards", "TenantOf",
 		"ForAllKeys", "ForSnapshot", "Tenants", // by RequireOwner or Tables
 		"RequireOutsider", // scrapes of metrics
 		"Account", "KnownAccount", "WithShare",

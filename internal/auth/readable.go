@@ -17,7 +17,7 @@ func (k *Keeper) WithReadable(
 	a.keys("read", keys)
 	a.usage.Keys = meter.KeysOf(keys)
 	defer func() { err = a.end(err) }()
-	_, parts, whole, err := k.admitParts(ctx, keys)
+	parts, whole, err := k.admitParts(ctx, keys)
 	if err == nil {
 		err = read(parts, whole)
 	}
@@ -32,10 +32,10 @@ func (k *Keeper) WithReadable(
 // admitParts is admit for the parts of a range that the caller may read.
 func (k *Keeper) admitParts(
 	ctx context.Context, keys kv.Range,
-) (t *Tenant, parts kv.RangeSet, whole bool, err error) {
+) (parts kv.RangeSet, whole bool, err error) {
 	parts, whole = kv.RangeSet{keys}, true
 	var reads kv.TxnRequest
-	t, err = k.admit(ctx, target{txn: &reads}, func(u *User, r *rights) error {
+	_, err = k.admit(ctx, target{txn: &reads}, func(u *User, r *rights) error {
 		refused, own := mayRead(u, r, keys), kv.RangeSet(r.read).Intersect(keys)
 		if refused != nil && !r.outdated && len(own) > 0 {
 			parts, whole, refused = own, false, nil
@@ -46,5 +46,5 @@ func (k *Keeper) admitParts(
 		}
 		return refused
 	})
-	return t, parts, whole, err
+	return parts, whole, err
 }

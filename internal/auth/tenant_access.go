@@ -53,12 +53,6 @@ func (k *Keeper) TenantOf(ctx context.Context) (Tenant, error) {
 	return copyOf(k.admit(ctx, target{}, anyUser))
 }
 
-// TenantOfKeys is TenantOf for a request that reads these keys, or the part that it may read.
-func (k *Keeper) TenantOfKeys(ctx context.Context, keys kv.Range) (Tenant, error) {
-	t, _, _, err := k.admitParts(ctx, keys)
-	return copyOf(t, err)
-}
-
 // RequireOwner is TenantOf for what etcd reserves for root, and a tenant may do to itself. what is
 // as for RequireRoot.
 func (k *Keeper) RequireOwner(ctx context.Context, what string) (Tenant, error) {

@@ -117,7 +117,7 @@ func isElecting(views []overview.Answer) (electing bool) {
 	}
 	t := merge(views)
 	return electing || t.TenantsMissing() > 0 ||
-		len(t.Shards) > 0 && len(overview.Gaps(t.Shards)) > 0
+		len(t.Shards) > 0 && !t.IsOfTenant() && len(overview.Gaps(t.Shards)) > 0
 }
 
 func orDash(text string) string {

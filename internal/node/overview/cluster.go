@@ -513,6 +513,9 @@ func (t *View) IsCurrent() bool {
 
 // systemShard returns the system shard, or nil if no node reported it.
 func (t *View) systemShard() *Shard {
+	if t.IsOfTenant() {
+		return &t.Shards[0]
+	}
 	at := slices.IndexFunc(t.Shards, func(s Shard) bool { return s.ID == kv.SystemShard })
 	if at < 0 {
 		return nil
@@ -521,7 +524,7 @@ func (t *View) systemShard() *Shard {
 }
 
 // hasAllKeys reports whether the shards together have every key.
-func (t *View) hasAllKeys() bool { return len(Gaps(t.Shards)) == 0 }
+func (t *View) hasAllKeys() bool { return t.IsOfTenant() || len(Gaps(t.Shards)) == 0 }
 
 // Node returns a node, nil if there is none with this ID.
 func (t *View) Node(id kv.NodeID) *Node {

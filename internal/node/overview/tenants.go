@@ -33,6 +33,11 @@ func (t *View) TenantShards() []Shard {
 	return t.Shards[first:]
 }
 
+// IsOfTenant reports whether this is a tenant's own view, in which its shard is the only one.
+func (t *View) IsOfTenant() bool {
+	return t.Tenants == 0 && len(t.Shards) == 1 && t.Shards[0].ID.IsTenant()
+}
+
 // TenantsMissing counts the tenants that no node has reported.
 func (t *View) TenantsMissing() int { return max(0, t.Tenants-len(t.TenantShards())) }
 
@@ -78,6 +83,9 @@ func (t *View) diagnoseTenants(answers []Answer) {
 // KeepTenantsInTrouble drops the shards of tenants, except for the first few that are not well.
 // Afterwards the view is only good for display.
 func (t *View) KeepTenantsInTrouble(most int) {
+	if t.IsOfTenant() {
+		return
+	}
 	wanted := t.CopiesWanted()
 	t.Shards = slices.DeleteFunc(t.Shards, func(s Shard) bool {
 		if !s.ID.IsTenant() || t.IsWell(&s, wanted) {
