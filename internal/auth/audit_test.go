@@ -94,69 +94,24 @@ func TestEveryCallIsLogged(t *testing.T) {
 	})
 }
 
+// unlogged has the methods of Keeper that write no line of their own.
+var unlogged = []string{
+	"KnownRevision", // a metric
+	"Close", "Open", "HasAuditLog",
+	"State",       // everybody may know whether authentication is enabled
+	"RequireUser", // a part of calls that are logged
+	"AsNodeInTenant", "ForWatch", "HasTenants", "Shards", "TenantOf",
+	"ForAllKeys", "ForSnapshot", "Tenants", // by RequireOwner or Tables
+	"RequireOutsider", // scrapes of metrics
+	"Account", "KnownAccount", "WithShare",
+}
+
 // TestUsersAreLogged: changes of users and roles are logged, but no passwords.
 func TestUsersAreLogged(t *testing.T) {
-	unlogged := []string{
-		"KnownRevision", // a metric
-		"Close", "Open", "HasAuditLog",
-		"State",       // everybody may know whether authentication is enabled
-		"RequireUser", // a part of calls that are logged
-		"AsNodeInTenant", "ForWatch", "HasTenants", "Shards", "TenantOf",
-		"ForAllKeys", "ForSnapshot", "Tenants", // by RequireOwner or Tables
-		"RequireOutsider", // scrapes of metrics
-		"Account", "KnownAccount", "WithShare",
-	}
 	inAudited(t, func(c *cluster, take func() []auditLine) {
 		t := c.t
 		c.enable()
-		tests := map[string]struct {
-			call func(ctx context.Context) error
-			want auditLine
-		}{
-			"SignIn": {func(ctx context.Context) error {
-				_, err := c.here.SignIn(ctx, "alice", "wrong password")
-				return err
-			}, auditLine{Call: "SignIn", User: "alice", Result: "refused"}},
-			"Change": {func(ctx context.Context) error {
-				return c.here.Change(ctx, auth.AddUser("bob", nil))
-			}, auditLine{Call: "ChangeUsers", User: "root", Result: "ok", Users: "bob"}},
-			"Tables": {func(ctx context.Context) error {
-				_, err := c.here.Tables(ctx, nil)
-				return err
-			}, auditLine{Call: "ReadUsers", User: "root", Result: "ok"}},
-			"Viewer": {func(ctx context.Context) error {
-				_, err := c.here.Viewer(ctx, "Top")
-				return err
-			}, auditLine{Call: "Top", User: "root", Result: "ok"}},
-			"WithReadable": {func(ctx context.Context) error {
-				read := func(kv.RangeSet, bool) error { return nil }
-				return c.here.WithReadable(ctx, "History", kv.PointRange([]byte("a")), read)
-			}, auditLine{
-				Call: "History", User: "root", Result: "ok",
-				Keys: []map[string]string{{"access": "read", "key": "a"}},
-			}},
-			"RequireRoot": {func(ctx context.Context) error {
-				return c.here.RequireRoot(ctx, "take a snapshot")
-			}, auditLine{Call: "take a snapshot", User: "root", Result: "ok"}},
-			"RequireOwner": {func(ctx context.Context) error {
-				_, err := c.here.RequireOwner(as(ctx, "alice"), "hash")
-				return err
-			}, auditLine{Call: "hash", User: "alice", Result: "refused"}},
-			"CreateTenant": {func(ctx context.Context) error {
-				_, err := c.here.CreateTenant(as(ctx, "alice"), auth.NewTenant{})
-				return err
-			}, auditLine{Call: "CreateTenant", User: "alice", Result: "refused"}},
-			"UpdateTenant": {func(ctx context.Context) error {
-				return c.here.UpdateTenant(as(ctx, "alice"), "a", auth.TenantUpdate{})
-			}, auditLine{Call: "UpdateTenant", User: "alice", Result: "refused"}},
-			"DeleteTenant": {func(ctx context.Context) error {
-				return c.here.DeleteTenant(as(ctx, "alice"), "a")
-			}, auditLine{Call: "DeleteTenant", User: "alice", Result: "refused"}},
-			"HashPassword": {func(ctx context.Context) error {
-				_, err := c.here.HashPassword(as(ctx, "alice"), "wrong password")
-				return err
-			}, auditLine{Call: "ChangeUsers", User: "alice", Result: "refused"}},
-		}
+		tests := keeperCalls(c)
 		for method := range reflect.TypeFor[*auth.Keeper]().Methods() {
 			test, ok := tests[method.Name]
 			if !ok {
@@ -288,3 +243,57 @@ func BenchmarkAudit(b *testing.B) {
 type discard struct{}
 
 func (*discard) Write(p []byte) (int, error) { return len(p), nil }
+
+type keeperCall struct {
+	call func(ctx context.Context) error
+	want auditLine
+}
+
+// keeperCalls returns a call of each method of Keeper that is logged.
+func keeperCalls(c *cluster) map[string]keeperCall {
+	return map[string]keeperCall{
+		"SignIn": {func(ctx context.Context) error {
+			_, err := c.here.SignIn(ctx, "alice", "wrong password")
+			return err
+		}, auditLine{Call: "SignIn", User: "alice", Result: "refused"}},
+		"Change": {func(ctx context.Context) error {
+			return c.here.Change(ctx, auth.AddUser("bob", nil))
+		}, auditLine{Call: "ChangeUsers", User: "root", Result: "ok", Users: "bob"}},
+		"Tables": {func(ctx context.Context) error {
+			_, err := c.here.Tables(ctx, nil)
+			return err
+		}, auditLine{Call: "ReadUsers", User: "root", Result: "ok"}},
+		"Viewer": {func(ctx context.Context) error {
+			_, err := c.here.Viewer(ctx, "Top")
+			return err
+		}, auditLine{Call: "Top", User: "root", Result: "ok"}},
+		"WithReadable": {func(ctx context.Context) error {
+			read := func(kv.RangeSet, bool) error { return nil }
+			return c.here.WithReadable(ctx, "History", kv.PointRange([]byte("a")), read)
+		}, auditLine{
+			Call: "History", User: "root", Result: "ok",
+			Keys: []map[string]string{{"access": "read", "key": "a"}},
+		}},
+		"RequireRoot": {func(ctx context.Context) error {
+			return c.here.RequireRoot(ctx, "take a snapshot")
+		}, auditLine{Call: "take a snapshot", User: "root", Result: "ok"}},
+		"RequireOwner": {func(ctx context.Context) error {
+			_, err := c.here.RequireOwner(as(ctx, "alice"), "hash")
+			return err
+		}, auditLine{Call: "hash", User: "alice", Result: "refused"}},
+		"CreateTenant": {func(ctx context.Context) error {
+			_, err := c.here.CreateTenant(as(ctx, "alice"), auth.NewTenant{})
+			return err
+		}, auditLine{Call: "CreateTenant", User: "alice", Result: "refused"}},
+		"UpdateTenant": {func(ctx context.Context) error {
+			return c.here.UpdateTenant(as(ctx, "alice"), "a", auth.TenantUpdate{})
+		}, auditLine{Call: "UpdateTenant", User: "alice", Result: "refused"}},
+		"DeleteTenant": {func(ctx context.Context) error {
+			return c.here.DeleteTenant(as(ctx, "alice"), "a")
+		}, auditLine{Call: "DeleteTenant", User: "alice", Result: "refused"}},
+		"HashPassword": {func(ctx context.Context) error {
+			_, err := c.here.HashPassword(as(ctx, "alice"), "wrong password")
+			return err
+		}, auditLine{Call: "ChangeUsers", User: "alice", Result: "refused"}},
+	}
+}

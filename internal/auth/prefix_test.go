@@ -91,7 +91,7 @@ type lateWriter struct {
 }
 
 func (l lateWriter) Txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
-	time.Sleep(l.delay)
+	<-time.After(l.delay)
 	return l.Front.Txn(ctx, req)
 }
 
@@ -100,7 +100,7 @@ func TestPutRacesTakeover(t *testing.T) {
 	for tenants, delay := range []time.Duration{time.Millisecond, time.Second} {
 		inHosting(t, func(h *hosting) {
 			late, done := auth.NewGuard(lateWriter{h.host, delay}, h.there.Keeper), make(chan error)
-			time.Sleep(time.Millisecond) // so that no poll is due
+			<-time.After(time.Millisecond) // so that no poll is due
 			go func() {
 				_, err := kv.Put(h.by("root"), late, kv.PutRequest{Key: []byte("/a/1")})
 				done <- err

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/auth/fakehost"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
-	"github.com/miruvor/miruvor/internal/testing/fakehost"
 )
 
 // hosting is a cluster that can have tenants. The node here has the faults of mortal.
@@ -156,7 +156,7 @@ func TestInterruptedTenantCommands(t *testing.T) {
 				if command(h.here) != nil {
 					_ = command(h.there) // it may find the work done
 				}
-				time.Sleep(3 * auth.ViewTTL)
+				<-time.After(3 * auth.ViewTTL)
 				h.expectTenants(tenants)
 			}
 			try(1, func(g *auth.Guard) error { return h.create(g, auth.NewTenant{Name: "t"}) })

@@ -70,6 +70,9 @@ func shardLines(f term.BoundsFormat, j overview.Shards) []string {
 		listed[i] = &j.Shards[i]
 	}
 	_ = printShardTable(&text, listed, f, true) // a strings.Builder takes everything
+	if (&overview.View{Shards: j.Shards}).IsOfTenant() {
+		return strings.Split(strings.TrimSpace(text.String()), "\n")
+	}
 	isSystem := func(s overview.Shard) bool { return s.ID == kv.SystemShard }
 	if !slices.ContainsFunc(j.Shards, isSystem) {
 		text.WriteString("! no node that answers has shard 0, the system shard\n")

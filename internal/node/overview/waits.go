@@ -20,7 +20,9 @@ func (t *View) assess(answers []Answer) *placement.Safety {
 		m.Nodes = append(m.Nodes, placement.Node{ID: n.ID, Name: n.Name})
 	}
 	for _, s := range t.Shards {
-		if s.ID.IsTenant() {
+		if t.IsOfTenant() {
+			m.System = placement.Shard{ID: s.ID, Nodes: s.Nodes}
+		} else if s.ID.IsTenant() {
 			tenant := &placement.Tenant{Name: s.Tenant}
 			m.Tenants = append(m.Tenants, placement.Shard{ID: s.ID, Nodes: s.Nodes, Tenant: tenant})
 		} else if s.ID != kv.SystemShard {

@@ -80,7 +80,6 @@ var floors = map[string]int{
 	"internal/cli/offline":       12, // commands that work on files
 	"internal/cli/ctl":           13, // commands that call a cluster
 	"internal/cli":               14, // the root command, start, etcd and demo
-	"internal/testing/fakehost":  3,  // a fake store with tenants
 	"internal/testing/faultfs":   0,  // a file system that fails on demand
 	"internal/storage/directio":  0,  // long writes past the page cache
 	"internal/storage/watermark": 0,  // how far a file is known to be synced
