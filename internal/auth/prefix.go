@@ -151,6 +151,7 @@ func endHandover(begun *Tenant, isEmpty bool) Change {
 		switch now, back := t.named(begun.Name), begun.Handover.Back; {
 		case now == nil || now.Shard != begun.Shard || now.Handover != begun.Handover:
 			return t, errUnchanged
+		case begun.Handover.Restore:
 		case !back && !isEmpty, isEmpty && !t.hasUsers(begun.Name):
 			return removeTenant(begun.Name, "")(t)
 		}

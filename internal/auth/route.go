@@ -17,7 +17,7 @@ var (
 	defaultTenant = &Tenant{}
 
 	errTenantChanged = kv.Because(kv.ErrStopped, "the tenant has changed meanwhile; try again")
-	errHandover      = kv.Because(kv.ErrNotReady, "the prefix is passing to another tenant")
+	errHandover      = kv.Because(kv.ErrNotReady, "the keys are passing to another shard")
 )
 
 func errAcross(a, b *Tenant) error {

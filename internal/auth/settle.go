@@ -16,6 +16,10 @@ func (k *Keeper) settle(ctx context.Context, work unsettled) error {
 	var changes []Change
 	var failed error
 	for _, e := range work.handovers {
+		if e.Handover.Restore {
+			changes = append(changes, endHandover(&e, false))
+			continue
+		}
 		from := kv.DefaultTenant
 		if e.Handover.Back {
 			from = e.Shard

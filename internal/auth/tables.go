@@ -103,8 +103,8 @@ type Tables struct {
 	TokenKey []byte `json:"token_key,omitempty"`
 }
 
-// IsEmpty reports whether there is neither a user nor a role.
-func (t *Tables) IsEmpty() bool { return len(t.Users)+len(t.Roles) == 0 }
+// IsEmpty reports whether there is no user, role or tenant.
+func (t *Tables) IsEmpty() bool { return len(t.Users)+len(t.Roles)+len(t.Tenants) == 0 }
 
 // Portable returns the tables for a backup, without the token signing key and dropped shards.
 func (t *Tables) Portable() *Tables {

@@ -21,13 +21,15 @@ const (
 type Tenant struct {
 	Name  string     `json:"name"`
 	Shard kv.ShardID `json:"shard"`
+	// FirstShard is the shard with which it was created, 0 if it still has that.
+	FirstShard kv.ShardID `json:"first_shard,omitempty"`
 	// Prefix is empty if the tenant has a key space of its own. Otherwise it has these keys of the
 	// cluster. Prefixes don't overlap.
 	Prefix []byte   `json:"prefix,omitempty"`
 	Share  kv.Share `json:"share,omitzero"`
 	// OwnsUser is true if the user of the same name was created with the tenant.
 	OwnsUser bool `json:"owns_user,omitempty"`
-	// Handover is set while the prefix passes from or to the default tenant.
+	// Handover is set while the prefix passes from or to the default tenant, and in a restore.
 	Handover Handover `json:"handover,omitzero"`
 }
 
@@ -37,6 +39,8 @@ type Handover struct {
 	ID string `json:"id"`
 	// Back is true if the prefix returns to the default tenant.
 	Back bool `json:"back,omitempty"`
+	// Restore is true if the keys pass to a new shard of the same tenant, with or without a prefix.
+	Restore bool `json:"restore,omitempty"`
 }
 
 var tenantName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)

@@ -14,17 +14,18 @@
 //
 // The file (docs/internals/disk-format.md has it byte by byte):
 //
-//	header | users | keys … | leases … | end, padding | SHA-256
+//	header | users | keys … | leases … | (tenant | keys … | leases …) … | end, padding | SHA-256
 //	         └ blocks of about a MiB, each with a CRC-32C
 //
 // Invariants:
 //
-//  1. The keys are from one revision, each once, ascending, without any later write.
+//  1. A tenant's keys are from one revision, each once, ascending, without any later write.
 //  2. The file has every lease that a key is attached to.
 //  3. Every record has one encoding: only the shortest form of a number is accepted.
 //  4. A file with changed, missing or additional bytes is refused, with the offset
 //     where the reader noticed it.
-//  5. Without users and roles a backup has format 1, which every version reads.
+//  5. Without users and roles a backup has format 1, which every version reads. With tenants it
+//     has format 4, which releases without tenants refuse.
 //  6. Its size modulo 512 is 32, and its last 32 bytes are the SHA-256 of the bytes
 //     before them: etcdctl expects this of a snapshot.
 package backup
@@ -53,6 +54,8 @@ type Header struct {
 // Summary describes a complete backup.
 type Summary struct {
 	Header
+	Tenants TenantTotals
+	// Keys, Leases and KeysCRC are of the default tenant.
 	Keys   int64
 	Leases int64
 	// KeysCRC is the CRC-32C of the records of all keys.

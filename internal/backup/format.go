@@ -13,11 +13,13 @@ import (
 
 // The versions of the format; a higher one is refused. versionPlain has no users and
 // roles, versionUsers begins with them. versionTimes is for histories: the times of their
-// revisions follow the users and roles, if there are any.
+// revisions follow the users and roles, if there are any. versionTenants is versionUsers with
+// the sections of tenants.
 const (
-	versionPlain = 1
-	versionUsers = 2
-	versionTimes = 3
+	versionPlain   = 1
+	versionUsers   = 2
+	versionTimes   = 3
+	versionTenants = 4
 )
 
 // magic begins a backup, and historyMagic a history.
@@ -54,6 +56,8 @@ const (
 	kindEnd    kind = 3
 	kindUsers  kind = 4
 	kindTimes  kind = 5
+	kindTenant kind = 6
+	kindVoid   kind = 7
 )
 
 // mayFollow reports whether a block may come after one of another kind, 0 for the header.
@@ -66,6 +70,10 @@ func (k kind) mayFollow(last kind, format uint32) bool {
 		return k == kindTimes && needsTimes
 	case last == 0:
 		return format == versionPlain
+	case k == kindTenant || k == kindVoid:
+		return format == versionTenants
+	case last == kindVoid:
+		return k == kindEnd
 	}
 	return k >= last || last > kindEnd
 }

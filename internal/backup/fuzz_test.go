@@ -70,6 +70,7 @@ func FuzzRecords(f *testing.F) {
 	f.Add(appendChange(nil, &kv.Event{
 		KV: kv.KeyValue{Key: []byte("k"), ModRevision: 300}, Deleted: true,
 	}))
+	f.Add(appendTenant(nil, &Tenant{Name: "a", Shard: kv.FirstTenant, Revision: 3, QuotaBytes: 9}))
 	f.Add(appendEnd(nil, 300, 1, 64))
 	f.Add([]byte(`{"revision":1,"enabled":false,"users":[{"name":"ann"}]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -87,6 +88,9 @@ func FuzzRecords(f *testing.F) {
 		d = &decoder{buf: body}
 		l := decodeLease(d)
 		check("lease", d, appendLease(nil, &l))
+		d = &decoder{buf: body}
+		tenant := decodeTenant(d)
+		check("tenant", d, appendTenant(nil, &tenant))
 		d = &decoder{buf: body}
 		tables := decodeUsers(d)
 		again, err := appendUsers(nil, tables)

@@ -110,10 +110,7 @@ func (j *job) events(events []kv.Event) error {
 // ReadHistory is Read for a history. The sink gets changes in place of keys, and
 // Summary.Keys counts them.
 func ReadHistory(name string, src io.Reader, to Sink) (Summary, error) {
-	r := &reader{
-		name: name, src: src, sink: to, sum: sha256.New(), leased: map[kv.LeaseID]bool{},
-		isHistory: true,
-	}
+	r := &reader{name: name, src: src, sink: to, sum: sha256.New(), isHistory: true}
 	if err := r.run(); err != nil {
 		return Summary{}, err
 	}
@@ -151,9 +148,9 @@ func (r *reader) change(d *decoder) error {
 		return nil
 	}
 	r.last.ModRevision = at
-	r.summary.Keys++
+	r.in.keys++
 	if e.KV.Lease != 0 {
-		r.leased[e.KV.Lease] = true
+		r.in.leased[e.KV.Lease] = true
 	}
 	if r.sink.Change == nil {
 		return nil

@@ -26,6 +26,11 @@ type Sink struct {
 	Change func(*kv.Event) error
 	// Lease gets the leases, by ID, after all keys. TTL is the remaining time.
 	Lease func(*kv.Lease) error
+	// Tenant is called before each tenant's section, after the default tenant's keys and leases.
+	// It returns the Key, Lease and Void of that section.
+	Tenant func(Tenant) Sink
+	// Void takes back a tenant's section.
+	Void func()
 	// Progress is called after each block with the number of bytes read.
 	Progress func(bytes int64)
 }
@@ -38,9 +43,7 @@ type Sink struct {
 // backups; kv.ErrInvalid for a newer format, and for files that users mistake for
 // backups; and errors of src and the sink.
 func Read(name string, src io.Reader, to Sink) (Summary, error) {
-	r := &reader{
-		name: name, src: src, sink: to, sum: sha256.New(), leased: map[kv.LeaseID]bool{},
-	}
+	r := &reader{name: name, src: src, sink: to, sum: sha256.New()}
 	if err := r.run(); err != nil {
 		return Summary{}, err
 	}
@@ -63,12 +66,12 @@ type reader struct {
 	// block is the body of the current block, kind the kind of the last one.
 	block []byte
 	kind  kind
-	// last is the current key, lastKey and lastLease are the previous ones.
-	last      kv.KeyValue
-	lastKey   []byte
-	lastLease kv.LeaseID
-	// leased has the leases with keys that were not read yet.
-	leased map[kv.LeaseID]bool
+	// last is the current key.
+	last   kv.KeyValue
+	tables *auth.Tables
+	in     section
+	// tenantBlock, unless nil, gets the blocks of the tenants' sections.
+	tenantBlock func(head, body []byte) error
 }
 
 func (r *reader) corrupt(at int64, format string, args ...any) error {
@@ -123,7 +126,7 @@ func (r *reader) header() error {
 		return err
 	}
 	h, format, problem := decodeHeader(buf[:])
-	newest := uint32(versionUsers)
+	newest := uint32(versionTenants)
 	if r.isHistory {
 		newest = versionTimes
 	}
@@ -135,6 +138,7 @@ func (r *reader) header() error {
 		return r.corrupt(0, "%s", problem)
 	}
 	r.summary.Header, r.format = h, format
+	r.in = section{Tenant: Tenant{Revision: h.Revision}, to: r.sink, leased: map[kv.LeaseID]bool{}}
 	if r.sink.Begin == nil {
 		return nil
 	}
@@ -163,10 +167,14 @@ func (r *reader) next() error {
 		return r.corrupt(start, "the block's checksum does not match")
 	}
 	r.kind = h.kind
-	if r.kind == kindKeys {
+	if r.kind == kindKeys && r.in.Section == 0 {
 		r.summary.KeysCRC = crc32.Update(r.summary.KeysCRC, castagnoli, r.block)
 	}
-	return r.records(start+blockHeaderBytes, int(h.records))
+	err := r.records(start+blockHeaderBytes, int(h.records))
+	if err == nil && r.tenantBlock != nil && r.in.Section > 0 && r.kind != kindEnd {
+		err = r.tenantBlock(head[:], r.block)
+	}
+	return err
 }
 
 // body reads the body of a block. It allocates as data arrives, rather than trusting size.
@@ -199,6 +207,10 @@ func (r *reader) records(start int64, count int) error {
 			r.readTimes(d)
 		case r.kind == kindUsers:
 			err = r.users(d)
+		case r.kind == kindTenant:
+			r.beginTenant(d)
+		case r.kind == kindVoid:
+			r.voidTenant(d)
 		default:
 			err = r.lease(d)
 		}
@@ -223,7 +235,8 @@ func (r *reader) users(d *decoder) error {
 	if d.problem != "" {
 		return nil
 	}
-	r.summary.Users, r.summary.AuthEnabled = len(t.Users), t.Enabled
+	r.tables = t
+	r.summary.noteUsers(t)
 	if r.sink.Users == nil {
 		return nil
 	}
@@ -233,46 +246,47 @@ func (r *reader) users(d *decoder) error {
 func (r *reader) key(d *decoder) error {
 	r.last = decodeKey(d)
 	k := &r.last
-	if k.ModRevision > r.summary.Revision {
+	if k.ModRevision > r.in.Revision {
 		d.fail("mod revision is above that of the backup")
 	}
-	if bytes.Compare(k.Key, r.lastKey) <= 0 {
+	if bytes.Compare(k.Key, r.in.lastKey) <= 0 {
 		d.fail("key is not above the one before")
 	}
 	if d.problem != "" {
 		return nil
 	}
-	r.lastKey = append(r.lastKey[:0], k.Key...)
-	r.summary.Keys++
+	r.in.lastKey = append(r.in.lastKey[:0], k.Key...)
+	r.in.keys++
 	if k.Lease != 0 {
-		r.leased[k.Lease] = true
+		r.in.leased[k.Lease] = true
 	}
-	if r.sink.Key == nil {
+	if r.in.to.Key == nil {
 		return nil
 	}
-	return r.sink.Key(k)
+	return r.in.to.Key(k)
 }
 
 func (r *reader) lease(d *decoder) error {
 	l := decodeLease(d)
-	if l.ID <= r.lastLease {
+	if l.ID <= r.in.lastLease {
 		d.fail("lease is not above the one before")
 	}
 	if d.problem != "" {
 		return nil
 	}
-	r.lastLease = l.ID
-	r.summary.Leases++
-	delete(r.leased, l.ID)
-	if r.sink.Lease == nil {
+	r.in.lastLease = l.ID
+	r.in.leases++
+	delete(r.in.leased, l.ID)
+	if r.in.to.Lease == nil {
 		return nil
 	}
-	return r.sink.Lease(&l)
+	return r.in.to.Lease(&l)
 }
 
 // end checks the last block, whose body begins at start.
 func (r *reader) end(d *decoder, start int64) error {
 	keys, leases := decodeEnd(d)
+	r.endSection(d)
 	switch {
 	case d.problem != "":
 		return r.corrupt(start, "%s", d.problem)
@@ -281,9 +295,6 @@ func (r *reader) end(d *decoder, start int64) error {
 			r.summary.Keys, r.summary.Leases, keys, leases)
 	case r.at%sectorBytes != 0:
 		return r.corrupt(start, "the padding does not end at a multiple of %d", sectorBytes)
-	}
-	for id := range r.leased {
-		return r.corrupt(start, "keys are attached to the lease %d, which is missing", id)
 	}
 	return nil
 }

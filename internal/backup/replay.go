@@ -2,10 +2,14 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/sha256"
 	"encoding/binary"
 	"hash/crc32"
 	"io"
 	"maps"
+	"math"
+	"os"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/auth"
@@ -23,34 +27,66 @@ type Replay struct {
 	versions *filesort.Sorter
 	count    uint64
 	record   []byte
-	// start and history are the two files, and users those of the later one.
+	// start and history are the two files.
 	start, history Summary
 	users          *auth.Tables
 	leases         map[kv.LeaseID]kv.Lease
 	// first has the leases of the first backup.
 	first map[kv.LeaseID]bool
+	// tenants is a temporary file in dir with the tenants' sections of the first backup, or nil.
+	tenants *os.File
+	dir     string
 }
 
 // NewReplay returns a replay whose temporary file is in dir.
 func NewReplay(dir string) *Replay {
 	return &Replay{
 		versions: filesort.New(dir), leases: map[kv.LeaseID]kv.Lease{},
-		first: map[kv.LeaseID]bool{},
+		first: map[kv.LeaseID]bool{}, dir: dir,
 	}
 }
 
-// Close removes the temporary file.
-func (p *Replay) Close() { p.versions.Close() }
+// Close removes the temporary files.
+func (p *Replay) Close() {
+	p.versions.Close()
+	if p.tenants != nil {
+		filesort.Discard(p.tenants)
+	}
+}
 
 // Start reads the backup before the history. It returns the errors of Read.
-func (p *Replay) Start(name string, src io.Reader) (err error) {
-	p.start, err = Read(name, src, Sink{
+func (p *Replay) Start(name string, src io.Reader) error {
+	r := &reader{name: name, src: src, sum: sha256.New(), tenantBlock: p.keepTenantBlock}
+	r.sink = Sink{
 		Key: func(k *kv.KeyValue) error { return p.add(&kv.Event{KV: *k}) },
 		Lease: func(l *kv.Lease) error {
 			p.leases[l.ID], p.first[l.ID] = *l, true
 			return nil
 		},
-	})
+	}
+	err := r.run()
+	if p.start = r.summary; p.tenants != nil {
+		p.users = r.tables
+	}
+	return err
+}
+
+func (p *Replay) keepTenantBlock(head, body []byte) (err error) {
+	if p.tenants == nil {
+		if p.tenants, err = filesort.Temporary(p.dir); err != nil {
+			return err
+		}
+	}
+	_, err = p.tenants.Write(slices.Concat(head, body))
+	return err
+}
+
+func (p *Replay) writeTenants(out *writer, sum *Summary) error {
+	if err := out.flush(); err != nil || p.tenants == nil {
+		return err
+	}
+	sum.Tenants = p.start.Tenants
+	_, err := io.Copy(out, io.NewSectionReader(p.tenants, 0, math.MaxInt64))
 	return err
 }
 
@@ -58,7 +94,7 @@ func (p *Replay) Start(name string, src io.Reader) (err error) {
 func (p *Replay) Continue(name string, src io.Reader) (err error) {
 	p.history, err = ReadHistory(name, src, Sink{
 		Users: func(t *auth.Tables) error {
-			p.users = t
+			p.users = cmp.Or(p.users, t)
 			return nil
 		},
 		Change: func(e *kv.Event) error {
@@ -87,7 +123,8 @@ func (p *Replay) add(e *kv.Event) error {
 }
 
 // Write writes the backup as of a revision to w. It has the leases of the first backup and
-// those that its keys need, and the users and roles from the end of the history.
+// those that its keys need, and the users and roles from the end of the history. A history lacks
+// the changes of tenants: if the first backup has any, they and the users are taken from there.
 //
 // It returns kv.ErrInvalid if the revision is not between the two backups, and kv.ErrCorrupt
 // if the whole history does not lead from the first one to the keys of the second. After an
@@ -97,9 +134,9 @@ func (p *Replay) Write(w io.Writer, at kv.Revision) (Summary, error) {
 		return Summary{}, kv.Invalid("revision %d is not between the backup at %d and the end "+
 			"of its history at %d", int64(at), int64(p.start.Revision), int64(p.history.Revision))
 	}
-	sum := Summary{
-		Header: Header{Cluster: p.start.Cluster, Revision: at, Time: p.start.Time},
-		Users:  p.history.Users, AuthEnabled: p.history.AuthEnabled,
+	sum := Summary{Header: Header{Cluster: p.start.Cluster, Revision: at, Time: p.start.Time}}
+	if p.users != nil {
+		sum.noteUsers(p.users)
 	}
 	out, err := newWriter(w, sum.Header, p.users)
 	if err != nil {
@@ -121,6 +158,9 @@ func (p *Replay) Write(w io.Writer, at kv.Revision) (Summary, error) {
 		if err := out.lease(&l); err != nil {
 			return Summary{}, err
 		}
+	}
+	if err := p.writeTenants(out, &sum); err != nil {
+		return Summary{}, err
 	}
 	if err := out.finish(&sum); err != nil {
 		return Summary{}, err

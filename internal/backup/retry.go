@@ -17,7 +17,7 @@ var pauses = [...]time.Duration{
 // final are the permanent errors.
 var final = [...]error{
 	kv.ErrCompacted, kv.ErrFutureRevision, kv.ErrInvalid, kv.ErrLeaseNotFound, kv.ErrCorrupt,
-	kv.ErrStopped, kv.ErrUnauthenticated, kv.ErrPermissionDenied,
+	kv.ErrStopped, kv.ErrUnauthenticated, kv.ErrPermissionDenied, kv.ErrTenantNotFound,
 }
 
 // Persist retries a request until it succeeds or fails permanently, for some seconds.

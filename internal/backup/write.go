@@ -29,6 +29,11 @@ type Options struct {
 	Progress func(Progress)
 	// Users returns the users and roles of the store. It is nil if the store has none.
 	Users func(context.Context) (*auth.Tables, error)
+	// Tenants must be set if Users lists any. They are read after the store, each as of its
+	// current revision.
+	Tenants Tenants
+	// Hold lets the reads outlast a compaction: see kv.RangeRequest.
+	Hold bool
 	// PageBytes is the approximate size of a page, 0 for 4 MiB.
 	PageBytes int
 	// Time is the time in the backup, the zero Time for now.
@@ -85,6 +90,8 @@ type job struct {
 	leased map[kv.LeaseID]bool
 	// total is the number of keys, -1 if it is not known.
 	total int64
+	// shards is the last list of the tenants' shards.
+	shards []kv.TenantShard
 }
 
 func (j *job) run(ctx context.Context, w io.Writer) error {
@@ -109,6 +116,11 @@ func (j *job) run(ctx context.Context, w io.Writer) error {
 	if err := j.leases(ctx); err != nil {
 		return err
 	}
+	if users != nil {
+		if err := j.tenants(ctx, users.Tenants); err != nil {
+			return err
+		}
+	}
 	return j.out.finish(&j.summary)
 }
 
@@ -117,6 +129,14 @@ func (j *job) users(ctx context.Context) (t *auth.Tables, err error) {
 	if j.opts.Users == nil {
 		return nil, nil //nolint:nilnil // there are no users, and that is no error
 	}
+	if t, err = j.readUsers(ctx); t == nil || t.IsEmpty() {
+		return nil, err
+	}
+	j.summary.noteUsers(t)
+	return t, nil
+}
+
+func (j *job) readUsers(ctx context.Context) (t *auth.Tables, err error) {
 	err = Persist(ctx, func() (err error) {
 		t, err = j.opts.Users(ctx)
 		return err
@@ -124,10 +144,6 @@ func (j *job) users(ctx context.Context) (t *auth.Tables, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("backup: users and roles: %w", err)
 	}
-	if t == nil || t.IsEmpty() {
-		return nil, nil //nolint:nilnil // as above
-	}
-	j.summary.Users, j.summary.AuthEnabled = len(t.Users), t.Enabled
 	return t, nil
 }
 
@@ -151,6 +167,7 @@ func (j *job) page(ctx context.Context, start []byte) (kv.RangeResponse, error) 
 	request := func() (err error) {
 		resp, err = j.store.Range(ctx, kv.RangeRequest{
 			Range: kv.Range{Start: start}, Revision: j.summary.Revision, BytesMax: j.opts.PageBytes,
+			Hold: j.opts.Hold,
 		})
 		return err
 	}
@@ -203,7 +220,7 @@ func (j *job) keys(ctx context.Context, page kv.RangeResponse) error {
 func (j *job) reportProgress() {
 	if j.opts.Progress != nil {
 		j.opts.Progress(Progress{
-			Keys: j.out.keys, Total: j.total, Bytes: j.out.written + int64(len(j.out.body)),
+			Keys: j.out.in.keys, Total: j.total, Bytes: j.out.written + int64(len(j.out.body)),
 		})
 	}
 }

@@ -22,11 +22,16 @@ type writer struct {
 	body    []byte
 	kind    kind
 	records uint32
-	keys    int64
-	leases  int64
-	keysCRC uint32
+	// main counts the default tenant's records, in those of the current section.
+	main counts
+	in   *counts
 	// head is a buffer.
 	head []byte
+}
+
+type counts struct {
+	keys, leases int64
+	keysCRC      uint32
 }
 
 // newWriter starts a backup, with users and roles unless they are nil. A history may have times.
@@ -34,11 +39,15 @@ func newWriter(
 	w io.Writer, h Header, users *auth.Tables, times ...timeline.Sample,
 ) (_ *writer, err error) {
 	b, version := &writer{w: w, sum: sha256.New()}, uint32(versionPlain)
+	b.in = &b.main
 	if users != nil {
 		if b.body, err = appendUsers(nil, users); err != nil {
 			return nil, fmt.Errorf("backup: users and roles: %w", err)
 		}
 		b.records, b.kind, version = 1, kindUsers, versionUsers
+		if len(users.Tenants) > 0 && h.After == 0 {
+			version = versionTenants
+		}
 	}
 	if len(b.body) > usersBytesMax {
 		return nil, fmt.Errorf("backup: %w: users and roles of %d bytes; a backup takes %d",
@@ -53,9 +62,23 @@ func newWriter(
 	if err := b.flush(); err != nil || len(times) == 0 {
 		return b, err
 	}
-	b.body, b.records, b.kind = timeline.Line(times).Encode(), 1, kindTimes
-	return b, b.flush()
+	return b, b.single(kindTimes, timeline.Line(times).Encode())
 }
+
+// single writes a block of one record.
+func (b *writer) single(k kind, record []byte) error {
+	if err := b.flush(); err != nil {
+		return err
+	}
+	if k == kindTenant {
+		b.in = &counts{}
+	}
+	b.body, b.records, b.kind = append(b.body, record...), 1, k
+	return b.flush()
+}
+
+// Write implements io.Writer, for whole blocks after a flush.
+func (b *writer) Write(data []byte) (int, error) { return len(data), b.write(data) }
 
 func (b *writer) write(data []byte) error {
 	if _, err := b.w.Write(data); err != nil {
@@ -84,7 +107,7 @@ func (b *writer) addedKey(k *kv.KeyValue) error {
 			"a backup takes %d and %d", kv.ErrTooLarge, len(k.Key), len(k.Value),
 			keyBytesMax, valueBytesMax)
 	}
-	b.keys++
+	b.in.keys++
 	return b.added(kindKeys)
 }
 
@@ -96,7 +119,7 @@ func (b *writer) lease(l *kv.Lease) error {
 		}
 	}
 	b.body = appendLease(b.body, l)
-	b.leases++
+	b.in.leases++
 	return b.added(kindLeases)
 }
 
@@ -115,7 +138,7 @@ func (b *writer) flush() error {
 		return nil
 	}
 	if b.kind == kindKeys {
-		b.keysCRC = crc32.Update(b.keysCRC, castagnoli, b.body)
+		b.in.keysCRC = crc32.Update(b.in.keysCRC, castagnoli, b.body)
 	}
 	b.head = appendBlockHeader(b.head[:0], b.kind, b.records, b.body)
 	if err := b.write(b.head); err != nil {
@@ -133,7 +156,7 @@ func (b *writer) finish(s *Summary) error {
 	if err := b.flush(); err != nil {
 		return err
 	}
-	b.body = appendEnd(b.body, b.keys, b.leases, b.written+blockHeaderBytes)
+	b.body = appendEnd(b.body, b.main.keys, b.main.leases, b.written+blockHeaderBytes)
 	b.kind = kindEnd
 	if err := b.flush(); err != nil {
 		return err
@@ -142,6 +165,6 @@ func (b *writer) finish(s *Summary) error {
 	if err := b.write(s.Checksum[:]); err != nil {
 		return err
 	}
-	s.Keys, s.Leases, s.KeysCRC, s.Bytes = b.keys, b.leases, b.keysCRC, b.written
+	s.Keys, s.Leases, s.KeysCRC, s.Bytes = b.main.keys, b.main.leases, b.main.keysCRC, b.written
 	return nil
 }

@@ -27,8 +27,8 @@ func (s *Store) checkRoom(ctx context.Context, bytes int64) error {
 	st, err := s.storage(ctx)
 	if err == nil && st.QuotaBytes > 0 && bytes > st.QuotaBytes {
 		err = kv.Because(kv.ErrNoSpace, "the snapshot has %s of keys and their history, and the "+
-			"tenant's quota is %s; raise it with miruvor tenant set --quota", notation.Size(bytes),
-			notation.Size(st.QuotaBytes))
+			"tenant's quota is %s; raise it with miruvor tenant set --quota, or restore --quota",
+			notation.Size(bytes), notation.Size(st.QuotaBytes))
 	}
 	return err
 }

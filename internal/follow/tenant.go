@@ -8,6 +8,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/timeline"
 )
 
 // TenantNode is one tenant of the local node.
@@ -189,4 +190,11 @@ func (s *Store) statusCommand() string { return s.either("miruvor status", "miru
 
 func (s *Store) promoteCommand() string {
 	return s.either("miruvor promote", "miruvor tenant promote")
+}
+
+// RequestTimes passes a request of package timeline on to the node.
+func (s *Store) RequestTimes(ctx context.Context) {
+	if n, ok := s.Node.(timeline.Delayed); ok {
+		n.RequestTimes(ctx)
+	}
 }

@@ -175,9 +175,6 @@ func (c *keyCursor) advance(v wire.Version, floor kv.Revision) (isNewest, isComp
 	return isNewest, isCompacted
 }
 
-// clockSkewMax is how far a client's clock may be ahead.
-const clockSkewMax = 5 * time.Second
-
 // RevisionAt returns the cluster's revision at a time, which may be compacted. It needs a user. It
 // returns kv.ErrInvalid for the future, and for a time before the first that is known.
 func (in *Inspector) RevisionAt(ctx context.Context, t, now time.Time) (timeline.Moment, error) {
@@ -190,17 +187,5 @@ func (in *Inspector) RevisionAt(ctx context.Context, t, now time.Time) (timeline
 			return timeline.Moment{}, err
 		}
 	}
-	if t.Sub(now) > clockSkewMax {
-		return timeline.Moment{}, kv.Invalid("%s is in the future: it is %s on this node",
-			t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
-	}
-	current, err := timeline.Current(ctx, in.Cluster)
-	if err != nil || !t.Before(now) {
-		return timeline.Moment{At: now.UTC(), Revision: current, RevisionMax: current}, err
-	}
-	line, err := timeline.Read(ctx, in.Cluster, current)
-	if err != nil {
-		return timeline.Moment{}, err
-	}
-	return line.At(t)
+	return timeline.RevisionAt(ctx, in.Cluster, t, now)
 }

@@ -36,6 +36,7 @@ func Restore(c Config, from repair.Backup) (repair.Restoration, error) {
 		},
 	}
 	for _, n := range c.Cluster.nodes() {
+		to.Nodes = append(to.Nodes, n.ID)
 		if n.Name == c.Name {
 			to.Node = n.ID
 		}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"time"
 
@@ -39,4 +40,33 @@ func (n *Node) LastAssigned(ctx context.Context) (last kv.Revision, at time.Time
 		})
 	}
 	return last, at
+}
+
+// EachLedTenant implements timeline.Node. visit runs on the workers, and must not block.
+func (n *Node) EachLedTenant(ctx context.Context, visit func(kv.ShardID, kv.Revision, time.Time)) {
+	if len(n.shards.Map().Tenants) == 0 {
+		return
+	}
+	for _, t := range n.threads.get() {
+		t.call(ctx, func(_ wire.Instant, w *worker.Worker) {
+			at := time.Now()
+			w.EachLedTenant(func(tenant kv.ShardID, last kv.Revision) { visit(tenant, last, at) })
+		})
+	}
+}
+
+const timesTopic = "times"
+
+// OnTimesRequest implements timeline.Node.
+func (n *Node) OnTimesRequest(handle func(kv.ShardID)) {
+	n.Answer(timesTopic, func(query []byte) []byte {
+		tenant, _ := binary.Uvarint(query)
+		handle(kv.ShardID(tenant))
+		return query
+	})
+}
+
+// RequestTimes asks the tenant's leader to save the times of its revisions now.
+func (t *Tenant) RequestTimes(ctx context.Context) {
+	t.node.AskAll(ctx, timesTopic, binary.AppendUvarint(nil, uint64(t.tenant)))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/miruvor/miruvor/internal/api/gateway"
 	"github.com/miruvor/miruvor/internal/api/httpapi"
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup/online"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
@@ -95,6 +96,9 @@ func newClientServer(
 		Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap, Promoter: promoter,
 		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry,
 		RequestTimeout: timeout, Limits: limits, Profiles: o.Profiles, Samples: o.history,
+		Backups: online.New(online.Config{
+			Node: o.node, Store: guard, Users: users, Temp: snapshotDir(&c.Node), Log: logger,
+		}, registry),
 		Versions: behind,
 	})
 	s := &clientServer{

@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/miruvor/miruvor/internal/backup/online"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/net/certs"
 	"github.com/miruvor/miruvor/internal/node"
@@ -47,8 +48,9 @@ type Options struct {
 	// Prepare, unless nil, is called just before the node starts, and may change its settings.
 	Prepare func(context.Context, *node.Config) error
 
-	// history is set by Start, for the client port.
+	// history and node are set by Start, for the client port.
 	history *samples.History
+	node    online.Node
 }
 
 // Server is a running node with its ports for clients and metrics.
@@ -110,10 +112,12 @@ func (s *Server) start(ctx context.Context, c config.Resolved, o Options) (err e
 	}
 	c.Auth.Sharer = s.node
 	registry.MustRegister(s.node.Accounts())
-	o.history = s.startSampling(c.Auth.Meter)
+	o.history, o.node = s.startSampling(c.Auth.Meter), s.node
 	s.clients, err = newClientServer(s.startFollowing(&c, registry), &c, o, registry, s.portFailed)
 	if err == nil {
-		s.stopTimes = timeline.Record(s.node, s.node.LastAssigned, c.Node.Logger)
+		stopDefault := timeline.Record(s.node, s.node.LastAssigned, c.Node.Logger)
+		stopTenants := timeline.RecordTenants(s.node, c.Node.Logger)
+		s.stopTimes = func() { stopDefault(); stopTenants() }
 	}
 	return err
 }

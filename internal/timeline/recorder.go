@@ -39,12 +39,31 @@ type Source func(context.Context) (kv.Revision, time.Time)
 // Record samples the revision until stop is called. Each node calls it.
 func Record(c Cluster, lastAssigned Source, log *slog.Logger) (stop func()) {
 	r := &recorder{cluster: c, lastAssigned: lastAssigned, log: log}
+	return start(r.run)
+}
+
+func start(run func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { r.run(ctx) })
+	running.Go(func() { run(ctx) })
 	return func() {
 		cancel()
 		running.Wait()
+	}
+}
+
+// everyInterval calls step until ctx ends, and then once more.
+func everyInterval(ctx context.Context, step func()) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			step()
+		case <-ctx.Done():
+			step()
+			return
+		}
 	}
 }
 
@@ -52,79 +71,83 @@ type recorder struct {
 	cluster      Cluster
 	lastAssigned Source
 	log          *slog.Logger
-	// seen is the last sampled revision. It was still current at seenAt.
-	seen    kv.Revision
-	seenAt  int64
-	unsaved Line
+	sampler
 }
 
-// run records until ctx ends, and then once more.
 func (r *recorder) run(ctx context.Context) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
+	everyInterval(ctx, func() {
+		if ctx.Err() == nil {
 			r.step(ctx, saveTimeout)
-		case <-ctx.Done():
+		} else {
 			r.step(context.WithoutCancel(ctx), interval)
-			return
 		}
-	}
+	})
 }
 
 func (r *recorder) step(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if rev, at := r.lastAssigned(ctx); rev != 0 {
-		if rev != r.seen {
-			r.unsaved = r.unsaved.Add(Sample{rev, r.seenAt, at.UnixMilli()}).thin(olderMax)
-		}
-		r.seen, r.seenAt = rev, at.UnixMilli()
+		r.add(rev, at)
 	}
 	if len(r.unsaved) == 0 {
 		return
 	}
-	if err := r.save(ctx); err != nil {
+	if err := r.save(ctx, r.cluster); err != nil {
 		r.log.Debug("the times of revisions are not saved yet", "error", err)
 		return
 	}
 	r.unsaved = nil
 }
 
+// sampler collects the samples of one tenant.
+type sampler struct {
+	// seen is the last sampled revision. It was still current at seenAt.
+	seen    kv.Revision
+	seenAt  int64
+	unsaved Line
+}
+
+func (s *sampler) add(rev kv.Revision, at time.Time) {
+	if rev != s.seen {
+		s.unsaved = s.unsaved.Add(Sample{rev, s.seenAt, at.UnixMilli()}).thin(olderMax)
+	}
+	s.seen, s.seenAt = rev, at.UnixMilli()
+}
+
 // save adds the unsaved samples to the records. It is idempotent.
-func (r *recorder) save(ctx context.Context) error {
-	recent, version, err := readRecord(ctx, r.cluster, kv.RecordRecentTimes)
+func (s *sampler) save(ctx context.Context, c Cluster) error {
+	recent, version, err := readRecord(ctx, c, kv.RecordRecentTimes)
 	if err != nil {
 		return err
 	}
 	saved := recent.Last().Revision
-	fresh := r.unsaved[r.unsaved.index(saved+1):]
-	if r.seen < saved {
+	fresh := s.unsaved[s.unsaved.index(saved+1):]
+	if s.seen < saved {
 		// Either a later leader has saved more, or a following cluster has started over.
-		if current, err := Current(ctx, r.cluster); err != nil || current >= saved {
+		if current, err := Current(ctx, c); err != nil || current >= saved {
 			return err
 		}
-		fresh = r.unsaved
+		fresh = s.unsaved
 	}
 	if len(fresh) == 0 {
 		return nil
 	}
 	if recent = recent.Add(fresh...); len(recent) > recentMax {
-		if err := r.addToOlder(ctx, recent); err != nil {
+		if err := addToOlder(ctx, c, recent); err != nil {
 			return err
 		}
 		recent = Line{recent.Last()}
 	}
-	_, err = r.cluster.ReplaceRecord(ctx, kv.RecordRecentTimes, version, recent.Encode())
+	_, err = c.ReplaceRecord(ctx, kv.RecordRecentTimes, version, recent.Encode())
 	return err
 }
 
-func (r *recorder) addToOlder(ctx context.Context, recent Line) error {
-	older, version, err := readRecord(ctx, r.cluster, kv.RecordOlderTimes)
+func addToOlder(ctx context.Context, c Cluster, recent Line) error {
+	older, version, err := readRecord(ctx, c, kv.RecordOlderTimes)
 	if err == nil {
 		data := older.Add(recent...).thin(olderMax).Encode()
-		_, err = r.cluster.ReplaceRecord(ctx, kv.RecordOlderTimes, version, data)
+		_, err = c.ReplaceRecord(ctx, kv.RecordOlderTimes, version, data)
 	}
 	return err
 }
@@ -144,6 +167,9 @@ func readRecord(
 func Read(ctx context.Context, c Cluster, upTo kv.Revision) (Line, error) {
 	began := time.Now().UnixMilli()
 	recent, _, err := readRecord(ctx, c, kv.RecordRecentTimes)
+	if d, ok := c.(Delayed); ok && err == nil && recent.Last().Revision < upTo {
+		d.RequestTimes(ctx)
+	}
 	const pause = interval / 5
 	for range saveTimeout / pause {
 		if err != nil || recent.Last().Revision >= upTo {
@@ -161,4 +187,25 @@ func Read(ctx context.Context, c Cluster, upTo kv.Revision) (Line, error) {
 		l = l.Add(Sample{Revision: upTo, To: began})
 	}
 	return l, err
+}
+
+// clockSkewMax is how far a client's clock may be ahead.
+const clockSkewMax = 5 * time.Second
+
+// RevisionAt returns the revision at a time. It returns kv.ErrInvalid for the future, and for a
+// time before the first that is known.
+func RevisionAt(ctx context.Context, c Cluster, t, now time.Time) (Moment, error) {
+	if t.Sub(now) > clockSkewMax {
+		return Moment{}, kv.Invalid("%s is in the future: it is %s on this node",
+			t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	}
+	current, err := Current(ctx, c)
+	if err != nil || !t.Before(now) {
+		return Moment{At: now.UTC(), Revision: current, RevisionMax: current}, err
+	}
+	line, err := Read(ctx, c, current)
+	if err != nil {
+		return Moment{}, err
+	}
+	return line.At(t)
 }

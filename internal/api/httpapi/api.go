@@ -31,6 +31,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup/online"
 	"github.com/miruvor/miruvor/internal/inspect"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/meter"
@@ -72,6 +73,8 @@ type Options struct {
 	Samples *samples.History
 	// Versions serves du, history, undo and revisions by time. If nil, their routes are not found.
 	Versions inspect.Cluster
+	// Backups needs Users and Versions. If nil, it has no routes.
+	Backups *online.Service
 	// Limits bound keys and bodies before the store sees them; zero is
 	// kv.DefaultLimits. They should be the store's.
 	Limits kv.Limits

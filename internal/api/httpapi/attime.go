@@ -36,15 +36,23 @@ func (a *api) revisionAt(w http.ResponseWriter, r *http.Request) error {
 // lostPlus matches the offset of a time whose + was not escaped in a query.
 var lostPlus = regexp.MustCompile(`(:\d\d(?:\.\d+)?) (\d\d:?\d\d)$`)
 
+func parseAt(text string, now time.Time) (time.Time, error) {
+	t, err := notation.Time(lostPlus.ReplaceAllString(text, "$1+$2"), now)
+	if err != nil {
+		return t, kv.Invalid("at is %q, %v", text, err)
+	}
+	return t, nil
+}
+
 // moment returns the revision at a time, and names it and its precision in the response's header.
 func (a *api) moment(w http.ResponseWriter, r *http.Request, text string) (timeline.Moment, error) {
 	if a.inspector == nil {
 		return timeline.Moment{}, noRoute(w, r)
 	}
 	now := time.Now().UTC()
-	t, err := notation.Time(lostPlus.ReplaceAllString(text, "$1+$2"), now)
+	t, err := parseAt(text, now)
 	if err != nil {
-		return timeline.Moment{}, kv.Invalid("at is %q, %v", text, err)
+		return timeline.Moment{}, err
 	}
 	m, err := a.inspector.RevisionAt(r.Context(), t, now)
 	if err == nil {

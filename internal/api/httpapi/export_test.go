@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup/online"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
 	"github.com/miruvor/miruvor/internal/meter"
 	"github.com/miruvor/miruvor/internal/node/samples"
@@ -30,6 +31,7 @@ func PatternOf(r *http.Request) string {
 }
 
 var allRoutes = Options{
+	Backups:  &online.Service{},
 	Profiles: http.DefaultServeMux, Registry: prometheus.NewRegistry(), Maintainer: kvfake.New(),
 	Nodes: kvfake.New(), Users: new(auth.Keeper), Meter: new(meter.Meter),
 	Samples: new(samples.History),

@@ -34,18 +34,12 @@ func (a *api) runJob(
 	if a.inspector == nil {
 		return noRoute(w, r)
 	}
-	inTenant, _ := a.users.AsNodeInTenant(r.Context())
-	tenant, own := auth.BoundShard(inTenant), jobsMax
-	if tenant != kv.DefaultTenant {
-		own = tenantJobsMax
+	ctx, end, err := a.beginJob(r)
+	if err != nil {
+		return err
 	}
-	if !a.jobs.Take(tenant, own, jobsMax) {
-		return fmt.Errorf("%w: this node runs %d requests for du, history and undo, which is "+
-			"the most", kv.ErrTooManyRequests, own)
-	}
-	defer a.jobs.Release(tenant)
-	ctx, cancel := context.WithCancel(r.Context())
-	defer context.AfterFunc(a.draining, cancel)()
+	defer end()
+	ctx, cancel := context.WithCancel(ctx)
 	out := &jobStream{w: w, stream: stream{rc: http.NewResponseController(w)}}
 	_ = out.rc.SetWriteDeadline(time.Time{})
 	var progress inspect.Progress
@@ -75,6 +69,22 @@ func (a *api) runJob(
 	}
 	out.sendLine(kvjson.JobLine{Result: report})
 	return nil
+}
+
+// beginJob counts a job until end is called. Its context ends when the server drains.
+func (a *api) beginJob(r *http.Request) (_ context.Context, end func(), _ error) {
+	inTenant, _ := a.users.AsNodeInTenant(r.Context())
+	tenant, own := auth.BoundShard(inTenant), jobsMax
+	if tenant != kv.DefaultTenant {
+		own = tenantJobsMax
+	}
+	if !a.jobs.Take(tenant, own, jobsMax) {
+		return nil, nil, fmt.Errorf("%w: this node runs %d requests for du, history, undo "+
+			"and backups, which is the most", kv.ErrTooManyRequests, own)
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	forget := context.AfterFunc(a.draining, cancel)
+	return ctx, func() { forget(); cancel(); a.jobs.Release(tenant) }, nil
 }
 
 // jobStream sends the header with its first line, so that an early error has its own status code.

@@ -82,6 +82,9 @@ func (a *api) routes(opts Options) []route {
 		routes = append(routes, (&userAPI{a}).userRoutes()...)
 		routes = append(routes, (&tenantAPI{a}).tenantRoutes()...)
 	}
+	if opts.Backups != nil {
+		routes = append(routes, (&backupAPI{a, opts.Backups}).backupRoutes()...)
+	}
 	if opts.Meter != nil {
 		routes = append(routes, route{"/v1/slow", []method{{"GET", a.slow}}},
 			route{"/v1/top", []method{{"GET", a.top}}})

@@ -63,6 +63,7 @@ func TestStories(t *testing.T) {
 		datadriven.RunTest(t, path, s.command)
 		told++
 	})
+	t.Run("backups", func(t *testing.T) { tellBackups(t, doc) })
 	// The stories together get every response that openapi.json describes.
 	if unseen := doc.unseen(); told == len(files) && len(unseen) > 0 {
 		t.Errorf("described, but in no story:\n%s", strings.Join(unseen, "\n"))

@@ -42,6 +42,7 @@ func TestStrangers(t *testing.T) {
 	api := httpapi.New(guard, httpapi.Options{
 		Profiles: http.DefaultServeMux, Maintainer: guard, Nodes: guard, Users: users,
 		Meter: newMeter(t), Samples: samples.New(1, silentCluster{}), Versions: store,
+		Backups: newBackups(t, nil, guard, users),
 	})
 	for pattern, path := range loadDescription(t).Paths.Map() {
 		for method, operation := range path.Operations() {
@@ -52,7 +53,7 @@ func TestStrangers(t *testing.T) {
 			target := strings.NewReplacer("{id}", "7", "{shard}", "1").Replace(pattern)
 			if name == "delete /v1/kv" {
 				target += "?prefix=a"
-			} else if pattern == "/v1/undo" {
+			} else if pattern == "/v1/undo" || strings.HasSuffix(pattern, "/rewind") {
 				target += "?revision=2"
 			}
 			request := httptest.NewRequestWithContext(t.Context(), method, target,

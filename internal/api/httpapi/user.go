@@ -155,6 +155,11 @@ func (a *userAPI) postToken(w http.ResponseWriter, r *http.Request) error {
 // hashes of the passwords.
 func (a *userAPI) exportUsers(w http.ResponseWriter, r *http.Request) error {
 	return a.showUsers(w, r, nil, func(t *auth.Tables) (any, error) {
+		if len(t.Tenants) > 0 && r.Header.Get(kvjson.TenantHeader) == "" {
+			return nil, kv.Invalid("the cluster has tenants, which this backup would omit; use "+
+				"miruvor backup of the nodes' version, or GET /v1/backup. For the users alone, "+
+				"send the header %s: %s", kvjson.TenantHeader, auth.DefaultTenant)
+		}
 		w.Header().Set("Cache-Control", "no-store")
 		return t.Portable(), nil
 	})

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"time"
 
@@ -15,10 +16,14 @@ import (
 	"github.com/miruvor/miruvor/internal/timeline"
 )
 
-// Job is an idempotent request that may take any time: one to /v1/du, /v1/history or /v1/undo.
+// Job is a request that may take any time, such as one to /v1/du or /v1/undo.
 type Job struct {
 	Method, Path string
 	Query        url.Values
+	// Once is true unless the job is idempotent. It then goes to no other node once it is sent.
+	Once bool
+	// Body may be nil. It needs Once. SilenceMax counts only from the node's first answer then.
+	Body io.Reader
 	// SilenceMax is how long a node may send nothing. A live one reports several times a second.
 	SilenceMax time.Duration
 	Progress   func(kvjson.JobProgress)
@@ -27,7 +32,12 @@ type Job struct {
 // Run decodes the report of a job into result. If a node fails, it starts again at the next one.
 func (c *Client) Run(ctx context.Context, job Job, result any) error {
 	return explainOld(c.eachEndpoint(ctx, func(to *url.URL) (bool, error) {
-		return true, c.runAt(ctx, to, &job, result)
+		err := c.runAt(ctx, to, &job, result)
+		if next, ok := errors.AsType[*tryNextError](err); ok && job.Once &&
+			!errors.Is(err, ErrUnreachable) {
+			err = next.error
+		}
+		return true, err
 	}))
 }
 
@@ -36,22 +46,21 @@ func (c *Client) runAt(ctx context.Context, to *url.URL, job *Job, result any) e
 	defer cancel(nil)
 	silent := time.AfterFunc(job.SilenceMax, func() { cancel(ErrNoAnswer) })
 	defer silent.Stop()
-	call := &call{method: job.Method, path: job.Path, query: job.Query}
+	call := &call{method: job.Method, path: job.Path, query: job.Query, writes: job.Once}
 	req, err := c.newRequest(attempt, to, call)
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Accept", kvjson.NDJSONType)
-	resp, err := c.transport.RoundTrip(req)
+	if job.Body != nil {
+		req.Body, req.GetBody, req.ContentLength = io.NopCloser(job.Body), nil, -1
+		silent.Stop()
+	}
+	resp, err := c.begin(ctx, to, call, req)
 	if err != nil {
-		return lost(ctx, to, call, false, err)
+		return err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		got := &reply{status: resp.StatusCode, header: resp.Header, endpoint: to}
-		got.body, _ = io.ReadAll(io.LimitReader(resp.Body, replyBytesMax)) // the status suffices
-		return got.failure(call)
-	}
 	for lines := json.NewDecoder(resp.Body); ; silent.Reset(job.SilenceMax) {
 		var report json.RawMessage
 		line := kvjson.JobLine{Result: &report}
@@ -70,6 +79,26 @@ func (c *Client) runAt(ctx context.Context, to *url.URL, job *Job, result any) e
 			job.Progress(*line.Progress)
 		}
 	}
+}
+
+// begin sends the request of a call, and returns a successful response. The caller closes its body.
+func (c *Client) begin(
+	ctx context.Context, to *url.URL, call *call, req *http.Request,
+) (*http.Response, error) {
+	sent := false
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent = true }}
+	req = req.WithContext(httptrace.WithClientTrace(req.Context(), trace))
+	resp, err := c.transport.RoundTrip(req)
+	switch {
+	case err != nil:
+		return nil, lost(ctx, to, call, sent, err)
+	case resp.StatusCode == http.StatusOK:
+		return resp, nil
+	}
+	defer resp.Body.Close()
+	got := &reply{status: resp.StatusCode, header: resp.Header, endpoint: to}
+	got.body, _ = io.ReadAll(io.LimitReader(resp.Body, replyBytesMax)) // the status suffices
+	return nil, got.failure(call)
 }
 
 // RevisionAt returns the cluster's revision at a time, as notation.Time reads it on the node.

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -47,4 +48,24 @@ func TestAt(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Where only tenants write, all backups have the same revision.
+func TestAtTakesNoLaterBackup(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		until := time.Now().Add(90 * time.Minute)
+		_, stop := schedule(t, Plan{To: &folder{dir, syncFolder}, Every: time.Hour})
+		time.Sleep(4 * time.Hour)
+		stop()
+		past, err := FindPast(t.Context(), dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		past.Until = until
+		sum, err := past.Write(t.Context(), io.Discard, 3, dir)
+		if age := until.Sub(sum.Time); err != nil || age < 0 || age > time.Hour {
+			t.Errorf("the backup is %v older, %v", age, err)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/backup/encryption"
@@ -34,6 +35,9 @@ func (o Owner) owns(name string) bool {
 type Past struct {
 	// Identities decrypt the files that are encrypted.
 	Identities encryption.Identities
+	// Until, unless zero, is the time that At was asked for. Write takes no later backup of the
+	// same revision, since its tenants and users may differ.
+	Until time.Time
 
 	in Archive
 	// files is sorted by time and revision, and is not empty.
@@ -96,6 +100,9 @@ func (p Past) Write(
 	ctx context.Context, w io.Writer, at kv.Revision, dir string,
 ) (backup.Summary, error) {
 	i := p.before(at)
+	for i > 0 && p.files[i].Revision == at && p.isLate(i) {
+		i--
+	}
 	f := p.files[i]
 	if f.Revision > at {
 		return backup.Summary{}, fmt.Errorf("revision %d is before the backup at %d, %s; choose "+
@@ -124,6 +131,14 @@ func (p Past) Write(
 		return backup.Summary{}, err
 	}
 	return replay.Write(&contextWriter{ctx, w}, at)
+}
+
+// isLate reports whether a backup began after Until. Its time is rounded down to a second: in
+// doubt, an earlier one of the same revision is better.
+func (p Past) isLate(i int) bool {
+	f := p.files[i]
+	return !p.Until.IsZero() && (f.Time.After(p.Until) ||
+		p.Until.Sub(f.Time) < time.Second && p.files[i-1].Revision == f.Revision)
 }
 
 // before returns the index of the newest backup at or below a revision, or else 0.

@@ -60,7 +60,7 @@ func (p *Plan) create(
 	})
 }
 
-// Cluster is the cluster that a Scheduler backs up.
+// Cluster is the cluster that a Scheduler backs up. With tenants it is a backup.Tenants too.
 type Cluster interface {
 	kv.Store
 	kv.RecordStore
@@ -329,7 +329,7 @@ func (s *Scheduler) make(ctx context.Context, owner Owner, size int64) (err erro
 	s.log.Info("backup made", "to", s.plan.To.String(),
 		"name", NameOf(owner, begun, sum.Revision),
 		"revision", int64(sum.Revision), "keys", sum.Keys, "bytes", sum.Bytes,
-		"took", time.Since(begun).Round(time.Millisecond))
+		"tenants", sum.Tenants.Count, "took", time.Since(begun).Round(time.Millisecond))
 	if err = s.writeHistory(ctx, owner, begun, sum, size); err != nil {
 		err = fmt.Errorf("the backup is made, but not the history before it: %w", err)
 	}
@@ -369,6 +369,7 @@ func (s *Scheduler) write(
 	}
 	begun = time.Now().UTC().Truncate(time.Second)
 	opts := backup.Options{Time: begun, Revision: now.Revision, Users: s.users}
+	opts.Tenants, _ = s.cluster.(backup.Tenants)
 	name := NameOf(owner, begun, now.Revision)
 	err = s.plan.create(ctx, name, size, func(w io.Writer) (err error) {
 		if sum, err = backup.Write(ctx, retryingStore{s.cluster}, w, opts); err != nil {

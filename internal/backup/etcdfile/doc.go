@@ -5,6 +5,7 @@
 //
 //	file ── Read ──> Sink: node.Restore, or nobody (a check)
 //	kv.Store ── Write ──> file
+//	backup ── FromBackup ──> file
 //
 //	key    revision -> version of a key, or its deletion     since the last compaction
 //	lease  id -> time to live

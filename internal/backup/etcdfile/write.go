@@ -57,10 +57,8 @@ func Write(
 ) (Summary, error) {
 	opts.PageBytes = cmp.Or(opts.PageBytes, defaultPageBytes)
 	for attempt := 1; ; attempt++ {
-		w := &writer{
-			store: store, opts: opts, out: bolt.NewWriter(file), leased: map[kv.LeaseID]bool{},
-		}
-		w.summary.Tables = *tables
+		w := newWriter(file, opts)
+		w.store, w.summary.Tables = store, *tables
 		err := w.run(ctx, attempt < attempts)
 		if err == nil {
 			err = w.seal(file)
@@ -92,6 +90,10 @@ type writer struct {
 	unchecked int
 }
 
+func newWriter(file *os.File, opts Options) *writer {
+	return &writer{opts: opts, out: bolt.NewWriter(file), leased: map[kv.LeaseID]bool{}}
+}
+
 // checkBytes is the number of bytes between calls of HasRoom.
 const checkBytes = 4 << 20
 
@@ -112,15 +114,24 @@ func (w *writer) run(ctx context.Context, history bool) error {
 	b := &bucketWriter{to: w.out}
 	b.begin(bucketLeases)
 	err := backup.EachLease(ctx, w.store, w.leased, func(l *kv.Lease) error {
-		w.summary.Leases++
-		b.addMessage(binary.BigEndian.AppendUint64(nil, uint64(l.ID)), &leasepb.Lease{
-			ID: int64(l.ID), TTL: l.Granted,
-		})
+		w.addLease(b, l)
 		return b.err
 	})
 	if err != nil {
 		return err
 	}
+	return w.finish(b)
+}
+
+func (w *writer) addLease(b *bucketWriter, l *kv.Lease) {
+	w.summary.Leases++
+	b.addMessage(binary.BigEndian.AppendUint64(nil, uint64(l.ID)), &leasepb.Lease{
+		ID: int64(l.ID), TTL: l.Granted,
+	})
+}
+
+// finish writes the buckets after the leases.
+func (w *writer) finish(b *bucketWriter) error {
 	b.begin(bucketMeta)
 	b.add([]byte(keyIndex), binary.BigEndian.AppendUint64(nil, 1))
 	if rev := w.summary.Compacted; rev > 0 {
@@ -179,9 +190,7 @@ func (w *writer) keys(ctx context.Context, before kv.Revision) (at kv.Revision, 
 			if k.ModRevision == before {
 				continue
 			}
-			w.key = binary.BigEndian.AppendUint64(w.key[:0], uint64(k.ModRevision))
-			w.key = append(w.key, k.Key...)
-			if err := sorter.Add(w.key, w.encode(k)); err != nil {
+			if err := w.sort(sorter, k); err != nil {
 				return 0, err
 			}
 		}
@@ -189,9 +198,19 @@ func (w *writer) keys(ctx context.Context, before kv.Revision) (at kv.Revision, 
 			start = append(slices.Clone(page.KVs[len(page.KVs)-1].Key), 0)
 		}
 	}
+	return at, w.addSorted(sorter)
+}
+
+// sort adds a key to a sorter that orders keys by their revisions.
+func (w *writer) sort(sorter *filesort.Sorter, k *kv.KeyValue) error {
+	w.key = append(binary.BigEndian.AppendUint64(w.key[:0], uint64(k.ModRevision)), k.Key...)
+	return sorter.Add(w.key, w.encode(k))
+}
+
+func (w *writer) addSorted(sorter *filesort.Sorter) error {
 	var last kv.Revision
 	var place uint32
-	return at, sorter.Each(func(key, value []byte) error {
+	return sorter.Each(func(key, value []byte) error {
 		rev := kv.Revision(binary.BigEndian.Uint64(key))
 		if place++; rev != last {
 			last, place = rev, 0

@@ -50,6 +50,9 @@ existing file is not overwritten. - writes to standard output. Verify a backup w
 miruvor check FILE, and make a new cluster of it with miruvor restore. If authentication
 is enabled, that needs a user with the role root.
 
+The file has all tenants. With --tenant, or for a tenant's user, it has only that one,
+without users: see miruvor tenant restore.
+
 --revision writes the keys as they were, as far as the history reaches: before somebody
 deleted too much, for example. Leases, users and roles are always those of now. Restore the
 file, or give it to miruvor import, which can bring back a part of the keys. With
@@ -140,11 +143,14 @@ func (b *backupCommand) fromArchive(cmd *cobra.Command, path string) error {
 	if path == term.StandardInput {
 		return term.Usagef("--from writes a file, not standard output")
 	}
+	if b.signIn.tenant != "" {
+		return term.Usagef("--from writes all tenants; miruvor tenant restore takes one of them")
+	}
 	past, err := offline.FindPast(cmd, b.from)
 	if err != nil {
 		return err
 	}
-	if err := b.at.ResolveIn(cmd, &b.revision, past); err != nil {
+	if err := b.at.ResolveIn(cmd, &b.revision, &past); err != nil {
 		return err
 	}
 	var sum backup.Summary
@@ -188,7 +194,7 @@ func (b *backupCommand) toPipe(
 	return offline.PrintBackup(cmd.OutOrStdout(), b.output, path, sum)
 }
 
-// backupAttempts is how often a backup is tried if its revision is compacted.
+// backupAttempts is how often a backup is tried if it is compacted or breaks off.
 const backupAttempts = 3
 
 func (b *backupCommand) toFile(
@@ -201,12 +207,13 @@ func (b *backupCommand) toFile(
 	return sum, err
 }
 
-// fill writes a backup to a file, and starts again if its revision is compacted.
+// fill writes a backup to a file, in up to backupAttempts attempts.
 func (b *backupCommand) fill(
 	cmd *cobra.Command, client *httpclient.Client, file *os.File,
 ) (sum backup.Summary, err error) {
 	for range backupAttempts {
-		if sum, err = b.write(cmd, client, file); !errors.Is(err, kv.ErrCompacted) {
+		sum, err = b.write(cmd, client, file)
+		if !errors.Is(err, kv.ErrCompacted) && !errors.Is(err, httpclient.ErrBrokenOff) {
 			break
 		}
 		_, err2 := file.Seek(0, io.SeekStart)
@@ -217,17 +224,20 @@ func (b *backupCommand) fill(
 	return sum, err
 }
 
-func (b *backupCommand) write(
+func (b *backupCommand) users(ctx context.Context, from *httpclient.Client) (*auth.Tables, error) {
+	ctx, cancel := context.WithTimeout(ctx, b.timeout)
+	defer cancel()
+	return from.ExportUsers(ctx)
+}
+
+// writePages reads the keys page by page, so it outlasts the failure of a node.
+func (b *backupCommand) writePages(
 	cmd *cobra.Command, client *httpclient.Client, out io.Writer,
 ) (sum backup.Summary, err error) {
 	bar := &term.Meter{}
 	defer func() { bar.End() }()
 	opts := backup.Options{Revision: kv.Revision(b.revision)}
-	opts.Users = func(ctx context.Context) (*auth.Tables, error) {
-		ctx, cancel := context.WithTimeout(ctx, b.timeout)
-		defer cancel()
-		return client.ExportUsers(ctx)
-	}
+	opts.Users = func(ctx context.Context) (*auth.Tables, error) { return b.users(ctx, client) }
 	if term.IsTerminal(cmd.ErrOrStderr()) {
 		opts.Progress = func(p backup.Progress) {
 			if bar.Bar == nil {
@@ -236,11 +246,7 @@ func (b *backupCommand) write(
 			bar.Set(p.Keys)
 		}
 	}
-	err = b.recipients.Encrypt(out, func(w io.Writer) (err error) {
-		sum, err = backup.Write(cmd.Context(), storeWithTimeout{client, b.timeout}, w, opts)
-		return err
-	})
-	return sum, err
+	return backup.Write(cmd.Context(), storeWithTimeout{client, b.timeout}, out, opts)
 }
 
 // storeWithTimeout is a store with a timeout for each request.

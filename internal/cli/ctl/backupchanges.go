@@ -20,7 +20,7 @@ func newBackupChanges() *cobra.Command {
 		Short: "Print the changes that are kept between the backups",
 		Long: `Print the changes that nodes with --backup-history have kept in a bucket or a folder,
 the oldest first. That needs no cluster. It finds the revision of a mistake; miruvor backup
---from then writes the keys as they were before it.`,
+--from then writes the keys as they were before it. The changes of tenants are not kept.`,
 		Example: `  miruvor backup changes s3://bucket/prefix --prefix app/
   miruvor backup changes /mnt/backups --revision 81000 -o json`,
 		Args: cobra.ExactArgs(1),
@@ -41,7 +41,7 @@ func printKeptChanges(cmd *cobra.Command, w *watchCommand, place string) error {
 	if err != nil {
 		return err
 	}
-	if err := w.at.ResolveIn(cmd, &w.revision, past); err != nil {
+	if err := w.at.ResolveIn(cmd, &w.revision, &past); err != nil {
 		return err
 	}
 	req, err := w.request(nil)

@@ -12,8 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/backup/tempfile"
 	"github.com/miruvor/miruvor/internal/cli/offline"
@@ -104,6 +106,9 @@ func (b *backupCommand) fetch(cmd *cobra.Command, node storeWithTimeout, to io.W
 		return fmt.Errorf("snapshot: %w", err)
 	}
 	defer func() { _ = client.Close() }()
+	if tenant := b.signIn.tenant; tenant != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, kvjson.TenantHeader, tenant)
+	}
 	stream, err := client.Snapshot(ctx)
 	if err != nil {
 		return fmt.Errorf("snapshot: %w", err)

@@ -3,6 +3,7 @@ package ctl
 import (
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,6 +22,8 @@ var fileWriters = map[string]func(io.Writer) pairfile.Writer{
 	pairfile.Env: pairfile.NewEnvWriter, pairfile.Properties: pairfile.NewPropertiesWriter,
 }
 
+var rangeFlags = []string{"prefix", "start", "end"}
+
 func newDump() *cobra.Command {
 	s := &scanCommand{
 		output: term.NewChoice(term.OutputJSON, pairfile.CSV, pairfile.Env, pairfile.Properties),
@@ -37,7 +40,7 @@ Only JSON can hold bytes that are no text. In CSV, text that a spreadsheet would
 formula has an apostrophe in front, which load removes. With --spreadsheet, text that it
 would turn into a number or a date is written as ="007", which load reads as 007.
 
-For a whole cluster with its leases and users, make a backup.`,
+For a whole cluster with its leases, users and tenants, make a backup.`,
 		Example: `  miruvor dump settings.csv --prefix app/
   miruvor dump for-excel.csv --spreadsheet
   miruvor dump --format env --prefix app/ > .env`,
@@ -60,7 +63,11 @@ For a whole cluster with its leases and users, make a backup.`,
 				}
 				s.output.Value = outputSheet
 			}
-			return s.run(cmd, nil)
+			err := s.run(cmd, nil)
+			if err == nil && !slices.ContainsFunc(rangeFlags, cmd.Flags().Changed) {
+				s.noteTenants(cmd)
+			}
+			return err
 		},
 	}
 	s.Remote, s.keyRange = AddRemote(cmd), addKeyRange(cmd)

@@ -95,7 +95,9 @@ func (m *importCommand) openSource(
 		}
 		defer in.Close()
 		file, err := etcdimport.OpenFile(cmd.Context(), func(c node.Config) error {
-			_, err := offline.Restore(cmd, c, in, repair.Backup{WithoutUsers: true})
+			_, err := offline.Restore(cmd, c, in, repair.Backup{
+				WithoutUsers: true, Plain: true, Tenant: m.signIn.tenant,
+			})
 			return err
 		})
 		if err != nil {

@@ -23,6 +23,7 @@ certificate of a client decides its tenant, so authentication must be enabled.`,
   miruvor scan --tenant shop --user root`,
 	},
 		newTenantCreate(), newTenantList(), newTenantShow(), newTenantSet(), newTenantDelete(),
+		newTenantRestore(), newTenantRewind(),
 	)
 }
 

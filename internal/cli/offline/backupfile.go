@@ -28,23 +28,34 @@ type backupJSON struct {
 	Cluster  kv.ClusterID `json:"cluster_id,string"`
 	Time     time.Time    `json:"time"`
 	Users    int          `json:"users"`
+
+	Tenants backup.TenantTotals `json:"tenants,omitzero"`
+	// Sections are listed by check alone.
+	Sections []sectionJSON `json:"tenant_list,omitempty"`
 }
 
 func describeBackup(file string, sum backup.Summary) backupJSON {
 	return backupJSON{
 		File: file, Revision: sum.Revision, Keys: sum.Keys, Leases: sum.Leases,
 		Bytes: sum.Bytes, SHA256: hex.EncodeToString(sum.Checksum[:]),
-		Cluster: sum.Cluster, Time: sum.Time, Users: sum.Users,
+		Cluster: sum.Cluster, Time: sum.Time, Users: sum.Users, Tenants: sum.Tenants,
 	}
 }
 
 // PrintBackup prints the summary of a backup.
 func PrintBackup(out io.Writer, form *term.Choice, file string, sum backup.Summary) error {
+	return printBackup(out, form, file, sum, nil)
+}
+
+func printBackup(
+	out io.Writer, form *term.Choice, file string, sum backup.Summary, tenants sections,
+) error {
 	b := describeBackup(file, sum)
+	b.Sections = tenants
 	if form.Value == term.OutputJSON {
 		return term.PrintJSON(out, b)
 	}
-	return term.PrintFields(out, []term.Field{
+	return term.PrintFields(out, append([]term.Field{
 		{"file", b.File},
 		{"revision", int64(b.Revision)},
 		{"keys", b.Keys},
@@ -54,7 +65,7 @@ func PrintBackup(out io.Writer, form *term.Choice, file string, sum backup.Summa
 		{"sha256", b.SHA256},
 		{"cluster", b.Cluster},
 		{"time", b.Time.Format(time.RFC3339)},
-	})
+	}, b.tenantFields()...))
 }
 
 // describeUsers returns the number of users, and whether requests need one, as text.
@@ -119,12 +130,13 @@ func checkBackup(cmd *cobra.Command, form *term.Choice, path string) error {
 		return checkSnapshot(cmd, form, in.Label(path), in, from)
 	}
 	bar := term.NewMeter(cmd.ErrOrStderr(), "bytes", in.Size)
-	sum, err := backup.Read(in.Name, from, backup.Sink{Progress: bar.Set})
+	var tenants sections
+	sum, err := backup.Read(in.Name, from, backup.Sink{Progress: bar.Set, Tenant: tenants.add})
 	bar.End()
 	if err != nil {
 		return term.Ended(cmd.Context(), err)
 	}
-	if err := PrintBackup(cmd.OutOrStdout(), form, in.Label(path), sum); err != nil {
+	if err := printBackup(cmd.OutOrStdout(), form, in.Label(path), sum, tenants); err != nil {
 		return err
 	}
 	return printVerdict(cmd.OutOrStdout(), form, in.Label(path), "is sound")

@@ -36,6 +36,9 @@ again. Users and roles come along, with their passwords, and authentication is e
 it was. Whoever has lost the password of root restores with --without-users: then
 everybody may do everything until authentication is enabled again.
 
+Tenants come along too, and --bump-revision applies to each. With --at or --revision they
+are as of a backup, whose time is printed. For one tenant, see miruvor tenant restore.
+
 A snapshot of etcd brings its history, so watches go on where they were. After a backup
 of Miruvor, earlier revisions count as compacted.
 
@@ -191,7 +194,7 @@ func (r *restoreCommand) print(
 			c.Name, c.Dir, made.First, made.Cluster, made.Token, made.Compacted, users, b,
 		})
 	}
-	return term.PrintFields(out, []term.Field{
+	return term.PrintFields(out, append([]term.Field{
 		{"file", file},
 		{"node", c.Name},
 		{"data", c.Dir},
@@ -204,5 +207,5 @@ func (r *restoreCommand) print(
 		{"sha256", b.SHA256},
 		{"cluster", made.Cluster},
 		{"token", made.Token},
-	})
+	}, b.tenantFields()...))
 }

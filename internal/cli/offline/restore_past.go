@@ -3,6 +3,7 @@ package offline
 import (
 	"io"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -29,12 +30,13 @@ func (r *restoreCommand) open(
 	if err != nil {
 		return nil, err
 	}
-	if err := r.at.ResolveIn(cmd, &r.revision, past); err != nil {
+	if err := r.at.ResolveIn(cmd, &r.revision, &past); err != nil {
 		return nil, err
 	}
 	if r.at.IsRelative() && len(c.Cluster.Members) > 1 {
 		return nil, term.Usagef("--at %s would be another time on each node; give all of them "+
-			"--revision %d", term.Quoted(r.at.String()), r.revision)
+			"--revision %d, or with tenants --at %s", term.Quoted(r.at.String()), r.revision,
+			r.at.Time.UTC().Format(time.RFC3339))
 	}
 	dir, err := existing(c.Dir)
 	if err != nil {

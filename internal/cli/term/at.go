@@ -70,7 +70,8 @@ func (a *At) Resolve(
 }
 
 // ResolveIn is Resolve by the backups and changes in an archive.
-func (a *At) ResolveIn(cmd *cobra.Command, revision *int64, past archive.Past) error {
+func (a *At) ResolveIn(cmd *cobra.Command, revision *int64, past *archive.Past) error {
+	past.Until = a.Time
 	return a.Resolve(cmd, revision, func() (timeline.Moment, error) {
 		return past.At(cmd.Context(), a.Time)
 	})

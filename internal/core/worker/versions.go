@@ -15,3 +15,12 @@ func (cs *calls) routeVersions(now wire.Instant, c *call) {
 
 // LastAssigned returns the cluster's revision if this worker assigns revisions, else 0.
 func (w *Worker) LastAssigned() kv.Revision { return w.control.LastServed() }
+
+// EachLedTenant visits the tenants whose revisions this worker assigns. It wakes none.
+func (w *Worker) EachLedTenant(visit func(tenant kv.ShardID, last kv.Revision)) {
+	for _, shard := range w.replicas.tenants() {
+		if r := w.replicas.byShard[shard]; r.Leading() {
+			visit(shard, r.Revisions().Last())
+		}
+	}
+}

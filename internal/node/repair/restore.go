@@ -29,10 +29,14 @@ type Backup struct {
 	// Bump is the difference between the first revision of the cluster and the
 	// backup's. It should exceed the revisions that clients of the old cluster may have
 	// seen since the backup. 0 is the least possible: 1 for a backup of Miruvor, and 0
-	// for a snapshot of etcd, which keeps its history.
+	// for a snapshot of etcd, which keeps its history. It applies to each tenant.
 	Bump kv.Revision
 	// WithoutUsers leaves out the users and roles, so everybody may do everything.
 	WithoutUsers bool
+	// Plain makes a cluster without tenants. If the backup has any, Tenant names the one whose keys
+	// it gets.
+	Plain  bool
+	Tenant string
 	// Alone lets the node found its cluster even if it is started with settings that only join.
 	Alone bool
 	// Temp is the directory of a temporary file for a snapshot of etcd, about as large
@@ -63,6 +67,8 @@ type Target struct {
 	// Dir is its directory, described as a new one and not yet locked.
 	Dir  *datadir.Dir
 	Node kv.NodeID
+	// Nodes are all founders.
+	Nodes []kv.NodeID
 	// Shards is the first map of its cluster.
 	Shards placement.Map
 	// Cluster derives the ID and the token of the cluster from the backup and its first revision.
@@ -150,6 +156,9 @@ func (r *restorer) run() (err error) {
 func (r *restorer) description() datadir.Description {
 	d := r.to.Dir.Desc
 	d.Cluster = r.result.Cluster
+	if len(r.tenants) > 0 {
+		d.Format = datadir.FormatTenants
+	}
 	d.Restored = &datadir.Restored{
 		Token: r.result.Token, Checksum: hex.EncodeToString(r.result.Checksum[:]),
 		Revision: r.result.Revision,

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"github.com/miruvor/miruvor/internal/backup"
 	"github.com/miruvor/miruvor/internal/backup/etcdfile"
 	"github.com/miruvor/miruvor/internal/core/keyspace"
+	"github.com/miruvor/miruvor/internal/core/lifecycle"
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -23,16 +25,18 @@ type restorer struct {
 	from   Backup
 	result Restoration
 	// holds has the shards that are placed on this node.
-	holds  map[kv.ShardID]bool
-	leases map[kv.LeaseID]*restoredLease
+	holds map[kv.ShardID]bool
+	// main becomes the default tenant. tenants are the others, by their IDs.
+	main    *restoredTenant
+	tenants []*restoredTenant
 	// users are nil if there are none.
 	users *auth.Tables
 	// etcd is nil if the file is not etcd's.
 	etcd   *etcdVersions
 	engine engine.Engine
 	batch  engine.Batch
-	// key and value are buffers.
-	key, value []byte
+	// key, stored and value are buffers.
+	key, stored, value []byte
 }
 
 // restoredLease is a lease of the backup.
@@ -52,9 +56,8 @@ const restoreBatchBytes = 1 << 20
 // scanBackup reads the file for the first time: it verifies it and assigns keys and
 // leases to shards.
 func scanBackup(to Target, from Backup) (*restorer, error) {
-	r := &restorer{
-		to: to, from: from, holds: map[kv.ShardID]bool{}, leases: map[kv.LeaseID]*restoredLease{},
-	}
+	r := &restorer{to: to, from: from, holds: map[kv.ShardID]bool{}}
+	r.main = r.newTenant(backup.Tenant{})
 	for _, s := range r.to.Shards.ShardsOn(r.to.Node) {
 		r.holds[s.ID] = true
 	}
@@ -66,12 +69,15 @@ func scanBackup(to Target, from Backup) (*restorer, error) {
 	r.from.Bump = max(from.Bump, 1) // the history of the backup's own revision is not in it
 	sum, err := r.read(0, backup.Sink{
 		Users: func(t *auth.Tables) error { r.users = t; return nil },
-		Key:   r.noteKey, Lease: r.noteLease,
+		Key:   r.main.noteKey, Lease: r.main.noteLease, Tenant: r.scanTenant,
 	})
+	if err == nil && from.Plain {
+		err = r.chooseTenant(&sum)
+	}
 	if err != nil {
 		return nil, err
 	}
-	err = r.chooseIdentity(sum)
+	err = cmp.Or(r.chooseIdentity(sum), r.placeTenants())
 	r.result.Compacted = r.result.First
 	return r, err
 }
@@ -119,16 +125,17 @@ func (r *restorer) progress(half, size int64) func(done int64) {
 }
 
 // noteKey records the shard of a key that is attached to a lease.
-func (r *restorer) noteKey(k *kv.KeyValue) error {
+func (t *restoredTenant) noteKey(k *kv.KeyValue) error {
+	t.bytes += int64(len(k.Key) + len(k.Value))
 	if k.Lease == 0 {
 		return nil
 	}
-	l := r.leases[k.Lease]
+	l := t.leases[k.Lease]
 	if l == nil {
 		l = &restoredLease{}
-		r.leases[k.Lease] = l
+		t.leases[k.Lease] = l
 	}
-	shard := r.to.Shards.Locate(k.Key).ID
+	shard := t.routes.Locate(k.Key).ID
 	if n := len(l.shards); n == 0 || l.shards[n-1] != shard {
 		l.shards = append(l.shards, shard) // keys and shards are in the same order
 	}
@@ -136,11 +143,11 @@ func (r *restorer) noteKey(k *kv.KeyValue) error {
 }
 
 // noteLease records a lease.
-func (r *restorer) noteLease(l *kv.Lease) error {
-	if r.leases[l.ID] == nil {
-		r.leases[l.ID] = &restoredLease{}
+func (t *restoredTenant) noteLease(l *kv.Lease) error {
+	if t.leases[l.ID] == nil {
+		t.leases[l.ID] = &restoredLease{}
 	}
-	r.leases[l.ID].granted = l.Granted
+	t.leases[l.ID].granted = l.Granted
 	return nil
 }
 
@@ -152,8 +159,10 @@ func (r *restorer) write(e engine.Engine) error {
 		write = r.writeEtcd
 	}
 	err := write()
-	if err == nil {
-		err = r.writeLeases()
+	for _, t := range append(r.tenants, r.main) {
+		if err == nil {
+			err = r.writeLeases(t)
+		}
 	}
 	if err == nil {
 		err = r.writeUsers()
@@ -167,6 +176,9 @@ func (r *restorer) write(e engine.Engine) error {
 	if err := r.batch.Commit(); err != nil {
 		return err
 	}
+	if len(r.tenants) > 0 { // a node without the system shard needs the map too
+		return lifecycle.KeepMap(e, &r.to.Shards)
+	}
 	return e.Flush()
 }
 
@@ -177,10 +189,18 @@ func (r *restorer) writeKeys() error {
 	if err != nil {
 		return err
 	}
-	sum, err := r.read(1, backup.Sink{Key: func(k *kv.KeyValue) error {
-		return r.writeKey(in, k)
-	}})
-	if err == nil && sum != r.result.Summary {
+	sinkOf := func(section backup.Tenant) (to backup.Sink) {
+		t, add := r.section(section.Section), in.Add
+		if t != r.main {
+			add = r.set // these keys sort before those that are ingested
+		}
+		if t != nil {
+			to.Key = func(k *kv.KeyValue) error { return r.writeKey(add, t, k) }
+		}
+		return to
+	}
+	sum, err := r.read(1, backup.Sink{Key: sinkOf(backup.Tenant{}).Key, Tenant: sinkOf})
+	if err == nil && sum.Checksum != r.result.Checksum {
 		err = kv.Invalid("%s was changed while it was restored", r.from.Name)
 	}
 	if err != nil {
@@ -189,8 +209,10 @@ func (r *restorer) writeKeys() error {
 	return in.Commit()
 }
 
-func (r *restorer) writeKey(in engine.Ingest, k *kv.KeyValue) error {
-	shard := r.to.Shards.Locate(k.Key).ID
+func (r *restorer) writeKey(
+	add func(key, value []byte) error, t *restoredTenant, k *kv.KeyValue,
+) error {
+	shard := t.routes.Locate(k.Key).ID
 	if !r.holds[shard] {
 		return nil
 	}
@@ -198,7 +220,8 @@ func (r *restorer) writeKey(in engine.Ingest, k *kv.KeyValue) error {
 	r.value = keyspace.AppendVersion(r.value[:0], keyspace.Version{
 		Create: k.CreateRevision, Count: k.Version, Lease: k.Lease, Value: k.Value,
 	})
-	if err := in.Add(r.key, r.value); err != nil || k.Lease == 0 {
+	r.stored = keyspace.ToTenant(r.stored[:0], t.Shard, r.key)
+	if err := add(r.stored, r.value); err != nil || k.Lease == 0 {
 		return err
 	}
 	r.key = keyspace.LeaseIndexKey(r.key[:0], shard, k.Lease, k.Key)
@@ -206,10 +229,10 @@ func (r *restorer) writeKey(in engine.Ingest, k *kv.KeyValue) error {
 }
 
 // writeLeases writes the leases' metadata of the system shard and the data shards.
-func (r *restorer) writeLeases() error {
+func (r *restorer) writeLeases(t *restoredTenant) error {
 	state := keyspace.AppendLeaseState(nil, keyspace.LeaseState{GrantID: restoredGrantID})
-	for _, id := range slices.Sorted(maps.Keys(r.leases)) {
-		l := r.leases[id]
+	for _, id := range slices.Sorted(maps.Keys(t.leases)) {
+		l := t.leases[id]
 		for _, shard := range l.shards {
 			if !r.holds[shard] {
 				continue
@@ -219,10 +242,10 @@ func (r *restorer) writeLeases() error {
 				return err
 			}
 		}
-		if !r.holds[kv.SystemShard] {
+		if !r.holds[t.Shard] {
 			continue
 		}
-		r.key = keyspace.LeaseMetaKey(r.key[:0], kv.SystemShard, id)
+		r.key = keyspace.LeaseRecordKey(r.key[:0], t.Shard, id)
 		r.value = keyspace.AppendLeaseRecord(r.value[:0], keyspace.LeaseRecord{
 			GrantID: restoredGrantID, TTLSeconds: l.granted, LeftMillis: l.granted * 1000,
 			Shards: l.shards,
@@ -236,10 +259,17 @@ func (r *restorer) writeLeases() error {
 
 // writeUsers writes the users and roles.
 func (r *restorer) writeUsers() error {
-	if !r.holds[kv.SystemShard] || r.from.WithoutUsers || r.users == nil || r.users.IsEmpty() {
+	if !r.holds[kv.SystemShard] || r.users == nil {
 		return nil
 	}
-	data, err := json.Marshal(r.users)
+	users := r.users.WithOnly(func(id kv.ShardID) bool { return r.to.Shards.Shard(id) != nil })
+	if r.from.WithoutUsers {
+		users = &auth.Tables{Revision: users.Revision, Tenants: users.Tenants}
+	}
+	if users.IsEmpty() {
+		return nil
+	}
+	data, err := json.Marshal(users)
 	if err != nil {
 		return err
 	}
@@ -253,9 +283,13 @@ func (r *restorer) writeUsers() error {
 
 // writeShards writes the initial state of each shard.
 func (r *restorer) writeShards() error {
+	ofTenants := map[kv.ShardID]kv.Revision{}
+	for _, t := range r.tenants {
+		ofTenants[t.Shard] = t.Revision + r.from.Bump
+	}
 	for _, s := range r.to.Shards.ShardsOn(r.to.Node) {
-		err := replica.BootstrapAt(r.batch, placement.NewDescriptor(*s), r.result.Compacted,
-			r.result.First)
+		err := replica.BootstrapAt(r.batch, placement.NewDescriptor(*s),
+			cmp.Or(ofTenants[s.ID], r.result.Compacted), cmp.Or(ofTenants[s.ID], r.result.First))
 		if err == nil && s.ID == kv.SystemShard {
 			err = placement.StoreMap(r.batch, r.to.Shards)
 		}

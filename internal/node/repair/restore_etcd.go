@@ -38,7 +38,7 @@ func (r *restorer) scanEtcd() error {
 		return err
 	}
 	sum, err := etcdfile.Read(r.from.Name, r.from.File, etcdfile.Sink{
-		Lease: r.noteLease, Version: r.sortVersion, Progress: r.progress(0, size),
+		Lease: r.main.noteLease, Version: r.sortVersion, Progress: r.progress(0, size),
 	})
 	if err == nil {
 		err = r.chooseIdentity(backup.Summary{
@@ -151,7 +151,7 @@ func (r *restorer) attach(
 	if version.Lease == 0 {
 		return value, nil
 	}
-	l := r.leases[version.Lease]
+	l := r.main.leases[version.Lease]
 	if l == nil {
 		version.Lease = 0
 		return keyspace.AppendVersion(nil, version), nil

@@ -94,6 +94,7 @@ var floors = map[string]int{
 	"internal/timeline":          1,  // when revisions were written
 	"internal/inspect":           7,  // du, history and undo
 	"internal/kv/bulk":           6,  // puts and deletes of many keys, in batches
+	"internal/backup/online":     7,  // backups and restores by a running node
 	"internal/backup/tempfile":   6,  // temporary files, and their removal after a crash
 	"internal/backup/etcdimport": 9,  // keys of an etcd into a kv.Store
 	"internal/cli/bench":         8,  // load over HTTP

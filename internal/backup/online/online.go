@@ -1,0 +1,84 @@
+// Package online has what a running node does with backups on request: it writes one, and it
+// restores or rewinds a tenant (decision 50). The HTTP API calls it, from any goroutine.
+//
+//	the tenant's past ──> backup ──> snapshot in etcd's format ──> new shard ──> record of users
+//
+// Invariants:
+//
+//  1. Nothing changes until the whole file is verified.
+//  2. The old shard is only read. It serves until one change of the record replaces it.
+//  3. The new shard is compacted above every revision of the old one.
+package online
+
+import (
+	"context"
+	"io"
+	"log/slog"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Node is the local node. It checks no permissions, and asks no cluster that it follows.
+type Node interface {
+	backup.Tenants
+	Status(ctx context.Context) (kv.Status, error)
+}
+
+// Config has the parts of a Service.
+type Config struct {
+	Node Node
+	// Store enforces the permissions in Users.
+	Store kv.Store
+	Users *auth.Keeper
+	// Temp is the directory for temporary files.
+	Temp string
+	Log  *slog.Logger
+}
+
+// Service serves backups and restores. Its methods block until they are done or their context ends.
+type Service struct {
+	cfg      Config
+	restores *prometheus.CounterVec
+}
+
+// New returns a Service, and registers its metrics.
+func New(cfg Config, registry prometheus.Registerer) *Service {
+	s := &Service{cfg: cfg, restores: prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "miruvor_backup_tenant_restores_total",
+		Help: "Restores and rewinds of tenants that this node has run, by result.",
+	}, []string{"result"})}
+	registry.MustRegister(s.restores)
+	return s
+}
+
+// BackupRequest asks for a backup of the caller's tenant.
+type BackupRequest struct {
+	// Revision is 0 for the current one.
+	Revision kv.Revision
+	// Whole adds all other tenants to the default one.
+	Whole bool
+}
+
+// Backup writes a backup to w. That of a tenant other than the default one has no users.
+func (s *Service) Backup(ctx context.Context, w io.Writer, req BackupRequest) error {
+	tenant, err := s.cfg.Users.RequireOwner(ctx, "take a backup")
+	if err != nil {
+		return err
+	}
+	opts := backup.Options{Revision: req.Revision, Hold: req.Revision == 0, Tenants: s.cfg.Node}
+	if tenant.Shard == kv.DefaultTenant {
+		opts.Users = func(context.Context) (*auth.Tables, error) {
+			t, err := s.cfg.Users.Tables(ctx, nil)
+			if err != nil || req.Whole {
+				return t, err
+			}
+			return t.WithOnly(func(kv.ShardID) bool { return false }), nil
+		}
+	}
+	_, err = backup.Write(auth.AsNode(ctx), s.cfg.Store, w, opts)
+	return err
+}

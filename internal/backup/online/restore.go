@@ -1,0 +1,145 @@
+package online
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// bumpMin is far more than the writes that the old shard takes until it is replaced.
+const bumpMin = 1_000_000_000
+
+// RestoreOptions configure Restore. The zero RestoreOptions are usable.
+type RestoreOptions struct {
+	// QuotaBytes is 0 for the tenant's quota, or else the one in the backup.
+	QuotaBytes int64
+	// Bump is how far the first revision is above those of the backup and the old shard.
+	Bump kv.Revision
+	// Users exist already, and join the tenant. Without any, a new tenant gets one of its name.
+	Users []string
+}
+
+// Restore replaces the data of a tenant by src, or creates the tenant. After an error the tenant
+// has either all its old data or all the new.
+func (s *Service) Restore(
+	ctx context.Context, src *Source, opts RestoreOptions,
+) (*kvjson.RestoredTenant, error) {
+	j := &restoreJob{Config: s.cfg, src: src, opts: opts}
+	if err := j.run(ctx); err != nil {
+		s.restores.WithLabelValues("failed").Inc()
+		return nil, err
+	}
+	s.restores.WithLabelValues("done").Inc()
+	s.cfg.Log.Info("tenant restored", "tenant", j.done.Name, "shard", j.done.Shard,
+		"from_revision", int64(j.done.From), "revision", int64(j.done.Revision))
+	return &j.done, nil
+}
+
+type restoreJob struct {
+	Config
+	src  *Source
+	opts RestoreOptions
+	done kvjson.RestoredTenant
+}
+
+func (j *restoreJob) run(ctx context.Context) error {
+	old := j.src.old
+	j.done = kvjson.RestoredTenant{Name: old.Name, From: j.src.revision, Created: old.Shard == 0}
+	if _, err := j.firstRevision(ctx); err != nil { // a refusal should cost no shard
+		return err
+	}
+	quota, err := j.quota(ctx)
+	n := auth.NewTenant{Name: old.Name, Users: j.opts.Users, QuotaBytes: quota, Prepare: j.fill}
+	if err == nil && j.done.Created && len(n.Users) == 0 {
+		j.done.User, j.done.Password = old.Name, rand.Text()
+		n.PasswordHash, err = j.Users.HashPassword(ctx, j.done.Password)
+	}
+	if err != nil {
+		return err
+	}
+	return j.Users.RestoreTenant(ctx, n, old.Shard)
+}
+
+func (j *restoreJob) quota(ctx context.Context) (int64, error) {
+	shards, err := j.Node.TenantShards(ctx, false)
+	isOld := func(s kv.TenantShard) bool { return s.ID == j.src.old.Shard }
+	if i := slices.IndexFunc(shards, isOld); i >= 0 {
+		return cmp.Or(j.opts.QuotaBytes, shards[i].QuotaBytes), nil
+	}
+	return cmp.Or(j.opts.QuotaBytes, j.src.quotaBytes), err
+}
+
+// firstRevision returns the revision at which the new shard has to begin.
+func (j *restoreJob) firstRevision(ctx context.Context) (kv.Revision, error) {
+	if j.done.Created {
+		return j.src.revision + j.opts.Bump, nil
+	}
+	var state wire.Followed
+	old, err := j.Node.Tenant(ctx, j.src.old.Shard)
+	if err == nil {
+		state, err = backup.ModeOf(ctx, old.(backup.TenantStore))
+	}
+	switch {
+	case err != nil && j.opts.Bump == 0:
+		return 0, kv.Because(err, "the tenant's revision is unknown: %v. If its shard is lost, "+
+			"give a --bump-revision above all that its clients have seen", err)
+	case state.Mode != wire.ModePrimary:
+		return 0, kv.Invalid("the tenant follows another cluster, or is fenced; promote or " +
+			"delete it first")
+	}
+	return max(j.src.revision, state.Revision) + max(j.opts.Bump, bumpMin), nil
+}
+
+// filler is a follow.Store.
+type filler interface {
+	Fill(ctx context.Context, name string, snapshot io.ReadSeeker) (etcdfile.Summary, error)
+}
+
+// fill writes the new shard, which no client reaches yet.
+func (j *restoreJob) fill(ctx context.Context, shard kv.ShardID) error {
+	store, err := j.Users.Shards().Tenant(ctx, shard)
+	if err != nil {
+		return err
+	}
+	sum, err := store.(filler).Fill(ctx, sourceName, j.src.file)
+	if err != nil {
+		return err
+	}
+	first, err := j.firstRevision(ctx)
+	if err != nil {
+		return err
+	}
+	j.done.Shard, j.done.Leases, j.done.Compacted = shard, sum.Leases, sum.Compacted
+	return backup.Persist(ctx, func() error {
+		if first > sum.Revision {
+			if err := bump(ctx, store, first); err != nil {
+				return err
+			}
+			j.done.Compacted = first
+		}
+		resp, err := store.Range(ctx, kv.RangeRequest{CountOnly: true})
+		j.done.Revision, j.done.Keys = resp.Revision, resp.Count
+		return err
+	})
+}
+
+// bump raises the revision, and compacts all below. It is idempotent.
+func bump(ctx context.Context, store kv.Store, to kv.Revision) error {
+	if _, err := store.BumpRevision(ctx, to); err != nil {
+		return err
+	}
+	if _, err := store.Compact(ctx, to); !errors.Is(err, kv.ErrCompacted) {
+		return err
+	}
+	return nil
+}

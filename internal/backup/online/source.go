@@ -1,0 +1,198 @@
+package online
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/backup/etcdfile"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/storage/filesort"
+	"github.com/miruvor/miruvor/internal/timeline"
+)
+
+const sourceName = "the backup"
+
+// Source is the verified data for a tenant. The caller closes it.
+type Source struct {
+	// old is the tenant to replace. It has only a name if there is none.
+	old auth.Tenant
+	// file is a temporary snapshot in etcd's format.
+	file *os.File
+	// revision is that of the keys. quotaBytes is 0 if the backup does not tell it.
+	revision   kv.Revision
+	quotaBytes int64
+}
+
+// Close deletes the temporary file.
+func (src *Source) Close() { filesort.Discard(src.file) }
+
+// Load reads a backup or an etcd snapshot, for the tenant of a name. Of a backup with users it
+// takes the one called from, by default that of the same name. It needs the role root.
+func (s *Service) Load(ctx context.Context, name, from string, data io.Reader) (*Source, error) {
+	old, err := s.tenant(ctx, name)
+	if errors.Is(err, kv.ErrTenantNotFound) {
+		old.Name, err = name, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.load(ctx, old, cmp.Or(from, name), data)
+}
+
+func (s *Service) tenant(ctx context.Context, name string) (auth.Tenant, error) {
+	err := cmp.Or(s.cfg.Users.RequireRoot(ctx, "restore a tenant"), auth.CheckTenantName(name))
+	if err != nil {
+		return auth.Tenant{}, err
+	}
+	tables, err := s.cfg.Users.Tables(ctx, nil)
+	if err != nil {
+		return auth.Tenant{}, err
+	}
+	return tables.Tenant(name)
+}
+
+func (s *Service) load(
+	ctx context.Context, old auth.Tenant, from string, data io.Reader,
+) (*Source, error) {
+	file, err := filesort.Temporary(s.cfg.Temp)
+	if err != nil {
+		return nil, err
+	}
+	src := &Source{old: old, file: file}
+	opts := etcdfile.Options{Temp: s.cfg.Temp, HasRoom: s.roomChecker(ctx)}
+	in := bufio.NewReaderSize(checkedReader{data, opts.HasRoom}, readBytes)
+	switch head, failed := in.Peek(etcdfile.HeadBytes); {
+	case failed != nil && !errors.Is(failed, io.EOF):
+		err = failed
+	case etcdfile.Begins(head):
+		_, err = io.Copy(file, in)
+	default:
+		var found backup.Tenant
+		found, err = etcdfile.FromBackup(sourceName, in, from, file, opts)
+		src.revision, src.quotaBytes = found.Revision, found.QuotaBytes
+	}
+	if err == nil {
+		err = src.verify()
+	}
+	if errors.Is(err, kv.ErrCorrupt) { // the caller's file, not the cluster
+		err = kv.Invalid("%v", err)
+	}
+	if err != nil {
+		src.Close()
+		return nil, err
+	}
+	return src, nil
+}
+
+// verify checks the file, and that a tenant with a prefix gets no keys that nobody could reach.
+func (src *Source) verify() error {
+	check := func(v *etcdfile.Version) error {
+		if !bytes.HasPrefix(v.Key, src.old.Prefix) {
+			return kv.Invalid("%s has the key %.100q, which is outside the tenant's prefix %q; "+
+				"miruvor import --prefix copies a part", sourceName, v.Key, src.old.Prefix)
+		}
+		return nil
+	}
+	sum, err := etcdfile.Read(sourceName, src.file, etcdfile.Sink{Version: check})
+	src.revision = cmp.Or(src.revision, sum.Revision)
+	return err
+}
+
+const (
+	readBytes = 256 << 10
+	// reserveBytes is headroom above the node's own disk reserve, at which it would refuse writes.
+	reserveBytes = 256 << 20
+	// roomInterval is the time between two checks of the free space.
+	roomInterval = 250 * time.Millisecond
+)
+
+// roomChecker returns a function that fails once temporary files must not grow any more.
+func (s *Service) roomChecker(ctx context.Context) func() error {
+	var checked time.Time
+	return func() error {
+		if time.Since(checked) < roomInterval {
+			return ctx.Err()
+		}
+		st, err := s.cfg.Node.Status(ctx)
+		if checked = time.Now(); err != nil || st.Storage.FreeBytes == 0 ||
+			st.Storage.FreeBytes-st.Storage.ReserveBytes > reserveBytes {
+			return err
+		}
+		return kv.Because(kv.ErrNoSpace, "the disk of node %s has too little space for temporary "+
+			"files of twice the tenant's size; ask another node", st.Name)
+	}
+}
+
+// checkedReader calls check before each read.
+type checkedReader struct {
+	io.Reader
+	check func() error
+}
+
+// Read implements io.Reader.
+func (r checkedReader) Read(p []byte) (int, error) {
+	if err := r.check(); err != nil {
+		return 0, err
+	}
+	return r.Reader.Read(p)
+}
+
+// LoadPast reads a tenant's keys as of a revision or, if that is 0, as of a time. It needs the role
+// root. It returns kv.ErrCompacted and kv.ErrFutureRevision.
+func (s *Service) LoadPast(
+	ctx context.Context, name string, rev kv.Revision, at time.Time,
+) (*Source, error) {
+	old, err := s.tenant(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	store, err := s.cfg.Node.Tenant(ctx, old.Shard)
+	if err == nil && rev == 0 {
+		rev, err = revisionAt(ctx, store, at)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r, w := io.Pipe()
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	defer r.Close()
+	writing.Go(func() {
+		_, err := backup.Write(ctx, store, w, backup.Options{Revision: rev})
+		w.CloseWithError(err)
+	})
+	src, err := s.load(ctx, old, name, r)
+	switch {
+	case errors.Is(err, kv.ErrCompacted):
+		err = kv.Because(kv.ErrCompacted, "revision %d of the tenant is compacted, as are all "+
+			"before a restore or rewind; miruvor tenant restore takes a backup", int64(rev))
+	case errors.Is(err, kv.ErrFutureRevision):
+		err = kv.Because(kv.ErrFutureRevision, "the tenant has no revision %d yet", int64(rev))
+	}
+	return src, err
+}
+
+// A rewind can't be taken back. So it may go further than it was asked to only by imprecisionMax,
+// or by this share of the way.
+const (
+	imprecisionMax   = 5 * time.Second
+	imprecisionShare = 100
+)
+
+func revisionAt(ctx context.Context, tenant timeline.Cluster, t time.Time) (kv.Revision, error) {
+	m, err := timeline.RevisionAt(ctx, tenant, t, time.Now())
+	if m.PrecisionSeconds > max(imprecisionMax, time.Since(t)/imprecisionShare).Seconds() {
+		return 0, kv.Invalid("at that time the tenant had a revision from %d to %d, and it is not "+
+			"known which; choose one by miruvor history", int64(m.Revision), int64(m.RevisionMax))
+	}
+	return m.Revision, err
+}

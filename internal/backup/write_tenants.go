@@ -1,0 +1,153 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// Tenants is a node's access to all tenants. It checks no permissions.
+type Tenants interface {
+	TenantShards(ctx context.Context, withStates bool) ([]kv.TenantShard, error)
+	// Tenant returns a TenantStore.
+	Tenant(ctx context.Context, id kv.ShardID) (kv.Tenant, error)
+}
+
+// TenantStore is a tenant that tells whether it follows another cluster.
+type TenantStore interface {
+	kv.Store
+	Follow(ctx context.Context, req wire.Follow) (wire.Followed, error)
+}
+
+// tenantAttempts limits the sections of a tenant.
+const tenantAttempts = 5
+
+var errModeChanged = errors.New("it may have copied its source again meanwhile")
+
+// tenants writes a section for each tenant that still exists, as of its current revision.
+func (j *job) tenants(ctx context.Context, listed []auth.Tenant) error {
+	if len(listed) == 0 {
+		return nil
+	}
+	if j.opts.Tenants == nil {
+		return kv.Invalid("backup: the cluster has tenants, which it would omit")
+	}
+	byShard := func(a, b auth.Tenant) int { return cmp.Compare(a.Shard, b.Shard) }
+	listed = slices.SortedFunc(slices.Values(listed), byShard)
+	j.shards, _ = j.opts.Tenants.TenantShards(ctx, false) // else openTenant asks again
+	for some := range slices.Chunk(listed, aheadTenants) {
+		for i, small := range j.readAhead(ctx, some) {
+			var err error
+			if small != nil {
+				err = j.writeSmall(small)
+			} else {
+				err = j.tenant(ctx, some[i])
+			}
+			if err != nil {
+				// Not wrapped: callers would start the whole backup again after a compaction.
+				return fmt.Errorf("tenant %q: %v", some[i].Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// tenant writes one tenant. If that is restored meanwhile, it continues with the new shard.
+func (j *job) tenant(ctx context.Context, t auth.Tenant) (err error) {
+	shard := t.Shard
+	for range tenantAttempts {
+		err = j.section(ctx, Tenant{Name: t.Name, Shard: t.Shard}, shard)
+		switch {
+		case errors.Is(err, kv.ErrTenantNotFound):
+			tables, err := j.readUsers(ctx)
+			if err != nil {
+				return err
+			}
+			now, _ := tables.Tenant(t.Name)
+			if now.Identity() != t.Identity() || now.Shard == shard {
+				return nil // it was deleted, or lost in a recovery
+			}
+			shard = now.Shard
+		case !errors.Is(err, kv.ErrCompacted) && !errors.Is(err, errModeChanged):
+			return err
+		}
+	}
+	return err
+}
+
+// section writes a shard as the section t, which is void after an error.
+func (j *job) section(ctx context.Context, t Tenant, shard kv.ShardID) error {
+	var store TenantStore
+	err := Persist(ctx, func() (err error) {
+		store, t.QuotaBytes, err = j.openTenant(ctx, shard)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	before, err := ModeOf(ctx, store)
+	if err != nil || before.Mode == wire.ModeCopying {
+		return err
+	}
+	part := &job{
+		store: store, out: j.out, leased: map[kv.LeaseID]bool{},
+		opts: Options{PageBytes: j.opts.PageBytes, Hold: true},
+	}
+	page, err := part.page(ctx, nil)
+	if err != nil {
+		return err
+	}
+	t.Revision, part.summary.Revision = page.Revision, page.Revision
+	if err := j.out.single(kindTenant, appendTenant(nil, &t)); err != nil {
+		return err
+	}
+	if err = part.keys(ctx, page); err == nil {
+		err = part.leases(ctx)
+	}
+	if before.Mode != wire.ModePrimary {
+		if after, failed := ModeOf(ctx, store); failed != nil || after.Epoch != before.Epoch {
+			err = cmp.Or(failed, errModeChanged)
+		}
+	}
+	if err != nil {
+		return cmp.Or(j.out.single(kindVoid, binary.AppendUvarint(nil, uint64(t.Shard))), err)
+	}
+	j.summary.Tenants.add(j.out.in.keys, j.out.in.leases)
+	return nil
+}
+
+func (j *job) openTenant(
+	ctx context.Context, shard kv.ShardID,
+) (_ TenantStore, quotaBytes int64, err error) {
+	isWanted := func(s kv.TenantShard) bool { return s.ID == shard }
+	if !slices.ContainsFunc(j.shards, isWanted) {
+		if j.shards, err = j.opts.Tenants.TenantShards(ctx, false); err != nil {
+			return nil, 0, err
+		}
+	}
+	i := slices.IndexFunc(j.shards, isWanted)
+	if i < 0 {
+		return nil, 0, kv.ErrTenantNotFound
+	}
+	tenant, err := j.opts.Tenants.Tenant(ctx, shard)
+	if err != nil {
+		return nil, 0, err
+	}
+	return tenant.(TenantStore), j.shards[i].QuotaBytes, nil
+}
+
+// ModeOf returns the mode and the revision of a tenant.
+func ModeOf(ctx context.Context, t TenantStore) (state wire.Followed, err error) {
+	err = Persist(ctx, func() (err error) {
+		state, err = t.Follow(ctx, wire.Follow{Op: wire.FollowGet})
+		return err
+	})
+	return state, err
+}

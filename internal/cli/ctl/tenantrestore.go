@@ -1,0 +1,173 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/api/kvjson"
+	"github.com/miruvor/miruvor/internal/cli/offline"
+	"github.com/miruvor/miruvor/internal/cli/term"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/timeline"
+)
+
+// restoreCommand is tenant restore or tenant rewind.
+type restoreCommand struct {
+	tenantCommand
+	yes              bool
+	from, user, to   string
+	quotaBytes, bump int64
+}
+
+func newTenantRestore() *cobra.Command {
+	c := &restoreCommand{}
+	cmd := c.addTo(&cobra.Command{
+		Use:   "restore NAME FILE",
+		Short: "Replace a tenant's data by a backup, or create a tenant from one",
+		Long: `Give a tenant the keys and leases of a backup, while other tenants run. FILE is the
+backup of a tenant or a cluster, or a snapshot of etcd. It may also be -, or the bucket
+or folder of scheduled backups.
+
+A tenant that exists loses all its data, and keeps its users and limits. Its revision
+grows by a billion and is compacted, so that clients list again. A new tenant continues
+at the backup's revision, and gets a user as with miruvor tenant create.
+
+If the command is interrupted, the tenant has the old data or the new. Run it again.`,
+		Example: `  miruvor backup shop.backup --tenant shop
+  miruvor tenant restore shop shop.backup
+  miruvor tenant restore shop-copy s3://bucket/prefix --from-tenant shop
+  miruvor tenant restore kube1 etcd-snapshot.db --for kube1-apiserver`,
+		RunE: c.restore,
+	}, 2)
+	cmd.ValidArgsFunction = nil // files
+	flags := cmd.Flags()
+	flags.StringVar(&c.from, "from-tenant", "", "`name` in the cluster's backup, or \"default\"")
+	flags.StringVar(&c.user, "for", "", "give the tenant to this existing `user`")
+	term.AddSize(flags, &c.quotaBytes, "quota", 0, "new limit for keys and values")
+	flags.Int64Var(&c.bump, "bump-revision", 0, "skip this many revisions, and compact")
+	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	offline.AddDecryption(cmd)
+	return cmd
+}
+
+func (c *restoreCommand) restore(cmd *cobra.Command, args []string) error {
+	if c.bump < 0 {
+		return term.Usagef("--bump-revision is %d, it must not be negative", c.bump)
+	}
+	err := c.confirm(cmd, args[0], "by "+args[1])
+	if err != nil && !errors.Is(err, kv.ErrTenantNotFound) {
+		return err
+	}
+	in, err := offline.OpenBackup(cmd, args[1])
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	job := httpclient.TenantJob(args[0], "restore", url.Values{
+		"from_tenant": {c.from}, "quota_bytes": {strconv.FormatInt(c.quotaBytes, 10)},
+		"bump_revision": {strconv.FormatInt(c.bump, 10)},
+	})
+	if c.user != "" {
+		job.Query.Set("user", c.user)
+	}
+	job.Body = in
+	return c.run(cmd, job, term.Field{"file", in.Label(args[1])})
+}
+
+func newTenantRewind() *cobra.Command {
+	c := &restoreCommand{}
+	cmd := c.addTo(&cobra.Command{
+		Use:   "rewind NAME --to REVISION|TIME",
+		Short: "Return a tenant to an earlier revision or time",
+		Long: `Give a tenant the keys that it had earlier, as far back as its last compaction.
+All later writes are lost; miruvor backup --tenant saves them first. The revision grows
+by a billion and is compacted, so that clients list again.`,
+		Example: `  miruvor tenant rewind shop --to 81233
+  miruvor tenant rewind kube1 --to '3 minutes ago'`,
+		RunE: c.rewind,
+	}, 1)
+	cmd.Flags().StringVar(&c.to, "to", "", "a revision, or a time such as 14:30 or '90s ago'")
+	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func (c *restoreCommand) rewind(cmd *cobra.Command, args []string) error {
+	var at term.At
+	query := url.Values{}
+	rev, notNumber := strconv.ParseInt(c.to, 10, 64)
+	if notNumber == nil && rev > 0 {
+		query.Set("revision", strconv.FormatInt(rev, 10))
+	} else if notNumber == nil || c.to == "" {
+		return term.Usagef("--to needs a revision from 1 on, or a time")
+	} else if err := at.Set(c.to); err != nil {
+		return term.Usagef("--to is %q, %v", c.to, err)
+	}
+	err := at.Resolve(cmd, &rev, func() (m timeline.Moment, err error) {
+		err = c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
+			m, err = client.RevisionAt(httpclient.InTenant(ctx, args[0]), at.String())
+			return err
+		})
+		query.Set("at", m.At.Format(time.RFC3339Nano)) // it must not move during the question
+		return m, err
+	})
+	if err == nil {
+		err = c.confirm(cmd, args[0], fmt.Sprintf("by that of revision %d", rev))
+	}
+	if err != nil {
+		return err
+	}
+	return c.run(cmd, httpclient.TenantJob(args[0], "rewind", query))
+}
+
+// confirm asks before a tenant's data is replaced. It returns kv.ErrTenantNotFound.
+func (c *restoreCommand) confirm(cmd *cobra.Command, name, by string) error {
+	var t kvjson.Tenant
+	err := c.do(cmd, func(ctx context.Context, client *httpclient.Client) (err error) {
+		t, err = client.Tenant(ctx, name)
+		return err
+	})
+	if err != nil || c.yes {
+		return err
+	}
+	return term.Confirm(cmd, fmt.Sprintf("Replace all data of the tenant %s, now at revision %d, "+
+		"%s?", t.Name, int64(t.Revision), by))
+}
+
+// run runs the job, and prints its result after some fields.
+func (c *restoreCommand) run(cmd *cobra.Command, job httpclient.Job, fields ...term.Field) error {
+	client, err := c.open()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	line, began := term.NewStatusLine(cmd.ErrOrStderr()), time.Now()
+	job.SilenceMax, job.Progress = max(c.timeout, time.Second), func(kvjson.JobProgress) {
+		line.Show(fmt.Sprint("filling a new shard, ", time.Since(began).Round(time.Second)))
+	}
+	var t kvjson.RestoredTenant
+	err = client.Run(cmd.Context(), job, &t)
+	if line.Clear(); err != nil {
+		return term.Ended(cmd.Context(), err)
+	}
+	if c.json || c.output.Value == term.OutputJSON {
+		return term.PrintJSON(cmd.OutOrStdout(), t)
+	}
+	fields = append(fields, []term.Field{
+		{"tenant", t.Name},
+		{"keys", fmt.Sprintf("%d, as of revision %d", t.Keys, int64(t.From))},
+		{"leases", t.Leases},
+		{"revision", int64(t.Revision)},
+		{"history", fmt.Sprintf("from revision %d on", int64(max(t.Compacted, 1)))},
+	}...)
+	if t.Password != "" {
+		fields = append(fields, term.Field{"user", t.User}, term.Field{"password", t.Password})
+	}
+	return term.PrintFields(cmd.OutOrStdout(), fields)
+}

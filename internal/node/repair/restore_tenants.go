@@ -1,0 +1,102 @@
+package repair
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/backup"
+	"github.com/miruvor/miruvor/internal/core/placement"
+	"github.com/miruvor/miruvor/internal/kv"
+)
+
+// restoredTenant is a section of the backup. The zero backup.Tenant is the default tenant.
+type restoredTenant struct {
+	backup.Tenant
+	// routes locates its keys.
+	routes *placement.Map
+	leases map[kv.LeaseID]*restoredLease
+	bytes  int64
+}
+
+func (r *restorer) newTenant(t backup.Tenant) *restoredTenant {
+	return &restoredTenant{
+		Tenant: t, routes: r.to.Shards.Of(t.Shard), leases: map[kv.LeaseID]*restoredLease{},
+	}
+}
+
+// scanTenant returns the sink for the first reading of a tenant.
+func (r *restorer) scanTenant(section backup.Tenant) backup.Sink {
+	if r.from.Plain {
+		if section.Name != r.from.Tenant {
+			return backup.Sink{}
+		}
+		section.Shard = kv.DefaultTenant
+	}
+	t := r.newTenant(section)
+	r.tenants = append(r.tenants, t)
+	return backup.Sink{
+		Key: t.noteKey, Lease: t.noteLease,
+		Void: func() { r.tenants = r.tenants[:len(r.tenants)-1] },
+	}
+}
+
+// chooseTenant makes Backup.Tenant the default tenant, and the only one.
+func (r *restorer) chooseTenant(sum *backup.Summary) error {
+	switch {
+	case len(r.tenants) > 0:
+		r.main, r.tenants = r.tenants[0], nil
+		sum.Revision = r.main.Revision
+	case sum.Tenants == backup.TenantTotals{}, r.from.Tenant == auth.DefaultTenant:
+	case r.from.Tenant == "":
+		return kv.Invalid("%s has tenants: choose one with --tenant NAME, or the keys outside "+
+			"all with --tenant %s", r.from.Name, auth.DefaultTenant)
+	default:
+		return backup.NoTenant(r.from.Name, r.from.Tenant)
+	}
+	return nil
+}
+
+// emptyTenantBytes is what a tenant weighs beside its keys and values, so that small ones spread.
+const emptyTenantBytes = 1 << 20
+
+// placeTenants adds the tenants to the map, each on the nodes that have the least so far. All nodes
+// get the same result.
+func (r *restorer) placeTenants() error {
+	m, nodes, load := &r.to.Shards, slices.Sorted(slices.Values(r.to.Nodes)), map[kv.NodeID]int64{}
+	for i, t := range r.tenants {
+		if t.Revision+r.from.Bump > FirstRevisionMax {
+			return kv.Invalid("bump-revision: %d leaves the tenant %q too few revisions",
+				int64(r.from.Bump), t.Name)
+		}
+		slices.SortStableFunc(nodes, func(a, b kv.NodeID) int {
+			return cmp.Compare(load[a], load[b])
+		})
+		chosen := nodes[:len(m.Shards[0].Nodes)]
+		for _, node := range chosen {
+			load[node] += t.bytes + emptyTenantBytes
+		}
+		leader := i % len(chosen)
+		m.Tenants = append(m.Tenants, placement.Shard{
+			ID: t.Shard, Epoch: 1, Nodes: slices.Concat(chosen[leader:], chosen[:leader]),
+			Tenant: &placement.Tenant{Name: t.Name, QuotaBytes: t.QuotaBytes},
+		})
+		// The first version is the one that nodes derive from their settings.
+		m.System.Epoch, m.System.LastTenant = 2, t.Shard
+		r.holds[t.Shard] = slices.Contains(chosen, r.to.Node)
+	}
+	return m.Validate()
+}
+
+// section returns the tenant that is restored from a section, or nil.
+func (r *restorer) section(number int) *restoredTenant {
+	if r.main.Section == number {
+		return r.main
+	}
+	for _, t := range r.tenants {
+		if t.Section == number {
+			return t
+		}
+	}
+	return nil
+}
