@@ -29,6 +29,8 @@ type Options struct {
 	// Replied is called with each reply of a worker, Stopped when a process has ended.
 	Replied func(n *Node, r *worker.Reply)
 	Stopped func(n *Node)
+	// Heard, unless it is nil, is called with each of worker.Effects.TenantModes.
+	Heard func(n *Node, m worker.TenantMode)
 }
 
 // Cluster is a simulated cluster that a test drives step by step. Nothing in it is
@@ -228,6 +230,13 @@ func (d *Cluster) Deliver(s *Snapshot) {
 // AwaitSnapshot waits until a snapshot is in transit. HoldSnapshots must be set.
 func (d *Cluster) AwaitSnapshot() {
 	d.Until("a snapshot to be sent", 10*time.Second, func() bool { return len(d.Snapshots) > 0 })
+}
+
+// heard passes on what a worker reports of its tenants. d may be nil.
+func (d *Cluster) heard(n *node, modes []worker.TenantMode) {
+	for i := 0; d != nil && d.options.Heard != nil && i < len(modes); i++ {
+		d.options.Heard(d.Node(n.id), modes[i])
+	}
 }
 
 // begins adds a snapshot that a thread sends.

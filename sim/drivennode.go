@@ -193,8 +193,13 @@ type Stream struct {
 
 // Watch opens a stream with one watch.
 func (n *Node) Watch(r Receiver, req kv.WatchRequest) Stream {
+	return n.WatchIn(kv.DefaultTenant, r, req)
+}
+
+// WatchIn is Watch in a tenant.
+func (n *Node) WatchIn(tenant kv.ShardID, r Receiver, req kv.WatchRequest) Stream {
 	h := n.n.hub
-	s := Stream{h, h.open(kv.DefaultTenant, r)}
+	s := Stream{h, h.open(tenant, r)}
 	h.post(func(now wire.Instant) { h.machine.Add(now, s.id, 1, req) })
 	return s
 }

@@ -163,6 +163,7 @@ func (t *thread) carryOut(eff *worker.Effects) {
 	if eff.System != nil {
 		n.setSystem(eff.System)
 	}
+	n.c.driven.heard(n, eff.TenantModes)
 	kinds := [...]func(alive func() bool){
 		func(alive func() bool) { t.save(eff, alive) },
 		func(alive func() bool) { t.send(eff, alive) },

@@ -22,6 +22,8 @@ type cluster struct {
 	w    *world
 	name string
 	id   kv.ClusterID
+	// tenant is the one that takes part in the move.
+	tenant kv.ShardID
 	// processes has the last process of each node.
 	processes []*process
 	// source is the cluster that --follow leads to, if any.
@@ -46,6 +48,10 @@ func (w *world) found(name string, shards int, source *cluster) *cluster {
 		Bounds: replica.DefaultBounds(), Watches: watch.DefaultBounds(),
 		Replied: func(n *sim.Node, r *worker.Reply) { *c.processes[n.ID-1].replies[r.ID-1] = *r },
 		Stopped: func(n *sim.Node) { c.processes[n.ID-1].dead = true },
+		Heard:   func(n *sim.Node, m worker.TenantMode) { c.processes[n.ID-1].hear(m) },
+	}
+	if shards == 1 && w.oneIn(2) {
+		c.tenant, o.Layout.Nodes = kv.FirstTenant, append(o.Layout.Nodes, 4)
 	}
 	for _, key := range drive.Splits(shards) {
 		o.Layout.SplitAt = append(o.Layout.SplitAt, []byte(key))
@@ -57,6 +63,9 @@ func (w *world) found(name string, shards int, source *cluster) *cluster {
 	w.clusters = append(w.clusters, c)
 	w.sayf("%s is founded with %d shards", name, shards)
 	c.startAll()
+	if c.tenant.IsTenant() {
+		c.createTenant()
+	}
 	return c
 }
 
@@ -80,12 +89,18 @@ func (c *cluster) start(n *sim.Node) {
 			return "a file", nil
 		},
 	}
-	if c.source != nil {
-		cfg.Endpoints = []string{c.source.name}
+	if c.tenant.IsTenant() {
+		cfg.Go, cfg.Copies = p.runLoops, make(chan struct{}, 1)
+		p.store = follow.NewTenant(p, cfg)
+	} else {
+		if c.source != nil {
+			cfg.Endpoints = []string{c.source.name}
+		}
+		p.store = follow.New(p, cfg)
+		w.spawn(p, func() { w.failf("%v stops: %v", p, p.store.Run(w.ctx)) })
 	}
-	p.store, c.processes[n.ID-1] = follow.New(p, cfg), p
+	c.processes[n.ID-1] = p
 	n.Start()
-	w.spawn(p, func() { w.failf("%v stops: %v", p, p.store.Run(w.ctx)) })
 	w.spawn(p, p.maintain)
 }
 

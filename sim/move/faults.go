@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
@@ -42,7 +43,7 @@ var faults = []struct {
 		return c.Connect
 	}},
 	{"isolation of one replica", func(p *process, c *cluster) func() {
-		shard := kv.ShardID(c.w.rng.IntN(2))
+		shard := cmp.Or(c.tenant, kv.ShardID(c.w.rng.IntN(2)))
 		c.Drop = func(m *sim.Message) bool {
 			return m.RaftOf(shard) != nil && (m.From == p.node.ID || m.To == p.node.ID)
 		}
@@ -51,6 +52,10 @@ var faults = []struct {
 	{"stalled disk", func(p *process, _ *cluster) func() {
 		p.node.StallDisk(true)
 		return func() { p.node.StallDisk(false) }
+	}},
+	{"move of the tenant's replica", func(p *process, c *cluster) func() {
+		c.w.spawn(p, p.moveTenant)
+		return func() {}
 	}},
 	{"cut from the source", func(_ *process, c *cluster) func() {
 		c.cuts++

@@ -43,7 +43,7 @@ func TestSeeds(t *testing.T) {
 		}
 	}
 	t.Log(reached)
-	wanted := []string{"etcd", "keys saved", "switch back", "split"}
+	wanted := []string{"etcd", "tenant", "keys saved", "switch back", "split"}
 	for _, p := range slices.Concat(setbacks, promotions) {
 		wanted = append(wanted, p.name)
 	}

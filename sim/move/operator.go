@@ -26,6 +26,7 @@ var (
 	setbacks = []procedure{
 		{"compaction past the follower", (*world).compactPast},
 		{"cancel", (*world).cancel},
+		{"new credentials", (*world).setSource},
 		{"restore", (*world).restore},
 	}
 	promotions = []procedure{
@@ -39,7 +40,7 @@ var (
 func (w *world) operate() {
 	w.calm = w.oneIn(8)
 	w.primary = w.found("a", pick(w.rng, []int{1, 1, 3}), nil)
-	if len(w.primary.Shards()) == 2 && w.oneIn(3) {
+	if w.primary.hasOneShard() && !w.primary.tenant.IsTenant() && w.oneIn(3) {
 		w.reach("etcd")
 		w.primary.etcd = &etcd{cluster: w.primary}
 	}
@@ -55,10 +56,10 @@ func (w *world) operate() {
 	w.perform(pick(w.rng, promotions), follower)
 	old := follower.source
 	w.awaitFenced(old)
-	if old.etcd == nil && len(old.Shards()) == 2 && len(w.clusters) == 2 && !w.oneIn(3) {
+	if old.etcd == nil && old.hasOneShard() && len(w.clusters) == 2 && !w.oneIn(3) {
 		w.switchBack(old)
 	}
-	if w.oneIn(3) {
+	if w.oneIn(3) && !w.primary.tenant.IsTenant() {
 		w.split()
 	}
 	w.sleep(w.upTo(2 * time.Second))
@@ -269,11 +270,13 @@ func (w *world) switchBack(c *cluster) {
 		c.startAll()
 		w.sleep(w.upTo(500 * time.Millisecond))
 	}
+	w.setSource(c)
 	if c.hidden {
 		w.awaitStartOver(c)
 	}
 	w.perform(procedure{"switch back", (*world).promote}, c)
-	w.awaitCurrent(c.source, w.load.mark(c)) // which still has its own --follow
+	w.setSource(c.source)
+	w.awaitCurrent(c.source, w.load.mark(c)) // a cluster still has its own --follow
 }
 
 func (w *world) split() {
@@ -310,6 +313,7 @@ func (w *world) finish() {
 		return err
 	})
 	w.load.judge()
+	w.primary.awaitIdle()
 	w.primary.Heal()
 	w.primary.CompareReplicas()
 }

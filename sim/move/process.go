@@ -23,6 +23,9 @@ type process struct {
 	node         *sim.Node
 	store        *follow.Store
 	dead, paused bool
+	// heard is the mode of the cluster's tenant, and loops counts the runs of its store.
+	heard worker.TenantMode
+	loops int
 	// replies has a place for each request's reply, from ID 1 on.
 	replies []*worker.Reply
 }
@@ -59,6 +62,9 @@ func (p *process) do(req worker.Request) *worker.Reply {
 	r := new(worker.Reply)
 	p.replies = append(p.replies, r)
 	req.ID, req.Deadline = uint64(len(p.replies)), p.node.Now()+wire.Instant(requestTimeout)
+	if req.Map == nil {
+		req.Tenant = p.cluster.tenant
+	}
 	p.node.Submit(req)
 	if !p.w.await(recoveryMax, func() bool { return r.ID != 0 }) {
 		p.w.failf("%v does not answer %+v", p, req)
@@ -74,6 +80,9 @@ func orZero[T any](p *T) (value T) {
 }
 
 func (p *process) Mode() (wire.Mode, uint64) {
+	if p.cluster.tenant.IsTenant() {
+		return p.heard.Mode, p.heard.Epoch
+	}
 	return p.node.System().Mode, p.node.System().ModeEpoch
 }
 
@@ -83,6 +92,9 @@ func (p *process) Standing() kv.Standing {
 
 func (p *process) Follow(_ context.Context, req wire.Follow) (wire.Followed, error) {
 	r := p.do(worker.Request{Follow: &req})
+	if f := r.Followed; f != nil && p.cluster.tenant.IsTenant() {
+		p.hear(worker.TenantMode{Mode: f.Mode, Epoch: f.Epoch, Leader: p.heard.Leader})
+	}
 	return orZero(r.Followed), r.Err
 }
 

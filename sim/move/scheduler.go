@@ -111,9 +111,9 @@ func (s *scheduler) Now() time.Time { return time.Unix(0, int64(s.now)) }
 
 func (s *scheduler) Random() uint64 { return s.rng.Uint64() }
 
-func (s *scheduler) Sleep(_ context.Context, d time.Duration) bool {
+func (s *scheduler) Sleep(ctx context.Context, d time.Duration) bool {
 	s.sleep(d)
-	return true
+	return ctx.Err() == nil
 }
 
 func (s *scheduler) Parallel(tasks ...func()) {

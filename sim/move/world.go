@@ -64,7 +64,7 @@ func Run(seed uint64) Result {
 }
 
 // failf ends the run.
-func (w *world) failf(format string, args ...any) { w.primary.Failf(format, args...) }
+func (w *world) failf(format string, args ...any) { w.clusters[0].Failf(format, args...) }
 
 func (w *world) sayf(format string, args ...any) {
 	line := fmt.Sprintf("%7.3f %s", w.now.Seconds(), fmt.Sprintf(format, args...))
