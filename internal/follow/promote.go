@@ -248,6 +248,9 @@ func (d *driver) force(ctx context.Context, r *record) error {
 		return err
 	}
 	if r.Last == 0 {
+		if d.tenant != nil { // until nodes without a replica pass no more writes on: see refresh
+			d.cfg.Runtime.Sleep(ctx, pollPause)
+		}
 		next.Last = position
 		_, err = d.write(ctx, next)
 		return err

@@ -32,7 +32,10 @@ func route[T any](
 	var began time.Time // a primary reads no clock unless it holds the request
 	for {
 		var r *record
-		if r, err = s.refresh(ctx); err != nil {
+		if r, err = s.refresh(ctx); err == nil && s.tenant != nil && r.Mode == wire.ModeCopying {
+			r, err = s.read(ctx) // other nodes may serve already
+		}
+		if err != nil {
 			return result, err
 		}
 		if r.Mode == wire.ModeCopying || s.isNew(r.Epoch) {
