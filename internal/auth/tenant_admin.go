@@ -170,6 +170,8 @@ type TenantUpdate struct {
 	Share      *kv.Share
 	// Users exist already, and join the tenant.
 	Users []string
+	// Prepare gets the tenant's shard before anything else changes.
+	Prepare func(context.Context, kv.ShardID) error
 }
 
 // UpdateTenant changes a tenant. It needs the role root, and can be repeated after an error.
@@ -189,6 +191,11 @@ func (k *Keeper) UpdateTenant(ctx context.Context, name string, u TenantUpdate) 
 	}
 	if _, err := change(*tables); err != nil && !errors.Is(err, errUnchanged) {
 		return err
+	}
+	if u.Prepare != nil {
+		if err := u.Prepare(ctx, tables.named(name).Shard); err != nil {
+			return err
+		}
 	}
 	if u.QuotaBytes != nil {
 		a.number("quota_bytes", *u.QuotaBytes)

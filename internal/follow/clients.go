@@ -10,7 +10,7 @@ import (
 
 // Address says how to reach a source.
 type Address struct {
-	Endpoints []string `json:"endpoints"`
+	Endpoints []string
 	Access
 }
 
@@ -19,6 +19,7 @@ type Address struct {
 type Access struct {
 	User      string `json:"user,omitempty"`
 	Password  string `json:"password,omitempty"`
+	Tenant    string `json:"tenant,omitempty"`
 	Authority string `json:"cacert,omitempty"`
 	Cert      string `json:"cert,omitempty"`
 	Key       string `json:"key,omitempty"`

@@ -82,10 +82,10 @@ func (s *Store) wake() {
 		return
 	}
 	s.cfg.Go(func(ctx context.Context) {
-		for again := true; again && ctx.Err() == nil; {
+		for again := true; again; {
 			wakes := t.wakes.Load()
 			_ = s.Run(ctx) // only a cluster fails to begin
-			again = !t.wakes.CompareAndSwap(wakes, 0)
+			again = ctx.Err() == nil && !t.wakes.CompareAndSwap(wakes, 0)
 		}
 	})
 }
@@ -158,7 +158,7 @@ func (s *Store) setSource(ctx context.Context, to Address, prepare func(*record)
 	}
 }
 
-// trySource returns kv.ErrInvalid unless a source answers, and lets its caller read all keys.
+// trySource returns kv.ErrInvalid unless a source answers, and accepts the credentials.
 func (s *Store) trySource(ctx context.Context, to Address) (Head, error) {
 	source, err := s.cfg.Dial(to)
 	if err != nil {

@@ -92,6 +92,7 @@ func newClientServer(
 		StrictReconfig: c.StrictReconfig,
 	})
 	promoter, _ := behind.(httpapi.Promoter)
+	followers, _ := behind.(httpapi.Followers)
 	own := httpapi.New(guard, httpapi.Options{
 		Maintainer: guard, Nodes: guard, RefreshMap: behind.RefreshMap, Promoter: promoter,
 		Users: users, Meter: c.Auth.Meter, Logger: logger, Registry: registry,
@@ -99,7 +100,7 @@ func newClientServer(
 		Backups: online.New(online.Config{
 			Node: o.node, Store: guard, Users: users, Temp: snapshotDir(&c.Node), Log: logger,
 		}, registry),
-		Versions: behind,
+		Versions: behind, Followers: followers,
 	})
 	s := &clientServer{
 		mux: mux, acceptsGRPC: opened, api: api, grpc: api.NewServer(c.GRPC),

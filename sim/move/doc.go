@@ -2,6 +2,7 @@
 //
 // Each cluster is a sim.Cluster with the real core, and each of its processes runs the real
 // follow.Store as coroutines. Package history judges the clients of all clusters as those of one.
+// In some clusters a tenant takes part instead, of which one node has no replica.
 //
 //	operator ──> procedures: follow, compact, cancel, restore, promote, force, switch back, split
 //	clients ──> follow.Store ──> process ──> sim.Node
@@ -16,6 +17,7 @@
 //     source that was left refuses writes.
 //  4. Without faults, the follower's clients see no error during a promotion.
 //  5. No watch goes on across a forced promotion.
+//  6. Nothing runs for a tenant once it is promoted.
 //
 // It has no users, no gRPC, and no clocks that drift.
 package move

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/miruvor/miruvor/internal/auth"
 	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/notation"
@@ -35,24 +36,21 @@ func ParseEndpoints(typed []string, hasTLS bool) (endpoints []string, _ error) {
 	return endpoints, nil
 }
 
-// The bounds of an address, which is a part of each change of a tenant's mode.
-const (
-	endpointsMax    = 16
-	addressBytesMax = 512 << 10
-)
+// endpointsMax bounds the connections of one tenant.
+const endpointsMax = 16
 
 // OptionsOf returns the options for the source of a tenant, or kv.ErrInvalid.
 func OptionsOf(a follow.Address) (o Options, err error) {
-	o = Options{User: a.User, Password: a.Password, TLS: &tls.Config{MinVersion: tls.VersionTLS12}}
+	o = Options{User: a.User, Password: a.Password, Tenant: a.Tenant}
+	o.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	o.Endpoints, err = ParseEndpoints(a.Endpoints, a.Authority != "" || a.Cert != "")
-	size := len(strings.Join(a.Endpoints, "") + a.User + a.Password + a.Authority + a.Cert + a.Key)
 	switch {
 	case err != nil:
 		return o, kv.Invalid("follow: %v", err)
 	case len(o.Endpoints) == 0 || len(o.Endpoints) > endpointsMax:
 		return o, kv.Invalid("follow: %d endpoints; give 1 to %d", len(o.Endpoints), endpointsMax)
-	case size > addressBytesMax:
-		return o, kv.Invalid("follow: %d bytes; the limit is %d", size, addressBytesMax)
+	case a.Tenant != "" && auth.CheckTenantName(a.Tenant) != nil:
+		return o, kv.Invalid("follow: %q is not the name of a tenant", a.Tenant)
 	case (a.Cert == "") != (a.Key == ""):
 		return o, kv.Invalid("follow: a certificate and its key go together")
 	}

@@ -31,6 +31,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
+	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/follow"
@@ -45,6 +46,8 @@ type Options struct {
 	TLS       *tls.Config
 	// User and Password are used once the cluster asks for a user.
 	User, Password string
+	// Tenant is the one that root chooses in a Miruvor, if it is not empty.
+	Tenant string
 	// Temp is the directory for snapshots.
 	Temp string
 }
@@ -148,7 +151,7 @@ func call[T any](
 		failures := c.failures.Load()
 		m := c.members[failures%uint64(len(c.members))]
 		attempt := func() (T, error) {
-			ctx, cancel := context.WithTimeout(m.authorize(ctx), p.timeout)
+			ctx, cancel := context.WithTimeout(m.authorize(ctx, c.options.Tenant), p.timeout)
 			defer cancel()
 			return f(ctx, m.conn)
 		}
@@ -171,10 +174,13 @@ func call[T any](
 }
 
 // authorize adds the token to ctx, and asks a member without a leader to refuse the call.
-func (m *member) authorize(ctx context.Context) context.Context {
+func (m *member) authorize(ctx context.Context, tenant string) context.Context {
 	md := metadata.Pairs(rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 	if token := m.token.Load(); token != nil {
 		md.Set(rpctypes.TokenFieldNameGRPC, *token)
+	}
+	if tenant != "" {
+		md.Set(kvjson.TenantHeader, tenant)
 	}
 	return metadata.NewOutgoingContext(ctx, md)
 }

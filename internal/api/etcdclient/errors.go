@@ -66,6 +66,8 @@ func translate(endpoint string, err error, isWrite bool) error {
 		sentinel = kv.ErrNotReady // it is not the fault of this cluster's client
 		text += "; --follow-user or --follow-cert must name a user with the role root, or a " +
 			"tenant's own user"
+	case !isWrite && strings.Contains(text, "error reading server preface"):
+		text += "; if it has TLS, give https:// and the certificates that it needs"
 	case status.Code(err) == codes.InvalidArgument:
 		sentinel = kv.ErrInvalid
 	case status.Code(err) == codes.Unimplemented:

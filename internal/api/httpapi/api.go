@@ -59,8 +59,9 @@ type Options struct {
 	Maintainer kv.Maintainer
 	// Nodes adds and removes nodes. If nil, there are no routes for that.
 	Nodes kv.NodeAdmin
-	// Promoter is nil for a store that is no cluster.
-	Promoter Promoter
+	// Promoter and Followers are nil for a store that is no cluster.
+	Promoter  Promoter
+	Followers Followers
 	// RefreshMap updates the node list in the store's Status. It may be nil if that is
 	// always current.
 	RefreshMap func(context.Context) error
@@ -87,8 +88,10 @@ type Options struct {
 // api is the handler that New returns. It serves keys and leases itself; the other
 // resources have types of their own: watchAPI, clusterAPI, userAPI and tenantAPI.
 type api struct {
-	store kv.Store
-	log   *slog.Logger
+	promoter  Promoter
+	followers Followers
+	store     kv.Store
+	log       *slog.Logger
 	// users is nil without authentication.
 	users *auth.Keeper
 	meter *meter.Meter
@@ -120,6 +123,7 @@ func New(store kv.Store, opts Options) http.Handler {
 	opts.WatchHeartbeat = cmp.Or(opts.WatchHeartbeat, watchHeartbeatDefault)
 	opts.Limits = cmp.Or(opts.Limits, kv.DefaultLimits)
 	a := &api{
+		promoter: opts.Promoter, followers: opts.Followers,
 		store: &timedStore{store, opts.RequestTimeout},
 		log:   opts.Logger,
 

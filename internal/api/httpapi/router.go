@@ -53,7 +53,7 @@ func (a *api) routes(opts Options) []route {
 		}},
 		{leaseRoute + "{id}" + keepAliveSuffix, []method{{"POST", a.keepAlive}}},
 		{leaseRoute + "{id}", []method{{"GET", a.getLease}, {"DELETE", a.revokeLease}}},
-		{"/v1/promote", []method{{"POST", a.promote(opts.Promoter)}}},
+		{"/v1/promote", []method{{"POST", a.promoteCluster}}},
 		{"/v1/compact", []method{{"POST", a.compact}}},
 		{"/v1/revision", []method{{"GET", a.revisionAt}, {"POST", a.bumpRevision}}},
 		{"/v1/du", []method{{"GET", a.diskUsage}}},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miruvor/miruvor/internal/api/kvjson"
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/follow"
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
@@ -26,19 +27,23 @@ func (a *tenantAPI) tenantRoutes() []route {
 		{tenantRoute + "{id}", []method{
 			{"GET", a.getTenant}, {"PATCH", a.patchTenant}, {"DELETE", a.deleteTenant},
 		}},
+		{tenantRoute + "{id}" + promoteSuffix, []method{{"POST", a.promoteTenant}}},
 	}
 }
 
 // createTenant handles POST /v1/tenants.
 func (a *tenantAPI) createTenant(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.TenantRequest
-	err := readJSON(w, r, &j)
+	err := readLongJSON(w, r, &j, tenantBytesMax)
 	if err != nil {
 		return err
 	}
 	n := auth.NewTenant{
 		Name: j.Name, Users: j.Users, Adopt: j.Adopt,
 		QuotaBytes: *cmp.Or(j.QuotaBytes, new(int64)), Share: *cmp.Or(j.Share, new(kv.Share)),
+	}
+	if n.Prepare, err = a.sourceSetter(j.Follow, (*follow.Store).Begin); err != nil {
+		return err
 	}
 	created := kvjson.CreatedTenant{Name: j.Name, User: j.Name}
 	switch {
@@ -103,10 +108,13 @@ func (a *tenantAPI) getTenant(w http.ResponseWriter, r *http.Request) error {
 func (a *tenantAPI) patchTenant(w http.ResponseWriter, r *http.Request) error {
 	var j kvjson.TenantChange
 	name, err := nameOf(r, tenantRoute)
-	if err = cmp.Or(err, readJSON(w, r, &j)); err != nil {
+	if err = cmp.Or(err, readLongJSON(w, r, &j, tenantBytesMax)); err != nil {
 		return err
 	}
 	update := auth.TenantUpdate{QuotaBytes: j.QuotaBytes, Share: j.Share, Users: j.Users}
+	if update.Prepare, err = a.sourceSetter(j.Follow, (*follow.Store).SetSource); err != nil {
+		return err
+	}
 	if err := a.users.UpdateTenant(r.Context(), name, update); err != nil {
 		return userProblem(err)
 	}
@@ -162,6 +170,7 @@ func (a *tenantAPI) describeTenants(ctx context.Context, own string) ([]kvjson.T
 		}
 		list = append(list, j)
 	}
+	a.addFollowing(ctx, list)
 	byName := func(a, b kvjson.Tenant) int { return strings.Compare(a.Name, b.Name) }
 	slices.SortStableFunc(list, byName)
 	return list, nil

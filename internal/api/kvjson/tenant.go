@@ -8,6 +8,19 @@ type TenantChange struct {
 	Users      []string  `json:"users,omitempty"`
 	QuotaBytes *int64    `json:"quota_bytes,omitempty"`
 	Share      *kv.Share `json:"share,omitempty"`
+	Follow     *Source   `json:"follow,omitempty"`
+}
+
+// Source is what a tenant follows. Certificates and the key are in PEM.
+type Source struct {
+	Endpoints []string `json:"endpoints"`
+	User      string   `json:"user,omitempty"`
+	Password  string   `json:"password,omitempty"`
+	// Tenant is the one that root chooses at the source.
+	Tenant    string `json:"tenant,omitempty"`
+	Authority string `json:"cacert,omitempty"`
+	Cert      string `json:"cert,omitempty"`
+	Key       string `json:"key,omitempty"`
 }
 
 // TenantRequest creates a tenant. Without Users it adds a user of the same name.
@@ -30,7 +43,7 @@ type CreatedTenant struct {
 	Password string `json:"password,omitempty"`
 }
 
-// The states of a Tenant. docs/reference/tenants.md explains them.
+// The states of a Tenant, beside those of kv.FollowState. docs/reference/tenants.md explains them.
 const (
 	TenantServing     = "serving"
 	TenantUnavailable = "unavailable"
@@ -57,6 +70,8 @@ type Tenant struct {
 	// Leader and Nodes are names.
 	Leader string   `json:"leader,omitempty"`
 	Nodes  []string `json:"nodes"`
+	// Follow is nil unless it follows, did so, or is fenced.
+	Follow *kv.FollowStatus `json:"follow,omitempty"`
 }
 
 // Tenants is a list of tenants: {"tenants":[…]}.

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,10 +60,10 @@ Run it again to see the outcome. (To promote a learner, see miruvor node promote
 	return cmd
 }
 
-func (c *promoteCommand) run(cmd *cobra.Command, _ []string) error {
+func (c *promoteCommand) run(cmd *cobra.Command, args []string) error {
 	c.request.ObserveSeconds = c.observe.Seconds()
 	return c.do(cmd, func(ctx context.Context, client *httpclient.Client) error {
-		result, err := client.Promote(ctx, c.request)
+		result, err := c.ask(ctx, client, args)
 		switch {
 		case errors.Is(err, kv.ErrUncertain) && !c.request.DryRun:
 			return fmt.Errorf("%w; run the command again to finish it, or to see the outcome", err)
@@ -71,12 +72,22 @@ func (c *promoteCommand) run(cmd *cobra.Command, _ []string) error {
 		case c.output.Value == term.OutputJSON:
 			return term.PrintJSON(cmd.OutOrStdout(), result)
 		}
-		c.print(cmd.OutOrStdout(), &result)
+		c.print(cmd.OutOrStdout(), cmp.Or(strings.Join(args, ""), "the cluster"), &result)
 		return nil
 	})
 }
 
-func (c *promoteCommand) print(out io.Writer, r *follow.Result) {
+// ask promotes the tenant that args name, or else the cluster.
+func (c *promoteCommand) ask(
+	ctx context.Context, client *httpclient.Client, args []string,
+) (follow.Result, error) {
+	if len(args) > 0 {
+		return client.PromoteTenant(ctx, args[0], c.request)
+	}
+	return client.Promote(ctx, c.request)
+}
+
+func (c *promoteCommand) print(out io.Writer, follower string, r *follow.Result) {
 	say := func(format string, args ...any) {
 		fmt.Fprintln(out, term.Wrapped(fmt.Sprintf(format, args...), term.LineMax, ""))
 	}
@@ -98,7 +109,7 @@ func (c *promoteCommand) print(out io.Writer, r *follow.Result) {
 	}
 	switch source := strings.Join(r.Source, ", "); {
 	case r.State != kv.Primary:
-		say("not promoted: the cluster is %s, at revision %d", r.State, int64(r.Revision))
+		say("not promoted: %s is %s, at revision %d", follower, r.State, int64(r.Revision))
 	case r.Loss != nil:
 		say("promoted: the revision is raised to %d and compacted, so every watcher lists again",
 			int64(r.Loss.RaisedTo))
@@ -107,9 +118,9 @@ func (c *promoteCommand) print(out io.Writer, r *follow.Result) {
 	default:
 		say("promoted after revision %d; writes were held for %d ms", int64(r.Revision),
 			r.PauseMillis)
-		say("Now stop the old source (%s). It is fenced by an alarm CORRUPT, but an etcd still "+
-			"serves old reads and renews leases. Do not disarm that alarm. A Miruvor can instead "+
-			"become the standby: start it with --follow.", source)
+		say("Now stop the old source (%s), or delete it if it is a tenant. It is fenced by an "+
+			"alarm CORRUPT, but an etcd still serves old reads and renews leases. Do not disarm "+
+			"that alarm. A Miruvor can instead become the standby, with --follow.", source)
 	}
 }
 

@@ -23,7 +23,7 @@ certificate of a client decides its tenant, so authentication must be enabled.`,
   miruvor scan --tenant shop --user root`,
 	},
 		newTenantCreate(), newTenantList(), newTenantShow(), newTenantSet(), newTenantDelete(),
-		newTenantRestore(), newTenantRewind(),
+		newTenantRestore(), newTenantRewind(), newTenantPromote(),
 	)
 }
 
@@ -68,10 +68,11 @@ type tenantFlags struct {
 	users      []string
 	quotaBytes int64
 	share      *shareFlags
+	follow     *followFlags
 }
 
 func addTenantFlags(cmd *cobra.Command) *tenantFlags {
-	f := &tenantFlags{share: addShareFlags(cmd)}
+	f := &tenantFlags{share: addShareFlags(cmd), follow: addFollowFlags(cmd)}
 	cmd.Flags().StringArrayVar(&f.users, "for", nil,
 		"give the tenant to this existing `user`; may be repeated")
 	term.AddSize(cmd.Flags(), &f.quotaBytes, "quota", 0,
@@ -100,7 +101,8 @@ func newTenantCreate() *cobra.Command {
 existing user gets the tenant instead, and no longer reaches its earlier keys.`,
 		Example: `  miruvor tenant create shop --quota 4GiB
   miruvor tenant create kube1 --no-password    # for a certificate with CN=kube1
-  miruvor tenant create blog --for ann`,
+  miruvor tenant create blog --for ann
+  miruvor tenant create old --follow 10.1.0.1:2379    # move an etcd in`,
 	}, 1)
 	flags := addTenantFlags(cmd)
 	cmd.Flags().BoolVar(&req.NoPassword, "no-password", false,
@@ -109,6 +111,10 @@ existing user gets the tenant instead, and no longer reaches its earlier keys.`,
 	cmd.MarkFlagsMutuallyExclusive("for", "no-password")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req.Name, req.TenantChange = args[0], flags.change(cmd, kv.Share{})
+		var err error
+		if req.Follow, err = flags.follow.source(); err != nil {
+			return err
+		}
 		create := func(ctx context.Context, to *httpclient.Client) (kvjson.CreatedTenant, error) {
 			return to.CreateTenant(ctx, req)
 		}
@@ -155,7 +161,12 @@ func newTenantSet() *cobra.Command {
 	}, 1)
 	flags := addTenantFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(flags.users) == 0 && !cmd.Flags().Changed("quota") && !flags.share.given() {
+		source, err := flags.follow.source()
+		if err != nil {
+			return err
+		}
+		if source == nil && len(flags.users) == 0 &&
+			!cmd.Flags().Changed("quota") && !flags.share.given() {
 			return term.Usagef("nothing to set: give --quota, --for, --weight or a limit")
 		}
 		set := func(ctx context.Context, client *httpclient.Client) (kvjson.Tenant, error) {
@@ -163,7 +174,9 @@ func newTenantSet() *cobra.Command {
 			if err != nil {
 				return t, err
 			}
-			return client.SetTenant(ctx, args[0], flags.change(cmd, t.Share))
+			change := flags.change(cmd, t.Share)
+			change.Follow = source
+			return client.SetTenant(ctx, args[0], change)
 		}
 		return showTenant(c, cmd, set, printTenant)
 	}

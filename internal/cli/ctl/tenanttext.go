@@ -49,10 +49,14 @@ func printTenant(out io.Writer, t kvjson.Tenant) error {
 	if prefix := append([]byte(t.Prefix), t.PrefixBase64...); len(prefix) > 0 {
 		fields = append(fields, term.Field{"prefix", term.Printable(prefix)})
 	}
-	return term.PrintFields(out, fields)
+	return term.PrintFields(out, append(fields, followFields(t.Follow)...))
 }
 
 // tenantState returns the state of a tenant, and its alarms.
 func tenantState(t *kvjson.Tenant) string {
-	return strings.Join(append([]string{t.State}, t.Alarms...), ",")
+	words := append([]string{t.State}, t.Alarms...)
+	if t.Follow != nil && t.Follow.Problem != "" {
+		words = append(words, "PROBLEM")
+	}
+	return strings.Join(words, ",")
 }

@@ -47,9 +47,19 @@ func (t *View) FollowText() string {
 	if f == nil || len(f.Source) == 0 {
 		return ""
 	}
+	if f.StartedOver != "" {
+		return SourceText(f) + "\nstarted over: " + f.StartedOver + "\n"
+	}
+	return SourceText(f) + "\n"
+}
+
+// SourceText returns a source with its progress or lag, or "" if there is none.
+func SourceText(f *kv.FollowStatus) string {
 	source := strings.Join(f.Source, ",")
 	text := fmt.Sprintf("%s %s", f.State, source)
 	switch {
+	case source == "":
+		return ""
 	case f.State == kv.Primary:
 		text = fmt.Sprintf("promoted after revision %d of %s", int64(f.Revision), source)
 	case f.TotalBytes > 0:
@@ -60,8 +70,5 @@ func (t *View) FollowText() string {
 		text += fmt.Sprintf(": lag %v, %d revisions", lag, int64(max(f.SourceRevision-f.Revision,
 			0)))
 	}
-	if f.StartedOver != "" {
-		text += "\nstarted over: " + f.StartedOver
-	}
-	return text + "\n"
+	return text
 }

@@ -1,0 +1,46 @@
+package httpapi_test
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/miruvor/miruvor/internal/api/httpapi"
+	"github.com/miruvor/miruvor/internal/api/httpclient"
+	"github.com/miruvor/miruvor/internal/follow"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/kv/kvfake"
+)
+
+// slowPromoter compares keys for longer than any timeout of the server.
+type slowPromoter struct{}
+
+func (slowPromoter) Promote(ctx context.Context, _ follow.Request) (follow.Result, error) {
+	follow.RealTime{}.Sleep(ctx, 2*time.Hour)
+	return follow.Result{State: kv.Primary}, ctx.Err()
+}
+
+func TestLongPromotion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := httpapi.New(kvfake.New(), httpapi.Options{Promoter: slowPromoter{}})
+		server, port := httpapi.NewServer(api, slog.New(slog.DiscardHandler)), bufconn.Listen(1)
+		go func() { _ = server.Serve(port) }()
+		defer func() { _ = server.Close() }()
+		dial := func(context.Context, string, string) (net.Conn, error) { return port.Dial() }
+		client, err := httpclient.New(httpclient.Options{
+			Endpoints: []string{"localhost:2379"}, Transport: &http.Transport{DialContext: dial},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := client.Promote(t.Context(), follow.Request{}); got.State != kv.Primary {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
+}
