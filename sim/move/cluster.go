@@ -90,7 +90,8 @@ func (c *cluster) start(n *sim.Node) {
 		},
 	}
 	if c.tenant.IsTenant() {
-		cfg.Go, cfg.Copies = p.runLoops, make(chan struct{}, 1)
+		p.copies = make(chan struct{}, 1)
+		cfg.Go, cfg.Copies = p.runLoops, p.copies
 		p.store = follow.NewTenant(p, cfg)
 	} else {
 		if c.source != nil {

@@ -57,6 +57,14 @@ var faults = []struct {
 		c.w.spawn(p, p.moveTenant)
 		return func() {}
 	}},
+	{"copy of another tenant", func(p *process, _ *cluster) func() {
+		select {
+		case p.copies <- struct{}{}:
+			return func() { <-p.copies }
+		default:
+			return func() {}
+		}
+	}},
 	{"cut from the source", func(_ *process, c *cluster) func() {
 		c.cuts++
 		return func() { c.cuts-- }

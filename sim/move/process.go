@@ -26,6 +26,8 @@ type process struct {
 	// heard is the mode of the cluster's tenant, and loops counts the runs of its store.
 	heard worker.TenantMode
 	loops int
+	// copies is follow.Config.Copies.
+	copies chan struct{}
 	// replies has a place for each request's reply, from ID 1 on.
 	replies []*worker.Reply
 }
