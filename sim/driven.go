@@ -200,11 +200,17 @@ func (d *Cluster) Healthy() bool { return len(d.Messages) == 0 && d.c.settled() 
 // CompareReplicas waits until all replicas are up to date and swept, and fails unless
 // each shard is then byte for byte the same on all its nodes, and consistent.
 func (d *Cluster) CompareReplicas() {
+	for _, s := range d.c.shards.Tenants {
+		if d.c.tenant(s.ID) == nil {
+			d.c.newTenant(&Load{}, History{Tenant: s.ID})
+		}
+	}
 	d.Until("equal replicas", time.Minute, func() bool {
 		return d.Healthy() && d.c.finalChecks.swept()
 	})
 	for _, s := range d.c.allShards() {
-		if err := cmp.Or(d.c.finalChecks.sameReplicas(s), d.c.root.collect(s)); err != nil {
+		t := d.c.tenant(s.ID.Tenant())
+		if err := cmp.Or(d.c.finalChecks.sameReplicas(s), t.collect(s), t.checkSize()); err != nil {
 			d.c.failf("%w", err)
 		}
 	}
