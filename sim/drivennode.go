@@ -91,6 +91,9 @@ func (n *Node) TakeFoundersForOld() { n.Worker().Replicas().SetFounders(n.n.c.cf
 // Knows reports whether the node knows which directory another one has. Both must run.
 func (n *Node) Knows(other *Node) bool { return n.n.knows(other.n) }
 
+// Incarnation returns that of the node's replicas. The node must serve.
+func (n *Node) Incarnation() kv.Incarnation { return n.n.member.Identity().ReplicaIncarnation() }
+
 // Pause stops the process, but not its clock. Messages to it wait.
 func (n *Node) Pause() { n.n.suspended = true }
 

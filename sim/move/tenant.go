@@ -22,8 +22,10 @@ func (c *cluster) createTenant() {
 		Tenant: &placement.Tenant{Name: c.name, QuotaBytes: kv.TenantQuotaDefault},
 	}
 	for i, node := range s.Nodes {
-		s.Tenant.Founders = append(s.Tenant.Founders,
-			placement.Replica{ID: kv.ReplicaID(i + 1), Node: node})
+		c.w.await(forever, c.Node(node).Serves)
+		s.Tenant.Founders = append(s.Tenant.Founders, placement.Replica{
+			ID: kv.ReplicaID(i + 1), Node: node, Incarnation: c.Node(node).Incarnation(),
+		})
 	}
 	lacksIt := func(p *process) bool { return !p.node.Serves() || len(p.node.Map().Tenants) == 0 }
 	c.eventually("the tenant", func(p *process) error {
