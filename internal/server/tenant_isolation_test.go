@@ -176,6 +176,9 @@ func (l *landlord) callAllRoutes(token string) {
 			if pattern == "/v1/shards/{shard}" {
 				body = []byte(`{"from":"host","to":"host"}`)
 			}
+			if strings.HasSuffix(pattern, "/rewind") {
+				path += "?revision=1"
+			}
 			code := l.callRoute(method, path, token, body)
 			refused := code == http.StatusForbidden || code == http.StatusUnauthorized
 			if !refused && !tenantRoutes.MatchString(method+" "+pattern) {
