@@ -14,7 +14,7 @@ type leaderMoves struct {
 	// followed has the shards that are to be led by the node that their clients ask.
 	followed map[kv.ShardID]kv.NodeID
 	// given has the nodes that get no further leader by this plan: they may avoid leading, or the
-	// cost of those that they got has reached incomingMax.
+	// cost of those that they got has reached the limit.
 	given map[kv.NodeID]bool
 	cost  map[kv.NodeID]int64
 }
@@ -69,7 +69,7 @@ func (l *leaderMoves) change(s *Shard, to kv.NodeID) {
 	s.Nodes[0], s.Nodes[at] = to, first
 	l.led.move(s.ID, first, to)
 	l.cost[to] += incomingCost(s, 0, l.led.hasLoad(s.ID))
-	l.given[to] = l.cost[to] >= incomingMax
+	l.given[to] = l.cost[to] >= l.limit
 	l.moves = append(l.moves, Move{Shard: s.ID, ClientNode: l.followed[s.ID]})
 }
 

@@ -142,18 +142,6 @@ func (r *Reports) canReplace(m *Map, node kv.NodeID) bool {
 	return none || can
 }
 
-// incomingMax is how many small tenants a node gets at a time, as replicas or as leaders. Any other
-// shard comes alone: more would only take the disk and the network from the clients.
-const incomingMax = 32
-
-// incomingCost returns how much of incomingMax the move of a shard takes, with so many bytes.
-func incomingCost(s *Shard, bytes int64, hasLoad bool) int64 {
-	if s.Tenant == nil || hasLoad {
-		return incomingMax
-	}
-	return 1 + bytes/(copyBytes/incomingMax)
-}
-
 // Next returns the map with the next few moves, none if no change is needed. Call Look
 // first, with the same arguments. The moves of earlier maps may still be in progress.
 //
@@ -195,8 +183,9 @@ type plan struct {
 	transit transit
 	// targets are the nodes that can take a replica, the emptiest first.
 	targets []kv.NodeID
-	// incoming has the incomingCost of the replicas that each node is getting.
+	// incoming has the incomingCost of the replicas that each node is getting, up to limit.
 	incoming map[kv.NodeID]int64
+	limit    int64
 	moves    []Move
 	moved    map[kv.ShardID]bool
 }
@@ -205,7 +194,7 @@ type plan struct {
 func (p *plan) count() {
 	p.shares = copyShares(&p.Map, p.reports, p.planner.loads.writes)
 	p.moved, p.transit = map[kv.ShardID]bool{}, newTransit(&p.Map, p.reports)
-	p.incoming = map[kv.NodeID]int64{}
+	p.incoming, p.limit = map[kv.NodeID]int64{}, p.reports.incomingLimit()
 	p.all(func(s *Shard) {
 		st := p.reports.leaders[s.ID]
 		for _, id := range s.Nodes {
@@ -217,7 +206,7 @@ func (p *plan) count() {
 	for _, n := range p.Nodes {
 		st := p.reports.answered[n.ID]
 		if n.State == NodeMember && st != nil && !st.Storage.Slow &&
-			p.incoming[n.ID] < incomingMax {
+			p.incoming[n.ID] < p.limit {
 			p.targets = append(p.targets, n.ID)
 		}
 	}
@@ -388,7 +377,7 @@ func (p *plan) move(s *Shard, from kv.NodeID, fits func(to kv.NodeID) bool) {
 		p.shares.move(s.ID, from, to)
 	}
 	p.incoming[to] += incomingCost(s, size, p.shares.hasLoad(s.ID))
-	if p.incoming[to] < incomingMax {
+	if p.incoming[to] < p.limit {
 		at, _ := slices.BinarySearchFunc(p.targets, to, p.emptierFirst)
 		p.targets = slices.Insert(p.targets, at, to)
 	}

@@ -41,6 +41,19 @@ func TestThousandTenantsSpreadInFewSteps(t *testing.T) {
 	}
 }
 
+func TestSlowNodesGetOneTenantAtATime(t *testing.T) {
+	w := newWorld(t, 3, 1)
+	w.addTenants(100)
+	w.join("")
+	answers := w.reports()
+	for _, s := range answers[0].Status.Shards[:50] {
+		s.Replicas[1].Silent = true
+	}
+	if _, moves := w.planner.Next(w.now, &w.m, NewReports(answers)); len(moves) != 1 {
+		t.Errorf("moves %v", moves)
+	}
+}
+
 func TestTenantsSpreadBySize(t *testing.T) {
 	w := newWorld(t, 3, 1)
 	w.addTenants(4)
