@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/miruvor/miruvor/internal/auth"
+	"github.com/miruvor/miruvor/internal/auth/fakehost"
 	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/kv/kvfake"
-	"github.com/miruvor/miruvor/internal/testing/fakehost"
 )
 
 // dyingHost is a node that dies after so many writes of the record, before it gets the answer.
