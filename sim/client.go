@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -18,8 +17,6 @@ type client struct {
 	node kv.NodeID
 	// restless clients change their node all the time.
 	restless bool
-	// contends tells that it asks the first node that serves.
-	contends bool
 	// task chooses the client's operations.
 	task task
 	// known has the last version that the client saw of each key, for compares.
@@ -31,12 +28,10 @@ type client struct {
 }
 
 func newClient(c *tenant, id int) *client {
-	cl := &client{
+	return &client{
 		c: c, id: id, node: c.order[id%len(c.order)], restless: id%3 == 2,
 		task: c.load.taskOf(id), known: map[string]kv.KeyValue{},
 	}
-	cl.contends = cl.task == contending{}
-	return cl
 }
 
 // begin starts the next operation after a pause, until the cluster is healed.
@@ -75,10 +70,6 @@ func (cl *client) next() {
 	c := cl.c
 	if cl.restless || c.chance(0.02) {
 		cl.node = c.order[c.rng.IntN(len(c.order))]
-	}
-	serves := func(id kv.NodeID) bool { return c.nodes[id].serves() }
-	if i := slices.IndexFunc(c.order, serves); cl.contends && i >= 0 {
-		cl.node = c.order[i]
 	}
 	n := c.nodes[cl.node]
 	if !n.serves() {

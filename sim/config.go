@@ -117,7 +117,7 @@ type Load struct {
 
 // Crossers are clients that keep writing over the first and the last shard.
 type Crossers struct {
-	// Contenders do so on one node, so that they form batches.
+	// Contenders form batches. They also write over other shards.
 	Contenders int
 	// Overtakers also write and compare a key beside the locked ones.
 	Overtakers int

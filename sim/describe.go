@@ -63,6 +63,8 @@ func describeRequest(r *wire.Request) string {
 		return fmt.Sprintf("%d revisions", r.Oracle.Count)
 	case r.Txn != nil:
 		return describeTxn(r.Txn)
+	case r.Sequence != nil:
+		return "sequence " + describeTxn(&r.Sequence.Txn)
 	case r.Range != nil:
 		return fmt.Sprintf("%s at %v", describeRange(&r.Range.RangeRequest), r.Range.At)
 	case r.Map != nil && r.Map.Announce:

@@ -214,11 +214,27 @@ var mutations = []mutation{
 	},
 	{
 		"batch-runs-the-expired", "internal/core/worker/batches.go",
-		"{ return !b.members[i].call.done }", "{ return true }",
+		"{ return !b.members[i].done }", "{ return true }",
 	},
 	{
-		"batch-expires-for-certain", "internal/core/worker/batches.go",
-		"try != nil && try.Writes() &&", "try != nil && !try.Writes() &&",
+		"batch-expires-for-certain", "internal/core/worker/calls.go",
+		"try != nil && try.Writes() {", "try != nil && !try.Writes() {",
+	},
+	{
+		"batch-uses-skipped-keys", "internal/core/txn/batch.go",
+		"case len(t.skipped) > 0 &&", "case len(t.skipped) < 0 &&",
+	},
+	{
+		"batch-regroups-while-committing", "internal/core/worker/batches.go",
+		"case b.committing:", "case b.committing && b.try == nil:",
+	},
+	{
+		"batch-passes-decided-locks", "internal/core/replica/txn_wait.go",
+		"func(*txnLocks) bool { return true }", "stays",
+	},
+	{
+		"forwarded-twice", "internal/core/worker/shard_calls.go",
+		" || req.Sequence != nil ||", " ||",
 	},
 	{
 		"batch-takes-one-revision", "internal/core/worker/coordinator.go",
@@ -286,7 +302,7 @@ var mutations = []mutation{
 	},
 	{
 		"lock-within-long-txn", "internal/core/replica/txn_wait.go",
-		"p.queue.holdsAgainst(want) || ", "",
+		"p.queue.holdsAgainst(w.set) || ", "",
 	},
 	{
 		"long-txn-keeps-its-revision", "internal/core/mvcc/evaluate.go",

@@ -88,7 +88,7 @@ func (n *network) send(from *node, by sender, to kv.NodeID, m wire.Message) {
 	if late := c.lag(&m); late > 0 {
 		c.probe.struck(FaultLag)
 		n.carry(l, data, late)
-		if c.chance(0.5) {
+		if isWrite(&m) || c.chance(0.5) {
 			return
 		}
 	}
@@ -226,6 +226,6 @@ func telling(m *wire.Message) bool {
 func isWrite(m *wire.Message) bool {
 	q := m.Request
 	return q != nil && (q.Txn != nil && !mvcc.ReadOnly(q.Txn) || q.Lease.Once() ||
-		q.Alarm.Once() ||
+		q.Alarm.Once() || q.Sequence != nil ||
 		q.Compact != nil && q.Shard.IsSystem())
 }

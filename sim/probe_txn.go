@@ -43,6 +43,9 @@ func (p *probe) asked(from *node, to kv.NodeID, r *wire.Request) {
 		p.numbers[q] = to
 	case r.CheckTxn != nil:
 		p.settling[q] = r.CheckTxn.Txn
+		if r.Shard == kv.SystemShard {
+			p.reached(SystemShardAsked)
+		}
 	case r.Decide != nil:
 		p.deciding[q] = r.Decide.Txn
 		p.txn(r.Decide.Txn).batch = mvcc.IsBatch(r.Decide.Effect)
@@ -94,6 +97,9 @@ func (p *probe) hasLearner(n *node, shard kv.ShardID) bool {
 // answered looks at a response that is sent.
 func (p *probe) answered(from *node, to kv.NodeID, r *wire.Response) {
 	q := question64{to, r.ID}
+	if r.Prepared != nil && len(r.Prepared.Skipped) > 0 {
+		p.reached(LocksSkipped)
+	}
 	if r.Outcome == nil {
 		return
 	}

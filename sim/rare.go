@@ -58,6 +58,8 @@ const (
 	RestartedWithPuts
 	IdleDuringElection
 	BatchUntold
+	SystemShardAsked
+	LocksSkipped
 	ReturnToRemoved
 	ReturnToNewDisk
 	CommitAskedLate
@@ -258,6 +260,14 @@ var rareTexts = [rares]struct{ name, what string }{
 	IdleDuringElection: {
 		"idle-during-election",
 		"a leader begins while another replica takes the shard for idle",
+	},
+	SystemShardAsked: {
+		"system-shard-asked",
+		"a shard asks the system shard for the outcome of a batch whose sequencer is silent",
+	},
+	LocksSkipped: {
+		"locks-skipped",
+		"a batch goes on without keys that have been locked for long",
 	},
 	BatchUntold: {
 		"batch-untold",

@@ -60,6 +60,8 @@ var leans = [rares]func(cfg *Config, rng *rand.Rand){
 	OrphanedByTwo:         orphans,
 	DecisionUntold:        orphans,
 	BatchUntold:           orphanedBatches,
+	SystemShardAsked:      lostSequencers,
+	LocksSkipped:          lostSequencers,
 	UntoldForLong:         unresolvedOutcomes,
 	CommitAskedLate:       frozenCoordinators,
 	SettledAborted:        orphans,
@@ -208,6 +210,14 @@ func orphanedBatches(cfg *Config, rng *rand.Rand) {
 	cfg.Faults, cfg.Load.Rest = Faults{Down: 50 * time.Millisecond}, 0
 	cfg.Load.addContenders(8)
 	cfg.Faults.AtStep, cfg.Faults.At = often(rng), StepFault{stepResolve, false, crashNow}
+}
+
+// lostSequencers has faults amid batches whose transactions have no shard in common.
+func lostSequencers(cfg *Config, rng *rand.Rand) {
+	cfg.Shape.Shards, cfg.Load.Rest = max(4, cfg.Shape.Shards), 0
+	cfg.Load.Keys, cfg.Load.Think = max(cfg.Load.Keys, 4*cfg.Shape.Shards), 20*time.Millisecond
+	cfg.Load.addContenders(10)
+	cfg.Faults.AtStep = 2 * often(rng)
 }
 
 // clearers adds clients that fill and delete whole shards.

@@ -20,12 +20,15 @@ const (
 	stepOutcome
 	stepResolve
 	stepCheckTxn
+	stepSequence
 	steps
 )
 
 // stepOf returns the step of a message, noStep for all others.
 func stepOf(m *wire.Message) txnStep {
 	switch q, a := m.Request, m.Response; {
+	case q != nil && q.Sequence != nil:
+		return stepSequence
 	case q != nil && q.Prepare != nil:
 		return stepPrepare
 	case q != nil && q.Decide != nil:

@@ -73,18 +73,27 @@ func (clearing) draw(cl *client) *Op {
 	return single(kv.Op{Delete: &kv.DeleteRequest{Range: span}})
 }
 
-// contending puts one key of the first shard, in transactions that reach the last shard and can
-// be in a batch.
+// contending puts the first key of a shard, in transactions that reach another shard and can be in
+// a batch. Half of them are short, and over any two shards.
 type contending struct{}
 
 func (contending) draw(cl *client) *Op {
 	shards := cl.c.keys.perShard
 	last := len(shards) - 1
+	if last > 0 && cl.c.chance(0.5) {
+		pair := cl.c.rng.Perm(last + 1)
+		a, b := shards[pair[0]][0], cl.key(scope{pair[1]})
+		if !bytes.Equal(a, b) {
+			return &Op{Txn: &kv.TxnRequest{Success: []kv.Op{
+				get(a), put(a, "%d", cl.c.rng.Uint32()), put(b, "%d", cl.c.rng.Uint32()),
+			}}}
+		}
+	}
 	for {
 		req := cl.txn(scope{0, last}, 0)
 		req.Success = append(req.Success, kv.Op{Put: &kv.PutRequest{Key: shards[0][0]}})
 		req.Failure = append(req.Failure, get(cl.key(scope{last})))
-		if txn.CanBatch(req) && kv.DefaultLimits.CheckTxn(req) == nil {
+		if txn.CostOf(req).Class != txn.Unbatched && kv.DefaultLimits.CheckTxn(req) == nil {
 			return &Op{Txn: req}
 		}
 	}

@@ -93,8 +93,7 @@ var (
 	workerCrossedAgain = declare("cross_shard_txn_restarts_total",
 		"Restarts of transactions over several shards, after conflicts with others.", "worker")
 	workerBatched = declare("cross_shard_txns_batched_total",
-		"Transactions over several shards that took their locks together with others, "+
-			"because they wanted the same keys.", "worker")
+		"Transactions over several shards that this node ran in a batch with others.", "worker")
 )
 
 var (

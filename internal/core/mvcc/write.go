@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/kv"
@@ -190,23 +191,6 @@ func (p *Part) Check(rev kv.Revision) error {
 	return nil
 }
 
-// Split divides a transaction's writes into parts by shard; of returns the shard of a
-// key. The parts share bytes with writes.
-func Split(writes []Write, of func(key []byte) kv.ShardID) map[kv.ShardID]*Part {
-	parts := map[kv.ShardID]*Part{}
-	for i := range writes {
-		shard := of(writes[i].Key)
-		part := parts[shard]
-		if part == nil {
-			part = &Part{}
-			parts[shard] = part
-		}
-		part.Writes = append(part.Writes, writes[i])
-		part.Subs = append(part.Subs, uint32(i))
-	}
-	return parts
-}
-
 // AppendPart appends the encoding of a part with Subs: the writes (AppendWrites), then
 // the difference of each sub to the previous one.
 func AppendPart(buf []byte, p *Part) []byte {
@@ -263,7 +247,11 @@ func AppendBatch(buf []byte, parts []BatchPart) []byte {
 	case len(parts) == 1 && parts[0].Offset == 0:
 		return AppendPart(buf, &parts[0].Part)
 	}
-	buf = append(buf, 0, 0)
+	size := 0
+	for i := range parts {
+		size += EffectBytes(parts[i].Writes)
+	}
+	buf = append(slices.Grow(buf, size), 0, 0)
 	var encoded []byte
 	for i := range parts {
 		encoded = AppendPart(encoded[:0], &parts[i].Part)

@@ -29,7 +29,7 @@ func (r *Replica) Submit(now wire.Instant, from Origin, req *wire.Request, out *
 		r.recovery.submit(now, from, req.CheckTxn, out)
 	case req.Merge != nil:
 		r.mergeTarget.submit(now, from, req.Merge, out)
-	case r.isFull(req) && !r.prepares.isKnown(req.Prepare):
+	case r.isFull(req) && !r.prepares.isAdmitted(req.Prepare):
 		r.fail(from, kv.ErrTooManyRequests, out)
 	case req.Close != nil:
 		r.closing.submit(now, from, req.Close, out)

@@ -46,7 +46,8 @@ func (t *traffic) note(now wire.Instant, from kv.NodeID, leader bool, req *wire.
 	default:
 		return
 	}
-	if leader && (req.Range == nil || !req.Range.Serializable) {
+	isBatch := req.Prepare != nil && req.Prepare.Batch > 0 // its clients are on any nodes
+	if leader && !isBatch && (req.Range == nil || !req.Range.Serializable) {
 		t.noteSender(from, write)
 	}
 	if t.since == 0 {

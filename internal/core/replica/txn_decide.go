@@ -76,7 +76,16 @@ func (d *decisions) unsettled() []*outcome {
 
 // isOld reports whether the oldest outcome was kept for long enough.
 func (d *decisions) isOld(now wire.Instant) bool {
-	return len(d.order) > 0 && now > d.order[0].since+wire.Instant(d.cfg.Timing.KeepOutcomes)
+	return len(d.order) > 0 && now > d.order[0].since+d.keepFor()
+}
+
+// keepFor returns how long a confirmed outcome is kept for its coordinator. Those of the system
+// shard are large, and their coordinator is its own leader.
+func (d *decisions) keepFor() wire.Instant {
+	if d.cfg.Shard == kv.SystemShard {
+		return 2 * abortAfter
+	}
+	return wire.Instant(d.cfg.Timing.KeepOutcomes)
 }
 
 // submit commits a transaction in its primary shard, if it is still prepared. To answer
@@ -147,7 +156,8 @@ func (d *decisions) submitResolve(now wire.Instant, from Origin, s *wire.Resolve
 	h := d.locks.txns[s.Txn]
 	d.prepares.dropWaiter(s.Txn)
 	switch {
-	case !d.canServe():
+	// The sequencer takes a confirmed abort to mean that the shard gives locks again.
+	case !d.canServe(), h == nil && !s.Commit && d.role.pause != notPaused:
 		d.answer(from, &wire.Response{Code: wire.CodeRetry}, out)
 	case h == nil || s.PrepareIndex != 0 && h.prepareIndex != 0 && h.prepareIndex != s.PrepareIndex:
 		d.reads.confirm(now, from, &wire.Response{Outcome: &wire.Outcome{}}, out)

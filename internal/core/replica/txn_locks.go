@@ -25,7 +25,6 @@ type locks struct {
 	txns      map[wire.TxnID]*txnLocks
 	// order has the same transactions in the order of their arrival.
 	order []*txnLocks
-	index lockIndex[*txnLocks]
 	// retryDue means that blocked requests should be tried again: locks were released, or a
 	// long transaction, a waiting Prepare or a range that is being cleared is out of the way.
 	retryDue bool
@@ -38,8 +37,9 @@ type txnLocks struct {
 	set *lockSet
 	// prepareIndex is the index of its prepare entry, 0 until that is applied.
 	prepareIndex uint64
-	// since is when this leader last heard from the coordinator, 0 for never.
-	since wire.Instant
+	// since is when this leader last heard from the coordinator, and lockedAt when it gave the
+	// locks; 0 for never.
+	since, lockedAt wire.Instant
 	// preparing is the Prepare that is not answered yet.
 	preparing *preparing
 	// deciding means that a commit or an abort is proposed. waiting are answered once
@@ -57,7 +57,6 @@ type txnLocks struct {
 // load reads the locks from the engine.
 func (l *locks) load() error {
 	l.txns, l.order, l.retryDue = map[wire.TxnID]*txnLocks{}, nil, true
-	l.index = lockIndex[*txnLocks]{}
 	err := l.eachRecord(keyspace.KindPrepare, func(_, value []byte) error {
 		in := recordReader{rest: value}
 		index := in.number()
@@ -85,14 +84,15 @@ func (l *locks) add(h *txnLocks) {
 // release removes a transaction's locks.
 func (l *locks) release(h *txnLocks) {
 	delete(l.txns, h.txn)
-	l.index.remove(h)
 	l.order = slices.DeleteFunc(l.order, func(o *txnLocks) bool { return o == h })
 	l.retryDue = true
 }
 
-// conflict reports whether a transaction has locks that conflict with want.
-func (l *locks) conflict(want *lockSet) bool {
-	return l.index.conflicts(l.order, want, func(*txnLocks) bool { return true })
+// conflict reports whether a transaction that passes counts has locks that conflict with want.
+func (l *locks) conflict(want *lockSet, counts func(*txnLocks) bool) bool {
+	return slices.ContainsFunc(l.order, func(h *txnLocks) bool {
+		return h.lockSet().conflicts(want) && counts(h)
+	})
 }
 
 // ended reports whether a commit or an abort is proposed or applied.
@@ -121,7 +121,7 @@ func (l *locks) lowest() kv.Revision {
 func (l *locks) blocksRead(spans []kv.Range, at kv.Revision) bool {
 	mayCommit := func(h *txnLocks) bool { return h.lower < at && h.clear == nil }
 	return slices.ContainsFunc(l.order, mayCommit) &&
-		l.index.conflicts(l.order, lockSetOf(slices.Clone(spans), nil), mayCommit)
+		l.conflict(lockSetOf(slices.Clone(spans), nil), mayCommit)
 }
 
 // blocksTxn reports whether a transaction of this shard must wait for the locks of one
@@ -132,7 +132,7 @@ func (l *locks) blocksTxn(req *kv.TxnRequest) bool {
 		return false
 	}
 	want := lockSetOf(mvcc.Footprint(req))
-	return l.index.conflicts(l.order, want, func(h *txnLocks) bool {
+	return l.conflict(want, func(h *txnLocks) bool {
 		return h.clear == nil || !l.clearings.admits(h, req)
 	})
 }

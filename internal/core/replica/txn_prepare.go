@@ -29,7 +29,8 @@ type prepares struct {
 	clearings  *clearings
 	closing    *Closing
 	leaseIndex *leaseIndex
-	line
+	// waiting are the Prepares that wait for locks, in their order.
+	waiting []*waiter
 	// spent is the cost of the reads in this time slice. deferred is set if Prepares wait for
 	// the next one.
 	spent    int
@@ -50,21 +51,24 @@ type preparing struct {
 }
 
 func (p *prepares) submit(now wire.Instant, from Origin, req *wire.Prepare, out *Output) {
+	w := p.find(req.Txn)
+	if w != nil {
+		w.since = now
+	}
 	switch h, code := p.locks.txns[req.Txn], p.refusal(req); {
 	case code != wire.CodeOK:
 		p.answer(from, &wire.Response{Code: code}, out)
 	case h != nil:
 		p.prepareAgain(now, from, h, req, out)
 	case req.Empty():
-		p.heardWaiter(now, req.Txn)
 		p.answer(from, &wire.Response{Code: wire.CodeAborted}, out)
-	case len(p.locks.order) >= lockedTxnsMax:
-		p.fail(from, kv.ErrTooManyRequests, out)
-	case p.mustWait(req):
-		p.waitForLocks(now, from, req, out)
+	case w != nil: // a retry keeps its place
+		from.Timer.Enter(wire.StageLocks)
+		w.origin = from
 	default:
-		p.dropWaiter(req.Txn) // a repeated request goes ahead of those behind it
-		p.prepare(now, from, req, out)
+		p.lockOrWait(now, &waiter{
+			origin: from, since: now, req: req, locks: req.Locks, set: newLockSet(req.Locks),
+		}, out)
 	}
 }
 
@@ -73,7 +77,8 @@ func (p *prepares) refusal(req *wire.Prepare) wire.Code {
 	switch {
 	case !p.canServe(), p.role.pause != notPaused && p.locks.txns[req.Txn] == nil && !req.Empty():
 		return wire.CodeRetry
-	case !p.covers(lockSpans(req.Locks)) || !p.covers(readSpans(&req.MultiRead)):
+	case len(req.Locks)+len(req.MultiRead.Reads) > 0 &&
+		(!p.covers(lockSpans(req.Locks)) || !p.covers(readSpans(&req.MultiRead))):
 		return wire.CodeWrongShard
 	case p.decisions.outcomeOf(req.Txn) != nil || p.decisions.pendingAborts[req.Txn],
 		req.Primary == p.cfg.Shard && p.locks.txns[req.Txn] == nil &&
@@ -83,10 +88,12 @@ func (p *prepares) refusal(req *wire.Prepare) wire.Code {
 	return wire.CodeOK
 }
 
-// prepare takes the locks: at once for later requests, and durably by a log entry.
-func (p *prepares) prepare(now wire.Instant, from Origin, req *wire.Prepare, out *Output) {
-	h := &txnLocks{since: now, prepareRecord: prepareRecord{
-		txn: req.Txn, primary: req.Primary, locks: req.Locks, lower: max(p.revisions.lastAssigned,
+// prepare takes the locks: at once for later requests, and durably by a log entry. They keep the
+// time of the coordinator's last message, so that a dead one's locks are all released at once.
+func (p *prepares) prepare(now wire.Instant, w *waiter, out *Output) {
+	from, req := w.origin, w.req
+	h := &txnLocks{since: w.since, lockedAt: now, set: w.set, prepareRecord: prepareRecord{
+		txn: req.Txn, primary: req.Primary, locks: w.locks, lower: max(p.revisions.lastAssigned,
 			p.state.applied.Revision, p.closed.upTo, p.closing.allocatedMax),
 	}}
 	h.transfer = wire.TransferTime(int(req.LongBytes))
@@ -180,9 +187,22 @@ func (p *prepares) read(h *txnLocks, out *Output) {
 	}
 	h.preparing = nil
 	p.answer(w.origin, &wire.Response{Prepared: &wire.Prepared{
-		PrepareIndex: h.prepareIndex, MultiRead: results,
+		PrepareIndex: h.prepareIndex, MultiRead: results, Skipped: h.lacks(w.req.Locks),
 		Missing: p.leaseIndex.missing(withKept(w.req.Leases, &results)),
 	}}, out)
+}
+
+// lacks returns those of the locks that a transaction has asked for and does not have.
+func (h *txnLocks) lacks(asked []wire.Lock) (skipped []wire.Lock) {
+	held := h.locks // in the same order
+	for _, l := range asked {
+		if len(held) > 0 && held[0].Write == l.Write && held[0].ContainsRange(l.Range) {
+			held = held[1:]
+		} else {
+			skipped = append(skipped, l)
+		}
+	}
+	return skipped
 }
 
 // isReading reports whether the locked ranges are being read in parts.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
@@ -86,7 +87,11 @@ func appendPrepare(buf []byte, p *prepareRecord) []byte {
 }
 
 func appendDecide(buf []byte, d *decideRecord) []byte {
-	buf = appendTxn(buf, d.txn)
+	size := len(d.effect)
+	for _, p := range d.others {
+		size += len(p.Effect) + 4*binary.MaxVarintLen64
+	}
+	buf = appendTxn(slices.Grow(buf, size), d.txn)
 	buf = appendFlag(buf, d.commit)
 	buf = binary.AppendUvarint(buf, uint64(d.revision))
 	buf = appendString(buf, d.effect)

@@ -20,6 +20,8 @@ const (
 	// Outcomes resent in one tick fill at most 1/resendPart of the other
 	// shard's queue. Without a lease they wait there for a quorum.
 	resendPart = 10
+	// A large outcome counts once more for each resendBytes, and takes resendDelay longer.
+	resendBytes, resendDelay = 16 << 10, wire.Instant(50 * time.Millisecond)
 )
 
 // Ask is a request to the leader of another shard. ReceiveAnswer gets the answer. A
@@ -83,8 +85,8 @@ func (r *recovery) tickOutcomes(now wire.Instant, out *Output) {
 			o.since = now
 		}
 		if o.unresolved && sent < resendMax && (o.asked == 0 || now >= o.arrival()+askEvery) {
-			sent++
 			r.resolveParticipants(now, o, out)
+			sent += 1 + o.bytes()/resendBytes
 		}
 	}
 	r.forgetOld(now)
@@ -92,18 +94,22 @@ func (r *recovery) tickOutcomes(now wire.Instant, out *Output) {
 
 // arrival returns when the parts that were sent last should have arrived.
 func (o *outcome) arrival() wire.Instant {
-	bytes := 0
+	delay := min(wire.Instant(o.bytes()/resendBytes)*resendDelay, abortAfter/2)
+	return o.asked + max(delay, wire.TransferTime(o.bytes()))
+}
+
+func (o *outcome) bytes() (n int) {
 	for i := range o.parts {
-		bytes += len(o.parts[i].Effect)
+		n += len(o.parts[i].Effect)
 	}
-	return o.asked + wire.TransferTime(bytes)
+	return n
 }
 
 // forgetOld proposes to delete the confirmed outcomes that were kept for long enough.
 func (r *recovery) forgetOld(now wire.Instant) {
 	var old []wire.TxnID
 	for _, o := range r.decisions.order {
-		if now <= o.since+wire.Instant(r.cfg.Timing.KeepOutcomes) || len(old) == forgetMax {
+		if now <= o.since+r.decisions.keepFor() || len(old) == forgetMax {
 			break
 		}
 		if !o.unresolved && !o.forgetting {
@@ -204,11 +210,11 @@ func (r *recovery) receiveAnswer(ask *Ask, resp *wire.Response) {
 	if !r.canServe() || resp.Outcome == nil {
 		return
 	}
-	if resolve := ask.Request.Resolve; resolve != nil {
+	if resolve := ask.Request.Resolve; resolve == nil {
+		r.finishTxn(ask.Request.CheckTxn.Txn, resp.Outcome)
+	} else if resolve.Commit { // aborts are sent by coordinators
 		r.confirmedBy(resolve.Txn, ask.Shard)
-		return
 	}
-	r.finishTxn(ask.Request.CheckTxn.Txn, resp.Outcome)
 }
 
 // confirmedBy records that a shard has applied its part.

@@ -15,29 +15,14 @@ type waiter struct {
 	// since is the time of the coordinator's last message.
 	since wire.Instant
 	req   *wire.Prepare
-	locks *lockSet
-	// place orders the waiters. It is 0 while they are tried again, until its own retry.
-	place uint64
-}
-
-func (w *waiter) lockSet() *lockSet { return w.locks }
-
-// line has the Prepares that wait for locks.
-type line struct {
-	// waiting has them in their order.
-	waiting   []*waiter
-	index     lockIndex[*waiter]
-	lastPlace uint64
-}
-
-func (l *line) add(w *waiter) {
-	l.lastPlace++
-	w.place, l.waiting = l.lastPlace, append(l.waiting, w)
+	// locks are those of req that are not skipped. set has the same.
+	locks []wire.Lock
+	set   *lockSet
 }
 
 // find returns the waiter of a transaction, nil if there is none.
-func (l *line) find(id wire.TxnID) *waiter {
-	for _, w := range l.waiting {
+func (p *prepares) find(id wire.TxnID) *waiter {
+	for _, w := range p.waiting {
 		if w.req.Txn == id {
 			return w
 		}
@@ -45,42 +30,55 @@ func (l *line) find(id wire.TxnID) *waiter {
 	return nil
 }
 
-// mustWait reports whether a Prepare conflicts with locks, with a waiting one ahead of it, or
-// with a transaction that is evaluated in parts.
-func (p *prepares) mustWait(req *wire.Prepare) bool {
-	if len(p.locks.order) == 0 && len(p.waiting) == 0 && p.queue.held == nil {
-		return false
+// lockOrWait takes the locks of a Prepare, queues it, or refuses it. One without Wait holds locks
+// in any shards, so it waits only for transactions that are decided. That can't deadlock.
+func (p *prepares) lockOrWait(now wire.Instant, w *waiter, out *Output) {
+	after := wire.TxnID{Node: w.req.Txn.Node, Seq: w.req.After}
+	stays := func(h *txnLocks) bool { return h.clear != nil || !h.deciding && h.txn != after }
+	inLine := func(ahead *waiter) bool { return ahead.set.conflicts(w.set) }
+	// The line may be waiting for stuck locks too, so a batch then passes it.
+	passes := w.req.Batch > 0 && p.skipStuck(now, w, stays)
+	blocked := !passes && slices.ContainsFunc(p.waiting, inLine) ||
+		p.queue.holdsAgainst(w.set) || p.locks.conflict(w.set, stays) ||
+		p.locks.blocksPast(&w.req.MultiRead)
+	switch {
+	case len(p.locks.order) >= lockedTxnsMax:
+		p.fail(w.origin, kv.ErrTooManyRequests, out)
+	case blocked && !w.req.Wait:
+		p.fail(w.origin, fmt.Errorf("%w: in shard %v", kv.ErrConflict, p.cfg.Shard), out)
+	case blocked || p.locks.conflict(w.set, func(*txnLocks) bool { return true }):
+		w.origin.Timer.Enter(wire.StageLocks)
+		p.waiting = append(p.waiting, w)
+	default:
+		p.prepare(now, w, out)
 	}
-	return p.conflicts(req, newLockSet(req.Locks), p.find(req.Txn))
 }
 
-// conflicts is mustWait for a Prepare whose locks are want. own is its waiter, nil if it is not in
-// the line.
-func (p *prepares) conflicts(req *wire.Prepare, want *lockSet, own *waiter) bool {
-	isAhead := func(w *waiter) bool { return w.place != 0 && (own == nil || w.place < own.place) }
-	return p.index.conflicts(p.waiting, want, isAhead) || p.locks.conflict(want) ||
-		p.queue.holdsAgainst(want) || p.locks.blocksPast(&req.MultiRead)
+// stuckAfter is the age from which locks may stay for any time: their transaction is slow, or
+// needs a node that is down.
+const stuckAfter = wire.Instant(300 * time.Millisecond)
+
+// skipStuck drops the locks of a batch that conflict with stuck ones, so that only the transactions
+// which need these keys wait. It reports whether the shard has stuck locks.
+func (p *prepares) skipStuck(now wire.Instant, w *waiter, stays func(*txnLocks) bool) (found bool) {
+	for _, h := range p.locks.order {
+		if now < h.lockedAt+stuckAfter || !stays(h) {
+			continue
+		}
+		if found = true; h.lockSet().conflicts(w.set) {
+			w.locks = slices.DeleteFunc(slices.Clone(w.locks), func(l wire.Lock) bool {
+				return h.set.written.Overlaps(l.Range) || l.Write && h.set.all.Overlaps(l.Range)
+			})
+			w.set = newLockSet(w.locks)
+		}
+	}
+	return found
 }
 
-// isKnown reports whether a Prepare, which may be nil, belongs to a transaction that
-// waits or holds locks here. Then it is a retry or the coordinator's heartbeat.
-func (p *prepares) isKnown(req *wire.Prepare) bool {
-	return req != nil && (p.locks.txns[req.Txn] != nil || p.find(req.Txn) != nil)
-}
-
-// waitForLocks queues a Prepare that conflicts with locks, or refuses it if Wait is not
-// set.
-func (p *prepares) waitForLocks(now wire.Instant, from Origin, req *wire.Prepare, out *Output) {
-	if !req.Wait {
-		p.fail(from, fmt.Errorf("%w: in shard %v", kv.ErrConflict, p.cfg.Shard), out)
-		return
-	}
-	from.Timer.Enter(wire.StageLocks)
-	if w := p.find(req.Txn); w != nil { // a retry keeps its place
-		w.origin, w.since = from, now
-		return
-	}
-	p.add(&waiter{origin: from, since: now, req: req, locks: newLockSet(req.Locks)})
+// isAdmitted reports whether a Prepare, which may be nil, is taken under any load: a batch, or the
+// retry or heartbeat of a transaction that waits or holds locks here.
+func (p *prepares) isAdmitted(req *wire.Prepare) bool {
+	return req != nil && (req.Batch > 0 || p.locks.txns[req.Txn] != nil || p.find(req.Txn) != nil)
 }
 
 // stepDown refuses the waiting Prepares.
@@ -88,7 +86,7 @@ func (p *prepares) stepDown(out *Output) {
 	for _, w := range p.waiting {
 		p.refuse(w.origin, out)
 	}
-	p.line = line{}
+	p.waiting = nil
 }
 
 // dropWaiter removes a waiting Prepare, if there is one.
@@ -102,37 +100,20 @@ func (p *prepares) dropWaiters(match func(*waiter) bool) {
 		if !match(w) {
 			return false
 		}
-		p.index.remove(w)
 		p.locks.retryDue = true
 		return true
 	})
 }
 
-// heardWaiter handles a heartbeat for a waiting Prepare.
-func (p *prepares) heardWaiter(now wire.Instant, id wire.TxnID) {
-	if w := p.find(id); w != nil {
-		w.since = now
-	}
-}
-
-// retryWaiters tries all waiting Prepares again, in their order. A Prepare that gets
-// its locks keeps the time of its coordinator's last message, so that a dead
-// coordinator's locks are all released at once.
+// retryWaiters tries all waiting Prepares again, in their order.
 func (p *prepares) retryWaiters(now wire.Instant, out *Output) {
 	list := p.waiting
 	p.waiting = nil
 	for _, w := range list {
-		w.place = 0
-	}
-	for _, w := range list {
-		if p.refusal(w.req) == wire.CodeOK && p.conflicts(w.req, w.locks, nil) {
-			p.add(w)
-			continue
-		}
-		p.index.remove(w)
-		p.submit(now, w.origin, w.req, out)
-		if h := p.locks.txns[w.req.Txn]; h != nil {
-			h.since = w.since
+		if p.refusal(w.req) == wire.CodeOK && p.locks.txns[w.req.Txn] == nil {
+			p.lockOrWait(now, w, out)
+		} else {
+			p.submit(now, w.origin, w.req, out)
 		}
 	}
 }
@@ -144,6 +125,7 @@ const waiterAlive = wire.Instant(1500 * time.Millisecond)
 // tick refuses the Prepares whose coordinators are silent.
 func (p *prepares) tick(now wire.Instant, out *Output) {
 	p.dropWaiters(func(w *waiter) bool {
+		p.locks.retryDue = p.locks.retryDue || w.req.Batch > 0 // locks may be stuck by now
 		if now < w.since+waiterAlive {
 			return false
 		}

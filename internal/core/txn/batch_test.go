@@ -66,7 +66,8 @@ func TestBatchIsOneAfterTheOther(t *testing.T) {
 func (w *world) batch() *kv.TxnRequest {
 	req := &kv.TxnRequest{}
 	for n := 2 + w.rng.IntN(8); len(req.Success) < n; {
-		if txn := w.txn(1); CanBatch(txn) && kv.DefaultLimits.CheckTxn(txn) == nil {
+		txn := w.txn(1)
+		if CostOf(txn).Class != Unbatched && kv.DefaultLimits.CheckTxn(txn) == nil {
 			req.Success = append(req.Success, kv.Op{Txn: txn})
 		}
 	}

@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -33,17 +32,14 @@ func (p *planner) compare(c *kv.Compare) {
 func (p *planner) addCompared() {
 	for i := range p.try.compared {
 		c := &p.try.compared[i]
-		for _, s := range p.shards.Overlapping(c.req.Range) {
-			part, in := p.part(s), c.req.Range.Intersect(s.Range)
+		for _, s := range p.try.shards.Overlapping(c.req.Range) {
+			part, in := p.part(&s), c.req.Range.Intersect(s.Range)
 			part.prepare.Locks = append(part.prepare.Locks, wire.Lock{Range: in})
 			part.prepare.MultiRead.Compares = append(part.prepare.MultiRead.Compares, *c.compare)
 			c.places = append(c.places, part.addAnswer(c.compare.Read(in)))
 		}
 	}
 }
-
-// errCompareOutdated means that the keys which the shards have sent no longer decide a compare.
-var errCompareOutdated = errors.New("txn: the batch has written in a range that is compared")
 
 // Compared implements mvcc.Answers. Other reads have keys of the range without their values.
 func (t *Try) Compared(c *kv.Compare) (pairs []kv.KeyValue, ok bool, err error) {
@@ -52,7 +48,7 @@ func (t *Try) Compared(c *kv.Compare) (pairs []kv.KeyValue, ok bool, err error) 
 			continue
 		}
 		if t.hasWrittenIn(c.Keys()) {
-			return nil, true, errCompareOutdated
+			return nil, true, mvcc.ErrPending // the keys that the shards sent no longer decide
 		}
 		resp, err := t.compared[i].merge()
 		return resp.KVs, true, err

@@ -20,8 +20,8 @@ var ErrStale = errors.New("txn: the revision to read at is compacted")
 // exceed that. floor is the cluster's compaction floor, which the shards may not have yet.
 //
 // It returns the errors of mvcc.Evaluate. A batch leaves a failed transaction out instead: see
-// ErrOf. That includes one whose compare depends on a revision of the batch (mvcc.ErrPending), or
-// on a range in which the batch has written (errCompareOutdated).
+// ErrOf. It also leaves out one whose compare depends on a revision of the batch, or on a range in
+// which the batch has written.
 func (t *Try) Evaluate(bytesMax int, floor kv.Revision) error {
 	if t.clears {
 		return t.countCleared()
@@ -48,11 +48,17 @@ func (t *Try) Evaluate(bytesMax int, floor kv.Revision) error {
 		if t.isBatch() && !t.wanted(i) {
 			continue
 		}
-		eval, err := mvcc.Evaluate(view, op.Txn, mvcc.Provisional(seq))
-		if err != nil && !t.isBatch() {
-			return err
+		if err := t.checkKeys(op.Txn); err != nil {
+			t.errs[i] = err
+			continue
 		}
-		if err != nil {
+		eval, err := mvcc.Evaluate(view, op.Txn, mvcc.Provisional(seq))
+		switch {
+		case err != nil && !t.isBatch():
+			return err
+		case errors.Is(err, mvcc.ErrPending):
+			continue
+		case err != nil:
 			t.errs[i] = err
 			continue
 		}
@@ -86,10 +92,13 @@ func (t *Try) countCleared() error {
 }
 
 // found returns the latest versions in the shards' answers, each key once, in the order
-// of their keys.
+// of their keys. It notes what a batch lacks.
 func (t *Try) found() ([]kv.KeyValue, error) {
 	var all []kv.KeyValue
 	for _, p := range t.parts {
+		for _, l := range p.prepared.Skipped {
+			t.skipped = append(t.skipped, l.Range)
+		}
 		for i, read := range p.prepare.MultiRead.Reads {
 			got := &p.prepared.MultiRead.Results[i]
 			switch {
@@ -99,6 +108,9 @@ func (t *Try) found() ([]kv.KeyValue, error) {
 				return nil, ErrStale
 			case p.answers[i]:
 				continue // its error counts only if its operation runs
+			case got.Code != wire.CodeOK && t.isBatch():
+				t.unread = append(t.unread, read.Range)
+				continue
 			case got.Code != wire.CodeOK:
 				return nil, partError(got)
 			}
@@ -108,6 +120,7 @@ func (t *Try) found() ([]kv.KeyValue, error) {
 			all = append(all, got.Range.KVs...)
 		}
 	}
+	t.unlocked, t.unread = kv.JoinRanges(slices.Clone(t.skipped)), kv.JoinRanges(t.unread)
 	// The same version may have been read with its value and without it.
 	slices.SortFunc(all, func(a, b kv.KeyValue) int {
 		return cmp.Or(keyOrder(a, b), len(b.Value)-len(a.Value))
@@ -119,28 +132,17 @@ func partError(p *wire.ReadResult) error {
 	return (&wire.Response{Code: p.Code, Text: p.Text}).Err()
 }
 
-// overlayOf returns a state with only these versions, and the next sequence number. It
-// changes their order.
+// overlayOf returns a state with only these versions, and the next sequence number.
 func overlayOf(found []kv.KeyValue) (*mvcc.Overlay, uint64) {
-	slices.SortStableFunc(found, func(a, b kv.KeyValue) int {
-		return cmp.Compare(a.ModRevision, b.ModRevision)
-	})
-	overlay, seq := mvcc.NewOverlay(), uint64(1)
-	for len(found) > 0 {
-		rev, n := found[0].ModRevision, 0
-		var writes []mvcc.Write
-		for n < len(found) && found[n].ModRevision == rev {
-			pair := &found[n]
-			writes = append(writes, mvcc.Write{
-				Key: pair.Key, Value: pair.Value, Create: pair.CreateRevision,
-				Version: pair.Version, Lease: pair.Lease,
-			})
-			n++
+	overlay, writes := mvcc.NewOverlay(), make([]mvcc.Write, len(found))
+	for i, pair := range found {
+		writes[i] = mvcc.Write{
+			Key: pair.Key, Value: pair.Value, Create: pair.CreateRevision,
+			Version: pair.Version, Lease: pair.Lease,
 		}
-		overlay.Add(seq, rev, writes)
-		seq, found = seq+1, found[n:]
+		overlay.Add(uint64(i+1), pair.ModRevision, writes[i:i+1])
 	}
-	return overlay, seq
+	return overlay, uint64(len(found) + 1)
 }
 
 // Range implements mvcc.Answers.

@@ -12,13 +12,11 @@ import (
 
 // planner decides what to lock and to read in each shard.
 type planner struct {
-	try    *Try
-	shards *placement.Map
-	parts  map[kv.ShardID]*part
+	try *Try
+	// written has the keys that any branch puts or deletes, once a range needs them.
+	written kv.RangeSet
 	// deleted has the ranges that any branch deletes, put the keys that any puts.
-	// written has both.
 	deleted, put []kv.Range
-	written      kv.RangeSet
 	// points has the keys that are read one by one. A transaction that revokes a lease
 	// reads many, some of them several times.
 	points map[string]*point
@@ -33,7 +31,6 @@ type point struct {
 
 func (p *planner) plan(req *kv.TxnRequest) {
 	p.findWrites(req)
-	p.written = kv.JoinRanges(slices.Concat(p.deleted, p.put))
 	p.txn(req)
 	p.addCompared()
 }
@@ -93,6 +90,9 @@ func (p *planner) op(op kv.Op) {
 
 // isUnwritten reports whether a range has more than one key, and no operation writes to it.
 func (p *planner) isUnwritten(r kv.Range) bool {
+	if p.written == nil && !r.IsPoint() {
+		p.written = kv.JoinRanges(slices.Concat(p.deleted, p.put))
+	}
 	return !r.IsPoint() && !r.Empty() && !p.written.Overlaps(r)
 }
 
@@ -127,8 +127,8 @@ func (p *planner) addRead(req kv.RangeRequest, writes bool) (added []place) {
 		p.addKey(req, writes)
 		return nil
 	}
-	for _, s := range p.shards.Overlapping(req.Range) {
-		part, in := p.part(s), req
+	for _, s := range p.try.shards.Overlapping(req.Range) {
+		part, in := p.part(&s), req
 		in.Range = req.Range.Intersect(s.Range)
 		part.writes = part.writes || writes
 		part.prepare.Locks = append(part.prepare.Locks,
@@ -144,7 +144,7 @@ func (p *planner) addRead(req kv.RangeRequest, writes bool) (added []place) {
 
 // addKey is addRead for a single key.
 func (p *planner) addKey(req kv.RangeRequest, writes bool) {
-	part := p.part(*p.shards.Locate(req.Start))
+	part := p.part(p.try.shards.Locate(req.Start))
 	part.writes = part.writes || writes
 	prepare := &part.prepare
 	at := p.points[string(req.Start)]
@@ -177,12 +177,12 @@ func (p *planner) addAnswered(req *kv.RangeRequest) {
 		p.try.answered = append(p.try.answered, read)
 		return
 	}
-	over := p.shards.Overlapping(req.Range)
+	over := p.try.shards.Overlapping(req.Range)
 	if len(over) == 0 { // an empty range still needs a check of its revision
-		over = []placement.Shard{*p.shards.Locate(req.Start)}
+		over = []placement.Shard{*p.try.shards.Locate(req.Start)}
 	}
 	for _, s := range over {
-		part, in := p.part(s), *req
+		part, in := p.part(&s), *req
 		in.Range = req.Range.Intersect(s.Range)
 		in.Serializable, in.Select = false, p.selection(req)
 		if req.Revision == 0 {
@@ -209,18 +209,18 @@ func (p *planner) lease(put *kv.PutRequest) {
 	if put.Lease == 0 {
 		return
 	}
-	part := p.part(*p.shards.Locate(put.Key))
+	part := p.part(p.try.shards.Locate(put.Key))
 	if !slices.Contains(part.prepare.Leases, put.Lease) {
 		part.prepare.Leases = append(part.prepare.Leases, put.Lease)
 	}
 }
 
-func (p *planner) part(s placement.Shard) *part {
-	if p.parts[s.ID] == nil {
-		p.parts[s.ID] = &part{shard: s}
-		p.try.parts = append(p.try.parts, p.parts[s.ID])
+func (p *planner) part(s *placement.Shard) *part {
+	if p.try.byShard[s.ID] == nil {
+		p.try.byShard[s.ID] = &part{shard: *s}
+		p.try.parts = append(p.try.parts, p.try.byShard[s.ID])
 	}
-	return p.parts[s.ID]
+	return p.try.byShard[s.ID]
 }
 
 // keyOrder compares by key.

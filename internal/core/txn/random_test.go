@@ -233,8 +233,8 @@ func (w *world) run(t *testing.T, try *Try) error {
 		try.primary = try.parts[0]
 	}
 	requests := try.Requests(w.last)
-	for _, s := range try.Shards() {
-		ask := requests[s.ID]
+	for i, s := range try.Shards() {
+		ask := requests[i]
 		read := ask.MultiRead
 		if ask.Prepare != nil {
 			read = &ask.Prepare.MultiRead

@@ -3,7 +3,6 @@ package txn
 import (
 	"bytes"
 	"fmt"
-	"iter"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/mvcc"
@@ -16,9 +15,11 @@ import (
 type Try struct {
 	ID  wire.TxnID
 	req *kv.TxnRequest
-	// parts has a part for each shard, in the order of their keys.
+	// parts has a part for each shard, in the order of their keys. The system shard is last.
 	parts   []*part
 	primary *part
+	byShard map[kv.ShardID]*part
+	shards  *placement.Map
 	// at is the revision for reads without a requested one, if NeedsRevision.
 	at kv.Revision
 	// answered are the reads that the shards answer, since no write of the transaction changes
@@ -33,6 +34,9 @@ type Try struct {
 	// wanted is set for a batch: see NewBatch. errs has the errors of its transactions.
 	wanted func(i int) bool
 	errs   map[int]error
+	// skipped are the locks that it did not get, and unlocked their keys. Reads of unread failed.
+	skipped          []kv.Range
+	unlocked, unread kv.RangeSet
 	// clears means that the try deletes a range with many keys: the shards only count
 	// them now, and delete them after the commit. cleared is their number.
 	clears  bool
@@ -100,23 +104,31 @@ func (t *Try) ListMax(keysMax int) {
 }
 
 func (t *Try) plan(m *placement.Map, here func(kv.ShardID) bool) {
-	p := planner{
-		try: t, shards: m, parts: map[kv.ShardID]*part{},
-		points: make(map[string]*point, len(t.req.Success)),
-	}
+	t.shards, t.byShard = m, map[kv.ShardID]*part{}
+	p := planner{try: t, points: make(map[string]*point, len(t.req.Success))}
 	p.plan(t.req)
 	slices.SortFunc(t.parts, func(a, b *part) int {
 		return bytes.Compare(a.shard.Range.Start, b.shard.Range.Start)
 	})
+	members := 0
+	for ; t.isBatch() && members < len(t.req.Success); members++ {
+		for _, shard := range ShardsOf(t.req.Success[members].Txn, m) {
+			t.byShard[shard].prepare.Batch++
+		}
+	}
+	// While the primary shard is down, all keys stay locked. So it must be one that all need.
 	for _, part := range t.parts {
-		part.prepare.Txn = t.ID
-		if t.primary == nil || !t.primary.writes && part.writes ||
-			part.writes && here(part.shard.ID) && !here(t.primary.shard.ID) {
+		if int(part.prepare.Batch) == members && (t.primary == nil || part.writes &&
+			(!t.primary.writes || here(part.shard.ID) && !here(t.primary.shard.ID))) {
 			t.primary = part
 		}
 	}
+	if t.primary == nil {
+		t.primary = p.part(&m.System)
+		t.primary.prepare.Batch = uint32(members)
+	}
 	for _, part := range t.parts {
-		part.prepare.Primary = t.primary.shard.ID
+		part.prepare.Txn, part.prepare.Primary = t.ID, t.primary.shard.ID
 	}
 }
 
@@ -126,29 +138,18 @@ func (t *Try) ReadOnly() bool { return mvcc.ReadOnly(t.req) }
 // NeedsRevision reports whether the requests need the current revision.
 func (t *Try) NeedsRevision() bool { return t.ReadOnly() || mvcc.HasRevision(t.req) }
 
-// Requests returns the request to each shard: a Prepare, or if the try only reads, a
-// MultiRead. at is the revision to read at if NeedsRevision.
-func (t *Try) Requests(at kv.Revision) map[kv.ShardID]wire.Request {
+// Requests returns the request to each shard, in the order in which to wait for locks: a Prepare,
+// or if the try only reads, a MultiRead. at is the revision to read at if NeedsRevision.
+func (t *Try) Requests(at kv.Revision) (requests []wire.Request) {
 	t.at = at
-	requests := map[kv.ShardID]wire.Request{}
 	for _, p := range t.parts {
-		prepare := p.prepare // a copy: a request must not change once it is sent
-		prepare.MultiRead.At = at
-		if t.ReadOnly() {
-			requests[p.shard.ID] = wire.Request{MultiRead: &prepare.MultiRead}
-		} else {
-			requests[p.shard.ID] = wire.Request{Prepare: &prepare}
+		req := wire.Request{Shard: p.shard.ID, Prepare: &p.prepare}
+		if p.prepare.MultiRead.At = at; t.ReadOnly() {
+			req.Prepare, req.MultiRead = nil, &p.prepare.MultiRead
 		}
+		requests = append(requests, req)
 	}
 	return requests
-}
-
-// WaitInLine makes the requests wait for locks. They must then be sent one after the
-// other, in the order of Shards.
-func (t *Try) WaitInLine() {
-	for _, p := range t.parts {
-		p.prepare.Wait = true
-	}
 }
 
 // At returns the revision that was passed to Requests.
@@ -168,22 +169,14 @@ func (t *Try) Primary() kv.ShardID { return t.primary.shard.ID }
 
 // Take takes a shard's answer, and reports whether it was the last one.
 func (t *Try) Take(shard kv.ShardID, resp *wire.Response) (all bool, err error) {
-	all = true
-	for _, p := range t.parts {
-		if p.shard.ID == shard {
-			p.prepared = resp.Prepared
-			if resp.MultiRead != nil {
-				p.prepared = &wire.Prepared{MultiRead: *resp.MultiRead}
-			}
-			if p.prepared == nil ||
-				len(p.prepared.MultiRead.Results) != len(p.prepare.MultiRead.Reads) {
-				return false, fmt.Errorf("%w: shard %v answers something else",
-					kv.ErrCorrupt, shard)
-			}
-		}
-		all = all && p.prepared != nil
+	p := t.byShard[shard]
+	if p.prepared = resp.Prepared; resp.MultiRead != nil {
+		p.prepared = &wire.Prepared{MultiRead: *resp.MultiRead}
 	}
-	return all, nil
+	if p.prepared == nil || len(p.prepared.MultiRead.Results) != len(p.prepare.MultiRead.Reads) {
+		return false, fmt.Errorf("%w: shard %v answers something else", kv.ErrCorrupt, shard)
+	}
+	return !slices.ContainsFunc(t.parts, func(p *part) bool { return p.prepared == nil }), nil
 }
 
 // Writes reports whether the evaluated try writes anything.
@@ -213,7 +206,7 @@ func (t *Try) Bytes() (n int) {
 // Active implements mvcc.Leases: a key can be attached to a lease that is active in its
 // shard.
 func (t *Try) Active(key []byte, id kv.LeaseID) bool {
-	return !slices.Contains(t.partOf(key).prepared.Missing, id)
+	return !slices.Contains(t.byShard[t.shards.Locate(key).ID].prepared.Missing, id)
 }
 
 // ShardsWithout returns the shards in which a lease is not known to be active, although
@@ -232,19 +225,6 @@ func (t *Try) ShardsWithout(id kv.LeaseID) []kv.ShardID {
 	return list
 }
 
-// Leases yields the leases that puts name, each with the shard of its put.
-func (t *Try) Leases() iter.Seq2[kv.ShardID, kv.LeaseID] {
-	return func(yield func(kv.ShardID, kv.LeaseID) bool) {
-		for _, p := range t.parts {
-			for _, id := range p.prepare.Leases {
-				if !yield(p.shard.ID, id) {
-					return
-				}
-			}
-		}
-	}
-}
-
 // MissingLeases returns the leases that puts name, and that are not active in those of their
 // shards that have answered.
 func (t *Try) MissingLeases() []kv.LeaseID {
@@ -258,15 +238,6 @@ func (t *Try) MissingLeases() []kv.LeaseID {
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
-}
-
-func (t *Try) partOf(key []byte) *part {
-	for _, p := range t.parts {
-		if p.shard.Range.Contains(key) {
-			return p
-		}
-	}
-	return nil
 }
 
 // Commit returns the request to the primary shard. rev is the first of the Revisions, which
@@ -298,14 +269,20 @@ func (t *Try) Commit(rev kv.Revision) *wire.Decide {
 // number replaces the provisional revisions, and returns the writes by shard.
 func (t *Try) number(rev kv.Revision) map[kv.ShardID][]mvcc.BatchPart {
 	parts := map[kv.ShardID][]mvcc.BatchPart{}
-	shardOf := func(key []byte) kv.ShardID { return t.partOf(key).shard.ID }
 	for i := range t.evaluated {
 		e := &t.evaluated[i]
 		e.Resolve(func(seq uint64) (kv.Revision, bool) {
 			return rev + kv.Revision(seq-t.firstSeq), true
 		})
-		for shard, part := range mvcc.Split(e.Writes, shardOf) {
-			parts[shard] = append(parts[shard], mvcc.BatchPart{Offset: e.offset, Part: *part})
+		for sub, w := range e.Writes {
+			shard := t.shards.Locate(w.Key).ID
+			list := parts[shard]
+			if len(list) == 0 || list[len(list)-1].Offset != e.offset {
+				list = append(list, mvcc.BatchPart{Offset: e.offset})
+				parts[shard] = list
+			}
+			last := &list[len(list)-1]
+			last.Writes, last.Subs = append(last.Writes, w), append(last.Subs, uint32(sub))
 		}
 	}
 	return parts

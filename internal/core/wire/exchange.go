@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/miruvor/miruvor/internal/kv"
+import (
+	"time"
+
+	"github.com/miruvor/miruvor/internal/kv"
+)
 
 // TxnID identifies one attempt at a cross-shard transaction: the node that coordinates
 // it, and a number that the node uses once.
@@ -65,10 +69,16 @@ type Prepare struct {
 	// LongBytes, if not 0, is the size of the transaction's longest message. The coordinator may be
 	// silent for its TransferTime.
 	LongBytes uint32
+	// Batch is how many transactions of a batch need the shard, 0 for a single transaction. A batch
+	// does not wait for keys that have been locked for long: see Prepared.Skipped.
+	Batch uint32
+	// After is the Seq of a committed try of the same node. The request may wait for its locks even
+	// without Wait.
+	After uint64
 }
 
-// Empty reports whether there is nothing to lock and nothing to read.
-func (p *Prepare) Empty() bool { return len(p.Locks) == 0 && len(p.MultiRead.Reads) == 0 }
+// Empty reports whether this is a heartbeat. A batch prepares the system shard without keys.
+func (p *Prepare) Empty() bool { return len(p.Locks)+len(p.MultiRead.Reads) == 0 && p.Batch == 0 }
 
 // Prepared answers a Prepare.
 type Prepared struct {
@@ -79,6 +89,15 @@ type Prepared struct {
 	// Missing are the leases of the request, and of the keys read, that are not active
 	// in the shard.
 	Missing []kv.LeaseID
+	// Skipped are the locks of a batch that were not taken. What was read of their keys is void.
+	Skipped []Lock
+}
+
+// Sequence asks the leader of the system shard to run a transaction over several shards, in a
+// batch. It must not be sent twice, and is answered as a Request.Txn is.
+type Sequence struct {
+	Txn     kv.TxnRequest
+	Timeout time.Duration
 }
 
 // Decide asks the primary shard to commit a prepared transaction. It is idempotent, and

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"math"
+	"time"
 
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -32,10 +33,16 @@ const (
 	prepareLeases    = 5<<2 | kindBytes
 	prepareWait      = 6<<2 | kindUint
 	prepareLongBytes = 7<<2 | kindUint
+	prepareBatch     = 8<<2 | kindUint
+	prepareAfter     = 9<<2 | kindUint
 
 	preparedPrepareIndex = 1<<2 | kindUint
 	preparedMultiRead    = 2<<2 | kindStruct
 	preparedMissing      = 3<<2 | kindBytes
+	preparedSkipped      = 4<<2 | kindList
+
+	sequenceTxn     = 1<<2 | kindStruct
+	sequenceTimeout = 2<<2 | kindUint
 )
 
 const (
@@ -138,6 +145,8 @@ func appendPrepare(buf []byte, q *Prepare) []byte {
 	buf = appendNumbers(buf, prepareLeases, q.Leases)
 	buf = appendBool(buf, prepareWait, q.Wait)
 	buf = appendUint(buf, prepareLongBytes, uint64(q.LongBytes))
+	buf = appendUint(buf, prepareBatch, uint64(q.Batch))
+	buf = appendUint(buf, prepareAfter, q.After)
 	return appendEnd(buf)
 }
 
@@ -157,6 +166,10 @@ func (r *reader) prepare() *Prepare {
 			out.Leases = numbers[kv.LeaseID](r, math.MaxUint64)
 		case prepareLongBytes:
 			out.LongBytes = uint32(r.uintMax(math.MaxUint32))
+		case prepareBatch:
+			out.Batch = uint32(r.uintMax(math.MaxUint32))
+		case prepareAfter:
+			out.After = r.uint()
 		case prepareWait:
 			out.Wait = r.bool()
 		default:
@@ -170,6 +183,7 @@ func appendPrepared(buf []byte, p *Prepared) []byte {
 	buf = appendUint(buf, preparedPrepareIndex, p.PrepareIndex)
 	buf = appendMultiReadResponse(append(buf, preparedMultiRead), &p.MultiRead)
 	buf = appendNumbers(buf, preparedMissing, p.Missing)
+	buf = appendElements(buf, preparedSkipped, p.Skipped, appendLock)
 	return appendEnd(buf)
 }
 
@@ -181,8 +195,30 @@ func (r *reader) prepared() *Prepared {
 			out.PrepareIndex = r.uint()
 		case preparedMultiRead:
 			r.multiReadResponse(&out.MultiRead)
+		case preparedSkipped:
+			out.Skipped = elements(r, lockSizeMin, (*reader).lock)
 		case preparedMissing:
 			out.Missing = numbers[kv.LeaseID](r, math.MaxUint64)
+		default:
+			r.skip(tag)
+		}
+	}
+	return out
+}
+
+func appendSequence(buf []byte, q *Sequence) []byte {
+	buf = appendTxn(append(buf, sequenceTxn), &q.Txn)
+	return appendEnd(appendUint(buf, sequenceTimeout, uint64(q.Timeout)))
+}
+
+func (r *reader) sequence() *Sequence {
+	out := new(Sequence)
+	for tag := r.tag(); tag != tagEnd; tag = r.tag() {
+		switch tag {
+		case sequenceTxn:
+			out.Txn = *r.txn()
+		case sequenceTimeout:
+			out.Timeout = time.Duration(r.uint())
 		default:
 			r.skip(tag)
 		}

@@ -118,6 +118,7 @@ type Request struct {
 	// Oracle asks the system shard for revisions.
 	Oracle     *OracleRequest
 	MultiRead  *MultiRead
+	Sequence   *Sequence
 	Prepare    *Prepare
 	Decide     *Decide
 	Resolve    *Resolve

@@ -14,6 +14,7 @@ const (
 	requestOracle     = 5<<2 | kindStruct
 	requestMap        = 6<<2 | kindStruct
 	requestMultiRead  = 7<<2 | kindStruct
+	requestSequence   = 28<<2 | kindStruct
 	requestPrepare    = 8<<2 | kindStruct
 	requestDecide     = 9<<2 | kindStruct
 	requestResolve    = 10<<2 | kindStruct
@@ -58,6 +59,8 @@ func appendRequest(buf []byte, q *Request) []byte {
 		buf = appendMapRequest(append(buf, requestMap), q.Map)
 	case q.MultiRead != nil:
 		buf = appendMultiRead(append(buf, requestMultiRead), q.MultiRead)
+	case q.Sequence != nil:
+		buf = appendSequence(append(buf, requestSequence), q.Sequence)
 	case q.Prepare != nil:
 		buf = appendPrepare(append(buf, requestPrepare), q.Prepare)
 	case q.Decide != nil:
@@ -114,7 +117,7 @@ func (r *reader) request(out *Request) {
 	r.require(atMostOne(out.Txn != nil, out.Range != nil, out.Oracle != nil, out.Map != nil,
 		out.MultiRead != nil, out.Prepare != nil, out.Decide != nil, out.Resolve != nil,
 		out.CheckTxn != nil, out.PollEvents != nil, out.Close != nil, out.Lease != nil,
-		out.Follow != nil,
+		out.Follow != nil, out.Sequence != nil,
 		out.Compact != nil, out.Alarm != nil, out.Record != nil, out.Status != nil,
 		out.Merge != nil, out.Versions != nil))
 }
@@ -126,6 +129,8 @@ func (r *reader) requestBetweenNodes(tag byte, out *Request) {
 	case requestMultiRead:
 		out.MultiRead = new(MultiRead)
 		r.multiRead(out.MultiRead)
+	case requestSequence:
+		out.Sequence = r.sequence()
 	case requestPrepare:
 		out.Prepare = r.prepare()
 	case requestDecide:

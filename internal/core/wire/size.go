@@ -49,6 +49,8 @@ func requestSize(q *Request) int {
 	switch {
 	case q.Txn != nil:
 		return txnSize(q.Txn)
+	case q.Sequence != nil:
+		return txnSize(&q.Sequence.Txn)
 	case q.Range != nil:
 		return rangeSize(&q.Range.RangeRequest)
 	case q.MultiRead != nil:
@@ -129,7 +131,8 @@ func responseSize(p *Response) int {
 	case p.MultiRead != nil:
 		size += multiReadResponseSize(p.MultiRead)
 	case p.Prepared != nil:
-		size += multiReadResponseSize(&p.Prepared.MultiRead) + numbersSize(p.Prepared.Missing)
+		size += multiReadResponseSize(&p.Prepared.MultiRead) + numbersSize(p.Prepared.Missing) +
+			locksSize(p.Prepared.Skipped)
 	case p.Outcome != nil && p.Outcome.Part != nil:
 		size += partSize(p.Outcome.Part)
 	case p.EventBatch != nil:
@@ -199,9 +202,12 @@ func multiReadResponseSize(p *MultiReadResponse) int {
 }
 
 func prepareSize(q *Prepare) int {
-	size := multiReadSize(&q.MultiRead) + numbersSize(q.Leases)
-	for i := range q.Locks {
-		size += elementOverheadBytes + len(q.Locks[i].Start) + len(q.Locks[i].End)
+	return multiReadSize(&q.MultiRead) + numbersSize(q.Leases) + locksSize(q.Locks)
+}
+
+func locksSize(locks []Lock) (size int) {
+	for i := range locks {
+		size += elementOverheadBytes + len(locks[i].Start) + len(locks[i].End)
 	}
 	return size
 }

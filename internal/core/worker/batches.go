@@ -1,12 +1,10 @@
 package worker
 
 import (
-	"encoding/binary"
 	"errors"
 	"slices"
 	"time"
 
-	"github.com/miruvor/miruvor/internal/core/cost"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/replica"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
@@ -15,228 +13,170 @@ import (
 	"github.com/miruvor/miruvor/internal/kv"
 )
 
-// batches lets transactions over several shards that want the same keys share their tries
-// (docs/decisions/0037). Otherwise each would hold the locks for several round trips.
-//
-// A transaction that meets locks begins a batch. Those that come while it runs, over the same
-// shards and with a key that it writes or a range that it locks, wait here, and are the next batch.
-type batches struct {
-	calls *calls
-	// byKey has the batch that writes a key, or locks a range.
-	byKey map[batchKey]*batch
-	// shared counts the transactions that were in a batch with others.
-	shared int64
+// batchQueue has a worker's transactions of one class. One batch runs at a time, and all that
+// arrives meanwhile is the next.
+type batchQueue struct {
+	waiting []*call
+	running *batch
+	// took is how long the last batch ran. committed is the Seq of its try, 0 if it failed.
+	took      wire.Instant
+	committed uint64
+	walksMax  int
+	// last is the latest transaction of this worker's clients. They go to the sequencer before
+	// forwardUntil.
+	last         *call
+	forwardUntil wire.Instant
 }
-
-// batchKey is a key, or the start of a range, for transactions over some shards. Those over other
-// shards have other batches, so that none waits for a shard that it does not need.
-type batchKey struct{ shards, key string }
 
 // batch is a call of the worker itself, whose operations are the transactions of clients.
 type batch struct {
-	call    *call
-	members []batchable
-	// keys are those that it has in byKey.
-	keys []batchKey
-	// waiting are the transactions for the next batches.
-	waiting []batchable
-	walks   walkLimit
+	*txnCoordinator
+	queue   *batchQueue
+	members []*call
+	began   wire.Instant
+	sum     txn.Cost
 }
 
-// batchable is a transaction that can be in a batch.
-type batchable struct {
-	call   *call
-	shards string
-	// spans are the keys and ranges that it names. contended leaves out the single keys that it
-	// only reads.
-	spans, contended []kv.Range
-	// keys is their number, where a range counts as rangeKeys. walks is txn.WalkedRanges.
-	keys, walks int
+// A batch waits for a silent shard for batchPatience, plus twice the time that the last one took,
+// up to silentAfter. So a cluster that is only slow still commits.
+const batchPatience = wire.Instant(500 * time.Millisecond)
+
+// errRegroup ends a batch without effect. Its members go back into the queue.
+var errRegroup = errors.New("worker: the batch is given up")
+
+func (q *batchQueue) add(c *call) {
+	c.req.account.Enter(stopwatch.Wait{Stage: wire.StageLocks})
+	q.waiting = append(q.waiting, c)
 }
 
-// A batch takes no more transactions once it has so many keys, or bytes.
-const (
-	batchKeysMax  = 4 * cost.SliceSeeks
-	batchBytesMax = 1 << 20
-	rangeKeys     = 32
-)
+// startBatches starts the batches that are due. It reports whether there were any.
+func (cs *calls) startBatches(now wire.Instant) (started bool) {
+	for i := range cs.sequencer.queues {
+		q := &cs.sequencer.queues[i]
+		if b := q.running; b != nil && now >= b.heardAt+batchPatience+min(2*q.took, silentAfter) {
+			b.stalled(now)
+		}
+		if q.running == nil && len(q.waiting) > 0 {
+			cs.startBatch(now, q)
+			started = true
+		}
+	}
+	return started
+}
 
-// join lets a transaction wait for a batch that contends for its keys, if there is one.
-func (bs *batches) join(c *call) bool {
-	if len(bs.byKey) == 0 {
+// startBatch starts a batch of the first transactions of a queue.
+func (cs *calls) startBatch(now wire.Instant, q *batchQueue) {
+	own := &call{req: Request{Txn: &kv.TxnRequest{}}}
+	b := &batch{queue: q, began: now}
+	// Releases without tenants can't decide in the system shard, so members must share another.
+	anyShards := cs.replicas.entryKinds() >= replica.EntryKindTenants
+	hasPrimary := func(c *call) bool {
+		return anyShards || len(b.members) == 0 ||
+			slices.Contains(cs.shardsOf(c), cs.shardsOf(b.members[0])[0])
+	}
+	q.waiting = slices.DeleteFunc(q.waiting, func(c *call) bool {
+		if c.done || cs.awaitSilent(now, c) {
+			return true
+		}
+		cost := &c.coordinator.cost
+		if len(b.members) == mvcc.BatchMax || b.sum.FillsBatch() || !hasPrimary(c) ||
+			cost.Walks > 0 && b.sum.Walks >= max(q.walksMax, 1) {
+			return false
+		}
+		b.sum.Add(cost)
+		c.batch, b.members = b, append(b.members, c)
+		own.req.Txn.Success = append(own.req.Txn.Success, kv.Op{Txn: c.req.Txn})
+		own.req.Deadline = max(own.req.Deadline, c.req.Deadline)
+		return true
+	})
+	if len(b.members) == 0 {
+		return
+	}
+	b.txnCoordinator = &txnCoordinator{calls: cs, call: own, batch: b}
+	q.running, own.coordinator, own.then = b, b.txnCoordinator, b.finish
+	cs.begin(now, own)
+}
+
+func (cs *calls) shardsOf(c *call) []kv.ShardID { return txn.ShardsOf(c.req.Txn, cs.shards()) }
+
+// stalled lets the queue go on without the shards that a batch waits for.
+func (b *batch) stalled(now wire.Instant) {
+	var err error
+	for _, sc := range b.call.shardCalls {
+		switch {
+		case sc.done || sc.Shard == kv.SystemShard: // all need that one
+		case b.committing: // all members need the primary shard, and wait for its answer
+			b.queue.running = nil
+		default:
+			b.calls.sequencer.silent[sc.Shard], err = b.try.ID, errRegroup
+		}
+	}
+	b.abort(now, err)
+}
+
+// awaitSilent reports whether a transaction needs a silent shard. It then waits, without locks,
+// until that shard confirms the abort of the try that it left unanswered.
+func (cs *calls) awaitSilent(now wire.Instant, c *call) bool {
+	if len(cs.sequencer.silent) == 0 {
 		return false
 	}
-	t, ok := bs.describe(c)
-	return ok && bs.wait(t)
-}
-
-// take takes a transaction that has met locks, if it can be in a batch.
-func (bs *batches) take(now wire.Instant, c *call) bool {
-	t, ok := bs.describe(c)
-	if ok && !bs.wait(t) {
-		bs.start(now, []batchable{t}, batchWalksMax)
-	}
-	return ok
-}
-
-// allowed reports whether all nodes can apply batches. A cluster that an earlier release
-// has founded may also go back to the first release, until its map changes.
-func (bs *batches) allowed() bool {
-	m, rs := bs.calls.shards(), bs.calls.replicas
-	return (m.Version() > 1 || rs.foundingKinds >= replica.EntryKindBatch) &&
-		m.Oracle() == kv.SystemShard && rs.entryKinds() >= replica.EntryKindBatch
-}
-
-func (bs *batches) describe(c *call) (t batchable, ok bool) {
-	if c.then != nil || !txn.CanBatch(c.req.Txn) || !bs.allowed() {
-		return t, false
-	}
-	reads, writes := mvcc.Footprint(c.req.Txn)
-	t = batchable{call: c, spans: slices.Concat(writes, reads)}
-	t.contended = append(writes, slices.DeleteFunc(reads, kv.Range.IsPoint)...)
-	t.walks = txn.WalkedRanges(c.req.Txn)
-	var ids []kv.ShardID
-	for _, r := range t.spans {
-		if t.keys++; !r.IsPoint() {
-			t.keys += rangeKeys - 1
-		}
-		for _, s := range bs.calls.shards().Overlapping(r) {
-			ids = append(ids, s.ID)
-		}
-	}
-	slices.Sort(ids)
-	var shards []byte
-	for _, id := range slices.Compact(ids) {
-		shards = binary.AppendUvarint(shards, uint64(id))
-	}
-	t.shards = string(shards)
-	return t, true
-}
-
-func (bs *batches) wait(t batchable) bool {
-	for _, r := range t.spans {
-		if b := bs.byKey[batchKey{t.shards, string(r.Start)}]; b != nil {
-			t.call.batch, b.waiting = b, append(b.waiting, t)
-			t.call.req.account.Enter(stopwatch.Wait{Stage: wire.StageLocks})
+	for _, shard := range cs.shardsOf(c) {
+		if id, ok := cs.sequencer.silent[shard]; ok {
+			cs.askShard(now, c, shard, wire.Request{Resolve: &wire.Resolve{Txn: id}})
 			return true
 		}
 	}
 	return false
 }
 
-// start starts a batch of the first transactions. The others wait for it.
-func (bs *batches) start(now wire.Instant, list []batchable, walksMax int) {
-	b := &batch{
-		call:  &call{req: Request{Txn: &kv.TxnRequest{}}},
-		walks: walkLimit{most: walksMax, began: now},
-	}
-	keys, bytes := 0, 0
-	for _, t := range list {
-		t.call.batch = b
-		if len(b.members) == mvcc.BatchMax || keys >= batchKeysMax || bytes >= batchBytesMax ||
-			!b.walks.take(t.walks) {
-			b.waiting = append(b.waiting, t)
-			continue
+// finish answers the members of a batch. Those that have not run keep their place in the queue.
+func (b *batch) finish(now wire.Instant, r Reply) {
+	var again []*call
+	tooLarge := false
+	for i, c := range b.members {
+		err := r.Err
+		if err == nil {
+			err = b.try.ErrOf(i)
 		}
-		keys, bytes = keys+t.keys, bytes+t.call.req.Txn.Size()
-		bs.add(b, t)
-	}
-	if len(b.members) > 1 {
-		bs.shared += int64(len(b.members))
-	}
-	b.call.then = func(now wire.Instant, r Reply) { bs.finish(now, b, r) }
-	b.call.coordinator = &txnCoordinator{calls: bs.calls, call: b.call, batch: b, inLine: true}
-	bs.calls.begin(now, b.call)
-}
-
-func (bs *batches) add(b *batch, t batchable) {
-	b.members = append(b.members, t)
-	t.call.coordinator.inLine = true
-	t.call.coordinator.tries = max(t.call.coordinator.tries, 1)
-	req := &b.call.req
-	req.Txn.Success = append(req.Txn.Success, kv.Op{Txn: t.call.req.Txn})
-	req.Deadline = max(req.Deadline, t.call.req.Deadline)
-	for _, r := range t.contended {
-		if key := (batchKey{t.shards, string(r.Start)}); bs.byKey[key] == nil {
-			bs.byKey[key], b.keys = b, append(b.keys, key)
-		}
-	}
-}
-
-// finish answers the members of a batch, and starts the next one.
-func (bs *batches) finish(now wire.Instant, b *batch, r Reply) {
-	for _, key := range b.keys {
-		delete(bs.byKey, key)
-	}
-	var next []batchable
-	tooLarge := errors.Is(r.Err, kv.ErrTooLarge)
-	for i, t := range b.members {
-		c, try := t.call, b.call.coordinator.try
 		c.req.account.Adopt(&r.Timing)
 		switch c.batch = nil; {
 		case c.done:
-		case errors.Is(r.Err, kv.ErrUncertain):
-			bs.calls.finish(c, r)
-		case r.Err != nil:
-			c.coordinator.startAlone(now)
-		case r.Txn.Results[i].Txn != nil:
-			bs.calls.finish(c, Reply{Txn: r.Txn.Results[i].Txn})
-		case try.ErrOf(i) != nil:
-			tooLarge = tooLarge || errors.Is(try.ErrOf(i), kv.ErrTooLarge)
-			c.coordinator.leftOut(now, try, try.ErrOf(i))
-		default: // there was no room for it
-			next = append(next, t)
+		case err == nil && r.Txn.Results[i].Txn != nil:
+			b.calls.finish(c, Reply{Txn: r.Txn.Results[i].Txn})
+		case err == nil || errors.Is(err, errRegroup):
+			again = append(again, c)
+		default:
+			tooLarge = tooLarge || errors.Is(err, kv.ErrTooLarge)
+			c.coordinator.leftOut(now, b.try, err)
 		}
 	}
-	next = append(next, b.waiting...)
-	next = slices.DeleteFunc(next, func(t batchable) bool { return t.call.done })
-	if len(next) > 0 {
-		bs.start(now, next, b.walks.next(now, tooLarge))
+	if len(b.members) > 1 {
+		b.calls.sequencer.shared += int64(len(b.members) - len(again))
+	}
+	q := b.queue
+	if q.waiting = append(again, q.waiting...); q.running != b {
+		return
+	}
+	q.running, q.took, q.committed = nil, now-b.began, 0
+	if q.walksMax = nextWalksMax(b.sum.Walks, q.took, tooLarge); r.Err == nil {
+		q.committed = b.try.ID.Seq
 	}
 }
 
 // wants reports whether a member is still to run.
-func (b *batch) wants(i int) bool { return !b.members[i].call.done }
-
-// mayCommit reports whether the batch may still commit writes of a call.
-func (b *batch) mayCommit(c *call) bool {
-	try := b.call.coordinator.try
-	return try != nil && try.Writes() &&
-		slices.ContainsFunc(b.members, func(t batchable) bool { return t.call == c })
-}
-
-// walkLimit bounds the ranges that a batch compares or selects from. Each may have any number of
-// keys, and nothing commits before all are read. So the bound follows from the batch before.
-type walkLimit struct {
-	taken, most int
-	began       wire.Instant
-}
+func (b *batch) wants(i int) bool { return !b.members[i].done }
 
 const (
 	batchWalksMax = 32
-	// batchWalksTime is how long a batch with such ranges should take at most.
+	// batchWalksTime is how long a batch with walks should take at most.
 	batchWalksTime = wire.Instant(time.Second)
 )
 
-// take adds the ranges of a transaction, unless the batch has enough.
-func (l *walkLimit) take(walks int) bool {
-	if walks > 0 && l.taken >= l.most {
-		return false
-	}
-	l.taken += walks
-	return true
-}
-
-// next returns the bound for the batch that follows. tooLarge means that the answers of a shard
-// did not all fit.
-func (l *walkLimit) next(now wire.Instant, tooLarge bool) int {
-	if l.taken == 0 {
-		return l.most
-	}
-	most := min(l.most+1, batchWalksMax)
+// nextWalksMax returns the bound for the txn.Cost.Walks of a batch. Each walk may read any number
+// of keys, so the bound follows from the batch before. tooLarge means that its answers did not fit.
+func nextWalksMax(walks int, took wire.Instant, tooLarge bool) int {
 	if tooLarge {
-		most = min(most, l.taken/2)
+		return walks / 2
 	}
-	inTime := wire.Instant(l.taken) * batchWalksTime / max(now-l.began, 1)
-	return max(int(min(inTime, wire.Instant(most))), 1)
+	return int(min(wire.Instant(walks)*batchWalksTime/max(took, 1), batchWalksMax))
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/miruvor/miruvor/internal/core/placement"
 	"github.com/miruvor/miruvor/internal/core/shardrpc"
 	"github.com/miruvor/miruvor/internal/core/stopwatch"
+	"github.com/miruvor/miruvor/internal/core/txn"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
 )
@@ -33,8 +34,9 @@ type call struct {
 	retryAt wire.Instant
 	// coordinator runs a transaction over several shards.
 	coordinator *txnCoordinator
-	// batch is the one that the transaction is in, or waits for.
-	batch *batch
+	// sequenced means that the transaction joins this worker's batches. batch is the one it is in.
+	sequenced bool
+	batch     *batch
 	// scan reads a range over several shards.
 	scan *multiShardScan
 	// ownAccount backs req.account, unless the call shares another's.
@@ -59,7 +61,7 @@ type allCalls struct {
 	replicas  *Replicas
 	system    *systemMonitor
 	closes    *closeRequests
-	batches   batches
+	sequencer sequencer
 	// list has the calls in the order of their arrival. Answered ones are removed by
 	// the next tick.
 	list []*call
@@ -149,7 +151,7 @@ func (cs *calls) route(now wire.Instant, c *call) {
 // this worker coordinates it.
 func (cs *calls) routeTxn(now wire.Instant, c *call) {
 	if c.coordinator != nil {
-		c.coordinator.startTry(now)
+		c.coordinator.start(now)
 		return
 	}
 	var shard *placement.Shard
@@ -177,7 +179,12 @@ func (cs *calls) routeTxn(now wire.Instant, c *call) {
 func (cs *calls) coordinate(c *call) *txnCoordinator {
 	if c.coordinator == nil {
 		c.coordinator = &txnCoordinator{calls: cs, call: c}
-		cs.coordinated++
+		if c.then == nil || c.sequenced {
+			c.coordinator.cost = txn.CostOf(c.req.Txn)
+		}
+		if !c.sequenced { // or its sender has counted it
+			cs.coordinated++
+		}
 	}
 	return c.coordinator
 }
@@ -261,7 +268,7 @@ func (c *call) removed() error {
 func (c *call) expired() error {
 	waitsFor := c
 	if c.batch != nil {
-		if c.batch.mayCommit(c) {
+		if try := c.batch.try; try != nil && try.Writes() {
 			return fmt.Errorf("%w: it was not committed in time", kv.ErrUncertain)
 		}
 		waitsFor = c.batch.call

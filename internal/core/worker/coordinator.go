@@ -20,10 +20,10 @@ type txnCoordinator struct {
 	calls *calls
 	call  *call
 	try   *txn.Try
-	// tries counts its own tries. It is at least 1 once it was in a batch.
+	// tries counts its own tries, and the batches that left it out.
 	tries int
-	// next is the index of the shard to prepare next.
-	next int
+	// unsent are the try's requests to the shards that were not asked yet.
+	unsent []wire.Request
 	// inLine means that a try met locks of other transactions. From then on the
 	// coordinator prepares the shards one by one, and waits for locks.
 	inLine bool
@@ -40,20 +40,13 @@ type txnCoordinator struct {
 	clears bool
 	// activated means that a try has met a lease that was not active.
 	activated bool
-	// batch is set if the call is a batch. alone keeps a transaction out of batches.
+	// batch is set if the call is a batch. cost is zero for a call that can't join one.
 	batch *batch
-	alone bool
+	cost  txn.Cost
 }
 
 // triesMax bounds the tries of a transaction.
 const triesMax = 100
-
-// start starts a transaction over several shards, unless it waits for a batch.
-func (t *txnCoordinator) start(now wire.Instant) {
-	if !t.calls.batches.join(t.call) {
-		t.startTry(now)
-	}
-}
 
 // startTry starts the first or another try.
 func (t *txnCoordinator) startTry(now wire.Instant) {
@@ -66,12 +59,6 @@ func (t *txnCoordinator) startTry(now wire.Instant) {
 	t.tries++
 	t.noteSize(t.call.req.Txn.Size())
 	t.try, t.call.mapVersion = t.plan(), t.calls.shards().Version()
-	if t.next = 0; t.inLine {
-		t.try.WaitInLine()
-	}
-	if t.batch != nil && t.tries == 1 {
-		t.activateAhead(now)
-	}
 	switch {
 	case t.try.NeedsRevision():
 		t.askRevision(0, func(now wire.Instant, base kv.Revision) {
@@ -140,18 +127,23 @@ func (t *txnCoordinator) askRevision(
 	})
 }
 
-// prepare asks the shards of a try to lock and read their keys: all at once, or one
-// after the other if the try waits for locks.
+// prepare asks the shards of a try to lock and read their keys.
 func (t *txnCoordinator) prepare(now wire.Instant, at kv.Revision) {
-	requests, shards := t.try.Requests(at), t.try.Shards()
-	for t.next < len(shards) {
-		s := shards[t.next]
-		t.next++
-		t.heartbeatAt, t.heardAt = now, now
-		if p := requests[s.ID].Prepare; p != nil {
-			p.LongBytes = uint32(t.longBytes)
+	t.unsent = t.try.Requests(at)
+	t.askNext(now)
+}
+
+// askNext asks all shards at once, or one after the other if the try waits for locks.
+func (t *txnCoordinator) askNext(now wire.Instant) {
+	for len(t.unsent) > 0 {
+		req := t.unsent[0]
+		t.unsent, t.heartbeatAt, t.heardAt = t.unsent[1:], now, now
+		if p := req.Prepare; p != nil {
+			if p.Wait, p.LongBytes = t.inLine, uint32(t.longBytes); t.batch != nil && !t.inLine {
+				p.After = t.batch.queue.committed
+			}
 		}
-		t.calls.askShard(now, t.call, s.ID, requests[s.ID])
+		t.calls.askShard(now, t.call, req.Shard, req)
 		if t.inLine && !t.try.ReadOnly() {
 			return
 		}
@@ -186,7 +178,7 @@ func (t *txnCoordinator) heartbeat(now wire.Instant) {
 			Prepare: &wire.Prepare{Txn: p.Txn, Primary: p.Primary},
 		}}
 		t.calls.askBestEffort(now, ask, func(now wire.Instant, resp *wire.Response) {
-			if !sc.done && resp.Outcome != nil {
+			if !sc.done && (resp.Outcome != nil || t.inLine && resp.Code == wire.CodeAborted) {
 				t.heardAt = now
 			}
 		})
@@ -203,68 +195,47 @@ func (t *txnCoordinator) shardPrepared(now wire.Instant, sc *shardCall, resp *wi
 	t.heardAt = now
 	t.noteSize((&wire.Message{Response: resp}).SizeHint())
 	all, err := t.try.Take(sc.Shard, resp)
-	switch {
-	case err != nil:
-		t.abort(now, err)
-		return
-	case !all && t.activatesEarly() && len(t.try.MissingLeases()) > 0:
-		t.activateLeases(now, 0, t.try.MissingLeases()) // before it waits for more locks
-		return
-	case !all:
-		t.prepare(now, t.try.At())
-		return
+	if all {
+		err = t.try.Evaluate(t.calls.cfg.Bounds.AnswerBytesMax, t.calls.floor())
 	}
-	err = t.try.Evaluate(t.calls.cfg.Bounds.AnswerBytesMax, t.calls.floor())
-	if err == nil {
+	if all && err == nil {
 		err = t.calls.cfg.Bounds.CheckEffect(t.try.Bytes(), t.calls.replicas.entryKinds())
 	}
 	var inactive *mvcc.InactiveLease
 	switch {
 	case errors.As(err, &inactive):
-		t.activateLease(now, inactive.ID)
+		t.activateLease(now, t.try, inactive.ID)
 	case err != nil:
 		t.abort(now, err)
-	default:
+	case all:
 		t.commitEvaluated(now)
+	// A batch leaves leases to its transactions: all would wait for one that is being revoked.
+	case t.inLine && !t.activated && t.batch == nil && len(t.try.MissingLeases()) > 0:
+		t.activateLeases(now, t.try, 0, t.try.MissingLeases()) // before it waits for more locks
+	default:
+		t.askNext(now)
 	}
 }
-
-// activateAhead activates the leases of a batch while that waits for locks. A transaction whose
-// lease is new in a shard would otherwise wait in line twice. Nobody waits for the answers: the
-// shards tell the try which leases they miss.
-func (t *txnCoordinator) activateAhead(now wire.Instant) {
-	for shard, id := range t.try.Leases() {
-		t.calls.activate(now, shard, id, t.call, func(wire.Instant, error) {})
-	}
-}
-
-// activatesEarly reports whether leases are activated as soon as a shard misses them. A batch
-// leaves that to its transactions: all would wait for a lease that is being revoked.
-func (t *txnCoordinator) activatesEarly() bool { return t.inLine && !t.activated && t.batch == nil }
 
 // activateLease activates the lease of a put that ran. From the second time on it activates the
 // other leases too, of which there may be hundreds.
-func (t *txnCoordinator) activateLease(now wire.Instant, lease kv.LeaseID) {
+func (t *txnCoordinator) activateLease(now wire.Instant, try *txn.Try, lease kv.LeaseID) {
 	leases := []kv.LeaseID{lease}
 	if t.activated {
-		same := func(id kv.LeaseID) bool { return id == lease }
-		leases = append(leases, slices.DeleteFunc(t.try.MissingLeases(), same)...)
+		named := appendLeases(nil, t.call.req.Txn)
+		skip := func(id kv.LeaseID) bool { return id == lease || !slices.Contains(named, id) }
+		leases = append(leases, slices.DeleteFunc(try.MissingLeases(), skip)...)
 	}
-	t.activateLeases(now, lease, leases)
+	t.activateLeases(now, try, lease, leases)
 }
 
-// activateLeases activates leases, then starts another try. It releases the locks first: a
-// revocation may be waiting for them.
-func (t *txnCoordinator) activateLeases(now wire.Instant, needed kv.LeaseID, leases []kv.LeaseID) {
-	t.releaseLocks(now)
-	t.activateAfter(now, t.try, needed, leases)
-}
-
-// activateAfter activates leases in all shards that may not know them, as a try has found. Only
-// the error of needed, which may be 0, counts. Those of the others count once their puts run.
-func (t *txnCoordinator) activateAfter(
+// activateLeases activates leases in all shards that may not know them, as a try has found, and
+// then starts again. Only the error of needed, which may be 0, counts. Those of the others count
+// once their puts run.
+func (t *txnCoordinator) activateLeases(
 	now wire.Instant, try *txn.Try, needed kv.LeaseID, leases []kv.LeaseID,
 ) {
+	t.releaseLocks(now) // a revocation may be waiting for them
 	t.try, t.activated = nil, true
 	open, failed := 0, error(nil)
 	for _, id := range leases {
@@ -378,35 +349,26 @@ func (t *txnCoordinator) abort(now wire.Instant, err error) {
 	}
 }
 
-// tryAgain starts another try at once. If that has to wait for locks, it does so in a batch.
+// tryAgain drops the current try, and starts again at once.
 func (t *txnCoordinator) tryAgain(now wire.Instant) {
 	t.dropTry(now)
-	if !t.inLine || t.alone || !t.calls.batches.take(now, t.call) {
-		t.startTry(now)
-	}
+	t.start(now)
 }
 
-// leftOut goes on with a transaction that has failed in a batch's try, which is committed.
+// leftOut goes on with a transaction that has failed in a batch's try, or with it.
 func (t *txnCoordinator) leftOut(now wire.Instant, try *txn.Try, err error) {
 	var inactive *mvcc.InactiveLease
-	switch {
-	case errors.Is(err, kv.ErrKeyNotFound):
+	switch t.tries++; {
+	case errors.Is(err, kv.ErrKeyNotFound), errors.Is(err, kv.ErrUncertain):
 		t.calls.finish(t.call, Reply{Err: err})
+	case errors.Is(err, kv.ErrConflict):
+		t.retry(now)
 	case errors.As(err, &inactive):
-		// The lease may have ended, and then there is no need to wait for locks again. From the
-		// second time on the transaction runs alone, where it activates all its leases at once.
-		t.alone = t.activated
-		t.activateAfter(now, try, inactive.ID, []kv.LeaseID{inactive.ID})
-	default:
-		t.startAlone(now)
+		t.activateLease(now, try, inactive.ID)
+	default: // the others may have caused its error, so it runs alone
+		t.cost, t.inLine = txn.Cost{}, true
+		t.startTry(now)
 	}
-}
-
-// startAlone gives a transaction tries of its own. The others of its batch may have caused its
-// error.
-func (t *txnCoordinator) startAlone(now wire.Instant) {
-	t.alone = true
-	t.startTry(now)
 }
 
 // retry starts another try after a pause.

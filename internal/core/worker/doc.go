@@ -15,7 +15,7 @@
 // The type Worker takes the inputs and runs the passes. Each of its parts has a type:
 //
 //	calls          requests of clients and of the worker itself, until they are answered
-//	batches        let transactions over several shards share their locks
+//	sequencer      commits transactions over several shards in batches
 //	Replicas       the replicas here, and what all of them are told
 //	schedule       the replicas that a pass looks at
 //	idleShards     ticks the replicas of idle shards, and joins their heartbeats

@@ -49,7 +49,7 @@ type ShardLoad struct {
 func (w *Worker) Load() Load {
 	l := Load{
 		Calls: w.calls.live, Coordinated: w.calls.coordinated,
-		CoordinatedAgain: w.calls.coordinatedAgain, Batched: w.calls.batches.shared,
+		CoordinatedAgain: w.calls.coordinatedAgain, Batched: w.calls.sequencer.shared,
 		Written: w.replicas.cache.Written(),
 	}
 	rs, all := &w.replicas, len(w.rpc.Map().Shards) <= ShardsListedMax

@@ -49,6 +49,7 @@ func (w *Worker) Process(now wire.Instant) (eff *Effects, more bool) {
 		busy = w.sendAsks(now) || busy
 		busy = w.steps[0].report(now) || busy
 		busy = w.steps[1].report(now) || busy
+		busy = w.calls.startBatches(now) || busy
 		busy = w.calls.runReplies(now) || busy
 	}
 	w.learnMap(now)

@@ -172,10 +172,9 @@ func (rs *Replicas) leaderOf(shard kv.ShardID) kv.NodeID {
 	return 0
 }
 
-// receiveAnswer passes an answer on to the replica that asked another shard, if one
-// did.
+// receiveAnswer passes an answer on to the replica that asked another shard.
 func (rs *Replicas) receiveAnswer(ask *replica.Ask, resp *wire.Response) {
-	if r, here := rs.touch(ask.From); here && ask.From != kv.SystemShard {
+	if r, here := rs.touch(ask.From); here {
 		r.ReceiveAnswer(ask, resp)
 	}
 }

@@ -62,7 +62,7 @@ func (cs *calls) policy(c *call, req *wire.Request) shardrpc.Policy {
 
 // writes reports whether repeating a request could have a second effect.
 func writes(req *wire.Request) bool {
-	return req.Compact != nil || req.Lease.Once() || req.Alarm.Once() ||
+	return req.Compact != nil || req.Lease.Once() || req.Alarm.Once() || req.Sequence != nil ||
 		req.Record.Once() || req.Map.Once() || req.Txn != nil && !mvcc.ReadOnly(req.Txn)
 }
 
@@ -75,15 +75,22 @@ func (cs *calls) cancelShardCalls(c *call) {
 }
 
 func (cs *calls) shardAnswered(now wire.Instant, sc *shardCall, resp *wire.Response) {
-	switch resp.Code {
-	case wire.CodeOK:
+	switch code := resp.Code; {
+	case sc.Request.Sequence != nil:
+		sc.call.coordinator.sequencerAnswered(now, resp)
+	case sc.Request.Resolve != nil: // see awaitSilent
+		if code == wire.CodeOK || cs.rpc.Shard(sc.Shard) == nil {
+			delete(cs.sequencer.silent, sc.Shard)
+		}
+		sc.call.coordinator.tryAgain(now)
+	case code == wire.CodeOK:
 		sc.done = true
 		cs.shardSucceeded(now, sc, resp)
-	case wire.CodeWrongShard:
+	case code == wire.CodeWrongShard:
 		cs.routeAgain(now, sc)
-	case wire.CodeLeaseInactive:
+	case code == wire.CodeLeaseInactive:
 		cs.leaseInactive(now, sc, resp)
-	case wire.CodeManyKeys:
+	case code == wire.CodeManyKeys:
 		cs.coordinate(sc.call).clearRange(now)
 	default:
 		cs.shardRefused(now, sc, resp)
@@ -115,9 +122,13 @@ func (cs *calls) routeAgain(now wire.Instant, sc *shardCall) {
 	case sc.Request.Decide != nil:
 		sc.Shard = cs.shards().Successor(sc.Shard)
 		cs.rpc.Retry(now, &sc.Call)
+	case c.coordinator != nil && c.coordinator.batch != nil:
+		if c.mapVersion == cs.shards().Version() { // its merge may wait for a shard that is down
+			cs.sequencer.silent[sc.Shard] = c.coordinator.try.ID
+		}
+		c.coordinator.abort(now, errRegroup)
 	case c.coordinator != nil:
-		c.coordinator.dropTry(now)
-		c.coordinator.startTry(now)
+		c.coordinator.tryAgain(now)
 	default:
 		cs.restart(c, 0)
 		cs.route(now, c)

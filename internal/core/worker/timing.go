@@ -16,7 +16,7 @@ const noticesMax = 256
 // startTimer begins to measure a request to a replica, if a client's call may be its sender.
 func (w *Worker) startTimer(from *replica.Origin, r *replica.Replica, req *wire.Request) {
 	internal := req.PollEvents != nil || req.Oracle != nil || req.Close != nil || req.Map != nil
-	if w.cfg.Clock != nil && !internal {
+	if w.cfg.Clock != nil && !internal && req.Sequence == nil { // that one is measured as a call
 		from.Timer = r.NewTimer()
 		w.timed = append(w.timed, *from)
 	}
@@ -54,8 +54,7 @@ func (c *call) timing() stopwatch.Timing {
 		return c.req.account.Timing()
 	}
 	account := *c.req.account
-	isThis := func(t batchable) bool { return t.call == c }
-	if c.batch != nil && slices.ContainsFunc(c.batch.members, isThis) {
+	if c.batch != nil {
 		account.Adopt(new(c.batch.call.timing()))
 	} else if i := slices.IndexFunc(c.shardCalls, (*shardCall).Pending); i >= 0 {
 		account.Correct(c.shardCalls[i].Wait()) // another shard may have reported last

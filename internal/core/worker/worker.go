@@ -77,7 +77,7 @@ func (w *Worker) connect(now wire.Instant) {
 	})
 	w.calls.allCalls = &allCalls{
 		cfg: &w.cfg, rpc: w.rpc, revisions: &w.revisions, replicas: &w.replicas,
-		system: &w.system, batches: batches{calls: &w.calls, byKey: map[batchKey]*batch{}},
+		system: &w.system, sequencer: sequencer{silent: map[kv.ShardID]wire.TxnID{}},
 	}
 	w.replicas = Replicas{
 		cfg: &w.cfg, rpc: w.rpc, out: &w.out, byShard: map[kv.ShardID]*replica.Replica{},
@@ -276,6 +276,8 @@ func (w *Worker) serve(now wire.Instant, from replica.Origin, req *wire.Request)
 		w.respond(from, wire.Response{
 			Code: wire.CodeNotLeader, Leader: w.rpc.FormerNode(req.Shard),
 		})
+	case req.Sequence != nil && r.Leading():
+		w.sequence(now, from, req.Sequence)
 	case w.controlOf(r).Serve(now, from, r, req):
 	default:
 		r.Submit(now, from, req, &w.out)
@@ -338,7 +340,7 @@ func (w *Worker) OfferCounts(given replica.GivenCounts) {
 // that another node could take, or an answer that this node still owes as a former
 // leader.
 func (w *Worker) Handover(now wire.Instant) bool {
-	left := false
+	left := w.calls.sequencer.serving > 0
 	w.replicas.touchAll(func(r *replica.Replica) {
 		if r.Shard().IsSystem() && !w.controlOf(r).Release(now) {
 			left = true

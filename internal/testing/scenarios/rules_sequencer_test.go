@@ -1,0 +1,157 @@
+package scenarios
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miruvor/miruvor/internal/core/replica"
+	"github.com/miruvor/miruvor/internal/core/wire"
+	"github.com/miruvor/miruvor/internal/core/worker"
+	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/sim"
+)
+
+// fourShards has the keys that begin with a, b, c and d in shards 1 to 4.
+var fourShards = setting{splitAt: []string{"b", "c", "d"}}
+
+func isSequence(l *sim.Message) bool { return l.Request != nil && l.Request.Sequence != nil }
+
+// pairs returns transactions that each put two keys of their own, with these prefixes.
+func pairs(n int, first, second string) (reqs []worker.Request) {
+	for i := range n {
+		reqs = append(reqs, puts(fmt.Sprint(first, i), "v", fmt.Sprint(second, i), "v"))
+	}
+	return reqs
+}
+
+func (h *node) askAll(reqs []worker.Request) (ops []*op) {
+	for _, req := range reqs {
+		ops = append(ops, h.ask(req))
+	}
+	return ops
+}
+
+// succeedWithin fails unless all requests succeed in time.
+func (st *cluster) succeedWithin(limit time.Duration, ops []*op) {
+	began := st.Now()
+	for _, o := range ops {
+		st.must(st.await(o).Err)
+	}
+	if took := st.Now() - began; took > limit {
+		st.Failf("%d transactions took %v", len(ops), took)
+	}
+}
+
+// Concurrent transactions share log entries, whatever their nodes and shards. A lone one is not
+// forwarded.
+func TestBatchOfAllNodesAndShards(t *testing.T) {
+	prove(t, fourShards, func(st *cluster) {
+		h, tries := st.coordinator(), map[wire.TxnID]bool{}
+		st.Drop = isSequence
+		h.write(puts("a", "", "b", ""))
+		st.Drop = func(l *sim.Message) bool {
+			if l.Request != nil && l.Request.Prepare != nil {
+				tries[l.Request.Prepare.Txn] = true
+			}
+			return false
+		}
+		ops := append(h.askAll(pairs(50, "a", "b")), st.node(2).askAll(pairs(50, "c", "d"))...)
+		if st.succeedWithin(tick, ops); len(tries) > 4 {
+			st.Failf("%d tries", len(tries))
+		}
+		st.Wait(tick)
+		st.Drop = func(l *sim.Message) bool {
+			if l.Request != nil && l.Request.Resolve != nil {
+				st.Failf("shard %v is sent a part that it has confirmed", l.Request.Shard)
+			}
+			return false
+		}
+		st.Wait(3 * time.Second)
+		st.agree()
+	})
+}
+
+// A shard loses its quorum, before it has locked the keys of a batch or afterwards. The
+// transactions that don't need it go on, and the others once it is back.
+func TestBatchGoesOnWithoutShard(t *testing.T) {
+	for _, locks := range []bool{false, true} {
+		prove(t, fourShards, func(st *cluster) {
+			h, down := st.sequencer(), !locks
+			st.Drop = func(l *sim.Message) bool {
+				if r := l.Response; r != nil && r.Prepared != nil && l.From == st.node(1).ID {
+					down = true
+				}
+				return down && l.RaftOf(1) != nil
+			}
+			others, needing := h.askAll(pairs(10, "b", "c")), h.askAll(pairs(10, "a", "b/"))
+			others = append(others, h.askAll(pairs(10, "c/", "d"))...)
+			st.succeedWithin(2*time.Second, others) // its leader answers until it steps down
+			for range 3 {
+				others = h.askAll(pairs(10, "b", "c"))
+				needing = append(needing, h.askAll(pairs(10, "a", "b"))...)
+				st.succeedWithin(time.Second, others)
+			}
+			st.Drop = nil
+			st.succeedWithin(4*time.Second, needing)
+		})
+	}
+}
+
+// Keys stay locked for long. Only the transactions that name them wait.
+func TestBatchSkipsStuckLocks(t *testing.T) {
+	prove(t, twoShards, func(st *cluster) {
+		h := st.coordinator()
+		st.Hold = isDecide
+		holder := h.ask(puts("a", "first", "z", "first"))
+		st.Settle()
+		waits := h.ask(puts("a", "second", "y", "second"))
+		st.succeedWithin(500*time.Millisecond, h.askAll(pairs(10, "b", "x")))
+		st.succeedWithin(tick, st.node(1).askAll(pairs(10, "b", "x")))
+		h.expect("y", "")
+		st.Hold = nil
+		st.succeedWithin(time.Second, []*op{holder, waits})
+		h.expect("a", "second")
+	})
+}
+
+// One transaction reads more than an answer holds. The others stay in their batch.
+func TestBatchLeavesOutHugeRead(t *testing.T) {
+	set := twoShards
+	set.bounds = func(b *replica.Bounds) { b.AnswerBytesMax = 100_000 }
+	prove(t, set, func(st *cluster) {
+		h, huge := st.sequencer(), puts("z", "huge")
+		for _, key := range []string{"c", "d", "e"} {
+			h.put(key, strings.Repeat("v", 40_000))
+			huge.Txn.Success = append(huge.Txn.Success, kv.Op{Range: gets(key).Range})
+		}
+		ops := h.contend(append(writesBoth(20), huge)...)
+		tries := st.countDecisions()
+		st.succeedWithin(time.Second, ops[:20])
+		if err := st.await(ops[20]).Err; !errors.Is(err, kv.ErrTooLarge) || len(tries) > 3 {
+			st.Failf("after %d tries: %v", len(tries), err)
+		}
+	})
+}
+
+// The system shard's leader is of a release that has no sequencer, and can't decide a batch.
+func TestBatchWithoutSequencer(t *testing.T) {
+	prove(t, fourShards, func(st *cluster) {
+		h := st.coordinator()
+		h.Worker().Replicas().SetPeer(1, 0, replica.EntryKindBatch)
+		st.Drop = func(l *sim.Message) bool {
+			if isSequence(l) {
+				l.Request.Sequence = nil // as it decodes the request
+			}
+			return l.Request != nil && l.Request.Prepare != nil && l.Request.Shard == kv.SystemShard
+		}
+		tries := st.countDecisions()
+		st.succeedWithin(tick, h.askAll(append(pairs(20, "a", "b"), pairs(20, "b/", "d")...)))
+		st.succeedWithin(tick, h.askAll(append(pairs(20, "a", "b"), pairs(20, "c", "d")...)))
+		if len(tries) > 8 {
+			st.Failf("%d tries were committed", len(tries))
+		}
+	})
+}
