@@ -7,11 +7,12 @@ import (
 	"slices"
 	"testing"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // leasing parses a request to a data shard about a lease; GrantIDs are numbers:
@@ -60,7 +61,7 @@ func (s *story) attached() {
 
 // leasesOf returns the leases of which a data shard has stored states.
 func leasesOf(r *Replica) (ids []kv.LeaseID) {
-	err := r.eachLease(func(id kv.LeaseID, _ []byte) error {
+	_, err := r.someLeases(keyspace.KindLease, 0, 1000, func(id kv.LeaseID, _ []byte) error {
 		ids = append(ids, id)
 		return nil
 	})
