@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"reflect"
 	"slices"
 
 	"github.com/miruvor/miruvor/internal/core/keyspace"
@@ -38,6 +39,25 @@ func ReplaceMap(b engine.Batch, m Map) error {
 		return fmt.Errorf("shard map: %w", err)
 	}
 	return StoreMap(b, m)
+}
+
+// UpdateMap is ReplaceMap if the stored map is known. Of its data shards it writes only those that
+// have changed.
+func UpdateMap(b engine.Batch, stored, next *Map) error {
+	old, changed := stored.ByID(), Map{System: next.System, Nodes: next.Nodes}
+	for s := range next.DataShards {
+		if !reflect.DeepEqual(s, old[s.ID]) {
+			changed.Shards = append(changed.Shards, *s)
+		}
+		delete(old, s.ID)
+	}
+	err := StoreMap(b, changed)
+	for s := range stored.DataShards {
+		if old[s.ID] != nil {
+			err = errors.Join(err, b.Delete(keyspace.MapKey(nil, s.ID)))
+		}
+	}
+	return err
 }
 
 // LoadMap reads the map that the system shard stores. It returns package engine's

@@ -155,7 +155,9 @@ func (c *ClusterMap) apply(b engine.Batch, e *raftpb.Entry, body []byte) error {
 			return err
 		}
 	}
-	c.stored = &next
-	c.respond(e, seq, mapResponse(next.Encode()))
-	return placement.ReplaceMap(b, next)
+	if len(c.waiting) > 0 {
+		c.respond(e, seq, mapResponse(next.Encode()))
+	}
+	err, c.stored = placement.UpdateMap(b, c.stored, &next), &next
+	return err
 }

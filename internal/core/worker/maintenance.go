@@ -61,7 +61,8 @@ func (cs *calls) mapReplaced(now wire.Instant, c *call, resp *wire.MapResponse) 
 		return
 	}
 	m, err := placement.DecodeMap(resp.Data)
-	if err == nil && c.req.Map.Once() && !isAsProposed(&m, c.req.Map.Next) {
+	if err == nil && c.req.Map.Once() && !bytes.Equal(resp.Data, c.req.Map.Next) &&
+		!isAsProposed(&m, c.req.Map.Next) {
 		err = kv.Invalid("a node has an earlier version of Miruvor, with which no nodes can " +
 			"join or leave, and no shards change")
 	}
