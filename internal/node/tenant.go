@@ -41,7 +41,8 @@ func (t *Tenant) Status(ctx context.Context) (kv.Status, error) {
 		if state, ok := t.stateOn(ctx, node); ok {
 			st.Shards, st.Alarms = []kv.ShardStatus{state.Shard}, state.Alarms
 			st.Revision, st.Ready = max(st.Revision, state.Shard.Revision), state.Shard.Leader != 0
-			st.Storage.Bytes, st.Storage.InUseBytes = state.Bytes, state.Bytes
+			size := max(state.Bytes, 1) // 0 means unknown
+			st.Storage.Bytes, st.Storage.InUseBytes = size, size
 			break
 		}
 	}

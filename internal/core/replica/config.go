@@ -182,6 +182,8 @@ type Config struct {
 	// Cache is the memory for cached versions that the replica shares with others of its
 	// goroutine. With nil it has its own.
 	Cache *mvcc.CachePool
+	// Tenants estimates how many have a replica on this node. With nil there are few.
+	Tenants func() int
 	// Clock measures requests, unless it is nil.
 	Clock *stopwatch.Clock
 	// Restarted tells that an earlier process may have acknowledged a leader's

@@ -102,6 +102,7 @@ func (f *eventFeed) submit(now wire.Instant, from Origin, req *wire.PollEvents, 
 	if !f.buffer.on {
 		f.buffer.start(f.state.applied.Revision, f.cfg.Bounds.EventBytesMax)
 	}
+	f.buffer.bytesMax = f.partOf(f.cfg.Bounds.EventBytesMax, fullBuffers)
 	f.waiting = append(f.waiting, newEventPoll(from, req, now))
 	f.asked, f.fresh = now, true
 }

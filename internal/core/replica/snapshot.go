@@ -231,10 +231,10 @@ func (s *Snapshots) CanTruncate() bool {
 
 // keptEntries returns how many applied entries the log keeps for slow followers.
 func (s *Snapshots) keptEntries() uint64 {
-	if s.cfg.Log.Bytes() >= s.cfg.Bounds.LogKeepBytes {
+	if s.cfg.Log.Bytes() >= int64(s.partOf(int(s.cfg.Bounds.LogKeepBytes), fullLogs)) {
 		return 0
 	}
-	return s.cfg.Bounds.LogKeepEntries
+	return uint64(s.partOf(int(s.cfg.Bounds.LogKeepEntries), fullLogs))
 }
 
 // TruncateLog deletes log entries that are no longer needed: the engine has applied

@@ -90,3 +90,18 @@ func (r *Replica) TenantState() kv.TenantState {
 		Measuring: r.compaction.isFreeing(), Alarms: r.alarms.applied.Raised,
 	}
 }
+
+// On a node with more tenants than these, they divide the buffers of events, and the kept logs, of
+// so many shards among them.
+const (
+	fullBuffers = 16
+	fullLogs    = 64
+)
+
+// partOf returns the replica's part of a bound, of which so many tenants get all.
+func (g *group) partOf(bound, full int) int {
+	if !g.cfg.Shard.IsTenant() || g.cfg.Tenants == nil {
+		return bound
+	}
+	return int(int64(bound) * int64(full) / int64(max(full, g.cfg.Tenants())))
+}

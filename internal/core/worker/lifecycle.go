@@ -107,6 +107,7 @@ func (l *lifecycle) config(shard kv.ShardID) replica.Config {
 		Bounds: l.cfg.Bounds, ReadMode: l.cfg.ReadMode, Restarted: l.cfg.Restarted,
 		SelfSequenced: shard != kv.SystemShard, Cache: l.replicas.cache,
 		Logger: l.cfg.Logger, Clock: l.cfg.Clock,
+		Tenants: func() int { return len(l.replicas.tenants()) * l.cfg.Slot.Count },
 	}
 }
 
