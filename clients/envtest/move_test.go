@@ -62,13 +62,13 @@ func TestMove(t *testing.T) {
 
 // apiServer is a kube-apiserver with a client that counts in a ConfigMap of its own.
 type apiServer struct {
-	t       *testing.T
-	server  *envtest.APIServer
-	clients *kubernetes.Clientset
-	objects typed.ConfigMapInterface
-	counter string
-	count   atomic.Int64
-	stop    func()
+	t                 *testing.T
+	server            *envtest.APIServer
+	clients           *kubernetes.Clientset
+	objects           typed.ConfigMapInterface
+	counter           string
+	count             atomic.Int64
+	stop, stopWriting func()
 }
 
 func (s *apiServer) start(on *store) {
@@ -78,9 +78,12 @@ func (s *apiServer) start(on *store) {
 	s.server.StartTimeout, s.server.StopTimeout = patience, patience
 	var writer sync.WaitGroup
 	stopped := make(chan struct{})
-	s.stop = sync.OnceFunc(func() {
+	s.stopWriting = sync.OnceFunc(func() {
 		close(stopped)
 		writer.Wait()
+	})
+	s.stop = sync.OnceFunc(func() {
+		s.stopWriting()
 		check(t, s.server.Stop())
 	})
 	t.Cleanup(s.stop)
@@ -166,7 +169,7 @@ func (s *apiServer) watchMetrics() func() {
 	return func() {
 		for _, line := range read() {
 			if !slices.Contains(before, line) {
-				s.t.Errorf("the promotion has changed %s", line)
+				s.t.Errorf("a metric has changed: %s", line)
 			}
 		}
 		s.t.Logf("%d writes; compared %d metrics of caches and errors", s.count.Load(), len(before))

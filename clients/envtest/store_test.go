@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,9 +25,12 @@ type store struct {
 
 // startStore starts a command that takes etcd's flags, and waits until all members are healthy.
 func startStore(t *testing.T, command []string, env ...string) *store {
-	var clients, peers, named []string
+	var clients, peers, probes, named []string
 	for i := range 3 {
 		clients, peers = append(clients, freeURL(t)), append(peers, freeURL(t))
+		if probes = append(probes, freeURL(t)); slices.Contains(command, "--cert-file") {
+			clients[i] = strings.Replace(clients[i], "http", "https", 1)
+		}
 		named = append(named, fmt.Sprintf("n%d=%s", i, peers[i]))
 	}
 	s := &store{urls: strings.Join(clients, ",")}
@@ -35,6 +39,7 @@ func startStore(t *testing.T, command []string, env ...string) *store {
 		cmd.Args = append(cmd.Args, "--name", fmt.Sprint("n", i), "--data-dir", t.TempDir(),
 			"--listen-client-urls", clients[i], "--advertise-client-urls", clients[i],
 			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
+			"--listen-metrics-urls", probes[i],
 			"--initial-cluster", strings.Join(named, ","), "--log-level", "error",
 			"--election-timeout", "5000") // API servers that start take all processors
 		cmd.Env, cmd.Stderr = append(cmd.Environ(), env...), t.Output()
@@ -42,9 +47,9 @@ func startStore(t *testing.T, command []string, env ...string) *store {
 		t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 		s.members = append(s.members, cmd.Process)
 	}
-	for _, client := range clients {
-		await(t, client, func() bool {
-			resp, err := http.Get(client + "/health")
+	for _, probe := range probes {
+		await(t, probe, func() bool {
+			resp, err := http.Get(probe + "/health")
 			return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 		})
 	}

@@ -28,6 +28,8 @@ type cluster struct {
 	endpoints []string
 	processes []*process
 	startErr  error
+	// stopNeighbours is set while other tenants are busy.
+	stopNeighbours func()
 }
 
 // process is a node. It can be started again once it has ended.
@@ -43,7 +45,10 @@ func (c *cluster) start(program, dir string) error {
 	if err := c.launch(program, dir); err != nil {
 		return err
 	}
-	return c.awaitReady()
+	if err := c.awaitReady(); err != nil || !c.tenant {
+		return err
+	}
+	return c.addTenants(program)
 }
 
 // launch starts the processes of a cluster.
@@ -53,9 +58,13 @@ func (c *cluster) launch(program, dir string) error {
 		return err
 	}
 	clients, peers := addrs[:c.nodes], addrs[c.nodes:]
+	scheme := "http://"
+	if c.tenant {
+		scheme = "https://"
+	}
 	var members []string
 	for i := range c.nodes {
-		c.endpoints = append(c.endpoints, "http://"+clients[i])
+		c.endpoints = append(c.endpoints, scheme+clients[i])
 		members = append(members, fmt.Sprintf("n%d=%s", i+1, peers[i]))
 	}
 	for i := range c.nodes {
@@ -66,6 +75,10 @@ func (c *cluster) launch(program, dir string) error {
 			"--initial-cluster", strings.Join(members, ","),
 			"--watch-progress-notify-interval", "1s",
 		}}
+		if files := certsOf("node", scheme); !files.Empty() {
+			p.args = append(p.args, "--cert-file", files.CertFile, "--key-file", files.KeyFile,
+				"--client-ca-file", files.TrustedCAFile, "--client-cert-required")
+		}
 		if shards := len(c.splitAt) + 1; shards > 1 {
 			p.args = append(p.args, "--initial-shards", fmt.Sprint(shards),
 				"--split-at", strings.Join(c.splitAt, ","))
@@ -95,7 +108,7 @@ func (c *cluster) awaitReady() error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	for i, endpoint := range c.endpoints {
-		client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}})
+		client, err := clientv3.New(clientConfig(testedUser, endpoint))
 		if err != nil {
 			return err
 		}
@@ -114,6 +127,9 @@ func (c *cluster) awaitReady() error {
 
 // stop ends the processes and waits until they are gone.
 func (c *cluster) stop() {
+	if c.stopNeighbours != nil {
+		c.stopNeighbours()
+	}
 	for _, p := range c.processes {
 		_ = p.cmd.Process.Signal(syscall.SIGTERM)
 	}

@@ -12,7 +12,7 @@
 //	        │
 //	   etcd3.New              Kubernetes' storage on an etcd client
 //	        │  gRPC
-//	   miruvor processes      one node with one shard; three with eight
+//	   miruvor processes      one node with one shard; three with eight; a tenant
 //
 // TestServer… are the requests of an API server that starts or runs: health,
 // features, compaction, leases, sizes.

@@ -105,8 +105,7 @@ func newFixture(t *testing.T, c *cluster) *fixture {
 
 func newClient(t *testing.T, c *cluster) *etcdkube.Client {
 	t.Helper()
-	config := clientv3.Config{Endpoints: c.endpoints, DialTimeout: 10 * time.Second}
-	client, err := etcdkube.New(config)
+	client, err := etcdkube.New(clientConfig(testedUser, c.endpoints...))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,8 @@ type shape struct {
 	name    string
 	nodes   int
 	splitAt []string
+	// tenant means that the tests run inside a tenant, beside busy ones.
+	tenant bool
 }
 
 // shapes are the clusters that everything runs on. The splits of the second lie
@@ -34,6 +36,7 @@ var shapes = []shape{
 		prefix + "a", prefix + "first/c", prefix + "ns2", prefix + "second/c",
 		prefix + "test-ns/a", prefix + "test-ns/g", "compact",
 	}},
+	{name: "tenant", nodes: 3, tenant: true},
 }
 
 // clusters are those under test: started when a test first needs them, and
@@ -64,6 +67,9 @@ func run(m *testing.M) int {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	program, err := build(dir)
+	if err == nil {
+		err = makeCerts(program, dir)
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1

@@ -27,6 +27,9 @@ import (
 func backend(c *cluster) storagebackend.Config {
 	config := storagebackend.NewDefaultConfig("/registry", newCodec())
 	config.Transport.ServerList = c.endpoints
+	files := certsOf(testedUser, c.endpoints[0])
+	config.Transport.CertFile, config.Transport.KeyFile = files.CertFile, files.KeyFile
+	config.Transport.TrustedCAFile = files.TrustedCAFile
 	return *config
 }
 
@@ -139,7 +142,8 @@ func get(t *testing.T, url string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	response, err := http.DefaultClient.Do(request)
+	client := &http.Transport{TLSClientConfig: tlsOf(testedUser, url), DisableKeepAlives: true}
+	response, err := client.RoundTrip(request)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -71,7 +71,7 @@ func TestServersStart(t *testing.T) {
 		}
 		ctx, pod := testContext(t), &example.Pod{}
 		pod.Namespace, pod.Name = "test-ns", "early"
-		addr := strings.TrimPrefix(starting.endpoints[0], "http://")
+		_, addr, _ := strings.Cut(starting.endpoints[0], "://")
 		eventually(ctx, t, "a node takes connections", func() bool {
 			conn, err := net.Dial("tcp", addr)
 			return err == nil && conn.Close() == nil
