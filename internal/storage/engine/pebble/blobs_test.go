@@ -209,7 +209,7 @@ func TestBlobFilesGiveSpaceBack(t *testing.T) {
 	if !e.hasLeftovers() || !e.reclaimer.running.Load() {
 		t.Errorf("the next process leaves it too: %v", e.Metrics())
 	}
-	e.reclaim(engine.Everything)
+	e.reclaim(engine.Everything, engine.ReclaimPart)
 	e.db.TestOnlyWaitForCleaning()
 	if e.hasLeftovers() {
 		t.Errorf("there is still much to give back: %v", e.Metrics())

@@ -26,6 +26,9 @@ const (
 	// leftoversDelayMax bounds how long further deletions postpone the check. With many tenants,
 	// there is always one that compacts.
 	leftoversDelayMax = 10 * time.Minute
+	// tenantPart replaces engine.ReclaimPart after a tenant is deleted. Few tenants have that much
+	// of a node's data, and their values share files with those of all others.
+	tenantPart = 32
 )
 
 // reclaimer compacts in the background. Its goroutine begins with the first
@@ -114,10 +117,13 @@ func (e *Engine) reclaimLeftovers() {
 // hasLeftovers reports whether much of the space is garbage in blob files. It remains from an
 // earlier process, from errors, and from deleted spans whose values shared files with
 // other spans.
-func (e *Engine) hasLeftovers() bool {
+func (e *Engine) hasLeftovers() bool { return e.hasGarbage(engine.ReclaimPart) }
+
+// hasGarbage reports whether 1/part of the space is garbage in blob files.
+func (e *Engine) hasGarbage(part uint64) bool {
 	m := e.db.Metrics()
 	idle, all := unreferencedBytes(m), m.BlobFiles.LiveSize+uint64(m.Total().TablesSize)
-	return idle >= engine.ReclaimBytesMin && idle >= all/engine.ReclaimPart
+	return idle >= engine.ReclaimBytesMin && idle >= all/part
 }
 
 func (e *Engine) runReclaimer() {
@@ -131,19 +137,51 @@ func (e *Engine) runReclaimer() {
 			if pause = leftoversPause; latest == nil {
 				latest = time.After(leftoversDelayMax)
 			}
-			e.flushDeletions()
-			for span, ok := r.next(e); ok; span, ok = r.next(e) {
-				e.reclaim(span)
-			}
+			e.reclaimDue()
 			continue
 		case <-time.After(pause):
 		case <-latest:
 		}
 		if latest = nil; e.hasLeftovers() {
 			pause = min(2*pause, leftoversPauseMax)
-			e.reclaim(engine.Everything)
+			e.reclaim(engine.Everything, engine.ReclaimPart)
 		}
 	}
+}
+
+// reclaimDue reclaims the spans with enough deleted data.
+func (e *Engine) reclaimDue() {
+	e.flushDeletions()
+	tenantGone := false
+	for span, ok := e.reclaimer.next(e); ok; span, ok = e.reclaimer.next(e) {
+		e.reclaim(span, engine.ReclaimPart)
+		tenantGone = tenantGone || e.isEmptyTenant(span)
+	}
+	if tenantGone && e.hasGarbage(tenantPart) && e.hasRoomToMoveValues() {
+		e.reclaim(engine.Everything, tenantPart)
+	}
+}
+
+// isEmptyTenant reports whether a span is for a tenant's versions (see package keyspace), and
+// has none.
+func (e *Engine) isEmptyTenant(span engine.Span) bool {
+	if !bytes.HasPrefix(span.Start, []byte{versionSpace, 0, 0}) {
+		return false
+	}
+	bounds := &pebble.IterOptions{LowerBound: align(span.Start), UpperBound: align(span.End)}
+	it, err := e.db.NewIter(bounds)
+	if err != nil {
+		return false
+	}
+	hasKeys := it.First()
+	return it.Close() == nil && !hasKeys
+}
+
+// hasRoomToMoveValues reports whether a second copy of all long values would leave half of the
+// free space. A file system in memory does not tell that.
+func (e *Engine) hasRoomToMoveValues() bool {
+	disk, err := e.options.FS.GetDiskUsage(e.dir)
+	return err != nil || e.db.Metrics().BlobFiles.LiveSize < disk.AvailBytes/2
 }
 
 // flushDeletions makes many deletions count as garbage: Pebble estimates that only for tables.
@@ -156,9 +194,10 @@ func (e *Engine) flushDeletions() {
 
 // reclaim frees the space of a span's deleted data. It first brings all keys to the lowest
 // level. That may be enough, and otherwise each value is written once instead of on every level.
-func (e *Engine) reclaim(span engine.Span) {
+// part is as for hasGarbage.
+func (e *Engine) reclaim(span engine.Span, part uint64) {
 	err := e.compact(span, false)
-	if err == nil && e.hasLeftovers() {
+	if err == nil && e.hasGarbage(part) {
 		err = e.compact(span, true)
 	}
 	switch {

@@ -10,7 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/miruvor/miruvor/internal/core/keyspace"
 	"github.com/miruvor/miruvor/internal/core/pace"
+	"github.com/miruvor/miruvor/internal/kv"
 	"github.com/miruvor/miruvor/internal/storage/engine"
 	"github.com/miruvor/miruvor/internal/testing/faultfs"
 	"github.com/miruvor/miruvor/internal/testing/suite"
@@ -93,7 +95,7 @@ func testReclaim(t *testing.T, valueBytes int) {
 	if bounds, err := e.slices(span); len(bounds) < 3 {
 		t.Errorf("compacted in %d slices: %v", len(bounds)-1, err)
 	}
-	e.reclaim(span)
+	e.reclaim(span, engine.ReclaimPart)
 	if after := e.tableBytesUsed(t, all); after > before/20 {
 		t.Errorf("%d bytes of %d are left", after, before)
 	}
@@ -212,5 +214,31 @@ func testFewDeletions(t *testing.T) {
 	synctest.Wait()
 	if _, inUse := e.DiskUsage(); before-inUse < deleted*shortValue/2 {
 		t.Errorf("%d bytes are in use, and %d were before", inUse, before)
+	}
+}
+
+// Ten tenants share their blob files, and one is deleted.
+func TestDeletedTenantFreesSharedFiles(t *testing.T) { synctest.Test(t, testDeletedTenant) }
+
+func testDeletedTenant(t *testing.T) {
+	e := mustOpen(t, Options{FS: vfs.NewMem(), MemtableBytes: 4 << 20})
+	defer e.Close()
+	rng, value := rand.NewChaCha8([32]byte{1}), make([]byte, 16<<10)
+	for i := range 1000 {
+		_, _ = rng.Read(value)
+		b, tenant := e.NewBatch(), kv.FirstTenant+kv.ShardID(i%10)
+		noError(t, b.Set(keyspace.ToTenant(nil, tenant, benchKey(i, 7)), value))
+		noError(t, b.Commit())
+	}
+	noError(t, e.Flush())
+	noError(t, e.compact(engine.Everything, false))
+	before := e.db.Metrics().BlobFiles.LiveSize
+	b, span := e.NewBatch(), engine.Span(keyspace.StoredVersionSpan(kv.FirstTenant+3, kv.Range{}))
+	noError(t, b.DeleteRange(span.Start, span.End))
+	noError(t, b.Commit())
+	e.Reclaim(span, int64(before/10))
+	time.Sleep(leftoversPause / 2)
+	if after := e.db.Metrics().BlobFiles.LiveSize; after > before/100*91 {
+		t.Errorf("%d bytes of %d are left", after, before)
 	}
 }
