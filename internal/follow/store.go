@@ -2,6 +2,7 @@ package follow
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,8 @@ import (
 	"github.com/miruvor/miruvor/internal/core/mvcc"
 	"github.com/miruvor/miruvor/internal/core/wire"
 	"github.com/miruvor/miruvor/internal/kv"
+	"github.com/miruvor/miruvor/internal/meter"
+	"github.com/miruvor/miruvor/internal/node/admission"
 )
 
 // Store is a node or a tenant as its clients see it. In a follower it passes writes and calls about
@@ -103,12 +106,28 @@ func (l link) txn(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error
 		return kv.TxnResponse{}, kv.Invalid("a follower can't undo a deletion, since its source " +
 			"can't be asked to protect later writes; undo it there, or after the promotion")
 	}
-	resp, err := l.Txn(ctx, req)
+	resp, err := l.txnWithinRate(ctx, req)
 	switch {
 	case mvcc.ReadOnly(&req):
 		err = l.confirm(ctx, err)
 	case err == nil && resp.Wrote():
 		l.store.forwarded.add(resp.Revision)
+	}
+	return resp, err
+}
+
+// txnWithinRate counts a transaction against its caller's rate of bytes. One that route repeats
+// counts once.
+func (l link) txnWithinRate(ctx context.Context, req kv.TxnRequest) (kv.TxnResponse, error) {
+	account, bytes := admission.AccountOf(ctx), int64(req.Size())
+	if err := account.AwaitBytes(ctx, bytes); err != nil {
+		return kv.TxnResponse{}, err
+	}
+	resp, err := l.Txn(ctx, req)
+	if err == nil {
+		account.ChargeBytes(meter.OfTxn(&req, &resp, nil).ResponseBytes)
+	} else if errors.Is(err, kv.ErrFenced) || isTransient(err) {
+		account.ChargeBytes(-bytes)
 	}
 	return resp, err
 }

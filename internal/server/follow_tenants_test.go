@@ -178,3 +178,16 @@ func TestRefusedSources(t *testing.T) {
 	h.stop()
 	wantRefusal(t, h.follows(standby).launch(), kv.ErrInvalid, "with tenants")
 }
+
+func TestForwardedWritesCountAsBytes(t *testing.T) {
+	t.Parallel()
+	ctx, a, h := t.Context(), newCluster(t, "a").start(), newTenantHost(t, "h")
+	change := a.asSource("")
+	change.Share = &kv.Share{BytesPerSecond: 2000}
+	h.create("shop", change)
+	h.awaitTenant("shop", kv.Following, "")
+	shop, large := h.as("shop", ""), kv.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)}
+	must(kv.Put(ctx, shop, large))
+	_, err := kv.Put(ctx, shop, kv.PutRequest{Key: large.Key})
+	wantRefusal(t, err, kv.ErrTooManyRequests, "bytes")
+}

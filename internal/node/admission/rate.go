@@ -47,6 +47,14 @@ func (a *Account) AwaitRequest(ctx context.Context) error {
 	return a.awaitTokens(ctx, &a.requests, limitRequests, 1, a.share.Load().RequestsPerSecond)
 }
 
+// AwaitBytes is AwaitRequest for the bytes of a request that takes no turn on this node.
+func (a *Account) AwaitBytes(ctx context.Context, bytes int64) error {
+	if a == nil {
+		return nil
+	}
+	return a.awaitTokens(ctx, &a.bytes, limitBytes, bytes, a.share.Load().BytesPerSecond)
+}
+
 func (a *Account) awaitTokens(ctx context.Context, b *bucket, limit string, n, rate int64) error {
 	if rate == 0 {
 		return nil
